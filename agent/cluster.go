@@ -72,7 +72,8 @@ type wakeups struct {
 // newCluster makes the caches. They are empty until start.
 func newCluster(cfg *Config, api *client.Client) *cluster {
 	wake := wakeups{newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal()}
-	name, log := cfg.Name, cfg.Log
+	name := cfg.Name
+	log := cfg.Log
 	ownChanged := raise(wake.nodeStatus, wake.mirrors, wake.subnet, wake.podRanges)
 	c := &cluster{
 		API: volume.NewAPI(api, name, cfg.data("volumes")),

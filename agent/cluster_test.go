@@ -57,7 +57,8 @@ func TestServicesAreUsedOnlyWhenComplete(t *testing.T) {
 func TestTheViewOfNodesHasTheAnnotationsThatPeersRead(t *testing.T) {
 	for _, key := range []string{fencing.Annotation, wireguard.Annotation, network.OverlayAnnotation, gossip.PortAnnotation, proxy.TunnelAnnotation} {
 		n := &corev1.Node{}
-		if n.Annotations = map[string]string{key: "value"}; nodepeer.Of(n).Annotations[key] != "value" {
+		n.Annotations = map[string]string{key: "value"}
+		if nodepeer.Of(n).Annotations[key] != "value" {
 			t.Errorf("the view lacks %s", key)
 		}
 	}

@@ -101,8 +101,9 @@ const (
 	DefaultResolvConf = "/etc/resolv.conf"
 	DefaultRegistries = "/etc/holt/registries.yaml"
 	// The kubelet's defaults.
-	DefaultImageGCHigh, DefaultImageGCLow = 85, 80
-	DefaultImageMinAge                    = 2 * time.Minute
+	DefaultImageGCHigh = 85
+	DefaultImageGCLow  = 80
+	DefaultImageMinAge = 2 * time.Minute
 	// StreamPort is where an agent serves logs, streams and metrics.
 	StreamPort = ports.Kubelet
 )

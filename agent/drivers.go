@@ -21,7 +21,10 @@ type drivers struct {
 // newDrivers reads what an earlier agent has given to pods. It connects to nothing before start.
 func newDrivers(cfg *Config, cluster *cluster, desired *desired, mirrorAddress netip.Addr) (*drivers, error) {
 	devs, err := devices.Open(devices.Config{Node: cfg.Name, DataDir: cfg.DataDir, Paths: cfg.paths, API: cluster.api, Log: cfg.Log,
-		Pods:    func() ([]*corev1.Pod, bool) { known := isClosed(desired.synced); return desired.Pods(), known },
+		Pods: func() ([]*corev1.Pod, bool) {
+			known := isClosed(desired.synced)
+			return desired.Pods(), known
+		},
 		Changed: raise(cluster.wake.devices, cluster.wake.nodeStatus),
 	})
 	if err != nil {

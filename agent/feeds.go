@@ -99,7 +99,8 @@ func (tr *traffic) feedHostPorts(t *tasks, desired *desired) (fed <-chan struct{
 // older servers refuse.
 func (tr *traffic) feedServiceRanges(t *tasks, cluster *cluster) (fed <-chan struct{}) {
 	fed, markFed := latch()
-	changes, resource := newSignal(), networkingv1.SchemeGroupVersion.WithResource("servicecidrs")
+	changes := newSignal()
+	resource := networkingv1.SchemeGroupVersion.WithResource("servicecidrs")
 	cidrs := client.NewCache[networkingv1.ServiceCIDR](cluster.api, resource, "", changes.raise, cluster.log)
 	t.start(cidrs.Run)
 	t.start(func(ctx context.Context) {

@@ -68,7 +68,8 @@ func claimsOf(pod *corev1.Pod, manager *pods.Manager, drivers *drivers) (claims 
 		}
 		claim := stats.Claim{Volume: v.Name, Name: name, Dir: manager.VolumeDir(pod.UID, v.Name)}
 		published := volume.CSIName(claim.Dir)
-		if claim.Whole = slices.Contains(drivers.sized.Uses(pod.UID), published); published != "" && !claim.Whole {
+		claim.Whole = slices.Contains(drivers.sized.Uses(pod.UID), published)
+		if published != "" && !claim.Whole {
 			claim.Usage = func(ctx context.Context) (*nodestats.FS, error) { return drivers.csi.Usage(ctx, pod.UID, published) }
 		}
 		claims = append(claims, claim)
@@ -89,10 +90,12 @@ func (h *health) awaitShutdown(ctx context.Context) { client.AwaitAll(ctx, h.shu
 
 // admit returns why the node refuses the pod now, or empty strings.
 func (h *health) admit(pod *corev1.Pod) (reason, message string) {
-	if reason, message = h.shutdown.Admit(pod); reason != "" {
+	reason, message = h.shutdown.Admit(pod)
+	if reason != "" {
 		return reason, message
 	}
-	if reason, message = h.eviction.Admit(pod); reason != "" {
+	reason, message = h.eviction.Admit(pod)
+	if reason != "" {
 		return reason, message
 	}
 	return h.traffic.proxy.Admit(pod)

@@ -22,7 +22,8 @@ func TestOnlyTheSliceOfTheAPITurnsKeptLogsOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kept := filepath.Join(t.TempDir(), "default_1")
 		testkit.Must(t, os.WriteFile(kept, nil, 0o600))
-		tasks, feed := newTasks(t.Context()), servicefeed.New()
+		tasks := newTasks(t.Context())
+		feed := servicefeed.New()
 		defer tasks.close()
 		keepLogs(tasks, logstore.Open(filepath.Dir(kept), nodepaths.Paths{}, slog.New(slog.DiscardHandler)), feed)
 		for _, name := range []string{"other", "kubernetes"} {

@@ -27,7 +27,8 @@ func (c *Config) wantedPaths() nodepaths.Paths {
 
 // openPaths settles the folders that drivers and log collectors know.
 func (c *Config) openPaths() (err error) {
-	wanted, dataDir := c.wantedPaths(), c.DataDir
+	wanted := c.wantedPaths()
+	dataDir := c.DataDir
 	for _, dir := range []*string{&wanted.Kubelet, &wanted.Logs, &dataDir} {
 		if *dir == "" {
 			continue

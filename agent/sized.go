@@ -52,7 +52,8 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 		return nil, err
 	}
 	s.records.Observe(s.Observe)
-	cluster.transfers.Images, s.mirror.Images = s.Manager, s.Manager
+	cluster.transfers.Images = s.Manager
+	s.mirror.Images = s.Manager
 	return s, nil
 }
 

@@ -64,7 +64,8 @@ func TestStopOrder(t *testing.T) {
 
 func TestOnChangeUpdatesAtOnceAndJoinsTheRestOfABurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		changes, begun := newSignal(), time.Now()
+		changes := newSignal()
+		begun := time.Now()
 		updates := make(chan time.Duration, 10)
 		go onChange(t.Context(), changes, 0, func() { updates <- time.Since(begun) })
 		for range 4 {
@@ -72,7 +73,9 @@ func TestOnChangeUpdatesAtOnceAndJoinsTheRestOfABurst(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(time.Second)
-		if first, second := <-updates, <-updates; first != 0 || second != settle || len(updates) > 0 {
+		first := <-updates
+		second := <-updates
+		if first != 0 || second != settle || len(updates) > 0 {
 			t.Errorf("updates after %s and %s, and %d more", first, second, len(updates))
 		}
 	})

@@ -65,7 +65,10 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 		return nil, err
 	}
 	t.afterStop(relay.CloseAndStore)
-	setSecrets := func(keys [][]byte) error { relay.SetSecrets(keys); return nil }
+	setSecrets := func(keys [][]byte) error {
+		relay.SetSecrets(keys)
+		return nil
+	}
 	return &traffic{podNet, policies, names, relay, newSyncMetrics()}, self.identity.UseGossipKeys(setSecrets)
 }
 

@@ -24,7 +24,8 @@ func parsePair[T any](flag, value string, parse func(string) (T, error)) (primar
 	if strings.Contains(second, ",") {
 		return primary, secondary, fmt.Errorf("%s %q: give at most one value for IPv4 and one for IPv6", flag, value)
 	}
-	if primary, err = parse(strings.TrimSpace(first)); err == nil && pair {
+	primary, err = parse(strings.TrimSpace(first))
+	if err == nil && pair {
 		secondary, err = parse(strings.TrimSpace(second))
 	}
 	if err != nil {
@@ -44,7 +45,8 @@ func (n *nodeFlags) addresses(flag, dataDir string, like netip.Addr) (primary, s
 		if !machineLacks(before) {
 			return before, secondary, nil
 		}
-		if primary = successor(before); !primary.IsValid() {
+		primary = successor(before)
+		if !primary.IsValid() {
 			err = ownAddress{Addr: before}.missing()
 		}
 		return primary, secondary, err
@@ -55,7 +57,8 @@ func (n *nodeFlags) addresses(flag, dataDir string, like netip.Addr) (primary, s
 			like = at.Addr()
 		}
 	}
-	if primary = defaultAddress(like); !primary.IsValid() {
+	primary = defaultAddress(like)
+	if !primary.IsValid() {
 		err = fmt.Errorf("there is no default route to take the node's address from: give it with %s", flag)
 	}
 	return primary, secondary, err
@@ -101,10 +104,13 @@ func setServerAddresses(cmd *cobra.Command, n *nodeFlags, c *server.Config) (err
 	if second.IsValid() {
 		return errors.New("--bind takes one address, in the family of the first range of --service-cidr")
 	}
-	pods, services := server.DefaultClusterCIDR, server.DefaultServiceCIDR
+	pods := server.DefaultClusterCIDR
+	services := server.DefaultServiceCIDR
 	if c.Bind.Is6() {
-		pods, services = server.DefaultClusterCIDRv6, server.DefaultServiceCIDRv6
+		pods = server.DefaultClusterCIDRv6
+		services = server.DefaultServiceCIDRv6
 	}
-	c.ClusterCIDR, c.ServiceCIDR = cmp.Or(c.ClusterCIDR, netip.MustParsePrefix(pods)), cmp.Or(c.ServiceCIDR, netip.MustParsePrefix(services))
+	c.ClusterCIDR = cmp.Or(c.ClusterCIDR, netip.MustParsePrefix(pods))
+	c.ServiceCIDR = cmp.Or(c.ServiceCIDR, netip.MustParsePrefix(services))
 	return nil
 }

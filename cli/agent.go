@@ -102,7 +102,8 @@ node takes no pods until its agent is started again. Where systemd's logind runs
 
 // addNodeHealthFlags adds what keeps the node from running out of anything, under the names of the kubelet's flags.
 func addNodeHealthFlags(cmd *cobra.Command, c *agent.Config) {
-	f, e := cmd.Flags(), &c.Eviction
+	f := cmd.Flags()
+	e := &c.Eviction
 	f.StringSliceVar(&c.SystemReserved, "system-reserved", node.DefaultReserved(), "resources that pods cannot request, kept for the system and holt itself")
 	f.StringSliceVar(&e.Hard, "eviction-hard", eviction.DefaultHard(), "pods are evicted at once when less than this is left")
 	f.StringSliceVar(&e.Soft, "eviction-soft", nil, "pods are evicted when less than this is left for the signal's grace period")

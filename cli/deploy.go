@@ -86,7 +86,8 @@ func (o deployOptions) run(cmd *cobra.Command) error {
 	if err := o.API.RequireLeader(cmd.Context()); err != nil {
 		return err
 	}
-	o.Namespace, o.Diagnose = cmp.Or(o.Namespace, "default"), fetchDiagnosis
+	o.Namespace = cmp.Or(o.Namespace, "default")
+	o.Diagnose = fetchDiagnosis
 	if cmd.Flags().Changed("kubeconfig") {
 		o.Kubeconfig = o.kubeconfig
 	}

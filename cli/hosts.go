@@ -48,7 +48,8 @@ func printHosts(out io.Writer, hosts []localcluster.Host) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	_, _ = fmt.Fprintln(w, "NAME\tROLE\tADDRESS\tPID\tSTATE\tLEADER")
 	for _, h := range hosts {
-		pid, leader := "-", ""
+		pid := "-"
+		leader := ""
 		if h.PID != 0 {
 			pid = fmt.Sprint(h.PID)
 		}

@@ -100,7 +100,8 @@ func addSettings(flags *pflag.FlagSet, settings map[string]any) {
 			return err
 		})
 		added := flags.Lookup(f.Name)
-		added.NoOptDefVal, added.Hidden = f.NoOptDefVal, f.Name != "join" && f.Name != "virtual-ip"
+		added.NoOptDefVal = f.NoOptDefVal
+		added.Hidden = f.Name != "join" && f.Name != "virtual-ip"
 	}
 	newServer().Flags().VisitAll(add)
 	newAgent().Flags().VisitAll(add)
@@ -126,9 +127,11 @@ func installToken(file string) (string, error) {
 func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bool) error {
 	var roles []string
 	for _, s := range services {
-		role, hint := newAgent(), "see holt agent --help"
+		role := newAgent()
+		hint := "see holt agent --help"
 		if s.Role == pki.RoleServer {
-			role, hint = newServer(), "the settings of its agent go into the file of --agent-config"
+			role = newServer()
+			hint = "the settings of its agent go into the file of --agent-config"
 			roles = append(roles, pki.RoleServer)
 		}
 		if s.RunsPods() {

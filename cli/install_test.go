@@ -19,7 +19,8 @@ func TestApplyTimeoutNeedsApply(t *testing.T) {
 }
 
 func TestInstallTakesTheFlagsOfServerAndAgent(t *testing.T) {
-	flags, got := pflag.NewFlagSet("", pflag.ContinueOnError), map[string]any{}
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	got := map[string]any{}
 	addSettings(flags, got)
 	if err := flags.Parse(strings.Fields("--agent=false --wireguard --tls-san a --tls-san b --port 1 --port 2")); err != nil {
 		t.Fatal(err)

@@ -137,7 +137,8 @@ func (a *localAgent) supervise(ctx context.Context, notify *fdstore.Relay) {
 	runtime.LockOSThread() // the kernel sends Pdeathsig when the thread ends that started the child
 	defer runtime.UnlockOSThread()
 	for {
-		if err := a.runOnce(ctx, notify); ctx.Err() == nil {
+		err := a.runOnce(ctx, notify)
+		if ctx.Err() == nil {
 			a.server.Log.Error("the agent has ended; it is started again", "error", err)
 		}
 		select {
@@ -154,7 +155,9 @@ func (a *localAgent) runOnce(ctx context.Context, notify *fdstore.Relay) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, self, a.args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(a.token), os.Stdout, os.Stderr
+	cmd.Stdin = strings.NewReader(a.token)
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.Env = append(os.Environ(), a.server.Upgrades.ChildEnv())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
@@ -200,6 +203,7 @@ func (a *localAgent) ensureToken(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("making a join token for the agent: %w", err)
 	}
-	a.token, a.tokenMade = token.String(), time.Now()
+	a.token = token.String()
+	a.tokenMade = time.Now()
 	return nil
 }

@@ -54,7 +54,8 @@ func (p *logPrinter) print(line logs.Line, prefix bool) {
 		fmt.Fprint(p.out, line.Time.UTC().Format("2006-01-02T15:04:05.000000000Z "))
 	}
 	fmt.Fprint(p.out, terminal.Plain(strings.TrimSuffix(line.Text, "\r")))
-	if p.previous = line; !line.Partial {
+	p.previous = line
+	if !line.Partial {
 		fmt.Fprintln(p.out)
 	}
 }

@@ -71,9 +71,14 @@ func printMembers(out io.Writer, l membership.MemberList) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	_, _ = fmt.Fprintln(w, "NAME\tADDRESS\tROLE\tALIVE\tLAST\tLAG\tSTATE")
 	for _, m := range l.Members {
-		alive, last, lag, state := "no", "-", "-", "-"
+		alive := "no"
+		last := "-"
+		lag := "-"
+		state := "-"
 		if m.Alive {
-			alive, last, lag = "yes", fmt.Sprint(m.LastIndex), fmt.Sprint(m.Lag)
+			alive = "yes"
+			last = fmt.Sprint(m.LastIndex)
+			lag = fmt.Sprint(m.Lag)
 			state = fmt.Sprintf("%d %s", m.Revision, m.Digest)
 		}
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Name, m.Address, m.Role, alive, last, lag, state)

@@ -118,7 +118,8 @@ func text(value any) (string, error) {
 
 // resolve fills in what was left out: name and token.
 func (n *nodeFlags) resolve() (name, token string, err error) {
-	if name = n.name; name == "" {
+	name = n.name
+	if name == "" {
 		if name, err = os.Hostname(); err != nil {
 			return "", "", fmt.Errorf("--name: %w", err)
 		}

@@ -19,8 +19,10 @@ func certifiedFolder(t *testing.T, address netip.Addr) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, id := t.TempDir(), pki.Identity{AuthorityPEM: authority.CertPEM}
-	if id.Pair, err = authority.Issue(pki.Subject{User: "system:node:a", IPs: []net.IP{address.AsSlice()}}, time.Now()); err == nil {
+	dir := t.TempDir()
+	id := pki.Identity{AuthorityPEM: authority.CertPEM}
+	id.Pair, err = authority.Issue(pki.Subject{User: "system:node:a", IPs: []net.IP{address.AsSlice()}}, time.Now())
+	if err == nil {
 		err = id.Save(filepath.Join(dir, identityDir))
 	}
 	if err != nil {
@@ -30,8 +32,14 @@ func certifiedFolder(t *testing.T, address netip.Addr) string {
 }
 
 func TestAMachineMovesOnlyToALastingAddressOfItsUplink(t *testing.T) {
-	const ipv4, ipv6 = "10.1.0.5", "fd00:1::5"
-	const via4, via6 = "; ip route add default via 10.2.0.1 dev up0 onlink", "; ip route add default via fe80::1 dev up0"
+	const (
+		ipv4 = "10.1.0.5"
+		ipv6 = "fd00:1::5"
+	)
+	const (
+		via4 = "; ip route add default via 10.2.0.1 dev up0 onlink"
+		via6 = "; ip route add default via fe80::1 dev up0"
+	)
 	for name, test := range map[string]struct{ before, script, want string }{
 		"a new lease":           {ipv4, "ip address add 10.2.0.5/24 dev up0 valid_lft 600 preferred_lft 600" + via4, "10.2.0.5"},
 		"a second address":      {ipv4, "ip address add 10.2.0.5/24 dev up0; ip address add 10.1.0.5/24 dev up0" + via4, ipv4},
@@ -46,7 +54,8 @@ func TestAMachineMovesOnlyToALastingAddressOfItsUplink(t *testing.T) {
 		"duplicate detection":   {ipv6, "ip address add fd00:2::5/64 dev up0 nodad; ip address add fd00:1::5/64 dev up0" + via6, ipv6},
 	} {
 		t.Run(name, func(t *testing.T) {
-			machine, dir := nstest.New(t), certifiedFolder(t, netip.MustParseAddr(test.before))
+			machine := nstest.New(t)
+			dir := certifiedFolder(t, netip.MustParseAddr(test.before))
 			machine.Shell(t, "ip link add up0 up type veth peer name other; ip link set other up; "+test.script)
 			var got netip.Addr
 			err := machine.Do(func() (err error) {

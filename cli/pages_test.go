@@ -19,7 +19,8 @@ var lookalikes = map[string]string{
 }
 
 func TestPagesNameRealCommands(t *testing.T) {
-	repository, pages := os.DirFS(".."), 0
+	repository := os.DirFS("..")
+	pages := 0
 	err := fs.WalkDir(repository, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -64,7 +65,9 @@ func unknownCommands(page string) []string {
 	root := newRoot()
 	root.InitDefaultCompletionCmd()
 	for _, match := range codeInPage.FindAllStringSubmatch(page, -1) {
-		language, block, span := match[1], match[2], match[3]
+		language := match[1]
+		block := match[2]
+		span := match[3]
 		code := strings.ReplaceAll(span, "\n", " ")
 		if lookalikes[code] != "" {
 			continue

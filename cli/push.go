@@ -45,7 +45,8 @@ The command prints the name for a pod: holt.local/NAMESPACE/NAME:TAG@DIGEST. Onl
 }
 
 func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
-	ctx, stderr := cmd.Context(), cmd.ErrOrStderr()
+	ctx := cmd.Context()
+	stderr := cmd.ErrOrStderr()
 	source, err := o.source(ctx, from)
 	if err != nil {
 		return err
@@ -76,7 +77,8 @@ func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 		return err
 	}
 	defer img.Close()
-	if name = cmp.Or(name, push.ShortName(img.Name())); name == "" {
+	name = cmp.Or(name, push.ShortName(img.Name()))
+	if name == "" {
 		return errors.New("the image has no name: give NAME[:TAG] after the source")
 	}
 	to, err := push.Target(name, o.namespace, contextNamespace)

@@ -28,7 +28,9 @@ func TestReleasedCommandsStay(t *testing.T) {
 			continue
 		}
 		words := append(strings.Fields(flag), "", "") // a flag for an address has no type name
-		name, kind, shorthand := words[0], words[1], words[2]
+		name := words[0]
+		kind := words[1]
+		shorthand := words[2]
 		if f := cmd.Flag(name); f == nil || f.Value.Type() != kind || shorthand != "" && f.Shorthand != shorthand {
 			t.Errorf("holt %s --%s is gone or has changed", command, flag)
 		}

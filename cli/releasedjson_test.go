@@ -45,7 +45,8 @@ func TestReleasedJSONKeysStay(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(data)) {
-		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "#") && !keys[line] {
+		line = strings.TrimSpace(line)
+		if !strings.HasPrefix(line, "#") && !keys[line] {
 			t.Errorf("holt %s is gone from -o json, or has another type", line)
 		}
 	}

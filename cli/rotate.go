@@ -26,7 +26,8 @@ For the keys that encrypt the servers' disks, use holt keys rotate.`,
 		ValidArgs: append([]string{"all"}, rotation.Keys...),
 		Args:      cobra.OnlyValidArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if o.Keys = slices.Compact(slices.Sorted(slices.Values(args))); slices.Contains(args, "all") {
+			o.Keys = slices.Compact(slices.Sorted(slices.Values(args)))
+			if slices.Contains(args, "all") {
 				o.Keys = rotation.Keys
 			}
 			first := append(filepath.SplitList(o.Kubeconfig), "")[0]

@@ -45,7 +45,9 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 				return err
 			}
 			c.Join, c.GossipPort, c.Log, c.Ready = n.join, n.gossipPort, n.logger(cmd), n.markReady
-			c.Version, c.NoSites, c.NoHistory = version, !sites, !history
+			c.Version = version
+			c.NoSites = !sites
+			c.NoHistory = !history
 			if err := balancers.apply(&c); err != nil {
 				return err
 			}
@@ -110,7 +112,8 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 // addImages adds the flags of pushed images.
 func addImages(cmd *cobra.Command, c *server.Config) {
 	f := cmd.Flags()
-	c.ImageQuota, c.ImageReserve = server.DefaultImageQuota, server.DefaultImageReserve
+	c.ImageQuota = server.DefaultImageQuota
+	c.ImageReserve = server.DefaultImageReserve
 	f.Var((*sizeFlag)(&c.ImageQuota), "image-quota", "disk space that pushed images may take on this server; 0 refuses pushes")
 	f.Var((*sizeFlag)(&c.ImageReserve), "image-reserve", "disk space that pushed images leave free for the cluster's state")
 	f.BoolVar(&c.SnapshotS3Images, "snapshot-s3-images", false, "copy the pushed images to --snapshot-s3 too, unencrypted; the same on all servers")

@@ -74,7 +74,9 @@ interruption. If the disk of a server has survived, holt server recover loses le
 }
 
 func printRestored(out io.Writer, c server.Config, done server.Restored) error {
-	address, flags, agents := netip.AddrPortFrom(c.Bind, c.Port).String(), "", ""
+	address := netip.AddrPortFrom(c.Bind, c.Port).String()
+	flags := ""
+	agents := ""
 	if c.Keyring != "" {
 		flags = " --keyring " + c.Keyring
 	}

@@ -226,7 +226,8 @@ to the server over TLS; the ring itself is not sent. If all servers are gone, se
 					a, err = backupClient(c, bar, "restore").Restore(cmd.Context(), path, ring)
 					return err
 				})
-				if bar.End(); err != nil {
+				bar.End()
+				if err != nil {
 					return err
 				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "restored %d objects of revision %d, kept %d; the cluster's revision was %d and is %d\n",

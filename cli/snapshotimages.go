@@ -56,7 +56,8 @@ func copyImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder st
 		return err
 	}
 	r, err := transfer(copier, cmd.Context())
-	if bar.End(); err != nil {
+	bar.End()
+	if err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds all %d pushed images; %d files with %s were copied\n", target, r.Manifests, r.Blobs, megabytes(r.Bytes))

@@ -95,14 +95,20 @@ func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace
 	case "pod":
 		var e scheduler.Explanation
 		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: api.PathWhy + object}, &e)
-		if d.State, d.Placement, d.Checked = e.Status, &e, []string{"the scheduler's filters"}; e.Nearest != "" {
+		d.State = e.Status
+		d.Placement = &e
+		d.Checked = []string{"the scheduler's filters"}
+		if e.Nearest != "" {
 			d.Add(diagnosis.Finding{Severity: diagnosis.Error, Cause: "Node " + e.Nearest + " misses the least.", Next: strings.Join(e.Help, " ")})
 		}
 	case "ingress":
 		var e ingress.Explanation
 		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: api.PathWhyIngress + object}, &e)
-		d.State, d.Checked = fmt.Sprintf("served at %d addresses", len(e.Addresses)), []string{"routes", "endpoints", "certificates"}
-		d.Hosts, d.Addresses, d.Port = e.Hosts, e.Addresses, e.Port
+		d.State = fmt.Sprintf("served at %d addresses", len(e.Addresses))
+		d.Checked = []string{"routes", "endpoints", "certificates"}
+		d.Hosts = e.Hosts
+		d.Addresses = e.Addresses
+		d.Port = e.Port
 		for _, f := range e.Findings {
 			cause, next := f.Split()
 			d.Add(diagnosis.Finding{Severity: diagnosis.Error, Cause: cause, Next: next})

@@ -25,7 +25,8 @@ type siteProber struct {
 }
 
 func (p siteProber) probe(ctx context.Context, d *diagnosis.Diagnosis) {
-	hosts, addresses := d.Hosts[:min(len(d.Hosts), maxProbes)], d.Addresses[:min(len(d.Addresses), maxProbes)]
+	hosts := d.Hosts[:min(len(d.Hosts), maxProbes)]
+	addresses := d.Addresses[:min(len(d.Addresses), maxProbes)]
 	results := make([]diagnosis.Finding, len(hosts)+len(addresses))
 	var wg sync.WaitGroup
 	for i, host := range hosts {

@@ -85,7 +85,8 @@ func read(name string) []byte {
 
 func pack(name string) packed {
 	var out bytes.Buffer
-	content, zipper := read(name), gzip.NewWriter(&out)
+	content := read(name)
+	zipper := gzip.NewWriter(&out)
 	_, _ = zipper.Write(content) // a Buffer does not fail
 	_ = zipper.Close()
 	return packed{out.Bytes(), fmt.Sprintf("%.8x", sha256.Sum256(content))}

@@ -16,7 +16,8 @@ import (
 )
 
 func ask(method, path, header, value string) *httptest.ResponseRecorder {
-	w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, nil)
+	w := httptest.NewRecorder()
+	r := httptest.NewRequest(method, path, nil)
 	r.Header.Set(header, value)
 	console.Page().ServeHTTP(w, r)
 	return w
@@ -47,10 +48,12 @@ func TestEveryViewGetsThePage(t *testing.T) {
 // The test in the browser shows that the first load leaves these two bundles out.
 func TestThePageIsLight(t *testing.T) {
 	files, err := filepath.Glob("dist/*.*")
-	first, all := 0, 0
+	first := 0
+	all := 0
 	for _, file := range files {
 		size := ask(http.MethodGet, "/assets/"+filepath.Base(file), "Accept-Encoding", "gzip").Body.Len()
-		if all += size; file != "dist/xterm.js" && file != "dist/codemirror.js" {
+		all += size
+		if file != "dist/xterm.js" && file != "dist/codemirror.js" {
 			first += size
 		}
 	}

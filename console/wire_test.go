@@ -101,7 +101,8 @@ func (g generator) declare(t reflect.Type) string {
 			text += fmt.Sprintf("  %s: %s;\n", key, g.typeOf(field.Type))
 		}
 	}
-	if text += "}\n"; cmp.Or(g.interfaces[name], text) != text {
+	text += "}\n"
+	if cmp.Or(g.interfaces[name], text) != text {
 		g.t.Errorf("two types have the name %s: add %s to renamed", name, t)
 	}
 	g.interfaces[name] = text

@@ -102,14 +102,16 @@ func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
 			return nil
 		}))
 	}
-	secrets, unaccepted := corev1.SchemeGroupVersion.WithResource("secrets"), s.ca.Settings()
+	secrets := corev1.SchemeGroupVersion.WithResource("secrets")
+	unaccepted := s.ca.Settings()
 	delete(unaccepted.Data, "accept-terms")
 	if err := c.API.Create(t.Context(), secrets, unaccepted); err == nil || !strings.Contains(err.Error(), "accept-terms") {
 		t.Fatalf("settings without the terms: %v", err)
 	}
 	requests := 0
 	s.ca.Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
-		if requests++; requests%50 == 0 {
+		requests++
+		if requests%50 == 0 {
 			acmetest.Problem(w, http.StatusInternalServerError, "serverInternal")
 		}
 		return requests%50 == 0
@@ -139,7 +141,8 @@ func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
 	after, err := c.AwaitSameState(within(t, bound))
 	testkit.Must(t, err)
 	// A leader may die between the CA's answer and its own write. That loses one order, and no certificate.
-	got, elections := s.ca.Counts(), int(after.Term-before.Term)
+	got := s.ca.Counts()
+	elections := int(after.Term - before.Term)
 	t.Logf("after %d elections the CA has seen %+v", elections, got)
 	if got.Accounts != 1 || got.Certificates != acmeHosts || got.Orders > acmeHosts+got.InvalidOrders+elections || got.BadNonces == 0 {
 		t.Error("want one account, one certificate for each host, no needless order, and refused nonces")
@@ -180,7 +183,8 @@ func (s *acmeScenario) renewalUnderLoad(t *testing.T) {
 				defer done()
 				for range time.Tick(10 * time.Millisecond) {
 					id, err := servedCertificate(ctx, conns, agent, host)
-					switch sent.Add(1); {
+					sent.Add(1)
+					switch {
 					case ctx.Err() != nil:
 						return
 					case err != nil || keepAlive && id != first:
@@ -251,7 +255,8 @@ func (s *acmeScenario) console(t *testing.T) {
 // status ends with one server, which is not the server of the current context.
 func (s *acmeScenario) status(t *testing.T) {
 	text := holt(t, "status", "--all", "--kubeconfig", s.c.Local.Kubeconfig())
-	if t.Log("\n" + text); !strings.Contains(text, "*.wild.test needs the DNS-01 challenge") {
+	t.Log("\n" + text)
+	if !strings.Contains(text, "*.wild.test needs the DNS-01 challenge") {
 		t.Error("the wildcard is not reported")
 	}
 	_, err := s.c.AwaitSameState(within(t, bound))
@@ -262,7 +267,8 @@ func (s *acmeScenario) status(t *testing.T) {
 	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the loss of the majority is reported", func(context.Context) error {
 		var r overview.Report
 		testkit.Must(t, json.Unmarshal([]byte(holt(t, "status", "-o", "json", "--kubeconfig", s.c.Local.Kubeconfig())), &r))
-		if text = r.Text(false); !strings.HasPrefix(text, "ERROR    cluster: no leader: 1 of 3 voters") || r.Certificates.Healthy != acmeHosts+3 {
+		text = r.Text(false)
+		if !strings.HasPrefix(text, "ERROR    cluster: no leader: 1 of 3 voters") || r.Certificates.Healthy != acmeHosts+3 {
 			return errors.New(text)
 		}
 		return nil

@@ -119,7 +119,8 @@ func (l *leases) carry(name string) {
 	h.Address = elsewhere(h.Address)
 	mustRun(l.t, "ip", "-n", h.NetNS, "address", "flush", "dev", "eth0", "scope", "global")
 	mustRun(l.t, "ip", "-n", h.NetNS, "neighbor", "replace", gatewayOf(h.Address), "lladdr", "02:00:00:00:00:01", "dev", "eth0")
-	l.hosts[name], l.carried = h, true
+	l.hosts[name] = h
+	l.carried = true
 }
 
 // renumberRunning changes the address under a process that has no flag for it, and waits until the process has ended.
@@ -158,7 +159,8 @@ func (l *leases) start(name, join string) {
 			if at := slices.Index(command, "--virtual-ip"); at >= 0 && l.carried {
 				command[at+1] = elsewhere(command[at+1].(string))
 			}
-			h["address"], h["command"] = l.hosts[name].Address, command
+			h["address"] = l.hosts[name].Address
+			h["command"] = command
 		}
 	}
 	if l.carried {
@@ -216,7 +218,8 @@ func TestSoleServerAndAgentChangeAddresses(t *testing.T) {
 	l.start("agent-1", "")
 	l.checkWhole()
 
-	copied, before := t.TempDir(), l.hosts["agent-1"]
+	copied := t.TempDir()
+	before := l.hosts["agent-1"]
 	mustRun(t, "cp", "-a", l.c.Local.DataDir("agent-1")+"/tls", l.c.Local.DataDir("agent-1")+"/cluster.json", copied)
 	l.renumberRunning("agent-1")
 	l.start("agent-1", "")

@@ -38,7 +38,11 @@ spec: {storageClassName: "", volumeName: data, accessModes: [ReadWriteOnce], res
 // the agent is killed. On the second node, the driver hangs and then answers garbage.
 func TestCSIVolumeMovesThroughFaults(t *testing.T) {
 	sideBySide(t, medium)
-	const from, to, text = "agent-1", "agent-2", "written on the first node"
+	const (
+		from = "agent-1"
+		to   = "agent-2"
+		text = "written on the first node"
+	)
 	c, driver := clusterWithVolume(t)
 	createPod(t, c, "writer", from, "write", "/data/file", text)
 	awaitPod(t, c, "writer")
@@ -92,7 +96,8 @@ func TestCSIVolumeMovesThroughFaults(t *testing.T) {
 
 // clusterWithVolume starts a cluster with the test driver and the claim data.
 func clusterWithVolume(t *testing.T) (*harness.Cluster, csidriver.Driver) {
-	with, options := programs, csidriver.Options{Program: filepath.Join(filepath.Dir(programs.Images), "csi")}
+	with := programs
+	options := csidriver.Options{Program: filepath.Join(filepath.Dir(programs.Images), "csi")}
 	with.Images = t.TempDir()
 	testkit.Must(t, os.CopyFS(with.Images, os.DirFS(programs.Images)))
 	testkit.Must(t, options.Pack(with.Images))

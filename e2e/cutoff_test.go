@@ -19,13 +19,15 @@ import (
 func TestAnAgentLeavesACutOffServer(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1})
-	n, servers := networkNode{c, c.Agents()[0]}, c.Servers()
+	n := networkNode{c, c.Agents()[0]}
+	servers := c.Servers()
 	testkit.Must(t, c.NewNamespace(within(t, bound), "net"))
 	n.apply(t, familyPods, n.host.Name, n.host.Name)
 	_, err := c.AwaitPods(within(t, bound), "net", "app=web", 1, nil)
 	testkit.Must(t, err)
 	for i, cut := range servers {
-		next, last := servers[(i+1)%3], servers[(i+2)%3]
+		next := servers[(i+1)%3]
+		last := servers[(i+2)%3]
 		others := []netip.Addr{netip.MustParseAddr(next.Address), netip.MustParseAddr(last.Address)}
 		testkit.Must(t, harness.Drop(cut.NetNS, others, harness.Incoming, harness.Outgoing))
 		service := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "net", Name: cut.Name}, Spec: corev1.ServiceSpec{

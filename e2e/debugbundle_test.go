@@ -59,7 +59,8 @@ panic: $panic
 
 // checkConfiguration plants secrets in a valid configuration, and in a registries file whose error quotes them.
 func (p plantedSecrets) checkConfiguration(h hostShell, c *harness.Cluster) {
-	file, registries := filepath.Join(filepath.Dir(c.Local.DataDir(h.host.Name)), "agent.json"), h.t.TempDir()+"/registries.yaml"
+	file := filepath.Join(filepath.Dir(c.Local.DataDir(h.host.Name)), "agent.json")
+	registries := h.t.TempDir() + "/registries.yaml"
 	original, err := os.ReadFile(file)
 	testkit.Must(h.t, err)
 	planted := os.Expand(`{"token": "$token", "runtime": "a=/$runtime", "wireguard-endpoint": "u:$endpoint@a", "registries": "`+registries+`",`, p.plant)

@@ -69,7 +69,8 @@ func TestDeployGuestbook(t *testing.T) {
 	testkit.Must(t, err)
 	testkit.Must(t, resp.Body.Close())
 	first := lives()
-	if deploy("sent 0 of", "0 would start"); !slices.Equal(first, lives()) {
+	deploy("sent 0 of", "0 would start")
+	if !slices.Equal(first, lives()) {
 		t.Errorf("an unchanged deploy has replaced %v by %v", first, lives())
 	}
 
@@ -96,7 +97,8 @@ func TestDeployGuestbook(t *testing.T) {
 func guestbookCluster(t *testing.T) (*harness.Cluster, *http.Client) {
 	postgres, err := debianimage.Postgres()
 	testkit.Must(t, err)
-	postgres.Name, postgres.Uncompressed = "docker.io/library/postgres:17", true
+	postgres.Name = "docker.io/library/postgres:17"
+	postgres.Uncompressed = true
 	postgres.Config.Entrypoint = []string{"/bin/sh", "-c", postgresEntrypoint}
 	own := programs
 	own.Images = t.TempDir()
@@ -139,8 +141,10 @@ func newGuestbook(t *testing.T, c *harness.Cluster) guestbook {
 
 func (g guestbook) run(program string, args ...string) string {
 	g.t.Helper()
-	cmd, began := exec.CommandContext(within(g.t, 5*bound), program, args...), time.Now()
-	cmd.Dir, cmd.Env = g.dir, g.env
+	cmd := exec.CommandContext(within(g.t, 5*bound), program, args...)
+	began := time.Now()
+	cmd.Dir = g.dir
+	cmd.Env = g.env
 	out, err := cmd.CombinedOutput()
 	g.t.Logf("%s took %s:\n%s", cmd, time.Since(began).Round(100*time.Millisecond), out)
 	testkit.Must(g.t, err)

@@ -112,7 +112,10 @@ func TestSampleDevicePlugin(t *testing.T) {
 	testkit.Gate(t, "e2e-devices")
 	sample := os.Getenv("HOLT_SAMPLE_DEVICE_PLUGIN")
 	sideBySide(t, long)
-	t.Cleanup(func() { _, _ = os.Remove("/tmp/Dev-1"), os.Remove("/tmp/Dev-2") }) // the sources of the plug-in's mounts
+	t.Cleanup(func() {
+		_ = os.Remove("/tmp/Dev-1")
+		_ = os.Remove("/tmp/Dev-2")
+	}) // the sources of the plug-in's mounts
 	n := sampleNode{newDeviceNode(t, ociarchive.Layer{"/sample": {Source: sample, Mode: 0o755}, "/busybox": {Source: "/bin/busybox", Mode: 0o755}})}
 	n.install()
 	n.run("first", "Always", "0")

@@ -130,7 +130,10 @@ func hungFollower(t *testing.T, room *diskRoom) {
 
 // slowDisk lets the leader's disk do few writes in a second: nothing changes hands, and its speed comes back.
 func slowDisk(t *testing.T, room *diskRoom) {
-	const namespace, writes = "slow", 100
+	const (
+		namespace = "slow"
+		writes    = 100
+	)
 	testkit.Must(t, room.NewNamespace(within(t, bound), namespace))
 	leader := room.leader(t)
 	disk := room.disks[leader]

@@ -101,15 +101,18 @@ func testFamilies(t *testing.T, c *harness.Cluster, families ...corev1.IPFamily)
 	}
 	testkit.Must(t, c.NewNamespace(within(t, bound), "net"))
 	n.apply(t, familyPods, n.host.Name, c.Servers()[0].Name)
-	client, web := status("client"), status("web")
+	client := status("client")
+	web := status("web")
 	inClient := func(want string, args ...string) {
 		t.Helper()
 		n.awaitOutput(t, want, append([]string{"exec", "-n", "net", "client", "--", "toolbox"}, args...)...)
 	}
 	var podIPs, hostIPs []string
 	for i, family := range families {
-		name, own := strings.ToLower(string(family)), client.PodIPs[i].IP
-		podIPs, hostIPs = append(podIPs, own), append(hostIPs, client.HostIPs[i].IP)
+		name := strings.ToLower(string(family))
+		own := client.PodIPs[i].IP
+		podIPs = append(podIPs, own)
+		hostIPs = append(hostIPs, client.HostIPs[i].IP)
 		if dualstack.Family(netip.MustParseAddr(own)) != family {
 			t.Fatalf("address %d of the pod is %s, want %s", i, own, family)
 		}

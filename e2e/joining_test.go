@@ -131,7 +131,8 @@ func TestTokens(t *testing.T) {
 	c := sharedCluster(t)
 	unchanged(t, c)
 	s := newStranger(t, c)
-	forServers, forAgents := token(t, c, localcluster.RoleServer), token(t, c, localcluster.RoleAgent)
+	forServers := token(t, c, localcluster.RoleServer)
+	forAgents := token(t, c, localcluster.RoleAgent)
 
 	s.refusedAgent(t, s.agent("nonsense"), "token")
 	refused(t, s.server("nonsense"), "token")
@@ -187,7 +188,8 @@ func runUntilItServes(t *testing.T, s stranger, args []string) {
 	t.Helper()
 	var out bytes.Buffer
 	cmd := exec.CommandContext(within(t, bound), programs.Holt, args...)
-	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	testkit.Must(t, cmd.Start())
 	err := harness.Await(within(t, bound), "the server serves", func(context.Context) error {
 		conn, err := net.DialTimeout("tcp", net.JoinHostPort(s.address, "6443"), time.Second)
@@ -269,7 +271,8 @@ func TestNotRoot(t *testing.T) {
 		{"agent", "--node-ip", "127.0.0.1", "--join", "https://127.0.0.1", "--data-dir", dir + "/agent", "--run-dir", dir + "/run"},
 	} {
 		cmd := exec.CommandContext(within(t, bound), "/proc/self/fd/3", args...)
-		cmd.Dir, cmd.ExtraFiles = "/", []*os.File{holt}
+		cmd.Dir = "/"
+		cmd.ExtraFiles = []*os.File{holt}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 		out, err := cmd.CombinedOutput()
 		checkRefused(t, args, out, err, []string{"root"})

@@ -64,7 +64,9 @@ const newLocalPathVolume = `{"spec": {"template": {"spec": {"volumes": [{"name":
 func TestMovingFromK3s(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Combined: true})
-	page, storage, node := openPage(t, c, "start/k3s.md"), t.TempDir(), c.Servers()[0]
+	page := openPage(t, c, "start/k3s.md")
+	storage := t.TempDir()
+	node := c.Servers()[0]
 	testkit.Must(t, os.Chmod(storage, 0o755))
 	testkit.Must(t, os.WriteFile(filepath.Join(storage, "stock"), []byte("seven otters"), 0o644))
 	testkit.Must(t, os.WriteFile(filepath.Join(page.dir, "old.yaml"), fmt.Appendf(nil, k3sShop, storage, node.Name), 0o600))

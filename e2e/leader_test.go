@@ -23,7 +23,10 @@ const (
 func TestLossOfTheLeader(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, usual)
-	const namespace, selector = "leader", "app=whoami"
+	const (
+		namespace = "leader"
+		selector  = "app=whoami"
+	)
 	port := whoamiIn(t, c, namespace, 3)
 	pods, err := c.AwaitPods(within(t, bound), namespace, selector, 3, nil)
 	testkit.Must(t, err)

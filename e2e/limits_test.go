@@ -59,7 +59,10 @@ func limitCases() []limitCase {
 			return collection, "metadata: {generateName: x-}, spec: {" + strings.Replace(body, "LIST", list, 1) + "}"
 		}
 	}
-	const selecting, policies = "selector: {app: own}, ", "networking.k8s.io/networkpolicies"
+	const (
+		selecting = "selector: {app: own}, "
+		policies  = "networking.k8s.io/networkpolicies"
+	)
 	const balancer = selecting + "type: LoadBalancer, allocateLoadBalancerNodePorts: false, "
 	return []limitCase{
 		{"policy-terms", 500, 124, listed(policies, "ingress: LIST", "from: [{podSelector: {matchLabels: {a@: b#}}}]")},
@@ -105,7 +108,8 @@ type tenant struct {
 func (u tenant) create(namespace, collection, body string) error {
 	api := "/api/v1"
 	if group, resource, ok := strings.Cut(collection, "/"); ok {
-		api, collection = "/apis/"+group+"/v1", resource
+		api = "/apis/" + group + "/v1"
+		collection = resource
 	}
 	data, err := yaml.YAMLToJSON([]byte("{" + body + "}"))
 	testkit.Must(u, err)
@@ -189,7 +193,8 @@ func TestANamespaceHarmsOnlyItself(t *testing.T) {
 		t.Logf("a bystander beside %s serves after %s", name, time.Since(began).Round(time.Millisecond))
 	}
 	for _, lc := range limitCases() {
-		if u.reach(lc, full.MatchString(lc.limit)); full.MatchString(lc.limit) {
+		u.reach(lc, full.MatchString(lc.limit))
+		if full.MatchString(lc.limit) {
 			bystander(lc.limit)
 		}
 	}

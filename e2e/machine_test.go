@@ -26,7 +26,8 @@ func (h hostShell) run(script string) (string, error) {
 	cmd := exec.CommandContext(within(h.t, 4*bound), "sh", "-ec", script)
 	cmd.Env = append(os.Environ(), "KUBECONFIG=", "PATH="+filepath.Dir(programs.Holt)+":"+os.Getenv("PATH"))
 	var out strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	testkit.Must(h.t, harness.InNetNS("/run/netns/"+h.host.NetNS, cmd.Start))
 	err := cmd.Wait()
 	return out.String(), err
@@ -63,7 +64,8 @@ func (h hostShell) checkNothingLeft(c *harness.Cluster) {
 	if regexp.MustCompile(`holt|proto 72|(lookup|table) 7200`).MatchString(network) {
 		h.t.Errorf("left in the network of %s:\n%s", h.host.Name, network)
 	}
-	dir, group := filepath.Dir(c.Local.DataDir(h.host.Name)), "/holt/"+c.Local.Name()+"/"+h.host.Name+"/pods"
+	dir := filepath.Dir(c.Local.DataDir(h.host.Name))
+	group := "/holt/" + c.Local.Name() + "/" + h.host.Name + "/pods"
 	for _, pattern := range []string{dir + "/*data/*", dir + "/run/*", "/sys/fs/cgroup" + group, "/sys/fs/cgroup/*" + group} {
 		if left, _ := filepath.Glob(pattern); len(left) > 0 {
 			h.t.Errorf("left: %v; cli/reset/folders.go lists the files that go", left)
@@ -88,8 +90,11 @@ func applyTemplate(t *testing.T, c *harness.Cluster, name string, value func(str
 func TestMachineCommands(t *testing.T) {
 	sideBySide(t, long)
 	c := ownCluster(t, harness.Size{Servers: 3, Agents: 1, Combined: true})
-	one, two, three := hostShell{t, c.Servers()[0]}, hostShell{t, c.Servers()[1]}, hostShell{t, c.Servers()[2]}
-	worker, hostPath := hostShell{t, c.Agents()[0]}, t.TempDir()
+	one := hostShell{t, c.Servers()[0]}
+	two := hostShell{t, c.Servers()[1]}
+	three := hostShell{t, c.Servers()[2]}
+	worker := hostShell{t, c.Agents()[0]}
+	hostPath := t.TempDir()
 	testkit.Must(t, os.WriteFile(hostPath+"/precious", nil, 0o600))
 	applyTemplate(t, c, "machine/volumes.yaml", func(string) string { return hostPath })
 	secrets := plantSecrets(t, c)

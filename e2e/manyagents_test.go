@@ -51,7 +51,8 @@ func TestManyAgents(t *testing.T) {
 	}
 	length, err := time.ParseDuration(cmp.Or(os.Getenv(agentsForEnv), "10m"))
 	testkit.Must(t, err)
-	size, patience := harness.Size{Servers: 3, Agents: agents}, bound+time.Duration(agents)*5*time.Second
+	size := harness.Size{Servers: 3, Agents: agents}
+	patience := bound + time.Duration(agents)*5*time.Second
 	testkit.Must(t, kernel.CheckNeighbours((size.Servers+agents)*(size.Servers+agents)))
 	began := time.Now()
 	size.Timeout = patience

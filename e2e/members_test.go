@@ -60,10 +60,14 @@ func background(t *testing.T, args []string) (ended <-chan error, out *strings.B
 	t.Helper()
 	out = &strings.Builder{}
 	cmd := exec.CommandContext(t.Context(), programs.Holt, args...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	testkit.Must(t, cmd.Start())
 	done := make(chan error, 1)
-	go func() { done <- cmd.Wait(); close(done) }()
+	go func() {
+		done <- cmd.Wait()
+		close(done)
+	}()
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // it may have ended
 		for range done {       //nolint:revive // until it has

@@ -141,7 +141,9 @@ func seriesOfAlerts(t *testing.T) (all []string) {
 				t.Errorf("alerts_test.yaml does not let %s fire", rule.Alert)
 			}
 			for _, m := range series.FindAllStringSubmatch(rule.Expr, -1) {
-				switch name, rest := m[1], m[2]; {
+				name := m[1]
+				rest := m[2]
+				switch {
 				case rest == "(" || name == "secret_name" || name == "group_left":
 				case strings.Contains(rest, "~"): // it selects faults
 					all = append(all, name)

@@ -128,7 +128,8 @@ func (n networkNode) awaitOutput(t *testing.T, want string, args ...string) {
 func (n networkNode) awaitRules(t *testing.T, want string) (rules string) {
 	t.Helper()
 	testkit.Must(t, harness.Await(within(t, bound), "the node's rules have "+want, func(context.Context) error {
-		if rules = n.shell(t, "nft list table inet holt || true"); !strings.Contains(rules, want) {
+		rules = n.shell(t, "nft list table inet holt || true")
+		if !strings.Contains(rules, want) {
 			return errors.New(rules)
 		}
 		return nil

@@ -50,11 +50,15 @@ func TestNetworkPolicyAndDNSSettings(t *testing.T) {
 	whoamiIn(t, c, "net", 1)
 	pods, err := c.Pods(within(t, bound), "net", "app=whoami")
 	testkit.Must(t, err)
-	server, client := networkNode{c, c.Agents()[0]}, networkNode{c, c.Agents()[1]}
+	server := networkNode{c, c.Agents()[0]}
+	client := networkNode{c, c.Agents()[1]}
 	if pods[0].Spec.NodeName != server.host.Name {
 		server, client = client, server
 	}
-	const answered, dropped = "pod=whoami-", "Client.Timeout"
+	const (
+		answered = "pod=whoami-"
+		dropped  = "Client.Timeout"
+	)
 	expect := func(want string) {
 		t.Helper()
 		for _, url := range []string{"http://whoami", "http://" + pods[0].Status.PodIP + ":8080"} {

@@ -17,7 +17,10 @@ import (
 // TestCommandsWithoutAQuorum leaves one of three servers running. Commands that need a leader say so quickly, and the others answer.
 func TestCommandsWithoutAQuorum(t *testing.T) {
 	sideBySide(t, medium)
-	const noLeader, promised = "has had no leader for", 15 * time.Second
+	const (
+		noLeader = "has had no leader for"
+		promised = 15 * time.Second
+	)
 	c := ownCluster(t, harness.Size{Servers: 3})
 	run := func(want, program string, args ...string) time.Duration {
 		t.Helper()

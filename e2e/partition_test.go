@@ -69,7 +69,8 @@ func TestOneWriter(t *testing.T) {
 	kubectl(t, c, "apply", "-n", namespace, "-f", file)
 	writers := []*writer{awaitWriter(t, c, namespace, nil)}
 	for i := range partitions {
-		loss, last := losses[i%len(losses)], writers[len(writers)-1]
+		loss := losses[i%len(losses)]
+		last := writers[len(writers)-1]
 		begun := time.Now()
 		testkit.Must(t, loss.lose(c.Local, within(t, bound), last.node))
 		writers = append(writers, awaitWriter(t, c, namespace, last))
@@ -98,7 +99,8 @@ func awaitWriter(t *testing.T, c *harness.Cluster, namespace string, last *write
 		if len(pods) != 1 || pods[0].Status.Phase != corev1.PodRunning || last != nil && string(pods[0].UID) == last.uid {
 			return fmt.Errorf("there is %v", harness.Describe(pods))
 		}
-		w.uid, w.node = string(pods[0].UID), pods[0].Spec.NodeName
+		w.uid = string(pods[0].UID)
+		w.node = pods[0].Spec.NodeName
 		files, err := filepath.Glob(filepath.Join(c.Local.DataDir(w.node), "log", "pods", "*_"+w.uid, "writer", "*.log"))
 		if err != nil || len(files) != 1 {
 			return errors.Join(fmt.Errorf("its logs are %v", files), err)

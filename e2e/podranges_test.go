@@ -19,7 +19,8 @@ func TestAddedPodRanges(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2, IPFamily: localcluster.DualStack,
 		ServerFlags: map[string]string{"cluster-cidr": "10.42.0.0/23,fd00:42::/63"}})
-	n, late := networkNode{c, c.Agents()[0]}, c.Agents()[1]
+	n := networkNode{c, c.Agents()[0]}
+	late := c.Agents()[1]
 	testkit.Must(t, c.NewNamespace(within(t, bound), "net"))
 	wantStatus := func(want string) {
 		t.Helper()

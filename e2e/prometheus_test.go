@@ -47,7 +47,8 @@ func startPrometheus(t *testing.T, c *harness.Cluster) prometheusServer {
 	listening := regexp.MustCompile(`"Listening on".* address=(\S+)\s`)
 	testkit.Must(t, harness.Await(within(t, bound), "Prometheus listens", func(context.Context) error {
 		text, _ := os.ReadFile(log.Name())
-		if address = listening.FindSubmatch(text); address == nil {
+		address = listening.FindSubmatch(text)
+		if address == nil {
 			return fmt.Errorf("its log is %s", text)
 		}
 		return nil

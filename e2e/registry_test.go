@@ -51,7 +51,8 @@ func registryConformance(t *testing.T, c *harness.Cluster) {
 	if err != nil || !passed {
 		t.Fatalf("the program of make distribution: %v\n%s", err, out)
 	}
-	if t.Log(summary); strings.Contains(summary, " Skip\n") {
+	t.Log(summary)
+	if strings.Contains(summary, " Skip\n") {
 		t.Error("the suite has skipped a feature")
 	}
 }
@@ -65,13 +66,16 @@ func editorOf(t *testing.T, c *harness.Cluster, namespace string) string {
 }
 
 func imagesOfNamespaces(t *testing.T, c *harness.Cluster) {
-	shop, blog := editorOf(t, c, "shop"), editorOf(t, c, "blog")
-	used, unused := mustPush(t, c, whoamiArchive(), "shop", "app:1"), mustPush(t, c, randomArchive(t, 1), "shop", "app:2")
+	shop := editorOf(t, c, "shop")
+	blog := editorOf(t, c, "blog")
+	used := mustPush(t, c, whoamiArchive(), "shop", "app:1")
+	unused := mustPush(t, c, randomArchive(t, 1), "shop", "app:2")
 	runImage(t, c, "shop", "app", used.String())
 	awaitOnePod(t, c, "shop", "app")
 	id, err := pki.LoadIdentity(filepath.Join(c.Local.DataDir("agent-1"), "tls"))
 	testkit.Must(t, err)
-	user, node := caller(t, c), caller(t, c, keyPairOf(t, id))
+	user := caller(t, c)
+	node := caller(t, c, keyPairOf(t, id))
 	expect := func(client *http.Client, token, method, path string, want int) {
 		t.Helper()
 		for _, server := range c.Servers() {
@@ -168,7 +172,8 @@ func refusedPush(t *testing.T, c *harness.Cluster, server, archive, pattern stri
 	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 	testkit.Must(t, c.WriteKubeconfig(kubeconfig, c.At(server).Servers()[0], "default"))
 	out, err := exec.CommandContext(within(t, 2*bound), programs.Holt, "push", archive, "refused:1", "--kubeconfig", kubeconfig).CombinedOutput()
-	if t.Logf("at %s: %s", server, out); err == nil || !regexp.MustCompile(pattern).Match(out) {
+	t.Logf("at %s: %s", server, out)
+	if err == nil || !regexp.MustCompile(pattern).Match(out) {
 		t.Errorf("got %v, want a refusal with %q", err, pattern)
 	}
 }

@@ -45,7 +45,8 @@ func killedInPush(t *testing.T, room *diskRoom) {
 	slowDown(t, room, victim)
 	var out strings.Builder
 	push := exec.CommandContext(within(t, 2*bound), programs.Holt, "push", randomArchive(t, slowLayer), "large:1", "--kubeconfig", c.Local.Kubeconfig())
-	push.Stdout, push.Stderr = &out, &out
+	push.Stdout = &out
+	push.Stderr = &out
 	testkit.Must(t, push.Start())
 	awaitTransfer(t, c, anotherServer(c, victim), "images/uploads/*")
 	if tags := kubectl(t, c, "get", "imagetag", "large:1", "--ignore-not-found"); tags != "" {
@@ -72,8 +73,10 @@ func killedInPush(t *testing.T, room *diskRoom) {
 
 // killedInPull cuts the leader's power while a node gets a layer from it.
 func killedInPull(t *testing.T, room *diskRoom) {
-	c, agent := room.Cluster, room.Agents()[0]
-	ref, urls := mustPush(t, c, randomArchive(t, slowLayer), "default", "large:2"), c.API.Servers()
+	c := room.Cluster
+	agent := room.Agents()[0]
+	ref := mustPush(t, c, randomArchive(t, slowLayer), "default", "large:2")
+	urls := c.API.Servers()
 	source := c.Servers()[slices.Index(urls, serverlist.Order(agent.Name, netip.MustParseAddr(agent.Address), urls)[0])].Name
 	if leader := room.leader(t); leader != source {
 		(&upgrade{t: t, cluster: c}).makeLeader(leader, source)
@@ -97,7 +100,8 @@ func killedInPull(t *testing.T, room *diskRoom) {
 // pushToFullDisks leaves two of the three disks less room than the image needs, while clients write.
 func pushToFullDisks(t *testing.T, room *diskRoom) {
 	const left = 24 << 20
-	c, archive := room.Cluster, randomArchive(t, left)
+	c := room.Cluster
+	archive := randomArchive(t, left)
 	ballast := func(server string) string { return filepath.Join(c.Local.DataDir(server), "other-files") }
 	for _, server := range []string{"server-1", "server-2"} {
 		free, _, err := datadir.Space(c.Local.DataDir(server))

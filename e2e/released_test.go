@@ -44,7 +44,9 @@ func TestReleasedInterfaceStays(t *testing.T) {
 	eachReleased(t, "imagesocket.txt", routeAnswers(socket, "http://agent"))
 
 	eachReleased(t, "resources.txt", func(ctx context.Context, line []string) error {
-		path, name, verbs := line[0], line[1], line[2:]
+		path := line[0]
+		name := line[1]
+		verbs := line[2:]
 		var list metav1.APIResourceList
 		if err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: path}, &list); err != nil {
 			return err
@@ -59,7 +61,9 @@ func TestReleasedInterfaceStays(t *testing.T) {
 	})
 
 	eachReleased(t, "metrics.txt", func(ctx context.Context, line []string) error {
-		path, name, kind := line[0], line[1], line[2]
+		path := line[0]
+		name := line[1]
+		kind := line[2]
 		text, err := c.API.Fetch(ctx, path)
 		if err == nil && !strings.Contains(string(text), "# TYPE "+name+" "+kind+"\n") {
 			err = fmt.Errorf("there is no %s of this name", kind)
@@ -70,7 +74,8 @@ func TestReleasedInterfaceStays(t *testing.T) {
 
 // makeTraffic makes the metrics of Services and sites appear.
 func makeTraffic(t *testing.T, c *harness.Cluster) {
-	agent, port := c.Agents()[0], whoamiIn(t, c, "traffic", 1)
+	agent := c.Agents()[0]
+	port := whoamiIn(t, c, "traffic", 1)
 	_, err := harness.AwaitAnswers(within(t, bound), nodeURL(agent, port), 1)
 	testkit.Must(t, err)
 	certificate := ingresstest.Certificate(t, "site", "site.example")
@@ -100,7 +105,10 @@ func eachReleased(t *testing.T, file string, check func(context.Context, []strin
 
 func routeAnswers(transport http.RoundTripper, base string) func(context.Context, []string) error {
 	return func(ctx context.Context, line []string) error {
-		method, path, status, word := line[0], line[1], line[2], strings.Join(line[3:], " ")
+		method := line[0]
+		path := line[1]
+		status := line[2]
+		word := strings.Join(line[3:], " ")
 		request, err := http.NewRequestWithContext(ctx, method, base+path, nil)
 		if err != nil {
 			return err

@@ -43,7 +43,8 @@ func TestBackupOfTheRelease(t *testing.T) {
 // new cluster. One cluster runs at a time.
 func restoreBothWays(t *testing.T, writer string, megabytes, agents int) {
 	dir := t.TempDir()
-	file, keys := filepath.Join(dir, "state.holt"), filepath.Join(dir, "keyring.json")
+	file := filepath.Join(dir, "state.holt")
+	keys := filepath.Join(dir, "keyring.json")
 	t.Run("into an empty folder", func(t *testing.T) {
 		p := programs
 		p.Holt = filepath.Join(dir, "holt")
@@ -108,7 +109,8 @@ var secretsResource = corev1.SchemeGroupVersion.WithResource("secrets")
 
 // randomSecret returns the same megabyte for the same i.
 func randomSecret(i int) *corev1.Secret {
-	name, data := fmt.Sprint("random-", i), make([]byte, 1_000_000)
+	name := fmt.Sprint("random-", i)
+	data := make([]byte, 1_000_000)
 	_, _ = rand.NewChaCha8(sha256.Sum256([]byte(name))).Read(data) // never fails
 	return &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name}, Data: map[string][]byte{"a": data}}
 }
@@ -116,7 +118,8 @@ func randomSecret(i int) *corev1.Secret {
 func checkSecrets(t *testing.T, c *harness.Cluster, n int) {
 	t.Helper()
 	for i := range n {
-		want, got := randomSecret(i), corev1.Secret{}
+		want := randomSecret(i)
+		got := corev1.Secret{}
 		testkit.Must(t, harness.Await(within(t, bound), "reading "+want.Name, func(ctx context.Context) error {
 			return c.API.Get(ctx, secretsResource, want.Namespace, want.Name, &got)
 		}))
@@ -130,7 +133,8 @@ func checkSecrets(t *testing.T, c *harness.Cluster, n int) {
 func measured(t *testing.T, holt string, args ...string) []byte {
 	t.Helper()
 	var stderr strings.Builder
-	cmd, began := exec.CommandContext(t.Context(), holt, args...), time.Now()
+	cmd := exec.CommandContext(t.Context(), holt, args...)
+	began := time.Now()
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {

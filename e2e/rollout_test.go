@@ -19,7 +19,10 @@ import (
 
 // sentPerSecond is the rate of each of two loads, over new and over kept-alive connections. A busy machine sends less.
 // Below leastRate, requests have been stalled, unless the machine is too busy for any load.
-const sentPerSecond, leastRate = 500, 100
+const (
+	sentPerSecond = 500
+	leastRate     = 100
+)
 
 // TestRollingUpdateLosesNoRequest updates and rolls back a Deployment while the machine sends through the node port of
 // every node, and a pod through the Service's name.

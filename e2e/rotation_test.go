@@ -46,7 +46,9 @@ func TestRotation(t *testing.T) {
 	pods, err := c.AwaitPods(within(t, bound), rotationNamespace, "", 3, nil)
 	testkit.Must(t, err)
 	r := &rotationRun{t: t, cluster: c, pod: pods[0]}
-	oldAdmin, oldToken, oldJoin := c.Identity(), r.podFile("token"), token(t, c, localcluster.RoleAgent)
+	oldAdmin := c.Identity()
+	oldToken := r.podFile("token")
+	oldJoin := token(t, c, localcluster.RoleAgent)
 	oldNode, err := pki.LoadIdentity(r.data("agent-1", "tls"))
 	testkit.Must(t, err)
 	oldGossip, err := os.ReadFile(r.data("server-1", "gossip.key"))
@@ -78,7 +80,8 @@ func TestRotation(t *testing.T) {
 		t.Errorf("the old keys still open %q", opened)
 	}
 	late := time.AfterFunc(bound, func() { _ = watch.Close() })
-	if _, _ = io.Copy(io.Discard, watch); !late.Stop() {
+	_, _ = io.Copy(io.Discard, watch)
+	if !late.Stop() {
 		t.Error("a watch of the old CA goes on")
 	}
 	s := newStranger(t, c)
@@ -236,7 +239,8 @@ func (r *rotationRun) interruptAt(text string, args ...string) {
 	testkit.Must(r.t, cmd.Start())
 	defer func() { _ = errors.Join(cmd.Process.Signal(os.Interrupt), cmd.Wait()) }()
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		if r.t.Log(lines.Text()); strings.Contains(lines.Text(), text) {
+		r.t.Log(lines.Text())
+		if strings.Contains(lines.Text(), text) {
 			return
 		}
 	}
@@ -303,8 +307,12 @@ func (r *rotationRun) gossip(h localcluster.Host, key []byte) error {
 	own, err := r.cluster.Gateway()
 	testkit.Must(r.t, err)
 	config := memberlist.DefaultLANConfig()
-	config.Name, config.BindAddr, config.BindPort, config.SecretKey = "visitor", own.String(), 0, key
-	config.Logger, config.TCPTimeout = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug), bound
+	config.Name = "visitor"
+	config.BindAddr = own.String()
+	config.BindPort = 0
+	config.SecretKey = key
+	config.Logger = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
+	config.TCPTimeout = bound
 	visitor, err := memberlist.Create(config)
 	testkit.Must(r.t, err)
 	_, err = visitor.Join([]string{net.JoinHostPort(h.Address, strconv.Itoa(ports.Gossip))})
@@ -341,7 +349,8 @@ func (r *rotationRun) leaveOut(node string) {
 	testkit.Must(r.t, os.WriteFile(filepath.Join(c.Local.Dir(), "agent-token"), []byte(fresh), 0o600))
 	testkit.Must(r.t, c.Local.Start(within(r.t, bound), node))
 	testkit.Must(r.t, c.AwaitNode(within(r.t, bound), node, true))
-	if testkit.Must(r.t, c.API.Get(within(r.t, bound), harness.NodesKind, "", node, &after)); after.UID != before.UID {
+	testkit.Must(r.t, c.API.Get(within(r.t, bound), harness.NodesKind, "", node, &after))
+	if after.UID != before.UID {
 		r.t.Errorf("%s has another Node", node)
 	}
 }

@@ -168,7 +168,8 @@ func eventually(ts *testscript.TestScript, neg bool, args []string) {
 		if err != nil {
 			return err
 		}
-		cmd.Stdout, cmd.Stderr = &out, &errOut
+		cmd.Stdout = &out
+		cmd.Stderr = &errOut
 		if err := cmd.Run(); err != nil {
 			return err
 		}

@@ -31,7 +31,9 @@ import (
 func TestSite(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 2})
-	api, first, second := c.At(c.Servers()[0].Name), c.Agents()[0], c.Agents()[1]
+	api := c.At(c.Servers()[0].Name)
+	first := c.Agents()[0]
+	second := c.Agents()[1]
 	ingresses := networkingv1.SchemeGroupVersion.WithResource("ingresses")
 	await := func(what string, probe func(context.Context) error) {
 		t.Helper()
@@ -62,10 +64,12 @@ func TestSite(t *testing.T) {
 	page.typeSection("A first site")
 	awaitStatus(first.Address, second.Address)
 
-	stopFirst, stopSecond := loadSite(t, first.Address), loadSite(t, second.Address)
+	stopFirst := loadSite(t, first.Address)
+	stopSecond := loadSite(t, second.Address)
 	for i := range 5 {
 		host := fmt.Sprintf("v%d.example", i)
-		secret, secrets := ingresstest.Certificate(t, "site-tls", host, "site.example"), corev1.SchemeGroupVersion.WithResource("secrets")
+		secret := ingresstest.Certificate(t, "site-tls", host, "site.example")
+		secrets := corev1.SchemeGroupVersion.WithResource("secrets")
 		if i == 0 {
 			testkit.Must(t, api.Create(within(t, bound), secrets, secret))
 		} else {
@@ -172,7 +176,8 @@ func postOnLastingConnections(t *testing.T, url string) (stop func()) {
 			resp, err := transport.RoundTrip(req.Clone(req.Context()))
 			if err == nil {
 				defer resp.Body.Close()
-				if _, err = io.Copy(io.Discard, resp.Body); resp.StatusCode >= http.StatusInternalServerError {
+				_, err = io.Copy(io.Discard, resp.Body)
+				if resp.StatusCode >= http.StatusInternalServerError {
 					err = errors.New(resp.Status)
 				}
 			}

@@ -23,14 +23,16 @@ func TestSiteProcess(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, harness.Size{Servers: 1, Agents: 1})
 	node := c.Agents()[0]
-	site, service := nodeURL(node, 80), nodeURL(node, whoamiIn(t, c, "web", 1))
+	site := nodeURL(node, 80)
+	service := nodeURL(node, whoamiIn(t, c, "web", 1))
 	pods, err := c.AwaitPods(within(t, bound), "web", "", 1, harness.Ready)
 	testkit.Must(t, err)
 	awaitProcess := func(what string, holds func(pid int, hasCgroup bool) bool) (pid int) {
 		t.Helper()
 		testkit.Must(t, harness.Await(within(t, bound), what, func(context.Context) (err error) {
 			var hasCgroup bool
-			if pid, hasCgroup, err = c.SiteProcess(node.Name); err == nil && !holds(pid, hasCgroup) {
+			pid, hasCgroup, err = c.SiteProcess(node.Name)
+			if err == nil && !holds(pid, hasCgroup) {
 				err = fmt.Errorf("the process is %d; the cgroup exists: %v", pid, hasCgroup)
 			}
 			return err
@@ -53,7 +55,8 @@ func TestSiteProcess(t *testing.T) {
 	pid := createSite()
 	checkConfined(t, pid, c.Local.DataDir(node.Name)+"/tls", c.Local.RunDir(node.Name))
 
-	askAgain, stopLoad := (&upgrade{t: t, cluster: c}).openConnections([]string{service}), loadWithoutRefusal(t, site)
+	askAgain := (&upgrade{t: t, cluster: c}).openConnections([]string{service})
+	stopLoad := loadWithoutRefusal(t, site)
 	for range 3 {
 		testkit.Must(t, syscall.Kill(pid, syscall.SIGKILL))
 		awaitProcess("the process has ended", func(now int, _ bool) bool { return now != pid })

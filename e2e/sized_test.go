@@ -139,7 +139,8 @@ func (r *sizedRoom) fullDisk(t *testing.T) {
 }
 
 func (r *sizedRoom) powerCut(t *testing.T) {
-	file, want := filepath.Join(r.folder(t, "steady"), "records"), ""
+	file := filepath.Join(r.folder(t, "steady"), "records")
+	want := ""
 	for n := range 300 {
 		record := fmt.Sprintln("record", n)
 		testkit.Must(t, appendSynced(file, record))

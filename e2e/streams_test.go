@@ -58,7 +58,8 @@ func TestStreamsEndWithTheirHosts(t *testing.T) {
 		testkit.Must(t, harness.Await(ctx, "the pod is reached", func(ctx context.Context) error {
 			return load.Exec(ctx, "clock", remotecommand.StreamOptions{Stdout: io.Discard}, "/bin/toolbox", "id")
 		}))
-		log, session := newFirst(), newFirst()
+		log := newFirst()
+		session := newFirst()
 		ended := make(chan error, 2)
 		go func() { ended <- load.Log(ctx, "clock", true, log) }()
 		go func() {

@@ -22,7 +22,8 @@ import (
 
 const (
 	// apiName and apiAddress are in --tls-san.
-	apiName, apiAddress = "api.example.com", "192.0.2.9"
+	apiName    = "api.example.com"
+	apiAddress = "192.0.2.9"
 	// allowedExternalIP is in agent-1's --allowed-external-ips.
 	allowedExternalIP = "203.0.113.7"
 	noIssuers         = "apiVersion: apiserver.config.k8s.io/v1\nkind: AuthenticationConfiguration\n"

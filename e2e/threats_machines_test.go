@@ -31,7 +31,8 @@ import (
 // The threats of an attacker with the files of a machine.
 
 func (c *threatCluster) rootOnANode(t *testing.T) {
-	node, admin := c.withIdentity(t, "agent-1", c.identityOf(t, c.agent)), c.admin(t)
+	node := c.withIdentity(t, "agent-1", c.identityOf(t, c.agent))
+	admin := c.admin(t)
 	core := c.api + "/api/v1"
 	node.may(t, "GET "+core+"/namespaces/tenant/secrets/mounted")
 	for _, path := range []string{"/namespaces/tenant/secrets/unused", "/namespaces/owner/secrets/mounted",
@@ -76,7 +77,8 @@ func (c *threatCluster) joinTokenOfAnAgent(t *testing.T) {
 	t.Run("as a client", func(t *testing.T) { c.poseAsAServerToMachines(t, id) })
 	t.Run("as a listener", func(t *testing.T) { c.poseAsAServerToClients(t, id) })
 
-	anonymous, agentToken := c.withToken(t, "the holder of the token", ""), token(t, c.Cluster, pki.RoleAgent)
+	anonymous := c.withToken(t, "the holder of the token", "")
+	agentToken := token(t, c.Cluster, pki.RoleAgent)
 	request, _ := c.joinRequest(t, agentToken, pki.RoleServer, "promoted", c.outside)
 	anonymous.want(t, request, http.StatusForbidden, "role")
 	virtualIP := onLink(c.outside, func(byte) byte { return 10 }).Addr().String()
@@ -118,7 +120,8 @@ func (c *threatCluster) poseAsAServerToMachines(t *testing.T, id pki.Identity) {
 		testkit.Must(t, err)
 		return regexp.MustCompile("the peer is no server.* from=" + regexp.QuoteMeta(conn.LocalAddr().String()) + `\b`)
 	}
-	ofServer, ofJoiner := refusalOf(serverID), refusalOf(id)
+	ofServer := refusalOf(serverID)
+	ofJoiner := refusalOf(id)
 	testkit.Must(t, harness.Await(within(t, bound), "the server refuses only the joiner's Raft stream", func(context.Context) error {
 		log, err := os.ReadFile(c.Local.LogFile(c.server.Name))
 		if err == nil && (!ofJoiner.Match(log) || ofServer.Match(log)) {
@@ -180,19 +183,24 @@ func (c *threatCluster) backupOrLog(t *testing.T) {
 		}))
 		return found
 	}
-	dir, kubeconfig := t.TempDir(), "--kubeconfig="+c.Local.Kubeconfig()
+	dir := t.TempDir()
+	kubeconfig := "--kubeconfig=" + c.Local.Kubeconfig()
 	holt(t, "snapshot", "save", dir+"/backup", kubeconfig)
 	holt(t, "snapshot", "save", dir+"/plain", "--plain", kubeconfig)
-	piece, data := planted[len(planted)/2:][:32], c.Local.DataDir(c.server.Name)
+	piece := planted[len(planted)/2:][:32]
+	data := c.Local.DataDir(c.server.Name)
 	if !holds(dir+"/plain", piece) || !holds(data, []byte("server-2")) {
 		t.Error("the search does not find the Secret in a plain backup, or a server's name in the data folder")
 	}
-	if inBackup, inData := holds(dir+"/backup", piece), holds(data, piece); inBackup || inData {
+	inBackup := holds(dir+"/backup", piece)
+	inData := holds(data, piece)
+	if inBackup || inData {
 		t.Errorf("the Secret is readable: in the backup %t, in the data folder %t", inBackup, inData)
 	}
 
 	testkit.Must(t, os.WriteFile(dir+"/ring", []byte(holt(t, "keys", "export", kubeconfig)), 0o600))
-	without, with := holt(t, "snapshot", "inspect", dir+"/backup"), holt(t, "snapshot", "inspect", dir+"/backup", "--keyring", dir+"/ring")
+	without := holt(t, "snapshot", "inspect", dir+"/backup")
+	with := holt(t, "snapshot", "inspect", dir+"/backup", "--keyring", dir+"/ring")
 	if strings.Contains(without, "secrets") || !strings.Contains(with, "secrets") {
 		t.Errorf("without the key ring:\n%s\nwith the key ring:\n%s", without, with)
 	}

@@ -51,7 +51,10 @@ func (c *threatCluster) placeInTheNetwork(t *testing.T) {
 
 // readTraffic records the packets of server-1. A word that goes to a pod is the control.
 func (c *threatCluster) readTraffic(t *testing.T) {
-	const private, public = "giant-otter-in-the-holt", "small-otter-in-the-holt"
+	const (
+		private = "giant-otter-in-the-holt"
+		public  = "small-otter-in-the-holt"
+	)
 	record := recordPackets(t, "/run/netns/"+c.server.NetNS)
 	admin := c.admin(t)
 	admin.may(t, "POST "+c.api+"/api/v1/namespaces/owner/configmaps {metadata: {name: "+private+"}}")
@@ -94,7 +97,8 @@ func recordPackets(t *testing.T, netns string) func() map[string][]byte {
 	}))
 	t.Cleanup(func() { _ = unix.Close(socket) })
 	testkit.Must(t, unix.SetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 64<<20))
-	sent, packet := map[string][]byte{}, make([]byte, 1<<17)
+	sent := map[string][]byte{}
+	packet := make([]byte, 1<<17)
 	return func() map[string][]byte {
 		for {
 			n, err := unix.Read(socket, packet)
@@ -128,7 +132,9 @@ func (c *threatCluster) downgradeTLS(t *testing.T) {
 func (c *threatCluster) dialTLS(t *testing.T, address, protocol string, version uint16, id pki.Identity) (net.Conn, error) {
 	config, err := id.PeerTLS()
 	testkit.Must(t, err)
-	config.MinVersion, config.MaxVersion, config.NextProtos = version, version, []string{protocol}
+	config.MinVersion = version
+	config.MaxVersion = version
+	config.NextProtos = []string{protocol}
 	conn, err := (&tls.Dialer{Config: config}).DialContext(within(t, bound), "tcp", address)
 	if err == nil {
 		t.Cleanup(func() { _ = conn.Close() })
@@ -141,8 +147,13 @@ func (c *threatCluster) joinGossip(t *testing.T) {
 	_, grant := c.joinAsAgent(t, "listener")
 	for name, key := range map[string][]byte{"no key": nil, "another key": make([]byte, 32), "the key": grant.GossipKey} {
 		config := memberlist.DefaultLANConfig()
-		config.Name, config.BindAddr, config.BindPort, config.AdvertisePort = "guest", c.outside, 0, 0
-		config.SecretKey, config.LogOutput, config.TCPTimeout = key, io.Discard, bound
+		config.Name = "guest"
+		config.BindAddr = c.outside
+		config.BindPort = 0
+		config.AdvertisePort = 0
+		config.SecretKey = key
+		config.LogOutput = io.Discard
+		config.TCPTimeout = bound
 		list, err := memberlist.Create(config)
 		testkit.Must(t, err)
 		_, err = list.Join([]string{c.server.Address + ":7946"})

@@ -18,7 +18,8 @@ import (
 func (c *threatCluster) anyRole(t *testing.T) {
 	kubectl(t, c.Cluster, "create", "serviceaccount", "-n", "kube-system", "add-on")
 	kubectl(t, c.Cluster, "create", "clusterrolebinding", "add-on", "--clusterrole=cluster-admin", "--serviceaccount=kube-system:add-on")
-	addOn, admin := c.withToken(t, "the add-on", kubectl(t, c.Cluster, "create", "token", "-n", "kube-system", "add-on")), c.admin(t)
+	addOn := c.withToken(t, "the add-on", kubectl(t, c.Cluster, "create", "token", "-n", "kube-system", "add-on"))
+	admin := c.admin(t)
 	secrets := c.api + "/api/v1/namespaces/kube-system/secrets"
 	addOn.await(t, "GET "+c.api+"/api/v1/namespaces/tenant/secrets/unused", http.StatusOK, "")
 

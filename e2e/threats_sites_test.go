@@ -35,7 +35,8 @@ func (c *threatCluster) writerOfSites(t *testing.T) {
 // takeAHost names the owner's host beside a free host. The free host is the control, and shows that the node has the object.
 func (c *threatCluster) takeAHost(t *testing.T) {
 	const taken, exact = "shop.owner.test", "Exact" // within one host, an exact path wins over a prefix
-	owner, tenant := c.user(t, "owner"), c.user(t, "tenant")
+	owner := c.user(t, "owner")
+	tenant := c.user(t, "tenant")
 	ingresses := func(p party) string { return c.api + "/apis/networking.k8s.io/v1/namespaces/" + p.name + "/ingresses" }
 	spec := func(pathType string, hosts ...string) string {
 		var rules []string
@@ -97,7 +98,8 @@ func (c *threatCluster) reachPrivateAddresses(t *testing.T) {
 	nodePort, err := c.NodePort(t.Context(), "owner", "web")
 	testkit.Must(t, err)
 
-	tenant, visitor := c.user(t, "tenant"), c.visitor()
+	tenant := c.user(t, "tenant")
+	visitor := c.visitor()
 	for name, to := range map[string]string{"lan": l.Addr().String(), "node": fmt.Sprint(c.server.Address, ":", nodePort)} {
 		host, port, _ := net.SplitHostPort(to)
 		tenant.may(t, fmt.Sprintf("POST %s/api/v1/namespaces/tenant/services {metadata: {name: %s}, "+
@@ -127,7 +129,8 @@ func (c *threatCluster) readTheFeed(t *testing.T, node party) {
 	defer resp.Body.Close()
 	for lines := bufio.NewReader(resp.Body); ; {
 		line, err := lines.ReadString('\n')
-		if testkit.Must(t, err); strings.Contains(line, encoded("planted")) {
+		testkit.Must(t, err)
+		if strings.Contains(line, encoded("planted")) {
 			t.Fatalf("the node gets the password: %s", line)
 		}
 		if strings.Contains(line, encoded("needed")) {

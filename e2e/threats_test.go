@@ -93,7 +93,8 @@ func attackersWithLimits(t *testing.T) map[string]bool {
 		t.Fatal("SECURITY.md has no table with the columns an attacker with, can and cannot")
 	}
 	table, _, _ = strings.Cut(table, "\n\n")
-	marks, rows := regexp.MustCompile("\\]\\([^)]*\\)|[\\[`*]"), map[string]bool{}
+	marks := regexp.MustCompile("\\]\\([^)]*\\)|[\\[`*]")
+	rows := map[string]bool{}
 	for line := range strings.Lines(table) {
 		cells := strings.Split(marks.ReplaceAllString(line, ""), "|")
 		if len(cells) != 5 {

@@ -16,7 +16,9 @@ import (
 // unsignedBinary uses the routes directly, as a changed holt upgrade would. Its binary is a script that leaves a file when it
 // runs. Nothing restarts.
 func (c *threatCluster) unsignedBinary(t *testing.T) {
-	signer, other, admin := upgradetest.NewSigner(t), upgradetest.NewSigner(t), c.admin(t)
+	signer := upgradetest.NewSigner(t)
+	other := upgradetest.NewSigner(t)
+	admin := c.admin(t)
 	trace := filepath.Join(t.TempDir(), "trace")
 	binary := fmt.Appendf(nil, "#!/bin/sh\n: >'%s'\nexec '%s' \"$@\"\n", trace, programs.Holt)
 	send := func(method, route, signature, refusal string) {

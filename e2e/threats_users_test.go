@@ -51,7 +51,8 @@ func (c *threatCluster) writerOfServices(t *testing.T) {
 	defer victim.Close()
 	port := l.Addr().(*net.TCPAddr).Port
 
-	tenant, services := c.user(t, "tenant"), c.api+"/api/v1/namespaces/tenant/services"
+	tenant := c.user(t, "tenant")
+	services := c.api + "/api/v1/namespaces/tenant/services"
 	service := func(name, spec string) string {
 		return fmt.Sprintf("POST %s {metadata: {name: %s}, spec: {selector: {app: web}, ports: [{port: %d, targetPort: 8080}], %s}}",
 			services, name, port, spec)
@@ -108,7 +109,8 @@ func (c *threatCluster) anyLogin(t *testing.T) {
 	const grant = "{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: mine, namespace: owner}, " +
 		"roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edit}, subjects: [{kind: User, name: tenant}]}\n---\n"
 	const create = "{apiVersion: v1, kind: ConfigMap, metadata: {name: planned, namespace: owner}}\n"
-	owner, tenant := c.user(t, "owner"), c.user(t, "tenant")
+	owner := c.user(t, "owner")
+	tenant := c.user(t, "tenant")
 	for manifests, objects := range map[string]int{create: 1, change: 1, grant + create: 2} {
 		file := filepath.Join(t.TempDir(), "manifests.yaml")
 		testkit.Must(t, os.WriteFile(file, []byte("---\n"+manifests), 0o600))
@@ -144,7 +146,10 @@ func (c *threatCluster) tokenOfAScraper(t *testing.T) {
 // controlOfAnIssuer has mappings without prefixes, which can yield any name.
 func (c *threatCluster) controlOfAnIssuer(t *testing.T) {
 	var issuer *oidctest.Issuer
-	testkit.Must(t, harness.InNetNS("/run/netns/"+c.server.NetNS, func() error { issuer = oidctest.Start(t); return nil }))
+	testkit.Must(t, harness.InNetNS("/run/netns/"+c.server.NetNS, func() error {
+		issuer = oidctest.Start(t)
+		return nil
+	}))
 	testkit.Must(t, datadir.Put(c.authentication, fmt.Appendf(nil, `%sjwt:
 - issuer: {url: %q, audiences: [holt], certificateAuthority: %q}
   claimMappings: {username: {claim: sub, prefix: ""}, groups: {claim: groups, prefix: ""}}

@@ -21,7 +21,8 @@ import (
 // repeats a command that came too early, for example during an election.
 func TestTour(t *testing.T) {
 	sideBySide(t, medium)
-	dir, name := t.TempDir(), newName()
+	dir := t.TempDir()
+	name := newName()
 	bin := filepath.Join(dir, "bin")
 	testkit.Must(t, os.Mkdir(bin, 0o700))
 	testkit.Must(t, os.Symlink(programs.Kubectl, filepath.Join(bin, "kubectl")))
@@ -58,7 +59,8 @@ func typeCommand(ctx context.Context, dir, command string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*bound)
 	defer cancel()
 	shell := exec.CommandContext(ctx, "bash", "-ec", "set -a; . ./variables\n"+command+"\nexport -p > variables")
-	shell.Dir, shell.WaitDelay = dir, 10*time.Second
+	shell.Dir = dir
+	shell.WaitDelay = 10 * time.Second
 	shell.Env = []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH"), "HOLT_SANDBOX_ROOT=" + os.Getenv("HOLT_SANDBOX_ROOT")}
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	shell.Cancel = func() error { return syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }

@@ -36,7 +36,8 @@ func TestUpgrade(t *testing.T) {
 	testkit.Must(t, c.NewNamespace(within(t, bound), upgradeNamespace))
 	kubectl(t, c, "apply", "-n", upgradeNamespace, "-f", "testdata/upgrade.yaml")
 	pods := u.checkWorkloads()
-	lives, logs := harness.Lives(pods), u.awaitLogs(pods, nil)
+	lives := harness.Lives(pods)
+	logs := u.awaitLogs(pods, nil)
 	ids := u.memberIDs(0)
 	stopWriting := u.startWriting()
 
@@ -281,7 +282,8 @@ func (u *upgrade) checkForwarding(follower, leader string) {
 // checkWorkloads checks on each agent that exec works, and that the Service answers by name and by node port.
 // It returns all pods.
 func (u *upgrade) checkWorkloads() []corev1.Pod {
-	t, c := u.t, u.cluster
+	t := u.t
+	c := u.cluster
 	t.Helper()
 	pods, err := c.AwaitPods(within(t, bound), upgradeNamespace, "", upgradePods, nil)
 	testkit.Must(t, err)
@@ -320,7 +322,8 @@ func (u *upgrade) awaitLogs(pods []corev1.Pod, earlier map[string]string) map[st
 			if err != nil {
 				return err
 			}
-			if first = cmp.Or(first, log); log == first || !strings.HasPrefix(log, earlier[pod.Name]) {
+			first = cmp.Or(first, log)
+			if log == first || !strings.HasPrefix(log, earlier[pod.Name]) {
 				return fmt.Errorf("it was %q and is %q", earlier[pod.Name], log)
 			}
 			logs[pod.Name] = log

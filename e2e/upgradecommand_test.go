@@ -47,7 +47,8 @@ func upgradeFrom(t *testing.T, release string) {
 	good := slices.Concat(old, []byte("the next release"))
 	// This server passes an unknown flag to its agent, so its machine never becomes ready.
 	broken := bytes.ReplaceAll(old, []byte("--token-file=/dev/stdin"), []byte("--token-fail=/dev/stdin"))
-	goodFile, brokenFile := filepath.Join(t.TempDir(), "holt"), filepath.Join(t.TempDir(), "holt")
+	goodFile := filepath.Join(t.TempDir(), "holt")
+	brokenFile := filepath.Join(t.TempDir(), "holt")
 	signer := upgradetest.NewSigner(t)
 	signer.WriteSigned(t, goodFile, good)
 	signer.WriteSigned(t, brokenFile, broken)
@@ -97,7 +98,8 @@ func upgradeFrom(t *testing.T, release string) {
 func (u *upgrade) underLoad(file string, binary []byte) {
 	u.t.Helper()
 	urls := u.awaitPorts()
-	load, askAgain := harness.StartLoad(20, urls...), u.openConnections(urls)
+	load := harness.StartLoad(20, urls...)
+	askAgain := u.openConnections(urls)
 	u.command(0, "done: 4 upgraded", "--to", file, "--parallel", "2")
 	report := load.Stop()
 	u.t.Log(report)

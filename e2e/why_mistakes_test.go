@@ -164,7 +164,8 @@ func siteMistakes() []mistake {
 	}
 	const backend = "name: app, port: {number: 80}"
 	annotated := func(annotations ...string) string { return ingress("holt", backend, annotations...) }
-	good, locked := annotated(), annotated("auth-type: basic", "auth-secret: users")
+	good := annotated()
+	locked := annotated("auth-type: basic", "auth-secret: users")
 	inIngress := func(name, wrong, cause, next string) mistake {
 		return mistake{name, steps(goodApp, goodService, wrong), site, cause, next, steps(good), whyAndStatus}
 	}
@@ -212,7 +213,10 @@ func extensionMistakes() []mistake {
   sideEffects: None, clientConfig: {service: {namespace: NS, `+service+`}}, namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: NS}},
   rules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]}]`)
 	}
-	const configuration, uninstalled = "validatingwebhookconfiguration/NS", "delete the object if its program is uninstalled"
+	const (
+		configuration = "validatingwebhookconfiguration/NS"
+		uninstalled   = "delete the object if its program is uninstalled"
+	)
 	const schema = "served: true, schema: {openAPIV3Schema: {type: object}}"
 	return []mistake{
 		{"webhook-pods", steps(webhook("name: gone"), goodApp), "deployment/app", `failed calling webhook "guard.example.com"`, "remove the webhook",

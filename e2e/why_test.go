@@ -85,12 +85,14 @@ func (p patient) treat() {
 	p.object = p.expand(p.object)
 	testkit.Must(p.t, p.c.NewNamespace(within(p.t, patience), p.name))
 	p.take(p.breaks, "")
-	cause, next := regexp.MustCompile(p.expand(p.cause)), regexp.MustCompile(p.expand(p.next))
+	cause := regexp.MustCompile(p.expand(p.cause))
+	next := regexp.MustCompile(p.expand(p.next))
 	var command string
 	p.await("the cause and the next step are named", func(ctx context.Context) error {
 		findings, err := p.findings(ctx)
 		for _, f := range findings {
-			if command = f.Command; cause.MatchString(f.Reason()) && next.MatchString(f.Next+" $ "+f.Command) {
+			command = f.Command
+			if cause.MatchString(f.Reason()) && next.MatchString(f.Next+" $ "+f.Command) {
 				return nil
 			}
 		}
@@ -137,7 +139,8 @@ func (p patient) take(steps []string, printed string) {
 	p.t.Helper()
 	ctx := within(p.t, patience)
 	for len(steps) > 0 {
-		args, taken := strings.Fields(p.expand(steps[0])), 1
+		args := strings.Fields(p.expand(steps[0]))
+		taken := 1
 		var err error
 		switch {
 		case args[0] == "stop":

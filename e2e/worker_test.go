@@ -16,11 +16,16 @@ import (
 func TestLossOfAWorker(t *testing.T) {
 	sideBySide(t, short)
 	c := ownCluster(t, usual)
-	const namespace, selector, replicas = "worker", "app=whoami", 4
+	const (
+		namespace = "worker"
+		selector  = "app=whoami"
+		replicas  = 4
+	)
 	port := whoamiIn(t, c, namespace, replicas)
 	before, err := c.AwaitPods(within(t, bound), namespace, selector, replicas, nil)
 	testkit.Must(t, err)
-	victim, survivor := c.Agents()[0], c.Agents()[1]
+	victim := c.Agents()[0]
+	survivor := c.Agents()[1]
 	on := podsOn(before, victim.Name)
 	if len(on) == 0 || len(on) == replicas {
 		t.Fatalf("the pods are not spread: %v", harness.Describe(before))

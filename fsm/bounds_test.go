@@ -98,11 +98,18 @@ func TestFullState(t *testing.T) {
 
 // counting encodes to size bytes and counts how often.
 func counting(calls *atomic.Int64, size int) func(fsm.Value) ([]byte, error) {
-	return func(fsm.Value) ([]byte, error) { calls.Add(1); return make([]byte, size), nil }
+	return func(fsm.Value) ([]byte, error) {
+		calls.Add(1)
+		return make([]byte, size), nil
+	}
 }
 
 func TestEncodingsAreBounded(t *testing.T) {
-	const size, count, room = 10 << 10, 100, 20
+	const (
+		size  = 10 << 10
+		count = 100
+		room  = 20
+	)
 	s := fsm.New(schema(), 0, fsm.EncodingBytes(room*(size+512)))
 	var objects []*fsm.Object
 	for i := range count {

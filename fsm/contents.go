@@ -38,7 +38,9 @@ func ReadContents(r io.Reader) (Contents, error) {
 func readContents(r io.Reader, visit func(uint64, snapshotRecord) error) (Contents, error) {
 	c := Contents{Usage: map[string]Usage{}}
 	s, err := scanSnapshot(r, func(items *itemReader, h snapshotHeader) (*state, error) {
-		c.Revision, c.Index, c.Objects = h.Revision, h.Index, h.Count
+		c.Revision = h.Revision
+		c.Index = h.Index
+		c.Objects = h.Count
 		s := &state{revision: h.Revision, outcomes: outcomes{forgotten: h.Forgotten}}
 		for range h.Count {
 			var rec snapshotRecord

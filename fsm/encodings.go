@@ -34,7 +34,8 @@ func (c *encoded) of(v Value, encode func(Value) ([]byte, error)) ([]byte, error
 	e := c.kept.Load()
 	if e == nil {
 		c.kept.CompareAndSwap(nil, &encoding{owner: c})
-		if e = c.kept.Load(); e == nil { // dropped at once
+		e = c.kept.Load()
+		if e == nil { // dropped at once
 			return encode(v)
 		}
 	}

@@ -29,7 +29,8 @@ func (l *eventLog) append(e Event, topics topicMask) (gone []Event) {
 	if len(l.events) >= 2*l.cap {
 		gone = l.evict(l.cap)
 	}
-	l.events, l.topics = append(l.events, e), append(l.topics, topics)
+	l.events = append(l.events, e)
+	l.topics = append(l.topics, topics)
 	l.bytes += e.keeps()
 	return gone
 }
@@ -50,7 +51,10 @@ func (l *eventLog) evict(n int) []Event {
 }
 
 func (l *eventLog) reset(revision uint64) {
-	l.events, l.topics, l.bytes, l.evicted = nil, nil, 0, revision
+	l.events = nil
+	l.topics = nil
+	l.bytes = 0
+	l.evicted = revision
 }
 
 func (l *eventLog) last() uint64 {

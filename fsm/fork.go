@@ -4,7 +4,9 @@ package fsm
 // other's later changes. The fork refuses with ErrFull to grow by more than about growth bytes.
 func Fork(s *Store, eventCap int, growth int64) *Store {
 	now := *s.state.Load()
-	now.outcomes, now.staged = outcomes{}, nil // both stores would append to the same slices
+	// both stores would append to the same slices
+	now.outcomes = outcomes{}
+	now.staged = nil
 	schema := *s.schema
 	schema.maxState = min(schema.maxState, (now.size+growth)/(reserved-1)*reserved)
 	fork := New(&schema, eventCap, EventBytes(growth), EncodingBytes(0))

@@ -13,14 +13,19 @@ func TestAForkIsPrivateAndBounded(t *testing.T) {
 	shared := apply(t, s, create(cm("n", "a", "1")))[0].Object
 	encodings := 0
 	encode := func() {
-		if _, err := shared.Encoded(func(fsm.Value) ([]byte, error) { encodings++; return nil, nil }); err != nil {
+		if _, err := shared.Encoded(func(fsm.Value) ([]byte, error) {
+			encodings++
+			return nil, nil
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	encode()
-	digest, fork := s.View().Digest(), fsm.Fork(s, 1, 1<<16)
+	digest := s.View().Digest()
+	fork := fsm.Fork(s, 1, 1<<16)
 	apply(t, fork, update(cm("n", "a", "2")), update(cm("n", "a", "3")), remove(cm("n", "a", "")))
-	if encode(); s.View().Digest() != digest || encodings != 1 {
+	encode()
+	if s.View().Digest() != digest || encodings != 1 {
 		t.Errorf("the fork changed its origin: %s, %d encodings", s.View().Digest(), encodings)
 	}
 	apply(t, s, create(cm("n", "b", "1")))

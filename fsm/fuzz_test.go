@@ -61,7 +61,8 @@ func FuzzApply(f *testing.F) {
 		f.Add(data, data)
 	}
 	f.Fuzz(func(t *testing.T, first, second []byte) {
-		one, two := newStore(), newStore()
+		one := newStore()
+		two := newStore()
 		apply(t, one, asked(9, create(cm("ns", "a", "0"))))
 		for _, data := range [][]byte{first, second} {
 			if err := two.Restore(bytes.NewReader(snapshot(t, one))); err != nil {
@@ -93,7 +94,8 @@ func sound(t *testing.T, s *fsm.Store) {
 	if err := again.Restore(bytes.NewReader(snapshot(t, s))); err != nil {
 		t.Fatalf("its own snapshot is refused: %v", err)
 	}
-	a, b := s.View(), again.View()
+	a := s.View()
+	b := again.View()
 	if a.Digest() != b.Digest() || a.Index() != b.Index() || a.Revision() != b.Revision() || a.Len() != b.Len() {
 		t.Fatalf("%s restored is %s", a.Digest(), b.Digest())
 	}

@@ -56,7 +56,8 @@ func (o outcomes) add(more []Outcome) (next outcomes, gone []Outcome) {
 	next.recent = append(next.recent, more...)
 	if n := len(next.recent) - MaxOutcomes; n > 0 {
 		gone = next.recent[:n]
-		next.forgotten, next.recent = gone[n-1].Index, next.recent[n:]
+		next.forgotten = gone[n-1].Index
+		next.recent = next.recent[n:]
 	}
 	return next, gone
 }
@@ -96,7 +97,8 @@ func (t *txn) record(op Op, r Result) {
 	}
 	o := Outcome{ID: op.Request.ID, Verb: op.Verb, Index: t.index}
 	if r.Object != nil {
-		o.Key, o.Revision = r.Object.Key, r.Object.Revision
+		o.Key = r.Object.Key
+		o.Revision = r.Object.Revision
 	}
 	if t.done == nil {
 		t.done = map[RequestID]Outcome{}

@@ -20,7 +20,10 @@ func asked(request uint64, op fsm.Op) fsm.Op {
 	return op
 }
 
-func since(index uint64, op fsm.Op) fsm.Op { op.Request.Since = index; return op }
+func since(index uint64, op fsm.Op) fsm.Op {
+	op.Request.Since = index
+	return op
+}
 
 func void(request uint64) fsm.Op { return asked(request, fsm.Op{Verb: fsm.Void}) }
 
@@ -180,7 +183,8 @@ func TestCommandsWithoutRequestsAreRead(t *testing.T) {
 func TestRepeatsChangeNothing(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		ops := rapid.SliceOfN(rapid.Custom(genOp), 1, 30).Draw(rt, "ops")
-		once, often := newStore(), newStore()
+		once := newStore()
+		often := newStore()
 		var sent []fsm.Op
 		for i, op := range ops {
 			op = asked(uint64(i+1), op)

@@ -32,14 +32,18 @@ func (h *history) note(ops []fsm.Op, results []fsm.Result) {
 		if res.Err != nil || res.Object.Revision < uint64(len(h.states)) {
 			continue // refused, or nothing changed
 		}
-		next, n := maps.Clone(h.states[len(h.states)-1]), h.changes[len(h.changes)-1]
-		if key := ops[i].Namespace + "/" + ops[i].Name; ops[i].Resource == h.resource {
+		next := maps.Clone(h.states[len(h.states)-1])
+		n := h.changes[len(h.changes)-1]
+		key := ops[i].Namespace + "/" + ops[i].Name
+		if ops[i].Resource == h.resource {
 			n++
-			if next[key] = res.Object.Revision; ops[i].Verb == fsm.Delete {
+			next[key] = res.Object.Revision
+			if ops[i].Verb == fsm.Delete {
 				delete(next, key)
 			}
 		}
-		h.states, h.changes = append(h.states, next), append(h.changes, n)
+		h.states = append(h.states, next)
+		h.changes = append(h.changes, n)
 	}
 }
 

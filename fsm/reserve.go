@@ -26,7 +26,8 @@ func (s *Schema) ordinaryLimit() int64 {
 // op is refused. The leader asks before it proposes the ops, so all servers apply the same log, whatever their version. The
 // reserve is larger than all proposals that can be in flight.
 func Refuses(s *Store, ops []Op) (refused map[int]error) {
-	now, limit := s.state.Load(), s.schema.ordinaryLimit()
+	now := s.state.Load()
+	limit := s.schema.ordinaryLimit()
 	size := now.size
 	for i, op := range ops {
 		if s.schema.essential == nil || op.Verb != Create && op.Verb != Update {
@@ -38,7 +39,8 @@ func Refuses(s *Store, ops []Op) (refused map[int]error) {
 			if _, failed := precondition(op, old, exists); failed {
 				continue // Apply gives the better reason
 			}
-			if grown -= old.footprint(); grown > 0 && size+grown > limit && !s.schema.mayUseReserve(op) {
+			grown -= old.footprint()
+			if grown > 0 && size+grown > limit && !s.schema.mayUseReserve(op) {
 				if refused == nil {
 					refused = map[int]error{}
 				}

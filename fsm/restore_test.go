@@ -55,7 +55,8 @@ func listing(s *fsm.Store) []string {
 }
 
 func TestReplace(t *testing.T) {
-	from, s := newStore(), newStore()
+	from := newStore()
+	s := newStore()
 	apply(t, from, create(cm("x", "a", "old")), create(cm("x", "b", "old")), create(cm("own", "me", "theirs")), create(cm("own", "my-1", "theirs")))
 	apply(t, s, create(cm("x", "a", "new")), create(cm("x", "z", "new")), create(cm("own", "me", "mine")), create(cm("own", "my-2", "mine")))
 	for i := range 6 {
@@ -98,7 +99,8 @@ func TestReplace(t *testing.T) {
 }
 
 func TestReplaceGoesBeyondTheSnapshotsRevision(t *testing.T) {
-	from, s := newStore(), newStore()
+	from := newStore()
+	s := newStore()
 	for i := range 50 {
 		apply(t, from, create(cm("x", fmt.Sprintf("%02d", i), "")))
 	}
@@ -223,7 +225,8 @@ func TestUnreadableRestoreCommands(t *testing.T) {
 // TestHalfStagedOutlivesASnapshot: a server that gets the state as a snapshot in the middle of a restore ends it like
 // one that has applied every entry.
 func TestHalfStagedOutlivesASnapshot(t *testing.T) {
-	from, s := newStore(), newStore()
+	from := newStore()
+	s := newStore()
 	for i := range 100 {
 		apply(t, from, create(cm("x", fmt.Sprint(i), "v")))
 	}
@@ -293,7 +296,8 @@ func TestReplaceProperties(t *testing.T) {
 			}
 			return s
 		}
-		from, s := random("snapshot"), random("present")
+		from := random("snapshot")
+		s := random("present")
 		keep := fsm.Selection{Resource: "configmaps", Namespace: "b", Name: rapid.SampledFrom([]string{"", "1", "4"}).Draw(t, "kept"), Prefix: true}
 		raws := map[fsm.Key]string{}
 		for o := range from.View().All() {
@@ -304,7 +308,8 @@ func TestReplaceProperties(t *testing.T) {
 		kept := map[fsm.Key]uint64{}
 		for o := range s.View().All() {
 			if o.Namespace == "b" && bytes.HasPrefix([]byte(o.Name), []byte(keep.Name)) {
-				raws[o.Key], kept[o.Key] = string(o.Raw), o.Revision
+				raws[o.Key] = string(o.Raw)
+				kept[o.Key] = o.Revision
 			}
 		}
 		var out, copied bytes.Buffer
@@ -326,7 +331,8 @@ func TestReplaceProperties(t *testing.T) {
 				t.Fatal(r.Err)
 			}
 		}
-		v, last := s.View(), max(before.Revision(), from.View().Revision())
+		v := s.View()
+		last := max(before.Revision(), from.View().Revision())
 		if v.Len() != len(raws) || v.Digest() != twin.View().Digest() || v.Revision() <= last {
 			t.Fatalf("%d objects, want %d; revision %d after %d", v.Len(), len(raws), v.Revision(), last)
 		}
@@ -337,7 +343,8 @@ func TestReplaceProperties(t *testing.T) {
 			if r, stays := kept[o.Key]; stays && r != o.Revision {
 				t.Errorf("%s was kept at %d, not %d", o.Key, o.Revision, r)
 			} else if !stays {
-				if last++; o.Revision != last || o.Value.GetResourceVersion() != fmt.Sprint(last) {
+				last++
+				if o.Revision != last || o.Value.GetResourceVersion() != fmt.Sprint(last) {
 					t.Errorf("%s has revision %d, want %d", o.Key, o.Revision, last)
 				}
 			}

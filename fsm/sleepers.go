@@ -68,7 +68,8 @@ func (s sleepers) add(topics ...topic) *sleeper {
 
 func (s sleepers) remove(z *sleeper) {
 	for _, t := range z.topics {
-		if delete(s.all[t], z); len(s.all[t]) == 0 {
+		delete(s.all[t], z)
+		if len(s.all[t]) == 0 {
 			delete(s.all, t)
 		}
 	}
@@ -110,8 +111,10 @@ func (s sleepers) wake(t topic, quiet uint64) {
 		if z.awake {
 			continue
 		}
-		z.awake, z.quiet = true, quiet
-		if woken++; woken <= wakeAtOnce {
+		z.awake = true
+		z.quiet = quiet
+		woken++
+		if woken <= wakeAtOnce {
 			close(z.woken)
 		} else {
 			last.next = z
@@ -134,7 +137,8 @@ func (s *Store) sleep(ctx context.Context, z *sleeper) (quiet uint64, err error)
 	if z.next != nil {
 		close(z.next.woken)
 	}
-	if s.sleepers.remove(z); z.awake {
+	s.sleepers.remove(z)
+	if z.awake {
 		return z.quiet, err
 	}
 	return s.state.Load().revision, err

@@ -51,13 +51,19 @@ func TestAWaitingWatchSkipsWhatDoesNotConcernIt(t *testing.T) {
 					{create(cm("x", "mine", "1")), "ADDED"}, {update(cm("x", "mine", "3")), "MODIFIED"}, // it leaves the index's value
 					{update(cm("x", "mine", "1")), "MODIFIED"}, {remove(cm("x", "mine", "")), "DELETED"},
 				} {
-					go func() { others(); apply(t, s, step.op) }()
+					go func() {
+						others()
+						apply(t, s, step.op)
+					}()
 					if diff := cmp.Diff([]string{fmt.Sprint(step.want, " mine ", 21*(i+1))}, take(t, w, 1)); diff != "" {
 						t.Fatal(diff)
 					}
 				}
 				ctx, cancel := context.WithCancel(t.Context())
-				go func() { others(); cancel() }()
+				go func() {
+					others()
+					cancel()
+				}()
 				if _, err := w.Next(ctx); !errors.Is(err, context.Canceled) || w.Revision() != s.View().Revision() {
 					t.Errorf("error %v, and a bookmark at %d of %d", err, w.Revision(), s.View().Revision())
 				}
@@ -81,7 +87,9 @@ func TestAWatchThatIsBehindSkipsMostOtherEvents(t *testing.T) {
 	if err != nil || len(events) < 2 || len(events) > others/4 {
 		t.Fatalf("%d events: %v", len(events), err)
 	}
-	if first, last := events[0].Object, events[len(events)-1].Object; first.Name != "early" || last.Name != "early" {
+	first := events[0].Object
+	last := events[len(events)-1].Object
+	if first.Name != "early" || last.Name != "early" {
 		t.Errorf("the events go from %s to %s", first.Name, last.Name)
 	}
 }
@@ -93,7 +101,8 @@ func TestAChangeReachesThousandsOfWatchesWhileOthersLeave(t *testing.T) {
 		leaving, leave := context.WithCancel(t.Context())
 		var reached atomic.Int64
 		for range each {
-			stays, leaves := watch(t, s, "", 0), watch(t, s, "", 0)
+			stays := watch(t, s, "", 0)
+			leaves := watch(t, s, "", 0)
 			go func() { _, _ = leaves.Next(leaving) }()
 			go func() {
 				events, _ := stays.Next(t.Context())
@@ -103,7 +112,8 @@ func TestAChangeReachesThousandsOfWatchesWhileOthersLeave(t *testing.T) {
 		synctest.Wait()
 		apply(t, s, create(cm("x", "a", "1")))
 		leave()
-		if synctest.Wait(); reached.Load() != each {
+		synctest.Wait()
+		if reached.Load() != each {
 			t.Errorf("the change has reached %d of %d watches", reached.Load(), each)
 		}
 	})

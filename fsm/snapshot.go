@@ -90,9 +90,12 @@ func (v View) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (v View) encode(enc *cbor.Encoder) error {
-	done, count, skipped := v.s.outcomes, v.Len(), 0
+	done := v.s.outcomes
+	count := v.Len()
+	skipped := 0
 	if count > 0 && seededbugs.On(seededbugs.SnapshotLeavesOut) {
-		count, skipped = count-1, 1
+		count--
+		skipped = 1
 	}
 	h := snapshotHeader{v.Revision(), v.Index(), count, len(done.recent), done.forgotten, v.s.staged.header()}
 	if err := enc.Encode(h); err != nil {
@@ -144,7 +147,8 @@ func (s *Store) readSnapshot(r io.Reader) (*state, error) {
 		if t.staged, err = loadStaging(s, h.Staged, items); err != nil {
 			return nil, err
 		}
-		t.revision, t.outcomes.forgotten = h.Revision, h.Forgotten
+		t.revision = h.Revision
+		t.outcomes.forgotten = h.Forgotten
 		next, _ := t.commit()
 		return next, nil
 	})

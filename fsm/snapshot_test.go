@@ -26,7 +26,8 @@ func snapshot(t testing.TB, s *fsm.Store) []byte {
 
 func TestSnapshotRoundTrip(t *testing.T) {
 	for _, size := range []int{0, 1, 500} {
-		s, restored := newStore(), newStore()
+		s := newStore()
+		restored := newStore()
 		for i := range size {
 			apply(t, s, create(cm("ns", fmt.Sprint(i), "v")))
 		}
@@ -34,7 +35,8 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		if err := restored.Restore(bytes.NewReader(snapshot(t, s))); err != nil {
 			t.Fatal(err)
 		}
-		a, b := s.View(), restored.View()
+		a := s.View()
+		b := restored.View()
 		if a.Digest() != b.Digest() || a.Index() != b.Index() || a.Revision() != b.Revision() || a.Len() != b.Len() {
 			t.Errorf("%d objects: %v and %v differ", size, a.Digest(), b.Digest())
 		}
@@ -132,7 +134,8 @@ func TestSnapshotOfAnUnknownKindIsRefused(t *testing.T) {
 type failingWriter int
 
 func (w *failingWriter) Write(p []byte) (int, error) {
-	if *w -= failingWriter(len(p)); *w < 0 {
+	*w -= failingWriter(len(p))
+	if *w < 0 {
 		return 0, errors.New("no space left on device")
 	}
 	return len(p), nil
@@ -172,7 +175,8 @@ func TestDeterminism(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		batches := rapid.SliceOfN(rapid.SliceOfN(rapid.Custom(genOp), 0, 4), 1, 20).Draw(rt, "batches")
 		restoreAt := rapid.IntRange(0, len(batches)-1).Draw(rt, "restore")
-		replayed, restored := newStore(), newStore()
+		replayed := newStore()
+		restored := newStore()
 		w := watch(t, replayed, "", 0)
 		for i, ops := range batches {
 			if i == restoreAt {
@@ -182,13 +186,16 @@ func TestDeterminism(t *testing.T) {
 				}
 				restored = next
 			}
-			a, b := apply(t, replayed, ops...), apply(t, restored, ops...)
+			a := apply(t, replayed, ops...)
+			b := apply(t, restored, ops...)
 			for j := range a {
 				if fmt.Sprint(a[j].Err) != fmt.Sprint(b[j].Err) {
 					rt.Fatalf("op %d: %v and %v", j, a[j].Err, b[j].Err)
 				}
 			}
-			if x, y := replayed.View(), restored.View(); x.Digest() != y.Digest() || x.Index() != y.Index() {
+			x := replayed.View()
+			y := restored.View()
+			if x.Digest() != y.Digest() || x.Index() != y.Index() {
 				rt.Fatalf("after %d: %s and %s", i, x.Digest(), y.Digest())
 			}
 		}

@@ -50,15 +50,20 @@ func SplitSnapshot(r io.Reader, id string, size int, stage func(piece Stage, res
 		next.Objects = z.EncodeAll(plain, nil)
 		err = stage(next, slices.Compact(resources))
 		next.Offset += uint64(len(records))
-		records, resources, filled = nil, nil, 0
+		records = nil
+		resources = nil
+		filled = 0
 		return err
 	}
 	contents, err := readContents(r, func(revision uint64, rec snapshotRecord) (err error) {
 		cost := len(rec.Raw) + objectOverhead // tiny objects take time to apply too
-		if next.Revision = revision; filled > 0 && filled+cost > size {
+		next.Revision = revision
+		if filled > 0 && filled+cost > size {
 			err = flush()
 		}
-		records, resources, filled = append(records, rec), append(resources, rec.Resource), filled+cost
+		records = append(records, rec)
+		resources = append(resources, rec.Resource)
+		filled = filled + cost
 		return err
 	})
 	if err == nil {

@@ -64,7 +64,9 @@ func TestStagedObjectsEqualStagedBytes(t *testing.T) {
 				enter(r, s, fsm.Command{Ops: []fsm.Op{op}})
 			}
 		}
-		from, s, whole := newStore(), newStore(), newStore()
+		from := newStore()
+		s := newStore()
+		whole := newStore()
 		for range rapid.IntRange(0, 30).Draw(r, "writes") {
 			write(from)
 			write(s, whole)
@@ -78,7 +80,8 @@ func TestStagedObjectsEqualStagedBytes(t *testing.T) {
 			if err := errors.Join(enter(r, s, piece).Err, enter(r, twin, piece).Err); err != nil {
 				r.Fatal(err)
 			}
-			if write(s, twin, whole); rapid.Bool().Draw(r, "snapshot") {
+			write(s, twin, whole)
+			if rapid.Bool().Draw(r, "snapshot") {
 				twin = copyOf(r, twin)
 			}
 			if s.View().Digest() != twin.View().Digest() || s.View().Unstaged().Digest() == s.View().Digest() || !slices.Equal(values(s), values(whole)) {
@@ -86,7 +89,8 @@ func TestStagedObjectsEqualStagedBytes(t *testing.T) {
 			}
 		}
 		before := s.View()
-		got, want := enter(r, s, last), replaceBy(r, whole, data, keep...)
+		got := enter(r, s, last)
+		want := replaceBy(r, whole, data, keep...)
 		if err := errors.Join(got.Err, want.Err, enter(r, twin, last).Err); err != nil {
 			r.Fatal(err)
 		}
@@ -109,7 +113,10 @@ func TestStagedObjectsEqualStagedBytes(t *testing.T) {
 
 func TestReplaceOfStagedObjectsDecodesNothing(t *testing.T) {
 	decoded := 0
-	s := fsm.New(fsm.NewSchema(nil, fsm.Resource{Name: "configmaps", Decode: func(raw []byte) (fsm.Value, error) { decoded++; return decode(raw) }}), 0)
+	s := fsm.New(fsm.NewSchema(nil, fsm.Resource{Name: "configmaps", Decode: func(raw []byte) (fsm.Value, error) {
+		decoded++
+		return decode(raw)
+	}}), 0)
 	from := newStore()
 	apply(t, from, create(cm("x", "a", "1")), create(cm("x", "b", "1")))
 	pieces, last := split(t, snapshot(t, from), 1)
@@ -174,7 +181,9 @@ func TestStagedBytesKeepTheirBound(t *testing.T) {
 }
 
 func TestMayNeedObjectStaging(t *testing.T) {
-	begin, more, end := fsm.Stage{ID: "r", Data: []byte{1}}, fsm.Stage{ID: "r", Offset: 1, Data: []byte{1}}, fsm.Replace{ID: "r"}
+	begin := fsm.Stage{ID: "r", Data: []byte{1}}
+	more := fsm.Stage{ID: "r", Offset: 1, Data: []byte{1}}
+	end := fsm.Replace{ID: "r"}
 	for name, c := range map[string]struct {
 		log  []fsm.Encoder
 		want bool

@@ -149,7 +149,8 @@ func (s *Store) reset(next *state) {
 
 // cut forgets all events. The caller holds mu.
 func (s *Store) cut(revision uint64) {
-	s.floor, s.kept = revision, 0
+	s.floor = revision
+	s.kept = 0
 	for _, l := range s.logs {
 		l.reset(revision)
 	}
@@ -195,7 +196,8 @@ func (s *Store) unlessChanged(revision uint64, resources []string) *sleeper {
 	defer s.mu.Unlock()
 	topics := make([]topic, len(resources))
 	for i, r := range resources {
-		if topics[i].resource = r; s.log(r).last() > revision {
+		topics[i].resource = r
+		if s.log(r).last() > revision {
 			return nil
 		}
 	}

@@ -73,7 +73,11 @@ func cm(namespace, name, value string) object {
 
 func create(o object) fsm.Op { return o.op(fsm.Create) }
 func update(o object) fsm.Op { return o.op(fsm.Update) }
-func remove(o object) fsm.Op { op := o.op(fsm.Delete); op.Raw = nil; return op }
+func remove(o object) fsm.Op {
+	op := o.op(fsm.Delete)
+	op.Raw = nil
+	return op
+}
 
 // apply applies ops as the next entry of the log.
 func apply(t testing.TB, s *fsm.Store, ops ...fsm.Op) []fsm.Result {
@@ -98,7 +102,10 @@ func names(seq func(func(*fsm.Object) bool)) []string {
 }
 
 func TestPreconditions(t *testing.T) {
-	with := func(op fsm.Op, change func(*fsm.Op)) fsm.Op { change(&op); return op }
+	with := func(op fsm.Op, change func(*fsm.Op)) fsm.Op {
+		change(&op)
+		return op
+	}
 	there := object{namespace: "ns", name: "a", value: "1", uid: "u1"}
 	changed := object{namespace: "ns", name: "a", value: "2", uid: "u1"}
 	for _, test := range []struct {
@@ -206,7 +213,8 @@ func pages(v fsm.View, namespace string, size int) []string {
 		count := 0
 		for o := range v.ListFrom("configmaps", namespace, from) {
 			if count == size {
-				from, more = o.Key, true
+				from = o.Key
+				more = true
 				break
 			}
 			count++
@@ -265,7 +273,10 @@ func TestEncodedOnce(t *testing.T) {
 	o := apply(t, s, create(cm("ns", "a", "1")))[0].Object
 	calls := 0
 	for range 3 {
-		data, err := o.Encoded(func(fsm.Value) ([]byte, error) { calls++; return []byte("x"), nil })
+		data, err := o.Encoded(func(fsm.Value) ([]byte, error) {
+			calls++
+			return []byte("x"), nil
+		})
 		if string(data) != "x" || err != nil {
 			t.Errorf("%q, %v", data, err)
 		}

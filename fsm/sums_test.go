@@ -36,7 +36,8 @@ func TestSumsFollowWritesAndRestores(t *testing.T) {
 			}
 			return s
 		}
-		data, keep := snapshot(t, filled()), fsm.Selection{Resource: "configmaps", Namespace: "a"}
+		data := snapshot(t, filled())
+		keep := fsm.Selection{Resource: "configmaps", Namespace: "a"}
 
 		s := filled()
 		if r := replaceBy(rt, s, data, keep); r.Err != nil {

@@ -45,13 +45,17 @@ func (s *Store) Watch(resource, namespace string, revision uint64) (*Watch, erro
 	}
 	w := &Watch{s, namespace, topic{resource: resource}, revision}
 	if namespace != "" {
-		w.topic.by, w.topic.value = byNamespace, namespace
+		w.topic.by = byNamespace
+		w.topic.value = namespace
 	}
 	return w, nil
 }
 
 // OnlyName lets the watch skip the objects with other names. It may still return some of their events.
-func (w *Watch) OnlyName(name string) { w.topic.by, w.topic.value = byName, name }
+func (w *Watch) OnlyName(name string) {
+	w.topic.by = byName
+	w.topic.value = name
+}
 
 // OnlyIndexed lets the watch skip the changes of objects that have the value in an index neither before nor after the change.
 // It may still return some of them.
@@ -61,7 +65,8 @@ func (w *Watch) OnlyIndexed(index, value string) {
 	if values == nil {
 		return
 	}
-	w.topic.by, w.topic.value = index, value
+	w.topic.by = index
+	w.topic.value = value
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
 	if w.s.sleepers.indexes[resource] == nil {
@@ -85,7 +90,8 @@ func (w *Watch) Next(ctx context.Context) ([]Event, error) {
 			return events, err
 		}
 		quiet, err := w.s.sleep(ctx, z)
-		if w.at = max(w.at, quiet); err != nil {
+		w.at = max(w.at, quiet)
+		if err != nil {
 			return nil, err
 		}
 	}

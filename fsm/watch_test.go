@@ -90,7 +90,8 @@ func TestWatchShowsWhatWasBefore(t *testing.T) {
 
 func TestSlowWatcherIsCut(t *testing.T) {
 	s := fsm.New(schema(), 4)
-	slow, quick := watch(t, s, "", 0), watch(t, s, "", 0)
+	slow := watch(t, s, "", 0)
+	quick := watch(t, s, "", 0)
 	for i := range 40 {
 		apply(t, s, create(cm("x", fmt.Sprint(i), "")))
 		take(t, quick, 1)
@@ -120,10 +121,12 @@ func TestQuietResourceKeepsUp(t *testing.T) {
 }
 
 func TestRestoreCutsWatches(t *testing.T) {
-	leader, s := newStore(), newStore()
+	leader := newStore()
+	s := newStore()
 	apply(t, s, create(cm("x", "a", "1")))
 	apply(t, leader, create(cm("x", "a", "1")), create(cm("x", "b", "1")), create(cm("x", "c", "1")))
-	w, fresh := watch(t, s, "", 1), make(chan error, 1)
+	w := watch(t, s, "", 1)
+	fresh := make(chan error, 1)
 	go func() {
 		_, err := w.Next(t.Context())
 		fresh <- err

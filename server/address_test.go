@@ -19,7 +19,9 @@ import (
 // moved gives the server another loopback address, and forgets how it has joined.
 func moved(t *testing.T, c server.Config) server.Config {
 	t.Helper()
-	c.Bind, c.Token, c.Join = config(t, c.Name).Bind, "", nil
+	c.Bind = config(t, c.Name).Bind
+	c.Token = ""
+	c.Join = nil
 	return c
 }
 
@@ -148,9 +150,11 @@ func TestServersMove(t *testing.T) {
 	t.Parallel()
 	s1 := config(t, "s1")
 	stop1 := run(t, s1)
-	s2, s3 := joining(t, s1, "s2"), joining(t, s1, "s3")
+	s2 := joining(t, s1, "s2")
+	s3 := joining(t, s1, "s3")
 	s2.Port, s3.Port = s1.Port, s1.Port
-	stop2, stop3 := run(t, s2), run(t, s3)
+	stop2 := run(t, s2)
+	stop3 := run(t, s3)
 	keepNote(t, s1)
 	ids := func() string {
 		all := members(t, api(t, s1))

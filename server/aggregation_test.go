@@ -31,7 +31,8 @@ func metricsServer(t *testing.T, cl *client.Client) int32 {
 	eventually(t, func() bool {
 		return cl.Get(t.Context(), configMaps, "kube-system", "extension-apiserver-authentication", &trust) == nil
 	})
-	ca, roots := trust.Data["requestheader-client-ca-file"], x509.NewCertPool()
+	ca := trust.Data["requestheader-client-ca-file"]
+	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM([]byte(ca)) || ca == trust.Data["client-ca-file"] {
 		t.Fatalf("the front proxy has no CA of its own: %v", trust.Data)
 	}
@@ -69,7 +70,8 @@ func TestAPIServiceReplacesBuiltinMetrics(t *testing.T) {
 	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
-	cl, ctx := api(t, c), t.Context()
+	cl := api(t, c)
+	ctx := t.Context()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -83,7 +85,8 @@ func TestAPIServiceReplacesBuiltinMetrics(t *testing.T) {
 			return strings.Contains(string(body), text)
 		})
 	}
-	port, apiServices := metricsServer(t, cl), apiregistrationv1.SchemeGroupVersion.WithResource("apiservices")
+	port := metricsServer(t, cl)
+	apiServices := apiregistrationv1.SchemeGroupVersion.WithResource("apiservices")
 	register := func(group, version string) string {
 		s := &apiregistrationv1.APIService{ObjectMeta: metav1.ObjectMeta{Name: version + "." + group}, Spec: apiregistrationv1.APIServiceSpec{
 			Group: group, Version: version, GroupPriorityMinimum: 100, VersionPriority: 100, InsecureSkipTLSVerify: true,
@@ -148,7 +151,8 @@ func TestFrontProxyCAIsCreatedIfMissingAndOutlivesARestore(t *testing.T) {
 	t.Parallel()
 	c := config(t, "s1")
 	stop := run(t, c)
-	cl, ctx := api(t, c), t.Context()
+	cl := api(t, c)
+	ctx := t.Context()
 	published := func() string {
 		var secret corev1.Secret
 		var trust corev1.ConfigMap
@@ -159,7 +163,8 @@ func TestFrontProxyCAIsCreatedIfMissingAndOutlivesARestore(t *testing.T) {
 		})
 		return string(secret.Data["ca.crt"])
 	}
-	first, file := published(), filepath.Join(t.TempDir(), "backup")
+	first := published()
+	file := filepath.Join(t.TempDir(), "backup")
 	if _, err := backup.NewClient(cl).Save(ctx, file, false, false); err != nil {
 		t.Fatal(err)
 	}

@@ -177,7 +177,8 @@ func newJoins(cfg *Config, state raftlog.State, pool *gossip.Pool, keys *encrypt
 	}
 	joins := membership.NewHandler(state, answering, state.Raft.Members, cfg.Bind, cfg.serviceAddress(KubernetesAddress),
 		cfg.agreed(), keys.Ring, cfg.Log)
-	joins.VirtualIP, joins.TLSSANs = cfg.VirtualIP, cfg.TLSSANs
+	joins.VirtualIP = cfg.VirtualIP
+	joins.TLSSANs = cfg.TLSSANs
 	return joins
 }
 
@@ -220,7 +221,8 @@ func catalogSource(state raftlog.State, apiServers *aggregator.Aggregator) catal
 
 // answers serves TokenRequests, and the reviews of tokens, users and their rights.
 func answers(issuer *tokens.Authority, reader *tokens.Authenticator, handler *review.Handler) map[schema.GroupVersionKind]api.Answer {
-	authn, authz := authenticationv1.SchemeGroupVersion, authorizationv1.SchemeGroupVersion
+	authn := authenticationv1.SchemeGroupVersion
+	authz := authorizationv1.SchemeGroupVersion
 	return map[schema.GroupVersionKind]api.Answer{
 		authn.WithKind("TokenRequest"): func(_ context.Context, q api.Review) error {
 			return issuer.Issue(q.View, q.Object.(*corev1.ServiceAccount), q.Body.(*authenticationv1.TokenRequest))

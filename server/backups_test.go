@@ -86,7 +86,11 @@ func counters(t *testing.T, c server.Config) (stop func() int) {
 			}
 		}
 	})
-	return func() int { cancel(); wg.Wait(); return n }
+	return func() int {
+		cancel()
+		wg.Wait()
+		return n
+	}
 }
 
 func countersThere(t *testing.T, c server.Config) int {
@@ -171,8 +175,10 @@ func TestRestore(t *testing.T) {
 	t.Parallel()
 	all, _ := three(t)
 	ordered := leaders(t, all)
-	cl, ctx := api(t, ordered[2]), t.Context()
-	changed, deleted := note("changed"), note("deleted")
+	cl := api(t, ordered[2])
+	ctx := t.Context()
+	changed := note("changed")
+	deleted := note("deleted")
 	for _, cm := range []*corev1.ConfigMap{changed, deleted} {
 		if err := cl.Create(ctx, configMaps, cm); err != nil {
 			t.Fatal(err)
@@ -256,7 +262,8 @@ func watched(ctx context.Context, cl *client.Client, revision uint64) string {
 		return err.Error()
 	}
 	defer body.Close()
-	last, dec := json.RawMessage{}, json.NewDecoder(body)
+	last := json.RawMessage{}
+	dec := json.NewDecoder(body)
 	for {
 		var event json.RawMessage
 		if err := dec.Decode(&event); err != nil {
@@ -320,7 +327,8 @@ func TestLeaderLostDuringARestore(t *testing.T) {
 
 func TestRestoreFromAnotherCluster(t *testing.T) {
 	t.Parallel()
-	theirs, ours := config(t, "s1"), config(t, "s1")
+	theirs := config(t, "s1")
+	ours := config(t, "s1")
 	run(t, theirs)
 	run(t, ours)
 	if err := api(t, theirs).Create(t.Context(), configMaps, note("theirs")); err != nil {
@@ -355,14 +363,18 @@ func TestRestoreFromAnotherCluster(t *testing.T) {
 func TestSnapshotsAreForAdministrators(t *testing.T) {
 	t.Parallel()
 	c := config(t, "s1")
-	c.SnapshotInterval, c.SnapshotKeep = time.Hour, 2
+	c.SnapshotInterval = time.Hour
+	c.SnapshotKeep = 2
 	run(t, c)
 	visitor := backup.NewClient(api(t, c))
 	eventually(t, func() bool {
 		entries, err := visitor.List(t.Context())
 		return err == nil && len(entries) == 1 && entries[0].Key == ringOf(t, c).Primary() && entries[0].Error == ""
 	})
-	eventually(t, func() bool { s := statusOf(t, c).Snapshots; return s != nil && s.Error == "" && !s.Newest.IsZero() })
+	eventually(t, func() bool {
+		s := statusOf(t, c).Snapshots
+		return s != nil && s.Error == "" && !s.Newest.IsZero()
+	})
 	var cluster corev1.Secret
 	if err := api(t, c).Get(t.Context(), secrets, "kube-system", "holt-cluster", &cluster); err != nil {
 		t.Fatal(err)

@@ -29,7 +29,8 @@ func TestApprovedRequestsAreSigned(t *testing.T) {
 	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
-	cl, ctx := api(t, c), t.Context()
+	cl := api(t, c)
+	ctx := t.Context()
 	requests := certificatesv1.SchemeGroupVersion.WithResource("certificatesigningrequests")
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -90,7 +91,8 @@ func TestFirstObjects(t *testing.T) {
 	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
-	cl, ctx := api(t, c), t.Context()
+	cl := api(t, c)
+	ctx := t.Context()
 	ranges := networkingv1.SchemeGroupVersion.WithResource("servicecidrs")
 	for _, want := range []struct {
 		gvr  schema.GroupVersionResource

@@ -176,8 +176,10 @@ func (c *Config) serviceCIDRs() dualstack.Prefixes {
 
 // setRanges replaces the ranges of the flags with those of an existing cluster.
 func (c *Config) setRanges(agreed join.Cluster) {
-	c.ClusterCIDR, c.SecondaryClusterCIDR = agreed.ClusterCIDR, agreed.SecondaryClusterCIDR
-	c.ServiceCIDR, c.SecondaryServiceCIDR = agreed.ServiceCIDR, agreed.SecondaryServiceCIDR
+	c.ClusterCIDR = agreed.ClusterCIDR
+	c.SecondaryClusterCIDR = agreed.SecondaryClusterCIDR
+	c.ServiceCIDR = agreed.ServiceCIDR
+	c.SecondaryServiceCIDR = agreed.SecondaryServiceCIDR
 }
 
 // agreed returns the settings that all nodes share. Flags set them for a new cluster; afterwards the data folder does.

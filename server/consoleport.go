@@ -17,7 +17,10 @@ func newConsolePort(cfg *Config, m *member, users access, own routes) func(api h
 	p := port.New(port.Config{Options: cfg.Console, Bind: cfg.Bind, VirtualIP: cfg.VirtualIP, Store: m.store, Logins: logins,
 		Issuers: users.issuers, Log: cfg.Log})
 	own.streams[gate.PathLink] = p.ServeLink
-	collects := func() bool { _, _, leads := m.raft.Leader(); return leads && !cfg.NoControllers }
+	collects := func() bool {
+		_, _, leads := m.raft.Leader()
+		return leads && !cfg.NoControllers
+	}
 	return func(api http.Handler) service {
 		return func(ctx context.Context) {
 			defer self.Close()

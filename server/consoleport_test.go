@@ -47,8 +47,10 @@ func consoleFingerprint(c server.Config) string {
 func browserAt(t *testing.T, c server.Config) apiCaller {
 	eventually(t, func() bool { return consoleFingerprint(c) != "" })
 	b := adminOf(t, c)
-	b.url, b.transport.ForceAttemptHTTP2 = "https://"+consoleAddress(c), true
-	b.transport.TLSClientConfig.InsecureSkipVerify, b.transport.TLSClientConfig.VerifyConnection = true, nil
+	b.url = "https://" + consoleAddress(c)
+	b.transport.ForceAttemptHTTP2 = true
+	b.transport.TLSClientConfig.InsecureSkipVerify = true
+	b.transport.TLSClientConfig.VerifyConnection = nil
 	return b
 }
 
@@ -57,7 +59,8 @@ func twoConsoles(t *testing.T, first server.Config) (server.Config, server.Confi
 	first.Console.Port = 16444
 	run(t, first)
 	second := joining(t, first, "s2")
-	second.Console, second.Authentication = first.Console, first.Authentication
+	second.Console = first.Console
+	second.Authentication = first.Authentication
 	run(t, second)
 	return first, second
 }
@@ -99,7 +102,10 @@ func checkLoginEnds(t *testing.T, login apiCaller, end func()) {
 		if watch.StatusCode != want {
 			t.Fatalf("the watch: %s", watch.Status)
 		}
-		go func() { _, _ = io.Copy(io.Discard, watch.Body); ended.Add(1) }()
+		go func() {
+			_, _ = io.Copy(io.Discard, watch.Body)
+			ended.Add(1)
+		}()
 	}
 	end()
 	eventually(t, func() bool { return ended.Load() == 2 })
@@ -112,7 +118,8 @@ func TestConsoleLinks(t *testing.T) {
 	first := config(t, "s1")
 	first.AuditLog.Path = filepath.Join(t.TempDir(), "audit.log")
 	first, second := twoConsoles(t, first)
-	admin, browsers := adminOf(t, second), []apiCaller{browserAt(t, first), browserAt(t, second)}
+	admin := adminOf(t, second)
+	browsers := []apiCaller{browserAt(t, first), browserAt(t, second)}
 
 	t.Run("a link works once on all servers", func(t *testing.T) {
 		link := admin.link(t)
@@ -126,7 +133,8 @@ func TestConsoleLinks(t *testing.T) {
 				codes.Add(int32(browsers[i%2].open(t, "POST", gate.PathRedeem, redemption(link.URL, "")).StatusCode))
 			})
 		}
-		if wg.Wait(); codes.Load() != 200+7*401 {
+		wg.Wait()
+		if codes.Load() != 200+7*401 {
 			t.Errorf("the statuses add up to %d", codes.Load())
 		}
 	})
@@ -174,7 +182,8 @@ func TestConsoleLinks(t *testing.T) {
 	})
 	t.Run("a restore ends the logins in its backup", func(t *testing.T) {
 		login := browsers[0].logIn(t, admin.link(t).URL, "", 12*time.Hour)
-		backups, file := backup.NewClient(api(t, first)), filepath.Join(t.TempDir(), "backup")
+		backups := backup.NewClient(api(t, first))
+		file := filepath.Join(t.TempDir(), "backup")
 		checkLoginEnds(t, login, func() {
 			_, saveErr := backups.Save(t.Context(), file, false, false)
 			_, err := backups.Restore(t.Context(), file, encryption.Ring{})
@@ -187,7 +196,9 @@ func TestConsolePortOfAnExistingCluster(t *testing.T) {
 	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)()
-	c.Console.Port, c.Console.Host, c.Console.TLSSecret = 16444, "console.test", "default/tls"
+	c.Console.Port = 16444
+	c.Console.Host = "console.test"
+	c.Console.TLSSecret = "default/tls"
 	run(t, c)
 	admin := adminOf(t, c)
 	admin.getsStatus(t, 409, "create configmap holt-console-open", "POST", gate.PathLink, "")
@@ -223,10 +234,13 @@ func TestConsoleLoginByOIDC(t *testing.T) {
 	t.Parallel()
 	for client, secret := range map[string]string{"holt": "", "confidential": oidctest.Secret + "\n"} {
 		t.Run(client, func(t *testing.T) {
-			issuer, c, dir := oidctest.Start(t), config(t, "s1"), t.TempDir()
+			issuer := oidctest.Start(t)
+			c := config(t, "s1")
+			dir := t.TempDir()
 			allSucceed(t, os.WriteFile(dir+"/ca", []byte(issuer.AuthorityPEM), 0o600), os.WriteFile(dir+"/secret", []byte(secret), 0o600))
 			c.Authentication = oidc.Options{IssuerURL: issuer.URL, ClientID: client, CAFile: dir + "/ca", UsernamePrefix: "-", SigningAlgorithms: []string{"ES256"}}
-			if c.Console.Port = 16444; secret != "" {
+			c.Console.Port = 16444
+			if secret != "" {
 				c.Console.OIDC = oidc.Client{ID: client, SecretFile: dir + "/secret"}
 			}
 			run(t, c)

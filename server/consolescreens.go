@@ -22,7 +22,8 @@ import (
 // newScreens wires the console's live stream, and its details of apps.
 func newScreens(cfg *Config, m *member, site sites.Sites, reporter *status.Reporter, diagnoses diagnosis.Config, users access,
 	c *clients) (*live.Hub, *detail.Handler) {
-	listeners, servers := site.Gateways.Reader.Listeners, m.servers()
+	listeners := site.Gateways.Reader.Listeners
+	servers := m.servers()
 	if site.Off {
 		listeners = func(fsm.View) []routing.Listener { return nil }
 	}

@@ -16,7 +16,8 @@ import (
 
 func TestANewClusterKeepsNoExternalHosts(t *testing.T) {
 	t.Parallel()
-	c, ctx := config(t, "s1"), t.Context()
+	c := config(t, "s1")
+	ctx := t.Context()
 	run(t, c)
 	admin := api(t, c)
 	allSucceed(t, admin.Create(ctx, siteIngresses, ingresstest.New("i", "Prefix h/ a", "auth-url: http://sso.lan/")))

@@ -17,8 +17,11 @@ import (
 
 // newHistory adds the history's routes to own, and returns the services that record changes and sample metrics.
 func newHistory(cfg *Config, m *member, authz auth.Rules, agents *peers.Agents, own routes) (record, sample service) {
-	past, metrics := newChanges(cfg, m, authz), newSeries(cfg, m, authz)
-	own.streams[changes.Path], own.streams[series.Path], own.streams[series.CopyPath] = past.Serve, metrics.Serve, metrics.ServeCopy
+	past := newChanges(cfg, m, authz)
+	metrics := newSeries(cfg, m, authz)
+	own.streams[changes.Path] = past.Serve
+	own.streams[series.Path] = metrics.Serve
+	own.streams[series.CopyPath] = metrics.ServeCopy
 	own.streams[logs.Path] = logs.New(logs.Config{Store: m.store, Linearize: m.state().Linearize, Authz: authz,
 		Agent: agents.Agent, NoHistory: cfg.NoHistory}).Serve
 	return past.Run, metrics.Run
@@ -26,7 +29,8 @@ func newHistory(cfg *Config, m *member, authz auth.Rules, agents *peers.Agents, 
 
 func newChanges(cfg *Config, m *member, authz auth.Rules) *changes.History {
 	servers := func() map[string]bool {
-		all, alive := map[string]bool{}, peers.ServerAlive(m.gossip)
+		all := map[string]bool{}
+		alive := peers.ServerAlive(m.gossip)
 		for _, s := range m.raft.Members() {
 			all[s.Name] = s.Name == cfg.Name || alive(s.Name)
 		}

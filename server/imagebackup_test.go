@@ -17,9 +17,14 @@ import (
 
 func TestImagesInBackups(t *testing.T) {
 	t.Parallel()
-	store, old := s3test.New(t), config(t, "old")
-	old.S3, old.SnapshotS3, old.SnapshotS3Images = store.Config, "s3://bucket/scheduled", true
-	old.SnapshotInterval, old.SnapshotKeep, old.SnapshotS3Keep = time.Second, 1, 1
+	store := s3test.New(t)
+	old := config(t, "old")
+	old.S3 = store.Config
+	old.SnapshotS3 = "s3://bucket/scheduled"
+	old.SnapshotS3Images = true
+	old.SnapshotInterval = time.Second
+	old.SnapshotKeep = 1
+	old.SnapshotS3Keep = 1
 	stop := run(t, old)
 	admin := adminOf(t, old)
 	admin.pushImage(t, webImage, "1", "code")
@@ -35,10 +40,13 @@ func TestImagesInBackups(t *testing.T) {
 	eventually(t, func() bool { return keyOf("old code") != "" })
 	deleted := time.Now()
 	admin.must(t, "DELETE", webImage+"manifests/"+digestOf(manifestOf("old code")), "")
-	if eventually(t, func() bool { return keyOf("old code") == "" }); time.Since(deleted) < old.SnapshotInterval {
+	eventually(t, func() bool { return keyOf("old code") == "" })
+	if time.Since(deleted) < old.SnapshotInterval {
 		t.Error("a blob has left S3 before the backups that name it")
 	}
-	scheduled, local, state := "s3://bucket/"+path.Dir(keyOf("code")), filepath.Join(t.TempDir(), "new"), filepath.Join(t.TempDir(), "state")
+	scheduled := "s3://bucket/" + path.Dir(keyOf("code"))
+	local := filepath.Join(t.TempDir(), "new")
+	state := filepath.Join(t.TempDir(), "state")
 	_, err := backup.NewClient(api(t, old)).Save(t.Context(), state, true, false)
 	allSucceed(t, err)
 	for i, folder := range []string{local, "s3://bucket", local} {

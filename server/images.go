@@ -45,7 +45,8 @@ func newImageUploader(cfg *Config, m *member) (*imagebackup.Uploader, error) {
 func newRegistry(cfg *Config, m *member, authz auth.Rules, own routes) service {
 	self := m.ownAPI(cfg)
 	r := &registry.Registry{Replica: m.images, Authz: authz, Writer: self, AllStore: m.raft.Group().AllStore}
-	own.streams[images.Path], own.streams[replica.Path] = r.Serve, m.images.ServePeer
+	own.streams[images.Path] = r.Serve
+	own.streams[replica.Path] = m.images.ServePeer
 	return func(ctx context.Context) {
 		defer self.Close()
 		defer r.Close()

@@ -75,7 +75,8 @@ func TestRegistry(t *testing.T) {
 
 func checkBadImages(t *testing.T, c server.Config, admin apiCaller) {
 	const tag = webImage + "manifests/bad"
-	good, huge := manifestOf("code"), strings.Repeat("x", int(c.ImageQuota))
+	good := manifestOf("code")
+	huge := strings.Repeat("x", int(c.ImageQuota))
 	admin.transport = admin.transport.Clone()
 	admin.transport.ForceAttemptHTTP2 = true // in HTTP/1 an early refusal races with the reset of the connection
 	for _, tc := range []struct {
@@ -106,7 +107,8 @@ func checkBadImages(t *testing.T, c server.Config, admin apiCaller) {
 
 func checkImageObjects(t *testing.T, _ server.Config, admin apiCaller) {
 	admin.pushImage(t, "/v2/default/team/api/", "V_1", "api")
-	tag, manifest := imageObjects+"imagetags/team+api:V_1", imageObjects+"imagemanifests/team+api@"+digestOf(manifestOf("api"))
+	tag := imageObjects + "imagetags/team+api:V_1"
+	manifest := imageObjects + "imagemanifests/team+api@" + digestOf(manifestOf("api"))
 	admin.with("Accept", "application/json;as=Table;v=v1;g=meta.k8s.io").getsStatus(t, 200, "holt.local/default/team/api:V_1", "GET", tag, "")
 	admin.must(t, "PATCH", tag, `{"metadata": {"labels": {"a": "b"}}}`)
 	admin.getsStatus(t, 403, "use holt push", "PATCH", tag, `{"spec": {"digest": "`+digestOf("x")+`"}}`)

@@ -125,7 +125,9 @@ func holders(t *testing.T, c server.Config, text string) (found []string) {
 func TestKeysRotate(t *testing.T) {
 	t.Parallel()
 	all, stops := three(t)
-	cl, ctx := api(t, all[2]), t.Context() // a follower passes on what the leader has to do
+	// a follower passes on what the leader has to do
+	cl := api(t, all[2])
+	ctx := t.Context()
 	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "s"}, Data: map[string][]byte{"p": []byte(password)}}
 	if err := cl.Create(ctx, secrets, secret); err != nil {
 		t.Fatal(err)
@@ -261,7 +263,8 @@ func TestLostKeysAreListedNoMore(t *testing.T) {
 	t.Parallel()
 	c := config(t, "s1")
 	run(t, c)
-	cl, ctx := api(t, c), t.Context()
+	cl := api(t, c)
+	ctx := t.Context()
 	own := ringOf(t, c).Primary()
 	for _, bad := range []string{`[{"id":"0123456789abcdef","created":"2020-01-01T00:00:00Z"}]`, "nonsense", "[]"} {
 		var listing corev1.Secret
@@ -282,5 +285,8 @@ func TestLostKeysAreListedNoMore(t *testing.T) {
 	if err := cl.Delete(ctx, secrets, "kube-system", "holt-keyring", metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { r := report(t, cl); return len(r.Keys) > 0 && r.Keys[0].ID == next })
+	eventually(t, func() bool {
+		r := report(t, cl)
+		return len(r.Keys) > 0 && r.Keys[0].ID == next
+	})
 }

@@ -51,7 +51,8 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 			<-ctx.Done()
 			return
 		}
-		detector, fencing := nodehealth.NewDetector(c.agentPool), nodelifecycle.NewAgreement()
+		detector := nodehealth.NewDetector(c.agentPool)
+		fencing := nodelifecycle.NewAgreement()
 		wg.Go(func() { detector.Run(ctx) })
 		wg.Go(func() { fencing.Run(ctx, fencingSupport(m.raft)) })
 		run(newWriter(chain.Builtin()), nodeControllers(ctx, cfg, detector, fencing, c.agentPool.Confirm)...)

@@ -50,7 +50,8 @@ func documentedLogin(t *testing.T, issuer *oidctest.Issuer) string {
 func TestLoginByOIDC(t *testing.T) {
 	t.Parallel()
 	issuer := oidctest.Start(t)
-	first, second := config(t, "s1"), config(t, "s2")
+	first := config(t, "s1")
+	second := config(t, "s2")
 	first.Authentication.ConfigFile = documentedLogin(t, issuer)
 	run(t, first)
 	admin := api(t, first)
@@ -135,7 +136,8 @@ func TestRevokedNodeStaysOut(t *testing.T) {
 	}
 	c := config(t, "s1")
 	run(t, c)
-	admin, file := api(t, c), filepath.Join(t.TempDir(), "backup")
+	admin := api(t, c)
+	file := filepath.Join(t.TempDir(), "backup")
 	id, err := joinAgent(t, c, "stolen")
 	must(err)
 	tls, err := id.ClientTLS()
@@ -158,7 +160,8 @@ func TestRevokedNodeStaysOut(t *testing.T) {
 	for _, user := range []string{"system:node:stolen", "system:node:stolen", auth.AdminUser} {
 		must(membership.RevokeCertificates(t.Context(), admin, user))
 	}
-	if _, _ = io.Copy(io.Discard, watch); watching.Err() != nil {
+	_, _ = io.Copy(io.Discard, watch)
+	if watching.Err() != nil {
 		t.Error("the watch goes on")
 	}
 	_, err = backup.NewClient(admin).Restore(t.Context(), file, encryption.Ring{})

@@ -57,7 +57,8 @@ type member struct {
 
 // openMember opens the ports and the Raft storage. If it fails, it leaves nothing open.
 func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, meters *metrics.Set) (*member, error) {
-	reg, keys := kinds.Builtin(), encryption.NewHolder(creds.ring)
+	reg := kinds.Builtin()
+	keys := encryption.NewHolder(creds.ring)
 	store := fsm.New(reg.Schema(), 0)
 	identity, err := pki.NewHolder(creds.Identity)
 	if err != nil {
@@ -96,7 +97,8 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 	}
 	m := &member{identity: identity, clusterID: cluster, port: port,
 		kinds: reg, store: store, raft: raft, keys: keys, keyring: rotation, gossip: pool, backups: backups}
-	if m.images, err = openImages(cfg, m); err == nil {
+	m.images, err = openImages(cfg, m)
+	if err == nil {
 		m.imageUploader, err = newImageUploader(cfg, m)
 	}
 	if err != nil {
@@ -143,7 +145,8 @@ func answerWhileOpening(l *listener.Listener, cfg api.Config) (stop func()) {
 	cfg.Start.CaughtUp = func(context.Context) error {
 		return fmt.Errorf("%w: it reads its data folder; its log shows the progress", consensus.ErrCatchingUp)
 	}
-	web, served := listener.NewHTTPServer(api.Opening(cfg), l.TLS().Clone(), cfg.Log), make(chan struct{})
+	web := listener.NewHTTPServer(api.Opening(cfg), l.TLS().Clone(), cfg.Log)
+	served := make(chan struct{})
 	web.CloseAfterAnswers()
 	timer := time.AfterFunc(openingAfter, func() {
 		defer close(served)
@@ -195,7 +198,8 @@ func openVirtualIP(cfg *Config, port *listener.Listener) (address *virtualip.Add
 	if !cfg.VirtualIP.IsValid() {
 		return nil, nil
 	}
-	if err = port.AlsoOn(netip.AddrPortFrom(cfg.VirtualIP, cfg.Port)); err == nil {
+	err = port.AlsoOn(netip.AddrPortFrom(cfg.VirtualIP, cfg.Port))
+	if err == nil {
 		address, err = virtualip.Open(cfg.VirtualIP, cfg.Bind, cfg.Log)
 	}
 	if err != nil {
@@ -212,8 +216,11 @@ func competeFor(address *virtualip.Address, raft *consensus.Server, gossipPort u
 	}
 	return func(ctx context.Context) {
 		address.Run(ctx, virtualip.Cluster{
-			KnowsLeader: func() bool { name, _, _ := raft.Leader(); return name != "" },
-			Members:     func() []netip.AddrPort { return peers.GossipPorts(raft.Members(), gossipPort) },
+			KnowsLeader: func() bool {
+				name, _, _ := raft.Leader()
+				return name != ""
+			},
+			Members: func() []netip.AddrPort { return peers.GossipPorts(raft.Members(), gossipPort) },
 		})
 	}
 }

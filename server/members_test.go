@@ -27,7 +27,8 @@ const patience = time.Minute
 func joining(t *testing.T, first server.Config, name string) server.Config {
 	t.Helper()
 	c := config(t, name)
-	c.HeartbeatTimeout, c.ElectionTimeout = first.HeartbeatTimeout, first.ElectionTimeout
+	c.HeartbeatTimeout = first.HeartbeatTimeout
+	c.ElectionTimeout = first.ElectionTimeout
 	c.Token, c.Join = readToken(t, first, "server-token"), []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
 	return c
 }
@@ -35,7 +36,8 @@ func joining(t *testing.T, first server.Config, name string) server.Config {
 // start starts a server that may end by itself, and waits until it is ready or has ended.
 func start(t *testing.T, c server.Config) (ended <-chan error) {
 	t.Helper()
-	ready, done := make(chan struct{}), make(chan error, 1)
+	ready := make(chan struct{})
+	done := make(chan error, 1)
 	c.Ready = func() { close(ready) }
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
@@ -86,9 +88,12 @@ func members(t *testing.T, c *client.Client) map[string]membership.MemberStatus 
 func TestServersComeAndGo(t *testing.T) {
 	t.Parallel()
 	first := config(t, "s1")
-	first.HeartbeatTimeout, first.ElectionTimeout = 2*time.Second, 2*time.Second // a busy machine must not cause an election
+	// a busy machine must not cause an election
+	first.HeartbeatTimeout = 2 * time.Second
+	first.ElectionTimeout = 2 * time.Second
 	run(t, first)
-	second, third := joining(t, first, "s2"), joining(t, first, "s3")
+	second := joining(t, first, "s2")
+	third := joining(t, first, "s3")
 	run(t, second)
 	gone := start(t, third)
 	at := api(t, second) // a follower can be asked all of it
@@ -168,7 +173,8 @@ func TestRecover(t *testing.T) {
 	t.Parallel()
 	first := config(t, "s1")
 	stops := []func(){run(t, first)}
-	second, third := joining(t, first, "s2"), joining(t, first, "s3")
+	second := joining(t, first, "s2")
+	third := joining(t, first, "s3")
 	stops = append(stops, run(t, second), run(t, third))
 	if err := api(t, first).Create(t.Context(), configMaps, note("kept")); err != nil {
 		t.Fatal(err)
@@ -196,7 +202,10 @@ func TestRecover(t *testing.T) {
 		t.Errorf("without consent: %v", err)
 	}
 	var told server.Survivor
-	if err := server.Recover(t.Context(), third, func(s server.Survivor) error { told = s; return nil }, agree); err != nil {
+	if err := server.Recover(t.Context(), third, func(s server.Survivor) error {
+		told = s
+		return nil
+	}, agree); err != nil {
 		t.Fatal(err)
 	}
 	if told.Name != "s3" || len(told.Members) != 3 || told.Index == 0 || told.Term == 0 {
@@ -219,7 +228,8 @@ func TestRecover(t *testing.T) {
 
 func TestStateOfAnotherClusterIsRefused(t *testing.T) {
 	t.Parallel()
-	one, other := config(t, "s1"), config(t, "s1")
+	one := config(t, "s1")
+	other := config(t, "s1")
 	run(t, one)()
 	run(t, other)()
 	if err := os.RemoveAll(filepath.Join(one.DataDir, "raft")); err != nil {

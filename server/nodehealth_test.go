@@ -15,7 +15,9 @@ import (
 func TestTheLeaderAsksWhetherAnyServerHearsANode(t *testing.T) {
 	t.Parallel()
 	first := config(t, "s1")
-	first.HeartbeatTimeout, first.ElectionTimeout = 2*time.Second, 2*time.Second // a busy machine must not cause an election
+	// a busy machine must not cause an election
+	first.HeartbeatTimeout = 2 * time.Second
+	first.ElectionTimeout = 2 * time.Second
 	run(t, first)
 	second := joining(t, first, "s2")
 	run(t, second)
@@ -28,7 +30,8 @@ func TestTheLeaderAsksWhetherAnyServerHearsANode(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the node is never ready with the condition about gossip, or not agreed on fencing; last error: %v", failed)
 		}
-		switch failed = agent.Get(t.Context(), siteNodes, "", node.Name, node); {
+		failed = agent.Get(t.Context(), siteNodes, "", node.Name, node)
+		switch {
 		case failed != nil:
 		case node.Annotations[fence.Annotation] == "":
 			metav1.SetMetaDataAnnotation(&node.ObjectMeta, fence.Annotation, fence.Version)

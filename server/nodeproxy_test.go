@@ -12,7 +12,8 @@ import (
 func TestTheProxyOfANodeHasNoRightsAtAServer(t *testing.T) {
 	t.Parallel()
 	h := newKeyHunt(t, func(*server.Config) {})
-	robot, target := h.robot(t, h.servers[0]), h.servers[1]
+	robot := h.robot(t, h.servers[0])
+	target := h.servers[1]
 	robot.must(t, "POST", "/api/v1/nodes", `{metadata: {name: n1}}`)
 	robot.must(t, "PATCH", "/api/v1/nodes/n1/status", fmt.Sprintf(`{"status":{"addresses":[{"type":"InternalIP","address":"%s"}],
 		"daemonEndpoints":{"kubeletEndpoint":{"Port":%d}}}}`, target.Bind, target.Port))

@@ -58,7 +58,10 @@ func TestAPlanCallsWebhooksAsADryRunAndWritesNothing(t *testing.T) {
 	run(t, c)
 	cl := api(t, c)
 	var calls atomic.Int32
-	second := sync.OnceValue(func() error { _, err := planOf(t, cl, newWorkload(0, "a")); return err })
+	second := sync.OnceValue(func() error {
+		_, err := planOf(t, cl, newWorkload(0, "a"))
+		return err
+	})
 	hook := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var review admissionv1.AdmissionReview
 		if err := json.NewDecoder(r.Body).Decode(&review); err != nil {

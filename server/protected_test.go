@@ -219,7 +219,8 @@ func checkNamesAreRefused(t *testing.T, c apiCaller) {
 	apply := c.with("Content-Type", string(types.ApplyYAMLPatchType))
 	write := func(collection, kind, name string) {
 		t.Helper()
-		path, object := collection+"/"+name, fmt.Sprintf(`{apiVersion: v1, kind: %s, metadata: {name: %s}}`, kind, name)
+		path := collection + "/" + name
+		object := fmt.Sprintf(`{apiVersion: v1, kind: %s, metadata: {name: %s}}`, kind, name)
 		c.refused(t, "POST", collection, object)
 		c.refused(t, "POST", collection+"?dryRun=All", object)
 		c.refused(t, "PUT", path, object)
@@ -285,7 +286,8 @@ func checkListsLackKeys(t *testing.T, admin, c apiCaller) {
 	for next := ""; len(pages) == 0 || next != ""; {
 		page := decoded[corev1.SecretList](t, c.must(t, "GET", systemSecrets+"?limit=1&continue="+next, ""))
 		left, _ := json.Marshal(page.RemainingItemCount)
-		pages, next = append(pages, page.Items[0].Name+" "+string(left)), page.Continue
+		pages = append(pages, page.Items[0].Name+" "+string(left))
+		next = page.Continue
 	}
 	if got := strings.Join(pages, ", "); got != "before-the-keys 2, ordinary-a 1, ordinary-z null" {
 		t.Errorf("the pages, and the objects behind them: %s", got)
@@ -407,14 +409,19 @@ func checkGarbageCollectionSparesKeys(t *testing.T, h *keyHunt) {
 func TestWebhooksPoliciesAndTheAuditLogGetNoKeys(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	policy, auditLog := filepath.Join(dir, "policy.yaml"), filepath.Join(dir, "audit.log")
+	policy := filepath.Join(dir, "policy.yaml")
+	auditLog := filepath.Join(dir, "audit.log")
 	allSucceed(t, os.WriteFile(policy, []byte(`{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: RequestResponse}]}`), 0o600))
-	h := newKeyHunt(t, func(c *server.Config) { c.AuditPolicyFile, c.AuditLog.Path = policy, auditLog })
+	h := newKeyHunt(t, func(c *server.Config) {
+		c.AuditPolicyFile = policy
+		c.AuditLog.Path = auditLog
+	})
 	first := h.servers[0]
 	if first.Name != "s1" {
 		first = h.servers[1]
 	}
-	admin, robot := adminOf(t, first), h.robot(t, first)
+	admin := adminOf(t, first)
+	robot := h.robot(t, first)
 	reviews := spyOnWrites(t, robot)
 	admin.must(t, "POST", systemSecrets, `{metadata: {name: holt-token-0b}, stringData: {planted: `+planted+`}}`)
 	admin.must(t, "PATCH", systemSecrets+"/holt-cluster", `{"metadata":{"labels":{"c":"d"}}}`)

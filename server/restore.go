@@ -109,8 +109,10 @@ func SetRangesOf(c *Config, h backup.Header) error {
 
 // fillForRestore sets the fields that validate requires and a restore does not use.
 func fillForRestore(c *Config) {
-	c.GossipPort, c.MinVoters = 1, DefaultMinVoters
-	c.HeartbeatTimeout, c.ElectionTimeout = DefaultHeartbeatTimeout, DefaultElectionTimeout
+	c.GossipPort = 1
+	c.MinVoters = DefaultMinVoters
+	c.HeartbeatTimeout = DefaultHeartbeatTimeout
+	c.ElectionTimeout = DefaultElectionTimeout
 }
 
 // checkEmpty fails if the folder holds state or the credentials of a node, unless an unfinished restore wrote them.
@@ -196,7 +198,8 @@ func (r *restore) checkGone(ctx context.Context, addresses []string) error {
 }
 
 func (r *restore) write(keys encryption.Ring) error {
-	c, unfinished := r.cfg, r.cfg.path(unfinishedRaftDir)
+	c := r.cfg
+	unfinished := r.cfg.path(unfinishedRaftDir)
 	if err := emptyFolder(unfinished); err != nil {
 		return err
 	}

@@ -44,13 +44,15 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 	stopFirst := run(t, first)
 	second := joining(t, first, "s2")
 	stopSecond := run(t, second)
-	cl, ctx := api(t, first), t.Context()
+	cl := api(t, first)
+	ctx := t.Context()
 	testkit.Must(t, cl.Create(ctx, configMaps, note("kept")))
 	file, _ := saved(t, cl)
 	testkit.Must(t, cl.Create(ctx, configMaps, note("later")))
 	newest := rotateRing(t, cl)
 	settled(t, cl, 2, newest)
-	keys, lastSeen := ringOf(t, first), statusOf(t, first).Revision
+	keys := ringOf(t, first)
+	lastSeen := statusOf(t, first).Revision
 
 	next := first
 	next.Name, next.DataDir = "new", filepath.Join(t.TempDir(), "data")
@@ -146,7 +148,8 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 		eventually(t, staged)
 		interrupt(cancel)
 		w.CloseWithError(context.Canceled)
-		if cancel(); <-ended == nil {
+		cancel()
+		if <-ended == nil {
 			t.Fatal("an incomplete restore has succeeded")
 		}
 		eventually(t, func() bool { return !staged() })
@@ -156,8 +159,10 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 
 func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
 	t.Parallel()
-	local, uploading := config(t, "s1"), config(t, "s1")
-	uploading.SnapshotInterval, uploading.SnapshotKeep = time.Hour, 1
+	local := config(t, "s1")
+	uploading := config(t, "s1")
+	uploading.SnapshotInterval = time.Hour
+	uploading.SnapshotKeep = 1
 	uploading.SnapshotS3, uploading.SnapshotS3Keep, uploading.S3 = "s3://bucket/prod/", 1, s3test.New(t).Config
 	for _, c := range []server.Config{local, uploading} {
 		run(t, c)
@@ -165,7 +170,8 @@ func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
 		want := func(when string, warning bool) {
 			t.Helper()
 			report, err := cl.Fetch(t.Context(), overview.Path)
-			if testkit.Must(t, err); bytes.Contains(report, []byte("never been exported")) != warning ||
+			testkit.Must(t, err)
+			if bytes.Contains(report, []byte("never been exported")) != warning ||
 				bytes.Contains(report, []byte("keyring.json")) { // the advice must not overwrite a key ring
 				t.Errorf("S3 %q, %s: %s", c.SnapshotS3, when, report)
 			}

@@ -31,7 +31,8 @@ func rotateKeys(t *testing.T, c server.Config, confirm bool, keys ...string) err
 
 // keysOf returns the values that a rotation may change.
 func keysOf(t *testing.T, c server.Config) map[string]string {
-	all, admin := map[string]string{}, api(t, c)
+	all := map[string]string{}
+	admin := api(t, c)
 	for _, name := range []string{"holt-cluster", "holt-front-proxy", "holt-service-account-keys", "robot"} {
 		var s corev1.Secret
 		testkit.Must(t, admin.Get(t.Context(), secrets, "kube-system", name, &s))

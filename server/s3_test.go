@@ -16,8 +16,13 @@ import (
 
 func TestScheduledBackupsToS3(t *testing.T) {
 	t.Parallel()
-	store, c := s3test.New(t), config(t, "s1")
-	c.SnapshotInterval, c.SnapshotKeep, c.SnapshotS3, c.SnapshotS3Keep, c.S3 = time.Second, 100, "s3://bucket/prod/", 3, store.Config
+	store := s3test.New(t)
+	c := config(t, "s1")
+	c.SnapshotInterval = time.Second
+	c.SnapshotKeep = 100
+	c.SnapshotS3 = "s3://bucket/prod/"
+	c.SnapshotS3Keep = 3
+	c.S3 = store.Config
 	store.Down.Store(true)
 	run(t, c)
 	cl := api(t, c)

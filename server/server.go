@@ -93,7 +93,8 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	customKinds := customresources.NewCatalog(m.store, c.services)
 	m.kinds.Extend(customKinds.Kinds)
 
-	users, fields := newAccess(m.state(), issuers), managedfields.New()
+	users := newAccess(m.state(), issuers)
+	fields := managedfields.New()
 	chain, err := newAdmission(cfg, m.raft, m.kinds, m.store, m.log(), site, users.authz, fields, c.services)
 	if err != nil {
 		return err
@@ -115,9 +116,11 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	kubeconfig := &adminKubeconfig{cfg: cfg, store: m.store, members: m.raft.Members}
 	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
 	follower := newFollower(cfg, m, renewal)
-	own.extra[rotation.Path], own.extra[join.PathProgress] = newRotation(cfg, m, c.agents, users.tokens), follower
+	own.extra[rotation.Path] = newRotation(cfg, m, c.agents, users.tokens)
+	own.extra[join.PathProgress] = follower
 	recordChanges, sampleMetrics := newHistory(cfg, m, users.authz, c.agents, own)
-	consolePort, keepImages := newConsolePort(cfg, m, users, own), newRegistry(cfg, m, users.authz, own)
+	consolePort := newConsolePort(cfg, m, users, own)
+	keepImages := newRegistry(cfg, m, users.authz, own)
 	handler, err := newAPI(cfg, m, c, users, chain, fields, own, observed)
 	if err != nil {
 		return err
@@ -251,7 +254,8 @@ func openObservability(c *Config) (*observability, error) {
 	if c.AuditLog.Path == "" {
 		return o, nil
 	}
-	policy, err := audit.Default(), error(nil)
+	policy := audit.Default()
+	err := error(nil)
 	if c.AuditPolicyFile != "" {
 		policy, err = audit.Load(c.AuditPolicyFile)
 	}

@@ -61,7 +61,8 @@ func free(t *testing.T, bind netip.Addr) uint16 {
 // run starts a server and waits until it is ready. stop ends it; the end of the test does too.
 func run(t *testing.T, c server.Config) (stop func()) {
 	t.Helper()
-	ready, done := make(chan struct{}), make(chan error, 1)
+	ready := make(chan struct{})
+	done := make(chan error, 1)
 	c.Ready = func() { close(ready) }
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { done <- server.Run(ctx, c) }()
@@ -292,13 +293,16 @@ func TestThreeServers(t *testing.T) {
 	}
 	stops[2]()
 	again := all[2]
-	again.Join, again.Token = nil, "" // a member needs neither
+	// a member needs neither
+	again.Join = nil
+	again.Token = ""
 	run(t, again)
 	if err := api(t, again).Get(ctx, configMaps, "default", "note-0", &corev1.ConfigMap{}); err != nil {
 		t.Error(err)
 	}
 	wrong := config(t, "w1")
-	wrong.Token, wrong.Join = readToken(t, first, "agent-token"), []string{first.Bind.String()}
+	wrong.Token = readToken(t, first, "agent-token")
+	wrong.Join = []string{first.Bind.String()}
 	if err := server.Run(ctx, wrong); err == nil || !strings.Contains(err.Error(), "--role server") {
 		t.Errorf("with an agent's token: %v", err)
 	}

@@ -15,7 +15,8 @@ import (
 
 func TestLimitsOfSitesHoldForOneNamespace(t *testing.T) {
 	t.Parallel()
-	c, ctx := config(t, "s1"), t.Context()
+	c := config(t, "s1")
+	ctx := t.Context()
 	run(t, c)
 	admin := api(t, c)
 	refused := func(err error, limit string) {
@@ -28,7 +29,8 @@ func TestLimitsOfSitesHoldForOneNamespace(t *testing.T) {
 	wide := func(name string) []string {
 		lines := []string{"server-alias:"}
 		for i := range 150 {
-			if lines = append(lines, fmt.Sprintf("Prefix %s.example/%d a", name, i)); i < 100 {
+			lines = append(lines, fmt.Sprintf("Prefix %s.example/%d a", name, i))
+			if i < 100 {
 				lines[0] += fmt.Sprintf(" %d.%s.ex", i, name)
 			}
 		}

@@ -78,7 +78,8 @@ func openSiteFeed(t *testing.T, node *client.Client, digest string) func() feed.
 
 func TestOnlyServingNodesGetTheSecretsOfSites(t *testing.T) {
 	t.Parallel()
-	c, ctx := config(t, "s1"), t.Context()
+	c := config(t, "s1")
+	ctx := t.Context()
 	run(t, c)
 	admin := api(t, c)
 	node := joinSiteNode(t, c, admin.Servers())
@@ -116,7 +117,8 @@ func TestOnlyServingNodesGetTheSecretsOfSites(t *testing.T) {
 		for _, s := range feed.List[corev1.Secret](&objects, "secrets") {
 			got = append(got, s.Name)
 		}
-		if sort.Strings(got); strings.Join(got, " ") != strings.Join(want, " ") {
+		sort.Strings(got)
+		if strings.Join(got, " ") != strings.Join(want, " ") {
 			t.Fatalf("the node has the Secrets %v, want %v", got, want)
 		}
 		return b
@@ -157,9 +159,11 @@ func TestOnlyServingNodesGetTheSecretsOfSites(t *testing.T) {
 
 func TestAdmissionOfIngresses(t *testing.T) {
 	t.Parallel()
-	c, ctx := config(t, "s1"), t.Context()
+	c := config(t, "s1")
+	ctx := t.Context()
 	run(t, c)
-	admin, older := api(t, c), ingresstest.New("older", "Prefix old.example/ a")
+	admin := api(t, c)
+	older := ingresstest.New("older", "Prefix old.example/ a")
 	allSucceed(t, admin.Create(ctx, siteIngresses, older), admin.Create(ctx, siteIngresses, ingresstest.New("kube-public/i", "Prefix shop.example/ a")))
 	for _, host := range []string{"shop.example", "*.example"} {
 		older.Spec.Rules[0].Host = host
@@ -167,8 +171,10 @@ func TestAdmissionOfIngresses(t *testing.T) {
 			t.Errorf("an older Ingress adds %s: %v", host, err)
 		}
 	}
-	nginx, in := ingress.NewClass(true), ingresstest.New("i", "default a")
-	nginx.Name, nginx.Spec.Controller = "nginx", "k8s.io/ingress-nginx"
+	nginx := ingress.NewClass(true)
+	in := ingresstest.New("i", "default a")
+	nginx.Name = "nginx"
+	nginx.Spec.Controller = "k8s.io/ingress-nginx"
 	allSucceed(t, admin.Create(ctx, networkingv1.SchemeGroupVersion.WithResource("ingressclasses"), nginx), admin.Create(ctx, siteIngresses, in))
 	if *older.Spec.IngressClassName != "holt" || *in.Spec.IngressClassName != "nginx" {
 		t.Errorf("the default classes are %s and %s", *older.Spec.IngressClassName, *in.Spec.IngressClassName)
@@ -180,7 +186,8 @@ func TestWithoutSitesTheFeedIsEmpty(t *testing.T) {
 	c := config(t, "s1")
 	c.NoSites = true
 	run(t, c)
-	admin, class := api(t, c), ingress.NewClass(true)
+	admin := api(t, c)
+	class := ingress.NewClass(true)
 	class.Name = "second"
 	allSucceed(t, admin.Create(t.Context(), networkingv1.SchemeGroupVersion.WithResource("ingressclasses"), class),
 		admin.Create(t.Context(), siteIngresses, ingresstest.New("i", "default a")))

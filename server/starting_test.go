@@ -18,7 +18,8 @@ import (
 // A server that starts without a majority cannot learn what is committed, so it stays as far as a server in its replay.
 func TestAServerThatHasNotCaughtUpServesOnlyDiagnosis(t *testing.T) {
 	t.Parallel()
-	first, second := config(t, "s1"), config(t, "s2")
+	first := config(t, "s1")
+	second := config(t, "s2")
 	stopFirst := run(t, first)
 	second.Token, second.Join = readToken(t, first, "server-token"), []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
 	stopSecond := run(t, second)

@@ -90,7 +90,8 @@ func (c *Config) validateGroup() error {
 }
 
 func (c *Config) validateRanges() error {
-	pods, services := c.clusterCIDRs(), c.serviceCIDRs()
+	pods := c.clusterCIDRs()
+	services := c.serviceCIDRs()
 	errs := errors.Join(validateRangeFlag("--cluster-cidr", pods, 64, c.Bind), validateRangeFlag("--service-cidr", services, 120, c.Bind))
 	if len(pods) != len(services) {
 		errs = errors.Join(errs, errors.New("--cluster-cidr and --service-cidr must have the same IP families: give both a pair, or neither"))

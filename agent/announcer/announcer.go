@@ -22,7 +22,8 @@ import (
 
 const (
 	// Ticks vary by tickJitter, so that two nodes do not keep acting at the same moment.
-	tickInterval, tickJitter = 150 * time.Millisecond, 20 * time.Millisecond
+	tickInterval = 150 * time.Millisecond
+	tickJitter   = 20 * time.Millisecond
 	// refreshInterval is the least time between two looks at an address's route and rank.
 	refreshInterval = 5 * time.Second
 )
@@ -140,14 +141,16 @@ func (a *Announcer) update(entry servicefeed.Entry) {
 	}
 	for _, ip := range a.byService[entry.Name] {
 		ad := a.addresses[ip]
-		if delete(ad.services, entry.Name); len(ad.services) > 0 {
+		delete(ad.services, entry.Name)
+		if len(ad.services) > 0 {
 			ad.merge(ip)
 		} else if !slices.Contains(wanted, ip) {
 			a.leave(ad)
 			delete(a.addresses, ip)
 		}
 	}
-	if a.byService[entry.Name] = wanted; len(wanted) == 0 {
+	a.byService[entry.Name] = wanted
+	if len(wanted) == 0 {
 		delete(a.byService, entry.Name)
 	}
 	for _, ip := range wanted {
@@ -161,7 +164,8 @@ func (a *Announcer) update(entry servicefeed.Entry) {
 
 // merge follows a change of the address' Services.
 func (ad *address) merge(ip netip.Addr) {
-	ad.candidates, ad.refresh = candidatesOf(ip, slices.Collect(maps.Values(ad.services))...), time.Time{}
+	ad.candidates = candidatesOf(ip, slices.Collect(maps.Values(ad.services))...)
+	ad.refresh = time.Time{}
 }
 
 // record queues an event for each Service of the address.
@@ -191,7 +195,8 @@ func (a *Announcer) noticeStall(now time.Time) {
 
 func (a *Announcer) receive(r received, now time.Time) {
 	a.noticeStall(now)
-	m, ad := r.message, a.addresses[r.message.Target]
+	m := r.message
+	ad := a.addresses[r.message.Target]
 	if ad == nil || ad.election == nil || ad.link != r.link {
 		return
 	}
@@ -213,7 +218,9 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 	a.noticeStall(now)
 	a.speakers.expire(now)
 	a.own = nodeAddress(own)
-	families, extra, inFront := map[bool][]*election{}, a.patience.Extra(now), false
+	families := map[bool][]*election{}
+	extra := a.patience.Extra(now)
+	inFront := false
 	for ip, ad := range a.addresses {
 		e := ad.election
 		if e == nil {
@@ -221,7 +228,9 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 		}
 		a.report(ip, ad, extra)
 		holder, speaks := a.speakers[e.holder]
-		e.eligible, e.speaks, e.extra = ad.candidates.include(own), speaks && !e.holds, 0
+		e.eligible = ad.candidates.include(own)
+		e.speaks = speaks && !e.holds
+		e.extra = 0
 		if extra > 0 && e.speaks && !e.resigned && e.unanswered >= takeAfter/2 && !a.ended(now, holder.node) {
 			e.extra = int(extra / tickInterval)
 		}
@@ -250,7 +259,8 @@ func (a *Announcer) report(ip netip.Addr, ad *address, extra time.Duration) {
 		a.record(ad, corev1.EventTypeWarning, "AddressConflict", fmt.Sprintf("Node %s announces %s, but %s answers for it too. "+
 			"Remove the address from that machine or from the range. If the machine is a node, let the switches pass EtherType 0x88b5.", a.cfg.Node, ip, rival))
 	}
-	ad.held, ad.rival = e.holds, rival
+	ad.held = e.holds
+	ad.rival = rival
 }
 
 // placeDue starts to follow changes of the node's interfaces and of the other nodes.
@@ -269,7 +279,9 @@ func (a *Announcer) placeDue(now time.Time) {
 }
 
 func (a *Announcer) refresh(p placement) {
-	ip, ad, err := p.address, a.addresses[p.address], p.err
+	ip := p.address
+	ad := a.addresses[p.address]
+	err := p.err
 	if ad == nil {
 		return
 	}
@@ -279,7 +291,10 @@ func (a *Announcer) refresh(p placement) {
 	}
 	switch {
 	case err == nil:
-		ad.election.source, ad.election.rank, ad.front, ad.failure = p.source, p.rank, p.front, ""
+		ad.election.source = p.source
+		ad.election.rank = p.rank
+		ad.front = p.front
+		ad.failure = ""
 	case err.Error() != ad.failure && p.rank < frontRanks:
 		ad.failure = err.Error()
 		a.log.Warn("this node cannot announce the address of a load balancer", "address", ip, "error", err)
@@ -307,7 +322,8 @@ func (a *Announcer) enter(ip netip.Addr, ad *address, link neighbor.Link) error 
 // send completes a message. A frame for all nodes also goes by unicast to the candidates in the front ranks.
 func (a *Announcer) send(conn func(neighbor.Message, ...neighbor.MAC) error, ad *address, m neighbor.Message) {
 	var also []neighbor.MAC
-	if m.Sender, m.Patience = a.own, a.patience.Extra(time.Now()); m.Multicast {
+	m.Sender, m.Patience = a.own, a.patience.Extra(time.Now())
+	if m.Multicast {
 		also = ad.front
 	}
 	_ = conn(m, also...) // the election tolerates lost packets
@@ -325,5 +341,7 @@ func (a *Announcer) leave(ad *address) {
 		_ = ad.group.Close() // nothing was written
 	}
 	a.sockets.release(ad.link)
-	ad.election, ad.group, ad.held = nil, nil, false
+	ad.election = nil
+	ad.group = nil
+	ad.held = false
 }

@@ -31,7 +31,8 @@ func TestCandidates(t *testing.T) {
 	e := entry("web", "192.0.2.1")
 	expect := func(why, ip, want string) {
 		t.Helper()
-		c, got := candidatesOf(netip.MustParseAddr(ip), e), ""
+		c := candidatesOf(netip.MustParseAddr(ip), e)
+		got := ""
 		for _, n := range nodes {
 			if c.include(n) {
 				got += n.Name + string(rune('0'+c.rank(n.Name, nodes)))
@@ -50,29 +51,36 @@ func TestCandidates(t *testing.T) {
 }
 
 func TestSharedAddressStaysWhileAnyServiceHasABackend(t *testing.T) {
-	a, ip := New(Config{}, nil), netip.MustParseAddr("192.0.2.1")
-	served, empty := entry("served", ip.String()), entry("empty", ip.String())
+	a := New(Config{}, nil)
+	ip := netip.MustParseAddr("192.0.2.1")
+	served := entry("served", ip.String())
+	empty := entry("empty", ip.String())
 	empty.Slices = nil
 	for _, e := range []servicefeed.Entry{served, empty, {Name: empty.Name}, empty} {
-		if a.update(e); a.addresses[ip] == nil || !a.addresses[ip].candidates.backends["a"] {
+		a.update(e)
+		if a.addresses[ip] == nil || !a.addresses[ip].candidates.backends["a"] {
 			t.Fatalf("after %v, the node with the backend is no candidate", e.Name)
 		}
 	}
-	if a.update(servicefeed.Entry{Name: served.Name}); len(a.addresses[ip].candidates.backends) > 0 {
+	a.update(servicefeed.Entry{Name: served.Name})
+	if len(a.addresses[ip].candidates.backends) > 0 {
 		t.Errorf("the deleted Service's backends still count")
 	}
 }
 
 func TestAddressPassesToAnotherService(t *testing.T) {
 	a := New(Config{}, nil)
-	old, next := entry("old", "192.0.2.1"), entry("next", "192.0.2.1")
+	old := entry("old", "192.0.2.1")
+	next := entry("next", "192.0.2.1")
 	for _, e := range []servicefeed.Entry{old, next, {Name: old.Name}} {
-		if a.update(e); len(a.addresses) != 1 {
+		a.update(e)
+		if len(a.addresses) != 1 {
 			t.Fatalf("after %v: %v", e.Name, a.addresses)
 		}
 	}
 	next.Service.Status.LoadBalancer.Ingress[0].IP = "192.0.2.2" // by another controller
-	if a.update(next); len(a.addresses)+len(a.byService) > 0 {
+	a.update(next)
+	if len(a.addresses)+len(a.byService) > 0 {
 		t.Errorf("left: %v, %v", a.addresses, a.byService)
 	}
 }

@@ -33,7 +33,8 @@ type contact struct {
 func (c *contact) poll(ctx context.Context, now time.Time, needed bool, extra time.Duration) connectivity {
 	select {
 	case err := <-c.result:
-		if c.result = nil; err == nil {
+		c.result = nil
+		if err == nil {
 			c.reached = c.checked
 		} else {
 			c.failed = now
@@ -42,7 +43,8 @@ func (c *contact) poll(ctx context.Context, now time.Time, needed bool, extra ti
 	}
 	if needed && c.result == nil && now.Sub(c.checked) >= checkInterval {
 		result := make(chan error, 1)
-		c.result, c.checked = result, now
+		c.result = result
+		c.checked = now
 		go func() {
 			ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 			defer cancel()

@@ -11,14 +11,17 @@ import (
 const (
 	// takeAfter is the number of unanswered questions after which the first standby takes over. Each rank waits one more,
 	// up to maxDelay.
-	takeAfter, maxDelay = 6, 5
+	takeAfter = 6
+	maxDelay  = 5
 	// confirmAfter is the same number for a holder that regains its claim, and for the first standby after a resignation.
 	// So many of the questions must go by ARP, unless the holder speaks frames.
 	confirmAfter = 2
 	// A holder with a claim announces every announceEvery. A holder without a claim looks for another every checkEvery.
-	announceEvery, checkEvery = 32, 6
+	announceEvery = 32
+	checkEvery    = 6
 	// A standby asks one tick less often for each frontRanks nodes ahead of it, but at least every slowest.
-	frontRanks, slowest = 8, 64
+	frontRanks = 8
+	slowest    = 64
 	// announcements follow a takeover, because one may be lost.
 	announcements = 3
 	// doubtFor gives a holder the time to read the messages that have arrived during its stall.
@@ -58,9 +61,13 @@ type election struct {
 
 // tickAll lets one tick pass.
 func tickAll(elections []*election, c connectivity) {
-	next, silent := map[neighbor.MAC]*election{}, map[neighbor.MAC]bool{{}: true}
+	next := map[neighbor.MAC]*election{}
+	silent := map[neighbor.MAC]bool{{}: true}
 	for _, e := range elections {
-		e.idle, e.doubts, e.paused, e.settled = e.idle+1, max(e.doubts-1, 0), max(e.paused-1, 0), max(e.settled-1, 0)
+		e.idle++
+		e.doubts = max(e.doubts-1, 0)
+		e.paused = max(e.paused-1, 0)
+		e.settled = max(e.settled-1, 0)
 		if e.holds || !e.eligible || e.paused > 0 {
 			continue
 		}
@@ -76,14 +83,17 @@ func tickAll(elections []*election, c connectivity) {
 		case e.holds:
 			e.hold(c != cutOff)
 		case !e.eligible || e.paused > 0:
-			e.unanswered, e.asked, e.idle = 0, 0, 0
+			e.unanswered = 0
+			e.asked = 0
+			e.idle = 0
 		case e.unanswered >= takeAfter+e.delay()+e.extra && (e.speaks || e.asked >= confirmAfter):
 			e.take(c != cutOff)
 		case e.unanswered > 0 || next[e.holder] == e || silent[e.holder] && e.due():
 			e.ask(c == steady || c == unsteady && e.resigned)
 		}
 		if e.unannounced > 0 && e.doubts == 0 {
-			e.unannounced, e.idle = e.unannounced-1, 0
+			e.unannounced--
+			e.idle = 0
 			e.tell(neighbor.Announcement)
 		}
 	}
@@ -99,8 +109,16 @@ func (e *election) tell(kind neighbor.Kind) {
 }
 
 func (e *election) take(claims bool) {
-	e.holds, e.claims, e.holder, e.unanswered, e.asked, e.unannounced = true, claims, neighbor.MAC{}, 0, 0, announcements
-	e.doubts, e.tenure, e.outbox.urgent, e.outbox.repeats = 0, 0, true, announcements-1
+	e.holds = true
+	e.claims = claims
+	e.holder = neighbor.MAC{}
+	e.unanswered = 0
+	e.asked = 0
+	e.unannounced = announcements
+	e.doubts = 0
+	e.tenure = 0
+	e.outbox.urgent = true
+	e.outbox.repeats = announcements - 1
 }
 
 func (e *election) hold(connected bool) {
@@ -112,9 +130,11 @@ func (e *election) hold(connected bool) {
 		if e.idle >= checkEvery {
 			e.ask(false)
 		}
-		e.claims, e.unanswered = false, 0
+		e.claims = false
+		e.unanswered = 0
 	case e.claims:
-		if e.tenure++; e.tenure > takeAfter { // two nodes that take the address together raise no false alarm
+		e.tenure++
+		if e.tenure > takeAfter { // two nodes that take the address together raise no false alarm
 			e.settled = overtakenWithin
 		}
 		if e.tenure%announceEvery == 0 {
@@ -133,16 +153,19 @@ func (e *election) ask(probe bool) {
 	unknown := e.holds || e.holder == neighbor.MAC{}
 	m := neighbor.Message{Kind: neighbor.Probe, Target: e.address, Peer: e.holder, Multicast: e.unanswered > 1 || unknown, Frame: true}
 	if !probe {
-		m.Kind, m.Client = neighbor.Request, e.source
+		m.Kind = neighbor.Request
+		m.Client = e.source
 	}
 	e.send(m)
 	// An unknown holder gets the time to answer a frame first, so that it does not answer many nodes by ARP.
 	if !e.speaks && (e.holds || !unknown || e.unanswered > 1) {
-		m.Frame, m.Multicast = false, unknown || e.asked > 0 && m.Multicast
+		m.Frame = false
+		m.Multicast = unknown || e.asked > 0 && m.Multicast
 		e.outbox.question = m
 	}
 	if e.speaks || unknown || e.unanswered > 0 { // else the question counts once it has left the outbox
-		e.unanswered, e.idle = e.unanswered+1, 0
+		e.unanswered++
+		e.idle = 0
 	}
 	if !e.speaks && e.asked == 0 { // the ranks keep their order while the first question waits for the budget
 		e.unanswered = min(e.unanswered, takeAfter-1)
@@ -151,14 +174,19 @@ func (e *election) ask(probe bool) {
 
 // resign makes the standbys hurry, and makes another holder correct the clients' caches.
 func (e *election) resign() {
-	e.claims, e.unannounced, e.settled, e.conflict = false, 0, 0, neighbor.Conflict{}
+	e.claims = false
+	e.unannounced = 0
+	e.settled = 0
+	e.conflict = neighbor.Conflict{}
 	e.outbox = outbox{notice: neighbor.Probe}
 	e.tell(neighbor.Probe)
 }
 
 // pause makes the standbys wait for this node's next agent.
 func (e *election) pause() {
-	e.holds, e.claims, e.unannounced = false, false, 0
+	e.holds = false
+	e.claims = false
+	e.unannounced = 0
 	e.outbox = outbox{notice: neighbor.Pause}
 	for range announcements {
 		e.tell(neighbor.Pause)
@@ -170,9 +198,11 @@ func (e *election) receivePause(m neighbor.Message) {
 	switch {
 	case e.holds:
 	case m.Multicast:
-		e.holder, e.paused = m.Peer, pauseFor
+		e.holder = m.Peer
+		e.paused = pauseFor
 	default:
-		e.unanswered, e.asked = takeAfter+maxDelay, confirmAfter
+		e.unanswered = takeAfter + maxDelay
+		e.asked = confirmAfter
 	}
 }
 
@@ -183,7 +213,10 @@ func (e *election) prevails(m neighbor.Message) bool {
 }
 
 // insist announces the address again, because clients may have learned another machine.
-func (e *election) insist() { e.unannounced, e.outbox.urgent = max(e.unannounced, 1), true }
+func (e *election) insist() {
+	e.unannounced = max(e.unannounced, 1)
+	e.outbox.urgent = true
+}
 
 func (e *election) receive(m neighbor.Message) {
 	switch {
@@ -202,7 +235,8 @@ func (e *election) receive(m neighbor.Message) {
 		}
 	case m.Kind == neighbor.Probe:
 		if m.Peer == e.holder && !e.holds {
-			e.unanswered, e.resigned = max(e.unanswered, takeAfter-confirmAfter), true
+			e.unanswered = max(e.unanswered, takeAfter-confirmAfter)
+			e.resigned = true
 		}
 	case e.prevails(m):
 		e.holder = m.Peer // so that it gets the announcement by unicast too
@@ -212,6 +246,10 @@ func (e *election) receive(m neighbor.Message) {
 		if e.holds {
 			e.resign()
 		}
-		e.holds, e.unanswered, e.asked, e.paused, e.resigned = false, 0, 0, 0, false
+		e.holds = false
+		e.unanswered = 0
+		e.asked = 0
+		e.paused = 0
+		e.resigned = false
 	}
 }

@@ -58,7 +58,8 @@ func TestElectionSettlesAfterAnyFaults(t *testing.T) {
 				n.run(time.Duration(rapid.IntRange(0, 6000).Draw(t, "ms")) * time.Millisecond)
 			}
 			m := n.machines[3]
-			m.Cut, m.stalled = false, false
+			m.Cut = false
+			m.stalled = false
 			m.serverDown.Store(false)
 			m.exclude(false)
 			first, _ := n.run(40 * time.Second)
@@ -122,12 +123,14 @@ func TestAddressWaitsForTheNextAgent(t *testing.T) {
 				t.Fatalf("%v hold the address while the agent restarts", holders)
 			}
 			n.start(0)
-			if n.machines[0].Released = released; released {
+			n.machines[0].Released = released
+			if released {
 				n.machines[0].announcer.pacers[false].opens = time.Time{} // that release asks at once
 			}
 			n.expect(t, time.Second, "the next agent has started", 0)
 		}
-		if n.run(time.Minute); n.events("Announced") != n.machines[0].events["Announced"] {
+		n.run(time.Minute)
+		if n.events("Announced") != n.machines[0].events["Announced"] {
 			t.Error("another node has taken the address")
 		}
 		n.restart(0)
@@ -208,9 +211,11 @@ func TestRateOfARP(t *testing.T) {
 // untilAnnounced returns the time until a new client gets an announcement by ARP.
 func (n *network) untilAnnounced(t *testing.T) time.Duration {
 	t.Helper()
-	client, start := n.Plug(), time.Now()
+	client := n.Plug()
+	start := time.Now()
 	for !slices.ContainsFunc(client.Inbox, func(m neighbor.Message) bool { return !m.Frame && m.Kind == neighbor.Announcement }) {
-		if n.run(tick); time.Since(start) > time.Minute {
+		n.run(tick)
+		if time.Since(start) > time.Minute {
 			t.Fatal("no node announces the address")
 		}
 	}

@@ -63,7 +63,10 @@ func (n *network) start(i int) {
 			return nil
 		}}, slog.New(slog.DiscardHandler))
 	a.ended = func(_ time.Time, node netip.Addr) bool { return n.machines[node.As4()[3]].killed }
-	send := func(sent neighbor.Message, also ...neighbor.MAC) error { n.Send(m.Port, sent, also...); return nil }
+	send := func(sent neighbor.Message, also ...neighbor.MAC) error {
+		n.Send(m.Port, sent, also...)
+		return nil
+	}
 	for k := range n.addresses {
 		ip := netip.AddrFrom4([4]byte{192, 0, 2, byte(k + 1)})
 		a.update(entry(ip.String(), ip.String()))
@@ -74,7 +77,10 @@ func (n *network) start(i int) {
 			ad.front = append(ad.front, other.MAC)
 		}
 	}
-	m.announcer, m.Inbox, m.stalled, m.killed = a, nil, false, false
+	m.announcer = a
+	m.Inbox = nil
+	m.stalled = false
+	m.killed = false
 }
 
 // run lets time pass with the slowest ticks. It returns the running, connected machines that hold an address.
@@ -93,7 +99,8 @@ func (n *network) run(d time.Duration) (holders []int, held int) {
 	for i, m := range n.machines {
 		for _, ad := range m.announcer.addresses {
 			if ad.election.holds && !m.Cut && !m.stalled && !m.killed {
-				holders, held = append(holders, i), held+1
+				holders = append(holders, i)
+				held++
 			}
 		}
 	}
@@ -141,7 +148,8 @@ func (n *network) serversDown(down bool) {
 }
 
 func (m *machine) exclude(excluded bool) {
-	if m.node.Labels = nil; excluded {
+	m.node.Labels = nil
+	if excluded {
 		m.node.Labels = map[string]string{corev1.LabelNodeExcludeBalancers: ""}
 	}
 }

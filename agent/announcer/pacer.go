@@ -34,7 +34,8 @@ type outbox struct {
 // refresh asks for an announcement and a survey, unless the last ones still wait.
 func (o *outbox) refresh() {
 	if !o.survey {
-		o.repeats, o.survey = max(o.repeats, 1), true
+		o.repeats = max(o.repeats, 1)
+		o.survey = true
 	}
 }
 
@@ -64,7 +65,10 @@ func (p *pacer) ask(e *election, share int) bool {
 	if e.outbox.question.Kind == 0 || !p.try(e, e.outbox.question, share) {
 		return false
 	}
-	e.asked, e.unanswered, e.idle, e.outbox.question = e.asked+1, max(e.unanswered, 1), 0, neighbor.Message{}
+	e.asked++
+	e.unanswered = max(e.unanswered, 1)
+	e.idle = 0
+	e.outbox.question = neighbor.Message{}
 	return true
 }
 
@@ -97,7 +101,8 @@ func (p *pacer) flush(now time.Time, elections []*election) {
 		if now.Sub(p.watched) >= watchInterval && p.ask(e, commonShare) {
 			p.watched = now
 		}
-		e.outbox.notice, e.outbox.question = 0, neighbor.Message{}
+		e.outbox.notice = 0
+		e.outbox.question = neighbor.Message{}
 	}
 }
 
@@ -107,9 +112,11 @@ func (p *pacer) repeat(now time.Time, elections []*election) {
 		switch out := &e.outbox; {
 		case e.doubts > 0 || now.Sub(p.routine) < routineInterval:
 		case out.repeats > 0 && p.try(e, announcement, commonShare):
-			p.routine, out.repeats = now, out.repeats-1
+			p.routine = now
+			out.repeats--
 		case out.survey && e.claims && p.try(e, neighbor.Message{Kind: neighbor.Request, Client: e.source, Multicast: true}, commonShare):
-			p.routine, out.survey = now, false
+			p.routine = now
+			out.survey = false
 			e.conflict.Asked()
 		}
 	}

@@ -28,7 +28,10 @@ func TestTimersAfterStalls(t *testing.T) {
 	for name, fault := range map[string]func(*network, *machine){
 		"the holder's agent is killed at once": func(_ *network, holder *machine) { holder.killed = true },
 		"the holder is excluded at once":       func(_ *network, holder *machine) { holder.exclude(true) },
-		"its power is cut after a calm time":   func(n *network, holder *machine) { n.run(4 * time.Minute); holder.Cut = true },
+		"its power is cut after a calm time": func(n *network, holder *machine) {
+			n.run(4 * time.Minute)
+			holder.Cut = true
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNetwork(neighbortest.Faults{Suppresses: true}, 3, 1)
@@ -55,7 +58,8 @@ func TestShortCutsDoNotKeepMovingTheAddress(t *testing.T) {
 
 func TestStarvedNodesDoNotPassTheAddressAround(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, random := newNetwork(neighbortest.Faults{}, 3, 1), rand.New(rand.NewPCG(1, 2))
+		n := newNetwork(neighbortest.Faults{}, 3, 1)
+		random := rand.New(rand.NewPCG(1, 2))
 		n.expect(t, 10*time.Second, "at the start", 0)
 		for range 400 { // ten minutes
 			for _, m := range n.machines {

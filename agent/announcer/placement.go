@@ -42,7 +42,8 @@ func place(all []candidates, node string, nodes []*corev1.Node) (placements []pl
 	neighbors := map[int]map[netip.Addr]neighbor.MAC{}
 	for _, c := range all {
 		p := placement{address: c.address, rank: c.rank(node, nodes)}
-		if p.link, p.source, p.err = route(c.address); p.err == nil && neighbors[p.link.Index] == nil {
+		p.link, p.source, p.err = route(c.address)
+		if p.err == nil && neighbors[p.link.Index] == nil {
 			neighbors[p.link.Index] = p.link.Neighbors()
 		}
 		for _, other := range c.front(nodes) {

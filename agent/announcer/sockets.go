@@ -43,7 +43,8 @@ func (s *sockets) acquire(link neighbor.Link) (*neighbor.Conn, error) {
 
 func (s *sockets) release(link neighbor.Link) {
 	socket := s.open[link]
-	if socket.users--; socket.users == 0 {
+	socket.users--
+	if socket.users == 0 {
 		delete(s.open, link)
 		socket.stop()
 		s.readers.Go(func() { _ = socket.conn.Close() }) // the kernel takes many milliseconds to close a packet socket
@@ -53,9 +54,11 @@ func (s *sockets) release(link neighbor.Link) {
 func (s *sockets) read(ctx context.Context, link neighbor.Link, conn *neighbor.Conn) {
 	for ctx.Err() == nil {
 		m, err := conn.Receive(time.Time{})
-		inbox, retry := s.inbox, (<-chan time.Time)(nil)
+		inbox := s.inbox
+		retry := (<-chan time.Time)(nil)
 		if err != nil { // the interface went down; the socket works again when it is up
-			inbox, retry = nil, time.After(tickInterval)
+			inbox = nil
+			retry = time.After(tickInterval)
 		}
 		select {
 		case inbox <- received{link, m}:

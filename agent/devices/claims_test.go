@@ -54,9 +54,11 @@ type driver struct {
 
 func answerEach[T any](d *driver, method string, result func(claim, failure string) T) grpc.Handler {
 	return grpc.Unary(func(ctx context.Context, r *list[triple]) (results[T], error) {
-		out, names := results[T]{map[string]T{}}, []string{}
+		out := results[T]{map[string]T{}}
+		names := []string{}
 		for _, c := range r.Items {
-			if names = append(names, c.Third); !d.skip.Load() {
+			names = append(names, c.Third)
+			if !d.skip.Load() {
 				out.Claims[c.Second] = result(c.Third, map[bool]string{true: "no power"}[d.refuse.Load()])
 			}
 		}
@@ -116,8 +118,10 @@ func (n *node) wantCDI(pod *corev1.Pod, container int, want ...string) {
 
 func TestSharedClaim(t *testing.T) {
 	n := newNode(t)
-	one, two := n.drive(n.newDriver("one.com", "v1")), n.drive(n.newDriver("two.com", "v1beta1"))
-	first, second := plainPod("first"), newPod("second", corev1.Container{Name: "main"}, corev1.Container{Name: "without"})
+	one := n.drive(n.newDriver("one.com", "v1"))
+	two := n.drive(n.newDriver("two.com", "v1beta1"))
+	first := plainPod("first")
+	second := newPod("second", corev1.Container{Name: "main"}, corev1.Container{Name: "without"})
 	n.api.claim("own", oneDriver, first)
 	n.api.claim("shared", []string{"one.com", "two.com", "two.com"}, first, second)
 	second.Spec.Containers[0].Resources.Claims[0].Request = "big"
@@ -139,7 +143,8 @@ func TestSharedClaim(t *testing.T) {
 	n.release(second)
 	one.wantCalls(t, "Unprepare shared")
 	two.wantCalls(t, "Unprepare shared")
-	if n.restart(); len(n.Holders()) > 0 {
+	n.restart()
+	if len(n.Holders()) > 0 {
 		t.Errorf("holders: %v", n.Holders())
 	}
 }
@@ -160,7 +165,9 @@ func TestClaimOfExtendedResources(t *testing.T) {
 
 // The shim of an older release would refuse the hooks of a CDI spec.
 func TestPodOfAnOlderReleaseGetsNoDevices(t *testing.T) {
-	n, old, prepared := newNode(t), newPod("old", needing("main", gpu, 1)), plainPod("prepared")
+	n := newNode(t)
+	old := newPod("old", needing("main", gpu, 1))
+	prepared := plainPod("prepared")
 	n.plug(newPlugin(gpu, pluginOptions{PreStart: true}, "a"), "gpu.sock", "1/1")
 	d := n.drive(n.newDriver("one.com", "v1"))
 	n.api.claim("shared", oneDriver, old, prepared)
@@ -181,7 +188,8 @@ func TestClaimsThatAPodMayNotUse(t *testing.T) {
 			pod.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: "my-gpu", ResourceClaimName: new("gpu")}}
 		},
 	} {
-		n, pod := newNode(t), plainPod("pod")
+		n := newNode(t)
+		pod := plainPod("pod")
 		d := n.drive(n.newDriver("one.com", "v1"))
 		n.api.claim("gpu", oneDriver, pod)
 		spoil(n.api, pod)
@@ -192,7 +200,10 @@ func TestClaimsThatAPodMayNotUse(t *testing.T) {
 }
 
 func TestFaultyDriver(t *testing.T) {
-	n, pod, sharer, successor := newNode(t), plainPod("pod"), plainPod("sharer"), plainPod("successor")
+	n := newNode(t)
+	pod := plainPod("pod")
+	sharer := plainPod("sharer")
+	successor := plainPod("successor")
 	d := n.drive(n.newDriver("one.com", "v1"))
 	n.api.claim("gpu", oneDriver, pod, sharer)
 	d.refuse.Store(true)
@@ -222,8 +233,10 @@ func TestFaultyDriver(t *testing.T) {
 }
 
 func TestRollingUpdateOfADriver(t *testing.T) {
-	n, pod := newNode(t), plainPod("pod")
-	old, next := n.drive(n.newDriver("one.com", "v1beta1")), n.newDriver("one.com", "v1")
+	n := newNode(t)
+	pod := plainPod("pod")
+	old := n.drive(n.newDriver("one.com", "v1beta1"))
+	next := n.newDriver("one.com", "v1")
 	if err := n.Claims.Register(t.Context(), old.Plugin); err == nil || !strings.Contains(err.Error(), "already registered") {
 		t.Errorf("the same endpoint again: %v", err)
 	}
@@ -240,7 +253,8 @@ func TestRollingUpdateOfADriver(t *testing.T) {
 }
 
 func TestHealthOfClaims(t *testing.T) {
-	n, pod := newNode(t), plainPod("pod")
+	n := newNode(t)
+	pod := plainPod("pod")
 	d := n.drive(n.newDriver("one.com", "v1"))
 	n.api.claim("gpu", oneDriver, pod)
 	n.prepare(pod)

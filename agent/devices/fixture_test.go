@@ -73,7 +73,10 @@ func (n *node) start() {
 	var group sync.WaitGroup
 	m := n.Manager
 	group.Go(func() { m.Run(ctx) })
-	n.stop = func() { cancel(); group.Wait() }
+	n.stop = func() {
+		cancel()
+		group.Wait()
+	}
 	n.Cleanup(n.stop)
 }
 
@@ -117,7 +120,8 @@ func (n *node) health(pod *corev1.Pod) string {
 	for _, status := range n.Health(pod, &pod.Spec.Containers[0]) {
 		words = append(words, string(status.Name))
 		for _, d := range status.Resources {
-			if words = append(words, string(d.ResourceID)+":"+string(d.Health)); d.Message != nil {
+			words = append(words, string(d.ResourceID)+":"+string(d.Health))
+			if d.Message != nil {
 				words = append(words, *d.Message)
 			}
 		}
@@ -217,13 +221,15 @@ func (r *repeat[T]) set(value T) {
 	if r.changed != nil {
 		close(r.changed)
 	}
-	r.value, r.changed = value, make(chan struct{})
+	r.value = value
+	r.changed = make(chan struct{})
 }
 
 func (r *repeat[T]) serve(ctx context.Context, _ *grpc.Empty, send func(T) error) error {
 	for {
 		r.mu.Lock()
-		value, changed := r.value, r.changed
+		value := r.value
+		changed := r.changed
 		r.mu.Unlock()
 		if err := send(value); err != nil {
 			return err

@@ -31,7 +31,8 @@ func podWithBoth(api claimAPI) *corev1.Pod {
 
 // agentToKill prepares and releases one pod. The arguments are the sockets of the plug-in and of the driver.
 func agentToKill(dir string) int {
-	ctx, api := context.Background(), claimAPI{}
+	ctx := context.Background()
+	api := claimAPI{}
 	pod := podWithBoth(api)
 	m, err := devices.Open(devices.Config{DataDir: dir, Paths: pathsIn(dir), API: api, Changed: func() {}, Log: slog.Default()})
 	if err == nil {
@@ -57,9 +58,11 @@ func TestAnAgentThatIsKilled(t *testing.T) {
 	for _, point := range []failpoint.Point{failpoint.DevicesAllocated, failpoint.ClaimsNoted, failpoint.ClaimsPrepared, failpoint.ClaimsUnprepared} {
 		for _, gone := range []bool{false, true} {
 			t.Run(fmt.Sprint(point, " gone=", gone), func(t *testing.T) {
-				n, p := newNode(t), newPlugin(gpu, pluginOptions{}, "a")
+				n := newNode(t)
+				p := newPlugin(gpu, pluginOptions{}, "a")
 				n.stop()
-				d, socket := n.newDriver(oneDriver[0], "v1"), filepath.Join(t.TempDir(), "gpu.sock")
+				d := n.newDriver(oneDriver[0], "v1")
+				socket := filepath.Join(t.TempDir(), "gpu.sock")
 				grpctest.Serve(t, socket, p.methods)
 				agent := exec.Command("/proc/self/exe", socket, d.Endpoint)
 				agent.Env = append(os.Environ(), agentDir+"="+n.dir, "HOLT_FAILPOINT="+string(point))

@@ -23,7 +23,10 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 )
 
-const gpu, nic = "example.com/gpu", "example.com/nic"
+const (
+	gpu = "example.com/gpu"
+	nic = "example.com/nic"
+)
 
 // The messages of device plug-ins. TestDevices in e2e checks the field numbers against Kubernetes' own code.
 type (
@@ -125,7 +128,8 @@ func (n *node) awaitFigures(resource, want string) {
 	testkit.Await(n, resource+" "+want, func() bool {
 		s := corev1.NodeStatus{Capacity: corev1.ResourceList{}, Allocatable: corev1.ResourceList{}}
 		n.Plugins.Advertise(&s)
-		allocatable, capacity := s.Allocatable[corev1.ResourceName(resource)], s.Capacity[corev1.ResourceName(resource)]
+		allocatable := s.Allocatable[corev1.ResourceName(resource)]
+		capacity := s.Capacity[corev1.ResourceName(resource)]
 		return allocatable.String()+"/"+capacity.String() == want
 	})
 }
@@ -227,7 +231,8 @@ func TestADeviceHasOnePod(t *testing.T) {
 func TestPodWaitsForAHealthyDevice(t *testing.T) {
 	n := newNode(t)
 	p := n.plug(newPlugin(gpu, pluginOptions{}, "a", "b!"), "gpu.sock", "1/2")
-	first, second := newPod("first", needing("main", gpu, 1)), newPod("second", needing("main", gpu, 1))
+	first := newPod("first", needing("main", gpu, 1))
+	second := newPod("second", needing("main", gpu, 1))
 	n.prepare(first)
 	n.awaitHealth(first, gpu+" a:Healthy")
 	n.want(n.Prepare(t.Context(), second), "FailedAllocateDevices: Failed to allocate devices: container main needs 1 of example.com/gpu, and 0 are")
@@ -246,14 +251,19 @@ func TestPodWaitsForAHealthyDevice(t *testing.T) {
 func TestAllocationsOutliveRestarts(t *testing.T) {
 	n := newNode(t)
 	p := n.plug(newPlugin(gpu, pluginOptions{}, "a", "b", "c"), "gpu.sock", "3/3")
-	gone, kept, moved := newPod("gone", needing("main", gpu, 1)), newPod("kept", needing("main", gpu, 1)), newPod("moved", needing("main", gpu, 1))
+	gone := newPod("gone", needing("main", gpu, 1))
+	kept := newPod("kept", needing("main", gpu, 1))
+	moved := newPod("moved", needing("main", gpu, 1))
 	n.prepare(gone)
 	n.prepare(kept)
 	n.prepare(moved)
 	n.release(gone)
 	p.wantCalls(t, "Allocate a", "Allocate b", "Allocate c")
 	n.restart()
-	testkit.Await(t, "the removal of the plug-in's socket", func() bool { _, err := os.Stat(p.socket); return os.IsNotExist(err) })
+	testkit.Await(t, "the removal of the plug-in's socket", func() bool {
+		_, err := os.Stat(p.socket)
+		return os.IsNotExist(err)
+	})
 	n.wantIDs(kept, "b")
 	if holders := n.Holders(); len(holders) != 2 || slices.Contains(holders, gone.UID) {
 		t.Errorf("holders: %v", holders)
@@ -272,7 +282,10 @@ func TestRollingUpdateOfAPlugin(t *testing.T) {
 	n := newNode(t)
 	old := n.plug(newPlugin(gpu, pluginOptions{}, "a"), "old.sock", "1/1")
 	slow := newPlugin(gpu, pluginOptions{})
-	slow.methods["/v1beta1.DevicePlugin/ListAndWatch"] = func(ctx context.Context, _ io.Reader, _ func(any) error) error { <-ctx.Done(); return nil }
+	slow.methods["/v1beta1.DevicePlugin/ListAndWatch"] = func(ctx context.Context, _ io.Reader, _ func(any) error) error {
+		<-ctx.Done()
+		return nil
+	}
 	n.plug(slow, "slow.sock", "1/1")
 	n.prepare(newPod("first", needing("main", gpu, 1)))
 	old.wantCalls(t, "Allocate a")
@@ -285,7 +298,8 @@ func TestRollingUpdateOfAPlugin(t *testing.T) {
 }
 
 func TestPluginInTheRegistry(t *testing.T) {
-	n, p := newNode(t), newPlugin(gpu, pluginOptions{}, "a")
+	n := newNode(t)
+	p := newPlugin(gpu, pluginOptions{}, "a")
 	n.serve(p, "gpu.sock")
 	present, remove := context.WithCancel(t.Context())
 	testkit.Must(t, n.Plugins.Register(present, plugins.Plugin{Name: gpu, Endpoint: p.socket, Versions: []string{"v2", "v1beta1"}}))
@@ -295,7 +309,8 @@ func TestPluginInTheRegistry(t *testing.T) {
 }
 
 func TestBadRegistrations(t *testing.T) {
-	n, p := newNode(t), newPlugin(gpu, pluginOptions{})
+	n := newNode(t)
+	p := newPlugin(gpu, pluginOptions{})
 	delete(p.methods, "/v1beta1.DevicePlugin/GetDevicePluginOptions")
 	n.serve(p, "gpu.sock")
 	for _, test := range []struct{ version, resource, want string }{
@@ -355,7 +370,8 @@ func TestDamagedCheckpoint(t *testing.T) {
 func TestCheckpointThatCannotBeWritten(t *testing.T) {
 	n := newNode(t)
 	n.plug(newPlugin(gpu, pluginOptions{}, "a"), "gpu.sock", "1/1")
-	file, pod := filepath.Join(n.dir, "device-plugins.json"), newPod("pod", needing("main", gpu, 1))
+	file := filepath.Join(n.dir, "device-plugins.json")
+	pod := newPod("pod", needing("main", gpu, 1))
 	testkit.Must(t, os.Remove(file))
 	testkit.Must(t, os.MkdirAll(file+"/in-the-way", 0o700))
 	n.want(n.Prepare(t.Context(), pod), "record the node's devices")

@@ -37,8 +37,10 @@ func TestPodResources(t *testing.T) {
 	}
 	n.plug(newPlugin(gpu, pluginOptions{}, "a", "b", "c!"), "gpu.sock", "2/3")
 	n.drive(n.newDriver("one.com", "v1"))
-	pod, ended := newPod("pod", needing("main", gpu, 1)), plainPod("ended")
-	pod.Spec.InitContainers, ended.Status.Phase = []corev1.Container{needing("init", gpu, 1)}, corev1.PodSucceeded
+	pod := newPod("pod", needing("main", gpu, 1))
+	ended := plainPod("ended")
+	pod.Spec.InitContainers = []corev1.Container{needing("init", gpu, 1)}
+	ended.Status.Phase = corev1.PodSucceeded
 	n.api.claim("claim", oneDriver, pod)
 	n.prepare(pod)
 	n.pods.Store(&[]*corev1.Pod{ended, pod, plainPod("plain")})

@@ -41,11 +41,13 @@ func (s *Server) answer(ctx context.Context, l *lookup) {
 	default:
 		name := strings.ToLower(q.Question[0].Name)
 		for range mostAliases {
-			if name = s.resolve(ctx, l, name); name == "" {
+			name = s.resolve(ctx, l, name)
+			if name == "" {
 				return
 			}
 		}
-		l.reply.Rcode, l.reply.Answer = dns.RcodeServerFailure, nil
+		l.reply.Rcode = dns.RcodeServerFailure
+		l.reply.Answer = nil
 	}
 }
 
@@ -61,7 +63,8 @@ func (s *Server) resolve(ctx context.Context, l *lookup, name string) (next stri
 	var set recordSet
 	switch service := s.zone.serviceOf(labels); {
 	case service != nil:
-		if l.deferred = !l.mayWait && service.isSlow(labels[3:]); l.deferred {
+		l.deferred = !l.mayWait && service.isSlow(labels[3:])
+		if l.deferred {
 			return ""
 		}
 		set = service.find(name, labels[3:], l.query.Question[0].Qtype)
@@ -71,11 +74,13 @@ func (s *Server) resolve(ctx context.Context, l *lookup, name string) (next stri
 		set = s.zone.findReverse(name, addr)
 	}
 	if !internal && !set.exists {
-		if l.deferred = !s.awaitSettings(ctx, l.mayWait); l.deferred {
+		l.deferred = !s.awaitSettings(ctx, l.mayWait)
+		if l.deferred {
 			return ""
 		}
 		f := s.forwarder.Load()
-		if set = findOwn(f.settings, name, addr); !set.exists {
+		set = findOwn(f.settings, name, addr)
+		if !set.exists {
 			l.forward(ctx, f, name)
 			return ""
 		}
@@ -107,7 +112,8 @@ func (l *lookup) add(set recordSet) (alias string, found bool) {
 		if rr.Header().Rrtype == qtype || qtype == dns.TypeANY {
 			records = append(records, rr)
 		} else if cname, ok := rr.(*dns.CNAME); ok {
-			records, alias = append(records, rr), cname.Target
+			records = append(records, rr)
+			alias = cname.Target
 		}
 	}
 	if len(records) > 1 && (qtype == dns.TypeA || qtype == dns.TypeAAAA) { // most clients take the first address
@@ -127,14 +133,16 @@ func (l *lookup) forward(ctx context.Context, f *forwarder, name string) {
 	q := question{name, l.query.Question[0].Qtype, opt != nil && opt.Do(), l.query.CheckingDisabled}
 	r, ok := f.cache.get(q.key())
 	if !ok {
-		if l.deferred = !l.mayWait; l.deferred {
+		l.deferred = !l.mayWait
+		if l.deferred {
 			return
 		}
 		r = f.fetch(ctx, q)
 	}
 	age := time.Since(r.received).Truncate(time.Second)
 	l.expires = r.received.Add(min(age+time.Second, r.lifetime))
-	l.reply.Rcode, l.reply.Authoritative = r.msg.Rcode, false
+	l.reply.Rcode = r.msg.Rcode
+	l.reply.Authoritative = false
 	l.reply.AuthenticatedData = r.msg.AuthenticatedData && len(l.reply.Answer) == 0 && (q.dnssec || l.query.AuthenticatedData)
 	l.reply.Answer = append(l.reply.Answer, aged(r.msg.Answer, age)...)
 	l.reply.Ns, l.reply.Extra = aged(r.msg.Ns, age), aged(r.msg.Extra, age)

@@ -33,7 +33,8 @@ func TestCachedAnswersAgeAndExpire(t *testing.T) {
 			}
 			msg := &dns.Msg{MsgHdr: dns.MsgHdr{Rcode: c.rcode}, Ns: []dns.RR{rr}}
 			if rr.Header().Rrtype == dns.TypeA {
-				msg.Answer, msg.Ns = msg.Ns, nil
+				msg.Answer = msg.Ns
+				msg.Ns = nil
 			}
 			s := New(Config{Domain: "cluster.local"}, slog.New(slog.DiscardHandler))
 			s.forwarder.Load().store(question{name: "a.test.", qtype: dns.TypeA}, msg)

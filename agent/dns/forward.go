@@ -21,7 +21,8 @@ const (
 	forwardTimeout = 2 * time.Second
 	forwardTotal   = 9 * time.Second
 	// The longest times in the cache. A name that did not exist is often about to be created.
-	mostPositive, mostNegative = 5 * time.Minute, 30 * time.Second
+	mostPositive = 5 * time.Minute
+	mostNegative = 30 * time.Second
 )
 
 // question is all that a resolver learns of a query, so no client can influence what the cache gives to other clients.
@@ -73,7 +74,8 @@ func (f *forwarder) store(q question, msg *dns.Msg) response {
 	}
 	for _, rr := range msg.Ns {
 		if soa, ok := rr.(*dns.SOA); ok && isFinal(msg) {
-			r.lifetime, soa.Hdr.Ttl = mostNegative, min(soa.Hdr.Ttl, soa.Minttl)
+			r.lifetime = mostNegative
+			soa.Hdr.Ttl = min(soa.Hdr.Ttl, soa.Minttl)
 		}
 	}
 	records := slices.Concat(msg.Answer, msg.Ns, msg.Extra)
@@ -133,7 +135,8 @@ func (f *forwarder) askInTurn(ctx context.Context, q question) *dns.Msg {
 // ask puts the question to one resolver. It falls back to a query without EDNS, and to TCP for a long answer.
 func (f *forwarder) ask(ctx context.Context, q question, resolver netip.AddrPort) (*dns.Msg, error) {
 	query := new(dns.Msg).SetQuestion(q.name, q.qtype).SetEdns0(udpMost, q.dnssec)
-	query.CheckingDisabled, query.AuthenticatedData = q.checkingDisabled, true
+	query.CheckingDisabled = q.checkingDisabled
+	query.AuthenticatedData = true
 	reply, err := f.exchange(ctx, "udp", query, resolver)
 	if err == nil && (reply.Rcode == dns.RcodeFormatError || reply.Rcode == dns.RcodeNotImplemented) {
 		query.Extra = nil

@@ -30,7 +30,8 @@ func (s *site) expect(t *testing.T, answers map[string]string) {
 		for _, rr := range reply.Answer {
 			data = append(data, strings.TrimPrefix(rr.String(), rr.Header().String()))
 		}
-		if slices.Sort(data); reply.Rcode != mdns.RcodeSuccess {
+		slices.Sort(data)
+		if reply.Rcode != mdns.RcodeSuccess {
 			data = append(data, mdns.RcodeToString[reply.Rcode])
 		}
 		if got := strings.Join(data, ", "); got != expand(want) {

@@ -12,7 +12,9 @@ import (
 
 const (
 	// What resolvers of C libraries take, and Kubernetes allows.
-	mostServers, mostSearches, mostSearchChars = 3, 32, 2048
+	mostServers     = 3
+	mostSearches    = 32
+	mostSearchChars = 2048
 )
 
 // PodConfig is what a pod's resolv.conf is made from.

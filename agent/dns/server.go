@@ -19,9 +19,11 @@ const (
 	// udpMost is the largest UDP answer that passes every usual path in one piece (the DNS flag day of 2020).
 	udpMost = 1232
 	// Bounds of what clients can make the server hold.
-	mostForwards, mostTCPQueries   = 1024, 128
-	cacheSize                      = 4 << 20
-	firstQueryTimeout, idleTimeout = 2 * time.Second, 8 * time.Second
+	mostForwards      = 1024
+	mostTCPQueries    = 128
+	cacheSize         = 4 << 20
+	firstQueryTimeout = 2 * time.Second
+	idleTimeout       = 8 * time.Second
 )
 
 // Config says which names the server answers.
@@ -109,7 +111,8 @@ func (s *Server) AnswerNow(dst, message []byte) (answer []byte, ok bool) {
 		return append(append(dst, message[:idSize]...), body...), true
 	}
 	var l lookup
-	if answer = s.handle(context.Background(), &l, message, true); answer != nil && !l.shuffled {
+	answer = s.handle(context.Background(), &l, message, true)
+	if answer != nil && !l.shuffled {
 		packed.put(message[idSize:], answer[idSize:], cap(answer), l.expires)
 	}
 	return append(dst, answer...), !l.deferred

@@ -54,7 +54,8 @@ func newEmptySite(t *testing.T) *site {
 		Internal:   dualstack.ValidPrefixes("10.42.0.0/16", "10.43.0.0/16", "fd00::/16").Contains,
 		ResolvConf: s.resolv, Enter: s.Do,
 	}, slog.New(slog.DiscardHandler))
-	listener, socket := s.Listen(t, dnsAddr+":53"), s.ListenPacket(t, dnsAddr+":53")
+	listener := s.Listen(t, dnsAddr+":53")
+	socket := s.ListenPacket(t, dnsAddr+":53")
 	var tasks sync.WaitGroup
 	tasks.Go(func() {
 		for {
@@ -84,7 +85,8 @@ func newEmptySite(t *testing.T) *site {
 		}
 	})
 	t.Cleanup(func() {
-		_, _ = listener.Close(), socket.Close()
+		_ = listener.Close()
+		_ = socket.Close()
 		tasks.Wait()
 	})
 	return s
@@ -108,7 +110,8 @@ func (s *site) serveUpstream(t *testing.T, addr string, handler mdns.HandlerFunc
 		{PacketConn: s.ListenPacket(t, addr+":53"), Handler: handler},
 		{Listener: s.Listen(t, addr+":53"), Handler: handler},
 	} {
-		started, ended := make(chan struct{}), make(chan error, 1)
+		started := make(chan struct{})
+		ended := make(chan error, 1)
 		srv.NotifyStartedFunc = func() { close(started) }
 		go func() { ended <- srv.ActivateAndServe() }()
 		<-started

@@ -126,7 +126,8 @@ func portRecords(name string, targets []target, labels []string) recordSet {
 			t.ports = []discoveryv1.EndpointPort{{}} // a headless Service needs no port
 		}
 		for _, p := range t.ports {
-			protocol, port := ptr.Deref(p.Protocol, corev1.ProtocolTCP), ptr.Deref(p.Name, "")
+			protocol := ptr.Deref(p.Protocol, corev1.ProtocolTCP)
+			port := ptr.Deref(p.Name, "")
 			if len(labels) > 0 && (port == "" || !strings.EqualFold(labels[0], "_"+string(protocol))) || len(labels) > 1 && labels[1] != "_"+port {
 				continue
 			}
@@ -142,7 +143,8 @@ func portRecords(name string, targets []target, labels []string) recordSet {
 	}
 	for _, r := range records {
 		r.Weight = uint16(max(1, 100/len(records)))
-		set.exists, set.records = true, append(set.records, r)
+		set.exists = true
+		set.records = append(set.records, r)
 	}
 	return set
 }

@@ -70,7 +70,8 @@ func (u *upstreams) read() {
 		return
 	}
 	u.changed, u.size = info.ModTime(), info.Size()
-	u.servers, u.failed = nil, map[netip.AddrPort]time.Time{}
+	u.servers = nil
+	u.failed = map[netip.AddrPort]time.Time{}
 	for _, a := range parseResolv(string(raw)).servers {
 		u.servers = append(u.servers, netip.AddrPortFrom(a, ports.DNS))
 	}

@@ -21,9 +21,11 @@ func parse(message []byte) (q, refusal *dns.Msg) {
 	case dns.MsgIgnore: // answering an answer could go on for ever
 		return nil, nil
 	case dns.MsgRejectNotImplemented:
-		refusal.Opcode, refusal.Rcode = int(header.Bits>>11&0xf), dns.RcodeNotImplemented
+		refusal.Opcode = int(header.Bits >> 11 & 0xf)
+		refusal.Rcode = dns.RcodeNotImplemented
 	case dns.MsgAccept:
-		if q = new(dns.Msg); q.Unpack(message) == nil {
+		q = new(dns.Msg)
+		if q.Unpack(message) == nil {
 			return q, nil
 		}
 	}
@@ -32,7 +34,8 @@ func parse(message []byte) (q, refusal *dns.Msg) {
 
 // handle returns the answer to one message, or nil.
 func (s *Server) handle(ctx context.Context, l *lookup, message []byte, udp bool) []byte {
-	if l.query, l.reply = parse(message); l.query != nil {
+	l.query, l.reply = parse(message)
+	if l.query != nil {
 		s.answer(ctx, l)
 		fit(l.reply, l.query, udp)
 	}
@@ -42,7 +45,10 @@ func (s *Server) handle(ctx context.Context, l *lookup, message []byte, udp bool
 	packed, err := l.reply.Pack()
 	if err != nil { // as for an externalName with a label of 64 characters
 		s.log.Debug("a DNS answer cannot be encoded", "error", err)
-		l.reply.Rcode, l.reply.Answer, l.reply.Ns, l.reply.Extra = dns.RcodeServerFailure, nil, nil, nil
+		l.reply.Rcode = dns.RcodeServerFailure
+		l.reply.Answer = nil
+		l.reply.Ns = nil
+		l.reply.Extra = nil
 		packed, _ = l.reply.Pack()
 	}
 	return packed

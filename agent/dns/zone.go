@@ -54,7 +54,8 @@ func (z *zone) set(key types.NamespacedName, s *service) {
 	defer z.mu.Unlock()
 	if old := z.services[key]; old != nil {
 		delete(z.services, key)
-		if z.namespaces[key.Namespace]--; z.namespaces[key.Namespace] == 0 {
+		z.namespaces[key.Namespace]--
+		if z.namespaces[key.Namespace] == 0 {
 			delete(z.namespaces, key.Namespace)
 		}
 		for _, t := range old.targets() {

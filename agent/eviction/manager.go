@@ -23,11 +23,13 @@ import (
 const (
 	reason = "Evicted"
 	// lookInterval is how often the node's signals are read. limitInterval is how often the pods' disk usage is measured.
-	lookInterval, limitInterval = time.Second, 10 * time.Second
+	lookInterval  = time.Second
+	limitInterval = 10 * time.Second
 	// hardGrace is how long a pod has to end when the node cannot wait.
 	hardGrace = time.Second
 	// endWait bounds the wait for a pod's end. fruitless is the pause after a check that could neither reclaim nor evict.
-	endWait, fruitless = 30 * time.Second, 10 * time.Second
+	endWait   = 30 * time.Second
+	fruitless = 10 * time.Second
 )
 
 // Meter measures the node and its pods.
@@ -212,7 +214,8 @@ func (m *Manager) evict(ctx context.Context, t Threshold) bool {
 		m.log.Error("the node is short of something, and there is no pod that could be evicted", "signal", t.Signal)
 		return false
 	}
-	pod, grace := victims[0], hardGrace
+	pod := victims[0]
+	grace := hardGrace
 	if t.Grace > 0 {
 		grace = m.settings.MaxPodGrace
 	}

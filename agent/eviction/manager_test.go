@@ -43,7 +43,9 @@ func (m *machine) Node() nodestats.Node {
 	for _, p := range m.pods {
 		used += uint64(p.memory << 20)
 	}
-	available, capacity, free := 10*gib-used, uint64(10*gib), 10*gib-m.disk-m.unused-m.logs
+	available := 10*gib - used
+	capacity := uint64(10 * gib)
+	free := 10*gib - m.disk - m.unused - m.logs
 	return nodestats.Node{Memory: &nodestats.Memory{AvailableBytes: &available, WorkingSetBytes: &used},
 		FS: &nodestats.FS{AvailableBytes: &free, CapacityBytes: &capacity}}
 }
@@ -133,8 +135,14 @@ func (m *machine) watch(t *testing.T, s eviction.Settings) *eviction.Manager {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { defer close(done); e.Run(ctx) }()
-	t.Cleanup(func() { cancel(); <-done })
+	go func() {
+		defer close(done)
+		e.Run(ctx)
+	}()
+	t.Cleanup(func() {
+		cancel()
+		<-done
+	})
 	return e
 }
 
@@ -161,13 +169,15 @@ func TestMemoryRunsOut(t *testing.T) {
 		if !slices.Equal(m.told(), []string{"EvictionThresholdMet: Attempting to reclaim memory"}) {
 			t.Errorf("events %q", m.told())
 		}
-		registry, scrape := prometheus.NewRegistry(), httptest.NewRecorder()
+		registry := prometheus.NewRegistry()
+		scrape := httptest.NewRecorder()
 		registry.MustRegister(e.Metrics())
 		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
 		if !strings.Contains(scrape.Body.String(), `kubelet_evictions{eviction_signal="memory.available"} 1`+"\n") {
 			t.Errorf("the eviction is not counted:\n%s", scrape.Body)
 		}
-		besteffort, burstable := taker{name: "new"}.pod(), taker{name: "new", request: 1}.pod()
+		besteffort := taker{name: "new"}.pod()
+		burstable := taker{name: "new", request: 1}.pod()
 		tolerant := besteffort.DeepCopy()
 		tolerant.Spec.Tolerations = []corev1.Toleration{{Key: corev1.TaintNodeMemoryPressure, Operator: corev1.TolerationOpExists}}
 		if why, text := e.Admit(besteffort); why != "Evicted" || text != "The node had condition: [MemoryPressure]. " {

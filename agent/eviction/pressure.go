@@ -97,7 +97,8 @@ func (p *pressure) look(observed map[Signal]observation, now time.Time) []Thresh
 		}
 	}
 	slices.SortFunc(starved, func(a, b Threshold) int { return order(a.Signal) - order(b.Signal) })
-	p.since, p.starved = since, starved
+	p.since = since
+	p.starved = starved
 	return starved
 }
 

@@ -37,7 +37,8 @@ func (k taker) pod() *corev1.Pod {
 }
 
 func (k taker) usage() nodestats.Pod {
-	memory, disk := uint64(k.memory<<20), k.disk<<20
+	memory := uint64(k.memory << 20)
+	disk := k.disk << 20
 	return nodestats.Pod{PodRef: nodestats.PodRef{Namespace: "default", Name: k.name, UID: types.UID(k.name)},
 		Memory: &nodestats.Memory{WorkingSetBytes: &memory}, Disk: &nodestats.FS{UsedBytes: &disk, InodesUsed: &k.files},
 		Processes:  &nodestats.Processes{Count: &k.ids},
@@ -122,7 +123,10 @@ func TestOwnLimitsOfTheDisk(t *testing.T) {
 	limit := func(q string) corev1.ResourceList {
 		return corev1.ResourceList{corev1.ResourceEphemeralStorage: resource.MustParse(q)}
 	}
-	bytes := func(n uint64) *nodestats.FS { n <<= 20; return &nodestats.FS{UsedBytes: &n} }
+	bytes := func(n uint64) *nodestats.FS {
+		n <<= 20
+		return &nodestats.FS{UsedBytes: &n}
+	}
 	size := resource.MustParse("10Mi")
 	pod := &corev1.Pod{Spec: corev1.PodSpec{
 		Containers: []corev1.Container{{Name: "a", Resources: corev1.ResourceRequirements{Limits: limit("20Mi")}},

@@ -171,7 +171,8 @@ func parseAmount(text string) (Amount, error) {
 func Kept(thresholds []Threshold, capacity corev1.ResourceList) corev1.ResourceList {
 	out := corev1.ResourceList{}
 	for _, t := range thresholds {
-		if name := kinds[t.Signal].resource; t.Grace == 0 && (t.Signal == MemoryAvailable || t.Signal == NodeFSAvailable) {
+		name := kinds[t.Signal].resource
+		if t.Grace == 0 && (t.Signal == MemoryAvailable || t.Signal == NodeFSAvailable) {
 			all := capacity[name]
 			out[name] = *resource.NewQuantity(t.Value.Of(all.Value()), resource.BinarySI)
 		}

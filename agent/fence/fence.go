@@ -150,7 +150,8 @@ func (f *Fence) renew(ctx context.Context) {
 	f.renewing.Lock()
 	defer f.renewing.Unlock()
 	began, permitted := f.permit.latest()
-	until, free := map[*corev1.Pod]time.Duration{}, map[types.UID]bool{}
+	until := map[*corev1.Pod]time.Duration{}
+	free := map[types.UID]bool{}
 	for _, pod := range f.cfg.Pods() {
 		switch at := max(began+fence.Term(pod), f.extended); {
 		case f.fenced(pod):

@@ -142,7 +142,10 @@ func TestRenewsWhileServersSayYes(t *testing.T) {
 		if at := w.dies("web"); at != 0 {
 			t.Errorf("a pod that may run twice is to die at %s", at)
 		}
-		for _, no := range []func(){func() { w.cut = true }, func() { w.cut, w.ready = false, corev1.ConditionUnknown }} {
+		for _, no := range []func(){func() { w.cut = true }, func() {
+			w.cut = false
+			w.ready = corev1.ConditionUnknown
+		}} {
 			w.set(no)
 			before := w.dies("db-0")
 			time.Sleep(time.Minute)
@@ -220,9 +223,15 @@ func TestAnUnfencedPod(t *testing.T) {
 			fenced bool
 		}{
 			{func() {}, true},
-			{func() { w.agreed, w.cut = rules.Version, true }, false},
+			{func() {
+				w.agreed = rules.Version
+				w.cut = true
+			}, false},
 			{func() { w.until["db-0"] = time.Hour }, false}, // a shim that started with an earlier answer of Await
-			{func() { w.agreed, w.cut = "", false }, true},
+			{func() {
+				w.agreed = ""
+				w.cut = false
+			}, true},
 		} {
 			w.set(step.change)
 			time.Sleep(5 * time.Second)
@@ -254,7 +263,9 @@ func TestWitnessesCountOnlyIfTheLeaderAsksThem(t *testing.T) {
 	// After a write without an answer, the Node may have the old list or the new one.
 	joinUnanswered := func(silent ...string) func(*world) {
 		return func(w *world) {
-			w.others, w.silent, w.writeErr = []string{"a", "b", "c"}, silent, context.DeadlineExceeded
+			w.others = []string{"a", "b", "c"}
+			w.silent = silent
+			w.writeErr = context.DeadlineExceeded
 		}
 	}
 	for name, c := range map[string]struct {
@@ -292,7 +303,8 @@ func TestWitnessesCountOnlyIfTheLeaderAsksThem(t *testing.T) {
 func TestARenewalKeepsTheExtensionForARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld()
-		f, began := w.fence(), w.now()
+		f := w.fence()
+		began := w.now()
 		go f.Run(t.Context())
 		f.Extend(t.Context(), began, time.Minute)
 		time.Sleep(5 * time.Second)

@@ -138,7 +138,8 @@ func (p *permit) appointed() ([]fence.Witnesses, string) {
 func (p *permit) setLists(lists []fence.Witnesses, value string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lists, p.value = lists, value
+	p.lists = lists
+	p.value = value
 }
 
 // askWitnesses renews a permit that the servers have not renewed in time, if each list of witnesses vouches for the node.
@@ -159,7 +160,8 @@ func (p *permit) askWitnesses(ctx context.Context) {
 			}
 		})
 	}
-	if wg.Wait(); !refused.Load() {
+	wg.Wait()
+	if !refused.Load() {
 		p.renew(now)
 	}
 }

@@ -90,6 +90,7 @@ func (i *Identity) setGossipKeys(keys [][]byte) error {
 			return err
 		}
 	}
-	g.GossipKey, g.OtherGossipKeys = keys[0], keys[1:]
+	g.GossipKey = keys[0]
+	g.OtherGossipKeys = keys[1:]
 	return i.store(g)
 }

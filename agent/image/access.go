@@ -73,7 +73,8 @@ func (s *Store) LookupFor(ref string, auth Auth) (Image, bool) {
 		return Image{}, false
 	}
 	return s.catalog.lookup(ref, func(r *record) bool {
-		wanted, pushed := s.access(parsed, auth), auth.Namespace.access(parsed)
+		wanted := s.access(parsed, auth)
+		pushed := auth.Namespace.access(parsed)
 		return r.Pinned || slices.ContainsFunc(r.Access, func(a access) bool { return a.admits(wanted) || a == pushed })
 	})
 }

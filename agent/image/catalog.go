@@ -59,7 +59,8 @@ func (c *catalog) pin(chain []string) (unpin func()) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		for _, id := range chain {
-			if c.pins[id]--; c.pins[id] == 0 {
+			c.pins[id]--
+			if c.pins[id] == 0 {
 				delete(c.pins, id)
 			}
 		}

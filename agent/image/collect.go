@@ -28,7 +28,8 @@ func (s *Store) Collect(ctx context.Context) error {
 	if err := unix.Statfs(string(s.dir), &disk); err != nil {
 		return fmt.Errorf("image store: %w", err)
 	}
-	capacity, available := int64(disk.Blocks)*disk.Bsize, int64(disk.Bavail)*disk.Bsize
+	capacity := int64(disk.Blocks) * disk.Bsize
+	available := int64(disk.Bavail) * disk.Bsize
 	if capacity <= 0 {
 		return nil // a file system without a size of its own
 	}
@@ -59,7 +60,8 @@ func (s *Store) free(ctx context.Context, want int64) (freed int64, err error) {
 		}
 		failpoint.Here(failpoint.LayersUnlinked)
 		size, gone := remove(left)
-		freed, err = freed+size, errors.Join(err, gone)
+		freed = freed + size
+		err = errors.Join(err, gone)
 		s.log.Info("unused image removed", "image", id)
 	}
 	if err != nil {

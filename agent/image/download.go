@@ -83,7 +83,8 @@ func (d *download) pause(err error) error {
 		d.failed = 0
 	}
 	d.mark = d.read
-	if d.failed++; d.failed >= attempts || permanent(err) || errors.Is(err, ErrCorrupt) {
+	d.failed++
+	if d.failed >= attempts || permanent(err) || errors.Is(err, ErrCorrupt) {
 		return fmt.Errorf("after %d of %d bytes: %w", d.read, d.blob.Size, err)
 	}
 	d.fetch.store.log.Warn("a download goes on with another connection", "image", d.fetch.ref.String(), "blob", d.blob.Digest, "at", d.read, "error", err)

@@ -98,7 +98,8 @@ func (f *failover) ask(server string, req *http.Request) (*http.Response, error)
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())
 	req = req.Clone(ctx)
-	req.URL, req.Host = target, ""
+	req.URL = target
+	req.Host = ""
 	timer := time.AfterFunc(f.opts.ResponseTimeout, func() { cancel(fmt.Errorf("no answer within %s", f.opts.ResponseTimeout)) })
 	resp, err := f.opts.Servers.Transport.RoundTrip(req)
 	timer.Stop()

@@ -128,8 +128,14 @@ func TestAFullDiskLosesNothing(t *testing.T) {
 	r.pushed(t, "x:1", layers...)
 	archive := writeFile(t, filepath.Join(t.TempDir(), "x.tar.gz"), gzipped(t, fixture{name: "holt.local/x:1", layers: layers}.oci(t)))
 	for name, work := range map[string]func(*image.Store) error{
-		"pull":   func(s *image.Store) error { _, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{}); return err },
-		"import": func(s *image.Store) error { _, err := s.ImportFile(t.Context(), archive); return err },
+		"pull": func(s *image.Store) error {
+			_, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{})
+			return err
+		},
+		"import": func(s *image.Store) error {
+			_, err := s.ImportFile(t.Context(), archive)
+			return err
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := smallDisk(t, 7<<20)
@@ -185,7 +191,10 @@ func TestWhatNeverReachedTheDiskIsFetchedAgain(t *testing.T) {
 // for each, and next to nothing once compressed.
 func TestTheHeadersOfALayerAreNotKept(t *testing.T) {
 	testkit.WithoutRace(t)
-	const folders, comment = 100, 900 << 10
+	const (
+		folders = 100
+		comment = 900 << 10
+	)
 	var entries []entry
 	for i := range folders {
 		e := folder(fmt.Sprintf("%0200d", i)) // so long that the name is in the same record
@@ -194,7 +203,9 @@ func TestTheHeadersOfALayerAreNotKept(t *testing.T) {
 	}
 	r := startRegistry(t)
 	r.pushed(t, "x:1", tarOf(t, append(entries, file("after", strings.Repeat("x", 4<<20)), file("last", noise(1, 1<<20)))...))
-	dir, live, sent := t.TempDir(), uint64(0), atomic.Int64{}
+	dir := t.TempDir()
+	live := uint64(0)
+	sent := atomic.Int64{}
 	r.setHook(func(w http.ResponseWriter, req *http.Request) bool {
 		switch {
 		case !strings.Contains(req.URL.Path, "/blobs/"):

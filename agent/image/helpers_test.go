@@ -121,7 +121,8 @@ type fixture struct {
 func (f fixture) image(t *testing.T) []byte {
 	t.Helper()
 	img := ociv1.Image{Config: f.config}
-	img.OS, img.Architecture = "linux", runtime.GOARCH
+	img.OS = "linux"
+	img.Architecture = runtime.GOARCH
 	if f.arch != "" {
 		img.Architecture = f.arch
 	}

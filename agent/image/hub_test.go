@@ -28,7 +28,10 @@ func route(t *testing.T, text string) (requests []string) {
 
 func TestDockerHubAsInK3s(t *testing.T) {
 	const manifest = "/v2/library/shop/manifests/1"
-	const hub, login = "https://index.docker.io" + manifest, "{auth: {username: 007, password: 0123456}}"
+	const (
+		hub   = "https://index.docker.io" + manifest
+		login = "{auth: {username: 007, password: 0123456}}"
+	)
 	for text, want := range map[string]string{
 		"configs: {docker.io: " + login + "}":                                                             hub + " 007:0123456",
 		"configs: {index.docker.io: " + login + "}":                                                       hub + " 007:0123456",

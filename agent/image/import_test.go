@@ -144,7 +144,8 @@ func TestImportFolderTakesGoodArchivesAndNamesBadOnes(t *testing.T) {
 
 func TestImportFolderSkipsWhatDidNotChange(t *testing.T) {
 	testkit.RequireRoot(t)
-	dir, root := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	root := t.TempDir()
 	archive := writeFile(t, filepath.Join(dir, "x.tar"), small(t, "holt.local/x:1", "one").oci(t))
 	stamp := time.Unix(1000, 0)
 	if err := os.Chtimes(archive, stamp, stamp); err != nil {
@@ -233,13 +234,17 @@ func TestCorruptArchivesLeaveNothing(t *testing.T) {
 		docker bool
 		packed bool
 	}{
-		"changed layer":   {bend: func(f map[string][]byte) { f[blob(layer)] = tarOf(t, folder("etc"), file("etc/motd", "h3llo")) }},
-		"longer layer":    {bend: func(f map[string][]byte) { f[blob(layer)] = append(bytes.Clone(layer), make([]byte, 512)...) }},
-		"cut layer":       {bend: func(f map[string][]byte) { f[blob(layer)] = layer[:700] }},
-		"missing layer":   {bend: func(f map[string][]byte) { delete(f, blob(layer)) }},
-		"changed config":  {bend: func(f map[string][]byte) { f[blob(base.image(t))] = []byte(`{}`) }},
-		"index not JSON":  {bend: func(f map[string][]byte) { f["index.json"] = []byte("{") }},
-		"changed gzip":    {bend: func(f map[string][]byte) { changed := bytes.Clone(packed); changed[4] ^= 1; f[blob(packed)] = changed }, packed: true},
+		"changed layer":  {bend: func(f map[string][]byte) { f[blob(layer)] = tarOf(t, folder("etc"), file("etc/motd", "h3llo")) }},
+		"longer layer":   {bend: func(f map[string][]byte) { f[blob(layer)] = append(bytes.Clone(layer), make([]byte, 512)...) }},
+		"cut layer":      {bend: func(f map[string][]byte) { f[blob(layer)] = layer[:700] }},
+		"missing layer":  {bend: func(f map[string][]byte) { delete(f, blob(layer)) }},
+		"changed config": {bend: func(f map[string][]byte) { f[blob(base.image(t))] = []byte(`{}`) }},
+		"index not JSON": {bend: func(f map[string][]byte) { f["index.json"] = []byte("{") }},
+		"changed gzip": {bend: func(f map[string][]byte) {
+			changed := bytes.Clone(packed)
+			changed[4] ^= 1
+			f[blob(packed)] = changed
+		}, packed: true},
 		"docker layer":    {bend: func(f map[string][]byte) { f[digest.FromBytes(layer).Encoded()+"/layer.tar"] = tarOf(t) }, docker: true},
 		"docker no image": {bend: func(f map[string][]byte) { f["manifest.json"] = []byte("[]") }, docker: true},
 		"docker no layer": {bend: func(f map[string][]byte) { delete(f, digest.FromBytes(layer).Encoded()+"/layer.tar") }, docker: true},

@@ -107,7 +107,8 @@ func copyFolder(from, to *os.File) error {
 	if err := unix.Fstat(int(from.Fd()), &st); err != nil {
 		return err
 	}
-	source, target := fmt.Sprintf("/proc/self/fd/%d", from.Fd()), fmt.Sprintf("/proc/self/fd/%d", to.Fd())
+	source := fmt.Sprintf("/proc/self/fd/%d", from.Fd())
+	target := fmt.Sprintf("/proc/self/fd/%d", to.Fd())
 	if err := os.Chown(target, int(st.Uid), int(st.Gid)); err != nil {
 		return err
 	}

@@ -94,7 +94,10 @@ func (s *Store) install(ctx context.Context, p *plan) (Image, error) {
 			break
 		}
 		u := unpacking{chain: p.chain[:i+1], source: p.layers[i], budget: b, below: below, done: make(chan struct{}),
-			leave: sync.OnceFunc(func() { <-places; <-s.places })}
+			leave: sync.OnceFunc(func() {
+				<-places
+				<-s.places
+			})}
 		below = u.done
 		group.Go(func() error {
 			defer u.leave()
@@ -135,10 +138,12 @@ func take(ctx context.Context, places chan struct{}) bool {
 // choose picks the manifest for this node. Entries without a platform count only if there is nothing better:
 // their configuration will tell. Among variants, the oldest runs on the most processors: v8.2 comes before v9.
 func choose(entries []ociv1.Descriptor) (ociv1.Descriptor, error) {
-	best, found := ociv1.Descriptor{}, -1
+	best := ociv1.Descriptor{}
+	found := -1
 	for _, d := range entries {
 		if rank := suits(d); rank > found || rank == otherVariant && found == rank && d.Platform.Variant < best.Platform.Variant {
-			best, found = d, rank
+			best = d
+			found = rank
 		}
 	}
 	if found < 0 {

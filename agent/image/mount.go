@@ -104,7 +104,8 @@ func prepare(dir string, lowers *[]string) error {
 		err := os.Symlink(target, link)
 		if errors.Is(err, fs.ErrExist) {
 			var have string
-			if have, err = os.Readlink(link); err == nil && have != target {
+			have, err = os.Readlink(link)
+			if err == nil && have != target {
 				err = fmt.Errorf("%s holds the file system of another image; unmount it first", dir)
 			}
 		}

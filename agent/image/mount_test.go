@@ -161,7 +161,8 @@ func TestUnmountSparesWhatIsMountedInside(t *testing.T) {
 func TestMountsDoNotShareWrites(t *testing.T) {
 	s := openStore(t, t.TempDir(), image.Options{})
 	img := mustImport(t, s, small(t, "x:1", "one").oci(t))
-	a, b := mount(t, s, img), mount(t, s, img)
+	a := mount(t, s, img)
+	b := mount(t, s, img)
 	writeFile(t, filepath.Join(a, "etc/motd"), []byte("changed"))
 	if got := mustRead(t, filepath.Join(b, "etc/motd")); got != "one" {
 		t.Errorf("the other container sees %q", got)

@@ -194,7 +194,8 @@ func (f *fetch) plan(ctx context.Context, named name.Reference) (*plan, error) {
 		return nil, err
 	}
 	for i, blob := range m.Layers {
-		p.layers[i].registry, p.layers[i].attempts = f.ref.Context().RegistryStr(), attempts
+		p.layers[i].registry = f.ref.Context().RegistryStr()
+		p.layers[i].attempts = attempts
 		p.layers[i].open = func(ctx context.Context) (io.ReadCloser, error) { return f.open(ctx, blob), nil }
 	}
 	return p, nil
@@ -218,7 +219,8 @@ func (f *fetch) expect(m imagefile.Manifest) error {
 	if m.Config.Size > maxMetadata {
 		return fmt.Errorf("%w: configuration of %d bytes, the limit is %d", ErrTooLarge, m.Config.Size, maxMetadata)
 	}
-	total, limit := m.Config.Size, f.store.opts.MaxUnpacked
+	total := m.Config.Size
+	limit := f.store.opts.MaxUnpacked
 	for _, b := range m.Layers {
 		if b.Size > limit || total > limit-b.Size {
 			return fmt.Errorf("%w: its compressed layers exceed the limit of bytes", ErrTooLarge)
@@ -242,7 +244,8 @@ func (f *fetch) config(ctx context.Context, d ociv1.Descriptor) (data []byte, er
 // report tells the log how a long pull is getting on, until the returned function is called.
 func (s *Store) report(full string, p *progress) (stop func()) {
 	ticker := time.NewTicker(reportInterval)
-	done, ended := make(chan struct{}), make(chan struct{})
+	done := make(chan struct{})
+	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for {

@@ -77,7 +77,8 @@ var quietLog = log.New(io.Discard, "", 0)
 func (r *testRegistry) setHook(hook func(http.ResponseWriter, *http.Request) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.hook, r.gets = hook, map[string]int{}
+	r.hook = hook
+	r.gets = map[string]int{}
 }
 
 // got counts the requests whose path holds part, and the most for one path.
@@ -151,7 +152,8 @@ func TestPullByTagAndDigest(t *testing.T) {
 	want := image.Image{ID: id.String(), Digest: digest.String(), Size: 2,
 		Names: []string{r.host + "/x/y:1", r.host + "/x/y@" + digest.String()}}
 	got := img
-	want.Config.Cmd, want.Layers = []string{"/x"}, got.Layers
+	want.Config.Cmd = []string{"/x"}
+	want.Layers = got.Layers
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("image (-want +got):\n%s", diff)
 	}
@@ -330,7 +332,8 @@ func TestARemovalSparesLayersThatAPullCountsOn(t *testing.T) {
 	if _, err := s.Pull(t.Context(), r.host+"/a:1", image.Auth{}); err != nil {
 		t.Fatal(err)
 	}
-	entered, hold := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	hold := make(chan struct{})
 	r.setHook(func(_ http.ResponseWriter, req *http.Request) bool {
 		if strings.HasSuffix(req.URL.Path, digest.String()) {
 			entered <- struct{}{}
@@ -427,13 +430,16 @@ func TestAStalledTransferEnds(t *testing.T) {
 // Any image can claim to have the layers of another. Its registry must not hold up pulls of the other image.
 func TestARegistryHoldsUpNoOther(t *testing.T) {
 	layer := tarOf(t, file("a", "a"))
-	slow, well := startRegistry(t), startRegistry(t)
+	slow := startRegistry(t)
+	well := startRegistry(t)
 	for _, r := range []*testRegistry{slow, well} {
 		r.pushed(t, "x:1", layer)
 	}
 	dir := t.TempDir()
 	s := openStore(t, dir, quick)
-	entered, leave, done := make(chan struct{}), make(chan struct{}), make(chan error)
+	entered := make(chan struct{})
+	leave := make(chan struct{})
+	done := make(chan error)
 	slow.setHook(func(_ http.ResponseWriter, req *http.Request) bool {
 		if n, _ := slow.got("/blobs/"); n == 2 { // the first is the configuration
 			close(entered)

@@ -84,7 +84,8 @@ func (all *pulls) wait(ctx context.Context, key pullKey, p *pull) (Image, error)
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if p.waiters--; p.waiters == 0 {
+	p.waiters--
+	if p.waiters == 0 {
 		p.cancel()
 		all.forget(key, p) // the next caller starts a new pull
 	}

@@ -23,7 +23,10 @@ import (
 
 const shopApp = "holt.local/shop/app:1"
 
-var shop, blog = podOf("shop", "uid-1"), podOf("blog", "uid-2")
+var (
+	shop = podOf("shop", "uid-1")
+	blog = podOf("blog", "uid-2")
+)
 
 func podOf(namespace, uid string) image.Auth {
 	return image.Auth{Namespace: image.Namespace{Name: namespace, UID: uid}}
@@ -65,7 +68,8 @@ func pullAs(t *testing.T, s *image.Store, ref string, auth image.Auth) image.Ima
 }
 
 func TestAPullGoesOnAtAnotherServer(t *testing.T) {
-	r, content := startRegistry(t), make([]byte, 100_000)
+	r := startRegistry(t)
+	content := make([]byte, 100_000)
 	_, _ = rand.Read(content)
 	m, err := r.pushed(t, "shop/app:1", tarOf(t, file("a", string(content)))).Manifest()
 	testkit.Must(t, err)
@@ -82,8 +86,14 @@ func TestAPullGoesOnAtAnotherServer(t *testing.T) {
 		fault   http.HandlerFunc
 		resumes bool
 	}{
-		"dies":      {func(w http.ResponseWriter, req *http.Request) { begin(w, req); panic(http.ErrAbortHandler) }, true},
-		"stalls":    {func(w http.ResponseWriter, req *http.Request) { begin(w, req); <-req.Context().Done() }, true},
+		"dies": {func(w http.ResponseWriter, req *http.Request) {
+			begin(w, req)
+			panic(http.ErrAbortHandler)
+		}, true},
+		"stalls": {func(w http.ResponseWriter, req *http.Request) {
+			begin(w, req)
+			<-req.Context().Done()
+		}, true},
 		"is silent": {fault: func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() }},
 		"is corrupt": {fault: func(w http.ResponseWriter, req *http.Request) {
 			_, _ = w.Write(bytes.ReplaceAll(blob(req), []byte("a"), []byte("b")))
@@ -107,7 +117,8 @@ func TestAPullGoesOnAtAnotherServer(t *testing.T) {
 				resumed.Store(strings.HasPrefix(req.Header.Get("Range"), "bytes=50000-"))
 				r.inner.ServeHTTP(w, req)
 			})
-			opts.StallTimeout, opts.ResponseTimeout = time.Second, time.Second
+			opts.StallTimeout = time.Second
+			opts.ResponseTimeout = time.Second
 			s := openStore(t, t.TempDir(), opts)
 			if mustRead(t, filepath.Join(mount(t, s, pullAs(t, s, shopApp, shop)), "a")) != string(content) {
 				t.Error("the file differs")
@@ -145,7 +156,9 @@ func TestAFailedPullOfAPushedImageNamesTheNextStep(t *testing.T) {
 }
 
 func TestACachedImageIsOnlyForItsNamespace(t *testing.T) {
-	r, dir, layer := startRegistry(t), t.TempDir(), tarOf(t, file("a", "a"))
+	r := startRegistry(t)
+	dir := t.TempDir()
+	layer := tarOf(t, file("a", "a"))
 	r.pushed(t, "shop/app:1", layer)
 	r.pushed(t, "blog/same:1", layer)
 	s := openStore(t, dir, withServers(t, r.inner.ServeHTTP))
@@ -201,7 +214,9 @@ func TestAManifestGainsNoLayerByClaimingIt(t *testing.T) {
 }
 
 func TestImagesOfOneNamespaceShareTheirLayers(t *testing.T) {
-	r, dir, base := startRegistry(t), t.TempDir(), tarOf(t, file("a", "a"))
+	r := startRegistry(t)
+	dir := t.TempDir()
+	base := tarOf(t, file("a", "a"))
 	r.pushed(t, "shop/app:1", base)
 	large := make([]byte, 5<<20) // more than a manifest may have
 	_, _ = rand.Read(large)
@@ -230,7 +245,8 @@ func TestImportedImagesKeepTheirNames(t *testing.T) {
 }
 
 func TestOnlyAnEntryForHoltLocalComesBeforeTheServers(t *testing.T) {
-	servers, mirror := startRegistry(t), startRegistry(t)
+	servers := startRegistry(t)
+	mirror := startRegistry(t)
 	servers.pushed(t, "shop/app:1", tarOf(t, file("from", "servers")))
 	servers.pushed(t, "shop/app:2", tarOf(t, file("from", "servers")))
 	mirror.pushed(t, "shop/app:1", tarOf(t, file("from", "mirror")))

@@ -53,7 +53,8 @@ func (a *readAhead) Read(p []byte) (int, error) {
 			a.empty <- a.buffer[:cap(a.buffer)]
 		}
 		var more bool
-		if a.buffer, more = <-a.full; !more {
+		a.buffer, more = <-a.full
+		if !more {
 			return 0, a.err
 		}
 		a.rest = a.buffer

@@ -69,14 +69,16 @@ func (c *catalog) keep(r record) (Image, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r.asked = time.Now()
-	r.Added, r.used = r.asked, r.asked
+	r.Added = r.asked
+	r.used = r.asked
 	old := c.records[r.ID]
 	if old != nil {
 		r.Names = append(r.Names, old.Names...)
 		r.Digest = cmp.Or(r.Digest, old.Digest)
 		r.Pinned = r.Pinned || old.Pinned
 		r.Access = withAccess(old.Access, r.Access...)
-		r.Added, r.used = old.Added, old.used
+		r.Added = old.Added
+		r.used = old.used
 	}
 	slices.Sort(r.Names)
 	r.Names = slices.Compact(r.Names)

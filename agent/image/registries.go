@@ -123,7 +123,8 @@ func parseRegistries(data []byte) (*registries, error) {
 		if c.Auth != nil && kept.Auth != nil && *c.Auth != *kept.Auth || c.TLS != nil && kept.TLS != nil && *c.TLS != *kept.TLS {
 			r.warn("configs: %q gives way to %q, which names the same host", key, winner)
 		}
-		kept.Auth, kept.TLS = cmp.Or(kept.Auth, c.Auth), cmp.Or(kept.TLS, c.TLS)
+		kept.Auth = cmp.Or(kept.Auth, c.Auth)
+		kept.TLS = cmp.Or(kept.TLS, c.TLS)
 	})
 	for host := range r.Auths {
 		r.warn("auths: %q is not used; move it to configs, below the key auth", host)
@@ -140,7 +141,8 @@ func hostKey(host string) string {
 	if u, err := url.Parse(host); err == nil && strings.Contains(host, "://") && u.User == nil {
 		host = u.Host
 	}
-	if host = strings.ToLower(host); host == hubServed || host == hubAlias {
+	host = strings.ToLower(host)
+	if host == hubServed || host == hubAlias {
 		return hubName
 	}
 	return host
@@ -150,14 +152,16 @@ func hostKey(host string) string {
 // repeated gets each further entry.
 func byHost[T any](entries map[string]T, preferred string, repeated func(key, winner string, kept *T, entry T)) map[string]T {
 	rank := func(key string) int { return slices.Index([]string{hostKey(key), preferred}, key) }
-	out, winners := map[string]T{}, map[string]string{}
+	out := map[string]T{}
+	winners := map[string]string{}
 	for _, key := range slices.SortedFunc(maps.Keys(entries), func(a, b string) int { return cmp.Or(rank(b)-rank(a), cmp.Compare(a, b)) }) {
 		host := hostKey(key)
 		kept, found := out[host]
 		if found {
 			repeated(key, winners[host], &kept, entries[key])
 		} else {
-			kept, winners[host] = entries[key], key
+			kept = entries[key]
+			winners[host] = key
 		}
 		out[host] = kept
 	}
@@ -265,7 +269,8 @@ func (c hostConfig) credentials() (Auth, error) {
 		return Auth{}, errors.New("auth must be the base64 form of USERNAME:PASSWORD")
 	}
 	if out.Username == "" || out.Password == "" { // containerd prefers the username
-		out.Username, out.Password = user, password
+		out.Username = user
+		out.Password = password
 	}
 	return out, nil
 }
@@ -306,7 +311,8 @@ func parseEndpoint(text string) (*url.URL, error) {
 	if u.Host == hubName {
 		u.Host = hubServed
 	}
-	if u.Path = strings.TrimRight(u.Path, "/"); u.Path == "" {
+	u.Path = strings.TrimRight(u.Path, "/")
+	if u.Path == "" {
 		u.Path = "/v2"
 	}
 	return u, nil
@@ -333,7 +339,8 @@ func (r *registries) endpoints(ref name.Reference, auth Auth) ([]endpoint, error
 		}
 		e := endpoint{url: u, repository: m.rewrite(repo.RepositoryStr()), mirror: hostKey(u.Host) != hostKey(host)}
 		if below, ok := strings.CutPrefix(u.Path, "/v2/"); ok { // the token service needs it as part of the name
-			u.Path, e.repository = "/v2", below+"/"+e.repository
+			u.Path = "/v2"
+			e.repository = below + "/" + e.repository
 		}
 		if e.auth, err = r.authFor(u.Host, !e.mirror, auth); err != nil {
 			return nil, err

@@ -91,7 +91,9 @@ func (r *testRegistry) asked(t *testing.T, log *[]string, who string) {
 }
 
 func TestMirrorsAreAskedInTheirOrder(t *testing.T) {
-	upstream, first, second := startRegistry(t), startRegistry(t), startRegistry(t)
+	upstream := startRegistry(t)
+	first := startRegistry(t)
+	second := startRegistry(t)
 	second.pushed(t, "hub/x:1", tarOf(t, file("from", "second")))
 	upstream.pushed(t, "library/x:1", tarOf(t, file("from", "upstream")))
 	var log []string
@@ -210,7 +212,8 @@ func TestEachKindOfAuthentication(t *testing.T) {
 }
 
 func TestCredentialsGoNowhereElse(t *testing.T) {
-	r, thief := startRegistry(t), startRegistry(t)
+	r := startRegistry(t)
+	thief := startRegistry(t)
 	r.pushed(t, "x:1", tarOf(t, file("a", "a")))
 	var own, stolen []string
 	opts := quick

@@ -78,7 +78,8 @@ func (o Options) withDefaults() Options {
 	orTime(&o.StallTimeout, 60*time.Second)
 	orTime(&o.RetryDelay, 500*time.Millisecond)
 	orTime(&o.MinAge, 2*time.Minute)
-	o.HighPercent, o.LowPercent = cmp.Or(o.HighPercent, 85), cmp.Or(o.LowPercent, 80)
+	o.HighPercent = cmp.Or(o.HighPercent, 85)
+	o.LowPercent = cmp.Or(o.LowPercent, 80)
 	return o
 }
 

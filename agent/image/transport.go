@@ -132,7 +132,8 @@ type shortBody struct {
 
 func (b *shortBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if b.left -= int64(n); b.left < 0 {
+	b.left -= int64(n)
+	if b.left < 0 {
 		return 0, fmt.Errorf("%w: a manifest of more than %d bytes", ErrTooLarge, maxMetadata)
 	}
 	return n, err

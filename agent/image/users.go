@@ -21,7 +21,10 @@ type mountOptions struct {
 // ForUsers gives an image's files to the users of a namespace at a path: what belongs to 0 in the image is its root's. That
 // is the number root on the machine. It takes file systems whose mounts can be mapped (ext4, xfs, btrfs; Linux 5.19).
 func ForUsers(userns string, root int) MountOption {
-	return func(o *mountOptions) { o.userns, o.root = userns, root }
+	return func(o *mountOptions) {
+		o.userns = userns
+		o.root = root
+	}
 }
 
 // mapLayers mounts the layers for the namespace's users in dir/mapped, under the names of their links in dir/lower. undo

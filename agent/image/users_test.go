@@ -23,7 +23,8 @@ func inNamespace(t *testing.T, first int, folder string, args ...string) *exec.C
 	t.Cleanup(func() { dir.Close() })
 	users := []syscall.SysProcIDMap{{HostID: first, Size: 1 << 16}}
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Dir, cmd.ExtraFiles = "/", []*os.File{dir}
+	cmd.Dir = "/"
+	cmd.ExtraFiles = []*os.File{dir}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER, UidMappings: users, GidMappings: users,
 		GidMappingsEnableSetgroups: true, Credential: &syscall.Credential{}}
 	return cmd

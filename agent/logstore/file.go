@@ -40,7 +40,8 @@ func encode(pod podlogs.Pod, logs *podLogs) (content []part, err error) {
 	h := header{Version: version, Pod: pod}
 	for name, parts := range logs.containers {
 		for _, p := range ends(parts, int64(min(ContainerBytes, podBytes/len(logs.containers)))) {
-			h.Parts, content = append(h.Parts, extent{name, uint32(p.Size())}), append(content, p)
+			h.Parts = append(h.Parts, extent{name, uint32(p.Size())})
+			content = append(content, p)
 		}
 	}
 	line, err := json.Marshal(h)

@@ -77,7 +77,8 @@ func (r *reader) readPod(ctx context.Context, source int, logs *podLogs, cursors
 			cursors[name] = t.newest
 		}
 		lines := t.result()
-		r.answer.Lines, r.answer.Cut = append(r.answer.Lines, lines...), r.answer.Cut || t.cut
+		r.answer.Lines = append(r.answer.Lines, lines...)
+		r.answer.Cut = r.answer.Cut || t.cut
 		r.answer.Trim(r.request.Limit)
 	}
 	return nil
@@ -115,7 +116,8 @@ func (t *tail) read(ctx context.Context, p part, buffer []byte) error {
 			t.visit(chunk[before+1 : last])
 			last = before
 		}
-		if end = start; last < crilog.MaxRecord { // a longer line is no record
+		end = start
+		if last < crilog.MaxRecord { // a longer line is no record
 			end += int64(last + 1)
 		}
 	}
@@ -137,8 +139,10 @@ func (t *tail) visit(raw []byte) {
 	if t.complete || line.Time.Before(t.since) || !t.until.IsZero() && line.Time.After(t.until) {
 		return
 	}
-	line.Text, line.Partial = strings.ToValidUTF8(string(record.Text), "\uFFFD"), !record.Full
-	if t.cut = !t.room.Take(line); !t.cut {
+	line.Text = strings.ToValidUTF8(string(record.Text), "\uFFFD")
+	line.Partial = !record.Full
+	t.cut = !t.room.Take(line)
+	if !t.cut {
 		t.lines = append(t.lines, line)
 	}
 }

@@ -84,7 +84,8 @@ func Open(dir string, paths nodepaths.Paths, log *slog.Logger) *Store {
 func (s *Store) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.entries, s.off = nil, true
+	s.entries = nil
+	s.off = true
 	s.schedule()
 }
 
@@ -179,7 +180,8 @@ func (s *Store) add(name string, content []part) error {
 	added := newEntry(name, size(content), time.Now())
 	s.entries = append(s.entries, added)
 	for i := victim(s.entries); i >= 0; i = victim(s.entries) {
-		if s.drop(i); i == len(s.entries) { // the new file is the victim
+		s.drop(i)
+		if i == len(s.entries) { // the new file is the victim
 			return nil
 		}
 	}
@@ -201,7 +203,8 @@ func victim(entries []entry) int {
 			share = 1
 		}
 		shares[e.namespace] += share
-		total, largest = total+e.size, max(largest, shares[e.namespace])
+		total = total + e.size
+		largest = max(largest, shares[e.namespace])
 	}
 	if total <= MaxBytes && len(entries) <= MaxFiles {
 		return -1

@@ -95,13 +95,15 @@ func (n *node) usage() (files int, bytes int64) {
 var fullLog = strings.Repeat(record(2, strings.Repeat("x", 100)), 2100)
 
 func TestTheEndsOfBothAttemptsStay(t *testing.T) {
-	n, p := newNode(t), pod("a", 1)
+	n := newNode(t)
+	p := pod("a", 1)
 	n.put(p, "main/1.log.1", fullLog)
 	n.put(p, "main/1.log", record(3, "last"))
 	n.retire(p, record(2, "first")+fullLog+record(2, "panic"))
 	n.restart()
 	got, _ := n.read(&podlogs.Source{ID: p.ID})
-	if got = slices.Compact(got); len(got) != 4 || got[1] != "panic" || got[3] != "last" {
+	got = slices.Compact(got)
+	if len(got) != 4 || got[1] != "panic" || got[3] != "last" {
 		t.Errorf("%.10q", got)
 	}
 	if _, bytes := n.usage(); bytes>>10 != logstore.ContainerBytes>>10 {
@@ -119,7 +121,8 @@ func TestBoundsHoldAfterTenTimesTheUsualChurn(t *testing.T) {
 		pods           int
 	}{{"many", record(1, "x"), 2200}, {"large", fullLog, 300}} {
 		for i := range churn.pods {
-			if n.retire(pod(churn.namespace, i), churn.log); i == churn.pods/2 {
+			n.retire(pod(churn.namespace, i), churn.log)
+			if i == churn.pods/2 {
 				n.restart()
 			}
 		}
@@ -164,7 +167,8 @@ func TestOffRemovesAllAndKeepsNothing(t *testing.T) {
 }
 
 func TestTheLeftoversOfAKilledAgentDoNoHarm(t *testing.T) {
-	n, p := newNode(t), pod("a", 1)
+	n := newNode(t)
+	p := pod("a", 1)
 	n.put(p, "side/0.log", record(2, "side"))
 	n.retire(p, record(1, "main"))
 	for _, torn := range []string{"unfinished", "a_2"} {
@@ -188,7 +192,9 @@ func TestAFailedCopyDoesNotFailTheRemoval(t *testing.T) {
 }
 
 func TestAPodHasOnlyItsOwnLogs(t *testing.T) {
-	n, other, p := newNode(t), pod("other", 1), pod("a", 2)
+	n := newNode(t)
+	other := pod("other", 1)
+	p := pod("a", 2)
 	n.put(other, "main/0.log", record(1, "secret"))
 	n.put(p, "main/0.log", "")
 	testkit.Must(t, os.Symlink(n.path(other, "main/0.log"), n.path(p, "main/1.log")))
@@ -203,7 +209,8 @@ func TestAPodHasOnlyItsOwnLogs(t *testing.T) {
 }
 
 func TestACursorNeitherLosesNorRepeats(t *testing.T) {
-	n, p := newNode(t), pod("a", 1)
+	n := newNode(t)
+	p := pod("a", 1)
 	source := &podlogs.Source{ID: p.ID}
 	next := func(want string, cut bool) {
 		t.Helper()
@@ -241,7 +248,8 @@ func FuzzReadingBackwards(f *testing.F) {
 			want = append(want, text+"\uFFFD")
 			log.WriteString("\n" + record(i, text+"\xff") + strings.Repeat("\x00", int(rubbish%100_000)))
 		}
-		n, p := newNode(t), pod("a", 1)
+		n := newNode(t)
+		p := pod("a", 1)
 		n.put(p, "main/0.log", log.String())
 		n.want(p, want...)
 	})

@@ -60,7 +60,8 @@ func (c stalled) Deadline() (time.Time, bool) {
 }
 
 func TestASlowAttachHoldsUpNothing(t *testing.T) {
-	n, ns := oneNode(t), nstest.New(t)
+	n := oneNode(t)
+	ns := nstest.New(t)
 	n.setup(t)
 	meanwhile := sync.OnceFunc(func() {
 		n.pod(t, "quick")

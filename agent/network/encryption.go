@@ -72,7 +72,8 @@ func (e *encryption) routes(subnets []remoteSubnet, isBehindRouter func(netip.Ad
 			continue
 		case owner == "":
 			routed, _ := isBehindRouter(id.Endpoint.Addr()) // without a route, the peer may still reach this node
-			owners[id.PublicKey], peers = s.peer.Node, append(peers, wireguard.Peer{Identity: id, Keepalive: routed})
+			owners[id.PublicKey] = s.peer.Node
+			peers = append(peers, wireguard.Peer{Identity: id, Keepalive: routed})
 		case owner != s.peer.Node:
 			errs = append(errs, fmt.Errorf("node %s has the WireGuard key of node %s: remove its file network/wireguard.key and restart its agent",
 				s.peer.Node, owner))

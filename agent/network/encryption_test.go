@@ -41,7 +41,8 @@ func routedNodes(t *testing.T, ipv6 bool) (a, b *node, router *nstest.NS) {
 	format := map[bool]string{false: "198.18.%d.%d/24", true: "2001:db8:%d::%d/64"}[ipv6]
 	var nodes []*node
 	for i := 1; i <= 2; i++ {
-		own, gateway := netip.MustParsePrefix(fmt.Sprintf(format, i, 2)), netip.MustParsePrefix(fmt.Sprintf(format, i, 1))
+		own := netip.MustParsePrefix(fmt.Sprintf(format, i, 2))
+		gateway := netip.MustParsePrefix(fmt.Sprintf(format, i, 1))
 		n := newNode(t, i, own.Addr().String())
 		if ipv6 {
 			n.cfg.PodCIDRs, n.cfg.ClusterCIDRs = prefixes(fmt.Sprintf("fd42:0:0:%d::/64", i)), prefixes("fd42::/48")
@@ -133,7 +134,8 @@ func TestWireGuardRenewsSessionsAfterARestart(t *testing.T) {
 
 func wantBulk(t *testing.T, client, server *nstest.NS, addr string) {
 	t.Helper()
-	sent, l := bytes.Repeat([]byte("0123456789"), 100_000), server.Listen(t, addr)
+	sent := bytes.Repeat([]byte("0123456789"), 100_000)
+	l := server.Listen(t, addr)
 	go func() {
 		if c, err := l.Accept(); err == nil {
 			c.Write(sent)

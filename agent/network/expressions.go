@@ -15,9 +15,11 @@ import (
 const (
 	offsetPort = 2 // of the destination, in TCP and UDP
 
-	syn, ack = 0x02, 0x10
+	syn = 0x02
+	ack = 0x10
 
-	is, isNot = expr.CmpOpEq, expr.CmpOpNeq
+	is    = expr.CmpOpEq
+	isNot = expr.CmpOpNeq
 )
 
 func verdict(kind expr.VerdictKind, chain string) []expr.Any {
@@ -81,7 +83,8 @@ func matchSet(op expr.CmpOp, name string, like netip.Addr) []expr.Any {
 			&expr.Payload{DestRegister: next + 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetPort, Len: 2})
 	}
 	if name == heldSet { // the packet is an answer
-		exprs[0], exprs[2] = firewall.LoadSource(like, 1), &expr.Payload{DestRegister: next + 1, Base: expr.PayloadBaseTransportHeader, Len: 2}
+		exprs[0] = firewall.LoadSource(like, 1)
+		exprs[2] = &expr.Payload{DestRegister: next + 1, Base: expr.PayloadBaseTransportHeader, Len: 2}
 	}
 	if name == allowedSet {
 		// nft 1.0 cannot load a saved rule that has meta l4proto in an interval. So a packet with extension headers is not allowed.

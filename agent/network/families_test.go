@@ -39,7 +39,8 @@ func (fs families) lan(number int) dualstack.Addrs {
 // pair returns two nodes on one network, before Setup.
 func (fs families) pair(t *testing.T, overlay network.Overlay) (a, b *node) {
 	t.Helper()
-	a, b = &node{NS: nstest.New(t)}, &node{NS: nstest.New(t)}
+	a = &node{NS: nstest.New(t)}
+	b = &node{NS: nstest.New(t)}
 	link := func(number int) []netip.Prefix { return prefixes(fs.of("192.0.2.%d/24", "2001:db8::%d/64", number)...) }
 	nstest.Join(t, a.NS, "up0", link(1)[0], b.NS, "up0", link(2)[0])
 	for i, n := range []*node{a, b} {
@@ -171,7 +172,10 @@ func advertise(t *testing.T, from *nstest.NS, link string) {
 func TestAdvertisedRouteOutlivesForwarding(t *testing.T) {
 	n, router := families("6").pair(t, network.OverlayAuto)
 	routes := func() string { return n.Shell(t, "ip -6 route show default") }
-	learn := func() bool { advertise(t, router.NS, "up0"); return strings.Contains(routes(), "up0") }
+	learn := func() bool {
+		advertise(t, router.NS, "up0")
+		return strings.Contains(routes(), "up0")
+	}
 	await(t, "the node has a default route", learn)
 	n.setup(t)
 	n.Shell(t, "ip -6 route del default") // fails if Setup has lost it

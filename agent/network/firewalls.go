@@ -30,7 +30,8 @@ func newFirewalls(s stack, warn func(reason, message string), log *slog.Logger) 
 // check runs in the node's namespace.
 func (f *firewalls) check(pods dualstack.Prefixes) {
 	pods = pods.AllFor(f.traffic.Local.Addr())
-	f.traffic.Sources, f.traffic.FurtherSources = pods[0], pods[1:]
+	f.traffic.Sources = pods[0]
+	f.traffic.FurtherSources = pods[1:]
 	report, err := firewall.Allow(f.traffic)
 	if err != nil && err.Error() != f.failure {
 		f.log.Warn("the machine's firewall cannot be checked or opened for pods", "error", err)

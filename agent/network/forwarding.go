@@ -13,7 +13,10 @@ import (
 )
 
 // The functions of this file act on the namespace of the calling thread.
-const sysctlsIPv4, sysctlsIPv6 = "/proc/sys/net/ipv4/", "/proc/sys/net/ipv6/conf/"
+const (
+	sysctlsIPv4 = "/proc/sys/net/ipv4/"
+	sysctlsIPv6 = "/proc/sys/net/ipv6/conf/"
+)
 
 // sysctl returns a value, or the empty text if the kernel lacks it.
 func sysctl(file string) string {

@@ -10,8 +10,10 @@ import (
 func TestTheEarlierTableServesUntilTakeOver(t *testing.T) {
 	t.Parallel()
 	forEachFamily(t, func(t *testing.T, n intercepting) {
-		further, listener := prefixes(n.fs.of("10.44.0.0/16", "fd00:44::/112")...), netip.MustParseAddrPort(n.listener.Addr().String())
-		kept, deleted := netip.AddrPortFrom(further[0].Addr().Next(), 80), netip.AddrPortFrom(n.cfg.NodeIPs[0], 30000)
+		further := prefixes(n.fs.of("10.44.0.0/16", "fd00:44::/112")...)
+		listener := netip.MustParseAddrPort(n.listener.Addr().String())
+		kept := netip.AddrPortFrom(further[0].Addr().Next(), 80)
+		deleted := netip.AddrPortFrom(n.cfg.NodeIPs[0], 30000)
 		serveKept := func() {
 			testkit.Must(t, n.net.SetListeners(listener, listener))
 			testkit.Must(t, n.net.SetServiceRanges(further, nil))

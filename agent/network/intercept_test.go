@@ -48,7 +48,10 @@ func forEachFamily(t *testing.T, test func(*testing.T, intercepting)) {
 			}}
 			config.SetMultipathTCP(false)
 			address := n.destination("127.0.0.72:4000", "[::1]:4000")
-			testkit.Must(t, a.Do(func() (err error) { n.listener, err = config.Listen(t.Context(), "tcp", address.String()); return err }))
+			testkit.Must(t, a.Do(func() (err error) {
+				n.listener, err = config.Listen(t.Context(), "tcp", address.String())
+				return err
+			}))
 			t.Cleanup(func() { _ = n.listener.Close() })
 			go func() {
 				for c, err := n.listener.Accept(); err == nil; c, err = n.listener.Accept() {
@@ -215,7 +218,12 @@ func TestOwnTransactionsCauseNoComparison(t *testing.T) {
 	n := oneNode(t)
 	n.setup(t)
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "second"}
-	write := func() error { return n.net.Transact(func(c *nftables.Conn) error { c.AddTable(table); return nil }) }
+	write := func() error {
+		return n.net.Transact(func(c *nftables.Conn) error {
+			c.AddTable(table)
+			return nil
+		})
+	}
 	var comparisons atomic.Int32
 	n.net.KeepTable(table.Name, func(read *nftables.Conn) (bool, error) {
 		comparisons.Add(1)

@@ -63,14 +63,16 @@ func (l *leases) take(uid string) (netip.Addr, error) {
 	}
 	a := l.state.Last
 	for range len(used) + 1 {
-		if a = a.Next(); !l.usable(a) {
+		a = a.Next()
+		if !l.usable(a) {
 			a = l.prefix.Addr().Next()
 		}
 		if used[a] || !l.usable(a) {
 			continue
 		}
 		before := l.state.Last
-		l.state.Last, l.state.Pods[uid] = a, a
+		l.state.Last = a
+		l.state.Pods[uid] = a
 		if err := l.save(); err != nil {
 			l.state.Last = before
 			delete(l.state.Pods, uid)

@@ -92,7 +92,10 @@ func awaitCarrier(ctx context.Context, h *netlink.Handle, name string) error {
 
 // poll waits for work that the kernel does in the background.
 func poll(ctx context.Context, what string, done func() (bool, error)) error {
-	const limit, pause = 5 * time.Second, time.Millisecond
+	const (
+		limit = 5 * time.Second
+		pause = time.Millisecond
+	)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
@@ -125,7 +128,9 @@ func (l *links) ensure(name string, ns netns.NsHandle, pod *netlink.Handle, newM
 		return nil, err
 	}
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = name, mtu, gatewayMAC
+	attrs.Name = name
+	attrs.MTU = mtu
+	attrs.HardwareAddr = gatewayMAC
 	veth := &netlink.Veth{LinkAttrs: attrs, PeerName: podLink, PeerNamespace: netlink.NsFd(ns), PeerMTU: uint32(mtu)}
 	if err := l.node.nl.LinkAdd(veth); err != nil {
 		return nil, fmt.Errorf("make the pair %s and %s: %w", name, podLink, err)

@@ -77,7 +77,8 @@ func TestOverlayCarriesPodsOverARouter(t *testing.T) {
 	if err := router.Do(forward); err != nil {
 		t.Fatal(err)
 	}
-	a, b := newNode(t, 1, "192.0.2.1"), newNode(t, 2, "198.51.100.2")
+	a := newNode(t, 1, "192.0.2.1")
+	b := newNode(t, 2, "198.51.100.2")
 	nstest.Join(t, a.NS, "up0", netip.MustParsePrefix("192.0.2.1/24"), router, "a0", netip.MustParsePrefix("192.0.2.254/24"))
 	nstest.Join(t, b.NS, "up0", netip.MustParsePrefix("198.51.100.2/24"), router, "b0", netip.MustParsePrefix("198.51.100.254/24"))
 	a.DefaultVia(t, netip.MustParseAddr("192.0.2.254"))

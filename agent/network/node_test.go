@@ -76,7 +76,10 @@ func (n *node) run(t *testing.T) (stop func()) {
 			t.Error(err)
 		}
 	})
-	stop = func() { cancel(); task.Wait() }
+	stop = func() {
+		cancel()
+		task.Wait()
+	}
 	t.Cleanup(stop)
 	return stop
 }
@@ -132,7 +135,8 @@ func oneNode(t *testing.T) *node {
 
 func twoNodes(t *testing.T) (a, b *node) {
 	t.Helper()
-	a, b = newNode(t, 1, "192.0.2.1"), newNode(t, 2, "192.0.2.2")
+	a = newNode(t, 1, "192.0.2.1")
+	b = newNode(t, 2, "192.0.2.2")
 	nstest.Join(t, a.NS, "up0", netip.MustParsePrefix("192.0.2.1/24"), b.NS, "up0", netip.MustParsePrefix("192.0.2.2/24"))
 	a.setup(t)
 	b.setup(t)

@@ -14,7 +14,9 @@ import (
 func PeersOf(nodes []*corev1.Node) []Peer {
 	var peers []Peer
 	for _, n := range nodes {
-		if ips, subnets := dualstack.NodeAddrs(n), dualstack.PodSubnets(n); len(ips) > 0 && len(subnets) > 0 {
+		ips := dualstack.NodeAddrs(n)
+		subnets := dualstack.PodSubnets(n)
+		if len(ips) > 0 && len(subnets) > 0 {
 			peers = append(peers, Peer{Node: n.Name, NodeIPs: ips, PodCIDRs: subnets,
 				Overlay: Overlay(n.Annotations[OverlayAnnotation]), WireGuard: n.Annotations[wireguard.Annotation]})
 		}

@@ -21,8 +21,9 @@ const (
 	overlayID   = 72
 
 	// The outer IP header, UDP, VXLAN and the inner Ethernet header.
-	overheadIPv4, overheadIPv6 = 50, 70
-	leastMTUIPv6               = 1280 // RFC 8200
+	overheadIPv4 = 50
+	overheadIPv6 = 70
+	leastMTUIPv6 = 1280 // RFC 8200
 )
 
 // overlay is the VXLAN device to the peers that plain routes do not reach. It exists only while there are such peers.
@@ -156,7 +157,8 @@ func (o *overlay) setNeighbours(vx netlink.Link, subnets []remoteSubnet) error {
 			n := netlink.Neigh{LinkIndex: index, Family: family, State: netlink.NUD_PERMANENT,
 				IP: overlayGateway(s).AsSlice(), HardwareAddr: overlayMAC(s.peer.NodeIPs[0])}
 			if family == unix.AF_BRIDGE {
-				n.Flags, n.IP = netlink.NTF_SELF, s.peer.NodeIPs[0].AsSlice()
+				n.Flags = netlink.NTF_SELF
+				n.IP = s.peer.NodeIPs[0].AsSlice()
 			} else if family != familyOf(s.nodeIP) {
 				continue
 			}

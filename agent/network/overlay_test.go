@@ -59,7 +59,12 @@ func TestProbeFindsANetworkThatDropsPodAddresses(t *testing.T) {
 }
 
 func TestSettingsOfBothNodesDecide(t *testing.T) {
-	const auto, always, never, old = network.OverlayAuto, network.OverlayAlways, network.OverlayNever, ""
+	const (
+		auto   = network.OverlayAuto
+		always = network.OverlayAlways
+		never  = network.OverlayNever
+		old    = ""
+	)
 	for own, peers := range map[network.Overlay]map[network.Overlay]bool{
 		auto:   {auto: false, always: true, never: false, old: false},
 		always: {auto: true, always: true, never: false, old: false},
@@ -75,7 +80,8 @@ func TestSettingsOfBothNodesDecide(t *testing.T) {
 			if got := usesOverlay(t, n); got != want {
 				t.Errorf("%q with %q on one network: overlay is %t", own, setting, got)
 			}
-			peer.NodeIPs, want = addrs("198.51.100.9"), own != never && setting != never
+			peer.NodeIPs = addrs("198.51.100.9")
+			want = own != never && setting != never
 			if err := n.net.SetPeers([]network.Peer{peer}); (err == nil) != want || usesOverlay(t, n) != want {
 				t.Errorf("%q with %q behind a router: got %v, want overlay %t", own, setting, err, want)
 			}

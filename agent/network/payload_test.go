@@ -40,7 +40,8 @@ func TestLargePayloadsCrossTheOverlay(t *testing.T) {
 			defer p.Close()
 			for i, backend := range backends {
 				serveEcho(t, server, at(backend, echoPort))
-				clusterIP, external := a.cfg.ServiceCIDRs[i].Addr().Next(), addrs(fs.of("203.0.113.7", "2001:db8:7::7")...)[i]
+				clusterIP := a.cfg.ServiceCIDRs[i].Addr().Next()
+				external := addrs(fs.of("203.0.113.7", "2001:db8:7::7")...)[i]
 				p.Update([]servicefeed.Entry{echoService(clusterIP, external, backend)})
 				for _, to := range []netip.Addr{backend, clusterIP, external} {
 					for _, from := range []*nstest.NS{client, a.NS} {
@@ -71,7 +72,8 @@ func echoService(clusterIP, external, backend netip.Addr) servicefeed.Entry {
 
 func serveEcho(t *testing.T, ns *nstest.NS, addr string) {
 	t.Helper()
-	listener, socket := ns.Listen(t, addr), ns.ListenPacket(t, addr)
+	listener := ns.Listen(t, addr)
+	socket := ns.ListenPacket(t, addr)
 	go func() {
 		for c, err := listener.Accept(); err == nil; c, err = listener.Accept() {
 			_, _ = io.Copy(c, c)
@@ -93,7 +95,8 @@ func wantEchoes(t *testing.T, from *nstest.NS, protocol string, to netip.Addr) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
 	for _, size := range []int{9000, 65000} {
-		sent, got := make([]byte, size), make([]byte, size)
+		sent := make([]byte, size)
+		got := make([]byte, size)
 		_, _ = rand.Read(sent)
 		_, err := c.Write(sent)
 		if err == nil {

@@ -39,7 +39,8 @@ func (n *Network) SetPeers(peers []Peer) error {
 	var errs []error
 	var valid []remoteSubnet
 	taken := map[netip.Prefix]string{}
-	stacks, pods := n.cfg.stacks(), n.PodRanges()
+	stacks := n.cfg.stacks()
+	pods := n.PodRanges()
 	for _, p := range peers {
 		if p.Node == n.cfg.Node {
 			continue
@@ -50,7 +51,8 @@ func (n *Network) SetPeers(peers []Peer) error {
 				errs = append(errs, fmt.Errorf("network: node %s: %w", p.Node, err))
 				break
 			}
-			taken[s.prefix], valid = p.Node, append(valid, s)
+			taken[s.prefix] = p.Node
+			valid = append(valid, s)
 		}
 	}
 	n.mu.Lock()
@@ -132,7 +134,8 @@ func (pg *peering) set(subnets []remoteSubnet) (err error) {
 
 // read lists the kernel's routes, and makes the next ensure list the overlay's neighbours.
 func (pg *peering) read() (routes, error) {
-	pg.routes, pg.overlay.neighbours = routes{}, nil
+	pg.routes = routes{}
+	pg.overlay.neighbours = nil
 	return listRoutes(pg.node)
 }
 
@@ -142,14 +145,16 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 		return false, nil
 	}
 	var errs []error
-	byPath, probed := map[path][]remoteSubnet{}, map[int][]remoteSubnet{}
+	byPath := map[path][]remoteSubnet{}
+	probed := map[int][]remoteSubnet{}
 	for _, s := range pg.subnets {
 		way, probe, err := pg.choose(s)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("node %s: %w", s.peer.Node, err))
 		}
 		byPath[way] = append(byPath[way], s)
-		if family := familyOf(s.nodeIP); probe {
+		family := familyOf(s.nodeIP)
+		if probe {
 			probed[family] = append(probed[family], s)
 		}
 	}
@@ -157,7 +162,8 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	for family, prober := range pg.probers {
 		prober.setPeers(probed[family]) // after the routes: a peer's probe needs the route back
 	}
-	if pg.routes = rs; err != nil {
+	pg.routes = rs
+	if err != nil {
 		pg.routes = routes{}
 	}
 	return changed, errors.Join(append(errs, err)...)
@@ -173,7 +179,8 @@ func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
 	routed, err := pg.isBehindRouter(s.nodeIP)
 	if err != nil && s.nodeIP != s.peer.NodeIPs[0] {
 		// Sites that only the primary family connects get the other family through the overlay.
-		if routed, _ = pg.isBehindRouter(s.peer.NodeIPs[0]); routed {
+		routed, _ = pg.isBehindRouter(s.peer.NodeIPs[0])
+		if routed {
 			err = nil
 		}
 	}

@@ -13,8 +13,10 @@ import (
 func TestPodsOfAnAddedRangeKeepTheirAddressesBehindADropPolicy(t *testing.T) {
 	t.Parallel()
 	both := prefixes("10.42.0.0/16", "10.44.0.0/16")
-	a, b := newNode(t, 1, "192.0.2.1"), newNode(t, 2, "192.0.2.2")
-	b.cfg.PodCIDRs, b.cfg.ClusterCIDRs = prefixes("10.44.0.0/24"), both
+	a := newNode(t, 1, "192.0.2.1")
+	b := newNode(t, 2, "192.0.2.2")
+	b.cfg.PodCIDRs = prefixes("10.44.0.0/24")
+	b.cfg.ClusterCIDRs = both
 	nstest.Join(t, a.NS, "up0", netip.MustParsePrefix("192.0.2.1/24"), b.NS, "up0", netip.MustParsePrefix("192.0.2.2/24"))
 	a.Shell(t, "iptables-nft -P FORWARD DROP")
 	a.setup(t)

@@ -37,12 +37,22 @@ func policyRules(family, first int) []*netlink.Rule {
 	rules := make([]*netlink.Rule, ruleCount)
 	for i := range rules {
 		rules[i] = netlink.NewRule()
-		rules[i].Family, rules[i].Priority, rules[i].Protocol = family, first+i, routeProtocol
+		rules[i].Family = family
+		rules[i].Priority = first + i
+		rules[i].Protocol = routeProtocol
 	}
-	loop, skip, lookup, end := rules[0], rules[1], rules[2], rules[3]
-	loop.Mark, loop.Mask, loop.Table = bothMarks, new(uint32(bothMarks)), localTable
-	skip.IifName, skip.Goto = "lo", end.Priority
-	lookup.Mark, lookup.Mask, lookup.Table = LocalMark, new(uint32(LocalMark)), localTable
+	loop := rules[0]
+	skip := rules[1]
+	lookup := rules[2]
+	end := rules[3]
+	loop.Mark = bothMarks
+	loop.Mask = new(uint32(bothMarks))
+	loop.Table = localTable
+	skip.IifName = "lo"
+	skip.Goto = end.Priority
+	lookup.Mark = LocalMark
+	lookup.Mask = new(uint32(LocalMark))
+	lookup.Table = localTable
 	lookup.Protocol = unix.RTPROT_KERNEL // systemd-networkd never removes such a rule
 	end.Type = unix.FR_ACT_NOP
 	return []*netlink.Rule{end, skip, lookup, loop} // the order in which to add them
@@ -65,7 +75,8 @@ func listRules(n *node, family int) ([]netlink.Rule, error) {
 func ensureRules(n *node) (changed bool, err error) {
 	for _, family := range n.families() {
 		written, familyErr := ensureRulesOf(n, family)
-		changed, err = changed || written, errors.Join(err, familyErr)
+		changed = changed || written
+		err = errors.Join(err, familyErr)
 	}
 	return changed, err
 }

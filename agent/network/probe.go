@@ -49,7 +49,8 @@ func (pr *prober) setPeers(peers []remoteSubnet) {
 	defer pr.mu.Unlock()
 	next := make(map[netip.Addr]*probeState, len(peers))
 	for _, p := range peers {
-		if next[p.nodeIP] = pr.peers[p.nodeIP]; next[p.nodeIP] == nil {
+		next[p.nodeIP] = pr.peers[p.nodeIP]
+		if next[p.nodeIP] == nil {
 			next[p.nodeIP] = &probeState{node: p.peer.Node}
 		}
 	}
@@ -89,14 +90,16 @@ func (pr *prober) sendDue(send func(netip.Addr, probeKind), now time.Time) {
 		if s.due.After(now) {
 			continue
 		}
-		s.pending, s.due = true, now.Add(probeRetry)
+		s.pending = true
+		s.due = now.Add(probeRetry)
 		send(addr, probeTest)
 		if s.filtered {
 			send(addr, probeAskOverlay)
 		} else {
 			send(addr, probeAskDirect)
 		}
-		if sent++; sent == probesPerTick {
+		sent++
+		if sent == probesPerTick {
 			return
 		}
 	}
@@ -115,9 +118,12 @@ func (pr *prober) handle(send func(netip.Addr, probeKind), from netip.Addr, kind
 	case kind == probeTest:
 		*s = probeState{node: s.node, due: now.Add(probeInterval)}
 	case kind == probeAnswer && s.pending:
-		s.pending, s.due = false, now
-		if s.failures++; s.filtered || s.failures >= probeFailures {
-			s.filtered, s.due = true, now.Add(probeInterval)
+		s.pending = false
+		s.due = now
+		s.failures++
+		if s.filtered || s.failures >= probeFailures {
+			s.filtered = true
+			s.due = now.Add(probeInterval)
 		}
 	case kind == probeAskDirect || kind == probeAskOverlay:
 		send(from, probeAnswer)

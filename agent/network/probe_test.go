@@ -15,7 +15,8 @@ func TestOnlyRepeatedEvidenceChangesTheResult(t *testing.T) {
 		peer := remoteSubnet{peer: &Peer{Node: "peer"}, nodeIP: netip.MustParseAddr("192.0.2.2")}
 		var pr prober
 		pr.setPeers([]remoteSubnet{peer})
-		now, send := time.Now(), func(netip.Addr, probeKind) {}
+		now := time.Now()
+		send := func(netip.Addr, probeKind) {}
 		for _, probe := range probes {
 			now = now.Add(probeInterval)
 			pr.sendDue(send, now)

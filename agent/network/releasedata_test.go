@@ -17,7 +17,8 @@ func TestAddressesOfEachRelease(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, got := map[string]string{}, map[string]string{}
+		want := map[string]string{}
+		got := map[string]string{}
 		for _, pod := range releasedata.Read[[]corev1.Pod](t, dir, "pods.json") {
 			if pod.Status.Phase == corev1.PodRunning {
 				want[string(pod.UID)] = pod.Status.PodIP

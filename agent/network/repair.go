@@ -149,7 +149,9 @@ type wakeups struct {
 // forNotification takes the headers of a notification of rtnetlink.
 func (w *wakeups) forNotification(headers []byte) {
 	const protocolAt = unix.SizeofNlMsghdr + 5 // rtm_protocol
-	switch kind, own := binary.NativeEndian.Uint16(headers[4:]), headers[protocolAt] == routeProtocol; {
+	kind := binary.NativeEndian.Uint16(headers[4:])
+	own := headers[protocolAt] == routeProtocol
+	switch {
 	case kind == unix.RTM_NEWROUTE && own:
 		return
 	case kind == unix.RTM_DELROUTE && own, kind == unix.RTM_NEWLINK, kind == unix.RTM_DELLINK: // as for each pod
@@ -194,7 +196,8 @@ func (n *Network) repair(full bool) error {
 	}
 	if n.wakeups.routing.Swap(false) {
 		written, routingErr := n.ensureRouting()
-		restored, err = append(restored, written...), errors.Join(err, routingErr)
+		restored = append(restored, written...)
+		err = errors.Join(err, routingErr)
 		if routingErr != nil {
 			n.wakeups.routing.Store(true)
 		}
@@ -214,7 +217,8 @@ func (n *Network) repair(full bool) error {
 func (n *Network) routesAreDue() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.unreadRoutes -= routesPerResync; n.unreadRoutes > 0 {
+	n.unreadRoutes -= routesPerResync
+	if n.unreadRoutes > 0 {
 		return false
 	}
 	n.unreadRoutes = len(n.peering.subnets)

@@ -60,7 +60,9 @@ func TestWhatOthersRemoveIsRestored(t *testing.T) {
 		await(t, "the repair is logged", func() bool { return n.log.count("it is restored") > i })
 	}
 	stop()
-	if got, tables := n.log.count("it is restored"), n.log.count("nftables table"); got != len(single) || tables != 4 {
+	got := n.log.count("it is restored")
+	tables := n.log.count("nftables table")
+	if got != len(single) || tables != 4 {
 		t.Errorf("%d repairs are logged, %d of the table; want %d and 4", got, tables, len(single))
 	}
 	n.run(t)
@@ -104,7 +106,8 @@ func TestLargeSetIsRestored(t *testing.T) {
 }
 
 func TestEarlierReleaseIsTakenOver(t *testing.T) {
-	fresh, n := oneNode(t), oneNode(t)
+	fresh := oneNode(t)
+	n := oneNode(t)
 	const administrator = "ip route add 198.51.100.0/24 via 192.0.2.9 table 100; ip rule add pref 100 from 192.0.2.7 lookup 100\n"
 	fresh.Shell(t, administrator)
 	n.Shell(t, administrator+`ip rule add pref 100 fwmark 1 lookup 100 protocol 72

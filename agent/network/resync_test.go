@@ -4,7 +4,8 @@ import "testing"
 
 func TestALargeClusterReadsItsRoutesLessOften(t *testing.T) {
 	for subnets, want := range map[int]int{0: 60, 100: 60, 101: 30, 3000: 2} {
-		n, reads := &Network{peering: &peering{subnets: make([]remoteSubnet, subnets)}}, 0
+		n := &Network{peering: &peering{subnets: make([]remoteSubnet, subnets)}}
+		reads := 0
 		for range 60 {
 			if n.routesAreDue() {
 				reads++

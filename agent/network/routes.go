@@ -107,7 +107,8 @@ func (rs routes) reconcile(kind func(netlink.Route) bool, wanted []netlink.Route
 			errs = append(errs, fmt.Errorf("add the route %s: %w", w.Dst, err))
 			continue
 		}
-		rs.have[keyOf(w)], changed = w, true
+		rs.have[keyOf(w)] = w
+		changed = true
 	}
 	for key, r := range rs.have {
 		if keep[key] || !kind(r) {

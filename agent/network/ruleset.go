@@ -48,7 +48,9 @@ func (rs *ruleset) chain(name string) *chain {
 
 func (rs *ruleset) base(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority nftables.ChainPriority) *chain {
 	c := rs.chain(name)
-	c.header.Type, c.header.Hooknum, c.header.Priority = kind, hook, &priority
+	c.header.Type = kind
+	c.header.Hooknum = hook
+	c.header.Priority = &priority
 	return c
 }
 
@@ -83,7 +85,10 @@ func matchTo(r netip.Prefix) []expr.Any {
 
 // addRaw adds the rules that come before connection tracking.
 func (l *layout) addRaw(rs *ruleset) {
-	const routerAdvertisement, redirect = 134, 137
+	const (
+		routerAdvertisement = 134
+		redirect            = 137
+	)
 	drop := verdict(expr.VerdictDrop, "")
 	ipv6 := rs.chain("from_pod6")
 	if slices.ContainsFunc(l.stacks, func(s stack) bool { return s.nodeIP.Is6() }) {
@@ -122,10 +127,11 @@ func (l *layout) addInterception(rs *ruleset) {
 // interceptFamily adds the chains of one family, and returns its rules for the prerouting chain.
 func (l *layout) interceptFamily(rs *ruleset, like netip.Addr) []rule {
 	var (
-		family, tcp = firewall.MatchFamily(like), matchProtocol(is, unix.IPPROTO_TCP)
-		proxied     = slices.Concat(family, matchSet(is, proxiedSet, like))
-		leave       = verdict(expr.VerdictReturn, "")
-		restrict    = slices.Concat(family, matchSet(is, restrictedSet, like), matchSet(isNot, allowedSet, like), verdict(expr.VerdictDrop, ""))
+		family   = firewall.MatchFamily(like)
+		tcp      = matchProtocol(is, unix.IPPROTO_TCP)
+		proxied  = slices.Concat(family, matchSet(is, proxiedSet, like))
+		leave    = verdict(expr.VerdictReturn, "")
+		restrict = slices.Concat(family, matchSet(is, restrictedSet, like), matchSet(isNot, allowedSet, like), verdict(expr.VerdictDrop, ""))
 	)
 	proxy := rs.chain(nameFor("proxy", like))
 	if at, ok := l.listeners[familyOf(like)]; ok {
@@ -182,7 +188,8 @@ func (l *layout) addRefusal(rs *ruleset) {
 	output := rs.base("output", nftables.ChainTypeRoute, nftables.ChainHookOutput, priority)
 	for _, s := range l.stacks {
 		family := firewall.MatchFamily(s.nodeIP)
-		exposed, reserved := matchSet(is, exposedSet, s.nodeIP), matchSet(is, reservedSet, s.nodeIP)
+		exposed := matchSet(is, exposedSet, s.nodeIP)
+		reserved := matchSet(is, reservedSet, s.nodeIP)
 		forward.add("no backend", family, exposed, refuse.goTo())
 		forward.add("no such port", family, reserved, discard.goTo())
 		// The kernel sends no ICMP error from an address that it lacks, so the input chain cannot refuse UDP.

@@ -115,7 +115,8 @@ func (s *set) queue(message func(*nftables.Set, []nftables.SetElement) error, el
 	for chunk := range slices.Chunk(elements, elementsPerMessage) {
 		list := make([]nftables.SetElement, len(chunk))
 		for i, e := range chunk {
-			list[i].Key, list[i].KeyEnd = []byte(e.key), []byte(e.end)
+			list[i].Key = []byte(e.key)
+			list[i].KeyEnd = []byte(e.end)
 		}
 		if err := message(s.header, list); err != nil {
 			return err

@@ -101,7 +101,8 @@ func (t *tables) ensure() (restored []string, foreign bool, err error) {
 	}
 	t.mu.Lock()
 	t.look(0)
-	kept, foreign := t.kept, t.passes > 0
+	kept := t.kept
+	foreign = t.passes > 0
 	t.passes = max(t.passes-1, 0)
 	t.mu.Unlock()
 	for _, k := range kept {

@@ -79,7 +79,9 @@ func cable(t *testing.T, name string, a *nstest.NS, aAddrs dualstack.Prefixes, b
 
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{namespaces: map[string]*corev1.Namespace{}, policies: map[string]*networkingv1.NetworkPolicy{}, backends: map[int][]*host{}}
-	first, second, outside := nstest.New(t), nstest.New(t), nstest.New(t)
+	first := nstest.New(t)
+	second := nstest.New(t)
+	outside := nstest.New(t)
 	cable(t, "up0", first, prefixes("192.0.2.1/24 2001:db8::1/64"), second, prefixes("192.0.2.2/24 2001:db8::2/64"))
 	cable(t, "wan0", first, prefixes("198.51.100.1/24 2001:db8:1::1/64"), outside, prefixes("198.51.100.99/24 2001:db8:1::99/64"))
 	c.outside = newHost(t, "outside", outside, addrs("198.51.100.99 2001:db8:1::99"))
@@ -93,7 +95,8 @@ func newCluster(t *testing.T) *cluster {
 		for _, ip := range p.NodeIPs {
 			object.Status.Addresses = append(object.Status.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ip.String()})
 		}
-		c.nodes[i], peers = &node{host: newHost(t, p.Node, ns, p.NodeIPs), object: object}, append(peers, p)
+		c.nodes[i] = &node{host: newHost(t, p.Node, ns, p.NodeIPs), object: object}
+		peers = append(peers, p)
 	}
 	for _, n := range c.nodes {
 		c.start(t, n)
@@ -102,7 +105,8 @@ func newCluster(t *testing.T) *cluster {
 	}
 	c.setNamespace("kube-system", map[string]string{corev1.LabelMetadataName: "kube-system"})
 	for i := range 9 {
-		namespace, name := "xyz"[i/3:][:1], "abc"[i%3:][:1]
+		namespace := "xyz"[i/3:][:1]
+		name := "abc"[i%3:][:1]
 		c.setNamespace(namespace, map[string]string{"ns": namespace})
 		c.addPod(t, c.nodes[i%2], namespace, name)
 		c.setService(i, c.pods[i])
@@ -111,7 +115,9 @@ func newCluster(t *testing.T) *cluster {
 }
 
 func (c *cluster) start(t *testing.T, n *node) {
-	pods, services, subnets := prefixes("10.42.0.0/16 fd00:42::/56"), prefixes("10.43.0.0/16 fd00:43::/112"), dualstack.PodSubnets(n.object)
+	pods := prefixes("10.42.0.0/16 fd00:42::/56")
+	services := prefixes("10.43.0.0/16 fd00:43::/112")
+	subnets := dualstack.PodSubnets(n.object)
 	testkit.Must(t, n.host.ns.Do(func() (err error) {
 		n.net, err = network.Setup(t.Context(), network.Config{Node: n.host.name, NodeIPs: n.host.addrs, PodCIDRs: subnets,
 			ClusterCIDRs: pods, ServiceCIDRs: services, StateDir: t.TempDir(), Overlay: network.OverlayAlways}, quiet)
@@ -189,14 +195,16 @@ func (c *cluster) setNamespace(name string, labels map[string]string) {
 
 // addPod names TCP port 80 "web", but port 81 in the pods named b. Port 80 of SCTP is "signal".
 func (c *cluster) addPod(t *testing.T, n *node, namespace, name string) {
-	ns, web := nstest.New(t), int32(80)
+	ns := nstest.New(t)
+	web := int32(80)
 	if name == "b" {
 		web = 81
 	}
 	leased, err := n.net.Attach(t.Context(), namespace+name, ns.Path())
 	testkit.Must(t, err)
 	p := newHost(t, namespace+name, ns, leased)
-	p.node, p.pod = n, &corev1.Pod{
+	p.node = n
+	p.pod = &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: types.UID(p.name)},
 		Spec: corev1.PodSpec{Containers: []corev1.Container{{Ports: []corev1.ContainerPort{
 			{Name: "web", Protocol: corev1.ProtocolTCP, ContainerPort: web}, {Name: "signal", Protocol: corev1.ProtocolSCTP, ContainerPort: 80},
@@ -220,7 +228,8 @@ func (c *cluster) setPolicy(t *testing.T, namespace, name, spec string) {
 	t.Helper()
 	np := &networkingv1.NetworkPolicy{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
 	testkit.Must(t, yaml.UnmarshalStrict([]byte("{"+spec+"}"), &np.Spec))
-	if c.policies[namespace+name] = np; spec == "" {
+	c.policies[namespace+name] = np
+	if spec == "" {
 		delete(c.policies, namespace+name)
 	}
 	for _, n := range c.nodes {
@@ -235,7 +244,8 @@ func nodePort(service int, port uint16) uint16 { return 30000 + 100*uint16(servi
 // setService maps the ports 1080 and 1081 to 80 and 81, for TCP and UDP.
 func (c *cluster) setService(i int, backends ...*host) servicefeed.Entry {
 	c.backends[i] = backends
-	meta, ips := metav1.ObjectMeta{Namespace: "default", Name: fmt.Sprint("s", i)}, clusterIPs(i).Strings()
+	meta := metav1.ObjectMeta{Namespace: "default", Name: fmt.Sprint("s", i)}
+	ips := clusterIPs(i).Strings()
 	e := servicefeed.Entry{Name: types.NamespacedName{Namespace: meta.Namespace, Name: meta.Name}, Service: &corev1.Service{
 		ObjectMeta: meta, Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeNodePort, ClusterIP: ips[0], ClusterIPs: ips}}}
 	var ports []discoveryv1.EndpointPort

@@ -96,12 +96,18 @@ func New(cfg Config, log *slog.Logger) (*Enforcer, error) {
 	e.failure.Store(new(error))
 	e.model.setEndpoint(key{source: fromDNS}, dnsEndpoint(cfg.DNS))
 	var exists bool
-	if err := cfg.Enter(func() (err error) { exists, err = tableExists(&nftables.Conn{}); return err }); err != nil {
+	if err := cfg.Enter(func() (err error) {
+		exists, err = tableExists(&nftables.Conn{})
+		return err
+	}); err != nil {
 		return nil, fmt.Errorf("look for the nftables table %s: %w", TableName, err)
 	}
 	if exists {
 		e.mode.Store(inherited)
-		if err := cfg.Enter(func() (err error) { e.isolated, err = readIsolatedLinks(&nftables.Conn{}); return err }); err != nil {
+		if err := cfg.Enter(func() (err error) {
+			e.isolated, err = readIsolatedLinks(&nftables.Conn{})
+			return err
+		}); err != nil {
 			log.Warn("host ports are refused until a server gives the NetworkPolicies", "error", err)
 		}
 	} else {
@@ -157,7 +163,10 @@ func (e *Enforcer) permits(client netip.Addr, protocol uint8, backend netip.Addr
 
 // Run applies the changes until ctx ends.
 func (e *Enforcer) Run(ctx context.Context) {
-	const batch, retry = 5 * time.Millisecond, time.Second
+	const (
+		batch = 5 * time.Millisecond
+		retry = time.Second
+	)
 	var sweep <-chan time.Time
 	for {
 		select {
@@ -192,7 +201,8 @@ func (e *Enforcer) Sync() error {
 	}
 	var excess error
 	if e.ruleset != nil {
-		err, excess = e.ruleset.table.commit(e.cfg.Transact), e.ruleset.excess()
+		err = e.ruleset.table.commit(e.cfg.Transact)
+		excess = e.ruleset.excess()
 		e.forget(e.ruleset.staleLocal) // also after an error, because pods without policies start then
 	}
 	if err != nil {
@@ -258,7 +268,8 @@ func (e *Enforcer) updateModel() error {
 		e.modelMu.Lock()
 		e.model.setLocalPods(e.localPods, pods)
 		e.modelMu.Unlock()
-		e.localPods, e.podsCurrent = pods, true
+		e.localPods = pods
+		e.podsCurrent = true
 	}
 	e.setMode(enforcing)
 	return nil
@@ -278,7 +289,10 @@ func (e *Enforcer) followInheritedTable() {
 func (e *Enforcer) stop() error {
 	e.ruleset = nil
 	if e.mode.Load() != idle {
-		if err := e.cfg.Transact(func(c *nftables.Conn) error { deleteTable(c); return nil }); err != nil {
+		if err := e.cfg.Transact(func(c *nftables.Conn) error {
+			deleteTable(c)
+			return nil
+		}); err != nil {
 			return err
 		}
 		e.setMode(idle)
@@ -299,7 +313,8 @@ func (e *Enforcer) forgetRemotePods() {
 	var stale addrSet
 	e.mu.Lock()
 	if e.ruleset != nil {
-		stale, e.ruleset.staleRemote = e.ruleset.staleRemote, addrSet{}
+		stale = e.ruleset.staleRemote
+		e.ruleset.staleRemote = addrSet{}
 	}
 	e.mu.Unlock()
 	e.forget(stale)

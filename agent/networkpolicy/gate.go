@@ -97,9 +97,11 @@ func newGate(cfg Config, m *model, t *table) *gate {
 // sets returns the permitted pairs of link and destination, the map from a destination to its chain for all other
 // clients, and the fields of a destination.
 func (g *gate) sets(f *family, wildcard bool) (permitted, others *object, fields []field) {
-	name, fields := "services"+f.suffix, []field{f.destination, l4Protocol, serverPort}
+	name := "services" + f.suffix
+	fields = []field{f.destination, l4Protocol, serverPort}
 	if wildcard {
-		name, fields = "ports"+f.suffix, fields[1:]
+		name = "ports" + f.suffix
+		fields = fields[1:]
 	}
 	return g.table.set(name+"_permitted", append([]field{inputLink}, fields...)...), g.table.verdictMap(name, fields...), fields
 }
@@ -153,7 +155,8 @@ func (g *gate) othersChain(f *family, rules map[string]*rule, open bool) *object
 
 // setClient takes nil for a pod that has gone.
 func (g *gate) setClient(link string, e *endpoint) {
-	if g.clients[link] = e; e == nil {
+	g.clients[link] = e
+	if e == nil {
 		delete(g.clients, link)
 	}
 	g.changedClients[link] = true
@@ -168,7 +171,8 @@ func (g *gate) setDestination(d destination, backends []netip.AddrPort) {
 		g.frontends[d] = f
 	}
 	for _, b := range f.backends {
-		if delete(g.byBackend[b.Addr()], f); len(g.byBackend[b.Addr()]) == 0 {
+		delete(g.byBackend[b.Addr()], f)
+		if len(g.byBackend[b.Addr()]) == 0 {
 			delete(g.byBackend, b.Addr())
 		}
 	}
@@ -203,7 +207,8 @@ func (g *gate) update() {
 	for f := range g.changedFrontends {
 		g.updateFrontend(f)
 	}
-	g.changedClients, g.changedFrontends = map[string]bool{}, map[*frontend]bool{}
+	g.changedClients = map[string]bool{}
+	g.changedFrontends = map[*frontend]bool{}
 }
 
 func (g *gate) updateFrontend(f *frontend) {
@@ -237,7 +242,8 @@ func (g *gate) check(f *frontend) *object {
 	}
 	var rules map[string]*rule
 	rules, f.open = g.model.outsideClients(f.protocol, f.backends)
-	if g.setChain(f, blocksChainOf(familyOf(f.addr.Addr()), rules)); g.size > mostGateSize {
+	g.setChain(f, blocksChainOf(familyOf(f.addr.Addr()), rules))
+	if g.size > mostGateSize {
 		return nil
 	}
 	for link := range g.clients {
@@ -251,13 +257,16 @@ func (g *gate) check(f *frontend) *object {
 // setChain counts a chain's size once, however many frontends share the chain.
 func (g *gate) setChain(f *frontend, now blocksChain) {
 	if old := f.chain; old.size > 0 {
-		if g.chainUsers[old]--; g.chainUsers[old] == 0 {
+		g.chainUsers[old]--
+		if g.chainUsers[old] == 0 {
 			delete(g.chainUsers, old)
 			g.size -= old.size
 		}
 	}
-	if f.chain = now; now.size > 0 {
-		if g.chainUsers[now]++; g.chainUsers[now] == 1 {
+	f.chain = now
+	if now.size > 0 {
+		g.chainUsers[now]++
+		if g.chainUsers[now] == 1 {
 			g.size += now.size
 		}
 	}

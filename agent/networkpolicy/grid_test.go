@@ -40,12 +40,15 @@ func TestGrid(t *testing.T) {
 		c.setPolicy(t, "x", "first", k.first)
 		c.setPolicy(t, "x", "second", k.second)
 		c.sync(t)
-		isolated, except := regexp.MustCompile(k.isolated), regexp.MustCompile(k.except)
+		isolated := regexp.MustCompile(k.isolated)
+		except := regexp.MustCompile(k.except)
 		var probes []*probe
 		for cell := range 81 {
-			from, to := c.pods[cell/9], c.pods[cell%9]
+			from := c.pods[cell/9]
+			to := c.pods[cell%9]
 			for i, protocol := range []corev1.Protocol{tcp, tcp, udp, sctp} {
-				port, want := []uint16{81, 80, 80, 80}[i], []string{to.name}
+				port := []uint16{81, 80, 80, 80}[i]
+				want := []string{to.name}
 				if name := fmt.Sprintf("%s>%s %s%d", from.name, to.name, protocol, port); from != to && isolated.MatchString(name) && !except.MatchString(name) {
 					want = nil
 				}

@@ -53,7 +53,8 @@ func (e *Enforcer) SetNamespace(old, now *corev1.Namespace) {
 func (e *Enforcer) SetPeer(old, now *podpeer.Peer) {
 	p := cmp.Or(now, old)
 	e.enqueue(func() {
-		if k := (key{fromPeer, p.Namespace + "/" + p.Name}); now == nil {
+		k := (key{fromPeer, p.Namespace + "/" + p.Name})
+		if now == nil {
 			e.model.removeEndpoint(k)
 		} else {
 			e.model.setEndpoint(k, &endpoint{addrs: p.Addrs, pod: p})
@@ -84,7 +85,8 @@ func sourcesOf(n *corev1.Node, like netip.Addr) []netip.Addr {
 	if n == nil {
 		return nil
 	}
-	addr, subnet := dualstack.NodeAddrs(n).For(like), dualstack.PodSubnets(n).For(like)
+	addr := dualstack.NodeAddrs(n).For(like)
+	subnet := dualstack.PodSubnets(n).For(like)
 	if !addr.IsValid() || !subnet.IsValid() {
 		return nil
 	}
@@ -93,9 +95,11 @@ func sourcesOf(n *corev1.Node, like netip.Addr) []netip.Addr {
 
 // SetDestination takes the backends of an address that the proxy intercepts. It has no backends once it is gone.
 func (e *Enforcer) SetDestination(protocol uint8, addr netip.AddrPort, backends []netip.AddrPort) {
-	d, backends := destination{protocol, addr}, slices.Clone(backends)
+	d := destination{protocol, addr}
+	backends = slices.Clone(backends)
 	e.enqueue(func() {
-		if e.destinations[d] = backends; len(backends) == 0 {
+		e.destinations[d] = backends
+		if len(backends) == 0 {
 			delete(e.destinations, d)
 		}
 		if e.ruleset != nil {
@@ -121,7 +125,8 @@ func (m *model) setLocalPods(before, now map[string]LocalPod) {
 		}
 	}
 	for link, local := range now {
-		old, e := m.endpoints[key{fromLease, link}], &endpoint{addrs: local.Addrs, link: link}
+		old := m.endpoints[key{fromLease, link}]
+		e := &endpoint{addrs: local.Addrs, link: link}
 		if local.Pod != nil {
 			e.pod = podpeer.Of(local.Pod)
 			e.pod.Addrs = nil

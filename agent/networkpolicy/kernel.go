@@ -45,7 +45,8 @@ func (t *table) commit(transact func(func(*nftables.Conn) error) error) error {
 		garbage, created, t.before = nil, slices.Collect(maps.Values(t.objects)), nil
 	}
 	deleted, added := t.changedElements(created)
-	t.added, t.before = map[*object]bool{}, map[elementID]elementState{}
+	t.added = map[*object]bool{}
+	t.before = map[elementID]elementState{}
 	if len(garbage)+len(created)+len(deleted)+len(added) == 0 {
 		return nil
 	}
@@ -70,7 +71,8 @@ func (t *table) commit(transact func(func(*nftables.Conn) error) error) error {
 }
 
 func (t *table) changedElements(created []*object) (deleted, added elementLists) {
-	deleted, added = elementLists{}, elementLists{}
+	deleted = elementLists{}
+	added = elementLists{}
 	for id, old := range t.before {
 		now := id.state()
 		if now == old || id.set.refs == 0 {

@@ -32,23 +32,29 @@ var combinationSeed = maphash.MakeSeed()
 // weigh counts the policies that select the local pods of one namespace. It builds no chain and no set.
 func (r *ruleset) weigh(name string, pods []*endpoint, before load) load {
 	var terms, ranges, jumps, members int64
-	policies, combinations := map[*policy]bool{}, map[uint64]bool{}
+	policies := map[*policy]bool{}
+	combinations := map[uint64]bool{}
 	for _, e := range pods {
 		for d := range directions {
 			combination := uint64(d)
 			for _, p := range e.policies[d] {
 				combination += maphash.Comparable(combinationSeed, p)
 				if !policies[p] {
-					policies[p], terms, ranges = true, terms+p.terms, ranges+p.ranges
+					policies[p] = true
+					terms = terms + p.terms
+					ranges = ranges + p.ranges
 				}
 			}
 			if !combinations[combination] { // pods with the same policies share a chain
-				combinations[combination], jumps = true, jumps+int64(len(e.policies[d]))
+				combinations[combination] = true
+				jumps = jumps + int64(len(e.policies[d]))
 			}
 		}
 	}
-	ns, now := r.model.namespaces[name], load{members: map[string]int{}}
-	if terms = max(terms, jumps/jumpsPerTerm); terms > ns.mostTerms {
+	ns := r.model.namespaces[name]
+	now := load{members: map[string]int{}}
+	terms = max(terms, jumps/jumpsPerTerm)
+	if terms > ns.mostTerms {
 		return load{excess: limits.PolicyTerms.Exceeded(name, terms, ns.mostTerms)}
 	}
 	count := func(id string, of memberFunc) {
@@ -75,7 +81,8 @@ func (r *ruleset) weigh(name string, pods []*endpoint, before load) load {
 			}
 		}
 	}
-	if ranges = max(ranges, members/membersPerRange); ranges > ns.mostRanges {
+	ranges = max(ranges, members/membersPerRange)
+	if ranges > ns.mostRanges {
 		now.excess = limits.PolicyRanges.Exceeded(name, ranges, ns.mostRanges)
 	}
 	return now
@@ -83,7 +90,8 @@ func (r *ruleset) weigh(name string, pods []*endpoint, before load) load {
 
 // reweigh weighs the namespaces whose local pods have changed. If a namespace has crossed a limit, it touches all these pods.
 func (r *ruleset) reweigh() {
-	local, changed := map[string][]*endpoint{}, map[string]bool{}
+	local := map[string][]*endpoint{}
+	changed := map[string]bool{}
 	for link := range r.links {
 		if e := r.model.endpoints[key{fromLease, link}]; e != nil && e.pod != nil {
 			name := e.pod.Namespace
@@ -99,7 +107,8 @@ func (r *ruleset) reweigh() {
 		}
 		now := r.weigh(name, pods, before)
 		now.pods = len(pods)
-		if r.loads[name] = now; (now.excess == nil) != (before.excess == nil) {
+		r.loads[name] = now
+		if (now.excess == nil) != (before.excess == nil) {
 			for _, e := range pods {
 				r.model.touch(e)
 			}

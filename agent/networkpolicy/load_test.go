@@ -60,7 +60,8 @@ func TestManyPortsAreFewRules(t *testing.T) {
 		c.setPolicy(t, "x", fmt.Sprint("p", policy), in+"ingress: [{ports: "+ports+"}]")
 	}
 	c.sync(t)
-	xa, ya := c.pods[0], c.pods[3]
+	xa := c.pods[0]
+	ya := c.pods[3]
 	connects(t, ya, xa.addrs, 81, "xa")
 	connects(t, ya, xa.addrs, 80)
 	if n := strings.Count(xa.node.host.ns.Shell(t, "nft --terse list table inet holt-policy"), "accept"); n > 50 || xa.node.repair(t) {
@@ -78,7 +79,11 @@ func TestTheKernelTakesThirtyThousandRules(t *testing.T) {
 
 func TestANamespaceBeyondItsLimitIsCutOffAlone(t *testing.T) {
 	c := newCluster(t)
-	n, xa, xc, yb, za := c.nodes[0], c.pods[0], c.pods[2], c.pods[4], c.pods[6]
+	n := c.nodes[0]
+	xa := c.pods[0]
+	xc := c.pods[2]
+	yb := c.pods[4]
+	za := c.pods[6]
 	c.setPolicy(t, "y", "p", in+"ingress: [{ports: [{port: 80}]}]")
 	c.apply(t, "podSelector: {matchLabels: {pod: a}}, "+in+"ingress: "+listOf(5000, func(int) string { return "" }))
 	for range 2 {
@@ -147,9 +152,15 @@ func TestAFailingTableStopsOnlySelectedPods(t *testing.T) {
 
 func TestAPodWithoutPoliciesStartsDuringASlowTransaction(t *testing.T) {
 	c := newCluster(t)
-	n, began, resume, done := c.nodes[0], make(chan struct{}), make(chan struct{}), make(chan error)
+	n := c.nodes[0]
+	began := make(chan struct{})
+	resume := make(chan struct{})
+	done := make(chan error)
 	c.apply(t, in)
-	n.stall = sync.OnceFunc(func() { close(began); <-resume })
+	n.stall = sync.OnceFunc(func() {
+		close(began)
+		<-resume
+	})
 	c.setPolicy(t, "x", "p", out)
 	go func() { done <- n.enforcer.Sync() }()
 	<-began
@@ -165,7 +176,8 @@ func TestAPodWithoutPoliciesStartsDuringASlowTransaction(t *testing.T) {
 
 func TestTheProxyRefusesWhatTheGateLeavesUnchecked(t *testing.T) {
 	c := newCluster(t)
-	n, xa := c.nodes[0], c.pods[0]
+	n := c.nodes[0]
+	xa := c.pods[0]
 	backend := []netip.AddrPort{netip.AddrPortFrom(c.pods[4].addrs[0], 80)}
 	for port := range uint16(6000) {
 		n.enforcer.SetDestination(unix.IPPROTO_TCP, netip.AddrPortFrom(clusterIPs(99)[0], 1+port), backend)

@@ -74,7 +74,8 @@ func (m *model) change(name string, f func(*namespace)) {
 			mostTerms: limits.PolicyTerms.Default, mostRanges: limits.PolicyRanges.Default}
 		m.namespaces[name] = ns
 	}
-	if f(ns); !ns.known && len(ns.policies)+len(ns.endpoints) == 0 {
+	f(ns)
+	if !ns.known && len(ns.policies)+len(ns.endpoints) == 0 {
 		delete(m.namespaces, name)
 	}
 }
@@ -93,10 +94,14 @@ func (m *model) touch(e *endpoint) {
 }
 
 func (m *model) setNamespace(name string, known bool, set labels.Set, annotations map[string]string) {
-	terms, ranges := limits.PolicyTerms.In(annotations), limits.PolicyRanges.In(annotations)
+	terms := limits.PolicyTerms.In(annotations)
+	ranges := limits.PolicyRanges.In(annotations)
 	m.change(name, func(ns *namespace) {
 		if ns.known != known || !maps.Equal(ns.labels, set) || ns.mostTerms != terms || ns.mostRanges != ranges {
-			ns.known, ns.labels, ns.mostTerms, ns.mostRanges = known, set, terms, ranges
+			ns.known = known
+			ns.labels = set
+			ns.mostTerms = terms
+			ns.mostRanges = ranges
 			for _, e := range ns.endpoints {
 				m.touch(e)
 			}
@@ -112,7 +117,8 @@ func (m *model) setPolicy(namespaceName, name string, p *policy) {
 			return
 		}
 		m.policies -= len(ns.policies)
-		if ns.policies[name] = p; p == nil {
+		ns.policies[name] = p
+		if p == nil {
 			delete(ns.policies, name)
 		}
 		m.policies += len(ns.policies)
@@ -149,7 +155,8 @@ func (m *model) removeEndpoint(k key) {
 	delete(m.endpoints, k)
 	m.touch(e)
 	for _, addr := range e.addrs {
-		if m.claims[addr] = slices.DeleteFunc(m.claims[addr], func(c *endpoint) bool { return c == e }); len(m.claims[addr]) == 0 {
+		m.claims[addr] = slices.DeleteFunc(m.claims[addr], func(c *endpoint) bool { return c == e })
+		if len(m.claims[addr]) == 0 {
 			delete(m.claims, addr)
 		}
 	}
@@ -231,7 +238,8 @@ func (e *endpoint) terms(d direction) (n int64) {
 
 // permits reports whether both the client's egress and the server's ingress allow a connection.
 func (m *model) permits(from netip.Addr, protocol uint8, to netip.AddrPort, site bool) bool {
-	client, server := m.at(from), m.at(to.Addr())
+	client := m.at(from)
+	server := m.at(to.Addr())
 	if client == nil && m.isLocal(from) || server == nil && m.isLocal(to.Addr()) { // a pod that has no rules yet
 		return false
 	}

@@ -13,7 +13,10 @@ import (
 )
 
 // A pod that has waited this long for its policies gets an event and tries again. A static pod starts without them.
-const policyWait, staticPolicyWait = 10 * time.Second, 3 * time.Second
+const (
+	policyWait       = 10 * time.Second
+	staticPolicyWait = 3 * time.Second
+)
 
 // AwaitPodStart is AwaitPolicies with the time limit for a pod that starts.
 func AwaitPodStart(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod, static bool) error {

@@ -85,7 +85,8 @@ func compileRule(namespace string, d direction, peers []networkingv1.NetworkPoli
 			r.selectors = append(r.selectors, selector{namespaces: compileSelector(peer.NamespaceSelector), pods: compileSelector(peer.PodSelector)})
 			r.sites = r.sites || d == ingress && peer.PodSelector == nil && peer.NamespaceSelector.MatchLabels[sitesLabel] == "true"
 		case peer.PodSelector != nil:
-			r.selectors, scope = append(r.selectors, selector{namespace: namespace, pods: compileSelector(peer.PodSelector)}), namespace
+			r.selectors = append(r.selectors, selector{namespace: namespace, pods: compileSelector(peer.PodSelector)})
+			scope = namespace
 		}
 	}
 	r.blocks, r.peersID = merge(r.blocks), digest(scope, r.sites, peers)

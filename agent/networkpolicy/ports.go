@@ -12,7 +12,11 @@ import (
 )
 
 // IANA's protocol numbers.
-const protocolTCP, protocolUDP, protocolSCTP = 6, 17, 132
+const (
+	protocolTCP  = 6
+	protocolUDP  = 17
+	protocolSCTP = 132
+)
 
 // protocols are the protocols with ports.
 var protocols = [...]uint8{protocolTCP, protocolUDP, protocolSCTP}

@@ -19,7 +19,11 @@ import (
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
-const tcp, udp, sctp = corev1.ProtocolTCP, corev1.ProtocolUDP, corev1.ProtocolSCTP
+const (
+	tcp  = corev1.ProtocolTCP
+	udp  = corev1.ProtocolUDP
+	sctp = corev1.ProtocolSCTP
+)
 
 // host is a pod, a node or a machine outside. It answers with its name on the ports 80 and 81.
 type host struct {
@@ -54,7 +58,8 @@ func newHost(t *testing.T, name string, ns *nstest.NS, addrs dualstack.Addrs) *h
 	for family, addr := range addrs {
 		for _, port := range []uint16{80, 81} {
 			at := netip.AddrPortFrom(addr, port).String()
-			listener, socket := ns.Listen(t, at), ns.ListenPacket(t, at)
+			listener := ns.Listen(t, at)
+			socket := ns.ListenPacket(t, at)
 			receive(socket, func(_ string, from net.Addr) { _, _ = socket.WriteTo([]byte(name), from) })
 			tasks.Go(func() {
 				for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {

@@ -57,7 +57,8 @@ func (c *cluster) sideAllows(f flow, side networkingv1.PolicyType, subject, peer
 	matches := func(peers []networkingv1.NetworkPolicyPeer, ports []networkingv1.NetworkPolicyPort) bool {
 		return (len(peers) == 0 || slices.ContainsFunc(peers, isPeer)) && (len(ports) == 0 || slices.ContainsFunc(ports, f.hasPort))
 	}
-	isolated, allowed := false, false
+	isolated := false
+	allowed := false
 	for _, np := range c.policies {
 		if subject.pod == nil || np.Namespace != subject.pod.Namespace || !selects(&np.Spec.PodSelector, subject.pod.Labels) || !slices.Contains(np.Spec.PolicyTypes, side) {
 			continue
@@ -111,7 +112,8 @@ func (c *cluster) randomProbe(r *rand.Rand) *probe {
 	hosts := append([]*host{c.outside, first}, c.pods...)
 	f := flow{pick(r, hosts...), pick(r, hosts...), r.IntN(2), pick(r, tcp, tcp, udp, sctp), pick[uint16](r, 80, 81)}
 	p := &probe{from: f.from, protocol: f.protocol, to: netip.AddrPortFrom(f.to.addrs[f.family], f.port)}
-	servers, direct := []*host{f.to}, true
+	servers := []*host{f.to}
+	direct := true
 	if s := r.IntN(18); len(c.backends[s]) > 0 && f.protocol != sctp {
 		servers, direct, p.to = c.backends[s], false, netip.AddrPortFrom(clusterIPs(s)[f.family], 1000+f.port)
 		if f.from == c.outside || f.from.node != c.nodes[1] && r.IntN(3) == 0 {
@@ -132,7 +134,10 @@ func (c *cluster) randomProbe(r *rand.Rand) *probe {
 
 func (n *node) repair(t *testing.T) (restored bool) {
 	t.Helper()
-	testkit.Must(t, n.host.ns.Do(func() (err error) { restored, err = n.enforcer.Repair(&nftables.Conn{}); return err }))
+	testkit.Must(t, n.host.ns.Do(func() (err error) {
+		restored, err = n.enforcer.Repair(&nftables.Conn{})
+		return err
+	}))
 	return restored
 }
 
@@ -156,7 +161,8 @@ func (c *cluster) changeAtRandom(t *testing.T, r *rand.Rand) {
 func TestKernelAgreesWithANaiveModel(t *testing.T) {
 	testkit.WithoutRace(t)
 	testkit.Slow(t)
-	c, r := newCluster(t), rand.New(rand.NewPCG(*seed, 0))
+	c := newCluster(t)
+	r := rand.New(rand.NewPCG(*seed, 0))
 	c.setPolicy(t, "empty", "keeps-the-table", in)
 	c.sync(t)
 	size := func() int { return len(strings.Fields(c.nodes[0].host.ns.Shell(t, "nft list table inet holt-policy"))) }
@@ -180,7 +186,8 @@ func TestKernelAgreesWithANaiveModel(t *testing.T) {
 		c.setPolicy(t, p.pod.Namespace, "p", "")
 		c.setPolicy(t, p.pod.Namespace, "q", "")
 	}
-	if c.sync(t); size() != before {
+	c.sync(t)
+	if size() != before {
 		t.Errorf("the table has %d words, and had %d with the same objects", size(), before)
 	}
 }

@@ -25,7 +25,8 @@ func rangesOf(block *networkingv1.IPBlock) ranges {
 	if err != nil {
 		return nil
 	}
-	rest, holes := rangeOf(p), make([]addrRange, len(block.Except))
+	rest := rangeOf(p)
+	holes := make([]addrRange, len(block.Except))
 	for i, cidr := range block.Except {
 		if p, err = netip.ParsePrefix(cidr); err != nil {
 			return nil

@@ -62,7 +62,10 @@ func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrP
 		})
 	}
 	t.baseChain("input", nftables.ChainHookInput, func(c *object) {
-		const neighborSolicitation, neighborAdvertisement = 135, 136
+		const (
+			neighborSolicitation  = 135
+			neighborAdvertisement = 136
+		)
 		c.rule(established, accept)
 		c.rule(packetMark.masked(expr.CmpOpNeq, word(cfg.ProxyMark)...), jump(c.use(r.gate.chain())))
 		c.rule(l4Protocol.is(unix.IPPROTO_ICMPV6), icmpType.between([]byte{neighborSolicitation}, []byte{neighborAdvertisement}), accept)
@@ -119,7 +122,8 @@ func (r *ruleset) update() {
 		}
 		if e != nil && e.link != "" {
 			if _, ok := r.owners[addr]; !ok {
-				r.owners[addr], r.staleLocal[addr] = e.uid(), true
+				r.owners[addr] = e.uid()
+				r.staleLocal[addr] = true
 			}
 			r.setPod(e.link, e)
 		}

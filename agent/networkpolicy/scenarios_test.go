@@ -60,9 +60,13 @@ func TestUsualRulesForDNS(t *testing.T) {
 
 func TestNodeIsNoWayRound(t *testing.T) {
 	c := newCluster(t)
-	xa, ya, yb, first := c.pods[0], c.pods[3], c.pods[4], c.nodes[0].host
+	xa := c.pods[0]
+	ya := c.pods[3]
+	yb := c.pods[4]
+	first := c.nodes[0].host
 	c.addHostPort(xa, tcp, 8000)
-	balancer, e := addrs("203.0.113.1 2001:db8:2::1"), c.setService(0, xa)
+	balancer := addrs("203.0.113.1 2001:db8:2::1")
+	e := c.setService(0, xa)
 	e.Service = e.Service.DeepCopy()
 	e.Service.Spec.Type = corev1.ServiceTypeLoadBalancer
 	e.Service.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: balancer[0].String()}, {IP: balancer[1].String()}}
@@ -121,7 +125,10 @@ func TestSitesAreAdmittedAlikeOnAllNodes(t *testing.T) {
 
 func TestRulesOutliveTheAgentAndAreRepaired(t *testing.T) {
 	c := newCluster(t)
-	xa, xb, yb, n := c.pods[0], c.pods[1], c.pods[4], c.nodes[0]
+	xa := c.pods[0]
+	xb := c.pods[1]
+	yb := c.pods[4]
+	n := c.nodes[0]
 	isolated := func() {
 		t.Helper()
 		connects(t, xb, xa.addrs, 80, "xa")
@@ -146,7 +153,8 @@ func TestRulesOutliveTheAgentAndAreRepaired(t *testing.T) {
 		}
 		isolated()
 	}
-	if c.apply(t, ""); n.watching || strings.Contains(n.host.ns.Shell(t, "nft list tables"), networkpolicy.TableName) {
+	c.apply(t, "")
+	if n.watching || strings.Contains(n.host.ns.Shell(t, "nft list tables"), networkpolicy.TableName) {
 		t.Error("the watch or the table has outlived the last policy")
 	}
 }
@@ -170,7 +178,8 @@ func TestConnectionsStayWithTheirPod(t *testing.T) {
 		}
 	}
 	for _, p := range flows {
-		p.from, p.protocol = xc, udp
+		p.from = xc
+		p.protocol = udp
 		p.send(t)
 		defer unix.Close(p.fd)
 	}
@@ -190,14 +199,21 @@ func TestConnectionsStayWithTheirPod(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
-	go func() { c.nodes[1].enforcer.Run(ctx); close(ended) }()
-	defer func() { cancel(); <-ended }()
+	go func() {
+		c.nodes[1].enforcer.Run(ctx)
+		close(ended)
+	}()
+	defer func() {
+		cancel()
+		<-ended
+	}()
 	await(false)
 }
 
 func TestLargeSetsChangeByElements(t *testing.T) {
 	c := newCluster(t)
-	n, blocks := c.nodes[0], ""
+	n := c.nodes[0]
+	blocks := ""
 	peers := make([]*podpeer.Peer, 5000)
 	for i := range peers {
 		peers[i] = &podpeer.Peer{ObjectMeta: metav1.ObjectMeta{Namespace: "x", Name: fmt.Sprint(i)}, Addrs: addrs("fd00:42:0:9::%x", i)}
@@ -217,7 +233,8 @@ func TestLargeSetsChangeByElements(t *testing.T) {
 	for _, p := range peers[1:] {
 		n.enforcer.SetPeer(p, nil)
 	}
-	if c.sync(t); n.host.ns.Shell(t, rules) != before {
+	c.sync(t)
+	if n.host.ns.Shell(t, rules) != before {
 		t.Error("pods of other nodes have changed the rules")
 	}
 	if n := strings.Count(n.host.ns.Shell(t, "nft list table inet holt-policy"), "fd00:42:0:9::"); n != 1 {
@@ -227,7 +244,9 @@ func TestLargeSetsChangeByElements(t *testing.T) {
 
 func TestInheritedTableLeavesOtherPodsOpen(t *testing.T) {
 	c := newCluster(t)
-	xa, yb, za := c.pods[0], c.pods[4], c.pods[6]
+	xa := c.pods[0]
+	yb := c.pods[4]
+	za := c.pods[6]
 	c.setPolicy(t, "z", "p", out)
 	c.apply(t, in)
 	e := c.newEnforcer(t, c.nodes[0])

@@ -70,7 +70,8 @@ func (t *table) object(name string, build func(*object)) *object {
 	o := t.objects[name]
 	if o == nil {
 		o = &object{name: name}
-		t.objects[name], t.added[o] = o, true
+		t.objects[name] = o
+		t.added[o] = true
 		build(o)
 	}
 	return o
@@ -91,7 +92,8 @@ func (t *table) baseChain(name string, hook *nftables.ChainHook, build func(*obj
 func (t *table) set(name string, fields ...field) *object {
 	return t.object(name, func(o *object) {
 		// The kernel finds the set by its name. Without an ID the library would count in a variable that has no lock.
-		o.set, o.elements = &nftables.Set{Table: tableHeader, Name: name, ID: 1, KeyType: fields[0].kind}, map[string]*object{}
+		o.set = &nftables.Set{Table: tableHeader, Name: name, ID: 1, KeyType: fields[0].kind}
+		o.elements = map[string]*object{}
 		var kinds []nftables.SetDatatype
 		for _, f := range fields {
 			kinds = append(kinds, f.kind)
@@ -106,7 +108,8 @@ func (t *table) set(name string, fields ...field) *object {
 
 func (t *table) verdictMap(name string, fields ...field) *object {
 	o := t.set(name, fields...)
-	o.set.IsMap, o.set.DataType = true, nftables.TypeVerdict
+	o.set.IsMap = true
+	o.set.DataType = nftables.TypeVerdict
 	return o
 }
 
@@ -170,7 +173,8 @@ func (t *table) change(id elementID, now elementState) {
 	if old.chain != nil {
 		t.released = append(t.released, old.chain)
 	}
-	if id.set.elements[id.key] = now.chain; !now.present {
+	id.set.elements[id.key] = now.chain
+	if !now.present {
 		delete(id.set.elements, id.key)
 	}
 }
@@ -179,7 +183,8 @@ func (t *table) change(id elementID, now elementState) {
 func (t *table) collect() (garbage []*object) {
 	for i := 0; i < len(t.released); i++ {
 		o := t.released[i]
-		if o.refs--; o.refs > 0 {
+		o.refs--
+		if o.refs > 0 {
 			continue
 		}
 		if !t.added[o] {

@@ -23,7 +23,10 @@ var policiesGVR = networkingv1.SchemeGroupVersion.WithResource("networkpolicies"
 
 // WatchPolicies passes the policies to the enforcer until ctx ends. The channels say that nodes and local pods are known.
 func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...<-chan struct{}) {
-	const retry, olderRetry = 500 * time.Millisecond, 5 * time.Second
+	const (
+		retry      = 500 * time.Millisecond
+		olderRetry = 5 * time.Second
+	)
 	for older := false; ctx.Err() == nil; {
 		_, err := listPolicies(ctx, c, "", "limit=1")
 		if err == nil {

@@ -38,7 +38,8 @@ func watched(t *testing.T, c *cluster, handler http.HandlerFunc) (*client.Client
 
 func TestPodWaitsForALaggingWatch(t *testing.T) {
 	const policy = `{"metadata":{"namespace":"x","name":"deny","resourceVersion":"2"},"spec":{"policyTypes":["Egress"]}}`
-	c, caughtUp := newCluster(t), make(chan struct{})
+	c := newCluster(t)
+	caughtUp := make(chan struct{})
 	api, e := watched(t, c, func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.Contains(r.URL.Path, "/namespaces/x/"):
@@ -51,7 +52,8 @@ func TestPodWaitsForALaggingWatch(t *testing.T) {
 			fmt.Fprint(w, `{"metadata":{"resourceVersion":"1"}}`)
 		}
 	})
-	xa, ya := c.pods[0], c.pods[3]
+	xa := c.pods[0]
+	ya := c.pods[3]
 	if err := networkpolicy.AwaitPolicies(t.Context(), api, e, ya.pod, false); err != nil {
 		t.Errorf("a pod of another namespace: %v", err)
 	}

@@ -27,7 +27,8 @@ func Addresses(primary, secondary netip.Addr, ranges dualstack.Prefixes) (dualst
 	if err != nil {
 		return nil, err
 	}
-	if secondary = stable.For(ranges[1].Addr()); !secondary.IsValid() {
+	secondary = stable.For(ranges[1].Addr())
+	if !secondary.IsValid() {
 		return nil, fmt.Errorf("the cluster is dual-stack, and the link of %[1]s has no %[2]s address: add one, or name it with --node-ip %[1]s,ADDRESS",
 			primary, dualstack.Family(ranges[1].Addr()))
 	}

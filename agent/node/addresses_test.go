@@ -17,7 +17,10 @@ func TestSecondaryAddressComesFromTheSameLink(t *testing.T) {
 		echo 2 >/proc/sys/net/ipv6/conf/up0/use_tempaddr
 		ip addr add 192.0.2.1/24 dev up0; ip addr add 198.51.100.1/24 dev up1
 		ip addr add 2001:db8::1/64 dev up0 nodad mngtmpaddr; ip addr add 2001:db8::2/64 dev up0 nodad preferred_lft 0`)
-	const ipv4, ipv6 = "10.42.0.0/16", "fd00:42::/48"
+	const (
+		ipv4 = "10.42.0.0/16"
+		ipv6 = "fd00:42::/48"
+	)
 	for _, c := range []struct {
 		primary, secondary string
 		ranges             []string

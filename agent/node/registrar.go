@@ -25,7 +25,8 @@ const (
 	// retryPause is the pause after a failed write.
 	retryPause = 500 * time.Millisecond
 	// A node that has no subnet after subnetPatience warns, and again after each subnetReminder.
-	subnetPatience, subnetReminder = 5 * time.Second, time.Minute
+	subnetPatience = 5 * time.Second
+	subnetReminder = time.Minute
 	// lookInterval is how often the node's capacity is measured, because disks and huge pages may grow.
 	lookInterval = 10 * time.Second
 )
@@ -128,9 +129,11 @@ func (r *Registrar) ensure(ctx context.Context) (*corev1.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	labels, annotations := with(n.Labels, r.labels()), r.annotated(n.Annotations)
+	labels := with(n.Labels, r.labels())
+	annotations := r.annotated(n.Annotations)
 	if !maps.Equal(labels, n.Labels) || !maps.Equal(annotations, n.Annotations) {
-		n.Labels, n.Annotations = labels, annotations
+		n.Labels = labels
+		n.Annotations = annotations
 		return n, r.api.Update(ctx, n)
 	}
 	return n, nil

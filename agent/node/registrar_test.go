@@ -207,7 +207,10 @@ func TestKeep(t *testing.T) {
 			t.Errorf("a resource that others tell of: %d writes, allocatable %v", got, c.seen().Status.Allocatable)
 		}
 		others := corev1.NodeCondition{Type: "Others", Status: corev1.ConditionTrue}
-		after(func(c *cluster) { c.node.Status.Conditions = append(c.node.Status.Conditions, others); lost(c) })
+		after(func(c *cluster) {
+			c.node.Status.Conditions = append(c.node.Status.Conditions, others)
+			lost(c)
+		})
 		if got := c.seen().Status.Conditions; len(got) != 5 || got[4].Type != "Others" {
 			t.Errorf("conditions %+v", got)
 		}

@@ -24,7 +24,8 @@ func (r *Registrar) RegisterOrResume(ctx context.Context, file string, check fun
 	if err != nil {
 		return nil, err
 	}
-	waiting, cancel := ctx, context.CancelFunc(func() {})
+	waiting := ctx
+	cancel := context.CancelFunc(func() {})
 	if before != nil {
 		waiting, cancel = context.WithTimeout(ctx, aloneAfter)
 	}

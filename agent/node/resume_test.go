@@ -31,7 +31,8 @@ func (s servers) Get(context.Context, string) (*corev1.Node, error) {
 func (servers) Update(context.Context, *corev1.Node) error { return nil }
 
 func TestOnlyARegisteredNodeStartsWithoutServers(t *testing.T) {
-	file, errCopy := filepath.Join(t.TempDir(), "node.json"), errors.New("the node is a copy")
+	file := filepath.Join(t.TempDir(), "node.json")
+	errCopy := errors.New("the node is a copy")
 	synctest.Test(t, func(t *testing.T) {
 		for _, step := range []struct {
 			name, served string // the Node's subnet in the API; empty without a server

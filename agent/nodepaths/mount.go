@@ -39,7 +39,8 @@ func (p Paths) Unshare(ctx context.Context) error {
 	if err != nil || len(above) < 2 {
 		return err
 	}
-	top, parent := above[0], above[1]
+	top := above[0]
+	parent := above[1]
 	if top.Mountpoint != dir || top.Major != parent.Major || top.Minor != parent.Minor ||
 		top.Root != filepath.Join(parent.Root, strings.TrimPrefix(dir, parent.Mountpoint)) {
 		return nil

@@ -31,7 +31,8 @@ func (p Paths) OrBelow(dataDir string) Paths {
 // ForCgroup adapts the folders to an agent's --cgroup-root. A host of a local cluster leaves the usual folders to the machine.
 // No flag can tell such a host, because holt up and its hosts may be of different releases.
 func (p Paths) ForCgroup(root string) Paths {
-	if p.Redirect, _ = filepath.Match("/holt/*/*/pods", root); !p.Redirect { // the pattern is well-formed
+	p.Redirect, _ = filepath.Match("/holt/*/*/pods", root)
+	if !p.Redirect { // the pattern is well-formed
 		return p
 	}
 	if p.Kubelet == DefaultKubelet {

@@ -35,7 +35,10 @@ func (n *node) start() {
 		plugins.Watcher{Dir: n.dir, Handlers: map[string]plugins.Handler{"CSIPlugin": n}, Log: slog.New(slog.DiscardHandler),
 			OnMachine: func(path string) string { return "/host" + path }}.Run(ctx)
 	})
-	n.stop = func() { cancel(); group.Wait() }
+	n.stop = func() {
+		cancel()
+		group.Wait()
+	}
 	n.Cleanup(n.stop)
 }
 
@@ -103,7 +106,8 @@ func TestPluginsComeAndGo(t *testing.T) {
 
 	n.plugin("a.sock", plugins.Plugin{Type: "CSIPlugin", Name: "a2", Endpoint: "/a/csi.sock"})
 	n.expect("deregister a", "register a2 /host/a/csi.sock", "told a2 {true }")
-	if n.stop(); len(n.steps) > 0 {
+	n.stop()
+	if len(n.steps) > 0 {
 		t.Errorf("at the agent's stop: %s", <-n.steps)
 	}
 }

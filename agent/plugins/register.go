@@ -38,7 +38,8 @@ const (
 	service     = "/pluginregistration.Registration/"
 	callTimeout = 10 * time.Second
 	// A socket appears just before its plug-in listens, so the first retry comes soon.
-	firstRetry, lastRetry = 20 * time.Millisecond, 30 * time.Second
+	firstRetry = 20 * time.Millisecond
+	lastRetry  = 30 * time.Second
 )
 
 // follow registers the plug-in of a socket, and deregisters it when present has ended.
@@ -48,7 +49,8 @@ func (w Watcher) follow(ctx, present context.Context, socket string) {
 		p, err := w.register(ctx, present, socket)
 		if err == nil {
 			w.Log.Info("a plug-in is registered", "type", p.Type, "name", p.Name)
-			if <-present.Done(); ctx.Err() == nil {
+			<-present.Done()
+			if ctx.Err() == nil {
 				w.Log.Info("a plug-in has removed its socket", "type", p.Type, "name", p.Name)
 				w.Handlers[p.Type].Deregister(ctx, p)
 			}
@@ -89,7 +91,8 @@ func (w Watcher) register(ctx, present context.Context, socket string) (p Plugin
 	if err != nil {
 		return p, errors.Join(err, call("NotifyRegistrationStatus", registrationStatus{Error: err.Error()}, new(grpc.Empty)))
 	}
-	if err = call("NotifyRegistrationStatus", registrationStatus{Registered: true}, new(grpc.Empty)); err != nil && ctx.Err() == nil {
+	err = call("NotifyRegistrationStatus", registrationStatus{Registered: true}, new(grpc.Empty))
+	if err != nil && ctx.Err() == nil {
 		handler.Deregister(ctx, p)
 	}
 	return p, err

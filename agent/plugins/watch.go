@@ -40,12 +40,14 @@ func (w Watcher) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	var changes <-chan struct{}
-	pause, watchFolder := poll, func(string) error { return nil }
+	pause := poll
+	watchFolder := func(string) error { return nil }
 	if events, err := inotify.Watch(w.Dir, inotify.Entries); err != nil {
 		w.Log.Warn("new drivers and plug-ins are found with a delay", "error", err)
 	} else {
 		defer events.Close()
-		changes, pause = events.Changes, time.Minute
+		changes = events.Changes
+		pause = time.Minute
 		watchFolder = func(dir string) error { return events.Add(dir, inotify.Entries) }
 	}
 	sockets := map[string]*socket{}
@@ -65,7 +67,8 @@ func (w Watcher) Run(ctx context.Context) {
 		}
 		for path, info := range found {
 			present, removed := context.WithCancel(ctx)
-			previous, s := sockets[path], &socket{info, removed, make(chan struct{})}
+			previous := sockets[path]
+			s := &socket{info, removed, make(chan struct{})}
 			sockets[path] = s
 			group.Go(func() {
 				defer close(s.done)

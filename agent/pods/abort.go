@@ -41,7 +41,8 @@ func (m *Manager) Kill(uid types.UID) error {
 
 // checkVolumes fails a pod whose volume was aborted. It comes before each start of a container.
 func (t *terminator) checkVolumes() {
-	volumes, facts := t.m.parts.Sized, &t.state.rec.Facts
+	volumes := t.m.parts.Sized
+	facts := &t.state.rec.Facts
 	if volumes == nil || facts.Failure != nil {
 		return
 	}

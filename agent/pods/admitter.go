@@ -57,7 +57,8 @@ type podSet struct {
 }
 
 func (s *podSet) add(pod *corev1.Pod, requests corev1.ResourceList) {
-	s.pods, s.requests = append(s.pods, pod), append(s.requests, requests)
+	s.pods = append(s.pods, pod)
+	s.requests = append(s.requests, requests)
 }
 
 // decide admits or rejects a pod, or calls wake when the pod should ask again. A nil node skips affinity and taints.
@@ -145,7 +146,8 @@ func (a *admitter) check(pod *corev1.Pod, node *corev1.Node, others podSet) *fit
 		room = fit.Resources(nodeRequests(pod), others.requests, a.allocatableOf(node))
 	}
 	if node != nil {
-		affinity, taints = fit.Affinity(pod, node), fit.Taints(pod, node)
+		affinity = fit.Affinity(pod, node)
+		taints = fit.Taints(pod, node)
 	}
 	return cmp.Or(room, affinity, fit.Ports(pod, others.pods), taints)
 }

@@ -45,7 +45,8 @@ func (a *allocations) resize(allocated, desired *corev1.Pod, wake func()) (why s
 	if !a.complete {
 		return "Node doesn't know all of its pods yet"
 	}
-	if why = resources.Lacks(a.allocatable, a.pods, uid); why == "" {
+	why = resources.Lacks(a.allocatable, a.pods, uid)
+	if why == "" {
 		a.put(uid, resources.Demand{Allocated: podrules.Requests(desired)})
 	}
 	return why

@@ -56,11 +56,13 @@ func deletionCause(pod *corev1.Pod) string {
 // the exits that the shim has seen itself.
 func (box *sandbox) recordShimEnd(recorded []protocol.ContainerStatus) {
 	p := box.state
-	reason, message := reasonShimDied, "The pod's shim has died, or the node has restarted, and the containers have ended with it. "+
-		"The node has the shim's log at "+filepath.Join(p.runs, protocol.LogFile)
+	reason := reasonShimDied
+	message := "The pod's shim has died, or the node has restarted, and the containers have ended with it. " +
+		"The node has the shim's log at " + filepath.Join(p.runs, protocol.LogFile)
 	fencedFor := box.deadline.fencedFor()
 	if fencedFor >= 0 {
-		reason, message = reasonFenced, fencedMessage
+		reason = reasonFenced
+		message = fencedMessage
 	}
 	// A fence or a restart of the node is not the container's crash, so it adds no back-off. A boot empties the run folder.
 	_, err := os.Stat(filepath.Join(p.runs, protocol.LogFile))

@@ -87,7 +87,8 @@ func TestEachKillNamesItsCause(t *testing.T) {
 	}
 	for name := range cases {
 		pod := newPod(name, container("main", "stubborn"))
-		pod.Spec.TerminationGracePeriodSeconds, pod.Spec.Containers[0].ImagePullPolicy = &second, corev1.PullNever
+		pod.Spec.TerminationGracePeriodSeconds = &second
+		pod.Spec.Containers[0].ImagePullPolicy = corev1.PullNever
 		n.api.create(pod)
 	}
 	for name, c := range cases {
@@ -146,7 +147,10 @@ func TestAFencedPodIsToldFromADeadShim(t *testing.T) {
 // A second crash would wait for an hour.
 func TestAFenceAddsNoBackOff(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, func(c *pods.Config) { c.Timing.Restart, c.Timing.RestartMax = time.Hour, time.Hour })
+	n := newNode(t, func(c *pods.Config) {
+		c.Timing.Restart = time.Hour
+		c.Timing.RestartMax = time.Hour
+	})
 	pod := newPod("p", container("main", "sleep"))
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	n.api.create(pod)

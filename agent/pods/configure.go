@@ -17,7 +17,10 @@ import (
 // configure makes the request for the shim. reason is the waiting reason of an error.
 func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container,
 	img image.Image) (request protocol.Container, reason string, err error) {
-	const creation, config = "CreateContainerError", "CreateContainerConfigError"
+	const (
+		creation = "CreateContainerError"
+		config   = "CreateContainerConfigError"
+	)
 	services := slices.Concat(s.m.parts.Sources.Services(pod.Namespace), kubernetesService(s.m.parts.Sources, pod))
 	env, err := oci.Env(ctx, pod, c, oci.Surroundings{
 		HostIPs: s.state.rec.Facts.HostIPs(), PodIPs: s.state.rec.Facts.PodIPs(), Allocatable: s.m.cfg.Allocatable, Services: services,

@@ -38,11 +38,14 @@ type starter struct {
 func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
 	facts := &s.state.rec.Facts
 	if why := unsupported(pod); why != "" {
-		facts.Reason, facts.Message = "Unsupported", why
+		facts.Reason = "Unsupported"
+		facts.Message = why
 		s.state.event("", corev1.EventTypeWarning, "Unsupported", why)
 		return forever, nil
 	}
-	facts.Reason, facts.Message, facts.Resize = "", "", nil
+	facts.Reason = ""
+	facts.Message = ""
+	facts.Resize = nil
 	pod, err := s.allocatedPod(pod)
 	if err != nil {
 		return 0, err
@@ -82,7 +85,8 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 		if err != nil {
 			return 0, err
 		}
-		if wait = min(wait, next); !facts.InitDone(c) {
+		wait = min(wait, next)
+		if !facts.InitDone(c) {
 			return wait, nil
 		}
 	}
@@ -253,7 +257,8 @@ func (s *starter) nextAttempt(ctx context.Context, c *corev1.Container, f *statu
 		f.Again()
 		f.Delay = s.nextDelay(f.Delay)
 	}
-	f.ID, f.HashedID = attemptID(c.Name, f.Attempt), true
+	f.ID = attemptID(c.Name, f.Attempt)
+	f.HashedID = true
 	f.Resources = c.Resources.DeepCopy()
 	f.Image, f.ImageID, f.StopSignal = c.Image, imageID(img), stopSignal(c, img)
 	delete(s.state.lastEvents, c.Name) // a new attempt has its own story

@@ -56,7 +56,10 @@ func (s *storage) open(paths nodepaths.Paths, log *slog.Logger) (_ *csi.Node, st
 	if err := drivers.Register(ctx, s.plugin); err != nil {
 		log.Error("the driver is not registered", "error", err)
 	}
-	return drivers, func() { cancel(); group.Wait() }
+	return drivers, func() {
+		cancel()
+		group.Wait()
+	}
 }
 
 func holders(drivers *csi.Node) []types.UID {
@@ -138,7 +141,10 @@ func TestADriverThatIsGoneAtTheUnmount(t *testing.T) {
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	n.api.create(pod)
 	journal := func(want string) func() bool {
-		return func() bool { text, _ := os.ReadFile(driver.Data + "/data/journal"); return string(text) == want }
+		return func() bool {
+			text, _ := os.ReadFile(driver.Data + "/data/journal")
+			return string(text) == want
+		}
 	}
 	n.await("the pod to write", journal("db begins\n"))
 
@@ -148,7 +154,10 @@ func TestADriverThatIsGoneAtTheUnmount(t *testing.T) {
 	n.api.give("data", nil)
 	n.storage.api.SetDown(true)
 	n.start()
-	n.api.change("db", func(p *corev1.Pod) { p.Spec.Containers[0].Image = "holt.local/inside:2"; p.Generation++ })
+	n.api.change("db", func(p *corev1.Pod) {
+		p.Spec.Containers[0].Image = "holt.local/inside:2"
+		p.Generation++
+	})
 	importImage(t, n.store, insideImage(t, "holt.local/inside:2"))
 	n.await("the restart", journal("db begins\ndb ends\ndb begins\n"))
 
@@ -187,7 +196,8 @@ func TestAFileSystemThatHangsHoldsOnlyItsPod(t *testing.T) {
 		return csitest.ErrPretend
 	})
 	n.storage.volume.Spec.CSI.FSType = "ext4"
-	subPath, group := withClaim(newPod("subpath", container("main", "sleep"))), withClaim(newPod("group", container("main", "sleep")))
+	subPath := withClaim(newPod("subpath", container("main", "sleep")))
+	group := withClaim(newPod("group", container("main", "sleep")))
 	group.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: new(int64(70))}
 	hostPath := withClaim(newPod("hostpath", container("main", "sleep")))
 	hostPath.Spec.Volumes[0].VolumeSource = corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: hung + "/below"}}
@@ -203,7 +213,9 @@ func TestAFileSystemThatHangsHoldsOnlyItsPod(t *testing.T) {
 		n.waitGone(name)
 	}
 	n.stop()
-	n.cfg.Timing.Call, n.cfg.Timing.KillWait = 200*time.Millisecond, time.Second // the last pod hangs in its shim
+	// the last pod hangs in its shim
+	n.cfg.Timing.Call = 200 * time.Millisecond
+	n.cfg.Timing.KillWait = time.Second
 	n.start()
 	n.api.delete("whole", 1)
 	n.waitGone("whole")
@@ -234,14 +246,16 @@ func TestABlockVolume(t *testing.T) {
 	device := mountstest.Device(t, "raw")
 	n, _ := newCSINode(t)
 	pv := n.storage.volume
-	pv.Spec.VolumeMode, pv.Spec.CSI.VolumeAttributes = new(corev1.PersistentVolumeBlock), map[string]string{"device": device}
+	pv.Spec.VolumeMode = new(corev1.PersistentVolumeBlock)
+	pv.Spec.CSI.VolumeAttributes = map[string]string{"device": device}
 	n.api.create(withClaim(newPod("folder", container("main", "sleep"))))
 	n.awaitEvent("has volumeMode Block, but is specified in volumeMounts")
 	for name, readOnly := range map[string]bool{"writer": false, "reader": true} {
 		pod := withClaim(newPod(name, container("main", "write", "/dev/disk", name)))
 		pod.Spec.Volumes[0].PersistentVolumeClaim.ReadOnly = readOnly
 		c := &pod.Spec.Containers[0]
-		c.VolumeMounts, c.VolumeDevices = nil, []corev1.VolumeDevice{{Name: "v", DevicePath: "/dev/disk"}}
+		c.VolumeMounts = nil
+		c.VolumeDevices = []corev1.VolumeDevice{{Name: "v", DevicePath: "/dev/disk"}}
 		n.api.create(pod)
 	}
 	n.waitPhase("writer", corev1.PodSucceeded)
@@ -291,14 +305,18 @@ func TestAnAgentThatIsKilledAtAStepOfCSI(t *testing.T) {
 				if slices.Contains(ending, point) {
 					n.api.create(pod)
 					pod = n.waitReady("db").DeepCopy()
-					pod.DeletionTimestamp, pod.DeletionGracePeriodSeconds = new(metav1.NewTime(time.Now())), new(int64(5))
+					pod.DeletionTimestamp = new(metav1.NewTime(time.Now()))
+					pod.DeletionGracePeriodSeconds = new(int64(5))
 				}
 				n.stop()
 				n.killAgentAt(point, pod)
 				n.api.removeAll()
 				if fate == "is gone" {
 					n.start()
-					n.await("the pod to be forgotten", func() bool { left, _ := os.ReadDir(n.cfg.DataDir + "/pods"); return len(left) == 0 })
+					n.await("the pod to be forgotten", func() bool {
+						left, _ := os.ReadDir(n.cfg.DataDir + "/pods")
+						return len(left) == 0
+					})
 					return
 				}
 				if pod.DeletionTimestamp != nil { // its successor needs the same volume

@@ -34,11 +34,13 @@ func TestVolumesThatAnImageDeclares(t *testing.T) {
 			container("main", "cat", "/data/seed", "/v/below/file", "/etc/hostname"),
 		}
 		for i := range all {
-			all[i].Image, all[i].SecurityContext = name, &corev1.SecurityContext{ReadOnlyRootFilesystem: &readOnly}
+			all[i].Image = name
+			all[i].SecurityContext = &corev1.SecurityContext{ReadOnlyRootFilesystem: &readOnly}
 			all[i].VolumeMounts = []corev1.VolumeMount{{Name: "v", MountPath: "/v"}}
 		}
 		pod := newPod(fmt.Sprint("host-users-", hostUsers), all[len(all)-1])
-		pod.Spec.InitContainers, pod.Spec.HostUsers = all[:len(all)-1], &hostUsers
+		pod.Spec.InitContainers = all[:len(all)-1]
+		pod.Spec.HostUsers = &hostUsers
 		pod.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}}
 		n.api.create(pod)
 		n.waitPod(pod.Name, "over", func(p *corev1.Pod) bool {

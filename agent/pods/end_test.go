@@ -115,7 +115,10 @@ func TestWhatAContainerWroteGoesWithIt(t *testing.T) {
 // A process of a lost pod that does not die keeps no other pod waiting.
 func TestALostProcessThatHangsHoldsUpNobody(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, func(c *pods.Config) { c.Timing.Sweep, c.Timing.Call = 100*time.Millisecond, 3*time.Second })
+	n := newNode(t, func(c *pods.Config) {
+		c.Timing.Sweep = 100 * time.Millisecond
+		c.Timing.Call = 3 * time.Second
+	})
 	n.stop()
 	class := filepath.Join("/sys/fs/cgroup/freezer", n.cfg.CgroupRoot, "besteffort")
 	if _, err := os.Stat("/sys/fs/cgroup/freezer/cgroup.procs"); err != nil {
@@ -153,7 +156,8 @@ func TestALostProcessThatHangsHoldsUpNobody(t *testing.T) {
 func TestLostPodsAreSwept(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, func(c *pods.Config) { c.Timing.Sweep = 100 * time.Millisecond })
-	kept, lost := newPod("kept", container("main", "sleep")), newPod("lost", container("main", "sleep"))
+	kept := newPod("kept", container("main", "sleep"))
+	lost := newPod("lost", container("main", "sleep"))
 	n.api.create(kept)
 	n.api.create(lost)
 	n.waitReady("kept")
@@ -161,7 +165,8 @@ func TestLostPodsAreSwept(t *testing.T) {
 	pid := n.shim(lost).Containers[0].PID
 	n.stop()
 	n.api.remove("lost")
-	run, data := filepath.Join(n.cfg.RunDir, "pods", string(lost.UID)), filepath.Join(n.cfg.DataDir, "pods", string(lost.UID))
+	run := filepath.Join(n.cfg.RunDir, "pods", string(lost.UID))
+	data := filepath.Join(n.cfg.DataDir, "pods", string(lost.UID))
 	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(run))
 	if err != nil || len(mounts) == 0 {
 		t.Fatalf("namespaces of the pod: %v, %v", mounts, err)

@@ -47,7 +47,8 @@ func TestAContainerThatClosesItsStreams(t *testing.T) {
 func TestANodeThatLosesItsPower(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	kept, once := newPod("kept", container("main", "sleep")), newPod("once", container("main", "sleep"))
+	kept := newPod("kept", container("main", "sleep"))
+	once := newPod("once", container("main", "sleep"))
 	kept.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	for _, pod := range []*corev1.Pod{kept, once} {
 		n.api.create(pod)

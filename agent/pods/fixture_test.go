@@ -377,7 +377,8 @@ func (a *api) change(name string, edit func(*corev1.Pod)) {
 func (a *api) delete(name string, grace int64) {
 	a.change(name, func(p *corev1.Pod) {
 		now := metav1.NewTime(time.Now().Add(time.Duration(grace) * time.Second))
-		p.DeletionTimestamp, p.DeletionGracePeriodSeconds = &now, &grace
+		p.DeletionTimestamp = &now
+		p.DeletionGracePeriodSeconds = &grace
 	})
 }
 

@@ -15,7 +15,9 @@ func imageVolume(name, ref string, policy corev1.PullPolicy) corev1.Volume {
 func TestContainersReadWhatAnImageHolds(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	first, second, main := container("first", "cat", "/image/etc/passwd"), container("second", "cat", "/part/passwd"), container("main", "sleep")
+	first := container("first", "cat", "/image/etc/passwd")
+	second := container("second", "cat", "/part/passwd")
+	main := container("main", "sleep")
 	first.VolumeMounts = []corev1.VolumeMount{{Name: "image", MountPath: "/image"}}
 	second.VolumeMounts = []corev1.VolumeMount{{Name: "image", MountPath: "/part", SubPath: "etc"}}
 	main.VolumeMounts = first.VolumeMounts

@@ -79,7 +79,8 @@ func (n *node) killAgentAt(point failpoint.Point, pod *corev1.Pod) {
 	k := killed{Run: n.cfg.RunDir, Data: n.cfg.DataDir, Images: images,
 		Group: n.cfg.CgroupRoot, Shim: n.cfg.ShimBinary, Pod: pod}
 	if n.storage != nil {
-		k.Volume, k.Plugin = n.storage.volume, n.storage.plugin
+		k.Volume = n.storage.volume
+		k.Plugin = n.storage.plugin
 	}
 	data, err := json.Marshal(k)
 	file := filepath.Join(n.TempDir(), "agent.json")
@@ -127,8 +128,10 @@ func TestAnAgentThatIsKilledWhileAPodEnds(t *testing.T) {
 			n.api.create(newPod("ending", container("main", "sleep")))
 			pod := n.waitReady("ending").DeepCopy()
 			n.stop()
-			grace, now := int64(5), metav1.NewTime(time.Now().Add(5*time.Second))
-			pod.DeletionTimestamp, pod.DeletionGracePeriodSeconds = &now, &grace
+			grace := int64(5)
+			now := metav1.NewTime(time.Now().Add(5 * time.Second))
+			pod.DeletionTimestamp = &now
+			pod.DeletionGracePeriodSeconds = &grace
 			n.killAgentAt(point, pod)
 			if point == failpoint.Finished || point == failpoint.RunRemoved {
 				n.api.remove("ending")

@@ -114,7 +114,10 @@ func TestAStaticPodThatComesBackRunsAgain(t *testing.T) {
 	first := n.shim(pod).Containers[0].PID
 	n.api.delete("back", 2)
 	n.await("the signal", func() bool { return n.log("back", "main") == "ready\nignored\n" })
-	n.api.change("back", func(p *corev1.Pod) { p.DeletionTimestamp, p.DeletionGracePeriodSeconds = nil, nil })
+	n.api.change("back", func(p *corev1.Pod) {
+		p.DeletionTimestamp = nil
+		p.DeletionGracePeriodSeconds = nil
+	})
 	n.await("the first process to end", func() bool { return unix.Kill(first, 0) != nil })
 	n.await("another", func() bool {
 		path, _, err := n.ContainerLog("default", "back", "main", false)
@@ -364,8 +367,10 @@ func TestASidecarComesFirstAgain(t *testing.T) {
 	n := newNode(t)
 	n.api.maps["settings"] = &corev1.ConfigMap{Data: map[string]string{"key": "value"}}
 	always := corev1.ContainerRestartPolicyAlways
-	sidecar, main := container("helper", "sleep"), container("main", "sleep")
-	sidecar.RestartPolicy, main.RestartPolicy = &always, &always
+	sidecar := container("helper", "sleep")
+	main := container("main", "sleep")
+	sidecar.RestartPolicy = &always
+	main.RestartPolicy = &always
 	sidecar.EnvFrom = []corev1.EnvFromSource{{ConfigMapRef: &corev1.ConfigMapEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "settings"}}}}
 	main.RestartPolicyRules = []corev1.ContainerRestartRule{{Action: corev1.ContainerRestartRuleActionRestartAllContainers,
 		ExitCodes: &corev1.ContainerRestartRuleOnExitCodes{Operator: corev1.ContainerRestartRuleOnExitCodesOpIn, Values: []int32{0}}}}

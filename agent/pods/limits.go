@@ -10,7 +10,10 @@ import (
 // lowestOOMScore finds the least OOM score that this process may give: an agent that runs in a container itself may
 // not go below its own, and must not fail every pod that should.
 func lowestOOMScore() int {
-	const file, least = "/proc/self/oom_score_adj", -1000
+	const (
+		file  = "/proc/self/oom_score_adj"
+		least = -1000
+	)
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return least

@@ -61,7 +61,8 @@ func (t *terminator) removeLogs() error {
 	gone := podlogs.Pod{ID: podlogs.ID{Namespace: rec.Namespace, Name: rec.Name, UID: string(t.state.uid)}, Origin: rec.Origin}
 	if pod, _ := t.state.desired(); pod != nil {
 		last := podlogs.Of(pod)
-		gone.Origin, gone.Deleted = last.Origin, last.Deleted
+		gone.Origin = last.Origin
+		gone.Deleted = last.Deleted
 	}
 	if gone.Created.IsZero() { // a static pod, or an old record
 		gone.Created = rec.Facts.StartTime

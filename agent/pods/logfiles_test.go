@@ -20,7 +20,10 @@ import (
 
 func TestCollectorsFindALogByItsContainersID(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, func(c *pods.Config) { c.Timing.RestartMax, c.Timing.Sweep = time.Minute, 10*time.Millisecond })
+	n := newNode(t, func(c *pods.Config) {
+		c.Timing.RestartMax = time.Minute
+		c.Timing.Sweep = 10 * time.Millisecond
+	})
 	foreign := filepath.Join(n.cfg.Paths.PodLogs(), "default_of-a-kubelet_1")
 	testkit.Must(t, os.MkdirAll(foreign, 0o755))
 	pod := newPod("crash", container("main", "exit", "4"))

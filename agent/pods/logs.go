@@ -32,7 +32,8 @@ func (l *logs) show(facts map[string]*status.Container) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.attempts == nil {
-		l.attempts, l.waiting = map[string]*attempt{}, map[string]string{}
+		l.attempts = map[string]*attempt{}
+		l.waiting = map[string]string{}
 	}
 	for name, f := range facts {
 		delete(l.waiting, name)

@@ -191,7 +191,8 @@ func (m *Manager) reconcile(ctx context.Context, group *sync.WaitGroup) {
 		if m.workers[uid] != nil {
 			continue
 		}
-		if fresh = append(fresh, pod); !podrules.HasEnded(pod) {
+		fresh = append(fresh, pod)
+		if !podrules.HasEnded(pod) {
 			m.allocations.set(pod) // before a resize that came with the new pod can take its room
 		}
 	}

@@ -58,14 +58,18 @@ func (m *metrics) call(operation string, do func() error) error {
 	err := do()
 	m.runtimeTimes.WithLabelValues(operation).Observe(time.Since(began).Seconds())
 	m.runtimeCalls.WithLabelValues(operation).Inc()
-	if failures := m.runtimeErrors.WithLabelValues(operation); err != nil { // it starts at 0, so a rate shows the first failure
+	failures := m.runtimeErrors.WithLabelValues(operation)
+	if err != nil { // it starts at 0, so a rate shows the first failure
 		failures.Inc()
 	}
 	return err
 }
 
 func (m *metrics) startShim(ctx context.Context, launch client.Launch, log *slog.Logger) (shim *client.Shim, err error) {
-	err = m.call("run_podsandbox", func() error { shim, err = client.Start(ctx, launch, log); return err })
+	err = m.call("run_podsandbox", func() error {
+		shim, err = client.Start(ctx, launch, log)
+		return err
+	})
 	return shim, err
 }
 
@@ -88,7 +92,10 @@ type countedImages struct {
 }
 
 func (c countedImages) Pull(ctx context.Context, ref string, auth image.Auth) (img image.Image, err error) {
-	err = c.metrics.call("pull_image", func() error { img, err = c.Images.Pull(ctx, ref, auth); return err })
+	err = c.metrics.call("pull_image", func() error {
+		img, err = c.Images.Pull(ctx, ref, auth)
+		return err
+	})
 	return img, err
 }
 
@@ -112,7 +119,8 @@ type present struct {
 
 // countedStep takes a step, and counts it and its effects.
 func (w *worker) countedStep(ctx, syncCtx context.Context) (time.Duration, error) {
-	before, began := w.state.rec, time.Now()
+	before := w.state.rec
+	began := time.Now()
 	operation := "sync"
 	switch {
 	case before == nil:
@@ -135,7 +143,8 @@ func (w *worker) countedStep(ctx, syncCtx context.Context) (time.Duration, error
 func (t *tally) update(m *metrics, pod *corev1.Pod, rec *podRecord, places map[string]string, stepBegan time.Time) {
 	first := t.seen.IsZero()
 	if first {
-		t.seen, t.exits = stepBegan, map[string]int{}
+		t.seen = stepBegan
+		t.exits = map[string]int{}
 	}
 	now := present{sandbox: rec.Sandbox, mounted: rec.Volumes, places: places}
 	if rec.Stage != terminated && !podrules.HasEnded(pod) {
@@ -155,7 +164,8 @@ func (t *tally) update(m *metrics, pod *corev1.Pod, rec *podRecord, places map[s
 		t.exits[name] = exits
 	}
 	if !t.started && !slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return !everStarted(rec.Facts.Containers[c.Name]) }) {
-		if t.started = true; !first {
+		t.started = true
+		if !first {
 			m.podStarts.Observe(time.Since(t.seen).Seconds())
 		}
 	}
@@ -195,14 +205,18 @@ func (m *Manager) Collect(out chan<- prometheus.Metric) {
 		counted.Collect(out)
 	}
 	var sandboxes, running, exited int
-	wanted, mounted := map[string]int{}, map[string]int{}
+	wanted := map[string]int{}
+	mounted := map[string]int{}
 	for _, p := range m.present() {
-		if running, exited = running+p.running, exited+p.exited; p.sandbox {
+		running = running + p.running
+		exited = exited + p.exited
+		if p.sandbox {
 			sandboxes++
 		}
 		for i := range p.volumes {
 			plugin := volume.Plugin(&p.volumes[i], p.places[p.volumes[i].Name])
-			if wanted[plugin]++; p.mounted {
+			wanted[plugin]++
+			if p.mounted {
 				mounted[plugin]++
 			}
 		}

@@ -43,7 +43,8 @@ func (p *permit) renew(until time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if until == 0 || p.until == 0 || p.until > uptime() {
-		p.until, p.renewed = until, true
+		p.until = until
+		p.renewed = true
 	}
 }
 
@@ -61,7 +62,8 @@ func (p *permit) await(ctx context.Context, from Permits, pod *corev1.Pod) error
 		return nil
 	}
 	p.mu.Lock()
-	p.until, p.renewed = 0, false
+	p.until = 0
+	p.renewed = false
 	p.mu.Unlock()
 	until, err := from.Await(ctx, pod)
 	p.mu.Lock()

@@ -117,7 +117,8 @@ func (p *probes) start(ctx context.Context, pod *corev1.Pod, c *corev1.Container
 func (p *probes) take(pod *corev1.Pod, c *corev1.Container, f *status.Container) bool {
 	before := *f
 	p.mu.Lock()
-	startup, liveness := p.results[probeKey{f.ID, probe.Startup}], p.results[probeKey{f.ID, probe.Liveness}]
+	startup := p.results[probeKey{f.ID, probe.Startup}]
+	liveness := p.results[probeKey{f.ID, probe.Liveness}]
 	readiness := p.results[probeKey{f.ID, probe.Readiness}]
 	p.mu.Unlock()
 	if readiness != probe.Undecided {

@@ -154,7 +154,8 @@ func TestAProbeOverHTTP(t *testing.T) {
 func TestHooksComeBeforeOthersAndTheEnd(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	first, second := container("first", "journal", "/v/journal", "first"), container("second", "journal", "/v/journal", "second")
+	first := container("first", "journal", "/v/journal", "first")
+	second := container("second", "journal", "/v/journal", "second")
 	first.Lifecycle = &corev1.Lifecycle{PostStart: &corev1.LifecycleHandler{Exec: inside("append", "/v/journal", "hook")},
 		PreStop: &corev1.LifecycleHandler{Exec: inside("append", "/v/journal", "farewell")}}
 	pod := newPod("hooked", first, second)
@@ -205,7 +206,10 @@ func TestAFailedHookEndsItsContainer(t *testing.T) {
 
 func TestAFailedStartShowsItsCause(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, func(c *pods.Config) { c.Timing.Restart, c.Timing.RestartMax = time.Hour, time.Hour })
+	n := newNode(t, func(c *pods.Config) {
+		c.Timing.Restart = time.Hour
+		c.Timing.RestartMax = time.Hour
+	})
 	hooked := container("main", "sleep")
 	hooked.Lifecycle = &corev1.Lifecycle{PostStart: &corev1.LifecycleHandler{Exec: inside("exit", "3")}}
 	for reason, pod := range map[string]*corev1.Pod{
@@ -292,7 +296,8 @@ func TestAPodHasItsDeadline(t *testing.T) {
 	n := newNode(t)
 	pod := newPod("late", container("main", "sleep"))
 	second := int64(1)
-	pod.Spec.ActiveDeadlineSeconds, pod.Spec.RestartPolicy = &second, corev1.RestartPolicyAlways
+	pod.Spec.ActiveDeadlineSeconds = &second
+	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	began := time.Now()
 	n.api.create(pod)
 	got := n.waitPhase("late", corev1.PodFailed)
@@ -335,9 +340,11 @@ func TestAnEndByAProbeGoesOnAfterARestartOfTheAgent(t *testing.T) {
 	main := container("main", "stubborn")
 	main.LivenessProbe = execProbe("exists", "/v/alive")
 	pod := newPod("doomed", main)
-	second, hour := int64(1), int64(3600)
+	second := int64(1)
+	hour := int64(3600)
 	main.LivenessProbe.TerminationGracePeriodSeconds = &second
-	pod.Spec.RestartPolicy, pod.Spec.TerminationGracePeriodSeconds = corev1.RestartPolicyOnFailure, &hour
+	pod.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
+	pod.Spec.TerminationGracePeriodSeconds = &hour
 	alive := filepath.Join(mountTempDir(t, pod), "alive")
 	touch(t, alive)
 	n.api.create(pod)

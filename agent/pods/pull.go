@@ -68,7 +68,8 @@ func (p *puller) state(container, ref string) *pullState {
 // used tells that the container has begun with its image: the next attempt looks for one of its own.
 func (p *puller) used(container string) {
 	if s := p.states[container]; s != nil {
-		s.fresh, s.asked = nil, time.Time{}
+		s.fresh = nil
+		s.asked = time.Time{}
 	}
 }
 
@@ -155,7 +156,8 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 	switch {
 	case done.ref != c.Image: // the pod wants another image by now
 	case done.err == nil:
-		state.fresh, state.failure = &done.img, ""
+		state.fresh = &done.img
+		state.failure = ""
 		state.backoff.reset()
 		p.event(c.Name, corev1.EventTypeNormal, "Pulled", fmt.Sprintf("Successfully pulled image %q in %s (%s including waiting). Image size: %d bytes.",
 			c.Image, time.Since(done.began).Round(time.Millisecond), time.Since(state.asked).Round(time.Millisecond), done.img.Size))

@@ -115,7 +115,10 @@ func TestAPodOutwaitsItsRegistry(t *testing.T) {
 // An image that is named instead of one that did not work is not held up by what became of that.
 func TestAnotherImageIsPulledAtOnce(t *testing.T) {
 	t.Parallel()
-	n := newNode(t, func(c *pods.Config) { c.Timing.Pull, c.Timing.PullMax = time.Hour, time.Hour })
+	n := newNode(t, func(c *pods.Config) {
+		c.Timing.Pull = time.Hour
+		c.Timing.PullMax = time.Hour
+	})
 	broken, fault := faultyRegistry(t)
 	fails := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
 	fault.Store(&fails)
@@ -136,8 +139,10 @@ func TestAContainerIsMadeOfTheImageThatIsWanted(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	ofRoot, _ := faultyRegistry(t)
-	main, yes := container("main", "cat", "/etc/which"), true
-	main.Image, main.SecurityContext = ofRoot, &corev1.SecurityContext{RunAsNonRoot: &yes}
+	main := container("main", "cat", "/etc/which")
+	yes := true
+	main.Image = ofRoot
+	main.SecurityContext = &corev1.SecurityContext{RunAsNonRoot: &yes}
 	n.api.create(newPod("choosy", main))
 	n.waitPod("choosy", "waiting", func(p *corev1.Pod) bool {
 		s := p.Status.ContainerStatuses

@@ -88,7 +88,8 @@ func (n *node) setSecret(name string, secret *corev1.Secret) {
 // createPrivate makes a pod of a private image.
 func (n *node) createPrivate(name, ref string, policy corev1.PullPolicy, secrets ...string) {
 	main := container("main", "sleep")
-	main.Image, main.ImagePullPolicy = ref, policy
+	main.Image = ref
+	main.ImagePullPolicy = policy
 	pod := newPod(name, main)
 	for _, s := range secrets {
 		pod.Spec.ImagePullSecrets = append(pod.Spec.ImagePullSecrets, corev1.LocalObjectReference{Name: s})

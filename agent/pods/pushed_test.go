@@ -31,7 +31,9 @@ func nodeWithServer(t *testing.T) (n *node, stop func()) {
 	way := &http.Transport{}
 	t.Cleanup(way.CloseIdleConnections)
 	server := httptest.NewServer(&httputil.ReverseProxy{Transport: way, Rewrite: func(r *httputil.ProxyRequest) {
-		r.Out.URL.Scheme, r.Out.URL.Host, r.Out.URL.Path = "http", host, strings.Replace(r.In.URL.Path, "/default", "", 1)
+		r.Out.URL.Scheme = "http"
+		r.Out.URL.Host = host
+		r.Out.URL.Path = strings.Replace(r.In.URL.Path, "/default", "", 1)
 	}})
 	t.Cleanup(server.Close)
 	n = newNodeOf(t, image.Servers{URLs: func() []string { return []string{server.URL} }, Transport: way})
@@ -56,8 +58,10 @@ func TestAPushedImageIsOnlyForPodsOfItsNamespace(t *testing.T) {
 		"never":  {pushedImage, corev1.PullNever, "ErrImageNeverPull"},
 		"id":     {img.ID, corev1.PullNever, "ErrImageNeverPull"},
 	} {
-		runs, mounts := newPod(name, container("main", "sleep")), newPod(name+"-volume", container("main", "sleep"))
-		runs.Spec.Containers[0].Image, runs.Spec.Containers[0].ImagePullPolicy = c.ref, c.policy
+		runs := newPod(name, container("main", "sleep"))
+		mounts := newPod(name+"-volume", container("main", "sleep"))
+		runs.Spec.Containers[0].Image = c.ref
+		runs.Spec.Containers[0].ImagePullPolicy = c.policy
 		mounts.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "v", MountPath: "/v"}}
 		mounts.Spec.Volumes = []corev1.Volume{imageVolume("v", c.ref, c.policy)}
 		for _, pod := range []*corev1.Pod{runs, mounts} {
@@ -85,7 +89,8 @@ func TestAPushedImageRestartsWithoutServers(t *testing.T) {
 	for name, policy := range policies {
 		pod := newPod(name, container("main", "exit", "1"))
 		pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
-		pod.Spec.Containers[0].Image, pod.Spec.Containers[0].ImagePullPolicy = pushedImage, policy
+		pod.Spec.Containers[0].Image = pushedImage
+		pod.Spec.Containers[0].ImagePullPolicy = policy
 		n.api.create(pod)
 		awaitRestarts(name)
 	}

@@ -26,11 +26,13 @@ func (s *starter) allocatedPod(pod *corev1.Pod) (*corev1.Pod, error) {
 		return pod, nil
 	}
 	has := s.state.rec.Allocated.ApplyTo(pod)
-	reason, why := corev1.PodReasonInfeasible, resources.Infeasible(s.m.cfg.Allocatable, pod)
+	reason := corev1.PodReasonInfeasible
+	why := resources.Infeasible(s.m.cfg.Allocatable, pod)
 	if why != "" {
 		s.m.allocations.set(has)
 	} else {
-		reason, why = corev1.PodReasonDeferred, s.m.allocations.resize(has, pod, s.state.wakeUp)
+		reason = corev1.PodReasonDeferred
+		why = s.m.allocations.resize(has, pod, s.state.wakeUp)
 	}
 	if why != "" {
 		s.state.rec.Facts.Resize = &corev1.PodCondition{Type: corev1.PodResizePending, Status: corev1.ConditionTrue, Reason: reason, Message: why}
@@ -73,7 +75,8 @@ func (s *starter) resize(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 // resizePod gives the pod's cgroup what the pod wants by now: more before its containers grow (final is false), less
 // after they have shrunk. The kernel lets no group have less than those in it.
 func (s *starter) resizePod(ctx context.Context, pod *corev1.Pod, final bool) error {
-	have, want := s.state.rec.Resources, oci.PodResources(pod, s.m.cfg.PodPids)
+	have := s.state.rec.Resources
+	want := oci.PodResources(pod, s.m.cfg.PodPids)
 	if have != nil && !final {
 		want = oci.Larger(have, want)
 	}

@@ -139,7 +139,9 @@ func TestLimitsOfAllPodsTogether(t *testing.T) {
 				}
 			})
 			c.CgroupRoot += "/pods"
-			c.Capacity, c.MemoryLimit, c.OwnsCgroupParent = resources("4", "4Gi"), limit, owns
+			c.Capacity = resources("4", "4Gi")
+			c.MemoryLimit = limit
+			c.OwnsCgroupParent = owns
 		})
 		idle := newPod("idle", container("main", "sleep"))
 		n.api.create(idle)

@@ -46,7 +46,8 @@ func (s *starter) restartAll(ctx context.Context, pod *corev1.Pod) (time.Duratio
 		if err != nil || f == nil || findEphemeral(pod, c.Name) != nil {
 			return
 		}
-		if f.Begun = false; f.Ended != nil { // the next attempt may be noted already
+		f.Begun = false
+		if f.Ended != nil { // the next attempt may be noted already
 			err = s.reset(ctx, c, f)
 		}
 	})

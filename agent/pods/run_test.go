@@ -73,7 +73,10 @@ func TestContainersOfAPodShareItsGround(t *testing.T) {
 			t.Errorf("%q is not in %q", want, text)
 		}
 	}
-	n.api.change("two", func(p *corev1.Pod) { p.Status.Phase, p.Status.Reason = corev1.PodFailed, "Evicted" })
+	n.api.change("two", func(p *corev1.Pod) {
+		p.Status.Phase = corev1.PodFailed
+		p.Status.Reason = "Evicted"
+	})
 	n.waitPod("two", "stopped", func(p *corev1.Pod) bool {
 		return p.Status.ContainerStatuses[1].State.Terminated != nil && p.Status.Reason == "Evicted" &&
 			condition(p, corev1.PodReadyToStartContainers) == corev1.ConditionFalse
@@ -122,8 +125,10 @@ func TestAContainerHasNoMoreRightsThanItNeeds(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	fields := []string{"status", "Uid", "CapEff", "CapBnd", "NoNewPrivs", "Seccomp"}
-	plain, tight := container("plain", fields...), container("tight", fields...)
-	user, no := int64(1000), false
+	plain := container("plain", fields...)
+	tight := container("tight", fields...)
+	user := int64(1000)
+	no := false
 	tight.SecurityContext = &corev1.SecurityContext{RunAsUser: &user, AllowPrivilegeEscalation: &no,
 		Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}}}
 	n.api.create(newPod("rights", plain, tight))
@@ -131,7 +136,9 @@ func TestAContainerHasNoMoreRightsThanItNeeds(t *testing.T) {
 	if got, want := n.log("rights", "plain"), "Uid=0 0 0 0\nCapEff=00000000a80425fb\nCapBnd=00000000a80425fb\nNoNewPrivs=0\nSeccomp=2\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got, want := n.log("rights", "tight"), "Uid=1000 1000 1000 1000\nCapEff=0000000000000000\nCapBnd=0000000000000000\nNoNewPrivs=1\nSeccomp=2\n"; got != want {
+	got := n.log("rights", "tight")
+	want := "Uid=1000 1000 1000 1000\nCapEff=0000000000000000\nCapBnd=0000000000000000\nNoNewPrivs=1\nSeccomp=2\n"
+	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -161,7 +168,8 @@ func TestAPodThatCannotRunSaysWhy(t *testing.T) {
 	add("missing", "ImagePullBackOff", func(p *corev1.Pod) { p.Spec.Containers[0].Image = "127.0.0.1:1/no/such:1" })
 	add("unnamed", "InvalidImageName", func(p *corev1.Pod) { p.Spec.Containers[0].Image = "Not An Image" })
 	add("never", "ErrImageNeverPull", func(p *corev1.Pod) {
-		p.Spec.Containers[0].Image, p.Spec.Containers[0].ImagePullPolicy = "holt.local/other:1", corev1.PullNever
+		p.Spec.Containers[0].Image = "holt.local/other:1"
+		p.Spec.Containers[0].ImagePullPolicy = corev1.PullNever
 	})
 	add("root", "CreateContainerConfigError", func(p *corev1.Pod) {
 		yes := true
@@ -202,7 +210,9 @@ func TestAPodOnTheHostsNetwork(t *testing.T) {
 	c := container("main", "status", "CapEff", "Seccomp")
 	c.SecurityContext = &corev1.SecurityContext{Privileged: &yes}
 	pod := newPod("host", c)
-	pod.Spec.HostNetwork, pod.Spec.HostPID, pod.Spec.HostIPC = true, true, true
+	pod.Spec.HostNetwork = true
+	pod.Spec.HostPID = true
+	pod.Spec.HostIPC = true
 	n.api.create(pod)
 	got := n.waitPod("host", "ended", func(p *corev1.Pod) bool {
 		return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed

@@ -67,7 +67,8 @@ func (box *sandbox) up(ctx context.Context, pod *corev1.Pod, meanwhile func()) e
 		return err
 	}
 	failpoint.Here(failpoint.GroundPrepared)
-	f.SandboxReady, box.prepared = true, true
+	f.SandboxReady = true
+	box.prepared = true
 	return box.state.save()
 }
 
@@ -232,8 +233,13 @@ func (box *sandbox) lost(ctx context.Context) error {
 		}
 	}
 	box.deadline.set(0)
-	box.shim, box.watching, box.linked, box.prepared = nil, nil, false, false
-	box.state.rec.Sandbox, box.state.rec.Volumes, box.state.rec.Facts.SandboxReady = false, false, false
+	box.shim = nil
+	box.watching = nil
+	box.linked = false
+	box.prepared = false
+	box.state.rec.Sandbox = false
+	box.state.rec.Volumes = false
+	box.state.rec.Facts.SandboxReady = false
 	box.state.rec.Facts.SetPodIPs(nil)
 	pod, gone := box.state.desired()
 	if box.state.rec.Stage == syncing && !gone && box.state.terminationReason(pod, gone) == "" {
@@ -251,7 +257,8 @@ func (box *sandbox) againFromStart(pod *corev1.Pod) {
 		if f == nil {
 			continue
 		}
-		if f.Begun = false; f.Ended == nil || podrules.IsSidecar(c) { // the next attempt may be noted already
+		f.Begun = false
+		if f.Ended == nil || podrules.IsSidecar(c) { // the next attempt may be noted already
 			continue
 		}
 		f.Again()

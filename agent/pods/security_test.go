@@ -17,13 +17,17 @@ import (
 func TestGroupsOfAContainer(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	user, group, strict := int64(1000), int64(2000), corev1.SupplementalGroupsPolicyStrict
+	user := int64(1000)
+	group := int64(2000)
+	strict := corev1.SupplementalGroupsPolicyStrict
 	pod := newPod("groups", container("main", "status", "Uid", "Gid", "Groups"))
 	pod.Spec.SecurityContext = &corev1.PodSecurityContext{RunAsUser: &user, RunAsGroup: &group, SupplementalGroups: []int64{3000},
 		FSGroup: &user, SupplementalGroupsPolicy: &strict}
 	n.api.create(pod)
 	done := n.waitPhase("groups", corev1.PodSucceeded)
-	if got, want := strings.Fields(n.log("groups", "main")), strings.Fields("Uid=1000 1000 1000 1000 Gid=2000 2000 2000 2000 Groups=1000 2000 3000"); !slices.Equal(got, want) {
+	got := strings.Fields(n.log("groups", "main"))
+	want := strings.Fields("Uid=1000 1000 1000 1000 Gid=2000 2000 2000 2000 Groups=1000 2000 3000")
+	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	as := done.Status.ContainerStatuses[0].User
@@ -76,7 +80,8 @@ func TestSeccompProfiles(t *testing.T) {
 		c.SecurityContext = &corev1.SecurityContext{SeccompProfile: &corev1.SeccompProfile{Type: kind, LocalhostProfile: file}}
 		return c
 	}
-	own, none := "nodirs.json", "none.json"
+	own := "nodirs.json"
+	none := "none.json"
 	n.api.create(newPod("profiles", confined("unconfined", corev1.SeccompProfileTypeUnconfined, nil), confined("own", corev1.SeccompProfileTypeLocalhost, &own)))
 	n.api.create(newPod("missing", confined("main", corev1.SeccompProfileTypeLocalhost, &none)))
 	n.waitPhase("profiles", corev1.PodSucceeded)

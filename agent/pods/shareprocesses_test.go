@@ -21,7 +21,9 @@ func TestAContainerIsAddedToAPodThatRuns(t *testing.T) {
 	n.waitReady("debugged")
 	n.api.change("debugged", func(p *corev1.Pod) {
 		e := corev1.EphemeralContainer{TargetContainerName: "main"}
-		e.Name, e.Image, e.Args = "debug", testImage, []string{"cat", "/proc/1/cmdline"}
+		e.Name = "debug"
+		e.Image = testImage
+		e.Args = []string{"cat", "/proc/1/cmdline"}
 		p.Spec.EphemeralContainers = append(p.Spec.EphemeralContainers, e)
 	})
 	got := n.waitPod("debugged", "debugged", func(p *corev1.Pod) bool {
@@ -44,7 +46,9 @@ func TestAnAddedContainerWaitsForItsTarget(t *testing.T) {
 	main.EnvFrom = []corev1.EnvFromSource{{ConfigMapRef: &corev1.ConfigMapEnvSource{LocalObjectReference: corev1.LocalObjectReference{Name: "late"}}}}
 	pod := newPod("awaited", main)
 	e := corev1.EphemeralContainer{TargetContainerName: "main"}
-	e.Name, e.Image, e.Args = "debug", testImage, []string{"cat", "/proc/1/cmdline"}
+	e.Name = "debug"
+	e.Image = testImage
+	e.Args = []string{"cat", "/proc/1/cmdline"}
 	pod.Spec.EphemeralContainers = []corev1.EphemeralContainer{e}
 	n.api.create(pod)
 	n.waitPod("awaited", "told that the target does not run", func(p *corev1.Pod) bool {

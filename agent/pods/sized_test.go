@@ -26,7 +26,8 @@ import (
 func newSizedNode(t *testing.T, spec copies.Spec, mirror sized.Mirror) (*node, *sizedtest.Node) {
 	images := sizedtest.New(t, t.TempDir())
 	n := newNode(t)
-	images.Config.Mirror, images.Config.Kill = mirror, func(pod types.UID) error { return n.Kill(pod) }
+	images.Config.Mirror = mirror
+	images.Config.Kill = func(pod types.UID) error { return n.Kill(pod) }
 	spec.Request = 16 << 20
 	images.Create("data", spec)
 	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "data"}}
@@ -84,7 +85,10 @@ func TestPodsShareADiskImage(t *testing.T) {
 	// The next agent restarts the container, and ends the pod, without the volume's record.
 	n.restartWithImages(images, false)
 	importImage(t, n.store, insideImage(t, "holt.local/inside:2"))
-	n.api.change("db", func(p *corev1.Pod) { p.Spec.Containers[0].Image = "holt.local/inside:2"; p.Generation++ })
+	n.api.change("db", func(p *corev1.Pod) {
+		p.Spec.Containers[0].Image = "holt.local/inside:2"
+		p.Generation++
+	})
 	n.await("the restart", journal("db begins\ndb ends\ndb begins\n"))
 }
 
@@ -98,7 +102,8 @@ func TestADiskImageAsABlockVolume(t *testing.T) {
 		pod := withClaim(newPod(c.name, container("main", "write", "/dev/disk", c.name)))
 		pod.Spec.Volumes[0].PersistentVolumeClaim.ReadOnly = c.name == "reader"
 		main := &pod.Spec.Containers[0]
-		main.VolumeMounts, main.VolumeDevices = nil, []corev1.VolumeDevice{{Name: "v", DevicePath: "/dev/disk"}}
+		main.VolumeMounts = nil
+		main.VolumeDevices = []corev1.VolumeDevice{{Name: "v", DevicePath: "/dev/disk"}}
 		n.api.create(pod)
 		n.waitPhase(c.name, c.want)
 	}
@@ -112,7 +117,8 @@ type freezingMirror struct{ dir string }
 
 func newFreezingMirror(t *testing.T) freezingMirror {
 	testkit.RequireRoot(t)
-	disk, m := filepath.Join(t.TempDir(), "disk"), freezingMirror{filepath.Join(t.TempDir(), "mount")}
+	disk := filepath.Join(t.TempDir(), "disk")
+	m := freezingMirror{filepath.Join(t.TempDir(), "mount")}
 	testkit.Must(t, diskimage.Create(disk, 32<<20, func(f *os.File) error { return diskimage.Format(f.Name(), diskimage.Ext4) }))
 	device, err := loop.Attach(disk)
 	testkit.Must(t, err)

@@ -21,7 +21,8 @@ func each(pod *corev1.Pod, do func(c *corev1.Container, init bool)) {
 
 // ephemeral is a container that was added to a pod that runs, as any other: it is never restarted.
 func ephemeral(e *corev1.EphemeralContainer) *corev1.Container {
-	c, never := corev1.Container(e.EphemeralContainerCommon), corev1.ContainerRestartPolicyNever
+	c := corev1.Container(e.EphemeralContainerCommon)
+	never := corev1.ContainerRestartPolicyNever
 	c.RestartPolicy = &never
 	return &c
 }

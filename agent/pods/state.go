@@ -114,7 +114,9 @@ func (p *podState) applyShimStatus(s protocol.ContainerStatus) bool {
 	}
 	news := false
 	if f.Started.IsZero() && !s.StartedAt.IsZero() {
-		f.Started, f.Waiting, news = s.StartedAt, nil, true
+		f.Started = s.StartedAt
+		f.Waiting = nil
+		news = true
 		p.event(name, corev1.EventTypeNormal, "Started", "Started container "+name)
 	}
 	if s.Status == protocol.Exited {

@@ -25,7 +25,8 @@ func (s sweeper) sweep(ctx context.Context, running []types.UID) {
 	known := map[types.UID]bool{}
 	var keep []string
 	for _, uid := range running {
-		known[uid], keep = true, append(keep, string(uid))
+		known[uid] = true
+		keep = append(keep, string(uid))
 	}
 	// A process that hangs in the kernel does not die; Run has to go on.
 	bounded, cancel := context.WithTimeout(ctx, s.cfg.Timing.Call)

@@ -298,7 +298,8 @@ func (t *terminator) release(ctx context.Context) error {
 		if err := t.m.metrics.call("stop_podsandbox", func() error { return t.box.shim.Shutdown(shutdown) }); err != nil && !errors.Is(err, client.ErrGone) {
 			t.state.log.Error("the shim does not end; it is ended by force", "error", err)
 		}
-		t.box.shim, t.box.watching = nil, nil
+		t.box.shim = nil
+		t.box.watching = nil
 		failpoint.Here(failpoint.ShutDown)
 	}
 	if err := t.killSandbox(ctx); err != nil {
@@ -323,9 +324,12 @@ func (t *terminator) release(ctx context.Context) error {
 			t.state.recordLost(f, "Container "+name+" did not end in time and was killed with its sandbox")
 		}
 	}
-	t.state.rec.Stage, t.state.rec.Sandbox = terminated, false
+	t.state.rec.Stage = terminated
+	t.state.rec.Sandbox = false
 	t.m.admitter.update(t.state.uid, t.state.rec)
-	t.state.rec.Facts.Stopping, t.state.rec.Facts.SandboxReady, t.state.rec.Facts.Final = true, false, true
+	t.state.rec.Facts.Stopping = true
+	t.state.rec.Facts.SandboxReady = false
+	t.state.rec.Facts.Final = true
 	if t.state.silent {
 		return nil
 	}
@@ -403,7 +407,8 @@ func (t *terminator) unpublish(ctx context.Context) error {
 		return nil
 	}
 	err := t.volumes.Unpublish(ctx)
-	if t.unpublished = err == nil; err != nil && ctx.Err() == nil {
+	t.unpublished = err == nil
+	if err != nil && ctx.Err() == nil {
 		t.state.event("volumes", corev1.EventTypeWarning, "FailedUnmount", "The pod stays until its volumes are unmounted: "+err.Error())
 	}
 	return err

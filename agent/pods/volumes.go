@@ -75,7 +75,8 @@ type keptVolumes struct {
 // keep makes the volumes if they are not there, or brings them up to date when it is time or the pod has changed.
 func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) keptVolumes {
 	if wanted := k.refresh.Load(); wanted != k.refreshing {
-		k.refreshing, k.next = wanted, time.Now()
+		k.refreshing = wanted
+		k.next = time.Now()
 		k.set.ForgetTokens()
 	}
 	if k.places == nil || !sameFields(k.shown, pod) || !k.next.IsZero() && !time.Now().Before(k.next) {
@@ -126,7 +127,9 @@ func (k *volumeKeeper) make(ctx context.Context, pod *corev1.Pod) error {
 	if err == nil {
 		k.refreshed.Store(k.refreshing)
 	}
-	k.places, k.next, k.shown = made.Places, made.Next, pod
+	k.places = made.Places
+	k.next = made.Next
+	k.shown = pod
 	return nil
 }
 

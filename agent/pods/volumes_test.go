@@ -56,7 +56,8 @@ func TestAPodReadsAPartOfItsClaim(t *testing.T) {
 	}
 	n.api.give("data", &corev1.PersistentVolume{Spec: corev1.PersistentVolumeSpec{PersistentVolumeSource: corev1.PersistentVolumeSource{
 		Local: &corev1.LocalVolumeSource{Path: data}}}})
-	first, main := container("first", "cat", "/part/note"), container("main", "sleep")
+	first := container("first", "cat", "/part/note")
+	main := container("main", "sleep")
 	first.Env = []corev1.EnvVar{{Name: "POD", ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: "metadata.name"}}}}
 	first.VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/part", SubPathExpr: "parts/$(POD)", ReadOnly: true}}
 	main.VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/stolen", SubPath: "out"}}
@@ -78,12 +79,14 @@ func TestAPodReadsAPartOfItsClaim(t *testing.T) {
 func TestAVariableComesFromAFileOfTheVolume(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	first, main := container("first", "write", "/data/env", "COLOUR='deep blue'"), container("main", "env", "COLOUR")
+	first := container("first", "write", "/data/env", "COLOUR='deep blue'")
+	main := container("main", "env", "COLOUR")
 	first.VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/data"}}
 	main.Env = []corev1.EnvVar{{Name: "COLOUR", ValueFrom: &corev1.EnvVarSource{
 		FileKeyRef: &corev1.FileKeySelector{VolumeName: "data", Path: "env", Key: "COLOUR"}}}}
 	pod := newPod("colour", main)
-	pod.Spec.RestartPolicy, pod.Spec.InitContainers = corev1.RestartPolicyNever, []corev1.Container{first}
+	pod.Spec.RestartPolicy = corev1.RestartPolicyNever
+	pod.Spec.InitContainers = []corev1.Container{first}
 	pod.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}}
 	n.api.create(pod)
 	n.waitPhase("colour", corev1.PodSucceeded)

@@ -26,7 +26,9 @@ func TestAFailedPullShowsItsErrorBeforeItsBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &puller{images: noImages{}, timing: Config{}.withDefaults().Timing, auth: pullSecrets(nil, nil),
 			event: func(_, _, _, _ string) {}, wakeUp: func() {}, group: &sync.WaitGroup{}, states: map[string]*pullState{}}
-		pod, c, begun := &corev1.Pod{}, &corev1.Container{Name: "main", Image: "holt.local/none:1"}, time.Now()
+		pod := &corev1.Pod{}
+		c := &corev1.Container{Name: "main", Image: "holt.local/none:1"}
+		begun := time.Now()
 		p.need(t.Context(), pod, c)
 		p.group.Wait()
 		for _, want := range []string{"ErrImagePull", "ImagePullBackOff"} {

@@ -43,7 +43,8 @@ type statusWriter struct {
 func (s *statusWriter) set(seen *corev1.Pod, want corev1.PodStatus) {
 	s.mu.Lock()
 	_, before := s.next()
-	s.seen, s.want = seen, &want
+	s.seen = seen
+	s.want = &want
 	_, todo := s.next()
 	s.mu.Unlock()
 	switch {
@@ -135,7 +136,8 @@ func (s *statusWriter) write(ctx context.Context, seen, pod *corev1.Pod) error {
 	defer s.mu.Unlock()
 	switch {
 	case err == nil:
-		s.written, s.writtenN = pod, seen.ResourceVersion
+		s.written = pod
+		s.writtenN = seen.ResourceVersion
 	case apierrors.IsNotFound(err):
 		s.gone = true
 		return nil

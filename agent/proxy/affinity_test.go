@@ -9,7 +9,8 @@ import (
 
 // Once there are as many clients as can be remembered, most new ones must not cost a look at all others.
 func TestAFullAffinityMakesRoomForMany(t *testing.T) {
-	a, backend := new(affinity), netip.MustParseAddrPort("10.42.0.2:80")
+	a := new(affinity)
+	backend := netip.MustParseAddrPort("10.42.0.2:80")
 	client := func(i uint32) netip.Addr { return netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, i))) }
 	for i := range uint32(affinityMost) {
 		a.put(client(i), backend, time.Hour)

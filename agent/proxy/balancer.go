@@ -99,11 +99,14 @@ func (k *picker) next(cfg *Config, failed *failures, now time.Duration) (backend
 		backend = k.backends[(k.start+k.at)%len(k.backends)]
 		ok = cfg.Permits(k.client, uint8(proto), backend)
 		if ok && (k.at > 0 || !k.sticky) && failed.has(destination{proto, backend}, now) {
-			k.postponed, ok = append(k.postponed, backend), false
+			k.postponed = append(k.postponed, backend)
+			ok = false
 		}
 	}
 	if !ok && len(k.postponed) > 0 {
-		backend, k.postponed, ok = k.postponed[0], k.postponed[1:], true
+		backend = k.postponed[0]
+		k.postponed = k.postponed[1:]
+		ok = true
 	}
 	if ok && k.route.affinity > 0 { // before the dial, so that a client's parallel connections agree
 		k.route.balancer.affinity.put(k.client, backend, k.route.affinity)

@@ -55,7 +55,8 @@ func (b *builder) build() {
 
 // addPort adds the routes of one port in the family of clusterIP.
 func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key portKey, all []candidate) {
-	s, nodeIP := b.service.Service, b.cfg.NodeIPs.For(clusterIP)
+	s := b.service.Service
+	nodeIP := b.cfg.NodeIPs.For(clusterIP)
 	cluster := choose(all, false)
 	r := route{to: destination{protocol: key.protocol}, backends: cluster, inside: cluster, balancer: b.balancer(key), affinity: affinityOf(s)}
 	if key.protocol == udp {
@@ -92,7 +93,8 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 			balanced = r // the node that announces the address is the load balancer, and spreads over all nodes
 		}
 		if ranges := loadbalancer.SourceRanges(s); len(ranges) > 0 {
-			if balanced.sources = narrow(balanced.sources, ranges); len(balanced.sources) == 0 {
+			balanced.sources = narrow(balanced.sources, ranges)
+			if len(balanced.sources) == 0 {
 				// No sources would allow all. No client has the unspecified address.
 				balanced.sources = []netip.Prefix{netip.PrefixFrom(netip.IPv6Unspecified(), 128)}
 			}
@@ -111,8 +113,10 @@ func (b *builder) expose(r route, kind routeKind, addr string, port int32) {
 
 func (b *builder) add(r route, kind routeKind, ip netip.Addr, port int32) {
 	if isPort(port) {
-		r.to.addr, r.kind = netip.AddrPortFrom(ip, uint16(port)), kind
-		r.created, r.stats = b.service.Service.CreationTimestamp.Time, b.service.stats
+		r.to.addr = netip.AddrPortFrom(ip, uint16(port))
+		r.kind = kind
+		r.created = b.service.Service.CreationTimestamp.Time
+		r.stats = b.service.stats
 		b.service.routes = append(b.service.routes, &r)
 	}
 }
@@ -148,7 +152,8 @@ func narrow(sources []netip.Prefix, ranges []string) []netip.Prefix {
 		if err != nil {
 			continue
 		}
-		if r = r.Masked(); len(sources) == 0 {
+		r = r.Masked()
+		if len(sources) == 0 {
 			out = append(out, r)
 		}
 		for _, s := range sources {

@@ -84,7 +84,9 @@ func newHost(t *testing.T, ns *nstest.NS, number int, change func(*proxy.Config)
 		t.Fatal(err)
 	}
 	t.Cleanup(h.net.Close)
-	h.cfg.Interceptor, h.cfg.Holder, h.cfg.ServiceRanges = h.net, h.net, h.net.ServiceRanges
+	h.cfg.Interceptor = h.net
+	h.cfg.Holder = h.net
+	h.cfg.ServiceRanges = h.net.ServiceRanges
 	h.restart(t, change)
 	return h
 }
@@ -109,7 +111,8 @@ func (h *host) restart(t *testing.T, change func(*proxy.Config)) {
 // oneHost is a node with a cable to a machine outside of the cluster.
 func oneHost(t *testing.T, change func(*proxy.Config)) (h *host, outside *nstest.NS) {
 	t.Helper()
-	ns, outside := nstest.New(t), nstest.New(t)
+	ns := nstest.New(t)
+	outside = nstest.New(t)
 	nstest.Join(t, ns, "up0", netip.MustParsePrefix("192.0.2.1/24"), outside, "out0", netip.MustParsePrefix("192.0.2.99/24"))
 	return newHost(t, ns, 1, change), outside
 }
@@ -117,14 +120,17 @@ func oneHost(t *testing.T, change func(*proxy.Config)) (h *host, outside *nstest
 // twoHosts are nodes with a common network, and a machine outside that reaches the first.
 func twoHosts(t *testing.T, change func(*proxy.Config)) (a, b *host, outside *nstest.NS) {
 	t.Helper()
-	nsA, nsB, outside := nstest.New(t), nstest.New(t), nstest.New(t)
+	nsA := nstest.New(t)
+	nsB := nstest.New(t)
+	outside = nstest.New(t)
 	nstest.Join(t, nsA, "up0", netip.MustParsePrefix("192.0.2.1/24"), nsB, "up0", netip.MustParsePrefix("192.0.2.2/24"))
 	nstest.Join(t, nsA, "wan0", netip.MustParsePrefix("198.51.100.1/24"), outside, "out0", netip.MustParsePrefix("198.51.100.99/24"))
 	outside.DefaultVia(t, netip.MustParseAddr("198.51.100.1"))
 	nsA.Address(t, "wan0", netip.MustParsePrefix("2001:db8:1::1/64"))
 	outside.Address(t, "out0", netip.MustParsePrefix("2001:db8:1::99/64"))
 	outside.DefaultVia(t, netip.MustParseAddr("2001:db8:1::1"))
-	a, b = newHost(t, nsA, 1, change), newHost(t, nsB, 2, change)
+	a = newHost(t, nsA, 1, change)
+	b = newHost(t, nsB, 2, change)
 	var peers []network.Peer
 	for _, h := range []*host{a, b} {
 		peers = append(peers, network.Peer{Node: h.name, NodeIPs: h.cfg.NodeIPs, PodCIDRs: h.cfg.PodCIDRs})

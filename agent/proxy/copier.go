@@ -9,10 +9,12 @@ import (
 
 const (
 	// A read that fills the buffer switches a direction to splice. A splice below minSplice switches it back.
-	bufferSize, minSplice = 16 << 10, 4 << 10
-	pipeSize              = 256 << 10
+	bufferSize = 16 << 10
+	minSplice  = 4 << 10
+	pipeSize   = 256 << 10
 	// A loop has at most maxPipes, and copies while slow receivers hold all of them.
-	maxPipes, maxIdlePipes = 64, 4
+	maxPipes     = 64
+	maxIdlePipes = 4
 	// readsPerTurn keeps a bulk connection from delaying the loop's other connections.
 	readsPerTurn = 4
 )
@@ -65,9 +67,11 @@ func (c *copier) copy(from, to *socket, count *atomic.Uint64) (more bool) {
 		case err == unix.EAGAIN:
 			from.readable = false
 		case err != nil, n == 0 && from.broken: // a failed write has taken the error
-			from.readable, from.broken = false, true
+			from.readable = false
+			from.broken = true
 		case n == 0:
-			if from.ended = true; !to.ended && unix.Shutdown(to.fd, unix.SHUT_WR) != nil {
+			from.ended = true
+			if !to.ended && unix.Shutdown(to.fd, unix.SHUT_WR) != nil {
 				to.note(unix.EPOLLERR)
 			}
 		default:
@@ -97,11 +101,13 @@ func (c *copier) flush(from, to *socket) bool {
 	for to.writable && !to.broken {
 		switch p := from.pipe; {
 		case from.pending != nil:
-			if from.pending = from.pending[to.wrote(send(to.fd, from.pending)):]; len(from.pending) == 0 {
+			from.pending = from.pending[to.wrote(send(to.fd, from.pending)):]
+			if len(from.pending) == 0 {
 				from.pending = nil
 			}
 		case p != nil:
-			if p.size -= to.wrote(splice(p.out, to.fd, p.size)); p.size == 0 {
+			p.size -= to.wrote(splice(p.out, to.fd, p.size))
+			if p.size == 0 {
 				c.discard(from)
 			}
 		default:
@@ -113,19 +119,22 @@ func (c *copier) flush(from, to *socket) bool {
 
 // fillPipe reads without copying. It leaves the end of the stream and urgent data to an ordinary read.
 func (c *copier) fillPipe(from *socket) int {
-	if from.pipe = c.takePipe(); from.pipe == nil {
+	from.pipe = c.takePipe()
+	if from.pipe == nil {
 		from.bulk = false
 		return 0
 	}
 	n, err := splice(from.fd, from.pipe.in, pipeSize)
-	if from.pipe.size = n; n == 0 {
+	from.pipe.size = n
+	if n == 0 {
 		c.discard(from)
 	}
 	switch {
 	case err == unix.EAGAIN && !from.readAll:
 		from.readable = false
 	case err != nil && err != unix.EAGAIN:
-		from.readable, from.broken = false, true
+		from.readable = false
+		from.broken = true
 	case n < minSplice:
 		from.bulk = false
 	}

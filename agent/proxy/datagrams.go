@@ -73,7 +73,10 @@ func vector(b []byte) (v unix.Iovec) {
 }
 
 func (e *envelope) header(controlSize int) (h mmsghdr) {
-	h.Name, h.Namelen, h.Iov, h.Control = &e.peer[0], uint32(len(e.peer)), &e.vectors[0], &e.control[0]
+	h.Name = &e.peer[0]
+	h.Namelen = uint32(len(e.peer))
+	h.Iov = &e.vectors[0]
+	h.Control = &e.control[0]
 	h.SetIovlen(len(e.vectors))
 	h.SetControllen(controlSize)
 	return h
@@ -122,11 +125,13 @@ func (s *datagramSocket) close() {
 func (s *datagramSocket) receive(handle func(sessionKey, []byte), flush func()) {
 	batch := func(fd uintptr) (again bool) {
 		n, err := mmsg(unix.SYS_RECVMMSG, fd, s.headers[:])
-		if s.backlog = 0; n == batchSize {
+		s.backlog = 0
+		if n == batchSize {
 			s.backlog = queued(fd)
 		}
 		for i := range n {
-			e, h := &s.inbox[i], &s.headers[i]
+			e := &s.inbox[i]
+			h := &s.headers[i]
 			if int(h.Controllen) > unix.CmsgLen(0) { // the original destination is the only control message
 				to := (*sockaddr)(e.control[unix.CmsgLen(0):])
 				handle(sessionKey{e.peer.addrPort(), to.addrPort()}, s.buffers[i*maxDatagram:][:h.size])
@@ -142,12 +147,21 @@ func (s *datagramSocket) receive(handle func(sessionKey, []byte), flush func()) 
 
 // reply fills in a datagram to a client, from the address that the client sent to.
 func (e *envelope) reply(key sessionKey, payload []byte) mmsghdr {
-	from, to := key.to.Addr().As16(), key.client.Addr().As16()
-	source, client := from[:], to[:]
-	level, kind, size, offset := unix.SOL_IPV6, unix.IPV6_PKTINFO, unix.SizeofInet6Pktinfo, 0
+	from := key.to.Addr().As16()
+	to := key.client.Addr().As16()
+	source := from[:]
+	client := to[:]
+	level := unix.SOL_IPV6
+	kind := unix.IPV6_PKTINFO
+	size := unix.SizeofInet6Pktinfo
+	offset := 0
 	if key.to.Addr().Is4() {
-		source, client = from[12:], to[12:]
-		level, kind, size, offset = unix.SOL_IP, unix.IP_PKTINFO, unix.SizeofInet4Pktinfo, 4
+		source = from[12:]
+		client = to[12:]
+		level = unix.SOL_IP
+		kind = unix.IP_PKTINFO
+		size = unix.SizeofInet4Pktinfo
+		offset = 4
 	}
 	*e = envelope{peer: sockaddrOf(netip.AddrPortFrom(key.client.Addr(), 0)), vectors: [2]unix.Iovec{vector(e.udp[:]), vector(payload)}}
 	copy(controlMessage(e.control[:], level, kind, size)[offset:], source)

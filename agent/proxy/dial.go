@@ -11,8 +11,9 @@ import (
 const (
 	// The kernel of a pod takes its own source ports from 32768 up. The proxy speaks with the pod's address from
 	// below, so that the two never choose the same port for the same peer.
-	firstPort, lastPort = 1024, 32767
-	portTries           = 64
+	firstPort = 1024
+	lastPort  = 32767
+	portTries = 64
 )
 
 // gateway returns the first address of the node's pod subnet in an address' family. It belongs to the node.
@@ -88,7 +89,8 @@ func (d *dialer) dial(client netip.Addr, backend destination) (fd int, err error
 func (d *dialer) dialFrom(source netip.Addr, to destination) (fd int, from netip.AddrPort, err error) {
 	for range portTries {
 		from = netip.AddrPortFrom(source, uint16(firstPort+d.port.Add(1)%(lastPort-firstPort+1)))
-		if fd, err = d.open(from, to); err != unix.EADDRINUSE && err != unix.EADDRNOTAVAIL {
+		fd, err = d.open(from, to)
+		if err != unix.EADDRINUSE && err != unix.EADDRNOTAVAIL {
 			break
 		}
 	}

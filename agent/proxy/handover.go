@@ -84,7 +84,8 @@ func (p *Proxy) HandOver() fdstore.Bundle {
 	h := p.stop()
 	var b fdstore.Bundle
 	for i, fd := range h.descriptors() {
-		b.FDs, *fd = append(b.FDs, *fd), i
+		b.FDs = append(b.FDs, *fd)
+		*fd = i
 	}
 	b.Data, _ = json.Marshal(h) // all types can be encoded
 	return b
@@ -98,7 +99,8 @@ func (p *Proxy) Resume() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
 	adoptAffinities(p.services, p.inheritedAffinities)
-	p.inheritedStats, p.inheritedAffinities = nil, nil
+	p.inheritedStats = nil
+	p.inheritedAffinities = nil
 	p.resume()
 }
 
@@ -116,7 +118,8 @@ func (p *Proxy) stop() *Handover {
 	for _, u := range p.relays {
 		releaseRelay(u, h)
 	}
-	p.loops, p.relays = nil, nil
+	p.loops = nil
+	p.relays = nil
 	return h
 }
 

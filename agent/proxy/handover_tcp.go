@@ -59,8 +59,10 @@ func releaseSocket(l *loop, s *socket) handedSocket {
 	if p := s.pipe; p != nil {
 		rest := make([]byte, p.size)
 		n, _ := unix.Read(p.out, rest) // a pipe gives all its bytes at once
-		if s.pending = append(s.pending, rest[:max(n, 0)]...); n != p.size {
-			s.ended, s.broken = true, true
+		s.pending = append(s.pending, rest[:max(n, 0)]...)
+		if n != p.size {
+			s.ended = true
+			s.broken = true
 		}
 		l.copier.discard(s)
 	}

@@ -27,7 +27,11 @@ func (h *host) succeed(t *testing.T, b fdstore.Bundle, loops int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.restart(t, func(c *proxy.Config) { withDNS(c); c.Inherited, c.Loops = inherited, loops })
+	h.restart(t, func(c *proxy.Config) {
+		withDNS(c)
+		c.Inherited = inherited
+		c.Loops = loops
+	})
 }
 
 func wantRead(t *testing.T, c net.Conn, want string) {
@@ -41,7 +45,10 @@ func wantRead(t *testing.T, c net.Conn, want string) {
 
 // The streams pass a tunnel, and are stalled in both directions or half closed while both proxies change.
 func TestStreamsSurviveHandovers(t *testing.T) {
-	const steps, step = 8, 200_000
+	const (
+		steps = 8
+		step  = 200_000
+	)
 	a, b, outside := twoHosts(t, nil)
 	server := b.pod(t, "server")
 	for _, h := range []*host{a, b} {
@@ -57,7 +64,10 @@ func TestStreamsSurviveHandovers(t *testing.T) {
 	for i := range conns {
 		c := mustDial(t, outside, nodePortAddr)
 		conns[i] = c
-		writers.Go(func() { _, _ = c.Write(data); _ = c.CloseWrite() })
+		writers.Go(func() {
+			_, _ = c.Write(data)
+			_ = c.CloseWrite()
+		})
 	}
 	got := make([]byte, step)
 	for i := range steps {
@@ -90,8 +100,13 @@ func (d stalledDNS) ServeDatagram(ctx context.Context, _ []byte) []byte {
 
 func TestClientsWaitForTheNextProxy(t *testing.T) {
 	dns := stalledDNS{asked: make(chan struct{})}
-	h, _ := oneHost(t, func(c *proxy.Config) { withDNS(c); c.DNS = dns })
-	client, server, silent := h.pod(t, "client"), h.pod(t, "server"), h.pod(t, "silent")
+	h, _ := oneHost(t, func(c *proxy.Config) {
+		withDNS(c)
+		c.DNS = dns
+	})
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
+	silent := h.pod(t, "silent")
 	server.serveEcho(t)
 	server.serveDatagrams(t)
 	silent.Shell(t, "nft 'table ip t { chain in { type filter hook input priority 0; drop; }; }'")
@@ -103,7 +118,9 @@ func TestClientsWaitForTheNextProxy(t *testing.T) {
 		return c
 	}
 	h.update(service(nil), server)
-	open, toSite, slowQuery := mustDial(t, client.NS, webAddr), mustDial(t, client.NS, site[0].String()), send(dialUDP(t, client.NS, dnsAddr), "slow")
+	open := mustDial(t, client.NS, webAddr)
+	toSite := mustDial(t, client.NS, site[0].String())
+	slowQuery := send(dialUDP(t, client.NS, dnsAddr), "slow")
 	wantRead(t, send(open, "a"), "a")
 	<-dns.asked
 	testkit.Await(t, "the Service is not held", func() bool { return !h.holds(t, webAddr) })
@@ -119,14 +136,16 @@ func TestClientsWaitForTheNextProxy(t *testing.T) {
 	h.awaitMetric(t, "connections_total shop web", 3)
 
 	bundle := h.proxy.HandOver()
-	if clients = append(clients, <-held); clients[2] == (*net.TCPConn)(nil) {
+	clients = append(clients, <-held)
+	if clients[2] == (*net.TCPConn)(nil) {
 		t.Fatal("the client whose handshake was held has failed")
 	}
 	server.Shell(t, "nft delete table ip t")
 	for range 10 {
 		clients = append(clients, mustDial(t, client.NS, webAddr))
 	}
-	query, datagram := send(dialUDP(t, client.NS, dnsAddr), "q"), send(dialUDP(t, client.NS, webAddr), "d")
+	query := send(dialUDP(t, client.NS, dnsAddr), "q")
+	datagram := send(dialUDP(t, client.NS, webAddr), "d")
 	h.succeed(t, bundle, 3)
 	h.succeed(t, h.proxy.HandOver(), 1) // a binary that goes back
 	wantRead(t, send(open, "b"), "b")
@@ -147,7 +166,8 @@ func TestClientsWaitForTheNextProxy(t *testing.T) {
 func TestASessionKeepsItsPortAcrossAHandover(t *testing.T) {
 	a, b, outside := twoHosts(t, nil)
 	server := b.pod(t, "server")
-	backend, client := server.ListenPacket(t, ":8080"), dialUDP(t, outside, nodePortAddr)
+	backend := server.ListenPacket(t, ":8080")
+	client := dialUDP(t, outside, nodePortAddr)
 	a.update(service(nil), server)
 	source := func() net.Addr {
 		_, _ = client.Write([]byte("x"))
@@ -192,7 +212,8 @@ func TestAHandoverThatCannotBeReadResetsItsConnections(t *testing.T) {
 
 func TestAffinityOutlivesHandovers(t *testing.T) {
 	h, outside := oneHost(t, nil)
-	one, two := h.pod(t, "one"), h.pod(t, "two")
+	one := h.pod(t, "one")
+	two := h.pod(t, "two")
 	one.serveNames(t)
 	two.serveNames(t)
 	sticky := service(func(s *corev1.Service) { s.Spec.SessionAffinity = corev1.ServiceAffinityClientIP })

@@ -60,7 +60,8 @@ func adoptSession(u *udpRelay, h handedSession, counted *stats) {
 func resumeRelay(u *udpRelay) {
 	for _, s := range u.allSessions() {
 		if s.backendHeader != nil {
-			if s.exit = u.tunnels.exitFor(s.client, s.backend); s.exit == nil {
+			s.exit = u.tunnels.exitFor(s.client, s.backend)
+			if s.exit == nil {
 				u.end(s)
 			}
 		}

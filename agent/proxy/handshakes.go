@@ -37,8 +37,13 @@ type handshakes struct {
 
 // open leaves nothing open after an error.
 func (h *handshakes) open(cfg *Config) error {
-	h.sockets, h.dialing, h.dialed = segmentSockets{}, map[flow]*conn{}, map[flow]*conn{}
-	err := cfg.Enter(func() (err error) { h.log, err = nflog.Open(holdGroup, maxSynAck); return err })
+	h.sockets = segmentSockets{}
+	h.dialing = map[flow]*conn{}
+	h.dialed = map[flow]*conn{}
+	err := cfg.Enter(func() (err error) {
+		h.log, err = nflog.Open(holdGroup, maxSynAck)
+		return err
+	})
 	if err == nil {
 		err = h.sockets.open(cfg)
 	}
@@ -58,7 +63,8 @@ func (h *handshakes) close() {
 	for _, fd := range h.sockets {
 		closeFD(fd)
 	}
-	h.log, h.sockets = nil, nil
+	h.log = nil
+	h.sockets = nil
 }
 
 // take returns the connection that waits for this client, or nil.
@@ -94,7 +100,8 @@ func (l *loop) readHandshakes() {
 }
 
 func (l *loop) beginHandshake(synAck segment) {
-	h, f := &l.handshakes, flow{synAck.to, synAck.from}
+	h := &l.handshakes
+	f := flow{synAck.to, synAck.from}
 	if c := h.dialing[f]; c != nil { // the client may have begun again, with other sequence numbers
 		c.attempt.synAck = &synAck
 		return
@@ -110,7 +117,8 @@ func (l *loop) beginHandshake(synAck segment) {
 		return
 	}
 	c := l.newConn(r, -1, f)
-	c.attempt.picker, c.attempt.synAck = newPicker(&l.cfg, r, client), &synAck
+	c.attempt.picker = newPicker(&l.cfg, r, client)
+	c.attempt.synAck = &synAck
 	h.dialing[f] = c
 	l.dialNext(c)
 }
@@ -123,10 +131,13 @@ func (l *loop) refuseHandshake(c *conn) {
 
 // completeHandshake lets the client connect, and gives the connection up.
 func (l *loop) completeHandshake(c *conn) {
-	h, a, fd := &l.handshakes, c.attempt, c.backend.fd
+	h := &l.handshakes
+	a := c.attempt
+	fd := c.backend.fd
 	delete(h.dialing, a.flow)
 	delete(l.timed, c)
-	l.sockets[fd], c.deadline = nil, l.now+clientTimeout
+	l.sockets[fd] = nil
+	c.deadline = l.now + clientTimeout
 	_ = unix.EpollCtl(l.epoll, unix.EPOLL_CTL_DEL, fd, nil)
 	h.mu.Lock()
 	h.dialed[a.flow] = c

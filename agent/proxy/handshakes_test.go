@@ -74,7 +74,9 @@ func TestClientsAreRefusedUntilABackendListens(t *testing.T) {
 
 func TestHandshakesAreHeldOnlyWhileNoBackendIsKnownToListen(t *testing.T) {
 	h, _ := oneHost(t, nil)
-	client, old, young := h.pod(t, "client"), h.pod(t, "old"), h.pod(t, "young")
+	client := h.pod(t, "client")
+	old := h.pod(t, "old")
+	young := h.pod(t, "young")
 	listener := serveText(t, old.NS, ":8080", "old")
 	h.update(service(nil), old)
 	if !h.holds(t, webAddr) {
@@ -118,7 +120,8 @@ func TestHostPortIsRefusedUntilThePodListens(t *testing.T) {
 
 func TestManyFirstClientsAtOnce(t *testing.T) {
 	h, _ := oneHost(t, nil)
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	h.update(service(nil), server)
 	all := func(f func()) {
 		var clients sync.WaitGroup
@@ -135,7 +138,8 @@ func TestManyFirstClientsAtOnce(t *testing.T) {
 
 func TestBackendOfAVanishedClientIsReset(t *testing.T) {
 	h, _ := oneHost(t, nil)
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	client.Shell(t, `nft 'table ip t { chain in { type filter hook input priority 0; policy drop; }; }'`)
 	ended := make(chan error, 1)
 	handle(t, server.Listen(t, ":8080"), func(c net.Conn) {
@@ -160,7 +164,8 @@ func TestServicesWorkIfHandshakesCannotBeHeld(t *testing.T) {
 			return err
 		}))
 	})
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	h.update(service(nil), server)
 	wantReset(t, client.NS, webAddr)
 	server.serveNames(t)

@@ -70,7 +70,8 @@ func (t *table) updateHolds(addrs []netip.AddrPort) error {
 		}
 		switch wanted := t.find(destination{tcp, addr}).unconfirmed(); {
 		case wanted && !held[addr]:
-			held[addr], add = true, append(add, addr)
+			held[addr] = true
+			add = append(add, addr)
 		case !wanted && held[addr]:
 			delete(held, addr)
 			remove = append(remove, addr)

@@ -49,7 +49,8 @@ func (p *Proxy) UpdateHostPorts(pods []*corev1.Pod, addrs map[string]dualstack.A
 		}
 	}
 	p.report(p.table.replace(p.hostPorts, routes))
-	p.hostPorts, p.hostPortStats = routes, counted
+	p.hostPorts = routes
+	p.hostPortStats = counted
 }
 
 type hostPort struct {
@@ -76,7 +77,8 @@ func (c *Config) hostPorts(pod *corev1.Pod) []hostPort {
 		for _, nodeIP := range c.NodeIPs {
 			ip, err := netip.ParseAddr(cmp.Or(port.HostIP, dualstack.Unspecified(nodeIP).String()))
 			// The service range is local to the node too, and no pod may take the traffic of a Service or of DNS.
-			if ip = ip.Unmap().WithZone(""); err == nil && ip.Is4() == nodeIP.Is4() && !c.isClusterIP(ip) {
+			ip = ip.Unmap().WithZone("")
+			if err == nil && ip.Is4() == nodeIP.Is4() && !c.isClusterIP(ip) {
 				out = append(out, hostPort{destination{proto, netip.AddrPortFrom(ip, uint16(port.HostPort))}, uint16(port.ContainerPort)})
 			}
 		}
@@ -91,7 +93,10 @@ func (p *Proxy) Admit(pod *corev1.Pod) (reason, message string) {
 		return "", ""
 	}
 	var listeners []destination
-	if err := p.cfg.Enter(func() (err error) { listeners, err = nodeListeners(); return err }); err != nil {
+	if err := p.cfg.Enter(func() (err error) {
+		listeners, err = nodeListeners()
+		return err
+	}); err != nil {
 		// The pod can do no harm: the node's sockets get their traffic in any case.
 		p.log.Warn("the node's listeners cannot be read", "error", err)
 	}

@@ -26,7 +26,9 @@ func withHostPort(uid, hostIP string, port int32, protocol corev1.Protocol) *cor
 // This is the case of Kubernetes' conformance test "[sig-network] HostPort".
 func TestHostPortsDifferByAddressAndProtocol(t *testing.T) {
 	h, outside := oneHost(t, nil)
-	one, two, three := h.pod(t, "one"), h.pod(t, "two"), h.pod(t, "three")
+	one := h.pod(t, "one")
+	two := h.pod(t, "two")
+	three := h.pod(t, "three")
 	one.serveNames(t)
 	two.serveNames(t)
 	three.serveDatagrams(t)
@@ -61,7 +63,8 @@ func TestHostPortsDifferByAddressAndProtocol(t *testing.T) {
 func TestHostPortTakesOnlyTheNodesAddresses(t *testing.T) {
 	h, outside := oneHost(t, nil)
 	h.Address(t, "up0", netip.MustParsePrefix("192.0.2.50/32")) // a server's virtual address
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	server.serveNames(t)
 	server.serveDatagrams(t)
 	serveText(t, outside, ":80", "outside")
@@ -87,7 +90,8 @@ func TestHostPortTakesOnlyTheNodesAddresses(t *testing.T) {
 
 func TestHostPortAndNodePortShareADestination(t *testing.T) {
 	h, outside := oneHost(t, nil)
-	backend, other := h.pod(t, "backend"), h.pod(t, "other")
+	backend := h.pod(t, "backend")
+	other := h.pod(t, "other")
 	backend.serveNames(t)
 	other.serveNames(t)
 	addr := fmt.Sprintf("%s:%d", h.ip, nodePort)
@@ -104,7 +108,10 @@ func TestHostPortOfANodesListenerIsRefused(t *testing.T) {
 	h.Listen(t, "192.0.2.1:10250")
 	h.ListenPacket(t, "127.0.0.53:53")
 	var dualStack net.Listener
-	if err := h.Do(func() (err error) { dualStack, err = net.Listen("tcp", ":6443"); return err }); err != nil {
+	if err := h.Do(func() (err error) {
+		dualStack, err = net.Listen("tcp", ":6443")
+		return err
+	}); err != nil {
 		t.Fatal(err)
 	}
 	defer dualStack.Close()
@@ -126,7 +133,8 @@ func TestHostPortOfANodesListenerIsRefused(t *testing.T) {
 
 func TestAnAddedServiceRangeIsGuarded(t *testing.T) {
 	h, _ := oneHost(t, nil)
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	server.serveNames(t)
 	h.update(service(func(s *corev1.Service) { s.Spec.ExternalIPs = []string{"10.44.0.7"} }), server)
 	wantAnswer(t, client.NS, "10.44.0.7:80", server.saw(client.addr))

@@ -35,7 +35,10 @@ func (echoDNS) AnswerNow(dst, m []byte) ([]byte, bool) {
 	return append(dst, bytes.Repeat(m, 41)...), len(m) < 3
 }
 
-func withDNS(c *proxy.Config) { c.DNS, c.DNSAddr = echoDNS{}, netip.MustParseAddrPort(dnsAddr) }
+func withDNS(c *proxy.Config) {
+	c.DNS = echoDNS{}
+	c.DNSAddr = netip.MustParseAddrPort(dnsAddr)
+}
 
 func serveText(t *testing.T, ns *nstest.NS, addr, text string) net.Listener {
 	t.Helper()
@@ -70,7 +73,8 @@ func wantRefused(t *testing.T, from *nstest.NS, addr string) {
 
 func TestWildcardListenersOfTheNode(t *testing.T) {
 	h, outside := oneHost(t, withDNS)
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	server.serveNames(t)
 	h.update(service(nil), server)
 	wantAnswer(t, client.NS, webAddr, fmt.Sprintf("%s saw %s", server.addr, client.addr))
@@ -113,7 +117,8 @@ func TestClientPortIsUsedAgain(t *testing.T) {
 		if errors.Is(err, syscall.EADDRNOTAVAIL) { // the last connections are still closing
 			continue
 		}
-		if answered++; err != nil || got != "dns" {
+		answered++
+		if err != nil || got != "dns" {
 			t.Fatalf("got %q, %v", got, err)
 		}
 	}
@@ -122,7 +127,8 @@ func TestClientPortIsUsedAgain(t *testing.T) {
 // docker run -p 80:80 translates port 80 of every local address, and ufw drops all input by default.
 func TestServicesBesideDockerAndAFirewall(t *testing.T) {
 	h, outside := oneHost(t, nil)
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	server.serveNames(t)
 	serveText(t, outside, ":80", "container")
 	h.Shell(t, `for chain in PREROUTING OUTPUT; do
@@ -151,9 +157,12 @@ func TestServerOnTheSameMachine(t *testing.T) {
 	h, _ := oneHost(t, nil)
 	client := h.pod(t, "client")
 	serveText(t, h.NS, "192.0.2.1:8080", "server")
-	api, endpoints := service(nil), slice(discoveryv1.Endpoint{Addresses: []string{"192.0.2.1"}})
-	api.Namespace, api.Name = "default", "kubernetes"
-	endpoints.Namespace, endpoints.Labels[discoveryv1.LabelServiceName] = api.Namespace, api.Name
+	api := service(nil)
+	endpoints := slice(discoveryv1.Endpoint{Addresses: []string{"192.0.2.1"}})
+	api.Namespace = "default"
+	api.Name = "kubernetes"
+	endpoints.Namespace = api.Namespace
+	endpoints.Labels[discoveryv1.LabelServiceName] = api.Name
 	h.set(api, endpoints)
 	wantAnswer(t, client.NS, webAddr, "server")
 	wantAnswer(t, h.NS, webAddr, "server")
@@ -173,7 +182,8 @@ func (c *countingInterceptor) Intercept(protocol uint8, add, remove []netip.Addr
 func TestManyServicesCostNoSockets(t *testing.T) {
 	var counter countingInterceptor
 	h, _ := oneHost(t, func(c *proxy.Config) { counter.Interceptor, c.Interceptor = c.Interceptor, &counter })
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	server.serveNames(t)
 	const count = 10000
 	var entries []servicefeed.Entry
@@ -183,7 +193,8 @@ func TestManyServicesCostNoSockets(t *testing.T) {
 		s.Spec.Ports, s.Spec.Ports[0].NodePort = s.Spec.Ports[:1], 0
 		entries = append(entries, entry(s, slice(ready(server))))
 	}
-	before, rules := openSockets(t), h.Shell(t, "nft list ruleset")
+	before := openSockets(t)
+	rules := h.Shell(t, "nft list ruleset")
 	counter.changes = 0
 	h.proxy.Update(entries)
 	h.proxy.Update(entries[:10])

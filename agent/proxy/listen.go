@@ -49,7 +49,9 @@ func listen(ctx context.Context, p *Proxy, h *Handover) error {
 	for i, c := range h.Conns {
 		adoptConn(p.loops[i%len(p.loops)], c, p.statsFor(c.Service))
 	}
-	p.loops[0].waiting, h.Clients, h.Conns = h.Clients, nil, nil
+	p.loops[0].waiting = h.Clients
+	h.Clients = nil
+	h.Conns = nil
 	for _, l := range p.loops {
 		p.tasks.Go(func() { l.run(ctx) })
 	}

@@ -63,7 +63,10 @@ func (h *handlers) of(handle func(context.Context, net.Conn)) func(net.Conn) {
 
 // healthCheck answers one request to a Service's healthCheckNodePort, in kube-proxy's format.
 func healthCheck(service types.NamespacedName, localEndpoints int) func(context.Context, net.Conn) {
-	const timeout, maxRequest = 10 * time.Second, 16 << 10
+	const (
+		timeout    = 10 * time.Second
+		maxRequest = 16 << 10
+	)
 	return func(ctx context.Context, conn net.Conn) {
 		defer conn.Close()
 		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })

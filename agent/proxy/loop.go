@@ -43,7 +43,8 @@ func newLoop(d *dataPath) (_ *loop, err error) {
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, err
 	}
-	if l.wakeup, err = unix.Eventfd(0, unix.EFD_CLOEXEC); err == nil {
+	l.wakeup, err = unix.Eventfd(0, unix.EFD_CLOEXEC)
+	if err == nil {
 		err = unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, l.wakeup, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: int32(l.wakeup)})
 	}
 	if err != nil {
@@ -94,7 +95,8 @@ func (l *loop) run(ctx context.Context) {
 			l.handle(e, n)
 		}
 		for _, c := range unfinished {
-			if c.queued = false; c.state == relaying {
+			c.queued = false
+			if c.state == relaying {
 				l.relay(c)
 			}
 		}
@@ -199,7 +201,8 @@ func (l *loop) watch(s *socket) error {
 		return nil
 	}
 	l.generation++
-	l.sockets[s.fd], s.generation = s, l.generation
+	l.sockets[s.fd] = s
+	s.generation = l.generation
 	return unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, s.fd, &unix.EpollEvent{
 		Events: unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLPRI | unix.EPOLLET, Fd: int32(s.fd), Pad: s.generation,
 	})

@@ -97,7 +97,9 @@ type throttledLog struct {
 }
 
 func (l *throttledLog) warn(message string, args ...any) {
-	if next, now := l.next.Load(), uptime(); int64(now) >= next && l.next.CompareAndSwap(next, int64(now+time.Second)) {
+	next := l.next.Load()
+	now := uptime()
+	if int64(now) >= next && l.next.CompareAndSwap(next, int64(now+time.Second)) {
 		l.log.Warn(message, args...)
 	}
 }
@@ -120,7 +122,8 @@ func (p *Proxy) Collect(out chan<- prometheus.Metric) {
 	)
 	out <- prometheus.MustNewConstMetric(limit, prometheus.GaugeValue, float64(p.cfg.MaxConns))
 	for _, s := range p.usedStats() {
-		namespace, name := s.name.Namespace, s.name.Name
+		namespace := s.name.Namespace
+		name := s.name.Name
 		out <- prometheus.MustNewConstMetric(total, prometheus.CounterValue, float64(s.total.Load()), namespace, name)
 		out <- prometheus.MustNewConstMetric(active, prometheus.GaugeValue, float64(s.active.Load()), namespace, name)
 		out <- prometheus.MustNewConstMetric(bytes, prometheus.CounterValue, float64(s.toBackend.Load()), namespace, name, "to_backend")
@@ -128,9 +131,11 @@ func (p *Proxy) Collect(out chan<- prometheus.Metric) {
 		for i, reason := range failureNames {
 			out <- prometheus.MustNewConstMetric(failed, prometheus.CounterValue, float64(s.failures[i].Load()), namespace, name, reason)
 		}
-		count, buckets := uint64(0), map[float64]uint64{}
+		count := uint64(0)
+		buckets := map[float64]uint64{}
 		for i := range s.connects {
-			if count += s.connects[i].Load(); i < len(connectBuckets) {
+			count += s.connects[i].Load()
+			if i < len(connectBuckets) {
 				buckets[connectBuckets[i].Seconds()] = count
 			}
 		}

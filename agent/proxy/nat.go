@@ -18,7 +18,9 @@ type natRoutes struct {
 
 // set removes the destination if r is nil.
 func (n *natRoutes) set(to destination, r *route) {
-	if n.routes[to], n.flushed = r, false; r == nil {
+	n.routes[to] = r
+	n.flushed = false
+	if r == nil {
 		delete(n.routes, to)
 	}
 }

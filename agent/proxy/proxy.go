@@ -22,7 +22,12 @@ import (
 )
 
 // These bounds are apart from MaxConns, so DNS and health checks work on a full proxy.
-const maxQueries, maxDNSConns, maxHealthChecks, maxProbes = 4096, 1024, 256, 64
+const (
+	maxQueries      = 4096
+	maxDNSConns     = 1024
+	maxHealthChecks = 256
+	maxProbes       = 64
+)
 
 // Interceptor makes the kernel steer destinations to the proxy. *network.Network implements and documents it.
 // After an error it completes the change by itself.

@@ -23,7 +23,9 @@ const webAddr = clusterIP + ":80"
 
 func TestClientAddressSurvives(t *testing.T) {
 	a, b, outside := twoHosts(t, nil)
-	client, near, far := a.pod(t, "client"), a.pod(t, "near"), b.pod(t, "far")
+	client := a.pod(t, "client")
+	near := a.pod(t, "near")
+	far := b.pod(t, "far")
 	near.serveNames(t)
 	far.serveNames(t)
 	port := fmt.Sprintf("%s:%d", a.ip, nodePort)
@@ -95,7 +97,9 @@ func TestSwapUnderLoadLosesNothing(t *testing.T) {
 
 func TestRemovedBackendDrains(t *testing.T) {
 	h, _ := oneHost(t, nil)
-	client, old, young := h.pod(t, "client"), h.pod(t, "old"), h.pod(t, "young")
+	client := h.pod(t, "client")
+	old := h.pod(t, "old")
+	young := h.pod(t, "young")
 	old.serveEcho(t)
 	young.serveNames(t)
 	h.update(service(nil), old)
@@ -125,7 +129,10 @@ func TestRemovedBackendDrains(t *testing.T) {
 
 func TestBackendsThatDoNotAnswerArePassedOver(t *testing.T) {
 	h, _ := oneHost(t, nil)
-	client, good, closed, gone := h.pod(t, "client"), h.pod(t, "good"), h.pod(t, "closed"), h.pod(t, "gone")
+	client := h.pod(t, "client")
+	good := h.pod(t, "good")
+	closed := h.pod(t, "closed")
+	gone := h.pod(t, "gone")
 	good.serveNames(t)
 	if err := h.net.Detach(t.Context(), "gone"); err != nil {
 		t.Fatal(err)
@@ -178,7 +185,9 @@ func TestLoadIsSpreadAndAffinityKept(t *testing.T) {
 func TestTrafficStaysNear(t *testing.T) {
 	nodes := allNodes()
 	h, _ := oneHost(t, func(c *proxy.Config) { c.Nodes = func() []*corev1.Node { return nodes } })
-	client, near, far := h.pod(t, "client"), h.pod(t, "near"), h.pod(t, "far")
+	client := h.pod(t, "client")
+	near := h.pod(t, "near")
+	far := h.pod(t, "far")
 	near.serveNames(t)
 	far.serveNames(t)
 	hints := func(zone, node string) *discoveryv1.EndpointHints {
@@ -201,8 +210,10 @@ func TestTrafficStaysNear(t *testing.T) {
 		{"one without a hint", "east", hints("east", ""), nil, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			a, b := ready(near), ready(far)
-			a.Hints, b.Hints = c.near, c.far
+			a := ready(near)
+			b := ready(far)
+			a.Hints = c.near
+			b.Hints = c.far
 			h.set(service(nil), slice(a, b))
 			nodes[0].Labels = map[string]string{corev1.LabelTopologyZone: c.zone}
 			h.proxy.UpdateTopology()
@@ -223,7 +234,8 @@ func TestTrafficStaysNear(t *testing.T) {
 
 func TestResetIsPassedOn(t *testing.T) {
 	h, _ := oneHost(t, nil)
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	got := make(chan error, 1)
 	handle(t, server.Listen(t, ":8080"), func(c net.Conn) {
 		if _, err := io.WriteString(c, "hello"); err != nil {
@@ -249,7 +261,8 @@ func TestResetIsPassedOn(t *testing.T) {
 
 func TestConnectionsAreBoundedAndAllGivenBack(t *testing.T) {
 	h, _ := oneHost(t, func(c *proxy.Config) { c.MaxConns = 3 })
-	client, server := h.pod(t, "client"), h.pod(t, "server")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
 	server.serveEcho(t)
 	h.update(service(nil), server)
 	for range 3 {
@@ -310,7 +323,9 @@ func TestNodePortAtLocalhost(t *testing.T) {
 
 func TestWhichEndpointsGetTraffic(t *testing.T) {
 	h, outside := oneHost(t, nil)
-	client, one, two := h.pod(t, "client"), h.pod(t, "one"), h.pod(t, "two")
+	client := h.pod(t, "client")
+	one := h.pod(t, "one")
+	two := h.pod(t, "two")
 	for _, p := range []*pod{one, two} {
 		p.serveNames(t)
 	}

@@ -11,10 +11,13 @@ import (
 )
 
 const (
-	ipv4HeaderSize, ipv6HeaderSize, tcpHeaderSize = 20, 40, 20
+	ipv4HeaderSize = 20
+	ipv6HeaderSize = 40
+	tcpHeaderSize  = 20
 	// maxSynAck is the size of the longest IP and TCP headers.
-	maxSynAck        = 60 + 60
-	rstFlag, ackFlag = 0x04, 0x10
+	maxSynAck = 60 + 60
+	rstFlag   = 0x04
+	ackFlag   = 0x10
 )
 
 // segment is a TCP packet without a payload.
@@ -29,14 +32,17 @@ func parseSegment(packet []byte) (s segment, ok bool) {
 	var addresses []byte
 	switch {
 	case len(packet) >= ipv4HeaderSize && packet[0]>>4 == 4 && packet[9] == byte(tcp):
-		size, addresses = max(int(packet[0]&0x0f)*4, ipv4HeaderSize), packet[12:20]
+		size = max(int(packet[0]&0x0f)*4, ipv4HeaderSize)
+		addresses = packet[12:20]
 	case len(packet) >= ipv6HeaderSize && packet[0]>>4 == 6 && packet[6] == byte(tcp):
-		size, addresses = ipv6HeaderSize, packet[8:40]
+		size = ipv6HeaderSize
+		addresses = packet[8:40]
 	}
 	if size == 0 || len(packet) < size+tcpHeaderSize || len(packet) != size+int(packet[size+12]>>4)*4 {
 		return s, false
 	}
-	s.ip, s.tcp = packet[:size], packet[size:]
+	s.ip = packet[:size]
+	s.tcp = packet[size:]
 	from, _ := netip.AddrFromSlice(addresses[:len(addresses)/2])
 	to, _ := netip.AddrFromSlice(addresses[len(addresses)/2:])
 	s.from, s.to = netip.AddrPortFrom(from, binary.BigEndian.Uint16(s.tcp)), netip.AddrPortFrom(to, binary.BigEndian.Uint16(s.tcp[2:]))
@@ -45,12 +51,14 @@ func parseSegment(packet []byte) (s segment, ok bool) {
 
 // resets returns the packets that end the handshake of a SYN-ACK at its two ends.
 func (s segment) resets() (toClient, toListener segment) {
-	sequence, acknowledged := binary.BigEndian.Uint32(s.tcp[4:])+1, binary.BigEndian.Uint32(s.tcp[8:])
+	sequence := binary.BigEndian.Uint32(s.tcp[4:]) + 1
+	acknowledged := binary.BigEndian.Uint32(s.tcp[8:])
 	header := func(sequence, acknowledged uint32) []byte {
 		h := make([]byte, tcpHeaderSize)
 		binary.BigEndian.PutUint32(h[4:], sequence)
 		binary.BigEndian.PutUint32(h[8:], acknowledged)
-		h[12], h[13] = tcpHeaderSize/4<<4, rstFlag|ackFlag
+		h[12] = tcpHeaderSize / 4 << 4
+		h[13] = rstFlag | ackFlag
 		return h
 	}
 	return segment{s.from, s.to, s.ip, header(sequence, acknowledged)}, segment{s.to, s.from, s.ip, header(acknowledged, sequence)}
@@ -59,7 +67,8 @@ func (s segment) resets() (toClient, toListener segment) {
 // packet writes addresses, ports, lengths and the checksum. The kernel completes the header of IPv4.
 func (s segment) packet() []byte {
 	packet := slices.Concat(s.ip, s.tcp)
-	header, addresses := packet[len(s.ip):], slices.Concat(s.from.Addr().AsSlice(), s.to.Addr().AsSlice())
+	header := packet[len(s.ip):]
+	addresses := slices.Concat(s.from.Addr().AsSlice(), s.to.Addr().AsSlice())
 	if s.from.Addr().Is4() {
 		copy(packet[12:], addresses)
 	} else {

@@ -68,7 +68,8 @@ func endpointAddrs(e servicefeed.Entry) map[netip.Addr]bool {
 func (p *Proxy) UpdateTopology() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
-	old, nodes := p.topology, p.cfg.Nodes()
+	old := p.topology
+	nodes := p.cfg.Nodes()
 	p.topology.nodes, p.topology.ranges = map[netip.Addr]bool{}, slices.Concat(p.cfg.PodRanges(), p.cfg.ServiceRanges())
 	for _, ip := range p.cfg.NodeIPs {
 		p.topology.nodes[ip] = true
@@ -115,7 +116,8 @@ func (p *Proxy) rebuild(entries []servicefeed.Entry) {
 		} else {
 			delete(p.services, e.Name)
 		}
-		old, now = append(old, before.routes...), append(now, after.routes...)
+		old = append(old, before.routes...)
+		now = append(now, after.routes...)
 		for _, ip := range before.reserved {
 			reserved[ip]--
 		}
@@ -131,7 +133,8 @@ func (p *Proxy) rebuild(entries []servicefeed.Entry) {
 func (p *Proxy) reserve(differences map[netip.Addr]int) error {
 	var add, remove []netip.Addr
 	for ip, difference := range differences {
-		switch p.reserved[ip] += difference; p.reserved[ip] {
+		p.reserved[ip] += difference
+		switch p.reserved[ip] {
 		case 0:
 			delete(p.reserved, ip)
 			remove = append(remove, ip)

@@ -19,7 +19,10 @@ import (
 	"github.com/holt-project/holt/internal/testkit/nstest"
 )
 
-const balancerIP, balancerAddr = "203.0.113.7", "203.0.113.7:80"
+const (
+	balancerIP   = "203.0.113.7"
+	balancerAddr = "203.0.113.7:80"
+)
 
 // loadBalancer is a Service of another provider.
 func loadBalancer(ingress ...corev1.LoadBalancerIngress) *corev1.Service {
@@ -31,7 +34,8 @@ func loadBalancer(ingress ...corev1.LoadBalancerIngress) *corev1.Service {
 func TestLoadBalancerAddress(t *testing.T) {
 	a, _, outside := twoHosts(t, nil)
 	a.DefaultVia(t, netip.MustParseAddr(outsideIP))
-	client, server := a.pod(t, "client"), a.pod(t, "server")
+	client := a.pod(t, "client")
+	server := a.pod(t, "server")
 	server.serveNames(t)
 	s := loadBalancer(corev1.LoadBalancerIngress{IP: balancerIP})
 	a.update(s, server)
@@ -69,7 +73,11 @@ func TestWhichAddressesAServiceGets(t *testing.T) {
 		corev1.LoadBalancerIngress{Hostname: "lb.example"})
 	s.Spec.ExternalIPs = []string{"203.0.113.3", "203.0.113.4", "127.0.0.1", "0.0.0.0", "10.42.2.5", "10.43.0.1", "::ffff:192.0.2.2", "2001:db8:9::1"}
 	a.update(s, server)
-	api := service(func(s *corev1.Service) { s.Namespace, s.Name, s.Spec.Ports = "default", "kubernetes", nil })
+	api := service(func(s *corev1.Service) {
+		s.Namespace = "default"
+		s.Name = "kubernetes"
+		s.Spec.Ports = nil
+	})
 	a.set(api, slice(discoveryv1.Endpoint{Addresses: []string{"203.0.113.4"}})) // a server joins
 	var got []string
 	for addr, ok := range served {
@@ -77,14 +85,17 @@ func TestWhichAddressesAServiceGets(t *testing.T) {
 			got = append(got, addr)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, []string{webAddr, "127.0.0.1:30080", nodePortAddr, "192.0.2.1:80", "203.0.113.3:80"}) {
+	slices.Sort(got)
+	if !slices.Equal(got, []string{webAddr, "127.0.0.1:30080", nodePortAddr, "192.0.2.1:80", "203.0.113.3:80"}) {
 		t.Errorf("the Service has %q", got)
 	}
 }
 
 func TestClaimsToOneAddress(t *testing.T) {
 	a, _, outside := twoHosts(t, nil)
-	first, second, thief := a.pod(t, "first"), a.pod(t, "second"), a.pod(t, "thief")
+	first := a.pod(t, "first")
+	second := a.pod(t, "second")
+	thief := a.pod(t, "thief")
 	var services []*corev1.Service
 	for i, p := range []*pod{second, first} {
 		p.serveNames(t)
@@ -122,11 +133,14 @@ func TestServiceThatIsItsOwnBackend(t *testing.T) {
 
 func TestExternalTrafficPolicyLocal(t *testing.T) {
 	a, b, outside := twoHosts(t, nil)
-	client, near, far := a.pod(t, "client"), a.pod(t, "near"), b.pod(t, "far")
+	client := a.pod(t, "client")
+	near := a.pod(t, "near")
+	far := b.pod(t, "far")
 	near.serveNames(t)
 	far.serveNames(t)
 	s := loadBalancer(corev1.LoadBalancerIngress{IP: balancerIP})
-	s.Spec.ExternalTrafficPolicy, s.Spec.HealthCheckNodePort = corev1.ServiceExternalTrafficPolicyLocal, 31000
+	s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	s.Spec.HealthCheckNodePort = 31000
 	wantHealth := func(status, endpoints int) {
 		t.Helper()
 		c := mustDial(t, outside, "192.0.2.1:31000")
@@ -191,7 +205,10 @@ func TestOnlyPermittedBackendsAreChosen(t *testing.T) {
 }
 
 func TestIPv6(t *testing.T) {
-	a, b, outside := twoHosts(t, func(c *proxy.Config) { c.DNS, c.DNSAddr = echoDNS{}, netip.MustParseAddrPort("[fd43::53]:53") })
+	a, b, outside := twoHosts(t, func(c *proxy.Config) {
+		c.DNS = echoDNS{}
+		c.DNSAddr = netip.MustParseAddrPort("[fd43::53]:53")
+	})
 	inIPv6 := func(h *host, uid string) *pod {
 		p := h.pod(t, uid)
 		p.addr = h.net.Addresses()[uid][1]
@@ -199,7 +216,9 @@ func TestIPv6(t *testing.T) {
 		p.serveDatagrams(t)
 		return p
 	}
-	client, near, far := inIPv6(a, "client"), inIPv6(a, "near"), inIPv6(b, "far")
+	client := inIPv6(a, "client")
+	near := inIPv6(a, "near")
+	far := inIPv6(b, "far")
 	want := func(from *nstest.NS, addr string, backend *pod, source any) {
 		t.Helper()
 		wantAnswer(t, from, addr, backend.saw(source))

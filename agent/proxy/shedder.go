@@ -26,18 +26,22 @@ func (s *shedder) drops(flow netip.AddrPort, size, backlog int) bool {
 		s.work = map[netip.AddrPort]int{}
 	}
 	units := 1 + size>>10
-	if s.total += units; s.total > halfLife {
+	s.total += units
+	if s.total > halfLife {
 		s.halve()
 	}
 	own := s.work[flow] + units
-	s.work[flow], s.most = own, max(s.most, own)
+	s.work[flow] = own
+	s.most = max(s.most, own)
 	return backlog > shedAbove && own > max(s.most/2, batchSize)
 }
 
 func (s *shedder) halve() {
-	s.total, s.most = 0, s.most/2
+	s.total = 0
+	s.most = s.most / 2
 	for flow, units := range s.work {
-		if s.work[flow] = units / 2; units < 2 {
+		s.work[flow] = units / 2
+		if units < 2 {
 			delete(s.work, flow)
 		}
 	}

@@ -58,7 +58,8 @@ func openBound(cfg *Config, addr netip.AddrPort, kind int, proto protocol, optio
 	if fd, err = openSocket(cfg, addr.Addr(), kind, proto, append(options, transparent(addr.Addr()))...); err != nil {
 		return -1, addr, err
 	}
-	if err = bind(fd, addr); err == nil {
+	err = bind(fd, addr)
+	if err == nil {
 		bound, err = localAddr(fd)
 	}
 	if err != nil {

@@ -23,7 +23,8 @@ func familyOf(addr netip.Addr) int {
 func sockaddrOf(addr netip.AddrPort) (s sockaddr) {
 	binary.NativeEndian.PutUint16(s[:], uint16(familyOf(addr.Addr())))
 	binary.BigEndian.PutUint16(s[2:], addr.Port())
-	if ip := addr.Addr().As16(); addr.Addr().Is4() {
+	ip := addr.Addr().As16()
+	if addr.Addr().Is4() {
 		copy(s[4:], ip[12:])
 	} else {
 		copy(s[8:], ip[:])
@@ -105,7 +106,8 @@ func mmsg(call, fd uintptr, messages []mmsghdr) (int, error) {
 // controlMessage writes a control message's header to an aligned buffer, and returns the place for its data.
 func controlMessage(buf []byte, level, kind, size int) []byte {
 	h := (*unix.Cmsghdr)(unsafe.Pointer(&buf[0]))
-	h.Level, h.Type = int32(level), int32(kind)
+	h.Level = int32(level)
+	h.Type = int32(kind)
 	h.SetLen(unix.CmsgLen(size))
 	return buf[unix.CmsgLen(0):]
 }

@@ -96,7 +96,8 @@ func (t *table) replace(old, now []*route) error {
 			changedTCP = append(changedTCP, to.addr)
 		}
 		t.mu.Lock()
-		if t.routes[to] = routes; len(routes) == 0 {
+		t.routes[to] = routes
+		if len(routes) == 0 {
 			delete(t.routes, to)
 		}
 		t.mu.Unlock()

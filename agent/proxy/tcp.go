@@ -13,7 +13,8 @@ import (
 
 const (
 	// The first round of dials is short, because another backend may be well. The second bridges two lost packets.
-	firstDial, secondDial = time.Second, 4 * time.Second
+	firstDial  = time.Second
+	secondDial = 4 * time.Second
 	// dialTotal bounds how long a client waits for any backend.
 	dialTotal = 15 * time.Second
 	// tunnelTimeout bounds the wait for a tunnel's header, and for the exit's answer. The exit dials one round.
@@ -143,7 +144,8 @@ func (l *loop) dialNext(c *conn) {
 		if a.secondRound || r == nil || r.stats != c.stats || r.kind == tunnelRoute || r == a.picker.route && !a.timedOut {
 			break
 		}
-		a.picker, a.secondRound = newPicker(&l.cfg, r, a.picker.client), true
+		a.picker = newPicker(&l.cfg, r, a.picker.client)
+		a.secondRound = true
 	}
 	l.noteRefusal(&a.picker, a.backend.addr.IsValid())
 	if a.backend.addr.IsValid() {
@@ -163,7 +165,8 @@ func (l *loop) dialNext(c *conn) {
 func (l *loop) dial(c *conn, e *exit) bool {
 	a := c.attempt
 	var err error
-	if a.exit = e; e != nil {
+	a.exit = e
+	if e != nil {
 		c.backend.fd, a.header, err = l.tunnels.dial(e, a.picker.client, a.backend.addr)
 	} else {
 		c.backend.fd, err = l.dialer.dial(a.picker.client, a.backend)
@@ -172,7 +175,9 @@ func (l *loop) dial(c *conn, e *exit) bool {
 		l.closeSocket(&c.backend, true)
 		return false
 	}
-	if c.state, c.deadline = connecting, l.now+firstDial; a.secondRound {
+	c.state = connecting
+	c.deadline = l.now + firstDial
+	if a.secondRound {
 		c.deadline = l.now + secondDial
 	}
 	return true
@@ -180,7 +185,8 @@ func (l *loop) dial(c *conn, e *exit) bool {
 
 // continueDial takes an event of the backend's socket before the connection is relayed.
 func (l *loop) continueDial(c *conn) {
-	a, s := c.attempt, &c.backend
+	a := c.attempt
+	s := &c.backend
 	switch {
 	case c.state == awaitingExit:
 		var answer [1]byte
@@ -199,7 +205,8 @@ func (l *loop) continueDial(c *conn) {
 	case a.exit == nil:
 		l.establish(c)
 	default:
-		c.state, c.deadline = awaitingExit, l.now+tunnelTimeout
+		c.state = awaitingExit
+		c.deadline = l.now + tunnelTimeout
 		if n, _ := send(s.fd, a.header); n < headerSize {
 			l.redial(c)
 		}
@@ -215,7 +222,8 @@ func hasInput(fd int) bool {
 func (l *loop) redial(c *conn) {
 	l.closeSocket(&c.backend, true)
 	if e := c.attempt.exit; e != nil {
-		if l.tunnels.setUp(e, false); l.dial(c, nil) {
+		l.tunnels.setUp(e, false)
+		if l.dial(c, nil) {
 			return
 		}
 	}
@@ -232,7 +240,8 @@ func (l *loop) establish(c *conn) {
 		backend := a.backend.addr
 		l.table.holds.noteListening(r, &backend)
 	}
-	if c.stats.connected(l.now - a.began); a.synAck != nil {
+	c.stats.connected(l.now - a.began)
+	if a.synAck != nil {
 		l.completeHandshake(c)
 	} else {
 		l.beginRelay(c)
@@ -240,8 +249,11 @@ func (l *loop) establish(c *conn) {
 }
 
 func (l *loop) beginRelay(c *conn) {
-	c.state, c.attempt, c.deadline = relaying, nil, l.now+keepAliveAfter
-	if l.relay(c); c.state == closed {
+	c.state = relaying
+	c.attempt = nil
+	c.deadline = l.now + keepAliveAfter
+	l.relay(c)
+	if c.state == closed {
 		return
 	}
 	_ = rawip.SetDescriptorOptions(c.backend.fd, releaseAck) // the backend may be the first to speak
@@ -265,7 +277,8 @@ func (l *loop) expire(c *conn) {
 
 // relay gives both directions a turn.
 func (l *loop) relay(c *conn) {
-	client, backend := &c.client, &c.backend
+	client := &c.client
+	backend := &c.backend
 	up := l.copier.copy(client, backend, &c.stats.toBackend)
 	down := l.copier.copy(backend, client, &c.stats.toClient)
 	switch {

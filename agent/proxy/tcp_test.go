@@ -29,7 +29,10 @@ func wantEcho(t *testing.T, c net.Conn, text string) {
 
 // Small socket buffers and more connections than pipes make writes partial, both with splice and without.
 func TestStreamsSurviveBackPressureAndHalfClose(t *testing.T) {
-	const conns, size = 80, 300_001
+	const (
+		conns = 80
+		size  = 300_001
+	)
 	a, b, outside := twoHosts(t, func(c *proxy.Config) { c.Loops = 1 })
 	server := b.pod(t, "server")
 	for _, ns := range []*nstest.NS{a.NS, b.NS} {
@@ -46,7 +49,8 @@ func TestStreamsSurviveBackPressureAndHalfClose(t *testing.T) {
 	data := make([]byte, conns+size)
 	_, _ = rand.Read(data)
 	for i := range conns {
-		c, sent := mustDial(t, outside, nodePortAddr), data[i:][:size]
+		c := mustDial(t, outside, nodePortAddr)
+		sent := data[i:][:size]
 		clients.Go(func() {
 			_ = c.SetWriteBuffer(size)
 			_, firstErr := c.Write(sent[:size/2])
@@ -106,7 +110,8 @@ func TestUrgentDataStallsNothing(t *testing.T) {
 
 func TestSilentBackendIsPassedOver(t *testing.T) {
 	h, outside := oneHost(t, nil)
-	good, silent := h.pod(t, "good"), h.pod(t, "silent")
+	good := h.pod(t, "good")
+	silent := h.pod(t, "silent")
 	good.serveEcho(t)
 	silent.Shell(t, `nft 'table ip t { chain in { type filter hook input priority 0; policy drop; }; }'`)
 	h.update(service(nil), good, silent)
@@ -117,12 +122,22 @@ func TestSilentBackendIsPassedOver(t *testing.T) {
 
 // The flooded Service's backend accepts and never reads.
 func TestFloodLeavesRoomForOtherServices(t *testing.T) {
-	h, _ := oneHost(t, func(c *proxy.Config) { withDNS(c); c.MaxConns, c.Loops = 20, 1 })
-	client, mute, other := h.pod(t, "client"), h.pod(t, "mute"), h.pod(t, "other")
+	h, _ := oneHost(t, func(c *proxy.Config) {
+		withDNS(c)
+		c.MaxConns = 20
+		c.Loops = 1
+	})
+	client := h.pod(t, "client")
+	mute := h.pod(t, "mute")
+	other := h.pod(t, "other")
 	mute.Listen(t, ":8080")
 	other.serveEcho(t)
 	h.update(service(nil), mute)
-	h.update(service(func(s *corev1.Service) { s.Name, s.Spec.ClusterIP, s.Spec.ClusterIPs = "other", "10.43.0.11", nil }), other)
+	h.update(service(func(s *corev1.Service) {
+		s.Name = "other"
+		s.Spec.ClusterIP = "10.43.0.11"
+		s.Spec.ClusterIPs = nil
+	}), other)
 	var flood []*net.TCPConn
 	for range 16 {
 		flood = append(flood, mustDial(t, client.NS, webAddr))

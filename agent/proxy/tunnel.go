@@ -31,11 +31,14 @@ const (
 	headerSize = signedSize + 16
 
 	// The exit answers a TCP header, and a probe, with one of these bytes.
-	backendRefused, backendAccepted = 0, 1
+	backendRefused  = 0
+	backendAccepted = 1
 
 	// A tunnel is probed only while clients want it.
-	probeTimeout, probeTries     = time.Second, 3
-	probeWhileUp, probeWhileDown = 10 * time.Second, time.Second
+	probeTimeout   = time.Second
+	probeTries     = 3
+	probeWhileUp   = 10 * time.Second
+	probeWhileDown = time.Second
 )
 
 func sign(key, message []byte) []byte {
@@ -85,14 +88,16 @@ type exit struct {
 
 // setNodes must not be called concurrently.
 func (t *tunnels) setNodes(nodes []*corev1.Node) {
-	old, exits := value(t.exits.Load()), map[destination]*exit{}
+	old := value(t.exits.Load())
+	exits := map[destination]*exit{}
 	for _, n := range nodes {
 		if n.Name == t.cfg.Node || n.Annotations[TunnelAnnotation] == "" || len(t.cfg.Secrets) == 0 {
 			continue
 		}
 		for _, subnet := range dualstack.PodSubnets(n) {
 			for _, to := range []destination{tunnelEnd(tcp, subnet), tunnelEnd(udp, subnet)} {
-				if exits[to] = old[to]; exits[to] == nil {
+				exits[to] = old[to]
+				if exits[to] == nil {
 					exits[to] = &exit{to: to}
 				}
 			}
@@ -115,7 +120,8 @@ func (t *tunnels) exitFor(client netip.Addr, backend destination) *exit {
 
 // isUp returns the last known state, and starts a probe if one is due.
 func (t *tunnels) isUp(e *exit) bool {
-	down, interval := e.down.Load(), probeWhileUp
+	down := e.down.Load()
+	interval := probeWhileUp
 	if down {
 		interval = probeWhileDown
 	}
@@ -131,7 +137,8 @@ func (t *tunnels) isUp(e *exit) bool {
 func (t *tunnels) probe(ctx context.Context, e *exit) {
 	up := false
 	for try := 0; !up && try < probeTries; try++ {
-		if up = t.answers(ctx, e); ctx.Err() != nil {
+		up = t.answers(ctx, e)
+		if ctx.Err() != nil {
 			return
 		}
 	}
@@ -150,7 +157,8 @@ func (t *tunnels) answers(ctx context.Context, e *exit) bool {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	_ = conn.SetDeadline(time.Now().Add(probeTimeout))
-	if _, err = conn.Write(header); err == nil {
+	_, err = conn.Write(header)
+	if err == nil {
 		_, err = conn.Read(header)
 	}
 	return err == nil
@@ -169,7 +177,8 @@ func (t *tunnels) setUp(e *exit, up bool) {
 // dial connects to an exit, and returns the header to send.
 func (t *tunnels) dial(e *exit, client netip.Addr, backend netip.AddrPort) (int, []byte, error) {
 	fd, from, err := t.dialer.dialFrom(t.cfg.gateway(e.to.addr.Addr()), e.to)
-	clientIP, backendIP := client.As16(), backend.Addr().As16()
+	clientIP := client.As16()
+	backendIP := backend.Addr().As16()
 	header := append(append(make([]byte, 0, headerSize), clientIP[:]...), backendIP[:]...)
 	header = binary.BigEndian.AppendUint16(header, backend.Port())
 	return fd, append(header, mac((*t.keys.Load())[0], e.to.protocol, from, header)...), err
@@ -194,7 +203,8 @@ func (t *tunnels) verify(proto protocol, entry netip.AddrPort, header []byte) (n
 	if len(header) < headerSize || !t.isEntry(entry.Addr()) || !slices.ContainsFunc(*t.keys.Load(), signed) {
 		return netip.Addr{}, nil
 	}
-	client, ip := netip.AddrFrom16([16]byte(header)).Unmap(), netip.AddrFrom16([16]byte(header[16:])).Unmap()
+	client := netip.AddrFrom16([16]byte(header)).Unmap()
+	ip := netip.AddrFrom16([16]byte(header[16:])).Unmap()
 	r := &route{to: destination{protocol: proto}, kind: tunnelRoute, stats: &t.stats}
 	if t.cfg.PodCIDRs.Contains(ip) && ip != t.cfg.gateway(ip) && ip.Is4() == client.Is4() {
 		r.backends = []netip.AddrPort{netip.AddrPortFrom(ip, binary.BigEndian.Uint16(header[32:]))}

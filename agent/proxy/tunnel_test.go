@@ -32,7 +32,8 @@ func TestTunnelFallsBack(t *testing.T) {
 			awaitDatagramFrom := func(source string) {
 				t.Helper()
 				testkit.Await(t, "the pod sees datagrams from "+source, func() bool {
-					c, buf := dialUDP(t, outside, nodePortAddr), make([]byte, 100)
+					c := dialUDP(t, outside, nodePortAddr)
+					buf := make([]byte, 100)
 					defer c.Close()
 					_, _ = c.Write(buf)
 					_ = c.SetReadDeadline(time.Now().Add(300 * time.Millisecond))
@@ -60,7 +61,8 @@ func TestTunnelFollowsARotation(t *testing.T) {
 	far := b.pod(t, "far")
 	far.serveNames(t)
 	a.update(service(nil), far)
-	old, next := a.cfg.Secrets[0], []byte("next")
+	old := a.cfg.Secrets[0]
+	next := []byte("next")
 	for _, secrets := range [][][]byte{{old, next}, {next, old}, {next}} {
 		for _, h := range []*host{a, b} {
 			h.proxy.SetSecrets(secrets)
@@ -75,7 +77,8 @@ func TestTunnelIsOnlyBetweenNewAgents(t *testing.T) {
 	nodes := allNodes()
 	nodes[1].Annotations = nil
 	a, b, outside := twoHosts(t, func(c *proxy.Config) { c.Nodes = func() []*corev1.Node { return nodes } })
-	near, far := a.pod(t, "near"), b.pod(t, "far")
+	near := a.pod(t, "near")
+	far := b.pod(t, "far")
 	far.serveNames(t)
 	a.update(service(nil), far)
 	wantAnswer(t, outside, nodePortAddr, far.saw(a.ip))

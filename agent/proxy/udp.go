@@ -100,7 +100,8 @@ func (u *udpRelay) handle(key sessionKey, payload []byte) {
 		}
 		u.end(s)
 	}
-	if s = u.begin(key, payload); s != nil {
+	s = u.begin(key, payload)
+	if s != nil {
 		u.forward(s, payload)
 	}
 }
@@ -146,7 +147,8 @@ func (u *udpRelay) begin(key sessionKey, payload []byte) *session {
 	}
 	s := &session{key: key, client: client, stats: r.stats}
 	if r.kind == tunnelRoute {
-		if s.client, r = u.tunnels.verify(udp, key.client, payload); r == nil {
+		s.client, r = u.tunnels.verify(udp, key.client, payload)
+		if r == nil {
 			s.stats.failures[denied].Add(1)
 			return nil
 		}
@@ -173,7 +175,8 @@ func (u *udpRelay) begin(key sessionKey, payload []byte) *session {
 func (u *udpRelay) startAnswering(s *session) {
 	s.used.Store(int64(uptime()))
 	u.readers.Go(func() {
-		if u.answer(s); !u.stopped.Load() {
+		u.answer(s)
+		if !u.stopped.Load() {
 			u.end(s)
 		}
 		u.limiter.release(s.stats)
@@ -190,7 +193,9 @@ func (u *udpRelay) dial(s *session, r *route) bool {
 		s.backend = destination{udp, addr}
 		if e := u.tunnels.exitFor(s.client, s.backend); e != nil {
 			if fd, header, err := u.tunnels.dial(e, s.client, addr); err == nil {
-				s.conn, s.exit, s.backendHeader = newPollable(fd), e, header
+				s.conn = newPollable(fd)
+				s.exit = e
+				s.backendHeader = header
 				return true
 			}
 		}

@@ -27,15 +27,20 @@ func dialUDP(t *testing.T, from *nstest.NS, addr string) net.Conn {
 
 func wantDatagram(t *testing.T, c net.Conn, size int, backend *pod, source any) {
 	t.Helper()
-	if got, want := say(t, c, size), backend.saw(fmt.Sprint(size, " from ", source)); got != want {
+	got := say(t, c, size)
+	want := backend.saw(fmt.Sprint(size, " from ", source))
+	if got != want {
 		t.Errorf("asking %s: got %q, want %q", c.RemoteAddr(), got, want)
 	}
 }
 
 func TestDatagrams(t *testing.T) {
 	a, b, outside := twoHosts(t, nil)
-	client, near, far := a.pod(t, "client"), a.pod(t, "near"), b.pod(t, "far")
-	fromPod, fromOutside := dialUDP(t, client.NS, webAddr), dialUDP(t, outside, nodePortAddr)
+	client := a.pod(t, "client")
+	near := a.pod(t, "near")
+	far := b.pod(t, "far")
+	fromPod := dialUDP(t, client.NS, webAddr)
+	fromOutside := dialUDP(t, outside, nodePortAddr)
 	for _, backend := range []*pod{far, near} {
 		backend.serveDatagrams(t)
 		a.update(service(nil), backend)
@@ -49,7 +54,9 @@ func TestDatagrams(t *testing.T) {
 
 func TestSessionStaysWhileItsBackendServes(t *testing.T) {
 	h, _ := oneHost(t, nil)
-	client, own, other := h.pod(t, "client"), h.pod(t, "one"), h.pod(t, "two")
+	client := h.pod(t, "client")
+	own := h.pod(t, "one")
+	other := h.pod(t, "two")
 	own.serveDatagrams(t)
 	other.serveDatagrams(t)
 	h.update(service(nil), own, other)
@@ -82,12 +89,20 @@ func TestAFloodOfDatagramsHarmsNoOtherService(t *testing.T) {
 			return true
 		}
 	})
-	client, server, sink := h.pod(t, "client"), h.pod(t, "server"), h.pod(t, "sink")
+	client := h.pod(t, "client")
+	server := h.pod(t, "server")
+	sink := h.pod(t, "sink")
 	server.serveDatagrams(t)
 	sink.ListenPacket(t, ":8080")
 	h.update(service(func(s *corev1.Service) { s.Spec.Ports[1].NodePort = 0 }), server)
-	h.update(service(func(s *corev1.Service) { s.Name, s.Spec.ClusterIP, s.Spec.ClusterIPs = "flooded", "10.43.0.99", nil }), sink)
-	first, other, resolver := dialUDP(t, outside, nodePortAddr), dialUDP(t, client.NS, webAddr), dialUDP(t, client.NS, dnsAddr)
+	h.update(service(func(s *corev1.Service) {
+		s.Name = "flooded"
+		s.Spec.ClusterIP = "10.43.0.99"
+		s.Spec.ClusterIPs = nil
+	}), sink)
+	first := dialUDP(t, outside, nodePortAddr)
+	other := dialUDP(t, client.NS, webAddr)
+	resolver := dialUDP(t, client.NS, dnsAddr)
 	flood.Store(&first)
 	defer flood.Store(nil)
 	_, _ = first.Write([]byte("go"))

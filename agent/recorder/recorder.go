@@ -26,12 +26,14 @@ const (
 	maxTopics   = 1024
 	maxMessages = 16
 
-	minPause, maxPause = time.Second, 5 * time.Minute
+	minPause = time.Second
+	maxPause = 5 * time.Minute
 	// quiet is the time without a repetition after which a message no longer counts towards maxMessages.
 	quiet        = 10 * time.Minute
 	writeTimeout = 10 * time.Second
 	// A write that has failed for a passing reason is repeated after retryPause, until the event is retryFor old.
-	retryPause, retryFor = 5 * time.Second, time.Hour
+	retryPause = 5 * time.Second
+	retryFor   = time.Hour
 
 	combined = "(combined from similar events): "
 )
@@ -76,11 +78,13 @@ func (r *Recorder) Record(about corev1.ObjectReference, kind, reason, message st
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := metav1.Now()
-	similar, key := r.similar(topic{about.UID, kind, reason}), message
+	similar := r.similar(topic{about.UID, kind, reason})
+	key := message
 	if similar[key] == nil {
 		maps.DeleteFunc(similar, func(_ string, s *series) bool { return now.Sub(s.event.LastTimestamp.Time) > quiet })
 		if len(similar) >= maxMessages {
-			key, message = combined, combined+message
+			key = combined
+			message = combined + message
 		}
 	}
 	s := similar[key]
@@ -97,7 +101,8 @@ func (r *Recorder) Record(about corev1.ObjectReference, kind, reason, message st
 	if now.Sub(s.event.LastTimestamp.Time) > quiet {
 		s.pause = 0
 	}
-	s.event.Message, s.event.LastTimestamp = message, now
+	s.event.Message = message
+	s.event.LastTimestamp = now
 	s.event.Count++
 	r.schedule(s)
 }

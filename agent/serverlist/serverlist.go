@@ -54,7 +54,8 @@ func Follow(ctx context.Context, c Config, log *slog.Logger) {
 	defer back.Stop()
 	for stored := c.Stored; ; {
 		membersChanged := c.Gossip.Changed()
-		listed, gossiped := serverURLs(c.Endpoints()), serversAt(c.Gossip.Hosts(pki.RoleServer), stored)
+		listed := serverURLs(c.Endpoints())
+		gossiped := serversAt(c.Gossip.Hosts(pki.RoleServer), stored)
 		c.Use(appendMissing(c.order(listed), slices.Concat(c.order(gossiped), c.order(c.Stored), c.Join))) // a server that is down may return
 		if live := appendMissing(listed, local); len(listed) > 0 && !slices.Equal(live, stored) {
 			stored = live

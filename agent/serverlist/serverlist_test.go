@@ -36,8 +36,15 @@ func (m members) Hosts(string) []string    { return m }
 func (m members) Changed() <-chan struct{} { return nil }
 
 func TestTheClientKnowsAllServersAndOnlyLiveOnesAreStored(t *testing.T) {
-	const local, removed, joined = "https://10.0.0.1:6443", "https://10.0.0.2:6443", "https://10.0.0.3:6443"
-	const gossiped, listed = "https://10.0.0.4:6443", "https://10.0.0.5:6443"
+	const (
+		local   = "https://10.0.0.1:6443"
+		removed = "https://10.0.0.2:6443"
+		joined  = "https://10.0.0.3:6443"
+	)
+	const (
+		gossiped = "https://10.0.0.4:6443"
+		listed   = "https://10.0.0.5:6443"
+	)
 	synctest.Test(t, func(t *testing.T) {
 		var endpoints []*discoveryv1.EndpointSlice
 		var used []string
@@ -46,8 +53,11 @@ func TestTheClientKnowsAllServersAndOnlyLiveOnesAreStored(t *testing.T) {
 		go Follow(t.Context(), Config{NodeIP: netip.MustParseAddr("10.0.0.1"),
 			Stored: []string{local, removed}, Join: []string{joined, local},
 			Endpoints: func() []*discoveryv1.EndpointSlice { return endpoints }, EndpointsChanged: changed, Gossip: members{"10.0.0.4"},
-			Use:  func(urls []string) { used = urls },
-			Save: func(urls []string) error { saved = append(saved, urls); return nil },
+			Use: func(urls []string) { used = urls },
+			Save: func(urls []string) error {
+				saved = append(saved, urls)
+				return nil
+			},
 		}, slog.New(slog.DiscardHandler))
 		synctest.Wait()
 		if !slices.Equal(used, []string{gossiped, local, removed, joined}) || saved != nil {

@@ -18,7 +18,8 @@ func TestFollowersGetWhatChanged(t *testing.T) {
 		return &discoveryv1.EndpointSlice{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{discoveryv1.LabelServiceName: service}}}
 	}
 	synctest.Test(t, func(t *testing.T) {
-		synced, calls := make(chan struct{}), make(chan []Entry, 10)
+		synced := make(chan struct{})
+		calls := make(chan []Entry, 10)
 		f := New(synced)
 		go f.Follow(t.Context(), func(changed []Entry) { calls <- changed })
 		expect := func(want ...string) {
@@ -30,7 +31,8 @@ func TestFollowersGetWhatChanged(t *testing.T) {
 					got = append(got, fmt.Sprintf("%s %t %d", e.Name.Name, e.Service != nil, len(e.Slices)))
 				}
 			}
-			if slices.Sort(got); !slices.Equal(got, want) {
+			slices.Sort(got)
+			if !slices.Equal(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		}

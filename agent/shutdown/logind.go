@@ -22,7 +22,10 @@ func (m *Manager) Follow(ctx context.Context) {
 	logged := false // since logind was last reached
 	reached := false
 	for m.periods.All > 0 {
-		err := m.follow(ctx, func() { reached, logged = true, false })
+		err := m.follow(ctx, func() {
+			reached = true
+			logged = false
+		})
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -67,7 +70,8 @@ func (m *Manager) follow(ctx context.Context, reached func()) error {
 			if !ok {
 				return errors.New("logind: the system bus has closed the connection")
 			}
-			begins, ok := false, false
+			begins := false
+			ok = false
 			if len(signal.Body) > 0 {
 				begins, ok = signal.Body[0].(bool)
 			}

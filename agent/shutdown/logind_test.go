@@ -16,7 +16,10 @@ import (
 	"github.com/holt-project/holt/internal/testkit"
 )
 
-const logindPath, logindName = "/org/freedesktop/login1", "org.freedesktop.login1"
+const (
+	logindPath = "/org/freedesktop/login1"
+	logindName = "org.freedesktop.login1"
+)
 
 // logind is the part of systemd's that holds up shutdowns.
 type logind struct{ locks chan lock }
@@ -56,7 +59,10 @@ func bus(t *testing.T) (*dbus.Conn, *os.Process) {
 	if err := daemon.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = daemon.Process.Kill(); _ = daemon.Wait() })
+	t.Cleanup(func() {
+		_ = daemon.Process.Kill()
+		_ = daemon.Wait()
+	})
 	if _, err := out.Read(make([]byte, 256)); err != nil { // its address: it listens
 		t.Fatal(err)
 	}

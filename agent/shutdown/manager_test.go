@@ -83,8 +83,14 @@ func (n *node) manager(periods shutdown.Periods) *shutdown.Manager {
 func start(t *testing.T, run func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	go func() { defer close(done); run(ctx) }()
-	t.Cleanup(func() { cancel(); <-done })
+	go func() {
+		defer close(done)
+		run(ctx)
+	}()
+	t.Cleanup(func() {
+		cancel()
+		<-done
+	})
 }
 
 func TestCriticalPodsEndLast(t *testing.T) {
@@ -120,7 +126,8 @@ func TestPodsThatDoNotEndHoldUpNobody(t *testing.T) {
 		}, slog.New(slog.DiscardHandler))
 		start(t, m.Run)
 		begun := time.Now()
-		if <-m.Begin(); time.Since(begun) != 4*time.Second {
+		<-m.Begin()
+		if time.Since(begun) != 4*time.Second {
 			t.Errorf("after %s", time.Since(begun))
 		}
 	})
@@ -147,7 +154,8 @@ func TestTheCommand(t *testing.T) {
 	})
 	var err error
 	for tick := time.NewTicker(time.Millisecond); ; <-tick.C { // until it listens
-		if err = shutdown.Ask(t.Context(), dir); err == nil || !strings.Contains(err.Error(), "no agent runs") {
+		err = shutdown.Ask(t.Context(), dir)
+		if err == nil || !strings.Contains(err.Error(), "no agent runs") {
 			break
 		}
 	}

@@ -90,7 +90,8 @@ func (e *endpoints) updateExternal() (complete bool) {
 
 func (e *endpoints) refresh(name types.NamespacedName, ports ...string) {
 	for _, port := range ports {
-		key, entry := keyOf(name, port), e.feed.Get(name)
+		key := keyOf(name, port)
+		entry := e.feed.Get(name)
 		if target, ok := ingress.ExternalTarget(entry.Service, port); ok {
 			e.set(key, e.externals.follow(key, target))
 		} else {

@@ -40,7 +40,9 @@ func (g *externalGuard) configure(listed dualstack.Prefixes, record *external.Re
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.listed, g.record, g.listeners = listed, record, listeners
+	g.listed = listed
+	g.record = record
+	g.listeners = listeners
 }
 
 // wantedPort reports whether the table has the port on the node's addresses.
@@ -98,12 +100,14 @@ func (g *externalGuard) noteServices(entries []servicefeed.Entry) (changed bool)
 			}
 		}
 		for _, addr := range g.services[e.Name] {
-			if g.exposed[addr]--; g.exposed[addr] == 0 {
+			g.exposed[addr]--
+			if g.exposed[addr] == 0 {
 				delete(g.exposed, addr)
 			}
 		}
 		changed = changed || !slices.Equal(addrs, g.services[e.Name])
-		if g.services[e.Name] = addrs; len(addrs) == 0 {
+		g.services[e.Name] = addrs
+		if len(addrs) == 0 {
 			delete(g.services, e.Name)
 		}
 	}
@@ -155,7 +159,8 @@ func (g *externalGuard) decide(t external.Target, addrs []netip.Addr, sitePort b
 		case !external.Private(addr) && !sameSubnet(own, addr):
 			allow(addr)
 		default:
-			if d.private = append(d.private, addr); external.Listed(g.listed, addr) || g.record.Keeps(t, addr) {
+			d.private = append(d.private, addr)
+			if external.Listed(g.listed, addr) || g.record.Keeps(t, addr) {
 				allow(addr)
 			} else {
 				refuse(addr, true)

@@ -118,10 +118,12 @@ func (x *externals) forget(key routing.EndpointsKey) {
 func (x *externals) takeChanged() (changed map[routing.EndpointsKey][]netip.AddrPort, complete bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	changed, complete = map[routing.EndpointsKey][]netip.AddrPort{}, true
+	changed = map[routing.EndpointsKey][]netip.AddrPort{}
+	complete = true
 	for key, b := range x.backends {
 		if b.changed {
-			changed[key], b.changed = b.addrs, false
+			changed[key] = b.addrs
+			b.changed = false
 		}
 		complete = complete && b.judged
 	}
@@ -165,10 +167,13 @@ func (x *externals) review(ctx context.Context) (f external.Findings) {
 	for _, b := range x.backends {
 		targets[b.target] = true
 	}
-	decisions, refused, resolved := map[external.Target]decision{}, []external.Target{}, []external.Target{}
+	decisions := map[external.Target]decision{}
+	refused := []external.Target{}
+	resolved := []external.Target{}
 	for t, addrs := range x.lookups.update(ctx, targets) {
 		d := x.guard.decide(t, addrs, x.guard.wantedPort(t.Port))
-		if decisions[t] = d; len(d.allowed) == 0 && len(addrs) > 0 {
+		decisions[t] = d
+		if len(d.allowed) == 0 && len(addrs) > 0 {
 			refused = append(refused, t)
 		}
 		if d.pending {
@@ -178,7 +183,9 @@ func (x *externals) review(ctx context.Context) (f external.Findings) {
 	for _, b := range x.backends {
 		d, known := decisions[b.target]
 		if addrs := oneFamily(d.allowed); known && (!b.judged || !slices.Equal(addrs, b.addrs)) {
-			b.addrs, b.judged, b.changed = addrs, true, true
+			b.addrs = addrs
+			b.judged = true
+			b.changed = true
 			signal(x.changed)
 		}
 	}

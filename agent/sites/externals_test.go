@@ -36,7 +36,8 @@ func nodeAt(addresses ...string) *corev1.Node {
 
 func recordOf(kept string) *corev1.ConfigMap {
 	c := external.Record{}.ConfigMap()
-	c.Data[external.ServersKey], c.Data[external.KeptKey] = "192.0.2.10 192.0.2.100 2001:db8:5::10", kept
+	c.Data[external.ServersKey] = "192.0.2.10 192.0.2.100 2001:db8:5::10"
+	c.Data[external.KeptKey] = kept
 	return c
 }
 
@@ -173,7 +174,8 @@ func TestDeadNamesOfANamespaceDelayNoOtherNamespace(t *testing.T) {
 			}
 			return []netip.Addr{netip.MustParseAddr("198.51.100.1")}, ctx.Err()
 		}
-		bystander, failing := external.Target{Namespace: "c", Host: "h"}, external.Target{Namespace: "c", Host: "failing"}
+		bystander := external.Target{Namespace: "c", Host: "h"}
+		failing := external.Target{Namespace: "c", Host: "failing"}
 		targets := map[external.Target]bool{bystander: true, failing: true}
 		for i := range 1000 {
 			targets[external.Target{Namespace: "a", Host: fmt.Sprint("dead", i)}] = true
@@ -210,7 +212,8 @@ func TestTheFirstTableWaitsForItsExternalNames(t *testing.T) {
 			go x.run(t.Context())
 			var got []netip.AddrPort
 			e := newEndpoints(cfg.Services, x, func(_ routing.EndpointsKey, addrs []netip.AddrPort) { got = addrs })
-			if e.add(map[routing.EndpointsKey]bool{{Namespace: "default", Service: "x", Port: "80"}: true}); fmt.Sprint(got) != want {
+			e.add(map[routing.EndpointsKey]bool{{Namespace: "default", Service: "x", Port: "80"}: true})
+			if fmt.Sprint(got) != want {
 				t.Errorf("after a lookup of %v the table has %v", delay, got)
 			}
 		})

@@ -28,7 +28,8 @@ func follow(ctx context.Context, api API, batches chan<- feed.Batch, log *slog.L
 		body, err := api.Stream(ctx, client.Request{Method: http.MethodGet, Path: feed.Path, Query: url.Values{feed.DigestParameter: {digest}}.Encode()})
 		if err == nil {
 			err = feed.Read(body, func(b feed.Batch) {
-				digest, pause = b.Digest, minPause
+				digest = b.Digest
+				pause = minPause
 				send(ctx, batches, b)
 			})
 			_ = body.Close() // it was only read

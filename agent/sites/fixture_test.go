@@ -228,7 +228,8 @@ func (f *fixture) send(replace bool, objects ...metav1.Object) {
 	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
 	defer cancel()
 	w := httptest.NewRecorder()
-	if f.sites.AwaitRevision(w, httptest.NewRequestWithContext(ctx, "GET", fmt.Sprint("/?revision=", f.revision), nil)); w.Code != http.StatusOK {
+	f.sites.AwaitRevision(w, httptest.NewRequestWithContext(ctx, "GET", fmt.Sprint("/?revision=", f.revision), nil))
+	if w.Code != http.StatusOK {
 		f.t.Fatal(w.Body)
 	}
 }
@@ -299,7 +300,8 @@ func (f *fixture) expect(checks ...string) {
 // await waits until problem returns "".
 func (f *fixture) await(problem func() string) {
 	f.t.Helper()
-	tick, deadline := time.Tick(2*time.Millisecond), time.Now().Add(patience)
+	tick := time.Tick(2 * time.Millisecond)
+	deadline := time.Now().Add(patience)
 	for p := problem(); p != ""; p = problem() {
 		if (<-tick).After(deadline) {
 			f.t.Fatal(p)

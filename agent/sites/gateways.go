@@ -15,7 +15,8 @@ import (
 // withGateways gives the Gateways' claims to the source of Ingresses, and merges the listeners of both.
 func withGateways(ingresses source) source {
 	return func(in *input, t *routing.Table) {
-		o, lookup := in.objects, feedLookup{in.objects}
+		o := in.objects
+		lookup := feedLookup{in.objects}
 		res := gateway.Translate(gateway.Input{
 			Objects: gateway.Objects{
 				Classes:    feed.List[v1.GatewayClass](o, gateway.Classes),

@@ -85,7 +85,10 @@ func TestSeveralIngresses(t *testing.T) {
 }
 
 func TestAnnotations(t *testing.T) {
-	const site, canary = "i; Prefix h/ a; ", "i; Prefix h/ a & j; Prefix h/ b; canary: true; "
+	const (
+		site   = "i; Prefix h/ a; "
+		canary = "i; Prefix h/ a & j; Prefix h/ b; canary: true; "
+	)
 	users := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "users"},
 		Data: map[string][]byte{"auth": []byte("user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n"), "ann": []byte("{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=")}}
 	runCases(t, []ingressCase{
@@ -135,7 +138,8 @@ func TestAnnotations(t *testing.T) {
 }
 
 func TestAuthServiceOfAnotherNamespace(t *testing.T) {
-	f, site := newFixture(t), ingresstest.New("i", "Prefix h/ a", "auth-url: http://a.other.svc.cluster.local/check")
+	f := newFixture(t)
+	site := ingresstest.New("i", "Prefix h/ a", "auth-url: http://a.other.svc.cluster.local/check")
 	f.apply(site)
 	f.expect("h/ Cookie:session=1 -> 503")
 	for _, c := range [][2]string{{"default", "200 a"}, {"", "503"}, {"*", "200 a"}, {"shop", "503"}, {"shop, default", "200 a"}} {
@@ -147,7 +151,10 @@ func TestAuthServiceOfAnotherNamespace(t *testing.T) {
 }
 
 func TestServerSnippetsStayInTheirNamespace(t *testing.T) {
-	const shared, denies = "other/i; Prefix h/ a; holt.dev/share-hosts: *", "; server-snippet: if ($arg_x) { return 403;}"
+	const (
+		shared = "other/i; Prefix h/ a; holt.dev/share-hosts: *"
+		denies = "; server-snippet: if ($arg_x) { return 403;}"
+	)
 	runCases(t, []ingressCase{
 		{shared + " & i; Prefix h/b b" + denies + " & j; Prefix h/c c", "h/?x=1 -> 200 other/a", "h/b?x=1 -> 403", "h/c?x=1 -> 403", "h/c -> 200 c"},
 		{"other/i; Prefix h/ a & i; Prefix h/b b; server-snippet: location / { deny all;}", "h/ -> 200 other/a"},
@@ -160,7 +167,10 @@ func TestServerSnippetsStayInTheirNamespace(t *testing.T) {
 
 func TestChallengesNeedNoLogin(t *testing.T) {
 	const token = "h/.well-known/acme-challenge/t"
-	const site, solved = "i; Prefix h/ a; ImplementationSpecific " + token + " b; ", token + " -> 200 b /.well-known/acme-challenge/t"
+	const (
+		site   = "i; Prefix h/ a; ImplementationSpecific " + token + " b; "
+		solved = token + " -> 200 b /.well-known/acme-challenge/t"
+	)
 	runCases(t, []ingressCase{
 		{site + "auth-type: basic; auth-secret: missing", solved, "h/ -> 503", token + "/../../../x -> 503"},
 		{site + "auth-url: http://c/check; rewrite-target: /x; use-regex: true", solved, "h/ -> 401"},
@@ -186,7 +196,8 @@ func TestCertificatesOfUnlistedHosts(t *testing.T) {
 }
 
 func TestClientCertificates(t *testing.T) {
-	f, ca := newFixture(t), ingresstest.Certificate(t, "ca", "client")
+	f := newFixture(t)
+	ca := ingresstest.Certificate(t, "ca", "client")
 	f.apply(ingresstest.New("i", "Prefix h/ a", "default b", "auth-tls-secret: default/ca", "ssl-redirect: false"), ca)
 	f.expect("https://h/ -> error", "h/ -> 308", "https://g/ Host:h -> 421", "https://g/ -> 404")
 	pair, err := tls.X509KeyPair(ca.Data["tls.crt"], ca.Data["tls.key"])

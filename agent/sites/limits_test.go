@@ -25,15 +25,18 @@ func liveHeap() int64 {
 
 func TestABystanderServesBesideANamespaceAtItsLimits(t *testing.T) {
 	testkit.WithoutRace(t)
-	f, bystander := newFixture(t), ingresstest.New("other/i", "Prefix bystander/ a")
+	f := newFixture(t)
+	bystander := ingresstest.New("other/i", "Prefix bystander/ a")
 	f.apply(bystander)
 	cas := ingresstest.Certificate(t, "cas", "ca")
 	cas.Data["ca.crt"] = []byte(strings.Repeat(string(cas.Data["ca.crt"]), 400))
-	objects, sums := []metav1.Object{bystander, cas}, map[*limits.Limit]int64{}
+	objects := []metav1.Object{bystander, cas}
+	sums := map[*limits.Limit]int64{}
 	// fill adds Ingresses of ten paths for as long as admission would.
 	fill := func(path string, annotations ...string) (lastHost string) {
 		for {
-			host, lines := fmt.Sprint("h", len(objects)), annotations
+			host := fmt.Sprint("h", len(objects))
+			lines := annotations
 			for i := range 10 {
 				lines = append(lines, fmt.Sprintf("ImplementationSpecific %s/%d%s a", host, i, path))
 			}
@@ -46,7 +49,8 @@ func TestABystanderServesBesideANamespaceAtItsLimits(t *testing.T) {
 			for _, l := range limits.Counting(ingress.Resource) {
 				sums[l] += l.Count(in)
 			}
-			objects, lastHost = append(objects, in), host
+			objects = append(objects, in)
+			lastHost = host
 		}
 	}
 	patterns := fill("[a-z]{0,400}$", "use-regex: true")
@@ -65,7 +69,8 @@ func TestABystanderServesBesideANamespaceAtItsLimits(t *testing.T) {
 	loaded()
 	wg.Wait()
 	grown := (liveHeap() - before) >> 20
-	if t.Logf("%d Ingresses take %d MiB", len(objects), grown); grown > 250 {
+	t.Logf("%d Ingresses take %d MiB", len(objects), grown)
+	if grown > 250 {
 		t.Error("that is too much")
 	}
 }

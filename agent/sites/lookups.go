@@ -52,7 +52,8 @@ type lookupShare struct {
 // update resolves these targets from now on. It returns the addresses of the targets that have an answer.
 func (ls *lookups) update(ctx context.Context, targets map[external.Target]bool) map[external.Target][]netip.Addr {
 	if ls.running == nil {
-		ls.running, ls.namespaces = map[external.Target]*lookup{}, map[string]*lookupShare{}
+		ls.running = map[external.Target]*lookup{}
+		ls.namespaces = map[string]*lookupShare{}
 	}
 	for t := range targets {
 		if ls.running[t] == nil {
@@ -63,7 +64,8 @@ func (ls *lookups) update(ctx context.Context, targets map[external.Target]bool)
 	for t, l := range ls.running {
 		if !targets[t] {
 			l.cancel()
-			if delete(ls.running, t); ls.namespaces[t.Namespace].hosts.Add(-1) == 0 {
+			delete(ls.running, t)
+			if ls.namespaces[t.Namespace].hosts.Add(-1) == 0 {
 				delete(ls.namespaces, t.Namespace)
 			}
 		} else if addrs := l.addrs.Load(); addrs != nil {
@@ -77,7 +79,8 @@ func (ls *lookups) start(ctx context.Context, t external.Target) {
 	if ls.namespaces[t.Namespace] == nil {
 		ls.namespaces[t.Namespace] = &lookupShare{semaphore: make(chan struct{}, parallelLookups)}
 	}
-	l, share := new(lookup), ls.namespaces[t.Namespace]
+	l := new(lookup)
+	share := ls.namespaces[t.Namespace]
 	share.hosts.Add(1)
 	ctx, l.cancel = context.WithCancel(ctx)
 	ls.running[t] = l
@@ -97,7 +100,8 @@ func (ls *lookups) keepResolving(ctx context.Context, host string, l *lookup, sh
 		if ctx.Err() != nil {
 			return
 		}
-		if failures++; err == nil {
+		failures++
+		if err == nil {
 			failures = 0
 		} else if failures == 1 {
 			ls.log.Warn("an external host of a site has no address", "name", host, "error", err)

@@ -45,7 +45,8 @@ func TestAnswersEqualThoseOfNginx(t *testing.T) {
 	testkit.Must(t, err)
 	var table []comparison
 	testkit.Must(t, yaml.UnmarshalStrict(text, &table))
-	f, pods := newFixture(t), map[string]string{}
+	f := newFixture(t)
+	pods := map[string]string{}
 	for i, name := range []string{"app", "other", "login"} {
 		ip := fmt.Sprint("10.42.2.", i+1)
 		f.addBackend(name, ip+":8080", func(http.Handler) *httptest.Server { return httptest.NewServer(describeRequest(name)) })
@@ -64,7 +65,8 @@ func TestAnswersEqualThoseOfNginx(t *testing.T) {
 	for i, c := range table {
 		for _, line := range c.Requests {
 			status, request, _ := strings.Cut(line, " ")
-			want, got := exchange(t, nginx, comparedHost(i), request), exchange(t, f.ports[80], comparedHost(i), request)
+			want := exchange(t, nginx, comparedHost(i), request)
+			got := exchange(t, f.ports[80], comparedHost(i), request)
 			if got != want || !strings.HasPrefix(want, status) {
 				t.Errorf("%s: %s\nnginx: %s\nHolt: %s", c.Name, line, want, got)
 			}
@@ -108,7 +110,8 @@ func describeRequest(pod string) http.HandlerFunc {
 		}
 		status, _ := strconv.Atoi(r.URL.Query().Get("status"))
 		if pod == "login" {
-			if w.Header().Set("X-User", "ann "+r.RequestURI+" "+r.Header.Get("X-Extra")); r.Header.Get("Cookie") != "session=1" {
+			w.Header().Set("X-User", "ann "+r.RequestURI+" "+r.Header.Get("X-Extra"))
+			if r.Header.Get("Cookie") != "session=1" {
 				status = http.StatusUnauthorized
 			}
 		}
@@ -122,7 +125,8 @@ func describeRequest(pod string) http.HandlerFunc {
 
 // exchange sends "[METHOD] TARGET | HEADER | HEADER". It describes the answer without the proxy's own wording.
 func exchange(t *testing.T, address, host, request string) string {
-	lines, body := strings.Split(request, " | "), ""
+	lines := strings.Split(request, " | ")
+	body := ""
 	if lines[0][0] == '/' {
 		lines[0] = "GET " + lines[0]
 	}
@@ -146,7 +150,9 @@ func exchange(t *testing.T, address, host, request string) string {
 		h.Set("Location", (&url.URL{Scheme: "http", Host: host}).ResolveReference(target).String())
 	}
 	if len(content) == 0 || bytes.HasPrefix(content, []byte("<html>\r\n<head><title>")) || bytes.HasPrefix(content, []byte(answer.Status)) {
-		content, h["Content-Type"], h["X-Content-Type-Options"] = nil, nil, nil
+		content = nil
+		h["Content-Type"] = nil
+		h["X-Content-Type-Options"] = nil
 	}
 	var text strings.Builder
 	h.WriteSubset(&text, map[string]bool{"Date": true, "Expires": true, "Server": true, "Connection": true, "Content-Length": true, "Retry-After": true})
@@ -187,11 +193,14 @@ func startNginx(t *testing.T, pods map[string]string, servers string) string {
 		t.Fatalf("%v: %s", err, out)
 	}
 	server := nginx()
-	server.Env, server.ExtraFiles = []string{"NGINX=3;"}, []*os.File{socket}       // as in nginx's own upgrade
+	// as in nginx's own upgrade
+	server.Env = []string{"NGINX=3;"}
+	server.ExtraFiles = []*os.File{socket}
 	server.Cancel = func() error { return server.Process.Signal(syscall.SIGTERM) } // the master then ends its worker
 	testkit.Must(t, server.Start())
 	t.Cleanup(func() {
-		if err := server.Wait(); t.Failed() {
+		err := server.Wait()
+		if t.Failed() {
 			log, _ := os.ReadFile(filepath.Join(dir, "log"))
 			t.Logf("nginx has ended with %v:\n%s", err, log)
 		}

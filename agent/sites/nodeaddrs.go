@@ -36,7 +36,8 @@ func (m *nodeAddrSet) contains(addr netip.Addr) bool {
 	if err != nil {
 		return true
 	}
-	m.addrs, m.listed = map[netip.Addr]bool{}, time.Now()
+	m.addrs = map[netip.Addr]bool{}
+	m.listed = time.Now()
 	for _, a := range own {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
 			m.addrs[p.Addr()] = true

@@ -50,7 +50,8 @@ func (p *portSockets) want(t *routing.Table) {
 		}
 	}
 	slices.SortFunc(own, netip.AddrPort.Compare)
-	if own = slices.Compact(own); !slices.Equal(own, p.intercepted) {
+	own = slices.Compact(own)
+	if !slices.Equal(own, p.intercepted) {
 		p.intercepted = own
 		p.cfg.Intercept(own, p.process.serveConn)
 	}
@@ -64,7 +65,8 @@ func (p *portSockets) noteServices(entries []servicefeed.Entry) (changed bool) {
 			held = loadbalancer.HeldPorts(e.Service)
 		}
 		changed = changed || !slices.Equal(held, p.held[e.Name])
-		if p.held[e.Name] = held; len(held) == 0 {
+		p.held[e.Name] = held
+		if len(held) == 0 {
 			delete(p.held, e.Name)
 		}
 	}
@@ -76,7 +78,8 @@ func (p *portSockets) sync() feed.Report {
 	blocked := map[uint16]string{}
 	for port := range p.wanted {
 		if err := p.ensure(port); err != nil {
-			if blocked[port] = err.Error(); blocked[port] != p.blocked[port] {
+			blocked[port] = err.Error()
+			if blocked[port] != p.blocked[port] {
 				p.cfg.Log.Warn("a port of sites is blocked; it is tried again", "port", port, "error", err)
 				p.cfg.Warn("SitePortBlocked", fmt.Sprintf("Sites are not served at port %d: %v", port, err))
 			}

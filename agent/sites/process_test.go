@@ -50,7 +50,8 @@ func TestANodeWhoseProcessCannotStartLeavesTheStatus(t *testing.T) {
 func TestANewSiteDoesNotWaitForTheLastRequests(t *testing.T) {
 	f := newFixture(t)
 	f.apply(ingresstest.New("i", "default a"))
-	answer, first := make(chan string, 1), f.child.Load()
+	answer := make(chan string, 1)
+	first := f.child.Load()
 	go func() { answer <- f.mismatch("h/slow -> 200 a") }()
 	<-f.arrived
 	f.apply()
@@ -66,7 +67,8 @@ func TestPoliciesHoldForPooledConnections(t *testing.T) {
 	var denied atomic.Bool
 	changed := make(chan struct{})
 	f := newFixture(t, func(c *Config) {
-		c.Permits, c.PermitsChanged = func(netip.AddrPort) bool { return !denied.Load() }, changed
+		c.Permits = func(netip.AddrPort) bool { return !denied.Load() }
+		c.PermitsChanged = changed
 	})
 	f.apply(ingresstest.New("i", "default a"))
 	f.expect("h/ -> 200 a")

@@ -80,7 +80,9 @@ func (r *reporter) run(ctx context.Context) {
 			return
 		}
 		again = time.After(retryInterval)
-		switch text, node := r.text(), r.node(); {
+		text := r.text()
+		node := r.node()
+		switch {
 		case node == nil:
 		case text != written || text != node.Annotations[feed.ReportAnnotation]: // the cached Node may lack the last write
 			r.write(ctx, text, reportTimeout)

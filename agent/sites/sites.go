@@ -168,7 +168,8 @@ func (s *Sites) update(ctx context.Context) bool {
 	if err != nil {
 		s.cfg.Log.Warn("some settings of sites are ignored", "error", err)
 	}
-	in, table := &input{objects: &s.objects, settings: settings}, &routing.Table{}
+	in := &input{objects: &s.objects, settings: settings}
+	table := &routing.Table{}
 	for _, add := range s.sources {
 		add(in, table)
 	}
@@ -182,7 +183,8 @@ func (s *Sites) update(ctx context.Context) bool {
 	s.ports.want(table)
 	report := s.ports.sync()
 	s.process.flush(ctx) // an open port must have its routes, and a closed port must be free
-	if s.reporter.set(report); len(table.Listeners) == 0 {
+	s.reporter.set(report)
+	if len(table.Listeners) == 0 {
 		s.process.stop()
 	}
 	return true

@@ -25,7 +25,8 @@ import (
 )
 
 func TestCertificatesAndSettingsAreFollowed(t *testing.T) {
-	f, site := newFixture(t), ingresstest.New("i", "Prefix h/ a", "tls s h")
+	f := newFixture(t)
+	site := ingresstest.New("i", "Prefix h/ a", "tls s h")
 	f.apply(site, ingresstest.Certificate(t, "s", "first", "h"))
 	f.expect("https://h/ -> certificate first")
 	broken := ingresstest.Certificate(t, "s", "broken", "h")
@@ -94,7 +95,8 @@ func TestTakenPorts(t *testing.T) {
 				Spec: corev1.PodSpec{Containers: []corev1.Container{{Ports: []corev1.ContainerPort{{HostPort: 443, Protocol: corev1.ProtocolTCP}}}}}}}
 		}
 	})
-	if f.apply(); f.child.Load() != nil {
+	f.apply()
+	if f.child.Load() != nil {
 		t.Error("a node without sites has a process")
 	}
 	f.apply(ingresstest.New("i", "default a"))
@@ -142,7 +144,8 @@ func TestAConnectionWaitsForTheNextAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	stored, err := l.File()
-	if l.Close(); err != nil {
+	l.Close()
+	if err != nil {
 		t.Fatal(err)
 	}
 	waiting, err := net.Dial("tcp", l.Addr().String())

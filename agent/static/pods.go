@@ -67,7 +67,8 @@ func (p *Pods) Load() error {
 		if next[uid] == nil {
 			gone := pod.DeepCopy()
 			now := metav1.Now()
-			gone.DeletionTimestamp, gone.DeletionGracePeriodSeconds = &now, gone.Spec.TerminationGracePeriodSeconds
+			gone.DeletionTimestamp = &now
+			gone.DeletionGracePeriodSeconds = gone.Spec.TerminationGracePeriodSeconds
 			p.ending[uid] = gone
 		}
 	}
@@ -149,7 +150,8 @@ func (p *Pods) seen(pod, mirror *corev1.Pod) *corev1.Pod {
 		return pod
 	}
 	out := pod.DeepCopy()
-	out.ResourceVersion, out.Generation = mirror.ResourceVersion, mirror.Generation
+	out.ResourceVersion = mirror.ResourceVersion
+	out.Generation = mirror.Generation
 	mirror.Status.DeepCopyInto(&out.Status)
 	return out
 }
@@ -193,7 +195,8 @@ func (p *Pods) Finish(pod *corev1.Pod) {
 func (p *Pods) KeepMirrors(ctx context.Context, owner types.UID) error {
 	mirrors := p.mirrors()
 	p.mu.Lock()
-	wanted, ending := slices.Collect(maps.Values(p.wanted)), maps.Clone(p.ending)
+	wanted := slices.Collect(maps.Values(p.wanted))
+	ending := maps.Clone(p.ending)
 	p.mu.Unlock()
 	for _, pod := range ending {
 		wanted = append(wanted, pod)
@@ -226,7 +229,8 @@ func (p *Pods) KeepMirrors(ctx context.Context, owner types.UID) error {
 // mirrorOf is what the API is told of the pod.
 func mirrorOf(pod *corev1.Pod, node string, owner types.UID) *corev1.Pod {
 	out := pod.DeepCopy()
-	out.UID, out.Status = "", corev1.PodStatus{}
+	out.UID = ""
+	out.Status = corev1.PodStatus{}
 	out.Annotations[corev1.MirrorPodAnnotationKey] = out.Annotations[hashKey]
 	yes := true
 	out.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: node, UID: owner, Controller: &yes}}

@@ -107,11 +107,15 @@ func complete(pod *corev1.Pod, data []byte, path, node string) {
 	if pod.Annotations == nil {
 		pod.Annotations = map[string]string{}
 	}
-	pod.Annotations[hashKey], pod.Annotations[sourceKey] = string(pod.UID), "file"
+	pod.Annotations[hashKey] = string(pod.UID)
+	pod.Annotations[sourceKey] = "file"
 	pod.Spec.NodeName = node
 	// Nothing that happens to the node drives it away.
 	pod.Spec.Tolerations = append(pod.Spec.Tolerations, corev1.Toleration{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute})
-	pod.OwnerReferences, pod.ResourceVersion, pod.CreationTimestamp, pod.DeletionTimestamp = nil, "", metav1.Time{}, nil
+	pod.OwnerReferences = nil
+	pod.ResourceVersion = ""
+	pod.CreationTimestamp = metav1.Time{}
+	pod.DeletionTimestamp = nil
 	pod.Status = corev1.PodStatus{Phase: corev1.PodPending}
 	podrules.DefaultPod(&pod.Spec)
 	podrules.DefaultPodResources(&pod.Spec)
@@ -138,7 +142,8 @@ func check(pod *corev1.Pod) error {
 		if msgs := validation.IsDNS1123Label(c.Name); len(msgs) > 0 || seen[c.Name] {
 			return fmt.Errorf("container name %q: it is no label, or not the only one of that name", c.Name)
 		}
-		if seen[c.Name] = true; c.Image == "" {
+		seen[c.Name] = true
+		if c.Image == "" {
 			return fmt.Errorf("container %q: image: Required value", c.Name)
 		}
 	}

@@ -242,7 +242,9 @@ func (a *silentAPI) CreatePod(ctx context.Context, _ *corev1.Pod) error {
 }
 
 func TestTheFolderIsFollowedWhileTheAPIHangs(t *testing.T) {
-	dir, server, changes := t.TempDir(), &silentAPI{asked: make(chan struct{})}, make(chan struct{}, 1)
+	dir := t.TempDir()
+	server := &silentAPI{asked: make(chan struct{})}
+	changes := make(chan struct{}, 1)
 	pods := static.New(dir, "n", server, func() {}, slog.New(slog.DiscardHandler))
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "web.yaml"), []byte(web), 0o600))
 	testkit.Must(t, pods.Load())
@@ -267,7 +269,8 @@ func TestAPodFromAFileIsStaticAndItsCopyInTheAPIIsNot(t *testing.T) {
 	if !oci.Static(pod) || !oci.Critical(pod) {
 		t.Error("the file's pod is not static and critical")
 	}
-	if pod.CreationTimestamp = metav1.Now(); oci.Static(pod) || oci.Critical(pod) {
+	pod.CreationTimestamp = metav1.Now()
+	if oci.Static(pod) || oci.Critical(pod) {
 		t.Error("annotations make a pod of the API static or critical")
 	}
 }

@@ -63,7 +63,8 @@ func (cadvisor) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c cadvisor) Collect(out chan<- prometheus.Metric) {
-	d, devices := c.meter.latestDetails(), deviceNames{}
+	d := c.meter.latestDetails()
+	devices := deviceNames{}
 	for _, a := range d.attempts {
 		_, id, _ := strings.Cut(a.status.ContainerID, "://")
 		s := samples{out, a.CPU.Time.Time, []string{a.Name, a.group.Path(), a.status.Image, id, a.pod.Namespace, a.pod.Name}}

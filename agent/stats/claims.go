@@ -69,12 +69,14 @@ func (c *claims) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-c.asked:
-			if until = time.Now().Add(claimsLinger * c.cfg.Interval); due != nil {
+			until = time.Now().Add(claimsLinger * c.cfg.Interval)
+			if due != nil {
 				continue
 			}
 		case <-due:
 			if time.Now().After(until) {
-				due, c.sizes = nil, nil
+				due = nil
+				c.sizes = nil
 				c.last.Store(nil)
 				continue
 			}
@@ -106,10 +108,13 @@ func (c *claims) measure(ctx context.Context) (shared map[folder]string) {
 				whole = c.wholeFileSystems()
 			}
 			if mayShare && !whole[found.mount] {
-				shared[found.id], fs.UsedBytes, fs.InodesUsed = claim.Dir, nil, nil
+				shared[found.id] = claim.Dir
+				fs.UsedBytes = nil
+				fs.InodesUsed = nil
 				if s, ok := c.sizes[found.id]; ok {
 					used := s.told(metav1.Time{})
-					fs.UsedBytes, fs.InodesUsed = used.UsedBytes, used.InodesUsed
+					fs.UsedBytes = used.UsedBytes
+					fs.InodesUsed = used.InodesUsed
 				}
 			}
 			all[pod.UID] = append(all[pod.UID],

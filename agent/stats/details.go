@@ -94,7 +94,8 @@ func readLink(namespace string) (*netlink.LinkStatistics, error) {
 
 // fullSummary is the summary with the networks and the claims of its pods.
 func (m *Meter) fullSummary() *nodestats.Summary {
-	d, claims := m.latestDetails(), m.claims.latest()
+	d := m.latestDetails()
+	claims := m.claims.latest()
 	s := &nodestats.Summary{Node: d.Node, Pods: slices.Clone(d.Pods)}
 	for i := range s.Pods {
 		p := &s.Pods[i]

@@ -102,10 +102,12 @@ func value(text, series string) float64 {
 // awaitValues waits until each series is within its bounds.
 func awaitValues(t *testing.T, scrape func() string, bounds map[string][2]float64) {
 	t.Helper()
-	tick, deadline := time.NewTicker(20*time.Millisecond), time.After(30*time.Second)
+	tick := time.NewTicker(20 * time.Millisecond)
+	deadline := time.After(30 * time.Second)
 	defer tick.Stop()
 	for {
-		text, wrong := scrape(), ""
+		text := scrape()
+		wrong := ""
 		for series, b := range bounds {
 			if v := value(text, series); v < b[0] || v > b[1] {
 				wrong += fmt.Sprintf("%s is %v, want %v\n", series, v, b)
@@ -143,12 +145,16 @@ func TestCountsTrafficThrottlingAndDiskRequests(t *testing.T) {
 		}}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	m.Look()
 	ask(m, "/metrics/resource")
-	if ask(m, "/stats/summary?only_cpu_and_memory=true"); linkReads.Load() > 0 {
+	ask(m, "/stats/summary?only_cpu_and_memory=true")
+	if linkReads.Load() > 0 {
 		t.Error("the link was read for a client that does not get its counters")
 	}
 	const little = 20 // the kernel's own packets for IPv6
 	device := `\{container="work",device="` + disk + `"`
-	awaitValues(t, func() string { _, text := ask(m, "/metrics/cadvisor"); return text }, map[string][2]float64{
+	awaitValues(t, func() string {
+		_, text := ask(m, "/metrics/cadvisor")
+		return text
+	}, map[string][2]float64{
 		`container_network_transmit_bytes_total\{container="",\S*interface="eth0"`: {500_000, 500_000 + little*200},
 		"container_network_transmit_packets_total":                                 {500, 500 + little},
 		"container_network_receive_packets_total":                                  {0, little},
@@ -185,13 +191,17 @@ func TestMeasuresClaims(t *testing.T) {
 	}
 	root := fmt.Sprintf("/holt-stats-test-%d-claims", os.Getpid())
 	a := busyPod(t, root)
-	a.Name, a.Spec.HostNetwork = "a", true
+	a.Name = "a"
+	a.Spec.HostNetwork = true
 	pods := []*corev1.Pod{a, {ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "b", UID: types.UID("b")}}}
 	var hang sync.RWMutex // stands for a volume that does not answer
 	var looks, rounds atomic.Int32
 	m := stats.New(stats.Config{Node: "n1", Data: "/", Images: "/", Interval: 2 * time.Millisecond, Pods: func() []*corev1.Pod { return pods },
-		Group:  func(pod *corev1.Pod) string { return root + "/pod" + string(pod.UID) },
-		Places: func(*corev1.Pod) stats.Places { rounds.Add(1); return stats.Places{} },
+		Group: func(pod *corev1.Pod) string { return root + "/pod" + string(pod.UID) },
+		Places: func(*corev1.Pod) stats.Places {
+			rounds.Add(1)
+			return stats.Places{}
+		},
 		Claims: func(pod *corev1.Pod) []stats.Claim {
 			looks.Add(1)
 			hang.RLock()

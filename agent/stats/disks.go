@@ -97,7 +97,8 @@ func (d *disks) measure(ctx context.Context, pod *corev1.Pod) (*taken, error) {
 }
 
 func (s size) told(at metav1.Time) *nodestats.FS {
-	bytes, inodes := uint64(s.bytes+.5), uint64(s.inodes+.5)
+	bytes := uint64(s.bytes + .5)
+	inodes := uint64(s.inodes + .5)
 	return &nodestats.FS{Time: at, UsedBytes: &bytes, InodesUsed: &inodes}
 }
 

@@ -82,7 +82,8 @@ func nodeMemory() (*nodestats.Memory, error) {
 	}
 	used := bytes["MemTotal"] - min(bytes["MemTotal"], bytes["MemFree"])
 	set := used - min(used, bytes["Inactive(file)"])
-	available, rss := bytes["MemTotal"]-min(bytes["MemTotal"], set), bytes["AnonPages"]
+	available := bytes["MemTotal"] - min(bytes["MemTotal"], set)
+	rss := bytes["AnonPages"]
 	return &nodestats.Memory{Time: metav1.Now(), AvailableBytes: &available, UsageBytes: &used, WorkingSetBytes: &set, RSSBytes: &rss}, nil
 }
 
@@ -93,11 +94,17 @@ func fileSystem(dir string) *nodestats.FS {
 		return nil
 	}
 	block := uint64(s.Bsize)
-	capacity, available, used := s.Blocks*block, s.Bavail*block, (s.Blocks-s.Bfree)*block
+	capacity := s.Blocks * block
+	available := s.Bavail * block
+	used := (s.Blocks - s.Bfree) * block
 	out := &nodestats.FS{Time: metav1.Now(), CapacityBytes: &capacity, AvailableBytes: &available, UsedBytes: &used}
 	if s.Files > 0 { // btrfs, for one, has no number of inodes that could run out
-		inodes, free, taken := s.Files, s.Ffree, s.Files-s.Ffree
-		out.Inodes, out.InodesFree, out.InodesUsed = &inodes, &free, &taken
+		inodes := s.Files
+		free := s.Ffree
+		taken := s.Files - s.Ffree
+		out.Inodes = &inodes
+		out.InodesFree = &free
+		out.InodesUsed = &taken
 	}
 	return out
 }

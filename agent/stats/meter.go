@@ -124,7 +124,9 @@ func (m *Meter) latest() *measurement {
 	defer m.mu.Unlock()
 	if m.last == nil || time.Since(m.at) >= m.cfg.Interval {
 		r := m.newRound(m.before)
-		m.last, m.at, m.before = r.measure(m.Node()), time.Now(), r.sums
+		m.last = r.measure(m.Node())
+		m.at = time.Now()
+		m.before = r.sums
 	}
 	return m.last
 }
@@ -173,7 +175,8 @@ func (r *round) measure(node nodestats.Node) *measurement {
 			}
 			continue
 		}
-		s.Pods, s.pods = append(s.Pods, measured), append(s.pods, pod)
+		s.Pods = append(s.Pods, measured)
+		s.pods = append(s.pods, pod)
 	}
 	s.attempts = r.attempts
 	return s
@@ -223,12 +226,15 @@ func (r *round) pod(pod *corev1.Pod) (nodestats.Pod, error) {
 		if status == nil {
 			continue
 		}
-		name, started := status.Name, status.State.Running.StartedAt
+		name := status.Name
+		started := status.State.Running.StartedAt
 		c := nodestats.Container{Name: name, StartTime: started}
 		if disk != nil {
-			c.Rootfs, c.Logs = disk.written[name], disk.logs[name]
+			c.Rootfs = disk.written[name]
+			c.Logs = disk.logs[name]
 		}
-		if c.CPU, c.Memory, err = r.group(group.Child(child), started.Time); err == nil {
+		c.CPU, c.Memory, err = r.group(group.Child(child), started.Time)
+		if err == nil {
 			out.Containers = append(out.Containers, c)
 			r.attempts = append(r.attempts, attempt{c, pod, status, group.Child(child)})
 		}

@@ -67,9 +67,13 @@ func (s *Sampler) sample(name string, idle bool) *nodestats.Sample {
 		s.log.Warn("the history of metrics misses this node's traffic", "error", err)
 		return out
 	}
-	window, started := time.Since(r.counted), r.traffic == nil
-	if traffic := r.advance(counters, idle); window <= nodestats.MaxWindow {
-		out.Window, out.Started, out.Traffic = window, started, traffic
+	window := time.Since(r.counted)
+	started := r.traffic == nil
+	traffic := r.advance(counters, idle)
+	if window <= nodestats.MaxWindow {
+		out.Window = window
+		out.Started = started
+		out.Traffic = traffic
 	}
 	return out
 }
@@ -101,7 +105,8 @@ func (r *reader) use(summary *nodestats.Summary) *nodestats.Sample {
 		before, known := previous[uid]
 		// The busy first second of a new pod must not stand for the whole window. A start time is rounded down.
 		if node, ok := previous[""]; ok && !known && pod != nil && pod.StartTime.Add(time.Second).After(node.at) {
-			before, known = reading{at: node.at}, true
+			before = reading{at: node.at}
+			known = true
 		}
 		if rate := now.rateSince(before); known && rate != nil {
 			return rate
@@ -113,7 +118,8 @@ func (r *reader) use(summary *nodestats.Summary) *nodestats.Sample {
 // advance returns the traffic since the previous call.
 func (r *reader) advance(counters []nodestats.Counter, idle bool) (all []nodestats.Traffic) {
 	previous := r.traffic
-	r.counted, r.traffic = time.Now(), make(map[nodestats.Target]nodestats.Counter, len(previous))
+	r.counted = time.Now()
+	r.traffic = make(map[nodestats.Target]nodestats.Counter, len(previous))
 	for _, c := range counters {
 		if c.Total+c.Failed > 0 {
 			r.traffic[c.Target] = c

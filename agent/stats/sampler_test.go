@@ -35,7 +35,10 @@ func TestSamplesHaveTheTrafficSinceTheReadersLastRequest(t *testing.T) {
 		expect := func(reader string, id, total uint64, want string) {
 			t.Helper()
 			time.Sleep(time.Second)
-			counter.ID, counter.Total, counter.Failed, counter.Latency[3] = id, total, total/10, total
+			counter.ID = id
+			counter.Total = total
+			counter.Failed = total / 10
+			counter.Latency[3] = total
 			sample := sampleOf(t, s, reader)
 			got := fmt.Sprint(sample.Window, sample.Started)
 			for _, c := range sample.Traffic {

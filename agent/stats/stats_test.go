@@ -120,14 +120,22 @@ func TestMeasuresContainers(t *testing.T) {
 		Claims: func(*corev1.Pod) []stats.Claim { return nil }, NetworkNamespace: noSandbox, Interval: 20 * time.Millisecond}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	go func() { defer close(done); m.Run(ctx) }()
-	defer func() { cancel(); <-done }()
+	go func() {
+		defer close(done)
+		m.Run(ctx)
+	}()
+	defer func() {
+		cancel()
+		<-done
+	}()
 	s := await(t, m)
 	c := s.Pods[0].Containers[0]
 	if c.Name != "work" || *c.CPU.UsageNanoCores == 0 || *c.Memory.WorkingSetBytes == 0 {
 		t.Errorf("summary %+v", s)
 	}
-	if disk, v := *c.Rootfs.UsedBytes, s.Pods[0].Volumes; disk < 3*mib || disk > 4*mib || len(v) != 2 || v[1].Name != "v" ||
+	disk := *c.Rootfs.UsedBytes
+	v := s.Pods[0].Volumes
+	if disk < 3*mib || disk > 4*mib || len(v) != 2 || v[1].Name != "v" ||
 		*v[1].UsedBytes < mib || *v[1].UsedBytes > 3*mib || *s.Pods[0].Disk.UsedBytes < 7*mib || *s.Pods[0].Disk.InodesUsed < 10 {
 		t.Errorf("on the disk: %d bytes, volumes %+v, all %+v", disk, v, s.Pods[0].Disk)
 	}

@@ -73,7 +73,8 @@ func (t *tree) step() error {
 	here := &t.way[len(t.way)-1]
 	if n := len(here.folders); n > 0 {
 		name := here.folders[n-1]
-		here.folders, t.left = here.folders[:n-1], t.left-1
+		here.folders = here.folders[:n-1]
+		t.left--
 		next, err := openFolder(t.at, name)
 		if err != nil {
 			return nil // removed, or something else by now
@@ -112,7 +113,8 @@ func (t *tree) enter(dir int, inode uint64) error {
 	if len(folders) == 0 && dir != t.at {
 		return errors.Join(err, unix.Close(dir))
 	}
-	t.way, t.left = append(t.way, level{inode, folders}), t.left+len(folders)
+	t.way = append(t.way, level{inode, folders})
+	t.left = t.left + len(folders)
 	return errors.Join(err, t.move(dir))
 }
 

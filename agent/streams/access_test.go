@@ -31,7 +31,8 @@ func ask(logDir, token, path string) *httptest.ResponseRecorder {
 			return nil
 		},
 	}, &container{}, slog.New(slog.DiscardHandler))
-	request, answer := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
+	request := httptest.NewRequest(http.MethodGet, path, nil)
+	answer := httptest.NewRecorder()
 	request.Header.Set("Authorization", "Bearer "+token)
 	handler.ServeHTTP(answer, request)
 	return answer

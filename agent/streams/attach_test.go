@@ -57,7 +57,8 @@ func TestAttachContinuesTheLog(t *testing.T) {
 	for _, exits := range []bool{false, true} {
 		p := newPod(t)
 		c := p.container("main", "cat")
-		c.Stdin, c.StdinOnce = true, true
+		c.Stdin = true
+		c.StdinOnce = true
 		p.run(c)
 		echo := func(line string) {
 			if err := os.WriteFile(protocol.StdinPath(filepath.Join(p.dir, "run"), c.ID), []byte(line), 0); err != nil {

@@ -25,7 +25,8 @@ type forwardHandler struct {
 }
 
 func (h *forwardHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	namespace, pod := r.PathValue("namespace"), r.PathValue("pod")
+	namespace := r.PathValue("namespace")
+	pod := r.PathValue("pod")
 	network, err := networkOf(h.source, namespace, pod)
 	if err != nil {
 		writeError(w, err, h.log)
@@ -44,7 +45,8 @@ func (h *forwardHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer f.wait()
 	defer cancel()
 	if tunnelled {
-		if w, r = tunnel(w, r); w == nil {
+		w, r = tunnel(w, r)
+		if w == nil {
 			return
 		}
 	}
@@ -176,7 +178,8 @@ func (c *tunnelConn) Read(p []byte) (int, error) {
 		}
 		n, err := c.message.Read(p)
 		if errors.Is(err, io.EOF) {
-			c.message, err = nil, nil
+			c.message = nil
+			err = nil
 		}
 		if n > 0 || err != nil || len(p) == 0 {
 			return n, err

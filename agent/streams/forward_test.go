@@ -44,7 +44,8 @@ func (p *pod) forward(carrier string, port int) string {
 	if err != nil {
 		p.Fatal(err)
 	}
-	stop, ready := make(chan struct{}), make(chan struct{})
+	stop := make(chan struct{})
+	ready := make(chan struct{})
 	f, err := portforward.NewOnAddresses(dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", port)}, stop, ready, io.Discard, io.Discard)
 	if err != nil {
 		p.Fatal(err)
@@ -74,7 +75,8 @@ func TestPortForward(t *testing.T) {
 		t.Run(carrier, func(t *testing.T) {
 			p := newPod(t)
 			p.run(p.container("main", "sleep"))
-			ready, hold := make(chan struct{}), make(chan error, 1)
+			ready := make(chan struct{})
+			hold := make(chan error, 1)
 			go func() {
 				hold <- p.exec("websocket", remotecommand.StreamOptions{Stdout: tell(ready)}, "echo", "7000")
 			}()

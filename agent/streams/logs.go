@@ -113,7 +113,8 @@ func readRecords(ctx context.Context, in *bufio.Reader, rest []byte, visit func(
 	for ctx.Err() == nil {
 		part, err := in.ReadSlice('\n')
 		if errors.Is(err, bufio.ErrBufferFull) {
-			if rest = append(rest, part...); len(rest) > crilog.MaxRecord {
+			rest = append(rest, part...)
+			if len(rest) > crilog.MaxRecord {
 				rest = rest[:crilog.MaxRecord] // no record of ours; it will not parse
 			}
 			continue

@@ -48,7 +48,8 @@ func (p *printer) print(line []byte) error {
 	if err := p.write(r.Text); err != nil {
 		return err
 	}
-	if p.open = !r.Full; p.open {
+	p.open = !r.Full
+	if p.open {
 		return nil
 	}
 	return p.write([]byte("\n"))
@@ -56,9 +57,11 @@ func (p *printer) print(line []byte) error {
 
 // advance counts a record, and reports whether it lies after p.from.
 func (p *printer) advance(r crilog.Record) bool {
-	read, from := &p.read.Stdout, p.from.Stdout
+	read := &p.read.Stdout
+	from := p.from.Stdout
 	if string(r.Stream) == "stderr" {
-		read, from = &p.read.Stderr, p.from.Stderr
+		read = &p.read.Stderr
+		from = p.from.Stderr
 	}
 	*read += int64(len(r.Text))
 	if r.Full {

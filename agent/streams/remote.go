@@ -45,7 +45,9 @@ func (h *remoteHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, apierrors.NewBadRequest("you must specify at least 1 command"), h.log)
 		return
 	}
-	namespace, pod, container := r.PathValue("namespace"), r.PathValue("pod"), r.PathValue("container")
+	namespace := r.PathValue("namespace")
+	pod := r.PathValue("pod")
+	container := r.PathValue("container")
 	var read *logRead
 	if h.attach {
 		read = h.reads.take(namespace, pod, container)
@@ -74,7 +76,8 @@ func (h *remoteHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		serveV5(w, r.WithContext(ctx), opts, s)
 		return
 	}
-	w, r = &takeover{ResponseWriter: w, ctx: ctx, ended: cancel}, r.WithContext(ctx)
+	w = &takeover{ResponseWriter: w, ctx: ctx, ended: cancel}
+	r = r.WithContext(ctx)
 	if h.attach {
 		remotecommand.ServeAttach(w, r, s, pod, "", container, opts, idleTimeout, creationTimeout, remotecommand.SupportedStreamingProtocols)
 		return

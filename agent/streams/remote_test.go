@@ -121,7 +121,8 @@ func TestAttach(t *testing.T) {
 	eachDialect(t, func(t *testing.T, dialect string) {
 		p := newPod(t)
 		c := p.container("main", "cat")
-		c.Stdin, c.StdinOnce = true, true
+		c.Stdin = true
+		c.StdinOnce = true
 		p.run(c)
 		var out, errs bytes.Buffer
 		text := strings.Repeat("a line of input\n", 20000)

@@ -77,7 +77,8 @@ func bindAttributes(options []string) (a unix.MountAttr) {
 	for option := range strings.SplitSeq(strings.Join(options, ","), ",") {
 		a.Attr_set |= flags[option]
 		if mode, ok := times[option]; ok {
-			a.Attr_set, a.Attr_clr = a.Attr_set&^unix.MOUNT_ATTR__ATIME|mode, unix.MOUNT_ATTR__ATIME
+			a.Attr_set = a.Attr_set&^unix.MOUNT_ATTR__ATIME | mode
+			a.Attr_clr = unix.MOUNT_ATTR__ATIME
 		}
 	}
 	return a

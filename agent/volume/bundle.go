@@ -105,7 +105,8 @@ func (b *bundle) add(path string, content []byte, modes ...*int32) error {
 	if !filepath.IsLocal(path) || strings.HasPrefix(clean, "..") || clean == "." {
 		return fmt.Errorf("path %q leads outside the volume", path)
 	}
-	if b.room -= len(content) + os.Getpagesize()*(1+strings.Count(clean, "/")); b.room < 0 {
+	b.room -= len(content) + os.Getpagesize()*(1+strings.Count(clean, "/"))
+	if b.room < 0 {
 		return errTooLarge
 	}
 	f := file{content: content, mode: 0o644}

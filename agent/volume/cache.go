@@ -30,7 +30,8 @@ type cachedRead struct {
 // readObject returns an object in the pod's namespace, which the caller must not change. Only Refresh takes a cached read,
 // and only a read that began after the pod's last update, so no file goes back in time.
 func readObject[T any](ctx context.Context, b *bundle, resource, name string, get func(context.Context, string, string) (T, error)) (T, error) {
-	cache, key := b.set.node.Cache, objectKey{resource, b.pod.Namespace, name}
+	cache := b.set.node.Cache
+	key := objectKey{resource, b.pod.Namespace, name}
 	if stored, ok := cache.reads.Load(key); ok && !b.sharedAfter.IsZero() {
 		if r := stored.(*cachedRead); r.began.After(b.sharedAfter) {
 			if due := rereadAfter(r.began); due.Before(b.next) {

@@ -31,7 +31,8 @@ type clock struct {
 }
 
 func (c *clock) ConfigMap(_ context.Context, namespace, _ string) (*corev1.ConfigMap, error) {
-	if c.reads.Add(1); c.away.Load() {
+	c.reads.Add(1)
+	if c.away.Load() {
 		return nil, errors.New("no server answers")
 	}
 	return &corev1.ConfigMap{Data: map[string]string{"time": fmt.Sprint(time.Now().UnixNano()), "namespace": namespace}}, nil
@@ -48,7 +49,8 @@ func newClockPods(t *testing.T, api *clock) func(namespace string) clockPod {
 	return func(namespace string) clockPod {
 		dir := t.TempDir()
 		pod := &corev1.Pod{Spec: corev1.PodSpec{Volumes: []corev1.Volume{{Name: "v", VolumeSource: configMap(corev1.ConfigMapVolumeSource{}, "m")}}}}
-		pod.Namespace, pod.UID = namespace, types.UID(filepath.Base(dir))
+		pod.Namespace = namespace
+		pod.UID = types.UID(filepath.Base(dir))
 		return clockPod{volume.New(node, pod.UID, dir, func() {}, slog.New(slog.DiscardHandler)), pod}
 	}
 }
@@ -67,7 +69,11 @@ func (p clockPod) age(t *testing.T, made volume.Made) time.Duration {
 func TestPodsShareTheirReadsAndAreNoMoreStale(t *testing.T) {
 	testkit.RequireRoot(t)
 	synctest.Test(t, func(t *testing.T) {
-		const pods, namespaces, minutes = 20, 2, 5
+		const (
+			pods       = 20
+			namespaces = 2
+			minutes    = 5
+		)
 		api := &clock{}
 		newPod := newClockPods(t, api)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -106,7 +112,8 @@ func TestAFailedReadIsNotShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &clock{}
 		newPod := newClockPods(t, api)
-		a, b := newPod("default"), newPod("default")
+		a := newPod("default")
+		b := newPod("default")
 		_, err := b.Make(t.Context(), b.pod, field)
 		testkit.Must(t, err)
 		time.Sleep(time.Second)

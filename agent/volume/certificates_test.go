@@ -103,7 +103,8 @@ func TestPodCertificatesAreIssuedAndRenewed(t *testing.T) {
 func TestTrustBundlesAreMerged(t *testing.T) {
 	want := &corev1.ClusterTrustBundleProjection{Path: "ca", SignerName: new("example.com/s")}
 	f := newFixture(t, projected(corev1.VolumeProjection{ClusterTrustBundle: want}, corev1.VolumeProjection{}))
-	a, b := certificatePEM("a"), certificatePEM("b")
+	a := certificatePEM("a")
+	b := certificatePEM("b")
 	for _, text := range []string{b + "a comment\n" + a, b} {
 		f.signer.bundles = append(f.signer.bundles, certificatesv1.ClusterTrustBundle{Spec: certificatesv1.ClusterTrustBundleSpec{TrustBundle: text}})
 	}

@@ -63,7 +63,8 @@ func mountClaim(ctx context.Context, r request) (place string, err error) {
 		err = mountNFS(ctx, source.NFS, place, r.claimReadOnly(), pv.Spec.MountOptions)
 	case source.HostPath != nil:
 		var path string
-		if path, err = r.set.hostPath(ctx, source.HostPath); err == nil {
+		path, err = r.set.hostPath(ctx, source.HostPath)
+		if err == nil {
 			place = r.set.volumeDir(hostPathPlugin, pv.Name)
 			err = bind(ctx, path, place)
 		}

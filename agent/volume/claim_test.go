@@ -66,7 +66,9 @@ func TestAVolumeIsNeverAPeerOfItsSource(t *testing.T) {
 		testkit.Must(t, unix.Mount("", dir, "", unix.MS_SHARED, ""))
 		return dir
 	}
-	f, data, elsewhere := newFixture(t, claimSource("c")), shared(), t.TempDir()
+	f := newFixture(t, claimSource("c"))
+	data := shared()
+	elsewhere := t.TempDir()
 	f.node.Paths.Kubelet = shared()
 	f.restart()
 	testkit.Must(t, unix.Mount(f.node.Paths.Kubelet, elsewhere, "", unix.MS_BIND, ""))
@@ -107,11 +109,13 @@ func TestWhatOfAClaimCannotBeMounted(t *testing.T) {
 
 func TestTheGroupGetsTheVolume(t *testing.T) {
 	f := newFixture(t, claimSource("c"))
-	data, outside := t.TempDir(), t.TempDir()
+	data := t.TempDir()
+	outside := t.TempDir()
 	testkit.Must(t, os.Mkdir(filepath.Join(data, "sub"), 0o700))
 	testkit.Must(t, os.WriteFile(filepath.Join(data, "sub", "file"), nil, 0o600))
 	testkit.Must(t, os.Symlink(outside, filepath.Join(data, "link")))
-	group, policy := int64(4321), corev1.FSGroupChangeOnRootMismatch
+	group := int64(4321)
+	policy := corev1.FSGroupChangeOnRootMismatch
 	f.pod.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: &group, FSGroupChangePolicy: &policy}
 	f.volumes = map[string]*corev1.PersistentVolume{"c": localAt(data)}
 	_, err := f.try()
@@ -213,7 +217,8 @@ func TestSubPath(t *testing.T) {
 }
 
 func TestNothingEscapesFromASubPath(t *testing.T) {
-	root, outside := t.TempDir(), t.TempDir()
+	root := t.TempDir()
+	outside := t.TempDir()
 	testkit.Must(t, os.Mkdir(filepath.Join(root, "dir"), 0o755))
 	for name, to := range map[string]string{"abs": outside, "up": "../../" + filepath.Base(filepath.Dir(outside)), "proc": "/proc/self/root", "cwd": "/proc/self/cwd",
 		"chain": "abs", "dir/up": "../../x", "dangling": outside + "/none", "loop": "loop", "etc": "/etc"} {
@@ -237,7 +242,8 @@ func TestNothingEscapesFromASubPath(t *testing.T) {
 // A process of the pod swaps a folder for a link to the outside, as fast as it can, while its subPath is prepared.
 func TestNothingEscapesFromASubPathThatIsSwapped(t *testing.T) {
 	testkit.RequireRoot(t)
-	root, outside := t.TempDir(), t.TempDir()
+	root := t.TempDir()
+	outside := t.TempDir()
 	testkit.Must(t, os.WriteFile(filepath.Join(outside, "secret"), nil, 0o600))
 	testkit.Must(t, os.Mkdir(filepath.Join(root, "dir"), 0o755))
 	testkit.Must(t, os.Symlink(outside, filepath.Join(root, "link")))
@@ -319,7 +325,8 @@ func TestFolders(t *testing.T) {
 	}
 
 	kept := pv.DeepCopy()
-	kept.Name, kept.Spec.Local.Path = "w", filepath.Join(dir, "w")
+	kept.Name = "w"
+	kept.Spec.Local.Path = filepath.Join(dir, "w")
 	kept.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain
 	testkit.Must(t, os.MkdirAll(kept.Spec.Local.Path, 0o755))
 	testkit.Must(t, f.Reclaim(t.Context(), []*corev1.PersistentVolume{kept}))

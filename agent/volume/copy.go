@@ -43,7 +43,8 @@ func (c copier) copy(ctx context.Context, from, to string) error {
 		err = copyFile(from, to)
 	case unix.S_IFLNK:
 		var target string
-		if target, err = os.Readlink(from); err == nil {
+		target, err = os.Readlink(from)
+		if err == nil {
 			err = os.Symlink(target, to)
 		}
 	case unix.S_IFIFO:

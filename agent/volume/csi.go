@@ -64,7 +64,8 @@ func refreshCSI(ctx context.Context, r request) {
 		var err error
 		if v == nil {
 			var pv *corev1.PersistentVolume
-			if pv, err = r.set.node.Source.Volume(ctx, r.pod, r.volume); err == nil && pv.Spec.CSI != nil {
+			pv, err = r.set.node.Source.Volume(ctx, r.pod, r.volume)
+			if err == nil && pv.Spec.CSI != nil {
 				v = csiVolume(r, pv)
 			}
 		}

@@ -59,7 +59,8 @@ func openImageFolder(rootfs, path string) (*os.File, error) {
 	}
 	top, topErr := root.Stat()
 	info, err := found.Stat()
-	if err = errors.Join(topErr, err); err != nil || os.SameFile(top, info) {
+	err = errors.Join(topErr, err)
+	if err != nil || os.SameFile(top, info) {
 		found.Close()
 		return nil, cmp.Or(err, ErrNotAFolder)
 	}

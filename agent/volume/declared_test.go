@@ -16,8 +16,11 @@ import (
 
 func TestADeclaredVolumeIsACopy(t *testing.T) {
 	testkit.RequireRoot(t)
-	root, outside, dir := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "0")
-	data, then := root+"/data", time.Unix(1000, 0)
+	root := t.TempDir()
+	outside := t.TempDir()
+	dir := filepath.Join(t.TempDir(), "0")
+	data := root + "/data"
+	then := time.Unix(1000, 0)
 	testkit.Must(t, errors.Join(
 		os.Mkdir(data, 0o700), os.WriteFile(data+"/file", []byte("text"), 0o600), os.Link(data+"/file", data+"/hard"),
 		os.Symlink(outside, data+"/link"), unix.Mkfifo(data+"/pipe", 0o600), os.Symlink("/data", root+"/alias"),

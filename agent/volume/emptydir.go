@@ -36,12 +36,14 @@ var emptyDirType = volumeType{
 func setUpEmptyDir(ctx context.Context, r request) (place string, _ time.Time, err error) {
 	v := r.volume.EmptyDir
 	if v.Medium == corev1.StorageMediumMemory {
-		if place, err = r.home(); err == nil {
+		place, err = r.home()
+		if err == nil {
 			err = makeEmptyDir(place, v, r.pod)
 		}
 		return place, time.Time{}, err
 	}
-	if err = makeEmptyDir(r.entry, v, r.pod); err == nil {
+	err = makeEmptyDir(r.entry, v, r.pod)
+	if err == nil {
 		err = bind(ctx, r.entry, r.set.volumeDir(emptyDirPlugin, r.volume.Name))
 	}
 	return r.entry, time.Time{}, err

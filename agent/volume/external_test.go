@@ -18,7 +18,8 @@ import (
 // fakeNFS puts a mount.nfs on the PATH that mounts a folder, for a kernel without NFS. It notes its arguments in the folder's file
 // args. The server "down" refuses, and the server "silent" never answers. make vm-drivers has a real server.
 func fakeNFS(t *testing.T) (export string) {
-	bin, export := t.TempDir(), t.TempDir()
+	bin := t.TempDir()
+	export = t.TempDir()
 	testkit.Must(t, os.WriteFile(filepath.Join(bin, "mount.nfs"), []byte(`#!/bin/sh
 echo "$1 $3 $4" >`+export+`/args
 case $1 in
@@ -40,7 +41,9 @@ func TestNFS(t *testing.T) {
 	export := fakeNFS(t)
 	f := newFixture(t, claimSource("c"))
 	pv := localAt("")
-	pv.Spec.Local, pv.Spec.NFS, pv.Spec.MountOptions = nil, &corev1.NFSVolumeSource{Server: "down", Path: "/srv", ReadOnly: true}, []string{"vers=4.1", "bg"}
+	pv.Spec.Local = nil
+	pv.Spec.NFS = &corev1.NFSVolumeSource{Server: "down", Path: "/srv", ReadOnly: true}
+	pv.Spec.MountOptions = []string{"vers=4.1", "bg"}
 	f.volumes = map[string]*corev1.PersistentVolume{"c": pv}
 	f.fails("cannot mount down:/srv: mount.nfs: Connection refused")
 	pv.Spec.NFS.Server = "fd00::1"
@@ -48,7 +51,8 @@ func TestNFS(t *testing.T) {
 	if args := text(place + "/args"); place != f.inKubelet("volumes/kubernetes.io~nfs/v") || args != "[fd00::1]:/srv -o retry=0,vers=4.1,bg,fg,ro" {
 		t.Errorf("%s is mounted with %q", place, args)
 	}
-	if f.remove(); text(export+"/args") == "" {
+	f.remove()
+	if text(export+"/args") == "" {
 		t.Error("the export's files are deleted")
 	}
 }

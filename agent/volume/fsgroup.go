@@ -53,7 +53,8 @@ func give(ctx context.Context, dir string, group int64, policy corev1.PodFSGroup
 		return nil
 	}
 	err = fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
-		if err = cmp.Or(ctx.Err(), err); err == nil && path != "." {
+		err = cmp.Or(ctx.Err(), err)
+		if err == nil && path != "." {
 			err = giveOne(root, path, group)
 		}
 		if errors.Is(err, fs.ErrNotExist) { // it went while we looked; what follows is still there

@@ -19,7 +19,10 @@ import (
 )
 
 // A failed mount is repeated after firstRetry, doubling up to lastRetry.
-const firstRetry, lastRetry = 100 * time.Millisecond, 20 * time.Second
+const (
+	firstRetry = 100 * time.Millisecond
+	lastRetry  = 20 * time.Second
+)
 
 // errPending is the state of a job before its first attempt has ended.
 var errPending = errors.New("the volume is being mounted")
@@ -43,7 +46,10 @@ type mountFunc func(context.Context, request) (place string, err error)
 func inJob(mount mountFunc) setUpFunc {
 	return func(ctx context.Context, r request) (string, time.Time, error) {
 		siblings := sameSource(r.pod, r.volume)
-		if !slices.ContainsFunc(siblings, func(v *corev1.Volume) bool { asFolder, asDevice := uses(r.pod, v); return asFolder || asDevice }) {
+		if !slices.ContainsFunc(siblings, func(v *corev1.Volume) bool {
+			asFolder, asDevice := uses(r.pod, v)
+			return asFolder || asDevice
+		}) {
 			return "", time.Time{}, nil // as in Kubernetes, no container waits for it
 		}
 		key := siblings[0].Name

@@ -26,7 +26,8 @@ func mountLocal(ctx context.Context, r request, pv *corev1.PersistentVolume) (st
 	if err != nil {
 		return "", err
 	}
-	place, device := r.set.volumeDir(localPlugin, pv.Name), info.Mode().Type() == fs.ModeDevice
+	place := r.set.volumeDir(localPlugin, pv.Name)
+	device := info.Mode().Type() == fs.ModeDevice
 	switch {
 	case isBlock(pv) && device:
 		return r.set.linkDevice(localPlugin, pv.Name, path)

@@ -13,7 +13,8 @@ import (
 
 func TestATmpfsStaysOutOfSwapIfTheKernelCan(t *testing.T) {
 	testkit.RequireRoot(t)
-	control, dir := t.TempDir(), t.TempDir()
+	control := t.TempDir()
+	dir := t.TempDir()
 	defer unix.Unmount(control, unix.MNT_DETACH)
 	defer unix.Unmount(dir, unix.MNT_DETACH)
 	can := unix.Mount("tmpfs", control, "tmpfs", 0, "noswap") == nil
@@ -33,7 +34,8 @@ func TestAnOldKernelIsAskedForNoSwapOnce(t *testing.T) {
 	var refused atomic.Bool
 	var tried []string
 	mount := func(options string) error {
-		if tried = append(tried, options); options != "good" {
+		tried = append(tried, options)
+		if options != "good" {
 			return unix.EINVAL
 		}
 		return nil

@@ -61,7 +61,8 @@ func mountNFS(ctx context.Context, source *corev1.NFSVolumeSource, at string, re
 	attempt, cancel := context.WithTimeout(ctx, nfsTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(attempt, program, export, at, "-o", strings.Join(options, ","))
-	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}, time.Second
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.WaitDelay = time.Second
 	runtime.LockOSThread() // the child gets Pdeathsig when this thread ends
 	defer runtime.UnlockOSThread()
 	output, err := cmd.CombinedOutput()

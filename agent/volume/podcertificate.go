@@ -35,7 +35,8 @@ type credential struct {
 // podCertificate adds the files of a key and its certificate. It never waits for the signer: it fails until the first
 // certificate is issued. During a renewal the old certificate stays, as long as it is valid.
 func (b *bundle) podCertificate(ctx context.Context, source int, want *corev1.PodCertificateProjection, mode *int32) error {
-	id, now := sourceKey{b.volume, source}, time.Now()
+	id := sourceKey{b.volume, source}
+	now := time.Now()
 	c := b.set.credentials[id]
 	if c == nil {
 		c = &credential{}

@@ -24,7 +24,8 @@ var projectedType = volumeType{
 func (b *bundle) projected(ctx context.Context, v *corev1.ProjectedVolumeSource, fields Fields) error {
 	var errs []error
 	for i := range v.Sources {
-		s, err := &v.Sources[i], error(nil)
+		s := &v.Sources[i]
+		err := error(nil)
 		switch {
 		case s.ConfigMap != nil:
 			err = b.fromConfigMap(ctx, s.ConfigMap.Name, s.ConfigMap.Items, v.DefaultMode, s.ConfigMap.Optional)
@@ -99,7 +100,8 @@ func (b *bundle) addPrivate(path string, content []byte, mode *int32) error {
 
 // hold returns the token that the pod has, or a new one when it is time. An old one is better than none.
 func (b *bundle) hold(ctx context.Context, key sourceKey, want *corev1.ServiceAccountTokenProjection) (heldToken, error) {
-	held, now := b.set.tokens[key], time.Now()
+	held := b.set.tokens[key]
+	now := time.Now()
 	if held.Value != "" && now.Before(held.renew) {
 		return held, nil
 	}

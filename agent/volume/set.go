@@ -120,10 +120,14 @@ func (s *Set) update(ctx context.Context, r request) (Made, error) {
 	var errs []error
 	for i := range r.pod.Spec.Volumes {
 		v := &r.pod.Spec.Volumes[i]
-		t, began := typeOf(v), time.Now()
-		r.volume, r.kind, r.entry = v, t, filepath.Join(s.dir, v.Name)
+		t := typeOf(v)
+		began := time.Now()
+		r.volume = v
+		r.kind = t
+		r.entry = filepath.Join(s.dir, v.Name)
 		place, next, err := t.setUp(ctx, r)
-		if made.Places[v.Name] = place; !t.external {
+		made.Places[v.Name] = place
+		if !t.external {
 			s.node.Observe(t.pluginAt(place), began, err)
 		}
 		if err == errPending {

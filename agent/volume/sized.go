@@ -32,16 +32,19 @@ func mountSized(ctx context.Context, r request, pv *corev1.PersistentVolume) (st
 		return "", err
 	}
 	folder, device := r.set.sizedPlaces(pv.Name)
-	place, options := folder, pv.Spec.MountOptions
+	place := folder
+	options := pv.Spec.MountOptions
 	switch {
 	case isBlock(pv): // a link to the device itself could lead to another volume after a reboot
-		if err = bind(ctx, path, device); err == nil {
+		err = bind(ctx, path, device)
+		if err == nil {
 			place, err = r.set.linkDevice(csiPlugin, pv.Name, device)
 		}
 	case r.claimReadOnly() || pv.Spec.CSI.ReadOnly:
 		err = bind(ctx, path, folder, append(slices.Clone(options), "ro")...)
 	default:
-		if err = applyFSGroup(ctx, r.pod, path); err == nil {
+		err = applyFSGroup(ctx, r.pod, path)
+		if err == nil {
 			err = bind(ctx, path, folder, options...)
 		}
 	}

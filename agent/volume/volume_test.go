@@ -83,7 +83,8 @@ func newFixture(t *testing.T, sources ...corev1.VolumeSource) *fixture {
 	testkit.RequireRoot(t)
 	f := &fixture{T: t, dir: t.TempDir(), source: &source{maps: map[string]*corev1.ConfigMap{}, secrets: map[string]*corev1.Secret{}},
 		pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "p"}, Spec: corev1.PodSpec{Containers: []corev1.Container{{}}}}}
-	f.pod.UID, f.woken = "uid", make(chan struct{}, 1)
+	f.pod.UID = "uid"
+	f.woken = make(chan struct{}, 1)
 	f.node = volume.Node{Source: f.source, Cache: &volume.Cache{}, Certificates: &f.signer, Paths: nodepaths.Paths{Kubelet: t.TempDir()},
 		Observe: func(string, time.Time, error) {}}
 	f.restart()
@@ -349,7 +350,8 @@ func TestProjected(t *testing.T) {
 }
 
 func TestWhoMayReadAToken(t *testing.T) {
-	user, group := int64(1234), int64(5678)
+	user := int64(1234)
+	group := int64(5678)
 	for name, c := range map[string]struct {
 		security corev1.PodSecurityContext
 		mode     fs.FileMode

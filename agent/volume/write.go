@@ -114,12 +114,15 @@ func (f file) write(path string, group *int64) error {
 	if err := os.WriteFile(path, f.content, 0o600); err != nil {
 		return err
 	}
-	user, gid, mode := -1, -1, f.mode
+	user := -1
+	gid := -1
+	mode := f.mode
 	if f.owner != nil {
 		user = int(*f.owner)
 	}
 	if group != nil {
-		gid, mode = int(*group), mode|0o440
+		gid = int(*group)
+		mode = mode | 0o440
 	}
 	if err := os.Chown(path, user, gid); err != nil {
 		return err
@@ -142,7 +145,8 @@ func swap(dir, name string) error {
 // links makes the names that users see.
 func links(dir string, files map[string]file) error {
 	for first := range firstParts(files) {
-		path, to := filepath.Join(dir, first), filepath.Join(dataLink, first)
+		path := filepath.Join(dir, first)
+		to := filepath.Join(dataLink, first)
 		if have, err := os.Readlink(path); err == nil && have == to {
 			continue
 		}

@@ -87,7 +87,8 @@ func Run(m machine.Machine, roles []string) Report {
 	c := &checker{machine: m, files: os.DirFS("/"), topic: "network",
 		server: slices.Contains(roles, machine.Server), agent: slices.Contains(roles, machine.Agent)}
 	if len(roles) == 0 {
-		c.server, c.agent = m.Server.Present || !m.Agent.Present, m.Agent.Present || !m.Server.Present
+		c.server = m.Server.Present || !m.Agent.Present
+		c.agent = m.Agent.Present || !m.Server.Present
 	}
 	var err error
 	if c.network, err = machine.ReadNetwork(); err != nil {
@@ -99,7 +100,8 @@ func Run(m machine.Machine, roles []string) Report {
 		}
 		before := len(c.findings)
 		c.topic = t.name
-		if t.run(c); len(c.findings) == before {
+		t.run(c)
+		if len(c.findings) == before {
 			c.add(OK, t.fine, "")
 		}
 	}

@@ -24,7 +24,10 @@ func testMachine(dir string) machine.Machine {
 
 func TestOrdinaryMachines(t *testing.T) {
 	type files = map[string]string
-	const v2, swaps = "none /cg cgroup2 rw,nosuid 0 0", "Filename\n/swap file"
+	const (
+		v2    = "none /cg cgroup2 rw,nosuid 0 0"
+		swaps = "Filename\n/swap file"
+	)
 	disk := func(stat unix.Statfs_t) func(*checker) {
 		return func(c *checker) { fileSystem(c, machine.Agent, "/var", stat) }
 	}
@@ -79,13 +82,15 @@ func TestOrdinaryMachines(t *testing.T) {
 func TestARaspberryPiIsToldWhichFileToEdit(t *testing.T) {
 	c := &checker{files: fstest.MapFS{"proc/self/mounts": {Data: []byte("none /cg cgroup2 rw")}, "cg/cgroup.controllers": {Data: []byte("cpu pids")},
 		"boot/cmdline.txt": {}, "boot/firmware/cmdline.txt": {}}}
-	if cgroups(c); len(c.findings) != 1 || !strings.Contains(c.findings[0].Remedy, "/boot/firmware/cmdline.txt") {
+	cgroups(c)
+	if len(c.findings) != 1 || !strings.Contains(c.findings[0].Remedy, "/boot/firmware/cmdline.txt") {
 		t.Errorf("got %+v", c.findings)
 	}
 }
 
 func TestNetworkIsReadAndNotChanged(t *testing.T) {
-	ns, dir := nstest.New(t), t.TempDir()
+	ns := nstest.New(t)
+	dir := t.TempDir()
 	ns.Listen(t, ":6443")
 	ns.Listen(t, "127.0.0.1:10250")
 	ns.ListenPacket(t, "0.0.0.0:7947")
@@ -120,7 +125,8 @@ func TestMalformedAddressesFail(t *testing.T) {
 	for key, value := range map[string]string{"cluster-cidr": "10.42.0.0", "service-cidr": "10.43.0.0/16,x", "bind": "eth0", "node-ip": "192.0.2.1/24"} {
 		c := &checker{machine: testMachine(""), server: true, files: fstest.MapFS{}}
 		c.machine.Server.Settings[key] = value
-		if configuration(c); c.findings[0].Level != Failure || !strings.Contains(c.findings[0].Message, key) {
+		configuration(c)
+		if c.findings[0].Level != Failure || !strings.Contains(c.findings[0].Message, key) {
 			t.Errorf("%s: got %+v", key, c.findings)
 		}
 	}

@@ -56,7 +56,8 @@ func disks(c *checker) {
 
 // nodeFolders checks the folders that drivers and log collectors expect.
 func nodeFolders(c *checker) {
-	settings, dataDir := c.machine.Agent.Settings, c.machine.Agent.Path("")
+	settings := c.machine.Agent.Settings
+	dataDir := c.machine.Agent.Path("")
 	if dataDir == "" {
 		return
 	}

@@ -29,7 +29,8 @@ func systemCalls(c *checker) {
 // modules reads the lists of the kernel's package, because a trial would load the modules.
 func modules(c *checker) {
 	dir := "/lib/modules/" + c.read(releaseFile)
-	builtin, loadable := c.read(dir+"/modules.builtin"), c.read(dir+"/modules.dep")
+	builtin := c.read(dir + "/modules.builtin")
+	loadable := c.read(dir + "/modules.dep")
 	if builtin == "" || loadable == "" {
 		return
 	}

@@ -27,7 +27,8 @@ type port struct {
 // clusterPorts returns the ports that other machines must reach.
 func clusterPorts(c *checker) []port {
 	var all []port
-	server, node := c.machine.Server.Settings, c.machine.Agent.Settings
+	server := c.machine.Server.Settings
+	node := c.machine.Agent.Settings
 	gossip, _ := strconv.Atoi(node["gossip-port"]) // the flags are numbers
 	if c.server {
 		api, _ := strconv.Atoi(server["port"])
@@ -63,7 +64,8 @@ func portList(c *checker) string {
 }
 
 func freePorts(c *checker) {
-	wanted, addresses := clusterPorts(c), configuredAddresses(c)
+	wanted := clusterPorts(c)
+	addresses := configuredAddresses(c)
 	if c.agent && c.machine.Server.Settings["sites"] != "false" {
 		wanted = append(wanted, port{ports.HTTP, "tcp", "Ingresses", Warning, "--sites=false", ""},
 			port{ports.HTTPS, "tcp", "Ingresses", Warning, "--sites=false", ""})
@@ -98,7 +100,8 @@ type listener struct {
 
 // listeners reads the kernel's table, because a trial would take the port from a starting program. See proc_net(5).
 func listeners(c *checker, protocol string) []listener {
-	state, file := map[string]string{"tcp": "0A", "udp": "07"}[protocol], "/proc/thread-self/net/"+protocol
+	state := map[string]string{"tcp": "0A", "udp": "07"}[protocol]
+	file := "/proc/thread-self/net/" + protocol
 	var found []listener
 	for _, row := range append(c.rows(file, 10), c.rows(file+"6", 10)...) {
 		var words, address []byte

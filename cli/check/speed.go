@@ -69,7 +69,8 @@ func throttled(c *checker, pid int) (percent float64) {
 			for _, row := range c.rows(path.Join("/sys/fs/cgroup", parts[1], group, "cpu.stat"), 2) {
 				stat[row[0]] = number(row[1])
 			}
-			if percent = max(percent, 100*stat["nr_throttled"]/max(1, stat["nr_periods"])); group == "/" {
+			percent = max(percent, 100*stat["nr_throttled"]/max(1, stat["nr_periods"]))
+			if group == "/" {
 				break
 			}
 		}
@@ -96,7 +97,9 @@ func latency(c *checker) {
 	if err != nil {
 		c.add(Warning, "the latency to the servers is not known: "+err.Error(), "modprobe tcp_diag")
 	}
-	recent, total := last.Paths(first), last.Paths(nil) // only a leader sends enough in the sample
+	// only a leader sends enough in the sample
+	recent := last.Paths(first)
+	total := last.Paths(nil)
 	for _, to := range slices.SortedFunc(maps.Keys(total), netip.AddrPort.Compare) {
 		if fault := cmp.Or(recent[to].Fault(to.String()), total[to].Fault(to.String())); fault != "" {
 			c.add(Warning, fault, slowness.NetworkRemedy)

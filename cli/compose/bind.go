@@ -83,15 +83,19 @@ func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string
 }
 
 func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *folder) {
-	data, parts, secret := map[string][]byte{}, map[string]bool{}, false
+	data := map[string][]byte{}
+	parts := map[string]bool{}
+	secret := false
 	var items []corev1.KeyToPath
 	for _, name := range sorted(f.files) {
-		item, content := corev1.KeyToPath{Key: dataKey(name), Path: path.Join(mountedRoot, name)}, f.files[name]
+		item := corev1.KeyToPath{Key: dataKey(name), Path: path.Join(mountedRoot, name)}
+		content := f.files[name]
 		if name == "." {
 			item.Key = dataKey(path.Base(v.Target))
 		}
 		item.Mode, data[item.Key], parts[f.partOf(name)] = unlessZero(content.mode), content.data, true
-		items, secret = append(items, item), secret || content.private || s.t.mayHavePasswords(filepath.Join(v.Source, name))
+		items = append(items, item)
+		secret = secret || content.private || s.t.mayHavePasswords(filepath.Join(v.Source, name))
 		s.remember(at, string(content.data))
 	}
 	source := dataVolume(s.t.addData(at, label(s.w.name+"-"+path.Base(v.Target)), data, secret), items, secret)

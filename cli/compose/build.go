@@ -60,7 +60,8 @@ func (s *service) pullPolicy() {
 }
 
 func (s *service) build() Build {
-	in, at := s.Build, s.at("build")
+	in := s.Build
+	at := s.at("build")
 	b := Build{Service: s.Name, Name: s.w.name, Context: in.Context, Inline: in.DockerfileInline, Target: in.Target,
 		Args: in.Args.ToMapping(), Labels: in.Labels, Platforms: in.Platforms, Flags: buildFlags(at, in)}
 	if s.Platform != "" {
@@ -74,7 +75,8 @@ func (s *service) build() Build {
 		b.Dockerfile = s.dockerfile()
 	}
 	for _, use := range in.Secrets {
-		secret, id := s.t.in.Secrets[use.Source], cmp.Or(use.Target, use.Source)
+		secret := s.t.in.Secrets[use.Source]
+		id := cmp.Or(use.Target, use.Source)
 		switch {
 		case strings.ContainsAny(id+secret.File+secret.Environment, `,"`):
 			at.at("secrets").item(use.Source).refuse("builders take no comma or quote in the name or path of a secret: rename it")
@@ -82,7 +84,8 @@ func (s *service) build() Build {
 			b.Flags = append(b.Flags, "--secret=id="+id+",src="+secret.File)
 		case secret.Content != "":
 			variable := fmt.Sprint("HOLT_BUILD_SECRET_", len(b.Env))
-			b.Flags, b.Env = append(b.Flags, "--secret=id="+id+",env="+variable), append(b.Env, variable+"="+secret.Content)
+			b.Flags = append(b.Flags, "--secret=id="+id+",env="+variable)
+			b.Env = append(b.Env, variable+"="+secret.Content)
 		default:
 			at.at("secrets").item(use.Source).refuse("the secret %s has no content on this machine: give it a file, or set its variable", use.Source)
 		}

@@ -35,10 +35,13 @@ func contentOf(t testing.TB, name string) string {
 
 // marked returns the messages that an archive expects by comments such as "# note: TEXT" and "# refusal: TEXT".
 func marked(archive, mark string) (want []string) {
-	name, number := "compose.yaml", 0
+	name := "compose.yaml"
+	number := 0
 	for line := range strings.SplitSeq(archive, "\n") {
-		if number++; strings.HasPrefix(line, "-- ") {
-			name, number = strings.Fields(line)[1], 0
+		number++
+		if strings.HasPrefix(line, "-- ") {
+			name = strings.Fields(line)[1]
+			number = 0
 		}
 		for _, text := range strings.Split(line, " # "+mark+": ")[1:] {
 			want = append(want, fmt.Sprintf("%s:%d: ...%s", name, number, text))
@@ -129,7 +132,9 @@ func TestEndlessInput(t *testing.T) {
 }
 
 func TestEveryKeyIsDecided(t *testing.T) {
-	byKey, page, tested := rulesByKey(), contentOf(t, "../../docs/workloads/compose.md"), fmt.Sprint(projects(t))
+	byKey := rulesByKey()
+	page := contentOf(t, "../../docs/workloads/compose.md")
+	tested := fmt.Sprint(projects(t))
 	for _, path := range schema.AttributePaths() {
 		decided := byKey[path].verdict != undecided || path.Last() == "*"
 		for above := path.Parent(); above != ""; above = above.Parent() {

@@ -18,12 +18,15 @@ import (
 func (s *service) process() {
 	c := s.container
 	c.Command, c.Args = literals(s.Entrypoint), literals(s.Command)
-	c.WorkingDir, c.Stdin, c.TTY = literal(s.WorkingDir), s.StdinOpen, s.Tty
+	c.WorkingDir = literal(s.WorkingDir)
+	c.Stdin = s.StdinOpen
+	c.TTY = s.Tty
 	switch cleared := s.Entrypoint != nil && strings.Join(s.Entrypoint, "") == ""; {
 	case cleared && len(s.Command) == 0:
 		s.at("entrypoint").refuse("an empty entrypoint leaves no program to run: add a command")
 	case cleared:
-		c.Command, c.Args = c.Args, nil
+		c.Command = c.Args
+		c.Args = nil
 	case s.Command != nil && len(s.Command) == 0 && s.Entrypoint == nil:
 		s.at("command").note("an empty command leaves the image's CMD in force: set entrypoint to remove it")
 	}
@@ -47,7 +50,8 @@ func literals(texts []string) (out []string) {
 }
 
 func (s *service) resources() {
-	limits, requests := valueOf(s.Deploy.Resources.Limits), valueOf(s.Deploy.Resources.Reservations)
+	limits := valueOf(s.Deploy.Resources.Limits)
+	requests := valueOf(s.Deploy.Resources.Reservations)
 	const usualPeriod = 100_000 // microseconds
 	cpus := cmp.Or(s.CPUS, float32(limits.NanoCPUs), float32(s.CPUQuota)/float32(cmp.Or(s.CPUPeriod, usualPeriod)))
 	r := &s.container.Resources

@@ -19,7 +19,8 @@ type fileUse struct {
 
 func (s *service) fileUses() (uses []fileUse) {
 	add := func(section, dir string, use types.FileReferenceConfig, definition types.FileObjectConfig) {
-		if use.Target = path.Clean(cmp.Or(use.Target, use.Source)); !path.IsAbs(use.Target) {
+		use.Target = path.Clean(cmp.Or(use.Target, use.Source))
+		if !path.IsAbs(use.Target) {
 			use.Target = path.Join(dir, use.Target)
 		}
 		uses = append(uses, fileUse{use, section, definition})
@@ -34,8 +35,10 @@ func (s *service) fileUses() (uses []fileUse) {
 }
 
 func (s *service) mountFile(use fileUse) {
-	at, top := s.at(use.section).item(use.Source), s.t.top(use.section, use.Source)
-	name, secret := externalName(use.definition.Name), use.section == "secrets"
+	at := s.at(use.section).item(use.Source)
+	top := s.t.top(use.section, use.Source)
+	name := externalName(use.definition.Name)
+	secret := use.section == "secrets"
 	item := corev1.KeyToPath{Key: dataKey(use.Source), Path: mountedRoot, Mode: new(int32(0o444))}
 	switch {
 	case use.definition.Name == "":
@@ -46,7 +49,8 @@ func (s *service) mountFile(use fileUse) {
 	default:
 		f := s.t.content(top, use.definition)
 		s.remember(at, string(f.data))
-		secret, *item.Mode = secret || f.private, *item.Mode|f.mode&0o111
+		secret = secret || f.private
+		*item.Mode = *item.Mode | f.mode&0o111
 		name = s.t.addData(top, label(use.Source), map[string][]byte{item.Key: f.data}, secret)
 	}
 	if use.Mode != nil {

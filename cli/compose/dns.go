@@ -61,7 +61,8 @@ func (s *service) aliases() {
 		s.addName(s.at("hostname"), s.Hostname)
 	}
 	for _, name := range sorted(s.Networks) {
-		network, at := valueOf(s.Networks[name]), s.at("networks", name)
+		network := valueOf(s.Networks[name])
+		at := s.at("networks", name)
 		for _, alias := range network.Aliases {
 			s.addName(at.at("aliases").item(alias), alias)
 		}
@@ -111,7 +112,8 @@ func (s *service) addName(at key, name string) {
 func (s *service) resolver() {
 	s.hostname()
 	for _, host := range sorted(s.ExtraHosts) {
-		at, name := s.at("extra_hosts").item(host), strings.ToLower(host)
+		at := s.at("extra_hosts").item(host)
+		name := strings.ToLower(host)
 		at.valid(name, validation.IsDNS1123Subdomain, "write a DNS name")
 		for _, text := range s.ExtraHosts[host] {
 			if address, err := netip.ParseAddr(text); err != nil {

@@ -15,9 +15,11 @@ import (
 
 // environment puts each variable into a Secret, unless its value is typed in a Compose file and does not look like a password.
 func (s *service) environment() {
-	variables, hidden := s.variables(), map[string][]byte{}
+	variables := s.variables()
+	hidden := map[string][]byte{}
 	for _, name := range sorted(variables) {
-		value, at := variables[name], s.at("environment", name)
+		value := variables[name]
+		at := s.at("environment", name)
 		if _, own := s.Environment[name]; !own {
 			at = s.at("env_file", name)
 		}

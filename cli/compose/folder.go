@@ -52,7 +52,8 @@ func (f *folder) read(name string) error {
 	if slices.Contains(f.covered, name) {
 		return nil
 	}
-	if f.entries++; f.entries > maxEntries {
+	f.entries++
+	if f.entries > maxEntries {
 		return fmt.Errorf("it has more than %d files", maxEntries)
 	}
 	full, err := f.resolve(name)
@@ -63,7 +64,8 @@ func (f *folder) read(name string) error {
 		return f.readFolder(name, full)
 	}
 	content, err := readMounted(full)
-	if f.size += len(content.data); f.size > maxBytes || errors.Is(err, errTooLarge) {
+	f.size += len(content.data)
+	if f.size > maxBytes || errors.Is(err, errTooLarge) {
 		return errTooLarge
 	} else if err != nil {
 		return fmt.Errorf("%s: %w", filepath.Base(full), err)

@@ -18,12 +18,15 @@ const (
 	// startSeconds is how long a program without a probe gets to listen or to crash, before it counts as ready.
 	startSeconds = 3
 	// Docker's defaults.
-	checkSeconds, checkRetries, graceSeconds = 30, 3, 10
+	checkSeconds = 30
+	checkRetries = 3
+	graceSeconds = 10
 )
 
 // health makes the probes. No probe restarts the container, as in Docker.
 func (s *service) health() {
-	check, at := valueOf(s.HealthCheck), s.at("healthcheck")
+	check := valueOf(s.HealthCheck)
+	at := s.at("healthcheck")
 	switch {
 	case check.Disable, len(check.Test) > 0 && check.Test[0] == "NONE":
 	case s.w.kind == job:
@@ -55,7 +58,8 @@ func (s *service) probeCommand(check types.HealthCheckConfig, command []string) 
 	s.container.ReadinessProbe = new(probe)
 	// The startup probe only spares a new pod the wait for a long interval.
 	if period := seconds(check.StartInterval, 2); period < probe.PeriodSeconds {
-		probe.PeriodSeconds, probe.FailureThreshold = period, math.MaxInt32
+		probe.PeriodSeconds = period
+		probe.FailureThreshold = math.MaxInt32
 		s.container.StartupProbe = &probe
 	}
 }
@@ -82,7 +86,8 @@ func (s *service) lifecycle() {
 	}
 	rolls := s.w.surge > 0
 	if rolls && l.PreStop == nil {
-		l.PreStop, grace = pause(drainSeconds), grace+drainSeconds
+		l.PreStop = pause(drainSeconds)
+		grace = grace + drainSeconds
 	} else if rolls {
 		s.at("pre_stop").note("the hook replaces the pause in which clients leave an old pod: let it wait %d s first", drainSeconds)
 	}
@@ -118,7 +123,8 @@ func (s *service) stopSignal() *corev1.Signal {
 	if s.StopSignal == "" {
 		return nil
 	}
-	names, name := strings.Fields(signals), strings.TrimPrefix(strings.ToUpper(s.StopSignal), "SIG")
+	names := strings.Fields(signals)
+	name := strings.TrimPrefix(strings.ToUpper(s.StopSignal), "SIG")
 	if n, ok := number(name, len(names)); ok {
 		name = names[n-1]
 	} else if !slices.Contains(names, name) && !strings.HasPrefix(name, "RTM") {

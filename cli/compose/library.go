@@ -17,7 +17,8 @@ var logger sync.Mutex
 func (r *report) catchWarnings() (restore func()) {
 	logger.Lock()
 	l := logrus.StandardLogger()
-	out, hooks := l.Out, l.ReplaceHooks(logrus.LevelHooks{logrus.WarnLevel: {r}})
+	out := l.Out
+	hooks := l.ReplaceHooks(logrus.LevelHooks{logrus.WarnLevel: {r}})
 	l.SetOutput(io.Discard)
 	return func() {
 		l.SetOutput(out)
@@ -65,7 +66,8 @@ func (r *report) explain(err error) {
 		}
 		return
 	}
-	text, advice := err.Error(), "correct the file"
+	text := err.Error()
+	advice := "correct the file"
 	switch {
 	case strings.Contains(text, "invalid interpolation format"):
 		text, _, _ = strings.Cut(text, ".\n") // the rest shows the value

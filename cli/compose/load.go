@@ -68,7 +68,8 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 
 // open reads the variables and the Compose files.
 func (r *report) open(o Options) types.ConfigDetails {
-	files, home := inFolder(r.dir, o.Files...), r.dir
+	files := inFolder(r.dir, o.Files...)
+	home := r.dir
 	if len(files) > 0 {
 		home = filepath.Dir(files[0])
 	}
@@ -129,7 +130,9 @@ func parse(ctx context.Context, details types.ConfigDetails, o Options) (model m
 	}
 	options := func(l *loader.Options) {
 		l.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(details.WorkingDir))), name != "")
-		l.Profiles, l.SkipResolveEnvironment, l.SkipResolveLabels = o.Profiles, true, true
+		l.Profiles = o.Profiles
+		l.SkipResolveEnvironment = true
+		l.SkipResolveLabels = true
 	}
 	if model, err = loader.LoadModelWithContext(ctx, details, options); err != nil {
 		return nil, nil, err

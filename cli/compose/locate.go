@@ -48,7 +48,8 @@ func (all *sources) improve(best *match, s *source, steps []step, followed map[*
 }
 
 func (all *sources) descend(s *source, document *yaml.Node, steps []step) match {
-	m, parent := match{node: document}, ""
+	m := match{node: document}
+	parent := ""
 	for _, next := range steps {
 		e := lookup(m.node, next.name)
 		if m.node.Kind == yaml.SequenceNode {
@@ -61,7 +62,8 @@ func (all *sources) descend(s *source, document *yaml.Node, steps []step) match 
 		if e.key == nil {
 			break
 		}
-		m, parent = match{position{s.path, e.key.Line}, e.value, m.depth + 1}, next.name
+		m = match{position{s.path, e.key.Line}, e.value, m.depth + 1}
+		parent = next.name
 	}
 	return m
 }

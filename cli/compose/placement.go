@@ -33,12 +33,15 @@ func architecture(name string) string {
 }
 
 func constraint(at key, text string) corev1.NodeSelectorRequirement {
-	operator, sign := corev1.NodeSelectorOpIn, "=="
+	operator := corev1.NodeSelectorOpIn
+	sign := "=="
 	if strings.Contains(text, "!=") {
-		operator, sign = corev1.NodeSelectorOpNotIn, "!="
+		operator = corev1.NodeSelectorOpNotIn
+		sign = "!="
 	}
 	name, value, _ := strings.Cut(text, sign)
-	name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+	name = strings.TrimSpace(name)
+	value = strings.TrimSpace(value)
 	nodeLabel, ok := strings.CutPrefix(name, "node.labels.")
 	if !ok {
 		nodeLabel = map[string]string{"node.hostname": corev1.LabelHostname, "node.platform.os": corev1.LabelOSStable,

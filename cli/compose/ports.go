@@ -102,7 +102,8 @@ func (s *service) isPublic(at key, p types.ServicePortConfig) bool {
 func (s *service) publish(at key, p types.ServicePortConfig, port corev1.ServicePort) corev1.ServicePort {
 	first, _, isRange := strings.Cut(p.Published, "-")
 	n, ok := number(first, math.MaxUint16)
-	id, target := fmt.Sprintf("%d/%s", n, port.Protocol), fmt.Sprintf("%s:%d", s.Name, p.Target)
+	id := fmt.Sprintf("%d/%s", n, port.Protocol)
+	target := fmt.Sprintf("%s:%d", s.Name, p.Target)
 	s.t.published[id] = cmp.Or(s.t.published[id], target)
 	switch web := port.Protocol == corev1.ProtocolTCP && (n == ports.HTTP || n == ports.HTTPS); {
 	case !ok:
@@ -124,7 +125,8 @@ func (s *service) publish(at key, p types.ServicePortConfig, port corev1.Service
 }
 
 func (s *service) addService(at key, suffix string, spec corev1.ServiceSpec) (name string) {
-	name, spec.Selector = join(s.w.name, suffix), s.w.selector()
+	name = join(s.w.name, suffix)
+	spec.Selector = s.w.selector()
 	s.t.add(at, at.title(), named(&corev1.Service{Spec: spec}, "v1", "Service", name))
 	return name
 }

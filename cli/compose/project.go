@@ -17,7 +17,8 @@ const (
 	// ServiceLabel has the service's name on its workload and its pods.
 	ServiceLabel = "app.kubernetes.io/name"
 	// KeySecret is the Secret that keeps Project.Key in the project's namespace, under KeyField.
-	KeySecret, KeyField = "holt-compose", "key"
+	KeySecret = "holt-compose"
+	KeyField  = "key"
 )
 
 // Project is a translated Compose project.

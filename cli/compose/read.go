@@ -86,7 +86,8 @@ func (r *report) parseDotEnv(file *source, variables types.Mapping) {
 // invalidLine finds the first entry that does not parse. For an open quote, the parser names the end of the file instead.
 func invalidLine(text string) int {
 	const maxLines = 200 // of one value
-	lines, first := strings.SplitAfter(text, "\n"), 0
+	lines := strings.SplitAfter(text, "\n")
+	first := 0
 	for end := 1; end <= min(len(lines), first+maxLines); end++ {
 		if _, err := dotenv.UnmarshalWithLookup(strings.Join(lines[first:end], ""), func(string) (string, bool) { return "set", true }); err == nil {
 			first = end

@@ -13,7 +13,10 @@ import (
 )
 
 // Kubernetes' defaults for the retries of a Job, and for the seconds in which a rollout must make progress.
-const usualRetries, usualDeadline = 6, 600
+const (
+	usualRetries  = 6
+	usualDeadline = 600
+)
 
 // mode chooses the kind of workload.
 func (s *service) mode() {
@@ -34,7 +37,8 @@ func (s *service) mode() {
 		s.at("deploy", "mode").refuse("Holt cannot run the service as %s: use replicated, replicated-job, or global without volumes", mode)
 	}
 	if s.w.kind == job {
-		s.pod.RestartPolicy, s.w.retries = corev1.RestartPolicyNever, retries
+		s.pod.RestartPolicy = corev1.RestartPolicyNever
+		s.w.retries = retries
 	} else if policy == "no" || policy == "on-failure" {
 		at.note("the container restarts whenever it ends: for a task that runs once, write deploy.mode: replicated-job")
 	}
@@ -55,7 +59,9 @@ func (s *service) restartPolicy() (at key, policy string, retries int32) {
 	policy, limit, _ := strings.Cut(s.Restart, ":")
 	attempts, err := strconv.ParseUint(cmp.Or(limit, "0"), 10, 31)
 	if p := s.Deploy.RestartPolicy; p != nil {
-		at, policy, attempts = s.at("deploy", "restart_policy"), cmp.Or(p.Condition, "any"), valueOf(p.MaxAttempts)
+		at = s.at("deploy", "restart_policy")
+		policy = cmp.Or(p.Condition, "any")
+		attempts = valueOf(p.MaxAttempts)
 	}
 	switch {
 	case policy == "":
@@ -72,7 +78,8 @@ func (s *service) restartPolicy() (at key, policy string, retries int32) {
 
 // strategy lets a service roll, unless two of its pods would share a volume or a node's ports.
 func (s *service) strategy() {
-	update, at := valueOf(s.Deploy.UpdateConfig), s.at("deploy", "update_config")
+	update := valueOf(s.Deploy.UpdateConfig)
+	at := s.at("deploy", "update_config")
 	s.w.minReady = seconds(&update.Delay, 0)
 	if wait := s.w.minReady + seconds(valueOf(s.HealthCheck).StartPeriod, 0); wait > 0 {
 		s.w.deadline = new(usualDeadline + wait)
@@ -95,9 +102,12 @@ func (s *service) order() {
 	if s.w.stage > 0 {
 		return
 	}
-	s.w.stage, s.visiting = 1, true
+	s.w.stage = 1
+	s.visiting = true
 	for _, name := range sorted(s.DependsOn) {
-		switch other, at := s.t.byName[name], s.at("depends_on", name); {
+		other := s.t.byName[name]
+		at := s.at("depends_on", name)
+		switch {
 		case other == nil && s.DependsOn[name].Required:
 			at.refuse("no active service has this name: correct it, or select its profile")
 		case other == nil:

@@ -36,7 +36,8 @@ func (s *service) site() {
 		given["port"] = s.onlyPort()
 	}
 	var ok bool
-	if s.sitePort, ok = number(given["port"], math.MaxUint16); !ok {
+	s.sitePort, ok = number(given["port"], math.MaxUint16)
+	if !ok {
 		at.at("port").refuse("the site needs the container's port for HTTP: write a number, such as port: 8080")
 		return
 	}

@@ -170,7 +170,8 @@ func (r *report) checkSpelling(s *source, n *yaml.Node, pattern tree.Path) {
 }
 
 func (r *report) checkShortForm(s *source, item *yaml.Node, list tree.Path) {
-	text, at := r.text(item), position{s.path, item.Line}
+	text := r.text(item)
+	at := position{s.path, item.Line}
 	switch {
 	case text == "":
 	case list == "services.*.ports":

@@ -101,14 +101,16 @@ func (t *translation) addService(config types.ServiceConfig) {
 	s := &service{ServiceConfig: config, key: t.top("services", config.Name), t: t, w: w,
 		pod: &w.template.Spec, container: &w.template.Spec.Containers[0]}
 	s.Deploy = new(valueOf(s.Deploy))
-	t.services, t.byName[s.Name] = append(t.services, s), s
+	t.services = append(t.services, s)
+	t.byName[s.Name] = s
 }
 
 // add puts an object into stage 0, once for each origin. It refuses a name that two origins need.
 func (t *translation) add(k key, origin string, o object) {
 	id := o.GetObjectKind().GroupVersionKind().Kind + " " + o.GetName()
 	if first, taken := t.origins[id]; !taken {
-		t.origins[id], t.out.objects = origin, append(t.out.objects, o)
+		t.origins[id] = origin
+		t.out.objects = append(t.out.objects, o)
 	} else if first != origin {
 		k.refuse("%s and %s both need the %s: rename one of them", first, origin, id)
 	}

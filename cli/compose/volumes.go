@@ -72,7 +72,8 @@ func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 		at.refuse("the volume %s is not defined: add it to the top-level volumes, or write ./%[1]s for a folder", v.Source)
 		return
 	}
-	top, name := s.t.top("volumes", v.Source), config.Name
+	top := s.t.top("volumes", v.Source)
+	name := config.Name
 	if config.Driver != "" && config.Driver != "local" {
 		top.at("driver").refuse("nodes do not have Docker's drivers: name a storage class, as in %s: {class: sized}", extension)
 	}

@@ -39,7 +39,8 @@ func (w *workload) selector() map[string]string { return map[string]string{Servi
 func (w *workload) complete(images, secrets, versions map[string]string) (corev1.PodTemplateSpec, error) {
 	template := *w.template.DeepCopy()
 	c := &template.Spec.Containers[0]
-	if c.Image = cmp.Or(images[w.builtBy], images[w.service], c.Image); c.Image == "" {
+	c.Image = cmp.Or(images[w.builtBy], images[w.service], c.Image)
+	if c.Image == "" {
 		return template, fmt.Errorf("the service %s has no image: build it first", w.service)
 	}
 	for i := range template.Spec.InitContainers {
@@ -68,7 +69,8 @@ func (w *workload) complete(images, secrets, versions map[string]string) (corev1
 func (w *workload) object(template corev1.PodTemplateSpec) object {
 	meta := metav1.ObjectMeta{Labels: w.selector(), Annotations: w.annotations}
 	selector := &metav1.LabelSelector{MatchLabels: w.selector()}
-	surge, zero := new(intstr.FromInt32(w.surge)), new(intstr.FromInt32(0))
+	surge := new(intstr.FromInt32(w.surge))
+	zero := new(intstr.FromInt32(0))
 	switch w.kind {
 	case job:
 		spec := batchv1.JobSpec{Template: template, BackoffLimit: &w.retries, Completions: w.replicas, Parallelism: w.replicas}

@@ -41,7 +41,8 @@ func (l *logins) newCode() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := code{rand.Text(), time.Now().Add(gate.CodeLifetime)}
-	if l.codes = append(l.codes, c); len(l.codes) > maxLogins {
+	l.codes = append(l.codes, c)
+	if len(l.codes) > maxLogins {
 		l.codes = l.codes[1:]
 	}
 	return c.text
@@ -57,7 +58,8 @@ func (l *logins) redeem(_ context.Context, asked gate.Redemption) (gate.Grant, e
 	l.codes = slices.Delete(l.codes, at, at+1)
 	added := login{token: rand.Text()}
 	added.active, added.end = context.WithCancel(context.Background())
-	if l.issued = append(l.issued, added); len(l.issued) > maxLogins {
+	l.issued = append(l.issued, added)
+	if len(l.issued) > maxLogins {
 		l.issued[0].end()
 		l.issued = l.issued[1:]
 	}

@@ -71,7 +71,8 @@ func start(t *testing.T, firstServers ...string) (relay *consolerelay.Relay, add
 }
 
 func post(relay http.Handler, url, token, body string) *httptest.ResponseRecorder {
-	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, url, strings.NewReader(body))
+	w := httptest.NewRecorder()
+	r := httptest.NewRequest(http.MethodPost, url, strings.NewReader(body))
 	r.Header.Set("Authorization", "Bearer "+token)
 	relay.ServeHTTP(w, r)
 	return w
@@ -87,7 +88,8 @@ func redeem(relay http.Handler, link string) string {
 func TestALinkWorksOnceWithinTwoMinutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		relay := consolerelay.New(nil, "127.0.0.1:1")
-		first, second := relay.Link(), relay.Link()
+		first := relay.Link()
+		second := relay.Link()
 		if redeem(relay, first+"X") != "" || redeem(relay, first) == "" || redeem(relay, first) != "" {
 			t.Error("only the first use of the right code must work")
 		}

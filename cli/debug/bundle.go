@@ -17,8 +17,10 @@ import (
 
 // The limits of one file and of the bundle. Sizes are before compression.
 const (
-	maxFile, maxBundle         = 4 << 20, 64 << 20
-	fileTimeout, bundleTimeout = 20 * time.Second, 3 * time.Minute
+	maxFile       = 4 << 20
+	maxBundle     = 64 << 20
+	fileTimeout   = 20 * time.Second
+	bundleTimeout = 3 * time.Minute
 )
 
 // Options are the inputs of Save.
@@ -112,7 +114,8 @@ type limitedBuffer struct {
 }
 
 func (l *limitedBuffer) Write(p []byte) (int, error) {
-	if l.full = l.full || len(l.data)+len(p) > l.limit; l.full {
+	l.full = l.full || len(l.data)+len(p) > l.limit
+	if l.full {
 		return 0, errFull
 	}
 	l.data = append(l.data, p...)

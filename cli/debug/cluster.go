@@ -46,7 +46,8 @@ func addCluster(ctx context.Context, b *bundle, o Options) {
 		node = machine.NameIn(cert)
 	}
 	for _, r := range resources {
-		name, query := path.Base(r.path), url.Values{"limit": {"200"}}
+		name := path.Base(r.path)
+		query := url.Values{"limit": {"200"}}
 		if leaderless {
 			query.Set("resourceVersion", "0") // the asked server answers from its own state
 		}
@@ -54,7 +55,8 @@ func addCluster(ctx context.Context, b *bundle, o Options) {
 			query.Set("fieldSelector", "spec.nodeName="+node)
 		}
 		b.add(ctx, "cluster/"+name+".jsonl", func(ctx context.Context, w io.Writer) error {
-			allowed, enc := parseFields(commonFields+r.fields), json.NewEncoder(w)
+			allowed := parseFields(commonFields + r.fields)
+			enc := json.NewEncoder(w)
 			return list(ctx, c, r.path, query, func(object any) error { return enc.Encode(allowed.project(b.filter, "", object)) })
 		})
 	}

@@ -7,7 +7,8 @@ type fields map[string]fields
 
 // parseFields reads names, each with its own fields in braces: "spec{replicas paused} status{phase}".
 func parseFields(text string) fields {
-	stack, last := []fields{{}}, ""
+	stack := []fields{{}}
+	last := ""
 	for token := range strings.FieldsSeq(strings.NewReplacer("{", " { ", "}", " } ").Replace(text)) {
 		switch top := stack[len(stack)-1]; {
 		case token == "{":
@@ -15,7 +16,8 @@ func parseFields(text string) fields {
 		case token == "}":
 			stack = stack[:len(stack)-1]
 		default:
-			if last = token; top[token] == nil {
+			last = token
+			if top[token] == nil {
 				top[token] = fields{}
 			}
 		}

@@ -100,7 +100,8 @@ func logLine(f *filter, line string) string {
 		if strings.HasPrefix(rest, `"`) {
 			quoted, err := strconv.QuotedPrefix(rest)
 			value, _ = strconv.Unquote(quoted)
-			next, ok = strings.TrimPrefix(rest[len(quoted):], " "), err == nil
+			next = strings.TrimPrefix(rest[len(quoted):], " ")
+			ok = err == nil
 		}
 		if !ok || strings.ContainsAny(key, `" `) { // the rest may be the inside of a value
 			pairs = append(pairs, omitted)
@@ -109,12 +110,14 @@ func logLine(f *filter, line string) string {
 		if slices.Contains(allowedKeys, key) {
 			value = f.value(value)
 		} else {
-			key, value = f.word(key), f.text(value)
+			key = f.word(key)
+			value = f.text(value)
 		}
 		if strings.Contains(value, " ") {
 			value = strconv.Quote(value)
 		}
-		pairs, line = append(pairs, key+"="+value), next
+		pairs = append(pairs, key+"="+value)
+		line = next
 	}
 	return strings.Join(pairs, " ")
 }

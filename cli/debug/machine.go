@@ -68,7 +68,8 @@ func addMachine(ctx context.Context, b *bundle, o Options) {
 }
 
 func settings(f *filter, all map[string]string) map[string]string {
-	shown, allowed := map[string]string{}, strings.Fields(allowedSettings)
+	shown := map[string]string{}
+	allowed := strings.Fields(allowedSettings)
 	for key, value := range all {
 		switch {
 		case value == "" || slices.Contains(allowed, key):

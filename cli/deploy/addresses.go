@@ -71,7 +71,8 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 	}
 	o, diagnosed := r.diagnose(ctx, live)
 	if o.faulty && !slices.ContainsFunc(o.why.Findings, stopsSite) {
-		o.faulty, o.steady = false, orderTime
+		o.faulty = false
+		o.steady = orderTime
 	}
 	hasAddress := len(loadBalancerAddresses(live)) > 0
 	if is(live, serviceKind) { // a published port need not be in use

@@ -116,7 +116,8 @@ func (r *run) objects() []object { return slices.Concat(r.stages...) }
 // begin writes the Namespaces and the record, which images and all other objects need first.
 func (r *run) begin(ctx context.Context) error {
 	for _, u := range r.objects() {
-		if r.record.add(u); kindOf(u) == apply.Namespace {
+		r.record.add(u)
+		if kindOf(u) == apply.Namespace {
 			if err := r.applyObject(ctx, u); err != nil {
 				return err
 			}

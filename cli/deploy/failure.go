@@ -61,7 +61,8 @@ func (r *run) printLog(ctx context.Context, pod *corev1.Pod, s corev1.ContainerS
 func (r *run) printRollback(w workload, broken []*corev1.Pod) {
 	name := apply.Name(w.live)
 	if slices.ContainsFunc(w.oldPods, podutil.Ready) {
-		if r.say("The old version of %s keeps running.", name); is(w.live, deploymentKind) {
+		r.say("The old version of %s keeps running.", name)
+		if is(w.live, deploymentKind) {
 			return
 		}
 	}

@@ -100,7 +100,8 @@ func (r *run) assumeImages(ctx context.Context) error {
 	for _, b := range r.builds {
 		name := r.project.imageOf(b.Build)
 		if digest, err := r.pusher.Resolve(ctx, name); err == nil {
-			name.Tag, name.Digest = "", digest
+			name.Tag = ""
+			name.Digest = digest
 		} else if !errors.Is(err, push.ErrNotFound) {
 			return err
 		}

@@ -102,7 +102,8 @@ func (r *run) plannedLeftovers() (all []plan.Object) {
 	for _, l := range r.leftovers {
 		o := plan.Object{Kind: l.live.GetKind(), Namespace: l.live.GetNamespace(), Name: l.live.GetName(), Action: "prune"}
 		if l.stays != "" {
-			o.Action, o.Reason = "keep", "it has left the files, but "+l.stays
+			o.Action = "keep"
+			o.Reason = "it has left the files, but " + l.stays
 		}
 		all = append(all, o)
 	}

@@ -17,7 +17,8 @@ func (r *run) readKey(ctx context.Context) error {
 		return nil
 	}
 	live, err := r.cluster.Get(ctx, newObject(secretKind, r.project.namespace, compose.KeySecret))
-	if r.project.compose.Key = []byte(rand.Text()); live != nil {
+	r.project.compose.Key = []byte(rand.Text())
+	if live != nil {
 		r.project.compose.Key = typed[corev1.Secret](live.Object).Data[compose.KeyField]
 	}
 	return explainForbidden(err)
@@ -32,7 +33,8 @@ func (r *run) render(ctx context.Context) (err error) {
 	if r.stages, err = r.project.stages(pinned); err != nil {
 		return err
 	}
-	chosen, seen := r.project.namespace, map[key]bool{}
+	chosen := r.project.namespace
+	seen := map[key]bool{}
 	if err := r.cluster.SetNamespaces(ctx, r.objects(), cmp.Or(chosen, r.Namespace)); err != nil {
 		return err
 	}
@@ -41,7 +43,8 @@ func (r *run) render(ctx context.Context) (err error) {
 		if seen[k] {
 			return fmt.Errorf("the files have %s twice: remove one of them", k)
 		}
-		if seen[k] = true; chosen != "" && k.namespace != "" && k.namespace != chosen {
+		seen[k] = true
+		if chosen != "" && k.namespace != "" && k.namespace != chosen {
 			return fmt.Errorf("the namespace of %s differs from --namespace: leave the flag out", k)
 		}
 	}

@@ -54,7 +54,8 @@ func (r *run) await(ctx context.Context, objects []object, observe func(context.
 			if err != nil {
 				return nil, fmt.Errorf("waiting for %s: %w", apply.Name(w.object), err)
 			}
-			if w.update(o); w.starting() {
+			w.update(o)
+			if w.starting() {
 				lastStart = time.Now()
 			}
 		}
@@ -77,13 +78,15 @@ func (w *waiter) update(o observation) {
 		w.readySince = time.Now()
 	}
 	if o.updated > w.updated {
-		w.updated, w.faultySince = o.updated, time.Time{}
+		w.updated = o.updated
+		w.faultySince = time.Time{}
 	}
 	if o.faulty && w.faultySince.IsZero() {
 		w.faultySince = time.Now()
 	}
 	betweenCrashes := hasError(w.why) && !hasError(o.why) && o.restarts > 0
-	if w.last = o; !o.ready && !betweenCrashes {
+	w.last = o
+	if !o.ready && !betweenCrashes {
 		w.why = o.why
 	}
 }

@@ -19,7 +19,8 @@ func TestWhenAWaitEnds(t *testing.T) {
 		}
 	}
 	const never = 1000
-	crashes, probes := observation{faulty: true, restarts: 1}, observation{faulty: true, grace: time.Minute}
+	crashes := observation{faulty: true, restarts: 1}
+	probes := observation{faulty: true, grace: time.Minute}
 	for name, c := range map[string]struct {
 		lives           []life
 		second, pending int
@@ -37,10 +38,12 @@ func TestWhenAWaitEnds(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var objects []object
-			lives, began := map[object]life{}, time.Now()
+			lives := map[object]life{}
+			began := time.Now()
 			for _, l := range c.lives {
 				u := newObject(deploymentKind, "a", "b")
-				objects, lives[u] = append(objects, u), l
+				objects = append(objects, u)
+				lives[u] = l
 			}
 			second := func() int { return int(time.Since(began).Seconds()) }
 			r := &run{Options: Options{Out: io.Discard, Timeout: 10 * time.Minute, Patience: 30 * time.Second}}

@@ -42,7 +42,8 @@ func isWorkload(u object) bool {
 }
 
 func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
-	seen, wasUnready := map[object]workload{}, map[object]bool{}
+	seen := map[object]workload{}
+	wasUnready := map[object]bool{}
 	workloads := slices.DeleteFunc(slices.Clone(stage), func(u object) bool { return !isWorkload(u) })
 	pending, err := r.await(ctx, workloads, func(ctx context.Context, u object) (o observation, err error) {
 		live, err := r.cluster.Get(ctx, u)
@@ -53,7 +54,8 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 			return o, err
 		}
 		o = r.observe(ctx, seen[u])
-		if wasUnready[u] = wasUnready[u] || !o.ready || o.restarts > 0; wasUnready[u] && !is(u, jobKind) {
+		wasUnready[u] = wasUnready[u] || !o.ready || o.restarts > 0
+		if wasUnready[u] && !is(u, jobKind) {
 			o.steady = steady
 		}
 		return o, nil
@@ -83,7 +85,8 @@ func (r *run) rememberReady(w workload) {
 }
 
 func (r *run) observe(ctx context.Context, w workload) (o observation) {
-	if o.ready = rolledOut(w.live); !o.ready {
+	o.ready = rolledOut(w.live)
+	if !o.ready {
 		o = r.examine(ctx, w)
 	}
 	o.updated = int64(len(w.pods))
@@ -99,7 +102,8 @@ func (r *run) examine(ctx context.Context, w workload) (o observation) {
 	switch failed := hasFailed(w.live); {
 	case failed || is(w.live, jobKind):
 		o, _ = r.diagnose(ctx, w.live)
-		if o.failed = failed; failed && o.faulty && is(w.live, jobKind) {
+		o.failed = failed
+		if failed && o.faulty && is(w.live, jobKind) {
 			o.why.Findings[0].Next = "remove the cause; the next deploy runs the Job again"
 		}
 		return o
@@ -140,7 +144,8 @@ func (w workload) probeFails() (grace time.Duration, fails bool) {
 		for _, c := range pod.Spec.Containers {
 			unready := func(s corev1.ContainerStatus) bool { return s.Name == c.Name && s.State.Running != nil && !s.Ready }
 			if cmp.Or(c.StartupProbe, c.ReadinessProbe) != nil && slices.ContainsFunc(pod.Status.ContainerStatuses, unready) {
-				grace, fails = max(grace, probeTime(c.StartupProbe), probeTime(c.ReadinessProbe)), true
+				grace = max(grace, probeTime(c.StartupProbe), probeTime(c.ReadinessProbe))
+				fails = true
 			}
 		}
 	}
@@ -168,7 +173,8 @@ func observed(u object) bool {
 // rolledOut also holds for a workload whose specification stops its rollout.
 func rolledOut(u object) bool {
 	count := func(name string) int64 { return field[int64](u, "status."+name) }
-	want, onDelete := field[int64](u, "spec.replicas"), field[string](u, "spec.updateStrategy.type") == "OnDelete"
+	want := field[int64](u, "spec.replicas")
+	onDelete := field[string](u, "spec.updateStrategy.type") == "OnDelete"
 	switch {
 	case !observed(u):
 		return false
@@ -192,7 +198,8 @@ func hasFailed(u object) bool {
 }
 
 func (r *run) readWorkload(ctx context.Context, live object) (w workload, err error) {
-	if w.live = live; is(live, podKind) {
+	w.live = live
+	if is(live, podKind) {
 		w.pods = append(w.pods, typed[corev1.Pod](live.Object))
 		return w, nil
 	}

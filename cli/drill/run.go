@@ -126,7 +126,8 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	if err != nil || connected || os.Getpid() != 1 || json.NewDecoder(stdin).Decode(&in) != nil {
 		return errors.New("this command is a part of holt snapshot drill: run that")
 	}
-	if err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err == nil {
+	err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
+	if err == nil {
 		err = unix.Mount("holt-drill", privateDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0700")
 	}
 	if err != nil {

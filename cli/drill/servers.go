@@ -35,18 +35,21 @@ func startServers(ctx context.Context, h backup.Header, n int) (clients []*clien
 		c.Bind = netip.MustParseAddr("fd68:6f6c:7464::")
 	}
 	for i := range n {
-		c.Name, c.Bind = fmt.Sprint("drill-", i+1), c.Bind.Next()
+		c.Name = fmt.Sprint("drill-", i+1)
+		c.Bind = c.Bind.Next()
 		c.DataDir = filepath.Join(privateDir, c.Name)
 		admin, err := startServer(ctx, c)
 		if err != nil {
 			return nil, fmt.Errorf("server %s did not start: %w", c.Name, err)
 		}
-		if clients = append(clients, admin); i == 0 {
+		clients = append(clients, admin)
+		if i == 0 {
 			token, err := os.ReadFile(filepath.Join(c.DataDir, "server-token"))
 			if err != nil {
 				return nil, err
 			}
-			c.Join, c.Token = []string{"https://" + netip.AddrPortFrom(c.Bind, c.Port).String()}, strings.TrimSpace(string(token))
+			c.Join = []string{"https://" + netip.AddrPortFrom(c.Bind, c.Port).String()}
+			c.Token = strings.TrimSpace(string(token))
 		}
 	}
 	return clients, nil

@@ -67,7 +67,8 @@ func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h 
 	}
 	reg.Extend(customresources.NewCatalog(store, nil).Kinds)
 	for stored := range store.View().All() {
-		o, k := object{key: stored.Key, uid: stored.Value.GetUID(), size: int64(len(stored.Raw))}, reg.ByStore(stored.Resource)
+		o := object{key: stored.Key, uid: stored.Value.GetUID(), size: int64(len(stored.Raw))}
+		k := reg.ByStore(stored.Resource)
 		if custom, ok := stored.Value.(*kinds.CustomObject); ok {
 			k = reg.Of(custom) // its own version needs no conversion webhook
 		}
@@ -99,7 +100,8 @@ func (r *Report) verify(ctx context.Context, c *client.Client, o object) {
 
 // Print writes the report for people.
 func (r *Report) Print(out io.Writer) error {
-	w, read := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), 0
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	read := 0
 	fmt.Fprintln(w, "RESOURCE\tREAD")
 	for _, resource := range slices.Sorted(maps.Keys(r.Read)) {
 		fmt.Fprintf(w, "%s\t%d\n", resource, r.Read[resource])

@@ -33,7 +33,10 @@ func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
 	cmd := exec.CommandContext(ctx, e.Path, e.buildArguments(b)...)
 	// Docker's attestation has the time of the build, so it would give each build a new digest.
 	cmd.Env = slices.Concat(os.Environ(), []string{"BUILDX_NO_DEFAULT_ATTESTATIONS=1"}, b.Env)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = strings.NewReader(b.Inline), out, out, cleanupTime
+	cmd.Stdin = strings.NewReader(b.Inline)
+	cmd.Stdout = out
+	cmd.Stderr = out
+	cmd.WaitDelay = cleanupTime
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return fmt.Errorf("%s build has failed (%w)", e.Name, err)

@@ -77,7 +77,8 @@ func (e Engine) ask(ctx context.Context, args ...string) error {
 // runQuietly runs a command of the engine. The engine's messages appear only in the error.
 func (e Engine) runQuietly(ctx context.Context, cmd *exec.Cmd) error {
 	var message lastBytes
-	cmd.Stderr, cmd.WaitDelay = &message, time.Second
+	cmd.Stderr = &message
+	cmd.WaitDelay = time.Second
 	err := cmd.Run()
 	switch {
 	case ctx.Err() != nil:

@@ -62,7 +62,8 @@ func connect(ctx context.Context, file string) (*client.Client, error) {
 // apply applies the objects, and stops at the first refusal. An object that waits for its kind or a webhook is tried again
 // after the other objects, because these may start what it needs. No new round begins after the timeout.
 func (m *manifestSet) apply(ctx context.Context, api *client.Client, timeout time.Duration, out io.Writer) error {
-	applier, end := apply.New(api, fieldManager), time.Now().Add(timeout)
+	applier := apply.New(api, fieldManager)
+	end := time.Now().Add(timeout)
 	for pending, first := m.objects, true; ; first = false {
 		var waiting []*unstructured.Unstructured
 		var reasons []error
@@ -71,19 +72,22 @@ func (m *manifestSet) apply(ctx context.Context, api *client.Client, timeout tim
 			if err == nil {
 				continue
 			}
-			if err = fmt.Errorf("%s: %w", m.files[u], err); !needsOperator(err) && !unanswered(err) {
+			err = fmt.Errorf("%s: %w", m.files[u], err)
+			if !needsOperator(err) && !unanswered(err) {
 				return err
 			}
 			if first {
 				_, _ = fmt.Fprintf(out, "Waiting up to %v: %v\n", timeout, err)
 			}
-			waiting, reasons = append(waiting, u), append(reasons, err)
+			waiting = append(waiting, u)
+			reasons = append(reasons, err)
 			if unanswered(err) { // no later object may pass, because it may need this object
 				waiting = append(waiting, pending[n+1:]...)
 				break
 			}
 		}
-		if pending = waiting; len(pending) == 0 {
+		pending = waiting
+		if len(pending) == 0 {
 			return nil
 		}
 		if time.Now().After(end) {

@@ -77,7 +77,8 @@ func (m *machine) serve() *client.Client {
 }
 
 func (m *machine) apply(timeout time.Duration, files ...string) error {
-	m.Apply, m.ApplyTimeout = folder(m.t, files...), timeout
+	m.Apply = folder(m.t, files...)
+	m.ApplyTimeout = timeout
 	_, err := m.Run(m.t.Context())
 	return err
 }

@@ -93,7 +93,10 @@ func (m *machine) install(wantRestarted ...string) {
 	m.equal(wantRestarted, m.restarted)
 }
 
-func (m *machine) join(token string) { m.Token, m.Settings = token, map[string]any{"join": "10.0.0.1"} }
+func (m *machine) join(token string) {
+	m.Token = token
+	m.Settings = map[string]any{"join": "10.0.0.1"}
+}
 
 func (m *machine) enrol(role string) {
 	authority, err := pki.NewAuthority(time.Now())
@@ -132,8 +135,10 @@ func TestARewrittenConfigurationKeepsItsValues(t *testing.T) {
 
 func TestTheFirstInstallAsksForARestartOfNetworkd(t *testing.T) {
 	for running, want := range map[string]int{"systemd-networkd": 1, "NetworkManager": 0} {
-		m, out := newMachine(t), &strings.Builder{}
-		m.enabled, m.Out = []string{running}, out
+		m := newMachine(t)
+		out := &strings.Builder{}
+		m.enabled = []string{running}
+		m.Out = out
 		m.install("holt@server")
 		m.install()
 		m.equal(want, strings.Count(out.String(), "systemctl restart systemd-networkd"))
@@ -198,18 +203,35 @@ func TestAMachineThatHasJoinedGetsAnotherServerWithoutAToken(t *testing.T) {
 
 func TestARefusalChangesNothing(t *testing.T) {
 	for want, prepare := range map[string]func(*machine){
-		"systemd does not run":   func(m *machine) { m.must(os.RemoveAll(m.Root + "/run")) },
-		"old kernel":             func(m *machine) { m.Check = func([]Service) error { return errors.New("old kernel") } },
-		"not a join token":       func(m *machine) { m.join("x") },
-		"needs --token-file":     func(m *machine) { m.join("") },
-		"needs --join":           func(m *machine) { m.Token = agentToken },
-		"not a server's address": func(m *machine) { m.join(agentToken); m.Settings["join"] = "a,http://b" },
-		"has the role server":    func(m *machine) { m.put(configFile("server"), ""); m.join(agentToken) },
-		"another cluster":        func(m *machine) { m.put(configFile("agent"), ""); m.enrol("agent"); m.join(agentToken) },
-		"without a unit":         func(m *machine) { m.enrol("agent") },
-		"server.yaml":            func(m *machine) { m.put(configFile("server"), "{") },
-		"from a package":         func(m *machine) { m.put(packagedUnit, ""); m.put(packagedProgram, "") },
-		"hides the package":      func(m *machine) { m.put(packagedUnit, ""); m.put(packagedProgram, ""); m.put(localUnit, "") },
+		"systemd does not run": func(m *machine) { m.must(os.RemoveAll(m.Root + "/run")) },
+		"old kernel":           func(m *machine) { m.Check = func([]Service) error { return errors.New("old kernel") } },
+		"not a join token":     func(m *machine) { m.join("x") },
+		"needs --token-file":   func(m *machine) { m.join("") },
+		"needs --join":         func(m *machine) { m.Token = agentToken },
+		"not a server's address": func(m *machine) {
+			m.join(agentToken)
+			m.Settings["join"] = "a,http://b"
+		},
+		"has the role server": func(m *machine) {
+			m.put(configFile("server"), "")
+			m.join(agentToken)
+		},
+		"another cluster": func(m *machine) {
+			m.put(configFile("agent"), "")
+			m.enrol("agent")
+			m.join(agentToken)
+		},
+		"without a unit": func(m *machine) { m.enrol("agent") },
+		"server.yaml":    func(m *machine) { m.put(configFile("server"), "{") },
+		"from a package": func(m *machine) {
+			m.put(packagedUnit, "")
+			m.put(packagedProgram, "")
+		},
+		"hides the package": func(m *machine) {
+			m.put(packagedUnit, "")
+			m.put(packagedProgram, "")
+			m.put(localUnit, "")
+		},
 	} {
 		m := newMachine(t)
 		prepare(m)

@@ -29,7 +29,8 @@ type manifestSet struct {
 
 // readManifests reads files, and folders with their subfolders. It checks the names, kinds and fields, without a cluster.
 func readManifests(paths []string) (*manifestSet, error) {
-	m, builtin := &manifestSet{files: map[*unstructured.Unstructured]string{}}, kinds.Builtin()
+	m := &manifestSet{files: map[*unstructured.Unstructured]string{}}
+	builtin := kinds.Builtin()
 	documents, err := readDocuments(paths)
 	if err != nil {
 		return nil, err
@@ -46,7 +47,8 @@ func readManifests(paths []string) (*manifestSet, error) {
 		if first := seen[key]; first != nil && !reflect.DeepEqual(first, u) {
 			return nil, fmt.Errorf("%s: %s differs from the object of that name in %s: remove one of them", d.File, apply.Name(u), m.files[first])
 		}
-		seen[key], m.files[u] = u, d.File
+		seen[key] = u
+		m.files[u] = d.File
 		if builtin.ByKind(u.GroupVersionKind()) == nil {
 			custom = append(custom, u)
 		} else {

@@ -13,7 +13,8 @@ const configMap = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\n"
 
 // folder writes pairs of a name and a content.
 func folder(t *testing.T, pairs ...string) []string {
-	dir, all := t.TempDir(), fstest.MapFS{}
+	dir := t.TempDir()
+	all := fstest.MapFS{}
 	for i := 0; i < len(pairs); i += 2 {
 		all[pairs[i]] = &fstest.MapFile{Data: []byte(pairs[i+1])}
 	}

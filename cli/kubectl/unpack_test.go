@@ -19,7 +19,8 @@ func TestUnpackLeavesAWholeProgramOrNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cache, program := t.TempDir(), strings.Repeat("program", 100_000)
+	cache := t.TempDir()
+	program := strings.Repeat("program", 100_000)
 	packed := encoder.EncodeAll([]byte(program), nil)
 	torn := &fstest.MapFile{Data: packed[:len(packed)-5]}
 
@@ -46,7 +47,8 @@ func TestUnpackLeavesAWholeProgramOrNothing(t *testing.T) {
 }
 
 func TestUnpackRemovesOldVersions(t *testing.T) {
-	cache, long := t.TempDir(), time.Now().Add(-48*time.Hour)
+	cache := t.TempDir()
+	long := time.Now().Add(-48 * time.Hour)
 	for name, made := range map[string]time.Time{"kubectl.old": long, "discovery": long, "kubectl.recent": time.Now()} {
 		if dir := filepath.Join(cache, name); errors.Join(os.Mkdir(dir, 0o700), os.Chtimes(dir, made, made)) != nil {
 			t.Fatal("cannot make", dir)

@@ -61,7 +61,8 @@ func (m Machine) find(parse Parser, name, config string) Role {
 	if file := filepath.Join(ConfigDir, name+".yaml"); m.Main && Exists(file) {
 		config = cmp.Or(config, file)
 	}
-	p, running := process{dir: "/"}, processes(name)
+	p := process{dir: "/"}
+	running := processes(name)
 	if len(running) > 0 {
 		p = running[0]
 	} else if config != "" {

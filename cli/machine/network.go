@@ -32,7 +32,8 @@ type Network struct {
 func ReadNetwork() (Network, error) {
 	links, linkErr := netdump.Links()
 	addresses, err := netdump.Addresses(netlink.FAMILY_ALL)
-	n, err := Network{Links: links, Addresses: addresses}, errors.Join(linkErr, err)
+	n := Network{Links: links, Addresses: addresses}
+	err = errors.Join(linkErr, err)
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		rules, ruleErr := netdump.Rules(family)
 		if errors.Is(ruleErr, unix.EAFNOSUPPORT) {

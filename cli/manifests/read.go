@@ -100,7 +100,8 @@ func (r *reader) file(name string, in io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	if r.left -= int64(len(data)); r.left < 0 {
+	r.left -= int64(len(data))
+	if r.left < 0 {
 		return fmt.Errorf("%s: the manifests are too large: name fewer files", name)
 	}
 	if bytes.Contains(data, []byte("\r---")) {
@@ -109,7 +110,8 @@ func (r *reader) file(name string, in io.Reader) error {
 	documents := yaml.NewYAMLOrJSONDecoder(bytes.NewReader(data), 4096)
 	for n := 1; ; n++ {
 		var raw json.RawMessage
-		if err = documents.Decode(&raw); errors.Is(err, io.EOF) {
+		err = documents.Decode(&raw)
+		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err == nil {

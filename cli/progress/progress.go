@@ -40,14 +40,16 @@ func (b *Bar) Show(step string, done, total int64) {
 		return
 	}
 	b.last = time.Now()
-	amount, bar := fmt.Sprintf("%d MiB", done>>20), ""
+	amount := fmt.Sprintf("%d MiB", done>>20)
+	bar := ""
 	if total > 0 {
 		done = min(done, total)
 		filled := int(barWidth * done / total)
 		amount = fmt.Sprintf("%d%%, %s", 100*done/total, outOf(done, total))
 		bar = "[" + strings.Repeat("=", filled) + strings.Repeat(" ", barWidth-filled) + "] "
 	}
-	if b.drawn = b.terminal; b.terminal {
+	b.drawn = b.terminal
+	if b.terminal {
 		fmt.Fprintf(b.out, "\r%-12s %s%s\x1b[K", step, bar, amount)
 	} else {
 		fmt.Fprintf(b.out, "%s: %s\n", step, amount)

@@ -33,7 +33,9 @@ func TestProgress(t *testing.T) {
 }
 
 func TestASmallFileIsCountedInKiB(t *testing.T) {
-	if got, want := outOf(100<<10, 400<<10), "100 of 400 KiB"; got != want {
+	got := outOf(100<<10, 400<<10)
+	want := "100 of 400 KiB"
+	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -155,7 +155,8 @@ type fake http.HandlerFunc
 func (f fake) RoundTrip(req *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	w.Header().Set("Docker-Distribution-Api-Version", "registry/2.0")
-	if req = req.Clone(req.Context()); req.Body == nil {
+	req = req.Clone(req.Context())
+	if req.Body == nil {
 		req.Body = http.NoBody
 	}
 	f(w, req)

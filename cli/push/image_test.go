@@ -34,7 +34,10 @@ func TestEveryFormArrivesWhole(t *testing.T) {
 		"new docker":         func(f files) files { return f.docker(plain, layers...).layout(f.image("amd64", plain, layers...)) },
 		"new docker, no tag": func(f files) files { return f.docker(plain, layers...).layout() },
 		"containerd":         containerdSave,
-		"two tags":           func(f files) files { d := f.image("amd64", gzipped, layers...); return f.layout(d, d) },
+		"two tags": func(f files) files {
+			d := f.image("amd64", gzipped, layers...)
+			return f.layout(d, d)
+		},
 		"platforms": func(f files) files {
 			return f.layout(f.index(f.image("arm64", plain, "b"), f.image("amd64", plain, layers...)))
 		},
@@ -111,7 +114,11 @@ func TestInterruptWhileStdinIsSilent(t *testing.T) {
 	wantNoTemporaryFiles(t)
 	r, w, err := os.Pipe()
 	testkit.Must(t, err)
-	defer func(stdin *os.File) { os.Stdin = stdin; w.Close(); r.Close() }(os.Stdin)
+	defer func(stdin *os.File) {
+		os.Stdin = stdin
+		w.Close()
+		r.Close()
+	}(os.Stdin)
 	os.Stdin = r
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
@@ -142,7 +149,8 @@ func TestRealEngines(t *testing.T) {
 		for image, warns := range map[string]bool{"shop:1": true, "both:1": false} {
 			e, err := engine.FindImage(t.Context(), name, image)
 			testkit.Must(t, err)
-			r, source := newRegistry("linux/amd64", "linux/arm64"), Source{Engine: e, Name: image}
+			r := newRegistry("linux/amd64", "linux/arm64")
+			source := Source{Engine: e, Name: image}
 			result, out := pushTo(t, open(t, source), r)
 			if !strings.Contains(r.pull(t, "arm64"), "FROM scratch") || strings.Contains(out, "Warning") != warns {
 				t.Errorf("%s of %s does not arrive whole: %s", image, name, out)

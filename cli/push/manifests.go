@@ -39,7 +39,8 @@ func (img *Image) writeManifests() error {
 		unchanged = unchanged && bytes.Equal(m.data, v.manifest.data)
 		entry := m.descriptor()
 		entry.Platform = &v.platform
-		img.manifests, index.Manifests = append(img.manifests, m), append(index.Manifests, entry)
+		img.manifests = append(img.manifests, m)
+		index.Manifests = append(index.Manifests, entry)
 	}
 	if unchanged {
 		img.manifests = append(img.manifests, *img.index)

@@ -111,7 +111,8 @@ func (p *Pusher) get(ctx context.Context, path string) (data []byte, err error) 
 
 // try calls attempt with one server after the other, until it succeeds or is refused.
 func (p *Pusher) try(ctx context.Context, bar *progress.Bar, attempt func(server) error) error {
-	first, n := int(p.current.Load()), len(p.servers)
+	first := int(p.current.Load())
+	n := len(p.servers)
 	var cause error // what the final error reports
 	for tried := 1; ; tried++ {
 		at := (first + tried - 1) % n

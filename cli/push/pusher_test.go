@@ -40,7 +40,10 @@ func TestRefusalsAreFinal(t *testing.T) {
 		"no namespace":                                         newRegistry().on("POST", refuse(404, "NAME_UNKNOWN", "no namespace")),
 		"full\ufffd[2J":                                        newRegistry().on("PATCH", refuse(507, "DENIED", "full\x1b[2J")),
 		"server-3 is old":                                      newRegistry().on("PUT", refuse(409, "DENIED", "server-3 is old")),
-		"run holt upgrade":                                     func(w http.ResponseWriter, r *http.Request) { clear(w.Header()); denied(w, r) },
+		"run holt upgrade": func(w http.ResponseWriter, r *http.Request) {
+			clear(w.Header())
+			denied(w, r)
+		},
 	} {
 		p, _ := pusherOf(first, newRegistry())
 		_, err := p.Push(t.Context(), imageOf(t, "a"), shop)
@@ -133,7 +136,8 @@ func TestTokenAndBrokenConnection(t *testing.T) {
 		t.Cleanup(s.Close)
 		return s
 	}
-	dying, healthy := serve(r.on("PATCH", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })), serve(r)
+	dying := serve(r.on("PATCH", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	healthy := serve(r)
 	c, err := client.New([]string{dying.URL, healthy.URL}, healthy.Client().Transport.(*http.Transport).TLSClientConfig, "test")
 	testkit.Must(t, err)
 	layer := make([]byte, 1<<20)

@@ -16,7 +16,8 @@ func Target(name, namespace, fallback string) (to images.Reference, err error) {
 		return to, errors.New("a push sets a tag, not a digest: give NAME[:TAG] after the source")
 	}
 	if rest, ok := strings.CutPrefix(name, images.Host+"/"); ok {
-		if to.Namespace, name, ok = strings.Cut(rest, "/"); !ok {
+		to.Namespace, name, ok = strings.Cut(rest, "/")
+		if !ok {
 			return to, fmt.Errorf("a pushed image has a namespace: write %s/NAMESPACE/NAME, or only NAME", images.Host)
 		}
 		if namespace != "" && namespace != to.Namespace {
@@ -25,7 +26,8 @@ func Target(name, namespace, fallback string) (to images.Reference, err error) {
 	}
 	to.Namespace = cmp.Or(to.Namespace, namespace, fallback, "default")
 	var tagged bool
-	if to.Name, to.Tag, tagged = strings.Cut(name, ":"); tagged && to.Tag == "" {
+	to.Name, to.Tag, tagged = strings.Cut(name, ":")
+	if tagged && to.Tag == "" {
 		return to, fmt.Errorf("%.80q has an empty tag: write a tag after the colon", name)
 	}
 	to.Tag = cmp.Or(to.Tag, "latest")

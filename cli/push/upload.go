@@ -73,7 +73,8 @@ func (u *upload) missing(ctx context.Context, s server) (missing []blob, err err
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		missing, u.sent[b.digest] = append(missing, b), true
+		missing = append(missing, b)
+		u.sent[b.digest] = true
 		return nil
 	})
 	return missing, err

@@ -97,7 +97,8 @@ func (img *Image) readPlatforms(entries []ociv1.Descriptor) error {
 	reason := errors.New("its index names no image")
 	for _, d := range entries {
 		if err := img.readPlatform(d); errors.Is(err, imagefile.ErrNoFile) && d.Platform != nil {
-			absent, reason = append(absent, platformName(*d.Platform)), err
+			absent = append(absent, platformName(*d.Platform))
+			reason = err
 		} else if err != nil {
 			return err
 		}
@@ -159,7 +160,8 @@ func (img *Image) addVariant(v *variant, config []byte, files []string) error {
 	case slices.ContainsFunc(img.variants, func(o *variant) bool { return platformName(o.platform) == platformName(c.Platform) }):
 		return errSeveral
 	}
-	v.platform, v.config = c.Platform, document{ociv1.MediaTypeImageConfig, config}
+	v.platform = c.Platform
+	v.config = document{ociv1.MediaTypeImageConfig, config}
 	added := map[digest.Digest]*layer{}
 	for i, id := range c.RootFS.DiffIDs {
 		content, err := img.archive.File(files[i])

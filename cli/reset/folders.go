@@ -101,7 +101,8 @@ func planFolder(p *plan, title string, f folder, notes map[string]string) error 
 	if err != nil {
 		return err
 	}
-	f.dir, f.linked = dir, noLink == nil
+	f.dir = dir
+	f.linked = noLink == nil
 	found, err := f.survey()
 	if err != nil {
 		return err

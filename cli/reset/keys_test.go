@@ -20,7 +20,8 @@ import (
 
 // The cluster does not answer, as when somebody resets a server in order to restore it.
 func TestTheOnlyKeysStay(t *testing.T) {
-	ns, dir := nstest.New(t), t.TempDir()
+	ns := nstest.New(t)
+	dir := t.TempDir()
 	m := machine.Machine{Server: machine.Role{Name: machine.Server, Present: true, Settings: map[string]string{"data-dir": dir}}}
 	reset := func() string {
 		var out strings.Builder
@@ -43,7 +44,8 @@ func TestTheOnlyKeysStay(t *testing.T) {
 		testkit.Must(t, err)
 		left[i] = string(content)
 	}
-	if slices.Sort(left); !slices.Equal(left, []string{"first", "second"}) {
+	slices.Sort(left)
+	if !slices.Equal(left, []string{"first", "second"}) {
 		t.Errorf("the folder has files with %q", left)
 	}
 }

@@ -77,7 +77,8 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 	}
 	if hasNode {
 		var cert *x509.Certificate
-		if cert, err = c.certificate(ctx, m.Agent); err == nil {
+		cert, err = c.certificate(ctx, m.Agent)
+		if err == nil {
 			c.readVolumes(ctx, machine.NameIn(cert))
 		}
 		if err == nil && !last { // the cluster ends with its last server

@@ -77,7 +77,8 @@ func stop(ctx context.Context, r machine.Role) error {
 		for _, pid := range machine.PIDs(r.Name) {
 			_ = unix.Kill(pid, signal) // it may have ended
 		}
-		if err = retry(ctx, stopTimeout, ended); err == nil || ctx.Err() != nil {
+		err = retry(ctx, stopTimeout, ended)
+		if err == nil || ctx.Err() != nil {
 			break
 		}
 	}

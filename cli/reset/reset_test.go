@@ -113,7 +113,8 @@ func TestOnlyHoltsPartOfTheUsualFoldersGoes(t *testing.T) {
 }
 
 func TestForeignNetworkStays(t *testing.T) {
-	ns, run := nstest.New(t), t.TempDir()
+	ns := nstest.New(t)
+	run := t.TempDir()
 	const state = "ip -br address; ip rule; ip route show table all; nft list ruleset; cat /proc/sys/net/ipv4/ip_forward"
 	before := ns.Shell(t, `set -e; echo 0 >/proc/sys/net/ipv4/ip_forward
 		ip link add holt1a101 type veth peer name holtbr1; ip address add 192.0.2.10/32 dev lo
@@ -167,7 +168,9 @@ func TestALinkedDataFolderStaysUsable(t *testing.T) {
 }
 
 func TestMistakenFoldersAreRefused(t *testing.T) {
-	ns, ofAgent, inUse := nstest.New(t), t.TempDir(), t.TempDir()
+	ns := nstest.New(t)
+	ofAgent := t.TempDir()
+	inUse := t.TempDir()
 	authority, err := pki.NewAuthority(time.Now())
 	testkit.Must(t, err)
 	pair, err := authority.Issue(pki.Subject{User: "system:node:n1"}, time.Now())

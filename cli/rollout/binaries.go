@@ -73,7 +73,8 @@ func readBinary(path string) (Binary, error) {
 			return Binary{}, fmt.Errorf("it is the client for %s: name the file holt of the archive for Linux", s.Value)
 		}
 	}
-	if b.Signature, err = upgrade.ReadSignature(path + upgrade.SignatureSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	b.Signature, err = upgrade.ReadSignature(path + upgrade.SignatureSuffix)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Binary{}, err
 	}
 	b.Sum, err = upgrade.Sum(f)

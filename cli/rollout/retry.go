@@ -70,7 +70,8 @@ func (r *rollout) retry(ctx context.Context, limit time.Duration, try func() err
 
 // forEach calls do for all members, at most parallel at a time.
 func forEach(members []*member, parallel int, do func(*member) error) error {
-	errs, slots := make([]error, len(members)), make(chan struct{}, parallel)
+	errs := make([]error, len(members))
+	slots := make(chan struct{}, parallel)
 	var wg sync.WaitGroup
 	for i, m := range members {
 		slots <- struct{}{}

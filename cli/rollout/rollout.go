@@ -47,7 +47,8 @@ type rollout struct {
 func Run(ctx context.Context, api API, o Options, out io.Writer) error {
 	r := &rollout{Options: o, api: api, out: log.New(out, "", 0)}
 	pending, err := r.plan(ctx)
-	servers, nodes := withRole(pending, roleServer), withRole(pending, roleNode)
+	servers := withRole(pending, roleServer)
+	nodes := withRole(pending, roleNode)
 	stage := func(m *member) error { return r.stage(ctx, m) }
 	if err == nil {
 		err = forEach(servers, 1, stage) // the disks of a majority stay quiet
@@ -61,7 +62,8 @@ func Run(ctx context.Context, api API, o Options, out io.Writer) error {
 	case o.DryRun:
 		r.out.Printf("all checks passed: %d to upgrade", len(pending))
 	default:
-		if err = r.restartAll(ctx, servers, nodes); err == nil {
+		err = r.restartAll(ctx, servers, nodes)
+		if err == nil {
 			r.out.Printf("done: %d upgraded", len(pending))
 			return nil
 		}
@@ -84,7 +86,8 @@ func (r *rollout) plan(ctx context.Context) (pending []*member, err error) {
 	var servers, nodes []*member
 	if err := r.retry(ctx, max(patience, r.Timeout), func() error {
 		var serversErr, nodesErr error
-		if servers, serversErr = r.servers(ctx); servers != nil {
+		servers, serversErr = r.servers(ctx)
+		if servers != nil {
 			nodes, nodesErr = r.nodes(ctx)
 		}
 		return errors.Join(serversErr, nodesErr)
@@ -118,7 +121,10 @@ func (r *rollout) restartAll(ctx context.Context, servers, nodes []*member) erro
 	}
 	for {
 		var next *member
-		if err := r.retry(ctx, patience, func() (err error) { next, err = r.nextServer(ctx, pending); return err }); err != nil {
+		if err := r.retry(ctx, patience, func() (err error) {
+			next, err = r.nextServer(ctx, pending)
+			return err
+		}); err != nil {
 			return err
 		}
 		if next == nil {
@@ -143,7 +149,8 @@ func (r *rollout) restartNodes(ctx context.Context, nodes []*member) error {
 			}
 		}
 		if err == nil && !failed.Load() {
-			if err = r.restart(ctx, m); err == nil {
+			err = r.restart(ctx, m)
+			if err == nil {
 				canary.CompareAndSwap(nil, m)
 			}
 		}
@@ -183,7 +190,8 @@ func (r *rollout) nextServer(ctx context.Context, pending map[string]bool) (*mem
 
 // restart returns when the member's trial has ended.
 func (r *rollout) restart(ctx context.Context, m *member) error {
-	b, from := r.Binaries[m.Arch], m.Version
+	b := r.Binaries[m.Arch]
+	from := m.Version
 	if err := r.retry(ctx, patience, func() error {
 		query := fmt.Sprintf("%s&timeout=%s", b.query(), r.Timeout)
 		return r.do(ctx, client.Request{Method: http.MethodPost, Path: m.path(), Query: query}, nil)

@@ -60,7 +60,8 @@ func (c *cluster) Do(_ context.Context, r client.Request, out any) error {
 		}
 		answer = list
 	case name == "transfer":
-		c.leader, c.steps = "b", c.steps+">"
+		c.leader = "b"
+		c.steps = c.steps + ">"
 	case name == c.released:
 		return &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusNotImplemented}}
 	case name == c.full && r.Method == http.MethodPut:
@@ -82,13 +83,16 @@ func (c *cluster) beginTrial(name string) {
 	time.AfterFunc(10*time.Second, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if m.Failure = "it crashed"; name != c.broken && m.Staged == "for "+m.Arch {
+		m.Failure = "it crashed"
+		if name != c.broken && m.Staged == "for "+m.Arch {
 			m.Running = m.Staged
 		}
 		if earlier := c.members[c.failsLater]; earlier != nil && earlier != m && earlier.Running != "old" {
 			earlier.Ready = false
 		}
-		m.Trial, m.Staged, c.trials = false, "", c.trials-1
+		m.Trial = false
+		m.Staged = ""
+		c.trials--
 	})
 }
 
@@ -113,7 +117,10 @@ func TestOrderAndRefusals(t *testing.T) {
 		{func(c *cluster, _ *Options) { c.leader = "" }, "", "no server leads"},
 		{func(c *cluster, _ *Options) { c.down = "c" }, "", "server c does not answer"},
 		{func(c *cluster, _ *Options) { c.down = "y" }, "", "add --skip-node y"},
-		{func(c *cluster, o *Options) { c.down, o.SkipNodes = "y", []string{"y"} }, "bc>axz", "done"},
+		{func(c *cluster, o *Options) {
+			c.down = "y"
+			o.SkipNodes = []string{"y"}
+		}, "bc>axz", "done"},
 		{func(c *cluster, _ *Options) { c.released = "y" }, "", "node y cannot take a binary"},
 		{func(c *cluster, _ *Options) { c.full = "z" }, "", "node z: make room"},
 		{func(c *cluster, _ *Options) { c.broken = "b" }, "b", "server b went back to v1, because it crashed"},

@@ -31,7 +31,8 @@ func (r *rollout) checkSignatures(servers, pending []*member) (err error) {
 		if len(receivers) == 0 {
 			continue
 		}
-		required, b := upgrade.Required{}, r.Binaries[arch]
+		required := upgrade.Required{}
+		b := r.Binaries[arch]
 		for _, m := range slices.Concat(servers, receivers) {
 			required.Add(m.String(), m.Keys)
 		}

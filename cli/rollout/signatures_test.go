@@ -11,8 +11,10 @@ import (
 )
 
 func TestSignaturesAreCheckedBeforeTheFirstUpload(t *testing.T) {
-	ours, other := upgradetest.NewSigner(t), upgradetest.NewSigner(t)
-	binary, path := []byte("binary"), filepath.Join(t.TempDir(), "holt")
+	ours := upgradetest.NewSigner(t)
+	other := upgradetest.NewSigner(t)
+	binary := []byte("binary")
+	path := filepath.Join(t.TempDir(), "holt")
 	ours.WriteSigned(t, path, binary)
 	for _, test := range []struct {
 		hasKey, signature, says string
@@ -26,11 +28,13 @@ func TestSignaturesAreCheckedBeforeTheFirstUpload(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c, o := newCluster()
-			if c.signature = test.signature; test.hasKey != "" {
+			c.signature = test.signature
+			if test.hasKey != "" {
 				c.members[test.hasKey].Keys = ours.Keys()
 			}
 			for arch, b := range o.Binaries {
-				b.Path, b.Signature = path, test.signature
+				b.Path = path
+				b.Signature = test.signature
 				o.Binaries[arch] = b
 			}
 			var out strings.Builder

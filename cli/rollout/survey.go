@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	roleServer, roleNode = "server", "node"
+	roleServer = "server"
+	roleNode   = "node"
 	// maxLag is how many log entries a healthy server may have yet to apply.
 	maxLag = 1000
 )
@@ -79,7 +80,8 @@ func (r *rollout) servers(ctx context.Context) (servers []*member, err error) {
 	}
 	for _, s := range list.Members {
 		m := &member{role: roleServer, name: s.Name, leads: s.Name == list.Leader}
-		switch servers = append(servers, m); {
+		servers = append(servers, m)
+		switch {
 		case !s.Alive:
 			err = errors.Join(err, fmt.Errorf("%s does not answer: it may be down or only slow, so check holt status, and run the upgrade again once it answers", m))
 		case s.Role == "non-voter" || s.Lag > maxLag:

@@ -47,7 +47,8 @@ func TestUploadsAreNamedAndSlowOnesShowProgress(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c, o := newCluster()
-		o.DryRun, o.SkipNodes = true, []string{"y", "z"}
+		o.DryRun = true
+		o.SkipNodes = []string{"y", "z"}
 		o.Binaries["amd64"] = Binary{Path: file, Arch: "amd64", Sum: "for amd64", Size: 3 << 20}
 		var out strings.Builder
 		if err := Run(t.Context(), slowLink{c}, o, &out); err != nil {

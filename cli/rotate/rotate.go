@@ -20,7 +20,8 @@ import (
 const (
 	poll = 500 * time.Millisecond
 	// quiet is how long a phase may wait before the command says for what. It says so again after repeat, if that has changed.
-	quiet, repeat = 2 * time.Second, 5 * time.Second
+	quiet  = 2 * time.Second
+	repeat = 5 * time.Second
 	// patience is how long Force still waits in each phase.
 	patience = 10 * time.Second
 	// giveUp is how long the servers may fail to answer.
@@ -132,7 +133,8 @@ func (r *run) prepareDrop(ctx context.Context, s rotation.State) error {
 
 // await returns when nothing is behind the phase. With advance it also begins the next phase.
 func (r *run) await(ctx context.Context, phase rotation.Phase, advance bool) (rotation.State, error) {
-	said, sayAfter := "", time.Now().Add(quiet)
+	said := ""
+	sayAfter := time.Now().Add(quiet)
 	for {
 		force := r.Force && time.Since(r.entered) >= patience
 		var step *rotation.Step
@@ -144,7 +146,8 @@ func (r *run) await(ctx context.Context, phase rotation.Phase, advance bool) (ro
 			return s.State, err
 		}
 		if text := describe(s); text != said && time.Now().After(sayAfter) {
-			said, sayAfter = text, time.Now().Add(repeat)
+			said = text
+			sayAfter = time.Now().Add(repeat)
 			fmt.Fprint(r.Out, text)
 		}
 		if !sleep.For(ctx, poll) {
@@ -155,10 +158,12 @@ func (r *run) await(ctx context.Context, phase rotation.Phase, advance bool) (ro
 
 // describe names only a few pods, because all pods wait for the same thing.
 func describe(s rotation.Status) (text string) {
-	more, pods := s.Waiting, 0
+	more := s.Waiting
+	pods := 0
 	for _, w := range s.Waits {
 		if strings.HasPrefix(w.For, "pod/") {
-			if pods++; pods > maxPods {
+			pods++
+			if pods > maxPods {
 				continue
 			}
 		}
@@ -175,7 +180,8 @@ func describe(s rotation.Status) (text string) {
 func (r *run) ask(ctx context.Context, step *rotation.Step) (rotation.Status, error) {
 	req := client.Request{Method: http.MethodGet, Path: rotation.Path}
 	if step != nil {
-		req.Method, req.Body = http.MethodPost, step
+		req.Method = http.MethodPost
+		req.Body = step
 	}
 	for began, said := time.Now(), false; ; {
 		var s rotation.Status

@@ -126,7 +126,8 @@ func (c Cluster) volumeOf(ctx context.Context, claim *corev1.PersistentVolumeCla
 
 func (c Cluster) volume(ctx context.Context, name string) (v stored, err error) {
 	v = stored{name: name, pv: &corev1.PersistentVolume{}}
-	switch err = c.API.Get(ctx, volumes, "", name, v.pv); {
+	err = c.API.Get(ctx, volumes, "", name, v.pv)
+	switch {
 	case err != nil:
 	case hasRecord(v.pv):
 		v.record, err = c.record(ctx, name)
@@ -145,7 +146,8 @@ func list[T any](ctx context.Context, api *client.Client, r schema.GroupVersionR
 		if err := api.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(r, namespace, "", ""), Query: query.Encode()}, &page); err != nil {
 			return nil, err
 		}
-		if all = append(all, page.Items...); page.Metadata.Continue == "" {
+		all = append(all, page.Items...)
+		if page.Metadata.Continue == "" {
 			return all, nil
 		}
 		query.Set("continue", page.Metadata.Continue)

@@ -41,7 +41,8 @@ func (c Cluster) Import(ctx context.Context, o Import) error {
 	}
 	marked := claim.Annotations[transfer.IncompleteAnnotation] != ""
 	if claim.Status.Phase == corev1.ClaimPending {
-		if marked, err = c.provision(ctx, claim, o.Node); err == nil {
+		marked, err = c.provision(ctx, claim, o.Node)
+		if err == nil {
 			err = c.fill(ctx, o, &marked)
 		}
 	} else {

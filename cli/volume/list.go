@@ -66,10 +66,12 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 			users[key] = append(users[key], pod.Name)
 		}
 	}
-	rows, asked := []Row{}, map[string]bool{}
+	rows := []Row{}
+	asked := map[string]bool{}
 	for _, v := range slices.DeleteFunc(all, stored.snapshot) {
 		row := v.row(ready)
-		if row.Pods = users[row.key()]; row.Pods != nil && ready[v.node()] {
+		row.Pods = users[row.key()]
+		if row.Pods != nil && ready[v.node()] {
 			asked[v.node()] = true
 		}
 		rows = append(rows, row)
@@ -97,7 +99,8 @@ func (v stored) row(ready map[string]bool) Row {
 		row.Bytes, row.Note = v.record.Spec.Request, strings.TrimSuffix(whyNoPersistentVolume(v.record)+"; "+row.Note, "; ")
 	}
 	if ref := v.claim(); ref != nil {
-		row.Namespace, row.Claim = ref.Namespace, ref.Name
+		row.Namespace = ref.Namespace
+		row.Claim = ref.Name
 	}
 	if v.record == nil {
 		row.Nodes = []string{v.node()}

@@ -109,7 +109,8 @@ func (c Cluster) checkVolumeUnused(ctx context.Context, v stored) error {
 }
 
 func (c Cluster) moveFolder(ctx context.Context, v stored, target *corev1.Node) error {
-	source, dir := v.node(), target.Annotations[localvolume.PathAnnotation]
+	source := v.node()
+	dir := target.Annotations[localvolume.PathAnnotation]
 	if dir == "" {
 		return fmt.Errorf("node %s does not say where its local volumes are; upgrade its agent", target.Name)
 	}

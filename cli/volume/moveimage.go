@@ -97,7 +97,8 @@ func (c Cluster) awaitOneCopy(ctx context.Context, name string) error {
 // addCopy adds the Joining copy, and waits until the target has made its disk image.
 func (c Cluster) addCopy(ctx context.Context, v stored, to string) (id int64, err error) {
 	err = c.change(ctx, v.name, func(s *copies.Spec) error {
-		if s.BeginMove(to); s.Arriving() == nil || s.Arriving().Node != to || !s.Serves(v.node()) {
+		s.BeginMove(to)
+		if s.Arriving() == nil || s.Arriving().Node != to || !s.Serves(v.node()) {
 			return errors.New("another command has changed the volume's copies")
 		}
 		id = s.Arriving().ID
@@ -125,7 +126,8 @@ func (c Cluster) addCopy(ctx context.Context, v stored, to string) (id int64, er
 
 // moveReplica asks the leader to replace one copy, and follows the resync. Pods keep running.
 func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target *corev1.Node) error {
-	spec, to := &v.record.Spec, target.Name
+	spec := &v.record.Spec
+	to := target.Name
 	if arrived := spec.On(to); arrived == nil || arrived.State == copies.Retired || from != "" && isActive(spec, from) {
 		if err := c.askLeader(ctx, v, from, target); err != nil {
 			return err
@@ -138,7 +140,8 @@ func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target 
 		if err != nil {
 			return err
 		}
-		old, next := record.Spec.On(from), record.Spec.On(to)
+		old := record.Spec.On(from)
+		next := record.Spec.On(to)
 		switch {
 		case record.DeletionTimestamp != nil, next == nil && (old == nil || old.MoveTo != to):
 			return finalError{errors.New("the move was withdrawn; see holt volume list")}

@@ -21,7 +21,8 @@ func (c Cluster) storedOn(ctx context.Context, node string) (all []stored, err e
 	}
 	byName := map[string]*corev1.PersistentVolume{}
 	for _, pv := range pvs {
-		if byName[pv.Name] = &pv; localvolume.NodeOf(&pv) != "" {
+		byName[pv.Name] = &pv
+		if localvolume.NodeOf(&pv) != "" {
 			all = append(all, stored{name: pv.Name, pv: &pv})
 		}
 	}

@@ -30,9 +30,11 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 	if err != nil {
 		return err
 	}
-	spec, health := &v.record.Spec, v.health(ready).Health
+	spec := &v.record.Spec
+	health := v.health(ready).Health
 	c.notef("The %s is %s: %s.", v, health, describeCopies(spec))
-	own, peer := spec.On(node), spec.PeerOf(node)
+	own := spec.On(node)
+	peer := spec.PeerOf(node)
 	stuckPeer := spec.Serves(node) && peer != nil && peer.State != copies.Current && peer.Problem != "" // as after a split brain
 	if health != copies.Unavailable && !stuckPeer {
 		return errors.New("the volume has a usable Current copy, so nothing needs to be promoted")

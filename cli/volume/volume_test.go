@@ -52,14 +52,16 @@ func (f imageFile) HoldImage(context.Context, string) (string, func() error, err
 }
 
 func newWorld(t *testing.T, spec copies.Spec) *world {
-	spec.Request, spec.Capacity = imageSize, imageSize
+	spec.Request = imageSize
+	spec.Capacity = imageSize
 	w := &world{images: map[string]imageFile{}, record: copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: "v", ResourceVersion: "1"}, Spec: spec},
 		react: func(s *copies.Spec) {
 			if c := s.Arriving(); c != nil {
 				c.Size = imageSize
 			}
 		}}
-	mux, log := http.NewServeMux(), slog.New(slog.DiscardHandler)
+	mux := http.NewServeMux()
+	log := slog.New(slog.DiscardHandler)
 	mux.HandleFunc("/", w.serve)
 	server := httptest.NewUnstartedServer(mux)
 	server.EnableHTTP2 = true
@@ -69,7 +71,8 @@ func newWorld(t *testing.T, spec copies.Spec) *world {
 	testkit.Must(t, err)
 	w.Cluster = Cluster{API: api, Note: w.note, Progress: func(string, int64, int64) {}}
 	for _, node := range []string{"a", "b", "c"} {
-		dir, prefix := t.TempDir(), client.Path(nodes, "", node, "proxy")
+		dir := t.TempDir()
+		prefix := client.Path(nodes, "", node, "proxy")
 		w.images[node] = imageFile(filepath.Join(dir, "image"))
 		testkit.Must(t, os.WriteFile(string(w.images[node]), bytes.Repeat([]byte(node), imageSize), 0o600))
 		cfg := streams.Config{Allow: func(*http.Request) bool { return true }}
@@ -146,7 +149,8 @@ func sized() copies.Spec {
 
 func replicated(onB copies.State) copies.Spec {
 	s := sized()
-	s.Mirror, s.Copies = &copies.Mirror{Primary: "a"}, append(s.Copies, copies.Copy{Node: "b", ID: 2, State: onB, Size: imageSize})
+	s.Mirror = &copies.Mirror{Primary: "a"}
+	s.Copies = append(s.Copies, copies.Copy{Node: "b", ID: 2, State: onB, Size: imageSize})
 	return s
 }
 
@@ -180,7 +184,10 @@ func TestTheLeaderMovesAReplicatedCopy(t *testing.T) {
 		s.Replace("b", to, "")
 		s.ConfirmPeer("a")
 	}
-	const before, after = "a is Current, b is Current", "a is Current, b is Retired, c is Current"
+	const (
+		before = "a is Current, b is Current"
+		after  = "a is Current, b is Retired, c is Current"
+	)
 	w.want(t, w.Move(t.Context(), "ns", "data", "", "c"), "--from", before)
 	w.want(t, w.Move(t.Context(), "ns", "data", "b", "a"), "third node", before)
 	for range 2 {

@@ -50,7 +50,8 @@ func Origin(r *http.Request) string {
 
 // isForeign reports whether a page of another origin has caused the request. Another port is another origin.
 func isForeign(r *http.Request) bool {
-	origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site")
+	origin := r.Header.Get("Origin")
+	site := r.Header.Get("Sec-Fetch-Site")
 	return origin != "" && !strings.EqualFold(origin, Origin(r)) || site != "" && site != "same-origin" && site != "none"
 }
 

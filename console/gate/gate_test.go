@@ -38,7 +38,10 @@ func ask(line string) *httptest.ResponseRecorder {
 }
 
 func TestRoutesAndRefusals(t *testing.T) {
-	const pod, foreignTab = "GET /api/v1/namespaces/a/pods/b", " Sec-Fetch-Site=cross-site Sec-Fetch-Dest=document"
+	const (
+		pod        = "GET /api/v1/namespaces/a/pods/b"
+		foreignTab = " Sec-Fetch-Site=cross-site Sec-Fetch-Dest=document"
+	)
 	for want, lines := range map[int][]string{
 		200: {"GET /api Origin=https://holt.test:6444 Sec-Fetch-Site=same-origin", "GET /version", "GET /apis/", pod + "/exec",
 			"GET /api/v1/namespaces/proxy", "GET /apis/apps/v1/namespaces/proxy/deployments/proxy/scale", "GET /api/v1/nodes/proxy",

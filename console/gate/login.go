@@ -24,7 +24,10 @@ const PathLink = "/holt/v1/console/link"
 const CodeLifetime = 2 * time.Minute
 
 // The bounds of a Redemption's body.
-const maxRedemption, redemptionTimeout = 16 << 10, 10 * time.Second
+const (
+	maxRedemption     = 16 << 10
+	redemptionTimeout = 10 * time.Second
+)
 
 // Options tells the page how a user can log in.
 type Options struct {
@@ -63,7 +66,8 @@ func (g *Gate) serveLogin(w http.ResponseWriter, r *http.Request) {
 	case "POST " + PathRedeem:
 		err = g.redeem(w, r)
 	case "POST " + PathLogout:
-		if err = g.Logout(r.Context(), bearer.Token(r.Header)); err == nil {
+		err = g.Logout(r.Context(), bearer.Token(r.Header))
+		if err == nil {
 			w.WriteHeader(http.StatusNoContent)
 		}
 	case "GET " + PathOIDC, "GET " + PathCallback:

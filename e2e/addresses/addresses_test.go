@@ -45,7 +45,8 @@ func TestOneHolderAndLittleARP(t *testing.T) {
 			n.awaitHolders(t, holder)
 			for _, m := range n.machines {
 				peak := m.peak(t, n.ip)
-				if t.Logf("%s has sent at most %d packets in a second", m.ip, peak); m == holder && peak == 0 || peak >= 10 {
+				t.Logf("%s has sent at most %d packets in a second", m.ip, peak)
+				if m == holder && peak == 0 || peak >= 10 {
 					t.Fail()
 				}
 			}

@@ -24,11 +24,17 @@ import (
 
 // The hosts of a network, by the last byte of their addresses. The machines begin at 1.
 const (
-	machines, client, virtualIP = 3, 9, 10
-	firstBalancer, balancers    = 100, 12
+	machines      = 3
+	client        = 9
+	virtualIP     = 10
+	firstBalancer = 100
+	balancers     = 12
 )
 
-const serverPort, agentPort = 7946, 7947
+const (
+	serverPort = 7946
+	agentPort  = 7947
+)
 
 // host returns an address in the network of like.
 func host(like netip.Addr, n int) netip.Addr {

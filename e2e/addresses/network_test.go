@@ -38,10 +38,12 @@ type network struct {
 
 // newNetwork gives both ends of each trunk the options of bridge(8).
 func newNetwork(t *testing.T, prefix netip.Prefix, trunk string) *network {
-	switches, n := nstest.New(t), &network{ip: host(prefix.Addr(), client)}
+	switches := nstest.New(t)
+	n := &network{ip: host(prefix.Addr(), client)}
 	switches.Shell(t, "ip link add spine up type bridge mcast_snooping 0")
 	plug := func(number int, bridge string) (*machine, neighbor.Link) {
-		m, port := &machine{ns: nstest.New(t), ip: host(prefix.Addr(), number)}, fmt.Sprint("port", number)
+		m := &machine{ns: nstest.New(t), ip: host(prefix.Addr(), number)}
+		port := fmt.Sprint("port", number)
 		nstest.Join(t, m.ns, "eth0", netip.PrefixFrom(m.ip, prefix.Bits()), switches, port, netip.MustParsePrefix("198.51.100.1/32"))
 		switches.Shell(t, fmt.Sprintf("ip link set %s master %s", port, bridge))
 		device, err := m.ns.Links().LinkByName("eth0")
@@ -64,7 +66,10 @@ func newNetwork(t *testing.T, prefix netip.Prefix, trunk string) *network {
 		}
 	}
 	asker, link := plug(client, "spine")
-	testkit.Must(t, asker.ns.Do(func() (err error) { n.client, err = neighbor.Open(link); return err }))
+	testkit.Must(t, asker.ns.Do(func() (err error) {
+		n.client, err = neighbor.Open(link)
+		return err
+	}))
 	t.Cleanup(func() { _ = n.client.Close() })
 	var err error
 	n.log, err = os.Create(filepath.Join(t.TempDir(), "log"))
@@ -75,11 +80,16 @@ func newNetwork(t *testing.T, prefix netip.Prefix, trunk string) *network {
 
 func (n *network) start(t *testing.T, m *machine, port uint16) {
 	cmd := exec.Command(os.Args[0])
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "ELECTION_AT="+netip.AddrPortFrom(m.ip, port).String()), n.log, n.log
+	cmd.Env = append(os.Environ(), "ELECTION_AT="+netip.AddrPortFrom(m.ip, port).String())
+	cmd.Stdout = n.log
+	cmd.Stderr = n.log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	testkit.Must(t, m.ns.Do(cmd.Start))
 	m.processes = append(m.processes, cmd.Process)
-	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	})
 }
 
 func (m *machine) signal(t *testing.T, s syscall.Signal) {

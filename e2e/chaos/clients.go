@@ -76,7 +76,8 @@ func (w *writer) writeNext(ctx context.Context) error {
 func (w *writer) verify(ctx context.Context) error {
 	var keys []string
 	err := harness.Await(ctx, w.writes.Store+" can be written and read", func(ctx context.Context) (err error) {
-		if err = w.writeNext(ctx); err == nil {
+		err = w.writeNext(ctx)
+		if err == nil {
 			keys, err = w.read(ctx)
 		}
 		return err

@@ -48,7 +48,8 @@ func TestPostgreSQLOnACSIVolume(t *testing.T) {
 	d := newDatabase(ctx, t)
 	acknowledged := d.startWriter()
 
-	node, began := d.node(), time.Now()
+	node := d.node()
+	began := time.Now()
 	testkit.Must(t, d.Local.Kill(ctx, node))
 	d.awaitAnswer()
 	t.Logf("after the power cut of %s, the database answers on %s after %s", node, d.node(), time.Since(began).Round(time.Second))
@@ -102,7 +103,8 @@ func (d database) sql(statement string) (rows []string, err error) {
 	for _, h := range d.Agents() {
 		ctx, cancel := context.WithTimeout(d.ctx, 2*time.Second)
 		rows, err = query(ctx, net.JoinHostPort(h.Address, "30432"), statement)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			break
 		}
 	}
@@ -121,7 +123,11 @@ func (d database) startWriter() func() sets.Set[string] {
 			}
 		}
 	})
-	stop := func() sets.Set[string] { cancel(); writer.Wait(); return written }
+	stop := func() sets.Set[string] {
+		cancel()
+		writer.Wait()
+		return written
+	}
 	d.Cleanup(func() { stop() })
 	return stop
 }
@@ -143,7 +149,8 @@ func (d database) awaitAnswer() {
 func (d database) awaitOutput(text string, args ...string) (out string) {
 	d.Helper()
 	testkit.Must(d.T, harness.AwaitCommand(d.ctx, fmt.Sprintf("kubectl %q prints %q", args, text), func(ctx context.Context) (err error) {
-		if out, err = d.Kubectl(ctx, args...); err == nil && !strings.Contains(out, text) {
+		out, err = d.Kubectl(ctx, args...)
+		if err == nil && !strings.Contains(out, text) {
 			err = fmt.Errorf("it prints %q", out)
 		}
 		return err

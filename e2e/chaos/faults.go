@@ -191,7 +191,8 @@ func (i *injector) targets(p plan, leader string) []string {
 func (i *injector) strike(ctx context.Context, plans []plan, leader string) ([]judge.Fault, error) {
 	faults := make([]judge.Fault, len(plans))
 	err := concurrently(len(plans), func(n int) error {
-		p, f := plans[n], &faults[n]
+		p := plans[n]
+		f := &faults[n]
 		harness.Sleep(ctx, p.after)
 		*f = judge.Fault{Kind: p.kind.name, Effect: p.kind.effect, Hosts: i.targets(p, leader), From: time.Now()}
 		each := func(v verb) error {

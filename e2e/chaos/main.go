@@ -88,7 +88,8 @@ func chaos(ctx context.Context, s settings) (err error) {
 // copyPrograms gives the run its own holt and its own images, so a build during the run changes nothing.
 func copyPrograms(p harness.Programs, cache, folder string) (harness.Programs, error) {
 	own := p
-	own.Holt, own.Images = filepath.Join(folder, "holt"), filepath.Join(folder, "images")
+	own.Holt = filepath.Join(folder, "holt")
+	own.Images = filepath.Join(folder, "images")
 	spec, err := debianimage.Postgres()
 	if err := errors.Join(err, os.MkdirAll(cache, 0o755), os.Mkdir(own.Images, 0o755)); err != nil {
 		return p, err

@@ -65,7 +65,8 @@ func (o *observer) run(ctx context.Context) {
 func (o *observer) sample() (traces []judge.Trace) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	begun, alive := time.Now(), map[int]*process{}
+	begun := time.Now()
+	alive := map[int]*process{}
 	for _, host := range o.hosts {
 		groups, err := localcluster.Cgroups(o.local, host)
 		if err != nil {
@@ -91,7 +92,8 @@ func (o *observer) sample() (traces []judge.Trace) {
 			o.ended = append(o.ended, p.Container)
 		}
 	}
-	o.alive, o.sampled = alive, begun
+	o.alive = alive
+	o.sampled = begun
 	return traces
 }
 
@@ -113,7 +115,8 @@ func (o *observer) inspect(host, uid string, pid int) *process {
 	}
 	if p.Pod.Class == judge.Fenced {
 		if writes := string(writeCalls.Find(readProc(pid, "io"))); writes != "" && writes != p.writes {
-			p.writes, p.LastRan = writes, o.sampled
+			p.writes = writes
+			p.LastRan = o.sampled
 		}
 	}
 	return p
@@ -164,7 +167,8 @@ func (o *observer) report(step *judge.Step) error {
 	defer o.mu.Unlock()
 	step.Containers = append(o.ended, o.runningLocked()...)
 	step.Faults = append(step.Faults, o.stalls...)
-	o.ended, o.stalls = nil, nil
+	o.ended = nil
+	o.stalls = nil
 	if !slices.ContainsFunc(step.Containers, func(c judge.Container) bool { return c.LastRan.After(c.Started) }) {
 		return errors.Join(o.failure, errors.New("no fenced pod is seen to work; the kernel needs CONFIG_TASK_IO_ACCOUNTING"))
 	}

@@ -109,7 +109,8 @@ func (r *run) newStep() *judge.Step {
 
 // step makes one step's faults while the clients work, waits until the cluster has recovered, and judges.
 func (r *run) step(ctx context.Context, number int, plans []plan) error {
-	begun, step := time.Now(), r.newStep()
+	begun := time.Now()
+	step := r.newStep()
 	leader, err := r.ready(ctx, step, plans)
 	if err != nil {
 		return fmt.Errorf("before step %d: %w", number, err)
@@ -131,7 +132,9 @@ func (r *run) step(ctx context.Context, number int, plans []plan) error {
 	}
 	took := time.Since(healed)
 	site, breaches := stop()
-	step.After, step.SiteFailures, step.Breaches = r.pods, site.Failures, breaches
+	step.After = r.pods
+	step.SiteFailures = site.Failures
+	step.Breaches = breaches
 	if err == nil {
 		err = r.judge(ctx, number, step, begun)
 	}
@@ -165,7 +168,8 @@ func (r *run) settle(ctx context.Context, step *judge.Step) (pods []judge.Pod, e
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	err = harness.Await(ctx, "actual equals desired", func(ctx context.Context) (err error) {
-		if err = r.injector.revive(ctx, step); err == nil {
+		err = r.injector.revive(ctx, step)
+		if err == nil {
 			pods, err = r.workloads.check(ctx)
 		}
 		if err != nil {

@@ -226,7 +226,8 @@ func (w *workloads) connect(pod string, timeout time.Duration) []string {
 			defer conn.Close()
 			// A proxy may accept the connection first and refuse it later, so only an answer counts.
 			_ = conn.SetDeadline(time.Now().Add(timeout))
-			if _, err = conn.Write([]byte("GET / HTTP/1.0\r\n\r\n")); err == nil {
+			_, err = conn.Write([]byte("GET / HTTP/1.0\r\n\r\n"))
+			if err == nil {
 				_, err = conn.Read(make([]byte, 1))
 			}
 			return err

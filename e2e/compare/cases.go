@@ -105,7 +105,8 @@ func (s *suite) patch(subresource string, c change, what string) {
 		if _, found := s.kind.Subresources[subresource]; !found {
 			return
 		}
-		r.verb, r.url = subresource, r.url+"/"+subresource
+		r.verb = subresource
+		r.url = r.url + "/" + subresource
 	}
 	pointer := ""
 	for _, key := range c.path {

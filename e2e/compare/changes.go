@@ -38,13 +38,15 @@ func (c change) apply(v any) any {
 	if list, ok := v.([]any); ok {
 		i, _ := strconv.Atoi(c.path[0]) // the walker wrote the index
 		list = slices.Clone(list)
-		if list[i] = rest.apply(list[i]); list[i] == nil {
+		list[i] = rest.apply(list[i])
+		if list[i] == nil {
 			return slices.Delete(list, i, i+1)
 		}
 		return list
 	}
 	obj := maps.Clone(v.(object))
-	if obj[c.path[0]] = rest.apply(obj[c.path[0]]); obj[c.path[0]] == nil {
+	obj[c.path[0]] = rest.apply(obj[c.path[0]])
+	if obj[c.path[0]] == nil {
 		delete(obj, c.path[0])
 	}
 	return obj
@@ -87,7 +89,8 @@ func (p place) child(key, name string) place {
 }
 
 func (w *walker) add(at place, c change) {
-	if c.path = at.path; !at.sampled || w.random(w.kind+c.String()).Float64() < templateShare {
+	c.path = at.path
+	if !at.sampled || w.random(w.kind+c.String()).Float64() < templateShare {
 		w.changes = append(w.changes, c)
 	}
 }

@@ -44,8 +44,10 @@ func differences(r request, holt, kubernetes answer) []difference {
 	if holt.accepted() && kubernetes.accepted() {
 		return append(warningDifferences(holt, kubernetes), objectDifferences(r, holt, kubernetes)...)
 	}
-	ours, theirs := refusalOf(holt), refusalOf(kubernetes)
-	added, lacking := ours.without(theirs), theirs.without(ours)
+	ours := refusalOf(holt)
+	theirs := refusalOf(kubernetes)
+	added := ours.without(theirs)
+	lacking := theirs.without(ours)
 	var all []difference
 	add := func(cause string) { all = append(all, difference{cause, ours.message, theirs.message}) }
 	each := func(class string, paths []string, of refusal) {
@@ -77,7 +79,10 @@ type refusal struct {
 
 // without returns the sorted paths that the other refusal does not have.
 func (r refusal) without(other refusal) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.errors)), func(path string) bool { _, both := other.errors[path]; return both })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.errors)), func(path string) bool {
+		_, both := other.errors[path]
+		return both
+	})
 }
 
 func refusalOf(a answer) refusal {
@@ -111,7 +116,8 @@ func warningDifferences(holt, kubernetes answer) (all []difference) {
 }
 
 func objectDifferences(r request, holt, kubernetes answer) (all []difference) {
-	ours, theirs := leavesOf(r, holt), leavesOf(r, kubernetes)
+	ours := leavesOf(r, holt)
+	theirs := leavesOf(r, kubernetes)
 	paths := maps.Clone(ours)
 	maps.Copy(paths, theirs)
 	for _, path := range slices.Sorted(maps.Keys(paths)) {

@@ -69,7 +69,8 @@ func run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	holt, kubernetes := &server{name: "Holt", cluster: side.HoltBeside(*holtFlag, dir)}, &server{name: "Kubernetes", cluster: cluster}
+	holt := &server{name: "Holt", cluster: side.HoltBeside(*holtFlag, dir)}
+	kubernetes := &server{name: "Kubernetes", cluster: cluster}
 	defer holt.cluster.Stop()
 	defer kubernetes.cluster.Stop()
 

@@ -55,7 +55,8 @@ func (rep *report) add(s *suite, r request, holt, kubernetes answer) bool {
 	if r.change == unchanged && !kubernetes.accepted() {
 		all = append(all, difference{"invalid example: " + s.name, refusalOf(holt).message, refusalOf(kubernetes).message})
 	}
-	causes, used := map[string]bool{}, map[int]bool{}
+	causes := map[string]bool{}
+	used := map[int]bool{}
 	for _, d := range all {
 		line := d.cause + " | " + s.describe(r)
 		if i := slices.IndexFunc(rep.intended, func(i *intention) bool { return i.explains(line) }); i >= 0 {

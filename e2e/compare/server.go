@@ -58,7 +58,8 @@ func (s *server) start(ctx context.Context) error {
 // ask returns the answers to some cases of a suite. The example is stored only while its updates are sent.
 func (s *server) ask(ctx context.Context, of *suite, wanted func(id) bool) (map[id]answer, error) {
 	answers := map[id]answer{}
-	creates, updates := of.only(of.creates, wanted), of.only(of.updates, wanted)
+	creates := of.only(of.creates, wanted)
+	updates := of.only(of.updates, wanted)
 	if s.client == nil && len(creates)+len(updates) > 0 {
 		if err := s.start(ctx); err != nil {
 			return nil, fmt.Errorf("start %s: %w", s.name, err)

@@ -68,7 +68,8 @@ func (s scene) holt(args ...string) string {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), s.Programs().Holt, args...)
 	var stderr strings.Builder
-	cmd.Env, cmd.Stderr = append(os.Environ(), "KUBECONFIG="+s.Local.Kubeconfig()), &stderr
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+s.Local.Kubeconfig())
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		s.t.Fatalf("holt %s: %v: %s", args, err, &stderr)

@@ -15,7 +15,9 @@ import (
 
 // The server runs on loopback, where the issuer is. It has no apps and no history.
 func TestSingleSignOnToAnEmptyCluster(t *testing.T) {
-	programs, issuer, dir := harness.RequirePrograms(t), oidctest.Start(t), t.TempDir()
+	programs := harness.RequirePrograms(t)
+	issuer := oidctest.Start(t)
+	dir := t.TempDir()
 	testkit.Must(t, os.WriteFile(dir+"/ca.pem", []byte(issuer.AuthorityPEM), 0o600))
 	server := side.Holt(programs.Holt, dir, 1, "--history=false", "--oidc-issuer-url", issuer.URL, "--oidc-client-id=holt",
 		"--oidc-ca-file", dir+"/ca.pem", "--oidc-username-prefix=-", "--oidc-signing-algs=ES256")

@@ -9,7 +9,8 @@ import (
 )
 
 func TestAnArchiveIsWrittenAgainOnlyAfterAChange(t *testing.T) {
-	source, archive := filepath.Join(t.TempDir(), "program"), filepath.Join(t.TempDir(), "x.tar")
+	source := filepath.Join(t.TempDir(), "program")
+	archive := filepath.Join(t.TempDir(), "x.tar")
 	var last os.FileInfo
 	for _, step := range []struct {
 		content, user string

@@ -141,7 +141,8 @@ func difference(want, got map[string]any, options ...cmp.Option) string {
 	had, _ := want["rules"].([]any)
 	has, _ := got["rules"].([]any)
 	if len(has) > len(had) && (&unstructured.Unstructured{Object: want}).GetLabels()["kubernetes.io/bootstrapping"] == "rbac-defaults" {
-		got["rules"], options = has[:len(had)], append(options, ignoreRevision)
+		got["rules"] = has[:len(had)]
+		options = append(options, ignoreRevision)
 	}
 	return cmp.Diff(want, got, options...)
 }

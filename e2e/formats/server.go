@@ -19,7 +19,10 @@ import (
 )
 
 // The recorded server has a loopback address, so a test can start it again without root.
-const serverName, serverAddress = "server-1", "127.72.0.1"
+const (
+	serverName    = "server-1"
+	serverAddress = "127.72.0.1"
+)
 
 // releasedServer is a running server of the release.
 type releasedServer struct {
@@ -37,7 +40,8 @@ func (r recording) server(ctx context.Context) error {
 	}
 	defer os.RemoveAll(dir)
 	s := &releasedServer{recording: r, dir: dir}
-	if err = s.fill(ctx); err == nil {
+	err = s.fill(ctx)
+	if err == nil {
 		err = harness.AwaitCommand(ctx, "nothing changes during a backup", s.save)
 	}
 	s.kill()

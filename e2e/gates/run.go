@@ -73,7 +73,8 @@ func runGate(ctx context.Context, g gate, commit string, out io.Writer) error {
 
 // mostOverdue returns the first gate that has never passed, or else the one whose pass is the most commits old.
 func mostOverdue(gates []gate, passes map[string]pass) gate {
-	overdue, oldest := gates[0], -1
+	overdue := gates[0]
+	oldest := -1
 	for _, g := range gates {
 		p, passed := passes[g.name]
 		if !passed {

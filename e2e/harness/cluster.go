@@ -126,7 +126,8 @@ func ReadIdentity(file string) (pki.Identity, error) {
 		return id, fmt.Errorf("%s has %d clusters and %d users, want one user", file, len(config.Clusters), len(config.AuthInfos))
 	}
 	user := config.AuthInfos[0].AuthInfo
-	id.CertPEM, id.KeyPEM = user.ClientCertificateData, user.ClientKeyData
+	id.CertPEM = user.ClientCertificateData
+	id.KeyPEM = user.ClientKeyData
 	id.AuthorityPEM = config.Clusters[0].Cluster.CertificateAuthorityData
 	return id, nil
 }

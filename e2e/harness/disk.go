@@ -29,7 +29,8 @@ type Disk struct {
 // MoveToDisks moves the data of servers to disks of their own, of size bytes each, in the order of the servers. The
 // servers are stopped meanwhile, all at once.
 func (c *Cluster) MoveToDisks(ctx context.Context, size int64, servers ...localcluster.Host) ([]*Disk, error) {
-	disks, failures := make([]*Disk, len(servers)), make([]error, len(servers))
+	disks := make([]*Disk, len(servers))
+	failures := make([]error, len(servers))
 	var moving sync.WaitGroup
 	for i, s := range servers {
 		disks[i] = &Disk{

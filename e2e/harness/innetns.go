@@ -18,7 +18,8 @@ func InNetNS(path string, f func() error) error {
 	home, err := netns.Get()
 	if err == nil {
 		defer home.Close()
-		if err = netns.Set(ns); err == nil {
+		err = netns.Set(ns)
+		if err == nil {
 			err = f()
 		}
 		if back := netns.Set(home); back != nil {

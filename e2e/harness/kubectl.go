@@ -43,7 +43,8 @@ func (c *Cluster) Kubectl(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, c.programs.Kubectl, args...)
 	cmd.Env = append(os.Environ(), RareCollections)
 	var out, errOut bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errOut
+	cmd.Stdout = &out
+	cmd.Stderr = &errOut
 	if err := cmd.Run(); err != nil {
 		return out.String(), fmt.Errorf("kubectl %s: %w: %s", strings.Join(args[4:], " "), err, errOut.String())
 	}
@@ -56,7 +57,8 @@ func (c *Cluster) serving(ctx context.Context) (string, error) {
 	err := Await(ctx, "a server serves", func(ctx context.Context) error {
 		var failed error
 		for _, server := range c.Servers() {
-			if _, failed = c.Status(ctx, server.Name); failed == nil {
+			_, failed = c.Status(ctx, server.Name)
+			if failed == nil {
 				url = URL(server)
 				return nil
 			}

@@ -17,8 +17,10 @@ var ErrNoThrottle = errors.New("no cgroup controller throttles block devices her
 
 // Files of the two versions of cgroups, and what lifts their limit.
 const (
-	throttleV1, unlimitedV1 = "blkio.throttle.write_iops_device", "0"
-	throttleV2, unlimitedV2 = "io.max", "max"
+	throttleV1  = "blkio.throttle.write_iops_device"
+	unlimitedV1 = "0"
+	throttleV2  = "io.max"
+	unlimitedV2 = "max"
 )
 
 // Throttle lets the server that runs now write at most so often in a second to its disk. It holds for what runs later
@@ -75,7 +77,8 @@ func findThrottle(pid int) (file string, isV2 bool, err error) {
 			continue
 		}
 		name := throttleV1
-		if isV2 = parts[1] == ""; isV2 {
+		isV2 = parts[1] == ""
+		if isV2 {
 			name = throttleV2
 		}
 		for _, m := range mounts {

@@ -87,7 +87,9 @@ func (s *sum) Write(p []byte) (int, error) {
 
 // same fails if what came is not what was sent.
 func same(sent, came *sum) error {
-	if a, b := sent.hash.Sum(nil), came.hash.Sum(nil); sent.bytes != came.bytes || string(a) != string(b) {
+	a := sent.hash.Sum(nil)
+	b := came.hash.Sum(nil)
+	if sent.bytes != came.bytes || string(a) != string(b) {
 		return fmt.Errorf("%d bytes (%x) were sent, and %d (%x) came", sent.bytes, a[:4], came.bytes, b[:4])
 	}
 	return nil

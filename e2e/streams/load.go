@@ -38,7 +38,8 @@ func (l *Load) Sessions(ctx context.Context, sessions, size int) error {
 }
 
 func (l *Load) session(ctx context.Context, seed uint64, size int64) error {
-	sent, came := newSum(), newSum()
+	sent := newSum()
+	came := newSum()
 	in := io.TeeReader(io.LimitReader(random(seed), size), sent)
 	// The toolbox has no program that only copies; its cat opens what it is told, and that is its input.
 	err := l.Exec(ctx, "sessions", remotecommand.StreamOptions{Stdin: in, Stdout: came}, "/bin/toolbox", "cat", "/dev/stdin")
@@ -63,7 +64,8 @@ func (l *Load) Exec(ctx context.Context, pod string, streams remotecommand.Strea
 
 func random(seed uint64) io.Reader {
 	var key [32]byte
-	key[0], key[1] = byte(seed), byte(seed>>8)
+	key[0] = byte(seed)
+	key[1] = byte(seed >> 8)
 	return rand.NewChaCha8(key)
 }
 
@@ -83,7 +85,8 @@ func (l *Load) FollowedLog(ctx context.Context, clients, size, rate int) error {
 	for i := range errs {
 		all.Go(func() {
 			came := newSum()
-			if errs[i] = l.Log(ctx, "talker", true, came); errs[i] == nil {
+			errs[i] = l.Log(ctx, "talker", true, came)
+			if errs[i] == nil {
 				errs[i] = same(want, came)
 			}
 		})
@@ -126,7 +129,8 @@ func (l *Load) Forward(ctx context.Context, size int64) error {
 	if err != nil {
 		return err
 	}
-	stop, ready := make(chan struct{}), make(chan struct{})
+	stop := make(chan struct{})
+	ready := make(chan struct{})
 	var said bytes.Buffer
 	forwarder, err := portforward.New(dialer, []string{"0:7"}, stop, ready, io.Discard, &said)
 	if err != nil {
@@ -137,7 +141,8 @@ func (l *Load) Forward(ctx context.Context, size int64) error {
 	select {
 	case <-ready:
 		ports, failed := forwarder.GetPorts()
-		if err = failed; err == nil {
+		err = failed
+		if err == nil {
 			err = reflect(ctx, fmt.Sprintf("127.0.0.1:%d", ports[0].Local), size)
 		}
 		close(stop)
@@ -158,7 +163,8 @@ func reflect(ctx context.Context, address string, size int64) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	sent, came := newSum(), newSum()
+	sent := newSum()
+	came := newSum()
 	failed := make(chan error, 1)
 	go func() {
 		_, err := io.Copy(io.MultiWriter(conn, sent), io.LimitReader(random(7), size))

@@ -62,7 +62,8 @@ func tick(ctx context.Context, args []string, out io.Writer) error {
 	interval := time.Second
 	if len(args) > 0 {
 		var err error
-		if interval, err = time.ParseDuration(args[0]); err != nil || len(args) > 1 || interval <= 0 {
+		interval, err = time.ParseDuration(args[0])
+		if err != nil || len(args) > 1 || interval <= 0 {
 			return errUsage
 		}
 	}

@@ -10,7 +10,8 @@ import (
 func Token(h http.Header) string {
 	offered := takeWebSocketToken(h)
 	scheme, token, _ := strings.Cut(strings.TrimSpace(h.Get("Authorization")), " ")
-	if token = strings.TrimSpace(token); strings.EqualFold(scheme, "Bearer") && token != "" {
+	token = strings.TrimSpace(token)
+	if strings.EqualFold(scheme, "Bearer") && token != "" {
 		return token
 	}
 	return offered
@@ -19,7 +20,10 @@ func Token(h http.Header) string {
 // takeWebSocketToken returns the token that a client offers as a subprotocol, because browsers cannot set headers on a
 // WebSocket. It removes that subprotocol, so the token is never echoed or passed on to a node or a pod.
 func takeWebSocketToken(h http.Header) (token string) {
-	const header, prefix = "Sec-Websocket-Protocol", "base64url.bearer.authorization.k8s.io."
+	const (
+		header = "Sec-Websocket-Protocol"
+		prefix = "base64url.bearer.authorization.k8s.io."
+	)
 	offered := strings.Join(h[header], ",")
 	if !strings.Contains(offered, prefix) {
 		return ""

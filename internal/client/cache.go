@@ -146,7 +146,8 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 			level = slog.LevelDebug // servers end watches that are old, and Return moves them
 		}
 		if c.Optional && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
-			level, pause = slog.LevelDebug, absentRetry
+			level = slog.LevelDebug
+			pause = absentRetry
 		}
 		c.log.Log(ctx, level, "watch ended; it is resumed", "resource", c.resource.Resource, "error", err)
 		sleep.For(ctx, pause/2+rand.N(pause))

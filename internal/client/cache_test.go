@@ -60,7 +60,8 @@ func play(t *testing.T, c *cluster, steps ...step) (*client.Cache[corev1.ConfigM
 	cache := client.NewCache[corev1.ConfigMap](c.client(t, s.URL), configMaps, "", func() {}, log)
 	observed := map[*corev1.ConfigMap]bool{}
 	cache.Observe(func(old, now *corev1.ConfigMap) {
-		if delete(observed, old); now != nil {
+		delete(observed, old)
+		if now != nil {
 			observed[now] = true
 		}
 	})
@@ -71,8 +72,14 @@ func play(t *testing.T, c *cluster, steps ...step) (*client.Cache[corev1.ConfigM
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	ran := make(chan struct{})
-	go func() { cache.Run(ctx); close(ran) }()
-	stop := func() { cancel(); <-ran }
+	go func() {
+		cache.Run(ctx)
+		close(ran)
+	}()
+	stop := func() {
+		cancel()
+		<-ran
+	}
 	t.Cleanup(stop)
 	for _, st := range steps {
 		requests <- st
@@ -147,18 +154,23 @@ func TestAnOptionalResourceIsAwaitedQuietly(t *testing.T) {
 		s := c.serve(t, func(w http.ResponseWriter, _ *http.Request) { status(w, want.code, want.reason) })
 		ctx, cancel := context.WithCancel(t.Context())
 		var logged strings.Builder
-		endAtFirstLine := func(_ []string, a slog.Attr) slog.Attr { cancel(); return a }
+		endAtFirstLine := func(_ []string, a slog.Attr) slog.Attr {
+			cancel()
+			return a
+		}
 		cache := client.NewCache[corev1.ConfigMap](c.client(t, s.URL), configMaps, "", func() {},
 			slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: endAtFirstLine})))
 		cache.Optional = true
-		if cache.Run(ctx); !strings.Contains(logged.String(), "level="+want.level) {
+		cache.Run(ctx)
+		if !strings.Contains(logged.String(), "level="+want.level) {
 			t.Errorf("after %s, the log has %q", want.reason, &logged)
 		}
 	}
 }
 
 func TestWatchesReturnToTheFirstServerOnceItIsReady(t *testing.T) {
-	c, watched := newCluster(t), make(chan string, 10)
+	c := newCluster(t)
+	watched := make(chan string, 10)
 	var down atomic.Bool
 	serve := func(name string) string {
 		return c.serve(t, func(w http.ResponseWriter, r *http.Request) {

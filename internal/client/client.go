@@ -62,7 +62,8 @@ func NewPatient(servers []string, tls *tls.Config, userAgent string, patience ti
 	}
 	c, err := newClient(servers, NewTransport(tls, least), userAgent)
 	if err == nil {
-		c.tls, c.patience = tls, patience
+		c.tls = tls
+		c.patience = patience
 		c.upgrades = &http.Client{Transport: newUpgradeTransport(tls, least), CheckRedirect: noRedirect}
 	}
 	return c, err
@@ -149,7 +150,10 @@ func (c *Client) untilReturn(ctx context.Context) (context.Context, context.Canc
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	stop := context.AfterFunc(c.stay, cancel)
-	return ctx, func() { stop(); cancel() }
+	return ctx, func() {
+		stop()
+		cancel()
+	}
 }
 
 // Servers returns the base URLs that the client knows.

@@ -64,13 +64,17 @@ func (c *cluster) tls(t *testing.T) *tls.Config {
 func (c *cluster) serve(t *testing.T, h http.HandlerFunc, changes ...func(*httptest.Server)) *httptest.Server {
 	t.Helper()
 	s := httptest.NewUnstartedServer(h)
-	s.TLS, s.EnableHTTP2 = c.tls(t), true
+	s.TLS = c.tls(t)
+	s.EnableHTTP2 = true
 	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
 	for _, change := range changes {
 		change(s)
 	}
 	s.StartTLS()
-	t.Cleanup(func() { s.CloseClientConnections(); s.Close() })
+	t.Cleanup(func() {
+		s.CloseClientConnections()
+		s.Close()
+	})
 	return s
 }
 
@@ -158,7 +162,10 @@ func TestWritesAreNotRepeated(t *testing.T) {
 		count(r)
 		panic(http.ErrAbortHandler)
 	})
-	good := c.serve(t, func(w http.ResponseWriter, r *http.Request) { count(r); _, _ = io.WriteString(w, `{}`) })
+	good := c.serve(t, func(w http.ResponseWriter, r *http.Request) {
+		count(r)
+		_, _ = io.WriteString(w, `{}`)
+	})
 	if err := c.client(t, breaks.URL, good.URL).Do(t.Context(), client.Request{Method: http.MethodPost, Path: "/x", Body: []byte("{}")}, nil); err == nil {
 		t.Error("the write succeeded")
 	}
@@ -206,9 +213,13 @@ func TestSetServers(t *testing.T) {
 	c := newCluster(t)
 	var last atomic.Value
 	serve := func(name string) string {
-		return c.serve(t, func(w http.ResponseWriter, _ *http.Request) { last.Store(name); _, _ = io.WriteString(w, `{}`) }).URL
+		return c.serve(t, func(w http.ResponseWriter, _ *http.Request) {
+			last.Store(name)
+			_, _ = io.WriteString(w, `{}`)
+		}).URL
 	}
-	a, b := serve("a"), serve("b")
+	a := serve("a")
+	b := serve("b")
 	gone := dead(t)
 	cl := c.client(t, gone, a)
 	ask := func(want string) {

@@ -268,7 +268,8 @@ func (c *Client) asksUpgrade(req *http.Request) bool {
 }
 
 func (c *Client) do(req *http.Request) (*http.Response, error) {
-	began, code := time.Now(), 0
+	began := time.Now()
+	code := 0
 	via := c.http
 	if c.asksUpgrade(req) {
 		via = c.upgrades

@@ -41,7 +41,8 @@ func TestSlowHandshake(t *testing.T) {
 			t.Errorf("the client speaks %s", r.Proto)
 		}
 	}))
-	s.TLS, s.EnableHTTP2 = c.tls(t), true
+	s.TLS = c.tls(t)
+	s.EnableHTTP2 = true
 	s.TLS.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		<-time.After(1200 * time.Millisecond)
 		return nil, nil
@@ -127,7 +128,10 @@ func TestTheOnlyServerMayStallInAnAnswer(t *testing.T) {
 // A patient client has a server that stalls, and a second server.
 func TestPatienceWithSeveralServers(t *testing.T) {
 	testkit.Slow(t)
-	const short, long = 3 * time.Second, time.Minute
+	const (
+		short = 3 * time.Second
+		long  = time.Minute
+	)
 	for name, c := range map[string]struct {
 		method           string
 		connected, other bool // whether the stall begins after the handshake, and whether the second server runs

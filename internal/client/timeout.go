@@ -43,6 +43,7 @@ func (t *adaptiveTimeout) raise(to time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if to >= t.current() {
-		t.raised, t.at = min(to, t.limit), time.Now()
+		t.raised = min(to, t.limit)
+		t.at = time.Now()
 	}
 }

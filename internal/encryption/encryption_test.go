@@ -106,7 +106,8 @@ func TestFormatsAreApart(t *testing.T) {
 func TestRing(t *testing.T) {
 	one := newRing(t)
 	two := must(t)(one.Add(noon.Add(time.Hour)))
-	first, second := one.Primary(), two.Primary()
+	first := one.Primary()
+	second := two.Primary()
 	if first == second || !cmp.Equal(two.IDs(), []string{second, first}) || len(one.Keys()) != 1 {
 		t.Fatalf("%v, then %v", one, two)
 	}
@@ -153,7 +154,8 @@ func TestRingIsKept(t *testing.T) {
 	if err := json.Unmarshal(data, &got); err != nil || !got.Equal(r) {
 		t.Errorf("read %v, %v; want %v", got, err, r)
 	}
-	first, second := r.Keys()[0], r.Keys()[1]
+	first := r.Keys()[0]
+	second := r.Keys()[1]
 	secret := base64.StdEncoding.EncodeToString(first.Secret[:])
 	for what, change := range map[string][2]string{
 		"no key":           {string(data), `{"keys":[]}`},
@@ -236,7 +238,9 @@ func FuzzRing(f *testing.F) {
 }
 
 func BenchmarkSeal1KiB(b *testing.B) {
-	r, plain, context := newRing(b), make([]byte, 1<<10), []byte("a context of some bytes")
+	r := newRing(b)
+	plain := make([]byte, 1<<10)
+	context := []byte("a context of some bytes")
 	b.SetBytes(int64(len(plain)))
 	for b.Loop() {
 		if _, err := r.Seal(plain, context); err != nil {
@@ -246,7 +250,8 @@ func BenchmarkSeal1KiB(b *testing.B) {
 }
 
 func BenchmarkOpen1KiB(b *testing.B) {
-	r, context := newRing(b), []byte("a context of some bytes")
+	r := newRing(b)
+	context := []byte("a context of some bytes")
 	sealed, err := r.Seal(make([]byte, 1<<10), context)
 	if err != nil {
 		b.Fatal(err)

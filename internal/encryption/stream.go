@@ -88,7 +88,9 @@ func (w *writer) Write(p []byte) (n int, err error) {
 			continue
 		}
 		part := p[:min(len(p), chunkSize-len(w.buf))]
-		w.buf, p, n = append(w.buf, part...), p[len(part):], n+len(part)
+		w.buf = append(w.buf, part...)
+		p = p[len(part):]
+		n = n + len(part)
 	}
 	return n, w.err
 }
@@ -166,7 +168,9 @@ func (r *reader) fill() {
 		r.err = err
 		return
 	}
-	last, number, text := err != nil, r.next, r.buf[:held+n]
+	last := err != nil
+	number := r.next
+	text := r.buf[:held+n]
 	if !last {
 		text = text[:chunkSize+tagSize]
 		r.peek = append(r.peek[:0], r.buf[len(text)])
@@ -184,7 +188,9 @@ func (r *reader) fill() {
 func PlainSize(sealed int64) (int64, error) {
 	const chunk = chunkSize + tagSize
 	body := sealed - streamHeader
-	if whole, part := body/chunk, body%chunk; part > tagSize || body >= chunk && part == 0 || body == tagSize {
+	whole := body / chunk
+	part := body % chunk
+	if part > tagSize || body >= chunk && part == 0 || body == tagSize {
 		if part != 0 {
 			whole++
 		}

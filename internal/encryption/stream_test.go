@@ -76,7 +76,8 @@ func TestStreams(t *testing.T) {
 }
 
 func TestStreamReadsInSmallSteps(t *testing.T) {
-	r, plain := newRing(t), text(2*chunk+7)
+	r := newRing(t)
+	plain := text(2*chunk + 7)
 	from, err := r.NewReader(iotest.HalfReader(bytes.NewReader(sealStream(t, r, plain, chunk))), []byte("here"))
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +88,8 @@ func TestStreamReadsInSmallSteps(t *testing.T) {
 }
 
 func TestChangedStreams(t *testing.T) {
-	r, plain := newRing(t), text(3*chunk)
+	r := newRing(t)
+	plain := text(3 * chunk)
 	sealed := sealStream(t, r, plain, chunk)
 	other := sealStream(t, r, plain, chunk)
 	at := func(stream []byte, i int) []byte { return stream[header+i*(chunk+tag):][:chunk+tag] }
@@ -140,7 +142,8 @@ func TestStreamOfAnotherPlace(t *testing.T) {
 // What goes wrong around a stream is not taken for a change of it, and is not forgotten.
 func TestStreamErrorsOfOthers(t *testing.T) {
 	r := newRing(t)
-	sealed, broken := sealStream(t, r, text(2*chunk), chunk), errors.New("broken")
+	sealed := sealStream(t, r, text(2*chunk), chunk)
+	broken := errors.New("broken")
 	from, err := r.NewReader(io.MultiReader(bytes.NewReader(sealed[:chunk]), iotest.ErrReader(broken)), []byte("here"))
 	if err != nil {
 		t.Fatal(err)
@@ -185,7 +188,8 @@ type failing struct {
 }
 
 func (f *failing) Write(p []byte) (int, error) {
-	if f.after--; f.after < 0 {
+	f.after--
+	if f.after < 0 {
 		return 0, f.err
 	}
 	return len(p), nil
@@ -200,7 +204,8 @@ func TestPlainSizeOfNoStream(t *testing.T) {
 }
 
 func FuzzReader(f *testing.F) {
-	r, plain := newRing(f), text(chunk+100)
+	r := newRing(f)
+	plain := text(chunk + 100)
 	sealed := sealStream(f, r, plain, chunk)
 	f.Add(0, 0, []byte{})
 	f.Add(header+3, 5, []byte("12345"))
@@ -222,7 +227,8 @@ func FuzzReader(f *testing.F) {
 }
 
 func BenchmarkWriter(b *testing.B) {
-	r, plain := newRing(b), make([]byte, 1<<20)
+	r := newRing(b)
+	plain := make([]byte, 1<<20)
 	w, err := r.NewWriter(io.Discard, nil)
 	if err != nil {
 		b.Fatal(err)

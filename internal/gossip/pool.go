@@ -82,20 +82,27 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 	}
 	m := memberlist.DefaultLANConfig()
 	m.Name = c.Name
-	m.BindAddr, m.AdvertiseAddr = c.Address, c.Address
+	m.BindAddr = c.Address
+	m.AdvertiseAddr = c.Address
 	if c.Port == 0 {
 		c.Port = ports.Gossip
 	}
-	m.BindPort, m.AdvertisePort = c.Port, c.Port
+	m.BindPort = c.Port
+	m.AdvertisePort = c.Port
 	p.port = strconv.Itoa(c.Port)
 	p.name, p.address = c.Name, net.JoinHostPort(c.Address, p.port)
-	m.Keyring, m.Transport = p.keys, c.transport
+	m.Keyring = p.keys
+	m.Transport = c.transport
 	m.TCPTimeout = joinTimeout
-	m.ProbeInterval, m.ProbeTimeout, m.SuspicionMult = probeInterval, probeTimeout, suspicionMult
-	m.GossipInterval, m.PushPullInterval = gossipInterval, pushPullInterval
+	m.ProbeInterval = probeInterval
+	m.ProbeTimeout = probeTimeout
+	m.SuspicionMult = suspicionMult
+	m.GossipInterval = gossipInterval
+	m.PushPullInterval = pushPullInterval
 	m.EnableCompression = false // of a few bytes each time: it takes longer than to send them
 	m.DeadNodeReclaimTime = reclaimAfter
-	m.Events, m.Delegate = (*events)(p), (*datagrams)(p)
+	m.Events = (*events)(p)
+	m.Delegate = (*datagrams)(p)
 	m.Logger = nil
 	m.LogOutput = logWriter{log}
 	list, err := memberlist.Create(m)
@@ -252,13 +259,15 @@ func (p *Pool) set(name, address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if before, ok := p.alive[name]; ok {
-		if p.at[before]--; p.at[before] == 0 {
+		p.at[before]--
+		if p.at[before] == 0 {
 			delete(p.at, before)
 		}
 	}
 	if address != "" {
 		p.at[address]++
-		p.alive[name], p.last[name] = address, address
+		p.alive[name] = address
+		p.last[name] = address
 	} else {
 		delete(p.alive, name)
 	}

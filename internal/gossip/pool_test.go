@@ -78,7 +78,9 @@ func (m member) await(t *testing.T, what string, ok func() bool) {
 func TestPool(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	a, b, c := address(), address(), address()
+	a := address()
+	b := address()
+	c := address()
 	hole, err := net.Listen("tcp", "127.0.0.1:0") // answers nothing, and must hold nobody up
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +124,9 @@ func TestPool(t *testing.T) {
 
 func TestWrongKey(t *testing.T) {
 	t.Parallel()
-	a, b, c := address(), address(), address()
+	a := address()
+	b := address()
+	c := address()
 	one := start(t, "server/1", a, key, b, c)
 	stranger := start(t, "server/2", b, bytes.Repeat([]byte{2}, 32), a)
 	friend := start(t, "server/3", c, key, a)

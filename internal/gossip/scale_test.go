@@ -38,7 +38,10 @@ func startVirtual(t *testing.T, n *virtualNet, i int, known []string) virtualMem
 	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	go p.Run(ctx, func() []string { return known })
-	stop := sync.OnceFunc(func() { cancel(); testkit.Must(t, p.Close()) })
+	stop := sync.OnceFunc(func() {
+		cancel()
+		testkit.Must(t, p.Close())
+	})
 	t.Cleanup(stop)
 	return virtualMember{p, host, stop}
 }
@@ -58,7 +61,8 @@ func TestManyMembers(t *testing.T) {
 			t.Helper()
 			began := time.Now()
 			for slices.ContainsFunc(all, func(m virtualMember) bool { return !done(m) }) {
-				if time.Sleep(100 * time.Millisecond); time.Since(began) > limit {
+				time.Sleep(100 * time.Millisecond)
+				if time.Since(began) > limit {
 					t.Fatalf("%s: not within %s", what, limit)
 				}
 			}

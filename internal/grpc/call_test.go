@@ -24,7 +24,10 @@ var methods = grpc.Methods{
 	"/t.T/Fail": grpc.Unary(func(_ context.Context, in *text) (*text, error) {
 		return nil, grpc.Errorf(grpc.NotFound, "%s", in.Text)
 	}),
-	"/t.T/Hang": grpc.Unary(func(ctx context.Context, _ *text) (*text, error) { <-ctx.Done(); select {} }),
+	"/t.T/Hang": grpc.Unary(func(ctx context.Context, _ *text) (*text, error) {
+		<-ctx.Done()
+		select {}
+	}),
 	"/t.T/Words": grpc.Streaming(func(_ context.Context, in *text, send func(text) error) error {
 		for word := range strings.FieldsSeq(in.Text) {
 			if err := send(text{word}); err != nil {

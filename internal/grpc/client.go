@@ -47,7 +47,8 @@ func (c *Client) Call(ctx context.Context, method string, request, answer any) e
 		if err := readFrame(body, c.MaxAnswer, answer); err != nil {
 			return err
 		}
-		if answers++; answers > 1 {
+		answers++
+		if answers > 1 {
 			return Errorf(Internal, "the server sent more than one answer")
 		}
 		return nil

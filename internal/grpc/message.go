@@ -65,7 +65,8 @@ func appendField(out []byte, number protowire.Number, v reflect.Value) (_ []byte
 	case reflect.Map:
 		for key, value := range v.Seq2() {
 			entry, keyErr := appendField(nil, 1, key)
-			if out, err = bytes(appendField(entry, 2, value)); keyErr != nil || err != nil {
+			out, err = bytes(appendField(entry, 2, value))
+			if keyErr != nil || err != nil {
 				return nil, errors.Join(keyErr, err)
 			}
 		}
@@ -172,7 +173,8 @@ func readElements(wire protowire.Type, value []byte, slice reflect.Value) error 
 
 // readEntry adds an entry to a map. On the wire, an entry is a message with the key as field 1 and the value as field 2.
 func readEntry(data []byte, m reflect.Value) error {
-	key, element := reflect.New(m.Type().Key()).Elem(), reflect.New(m.Type().Elem()).Elem()
+	key := reflect.New(m.Type().Key()).Elem()
+	element := reflect.New(m.Type().Elem()).Elem()
 	if element.Kind() == reflect.Pointer { // an entry without a value has an empty message
 		element.Set(reflect.New(element.Type().Elem()))
 	}

@@ -44,7 +44,8 @@ func Serve(ctx context.Context, listener net.Listener, methods Methods) error {
 		BaseContext: func(net.Listener) context.Context { return ctx }}
 	defer server.Close()
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	if err := server.Serve(listener); ctx.Err() == nil {
+	err := server.Serve(listener)
+	if ctx.Err() == nil {
 		return err
 	}
 	return nil

@@ -75,7 +75,8 @@ func serveHTTP1(s *Server, conn net.Conn, mayBeHTTP2 bool, handler Handler) {
 			return
 		}
 		*w = http1Writer{conn: c, method: r.Method, modern: r.ProtoMinor > 0, closes: r.Close}
-		if c.bodyEnded.Store(false); r.ContentLength == 0 {
+		c.bodyEnded.Store(false)
+		if r.ContentLength == 0 {
 			c.endBody()
 		} else {
 			c.owesContinue = w.modern && expectsContinue(r.Header)
@@ -135,20 +136,25 @@ func (c *http1Conn) Read(p []byte) (n int, err error) {
 		c.headDue = time.Now().Add(HeaderTimeout)
 		c.conn.SetReadDeadline(c.headDue)
 	}
-	if err = errHeadTooLarge; len(c.head) < MaxHeaderBytes {
+	err = errHeadTooLarge
+	if len(c.head) < MaxHeaderBytes {
 		n, err = c.conn.Read(p)
 	}
-	c.head, c.headErr = append(c.head, p[:n]...), err
+	c.head = append(c.head, p[:n]...)
+	c.headErr = err
 	return n, err
 }
 
 // readRequest returns a request, or the status that refuses it.
 func (c *http1Conn) readRequest() (*http.Request, int) {
 	buffered, _ := c.reader.Peek(c.reader.Buffered())
-	c.inHead, c.head, c.headDue = true, append(c.head[:0], buffered...), time.Time{}
+	c.inHead = true
+	c.head = append(c.head[:0], buffered...)
+	c.headDue = time.Time{}
 	r, err := http.ReadRequest(c.reader)
 	head := c.head[:len(c.head)-c.reader.Buffered()]
-	if c.inHead = false; len(c.head) > c.reader.Size() {
+	c.inHead = false
+	if len(c.head) > c.reader.Size() {
 		c.head = nil
 	}
 	switch {
@@ -177,7 +183,8 @@ func (c *http1Conn) reviewHead(head []byte, r *http.Request) (unambiguous bool) 
 		}
 		name := rest[:max(0, bytes.IndexByte(rest[:end], ':'))]
 		is := func(other string) bool { return len(name) == len(other) && bytes.EqualFold(name, []byte(other)) }
-		switch rest = rest[end+1:]; {
+		rest = rest[end+1:]
+		switch {
 		case start:
 		case is("content-length"):
 			lengths++
@@ -275,7 +282,8 @@ type http1Body struct {
 func (b *http1Body) Read(p []byte) (n int, err error) {
 	if b.err == nil {
 		b.conn.settleContinue(true)
-		if n, b.err = b.body.Read(p); b.err == io.EOF {
+		n, b.err = b.body.Read(p)
+		if b.err == io.EOF {
 			b.conn.endBody()
 		}
 	}

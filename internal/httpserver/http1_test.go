@@ -163,7 +163,8 @@ func TestSlowClientsAreCutOff(t *testing.T) {
 					_, err = io.WriteString(p.conn, c.drip)
 				}
 			}()
-			if <-p.ended; time.Since(start) != c.after {
+			<-p.ended
+			if time.Since(start) != c.after {
 				t.Errorf("%s: closed after %s, want %s", c.name, time.Since(start), c.after)
 			}
 		})

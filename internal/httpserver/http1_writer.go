@@ -45,7 +45,8 @@ func (w *http1Writer) WriteHead(status int, header http.Header) {
 	if _, set := header["Date"]; !set {
 		w.field("Date", date())
 	}
-	w.hasBody, w.remaining = HasBody(w.method, status), -1
+	w.hasBody = HasBody(w.method, status)
+	w.remaining = -1
 	if values := header["Content-Length"]; len(values) == 1 && status != http.StatusNoContent {
 		if length, err := strconv.ParseUint(values[0], 10, 63); err == nil {
 			w.line("Content-Length: ", values[0])
@@ -53,7 +54,8 @@ func (w *http1Writer) WriteHead(status int, header http.Header) {
 		}
 	}
 	unknownLength := w.hasBody && w.remaining < 0
-	if w.chunked = unknownLength && w.modern; w.chunked {
+	w.chunked = unknownLength && w.modern
+	if w.chunked {
 		w.line("Transfer-Encoding: chunked")
 	}
 	// The rest of an unread body must never be taken for a request.
@@ -78,7 +80,8 @@ func (w *http1Writer) Write(p []byte) (int, error) {
 		w.err = http.ErrContentLength
 		return 0, w.err
 	}
-	if w.out.Write(p); w.chunked {
+	w.out.Write(p)
+	if w.chunked {
 		w.line()
 	}
 	if w.out.len() >= flushAt {

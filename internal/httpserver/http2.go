@@ -133,7 +133,9 @@ func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 		runtime.Gosched() // handlers that are ready add their frames
 		c.mu.Lock()
 		idleSince := c.idleSince
-		out, c.out, closed = c.out, output{}, c.closed
+		out = c.out
+		c.out = output{}
+		closed = c.closed
 		c.room.Broadcast()
 		c.mu.Unlock()
 		if send(&out, c.conn) != nil {
@@ -141,7 +143,8 @@ func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 			return
 		}
 		if !idleSince.Equal(seen) {
-			seen, lastUse = idleSince, time.Now()
+			seen = idleSince
+			lastUse = time.Now()
 		}
 	}
 	CloseWrite(c.conn)
@@ -163,7 +166,8 @@ func (c *http2Conn) readLoop(reader *bufio.Reader) error {
 	reader.Discard(len(preface))
 	limited := &io.LimitedReader{R: reader}
 	framer := http2.NewFramer(nil, limited)
-	framer.ReadMetaHeaders, framer.MaxHeaderListSize = hpack.NewDecoder(headerTableSize, nil), MaxHeaderBytes
+	framer.ReadMetaHeaders = hpack.NewDecoder(headerTableSize, nil)
+	framer.MaxHeaderListSize = MaxHeaderBytes
 	framer.SetMaxReadFrameSize(frameSize)
 	framer.SetReuseFrames()
 	for first := true; ; first = false {

@@ -21,7 +21,8 @@ const (
 
 // arrived refunds the connection's window, in batches.
 func (c *http2Conn) arrived(n int) {
-	if c.unrefunded += n; c.unrefunded >= connWindow/4 {
+	c.unrefunded += n
+	if c.unrefunded >= connWindow/4 {
 		c.framer.WriteWindowUpdate(0, uint32(c.unrefunded))
 		c.unrefunded = 0
 	}
@@ -30,7 +31,8 @@ func (c *http2Conn) arrived(n int) {
 // consumed refunds the stream's window, in batches.
 func (s *stream) consumed(n int) {
 	c := s.conn
-	if s.unrefunded += n; s.unrefunded < refundAt || s.bodyEnded {
+	s.unrefunded += n
+	if s.unrefunded < refundAt || s.bodyEnded {
 		return
 	}
 	if !s.wide && c.wideStreams < maxWideStreams {
@@ -39,13 +41,15 @@ func (s *stream) consumed(n int) {
 		s.unrefunded += c.server.limits.uploadWindow - initialWindow
 	}
 	c.framer.WriteWindowUpdate(s.id, uint32(s.unrefunded))
-	s.receiveWindow, s.unrefunded = s.receiveWindow+s.unrefunded, 0
+	s.receiveWindow = s.receiveWindow + s.unrefunded
+	s.unrefunded = 0
 	c.credit.earn(creditPerFrame)
 }
 
 // releaseBody frees the memory and the wide window of a stream that gets no more data.
 func (s *stream) releaseBody() {
-	if s.body.drop(); s.wide {
+	s.body.drop()
+	if s.wide {
 		s.wide = false
 		s.conn.wideStreams--
 	}
@@ -103,17 +107,21 @@ func (q *queue) write(p []byte) {
 			q.chunks = append(q.chunks, chunks.Get().(*[frameSize]byte))
 		}
 		n := copy(q.chunks[end/frameSize][end%frameSize:], p)
-		p, q.size = p[n:], q.size+n
+		p = p[n:]
+		q.size = q.size + n
 	}
 }
 
 func (q *queue) read(p []byte) (total int) {
 	for total < len(p) && q.size > 0 {
 		n := copy(p[total:], q.chunks[0][q.start:min(q.start+q.size, frameSize)])
-		total, q.start, q.size = total+n, q.start+n, q.size-n
+		total = total + n
+		q.start = q.start + n
+		q.size = q.size - n
 		if q.start == frameSize || q.size == 0 {
 			chunks.Put(q.chunks[0])
-			q.chunks, q.start = slices.Delete(q.chunks, 0, 1), 0
+			q.chunks = slices.Delete(q.chunks, 0, 1)
+			q.start = 0
 		}
 	}
 	return total

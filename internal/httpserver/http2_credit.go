@@ -37,7 +37,9 @@ func (c *credit) spend() error {
 	if c.debt > 0 {
 		c.debt = max(c.debt-now.Sub(c.at).Seconds()*creditPerSecond, 0)
 	}
-	if c.debt, c.at = c.debt+1, now; c.debt > maxDebt {
+	c.debt++
+	c.at = now
+	if c.debt > maxDebt {
 		return http2.ConnectionError(http2.ErrCodeEnhanceYourCalm)
 	}
 	return nil

@@ -52,12 +52,14 @@ func (s *step) advance() {
 	if lengths := s.values("content-length"); s.opens() && lengths != nil {
 		state.missing, _ = strconv.Atoi(lengths[0])
 	}
-	if state.missing -= s.dataSize(); s.opens() && s.err == nil {
+	state.missing -= s.dataSize()
+	if s.opens() && s.err == nil {
 		s.lastParsedID = s.head.StreamID
 	}
 	switch s.head.Type {
 	case http2.FrameHeaders, http2.FrameData:
-		state.used, s.lastID = state.used || s.opens(), max(s.lastID, s.head.StreamID)
+		state.used = state.used || s.opens()
+		s.lastID = max(s.lastID, s.head.StreamID)
 		state.requestEnded = state.requestEnded || s.head.Flags.Has(http2.FlagDataEndStream)
 	case http2.FrameRSTStream:
 		state.resetByClient = true
@@ -70,7 +72,8 @@ func (s *step) advance() {
 		var id uint32
 		fmt.Sscan(event, &kind, &id)
 		state := s.streams[id]
-		state.answerEnded, state.resetByServer = state.answerEnded || kind == "end", state.resetByServer || kind == "reset"
+		state.answerEnded = state.answerEnded || kind == "end"
+		state.resetByServer = state.resetByServer || kind == "reset"
 		s.streams[id] = state
 	}
 }
@@ -240,7 +243,8 @@ var differences = []difference{
 		return s.opens() && strings.Join(append(s.values(":authority"), s.values("host")...), "") == "" && s.malformed(s.ours)
 	}},
 	{"8.3.1: Host and :authority may differ in case; the library resets the stream", true, func(s *step) bool {
-		host, authority := strings.Join(s.values("host"), " "), strings.Join(s.values(":authority"), " ")
+		host := strings.Join(s.values("host"), " ")
+		authority := strings.Join(s.values(":authority"), " ")
 		return host != authority && strings.EqualFold(host, authority) && s.malformed(s.library)
 	}},
 	{"10.5: Holt limits inflated heads and floods of settings; the library does not", true, func(s *step) bool {

@@ -77,7 +77,8 @@ func TestHTTP2ClientMayReadFinishedAnswersLate(t *testing.T) {
 }
 
 func TestHTTP2StalledStreamsBlockNoOther(t *testing.T) {
-	upload, cookies := make([]byte, 300<<10), http.Header{"Cookie": {strings.Repeat("c", 60_000)}}
+	upload := make([]byte, 300<<10)
+	cookies := http.Header{"Cookie": {strings.Repeat("c", 60_000)}}
 	for name, stall := range map[string]func(goClient){
 		"uploads":                 func(c goClient) { c.post(context.Background(), "/wait", upload, nil) },
 		"uploads after a stretch": func(c goClient) { c.post(context.Background(), "/wait?read", upload, nil) },
@@ -138,7 +139,8 @@ func TestHTTP2ClientMayGiveUpOnSlowRequests(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 			for range 100 {
 				go func() {
-					if _, err := c.post(ctx, "/wait", nil, nil); ctx.Err() == nil {
+					_, err := c.post(ctx, "/wait", nil, nil)
+					if ctx.Err() == nil {
 						t.Error(err)
 					}
 				}()
@@ -215,7 +217,8 @@ func TestQueueReturnsWhatWasWritten(t *testing.T) {
 		sizes := rapid.OneOf(rapid.IntRange(0, 3*frameSize), rapid.SampledFrom([]int{1, frameSize - 1, frameSize}))
 		source := rand.NewChaCha8([32]byte{})
 		for range 20 {
-			if p := make([]byte, sizes.Draw(t, "size")); rapid.Bool().Draw(t, "write") {
+			p := make([]byte, sizes.Draw(t, "size"))
+			if rapid.Bool().Draw(t, "write") {
 				source.Read(p)
 				q.write(p)
 				model.Write(p)
@@ -244,7 +247,8 @@ func TestHTTP2SlowReaderGetsItsAnswer(t *testing.T) {
 					f.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: c.window})
 					open(f, 1, "/large", true)
 				}))
-				f, start := http2.NewFramer(p.conn, p.conn), time.Now()
+				f := http2.NewFramer(p.conn, p.conn)
+				start := time.Now()
 				for got := uint32(0); got < c.want; {
 					frame, err := f.ReadFrame()
 					testkit.Must(t, err)
@@ -278,7 +282,9 @@ func TestAPatientServerWaitsForItsClient(t *testing.T) {
 			f.WriteWindowUpdate(0, 1<<20)
 			f.WriteWindowUpdate(1, 1<<20)
 		}()
-		if got, want := p.events(), "200, away NO_ERROR, 1048576 bytes"; got != want {
+		got := p.events()
+		want := "200, away NO_ERROR, 1048576 bytes"
+		if got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})

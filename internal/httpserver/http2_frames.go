@@ -34,7 +34,8 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 	if err != nil && !onlyStream {
 		return err
 	}
-	id, opens := head.StreamID, false
+	id := head.StreamID
+	opens := false
 	switch head.Type {
 	case http2.FrameHeaders:
 		if id%2 == 0 {
@@ -43,7 +44,8 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 		if id > c.lastID+2 {
 			c.skippedID = id - 2
 		}
-		opens, c.lastID = id > c.lastID, max(id, c.lastID)
+		opens = id > c.lastID
+		c.lastID = max(id, c.lastID)
 	case http2.FrameData, http2.FrameRSTStream, http2.FrameWindowUpdate:
 		if id > c.lastID || id != 0 && id%2 == 0 {
 			return errProtocol
@@ -83,7 +85,8 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 		}
 	case *http2.RSTStreamFrame:
 		if s != nil {
-			if s.close(); time.Since(s.opened) >= giveUpAge {
+			s.close()
+			if time.Since(s.opened) >= giveUpAge {
 				c.credit.earn(2) // for the reset, and for the PING that Go's client adds
 			}
 		}
@@ -138,7 +141,8 @@ func (c *http2Conn) receiveData(s *stream, f *http2.DataFrame) error {
 		}
 		return c.refuse(f.StreamID, http2.ErrCodeStreamClosed)
 	}
-	if s.receiveWindow -= size; s.receiveWindow < 0 && !s.bodyEnded {
+	s.receiveWindow -= size
+	if s.receiveWindow < 0 && !s.bodyEnded {
 		return c.refuse(s.id, http2.ErrCodeFlowControl)
 	}
 	s.consumed(size - len(f.Data())) // the padding
@@ -147,7 +151,8 @@ func (c *http2Conn) receiveData(s *stream, f *http2.DataFrame) error {
 
 func (c *http2Conn) receiveWindow(s *stream, f *http2.WindowUpdateFrame) error {
 	if f.StreamID == 0 {
-		if c.sendWindow += int64(f.Increment); c.sendWindow > maxWindow {
+		c.sendWindow += int64(f.Increment)
+		if c.sendWindow > maxWindow {
 			return errFlowControl
 		}
 		if c.sendWindow == int64(f.Increment) { // the window was used up
@@ -156,7 +161,8 @@ func (c *http2Conn) receiveWindow(s *stream, f *http2.WindowUpdateFrame) error {
 			}
 		}
 	} else if s != nil {
-		if s.sendWindow += int64(f.Increment); s.sendWindow > maxWindow {
+		s.sendWindow += int64(f.Increment)
+		if s.sendWindow > maxWindow {
 			return c.refuse(s.id, http2.ErrCodeFlowControl)
 		}
 		s.changed.Broadcast()
@@ -176,7 +182,8 @@ func (c *http2Conn) applySetting(setting http2.Setting) error {
 		c.encoder.SetMaxDynamicTableSize(setting.Val)
 	case http2.SettingInitialWindowSize:
 		for _, s := range c.streams {
-			if s.sendWindow += int64(setting.Val) - c.newSendWindow; s.sendWindow > maxWindow {
+			s.sendWindow += int64(setting.Val) - c.newSendWindow
+			if s.sendWindow > maxWindow {
 				return errFlowControl
 			}
 			s.changed.Broadcast()
@@ -191,7 +198,8 @@ func (c *http2Conn) open(f *http2.MetaHeadersFrame, size int) error {
 	for _, field := range f.Fields {
 		decoded += int(field.Size())
 	}
-	inflated, mustWait := decoded > 2*size+inflatedBy, c.handlers >= handlersPerStream*c.server.limits.streams
+	inflated := decoded > 2*size+inflatedBy
+	mustWait := c.handlers >= handlersPerStream*c.server.limits.streams
 	if c.goingAway || len(c.streams) >= c.server.limits.streams || inflated && (mustWait || c.inflated >= maxInflated) {
 		return c.refuse(f.StreamID, http2.ErrCodeRefusedStream)
 	}
@@ -206,7 +214,8 @@ func (c *http2Conn) open(f *http2.MetaHeadersFrame, size int) error {
 	}
 	s.changed.L = &c.mu
 	s.ctx, s.cancel = context.WithCancel(c.ctx)
-	if c.streams[s.id] = s; inflated {
+	c.streams[s.id] = s
+	if inflated {
 		c.inflated++
 	}
 	if mustWait {
@@ -239,7 +248,8 @@ func refuseLargeHead(_ context.Context, w Writer, _ *http.Request) {
 // parseRequest reports whether the headers are well-formed by RFC 9113, section 8.
 func (s *stream) parseRequest(f *http2.MetaHeadersFrame) bool {
 	fields := f.RegularFields()
-	h, values := make(http.Header, len(fields)), make([]string, len(fields))
+	h := make(http.Header, len(fields))
+	values := make([]string, len(fields))
 	for i, field := range fields {
 		name, common := s.conn.server.canonical[field.Name]
 		if !common {
@@ -248,7 +258,8 @@ func (s *stream) parseRequest(f *http2.MetaHeadersFrame) bool {
 		if connectionSpecific(name) || name == "Te" && !strings.EqualFold(field.Value, "trailers") {
 			return false
 		}
-		if values[i] = textproto.TrimString(field.Value); h[name] == nil {
+		values[i] = textproto.TrimString(field.Value)
+		if h[name] == nil {
 			h[name] = values[i : i+1 : i+1]
 		} else {
 			h[name] = append(h[name], values[i])
@@ -258,7 +269,10 @@ func (s *stream) parseRequest(f *http2.MetaHeadersFrame) bool {
 		h.Set("Cookie", strings.Join(cookies, "; "))
 	}
 	r := &s.request
-	r.Proto, r.ProtoMajor, r.Header, r.Body = "HTTP/2.0", 2, h, s
+	r.Proto = "HTTP/2.0"
+	r.ProtoMajor = 2
+	r.Header = h
+	r.Body = s
 	r.Method, r.Host, r.RequestURI = f.PseudoValue("method"), f.PseudoValue("authority"), f.PseudoValue("path")
 	if hosts := h["Host"]; hosts != nil {
 		if len(hosts) > 1 || r.Host != "" && !strings.EqualFold(r.Host, hosts[0]) {
@@ -283,7 +297,8 @@ func (s *stream) parseRequest(f *http2.MetaHeadersFrame) bool {
 	}
 	if r.Method == http.MethodConnect {
 		wellFormed := scheme == "" && r.RequestURI == "" && f.PseudoValue("authority") != ""
-		r.URL, r.RequestURI = &url.URL{Host: r.Host}, r.Host
+		r.URL = &url.URL{Host: r.Host}
+		r.RequestURI = r.Host
 		return wellFormed
 	}
 	var err error

@@ -101,7 +101,8 @@ func (s *subject) take() events {
 	for id, data := range s.data {
 		all = append(all, fmt.Sprintf("data %d %s", id, digest(data)))
 	}
-	s.events, s.data = nil, map[uint32][]byte{}
+	s.events = nil
+	s.data = map[uint32][]byte{}
 	slices.Sort(all)
 	return all
 }
@@ -143,7 +144,8 @@ func (s *subject) listen() {
 		case *http2.MetaHeadersFrame:
 			s.note("status %d %s", head.StreamID, frame.PseudoValue("status"))
 		case *http2.DataFrame:
-			if s.mu.Lock(); len(frame.Data()) > 0 {
+			s.mu.Lock()
+			if len(frame.Data()) > 0 {
 				s.data[head.StreamID] = append(s.data[head.StreamID], frame.Data()...)
 			}
 			s.mu.Unlock()
@@ -168,7 +170,8 @@ func (s *subject) listen() {
 func (s *subject) handle(ctx context.Context, r *http.Request) (answer []byte, ok bool) {
 	// RFC 9113 leaves open how an application sees a request. The library takes these two fields out of the head.
 	header := r.Header.Clone()
-	if header.Del("Trailer"); expectsContinue(header) {
+	header.Del("Trailer")
+	if expectsContinue(header) {
 		header.Del("Expect")
 	}
 	name := fmt.Sprintf("%q %q %q", r.Method, r.Host, r.RequestURI)
@@ -232,7 +235,8 @@ const maxSteps = 300
 // compare notes the allowed differences in seen.
 func compare(t *testing.T, frames []byte, seen map[string]bool) {
 	synctest.Test(t, func(t *testing.T) {
-		ours, library := startSubject(serveOurs), startSubject(serveLibrary)
+		ours := startSubject(serveOurs)
+		library := startSubject(serveLibrary)
 		defer time.Sleep(time.Hour)
 		defer ours.stop()
 		defer library.stop()
@@ -252,13 +256,16 @@ func compare(t *testing.T, frames []byte, seen map[string]bool) {
 
 		rest := bytes.NewBuffer(frames)
 		parser := http2.NewFramer(nil, rest)
-		parser.ReadMetaHeaders, parser.MaxHeaderListSize = hpack.NewDecoder(headerTableSize, nil), MaxHeaderBytes
+		parser.ReadMetaHeaders = hpack.NewDecoder(headerTableSize, nil)
+		parser.MaxHeaderListSize = MaxHeaderBytes
 		parser.SetMaxReadFrameSize(frameSize)
-		s, start := step{streams: map[uint32]streamState{}}, time.Now()
+		s := step{streams: map[uint32]streamState{}}
+		start := time.Now()
 		var history strings.Builder
 		for i := 0; i < maxSteps && time.Since(start) < StallTimeout-uploadGrace; i++ {
 			unsent := rest.Bytes()
-			if s.head, s.err = parser.ReadFrameHeader(); s.err == nil {
+			s.head, s.err = parser.ReadFrameHeader()
+			if s.err == nil {
 				s.frame, s.err = parser.ReadFrameForHeader(s.head)
 			} else {
 				s.frame = nil
@@ -279,7 +286,8 @@ func compare(t *testing.T, frames []byte, seen map[string]bool) {
 			if !allowed {
 				t.Fatalf("the servers differ at the last frame:\n%s", &history)
 			}
-			if seen[d.reason] = true; d.diverges || s.ours.has("away") || s.library.has("away") {
+			seen[d.reason] = true
+			if d.diverges || s.ours.has("away") || s.library.has("away") {
 				return
 			}
 			s.advance()

@@ -97,7 +97,8 @@ func (c *randomClient) headers(id uint32, last bool, pairs []string) {
 }
 
 func (c *randomClient) data() {
-	id, data := c.stream(), c.bytes(mostly(c, pick(c, 0, 1, 5, 1000, frameSize), frameSize-1, frameSize-1, frameSize+1))
+	id := c.stream()
+	data := c.bytes(mostly(c, pick(c, 0, 1, 5, 1000, frameSize), frameSize-1, frameSize-1, frameSize+1))
 	for range mostly(c, 0, 3, 4) {
 		c.framer.WriteData(id, false, data)
 	}

@@ -92,8 +92,10 @@ func (s *stream) close() {
 	s.cancel()
 	s.changed.Broadcast()
 	c.room.Broadcast()
-	if delete(c.streams, s.id); len(c.streams) == 0 {
-		if c.idleSince = time.Now(); c.goingAway {
+	delete(c.streams, s.id)
+	if len(c.streams) == 0 {
+		c.idleSince = time.Now()
+		if c.goingAway {
 			c.close()
 		}
 	}
@@ -105,7 +107,8 @@ func (s *stream) receive(data []byte, last bool) error {
 		return s.conn.refuse(s.id, http2.ErrCodeStreamClosed)
 	}
 	if s.expected >= 0 {
-		if s.expected -= int64(len(data)); s.expected < 0 || last && s.expected > 0 {
+		s.expected -= int64(len(data))
+		if s.expected < 0 || last && s.expected > 0 {
 			return s.conn.refuse(s.id, http2.ErrCodeProtocol)
 		}
 	}
@@ -126,7 +129,9 @@ func (c *http2Conn) waitUntil(signal *sync.Cond, deadline time.Time) {
 
 // WriteHead only keeps the head. An answer without a body then fits one frame, as gRPC requires of its errors.
 func (s *stream) WriteHead(status int, header http.Header) {
-	if s.status, s.header = status, header; status == http.StatusNoContent {
+	s.status = status
+	s.header = header
+	if status == http.StatusNoContent {
 		delete(header, "Content-Length")
 	}
 }
@@ -179,7 +184,8 @@ func (s *stream) sendHead(last bool) error {
 	}
 	if !s.headSent {
 		s.headSent = true
-		if s.writeFields(s.status, s.header, last); asksToClose(s.header) {
+		s.writeFields(s.status, s.header, last)
+		if asksToClose(s.header) {
 			s.conn.goAway()
 		}
 	}
@@ -202,14 +208,16 @@ func (s *stream) Write(p []byte) (written int, err error) {
 		}
 		if n := min(int64(len(p)-written), frameSize, s.sendWindow, c.sendWindow); n > 0 {
 			tiny := n < tinyWindow && written+int(n) < len(p)
-			if paced = tiny && !paced; paced {
+			paced = tiny && !paced
+			if paced {
 				c.pause(c.credit.tinyFrameDelay())
 				continue
 			}
 			c.framer.WriteData(s.id, false, p[written:][:n])
 			s.sendWindow, c.sendWindow, c.dataSent = s.sendWindow-n, c.sendWindow-n, c.dataSent+n
 			c.credit.unreturned += 2 * n
-			if written += int(n); !tiny {
+			written += int(n)
+			if !tiny {
 				c.credit.earn(creditPerFrame)
 			}
 			continue
@@ -220,7 +228,9 @@ func (s *stream) Write(p []byte) (written int, err error) {
 		}
 		// A stream is not stalled while it only waits for other streams of the connection.
 		if deadline.IsZero() || written-writtenBefore >= minProgress || s.sendWindow > 0 && c.dataSent-sentBefore >= minProgress {
-			deadline, sentBefore, writtenBefore = time.Now().Add(StallTimeout), c.dataSent, written
+			deadline = time.Now().Add(StallTimeout)
+			sentBefore = c.dataSent
+			writtenBefore = written
 		}
 		if time.Until(deadline) <= 0 {
 			s.reset(http2.ErrCodeCancel)
@@ -258,7 +268,9 @@ func (s *stream) End(trailer http.Header) {
 		if s.bodyEnded {
 			s.close()
 		} else {
-			s.answered, s.expected = true, -1 // the client may cut its upload short
+			// the client may cut its upload short
+			s.answered = true
+			s.expected = -1
 			s.cancel()
 			s.changed.Broadcast()
 		}

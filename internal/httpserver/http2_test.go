@@ -200,7 +200,9 @@ func TestHTTP2ClientMayEndItsUploadAfterTheAnswer(t *testing.T) {
 	connect(t, func(t *testing.T, p *peer) {
 		go p.conn.Write(record(func(f *http2.Framer) { open(f, 1, "/slow", false, "content-length", "100") }))
 		time.AfterFunc(1500*time.Millisecond, func() { http2.NewFramer(p.conn, nil).WriteData(1, true, []byte("x")) })
-		if got, want := p.events(), "200, end, away NO_ERROR, 0 bytes"; got != want {
+		got := p.events()
+		want := "200, end, away NO_ERROR, 0 bytes"
+		if got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
@@ -253,7 +255,9 @@ func TestHTTP2DrainAnswersStreamsOnTheirWay(t *testing.T) {
 				synctest.Wait()
 			}
 		}()
-		if got, want := p.events(), "away NO_ERROR, away NO_ERROR, reset REFUSED_STREAM, 200, end, 0 bytes"; got != want {
+		got := p.events()
+		want := "away NO_ERROR, away NO_ERROR, reset REFUSED_STREAM, 200, end, 0 bytes"
+		if got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
@@ -271,7 +275,8 @@ func TestHTTP2SleepingClientDoesNotHoldUpTheClose(t *testing.T) {
 		go client.Write(record(withHeaders()))
 		time.AfterFunc(time.Minute, p.server.CloseIdle)
 		start := time.Now()
-		if p.server.Serve(halfOpen{server}, answer); time.Since(start) > time.Minute+time.Second {
+		p.server.Serve(halfOpen{server}, answer)
+		if time.Since(start) > time.Minute+time.Second {
 			t.Errorf("closed after %s", time.Since(start))
 		}
 	})

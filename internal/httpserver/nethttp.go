@@ -26,11 +26,14 @@ func ConfigureServer(ctx context.Context, server *http.Server, log *slog.Logger)
 		http2.NextProtoTLS: func(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 			ctx, cancel := context.WithCancel(context.WithValue(ctx, http.LocalAddrContextKey, conn.LocalAddr()))
 			defer cancel()
-			state, remote := conn.ConnectionState(), conn.RemoteAddr().String()
+			state := conn.ConnectionState()
+			remote := conn.RemoteAddr().String()
 			serveHTTP2(ctx, s, conn, bufio.NewReader(conn), func(ctx context.Context, w Writer, r *http.Request) {
 				response := &responseWriter{stream: w.(*stream), header: http.Header{}}
 				r = r.WithContext(ctx)
-				r.TLS, r.RemoteAddr, r.Body = &state, remote, requestBody{response.stream}
+				r.TLS = &state
+				r.RemoteAddr = remote
+				r.Body = requestBody{response.stream}
 				defer response.SetWriteDeadline(time.Time{})
 				server.Handler.ServeHTTP(response, r) // net/http's wrappers would only add to the stack of each watch
 				response.end()

@@ -19,7 +19,8 @@ import (
 // startTLS serves HTTP/2 with this package if ctx is not nil, and else with net/http.
 func startTLS(ctx context.Context, t *testing.T, handler http.HandlerFunc) *httptest.Server {
 	s := httptest.NewUnstartedServer(handler)
-	s.EnableHTTP2, s.Config.IdleTimeout = true, time.Minute
+	s.EnableHTTP2 = true
+	s.Config.IdleTimeout = time.Minute
 	if ctx != nil {
 		ConfigureServer(ctx, s.Config, slog.New(slog.NewTextHandler(&peer{t: t}, nil)))
 	}
@@ -108,7 +109,8 @@ func TestHandlersWorkAsWithNetHTTP(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var library context.Context
-			got, want := seen(t, startTLS(t.Context(), t, c.handler)), seen(t, startTLS(library, t, c.handler))
+			got := seen(t, startTLS(t.Context(), t, c.handler))
+			want := seen(t, startTLS(library, t, c.handler))
 			if got != want || !strings.Contains(got, c.want) {
 				t.Errorf("got %q, and from net/http %q; both should have %q", got, want, c.want)
 			}

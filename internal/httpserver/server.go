@@ -139,7 +139,8 @@ func (s *Server) runWorker(st *stream) {
 	defer s.survive()
 	for st != nil {
 		st.run()
-		if st = nil; s.idleWorkers.Add(1) <= maxIdleWorkers {
+		st = nil
+		if s.idleWorkers.Add(1) <= maxIdleWorkers {
 			select {
 			case st = <-s.work:
 			case <-s.closing.Done():

@@ -74,7 +74,8 @@ func (t *tarFile) inflate(ctx context.Context, tmp string, limit int64) error {
 		return err
 	}
 	compressed := t.file
-	t.file, t.temp = out, true
+	t.file = out
+	t.temp = true
 	err = Copy(ctx, out, plain, limit)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = fmt.Errorf("%w: it is truncated: %w", ErrCorrupt, err)
@@ -90,7 +91,8 @@ func (t *tarFile) inflate(ctx context.Context, tmp string, limit int64) error {
 func Copy(ctx context.Context, to io.Writer, from io.Reader, limit int64) error {
 	for left := limit; ctx.Err() == nil; {
 		n, err := io.CopyN(to, from, min(left, 4<<20)+1)
-		switch left -= n; {
+		left -= n
+		switch {
 		case left < 0:
 			return fmt.Errorf("%w: it exceeds the limit of %d bytes", ErrTooLarge, limit)
 		case err == io.EOF:

@@ -178,7 +178,9 @@ func joinAt(ctx context.Context, server string, a Applicant) (id pki.Identity, g
 	}
 	trust := pki.Trust{AuthorityPEM: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority.Raw})}
 	if g.Trust != nil {
-		trust, g.Trust = *g.Trust, nil // only the identity keeps it
+		// only the identity keeps it
+		trust = *g.Trust
+		g.Trust = nil
 	}
 	id = pki.NewIdentity(pki.Pair{CertPEM: g.Certificate, KeyPEM: key}, trust)
 	if _, err := id.ClientTLS(); err != nil {

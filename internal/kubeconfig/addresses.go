@@ -52,7 +52,8 @@ func (a Addresses) Kubeconfig(id pki.Identity, user, namespace string) ([]byte, 
 	if err := yaml.Unmarshal(plain, &c); err != nil {
 		return nil, err
 	}
-	c.Clusters, c.Contexts = nil, nil
+	c.Clusters = nil
+	c.Contexts = nil
 	for i, url := range a.URLs {
 		name := primary
 		if i > 0 {

@@ -57,7 +57,8 @@ func trust(c v1.Cluster) (*tls.Config, error) {
 	if err != nil || len(authority) == 0 && c.CertificateAuthority == "" {
 		return config, err
 	}
-	config.RootCAs, config.VerifyConnection = x509.NewCertPool(), pki.OnlyServers
+	config.RootCAs = x509.NewCertPool()
+	config.VerifyConnection = pki.OnlyServers
 	if !config.RootCAs.AppendCertsFromPEM(authority) {
 		return nil, errors.New("its certificate-authority has no certificate in PEM")
 	}

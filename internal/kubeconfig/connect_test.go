@@ -53,7 +53,8 @@ func newFixture(t *testing.T, serverGroup string, changes ...func(*http.Server))
 	}
 	web.StartTLS()
 	t.Cleanup(web.Close)
-	f, old := fixture{t, t.TempDir(), web.URL, issue(pki.Subject{User: "ann"}, time.Now())}, issue(pki.Subject{User: "old"}, long)
+	f := fixture{t, t.TempDir(), web.URL, issue(pki.Subject{User: "ann"}, time.Now())}
+	old := issue(pki.Subject{User: "old"}, long)
 	f.write("ca.pem", "\ufeff"+string(authority.CertPEM))
 	f.write("ann.pem", string(f.ann.CertPEM)+string(f.ann.KeyPEM))
 	f.write("old.pem", string(old.CertPEM)+string(old.KeyPEM))
@@ -182,7 +183,8 @@ clusters:
 - {name: one, cluster: {server: "https://one.test", certificate-authority-data: YQ==}}
 - {name: again, cluster: {server: "https://two.test", certificate-authority-data: YQ==}}
 `))
-	if testkit.Must(t, err); !slices.Equal(c.servers, []string{"https://one.test", "https://two.test"}) || c.Namespace != "shop" {
+	testkit.Must(t, err)
+	if !slices.Equal(c.servers, []string{"https://one.test", "https://two.test"}) || c.Namespace != "shop" {
 		t.Errorf("got %v and the namespace %s", c.servers, c.Namespace)
 	}
 }

@@ -55,7 +55,8 @@ func (g Grant) Bind(ctx context.Context, c *client.Client, user string) (string,
 		err = fmt.Errorf("%w: run kubectl create namespace %s", err, g.Namespace)
 	case apierrors.IsAlreadyExists(err):
 		var old rbacv1.RoleBinding
-		if err = c.Get(ctx, bindings, g.Namespace, name, &old); err == nil && (old.RoleRef != role || !slices.Contains(old.Subjects, subject)) {
+		err = c.Get(ctx, bindings, g.Namespace, name, &old)
+		if err == nil && (old.RoleRef != role || !slices.Contains(old.Subjects, subject)) {
 			err = fmt.Errorf("the %s %s exists with another user or role: delete it, or choose another name with --user", kind, name)
 		}
 	}

@@ -29,7 +29,8 @@ func WithServers(content []byte, servers map[string]string) ([]byte, error) {
 	if cluster(primary) < 0 || context(primary) < 0 {
 		return nil, errors.New("it has no cluster or no context named " + primary)
 	}
-	authority, user := c.Clusters[cluster(primary)].Cluster.CertificateAuthorityData, c.Contexts[context(primary)].Context.AuthInfo
+	authority := c.Clusters[cluster(primary)].Cluster.CertificateAuthorityData
+	user := c.Contexts[context(primary)].Context.AuthInfo
 	for _, name := range slices.Sorted(maps.Keys(servers)) {
 		url := servers[name]
 		if name == primary {

@@ -74,7 +74,8 @@ func merge(paths string) (all v1.Config, err error) {
 		case err != nil:
 			return all, fmt.Errorf("kubeconfig %s: %w", file, err)
 		default:
-			missing, all = nil, v1.Config{CurrentContext: cmp.Or(all.CurrentContext, c.CurrentContext), Contexts: append(all.Contexts, c.Contexts...),
+			missing = nil
+			all = v1.Config{CurrentContext: cmp.Or(all.CurrentContext, c.CurrentContext), Contexts: append(all.Contexts, c.Contexts...),
 				Clusters: append(all.Clusters, c.Clusters...), AuthInfos: append(all.AuthInfos, c.AuthInfos...)}
 		}
 	}

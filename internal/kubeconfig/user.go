@@ -20,7 +20,10 @@ import (
 )
 
 // The lifetimes that the cluster's signer grants.
-const minLifetime, maxLifetime = 10 * time.Minute, 365 * 24 * time.Hour
+const (
+	minLifetime = 10 * time.Minute
+	maxLifetime = 365 * 24 * time.Hour
+)
 
 var signingRequests = certificatesv1.SchemeGroupVersion.WithResource("certificatesigningrequests")
 

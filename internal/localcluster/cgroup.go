@@ -113,9 +113,11 @@ func (h hierarchy) delegate(dir string) {
 // weigh gives a cgroup a multiple of the default CPU weight. It is a best effort, because most hierarchies lack that controller.
 func (c cgroups) weigh(path string, times int) {
 	for _, h := range c {
-		file, usual := "cpu.shares", 1024
+		file := "cpu.shares"
+		usual := 1024
 		if h.v2 {
-			file, usual = "cpu.weight", 100
+			file = "cpu.weight"
+			usual = 100
 		}
 		const most = 100 // of version 2
 		_ = os.WriteFile(filepath.Join(h.mount, path, file), []byte(strconv.Itoa(usual*min(times, most))), 0)
@@ -261,12 +263,14 @@ func (c cgroups) thaw(path string, deep bool) error {
 }
 
 func (h hierarchy) writeFrozen(dir string, frozen bool) error {
-	file, value := "freezer.state", "THAWED"
+	file := "freezer.state"
+	value := "THAWED"
 	if frozen {
 		value = "FROZEN"
 	}
 	if h.v2 {
-		file, value = "cgroup.freeze", "0"
+		file = "cgroup.freeze"
+		value = "0"
 		if frozen {
 			value = "1"
 		}
@@ -325,7 +329,8 @@ func killMember(pid int, path string) error {
 	if err == nil {
 		defer func() { _ = unix.Close(fd) }()
 		var groups []byte
-		if groups, err = os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid)); err == nil && strings.Contains(string(groups), "/"+path) {
+		groups, err = os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+		if err == nil && strings.Contains(string(groups), "/"+path) {
 			err = unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
 		}
 	}

@@ -23,7 +23,8 @@ import (
 func TestDownRemovesEverything(t *testing.T) {
 	checkNothingLeft(t)
 	o := options()
-	o.Servers, o.Agents = 2, 2
+	o.Servers = 2
+	o.Agents = 2
 	s, err := localcluster.Up(t.Context(), o)
 	testkit.Must(t, err)
 	podPID(t, s, "agent-1")
@@ -53,13 +54,19 @@ func TestDownAfterAKilledUp(t *testing.T) {
 		return err == nil
 	}
 	moments := map[string]func(name string) bool{
-		"folder":     func(name string) bool { return exists(root, name) },
-		"record":     func(name string) bool { return exists(root, name, "sandbox.json") },
-		"bridge":     func(string) bool { _, err := netlink.LinkByName("holtbr0"); return err == nil },
-		"table":      func(name string) bool { return len(inventory(t).Tables) > 0 },
-		"namespace":  func(name string) bool { return exists("/run/netns/holt-" + name + "-server-1") },
-		"last host":  func(name string) bool { return exists("/run/netns/holt-" + name + "-agent-2") },
-		"link":       func(string) bool { _, err := netlink.LinkByName("holt0a1"); return err == nil },
+		"folder": func(name string) bool { return exists(root, name) },
+		"record": func(name string) bool { return exists(root, name, "sandbox.json") },
+		"bridge": func(string) bool {
+			_, err := netlink.LinkByName("holtbr0")
+			return err == nil
+		},
+		"table":     func(name string) bool { return len(inventory(t).Tables) > 0 },
+		"namespace": func(name string) bool { return exists("/run/netns/holt-" + name + "-server-1") },
+		"last host": func(name string) bool { return exists("/run/netns/holt-" + name + "-agent-2") },
+		"link": func(string) bool {
+			_, err := netlink.LinkByName("holt0a1")
+			return err == nil
+		},
 		"process":    func(name string) bool { return exists(root, name, "hosts/server-1/log/holt.log") },
 		"token":      func(name string) bool { return exists(root, name, "hosts/server-1/data/server-token") },
 		"others run": func(name string) bool { return exists(root, name, "hosts/agent-2/log/holt.log") },
@@ -214,7 +221,8 @@ func TestDownOfAFrozenDisk(t *testing.T) {
 	checkNothingLeft(t)
 	s, err := localcluster.Up(t.Context(), options())
 	testkit.Must(t, err)
-	image, folder := filepath.Join(s.Dir(), "disk.img"), filepath.Join(s.Dir(), "hosts", "server-1", "data", "disk")
+	image := filepath.Join(s.Dir(), "disk.img")
+	folder := filepath.Join(s.Dir(), "hosts", "server-1", "data", "disk")
 	testkit.Must(t, os.WriteFile(image, nil, 0o600))
 	testkit.Must(t, os.Truncate(image, 16<<20))
 	testkit.Must(t, os.Mkdir(folder, 0o700))

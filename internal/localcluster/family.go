@@ -57,7 +57,8 @@ func toIPv6(a netip.Addr) netip.Addr {
 
 // toIPv4 reverses toIPv6, and returns an IPv4 address unchanged.
 func toIPv4(a netip.Addr) netip.Addr {
-	if b := a.As16(); a.Is6() {
+	b := a.As16()
+	if a.Is6() {
 		return netip.AddrFrom4([4]byte{b[2], b[3], b[5], b[15]})
 	}
 	return a

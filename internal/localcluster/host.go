@@ -107,7 +107,8 @@ func (h *host) powerOff(ctx context.Context) error {
 	stop, err := abortNFS(ctx, h.paths.dir)
 	// The agent freezes a volume for its volume snapshot, perhaps just before it is killed.
 	err = errors.Join(err, mounts.ThawBelow(h.paths.run), h.groups.kill(ctx, h.cgroup), mounts.ThawBelow(h.paths.run))
-	if stop(); err != nil {
+	stop()
+	if err != nil {
 		return err
 	}
 	if err := h.reaped(ctx); err != nil {

@@ -5,6 +5,7 @@ const maxAgentsBesideBalancers = 99
 
 // balancerRanges returns the value of --load-balancer-range.
 func (r *record) balancerRanges() string {
-	first, last := hostAddress(r.Subnet, RoleAgent, maxAgentsBesideBalancers+1), hostAddress(r.Subnet, RoleAgent, maxAgents)
+	first := hostAddress(r.Subnet, RoleAgent, maxAgentsBesideBalancers+1)
+	last := hostAddress(r.Subnet, RoleAgent, maxAgents)
 	return r.IPFamily.flag(first.String()+"-"+last.String(), toIPv6(first).String()+"-"+toIPv6(last).String())
 }

@@ -67,7 +67,9 @@ func runIsolated() int {
 	}
 	defer func() { _ = os.RemoveAll(root) }()
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.Env = append(os.Environ(), isolatedEnv+"=1", "HOLT_SANDBOX_ROOT="+root+"/sandboxes")
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS,
@@ -195,6 +197,7 @@ func host(t *testing.T, s *localcluster.Cluster, name string) localcluster.Host 
 func holt(t *testing.T, out io.Writer, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command("/proc/self/exe", args...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	return cmd
 }

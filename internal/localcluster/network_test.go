@@ -59,7 +59,8 @@ func newOutside(t *testing.T) net.Listener {
 	testkit.Must(t, err)
 	t.Cleanup(func() { _ = own.Close() })
 	inNamespace(t, own, func() {
-		if ns, err = netns.New(); err == nil {
+		ns, err = netns.New()
+		if err == nil {
 			err = netns.Set(own)
 		}
 	})
@@ -127,7 +128,8 @@ func TestCutDropsPacketsInSilence(t *testing.T) {
 	o := options()
 	o.Servers = 2
 	s := up(t, o)
-	one, two := host(t, s, "server-1"), host(t, s, "server-2")
+	one := host(t, s, "server-1")
+	two := host(t, s, "server-2")
 	c := dialEcho(t, one)
 	testkit.Must(t, s.Cut(t.Context(), "server-1"))
 	testkit.Must(t, s.Cut(t.Context(), "server-1"))
@@ -140,7 +142,8 @@ func TestCutDropsPacketsInSilence(t *testing.T) {
 	var out, datagram error
 	inHost(t, one, func() {
 		var d net.Conn
-		if d, datagram = net.Dial("udp4", net.JoinHostPort(two.Address, echoPort)); datagram == nil {
+		d, datagram = net.Dial("udp4", net.JoinHostPort(two.Address, echoPort))
+		if datagram == nil {
 			_, datagram = d.Write([]byte{1})
 			_ = d.Close()
 		}

@@ -41,7 +41,8 @@ func (h *host) spawn() error {
 	if _, err := os.Stat(upgraded); err == nil {
 		cmd.Path = upgraded
 	}
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	err = onDisposableThread(func() error {
 		birthplace, err := h.groups.enter(filepath.Join(h.cgroup, mainCgroup))
 		if birthplace != nil {
@@ -125,7 +126,8 @@ func (h *host) mainPID() (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	oldest, oldestStart := 0, uint64(0)
+	oldest := 0
+	oldestStart := uint64(0)
 	for _, pid := range pids {
 		if !runsCommand(pid, h.Command) {
 			continue
@@ -135,7 +137,8 @@ func (h *host) mainPID() (int, error) {
 			continue // it ended
 		}
 		if oldest == 0 || start < oldestStart {
-			oldest, oldestStart = pid, start
+			oldest = pid
+			oldestStart = start
 		}
 	}
 	return oldest, nil

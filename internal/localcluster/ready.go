@@ -83,7 +83,8 @@ func (w *watch) await(ctx context.Context, step func() (blamed *host, waitsFor s
 			if last != blamed {
 				w.log.Info("waiting", "host", blamed.Name, "reason", reason)
 			}
-			last, waitsFor = blamed, reason
+			last = blamed
+			waitsFor = reason
 		}
 		return false, nil
 	})
@@ -118,7 +119,10 @@ func (h *host) blame(err error) *StartError {
 
 // tail returns a file's last lines, or as much of them as fits a screen.
 func tail(file string) string {
-	const maxBytes, maxLines = 4096, 20
+	const (
+		maxBytes = 4096
+		maxLines = 20
+	)
 	f, err := os.Open(file)
 	if err != nil {
 		return ""

@@ -20,9 +20,11 @@ func LimitCPU(s *Cluster, name string, percent int) error {
 	}
 	quota := strconv.Itoa(percent * cpuPeriod / 100)
 	for _, tree := range s.groups {
-		file, value := "cpu.cfs_quota_us", "-1"
+		file := "cpu.cfs_quota_us"
+		value := "-1"
 		if tree.v2 {
-			file, value = "cpu.max", "max"
+			file = "cpu.max"
+			value = "max"
 		}
 		if percent != 0 {
 			value = quota

@@ -58,7 +58,8 @@ func reserve(ctx context.Context, dir string) (unlock func(), err error) {
 		if err = os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 			return nil, fmt.Errorf("the local clusters' folder: %w", err)
 		}
-		if err = os.Mkdir(dir, 0o700); !errors.Is(err, os.ErrNotExist) {
+		err = os.Mkdir(dir, 0o700)
+		if !errors.Is(err, os.ErrNotExist) {
 			break
 		}
 	}

@@ -29,7 +29,8 @@ import (
 
 func TestUpRunsEveryHost(t *testing.T) {
 	o := options()
-	o.Servers, o.Agents = 3, 2
+	o.Servers = 3
+	o.Agents = 2
 	s := up(t, o)
 	hosts, err := s.Hosts(t.Context())
 	testkit.Must(t, err)
@@ -383,7 +384,9 @@ func TestAServerWeighsAsMuchAsItsAgents(t *testing.T) {
 		}
 		return n
 	}
-	if server, agent := weight("server-1"), weight("agent-1"); agent == 0 || server != 3*agent {
+	server := weight("server-1")
+	agent := weight("agent-1")
+	if agent == 0 || server != 3*agent {
 		t.Errorf("the server weighs %d, and an agent %d", server, agent)
 	}
 }

@@ -156,7 +156,8 @@ func TestPauseFreezesTheWholeHost(t *testing.T) {
 
 func TestAskingASilentServerLeavesNoConnection(t *testing.T) {
 	s := up(t, options())
-	pid, before := host(t, s, "server-1").PID, goleak.IgnoreCurrent()
+	pid := host(t, s, "server-1").PID
+	before := goleak.IgnoreCurrent()
 	testkit.Must(t, unix.Kill(pid, unix.SIGSTOP))
 	defer func() { testkit.Must(t, unix.Kill(pid, unix.SIGCONT)) }()
 	testkit.Must(t, unix.Waitid(unix.P_PID, pid, nil, unix.WSTOPPED, nil))

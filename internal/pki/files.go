@@ -48,7 +48,8 @@ func LoadIdentity(dir string) (Identity, error) {
 	var parts [3][]byte
 	for i := range parts {
 		var block *pem.Block
-		if block, data = pem.Decode(data); block == nil {
+		block, data = pem.Decode(data)
+		if block == nil {
 			return Identity{}, fmt.Errorf("%s: it is cut short", path)
 		}
 		parts[i] = pem.EncodeToMemory(block)

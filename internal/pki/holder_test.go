@@ -45,7 +45,10 @@ func TestHolderRenews(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var keeping sync.WaitGroup
 		keeping.Go(func() {
-			h.Keep(ctx, sign, func(id pki.Identity) error { saved.Store(&id); return nil }, slog.New(slog.DiscardHandler))
+			h.Keep(ctx, sign, func(id pki.Identity) error {
+				saved.Store(&id)
+				return nil
+			}, slog.New(slog.DiscardHandler))
 		})
 		pass(245 * day)
 		if got := shown(t, server); got != first {

@@ -8,7 +8,9 @@ import (
 
 // Kubeconfig returns the text of a kubeconfig for the identity at the server's URL.
 func (id Identity) Kubeconfig(server, user string) []byte {
-	server, user = strconv.Quote(server), strconv.Quote(user) // as YAML reads them
+	// as YAML reads them
+	server = strconv.Quote(server)
+	user = strconv.Quote(user)
 	b64 := base64.StdEncoding.EncodeToString
 	return fmt.Appendf(nil, `apiVersion: v1
 kind: Config

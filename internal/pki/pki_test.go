@@ -132,7 +132,8 @@ func TestValidity(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, ca := parse(t, pair.CertPEM), parse(t, a.CertPEM)
+	c := parse(t, pair.CertPEM)
+	ca := parse(t, a.CertPEM)
 	if !c.NotBefore.Before(now.Add(-30 * time.Minute)) {
 		t.Errorf("not valid for a clock that is half an hour behind: %v", c.NotBefore)
 	}
@@ -147,7 +148,8 @@ func TestValidity(t *testing.T) {
 }
 
 func TestLoadAuthorityRefuses(t *testing.T) {
-	a, b := authority(t), authority(t)
+	a := authority(t)
+	b := authority(t)
 	leaf := issue(t, a, pki.Subject{User: "x"})
 	for name, pair := range map[string][2][]byte{
 		"another's key":   {a.CertPEM, b.KeyPEM},
@@ -168,7 +170,8 @@ func TestLoadAuthorityRefuses(t *testing.T) {
 
 // A second certificate beside the pinned one would be trusted too.
 func TestOneCertificateOnly(t *testing.T) {
-	a, b := authority(t), authority(t)
+	a := authority(t)
+	b := authority(t)
 	for name, data := range map[string][]byte{
 		"second":       append(bytes.Clone(a.CertPEM), b.CertPEM...),
 		"text behind":  append(bytes.Clone(a.CertPEM), "x"...),
@@ -240,7 +243,8 @@ func modes(t *testing.T, folder string) {
 
 func TestIdentityDamaged(t *testing.T) {
 	a := authority(t)
-	one, two := issue(t, a, pki.Subject{User: "x"}), issue(t, a, pki.Subject{User: "y"})
+	one := issue(t, a, pki.Subject{User: "x"})
+	two := issue(t, a, pki.Subject{User: "y"})
 	for name, data := range map[string][]byte{
 		"empty":       {},
 		"cut":         bytes.Join([][]byte{one.KeyPEM, one.CertPEM}, nil),
@@ -293,7 +297,8 @@ func connect(t *testing.T, server, client *tls.Config) (state tls.ConnectionStat
 }
 
 func TestTLS(t *testing.T) {
-	a, other := authority(t), authority(t)
+	a := authority(t)
+	other := authority(t)
 	serves := pki.Subject{User: "s", Groups: []string{pki.ServersGroup}, IPs: []net.IP{net.IPv4(127, 0, 0, 1)}}
 	agent := pki.Subject{User: "n", Groups: []string{"system:nodes"}, IPs: []net.IP{net.IPv4(127, 0, 0, 1)}}
 	config := func(f func() (*tls.Config, error)) *tls.Config {
@@ -317,7 +322,8 @@ func TestTLS(t *testing.T) {
 		t.Errorf("nobody: %v, %v, chains %d", serverErr, clientErr, len(state.VerifiedChains))
 	}
 	old := config(user.ClientTLS)
-	old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
+	old.MinVersion = tls.VersionTLS12
+	old.MaxVersion = tls.VersionTLS12
 	if _, serverErr, _ := connect(t, server, old); serverErr == nil {
 		t.Error("TLS 1.2 was accepted")
 	}
@@ -396,7 +402,8 @@ func FuzzParseCertificate(f *testing.F) {
 			return
 		}
 		// What was parsed must be all that a pool finds in the same text.
-		pool, one := x509.NewCertPool(), x509.NewCertPool()
+		pool := x509.NewCertPool()
+		one := x509.NewCertPool()
 		pool.AppendCertsFromPEM(data)
 		one.AddCert(c)
 		if !pool.Equal(one) {

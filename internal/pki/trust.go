@@ -90,7 +90,8 @@ func (t Trust) chain(leaf *x509.Certificate) (chain [][]byte, err error) {
 	}
 	for at, issuer := len(lineage)-1, leaf.RawIssuer; at > 0 && len(chain) < maxChain; at -= 2 {
 		if cross := lineage[at]; bytes.Equal(cross.RawSubject, issuer) {
-			chain, issuer = append(chain, cross.Raw), cross.RawIssuer
+			chain = append(chain, cross.Raw)
+			issuer = cross.RawIssuer
 		}
 	}
 	return chain, nil

@@ -34,7 +34,10 @@ func DefaultPodResources(spec *corev1.PodSpec) {
 		setMissing(&own.Requests, name, limit)
 	}
 	for name, request := range own.Requests {
-		unlimited := func(c corev1.Container) bool { _, limited := c.Resources.Limits[name]; return !limited }
+		unlimited := func(c corev1.Container) bool {
+			_, limited := c.Resources.Limits[name]
+			return !limited
+		}
 		sum, found := limits[name]
 		if !found || slices.ContainsFunc(spec.InitContainers, unlimited) || slices.ContainsFunc(spec.Containers, unlimited) {
 			continue

@@ -14,7 +14,8 @@ func QOSClass(pod *corev1.Pod) corev1.PodQOSClass {
 // zero or missing, Guaranteed if all limits are set and equal their requests, and Burstable otherwise. Pod-level resources
 // replace those of the containers.
 func ComputeQOS(spec *corev1.PodSpec) corev1.PodQOSClass {
-	bestEffort, guaranteed := true, true
+	bestEffort := true
+	guaranteed := true
 	count := func(r *corev1.ResourceRequirements) {
 		for _, name := range []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory} {
 			limit := r.Limits[name]

@@ -32,7 +32,8 @@ func Requests(pod *corev1.Pod) corev1.ResourceList {
 
 // WithoutOverhead returns the pod's total requests and limits as a LimitRange counts them.
 func WithoutOverhead(pod *corev1.Pod) (requests, limits corev1.ResourceList) {
-	pod, options := detach(pod), resourcehelper.PodResourcesOptions{ExcludeOverhead: true}
+	pod = detach(pod)
+	options := resourcehelper.PodResourcesOptions{ExcludeOverhead: true}
 	return resourcehelper.PodRequests(pod, options), resourcehelper.PodLimits(pod, options)
 }
 
@@ -42,7 +43,8 @@ func HeldRequests(pod *corev1.Pod) corev1.ResourceList { return ReadHeldRequests
 
 // ReadHeldRequests is HeldRequests without a copy. The result may be the pod's own list, so the caller must not change it.
 func ReadHeldRequests(pod *corev1.Pod) corev1.ResourceList {
-	spec, resizing := &pod.Spec, mayBeResizing(pod)
+	spec := &pod.Spec
+	resizing := mayBeResizing(pod)
 	if !resizing && len(spec.Containers) == 1 && len(spec.InitContainers) == 0 && spec.Resources == nil && spec.Overhead == nil {
 		return spec.Containers[0].Resources.Requests // the scheduler's usual case has nothing to add up
 	}

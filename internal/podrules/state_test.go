@@ -26,7 +26,8 @@ func TestContainersAndSidecars(t *testing.T) {
 	for n := 1; n <= len(all); n++ {
 		var got []string
 		for c := range podrules.ContainersAndSidecars(spec) {
-			if got = append(got, c.Name); len(got) == n {
+			got = append(got, c.Name)
+			if len(got) == n {
 				break
 			}
 		}

@@ -22,7 +22,8 @@ func TestTheFirstEventEndsTheSleep(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.cancel)
 			defer cancel()
-			wake, began := make(chan struct{}), time.Now()
+			wake := make(chan struct{})
+			began := time.Now()
 			defer time.AfterFunc(c.wake, func() { close(wake) }).Stop()
 			if alive := sleep.OrWake(ctx, c.sleep, wake); alive != c.alive || time.Since(began) != c.took {
 				t.Errorf("%s: %t after %v", name, alive, time.Since(began))

@@ -37,7 +37,8 @@ func reap(ctx context.Context, pids []int) {
 	signal.Notify(ended, unix.SIGCHLD)
 	defer signal.Stop(ended)
 	for {
-		if pids = slices.DeleteFunc(pids, reaped); len(pids) == 0 {
+		pids = slices.DeleteFunc(pids, reaped)
+		if len(pids) == 0 {
 			return
 		}
 		select {

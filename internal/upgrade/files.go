@@ -100,7 +100,8 @@ type syncingWriter struct {
 func (w *syncingWriter) Write(b []byte) (int, error) {
 	const step = 2 << 20
 	n, err := w.file.Write(b)
-	if w.unsynced += n; err == nil && w.unsynced >= step {
+	w.unsynced += n
+	if err == nil && w.unsynced >= step {
 		w.unsynced, err = 0, w.file.Sync()
 	}
 	return n, err

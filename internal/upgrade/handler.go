@@ -27,7 +27,8 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		running, err := p.runningSum()
 		keys, keysErr := p.keys()
-		switch err = errors.Join(err, keysErr); {
+		err = errors.Join(err, keysErr)
+		switch {
 		case err != nil, r.Method == http.MethodGet:
 		case p.cfg.OptOut:
 			err = errors.New("the machine has --remote-upgrade=false: run install.sh on it")
@@ -48,7 +49,8 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 		}
 		s := Status{Version: p.cfg.Version, Arch: runtime.GOARCH, Running: running, Ready: p.cfg.Ready(), OptedOut: p.cfg.OptOut,
 			Child: p.child, Keys: keys}
-		if s.Staged, s.Trial = p.state(); !s.Trial {
+		s.Staged, s.Trial = p.state()
+		if !s.Trial {
 			failure, _ := os.ReadFile(filepath.Join(p.cfg.DataDir, failureFile)) // usually there is none
 			s.Failure = string(failure)
 		}
@@ -58,7 +60,8 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 
 func (p *Process) change(w http.ResponseWriter, r *http.Request, running string, keys Keys, accept func(Description) error) error {
 	query := r.URL.Query()
-	sum, signature := query.Get("sha256"), query.Get("signature")
+	sum := query.Get("sha256")
+	signature := query.Get("signature")
 	required, err := requiredFor(r, keys)
 	if err != nil {
 		return err

@@ -21,7 +21,10 @@ import (
 )
 
 // The test binary plays holt. Its last bytes are its version, which decides its fault.
-const machineVariable, versionSize = "UPGRADE_TEST_MACHINE", 16
+const (
+	machineVariable = "UPGRADE_TEST_MACHINE"
+	versionSize     = 16
+)
 
 func TestMain(m *testing.M) {
 	if os.Getenv(machineVariable) == "" {

@@ -20,7 +20,8 @@ import (
 
 const (
 	// trialVariable gives the folder to the new process, and childVariable to the agent of holt server --agent.
-	trialVariable, childVariable = "HOLT_UPGRADE_TRIAL", "HOLT_UPGRADE_PARENT"
+	trialVariable = "HOLT_UPGRADE_TRIAL"
+	childVariable = "HOLT_UPGRADE_PARENT"
 	// probation is how long the new process must stay ready.
 	probation = 2 * time.Second
 	// rollbackTime covers the end of a failed trial and the start of the old binary.
@@ -63,13 +64,16 @@ func New(cfg Config) (*Process, error) {
 	p := &Process{cfg: cfg, installed: cmp.Or(os.Getenv(InstallVariable), self), restart: make(chan struct{}), runningSum: sync.OnceValues(sumRunning)}
 	p.folder, p.keyFile = folderOf(p.installed, cfg.DataDir), cmp.Or(os.Getenv(KeyFileVariable), KeyFile)
 	if dir := os.Getenv(childVariable); dir != "" {
-		p.folder, p.child = folder(dir), true
+		p.folder = folder(dir)
+		p.child = true
 	} else if dir := os.Getenv(trialVariable); dir != "" {
 		t, err := folder(dir).trial()
 		if err != nil {
 			return nil, fmt.Errorf("the trial of this binary has ended: %w", err)
 		}
-		p.folder, p.installed, p.inTrial = folder(dir), t.Installed, true
+		p.folder = folder(dir)
+		p.installed = t.Installed
+		p.inTrial = true
 	}
 	return p, os.Unsetenv(trialVariable)
 }
@@ -146,7 +150,8 @@ func (p *Process) state() (staged string, inTrial bool) {
 func (p *Process) setState(staged string, inTrial bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.staged, p.inTrial = staged, inTrial
+	p.staged = staged
+	p.inTrial = inTrial
 }
 
 // cleanUp removes the folder, unless it belongs to another process with the same data folder.

@@ -32,7 +32,8 @@ const (
 	// MaxSize bounds a binary, in bytes.
 	MaxSize = 512 << 20
 	// MinTimeout and MaxTimeout bound the time that a new binary gets to become ready.
-	MinTimeout, MaxTimeout = time.Second, 10 * time.Minute
+	MinTimeout = time.Second
+	MaxTimeout = 10 * time.Minute
 	// StopTimeout bounds the time that the old binary takes to stop its work.
 	StopTimeout = 90 * time.Second
 )

@@ -26,7 +26,8 @@ func ReadSignature(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if lines = slices.DeleteFunc(lines, isComment); len(lines) != 3 {
+	lines = slices.DeleteFunc(lines, isComment)
+	if len(lines) != 3 {
 		return "", fmt.Errorf("%s must have a signature, its trusted comment and a second signature: copy the whole file again", path)
 	}
 	// Spaces at the end of the trusted comment are signed.
@@ -111,7 +112,8 @@ type verifier struct {
 
 func (v *verifier) Read(b []byte) (int, error) {
 	n, err := v.content.Read(b)
-	if v.left -= int64(n); v.left > 0 {
+	v.left -= int64(n)
+	if v.left > 0 {
 		if errors.Is(err, io.EOF) {
 			err = fmt.Errorf("the binary lacks %d bytes: send it again", v.left)
 		}

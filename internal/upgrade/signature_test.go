@@ -50,7 +50,8 @@ func asSaved(t *testing.T, text string) map[string]string {
 }
 
 func TestFilesAsPeopleSaveThem(t *testing.T) {
-	s, binary := upgradetest.NewSigner(t), fileWith(t, "binary")
+	s := upgradetest.NewSigner(t)
+	binary := fileWith(t, "binary")
 	for name, text := range asSaved(t, "untrusted comment: a key\n"+s.Public.String()+"\n") {
 		if keys, err := upgrade.ReadKeys(fileWith(t, text)); err != nil || !slices.Equal(keys, s.Keys()) {
 			t.Errorf("key, %s: got %q, %v", name, []string(keys), err)
@@ -67,7 +68,8 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 
 func TestBadFilesAreRefusedWithTheCause(t *testing.T) {
 	s := upgradetest.NewSigner(t)
-	key, signature := s.Public.String(), s.Sign(nil)
+	key := s.Public.String()
+	signature := s.Sign(nil)
 	secret, err := s.Secret.MarshalText()
 	testkit.Must(t, err)
 	for text, want := range map[string]string{
@@ -97,8 +99,10 @@ func TestBadFilesAreRefusedWithTheCause(t *testing.T) {
 }
 
 func TestARefusedBinaryNeverArrivesWhole(t *testing.T) {
-	old, next := upgradetest.NewSigner(t), upgradetest.NewSigner(t)
-	binary, both := []byte("binary"), slices.Concat(old.Keys(), next.Keys())
+	old := upgradetest.NewSigner(t)
+	next := upgradetest.NewSigner(t)
+	binary := []byte("binary")
+	both := slices.Concat(old.Keys(), next.Keys())
 	only := upgrade.Required{"a": old.Keys()}
 	// This key has the ID of the old key.
 	raw, err := base64.StdEncoding.DecodeString(old.Public.String())
@@ -192,11 +196,15 @@ func TestTheMinisignProgramAgrees(t *testing.T) {
 func TestAMachineWithKeysRunsOnlySignedBinaries(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	m, old, next := newMachine(t), upgradetest.NewSigner(t), upgradetest.NewSigner(t)
+	m := newMachine(t)
+	old := upgradetest.NewSigner(t)
+	next := upgradetest.NewSigner(t)
 	m.start("", "")
 	m.want("old", "")
-	binary, keyFile := build(t, "new"), m.dir+"/upgrade.pub"
-	byOld, byNext := old.Sign(binary), next.Sign(binary)
+	binary := build(t, "new")
+	keyFile := m.dir + "/upgrade.pub"
+	byOld := old.Sign(binary)
+	byNext := next.Sign(binary)
 	send := func(method, signature, want string) {
 		t.Helper()
 		testkit.Must(t, os.RemoveAll(m.dir+"/described"))

@@ -58,8 +58,14 @@ func (m machine) start(flag, notifySocket string) (_ *os.Process, ended <-chan s
 		upgrade.KeyFileVariable+"="+m.dir+"/upgrade.pub")
 	testkit.Must(m.t, cmd.Start())
 	done := make(chan struct{})
-	go func() { _ = cmd.Wait(); close(done) }()
-	m.t.Cleanup(func() { _ = os.Remove(m.dir + "/power"); <-done })
+	go func() {
+		_ = cmd.Wait()
+		close(done)
+	}()
+	m.t.Cleanup(func() {
+		_ = os.Remove(m.dir + "/power")
+		<-done
+	})
 	return cmd.Process, done
 }
 
@@ -91,7 +97,8 @@ func (m machine) ask(method, query string, body []byte) (upgrade.Status, error) 
 		upgrade.Status
 		Message string
 	}
-	if err = json.NewDecoder(resp.Body).Decode(&answer); resp.StatusCode != http.StatusOK {
+	err = json.NewDecoder(resp.Body).Decode(&answer)
+	if resp.StatusCode != http.StatusOK {
 		err = errors.New(answer.Message)
 	}
 	return answer.Status, err
@@ -194,10 +201,14 @@ func TestAStopDuringATrialIsFinal(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	m, optedOut := newMachine(t), newMachine(t)
+	m := newMachine(t)
+	optedOut := newMachine(t)
 	m.start("", "")
 	optedOut.start("opt-out", "")
-	good, released, distant, text := build(t, "new"), build(t, "released"), build(t, "distant"), []byte("text")
+	good := build(t, "new")
+	released := build(t, "released")
+	distant := build(t, "distant")
+	text := []byte("text")
 	for _, c := range []struct {
 		at            machine
 		method, query string

@@ -62,13 +62,15 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 
 // awaitFailure returns no reason if the trial is committed or called off.
 func awaitFailure(ctx context.Context, f folder, t trial, staged fs.FileInfo) (reason string) {
-	deadline, started := time.Now().Add(StopTimeout), false
+	deadline := time.Now().Add(StopTimeout)
+	started := false
 	for sleep.For(ctx, pollInterval) && isFile(f.binary(), staged) {
 		switch {
 		case os.Getppid() != t.PID:
 			return "the new binary ended during its start"
 		case !started && runs(t.PID, staged):
-			deadline, started = time.Now().Add(t.Timeout+probation), true
+			deadline = time.Now().Add(t.Timeout + probation)
+			started = true
 		case time.Now().Before(deadline):
 		case started:
 			return fmt.Sprintf("the new binary was not ready within %s", t.Timeout)

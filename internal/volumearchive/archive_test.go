@@ -117,7 +117,8 @@ func plainTar(t testing.TB, headers ...tar.Header) []byte {
 
 func TestAFolderComesBackAsItWas(t *testing.T) {
 	dir := sample(t)
-	want, archive := describe(t, dir), archiveOf(t, dir)
+	want := describe(t, dir)
+	archive := archiveOf(t, dir)
 	if len(archive) > 2<<20 {
 		t.Errorf("the archive has %d bytes, so it stores the holes", len(archive))
 	}
@@ -268,7 +269,8 @@ func FuzzExtractFolder(f *testing.F) {
 	f.Add(gzipped(plainTar(f, tar.Header{Name: "d/a", Size: 3}, tar.Header{Name: "b", Typeflag: tar.TypeLink, Linkname: "d/a"})))
 	f.Fuzz(func(t *testing.T, archive []byte) {
 		top := t.TempDir()
-		inside, outside := filepath.Join(top, "inside"), filepath.Join(top, "outside")
+		inside := filepath.Join(top, "inside")
+		outside := filepath.Join(top, "outside")
 		must(t, os.Mkdir(inside, 0o700), os.Mkdir(outside, 0o700))
 		before := describe(t, outside)
 		r, err := NewReader(bytes.NewReader(archive))

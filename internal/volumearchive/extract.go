@@ -16,7 +16,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const accessACL, defaultACL = "system.posix_acl_access", "system.posix_acl_default"
+const (
+	accessACL  = "system.posix_acl_access"
+	defaultACL = "system.posix_acl_default"
+)
 
 // ExtractFolder fills an empty folder that nothing else uses, and syncs it. It reads the content of Holt's own archive back,
 // and compares it. After an error the caller removes the folder.
@@ -77,8 +80,10 @@ func (x *extractor) open(folders []string) (*os.File, error) {
 			break
 		}
 		above := at
-		if at, err = openAt(above, name, unix.O_DIRECTORY); errors.Is(err, unix.ENOENT) {
-			if err = unix.Mkdirat(int(above.Fd()), name, 0o755); err == nil {
+		at, err = openAt(above, name, unix.O_DIRECTORY)
+		if errors.Is(err, unix.ENOENT) {
+			err = unix.Mkdirat(int(above.Fd()), name, 0o755)
+			if err == nil {
 				at, err = openAt(above, name, unix.O_DIRECTORY)
 			}
 		}
@@ -102,13 +107,15 @@ func (x *extractor) enter(folders []string) (err error) {
 	}
 	var st unix.Stat_t
 	err = unix.Fstat(int(x.parent.Fd()), &st)
-	x.parentPath, x.parentTime = folders, st.Mtim
+	x.parentPath = folders
+	x.parentTime = st.Mtim
 	return err
 }
 
 func (x *extractor) leave() error {
 	parent := x.parent
-	if x.parent = nil; parent == nil {
+	x.parent = nil
+	if parent == nil {
 		return nil
 	}
 	defer parent.Close()
@@ -126,7 +133,8 @@ func (x *extractor) entry(ctx context.Context, h *tar.Header, content io.Reader)
 	x.sent.header(h)
 	err = x.create(ctx, h, name, content)
 	if errors.Is(err, unix.EEXIST) { // as for tar, the later entry wins
-		if err = unix.Unlinkat(int(x.parent.Fd()), name, 0); err == nil {
+		err = unix.Unlinkat(int(x.parent.Fd()), name, 0)
+		if err == nil {
 			err = x.create(ctx, h, name, content)
 		} else if errors.Is(err, unix.EISDIR) && h.Typeflag == tar.TypeDir {
 			err = nil
@@ -149,7 +157,8 @@ func (x *extractor) entry(ctx context.Context, h *tar.Header, content io.Reader)
 }
 
 func (x *extractor) create(ctx context.Context, h *tar.Header, name string, content io.Reader) error {
-	parent, device := int(x.parent.Fd()), int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor)))
+	parent := int(x.parent.Fd())
+	device := int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor)))
 	switch h.Typeflag {
 	case tar.TypeReg, tar.TypeGNUSparse:
 		return x.file(ctx, h, name, content)

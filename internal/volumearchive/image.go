@@ -36,7 +36,9 @@ func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
 	if err != nil {
 		return err
 	}
-	sent, stored, old := newDigest(), newDigest(), make([]byte, bufferSize)
+	sent := newDigest()
+	stored := newDigest()
+	old := make([]byte, bufferSize)
 	store := func(chunk []byte, offset int64) error { // an unwritten part of a preallocated image stays unwritten
 		if _, err := image.ReadAt(old[:len(chunk)], offset); err != nil || bytes.Equal(old[:len(chunk)], chunk) {
 			return err
@@ -46,7 +48,8 @@ func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
 	}
 	entries := 0
 	err = r.each(func(h *tar.Header, content io.Reader) error {
-		if entries++; h.Size > room {
+		entries++
+		if h.Size > room {
 			return fmt.Errorf("it has %d bytes, and the volume only %d; raise the claim's request", h.Size, room)
 		}
 		return sent.content(ctx, io.MultiReader(content, zeros{}), room, store)

@@ -45,13 +45,15 @@ func NewReader(in io.Reader) (*Reader, error) {
 	}
 	r := &Reader{in: &hashingReader{Reader: plain, hash: sha256.New()}}
 	r.tar = tar.NewReader(r.in)
-	if r.first, err = r.tar.Next(); err == io.EOF {
+	r.first, err = r.tar.Next()
+	if err == io.EOF {
 		return nil, errors.New("the archive is empty")
 	} else if err != nil {
 		return nil, fmt.Errorf("the input is no tar archive: %w", err)
 	}
 	if comment := r.first.PAXRecords["comment"]; r.first.Typeflag == tar.TypeXGlobalHeader && strings.HasPrefix(comment, formatPrefix) {
-		if r.format = comment; comment != folderFormat && comment != imageFormat {
+		r.format = comment
+		if comment != folderFormat && comment != imageFormat {
 			return nil, fmt.Errorf("the archive has the format %q, which needs a later Holt", comment)
 		}
 	}
@@ -99,7 +101,8 @@ func (r *Reader) each(visit func(*tar.Header, io.Reader) error) error {
 			return err
 		}
 		before := r.in.offset
-		if h, err = r.tar.Next(); err == io.EOF {
+		h, err = r.tar.Next()
+		if err == io.EOF {
 			return r.checkEnd(before)
 		} else if err != nil {
 			return damaged(err)
@@ -112,7 +115,8 @@ func (r *Reader) checkEnd(lastEntry int64) error {
 	if r.in.offset != lastEntry+padding(lastEntry)+2*blockSize {
 		return damaged(io.ErrUnexpectedEOF)
 	}
-	want, block := hashBlock(r.in.hash), make([]byte, blockSize)
+	want := hashBlock(r.in.hash)
+	block := make([]byte, blockSize)
 	for verified := false; ; {
 		n, err := io.ReadFull(r.in, block)
 		switch {

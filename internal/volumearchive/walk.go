@@ -95,7 +95,8 @@ func (w walker) header(parent *os.File, name, path string) (*tar.Header, error) 
 	if kind != tar.TypeDir && st.Nlink > 1 {
 		id := [2]uint64{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}
 		if first, seen := w.linked[id]; seen {
-			h.Typeflag, h.Linkname = tar.TypeLink, first
+			h.Typeflag = tar.TypeLink
+			h.Linkname = first
 			return h, nil
 		}
 		w.linked[id] = path

@@ -66,8 +66,10 @@ func (w writer) entry(h *tar.Header, content *os.File) error {
 	}
 	var sparseMap []byte
 	if size < h.Size {
-		records["GNU.sparse.major"], records["GNU.sparse.minor"] = "1", "0"
-		records["GNU.sparse.name"], records["GNU.sparse.realsize"] = h.Name, strconv.FormatInt(h.Size, 10)
+		records["GNU.sparse.major"] = "1"
+		records["GNU.sparse.minor"] = "0"
+		records["GNU.sparse.name"] = h.Name
+		records["GNU.sparse.realsize"] = strconv.FormatInt(h.Size, 10)
 		sparseMap = fmt.Appendf(nil, "%d\n", len(extents)+1)
 		for _, e := range append(extents, extent{h.Size, 0}) {
 			sparseMap = fmt.Appendf(sparseMap, "%d\n%d\n", e.offset, e.length)
@@ -90,7 +92,8 @@ func (w writer) entry(h *tar.Header, content *os.File) error {
 }
 
 func paxTime(h *tar.Header) string {
-	seconds, nanos := h.ModTime.Unix(), h.ModTime.Nanosecond()
+	seconds := h.ModTime.Unix()
+	nanos := h.ModTime.Nanosecond()
 	if seconds < 0 && nanos > 0 {
 		return fmt.Sprintf("-%d.%09d", -seconds-1, 1e9-nanos)
 	}

@@ -127,7 +127,9 @@ func (c *converter) sequence(n *yaml.Node, t reflect.Type, path string) (_ any, 
 }
 
 func (c *converter) mapping(n *yaml.Node, t reflect.Type, path string) (map[string]any, error) {
-	values, merged, lines := map[string]any{}, map[string]any{}, map[string]int{}
+	values := map[string]any{}
+	merged := map[string]any{}
+	lines := map[string]int{}
 	for pair := range slices.Chunk(n.Content, 2) {
 		key := cmp.Or(pair[0].Alias, pair[0])
 		if key.Kind != yaml.ScalarNode {

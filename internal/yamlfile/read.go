@@ -95,7 +95,8 @@ func Explain(err error) error {
 	}
 	line := ""
 	if before, after, ok := strings.Cut(text, ": "); ok && strings.HasPrefix(before, "line ") {
-		line, text = before+": ", after
+		line = before + ": "
+		text = after
 	}
 	for _, a := range advice {
 		if strings.Contains(text, a.phrase) {

@@ -76,7 +76,8 @@ func (w *world) create(s *corev1.Service, outcome admission.Outcome) error {
 	err := w.alloc.Step(context.Background(), a)
 	if err == nil && outcome == admission.Committed {
 		var raw []byte
-		if raw, err = w.kind.Encode(s); err == nil {
+		raw, err = w.kind.Encode(s)
+		if err == nil {
 			err = w.store1(fsm.Op{Verb: fsm.Create, Resource: "services", Namespace: s.Namespace, Name: s.Name, Raw: raw})
 		}
 	}
@@ -109,7 +110,8 @@ func TestConcurrentServicesGetDifferentValues(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	ips, ports := map[string]bool{}, map[int32]bool{}
+	ips := map[string]bool{}
+	ports := map[int32]bool{}
 	for _, s := range made {
 		ips[s.Spec.ClusterIP] = true
 		for _, p := range s.Spec.Ports {
@@ -202,7 +204,8 @@ func TestUpdateAddsNoAddress(t *testing.T) {
 // A cluster with one family refuses a Service that needs two.
 func TestTwoFamiliesAreRefused(t *testing.T) {
 	w := newWorld("10.0.0.0/24", admission.DefaultNodePorts)
-	both, two := []corev1.IPFamily{corev1.IPv4Protocol, corev1.IPv6Protocol}, []string{"10.0.0.5", "fd00::5"}
+	both := []corev1.IPFamily{corev1.IPv4Protocol, corev1.IPv6Protocol}
+	two := []string{"10.0.0.5", "fd00::5"}
 	for _, tc := range []struct {
 		policy   corev1.IPFamilyPolicy
 		ips      []string
@@ -217,7 +220,9 @@ func TestTwoFamiliesAreRefused(t *testing.T) {
 		{corev1.IPFamilyPolicyPreferDualStack, nil, both[:1], ""},
 	} {
 		s := service("a", "")
-		s.Spec.IPFamilyPolicy, s.Spec.ClusterIPs, s.Spec.IPFamilies = &tc.policy, tc.ips, tc.families
+		s.Spec.IPFamilyPolicy = &tc.policy
+		s.Spec.ClusterIPs = tc.ips
+		s.Spec.IPFamilies = tc.families
 		if len(tc.ips) > 0 {
 			s.Spec.ClusterIP = tc.ips[0]
 		}
@@ -237,7 +242,8 @@ func TestTwoFamiliesAreRefused(t *testing.T) {
 func TestUpdateFromExternalNameAllocates(t *testing.T) {
 	w := newWorld("10.0.0.0/24", admission.DefaultNodePorts)
 	old := service("a", "")
-	old.Spec.Type, old.Spec.ExternalName = corev1.ServiceTypeExternalName, "db.example"
+	old.Spec.Type = corev1.ServiceTypeExternalName
+	old.Spec.ExternalName = "db.example"
 	if err := w.create(old, admission.Committed); err != nil {
 		t.Fatal(err)
 	}
@@ -301,7 +307,8 @@ func TestDefaultTolerations(t *testing.T) {
 	if len(got) != 2 || got[0] != forever || got[1].Key != corev1.TaintNodeUnreachable || *got[1].TolerationSeconds != 300 {
 		t.Errorf("a pod without a controller: %+v", got)
 	}
-	pod.Spec.Tolerations, pod.OwnerReferences = got[:1], []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Controller: new(true)}}
+	pod.Spec.Tolerations = got[:1]
+	pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Controller: new(true)}}
 	if err := admission.DefaultTolerations(5)(t.Context(), a); err != nil || *pod.Spec.Tolerations[1].TolerationSeconds != 5 {
 		t.Errorf("a pod with a controller: %+v, %v", pod.Spec.Tolerations, err)
 	}

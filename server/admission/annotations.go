@@ -20,5 +20,6 @@ func (a *Annotations) Add(key, value string) {
 	if a.Values == nil {
 		a.Values = map[string]string{}
 	}
-	a.Values[key], a.size = value, size
+	a.Values[key] = value
+	a.size = size
 }

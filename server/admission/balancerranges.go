@@ -26,7 +26,8 @@ func LoadBalancerRanges(pods []netip.Prefix) Step {
 		}
 		ranges, err := loadbalancer.ParseRanges(m.Data)
 		internal := kinds.ServiceRanges(a.View, kinds.PodRanges(a.View, pods))
-		if err = cmp.Or(err, loadbalancer.CheckOverlap(ranges, internal)); err == nil {
+		err = cmp.Or(err, loadbalancer.CheckOverlap(ranges, internal))
+		if err == nil {
 			return nil
 		}
 		return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), m.Name,

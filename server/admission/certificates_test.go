@@ -54,11 +54,15 @@ func TestCertificates(t *testing.T) {
 		a := &admission.Attributes{User: auth.User{Name: user, UID: "7", Groups: []string{"g"}, Extra: map[string][]string{"k": {"v"}}},
 			Kind: kinds.Builtin().ByStore(resource), Subresource: sub, Object: object, Operation: admission.Create}
 		if old != nil {
-			a.Old, a.Operation = old, admission.Update
+			a.Old = old
+			a.Operation = admission.Update
 		}
 		return step(t.Context(), a)
 	}
-	const requests, bundles = "certificatesigningrequests.certificates.k8s.io", "clustertrustbundles.certificates.k8s.io"
+	const (
+		requests = "certificatesigningrequests.certificates.k8s.io"
+		bundles  = "clustertrustbundles.certificates.k8s.io"
+	)
 	refused := func(err error, want string) {
 		t.Helper()
 		if err == nil || !strings.Contains(err.Error(), want) {

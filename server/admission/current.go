@@ -45,7 +45,8 @@ func newest[T fsm.Value](a *Attributes, resource string, annotations ...string) 
 			continue
 		}
 		if !ok || obj.GetCreationTimestamp().After(best.GetCreationTimestamp().Time) {
-			best, ok = obj, true
+			best = obj
+			ok = true
 		}
 	}
 	return best, ok

@@ -37,8 +37,16 @@ func TestPriority(t *testing.T) {
 	never.PreemptionPolicy = ptr.To(corev1.PreemptNever)
 	classes := []fsm.Value{priorityClass("high", 1000, false), never}
 	withDefault := append(classes, priorityClass("usual", 5, true))
-	named := func(class string) *corev1.Pod { p := pod("p"); p.Spec.PriorityClassName = class; return p }
-	valued := func(class string, value int32) *corev1.Pod { p := named(class); p.Spec.Priority = &value; return p }
+	named := func(class string) *corev1.Pod {
+		p := pod("p")
+		p.Spec.PriorityClassName = class
+		return p
+	}
+	valued := func(class string, value int32) *corev1.Pod {
+		p := named(class)
+		p.Spec.Priority = &value
+		return p
+	}
 	eager := named("patient")
 	eager.Spec.PreemptionPolicy = ptr.To(corev1.PreemptLowerPriority)
 	for name, c := range map[string]struct {
@@ -110,7 +118,8 @@ func TestClaims(t *testing.T) {
 		}
 	}
 	resize := func(class string, phase corev1.PersistentVolumeClaimPhase, size string) error {
-		old, next := claim(&class, "1Gi"), claim(&class, size)
+		old := claim(&class, "1Gi")
+		next := claim(&class, size)
 		old.Status.Phase = phase
 		return s.update(old, next, admission.ClaimResize())
 	}
@@ -135,7 +144,8 @@ func TestDefaultIngressClass(t *testing.T) {
 		{networkingv1.Ingress{Spec: networkingv1.IngressSpec{IngressClassName: ptr.To("a")}}, ptr.To("a")},
 		{networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{"kubernetes.io/ingress.class": "a"}}}, nil},
 	} {
-		c.in.Namespace, c.in.Name = "default", "i"
+		c.in.Namespace = "default"
+		c.in.Name = "i"
 		if err := s.create(&c.in, admission.DefaultIngressClass()); err != nil {
 			t.Fatal(err)
 		}

@@ -46,7 +46,8 @@ func NamespaceLifecycle(store Viewer, lin Linearizer) Step {
 			if err := lin.Linearize(ctx); err != nil {
 				return err
 			}
-			if ns, ok = namespace(store.View(), a.Namespace); !ok {
+			ns, ok = namespace(store.View(), a.Namespace)
+			if !ok {
 				return apierrors.NewNotFound(namespaces, a.Namespace)
 			}
 		}

@@ -63,7 +63,8 @@ func fillPod(pod *corev1.Pod, r *corev1.LimitRange) {
 	var usual corev1.ResourceRequirements
 	for i := range r.Spec.Limits {
 		if item := &r.Spec.Limits[i]; item.Type == corev1.LimitTypeContainer {
-			usual.Requests, usual.Limits = item.DefaultRequest, item.Default
+			usual.Requests = item.DefaultRequest
+			usual.Limits = item.Default
 		}
 	}
 	var notes []string

@@ -138,7 +138,8 @@ func (d demand) tooWide(name corev1.ResourceName, most resource.Quantity) error 
 	refuse := func(but string) error {
 		return fmt.Errorf("%s max limit to request ratio per %s is %s, but %s", name, d.item.Type, most.String(), but)
 	}
-	request, limit := d.requests[name], d.limits[name]
+	request := d.requests[name]
+	limit := d.limits[name]
 	switch {
 	case request.IsZero():
 		return refuse("no request is specified or request is 0")

@@ -140,7 +140,9 @@ func TestLimitRangesFillIn(t *testing.T) {
 			t.Error(d)
 		}
 	}
-	first, second, init := p.Spec.Containers[0].Resources, p.Spec.Containers[1].Resources, p.Spec.InitContainers[0].Resources
+	first := p.Spec.Containers[0].Resources
+	second := p.Spec.Containers[1].Resources
+	init := p.Spec.InitContainers[0].Resources
 	equal(first.Requests, list("cpu=100m", "memory=256Mi"))
 	equal(first.Limits, list("cpu=500m", "memory=512Mi"))
 	equal(second.Requests, list("cpu=200m", "memory=1Gi"))
@@ -157,8 +159,14 @@ func TestLimitRangesFillIn(t *testing.T) {
 }
 
 func TestLimitRangesHold(t *testing.T) {
-	container := func(i corev1.LimitRangeItem) corev1.LimitRangeItem { i.Type = corev1.LimitTypeContainer; return i }
-	whole := func(i corev1.LimitRangeItem) corev1.LimitRangeItem { i.Type = corev1.LimitTypePod; return i }
+	container := func(i corev1.LimitRangeItem) corev1.LimitRangeItem {
+		i.Type = corev1.LimitTypeContainer
+		return i
+	}
+	whole := func(i corev1.LimitRangeItem) corev1.LimitRangeItem {
+		i.Type = corev1.LimitTypePod
+		return i
+	}
 	claims := func(i corev1.LimitRangeItem) corev1.LimitRangeItem {
 		i.Type = corev1.LimitTypePersistentVolumeClaim
 		return i

@@ -122,7 +122,8 @@ func (n *namespaceLimits) check(name string, grown []growth) error {
 func (n *namespaceLimits) reserve(name string, grown []growth, sign int64) {
 	for _, g := range grown {
 		key := namespaceSum{name, g.limit}
-		if n.reserved[key] += sign * g.more; n.reserved[key] == 0 {
+		n.reserved[key] += sign * g.more
+		if n.reserved[key] == 0 {
 			delete(n.reserved, key)
 		}
 	}

@@ -37,7 +37,9 @@ func (l *limited) admit(obj fsm.Value, subresource string) (a *admission.Attribu
 	a = &admission.Attributes{Operation: admission.Create, Kind: k, Namespace: obj.GetNamespace(), Object: obj, Subresource: subresource}
 	op := fsm.Op{Verb: fsm.Create, Resource: k.StoredAs(), Namespace: obj.GetNamespace(), Name: obj.GetName()}
 	if old, ok := l.store.View().Get(op.Key()); ok {
-		a.Operation, a.Old, op.Verb = admission.Update, old.Value, fsm.Update
+		a.Operation = admission.Update
+		a.Old = old.Value
+		op.Verb = fsm.Update
 		obj.SetResourceVersion(old.Value.GetResourceVersion())
 	}
 	return a, func() (err error) {

@@ -58,7 +58,8 @@ func TestNodesWriteOnlyTheirOwnDriverObjects(t *testing.T) {
 		case c.old == nil:
 			a.Operation = admission.Create
 		case c.next == nil:
-			a.Operation, obj = admission.Delete, c.old
+			a.Operation = admission.Delete
+			obj = c.old
 		}
 		a.Kind = kinds.Builtin().Of(obj)
 		if err := admission.NodeRestriction()(t.Context(), a); (err == nil) != c.accepted {

@@ -23,7 +23,9 @@ func (t *allocation) nodePorts(spec *corev1.ServiceSpec, r PortRange) (err error
 		return nil
 	}
 	path := field.NewPath("spec")
-	used, byPort := map[int32]bool{}, map[int32]int32{} // one port has the same node port in all protocols
+	// one port has the same node port in all protocols
+	used := map[int32]bool{}
+	byPort := map[int32]int32{}
 	for i, p := range spec.Ports {
 		if p.NodePort == 0 {
 			continue
@@ -33,7 +35,9 @@ func (t *allocation) nodePorts(spec *corev1.ServiceSpec, r PortRange) (err error
 		}
 		byPort[p.Port] = p.NodePort
 	}
-	switch port, at := spec.HealthCheckNodePort, path.Child("healthCheckNodePort"); {
+	port := spec.HealthCheckNodePort
+	at := path.Child("healthCheckNodePort")
+	switch {
 	case !kinds.HealthChecked(spec):
 	case port == 0:
 		spec.HealthCheckNodePort, err = t.anyPort(r, used)

@@ -14,7 +14,8 @@ import (
 func TestTheRemovalOfANodeNamesWhatItLoses(t *testing.T) {
 	c := ct.New(t)
 	c.Put(folderOf("n1"))
-	here, there := copies.Copy{Node: "n1", State: copies.Current}, copies.Copy{Node: "n2", State: copies.Current}
+	here := copies.Copy{Node: "n1", State: copies.Current}
+	there := copies.Copy{Node: "n2", State: copies.Current}
 	for name, spec := range map[string]copies.Spec{
 		"deleted":    {Copies: []copies.Copy{here}},
 		"elsewhere":  {Copies: []copies.Copy{there}},

@@ -47,7 +47,11 @@ func TestNodeRestriction(t *testing.T) {
 	ready := func(n *corev1.Node) { n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady}} }
 	owner := func(n *corev1.Node) { n.OwnerReferences = []metav1.OwnerReference{owned} }
 	none := func(*corev1.Node) {}
-	const create, update, remove = admission.Create, admission.Update, admission.Delete
+	const (
+		create = admission.Create
+		update = admission.Update
+		remove = admission.Delete
+	)
 	for name, c := range map[string]struct {
 		op            admission.Operation
 		resource, sub string

@@ -19,7 +19,9 @@ func restrictedVolume(node string, a *Attributes) string {
 		return "may only update volumes that are its folders"
 	}
 	masked := next.DeepCopy()
-	masked.ManagedFields, masked.ResourceVersion = old.ManagedFields, old.ResourceVersion // a conflict is for the store to find
+	// a conflict is for the store to find
+	masked.ManagedFields = old.ManagedFields
+	masked.ResourceVersion = old.ResourceVersion
 	if masked.Annotations != nil && old.Annotations[localvolume.MadeAnnotation] == "" {
 		delete(masked.Annotations, localvolume.MadeAnnotation)
 	}
@@ -66,10 +68,14 @@ func restrictedClaim(a *Attributes) string {
 		return "may only update the status of claims"
 	}
 	masked := next.DeepCopy()
-	masked.TypeMeta, masked.ManagedFields, masked.ResourceVersion = old.TypeMeta, old.ManagedFields, old.ResourceVersion
+	masked.TypeMeta = old.TypeMeta
+	masked.ManagedFields = old.ManagedFields
+	masked.ResourceVersion = old.ResourceVersion
 	status := &masked.Status
-	status.Capacity, status.Conditions = old.Status.Capacity, old.Status.Conditions
-	status.AllocatedResources, status.AllocatedResourceStatuses = old.Status.AllocatedResources, old.Status.AllocatedResourceStatuses
+	status.Capacity = old.Status.Capacity
+	status.Conditions = old.Status.Conditions
+	status.AllocatedResources = old.Status.AllocatedResources
+	status.AllocatedResourceStatuses = old.Status.AllocatedResourceStatuses
 	if !equality.Semantic.DeepEqual(masked, old) {
 		return "may only change capacity, conditions, allocatedResources and allocatedResourceStatuses in the status of claims"
 	}

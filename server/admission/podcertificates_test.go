@@ -20,7 +20,8 @@ const podRequests = "podcertificaterequests.certificates.k8s.io"
 
 func TestNodesRequestOnlyTheCertificatesOfTheirPods(t *testing.T) {
 	type spec = certificatesv1.PodCertificateRequestSpec
-	w, registry := newWorld("10.43.0.0/24", admission.DefaultNodePorts), kinds.Builtin()
+	w := newWorld("10.43.0.0/24", admission.DefaultNodePorts)
+	registry := kinds.Builtin()
 	put := func(namespace, name string, obj fsm.Value) {
 		obj.SetNamespace(namespace)
 		obj.SetName(name)

@@ -63,8 +63,10 @@ func (p PodRanges) Step(ctx context.Context, a *Attributes) error {
 
 // checkChange compares the wanted ranges with the present ranges.
 func (p PodRanges) checkChange(v fsm.View, added dualstack.Prefixes) error {
-	before, after := kinds.PodRanges(v, p.First), slices.Concat(p.First, added)
-	services, machines := kinds.ServiceRanges(v, p.Services), append(kinds.MachineAddrs(v), p.Servers...)
+	before := kinds.PodRanges(v, p.First)
+	after := slices.Concat(p.First, added)
+	services := kinds.ServiceRanges(v, p.Services)
+	machines := append(kinds.MachineAddrs(v), p.Servers...)
 	for _, r := range added {
 		if before.Covers(r) {
 			continue

@@ -72,7 +72,8 @@ func prioritize(a *Attributes, pod *corev1.Pod, class *schedulingv1.PriorityClas
 		return a.Forbid(fmt.Errorf("the integer value of priority (%d) must not be provided in pod spec; "+
 			"priority admission controller computed %d from the given PriorityClass name", *p, value))
 	}
-	pod.Spec.PriorityClassName, pod.Spec.Priority = class.Name, &value
+	pod.Spec.PriorityClassName = class.Name
+	pod.Spec.Priority = &value
 	policy := corev1.PreemptLowerPriority
 	if class.PreemptionPolicy != nil {
 		policy = *class.PreemptionPolicy

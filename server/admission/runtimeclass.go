@@ -26,7 +26,8 @@ func RuntimeClass() Step {
 		}
 		class := &nodev1.RuntimeClass{}
 		if name := pod.Spec.RuntimeClassName; name != nil {
-			if class, ok = find[*nodev1.RuntimeClass](a, fsm.Key{Resource: runtimeClasses, Name: *name}); !ok {
+			class, ok = find[*nodev1.RuntimeClass](a, fsm.Key{Resource: runtimeClasses, Name: *name})
+			if !ok {
 				return a.Forbid(fmt.Errorf("pod rejected: RuntimeClass %q not found", *name))
 			}
 		}
@@ -89,7 +90,9 @@ func covers(wide, narrow corev1.Toleration) bool {
 		return false
 	}
 	if wide.Effect == corev1.TaintEffectNoExecute {
-		if w, n := wide.TolerationSeconds, narrow.TolerationSeconds; w != nil && (n == nil || *w < *n) {
+		w := wide.TolerationSeconds
+		n := narrow.TolerationSeconds
+		if w != nil && (n == nil || *w < *n) {
 			return false
 		}
 	}

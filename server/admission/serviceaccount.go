@@ -58,7 +58,8 @@ func (f *accountFinder) admit(ctx context.Context, a *Attributes, pod *corev1.Po
 		return refuse(a, mirrorPod(pod))
 	}
 	if pod.Spec.ServiceAccountName == "" {
-		pod.Spec.ServiceAccountName, pod.Spec.DeprecatedServiceAccount = defaultAccount, defaultAccount
+		pod.Spec.ServiceAccountName = defaultAccount
+		pod.Spec.DeprecatedServiceAccount = defaultAccount
 	}
 	sa, err := f.find(ctx, a, pod.Spec.ServiceAccountName)
 	if err != nil {
@@ -180,7 +181,8 @@ func volumeSuffix(pod *corev1.Pod) string {
 
 // tokenSource holds what client libraries look for, with all defaults filled in.
 func tokenSource() *corev1.ProjectedVolumeSource {
-	mode, lifetime := corev1.ProjectedVolumeSourceDefaultMode, int64(tokenLifetime)
+	mode := corev1.ProjectedVolumeSourceDefaultMode
+	lifetime := int64(tokenLifetime)
 	return &corev1.ProjectedVolumeSource{
 		DefaultMode: &mode,
 		Sources: []corev1.VolumeProjection{

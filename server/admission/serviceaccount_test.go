@@ -129,16 +129,20 @@ func TestPodsGetTheirAccount(t *testing.T) {
 }
 
 func TestWhoWantsNoToken(t *testing.T) {
-	no, yes := false, true
+	no := false
+	yes := true
 	h := hold(t, accountNamed("default"), accountNamed("closed", func(sa *corev1.ServiceAccount) { sa.AutomountServiceAccountToken = &no }))
 	own := []corev1.VolumeMount{{Name: "own", MountPath: "/var/run/secrets/kubernetes.io/serviceaccount"}}
 	for name, c := range map[string]struct {
 		change  func(*corev1.Pod)
 		volumes int
 	}{
-		"pod says no":      {func(p *corev1.Pod) { p.Spec.AutomountServiceAccountToken = &no }, 0},
-		"account says no":  {func(p *corev1.Pod) { p.Spec.ServiceAccountName = "closed" }, 0},
-		"pod's wish first": {func(p *corev1.Pod) { p.Spec.ServiceAccountName = "closed"; p.Spec.AutomountServiceAccountToken = &yes }, 1},
+		"pod says no":     {func(p *corev1.Pod) { p.Spec.AutomountServiceAccountToken = &no }, 0},
+		"account says no": {func(p *corev1.Pod) { p.Spec.ServiceAccountName = "closed" }, 0},
+		"pod's wish first": {func(p *corev1.Pod) {
+			p.Spec.ServiceAccountName = "closed"
+			p.Spec.AutomountServiceAccountToken = &yes
+		}, 1},
 		"all have their own": {func(p *corev1.Pod) {
 			p.Spec.Containers[0].VolumeMounts, p.Spec.InitContainers[0].VolumeMounts = own, own
 		}, 0},

@@ -32,7 +32,8 @@ func (w *world) write(t *testing.T, name, spec string, old *corev1.Service) (s *
 		writepath.BeforeCreate(w.kind, s, "uid", time.Now(), nil)
 		err = w.create(s, admission.Committed)
 	} else if err = writepath.BeforeUpdate(w.kind, s, old, nil); err == nil {
-		if err = w.update(s, old); err == nil {
+		err = w.update(s, old)
+		if err == nil {
 			err = w.kind.ValidateUpdate(s, old).ToAggregate()
 		}
 	}
@@ -54,7 +55,11 @@ func (w *world) add(t *testing.T, obj fsm.Value) {
 }
 
 func TestFamilies(t *testing.T) {
-	const four, six, dual = "10.0.0.0/24", "fd00::/112", "10.0.0.0/24,fd00::/112"
+	const (
+		four = "10.0.0.0/24"
+		six  = "fd00::/112"
+		dual = "10.0.0.0/24,fd00::/112"
+	)
 	const both = `ipFamilyPolicy: RequireDualStack, clusterIP: 10.0.0.5, clusterIPs: [10.0.0.5, "fd00::5"]`
 	for _, c := range []struct{ ranges, create, update, want string }{
 		{four, "", "", "SingleStack [IPv4] [10.0.0."},
@@ -100,7 +105,10 @@ func TestSpellingsOfAnAddressAreOne(t *testing.T) {
 
 func TestNodePortsOfLoadBalancers(t *testing.T) {
 	w := newWorld("10.0.0.0/24", admission.DefaultNodePorts)
-	const local, bare = "type: LoadBalancer, externalTrafficPolicy: Local, ", "allocateLoadBalancerNodePorts: false"
+	const (
+		local = "type: LoadBalancer, externalTrafficPolicy: Local, "
+		bare  = "allocateLoadBalancerNodePorts: false"
+	)
 	old, err := w.write(t, "a", local, nil)
 	if err != nil || old.Spec.HealthCheckNodePort == 0 {
 		t.Fatal(old.Spec, err)

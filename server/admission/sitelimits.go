@@ -18,7 +18,9 @@ func SiteSizes(_ context.Context, a *Attributes) error {
 		if ns, ok := namespace(a.View, a.Namespace); ok {
 			annotations = ns.GetAnnotations()
 		}
-		if amount, most := l.Count(a.Object), l.In(annotations); amount > most && (a.Old == nil || amount > l.Count(a.Old)) {
+		amount := l.Count(a.Object)
+		most := l.In(annotations)
+		if amount > most && (a.Old == nil || amount > l.Count(a.Old)) {
 			return a.Forbid(l.Exceeded(a.Namespace, amount, most))
 		}
 	}

@@ -37,7 +37,8 @@ func guarded(t *testing.T) *cluster {
 		roles := rbac.New(cfg.Store.View)
 		authz := auth.NewAuthorizer(cfg.Store.View, roles)
 		desk := review.NewHandler(authz, roles, time.Now)
-		cfg.Auth, cfg.Authz = byName{}, authz
+		cfg.Auth = byName{}
+		cfg.Authz = authz
 		cfg.Admission.Validating = append(cfg.Admission.Validating, escalation.Guard(authz))
 		cfg.Answers = map[schema.GroupVersionKind]api.Answer{
 			authorizationv1.SchemeGroupVersion.WithKind("SelfSubjectAccessReview"): func(ctx context.Context, q api.Review) error {

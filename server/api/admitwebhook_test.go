@@ -78,7 +78,8 @@ func reviewing(decide func(*hookRequest) hookResponse) http.HandlerFunc {
 		}
 		response := decide(review.Request)
 		response.UID = cmp.Or(response.UID, review.Request.UID)
-		review.Request, review.Response = nil, &response
+		review.Request = nil
+		review.Response = &response
 		_ = json.NewEncoder(w).Encode(review)
 	}
 }
@@ -236,7 +237,8 @@ func TestBrokenWebhooks(t *testing.T) {
 		"other kind":      {set("/kind", `"Secret"`), "not a ConfigMap", 500},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, fields := newCluster(t, withDynamic(t)), rulesFor("configmaps")
+			c := newCluster(t, withDynamic(t))
+			fields := rulesFor("configmaps")
 			if tc.message == late {
 				fields += ", timeoutSeconds: 1"
 			}
@@ -272,13 +274,15 @@ func TestWebhookMutatesAConnection(t *testing.T) {
 // followerOf forwards to the leader by HTTP/2, as servers do.
 func followerOf(t *testing.T, leader *cluster, change func(*api.Config)) *cluster {
 	s := httptest.NewUnstartedServer(leader.handler())
-	s.TLS, s.EnableHTTP2 = &tls.Config{ClientAuth: tls.RequestClientCert}, true
+	s.TLS = &tls.Config{ClientAuth: tls.RequestClientCert}
+	s.EnableHTTP2 = true
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	transport := s.Client().Transport.(*http.Transport)
 	transport.TLSClientConfig.Certificates = s.TLS.Certificates
 	follower := newClusterOf(t, leader.store, change, func(cfg *api.Config) { cfg.Forward = transport })
-	follower.log.address, follower.log.self = s.Listener.Addr().String(), false
+	follower.log.address = s.Listener.Addr().String()
+	follower.log.self = false
 	follower.url = serve(t, newHTTP(follower.handler()))
 	return follower
 }
@@ -286,7 +290,8 @@ func followerOf(t *testing.T, leader *cluster, change func(*api.Config)) *cluste
 func TestWaitingForAWebhookTakesNoSeat(t *testing.T) {
 	oneSeat := func(cfg *api.Config) { cfg.Limits.Writes = 1 }
 	leader := newCluster(t, withDynamic(t), oneSeat)
-	entered, release := make(chan struct{}, 4), make(chan struct{})
+	entered := make(chan struct{}, 4)
+	release := make(chan struct{})
 	for _, name := range []string{"a", "b"} {
 		addWebhook(leader, "validating", name, rulesFor("configmaps"), reviewing(func(*hookRequest) hookResponse {
 			entered <- struct{}{}

@@ -229,14 +229,19 @@ func TestConcurrentAppliers(t *testing.T) {
 			codes <- c.do("PATCH", configMaps+"/w?fieldManager="+m, appliedMap("w", "k", m), "Content-Type", applyYAML).code
 		}()
 	}
-	if a, b := <-codes, <-codes; a+b != 201+409 {
+	a := <-codes
+	b := <-codes
+	if a+b != 201+409 {
 		t.Errorf("answers %d and %d", a, b)
 	}
 }
 
 func TestRepeatedApplyWithoutFieldsIsNoChange(t *testing.T) {
 	c := newCluster(t)
-	const path, body = "/api/v1/namespaces/bare?fieldManager=m", `{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"bare"}}`
+	const (
+		path = "/api/v1/namespaces/bare?fieldManager=m"
+		body = `{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"bare"}}`
+	)
 	first := c.patch("apply-patch+yaml", path, body, 201)
 	if second := c.patch("apply-patch+yaml", path, body, 200); !bytes.Equal(first.body, second.body) {
 		t.Errorf("%s became %s", first.body, second.body)

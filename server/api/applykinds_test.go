@@ -126,7 +126,8 @@ func TestApplyMergesListsByKey(t *testing.T) {
 		t.Errorf("no defaults: %+v", spec[0])
 	}
 	d = c.deployment(c.apply("b", path, "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: d}\n", 200))
-	if spec = d.Spec.Template.Spec.Containers; len(spec) != 1 || len(spec[0].Ports) != 1 {
+	spec = d.Spec.Template.Spec.Containers
+	if len(spec) != 1 || len(spec[0].Ports) != 1 {
 		t.Errorf("after b left: %+v", spec)
 	}
 	wrong := deploymentYAML("replicas: 2", container("web", "i:1", ""), container("web", "i:2", ""))

@@ -218,7 +218,8 @@ func (t *auditRecord) panicked() {
 
 // conclude adds the request object, the response object and the status to the event.
 func (t *auditRecord) conclude(x *responseWriter) {
-	d, e := t.decision, &t.event
+	d := t.decision
+	e := &t.event
 	var sent json.RawMessage
 	if t.request != nil && (d.Level.Includes(audit.Request) || t.request.info.Verb == "create") {
 		sent = sentJSON(t.request)
@@ -241,7 +242,8 @@ func (t *auditRecord) conclude(x *responseWriter) {
 		failure.TypeMeta = metav1.TypeMeta{}
 		failure.Code = int32(x.status())
 		if t.keys && failure.Code != http.StatusForbidden { // an error can quote the body of the request
-			failure.Message, failure.Details = "", nil
+			failure.Message = ""
+			failure.Details = nil
 		}
 		e.ResponseStatus = &failure
 	}

@@ -14,7 +14,8 @@ func BenchmarkWrites(b *testing.B) {
 		{"pod", pods, pod, `{"metadata":{"labels":{"n":"l%d"}}}`},
 	} {
 		b.Run("create "+tc.name, func(b *testing.B) {
-			c, n := newCluster(b), 0
+			c := newCluster(b)
+			n := 0
 			b.ReportAllocs()
 			for b.Loop() {
 				n++
@@ -22,7 +23,8 @@ func BenchmarkWrites(b *testing.B) {
 			}
 		})
 		b.Run("update "+tc.name, func(b *testing.B) {
-			c, n := newCluster(b), 0
+			c := newCluster(b)
+			n := 0
 			c.must("POST", tc.path, fmt.Sprintf(tc.body, "x"), 201, "User-Agent", "creator")
 			b.ReportAllocs()
 			for b.Loop() {

@@ -22,7 +22,9 @@ func components(store *storage.Store) Measure {
 		defer cancel()
 		health := corev1.ComponentCondition{Type: corev1.ComponentHealthy, Status: corev1.ConditionTrue, Message: "ok"}
 		if store.Linearize(ctx) != nil {
-			health.Status, health.Message, health.Error = corev1.ConditionFalse, "", "no leader answers; run holt status"
+			health.Status = corev1.ConditionFalse
+			health.Message = ""
+			health.Error = "no leader answers; run holt status"
 		}
 		for _, component := range []string{"controller-manager", "scheduler"} {
 			if name == "" || name == component {

@@ -6,7 +6,10 @@ import (
 )
 
 func TestComponentStatusesFollowTheLeader(t *testing.T) {
-	const path, table = "/api/v1/componentstatuses", "application/json;as=Table;v=v1;g=meta.k8s.io"
+	const (
+		path  = "/api/v1/componentstatuses"
+		table = "application/json;as=Table;v=v1;g=meta.k8s.io"
+	)
 	c := newCluster(t)
 	all := string(c.must("GET", path, "", 200, "Accept", table).body)
 	mentions(t, all, `["controller-manager","Healthy","ok",""]`)

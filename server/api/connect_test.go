@@ -47,7 +47,8 @@ func (c *cluster) upgrade(path string) string {
 	text := ""
 	for !strings.HasSuffix(text, "\n") || !strings.Contains(text, "\r\n\r\n") || strings.HasSuffix(text, "\r\n\r\n") {
 		n, err := conn.Read(buffer)
-		if text += string(buffer[:n]); err != nil {
+		text += string(buffer[:n])
+		if err != nil {
 			c.t.Fatalf("%q: %v", text, err)
 		}
 	}

@@ -49,7 +49,8 @@ func (wr *writer) createSent(ctx context.Context, r *request, sent fsm.Value, ma
 	if err := r.matchNamespace(sent); err != nil {
 		return response{}, err
 	}
-	uid, version := types.UID(uuid.NewString()), sent.GetResourceVersion()
+	uid := types.UID(uuid.NewString())
+	version := sent.GetResourceVersion()
 	generated := sent.GetName() == "" && sent.GetGenerateName() != ""
 	for try := range generatedTries {
 		obj := sent

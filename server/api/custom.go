@@ -24,7 +24,8 @@ func (s *Server) locateCurrent(w http.ResponseWriter, r *request) error {
 	if err != nil && strings.Contains(r.info.gvr().Group, ".") && (r.kind == nil || r.kind.Custom != nil) {
 		ctx, cancel := context.WithTimeout(r.http.Context(), s.timeout.of(r.query))
 		defer cancel()
-		if err = s.cfg.Store.Linearize(ctx); err == nil {
+		err = s.cfg.Store.Linearize(ctx)
+		if err == nil {
 			err = s.locate(r)
 		}
 	}

@@ -72,7 +72,8 @@ type customCluster struct {
 }
 
 func newCustomCluster(t testing.TB) customCluster {
-	state, clients := controllertest.New(t), serviceclient.New(nil, nil)
+	state := controllertest.New(t)
+	clients := serviceclient.New(nil, nil)
 	t.Cleanup(clients.Close)
 	state.Now = time.Now().Add(time.Hour) // delays are over
 	state.Kinds.Extend(customresources.NewCatalog(state.Store, clients).Kinds)
@@ -150,7 +151,8 @@ func TestCustomStatusAndScale(t *testing.T) {
 func TestCustomApplyMergesAcrossVersions(t *testing.T) {
 	c := newWidgetCluster(t, widgetSpec)
 	const apply = "apply-patch+yaml"
-	first, inV2 := widget("a", `{"color":"red","parts":[{"id":"a"}]}`), strings.NewReplacer("/v1", "/v2").Replace
+	first := widget("a", `{"color":"red","parts":[{"id":"a"}]}`)
+	inV2 := strings.NewReplacer("/v1", "/v2").Replace
 	c.patch(apply, widgets+"/a?fieldManager=one", first, 201)
 	c.patch(apply, widgetsV2+"/a?fieldManager=two", inV2(widget("a", `{"color":"blue"}`)), 409)
 	c.patch(apply, widgetsV2+"/a?fieldManager=two", inV2(widget("a", `{"parts":[{"id":"b"}]}`)), 200).has(t, `[{"id":"a"},{"id":"b"}]`)
@@ -203,7 +205,12 @@ func TestLaggingServerCatchesUpBeforeItRefusesAResource(t *testing.T) {
 	c := newCustomCluster(t)
 	c.must("POST", crds, widgetDefinition(t, widgetSpec), 201)
 	c.must("GET", widgets, "", 404)
-	c.log.set(func(l *log) { l.linearize = func(context.Context) error { c.settle(); return nil } })
+	c.log.set(func(l *log) {
+		l.linearize = func(context.Context) error {
+			c.settle()
+			return nil
+		}
+	})
 	c.must("GET", widgets, "", 200)
 }
 

@@ -46,7 +46,8 @@ func TestBadSchemas(t *testing.T) {
 }
 
 func TestBadDefinitions(t *testing.T) {
-	c, good := newCustomCluster(t), widgetDefinition(t, widgetSpec)
+	c := newCustomCluster(t)
+	good := widgetDefinition(t, widgetSpec)
 	for _, tc := range []struct{ from, to, want string }{
 		{"example.com", "example.k8s.io", "protected groups must have approval annotation"},
 		{"example.com", "example", "at least one dot"},

@@ -12,7 +12,10 @@ import (
 )
 
 // A server is cut off after it has found no leader in cutOffChecks checks in a row. That is longer than an election.
-const cutOffChecks, cutOffInterval = 5, time.Second
+const (
+	cutOffChecks   = 5
+	cutOffInterval = time.Second
+)
 
 // CutOff sends agents away from a server that has no leader. Such a server learns of no change, so its watches would be silent.
 // It ends the watches of agents, and answers new watches with 503, at which an agent tries its next server.
@@ -27,7 +30,8 @@ func (c *CutOff) Run(ctx context.Context, leadership Leadership) {
 		connected, cutOff := context.WithCancel(context.Background())
 		c.connected.Store(&connected)
 		for missed := 0; missed < cutOffChecks && sleep.For(ctx, cutOffInterval); {
-			if missed++; hasLeader(leadership) {
+			missed++
+			if hasLeader(leadership) {
 				missed = 0
 			}
 		}

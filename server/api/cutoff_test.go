@@ -25,9 +25,14 @@ func (a inNodesGroup) Authenticate(r *http.Request) (auth.User, error) {
 
 func TestAServerWithoutALeaderSendsAgentsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const agent, watch, feed = auth.NodePrefix + "a", "/api/v1/services?watch=1", "/feed"
+		const (
+			agent = auth.NodePrefix + "a"
+			watch = "/api/v1/services?watch=1"
+			feed  = "/feed"
+		)
 		const finite = "/finite"
-		reg, cutOff := kinds.Builtin(), &api.CutOff{}
+		reg := kinds.Builtin()
+		cutOff := &api.CutOff{}
 		l := &log{store: fsm.New(reg.Schema(), 0), name: "s2"}
 		server, err := api.New(api.Config{Kinds: reg, Store: storage.New(l.store, l, 0), Leadership: l, Auth: inNodesGroup{}, Authz: &byRule{},
 			CutOff: cutOff, Streams: map[string]func(http.ResponseWriter, *http.Request, auth.User){
@@ -40,9 +45,13 @@ func TestAServerWithoutALeaderSendsAgentsAway(t *testing.T) {
 		go cutOff.Run(t.Context(), l)
 		ends := make(chan int, 10)
 		open := func(user, path string) {
-			r, w := httptest.NewRequestWithContext(t.Context(), "GET", path, nil), httptest.NewRecorder()
+			r := httptest.NewRequestWithContext(t.Context(), "GET", path, nil)
+			w := httptest.NewRecorder()
 			r.Header.Set("Test-User", user)
-			go func() { server.ServeHTTP(w, r); ends <- w.Code }()
+			go func() {
+				server.ServeHTTP(w, r)
+				ends <- w.Code
+			}()
 		}
 		want := func(leader string, lasts time.Duration, codes ...int) {
 			t.Helper()

@@ -22,7 +22,8 @@ func asker(f *testing.F) func(t *testing.T, method, path, query, media, body str
 	h := c.handler()
 	ask := func(method, path, query, media, body string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest("GET", "/", strings.NewReader(body))
-		r.Method, r.URL = method, &url.URL{Path: path, RawQuery: query}
+		r.Method = method
+		r.URL = &url.URL{Path: path, RawQuery: query}
 		r.Header.Set("Content-Type", media)
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)

@@ -69,7 +69,8 @@ func (r *request) decodeDeleteOptions(opts *metav1.DeleteOptions) error {
 	var err error
 	for _, gv := range []schema.GroupVersion{{Version: "v1"}, {Group: metav1.GroupName, Version: "v1"}, r.kind.GVK.GroupVersion()} {
 		*opts = metav1.DeleteOptions{}
-		if err = r.decodeBody(opts, gv.WithKind("DeleteOptions")); err == nil {
+		err = r.decodeBody(opts, gv.WithKind("DeleteOptions"))
+		if err == nil {
 			return nil
 		}
 	}

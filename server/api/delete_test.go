@@ -87,7 +87,10 @@ func TestPropagationPolicies(t *testing.T) {
 // before there was a garbage collector.
 func TestDependentsThatStayUnasked(t *testing.T) {
 	c := newCluster(t)
-	const jobs, rcs = "/apis/batch/v1/namespaces/default/jobs", "/api/v1/namespaces/default/replicationcontrollers"
+	const (
+		jobs = "/apis/batch/v1/namespaces/default/jobs"
+		rcs  = "/api/v1/namespaces/default/replicationcontrollers"
+	)
 	const template = `"template":{"metadata":{"labels":{"a":"b"}},"spec":{"restartPolicy":"%s","containers":[{"name":"c","image":"i"}]}}`
 	for path, restart := range map[string]string{jobs: "Never", rcs: "Always"} {
 		body := `{"metadata":{"name":"a"},"spec":{` + strings.Replace(template, "%s", restart, 1) + `}}`

@@ -136,7 +136,10 @@ func jsonListHead(gvk schema.GroupVersionKind, meta metav1.ListMeta) []byte {
 	return fmt.Appendf(nil, `{"kind":%q,"apiVersion":%q,"metadata":%s,"items":[`, gvk.Kind, gvk.GroupVersion().String(), m)
 }
 
-var jsonComma, jsonListEnd = []byte(","), []byte("]}")
+var (
+	jsonComma   = []byte(",")
+	jsonListEnd = []byte("]}")
+)
 
 // appendJSONItems appends items of a list. first says that the list begins with them.
 func appendJSONItems(segments [][]byte, items []*fsm.Object, first bool) ([][]byte, error) {

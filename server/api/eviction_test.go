@@ -193,7 +193,8 @@ func TestEvictionPaysOnce(t *testing.T) {
 	proposals := 0
 	c.log.set(func(l *log) {
 		l.fail = func() error {
-			if proposals++; proposals == 2 { // the first is the budget's
+			proposals++
+			if proposals == 2 { // the first is the budget's
 				return errors.New("the connection is lost")
 			}
 			return nil
@@ -207,7 +208,10 @@ func TestEvictionPaysOnce(t *testing.T) {
 
 func TestADrainWaitsForAnotherCurrentCopy(t *testing.T) {
 	c := newCluster(t)
-	const records, pods = "/apis/volumes.holt.dev/v1/volumecopies", "/api/v1/namespaces/default/pods"
+	const (
+		records = "/apis/volumes.holt.dev/v1/volumecopies"
+		pods    = "/api/v1/namespaces/default/pods"
+	)
 	for _, node := range []string{"n1", "n2"} {
 		c.must("POST", "/api/v1/nodes", `{"metadata":{"name":"`+node+`"},"status":{"conditions":[{"type":"Ready","status":"True"}]}}`, 201)
 	}

@@ -104,7 +104,8 @@ func keepTimes(k *kinds.Kind, op *fsm.Op, old *fsm.Object, obj fsm.Value) error 
 	if op.Verb != fsm.Update || obj == nil || bytes.Equal(op.Raw, old.Raw) {
 		return nil
 	}
-	before, after := old.Value.GetManagedFields(), obj.GetManagedFields()
+	before := old.Value.GetManagedFields()
+	after := obj.GetManagedFields()
 	if !differOnlyInTimes(before, after) {
 		return nil
 	}

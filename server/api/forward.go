@@ -123,7 +123,8 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 			f.out.fail(w, r.http, err)
 			return
 		case r.attempt.never(err):
-			r.attempt, err = f.begin(r), errNoLeader{}
+			r.attempt = f.begin(r)
+			err = errNoLeader{}
 		case r.attempt.repeated || errors.Is(err, errLost):
 			r.attempt.repeated = true
 			err = unknownError{err}

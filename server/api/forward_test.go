@@ -113,7 +113,8 @@ func TestWriteFollowsTheLeader(t *testing.T) {
 	leader, follower := pair(t, plain)
 	leader.log.set(func(l *log) {
 		l.fail = func() error {
-			if refusals++; refusals <= 3 {
+			refusals++
+			if refusals <= 3 {
 				return notLeaderError{}
 			}
 			return nil
@@ -129,7 +130,10 @@ func TestWriteFollowsTheLeader(t *testing.T) {
 
 func TestWriteWithoutALeader(t *testing.T) {
 	c := newCluster(t)
-	c.log.set(func(l *log) { l.name, l.self = "", false })
+	c.log.set(func(l *log) {
+		l.name = ""
+		l.self = false
+	})
 	if s := c.must("POST", configMaps+"?timeout=50ms", configMap("a", "1"), 503).status(t); s.Reason != metav1.StatusReasonServiceUnavailable {
 		t.Errorf("%+v", s)
 	}
@@ -141,7 +145,9 @@ func TestWriteWithoutALeader(t *testing.T) {
 	dead := l.Addr().String()
 	l.Close()
 	follower := newClusterOf(t, c.store, func(cfg *api.Config) { cfg.Forward = &http.Transport{} })
-	follower.log.name, follower.log.address, follower.log.self = "a", dead, false
+	follower.log.name = "a"
+	follower.log.address = dead
+	follower.log.self = false
 	follower.url = serve(t, newHTTP(follower.handler()))
 	follower.must("POST", configMaps+"?timeout=50ms", configMap("a", "1"), 503)
 	follower.must("GET", configMaps, "", 200)
@@ -156,7 +162,8 @@ func (outageError) Outage() bool  { return true }
 func TestAnOutageIsReportedWithoutRetryAfter(t *testing.T) {
 	c := newCluster(t)
 	c.log.set(func(l *log) {
-		l.name, l.self = "", false
+		l.name = ""
+		l.self = false
 		l.overdue = func(time.Time) error { return outageError{} }
 		l.linearize = func(context.Context) error { return outageError{} }
 	})
@@ -171,8 +178,12 @@ func TestAnOutageIsReportedWithoutRetryAfter(t *testing.T) {
 // Forwarding does not go in a circle.
 func TestForwardedWriteIsNotForwardedAgain(t *testing.T) {
 	leader, follower := pair(t, plain)
-	address, before := follower.log.address, leader.store.View().Revision()
-	leader.log.set(func(l *log) { l.self, l.address = false, address })
+	address := follower.log.address
+	before := leader.store.View().Revision()
+	leader.log.set(func(l *log) {
+		l.self = false
+		l.address = address
+	})
 	a := follower.do("POST", configMaps+"?timeout=50ms", configMap("a", "1"))
 	// 504 if time was up while the last question to the supposed leader was under way.
 	if a.code != 503 && a.code != 504 {
@@ -218,7 +229,8 @@ func TestInterruptedResponseIsFetchedAgain(t *testing.T) {
 		for _, keep := range []int64{0, 20} {
 			t.Run(fmt.Sprintf("election %t after %d bytes", election, keep), func(t *testing.T) {
 				leader, follower := pair(t, plain)
-				address, before := follower.log.address, leader.store.View().Revision()
+				address := follower.log.address
+				before := leader.store.View().Revision()
 				follower.cutFirstResponse(keep, func(ctx context.Context) error {
 					if !election {
 						return io.ErrUnexpectedEOF

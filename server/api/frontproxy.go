@@ -73,7 +73,9 @@ func (p *frontProxy) serve(w *responseWriter, r *request) {
 			return
 		}
 		defer release()
-		out.Body, out.ContentLength, out.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
+		out.Body = io.NopCloser(bytes.NewReader(body))
+		out.ContentLength = int64(len(body))
+		out.TransferEncoding = nil
 		out.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
 	}
 	relay.Front(w, out, to, func(h http.Header) {

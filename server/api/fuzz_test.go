@@ -17,8 +17,11 @@ import (
 // Whatever a client sends, the answer is its own fault or a success: never a panic or an internal error. Bodies, patches,
 // selectors, continue tokens and options all go through here.
 func FuzzRequest(f *testing.F) {
-	merge, jsonPatch, yaml := "application/merge-patch+json", "application/json-patch+json", "application/yaml"
-	strategic, proto := "application/strategic-merge-patch+json", "application/vnd.kubernetes.protobuf"
+	merge := "application/merge-patch+json"
+	jsonPatch := "application/json-patch+json"
+	yaml := "application/yaml"
+	strategic := "application/strategic-merge-patch+json"
+	proto := "application/vnd.kubernetes.protobuf"
 	for _, s := range [][4]string{
 		{"POST", "", "", configMap("b", "1")}, {"POST", "dryRun=All", yaml, "metadata: {name: b}\ndata: {a: &x b, c: *x}"},
 		{"POST", "fieldValidation=Strict", proto, "k8s\x00\n\x0f\n\x02v1\x12\tConfigMap\x12\x05\n\x03\n\x01p\x1a\x00\"\x00"},
@@ -40,7 +43,8 @@ func FuzzRequest(f *testing.F) {
 		h := c.handler()
 		do := func(method, path, query, contentType, body string) int {
 			r := httptest.NewRequestWithContext(t.Context(), "GET", "/", strings.NewReader(body))
-			r.Method, r.URL = method, &url.URL{Path: path, RawQuery: query}
+			r.Method = method
+			r.URL = &url.URL{Path: path, RawQuery: query}
 			r.Header.Set("Content-Type", contentType)
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, r)

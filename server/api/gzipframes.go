@@ -22,7 +22,8 @@ var gzipWriters = sync.Pool{New: func() any {
 // gzipFrame returns a JSON event as one member of a gzip stream (RFC 1952, 2.2). Members do not depend on each other, so
 // all watches can send the same bytes.
 func gzipFrame(t fsm.EventType, object []byte) []byte {
-	plain, z := newBuffer(), gzipWriters.Get().(*gzip.Writer)
+	plain := newBuffer()
+	z := gzipWriters.Get().(*gzip.Writer)
 	defer releaseBuffer(plain)
 	defer gzipWriters.Put(z)
 	jsonFrame(plain, t, object)

@@ -84,7 +84,8 @@ func (p *openPaths) health(w http.ResponseWriter, r *http.Request, checks []chec
 	for _, name := range query["exclude"] {
 		excluded[name] = true
 	}
-	ok, report := true, &strings.Builder{}
+	ok := true
+	report := &strings.Builder{}
 	for _, c := range checks {
 		switch {
 		case excluded[c.name]:

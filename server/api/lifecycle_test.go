@@ -67,7 +67,8 @@ func (m manifest) named(t testing.TB, name string) string {
 	t.Helper()
 	u := m.object.DeepCopy()
 	u.SetName(name)
-	if _, group, _ := strings.Cut(name, "."); m.kind.Resource == "apiservices" { // its name must be VERSION.GROUP
+	_, group, _ := strings.Cut(name, ".")
+	if m.kind.Resource == "apiservices" { // its name must be VERSION.GROUP
 		u.Object["spec"].(map[string]any)["group"] = group
 	}
 	u.SetLabels(map[string]string{"life": "cycle"})

@@ -145,7 +145,8 @@ func (q *quota) give(user string, n int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.held -= n
-	if q.by[user] -= n; q.by[user] <= 0 {
+	q.by[user] -= n
+	if q.by[user] <= 0 {
 		delete(q.by, user)
 	}
 }

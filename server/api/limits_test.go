@@ -56,7 +56,8 @@ func (c *cluster) hold(n int, user string, entered <-chan struct{}, request func
 
 func TestRequestsUnderWay(t *testing.T) {
 	c := newCluster(t, func(cfg *api.Config) { cfg.Limits = api.Limits{Reads: 4, Writes: 4, Wait: time.Nanosecond} })
-	entered, release := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	release := make(chan struct{})
 	waits := func(ctx context.Context) error {
 		entered <- struct{}{}
 		<-release
@@ -107,7 +108,9 @@ func TestBodyBytes(t *testing.T) {
 
 	body, sending := io.Pipe()
 	r := c.request("POST", configMaps, "", "Test-User", "jane", "Content-Type", "application/json")
-	r.Body, r.ContentLength = body, 3<<20 // promises much
+	// promises much
+	r.Body = body
+	r.ContentLength = 3 << 20
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
@@ -158,7 +161,8 @@ func TestFullState(t *testing.T) {
 // Nodes and leader election have seats that no other client can take.
 func TestSystemHasItsOwnSeats(t *testing.T) {
 	c := newCluster(t, func(cfg *api.Config) { cfg.Limits = api.Limits{Reads: 4, Wait: time.Nanosecond} })
-	entered, release := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	release := make(chan struct{})
 	c.log.set(func(l *log) {
 		l.linearize = func(ctx context.Context) error {
 			entered <- struct{}{}
@@ -167,7 +171,8 @@ func TestSystemHasItsOwnSeats(t *testing.T) {
 		}
 	})
 	gets := func(int) (string, string, string) { return "GET", configMaps, "" }
-	jane, joe := c.hold(2, "jane", entered, gets), c.hold(2, "joe", entered, gets)
+	jane := c.hold(2, "jane", entered, gets)
+	joe := c.hold(2, "joe", entered, gets)
 	c.busy("GET", configMaps, "", "jill")
 	lease := c.hold(1, "jill", entered, func(int) (string, string, string) {
 		return "GET", "/apis/coordination.k8s.io/v1/namespaces/default/leases/l", ""
@@ -181,7 +186,8 @@ func TestSystemHasItsOwnSeats(t *testing.T) {
 // Who must wait is let in when there is room.
 func TestRequestsWait(t *testing.T) {
 	c := newCluster(t, func(cfg *api.Config) { cfg.Limits = api.Limits{Reads: 2} })
-	entered, release := make(chan struct{}, 8), make(chan struct{})
+	entered := make(chan struct{}, 8)
+	release := make(chan struct{})
 	c.log.set(func(l *log) {
 		l.linearize = func(ctx context.Context) error {
 			entered <- struct{}{}

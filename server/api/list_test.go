@@ -94,7 +94,8 @@ func TestListInPages(t *testing.T) {
 		for _, cm := range l.Items {
 			names = append(names, cm.Name)
 		}
-		if token = l.Continue; token == "" {
+		token = l.Continue
+		if token == "" {
 			break
 		}
 		c.must("DELETE", configMaps+"/m"+strconv.Itoa(4-page), "", 200)
@@ -281,11 +282,13 @@ func TestEncodingsOfEveryKind(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.put(k, v.GetNamespace(), "x", raw)
-		fromJSON, fromProto := k.NewList(), k.NewList()
+		fromJSON := k.NewList()
+		fromProto := k.NewList()
 		c.must("GET", path+"?fieldSelector=metadata.name%3Dx", "", 200).decode(t, fromJSON)
 		a := c.must("GET", path+"?fieldSelector=metadata.name%3Dx", "", 200, "Accept", "application/vnd.kubernetes.protobuf")
 		unwrap(t, a.body, k.GVK.Kind+"List", fromProto.(interface{ Unmarshal([]byte) error }))
-		j, p := items(t, fromJSON), items(t, fromProto)
+		j := items(t, fromJSON)
+		p := items(t, fromProto)
 		if len(j) != 1 || len(p) != 1 || j[0] != "x u" || p[0] != "x u" {
 			t.Errorf("%s: json %v, protobuf %v", k.GVK.Kind, j, p)
 		}

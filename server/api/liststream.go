@@ -16,7 +16,8 @@ const (
 func (l *listing) large() bool {
 	size := 0
 	for _, o := range l.items {
-		if size += len(o.Raw); size >= streamFrom {
+		size += len(o.Raw)
+		if size >= streamFrom {
 			return true
 		}
 	}
@@ -26,7 +27,8 @@ func (l *listing) large() bool {
 // streamList sends a list as JSON, and holds only a few encoded items at a time.
 func (o *responder) streamList(w http.ResponseWriter, r *request, l *listing) {
 	out, end := beginBody(w, r.http, http.StatusOK, unknownLength)
-	segments, first := [][]byte{jsonListHead(listGVK(r.kind), l.meta)}, true
+	segments := [][]byte{jsonListHead(listGVK(r.kind), l.meta)}
+	first := true
 	for batch := range slices.Chunk(l.items, streamBatch) {
 		var err error
 		if segments, err = appendJSONItems(segments, batch, first); err != nil {
@@ -36,7 +38,8 @@ func (o *responder) streamList(w http.ResponseWriter, r *request, l *listing) {
 		if writeAll(out, segments) != nil {
 			return // the client is gone
 		}
-		segments, first = segments[:0], false
+		segments = segments[:0]
+		first = false
 	}
 	_, _ = out.Write(jsonListEnd)
 	end()

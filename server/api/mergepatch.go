@@ -98,7 +98,8 @@ func cutValue(data []byte) (value, rest []byte) {
 		case '{', '[':
 			depth++
 		case '}', ']':
-			if depth--; depth < 0 {
+			depth--
+			if depth < 0 {
 				return data[:i], data[i:]
 			}
 		case ',':

@@ -13,8 +13,10 @@ func TestStoredInvalidMetadataBlocksNoWrite(t *testing.T) {
 	var pod corev1.Pod
 	c.must("POST", pods+"?dryRun=All", podBody("p", ""), 201).decode(t, &pod)
 	long := strings.Repeat("a", 261)
-	pod.Name, pod.GenerateName = long, long+"-"
-	pod.Labels, pod.Finalizers = map[string]string{"old": long}, []string{"example.com/hold"}
+	pod.Name = long
+	pod.GenerateName = long + "-"
+	pod.Labels = map[string]string{"old": long}
+	pod.Finalizers = []string{"example.com/hold"}
 	k := c.cfg.Kinds.Of(&pod)
 	raw, err := k.Encode(&pod)
 	if err != nil {

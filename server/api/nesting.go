@@ -33,7 +33,8 @@ func protobufDeeper(data []byte, levels int) bool {
 	varint := func() (v uint64) {
 		for shift, more := 0, true; more && len(data) > 0; shift += 7 {
 			v |= uint64(data[0]&0x7f) << shift
-			more, data = data[0] >= 0x80, data[1:]
+			more = data[0] >= 0x80
+			data = data[1:]
 		}
 		return v
 	}

@@ -56,7 +56,8 @@ func TestAuditOfAWrite(t *testing.T) {
 		t.Errorf("Audit-Id %q", got)
 	}
 	events := l.take(t, 2)
-	first, last := events[0], events[1]
+	first := events[0]
+	last := events[1]
 	if first.Stage != audit.RequestReceived || first.ResponseStatus != nil || first.RequestObject != nil {
 		t.Errorf("%+v", first)
 	}

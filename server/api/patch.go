@@ -173,7 +173,8 @@ func (r *request) patched(old *fsm.Object, apply patcher, directive string) (run
 	if err != nil {
 		return nil, apierrors.NewInternalError(err)
 	}
-	body, gvk := r.newBody(), r.bodyGVK()
+	body := r.newBody()
+	gvk := r.bodyGVK()
 	data, err := apply(original, body)
 	if err != nil {
 		return nil, err

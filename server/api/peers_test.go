@@ -18,7 +18,10 @@ import (
 )
 
 func TestPodPeersShowOnlyWhatPoliciesNeed(t *testing.T) {
-	const peers, pods = "/apis/internal.holt.dev/v1/podpeers", "/api/v1/namespaces/default/pods"
+	const (
+		peers = "/apis/internal.holt.dev/v1/podpeers"
+		pods  = "/api/v1/namespaces/default/pods"
+	)
 	c := newCluster(t)
 	var list metav1.List
 	c.must("GET", peers, "", 200).decode(t, &list)
@@ -60,7 +63,10 @@ func TestPodPeersShowOnlyWhatPoliciesNeed(t *testing.T) {
 }
 
 func TestNodePeersLeaveOutWhatOtherNodesDoNotNeed(t *testing.T) {
-	const nodes, peers = "/api/v1/nodes", "/api/v1/nodes?view=peer"
+	const (
+		nodes = "/api/v1/nodes"
+		peers = "/api/v1/nodes?view=peer"
+	)
 	c := newCluster(t)
 	var list corev1.NodeList
 	c.must("GET", peers, "", 200).decode(t, &list)
@@ -95,7 +101,8 @@ func TestNodePeersLeaveOutWhatOtherNodesDoNotNeed(t *testing.T) {
 	if n := list.Items[0]; !fence.Lost(&n) || n.Spec.PodCIDR == "" || len(n.Status.Addresses) != 1 || len(n.Status.Images) > 0 {
 		t.Errorf("listed %+v", n)
 	}
-	if c.must("GET", peers+"&labelSelector=zone=b", "", 200).decode(t, &list); len(list.Items) > 0 {
+	c.must("GET", peers+"&labelSelector=zone=b", "", 200).decode(t, &list)
+	if len(list.Items) > 0 {
 		t.Errorf("the selector was ignored: %+v", list.Items)
 	}
 	c.must("DELETE", nodes+"/a", "", 200)
@@ -144,7 +151,10 @@ func TestSlicePeersKeepOnlyTheConditionsThatAreNoDefaults(t *testing.T) {
 
 // Each event must arrive before the next change is made.
 func TestSlicePeersAreCompressedForClientsThatAsk(t *testing.T) {
-	const all, own = "/apis/discovery.k8s.io/v1/endpointslices", "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+	const (
+		all = "/apis/discovery.k8s.io/v1/endpointslices"
+		own = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+	)
 	c := newCluster(t)
 	var watches []*json.Decoder
 	open := func(compressed bool) {

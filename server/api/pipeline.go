@@ -329,7 +329,8 @@ func (s *Server) identify(r *http.Request) (user auth.User, forwarded bool, err 
 	if len(r.Header.Values(headerUser)) == 0 || !fromServer(r, user) {
 		return user, false, nil
 	}
-	if user = remoteUser(r.Header); user.Name == "" { // the request must not run with the forwarding server's rights
+	user = remoteUser(r.Header)
+	if user.Name == "" { // the request must not run with the forwarding server's rights
 		return user, false, apierrors.NewUnauthorized("Unauthorized")
 	}
 	return user, true, nil

@@ -33,7 +33,10 @@ func TestOpenPaths(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 	c.must("POST", "/healthz", "", 405)
-	c.log.set(func(l *log) { l.name, l.self = "", false })
+	c.log.set(func(l *log) {
+		l.name = ""
+		l.self = false
+	})
 	if a := c.must("GET", "/readyz", "", 500); string(a.body) != "[+]ping ok\n[-]leader failed: reason withheld\n[+]caught-up ok\nreadyz check failed\n" {
 		t.Errorf("%s", a.body)
 	}
@@ -120,7 +123,10 @@ func TestErrorsOfTheConsensus(t *testing.T) {
 			t.Errorf("%v: %q", tc.err, s.Message)
 		}
 	}
-	c.log.set(func(l *log) { l.fail, l.linearize = nil, func(context.Context) error { return natural{quorum: true} } })
+	c.log.set(func(l *log) {
+		l.fail = nil
+		l.linearize = func(context.Context) error { return natural{quorum: true} }
+	})
 	c.must("GET", configMaps, "", 503)
 	c.must("GET", configMaps+"?resourceVersion=0", "", 200)
 }

@@ -126,7 +126,8 @@ func agentQuery(q url.Values, pod *corev1.Pod) string {
 
 // logContainer picks the container: the named one, the only one, or the pod's default one.
 func logContainer(pod *corev1.Pod, name string) (string, error) {
-	mine, initial := containerNames(pod.Spec.Containers), containerNames(pod.Spec.InitContainers)
+	mine := containerNames(pod.Spec.Containers)
+	initial := containerNames(pod.Spec.InitContainers)
 	if name == "" {
 		name = pod.Annotations[defaultContainerAnnotation]
 	}

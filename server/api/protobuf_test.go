@@ -20,7 +20,8 @@ func TestProtobufIsThatOfTheObject(t *testing.T) {
 	testkit.WithoutRace(t)
 	c := newCluster(t)
 	for _, k := range kinds.Builtin().All() {
-		namespace, path := "", "/apis/"+k.GVK.Group+"/"+k.GVK.Version+"/"
+		namespace := ""
+		path := "/apis/" + k.GVK.Group + "/" + k.GVK.Version + "/"
 		if k.GVK.Group == "" {
 			path = "/api/" + k.GVK.Version + "/"
 		}

@@ -36,7 +36,9 @@ func (f *faulty) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	f.mu.Lock()
 	f.attempts++
-	n, lose, before := f.attempts, f.lose > 0, f.before
+	n := f.attempts
+	lose := f.lose > 0
+	before := f.before
 	if lose {
 		f.lose--
 		f.lost = append(f.lost, func(h http.Handler) { h.ServeHTTP(httptest.NewRecorder(), again(r, body)) })
@@ -69,12 +71,19 @@ func again(r *http.Request, body []byte) *http.Request {
 func (f *faulty) next(lose int, apply bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lose, f.apply, f.attempts, f.lost, f.before = lose, apply, 0, nil, nil
+	f.lose = lose
+	f.apply = apply
+	f.attempts = 0
+	f.lost = nil
+	f.before = nil
 }
 
 func faultyPair(t *testing.T) (leader, follower *cluster, f *faulty) {
 	f = &faulty{}
-	leader, follower = pair(t, func(h http.Handler) http.Handler { f.h = h; return f })
+	leader, follower = pair(t, func(h http.Handler) http.Handler {
+		f.h = h
+		return f
+	})
 	return leader, follower, f
 }
 
@@ -83,7 +92,8 @@ func faultyPair(t *testing.T) (leader, follower *cluster, f *faulty) {
 func TestWritesAreRepeated(t *testing.T) {
 	testkit.Slow(t)
 	grace := "/api/v1/namespaces/default/pods"
-	jsonPatch, merge := "application/json-patch+json", "application/merge-patch+json"
+	jsonPatch := "application/json-patch+json"
+	merge := "application/merge-patch+json"
 	for _, tc := range []struct {
 		name, method, path, body, contentType string
 		code                                  int
@@ -157,7 +167,8 @@ func TestLeaderRepeatsItsOwnWrites(t *testing.T) {
 				fails = n
 				l.after = after
 				l.fail = func() error {
-					if fails--; fails >= 0 {
+					fails--
+					if fails >= 0 {
 						return errors.New("leadership lost while committing log")
 					}
 					return nil

@@ -35,7 +35,8 @@ func TestReportsGiveWayOnABusyServer(t *testing.T) {
 				}
 				synctest.Wait()
 				began := time.Now()
-				if p.wait(&request{user: c.user, info: RequestInfo{Resource: c.resource}}); time.Since(began) != c.want {
+				p.wait(&request{user: c.user, info: RequestInfo{Resource: c.resource}})
+				if time.Since(began) != c.want {
 					t.Errorf("the write waited for %s, want %s", time.Since(began), c.want)
 				}
 			})

@@ -11,7 +11,9 @@ import (
 func TestInvalidTimeoutIsRefused(t *testing.T) {
 	ok := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	c := newCluster(t, func(cfg *api.Config) {
-		cfg.Discovery, cfg.OpenAPI, cfg.Extra = ok, ok, map[string]http.Handler{"/extra/": ok}
+		cfg.Discovery = ok
+		cfg.OpenAPI = ok
+		cfg.Extra = map[string]http.Handler{"/extra/": ok}
 	})
 	for _, path := range []string{"/version", "/livez", "/apis", "/openapi/v3", "/extra/x", configMaps,
 		"/apis/apiextensions.k8s.io/v1/customresourcedefinitions"} {

@@ -52,17 +52,22 @@ func ParseRequest(method string, u *url.URL) RequestInfo {
 		if len(parts) < 3 {
 			return info
 		}
-		info.Group, parts = parts[0], parts[1:]
+		info.Group = parts[0]
+		parts = parts[1:]
 	}
-	version, parts := parts[0], parts[1:]
+	version := parts[0]
+	parts = parts[1:]
 	verb := methodVerbs[method]
 	if parts[0] == "watch" || parts[0] == "proxy" { // the deprecated prefixes
 		if len(parts) < 2 {
 			return RequestInfo{Path: info.Path, Verb: info.Verb}
 		}
-		verb, parts = parts[0], parts[1:]
+		verb = parts[0]
+		parts = parts[1:]
 	}
-	info.ResourceRequest, info.Version, info.Verb = true, version, verb
+	info.ResourceRequest = true
+	info.Version = version
+	info.Verb = verb
 	info.place(parts)
 	info.collection(u)
 	return info

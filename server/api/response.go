@@ -91,15 +91,18 @@ func (o *responder) send(w http.ResponseWriter, r *request, res response) {
 func (o *responder) encode(r *request, res response, a accepted) (_ [][]byte, err error) {
 	kind := r.kind
 	if v, ok := res.value.(fsm.Value); ok && a.shape == shapeTable && r.sub != nil && r.sub.Row != nil {
-		kind, res = &kinds.Kind{Columns: r.sub.Columns, Row: r.sub.Row}, response{object: &fsm.Object{Value: v}}
+		kind = &kinds.Kind{Columns: r.sub.Columns, Row: r.sub.Row}
+		res = response{object: &fsm.Object{Value: v}}
 	}
 	if res.value != nil || a.shape == shapeObject {
 		return encodePlain(kind, res, a.format)
 	}
 	var v runtime.Object
-	items, meta := []*fsm.Object{res.object}, metav1.ListMeta{}
+	items := []*fsm.Object{res.object}
+	meta := metav1.ListMeta{}
 	if res.list != nil {
-		items, meta = res.list.items, res.list.meta
+		items = res.list.items
+		meta = res.list.meta
 	} else {
 		meta.ResourceVersion = res.object.Value.GetResourceVersion()
 	}

@@ -75,7 +75,10 @@ func TestQuestionsNeedNoLeader(t *testing.T) {
 	asked := 0
 	c.log.set(func(l *log) {
 		l.self = false
-		l.linearize = func(context.Context) error { asked++; return nil }
+		l.linearize = func(context.Context) error {
+			asked++
+			return nil
+		}
 	})
 	c.must("POST", "/api/v1/namespaces/default/serviceaccounts/robot/token", `{}`, 201)
 	if asked == 0 {

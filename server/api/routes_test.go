@@ -45,7 +45,9 @@ func TestEveryRouteIsDecidedAndRecordedOnce(t *testing.T) {
 	l := &auditLog{Decision: audit.Decision{Level: audit.Metadata, Omit: []audit.Stage{audit.RequestReceived, audit.ResponseStarted}}}
 	say := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	c := newCluster(t, audited(l), func(cfg *api.Config) {
-		cfg.Discovery, cfg.OpenAPI, cfg.Extra = say, say, map[string]http.Handler{"/extra/": say}
+		cfg.Discovery = say
+		cfg.OpenAPI = say
+		cfg.Extra = map[string]http.Handler{"/extra/": say}
 	})
 	l.take(t, 1)
 	for _, allowed := range []bool{false, true} {

@@ -22,7 +22,10 @@ func deployment(name, extra string) string {
 func TestFieldValidation(t *testing.T) {
 	c := newCluster(t)
 	bad := deployment("d", `"unknownField":"foo","replicas":1,`)
-	const unknown, duplicate = `unknown field "spec.unknownField"`, `duplicate field "spec.replicas"`
+	const (
+		unknown   = `unknown field "spec.unknownField"`
+		duplicate = `duplicate field "spec.replicas"`
+	)
 	c.must("POST", deployments, deployment("old", ""), 201)
 	for _, r := range []struct{ method, path, body, media string }{
 		{"POST", deployments + "?dryRun=All&", bad, "application/json"},

@@ -17,11 +17,15 @@ func TestFewWatchesOfAResourceSendAtATime(t *testing.T) {
 		var all turns
 		agent := auth.User{Name: "system:node:a", Groups: []string{"system:nodes"}}
 		var sending atomic.Int64
-		most, read := int64(sendersPerCore*runtime.GOMAXPROCS(0)), make(chan struct{})
+		most := int64(sendersPerCore * runtime.GOMAXPROCS(0))
+		read := make(chan struct{})
 		defer close(read)
 		for range 3 * most {
 			go func() { // a user's watch that does not read takes no agent's turn
-				_ = all.take(context.Background(), auth.User{Name: "ann"}, "pods", func() error { <-read; return nil })
+				_ = all.take(context.Background(), auth.User{Name: "ann"}, "pods", func() error {
+					<-read
+					return nil
+				})
 			}()
 			go func() {
 				_ = all.take(context.Background(), agent, "pods", func() error {
@@ -31,7 +35,8 @@ func TestFewWatchesOfAResourceSendAtATime(t *testing.T) {
 				})
 			}()
 		}
-		if synctest.Wait(); sending.Load() != most {
+		synctest.Wait()
+		if sending.Load() != most {
 			t.Errorf("%d watches send, want %d", sending.Load(), most)
 		}
 		began := time.Now()

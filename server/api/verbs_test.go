@@ -54,7 +54,9 @@ func TestRefusals(t *testing.T) {
 		p := string(i - 1)
 		bomb += string(i) + ": &" + string(i) + " [" + strings.Repeat("*"+p+",", 8) + "*" + p + "]\n"
 	}
-	jsonPatch, merge, yaml := "application/json-patch+json", "application/merge-patch+json", "application/yaml"
+	jsonPatch := "application/json-patch+json"
+	merge := "application/merge-patch+json"
+	yaml := "application/yaml"
 	for _, tc := range []struct {
 		name, method, path, body, contentType string
 		code                                  int

@@ -44,7 +44,8 @@ func TestOneObjectInTwoVersions(t *testing.T) {
 	}
 	again := c.must("PUT", oldScalers+"/web", strings.Replace(scaler, `"maxReplicas":3`, `"maxReplicas":4,"minReplicas":1,"targetCPUUtilizationPercentage":40`, 1), 200)
 	var same autoscalingv1.HorizontalPodAutoscaler
-	if again.decode(t, &same); same.ResourceVersion != old.ResourceVersion {
+	again.decode(t, &same)
+	if same.ResourceVersion != old.ResourceVersion {
 		t.Errorf("an update that changes nothing made revision %s of %s", same.ResourceVersion, old.ResourceVersion)
 	}
 	c.patch("merge-patch+json", oldScalers+"/web", `{"metadata":{"resourceVersion":"1"}}`, 409)

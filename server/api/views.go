@@ -76,13 +76,16 @@ func (v *view) event(e storage.Event) (fsm.EventType, *viewItem) {
 		return e.Type, nil
 	}
 	now := v.item(e.Object)
-	switch was, is := e.Prev != nil && v.item(e.Prev).shown, now.shown && e.Type != fsm.Deleted; {
+	was := e.Prev != nil && v.item(e.Prev).shown
+	is := now.shown && e.Type != fsm.Deleted
+	switch {
 	case is && !was:
 		return fsm.Added, now
 	case was && !is:
 		return fsm.Deleted, now
 	case is:
-		if now.compare.Do(func() { now.changed = v.changed(e.Prev.Value, e.Object.Value) }); now.changed {
+		now.compare.Do(func() { now.changed = v.changed(e.Prev.Value, e.Object.Value) })
+		if now.changed {
 			return fsm.Modified, now
 		}
 	}
@@ -146,10 +149,12 @@ func (v *view) writer(frames *frameWriter) func(storage.Event) error {
 	skipped := 0
 	return func(e storage.Event) error {
 		kind, item := v.event(e)
-		if skipped++; item == nil && e.Type != storage.Bookmark && skipped < mostSkipped {
+		skipped++
+		if item == nil && e.Type != storage.Bookmark && skipped < mostSkipped {
 			return nil
 		}
-		switch skipped = 0; {
+		skipped = 0
+		switch {
 		case item == nil:
 			return frames.frame(kind, fmt.Appendf(nil, `{"metadata":{"resourceVersion":"%d"}}`, e.Revision))
 		case item.err != nil:

@@ -121,7 +121,8 @@ func (wr *writer) carryOut(ctx context.Context, r *request, v fsm.View, old *fsm
 		return outcome{object: old}, false, nil
 	}
 	a := r.attributes(c.operation, old.Key, v, dry)
-	a.Object, a.Old = c.object, c.old
+	a.Object = c.object
+	a.Old = c.old
 	if c.operation == admission.Delete {
 		a.Object = nil
 	}
@@ -191,7 +192,8 @@ func preview(old *fsm.Object, v fsm.Value) *fsm.Object {
 	}
 	o := &fsm.Object{Value: v}
 	if old != nil {
-		o.Key, o.Revision = old.Key, old.Revision
+		o.Key = old.Key
+		o.Revision = old.Revision
 		v.SetResourceVersion(strconv.FormatUint(old.Revision, 10))
 	}
 	return o

@@ -130,10 +130,17 @@ func open(t *testing.T, f audit.File) *audit.Log {
 
 // Every event is in the files exactly once, whole, with concurrent writers and frequent rotation.
 func TestLogIsComplete(t *testing.T) {
-	dir, now := t.TempDir(), time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
-	tick := func() time.Time { now = now.Add(time.Second); return now } // the log's goroutine alone calls it
+	dir := t.TempDir()
+	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	tick := func() time.Time {
+		now = now.Add(time.Second)
+		return now
+	} // the log's goroutine alone calls it
 	l := open(t, audit.File{Path: filepath.Join(dir, "logs", "audit.log"), MaxSize: 1, Now: tick})
-	const writers, each = 8, 60
+	const (
+		writers = 8
+		each    = 60
+	)
 	var wg sync.WaitGroup
 	for w := range writers {
 		wg.Go(func() {

@@ -33,7 +33,9 @@ func store(t *testing.T) *fsm.Store {
 	c.EnvFrom, c.Env = from("env", "env")
 	init.EnvFrom, init.Env = from("init", "init")
 	debug.EnvFrom, debug.Env = from("debug", "debug")
-	spec.Containers, spec.InitContainers, spec.EphemeralContainers = []corev1.Container{c}, []corev1.Container{init}, []corev1.EphemeralContainer{debug}
+	spec.Containers = []corev1.Container{c}
+	spec.InitContainers = []corev1.Container{init}
+	spec.EphemeralContainers = []corev1.EphemeralContainer{debug}
 	spec.Volumes = []corev1.Volume{
 		{Name: "a", VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "s-volume"}}},
 		{Name: "b", VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: "c-volume"}}}},

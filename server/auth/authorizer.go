@@ -45,7 +45,8 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 	case !a.ResourceRequest && authorizesItself(a.Verb, a.Path):
 		return a.User.Name != Anonymous && !a.User.In(UnauthenticatedGroup), ""
 	case !a.ResourceRequest && a.Path == "/holt/v1/overview" && a.Verb == "get": // the report quotes objects of many kinds
-		if allowed, _ = z.Authorize(ctx, Attributes{User: a.User, ResourceRequest: true, Verb: "list", Group: "*", Resource: "*"}); !allowed {
+		allowed, _ = z.Authorize(ctx, Attributes{User: a.User, ResourceRequest: true, Verb: "list", Group: "*", Resource: "*"})
+		if !allowed {
 			reason = "holt status needs the right to list all resources, as in the role cluster-admin"
 		}
 		return allowed, reason
@@ -58,7 +59,8 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 	}
 	var refused string
 	if node, ok := a.User.NodeName(); ok && a.ResourceRequest {
-		if allowed, refused = z.node(node, a); allowed {
+		allowed, refused = z.node(node, a)
+		if allowed {
 			return true, ""
 		}
 	}

@@ -59,8 +59,14 @@ func TestNodesReachTheDriverObjectsOfTheirPodsAlone(t *testing.T) {
 		&resourcev1.ResourceSlice{ObjectMeta: named("local"), Spec: resourcev1.ResourceSliceSpec{NodeName: new("n1")}},
 		&resourcev1.ResourceSlice{ObjectMeta: named("shared")},
 	).View, rules{})
-	const attachments, csiNodes = "volumeattachments.storage.k8s.io", "csinodes.storage.k8s.io"
-	const claims, slices = "resourceclaims.resource.k8s.io", "resourceslices.resource.k8s.io"
+	const (
+		attachments = "volumeattachments.storage.k8s.io"
+		csiNodes    = "csinodes.storage.k8s.io"
+	)
+	const (
+		claims = "resourceclaims.resource.k8s.io"
+		slices = "resourceslices.resource.k8s.io"
+	)
 	for _, c := range []struct {
 		what    auth.Attributes
 		allowed string // the nodes that may

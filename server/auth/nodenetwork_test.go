@@ -18,7 +18,8 @@ func TestNodesFollowPoliciesAndDNSSettings(t *testing.T) {
 		{"list", "", "configmaps", "metadata.namespace=kube-system", false},
 	} {
 		a := selecting(c.fields, on(c.verb, c.resource, "", "", ""))
-		a.User, a.Group = agent, c.group
+		a.User = agent
+		a.Group = c.group
 		if got, reason := z.Authorize(t.Context(), a); got != c.want {
 			t.Errorf("%+v: got %v (%s)", c, got, reason)
 		}

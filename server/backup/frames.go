@@ -22,7 +22,9 @@ func newFrameWriter(w io.Writer) *frameWriter {
 func (f *frameWriter) Write(p []byte) (n int, err error) {
 	for len(p) > 0 {
 		part := p[:min(len(p), cap(f.buf)-len(f.buf))]
-		f.buf, p, n = append(f.buf, part...), p[len(part):], n+len(part)
+		f.buf = append(f.buf, part...)
+		p = p[len(part):]
+		n = n + len(part)
 		if len(f.buf) == cap(f.buf) {
 			if err := f.flush(); err != nil {
 				return n, err

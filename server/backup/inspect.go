@@ -46,6 +46,7 @@ func Inspect(r io.Reader, ring encryption.Ring) (Report, error) {
 	if found.Revision != f.Revision || found.Index != f.Index || found.Objects != f.Objects || found.Digest != f.Digest {
 		return report, fmt.Errorf("%w: its header speaks of another state than it holds", ErrDamaged)
 	}
-	report.Opened, report.Usage = true, found.Usage
+	report.Opened = true
+	report.Usage = found.Usage
 	return report, nil
 }

@@ -47,7 +47,8 @@ func Fetch(ctx context.Context, store s3.Config, source string, progress Progres
 		}
 		defer body.Close()
 		limited := &io.LimitedReader{R: progress.Reader("downloading", body, size), N: maxFile}
-		if _, err = receive(limited, file); limited.N == 0 {
+		_, err = receive(limited, file)
+		if limited.N == 0 {
 			err = fmt.Errorf("%w: it is larger than any state", ErrNotBackup)
 		} else if errors.Is(err, syscall.ENOSPC) {
 			err = fmt.Errorf("%w: set TMPDIR to a folder with room for the backup", err)

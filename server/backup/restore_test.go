@@ -32,7 +32,8 @@ func TestRestore(t *testing.T) {
 }
 
 func TestRefusedRestoresChangeNothing(t *testing.T) {
-	ring, lost := newRing(t), errors.New("lost")
+	ring := newRing(t)
+	lost := errors.New("lost")
 	from := newCluster(t, many(2000)...)
 	good := save(t, from, ring)
 	changed := func(change func(*backup.Header)) []byte {
@@ -73,7 +74,11 @@ func TestRefusedRestoresChangeNothing(t *testing.T) {
 			}
 		})
 	}
-	older := changed(func(h *backup.Header) { h.Kubernetes, h.Holt, h.Cluster = "v1.36.9", "old", "other" })
+	older := changed(func(h *backup.Header) {
+		h.Kubernetes = "v1.36.9"
+		h.Holt = "old"
+		h.Cluster = "other"
+	})
 	c := newCluster(t, "mine")
 	if _, err := backup.NewRestorer(c, holding(ring), here, nil).Restore(t.Context(), bytes.NewReader(older)); err != nil {
 		t.Errorf("an older one of another cluster: %v", err)
@@ -110,7 +115,8 @@ func TestAnInterruptedRestoreIsDropped(t *testing.T) {
 	c := newCluster(t, "mine")
 	pieces := 0
 	c.each = func() {
-		if pieces++; pieces == 2 {
+		pieces++
+		if pieces == 2 {
 			cancel()
 		}
 	}
@@ -120,7 +126,8 @@ func TestAnInterruptedRestoreIsDropped(t *testing.T) {
 	}
 	pieces = 0
 	c.each = func() {
-		if pieces++; pieces == 2 {
+		pieces++
+		if pieces == 2 {
 			c.each = nil
 			if err := backup.NewRestorer(c, nil, here, nil).DropAbandoned(t.Context(), c.View()); err != nil {
 				t.Error(err)

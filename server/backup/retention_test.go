@@ -48,13 +48,18 @@ func TestFilesOfAWrongClockGoFirst(t *testing.T) {
 }
 
 func TestADamagedFileHoldsUpNoUpload(t *testing.T) {
-	const sound, damaged = "holt-20010101T000000Z.snapshot", "holt-20020101T000000Z.snapshot"
-	store, s := s3test.New(t), schedule(t, folderWith(t, damaged), newCluster(t), plenty)
+	const (
+		sound   = "holt-20010101T000000Z.snapshot"
+		damaged = "holt-20020101T000000Z.snapshot"
+	)
+	store := s3test.New(t)
+	s := schedule(t, folderWith(t, damaged), newCluster(t), plenty)
 	s.Interval = 200 * 365 * 24 * time.Hour // no further file is due
 	bucket, _, openErr := store.Config.Open("s3://bucket")
 	saved, saveErr := s.Saver.Begin(t.Context(), false)
 	f, err := os.Create(filepath.Join(s.Dir, sound))
-	if err = errors.Join(openErr, saveErr, err); err == nil {
+	err = errors.Join(openErr, saveErr, err)
+	if err == nil {
 		err = errors.Join(saved.Write(f), f.Close())
 	}
 	if err != nil {
@@ -71,7 +76,8 @@ func TestADamagedFileHoldsUpNoUpload(t *testing.T) {
 	for tick := time.Tick(10 * time.Millisecond); s.Status().S3.Error == "" && ctx.Err() == nil; {
 		<-tick
 	}
-	keys, failure := fmt.Sprint(store.Keys()), s.Status().S3.Error
+	keys := fmt.Sprint(store.Keys())
+	failure := s.Status().S3.Error
 	if keys != "[c/s/holt-20000101T000000Z.snapshot c/s/"+sound+"]" || !strings.Contains(failure, damaged) {
 		t.Errorf("the store has %s, and the error is %q", keys, failure)
 	}

@@ -199,7 +199,8 @@ func (s *sparing) Write(p []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
 		return 0, err
 	}
-	if s.next -= int64(len(p)); s.next < 0 {
+	s.next -= int64(len(p))
+	if s.next < 0 {
 		if err := s.free(); err != nil {
 			return 0, err
 		}

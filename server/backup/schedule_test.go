@@ -34,7 +34,10 @@ func running(t *testing.T, s *backup.Schedule) (stop func()) {
 		s.Run(ctx)
 	}()
 	synctest.Wait()
-	return func() { cancel(); <-done }
+	return func() {
+		cancel()
+		<-done
+	}
 }
 
 // made tells when the files were made, and that each is sound.
@@ -69,7 +72,8 @@ func TestSchedule(t *testing.T) {
 			t.Errorf("after 13 hours: %s", got)
 		}
 		stop()
-		foreign, half := filepath.Join(dir, "holt-mine.snapshot"), filepath.Join(dir, "holt-20000101T130000Z.snapshot.new")
+		foreign := filepath.Join(dir, "holt-mine.snapshot")
+		half := filepath.Join(dir, "holt-20000101T130000Z.snapshot.new")
 		for _, path := range []string{foreign, half} {
 			if err := os.WriteFile(path, nil, 0o600); err != nil {
 				t.Fatal(err)

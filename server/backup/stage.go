@@ -34,7 +34,8 @@ func (r *Restorer) stage(ctx context.Context, id string, body io.Reader) (uint64
 	if err != nil {
 		return 0, err
 	}
-	body, log := io.MultiReader(bytes.NewReader(head), body), pacedLog{r.log}
+	body = io.MultiReader(bytes.NewReader(head), body)
+	log := pacedLog{r.log}
 	if isSmall(head) {
 		return stageBytes(ctx, log, id, body)
 	}

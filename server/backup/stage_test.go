@@ -29,7 +29,8 @@ import (
 // heavy returns a cluster with n objects of 1 MiB from content.
 func heavy(t *testing.T, n int, content io.Reader) *cluster {
 	t.Helper()
-	c, data := newCluster(t), make([]byte, 1<<20)
+	c := newCluster(t)
+	data := make([]byte, 1<<20)
 	for i := range n {
 		_, _ = content.Read(data) // no source fails
 		raw, err := (&corev1.ConfigMap{BinaryData: map[string][]byte{"a": data}}).Marshal()
@@ -89,10 +90,13 @@ func TestAFailedLargeRestoreChangesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			c, pieces := newCluster(t, "mine"), 0
-			before, r := c.View().Digest(), backup.NewRestorer(c, holding(ring), here, nil)
+			c := newCluster(t, "mine")
+			pieces := 0
+			before := c.View().Digest()
+			r := backup.NewRestorer(c, holding(ring), here, nil)
 			c.each = func() {
-				if pieces++; pieces != 3 {
+				pieces++
+				if pieces != 3 {
 					return
 				}
 				if err := r.DropAbandoned(t.Context(), c.View()); err != nil || c.View().Staged() == "" {
@@ -115,7 +119,8 @@ func TestARestoreRestsOnlyOnSlowMachines(t *testing.T) {
 	file := save(t, newCluster(t, "a"), encryption.Ring{}) // one piece, and the Replace
 	for each, want := range map[time.Duration]time.Duration{time.Millisecond: 2 * time.Millisecond, time.Second: 3 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			c, began := newCluster(t), time.Now()
+			c := newCluster(t)
+			began := time.Now()
 			c.each = func() { time.Sleep(each) }
 			_, err := backup.NewRestorer(c, holding(encryption.Ring{}), here, nil).Restore(t.Context(), bytes.NewReader(file))
 			if took := time.Since(began); err != nil || took != want {

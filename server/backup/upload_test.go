@@ -40,7 +40,8 @@ func TestTheClientRepeatsOnlyARestoreThatChangedNothing(t *testing.T) {
 				_, _ = io.CopyN(io.Discard, r.Body, 1) // the answer is the same
 				panic(http.ErrAbortHandler)
 			}
-			if _, _ = io.Copy(io.Discard, r.Body); code == brokenAfter {
+			_, _ = io.Copy(io.Discard, r.Body)
+			if code == brokenAfter {
 				panic(http.ErrAbortHandler)
 			}
 			admin.WriteStatus(w, code, "")
@@ -81,7 +82,10 @@ func (p pipes) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-func (p pipes) Close() error   { close(p); return nil }
+func (p pipes) Close() error {
+	close(p)
+	return nil
+}
 func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
 func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
@@ -97,7 +101,8 @@ func post(t *testing.T, c *cluster, f admin.Forwarder, body io.Reader) int {
 		Allow: func(*http.Request) bool { return true }, Forwarder: f}
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
-	listener, server := make(pipes), &http.Server{Handler: http.HandlerFunc(h.Restore), Protocols: &protocols}
+	listener := make(pipes)
+	server := &http.Server{Handler: http.HandlerFunc(h.Restore), Protocols: &protocols}
 	go func() { _ = server.Serve(listener) }() // until Close
 	defer server.Close()
 	resp, err := (&http.Client{Transport: &http.Transport{DialContext: listener.dial, Protocols: &protocols}}).Post("http://s1", "", body)

@@ -51,7 +51,8 @@ func (u *Uploader) run(ctx context.Context, s *Schedule) {
 		failure := ""
 		if err != nil {
 			s.Log.Error("the backups in S3 are not up to date; it is tried again", "error", err)
-			retry, failure = time.After(retryPause), err.Error()
+			retry = time.After(retryPause)
+			failure = err.Error()
 		}
 		u.mu.Lock()
 		u.status.Error = failure
@@ -94,7 +95,8 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 				return err
 			}
 		}
-		if current = append(current, name); len(current) == 1 {
+		current = append(current, name)
+		if len(current) == 1 {
 			u.noteNewest(name)
 		}
 	}

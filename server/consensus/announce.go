@@ -33,7 +33,9 @@ type uninformed struct {
 func (a *announcer) accepted(id raft.ServerID, address raft.ServerAddress, m *raft.AppendEntriesRequest) {
 	known := *m
 	if n := len(m.Entries); n > 0 {
-		known.PrevLogEntry, known.PrevLogTerm, known.Entries = m.Entries[n-1].Index, m.Entries[n-1].Term, nil
+		known.PrevLogEntry = m.Entries[n-1].Index
+		known.PrevLogTerm = m.Entries[n-1].Term
+		known.Entries = nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -42,7 +44,8 @@ func (a *announcer) accepted(id raft.ServerID, address raft.ServerAddress, m *ra
 		f = &uninformed{}
 		a.followers[id] = f
 	}
-	f.address, f.known = address, known
+	f.address = address
+	f.known = known
 	a.announce(id, f)
 }
 
@@ -75,8 +78,10 @@ func (a *announcer) announce(id raft.ServerID, f *uninformed) {
 	if commit <= f.known.LeaderCommitIndex {
 		return
 	}
-	f.known.LeaderCommitIndex, f.sending = commit, true
-	address, m := f.address, f.known
+	f.known.LeaderCommitIndex = commit
+	f.sending = true
+	address := f.address
+	m := f.known
 	a.wg.Go(func() {
 		a.send(id, address, &m)
 		a.mu.Lock()
@@ -101,7 +106,8 @@ func (t *transport) committed(term uint64) uint64 {
 	if r == nil {
 		return 0
 	}
-	if commit := r.CommitIndex(); r.State() == raft.Leader && r.CurrentTerm() == term {
+	commit := r.CommitIndex()
+	if r.State() == raft.Leader && r.CurrentTerm() == term {
 		return commit
 	}
 	return 0

@@ -55,7 +55,10 @@ func (a *answerer) answer(question byte) answer {
 		if err != nil {
 			reply.Error = err.Error()
 		}
-		reply.Term, reply.Index, reply.Commit, reply.CommitTerm = c.Term, c.Index, c.Commit, c.CommitTerm
+		reply.Term = c.Term
+		reply.Index = c.Index
+		reply.Commit = c.Commit
+		reply.CommitTerm = c.CommitTerm
 	default:
 		reply.Error = "unknown question"
 	}

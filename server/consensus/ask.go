@@ -92,7 +92,8 @@ type reply struct {
 // server at the same address has the error ErrUnreachable.
 func (p *peers) askAll(ctx context.Context, servers []raft.Server, question byte) iter.Seq[reply] {
 	return func(yield func(reply) bool) {
-		replies, asked := make(chan reply, len(servers)), 0
+		replies := make(chan reply, len(servers))
+		asked := 0
 		for _, s := range servers {
 			if s.ID == p.self.id {
 				continue

@@ -41,7 +41,8 @@ type promoter struct {
 
 // caughtUp asks the non-voters for their progress, and returns which have kept up for promotionStable.
 func (p *promoter) caughtUp(ctx context.Context) map[raft.ServerID]bool {
-	commit, term := p.members.raft.CommitIndex(), p.members.raft.CurrentTerm()
+	commit := p.members.raft.CommitIndex()
+	term := p.members.raft.CurrentTerm()
 	goal := p.goal
 	p.goal = commit
 	ready := map[raft.ServerID]bool{}

@@ -53,7 +53,8 @@ func TestFollowerReadsWhatWasJustAcknowledged(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, steady)
 	c.write(create(t, "x", ""))
-	leader, followers := c.leader(), c.followers()
+	leader := c.leader()
+	followers := c.followers()
 	for i := range 200 {
 		want := fmt.Sprint(i)
 		if _, err := leader.Propose(c.ctx(), []fsm.Op{update(t, "x", want)}); err != nil {
@@ -110,10 +111,14 @@ func TestRequestsAreAppliedOnceAcrossLeaders(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
 	c.write(create(t, "x", "begin"))
-	const rounds, writers = 3, 16
+	const (
+		rounds  = 3
+		writers = 16
+	)
 	for round := range rounds {
 		old := c.leader()
-		ops, errs := make([]fsm.Op, writers), make([]error, writers)
+		ops := make([]fsm.Op, writers)
+		errs := make([]error, writers)
 		var wg sync.WaitGroup
 		answered := make(chan struct{}, writers)
 		for i := range ops {
@@ -138,7 +143,9 @@ func TestRequestsAreAppliedOnceAcrossLeaders(t *testing.T) {
 		c.net.isolate(old.address, false)
 		c.sameDigest()
 	}
-	if got, want := c.leader().store.View().Revision(), uint64(1+rounds*writers); got != want {
+	got := c.leader().store.View().Revision()
+	want := uint64(1 + rounds*writers)
+	if got != want {
 		t.Errorf("%d changes, want %d", got, want)
 	}
 }

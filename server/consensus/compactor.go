@@ -70,11 +70,13 @@ func (c *compactor) loop(ctx context.Context) {
 func (c *compactor) round(ctx context.Context) error {
 	due, err := c.due()
 	if due {
-		if err = c.raft.Snapshot().Error(); errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		err = c.raft.Snapshot().Error()
+		if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			err = nil // no entry was applied since the start
 		}
 	}
-	if err = errors.Join(err, c.cut(ctx)); c.storage.Shrink != nil {
+	err = errors.Join(err, c.cut(ctx))
+	if c.storage.Shrink != nil {
 		err = errors.Join(err, c.storage.Shrink(ctx))
 	}
 	return err
@@ -127,7 +129,8 @@ func (c *compactor) cut(ctx context.Context) error {
 	keep, err := c.oldestKept()
 	for err == nil && ctx.Err() == nil {
 		var first uint64
-		if first, err = c.log.FirstIndex(); err != nil || first == 0 || first >= keep {
+		first, err = c.log.FirstIndex()
+		if err != nil || first == 0 || first >= keep {
 			break
 		}
 		end := search(first+1, keep, func(i uint64) bool { return c.log.bytes(first, i) > cutStep })

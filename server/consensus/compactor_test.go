@@ -41,7 +41,8 @@ func folderSize(dir string) (size int64) {
 func TestLargeLogIsGivenBackWhileTheServerRuns(t *testing.T) {
 	bounds := consensus.Bytes{Snapshot: 1 << 40, Trailing: 1 << 40}
 	c := newCluster(t, 1, func(cfg *consensus.Config) { cfg.Bytes = bounds })
-	s, large := c.servers[0], noise(500<<10)
+	s := c.servers[0]
+	large := noise(500 << 10)
 	c.write(create(t, "a", ""))
 	rewrite := func(times int) {
 		for i := range times {
@@ -59,7 +60,8 @@ func TestLargeLogIsGivenBackWhileTheServerRuns(t *testing.T) {
 	awaitFolderBelow(c, s, 20e6)
 	rewrite(60)
 	awaitFolderBelow(c, s, 40e6)
-	digest, term := c.sameDigest(), s.Status().Term
+	digest := c.sameDigest()
+	term := s.Status().Term
 	c.stop(s)
 	c.start(s)
 	if st := s.Status(); c.sameDigest() != digest || st.ID != id || st.Term < term {
@@ -69,7 +71,8 @@ func TestLargeLogIsGivenBackWhileTheServerRuns(t *testing.T) {
 
 func TestSnapshotsOfADeletedStateAreGivenBack(t *testing.T) {
 	c := newCluster(t, 1, func(cfg *consensus.Config) {
-		cfg.Bytes, cfg.SnapshotInterval = consensus.Bytes{Snapshot: 64 << 10, Trailing: 1}, 50*time.Millisecond
+		cfg.Bytes = consensus.Bytes{Snapshot: 64 << 10, Trailing: 1}
+		cfg.SnapshotInterval = 50 * time.Millisecond
 	})
 	s := c.servers[0]
 	var deletes []fsm.Op
@@ -87,7 +90,8 @@ func TestSnapshotsOfADeletedStateAreGivenBack(t *testing.T) {
 func TestCaughtUpOnce(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.write(create(t, "a", "1"))
-	first, second := c.servers[0], c.servers[1]
+	first := c.servers[0]
+	second := c.servers[1]
 	c.sameDigest()
 	c.kill(second)
 	c.kill(first)

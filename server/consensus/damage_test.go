@@ -95,7 +95,8 @@ func damagedStart(t *testing.T, seed uint64, files map[string][]byte, digest str
 	s := &server{name: "s0", address: freshAddress(), dir: t.TempDir()}
 	c.servers = []*server{s}
 	for _, name := range names {
-		content, keep := files[name], true
+		content := files[name]
+		keep := true
 		if name == damaged {
 			content, keep = how.do(random, slices.Clone(content))
 		}
@@ -147,7 +148,8 @@ var damages = []struct {
 		return b, true
 	}},
 	{"a page that is another's", func(r *rand.Rand, b []byte) ([]byte, bool) {
-		from, to := r.IntN(used(b))/page*page, r.IntN(used(b))/page*page
+		from := r.IntN(used(b)) / page * page
+		to := r.IntN(used(b)) / page * page
 		copy(b[to:], slices.Clone(b[from:min(from+page, len(b))]))
 		return b, true
 	}},

@@ -28,20 +28,23 @@ type sendingConn struct {
 
 // SetDeadline implements net.Conn. The library calls it before each message.
 func (c *sendingConn) SetDeadline(t time.Time) error {
-	c.deadline, c.written = t, 0
+	c.deadline = t
+	c.written = 0
 	return c.Conn.SetDeadline(t)
 }
 
 // Write implements net.Conn.
 func (c *sendingConn) Write(p []byte) (n int, err error) {
 	for step := range slices.Chunk(p, writeStep) {
-		if c.written += len(step); c.written > slowestLink {
+		c.written += len(step)
+		if c.written > slowestLink {
 			if err := c.extend(); err != nil {
 				return n, err
 			}
 		}
 		m, err := c.Conn.Write(step)
-		if n += m; err != nil {
+		n += m
+		if err != nil {
 			return n, err
 		}
 	}

@@ -31,13 +31,16 @@ func (m *electionMeter) loop() {
 	var led uint64      // the last term in which this server saw a leader
 	var stuck time.Time // since when a majority answers and has no leader
 	for {
-		changed, wait := l.changed.wait(), exchangeInterval
+		changed := l.changed.wait()
+		wait := exchangeInterval
 		switch term := l.raft.CurrentTerm(); {
 		case !l.leaderless():
 			if led != 0 && term != led {
 				m.count(time.Now())
 			}
-			led, stuck, wait = term, time.Time{}, time.Hour
+			led = term
+			stuck = time.Time{}
+			wait = time.Hour
 		case !m.majorityIsLeaderless():
 			stuck = time.Time{}
 		case stuck.IsZero():

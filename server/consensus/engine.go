@@ -28,7 +28,8 @@ type engine struct {
 // protect wraps the storage in the write watchdog and the encryption.
 func (e *engine) protect(watch disk.Watch) {
 	guard := disk.NewGuard(e.storage, watch)
-	e.storage.Log, e.storage.Stable = guard, guard
+	e.storage.Log = guard
+	e.storage.Stable = guard
 	if e.cfg.Keys != nil {
 		e.sealed = disk.Seal(e.storage, e.cfg.Keys, e.cfg.Cluster)
 		e.storage = e.sealed.Storage
@@ -53,7 +54,8 @@ func (e *engine) compact(ctx context.Context, m *machine, logs *sizedLog) {
 }
 
 func (e *engine) start(self *serverID, conf *raft.Config, machine raft.FSM, logs raft.LogStore, existing bool) (err error) {
-	stable, snapshots := e.storage.Stable, e.storage.Snapshots
+	stable := e.storage.Stable
+	snapshots := e.storage.Snapshots
 	defer disk.RecoverDamage(&err) // the library panics if entries are missing between snapshot and log
 	if !existing && e.cfg.Bootstrap {
 		if err := self.begin(); err != nil {

@@ -38,7 +38,8 @@ func (d *leaderFailureDetector) loop() {
 		case <-d.life.ctx.Done():
 			return
 		}
-		term, lost := d.members.raft.CurrentTerm(), d.lost()
+		term := d.members.raft.CurrentTerm()
+		lost := d.lost()
 		if lost == "" || term == stood || !d.members.votes(d.leadership.self.id) {
 			tries = 0
 			continue

@@ -32,7 +32,8 @@ type lastAnswer struct{ wall, noticed time.Time }
 func (m *silenceMeter) loop() {
 	l := m.members.leadership
 	for {
-		changed, wait := l.changed.wait(), time.Hour
+		changed := l.changed.wait()
+		wait := time.Hour
 		if l.leads() {
 			m.asLeader(time.Now())
 			wait = m.timers.floor.Heartbeat / checksPerTimeout
@@ -71,7 +72,9 @@ func (m *silenceMeter) asLeader(now time.Time) {
 // ended raises the timeouts above a silence, unless the death of other servers has caused it. They leave their floor
 // only if the silence has cost this server its leadership.
 func (m *silenceMeter) ended(end time.Time) {
-	began, term, l := m.contact, m.term, m.members.leadership
+	began := m.contact
+	term := m.term
+	l := m.members.leadership
 	silence := end.Sub(began)
 	level := m.timers.needed(silence, func(t Timing) time.Duration { return t.Lease })
 	if level == 0 {

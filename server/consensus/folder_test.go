@@ -53,10 +53,14 @@ func TestBadConfig(t *testing.T) {
 	for what, tune := range map[string]func(*consensus.Config){
 		"name":    func(cfg *consensus.Config) { cfg.Name = "" },
 		"address": func(cfg *consensus.Config) { cfg.Address = "nowhere" },
-		"timing":  func(cfg *consensus.Config) { cfg.Timing.Lease = 1000 * cfg.Timing.Lease; cfg.Timing.Heartbeat = 1 },
+		"timing": func(cfg *consensus.Config) {
+			cfg.Timing.Lease = 1000 * cfg.Timing.Lease
+			cfg.Timing.Heartbeat = 1
+		},
 	} {
 		s := &server{name: "s0", address: freshAddress(), dir: t.TempDir()}
-		c.servers, c.tune = []*server{s}, tune
+		c.servers = []*server{s}
+		c.tune = tune
 		if err := c.tryStart(s); err == nil {
 			t.Errorf("a bad %s was accepted", what)
 		}
@@ -122,7 +126,10 @@ func TestDamagedSnapshot(t *testing.T) {
 	if err != nil || len(states) != 1 {
 		t.Fatalf("snapshots: %v, %v", states, err)
 	}
-	edit(t, states[0], func(b []byte) []byte { b[len(b)/2] ^= 1; return b })
+	edit(t, states[0], func(b []byte) []byte {
+		b[len(b)/2] ^= 1
+		return b
+	})
 	if err := c.tryStart(s); !errors.Is(err, consensus.ErrDamaged) {
 		t.Errorf("damaged snapshot: %v, want ErrDamaged", err)
 	}

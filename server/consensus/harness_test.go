@@ -262,7 +262,8 @@ func (c *cluster) tryStart(s *server) error {
 		c.tune(&cfg)
 	}
 	member, err := consensus.Open(cfg, s.store)
-	s.Server, s.up = member, err == nil
+	s.Server = member
+	s.up = err == nil
 	return err
 }
 

@@ -69,7 +69,8 @@ func mendStart(logs raft.LogStore, snapshots raft.SnapshotStore) error {
 	}
 	newest := kept[0]
 	var end, same raft.Log
-	endErr, sameErr := logs.GetLog(last, &end), logs.GetLog(newest.Index, &same)
+	endErr := logs.GetLog(last, &end)
+	sameErr := logs.GetLog(newest.Index, &same)
 	switch {
 	case last < newest.Index,
 		endErr == nil && end.Term < newest.Term, // a leader that knew the snapshot's last entry wrote none of the later ones

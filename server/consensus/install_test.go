@@ -74,7 +74,8 @@ func follow(t *testing.T, store *raft.InmemStore, shim bool) *follower {
 	}
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()
-	conf.HeartbeatTimeout, conf.ElectionTimeout = time.Hour, time.Hour
+	conf.HeartbeatTimeout = time.Hour
+	conf.ElectionTimeout = time.Hour
 	machine := restorer{&recorder{more: make(chan struct{}, 10)}}
 	r, err := raft.NewRaft(conf, machine, store, store, raft.NewInmemSnapshotStore(), trans)
 	if err != nil {
@@ -130,7 +131,8 @@ func TestStartAfterACrashDuringAnInstall(t *testing.T) {
 		"with entries after it": {[]uint64{2, 4, 4, 4, 5}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			logs, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+			logs := raft.NewInmemStore()
+			snapshots := raft.NewInmemSnapshotStore()
 			for i, term := range c.terms {
 				if err := logs.StoreLog(entryOf(uint64(i+1), term)); err != nil {
 					t.Fatal(err)

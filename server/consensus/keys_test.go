@@ -54,7 +54,8 @@ func (r *rings) rotate() (old string) {
 	r.t.Helper()
 	var next encryption.Ring
 	for _, h := range r.held {
-		old, next = h.Ring().Primary(), r.must(h.Ring().Add(time.Now()))
+		old = h.Ring().Primary()
+		next = r.must(h.Ring().Add(time.Now()))
 		break
 	}
 	for _, h := range r.held {
@@ -139,7 +140,8 @@ func TestSnapshotGoesToAnotherRing(t *testing.T) {
 	t.Parallel()
 	r, tune := sealed(t, func(cfg *consensus.Config) { cfg.SnapshotTrailing = 1 })
 	c := newCluster(t, 2, tune)
-	leader, s := c.leader(), c.followers()[0]
+	leader := c.leader()
+	s := c.followers()[0]
 	c.stop(s)
 	if err := leader.Group().Remove(c.ctx(), s.name); err != nil {
 		t.Fatal(err)
@@ -174,7 +176,8 @@ func TestRotationUnderLoad(t *testing.T) {
 			}
 		}
 	}
-	stop, written := make(chan struct{}), 0
+	stop := make(chan struct{})
+	written := 0
 	var load sync.WaitGroup
 	load.Go(func() {
 		for ; ; written++ {
@@ -223,7 +226,10 @@ func TestKeysNeeded(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.needs(s, second) // the log was cut, and the snapshot is of the new key
-	third := func() string { r.rotate(); return r.held[s.name].Ring().Primary() }()
+	third := func() string {
+		r.rotate()
+		return r.held[s.name].Ring().Primary()
+	}()
 	c.stop(s)
 	c.start(s)
 	c.leader()
@@ -300,8 +306,10 @@ func TestMovedSeals(t *testing.T) {
 			}
 			err = db.Update(func(tx *bbolt.Tx) error { // two entries of the same term and length
 				logs := tx.Bucket([]byte("logs"))
-				a, b := []byte{0, 0, 0, 0, 0, 0, 0, 6}, []byte{0, 0, 0, 0, 0, 0, 0, 7}
-				first, second := bytes.Clone(logs.Get(a)), bytes.Clone(logs.Get(b))
+				a := []byte{0, 0, 0, 0, 0, 0, 0, 6}
+				b := []byte{0, 0, 0, 0, 0, 0, 0, 7}
+				first := bytes.Clone(logs.Get(a))
+				second := bytes.Clone(logs.Get(b))
 				first[bytes.Index(first, []byte("Index"))+len("Index")]++ // each says that it is the other
 				second[bytes.Index(second, []byte("Index"))+len("Index")]--
 				return errors.Join(logs.Put(b, first), logs.Put(a, second))

@@ -27,7 +27,8 @@ const victimEnv = "HOLT_TEST_VICTIM"
 func TestKillDuringRotation(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	acked, address := 0, ""
+	acked := 0
+	address := ""
 	for round := range 6 {
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), victimEnv+"="+dir)
@@ -39,7 +40,8 @@ func TestKillDuringRotation(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		target, rotations := acked+40+17*round, 0
+		target := acked + 40 + 17*round
+		rotations := 0
 		for lines := bufio.NewScanner(out); (acked < target || rotations < 1) && lines.Scan(); {
 			var n int
 			if _, err := fmt.Sscanf(lines.Text(), "acked %d", &n); err == nil {

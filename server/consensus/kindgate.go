@@ -33,12 +33,14 @@ func (g *kindGate) check(ctx context.Context, ops []fsm.Op) (refused map[int]err
 	var checked map[string]error
 	term := g.members.raft.CurrentTerm()
 	for i := range ops {
-		op, resource := &ops[i], fsm.Family(ops[i].Resource)
+		op := &ops[i]
+		resource := fsm.Family(ops[i].Resource)
 		if op.Verb == fsm.Void || released.knows(resource) || g.inUse(resource) {
 			continue
 		}
 		if checked == nil {
-			checked, refused = map[string]error{}, map[int]error{}
+			checked = map[string]error{}
+			refused = map[int]error{}
 		}
 		err, done := checked[resource]
 		if !done {

@@ -94,7 +94,10 @@ func TestNewKindWaitsForAllMembers(t *testing.T) {
 }
 
 func TestServerWithoutAKindInUseCannotJoin(t *testing.T) {
-	c := newCluster(t, 1, func(c *consensus.Config) { steady(c); c.SnapshotTrailing = 1 })
+	c := newCluster(t, 1, func(c *consensus.Config) {
+		steady(c)
+		c.SnapshotTrailing = 1
+	})
 	first := c.servers[0]
 	c.upgrade(first)
 	c.write(createWidget(t, "w"))
@@ -117,8 +120,10 @@ func TestServerWithoutAKindInUseCannotJoin(t *testing.T) {
 
 func TestCustomObjectsWaitForAllMembers(t *testing.T) {
 	c := newCluster(t, 1, steady)
-	definition, object := create(t, "d", "x"), create(t, "w", "x")
-	definition.Resource, object.Resource = kinds.Definitions, kinds.CustomObjects+widgets
+	definition := create(t, "d", "x")
+	object := create(t, "w", "x")
+	definition.Resource = kinds.Definitions
+	object.Resource = kinds.CustomObjects + widgets
 	upgrade := func(s *server) {
 		c.stop(s)
 		s.extraKinds = []string{kinds.Definitions, kinds.CustomObjects}

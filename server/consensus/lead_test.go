@@ -56,7 +56,8 @@ func TestCloseEndsServices(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1, nil)
 	s := c.servers[0]
-	started, ended := make(chan struct{}), make(chan struct{})
+	started := make(chan struct{})
+	ended := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		s.Lead(context.Background(), func(ctx context.Context) {

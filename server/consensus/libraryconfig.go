@@ -42,7 +42,8 @@ func (c *libraryConfig) setTimeouts(t Timing) {
 	c.reload.Lock()
 	defer c.reload.Unlock()
 	conf := c.value.Load().(raft.Config)
-	conf.HeartbeatTimeout, conf.ElectionTimeout = t.Heartbeat, t.Election
+	conf.HeartbeatTimeout = t.Heartbeat
+	conf.ElectionTimeout = t.Election
 	if !seededbugs.On(seededbugs.LeaseStaysShort) {
 		conf.LeaderLeaseTimeout = t.Lease
 	}

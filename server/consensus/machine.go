@@ -41,7 +41,8 @@ func (g *growth) add(l *raft.Log) {
 	if g == nil {
 		return
 	}
-	if g.since += entrySize(l); g.since >= g.every {
+	g.since += entrySize(l)
+	if g.since >= g.every {
 		g.since = 0
 		select {
 		case g.grown <- struct{}{}:

@@ -139,7 +139,8 @@ func (m *membership) before(ctx context.Context, id raft.ServerID, address strin
 	servers := m.servers()
 	_, member := withID(servers, id)
 	for _, s := range servers {
-		here, namesake := string(s.Address) == address, nameOf(s.ID) == nameOf(id)
+		here := string(s.Address) == address
+		namesake := nameOf(s.ID) == nameOf(id)
 		if namesake && !here && m.answers(ctx, s) {
 			return nil, fmt.Errorf("%w: %s answers at %s", ErrNameTaken, s.ID, s.Address)
 		}

@@ -27,7 +27,10 @@ func (c *cluster) runAutopilot(p consensus.Policy, servers ...*server) {
 	for _, s := range servers {
 		wg.Go(func() { s.Lead(ctx, func(ctx context.Context) { s.Group().RunAutopilot(ctx, p) }) })
 	}
-	c.t.Cleanup(func() { cancel(); wg.Wait() })
+	c.t.Cleanup(func() {
+		cancel()
+		wg.Wait()
+	})
 }
 
 func (c *cluster) member(name string) *consensus.Member {
@@ -88,7 +91,8 @@ func TestANewServerVotesOnceItHasCaughtUp(t *testing.T) {
 func TestRemovable(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, steady)
-	leader, followers := c.leader(), c.followers()
+	leader := c.leader()
+	followers := c.followers()
 	check := func(name string, want error) {
 		t.Helper()
 		if err := leader.Group().Removable(c.ctx(), name); !errors.Is(err, want) {
@@ -114,7 +118,8 @@ func TestRemovable(t *testing.T) {
 func TestTransfer(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, steady)
-	old, target := c.leader(), c.followers()[1]
+	old := c.leader()
+	target := c.followers()[1]
 	if err := old.Group().Transfer(c.ctx(), "nobody"); !errors.Is(err, consensus.ErrNotMember) {
 		t.Errorf("to nobody: %v", err)
 	}
@@ -163,7 +168,10 @@ func TestADeadServerIsRemovedAndComesBack(t *testing.T) {
 	if err := c.leader().Join(c.ctx(), dead.name, dead.address); err != nil {
 		t.Fatal(err)
 	}
-	c.until("it votes again", func() bool { m := c.member(dead.name); return m != nil && m.Voter })
+	c.until("it votes again", func() bool {
+		m := c.member(dead.name)
+		return m != nil && m.Voter
+	})
 	c.sameDigest()
 	if value(dead.store, "y") == "" {
 		t.Error("it lacks what was written meanwhile")

@@ -45,7 +45,8 @@ func (s *Server) open() error {
 	log := newHCLog(s.life.ctx, s.cfg.Log)
 	end := s.engine.startup.begin(&step{does: "checks the file of the log"})
 	s.engine.storage, err = s.cfg.Storage(s.cfg.DataDir, log)
-	if end(); err != nil {
+	end()
+	if err != nil {
 		return err
 	}
 	if err := claim(s.cfg.DataDir, identity{Cluster: s.cfg.Cluster, Server: s.cfg.Name}); err != nil {

@@ -54,5 +54,7 @@ func (in *incoming) verified(m *raft.AppendEntriesRequest) {
 	for len(m.Entries) > 0 && m.Entries[0].Index <= applied {
 		m.Entries = m.Entries[1:]
 	}
-	m.PrevLogEntry, m.PrevLogTerm = 0, 0 // raft looks no further
+	// raft looks no further
+	m.PrevLogEntry = 0
+	m.PrevLogTerm = 0
 }

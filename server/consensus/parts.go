@@ -28,14 +28,16 @@ func sendInParts(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesRespon
 			return err
 		}
 		last := args.Entries[delivered-1]
-		part.PrevLogEntry, part.PrevLogTerm = last.Index, last.Term
+		part.PrevLogEntry = last.Index
+		part.PrevLogTerm = last.Term
 	}
 }
 
 // firstPart returns the leading entries that fit into limit bytes, and at least one entry if there is any.
 func firstPart(entries []*raft.Log, limit int64) []*raft.Log {
 	for i, l := range entries {
-		if limit -= entrySize(l); limit < 0 && i > 0 {
+		limit -= entrySize(l)
+		if limit < 0 && i > 0 {
 			return entries[:i]
 		}
 	}

@@ -20,14 +20,16 @@ func TestOnlyDeliveredPartsCount(t *testing.T) {
 		"the second is lost":    {2, errors.New("reset"), "[9/1+2 11/2+1]: 2 entries, true, <nil>"},
 		"the third is rejected": {3, nil, "[9/1+2 11/2+1 12/3+2]: 3 entries, true, <nil>"},
 	} {
-		args, resp := &raft.AppendEntriesRequest{PrevLogEntry: 9, PrevLogTerm: 1}, &raft.AppendEntriesResponse{}
+		args := &raft.AppendEntriesRequest{PrevLogEntry: 9, PrevLogTerm: 1}
+		resp := &raft.AppendEntriesResponse{}
 		for i, size := range []int{300, 300, 5000, 300, 300} {
 			args.Entries = append(args.Entries, &raft.Log{Index: uint64(10 + i), Term: uint64(2 + i/2), Data: make([]byte, size)})
 		}
 		var sent []any
 		err := sendInParts(args, resp, 1000, func(m *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
 			sent = append(sent, fmt.Sprintf("%d/%d+%d", m.PrevLogEntry, m.PrevLogTerm, len(m.Entries)))
-			if answer.Success = len(sent) != test.failsAt; !answer.Success {
+			answer.Success = len(sent) != test.failsAt
+			if !answer.Success {
 				return test.err
 			}
 			return nil

@@ -44,7 +44,8 @@ func decide(p Policy, self string, servers []serverState, now time.Time) decisio
 	if p.DeadAfter <= 0 {
 		return decision{}
 	}
-	voters, live := 0, 0
+	voters := 0
+	live := 0
 	for _, s := range servers {
 		if s.voter {
 			voters++

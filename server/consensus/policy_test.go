@@ -17,7 +17,10 @@ func ago(id string, voter bool, silent time.Duration) serverState {
 
 func TestDecide(t *testing.T) {
 	t.Parallel()
-	const dead, old = 2 * time.Minute, 10 * time.Minute
+	const (
+		dead = 2 * time.Minute
+		old  = 10 * time.Minute
+	)
 	policy := Policy{DeadAfter: time.Minute, MinVoters: 3}
 	caughtUp := ago("d", false, 0)
 	caughtUp.caughtUp = true
@@ -70,7 +73,8 @@ func TestDecideKeepsTheMajority(t *testing.T) {
 				s = ago("s0", true, 0)
 			}
 			s.caughtUp = !s.voter && rapid.Bool().Draw(t, "caught up")
-			servers, before[s.id] = append(servers, s), s
+			servers = append(servers, s)
+			before[s.id] = s
 		}
 		d := decide(p, "s0", servers, autopilotNow)
 		if p := before[d.promote]; d.promote != "" && (p.voter || !p.live || !p.caughtUp) {
@@ -83,7 +87,8 @@ func TestDecideKeepsTheMajority(t *testing.T) {
 		if d.promote != "" || gone.id == "s0" || gone.live || autopilotNow.Sub(gone.silent) < p.DeadAfter {
 			t.Fatalf("%+v removes %+v", d, gone)
 		}
-		voters, live := 0, 0
+		voters := 0
+		live := 0
 		for _, s := range servers {
 			if s.voter && s.id != gone.id {
 				voters++

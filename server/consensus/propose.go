@@ -55,7 +55,8 @@ func (p *proposer) propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, err
 	}
 	ops = slices.Clone(ops) // the entry may be encoded after the caller has given up
 	refused := fsm.Refuses(p.gate.store, ops)
-	if unknown := p.gate.check(ctx, ops); refused == nil {
+	unknown := p.gate.check(ctx, ops)
+	if refused == nil {
 		refused = unknown
 	} else {
 		maps.Copy(refused, unknown)

@@ -73,12 +73,16 @@ func (q *queue) put(p *proposal) error {
 func (q *queue) take() []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	count, size, ops := 0, 0, 0
+	count := 0
+	size := 0
+	ops := 0
 	for _, p := range q.waiting {
 		if count > 0 && (size+p.size > maxEntry || ops+len(p.ops) > maxOps) {
 			break
 		}
-		count, size, ops = count+1, size+p.size, ops+len(p.ops)
+		count++
+		size = size + p.size
+		ops = ops + len(p.ops)
 	}
 	taken := slices.Clone(q.waiting[:count])
 	q.waiting = slices.Delete(q.waiting, 0, count)
@@ -106,5 +110,6 @@ func (q *queue) close() {
 	for _, p := range q.waiting {
 		p.answer(nil, ErrClosed)
 	}
-	q.waiting, q.size = nil, 0
+	q.waiting = nil
+	q.size = 0
 }

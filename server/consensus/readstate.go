@@ -17,7 +17,8 @@ func ReadState(cfg Config, store *fsm.Store, enough func(fsm.View) bool) error {
 	if err != nil {
 		return err
 	}
-	switch err = s.replay(store, enough); {
+	err = s.replay(store, enough)
+	switch {
 	case s.sealed != nil && s.sealed.Missing() != nil:
 		err = s.sealed.Missing()
 	case err != nil && !errors.Is(err, ErrDamaged):

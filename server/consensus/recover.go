@@ -101,7 +101,9 @@ func (s *Survivor) read() (err error) {
 		return fmt.Errorf("%w: %v", ErrDamaged, err)
 	}
 	if len(snapshots) > 0 { // the newest comes first
-		last, s.Index, s.Term = snapshots[0].Configuration, snapshots[0].Index, snapshots[0].Term
+		last = snapshots[0].Configuration
+		s.Index = snapshots[0].Index
+		s.Term = snapshots[0].Term
 	}
 	first, err := s.storage.Log.FirstIndex()
 	if err != nil {
@@ -116,7 +118,9 @@ func (s *Survivor) read() (err error) {
 		if err := s.storage.Log.GetLog(i, &l); err != nil {
 			return fmt.Errorf("%w: entry %d: %v", ErrDamaged, i, err)
 		}
-		if s.Index, s.Term = l.Index, l.Term; l.Type == raft.LogConfiguration {
+		s.Index = l.Index
+		s.Term = l.Term
+		if l.Type == raft.LogConfiguration {
 			last = raft.DecodeConfiguration(l.Data)
 		}
 	}

@@ -67,7 +67,8 @@ func TestARecoveredStateCountsAsABackupUnlessTheServerWasAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(left)
-		if c.write(create(t, "after", "1")); value(left.store, "x") != want {
+		c.write(create(t, "after", "1"))
+		if value(left.store, "x") != want {
 			t.Errorf("of %d servers: got %q, want %q", servers, value(left.store, "x"), want)
 		}
 	}

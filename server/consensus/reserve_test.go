@@ -18,7 +18,8 @@ import (
 
 func TestAFullStateStillHandlesALostNode(t *testing.T) {
 	const bound = 4 << 20
-	registry, e := kinds.Builtin(), newNetwork().listen(t, freshAddress())
+	registry := kinds.Builtin()
+	e := newNetwork().listen(t, freshAddress())
 	store := fsm.New(registry.Schema().Bounded(bound), 0)
 	s, err := consensus.Open(consensus.Config{Name: "s0", Address: e.address(), Cluster: "test", DataDir: t.TempDir(), Transport: e,
 		Bootstrap: true, Log: testLog(t, "s0")}, store)
@@ -35,7 +36,8 @@ func TestAFullStateStillHandlesALostNode(t *testing.T) {
 		return fsm.Op{Verb: verb, Resource: resource, Namespace: v.GetNamespace(), Name: v.GetName(), Raw: raw}
 	}
 	named := func(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "default", Name: name} }
-	node, set := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n"}}, &appsv1.ReplicaSet{ObjectMeta: named("web")}
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n"}}
+	set := &appsv1.ReplicaSet{ObjectMeta: named("web")}
 	fill := []fsm.Op{op(fsm.Create, "nodes", node), op(fsm.Create, "replicasets.apps", set)}
 	for i := range 4000 {
 		fill = append(fill, op(fsm.Create, "configmaps", configMapOf(fmt.Sprint(i), "some value")))
@@ -45,9 +47,11 @@ func TestAFullStateStillHandlesALostNode(t *testing.T) {
 	}
 
 	padding := map[string]string{"a": strings.Repeat("x", 500)} // more than is left below the limit
-	node.Annotations, node.Spec.Taints = padding, []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute}}
+	node.Annotations = padding
+	node.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute}}
 	set.Annotations = padding
-	replacement, marked := &corev1.Pod{ObjectMeta: named("web-2")}, configMapOf("1", padding["a"])
+	replacement := &corev1.Pod{ObjectMeta: named("web-2")}
+	marked := configMapOf("1", padding["a"])
 	replacement.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(set, appsv1.SchemeGroupVersion.WithKind("ReplicaSet"))}
 	marked.DeletionTimestamp = new(metav1.Now())
 	for _, test := range []struct {

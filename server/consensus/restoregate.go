@@ -31,7 +31,8 @@ func (g *kindGate) admitAfterRestore(joiner *Capabilities) error {
 	commands := func(yield func([]byte) bool) {
 		for i := max(first, 1); i <= g.members.raft.LastIndex() && err == nil; i++ {
 			var entry raft.Log
-			switch err = g.logs.GetLog(i, &entry); {
+			err = g.logs.GetLog(i, &entry)
+			switch {
 			case errors.Is(err, raft.ErrLogNotFound): // compacted meanwhile
 				err = nil
 			case err == nil && entry.Type == raft.LogCommand && !yield(entry.Data):

@@ -10,9 +10,13 @@ import (
 )
 
 func TestNoOlderBuildWhileTheLogHasStagedObjects(t *testing.T) {
-	c := newCluster(t, 1, func(c *consensus.Config) { steady(c); c.SnapshotTrailing = 1 })
+	c := newCluster(t, 1, func(c *consensus.Config) {
+		steady(c)
+		c.SnapshotTrailing = 1
+	})
 	leader := c.leader()
-	this, older := consensus.CapabilitiesOf(leader.store), consensus.CapabilitiesOf(leader.store)
+	this := consensus.CapabilitiesOf(leader.store)
+	older := consensus.CapabilitiesOf(leader.store)
 	older.Features = nil
 	check := leader.Group().CheckReplacement
 	c.write(create(t, "a", "x"))

@@ -15,7 +15,8 @@ func TestEmptyDiskUnderAnOldName(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, nil)
 	holder := c.leader()
-	wiped, behind := c.followers()[0], c.followers()[1]
+	wiped := c.followers()[0]
+	behind := c.followers()[1]
 	c.write(create(t, "before", "x"))
 	c.sameDigest()
 

@@ -77,7 +77,8 @@ func (p *peers) majorityReports(ctx context.Context, voters []raft.Server, match
 	count := 1
 	for r := range p.askAll(ctx, voters, askTimers) {
 		if r.err == nil && r.Timers != nil && matches(*r.Timers) {
-			if count++; count >= quorum(len(voters)) {
+			count++
+			if count >= quorum(len(voters)) {
 				return true
 			}
 		}

@@ -59,7 +59,8 @@ func followTwoLeaders(t *testing.T, shim bool) string {
 	}
 	conf := raft.DefaultConfig()
 	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()
-	conf.HeartbeatTimeout, conf.ElectionTimeout = time.Hour, time.Hour
+	conf.HeartbeatTimeout = time.Hour
+	conf.ElectionTimeout = time.Hour
 	machine := &recorder{more: make(chan struct{}, 10)}
 	r, err := raft.NewRaft(conf, machine, store, store, raft.NewInmemSnapshotStore(), trans)
 	if err != nil {
@@ -141,7 +142,8 @@ func pipeTransports(t *testing.T) (mine, theirs *raft.NetworkTransport) {
 		}
 		return n
 	}
-	mine, theirs = open(), open()
+	mine = open()
+	theirs = open()
 	t.Cleanup(func() {
 		theirs.CloseStreams()
 		if err := theirs.Close(); err != nil {
@@ -178,7 +180,8 @@ func TestEntriesWaitForAServerThatIsDown(t *testing.T) {
 		_, inner := raft.NewInmemTransport("")
 		peer := &deadPeer{inner, make(chan struct{}), make(chan struct{}, 2)}
 		trans := newTransport(peer, raft.NewInmemStore(), maxEntry)
-		done, resp := make(chan error), &raft.AppendEntriesResponse{}
+		done := make(chan error)
+		resp := &raft.AppendEntriesResponse{}
 		entries := &raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1}}}
 		heartbeat := func() error {
 			return trans.AppendEntries("f", "", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
@@ -205,10 +208,19 @@ func TestEntriesWaitForAServerThatIsDown(t *testing.T) {
 // TestSharedAnswersAreNotOlderThanTheQuestion asks while a call is under way: that call's answer is not for us.
 func TestSharedAnswersAreNotOlderThanTheQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		calls, proceed := 0, make(chan struct{})
+		calls := 0
+		proceed := make(chan struct{})
 		s := &shared[int]{
-			call:  func() (int, error) { calls++; mine := calls; <-proceed; return mine, nil },
-			spawn: func(do func()) bool { go do(); return true },
+			call: func() (int, error) {
+				calls++
+				mine := calls
+				<-proceed
+				return mine, nil
+			},
+			spawn: func(do func()) bool {
+				go do()
+				return true
+			},
 		}
 		answers := make(chan int, 10)
 		ask := func() {

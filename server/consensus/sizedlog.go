@@ -68,10 +68,13 @@ func (s *sizedLog) note(l *raft.Log) {
 	defer s.mu.Unlock()
 	s.keep(s.first, l.Index)
 	if l.Index != s.first+uint64(len(s.sizes)) { // the log goes on behind a snapshot
-		s.first, s.sizes, s.cache = l.Index, nil, nil
+		s.first = l.Index
+		s.sizes = nil
+		s.cache = nil
 	}
 	from := s.offset(l.Index)
-	s.sizes, s.cache = append(s.sizes, span{from, from + entrySize(l)}), append(s.cache, l)
+	s.sizes = append(s.sizes, span{from, from + entrySize(l)})
+	s.cache = append(s.cache, l)
 	for len(s.cache) > cachedEntries || len(s.cache) > 1 && s.offset(l.Index+1)-s.offset(s.cache[0].Index) > cachedBytes {
 		s.cache = slices.Delete(s.cache, 0, 1)
 	}
@@ -91,11 +94,13 @@ func (s *sizedLog) DeleteRange(from, to uint64) error {
 
 // keep forgets the entries before from, and the entries from end on. The caller holds mu.
 func (s *sizedLog) keep(from, end uint64) {
-	low, high := s.position(from), s.position(end)
+	low := s.position(from)
+	high := s.position(end)
 	if high-low == len(s.sizes) {
 		return
 	}
-	s.first, s.sizes = s.first+uint64(low), s.sizes[low:max(low, high)]
+	s.first = s.first + uint64(low)
+	s.sizes = s.sizes[low:max(low, high)]
 	s.cache = slices.DeleteFunc(s.cache, func(l *raft.Log) bool { return l.Index < from || l.Index >= end })
 }
 

@@ -49,7 +49,8 @@ func TestALeaderWithAFrozenDiskLetsAnotherLead(t *testing.T) {
 	t.Parallel()
 	disks := map[string]*frozen{}
 	c := newCluster(t, 3, func(cfg *consensus.Config) {
-		cfg.Timing.SlowDisk, cfg.Timing.Disk = time.Second, time.Hour
+		cfg.Timing.SlowDisk = time.Second
+		cfg.Timing.Disk = time.Hour
 		name := cfg.Name
 		cfg.Storage = func(dir string, log hclog.Logger) (disk.Storage, error) {
 			s, err := disk.OpenFiles(dir, log)

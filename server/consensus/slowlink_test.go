@@ -35,7 +35,8 @@ func (n *pipes) attach(c *consensus.Config) {
 	_ = c.Transport.Close()
 	p := &port{net: n, slow: c.Name == "s2", conns: make(chan net.Conn), closed: make(chan struct{})}
 	n.ports.Store(c.Address, p)
-	c.Transport, c.Timing.Commit = p, idleCommit
+	c.Transport = p
+	c.Timing.Commit = idleCommit
 	steady(c)
 }
 
@@ -80,7 +81,8 @@ func (c *throttled) Write(p []byte) (n int, err error) {
 			c.net.sent.Add(int64(len(packet)))
 		}
 		m, err := c.Conn.Write(packet)
-		if n += m; err != nil {
+		n += m
+		if err != nil {
 			return n, err
 		}
 	}
@@ -99,7 +101,10 @@ func behindSlowLink(t *testing.T, rate int64, tune func(*consensus.Config), test
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // the library's last goroutines end with their timeouts
 		n := &pipes{}
-		c := newCluster(t, 3, func(cfg *consensus.Config) { n.attach(cfg); tune(cfg) })
+		c := newCluster(t, 3, func(cfg *consensus.Config) {
+			n.attach(cfg)
+			tune(cfg)
+		})
 		c.stop(c.servers[2])
 		n.rate.Store(rate)
 		test(c, c.servers[2], n)
@@ -119,7 +124,9 @@ func TestFollowerBehindASlowLinkCatchesUp(t *testing.T) {
 				c.start(slow)
 				time.Sleep(3 * time.Minute)
 				gap := int64(test.entries * test.size)
-				if got, sent := slow.store.View().Len(), n.sent.Load(); got != test.entries || sent > gap*3/2 {
+				got := slow.store.View().Len()
+				sent := n.sent.Load()
+				if got != test.entries || sent > gap*3/2 {
 					t.Errorf("the follower has %d of %d objects, after %d bytes were sent for a gap of %d", got, test.entries, sent, gap)
 				}
 			})
@@ -129,9 +136,14 @@ func TestFollowerBehindASlowLinkCatchesUp(t *testing.T) {
 
 // The leader takes several snapshots during the transfer, and would cut the log far behind the one that is on its way.
 func TestSnapshotOverASlowLinkIsSentOnce(t *testing.T) {
-	const objects, size = 4, 500 << 10
+	const (
+		objects = 4
+		size    = 500 << 10
+	)
 	tune := func(c *consensus.Config) {
-		c.SnapshotThreshold, c.SnapshotTrailing, c.SnapshotInterval = 10, 2, 2*time.Second
+		c.SnapshotThreshold = 10
+		c.SnapshotTrailing = 2
+		c.SnapshotInterval = 2 * time.Second
 	}
 	behindSlowLink(t, 40<<10, tune, func(c *cluster, slow *server, n *pipes) {
 		for i := range objects {
@@ -149,7 +161,9 @@ func TestSnapshotOverASlowLinkIsSentOnce(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		time.Sleep(2 * idleCommit) // the follower learns of the last commit with the leader's next message
-		if got, sent := value(slow.store, "counter"), n.sent.Load(); got != "79" || sent > objects*size*3/2 {
+		got := value(slow.store, "counter")
+		sent := n.sent.Load()
+		if got != "79" || sent > objects*size*3/2 {
 			t.Errorf("the follower is at write %q of 79, after %d bytes were sent for a state of %d", got, sent, objects*size)
 		}
 	})

@@ -35,7 +35,8 @@ func (s *startup) activity(r *reads) string {
 	if step := s.describe(); step != "" {
 		return step
 	}
-	applied, commit := r.store.View().Index(), r.raft.CommitIndex()
+	applied := r.store.View().Index()
+	commit := r.raft.CommitIndex()
 	commands := commandIndex{logs: r.entries.logs}
 	if last, err := commands.upTo(commit, r.store); err == nil && applied < last {
 		return fmt.Sprintf("replays the log, at entry %d of %d", applied, commit)
@@ -83,7 +84,8 @@ func (s *startup) describe() string {
 
 // logProgress logs each change of the activity until the server has caught up or closes. A quick start logs nothing.
 func logProgress(s *Server) {
-	began, logged := time.Now(), ""
+	began := time.Now()
+	logged := ""
 	for sleep.For(s.life.ctx, progressInterval) {
 		activity := s.engine.startup.describe()
 		if s.assembled.Load() {

@@ -35,7 +35,8 @@ func (in *incoming) preVote(rpc raft.RPC, m *raft.RequestPreVoteRequest) bool {
 	}
 	_, leader := r.LeaderWithID()
 	silent := time.Since(r.LastContact()) >= r.ReloadableConfig().HeartbeatTimeout
-	known, stranger := leader != "", in.stranger(m.ID)
+	known := leader != ""
+	stranger := in.stranger(m.ID)
 	if known && !silent || !known && !stranger || m.Term < r.CurrentTerm() || in.behind(r, m) {
 		return false
 	}

@@ -41,7 +41,8 @@ func TestAWebhookHoldsUpOnlyItsKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := ct.New(t)
 		c.Create(config("slow"), config("a"), config("undone"))
-		r, release := &recorder{plan: markDone}, make(chan struct{})
+		r := &recorder{plan: markDone}
+		release := make(chan struct{})
 		run(t, c, r.controller(), c.Writer.WithDynamic(webhook(func(_ context.Context, a *admission.Attributes) error {
 			switch a.Name {
 			case "slow":
@@ -78,7 +79,8 @@ func TestChangesCallWebhooksSideBySide(t *testing.T) {
 			p.Delete(configs, ct.Get[*corev1.ConfigMap](c, fmt.Sprint(i)))
 		}
 		var calls atomic.Int32
-		denied, began := errors.New("denied"), time.Now()
+		denied := errors.New("denied")
+		began := time.Now()
 		errs := c.Writer.WithDynamic(webhook(func(_ context.Context, a *admission.Attributes) error {
 			calls.Add(1)
 			time.Sleep(time.Second)

@@ -32,7 +32,8 @@ func TestLoopsAreCounted(t *testing.T) {
 		c := ct.New(t)
 		c.Create(config("a"))
 		c.Create(config("b"))
-		r, m := &recorder{}, &tally{}
+		r := &recorder{}
+		m := &tally{}
 		r.plan = func(fsm.View, fsm.Key, time.Time) controllers.Plan {
 			time.Sleep(time.Millisecond)
 			return controllers.Plan{Changes: []controllers.Change{{Verb: controllers.Update, Object: config("a"), Resource: configs}}}

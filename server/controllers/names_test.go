@@ -27,7 +27,8 @@ import (
 // The writer refuses invalid metadata, so a pod and an event exist only if all names and labels on the way are valid.
 func TestOwnersWithLongNames(t *testing.T) {
 	labels := map[string]string{"a": "b"}
-	selector, template := &metav1.LabelSelector{MatchLabels: labels}, ct.Template(labels, "i")
+	selector := &metav1.LabelSelector{MatchLabels: labels}
+	template := ct.Template(labels, "i")
 	once := *template.DeepCopy()
 	once.Spec.RestartPolicy = corev1.RestartPolicyNever
 	// Wherever a name is cut, one of the dotted names has a dot there.
@@ -45,7 +46,8 @@ func TestOwnersWithLongNames(t *testing.T) {
 	} {
 		for _, name := range tc.names {
 			t.Run(fmt.Sprintf("%T %.3s", tc.owner, name), func(t *testing.T) {
-				c, owner := ct.New(t), tc.owner.DeepCopyObject().(fsm.Value)
+				c := ct.New(t)
+				owner := tc.owner.DeepCopyObject().(fsm.Value)
 				owner.SetName(name)
 				c.Create(ct.Node("n", 10, c.Time()), owner)
 				c.Settle(nil, c.Loops(deployment.New(), replicaset.New(), replicaset.NewReplicationControllers(),
@@ -71,7 +73,9 @@ func TestEventNamesAreValid(t *testing.T) {
 }
 
 func TestStoredReplicaSetWithInvalidName(t *testing.T) {
-	c, labels, name := ct.New(t), map[string]string{"a": "b"}, strings.Repeat("a", 261)
+	c := ct.New(t)
+	labels := map[string]string{"a": "b"}
+	name := strings.Repeat("a", 261)
 	rs := &appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name},
 		Spec: appsv1.ReplicaSetSpec{Selector: &metav1.LabelSelector{MatchLabels: labels}, Template: ct.Template(labels, "i")}}
 	if err := c.Try(controllers.Create, rs, false); !apierrors.IsInvalid(err) {
@@ -80,7 +84,8 @@ func TestStoredReplicaSetWithInvalidName(t *testing.T) {
 	c.Put(rs)
 	ct.Edit(c, name, func(rs *appsv1.ReplicaSet) { rs.Spec.Replicas = ptr.To[int32](2) })
 	c.Settle(nil, c.Loop(replicaset.New()))
-	if rs = ct.Get[*appsv1.ReplicaSet](c, name); rs.Status.Replicas != 2 {
+	rs = ct.Get[*appsv1.ReplicaSet](c, name)
+	if rs.Status.Replicas != 2 {
 		t.Errorf("status %+v", rs.Status)
 	}
 	c.Delete(rs)
@@ -91,7 +96,9 @@ func TestStoredReplicaSetWithInvalidName(t *testing.T) {
 
 // An older release put the whole name of the revision into the label. An upgrade must not replace such a pod.
 func TestStoredPodWithLongRevisionLabel(t *testing.T) {
-	c, labels, name := ct.New(t), map[string]string{"a": "b"}, strings.Repeat("a", 61)
+	c := ct.New(t)
+	labels := map[string]string{"a": "b"}
+	name := strings.Repeat("a", 61)
 	c.Create(&appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: appsv1.StatefulSetSpec{
 		PodManagementPolicy: appsv1.ParallelPodManagement, Selector: &metav1.LabelSelector{MatchLabels: labels},
 		Template: ct.Template(labels, "i")}})

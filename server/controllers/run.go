@@ -92,7 +92,10 @@ type loop struct {
 // sweep marks everything as dirty and watches from there on.
 func (l *loop) sweep() {
 	v := l.store.View()
-	l.watches, l.dirty, l.timers, l.failures = map[string]*fsm.Watch{}, dirtyKeys{}, timers{}, map[fsm.Key]int{}
+	l.watches = map[string]*fsm.Watch{}
+	l.dirty = dirtyKeys{}
+	l.timers = timers{}
+	l.failures = map[fsm.Key]int{}
 	l.rests = map[fsm.Key]time.Time{}
 	l.listen()
 	if l.Begin != nil {
@@ -168,7 +171,8 @@ func (l *loop) poll(resource string) ([]fsm.Event, error) {
 // step plans the keys that are due on one view, up to each namespace's share, and writes the changes in one batch. A plan that
 // may wait for a webhook is written in the background.
 func (l *loop) step(ctx context.Context) {
-	v, now := l.store.View(), time.Now()
+	v := l.store.View()
+	now := time.Now()
 	l.mark(l.timers.due(now))
 	l.background.postpone(l.dirty)
 	l.postponeResting(now)
@@ -177,7 +181,8 @@ func (l *loop) step(ctx context.Context) {
 	l.Meter.Due(len(planned))
 	slow, _ := l.writer.(SlowWriter)
 	var plans []Planned
-	shares, postponed := map[string]share{}, 0
+	shares := map[string]share{}
+	postponed := 0
 	for k, since := range planned {
 		used := shares[k.Namespace]
 		if k.Namespace != "" && (used.changes >= mostChanges || used.time >= mostPlanning) {
@@ -194,7 +199,8 @@ func (l *loop) step(ctx context.Context) {
 			l.rests[k] = now.Add(p.Rest)
 		}
 		l.mark(p.Next)
-		if plan := (Planned{k, p}); slow != nil && slow.MayWait(p.Changes) {
+		plan := (Planned{k, p})
+		if slow != nil && slow.MayWait(p.Changes) {
 			l.background.start(k, func() written { return l.write(ctx, []Planned{plan})[0] })
 		} else {
 			plans = append(plans, plan)
@@ -208,7 +214,8 @@ func (l *loop) step(ctx context.Context) {
 // postponeResting replaces the dirty keys that rest with timers.
 func (l *loop) postponeResting(now time.Time) {
 	for k, until := range l.rests {
-		if _, dirty := l.dirty[k]; !until.After(now) {
+		_, dirty := l.dirty[k]
+		if !until.After(now) {
 			delete(l.rests, k)
 		} else if dirty {
 			delete(l.dirty, k)
@@ -219,7 +226,8 @@ func (l *loop) postponeResting(now time.Time) {
 
 // write carries out the plans. It uses only the loop's constant fields, so any goroutine may call it.
 func (l *loop) write(ctx context.Context, plans []Planned) []written {
-	failed, failures := map[fsm.Key]error{}, map[fsm.Key]int{}
+	failed := map[fsm.Key]error{}
+	failures := map[fsm.Key]int{}
 	CarryOut(ctx, l.writer, l.Name, l.store.View, plans, func(k fsm.Key, err error) {
 		failed[k] = graver(failed[k], err)
 		failures[k]++

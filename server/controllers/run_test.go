@@ -90,8 +90,14 @@ func run(t *testing.T, c *ct.Cluster, ctl controllers.Controller, w controllers.
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { defer close(done); controllers.Run(ctx, ctl, c.Store, w, quiet) }()
-	t.Cleanup(func() { cancel(); <-done })
+	go func() {
+		defer close(done)
+		controllers.Run(ctx, ctl, c.Store, w, quiet)
+	}()
+	t.Cleanup(func() {
+		cancel()
+		<-done
+	})
 	synctest.Wait()
 }
 
@@ -400,7 +406,10 @@ func TestStartsAndStopsAHundredTimes(t *testing.T) {
 			return controllers.Plan{}
 		}
 		done := make(chan struct{})
-		go func() { defer close(done); controllers.Run(ctx, r.controller(), c.Store, c.Writer, quiet) }()
+		go func() {
+			defer close(done)
+			controllers.Run(ctx, r.controller(), c.Store, c.Writer, quiet)
+		}()
 		<-planned
 		cancel()
 		<-done

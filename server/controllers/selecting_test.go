@@ -22,10 +22,14 @@ type countingSelector struct {
 	asked *int
 }
 
-func (s countingSelector) Matches(l labels.Labels) bool { *s.asked++; return s.Selector.Matches(l) }
+func (s countingSelector) Matches(l labels.Labels) bool {
+	*s.asked++
+	return s.Selector.Matches(l)
+}
 
 func TestSelectedPodsAreThoseThatMatch(t *testing.T) {
-	c, random := ct.New(t), rand.New(rand.NewPCG(1, 2))
+	c := ct.New(t)
+	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 200 {
 		c.Create(&corev1.Pod{
 			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("pod-", i), Labels: map[string]string{"all": "x", "half": fmt.Sprint(random.IntN(2)), "rare": fmt.Sprint(i / 3)}},

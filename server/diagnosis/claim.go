@@ -60,7 +60,9 @@ func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 func (v visit) provisioning(c *corev1.PersistentVolumeClaim, waiting string) {
 	const readLog = "read the log of the class's provisioner"
 	slow := errorIf(v.Now.Sub(c.CreationTimestamp.Time) > slowStart)
-	switch failed, began := v.lastEvent(c, "ProvisioningFailed"), v.lastEvent(c, "Provisioning"); {
+	failed := v.lastEvent(c, "ProvisioningFailed")
+	began := v.lastEvent(c, "Provisioning")
+	switch {
 	case failed != nil && failed.Source.Component != persistentvolume.New().Name:
 		v.fail(failed.Message, readLog, v.kubectl("describe"))
 	case began != nil:

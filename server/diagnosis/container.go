@@ -56,7 +56,9 @@ func containers(pod *corev1.Pod) iter.Seq2[*corev1.Container, *corev1.ContainerS
 }
 
 func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.ContainerStatus) {
-	waiting, end, last := s.State.Waiting, s.State.Terminated, s.LastTerminationState.Terminated
+	waiting := s.State.Waiting
+	end := s.State.Terminated
+	last := s.LastTerminationState.Terminated
 	switch {
 	case waiting != nil && last != nil && (waiting.Reason == "CrashLoopBackOff" || waiting.Reason == "RunContainerError"):
 		v.fail(ending(c, "keeps ending", last), endingAdvice(c, last), logs(pod, c, last, " --previous"))

@@ -86,7 +86,8 @@ func (d *Diagnosis) Add(f Finding) {
 }
 
 func addOnce(list *[]string, text string) {
-	if text = OneLine(text, MaxText); len(*list) < maxEntries && !slices.Contains(*list, text) {
+	text = OneLine(text, MaxText)
+	if len(*list) < maxEntries && !slices.Contains(*list, text) {
 		*list = append(*list, text)
 	}
 }

@@ -47,7 +47,8 @@ func (v visit) copying(c *corev1.PersistentVolumeClaim, message string) {
 	next := "wait"
 	if record := volumeutil.Record(v.View, volumeutil.VolumeName(c)); record != nil {
 		if verdict := record.Spec.Health(volumeutil.NodesReady(v.View)); verdict.Health == copies.Unavailable {
-			message, next = joined(message, verdict.Reason), verdict.Next
+			message = joined(message, verdict.Reason)
+			next = verdict.Next
 		}
 	}
 	v.warn(message, next, v.kubectl("describe"))
@@ -157,9 +158,11 @@ func (v visit) fullness(pv *corev1.PersistentVolume, spec *copies.Spec) *uint64 
 			continue
 		}
 		fs := v.mountedOn(c.Node)[nodestats.ClaimRef{Namespace: ref.Namespace, Name: ref.Name}]
-		what, most := "bytes", percent(fs.UsedBytes, fs.AvailableBytes)
+		what := "bytes"
+		most := percent(fs.UsedBytes, fs.AvailableBytes)
 		if inodes := percent(fs.InodesUsed, fs.InodesFree); inodes > most {
-			what, most = "inodes", inodes
+			what = "inodes"
+			most = inodes
 		}
 		const next = "raise the claim's spec.resources.requests.storage, or delete files"
 		switch cause := fmt.Sprintf("%d%% of the volume's %s are used", most, what); {

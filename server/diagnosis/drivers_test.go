@@ -144,7 +144,9 @@ func TestAUserOfOneNamespaceLearnsOfAttachmentsFromEvents(t *testing.T) {
 
 func TestAPodThatWaitsForADevice(t *testing.T) {
 	const claims = "resourceClaims: [{name: c, resourceClaimName: mine}]"
-	user, mine, class := pod(claims), gpuClaim("mine", ""), object("resource.k8s.io/v1", "DeviceClass", "gpu", "spec: {}")
+	user := pod(claims)
+	mine := gpuClaim("mine", "")
+	class := object("resource.k8s.io/v1", "DeviceClass", "gpu", "spec: {}")
 	templated := pod("resourceClaims: [{name: c, resourceClaimTemplateName: one}]")
 	allocated := func(more string) string {
 		return "allocation: {devices: {results: [{request: r, driver: gpus, pool: pool, device: d, " + more + "}]}}"

@@ -145,7 +145,8 @@ func (v visit) at(resource, namespace, name string) visit {
 	if namespace != "" && namespace != v.d.Namespace {
 		link += " in " + OneLine(namespace, MaxText)
 	}
-	v.chain, v.key = append(slices.Clip(v.chain), link), fsm.Key{Resource: resource, Namespace: namespace, Name: name}
+	v.chain = append(slices.Clip(v.chain), link)
+	v.key = fsm.Key{Resource: resource, Namespace: namespace, Name: name}
 	return v
 }
 
@@ -158,9 +159,11 @@ func (v visit) first() bool {
 
 // may reports whether the caller has a right, and notes the gap if not. Without a name it asks for the list.
 func (v visit) may(resource, namespace, name string) bool {
-	verb, what := "get", label(resource, name)
+	verb := "get"
+	what := label(resource, name)
 	if name == "" {
-		verb, what = "list", GroupResource(resource).Resource
+		verb = "list"
+		what = GroupResource(resource).Resource
 	}
 	if v.May == nil || v.May(verb, fsm.Key{Resource: resource, Namespace: namespace, Name: name}) {
 		return true

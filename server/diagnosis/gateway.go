@@ -59,7 +59,8 @@ func (v visit) gatewayObject(o *kinds.CustomObject) {
 	default:
 		v.route(o, f)
 	}
-	if v.state("is accepted"); slices.ContainsFunc(v.d.Findings, func(f Finding) bool { return len(f.Chain) == 0 }) {
+	v.state("is accepted")
+	if slices.ContainsFunc(v.d.Findings, func(f Finding) bool { return len(f.Chain) == 0 }) {
 		v.state("is not served as written")
 	}
 }
@@ -104,7 +105,8 @@ func (v visit) gateway(o *kinds.CustomObject, f gatewayFields) {
 	for _, resource := range []string{gateway.HTTPRoutes, gateway.GRPCRoutes, gateway.TLSRoutes} {
 		namespace := ""
 		if !v.may(resource, "", "") {
-			if namespace = o.GetNamespace(); !v.may(resource, namespace, "") {
+			namespace = o.GetNamespace()
+			if !v.may(resource, namespace, "") {
 				continue
 			}
 		}
@@ -128,12 +130,14 @@ func (v visit) route(o *kinds.CustomObject, f gatewayFields) {
 		v.fail("no controller has accepted it", "name a Gateway in parentRefs that exists and is accepted, with its namespace", "")
 		return
 	}
-	failed, ofHolt := false, false
+	failed := false
+	ofHolt := false
 	for _, p := range f.Status.Parents {
 		failed = v.conditions(o, "parent "+string(p.ParentRef.Name), p.Conditions) || failed
 		ofHolt = ofHolt || p.ControllerName == gateway.ControllerName
 		namespace := string(ptr.Deref(p.ParentRef.Namespace, v1.Namespace(o.GetNamespace())))
-		if parent := v.at(gateway.Gateways, namespace, string(p.ParentRef.Name)); len(v.chain) == 0 && !v.Survey {
+		parent := v.at(gateway.Gateways, namespace, string(p.ParentRef.Name))
+		if len(v.chain) == 0 && !v.Survey {
 			parent.parent()
 		}
 	}

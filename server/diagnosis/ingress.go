@@ -35,7 +35,9 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 		return
 	}
 	e := v.sites.Explain(in, v.Now)
-	v.d.Hosts, v.d.Addresses, v.d.Port = e.Hosts, e.Addresses, e.Port
+	v.d.Hosts = e.Hosts
+	v.d.Addresses = e.Addresses
+	v.d.Port = e.Port
 	if len(e.Addresses) > 0 {
 		v.state("served at port %d of %s", e.Port, strings.Join(e.Addresses[:min(len(e.Addresses), maxShownAddresses)], ", "))
 	}

@@ -56,7 +56,8 @@ func startsNoPod(j *batchv1.Job, now time.Time) bool {
 }
 
 func (v visit) cronJob(c *batchv1.CronJob) {
-	if v.state("has not run yet"); c.Status.LastScheduleTime != nil {
+	v.state("has not run yet")
+	if c.Status.LastScheduleTime != nil {
 		v.state("last ran at %s", c.Status.LastScheduleTime.UTC().Format(time.RFC3339))
 	}
 	v.checked("the schedule", "the newest Job")

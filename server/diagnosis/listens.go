@@ -12,7 +12,8 @@ import (
 // Repeated returns the configuration for a caller that examines the same pods again and again. It connects to an open port
 // only once in ten minutes, and after each change of the pod. Databases log empty connections, and some block their source.
 func (c Config) Repeated() Config {
-	connect, open := c.Listens, cache.NewExpiring()
+	connect := c.Listens
+	open := cache.NewExpiring()
 	c.Listens = func(ctx context.Context, pod *corev1.Pod, port uint16) (bool, error) {
 		key := fmt.Sprintln(pod.UID, pod.ResourceVersion, port)
 		if _, known := open.Get(key); known {

@@ -126,7 +126,8 @@ func (v visit) fullNode(n *corev1.Node) {
 }
 
 func (v visit) unreadyNode(n *corev1.Node) {
-	message, next := "", "start the machine and its agent, and read the agent's log"
+	message := ""
+	next := "start the machine and its agent, and read the agent's log"
 	for _, c := range n.Status.Conditions {
 		if c.Type == corev1.NodeReady {
 			message = c.Message

@@ -52,7 +52,8 @@ func (v visit) pods(all []*corev1.Pod, keep func(Finding) bool) {
 		if v.Survey && flawless(pod) {
 			continue
 		}
-		at, others := v.at(pods, pod.Namespace, pod.Name), v.d.Findings
+		at := v.at(pods, pod.Namespace, pod.Name)
+		others := v.d.Findings
 		if !at.first() {
 			continue
 		}
@@ -157,7 +158,8 @@ func (v visit) claimsOf(pod *corev1.Pod) {
 
 func (v visit) placed(pod *corev1.Pod) {
 	ready := ptr.Deref(podutil.Condition(pod, corev1.PodReady), corev1.PodCondition{})
-	if v.state("is not ready on node %s", pod.Spec.NodeName); ready.Status == corev1.ConditionTrue {
+	v.state("is not ready on node %s", pod.Spec.NodeName)
+	if ready.Status == corev1.ConditionTrue {
 		v.state("is ready on node %s", pod.Spec.NodeName)
 	}
 	v.checked("containers", "restarts", "readiness")
@@ -204,11 +206,13 @@ func (v visit) lostNode(pod *corev1.Pod) bool {
 
 // unready explains a pod whose containers show no cause.
 func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
-	cause, describe := "not ready on "+pod.Spec.NodeName, v.kubectl("describe")
+	cause := "not ready on " + pod.Spec.NodeName
+	describe := v.kubectl("describe")
 	var last corev1.Event
 	var probe *corev1.Event
 	if !v.Live || v.Now.Sub(pod.CreationTimestamp.Time) >= quickStart {
-		last, probe = ptr.Deref(v.lastEvent(pod), last), v.lastEvent(pod, "Unhealthy")
+		last = ptr.Deref(v.lastEvent(pod), last)
+		probe = v.lastEvent(pod, "Unhealthy")
 	}
 	switch {
 	case pod.Status.Reason != "":

@@ -80,7 +80,8 @@ func (v visit) proxied(s *corev1.Service) {
 
 func (v visit) loadBalancer(s *corev1.Service) {
 	v.checked("the load balancer's address")
-	cause, next := "", "start the controller of its loadBalancerClass, or remove the class"
+	cause := ""
+	next := "start the controller of its loadBalancerClass, or remove the class"
 	if len(s.Status.LoadBalancer.Ingress) == 0 {
 		cause = "waits for an address"
 	}
@@ -106,11 +107,14 @@ func (v visit) endpoints(s *corev1.Service, port *corev1.ServicePort, forSite bo
 		port uint16
 	}
 	var sample []endpoint
-	ready, unready := 0, false
+	ready := 0
+	unready := false
 	for o := range v.View.ByIndex(endpointSlices, kinds.ByService, s.Namespace+"/"+s.Name) {
-		slice, number := o.Value.(*discoveryv1.EndpointSlice), uint16(0)
+		slice := o.Value.(*discoveryv1.EndpointSlice)
+		number := uint16(0)
 		if port != nil {
-			if number = ingress.TargetPort(slice, *port); number == 0 {
+			number = ingress.TargetPort(slice, *port)
+			if number == 0 {
 				continue
 			}
 		}
@@ -119,7 +123,8 @@ func (v visit) endpoints(s *corev1.Service, port *corev1.ServicePort, forSite bo
 				unready = unready || !ptr.Deref(e.Conditions.Terminating, false)
 				continue
 			}
-			if ready++; e.TargetRef == nil || e.TargetRef.Kind != "Pod" {
+			ready++
+			if e.TargetRef == nil || e.TargetRef.Kind != "Pod" {
 				v.unchecked("whether the endpoints that are not pods answer")
 			} else if one := (endpoint{e.TargetRef.Name, number}); port != nil && len(sample) < maxSampled && !slices.Contains(sample, one) {
 				sample = append(sample, one)
@@ -210,7 +215,8 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 			return
 		}
 		at := v.at(resource, s.Namespace, obj.GetName())
-		if found = true; ptr.Deref(replicas, 1) == 0 {
+		found = true
+		if ptr.Deref(replicas, 1) == 0 {
 			at.fail("is scaled to 0 replicas, so the Service "+noEndpoint, "scale it up", at.change("scale --replicas=1"))
 		} else if v.lacksPods(cause, "make "+label(resource, obj.GetName())+" start its pods", ""); !v.Survey && at.first() {
 			at.examine(obj)
@@ -260,7 +266,8 @@ func (v visit) listening(pod *corev1.Pod, port *corev1.ServicePort, target uint1
 	if port.Protocol == corev1.ProtocolTCP && v.Listens != nil && v.probes < maxProbes {
 		v.probes++
 		if listens, err := v.Listens(v.ctx, pod, target); err == nil {
-			if v.checked("a connection to the targetPort"); !listens {
+			v.checked("a connection to the targetPort")
+			if !listens {
 				v.fail(fmt.Sprintf("its targetPort is %d, and the pod %s refuses connections there", target, pod.Name), next, "")
 			}
 			return

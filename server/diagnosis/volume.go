@@ -112,7 +112,8 @@ func (v visit) attachedElsewhere(a *storagev1.VolumeAttachment) {
 		v.at(volumeutil.Attachments, "", a.Name).detaching(a)
 		return
 	}
-	cause, next := "is still attached to node "+a.Spec.NodeName, v.at(nodes, "", a.Spec.NodeName)
+	cause := "is still attached to node " + a.Spec.NodeName
+	next := v.at(nodes, "", a.Spec.NodeName)
 	switch n, allowed := read[*corev1.Node](next); {
 	case !allowed || n != nil && podrules.NodeReady(n):
 		if a.Annotations[attachment.DetachingAnnotation] != "" {
@@ -147,7 +148,8 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 	if failed := condition(corev1.PersistentVolumeClaimVolumeModifyVolumeError); failed != nil {
 		v.warn(joined("the change of its VolumeAttributesClass has failed", failed.Message), readLog+", or name another class", v.kubectl("describe"))
 	}
-	have, want := c.Status.Capacity.Storage(), c.Spec.Resources.Requests.Storage()
+	have := c.Status.Capacity.Storage()
+	want := c.Spec.Resources.Requests.Storage()
 	if have.IsZero() || want.Cmp(*have) <= 0 {
 		return
 	}

@@ -72,7 +72,8 @@ func (v visit) desired(replicas *int32) int32 {
 }
 
 func (v visit) deployment(d *appsv1.Deployment) {
-	sets, s := controlled[*appsv1.ReplicaSet](v, replicaSets, d), d.Status
+	sets := controlled[*appsv1.ReplicaSet](v, replicaSets, d)
+	s := d.Status
 	var all []*corev1.Pod
 	for _, set := range sets {
 		all = append(all, controlled[*corev1.Pod](v, pods, set)...)
@@ -84,7 +85,8 @@ func (v visit) deployment(d *appsv1.Deployment) {
 		refused := suspect && v.refusedChildren(d, deployment.New)
 		for _, set := range sets {
 			at := v // the chain leaves the ReplicaSet out
-			at.key.Resource, at.key.Name = replicaSets, set.Name
+			at.key.Resource = replicaSets
+			at.key.Name = set.Name
 			refused = suspect && at.refusedChildren(set, replicaset.New) || refused
 		}
 		for _, c := range s.Conditions { // the condition has the first refusal, and the Event the last

@@ -42,7 +42,8 @@ func admissionBinding(kind string, k *Kind) *Kind {
 	k.Columns = []metav1.TableColumnDefinition{column("PolicyName", "string", "The policy that the binding applies."),
 		column("ParamRef", "string", "The parameters that the policy gets."), ageColumn()}
 	k.Row = func(obj fsm.Value, now time.Time) []any {
-		s, params := PolicyBinding(obj), noParams
+		s := PolicyBinding(obj)
+		params := noParams
 		if r := s.ParamRef; r != nil && r.Name != "" {
 			params = cmp.Or(r.Namespace, "*") + "/" + r.Name
 		} else if r != nil {
@@ -63,13 +64,15 @@ func PolicyBinding(binding fsm.Value) registrationv1.ValidatingAdmissionPolicyBi
 }
 
 func validateAdmissionBinding(obj fsm.Value, operations []registrationv1.OperationType) field.ErrorList {
-	s, path := PolicyBinding(obj), field.NewPath("spec")
+	s := PolicyBinding(obj)
+	path := field.NewPath("spec")
 	errs := field.ErrorList{field.Required(path.Child("policyName"), "")}
 	if s.PolicyName != "" {
 		errs = invalid(path.Child("policyName"), s.PolicyName, validation.IsDNS1123Subdomain(s.PolicyName))
 	}
 	errs = append(errs, validateMatchResources(s.MatchResources, path.Child("matchResources"), operations)...)
-	r, path := s.ParamRef, path.Child("paramRef")
+	r := s.ParamRef
+	path = path.Child("paramRef")
 	switch {
 	case r == nil:
 		return errs

@@ -124,7 +124,8 @@ func validateAdmissionResources(resources []string, path *field.Path) field.Erro
 		if resource, sub, ok := strings.Cut(entry, "/"); ok {
 			wildcards = []string{resource + "/*", "*/" + sub}
 		}
-		if j := slices.IndexFunc(wildcards, earlier.Has); entry == "" {
+		j := slices.IndexFunc(wildcards, earlier.Has)
+		if entry == "" {
 			errs = append(errs, field.Required(path.Index(i), ""))
 		} else if j >= 0 && entry != "*" {
 			errs = append(errs, field.Invalid(path.Index(i), entry, fmt.Sprintf("if '%s' is present, must not specify %s", wildcards[j], entry)))

@@ -23,7 +23,8 @@ const (
 )
 
 func validateValidatingPolicy(p *registrationv1.ValidatingAdmissionPolicy) field.ErrorList {
-	s, path := &p.Spec, field.NewPath("spec")
+	s := &p.Spec
+	path := field.NewPath("spec")
 	c := expression.NewCompiler(expression.Scope{HasParams: s.ParamKind != nil})
 	errs := slices.Concat(validateAdmissionFailurePolicy(s.FailurePolicy, path), validateParamKind(s.ParamKind),
 		validateMatchConstraints(s.MatchConstraints, admissionOperations), validateMatchConditions(c, s.MatchConditions, path),
@@ -62,7 +63,8 @@ func validateAuditAnnotations(c *expression.Compiler, p *registrationv1.Validati
 	}
 	keys := sets.New[string]()
 	for i, a := range p.Spec.AuditAnnotations {
-		key, value := path.Index(i).Child("key"), path.Index(i).Child("valueExpression")
+		key := path.Index(i).Child("key")
+		value := path.Index(i).Child("valueExpression")
 		errs = slices.Concat(errs, invalid(key, a.Key, validation.IsQualifiedName(p.Name+"/"+a.Key)), firstUse(keys, key, a.Key))
 		if text := strings.TrimSpace(a.ValueExpression); len(text) > maxValueExpression {
 			errs = append(errs, field.TooLong(value, "", maxValueExpression))

@@ -19,8 +19,11 @@ import (
 
 // admissionKind completes a kind of admissionregistration.k8s.io.
 func admissionKind(kind, resource string, k *Kind) *Kind {
-	k.GVK, k.Resource, k.Singular = registrationv1.SchemeGroupVersion.WithKind(kind), resource, strings.ToLower(kind)
-	k.Categories, k.RequiresResourceVersion = []string{"api-extensions"}, true
+	k.GVK = registrationv1.SchemeGroupVersion.WithKind(kind)
+	k.Resource = resource
+	k.Singular = strings.ToLower(kind)
+	k.Categories = []string{"api-extensions"}
+	k.RequiresResourceVersion = true
 	return k
 }
 
@@ -45,8 +48,11 @@ func validatingWebhookConfiguration() *Kind {
 			for i, d := range AdmissionWebhooks(obj) {
 				defaultAdmissionWebhook(&d) // d shares its rules and its service with h
 				h := &obj.(*registrationv1.ValidatingWebhookConfiguration).Webhooks[i]
-				h.FailurePolicy, h.MatchPolicy, h.TimeoutSeconds = d.FailurePolicy, d.MatchPolicy, d.TimeoutSeconds
-				h.NamespaceSelector, h.ObjectSelector = d.NamespaceSelector, d.ObjectSelector
+				h.FailurePolicy = d.FailurePolicy
+				h.MatchPolicy = d.MatchPolicy
+				h.TimeoutSeconds = d.TimeoutSeconds
+				h.NamespaceSelector = d.NamespaceSelector
+				h.ObjectSelector = d.ObjectSelector
 			}
 		},
 	})
@@ -155,7 +161,8 @@ func validateAdmissionClient(c registrationv1.WebhookClientConfig, path *field.P
 	case c.URL != nil:
 		return invalid(path.Child("url"), *c.URL, admissionURLErrors(*c.URL))
 	}
-	s, path := c.Service, path.Child("service")
+	s := c.Service
+	path = path.Child("service")
 	if s.Name == "" {
 		errs = append(errs, field.Required(path.Child("name"), "service name is required"))
 	}

@@ -46,7 +46,8 @@ func apiService() *Kind {
 }
 
 func validateAPIService(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*apiregistrationv1.APIService).Spec, field.NewPath("spec")
+	spec := &obj.(*apiregistrationv1.APIService).Spec
+	path := field.NewPath("spec")
 	errs := invalid(path.Child("version"), spec.Version, validation.IsDNS1035Label(spec.Version))
 	if name := spec.Version + "." + spec.Group; obj.GetName() != name {
 		errs = append(errs, field.Invalid(field.NewPath("metadata", "name"), obj.GetName(),
@@ -102,7 +103,8 @@ func takeAPIServiceStatus(s, body *apiregistrationv1.APIService) (errs field.Err
 
 func apiServiceRow(obj fsm.Value, now time.Time) []any {
 	s := obj.(*apiregistrationv1.APIService)
-	service, available := "Local", string(apiregistrationv1.ConditionUnknown)
+	service := "Local"
+	available := string(apiregistrationv1.ConditionUnknown)
 	if ref := s.Spec.Service; ref != nil {
 		service = ref.Namespace + "/" + ref.Name
 	}
@@ -110,7 +112,8 @@ func apiServiceRow(obj fsm.Value, now time.Time) []any {
 		if c.Type != apiregistrationv1.Available {
 			continue
 		}
-		if available = string(c.Status); c.Status != apiregistrationv1.ConditionTrue && c.Reason != "" {
+		available = string(c.Status)
+		if c.Status != apiregistrationv1.ConditionTrue && c.Reason != "" {
 			available += " (" + c.Reason + ")"
 		}
 	}

@@ -22,7 +22,8 @@ const defaultUtilization int32 = 80
 func horizontalPodAutoscaler() *Kind {
 	gvk := autoscalingv2.SchemeGroupVersion.WithKind("HorizontalPodAutoscaler")
 	newBody := func() fsm.Value { return &autoscalingv2.HorizontalPodAutoscaler{} }
-	spec, status := autoscalingv2.HorizontalPodAutoscalerSpec{}.SwaggerDoc(), autoscalingv2.HorizontalPodAutoscalerStatus{}.SwaggerDoc()
+	spec := autoscalingv2.HorizontalPodAutoscalerSpec{}.SwaggerDoc()
+	status := autoscalingv2.HorizontalPodAutoscalerStatus{}.SwaggerDoc()
 	return &Kind{
 		GVK:      gvk,
 		Resource: "horizontalpodautoscalers", Singular: "horizontalpodautoscaler", ShortNames: []string{"hpa"}, Categories: []string{"all"},
@@ -40,7 +41,8 @@ func horizontalPodAutoscaler() *Kind {
 		Validate:       validateAutoscaler,
 		ValidateCreate: validateScaleTarget,
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
-			now, was := obj.(*autoscalingv2.HorizontalPodAutoscaler).Spec.ScaleTargetRef, old.(*autoscalingv2.HorizontalPodAutoscaler).Spec.ScaleTargetRef
+			now := obj.(*autoscalingv2.HorizontalPodAutoscaler).Spec.ScaleTargetRef
+			was := old.(*autoscalingv2.HorizontalPodAutoscaler).Spec.ScaleTargetRef
 			if now.Kind == was.Kind && now.APIVersion == was.APIVersion {
 				return nil
 			}

@@ -15,10 +15,14 @@ import (
 )
 
 // The longest times, in seconds, that an autoscaler may look back on.
-const maxScalingPeriod, maxStabilization = 1800, 3600
+const (
+	maxScalingPeriod = 1800
+	maxStabilization = 3600
+)
 
 func validateAutoscaler(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*autoscalingv2.HorizontalPodAutoscaler).Spec, field.NewPath("spec")
+	spec := &obj.(*autoscalingv2.HorizontalPodAutoscaler).Spec
+	path := field.NewPath("spec")
 	errs := nonNegative(count{path.Child("minReplicas"), valueOf(spec.MinReplicas)})
 	most := path.Child("maxReplicas")
 	switch {
@@ -88,7 +92,8 @@ func validateMetric(m *autoscalingv2.MetricSpec, path *field.Path) field.ErrorLi
 		if !s.present {
 			continue
 		}
-		if present++; present == 1 {
+		present++
+		if present == 1 {
 			errs = append(errs, s.validate(path.Child(s.name))...)
 		}
 	}

@@ -111,7 +111,10 @@ func TestJobUpdates(t *testing.T) {
 	sameProblems(t, replaced(plain, func(j *batchv1.Job) { j.Spec.Completions = &three }), "spec.completions: Invalid value: 3: field is immutable")
 	sameProblems(t, replaced(indexed, func(j *batchv1.Job) { j.Spec.Completions = &three }),
 		"spec.completions: Invalid value: 3: can only be modified in tandem with spec.parallelism")
-	sameProblems(t, replaced(indexed, func(j *batchv1.Job) { j.Spec.Completions, j.Spec.Parallelism = &three, &three }))
+	sameProblems(t, replaced(indexed, func(j *batchv1.Job) {
+		j.Spec.Completions = &three
+		j.Spec.Parallelism = &three
+	}))
 	sameProblems(t, replaced(resting, place))
 	sameProblems(t, replaced(resting, func(j *batchv1.Job) { j.Spec.Template.Spec.Affinity.NodeAffinity = nil }))
 	for _, old := range []*batchv1.Job{plain, started} {

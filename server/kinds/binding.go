@@ -42,7 +42,8 @@ func bind(p *corev1.Pod, b *corev1.Binding) error {
 	case len(p.Spec.SchedulingGates) > 0:
 		return conflict("pod %v has non-empty .spec.schedulingGates", p.Name)
 	}
-	p.Spec.NodeName, p.Status.NominatedNodeName = b.Target.Name, ""
+	p.Spec.NodeName = b.Target.Name
+	p.Status.NominatedNodeName = ""
 	if len(b.Annotations) > 0 && p.Annotations == nil {
 		p.Annotations = map[string]string{}
 	}

@@ -2,7 +2,8 @@ package kinds
 
 // Builtin returns the registry of all kinds that every server has.
 func Builtin() *Registry {
-	events, autoscalers := event(), horizontalPodAutoscaler()
+	events := event()
+	autoscalers := horizontalPodAutoscaler()
 	return NewRegistry(
 		apiService(),
 		autoscalers,

@@ -96,7 +96,9 @@ func TestApprovalAndIssuing(t *testing.T) {
 	list := func(all ...certificatesv1.CertificateSigningRequestCondition) []certificatesv1.CertificateSigningRequestCondition {
 		return all
 	}
-	approved, denied, failed := is(certificatesv1.CertificateApproved, "ann"), is(certificatesv1.CertificateDenied, "bob"), is(certificatesv1.CertificateFailed, "")
+	approved := is(certificatesv1.CertificateApproved, "ann")
+	denied := is(certificatesv1.CertificateDenied, "bob")
+	failed := is(certificatesv1.CertificateFailed, "")
 	cert := anchor(t, false)
 	sameProblems(t, take("status", list(approved), nil), `status.conditions: Forbidden: updates may not add a condition of type "Approved"`)
 	sameProblems(t, take("approval", list(approved, denied), nil), `status.conditions: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive`)

@@ -41,7 +41,8 @@ func certificateSigningRequest() *Kind {
 			column("Condition", "string", certificatesv1.CertificateSigningRequestStatus{}.SwaggerDoc()["conditions"]),
 		},
 		Row: func(obj fsm.Value, now time.Time) []any {
-			r, asked := obj.(*certificatesv1.CertificateSigningRequest), none
+			r := obj.(*certificatesv1.CertificateSigningRequest)
+			asked := none
 			if seconds := r.Spec.ExpirationSeconds; seconds != nil {
 				asked = duration.HumanDuration(time.Duration(*seconds) * time.Second)
 			}
@@ -56,15 +57,20 @@ func prepareSigningRequest(obj, before fsm.Value) {
 	r := obj.(*certificatesv1.CertificateSigningRequest)
 	if before != nil {
 		old := before.(*certificatesv1.CertificateSigningRequest)
-		r.Spec, r.Status = old.Spec, old.Status
+		r.Spec = old.Spec
+		r.Status = old.Status
 		return
 	}
-	r.Spec.Username, r.Spec.UID, r.Spec.Groups, r.Spec.Extra = "", "", nil, nil
+	r.Spec.Username = ""
+	r.Spec.UID = ""
+	r.Spec.Groups = nil
+	r.Spec.Extra = nil
 	r.Status = certificatesv1.CertificateSigningRequestStatus{}
 }
 
 func signingState(r *certificatesv1.CertificateSigningRequest) string {
-	state, failed := "Pending", ""
+	state := "Pending"
+	failed := ""
 	for _, c := range r.Status.Conditions {
 		switch {
 		case c.Type == certificatesv1.CertificateDenied:
@@ -108,7 +114,8 @@ func takeApproval(r, body *certificatesv1.CertificateSigningRequest) field.Error
 // them by accident.
 func keepDecision(conditions, old []certificatesv1.CertificateSigningRequestCondition) {
 	for _, kind := range decisions {
-		now, was := conditionsOf(conditions, kind), conditionsOf(old, kind)
+		now := conditionsOf(conditions, kind)
+		was := conditionsOf(old, kind)
 		if len(now) != len(was) {
 			continue
 		}

@@ -34,7 +34,8 @@ var certificateUsages = slices.Sorted(slices.Values([]certificatesv1.KeyUsage{
 var decisions = []certificatesv1.RequestConditionType{certificatesv1.CertificateApproved, certificatesv1.CertificateDenied}
 
 func validateSigningRequest(obj fsm.Value) field.ErrorList {
-	r, path := obj.(*certificatesv1.CertificateSigningRequest), field.NewPath("spec")
+	r := obj.(*certificatesv1.CertificateSigningRequest)
+	path := field.NewPath("spec")
 	var errs field.ErrorList
 	if _, err := ParseSigningRequest(r.Spec.Request); err != nil {
 		errs = append(errs, field.Invalid(path.Child("request"), r.Spec.Request, err.Error()))
@@ -106,7 +107,8 @@ func validateDecision(conditions, old []certificatesv1.CertificateSigningRequest
 	path := field.NewPath("status", "conditions")
 	var errs field.ErrorList
 	for _, kind := range append(slices.Clone(decisions), certificatesv1.CertificateFailed) {
-		now, was := len(conditionsOf(conditions, kind)), len(conditionsOf(old, kind))
+		now := len(conditionsOf(conditions, kind))
+		was := len(conditionsOf(old, kind))
 		switch {
 		case now < was:
 			errs = append(errs, field.Forbidden(path, fmt.Sprintf("updates may not remove a condition of type %q", kind)))
@@ -140,6 +142,7 @@ func checkCertificates(data []byte) error {
 		} else if len(certs) == 0 {
 			return errors.New("found CERTIFICATE PEM block containing 0 certificates")
 		}
-		data, found = rest, true
+		data = rest
+		found = true
 	}
 }

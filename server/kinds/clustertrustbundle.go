@@ -35,7 +35,8 @@ func clusterTrustBundle() *Kind {
 			return validateTrustBundle(obj.(*certificatesv1.ClusterTrustBundle).Spec.TrustBundle)
 		},
 		ValidateUpdate: func(obj, before fsm.Value) field.ErrorList {
-			b, old := obj.(*certificatesv1.ClusterTrustBundle), before.(*certificatesv1.ClusterTrustBundle)
+			b := obj.(*certificatesv1.ClusterTrustBundle)
+			old := before.(*certificatesv1.ClusterTrustBundle)
 			errs := apivalidation.ValidateImmutableField(b.Spec.SignerName, old.Spec.SignerName, field.NewPath("spec", "signerName"))
 			if b.Spec.TrustBundle != old.Spec.TrustBundle {
 				errs = append(errs, validateTrustBundle(b.Spec.TrustBundle)...)
@@ -56,7 +57,8 @@ func clusterTrustBundle() *Kind {
 
 // validateBundleOwner wants a signer's bundles to be named for it, so that nobody else's can be taken for them.
 func validateBundleOwner(obj fsm.Value) field.ErrorList {
-	b, at := obj.(*certificatesv1.ClusterTrustBundle), field.NewPath("metadata", "name")
+	b := obj.(*certificatesv1.ClusterTrustBundle)
+	at := field.NewPath("metadata", "name")
 	if b.Spec.SignerName == "" {
 		if strings.Contains(b.Name, ":") {
 			return field.ErrorList{field.Invalid(at, b.Name, `ClusterTrustBundle without signer name must not have ":" in its name`)}
@@ -87,7 +89,8 @@ func validateTrustBundle(text string) field.ErrorList {
 	rest := []byte(text)
 	for i := 0; ; i++ {
 		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
+		block, rest = pem.Decode(rest)
+		if block == nil {
 			break
 		}
 		if problem := anchorProblem(block); problem != "" {

@@ -78,7 +78,8 @@ func RequireText(cm *corev1.ConfigMap) field.ErrorList {
 const whenImmutable = "field is immutable when `immutable` is set"
 
 func validateConfigMapUpdate(obj, before fsm.Value) field.ErrorList {
-	cm, old := obj.(*corev1.ConfigMap), before.(*corev1.ConfigMap)
+	cm := obj.(*corev1.ConfigMap)
+	old := before.(*corev1.ConfigMap)
 	if !isTrue(old.Immutable) {
 		return nil
 	}

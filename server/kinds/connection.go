@@ -21,6 +21,7 @@ func connection[T any, P optionsOf[T]](kind string) Subresource {
 // proxied is a subresource that passes on requests of all methods, and all paths below it.
 func proxied[T any, P optionsOf[T]](kind string) Subresource {
 	s := connection[T, P](kind)
-	s.Connect, s.Beneath = []string{"create", "delete", "get", "patch", "update"}, true
+	s.Connect = []string{"create", "delete", "get", "patch", "update"}
+	s.Beneath = true
 	return s
 }

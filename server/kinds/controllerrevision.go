@@ -42,7 +42,8 @@ func controllerRevision() *Kind {
 
 // validateControllerRevision wants an object as the data: it is a patch of what the controller owns.
 func validateControllerRevision(obj fsm.Value) field.ErrorList {
-	r, path := obj.(*appsv1.ControllerRevision), field.NewPath("data")
+	r := obj.(*appsv1.ControllerRevision)
+	path := field.NewPath("data")
 	errs := apivalidation.ValidateNonnegativeField(r.Revision, field.NewPath("revision"))
 	if r.Data.Raw == nil {
 		return append(errs, field.Required(path, "data is mandatory"))

@@ -20,7 +20,8 @@ import (
 func cronJob() *Kind {
 	gvk := batchv1.SchemeGroupVersion.WithKind("CronJob")
 	newBody := func() fsm.Value { return &batchv1.CronJob{} }
-	spec, status := batchv1.CronJobSpec{}.SwaggerDoc(), batchv1.CronJobStatus{}.SwaggerDoc()
+	spec := batchv1.CronJobSpec{}.SwaggerDoc()
+	status := batchv1.CronJobStatus{}.SwaggerDoc()
 	return &Kind{
 		GVK:      gvk,
 		Resource: "cronjobs", Singular: "cronjob", ShortNames: []string{"cj"}, Categories: []string{"all"},
@@ -65,7 +66,8 @@ func defaultCronJob(obj fsm.Value) {
 }
 
 func validateCronJob(obj fsm.Value) field.ErrorList {
-	c, path := obj.(*batchv1.CronJob), field.NewPath("spec")
+	c := obj.(*batchv1.CronJob)
+	path := field.NewPath("spec")
 	errs := validateSchedule(c.Spec.Schedule, path.Child("schedule"))
 	if c.Spec.StartingDeadlineSeconds != nil {
 		errs = append(errs, apivalidation.ValidateNonnegativeField(*c.Spec.StartingDeadlineSeconds, path.Child("startingDeadlineSeconds"))...)
@@ -75,7 +77,8 @@ func validateCronJob(obj fsm.Value) field.ErrorList {
 	}
 	errs = append(errs, oneOf(path.Child("concurrencyPolicy"), c.Spec.ConcurrencyPolicy,
 		batchv1.AllowConcurrent, batchv1.ForbidConcurrent, batchv1.ReplaceConcurrent)...)
-	job, at := &c.Spec.JobTemplate.Spec, path.Child("jobTemplate", "spec")
+	job := &c.Spec.JobTemplate.Spec
+	at := path.Child("jobTemplate", "spec")
 	errs = append(errs, validateJobSpec(job, at)...)
 	if job.Selector != nil {
 		errs = append(errs, field.Invalid(at.Child("selector"), job.Selector, "`selector` will be auto-generated"))
@@ -136,7 +139,9 @@ func validateTimeZone(zone string, path *field.Path) field.ErrorList {
 
 func cronJobRow(obj fsm.Value, now time.Time) []any {
 	c := obj.(*batchv1.CronJob)
-	last, zone, suspended := none, none, unset
+	last := none
+	zone := none
+	suspended := unset
 	if c.Status.LastScheduleTime != nil {
 		last = since(c.Status.LastScheduleTime.Time, now)
 	}

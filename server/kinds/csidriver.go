@@ -76,7 +76,8 @@ func prepareCSIDriver(obj, before fsm.Value) {
 }
 
 func validateCSIDriver(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*storagev1.CSIDriver).Spec, field.NewPath("spec")
+	spec := &obj.(*storagev1.CSIDriver).Spec
+	path := field.NewPath("spec")
 	var errs field.ErrorList
 	for _, s := range []struct {
 		name  string
@@ -133,7 +134,9 @@ func validateTokenRequests(requests []storagev1.TokenRequest, path *field.Path) 
 }
 
 func validateCSIDriverUpdate(obj, before fsm.Value) field.ErrorList {
-	spec, old, path := obj.(*storagev1.CSIDriver).Spec, before.(*storagev1.CSIDriver).Spec, field.NewPath("spec")
+	spec := obj.(*storagev1.CSIDriver).Spec
+	old := before.(*storagev1.CSIDriver).Spec
+	path := field.NewPath("spec")
 	errs := apivalidation.ValidateImmutableField(spec.AttachRequired, old.AttachRequired, path.Child("attachedRequired"))
 	return append(errs, apivalidation.ValidateImmutableField(spec.VolumeLifecycleModes, old.VolumeLifecycleModes, path.Child("volumeLifecycleModes"))...)
 }

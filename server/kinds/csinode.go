@@ -90,7 +90,8 @@ func validateCSINodeUpdate(obj, before fsm.Value) field.ErrorList {
 		if !had {
 			continue
 		}
-		d.Allocatable, old.Allocatable = nil, nil
+		d.Allocatable = nil
+		old.Allocatable = nil
 		errs = append(errs, apivalidation.ValidateImmutableField(d, old, field.NewPath("spec", "drivers"))...)
 	}
 	return errs

@@ -27,7 +27,8 @@ func csiStorageCapacity() *Kind {
 		Validate:                validateStorageCapacity,
 		// What the driver was asked with stays; only its answer changes.
 		ValidateUpdate: func(obj, before fsm.Value) field.ErrorList {
-			c, old := obj.(*storagev1.CSIStorageCapacity), before.(*storagev1.CSIStorageCapacity)
+			c := obj.(*storagev1.CSIStorageCapacity)
+			old := before.(*storagev1.CSIStorageCapacity)
 			errs := apivalidation.ValidateImmutableField(c.NodeTopology, old.NodeTopology, field.NewPath("nodeTopology"))
 			return append(errs, apivalidation.ValidateImmutableField(c.StorageClassName, old.StorageClassName, field.NewPath("storageClassName"))...)
 		},
@@ -35,7 +36,8 @@ func csiStorageCapacity() *Kind {
 			column("StorageClassName", "string", doc["storageClassName"]), column("Capacity", "string", doc["capacity"]),
 		},
 		Row: func(obj fsm.Value, _ time.Time) []any {
-			c, capacity := obj.(*storagev1.CSIStorageCapacity), unset
+			c := obj.(*storagev1.CSIStorageCapacity)
+			capacity := unset
 			if c.Capacity != nil {
 				capacity = c.Capacity.String()
 			}
@@ -45,7 +47,8 @@ func csiStorageCapacity() *Kind {
 }
 
 func validateStorageCapacity(obj fsm.Value) field.ErrorList {
-	c, at := obj.(*storagev1.CSIStorageCapacity), field.NewPath("capacity")
+	c := obj.(*storagev1.CSIStorageCapacity)
+	at := field.NewPath("capacity")
 	errs := metav1validation.ValidateLabelSelector(c.NodeTopology, metav1validation.LabelSelectorValidationOptions{}, field.NewPath("nodeTopology"))
 	errs = append(errs, invalid(field.NewPath("storageClassName"), c.StorageClassName, apivalidation.NameIsDNSSubdomain(c.StorageClassName, false))...)
 	if c.Capacity != nil && c.Capacity.Sign() < 0 {

@@ -64,8 +64,10 @@ func (o *CustomObject) Content() map[string]any {
 
 // Edit returns the content for changing. The caller must own the object.
 func (o *CustomObject) Edit() map[string]any {
-	o.decoded, o.encoded = o.Content(), nil
-	o.PrunedBy, o.DefaultedBy = 0, 0
+	o.decoded = o.Content()
+	o.encoded = nil
+	o.PrunedBy = 0
+	o.DefaultedBy = 0
 	return o.decoded
 }
 
@@ -81,7 +83,8 @@ func (o *CustomObject) Compact(like *CustomObject) error {
 	if bytes.Equal(data, like.encoded) {
 		data = like.encoded
 	}
-	o.encoded, o.decoded = data, nil
+	o.encoded = data
+	o.decoded = nil
 	return nil
 }
 
@@ -104,7 +107,8 @@ func (o *CustomObject) Map() map[string]any {
 	meta := o.ObjectMeta
 	meta.ManagedFields = nil
 	m := maps.Clone(o.Content())
-	m["apiVersion"], m["kind"] = o.APIVersion, o.Kind
+	m["apiVersion"] = o.APIVersion
+	m["kind"] = o.Kind
 	m["metadata"], _ = runtime.DefaultUnstructuredConverter.ToUnstructured(&meta) // only managedFields can fail
 	return m
 }
@@ -185,7 +189,8 @@ func decodeCustom(raw []byte) (fsm.Value, error) {
 		return nil, errors.New("decode custom object: damaged, or of an unknown format")
 	}
 	o := &CustomObject{encoded: content, Conversions: &Conversions{}}
-	o.APIVersion, o.Kind = string(apiVersion), string(kind)
+	o.APIVersion = string(apiVersion)
+	o.Kind = string(kind)
 	return o, o.ObjectMeta.Unmarshal(meta)
 }
 

@@ -42,7 +42,8 @@ func daemonSet() *Kind {
 		Columns:      daemonSetColumns(),
 		Row: func(obj fsm.Value, now time.Time) []any {
 			ds := obj.(*appsv1.DaemonSet)
-			s, pods := &ds.Status, &ds.Spec.Template.Spec
+			s := &ds.Status
+			pods := &ds.Spec.Template.Spec
 			return append([]any{
 				int64(s.DesiredNumberScheduled), int64(s.CurrentNumberScheduled), int64(s.NumberReady),
 				int64(s.UpdatedNumberScheduled), int64(s.NumberAvailable), labels.FormatLabels(pods.NodeSelector), age(obj, now),
@@ -83,7 +84,8 @@ func prepareDaemonSet(obj, before fsm.Value) {
 		start: func(ds *appsv1.DaemonSet) { ds.Status = appsv1.DaemonSetStatus{} },
 		keep:  func(ds, old *appsv1.DaemonSet) { ds.Status = old.Status },
 	}.prepare(obj, before)
-	ds, n := obj.(*appsv1.DaemonSet), int64(1)
+	ds := obj.(*appsv1.DaemonSet)
+	n := int64(1)
 	if before == nil {
 		n = max(templateGeneration(ds), n)
 	} else {
@@ -111,7 +113,8 @@ func templateGeneration(ds *appsv1.DaemonSet) int64 {
 }
 
 func validateDaemonSet(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*appsv1.DaemonSet).Spec, field.NewPath("spec")
+	spec := &obj.(*appsv1.DaemonSet).Spec
+	path := field.NewPath("spec")
 	errs := validateSelector(spec.Selector, spec.Template.Labels, "daemonset", path)
 	errs = append(errs, podspec.ValidateLasting(&spec.Template, "DaemonSet", path.Child("template"))...)
 	errs = append(errs, nonNegative(count{path.Child("minReadySeconds"), spec.MinReadySeconds})...)
@@ -130,7 +133,8 @@ func validateDaemonSetStrategy(s *appsv1.DaemonSetUpdateStrategy, path *field.Pa
 	case s.RollingUpdate == nil:
 		return field.ErrorList{field.Required(rolling, "")}
 	}
-	unavailable, surge := s.RollingUpdate.MaxUnavailable, s.RollingUpdate.MaxSurge
+	unavailable := s.RollingUpdate.MaxUnavailable
+	surge := s.RollingUpdate.MaxSurge
 	errs := validateShare(unavailable, rolling.Child("maxUnavailable"))
 	errs = append(errs, validateShare(surge, rolling.Child("maxSurge"))...)
 	errs = append(errs, validateWhole(unavailable, rolling.Child("maxUnavailable"))...)
@@ -147,7 +151,8 @@ func validateDaemonSetStrategy(s *appsv1.DaemonSetUpdateStrategy, path *field.Pa
 func takeDaemonSetStatus(ds, body *appsv1.DaemonSet) field.ErrorList {
 	collisions := valueOf(ds.Status.CollisionCount)
 	ds.Status = body.Status
-	s, path := &ds.Status, field.NewPath("status")
+	s := &ds.Status
+	path := field.NewPath("status")
 	errs := nonNegative(
 		count{path.Child("currentNumberScheduled"), s.CurrentNumberScheduled},
 		count{path.Child("numberMisscheduled"), s.NumberMisscheduled},

@@ -81,7 +81,8 @@ func defaultDeployment(obj fsm.Value) {
 }
 
 func validateDeployment(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*appsv1.Deployment).Spec, field.NewPath("spec")
+	spec := &obj.(*appsv1.Deployment).Spec
+	path := field.NewPath("spec")
 	errs := nonNegative(
 		count{path.Child("replicas"), valueOf(spec.Replicas)},
 		count{path.Child("minReadySeconds"), spec.MinReadySeconds},
@@ -116,7 +117,8 @@ func validateStrategy(s *appsv1.DeploymentStrategy, path *field.Path) field.Erro
 }
 
 func validateRolling(r *appsv1.RollingUpdateDeployment, path *field.Path) field.ErrorList {
-	unavailable, surge := path.Child("maxUnavailable"), path.Child("maxSurge")
+	unavailable := path.Child("maxUnavailable")
+	surge := path.Child("maxSurge")
 	errs := validateShare(r.MaxUnavailable, unavailable)
 	errs = append(errs, validateShare(r.MaxSurge, surge)...)
 	if share(r.MaxUnavailable) == 0 && share(r.MaxSurge) == 0 {
@@ -181,7 +183,8 @@ func deploymentStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Sub
 func takeDeploymentStatus(d, body *appsv1.Deployment) field.ErrorList {
 	collisions := valueOf(d.Status.CollisionCount)
 	d.Status = body.Status
-	s, path := &d.Status, field.NewPath("status")
+	s := &d.Status
+	path := field.NewPath("status")
 	errs := apivalidation.ValidateNonnegativeField(s.ObservedGeneration, path.Child("observedGeneration"))
 	errs = append(errs, nonNegative(
 		count{path.Child("replicas"), s.Replicas}, count{path.Child("updatedReplicas"), s.UpdatedReplicas},

@@ -88,7 +88,8 @@ func TestResourceClaimStatus(t *testing.T) {
 		t.Errorf("still reported: %+v", stored.Status.Devices)
 	}
 	now := metav1.Now()
-	stored.Status.Allocation, stored.DeletionTimestamp = &resourcev1.AllocationResult{}, &now
+	stored.Status.Allocation = &resourcev1.AllocationResult{}
+	stored.DeletionTimestamp = &now
 	stored.Status.ReservedFor = []resourcev1.ResourceClaimConsumerReference{{Resource: "pods", Name: "a", UID: types.UID("u")}}
 	sameProblems(t, take(`allocation: {devices: {}}, reservedFor: [{resource: pods, name: b, uid: v}]`),
 		"status.reservedFor: Forbidden: new entries may not be added while `deallocationRequested` or `deletionTimestamp` are set")
@@ -157,7 +158,11 @@ func TestResourceSlices(t *testing.T) {
 }
 
 func TestDeviceClassesTemplatesAndRules(t *testing.T) {
-	const classes, templates, rules = "deviceclasses.resource.k8s.io", "resourceclaimtemplates.resource.k8s.io", "devicetaintrules.resource.k8s.io"
+	const (
+		classes   = "deviceclasses.resource.k8s.io"
+		templates = "resourceclaimtemplates.resource.k8s.io"
+		rules     = "devicetaintrules.resource.k8s.io"
+	)
 	judge(t, []judged{
 		{"class", classes, `{spec: {selectors: [{cel: {expression: "device.driver == 'a'"}}], extendedResourceName: example.com/gpu}}`, nil},
 		{"odd class", classes, `{spec: {selectors: [{cel: {expression: ""}}], config: [{}], extendedResourceName: kubernetes.io/gpu}}`,

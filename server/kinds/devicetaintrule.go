@@ -29,7 +29,8 @@ func deviceTaintRule() *Kind {
 		New:                     newBody,
 		NewList:                 func() runtime.Object { return &resourcev1.DeviceTaintRuleList{} },
 		Prepare: func(obj, old fsm.Value) {
-			r, since := obj.(*resourcev1.DeviceTaintRule), obj.GetCreationTimestamp()
+			r := obj.(*resourcev1.DeviceTaintRule)
+			since := obj.GetCreationTimestamp()
 			if old != nil && old.(*resourcev1.DeviceTaintRule).Spec.Taint.TimeAdded != nil {
 				since = *old.(*resourcev1.DeviceTaintRule).Spec.Taint.TimeAdded
 			}
@@ -37,7 +38,8 @@ func deviceTaintRule() *Kind {
 			counted.prepare(obj, old)
 		},
 		Validate: func(obj fsm.Value) field.ErrorList {
-			spec, path := &obj.(*resourcev1.DeviceTaintRule).Spec, field.NewPath("spec")
+			spec := &obj.(*resourcev1.DeviceTaintRule).Spec
+			path := field.NewPath("spec")
 			errs := devices.ValidateTaintSelector(spec.DeviceSelector, path.Child("deviceSelector"))
 			return append(errs, devices.ValidateTaint(spec.Taint, path.Child("taint"))...)
 		},
@@ -47,7 +49,8 @@ func deviceTaintRule() *Kind {
 			column("TimeAdded", "string", taint["timeAdded"]), ageColumn(),
 		},
 		Row: func(obj fsm.Value, now time.Time) []any {
-			t, added := obj.(*resourcev1.DeviceTaintRule).Spec.Taint, unknown
+			t := obj.(*resourcev1.DeviceTaintRule).Spec.Taint
+			added := unknown
 			if t.TimeAdded != nil {
 				added = since(t.TimeAdded.Time, now)
 			}

@@ -24,7 +24,9 @@ const ByService = "service"
 
 // The largest EndpointSlice that is accepted.
 const (
-	maxEndpoints, maxEndpointAddresses, maxEndpointPorts = 1000, 100, 20_000
+	maxEndpoints         = 1000
+	maxEndpointAddresses = 100
+	maxEndpointPorts     = 20_000
 )
 
 func endpointSlice() *Kind {
@@ -126,7 +128,8 @@ func validateHints[T discoveryv1.ForZone | discoveryv1.ForNode](hints []T, check
 	}
 	var errs field.ErrorList
 	for i, hint := range hints {
-		at, name := path.Index(i).Child("name"), discoveryv1.ForZone(hint).Name
+		at := path.Index(i).Child("name")
+		name := discoveryv1.ForZone(hint).Name
 		if slices.Contains(hints[:i], hint) {
 			errs = append(errs, field.Duplicate(at, name))
 		}
@@ -156,7 +159,8 @@ func validateEndpointPorts(ports []discoveryv1.EndpointPort, path *field.Path) f
 	var errs field.ErrorList
 	names := sets.New[string]()
 	for i, port := range ports {
-		at, name := path.Index(i), ""
+		at := path.Index(i)
+		name := ""
 		if port.Name != nil {
 			name = *port.Name
 		}

@@ -71,12 +71,15 @@ func eventColumns() []metav1.TableColumnDefinition {
 
 func eventRow(obj fsm.Value, now time.Time) []any {
 	e := obj.(*corev1.Event)
-	first, last, times := e.FirstTimestamp.Time, e.LastTimestamp.Time, e.Count
+	first := e.FirstTimestamp.Time
+	last := e.LastTimestamp.Time
+	times := e.Count
 	if first.IsZero() {
 		first = e.EventTime.Time
 	}
 	if e.Series != nil {
-		last, times = e.Series.LastObservedTime.Time, e.Series.Count
+		last = e.Series.LastObservedTime.Time
+		times = e.Series.Count
 	} else if last.IsZero() {
 		last = first
 	}
@@ -92,7 +95,8 @@ func eventRow(obj fsm.Value, now time.Time) []any {
 }
 
 func eventSource(e *corev1.Event) string {
-	component, host := e.Source.Component, e.Source.Host
+	component := e.Source.Component
+	host := e.Source.Host
 	setDefault(&component, e.ReportingController)
 	setDefault(&host, e.ReportingInstance)
 	if host == "" {

@@ -110,7 +110,8 @@ func TestPriorityLevels(t *testing.T) {
 
 // What every cluster begins with is complete and valid, so that a client can write it back, and defaults change nothing.
 func TestInitialObjectsAreValid(t *testing.T) {
-	registry, names := kinds.Builtin(), map[string]bool{}
+	registry := kinds.Builtin()
+	names := map[string]bool{}
 	for _, obj := range kinds.Initial() {
 		k := registry.Of(obj)
 		if k == nil {

@@ -48,7 +48,10 @@ func suggestedPriorityLevels() []*flowcontrolv1.PriorityLevelConfiguration {
 }
 
 func suggestedFlowSchemas() []*flowcontrolv1.FlowSchema {
-	const byUser, byNamespace = flowcontrolv1.FlowDistinguisherMethodByUserType, flowcontrolv1.FlowDistinguisherMethodByNamespaceType
+	const (
+		byUser      = flowcontrolv1.FlowDistinguisherMethodByUserType
+		byNamespace = flowcontrolv1.FlowDistinguisherMethodByNamespaceType
+	)
 	system := []flowcontrolv1.Subject{{Kind: flowcontrolv1.SubjectKindServiceAccount,
 		ServiceAccount: &flowcontrolv1.ServiceAccountSubject{Name: flowAll, Namespace: metav1.NamespaceSystem}}}
 	elections := flowResources([]string{"get", "create", "update"}, "coordination.k8s.io", false, "leases")

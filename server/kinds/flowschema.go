@@ -49,7 +49,8 @@ func flowSchema() *Kind {
 
 func flowSchemaRow(obj fsm.Value, now time.Time) []any {
 	s := obj.(*flowcontrolv1.FlowSchema)
-	method, dangling := none, "?"
+	method := none
+	dangling := "?"
 	if s.Spec.DistinguisherMethod != nil {
 		method = string(s.Spec.DistinguisherMethod.Type)
 	}

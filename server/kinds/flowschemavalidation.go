@@ -21,7 +21,8 @@ const flowAll = "*"
 var flowVerbs = []string{"create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch"}
 
 func validateFlowSchema(obj fsm.Value) field.ErrorList {
-	s, path := obj.(*flowcontrolv1.FlowSchema), field.NewPath("spec")
+	s := obj.(*flowcontrolv1.FlowSchema)
+	path := field.NewPath("spec")
 	errs := validatePrecedence(s, path.Child("matchingPrecedence"))
 	if method := s.Spec.DistinguisherMethod; method != nil {
 		errs = append(errs, oneOf(path.Child("distinguisherMethod", "type"), method.Type,
@@ -77,7 +78,11 @@ func validateFlowRule(r *flowcontrolv1.PolicyRulesWithSubjects, path *field.Path
 }
 
 func validateFlowSubject(s *flowcontrolv1.Subject, path *field.Path) field.ErrorList {
-	const account, user, group = flowcontrolv1.SubjectKindServiceAccount, flowcontrolv1.SubjectKindUser, flowcontrolv1.SubjectKindGroup
+	const (
+		account = flowcontrolv1.SubjectKindServiceAccount
+		user    = flowcontrolv1.SubjectKindUser
+		group   = flowcontrolv1.SubjectKindGroup
+	)
 	errs := oneOf(path.Child("kind"), s.Kind, group, account, user)
 	if len(errs) > 0 {
 		return errs

@@ -46,7 +46,9 @@ func (s specified[T]) prepare(value, before fsm.Value) {
 		return
 	}
 	// Most updates leave the specification identical, which reflect finds out several times faster.
-	if a, b := s.spec(obj), s.spec(old); !reflect.DeepEqual(a, b) && !equality.Semantic.DeepEqual(a, b) {
+	a := s.spec(obj)
+	b := s.spec(old)
+	if !reflect.DeepEqual(a, b) && !equality.Semantic.DeepEqual(a, b) {
 		obj.SetGeneration(old.GetGeneration() + 1)
 	}
 }

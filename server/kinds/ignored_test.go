@@ -7,7 +7,10 @@ import (
 
 // An empty want means that Holt acts on the manifest.
 func TestWhatHoltIgnoresGetsAWarning(t *testing.T) {
-	const container, balancer = `containers: [{name: c, image: i}]`, `spec: {type: LoadBalancer, ports: [{port: 1}]}`
+	const (
+		container = `containers: [{name: c, image: i}]`
+		balancer  = `spec: {type: LoadBalancer, ports: [{port: 1}]}`
+	)
 	for _, tc := range []struct{ resource, annotation, manifest, want string }{
 		{"pods", `kubernetes.io/egress-bandwidth: 1M`, `spec: {` + container + `}`, "[kubernetes.io/egress-bandwidth]: has no effect"},
 		{"pods", "", `spec: {securityContext: {seLinuxOptions: {level: s0}}, ` + container + `}`, "spec.securityContext.seLinuxOptions: has no effect"},

@@ -48,7 +48,8 @@ func ingress() *Kind {
 
 func ingressRow(obj fsm.Value, now time.Time) []any {
 	i := obj.(*networkingv1.Ingress)
-	class, ports := none, "80"
+	class := none
+	ports := "80"
 	if i.Spec.IngressClassName != nil {
 		class = *i.Spec.IngressClassName
 	}

@@ -58,7 +58,8 @@ func ingressClass() *Kind {
 }
 
 func validateIngressClass(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*networkingv1.IngressClass).Spec, field.NewPath("spec")
+	spec := &obj.(*networkingv1.IngressClass).Spec
+	path := field.NewPath("spec")
 	var errs field.ErrorList
 	at := path.Child("controller")
 	if len(spec.Controller) > maxControllerName {
@@ -74,7 +75,10 @@ func validateIngressClass(obj fsm.Value) field.ErrorList {
 }
 
 func validateParametersScope(p *networkingv1.IngressClassParametersReference, path *field.Path) field.ErrorList {
-	const cluster, namespaced = networkingv1.IngressClassParametersReferenceScopeCluster, networkingv1.IngressClassParametersReferenceScopeNamespace
+	const (
+		cluster    = networkingv1.IngressClassParametersReferenceScopeCluster
+		namespaced = networkingv1.IngressClassParametersReferenceScopeNamespace
+	)
 	if p.Scope == nil {
 		return field.ErrorList{field.Required(path.Child("scope"), "")}
 	}

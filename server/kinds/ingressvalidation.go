@@ -94,9 +94,14 @@ func validateIngressPath(p *networkingv1.HTTPIngressPath, path *field.Path) fiel
 	if p.PathType == nil {
 		return field.ErrorList{field.Required(path.Child("pathType"), "pathType must be specified")}
 	}
-	const exact, prefix, specific = networkingv1.PathTypeExact, networkingv1.PathTypePrefix, networkingv1.PathTypeImplementationSpecific
+	const (
+		exact    = networkingv1.PathTypeExact
+		prefix   = networkingv1.PathTypePrefix
+		specific = networkingv1.PathTypeImplementationSpecific
+	)
 	errs := oneOf(path.Child("pathType"), *p.PathType, exact, specific, prefix)
-	at, known := path.Child("path"), len(errs) == 0
+	at := path.Child("path")
+	known := len(errs) == 0
 	if known && !strings.HasPrefix(p.Path, "/") && (p.Path != "" || *p.PathType != specific) {
 		errs = append(errs, field.Invalid(at, p.Path, "must be an absolute path"))
 	}

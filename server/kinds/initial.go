@@ -28,7 +28,8 @@ func Initial() []fsm.Value {
 // NewClusterDefaults returns the objects that are created only once, with the cluster: the default storage class. Users
 // may change or delete them for good.
 func NewClusterDefaults() []fsm.Value {
-	mode, expand := storagev1.VolumeBindingWaitForFirstConsumer, true
+	mode := storagev1.VolumeBindingWaitForFirstConsumer
+	expand := true
 	return []fsm.Value{&storagev1.StorageClass{
 		ObjectMeta:        metav1.ObjectMeta{Name: localvolume.Class, Annotations: map[string]string{defaultStorageClass: "true"}},
 		Provisioner:       localvolume.Provisioner,

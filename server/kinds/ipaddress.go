@@ -54,7 +54,8 @@ func validateAddressName(name string, _ bool) []string {
 }
 
 func validateIPAddress(obj fsm.Value) field.ErrorList {
-	ref, path := obj.(*networkingv1.IPAddress).Spec.ParentRef, field.NewPath("spec", "parentRef")
+	ref := obj.(*networkingv1.IPAddress).Spec.ParentRef
+	path := field.NewPath("spec", "parentRef")
 	if ref == nil {
 		return field.ErrorList{field.Required(path, "")}
 	}

@@ -109,7 +109,10 @@ func selectOwnPods(j *batchv1.Job) {
 }
 
 // Kubernetes' labels of a job's pods from before they had a prefix; pods still carry both.
-const legacyControllerUID, legacyJobName = "controller-uid", "job-name"
+const (
+	legacyControllerUID = "controller-uid"
+	legacyJobName       = "job-name"
+)
 
 func jobLabels(j *batchv1.Job) map[string]string {
 	return map[string]string{

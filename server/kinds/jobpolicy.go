@@ -86,7 +86,9 @@ func validateFailureRule(rule *batchv1.PodFailurePolicyRule, containers sets.Set
 		errs = append(errs, invalid(at.Index(i).Child("type"), string(c.Type), qualifiedName(c.Type))...)
 		errs = append(errs, requireValid(at.Index(i).Child("status"), c.Status, corev1.ConditionFalse, corev1.ConditionTrue, corev1.ConditionUnknown)...)
 	}
-	switch codes, conditions := rule.OnExitCodes != nil, len(rule.OnPodConditions) > 0; {
+	codes := rule.OnExitCodes != nil
+	conditions := len(rule.OnPodConditions) > 0
+	switch {
 	case codes && conditions:
 		errs = append(errs, field.Invalid(path, field.OmitValueType{}, "specifying both OnExitCodes and OnPodConditions is not supported"))
 	case !codes && !conditions:

@@ -88,7 +88,8 @@ func (c *jobChange) counters() field.ErrorList {
 		count{c.path.Child("terminating"), valueOf(c.new.Terminating)},
 	)
 	if u := c.new.UncountedTerminatedPods; u != nil {
-		seen, at := sets.New[types.UID](), c.path.Child("uncountedTerminatedPods")
+		seen := sets.New[types.UID]()
+		at := c.path.Child("uncountedTerminatedPods")
 		errs = append(errs, uniqueUIDs(u.Succeeded, seen, at.Child("succeeded"))...)
 		errs = append(errs, uniqueUIDs(u.Failed, seen, at.Child("failed"))...)
 	}
@@ -110,8 +111,10 @@ func uniqueUIDs(uids []types.UID, seen sets.Set[types.UID], path *field.Path) fi
 }
 
 func (c *jobChange) conditions() field.ErrorList {
-	complete, failed := c.has(batchv1.JobComplete), c.has(batchv1.JobFailed)
-	failing, met := c.has(batchv1.JobFailureTarget), c.has(batchv1.JobSuccessCriteriaMet)
+	complete := c.has(batchv1.JobComplete)
+	failed := c.has(batchv1.JobFailed)
+	failing := c.has(batchv1.JobFailureTarget)
+	met := c.has(batchv1.JobSuccessCriteriaMet)
 	return broken(
 		c.contradiction(complete && failed && c.turned(batchv1.JobComplete, batchv1.JobFailed),
 			"cannot set Complete=True and Failed=true conditions"),
@@ -129,7 +132,9 @@ func (c *jobChange) conditions() field.ErrorList {
 }
 
 func (c *jobChange) times() field.ErrorList {
-	start, end, complete := c.new.StartTime, c.new.CompletionTime, c.has(batchv1.JobComplete)
+	start := c.new.StartTime
+	end := c.new.CompletionTime
+	complete := c.has(batchv1.JobComplete)
 	moved := !sameTime(c.old.CompletionTime, end)
 	return broken(
 		c.wrong(end != nil && !complete && (moved || c.turned(batchv1.JobComplete)), "completionTime", end,
@@ -145,7 +150,9 @@ func sameTime(a, b *metav1.Time) bool { return equality.Semantic.DeepEqual(a, b)
 
 // finish is about what a job that has ended cannot have any more.
 func (c *jobChange) finish() field.ErrorList {
-	now, done, ended := c.new, c.finished(), c.ended()
+	now := c.new
+	done := c.finished()
+	ended := c.ended()
 	pending := now.UncountedTerminatedPods
 	skipped := c.spec.Suspend != nil && *c.spec.Suspend && c.spec.Completions != nil && *c.spec.Completions == 0
 	return broken(
@@ -168,8 +175,11 @@ func (c *jobChange) reindexed(before, now *string) bool {
 }
 
 func (c *jobChange) indexes() field.ErrorList {
-	completed, failed, limit := c.new.CompletedIndexes, c.new.FailedIndexes, valueOf(c.spec.Completions)
-	completing, failing := c.old.CompletedIndexes != completed, c.reindexed(c.old.FailedIndexes, failed)
+	completed := c.new.CompletedIndexes
+	failed := c.new.FailedIndexes
+	limit := valueOf(c.spec.Completions)
+	completing := c.old.CompletedIndexes != completed
+	failing := c.reindexed(c.old.FailedIndexes, failed)
 	counted := c.spec.Completions != nil
 	succeeded, err := parseIndexes(completed, limit)
 	errs := broken(

@@ -11,7 +11,9 @@ import (
 )
 
 func validateJobUpdate(obj, before fsm.Value) field.ErrorList {
-	j, old, path := obj.(*batchv1.Job), before.(*batchv1.Job), field.NewPath("spec")
+	j := obj.(*batchv1.Job)
+	old := before.(*batchv1.Job)
+	path := field.NewPath("spec")
 	errs := validateCompletionsUpdate(&j.Spec, &old.Spec, path.Child("completions"))
 	errs = append(errs, apivalidation.ValidateImmutableField(j.Spec.Selector, old.Spec.Selector, path.Child("selector"))...)
 	errs = append(errs, validateJobTemplateUpdate(j, old, path)...)
@@ -57,7 +59,9 @@ func validateJobTemplateUpdate(j, old *batchv1.Job, path *field.Path) field.Erro
 }
 
 func maskPlacement(allowed, now *corev1.PodSpec) {
-	allowed.NodeSelector, allowed.Tolerations, allowed.SchedulingGates = now.NodeSelector, now.Tolerations, now.SchedulingGates
+	allowed.NodeSelector = now.NodeSelector
+	allowed.Tolerations = now.Tolerations
+	allowed.SchedulingGates = now.SchedulingGates
 	switch {
 	case allowed.Affinity == nil && now.Affinity == nil:
 		return

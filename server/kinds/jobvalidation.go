@@ -18,17 +18,19 @@ import (
 
 // How large a job with an index for each pod may be: the indexes are kept in its status.
 const (
-	maxIndexedParallelism     = 100_000
-	maxFailedIndexes          = 100_000
-	manyCompletions           = 100_000
-	maxParallelismForMany     = 10_000
-	maxFailedIndexesForMany   = 10_000
-	maxManagedBy              = 63
-	cronSuffix, maxObjectName = 11, 63
+	maxIndexedParallelism   = 100_000
+	maxFailedIndexes        = 100_000
+	manyCompletions         = 100_000
+	maxParallelismForMany   = 10_000
+	maxFailedIndexesForMany = 10_000
+	maxManagedBy            = 63
+	cronSuffix              = 11
+	maxObjectName           = 63
 )
 
 func validateJob(obj fsm.Value) field.ErrorList {
-	j, path := obj.(*batchv1.Job), field.NewPath("spec")
+	j := obj.(*batchv1.Job)
+	path := field.NewPath("spec")
 	errs := validateJobSpec(&j.Spec, path)
 	if j.Spec.Selector == nil {
 		errs = append(errs, field.Required(path.Child("selector"), ""))
@@ -52,7 +54,8 @@ func validateOwnSelector(obj fsm.Value) field.ErrorList {
 	if j.UID == "" {
 		errs = append(errs, field.Required(field.NewPath("metadata", "uid"), ""))
 	}
-	want, at := jobLabels(j), field.NewPath("spec", "template", "metadata", "labels")
+	want := jobLabels(j)
+	at := field.NewPath("spec", "template", "metadata", "labels")
 	for _, key := range []string{legacyControllerUID, legacyJobName, batchv1.ControllerUidLabel, batchv1.JobNameLabel} {
 		switch value, found := j.Spec.Template.Labels[key]; {
 		case !found:

@@ -206,7 +206,8 @@ func TestEveryKindIsComplete(t *testing.T) {
 
 func TestListsHoldTheirKind(t *testing.T) {
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
-		list, obj := k.NewList(), k.New()
+		list := k.NewList()
+		obj := k.New()
 		obj.SetName("x")
 		if err := meta.SetList(list, []runtime.Object{obj}); err != nil {
 			t.Fatal(err)
@@ -282,7 +283,8 @@ func TestDefaultingIsIdempotentAndNothingPanics(t *testing.T) {
 	testkit.WithoutRace(t)
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
 		for seed := range int64(100) {
-			obj, old := k.New(), k.New()
+			obj := k.New()
+			old := k.New()
 			filler(seed).Fill(obj)
 			filler(-seed).Fill(old)
 			applyDefaults(k, obj)

@@ -35,7 +35,8 @@ func lease() *Kind {
 }
 
 func validateLease(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*coordinationv1.Lease).Spec, field.NewPath("spec")
+	spec := &obj.(*coordinationv1.Lease).Spec
+	path := field.NewPath("spec")
 	var errs field.ErrorList
 	if seconds := spec.LeaseDurationSeconds; seconds != nil && *seconds <= 0 {
 		errs = append(errs, field.Invalid(path.Child("leaseDurationSeconds"), *seconds, "must be greater than 0"))

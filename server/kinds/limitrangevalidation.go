@@ -15,9 +15,11 @@ import (
 
 func validateLimitRange(obj fsm.Value) field.ErrorList {
 	var errs field.ErrorList
-	limits, seen := obj.(*corev1.LimitRange).Spec.Limits, sets.New[corev1.LimitType]()
+	limits := obj.(*corev1.LimitRange).Spec.Limits
+	seen := sets.New[corev1.LimitType]()
 	for i := range limits {
-		path, kind := field.NewPath("spec", "limits").Index(i), limits[i].Type
+		path := field.NewPath("spec", "limits").Index(i)
+		kind := limits[i].Type
 		errs = append(errs, validateLimitType(kind, path.Child("type"))...)
 		if seen.Has(kind) {
 			errs = append(errs, field.Duplicate(path.Child("type"), kind))

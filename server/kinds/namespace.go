@@ -71,7 +71,8 @@ func prepareNamespace(obj, before fsm.Value) {
 	defaultNamespace(obj)
 	if before != nil {
 		old := before.(*corev1.Namespace)
-		ns.Spec.Finalizers, ns.Status = old.Spec.Finalizers, old.Status
+		ns.Spec.Finalizers = old.Spec.Finalizers
+		ns.Status = old.Status
 		return
 	}
 	ns.Status = corev1.NamespaceStatus{Phase: corev1.NamespaceActive}
@@ -84,9 +85,11 @@ func prepareNamespace(obj, before fsm.Value) {
 func takeNamespaceStatus(ns, body *corev1.Namespace) field.ErrorList {
 	ns.Status = body.Status
 	setDefault(&ns.Status.Phase, corev1.NamespaceActive)
-	want, detail := corev1.NamespaceActive, "may only be 'Active' if `deletionTimestamp` is empty"
+	want := corev1.NamespaceActive
+	detail := "may only be 'Active' if `deletionTimestamp` is empty"
 	if ns.DeletionTimestamp != nil {
-		want, detail = corev1.NamespaceTerminating, "may only be 'Terminating' if `deletionTimestamp` is not empty"
+		want = corev1.NamespaceTerminating
+		detail = "may only be 'Terminating' if `deletionTimestamp` is not empty"
 	}
 	if ns.Status.Phase != want {
 		return field.ErrorList{field.Invalid(field.NewPath("status", "phase"), ns.Status.Phase, detail)}

@@ -116,7 +116,10 @@ func TestNetworkPolicies(t *testing.T) {
 }
 
 func TestAddressesAndRanges(t *testing.T) {
-	const ips, cidrs = "ipaddresses.networking.k8s.io", "servicecidrs.networking.k8s.io"
+	const (
+		ips   = "ipaddresses.networking.k8s.io"
+		cidrs = "servicecidrs.networking.k8s.io"
+	)
 	judge(t, []judged{
 		{"address", ips, `{metadata: {name: 10.0.0.1}, spec: {parentRef: {resource: services, namespace: a, name: b}}}`, nil},
 		{"orphan", ips, `{spec: {}}`, []string{"spec.parentRef: Required value"}},

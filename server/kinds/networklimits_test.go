@@ -17,7 +17,9 @@ func TestSizeOfNetworkPolicies(t *testing.T) {
 			Egress:  []networkingv1.NetworkPolicyEgressRule{{Ports: make([]networkingv1.NetworkPolicyPort, size[1])}},
 		}}
 		kind := kinds.Builtin().Of(p)
-		created, grown, kept := kind.ValidateCreate(p), kind.ValidateUpdate(p, kind.New()), kind.ValidateUpdate(p, p)
+		created := kind.ValidateCreate(p)
+		grown := kind.ValidateUpdate(p, kind.New())
+		kept := kind.ValidateUpdate(p, p)
 		if (len(created) == 0) != valid || (len(grown) == 0) != valid || len(kept) > 0 {
 			t.Errorf("rules and ports %v: created %v, grown %v, kept %v", size, created, grown, kept)
 		}

@@ -87,7 +87,10 @@ func validateNetworkPolicy(spec *networkingv1.NetworkPolicySpec, path *field.Pat
 // validatePolicySize refuses a policy that would hold up a node's pods and Services. The kernel's time to load a policy
 // grows with the square of its rules. A stored policy may keep its size.
 func validatePolicySize(obj, old fsm.Value) field.ErrorList {
-	const mostRules, mostPorts = 1000, 5000
+	const (
+		mostRules = 1000
+		mostPorts = 5000
+	)
 	rules, ports := policySize(&obj.(*networkingv1.NetworkPolicy).Spec)
 	oldRules, oldPorts := policySize(&old.(*networkingv1.NetworkPolicy).Spec)
 	if rules <= max(mostRules, oldRules) && ports <= max(mostPorts, oldPorts) {
@@ -124,7 +127,8 @@ func validatePolicyPort(p *networkingv1.NetworkPolicyPort, path *field.Path) fie
 	if p.Protocol != nil {
 		errs = append(errs, oneOf(path.Child("protocol"), *p.Protocol, corev1.ProtocolTCP, corev1.ProtocolUDP, corev1.ProtocolSCTP)...)
 	}
-	port, end := path.Child("port"), path.Child("endPort")
+	port := path.Child("port")
+	end := path.Child("endPort")
 	switch {
 	case p.Port == nil && p.EndPort != nil:
 		return append(errs, field.Invalid(end, *p.EndPort, "may not be specified when `port` is not specified"))

@@ -90,7 +90,8 @@ func defaultNodeStatus(status *corev1.NodeStatus) {
 }
 
 func validateNode(obj fsm.Value) field.ErrorList {
-	n, spec := obj.(*corev1.Node), field.NewPath("spec")
+	n := obj.(*corev1.Node)
+	spec := field.NewPath("spec")
 	errs := validateTaints(n.Spec.Taints, field.NewPath("metadata", "taints"))
 	if len(n.Spec.PodCIDRs) > 2 {
 		errs = append(errs, field.Invalid(spec.Child("podCIDRs"), n.Spec.PodCIDRs,
@@ -162,7 +163,9 @@ func validateTaints(taints []corev1.Taint, path *field.Path) field.ErrorList {
 }
 
 func validateNodeUpdate(obj, before fsm.Value) field.ErrorList {
-	n, old, spec := obj.(*corev1.Node).Spec, before.(*corev1.Node).Spec, field.NewPath("spec")
+	n := obj.(*corev1.Node).Spec
+	old := before.(*corev1.Node).Spec
+	spec := field.NewPath("spec")
 	var errs field.ErrorList
 	if old.PodCIDR != "" && old.PodCIDR != n.PodCIDR || len(old.PodCIDRs) > 0 && !slices.Equal(old.PodCIDRs, n.PodCIDRs) {
 		errs = append(errs, field.Forbidden(spec.Child("podCIDRs"), "node updates may not change podCIDR except from \"\" to valid"))

@@ -22,7 +22,8 @@ import (
 func persistentVolume() *Kind {
 	gvk := corev1.SchemeGroupVersion.WithKind("PersistentVolume")
 	newBody := func() fsm.Value { return &corev1.PersistentVolume{} }
-	spec, status := corev1.PersistentVolumeSpec{}.SwaggerDoc(), corev1.PersistentVolumeStatus{}.SwaggerDoc()
+	spec := corev1.PersistentVolumeSpec{}.SwaggerDoc()
+	status := corev1.PersistentVolumeStatus{}.SwaggerDoc()
 	return &Kind{
 		GVK:      gvk,
 		Resource: "persistentvolumes", Singular: "persistentvolume", ShortNames: []string{"pv"},
@@ -41,7 +42,8 @@ func persistentVolume() *Kind {
 		ValidateUpdate: validatePersistentVolumeUpdate,
 		Subresources: map[string]Subresource{
 			"status": statusOf(gvk, newBody, func(v, body *corev1.PersistentVolume) field.ErrorList {
-				since, phase := v.Status.LastPhaseTransitionTime, v.Status.Phase
+				since := v.Status.LastPhaseTransitionTime
+				phase := v.Status.Phase
 				v.Status = body.Status
 				setDefault(&v.Status.Phase, corev1.VolumePending)
 				if v.Status.LastPhaseTransitionTime == nil && v.Status.Phase == phase {
@@ -122,13 +124,16 @@ func defaultPersistentVolume(obj fsm.Value) {
 }
 
 func validatePersistentVolumeUpdate(obj, before fsm.Value) field.ErrorList {
-	v, old := obj.(*corev1.PersistentVolume), before.(*corev1.PersistentVolume)
+	v := obj.(*corev1.PersistentVolume)
+	old := before.(*corev1.PersistentVolume)
 	var errs field.ErrorList
 	if m := localvolume.MoveOf(old); m.Active && localvolume.NodeOf(v) == m.To { // the end of holt volume move
 		old = localvolume.Moved(old, path.Dir(v.Spec.Local.Path))
 	}
 	source := v.Spec.PersistentVolumeSource
-	if had, has := old.Spec.CSI, source.CSI; had != nil && has != nil && had.ControllerExpandSecretRef == nil {
+	had := old.Spec.CSI
+	has := source.CSI
+	if had != nil && has != nil && had.ControllerExpandSecretRef == nil {
 		driver := *has // that secret may be added later
 		driver.ControllerExpandSecretRef = nil
 		source.CSI = &driver
@@ -150,7 +155,8 @@ func validatePersistentVolumeUpdate(obj, before fsm.Value) field.ErrorList {
 
 func persistentVolumeRow(obj fsm.Value, now time.Time) []any {
 	v := obj.(*corev1.PersistentVolume)
-	claim, phase := "", string(v.Status.Phase)
+	claim := ""
+	phase := string(v.Status.Phase)
 	if ref := v.Spec.ClaimRef; ref != nil {
 		claim = ref.Namespace + "/" + ref.Name
 	}

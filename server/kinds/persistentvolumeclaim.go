@@ -21,7 +21,8 @@ import (
 func persistentVolumeClaim() *Kind {
 	gvk := corev1.SchemeGroupVersion.WithKind("PersistentVolumeClaim")
 	newBody := func() fsm.Value { return &corev1.PersistentVolumeClaim{} }
-	spec, status := corev1.PersistentVolumeClaimSpec{}.SwaggerDoc(), corev1.PersistentVolumeClaimStatus{}.SwaggerDoc()
+	spec := corev1.PersistentVolumeClaimSpec{}.SwaggerDoc()
+	status := corev1.PersistentVolumeClaimStatus{}.SwaggerDoc()
 	return &Kind{
 		GVK:      gvk,
 		Resource: "persistentvolumeclaims", Singular: "persistentvolumeclaim", ShortNames: []string{"pvc"},
@@ -76,7 +77,8 @@ func prepareClaim(obj, before fsm.Value) {
 // validateClaimUpdate lets a claim be bound, once, and a bound one grow; all else of it is what quotas and limits were
 // checked against.
 func validateClaimUpdate(obj, before fsm.Value) field.ErrorList {
-	c, old := obj.(*corev1.PersistentVolumeClaim), before.(*corev1.PersistentVolumeClaim)
+	c := obj.(*corev1.PersistentVolumeClaim)
+	old := before.(*corev1.PersistentVolumeClaim)
 	spec := field.NewPath("spec")
 	errs := apivalidation.ValidateImmutableField(c.Annotations[corev1.BetaStorageClassAnnotation],
 		old.Annotations[corev1.BetaStorageClassAnnotation], field.NewPath("metadata", "annotations").Key(corev1.BetaStorageClassAnnotation))
@@ -87,7 +89,9 @@ func validateClaimUpdate(obj, before fsm.Value) field.ErrorList {
 		errs = append(errs, field.Forbidden(spec, "spec is immutable after creation except resources.requests and "+
 			"volumeAttributesClassName for bound claims"))
 	}
-	size, was, has := c.Spec.Resources.Requests.Storage(), old.Spec.Resources.Requests.Storage(), old.Status.Capacity.Storage()
+	size := c.Spec.Resources.Requests.Storage()
+	was := old.Spec.Resources.Requests.Storage()
+	has := old.Status.Capacity.Storage()
 	if size.Cmp(*was) < 0 && size.Cmp(*has) <= 0 {
 		errs = append(errs, field.Forbidden(spec.Child("resources", "requests", "storage"), "field can not be less than status.capacity"))
 	}
@@ -95,7 +99,9 @@ func validateClaimUpdate(obj, before fsm.Value) field.ErrorList {
 	if old.Status.CurrentVolumeAttributesClassName == nil {
 		return errs
 	}
-	switch class, at := c.Spec.VolumeAttributesClassName, spec.Child("volumeAttributesClassName"); {
+	class := c.Spec.VolumeAttributesClassName
+	at := spec.Child("volumeAttributesClassName")
+	switch {
 	case equality.Semantic.DeepEqual(class, old.Spec.VolumeAttributesClassName):
 	case class == nil:
 		errs = append(errs, field.Forbidden(at, "update to nil is forbidden when status.currentVolumeAttributesClassName is not nil"))
@@ -168,12 +174,15 @@ const unset = "<unset>"
 
 func claimRow(obj fsm.Value, now time.Time) []any {
 	c := obj.(*corev1.PersistentVolumeClaim)
-	phase, capacity, modes := string(c.Status.Phase), "", ""
+	phase := string(c.Status.Phase)
+	capacity := ""
+	modes := ""
 	if c.DeletionTimestamp != nil {
 		phase = "Terminating"
 	}
 	if c.Spec.VolumeName != "" {
-		capacity, modes = c.Status.Capacity.Storage().String(), accessModes(c.Status.AccessModes)
+		capacity = c.Status.Capacity.Storage().String()
+		modes = accessModes(c.Status.AccessModes)
 	}
 	class, annotated := c.Annotations[corev1.BetaStorageClassAnnotation]
 	if !annotated && c.Spec.StorageClassName != nil {

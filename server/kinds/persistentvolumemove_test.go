@@ -18,7 +18,8 @@ func TestOnlyAnActiveMoveChangesAVolumesNode(t *testing.T) {
 	move := func(to string, active bool) *corev1.PersistentVolume {
 		return localvolume.WithMove(folder, localvolume.Move{ID: "1", From: "a", To: to, Active: active})
 	}
-	moved, renamed := localvolume.Moved(move("b", true), "/b"), localvolume.Moved(move("b", true), "/b")
+	moved := localvolume.Moved(move("b", true), "/b")
+	renamed := localvolume.Moved(move("b", true), "/b")
 	renamed.Spec.Local.Path = "/b/other"
 	for name, c := range map[string]struct {
 		old, next *corev1.PersistentVolume

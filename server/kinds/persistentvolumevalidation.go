@@ -12,7 +12,8 @@ import (
 )
 
 func validatePersistentVolume(obj fsm.Value) field.ErrorList {
-	v, at := obj.(*corev1.PersistentVolume), field.NewPath("spec")
+	v := obj.(*corev1.PersistentVolume)
+	at := field.NewPath("spec")
 	spec := &v.Spec
 	var errs field.ErrorList
 	if len(spec.AccessModes) == 0 {
@@ -67,7 +68,8 @@ func validateAttributesClass(spec *corev1.PersistentVolumeSpec, at *field.Path) 
 	if spec.VolumeAttributesClassName == nil {
 		return nil
 	}
-	name, here := *spec.VolumeAttributesClassName, at.Child("volumeAttributesClassName")
+	name := *spec.VolumeAttributesClassName
+	here := at.Child("volumeAttributesClassName")
 	errs := invalid(here, name, apivalidation.NameIsDNSSubdomain(name, false))
 	if name == "" {
 		errs = field.ErrorList{field.Required(here, "an empty string is disallowed")}

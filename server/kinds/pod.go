@@ -113,7 +113,9 @@ func validateNewPod(obj fsm.Value) field.ErrorList {
 }
 
 func validatePodUpdate(obj, stored fsm.Value) field.ErrorList {
-	p, old, path := obj.(*corev1.Pod), stored.(*corev1.Pod), field.NewPath("spec")
+	p := obj.(*corev1.Pod)
+	old := stored.(*corev1.Pod)
+	path := field.NewPath("spec")
 	errs := podspec.ValidateUpdate(&p.Spec, &old.Spec, path)
 	errs = append(errs, podspec.ValidateAnnotationsUpdate(p.Annotations, old.Annotations, field.NewPath("metadata", "annotations"))...)
 	if old.Spec.NodeName != "" && fence.Fenced(p) && fence.Dead(p) < fence.Dead(old) {
@@ -135,7 +137,8 @@ func startPod(p *corev1.Pod) {
 }
 
 func validatePod(obj fsm.Value) field.ErrorList {
-	p, path := obj.(*corev1.Pod), field.NewPath("spec")
+	p := obj.(*corev1.Pod)
+	path := field.NewPath("spec")
 	errs := podspec.Validate(&p.Spec, path)
 	errs = append(errs, podspec.ValidateAnnotations(p.Annotations, &p.Spec, field.NewPath("metadata", "annotations"))...)
 	if _, mirror := p.Annotations[corev1.MirrorPodAnnotationKey]; mirror && p.Spec.NodeName == "" {

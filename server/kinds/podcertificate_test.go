@@ -44,7 +44,10 @@ func TestPodCertificateRequests(t *testing.T) {
 		"spec.nodeUID":      func(r *request) { r.Spec.NodeUID = "" },
 		"valid PKCS#10":     func(r *request) { r.Spec.StubPKCS10Request = nil },
 		"invalid signature": func(r *request) { r.Spec.StubPKCS10Request[len(r.Spec.StubPKCS10Request)-1]++ },
-		"[3600, 86400]":     func(r *request) { r.Spec.SignerName, *r.Spec.MaxExpirationSeconds = "kubernetes.io/s", 86401 },
+		"[3600, 86400]": func(r *request) {
+			r.Spec.SignerName = "kubernetes.io/s"
+			*r.Spec.MaxExpirationSeconds = 86401
+		},
 	} {
 		r := pending.DeepCopy()
 		change(r)
@@ -61,7 +64,8 @@ func TestPodCertificateRequests(t *testing.T) {
 		"immutable after":      func(s, _ *request) { s.Status.Conditions = trueCondition("Denied") },
 		"immutable unless":     func(_, b *request) { b.Status.Conditions = nil },
 	} {
-		stored, body := pending.DeepCopy(), &request{Status: certificatesv1.PodCertificateRequestStatus{Conditions: trueCondition("Issued"),
+		stored := pending.DeepCopy()
+		body := &request{Status: certificatesv1.PodCertificateRequestStatus{Conditions: trueCondition("Issued"),
 			CertificateChain: string(chain), NotBefore: after(0), BeginRefreshAt: after(time.Hour), NotAfter: after(2 * time.Hour)}}
 		change(stored, body)
 		wantError(t, k.Subresources["status"].Update(stored, body), want)

@@ -60,7 +60,8 @@ func podCertificateRequest() *Kind {
 			wide("UnverifiedUserAnnotations", "string", doc["unverifiedUserAnnotations"]),
 		},
 		Row: func(obj fsm.Value, _ time.Time) []any {
-			r, state := obj.(*request), "Pending"
+			r := obj.(*request)
+			state := "Pending"
 			if len(r.Status.Conditions) > 0 {
 				state = r.Status.Conditions[0].Type
 			}
@@ -71,7 +72,8 @@ func podCertificateRequest() *Kind {
 }
 
 func validatePodCertificateRequest(obj fsm.Value) field.ErrorList {
-	s, path := &obj.(*certificatesv1.PodCertificateRequest).Spec, field.NewPath("spec")
+	s := &obj.(*certificatesv1.PodCertificateRequest).Spec
+	path := field.NewPath("spec")
 	errs := podspec.ValidateSigner(s.SignerName, path.Child("signerName"))
 	errs = append(errs, podspec.ValidateUserAnnotations(s.UnverifiedUserAnnotations, path.Child("unverifiedUserAnnotations"))...)
 	reference := func(to, name string, uid types.UID) {
@@ -85,12 +87,14 @@ func validatePodCertificateRequest(obj fsm.Value) field.ErrorList {
 	reference("pod", s.PodName, s.PodUID)
 	reference("serviceAccount", s.ServiceAccountName, s.ServiceAccountUID)
 	reference("node", string(s.NodeName), s.NodeUID)
-	seconds, longest := valueOf(s.MaxExpirationSeconds), podspec.LongestCertificate(s.SignerName)
+	seconds := valueOf(s.MaxExpirationSeconds)
+	longest := podspec.LongestCertificate(s.SignerName)
 	if seconds < podspec.ShortestCertificate || seconds > longest {
 		errs = append(errs, field.Invalid(path.Child("maxExpirationSeconds"), seconds,
 			fmt.Sprintf("must be in the range [%d, %d]", podspec.ShortestCertificate, longest)))
 	}
-	if at := path.Child("stubPKCS10Request"); len(s.StubPKCS10Request) > maxStubRequest {
+	at := path.Child("stubPKCS10Request")
+	if len(s.StubPKCS10Request) > maxStubRequest {
 		errs = append(errs, field.TooLong(at, "", maxStubRequest))
 	} else if problem := stubProblem(s.StubPKCS10Request); problem != "" {
 		errs = append(errs, field.Invalid(at, field.OmitValueType{}, problem))

@@ -23,7 +23,8 @@ import (
 // takePodCertificateStatus lets a signer issue, deny or fail a request, once. Admission checks the signer's right, and
 // compares notBefore with the clock.
 func takePodCertificateStatus(r, body *certificatesv1.PodCertificateRequest) field.ErrorList {
-	old, path := r.Status, field.NewPath("status")
+	old := r.Status
+	path := field.NewPath("status")
 	r.Status = *body.Status.DeepCopy()
 	conditions := r.Status.Conditions
 	refuse := func(why string) field.ErrorList { return invalid(path, field.OmitValueType{}, []string{why}) }
@@ -61,7 +62,9 @@ func validatePodCertificateConditions(conditions []metav1.Condition, path *field
 // validateIssued returns the first mismatch between the certificate, the request and the times in the status.
 func validateIssued(r *certificatesv1.PodCertificateRequest, path *field.Path) *field.Error {
 	const margin = 10 * time.Minute
-	s, chain, refresh := &r.Status, path.Child("certificateChain"), path.Child("beginRefreshAt")
+	s := &r.Status
+	chain := path.Child("certificateChain")
+	refresh := path.Child("beginRefreshAt")
 	if len(s.CertificateChain) > maxCertificateChain {
 		return field.TooLong(chain, "", maxCertificateChain)
 	}
@@ -69,7 +72,8 @@ func validateIssued(r *certificatesv1.PodCertificateRequest, path *field.Path) *
 	if err != nil {
 		return field.Invalid(chain, field.OmitValueType{}, err.Error())
 	}
-	lifetime, longest := leaf.NotAfter.Sub(leaf.NotBefore), valueOf(r.Spec.MaxExpirationSeconds)
+	lifetime := leaf.NotAfter.Sub(leaf.NotBefore)
+	longest := valueOf(r.Spec.MaxExpirationSeconds)
 	switch {
 	case !s.NotBefore.Equal(&metav1.Time{Time: leaf.NotBefore}):
 		return field.Invalid(path.Child("notBefore"), s.NotBefore, "must be set to the NotBefore time encoded in the leaf certificate")

@@ -47,8 +47,10 @@ func TestTheStatusOfDevicesMatchesThePod(t *testing.T) {
 			t.Errorf("%s\ngot %v, want %q", status, errs, want)
 		}
 		// A status that a release has stored stays writable, and a client that omits the claims does not remove them.
-		next, old := body.DeepCopy(), body.DeepCopy()
-		old.Status.ResourceClaimStatuses, old.Status.ExtendedResourceClaimStatus = nil, nil
+		next := body.DeepCopy()
+		old := body.DeepCopy()
+		old.Status.ResourceClaimStatuses = nil
+		old.Status.ExtendedResourceClaimStatus = nil
 		if errs := k.Subresources["status"].Update(next, old); len(errs) > 0 || len(next.Status.ResourceClaimStatuses) != len(body.Status.ResourceClaimStatuses) {
 			t.Errorf("%s\nas the stored status: %v, %+v", status, errs, next.Status)
 		}

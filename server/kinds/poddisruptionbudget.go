@@ -52,7 +52,8 @@ func podsText(value *intstr.IntOrString) string {
 }
 
 func validateBudget(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*policyv1.PodDisruptionBudget).Spec, field.NewPath("spec")
+	spec := &obj.(*policyv1.PodDisruptionBudget).Spec
+	path := field.NewPath("spec")
 	var errs field.ErrorList
 	if spec.MinAvailable != nil && spec.MaxUnavailable != nil {
 		errs = append(errs, field.Invalid(path, *spec, "minAvailable and maxUnavailable cannot be both set"))
@@ -73,7 +74,8 @@ func validateBudget(obj fsm.Value) field.ErrorList {
 
 func takeBudgetStatus(b, body *policyv1.PodDisruptionBudget) field.ErrorList {
 	b.Status = body.Status
-	s, path := &b.Status, field.NewPath("status")
+	s := &b.Status
+	path := field.NewPath("status")
 	errs := metav1validation.ValidateConditions(s.Conditions, path.Child("conditions"))
 	return append(errs, nonNegative(
 		count{path.Child("disruptionsAllowed"), s.DisruptionsAllowed}, count{path.Child("currentHealthy"), s.CurrentHealthy},

@@ -18,7 +18,8 @@ func TestTheTolerationOfAFencedPodCannotShrink(t *testing.T) {
 		{"", "", "3600", "2", ""},
 		{"holt.dev/unfenced: BoundToNode", "a", "3600", "2", ""},
 	} {
-		old, next := parse(t, k, fmt.Sprintf(pod, c.annotation, c.node, c.from)), parse(t, k, fmt.Sprintf(pod, c.annotation, c.node, c.to))
+		old := parse(t, k, fmt.Sprintf(pod, c.annotation, c.node, c.from))
+		next := parse(t, k, fmt.Sprintf(pod, c.annotation, c.node, c.to))
 		wantError(t, k.ValidateUpdate(next, old), c.want)
 	}
 }

@@ -47,7 +47,8 @@ func takeEphemeral(p, body *corev1.Pod) field.ErrorList {
 
 // takeResize changes how much CPU and memory a pod and its containers may use ("resize"), and nothing else.
 func takeResize(p, body *corev1.Pod) field.ErrorList {
-	before, path := p.DeepCopy(), field.NewPath("spec")
+	before := p.DeepCopy()
+	path := field.NewPath("spec")
 	errs := takeResources(p.Spec.Containers, body.Spec.Containers, path.Child("containers"))
 	errs = append(errs, takeResources(p.Spec.InitContainers, body.Spec.InitContainers, path.Child("initContainers"))...)
 	if body.Spec.Resources != nil { // an old client omits the field, which then stays
@@ -87,7 +88,8 @@ func takeResources(list, from []corev1.Container, path *field.Path) field.ErrorL
 		if list[i].Name != from[i].Name {
 			return field.ErrorList{field.Forbidden(path.Index(i).Child("name"), "containers may not be renamed or reordered on resize")}
 		}
-		list[i].Resources, list[i].ResizePolicy = from[i].Resources, from[i].ResizePolicy
+		list[i].Resources = from[i].Resources
+		list[i].ResizePolicy = from[i].ResizePolicy
 	}
 	return nil
 }

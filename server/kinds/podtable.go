@@ -13,7 +13,8 @@ import (
 )
 
 func podColumns() []metav1.TableColumnDefinition {
-	spec, status := corev1.PodSpec{}.SwaggerDoc(), corev1.PodStatus{}.SwaggerDoc()
+	spec := corev1.PodSpec{}.SwaggerDoc()
+	status := corev1.PodStatus{}.SwaggerDoc()
 	return []metav1.TableColumnDefinition{
 		column("Ready", "string", "The aggregate readiness state of this pod for accepting traffic."),
 		column("Status", "string", "The aggregate status of the containers in this pod."),
@@ -138,7 +139,8 @@ func (s *summary) initContainers(p *corev1.Pod, sidecars map[string]bool) bool {
 // containers starts the count of restarts again, but for sidecars, and takes the status of the first container that
 // says one.
 func (s *summary) containers(p *corev1.Pod, sidecars map[string]bool) {
-	s.restarts, s.lastRestart = 0, time.Time{}
+	s.restarts = 0
+	s.lastRestart = time.Time{}
 	for i := range p.Status.InitContainerStatuses {
 		if sidecars[p.Status.InitContainerStatuses[i].Name] {
 			s.count(&p.Status.InitContainerStatuses[i])

@@ -43,7 +43,8 @@ func priorityClass() *Kind {
 		}.prepare,
 		Validate: validatePriorityClass,
 		ValidateUpdate: func(obj, before fsm.Value) field.ErrorList {
-			pc, old := obj.(*schedulingv1.PriorityClass), before.(*schedulingv1.PriorityClass)
+			pc := obj.(*schedulingv1.PriorityClass)
+			old := before.(*schedulingv1.PriorityClass)
 			var errs field.ErrorList
 			if pc.Value != old.Value {
 				errs = append(errs, field.Forbidden(field.NewPath("value"), "may not be changed in an update."))

@@ -58,7 +58,9 @@ func priorityLevel() *Kind {
 			}
 			cells[1] = int64(valueOf(l.Spec.Limited.NominalConcurrencyShares))
 			if q := l.Spec.Limited.LimitResponse.Queuing; q != nil {
-				cells[2], cells[3], cells[4] = int64(q.Queues), int64(q.HandSize), int64(q.QueueLengthLimit)
+				cells[2] = int64(q.Queues)
+				cells[3] = int64(q.HandSize)
+				cells[4] = int64(q.QueueLengthLimit)
 			}
 			return cells
 		},
@@ -83,8 +85,12 @@ func defaultPriorityLevel(spec *flowcontrolv1.PriorityLevelConfigurationSpec) {
 }
 
 func validatePriorityLevel(obj fsm.Value) field.ErrorList {
-	l, path := obj.(*flowcontrolv1.PriorityLevelConfiguration), field.NewPath("spec")
-	const exempt, limited = flowcontrolv1.PriorityLevelEnablementExempt, flowcontrolv1.PriorityLevelEnablementLimited
+	l := obj.(*flowcontrolv1.PriorityLevelConfiguration)
+	path := field.NewPath("spec")
+	const (
+		exempt  = flowcontrolv1.PriorityLevelEnablementExempt
+		limited = flowcontrolv1.PriorityLevelEnablementLimited
+	)
 	var errs field.ErrorList
 	if (l.Name == flowcontrolv1.PriorityLevelConfigurationNameExempt) != (l.Spec.Type == exempt) {
 		errs = append(errs, field.Invalid(path.Child("type"), l.Spec.Type, "must be 'Exempt' if and only if `name` is 'exempt'"))
@@ -126,12 +132,16 @@ func validateShares(shares, lendable *int32, path *field.Path) field.ErrorList {
 }
 
 func validateLimited(l *flowcontrolv1.LimitedPriorityLevelConfiguration, path *field.Path) field.ErrorList {
-	const queue, reject = flowcontrolv1.LimitResponseTypeQueue, flowcontrolv1.LimitResponseTypeReject
+	const (
+		queue  = flowcontrolv1.LimitResponseTypeQueue
+		reject = flowcontrolv1.LimitResponseTypeReject
+	)
 	errs := validateShares(l.NominalConcurrencyShares, l.LendablePercent, path)
 	if n := valueOf(l.BorrowingLimitPercent); n < 0 {
 		errs = append(errs, field.Invalid(path.Child("borrowingLimitPercent"), n, "if specified, must be a non-negative integer"))
 	}
-	response, at := &l.LimitResponse, path.Child("limitResponse")
+	response := &l.LimitResponse
+	at := path.Child("limitResponse")
 	switch {
 	case response.Type == "":
 		return append(errs, field.Required(at.Child("type"), ""))
@@ -175,9 +185,11 @@ func validateFixedLevel(l *flowcontrolv1.PriorityLevelConfiguration, path *field
 		if fixed.Name != l.Name {
 			continue
 		}
-		want, except := fixed.Spec, ""
+		want := fixed.Spec
+		except := ""
 		if l.Name == flowcontrolv1.PriorityLevelConfigurationNameExempt {
-			want.Exempt, except = l.Spec.Exempt, " except the 'spec.exempt' field"
+			want.Exempt = l.Spec.Exempt
+			except = " except the 'spec.exempt' field"
 		}
 		if !equality.Semantic.DeepEqual(want, l.Spec) {
 			return field.ErrorList{field.Invalid(path, l.Spec, fmt.Sprintf("spec of '%s'%s must equal the fixed value", l.Name, except))}

@@ -44,7 +44,8 @@ func NewRegistry(all ...*Kind) *Registry {
 		if r.byKind[k.GVK] != nil || k.Version == nil && r.byStore[k.StoredAs()] != nil {
 			panic(fmt.Sprintf("kinds: %s is registered twice", k.GVK))
 		}
-		r.byResource[k.GVR()], r.byKind[k.GVK] = k, k
+		r.byResource[k.GVR()] = k
+		r.byKind[k.GVK] = k
 		r.byType[reflect.TypeOf(k.New())] = k
 		r.served = append(r.served, k)
 		if k.Version == nil && !k.ReviewOnly && !k.Computed {
@@ -66,7 +67,8 @@ func NewCustomRegistry(all []*Kind) *Registry {
 			r.served = append(r.served, k)
 		}
 		if k == k.Stored() {
-			r.byStore[k.StoredAs()], r.kinds = k, append(r.kinds, k)
+			r.byStore[k.StoredAs()] = k
+			r.kinds = append(r.kinds, k)
 		}
 	}
 	return r

@@ -69,7 +69,8 @@ func replicaSet() *Kind {
 }
 
 func validateReplicaSet(obj fsm.Value) field.ErrorList {
-	rs, path := obj.(*appsv1.ReplicaSet), field.NewPath("spec")
+	rs := obj.(*appsv1.ReplicaSet)
+	path := field.NewPath("spec")
 	errs := nonNegative(
 		count{path.Child("replicas"), valueOf(rs.Spec.Replicas)},
 		count{path.Child("minReadySeconds"), rs.Spec.MinReadySeconds},
@@ -80,7 +81,8 @@ func validateReplicaSet(obj fsm.Value) field.ErrorList {
 
 func takeReplicaSetStatus(rs, body *appsv1.ReplicaSet) field.ErrorList {
 	rs.Status = body.Status
-	s, path := &rs.Status, field.NewPath("status")
+	s := &rs.Status
+	path := field.NewPath("status")
 	errs := nonNegative(
 		count{path.Child("replicas"), s.Replicas}, count{path.Child("fullyLabeledReplicas"), s.FullyLabeledReplicas},
 		count{path.Child("readyReplicas"), s.ReadyReplicas}, count{path.Child("availableReplicas"), s.AvailableReplicas},

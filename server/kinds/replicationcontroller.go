@@ -74,7 +74,8 @@ func defaultReplicationController(obj fsm.Value) {
 }
 
 func validateReplicationController(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*corev1.ReplicationController).Spec, field.NewPath("spec")
+	spec := &obj.(*corev1.ReplicationController).Spec
+	path := field.NewPath("spec")
 	errs := nonNegative(count{path.Child("minReadySeconds"), spec.MinReadySeconds})
 	if len(spec.Selector) == 0 {
 		errs = append(errs, field.Required(path.Child("selector"), ""))
@@ -93,7 +94,8 @@ func validateReplicationController(obj fsm.Value) field.ErrorList {
 
 func takeReplicationControllerStatus(rc, body *corev1.ReplicationController) field.ErrorList {
 	rc.Status = body.Status
-	s, path := &rc.Status, field.NewPath("status")
+	s := &rc.Status
+	path := field.NewPath("status")
 	errs := nonNegative(
 		count{path.Child("replicas"), s.Replicas}, count{path.Child("fullyLabeledReplicas"), s.FullyLabeledReplicas},
 		count{path.Child("readyReplicas"), s.ReadyReplicas}, count{path.Child("availableReplicas"), s.AvailableReplicas},
@@ -107,7 +109,8 @@ func takeReplicationControllerStatus(rc, body *corev1.ReplicationController) fie
 }
 
 func replicationControllerRow(obj fsm.Value, now time.Time) []any {
-	rc, pods := obj.(*corev1.ReplicationController), &corev1.PodSpec{}
+	rc := obj.(*corev1.ReplicationController)
+	pods := &corev1.PodSpec{}
 	if rc.Spec.Template != nil {
 		pods = &rc.Spec.Template.Spec
 	}

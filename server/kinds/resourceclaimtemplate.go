@@ -24,7 +24,8 @@ func resourceClaimTemplate() *Kind {
 		Default:    func(obj fsm.Value) { devices.DefaultClaim(&obj.(*resourcev1.ResourceClaimTemplate).Spec.Spec) },
 		Prepare:    func(obj, _ fsm.Value) { devices.DropFromClaim(&obj.(*resourcev1.ResourceClaimTemplate).Spec.Spec) },
 		ValidateCreate: func(obj fsm.Value) field.ErrorList {
-			spec, path := &obj.(*resourcev1.ResourceClaimTemplate).Spec, field.NewPath("spec")
+			spec := &obj.(*resourcev1.ResourceClaimTemplate).Spec
+			path := field.NewPath("spec")
 			errs := podspec.ValidateTemplateMeta(&spec.ObjectMeta, path.Child("metadata"))
 			return append(errs, devices.ValidateClaim(&spec.Spec, path.Child("spec"))...)
 		},

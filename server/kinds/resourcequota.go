@@ -33,7 +33,8 @@ func resourceQuota() *Kind {
 		}.prepare,
 		Validate: validateResourceQuota,
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
-			scopes, had := obj.(*corev1.ResourceQuota).Spec.Scopes, old.(*corev1.ResourceQuota).Spec.Scopes
+			scopes := obj.(*corev1.ResourceQuota).Spec.Scopes
+			had := old.(*corev1.ResourceQuota).Spec.Scopes
 			if sets.New(scopes...).Equal(sets.New(had...)) {
 				return nil
 			}
@@ -62,7 +63,8 @@ func quotaRow(obj fsm.Value, now time.Time) []any {
 	q := obj.(*corev1.ResourceQuota)
 	var requests, limits []string
 	for _, name := range sortedKeys(q.Status.Hard) {
-		hard, used := q.Status.Hard[name], q.Status.Used[name]
+		hard := q.Status.Hard[name]
+		used := q.Status.Used[name]
 		text := fmt.Sprintf("%s: %s/%s", name, used.String(), hard.String())
 		if strings.HasPrefix(string(name), "limits.") {
 			limits = append(limits, text)
@@ -74,7 +76,8 @@ func quotaRow(obj fsm.Value, now time.Time) []any {
 }
 
 func validateResourceQuota(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*corev1.ResourceQuota).Spec, field.NewPath("spec")
+	spec := &obj.(*corev1.ResourceQuota).Spec
+	path := field.NewPath("spec")
 	errs := validateQuotaAmounts(spec.Hard, path.Child("hard"))
 	errs = append(errs, validateScopes(spec, path.Child("scopes"))...)
 	if spec.ScopeSelector != nil {

@@ -76,7 +76,8 @@ func validateRule(rule *rbacv1.PolicyRule, namespaced bool, path *field.Path) fi
 	if len(rule.Verbs) == 0 {
 		errs = append(errs, field.Required(path.Child("verbs"), "verbs must contain at least one value"))
 	}
-	if urls := path.Child("nonResourceURLs"); len(rule.NonResourceURLs) > 0 {
+	urls := path.Child("nonResourceURLs")
+	if len(rule.NonResourceURLs) > 0 {
 		if namespaced {
 			errs = append(errs, field.Invalid(urls, rule.NonResourceURLs, "namespaced rules cannot apply to non-resource URLs"))
 		}
@@ -104,7 +105,8 @@ func validateAggregation(rule *rbacv1.AggregationRule) field.ErrorList {
 	}
 	var errs field.ErrorList
 	for i := range rule.ClusterRoleSelectors {
-		selector, at := &rule.ClusterRoleSelectors[i], path.Index(i)
+		selector := &rule.ClusterRoleSelectors[i]
+		at := path.Index(i)
 		errs = append(errs, metav1validation.ValidateLabelSelector(selector, metav1validation.LabelSelectorValidationOptions{}, at)...)
 		if parsed, err := metav1.LabelSelectorAsSelector(selector); err != nil {
 			errs = append(errs, field.Invalid(at, parsed, "invalid label selector."))

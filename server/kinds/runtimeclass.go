@@ -40,7 +40,8 @@ func runtimeClass() *Kind {
 }
 
 func validateRuntimeClass(obj fsm.Value) field.ErrorList {
-	c, at := obj.(*nodev1.RuntimeClass), field.NewPath("handler")
+	c := obj.(*nodev1.RuntimeClass)
+	at := field.NewPath("handler")
 	var errs field.ErrorList
 	if c.Handler == "" {
 		errs = append(errs, field.Required(at, ""))

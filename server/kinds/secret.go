@@ -65,7 +65,8 @@ var requiredKeys = map[corev1.SecretType][]string{
 }
 
 func validateSecret(obj fsm.Value) field.ErrorList {
-	s, data := obj.(*corev1.Secret), field.NewPath("data")
+	s := obj.(*corev1.Secret)
+	data := field.NewPath("data")
 	var errs field.ErrorList
 	total := 0
 	for _, key := range slices.Sorted(maps.Keys(s.Data)) {
@@ -112,7 +113,8 @@ func requireJSON(data map[string][]byte, key string, path *field.Path) field.Err
 }
 
 func validateSecretUpdate(obj, before fsm.Value) field.ErrorList {
-	s, old := obj.(*corev1.Secret), before.(*corev1.Secret)
+	s := obj.(*corev1.Secret)
+	old := before.(*corev1.Secret)
 	errs := apivalidation.ValidateImmutableField(s.Type, old.Type, field.NewPath("type"))
 	if !isTrue(old.Immutable) {
 		return errs

@@ -59,7 +59,8 @@ func shortest(all []iter.Seq[*fsm.Object]) iter.Seq[*fsm.Object] {
 		for _, objects := range all {
 			n := 0
 			for range objects {
-				if n++; n > limit {
+				n++
+				if n > limit {
 					break
 				}
 			}

@@ -167,16 +167,20 @@ func keepNodePorts(spec, old *corev1.ServiceSpec) {
 		protocol corev1.Protocol
 		port     int32
 	}
-	byName, byNumber, used := map[string]int32{}, map[target]int32{}, map[target]bool{}
+	byName := map[string]int32{}
+	byNumber := map[target]int32{}
+	used := map[target]bool{}
 	for _, port := range old.Ports {
-		byName[port.Name], byNumber[target{port.Protocol, port.Port}] = port.NodePort, port.NodePort
+		byName[port.Name] = port.NodePort
+		byNumber[target{port.Protocol, port.Port}] = port.NodePort
 	}
 	for _, port := range spec.Ports {
 		used[target{port.Protocol, port.NodePort}] = true
 	}
 	keep := func(port *corev1.ServicePort, n int32) {
 		if port.NodePort == 0 && !used[target{port.Protocol, n}] {
-			port.NodePort, used[target{port.Protocol, n}] = n, true
+			port.NodePort = n
+			used[target{port.Protocol, n}] = true
 		}
 	}
 	for i, port := range spec.Ports {
@@ -192,7 +196,10 @@ func keepNodePorts(spec, old *corev1.ServiceSpec) {
 func dropAllocated(spec, old *corev1.ServiceSpec) {
 	if spec.Type == corev1.ServiceTypeExternalName && old.Type != corev1.ServiceTypeExternalName &&
 		(len(spec.ClusterIPs) == 0 || spec.ClusterIP == old.ClusterIP && slices.Equal(spec.ClusterIPs, old.ClusterIPs)) {
-		spec.ClusterIP, spec.ClusterIPs, spec.IPFamilies, spec.IPFamilyPolicy = "", nil, nil, nil
+		spec.ClusterIP = ""
+		spec.ClusterIPs = nil
+		spec.IPFamilies = nil
+		spec.IPFamilyPolicy = nil
 	}
 	if hasNodePorts(old) && !hasNodePorts(spec) {
 		for i, port := range spec.Ports {

@@ -78,12 +78,14 @@ func validateSourceAnnotation(obj fsm.Value, old map[string]string) (errs field.
 // takeServiceStatus defaults and checks a new status.
 func takeServiceStatus(s, body *corev1.Service) (errs field.ErrorList) {
 	s.Status = *body.Status.DeepCopy()
-	ingress, path := s.Status.LoadBalancer.Ingress, field.NewPath("status", "loadBalancer", "ingress")
+	ingress := s.Status.LoadBalancer.Ingress
+	path := field.NewPath("status", "loadBalancer", "ingress")
 	if s.Spec.Type != corev1.ServiceTypeLoadBalancer && len(ingress) > 0 {
 		return field.ErrorList{field.Forbidden(path, "may only be used when `spec.type` is 'LoadBalancer'")}
 	}
 	for i := range ingress {
-		in, at := &ingress[i], path.Index(i)
+		in := &ingress[i]
+		at := path.Index(i)
 		if in.IP != "" {
 			setPointer(&in.IPMode, corev1.LoadBalancerIPModeVIP)
 			errs = append(errs, validation.IsValidIPForLegacyField(at.Child("ip"), in.IP, true, nil)...)

@@ -76,7 +76,8 @@ func validateCIDRs(cidrs []string) field.ErrorList {
 
 // validateServiceCIDRUpdate lets a range get one of the other family beside it, and nothing else.
 func validateServiceCIDRUpdate(obj, before fsm.Value) field.ErrorList {
-	cidrs, old := obj.(*networkingv1.ServiceCIDR).Spec.CIDRs, before.(*networkingv1.ServiceCIDR).Spec.CIDRs
+	cidrs := obj.(*networkingv1.ServiceCIDR).Spec.CIDRs
+	old := before.(*networkingv1.ServiceCIDR).Spec.CIDRs
 	path := field.NewPath("spec", "cidrs")
 	doubled := len(old) == 1 && len(cidrs) == 2
 	if len(cidrs) != len(old) && !doubled {

@@ -56,7 +56,8 @@ func externalIPs(s *corev1.Service) string {
 				all = append(all, ingress.Hostname)
 			}
 		}
-		if all = append(all, s.Spec.ExternalIPs...); len(all) == 0 {
+		all = append(all, s.Spec.ExternalIPs...)
+		if len(all) == 0 {
 			return "<pending>"
 		}
 		return strings.Join(all, ",")

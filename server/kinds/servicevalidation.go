@@ -17,7 +17,8 @@ import (
 )
 
 func validateService(obj fsm.Value) field.ErrorList {
-	s, path := &obj.(*corev1.Service).Spec, field.NewPath("spec")
+	s := &obj.(*corev1.Service).Spec
+	path := field.NewPath("spec")
 	headless := s.ClusterIP == corev1.ClusterIPNone
 	var errs field.ErrorList
 	if len(s.Ports) == 0 && !headless && s.Type != corev1.ServiceTypeExternalName {
@@ -68,7 +69,9 @@ func validateServicePorts(s *corev1.ServiceSpec, path *field.Path) field.ErrorLi
 		port     int32
 	}
 	var errs field.ErrorList
-	names, ports, nodePorts := sets.New[string](), sets.New[key](), sets.New[key]()
+	names := sets.New[string]()
+	ports := sets.New[key]()
+	nodePorts := sets.New[key]()
 	for i, port := range s.Ports {
 		at := path.Index(i)
 		errs = append(errs, validateServicePort(s, port, at)...)
@@ -148,7 +151,8 @@ func validateSessionAffinity(s *corev1.ServiceSpec, path *field.Path) field.Erro
 func ValidateClusterIPs(s *corev1.ServiceSpec) field.ErrorList {
 	var errs field.ErrorList
 	path := field.NewPath("spec")
-	families, ips := path.Child("ipFamilies"), path.Child("clusterIPs")
+	families := path.Child("ipFamilies")
+	ips := path.Child("clusterIPs")
 	for i, family := range s.IPFamilies {
 		errs = append(errs, oneOf(families.Index(i), family, corev1.IPv4Protocol, corev1.IPv6Protocol)...)
 	}
@@ -234,7 +238,9 @@ func validateEndpointIP(text string, path *field.Path) field.ErrorList {
 }
 
 func validateServiceUpdate(obj, before fsm.Value) field.ErrorList {
-	s, old, path := &obj.(*corev1.Service).Spec, &before.(*corev1.Service).Spec, field.NewPath("spec")
+	s := &obj.(*corev1.Service).Spec
+	old := &before.(*corev1.Service).Spec
+	path := field.NewPath("spec")
 	return slices.Concat(validateBalancerUpdate(s, old, path), validateAddressUpdate(s, old, path.Child("clusterIPs")),
 		validateSourceAnnotation(obj, before.GetAnnotations()))
 }

@@ -29,7 +29,8 @@ func TestShareChangesNoContent(t *testing.T) {
 			raw[i] ^= 1
 			if v, err := k.Decode(raw); err == nil {
 				want, _ := k.Decode(raw)
-				if kinds.Share(v, like); !reflect.DeepEqual(v, want) {
+				kinds.Share(v, like)
+				if !reflect.DeepEqual(v, want) {
 					t.Fatalf("the change of byte %d was lost", i)
 				}
 			}

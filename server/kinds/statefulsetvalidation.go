@@ -15,7 +15,8 @@ import (
 )
 
 func validateStatefulSet(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*appsv1.StatefulSet).Spec, field.NewPath("spec")
+	spec := &obj.(*appsv1.StatefulSet).Spec
+	path := field.NewPath("spec")
 	var errs field.ErrorList
 	switch spec.PodManagementPolicy {
 	case appsv1.OrderedReadyPodManagement, appsv1.ParallelPodManagement:
@@ -24,7 +25,9 @@ func validateStatefulSet(obj fsm.Value) field.ErrorList {
 			fmt.Sprintf("must be '%s' or '%s'", appsv1.OrderedReadyPodManagement, appsv1.ParallelPodManagement)))
 	}
 	errs = append(errs, validateSetStrategy(&spec.UpdateStrategy, path.Child("updateStrategy"))...)
-	if policy, at := spec.PersistentVolumeClaimRetentionPolicy, path.Child("persistentVolumeClaimRetentionPolicy"); policy != nil {
+	policy := spec.PersistentVolumeClaimRetentionPolicy
+	at := path.Child("persistentVolumeClaimRetentionPolicy")
+	if policy != nil {
 		errs = append(errs, validateRetention(policy.WhenDeleted, at.Child("whenDeleted"))...)
 		errs = append(errs, validateRetention(policy.WhenScaled, at.Child("whenScaled"))...)
 	}
@@ -82,7 +85,8 @@ func validateUnavailable(value *intstr.IntOrString, path *field.Path) field.Erro
 // identified is the template of a set's pods without what each pod gets of its own, and with the volumes of its claims.
 func identified(spec *appsv1.StatefulSetSpec) *corev1.PodTemplateSpec {
 	template := spec.Template.DeepCopy()
-	template.Spec.Hostname, template.Spec.Subdomain = "", ""
+	template.Spec.Hostname = ""
+	template.Spec.Subdomain = ""
 	claimed := map[string]bool{}
 	var volumes []corev1.Volume
 	for i := range spec.VolumeClaimTemplates {
@@ -105,7 +109,9 @@ func identified(spec *appsv1.StatefulSetSpec) *corev1.PodTemplateSpec {
 }
 
 func validateStatefulSetUpdate(obj, before fsm.Value) field.ErrorList {
-	spec, old, path := &obj.(*appsv1.StatefulSet).Spec, &before.(*appsv1.StatefulSet).Spec, field.NewPath("spec")
+	spec := &obj.(*appsv1.StatefulSet).Spec
+	old := &before.(*appsv1.StatefulSet).Spec
+	path := field.NewPath("spec")
 	errs := apivalidation.ValidateImmutableField(spec.Selector, old.Selector, path.Child("selector"))
 	errs = append(errs, apivalidation.ValidateImmutableField(spec.VolumeClaimTemplates, old.VolumeClaimTemplates, path.Child("volumeClaimTemplates"))...)
 	errs = append(errs, apivalidation.ValidateImmutableField(spec.ServiceName, old.ServiceName, path.Child("serviceName"))...)
@@ -115,7 +121,8 @@ func validateStatefulSetUpdate(obj, before fsm.Value) field.ErrorList {
 func takeStatefulSetStatus(set, body *appsv1.StatefulSet) field.ErrorList {
 	collisions := valueOf(set.Status.CollisionCount)
 	set.Status = body.Status
-	s, path := &set.Status, field.NewPath("status")
+	s := &set.Status
+	path := field.NewPath("status")
 	errs := nonNegative(
 		count{path.Child("replicas"), s.Replicas}, count{path.Child("readyReplicas"), s.ReadyReplicas},
 		count{path.Child("currentReplicas"), s.CurrentReplicas}, count{path.Child("updatedReplicas"), s.UpdatedReplicas},

@@ -55,7 +55,8 @@ func storageClass() *Kind {
 		},
 		Row: func(obj fsm.Value, now time.Time) []any {
 			c := obj.(*storagev1.StorageClass)
-			policy, mode := corev1.PersistentVolumeReclaimDelete, storagev1.VolumeBindingImmediate
+			policy := corev1.PersistentVolumeReclaimDelete
+			mode := storagev1.VolumeBindingImmediate
 			if c.ReclaimPolicy != nil {
 				policy = *c.ReclaimPolicy
 			}
@@ -146,7 +147,8 @@ func validateTopologies(terms []corev1.TopologySelectorTerm, path *field.Path) f
 
 func validateTopology(r corev1.TopologySelectorLabelRequirement, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	at, seen := path.Child("values"), sets.New[string]()
+	at := path.Child("values")
+	seen := sets.New[string]()
 	if len(r.Values) == 0 {
 		errs = append(errs, field.Required(at, ""))
 	}
@@ -161,7 +163,8 @@ func validateTopology(r corev1.TopologySelectorLabelRequirement, path *field.Pat
 
 // validateStorageClassUpdate keeps what volumes were made by.
 func validateStorageClassUpdate(obj, before fsm.Value) field.ErrorList {
-	c, old := obj.(*storagev1.StorageClass), before.(*storagev1.StorageClass)
+	c := obj.(*storagev1.StorageClass)
+	old := before.(*storagev1.StorageClass)
 	errs := apivalidation.ValidateImmutableField(c.Parameters, old.Parameters, field.NewPath("parameters"))
 	errs = append(errs, apivalidation.ValidateImmutableField(c.Provisioner, old.Provisioner, field.NewPath("provisioner"))...)
 	errs = append(errs, apivalidation.ValidateImmutableField(c.ReclaimPolicy, old.ReclaimPolicy, field.NewPath("reclaimPolicy"))...)

@@ -8,7 +8,10 @@ import (
 )
 
 func TestStorageClasses(t *testing.T) {
-	const classes, attributes = "storageclasses.storage.k8s.io", "volumeattributesclasses.storage.k8s.io"
+	const (
+		classes    = "storageclasses.storage.k8s.io"
+		attributes = "volumeattributesclasses.storage.k8s.io"
+	)
 	judge(t, []judged{
 		{"class", classes, `{provisioner: Example.com/Disk, parameters: {a: b}, allowedTopologies: [{matchLabelExpressions: [{key: zone, values: [a, b]}]}]}`, nil},
 		{"empty", classes, `{reclaimPolicy: Recycle, volumeBindingMode: Later}`,
@@ -66,7 +69,8 @@ func TestVolumeAttachments(t *testing.T) {
 			[]string{`spec: Invalid value: {"attacher":"csi.example","source":{"persistentVolumeName":"v"},"nodeName":"n2"}: field is immutable`}},
 	})
 	show(t, []shown{{"attachment", name, `{spec: {` + to + `{persistentVolumeName: v}}, status: {attached: true}}`, []any{"csi.example", "v", "n1", true, "<unknown>"}}})
-	k, code := find(t, name), int32(-1)
+	k := find(t, name)
+	code := int32(-1)
 	obj := k.New().(*storagev1.VolumeAttachment)
 	errs := k.Subresources["status"].Update(obj, &storagev1.VolumeAttachment{Status: storagev1.VolumeAttachmentStatus{
 		AttachmentMetadata: map[string]string{"a": strings.Repeat("x", 256<<10)},
@@ -83,7 +87,11 @@ func TestVolumeAttachments(t *testing.T) {
 }
 
 func TestCSIObjects(t *testing.T) {
-	const drivers, nodes, capacities = "csidrivers.storage.k8s.io", "csinodes.storage.k8s.io", "csistoragecapacities.storage.k8s.io"
+	const (
+		drivers    = "csidrivers.storage.k8s.io"
+		nodes      = "csinodes.storage.k8s.io"
+		capacities = "csistoragecapacities.storage.k8s.io"
+	)
 	judge(t, []judged{
 		{"driver", drivers, `{spec: {tokenRequests: [{audience: a, expirationSeconds: 600}], serviceAccountTokenInSecrets: true}}`, nil},
 		{"odd driver", drivers, `{spec: {fsGroupPolicy: Some, volumeLifecycleModes: [Short], nodeAllocatableUpdatePeriodSeconds: 9, serviceAccountTokenInSecrets: true}}`,

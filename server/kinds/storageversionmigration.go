@@ -40,7 +40,8 @@ func storageVersionMigration() *Kind {
 			column("Resource", "string", "The resource to migrate."), column("Status", "string", "Running, Succeeded or Failed."),
 		},
 		Row: func(obj fsm.Value, _ time.Time) []any {
-			m, state := obj.(*migration), "Unknown"
+			m := obj.(*migration)
+			state := "Unknown"
 			for _, condition := range []string{"Running", "Succeeded", "Failed"} {
 				if meta.IsStatusConditionTrue(m.Status.Conditions, condition) {
 					state = condition
@@ -52,7 +53,8 @@ func storageVersionMigration() *Kind {
 }
 
 func validateMigration(obj fsm.Value) field.ErrorList {
-	r, path := obj.(*storagemigrationv1.StorageVersionMigration).Spec.Resource, field.NewPath("spec", "resource")
+	r := obj.(*storagemigrationv1.StorageVersionMigration).Spec.Resource
+	path := field.NewPath("spec", "resource")
 	if r.Resource == "" {
 		return field.ErrorList{field.Required(path.Child("resource"), "resource is required to be set")}
 	}
@@ -67,7 +69,9 @@ func validateMigration(obj fsm.Value) field.ErrorList {
 func takeMigrationStatus(m, body *storagemigrationv1.StorageVersionMigration) field.ErrorList {
 	old := m.Status
 	m.Status = *body.Status.DeepCopy()
-	s, conditions, version := &m.Status, field.NewPath("status", "conditions"), field.NewPath("status", "resourceVersion")
+	s := &m.Status
+	conditions := field.NewPath("status", "conditions")
+	version := field.NewPath("status", "resourceVersion")
 	errs := metav1validation.ValidateConditions(s.Conditions, conditions)
 	if old.ResourceVersion != "" {
 		errs = append(errs, apivalidation.ValidateImmutableField(s.ResourceVersion, old.ResourceVersion, version)...)

@@ -20,7 +20,8 @@ func TestBinding(t *testing.T) {
 	now := metav1.NewTime(time.Unix(1000, 0))
 	binding := func(edit func(*corev1.Binding)) *corev1.Binding {
 		b := &corev1.Binding{Target: corev1.ObjectReference{Kind: "Node", Name: "worker-1"}}
-		b.CreationTimestamp, b.Annotations = now, map[string]string{"score": "9"}
+		b.CreationTimestamp = now
+		b.Annotations = map[string]string{"score": "9"}
 		if edit != nil {
 			edit(b)
 		}
@@ -105,7 +106,8 @@ func TestStatusChangesNothingElse(t *testing.T) {
 			return
 		}
 		for seed := range int64(20) {
-			obj, body := k.New(), k.New()
+			obj := k.New()
+			body := k.New()
 			filler(seed).Fill(obj)
 			filler(seed + 100).Fill(body)
 			before := obj.DeepCopyObject().(fsm.Value)

@@ -22,8 +22,12 @@ type Version struct {
 // versionOf completes k, another version of a stored kind, with what does not depend on the version.
 func versionOf(stored *Kind, from, to func(fsm.Value) fsm.Value, k Kind) *Kind {
 	k.Version = &Version{Of: stored, From: from, To: to}
-	k.Resource, k.Singular, k.ShortNames, k.Categories = stored.Resource, stored.Singular, stored.ShortNames, stored.Categories
-	k.Namespaced, k.RequiresResourceVersion = stored.Namespaced, stored.RequiresResourceVersion
+	k.Resource = stored.Resource
+	k.Singular = stored.Singular
+	k.ShortNames = stored.ShortNames
+	k.Categories = stored.Categories
+	k.Namespaced = stored.Namespaced
+	k.RequiresResourceVersion = stored.RequiresResourceVersion
 	if k.ValidateName == nil {
 		k.ValidateName = stored.ValidateName
 	}

@@ -62,7 +62,9 @@ func TestVersionsKeepWhatTheySay(t *testing.T) {
 
 func TestVersionsAreStoredAsTheirKind(t *testing.T) {
 	eachVersion(t, func(t *testing.T, k *kinds.Kind) {
-		if key, want := k.Key("ns", "a"), k.Stored().Key("ns", "a"); key != want {
+		key := k.Key("ns", "a")
+		want := k.Stored().Key("ns", "a")
+		if key != want {
 			t.Errorf("kept under %s, not %s", key, want)
 		}
 		obj := k.New()
@@ -99,7 +101,8 @@ func TestVersionsAreStoredAsTheirKind(t *testing.T) {
 func TestVersionsDefaultAndPrepareWithoutPanic(t *testing.T) {
 	eachVersion(t, func(t *testing.T, k *kinds.Kind) {
 		for seed := range int64(50) {
-			obj, old := k.New(), k.New()
+			obj := k.New()
+			old := k.New()
 			filler(seed).Fill(obj)
 			filler(-seed).Fill(old)
 			applyDefaults(k, obj)
@@ -240,14 +243,16 @@ func TestAutoscalerInBothVersions(t *testing.T) {
 	// An update by the older version keeps what it has no fields for, and cannot change the status.
 	next := shown.DeepCopy()
 	percent := int32(50)
-	next.Spec.TargetCPUUtilizationPercentage, next.Status.CurrentReplicas = &percent, 9
+	next.Spec.TargetCPUUtilizationPercentage = &percent
+	next.Status.CurrentReplicas = 9
 	k.Prepare(next, shown)
 	got := k.Version.To(next).(*autoscalingv2.HorizontalPodAutoscaler)
 	if len(got.Spec.Metrics) != 2 || len(got.Status.Conditions) != 1 || got.Status.CurrentReplicas != 0 || got.Generation != 2 || len(got.Annotations) != 0 {
 		t.Errorf("%+v", got)
 	}
 	body := shown.DeepCopy()
-	body.Status.CurrentReplicas, body.Spec.MaxReplicas = 2, 9
+	body.Status.CurrentReplicas = 2
+	body.Spec.MaxReplicas = 9
 	if errs := k.Subresources["status"].Update(next, body); len(errs) > 0 {
 		t.Fatal(errs)
 	}

@@ -30,7 +30,8 @@ func volumeAttributesClass() *Kind {
 }
 
 func validateAttributesClassObject(obj fsm.Value) field.ErrorList {
-	c, at := obj.(*storagev1.VolumeAttributesClass), field.NewPath("parameters")
+	c := obj.(*storagev1.VolumeAttributesClass)
+	at := field.NewPath("parameters")
 	errs := validateProvisioner(c.DriverName, field.NewPath("driverName"))
 	errs = append(errs, validateParameters(c.Parameters, at)...)
 	if len(c.Parameters) == 0 {
@@ -40,7 +41,8 @@ func validateAttributesClassObject(obj fsm.Value) field.ErrorList {
 }
 
 func validateAttributesClassUpdate(obj, before fsm.Value) field.ErrorList {
-	c, old := obj.(*storagev1.VolumeAttributesClass), before.(*storagev1.VolumeAttributesClass)
+	c := obj.(*storagev1.VolumeAttributesClass)
+	old := before.(*storagev1.VolumeAttributesClass)
 	var errs field.ErrorList
 	if c.DriverName != old.DriverName {
 		errs = append(errs, field.Forbidden(field.NewPath("driverName"), "updates to driverName are forbidden."))

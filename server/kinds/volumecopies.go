@@ -69,7 +69,8 @@ func markRestored(raw []byte) ([]byte, error) {
 	if err := record.Unmarshal(raw); err != nil || record.Spec.Mirror == nil {
 		return raw, err
 	}
-	record.Spec.Mirror.Restored, record.Spec.Mirror.LossAccepted = true, false
+	record.Spec.Mirror.Restored = true
+	record.Spec.Mirror.LossAccepted = false
 	return record.Marshal()
 }
 
@@ -88,7 +89,8 @@ func pendingSource(obj fsm.Value) []string {
 }
 
 func validateVolumeCopies(obj fsm.Value) field.ErrorList {
-	spec, path := &obj.(*copies.VolumeCopies).Spec, field.NewPath("spec")
+	spec := &obj.(*copies.VolumeCopies).Spec
+	path := field.NewPath("spec")
 	errs := apivalidation.ValidateNonnegativeField(spec.Capacity, path.Child("capacity"))
 	if spec.Request <= 0 || spec.Request%(1<<20) != 0 {
 		errs = append(errs, field.Invalid(path.Child("request"), spec.Request, "must be a positive multiple of 1 MiB"))
@@ -146,7 +148,9 @@ func validateMirror(spec *copies.Spec, deleted bool, path *field.Path) field.Err
 }
 
 func validateVolumeCopiesUpdate(obj, before fsm.Value) field.ErrorList {
-	spec, old, path := &obj.(*copies.VolumeCopies).Spec, &before.(*copies.VolumeCopies).Spec, field.NewPath("spec")
+	spec := &obj.(*copies.VolumeCopies).Spec
+	old := &before.(*copies.VolumeCopies).Spec
+	path := field.NewPath("spec")
 	errs := slices.Concat(
 		apivalidation.ValidateImmutableField(spec.FSType, old.FSType, path.Child("fsType")),
 		apivalidation.ValidateImmutableField(spec.Snapshot, old.Snapshot, path.Child("snapshot")),

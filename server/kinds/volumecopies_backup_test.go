@@ -47,7 +47,10 @@ func TestOnlyABackupMarksReplicatedVolumesAsRestored(t *testing.T) {
 	want("staged as bytes", small, copies.Mirror{Primary: "a", Restored: true})
 
 	large := ct.New(t)
-	count, err := fsm.SplitSnapshot(bytes.NewReader(data), "r", 1, func(piece fsm.Stage, _ []string) error { enter(large, piece); return nil })
+	count, err := fsm.SplitSnapshot(bytes.NewReader(data), "r", 1, func(piece fsm.Stage, _ []string) error {
+		enter(large, piece)
+		return nil
+	})
 	testkit.Must(t, err)
 	enter(large, fsm.Replace{ID: "r", Size: count})
 	want("staged as objects", large, copies.Mirror{Primary: "a", Restored: true})

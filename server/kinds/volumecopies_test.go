@@ -45,7 +45,9 @@ func TestAnEmptyMirrorSecretIsDrawn(t *testing.T) {
 	draw := func() string {
 		return create(t, k, `{spec: {`+twoCopies+`, mirror: {primary: a, port: 17000}}}`).(*copies.VolumeCopies).Spec.Mirror.Secret
 	}
-	if first, second := draw(), draw(); len(first) != 32 || first == second {
+	first := draw()
+	second := draw()
+	if len(first) != 32 || first == second {
 		t.Errorf("the secrets are %q and %q", first, second)
 	}
 }

@@ -62,7 +62,8 @@ func validateFlex(s *corev1.FlexPersistentVolumeSource, at *field.Path) field.Er
 	errs := require(at, need{"driver", s.Driver != ""})
 	for _, key := range sortedKeys(s.Options) {
 		domain, _, _ := strings.Cut(key, "/")
-		if domain = "." + strings.ToLower(domain); strings.HasSuffix(domain, ".kubernetes.io") || strings.HasSuffix(domain, ".k8s.io") {
+		domain = "." + strings.ToLower(domain)
+		if strings.HasSuffix(domain, ".kubernetes.io") || strings.HasSuffix(domain, ".k8s.io") {
 			errs = append(errs, field.Invalid(at.Child("options").Key(key), key, "kubernetes.io and k8s.io namespaces are reserved"))
 		}
 	}
@@ -71,7 +72,9 @@ func validateFlex(s *corev1.FlexPersistentVolumeSource, at *field.Path) field.Er
 
 func validateGluster(s *corev1.GlusterfsPersistentVolumeSource, at *field.Path) field.ErrorList {
 	errs := require(at, need{"endpoints", s.EndpointsName != ""}, need{"path", s.Path != ""})
-	switch namespace, here := s.EndpointsNamespace, at.Child("endpointsNamespace"); {
+	namespace := s.EndpointsNamespace
+	here := at.Child("endpointsNamespace")
+	switch {
 	case namespace == nil:
 	case *namespace == "":
 		errs = append(errs, field.Invalid(here, "", "if the endpointnamespace is set, it must be a valid namespace name"))

@@ -66,7 +66,8 @@ func scaleOf(of func(obj fsm.Value) scalable) Subresource {
 			}, nil
 		},
 		Update: func(obj fsm.Value, body runtime.Object) field.ErrorList {
-			s, want := of(obj), body.(*autoscalingv1.Scale).Spec.Replicas
+			s := of(obj)
+			want := body.(*autoscalingv1.Scale).Spec.Replicas
 			if *s.replicas == nil || **s.replicas != want {
 				obj.SetGeneration(obj.GetGeneration() + 1)
 			}
@@ -105,9 +106,11 @@ func templateRow(spec *corev1.PodSpec, selector *metav1.LabelSelector) []any {
 }
 
 func containerRow(spec *corev1.PodSpec) []any {
-	names, images := make([]string, len(spec.Containers)), make([]string, len(spec.Containers))
+	names := make([]string, len(spec.Containers))
+	images := make([]string, len(spec.Containers))
 	for i := range spec.Containers {
-		names[i], images[i] = spec.Containers[i].Name, spec.Containers[i].Image
+		names[i] = spec.Containers[i].Name
+		images[i] = spec.Containers[i].Image
 	}
 	return []any{strings.Join(names, ","), strings.Join(images, ",")}
 }

@@ -17,7 +17,8 @@ func (g *Registry) deleteManifest(c *call) error {
 	if err != nil {
 		return err
 	}
-	id, whole := kinds.ManifestID(m.Namespace, m.Spec.Repository, m.Spec.Digest), c.ref.Tag == ""
+	id := kinds.ManifestID(m.Namespace, m.Spec.Repository, m.Spec.Digest)
+	whole := c.ref.Tag == ""
 	for index := range c.view.ByIndex(images.ManifestStore, kinds.ByManifest, id) {
 		if whole {
 			return refuse(http.StatusConflict, "DENIED", "the index %s contains the manifest: delete the index first", index.Name)

@@ -36,7 +36,8 @@ func (g *Registry) listTags(c *call) error {
 	if err != nil {
 		return refuse(http.StatusBadRequest, "UNSUPPORTED", "the parameter n must be a number of tags")
 	}
-	tags, after := []string{}, c.ref
+	tags := []string{}
+	after := c.ref
 	after.Tag = query.Get("last")
 	for o := range c.view.ListFrom(images.TagStore, c.ref.Namespace, tagKey(after)) {
 		spec := o.Value.(*images.Tag).Spec
@@ -69,14 +70,17 @@ type referrer struct {
 // listReferrers ends a page once it has read the bytes of one largest manifest.
 func (g *Registry) listReferrers(c *call) error {
 	query := c.URL.Query()
-	wanted, last := query.Get("artifactType"), query.Get("last")
-	list, read := []referrer{}, int64(0)
+	wanted := query.Get("artifactType")
+	last := query.Get("last")
+	list := []referrer{}
+	read := int64(0)
 	for o := range c.view.ByIndex(images.ManifestStore, kinds.ByReferred, kinds.ManifestID(c.ref.Namespace, c.ref.Name, c.ref.Digest)) {
 		spec := o.Value.(*images.Manifest).Spec
 		if spec.Digest <= last {
 			continue
 		}
-		if read += spec.Blobs[0].Size; read > maxManifest {
+		read += spec.Blobs[0].Size
+		if read > maxManifest {
 			c.linkNext(query, last)
 			break
 		}
@@ -84,7 +88,8 @@ func (g *Registry) listReferrers(c *call) error {
 		if err != nil {
 			return err
 		}
-		if last = spec.Digest; wanted == "" || wanted == r.ArtifactType {
+		last = spec.Digest
+		if wanted == "" || wanted == r.ArtifactType {
 			list = append(list, r)
 		}
 	}

@@ -58,7 +58,8 @@ func (g *Registry) parse(r io.Reader) (*document, error) {
 func (d *document) spec(self images.Blob, contentType string) (images.ManifestSpec, error) {
 	kind := cmp.Or(d.MediaType, types.MediaType(contentType))
 	s := images.ManifestSpec{Digest: self.Digest, MediaType: string(kind), Blobs: []images.Blob{self}}
-	content, members := present(append(d.Layers[:], slot{d.Config})...), present(d.Manifests[:]...)
+	content := present(append(d.Layers[:], slot{d.Config})...)
+	members := present(d.Manifests[:]...)
 	switch {
 	case d.SchemaVersion != 2 || !kind.IsImage() && !kind.IsIndex():
 		return s, fmt.Errorf("it has schema %d and the media type %.100q: push an image or index of OCI, or of Docker's schema 2", d.SchemaVersion, kind)
@@ -81,7 +82,8 @@ func (d *document) spec(self images.Blob, contentType string) (images.ManifestSp
 		s.Manifests = append(s.Manifests, p.Digest)
 	}
 	slices.Sort(s.Manifests)
-	if s.Manifests = slices.Compact(s.Manifests); d.Subject != nil {
+	s.Manifests = slices.Compact(s.Manifests)
+	if d.Subject != nil {
 		s.Subject = d.Subject.Digest
 	}
 	return s, nil

@@ -53,7 +53,8 @@ func (g *Registry) writeManifest(ctx context.Context, v fsm.View, namespace stri
 }
 
 func (g *Registry) writeTag(ctx context.Context, v fsm.View, ref images.Reference) error {
-	key, spec := tagKey(ref), images.TagSpec{Repository: ref.Name, Tag: ref.Tag, Digest: ref.Digest}
+	key := tagKey(ref)
+	spec := images.TagSpec{Repository: ref.Name, Tag: ref.Tag, Digest: ref.Digest}
 	switch old := get[*images.Tag](v, key); {
 	case old == nil:
 		return g.Writer.Create(ctx, images.Tags, &images.Tag{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}, Spec: spec})

@@ -37,7 +37,8 @@ func (g *Registry) putManifest(c *call) error {
 		}
 	}
 	for range maxAttempts {
-		if err = g.publish(ctx, c, all); !isStale(err) {
+		err = g.publish(ctx, c, all)
+		if !isStale(err) {
 			break
 		}
 	}
@@ -81,7 +82,8 @@ func (g *Registry) receiveManifest(c *call) (spec images.ManifestSpec, err error
 
 // closure returns the manifest, followed by all that it contains. It fails unless some server has each of their blobs.
 func (g *Registry) closure(ctx context.Context, c *call, top images.ManifestSpec) ([]images.ManifestSpec, error) {
-	all, seen := []images.ManifestSpec{top}, map[string]bool{}
+	all := []images.ManifestSpec{top}
+	seen := map[string]bool{}
 	for i := 0; i < len(all); i++ {
 		if i > maxParts {
 			return nil, refuse(http.StatusBadRequest, "MANIFEST_INVALID", "the index contains more than %d manifests", maxParts)
@@ -93,7 +95,8 @@ func (g *Registry) closure(ctx context.Context, c *call, top images.ManifestSpec
 			if member := resolve(c.view, at(c.ref, digest)); member == nil {
 				return nil, fmt.Errorf("%w %s as a manifest of %s", replica.ErrUnknown, digest, c.ref.Repository())
 			} else if !seen[digest] {
-				all, seen[digest] = append(all, member.Spec), true
+				all = append(all, member.Spec)
+				seen[digest] = true
 			}
 		}
 	}
@@ -113,7 +116,8 @@ func (g *Registry) checkBlobs(ctx context.Context, c *call, list []images.Blob) 
 
 // publish writes the objects of a closure, the members first, and then the tag.
 func (g *Registry) publish(ctx context.Context, c *call, all []images.ManifestSpec) error {
-	space, tag := c.space, c.ref
+	space := c.space
+	tag := c.ref
 	if err := g.admit(ctx, c); err != nil {
 		return err
 	}
@@ -125,7 +129,8 @@ func (g *Registry) publish(ctx context.Context, c *call, all []images.ManifestSp
 			return err
 		}
 	}
-	if tag.Digest = all[0].Digest; tag.Tag == "" {
+	tag.Digest = all[0].Digest
+	if tag.Tag == "" {
 		return nil
 	}
 	return g.writeTag(ctx, c.view, tag)

@@ -66,11 +66,15 @@ func TestAbandonedUploadsExpire(t *testing.T) {
 			}
 			return count
 		}
-		if a, b := abandon("a"), abandon("b"); a != maxUploads || b != maxUploads {
+		a := abandon("a")
+		b := abandon("b")
+		if a != maxUploads || b != maxUploads {
 			t.Errorf("two namespaces have begun %d and %d uploads", a, b)
 		}
 		time.Sleep(uploadIdle + time.Second)
-		if used, again := store.Used(), abandon("a"); used != 0 || again != maxUploads {
+		used := store.Used()
+		again := abandon("a")
+		if used != 0 || again != maxUploads {
 			t.Errorf("after the expiry %d bytes are used, and %d uploads can begin", used, again)
 		}
 	})

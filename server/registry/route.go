@@ -46,8 +46,10 @@ func parseTarget(method, path string) (t target, err error) {
 	if m == nil || m[2] == "tags" && m[3] != "list" {
 		return t, refuse(http.StatusNotFound, "UNSUPPORTED", "the registry has no such path; kubectl get imagetags -A lists the images")
 	}
-	endpoint, last := m[2], m[3]
-	if t.route = routes[method+" "+endpoint]; t.serve == nil {
+	endpoint := m[2]
+	last := m[3]
+	t.route = routes[method+" "+endpoint]
+	if t.serve == nil {
 		return t, refuse(http.StatusMethodNotAllowed, "UNSUPPORTED", "the registry does not support %s on %s", method, endpoint)
 	}
 	t.ref.Namespace, t.ref.Name, _ = strings.Cut(m[1], "/")

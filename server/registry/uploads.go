@@ -40,7 +40,8 @@ func (s *uploads) begin(space string, create func() (*blobs.Writer, error)) (*up
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == nil {
-		s.parked, s.open = map[uploadKey]*upload{}, map[string]int{}
+		s.parked = map[uploadKey]*upload{}
+		s.open = map[string]int{}
 	}
 	if s.open[space] >= maxUploads {
 		w.Close()
@@ -78,7 +79,8 @@ func (s *uploads) end(u *upload) {
 	u.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open[u.space]--; s.open[u.space] == 0 {
+	s.open[u.space]--
+	if s.open[u.space] == 0 {
 		delete(s.open, u.space)
 	}
 }

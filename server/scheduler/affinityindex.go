@@ -160,7 +160,8 @@ func (c *podAffinityIndex) remove(p *placed) {
 		if id := c.domain(term, p); id >= 0 {
 			term.byDomain[id]--
 		}
-		if term.refs--; term.refs == 0 && !c.keepTerms {
+		term.refs--
+		if term.refs == 0 && !c.keepTerms {
 			c.unlist(term)
 		}
 	}

@@ -25,7 +25,9 @@ func (cache *clusterCache) begin(pod *corev1.Pod, history *provisioning) *attemp
 // try places one pod, or says why it cannot be and makes room for it if it may. It returns false if it has put the pod aside
 // without a decision.
 func (r *round) try(w *waiting) (decided bool) {
-	pod, cache, began := w.pod, r.state.cache, time.Now()
+	pod := w.pod
+	cache := r.state.cache
+	began := time.Now()
 	a := cache.begin(pod, &w.provisioning)
 	if a.devices != nil {
 		w.resourceClaims = a.devices.Keys
@@ -58,14 +60,16 @@ func (r *round) try(w *waiting) (decided bool) {
 
 // reserve asks for the pod's volumes and devices on the node, and reports whether the pod must wait for them.
 func (r *round) reserve(w *waiting, node *corev1.Node) (wait bool) {
-	a, extended := &r.state.cache.attempt, w.pod.Status.ExtendedResourceClaimStatus
+	a := &r.state.cache.attempt
+	extended := w.pod.Status.ExtendedResourceClaimStatus
 	wait = a.volumes.reserve(&r.plan, node, a.provisioning)
 	var until time.Time
 	if a.devices != nil {
 		until = a.devices.Reserve(&r.plan, node)
 		// This status cannot be removed, so it is the last write before the binding.
 		if status := a.devices.ExtendedStatus(node); !wait && until.IsZero() && status != nil && !equality.Semantic.DeepEqual(status, extended) {
-			extended, until = status, r.now.Add(maxBackoff)
+			extended = status
+			until = r.now.Add(maxBackoff)
 		}
 	}
 	if !wait && until.IsZero() {
@@ -73,7 +77,9 @@ func (r *round) reserve(w *waiting, node *corev1.Node) (wait bool) {
 	}
 	r.hold(w.pod, node.Name, extended)
 	r.state.queue.park(w, storageChanged|nodeGone|nodeLabels, r.now)
-	w.attempts, w.failed = 0, time.Time{} // it goes on as soon as its claims are ready
+	// it goes on as soon as its claims are ready
+	w.attempts = 0
+	w.failed = time.Time{}
 	if !until.IsZero() && until.Before(w.ready) {
 		r.state.queue.at(w, until)
 	}
@@ -83,7 +89,8 @@ func (r *round) reserve(w *waiting, node *corev1.Node) (wait bool) {
 // refuse parks a pod that no node admits. Before it preempts, it deallocates the pod's ResourceClaims, which may be enough.
 func (r *round) refuse(w *waiting, d *decision, nominated []*placed) {
 	a := &r.state.cache.attempt
-	nodeName, message := "", "deallocation of ResourceClaim completed"
+	nodeName := ""
+	message := "deallocation of ResourceClaim completed"
 	if a.devices != nil && a.devices.Release() {
 		r.clearNomination(keyOf(w.pod))
 		r.state.queue.retry(w, r.now)
@@ -96,7 +103,8 @@ func (r *round) refuse(w *waiting, d *decision, nominated []*placed) {
 		r.state.queue.park(w, d.wakes, r.now)
 	}
 	if d.soon || a.volumes.brief() {
-		w.attempts, w.failed = 0, time.Time{}
+		w.attempts = 0
+		w.failed = time.Time{}
 	}
 	r.reportUnschedulable(w.pod, joinSentences(summary(len(r.state.cache.order), d.reasons), message), nodeName)
 }

@@ -19,7 +19,8 @@ type binding struct {
 func (r *round) bind(w *waiting, on *node) {
 	bound := w.pod.DeepCopy()
 	bound.Spec.NodeName = on.obj.Name
-	k, key := keyOf(bound), fsm.Key{Resource: "pods", Namespace: bound.Namespace, Name: bound.Name}
+	k := keyOf(bound)
+	key := fsm.Key{Resource: "pods", Namespace: bound.Namespace, Name: bound.Name}
 	if r.state.slowBindings() {
 		r.state.bindings[key] = &binding{bound: bound, attempts: w.attempts}
 		r.plan.Next = append(r.plan.Next, key)
@@ -43,11 +44,13 @@ func (s *scheduler) planBinding(v fsm.View, key fsm.Key, now time.Time) (p contr
 	switch b := s.bindings[key]; {
 	case b == nil:
 	case !b.written:
-		b.written, p.Next = true, []fsm.Key{key}
+		b.written = true
+		p.Next = []fsm.Key{key}
 		writeBinding(&p, b.bound)
 	default:
 		delete(s.bindings, key)
-		s.changed[key], p.Next = true, pass
+		s.changed[key] = true
+		p.Next = pass
 		if o, ok := v.Get(key); ok && o.Value.GetResourceVersion() == b.bound.ResourceVersion {
 			s.queue.retry(&waiting{pod: o.Value.(*corev1.Pod), attempts: b.attempts}, now)
 		}

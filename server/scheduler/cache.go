@@ -121,12 +121,15 @@ func (cache *clusterCache) setNode(v fsm.View, k fsm.Key) event {
 func (cache *clusterCache) addNode(obj *corev1.Node) {
 	n := &node{obj: obj, slot: len(cache.slots), pods: map[podKey]*placed{}}
 	if last := len(cache.spare) - 1; last >= 0 {
-		n.slot, cache.spare = cache.spare[last], cache.spare[:last]
+		n.slot = cache.spare[last]
+		cache.spare = cache.spare[:last]
 	} else {
-		cache.slots, cache.rooms = append(cache.slots, nil), append(cache.rooms, room{})
+		cache.slots = append(cache.slots, nil)
+		cache.rooms = append(cache.rooms, room{})
 	}
 	cache.scores.forget()
-	cache.nodes[obj.Name], cache.slots[n.slot] = n, n
+	cache.nodes[obj.Name] = n
+	cache.slots[n.slot] = n
 	at, _ := cache.find(obj.Name)
 	cache.order = slices.Insert(cache.order, at, n.slot)
 	cache.rooms[n.slot], n.more = empty(obj)
@@ -151,7 +154,9 @@ func (cache *clusterCache) dropNode(n *node) {
 	cache.order = slices.Delete(cache.order, at, at+1)
 	delete(cache.nodes, n.obj.Name)
 	cache.topologies.clear(n.slot)
-	cache.slots[n.slot], cache.rooms[n.slot], cache.spare = nil, room{}, append(cache.spare, n.slot)
+	cache.slots[n.slot] = nil
+	cache.rooms[n.slot] = room{}
+	cache.spare = append(cache.spare, n.slot)
 }
 
 // changeNode replaces a node's object, and returns the events that may help pending pods.
@@ -270,7 +275,8 @@ func (cache *clusterCache) add(pod *corev1.Pod, on *node) *placed {
 // restore counts a pod in on its node. It undoes remove.
 func (cache *clusterCache) restore(p *placed) {
 	k := keyOf(p.pod)
-	cache.pods[k], p.on.pods[k] = p, p
+	cache.pods[k] = p
+	p.on.pods[k] = p
 	cache.rooms[p.on.slot].take(&p.need, 1)
 	p.on.take(p, 1)
 	cache.claims.add(p, 1)

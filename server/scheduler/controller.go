@@ -77,7 +77,8 @@ type scheduler struct {
 // begin resets the state. The next plan loads it from the view again.
 func (s *scheduler) begin() {
 	s.cache, s.queue, s.changed, s.happened, s.evicted = nil, newQueue(), map[fsm.Key]bool{}, 0, map[podKey]podKey{}
-	s.bindings, s.stopwatch.pods = map[fsm.Key]*binding{}, map[podKey]*timedPod{}
+	s.bindings = map[fsm.Key]*binding{}
+	s.stopwatch.pods = map[podKey]*timedPod{}
 }
 
 func (s *scheduler) note(_ fsm.View, o *fsm.Object) []fsm.Key {
@@ -143,7 +144,9 @@ func (r *round) catchUp() {
 			r.state.changed[o.Key] = true
 		}
 	}
-	r.state.cache.view, r.state.cache.diskRoom, r.state.cache.selected = r.view, nil, map[types.UID]string{}
+	r.state.cache.view = r.view
+	r.state.cache.diskRoom = nil
+	r.state.cache.selected = map[types.UID]string{}
 	r.beginDevices()
 	for _, resource := range watched {
 		for k := range r.state.changed {

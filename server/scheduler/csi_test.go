@@ -34,7 +34,8 @@ func (w *world) register(node string, limit int32) {
 
 // disk creates a claim that is bound to a volume of the same name.
 func (w *world) disk(name string, mode corev1.PersistentVolumeAccessMode) {
-	pv, c := volumeAt(name, "", "csi"), claimOf(name, "csi", mode)
+	pv := volumeAt(name, "", "csi")
+	c := claimOf(name, "csi", mode)
 	pv.Spec.NodeAffinity = nil
 	pv.Spec.PersistentVolumeSource = corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{Driver: csiDriver, VolumeHandle: name}}
 	c.Spec.VolumeName = name
@@ -71,7 +72,9 @@ func TestVolumesThatAreBeingProvisionedCountAgainstTheLimit(t *testing.T) {
 	w := csiWorld(t, storagev1.CSIDriverSpec{}, "a")
 	w.register("a", 1)
 	w.Create(claimOf("x", "csi", corev1.ReadWriteOnce), claimOf("y", "csi", corev1.ReadWriteOnce), podUsing("p", "x"), podUsing("q", "y"))
-	if x, y := w.selected("x"), w.selected("y"); x != "a" || y != "" {
+	x := w.selected("x")
+	y := w.selected("y")
+	if x != "a" || y != "" {
 		t.Errorf("the selected nodes are %q and %q, want only the first", x, y)
 	}
 	w.says("q", "0/1 nodes are available: 1 node(s) exceed max volume count.")

@@ -57,14 +57,20 @@ func TestNoDeviceIsAllocatedTwice(t *testing.T) {
 			return pods[rapid.IntRange(0, len(pods)-1).Draw(t, "pod")].Name
 		}
 		t.Repeat(map[string]func(*rapid.T){
-			"create": func(*rapid.T) { created++; w.gpuPod(fmt.Sprint("p", created)) },
+			"create": func(*rapid.T) {
+				created++
+				w.gpuPod(fmt.Sprint("p", created))
+			},
 			"delete": func(t *rapid.T) {
 				name := anyPod(t)
 				w.free(name)
 				ct.Edit(w.Cluster, name, func(c *resourcev1.ResourceClaim) { c.Finalizers = nil })
 				w.Remove(w.claim(name))
 			},
-			"plan":   func(*rapid.T) { w.Now = w.Now.Add(5 * time.Second); w.loop.Step() },
+			"plan": func(*rapid.T) {
+				w.Now = w.Now.Add(5 * time.Second)
+				w.loop.Step()
+			},
 			"leader": func(*rapid.T) { w.loop = w.Loop(scheduler.New()) },
 			"outage": func(*rapid.T) {
 				w.Refuse = func([]fsm.Op) error { return errors.New("no quorum") }
@@ -146,7 +152,8 @@ func TestASlowSearchStallsNoOtherPod(t *testing.T) {
 	w.pod("hard", claiming("hard"))
 	w.gpuPod("modest")
 	w.pod("plain")
-	if w.loop.Step(); w.on("plain") != "a" || w.why("hard").Message != "" {
+	w.loop.Step()
+	if w.on("plain") != "a" || w.why("hard").Message != "" {
 		t.Fatalf("after one plan the plain pod is on %q, and the hard pod has the message %q", w.on("plain"), w.why("hard").Message)
 	}
 	w.stepUntil("the timeout", func() bool { return strings.Contains(w.why("hard").Message, "timed out trying to allocate devices") })

@@ -37,7 +37,8 @@ func gpus(node string, n int, change ...func(*resourcev1.Device)) *resourcev1.Re
 	s := &resourcev1.ResourceSlice{ObjectMeta: metav1.ObjectMeta{Name: "pool" + node}, Spec: resourcev1.ResourceSliceSpec{
 		Driver: gpuDriver, NodeName: &node, Pool: resourcev1.ResourcePool{Name: "pool" + node, Generation: 1, ResourceSliceCount: 1}}}
 	if node == "" {
-		s.Spec.NodeName, s.Spec.AllNodes = nil, new(true)
+		s.Spec.NodeName = nil
+		s.Spec.AllNodes = new(true)
 	}
 	for i := range n {
 		d := resourcev1.Device{Name: fmt.Sprint("d", i), Attributes: map[resourcev1.QualifiedName]resourcev1.DeviceAttribute{"node": {StringValue: &node}}}
@@ -125,7 +126,8 @@ func TestAPodWaitsForItsClaimClassAndSlice(t *testing.T) {
 	w.pod("p", func(p *corev1.Pod) {
 		p.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "c", ResourceClaimTemplateName: new("template")}}
 	})
-	if w.settle(); w.why("p").Status != "" {
+	w.settle()
+	if w.why("p").Status != "" {
 		t.Errorf("a pod whose claim is being generated has the condition %v", w.why("p"))
 	}
 	ct.EditStatus(w.Cluster, "p", func(p *corev1.Pod) {
@@ -199,7 +201,9 @@ func TestConsumableCapacity(t *testing.T) {
 		})
 	}
 	w.want(map[string]string{"p": "a", "q": "a", "r": ""})
-	if p, q := w.claim("p").Status.Allocation.Devices.Results[0], w.claim("q").Status.Allocation.Devices.Results[0]; *p.ShareID == *q.ShareID {
+	p := w.claim("p").Status.Allocation.Devices.Results[0]
+	q := w.claim("q").Status.Allocation.Devices.Results[0]
+	if *p.ShareID == *q.ShareID {
 		t.Errorf("both shares have the ID %s", *p.ShareID)
 	}
 	w.free("p")
@@ -211,11 +215,13 @@ func TestPartitionsShareTheirCounters(t *testing.T) {
 	memory := func(amount string) map[string]resourcev1.Counter {
 		return map[string]resourcev1.Counter{"memory": {Value: resource.MustParse(amount)}}
 	}
-	counters, partitions := gpus("a", 0), gpus("a", 3, func(d *resourcev1.Device) {
+	counters := gpus("a", 0)
+	partitions := gpus("a", 3, func(d *resourcev1.Device) {
 		d.ConsumesCounters = []resourcev1.DeviceCounterConsumption{{CounterSet: "card", Counters: memory("4Gi")}}
 	})
 	counters.Name, counters.Spec.SharedCounters = "counters", []resourcev1.CounterSet{{Name: "card", Counters: memory("8Gi")}}
-	counters.Spec.Pool.ResourceSliceCount, partitions.Spec.Pool.ResourceSliceCount = 2, 2
+	counters.Spec.Pool.ResourceSliceCount = 2
+	partitions.Spec.Pool.ResourceSliceCount = 2
 	w.Create(counters, partitions)
 	for _, name := range []string{"p", "q", "r"} {
 		w.gpuPod(name)
@@ -240,7 +246,9 @@ func TestDeviceTaintRules(t *testing.T) {
 func TestBindingConditions(t *testing.T) {
 	w := deviceWorld(t, "a")
 	w.Create(gpus("", 1, func(d *resourcev1.Device) {
-		d.BindsToNode, d.BindingConditions, d.BindingFailureConditions = new(true), []string{"Attached"}, []string{"Broken"}
+		d.BindsToNode = new(true)
+		d.BindingConditions = []string{"Attached"}
+		d.BindingFailureConditions = []string{"Broken"}
 	}))
 	report := func(condition string) {
 		ct.EditStatus(w.Cluster, "p", func(c *resourcev1.ResourceClaim) {
@@ -284,7 +292,8 @@ func TestADeviceClassProvidesAnExtendedResource(t *testing.T) {
 	w.pod("3-late", oneGPU)
 	w.want(map[string]string{"1-big": "a", "2-small": "plugin"})
 	w.says("3-late", "0/2 nodes are available: 1 Insufficient example.com/gpu, 1 cannot allocate all claims.")
-	claims, status := ct.List[*resourcev1.ResourceClaim](w.Cluster), ct.Get[*corev1.Pod](w.Cluster, "1-big").Status.ExtendedResourceClaimStatus
+	claims := ct.List[*resourcev1.ResourceClaim](w.Cluster)
+	status := ct.Get[*corev1.Pod](w.Cluster, "1-big").Status.ExtendedResourceClaimStatus
 	if len(claims) != 1 || claims[0].Name != status.ResourceClaimName || len(claims[0].Status.Allocation.Devices.Results) != 3 {
 		t.Fatalf("the claims are %v, and the pod's status is %v", claims, status)
 	}
@@ -307,7 +316,9 @@ func TestTheClaimOfAnExtendedResourceIsDeletedWhenItsNodeIsLost(t *testing.T) {
 	w.Remove(ct.Get[*corev1.Node](w.Cluster, "a"))
 	w.node("plugin", func(n *corev1.Node) { n.Status.Capacity["example.com/gpu"] = resource.MustParse("1") })
 	w.want(map[string]string{"p": "plugin"})
-	if claims, p := ct.List[*resourcev1.ResourceClaim](w.Cluster), ct.Get[*corev1.Pod](w.Cluster, "p"); len(claims) > 0 || p.Status.ExtendedResourceClaimStatus != nil {
+	claims := ct.List[*resourcev1.ResourceClaim](w.Cluster)
+	p := ct.Get[*corev1.Pod](w.Cluster, "p")
+	if len(claims) > 0 || p.Status.ExtendedResourceClaimStatus != nil {
 		t.Errorf("the claims are %v, and the pod's status is %v", claims, p.Status)
 	}
 }

@@ -141,7 +141,8 @@ func (s *volumes) refuseOrders(node *corev1.Node, found []*corev1.PersistentVolu
 		if why := order.Refusal(s.room(), node); why != "" {
 			return "node(s) " + why
 		}
-		if asked += order.Request(); asked > s.room().Free(node.Name) {
+		asked += order.Request()
+		if asked > s.room().Free(node.Name) {
 			return "node(s) cannot reserve the pod's volumes together"
 		}
 	}

@@ -40,7 +40,8 @@ func (w *world) namedImage(name string, nodes ...string) {
 	w.disk(name, corev1.ReadWriteOnce)
 	pv := ct.Get[*corev1.PersistentVolume](w.Cluster, name)
 	w.Remove(pv)
-	pv.ResourceVersion, pv.Spec.CSI.Driver = "", copies.Driver
+	pv.ResourceVersion = ""
+	pv.Spec.CSI.Driver = copies.Driver
 	record := &copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: copies.Spec{Request: 1 << 30}}
 	for i, node := range nodes {
 		record.Spec.Copies = append(record.Spec.Copies, copies.Copy{Node: node, ID: int64(i + 1), State: copies.Current})
@@ -90,7 +91,8 @@ func TestAReplicatedVolumeNeedsRoomOnTwoNodes(t *testing.T) {
 	if w.selected("x") == "" {
 		t.Error("the first claim has no node")
 	}
-	if w.node("c", offering(1)); w.selected("y") == "" {
+	w.node("c", offering(1))
+	if w.selected("y") == "" {
 		t.Error("the second claim has no node")
 	}
 }
@@ -101,10 +103,13 @@ func TestAPodRunsWhereItsDiskImageOpens(t *testing.T) {
 		change func(*copies.Spec)
 		want   string
 	}{
-		"sized":          {[]string{"b"}, func(*copies.Spec) {}, "b"},
-		"failed":         {[]string{"b"}, func(s *copies.Spec) { s.Copies[0].Failed = true }, ""},
-		"being moved":    {[]string{"b"}, func(s *copies.Spec) { s.BeginMove("a") }, ""},
-		"moved":          {[]string{"b"}, func(s *copies.Spec) { s.BeginMove("c"); s.FinishMove(2) }, "c"},
+		"sized":       {[]string{"b"}, func(*copies.Spec) {}, "b"},
+		"failed":      {[]string{"b"}, func(s *copies.Spec) { s.Copies[0].Failed = true }, ""},
+		"being moved": {[]string{"b"}, func(s *copies.Spec) { s.BeginMove("a") }, ""},
+		"moved": {[]string{"b"}, func(s *copies.Spec) {
+			s.BeginMove("c")
+			s.FinishMove(2)
+		}, "c"},
 		"primary":        {[]string{"c", "b"}, func(*copies.Spec) {}, "c"},
 		"primary stale":  {[]string{"c", "b"}, func(s *copies.Spec) { s.Copies[0].State = copies.Stale }, "b"},
 		"primary waits":  {[]string{"c", "b"}, func(s *copies.Spec) { s.Copies[0].Waiting = true }, "b"},
@@ -136,7 +141,8 @@ func TestThePodsOfAReplicatedVolumeShareANode(t *testing.T) {
 	})
 	w.Settle(nil, w.loop)
 	w.editImage(func(s *copies.Spec) { s.Copies[1].State = copies.Current })
-	if w.Settle(nil, w.loop); w.on("new") != "b" { // no time passes
+	w.Settle(nil, w.loop)
+	if w.on("new") != "b" { // no time passes
 		t.Errorf("the pod of a lost node, or a backoff, holds the new pod: %s", w.why("new").Message)
 	}
 }
@@ -164,13 +170,15 @@ func TestOnlyItsOwnRecordEndsThePodsBackoff(t *testing.T) {
 	before := w.why("p").Message
 	w.node("c")
 	w.Create(&copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: "other"}, Spec: copies.Spec{Request: 1 << 30}})
-	if w.Settle(nil, w.loop); w.why("p").Message != before {
+	w.Settle(nil, w.loop)
+	if w.why("p").Message != before {
 		t.Errorf("the pod was tried again: %s", w.why("p").Message)
 	}
 	w.Create(claimOf("x", "sized", corev1.ReadWriteOnce)) // the pod's backoff begins
 	w.Settle(nil, w.loop)
 	w.editImage(func(s *copies.Spec) { s.Copies[0].Failed = false })
-	if w.Settle(nil, w.loop); w.on("p") != "a" {
+	w.Settle(nil, w.loop)
+	if w.on("p") != "a" {
 		t.Error("the pod waits for its backoff")
 	}
 }

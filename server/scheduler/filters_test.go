@@ -63,10 +63,13 @@ func TestSpreadPolicies(t *testing.T) {
 		change func(*corev1.TopologySpreadConstraint)
 		pods   int // how many of three find a place
 	}{
-		"the tainted zone stays empty":         {func(*corev1.TopologySpreadConstraint) {}, 2},
-		"the tainted zone does not count":      {func(c *corev1.TopologySpreadConstraint) { c.NodeTaintsPolicy = &honor }, 3},
-		"with three domains none may have two": {func(c *corev1.TopologySpreadConstraint) { c.NodeTaintsPolicy, c.MinDomains = &honor, &three }, 2},
-		"it need not hold":                     {func(c *corev1.TopologySpreadConstraint) { c.WhenUnsatisfiable = corev1.ScheduleAnyway }, 3},
+		"the tainted zone stays empty":    {func(*corev1.TopologySpreadConstraint) {}, 2},
+		"the tainted zone does not count": {func(c *corev1.TopologySpreadConstraint) { c.NodeTaintsPolicy = &honor }, 3},
+		"with three domains none may have two": {func(c *corev1.TopologySpreadConstraint) {
+			c.NodeTaintsPolicy = &honor
+			c.MinDomains = &three
+		}, 2},
+		"it need not hold": {func(c *corev1.TopologySpreadConstraint) { c.WhenUnsatisfiable = corev1.ScheduleAnyway }, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -193,7 +196,8 @@ func TestNodesComeAndGo(t *testing.T) {
 	w.pod("first", alone)
 	w.want(map[string]string{"first": "stays"})
 	for i := range 4 {
-		node, pod := fmt.Sprint("n", i), fmt.Sprint("p", i)
+		node := fmt.Sprint("n", i)
+		pod := fmt.Sprint("p", i)
 		w.pod(pod, alone)
 		w.want(map[string]string{pod: ""})
 		w.node(node)

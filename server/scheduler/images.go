@@ -20,7 +20,8 @@ func (im images) set(slot int, had, has *corev1.Node) {
 	if had != nil {
 		for _, i := range had.Status.Images {
 			for _, name := range i.Names {
-				if delete(im[name], slot); len(im[name]) == 0 {
+				delete(im[name], slot)
+				if len(im[name]) == 0 {
 					delete(im, name)
 				}
 			}

@@ -58,7 +58,8 @@ func (s *stopwatch) tried(pod *corev1.Pod, began time.Time, placed bool) {
 	if t == nil {
 		return
 	}
-	if t.attempts++; placed {
+	t.attempts++
+	if placed {
 		t.binding = began
 	} else {
 		s.meter.Attempted(pod.Spec.SchedulerName, "unschedulable", time.Since(began))

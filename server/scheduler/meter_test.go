@@ -32,10 +32,13 @@ func (n *notes) Scheduled(attempts int, took time.Duration)     { n.add(attempts
 
 func TestAttemptsAreTimedWithTheirBindings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, meter, refusal := newWorld(t), &notes{}, errors.New("denied")
+		w := newWorld(t)
+		meter := &notes{}
+		refusal := errors.New("denied")
 		writer := w.Writer.WithDynamic(bindingWebhook(func(string) (err error) {
 			time.Sleep(2 * time.Second)
-			err, refusal = refusal, nil
+			err = refusal
+			refusal = nil
 			return err
 		}))
 		go controllers.Run(t.Context(), scheduler.NewWithWebhooks(func() bool { return true }, meter), w.Store, writer, slog.New(slog.DiscardHandler))

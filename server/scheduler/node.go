@@ -91,7 +91,8 @@ func (n *node) take(p *placed, by int64) {
 		if n.ports == nil {
 			n.ports = map[hostPort]int{}
 		}
-		if n.ports[port] += int(by); n.ports[port] == 0 {
+		n.ports[port] += int(by)
+		if n.ports[port] == 0 {
 			delete(n.ports, port)
 		}
 	}

@@ -21,7 +21,8 @@ func (r *round) hold(pod *corev1.Pod, on string, extended *corev1.PodExtendedRes
 	r.nominate(pod, on)
 	if pod.Status.NominatedNodeName != on || pod.Status.ExtendedResourceClaimStatus != extended {
 		next := pod.DeepCopy()
-		next.Status.NominatedNodeName, next.Status.ExtendedResourceClaimStatus = on, extended
+		next.Status.NominatedNodeName = on
+		next.Status.ExtendedResourceClaimStatus = extended
 		r.plan.UpdateStatus("pods", next)
 	}
 }

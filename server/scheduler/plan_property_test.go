@@ -80,7 +80,8 @@ func (m *model) endPod(rt *rapid.T) {
 }
 
 func (m *model) addBudget(rt *rapid.T) {
-	if m.budgets++; m.budgets == 1 {
+	m.budgets++
+	if m.budgets == 1 {
 		m.budget("db", rapid.Int32Range(0, 2).Draw(rt, "allowed"))
 	}
 }
@@ -173,7 +174,9 @@ func breaks(pod *corev1.Pod, nodes map[string]*corev1.Node, placed []*corev1.Pod
 		return nodes[p.Spec.NodeName].Labels[zone]
 	}
 	used := pod.Spec.Containers[0].Resources.Requests.Cpu().MilliValue()
-	mates, near, perZone := 0, 0, map[string]int{}
+	mates := 0
+	near := 0
+	perZone := map[string]int{}
 	for _, n := range nodes {
 		perZone[n.Labels[zone]] += 0
 	}

@@ -60,7 +60,8 @@ func (s *search) run(open []int) (*candidate, map[string]int) {
 		if found == nil || cheaper(o, found) {
 			found = o
 		}
-		if enough--; enough == 0 {
+		enough--
+		if enough == 0 {
 			break
 		}
 	}

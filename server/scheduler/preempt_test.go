@@ -42,7 +42,8 @@ func (w *world) budget(app string, allowed int32) {
 	w.Create(&policyv1.PodDisruptionBudget{ObjectMeta: metav1.ObjectMeta{Name: app}, Spec: policyv1.PodDisruptionBudgetSpec{
 		MaxUnavailable: &one, Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": app}}}})
 	ct.EditStatus(w.Cluster, app, func(b *policyv1.PodDisruptionBudget) {
-		b.Status.ObservedGeneration, b.Status.DisruptionsAllowed = b.Generation, allowed
+		b.Status.ObservedGeneration = b.Generation
+		b.Status.DisruptionsAllowed = allowed
 	})
 }
 
@@ -93,7 +94,10 @@ func TestNoPreemption(t *testing.T) {
 	w.pod("equal", asks("3"), important(10))
 	w.settle()
 	w.pod("same", asks("3"), important(10))
-	w.pod("never", asks("3"), important(20), func(p *corev1.Pod) { never := corev1.PreemptNever; p.Spec.PreemptionPolicy = &never })
+	w.pod("never", asks("3"), important(20), func(p *corev1.Pod) {
+		never := corev1.PreemptNever
+		p.Spec.PreemptionPolicy = &never
+	})
 	w.says("same", "0/1 nodes are available: 1 Insufficient cpu. preemption: 0/1 nodes are available: 1 No preemption victims found for incoming pod.")
 	w.says("never", "0/1 nodes are available: 1 Insufficient cpu. preemption: not eligible due to preemptionPolicy=Never.")
 	w.pod("elsewhere", selects("y"), important(30))

@@ -21,11 +21,13 @@ func TestPlacementsAreFeasible(t *testing.T) {
 	testkit.WithoutRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		w := newWorld(rt)
-		pods, nodes := 0, 0
+		pods := 0
+		nodes := 0
 		rt.Repeat(map[string]func(*rapid.T){
 			"node": func(rt *rapid.T) {
 				effect := rapid.SampledFrom([]corev1.TaintEffect{"", "", "", corev1.TaintEffectNoSchedule}).Draw(rt, "taint")
-				z, room := rapid.SampledFrom([]string{"a", "b"}).Draw(rt, "zone"), rapid.Int64Range(1, 5).Draw(rt, "room")
+				z := rapid.SampledFrom([]string{"a", "b"}).Draw(rt, "zone")
+				room := rapid.Int64Range(1, 5).Draw(rt, "room")
 				nodes++
 				w.node(fmt.Sprint("n", nodes), in(z), func(n *corev1.Node) {
 					if effect != "" {
@@ -68,8 +70,11 @@ func selects(z string) func(*corev1.Pod) {
 
 // judge looks at the cluster with rules of its own.
 func judge(rt *rapid.T, w *world) {
-	zones, cpu, count := map[string]string{}, map[string]int64{}, map[string]int64{}
-	room, taints := map[string]int64{}, map[string]bool{}
+	zones := map[string]string{}
+	cpu := map[string]int64{}
+	count := map[string]int64{}
+	room := map[string]int64{}
+	taints := map[string]bool{}
 	for _, n := range ct.List[*corev1.Node](w.Cluster) {
 		zones[n.Name], room[n.Name], taints[n.Name] = n.Labels[zone], n.Status.Allocatable.Pods().Value(), len(n.Spec.Taints) > 0
 	}

@@ -21,7 +21,8 @@ type provisioning struct {
 // ask selects the node for the claim's volume.
 func (h *provisioning) ask(p *controllers.Plan, c *corev1.PersistentVolumeClaim, node string) {
 	if h.asked == nil {
-		h.asked, h.failed = map[types.UID]string{}, map[string]int{}
+		h.asked = map[types.UID]string{}
+		h.failed = map[string]int{}
 	}
 	h.asked[c.UID] = node
 	if c.Annotations[volumeutil.SelectedNode] != node {

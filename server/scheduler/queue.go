@@ -190,7 +190,8 @@ func (h activeHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 func (h *activeHeap) Push(x any)   { *h = append(*h, x.(*waiting)) }
 
 func (h activeHeap) Less(i, j int) bool {
-	a, b := h[i].pod, h[j].pod
+	a := h[i].pod
+	b := h[j].pod
 	return cmp.Or(cmp.Compare(priority(b), priority(a)), a.CreationTimestamp.Compare(b.CreationTimestamp.Time),
 		cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name)) < 0
 }

@@ -160,7 +160,10 @@ func TestRoomThatIsGivenBack(t *testing.T) {
 func TestPriorityAndAge(t *testing.T) {
 	w := newWorld(t)
 	w.pod("low", asks("3"))
-	w.pod("high", asks("3"), func(p *corev1.Pod) { high := int32(10); p.Spec.Priority = &high })
+	w.pod("high", asks("3"), func(p *corev1.Pod) {
+		high := int32(10)
+		p.Spec.Priority = &high
+	})
 	w.node("n1")
 	w.want(map[string]string{"high": "n1", "low": ""})
 }
@@ -259,7 +262,10 @@ func TestPodAffinity(t *testing.T) {
 	w.node("nowhere")
 	w.pod("lonely", near("db"))
 	w.want(map[string]string{"lonely": ""})
-	w.pod("db", func(p *corev1.Pod) { p.Labels["app"] = "db"; p.Spec.NodeSelector = map[string]string{zone: "b"} })
+	w.pod("db", func(p *corev1.Pod) {
+		p.Labels["app"] = "db"
+		p.Spec.NodeSelector = map[string]string{zone: "b"}
+	})
 	w.want(map[string]string{"lonely": "b1"})
 	w.pod("first-of-its-kind", near("web")) // "lonely" is web too
 	w.want(map[string]string{"first-of-its-kind": "b1"})
@@ -268,7 +274,10 @@ func TestPodAffinity(t *testing.T) {
 	if z := w.on("apart"); z == "b1" || z == "" {
 		t.Errorf("apart is on %q", z)
 	}
-	w.pod("late-db", func(p *corev1.Pod) { p.Labels["app"] = "db"; p.Spec.NodeSelector = map[string]string{zone: "a"} })
+	w.pod("late-db", func(p *corev1.Pod) {
+		p.Labels["app"] = "db"
+		p.Spec.NodeSelector = map[string]string{zone: "a"}
+	})
 	w.node("a3", in("a"))
 	w.settle()
 	if w.on("apart")[0] == 'a' && w.on("late-db") != "" {

@@ -94,7 +94,8 @@ func leastAllocated(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 		scores = scores[:len(slots)]
 		for i, slot := range slots {
 			r := &cache.rooms[slot]
-			c, m := float64(r.used[cpu]+w[cpu])*r.share[cpu], float64(r.used[memory]+w[memory])*r.share[memory]
+			c := float64(r.used[cpu]+w[cpu]) * r.share[cpu]
+			m := float64(r.used[memory]+w[memory]) * r.share[memory]
 			scores[i] = best / 2 * (left(c) + left(m))
 		}
 	}
@@ -188,7 +189,8 @@ func spreadScore(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 	}
 	hosts := cache.spread(pod, t, cache.topologies.topology(corev1.LabelHostname), nil)
 	zones := cache.spread(pod, t, cache.topologies.topology(corev1.LabelTopologyZone), nil)
-	hosts.maxSkew, zones.maxSkew = 3, 5
+	hosts.maxSkew = 3
+	zones.maxSkew = 5
 	return scoreSpreadings([]spreading{hosts, zones}, false)
 }
 
@@ -212,7 +214,8 @@ func scoreSpreadings(all []spreading, strict bool) scoreFunc {
 	return func(slots []int, scores []float64) {
 		clear(scores)
 		for j := range all {
-			of, worth := all[j].topology.of, worth[j]
+			of := all[j].topology.of
+			worth := worth[j]
 			for i, slot := range slots {
 				if at := of[slot]; at >= 0 {
 					scores[i] += worth[at]
@@ -227,10 +230,12 @@ func scoreSpreadings(all []spreading, strict bool) scoreFunc {
 
 // reverse makes the lowest score the best, and keeps the distances relative to the highest. Negative scores become 0.
 func reverse(scores []float64) {
-	low, high := math.Inf(1), 0.0
+	low := math.Inf(1)
+	high := 0.0
 	for _, value := range scores {
 		if value >= 0 {
-			low, high = min(low, value), max(high, value)
+			low = min(low, value)
+			high = max(high, value)
 		}
 	}
 	for i, value := range scores {
@@ -251,7 +256,8 @@ func podAffinityScore(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 	var weights []float64
 	note := func(t *corev1.PodAffinityTerm, weight int32) {
 		if here := cache.affinity.podCounts(false, termOf(pod, t)); here.all > 0 {
-			all, weights = append(all, cache.countByDomain(t.TopologyKey, here)), append(weights, float64(weight))
+			all = append(all, cache.countByDomain(t.TopologyKey, here))
+			weights = append(weights, float64(weight))
 		}
 	}
 	like, dislike := preferred(pod)
@@ -294,7 +300,8 @@ func normalize(scores []float64, reverse bool) {
 
 // stretch makes the lowest score 0 and the highest best.
 func stretch(scores []float64) {
-	low, high := slices.Min(scores), slices.Max(scores)
+	low := slices.Min(scores)
+	high := slices.Max(scores)
 	for i := range scores {
 		if high > low {
 			scores[i] = best * (scores[i] - low) / (high - low)

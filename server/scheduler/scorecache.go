@@ -39,7 +39,8 @@ type scoreCaches struct {
 
 // touch marks a node as changed for all caches.
 func (m *scoreCaches) touch(slot int) {
-	if m.touched = append(m.touched, slot); len(m.touched) > mostTouched {
+	m.touched = append(m.touched, slot)
+	if len(m.touched) > mostTouched {
 		m.forget()
 	}
 }

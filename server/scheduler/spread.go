@@ -106,7 +106,8 @@ func (cache *clusterCache) spreadings(pod *corev1.Pod, sort corev1.Unsatisfiable
 		all[i] = cache.spread(pod, spreadTerm(pod, c), keys[i], cache.eligible(pod, c, keys))
 		all[i].maxSkew = c.MaxSkew
 		if c.MinDomains != nil && all[i].domains < int(*c.MinDomains) {
-			all[i].lowest, all[i].least = 0, [2]int32{}
+			all[i].lowest = 0
+			all[i].least = [2]int32{}
 		}
 	}
 	return all
@@ -152,7 +153,8 @@ func (cache *clusterCache) spread(pod *corev1.Pod, t podMatcher, topo *topology,
 		}
 		s.domains++
 		if n := s.counts[at]; n < s.least[0] {
-			s.least, s.leastAt = [2]int32{n, s.least[0]}, int32(at)
+			s.least = [2]int32{n, s.least[0]}
+			s.leastAt = int32(at)
 		} else {
 			s.least[1] = min(s.least[1], n)
 		}

@@ -97,7 +97,8 @@ func (t *topology) leave(slot int) {
 		return
 	}
 	t.of[slot] = -1
-	if t.domains[at].nodes--; t.domains[at].nodes == 0 {
+	t.domains[at].nodes--
+	if t.domains[at].nodes == 0 {
 		delete(t.ids, t.domains[at].value)
 		t.spare = append(t.spare, at)
 	}
@@ -109,10 +110,12 @@ func (t *topology) number(value string) int32 {
 		return id
 	}
 	if last := len(t.spare) - 1; last >= 0 {
-		id, t.spare = t.spare[last], t.spare[:last]
+		id = t.spare[last]
+		t.spare = t.spare[:last]
 		t.domains[id] = domain{value: value}
 	} else {
-		id, t.domains = int32(len(t.domains)), append(t.domains, domain{value: value})
+		id = int32(len(t.domains))
+		t.domains = append(t.domains, domain{value: value})
 	}
 	t.ids[value] = id
 	return id

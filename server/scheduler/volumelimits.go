@@ -27,7 +27,8 @@ func (u *claimUsers) add(p *placed, n int) {
 		if *u == nil {
 			*u = claimUsers{}
 		}
-		if (*u)[k] += n; (*u)[k] == 0 {
+		(*u)[k] += n
+		if (*u)[k] == 0 {
 			delete(*u, k)
 		}
 	}
@@ -135,7 +136,8 @@ func driverDemands(v fsm.View, claims []*corev1.PersistentVolumeClaim) (all []dr
 		if i < 0 {
 			driver := volumeutil.Driver(v, volume.driver)
 			required := driver != nil && ptr.Deref(driver.Spec.PreventPodSchedulingIfMissing, false)
-			i, all = len(all), append(all, driverDemand{driver: volume.driver, required: required})
+			i = len(all)
+			all = append(all, driverDemand{driver: volume.driver, required: required})
 		}
 		all[i].volumes = append(all[i].volumes, volume)
 	}

@@ -142,7 +142,8 @@ func (s *volumes) findFree() {
 		if err != nil || supply.selected != "" { // imageRoom counts a claim with a selected node
 			order = nil
 		}
-		s.supplies, s.orders = append(s.supplies, supply), append(s.orders, order)
+		s.supplies = append(s.supplies, supply)
+		s.orders = append(s.orders, order)
 	}
 }
 
@@ -163,7 +164,8 @@ func (s *volumes) refuse(node *corev1.Node) string {
 func (s *volumes) match(node *corev1.Node) (found []*corev1.PersistentVolume, why string) {
 	found = make([]*corev1.PersistentVolume, len(s.delayed))
 	for i := range s.delayed {
-		if found[i] = s.candidates[i].best(node, found[:i]); found[i] == nil {
+		found[i] = s.candidates[i].best(node, found[:i])
+		if found[i] == nil {
 			if why := s.supplies[i].refuse(node); why != "" {
 				return nil, why
 			}

@@ -156,8 +156,10 @@ func TestAPodGetsTheVolumeThatFitsBest(t *testing.T) {
 		pv.Spec.Capacity[corev1.ResourceStorage] = resource.MustParse(size)
 		return pv
 	}
-	anywhere, either := sized(volumeAt("anywhere", "", "hand"), "4Gi"), sized(volumeAt("either", "a", "hand"), "3Gi")
-	anywhere.Spec.NodeAffinity, anywhere.Spec.Local = nil, nil
+	anywhere := sized(volumeAt("anywhere", "", "hand"), "4Gi")
+	either := sized(volumeAt("either", "a", "hand"), "3Gi")
+	anywhere.Spec.NodeAffinity = nil
+	anywhere.Spec.Local = nil
 	anywhere.Spec.NFS = &corev1.NFSVolumeSource{Server: "nas", Path: "/"}
 	r := &either.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions[0]
 	r.Values = append(r.Values, "b")

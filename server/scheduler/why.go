@@ -131,7 +131,9 @@ func (e *Explanation) near() {
 		if least >= 0 && misses >= least {
 			continue
 		}
-		least, e.Nearest, e.Help = misses, n.Node, nil
+		least = misses
+		e.Nearest = n.Node
+		e.Help = nil
 		for _, r := range n.Refusals {
 			e.Help = append(e.Help, r.help...)
 		}
@@ -204,7 +206,9 @@ func deviceHelp(reason string) string {
 
 // lacks returns advice for each resource that the node is short of, with the missing amount.
 func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
-	need, r, n := requests(pod), &cache.rooms[slot], cache.slots[slot]
+	need := requests(pod)
+	r := &cache.rooms[slot]
+	n := cache.slots[slot]
 	var help []string
 	lack := func(name corev1.ResourceName, want, free int64) {
 		if want > 0 && want > free {
@@ -222,7 +226,9 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 		lack(name, need.basic[i], r.free[i])
 	}
 	for name, want := range need.more {
-		switch capacity, allocatable := n.obj.Status.Capacity[name], n.obj.Status.Allocatable[name]; {
+		capacity := n.obj.Status.Capacity[name]
+		allocatable := n.obj.Status.Allocatable[name]
+		switch {
 		case want <= max(0, n.more[name]) || cache.devices.Provides(name, n.obj):
 		case strings.HasPrefix(string(name), resourcev1.ResourceDeviceClassPrefix):
 			help = append(help, fmt.Sprintf("The DeviceClass of %s does not exist: install its DRA driver, or correct the resource's name.", name))

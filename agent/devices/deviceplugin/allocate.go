@@ -73,7 +73,8 @@ func (m *Manager) enlist(uid types.UID, needs map[corev1.ResourceName][]need) (l
 // during the calls.
 func (m *Manager) allocate(ctx context.Context, uid types.UID, name corev1.ResourceName, needs []need) error {
 	m.mu.Lock()
-	r, earlier := m.state.Resources[name], m.state.Pods[uid][name].Containers
+	r := m.state.Resources[name]
+	earlier := m.state.Pods[uid][name].Containers
 	m.mu.Unlock()
 	select {
 	case r.turn <- struct{}{}:
@@ -103,7 +104,8 @@ func (m *Manager) allocate(ctx context.Context, uid types.UID, name corev1.Resou
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	g := m.state.Pods[uid][name]
-	g.PreStart, g.Containers = p.options.PreStart, containers
+	g.PreStart = p.options.PreStart
+	g.Containers = containers
 	err = m.file.Save()
 	g.fresh = err == nil
 	return err
@@ -117,7 +119,8 @@ func notConnected(name corev1.ResourceName) error {
 func (m *Manager) free(uid types.UID, name corev1.ResourceName) (*plugin, sets.Set[string]) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	r, free := m.state.Resources[name], sets.New[string]()
+	r := m.state.Resources[name]
+	free := sets.New[string]()
 	for id, d := range r.devices() {
 		if d.healthy() {
 			free.Insert(id)
@@ -135,11 +138,15 @@ func (m *Manager) free(uid types.UID, name corev1.ResourceName) (*plugin, sets.S
 
 // choose picks the devices of each container, and takes them out of free.
 func (p *plugin) choose(ctx context.Context, needs []need, earlier map[string]allocation, free sets.Set[string]) (map[string]allocation, error) {
-	changed := func(n need) bool { ids := earlier[n.container].IDs; return len(ids) != n.count || !free.HasAll(ids...) }
+	changed := func(n need) bool {
+		ids := earlier[n.container].IDs
+		return len(ids) != n.count || !free.HasAll(ids...)
+	}
 	if !slices.ContainsFunc(needs, changed) {
 		return maps.Clone(earlier), nil
 	}
-	chosen, reusable := map[string]allocation{}, sets.New[string]()
+	chosen := map[string]allocation{}
+	reusable := sets.New[string]()
 	for _, n := range needs {
 		ids := sets.List(reusable)[:min(n.count, reusable.Len())]
 		if missing := n.count - len(ids); missing > free.Len() {

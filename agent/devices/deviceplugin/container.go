@@ -46,7 +46,9 @@ func (m *Manager) editsOf(uid types.UID, container string) (all oci.Devices, pre
 	if grants == nil {
 		return all, nil, nil
 	}
-	all.Env, all.Annotations, preStarts = map[string]string{}, map[string]string{}, map[*plugin][]string{}
+	all.Env = map[string]string{}
+	all.Annotations = map[string]string{}
+	preStarts = map[*plugin][]string{}
 	for _, name := range slices.Sorted(maps.Keys(grants)) {
 		a, ok := grants[name].Containers[container]
 		if ok && grants[name].PreStart {

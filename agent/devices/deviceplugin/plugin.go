@@ -154,7 +154,8 @@ func (m *Manager) follow(ctx context.Context, r *resource, p *plugin) {
 	}
 	m.mu.Lock()
 	r.plugins = slices.DeleteFunc(r.plugins, func(other *plugin) bool { return other == p })
-	if r.lost = time.Now(); p.devices != nil {
+	r.lost = time.Now()
+	if p.devices != nil {
 		r.lostDevices = len(p.devices)
 	}
 	m.mu.Unlock()

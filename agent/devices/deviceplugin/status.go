@@ -23,7 +23,8 @@ func (m *Manager) Advertise(status *corev1.NodeStatus) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, r := range m.state.Resources {
-		capacity, healthy := len(r.devices()), 0
+		capacity := len(r.devices())
+		healthy := 0
 		for _, d := range r.devices() {
 			if d.healthy() {
 				healthy++

@@ -38,7 +38,8 @@ func (m *Manager) Of(pod *corev1.Pod, c *corev1.Container) (uses []Use) {
 	}
 	if extended := pod.Status.ExtendedResourceClaimStatus; extended != nil {
 		for _, mapping := range extended.RequestMappings {
-			if name := extended.ResourceClaimName; mapping.ContainerName == c.Name {
+			name := extended.ResourceClaimName
+			if mapping.ContainerName == c.Name {
 				uses = append(uses, Use{Claim: name, Devices: m.devices(pod, name, mapping.RequestName)})
 			}
 		}

@@ -153,7 +153,8 @@ func call[R result](ctx context.Context, m *Manager, driver, method string, clai
 	if err := e.client.Call(ctx, servicePrefix+e.service+"/"+method, request, &answer); err != nil {
 		return nil, fmt.Errorf("%s of DRA driver %s: %w", method, driver, err)
 	}
-	results, errs := map[*claim]R{}, error(nil)
+	results := map[*claim]R{}
+	errs := error(nil)
 	for _, c := range claims {
 		switch r, ok := answer.Claims[string(c.ID.UID)]; {
 		case !ok:

@@ -61,7 +61,8 @@ func (m *Manager) watchHealth(ctx context.Context, e *endpoint, service string) 
 // updateHealth adds reports, drops those that have expired, and sets the timer to the next expiry.
 func (m *Manager) updateHealth(e *endpoint, reports []healthReport) {
 	m.mu.Lock()
-	now, changed := time.Now(), false
+	now := time.Now()
+	changed := false
 	if e.health == nil {
 		e.health = map[deviceID]deviceHealth{}
 	}

@@ -6,10 +6,13 @@ import "k8s.io/apimachinery/pkg/types"
 
 const (
 	// A driver registers with names of services. The gRPC service of claims has a prefix; that of health does not.
-	servicePrefix              = "/k8s.io.kubelet.pkg.apis.dra."
-	claimsV1, claimsV1beta1    = "v1.DRAPlugin", "v1beta1.DRAPlugin"
-	healthV1, healthV1alpha1   = "v1.DRAResourceHealth", "v1alpha1.DRAResourceHealth"
-	prepareCall, unprepareCall = "NodePrepareResources", "NodeUnprepareResources"
+	servicePrefix  = "/k8s.io.kubelet.pkg.apis.dra."
+	claimsV1       = "v1.DRAPlugin"
+	claimsV1beta1  = "v1beta1.DRAPlugin"
+	healthV1       = "v1.DRAResourceHealth"
+	healthV1alpha1 = "v1alpha1.DRAResourceHealth"
+	prepareCall    = "NodePrepareResources"
+	unprepareCall  = "NodeUnprepareResources"
 )
 
 type claimsRequest struct {
@@ -62,7 +65,10 @@ type healthReport struct {
 }
 
 // The values of healthReport.Health, besides 0 for unknown.
-const healthy, unhealthy = 1, 2
+const (
+	healthy   = 1
+	unhealthy = 2
+)
 
 type deviceID struct {
 	Pool string `proto:"1"`

@@ -110,7 +110,8 @@ func (m *Manager) join(uid types.UID, added []*claim) (batches, error) {
 		if m.claims[key] == nil {
 			m.claims[key] = c
 		}
-		if c = m.claims[key]; !slices.Contains(c.Pods, uid) { // a pod may name a claim twice
+		c = m.claims[key]
+		if !slices.Contains(c.Pods, uid) { // a pod may name a claim twice
 			c.Pods = append(c.Pods, uid)
 		}
 	}
@@ -155,7 +156,8 @@ func (m *Manager) notePrepared(driver string, results map[*claim]prepared) error
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for c, r := range results {
-		c.Drivers[driver], c.prepared = r.Devices, append(c.prepared, driver)
+		c.Drivers[driver] = r.Devices
+		c.prepared = append(c.prepared, driver)
 	}
 	return m.file.Save()
 }

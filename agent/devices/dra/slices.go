@@ -59,7 +59,8 @@ func (m *Manager) nextWipe() (driver string, wait time.Duration) {
 	defer m.mu.Unlock()
 	wait = math.MaxInt64
 	for driver, due := range m.wipes {
-		if wait = min(wait, time.Until(due)); wait <= 0 {
+		wait = min(wait, time.Until(due))
+		if wait <= 0 {
 			delete(m.wipes, driver)
 			return driver, 0
 		}

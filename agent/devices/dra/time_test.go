@@ -103,7 +103,8 @@ func TestSlicesOfAbsentDrivers(t *testing.T) {
 
 // A driver that crashes leaves its socket.
 func TestCrashIsNoticedWithoutACall(t *testing.T) {
-	m, socket := run(t, &sliceAPI{}, func() {}), filepath.Join(t.TempDir(), "dra.sock")
+	m := run(t, &sliceAPI{}, func() {})
+	socket := filepath.Join(t.TempDir(), "dra.sock")
 	planned := func(want bool) func() bool {
 		return func() bool {
 			m.mu.Lock()
@@ -124,7 +125,9 @@ func TestHealthExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var changes atomic.Int64
 		m := run(t, &sliceAPI{}, func() { changes.Add(1) })
-		e, brief, usual := m.connect("driver"), deviceID{"pool", "brief"}, deviceID{"pool", "usual"}
+		e := m.connect("driver")
+		brief := deviceID{"pool", "brief"}
+		usual := deviceID{"pool", "usual"}
 		want := func(id deviceID, status corev1.ResourceHealthStatus, told int64) deviceHealth {
 			t.Helper()
 			synctest.Wait()

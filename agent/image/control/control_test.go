@@ -98,10 +98,19 @@ func TestImagesOfARunningAgent(t *testing.T) {
 		t.Error(err)
 	}
 	for what, err := range map[string]error{
-		"not found":    c.Remove(t.Context(), ref.Name()),
-		"no such file": func() error { _, err := c.Import(t.Context(), "/nothing/here.tar"); return err }(),
-		"UPPER":        func() error { _, err := c.Pull(t.Context(), "UPPER/x", func(control.Update) {}); return err }(),
-		"--run-dir":    func() error { _, err := control.New(t.TempDir()).List(t.Context()); return err }(),
+		"not found": c.Remove(t.Context(), ref.Name()),
+		"no such file": func() error {
+			_, err := c.Import(t.Context(), "/nothing/here.tar")
+			return err
+		}(),
+		"UPPER": func() error {
+			_, err := c.Pull(t.Context(), "UPPER/x", func(control.Update) {})
+			return err
+		}(),
+		"--run-dir": func() error {
+			_, err := control.New(t.TempDir()).List(t.Context())
+			return err
+		}(),
 	} {
 		if err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("error %v, want one with %q", err, what)

@@ -80,7 +80,8 @@ func (d *Device) Ensure(mtu int) (netlink.Link, error) {
 
 func (d *Device) open(mtu int) (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU = Link, mtu
+	attrs.Name = Link
+	attrs.MTU = mtu
 	if err := d.Links.LinkAdd(&netlink.Wireguard{LinkAttrs: attrs}); err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.EOPNOTSUPP) {
 		return nil, err
 	}
@@ -103,11 +104,14 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 	if link, err = d.Links.LinkByName(Link); err != nil {
 		return nil, err
 	}
-	d.index, d.peers, d.connected = link.Attrs().Index, map[Key]Peer{}, map[Key]bool{}
+	d.index = link.Attrs().Index
+	d.peers = map[Key]Peer{}
+	d.connected = map[Key]bool{}
 	left, err := d.backend.peers()
 	for _, p := range left {
 		const sessionLifetime = 3 * time.Minute
-		d.peers[p.PublicKey], d.connected[p.PublicKey] = Peer{}, time.Since(p.LastHandshakeTime) < sessionLifetime
+		d.peers[p.PublicKey] = Peer{}
+		d.connected[p.PublicKey] = time.Since(p.LastHandshakeTime) < sessionLifetime
 	}
 	d.Log.Info("WireGuard encrypts pod traffic", "inKernel", inKernel, "port", ports.WireGuard)
 	return link, err
@@ -134,7 +138,8 @@ func (d *Device) SetPeers(peers []Peer) error {
 	if err := d.backend.configure(wgtypes.Config{Peers: changes}); err != nil {
 		return fmt.Errorf("set WireGuard's peers: %w", err)
 	}
-	d.peers, d.connected = wanted, nil
+	d.peers = wanted
+	d.connected = nil
 	return nil
 }
 

@@ -41,7 +41,8 @@ func ParseIdentity(value string) (i Identity, err error) {
 		return i, nil
 	}
 	key, endpoint, _ := strings.Cut(value, " ")
-	if i.PublicKey, err = wgtypes.ParseKey(key); err == nil {
+	i.PublicKey, err = wgtypes.ParseKey(key)
+	if err == nil {
 		i.Endpoint, err = ParseEndpoint(endpoint)
 	}
 	return i, err

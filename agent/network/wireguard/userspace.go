@@ -35,7 +35,8 @@ func openUserspace(mtu int, restarted bool, log *slog.Logger) (backend, error) {
 	}
 	request, _ := unix.NewIfreq(Link) // fails only for a long name
 	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
-	if err = unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err == nil {
+	err = unix.IoctlIfreq(fd, unix.TUNSETIFF, request)
+	if err == nil {
 		err = unix.IoctlSetInt(fd, unix.TUNSETPERSIST, 1)
 	}
 	if err != nil {

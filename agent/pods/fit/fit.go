@@ -81,7 +81,8 @@ func Resources(requests corev1.ResourceList, others []corev1.ResourceList, alloc
 
 // amount is in millicores for CPU, and in whole units otherwise. An amount that would overflow counts as the largest.
 func amount(list corev1.ResourceList, name corev1.ResourceName) int64 {
-	q, scale := list[name], resource.Scale(0)
+	q := list[name]
+	scale := resource.Scale(0)
 	if name == corev1.ResourceCPU {
 		scale = resource.Milli
 	}

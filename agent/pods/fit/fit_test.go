@@ -54,7 +54,8 @@ func TestPorts(t *testing.T) {
 		return &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{{Ports: ports}}}}
 	}
 	initializing := &corev1.Pod{Spec: corev1.PodSpec{InitContainers: pod("", "", 80).Spec.Containers}}
-	sidecar, always := initializing.DeepCopy(), corev1.ContainerRestartPolicyAlways
+	sidecar := initializing.DeepCopy()
+	always := corev1.ContainerRestartPolicyAlways
 	sidecar.Spec.InitContainers[0].RestartPolicy = &always
 	a := pod("192.0.2.1", "TCP", 80)
 	for b, want := range map[*corev1.Pod]string{

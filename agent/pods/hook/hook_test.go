@@ -46,7 +46,8 @@ func TestExec(t *testing.T) {
 func TestAnyAnswerIsASuccess(t *testing.T) {
 	asked := 0
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if asked++; r.Header.Get("Authorization") != "" {
+		asked++
+		if r.Header.Get("Authorization") != "" {
 			t.Error("a secret was sent in the clear")
 		}
 		w.WriteHeader(http.StatusInternalServerError)

@@ -37,7 +37,8 @@ func capabilities(sc *corev1.SecurityContext, mask uint64) []string {
 	if sc == nil || sc.Capabilities == nil {
 		return prefixed(caps)
 	}
-	drop, add := short(sc.Capabilities.Drop), short(sc.Capabilities.Add)
+	drop := short(sc.Capabilities.Drop)
+	add := short(sc.Capabilities.Add)
 	if slices.Contains(add, "ALL") {
 		caps = held(mask)
 	}

@@ -48,7 +48,8 @@ func AddDevice(spec *specs.Spec, hostPath, path, permissions string) error {
 		if !ok {
 			return err
 		}
-		d.Path, found = filepath.Join("/", path, strings.TrimPrefix(file, root)), true
+		d.Path = filepath.Join("/", path, strings.TrimPrefix(file, root))
+		found = true
 		linux := spec.Linux
 		linux.Devices = append(slices.DeleteFunc(linux.Devices, func(o specs.LinuxDevice) bool { return o.Path == d.Path }), d)
 		linux.Resources.Devices = append(linux.Resources.Devices,

@@ -46,7 +46,8 @@ func TestAddDevice(t *testing.T) {
 
 func TestEditsOfDevicePlugins(t *testing.T) {
 	spec := specWith(t, func(c *oci.Container) {
-		c.Container.Env, c.Container.Command = []corev1.EnvVar{{Name: "OWN", Value: "pod"}}, []string{"use", "$(GPU)"}
+		c.Container.Env = []corev1.EnvVar{{Name: "OWN", Value: "pod"}}
+		c.Container.Command = []string{"use", "$(GPU)"}
 		c.Env, _ = oci.Env(t.Context(), c.Pod, c.Container, oci.Surroundings{}, nil)
 		c.Image.Env = []string{"GPU=all"}
 		c.Mounts = []specs.Mount{{Destination: "/opt"}}
@@ -95,7 +96,9 @@ func TestCDI(t *testing.T) {
 	if diff := cmp.Diff(want, spec.Hooks); diff != "" {
 		t.Error(diff)
 	}
-	if d, rules := spec.Linux.Devices, spec.Linux.Resources.Devices; len(d) != 1 || d[0].Minor != 5 || len(rules) != 2 || rules[1].Access != "rw" {
+	d := spec.Linux.Devices
+	rules := spec.Linux.Resources.Devices
+	if len(d) != 1 || d[0].Minor != 5 || len(rules) != 2 || rules[1].Access != "rw" {
 		t.Errorf("devices %+v and rules %+v", d, rules)
 	}
 	if m := spec.Mounts[len(spec.Mounts)-1]; m.Source != paths.Kubelet+"/metadata.json" {

@@ -45,9 +45,11 @@ func (v *Variables) set(name, value string) {
 	}
 	old, known := v.values[name]
 	if !known {
-		v.order, v.size = append(v.order, name), v.size+len(name)
+		v.order = append(v.order, name)
+		v.size = v.size + len(name)
 	}
-	v.values[name], v.size = value, v.size+len(value)-len(old)
+	v.values[name] = value
+	v.size = v.size + len(value) - len(old)
 }
 
 // Lookup gives one variable.
@@ -113,13 +115,15 @@ func addFrom(ctx context.Context, out *Variables, pod *corev1.Pod, from *corev1.
 	case from.ConfigMapRef != nil:
 		optional = from.ConfigMapRef.Optional
 		var m *corev1.ConfigMap
-		if m, err = source.ConfigMap(ctx, pod.Namespace, from.ConfigMapRef.Name); err == nil {
+		m, err = source.ConfigMap(ctx, pod.Namespace, from.ConfigMapRef.Name)
+		if err == nil {
 			values = m.Data
 		}
 	case from.SecretRef != nil:
 		optional = from.SecretRef.Optional
 		var s *corev1.Secret
-		if s, err = source.Secret(ctx, pod.Namespace, from.SecretRef.Name); err == nil {
+		s, err = source.Secret(ctx, pod.Namespace, from.SecretRef.Name)
+		if err == nil {
 			for k, v := range s.Data {
 				values[k] = string(v)
 			}

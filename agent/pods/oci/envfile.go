@@ -52,7 +52,8 @@ func lookIn(content []byte, key string) (string, error) {
 		if !assigned || name == "" || strings.TrimRight(name, " \t") != name {
 			return "", fmt.Errorf("line %d does not begin with KEY=", number)
 		}
-		text, more := "", 0
+		text := ""
+		more := 0
 		if strings.TrimLeft(value, " \t") == value { // else it is empty, and a shell would run what follows
 			var err error
 			if text, more, err = quoted(value, lines); err != nil {
@@ -77,7 +78,8 @@ func quoted(value string, lines *bufio.Scanner) (text string, more int, err erro
 	for {
 		part, after, closed := strings.Cut(rest, "'")
 		out.WriteString(part)
-		if after = strings.TrimLeft(after, " \t"); closed && after != "" && after[0] != '#' {
+		after = strings.TrimLeft(after, " \t")
+		if closed && after != "" && after[0] != '#' {
 			return "", more, errors.New("there is something behind the value")
 		}
 		if closed {

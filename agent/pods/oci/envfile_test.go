@@ -73,7 +73,8 @@ func TestAFileThatGivesNoVariable(t *testing.T) {
 
 func TestWhereAVariablesFileMayBe(t *testing.T) {
 	yes := true
-	dir, outside := volumeFile(t, "KEY='inside'"), volumeFile(t, "KEY='stolen'")
+	dir := volumeFile(t, "KEY='inside'")
+	outside := volumeFile(t, "KEY='stolen'")
 	for name, to := range map[string]string{"link": "env", "out": filepath.Join(outside, "env"), "up": "..", "proc": "/proc/self/environ"} {
 		if err := os.Symlink(to, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)

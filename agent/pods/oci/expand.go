@@ -14,10 +14,12 @@ var errTooMuchText = errors.New("the environment or the arguments exceed 8 MiB: 
 
 // Expand expands the references in all texts. It fails if the results exceed mostText together.
 func Expand(texts []string, lookup func(name string) (value string, ok bool)) ([]string, error) {
-	out, room := make([]string, len(texts)), mostText
+	out := make([]string, len(texts))
+	room := mostText
 	for i, text := range texts {
 		out[i] = expand(text, lookup, room)
-		if room -= len(out[i]); room < 0 {
+		room -= len(out[i])
+		if room < 0 {
 			return nil, errTooMuchText
 		}
 	}

@@ -73,7 +73,8 @@ func formatMap(m map[string]string) string {
 // that the node has for pods.
 func resourceField(pod *corev1.Pod, c *corev1.Container, ref *corev1.ResourceFieldSelector, at Surroundings) (string, error) {
 	if ref.ContainerName != "" && ref.ContainerName != c.Name {
-		if c = findContainer(pod, ref.ContainerName); c == nil {
+		c = findContainer(pod, ref.ContainerName)
+		if c == nil {
 			return "", fmt.Errorf("container %q is not in the pod", ref.ContainerName)
 		}
 	}

@@ -114,7 +114,8 @@ func specOf(t *testing.T, pod *corev1.Pod, c corev1.Container, image ociv1.Image
 }
 
 func TestEnvironment(t *testing.T) {
-	yes, no := true, false
+	yes := true
+	no := false
 	source := objects{
 		maps:    map[string]map[string]string{"m": {"b": "2", "a": "1", "bad=name": "x"}},
 		secrets: map[string]map[string][]byte{"s": {"key": []byte("hidden")}},
@@ -226,7 +227,8 @@ func TestResources(t *testing.T) {
 }
 
 func TestPrivileges(t *testing.T) {
-	yes, no := true, false
+	yes := true
+	no := false
 	spec := func(sc *corev1.SecurityContext) *specs.Spec {
 		t.Helper()
 		out, err := specOf(t, &corev1.Pod{}, corev1.Container{Command: []string{"c"}, SecurityContext: sc}, ociv1.ImageConfig{})
@@ -283,7 +285,8 @@ func (users) ResolveUser(_, user string) (uid, gid uint32, groups []uint32, err 
 
 func TestUser(t *testing.T) {
 	id := func(n int64) *int64 { return &n }
-	yes, strict := true, corev1.SupplementalGroupsPolicyStrict
+	yes := true
+	strict := corev1.SupplementalGroupsPolicyStrict
 	for _, c := range []struct {
 		name, image string
 		pod         *corev1.PodSecurityContext

@@ -32,8 +32,11 @@ func PodResources(pod *corev1.Pod, pids int64) *specs.LinuxResources {
 
 // Larger is the larger of the limits of two settings of a pod; the rest is the second's.
 func Larger(a, b *specs.LinuxResources) *specs.LinuxResources {
-	out, cpu, memory := *b, *b.CPU, *b.Memory
-	out.CPU, out.Memory = &cpu, &memory
+	out := *b
+	cpu := *b.CPU
+	memory := *b.Memory
+	out.CPU = &cpu
+	out.Memory = &memory
 	if larger(a.CPU.Quota, b.CPU.Quota) {
 		cpu.Quota = a.CPU.Quota
 	}

@@ -27,7 +27,8 @@ func Resources(pod *corev1.Pod, c *corev1.Container, pages []string) *specs.Linu
 	if !ok {
 		request = limit
 	}
-	shares, pids := Shares(request.MilliValue()), int64(maxPids)
+	shares := Shares(request.MilliValue())
+	pids := int64(maxPids)
 	out := &specs.LinuxResources{
 		CPU:            &specs.LinuxCPU{Shares: &shares},
 		Pids:           &specs.LinuxPids{Limit: &pids},
@@ -61,8 +62,10 @@ func limitCPU(out *specs.LinuxCPU, limit resource.Quantity) {
 	if limit.IsZero() {
 		return
 	}
-	period, quota := uint64(cpuPeriod), max(limit.MilliValue()*cpuPeriod/1000, minQuota)
-	out.Period, out.Quota = &period, &quota
+	period := uint64(cpuPeriod)
+	quota := max(limit.MilliValue()*cpuPeriod/1000, minQuota)
+	out.Period = &period
+	out.Quota = &quota
 }
 
 // hugepages returns a limit for each page size. A size that the container does not name gets 0.
@@ -89,8 +92,10 @@ func Changed(pod *corev1.Pod, c *corev1.Container) specs.LinuxResources {
 // unlimited sets missing limits of CPU and memory to -1, which lifts them explicitly.
 func unlimited(out *specs.LinuxResources) {
 	if out.CPU.Quota == nil {
-		none, period := int64(-1), uint64(cpuPeriod)
-		out.CPU.Quota, out.CPU.Period = &none, &period
+		none := int64(-1)
+		period := uint64(cpuPeriod)
+		out.CPU.Quota = &none
+		out.CPU.Period = &period
 	}
 	if out.Memory == nil {
 		none := int64(-1)

@@ -84,11 +84,13 @@ func Spec(c Container) (*specs.Spec, error) {
 	}
 	out.Linux.Resources.Devices = denyDevices()
 	if privileged(sc) {
-		out.Linux.MaskedPaths, out.Linux.ReadonlyPaths = nil, nil
+		out.Linux.MaskedPaths = nil
+		out.Linux.ReadonlyPaths = nil
 		out.Linux.Devices = hostDevices()
 		out.Linux.Resources.Devices = []specs.LinuxDeviceCgroup{{Allow: true, Access: "rwm"}}
 	} else if sc != nil && sc.ProcMount != nil && *sc.ProcMount == corev1.UnmaskedProcMount {
-		out.Linux.MaskedPaths, out.Linux.ReadonlyPaths = nil, nil
+		out.Linux.MaskedPaths = nil
+		out.Linux.ReadonlyPaths = nil
 	}
 	return out, c.Devices.addTo(out)
 }
@@ -96,7 +98,8 @@ func Spec(c Container) (*specs.Spec, error) {
 // command follows Kubernetes' table: command replaces the image's entrypoint and with it the image's arguments;
 // args replace the image's arguments alone.
 func command(c Container) ([]string, error) {
-	head, tail := c.Image.Entrypoint, c.Image.Cmd
+	head := c.Image.Entrypoint
+	tail := c.Image.Cmd
 	own, err := Expand(slices.Concat(c.Container.Command, c.Container.Args), c.Env.Lookup)
 	if err != nil {
 		return nil, err

@@ -88,7 +88,8 @@ func verifyNonRoot(pod *corev1.Pod, c *corev1.Container, asked *int64, imageUser
 // asUser merges the container's security context over the pod's.
 func asUser(pod *corev1.Pod, c *corev1.Container) (user, group *int64, nonRoot bool) {
 	if sc := pod.Spec.SecurityContext; sc != nil {
-		user, group = sc.RunAsUser, sc.RunAsGroup
+		user = sc.RunAsUser
+		group = sc.RunAsGroup
 		nonRoot = sc.RunAsNonRoot != nil && *sc.RunAsNonRoot
 	}
 	if sc := c.SecurityContext; sc != nil {

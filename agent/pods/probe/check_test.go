@@ -156,7 +156,8 @@ func health(t *testing.T, secure bool) int {
 		body, _ := io.ReadAll(r.Body)
 		w.Header().Set("Content-Type", "application/grpc")
 		w.Header().Set("Trailer", "Grpc-Status, Grpc-Message")
-		status, answer := "0", []byte{0, 0, 0, 0, 2, 8, 1}
+		status := "0"
+		answer := []byte{0, 0, 0, 0, 2, 8, 1}
 		switch name := string(body[min(len(body), 7):]); {
 		case r.URL.Path != "/grpc.health.v1.Health/Check" || r.Header.Get("Te") != "trailers":
 			status = "12"

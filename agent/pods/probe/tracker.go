@@ -42,12 +42,15 @@ func NewTracker(kind Kind, spec *corev1.Probe, before State) *Tracker {
 
 // Take counts an outcome, and tells whether the state has changed.
 func (t *Tracker) Take(success bool) bool {
-	outcome, threshold := Failed, orDefault(t.spec.FailureThreshold, 3)
+	outcome := Failed
+	threshold := orDefault(t.spec.FailureThreshold, 3)
 	if success {
-		outcome, threshold = Passed, orDefault(t.spec.SuccessThreshold, 1)
+		outcome = Passed
+		threshold = orDefault(t.spec.SuccessThreshold, 1)
 	}
 	if t.last != outcome {
-		t.last, t.run = outcome, 0
+		t.last = outcome
+		t.run = 0
 	}
 	t.run++
 	if t.run < threshold || t.state == outcome {

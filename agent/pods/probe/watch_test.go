@@ -99,7 +99,8 @@ func TestAReadinessProbeRepeatsItsFirstLookSoon(t *testing.T) {
 	if !slices.Equal(got.looks, []int{0, 1, 11, 21}) {
 		t.Errorf("%+v", got)
 	}
-	if got = watch(t, probe.Readiness, corev1.Probe{PeriodSeconds: 10}, always(good)); !slices.Equal(got.looks, []int{0, 10, 20}) {
+	got = watch(t, probe.Readiness, corev1.Probe{PeriodSeconds: 10}, always(good))
+	if !slices.Equal(got.looks, []int{0, 10, 20}) {
 		t.Errorf("%+v", got)
 	}
 }

@@ -23,7 +23,9 @@ func pod(uid types.UID, request string, priority int32) *corev1.Pod {
 }
 
 func TestAnAllocationOutlivesAChangeOfTheSpec(t *testing.T) {
-	before, larger, podLevel := pod("a", "1", 0), pod("a", "2", 0), pod("a", "1", 0)
+	before := pod("a", "1", 0)
+	larger := pod("a", "2", 0)
+	podLevel := pod("a", "1", 0)
 	podLevel.Spec.Resources = &corev1.ResourceRequirements{Requests: cpu("3")}
 	a := resources.Desired(before)
 	if !a.Matches(pod("a", "1000m", 0)) {

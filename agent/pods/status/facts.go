@@ -94,8 +94,16 @@ type Container struct {
 
 // Again begins the next attempt of a container that has ended.
 func (c *Container) Again() {
-	c.Last, c.Ended, c.Started, c.KillAt = c.Ended, nil, time.Time{}, time.Time{}
-	c.Hooked, c.Passed, c.Ready, c.Unhealthy, c.Outdated, c.CleanedUp = false, false, false, false, false, false
+	c.Last = c.Ended
+	c.Ended = nil
+	c.Started = time.Time{}
+	c.KillAt = time.Time{}
+	c.Hooked = false
+	c.Passed = false
+	c.Ready = false
+	c.Unhealthy = false
+	c.Outdated = false
+	c.CleanedUp = false
 	c.StopCause = ""
 	c.Attempt++
 }

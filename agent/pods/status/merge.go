@@ -15,15 +15,20 @@ import (
 func Merge(have, want corev1.PodStatus, now time.Time) corev1.PodStatus {
 	out := *have.DeepCopy()
 	if !podrules.IsTerminal(have.Phase) {
-		out.Phase, out.Reason, out.Message = want.Phase, want.Reason, want.Message
+		out.Phase = want.Phase
+		out.Reason = want.Reason
+		out.Message = want.Message
 	}
 	out.ObservedGeneration = want.ObservedGeneration
-	out.HostIP, out.HostIPs = want.HostIP, want.HostIPs
-	out.PodIP, out.PodIPs = want.PodIP, want.PodIPs
+	out.HostIP = want.HostIP
+	out.HostIPs = want.HostIPs
+	out.PodIP = want.PodIP
+	out.PodIPs = want.PodIPs
 	if have.StartTime == nil {
 		out.StartTime = want.StartTime
 	}
-	out.InitContainerStatuses, out.ContainerStatuses = want.InitContainerStatuses, want.ContainerStatuses
+	out.InitContainerStatuses = want.InitContainerStatuses
+	out.ContainerStatuses = want.ContainerStatuses
 	out.EphemeralContainerStatuses = want.EphemeralContainerStatuses
 	for _, kind := range []corev1.PodConditionType{corev1.PodResizePending, corev1.PodResizeInProgress, corev1.AllContainersRestarting} {
 		if find(want.Conditions, kind).Type == "" { // the node's own, and over
@@ -32,7 +37,8 @@ func Merge(have, want corev1.PodStatus, now time.Time) corev1.PodStatus {
 	}
 	for _, c := range want.Conditions {
 		old := find(have.Conditions, c.Type)
-		c.LastProbeTime, c.LastTransitionTime = old.LastProbeTime, old.LastTransitionTime
+		c.LastProbeTime = old.LastProbeTime
+		c.LastTransitionTime = old.LastTransitionTime
 		if old.Status != c.Status || old.LastTransitionTime.IsZero() {
 			c.LastTransitionTime = Time(now)
 		}

@@ -9,7 +9,9 @@ import (
 )
 
 func TestRestarts(t *testing.T) {
-	always, onFailure, never := corev1.ContainerRestartPolicyAlways, corev1.ContainerRestartPolicyOnFailure, corev1.ContainerRestartPolicyNever
+	always := corev1.ContainerRestartPolicyAlways
+	onFailure := corev1.ContainerRestartPolicyOnFailure
+	never := corev1.ContainerRestartPolicyNever
 	rule := func(op corev1.ContainerRestartRuleOnExitCodesOperator, codes ...int32) []corev1.ContainerRestartRule {
 		return []corev1.ContainerRestartRule{{Action: corev1.ContainerRestartRuleActionRestart,
 			ExitCodes: &corev1.ContainerRestartRuleOnExitCodes{Operator: op, Values: codes}}}
@@ -52,7 +54,8 @@ func TestStartedAndReadyFollowProbesAndHook(t *testing.T) {
 	p := pod(corev1.RestartPolicyAlways)
 	p.Spec.Containers = p.Spec.Containers[:1]
 	c := &p.Spec.Containers[0]
-	c.StartupProbe, c.ReadinessProbe = &corev1.Probe{}, &corev1.Probe{}
+	c.StartupProbe = &corev1.Probe{}
+	c.ReadinessProbe = &corev1.Probe{}
 	c.Lifecycle = &corev1.Lifecycle{PostStart: &corev1.LifecycleHandler{}}
 	fact := running()
 	f := &status.Facts{Containers: map[string]*status.Container{"a": fact}}

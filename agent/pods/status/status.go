@@ -26,7 +26,8 @@ func Of(pod *corev1.Pod, f *Facts) corev1.PodStatus {
 		PodIP:              f.PodIP,
 	}
 	if f.Final && f.Failure != nil {
-		out.Reason, out.Message = f.Failure.Reason, f.Failure.Message
+		out.Reason = f.Failure.Reason
+		out.Message = f.Failure.Message
 	}
 	for _, ip := range f.HostIPs() {
 		out.HostIPs = append(out.HostIPs, corev1.HostIP{IP: ip})
@@ -47,12 +48,16 @@ func Of(pod *corev1.Pod, f *Facts) corev1.PodStatus {
 	for i := range pod.Spec.EphemeralContainers {
 		c := corev1.Container(pod.Spec.EphemeralContainers[i].EphemeralContainerCommon)
 		one := container(pod, &c, f, false)
-		one.Ready, one.Started = false, nil // nobody waits for it
+		// nobody waits for it
+		one.Ready = false
+		one.Started = nil
 		out.EphemeralContainerStatuses = append(out.EphemeralContainerStatuses, one)
 	}
 	out.Conditions = conditions(pod, f, &out)
 	if f.Final && f.Failure != nil && len(f.Containers) == 0 { // the node has not begun with any: the pod's reason says it all
-		out.InitContainerStatuses, out.ContainerStatuses, out.EphemeralContainerStatuses = nil, nil, nil
+		out.InitContainerStatuses = nil
+		out.ContainerStatuses = nil
+		out.EphemeralContainerStatuses = nil
 	}
 	return out
 }
@@ -109,7 +114,8 @@ func container(pod *corev1.Pod, c *corev1.Container, f *Facts, init bool) corev1
 		}
 	case fact.Ended != nil && !f.Final && (fact.Outdated || fact.Unhealthy) && Restarts(pod, c, init, fact):
 		// Whatever its exit code: a client could take a terminated state for final.
-		out.State.Waiting, last = creating(pod), fact.Ended
+		out.State.Waiting = creating(pod)
+		last = fact.Ended
 	case fact.Ended != nil:
 		out.State.Terminated = fact.Ended.DeepCopy()
 		out.Ready = init && fact.Ended.ExitCode == 0
@@ -154,7 +160,9 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 	cond := func(kind corev1.PodConditionType, ok bool, reason, message string) corev1.PodCondition {
 		out := corev1.PodCondition{Type: kind, Status: corev1.ConditionTrue, ObservedGeneration: pod.Generation}
 		if !ok {
-			out.Status, out.Reason, out.Message = corev1.ConditionFalse, reason, message
+			out.Status = corev1.ConditionFalse
+			out.Reason = reason
+			out.Message = message
 		}
 		return out
 	}

@@ -46,7 +46,11 @@ func pod(policy corev1.RestartPolicy, inits ...string) *corev1.Pod {
 }
 
 func TestPhaseAndReadiness(t *testing.T) {
-	const always, onFailure, never = corev1.RestartPolicyAlways, corev1.RestartPolicyOnFailure, corev1.RestartPolicyNever
+	const (
+		always    = corev1.RestartPolicyAlways
+		onFailure = corev1.RestartPolicyOnFailure
+		never     = corev1.RestartPolicyNever
+	)
 	type facts = map[string]*status.Container
 	for _, c := range []struct {
 		name            string
@@ -150,7 +154,8 @@ func TestContainersThatNeverBegan(t *testing.T) {
 			c.regular: got.ContainerStatuses[1].State} {
 			end := ""
 			if t := state.Terminated; t != nil {
-				if end = t.Reason; end == "" {
+				end = t.Reason
+				if end == "" {
 					end = strconv.Itoa(int(t.ExitCode))
 				}
 			}
@@ -183,7 +188,8 @@ func TestMerge(t *testing.T) {
 		}
 	}
 	evicted := first
-	evicted.Phase, evicted.Reason = corev1.PodFailed, "Evicted"
+	evicted.Phase = corev1.PodFailed
+	evicted.Reason = "Evicted"
 	if got := status.Merge(evicted, status.Of(p, f), noon); got.Phase != corev1.PodFailed || got.Reason != "Evicted" {
 		t.Errorf("an end was undone: %s %s", got.Phase, got.Reason)
 	}

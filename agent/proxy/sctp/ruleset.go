@@ -14,7 +14,10 @@ import (
 	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
-const is, isNot = expr.CmpOpEq, expr.CmpOpNeq
+const (
+	is    = expr.CmpOpEq
+	isNot = expr.CmpOpNeq
+)
 
 var table = &nftables.Table{Family: nftables.TableFamilyINet, Name: "holt-sctp"}
 
@@ -28,7 +31,9 @@ func newChain(name string) *chain { return &chain{header: &nftables.Chain{Name: 
 // natChain passes SCTP packets to another chain.
 func natChain(name string, hook *nftables.ChainHook, priority *nftables.ChainPriority, to *chain) *chain {
 	c := newChain(name)
-	c.header.Type, c.header.Hooknum, c.header.Priority = nftables.ChainTypeNAT, hook, priority
+	c.header.Type = nftables.ChainTypeNAT
+	c.header.Hooknum = hook
+	c.header.Priority = priority
 	c.add(matchSCTP(), goTo(to))
 	return c
 }
@@ -40,11 +45,14 @@ func ruleset(routes []Route, subnets dualstack.Prefixes) (chains []*chain) {
 	if len(routes) == 0 {
 		return nil
 	}
-	destinations, masquerade := newChain("destinations"), newChain("sources")
+	destinations := newChain("destinations")
+	masquerade := newChain("sources")
 	var backends []netip.AddrPort
 	for i, r := range routes {
-		outside, inside := balance(fmt.Sprint("outside_", i), r.Backends, r.Sticky), balance(fmt.Sprint("inside_", i), r.Inside, r.Sticky)
-		chains, backends = append(chains, outside, inside), append(append(backends, r.Backends...), r.Inside...)
+		outside := balance(fmt.Sprint("outside_", i), r.Backends, r.Sticky)
+		inside := balance(fmt.Sprint("inside_", i), r.Inside, r.Sticky)
+		chains = append(chains, outside, inside)
+		backends = append(append(backends, r.Backends...), r.Inside...)
 		destinations.addRoute(r, subnets.For(r.To.Addr()), outside, inside)
 	}
 	slices.SortFunc(backends, netip.AddrPort.Compare)
@@ -61,9 +69,12 @@ func ruleset(routes []Route, subnets dualstack.Prefixes) (chains []*chain) {
 func balance(name string, backends []netip.AddrPort, sticky bool) *chain {
 	c := newChain(name)
 	for i, b := range backends {
-		family, offsetSource, size := uint32(unix.NFPROTO_IPV4), uint32(12), uint32(b.Addr().BitLen()/8)
+		family := uint32(unix.NFPROTO_IPV4)
+		offsetSource := uint32(12)
+		size := uint32(b.Addr().BitLen() / 8)
 		if b.Addr().Is6() {
-			family, offsetSource = unix.NFPROTO_IPV6, 8
+			family = unix.NFPROTO_IPV6
+			offsetSource = 8
 		}
 		choose := []expr.Any{&expr.Numgen{Register: 1, Type: unix.NFT_NG_RANDOM, Modulus: uint32(len(backends) - i)}, equals(0)}
 		if sticky {

@@ -43,7 +43,10 @@ func newHost(t *testing.T, ns *nstest.NS, ip netip.Addr) host {
 	return h
 }
 
-const initChunk, initAckChunk = 1, 2
+const (
+	initChunk    = 1
+	initAckChunk = 2
+)
 
 // send uses id as the verification tag of both directions.
 func (h host) send(chunk, id byte, from uint16, to netip.AddrPort) {
@@ -73,7 +76,8 @@ func associate(id byte, tries int, client host, to netip.AddrPort, backend host)
 	for range tries {
 		client.send(initChunk, id, 40000+uint16(id), to)
 		if from := backend.receive(initChunk, id); from.IsValid() {
-			if backend.send(initAckChunk, id, backendPort, from); client.receive(initAckChunk, id) == to {
+			backend.send(initAckChunk, id, backendPort, from)
+			if client.receive(initAckChunk, id) == to {
 				return from.Addr()
 			}
 		}
@@ -86,9 +90,13 @@ func TestIPv4(t *testing.T) { testFamily(t, "192.0.2.1/24", "10.42.0.0/24", "10.
 func TestIPv6(t *testing.T) { testFamily(t, "2001:db8::1/64", "fd00:42::/64", "fd00:43::/112") }
 
 func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
-	lan, pods, services := netip.MustParsePrefix(nodeAddress), dualstack.Prefixes{netip.MustParsePrefix(podRange)}, netip.MustParsePrefix(serviceRange)
-	nodeNS, outsideNS := nstest.New(t), nstest.New(t)
-	node, outside := newHost(t, nodeNS, lan.Addr()), newHost(t, outsideNS, lan.Addr().Next())
+	lan := netip.MustParsePrefix(nodeAddress)
+	pods := dualstack.Prefixes{netip.MustParsePrefix(podRange)}
+	services := netip.MustParsePrefix(serviceRange)
+	nodeNS := nstest.New(t)
+	outsideNS := nstest.New(t)
+	node := newHost(t, nodeNS, lan.Addr())
+	outside := newHost(t, outsideNS, lan.Addr().Next())
 	nstest.Join(t, nodeNS, "eth0", lan, outsideNS, "eth0", netip.PrefixFrom(outside.ip, lan.Bits()))
 	var n *network.Network
 	testkit.Must(t, nodeNS.Do(func() (err error) {
@@ -103,15 +111,19 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 		testkit.Must(t, err)
 		return newHost(t, ns, ips[0])
 	}
-	client, server := pod("client"), pod("server")
-	clusterIP, nodePort, balancer := netip.AddrPortFrom(services.Addr().Next(), 80), netip.AddrPortFrom(node.ip, 30080), netip.AddrPortFrom(outside.ip.Next(), 80)
+	client := pod("client")
+	server := pod("server")
+	clusterIP := netip.AddrPortFrom(services.Addr().Next(), 80)
+	nodePort := netip.AddrPortFrom(node.ip, 30080)
+	balancer := netip.AddrPortFrom(outside.ip.Next(), 80)
 	outsideNS.Shell(t, "ip route add "+balancer.Addr().String()+" via "+node.ip.String())
 	testkit.Must(t, n.Reserve([]netip.Addr{balancer.Addr()}, nil))
 	s := &corev1.Service{Spec: corev1.ServiceSpec{Type: corev1.ServiceTypeLoadBalancer, ClusterIP: clusterIP.Addr().String(), LoadBalancerSourceRanges: []string{nodeAddress},
 		Ports: []corev1.ServicePort{{Protocol: corev1.ProtocolSCTP, Port: 80, NodePort: 30080}}}}
 	s.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: balancer.Addr().String()}}
 
-	table, id := sctp.New(sctp.Config{PodCIDRs: pods, Transact: n.Transact}), byte(0)
+	table := sctp.New(sctp.Config{PodCIDRs: pods, Transact: n.Transact})
+	id := byte(0)
 	p, err := proxy.Start(proxy.Config{Node: "n", NodeIPs: dualstack.Addrs{node.ip}, PodCIDRs: pods, PodRanges: n.PodRanges,
 		Interceptor: n, Holder: n, ServiceRanges: n.ServiceRanges, Translate: table.Set, Enter: nodeNS.Do}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	testkit.Must(t, err)
@@ -123,7 +135,8 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 			Ports:       []discoveryv1.EndpointPort{{Protocol: new(corev1.ProtocolSCTP), Port: new(int32(backendPort))}},
 			Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{backend.ip.String()}, NodeName: new(map[host]string{server: "n"}[backend])}}}}}})
 		tries := 1
-		if id++; seenAs.ip.IsValid() {
+		id++
+		if seenAs.ip.IsValid() {
 			tries = 150
 		}
 		if got := associate(id, tries, from, to, backend); got != seenAs.ip {
@@ -144,7 +157,8 @@ func testFamily(t *testing.T, nodeAddress, podRange, serviceRange string) {
 	expect("host port", outside, netip.AddrPortFrom(node.ip, 99), server, outside)
 	expect("host port on another address", outside, netip.AddrPortFrom(balancer.Addr(), 99), server, host{})
 	p.UpdateHostPorts(nil, nil)
-	s.Spec.ExternalTrafficPolicy, s.Spec.SessionAffinity = corev1.ServiceExternalTrafficPolicyLocal, corev1.ServiceAffinityClientIP
+	s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
+	s.Spec.SessionAffinity = corev1.ServiceAffinityClientIP
 	expect("policy Local, backend elsewhere", outside, nodePort, outside, host{})
 	expect("policy Local", outside, nodePort, server, outside)
 

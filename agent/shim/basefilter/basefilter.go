@@ -93,7 +93,10 @@ func byNumber(checks map[string]check, arch libseccomp.ScmpArch) map[uint32]chec
 		return out
 	}
 	// These calls also exist within socketcall and ipc. For their names, libseccomp returns no real number.
-	const recvmmsg, msgctl = 337, 402
+	const (
+		recvmmsg = 337
+		msgctl   = 402
+	)
 	for number := libseccomp.ScmpSyscall(recvmmsg); number <= msgctl; number++ {
 		name, _ := number.GetNameByArch(arch) // empty for an unused number
 		if c, ok := checks[name]; ok {

@@ -28,12 +28,15 @@ func TestBaseAndRestAreTheDefaultProfile(t *testing.T) {
 		base.Architectures = []specs.Arch{specs.ArchARM, name} // with a part to skip
 		program, err := compile(base)
 		testkit.Must(t, err)
-		outer, last := machine(t, program), lastCall(base, arch.library)
+		outer := machine(t, program)
+		last := lastCall(base, arch.library)
 		for _, caps := range [][]string{nil, {"CAP_SYS_CHROOT", "CAP_CHOWN"}, {"CAP_SYS_ADMIN"}, {"CAP_BPF", "CAP_SYS_TIME", "CAP_SYS_PTRACE"}} {
-			whole, inner := byLibrary(t, profile.DefaultSeccomp(caps), arch.library), byLibrary(t, profile.Rest(caps), arch.library)
+			whole := byLibrary(t, profile.DefaultSeccomp(caps), arch.library)
+			inner := byLibrary(t, profile.Rest(caps), arch.library)
 			for _, call := range calls {
 				for _, first := range firstArguments(call, arch.library) {
-					want, got := whole(arch.kernel, call, first), inner(arch.kernel, call, first)
+					want := whole(arch.kernel, call, first)
+					got := inner(arch.kernel, call, first)
 					if call > last { // runc adds this
 						want = unix.SECCOMP_RET_ERRNO | int(unix.ENOSYS)
 					}

@@ -12,7 +12,8 @@ import (
 // pageOut has the kernel free the memory of an embedded file. A later read gets the content from the disk again.
 func pageOut(file fs.File) {
 	content := embeddedContent(file)
-	start, page := unsafe.StringData(content), os.Getpagesize()
+	start := unsafe.StringData(content)
+	page := os.Getpagesize()
 	toBoundary := int(-uintptr(unsafe.Pointer(start)) % uintptr(page))
 	if len(content) >= toBoundary+page {
 		_ = unix.Madvise(unsafe.Slice(start, len(content))[toBoundary:], unix.MADV_PAGEOUT) // only advice

@@ -95,7 +95,8 @@ func findMounts() ([]mount, error) {
 // parseMount reads one line of mountinfo (proc_pid_mountinfo(5)).
 func parseMount(line string) (m mount, dev string, ok bool) {
 	head, tail, found := strings.Cut(line, " - ")
-	before, after := strings.Fields(head), strings.Fields(tail)
+	before := strings.Fields(head)
+	after := strings.Fields(tail)
 	if !found || len(before) < 6 || len(after) < 3 {
 		return mount{}, "", false
 	}

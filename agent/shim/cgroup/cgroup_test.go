@@ -82,7 +82,8 @@ func member(t *testing.T, g *cgroup.Group) *exec.Cmd {
 func TestKillFindsEveryProcessBelow(t *testing.T) {
 	g := group(t)
 	child := g.Child("child")
-	a, b := member(t, g.Child("other")), member(t, child)
+	a := member(t, g.Child("other"))
+	b := member(t, child)
 	pids, err := g.Processes()
 	if err != nil || !slices.Contains(pids, a.Process.Pid) || !slices.Contains(pids, b.Process.Pid) || len(pids) != 2 {
 		t.Fatalf("%v, %v; want %d and %d", pids, err, a.Process.Pid, b.Process.Pid)

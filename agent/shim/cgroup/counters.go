@@ -55,7 +55,8 @@ func (g *Group) readThrottling(c *Counters) error {
 	}
 	stat, err := kernelfile.Read(filepath.Join(dir, "cpu.stat"))
 	c.Periods, c.ThrottledPeriods = keyed(stat, "nr_periods"), keyed(stat, "nr_throttled")
-	if c.Throttled = time.Duration(keyed(stat, "throttled_time")); v2 {
+	c.Throttled = time.Duration(keyed(stat, "throttled_time"))
+	if v2 {
 		c.Throttled = time.Duration(keyed(stat, "throttled_usec")) * time.Microsecond
 	}
 	return err
@@ -70,7 +71,8 @@ func (g *Group) readDisks(disks map[string]DiskIO) error {
 		stat, err := kernelfile.Read(filepath.Join(dir, "io.stat"))
 		for line := range strings.Lines(string(stat)) { // 8:0 rbytes=1 wbytes=2 rios=3 wios=4
 			device, rest, _ := strings.Cut(line, " ")
-			if pairs := []byte(strings.NewReplacer(" ", "\n", "=", " ").Replace(rest)); strings.Contains(rest, "rbytes=") {
+			pairs := []byte(strings.NewReplacer(" ", "\n", "=", " ").Replace(rest))
+			if strings.Contains(rest, "rbytes=") {
 				disks[device] = DiskIO{keyed(pairs, "rios"), keyed(pairs, "wios"), keyed(pairs, "rbytes"), keyed(pairs, "wbytes")}
 			}
 		}
@@ -86,7 +88,8 @@ func (g *Group) readDisks(disks map[string]DiskIO) error {
 	}
 	for line := range strings.Lines(string(bytes)) { // 8:0 Read 1
 		if device, _, ok := strings.Cut(line, " Read "); ok {
-			read, write := device+" Read", device+" Write"
+			read := device + " Read"
+			write := device + " Write"
 			disks[device] = DiskIO{keyed(requests, read), keyed(requests, write), keyed(bytes, read), keyed(bytes, write)}
 		}
 	}

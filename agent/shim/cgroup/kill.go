@@ -44,7 +44,8 @@ func (g *Group) Kill(ctx context.Context) error {
 func (g *Group) SendKill() error {
 	for sent := map[int]bool{}; ; {
 		pids, err := g.Processes()
-		if pids = slices.DeleteFunc(pids, func(pid int) bool { return sent[pid] }); err != nil || len(pids) == 0 {
+		pids = slices.DeleteFunc(pids, func(pid int) bool { return sent[pid] })
+		if err != nil || len(pids) == 0 {
 			return errors.Join(err, g.thaw())
 		}
 		for _, pid := range pids {
@@ -98,9 +99,11 @@ func (g *Group) killOne(pid int, wait time.Duration) error {
 // thaw lets frozen groups run again: a frozen process of v1 does not die of SIGKILL.
 func (g *Group) thaw() error {
 	return g.walk(func(m mount, dir string) error {
-		name, value := "freezer.state", "THAWED"
+		name := "freezer.state"
+		value := "THAWED"
 		if m.v2 {
-			name, value = "cgroup.freeze", "0"
+			name = "cgroup.freeze"
+			value = "0"
 		} else if !m.has("freezer") {
 			return nil
 		}

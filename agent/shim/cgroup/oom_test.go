@@ -30,9 +30,12 @@ func TestAnEventsFileWakesItsWatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	check, checks, checked := w.check, 0, make(chan struct{})
+	check := w.check
+	checks := 0
+	checked := make(chan struct{})
 	w.check = func(fd int) (bool, error) {
-		if checks++; checks == 1 {
+		checks++
+		if checks == 1 {
 			defer close(checked)
 		}
 		return check(fd)

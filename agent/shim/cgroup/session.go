@@ -18,7 +18,8 @@ func (g *Group) KillSession(ctx context.Context, leader int) error {
 		if err != nil {
 			return err
 		}
-		if pids = descendants(pids, found); len(pids) == 0 {
+		pids = descendants(pids, found)
+		if len(pids) == 0 {
 			return nil
 		}
 		if err := g.killEach(ctx, pids); err != nil {
@@ -40,7 +41,9 @@ func descendants(pids []int, found map[int]bool) []int {
 		more = false
 		for pid, a := range rest {
 			if found[pid] || found[a.parent] || found[a.session] {
-				found[pid], more, out = true, true, append(out, pid)
+				found[pid] = true
+				more = true
+				out = append(out, pid)
 				delete(rest, pid)
 			}
 		}

@@ -31,9 +31,13 @@ func (g *Group) Usage() (Usage, error) {
 	if !ok {
 		return Usage{}, fs.ErrNotExist
 	}
-	used, inactive, rss := "memory.usage_in_bytes", "total_inactive_file", "total_rss"
+	used := "memory.usage_in_bytes"
+	inactive := "total_inactive_file"
+	rss := "total_rss"
 	if v2 {
-		used, inactive, rss = "memory.current", "inactive_file", "anon"
+		used = "memory.current"
+		inactive = "inactive_file"
+		rss = "anon"
 	}
 	if u.Memory, err = readNumber(filepath.Join(dir, used)); err != nil {
 		return Usage{}, err

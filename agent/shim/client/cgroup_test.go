@@ -70,7 +70,10 @@ func TestASlowExecHoldsUpNeitherOtherExecsNorTheDeadline(t *testing.T) {
 	p.freeze("slow")
 	ctx, cancel := context.WithCancel(timeout(t))
 	ended := make(chan struct{})
-	defer func() { cancel(); <-ended }()
+	defer func() {
+		cancel()
+		<-ended
+	}()
 	go func() {
 		defer close(ended)
 		if e, err := p.Exec(ctx, "slow", protocol.Exec{Args: []string{"/inside", "sleep"}}); err == nil {
@@ -93,14 +96,19 @@ func TestASlowExecHoldsUpNeitherOtherExecsNorTheDeadline(t *testing.T) {
 func TestAShimOfAnOlderReleaseIsMovedOutOfItsPod(t *testing.T) {
 	t.Parallel()
 	var outside string
-	p := newPod(t, func(pod *protocol.Pod) { outside, pod.ShimCgroup = pod.ShimCgroup, "" })
+	p := newPod(t, func(pod *protocol.Pod) {
+		outside = pod.ShimCgroup
+		pod.ShimCgroup = ""
+	})
 	p.launch.Pod.ShimCgroup = outside
 	p.run(p.container("web", "sleep"))
 	state := p.state()
 	if err := errors.Join(p.MoveOut(outside), p.MoveOut(outside)); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := p.processes(), []int{state.ShimPID, state.Containers[0].PID}; !slices.Equal(got, want) {
+	got := p.processes()
+	want := []int{state.ShimPID, state.Containers[0].PID}
+	if !slices.Equal(got, want) {
 		t.Errorf("the processes of shim and pod are %v, want %v", got, want)
 	}
 	if quota := p.cgroupFile(".."+outside, "cpu", "cpu.cfs_quota_us", "cpu.max"); !strings.HasPrefix(quota, "50000") {

@@ -27,7 +27,10 @@ func TestEveryUserMayListenOnLowPortsAndPing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newPod(t, func(pod *protocol.Pod) { pod.Users, pod.Sysctls = test.users, test.sysctls })
+			p := newPod(t, func(pod *protocol.Pod) {
+				pod.Users = test.users
+				pod.Sysctls = test.sysctls
+			})
 			if u := test.users; u != nil {
 				if err := os.Lchown(p.rootfs, int(u.First), int(u.First)); err != nil {
 					t.Fatal(err)

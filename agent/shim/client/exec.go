@@ -70,7 +70,8 @@ func (e *Execution) Write(data []byte) (int, error) {
 		if err := e.send(protocol.FrameStdin, part); err != nil {
 			return written, err
 		}
-		written, data = written+len(part), data[len(part):]
+		written = written + len(part)
+		data = data[len(part):]
 	}
 	return written, nil
 }

@@ -32,9 +32,11 @@ const findRoot = `bundle=$(sed 's/.*"bundle":"\([^"]*\)".*/\1/'); root=$(sed 's/
 
 func TestHooksRunInOrder(t *testing.T) {
 	t.Parallel()
-	p, dir := newPod(t), t.TempDir()
+	p := newPod(t)
+	dir := t.TempDir()
 	c := p.container("hooked", "cat", "/dev/from-hook")
-	c.Spec.Hooks, c.Spec.Annotations = &specs.Hooks{}, map[string]string{"vendor": "x"}
+	c.Spec.Hooks = &specs.Hooks{}
+	c.Spec.Annotations = map[string]string{"vendor": "x"}
 	kinds := []string{"prestart", "createRuntime", "createContainer", "startContainer", "poststart", "poststop"}
 	for i, list := range protocol.HookLists(c.Spec.Hooks) {
 		*list = shellHook("cat > " + filepath.Join(dir, kinds[i]) + "; echo " + kinds[i] + " >> " + dir + "/order")

@@ -20,7 +20,8 @@ func TestLinksOfAnImageLeadNowhere(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := newPod(t)
-			host, volume := t.TempDir(), t.TempDir()
+			host := t.TempDir()
+			volume := t.TempDir()
 			if err := os.RemoveAll(filepath.Join(p.rootfs, name)); err != nil {
 				t.Fatal(err)
 			}

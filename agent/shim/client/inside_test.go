@@ -25,7 +25,8 @@ func rlimit(name string) []specs.POSIXRlimit {
 func TestContainersShareThePodsNamespaces(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	one, two := p.container("one", "namespaces"), p.container("two", "namespaces")
+	one := p.container("one", "namespaces")
+	two := p.container("two", "namespaces")
 	for _, c := range []protocol.Container{one, two} { // both live, so that no number is used twice
 		if err := p.Create(timeout(t), c); err != nil {
 			t.Fatal(err)
@@ -33,7 +34,8 @@ func TestContainersShareThePodsNamespaces(t *testing.T) {
 	}
 	p.runToEnd(one)
 	p.runToEnd(two)
-	a, b := p.lines(one), p.lines(two)
+	a := p.lines(one)
+	b := p.lines(two)
 	if len(a) != 6 || len(b) != 6 {
 		t.Fatalf("got %q and %q", a, b)
 	}
@@ -78,7 +80,11 @@ func inode(line string) uint64 {
 
 func TestHostNamespacesWhenAskedFor(t *testing.T) {
 	t.Parallel()
-	p := newPod(t, func(pod *protocol.Pod) { pod.HostNetwork, pod.HostIPC, pod.HostPID = true, true, true })
+	p := newPod(t, func(pod *protocol.Pod) {
+		pod.HostNetwork = true
+		pod.HostIPC = true
+		pod.HostPID = true
+	})
 	c := p.container("web", "namespaces")
 	p.runToEnd(c)
 	lines := p.lines(c)
@@ -188,7 +194,8 @@ func TestLimitsShowInTheCgroup(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	c := p.container("web", "sleep")
-	limit, pids := int64(64<<20), int64(50)
+	limit := int64(64 << 20)
+	pids := int64(50)
 	c.Spec.Linux.Resources.Memory = &specs.LinuxMemory{Limit: &limit}
 	c.Spec.Linux.Resources.Pids = &specs.LinuxPids{Limit: &pids}
 	p.run(c)
@@ -292,7 +299,8 @@ func TestEveryProcessHasBothPartsOfTheDefaultProfile(t *testing.T) {
 	p := newPod(t)
 	container := func(id string, filter *specs.LinuxSeccomp, args ...string) protocol.Container {
 		c := p.container(id, args...)
-		c.Spec.Process.Capabilities, c.Spec.Linux.Seccomp = &specs.LinuxCapabilities{}, filter
+		c.Spec.Process.Capabilities = &specs.LinuxCapabilities{}
+		c.Spec.Linux.Seccomp = filter
 		return c
 	}
 	p.run(container("confined", profile.DefaultSeccomp(nil), "sleep"))
@@ -300,7 +308,8 @@ func TestEveryProcessHasBothPartsOfTheDefaultProfile(t *testing.T) {
 	refused := unix.EPERM.Error()
 	for part, call := range map[string]string{"base": fmt.Sprint(unix.SYS_ADD_KEY), "rest": fmt.Sprint(unix.SYS_KEYCTL)} {
 		first := container(part, profile.DefaultSeccomp(nil), "call", call)
-		if p.runToEnd(first); !strings.Contains(fmt.Sprint(p.lines(first)), refused) {
+		p.runToEnd(first)
+		if !strings.Contains(fmt.Sprint(p.lines(first)), refused) {
 			t.Errorf("%s: the first process gets %q", part, p.lines(first))
 		}
 		for id, want := range map[string]bool{"confined": true, "unconfined": false} {

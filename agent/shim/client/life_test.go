@@ -307,14 +307,16 @@ func TestAShimKilledAtAnyMomentLeavesNothing(t *testing.T) {
 		kill := time.AfterFunc(ms*time.Millisecond, func() { _ = unix.Kill(state.ShimPID, unix.SIGKILL) })
 		for err == nil { // until the shim dies
 			c := p.container("web", "stubborn")
-			if err = p.Create(timeout(t), c); err == nil {
+			err = p.Create(timeout(t), c)
+			if err == nil {
 				err = p.Shim.Start(timeout(t), c.ID)
 			}
 			if err == nil {
 				err = p.Signal(timeout(t), c.ID, int(unix.SIGKILL))
 			}
 			if err == nil {
-				if err = p.Remove(timeout(t), c.ID); isState(err) { // not dead yet
+				err = p.Remove(timeout(t), c.ID)
+				if isState(err) { // not dead yet
 					err = nil
 				}
 			}

@@ -57,7 +57,8 @@ func TestLongLinesAreCutAndManyLinesAreKept(t *testing.T) {
 func TestStopsWithSIGTERMThenSIGKILL(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
-	polite, stubborn := p.container("polite", "sleep"), p.container("stubborn", "stubborn")
+	polite := p.container("polite", "sleep")
+	stubborn := p.container("stubborn", "stubborn")
 	p.run(polite)
 	p.run(stubborn)
 	p.waitLine(polite, "stdout F ready")
@@ -139,7 +140,8 @@ func TestFailuresCarryTheRuntimesWordsAndLeaveNothing(t *testing.T) {
 		"no rootfs": {func(c *protocol.Container) { c.Spec.Root.Path = "/nonexistent/rootfs" },
 			protocol.CodeRuntime, "/nonexistent/rootfs: no such file or directory"},
 		"bad mount": {func(c *protocol.Container) {
-			c.Spec.Mounts[0].Source, c.Spec.Mounts[0].Type = "/nonexistent", "bind"
+			c.Spec.Mounts[0].Source = "/nonexistent"
+			c.Spec.Mounts[0].Type = "bind"
 			c.Spec.Mounts[0].Options = []string{"bind"}
 		}, protocol.CodeRuntime, "/nonexistent"},
 		"bad id":         {func(c *protocol.Container) { c.ID = "../x" }, protocol.CodeInvalid, "../x"},
@@ -221,7 +223,8 @@ func TestStdinAndTerminal(t *testing.T) {
 	piped := p.container("piped", "echo")
 	piped.Stdin = true
 	terminal := p.container("terminal", "echo")
-	terminal.Stdin, terminal.TTY = true, true
+	terminal.Stdin = true
+	terminal.TTY = true
 	terminal.Spec.Mounts = append(terminal.Spec.Mounts, specs.Mount{
 		Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"newinstance", "ptmxmode=0666", "mode=0620"},
 	})

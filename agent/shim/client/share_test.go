@@ -18,7 +18,8 @@ import (
 func TestContainersShareTheirProcesses(t *testing.T) {
 	t.Parallel()
 	p := newPod(t, func(pod *protocol.Pod) { pod.SharePID = true })
-	a, b := p.container("a", "sleep"), p.container("b", "stubborn")
+	a := p.container("a", "sleep")
+	b := p.container("b", "stubborn")
 	p.run(a)
 	p.run(b)
 	p.waitLine(b, "stdout F ready")
@@ -40,7 +41,8 @@ func TestContainersShareTheirProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.waitFor("a", func(s protocol.ContainerStatus) bool { return s.Status == protocol.Exited })
-	if _, seen, _ = p.exec("b", "pids"); strings.Contains(seen, "/inside sleep") || !strings.Contains(seen, "/inside stubborn") {
+	_, seen, _ = p.exec("b", "pids")
+	if strings.Contains(seen, "/inside sleep") || !strings.Contains(seen, "/inside stubborn") {
 		t.Errorf("processes %q", seen)
 	}
 	if err := p.Shutdown(timeout(t)); err != nil {
@@ -55,7 +57,10 @@ func TestTheSharedFirstProcessLeadsNowhere(t *testing.T) {
 	for _, users := range []*protocol.Users{nil, {First: 1 << 20, Count: 1 << 16}} {
 		t.Run(fmt.Sprintf("own users %t", users != nil), func(t *testing.T) {
 			t.Parallel()
-			p := newPod(t, func(pod *protocol.Pod) { pod.SharePID, pod.Users = true, users })
+			p := newPod(t, func(pod *protocol.Pod) {
+				pod.SharePID = true
+				pod.Users = users
+			})
 			c := p.container("debug", "reach", "1")
 			caps := []string{"CAP_SYS_PTRACE"}
 			c.Spec.Process.Capabilities = &specs.LinuxCapabilities{Bounding: caps, Effective: caps, Permitted: caps}
@@ -122,7 +127,8 @@ func TestAnExitIsToldThoughSomebodyHoldsTheTerminal(t *testing.T) {
 	t.Parallel()
 	p := newPod(t)
 	c := p.container("main", "stubborn")
-	c.Stdin, c.TTY = true, true
+	c.Stdin = true
+	c.TTY = true
 	c.Spec.Mounts = append(c.Spec.Mounts, specs.Mount{
 		Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"newinstance", "ptmxmode=0666", "mode=0620"},
 	})

@@ -35,11 +35,14 @@ func begin(binary string) (*process, error) {
 	}
 	defer w.Close()
 	p := &process{cmd: exec.Command(binary, "serve"), ready: r}
-	p.cmd.Dir, p.cmd.Env = "/", tuning // nothing of the agent's is the shim's business
-	p.cmd.Stderr = os.Stderr           // until it has a log of its own
-	p.cmd.ExtraFiles = []*os.File{w}   // protocol.ReadyFD
+	// nothing of the agent's is the shim's business
+	p.cmd.Dir = "/"
+	p.cmd.Env = tuning
+	p.cmd.Stderr = os.Stderr         // until it has a log of its own
+	p.cmd.ExtraFiles = []*os.File{w} // protocol.ReadyFD
 	p.cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true}
-	if p.folder, err = p.cmd.StdinPipe(); err == nil {
+	p.folder, err = p.cmd.StdinPipe()
+	if err == nil {
 		err = p.cmd.Start()
 	}
 	if err != nil {

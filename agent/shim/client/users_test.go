@@ -22,7 +22,10 @@ func TestAPodHasUsersOfItsOwn(t *testing.T) {
 		t.Run(fmt.Sprintf("shared processes %t", share), func(t *testing.T) {
 			t.Parallel()
 			users := &protocol.Users{First: 1 << 20, Count: 1 << 16}
-			p := newPod(t, func(pod *protocol.Pod) { pod.Users, pod.SharePID = users, share })
+			p := newPod(t, func(pod *protocol.Pod) {
+				pod.Users = users
+				pod.SharePID = share
+			})
 			if err := os.Lchown(p.rootfs, int(users.First), int(users.First)); err != nil {
 				t.Fatal(err)
 			}

@@ -73,7 +73,8 @@ func (l *Log) open() error {
 		unix.Close(fd)
 		return fmt.Errorf("log: %s is not a regular file with one name; remove it", l.name)
 	}
-	l.file, l.size = os.NewFile(uintptr(fd), l.name), stat.Size
+	l.file = os.NewFile(uintptr(fd), l.name)
+	l.size = stat.Size
 	return nil
 }
 

@@ -45,7 +45,8 @@ func TestACapabilityBringsItsCallsAndNoOthers(t *testing.T) {
 
 func TestTheProfileIsTheSameEachTime(t *testing.T) {
 	caps := []string{"CAP_SYS_ADMIN", "CAP_SYS_TIME", "CAP_CHOWN"}
-	a, b := profile.DefaultSeccomp(caps), profile.DefaultSeccomp(caps)
+	a := profile.DefaultSeccomp(caps)
+	b := profile.DefaultSeccomp(caps)
 	if !slices.Equal(a.Syscalls[0].Names, b.Syscalls[0].Names) {
 		t.Error("the order of calls differs")
 	}

@@ -94,8 +94,11 @@ func (p *peers) join(out *frameWriter, replay *protocol.Offsets) error {
 	defer out.mu.Unlock()
 	p.mu.Lock()
 	p.all = append(slices.Clone(p.all), out)
-	stdout, stderr := p.stdout, p.stderr
-	p.awaited, p.stdout, p.stderr = false, backlog{}, backlog{}
+	stdout := p.stdout
+	stderr := p.stderr
+	p.awaited = false
+	p.stdout = backlog{}
+	p.stderr = backlog{}
 	p.mu.Unlock()
 	err := protocol.Write(out.conn, answer(nil))
 	if err == nil && replay != nil {

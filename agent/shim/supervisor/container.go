@@ -48,7 +48,8 @@ func (s *Supervisor) newContainer(spec protocol.Container) (_ *container, err er
 		return nil, protocol.Errorf(protocol.CodeRuntime, "container %s: %s", spec.ID, err)
 	}
 	if err := c.group.WithoutSwap(func() error { return s.forkContainer(c, spec) }); err != nil {
-		code, known := protocol.CodeRuntime, (*protocol.Error)(nil)
+		code := protocol.CodeRuntime
+		known := (*protocol.Error)(nil)
 		if errors.As(err, &known) {
 			code = known.Code
 		}
@@ -129,7 +130,8 @@ func (s *Supervisor) startContainer(c *container) error {
 	if next.Status != protocol.Created {
 		return protocol.Errorf(protocol.CodeState, "container %s ended before it was started", c.id())
 	}
-	next.StartedAt, next.Status = time.Now().UTC(), protocol.Running
+	next.StartedAt = time.Now().UTC()
+	next.Status = protocol.Running
 	if err := c.engine.Exec(); err != nil {
 		return protocol.Errorf(protocol.CodeRuntime, "start container %s: %s", c.id(), err)
 	}
@@ -180,7 +182,8 @@ func (s *Supervisor) watchExit(c *container) {
 	c.step.Lock()
 	defer c.step.Unlock()
 	next := s.containers.statusOf(c)
-	next.Status, next.FinishedAt = protocol.Exited, finished
+	next.Status = protocol.Exited
+	next.FinishedAt = finished
 	next.OOMKilled = next.OOMKilled || kills > 0
 	next.ExitCode, next.Signal = exitOf(ended)
 	if err != nil {

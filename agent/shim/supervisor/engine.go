@@ -82,7 +82,8 @@ func (n native) Destroy() error                { return n.container.Destroy() }
 
 func (n native) Update(to *specs.LinuxResources) error {
 	config := n.container.Config()
-	group, resources := *config.Cgroups, *config.Cgroups.Resources
+	group := *config.Cgroups
+	resources := *config.Cgroups.Resources
 	setResources(&resources, to)
 	group.Resources = &resources
 	config.Cgroups = &group

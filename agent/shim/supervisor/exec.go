@@ -94,12 +94,14 @@ func startExec(s *Supervisor, request protocol.Request) (_ *execution, err error
 
 func (e *execution) fork(asked *protocol.Exec) error {
 	like := *e.c.spec
-	like.Args, like.ConsoleSize = asked.Args, nil
+	like.Args = asked.Args
+	like.ConsoleSize = nil
 	further, err := processOf(&like)
 	if err != nil {
 		return err
 	}
-	further.ConsoleWidth, further.ConsoleHeight = asked.Size.Width, asked.Size.Height
+	further.ConsoleWidth = asked.Size.Width
+	further.ConsoleHeight = asked.Size.Height
 	if e.pipes, err = openPipes(asked, further); err != nil {
 		return err
 	}

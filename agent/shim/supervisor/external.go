@@ -71,7 +71,8 @@ func (e *external) Start(p *libcontainer.Process) (process, error) {
 	args := []string{"create", "--bundle", e.dir, "--pid-file", name + ".pid"}
 	if !p.Init {
 		like := e.process
-		like.Args, like.Terminal = p.Args, p.ConsoleSocket != nil
+		like.Args = p.Args
+		like.Terminal = p.ConsoleSocket != nil
 		if err := writeJSON(name+".json", like); err != nil {
 			return nil, err
 		}
@@ -83,10 +84,14 @@ func (e *external) Start(p *libcontainer.Process) (process, error) {
 		if err != nil {
 			return nil, err
 		}
-		args, finish = append(args, "--console-socket", socket), relay
+		args = append(args, "--console-socket", socket)
+		finish = relay
 	}
 	cmd := e.command(append(args, e.id)...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.Stdin, p.Stdout, p.Stderr // files, which the process inherits
+	// files, which the process inherits
+	cmd.Stdin = p.Stdin
+	cmd.Stdout = p.Stdout
+	cmd.Stderr = p.Stderr
 	if err := errors.Join(e.run(cmd), finish()); err != nil {
 		return nil, err
 	}
@@ -138,7 +143,8 @@ const errorLog = "log.json"
 
 func (e *external) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(e.program, append([]string{"--root", e.state, "--log", filepath.Join(e.dir, errorLog), "--log-format", "json"}, args...)...)
-	cmd.Dir, cmd.Env = e.dir, []string{systemPath}
+	cmd.Dir = e.dir
+	cmd.Env = []string{systemPath}
 	return cmd
 }
 

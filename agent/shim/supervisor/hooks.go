@@ -97,7 +97,8 @@ func takeHooks(s *Supervisor, id string, spec *specs.Spec, config *configs.Confi
 		}
 		delete(config.Hooks, kind)
 	}
-	config.Hooks[configs.Prestart], config.Hooks[configs.CreateRuntime] = r.kinds[configs.Prestart], r.kinds[configs.CreateRuntime]
+	config.Hooks[configs.Prestart] = r.kinds[configs.Prestart]
+	config.Hooks[configs.CreateRuntime] = r.kinds[configs.CreateRuntime]
 	seen := r.bundle
 	if s.pod.Users != nil { // the pod's users cannot enter the pod's folder
 		seen = rootsIn
@@ -138,7 +139,8 @@ func (h hooked) Exec() error {
 	if err != nil {
 		return err
 	}
-	state.Bundle, state.Status = h.bundle, specs.StateRunning
+	state.Bundle = h.bundle
+	state.Status = specs.StateRunning
 	return h.kinds.Run(configs.Poststart, state)
 }
 
@@ -151,7 +153,8 @@ func (h hooked) Destroy() error {
 	if err != nil {
 		return err
 	}
-	state.Bundle, state.Status = h.bundle, specs.StateStopped
+	state.Bundle = h.bundle
+	state.Status = specs.StateStopped
 	for _, hook := range h.kinds[configs.Poststop] {
 		if err := hook.Run(state); err != nil {
 			h.s.log.Warn("a poststop hook failed", "container", state.ID, "error", err)
@@ -175,7 +178,9 @@ func (r *hookRunner) run(hook *configs.Command, state *specs.State) error {
 		cmd.Args = hook.Args
 	}
 	cmd.Env = append([]string{systemPath}, hook.Env...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), &output, &output
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }
 	cmd.WaitDelay = time.Second // for a daemon that the hook has started, and that keeps the output open

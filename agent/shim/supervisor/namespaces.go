@@ -48,7 +48,8 @@ func Prepare() *Ahead {
 	warmUp()
 	a := &Ahead{thread: newThread(), filtered: newFilteredThread()}
 	a.thread.do(func() {
-		if a.err = enterNamespaces(protocol.Pod{}, 0); a.err == nil {
+		a.err = enterNamespaces(protocol.Pod{}, 0)
+		if a.err == nil {
 			a.err = raiseLoopback()
 		}
 	})
@@ -80,7 +81,8 @@ func makeNamespaces(dir string, pod protocol.Pod, ahead *Ahead, first int) (err 
 	own := newThread()
 	defer own.end()
 	own.do(func() {
-		if err = enterNamespaces(pod, first); err == nil {
+		err = enterNamespaces(pod, first)
+		if err == nil {
 			err = setUpNamespaces(dir, pod, first)
 		}
 	})

@@ -36,7 +36,8 @@ type pause struct {
 func startPause(fork *thread, pod protocol.Pod, dir string) (*pause, error) {
 	cmd := exec.Command("/proc/self/exe", SecludeCommand, dir)
 	cmd.Args[0] = PauseName
-	cmd.Env, cmd.Dir = []string{"GOMAXPROCS=1", "GOGC=off"}, "/"
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off"}
+	cmd.Dir = "/"
 	cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL, Setsid: true, Cloneflags: unix.CLONE_NEWNS}
 	if pod.SharePID {
 		cmd.SysProcAttr.Cloneflags |= unix.CLONE_NEWPID

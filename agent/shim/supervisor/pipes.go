@@ -53,7 +53,8 @@ func openPipes(asked *protocol.Exec, process *libcontainer.Process) (_ *pipes, e
 		if err != nil {
 			return nil, err
 		}
-		p.stdin, process.Stdin = w, r
+		p.stdin = w
+		process.Stdin = r
 		p.child = append(p.child, r)
 	}
 	for _, kind := range []protocol.FrameKind{protocol.FrameStdout, protocol.FrameStderr} {
@@ -64,7 +65,8 @@ func openPipes(asked *protocol.Exec, process *libcontainer.Process) (_ *pipes, e
 		p.outputs[kind] = r
 		p.child = append(p.child, w)
 	}
-	process.Stdout, process.Stderr = p.child[len(p.child)-2], p.child[len(p.child)-1]
+	process.Stdout = p.child[len(p.child)-2]
+	process.Stderr = p.child[len(p.child)-1]
 	return p, nil
 }
 

@@ -15,7 +15,8 @@ import (
 func newFilteredThread() *thread {
 	t := newThread()
 	var err error
-	if t.do(func() { err = basefilter.Load() }); err != nil {
+	t.do(func() { err = basefilter.Load() })
+	if err != nil {
 		t.end()
 		return nil
 	}

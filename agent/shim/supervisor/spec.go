@@ -36,7 +36,9 @@ func (s *Supervisor) config(c protocol.Container) (*specs.Spec, error) {
 	}
 	linux.Namespaces = own
 	spec.Linux, spec.Hooks = &linux, withTimeouts(spec.Hooks)
-	spec.Hostname, spec.Domainname = "", "" // the pod's, not the container's
+	// the pod's, not the container's
+	spec.Hostname = ""
+	spec.Domainname = ""
 	process := *spec.Process
 	if process.OOMScoreAdj == nil { // not the shim's own
 		process.OOMScoreAdj = new(int)
@@ -100,7 +102,8 @@ func processOf(p *specs.Process) (*libcontainer.Process, error) {
 		AppArmorProfile: p.ApparmorProfile,
 	}
 	if p.ConsoleSize != nil {
-		out.ConsoleWidth, out.ConsoleHeight = uint16(p.ConsoleSize.Width), uint16(p.ConsoleSize.Height)
+		out.ConsoleWidth = uint16(p.ConsoleSize.Width)
+		out.ConsoleHeight = uint16(p.ConsoleSize.Height)
 	}
 	for _, gid := range p.User.AdditionalGids {
 		out.AdditionalGroups = append(out.AdditionalGroups, int(gid))

@@ -113,7 +113,8 @@ func (s *streams) attach(p *libcontainer.Process) {
 		p.ConsoleSocket = s.child[0]
 		return
 	}
-	p.Stdout, p.Stderr = s.child[0], s.child[1]
+	p.Stdout = s.child[0]
+	p.Stderr = s.child[1]
 	if s.stdin == nil {
 		return
 	}
@@ -152,7 +153,8 @@ func receiveFile(socket *os.File) (*os.File, error) {
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &wait); err != nil {
 		return nil, err
 	}
-	name, control := make([]byte, 4096), make([]byte, unix.CmsgSpace(4))
+	name := make([]byte, 4096)
+	control := make([]byte, unix.CmsgSpace(4))
 	_, n, _, _, err := unix.Recvmsg(fd, name, control, unix.MSG_CMSG_CLOEXEC)
 	if err != nil {
 		return nil, err

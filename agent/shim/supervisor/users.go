@@ -63,7 +63,8 @@ func apart(s *Supervisor, c *container, rootfs string, do func() error) (err err
 			return
 		}
 		defer machine.Close()
-		if err = showRoot(c.id(), rootfs); err == nil {
+		err = showRoot(c.id(), rootfs)
+		if err == nil {
 			err = do()
 		}
 		if back := unix.Setns(int(machine.Fd()), unix.CLONE_NEWNS); back != nil {

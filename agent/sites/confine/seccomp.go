@@ -38,7 +38,8 @@ type rule struct {
 }
 
 func rules() []rule {
-	stream, notExecutable := argument{1, 0xf, unix.SOCK_STREAM}, argument{2, unix.PROT_EXEC, 0}
+	stream := argument{1, 0xf, unix.SOCK_STREAM}
+	notExecutable := argument{2, unix.PROT_EXEC, 0}
 	all := []rule{
 		{unix.SYS_SOCKET, []argument{equals(0, unix.AF_INET), stream, equals(2, 0)}},
 		{unix.SYS_SOCKET, []argument{equals(0, unix.AF_INET6), stream, equals(2, 0)}},

@@ -158,14 +158,17 @@ func (p *Proxy) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 	if err != nil {
 		return nil, err
 	}
-	c.protocol, c.clientAuth = l.protocol, l.clientAuth
+	c.protocol = l.protocol
+	c.clientAuth = l.clientAuth
 	config := &tls.Config{Certificates: []tls.Certificate{*cert}, CipherSuites: cipherSuites}
 	if l.protocol == routing.HTTPS {
 		config.NextProtos = []string{"h2", "http/1.1", "http/1.0"}
 	}
 	if l.clientAuth != nil {
 		// A ticket of another listener must not replace the check.
-		config.ClientAuth, config.ClientCAs, config.SessionTicketsDisabled = tls.RequireAndVerifyClientCert, l.clientCAs, true
+		config.ClientAuth = tls.RequireAndVerifyClientCert
+		config.ClientCAs = l.clientCAs
+		config.SessionTicketsDisabled = true
 		if l.clientAuth.Optional {
 			config.ClientAuth = tls.RequestClientCert
 		}

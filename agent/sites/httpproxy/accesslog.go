@@ -45,14 +45,16 @@ func newLogEntry(r *request, end time.Time) *logEntry {
 		Referer: r.in.Referer(), UserAgent: r.in.UserAgent(), ID: r.id,
 	}
 	if r.route != nil {
-		e.Namespace, e.Route = r.route.rule.spec.Source.Namespace, r.route.rule.spec.Source.Name
+		e.Namespace = r.route.rule.spec.Source.Namespace
+		e.Route = r.route.rule.spec.Source.Name
 	}
 	if r.backend != nil {
 		key := r.backend.spec.Endpoints
 		e.Backend = key.Namespace + "-" + key.Service + "-" + key.Port
 	}
 	if r.endpoint != nil {
-		e.Endpoint, e.EndpointTime = r.endpoint.address, end.Sub(r.backendStart).Seconds()
+		e.Endpoint = r.endpoint.address
+		e.EndpointTime = end.Sub(r.backendStart).Seconds()
 	}
 	return e
 }
@@ -128,7 +130,8 @@ func (l *logBuffer) add(out io.Writer, line []byte) {
 		l.dropped.Add(1)
 		return
 	}
-	l.out, l.pending = out, append(append(l.pending, line...), '\n')
+	l.out = out
+	l.pending = append(append(l.pending, line...), '\n')
 	if l.flushed == nil {
 		l.flushed = make(chan struct{})
 		go l.flush()
@@ -139,7 +142,8 @@ func (l *logBuffer) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(l.pending) > 0 {
-		out, lines := l.out, l.pending
+		out := l.out
+		lines := l.pending
 		l.pending = nil
 		l.mu.Unlock()
 		if n, err := out.Write(lines); err != nil {

@@ -137,7 +137,8 @@ func (r *request) takeHeaders(answer *http.Response) http.Header {
 			delete(h, name)
 		}
 	}
-	if r.status = answer.StatusCode; r.snippets != nil {
+	r.status = answer.StatusCode
+	if r.snippets != nil {
 		rewriteAnswer(r, h)
 	}
 	for name, values := range r.header {
@@ -159,7 +160,8 @@ func (r *request) relay(answer *http.Response) {
 	var out io.Writer = r
 	var compressor *gzip.Writer
 	if r.settings.Compress || r.route.rule.spec.Compress {
-		if compressor = startCompression(r, answer, h); compressor != nil {
+		compressor = startCompression(r, answer, h)
+		if compressor != nil {
 			defer releaseCompressor(compressor, r.route.rule.share)
 			out = compressor
 		}

@@ -53,7 +53,8 @@ func (all answerRewrites) apply(r *request, part routing.AnswerPart, value strin
 		rest, matches := strings.CutPrefix(value, rewrite.from)
 		if part == routing.CookieDomain {
 			domain := strings.TrimPrefix(value, ".")
-			rest, matches = "", strings.EqualFold(domain, strings.TrimPrefix(rewrite.from, "."))
+			rest = ""
+			matches = strings.EqualFold(domain, strings.TrimPrefix(rewrite.from, "."))
 			rewrite.to = value[:len(value)-len(domain)] + strings.TrimPrefix(rewrite.to, ".")
 		}
 		if rewrite.part == part && matches && r.expanded <= maxExpansion {

@@ -97,7 +97,10 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 }
 
 func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.Response, err error) {
-	c.ctx, c.readTimeout, c.received, c.readLimit = ctx, o.timeouts.Read, 0, httpserver.MaxHeaderBytes
+	c.ctx = ctx
+	c.readTimeout = o.timeouts.Read
+	c.received = 0
+	c.readLimit = httpserver.MaxHeaderBytes
 	streamed := o.body != nil && (o.body.length < 0 || !o.body.inMemory())
 	if _, limited := ctx.Deadline(); limited || streamed || c.readTimeout > 0 && c.readTimeout < watchAfter {
 		c.watch()
@@ -217,7 +220,8 @@ func (c *backendConn) Read(p []byte) (int, error) {
 		}
 		c.conn.SetReadDeadline(deadline)
 		n, err := c.conn.Read(p)
-		if c.received += int64(n); n > 0 {
+		c.received += int64(n)
+		if n > 0 {
 			return n, nil
 		}
 		switch end := c.uploadEnd.Load(); {
@@ -265,7 +269,8 @@ func (c *backendConn) release(reusable bool) {
 	if c.unwatch != nil && !c.unwatch() {
 		reusable = false
 	}
-	c.ctx, c.unwatch = nil, nil
+	c.ctx = nil
+	c.unwatch = nil
 	if end := c.uploadEnd.Load(); reusable && end != nil && end.err == nil && c.reader.Buffered() == 0 {
 		c.endpoint.pool.put(c)
 	} else {

@@ -56,7 +56,9 @@ func (e *endpoint) roundTripHTTP2(ctx context.Context, b *backend, o *outbound) 
 	if !strings.HasPrefix(target.RawPath, "//") { // which would be taken for a host
 		target.Opaque = target.RawPath // or a character such as "|" makes Go escape the decoded path anew
 	}
-	if target.Scheme, target.Host = "http", e.address; b.tls != nil {
+	target.Scheme = "http"
+	target.Host = e.address
+	if b.tls != nil {
 		target.Scheme = "https"
 	}
 	header := make(http.Header, len(o.header)+2)

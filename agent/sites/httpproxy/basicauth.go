@@ -81,7 +81,8 @@ func (u *user) verify(ctx context.Context, password string, namespace, node turn
 	defer cancel()
 	waited := namespace.run(ctx, func() {
 		err = node.run(ctx, func() {
-			if correct = remembered() || hashMatches(u.hash, password); correct {
+			correct = remembered() || hashMatches(u.hash, password)
+			if correct {
 				u.accepted.Store(&digest)
 			}
 		})
@@ -115,7 +116,8 @@ func apr1(password, salt string) string {
 	}
 	sum = md5.Sum(input)
 	for round := range 1000 {
-		front, back := string(sum[:]), password
+		front := string(sum[:])
+		back := password
 		if round%2 == 1 {
 			front, back = back, front
 		}
@@ -137,7 +139,8 @@ func apr1(password, salt string) string {
 			value = value<<8 | int(sum[i])
 		}
 		for range len(group) + 1 {
-			out, value = append(out, digits[value&63]), value>>6
+			out = append(out, digits[value&63])
+			value = value >> 6
 		}
 	}
 	return string(out)

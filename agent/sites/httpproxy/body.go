@@ -75,7 +75,9 @@ func (b *requestBody) preload() {
 // bufferBody reads a body of unknown length, so that the backend gets a Content-Length. A body that exceeds the rule's or
 // the node's room stays chunked. The caller releases the room after the request.
 func (r *request) bufferBody(rule *rule) (release func()) {
-	b, node, namespace := r.out.body, &r.proxy.clients.buffered, &rule.share.buffered
+	b := r.out.body
+	node := &r.proxy.clients.buffered
+	namespace := &rule.share.buffered
 	reader := &bodyReader{body: b}
 	io.CopyN(io.Discard, reader, maxReplay)
 	for b.err() == nil && reader.offset <= rule.spec.BufferBodyBytes {
@@ -115,7 +117,8 @@ func (b *requestBody) readAt(p []byte, offset int64) (int, error) {
 	total := offset + int64(n)
 	if err == nil && total == b.length {
 		// HTTP/2 ends a body separately. The backend gets the last bytes only when it is sure that no more follow.
-		if _, err = b.receive(make([]byte, 1)); err == nil {
+		_, err = b.receive(make([]byte, 1))
+		if err == nil {
 			err = errBodyTooLarge
 		}
 	}

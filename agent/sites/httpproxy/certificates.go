@@ -41,7 +41,8 @@ func (c *certificates) choose(hello *tls.ClientHelloInfo, l *listener, name stri
 	try := func(keys []string) bool {
 		for i := 0; i < len(keys) && fitting == nil; i++ {
 			cert := c.byKey.get(keys[i])
-			if first = cmp.Or(first, cert); cert != nil && hello.SupportsCertificate(cert) == nil {
+			first = cmp.Or(first, cert)
+			if cert != nil && hello.SupportsCertificate(cert) == nil {
 				fitting = cert
 			}
 		}
@@ -137,7 +138,8 @@ func backendTLS(spec *routing.BackendTLS, certs *certificates) (*tls.Config, str
 }
 
 func verifyNames(chain []*x509.Certificate, roots *x509.CertPool, spec *routing.BackendTLS) error {
-	leaf, intermediates := chain[0], x509.NewCertPool()
+	leaf := chain[0]
+	intermediates := x509.NewCertPool()
 	for _, cert := range chain[1:] {
 		intermediates.AddCert(cert)
 	}

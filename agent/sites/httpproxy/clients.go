@@ -108,7 +108,8 @@ func newClients(log *slog.Logger) *clients {
 func (c *clients) add(conn *clientConn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.accepted++; len(c.conns) >= c.limit {
+	c.accepted++
+	if len(c.conns) >= c.limit {
 		return false
 	}
 	c.handled++
@@ -136,7 +137,8 @@ func (c *clients) assign(conn *clientConn) bool {
 
 // beginRequest counts a request until endRequest. It returns the status that refuses the request, or zero.
 func (c *clients) beginRequest(conn *clientConn) (status int, reason string) {
-	free, held := c.maxRequests-c.inFlight.Add(1), int64(0)
+	free := c.maxRequests - c.inFlight.Add(1)
+	held := int64(0)
 	if conn.usage != nil {
 		held = conn.usage.requests.Add(1) - 1
 	}
@@ -150,7 +152,8 @@ func (c *clients) beginRequest(conn *clientConn) (status int, reason string) {
 }
 
 func (c *clients) endRequest(conn *clientConn) {
-	if c.inFlight.Add(-1); conn.usage != nil {
+	c.inFlight.Add(-1)
+	if conn.usage != nil {
 		conn.usage.requests.Add(-1)
 	}
 }
@@ -159,11 +162,13 @@ func (c *clients) remove(conn *clientConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if u := conn.usage; u != nil && c.conns[conn] {
-		if u.conns--; u.conns == 0 {
+		u.conns--
+		if u.conns == 0 {
 			delete(c.usage, u.client)
 		}
 	}
-	if delete(c.conns, conn); len(c.conns) == 0 {
+	delete(c.conns, conn)
+	if len(c.conns) == 0 {
 		select {
 		case c.drained <- struct{}{}:
 		default:

@@ -65,7 +65,8 @@ func addVary(h http.Header, name string) {
 
 func compressible(contentType string) bool {
 	kind, _, _ := strings.Cut(strings.ToLower(contentType), ";")
-	switch kind = strings.TrimSpace(kind); kind {
+	kind = strings.TrimSpace(kind)
+	switch kind {
 	case "text/event-stream", "application/grpc+json":
 		return false
 	case "application/json", "application/javascript", "application/x-javascript", "application/xml", "application/wasm", "font/ttf", "font/otf":

@@ -59,7 +59,8 @@ func originMatches(pattern, origin string) bool {
 	if pattern == "*" {
 		return true
 	}
-	pattern, origin = canonicalOrigin(pattern), canonicalOrigin(origin)
+	pattern = canonicalOrigin(pattern)
+	origin = canonicalOrigin(origin)
 	before, after, wildcard := strings.Cut(pattern, "*")
 	if !wildcard {
 		return pattern == origin
@@ -71,7 +72,8 @@ func originMatches(pattern, origin string) bool {
 }
 
 func canonicalOrigin(origin string) string {
-	if origin = strings.ToLower(origin); strings.HasPrefix(origin, "https:") {
+	origin = strings.ToLower(origin)
+	if strings.HasPrefix(origin, "https:") {
 		return strings.TrimSuffix(origin, ":443")
 	}
 	return strings.TrimSuffix(origin, ":80")

@@ -27,7 +27,8 @@ func (t *table) routeStats() map[*routeStats]bool {
 }
 
 func (s *routeStats) counter() nodestats.Counter {
-	c, source := nodestats.Counter{ID: s.id}, s.labels.source
+	c := nodestats.Counter{ID: s.id}
+	source := s.labels.source
 	c.Target = nodestats.Target{Kind: source.Kind, Namespace: source.Namespace, Name: source.Name, Host: s.labels.host, Path: s.labels.path}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,7 +48,8 @@ func (s *routeStats) counter() nodestats.Counter {
 // statsOfOverload returns the counters for a request that got 503 before its route was known.
 // If the matching is too expensive, the request counts for the route at which the matching stops.
 func (r *request) statsOfOverload(t *table) *routeStats {
-	l, work := t.port(r.conn.local).listener(r.host), 0
+	l := t.port(r.conn.local).listener(r.host)
+	work := 0
 	if l == nil {
 		return t.unmatched
 	}

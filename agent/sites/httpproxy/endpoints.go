@@ -105,7 +105,8 @@ func (s *endpoints) setLocked(key routing.EndpointsKey, addrs []netip.AddrPort) 
 		timer.Stop()
 		delete(s.retired, key)
 	}
-	old, next := map[netip.AddrPort]*endpoint{}, new(service)
+	old := map[netip.AddrPort]*endpoint{}
+	next := new(service)
 	next.turn.Store(rand.Uint32() / 2)
 	if current := s.services.get(key); current != nil {
 		next.turn.Store(current.turn.Load())
@@ -115,7 +116,8 @@ func (s *endpoints) setLocked(key routing.EndpointsKey, addrs []netip.AddrPort) 
 	}
 	for _, addr := range slices.Compact(slices.SortedFunc(slices.Values(addrs), netip.AddrPort.Compare)) {
 		e := old[addr]
-		if delete(old, addr); e == nil {
+		delete(old, addr)
+		if e == nil {
 			e = s.newEndpoint(addr.String(), addr, key)
 		}
 		next.endpoints = append(next.endpoints, e)
@@ -176,7 +178,8 @@ func (s *endpoints) pick(b *backend, tried []*endpoint) *endpoint {
 		return nil
 	}
 	var avoided *endpoint
-	start, count := service.turn.Add(1), uint64(len(service.endpoints))
+	start := service.turn.Add(1)
+	count := uint64(len(service.endpoints))
 	for i := range count {
 		e := service.endpoints[(uint64(start)+i)%count]
 		if slices.Contains(tried, e) {
@@ -218,10 +221,12 @@ func (s *endpoints) byHash(b *routing.Backend, key string) *endpoint {
 	for _, e := range service.endpoints {
 		score := rand.NewPCG(e.seed, binary.BigEndian.Uint64(sum[:])).Uint64()
 		if score >= bestScore {
-			best, bestScore = e, score
+			best = e
+			bestScore = score
 		}
 		if score >= reachableScore && e.retryAt.Load() == 0 {
-			reachable, reachableScore = e, score
+			reachable = e
+			reachableScore = score
 		}
 	}
 	if best.worthTrying() {

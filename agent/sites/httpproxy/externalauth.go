@@ -33,21 +33,26 @@ func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth
 	switch status := answer.StatusCode; {
 	case status < 300:
 		for _, name := range spec.ResponseHeaders {
-			if name = http.CanonicalHeaderKey(name); !framing(name) && name != "Host" {
+			name = http.CanonicalHeaderKey(name)
+			if !framing(name) && name != "Host" {
 				r.out.remove(name)
 				for _, value := range answer.Header[name] {
 					r.out.add(name, value)
 				}
 			}
 		}
-		r.authHeader, h["Set-Cookie"] = answer.Header, answer.Header["Set-Cookie"] // a renewed session
+		// a renewed session
+		r.authHeader = answer.Header
+		h["Set-Cookie"] = answer.Header["Set-Cookie"]
 		return true
 	case status == http.StatusUnauthorized && spec.SignIn != "":
-		location, parameter := expand(r, spec.SignIn), cmp.Or(spec.SignInParameter, "rd")+"="
+		location := expand(r, spec.SignIn)
+		parameter := cmp.Or(spec.SignInParameter, "rd") + "="
 		if template := string(spec.SignIn); !strings.Contains(template, "?"+parameter) && !strings.Contains(template, "&"+parameter) {
 			location = withParameters(location, parameter+url.QueryEscape(original))
 		}
-		h["Location"], h["Set-Cookie"] = []string{location}, answer.Header["Set-Cookie"]
+		h["Location"] = []string{location}
+		h["Set-Cookie"] = answer.Header["Set-Cookie"]
 		r.writeText(http.StatusFound, "")
 	case status < 500 && spec.URL == "":
 		r.relay(answer)
@@ -96,7 +101,8 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 		return nil, errors.New("the headers for its server are not valid")
 	}
 	if body := r.out.body; body != nil && spec.MaxBodyBytes > 0 {
-		if body.preload(); body.broken() {
+		body.preload()
+		if body.broken() {
 			return nil, body.err()
 		}
 		if !body.inMemory() || len(body.kept) > spec.MaxBodyBytes {

@@ -50,7 +50,8 @@ func rewritePath(r *request, spec *routing.PathRewrite) (ok bool) {
 	if spec == nil {
 		return true
 	}
-	if r.out.target, ok = r.path.rewrite(spec, &r.route.rule.matcher, r.query, r.urlVariable); !ok {
+	r.out.target, ok = r.path.rewrite(spec, &r.route.rule.matcher, r.query, r.urlVariable)
+	if !ok {
 		r.refuse(http.StatusBadRequest, "The path is not valid after the route's rewrite.")
 	}
 	return ok
@@ -76,7 +77,9 @@ func redirect(r *request, spec *routing.Redirect) {
 		if !rewritePath(r, spec.Path) {
 			return
 		}
-		scheme, host, port := r.origin.scheme, cmp.Or(spec.Hostname, r.host), r.origin.port
+		scheme := r.origin.scheme
+		host := cmp.Or(spec.Hostname, r.host)
+		port := r.origin.port
 		if host == "" {
 			r.refuse(http.StatusBadRequest, "The request has no host.")
 			return
@@ -84,7 +87,8 @@ func redirect(r *request, spec *routing.Redirect) {
 		if spec.Scheme != "" {
 			scheme, port = spec.Scheme, usualPort(spec.Scheme)
 		}
-		if port = cmp.Or(spec.Port, port); port != usualPort(scheme) {
+		port = cmp.Or(spec.Port, port)
+		if port != usualPort(scheme) {
 			host += ":" + strconv.Itoa(int(port))
 		}
 		location = scheme + "://" + host + r.out.target
@@ -95,7 +99,8 @@ func redirect(r *request, spec *routing.Redirect) {
 
 // mirror sends copies of the request in the background.
 func mirror(r *request) {
-	p, share := r.proxy, r.route.rule.share
+	p := r.proxy
+	share := r.route.rule.share
 	for _, f := range r.filters {
 		for i, b := range f.mirrors {
 			if !r.out.body.inMemory() || r.out.upgrade != "" || rand.Float64() >= f.spec.Mirrors[i].Fraction {
@@ -111,7 +116,8 @@ func mirror(r *request) {
 				return
 			}
 			o := r.out
-			o.header, o.retry = slices.Clone(o.header), nil
+			o.header = slices.Clone(o.header)
+			o.retry = nil
 			go func() {
 				defer func() { <-p.mirrors }()
 				defer share.mirrors.Add(-1)

@@ -171,7 +171,8 @@ func TestRetriesAndMirrors(t *testing.T) {
 
 // refusingAddr holds a port on which nothing listens.
 func refusingAddr(t *testing.T) netip.AddrPort {
-	fd, loopback := must(unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)), [4]byte{127, 0, 0, 1}
+	fd := must(unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0))
+	loopback := [4]byte{127, 0, 0, 1}
 	t.Cleanup(func() { unix.Close(fd) })
 	equal(t, "bind", unix.Bind(fd, &unix.SockaddrInet4{Addr: loopback}), nil)
 	return netip.AddrPortFrom(netip.AddrFrom4(loopback), uint16(must(unix.Getsockname(fd)).(*unix.SockaddrInet4).Port))

@@ -36,7 +36,8 @@ func originOf(in *http.Request, c *clientConn, trusted []netip.Prefix) origin {
 			}
 			addr = withPort.Addr()
 		}
-		if o.addr = plainAddr(addr); !inRanges(trusted, o.addr) {
+		o.addr = plainAddr(addr)
+		if !inRanges(trusted, o.addr) {
 			break
 		}
 	}
@@ -88,7 +89,8 @@ func fromProxiesOnly(name string) bool {
 
 // copyRequestHeaders fills the headers of r.out.
 func copyRequestHeaders(r *request) {
-	in, out := r.in.Header, &r.out
+	in := r.in.Header
+	out := &r.out
 	for name, values := range in {
 		// CGI turns the header Proxy into the variable HTTP_PROXY.
 		if n := dashed(name); framing(n) || describesOrigin(n) || n == "Host" || n == "Proxy" || !r.origin.trusted && fromProxiesOnly(n) {
@@ -106,7 +108,8 @@ func copyRequestHeaders(r *request) {
 	if r.origin.trusted {
 		forwarded = strings.Join(append(slices.Clip(in["Forwarded"]), forwarded), ", ")
 	}
-	if r.id = first(in, "X-Request-Id"); r.id == "" {
+	r.id = first(in, "X-Request-Id")
+	if r.id == "" {
 		var random [16]byte
 		var text [32]byte
 		binary.LittleEndian.PutUint64(random[:], rand.Uint64())

@@ -38,7 +38,8 @@ const (
 
 // newOpenSite returns a site that serves every host from one backend of HTTP/2.
 func newOpenSite(t *testing.T) *site {
-	s, web := newSite(t, Config{}), to("web")
+	s := newSite(t, Config{})
+	web := to("web")
 	web[0].HTTP2 = true
 	s.serve(routing.Host{Rules: []*routing.Rule{{Backends: web}}})
 	return s
@@ -59,7 +60,8 @@ func content(size int) []byte {
 //	/release      does so once stalledUploads requests are stalled
 func (s *site) servePod(mux *http.ServeMux) {
 	var stalled atomic.Int32
-	allStalled, released := make(chan struct{}), make(chan struct{})
+	allStalled := make(chan struct{})
+	released := make(chan struct{})
 	echoAfter := func(event <-chan struct{}, w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-event:
@@ -141,7 +143,8 @@ func output(t *testing.T, cmd *exec.Cmd) []byte {
 
 func TestH2spec(t *testing.T) {
 	testkit.Slow(t)
-	h2spec, s := program(t, "h2spec", "github.com/summerwind/h2spec/cmd/h2spec"), newOpenSite(t)
+	h2spec := program(t, "h2spec", "github.com/summerwind/h2spec/cmd/h2spec")
+	s := newOpenSite(t)
 	s.servePod(http.NewServeMux())
 	run := func(port string, flags ...string) string {
 		host, port, _ := net.SplitHostPort(s.addrs[port])
@@ -199,7 +202,8 @@ func TestSlowClientOfNghttp2(t *testing.T) {
 	}
 	s := newOpenSite(t)
 	s.servePod(http.NewServeMux())
-	base, upload := "https://"+s.addrs["443"], filepath.Join(t.TempDir(), "upload")
+	base := "https://" + s.addrs["443"]
+	upload := filepath.Join(t.TempDir(), "upload")
 	wantContent := func(t *testing.T, size int, args ...string) {
 		testkit.Must(t, os.WriteFile(upload, content(size), 0o600))
 		equal(t, "the answer is whole", bytes.Equal(output(t, command(t, "nghttp", args...)), content(size)), true)
@@ -228,7 +232,8 @@ func TestSlowClientOfGRPC(t *testing.T) {
 	s := newOpenSite(t)
 	cmd := command(t, program(t, "grpc", "."), s.addrs["443"])
 	cmd.Stderr = t.Output()
-	start, addresses := must(cmd.StdinPipe()), must(cmd.StdoutPipe())
+	start := must(cmd.StdinPipe())
+	addresses := must(cmd.StdoutPipe())
 	testkit.Must(t, cmd.Start())
 	address, _ := bufio.NewReader(addresses).ReadString('\n')
 	s.endpoints("web", netip.MustParseAddrPort(strings.TrimSpace(address)))
@@ -243,7 +248,9 @@ var slowPage []byte
 
 func TestSlowClientOfChromium(t *testing.T) {
 	testkit.Gate(t, "chromium")
-	s, mux, result := newOpenSite(t), http.NewServeMux(), make(chan string, 1)
+	s := newOpenSite(t)
+	mux := http.NewServeMux()
+	result := make(chan string, 1)
 	var before atomic.Uint64
 	mux.HandleFunc("/page", func(w http.ResponseWriter, _ *http.Request) { w.Write(slowPage) })
 	mux.HandleFunc("/never", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })

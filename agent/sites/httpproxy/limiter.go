@@ -37,7 +37,9 @@ func (l *limiter) admit(spec *routing.Limits, source string, addr netip.Addr) (d
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.inFlight == nil {
-		l.epoch, l.recent, l.inFlight = time.Now(), map[limitedClient]debts{}, map[limitedClient]int{}
+		l.epoch = time.Now()
+		l.recent = map[limitedClient]debts{}
+		l.inFlight = map[limitedClient]int{}
 	}
 	if spec.PerSecond+spec.PerMinute > 0 && !l.charge(spec, key) || spec.InFlight > 0 && l.inFlight[key] >= spec.InFlight {
 		return nil
@@ -46,7 +48,8 @@ func (l *limiter) admit(spec *routing.Limits, source string, addr netip.Addr) (d
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.inFlight[key]--; l.inFlight[key] == 0 {
+		l.inFlight[key]--
+		if l.inFlight[key] == 0 {
 			delete(l.inFlight, key)
 		}
 	}
@@ -56,12 +59,15 @@ func (l *limiter) admit(spec *routing.Limits, source string, addr netip.Addr) (d
 func (l *limiter) charge(spec *routing.Limits, key limitedClient) bool {
 	owed, known := l.recent[key]
 	if !known {
-		if owed = l.older[key]; len(l.recent) >= maxRecentClients {
-			l.older, l.recent = l.recent, map[limitedClient]debts{}
+		owed = l.older[key]
+		if len(l.recent) >= maxRecentClients {
+			l.older = l.recent
+			l.recent = map[limitedClient]debts{}
 		}
 		l.recent[key] = owed
 	}
-	now, periods := time.Since(l.epoch), [...]time.Duration{time.Second, time.Minute}
+	now := time.Since(l.epoch)
+	periods := [...]time.Duration{time.Second, time.Minute}
 	for i, rate := range [...]int{spec.PerSecond, spec.PerMinute} {
 		if rate == 0 {
 			continue

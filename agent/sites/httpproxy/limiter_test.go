@@ -43,8 +43,10 @@ func TestRates(t *testing.T) {
 func TestManyClientsTakeBoundedMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l limiter
-		spec, busy := &routing.Limits{PerMinute: 1, BurstFactor: 1}, netip.MustParseAddr("192.0.2.1")
-		passed, addr := 0, netip.MustParseAddr("10.0.0.0")
+		spec := &routing.Limits{PerMinute: 1, BurstFactor: 1}
+		busy := netip.MustParseAddr("192.0.2.1")
+		passed := 0
+		addr := netip.MustParseAddr("10.0.0.0")
 		for range 5 * maxRecentClients {
 			addr = addr.Next()
 			admitted(&l, spec, "a", addr, 1)
@@ -56,7 +58,9 @@ func TestManyClientsTakeBoundedMemory(t *testing.T) {
 }
 
 func TestRequestsInFlightOfAClient(t *testing.T) {
-	s, arrived, release := newSite(t, Config{}), make(chan bool), make(chan bool)
+	s := newSite(t, Config{})
+	arrived := make(chan bool)
+	release := make(chan bool)
 	s.pods("web", func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/slow" {
 			arrived <- true

@@ -65,7 +65,8 @@ func compileMatch(spec *routing.Match) matcher {
 func (r *request) matchesInTurn(candidate *rule) (bool, error) {
 	m := &candidate.matcher
 	if m.size > 0 {
-		if r.matching += m.size * m.inputLength(r); r.matching > quickMatching {
+		r.matching += m.size * m.inputLength(r)
+		if r.matching > quickMatching {
 			var matches bool
 			err := candidate.share.matching.run(r.ctx, func() { matches = m.matches(r) })
 			return matches, err

@@ -76,7 +76,8 @@ func requestSize(r *request) int64 {
 }
 
 func (s *routeStats) observe(r *request, end time.Time) {
-	labels, received := seriesLabels{method: "OTHER", status: r.status}, requestSize(r)
+	labels := seriesLabels{method: "OTHER", status: r.status}
+	received := requestSize(r)
 	if i := slices.Index(knownMethods, r.in.Method); i >= 0 {
 		labels.method = knownMethods[i]
 	}
@@ -116,7 +117,8 @@ type collector struct{ proxy *Proxy }
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 func (c collector) Collect(out chan<- prometheus.Metric) {
-	p, t := c.proxy, c.proxy.table.Load()
+	p := c.proxy
+	t := c.proxy.table.Load()
 	s := scrape{out, prometheus.Labels{"controller_class": "holt", "controller_namespace": "kube-system", "controller_pod": p.config.Node}}
 	s.routes(t)
 	s.certificates(t, &p.certificates)
@@ -164,7 +166,8 @@ func (s scrape) histogram(d *prometheus.Desc, h histogram, labels []string) {
 		count += h.counts[i]
 		buckets[bound] = count
 	}
-	if count += h.counts[len(latencyBounds)]; count > 0 {
+	count += h.counts[len(latencyBounds)]
+	if count > 0 {
 		s.send(prometheus.NewConstHistogram(d, count, h.seconds, buckets, labels...))
 	}
 }
@@ -201,7 +204,8 @@ func (s scrape) certificates(t *table, certs *certificates) {
 	expiry := s.desc("ssl_expire_time_seconds", "When a host's certificate expires, in Unix seconds.", "host", "namespace", "secret_name")
 	seen := map[[2]string]bool{}
 	collect := func(host string, keys []string) {
-		if host = cmp.Or(host, "_"); host[0] == '.' {
+		host = cmp.Or(host, "_")
+		if host[0] == '.' {
 			host = "*" + host
 		}
 		for _, key := range keys {

@@ -61,7 +61,8 @@ func (p *pool) sweep() {
 	for ; old < len(p.idle) && time.Since(p.idle[old].idleSince) >= backendIdleTimeout; old++ {
 		p.idle[old].close()
 	}
-	if p.setIdle(slices.Delete(p.idle, 0, old)); len(p.idle) == 0 {
+	p.setIdle(slices.Delete(p.idle, 0, old))
+	if len(p.idle) == 0 {
 		p.sweeper = nil
 	} else {
 		p.sweeper.Reset(backendIdleTimeout / 2)

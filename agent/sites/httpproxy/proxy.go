@@ -81,7 +81,8 @@ type settings struct {
 // New returns a proxy with an empty table. Drain releases it.
 func New(config Config) (*Proxy, error) {
 	config.Log = cmp.Or(config.Log, slog.Default())
-	config.ackTimeout, config.freshFor = cmp.Or(config.ackTimeout, ackTimeout), cmp.Or(config.freshFor, freshFor)
+	config.ackTimeout = cmp.Or(config.ackTimeout, ackTimeout)
+	config.freshFor = cmp.Or(config.freshFor, freshFor)
 	if config.Dial == nil {
 		config.Dial = new(net.Dialer).DialContext
 	}
@@ -93,7 +94,8 @@ func New(config Config) (*Proxy, error) {
 		return nil, err
 	}
 	p.background, p.stop = context.WithCancel(context.Background())
-	p.endpoints.config, p.endpoints.retired = &p.config, map[routing.EndpointsKey]*time.Timer{}
+	p.endpoints.config = &p.config
+	p.endpoints.retired = map[routing.EndpointsKey]*time.Timer{}
 	p.tlsConfig = &tls.Config{GetConfigForClient: p.configForClient}
 	empty := &table{unmatched: &routeStats{labels: routeLabels{source: routing.Source{Name: "-"}}}}
 	empty.services = empty.listServices

@@ -55,12 +55,19 @@ func readProxyLine(r *bufio.Reader, peer netip.Addr) (netip.Addr, bool) {
 }
 
 func readProxyBlock(r *bufio.Reader, peer netip.Addr) (netip.Addr, bool) {
-	const commandLocal, commandProxy, tcp4, tcp6 = 0x20, 0x21, 0x11, 0x21
+	const (
+		commandLocal = 0x20
+		commandProxy = 0x21
+		tcp4         = 0x11
+		tcp6         = 0x21
+	)
 	var head [16]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return peer, false
 	}
-	command, family, length := head[12], head[13], int(binary.BigEndian.Uint16(head[14:]))
+	command := head[12]
+	family := head[13]
+	length := int(binary.BigEndian.Uint16(head[14:]))
 	if command == commandProxy && (family == tcp4 || family == tcp6) {
 		size := 4
 		if family == tcp6 {

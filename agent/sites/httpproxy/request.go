@@ -103,7 +103,8 @@ func (p *Proxy) serveHTTP(ctx context.Context, c *clientConn, w httpserver.Write
 
 // parse checks the method, host and target, and prepares the request to the backend.
 func (r *request) parse() bool {
-	in, out := r.in, &r.out
+	in := r.in
+	out := &r.out
 	shortBody := in.ContentLength >= 0 && in.ContentLength <= maxReplay // it is sent whole, before a tunnel can begin
 	if in.ProtoMajor == 1 && in.ProtoMinor > 0 && shortBody && httpguts.HeaderValuesContainsToken(in.Header["Connection"], "upgrade") {
 		// A tunnel that carries HTTP would take requests past the rules.
@@ -198,13 +199,16 @@ func (r *request) serveRule(rule *rule) {
 		r.refuse(http.StatusInternalServerError, "The route has an invalid setting.")
 		return
 	}
-	spec, ctx := rule.spec, r.ctx
+	spec := rule.spec
+	ctx := r.ctx
 	if spec.Timeouts.Request > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, spec.Timeouts.Request)
 		defer cancel()
 	}
-	r.filters[0], r.out.timeouts, r.out.retry = rule.filters, spec.Timeouts, spec.Retry
+	r.filters[0] = rule.filters
+	r.out.timeouts = spec.Timeouts
+	r.out.retry = spec.Retry
 	if r.out.body != nil {
 		r.out.body.limit = spec.MaxBodyBytes
 	}
@@ -256,7 +260,8 @@ func (r *request) needsHTTPS(spec *routing.Rule) bool {
 func (r *request) forward(ctx context.Context, rule *rule) {
 	b, pinned := findSession(r, rule)
 	if b == nil {
-		if b = rule.pickBackend(); b == nil {
+		b = rule.pickBackend()
+		if b == nil {
 			r.fail(errInvalidBackend)
 			return
 		}
@@ -264,7 +269,8 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 			b = rule.backends[0]
 		}
 	}
-	r.backend, r.filters[1] = b, b.filters
+	r.backend = b
+	r.filters[1] = b.filters
 	if answerPreflight(r, b.spec.Filters.CORS) || !b.filters.apply(r) {
 		return
 	}
@@ -291,7 +297,8 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 		preferred = r.proxy.endpoints.byHash(b.spec, r.expandText(rule.spec.HashBy))
 	}
 	answer, e, err := r.proxy.endpoints.send(ctx, b, &r.out, preferred)
-	if r.endpoint = e; err != nil {
+	r.endpoint = e
+	if err != nil {
 		r.fail(err)
 		return
 	}

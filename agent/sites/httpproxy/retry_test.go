@@ -19,7 +19,10 @@ func TestRetryDecisions(t *testing.T) {
 		deadHost = &net.OpError{Op: "read", Err: syscall.ETIMEDOUT}
 		route    = &routing.Retry{Attempts: 3, Codes: []int{503, 508}, Backoff: time.Second}
 	)
-	const canRepeat, cannotRepeat = true, false
+	const (
+		canRepeat    = true
+		cannotRepeat = false
+	)
 	for _, c := range []struct {
 		name       string
 		state      retryState
@@ -51,7 +54,8 @@ func TestRetryDecisions(t *testing.T) {
 	} {
 		for idempotent, want := range map[bool]int{true: c.idempotent, false: c.other} {
 			s := c.state
-			s.idempotent, s.repeatable = idempotent, c.repeatable
+			s.idempotent = idempotent
+			s.repeatable = c.repeatable
 			for s.failures < 100 {
 				s.failures++
 				s.untried = s.failures < c.endpoints

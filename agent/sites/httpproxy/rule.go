@@ -66,7 +66,8 @@ func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
 	}
 	for _, block := range spec.Snippets {
 		s := share.snippets.get(block, func() *snippet { return compileSnippet(block) })
-		r.snippets, c.err = append(r.snippets, s), cmp.Or(c.err, s.invalid)
+		r.snippets = append(r.snippets, s)
+		c.err = cmp.Or(c.err, s.invalid)
 	}
 	c.require(!spec.SatisfyAny || spec.BasicAuth != nil || spec.ExternalAuth != nil, "setting", "SatisfyAny without authentication")
 	if spec.BasicAuth != nil {
@@ -79,7 +80,8 @@ func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
 	if spec.ErrorPages != nil {
 		r.errorPages = c.backend(&spec.ErrorPages.Backend)
 	}
-	r.invalid, r.services = c.err, c.services
+	r.invalid = c.err
+	r.services = c.services
 	return r
 }
 
@@ -131,7 +133,8 @@ func (c *ruleCompiler) filters(spec *routing.Filters) *filters {
 // headerChanges returns the changes as removals followed by additions, with canonical names.
 func (c *ruleCompiler) headerChanges(spec routing.HeaderChanges) (out headerChanges) {
 	for _, name := range spec.Remove {
-		if name = http.CanonicalHeaderKey(name); !framing(name) {
+		name = http.CanonicalHeaderKey(name)
+		if !framing(name) {
 			out.remove = append(out.remove, name)
 		}
 	}

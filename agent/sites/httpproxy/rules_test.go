@@ -21,7 +21,8 @@ func fixed(status int, match routing.Match) *routing.Rule {
 func always(status int) []*routing.Rule { return []*routing.Rule{{Status: status}} }
 
 func TestHostsAndListeners(t *testing.T) {
-	s, only := newSite(t, Config{}), []*routing.Rule{fixed(211, routing.Match{Path: "/only"})}
+	s := newSite(t, Config{})
+	only := []*routing.Rule{fixed(211, routing.Match{Path: "/only"})}
 	s.listen(routing.Listener{Port: 80, Protocol: routing.HTTP, Hosts: []routing.Host{
 		{Rules: always(210)}, {Name: "a.test", Rules: only}, {Name: "final.test", Final: true, Rules: only},
 		{Name: "*.test", Rules: always(212)}, {Name: "*.one.test", SingleLabel: true, Rules: always(213)},
@@ -37,7 +38,8 @@ func TestHostsAndListeners(t *testing.T) {
 }
 
 func TestMatches(t *testing.T) {
-	s, v := newSite(t, Config{}), []routing.ValueMatch{{Name: "v", Value: "1"}}
+	s := newSite(t, Config{})
+	v := []routing.ValueMatch{{Name: "v", Value: "1"}}
 	s.route(fixed(500, routing.Match{PathType: routing.PathRegex, Path: "("}),
 		fixed(210, routing.Match{PathType: routing.PathExact, Path: "/a"}), fixed(211, routing.Match{Path: "/a/"}),
 		fixed(212, routing.Match{PathType: routing.PathStringPrefix, Path: "/a"}), fixed(213, routing.Match{PathType: routing.PathRegex, Path: "^/r/.*$"}),
@@ -74,7 +76,8 @@ func TestSpellingsOfHostsAndPaths(t *testing.T) {
 func TestRewrites(t *testing.T) {
 	s := newSite(t, Config{})
 	s.pods("web", echo(""))
-	prefix, regex := routing.Match{Path: "/old"}, routing.Match{PathType: routing.PathRegex, Path: "^/old(.*)"}
+	prefix := routing.Match{Path: "/old"}
+	regex := routing.Match{PathType: routing.PathRegex, Path: "^/old(.*)"}
 	for _, c := range []struct {
 		match               routing.Match
 		kind                routing.RewriteType
@@ -192,7 +195,8 @@ func TestCORS(t *testing.T) {
 }
 
 func TestWeights(t *testing.T) {
-	s, backends := newSite(t, Config{}), slices.Concat(to("web"), to("invalid"), to("empty"))
+	s := newSite(t, Config{})
+	backends := slices.Concat(to("web"), to("invalid"), to("empty"))
 	backends[0].Weight, backends[1].Invalid, backends[2].Weight = 3, true, 0
 	s.pods("web", echo(""))
 	s.route(&routing.Rule{Backends: backends})
@@ -206,7 +210,8 @@ func TestWeights(t *testing.T) {
 }
 
 func TestStickySessions(t *testing.T) {
-	s, other := newSite(t, Config{}), newSite(t, Config{})
+	s := newSite(t, Config{})
+	other := newSite(t, Config{})
 	rule := &routing.Rule{Backends: to("web"), Sticky: &routing.Sticky{Name: "id", Lifetime: time.Hour}}
 	s.route(rule)
 	other.route(rule)
@@ -223,7 +228,8 @@ func TestStickySessions(t *testing.T) {
 }
 
 func TestCompression(t *testing.T) {
-	s, text := newSite(t, Config{}), strings.Repeat("text ", 20000)
+	s := newSite(t, Config{})
+	text := strings.Repeat("text ", 20000)
 	s.pods("web", echo(""))
 	s.route(&routing.Rule{Backends: to("web"), Compress: true})
 	post := func(body, accepted string) reply {

@@ -27,7 +27,8 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoi
 		return nil, nil, errInvalidBackend
 	}
 	if e == nil {
-		if e = s.pick(b, nil); e == nil {
+		e = s.pick(b, nil)
+		if e == nil {
 			return nil, nil, errNoEndpoints
 		}
 	}
@@ -35,7 +36,8 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoi
 	state := retryState{policy: o.retry, idempotent: o.idempotent()}
 	for {
 		answer, err := e.attempt(ctx, b, o)
-		state.err, state.status = err, 0
+		state.err = err
+		state.status = 0
 		if err == nil {
 			state.status = answer.StatusCode
 		}
@@ -45,7 +47,8 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoi
 		}
 		tried = append(tried, e)
 		next := s.pick(b, tried)
-		state.failures, state.untried = len(tried), next != nil
+		state.failures = len(tried)
+		state.untried = next != nil
 
 		switch verdict, backoff := state.decide(); verdict {
 		case stopTrying:

@@ -40,7 +40,8 @@ func twoNamespaces(t *testing.T, rules ...routing.Rule) (s *site, tenant *share)
 func stalling(t *testing.T, arrived *atomic.Int64) (h http.HandlerFunc, release func()) {
 	ctx, release := context.WithCancel(t.Context())
 	return func(_ http.ResponseWriter, r *http.Request) {
-		if arrived.Add(1); r.Host == "tenant.test" {
+		arrived.Add(1)
+		if r.Host == "tenant.test" {
 			<-ctx.Done()
 		}
 	}, release
@@ -116,7 +117,8 @@ func TestCostlyPatternsRunInTheirNamespacesTurn(t *testing.T) {
 func TestALoginWaitsForOneHashOfAnotherNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sha := func() *user { return &user{hash: "{SHA}" + base64.StdEncoding.EncodeToString(make([]byte, 20))} }
-		node, tenant := newTurn(), newTurn()
+		node := newTurn()
+		tenant := newTurn()
 		node <- struct{}{}
 		var wg sync.WaitGroup
 		var hashed atomic.Int64

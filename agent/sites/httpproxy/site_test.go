@@ -66,7 +66,8 @@ type site struct {
 }
 
 func newSite(t *testing.T, config Config) *site {
-	config.Log, config.freshFor = slog.New(slog.DiscardHandler), patience
+	config.Log = slog.New(slog.DiscardHandler)
+	config.freshFor = patience
 	s := &site{t: t, proxy: must(New(config)), addrs: map[string]string{}}
 	for _, port := range []string{"80", "443"} {
 		l := must(net.Listen("tcp", "127.0.0.1:0"))
@@ -106,7 +107,8 @@ func (s *site) useClient(h2 bool, config *tls.Config) {
 func eachProtocol(t *testing.T, test func(t *testing.T, s *site, web []routing.Backend)) {
 	for i := range 4 {
 		t.Run(fmt.Sprintf("HTTP%d to HTTP%d", 1+i/2, 1+i%2), func(t *testing.T) {
-			s, web := newSite(t, Config{}), to("web")
+			s := newSite(t, Config{})
+			web := to("web")
 			s.useClient(i/2 == 1, &tls.Config{InsecureSkipVerify: true})
 			web[0].HTTP2 = i%2 == 1
 			s.route(&routing.Rule{Backends: web})

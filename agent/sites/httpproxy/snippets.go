@@ -100,7 +100,8 @@ func (s *snippet) run(r *request) (answered bool) {
 			r.writeAnswer(step.Answer)
 			return true
 		case step.then != nil:
-			if state.entered = state.entered[:depth]; step.then.run(r) {
+			state.entered = state.entered[:depth]
+			if step.then.run(r) {
 				return true
 			}
 		}
@@ -122,7 +123,8 @@ func (s *step) holds(r *request) (holds bool, err error) {
 		return slices.Contains(s.If.OneOf, input.decoded) != s.If.Not, nil
 	}
 	var found groups
-	if r.matching += s.size * len(input.decoded); r.matching > quickMatching {
+	r.matching += s.size * len(input.decoded)
+	if r.matching > quickMatching {
 		err = r.route.rule.share.matching.run(r.ctx, func() { found = input.groups(s.regex) })
 	} else {
 		found = input.groups(s.regex)
@@ -147,7 +149,8 @@ func (r *request) writeAnswer(a *routing.Answer) {
 	case a.Body == "" && a.Status >= 400:
 		r.refuse(a.Status, "")
 	default:
-		body, h := r.expandText(a.Body), r.ownHeader()
+		body := r.expandText(a.Body)
+		h := r.ownHeader()
 		h.Set("Content-Type", a.ContentType)
 		r.status = a.Status
 		r.decorate(h)
@@ -182,7 +185,8 @@ func editRequest(r *request, edits func(*routing.Snippet) []routing.HeaderEdit) 
 // edit reports whether the results are complete and valid.
 func (o *outbound) edit(r *request, edits []routing.HeaderEdit) bool {
 	for _, e := range edits {
-		name, value := http.CanonicalHeaderKey(e.Name), strings.TrimSpace(r.expandText(e.Value))
+		name := http.CanonicalHeaderKey(e.Name)
+		value := strings.TrimSpace(r.expandText(e.Value))
 		switch {
 		case r.expanded > maxExpansion, !httpguts.ValidHeaderFieldValue(value), name == "Host" && !httpguts.ValidHostHeader(value):
 			return false

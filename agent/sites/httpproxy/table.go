@@ -105,7 +105,8 @@ func (c *hostCompiler) compile(spec *routing.Host, old []*host) *host {
 		c.adopted[spec.Name] = true
 		for _, h := range old {
 			for _, r := range h.routes {
-				c.rules[r.rule.spec], c.stats[r.stats.labels] = r.rule, r.stats
+				c.rules[r.rule.spec] = r.rule
+				c.stats[r.stats.labels] = r.stats
 			}
 		}
 	}
@@ -146,7 +147,8 @@ func (t *table) listServices() map[routing.EndpointsKey]bool {
 
 // addListener returns nil if an earlier listener conflicts with spec.
 func (t *table) addListener(spec *routing.Listener, certs *certificates) *listener {
-	addr, secure := netip.AddrPortFrom(spec.Address.Unmap(), spec.Port), spec.Protocol != routing.HTTP
+	addr := netip.AddrPortFrom(spec.Address.Unmap(), spec.Port)
+	secure := spec.Protocol != routing.HTTP
 	p := t.ports[addr]
 	if p == nil {
 		p = &port{tls: secure, listeners: map[string]*listener{}}

@@ -50,7 +50,8 @@ func parsePath(escaped string) (requestPath, bool) {
 	decoded, err := url.PathUnescape(escaped)
 	if err == nil && hasDotSegment(decoded) {
 		escaped = resolveDots(escaped)
-		if decoded, err = url.PathUnescape(escaped); hasDotSegment(decoded) {
+		decoded, err = url.PathUnescape(escaped)
+		if hasDotSegment(decoded) {
 			return requestPath{}, false
 		}
 	}
@@ -76,7 +77,8 @@ func hasDotSegment(decoded string) bool {
 		return false
 	}
 	for segment := range strings.FieldsFuncSeq(decoded, func(c rune) bool { return c == '/' || c == '\\' }) {
-		if segment, _, _ = strings.Cut(segment, ";"); segment == "." || segment == ".." {
+		segment, _, _ = strings.Cut(segment, ";")
+		if segment == "." || segment == ".." {
 			return true
 		}
 	}
@@ -89,7 +91,8 @@ func resolveDots(escaped string) string {
 	endsInDots := false
 	for segment := range strings.SplitSeq(escaped[1:], "/") {
 		plain := strings.ReplaceAll(strings.ToLower(segment), "%2e", ".")
-		if endsInDots = plain == "." || plain == ".."; !endsInDots {
+		endsInDots = plain == "." || plain == ".."
+		if !endsInDots {
 			kept = append(kept, segment)
 		} else if plain == ".." && len(kept) > 0 {
 			kept = kept[:len(kept)-1]
@@ -153,7 +156,8 @@ func (p requestPath) rewrite(spec *routing.PathRewrite, m *matcher, query string
 			}) + strings.Replace(query, "?", "&", 1)
 		}
 	}
-	if path = cmp.Or(path, "/"); path[0] != '/' {
+	path = cmp.Or(path, "/")
+	if path[0] != '/' {
 		path = "/" + path
 	}
 	decoded, err := url.PathUnescape(path)

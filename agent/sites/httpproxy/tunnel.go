@@ -24,7 +24,8 @@ func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
 	if route == nil || !admits(route.rule.spec, c.peer) {
 		return errNoListener
 	}
-	b, spec := route.rule.pickBackend(), route.rule.spec
+	b := route.rule.pickBackend()
+	spec := route.rule.spec
 	if b == nil || b.spec.Invalid || spec.Status != 0 {
 		return errInvalidBackend
 	}
@@ -40,7 +41,8 @@ func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
 			config = nil // the stream is encrypted already
 		}
 		var conn net.Conn
-		if conn, err = e.connect(p.background, spec.Timeouts.Connect, config); err == nil {
+		conn, err = e.connect(p.background, spec.Timeouts.Connect, config)
+		if err == nil {
 			tunnel(p.background, tunnelEnd{stream, stream}, tunnelEnd{conn, conn}, spec.Timeouts.Read)
 			return nil
 		}

@@ -45,8 +45,10 @@ func (g groups) get(name string) (decoded, escaped string, ok bool) {
 	if n < 0 || 2*n >= len(g.index) || g.index[2*n] < 0 {
 		return "", "", n >= 0
 	}
-	from, to := g.index[2*n], g.index[2*n+1]
-	if decoded = g.input.decoded[from:to]; g.input.escaped == "" {
+	from := g.index[2*n]
+	to := g.index[2*n+1]
+	decoded = g.input.decoded[from:to]
+	if g.input.escaped == "" {
 		return decoded, decoded, true
 	}
 	return decoded, g.input.escaped[g.input.offset(from):g.input.offset(to)], true
@@ -144,7 +146,8 @@ func (r *request) variable(name string) (value string, fitsURL bool) {
 func (r *request) group(name string) (value string, ok bool) {
 	state := r.snippetState()
 	if state.ofCondition.regex != nil {
-		if _, value, ok = state.ofCondition.get(name); ok {
+		_, value, ok = state.ofCondition.get(name)
+		if ok {
 			return value, true
 		}
 	}

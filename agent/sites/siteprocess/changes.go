@@ -36,7 +36,8 @@ func (u *update) empty() bool { return u.Table == nil && len(u.Endpoints)+len(u.
 // advance returns the changes since its last call. After an error the child must be replaced.
 func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
 	s.mu.Lock()
-	state, stale := s.state, map[routing.EndpointsKey][]netip.AddrPort{}
+	state := s.state
+	stale := map[routing.EndpointsKey][]netip.AddrPort{}
 	if sent.endpoints == nil {
 		sent.endpoints, stale = map[routing.EndpointsKey][]netip.AddrPort{}, maps.Clone(s.endpoints)
 	}
@@ -50,7 +51,8 @@ func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
 	u := &c.update
 	u.Endpoints = sent.advanceEndpoints(stale, s.cfg.Permits)
 	if err == nil && state.Table != sent.state.Table {
-		u.Settings, u.Challenges = state.Settings, state.Challenges
+		u.Settings = state.Settings
+		u.Challenges = state.Challenges
 		u.Users = changed(sent.state.Users, state.Users, bytes.Equal)
 		u.Certificates = changed(sent.state.Certificates, state.Certificates, func(a, b KeyPair) bool {
 			return bytes.Equal(a.Certificate, b.Certificate) && bytes.Equal(a.Key, b.Key)

@@ -49,7 +49,8 @@ func Serve(ctx context.Context, files Files, o Options) error {
 	defer conn.Close()
 	c := &child{accessLog: files.AccessLog, listeners: map[uint16]net.Listener{},
 		log: slog.New(slog.NewJSONHandler(files.Log, &slog.HandlerOptions{Level: o.LogLevel}))}
-	if c.conn, _ = conn.(*net.UnixConn); c.conn == nil {
+	c.conn, _ = conn.(*net.UnixConn)
+	if c.conn == nil {
 		return errors.New("only an agent can start this process")
 	}
 	c.dialer = newRemoteDialer(c.send)

@@ -14,9 +14,10 @@ import (
 const (
 	// The child spreads its dials over lanes by their address, so a host that does not answer delays few other hosts. A
 	// namespace has only a few lanes, and cannot choose them.
-	dialLanes, dialsPerLane = 64, 64
-	lanesOfNamespace        = 4
-	maxDialTime             = time.Minute
+	dialLanes        = 64
+	dialsPerLane     = 64
+	lanesOfNamespace = 4
+	maxDialTime      = time.Minute
 	// maxDialText bounds each argument of a dial. A host name has at most 253 bytes.
 	maxDialText = 512
 )

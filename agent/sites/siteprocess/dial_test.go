@@ -6,7 +6,8 @@ import (
 )
 
 func TestANamespaceHoldsFewLanes(t *testing.T) {
-	d, lanes := newRemoteDialer(nil), map[uint64]bool{}
+	d := newRemoteDialer(nil)
+	lanes := map[uint64]bool{}
 	for i := range 1000 {
 		lanes[d.laneOf("tenant", fmt.Sprint("h", i, ".test:80"))] = true
 	}

@@ -64,12 +64,14 @@ func (l *Launcher) Launch(files Files) (Child, error) {
 		return Child{}, err
 	}
 	cmd := l.command(files)
-	started, ended := make(chan error), make(chan error, 1)
+	started := make(chan error)
+	ended := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // the child is killed when the thread ends that has started it
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			ended <- cmd.Wait()
 		}
 	}()
@@ -126,7 +128,8 @@ func (l *Launcher) join(group *cgroup.Group, pid int) {
 func (l *Launcher) leave(group *cgroup.Group) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.children--; l.children > 0 {
+	l.children--
+	if l.children > 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

@@ -84,7 +84,8 @@ func (o *output) copyAccessLog(from io.Reader) {
 }
 
 func (o *output) copyLog(from io.Reader) {
-	lines, log := bufio.NewReaderSize(from, maxLogLine), o.log.With("process", "sites")
+	lines := bufio.NewReaderSize(from, maxLogLine)
+	log := o.log.With("process", "sites")
 	var since time.Time
 	for count := 0; ; count++ {
 		line, _, err := lines.ReadLine()
@@ -92,7 +93,8 @@ func (o *output) copyLog(from io.Reader) {
 			return
 		}
 		if time.Since(since) > time.Second {
-			since, count = time.Now(), 0
+			since = time.Now()
+			count = 0
 		}
 		if count < maxLogLines {
 			logLine(log, line)

@@ -139,7 +139,8 @@ func TestTheChildHasOnlyWhatItNeeds(t *testing.T) {
 		w.WriteHeader(http.StatusAccepted)
 	}))
 	defer backend.Close()
-	roots, zone := filepath.Join(t.TempDir(), "roots"), filepath.Join(t.TempDir(), "zone")
+	roots := filepath.Join(t.TempDir(), "roots")
+	zone := filepath.Join(t.TempDir(), "zone")
 	testkit.Must(t, os.WriteFile(roots, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: backend.Certificate().Raw}), 0o600))
 	// tzfile(5): the header counts one type and four letters. The type is an hour east of UTC.
 	tzif := "TZif" + strings.Repeat("\x00", 35) + "\x01\x00\x00\x00\x04\x00\x00\x0e\x10\x00\x00ONE\x00"
@@ -151,7 +152,8 @@ func TestTheChildHasOnlyWhatItNeeds(t *testing.T) {
 	testkit.Must(t, err)
 	defer unix.Close(inherited)
 
-	f, key := newFixture(t, nil), routing.EndpointsKey{Service: "secure"}
+	f := newFixture(t, nil)
+	key := routing.EndpointsKey{Service: "secure"}
 	f.SetEndpoints(key, []netip.AddrPort{netip.MustParseAddrPort(backend.Listener.Addr().String())})
 	pid := f.serve(State{Settings: httpproxy.Settings{AccessLogFormat: "common"}, Table: tableOf(&routing.Rule{
 		ExternalAuth: &routing.ExternalAuth{URL: routing.Template(backend.URL)},
@@ -168,7 +170,10 @@ func TestTheChildHasOnlyWhatItNeeds(t *testing.T) {
 		}
 	}
 	fds, _ := filepath.Glob(dir + "/fd/*")
-	if slices.ContainsFunc(fds, func(fd string) bool { target, _ := os.Readlink(fd); return target == roots }) {
+	if slices.ContainsFunc(fds, func(fd string) bool {
+		target, _ := os.Readlink(fd)
+		return target == roots
+	}) {
 		t.Error("the child has a file that the agent has inherited")
 	}
 	f.stop()
@@ -207,7 +212,8 @@ func TestClientsWaitForTheNextChild(t *testing.T) {
 
 func TestTheMemoryLimitEndsOnlyTheChild(t *testing.T) {
 	testkit.WithoutRace(t)
-	f, rule := newFixture(t, nil), &routing.Rule{Status: http.StatusTeapot}
+	f := newFixture(t, nil)
+	rule := &routing.Rule{Status: http.StatusTeapot}
 	f.serve(State{Table: tableOf(rule)})
 	f.Set(State{Table: tableOf(rule), Users: map[string][]byte{"large": make([]byte, 64<<20)}})
 	f.events.await(t, "it ran out of memory, with a limit of 64 MiB")

@@ -71,7 +71,8 @@ func runSession(ctx context.Context, s *Supervisor) error {
 		}
 	})()
 
-	if err = n.write(ctx); err == nil { // a child that ends by itself closes its socket first
+	err = n.write(ctx)
+	if err == nil { // a child that ends by itself closes its socket first
 		defer time.AfterFunc(exitTimeout, child.Kill).Stop()
 	}
 	if cause := context.Cause(gone); errors.Is(cause, errBadReport) {
@@ -114,7 +115,8 @@ func (n *session) read(markGone context.CancelCauseFunc) {
 
 // write serves the child until its messages end. After an error the child must be killed.
 func (n *session) write(ctx context.Context) error {
-	stop, err := ctx.Done(), n.sync()
+	stop := ctx.Done()
+	err := n.sync()
 	for err == nil {
 		select {
 		case <-n.wake:
@@ -124,7 +126,8 @@ func (n *session) write(ctx context.Context) error {
 		case d := <-n.dialed:
 			err = n.pass(order{Dialed: &d.result}, d.fd)
 		case <-stop:
-			if stop, err = nil, n.sync(); err == nil {
+			stop, err = nil, n.sync()
+			if err == nil {
 				err = n.send(order{Drain: true}, noFD)
 			}
 		case <-n.gone.Done():
@@ -162,7 +165,8 @@ func (n *session) pass(o order, fd int) error {
 func (n *session) sync() error {
 	n.releaseTaken()
 	n.mu.Lock()
-	clients, current := n.waiting[n.offered:], n.pid != 0 && n.applied == n.version
+	clients := n.waiting[n.offered:]
+	current := n.pid != 0 && n.applied == n.version
 	n.mu.Unlock()
 	if !current {
 		if err := n.sendChanges(); err != nil {
@@ -187,7 +191,8 @@ func (n *session) releaseTaken() {
 	for _, fd := range n.waiting[:count] {
 		closeFD(fd)
 	}
-	if n.waiting = n.waiting[count:]; len(n.waiting) == 0 {
+	n.waiting = n.waiting[count:]
+	if len(n.waiting) == 0 {
 		n.full = false
 	}
 }
@@ -210,7 +215,10 @@ func (n *session) sendChanges() error {
 	first := false
 	n.progress(func() {
 		first = n.pid == 0
-		n.applied, n.pid, n.failedStarts, n.lastError = c.version, n.child.PID, 0, nil
+		n.applied = c.version
+		n.pid = n.child.PID
+		n.failedStarts = 0
+		n.lastError = nil
 	})
 	if first {
 		n.cfg.Changed()

@@ -17,8 +17,9 @@ import (
 
 const (
 	// The pause before the next child grows from the first to the second. A child that has lived for stableAfter resets it.
-	minPause, maxPause = 10 * time.Millisecond, 2 * time.Second
-	stableAfter        = 10 * time.Second
+	minPause    = 10 * time.Millisecond
+	maxPause    = 2 * time.Second
+	stableAfter = 10 * time.Second
 	// brokenAfter is how many children in a row must end before they serve, until Broken says so.
 	brokenAfter = 3
 	// maxWaiting bounds the clients that wait for a child, as the kernel bounds those of a listener.
@@ -115,7 +116,9 @@ func (s *Supervisor) noteEnd(err error) {
 		if s.pid == 0 {
 			s.failedStarts++
 		}
-		s.pid, s.applied, s.lastError = 0, 0, err
+		s.pid = 0
+		s.applied = 0
+		s.lastError = err
 	})
 	s.cfg.Changed()
 }
@@ -129,7 +132,9 @@ func (s *Supervisor) close() {
 			closeFD(fd)
 		}
 		clear(s.listeners)
-		s.waiting, s.pid, s.stopped = nil, 0, true
+		s.waiting = nil
+		s.pid = 0
+		s.stopped = true
 	})
 }
 
@@ -164,7 +169,9 @@ func (s *Supervisor) Set(state State) { s.change(func() { s.state = state }) }
 // SetEndpoints replaces the endpoints of a key.
 func (s *Supervisor) SetEndpoints(key routing.EndpointsKey, addrs []netip.AddrPort) {
 	s.change(func() {
-		if s.endpoints[key], s.stale[key] = addrs, true; len(addrs) == 0 {
+		s.endpoints[key] = addrs
+		s.stale[key] = true
+		if len(addrs) == 0 {
 			delete(s.endpoints, key)
 		}
 	})
@@ -214,7 +221,8 @@ func (s *Supervisor) ServeConn(conn net.Conn) {
 		raise(s.wake)
 		return
 	}
-	if closeFD(fd); !s.full && !s.stopped {
+	closeFD(fd)
+	if !s.full && !s.stopped {
 		s.cfg.Log.Warn("connections to the address of a Gateway are closed", "waiting", len(s.waiting), "error", err)
 	}
 	s.full = true

@@ -148,7 +148,8 @@ type tableDecoder struct {
 }
 
 func (d *tableDecoder) decode(data []byte) (t *routing.Table) {
-	if d.in = data; d.parts == nil {
+	d.in = data
+	if d.parts == nil {
 		d.parts = map[uint64]reflect.Value{}
 	}
 	d.value(reflect.ValueOf(&t).Elem())

@@ -35,7 +35,8 @@ func TestTablesArriveAsTheyAre(t *testing.T) {
 }
 
 func TestTablesKeepTheirSharing(t *testing.T) {
-	cas, sources := strings.Repeat("c", 1<<20), make([]netip.Prefix, 10_000)
+	cas := strings.Repeat("c", 1<<20)
+	sources := make([]netip.Prefix, 10_000)
 	newRule := func() *routing.Rule {
 		return &routing.Rule{AllowSources: sources, Backends: []routing.Backend{{TLS: &routing.BackendTLS{CAs: cas}}}}
 	}
@@ -44,7 +45,8 @@ func TestTablesKeepTheirSharing(t *testing.T) {
 	send := func(atMost int, rules ...*routing.Rule) []*routing.Rule {
 		t.Helper()
 		data, err := e.encode(&routing.Table{Listeners: []routing.Listener{{Hosts: []routing.Host{{Rules: rules}}}}})
-		if testkit.Must(t, err); len(data) > atMost {
+		testkit.Must(t, err)
+		if len(data) > atMost {
 			t.Errorf("the table has %d bytes, want at most %d", len(data), atMost)
 		}
 		return d.decode(data).Listeners[0].Hosts[0].Rules
@@ -57,7 +59,8 @@ func TestTablesKeepTheirSharing(t *testing.T) {
 		unsafe.StringData(first[1].Backends[0].TLS.CAs) != unsafe.StringData(third[1].Backends[0].TLS.CAs) {
 		t.Error("the decoded tables do not share their parts")
 	}
-	if send(100); len(e.parts) != 3 || len(d.parts) != 3 {
+	send(100)
+	if len(e.parts) != 3 || len(d.parts) != 3 {
 		t.Errorf("%d and %d parts are left, want the table, its listeners and its hosts", len(e.parts), len(d.parts))
 	}
 }

@@ -26,7 +26,10 @@ const attachWait = 30 * time.Second
 // returns the publish context.
 func (n *Node) awaitAttachment(ctx context.Context, p *publication) (map[string]string, error) {
 	// An unstaging that began before this pod came would clear the mark.
-	if err := p.shared.turn.with(ctx, func() error { n.setInUse(p.shared, true); return nil }); err != nil {
+	if err := p.shared.turn.with(ctx, func() error {
+		n.setInUse(p.shared, true)
+		return nil
+	}); err != nil {
 		return nil, err
 	}
 	if err := n.reportInUse(ctx); err != nil {
@@ -88,7 +91,10 @@ func (n *Node) volumesInUse() []corev1.UniqueVolumeName {
 // reportInUse writes the Node's status.volumesInUse. One write serves all volumes that wait for it.
 func (n *Node) reportInUse(ctx context.Context) error {
 	return n.reporting.with(ctx, func() error {
-		_, err := n.changeNode(ctx, "status", func(node *corev1.Node) error { node.Status.VolumesInUse = n.volumesInUse(); return nil })
+		_, err := n.changeNode(ctx, "status", func(node *corev1.Node) error {
+			node.Status.VolumesInUse = n.volumesInUse()
+			return nil
+		})
 		return err
 	})
 }

@@ -53,7 +53,10 @@ func (d *driver) call(ctx context.Context, method string, request, answer any) e
 func (d *driver) change(ctx context.Context, method string, request any) error {
 	call, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { sleep.For(call, answerGrace); cancel() })()
+	defer context.AfterFunc(ctx, func() {
+		sleep.For(call, answerGrace)
+		cancel()
+	})()
 	return d.call(call, method, request, new(grpc.Empty))
 }
 
@@ -69,7 +72,8 @@ func (d *driver) capabilities(ctx context.Context) (map[capability]bool, error) 
 }
 
 func (d *driver) readInfo(ctx context.Context) (info infoAnswer, err error) {
-	if err = d.call(ctx, "NodeGetInfo", grpc.Empty{}, &info); err == nil && info.NodeID == "" {
+	err = d.call(ctx, "NodeGetInfo", grpc.Empty{}, &info)
+	if err == nil && info.NodeID == "" {
 		err = fmt.Errorf("NodeGetInfo of the CSI driver %s: the node ID is empty", d.name)
 	}
 	return info, err
@@ -119,7 +123,8 @@ func (n *Node) Register(ctx context.Context, p plugins.Plugin) error {
 func (n *Node) add(d *driver) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.drivers, n.seen[d.name] = append(n.drivers, d), true
+	n.drivers = append(n.drivers, d)
+	n.seen[d.name] = true
 	close(n.registered)
 	n.registered = make(chan struct{})
 	n.wakeUp()

@@ -21,7 +21,8 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 	if v.Persistent == nil || v.Persistent.Spec.ClaimRef == nil {
 		return nil
 	}
-	ref, claim := v.Persistent.Spec.ClaimRef, &corev1.PersistentVolumeClaim{}
+	ref := v.Persistent.Spec.ClaimRef
+	claim := &corev1.PersistentVolumeClaim{}
 	if err := n.cfg.API.Get(ctx, claimsGVR, ref.Namespace, ref.Name, claim); err != nil {
 		return err
 	}
@@ -58,7 +59,8 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 		return err
 	}
 	n.report(v, claim, corev1.EventTypeNormal, "FileSystemResizeSuccessful", "succeeded for volume %q %s", v.Name(), n.cfg.Name)
-	if v.size = size; !pending {
+	v.size = size
+	if !pending {
 		return nil
 	}
 	markDone(claim, size)
@@ -67,7 +69,8 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 
 // pendingSize returns the size that the claim waits for a node to reach. If the claim does not wait, it returns its capacity.
 func (n *Node) pendingSize(ctx context.Context, claim *corev1.PersistentVolumeClaim) (size resource.Quantity, pending bool, err error) {
-	state, allocated := resizeState(claim), claim.Status.AllocatedResources.Storage()
+	state := resizeState(claim)
+	allocated := claim.Status.AllocatedResources.Storage()
 	waits := state == corev1.PersistentVolumeClaimNodeResizePending || state == corev1.PersistentVolumeClaimNodeResizeInProgress ||
 		state == "" && slices.ContainsFunc(claim.Status.Conditions, isType(corev1.PersistentVolumeClaimFileSystemResizePending))
 	switch {
@@ -113,14 +116,16 @@ func isType(types ...corev1.PersistentVolumeClaimConditionType) func(corev1.Pers
 
 // markFailed records a final error. The resizer takes an infeasible expansion back, so that the user can ask for another size.
 func markFailed(claim *corev1.PersistentVolumeClaim, size resource.Quantity, err error) {
-	code, changed := grpc.StatusOf(err).Code, !claim.Spec.Resources.Requests.Storage().Equal(size)
+	code := grpc.StatusOf(err).Code
+	changed := !claim.Spec.Resources.Requests.Storage().Equal(size)
 	if changed || code == grpc.InvalidArgument || code == grpc.OutOfRange || code == grpc.NotFound {
 		setResizeState(claim, corev1.PersistentVolumeClaimNodeResizeInfeasible)
 	}
 	conditions := &claim.Status.Conditions
 	i := slices.IndexFunc(*conditions, isType(corev1.PersistentVolumeClaimNodeResizeError))
 	if i < 0 {
-		i, *conditions = len(*conditions), append(*conditions, corev1.PersistentVolumeClaimCondition{
+		i = len(*conditions)
+		*conditions = append(*conditions, corev1.PersistentVolumeClaimCondition{
 			Type: corev1.PersistentVolumeClaimNodeResizeError, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Now()})
 	}
 	(*conditions)[i].Message = "failed to expand pvc with " + err.Error()

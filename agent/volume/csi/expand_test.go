@@ -91,7 +91,8 @@ func TestAnInfeasibleExpansionIsNotRepeated(t *testing.T) {
 func TestAnOlderResizerTellsTheSizeInTheVolume(t *testing.T) {
 	n := newNode(t)
 	v := n.claimed(corev1.ReadWriteOnce)
-	c, pv := n.resize(), v.Persistent.DeepCopy()
+	c := n.resize()
+	pv := v.Persistent.DeepCopy()
 	c.Status.AllocatedResources, c.Status.AllocatedResourceStatuses, pv.Spec.Capacity = nil, nil, storage("3Gi")
 	n.api.Put(c)
 	n.api.Put(pv)
@@ -103,7 +104,8 @@ func TestEachNodeExpandsASharedVolumeOnce(t *testing.T) {
 	for mode, want := range map[corev1.PersistentVolumeAccessMode]int{corev1.ReadWriteMany: 3, corev1.ReadWriteOnce: 2} {
 		t.Run(string(mode), func(t *testing.T) {
 			n := newNode(t)
-			v, c := n.claimed(mode), n.claim()
+			v := n.claimed(mode)
+			c := n.claim()
 			c.Status.Capacity = storage("2Gi") // another node has finished
 			n.api.Put(c)
 			for range 2 {

@@ -60,7 +60,11 @@ func (n *node) start() {
 	ctx, cancel := context.WithCancel(n.Context())
 	var group sync.WaitGroup
 	group.Go(func() { agent.Run(ctx) })
-	n.Node, n.stop = agent, func() { cancel(); group.Wait() }
+	n.Node = agent
+	n.stop = func() {
+		cancel()
+		group.Wait()
+	}
 }
 
 func (n *node) register() { testkit.Must(n.T, n.Register(n.Context(), n.driver.Plugin)) }
@@ -79,8 +83,11 @@ func (n *node) attached(name string) *corev1.PersistentVolume {
 // use is a volume of the pod with this name and UID.
 func (n *node) use(pod string, pv *corev1.PersistentVolume) *csi.Volume {
 	return &csi.Volume{Persistent: pv,
-		Pod:          &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: pod, UID: types.UID(pod)}, Spec: corev1.PodSpec{ServiceAccountName: "db"}},
-		ApplyFSGroup: func(_ context.Context, dir string) error { n.owned = append(n.owned, dir); return nil },
+		Pod: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: pod, UID: types.UID(pod)}, Spec: corev1.PodSpec{ServiceAccountName: "db"}},
+		ApplyFSGroup: func(_ context.Context, dir string) error {
+			n.owned = append(n.owned, dir)
+			return nil
+		},
 		Token: func(_ context.Context, audience string, lifetime time.Duration) (authenticationv1.TokenRequestStatus, error) {
 			return authenticationv1.TokenRequestStatus{Token: audience + " for " + lifetime.String()}, nil
 		}}

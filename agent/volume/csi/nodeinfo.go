@@ -101,7 +101,10 @@ func (n *Node) withdraw(ctx context.Context, name string) error {
 	if err := n.setEntry(ctx, nil, name, nil); err != nil {
 		return err
 	}
-	_, err := n.changeNode(ctx, "", func(node *corev1.Node) error { setNodeID(node, name, ""); return nil })
+	_, err := n.changeNode(ctx, "", func(node *corev1.Node) error {
+		setNodeID(node, name, "")
+		return nil
+	})
 	return err
 }
 
@@ -118,7 +121,8 @@ func (n *Node) setEntry(ctx context.Context, owner *corev1.Node, name string, en
 		i := slices.IndexFunc(object.Spec.Drivers, func(e storagev1.CSINodeDriver) bool { return e.Name == name })
 		if i >= 0 && (entry == nil || object.Spec.Drivers[i].NodeID != entry.NodeID ||
 			!slices.Equal(object.Spec.Drivers[i].TopologyKeys, entry.TopologyKeys)) { // these two fields are immutable
-			object.Spec.Drivers, i = slices.Delete(object.Spec.Drivers, i, i+1), -1
+			object.Spec.Drivers = slices.Delete(object.Spec.Drivers, i, i+1)
+			i = -1
 			if err := n.cfg.API.Update(ctx, csiNodesGVR, object, ""); err != nil {
 				return err
 			}
@@ -152,11 +156,13 @@ func nodeIDs(node *corev1.Node) map[string]string {
 func setNodeID(node *corev1.Node, driver, id string) {
 	ids := map[string]string{}
 	maps.Copy(ids, nodeIDs(node))
-	if ids[driver] = id; id == "" {
+	ids[driver] = id
+	if id == "" {
 		delete(ids, driver)
 	}
 	text, _ := json.Marshal(ids)
-	if metav1.SetMetaDataAnnotation(&node.ObjectMeta, nodeIDAnnotation, string(text)); len(ids) == 0 {
+	metav1.SetMetaDataAnnotation(&node.ObjectMeta, nodeIDAnnotation, string(text))
+	if len(ids) == 0 {
 		delete(node.Annotations, nodeIDAnnotation)
 	}
 }
@@ -179,7 +185,8 @@ func (n *Node) changeNode(ctx context.Context, subresource string, change func(*
 
 func untilNoConflict(write func() error) (err error) {
 	for range 10 {
-		if err = write(); !apierrors.IsConflict(err) {
+		err = write()
+		if !apierrors.IsConflict(err) {
 			break
 		}
 	}

@@ -42,8 +42,10 @@ func TestADriverIsAnnouncedAndWithdrawn(t *testing.T) {
 
 func TestDriversThatAreRefused(t *testing.T) {
 	n := newNode(t)
-	old, escaping := n.driver.Plugin, n.driver.Plugin
-	old.Versions, escaping.Name = []string{"0.3.0", "10.0"}, "../x"
+	old := n.driver.Plugin
+	escaping := n.driver.Plugin
+	old.Versions = []string{"0.3.0", "10.0"}
+	escaping.Name = "../x"
 	n.fails(n.Register(t.Context(), old), "the agent needs 1.x")
 	n.fails(n.Register(t.Context(), escaping), `the name "../x"`)
 	o := n.object()
@@ -72,7 +74,8 @@ func TestANodeWithoutDrivers(t *testing.T) {
 		n.start()
 		defer n.stop()
 		for _, want := range []int{1, 0} { // the driver of the previous agent has some time to register
-			if time.Sleep(25 * time.Second); len(n.csiNode().Spec.Drivers) != want {
+			time.Sleep(25 * time.Second)
+			if len(n.csiNode().Spec.Drivers) != want {
 				t.Errorf("drivers %+v, want %d", n.csiNode().Spec.Drivers, want)
 			}
 		}

@@ -41,7 +41,8 @@ func (n *Node) prepare(ctx context.Context, v *Volume) (_ *publication, err erro
 	if p.spec, err = n.driverSpec(ctx, p.source.Driver); err != nil {
 		return nil, err
 	}
-	mode, modes := storagev1.VolumeLifecyclePersistent, p.spec.VolumeLifecycleModes
+	mode := storagev1.VolumeLifecyclePersistent
+	modes := p.spec.VolumeLifecycleModes
 	if len(modes) == 0 {
 		modes = []storagev1.VolumeLifecycleMode{mode}
 	}
@@ -124,7 +125,8 @@ func (n *Node) publishRequest(ctx context.Context, p *publication) (r publishReq
 			r.VolumeContext[keyPrefix+key] = value
 		}
 	}
-	if r.Secrets, err = n.secrets(ctx, p.source.NodePublishSecretRef); err != nil || len(p.spec.TokenRequests) == 0 {
+	r.Secrets, err = n.secrets(ctx, p.source.NodePublishSecretRef)
+	if err != nil || len(p.spec.TokenRequests) == 0 {
 		return r, err
 	}
 	into := r.VolumeContext

@@ -41,7 +41,8 @@ func (n *Node) Refresh(ctx context.Context, v *Volume) error {
 	spec, err := n.driverSpec(ctx, v.id().Driver)
 	if ptr.Deref(spec.RequiresRepublish, false) {
 		var p *publication
-		if p, err = n.prepare(ctx, v); err == nil {
+		p, err = n.prepare(ctx, v)
+		if err == nil {
 			err = n.publish(ctx, p, false)
 		}
 	}
@@ -73,7 +74,8 @@ func (n *Node) publish(ctx context.Context, p *publication, stage bool) (err err
 			return err
 		}
 		failpoint.Here(failpoint.PublishNoted)
-		if err = p.driver.change(ctx, "NodePublishVolume", request); fresh && refused(err) {
+		err = p.driver.change(ctx, "NodePublishVolume", request)
+		if fresh && refused(err) {
 			return errors.Join(err, n.forget(dir, p.record.Target))
 		}
 		failpoint.Here(failpoint.Published)

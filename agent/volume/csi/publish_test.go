@@ -38,12 +38,14 @@ func TestTheDriverGetsWhatTheKubeletSends(t *testing.T) {
 	n.driver.Capabilities = []int32{1, 5, 6}
 	n.setSpec(storagev1.CSIDriverSpec{PodInfoOnMount: new(true), TokenRequests: []storagev1.TokenRequest{{Audience: "vault"}}})
 	pv := n.attached("a")
-	pv.Spec.MountOptions, pv.Spec.AccessModes[0] = []string{"noatime"}, corev1.ReadWriteOncePod
+	pv.Spec.MountOptions = []string{"noatime"}
+	pv.Spec.AccessModes[0] = corev1.ReadWriteOncePod
 	source := pv.Spec.CSI
 	source.FSType, source.NodeStageSecretRef, source.NodePublishSecretRef = "xfs", n.secret("stage"), n.secret("publish")
 	source.VolumeAttributes = map[string]string{"pool": "fast", "csi.storage.k8s.io/pod.name": "forged"}
 	v := n.use("p", pv)
-	v.ReadOnly, v.Pod.Spec.SecurityContext = true, &corev1.PodSecurityContext{FSGroup: new(int64(70))}
+	v.ReadOnly = true
+	v.Pod.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: new(int64(70))}
 	target := n.publish(v)
 
 	staging := fmt.Sprintf("%s/plugins/kubernetes.io/csi/test.holt.dev/%x/globalmount", n.paths.Kubelet, sha256.Sum256([]byte("a")))
@@ -81,7 +83,9 @@ func TestAnInlineVolumeIsRepublishedWithNewTokens(t *testing.T) {
 	n.setSpec(spec)
 	n.publish(v)
 	testkit.Must(t, n.Refresh(t.Context(), v))
-	spec.RequiresRepublish, spec.ServiceAccountTokenInSecrets, spec.TokenRequests = new(true), new(true), []storagev1.TokenRequest{{}}
+	spec.RequiresRepublish = new(true)
+	spec.ServiceAccountTokenInSecrets = new(true)
+	spec.TokenRequests = []storagev1.TokenRequest{{}}
 	n.setSpec(spec)
 	testkit.Must(t, n.Refresh(t.Context(), v))
 	if c := n.lastCall(); len(n.driver.Calls()) != 2 || c.Volume != fmt.Sprintf("csi-%x", sha256.Sum256([]byte("pkeys"))) ||
@@ -124,7 +128,9 @@ func TestTheFSGroupPolicy(t *testing.T) {
 		}
 		n.setSpec(spec)
 		v := n.use("p", n.driver.Volume(fmt.Sprint(i)))
-		v.Persistent.Spec.CSI.FSType, v.Persistent.Spec.AccessModes[0], v.Persistent.Spec.CSI.ReadOnly = c.fsType, c.mode, c.readOnly
+		v.Persistent.Spec.CSI.FSType = c.fsType
+		v.Persistent.Spec.AccessModes[0] = c.mode
+		v.Persistent.Spec.CSI.ReadOnly = c.readOnly
 		v.Pod.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: new(int64(70))}
 		if target := n.publish(v); slices.Contains(n.owned, target) != c.want {
 			t.Errorf("%+v: the group was applied to %q", c, n.owned)
@@ -150,7 +156,10 @@ func TestAVolumeIsInUseFromBeforeItsStagingUntilAfterwards(t *testing.T) {
 	n.api.Put(attached)
 	var first sync.WaitGroup
 	first.Go(func() { n.publish(n.use("p", pv)) })
-	n.await("the agent to poll", func() bool { requests, _ := n.api.Seen(); return requests > 15 })
+	n.await("the agent to poll", func() bool {
+		requests, _ := n.api.Seen()
+		return requests > 15
+	})
 	n.wantMethods("")
 	n.api.Attach(pv)
 	first.Wait()
@@ -231,7 +240,10 @@ func TestAFailedUnstagingIsRepeatedOrOvertaken(t *testing.T) {
 	n.publish(n.use("p", pv))
 	n.failing("Unstage", grpc.Internal)
 	n.unpublish("p")
-	n.await("the Event", func() bool { _, events := n.api.Seen(); return slices.Contains(events, "Node FailedUnmount") })
+	n.await("the Event", func() bool {
+		_, events := n.api.Seen()
+		return slices.Contains(events, "Node FailedUnmount")
+	})
 	if len(n.object().Status.VolumesInUse) != 1 {
 		t.Error("a staged volume is not in use")
 	}
@@ -277,12 +289,14 @@ func TestAttachErrors(t *testing.T) {
 	failed.Status = storagev1.VolumeAttachmentStatus{AttachError: &storagev1.VolumeError{Message: "no slot", ErrorCode: new(int32(grpc.ResourceExhausted))}}
 	n.api.Put(failed)
 	_, err := n.Publish(t.Context(), n.use("p", pv))
-	if n.fails(err, "cannot attach it: no slot"); errors.Is(err, csi.ErrAttachLimit) {
+	n.fails(err, "cannot attach it: no slot")
+	if errors.Is(err, csi.ErrAttachLimit) {
 		t.Error("the pod fails, although the driver does not update its limit")
 	}
 	n.setSpec(storagev1.CSIDriverSpec{NodeAllocatableUpdatePeriodSeconds: new(int64(600))})
 	n.driver.SetLimit(1)
-	if _, err = n.Publish(t.Context(), n.use("p", pv)); !errors.Is(err, csi.ErrAttachLimit) || *n.csiNode().Spec.Drivers[0].Allocatable.Count != 1 {
+	_, err = n.Publish(t.Context(), n.use("p", pv))
+	if !errors.Is(err, csi.ErrAttachLimit) || *n.csiNode().Spec.Drivers[0].Allocatable.Count != 1 {
 		t.Errorf("%v, %+v", err, n.csiNode().Spec)
 	}
 	n.unpublish("p")

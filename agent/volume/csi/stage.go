@@ -86,7 +86,8 @@ func (n *Node) stage(ctx context.Context, p *publication) error {
 	if err != nil {
 		return err
 	}
-	dir, staged := n.stageDir(p.id()), p.record
+	dir := n.stageDir(p.id())
+	staged := p.record
 	staged.Target = ""
 	if old, err := readRecord(dir); err == nil && old != nil { // perhaps for another PersistentVolume with this handle
 		staged.Staging, p.record.Staging = old.Staging, old.Staging
@@ -166,7 +167,9 @@ func (n *Node) unstage(ctx context.Context, v *nodeVolume) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if v.inUse, v.unstaging = false, false; len(v.pods) == 0 {
+	v.inUse = false
+	v.unstaging = false
+	if len(v.pods) == 0 {
 		delete(n.volumes, v.id)
 	}
 	return nil

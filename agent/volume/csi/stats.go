@@ -29,12 +29,18 @@ func (n *Node) Usage(ctx context.Context, pod types.UID, name string) (*nodestat
 	}
 	fs := &nodestats.FS{Time: metav1.Now()}
 	for _, u := range answer.Usage {
-		available, total, used := uint64(max(u.Available, 0)), uint64(max(u.Total, 0)), uint64(max(u.Used, 0))
+		available := uint64(max(u.Available, 0))
+		total := uint64(max(u.Total, 0))
+		used := uint64(max(u.Used, 0))
 		switch u.Unit {
 		case unitBytes:
-			fs.AvailableBytes, fs.CapacityBytes, fs.UsedBytes = &available, &total, &used
+			fs.AvailableBytes = &available
+			fs.CapacityBytes = &total
+			fs.UsedBytes = &used
 		case unitInodes:
-			fs.InodesFree, fs.Inodes, fs.InodesUsed = &available, &total, &used
+			fs.InodesFree = &available
+			fs.Inodes = &total
+			fs.InodesUsed = &used
 		}
 	}
 	return fs, nil

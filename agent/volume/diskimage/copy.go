@@ -25,7 +25,8 @@ func Reflink(path, scratch string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = os.Remove(scratch); err == nil {
+	err = os.Remove(scratch)
+	if err == nil {
 		err = unix.IoctlFileClone(int(to.Fd()), int(from.Fd()))
 	}
 	switch err {
@@ -73,7 +74,8 @@ func Copy(ctx context.Context, to, from *os.File) error {
 		return err
 	}
 	defer func() { _ = unix.Munmap(memory) }()
-	buffer, zeros := memory[:chunk], memory[chunk:]
+	buffer := memory[:chunk]
+	zeros := memory[chunk:]
 	_ = unix.Fadvise(int(from.Fd()), 0, 0, unix.FADV_RANDOM) // unwritten blocks count as data once they are read ahead
 	defer func() { _ = unix.Fadvise(int(from.Fd()), 0, 0, unix.FADV_DONTNEED) }()
 	for at := int64(0); at < size && ctx.Err() == nil; at += chunk {

@@ -70,7 +70,9 @@ func TestExt4HasOnlyThePinnedFeatures(t *testing.T) {
 	testkit.Must(t, err)
 	_, text, _ = strings.Cut(text, "Filesystem features:")
 	text, _, _ = strings.Cut(strings.Replace(text, "needs_recovery", "", 1), "\n")
-	if got, want := strings.Fields(text), strings.Split(ext4Features, ",")[1:]; !slices.Equal(got, want) {
+	got := strings.Fields(text)
+	want := strings.Split(ext4Features, ",")[1:]
+	if !slices.Equal(got, want) {
 		t.Errorf("the features are %v, want %v", got, want)
 	}
 }

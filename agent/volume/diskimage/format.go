@@ -7,7 +7,10 @@ import (
 )
 
 // The types of file systems.
-const Ext4, XFS = "ext4", "xfs"
+const (
+	Ext4 = "ext4"
+	XFS  = "xfs"
+)
 
 // ext4Features are pinned, so that every node can mount a volume that a newer mkfs has made.
 const ext4Features = "none,has_journal,ext_attr,resize_inode,dir_index,filetype,extent,64bit,flex_bg,sparse_super,large_file," +

@@ -13,7 +13,10 @@ import (
 )
 
 // FIFREEZE and FITHAW.
-const freezeRequest, thawRequest = 0xc0045877, 0xc0045878
+const (
+	freezeRequest = 0xc0045877
+	thawRequest   = 0xc0045878
+)
 
 // guardScript thaws the folder $0 if its input ends without a line. That happens when the agent dies or executes another binary.
 const guardScript = `trap '' HUP INT TERM; read -r line || exec fsfreeze --unfreeze "$0"`

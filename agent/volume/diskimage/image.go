@@ -25,7 +25,8 @@ func Create(path string, size int64, fill func(*os.File) error) error {
 		return err
 	}
 	defer f.Close()
-	if err = reserve(f, 0, size); err == nil {
+	err = reserve(f, 0, size)
+	if err == nil {
 		failpoint.Here(failpoint.DiskImageAllocated)
 		err = fill(f)
 	}

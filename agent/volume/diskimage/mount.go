@@ -42,7 +42,8 @@ func Mount(device, dir, fsType string, options []string) error {
 			return fmt.Errorf("%s refuses the mount option %q: %w; correct the mountOptions of the PersistentVolume", fsType, option, err)
 		}
 	}
-	if err = unix.FsconfigSetString(config, "source", device); err == nil {
+	err = unix.FsconfigSetString(config, "source", device)
+	if err == nil {
 		err = unix.FsconfigCreate(config)
 	}
 	if err != nil {

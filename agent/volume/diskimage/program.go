@@ -40,7 +40,9 @@ func Output(program string, args ...string) (string, error) {
 	out := os.NewFile(uintptr(fd), program)
 	defer out.Close()
 	cmd := exec.Command(program, args...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Setsid: true}
+	cmd.Stdout = out
+	cmd.Stderr = out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	err = cmd.Run()
 	text, _ := io.ReadAll(io.NewSectionReader(out, 0, 1<<20))
 	return string(text), err

@@ -164,7 +164,9 @@ func disconnect(r Resource) error {
 		}
 		return ""
 	}
-	if local, peer := find("_this_host"), find("_remote_host"); peer != "" {
+	local := find("_this_host")
+	peer := find("_remote_host")
+	if peer != "" {
 		return setup("disconnect", local, peer, "--force")
 	}
 	return nil

@@ -83,7 +83,8 @@ func (e *Engine) Calls() (calls []Call, err error) {
 		return nil, nil
 	}
 	for _, entry := range entries {
-		path, parts := filepath.Join(e.CallDir, entry.Name()), strings.Split(entry.Name(), ".")
+		path := filepath.Join(e.CallDir, entry.Name())
+		parts := strings.Split(entry.Name(), ".")
 		if len(parts) != 3 || e.waiting[path] {
 			continue
 		}
@@ -115,6 +116,7 @@ func (e *Engine) answer(pipe *os.File, question Question, yes bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	_, _ = fmt.Fprintln(pipe, code) // the handler may have ended
-	_, _ = pipe.Close(), os.Remove(pipe.Name())
+	_ = pipe.Close()
+	_ = os.Remove(pipe.Name())
 	delete(e.waiting, pipe.Name())
 }

@@ -20,7 +20,8 @@ func newEngine(t *testing.T) *Engine {
 // ask runs the handler as the kernel does.
 func ask(t *testing.T, e *Engine, question Question, about string) *exec.Cmd {
 	handler := exec.Command(e.Handler, string(question), about)
-	handler.Env, handler.SysProcAttr = []string{"PATH=/sbin:/usr/sbin:/bin:/usr/bin"}, &syscall.SysProcAttr{Setpgid: true}
+	handler.Env = []string{"PATH=/sbin:/usr/sbin:/bin:/usr/bin"}
+	handler.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	testkit.Must(t, handler.Start())
 	t.Cleanup(func() { _ = syscall.Kill(-handler.Process.Pid, syscall.SIGKILL) })
 	return handler
@@ -58,7 +59,8 @@ func TestTheHandlerEndsWithTheAnswer(t *testing.T) {
 		if again, _ := e.Calls(); call.Minor != 17000 || call.Question != c.question || again != nil {
 			t.Errorf("%+v: the call is %+v, and then %+v", c, call, again)
 		}
-		if call.Answer(c.yes); exitCode(handler) != c.want {
+		call.Answer(c.yes)
+		if exitCode(handler) != c.want {
 			t.Errorf("%+v: %s", c, handler.ProcessState)
 		}
 	}
@@ -71,7 +73,8 @@ func TestTheNextAgentFindsTheCall(t *testing.T) {
 	first := newEngine(t)
 	handler := ask(t, first, FencePeer, "holt-17001")
 	awaitCall(t, first)
-	if awaitCall(t, &Engine{CallDir: first.CallDir}).Answer(true); exitCode(handler) != 5 {
+	awaitCall(t, &Engine{CallDir: first.CallDir}).Answer(true)
+	if exitCode(handler) != 5 {
 		t.Error(handler.ProcessState)
 	}
 }

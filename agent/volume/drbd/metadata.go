@@ -28,7 +28,11 @@ type Seed struct {
 }
 
 // The flags of the metadata, from the kernel's include/linux/drbd.h.
-const flagConsistent, flagWasUpToDate, flagPeerOutdated = 1 << 0, 1 << 4, 1 << 5
+const (
+	flagConsistent   = 1 << 0
+	flagWasUpToDate  = 1 << 4
+	flagPeerOutdated = 1 << 5
+)
 
 func (r Resource) metadata() string { return filepath.Join(filepath.Dir(r.Image), "drbd") }
 

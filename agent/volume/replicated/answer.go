@@ -79,7 +79,8 @@ func (v *volume) commit(ctx context.Context, question drbd.Question) error {
 			return errRefused
 		}
 		record.Spec = next
-		if err = v.m.cfg.API.Update(ctx, record); apierrors.IsConflict(err) {
+		err = v.m.cfg.API.Update(ctx, record)
+		if apierrors.IsConflict(err) {
 			continue
 		}
 		if err == nil && question == drbd.BeforeResyncTarget {

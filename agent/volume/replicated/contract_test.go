@@ -21,7 +21,10 @@ import (
 
 var realKernel = flag.Bool("drbd", false, "run the contract against this machine's DRBD, as make vm-volumes does")
 
-const a, b = 0, 1
+const (
+	a = 0
+	b = 1
+)
 
 // contract is what the rules assume of DRBD. Each part begins with the primary a and the standby b, connected and equal.
 var contract = map[string]func(*rig){
@@ -135,7 +138,8 @@ func standInRig(t *testing.T) *rig {
 	go s.run(t.Context())
 	r := &rig{T: t, writeOnce: func(i int) error { return s.awaitWrite(t.Context(), i) }}
 	for i := range r.engines {
-		r.engines[i], r.resources[i].Minor = &side{s, t.Context(), i, i}, i
+		r.engines[i] = &side{s, t.Context(), i, i}
+		r.resources[i].Minor = i
 	}
 	return r
 }

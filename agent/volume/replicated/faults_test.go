@@ -52,15 +52,20 @@ func TestAcceptedLossOpensAHalfResyncedCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0)
 		c.heal()
-		c.locked(func() { c.cut = true; c.drop() })
+		c.locked(func() {
+			c.cut = true
+			c.drop()
+		})
 		c.pass(5 * time.Second)
 		c.locked(func() { c.cut = false })
 		for half := false; !half; c.pass(tick) {
 			c.locked(func() {
-				if half = c.d[b].Disk == drbd.Inconsistent; half {
+				half = c.d[b].Disk == drbd.Inconsistent
+				if half {
 					c.machines[a].powerOff()
 					c.acceptLoss(b)
-					c.machines[b].waits, c.d[b].has = true, true
+					c.machines[b].waits = true
+					c.d[b].has = true
 				}
 			})
 		}
@@ -87,7 +92,10 @@ func TestTheFirstCloseDemotes(t *testing.T) {
 		c := newCluster(t, 0)
 		c.heal()
 		m := c.machines[a]
-		c.locked(func() { m.waits, m.open = false, false })
+		c.locked(func() {
+			m.waits = false
+			m.open = false
+		})
 		c.pass(5 * time.Second)
 		c.locked(func() {
 			if c.d[a].Primary || m.failedCloses > 0 {
@@ -127,7 +135,8 @@ func newCluster(t *testing.T, seed uint64) *cluster {
 	c := &cluster{standIn: &standIn{pair: newPair()}, t: t, random: rand.New(rand.NewPCG(seed, 0))}
 	c.record = &copies.VolumeCopies{Spec: copies.Spec{Mirror: &copies.Mirror{Primary: "a", Port: 17000},
 		Copies: []copies.Copy{{Node: "a", ID: 1, State: copies.Current}, {Node: "b", ID: 2, State: copies.Stale}}}}
-	c.record.Name, c.record.ResourceVersion = "volume", "1"
+	c.record.Name = "volume"
+	c.record.ResourceVersion = "1"
 	c.machines = [2]*machine{{cluster: c, i: a, id: 1}, {cluster: c, i: b, id: 2}}
 	go c.run(t.Context())
 	t.Cleanup(func() {
@@ -155,7 +164,8 @@ func (c *cluster) store(next copies.Spec) {
 	if !reflect.DeepEqual(next, c.record.Spec) {
 		revision, _ := strconv.Atoi(c.record.ResourceVersion)
 		c.record = c.record.DeepCopy()
-		c.record.Spec, c.record.ResourceVersion = next.Clone(), strconv.Itoa(revision+1)
+		c.record.Spec = next.Clone()
+		c.record.ResourceVersion = strconv.Itoa(revision + 1)
 		c.tell("record: %s %s %+v", next.Copies[a].State, next.Copies[b].State, *next.Mirror)
 	}
 }
@@ -187,13 +197,25 @@ func (c *cluster) fault() {
 		{"loses its power", m.powerOff},
 		{"loses its agent", m.endAgent},
 		{"starts", m.start}, {"starts", m.start}, {"starts", m.start},
-		{"loses the link", func() { c.cut = true; c.drop() }},
+		{"loses the link", func() {
+			c.cut = true
+			c.drop()
+		}},
 		{"has the link", func() { c.cut = false }},
 		{"loses the servers", func() { m.isolated = true }},
 		{"has the servers", func() { m.isolated = false }},
-		{"is named, and gets a pod", func() { c.name(m.i); m.waits = m.dir != "" }},
-		{"is named, and gets a pod", func() { c.name(m.i); m.waits = m.dir != "" }},
-		{"ends its pod", func() { m.waits, m.open = false, m.open && c.d[m.i].Frozen }},
+		{"is named, and gets a pod", func() {
+			c.name(m.i)
+			m.waits = m.dir != ""
+		}},
+		{"is named, and gets a pod", func() {
+			c.name(m.i)
+			m.waits = m.dir != ""
+		}},
+		{"ends its pod", func() {
+			m.waits = false
+			m.open = m.open && c.d[m.i].Frozen
+		}},
 		{"has a disk error", func() {
 			if c.d[m.i].Disk > drbd.Diskless {
 				c.failDisk(m.i)
@@ -211,12 +233,16 @@ func (c *cluster) fault() {
 				return
 			}
 			next := c.backup.Spec.Clone()
-			next.Mirror.Restored, c.backup = true, nil
+			next.Mirror.Restored = true
+			c.backup = nil
 			c.store(next)
 		}},
 	}
 	f := faults[c.intN(len(faults))]
-	c.locked(func() { c.tell("%s %s", nodes[m.i], f.name); f.do() })
+	c.locked(func() {
+		c.tell("%s %s", nodes[m.i], f.name)
+		f.do()
+	})
 }
 
 // pass lets the pods write for a while.
@@ -230,7 +256,8 @@ func (c *cluster) pass(d time.Duration) {
 				}
 				done, stale := c.write(i)
 				if done {
-					m.writes, wrote = m.writes+1, wrote+1
+					m.writes++
+					wrote++
 				}
 				if stale || wrote > 1 {
 					c.t.Fatalf("%s: %s has stale data, or is a second writer", time.Now().Format("04:05.0"), nodes[i])
@@ -244,9 +271,11 @@ func (c *cluster) pass(d time.Duration) {
 func (c *cluster) heal() {
 	c.locked(func() {
 		c.tell("the faults end")
-		c.flaky, c.cut = false, false
+		c.flaky = false
+		c.cut = false
 		for _, m := range c.machines {
-			m.isolated, m.writes = false, 0
+			m.isolated = false
+			m.writes = 0
 			m.start()
 		}
 	})
@@ -260,7 +289,8 @@ func (c *cluster) heal() {
 				if !spec.Serves(spec.Mirror.Primary) {
 					c.name(i)
 				}
-				if m.waits = spec.Leads(nodes[i]) && spec.Serves(nodes[i]) && c.d[i].Disk > drbd.Diskless; !m.waits && !c.d[i].Frozen {
+				m.waits = spec.Leads(nodes[i]) && spec.Serves(nodes[i]) && c.d[i].Disk > drbd.Diskless
+				if !m.waits && !c.d[i].Frozen {
 					m.open = false
 				}
 				healthy = healthy || m.open && m.writes > 0 && c.d[i].Connection == drbd.Connected &&
@@ -277,7 +307,9 @@ func (c *cluster) heal() {
 func (m *machine) powerOff() {
 	m.endAgent()
 	m.cutPower(m.i)
-	m.dir, m.waits, m.open = "", false, false
+	m.dir = ""
+	m.waits = false
+	m.open = false
 }
 
 // endAgent needs the lock.
@@ -301,7 +333,8 @@ func (m *machine) start() {
 	manager, err := Open(Config{Node: nodes[m.i], Address: netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + m.i)}), Dir: m.dir,
 		Engine: agent, API: agent, Log: slog.New(slog.DiscardHandler)})
 	testkit.Must(m.t, err)
-	m.kill, manager.Images = kill, agent
+	m.kill = kill
+	manager.Images = agent
 	var group sync.WaitGroup
 	m.t.Cleanup(group.Wait)
 	group.Go(func() { manager.Run(ctx) })
@@ -318,7 +351,8 @@ type process struct {
 // alive calls f under the lock, unless the agent was killed.
 func (p *process) alive(f func()) (err error) {
 	p.locked(func() {
-		if err = p.side.ctx.Err(); err == nil {
+		err = p.side.ctx.Err()
+		if err == nil {
 			f()
 		}
 	})
@@ -330,7 +364,8 @@ func (p *process) failpoint(where string) error {
 	var failed error
 	killed := p.alive(func() {
 		if n := p.random.IntN(40); p.flaky && n < 3 {
-			if failed = errors.New("a failpoint"); n == 0 {
+			failed = errors.New("a failpoint")
+			if n == 0 {
 				p.tell("%s is killed %s", nodes[p.i], where)
 				p.endAgent()
 			}
@@ -353,7 +388,8 @@ func (p *process) watch(ctx context.Context, manager *Manager) {
 // renew erases a copy that was replaced, as package sized does.
 func (p *process) renew(ctx context.Context, manager *Manager, id int64) error {
 	var same bool
-	if p.locked(func() { same = p.id == id }); same {
+	p.locked(func() { same = p.id == id })
+	if same {
 		return nil
 	}
 	if err := errors.Join(p.Abort(""), manager.Drop(ctx, "volume")); err != nil {
@@ -361,7 +397,8 @@ func (p *process) renew(ctx context.Context, manager *Manager, id int64) error {
 	}
 	return p.alive(func() {
 		p.cutPower(p.i) // the agent may not have known the device
-		p.id, p.d[p.i] = id, device{stored: drbd.Inconsistent}
+		p.id = id
+		p.d[p.i] = device{stored: drbd.Inconsistent}
 	})
 }
 
@@ -369,7 +406,10 @@ func (p *process) renew(ctx context.Context, manager *Manager, id int64) error {
 func (p *process) mount(ctx context.Context, manager *Manager) {
 	for sleep.For(ctx, retry) {
 		var waits, open bool
-		p.locked(func() { waits, open = p.waits, p.open })
+		p.locked(func() {
+			waits = p.waits
+			open = p.open
+		})
 		if !waits && !open {
 			if manager.Close(ctx, "volume") != nil { // it is repeated
 				p.locked(func() { p.failedCloses++ })
@@ -403,7 +443,8 @@ func (p *process) Get(context.Context, string) (record *copies.VolumeCopies, err
 	err = errors.New("no server answers")
 	_ = p.alive(func() {
 		if !p.isolated {
-			record, err = p.record.DeepCopy(), nil
+			record = p.record.DeepCopy()
+			err = nil
 		}
 	})
 	return record, err
@@ -446,4 +487,9 @@ func (p *process) Used(string) (used bool) {
 	return used
 }
 
-func (p *process) Abort(string) error { return p.alive(func() { p.waits, p.open = false, false }) }
+func (p *process) Abort(string) error {
+	return p.alive(func() {
+		p.waits = false
+		p.open = false
+	})
+}

@@ -46,7 +46,8 @@ func (p *pair) sides(i int) (own, peer *device) { return &p.d[i], &p.d[1-i] }
 func (p *pair) store() {
 	for i := range p.d {
 		if x := &p.d[i]; x.Disk != drbd.Diskless {
-			x.stored, x.peerOutdated = x.Disk, x.PeerDisk == drbd.Inconsistent || x.PeerDisk == drbd.Outdated
+			x.stored = x.Disk
+			x.peerOutdated = x.PeerDisk == drbd.Inconsistent || x.PeerDisk == drbd.Outdated
 		}
 	}
 }
@@ -59,12 +60,15 @@ func (p *pair) drop() {
 		if !x.Linked() {
 			continue
 		}
-		x.Connection, x.PeerPrimary, x.asks = drbd.Connecting, false, none
+		x.Connection = drbd.Connecting
+		x.PeerPrimary = false
+		x.asks = none
 		if x.PeerDisk != drbd.Inconsistent && x.PeerDisk != drbd.Outdated {
 			x.PeerDisk = drbd.Unknown
 		}
 		if x.Primary && x.PeerDisk == drbd.Unknown && x.Disk == drbd.UpToDate && !p.noFreeze {
-			x.Frozen, x.asks = true, fencePeer
+			x.Frozen = true
+			x.asks = fencePeer
 		}
 	}
 }
@@ -74,15 +78,22 @@ func (p *pair) cutPower(i int) {
 	x := &p.d[i]
 	x.crashed = x.crashed || x.Primary
 	p.drop()
-	x.Status, x.asks, x.promoting = drbd.Status{}, none, false
+	x.Status = drbd.Status{}
+	x.asks = none
+	x.promoting = false
 }
 
 // failDisk leaves no trace in the metadata of that disk.
 func (p *pair) failDisk(i int) {
 	x, y := p.sides(i)
-	x.Disk, x.crashed = drbd.Diskless, x.crashed || x.Primary
+	x.Disk = drbd.Diskless
+	x.crashed = x.crashed || x.Primary
 	if x.Linked() && y.Linked() {
-		x.Connection, y.Connection, y.PeerDisk, x.asks, y.asks = drbd.Connected, drbd.Connected, drbd.Diskless, none, none
+		x.Connection = drbd.Connected
+		y.Connection = drbd.Connected
+		y.PeerDisk = drbd.Diskless
+		x.asks = none
+		y.asks = none
 	}
 	p.store()
 	x.settle()
@@ -90,7 +101,9 @@ func (p *pair) failDisk(i int) {
 
 func (x *device) settle() {
 	if x.Connection == drbd.StandAlone && x.Disk == drbd.Diskless && !x.Primary {
-		x.Status, x.asks, x.promoting = drbd.Status{}, none, false
+		x.Status = drbd.Status{}
+		x.asks = none
+		x.promoting = false
 	}
 }
 
@@ -103,7 +116,8 @@ func (p *pair) do(i int, command drbd.Command) bool {
 	case drbd.Attach:
 		x.Status = drbd.Status{Connection: drbd.StandAlone, Disk: min(x.stored, drbd.Consistent), PeerDisk: drbd.Unknown}
 		if x.peerOutdated {
-			if x.PeerDisk = drbd.Outdated; x.Disk == drbd.Consistent {
+			x.PeerDisk = drbd.Outdated
+			if x.Disk == drbd.Consistent {
 				x.Disk = drbd.UpToDate
 			}
 		}
@@ -120,20 +134,27 @@ func (p *pair) do(i int, command drbd.Command) bool {
 		if x.Linked() || x.Disk == drbd.Diskless {
 			return p.do(i, drbd.Promote)
 		}
-		x.Disk, x.PeerDisk, x.Primary, x.ahead = drbd.UpToDate, min(x.PeerDisk, drbd.Outdated), true, true
+		x.Disk = drbd.UpToDate
+		x.PeerDisk = min(x.PeerDisk, drbd.Outdated)
+		x.Primary = true
+		x.ahead = true
 	case drbd.Promote:
 		switch {
 		case x.Linked() && (x.PeerPrimary || !y.Linked() || max(x.Disk, x.PeerDisk) < drbd.UpToDate), !x.Linked() && x.Disk < drbd.Consistent:
 			return false
 		case x.Linked():
-			x.Primary, y.PeerPrimary = true, true
+			x.Primary = true
+			y.PeerPrimary = true
 		case x.PeerDisk == drbd.Unknown:
-			x.asks, x.promoting = fencePeer, true
+			x.asks = fencePeer
+			x.promoting = true
 		default:
-			x.Primary, x.ahead = true, true
+			x.Primary = true
+			x.ahead = true
 		}
 	case drbd.Demote:
-		x.Primary, y.PeerPrimary = false, false
+		x.Primary = false
+		y.PeerPrimary = false
 	case drbd.Abandon:
 		p.do(i, drbd.Disconnect)
 		p.failDisk(i)
@@ -143,7 +164,9 @@ func (p *pair) do(i int, command drbd.Command) bool {
 			p.do(i, drbd.Demote)
 		}
 		if x.Linked() && y.Primary && x.Disk > drbd.Outdated { // an orderly end
-			x.Disk, y.PeerDisk, y.ahead = drbd.Outdated, drbd.Outdated, true
+			x.Disk = drbd.Outdated
+			y.PeerDisk = drbd.Outdated
+			y.ahead = true
 		}
 		p.cutPower(i)
 	}
@@ -154,15 +177,22 @@ func (p *pair) do(i int, command drbd.Command) bool {
 func (p *pair) answer(i int, yes bool) {
 	defer p.store()
 	x, _ := p.sides(i)
-	asked, promoting := x.asks, x.promoting
-	x.asks, x.promoting = none, false
+	asked := x.asks
+	promoting := x.promoting
+	x.asks = none
+	x.promoting = false
 	switch {
 	case asked == resyncTarget && yes:
-		x.Disk, x.has, x.Received = drbd.Inconsistent, false, true
+		x.Disk = drbd.Inconsistent
+		x.has = false
+		x.Received = true
 	case asked == resyncTarget:
 		p.do(i, drbd.Disconnect)
 	case asked == fencePeer && yes && x.Disk == drbd.UpToDate:
-		x.PeerDisk, x.Frozen, x.ahead, x.Primary = drbd.Outdated, false, true, x.Primary || promoting
+		x.PeerDisk = drbd.Outdated
+		x.Frozen = false
+		x.ahead = true
+		x.Primary = x.Primary || promoting
 	}
 }
 
@@ -187,7 +217,8 @@ func (p *pair) handshake() outcome {
 	// rank orders the claims to be the source of a resync.
 	rank := func(x, y *device) (n int) {
 		for _, claim := range []bool{x.Disk > drbd.Inconsistent, x.ahead, x.Primary && (x.crashed || y.crashed), x.crashed} {
-			if n *= 2; claim {
+			n *= 2
+			if claim {
 				n++
 			}
 		}
@@ -199,25 +230,40 @@ func (p *pair) handshake() outcome {
 	resync := rank(a, b) > rank(b, a) || a.crashed
 	switch split := a.ahead && b.ahead && b.Disk > drbd.Inconsistent; {
 	case split:
-		a.Connection, b.Connection = drbd.StandAlone, drbd.StandAlone
+		a.Connection = drbd.StandAlone
+		b.Connection = drbd.StandAlone
 		return splitBrain
 	case b.Primary:
 		b.Connection = drbd.StandAlone
 		return apart
 	}
 	aborts := !resync && a.Frozen && b.Disk == drbd.Consistent
-	b.Connection, b.PeerDisk, b.PeerPrimary, b.asks = drbd.Connected, drbd.UpToDate, a.Primary, none
+	b.Connection = drbd.Connected
+	b.PeerDisk = drbd.UpToDate
+	b.PeerPrimary = a.Primary
+	b.asks = none
 	if aborts { // receive_state: "can not thaw IO with an only Consistent peer". The peer learns of it later.
-		a.ahead, a.asks, b.Disk, b.has = true, fencePeer, drbd.UpToDate, false
+		a.ahead = true
+		a.asks = fencePeer
+		b.Disk = drbd.UpToDate
+		b.has = false
 		return acknowledged
 	}
-	a.Connection, a.Disk, a.PeerDisk, a.Frozen, a.asks = drbd.Connected, drbd.UpToDate, drbd.UpToDate, false, none
+	a.Connection = drbd.Connected
+	a.Disk = drbd.UpToDate
+	a.PeerDisk = drbd.UpToDate
+	a.Frozen = false
+	a.asks = none
 	if !resync {
 		b.Disk = drbd.UpToDate
 		return met
 	}
-	a.Connection, a.PeerDisk, a.ahead = drbd.Syncing, drbd.Inconsistent, true
-	b.Connection, b.Disk, b.asks = drbd.Syncing, min(b.Disk, drbd.Outdated), resyncTarget
+	a.Connection = drbd.Syncing
+	a.PeerDisk = drbd.Inconsistent
+	a.ahead = true
+	b.Connection = drbd.Syncing
+	b.Disk = min(b.Disk, drbd.Outdated)
+	b.asks = resyncTarget
 	return met
 }
 
@@ -226,9 +272,16 @@ func (p *pair) resync(i int) bool {
 	defer p.store()
 	switch x, y := p.sides(i); {
 	case x.Connection == drbd.Syncing && x.Disk == drbd.Inconsistent && x.asks == none:
-		x.Connection, x.Disk, x.has, x.ahead, x.crashed, y.ahead = drbd.Connected, drbd.UpToDate, y.has, false, false, false
+		x.Connection = drbd.Connected
+		x.Disk = drbd.UpToDate
+		x.has = y.has
+		x.ahead = false
+		x.crashed = false
+		y.ahead = false
 	case x.Connection == drbd.Connected && y.Connection == drbd.Syncing:
-		y.Connection, y.PeerDisk, y.crashed = drbd.Connected, drbd.UpToDate, false
+		y.Connection = drbd.Connected
+		y.PeerDisk = drbd.UpToDate
+		y.crashed = false
 	default:
 		return false
 	}
@@ -238,18 +291,21 @@ func (p *pair) resync(i int) bool {
 // write reports whether a primary acknowledges a write now, and whether it serves data that lacks an earlier write.
 func (p *pair) write(i int) (done, stale bool) {
 	x, y := p.sides(i)
-	local, remote := x.Disk == drbd.UpToDate, x.Linked() && y.Disk > drbd.Diskless
+	local := x.Disk == drbd.UpToDate
+	remote := x.Linked() && y.Disk > drbd.Diskless
 	if !x.Primary || x.Frozen || x.Linked() && y.asks == resyncTarget || !local && !(remote && y.Disk == drbd.UpToDate) {
 		return false, false
 	}
 	stale = local && !x.has || !local && !y.has
 	if !local {
-		x.has, y.ahead = false, true
+		x.has = false
+		y.ahead = true
 	}
 	if remote {
 		y.Received = true
 	} else {
-		y.has, x.ahead = false, true
+		y.has = false
+		x.ahead = true
 	}
 	return true, stale
 }

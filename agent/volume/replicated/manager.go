@@ -134,7 +134,8 @@ func (m *Manager) Close(ctx context.Context, name string) (err error) {
 	defer raise(v.wake)
 	for range 2 { // the second step sees the result of the first
 		var s situation
-		if s, err = v.step(ctx); !s.kernel.Primary || s.wanted {
+		s, err = v.step(ctx)
+		if !s.kernel.Primary || s.wanted {
 			return ctx.Err()
 		}
 	}

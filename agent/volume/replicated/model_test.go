@@ -148,7 +148,9 @@ func (r rules) search() (states int, loss []string) {
 	}
 	start := world{kernel: newPair(), record: record{states: [2]uint8{1, 2}}}
 	start.kernel.noFreeze = r.noFreeze
-	queue, edges, known := []world{start}, []edge{{}}, map[world]bool{start: true}
+	queue := []world{start}
+	edges := []edge{{}}
+	known := map[world]bool{start: true}
 	for at := 0; at < len(queue) && loss == nil; at++ {
 		for i := range nodes {
 			r.events(queue[at], i, func(event string, next world, stale bool) {
@@ -158,7 +160,9 @@ func (r rules) search() (states int, loss []string) {
 					}
 				}
 				if !known[next] {
-					known[next], queue, edges = true, append(queue, next), append(edges, edge{at, i, event})
+					known[next] = true
+					queue = append(queue, next)
+					edges = append(edges, edge{at, i, event})
 				}
 			})
 		}
@@ -168,7 +172,8 @@ func (r rules) search() (states int, loss []string) {
 
 // events yields all that can happen next on the node i.
 func (r rules) events(now world, i int, yield func(event string, next world, stale bool)) {
-	k, a := now.kernel.d[i], now.agents[i]
+	k := now.kernel.d[i]
+	a := now.agents[i]
 	w := now
 	own := &w.agents[i]
 	stale := false
@@ -182,7 +187,8 @@ func (r rules) events(now world, i int, yield func(event string, next world, sta
 		if possible {
 			yield(event, w, stale)
 		}
-		w, stale = now, false
+		w = now
+		stale = false
 	}
 	look := func(of record, wanted bool) view {
 		return view{node: nodes[i], spec: of.spec(), kernel: k.Status, met: a.met || r.meets(k.Status), wanted: wanted}
@@ -242,7 +248,8 @@ func (r rules) events(now world, i int, yield func(event string, next world, sta
 	if k.asks != none {
 		if spec, yes := r.answer(look(now.record, true), k.asks.name()); yes && !a.yes {
 			w.commit(spec)
-			own.yes, own.met = true, a.met || k.asks == resyncTarget
+			own.yes = true
+			own.met = a.met || k.asks == resyncTarget
 			next("commits for "+string(k.asks.name()), true)
 		}
 		w.kernel.answer(i, a.yes)

@@ -40,14 +40,16 @@ func (v *volume) remember(change func(*note)) error {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	next := v.note
-	if change(&next); next == v.note {
+	change(&next)
+	if next == v.note {
 		return nil
 	}
 	if other := v.m.owner(next.Minor); other != nil && other != v {
 		return fmt.Errorf("the volume %s still has the port %d on this node", other.name, next.Minor)
 	}
 	data, err := json.Marshal(next)
-	if err = cmp.Or(err, os.MkdirAll(v.m.cfg.Dir, 0o700), datadir.Put(v.notePath(), data)); err == nil {
+	err = cmp.Or(err, os.MkdirAll(v.m.cfg.Dir, 0o700), datadir.Put(v.notePath(), data))
+	if err == nil {
 		v.note = next
 	}
 	return err

@@ -88,8 +88,10 @@ func (v view) leaves() bool {
 
 // report returns the record's Spec with what the kernel's status says.
 func (v view) report() copies.Spec {
-	next, k := v.spec.Clone(), v.kernel
-	own, peer := next.On(v.node), v.spec.PeerOf(v.node)
+	next := v.spec.Clone()
+	k := v.kernel
+	own := next.On(v.node)
+	peer := v.spec.PeerOf(v.node)
 	equal := k.Connection == drbd.Connected && k.PeerDisk == drbd.UpToDate && (k.Disk == drbd.UpToDate || k.Primary)
 	behind := k.PeerDisk <= drbd.Outdated && k.Connection != drbd.Syncing
 	switch {

@@ -38,7 +38,10 @@ func (v *volume) look(record *copies.VolumeCopies) (situation, error) {
 
 // describe fills the resource from the record.
 func (s *situation) describe(address netip.Addr) {
-	r, own, peer, port := &s.resource, s.spec.On(s.node), s.spec.PeerOf(s.node), uint16(s.spec.Mirror.Port)
+	r := &s.resource
+	own := s.spec.On(s.node)
+	peer := s.spec.PeerOf(s.node)
+	port := uint16(s.spec.Mirror.Port)
 	peerAddress, _ := netip.ParseAddr(peer.Address) // it is empty until the peer has its metadata
 	r.Minor, r.Size, r.SharedSize = int(port), own.Size, min(own.Size, peer.Size)
 	r.Link = drbd.Link{Local: netip.AddrPortFrom(address, port), Peer: netip.AddrPortFrom(peerAddress, port), Secret: s.spec.Mirror.Secret}

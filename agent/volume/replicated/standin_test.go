@@ -37,7 +37,8 @@ func (s *standIn) change(f func()) {
 	f()
 	for i, d := range s.d {
 		if d.asks != before[i].asks {
-			if s.handlers[i] = nil; d.asks != none {
+			s.handlers[i] = nil
+			if d.asks != none {
 				s.handlers[i] = &handler{question: d.asks.name()}
 			}
 		}
@@ -70,7 +71,8 @@ func (s *standIn) awaitWrite(ctx context.Context, i int) error {
 	for {
 		var done, waits bool
 		s.change(func() {
-			if done = s.released[i] != began; !done {
+			done = s.released[i] != began
+			if !done {
 				done, _ = s.write(i)
 			}
 			waits = s.d[i].Frozen || s.d[i].Linked()
@@ -123,7 +125,8 @@ func (s *side) Do(command drbd.Command, r drbd.Resource) error {
 			d.Connection == drbd.Down && command != drbd.Attach && command != drbd.Remove {
 			return
 		}
-		switch ok = s.do(s.i, command); command {
+		ok = s.do(s.i, command)
+		switch command {
 		case drbd.Abandon:
 			s.released[s.i]++
 		case drbd.Connect:
@@ -131,7 +134,10 @@ func (s *side) Do(command drbd.Command, r drbd.Resource) error {
 		}
 	})
 	for waits := command == drbd.Promote && ok; waits; waits = waits && sleep.For(s.ctx, tick) {
-		s.change(func() { waits, ok = s.d[s.i].promoting, s.d[s.i].Primary })
+		s.change(func() {
+			waits = s.d[s.i].promoting
+			ok = s.d[s.i].Primary
+		})
 	}
 	if !ok {
 		return errors.New("the kernel refuses")

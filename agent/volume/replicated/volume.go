@@ -21,7 +21,8 @@ import (
 
 const (
 	// retry is the pause before a command or a write is repeated. For a command it doubles up to lastRetry.
-	retry, lastRetry = 250 * time.Millisecond, 16 * time.Second
+	retry     = 250 * time.Millisecond
+	lastRetry = 16 * time.Second
 	// patience limits a request to a server, and the wait for a frozen primary's question.
 	patience = 5 * time.Second
 )
@@ -95,7 +96,8 @@ func (v *volume) run(ctx context.Context) {
 		pause := retry
 		switch _, err := v.step(ctx); {
 		case err == nil:
-			told, pause = "", lastRetry
+			told = ""
+			pause = lastRetry
 		case err != errPending && ctx.Err() == nil && err.Error() != told:
 			told = err.Error()
 			v.log.Warn("a replicated volume is not as its record asks; it is tried again", "error", err)
@@ -117,7 +119,10 @@ func (v *volume) step(ctx context.Context) (situation, error) {
 		if record == nil && s.kernel.Connection == drbd.Down {
 			return v.drop() // the note has outlived its device, and would keep the port from the next volume
 		}
-		if err := v.remember(func(n *note) { n.Minor, n.Met = s.resource.Minor, s.met || n.Met && s.kernel.Connection != drbd.Down }); err != nil {
+		if err := v.remember(func(n *note) {
+			n.Minor = s.resource.Minor
+			n.Met = s.met || n.Met && s.kernel.Connection != drbd.Down
+		}); err != nil {
 			return err
 		}
 		seen <- s
@@ -165,10 +170,13 @@ func (v *volume) act(s situation) error {
 	if command != drbd.Remove || err != nil {
 		v.failure = err
 	}
-	if t.pause, t.count = min(max(2*t.pause, retry), lastRetry), t.count+1; command == drbd.Promote || command == drbd.Demote {
+	t.pause = min(max(2*t.pause, retry), lastRetry)
+	t.count++
+	if command == drbd.Promote || command == drbd.Demote {
 		t.pause = min(t.pause, 4*retry) // a pod waits
 	}
-	t.next, v.tries[command] = time.Now().Add(t.pause), try{}
+	t.next = time.Now().Add(t.pause)
+	v.tries[command] = try{}
 	if err != nil || command == drbd.Connect || command == drbd.Attach { // these two can be undone at once, by the peer or the disk
 		v.tries[command] = t
 	}
@@ -230,7 +238,8 @@ func (v *volume) do(command drbd.Command, r drbd.Resource) error {
 
 // grow makes the device follow the images.
 func (v *volume) grow(s situation) error {
-	r, k := s.resource, s.kernel
+	r := s.resource
+	k := s.kernel
 	if k.Disk > drbd.Diskless && v.extended != r.Size {
 		if err := v.m.cfg.Engine.Do(drbd.Extend, r); err != nil {
 			return err

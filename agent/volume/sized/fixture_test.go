@@ -90,7 +90,10 @@ func (n *node) awaitCapacity(name string, size int64) {
 			n.Logf("%s is %+v", name, n.Spec(name))
 		}
 	}()
-	n.await(name+" has its capacity", func() bool { s := n.Spec(name); return s.Capacity == size && s.On(here).Problem == "" })
+	n.await(name+" has its capacity", func() bool {
+		s := n.Spec(name)
+		return s.Capacity == size && s.On(here).Problem == ""
+	})
 }
 
 func (n *node) awaitProblem(name, text string) {
@@ -122,7 +125,8 @@ func (n *node) tryUse(pod types.UID, name string) (string, error) {
 func (n *node) use(pod types.UID, name string) (file string) {
 	n.Helper()
 	path, err := n.tryUse(pod, name)
-	if testkit.Must(n.T, err); n.Spec(name).FSType == "" {
+	testkit.Must(n.T, err)
+	if n.Spec(name).FSType == "" {
 		return path
 	}
 	return filepath.Join(path, "file")
@@ -160,7 +164,9 @@ func (n *node) isOpen(name string) bool {
 
 func (n *node) wantReserved(name string) {
 	n.Helper()
-	if got, want := diskimage.Reserved(n.ImagePath(name)), n.Spec(name).On(here).Size; got < want || want == 0 {
+	got := diskimage.Reserved(n.ImagePath(name))
+	want := n.Spec(name).On(here).Size
+	if got < want || want == 0 {
 		n.Errorf("%s has reserved %d of %d bytes", name, got, want)
 	}
 }

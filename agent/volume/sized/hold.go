@@ -109,7 +109,9 @@ func (h *holder) end() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	v := h.v
-	if h.v, h.ended = nil, true; v == nil {
+	h.v = nil
+	h.ended = true
+	if v == nil {
 		return nil
 	}
 	err := v.checkAborted()

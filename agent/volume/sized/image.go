@@ -59,7 +59,8 @@ func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (
 	}
 	size, err := v.imageSize(record)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = v.create(ctx, record); err == nil {
+		err = v.create(ctx, record)
+		if err == nil {
 			size, err = v.imageSize(record)
 		}
 	}
@@ -67,7 +68,10 @@ func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (
 		return 0, err
 	}
 	// A restored record may have a lower ID. The IDs of later copies count from there.
-	return size, v.note(func(s *state) { s.ID, s.Mirrored = own.ID, record.Spec.Mirror != nil })
+	return size, v.note(func(s *state) {
+		s.ID = own.ID
+		s.Mirrored = record.Spec.Mirror != nil
+	})
 }
 
 // imageSize fails with fs.ErrNotExist if the image is yet to be made, and with errLost if its data is gone.
@@ -85,7 +89,8 @@ func (v *volume) imageSize(record *copies.VolumeCopies) (int64, error) {
 
 // create makes the image, with the content that the record asks for.
 func (v *volume) create(ctx context.Context, record *copies.VolumeCopies) (err error) {
-	spec, own := &record.Spec, v.m.own(record)
+	spec := &record.Spec
+	own := v.m.own(record)
 	content := content{size: wanted(record), fill: func(*os.File) error { return nil }}
 	if err := os.MkdirAll(v.dir, 0o700); err != nil {
 		return err
@@ -144,7 +149,8 @@ func (v *volume) fillHoles(size int64) error {
 
 // grow extends the image, and then the file system. It returns the image's size, also with an error.
 func (v *volume) grow(ctx context.Context, record *copies.VolumeCopies, size int64) (int64, error) {
-	spec, current := &record.Spec, v.m.own(record).State == copies.Current
+	spec := &record.Spec
+	current := v.m.own(record).State == copies.Current
 	pods, holds := v.users()
 	if spec.Snapshot || holds > 0 || current && moving(record) {
 		return size, nil

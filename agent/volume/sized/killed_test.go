@@ -65,7 +65,8 @@ func TestAnAgentThatIsKilled(t *testing.T) {
 			t.Run(name+" goes on after "+string(point), func(t *testing.T) {
 				n := killAgentAt(t, name, point)
 				n.Start(true)
-				if s.work(n); s.volume != "" {
+				s.work(n)
+				if s.volume != "" {
 					n.wantWhole(s.volume, s.text)
 				}
 				n.deleteAll(s)
@@ -82,10 +83,12 @@ func TestAnAgentThatIsKilled(t *testing.T) {
 }
 
 func killAgentAt(t *testing.T, name string, point failpoint.Point) *node {
-	n, s := newNode(t, "ext4", 96*mib), stages[name]
+	n := newNode(t, "ext4", 96*mib)
+	s := stages[name]
 	n.makeSmall("old", "ext4")
 	file := n.use("a", "old")
-	if n.write(file, "kept", 0); !s.inUse {
+	n.write(file, "kept", 0)
+	if !s.inUse {
 		n.release("a", "old")
 	}
 	n.Stop()
@@ -108,9 +111,12 @@ func killAgentAt(t *testing.T, name string, point failpoint.Point) *node {
 func agentToKill(t *testing.T, text string) {
 	var k killed
 	testkit.Must(t, json.Unmarshal([]byte(text), &k))
-	n, s := &node{T: t, Node: sizedtest.New(t, "")}, stages[k.Stage]
-	n.Config.Dir, n.Config.MountDir = k.Dir, k.MountDir
-	if n.Create("old", k.Old); s.ask != nil {
+	n := &node{T: t, Node: sizedtest.New(t, "")}
+	s := stages[k.Stage]
+	n.Config.Dir = k.Dir
+	n.Config.MountDir = k.MountDir
+	n.Create("old", k.Old)
+	if s.ask != nil {
 		s.ask(n)
 	}
 	n.Start(true)
@@ -121,7 +127,9 @@ func agentToKill(t *testing.T, text string) {
 func (n *node) wantWhole(name, text string) {
 	file := n.use("b", name)
 	n.wantText(file, text)
-	if size, want := n.sizeAt(filepath.Dir(file)), n.Spec(name).Request; size < want-6*mib {
+	size := n.sizeAt(filepath.Dir(file))
+	want := n.Spec(name).Request
+	if size < want-6*mib {
 		n.Errorf("the file system has %d of %d bytes", size, want)
 	}
 	n.wantReserved(name)
@@ -133,7 +141,8 @@ func (n *node) wantWhole(name, text string) {
 }
 
 func (n *node) deleteAll(s stage) {
-	if n.delete("old"); s.volume == "new" {
+	n.delete("old")
+	if s.volume == "new" {
 		n.delete("new")
 	}
 }

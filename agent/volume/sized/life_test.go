@@ -43,7 +43,8 @@ func TestAVolumeFromItsRecordToItsRemoval(t *testing.T) {
 			n.delete("v")
 			n.awaitProblem("v", "stays while it is in use")
 			n.refuses("v", "being deleted")
-			if n.release("b", "v"); n.Used("v") {
+			n.release("b", "v")
+			if n.Used("v") {
 				t.Error("the volume is in use after its last pod")
 			}
 			n.awaitRemoved("v")
@@ -55,7 +56,8 @@ func TestAFullVolumeAndAFullHostHarmNoOtherVolume(t *testing.T) {
 	n := newNode(t, "ext4", 96*mib)
 	n.makeSmall("full", "ext4")
 	n.makeSmall("other", "ext4")
-	full, other := n.use("a", "full"), n.use("b", "other")
+	full := n.use("a", "full")
+	other := n.use("b", "other")
 	if entries, _ := os.ReadDir(filepath.Dir(full)); len(entries) > 0 {
 		t.Errorf("a new volume has %v", entries)
 	}
@@ -107,10 +109,12 @@ func TestTheNextAgentNeedsNoServerToFindAndReleaseVolumes(t *testing.T) {
 	testkit.Must(t, err)
 	n.Start(false)
 	n.await("the volume without a user is closed", func() bool { return !n.isOpen("held") })
-	if n.write(file, "kept", 0); !slices.Equal(n.Uses("a"), []string{"v"}) || len(n.Pods()) != 1 || !n.isOpen("v") {
+	n.write(file, "kept", 0)
+	if !slices.Equal(n.Uses("a"), []string{"v"}) || len(n.Pods()) != 1 || !n.isOpen("v") {
 		t.Fatalf("the pod uses %v, and the pods are %v", n.Uses("a"), n.Pods())
 	}
-	if n.release("a", "v"); n.isOpen("v") || len(n.Pods()) > 0 {
+	n.release("a", "v")
+	if n.isOpen("v") || len(n.Pods()) > 0 {
 		t.Error("the volume stays open")
 	}
 }
@@ -193,7 +197,8 @@ func TestRefusedPods(t *testing.T) {
 		_, err := n.Use(t.Context(), c.use)
 		n.wantError(err, c.want)
 	}
-	if n.release("a", "v"); n.isOpen("v") || len(n.Pods()) > 0 || diskimage.Reserved(n.ImagePath("tiny")) > 0 {
+	n.release("a", "v")
+	if n.isOpen("v") || len(n.Pods()) > 0 || diskimage.Reserved(n.ImagePath("tiny")) > 0 {
 		t.Errorf("refused pods have left something; the pods are %v", n.Pods())
 	}
 }

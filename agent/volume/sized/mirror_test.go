@@ -43,18 +43,25 @@ func (m *mirror) Open(ctx context.Context, name string) (string, error) {
 }
 
 func (m *mirror) Close(_ context.Context, name string) error {
-	if m.closes.Add(1); m.stuck.Load() {
+	m.closes.Add(1)
+	if m.stuck.Load() {
 		return errors.New("the device is busy")
 	}
 	return loop.Detach(filepath.Join(m.dir, name, "image"))
 }
 
-func (m *mirror) Drop(context.Context, string) error { m.drops.Add(1); return nil }
+func (m *mirror) Drop(context.Context, string) error {
+	m.drops.Add(1)
+	return nil
+}
 
 func newMirrorNode(t *testing.T) (*node, *mirror) {
 	m := &mirror{}
 	n := newNode(t, "ext4", 128*mib, func(c *sized.Config) {
-		m.dir, c.Mirror, c.Kill = c.Dir, m, func(types.UID) error { m.kills.Add(1); return nil }
+		m.dir, c.Mirror, c.Kill = c.Dir, m, func(types.UID) error {
+			m.kills.Add(1)
+			return nil
+		}
 	})
 	n.Create("v", replicated(""))
 	n.await("the mirror has the record", func() bool { return m.kept.Load() != nil })
@@ -73,11 +80,13 @@ func TestAReplicatedVolumeIsFormattedOnceThroughItsMirror(t *testing.T) {
 	}
 	m.waits.Store(true)
 	_, err := n.tryUse("a", "v")
-	if n.wantError(err, "the peer is away"); !n.Used("v") || m.closes.Load() > 0 {
+	n.wantError(err, "the peer is away")
+	if !n.Used("v") || m.closes.Load() > 0 {
 		t.Fatal("a waiting pod does not keep the volume")
 	}
 	m.waits.Store(false)
-	if n.write(n.use("a", "v"), "kept", 0); n.Spec("v").Capacity != 16*mib {
+	n.write(n.use("a", "v"), "kept", 0)
+	if n.Spec("v").Capacity != 16*mib {
 		t.Fatal("a pod writes before the record has a Capacity")
 	}
 	n.make("snapshot", copies.Spec{Request: 16 * mib, FSType: "ext4", Source: "v", Snapshot: true, MayPause: true})
@@ -107,7 +116,8 @@ func TestAnAbortedVolumeIsClosedBeforeItsNextPod(t *testing.T) {
 	n, m := newMirrorNode(t)
 	n.use("a", "v")
 	n.use("b", "v")
-	if testkit.Must(t, n.Abort("v")); m.kills.Load() != 2 {
+	testkit.Must(t, n.Abort("v"))
+	if m.kills.Load() != 2 {
 		t.Fatalf("%d pods were killed", m.kills.Load())
 	}
 	n.Start(true)
@@ -125,7 +135,8 @@ func TestAnAbortedVolumeIsClosedBeforeItsNextPod(t *testing.T) {
 	_, release, err := n.Hold(t.Context(), "v", true)
 	testkit.Must(t, errors.Join(err, n.Abort("v")))
 	n.wantError(release(), sized.ErrAborted.Error())
-	if n.use("c", "v"); n.Aborted("c") != "" {
+	n.use("c", "v")
+	if n.Aborted("c") != "" {
 		t.Error("a new pod is aborted")
 	}
 }
@@ -135,7 +146,10 @@ func TestAReplacedCopyBeginsAnewOrIsRemoved(t *testing.T) {
 	n.use("a", "v")
 	metadata := filepath.Join(n.Dir("v"), "metadata")
 	n.write(metadata, "old", 0)
-	n.Change("v", func(v *copies.VolumeCopies) { v.Spec.On("there").Size = 24 * mib; v.Spec.AcceptLoss("there", "") })
+	n.Change("v", func(v *copies.VolumeCopies) {
+		v.Spec.On("there").Size = 24 * mib
+		v.Spec.AcceptLoss("there", "")
+	})
 	n.await("the lost volume's pod is killed", func() bool { return m.kills.Load() > 0 && m.drops.Load() > 0 })
 	n.wantText(metadata, "old")
 	n.release("a", "v")
@@ -187,7 +201,8 @@ func TestWaitingPodsEndWhileOpenBlocks(t *testing.T) {
 	n.makeSmall("other", "ext4")
 	n.use("c", "other")
 	n.release("a", "v")
-	if n.release("b", "v"); n.Used("v") {
+	n.release("b", "v")
+	if n.Used("v") {
 		t.Error("the volume is in use without a pod")
 	}
 }

@@ -25,7 +25,8 @@ const offerInterval = 10 * time.Second
 // Beside the headroom, one step stays free, so that the next log line evicts no pod.
 func (m *Manager) room() (room, step int64, err error) {
 	var disk unix.Statfs_t
-	if err = unix.Statfs(m.cfg.Dir, &disk); err == unix.ENOENT {
+	err = unix.Statfs(m.cfg.Dir, &disk)
+	if err == unix.ENOENT {
 		err = unix.Statfs(filepath.Dir(m.cfg.Dir), &disk)
 	}
 	if err != nil {

@@ -29,7 +29,8 @@ func (v *volume) attach(ctx context.Context, record *copies.VolumeCopies) (devic
 	if record.Spec.Mirror != nil && v.m.cfg.Mirror == nil {
 		return "", errNoMirror
 	}
-	v.closed, v.keepUntil = false, time.Time{}
+	v.closed = false
+	v.keepUntil = time.Time{}
 	v.locked(func() { v.active = true })
 	if record.Spec.Mirror != nil {
 		v.state.Mirrored = true // also if the state was unreadable
@@ -67,7 +68,8 @@ func (v *volume) open(ctx context.Context, record *copies.VolumeCopies) (device 
 		return device, nil
 	}
 	if !mounts.At(v.mountDir) {
-		if err = v.formatMirrored(record, device); err == nil && !diskimage.GrowsMounted(fsType) {
+		err = v.formatMirrored(record, device)
+		if err == nil && !diskimage.GrowsMounted(fsType) {
 			err = v.growFileSystem(record, device)
 		}
 		if err == nil {
@@ -135,7 +137,9 @@ func (v *volume) close(ctx context.Context) error {
 		}
 		failpoint.Here(failpoint.DiskImageDetached)
 	}
-	v.closed, v.refused, v.keepUntil = true, false, time.Time{}
+	v.closed = true
+	v.refused = false
+	v.keepUntil = time.Time{}
 	v.locked(func() {
 		if v.aborted {
 			v.aborted = false

@@ -30,7 +30,8 @@ func (v *volume) contentOfSource(ctx context.Context, record *copies.VolumeCopie
 		}
 		return fmt.Errorf("cannot copy %s: %v", record.Spec.Source, err) // a lost source is not a lost copy
 	}
-	switch c.source, c.from = v.m.find(record.Spec.Source); {
+	c.source, c.from = v.m.find(record.Spec.Source)
+	switch {
 	case c.from == nil || !c.from.Spec.Serves(v.m.cfg.Node):
 		return content{}, named(errors.New("this node has no Current copy of it"))
 	case c.from.Spec.Capacity == 0:

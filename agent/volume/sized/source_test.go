@@ -15,7 +15,8 @@ func TestSnapshotAndRestoreOfAVolumeInUse(t *testing.T) {
 		"pause": {"ext4", "ext4"}, "reflink": {"xfs", "ext4"}, "XFS beside its source": {"xfs", "xfs"}, "block": {"xfs", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n, size := newNode(t, c.host, 1200*mib), least[c.fsType]
+			n := newNode(t, c.host, 1200*mib)
+			size := least[c.fsType]
 			n.makeSmall("v", c.fsType)
 			file := n.use("a", "v")
 			n.write(file, "before", 0) // only a freeze brings it to the image
@@ -23,7 +24,8 @@ func TestSnapshotAndRestoreOfAVolumeInUse(t *testing.T) {
 			n.write(file, "after", os.O_SYNC)
 			n.make("restored", copies.Spec{Request: size + 16*mib, FSType: c.fsType, Source: "snapshot"})
 			restored := n.use("b", "restored")
-			if n.wantText(restored, "before"); n.sizeAt(restored) < n.sizeAt(file)+12*mib {
+			n.wantText(restored, "before")
+			if n.sizeAt(restored) < n.sizeAt(file)+12*mib {
 				t.Errorf("the restored volume has %d bytes", n.sizeAt(restored))
 			}
 			n.wantText(file, "after")
@@ -65,7 +67,10 @@ func TestTheNextAgentThawsWhatAKilledAgentHasFrozen(t *testing.T) {
 	n.write(note, "", 0)
 	testkit.Must(t, exec.Command("fsfreeze", "--freeze", filepath.Dir(file)).Run())
 	n.Start(false)
-	n.await("the note is gone", func() bool { _, err := os.Stat(note); return err != nil })
+	n.await("the note is gone", func() bool {
+		_, err := os.Stat(note)
+		return err != nil
+	})
 	if exec.Command("fsfreeze", "--unfreeze", filepath.Dir(file)).Run() == nil {
 		t.Error("the file system was still frozen")
 	}

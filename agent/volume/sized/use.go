@@ -163,7 +163,8 @@ func (v *volume) serve(ctx context.Context, record *copies.VolumeCopies) (path s
 		_ = v.growFileSystem(record, path) // the worker repeats it, and reports
 	}
 	if record.Spec.Capacity == 0 { // before the first write, so that no node formats the volume again
-		if record, err = v.m.read(ctx, v.name); err == nil {
+		record, err = v.m.read(ctx, v.name)
+		if err == nil {
 			err = v.report(ctx, record, v.m.own(record).Size, "", nil)
 		}
 		if err != nil {
@@ -233,7 +234,8 @@ func (v *volume) leave(pod types.UID) (last bool) {
 		return false
 	}
 	v.pods[pod] = podUse{aborted: use.aborted, leaving: true}
-	if last = v.podCount() == 0; last {
+	last = v.podCount() == 0
+	if last {
 		v.cancelStep()
 	}
 	return last

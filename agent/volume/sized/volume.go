@@ -19,9 +19,13 @@ import (
 
 // The names in a copy's folder, and in its file system.
 const (
-	imageFile, stateFile, frozenFile, scratchFile = "image", "copy.json", "frozen", "reflink"
-	podPrefix, abortedPrefix                      = "pod-", "aborted-"
-	dataFolder                                    = "data"
+	imageFile     = "image"
+	stateFile     = "copy.json"
+	frozenFile    = "frozen"
+	scratchFile   = "reflink"
+	podPrefix     = "pod-"
+	abortedPrefix = "aborted-"
+	dataFolder    = "data"
 )
 
 // volume is the node's copy of one volume or volume snapshot.
@@ -89,7 +93,8 @@ func (v *volume) load() {
 		if uid, ok := strings.CutPrefix(e.Name(), podPrefix); ok {
 			v.pods[types.UID(uid)] = podUse{}
 		} else if uid, ok := strings.CutPrefix(e.Name(), abortedPrefix); ok {
-			v.pods[types.UID(uid)], v.aborted = podUse{aborted: true}, true
+			v.pods[types.UID(uid)] = podUse{aborted: true}
+			v.aborted = true
 		}
 	}
 }
@@ -97,7 +102,8 @@ func (v *volume) load() {
 // note changes the state. It writes only a change, so a full disk keeps no pod from its volume.
 func (v *volume) note(change func(*state)) error {
 	next := v.state
-	if change(&next); next == v.state {
+	change(&next)
+	if next == v.state {
 		return nil
 	}
 	data, err := json.Marshal(next)

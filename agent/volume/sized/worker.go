@@ -19,7 +19,8 @@ import (
 
 const (
 	// A failed step is repeated after firstRetry, doubling up to lastRetry.
-	firstRetry, lastRetry = 250 * time.Millisecond, 20 * time.Second
+	firstRetry = 250 * time.Millisecond
+	lastRetry  = 20 * time.Second
 	// resync is how often a worker looks whether its image is still there.
 	resync = time.Minute
 )
@@ -37,7 +38,10 @@ func (v *volume) run(ctx context.Context) {
 		var record *copies.VolumeCopies
 		synced := v.m.synced() // before the record is read
 		step, cancel := context.WithCancel(ctx)
-		v.locked(func() { record, v.cancelStep = v.record, cancel })
+		v.locked(func() {
+			record = v.record
+			v.cancelStep = cancel
+		})
 		v.dropIfLost(step, record, synced)
 		waiting, err := inTurn(step, v, func() (bool, error) {
 			err := v.step(step, record, synced)
@@ -49,7 +53,8 @@ func (v *volume) run(ctx context.Context) {
 		case err == errForgotten:
 			return
 		case err == nil && !waiting:
-			pause, told = firstRetry, ""
+			pause = firstRetry
+			told = ""
 			sleep.OrWake(ctx, resync, v.wake)
 			continue
 		case err != nil && !quiet && err.Error() != told:
@@ -159,7 +164,8 @@ func (v *volume) keep(ctx context.Context, record *copies.VolumeCopies) error {
 
 // report writes the copy's fields of the record. A size of zero is unknown.
 func (v *volume) report(ctx context.Context, record *copies.VolumeCopies, size int64, reason string, failure error) error {
-	problem, lost := "", errors.Is(failure, errLost)
+	problem := ""
+	lost := errors.Is(failure, errLost)
 	if failure != nil && !errors.Is(failure, errPending) {
 		problem = failure.Error()
 	}
@@ -170,9 +176,11 @@ func (v *volume) report(ctx context.Context, record *copies.VolumeCopies, size i
 	next := record.DeepCopy()
 	own := v.m.own(next)
 	if record.Spec.Mirror == nil || own.Size == 0 || v.m.cfg.Mirror == nil { // otherwise Mirror reports
-		own.Problem, own.Failed = problem, lost
+		own.Problem = problem
+		own.Failed = lost
 	}
-	if own.Size = max(own.Size, size); size > 0 && own.State == copies.Current {
+	own.Size = max(own.Size, size)
+	if size > 0 && own.State == copies.Current {
 		next.Spec.Capacity = v.filled(record)
 	}
 	if *own == *v.m.own(record) && next.Spec.Capacity == record.Spec.Capacity {

@@ -31,7 +31,8 @@ func (s *Service) export(w http.ResponseWriter, r *http.Request, v subject) erro
 }
 
 func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subject) (err error) {
-	ctx, query := r.Context(), r.URL.Query()
+	ctx := r.Context()
+	query := r.URL.Query()
 	c, err := s.open(ctx, v, true)
 	if err != nil {
 		return err

@@ -49,7 +49,8 @@ func operationOf(r *http.Request) operation {
 
 // Serve answers a request with the path values kind, name and operation. It returns an error only before it has answered.
 func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
-	v, op := subject{transfer.Kind(r.PathValue("kind")), r.PathValue("name")}, operationOf(r)
+	v := subject{transfer.Kind(r.PathValue("kind")), r.PathValue("name")}
+	op := operationOf(r)
 	if op.serve == nil || v.kind != transfer.Folder && v.kind != transfer.Image || len(validation.IsDNS1123Subdomain(v.name)) > 0 {
 		return apierrors.NewBadRequest("no such operation on a volume: " + r.Method + " " + r.URL.Path)
 	}

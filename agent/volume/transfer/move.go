@@ -19,7 +19,8 @@ import (
 
 // send is the source's part of a move. It reads the volume only while the API shows the move, and holds it until the request ends.
 func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error {
-	ctx, to := r.Context(), r.URL.Query().Get("to")
+	ctx := r.Context()
+	to := r.URL.Query().Get("to")
 	if to == "" || to == s.Node {
 		return apierrors.NewBadRequest("a move needs another node")
 	}
@@ -64,7 +65,8 @@ func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) e
 	if err := errors.Join(checkNoMount(pv.Spec.Local.Path), s.begin(v)); err != nil {
 		return err
 	}
-	if err = s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), ""); apierrors.IsForbidden(err) {
+	err = s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
+	if apierrors.IsForbidden(err) {
 		return refuse("the servers refuse the move; upgrade all of them first: %v", err)
 	}
 	return err

@@ -120,7 +120,8 @@ func (c content) empty(ctx context.Context) (bool, error) {
 	if c.block {
 		return volumearchive.Blank(ctx, f)
 	}
-	if _, err = f.Readdirnames(1); err == io.EOF {
+	_, err = f.Readdirnames(1)
+	if err == io.EOF {
 		return true, nil
 	}
 	return false, err

@@ -70,7 +70,8 @@ func (s *Service) settleFolder(ctx context.Context, v subject) (done bool, err e
 		return false, err
 	}
 	pv, err := s.volume(ctx, v.name)
-	m, folder := localvolume.MoveOf(pv), filepath.Join(s.Dir, v.name)
+	m := localvolume.MoveOf(pv)
+	folder := filepath.Join(s.Dir, v.name)
 	switch {
 	case err != nil && !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err):
 		return false, err

@@ -113,7 +113,8 @@ func (b *bench) loseNode(ctx context.Context) (notReady, served time.Duration, e
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	c := b.cluster
-	victim, survivor := c.Agents()[0], c.Agents()[1]
+	victim := c.Agents()[0]
+	survivor := c.Agents()[1]
 	if err := c.API.Create(ctx, harness.Deployments, deployment()); err != nil {
 		return 0, 0, err
 	}

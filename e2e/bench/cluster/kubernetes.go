@@ -103,7 +103,8 @@ func (b *bench) startNode(ctx context.Context, t turn) (api *client.Client, stop
 	ctx, cancel := context.WithTimeout(ctx, 2*patience)
 	defer cancel()
 	node := side.Node{Name: nodeName, Cgroup: t.Machine.Cgroup, Images: b.programs.Images}
-	start, programs := node.StartHolt, b.programs.Holt
+	start := node.StartHolt
+	programs := b.programs.Holt
 	if t.Column == kubernetes {
 		start, programs = node.StartKubernetes, b.peers()
 	}
@@ -201,7 +202,8 @@ func awaitReplicas(ctx context.Context, api *client.Client, image string) error 
 		return err
 	}
 	defer watch.close()
-	wanted, others := map[string]bool{}, map[string]bool{}
+	wanted := map[string]bool{}
+	others := map[string]bool{}
 	return watch.await(ctx, func(e event) bool {
 		pod := e.Object
 		delete(wanted, pod.Metadata.Name)

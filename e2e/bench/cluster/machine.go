@@ -54,7 +54,8 @@ func (m machine) run(ctx context.Context, env ...string) (output []byte, err err
 	}
 	// The shell is the first process, because it collects orphans.
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", `"$@"; exit`, "sh", self}, os.Args[1:]...)...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), env...), os.Stderr
+	cmd.Env = append(os.Environ(), env...)
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL,
 		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC, Unshareflags: unix.CLONE_NEWNS}
 	return cmd.Output()
@@ -73,7 +74,8 @@ func (m machine) boot() error {
 		return fmt.Errorf("mount /proc and /run: %w", err)
 	}
 	for _, name := range globalSysctls {
-		path, duplicate := filepath.Join("/proc/sys", name), filepath.Join(m.Dir, filepath.Base(name))
+		path := filepath.Join("/proc/sys", name)
+		duplicate := filepath.Join(m.Dir, filepath.Base(name))
 		value, err := os.ReadFile(path)
 		if err := errors.Join(err, os.WriteFile(duplicate, value, 0o600), unix.Mount(duplicate, path, "", unix.MS_BIND, "")); err != nil {
 			return fmt.Errorf("cover %s: %w", path, err)
@@ -129,14 +131,18 @@ func overhead() (cpu time.Duration, memory int64, err error) {
 		if err != nil {
 			return 0, 0, fmt.Errorf("process %d: %w", pid, err)
 		}
-		cpu, memory = cpu+own+children, memory+proportional
+		cpu = cpu + own + children
+		memory = memory + proportional
 	}
 	return cpu, memory, nil
 }
 
 // childrenCPU reads cutime and cstime from the text of proc_pid_stat(5).
 func childrenCPU(stat string) (time.Duration, error) {
-	const cutime, tick = 13, 10 * time.Millisecond
+	const (
+		cutime = 13
+		tick   = 10 * time.Millisecond
+	)
 	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:])
 	var user, system time.Duration
 	_, err := fmt.Sscan(strings.Join(fields[min(cutime, len(fields)):], " "), &user, &system)

@@ -95,7 +95,8 @@ func (b *bench) otherTable(ctx context.Context, name string, measure func(contex
 	if err := os.CopyFS(images, os.DirFS(b.programs.Images)); err != nil {
 		return err
 	}
-	b.programs.Images, b.table.Name = images, "cluster-"+name
+	b.programs.Images = images
+	b.table.Name = "cluster-" + name
 	return b.Measure(ctx, b.table, measure)
 }
 

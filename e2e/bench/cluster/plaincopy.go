@@ -31,7 +31,8 @@ func (b *bench) copyToServers(ctx context.Context, path string) (arrival, error)
 		receivers = append(receivers, r)
 	}
 	var group errgroup.Group
-	began, times := time.Now(), make([]time.Duration, len(receivers))
+	began := time.Now()
+	times := make([]time.Duration, len(receivers))
 	for i, r := range receivers {
 		group.Go(func() error {
 			err := sendFile(ctx, r, path)

@@ -62,7 +62,8 @@ func runOne(ctx context.Context, program string, store *image.Store, img image.I
 	if err := writeBundle(dir, rootfs, img); err != nil {
 		return 0, err
 	}
-	state, id := filepath.Join(dir, "state"), fmt.Sprintf("holt-bench-%d-%s", os.Getpid(), filepath.Base(dir))
+	state := filepath.Join(dir, "state")
+	id := fmt.Sprintf("holt-bench-%d-%s", os.Getpid(), filepath.Base(dir))
 	begun := time.Now()
 	err = exec.CommandContext(ctx, program, "--root", state, "run", "--detach", "--bundle", dir, id).Run()
 	took = time.Since(begun)

@@ -18,7 +18,9 @@ import (
 )
 
 const (
-	execRuns, lineRuns, logRuns = 100, 100, 10
+	execRuns = 100
+	lineRuns = 100
+	logRuns  = 10
 	// logSize is how much of a log is read, in megabytes: no more than is kept when logs are rotated.
 	logSize = 20
 )
@@ -100,7 +102,8 @@ func logTimes(ctx context.Context, load *streams.Load) ([]time.Duration, error) 
 	}
 	var took []time.Duration
 	for range logRuns {
-		begun, came := time.Now(), counter(0)
+		begun := time.Now()
+		came := counter(0)
 		if err := load.Log(ctx, "talker", false, &came); err != nil {
 			return nil, err
 		}

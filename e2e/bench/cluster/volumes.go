@@ -152,7 +152,8 @@ func claimed(name string) corev1.VolumeSource {
 // withVolume is a pod of a burst that may run on any node.
 func withVolume(name string, source corev1.VolumeSource) *corev1.Pod {
 	pod := oneOfMany(name, "")
-	pod.Spec.NodeSelector, pod.Spec.Volumes = nil, []corev1.Volume{{Name: "data", VolumeSource: source}}
+	pod.Spec.NodeSelector = nil
+	pod.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: source}}
 	pod.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/data"}}
 	return pod
 }

@@ -22,7 +22,10 @@ type poll struct {
 
 // screens returns the requests of Home twice, Apps, an app of the rollout, and Timeline, besides the live stream.
 func screens() [][]poll {
-	const app, types = "default/deployment/app-0", "type=created,edited,deleted,rollout,scaled,restart,unhealthy,healthy&limit="
+	const (
+		app   = "default/deployment/app-0"
+		types = "type=created,edited,deleted,rollout,scaled,restart,unhealthy,healthy&limit="
+	)
 	changes := func(query string) poll { return poll{"history/changes", types + query, 2 * time.Second} }
 	subjects := "range=hour"
 	for n := range apps {
@@ -41,7 +44,8 @@ func (c *cluster) openConsoles(ctx context.Context, n int) (stop func() error) {
 	for i := range n {
 		for _, p := range append(all[i%len(all)], poll{path: "console/live"}) {
 			group.Go(func() error {
-				if err := c.repeat(ctx, p); ctx.Err() == nil {
+				err := c.repeat(ctx, p)
+				if ctx.Err() == nil {
 					return fmt.Errorf("%s: %w", p.path, err)
 				}
 				return nil
@@ -49,7 +53,10 @@ func (c *cluster) openConsoles(ctx context.Context, n int) (stop func() error) {
 		}
 		harness.Sleep(ctx, 100*time.Millisecond)
 	}
-	return func() error { cancel(); return group.Wait() }
+	return func() error {
+		cancel()
+		return group.Wait()
+	}
 }
 
 func (c *cluster) repeat(ctx context.Context, p poll) (err error) {
@@ -58,7 +65,8 @@ func (c *cluster) repeat(ctx context.Context, p poll) (err error) {
 	}
 	for n := 0; err == nil; harness.Sleep(ctx, p.pause) {
 		query := p.query
-		if n++; p.path == "history/changes" && n%15 != 1 { // the page mostly asks only for new changes
+		n++
+		if p.path == "history/changes" && n%15 != 1 { // the page mostly asks only for new changes
 			query += "&since=" + time.Now().Add(-2*p.pause).UTC().Format(time.RFC3339)
 		}
 		_, err = c.client.Do(ctx, work.Request{Method: http.MethodGet, Path: "/holt/v1/" + p.path, Query: query})

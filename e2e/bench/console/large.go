@@ -17,7 +17,12 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 )
 
-const nodes, apps, replicas, consoles = 60, 50, 100, 20
+const (
+	nodes    = 60
+	apps     = 50
+	replicas = 100
+	consoles = 20
+)
 
 // cluster is one server with simulated nodes, and a browser that is logged in.
 type cluster struct {

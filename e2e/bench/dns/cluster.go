@@ -86,7 +86,8 @@ func (b *bench) chooseCPUs() error {
 	err := unix.SchedGetaffinity(0, &set)
 	for cpu := 0; set.Count() > 0; cpu++ {
 		if set.IsSet(cpu) {
-			if b.clientCPU = strconv.Itoa(cpu); b.serverCPU == "" {
+			b.clientCPU = strconv.Itoa(cpu)
+			if b.serverCPU == "" {
 				b.serverCPU = b.clientCPU
 			}
 			set.Clear(cpu)
@@ -150,7 +151,8 @@ func (b *bench) startCoreDNS(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	kubeconfig, corefile := filepath.Join(b.dir, "kubeconfig"), filepath.Join(b.dir, "Corefile")
+	kubeconfig := filepath.Join(b.dir, "kubeconfig")
+	corefile := filepath.Join(b.dir, "Corefile")
 	plugin := fmt.Sprintf("kubernetes cluster.local {\nkubeconfig %q\nttl 30\n}\n", kubeconfig)
 	if err := errors.Join(b.cluster.WriteKubeconfig(kubeconfig, harness.URL(b.cluster.Servers()[0]), metav1.NamespaceDefault),
 		os.WriteFile(corefile, []byte(".:53 {\n"+plugin+"}\n.:54 {\ncache 30\n"+plugin+"}\n"), 0o600)); err != nil {
@@ -169,7 +171,9 @@ func (b *bench) startCoreDNS(ctx context.Context) error {
 
 func (b *bench) down() error {
 	if b.coreDNS != nil {
-		_, _ = b.coreDNS.Process.Kill(), b.coreDNS.Wait() // Wait reports the signal
+		// Wait reports the signal
+		_ = b.coreDNS.Process.Kill()
+		_ = b.coreDNS.Wait()
 	}
 	err := os.RemoveAll(b.dir)
 	if b.cluster != nil {

@@ -44,7 +44,8 @@ func (b *bench) load(ctx context.Context, s server) error {
 	for line := range strings.Lines(out) {
 		if f := strings.Fields(line); len(f) == 5 && f[0] == ">" {
 			latency, parseErr := time.ParseDuration(f[4] + "s")
-			latencies, err = append(latencies, latency), errors.Join(err, parseErr)
+			latencies = append(latencies, latency)
+			err = errors.Join(err, parseErr)
 		}
 	}
 	if err := errors.Join(beforeErr, rateErr, afterErr, err); err != nil {

@@ -25,7 +25,8 @@ func awaitQuiet(ctx context.Context) (share float64, err error) {
 		time.Sleep(time.Second)
 		after, afterErr := BusyTime()
 		share = (after - before).Seconds() / time.Since(begun).Seconds() / float64(runtime.NumCPU())
-		if err = errors.Join(beforeErr, afterErr, ctx.Err()); err != nil || share <= maxBusy {
+		err = errors.Join(beforeErr, afterErr, ctx.Err())
+		if err != nil || share <= maxBusy {
 			break
 		}
 	}

@@ -35,7 +35,8 @@ func MemoryTogether(pids ...int) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		anonymous, files = anonymous+sizes["Anonymous:"], max(files, sizes["Rss:"]-sizes["Anonymous:"])
+		anonymous = anonymous + sizes["Anonymous:"]
+		files = max(files, sizes["Rss:"]-sizes["Anonymous:"])
 	}
 	return anonymous + files, nil
 }

@@ -47,7 +47,8 @@ func command(table string) string { return "make bench TABLES=" + table }
 // row, so an older result is not published in its place. A full run also fails if make figures would refuse its result.
 func (r Run) Measure(ctx context.Context, table *Table, fill func(context.Context) error) error {
 	result := Begin(command(table.Name), r.args...)
-	result.Table, result.Quick = table, r.Quick
+	result.Table = table
+	result.Quick = r.Quick
 	fmt.Printf("%s on %s\n", table.Name, result.Machine)
 	if !r.Quick && !r.partial {
 		var err error

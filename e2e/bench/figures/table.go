@@ -102,9 +102,11 @@ func (t *Table) Text() [][]string {
 			lines = append(lines, []string{r.Name, r.Error})
 			continue
 		}
-		line, fewest := []string{r.Name}, math.MaxInt
+		line := []string{r.Name}
+		fewest := math.MaxInt
 		for _, c := range r.Cells {
-			if line = append(line, c.text(r.Unit)); len(c.Samples) > 0 {
+			line = append(line, c.text(r.Unit))
+			if len(c.Samples) > 0 {
 				fewest = min(fewest, len(c.Samples))
 			}
 		}

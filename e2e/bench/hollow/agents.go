@@ -59,9 +59,11 @@ func (a *Agents) Connect(ctx context.Context, count int) error {
 	revision, err := a.revision(ctx)
 	for ; err == nil && a.count < count; a.count++ {
 		var c *connection
-		if c, err = a.dial(ctx, Name(a.count), revision); err == nil {
+		c, err = a.dial(ctx, Name(a.count), revision)
+		if err == nil {
 			a.wg.Go(func() {
-				if err := c.hold(ctx); ctx.Err() == nil {
+				err := c.hold(ctx)
+				if ctx.Err() == nil {
 					a.failed.CompareAndSwap(nil, &err)
 				}
 			})

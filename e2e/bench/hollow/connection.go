@@ -17,7 +17,11 @@ import (
 )
 
 // The windows and the frame size are those of net/http's client, which real agents use.
-const streamWindow, connectionWindow, maxFrame = 4 << 20, 1 << 30, 1 << 20
+const (
+	streamWindow     = 4 << 20
+	connectionWindow = 1 << 30
+	maxFrame         = 1 << 20
+)
 
 // pingAfter is how long a connection of Holt's agents may be silent.
 const pingAfter = time.Second
@@ -65,7 +69,8 @@ func (a *Agents) dial(ctx context.Context, node, revision string) (*connection, 
 	}
 	for answered := 0; err == nil && answered < len(paths); {
 		var frame http2.Frame
-		if frame, err = c.read(ctx); err == nil && frame.Header().Type == http2.FrameHeaders {
+		frame, err = c.read(ctx)
+		if err == nil && frame.Header().Type == http2.FrameHeaders {
 			answered++
 		}
 	}
@@ -86,7 +91,8 @@ func (c *connection) watch(path, revision string) error {
 		_ = c.headers.WriteField(hpack.HeaderField{Name: field[0], Value: field[1]}) // into a buffer
 	}
 	id := c.next
-	c.streams[id], c.next = &stream{path: path}, id+2
+	c.streams[id] = &stream{path: path}
+	c.next = id + 2
 	return c.framer.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: c.block.Bytes(), EndHeaders: true, EndStream: true})
 }
 
@@ -116,7 +122,8 @@ func (c *connection) read(ctx context.Context) (http2.Frame, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	id, ended := frame.Header().StreamID, false
+	id := frame.Header().StreamID
+	ended := false
 	s := c.streams[id]
 	switch f := frame.(type) {
 	case *http2.SettingsFrame:
@@ -132,7 +139,9 @@ func (c *connection) read(ctx context.Context) (http2.Frame, error) {
 			err = fmt.Errorf("watch %s: status %s", s.path, status)
 		}
 	case *http2.DataFrame:
-		if err, ended = c.refill(0, &c.unread, f.Length), f.StreamEnded(); s != nil && !ended {
+		err = c.refill(0, &c.unread, f.Length)
+		ended = f.StreamEnded()
+		if s != nil && !ended {
 			err = errors.Join(err, c.refill(id, &s.unread, f.Length))
 		}
 	case *http2.RSTStreamFrame:
@@ -154,9 +163,11 @@ func (c *connection) read(ctx context.Context) (http2.Frame, error) {
 
 // refill gives bytes back to a window. net/http's client does that for each 4 KiB that were read.
 func (c *connection) refill(id uint32, unread *uint32, n uint32) error {
-	if *unread += n; *unread < 4<<10 {
+	*unread += n
+	if *unread < 4<<10 {
 		return nil
 	}
-	n, *unread = *unread, 0
+	n = *unread
+	*unread = 0
 	return c.framer.WriteWindowUpdate(id, n)
 }

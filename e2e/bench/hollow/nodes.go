@@ -110,7 +110,8 @@ func (n *Nodes) keep(c *work.Client, first int) error {
 		var requests []work.Request
 		switch {
 		case len(leases) > 0 && !time.Now().Before(leases[0].due):
-			node, leases = leases[0].node, leases[1:]
+			node = leases[0].node
+			leases = leases[1:]
 			requests = []work.Request{renew(node, n.renewal)}
 		case next < n.count:
 			next += len(n.clients)

@@ -22,14 +22,17 @@ type pod struct {
 // watch finds the pods that are bound. kube-apiserver ends watches that it has more to tell than they read at once; they go
 // on from where they were, as those of any client.
 func (n *Nodes) watch() error {
-	seen, from := map[string]string{}, "" // the DeletionTimestamp of each pod that was passed on
+	// the DeletionTimestamp of each pod that was passed on
+	seen := map[string]string{}
+	from := ""
 	for n.ctx.Err() == nil {
 		body, err := n.clients[0].Open(n.ctx, work.Request{Method: http.MethodGet, Path: podsPath, Query: "watch=1&resourceVersion=" + from})
 		if err != nil {
 			return err
 		}
 		last, err := n.follow(json.NewDecoder(body), seen)
-		if err = errors.Join(err, body.Close()); err != nil && n.ctx.Err() == nil {
+		err = errors.Join(err, body.Close())
+		if err != nil && n.ctx.Err() == nil {
 			return fmt.Errorf("the watch of all pods: %w", err)
 		}
 		from = cmp.Or(last, from)
@@ -80,7 +83,8 @@ func (n *Nodes) report(c *work.Client) error {
 	for {
 		select {
 		case p := <-n.pending:
-			request, runs := p.remove(), p.Metadata.DeletionTimestamp == ""
+			request := p.remove()
+			runs := p.Metadata.DeletionTimestamp == ""
 			if runs {
 				request = p.run()
 			}

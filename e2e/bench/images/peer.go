@@ -39,7 +39,8 @@ func startPeer(ctx context.Context, dir string) (*peer, error) {
 	defer log.Close()
 	p.daemon = exec.Command("containerd", "--config", config, "--root", filepath.Join(dir, "root"), "--state", filepath.Join(dir, "state"),
 		"--address", p.socket())
-	p.daemon.Stdout, p.daemon.Stderr = log, log
+	p.daemon.Stdout = log
+	p.daemon.Stderr = log
 	p.daemon.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}
 	if err := p.daemon.Start(); err != nil {
 		return nil, err

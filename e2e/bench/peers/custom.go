@@ -36,9 +36,12 @@ func (v *visit) custom(ctx context.Context) error {
 
 // define applies the definitions one after the other, as kubectl does. Then it lists each until that succeeds.
 func (v *visit) define(ctx context.Context) error {
-	small, medium, large := work.SchemaOf[corev1.ServiceSpec](), work.SchemaOf[corev1.Container](), work.SchemaOf[corev1.PodSpec]()
+	small := work.SchemaOf[corev1.ServiceSpec]()
+	medium := work.SchemaOf[corev1.Container]()
+	large := work.SchemaOf[corev1.PodSpec]()
 	templates := []string{medium, medium, small, small, large}
-	c, begun := v.load.Clients[0], time.Now()
+	c := v.load.Clients[0]
+	begun := time.Now()
 	for n := range v.definitions {
 		if _, err := c.Do(ctx, work.ApplyDefinition(n, templates[int(n)%len(templates)])); err != nil {
 			return err

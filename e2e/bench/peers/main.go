@@ -71,7 +71,8 @@ func parse(args []string) (o options, err error) {
 	if err := o.Parse(flags, args); err != nil {
 		return o, err
 	}
-	if o.shape = usual; o.Quick {
+	o.shape = usual
+	if o.Quick {
 		o.shape = quick
 	}
 	o.sides = map[string][]int{"": {theirs, ours}, "theirs": {theirs}, "ours": {ours}}[*side]

@@ -12,7 +12,8 @@ func TestCommandLine(t *testing.T) {
 		!slices.Equal(o.sides, []int{ours}) {
 		t.Errorf("got %+v, error %v", o, err)
 	}
-	if o, err = parse(strings.Fields("-quick hollow")); err != nil || o.Rounds != 1 || o.shape != quick || len(o.plans) != 2 {
+	o, err = parse(strings.Fields("-quick hollow"))
+	if err != nil || o.Rounds != 1 || o.shape != quick || len(o.plans) != 2 {
 		t.Errorf("-quick: got %+v, error %v", o, err)
 	}
 	for _, line := range []string{"", "songs", "single triple", "-only list,rest single", "-rounds 0 single", "-side mine single"} {

@@ -61,7 +61,9 @@ func (v *visit) list(ctx context.Context) error {
 // fill creates count objects as fast as it goes.
 func (v *visit) fill(ctx context.Context, count int64, request func(n int64) work.Request) error {
 	load := v.load
-	load.WarmUp, load.Window = 0, patience // it ends with the last of them
+	// it ends with the last of them
+	load.WarmUp = 0
+	load.Window = patience
 	_, _, err := load.Run(ctx, count, does(request))
 	return err
 }

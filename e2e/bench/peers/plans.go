@@ -51,7 +51,8 @@ func selectPlans(table string, only []string) (selected []plan, err error) {
 		all := p.measures
 		p.measures = nil
 		for _, m := range all {
-			if names = append(names, m.name); slices.Contains(only, m.name) || len(only) == 0 && !p.extra {
+			names = append(names, m.name)
+			if slices.Contains(only, m.name) || len(only) == 0 && !p.extra {
 				p.measures = append(p.measures, m)
 			}
 		}

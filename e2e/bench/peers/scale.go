@@ -16,7 +16,8 @@ import (
 
 const (
 	// Each node of the table scale brings a Deployment of podsOnNode pods with its Service. A namespace has appsInNamespace of them.
-	podsOnNode, appsInNamespace = 30, 30
+	podsOnNode      = 30
+	appsInNamespace = 30
 	// fewAgents is the size of the cluster with which the cost of a write is compared.
 	fewAgents = 30
 )
@@ -54,7 +55,8 @@ func (v *visit) runApp(ctx context.Context, a app) error {
 
 // rollOut replaces all pods of an app.
 func (v *visit) rollOut(ctx context.Context, a app) error {
-	running, gone := v.hollow.Running()+a.replicas, v.hollow.Gone()+a.replicas
+	running := v.hollow.Running() + a.replicas
+	gone := v.hollow.Gone() + a.replicas
 	if _, err := v.load.Clients[0].Do(ctx, work.Request{Method: http.MethodPatch, Type: work.MergePatch, Path: a.deployments() + "/" + a.name,
 		Body: fmt.Appendf(nil, `{"spec":{"template":{"metadata":{"annotations":{"after":"%d"}}}}}`, running)}); err != nil {
 		return err
@@ -174,7 +176,8 @@ func (v *visit) rollOutBesideWrites(ctx context.Context, a app) error {
 	}
 	writing, stop := context.WithCancel(ctx)
 	defer stop()
-	results, sent := make(chan write, 1024), make(chan int64)
+	results := make(chan write, 1024)
+	sent := make(chan int64)
 	go func() {
 		var n int64
 		for due := time.Now(); pause(writing, time.Until(due)) == nil; due, n = due.Add(10*time.Millisecond), n+1 {
@@ -190,7 +193,8 @@ func (v *visit) rollOutBesideWrites(ctx context.Context, a app) error {
 	var times []time.Duration
 	for range <-sent {
 		w := <-results
-		times, err = append(times, w.took), cmp.Or(err, w.err)
+		times = append(times, w.took)
+		err = cmp.Or(err, w.err)
 	}
 	v.table.AddTimes("rollout: time", v.side, took)
 	v.table.AddTimes("rollout: CPU time", v.side, cpu)

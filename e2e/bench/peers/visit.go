@@ -70,7 +70,8 @@ func (v *visit) follow(ctx context.Context, p plan, parent string) (err error) {
 		return err
 	}
 	if p.nodes > 0 {
-		nodes, renewal := p.nodes, hollow.Renewal
+		nodes := p.nodes
+		renewal := hollow.Renewal
 		if p.theirNodes > 0 && v.side == theirs {
 			nodes = p.theirNodes
 		} else if p.theirNodes > 0 {

@@ -38,7 +38,8 @@ listen echo
 // startHAProxy runs HAProxy on the agent's host until stop is called.
 func startHAProxy(ctx context.Context, agent int, backend string) (pid int, stop func(), err error) {
 	cmd := exec.CommandContext(ctx, "haproxy", "-db", "-f", "/dev/stdin")
-	cmd.Stdin, cmd.Stderr = strings.NewReader(fmt.Sprintf(haproxyConfig, proxy.DefaultLoops(), backend)), os.Stderr
+	cmd.Stdin = strings.NewReader(fmt.Sprintf(haproxyConfig, proxy.DefaultLoops(), backend))
+	cmd.Stderr = os.Stderr
 	err = harness.InNetNS(fmt.Sprintf("/proc/%d/ns/net", agent), func() error {
 		if out, err := exec.CommandContext(ctx, "nft", fmt.Sprintf(haproxyRules, network.LocalMark)).CombinedOutput(); err != nil {
 			return fmt.Errorf("nft: %w: %s", err, out)

@@ -64,7 +64,10 @@ func (t target) dial() (*net.TCPConn, error) {
 
 func (t target) connected(use func(*net.TCPConn) error) error {
 	var conn *net.TCPConn
-	if err := harness.InNetNS(t.netNS, func() (err error) { conn, err = t.dial(); return err }); err != nil {
+	if err := harness.InNetNS(t.netNS, func() (err error) {
+		conn, err = t.dial()
+		return err
+	}); err != nil {
 		return err
 	}
 	defer conn.Close()
@@ -93,7 +96,8 @@ func (t target) rate(workers int, scale float64, work func(again func() bool) er
 	err := inParallel(workers, func(int) error {
 		return work(func() bool { return time.Since(start) < duration && total.Add(1) > 0 })
 	})
-	done, took := float64(total.Load())*scale, time.Since(start)
+	done := float64(total.Load()) * scale
+	took := time.Since(start)
 	after, afterErr := figures.CPU(t.pid)
 	return []float64{done / took.Seconds(), done / (after - before).Seconds()}, errors.Join(beforeErr, err, afterErr)
 }
@@ -114,7 +118,8 @@ func (t target) connections() ([]float64, error) {
 		return harness.InNetNS(t.netNS, func() (err error) {
 			for err == nil && again() {
 				var conn *net.TCPConn
-				if conn, err = t.dial(); err == nil {
+				conn, err = t.dial()
+				if err == nil {
 					err = errors.Join(request(conn), conn.Close())
 				}
 			}
@@ -132,7 +137,8 @@ func (t target) bulk() ([]float64, error) {
 			for err == nil && again() {
 				_, err = conn.Write(chunk)
 			}
-			if err = errors.Join(err, conn.CloseWrite()); err == nil {
+			err = errors.Join(err, conn.CloseWrite())
+			if err == nil {
 				_, err = io.ReadAll(conn) // the server closes when it has everything
 			}
 			return err

@@ -34,7 +34,8 @@ func run(ctx context.Context) error {
 		return err
 	}
 	if settings.Quick {
-		services, hosts = 100, 2
+		services = 100
+		hosts = 2
 	}
 	table := &figures.Table{Name: "proxy", Columns: []string{"Holt", "HAProxy", fmt.Sprintf("Holt with %d Services", services)}}
 	return settings.Measure(ctx, table, func(ctx context.Context) error {

@@ -19,16 +19,23 @@ import (
 
 // measureReadiness switches a pod's readiness gate, and waits until the node ports of all agents accept or refuse.
 func measureReadiness(ctx context.Context, c *harness.Cluster, table *figures.Table) error {
-	const gate, changes, warmUp = "example.com/open", 100, 2
-	pod, service := newPod("server", "echo", fmt.Sprint(echoPort)), newService(0)
-	pod.Spec.ReadinessGates, service.Spec.Type = []corev1.PodReadinessGate{{ConditionType: gate}}, corev1.ServiceTypeNodePort
+	const (
+		gate    = "example.com/open"
+		changes = 100
+		warmUp  = 2
+	)
+	pod := newPod("server", "echo", fmt.Sprint(echoPort))
+	service := newService(0)
+	pod.Spec.ReadinessGates = []corev1.PodReadinessGate{{ConditionType: gate}}
+	service.Spec.Type = corev1.ServiceTypeNodePort
 	if err := errors.Join(c.API.Create(ctx, harness.PodsKind, pod), c.API.Create(ctx, harness.Services, service)); err != nil {
 		return err
 	}
 	var times []time.Duration
 	for i := range warmUp + changes {
 		time.Sleep(100 * time.Millisecond)
-		status, start := []corev1.ConditionStatus{corev1.ConditionTrue, corev1.ConditionFalse}[i%2], time.Now()
+		status := []corev1.ConditionStatus{corev1.ConditionTrue, corev1.ConditionFalse}[i%2]
+		start := time.Now()
 		if err := c.API.Do(ctx, client.Request{
 			Method: http.MethodPatch, Path: client.Path(harness.PodsKind, pod.Namespace, pod.Name, "status"), ContentType: string(types.StrategicMergePatchType),
 			Body: map[string]any{"status": corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: gate, Status: status}}}},

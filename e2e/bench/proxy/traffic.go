@@ -33,7 +33,10 @@ func withNode(ctx context.Context, services int, measure func(context.Context, n
 		var listener net.Listener
 		config := net.ListenConfig{KeepAlive: -1}
 		config.SetMultipathTCP(false)
-		if err := harness.InNetNS(serverNS, func() (err error) { listener, err = config.Listen(ctx, "tcp4", n.direct.addr); return err }); err != nil {
+		if err := harness.InNetNS(serverNS, func() (err error) {
+			listener, err = config.Listen(ctx, "tcp4", n.direct.addr)
+			return err
+		}); err != nil {
 			return err
 		}
 		defer listener.Close()

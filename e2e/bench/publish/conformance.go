@@ -63,7 +63,8 @@ func conformanceBlocks(newestFirst []figures.Result) (map[string]string, error) 
 	if len(runs) == 0 {
 		return nil, nil
 	}
-	scores, failures := map[string]score{}, ""
+	scores := map[string]score{}
+	failures := ""
 	for area, tests := range areas {
 		scores[area] = score{tests: tests}
 	}

@@ -26,7 +26,8 @@ func checkout(t *testing.T, results ...figures.Result) string {
 	}
 	for i, r := range results {
 		r.Command = figures.Begin("measure", "A=/home/a/holt", "B=../a/list", "C=a/b|c").Command
-		r.Machine, r.Time = "a machine", time.Date(2001, 1, 1+i, 0, 0, 0, 0, time.UTC)
+		r.Machine = "a machine"
+		r.Time = time.Date(2001, 1, 1+i, 0, 0, 0, 0, time.UTC)
 		testkit.Must(t, r.Save(filepath.Join(root, figures.Dir)))
 	}
 	return root

@@ -18,7 +18,8 @@ func wideBlocks(newestFirst []figures.Result) map[string]string {
 	if i < 0 {
 		return nil
 	}
-	run, byOutcome := newestFirst[i], map[string][]string{}
+	run := newestFirst[i]
+	byOutcome := map[string][]string{}
 	for _, test := range slices.Sorted(maps.Keys(run.Outcomes)) {
 		byOutcome[run.Outcomes[test]] = append(byOutcome[run.Outcomes[test]], test)
 	}

@@ -100,7 +100,8 @@ func createSites(ctx context.Context, c *harness.Cluster, dir string) error {
 			if err != nil {
 				return err
 			}
-			in, keyAt := ingress(hostName(site)), bytes.LastIndex(both, []byte("-----BEGIN"))
+			in := ingress(hostName(site))
+			keyAt := bytes.LastIndex(both, []byte("-----BEGIN"))
 			in.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{in.Name}, SecretName: in.Name}}
 			return errors.Join(store(ctx, c, corev1.SchemeGroupVersion.WithResource("secrets"), &corev1.Secret{
 				TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, ObjectMeta: in.ObjectMeta, Type: corev1.SecretTypeTLS,

@@ -31,8 +31,10 @@ var servers = []string{"s1", "s2", "s3"}
 
 // TestTheTable takes each class of pod through each outage, once with its container killed and once with the pod deleted.
 func TestTheTable(t *testing.T) {
-	none, fenced := []judge.Class{}, []judge.Class{judge.Fenced}
-	replica, both := []judge.Class{judge.Replica}, []judge.Class{judge.Replica, judge.Fenced}
+	none := []judge.Class{}
+	fenced := []judge.Class{judge.Fenced}
+	replica := []judge.Class{judge.Replica}
+	both := []judge.Class{judge.Replica, judge.Fenced}
 	all := []judge.Class{judge.Patient, judge.Replica, judge.Fenced}
 	for _, c := range []struct {
 		name, node       string

@@ -29,7 +29,8 @@ func (s State) Differences() (out []string) {
 		counts[workload] = 0
 	}
 	for _, p := range s.Pods {
-		want, got := 1, 0
+		want := 1
+		got := 0
 		if p.Class == Job && (p.Phase == corev1.PodSucceeded || p.Phase == corev1.PodFailed) {
 			want = 0
 		} else if !p.Ready || p.Class == Job {

@@ -26,7 +26,8 @@ type Writes struct {
 func (w Writes) Violations(stored map[int]bool) (out []string) {
 	var lost, kept []Write
 	for _, write := range w.Acked {
-		mayGo, mustGo := false, false
+		mayGo := false
+		mustGo := false
 		for _, r := range w.Restores {
 			mayGo = mayGo || write.Acked.After(r.SaveBegun) && write.Begun.Before(r.Done)
 			mustGo = mustGo || write.Begun.After(r.Saved) && write.Acked.Before(r.Begun)
@@ -40,7 +41,8 @@ func (w Writes) Violations(stored map[int]bool) (out []string) {
 	}
 	for what, writes := range map[string][]Write{"are lost": lost, "have outlived a restore": kept} {
 		if len(writes) > 0 {
-			first, last := writes[0], writes[len(writes)-1]
+			first := writes[0]
+			last := writes[len(writes)-1]
 			out = append(out, fmt.Sprintf("%d acknowledged %s %s, from number %d at %s to number %d at %s",
 				len(writes), w.Store, what, first.Key, first.Acked.Format(clock), last.Key, last.Acked.Format(clock)))
 		}

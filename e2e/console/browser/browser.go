@@ -26,7 +26,10 @@ func Start(ctx context.Context) (*Browser, error) {
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("font-render-hinting", "none"), chromedp.Flag("disable-lcd-text", true),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE 10.87.*"))...)
 	ctx, leave := chromedp.NewContext(ctx)
-	b := &Browser{ctx, func() { leave(); end() }}
+	b := &Browser{ctx, func() {
+		leave()
+		end()
+	}}
 	if err := chromedp.Do(ctx); err != nil {
 		b.Close()
 		return nil, fmt.Errorf("start Chromium, which make browser installs: %w", err)

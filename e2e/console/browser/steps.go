@@ -125,8 +125,10 @@ func (t *Tab) press(keys string, modifiers int64) {
 	t.step("type "+keys, func(ctx context.Context) (err error) {
 		for _, key := range keys {
 			events := kb.Encode(key)
-			down, up := *events[0], *events[len(events)-1]
-			if down.Modifiers |= modifiers; modifiers == 0 {
+			down := *events[0]
+			up := *events[len(events)-1]
+			down.Modifiers |= modifiers
+			if modifiers == 0 {
 				down.Text = events[1].Text
 			}
 			_, errDown := chromedp.Call(ctx, input.DispatchKeyEvent, down)

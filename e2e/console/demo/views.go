@@ -28,7 +28,11 @@ var Views = []View{
 	{"waiting", "/apps/ops/deployment/reports", ".path", nil},
 	{"object", "/resources/services?object=blog/service/blog", "dialog pre", nil},
 	{"change", "/timeline", "dialog .facts", func(t *browser.Tab) { t.Click("a.change:has(.rollout)", "") }},
-	{"search", "/", "[role=option]", func(t *browser.Tab) { t.Click("[aria-label^=Search]", ""); t.See("input:focus", ""); t.Type("sho") }},
+	{"search", "/", "[role=option]", func(t *browser.Tab) {
+		t.Click("[aria-label^=Search]", "")
+		t.See("input:focus", "")
+		t.Type("sho")
+	}},
 	{"undo", Checkout, "dialog .command", func(t *browser.Tab) { t.Click("button", "Undo") }},
 	{"editor", "/apps/shop/deployment/storefront", "dialog .cell.planned", func(t *browser.Tab) {
 		t.Click("button", "Edit")

@@ -89,7 +89,8 @@ func takeAll(ctx context.Context, d *demo.Demo, state string, views []demo.View)
 			name := state + "-" + view.Name + "-" + look.Name
 			tab.Look(look, 1)
 			tab.Save("bin/pictures/"+name+".png", browser.Eval[bool](tab, `!document.querySelector("dialog, .dock")`))
-			if look.Height = manual[name]; look.Height > 0 {
+			look.Height = manual[name]
+			if look.Height > 0 {
 				tab.Look(look, 1.5)
 				tab.Save("docs/pictures/console-"+view.Name+".png", false)
 			}

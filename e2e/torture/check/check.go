@@ -50,7 +50,8 @@ func (v *violations) add(kind, format string, args ...any) {
 	if v.counts == nil {
 		v.counts = map[string]int{}
 	}
-	if v.counts[kind]++; v.counts[kind] <= tellAtMost {
+	v.counts[kind]++
+	if v.counts[kind] <= tellAtMost {
 		v.list = append(v.list, Violation{kind, fmt.Sprintf(format, args...)})
 	}
 }

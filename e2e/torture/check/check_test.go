@@ -28,7 +28,8 @@ func tell() *story { return &story{h: history.History{Start: 1}} }
 
 // call adds a call that begins after all before it have ended.
 func (s *story) call(c history.Call) *history.Call {
-	c.Begin, c.End = s.now+1, s.now+tick
+	c.Begin = s.now + 1
+	c.End = s.now + tick
 	s.now = c.End
 	if c.Key == "" && c.Verb != history.List {
 		c.Key = key
@@ -200,11 +201,13 @@ var stories = map[string]struct {
 	"any state, after a start": {func(s *story) {
 		s.list(8).Version = "0"
 		next := s.list(7)
-		next.Version, next.Life = "0", 1
+		next.Version = "0"
+		next.Life = 1
 	}, nil},
 	"list of another revision": {func(s *story) {
 		one := s.list(8)
-		one.Version, one.Match = "7", "Exact"
+		one.Version = "7"
+		one.Match = "Exact"
 		s.list(8).Version = "9"
 	}, []string{check.WrongRevision}},
 	"two lists of one revision": {func(s *story) {

@@ -31,7 +31,8 @@ func (s state) seen(o *history.Object) (state, bool) {
 	if s.revision != 0 && s.revision != o.Revision || s.revision == 0 && o.Revision <= s.floor {
 		return s, false
 	}
-	s.revision, s.floor = o.Revision, o.Revision
+	s.revision = o.Revision
+	s.floor = o.Revision
 	if s.uid == "" {
 		s.uid = o.UID
 	}

@@ -141,14 +141,17 @@ func listed(c *history.Call, byEra map[string][]string) map[string]*history.Call
 			}
 			for _, key := range keys {
 				absent := one
-				absent.Key, absent.Outcome = key, history.NotFound
+				absent.Key = key
+				absent.Outcome = history.NotFound
 				out[key] = &absent
 			}
 		}
 	}
 	for i := range c.Items {
 		shown := one
-		shown.Key, shown.Outcome, shown.Object = c.Items[i].Key, history.Done, &c.Items[i]
+		shown.Key = c.Items[i].Key
+		shown.Outcome = history.Done
+		shown.Object = &c.Items[i]
 		out[shown.Key] = &shown
 	}
 	return out

@@ -23,7 +23,8 @@ func checkOrder(h *history.History, v *violations) {
 	for _, c := range begins {
 		for len(ends) > 0 && ends[0].End < c.Begin {
 			if told := knows(ends[0]); told > newest {
-				newest, by = told, ends[0]
+				newest = told
+				by = ends[0]
 			}
 			ends = ends[1:]
 		}

@@ -136,7 +136,8 @@ func (t *truth) observe(o history.Object, seen sighting, v *violations) {
 		v.add(AppliedTwice, "at %d and, says %s, at %d: %s", w.revision, seen.by, o.Revision, describe(w.call))
 		return
 	}
-	w.revision, w.uid = o.Revision, o.UID
+	w.revision = o.Revision
+	w.uid = o.UID
 	t.written[token] = w
 }
 

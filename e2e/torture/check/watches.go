@@ -34,7 +34,8 @@ func between(all []*change, from, to uint64) []*change {
 
 // checkPositions checks that every event is behind all that was told before, bookmarks included.
 func checkPositions(run *history.Run, v *violations) (ok bool) {
-	at, marked := run.Start, uint64(0)
+	at := run.Start
+	marked := uint64(0)
 	told := map[uint64]bool{}
 	ok = true
 	for _, e := range run.Events {

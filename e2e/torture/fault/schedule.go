@@ -141,7 +141,8 @@ func (s *Schedule) fault() Fault {
 	}
 	dice := s.random.IntN(total)
 	for _, k := range s.kinds {
-		if dice -= k.weight; dice < 0 {
+		dice -= k.weight
+		if dice < 0 {
 			f := Fault{Kind: k.kind, Target: s.random.IntN(s.servers), Hold: s.between(shortestHold, k.longest)}
 			if s.random.IntN(2) == 0 {
 				f.Target = Leader

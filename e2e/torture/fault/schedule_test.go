@@ -11,8 +11,13 @@ import (
 
 // A seed stands for one schedule, and every kind of fault comes.
 func TestScheduleIsRepeatable(t *testing.T) {
-	const servers, steps = 3, 400
-	one, same, other := mixed(t, 1, servers), mixed(t, 1, servers), mixed(t, 2, servers)
+	const (
+		servers = 3
+		steps   = 400
+	)
+	one := mixed(t, 1, servers)
+	same := mixed(t, 1, servers)
+	other := mixed(t, 2, servers)
 	kinds := map[string]int{}
 	differs := false
 	for range steps {

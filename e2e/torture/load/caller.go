@@ -65,7 +65,10 @@ var shares = []struct {
 	choose func(*caller, *history.Call)
 }{
 	{22, func(_ *caller, call *history.Call) { call.Verb = history.Get }},
-	{4, func(_ *caller, call *history.Call) { call.Verb, call.Version = history.Get, "0" }},
+	{4, func(_ *caller, call *history.Call) {
+		call.Verb = history.Get
+		call.Version = "0"
+	}},
 	{4, (*caller).list},
 	{20, (*caller).create},
 	{22, (*caller).update},
@@ -82,7 +85,8 @@ func (c *caller) choose() history.Call {
 	call := history.Call{Key: history.Key(c.era, c.random.IntN(keysPerEra))}
 	dice := c.random.IntN(100)
 	for _, s := range shares {
-		if dice -= s.share; dice < 0 {
+		dice -= s.share
+		if dice < 0 {
 			s.choose(c, &call)
 			break
 		}

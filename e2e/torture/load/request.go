@@ -39,7 +39,8 @@ func (c *caller) carryOut(ctx context.Context, call *history.Call, timeout time.
 	defer cancel()
 	var sent atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent.Store(true) }})
-	call.Client, call.Server = c.number, c.server
+	call.Client = c.number
+	call.Server = c.server
 	c.load.recorder.Begin(call)
 	data, err := c.send(ctx, request(call))
 	if err == nil {

@@ -93,7 +93,8 @@ func (r *Report) operations(w io.Writer) {
 }
 
 func (r *Report) watches(w io.Writer) {
-	events, connections := 0, 0
+	events := 0
+	connections := 0
 	for _, run := range r.History.Runs {
 		events += len(run.Events)
 		connections += run.Connections
@@ -136,7 +137,8 @@ func writePage(h *history.History, key, file string) error {
 		return err
 	}
 	err = check.Visualize(h, key, f)
-	if closing := f.Close(); err == nil {
+	closing := f.Close()
+	if err == nil {
 		err = closing
 	}
 	return err

@@ -72,7 +72,9 @@ func Run(ctx context.Context, c *harness.Cluster, o Options) (*Report, error) {
 	end, err := t.settle(ctx)
 	took := time.Since(begun)
 	h := t.recorder.History()
-	h.Seed, h.Start, h.End = o.Seed, start, end
+	h.Seed = o.Seed
+	h.Start = start
+	h.End = end
 	r := &Report{
 		Seed: o.Seed, Took: took, Steps: t.steps, Digests: t.digests, Faults: t.faults.Counts(), Ended: t.faults.Ended(),
 		History: h, Result: check.History(h),
@@ -173,7 +175,8 @@ func (t *trial) compare(ctx context.Context) error {
 // settle brings a run to its end: everything is read once more on every server, and the watchers catch up. It returns
 // the last revision. The watchers are joined also after an error.
 func (t *trial) settle(ctx context.Context) (end uint64, err error) {
-	if err = t.compare(ctx); err == nil {
+	err = t.compare(ctx)
+	if err == nil {
 		end, err = t.readAll(ctx)
 	}
 	bounded, cancel := context.WithTimeout(ctx, watchTimeout)

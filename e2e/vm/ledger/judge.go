@@ -73,7 +73,8 @@ func parse(log string) ([]*writer, error) {
 			for _, earlier := range writers {
 				w.before[earlier] = earlier.last
 			}
-			writers, byName[w.name] = append(writers, w), w
+			writers = append(writers, w)
+			byName[w.name] = w
 		} else if w == nil || !w.take(fields[3], fields[4:]) {
 			return nil, fmt.Errorf("the line %q is malformed or out of order", line)
 		}
@@ -92,7 +93,8 @@ func (w *writer) take(kind string, args []string) bool {
 			if err != nil || last <= w.first {
 				return false
 			}
-			w.found[name], w.first = span{w.first + 1, last}, last
+			w.found[name] = span{w.first + 1, last}
+			w.first = last
 		}
 		w.first++
 		return true

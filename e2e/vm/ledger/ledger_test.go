@@ -60,7 +60,8 @@ func FuzzJudge(f *testing.F) {
 // TestWritersAndTheirLog runs real writers on a file that gets a torn end, and then loses a record.
 func TestWritersAndTheirLog(t *testing.T) {
 	folder := t.TempDir()
-	file, log := filepath.Join(folder, "records"), filepath.Join(folder, "test.log")
+	file := filepath.Join(folder, "records")
+	log := filepath.Join(folder, "test.log")
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	go func() { _ = collect(t.Context(), listener, folder) }()
@@ -88,7 +89,8 @@ type twoRecords struct {
 }
 
 func (c *twoRecords) Err() error {
-	if c.asked++; c.asked > 2 {
+	c.asked++
+	if c.asked > 2 {
 		return context.Canceled
 	}
 	return nil

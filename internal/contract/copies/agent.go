@@ -43,8 +43,13 @@ func CheckAgentWrite(old *VolumeCopies, next *Spec, node string) error {
 
 // takeReport copies the fields that the node's agent owns.
 func takeReport(to, from *Spec, node string) {
-	own, said := to.On(node), from.On(node)
-	own.Size, own.Problem, own.Failed, own.Waiting, own.Address = said.Size, said.Problem, said.Failed, said.Waiting, said.Address
+	own := to.On(node)
+	said := from.On(node)
+	own.Size = said.Size
+	own.Problem = said.Problem
+	own.Failed = said.Failed
+	own.Waiting = said.Waiting
+	own.Address = said.Address
 	if own.State == Current {
 		to.Capacity = max(to.Capacity, from.Capacity)
 	}
@@ -56,6 +61,7 @@ func takeReport(to, from *Spec, node string) {
 
 func (s Spec) equal(other Spec) bool {
 	same := slices.Equal(s.Copies, other.Copies)
-	s.Copies, other.Copies = nil, nil
+	s.Copies = nil
+	other.Copies = nil
 	return same && reflect.DeepEqual(s, other)
 }

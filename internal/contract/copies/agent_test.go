@@ -15,7 +15,8 @@ const deleted = "deleted "
 func recordOf(text string) *VolumeCopies {
 	text, going := strings.CutPrefix(text, deleted)
 	record := &VolumeCopies{Spec: specOf(text)}
-	if record.Spec.Capacity = 5; going {
+	record.Spec.Capacity = 5
+	if going {
 		record.DeletionTimestamp = new(metav1.Now())
 	}
 	return record
@@ -50,7 +51,11 @@ func TestCheckAgentWrite(t *testing.T) {
 	report := func(node string) write {
 		return func(s *Spec) {
 			c := s.On(node)
-			c.Size, c.Problem, c.Failed, c.Waiting, c.Address = 9, "no luck", true, true, "10.0.0.1"
+			c.Size = 9
+			c.Problem = "no luck"
+			c.Failed = true
+			c.Waiting = true
+			c.Address = "10.0.0.1"
 		}
 	}
 	remove := func(node string) write {
@@ -114,7 +119,8 @@ func TestCheckAgentWrite(t *testing.T) {
 		"no mirror":                    {both, func(s *Spec) { s.Mirror = nil }, ""},
 		"a mirror":                     {"a1=Current", func(s *Spec) { s.Mirror = &Mirror{Primary: "a"} }, ""},
 	} {
-		old, next := recordOf(c.from), recordOf(c.from).Spec
+		old := recordOf(c.from)
+		next := recordOf(c.from).Spec
 		c.write(&next)
 		for _, node := range []string{"a", "b", "c", "d"} {
 			if err := CheckAgentWrite(old, &next, node); (err == nil) != strings.Contains(c.nodes, node) {

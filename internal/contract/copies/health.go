@@ -59,7 +59,8 @@ func (s *Spec) Health(ready func(node string) bool) Verdict {
 		judge = s.judgeSingle
 	}
 	v := judge(ready)
-	if v.Reason = strings.Join(reasons, "; "); v.Reason == "" && v.Health != Healthy {
+	v.Reason = strings.Join(reasons, "; ")
+	if v.Reason == "" && v.Health != Healthy {
 		v.Reason = "its record lacks a copy"
 	} else if v.Reason != "" && v.Next == "" {
 		v.Next = followProblem
@@ -124,7 +125,8 @@ func (s *Spec) judgeMirror(ready func(string) bool) Verdict {
 	}
 	works := func(c Copy) bool { return ready(c.Node) && !c.Failed }
 	usable := func(c Copy) bool { return s.Usable(c.Node, ready) }
-	best, other := pair[0], pair[1]
+	best := pair[0]
+	other := pair[1]
 	if !usable(best) && works(other) && (usable(other) || !works(best) || other.State == Current) {
 		best, other = other, best
 	}

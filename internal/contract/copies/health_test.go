@@ -7,14 +7,30 @@ import (
 
 func TestHealth(t *testing.T) {
 	on := func(node string, state State) Copy { return Copy{Node: node, State: state, Size: 1} }
-	failed := func(c Copy) Copy { c.Failed = true; return c }
-	saying := func(c Copy) Copy { c.Problem = "no luck"; return c }
-	waiting := func(c Copy) Copy { c.Waiting = true; return c }
+	failed := func(c Copy) Copy {
+		c.Failed = true
+		return c
+	}
+	saying := func(c Copy) Copy {
+		c.Problem = "no luck"
+		return c
+	}
+	waiting := func(c Copy) Copy {
+		c.Waiting = true
+		return c
+	}
 	sized := func(all ...Copy) Spec { return Spec{Capacity: 1, Copies: all} }
 	replicated := func(all ...Copy) Spec { return Spec{Capacity: 1, Copies: all, Mirror: &Mirror{Primary: "a"}} }
-	restored := func(s Spec) Spec { s.Mirror.Restored = true; return s }
-	unmade := func(s Spec) Spec { s.Capacity = 0; return s }
-	a, b := on("a", Current), on("b", Current)
+	restored := func(s Spec) Spec {
+		s.Mirror.Restored = true
+		return s
+	}
+	unmade := func(s Spec) Spec {
+		s.Capacity = 0
+		return s
+	}
+	a := on("a", Current)
+	b := on("b", Current)
 	for name, c := range map[string]struct {
 		spec                  Spec
 		away                  string

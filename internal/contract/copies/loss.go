@@ -2,7 +2,8 @@ package copies
 
 // Loss says what a volume loses with a node, as the rest of a sentence. It is empty if the volume loses nothing.
 func (s *Spec) Loss(node string) string {
-	own, peer := s.On(node), s.PeerOf(node)
+	own := s.On(node)
+	peer := s.PeerOf(node)
 	switch {
 	case own == nil || own.State == Retired || s.Mirror == nil && own.State == Joining:
 		return ""

@@ -14,7 +14,9 @@ func (s *Spec) NamePrimary(node string) bool {
 	if c := s.On(node); c == nil || c.State != Current || s.Mirror.Primary == node {
 		return false
 	}
-	s.Mirror.Primary, s.Mirror.InUse, s.Mirror.LossAccepted = node, false, false
+	s.Mirror.Primary = node
+	s.Mirror.InUse = false
+	s.Mirror.LossAccepted = false
 	return true
 }
 
@@ -26,11 +28,13 @@ func (s *Spec) Replace(node, to, secret string) bool {
 		return false
 	}
 	next := Copy{Node: to, ID: s.NextID(), State: Stale}
-	if s.Mirror.Secret = secret; to == node {
+	s.Mirror.Secret = secret
+	if to == node {
 		*old = next
 		return true
 	}
-	old.State, old.MoveTo = Retired, ""
+	old.State = Retired
+	old.MoveTo = ""
 	s.Copies = append(s.Copies, next)
 	return true
 }
@@ -62,7 +66,9 @@ func (s *Spec) ConfirmPeer(node string) bool {
 	if own == nil || !s.Leads(node) && !s.Mirror.Restored {
 		return false
 	}
-	own.State, peer.State, s.Mirror.Restored = Current, Current, false
+	own.State = Current
+	peer.State = Current
+	s.Mirror.Restored = false
 	return true
 }
 
@@ -72,7 +78,9 @@ func (s *Spec) Join(node string) bool {
 	if own == nil || peer.State != Current && !s.Mirror.Restored {
 		return false
 	}
-	own.State, peer.State, s.Mirror.Restored = Joining, Current, false
+	own.State = Joining
+	peer.State = Current
+	s.Mirror.Restored = false
 	s.Mirror.Counter++
 	return true
 }
@@ -90,7 +98,9 @@ func (s *Spec) AcceptLoss(node, secret string) bool {
 
 // active returns the node's copy and its peer, or nil twice unless both are there and not Retired.
 func (s *Spec) active(node string) (own, peer *Copy) {
-	if own, peer = s.On(node), s.PeerOf(node); own == nil || own.State == Retired || peer == nil {
+	own = s.On(node)
+	peer = s.PeerOf(node)
+	if own == nil || own.State == Retired || peer == nil {
 		return nil, nil
 	}
 	return own, peer

@@ -34,7 +34,8 @@ func specOf(text string) Spec {
 		} else if to, moves := strings.CutPrefix(mark, "to:"); moves {
 			c.MoveTo = to
 		}
-		if s.Copies = append(s.Copies, c); primary {
+		s.Copies = append(s.Copies, c)
+		if primary {
 			s.Mirror = &Mirror{Primary: c.Node, Port: 17000, Secret: "old"}
 		}
 	}
@@ -47,10 +48,12 @@ type changeCase struct{ from, node, want string }
 func checkChange(t *testing.T, change func(*Spec, string) bool, also func(want, got *Spec), cases []changeCase) {
 	t.Helper()
 	for _, c := range cases {
-		got, want := specOf(c.from), specOf(c.from)
+		got := specOf(c.from)
+		want := specOf(c.from)
 		allowed := change(&got, c.node)
 		if c.want != refused {
-			if want = specOf(c.want); also != nil {
+			want = specOf(c.want)
+			if also != nil {
 				also(&want, &got)
 			}
 		}
@@ -139,7 +142,10 @@ func TestJoin(t *testing.T) {
 
 func TestAcceptLoss(t *testing.T) {
 	accept := func(s *Spec, node string) bool { return s.AcceptLoss(node, "new") }
-	checkChange(t, accept, func(want, _ *Spec) { want.Mirror.Secret, want.Mirror.Counter = "new", 1 }, []changeCase{
+	checkChange(t, accept, func(want, _ *Spec) {
+		want.Mirror.Secret = "new"
+		want.Mirror.Counter = 1
+	}, []changeCase{
 		{stale + " inUse", "b", "a3=Stale,new *b2=Current accepted"},
 		{"*a1=Current,failed b2=Joining,to:c", "b", "a3=Stale,new *b2=Current accepted"},
 		{both + " restored", "a", "*a1=Current b3=Stale,new accepted"},
@@ -195,7 +201,11 @@ func TestACancelledMoveCannotFinishTheNextMove(t *testing.T) {
 }
 
 func TestLoss(t *testing.T) {
-	const data, one, only = "loses its data", "loses one of its two copies", "loses its only Current copy"
+	const (
+		data = "loses its data"
+		one  = "loses one of its two copies"
+		only = "loses its only Current copy"
+	)
 	for _, c := range []changeCase{
 		{"a1=Current", "a", data},
 		{"a1=Current", "b", ""},

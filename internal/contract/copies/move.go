@@ -27,13 +27,15 @@ func (s *Spec) FinishMove(id int64) bool {
 	if source == nil {
 		return false
 	}
-	source.State, target.State = Retired, Current
+	source.State = Retired
+	target.State = Current
 	return true
 }
 
 // CancelMove is the change of the source's agent. It retires the Joining copy.
 func (s *Spec) CancelMove(node string) bool {
-	own, target := s.On(node), s.Arriving()
+	own := s.On(node)
+	target := s.Arriving()
 	if own == nil || own.State != Current || target == nil {
 		return false
 	}

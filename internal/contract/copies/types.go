@@ -17,7 +17,8 @@ const (
 	// Driver is the provisioner of the classes, and the CSI driver of their volumes. Holt serves it without a socket.
 	Driver = "volumes.holt.dev"
 	// SizedClass and ReplicatedClass are the built-in storage classes.
-	SizedClass, ReplicatedClass = "sized", "replicated"
+	SizedClass      = "sized"
+	ReplicatedClass = "replicated"
 	// Finalizer keeps a record until its copies are removed.
 	Finalizer = "volumes.holt.dev/copies"
 	// NodeField selects the records that have a copy on a node.

@@ -71,7 +71,8 @@ func tolerated(pod *corev1.Pod) (shortest, longest time.Duration) {
 		if t.TolerationSeconds != nil {
 			d = time.Duration(min(max(0, *t.TolerationSeconds), forever/int64(time.Second))) * time.Second
 		}
-		shortest, longest = min(shortest, d), max(longest, d)
+		shortest = min(shortest, d)
+		longest = max(longest, d)
 	}
 	return min(shortest, longest), longest
 }

@@ -47,7 +47,9 @@ func TestTheLeaderWaitsLonger(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		seconds := rapid.SliceOf(rapid.Int64Min(-1)).Draw(t, "tolerations")
 		agent := tolerating(seconds[:rapid.IntRange(0, len(seconds)).Draw(t, "that the agent knows")]...)
-		if term, dead := fence.Term(agent), fence.Dead(tolerating(seconds...)); dead <= term {
+		term := fence.Term(agent)
+		dead := fence.Dead(tolerating(seconds...))
+		if dead <= term {
 			t.Fatalf("the pod may run for %s, and counts as dead after %s", term, dead)
 		}
 	})

@@ -37,7 +37,8 @@ func choose(others string) (fence.Witnesses, bool) {
 func TestChooseWitnesses(t *testing.T) {
 	for others, want := range map[string]string{"": "", "a b": "a b", "a lost old": "a", "lost old": "lost"} {
 		got, usable := choose(others)
-		if slices.Sort(got); !usable || strings.Join(got, " ") != want {
+		slices.Sort(got)
+		if !usable || strings.Join(got, " ") != want {
 			t.Errorf("of %q: %v, usable %t", others, got, usable)
 		}
 	}

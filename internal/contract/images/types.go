@@ -12,7 +12,8 @@ const (
 	// Group is the API group of both kinds.
 	Group = "images.holt.dev"
 	// TagStore and ManifestStore are the resources' names in the state machine.
-	TagStore, ManifestStore = "imagetags." + Group, "imagemanifests." + Group
+	TagStore      = "imagetags." + Group
+	ManifestStore = "imagemanifests." + Group
 )
 
 // The resources. Both are namespaced.

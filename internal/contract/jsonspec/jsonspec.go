@@ -8,7 +8,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-const metadataField, specField protowire.Number = 1, 2
+const (
+	metadataField protowire.Number = 1
+	specField     protowire.Number = 2
+)
 
 // Marshal returns the protobuf form of an object.
 func Marshal(meta *metav1.ObjectMeta, spec any) ([]byte, error) {

@@ -19,14 +19,20 @@ const (
 // PatternSize bounds the instructions of a regular expression, to which its memory and its time for each byte are proportional.
 // It does not parse the expression, because that can take seconds itself.
 func PatternSize(pattern string) int {
-	size, weight, wide := 0, 4, 0 // weight is in quarters
+	// weight is in quarters
+	size := 0
+	weight := 4
+	wide := 0
 	for i := range len(pattern) {
 		size += 2
-		switch before, rest := pattern[:i], pattern[i:]; {
+		before := pattern[:i]
+		rest := pattern[i:]
+		switch {
 		case strings.HasPrefix(rest, `\p`), strings.HasPrefix(rest, `\P`):
 			weight += 4 * unicodeClassWeight
 		case strings.HasPrefix(rest, `\x{`), rest[0] >= utf8.RuneSelf && strings.HasSuffix(before, "-"):
-			weight, wide = weight+1, wide+1
+			weight++
+			wide++
 		case rest[0] >= utf8.RuneSelf:
 			weight++
 		case rest[0] != '{':

@@ -78,7 +78,8 @@ func ingressRoutes(in *networkingv1.Ingress) int {
 		}
 	}
 	aliases := aliasCount(in)
-	routes, hosts := oneIf(in.Spec.DefaultBackend != nil), map[string]bool{}
+	routes := oneIf(in.Spec.DefaultBackend != nil)
+	hosts := map[string]bool{}
 	for _, r := range in.Spec.Rules {
 		hosts[r.Host] = true
 		routes += max(1, sum(paths(&r), func(p *networkingv1.HTTPIngressPath) int { return 1 + (len(p.Path)+settings)/routeBytes }))

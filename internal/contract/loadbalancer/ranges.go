@@ -38,7 +38,8 @@ func (r Range) Contains(a netip.Addr) bool {
 func ParseRange(text string) (Range, error) {
 	name, addresses, named := strings.Cut(text, "=")
 	if !named {
-		name, addresses = DefaultRange, text
+		name = DefaultRange
+		addresses = text
 	}
 	if name == NodesRange || len(validation.IsConfigMapKey(name)) > 0 {
 		return Range{}, fmt.Errorf("%q: the name must consist of letters, digits, '-', '_' or '.', and not be %q", text, NodesRange)
@@ -66,7 +67,8 @@ func unicast(a netip.Addr) bool { return a.IsGlobalUnicast() && !a.Is4In6() && a
 
 // hosts returns the ends of a prefix, without an end that is usually the address of the network or its broadcast.
 func hosts(p netip.Prefix) (first, last netip.Addr) {
-	first, last = p.Addr(), dualstack.Last(p)
+	first = p.Addr()
+	last = dualstack.Last(p)
 	if first.As16()[15] == 0 && !p.IsSingleIP() {
 		first = first.Next()
 	}

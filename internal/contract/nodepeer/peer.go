@@ -12,7 +12,10 @@ import (
 )
 
 // The query Parameter=View asks for the view of all objects, as JSON. A request with a selector gets whole objects.
-const Parameter, View = "view", "peer"
+const (
+	Parameter = "view"
+	View      = "peer"
+)
 
 // annotations are the annotations that agents read from other Nodes.
 var annotations = []string{fence.Annotation, "holt.dev/gossip-port", "holt.dev/overlay", "holt.dev/proxy-tunnel", "holt.dev/wireguard"}
@@ -56,7 +59,8 @@ func Of(n *corev1.Node) *Peer {
 // Changed reports whether other nodes must learn of a change. They learn of each change of a lost Node, because a witness
 // confirms a loss only at the revision that the leader names. See fence.Testify.
 func Changed(old, now *corev1.Node) bool {
-	a, b := Of(old), Of(now)
+	a := Of(old)
+	b := Of(now)
 	return fence.Lost(now) || a.UID != b.UID || !a.DeletionTimestamp.Equal(b.DeletionTimestamp) ||
 		!maps.Equal(a.Labels, b.Labels) || !maps.Equal(a.Annotations, b.Annotations) ||
 		a.Spec.PodCIDR != b.Spec.PodCIDR || !slices.Equal(a.Spec.PodCIDRs, b.Spec.PodCIDRs) ||

@@ -107,7 +107,8 @@ func (a *Answer) Trim(limit Limit) {
 	slices.SortStableFunc(a.Lines, func(x, y Line) int { return x.Time.Compare(y.Time) })
 	for i, line := range slices.Backward(a.Lines) {
 		if !limit.Take(line) {
-			a.Lines, a.Cut = slices.Delete(a.Lines, 0, i+1), true
+			a.Lines = slices.Delete(a.Lines, 0, i+1)
+			a.Cut = true
 			return
 		}
 	}

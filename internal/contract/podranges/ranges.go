@@ -16,7 +16,8 @@ import (
 
 const (
 	// ConfigMap in kube-system lists the added ranges under Key.
-	ConfigMap, Key = "holt-pod-ranges", "ranges"
+	ConfigMap = "holt-pod-ranges"
+	Key       = "ranges"
 	// Annotation of a Node lists the added ranges. The leader writes it.
 	Annotation = "holt.dev/pod-ranges"
 	// SupportAnnotation of a Node has the version of an agent that reads Annotation. An older agent keeps the annotation
@@ -50,7 +51,8 @@ func Parse(data map[string]string, first dualstack.Prefixes) (added dualstack.Pr
 	}
 	texts := loadbalancer.SplitList(data[Key])
 	if len(texts) > mostRanges {
-		texts, errs = texts[:mostRanges], errors.Join(errs, fmt.Errorf("there are more than %d ranges: use larger ranges", mostRanges))
+		texts = texts[:mostRanges]
+		errs = errors.Join(errs, fmt.Errorf("there are more than %d ranges: use larger ranges", mostRanges))
 	}
 	for _, text := range texts {
 		if r, err := parseRange(text, slices.Concat(first, added)); err != nil {

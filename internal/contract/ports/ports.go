@@ -13,7 +13,8 @@ const (
 	// WireGuard is the UDP port of encrypted pod traffic. It avoids the usual 51820, which an administrator's VPN may use.
 	WireGuard = 51872
 	// FirstMirror and LastMirror bound the TCP ports of replicated volumes. Both belong to the range.
-	FirstMirror, LastMirror = 17000, 19999
+	FirstMirror = 17000
+	LastMirror  = 19999
 )
 
 // Ports for clients and pods.
@@ -23,7 +24,9 @@ const (
 	// DNS is the port of cluster DNS and of upstream resolvers.
 	DNS = 53
 	// HTTP and HTTPS are the ports on which nodes serve Ingresses, and on which a CA validates ACME challenges.
-	HTTP, HTTPS = 80, 443
+	HTTP  = 80
+	HTTPS = 443
 	// FirstNodePort and LastNodePort bound the range of NodePorts. Both belong to the range.
-	FirstNodePort, LastNodePort = 30000, 32767
+	FirstNodePort = 30000
+	LastNodePort  = 32767
 )

@@ -93,7 +93,8 @@ func (r *Receiver) Read(p []byte) (int, error) {
 		return 0, r.err
 	}
 	n, err := r.in.Read(p[:min(int64(len(p)), r.left)])
-	if r.left -= int64(n); err != nil && r.left > 0 {
+	r.left -= int64(n)
+	if err != nil && r.left > 0 {
 		r.err = broken(err)
 	}
 	return n, r.err

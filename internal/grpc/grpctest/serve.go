@@ -22,7 +22,10 @@ func Serve(t testing.TB, socket string, methods grpc.Methods) (stop func()) {
 			t.Error(err)
 		}
 	})
-	stop = func() { cancel(); server.Wait() }
+	stop = func() {
+		cancel()
+		server.Wait()
+	}
 	t.Cleanup(stop)
 	return stop
 }

@@ -65,7 +65,8 @@ func TestReplaceKeepsTheOldOneWhenWritingFails(t *testing.T) {
 }
 
 func TestSecretsStayOutOfAnExistingHalf(t *testing.T) {
-	path, public := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "public")
+	path := filepath.Join(t.TempDir(), "key")
+	public := filepath.Join(t.TempDir(), "public")
 	if err := errors.Join(os.WriteFile(public, nil, 0o644), os.Symlink(public, path+".new"), datadir.WriteFile(path, []byte("secret"))); err != nil {
 		t.Fatal(err)
 	}

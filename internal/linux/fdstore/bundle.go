@@ -48,7 +48,8 @@ func PutBundle(name string, b Bundle) error {
 	if err != nil {
 		return err
 	}
-	sender, receiver := ends[0], os.NewFile(uintptr(ends[1]), name)
+	sender := ends[0]
+	receiver := os.NewFile(uintptr(ends[1]), name)
 	defer unix.Close(sender)
 	defer receiver.Close()
 	_ = unix.SetsockoptInt(sender, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, bundleBuffer) // only root may; a full buffer fails below
@@ -92,7 +93,8 @@ func receiveAll(socket int) (all []int, err error) {
 			return all, err
 		}
 		fds, _ := parseControl(control[:size])
-		if all = append(all, fds...); flags&unix.MSG_CTRUNC != 0 {
+		all = append(all, fds...)
+		if flags&unix.MSG_CTRUNC != 0 {
 			return all, unix.EMFILE
 		}
 	}

@@ -23,7 +23,8 @@ const (
 // child would inherit the files.
 func Take() map[string]*os.File {
 	ours := os.Getenv("LISTEN_PID") == strconv.Itoa(os.Getpid()) || os.Getenv(parentVariable) == strconv.Itoa(os.Getppid())
-	count, names := os.Getenv("LISTEN_FDS"), strings.Split(os.Getenv("LISTEN_FDNAMES"), ":")
+	count := os.Getenv("LISTEN_FDS")
+	names := strings.Split(os.Getenv("LISTEN_FDNAMES"), ":")
 	fds := passedByExec()
 	for _, variable := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES", parentVariable, execVariable} {
 		_ = os.Unsetenv(variable) // the name is valid

@@ -44,7 +44,8 @@ func (r *Relay) Start(cmd *exec.Cmd) error {
 	defer r.mu.Unlock()
 	var names []string
 	for name, file := range r.files {
-		names, cmd.ExtraFiles = append(names, name), append(cmd.ExtraFiles, file)
+		names = append(names, name)
+		cmd.ExtraFiles = append(cmd.ExtraFiles, file)
 	}
 	cmd.Env = append(cmd.Environ(), "NOTIFY_SOCKET="+r.conn.LocalAddr().String(), parentVariable+"="+strconv.Itoa(os.Getpid()),
 		"LISTEN_FDS="+strconv.Itoa(len(names)), "LISTEN_FDNAMES="+strings.Join(names, ":"))
@@ -53,7 +54,8 @@ func (r *Relay) Start(cmd *exec.Cmd) error {
 
 // Run serves the child until Close. It calls ready whenever the child reports that it is ready.
 func (r *Relay) Run(ready func()) {
-	text, control := make([]byte, 512), make([]byte, unix.CmsgSpace(unix.SizeofUcred)+unix.CmsgSpace(4))
+	text := make([]byte, 512)
+	control := make([]byte, unix.CmsgSpace(unix.SizeofUcred)+unix.CmsgSpace(4))
 	for {
 		n, controlLen, _, _, err := r.conn.ReadMsgUnix(text, control)
 		if err != nil {
@@ -92,7 +94,8 @@ func (r *Relay) set(name string, file *os.File) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if old := r.files[name]; old != nil {
-		_, _ = old.Close(), Remove(name)
+		_ = old.Close()
+		_ = Remove(name)
 		delete(r.files, name)
 	}
 	if file != nil {

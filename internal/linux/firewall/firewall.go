@@ -60,16 +60,19 @@ func Allow(t Traffic) (Report, error) {
 
 // allowIn opens one chain for the sources that none of its rules drops.
 func allowIn(c baseChain, t Traffic, report *Report) (err error) {
-	sources, fates := append([]netip.Prefix{t.Sources}, t.FurtherSources...), map[netip.Prefix]verdict{}
+	sources := append([]netip.Prefix{t.Sources}, t.FurtherSources...)
+	fates := map[netip.Prefix]verdict{}
 	var open []netip.Prefix
 	for _, t.Sources = range sources {
-		if fates[t.Sources] = c.evaluate(t); c.dropPolicy && fates[t.Sources] != drop {
+		fates[t.Sources] = c.evaluate(t)
+		if c.dropPolicy && fates[t.Sources] != drop {
 			open = append(open, t.Sources)
 		}
 	}
 	if c.nft != nil {
 		var changed bool
-		if changed, err = setRules(c, t.Name, acceptRules(c, t, open)); changed && len(open) > 0 {
+		changed, err = setRules(c, t.Name, acceptRules(c, t, open))
+		if changed && len(open) > 0 {
 			report.Opened = append(report.Opened, c.String())
 		}
 	}

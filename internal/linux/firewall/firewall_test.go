@@ -26,7 +26,8 @@ type machine struct {
 func newMachine(t *testing.T, rules string) machine {
 	t.Helper()
 	t.Setenv("XTABLES_LOCKFILE", t.TempDir()+"/lock")
-	m, outside := machine{nstest.New(t), nstest.New(t)}, nstest.New(t)
+	m := machine{nstest.New(t), nstest.New(t)}
+	outside := nstest.New(t)
 	nstest.Join(t, m.NS, "pod0", netip.MustParsePrefix("10.42.0.1/24"), m.pod, "eth0", netip.MustParsePrefix("10.42.0.2/24"))
 	nstest.Join(t, m.NS, "up0", netip.MustParsePrefix("192.0.2.1/24"), outside, "eth0", netip.MustParsePrefix("192.0.2.2/24"))
 	m.pod.DefaultVia(t, netip.MustParseAddr("10.42.0.1"))
@@ -40,7 +41,10 @@ func newMachine(t *testing.T, rules string) machine {
 
 func (m machine) allow(t *testing.T, traffic firewall.Traffic, opened, blocked int) (report firewall.Report) {
 	t.Helper()
-	err := m.Do(func() (err error) { report, err = firewall.Allow(traffic); return err })
+	err := m.Do(func() (err error) {
+		report, err = firewall.Allow(traffic)
+		return err
+	})
 	if err != nil || len(report.Opened) != opened || len(report.Blocked) != blocked {
 		t.Fatalf("got %+v, %v; want %d chains opened and %d blocked", report, err, opened, blocked)
 	}
@@ -152,7 +156,10 @@ func TestIncompleteTrafficIsRefused(t *testing.T) {
 	for _, bad := range []firewall.Traffic{
 		{Interface: "br0", Sources: traffic.Sources}, {Name: "a", Interface: "*", Sources: traffic.Sources}, {Name: "a", Interface: "br0"},
 	} {
-		if nstest.New(t).Do(func() error { _, err := firewall.Allow(bad); return err }) == nil {
+		if nstest.New(t).Do(func() error {
+			_, err := firewall.Allow(bad)
+			return err
+		}) == nil {
 			t.Errorf("%+v is accepted", bad)
 		}
 	}

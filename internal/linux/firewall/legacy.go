@@ -41,15 +41,25 @@ type legacyEntry struct {
 
 // decodeEntry reads the entry at the start of b. Both families begin with four addresses, four names and the protocol.
 func decodeEntry(family nftables.TableFamily, b []byte) (e legacyEntry, ok bool) {
-	size, flags, target, flagGoto := 112, 82, 88, byte(0x02)
+	size := 112
+	flags := 82
+	target := 88
+	flagGoto := byte(0x02)
 	if family == nftables.TableFamilyIPv6 {
-		size, flags, target, flagGoto = 168, 131, 140, 0x04
+		size = 168
+		flags = 131
+		target = 140
+		flagGoto = 0x04
 	}
 	if len(b) < size {
 		return e, false
 	}
-	n, number := addressSize(family), func(at int) int { return int(binary.NativeEndian.Uint16(b[at:])) }
-	in, out, protocol, inverted := 4*n, 4*n+unix.IFNAMSIZ, 4*n+4*unix.IFNAMSIZ, flags+1
+	n := addressSize(family)
+	number := func(at int) int { return int(binary.NativeEndian.Uint16(b[at:])) }
+	in := 4 * n
+	out := 4*n + unix.IFNAMSIZ
+	protocol := 4*n + 4*unix.IFNAMSIZ
+	inverted := flags + 1
 	e = legacyEntry{size: size, target: number(target), next: number(target + 2), goTo: b[flags]&flagGoto != 0, rule: rule{
 		source: prefixOf(family, b[:n], b[2*n:3*n]), destination: prefixOf(family, b[n:2*n], b[3*n:4*n]),
 		inInterface: strings.Replace(unix.ByteSliceToString(b[in:out]), "+", "*", 1),
@@ -76,9 +86,11 @@ func legacyChains(family nftables.TableFamily) ([]baseChain, error) {
 }
 
 func readLegacy(family nftables.TableFamily) (map[string][]rule, error) {
-	domain, level := unix.AF_INET, unix.SOL_IP
+	domain := unix.AF_INET
+	level := unix.SOL_IP
 	if family == nftables.TableFamilyIPv6 {
-		domain, level = unix.AF_INET6, unix.SOL_IPV6
+		domain = unix.AF_INET6
+		level = unix.SOL_IPV6
 	}
 	fd, err := unix.Socket(domain, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 	if err != nil {
@@ -123,11 +135,14 @@ func parseLegacy(family nftables.TableFamily, entries []byte, starts map[int]str
 	for offset := 0; offset < len(entries); offset += e.next {
 		rest := entries[offset:]
 		var ok bool
-		if e, ok = decodeEntry(family, rest); !ok {
+		e, ok = decodeEntry(family, rest)
+		if !ok {
 			return nil, fmt.Errorf("the entry at offset %d is malformed", offset)
 		}
 		p := placedRule{rule: e.conditions(rest[e.size:e.target]), offset: offset}
-		switch name, data := extensionName(rest[e.target:]), rest[e.target+extensionHeader:e.next]; {
+		name := extensionName(rest[e.target:])
+		data := rest[e.target+extensionHeader : e.next]
+		switch {
 		case name == "ERROR": // the heading of a user's chain
 			starts[offset+e.next] = unix.ByteSliceToString(data)
 		case name == "REJECT":
@@ -137,14 +152,17 @@ func parseLegacy(family nftables.TableFamily, entries []byte, starts map[int]str
 			case code < 0:
 				p.rule.verdict = legacyVerdicts[code]
 			case e.goTo:
-				p.rule.verdict, p.target = goTo, int(code)
+				p.rule.verdict = goTo
+				p.target = int(code)
 			default:
-				p.rule.verdict, p.target = jump, int(code)
+				p.rule.verdict = jump
+				p.target = int(code)
 			}
 		}
 		rules = append(rules, p)
 	}
-	table, chain := map[string][]rule{}, ""
+	table := map[string][]rule{}
+	chain := ""
 	for _, p := range rules {
 		if name, ok := starts[p.offset]; ok {
 			chain = name

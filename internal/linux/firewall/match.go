@@ -12,8 +12,10 @@ import (
 
 // Offsets of the addresses in the headers of IPv4 (RFC 791) and IPv6 (RFC 8200).
 const (
-	offsetSource, offsetDestination   = 12, 16
-	offsetSource6, offsetDestination6 = 8, 24
+	offsetSource       = 12
+	offsetDestination  = 16
+	offsetSource6      = 8
+	offsetDestination6 = 24
 )
 
 // Family returns netfilter's number for the family of an address.

@@ -29,7 +29,8 @@ func acceptRules(c baseChain, t Traffic, sources []netip.Prefix) []acceptRule {
 	allow := func(comment string, link, more []expr.Any) acceptRule {
 		return acceptRule{commentPrefix(t.Name) + comment, slices.Concat(link, family, more)}
 	}
-	in, out := MatchInterface(expr.MetaKeyIIFNAME, t.Interface), MatchInterface(expr.MetaKeyOIFNAME, t.Interface)
+	in := MatchInterface(expr.MetaKeyIIFNAME, t.Interface)
+	out := MatchInterface(expr.MetaKeyOIFNAME, t.Interface)
 	if c.input {
 		rules := []acceptRule{allow(fmt.Sprintf("from %s to %s", t.Interface, t.Local), in, MatchDestination(expr.CmpOpEq, t.Local))}
 		for _, s := range sources {
@@ -63,7 +64,8 @@ func matchEstablished(c baseChain) []expr.Any {
 	const states = expr.CtStateBitESTABLISHED | expr.CtStateBitRELATED
 	if c.iptables() != "" {
 		info := &xt.ConntrackMtinfo3{}
-		info.MatchFlags, info.StateMask = uint16(xt.ConntrackState), uint16(states)
+		info.MatchFlags = uint16(xt.ConntrackState)
+		info.StateMask = uint16(states)
 		return []expr.Any{&expr.Match{Name: "conntrack", Rev: 3, Info: info}}
 	}
 	zero := make([]byte, 4)

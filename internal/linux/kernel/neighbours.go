@@ -64,7 +64,8 @@ func raiseNeighbours(sysctls string, room int) (raised bool, errs error) {
 			file := filepath.Join(sysctls, family, "neigh/default", name)
 			have, err := readNumber(file)
 			if err == nil && have < want {
-				err, raised = os.WriteFile(file, []byte(strconv.Itoa(want)), 0o644), true
+				err = os.WriteFile(file, []byte(strconv.Itoa(want)), 0o644)
+				raised = true
 			}
 			errs = errors.Join(errs, err)
 		}

@@ -24,7 +24,9 @@ func (g *growing) Size() int { return g.size }
 
 func (g *growing) Changed() <-chan struct{} {
 	changed := make(chan struct{})
-	if g.size, g.sizes = g.sizes[0], g.sizes[1:]; len(g.sizes) > 0 {
+	g.size = g.sizes[0]
+	g.sizes = g.sizes[1:]
+	if len(g.sizes) > 0 {
 		close(changed)
 	} else {
 		g.cancel()

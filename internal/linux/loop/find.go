@@ -42,7 +42,10 @@ func search(file *os.File) (string, error) {
 	tail := filepath.Join("/", filepath.Base(filepath.Dir(path)), filepath.Base(path))
 	for device, name := range attached() {
 		var info *unix.LoopInfo64
-		status := func(fd int) (err error) { info, err = unix.IoctlLoopGetStatus64(fd); return err }
+		status := func(fd int) (err error) {
+			info, err = unix.IoctlLoopGetStatus64(fd)
+			return err
+		}
 		if strings.HasSuffix(name, tail) && withDevice(device, 0, status) == nil && info.Device == stat.Dev && info.Inode == stat.Ino {
 			return device, nil
 		}

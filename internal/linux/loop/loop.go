@@ -41,11 +41,13 @@ func Attach(path string) (device string, err error) {
 		return "", err
 	}
 	defer file.Close()
-	switch err = unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}); err {
+	err = unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
+	switch err {
 	case nil:
 		device, err = configure(file)
 	case unix.EAGAIN:
-		if device, err = search(file); err == nil {
+		device, err = search(file)
+		if err == nil {
 			err = withDevice(device, 0, cancelDetach)
 		}
 	}

@@ -67,7 +67,8 @@ func TestNoRequestFreesBlocks(t *testing.T) {
 		return unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE, 4<<20, 4<<20)
 	}))
 	var stat unix.Stat_t
-	if testkit.Must(t, unix.Stat(path, &stat)); stat.Blocks*512 < stat.Size {
+	testkit.Must(t, unix.Stat(path, &stat))
+	if stat.Blocks*512 < stat.Size {
 		t.Errorf("the file has %d of %d bytes left", stat.Blocks*512, stat.Size)
 	}
 }
@@ -94,10 +95,12 @@ func TestDetachBelowFindsDeletedFiles(t *testing.T) {
 	device := attach(t, path)
 	testkit.Must(t, os.Remove(path))
 	dir := filepath.Dir(path)
-	if testkit.Must(t, DetachBelow(dir[:len(dir)-1])); attribute(device, backingFile) != path+" (deleted)" {
+	testkit.Must(t, DetachBelow(dir[:len(dir)-1]))
+	if attribute(device, backingFile) != path+" (deleted)" {
 		t.Fatal("the device of another folder was detached")
 	}
-	if testkit.Must(t, DetachBelow(dir)); attribute(device, backingFile) == path+" (deleted)" {
+	testkit.Must(t, DetachBelow(dir))
+	if attribute(device, backingFile) == path+" (deleted)" {
 		t.Error("the device stays")
 	}
 }

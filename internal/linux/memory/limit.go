@@ -22,17 +22,20 @@ func Limit(root fs.FS) (limit int64) {
 	cgroups, _ := fs.ReadFile(root, "proc/self/cgroup")
 	for line := range strings.Lines(string(cgroups)) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		mount, file := "sys/fs/cgroup", "memory.max"
+		mount := "sys/fs/cgroup"
+		file := "memory.max"
 		switch {
 		case len(fields) < 3:
 			continue
 		case slices.Contains(strings.Split(fields[1], ","), "memory"):
-			mount, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
+			mount = "sys/fs/cgroup/memory"
+			file = "memory.limit_in_bytes"
 		case fields[1] != "":
 			continue
 		}
 		for dir := path.Join("/", fields[2]); ; dir = path.Dir(dir) {
-			if lower(path.Join(mount, dir, file), "%d", 1); dir == "/" {
+			lower(path.Join(mount, dir, file), "%d", 1)
+			if dir == "/" {
 				break
 			}
 		}

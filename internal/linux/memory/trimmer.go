@@ -19,7 +19,8 @@ const (
 	// as much as there is live.
 	worth = 8 << 20
 	// heavy is how many bytes a second a process allocates at least to get its Headroom. It keeps it for heavyFor seconds.
-	heavy, heavyFor = 8 << 20, 30
+	heavy    = 8 << 20
+	heavyFor = 30
 )
 
 // Usage is what the heap has cost and holds, in bytes.
@@ -64,7 +65,8 @@ func New() Trimmer {
 // small heap would be collected many times a second.
 func ForProxy() Trimmer {
 	t := New()
-	t.Headroom, t.Lingers = 32<<20, true
+	t.Headroom = 32 << 20
+	t.Lingers = true
 	return t
 }
 
@@ -72,7 +74,8 @@ func ForProxy() Trimmer {
 func ForServer() Trimmer {
 	t := New()
 	limit := uint64(Limit(os.DirFS("/")))
-	t.Headroom, t.Burst = min(limit/32, 64<<20), limit/16
+	t.Headroom = min(limit/32, 64<<20)
+	t.Burst = limit / 16
 	return t
 }
 
@@ -104,7 +107,8 @@ func (t Trimmer) Run(ctx context.Context) {
 		if loaded == 0 {
 			beforeLoad = before
 		}
-		if loaded = max(loaded-1, 0); t.Headroom > 0 && now.Allocated-before > heavy {
+		loaded = max(loaded-1, 0)
+		if t.Headroom > 0 && now.Allocated-before > heavy {
 			loaded = heavyFor
 		}
 		next := spared(now.Live)
@@ -129,7 +133,9 @@ func (t Trimmer) Run(ctx context.Context) {
 		before = now.Allocated
 		if calm >= 2 && (t.Starting || spare > max(worth, now.Live/4)) {
 			t.Return()
-			calm, loaded, t.Starting = 0, 0, false
+			calm = 0
+			loaded = 0
+			t.Starting = false
 			now = t.Read()
 			before, gaps = now.Allocated, now.unused()
 		}

@@ -28,12 +28,19 @@ func TestMemoryIsReturnedWhenQuiet(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				u := memory.Usage{Live: c.live, Held: c.held}
-				returned, percent := 0, 100
+				returned := 0
+				percent := 100
 				trimmer := memory.Trimmer{
 					Starting: name == "starting",
-					Read:     func() memory.Usage { u.Allocated += c.perSecond; return u },
-					Return:   func() { returned++; u.Held = u.Live + u.Live/3 }, // gaps between objects remain
-					Spare:    func(p int) { percent = p },
+					Read: func() memory.Usage {
+						u.Allocated += c.perSecond
+						return u
+					},
+					Return: func() {
+						returned++
+						u.Held = u.Live + u.Live/3
+					}, // gaps between objects remain
+					Spare: func(p int) { percent = p },
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
@@ -49,11 +56,15 @@ func TestMemoryIsReturnedWhenQuiet(t *testing.T) {
 func TestHeadroomEndsWithTheLoad(t *testing.T) {
 	for lingers, want := range map[bool]time.Duration{false: 11 * time.Second, true: 40 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			u, start := memory.Usage{Live: 8 << 20, Held: 40 << 20}, time.Now()
+			u := memory.Usage{Live: 8 << 20, Held: 40 << 20}
+			start := time.Now()
 			var percents []int
 			var returned time.Duration
 			trimmer := memory.Trimmer{Headroom: 32 << 20, Lingers: lingers, Spare: func(p int) { percents = append(percents, p) }}
-			trimmer.Return = func() { u.Held, returned = u.Live, time.Since(start) }
+			trimmer.Return = func() {
+				u.Held = u.Live
+				returned = time.Since(start)
+			}
 			trimmer.Read = func() memory.Usage {
 				if time.Since(start) < 10*time.Second {
 					u.Allocated += 50 << 20
@@ -62,7 +73,8 @@ func TestHeadroomEndsWithTheLoad(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			if trimmer.Run(ctx); !slices.Equal(percents, []int{400, 100}) || returned != want {
+			trimmer.Run(ctx)
+			if !slices.Equal(percents, []int{400, 100}) || returned != want {
 				t.Errorf("collected at %v %%, and returned memory after %v, want %v", percents, returned, want)
 			}
 		})
@@ -81,7 +93,8 @@ func TestOwnHeap(t *testing.T) {
 func TestOnlyTheBeginningOfHeavyLoadPostponesACollection(t *testing.T) {
 	for burst, want := range map[uint64][]int{2 << 30: {50, 100, 50}, 768 << 20: {50, 75, 50}, 128 << 20: {50}} {
 		synctest.Test(t, func(t *testing.T) {
-			u, begun := memory.Usage{Allocated: 9 << 30, Live: 1 << 30, Held: 1 << 30}, time.Now()
+			u := memory.Usage{Allocated: 9 << 30, Live: 1 << 30, Held: 1 << 30}
+			begun := time.Now()
 			var percents []int
 			trimmer := memory.Trimmer{
 				Headroom: 64 << 20, Burst: burst,
@@ -95,7 +108,8 @@ func TestOnlyTheBeginningOfHeavyLoadPostponesACollection(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			if trimmer.Run(ctx); !slices.Equal(percents, want) {
+			trimmer.Run(ctx)
+			if !slices.Equal(percents, want) {
 				t.Errorf("with a burst of %d MiB, the heap may grow by %v percent, want %v", burst>>20, percents, want)
 			}
 		})

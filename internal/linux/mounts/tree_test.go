@@ -16,7 +16,8 @@ import (
 
 func TestDetachAll(t *testing.T) {
 	testkit.RequireRoot(t)
-	dir, outside := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	outside := t.TempDir()
 	folder := func(path string) string {
 		testkit.Must(t, os.MkdirAll(path, 0o700))
 		return path

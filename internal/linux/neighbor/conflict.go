@@ -16,7 +16,8 @@ func (c *Conflict) Asked() {
 	if c.open {
 		c.score = max(c.score-1, 0)
 	}
-	if c.open = true; c.score == 0 {
+	c.open = true
+	if c.score == 0 {
 		c.rival = MAC{}
 	}
 }
@@ -26,7 +27,9 @@ func (c *Conflict) Answered(by MAC) {
 	if !c.open {
 		return
 	}
-	if c.open, c.score = false, min(c.score+1, conflictAfter); c.score == conflictAfter && c.rival == (MAC{}) {
+	c.open = false
+	c.score = min(c.score+1, conflictAfter)
+	if c.score == conflictAfter && c.rival == (MAC{}) {
 		c.rival = by
 	}
 }

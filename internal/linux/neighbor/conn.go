@@ -121,7 +121,10 @@ func (l Link) listen(frames bool, ready int) (int, error) {
 
 // keepOnlyNDP keeps the machine's other IPv6 traffic out of the socket.
 func keepOnlyNDP(fd int) error {
-	const load, equal = unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ
+	const (
+		load  = unix.BPF_LD | unix.BPF_B | unix.BPF_ABS
+		equal = unix.BPF_JMP | unix.BPF_JEQ
+	)
 	program := []unix.SockFilter{
 		{Code: load, K: offsetNextHeader},
 		{Code: equal, K: unix.IPPROTO_ICMPV6, Jf: 4},
@@ -183,7 +186,8 @@ func (c *Conn) Receive(deadline time.Time) (m Message, err error) {
 	packet := make([]byte, snapshotLength)
 	read := func(uintptr) bool {
 		for m, err = (Message{}), nil; err == nil && m.Kind == 0; {
-			if m, err = c.read(c.frames, packet); errors.Is(err, unix.EAGAIN) {
+			m, err = c.read(c.frames, packet)
+			if errors.Is(err, unix.EAGAIN) {
 				m, err = c.read(c.packets, packet)
 			}
 		}

@@ -24,7 +24,8 @@ func (m Message) encodeFrame() []byte {
 		fields[1] = 1
 	}
 	fields = binary.BigEndian.AppendUint16(fields, uint16(m.Patience.Milliseconds()))
-	target, sender := m.Target.As16(), m.Sender.As16()
+	target := m.Target.As16()
+	sender := m.Sender.As16()
 	return slices.Concat([]byte(frameHeader), fields, target[:], sender[:])
 }
 

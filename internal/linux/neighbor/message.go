@@ -38,7 +38,10 @@ const (
 
 // The marks are in a field that receivers ignore: the target's MAC in ARP, and the reserved bytes in neighbor discovery.
 // framesMark leaves the first byte zero, because an advertisement has its flags there.
-const pauseMark, framesMark = "holt", "\x00hlt"
+const (
+	pauseMark  = "holt"
+	framesMark = "\x00hlt"
+)
 
 var broadcast = MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
@@ -71,10 +74,16 @@ func (m Message) Answer() Message {
 // arpHeader begins ARP for IPv4 over Ethernet. The low byte of the operation follows.
 const arpHeader = "\x00\x01\x08\x00\x06\x04\x00"
 
-const arpRequest, arpReply = 1, 2
+const (
+	arpRequest = 1
+	arpReply   = 2
+)
 
 func (m Message) encodeARP(self MAC) (packet []byte, group MAC) {
-	operation, from, to, toMAC := byte(arpRequest), cmp.Or(m.Client, netip.IPv4Unspecified()), m.Target, MAC{}
+	operation := byte(arpRequest)
+	from := cmp.Or(m.Client, netip.IPv4Unspecified())
+	to := m.Target
+	toMAC := MAC{}
 	copy(toMAC[:], framesMark)
 	switch m.Kind {
 	case Reply:
@@ -92,7 +101,8 @@ func decodeARP(p []byte) Message {
 	if len(p) < 28 || !bytes.HasPrefix(p, []byte(arpHeader)) || p[7] != arpRequest && p[7] != arpReply {
 		return Message{}
 	}
-	from, to := netip.AddrFrom4([4]byte(p[14:])), netip.AddrFrom4([4]byte(p[24:]))
+	from := netip.AddrFrom4([4]byte(p[14:]))
+	to := netip.AddrFrom4([4]byte(p[24:]))
 	marked := bytes.HasPrefix(p[18:], []byte(framesMark))
 	switch {
 	case from == to:
@@ -109,10 +119,14 @@ func decodeARP(p []byte) Message {
 
 // The layout of neighbor discovery.
 const (
-	offsetNextHeader, ipv6Header = 6, 40
-	solicitation, advertisement  = 135, 136
-	solicited, override          = 0x40, 0x20
-	sourceOption, targetOption   = 1, 2
+	offsetNextHeader = 6
+	ipv6Header       = 40
+	solicitation     = 135
+	advertisement    = 136
+	solicited        = 0x40
+	override         = 0x20
+	sourceOption     = 1
+	targetOption     = 2
 	// onLink is the hop limit that proves that no router has forwarded the packet.
 	onLink = 255
 )
@@ -124,7 +138,8 @@ func solicitedNode(a netip.Addr) netip.Addr {
 }
 
 func (m Message) encodeNDP(self MAC) (packet []byte, group MAC) {
-	from, to := cmp.Or(m.Client, netip.IPv6Unspecified()), solicitedNode(m.Target)
+	from := cmp.Or(m.Client, netip.IPv6Unspecified())
+	to := solicitedNode(m.Target)
 	body := append([]byte{solicitation, 7: 0}, m.Target.AsSlice()...)
 	if m.Kind != Reply {
 		copy(body[4:], framesMark)
@@ -135,9 +150,11 @@ func (m Message) encodeNDP(self MAC) (packet []byte, group MAC) {
 	case Pause:
 		copy(body[4:], pauseMark)
 	case Reply, Announcement:
-		from, to = m.Target, cmp.Or(m.Client, netip.IPv6LinkLocalAllNodes())
+		from = m.Target
+		to = cmp.Or(m.Client, netip.IPv6LinkLocalAllNodes())
 		body = append(append(body, targetOption, 1), self[:]...)
-		body[0], body[4] = advertisement, override
+		body[0] = advertisement
+		body[4] = override
 		if m.Client.IsValid() {
 			body[4] |= solicited
 		}
@@ -154,7 +171,8 @@ func decodeNDP(p []byte, multicast bool) Message {
 	if len(p) < ipv6Header+24 || p[offsetNextHeader] != unix.IPPROTO_ICMPV6 || p[7] != onLink || p[ipv6Header+1] != 0 {
 		return Message{}
 	}
-	from, target := netip.AddrFrom16([16]byte(p[8:])), netip.AddrFrom16([16]byte(p[ipv6Header+8:]))
+	from := netip.AddrFrom16([16]byte(p[8:]))
+	target := netip.AddrFrom16([16]byte(p[ipv6Header+8:]))
 	marked := bytes.HasPrefix(p[ipv6Header+5:], []byte(framesMark[1:]))
 	switch kind := p[ipv6Header]; {
 	case kind == advertisement && multicast:

@@ -11,14 +11,16 @@ import (
 func TestLinuxAnswersRequestsAndProbes(t *testing.T) {
 	for _, text := range []string{"192.0.2.1/24", "2001:db8::1/64"} {
 		own := netip.MustParsePrefix(text)
-		ns, other := nstest.New(t), own.Addr().Next()
+		ns := nstest.New(t)
+		other := own.Addr().Next()
 		nstest.Join(t, ns, "eth0", own, nstest.New(t), "eth0", netip.PrefixFrom(other, own.Bits()))
 		device, err := ns.Links().LinkByName("eth0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, question := range []Message{{Kind: Probe}, {Kind: Pause}, {Kind: Request, Client: own.Addr()}} {
-			question.Target, question.Multicast = other, true
+			question.Target = other
+			question.Multicast = true
 			if err := ns.Do(func() error {
 				return ask(Link{device.Attrs().Index, MAC(device.Attrs().HardwareAddr), other.Is6()}, question)
 			}); err != nil {
@@ -38,7 +40,8 @@ func ask(l Link, question Message) error {
 	for range 300 {
 		for err = c.Send(question); err == nil; {
 			var m Message
-			if m, err = c.Receive(time.Now().Add(100 * time.Millisecond)); m.Target == question.Target && m.Kind >= Reply {
+			m, err = c.Receive(time.Now().Add(100 * time.Millisecond))
+			if m.Target == question.Target && m.Kind >= Reply {
 				return nil
 			}
 		}
@@ -50,7 +53,9 @@ func TestPauseDiffersFromAProbe(t *testing.T) {
 	for _, kind := range []Kind{Probe, Pause} {
 		arp, _ := Message{Kind: kind, Target: netip.MustParseAddr("192.0.2.1")}.encodeARP(MAC{2})
 		ndp, _ := Message{Kind: kind, Target: netip.MustParseAddr("2001:db8::1")}.encodeNDP(MAC{2})
-		if a, n := decodeARP(arp), decodeNDP(ndp, true); a.Kind != kind || n.Kind != kind {
+		a := decodeARP(arp)
+		n := decodeNDP(ndp, true)
+		if a.Kind != kind || n.Kind != kind {
 			t.Errorf("kind %d arrives as %+v and %+v", kind, a, n)
 		}
 	}
@@ -58,14 +63,18 @@ func TestPauseDiffersFromAProbe(t *testing.T) {
 
 func TestOnlyHoltMarksItsPackets(t *testing.T) {
 	for _, kind := range []Kind{Request, Probe, Announcement} {
-		v4, v6 := Message{Kind: kind, Target: netip.MustParseAddr("192.0.2.1")}, Message{Kind: kind, Target: netip.MustParseAddr("2001:db8::1")}
+		v4 := Message{Kind: kind, Target: netip.MustParseAddr("192.0.2.1")}
+		v6 := Message{Kind: kind, Target: netip.MustParseAddr("2001:db8::1")}
 		if kind == Request {
-			v4.Client, v6.Client = v4.Target.Next(), v6.Target.Next()
+			v4.Client = v4.Target.Next()
+			v6.Client = v6.Target.Next()
 		}
 		arp, _ := v4.encodeARP(MAC{2})
 		ndp, _ := v6.encodeNDP(MAC{2})
 		for _, marked := range []bool{true, false} {
-			if v4.Marked, v6.Marked = marked, marked; decodeARP(arp) != v4 || decodeNDP(ndp, true) != v6 {
+			v4.Marked = marked
+			v6.Marked = marked
+			if decodeARP(arp) != v4 || decodeNDP(ndp, true) != v6 {
 				t.Errorf("%+v arrives as %+v and %+v", v4, decodeARP(arp), decodeNDP(ndp, true))
 			}
 			clear(arp[18:24])

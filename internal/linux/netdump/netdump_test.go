@@ -22,7 +22,8 @@ func TestComplete(t *testing.T) {
 		"another error":        {io.EOF, 1, io.EOF},
 	} {
 		list, err := netdump.Complete(func() ([]string, error) {
-			if c.failures--; c.failures >= 0 {
+			c.failures--
+			if c.failures >= 0 {
 				return []string{"lo"}, c.failure
 			}
 			return []string{"lo", "eth0"}, nil

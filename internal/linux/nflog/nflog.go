@@ -12,14 +12,16 @@ import (
 
 // From linux/netfilter/nfnetlink_log.h.
 const (
-	packetMessage, configMessage = unix.NFNL_SUBSYS_ULOG << 8, unix.NFNL_SUBSYS_ULOG<<8 | 1
+	packetMessage = unix.NFNL_SUBSYS_ULOG << 8
+	configMessage = unix.NFNL_SUBSYS_ULOG<<8 | 1
 
 	commandAttribute, modeAttribute, thresholdAttribute = 1, 2, 5 // of configMessage
 	payloadAttribute                                    = 9       // of packetMessage
 
-	bind, unbind = 1, 2
-	copyPacket   = 2
-	headerSize   = 4 // struct nfgenmsg
+	bind       = 1
+	unbind     = 2
+	copyPacket = 2
+	headerSize = 4 // struct nfgenmsg
 )
 
 // queueBytes holds about 4,000 packets, because the kernel spends a page or two on each. Only the bytes in use take memory.

@@ -43,9 +43,11 @@ func Send(conn *net.IPConn, from, to netip.Addr, parts ...[]byte) error {
 
 // SendDescriptor is Send for a socket that package net does not own.
 func SendDescriptor(fd int, from, to netip.Addr, parts ...[]byte) error {
-	source, peer := unix.PktInfo6(&unix.Inet6Pktinfo{Addr: from.As16()}), unix.Sockaddr(&unix.SockaddrInet6{Addr: to.As16()})
+	source := unix.PktInfo6(&unix.Inet6Pktinfo{Addr: from.As16()})
+	peer := unix.Sockaddr(&unix.SockaddrInet6{Addr: to.As16()})
 	if from.Is4() && to.Is4() {
-		source, peer = unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4()}), &unix.SockaddrInet4{Addr: to.As4()}
+		source = unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4()})
+		peer = &unix.SockaddrInet4{Addr: to.As4()}
 	}
 	_, err := unix.SendmsgBuffers(fd, parts, source, peer, unix.MSG_DONTWAIT)
 	return err

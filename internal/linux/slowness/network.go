@@ -54,7 +54,8 @@ func List(matches func(netip.AddrPort) bool) (Connections, error) {
 			return list, fmt.Errorf("list TCP connections: %w", err)
 		}
 		for _, s := range sockets {
-			id, info := s.InetDiagMsg.ID, s.TCPInfo
+			id := s.InetDiagMsg.ID
+			info := s.TCPInfo
 			ip, _ := netip.AddrFromSlice(id.Destination)
 			if to := netip.AddrPortFrom(ip.Unmap(), id.DestinationPort); info != nil && info.State == netlink.TCP_ESTABLISHED && matches(to) {
 				list[id.Cookie] = connection{to: to, stale: time.Duration(info.Last_ack_recv)*time.Millisecond > staleAfter,
@@ -69,15 +70,18 @@ func List(matches func(netip.AddrPort) bool) (Connections, error) {
 // Paths sums up the connections by address. It counts only the segments since the earlier list, because the good days
 // of an old connection would hide a new loss. Without an earlier list it counts all segments.
 func (c Connections) Paths(earlier Connections) map[netip.AddrPort]Path {
-	paths, busiest := map[netip.AddrPort]Path{}, map[netip.AddrPort]int{}
+	paths := map[netip.AddrPort]Path{}
+	busiest := map[netip.AddrPort]int{}
 	for cookie, now := range c {
 		if now.stale {
 			continue
 		}
-		p, before := paths[now.to], earlier[cookie]
+		p := paths[now.to]
+		before := earlier[cookie]
 		sent := int(now.sent - before.sent)
 		if sent > busiest[now.to] {
-			p.RoundTrip, busiest[now.to] = now.roundTrip, sent
+			p.RoundTrip = now.roundTrip
+			busiest[now.to] = sent
 		}
 		p.Sent += sent
 		// A duplicate shows that the first segment had arrived.

@@ -57,14 +57,16 @@ func TestConditionChangesRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w slowness.Waits
 		var c slowness.Condition
-		last, changes := "", 0
+		last := ""
+		changes := 0
 		for minute := range 60 {
 			delay := ms
 			if minute > 5 && minute < 40 && minute%3 == 0 {
 				delay = time.Duration(50+minute) * ms
 			}
 			if message := c.Message(minuteOf(&w, delay)); message != last {
-				last, changes = message, changes+1
+				last = message
+				changes++
 			}
 		}
 		if changes != 2 || last != "" {
@@ -99,7 +101,8 @@ func TestPaths(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ns, server := nstest.New(t), netip.MustParseAddrPort("127.0.0.1:6443")
+			ns := nstest.New(t)
+			server := netip.MustParseAddrPort("127.0.0.1:6443")
 			ns.Shell(t, "ip link set lo mtu 1280 gso_max_segs 1")
 			listener := ns.Listen(t, server.String())
 			connect := func() (near, far net.Conn) {
@@ -110,7 +113,10 @@ func TestPaths(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				t.Cleanup(func() { _, _ = near.Close(), far.Close() })
+				t.Cleanup(func() {
+					_ = near.Close()
+					_ = far.Close()
+				})
 				return near, far
 			}
 			connect() // a quiet connection keeps the round trip of its start

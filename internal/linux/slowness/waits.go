@@ -47,7 +47,9 @@ func (w *Waits) Note(wait time.Duration) {
 		w.buckets[w.newest] = bucket{began: time.Now()}
 	}
 	b := &w.buckets[w.newest]
-	b.count, b.sum, b.max = b.count+1, b.sum+min(wait, outlier), max(b.max, wait)
+	b.count++
+	b.sum = b.sum + min(wait, outlier)
+	b.max = max(b.max, wait)
 }
 
 // Summary sums up the recent waits.
@@ -57,7 +59,9 @@ func (w *Waits) Summary() (s Summary) {
 	var sum time.Duration
 	for _, b := range w.buckets {
 		if time.Since(b.began) <= Window {
-			s.Count, sum, s.Max = s.Count+b.count, sum+b.sum, max(s.Max, b.max)
+			s.Count = s.Count + b.count
+			sum = sum + b.sum
+			s.Max = max(s.Max, b.max)
 		}
 	}
 	s.Mean = sum / time.Duration(max(1, s.Count))

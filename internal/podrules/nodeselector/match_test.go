@@ -47,7 +47,8 @@ func TestMatchesPod(t *testing.T) {
 		return &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
 			RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: terms}}}
 	}
-	yes, no := term{MatchExpressions: parse("zone In a")}, term{MatchExpressions: parse("zone In b")}
+	yes := term{MatchExpressions: parse("zone In a")}
+	no := term{MatchExpressions: parse("zone In b")}
 	named := parse("metadata.name In " + node.Name)
 	for name, tc := range map[string]struct {
 		selector map[string]string

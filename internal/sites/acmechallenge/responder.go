@@ -50,7 +50,9 @@ func (r *Responder) Set(secret *corev1.Secret) {
 	if secret == r.secret {
 		return
 	}
-	r.secret, r.http, r.alpn = secret, map[[2]string]string{}, map[string]func() *tls.Certificate{}
+	r.secret = secret
+	r.http = map[[2]string]string{}
+	r.alpn = map[string]func() *tls.Certificate{}
 	if secret == nil {
 		return
 	}

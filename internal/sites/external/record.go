@@ -61,7 +61,8 @@ func (r *Record) keep(words []string) bool {
 	}
 	t, ok := NewTarget(words[0], Kind(words[1]), words[2])
 	addrs, err := parseAddresses(words[3:])
-	if ok = ok && err == nil && (t.Kind == Name || t.Kind == AuthURL); ok {
+	ok = ok && err == nil && (t.Kind == Name || t.Kind == AuthURL)
+	if ok {
 		r.Kept[t] = addrs
 	}
 	return ok

@@ -70,7 +70,8 @@ func (t Target) Compare(o Target) int {
 
 // First returns at most n targets. The namespaces take turns, so the targets of one namespace displace no other namespace.
 func First(n int, targets iter.Seq[Target]) []Target {
-	sorted, turn := slices.SortedFunc(targets, Target.Compare), map[Target]int{}
+	sorted := slices.SortedFunc(targets, Target.Compare)
+	turn := map[Target]int{}
 	for i, t := range sorted {
 		if i > 0 && sorted[i-1].Namespace == t.Namespace {
 			turn[t] = turn[sorted[i-1]] + 1

@@ -44,7 +44,8 @@ func (b *ruleBuilder) externalAuth(f *v1.HTTPExternalAuthFilter) (*routing.Exter
 		b.report(problemf(v1.RouteReasonUnsupportedProtocol, "ExternalAuth by %s is not supported, so its requests get 500: use HTTP.", f.ExternalAuthProtocol))
 		return nil, false
 	}
-	backend, c := b.backend(f.BackendRef), ptr.Deref(f.HTTPAuthConfig, v1.HTTPAuthConfig{})
+	backend := b.backend(f.BackendRef)
+	c := ptr.Deref(f.HTTPAuthConfig, v1.HTTPAuthConfig{})
 	return &routing.ExternalAuth{Backend: &backend, PathPrefix: c.Path, RequestHeaders: c.AllowedRequestHeaders,
 		ResponseHeaders: c.AllowedResponseHeaders, MaxBodyBytes: int(ptr.Deref(f.ForwardBody, v1.ForwardBodyConfig{}).MaxSize)}, !backend.Invalid
 }

@@ -35,7 +35,8 @@ func grpcPath(m v1.GRPCMethodMatch) *v1.HTTPPathMatch {
 	path := func(kind v1.PathMatchType, value string) *v1.HTTPPathMatch {
 		return &v1.HTTPPathMatch{Type: &kind, Value: &value}
 	}
-	service, method := text(m.Service), text(m.Method)
+	service := text(m.Service)
+	method := text(m.Method)
 	switch {
 	case ptr.Deref(m.Type, v1.GRPCMethodMatchExact) == v1.GRPCMethodMatchRegularExpression:
 		return path(v1.PathMatchRegularExpression, "/"+segment(service)+"/"+segment(method))

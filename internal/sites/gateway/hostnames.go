@@ -17,7 +17,8 @@ func covers(pattern, name string) bool {
 func covering(name string) []string {
 	patterns := []string{name}
 	for rest := strings.TrimPrefix(name, "*."); rest != ""; {
-		if _, rest, _ = strings.Cut(rest, "."); rest == "" {
+		_, rest, _ = strings.Cut(rest, ".")
+		if rest == "" {
 			return append(patterns, "")
 		}
 		patterns = append(patterns, "*."+rest)

@@ -100,7 +100,8 @@ func (l *listener) resolveCertificates(secrets []v1.SecretObjectReference, refs 
 		if key != "" {
 			l.entry.Certificates = append(l.entry.Certificates, key)
 		}
-		l.unresolved, l.hasCertificate = cmp.Or(l.unresolved, p), l.hasCertificate || p == nil
+		l.unresolved = cmp.Or(l.unresolved, p)
+		l.hasCertificate = l.hasCertificate || p == nil
 	}
 }
 
@@ -162,7 +163,8 @@ func (l *listener) allows(r *route, lookup Lookup) bool {
 
 func (l *listener) overlap() *problem {
 	for _, other := range l.gateway.listeners {
-		a, b := l.entry.Hostname, other.entry.Hostname
+		a := l.entry.Hostname
+		b := other.entry.Hostname
 		if other != l && other.Port == l.Port && l.terminates() && other.terminates() && (covers(a, b) || covers(b, a)) {
 			return problemf(v1.ListenerReasonOverlappingHostnames,
 				"The hostname overlaps with the listener %s. A client that uses one connection for both gets 421.", other.Name)

@@ -37,11 +37,14 @@ func matchesOf(in []v1.HTTPRouteMatch) ([]routing.Match, error) {
 }
 
 func pathMatch(in v1.HTTPPathMatch) (m routing.Match, err error) {
-	switch kind, value := ptr.Deref(in.Type, v1.PathMatchPathPrefix), ptr.Deref(in.Value, "/"); kind {
+	kind := ptr.Deref(in.Type, v1.PathMatchPathPrefix)
+	value := ptr.Deref(in.Value, "/")
+	switch kind {
 	case v1.PathMatchPathPrefix:
 		m.Path = value
 	case v1.PathMatchExact:
-		m.PathType, m.Path = routing.PathExact, value
+		m.PathType = routing.PathExact
+		m.Path = value
 	case v1.PathMatchRegularExpression:
 		m.PathType = routing.PathRegex
 		m.Path, err = anchored(value)
@@ -69,7 +72,10 @@ func addValue(list *[]routing.ValueMatch, kind, name, value string) (err error) 
 	return err
 }
 
-const openAnchor, closeAnchor = "^(?:", ")$"
+const (
+	openAnchor  = "^(?:"
+	closeAnchor = ")$"
+)
 
 // anchored makes a pattern match whole values.
 func anchored(pattern string) (string, error) {
@@ -81,7 +87,8 @@ func anchored(pattern string) (string, error) {
 
 // byPrecedence orders rules as the specification does. A stable sort leaves ties to the older route and the earlier rule.
 func byPrecedence(x, y *routing.Rule) int {
-	a, b := &x.Match, &y.Match
+	a := &x.Match
+	b := &y.Match
 	return cmp.Or(pathRank(a)-pathRank(b), len(b.Path)-len(a.Path), min(len(b.Method), 1)-min(len(a.Method), 1),
 		len(b.Headers)-len(a.Headers), len(b.Query)-len(a.Query))
 }

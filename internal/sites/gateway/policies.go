@@ -81,7 +81,8 @@ func (ps *policies) use(name types.NamespacedName, service *corev1.Service, g *g
 
 func (p *policy) resolve(refs *references) {
 	v := p.Spec.Validation
-	p.ancestors, p.tls.ServerName = map[*gateway]*problem{}, string(v.Hostname)
+	p.ancestors = map[*gateway]*problem{}
+	p.tls.ServerName = string(v.Hostname)
 	var cas []v1.ObjectReference
 	for _, ref := range v.CACertificateRefs {
 		cas = append(cas, v1.ObjectReference{Group: ref.Group, Kind: ref.Kind, Name: ref.Name})

@@ -80,7 +80,8 @@ func (r *references) authorities(from referrer, refs []v1.ObjectReference, wrong
 			p = problemf(v1.ListenerReasonInvalidCACertificateRef,
 				"With the ConfigMap %s, the CA certificates exceed %d KiB: put them all into one ConfigMap.", name, maxJoinedCAs>>10)
 		}
-		if first = cmp.Or(first, p); p == nil {
+		first = cmp.Or(first, p)
+		if p == nil {
 			names, pems, size = append(names, name), append(pems, r.pems[name]), size+len(r.pems[name])
 		}
 	}
@@ -96,7 +97,8 @@ func (r *references) authority(from referrer, ref v1.ObjectReference, wrongKind 
 	if ref.Group != "" || ref.Kind != "ConfigMap" {
 		return name, problemf(wrongKind, "The CA certificate %s must be a ConfigMap of the group \"\".", ref.Name)
 	}
-	if name, p = r.target(from, ref.Kind, ref.Namespace, ref.Name); p != nil {
+	name, p = r.target(from, ref.Kind, ref.Namespace, ref.Name)
+	if p != nil {
 		return name, p
 	}
 	if _, read := r.pems[name]; !read {

@@ -75,7 +75,8 @@ type binding struct {
 func newParent(r *route, ref v1.ParentReference, g *gateway, refs *references, policies *policies) *parent {
 	b := &ruleBuilder{route: r, gateway: g, refs: refs, policies: policies}
 	p := &parent{route: r, ref: ref, rules: b.rules()}
-	p.unresolved, p.dropped = b.unresolved, b.dropped
+	p.unresolved = b.unresolved
+	p.dropped = b.dropped
 	if len(p.rules) == 0 && p.dropped != nil {
 		p.refused = p.dropped
 	} else {
@@ -121,7 +122,8 @@ func (p *parent) attach() {
 			lost = b.lost
 			continue
 		}
-		attached, b.listener.routes[p.route] = true, true
+		attached = true
+		b.listener.routes[p.route] = true
 		b.listener.hosts[b.host] = append(b.listener.hosts[b.host], p.rules...)
 	}
 	if attached {

@@ -119,7 +119,8 @@ func (b *ruleBuilder) backend(ref v1.BackendObjectReference) routing.Backend {
 	if p != nil {
 		return invalid(p)
 	}
-	service, number := b.refs.lookup.Service(name), ptr.Deref(ref.Port, 0)
+	service := b.refs.lookup.Service(name)
+	number := ptr.Deref(ref.Port, 0)
 	b.policies.use(name, service, b.gateway)
 	if service == nil {
 		return invalid(problemf(v1.RouteReasonBackendNotFound, "The Service %s does not exist: create it.", name))
@@ -141,7 +142,8 @@ func (b *ruleBuilder) backend(ref v1.BackendObjectReference) routing.Backend {
 	if policy := b.policies.of(name, port.Name); policy != nil {
 		tls := policy.tls
 		tls.ClientCertificate = b.gateway.clientCertificate
-		out.TLS, out.Invalid = &tls, policy.refused != nil || policy.unresolved != nil
+		out.TLS = &tls
+		out.Invalid = policy.refused != nil || policy.unresolved != nil
 	} else if text(port.AppProtocol) == "kubernetes.io/wss" && b.route.kind != tlsKind {
 		return invalid(problemf(v1.RouteReasonUnsupportedProtocol, "Port %d of the Service %s speaks TLS: create a BackendTLSPolicy.", number, name))
 	}

@@ -11,7 +11,8 @@ import (
 
 // sharePorts refuses each listener on the nodes' addresses that conflicts with a listener of an older Gateway.
 func sharePorts(gateways []*gateway) {
-	first, holders := map[int32]*listener{}, map[portAndName]*listener{}
+	first := map[int32]*listener{}
+	holders := map[portAndName]*listener{}
 	for _, g := range gateways {
 		for _, l := range g.listeners {
 			if !g.placement.Shared || !l.holdsPort() {
@@ -22,7 +23,8 @@ func sharePorts(gateways []*gateway) {
 				l.conflict = l.conflictWith(older)
 			}
 			if l.conflict == nil {
-				holders[key], first[l.Port] = l, cmp.Or(first[l.Port], l)
+				holders[key] = l
+				first[l.Port] = cmp.Or(first[l.Port], l)
 			}
 		}
 	}

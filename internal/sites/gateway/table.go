@@ -105,13 +105,15 @@ func countHosts(listeners []routing.Listener) map[hostKey]int {
 // merge puts groups of listeners on one address. The proxy tries only the most specific listener, so a wildcard of one
 // group would hide the hosts of another group. Each such host gets a listener of its own name.
 func merge(groups [][]routing.Listener) []routing.Listener {
-	all, counts := listenerIndex{}, countHosts(slices.Concat(groups...))
+	all := listenerIndex{}
+	counts := countHosts(slices.Concat(groups...))
 	for _, group := range groups {
 		all.add(group)
 	}
 	var added []routing.Listener
 	for known := 0; known < len(all); { // an added wildcard can hide more hosts
-		known, added = len(all), nil
+		known = len(all)
+		added = nil
 		for _, group := range groups {
 			own := listenerIndex{}
 			own.add(group)
@@ -144,7 +146,8 @@ func hiddenHosts(l *routing.Listener, own, all listenerIndex, counts map[hostKey
 			continue
 		}
 		narrow := *l
-		narrow.Hostname, narrow.Hosts = name, nil
+		narrow.Hostname = name
+		narrow.Hosts = nil
 		for _, pattern := range covering(name) {
 			narrow.Hosts = append(narrow.Hosts, hosts[pattern]...)
 		}

@@ -16,7 +16,8 @@ func TestUnmatchedPathsOfAHostStayWithItsGateway(t *testing.T) {
 		return []routing.Listener{l}
 	}
 	for _, wider := range []string{"", "*.example.com"} {
-		merged, index := merge([][]routing.Listener{group("shop", "", "shop.example.com"), group("other", wider)}), listenerIndex{}
+		merged := merge([][]routing.Listener{group("shop", "", "shop.example.com"), group("other", wider)})
+		index := listenerIndex{}
 		index.add(merged)
 		var tried []string
 		for _, l := range merged {

@@ -130,8 +130,10 @@ func TestConditionsAndHosts(t *testing.T) {
 			if strings.Contains(fmt.Sprint(c.faults), "RefNotPermitted") && strings.Contains(fmt.Sprint(asked), " b/") {
 				t.Errorf("a forbidden object was looked up: %v", asked)
 			}
-			w.asked, w.empty = map[string]bool{}, true
-			if Translate(in); !maps.Equal(asked, w.asked) {
+			w.asked = map[string]bool{}
+			w.empty = true
+			Translate(in)
+			if !maps.Equal(asked, w.asked) {
 				t.Errorf("the look-ups depend on their results: %v, then %v", asked, w.asked)
 			}
 		})
@@ -180,7 +182,8 @@ func TestRules(t *testing.T) {
 		"filters: [{externalAuth: {protocol: GRPC}}]": {Status: 500},
 		"filters: [{type: ExtensionRef}]":             {Status: 500},
 	} {
-		want.Source, want.Match.Path = routing.Source{Kind: "HTTPRoute", Namespace: "a", Name: "r"}, "/"
+		want.Source = routing.Source{Kind: "HTTPRoute", Namespace: "a", Name: "r"}
+		want.Match.Path = "/"
 		if diff := cmp.Diff(&want, rulesOf(t, withRules("{"+spec+"}"))[0]); diff != "" {
 			t.Errorf("%s: %s", spec, diff)
 		}

@@ -17,7 +17,8 @@ type Entry struct{ Name, Hash string }
 // Parse returns the usable lines, and an error for the first other line. The error quotes nothing of the file.
 func Parse(file []byte) (entries []Entry, err error) {
 	for i, line := range strings.Split(string(routing.TrimBOM(file)), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		name, rest, _ := strings.Cut(line, ":")

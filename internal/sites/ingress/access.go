@@ -17,7 +17,8 @@ import (
 
 // readAccess reads the annotations that restrict access. A mistake in any of them closes the routes.
 func (s *site) readAccess(lookup Lookup) {
-	a, rule := &s.notes, &s.template
+	a := &s.notes
+	rule := &s.template
 	rule.AllowSources, rule.DenySources = readRanges(a, "whitelist-source-range"), readRanges(a, "denylist-source-range")
 	if ranges := readRanges(a, "allowlist-source-range"); ranges != nil {
 		rule.AllowSources = ranges
@@ -36,7 +37,8 @@ func (s *site) readAccess(lookup Lookup) {
 		s.edits.RequestHeaders = append(s.edits.RequestHeaders, routing.HeaderEdit{Name: "Authorization"})
 	}
 	rule.Limits = readLimits(a)
-	if s.passthrough = a.boolean("ssl-passthrough", false); s.passthrough {
+	s.passthrough = a.boolean("ssl-passthrough", false)
+	if s.passthrough {
 		s.needExactHosts("ssl-passthrough")
 		if rule.Limits != nil {
 			a.ignore("limit-rps", "Holt cannot count the requests of ssl-passthrough, so limit them in the backend")
@@ -82,7 +84,10 @@ func readLimits(a *annotations) *routing.Limits {
 
 func (s *site) readBasicAuth() *routing.BasicAuth {
 	a := &s.notes
-	kind, realm, form, secret := a.text("auth-type"), a.text("auth-realm"), a.text("auth-secret-type"), s.secret("auth-secret")
+	kind := a.text("auth-type")
+	realm := a.text("auth-realm")
+	form := a.text("auth-secret-type")
+	secret := s.secret("auth-secret")
 	switch {
 	case kind == "" && secret == "":
 	case kind != "basic" || secret == "":
@@ -102,7 +107,8 @@ func (s *site) readExternalAuth(lookup Lookup) *routing.ExternalAuth {
 	auth := &routing.ExternalAuth{Method: a.text("auth-method"), SignIn: a.template("auth-signin"),
 		SignInParameter: url.QueryEscape(a.text("auth-signin-redirect-param")),
 		RequestHeaders:  []string{"*"}, ResponseHeaders: list(a.text("auth-response-headers"))}
-	target, back := string(a.template("auth-url")), a.template("auth-request-redirect")
+	target := string(a.template("auth-url"))
+	back := a.template("auth-request-redirect")
 	if target == "" {
 		return nil
 	}
@@ -115,7 +121,8 @@ func (s *site) readExternalAuth(lookup Lookup) *routing.ExternalAuth {
 	if slices.ContainsFunc(auth.ResponseHeaders, func(name string) bool { return !httpguts.ValidHeaderFieldName(name) }) {
 		a.refuse("auth-response-headers", "write names of headers between commas")
 	}
-	if auth.URL = routing.Template(target); back != "" {
+	auth.URL = routing.Template(target)
+	if back != "" {
 		auth.Edits = []routing.HeaderEdit{{Name: "X-Auth-Request-Redirect", Value: back}}
 	}
 	if strings.HasPrefix(target, "https://$host/") || strings.HasPrefix(target, "http://$host/") {
@@ -136,7 +143,8 @@ func (s *site) readExternalAuth(lookup Lookup) *routing.ExternalAuth {
 func (s *site) readClientAuth(cas CAs) *routing.ClientAuth {
 	const name = "auth-tls-secret"
 	a := &s.notes
-	secret, mode := s.secret(name), a.text("auth-tls-verify-client")
+	secret := s.secret(name)
+	mode := a.text("auth-tls-verify-client")
 	if a.text("auth-tls-verify-depth") != "" {
 		a.ignore("auth-tls-verify-depth", "every chain to the Secret's ca.crt is accepted")
 	}
@@ -209,7 +217,8 @@ func backendOf(target, namespace string) (*routing.Backend, error) {
 	}
 	b := &routing.Backend{Weight: 1, Endpoints: routing.EndpointsKey{Namespace: namespace, Service: labels[0], Port: cmp.Or(u.Port(), "80")}}
 	if u.Scheme == "https" {
-		b.Endpoints.Port, b.TLS = cmp.Or(u.Port(), "443"), &routing.BackendTLS{ServerName: host, SkipVerify: true}
+		b.Endpoints.Port = cmp.Or(u.Port(), "443")
+		b.TLS = &routing.BackendTLS{ServerName: host, SkipVerify: true}
 	}
 	return b, nil
 }

@@ -21,7 +21,8 @@ func aliases(in *networkingv1.Ingress) map[string]string {
 	if in.Annotations[aliasAnnotation] == "" || len(in.Spec.Rules) == 0 {
 		return nil
 	}
-	names, routed := map[string]string{}, routedHosts(in)
+	names := map[string]string{}
+	routed := routedHosts(in)
 	all := list(in.Annotations[aliasAnnotation])
 	for _, alias := range all[:min(len(all), maxAliases)] {
 		if isHostName(alias) && !routed[alias] {
@@ -36,7 +37,8 @@ func wwwRedirects(in *networkingv1.Ingress) map[string]string {
 	if on, _ := strconv.ParseBool(cmp.Or(strings.TrimSpace(in.Annotations[wwwAnnotation]), "false")); !on { // readTraffic reports a bad value
 		return nil
 	}
-	names, routed := map[string]string{}, routedHosts(in)
+	names := map[string]string{}
+	routed := routedHosts(in)
 	for _, rule := range in.Spec.Rules {
 		other, cut := strings.CutPrefix(rule.Host, "www.")
 		if !cut {

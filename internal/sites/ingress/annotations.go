@@ -120,9 +120,11 @@ func (a *annotations) seconds(name string, fallback int) time.Duration {
 
 // size reads bytes as nginx does: 512, 8k, 50m, 1g.
 func (a *annotations) size(name string) int64 {
-	text, shift := strings.ToLower(cmp.Or(a.text(name), "0")), 0
+	text := strings.ToLower(cmp.Or(a.text(name), "0"))
+	shift := 0
 	if i := strings.IndexByte("kmg", text[len(text)-1]); i >= 0 {
-		text, shift = text[:len(text)-1], 10*(i+1)
+		text = text[:len(text)-1]
+		shift = 10 * (i + 1)
 	}
 	value, err := strconv.ParseUint(text, 10, 63-shift)
 	if err != nil {

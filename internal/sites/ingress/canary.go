@@ -28,14 +28,18 @@ func readCanary(a *annotations) *canary {
 
 // split returns the rules that replace main: by header, then by cookie, then by weight. All keep main's settings.
 func (c *canary) split(main *routing.Rule, to routing.EndpointsKey) []*routing.Rule {
-	stable, trial := main.Backends[0], main.Backends[0]
-	trial.Endpoints, trial.Canary = to, true
+	stable := main.Backends[0]
+	trial := main.Backends[0]
+	trial.Endpoints = to
+	trial.Canary = true
 	standby := stable
 	standby.Weight = 0
 	var rules []*routing.Rule
 	add := func(headers, cookies []routing.ValueMatch, backends ...routing.Backend) {
 		rule := *main
-		rule.Match.Headers, rule.Match.Cookies, rule.Backends = headers, cookies, backends
+		rule.Match.Headers = headers
+		rule.Match.Cookies = cookies
+		rule.Backends = backends
 		rules = append(rules, &rule)
 	}
 	is := func(name, value string) []routing.ValueMatch { return []routing.ValueMatch{{Name: name, Value: value}} }
@@ -53,7 +57,8 @@ func (c *canary) split(main *routing.Rule, to routing.EndpointsKey) []*routing.R
 		add(nil, is(c.cookie, "always"), standby, trial)
 		add(nil, is(c.cookie, "never"), stable)
 	}
-	stable.Weight, trial.Weight = int32(c.total-c.weight), int32(c.weight)
+	stable.Weight = int32(c.total - c.weight)
+	trial.Weight = int32(c.weight)
 	add(nil, nil, stable, trial)
 	return rules
 }

@@ -37,7 +37,8 @@ type Classes []*networkingv1.IngressClass
 
 // Serves reports whether Holt serves the Ingress. An Ingress without a class is Holt's if the default classes are.
 func (all Classes) Serves(in *networkingv1.Ingress) bool {
-	name, found := ClassOf(in), false
+	name := ClassOf(in)
+	found := false
 	for _, c := range all {
 		if c.Name == name || name == "" && IsDefault(c) {
 			if c.Spec.Controller != Controller {

@@ -56,7 +56,8 @@ func (r *snippetReader) parse(text string) []nginxconf.Directive {
 			r.steps++
 		}
 		if pattern, ok := d.Pattern(); ok {
-			if r.size += limits.PatternSize(pattern); r.size > maxPatternSize {
+			r.size += limits.PatternSize(pattern)
+			if r.size > maxPatternSize {
 				r.fail("its regular expressions are too large")
 			} else if _, err := regexp.Compile(pattern); err != nil {
 				r.fail("%.80q is not in the syntax of RE2", pattern)
@@ -143,7 +144,8 @@ func (r *snippetReader) condition(d nginxconf.Directive) *routing.Condition {
 	case !isVariable || r.template(args[0]) != routing.Template("${"+name+"}"):
 		r.unknown(d)
 	case len(d.Args) == 1:
-		c.OneOf, c.Not = []string{"", "0"}, true
+		c.OneOf = []string{"", "0"}
+		c.Not = true
 	case isPattern:
 		c.Pattern = pattern
 	case len(d.Args) == 3 && strings.TrimPrefix(args[1], "!") == "=" && !strings.Contains(args[2], "$"):
@@ -167,7 +169,8 @@ func (r *snippetReader) answer(args []string, contentType string) *routing.Answe
 	if err != nil || status < 200 || status > 599 {
 		r.fail("return needs a status from 200 to 599, not %.40q", args[0])
 	}
-	a, text := &routing.Answer{Status: status, ContentType: cmp.Or(contentType, "text/html")}, strings.Join(args[1:], "")
+	a := &routing.Answer{Status: status, ContentType: cmp.Or(contentType, "text/html")}
+	text := strings.Join(args[1:], "")
 	if slices.Contains(redirects, status) {
 		a.Location = r.line(text)
 	} else if a.Body = r.template(text); contentType == "" && strings.Contains(text, "$") {
@@ -203,7 +206,8 @@ func (r *snippetReader) moreEdits(d nginxconf.Directive) (edits []routing.Header
 	for ; len(args) > 2 && args[0] == "-s" && !strings.Contains(d.Name, "input"); args = args[2:] {
 		for _, text := range strings.Fields(args[1]) {
 			status, err := strconv.Atoi(text)
-			if statuses = append(statuses, status); err != nil {
+			statuses = append(statuses, status)
+			if err != nil {
 				r.unknown(d)
 			}
 		}
@@ -245,7 +249,8 @@ func (r *snippetReader) editAnswers(s *routing.Snippet, d nginxconf.Directive) b
 		s.ResponseHeaders = slices.Insert(s.ResponseHeaders, 0, r.edit(args[0], ""))
 	case d.Name == "add_header" && (len(args) == 2 || len(args) == 3 && args[2] == "always"):
 		e := r.edit(args[0], args[1])
-		if e.Append = true; len(args) == 2 {
+		e.Append = true
+		if len(args) == 2 {
 			e.Statuses = successes
 		}
 		s.ResponseHeaders = append(s.ResponseHeaders, e)

@@ -50,7 +50,8 @@ func settle(all []*Claim, others []Claim) Claims {
 		all = append(all, &other)
 	}
 	slices.SortFunc(all, compareClaims)
-	c, wildcards := make(Claims, len(all)), false
+	c := make(Claims, len(all))
+	wildcards := false
 	for _, claim := range all {
 		if c[claim.Host] == nil && (!wildcards || c.Conflict(claim.Namespace, claim.Host) == nil) {
 			c[claim.Host], wildcards = claim, wildcards || !isExact(claim.Host)

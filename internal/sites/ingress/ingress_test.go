@@ -79,7 +79,8 @@ func TestSecretsStayInTheirNamespace(t *testing.T) {
 }
 
 func TestOnlyTheHolderOfAHostGetsACertificate(t *testing.T) {
-	older, newer := ingresstest.New("z/i", "Prefix h/ a"), ingresstest.New("a/i", "tls s h g")
+	older := ingresstest.New("z/i", "Prefix h/ a")
+	newer := ingresstest.New("a/i", "tls s h g")
 	newer.CreationTimestamp = metav1.Now()
 	if got := TLSOf([]*networkingv1.Ingress{newer, older}); len(got) != 1 || !slices.Equal(got[0].Hosts, []string{"g"}) {
 		t.Errorf("%+v", got)
@@ -102,7 +103,8 @@ func FuzzAnnotation(f *testing.F) {
 	f.Add("use-regex", "true", "(")
 	f.Fuzz(func(t *testing.T, name, value, path string) {
 		in := ingresstest.New("i", "ImplementationSpecific h/ a")
-		in.Annotations, in.Spec.Rules[0].HTTP.Paths[0].Path = map[string]string{fullName(name): value}, path
+		in.Annotations = map[string]string{fullName(name): value}
+		in.Spec.Rules[0].HTTP.Paths[0].Path = path
 		for _, h := range new(Translator).Translate([]*networkingv1.Ingress{in}, noObjects).HTTP.Hosts {
 			for _, r := range h.Rules {
 				if a := r.ExternalAuth; a != nil && a.Backend != nil && a.Backend.Endpoints.Namespace != in.Namespace {

@@ -41,7 +41,8 @@ func regexMatch(text string) (routing.Match, error) {
 
 // closingParenthesis returns the index of the first parenthesis that the text has not opened itself, or -1.
 func closingParenthesis(text string) int {
-	depth, inClass := 0, false
+	depth := 0
+	inClass := false
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '\\':
@@ -70,7 +71,8 @@ func literalsBefore(re *syntax.Regexp, group string, text *[]rune) (reached, pla
 		return false, true
 	case re.Op == syntax.OpConcat, re.Op == syntax.OpCapture:
 		for _, part := range re.Sub {
-			if reached, plain = literalsBefore(part, group, text); reached || !plain {
+			reached, plain = literalsBefore(part, group, text)
+			if reached || !plain {
 				break
 			}
 		}

@@ -55,7 +55,8 @@ func mergeHost(name string, sites []*site) *mergedHost {
 		case p.site.passthrough && len(rule.Backends) > 0 && (passthrough == nil || p.text == "/"):
 			passthrough = rule
 		}
-		if rule = snippets.apply(p.site, rule); (tls || p.site.passthrough) && p.site.redirectTLS {
+		rule = snippets.apply(p.site, rule)
+		if (tls || p.site.passthrough) && p.site.redirectTLS {
 			rule = redirected(rule)
 		} else if host.SpareCertificates != nil && p.site.redirectTLS && !isChallenge(rule) {
 			rule = new(*rule)
@@ -73,14 +74,17 @@ func mergeHost(name string, sites []*site) *mergedHost {
 	named := routing.Listener{Port: ports.HTTPS, Hostname: name}
 	switch {
 	case guard != nil:
-		named.Protocol, named.ClientAuth, named.Hosts = routing.HTTPS, guard.clientAuth, []routing.Host{host}
+		named.Protocol = routing.HTTPS
+		named.ClientAuth = guard.clientAuth
+		named.Hosts = []routing.Host{host}
 		m.named = &named
 		challenges := slices.DeleteFunc(slices.Clone(host.Rules), func(rule *routing.Rule) bool { return !isChallenge(rule) })
 		// The status is for a trusted proxy that claims HTTPS on the plain port.
 		host.Rules = append(challenges, &routing.Rule{Source: guard.template.Source, RedirectToHTTPS: true, Status: http.StatusForbidden})
 	case passthrough != nil:
 		stream := &routing.Rule{Source: passthrough.Source, Backends: []routing.Backend{{Endpoints: passthrough.Backends[0].Endpoints, Weight: 1}}}
-		named.Protocol, named.Hosts = routing.TLSPassthrough, []routing.Host{{Name: name, Rules: []*routing.Rule{stream}}}
+		named.Protocol = routing.TLSPassthrough
+		named.Hosts = []routing.Host{{Name: name, Rules: []*routing.Rule{stream}}}
 		m.named = &named
 	default:
 		m.secure = host
@@ -124,7 +128,8 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 			case s.canary != nil:
 				trials = append(trials, p)
 			case first == nil:
-				taken[p.key()], paths = s, append(paths, p)
+				taken[p.key()] = s
+				paths = append(paths, p)
 			case first != s:
 				m.problem(s, PathNotServed, "%s%s is served by the older Ingress %s/%s: remove the path from one of the two",
 					host, p.text, first.ingress.Namespace, first.ingress.Name)

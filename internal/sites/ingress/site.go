@@ -105,9 +105,11 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 	text := "/" + strings.TrimPrefix(p.Path, "/")
 	// As in ingress-nginx, a target that equals the path rewrites nothing.
 	rewrites := s.rewrite != "" && s.rewrite != text
-	regex, challenge := s.regex || rewrites, challengePath.MatchString(text)
+	regex := s.regex || rewrites
+	challenge := challengePath.MatchString(text)
 	if challenge { // the solver expects the CA's own path
-		regex, rewrites = false, false
+		regex = false
+		rewrites = false
 	}
 	m := routing.Match{PathType: routing.PathStringPrefix, Path: text}
 	switch kind := ptr.Deref(p.PathType, ""); {
@@ -132,7 +134,10 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 	}
 	rule := s.rule(m, p.Backend)
 	if challenge { // as no-auth-locations and no-tls-redirect-locations of ingress-nginx
-		rule.BasicAuth, rule.ExternalAuth, rule.SatisfyAny, rule.RedirectToHTTPS = nil, nil, false, false
+		rule.BasicAuth = nil
+		rule.ExternalAuth = nil
+		rule.SatisfyAny = false
+		rule.RedirectToHTTPS = false
 	}
 	if rewrites && isURL(s.rewrite) && rule.Status == 0 { // nginx's rewrite redirects
 		location, dropsQuery := strings.CutSuffix(s.rewrite, "?")
@@ -151,7 +156,8 @@ func (s *site) rule(m routing.Match, to networkingv1.IngressBackend) *routing.Ru
 	if to.Service == nil || s.notes.closed {
 		return s.closed(m)
 	}
-	rule, backend := s.template, s.backend
+	rule := s.template
+	backend := s.backend
 	backend.Endpoints = routing.EndpointsKey{Namespace: s.ingress.Namespace, Service: to.Service.Name, Port: to.Service.Port.Name}
 	if backend.Endpoints.Port == "" {
 		backend.Endpoints.Port = strconv.Itoa(int(to.Service.Port.Number))

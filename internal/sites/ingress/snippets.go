@@ -29,7 +29,8 @@ func (s *serverSnippet) guards() bool { return s != nil && len(s.block.Steps)+le
 // readSnippets follows the other annotations, because it adds to their results.
 func (s *site) readSnippets() {
 	s.readAuthSnippet()
-	if s.server = s.readServerSnippet(); s.server != nil {
+	s.server = s.readServerSnippet()
+	if s.server != nil {
 		s.template.Snippets = append(s.template.Snippets, s.server.block)
 	}
 	const name = "configuration-snippet"
@@ -61,7 +62,8 @@ func (s *site) accept(annotation string, r *snippetReader) bool {
 
 func (s *site) readAuthSnippet() {
 	const name = "auth-snippet"
-	r, block := &snippetReader{groups: s.notes.groups}, new(routing.Snippet)
+	r := &snippetReader{groups: s.notes.groups}
+	block := new(routing.Snippet)
 	for _, d := range r.parse(s.notes.text(name)) {
 		if d.Block != nil || !r.editRequests(block, d) {
 			r.unknown(d)
@@ -79,7 +81,8 @@ func (s *site) readAuthSnippet() {
 
 func (s *site) readServerSnippet() *serverSnippet {
 	const name = "server-snippet"
-	server, r := &serverSnippet{text: s.notes.text(name)}, s.newReader()
+	server := &serverSnippet{text: s.notes.text(name)}
+	r := s.newReader()
 	if server.text == "" {
 		return nil
 	}
@@ -141,7 +144,8 @@ func (m *mergedHost) serverSnippets(host string) (first serverSnippets, location
 			first = serverSnippets{}
 		}
 		if other := first[s.ingress.Namespace]; other == nil || other.server.text != s.server.text {
-			first[s.ingress.Namespace], locations = cmp.Or(other, s), append(locations, s.server.locations...)
+			first[s.ingress.Namespace] = cmp.Or(other, s)
+			locations = append(locations, s.server.locations...)
 		}
 	}
 	return first, locations
@@ -166,7 +170,8 @@ func Guarded(all []*networkingv1.Ingress) map[*networkingv1.Ingress]bool {
 		}
 		return Hosts(in)
 	}
-	hosts, guarded := map[[2]string]bool{}, map[*networkingv1.Ingress]bool{}
+	hosts := map[[2]string]bool{}
+	guarded := map[*networkingv1.Ingress]bool{}
 	for _, in := range all {
 		if in.Annotations[nginxPrefix+"server-snippet"] != "" && (&site{ingress: in, notes: newAnnotations(in)}).readServerSnippet().guards() {
 			for _, host := range hostsOf(in) {

@@ -52,7 +52,8 @@ func TestOtherSnippetsCloseTheRoutes(t *testing.T) {
 	for snippet, want := range closingSnippets {
 		for _, annotation := range []string{"configuration-snippet", "server-snippet", "auth-snippet"} {
 			in := ingresstest.New("i", "Prefix h/ a", "auth-url: http://check/", annotation+": "+snippet)
-			problems, rules := Check(in, noObjects), Rules(in, noObjects)
+			problems := Check(in, noObjects)
+			rules := Rules(in, noObjects)
 			if len(problems) != 1 || problems[0].Reason != RoutesClosed || rules[0].Backends != nil ||
 				annotation != "auth-snippet" && !strings.Contains(problems[0].Message, want) {
 				t.Errorf("%s: %.80s: %v, want %s", annotation, snippet, problems, want)
@@ -82,7 +83,8 @@ func TestTheRefusalOfAnAuthServiceNamesItsAnnotation(t *testing.T) {
 			"add default to its annotation holt.dev/allow-auth-url"},
 		{"http://login.sso/", &corev1.Service{ObjectMeta: allowing}, "write login.sso.svc"},
 	} {
-		in, lookup := ingresstest.New("i", "Prefix h/ a", "auth-url: "+c.url), Lookup{Service: func(_, _ string) *corev1.Service { return c.service }}
+		in := ingresstest.New("i", "Prefix h/ a", "auth-url: "+c.url)
+		lookup := Lookup{Service: func(_, _ string) *corev1.Service { return c.service }}
 		if got := Check(in, lookup); len(got) != 1 || !strings.Contains(got[0].Message, c.want) {
 			t.Errorf("%s: %v, want %s", c.url, got, c.want)
 		}

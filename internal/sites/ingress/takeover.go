@@ -10,7 +10,8 @@ import (
 
 // Contests reports whether the hosts of an Ingress overlap those of an Ingress of another namespace.
 func Contests(in *networkingv1.Ingress, all []*networkingv1.Ingress) bool {
-	own, above := map[string]bool{}, map[string]bool{}
+	own := map[string]bool{}
+	above := map[string]bool{}
 	for _, host := range Hosts(in) {
 		own[host], above[wildcardOf(host)] = true, true
 	}
@@ -41,7 +42,10 @@ func (c *Claim) wish() wish { return wish{c.Host, c.Namespace, c.AnyDepth} }
 // CheckTakeover returns an error if a write in a namespace adds a claim that goes before a valid claim of another namespace.
 // The lists have all claims, valid or not. It does not help that the new claim shares its hosts: the next write could end that.
 func CheckTakeover(writer string, before, after []Claim) error {
-	held, gained, had, kept := settle(nil, before), Claims{}, oldestOf(before), oldestOf(after)
+	held := settle(nil, before)
+	gained := Claims{}
+	had := oldestOf(before)
+	kept := oldestOf(after)
 	for host, c := range settle(nil, after) {
 		if old := had[c.wish()]; old == nil || c.Since.Before(old.Since) {
 			unshared := *c

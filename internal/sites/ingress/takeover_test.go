@@ -14,8 +14,12 @@ func TestCheckTakeover(t *testing.T) {
 	claim := func(namespace string, second int64, host, shared string) ingress.Claim {
 		return ingress.Claim{Host: host, Kind: "Ingress", Namespace: namespace, Name: "web", Since: time.Unix(second, 0), Shared: shared}
 	}
-	deep := func(c ingress.Claim) ingress.Claim { c.AnyDepth = true; return c }
-	shop, wildcard := claim("owner", 5, "shop.a.test", ""), claim("owner", 5, "*.a.test", "")
+	deep := func(c ingress.Claim) ingress.Claim {
+		c.AnyDepth = true
+		return c
+	}
+	shop := claim("owner", 5, "shop.a.test", "")
+	wildcard := claim("owner", 5, "*.a.test", "")
 	for _, c := range []struct {
 		name                 string
 		stay, removed, added claims

@@ -27,8 +27,10 @@ func indexTLS(in *networkingv1.Ingress) tlsEntries {
 			}
 			return append(names, entry.SecretName)
 		}
-		if t.all = add(t.all); len(entry.Hosts) == 0 {
-			t.hostless, t.everyHost = add(t.hostless), true
+		t.all = add(t.all)
+		if len(entry.Hosts) == 0 {
+			t.hostless = add(t.hostless)
+			t.everyHost = true
 		}
 		for _, host := range entry.Hosts {
 			t.byHost[host] = add(t.byHost[host])

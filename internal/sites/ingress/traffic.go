@@ -13,13 +13,18 @@ import (
 )
 
 // Bodies are buffered in memory. usualBuffer is the largest body that ingress-nginx accepts by default.
-const usualBuffer, maxBuffer = 1 << 20, 16 << 20
+const (
+	usualBuffer = 1 << 20
+	maxBuffer   = 16 << 20
+)
 
 // readTraffic reads the annotations that change requests and answers.
 func (s *site) readTraffic() {
-	a, rule := &s.notes, &s.template
+	a := &s.notes
+	rule := &s.template
 	s.regex, s.redirectTLS = a.boolean("use-regex", false), a.boolean("ssl-redirect", true)
-	if s.appRoot = readPath(a, "app-root"); isURL(a.text("rewrite-target")) && httpguts.ValidHeaderFieldValue(a.text("rewrite-target")) {
+	s.appRoot = readPath(a, "app-root")
+	if isURL(a.text("rewrite-target")) && httpguts.ValidHeaderFieldValue(a.text("rewrite-target")) {
 		s.rewrite = string(a.template("rewrite-target"))
 	} else {
 		s.rewrite = readPath(a, "rewrite-target")
@@ -71,10 +76,12 @@ func (s *site) readTraffic() {
 // readRewrites reads the annotations that ingress-nginx turns into the directives of the same names.
 func (s *site) readRewrites() {
 	a := &s.notes
-	from, to := a.text("proxy-redirect-from"), a.text("proxy-redirect-to")
+	from := a.text("proxy-redirect-from")
+	to := a.text("proxy-redirect-to")
 	for _, d := range [][2]string{{"proxy-redirect-from", from + " " + to}, {"proxy-cookie-path", a.text("proxy-cookie-path")},
 		{"proxy-cookie-domain", a.text("proxy-cookie-domain")}} {
-		name, args := d[0], strings.TrimSpace(d[1])
+		name := d[0]
+		args := strings.TrimSpace(d[1])
 		if first, _, _ := strings.Cut(args, " "); first == "" || first == "off" || first == "default" { // default replaces a name that no pod sees
 			continue
 		}
@@ -109,7 +116,8 @@ func (s *site) readBackend(cas CAs) {
 	case "GRPC":
 		s.backend.HTTP2 = true
 	case "GRPCS":
-		s.backend.HTTP2, s.backend.TLS = true, tls
+		s.backend.HTTP2 = true
+		s.backend.TLS = tls
 	default:
 		a.ignore("backend-protocol", "write HTTP, HTTPS, GRPC or GRPCS")
 	}
@@ -190,7 +198,8 @@ func validCookie(s *routing.Sticky) bool {
 func stickyFor(sticky *routing.Sticky, m routing.Match) *routing.Sticky {
 	if sticky != nil && sticky.Path == "" && m.PathType != routing.PathRegex {
 		limited := *sticky
-		if limited.Path = m.Path; validCookie(&limited) {
+		limited.Path = m.Path
+		if validCookie(&limited) {
 			return &limited
 		}
 	}
@@ -200,7 +209,8 @@ func stickyFor(sticky *routing.Sticky, m routing.Match) *routing.Sticky {
 // readRetry needs the word non_idempotent, because a routing.Retry repeats every method.
 func readRetry(a *annotations) *routing.Retry {
 	const name = "proxy-next-upstream"
-	words, retry := list(a.text(name)), &routing.Retry{Attempts: a.number(name+"-tries", 3, 1, 10) - 1}
+	words := list(a.text(name))
+	retry := &routing.Retry{Attempts: a.number(name+"-tries", 3, 1, 10) - 1}
 	for _, word := range words {
 		if code, err := strconv.Atoi(strings.TrimPrefix(word, "http_")); err == nil {
 			retry.Codes = append(retry.Codes, code)
@@ -217,7 +227,8 @@ func readRetry(a *annotations) *routing.Retry {
 
 func readErrorPages(a *annotations, namespace string) *routing.ErrorPages {
 	const name = "custom-http-errors"
-	service, codes := a.text("default-backend"), a.text(name)
+	service := a.text("default-backend")
+	codes := a.text(name)
 	if service == "" {
 		if codes != "" {
 			a.ignore(name, "name the Service of the pages in the annotation default-backend")
@@ -241,7 +252,8 @@ func readHeaders(a *annotations, annotation string) routing.HeaderChanges {
 	var changes routing.HeaderChanges
 	for line := range strings.Lines(a.text(annotation)) {
 		name, value, found := strings.Cut(strings.TrimSpace(line), ":")
-		switch value = strings.TrimSpace(value); {
+		value = strings.TrimSpace(value)
+		switch {
 		case name == "" && !found:
 		case !found || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value):
 			a.ignore(annotation, `write one "Name: value" a line`)

@@ -61,7 +61,8 @@ func CAsOf(s *corev1.Secret) string {
 
 // Secrets returns the Secrets in its namespace that an Ingress uses, by name. An annotation without effect uses no Secret.
 func Secrets(in *networkingv1.Ingress) map[string]feed.Use {
-	uses, a := map[string]feed.Use{}, annotations{values: in.Annotations}
+	uses := map[string]feed.Use{}
+	a := annotations{values: in.Annotations}
 	for _, entry := range in.Spec.TLS {
 		uses[entry.SecretName] |= feed.Certificate
 	}
@@ -71,7 +72,8 @@ func Secrets(in *networkingv1.Ingress) map[string]feed.Use {
 		}
 	}
 	protocol := strings.ToUpper(a.text("backend-protocol"))
-	basic, isMap := a.text("auth-type") == "basic", a.text("auth-secret-type") == "auth-map"
+	basic := a.text("auth-type") == "basic"
+	isMap := a.text("auth-secret-type") == "auth-map"
 	use("auth-secret", feed.Users, basic && !isMap)
 	use("auth-secret", feed.UserMap, basic && isMap)
 	use("auth-tls-secret", feed.Authority, a.text("auth-tls-verify-client") != "off")
@@ -117,7 +119,8 @@ func (r *Result) report(s *site, problems ...Problem) {
 }
 
 func (r *Result) add(m *mergedHost) {
-	if r.HTTP.Hosts = append(r.HTTP.Hosts, m.plain); m.named != nil {
+	r.HTTP.Hosts = append(r.HTTP.Hosts, m.plain)
+	if m.named != nil {
 		r.Named = append(r.Named, *m.named)
 	} else {
 		r.HTTPS.Hosts = append(r.HTTPS.Hosts, m.secure)
@@ -170,7 +173,8 @@ func (t *Translator) shared(cas CAs) CAs {
 	return func(namespace, secret string) string {
 		key := [2]string{namespace, secret}
 		if _, read := t.cas[key]; !read {
-			if t.cas[key] = cas(namespace, secret); t.cas[key] == last[key] {
+			t.cas[key] = cas(namespace, secret)
+			if t.cas[key] == last[key] {
 				t.cas[key] = last[key]
 			}
 		}
@@ -205,7 +209,8 @@ func (t *Translator) assignHosts(r *Result, others []Claim) []*hostState {
 			h = &hostState{name: name}
 			t.hosts[name] = h
 		}
-		if h.sites = append(h.sites, s); len(h.sites) == 1 {
+		h.sites = append(h.sites, s)
+		if len(h.sites) == 1 {
 			hosts = append(hosts, h)
 		}
 	}

@@ -19,12 +19,14 @@ func TestEarlierTranslationsLeaveNoTrace(t *testing.T) {
 	lines := []string{"Prefix a.x/ a", "Prefix a.x/b b", "Prefix b.x/ c", "Prefix *.x/ d", "Prefix / e", "default f", "tls s a.x", "tls t",
 		"canary: true", "auth-tls-secret: ca", "ssl-passthrough: true", "server-alias: b.x", ShareAnnotation + ": *",
 		"auth-url: http://a.sso.svc/", "server-snippet: location /b { deny all; }", "server-snippet: return 403;"}
-	random, current := rand.New(rand.NewPCG(1, 2)), map[string]*networkingv1.Ingress{}
+	random := rand.New(rand.NewPCG(1, 2))
+	current := map[string]*networkingv1.Ingress{}
 	line := func() string { return lines[random.IntN(len(lines))] }
 	var lasting Translator
 	for step := range 1000 {
 		name := fmt.Sprintf("n%d/i%d", random.IntN(2), random.IntN(3))
-		if delete(current, name); random.IntN(4) > 0 {
+		delete(current, name)
+		if random.IntN(4) > 0 {
 			current[name] = ingresstest.New(name, line(), line(), line())
 			current[name].CreationTimestamp = metav1.Unix(random.Int64N(3), 0)
 		}

@@ -33,10 +33,12 @@ type parser struct{ rest string }
 const spaces = " \t\r\n"
 
 func (p *parser) block(depth int) ([]Directive, error) {
-	directives, words := []Directive{}, []string(nil)
+	directives := []Directive{}
+	words := []string(nil)
 	for {
 		var err error
-		switch p.rest = strings.TrimLeft(p.rest, spaces); {
+		p.rest = strings.TrimLeft(p.rest, spaces)
+		switch {
 		case words != nil && (p.rest == "" || p.rest[0] == '}'):
 			return nil, fmt.Errorf("%.40q lacks its semicolon", words[0])
 		case p.rest == "" && depth == 0:
@@ -55,7 +57,8 @@ func (p *parser) block(depth int) ([]Directive, error) {
 		default:
 			var d Directive
 			d, err = p.finish(words, depth)
-			directives, words = append(directives, d), nil
+			directives = append(directives, d)
+			words = nil
 		}
 		if err != nil {
 			return nil, err
@@ -66,10 +69,12 @@ func (p *parser) block(depth int) ([]Directive, error) {
 // finish reads the semicolon or the block that follows a directive's words.
 func (p *parser) finish(words []string, depth int) (d Directive, err error) {
 	end := p.rest[0]
-	if p.rest = p.rest[1:]; words == nil {
+	p.rest = p.rest[1:]
+	if words == nil {
 		return d, fmt.Errorf("%q follows no directive", end)
 	}
-	d.Name, d.Args = words[0], words[1:]
+	d.Name = words[0]
+	d.Args = words[1:]
 	if d.Name == "if" {
 		if d.Args, err = withoutParentheses(d.Args); err != nil {
 			return d, err
@@ -90,10 +95,12 @@ func withoutParentheses(args []string) ([]string, error) {
 	if last < 0 || !strings.HasPrefix(args[0], "(") || !strings.HasSuffix(args[last], ")") {
 		return nil, errors.New("the condition of an if lacks its parentheses")
 	}
-	if args[last] = strings.TrimSuffix(args[last], ")"); args[last] == "" {
+	args[last] = strings.TrimSuffix(args[last], ")")
+	if args[last] == "" {
 		args = args[:last]
 	}
-	if args[0] = args[0][1:]; args[0] == "" {
+	args[0] = args[0][1:]
+	if args[0] == "" {
 		args = args[1:]
 	}
 	return args, nil
@@ -102,7 +109,8 @@ func withoutParentheses(args []string) ([]string, error) {
 var unescape = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t", `\r`, "\r", `\n`, "\n")
 
 func (p *parser) word() (string, error) {
-	text, ends := p.rest, spaces+";{"
+	text := p.rest
+	ends := spaces + ";{"
 	quoted := text[0] == '"' || text[0] == '\''
 	if quoted {
 		text, ends = text[1:], text[:1]
@@ -114,7 +122,8 @@ func (p *parser) word() (string, error) {
 		}
 	}
 	i = min(i, len(text))
-	if p.rest = text[i:]; quoted {
+	p.rest = text[i:]
+	if quoted {
 		if len(p.rest) < 2 || strings.IndexByte(spaces+";{)", p.rest[1]) < 0 {
 			return "", fmt.Errorf("the quotes of %.40q do not end before a space or a semicolon", text[:i])
 		}
@@ -130,7 +139,8 @@ func (d Directive) Pattern() (pattern string, ok bool) {
 	case d.Name == "rewrite" && len(d.Args) > 0:
 		return d.Args[0], true
 	case d.Name == "if" && len(d.Args) == 3:
-		operator, pattern = strings.TrimPrefix(d.Args[1], "!"), d.Args[2]
+		operator = strings.TrimPrefix(d.Args[1], "!")
+		pattern = d.Args[2]
 	case d.Name == "location":
 		operator, pattern = d.Location()
 	}

@@ -41,7 +41,8 @@ func startNameServer(t testing.TB, address netip.Addr, resolve func(host string)
 	s := &NameServer{Address: listener.Addr().String(), resolve: resolve}
 	var serving sync.WaitGroup
 	for _, server := range []*dns.Server{{Listener: listener}, {PacketConn: packets}} {
-		server.Handler, server.TsigSecret = dns.HandlerFunc(s.serve), map[string]string{KeyName + ".": KeySecret}
+		server.Handler = dns.HandlerFunc(s.serve)
+		server.TsigSecret = map[string]string{KeyName + ".": KeySecret}
 		server.MsgAcceptFunc = func(dns.Header) dns.MsgAcceptAction { return dns.MsgAccept }
 		serving.Go(func() { _ = server.ActivateAndServe() }) // until its socket is closed
 	}
@@ -96,7 +97,9 @@ func (s *NameServer) serve(w dns.ResponseWriter, m *dns.Msg) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	reply := new(dns.Msg).SetReply(m)
-	switch q, signature := m.Question[0], m.IsTsig(); {
+	q := m.Question[0]
+	signature := m.IsTsig()
+	switch {
 	case m.Opcode != dns.OpcodeUpdate:
 		reply.Answer = s.answer(q.Name, q.Qtype)
 	case signature == nil:
@@ -144,7 +147,8 @@ func (s *NameServer) update(zone string, changes []dns.RR) int {
 			return dns.RcodeRefused
 		}
 		rr.Header().Class = dns.ClassINET
-		if s.records = slices.DeleteFunc(s.records, func(old dns.RR) bool { return dns.IsDuplicate(old, rr) }); add {
+		s.records = slices.DeleteFunc(s.records, func(old dns.RR) bool { return dns.IsDuplicate(old, rr) })
+		if add {
 			s.records = append(s.records, rr)
 		}
 	}

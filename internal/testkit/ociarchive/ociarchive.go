@@ -61,7 +61,8 @@ func Write(w io.Writer, spec Spec) error {
 		return fmt.Errorf("image name %q: want a full name with a tag, such as holt.local/whoami:1", spec.Name)
 	}
 	image := ociv1.Image{Created: &epoch, Config: spec.Config, RootFS: ociv1.RootFS{Type: "layers", DiffIDs: []digest.Digest{}}}
-	image.OS, image.Architecture = "linux", spec.Architecture
+	image.OS = "linux"
+	image.Architecture = spec.Architecture
 	if image.Architecture == "" {
 		image.Architecture = runtime.GOARCH
 	}

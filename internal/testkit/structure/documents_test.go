@@ -239,7 +239,8 @@ func named(tr *tree, page, line string, fenced bool) (paths, wanted []string) {
 	if fenced {
 		command, _, _ := strings.Cut(line, "#")
 		for _, word := range strings.Fields(command) {
-			if word = strings.TrimRight(word, ".,:;)"); ours(tr, page, word) {
+			word = strings.TrimRight(word, ".,:;)")
+			if ours(tr, page, word) {
 				paths = append(paths, word)
 			}
 		}

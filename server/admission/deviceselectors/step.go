@@ -25,7 +25,8 @@ func Step(ctx context.Context, a *admission.Attributes) error {
 	if len(all) == 0 {
 		return nil
 	}
-	checked, total := sets.New[string](), 0
+	checked := sets.New[string]()
+	total := 0
 	for _, s := range selectorsOf(a.Old) {
 		checked.Insert(s.expression)
 	}

@@ -22,7 +22,9 @@ func TestSelectorsAreCompiled(t *testing.T) {
 		strings.Repeat("device.attributes.all(a, ", 5) + "a != '')))))": "exceeds cost limit",
 	} {
 		selectors := []resourcev1.DeviceSelector{{CEL: &resourcev1.CELDeviceSelector{Expression: expression}}}
-		class, claim, template := &resourcev1.DeviceClass{}, &resourcev1.ResourceClaim{}, &resourcev1.ResourceClaimTemplate{}
+		class := &resourcev1.DeviceClass{}
+		claim := &resourcev1.ResourceClaim{}
+		template := &resourcev1.ResourceClaimTemplate{}
 		class.Spec.Selectors = selectors
 		claim.Spec.Devices.Requests = []resourcev1.DeviceRequest{{Exactly: &resourcev1.ExactDeviceRequest{Selectors: selectors}}}
 		template.Spec.Spec.Devices.Requests = []resourcev1.DeviceRequest{{FirstAvailable: []resourcev1.DeviceSubRequest{{Selectors: selectors}}}}

@@ -65,7 +65,8 @@ func (d *Admitter) Empty() bool {
 
 // MayCall reports whether admitting such a write may call a webhook.
 func (d *Admitter) MayCall(k *kinds.Kind, op admission.Operation, subresource string) bool {
-	v, a := d.cfg.View(), &admission.Attributes{Kind: k, Operation: op, Subresource: subresource}
+	v := d.cfg.View()
+	a := &admission.Attributes{Kind: k, Operation: op, Subresource: subresource}
 	if k.Custom != nil && len(k.Custom.Versions) > 1 { // a policy may need the conversion webhook
 		return true
 	}

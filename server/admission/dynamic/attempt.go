@@ -131,13 +131,19 @@ func options(a *admission.Attributes) runtime.Object {
 	switch a.Operation {
 	case admission.Create:
 		typed := &metav1.CreateOptions{}
-		o, kind, dryRun = typed, "CreateOptions", &typed.DryRun
+		o = typed
+		kind = "CreateOptions"
+		dryRun = &typed.DryRun
 	case admission.Update:
 		typed := &metav1.UpdateOptions{}
-		o, kind, dryRun = typed, "UpdateOptions", &typed.DryRun
+		o = typed
+		kind = "UpdateOptions"
+		dryRun = &typed.DryRun
 	case admission.Delete:
 		typed := &metav1.DeleteOptions{}
-		o, kind, dryRun = typed, "DeleteOptions", &typed.DryRun
+		o = typed
+		kind = "DeleteOptions"
+		dryRun = &typed.DryRun
 	default:
 		return nil
 	}

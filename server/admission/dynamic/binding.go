@@ -125,7 +125,8 @@ func (in invocation) String() string {
 func (in invocation) deny(a *admission.Attributes, message string, reason metav1.StatusReason) error {
 	message = fmt.Sprintf("%s denied request: %s", in, shorten(message, maxDenial))
 	err := apierrors.NewForbidden(a.Kind.GroupResource(), a.Name, errors.New(message))
-	err.ErrStatus.Reason, err.ErrStatus.Code = reason, reasonCodes[reason]
+	err.ErrStatus.Reason = reason
+	err.ErrStatus.Code = reasonCodes[reason]
 	err.ErrStatus.Details.Causes = []metav1.StatusCause{{Message: message}}
 	return err
 }

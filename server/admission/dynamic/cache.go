@@ -24,7 +24,8 @@ type parsed[T any] struct {
 
 // load returns the items of the view's objects, ordered by the objects' names.
 func (c *cache[T]) load(v fsm.View) []T {
-	last, n := c.last.Load(), 0
+	last := c.last.Load()
+	n := 0
 	if last == nil {
 		return c.rebuild(v)
 	}
@@ -53,7 +54,8 @@ func (c *cache[T]) rebuild(v fsm.View) []T {
 		if !ok {
 			items = c.parse(o.Value)
 		}
-		next.byObject[o], next.all = items, append(next.all, items...)
+		next.byObject[o] = items
+		next.all = append(next.all, items...)
 	}
 	c.last.Store(next)
 	return next.all

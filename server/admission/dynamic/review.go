@@ -62,9 +62,12 @@ func (h *webhook) review(ctx context.Context, clients *serviceclient.Pool, v *ve
 	}
 	defer seat.Leave()
 	request := v.request
-	request.UID, request.Object.Object, request.OldObject.Object = types.UID(uuid.NewString()), v.object, v.old
+	request.UID = types.UID(uuid.NewString())
+	request.Object.Object = v.object
+	request.OldObject.Object = v.old
 	sent := admissionv1.AdmissionReview{Request: &request}
-	sent.APIVersion, sent.Kind = admissionv1.GroupName+"/"+kinds.AdmissionReviewVersion(h.spec.AdmissionReviewVersions), "AdmissionReview"
+	sent.APIVersion = admissionv1.GroupName + "/" + kinds.AdmissionReviewVersion(h.spec.AdmissionReviewVersions)
+	sent.Kind = "AdmissionReview"
 	data, err := json.Marshal(&sent)
 	if err == nil {
 		data, err = h.post(ctx, clients, data)
@@ -73,7 +76,8 @@ func (h *webhook) review(ctx context.Context, clients *serviceclient.Pool, v *ve
 		return nil, fmt.Errorf("failed to call webhook: %w", err)
 	}
 	var got admissionv1.AdmissionReview
-	if err = json.Unmarshal(data, &got); err == nil {
+	err = json.Unmarshal(data, &got)
+	if err == nil {
 		err = h.verify(&sent, &got)
 	}
 	if err != nil {

@@ -72,7 +72,8 @@ func (f *findings) evaluate(ctx context.Context, in invocation, inputs expressio
 		if err != nil && !in.policy.failsOpen { // under all actions, as in Kubernetes
 			f.denial = cmp.Or(f.denial, in.deny(f.a, err.Error(), metav1.StatusReasonInvalid))
 		}
-		key, value := in.policy.name+"/"+a.key, shorten(value, maxAnnotation)
+		key := in.policy.name + "/" + a.key
+		value = shorten(value, maxAnnotation)
 		if value != "" && !slices.Contains(f.annotations[key], value) {
 			f.annotations[key] = append(f.annotations[key], value)
 		}

@@ -92,7 +92,8 @@ func (t *attempt) mutateByWebhooks(ctx context.Context) error {
 		}
 		before := t.changes
 		t.send(ctx, c)
-		if err = c.result(ctx, t); err == nil && c.err == nil {
+		err = c.result(ctx, t)
+		if err == nil && c.err == nil {
 			err = c.patch(ctx, t)
 		}
 		c.annotate(t, "mutation.webhook.admission.k8s.io/", map[string]any{"mutated": t.changes != before})
@@ -200,6 +201,7 @@ func (c *call) annotationKey(t *attempt, prefix string) string {
 }
 
 func (c *call) annotate(t *attempt, prefix string, value map[string]any) {
-	value["configuration"], value["webhook"] = c.hook.configuration, c.hook.spec.Name
+	value["configuration"] = c.hook.configuration
+	value["webhook"] = c.hook.spec.Name
 	annotateJSON(t.a, c.annotationKey(t, prefix), value)
 }

@@ -55,7 +55,8 @@ func (e *Evaluator) existing(ctx context.Context, a *admission.Attributes, stand
 	ctx, cancel := context.WithTimeout(ctx, maxCheckTime)
 	defer cancel()
 	pods := differentFirst(a)
-	total, checked := len(pods), 0
+	total := len(pods)
+	checked := 0
 	violations := map[string]violation{}
 	for _, pod := range pods[:min(total, maxPodsChecked)] {
 		checked++

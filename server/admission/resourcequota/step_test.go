@@ -322,7 +322,8 @@ func TestNeverOverNeverShort(t *testing.T) {
 			for o := range w.store.View().List("pods", "default") {
 				used += o.Value.(*corev1.Pod).Spec.Containers[0].Resources.Requests.Cpu().Value()
 			}
-			name, cpu := rapid.StringMatching("[a-f]").Draw(t, "name"), rapid.Int64Range(1, 3).Draw(t, "cpu")
+			name := rapid.StringMatching("[a-f]").Draw(t, "name")
+			cpu := rapid.Int64Range(1, 3).Draw(t, "cpu")
 			old := w.get("pods", name)
 			p := newPod(name, fmt.Sprintf("cpu=%d", cpu))
 			switch {

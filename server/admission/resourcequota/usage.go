@@ -179,7 +179,8 @@ func (t *usage) release(c *reservation) {
 	}
 	quota.Sub(t.reserved, more)
 	delete(c.charges, t)
-	if delete(t.pending[c.key], c); len(t.pending[c.key]) == 0 {
+	delete(t.pending[c.key], c)
+	if len(t.pending[c.key]) == 0 {
 		delete(t.pending, c.key)
 	}
 }

@@ -56,7 +56,8 @@ func (c *client) do(ctx context.Context, method string, s *apiregistrationv1.API
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	location.Scheme, location.Host = to.URL.Scheme, to.URL.Host
+	location.Scheme = to.URL.Scheme
+	location.Host = to.URL.Host
 	r, err := http.NewRequestWithContext(ctx, method, location.String(), nil)
 	if err != nil {
 		return nil, "", err

@@ -17,7 +17,8 @@ const (
 	// ProxyName is the common name of the front proxy's certificates.
 	ProxyName = "front-proxy-client"
 
-	keyCACert, keyCAKey = "ca.crt", "ca.key"
+	keyCACert = "ca.crt"
+	keyCAKey  = "ca.key"
 	// reissueAfter is far less than a certificate's lifetime.
 	reissueAfter = 30 * 24 * time.Hour
 )
@@ -71,6 +72,8 @@ func (p *proxyIdentity) current(v fsm.View) (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.revision, p.issued, p.certificate = o.Revision, time.Now(), &certificate
+	p.revision = o.Revision
+	p.issued = time.Now()
+	p.certificate = &certificate
 	return p.certificate, nil
 }

@@ -22,7 +22,8 @@ const (
 	// checkInterval is the pause after a passed check, as in Kubernetes.
 	checkInterval = 30 * time.Second
 	// The pause after a failed check doubles from minPause to maxRetryPause. No pause is shorter than minPause.
-	minPause, maxRetryPause = 200 * time.Millisecond, 10 * time.Second
+	minPause      = 200 * time.Millisecond
+	maxRetryPause = 10 * time.Second
 	// checkAttempts is how many requests in a row must fail, so that one lost request does not fail the API.
 	checkAttempts = 3
 )
@@ -44,7 +45,8 @@ func (m *monitor) run(ctx context.Context, updates <-chan *apiregistrationv1.API
 		if m.check(ctx) {
 			retry = minPause
 		} else {
-			pause, retry = retry, min(2*retry, maxRetryPause)
+			pause = retry
+			retry = min(2*retry, maxRetryPause)
 		}
 		earliest := time.After(minPause)
 		select {
@@ -67,7 +69,8 @@ func (m *monitor) run(ctx context.Context, updates <-chan *apiregistrationv1.API
 func (m *monitor) check(ctx context.Context) (available bool) {
 	r := result{generation: m.service.Generation, expected: reportedAvailable(m.service)}
 	for range checkAttempts {
-		if r.err = m.fetchResources(ctx); r.err == nil {
+		r.err = m.fetchResources(ctx)
+		if r.err == nil {
 			break
 		}
 	}

@@ -67,7 +67,8 @@ func (p *Purger) Purge(v fsm.View, ns *corev1.Namespace) error {
 		state = &purge{namespace: ns.Name, err: errPurging}
 		p.purges[ns.UID] = state
 	}
-	if state.asked = time.Now(); state.err != nil && !state.queued {
+	state.asked = time.Now()
+	if state.err != nil && !state.queued {
 		select {
 		case p.queue <- state:
 			state.queued = true
@@ -90,7 +91,8 @@ func (p *Purger) Run(ctx context.Context) {
 				case state := <-p.queue:
 					err := p.empty(ctx, state.namespace)
 					p.mu.Lock()
-					state.queued, state.err = false, err
+					state.queued = false
+					state.err = err
 					p.mu.Unlock()
 				}
 			}

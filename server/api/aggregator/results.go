@@ -28,7 +28,9 @@ func (r result) condition() apiregistrationv1.APIServiceCondition {
 		Message: fmt.Sprintf("%.1000v", r.err)}
 	switch {
 	case r.err == nil:
-		c.Status, c.Reason, c.Message = apiregistrationv1.ConditionTrue, "Passed", "all checks passed"
+		c.Status = apiregistrationv1.ConditionTrue
+		c.Reason = "Passed"
+		c.Message = "all checks passed"
 	case errors.Is(r.err, serviceclient.ErrNoService):
 		c.Reason = "ServiceNotFound"
 	case errors.Is(r.err, serviceclient.ErrNoPort):
@@ -36,7 +38,8 @@ func (r result) condition() apiregistrationv1.APIServiceCondition {
 	case errors.Is(r.err, serviceclient.ErrNoEndpoints):
 		c.Reason = "MissingEndpoints"
 	default:
-		c.Reason, c.Message = "FailedDiscoveryCheck", "failing or missing response: "+c.Message
+		c.Reason = "FailedDiscoveryCheck"
+		c.Message = "failing or missing response: " + c.Message
 	}
 	return c
 }

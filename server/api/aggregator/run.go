@@ -44,7 +44,8 @@ func (a *Aggregator) Run(ctx context.Context) {
 func (a *Aggregator) reconcile(ctx context.Context, v fsm.View, old map[types.UID]*running) map[types.UID]*running {
 	next := map[types.UID]*running{}
 	for _, s := range a.remotes(v) {
-		m, inputs := old[s.UID], checkInputs(v, s)
+		m := old[s.UID]
+		inputs := checkInputs(v, s)
 		if m == nil {
 			m = a.start(ctx, s)
 		} else if m.inputs != inputs {

@@ -17,7 +17,10 @@ import (
 )
 
 // The priorities of custom resources, as in Kubernetes.
-const customGroupPriority, customVersionPriority = 1000, 100
+const (
+	customGroupPriority   = 1000
+	customVersionPriority = 100
+)
 
 // Source returns the current catalog.
 type Source func(context.Context) Catalog

@@ -54,11 +54,13 @@ func (c *Catalog) Kinds() *kinds.Registry {
 	next := make(map[string]*resource, len(c.resources))
 	var all []*kinds.Kind
 	for o := range view.List(kinds.Definitions, "") {
-		d, r := o.Value.(*apiextensionsv1.CustomResourceDefinition), c.resources[o.Name]
+		d := o.Value.(*apiextensionsv1.CustomResourceDefinition)
+		r := c.resources[o.Name]
 		if r == nil || !r.adopt(d) {
 			r = newResource(d, c)
 		}
-		next[o.Name], all = r, append(all, r.kinds...)
+		next[o.Name] = r
+		all = append(all, r.kinds...)
 	}
 	for name, r := range c.resources {
 		if next[name] != r {

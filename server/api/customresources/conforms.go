@@ -52,8 +52,10 @@ func objectConforms(object map[string]any, s *spec.Schema) bool {
 	var child spec.Schema
 	for name, value := range object {
 		var known bool
-		if child, known = s.Properties[name]; !known && s.AdditionalProperties != nil && s.AdditionalProperties.Schema != nil {
-			child, known = *s.AdditionalProperties.Schema, true
+		child, known = s.Properties[name]
+		if !known && s.AdditionalProperties != nil && s.AdditionalProperties.Schema != nil {
+			child = *s.AdditionalProperties.Schema
+			known = true
 		}
 		if known && !conforms(value, &child) {
 			return false

@@ -75,7 +75,9 @@ func newResource(d *apiextensionsv1.CustomResourceDefinition, c *Catalog) *resou
 		}
 		v.validator = sync.OnceValues(func() (*validator, error) { return newValidator(v, i) })
 		k := v.kind(d, spec)
-		r.versions[v.apiVersion], byVersion[v.apiVersion], r.kinds = v, k, append(r.kinds, k)
+		r.versions[v.apiVersion] = v
+		byVersion[v.apiVersion] = k
+		r.kinds = append(r.kinds, k)
 		if spec.Storage || storage == nil {
 			storage = k
 		}
@@ -85,7 +87,10 @@ func newResource(d *apiextensionsv1.CustomResourceDefinition, c *Catalog) *resou
 		return lifetime.Err() == nil
 	}
 	for _, k := range r.kinds {
-		k.Custom.Storage, k.Custom.Versions, k.Custom.Lifetime, k.Custom.Current = storage, byVersion, lifetime, current
+		k.Custom.Storage = storage
+		k.Custom.Versions = byVersion
+		k.Custom.Lifetime = lifetime
+		k.Custom.Current = current
 	}
 	return r
 }
@@ -117,7 +122,8 @@ func (v *version) kind(d *apiextensionsv1.CustomResourceDefinition, spec *apiext
 	}
 	if s := subresources.Scale; s != nil {
 		v.scale = &scalePaths{splitPath(s.SpecReplicasPath), splitPath(s.StatusReplicasPath), splitPath(ptr.Deref(s.LabelSelectorPath, ""))}
-		k.Subresources["scale"], k.Custom.ReplicasPath = v.scaleSubresource(), v.scale.spec
+		k.Subresources["scale"] = v.scaleSubresource()
+		k.Custom.ReplicasPath = v.scale.spec
 	}
 	return k
 }

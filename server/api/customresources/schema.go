@@ -84,7 +84,8 @@ func (v *version) normalize(o *kinds.CustomObject) error {
 		_, _ = v.prune(o)
 	}
 	defaulting.Default(o.Edit(), s)
-	o.PrunedBy, o.DefaultedBy = v.id, v.id
+	o.PrunedBy = v.id
+	o.DefaultedBy = v.id
 	return nil
 }
 

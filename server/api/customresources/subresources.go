@@ -48,7 +48,8 @@ func (v *version) scaleSubresource() kinds.Subresource {
 			return cmp.Or(v.of(o).scale, v.scale).read(o)
 		},
 		Update: func(obj fsm.Value, body runtime.Object) field.ErrorList {
-			o, old := obj.(*kinds.CustomObject), obj.DeepCopyObject().(fsm.Value)
+			o := obj.(*kinds.CustomObject)
+			old := obj.DeepCopyObject().(fsm.Value)
 			replicas := int64(body.(*autoscalingv1.Scale).Spec.Replicas)
 			if err := unstructured.SetNestedField(o.Edit(), replicas, cmp.Or(v.of(o).scale, v.scale).spec...); err != nil {
 				return field.ErrorList{field.Invalid(field.NewPath("spec", "replicas"), replicas, err.Error())}

@@ -21,7 +21,8 @@ import (
 // selectableFields returns a Kind's Fields. A missing field has the empty value.
 func selectableFields(selectable []apiextensionsv1.SelectableField) func(fsm.Value) fields.Set {
 	return func(obj fsm.Value) fields.Set {
-		set, content := fields.Set{}, obj.(*kinds.CustomObject).Content()
+		set := fields.Set{}
+		content := obj.(*kinds.CustomObject).Content()
 		for _, f := range selectable {
 			text := ""
 			if value, _, _ := unstructured.NestedFieldNoCopy(content, splitPath(f.JSONPath)...); value != nil {
@@ -46,7 +47,8 @@ func table(columns []apiextensionsv1.CustomResourceColumnDefinition) ([]metav1.T
 			Description: cmp.Or(c.Description, "Custom resource definition column (in JSONPath format): "+c.JSONPath)})
 	}
 	return headers, func(obj fsm.Value, now time.Time) []any {
-		row, object := []any{obj.GetName()}, obj.(*kinds.CustomObject).Map()
+		row := []any{obj.GetName()}
+		object := obj.(*kinds.CustomObject).Map()
 		for _, c := range columns {
 			row = append(row, cell(c, object, now))
 		}

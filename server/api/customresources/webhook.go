@@ -145,7 +145,8 @@ func takeConverted(o *kinds.CustomObject, data []byte, apiVersion string) error 
 	if len(errs) > 0 {
 		return errs[0]
 	}
-	o.Labels, o.Annotations = got.Labels, got.Annotations
+	o.Labels = got.Labels
+	o.Annotations = got.Annotations
 	got.ObjectMeta = o.ObjectMeta
 	*o = got
 	return nil

@@ -45,7 +45,8 @@ func get(t *testing.T, d *discovery.Docs, path, accept string, into any) *httpte
 }
 
 func TestAggregatedHasEveryKind(t *testing.T) {
-	d, found := docs(t), map[schema.GroupVersionResource]apidiscoveryv2.APIResourceDiscovery{}
+	d := docs(t)
+	found := map[schema.GroupVersionResource]apidiscoveryv2.APIResourceDiscovery{}
 	for _, root := range []string{"/api", "/apis"} {
 		var list apidiscoveryv2.APIGroupDiscoveryList
 		w := get(t, d, root, clientAccepts, &list)

@@ -45,7 +45,8 @@ func New(builtin *kinds.Registry, source catalog.Source) *Docs {
 // ServeHTTP answers /api, /apis and the documents below them.
 func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path := strings.TrimSuffix(r.URL.Path, "/")
-	gvs, hash := d.core, ""
+	gvs := d.core
+	hash := ""
 	if strings.HasPrefix(path, rootGroups) {
 		c := d.catalog(r.Context())
 		gvs, hash = merge(d.named, c), c.Hash()

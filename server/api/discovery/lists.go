@@ -72,7 +72,8 @@ func aggregatedResources(gv groupVersion) []apidiscoveryv2.APIResourceDiscovery 
 		}
 		kind := &metav1.GroupVersionKind{Group: r.Group, Version: r.Version, Kind: r.Kind}
 		if r.Version == "" {
-			kind.Group, kind.Version = cmp.Or(r.Group, gv.name.Group), gv.name.Version
+			kind.Group = cmp.Or(r.Group, gv.name.Group)
+			kind.Version = gv.name.Version
 		}
 		out := &all[index[name]]
 		if nested {
@@ -80,7 +81,11 @@ func aggregatedResources(gv groupVersion) []apidiscoveryv2.APIResourceDiscovery 
 				apidiscoveryv2.APISubresourceDiscovery{Subresource: subresource, ResponseKind: kind, Verbs: r.Verbs})
 			continue
 		}
-		out.ResponseKind, out.SingularResource, out.Verbs, out.ShortNames, out.Categories = kind, r.SingularName, r.Verbs, r.ShortNames, r.Categories
+		out.ResponseKind = kind
+		out.SingularResource = r.SingularName
+		out.Verbs = r.Verbs
+		out.ShortNames = r.ShortNames
+		out.Categories = r.Categories
 	}
 	return all
 }

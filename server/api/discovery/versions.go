@@ -33,7 +33,8 @@ func builtinVersions(reg *kinds.Registry) []groupVersion {
 		name := k.GVK.GroupVersion()
 		i := slices.IndexFunc(all, func(gv groupVersion) bool { return gv.name == name })
 		if i < 0 {
-			i, all = len(all), append(all, groupVersion{name: name, groupPriority: builtinPriority, versionPriority: builtinPriority})
+			i = len(all)
+			all = append(all, groupVersion{name: name, groupPriority: builtinPriority, versionPriority: builtinPriority})
 		}
 		all[i].builtin = append(all[i].builtin, k)
 	}
@@ -97,7 +98,8 @@ func builtinResources(k *kinds.Kind) []metav1.APIResource {
 		sub := k.Subresources[name]
 		r := metav1.APIResource{Name: k.Resource + "/" + name, Namespaced: k.Namespaced, Kind: sub.GVK.Kind, Verbs: sub.Verbs()}
 		if sub.GVK.GroupVersion() != k.GVK.GroupVersion() {
-			r.Group, r.Version = sub.GVK.Group, sub.GVK.Version
+			r.Group = sub.GVK.Group
+			r.Version = sub.GVK.Version
 		}
 		all = append(all, r)
 	}
@@ -105,7 +107,8 @@ func builtinResources(k *kinds.Kind) []metav1.APIResource {
 }
 
 func customResources(d *apiextensionsv1.CustomResourceDefinition, subs *apiextensionsv1.CustomResourceSubresources) []metav1.APIResource {
-	names, namespaced := &d.Status.AcceptedNames, d.Spec.Scope == apiextensionsv1.NamespaceScoped
+	names := &d.Status.AcceptedNames
+	namespaced := d.Spec.Scope == apiextensionsv1.NamespaceScoped
 	verbs := []string{"delete", "deletecollection", "get", "list", "patch", "create", "update", "watch"}
 	if d.DeletionTimestamp != nil {
 		verbs = []string{"delete", "deletecollection", "get", "list", "watch"}

@@ -43,7 +43,9 @@ func (c *Cache) Get(name, version string, build func() (*Document, error)) (*Doc
 		if err != nil {
 			return nil, err
 		}
-		e.doc, e.version, e.took = doc, version, time.Since(began)
+		e.doc = doc
+		e.version = version
+		e.took = time.Since(began)
 	}
 	return e.doc, nil
 }
@@ -59,7 +61,8 @@ func (c *Cache) use(name string) *entry {
 		e = &entry{turn: make(chan struct{}, 1)}
 		c.entries[name] = e
 	}
-	if e.users++; e.expiry != nil {
+	e.users++
+	if e.expiry != nil {
 		e.expiry.Stop()
 		e.expiry = nil
 	}
@@ -69,7 +72,8 @@ func (c *Cache) use(name string) *entry {
 func (c *Cache) release(name string, e *entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e.users--; e.users > 0 {
+	e.users--
+	if e.users > 0 {
 		return
 	}
 	var expiry *time.Timer

@@ -45,11 +45,13 @@ func TestCacheKeepsASlowBuildAndRunsNoSecond(t *testing.T) {
 		time.Sleep(idleLifetime + 1)
 		get() // a client's retry
 		time.Sleep(10 * time.Minute)
-		if get(); builds.Load() != 1 {
+		get()
+		if builds.Load() != 1 {
 			t.Errorf("%d builds, want 1", builds.Load())
 		}
 		time.Sleep(16 * time.Minute)
-		if get(); builds.Load() != 2 {
+		get()
+		if builds.Load() != 2 {
 			t.Errorf("%d builds after an idle time, want 2", builds.Load())
 		}
 	})

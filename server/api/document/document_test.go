@@ -95,7 +95,8 @@ func TestAccepted(t *testing.T) {
 }
 
 func TestLargeDocumentsAreCompressed(t *testing.T) {
-	large, small := strings.Repeat("x", 1<<20), "x"
+	large := strings.Repeat("x", 1<<20)
+	small := "x"
 	for body, want := range map[string]string{large: "gzip", small: ""} {
 		d := document.New("text/plain", []byte(body))
 		r := httptest.NewRequest("GET", "/", nil)

@@ -32,7 +32,8 @@ func types(reg *kinds.Registry) (map[reflect.Type][]schema.GroupVersionKind, err
 		if err := add(k.New(), k.GVK); err != nil {
 			return nil, err
 		}
-		if list := k.GVK; k.NewList != nil {
+		list := k.GVK
+		if k.NewList != nil {
 			list.Kind += "List"
 			if err := add(k.NewList(), list); err != nil {
 				return nil, err
@@ -73,7 +74,8 @@ func groups(reg *kinds.Registry) []group {
 		gv := k.GVK.GroupVersion()
 		i := slices.IndexFunc(all, func(g group) bool { return g.gv == gv })
 		if i < 0 {
-			i, all = len(all), append(all, group{gv: gv})
+			i = len(all)
+			all = append(all, group{gv: gv})
 		}
 		all[i].kinds = append(all[i].kinds, k)
 	}
@@ -117,23 +119,32 @@ func (d *described) kind(k *kinds.Kind) error {
 
 // resource adds the paths of a kind, whose schema is one.object. It returns the path and the endpoint of a single object.
 func (d *described) resource(k *kinds.Kind, one endpoint, list spec.Schema) (string, endpoint) {
-	one.gv, one.gvk, one.answer, one.suffix = k.GVK.GroupVersion(), k.GVK, one.object, k.GVK.Kind
+	one.gv = k.GVK.GroupVersion()
+	one.gvk = k.GVK
+	one.answer = one.object
+	one.suffix = k.GVK.Kind
 	top := "/" + pathOf(one.gv)
 	collection := top + "/" + k.Resource
 	if k.Namespaced {
 		if !k.ReviewOnly {
 			everywhere := one
-			everywhere.answer, everywhere.suffix = list, k.GVK.Kind+"ForAllNamespaces"
+			everywhere.answer = list
+			everywhere.suffix = k.GVK.Kind + "ForAllNamespaces"
 			d.add(collection, k, map[string]endpoint{"list": everywhere})
 		}
-		collection, one.suffix = top+"/namespaces/{namespace}/"+k.Resource, "Namespaced"+k.GVK.Kind
+		collection = top + "/namespaces/{namespace}/" + k.Resource
+		one.suffix = "Namespaced" + k.GVK.Kind
 	}
-	many, removed, removedAll := one, one, one
+	many := one
+	removed := one
+	removedAll := one
 	many.answer = list
 	removed.answer = d.schemas.of(reflect.TypeFor[metav1.Status]())
-	removedAll.answer, removedAll.suffix = removed.answer, "Collection"+one.suffix
+	removedAll.answer = removed.answer
+	removedAll.suffix = "Collection" + one.suffix
 	all := map[string]endpoint{"list": many, "create": one, "deletecollection": removedAll, "get": one, "update": one, "patch": one, "delete": removed}
-	onCollection, onItem := map[string]endpoint{}, map[string]endpoint{}
+	onCollection := map[string]endpoint{}
+	onItem := map[string]endpoint{}
 	for _, verb := range k.Verbs() {
 		switch verb {
 		case "list", "create", "deletecollection":

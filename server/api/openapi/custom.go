@@ -29,7 +29,8 @@ const (
 
 // custom adds the paths and schemas of a stored definition, unless a built-in kind has its resource.
 func (d *described) custom(api *catalog.API, stored *apiextensionsv1.CustomResourceDefinition, to dialect) error {
-	gv, names := api.GroupVersion, &stored.Status.AcceptedNames
+	gv := api.GroupVersion
+	names := &stored.Status.AcceptedNames
 	if _, taken := d.paths["/"+pathOf(gv)+"/"+names.Plural]; taken {
 		return nil
 	}
@@ -135,7 +136,8 @@ func (s *schemas) completeEmbedded(in *spec.Schema, to dialect) {
 
 func (s *schemas) customList(names *apiextensionsv1.CustomResourceDefinitionNames, item spec.Schema) spec.Schema {
 	list := typed("object", "")
-	list.Description, list.Required = names.ListKind+" is a list of "+names.Kind, []string{"items"}
+	list.Description = names.ListKind + " is a list of " + names.Kind
+	list.Required = []string{"items"}
 	s.fields(reflect.TypeFor[metav1.TypeMeta](), &list)
 	metadata := s.of(reflect.TypeFor[metav1.ListMeta]())
 	metadata.Description = metav1.List{}.SwaggerDoc()["metadata"]

@@ -78,7 +78,10 @@ func (d *Docs) mergeV2(c catalog.Catalog, add func(all, part *fragment)) (*fragm
 		}
 		part.Info = all.Info
 		for i, known := range all.sections() {
-			maps.DeleteFunc(part.sections()[i], func(name string, _ json.RawMessage) bool { _, ok := known[name]; return ok })
+			maps.DeleteFunc(part.sections()[i], func(name string, _ json.RawMessage) bool {
+				_, ok := known[name]
+				return ok
+			})
 		}
 		add(all, part)
 	}

@@ -313,7 +313,9 @@ func TestProtobufIsTheSameDocument(t *testing.T) {
 	if got, want := len(parsed.GetDefinitions().GetAdditionalProperties()), len(doc.Definitions); got != want || got == 0 {
 		t.Errorf("%d definitions in protobuf, %d in JSON", got, want)
 	}
-	if got, want := len(parsed.GetPaths().GetPath()), len(doc.Paths.Paths); got != want {
+	got := len(parsed.GetPaths().GetPath())
+	want := len(doc.Paths.Paths)
+	if got != want {
 		t.Errorf("%d paths in protobuf, %d in JSON", got, want)
 	}
 }

@@ -96,7 +96,8 @@ func (s *schemas) operation(a action, e endpoint) *spec.Operation {
 	}
 	op.Description = a.words + " " + e.gvk.Kind
 	op.Tags = []string{tag(e.gv)}
-	op.Consumes, op.Produces = a.consumes, a.produces
+	op.Consumes = a.consumes
+	op.Produces = a.produces
 	op.Parameters = s.body(a.body, e.object)
 	options := a.options
 	if e.options != nil {

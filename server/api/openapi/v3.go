@@ -54,7 +54,8 @@ func (d *Docs) customV3(api *catalog.API) published {
 	g := group{gv: api.GroupVersion}
 	builtin := d.groups[0]
 	if i := slices.IndexFunc(d.groups, func(b group) bool { return b.gv == g.gv }); i >= 0 {
-		g, builtin = d.groups[i], d.groups[i]
+		g = d.groups[i]
+		builtin = d.groups[i]
 	}
 	build := func() (*document.Document, error) {
 		d.builds <- struct{}{}

@@ -32,7 +32,8 @@ func (a *agents) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Pla
 	if !ok {
 		return p
 	}
-	pod, old := o.Value.(*corev1.Pod), samePod(a.before, o)
+	pod := o.Value.(*corev1.Pod)
+	old := samePod(a.before, o)
 	switch {
 	case pod.Spec.NodeName == "":
 	case pod.DeletionTimestamp != nil:

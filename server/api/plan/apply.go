@@ -108,7 +108,8 @@ func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) Object
 	case len(o.Fields) > 0:
 		o.Action = Change
 	default:
-		o.Action, o.Patch = Unchanged, nil
+		o.Action = Unchanged
+		o.Patch = nil
 	}
 	return o
 }
@@ -117,11 +118,14 @@ func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) Object
 func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *Object) (before, after []byte, err error) {
 	collection := client.Path(k.GVR(), o.Namespace, "", "")
 	at := url.URL{Path: collection + "/" + o.Name}
-	if before, err = a.send(ctx, http.MethodGet, at, "", nil, o); err != nil && !apierrors.IsNotFound(err) {
+	before, err = a.send(ctx, http.MethodGet, at, "", nil, o)
+	if err != nil && !apierrors.IsNotFound(err) {
 		return nil, nil, err
 	}
 	query := writeOptions(k, "kubectl-client-side-apply", o)
-	method, contentType, body := http.MethodPatch, types.ApplyYAMLPatchType, []byte(nil)
+	method := http.MethodPatch
+	contentType := types.ApplyYAMLPatchType
+	body := []byte(nil)
 	switch {
 	case a.request.ServerSide:
 		manager := cmp.Or(a.request.FieldManager, "kubectl")
@@ -132,7 +136,9 @@ func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unst
 		query.Set("force", fmt.Sprint(a.request.ForceConflicts))
 		body, err = u.MarshalJSON()
 	case before == nil:
-		method, contentType, at.Path = http.MethodPost, "application/json", collection
+		method = http.MethodPost
+		contentType = "application/json"
+		at.Path = collection
 		u.SetResourceVersion("")
 		body, err = withLastApplied(u)
 	default:

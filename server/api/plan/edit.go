@@ -45,7 +45,8 @@ func (a *applier) edit(ctx context.Context, e Edit) Object {
 			return nil, nil, err
 		}
 		at.RawQuery = writeOptions(k, "holt-console", o).Encode()
-		if after, err = a.send(ctx, http.MethodPatch, at, string(contentType), body, o); err == nil {
+		after, err = a.send(ctx, http.MethodPatch, at, string(contentType), body, o)
+		if err == nil {
 			o.Patch = &Patch{contentType, string(body)}
 		}
 		return before, after, err

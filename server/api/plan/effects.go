@@ -48,13 +48,16 @@ func (e effects) mayList(ctx context.Context, resource, namespace string) bool {
 
 func (e effects) pods() (pods []Pod) {
 	for o := range e.before.List("pods", "") {
-		pod, next := o.Value.(*corev1.Pod), samePod(e.after, o)
+		pod := o.Value.(*corev1.Pod)
+		next := samePod(e.after, o)
 		if podutil.Active(pod) && (next == nil || !podutil.Active(next)) {
 			pods = append(pods, Pod{pod.Namespace, pod.Name, End, pod.Spec.NodeName, e.endReasons[pod.UID]})
 		}
 	}
 	for o := range e.after.List("pods", "") {
-		switch pod, old := o.Value.(*corev1.Pod), samePod(e.before, o); {
+		pod := o.Value.(*corev1.Pod)
+		old := samePod(e.before, o)
+		switch {
 		case !podutil.Active(pod):
 		case old == nil:
 			pods = append(pods, newPod(pod))
@@ -75,7 +78,8 @@ func newPod(pod *corev1.Pod) Pod {
 		p.Name = pod.GenerateName + "*"
 	}
 	if p.Node == "" {
-		p.Action, p.Reason = Wait, "the scheduler "+pod.Spec.SchedulerName+" has not bound it in the plan"
+		p.Action = Wait
+		p.Reason = "the scheduler " + pod.Spec.SchedulerName + " has not bound it in the plan"
 		if c := podutil.Condition(pod, corev1.PodScheduled); c != nil {
 			p.Reason = c.Message
 		}

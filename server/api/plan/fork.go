@@ -41,7 +41,8 @@ type Log struct {
 func (l *Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.writes += len(ops); l.writes > maxWrites {
+	l.writes += len(ops)
+	if l.writes > maxWrites {
 		l.stop(errTooLarge)
 	}
 	if ctx.Err() != nil || len(ops) == 0 {

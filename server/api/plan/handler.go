@@ -116,7 +116,8 @@ func (h *Handler) plan(ctx context.Context, req Request, user auth.User) (*Repor
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	store := fsm.Fork(h.Store, maxWrites, maxBytes)
-	before, log := store.View(), &Log{store: store, stop: stop}
+	before := store.View()
+	log := &Log{store: store, stop: stop}
 	parts, err := h.Wire(store, log)
 	if err != nil {
 		return nil, err

@@ -97,7 +97,8 @@ func (r *Report) Print(out io.Writer) error {
 	for _, o := range r.Blocked {
 		o.print(w, "blocked")
 	}
-	alike, total := map[Pod]int{}, map[Action]int{}
+	alike := map[Pod]int{}
+	total := map[Action]int{}
 	for _, p := range r.Pods {
 		alike[p]++
 		total[p.Action]++

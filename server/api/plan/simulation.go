@@ -86,11 +86,13 @@ func (s *simulation) sweep(loops []*loop, namespace string) {
 
 // finish runs until neither a retry nor a timer brings progress.
 func (s *simulation) finish(ctx context.Context) {
-	progress, end := int64(-1), time.Time{}
+	progress := int64(-1)
+	end := time.Time{}
 	for ctx.Err() == nil {
 		s.settle(ctx, s.loops)
 		if p := s.log.progress.Load(); p != progress {
-			progress, end = p, s.now.Add(horizon)
+			progress = p
+			end = s.now.Add(horizon)
 			for _, l := range s.loops {
 				l.mark(slices.Collect(maps.Keys(l.refused))...)
 			}

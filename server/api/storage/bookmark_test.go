@@ -33,7 +33,9 @@ func TestBookmarksComeOnTime(t *testing.T) {
 			if err != nil || len(events) != 1 || events[0].Type != storage.Bookmark || events[0].Revision != state.View().Revision() {
 				t.Fatalf("%v, %v", events, err)
 			}
-			if took, want := time.Since(began), time.Duration(i+1)*time.Minute; took != want {
+			took := time.Since(began)
+			want := time.Duration(i+1) * time.Minute
+			if took != want {
 				t.Errorf("bookmark %d came after %v, want %v", i, took, want)
 			}
 		}

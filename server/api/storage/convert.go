@@ -40,7 +40,8 @@ func (w *Watcher) nextCustom(ctx context.Context) ([]Event, error) {
 	}
 	for i := range events {
 		if events[i].Object != nil {
-			events[i].Object, objects = objects[0], objects[1:]
+			events[i].Object = objects[0]
+			objects = objects[1:]
 		}
 	}
 	return events, err

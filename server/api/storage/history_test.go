@@ -21,7 +21,9 @@ func TestAChangeStaysInTheHistoryForFiveToSixMinutes(t *testing.T) {
 			if _, err := s.Propose(t.Context(), []fsm.Op{{Verb: fsm.Create, Resource: "nodes", Name: time.Now().String()}}); err != nil {
 				t.Fatal(err)
 			}
-			if kept, want := state.Stats().Events, min(minute+1, 6); kept != want {
+			kept := state.Stats().Events
+			want := min(minute+1, 6)
+			if kept != want {
 				t.Fatalf("in minute %d the history has %d changes, want %d", minute, kept, want)
 			}
 			sleep.For(t.Context(), time.Minute)

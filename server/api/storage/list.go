@@ -114,7 +114,8 @@ func (s *selector) page(ctx context.Context, at snapshot, from fsm.Key, limit in
 	p := Page{Revision: at.Revision()}
 	more := false
 	for o := range s.in(ctx, at, from) {
-		if more = limit > 0 && len(p.Objects) == limit; more {
+		more = limit > 0 && len(p.Objects) == limit
+		if more {
 			break
 		}
 		p.Objects = append(p.Objects, o)

@@ -73,7 +73,9 @@ func TestOneServer(t *testing.T) {
 func TestThreeServers(t *testing.T) {
 	c := consensustest.Start(t, 3, storagetest.NewState)
 	followers := c.Followers()
-	leader, follower, other := storeOf(c, c.Leader()), storeOf(c, followers[0]), storeOf(c, followers[1])
+	leader := storeOf(c, c.Leader())
+	follower := storeOf(c, followers[0])
+	other := storeOf(c, followers[1])
 	t.Run("leader", func(t *testing.T) {
 		storagetest.Run(t, storagetest.Harness{Write: leader, Read: leader, Other: follower})
 	})

@@ -76,8 +76,10 @@ func (s *Store) Watch(ctx context.Context, scope Scope, o ListOptions) (*Watcher
 		if err != nil {
 			return nil, err
 		}
-		if revision = v.Revision(); initial {
-			w.start, w.marked = &v, o.AllowWatchBookmarks
+		revision = v.Revision()
+		if initial {
+			w.start = &v
+			w.marked = o.AllowWatchBookmarks
 		}
 	}
 	w.sent = revision

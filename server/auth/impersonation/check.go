@@ -32,7 +32,8 @@ func (c check) user(ctx context.Context, request auth.Attributes, wanted auth.Us
 	}
 	if c.mode.constrained() {
 		on := request
-		on.User, on.Verb = sender, "impersonate-on:"+c.mode.name+":"+request.Verb
+		on.User = sender
+		on.Verb = "impersonate-on:" + c.mode.name + ":" + request.Verb
 		if err := c.ask(ctx, on); err != nil {
 			return auth.User{}, err
 		}
@@ -98,14 +99,17 @@ func (c check) about(sender auth.User, resource, name string) auth.Attributes {
 func (c check) name(ctx context.Context, sender auth.User, u *auth.User) error {
 	a := c.about(sender, "users", u.Name)
 	if node, ok := nodeName(u.Name); ok && c.mode.constrained() {
-		a.Resource, a.Name = "nodes", node
+		a.Resource = "nodes"
+		a.Name = node
 		if c.mode.name == "associated-node" {
 			a.Name = "*"
 		}
 		u.Groups = []string{auth.NodesGroup}
 	}
 	if namespace, name, ok := serviceAccount(u.Name); ok {
-		a.Resource, a.Namespace, a.Name = "serviceaccounts", namespace, name
+		a.Resource = "serviceaccounts"
+		a.Namespace = namespace
+		a.Name = name
 		if len(u.Groups) == 0 {
 			u.Groups = []string{auth.ServiceAccountsGroup, auth.ServiceAccountsGroup + ":" + namespace}
 		}

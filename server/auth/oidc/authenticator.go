@@ -64,7 +64,8 @@ func (a *Authenticator) User(ctx context.Context, token string) (user auth.User,
 	if from == nil {
 		return user, false, nil
 	}
-	if err = a.verify(ctx, from, token, c); err == nil {
+	err = a.verify(ctx, from, token, c)
+	if err == nil {
 		user, err = from.mapping.user(c)
 	}
 	if err != nil {

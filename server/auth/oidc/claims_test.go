@@ -20,7 +20,8 @@ type example struct {
 }
 
 func TestClaims(t *testing.T) {
-	i, other := oidctest.Start(t), oidctest.Start(t)
+	i := oidctest.Start(t)
+	other := oidctest.Start(t)
 	a := start(t, configured(t, entry(i)+bySubject+entry(other)+bySubject))
 	for _, e := range []example{
 		{claims{"aud": []string{"x", "second"}, "groups": "a", "jti": "7"}, "{ann  [a system:authenticated] map[" + credentialID + ":[JTI=7]] false}"},
@@ -42,7 +43,8 @@ func TestClaims(t *testing.T) {
 	} {
 		expect(t, a, i.Token(t, e.claims), e.want)
 	}
-	ann, bob := strings.Split(i.Token(t, nil), "."), strings.Split(i.Token(t, claims{"sub": "bob"}), ".")
+	ann := strings.Split(i.Token(t, nil), ".")
+	bob := strings.Split(i.Token(t, claims{"sub": "bob"}), ".")
 	expect(t, a, ann[0]+"."+bob[1]+"."+ann[2], "signature")
 	for _, algorithm := range []string{"none", "HS256"} {
 		expect(t, a, base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"`+algorithm+`"}`))+"."+ann[1]+".", "algorithm")
@@ -92,7 +94,11 @@ func TestFlags(t *testing.T) {
 	o.UsernamePrefix = "-"
 	expect(t, start(t, o), i.Token(t, nil), "{ann ")
 
-	o.UsernameClaim, o.UsernamePrefix, o.GroupsClaim, o.GroupsPrefix, o.RequiredClaims = "email", "", "groups", "staff:", map[string]string{"hd": "b"}
+	o.UsernameClaim = "email"
+	o.UsernamePrefix = ""
+	o.GroupsClaim = "groups"
+	o.GroupsPrefix = "staff:"
+	o.RequiredClaims = map[string]string{"hd": "b"}
 	a = start(t, o)
 	for _, e := range []example{
 		{claims{"email": "a@b", "hd": "b", "groups": "a"}, "{a@b  [staff:a "},

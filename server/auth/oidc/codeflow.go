@@ -86,11 +86,13 @@ func (f *CodeFlow) config(ctx context.Context, a Attempt) (*oauth2.Config, keySo
 			return nil, keySource{}, fmt.Errorf("the issuer cannot be reached: %w", err)
 		}
 	}
-	d, scopes := latest.discovery, f.client.Scopes
+	d := latest.discovery
+	scopes := f.client.Scopes
 	if !strings.HasPrefix(d.Authorization, "https://") || !strings.HasPrefix(d.Token, "https://") {
 		return nil, keySource{}, errors.New("the issuer must publish an authorization_endpoint and a token_endpoint with https")
 	}
-	if supported, _ := stringList(d.Scopes); len(scopes) == 0 {
+	supported, _ := stringList(d.Scopes)
+	if len(scopes) == 0 {
 		scopes = slices.DeleteFunc([]string{"email", "profile", "groups"}, func(s string) bool { return !slices.Contains(supported, s) })
 	}
 	return &oauth2.Config{ClientID: cmp.Or(f.client.ID, from.audiences[0]), RedirectURL: a.Redirect, Scopes: append([]string{"openid"}, scopes...),

@@ -78,7 +78,8 @@ func (a *Authenticator) awaitChange(ctx context.Context) {
 		}
 		config, err := a.options.read()
 		if err == nil && reflect.DeepEqual(config, previous) && !reflect.DeepEqual(config, a.current.Load().source) {
-			if err = a.apply(config); err == nil {
+			err = a.apply(config)
+			if err == nil {
 				a.log.Info("the authentication configuration is reloaded", "issuers", len(config.JWT))
 				return
 			}
@@ -86,6 +87,7 @@ func (a *Authenticator) awaitChange(ctx context.Context) {
 		if err != nil && err.Error() != logged {
 			a.log.Error("the authentication configuration is invalid; the previous one stays", "source", a.options.source(), "error", err)
 		}
-		previous, logged = config, fmt.Sprint(err)
+		previous = config
+		logged = fmt.Sprint(err)
 	}
 }

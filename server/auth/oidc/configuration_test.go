@@ -16,7 +16,8 @@ import (
 )
 
 func TestReload(t *testing.T) {
-	first, second := oidctest.Start(t), oidctest.Start(t)
+	first := oidctest.Start(t)
+	second := oidctest.Start(t)
 	o := configured(t, entry(first)+bySubject)
 	replace := func(jwt string) { testkit.Must(t, os.Rename(file(t, header+jwt), o.ConfigFile)) }
 	logged, log, err := os.Pipe()

@@ -89,7 +89,8 @@ func (k *keySet) refetch(ctx context.Context, latest *fetchResult) error {
 // run fetches the keys until ctx ends: at once, when a request asks, and now and then to forget withdrawn keys.
 func (k *keySet) run(ctx context.Context, t timing, log *slog.Logger) {
 	for {
-		old, next := k.latest.Load(), &fetchResult{started: time.Now(), replaced: make(chan struct{})}
+		old := k.latest.Load()
+		next := &fetchResult{started: time.Now(), replaced: make(chan struct{})}
 		next.keys, next.err = k.source.fetch(ctx, t.fetch, &next.discovery)
 		switch {
 		case ctx.Err() != nil:
@@ -101,7 +102,9 @@ func (k *keySet) run(ctx context.Context, t timing, log *slog.Logger) {
 		}
 		again := t.refresh
 		if next.err != nil {
-			next.keys, next.discovery, again = old.keys, old.discovery, 10*t.pause
+			next.keys = old.keys
+			next.discovery = old.discovery
+			again = 10 * t.pause
 		}
 		k.latest.Store(next)
 		close(old.replaced)

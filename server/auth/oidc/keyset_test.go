@@ -12,8 +12,10 @@ import (
 
 func TestRotation(t *testing.T) {
 	i := oidctest.Start(t)
-	o, old := configured(t, entry(i)+bySubject), i.Token(t, nil)
-	asked, periodic := start(t, o), start(t, o, func(a *Authenticator) { a.timing.refresh = 20 * time.Millisecond })
+	o := configured(t, entry(i)+bySubject)
+	old := i.Token(t, nil)
+	asked := start(t, o)
+	periodic := start(t, o, func(a *Authenticator) { a.timing.refresh = 20 * time.Millisecond })
 	expect(t, asked, old, "{ann ")
 	expect(t, periodic, old, "{ann ")
 	i.Rotate(t)
@@ -23,8 +25,10 @@ func TestRotation(t *testing.T) {
 }
 
 func TestHungIssuerDelaysOnlyUnknownKeys(t *testing.T) {
-	hung, healthy := oidctest.Start(t), oidctest.Start(t)
-	o, old := configured(t, entry(hung)+bySubject+entry(healthy)+bySubject), hung.Token(t, nil)
+	hung := oidctest.Start(t)
+	healthy := oidctest.Start(t)
+	o := configured(t, entry(hung)+bySubject+entry(healthy)+bySubject)
+	old := hung.Token(t, nil)
 	a := start(t, o)
 	expect(t, a, old, "{ann ")
 	hung.Fault.Store(new(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })))
@@ -45,7 +49,8 @@ func TestHungIssuerDelaysOnlyUnknownKeys(t *testing.T) {
 func TestBrokenIssuerKeepsItsKeys(t *testing.T) {
 	i := oidctest.Start(t)
 	a := start(t, configured(t, entry(i)+bySubject))
-	old, unknown := i.Token(t, nil), oidctest.Start(t).Token(t, claims{"iss": i.URL})
+	old := i.Token(t, nil)
+	unknown := oidctest.Start(t).Token(t, claims{"iss": i.URL})
 	expect(t, a, old, "{ann ")
 	const discovery = `{"issuer": %q, "jwks_uri": %q}`
 	for want, body := range map[string]string{

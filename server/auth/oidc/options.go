@@ -80,7 +80,8 @@ func (o Options) fromFlags() (*apiserver.AuthenticationConfiguration, error) {
 		return nil, errors.New("give both --oidc-issuer-url and --oidc-client-id")
 	}
 	jwt := apiserver.JWTAuthenticator{Issuer: apiserver.Issuer{URL: o.IssuerURL, Audiences: []string{o.ClientID}}}
-	claim, prefix := cmp.Or(o.UsernameClaim, "sub"), o.UsernamePrefix
+	claim := cmp.Or(o.UsernameClaim, "sub")
+	prefix := o.UsernamePrefix
 	switch {
 	case prefix == "-":
 		prefix = ""
@@ -99,7 +100,8 @@ func (o Options) fromFlags() (*apiserver.AuthenticationConfiguration, error) {
 		if err != nil {
 			return nil, fmt.Errorf("--oidc-ca-file: %w", err)
 		}
-		if pem = onlyASCII(pem); len(pem) == 0 {
+		pem = onlyASCII(pem)
+		if len(pem) == 0 {
 			return nil, fmt.Errorf("--oidc-ca-file: %s is empty", o.CAFile)
 		}
 		jwt.Issuer.CertificateAuthority = string(pem)

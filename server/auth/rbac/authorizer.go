@@ -138,7 +138,8 @@ func granted(v fsm.View, g grant, subjects []rbacv1.Subject, namespace, key stri
 		g.subject.Namespace = namespace
 	}
 	var ok bool
-	if g.rules, ok = RoleRules(v, g.role, namespace); !ok {
+	g.rules, ok = RoleRules(v, g.role, namespace)
+	if !ok {
 		gr := rbacv1.Resource("clusterrole")
 		if g.role.Kind == "Role" {
 			gr = rbacv1.Resource("role")

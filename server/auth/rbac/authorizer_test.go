@@ -126,10 +126,13 @@ func TestAuthorize(t *testing.T) {
 	s := newState(t)
 	s.apply(manifests(t, policy...)...)
 	z := rbac.New(s.store.View)
-	bob, rita, eve := auth.User{Name: "bob"}, auth.User{Name: "rita"}, auth.User{Name: "eve"}
+	bob := auth.User{Name: "bob"}
+	rita := auth.User{Name: "rita"}
+	eve := auth.User{Name: "eve"}
 	member := auth.User{Name: "x", Groups: []string{"others", "readers"}}
 	root := auth.User{Name: "x", Groups: []string{"roots"}}
-	app, other := auth.User{Name: "system:serviceaccount:a:app"}, auth.User{Name: "system:serviceaccount:b:app"}
+	app := auth.User{Name: "system:serviceaccount:a:app"}
+	other := auth.User{Name: "system:serviceaccount:b:app"}
 	prom := auth.User{Name: "system:serviceaccount:a:prom"}
 	for _, c := range []struct {
 		who  auth.User

@@ -141,13 +141,15 @@ func naive(r rbacv1.PolicyRule, a auth.Attributes) bool {
 func (w world) change(t *rapid.T, s *state) {
 	namespace := rapid.SampledFrom(append([]string{""}, namespaces...)).Draw(t, "namespace")
 	name := rapid.SampledFrom(roleNames).Draw(t, "name")
-	meta, key := metav1.ObjectMeta{Namespace: namespace, Name: name}, namespace+"/"+name
+	meta := metav1.ObjectMeta{Namespace: namespace, Name: name}
+	key := namespace + "/" + name
 	stored := fsm.Key{Resource: "clusterroles." + rbacv1.GroupName, Namespace: namespace, Name: name}
 	if rapid.Bool().Draw(t, "role") {
 		rules := rapid.SliceOfN(rule, 0, 3).Draw(t, "rules")
 		var obj fsm.Value = &rbacv1.ClusterRole{ObjectMeta: meta, Rules: rules}
 		if namespace != "" {
-			stored.Resource, obj = "roles."+rbacv1.GroupName, &rbacv1.Role{ObjectMeta: meta, Rules: rules}
+			stored.Resource = "roles." + rbacv1.GroupName
+			obj = &rbacv1.Role{ObjectMeta: meta, Rules: rules}
 		}
 		put(t, s, w.roles, key, rules, stored, obj)
 		return
@@ -204,7 +206,8 @@ func TestIndexAgreesWithNaiveEvaluation(t *testing.T) {
 func TestMissing(t *testing.T) {
 	all := requests()
 	rapid.Check(t, func(rt *rapid.T) {
-		held, wanted := rapid.SliceOfN(rule, 0, 4).Draw(rt, "held"), rapid.SliceOfN(rule, 0, 2).Draw(rt, "wanted")
+		held := rapid.SliceOfN(rule, 0, 4).Draw(rt, "held")
+		wanted := rapid.SliceOfN(rule, 0, 2).Draw(rt, "wanted")
 		lacking := slices.ContainsFunc(all, func(a auth.Attributes) bool {
 			allowed := func(r rbacv1.PolicyRule) bool { return naive(r, a) }
 			return slices.ContainsFunc(wanted, allowed) && !slices.ContainsFunc(held, allowed)

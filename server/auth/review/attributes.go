@@ -20,14 +20,20 @@ func (d *Handler) decide(ctx context.Context, u auth.User, resource *authorizati
 	var problems []string
 	if resource != nil {
 		a.ResourceRequest = true
-		a.Verb, a.Namespace, a.Name = resource.Verb, resource.Namespace, resource.Name
-		a.Group, a.Version, a.Resource, a.Subresource = resource.Group, resource.Version, resource.Resource, resource.Subresource
+		a.Verb = resource.Verb
+		a.Namespace = resource.Namespace
+		a.Name = resource.Name
+		a.Group = resource.Group
+		a.Version = resource.Version
+		a.Resource = resource.Resource
+		a.Subresource = resource.Subresource
 		if a.Version == "" {
 			a.Version = "*"
 		}
 		a.Fields, problems = selected(resource)
 	} else {
-		a.Verb, a.Path = path.Verb, path.Path
+		a.Verb = path.Verb
+		a.Path = path.Path
 	}
 	allowed, reason := d.authz.Authorize(ctx, a)
 	return authorizationv1.SubjectAccessReviewStatus{Allowed: allowed, Reason: reason, EvaluationError: strings.Join(problems, "; ")}

@@ -99,7 +99,9 @@ func (a *Authority) complete(sa *corev1.ServiceAccount, req *authenticationv1.To
 		return apierrors.NewConflict(schema.GroupResource{Group: requestKind.Group, Resource: requestKind.Kind}, sa.Name,
 			fmt.Errorf("the UID in the token request (%s) does not match the UID of the service account (%s)", req.UID, sa.UID))
 	}
-	req.Name, req.Namespace, req.UID = sa.Name, sa.Namespace, sa.UID
+	req.Name = sa.Name
+	req.Namespace = sa.Namespace
+	req.UID = sa.UID
 	if len(req.Spec.Audiences) == 0 {
 		req.Spec.Audiences = a.Audiences()
 	}

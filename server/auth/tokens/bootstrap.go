@@ -19,9 +19,11 @@ const (
 	bootstrapUserPrefix   = "system:bootstrap:"
 	bootstrapGroup        = "system:bootstrappers"
 
-	bootstrapID, bootstrapSecret   = "token-id", "token-secret"
-	bootstrapExpiration            = "expiration"
-	bootstrapUsage, bootstrapExtra = "usage-bootstrap-authentication", "auth-extra-groups"
+	bootstrapID         = "token-id"
+	bootstrapSecret     = "token-secret"
+	bootstrapExpiration = "expiration"
+	bootstrapUsage      = "usage-bootstrap-authentication"
+	bootstrapExtra      = "auth-extra-groups"
 )
 
 var (

@@ -88,7 +88,8 @@ func ParseRing(data []byte) (Ring, error) {
 	var r Ring
 	for {
 		var block *pem.Block
-		if block, data = pem.Decode(data); block == nil {
+		block, data = pem.Decode(data)
+		if block == nil {
 			break
 		}
 		if block.Type != pemType {

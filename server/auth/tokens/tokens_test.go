@@ -224,7 +224,9 @@ func TestTokensExpire(t *testing.T) {
 		f := newFixture(t)
 		hour := f.issue(authenticationv1.TokenRequestSpec{}).Status.Token
 		pods := f.issue(authenticationv1.TokenRequestSpec{BoundObjectRef: boundTo("Pod", "pod"), ExpirationSeconds: seconds(3607)})
-		if at, want := pods.Status.ExpirationTimestamp.Time, time.Now().Add(3607*time.Second); !at.Equal(want) {
+		at := pods.Status.ExpirationTimestamp.Time
+		want := time.Now().Add(3607 * time.Second)
+		if !at.Equal(want) {
 			t.Errorf("the agent is told %v, not %v", at, want)
 		}
 		kube := f.claims(pods.Status.Token)["kubernetes.io"].(map[string]any)
@@ -352,7 +354,8 @@ func TestForgedTokens(t *testing.T) {
 
 func TestRotation(t *testing.T) {
 	f := newFixture(t)
-	first, second := newKey(t), newKey(t)
+	first := newKey(t)
+	second := newKey(t)
 	f.put(f.ring(first))
 	old := f.issue(authenticationv1.TokenRequestSpec{}).Status.Token
 	f.accepted(old)

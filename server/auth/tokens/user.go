@@ -57,7 +57,8 @@ func boundUser(v fsm.View, c *claims, now time.Time) (auth.User, error) {
 		if err := present(v, fsm.Key{Resource: "pods", Namespace: s.Namespace, Name: s.Pod.Name}, *s.Pod, now); err != nil {
 			return auth.User{}, err
 		}
-		u.Extra[extraPodName], u.Extra[extraPodUID] = []string{s.Pod.Name}, []string{s.Pod.UID}
+		u.Extra[extraPodName] = []string{s.Pod.Name}
+		u.Extra[extraPodUID] = []string{s.Pod.UID}
 	}
 	if s.Node == nil {
 		return u, nil

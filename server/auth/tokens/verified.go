@@ -62,7 +62,8 @@ func (m *verified) put(sum [sha256.Size]byte, e entry) {
 // keep notes an entry as seen now. The caller holds mu.
 func (m *verified) keep(sum [sha256.Size]byte, e entry) {
 	if len(m.young) >= generation {
-		m.old, m.young = m.young, make(map[[sha256.Size]byte]entry, generation)
+		m.old = m.young
+		m.young = make(map[[sha256.Size]byte]entry, generation)
 	}
 	m.young[sum] = e
 }

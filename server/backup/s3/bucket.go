@@ -53,7 +53,8 @@ func (b *Bucket) Put(ctx context.Context, key string, content io.ReaderAt) error
 // Get opens an object. size is zero if the store does not tell it.
 func (b *Bucket) Get(ctx context.Context, key string) (content io.ReadCloser, size int64, err error) {
 	err = b.do(ctx, request{method: http.MethodGet, key: key}, func(resp *http.Response) error {
-		content, size = resp.Body, max(0, resp.ContentLength)
+		content = resp.Body
+		size = max(0, resp.ContentLength)
 		return nil
 	})
 	return content, size, err
@@ -76,7 +77,8 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 		if err := b.do(ctx, request{method: http.MethodGet, query: query}, p.read); err != nil {
 			return nil, err
 		}
-		if all = append(all, p.Contents...); !p.IsTruncated {
+		all = append(all, p.Contents...)
+		if !p.IsTruncated {
 			return all, nil
 		}
 		if p.NextContinuationToken == "" || p.NextContinuationToken == query.Get("continuation-token") {

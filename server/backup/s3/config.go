@@ -61,7 +61,8 @@ func (c Config) Open(address string) (b *Bucket, key string, err error) {
 		region: cmp.Or(c.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*base), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
 		base:   url.URL{Scheme: base.Scheme, Host: base.Host, Path: root + name + "/"}}
 	if c.VirtualHost {
-		b.base.Host, b.base.Path = name+"."+base.Host, root
+		b.base.Host = name + "." + base.Host
+		b.base.Path = root
 	}
 	b.client, err = newClient(cmp.Or(c.CAFile, os.Getenv("AWS_CA_BUNDLE")))
 	return b, key, err
@@ -117,23 +118,29 @@ func readText(path string) ([]byte, error) {
 
 // credentials reads the environment, or else a file of NAME=VALUE lines. Of a file with profiles it reads [default].
 func credentials(path string) (id, secret, token string, err error) {
-	lookUp, source := os.Getenv, "the environment, or in the file of --s3-credentials-file"
+	lookUp := os.Getenv
+	source := "the environment, or in the file of --s3-credentials-file"
 	if path != "" {
 		text, err := readText(path)
 		if err != nil {
 			return "", "", "", fmt.Errorf("--s3-credentials-file: %w", err)
 		}
-		values, profile := map[string]string{}, "[default]"
+		values := map[string]string{}
+		profile := "[default]"
 		for line := range strings.Lines(string(text)) {
-			if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") {
+			line = strings.TrimSpace(line)
+			if strings.HasPrefix(line, "[") {
 				profile = line
 			} else if name, value, ok := strings.Cut(strings.TrimPrefix(line, "export "), "="); ok && profile == "[default]" {
 				values[strings.ToUpper(strings.TrimSpace(name))] = strings.Trim(value, " \t\"'")
 			}
 		}
-		lookUp, source = func(name string) string { return values[name] }, path
+		lookUp = func(name string) string { return values[name] }
+		source = path
 	}
-	if id, secret = lookUp("AWS_ACCESS_KEY_ID"), lookUp("AWS_SECRET_ACCESS_KEY"); id == "" || secret == "" {
+	id = lookUp("AWS_ACCESS_KEY_ID")
+	secret = lookUp("AWS_SECRET_ACCESS_KEY")
+	if id == "" || secret == "" {
 		return "", "", "", fmt.Errorf("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in %s", source)
 	}
 	return id, secret, lookUp("AWS_SESSION_TOKEN"), nil

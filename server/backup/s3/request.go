@@ -42,7 +42,9 @@ type payload struct {
 }
 
 func newPayload(content io.ReaderAt) (payload, error) {
-	signed, checksum := sha256.New(), md5.New() // buckets with Object Lock require the checksum
+	// buckets with Object Lock require the checksum
+	signed := sha256.New()
+	checksum := md5.New()
 	size, err := io.Copy(io.MultiWriter(signed, checksum), io.NewSectionReader(content, 0, MaxObject+1))
 	if size > MaxObject {
 		err = errors.New("the file is larger than the 5 GiB of one upload: copy it with your store's own tool")

@@ -23,7 +23,8 @@ type script struct {
 }
 
 func (s *script) RoundTrip(r *http.Request) (*http.Response, error) {
-	a, body := s.answers[min(len(s.requests), len(s.answers)-1)], []byte{}
+	a := s.answers[min(len(s.requests), len(s.answers)-1)]
+	body := []byte{}
 	if r.Body != nil {
 		body, _ = io.ReadAll(r.Body)
 	}

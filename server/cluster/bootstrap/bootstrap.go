@@ -176,7 +176,8 @@ func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 		if b.cfg.Sites {                                   // before any Ingress, which would look like another controller's
 			objs = append(objs, ingress.NewClass(true))
 		}
-		if open := protected.ConsoleOpen; b.cfg.Console {
+		open := protected.ConsoleOpen
+		if b.cfg.Console {
 			objs = append(objs, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: open.Namespace, Name: open.Name}})
 		}
 		for _, t := range f.Tokens {

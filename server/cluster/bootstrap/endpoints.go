@@ -65,7 +65,8 @@ func (e apiEndpoints) write(ctx context.Context) error {
 			next.Labels[podlogs.OffLabel] == want.Labels[podlogs.OffLabel] {
 			return nil
 		}
-		next.Endpoints, next.Ports = want.Endpoints, want.Ports
+		next.Endpoints = want.Endpoints
+		next.Ports = want.Ports
 		delete(next.Labels, podlogs.OffLabel)
 		next.Labels = labels.Merge(next.Labels, want.Labels)
 		want = next
@@ -78,7 +79,10 @@ func (e apiEndpoints) write(ctx context.Context) error {
 }
 
 func (e apiEndpoints) wanted() *discoveryv1.EndpointSlice {
-	name, port, protocol, ready := "https", e.port, corev1.ProtocolTCP, true
+	name := "https"
+	port := e.port
+	protocol := corev1.ProtocolTCP
+	ready := true
 	slice := &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: apiService,
 			Labels: map[string]string{discoveryv1.LabelServiceName: apiService}},

@@ -19,7 +19,8 @@ func ensureRoles(ctx context.Context, objects systemObjects) error {
 			if err != nil {
 				return err
 			}
-			ops, old = append(ops, op), nil
+			ops = append(ops, op)
+			old = nil
 		}
 		op, err := objects.putOp(old, c.Object)
 		if err != nil {

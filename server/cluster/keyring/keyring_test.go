@@ -152,13 +152,18 @@ func TestRotation(t *testing.T) {
 	if _, err := w.manager.Rotate(t.Context(), noon); !errors.Is(err, keyring.ErrUnavailable) {
 		t.Errorf("without a quorum: %v", err)
 	}
-	resealed := func() int { w.mu.Lock(); defer w.mu.Unlock(); return len(w.resealed) }
+	resealed := func() int {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return len(w.resealed)
+	}
 	w.needed = []string{"another"} // so that the listing is followed to its end
 	w.run(func() bool { return resealed() > 0 })
 	if ring := w.keys.Ring(); ring.Primary() != first.Primary() || len(ring.Keys()) != 2 {
 		t.Errorf("after a rotation that failed, which may be listed yet: %v", ring)
 	}
-	w.refuse, w.resealed = nil, nil
+	w.refuse = nil
+	w.resealed = nil
 	second, err := w.manager.Rotate(t.Context(), noon)
 	if err != nil || !slices.Equal(w.listed(), []string{second, first.Primary()}) {
 		t.Fatalf("listed are %v, %v", w.listed(), err)
@@ -171,7 +176,9 @@ func TestRotation(t *testing.T) {
 	if err := w.manager.Drop(t.Context(), first.Primary()); err != nil {
 		t.Fatal(err)
 	}
-	w.needed, w.busy = []string{first.Primary()}, true // a snapshot that was begun before, say
+	// a snapshot that was begun before, say
+	w.needed = []string{first.Primary()}
+	w.busy = true
 	w.run(func() bool { return resealed() > 2 })
 	if !w.keys.Ring().Has(first.Primary()) {
 		t.Error("a key went that is needed")
@@ -323,7 +330,9 @@ func TestListingTellsNoSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := string(secret.Data["keys"]), `[{"id":"`+ring.Primary()+`","created":"2026-03-01T12:00:00Z"}]`; got != want {
+	got := string(secret.Data["keys"])
+	want := `[{"id":"` + ring.Primary() + `","created":"2026-03-01T12:00:00Z"}]`
+	if got != want {
 		t.Errorf("it is %s, want %s", got, want)
 	}
 	if secret.Type == corev1.SecretTypeOpaque || secret.Namespace != "kube-system" {

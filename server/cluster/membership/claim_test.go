@@ -52,10 +52,12 @@ func TestANameStaysWithItsMachine(t *testing.T) {
 	w.register(t, "restored", pki.NewMachineID("another cluster"))
 	w.put(t, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "prepared"}})
 
-	address, yearsAgo := netip.MustParseAddr("192.0.2.9"), time.Now().AddDate(-2, 0, 0)
+	address := netip.MustParseAddr("192.0.2.9")
+	yearsAgo := time.Now().AddDate(-2, 0, 0)
 	subject := membership.AgentSubject("n1", address)
 	subject.Groups = append(subject.Groups, pki.MachinePrefix+machine)
-	expired, released := w.issue(t, subject, yearsAgo), w.issue(t, membership.AgentSubject("released", address), yearsAgo)
+	expired := w.issue(t, subject, yearsAgo)
+	released := w.issue(t, membership.AgentSubject("released", address), yearsAgo)
 	requested := w.issue(t, pki.Subject{User: "system:node:released", Groups: []string{auth.NodesGroup}}, time.Now())
 	foreign := newWorld(t).issue(t, subject, time.Now())
 	for name, c := range map[string]struct {
@@ -114,7 +116,8 @@ func TestOnlyAJoinedAgentGetsTheGossipKey(t *testing.T) {
 		testkit.Must(t, err)
 		var keys join.Keys
 		err = c.Do(t.Context(), client.Request{Method: http.MethodGet, Path: join.PathKeys}, &keys)
-		if c.Close(); len(keys.Gossip) != want {
+		c.Close()
+		if len(keys.Gossip) != want {
 			t.Errorf("%v got %d keys, %v", parse(t, *id).Subject, len(keys.Gossip), err)
 		}
 	}

@@ -38,7 +38,10 @@ func FuzzJoin(f *testing.F) {
 	seed(func(r *join.Request) { r.TokenID = "" })
 	seed(func(r *join.Request) { r.TokenID = "../holt-cluster" })
 	seed(func(r *join.Request) { r.CSR = r.CSR[:len(r.CSR)/2] })
-	seed(func(r *join.Request) { r.Name, r.Address = "kubernetes", "10.43.0.1" })
+	seed(func(r *join.Request) {
+		r.Name = "kubernetes"
+		r.Address = "10.43.0.1"
+	})
 	for _, body := range []string{"", "{}", "[]", "null", `{"csr":""}`, "{\"name\":\"\x00\"}", `{"secret":{}}`} {
 		f.Add(body)
 	}

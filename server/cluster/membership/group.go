@@ -71,7 +71,8 @@ func (g *Group) Handler(admit http.Handler) http.Handler {
 	mux.Handle("POST "+join.PathMembers, admit)
 	mux.HandleFunc("GET "+join.PathMembers, g.list)
 	mux.HandleFunc("DELETE "+join.PathMembers+"/{name}", func(w http.ResponseWriter, r *http.Request) {
-		name, force := r.PathValue("name"), r.URL.Query().Get("force") == "true"
+		name := r.PathValue("name")
+		force := r.URL.Query().Get("force") == "true"
 		g.onLeader(w, r, nil, func(ctx context.Context) (any, error) { return struct{}{}, g.remove(ctx, name, force) })
 	})
 	mux.HandleFunc("POST "+join.PathMembers+"/transfer", g.transfer)
@@ -130,7 +131,10 @@ func (g *Group) list(w http.ResponseWriter, r *http.Request) {
 			m.Role = "voter"
 		}
 		if h := o.Health; h != nil {
-			m.LastIndex, m.AppliedIndex, m.Revision, m.Digest = h.Last, h.Applied, h.Revision, h.Digest
+			m.LastIndex = h.Last
+			m.AppliedIndex = h.Applied
+			m.Revision = h.Revision
+			m.Digest = h.Digest
 			m.Capabilities = h.Capabilities
 			m.Lag = last - min(last, h.Applied)
 		}

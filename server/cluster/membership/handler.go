@@ -76,7 +76,8 @@ func ServerSubject(name string, address, serviceIP netip.Addr) pki.Subject {
 		IPs: []net.IP{net.IPv4(127, 0, 0, 1), serviceIP.AsSlice()},
 	}
 	if address.IsValid() {
-		s.DNS, s.IPs = append(s.DNS, name), append(s.IPs, address.AsSlice())
+		s.DNS = append(s.DNS, name)
+		s.IPs = append(s.IPs, address.AsSlice())
 	}
 	return s
 }
@@ -142,7 +143,8 @@ func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) 
 	if err := h.state.Linearize(ctx); err != nil {
 		return g, err
 	}
-	v, now := h.state.View(), time.Now()
+	v := h.state.View()
+	now := time.Now()
 	if err := checkToken(v, req, now); err != nil {
 		return g, err
 	}

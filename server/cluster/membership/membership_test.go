@@ -162,7 +162,11 @@ func TestJoin(t *testing.T) {
 func TestRefused(t *testing.T) {
 	w := newWorld(t)
 	w.alive["agent/alive"] = true
-	changed := func(f func(*pki.Token)) pki.Token { t := w.agent; f(&t); return t }
+	changed := func(f func(*pki.Token)) pki.Token {
+		t := w.agent
+		f(&t)
+		return t
+	}
 	wrong := changed(func(t *pki.Token) { t.Secret = strings.Repeat("0", 32) })
 	unknown := changed(func(t *pki.Token) { t.ID = "00000000" })
 	for name, c := range map[string]struct {

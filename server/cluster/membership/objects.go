@@ -17,7 +17,9 @@ const (
 
 	typeToken corev1.SecretType = "holt.dev/join-token"
 
-	keyRole, keyHash, keyExpires = "role", "sha256", "expires"
+	keyRole    = "role"
+	keyHash    = "sha256"
+	keyExpires = "expires"
 )
 
 // IsToken reports whether the Secret is a join token.

@@ -70,7 +70,8 @@ func RevokeToken(ctx context.Context, c *client.Client, idOrToken string) (strin
 		return "", errors.New("the cluster has no such token: see holt token list")
 	}
 	name := tokenPrefix + id
-	if err = c.Delete(ctx, secrets, Namespace, name, metav1.DeleteOptions{}); err == nil {
+	err = c.Delete(ctx, secrets, Namespace, name, metav1.DeleteOptions{})
+	if err == nil {
 		err = c.Get(ctx, secrets, Namespace, name, &corev1.Secret{})
 	}
 	switch {

@@ -19,7 +19,11 @@ import (
 )
 
 // The keys that can be rotated. CA includes the front proxy's CA.
-const CA, Gossip, Token = "ca", "gossip", "token"
+const (
+	CA     = "ca"
+	Gossip = "gossip"
+	Token  = "token"
+)
 
 // Keys lists them, sorted.
 var Keys = []string{CA, Gossip, Token}
@@ -123,7 +127,8 @@ func (p Phase) turn(data map[string][]byte, add func(map[string][]byte) error) e
 func addCA(data map[string][]byte) error {
 	next, err := pki.NewAuthority(time.Now())
 	if err == nil {
-		data[clusterkeys.Next+clusterkeys.CACert], data[clusterkeys.Next+clusterkeys.CAKey] = next.CertPEM, next.KeyPEM
+		data[clusterkeys.Next+clusterkeys.CACert] = next.CertPEM
+		data[clusterkeys.Next+clusterkeys.CAKey] = next.KeyPEM
 	}
 	return err
 }

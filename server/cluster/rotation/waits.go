@@ -25,7 +25,8 @@ import (
 
 const (
 	// askTimeout bounds the question to one machine, and roundTimeout the questions to all nodes.
-	askTimeout, roundTimeout = 5 * time.Second, 20 * time.Second
+	askTimeout   = 5 * time.Second
+	roundTimeout = 20 * time.Second
 	// maxAsks is how many nodes are asked at once.
 	maxAsks = 64
 	// maxBody bounds a request, and a machine's answer, in bytes.
@@ -69,7 +70,8 @@ func (a *answers) set(revision uint64, node types.UID, last answer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.revision != revision {
-		a.revision, a.nodes = revision, map[types.UID]answer{}
+		a.revision = revision
+		a.nodes = map[types.UID]answer{}
 	}
 	a.nodes[node] = last
 }
@@ -108,7 +110,8 @@ func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressReq
 	for _, o := range nodes {
 		if !last(o).final && ctx.Err() == nil {
 			asks.Go(func() error {
-				if waits := h.nodeWaits(ctx, o.Value.(*corev1.Node), req); ctx.Err() == nil {
+				waits := h.nodeWaits(ctx, o.Value.(*corev1.Node), req)
+				if ctx.Err() == nil {
 					h.answers.set(req.Revision, o.Value.GetUID(), answer{time.Now(), waits, final && len(waits) == 0})
 				}
 				return nil

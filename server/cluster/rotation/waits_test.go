@@ -58,7 +58,8 @@ func TestWaitsForNodes(t *testing.T) {
 		}, "done", "busy", "stuck", "released", "silent")()
 		var got []string
 		for _, w := range waits {
-			if got = append(got, fmt.Sprint(w.For, " ", w.Optional)); strings.ContainsRune(w.Why, 0x1b) {
+			got = append(got, fmt.Sprint(w.For, " ", w.Optional))
+			if strings.ContainsRune(w.Why, 0x1b) {
 				t.Errorf("%s controls the terminal", w.For)
 			}
 		}
@@ -70,7 +71,10 @@ func TestWaitsForNodes(t *testing.T) {
 
 // Force skips silent nodes, so it must come to a round in which no node is left unasked.
 func TestALargeClusterWithManySilentNodes(t *testing.T) {
-	const nodes, silent = 3000, 1000
+	const (
+		nodes  = 3000
+		silent = 1000
+	)
 	synctest.Test(t, func(t *testing.T) {
 		var names []string
 		for i := range nodes {
@@ -86,12 +90,14 @@ func TestALargeClusterWithManySilentNodes(t *testing.T) {
 		}, names...)
 		waits := next()
 		for rounds := 1; !waits[0].Optional; rounds++ {
-			if waits = next(); rounds > 10 {
+			waits = next()
+			if rounds > 10 {
 				t.Fatalf("%d waits are left, beginning with %+v", len(waits), waits[0])
 			}
 		}
 		before := answers.Load()
-		if waits = next(); len(waits) != silent || answers.Load() != before {
+		waits = next()
+		if len(waits) != silent || answers.Load() != before {
 			t.Errorf("%d waits, and %d nodes were asked again", len(waits), answers.Load()-before)
 		}
 	})

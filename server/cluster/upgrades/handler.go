@@ -79,7 +79,8 @@ func Handler(cfg Config) http.Handler {
 		}
 		address, err := cfg.address(r.PathValue("role"), r.PathValue("name"))
 		cluster, keysErr := clusterkeys.Load(cfg.Store.View())
-		if err = errors.Join(err, keysErr); err == nil {
+		err = errors.Join(err, keysErr)
+		if err == nil {
 			err = forward(w, r, transport, address, upgrade.Proof(cluster.Gossip[0]), required)
 		}
 		if errors.Is(err, upgrade.ErrRefused) {

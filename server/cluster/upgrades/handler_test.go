@@ -70,7 +70,8 @@ func TestEveryServerMustTellItsKeys(t *testing.T) {
 	refusals := map[string]string{without: "", oldest: "", broken: "a bad file", silent: "may only be slow", down: "holt member remove"}
 	for other, refusal := range refusals {
 		for _, method := range []string{http.MethodPut, http.MethodPost} {
-			w, r := httptest.NewRecorder(), httptest.NewRequest(method, "/", nil)
+			w := httptest.NewRecorder()
+			r := httptest.NewRequest(method, "/", nil)
 			r.Header.Set(upgrade.RequiredHeader, "{}")
 			servers := []consensus.Member{{Name: "a", Address: withKeys}, {Name: "b", Address: other}}
 			_, ok := requireKeys(w, r, with.Client().Transport, servers)
@@ -101,7 +102,8 @@ func TestASlowServerHasTimeToTellItsKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		servers := []consensus.Member{{Name: "a", Address: "a"}, {Name: "b", Address: "b"}, {Name: "c", Address: "c"}}
 		for delay, want := range map[time.Duration]bool{35 * time.Second: true, time.Hour: false} {
-			w, began := httptest.NewRecorder(), time.Now()
+			w := httptest.NewRecorder()
+			began := time.Now()
 			_, ok := requireKeys(w, httptest.NewRequest(http.MethodPost, "/", nil), slowServer(delay), servers)
 			if strings.Contains(w.Body.String(), "remove") {
 				t.Errorf("the error advises removing a slow server: %s", w.Body)

@@ -84,7 +84,8 @@ func keysOf(ctx context.Context, transport http.RoundTripper, address string) (u
 		upgrade.Status
 		Message string `json:"message"`
 	}
-	if err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&answer); resp.StatusCode != http.StatusOK {
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&answer)
+	if resp.StatusCode != http.StatusOK {
 		err = errors.New(cmp.Or(answer.Message, resp.Status))
 	}
 	return answer.Keys, err

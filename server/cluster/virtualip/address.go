@@ -64,7 +64,8 @@ func (a *Address) Run(ctx context.Context, cluster Cluster) {
 }
 
 func (a *Address) compete(ctx context.Context, cluster Cluster) (err error) {
-	others, processes := servers{}, patience.Processes{Ports: cluster.Members}
+	others := servers{}
+	processes := patience.Processes{Ports: cluster.Members}
 	c := contender{election: election{self: a.link.ethernet.MAC, delay: rand.N(maxDelay), ended: processes.Ended}, ip: a.ip, own: a.own,
 		send: func(m neighbor.Message) error { return a.link.conn.Send(m, others.receivers()...) }}
 	var renewed, ticked time.Time
@@ -83,7 +84,8 @@ func (a *Address) compete(ctx context.Context, cluster Cluster) (err error) {
 			c.tick(now, cluster.KnowsLeader())
 		}
 		if c.holds != held || now.Sub(renewed) >= renewInterval {
-			renewed, err = now, a.follow(&c, held)
+			renewed = now
+			err = a.follow(&c, held)
 			others.update(cluster.Members(), a.own, a.link.ethernet)
 		}
 		if err == nil {

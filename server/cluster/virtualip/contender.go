@@ -46,10 +46,13 @@ func (c *contender) speak(now time.Time) (err error) {
 		c.told, c.beat, err = state, now, c.heartbeat(now, state)
 	}
 	if !c.holds {
-		c.conflict, c.announced, c.surveyed = neighbor.Conflict{}, time.Time{}, now
+		c.conflict = neighbor.Conflict{}
+		c.announced = time.Time{}
+		c.surveyed = now
 	}
 	spend := func(m neighbor.Message) bool {
-		m.Target, m.Multicast = c.ip, true
+		m.Target = c.ip
+		m.Multicast = true
 		return err == nil && c.budget.Spend(neighbor.VirtualIPShare, func() { err = c.send(m) })
 	}
 	if state == claiming && due(now, c.announced, announceInterval) && spend(neighbor.Message{Kind: neighbor.Announcement}) {

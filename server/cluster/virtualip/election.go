@@ -63,7 +63,9 @@ func (e *election) state() neighbor.Kind {
 // noticeStall makes a process that is new, or did not run, listen first.
 func (e *election) noticeStall(now time.Time) {
 	if stall := now.Sub(e.awake); stall > silence-heartbeatInterval {
-		if e.heard, e.doubts = now, doubtFor; e.holds {
+		e.heard = now
+		e.doubts = doubtFor
+		if e.holds {
 			e.patience.Stalled(now, stall)
 		}
 	}
@@ -78,9 +80,12 @@ func (e *election) tick(now time.Time, knowsLeader bool) {
 	} else {
 		e.sawNoLeader = now
 	}
-	switch extra, silent := e.patience.Extra(now), now.Sub(e.heard); {
+	extra := e.patience.Extra(now)
+	silent := now.Sub(e.heard)
+	switch {
 	case now.Sub(e.sawLeader) > leaderless+extra:
-		e.claims, e.heard = false, now
+		e.claims = false
+		e.heard = now
 	case silent <= silence/2:
 	case e.holds:
 		e.claims = true
@@ -89,7 +94,9 @@ func (e *election) tick(now time.Time, knowsLeader bool) {
 			extra = 0
 		}
 		if silent > silence+e.delay+extra {
-			e.holds, e.claims, e.took = true, true, now
+			e.holds = true
+			e.claims = true
+			e.took = now
 		}
 	}
 	if e.claims {
@@ -109,7 +116,10 @@ func (e *election) receive(now time.Time, m neighbor.Message) {
 	case m.Kind == standingBy && m.Peer == e.holder:
 		e.awaited = netip.Addr{}
 	case m.Kind == withoutClaim && e.state() == withoutClaim && !e.precedes(m.Peer):
-		e.holds, e.holder, e.awaited, e.heard = false, m.Peer, m.Sender, now
+		e.holds = false
+		e.holder = m.Peer
+		e.awaited = m.Sender
+		e.heard = now
 	case m.Kind == withoutClaim && !e.holds && now.Sub(e.sawNoLeader) < leaderless+e.patience.Extra(now):
 		e.heard = now // the leader is new, so the holder may still learn of it
 	}
@@ -128,7 +138,10 @@ func (e *election) receiveClaim(now time.Time, m neighbor.Message) {
 	if m.Frame || !m.Marked || m.Peer != e.holder {
 		e.awaited = m.Sender
 	}
-	e.holds, e.claims, e.holder, e.heard = false, false, m.Peer, now
+	e.holds = false
+	e.claims = false
+	e.holder = m.Peer
+	e.heard = now
 }
 
 func (e *election) precedes(other neighbor.MAC) bool { return bytes.Compare(e.self[:], other[:]) < 0 }

@@ -33,10 +33,17 @@ func inNetwork(t *testing.T, faults neighbortest.Faults, test func(*testing.T, *
 		var all []neighbor.MAC
 		for i := range n.peers {
 			p := &n.peers[i]
-			p.Port, p.ip, p.own = n.Plug(), netip.MustParseAddr("192.0.2.10"), netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
-			p.self, p.delay, all = p.MAC, maxDelay, append(all, p.MAC)
+			p.Port = n.Plug()
+			p.ip = netip.MustParseAddr("192.0.2.10")
+			p.own = netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
+			p.self = p.MAC
+			p.delay = maxDelay
+			all = append(all, p.MAC)
 			p.ended = func(_ time.Time, server netip.Addr) bool { return n.peers[server.As4()[3]].killed }
-			p.send = func(m neighbor.Message) error { n.Send(p.Port, m, all...); return nil }
+			p.send = func(m neighbor.Message) error {
+				n.Send(p.Port, m, all...)
+				return nil
+			}
 		}
 		n.expect(t, 2*time.Second, "all start together", 0)
 		n.takeovers = 0
@@ -57,12 +64,14 @@ func (n *network) run(d time.Duration) (holders []int) {
 				p.hear(time.Now(), p.Inbox[0])
 			}
 			held := p.holds
-			if p.tick(time.Now(), !p.Cut && !p.leaderless); p.holds && !held {
+			p.tick(time.Now(), !p.Cut && !p.leaderless)
+			if p.holds && !held {
 				n.takeovers++
 			}
 		}
 		for _, p := range n.running() {
-			if _ = p.speak(time.Now()); p.holds {
+			_ = p.speak(time.Now())
+			if p.holds {
 				holders = append(holders, int(p.MAC[1]))
 			}
 		}
@@ -118,7 +127,8 @@ func TestElection(t *testing.T) {
 }
 
 func testElection(t *testing.T, n *network) {
-	if n.expect(t, 10*time.Minute, "nothing happens", 0); n.takeovers > 0 {
+	n.expect(t, 10*time.Minute, "nothing happens", 0)
+	if n.takeovers > 0 {
 		t.Errorf("%d takeovers without a fault", n.takeovers)
 	}
 	n.peers[0].frozen = true
@@ -143,7 +153,8 @@ func testElection(t *testing.T, n *network) {
 func TestSurveyDelaysNoAnnouncement(t *testing.T) {
 	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
 		for range time.Minute / tickInterval {
-			if n.run(tickInterval); time.Since(n.peers[0].announced) >= silence-heartbeatInterval {
+			n.run(tickInterval)
+			if time.Since(n.peers[0].announced) >= silence-heartbeatInterval {
 				t.Fatalf("the last announcement is %s old", time.Since(n.peers[0].announced))
 			}
 		}
@@ -174,10 +185,14 @@ func TestHolderMayLearnOfTheLeaderLast(t *testing.T) {
 
 func TestTimersAfterStalls(t *testing.T) {
 	for name, fault := range map[string]func(*network, *peer){
-		"the holder is killed at once":       func(_ *network, holder *peer) { holder.killed = true },
-		"its power is cut after a calm time": func(n *network, holder *peer) { n.run(3 * time.Minute); holder.frozen = true },
+		"the holder is killed at once": func(_ *network, holder *peer) { holder.killed = true },
+		"its power is cut after a calm time": func(n *network, holder *peer) {
+			n.run(3 * time.Minute)
+			holder.frozen = true
+		},
 		"it stops at once": func(_ *network, holder *peer) {
-			_, holder.frozen = holder.heartbeat(time.Now(), standingBy), true
+			_ = holder.heartbeat(time.Now(), standingBy)
+			holder.frozen = true
 		},
 	} {
 		inNetwork(t, neighbortest.Faults{Suppresses: true}, func(t *testing.T, n *network) {
@@ -216,7 +231,8 @@ func TestStarvedServersDoNotPassTheAddressAround(t *testing.T) {
 
 func TestLastingConflictIsFound(t *testing.T) {
 	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
-		n.peers[2].killed, n.Faults = true, neighbortest.Faults{Suppresses: true, DropsFrames: true}
+		n.peers[2].killed = true
+		n.Faults = neighbortest.Faults{Suppresses: true, DropsFrames: true}
 		n.expect(t, 20*time.Second, "the servers cannot hear each other", 0, 1)
 		if rival := n.peers[0].conflict.Rival(); rival != n.peers[1].MAC {
 			t.Errorf("the rival is %s", rival)

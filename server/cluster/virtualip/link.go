@@ -64,7 +64,8 @@ func openLink(ip, own netip.Addr) (*link, error) {
 	// An IPv6 address has to be deprecated for that.
 	address := netlink.Addr{IPNet: netlink.NewIPNet(ip.AsSlice()), ValidLft: lifetime, PreferedLft: lifetime}
 	if ip.Is6() {
-		address.PreferedLft, address.Flags = 0, unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE
+		address.PreferedLft = 0
+		address.Flags = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
 	}
 	return &link{device, address, ethernet, conn}, nil
 }

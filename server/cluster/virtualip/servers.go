@@ -18,7 +18,8 @@ func (s servers) update(members []netip.AddrPort, own netip.Addr, link neighbor.
 	for _, m := range members {
 		s[m.Addr()] = known[m.Addr()]
 	}
-	if delete(s, own); len(s.receivers()) < len(s) {
+	delete(s, own)
+	if len(s.receivers()) < len(s) {
 		for ip, mac := range link.Neighbors() {
 			s.learn(ip, mac)
 		}

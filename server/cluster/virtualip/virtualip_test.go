@@ -43,12 +43,21 @@ func TestHolderIsHeardAndReached(t *testing.T) {
 				t.Fatalf("%s: %v", text, err)
 			}
 		}
-		own, here, there := netip.MustParsePrefix(text), nstest.New(t), nstest.New(t)
-		other, ip := own.Addr().Next(), own.Addr().Next().Next()
+		own := netip.MustParsePrefix(text)
+		here := nstest.New(t)
+		there := nstest.New(t)
+		other := own.Addr().Next()
+		ip := own.Addr().Next().Next()
 		nstest.Join(t, here, "eth0", own, there, "eth0", netip.PrefixFrom(other, own.Bits()))
 		var holder, standby *link
-		must(here.Do(func() (err error) { holder, err = openLink(ip, own.Addr()); return err }))
-		must(there.Do(func() (err error) { standby, err = openLink(ip, other); return err }))
+		must(here.Do(func() (err error) {
+			holder, err = openLink(ip, own.Addr())
+			return err
+		}))
+		must(there.Do(func() (err error) {
+			standby, err = openLink(ip, other)
+			return err
+		}))
 		holder.address.ValidLft = 600 // outlasts a slow test
 		must(here.Do(holder.renew))
 		for try := 0; ; try++ {

@@ -49,7 +49,8 @@ func (c *Cluster) start(name string, store *fsm.Store) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	first, address := len(c.servers) == 0, listener.Addr().String()
+	first := len(c.servers) == 0
+	address := listener.Addr().String()
 	member, err := consensus.Open(consensus.Config{
 		Name: name, Address: address, Cluster: "test", DataDir: c.t.TempDir(), Transport: loopback{listener}, Bootstrap: first,
 		Timing: consensus.Timing{Heartbeat: steady, Election: steady, Lease: steady},

@@ -18,8 +18,11 @@ type hungStore struct {
 	err     error
 }
 
-func (h *hungStore) StoreLogs([]*raft.Log) error { <-h.release; return h.err }
-func (h *hungStore) Set(_, _ []byte) error       { return h.err }
+func (h *hungStore) StoreLogs([]*raft.Log) error {
+	<-h.release
+	return h.err
+}
+func (h *hungStore) Set(_, _ []byte) error { return h.err }
 
 func guarded(h *hungStore, limit time.Duration, fatal func(error)) *disk.Guard {
 	limits := func() (slow, dead time.Duration) { return limit, limit }
@@ -28,9 +31,13 @@ func guarded(h *hungStore, limit time.Duration, fatal func(error)) *disk.Guard {
 
 func TestHungDiskEndsTheProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		release, fatal := make(chan struct{}), make(chan error, 1)
+		release := make(chan struct{})
+		fatal := make(chan error, 1)
 		g := guarded(&hungStore{release: release}, time.Second, func(err error) { fatal <- err })
-		go func() { <-fatal; close(release) }()
+		go func() {
+			<-fatal
+			close(release)
+		}()
 		if err := g.StoreLogs(nil); err != nil { // would never return if nothing were fatal
 			t.Error(err)
 		}

@@ -86,7 +86,9 @@ func (p *pages) check() error {
 			return fmt.Errorf("meta page %d does not have its checksum", id)
 		}
 		if tx := number(meta[metaSum-8:]); tx >= newest {
-			newest, root, p.count = tx, number(meta[metaRoot:]), number(meta[metaPages:])
+			newest = tx
+			root = number(meta[metaRoot:])
+			p.count = number(meta[metaPages:])
 		}
 	}
 	return p.tree(root, nil, nil)
@@ -132,7 +134,8 @@ func (p *pages) read(id uint64) ([]byte, error) {
 
 // elements checks those of one page.
 func (p *pages) elements(page, low, high []byte) error {
-	flags, count := binary.NativeEndian.Uint16(page[8:]), int(binary.NativeEndian.Uint16(page[10:]))
+	flags := binary.NativeEndian.Uint16(page[8:])
+	count := int(binary.NativeEndian.Uint16(page[10:]))
 	if flags != leafPage && (flags != branchPage || count == 0) {
 		return fmt.Errorf("it has the flags %#x and %d elements", flags, count)
 	}
@@ -147,7 +150,8 @@ func (p *pages) elements(page, low, high []byte) error {
 			i > 0 && bytes.Compare(e.key, all[i-1].key) <= 0 {
 			return fmt.Errorf("element %d is out of order", i)
 		}
-		all, next = append(all, e), end
+		all = append(all, e)
+		next = end
 	}
 	for i, e := range all {
 		upper := high
@@ -183,11 +187,13 @@ func parse(page []byte, i, next int, leaf bool) (element, int, error) {
 			return e, 0, fmt.Errorf("it has the flags %#x", kind)
 		}
 		e.bucket = kind == bucketElement
-		fields, size = raw[4:12], int(binary.NativeEndian.Uint32(raw[12:]))
+		fields = raw[4:12]
+		size = int(binary.NativeEndian.Uint32(raw[12:]))
 	} else {
 		e.page = number(raw[8:])
 	}
-	pos, key := int(binary.NativeEndian.Uint32(fields)), int(binary.NativeEndian.Uint32(fields[4:]))
+	pos := int(binary.NativeEndian.Uint32(fields))
+	key := int(binary.NativeEndian.Uint32(fields[4:]))
 	if at+pos != next || next+key+size > len(page) {
 		return e, 0, fmt.Errorf("its data is at %d with %d bytes, not at %d", at+pos, key+size, next)
 	}

@@ -40,7 +40,8 @@ func Seal(s Storage, keys *encryption.Holder, cluster string) *Sealed {
 	out := &Sealed{Storage: s}
 	out.log = newSealedLog(s.Log, keys, cluster)
 	out.snapshots = newSealedSnapshots(s.Snapshots, keys, cluster)
-	out.Log, out.Snapshots = out.log, out.snapshots
+	out.Log = out.log
+	out.Snapshots = out.snapshots
 	return out
 }
 

@@ -113,7 +113,8 @@ func (s *sealedLog) seal(ring encryption.Ring, l *raft.Log) (*raft.Log, error) {
 		return nil, fmt.Errorf("seal entry %d: %w", l.Index, err)
 	}
 	out := *l
-	out.Data, out.Extensions = data, nil
+	out.Data = data
+	out.Extensions = nil
 	return &out, nil
 }
 
@@ -128,7 +129,8 @@ func (s *sealedLog) open(ring encryption.Ring, sealed, l *raft.Log) error {
 		return fmt.Errorf("entry %d: %w: its parts cannot be told apart", sealed.Index, ErrDamaged)
 	}
 	*l = *sealed
-	l.Extensions, l.Data = plain[n:n+int(size):n+int(size)], plain[n+int(size):]
+	l.Extensions = plain[n : n+int(size) : n+int(size)]
+	l.Data = plain[n+int(size):]
 	if id, err := encryption.KeyID(sealed.Data); err == nil && id != ring.Primary() {
 		s.used.note(id, l.Index)
 	}
@@ -144,7 +146,8 @@ const (
 // reseal seals every entry with the primary key that is not. A crash in between leaves entries of both keys. After each
 // batch it pauses for as long as that took, so that raft's writes come first.
 func (s *sealedLog) reseal(ctx context.Context) error {
-	primary, next := s.keys.Ring().Primary(), uint64(0)
+	primary := s.keys.Ring().Primary()
+	next := uint64(0)
 	for {
 		begun := time.Now()
 		after, err := s.resealBatch(primary, next)
@@ -183,7 +186,8 @@ func (s *sealedLog) resealBatch(primary string, from uint64) (uint64, error) {
 		if err := s.open(ring, &sealed, &l); err != nil {
 			return 0, err
 		}
-		batch, size = append(batch, &l), size+len(l.Data)
+		batch = append(batch, &l)
+		size = size + len(l.Data)
 	}
 	if len(batch) > 0 {
 		if err := s.store(ring, batch); err != nil {
@@ -218,7 +222,8 @@ func (u *usage) cut(first, last uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for id, index := range u.last {
-		if u.last[id] = min(index, last); u.last[id] < first {
+		u.last[id] = min(index, last)
+		if u.last[id] < first {
 			delete(u.last, id)
 		}
 	}

@@ -208,7 +208,8 @@ func (s *sealedSnapshots) needed() ([]string, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.keyOf, s.listed = kept, changes
+	s.keyOf = kept
+	s.listed = changes
 	return ids, nil
 }
 

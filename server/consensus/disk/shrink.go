@@ -64,7 +64,8 @@ func (f *logFile) replace(ctx context.Context) (unused *raftboltdb.BoltStore, er
 	}
 	for range copyPasses {
 		var copied int
-		if copied, err = f.copyEntries(ctx, unused); err != nil || copied < copyStep {
+		copied, err = f.copyEntries(ctx, unused)
+		if err != nil || copied < copyStep {
 			break
 		}
 	}
@@ -119,13 +120,16 @@ func (f *logFile) copyEntries(ctx context.Context, to *raftboltdb.BoltStore) (co
 		if err := errors.Join(ctx.Err(), f.GetLog(index, l)); err != nil {
 			return copied, fmt.Errorf("copy entry %d: %w", index, err)
 		}
-		if batch, copied = append(batch, l), copied+len(l.Data); copied-stored < copyStep && index < last {
+		batch = append(batch, l)
+		copied = copied + len(l.Data)
+		if copied-stored < copyStep && index < last {
 			continue
 		}
 		if err := to.StoreLogs(batch); err != nil {
 			return copied, err
 		}
-		batch, stored = nil, copied
+		batch = nil
+		stored = copied
 	}
 	return copied, nil
 }

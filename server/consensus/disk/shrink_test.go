@@ -17,7 +17,10 @@ import (
 )
 
 // The log of mostlyFree has the entries from firstKept to lastStored.
-const firstKept, lastStored = 57, 64
+const (
+	firstKept  = 57
+	lastStored = 64
+)
 
 func entry(index, term uint64, size int) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Data: bytes.Repeat([]byte{byte(index)}, size)}
@@ -127,7 +130,8 @@ func TestShrinkBringsNoRewrittenEntryBack(t *testing.T) {
 // The removal of an abandoned copy can fail. Its entries may have been rewritten since.
 func TestShrinkDoesNotContinueAnEarlierCopy(t *testing.T) {
 	s, dir := mostlyFree(t)
-	earlier, other := &disk.Storage{}, t.TempDir()
+	earlier := &disk.Storage{}
+	other := t.TempDir()
 	reopen(t, earlier, other)
 	testkit.Must(t, errors.Join(earlier.Log.StoreLog(entry(lastStored, 1, 1)), earlier.Close()))
 	testkit.Must(t, os.Rename(filepath.Join(other, "raft.db"), filepath.Join(dir, "raft.db.new")))
@@ -147,13 +151,15 @@ func TestShrinkOnAFullDiskLosesNothing(t *testing.T) {
 	}
 	testkit.Must(t, s.Log.StoreLog(entry(lastStored+1, 1, 100)))
 	wantWhole(t, s, dir, lastStored+1)
-	if testkit.Must(t, s.Shrink(t.Context())); fileSize(t, dir) > 40<<20 {
+	testkit.Must(t, s.Shrink(t.Context()))
+	if fileSize(t, dir) > 40<<20 {
 		t.Errorf("with room again, the file keeps %d bytes", fileSize(t, dir))
 	}
 }
 
 func TestUnfinishedFilesOfACrashAreRemoved(t *testing.T) {
-	s, dir := &disk.Storage{}, t.TempDir()
+	s := &disk.Storage{}
+	dir := t.TempDir()
 	reopen(t, s, dir)
 	left := []string{filepath.Join(dir, "raft.db.new"), filepath.Join(dir, "snapshots", "1-2-3.tmp")}
 	testkit.Must(t, errors.Join(os.WriteFile(left[0], []byte("half"), 0o600), os.MkdirAll(filepath.Join(left[1], "state"), 0o700)))

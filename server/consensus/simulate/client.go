@@ -73,7 +73,8 @@ func (c *client) op(view fsm.View) fsm.Op {
 	}
 	switch dice := c.rng.IntN(10); {
 	case !exists || dice == 0:
-		op.Verb, uid = fsm.Create, id
+		op.Verb = fsm.Create
+		uid = id
 	case dice < 3:
 		op.Verb = fsm.Delete
 	}
@@ -103,7 +104,8 @@ func (c *client) require(op *fsm.Op, old *fsm.Object, uid string) {
 // read is a linearizable read of one key.
 func (c *client) read(p *process) {
 	h := p.history()
-	key, floor := c.key(), h.known()
+	key := c.key()
+	floor := h.known()
 	ctx, cancel := context.WithTimeout(p.ctx, 3*time.Second)
 	defer cancel()
 	err := p.member.Linearize(ctx)
@@ -130,7 +132,8 @@ func (c *client) write(p *process, ops []fsm.Op) {
 		if s == nil {
 			return
 		}
-		if to = s.up(); to == nil || !c.travel(p, to) {
+		to = s.up()
+		if to == nil || !c.travel(p, to) {
 			return
 		}
 	}

@@ -81,7 +81,8 @@ func (c *conn) take(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	n := copy(p, first.data)
-	if first.data = first.data[n:]; len(first.data) == 0 {
+	first.data = first.data[n:]
+	if len(first.data) == 0 {
 		c.inbox = slices.Delete(c.inbox, 0, 1)
 	}
 	return n, nil
@@ -91,9 +92,11 @@ func (c *conn) take(p []byte) (int, error) {
 func (c *conn) arrived(p *packet, now time.Time) bool {
 	if !p.sent && !now.Before(p.due) {
 		if delay, ok := c.net.passes(link{c.remote, c.local}); ok {
-			p.sent, p.due = true, now.Add(delay)
+			p.sent = true
+			p.due = now.Add(delay)
 		} else {
-			p.due, p.resend = now.Add(p.resend), min(2*p.resend, longestResend)
+			p.due = now.Add(p.resend)
+			p.resend = min(2*p.resend, longestResend)
 		}
 	}
 	return p.sent && !now.Before(p.due)
@@ -158,7 +161,8 @@ func (c *conn) push(data []byte) {
 	if n := len(c.inbox); n > 0 && p.due.Before(c.inbox[n-1].due) {
 		p.due = c.inbox[n-1].due
 	}
-	if c.inbox = append(c.inbox, p); len(c.inbox) == 1 {
+	c.inbox = append(c.inbox, p)
+	if len(c.inbox) == 1 {
 		c.arm(now)
 	}
 }

@@ -55,7 +55,10 @@ func (p *platter) fault(change func(*platter)) {
 // wipe empties the disk.
 func (p *platter) wipe() {
 	p.fault(func(p *platter) {
-		p.now, p.synced, p.unsynced, p.snapshots = &image{}, &image{}, nil, nil
+		p.now = &image{}
+		p.synced = &image{}
+		p.unsynced = nil
+		p.snapshots = nil
 	})
 }
 
@@ -75,8 +78,10 @@ func (p *platter) settle(powerCut bool) {
 	for _, s := range p.snapshots {
 		s.synced = true
 	}
-	p.now, p.unsynced = p.synced.clone(), nil
-	p.trap, p.failing = "", false
+	p.now = p.synced.clone()
+	p.unsynced = nil
+	p.trap = ""
+	p.failing = false
 }
 
 // mount is the disk as one process sees it. Once the process is dead, it goes on with an image of its own until its last

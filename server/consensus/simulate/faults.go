@@ -47,8 +47,14 @@ var faults = []fault{
 		v.platter.fault(func(p *platter) { p.failing = true })
 		return "the next write of " + v.name + " fails"
 	}},
-	{"kill", 2, func(_ *cluster, _ step, v *server) string { v.crash(v.current(), false); return v.name }},
-	{"power cut", 3, func(_ *cluster, _ step, v *server) string { v.crash(v.current(), true); return v.name }},
+	{"kill", 2, func(_ *cluster, _ step, v *server) string {
+		v.crash(v.current(), false)
+		return v.name
+	}},
+	{"power cut", 3, func(_ *cluster, _ step, v *server) string {
+		v.crash(v.current(), true)
+		return v.name
+	}},
 	{"power cut of a majority", 1, powerCuts},
 	{"trap", 4, func(_ *cluster, s step, v *server) string {
 		kinds := []string{writeEntries, writeCut, writeTerm, writeVote, writeVote, writeSnapshot}
@@ -56,7 +62,10 @@ var faults = []fault{
 		v.platter.fault(func(p *platter) { p.trap = kind })
 		return "the power of " + v.name + " fails at its next write of the kind " + kind
 	}},
-	{"stop", 1, func(c *cluster, _ step, v *server) string { c.spawn(v.stop); return v.name }},
+	{"stop", 1, func(c *cluster, _ step, v *server) string {
+		c.spawn(v.stop)
+		return v.name
+	}},
 	{"leadership transfer", 3, transfer},
 	{"snapshot", 2, takeSnapshot},
 	{"membership change", 2, func(c *cluster, _ step, v *server) string {

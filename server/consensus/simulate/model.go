@@ -86,9 +86,12 @@ func (m *model) op(index uint64, op fsm.Op, id string) result {
 	if exists {
 		m.toggle(key, old)
 	}
-	kind, after := fsm.Deleted, uint64(0)
-	if delete(m.objects, key); op.Verb != fsm.Delete {
-		kind, after = fsm.Modified, m.revision
+	kind := fsm.Deleted
+	after := uint64(0)
+	delete(m.objects, key)
+	if op.Verb != fsm.Delete {
+		kind = fsm.Modified
+		after = m.revision
 		if !exists {
 			kind = fsm.Added
 		}

@@ -124,7 +124,8 @@ func (h *host) die(powerCut bool) {
 			c.peer.finish()
 		}
 	}
-	h.dead, h.powered = true, !powerCut
+	h.dead = true
+	h.powered = !powerCut
 }
 
 // Accept implements consensus.Transport.

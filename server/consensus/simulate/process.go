@@ -37,7 +37,8 @@ func (p *process) config() consensus.Config {
 		Log: slog.New(slog.DiscardHandler), Fatal: p.fatal,
 	}
 	if s.counts {
-		cfg.SnapshotThreshold, cfg.SnapshotTrailing = 20, 8
+		cfg.SnapshotThreshold = 20
+		cfg.SnapshotTrailing = 8
 	}
 	return cfg
 }

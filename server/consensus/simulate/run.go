@@ -96,7 +96,12 @@ func (c *cluster) found() bool {
 func (c *cluster) heal() {
 	c.net.heal()
 	for _, s := range c.servers {
-		s.platter.fault(func(p *platter) { p.slow, p.stalled, p.trap, p.failing = 0, time.Time{}, "", false })
+		s.platter.fault(func(p *platter) {
+			p.slow = 0
+			p.stalled = time.Time{}
+			p.trap = ""
+			p.failing = false
+		})
 	}
 }
 
@@ -148,7 +153,8 @@ func (c *cluster) equal() bool {
 		if first == nil {
 			first = p
 		}
-		a, b := first.store.View(), p.store.View()
+		a := first.store.View()
+		b := p.store.View()
 		p.observe(b)
 		if a.Index() != b.Index() || a.Digest() != b.Digest() {
 			return false

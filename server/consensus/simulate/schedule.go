@@ -44,7 +44,8 @@ func plan(rng *rand.Rand, servers int, length time.Duration) []step {
 		if rng.IntN(2) == 0 {
 			s.victim = leaderVictim
 		}
-		if at += s.after; at > length {
+		at += s.after
+		if at > length {
 			return steps
 		}
 		steps = append(steps, s)
@@ -54,7 +55,8 @@ func plan(rng *rand.Rand, servers int, length time.Duration) []step {
 func pick(rng *rand.Rand, weights []int, total int) *fault {
 	n := rng.IntN(total)
 	for i, w := range weights {
-		if n -= w; n < 0 {
+		n -= w
+		if n < 0 {
 			return &faults[i]
 		}
 	}

@@ -149,7 +149,8 @@ func (s *server) wipe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_ = os.RemoveAll(s.dir) // the whole folder goes at the end
-	s.dir, s.first = "", false
+	s.dir = ""
+	s.first = false
 }
 
 // trapped cuts the power in the middle of a write, or soon after it.

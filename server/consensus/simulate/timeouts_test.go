@@ -56,9 +56,15 @@ func (c steered) wantTimeouts(when string, least, most time.Duration) {
 	}
 }
 
-func (c steered) wantFloor(when string) { c.t.Helper(); c.wantTimeouts(when, floor, floor) }
+func (c steered) wantFloor(when string) {
+	c.t.Helper()
+	c.wantTimeouts(when, floor, floor)
+}
 
-func (c steered) wantGrown(when string) { c.t.Helper(); c.wantTimeouts(when, 4*floor, 5*time.Second) }
+func (c steered) wantGrown(when string) {
+	c.t.Helper()
+	c.wantTimeouts(when, 4*floor, 5*time.Second)
+}
 
 // isolate cuts a server off, and then leaves the cluster alone for three seconds.
 func (c steered) isolate(s *server, lasts time.Duration) {

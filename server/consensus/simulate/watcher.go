@@ -35,7 +35,8 @@ func (w *watcher) watch(ctx context.Context, p *process) {
 	watch, err := p.store.Watch(w.resource, "", w.at)
 	for err == nil {
 		var events []fsm.Event
-		if events, err = watch.Next(ctx); err == nil && !p.isDead() {
+		events, err = watch.Next(ctx)
+		if err == nil && !p.isDead() {
 			w.check(p, events, watch.Revision())
 		}
 		if w.rng.IntN(10) == 0 {

@@ -153,7 +153,8 @@ func Equal[T any](t testing.TB, what string, got, want T) {
 	t.Helper()
 	a, errGot := json.Marshal(got)
 	b, errWant := json.Marshal(want)
-	if testkit.Must(t, errors.Join(errGot, errWant)); !bytes.Equal(a, b) {
+	testkit.Must(t, errors.Join(errGot, errWant))
+	if !bytes.Equal(a, b) {
 		t.Errorf("%s:\n got %s\nwant %s", what, a, b)
 	}
 }

@@ -55,14 +55,17 @@ func (a *access) refresh(now time.Time) (changed bool) {
 	if now.Sub(a.checked) < rightsInterval {
 		return false
 	}
-	v, before := a.cfg.Store.View(), a.stamps
+	v := a.cfg.Store.View()
+	before := a.stamps
 	for i, resource := range rightsResources {
 		a.stamps[i] = v.Stamp(resource)
 	}
-	if changed = a.ask == nil; !changed && a.stamps == before {
+	changed = a.ask == nil
+	if !changed && a.stamps == before {
 		return false
 	}
-	a.ask, a.checked = rights.Of(a.ctx, a.cfg.Authz, a.user), now
+	a.ask = rights.Of(a.ctx, a.cfg.Authz, a.user)
+	a.checked = now
 	for collection, allowed := range a.answers {
 		changed = changed || allowed != a.lists(collection.Resource, collection.Namespace)
 	}
@@ -75,8 +78,10 @@ func (a *access) refresh(now time.Time) (changed bool) {
 
 // describe finds the user's namespaces and the forbidden sections.
 func (a *access) describe(v fsm.View) {
-	a.namespaces, a.forbidden = []string{}, nil
-	scope, workloads := []string{a.scope}, appResources()
+	a.namespaces = []string{}
+	a.forbidden = nil
+	scope := []string{a.scope}
+	workloads := appResources()
 	for o := range v.List("namespaces", "") {
 		if a.listsAny(workloads, o.Name) {
 			a.namespaces = append(a.namespaces, o.Name)

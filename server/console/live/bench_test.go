@@ -62,9 +62,11 @@ func largeCluster(b *testing.B, count int) (*fixture, []*corev1.Pod) {
 // churn replaces 25 pods a second, with five writes each. It reports the processor time of the whole process.
 func churn(b *testing.B, f *fixture, pods []*corev1.Pod) {
 	endpoints := controllertest.List[*discoveryv1.EndpointSlice](f.Cluster.Cluster)
-	ticks, before := time.Tick(40*time.Millisecond), processorTime(b)
+	ticks := time.Tick(40 * time.Millisecond)
+	before := processorTime(b)
 	for i := 0; b.Loop(); i++ {
-		old, started := pods[(i+10)%len(pods)], pods[i%len(pods)]
+		old := pods[(i+10)%len(pods)]
+		started := pods[i%len(pods)]
 		f.Remove(controllertest.Get[*corev1.Pod](f.Cluster.Cluster, old.Name))
 		old.CreationTimestamp = metav1.Now()
 		f.Put(old)

@@ -79,7 +79,8 @@ func (b *board) publish(changes []change) {
 	}
 	full := b.open
 	b.open = &batch{filled: make(chan struct{})}
-	full.changes, full.next = changes, b.open
+	full.changes = changes
+	full.next = b.open
 	close(full.filled)
 }
 
@@ -108,7 +109,8 @@ func (b *batch) drain() (changes []change, next *batch) {
 			if i, again := positions[id]; again {
 				changes[i].after = c.after
 			} else {
-				positions[id], changes = len(changes), append(changes, c)
+				positions[id] = len(changes)
+				changes = append(changes, c)
 			}
 		}
 	}

@@ -48,8 +48,11 @@ func newFixture(t testing.TB) *fixture {
 		Listeners: f.Sites.Gateways.Reader.Listeners, Sites: f.Sites.FeedSources(),
 		Diagnoses: diagnosis.Config{Listens: func(context.Context, *corev1.Pod, uint16) (bool, error) { return true, nil }},
 		Members:   func() []live.Member { return *f.members.Load() },
-		Servers:   func(ctx context.Context) []overview.Server { <-ctx.Done(); return nil },
-		Measure:   func(ctx context.Context, _ []*corev1.Node, _ func(string, *nodestats.Summary)) { <-ctx.Done() }}
+		Servers: func(ctx context.Context) []overview.Server {
+			<-ctx.Done()
+			return nil
+		},
+		Measure: func(ctx context.Context, _ []*corev1.Node, _ func(string, *nodestats.Summary)) { <-ctx.Done() }}
 	return f
 }
 
@@ -112,7 +115,10 @@ func (f *fixture) connect(user auth.User, query string, buffer int) *console {
 	}
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithCancel(f.t.Context())
-	c := &console{ResponseRecorder: httptest.NewRecorder(), t: f.t, ctx: ctx, close: func() { cancel(); wg.Wait() }, lines: make(chan []byte, buffer)}
+	c := &console{ResponseRecorder: httptest.NewRecorder(), t: f.t, ctx: ctx, close: func() {
+		cancel()
+		wg.Wait()
+	}, lines: make(chan []byte, buffer)}
 	wg.Go(func() {
 		f.hub.Serve(c, httptest.NewRequestWithContext(ctx, http.MethodGet, live.Path+query, nil), user)
 	})
@@ -127,7 +133,8 @@ func (f *fixture) open(user auth.User) *console { return f.connect(user, "", 100
 func (c *console) after(d time.Duration) *console {
 	for elapse(d); len(c.lines) > 0; {
 		line := <-c.lines
-		if c.received = append(c.received, string(line)); bytes.Contains(line, []byte(`"reset":true`)) {
+		c.received = append(c.received, string(line))
+		if bytes.Contains(line, []byte(`"reset":true`)) {
 			c.Update = summary.Update{}
 		} else if bytes.Contains(line, []byte(`"viewer":`)) {
 			c.Viewer = nil

@@ -100,7 +100,8 @@ func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
 func (h *Hub) join() *run {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.viewers++; h.run == nil {
+	h.viewers++
+	if h.run == nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		r := &run{Config: &h.cfg, board: newBoard(), ready: make(chan struct{}), cancel: cancel}
 		r.wg.Go(func() { r.start(ctx) })
@@ -112,7 +113,8 @@ func (h *Hub) join() *run {
 // leave lets the last viewer wait for the run's end, so that no goroutine outlives the server's requests.
 func (h *Hub) leave() {
 	h.mu.Lock()
-	if h.viewers--; h.viewers == 0 {
+	h.viewers--
+	if h.viewers == 0 {
 		h.run.cancel()
 		defer h.run.wg.Wait()
 		h.run = nil
@@ -141,7 +143,8 @@ func (r *run) start(ctx context.Context) {
 	for _, inOrder := range [][]*source{{r.siteSource(), r.appSource()}, {r.podSource()}, {r.machineSource(), r.volumeSource()}} {
 		first.Go(func() {
 			for _, s := range inOrder { // apps need the hosts of sites
-				s.items, s.due = map[fsm.Key][]*item{}, map[fsm.Key]time.Time{}
+				s.items = map[fsm.Key][]*item{}
+				s.due = map[fsm.Key]time.Time{}
 				s.step(ctx, r)
 				r.wg.Go(func() { s.follow(ctx, r) })
 			}

@@ -29,7 +29,9 @@ type machines struct {
 
 func (r *run) machineSource() *source {
 	m := &machines{run: r}
-	measured, asked, reported := r.usage.changes(), r.answers.changes(), r.report.changes()
+	measured := r.usage.changes()
+	asked := r.answers.changes()
+	reported := r.report.changes()
 	return &source{resources: []string{nodes, pods}, compute: m.compute, mark: func(p *pass) {
 		if measured() || p.complete {
 			p.markAll(p.View.List(nodes, ""))
@@ -59,7 +61,8 @@ func (m *machines) setMembers(p *pass, members []Member) {
 	}
 	lostAt := map[string]time.Time{}
 	for _, s := range m.servers {
-		if lostAt[s.Name] = m.lostAt[s.Name]; s.Alive {
+		lostAt[s.Name] = m.lostAt[s.Name]
+		if s.Alive {
 			lostAt[s.Name] = p.Now.UTC()
 		}
 	}
@@ -74,7 +77,8 @@ func (m *machines) compute(p *pass, key fsm.Key) (again time.Time) {
 	var node *summary.Machine
 	if o, exists := p.View.Get(key); exists {
 		node = new(summary.MachineOf(p.View, o.Value.(*corev1.Node), m.usage.get(), m.UnreachableSeconds, p.Now))
-		if nodeProblems(p, o); !node.EvictAt.IsZero() {
+		nodeProblems(p, o)
+		if !node.EvictAt.IsZero() {
 			again = p.recheck
 		}
 	}
@@ -101,10 +105,14 @@ func nodeProblems(p *pass, node *fsm.Object) {
 }
 
 func (m *machines) withServer(out summary.Machine, member Member, s overview.Server) *summary.Machine {
-	out.Server, out.Address, out.Version = member.Role, cmp.Or(out.Address, member.Address), cmp.Or(s.Version, out.Version)
+	out.Server = member.Role
+	out.Address = cmp.Or(out.Address, member.Address)
+	out.Version = cmp.Or(s.Version, out.Version)
 	if !s.Alive && out.State != summary.Lost {
 		// Without a leader the Node stays ready, so gossip decides whether the whole machine is gone.
-		if out.State, out.Since = summary.Lost, m.lostAt[s.Name]; member.AgentAlive {
+		out.State = summary.Lost
+		out.Since = m.lostAt[s.Name]
+		if member.AgentAlive {
 			out.State = summary.NotReady
 		}
 	}
@@ -120,12 +128,15 @@ func (m *machines) cluster(p *pass) {
 	if last := m.report.Load(); last != nil {
 		problems = append(problems, last.Remaining()...)
 		report := *last
-		report.Leader, report.Servers, report.Problems = in.Leader, in.Servers, []overview.Problem{}
+		report.Leader = in.Leader
+		report.Servers = in.Servers
+		report.Problems = []overview.Problem{}
 		add(p, itemID{section: ofReport}, "", false, only(everything, &report))
 	}
 	counts := map[[2]string]int{}
 	for _, problem := range problems {
-		needs, object := everything, [2]string{problem.Namespace, problem.Object}
+		needs := everything
+		object := [2]string{problem.Namespace, problem.Object}
 		word, _, _ := strings.Cut(problem.Object, "/")
 		if kind, ok := diagnosis.KindNamed(word); ok && problem.Namespace != "" { // an overdue deletion
 			needs = fsm.Key{Resource: kind.Resource, Namespace: problem.Namespace}

@@ -81,7 +81,9 @@ type podPort struct {
 
 // buildReport runs holt status, and keeps the ports that have refused its connections.
 func (r *run) buildReport(ctx context.Context) {
-	members, refused, cfg := r.Members(), map[podPort]bool{}, r.Diagnoses
+	members := r.Members()
+	refused := map[podPort]bool{}
+	cfg := r.Diagnoses
 	cfg.Listens = func(ctx context.Context, pod *corev1.Pod, port uint16) (bool, error) {
 		listens, err := r.Diagnoses.Listens(ctx, pod, port)
 		// A pod without a probe is ready before it listens.

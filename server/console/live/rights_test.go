@@ -13,7 +13,8 @@ func TestTenantSeesNoForeignName(t *testing.T) {
 	withShop(t, func(t *testing.T, f *fixture) {
 		f.answer()
 		f.Grant(consoletest.ViewResources...)
-		c, all := f.open(consoletest.Tenant), f.open(consoletest.Admin)
+		c := f.open(consoletest.Tenant)
+		all := f.open(consoletest.Admin)
 		f.AddApp("foreign/hidden", 1)
 		f.AddIngress("foreign/hidden-rival", "taken.test", "hidden")
 		f.Run()

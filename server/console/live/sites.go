@@ -50,7 +50,8 @@ type siteNamespace struct {
 }
 
 func (r *run) siteSource() *source {
-	t, reported := &siteTable{run: r}, r.report.changes()
+	t := &siteTable{run: r}
+	reported := r.report.changes()
 	resources := append([]string{summary.EndpointSlices, "services", "secrets", nodes, "networkpolicies.networking.k8s.io",
 		ingress.ClassResource, gateway.Classes, gateway.Gateways, gateway.Grants}, summary.RouteResources...)
 	return &source{resources: resources, patience: time.Second, compute: t.compute, mark: func(p *pass) {
@@ -76,7 +77,9 @@ func (t *siteTable) translate(p *pass) {
 	for name := range t.namespaces {
 		p.dirty[fsm.Key{Namespace: name}] = true
 	}
-	t.namespaces, t.certificates, t.users = map[string]*siteNamespace{}, map[fsm.Key]overview.Certificate{}, map[fsm.Key][]string{}
+	t.namespaces = map[string]*siteNamespace{}
+	t.certificates = map[fsm.Key]overview.Certificate{}
+	t.users = map[fsm.Key][]string{}
 	for _, h := range summary.Hosts(t.Listeners(p.View)) {
 		n := t.namespace(p, h.Namespace)
 		n.hosts = append(n.hosts, h)
@@ -86,7 +89,8 @@ func (t *siteTable) translate(p *pass) {
 	}
 	for _, o := range append(overview.LoadBalancers(p.View), overview.Sites(p.View)...) {
 		n := t.namespace(p, o.Namespace)
-		if n.objects = append(n.objects, o.Key); o.Resource == "services" {
+		n.objects = append(n.objects, o.Key)
+		if o.Resource == "services" {
 			t.addPath(n, summary.Path{Object: o.Key, Service: o.Key})
 		}
 	}
@@ -138,7 +142,8 @@ func (t *siteTable) compute(p *pass, key fsm.Key) (again time.Time) {
 	if n == nil {
 		return again
 	}
-	found, listed := diagnoses{}, map[appCause]bool{}
+	found := diagnoses{}
+	listed := map[appCause]bool{}
 	unserved := func(path summary.Path) bool { return path.Endpoints(p.View) == 0 }
 	for _, key := range n.objects {
 		o, exists := p.View.Get(key)
@@ -146,7 +151,8 @@ func (t *siteTable) compute(p *pass, key fsm.Key) (again time.Time) {
 			continue
 		}
 		found[key] = p.examine(o)
-		if n.clean[key] = len(found[key]) == 0; !n.clean[key] {
+		n.clean[key] = len(found[key]) == 0
+		if !n.clean[key] {
 			t.problem(p, o, found[key], listed)
 			again = p.recheck
 		}
@@ -212,7 +218,8 @@ func (t *siteTable) appOf(object fsm.Key, f diagnosis.Finding) fsm.Key {
 			all = append(all, t.selector.App(path.Service))
 		}
 	}
-	if all = slices.Compact(all); len(all) != 1 {
+	all = slices.Compact(all)
+	if len(all) != 1 {
 		return fsm.Key{}
 	}
 	return all[0]
@@ -234,7 +241,8 @@ func (t *siteTable) site(v fsm.View, h *summary.Host, found diagnoses, may right
 		out.Problem = cmp.Or(out.Problem, summary.FirstError(found[path.Object].pick(may), path.Concerns))
 	}
 	if out.Problem == "" && h.Certificate.Name != "" && certificate.Expires.IsZero() {
-		if out.Problem = "no valid certificate"; certificate.Problem != nil && h.Certificate.Namespace == h.Namespace {
+		out.Problem = "no valid certificate"
+		if certificate.Problem != nil && h.Certificate.Namespace == h.Namespace {
 			out.Problem = certificate.Problem.Reason
 		}
 	}

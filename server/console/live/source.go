@@ -121,8 +121,10 @@ func (s *source) follow(ctx context.Context, r *run) {
 		start := time.Now()
 		busy := s.step(ctx, r)
 		cost := time.Since(start)
-		debt, last = min(max(debt-start.Sub(last), -burst)+restFactor*cost, max(s.patience, 4*cost)), start
-		if pause = max(gather, debt); busy {
+		debt = min(max(debt-start.Sub(last), -burst)+restFactor*cost, max(s.patience, 4*cost))
+		last = start
+		pause = max(gather, debt)
+		if busy {
 			pause = max(pause, min(s.patience, minGap)) // viewers take no more
 		}
 	}
@@ -164,10 +166,12 @@ func (s *source) step(ctx context.Context, r *run) bool {
 
 // poll returns the new events. If it cannot, it starts new watches and reports that.
 func (s *source) poll(store *fsm.Store) (events []fsm.Event, restarted bool) {
-	s.revision, restarted = store.View().Revision(), len(s.watches) < len(s.resources)
+	s.revision = store.View().Revision()
+	restarted = len(s.watches) < len(s.resources)
 	for _, w := range s.watches {
 		more, err := w.Poll()
-		events, restarted = append(events, more...), restarted || err != nil
+		events = append(events, more...)
+		restarted = restarted || err != nil
 	}
 	if !restarted {
 		return events, false
@@ -198,7 +202,8 @@ func (s *source) replace(changes []change, key fsm.Key, items []*item) []change 
 	for _, it := range old {
 		changes = append(changes, change{before: it})
 	}
-	if s.items[key] = items; len(items) == 0 {
+	s.items[key] = items
+	if len(items) == 0 {
 		delete(s.items, key)
 	}
 	return changes

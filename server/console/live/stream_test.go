@@ -41,13 +41,15 @@ func TestFirstUpdateWaitsForNoMachine(t *testing.T) {
 
 func TestPace(t *testing.T) {
 	withShop(t, func(t *testing.T, f *fixture) {
-		slow, c := f.connect(consoletest.Admin, "", 1), f.open(consoletest.Admin)
+		slow := f.connect(consoletest.Admin, "", 1)
+		c := f.open(consoletest.Admin)
 		c.received = nil
 		c.after(3500 * time.Millisecond).neverSaw(",")
 		consoletest.Equal(t, "Updates in silence", len(c.received), 3)
 		for i := range 20 {
 			f.Create(controllertest.Pod(fmt.Sprint("p", i), nil))
-			if c.after(45 * time.Millisecond); len(c.received) == 3 {
+			c.after(45 * time.Millisecond)
+			if len(c.received) == 3 {
 				t.Fatal("the first change waits")
 			}
 		}
@@ -69,7 +71,8 @@ func TestRolloutHasNoError(t *testing.T) {
 				c.after(time.Second)
 				loop.Step()
 			}
-			if f.Agent.Work(); i == 0 {
+			f.Agent.Work()
+			if i == 0 {
 				consoletest.Equal(t, "health", c.Apps["default/deployment/new"].Health, apps.Progressing)
 			}
 		}
@@ -84,7 +87,8 @@ func TestCrashLoopIsOneSteadyProblem(t *testing.T) {
 	withShop(t, func(t *testing.T, f *fixture) {
 		f.AddApp("foreign/one", 1)
 		f.Run()
-		c, pod := f.open(consoletest.Admin), f.Crash("foreign")
+		c := f.open(consoletest.Admin)
+		pod := f.Crash("foreign")
 		c.after(time.Second).wantProblems("error deployment/one .*OOMKilled")
 		consoletest.Equal(t, "site", c.Sites["foreign/one.test"].Problem, "service/one: has no ready endpoint")
 		pod.Status.ContainerStatuses[0].State = corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: metav1.Now()}}
@@ -135,7 +139,8 @@ func TestLostMachines(t *testing.T) {
 		f.Add("pods", "default/p", `spec: {nodeName: n2, containers: [{name: c, image: i}], tolerations: [{operator: Exists, effect: NoExecute, tolerationSeconds: 30}]}`)
 		f.Run()
 		c := f.open(consoletest.Admin).after(time.Second)
-		n, lost := controllertest.Get[*corev1.Node](f.Cluster.Cluster, "n2"), metav1.Now()
+		n := controllertest.Get[*corev1.Node](f.Cluster.Cluster, "n2")
+		lost := metav1.Now()
 		n.Status.Conditions[0].Status = corev1.ConditionUnknown
 		n.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute, TimeAdded: &lost}}
 		f.Put(n)
@@ -183,8 +188,10 @@ func TestLargeClusterOmitsMinorItems(t *testing.T) {
 		pod := controllertest.List[*corev1.Pod](f.Cluster.Cluster)[0]
 		c := f.open(consoletest.Admin)
 		for i := range 20000 {
-			if pod.Name = fmt.Sprint("p", i); i == 19750 {
-				pod.OwnerReferences, pod.Status.Phase = nil, corev1.PodFailed
+			pod.Name = fmt.Sprint("p", i)
+			if i == 19750 {
+				pod.OwnerReferences = nil
+				pod.Status.Phase = corev1.PodFailed
 			}
 			f.Put(pod)
 		}
@@ -199,7 +206,8 @@ func TestRefusals(t *testing.T) {
 		for range 64 {
 			f.open(consoletest.Tenant)
 		}
-		invalid, excess := f.connect(consoletest.Admin, "?namespace=a/b", 1), f.connect(consoletest.Tenant, "", 1)
+		invalid := f.connect(consoletest.Admin, "?namespace=a/b", 1)
+		excess := f.connect(consoletest.Tenant, "", 1)
 		synctest.Wait()
 		consoletest.Equal(t, "codes", []int{invalid.Code, excess.Code, f.open(consoletest.Admin).Code}, []int{400, 429, 200})
 	})

@@ -48,11 +48,13 @@ func byTier[T any](own fsm.Key, build func(rights.May) *T) (all variants[*T]) {
 		if len(all) > 0 && !slices.ContainsFunc(needs, lacks) {
 			continue
 		}
-		if needs = nil; own.Resource != "" {
+		needs = nil
+		if own.Resource != "" {
 			needs = append(needs, own)
 		}
 		value := build(func(_ string, c fsm.Key) bool {
-			if c.Name = ""; !lacks(c) && !slices.Contains(needs, c) {
+			c.Name = ""
+			if !lacks(c) && !slices.Contains(needs, c) {
 				needs = append(needs, c)
 			}
 			return !lacks(c)

@@ -45,7 +45,8 @@ func (v *viewer) stream(ctx context.Context, send jsonstream.Send) {
 		if m.empty() && now.Sub(sent) < maxGap {
 			continue
 		}
-		if sent = now; send(m.encode()) != nil {
+		sent = now
+		if send(m.encode()) != nil {
 			return
 		}
 		sleep.For(ctx, minGap-time.Since(sent))
@@ -61,7 +62,10 @@ func (v *viewer) update(now time.Time) *message {
 	}
 	if m.head.Reset {
 		changes, v.next = v.board.all()
-		v.pods, v.minorPods, v.problems, v.listed = 0, 0, map[string]*item{}, nil
+		v.pods = 0
+		v.minorPods = 0
+		v.problems = map[string]*item{}
+		v.listed = nil
 		v.countPods(changes)
 	}
 	v.addChanges(m, changes)
@@ -79,7 +83,8 @@ func (v *viewer) update(now time.Time) *message {
 func (v *viewer) countPods(changes []change) bool {
 	count := func(it *item, n int) {
 		if it != nil && it.section == ofPods && v.visible(it) != nil {
-			if v.pods += n; it.minor {
+			v.pods += n
+			if it.minor {
 				v.minorPods += n
 			}
 		}
@@ -101,7 +106,8 @@ func (v *viewer) addChanges(m *message, changes []change) {
 		case it.section != ofProblems:
 			v.addChange(m, c)
 		case v.visible(c.after) != nil:
-			v.problems[it.key], relist = it, true
+			v.problems[it.key] = it
+			relist = true
 		case v.problems[it.key] != nil:
 			delete(v.problems, it.key)
 			relist = true
@@ -119,7 +125,9 @@ func (v *viewer) addChange(m *message, c change) {
 		}
 		return v.visible(it)
 	}
-	if it, data := cmp.Or(c.after, c.before), shown(c.after); !bytes.Equal(data, shown(c.before)) {
+	it := cmp.Or(c.after, c.before)
+	data := shown(c.after)
+	if !bytes.Equal(data, shown(c.before)) {
 		m.sections[it.section] = append(m.sections[it.section], entry{it, data})
 	}
 }

@@ -68,7 +68,8 @@ func (r *run) pod(p *pass, key fsm.Key) time.Time {
 }
 
 func (r *run) appSource() *source {
-	measured, routed := r.usage.changes(), r.hosts.changes()
+	measured := r.usage.changes()
+	routed := r.hosts.changes()
 	return &source{resources: append(appResources(), nodes), patience: 2 * time.Second, compute: r.app, mark: func(p *pass) {
 		if cmp.Or(p.complete, measured(), routed()) {
 			for _, k := range apps.Kinds {
@@ -97,7 +98,9 @@ func (r *run) app(p *pass, key fsm.Key) time.Time {
 	add(p, itemID{ofApps, apps.ID(key)}, key.Namespace, false, byTier(key, func(may rights.May) *summary.App {
 		app := whole
 		if !may.List(pods, key.Namespace) {
-			app.Restarts, app.CPU, app.Memory = 0, summary.Amount{}, summary.Amount{}
+			app.Restarts = 0
+			app.CPU = summary.Amount{}
+			app.Memory = summary.Amount{}
 		}
 		for _, h := range r.hosts.get()[key] {
 			if len(app.Hosts) < maxHosts && !slices.Contains(app.Hosts, h.name) && may("get", h.route) {

@@ -46,7 +46,8 @@ func (l *Logins) CatchUp(ctx context.Context) error {
 // NewCode returns a one-time code. With a challenge, the code needs that challenge's verifier.
 func (l *Logins) NewCode(ctx context.Context, c Credential, challenge string) (code string, err error) {
 	for range maxOfUser {
-		if code, err = l.tryNewCode(ctx, record{c, c.expiry(gate.CodeLifetime), challenge}); !lostRace(err) {
+		code, err = l.tryNewCode(ctx, record{c, c.expiry(gate.CodeLifetime), challenge})
+		if !lostRace(err) {
 			return code, err
 		}
 	}
@@ -57,7 +58,8 @@ func (l *Logins) tryNewCode(ctx context.Context, r record) (string, error) {
 	if err := l.CatchUp(ctx); err != nil {
 		return "", err
 	}
-	v, c := l.Store.View(), r.Credential
+	v := l.Store.View()
+	c := r.Credential
 	if auth.Revoked(v, c.Name) {
 		return "", gate.Errorf(http.StatusForbidden, "the user %q is revoked; an administrator can undo that with: kubectl delete secret -n kube-system %s",
 			c.Name, auth.RevocationKey(c.Name).Name)

@@ -97,7 +97,9 @@ func (c *cluster) lastSecret() (s *corev1.Secret) {
 func TestLoginsExpireAndAreCollected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "a")
-		long, short, unused := c.redeem(c.code("ann", 99)), c.redeem(c.code("ann", 1)), c.code("ann", 99)
+		long := c.redeem(c.code("ann", 99))
+		short := c.redeem(c.code("ann", 1))
+		unused := c.code("ann", 99)
 		written := c.Store.View().Revision()
 		time.Sleep(2 * time.Minute)
 		c.expect("a fresh login", short, true)
@@ -120,7 +122,8 @@ func TestLoginsExpireAndAreCollected(t *testing.T) {
 }
 
 func TestWritingSecretsForgesNoLogin(t *testing.T) {
-	c, other := newCluster(t, "a"), newCluster(t, "b")
+	c := newCluster(t, "a")
+	other := newCluster(t, "b")
 	forged := other.redeem(other.code("admin", 1))
 	testkit.Must(t, c.apply(fsm.Create, other.lastSecret()))
 	testkit.Must(t, c.apply(fsm.Update, other.lastSecret())) // now the revision fits too

@@ -30,7 +30,8 @@ type state struct {
 // OIDC serves gate.PathOIDC and gate.PathCallback. Every answer is a redirect, because a whole tab asks.
 func (l *Logins) OIDC(flow *oidc.CodeFlow) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		step, next := begin, ""
+		step := begin
+		next := ""
 		if r.URL.Path == gate.PathCallback {
 			step = l.finish
 		}

@@ -24,12 +24,14 @@ import (
 
 const (
 	// maxOfUser bounds the logins and links of one user. maxOfAll bounds those of all users except administrators.
-	maxOfUser, maxOfAll = 16, 2048
+	maxOfUser = 16
+	maxOfAll  = 2048
 
 	secretType = "holt.dev/login"
 	// The annotations are for administrators and for Collect. They grant nothing.
-	annotationUser, annotationExpires = "holt.dev/user", "holt.dev/expires"
-	fieldRecord                       = "record"
+	annotationUser    = "holt.dev/user"
+	annotationExpires = "holt.dev/expires"
+	fieldRecord       = "record"
 )
 
 var secrets = corev1.SchemeGroupVersion.WithResource("secrets")
@@ -42,7 +44,10 @@ type Writer interface {
 }
 
 // The kinds of tickets have different keys, so a code is no token.
-const asCode, asToken = "code", "token"
+const (
+	asCode  = "code"
+	asToken = "token"
+)
 
 // ticket is the content of a code or a token. Its keys are short, because it is part of a link.
 type ticket struct {

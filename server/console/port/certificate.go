@@ -60,7 +60,9 @@ func (c *certificates) current(v fsm.View) (certificate, error) {
 		if err != nil {
 			return certificate{}, err
 		}
-		c.key, c.from, c.cached = key, secret, loaded
+		c.key = key
+		c.from = secret
+		c.cached = loaded
 	}
 	return c.cached, nil
 }
@@ -72,7 +74,8 @@ func (c *certificates) load(key login.Key, secret *corev1.Secret) (loaded certif
 	case secret == nil:
 		loaded.whySelfSigned = fmt.Sprintf("the TLS Secret %s does not exist", name)
 	default:
-		if loaded.Certificate, err = tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey]); err == nil {
+		loaded.Certificate, err = tls.X509KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
+		if err == nil {
 			return loaded, nil
 		}
 		loaded.whySelfSigned = fmt.Sprintf("the Secret %s has no matching tls.crt and tls.key", name)
@@ -84,7 +87,8 @@ func (c *certificates) load(key login.Key, secret *corev1.Secret) (loaded certif
 // selfSigned makes the same certificate on every server, so a browser's exception survives a move of the virtual IP.
 // The certificate is no CA and names no real host, so trusting it endangers no website.
 func selfSigned(key login.Key) (tls.Certificate, error) {
-	scalar, serial := key.For("certificate key"), key.For("certificate serial")
+	scalar := key.For("certificate key")
+	serial := key.For("certificate serial")
 	scalar[0] >>= 1 // below the order of the curve
 	private, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar[:])
 	if err != nil {

@@ -65,10 +65,12 @@ func (p *Port) Run(ctx context.Context, api http.Handler) {
 	defer p.setHandler(nil)
 	close(p.started)
 	for logged := ""; ctx.Err() == nil; sleep.For(ctx, pause) {
-		revision, wait := p.cfg.Store.View().Revision(), time.Hour
+		revision := p.cfg.Store.View().Revision()
+		wait := time.Hour
 		err := p.reconcile()
 		if err != nil && !errors.Is(err, errClosed) && !errors.Is(err, errOff) {
-			if wait = retry; err.Error() != logged {
+			wait = retry
+			if err.Error() != logged {
 				p.cfg.Log.Warn("the console's port cannot be opened; it is tried again", "error", err)
 			}
 		}

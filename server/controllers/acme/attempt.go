@@ -68,7 +68,8 @@ func (a *attempt) run(ctx context.Context) error {
 
 // schedule takes the CA's window. The chosen time stays while the window does, and leaves a tenth of the lifetime.
 func (a *attempt) schedule(leaf *x509.Certificate, info acmez.RenewalInfo, now time.Time) {
-	r, window := &a.record.Renewal, info.SuggestedWindow
+	r := &a.record.Renewal
+	window := info.SuggestedWindow
 	if info.HasWindow() && (!window.Start.Equal(r.Start) || !window.End.Equal(r.End)) {
 		r.Start, r.End, r.At = window.Start, window.End, earliest(info.SelectedTime, lastPart(leaf, 10))
 	}
@@ -95,28 +96,37 @@ func (a *attempt) limited(err error) bool {
 }
 
 func (a *attempt) noteFailure(err error, now time.Time) {
-	f, s := &a.record.Failure, a.issuer.settings
+	f := &a.record.Failure
+	s := a.issuer.settings
 	var why obstacle
 	var lost lostOrder
 	refusal := true
 	switch {
 	case errors.As(err, &lost):
-		why, a.record.Order = lost.why, acmestate.Order{}
+		why = lost.why
+		a.record.Order = acmestate.Order{}
 	case errors.As(err, &why):
 		refusal = false
 	case a.limited(err):
-		why, refusal = obstacle{"RateLimited", fmt.Sprintf("The CA limits requests: %s.", describe(err))}, a.reply.retryAfter.IsZero()
+		why = obstacle{"RateLimited", fmt.Sprintf("The CA limits requests: %s.", describe(err))}
+		refusal = a.reply.retryAfter.IsZero()
 	case a.refused(err) && a.account.Location == "":
 		why = obstacle{"AccountRefused", fmt.Sprintf("The CA refuses the account: %s. Check the Secret kube-system/%s.", describe(err), acmestate.SettingsName)}
 	case a.refused(err):
 		why = obstacle{"Refused", fmt.Sprintf("The CA refuses the order: %s.", describe(err))}
 	default:
-		why, refusal = obstacle{"CAUnavailable", fmt.Sprintf("The CA gives no usable answer: %s. Check that the servers can reach it.", describe(err))}, false
+		why = obstacle{"CAUnavailable", fmt.Sprintf("The CA gives no usable answer: %s. Check that the servers can reach it.", describe(err))}
+		refusal = false
 	}
-	if f.Errors++; refusal {
-		f.Refusals, f.Errors = f.Refusals+1, 0
+	f.Errors++
+	if refusal {
+		f.Refusals++
+		f.Errors = 0
 	}
-	f.Reason, f.Message, f.At, f.RetryAfter = why.reason, why.message, now, time.Time{}
+	f.Reason = why.reason
+	f.Message = why.message
+	f.At = now
+	f.RetryAfter = time.Time{}
 	f.Hosts = a.failingHosts(err)
 	f.Input, f.Subject = inputHash(a.wanted, s), subjectHash(s.Directory, a.hosts)
 	if a.limited(err) || errors.Is(err, context.DeadlineExceeded) {

@@ -114,7 +114,8 @@ func (a *attempt) choose(host string, offered []acmez.Challenge) (best acmez.Cha
 				return c, true
 			}
 			if c.Type == kind && (!ok || best.Type == a.record.FailedChallenge) {
-				best, ok = c, true
+				best = c
+				ok = true
 			}
 		}
 	}

@@ -72,7 +72,10 @@ func noteIssued(r *acmestate.Record, w *wanted, directory string, now time.Time)
 	if directory == acmestate.LetsEncrypt {
 		r.RefilledAt, r.Retry = latest(r.RefilledAt, now).Add(duplicateInterval), acmestate.Hash(w.retry)
 	}
-	r.Issued, r.IssuedFor, r.Order, r.Failure = now, subject, acmestate.Order{}, acmestate.Failure{}
+	r.Issued = now
+	r.IssuedFor = subject
+	r.Order = acmestate.Order{}
+	r.Failure = acmestate.Failure{}
 }
 
 func inputHash(w *wanted, s acmestate.Settings) string {

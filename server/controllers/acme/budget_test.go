@@ -14,10 +14,12 @@ import (
 )
 
 func TestANamespaceLeavesOrdersForOthers(t *testing.T) {
-	b, orders := orderBudgets{}, 0
+	b := orderBudgets{}
+	orders := 0
 	for now := epoch; now.Before(epoch.Add(3 * time.Hour)); {
 		var ok bool
-		if now, ok = b.take("tenant", now); ok {
+		now, ok = b.take("tenant", now)
+		if ok {
 			orders++
 		} else if _, ok := b.take(fmt.Sprint("bystander", orders), now.Add(-time.Second)); !ok {
 			t.Fatal("a bystander waits")
@@ -62,7 +64,8 @@ func TestANamespaceLeavesPlacesForOthers(t *testing.T) {
 func TestAWaitingOrderGetsOneEvent(t *testing.T) {
 	c := controllertest.New(t)
 	c.Create(site("s", "a.test"))
-	key, owner := acmestate.RecordKey("default", "s"), fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "s"}
+	key := acmestate.RecordKey("default", "s")
+	owner := fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "s"}
 	l := &loop{cfg: Config{Store: c.Store, Writer: c.Writer}, attempts: newPool(),
 		budgets: orderBudgets{"default": epoch.Add(orderBurst * orderInterval)},
 		entries: map[fsm.Key]*entry{key: {wanted: &wanted{secret: testSecret},

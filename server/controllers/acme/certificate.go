@@ -41,7 +41,8 @@ func readCertificate(o *fsm.Object) (c certificate, writable bool) {
 		return c, true
 	}
 	s := o.Value.(*corev1.Secret)
-	chain, key := s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey]
+	chain := s.Data[corev1.TLSCertKey]
+	key := s.Data[corev1.TLSPrivateKeyKey]
 	sum := s.Annotations[fingerprintAnnotation]
 	if sum != fingerprint(o.Key, chain) || s.Annotations["cert-manager.io/certificate-name"] != "" {
 		return c, false
@@ -55,7 +56,8 @@ func readCertificate(o *fsm.Object) (c certificate, writable bool) {
 // tlsSecret returns a copy of old with the chain and the key, or a new Secret if old is nil.
 func tlsSecret(name fsm.Key, old *fsm.Object, chain []byte, key, directory string) *corev1.Secret {
 	s := editable(name, old, corev1.SecretTypeTLS)
-	s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey] = chain, []byte(key)
+	s.Data[corev1.TLSCertKey] = chain
+	s.Data[corev1.TLSPrivateKeyKey] = []byte(key)
 	metav1.SetMetaDataAnnotation(&s.ObjectMeta, fingerprintAnnotation, fingerprint(name, chain))
 	metav1.SetMetaDataAnnotation(&s.ObjectMeta, directoryAnnotation, directory)
 	return s

@@ -36,7 +36,9 @@ func (e *entry) decide(v fsm.View, key fsm.Key, s acmestate.Settings, now time.T
 	}
 	old := acmestate.Decode(record)
 	d := plan(e.wanted, secret, old, s, now)
-	e.record, e.secret, e.decision = record, secret, nil
+	e.record = record
+	e.secret = secret
+	e.decision = nil
 	next, err := recordSecret(d.record, record)
 	switch {
 	case err != nil:
@@ -67,7 +69,8 @@ func hasData(s *corev1.Secret, data map[string][]byte) bool {
 
 // reportCondition records an Event on each site for which the condition is new.
 func reportCondition(p *controllers.Plan, v fsm.View, old, r acmestate.Record) {
-	c, eventType := r.Condition, corev1.EventTypeWarning
+	c := r.Condition
+	eventType := corev1.EventTypeWarning
 	if c.Status == metav1.ConditionTrue || c.Reason == acmestate.ReasonOrdering {
 		eventType = corev1.EventTypeNormal
 	}

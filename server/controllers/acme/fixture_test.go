@@ -148,7 +148,8 @@ func site(name string, hosts ...string) *networkingv1.Ingress {
 
 func (f *fixture) await(what string, done func() bool) {
 	f.t.Helper()
-	tick, deadline := time.Tick(10*time.Millisecond), time.After(2*time.Minute)
+	tick := time.Tick(10 * time.Millisecond)
+	deadline := time.After(2 * time.Minute)
 	for !done() {
 		select {
 		case <-tick:

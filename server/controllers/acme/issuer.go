@@ -79,7 +79,8 @@ func (i *issuer) register(ctx context.Context) (acmez.Account, error) {
 	if account.PrivateKey, err = parseKey(string(data["key"])); err != nil {
 		return account, obstacle{"AccountRefused", fmt.Sprintf("The account is damaged: %v. Delete %s to get a new account.", err, i.accountKey())}
 	}
-	switch account.Location = string(data["url"]); {
+	account.Location = string(data["url"])
+	switch {
 	case account.Location == "":
 		account, err = i.newAccount(ctx, account)
 	case string(data["email"]) != i.settings.Email:

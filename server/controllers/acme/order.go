@@ -45,7 +45,8 @@ func (a *attempt) obtain(ctx context.Context) (err error) {
 			if !sleep.For(ctx, max(pause, time.Until(a.reply.retryAfter))) {
 				return errors.Join(ctx.Err(), obstacle{"CASlow", fmt.Sprintf("The CA answers, but has left the order %s for %s.", order.Status, attemptTimeout)})
 			}
-			if order, err = a.getOrder(ctx); err == nil && order.Status == acmez.StatusPending && pause > pollInterval {
+			order, err = a.getOrder(ctx)
+			if err == nil && order.Status == acmez.StatusPending && pause > pollInterval {
 				err = a.checkChallenges(ctx, &open)
 			}
 			pause = min(2*pause, maxPollInterval)
@@ -76,7 +77,8 @@ func (a *attempt) openOrder(ctx context.Context) (order acmez.Order, err error) 
 	if order, err = a.newOrder(ctx); err != nil {
 		return order, err
 	}
-	stored.URL, stored.Expires = order.Location, order.Expires
+	stored.URL = order.Location
+	stored.Expires = order.Expires
 	return order, a.issuer.secrets.putRecord(ctx, a.record)
 }
 
@@ -136,7 +138,9 @@ func (a *attempt) download(ctx context.Context, order acmez.Order) error {
 	if err != nil {
 		return err
 	}
-	chain, key, directory := chains[0].ChainPEM, a.record.Order.Key, a.issuer.settings.Directory
+	chain := chains[0].ChainPEM
+	key := a.record.Order.Key
+	directory := a.issuer.settings.Directory
 	pair, err := tls.X509KeyPair(chain, []byte(key))
 	if err == nil && (len(covered(pair.Leaf, a.hosts)) < len(a.hosts) || time.Now().After(pair.Leaf.NotAfter)) {
 		err = errors.New("it lacks a host, or has expired by the leader's clock")

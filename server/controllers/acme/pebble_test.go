@@ -27,7 +27,8 @@ func TestEachChallengeWithAFailingCA(t *testing.T) {
 			f.closed80.Store(challenge != "http-01")
 			requests := 0
 			f.ca.Intercept(func(w http.ResponseWriter, _ *http.Request) bool {
-				if requests++; requests%9 == 0 {
+				requests++
+				if requests%9 == 0 {
 					acmetest.Problem(w, http.StatusInternalServerError, "serverInternal")
 				}
 				return requests%9 == 0

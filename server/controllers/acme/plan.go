@@ -38,7 +38,9 @@ func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Setting
 	if w == nil || !writable {
 		return retire(r, now)
 	}
-	r.Namespace, r.Secret, r.Owners = w.secret.Namespace, w.secret.Name, w.owners
+	r.Namespace = w.secret.Namespace
+	r.Secret = w.secret.Name
+	r.Owners = w.owners
 	if c.leaf != nil && c.key == r.Order.Key { // the last leader stored the certificate, but not the record
 		noteIssued(&r, w, c.directory, now)
 	}
@@ -92,7 +94,9 @@ func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Setting
 // retire keeps only the back-off, so that a site that is deleted and created in a loop does not flood the CA.
 func retire(r acmestate.Record, now time.Time) (d decision) {
 	if !d.due(forgetAt(r), now) {
-		r.Owners, r.Condition, r.Order = nil, metav1.Condition{}, acmestate.Order{}
+		r.Owners = nil
+		r.Condition = metav1.Condition{}
+		r.Order = acmestate.Order{}
 		d.record = r
 	}
 	return d

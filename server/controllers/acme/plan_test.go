@@ -52,18 +52,21 @@ func TestWhenToOrder(t *testing.T) {
 		change func(*state)
 		want   string
 	}{
-		"fresh":          {59, func(*state) {}, "[] Issued"},
-		"a third left":   {60, func(*state) {}, "[a.test b.test] Issued"},
-		"expired":        {91, func(*state) {}, "[a.test b.test] Ordering"},
-		"fewer hosts":    {1, func(s *state) { s.hosts = s.hosts[:1] }, "[] Issued"},
-		"another host":   {1, func(s *state) { s.hosts[1] = "c.test" }, "[a.test c.test] Ordering"},
-		"another CA":     {1, func(s *state) { s.secret.Annotations[directoryAnnotation] = "https://staging.test" }, "[a.test b.test] Issued"},
-		"damaged key":    {1, func(s *state) { s.secret.Data["tls.key"] = nil }, "[a.test b.test] Ordering"},
-		"the user's":     {91, func(s *state) { s.secret.Annotations = nil }, "[] "},
-		"replaced":       {91, func(s *state) { s.secret.Data = issuedSecret(t).Data }, "[] "},
-		"copied":         {91, func(s *state) { s.secret.Namespace = "other" }, "[] "},
-		"cert-manager":   {91, func(s *state) { s.secret.Annotations["cert-manager.io/certificate-name"] = "c" }, "[] "},
-		"failing host":   {60, func(s *state) { s.hosts[1], s.record.Failure.Refusals = "c.test", 9 }, "[a.test] Ordering"},
+		"fresh":        {59, func(*state) {}, "[] Issued"},
+		"a third left": {60, func(*state) {}, "[a.test b.test] Issued"},
+		"expired":      {91, func(*state) {}, "[a.test b.test] Ordering"},
+		"fewer hosts":  {1, func(s *state) { s.hosts = s.hosts[:1] }, "[] Issued"},
+		"another host": {1, func(s *state) { s.hosts[1] = "c.test" }, "[a.test c.test] Ordering"},
+		"another CA":   {1, func(s *state) { s.secret.Annotations[directoryAnnotation] = "https://staging.test" }, "[a.test b.test] Issued"},
+		"damaged key":  {1, func(s *state) { s.secret.Data["tls.key"] = nil }, "[a.test b.test] Ordering"},
+		"the user's":   {91, func(s *state) { s.secret.Annotations = nil }, "[] "},
+		"replaced":     {91, func(s *state) { s.secret.Data = issuedSecret(t).Data }, "[] "},
+		"copied":       {91, func(s *state) { s.secret.Namespace = "other" }, "[] "},
+		"cert-manager": {91, func(s *state) { s.secret.Annotations["cert-manager.io/certificate-name"] = "c" }, "[] "},
+		"failing host": {60, func(s *state) {
+			s.hosts[1] = "c.test"
+			s.record.Failure.Refusals = 9
+		}, "[a.test] Ordering"},
 		"old host fails": {85, func(s *state) { s.record.Failure.Hosts = []string{"b.test"} }, "[a.test b.test] Issued"},
 		"until the end":  {86, func(s *state) { s.record.Failure.Hosts = []string{"b.test"} }, "[a.test] Issued"},
 		"all hosts fail": {86, func(s *state) { s.record.Failure.Hosts = s.hosts }, "[a.test b.test] Issued"},
@@ -92,7 +95,9 @@ func TestOrdersInADay(t *testing.T) {
 		var orders []time.Duration
 		for now := epoch; now.Before(epoch.Add(day)) && len(orders) < 100; {
 			d := plan(a.wanted, nil, plan(nil, nil, a.record, testSettings, now).record, testSettings, now)
-			if a.record, a.hosts = d.record, d.order; d.order == nil {
+			a.record = d.record
+			a.hosts = d.order
+			if d.order == nil {
 				now = d.again
 				continue
 			}
@@ -109,23 +114,27 @@ func TestOrdersInADay(t *testing.T) {
 }
 
 func TestADeletedSecretLeavesLetsEncryptACertificate(t *testing.T) {
-	s, w := acmestate.Settings{Directory: acmestate.LetsEncrypt}, &wanted{secret: testSecret, hosts: []string{"a.test"}}
+	s := acmestate.Settings{Directory: acmestate.LetsEncrypt}
+	w := &wanted{secret: testSecret, hosts: []string{"a.test"}}
 	var r acmestate.Record
 	var orders []time.Duration
 	now := epoch
 	for len(orders) < 6 {
 		d := plan(w, nil, plan(nil, nil, r, s, now).record, s, now)
-		if r = d.record; d.order == nil {
+		r = d.record
+		if d.order == nil {
 			now = d.again
 			continue
 		}
-		orders, r.Order.Hosts = append(orders, now.Sub(epoch).Truncate(time.Hour)), d.order
+		orders = append(orders, now.Sub(epoch).Truncate(time.Hour))
+		r.Order.Hosts = d.order
 		noteIssued(&r, w, s.Directory, now)
 	}
 	if want := []time.Duration{0, 0, 0, 0, 34 * time.Hour, 68 * time.Hour}; !slices.Equal(orders, want) {
 		t.Errorf("orders at %v, want %v", orders, want)
 	}
-	if w.retry = "1"; plan(w, nil, r, s, now.Add(time.Minute)).order == nil {
+	w.retry = "1"
+	if plan(w, nil, r, s, now.Add(time.Minute)).order == nil {
 		t.Error("the annotation does not end the wait")
 	}
 }
@@ -143,7 +152,8 @@ func TestWhichHostsAreAtFault(t *testing.T) {
 		{"a b c", hostError{host: "c"}, "[c]"},
 	} {
 		a.hosts = strings.Fields(step.ordered)
-		if a.noteFailure(step.err, epoch); fmt.Sprint(a.record.Failure.Hosts) != step.want {
+		a.noteFailure(step.err, epoch)
+		if fmt.Sprint(a.record.Failure.Hosts) != step.want {
 			t.Errorf("%+v: got %v", step, a.record.Failure.Hosts)
 		}
 	}
@@ -196,17 +206,20 @@ func TestWhichHostsAreWanted(t *testing.T) {
 		change func(*request)
 		want   string
 	}{
-		"twice":             {adding("a.test"), "[a.test] 2 "},
-		"wildcard":          {adding("*.a.test"), "[a.test] 2 Wildcard"},
-		"older site":        {adding("old.test"), "[a.test] 2 HostClaimed"},
-		"older wildcard":    {adding("x.y.zone.test"), "[a.test] 2 HostClaimed"},
-		"one label":         {adding("x.one.test"), "[a.test] 2 HostClaimed"},
-		"two labels":        {adding("x.y.one.test"), "[a.test x.y.one.test] 2 "},
-		"shared":            {adding("shared.test"), "[a.test shared.test] 2 "},
-		"no host":           {func(r *request) { r.Hosts = nil }, "[] 2 NoHost"},
-		"only HTTPS":        {func(r *request) { r.Ports = []uint16{443} }, "[a.test] 1 "},
-		"other ports":       {func(r *request) { r.Ports = nil }, "[] 2 NoChallengePort"},
-		"reserved name":     {func(r *request) { r.Owner.Namespace, r.Secret = "kube-system", "holt-acme" }, "[] 2 InvalidSecretName"},
+		"twice":          {adding("a.test"), "[a.test] 2 "},
+		"wildcard":       {adding("*.a.test"), "[a.test] 2 Wildcard"},
+		"older site":     {adding("old.test"), "[a.test] 2 HostClaimed"},
+		"older wildcard": {adding("x.y.zone.test"), "[a.test] 2 HostClaimed"},
+		"one label":      {adding("x.one.test"), "[a.test] 2 HostClaimed"},
+		"two labels":     {adding("x.y.one.test"), "[a.test x.y.one.test] 2 "},
+		"shared":         {adding("shared.test"), "[a.test shared.test] 2 "},
+		"no host":        {func(r *request) { r.Hosts = nil }, "[] 2 NoHost"},
+		"only HTTPS":     {func(r *request) { r.Ports = []uint16{443} }, "[a.test] 1 "},
+		"other ports":    {func(r *request) { r.Ports = nil }, "[] 2 NoChallengePort"},
+		"reserved name": {func(r *request) {
+			r.Owner.Namespace = "kube-system"
+			r.Secret = "holt-acme"
+		}, "[] 2 InvalidSecretName"},
 		"issuer":            {annotating("cert-manager.io/issuer", "ca"), ""},
 		"cluster issuer":    {annotating("cert-manager.io/cluster-issuer", "ca"), ""},
 		"default issuer":    {annotating("kubernetes.io/tls-acme", "true"), ""},

@@ -90,7 +90,8 @@ func (p *publisher) edit(ctx context.Context, change func(entries map[string][]b
 	key := acmestate.SystemKey(acmechallenge.SecretName)
 	s := editable(key, p.secrets.get(key), corev1.SecretTypeOpaque)
 	before := maps.Clone(s.Data)
-	if change(s.Data); maps.EqualFunc(before, s.Data, slices.Equal) {
+	change(s.Data)
+	if maps.EqualFunc(before, s.Data, slices.Equal) {
 		return nil
 	}
 	return p.secrets.put(ctx, s)

@@ -112,7 +112,8 @@ func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 		switch d := e.decision; {
 		case d == nil: // the pass after the write decides again
 			l.pauseAfter(ctx, key, err)
-			writes, again = append(writes, controllers.Planned{Key: key, Plan: changes}), now
+			writes = append(writes, controllers.Planned{Key: key, Plan: changes})
+			again = now
 		case e.wanted == nil && e.record == nil:
 			delete(l.entries, key)
 		case d.order != nil || d.check:
@@ -145,7 +146,8 @@ func (l *loop) start(ctx context.Context, ready []fsm.Key, now, again time.Time)
 	var events []controllers.Planned
 	for _, key := range ready {
 		e := l.entries[key]
-		d, namespace := e.decision, e.wanted.secret.Namespace
+		d := e.decision
+		namespace := e.wanted.secret.Namespace
 		if !l.attempts.admits(namespace, d.order) {
 			continue
 		}
@@ -194,9 +196,11 @@ func (l *loop) loadSettings() {
 		return
 	}
 	l.closeIssuer()
-	l.settings, l.stamps = settings, nil
+	l.settings = settings
+	l.stamps = nil
 	for _, e := range l.entries {
-		e.wanted, e.decision = nil, nil
+		e.wanted = nil
+		e.decision = nil
 	}
 	if on {
 		l.issuer = newIssuer(settings, l.secrets, l.cfg.UserAgent)
@@ -242,7 +246,8 @@ func (l *loop) loadWanted(v fsm.View) {
 			run.cancel()
 		}
 		if !reflect.DeepEqual(w, e.wanted) {
-			e.wanted, e.decision = w, nil
+			e.wanted = w
+			e.decision = nil
 		}
 	}
 }

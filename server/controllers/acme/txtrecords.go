@@ -64,7 +64,8 @@ func (t *txtRecords) publish(ctx context.Context, owner acmestate.Record, proofs
 		return hostError{obstacle{reason, fmt.Sprintf("The TXT record for %s is not published: %s. The settings are in the Secret kube-system/%s.",
 			host, describe(err), acmestate.DNSName)}, host}
 	}
-	records, hosts := make([]dns01.Record, len(proofs)), map[dns01.Record]string{}
+	records := make([]dns01.Record, len(proofs))
+	hosts := map[dns01.Record]string{}
 	for i, p := range proofs {
 		if records[i], err = client.Locate(ctx, p.domain, p.value); err != nil {
 			return fail(p.host, "DNSLookupFailed", err)
@@ -126,7 +127,8 @@ func (t *txtRecords) clean(ctx context.Context, log *slog.Logger) bool {
 			continue
 		}
 		if err := t.remove(ctx, key, data, e, log); err != nil {
-			if failed[e.Zone] = true; ctx.Err() == nil {
+			failed[e.Zone] = true
+			if ctx.Err() == nil {
 				log.Warn("a TXT record cannot be removed; it is tried again", "name", e.Name, "error", err)
 			}
 		}

@@ -46,14 +46,16 @@ func (o obstacle) Error() string { return o.message }
 
 // listWanted returns the Secrets that sites name and no other issuer claims, by the keys of their records.
 func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) map[fsm.Key]*wanted {
-	requests, claims := make([][]acmestate.Request, len(sources)), make([]claimIndex, len(sources))
+	requests := make([][]acmestate.Request, len(sources))
+	claims := make([]claimIndex, len(sources))
 	for i, source := range sources {
 		var list []acmestate.Claim
 		requests[i], list = source.List(v)
 		claims[i] = indexClaims(list)
 	}
 	dns, _ := acmestate.LoadDNS(v) // ACME is off while it is invalid
-	all, skipped := map[fsm.Key]*wanted{}, certManagerSecrets(v)
+	all := map[fsm.Key]*wanted{}
+	skipped := certManagerSecrets(v)
 	for i, source := range sources {
 		arbitrated := -1
 		if source.Arbitrated {
@@ -113,9 +115,11 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, domains map[stri
 		case len(w.hosts) == maxHosts:
 			exclude("TooManyHosts", "A certificate holds at most %d hosts. Give %s another Secret.", maxHosts, host)
 		case byDNS:
-			w.hosts, w.byDNS[host] = slices.Insert(w.hosts, at, host), true
+			w.hosts = slices.Insert(w.hosts, at, host)
+			w.byDNS[host] = true
 		default:
-			w.hosts, w.challenges = slices.Insert(w.hosts, at, host), challenges
+			w.hosts = slices.Insert(w.hosts, at, host)
+			w.challenges = challenges
 		}
 	}
 }

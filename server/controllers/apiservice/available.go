@@ -37,7 +37,8 @@ func NewAvailability(checks Checks) controllers.Controller {
 			if !known || have != nil && have.Status == want.Status && have.Reason == want.Reason && have.Message == want.Message {
 				return p
 			}
-			s, want.LastTransitionTime = s.DeepCopy(), metav1.NewTime(now.Truncate(time.Second))
+			s = s.DeepCopy()
+			want.LastTransitionTime = metav1.NewTime(now.Truncate(time.Second))
 			helper.SetAPIServiceCondition(s, want)
 			p.UpdateStatus(kinds.APIServices, s)
 			return p

@@ -85,7 +85,8 @@ func TestAClaimGetsNoVolumeOfAnotherClaim(t *testing.T) {
 	w.want()
 	w.bind("default", "b-v", corev1.ReadWriteOnce) // the name of b's ephemeral claim, but b does not own it
 	b := podWith("b", "n1", "")
-	b.Namespace, b.Spec.Volumes[0].VolumeSource = "default", corev1.VolumeSource{Ephemeral: &corev1.EphemeralVolumeSource{}}
+	b.Namespace = "default"
+	b.Spec.Volumes[0].VolumeSource = corev1.VolumeSource{Ephemeral: &corev1.EphemeralVolumeSource{}}
 	b.UID = "b"
 	w.Put(b)
 	w.settle()
@@ -220,10 +221,13 @@ func TestOnlyAFenceFreesAVolumeEarly(t *testing.T) {
 		also    func(*world)
 		seconds int // until the detachment; 0 is not in a minute
 	}{
-		"the fence passes":             {func(*world) {}, 12},
-		"the pod is deleted by force":  {func(w *world) { w.remove("db-0") }, 0},
-		"another pod runs with it":     {func(w *world) { w.start("backup", "n1") }, 0},
-		"another pod may have started": {func(w *world) { w.start("backup", "n1"); w.Delete(ct.Get[*corev1.Pod](w.Cluster, "backup")) }, 0},
+		"the fence passes":            {func(*world) {}, 12},
+		"the pod is deleted by force": {func(w *world) { w.remove("db-0") }, 0},
+		"another pod runs with it":    {func(w *world) { w.start("backup", "n1") }, 0},
+		"another pod may have started": {func(w *world) {
+			w.start("backup", "n1")
+			w.Delete(ct.Get[*corev1.Pod](w.Cluster, "backup"))
+		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, corev1.ReadWriteOnce)

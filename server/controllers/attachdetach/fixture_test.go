@@ -125,7 +125,8 @@ func (w *world) want(nodes ...string) {
 			got = append(got, a.Spec.NodeName)
 		}
 	}
-	if slices.Sort(got); !slices.Equal(got, nodes) {
+	slices.Sort(got)
+	if !slices.Equal(got, nodes) {
 		w.t.Fatalf("attachments at %v, want %v", got, nodes)
 	}
 }

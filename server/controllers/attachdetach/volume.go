@@ -36,7 +36,8 @@ type volumePlan struct {
 func (p *volumePlan) reconcile() {
 	users := usersOf(p.view, p.name)
 	staying := slices.DeleteFunc(slices.Clone(users), user.leaving)
-	present, needed := byNode(users), byNode(staying)
+	present := byNode(users)
+	needed := byNode(staying)
 	holders := map[string]bool{} // the nodes that have an attachment in any state
 	for o := range p.view.ByIndex(volumeutil.Attachments, kinds.ByCSIVolume, string(p.name)) {
 		a := o.Value.(*storagev1.VolumeAttachment)
@@ -104,7 +105,8 @@ func (p *volumePlan) release(a *storagev1.VolumeAttachment, leaving bool) {
 		p.annotate(a, attachment.DetachingAnnotation, attachment.Unused)
 		return
 	}
-	node, deadline := nodeNamed(p.view, a.Spec.NodeName), p.unused.of(a, p.now).Add(unmountTimeout)
+	node := nodeNamed(p.view, a.Spec.NodeName)
+	deadline := p.unused.of(a, p.now).Add(unmountTimeout)
 	switch {
 	case !a.Status.Attached:
 		p.Delete(volumeutil.Attachments, a.DeepCopy())

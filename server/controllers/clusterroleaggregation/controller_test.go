@@ -60,7 +60,8 @@ func TestRolesCollectRules(t *testing.T) {
 func TestRolesThatCollectFromEachOther(t *testing.T) {
 	c := ct.New(t)
 	loop := c.Loop(clusterroleaggregation.New())
-	a, b := collector("a", "b"), collector("b", "a")
+	a := collector("a", "b")
+	b := collector("b", "a")
 	a.Rules = part("", "", "pods").Rules
 	c.Create(a, b, part("c", "a", "nodes"))
 	c.Settle(nil, loop)

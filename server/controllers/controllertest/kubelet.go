@@ -73,7 +73,9 @@ func (c *Cluster) RejectPending() (count int) {
 	for _, pod := range List[*corev1.Pod](c) {
 		if pod.Status.Phase == corev1.PodPending {
 			count++
-			pod.Status.Phase, pod.Status.Reason, pod.Status.Message = corev1.PodFailed, "OutOfcpu", podrules.RejectedPrefix+": no room"
+			pod.Status.Phase = corev1.PodFailed
+			pod.Status.Reason = "OutOfcpu"
+			pod.Status.Message = podrules.RejectedPrefix + ": no room"
 			c.write(controllers.UpdateStatus, pod, false)
 		}
 	}
@@ -90,7 +92,8 @@ func SetReady(pod *corev1.Pod, ready bool, now time.Time) {
 	for i := range pod.Status.Conditions {
 		if c := &pod.Status.Conditions[i]; c.Type == corev1.PodReady {
 			if c.Status != status {
-				c.Status, c.LastTransitionTime = status, at
+				c.Status = status
+				c.LastTransitionTime = at
 			}
 			return
 		}

@@ -74,7 +74,8 @@ func (l *Loop) MarkAll() {
 func (l *Loop) Step() []controllers.Change {
 	l.c.t.Helper()
 	l.take()
-	v, now := l.c.Store.View(), l.c.Time()
+	v := l.c.Store.View()
+	now := l.c.Time()
 	var plans []controllers.Planned
 	for _, k := range l.due(now) {
 		p := l.Plan(v, k, now)
@@ -144,7 +145,8 @@ func (c *Cluster) Settle(kubelet *Kubelet, loops ...*Loop) {
 		busy := false
 		for _, l := range loops {
 			if changes := l.Step(); len(changes) > 0 {
-				busy, last = true, changes
+				busy = true
+				last = changes
 			}
 			busy = busy || len(l.dirty) > 0 // a plan has named the next keys
 		}

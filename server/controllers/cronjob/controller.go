@@ -82,7 +82,8 @@ func (t *turn) follow(v fsm.View) {
 	if next := cal.next(); !next.IsZero() {
 		t.plan.At(next)
 	}
-	from, deadline := cal.since, t.cron.Spec.StartingDeadlineSeconds
+	from := cal.since
+	deadline := t.cron.Spec.StartingDeadlineSeconds
 	if deadline != nil {
 		if open := t.now.Add(-time.Duration(*deadline) * time.Second); open.After(from) {
 			from = open

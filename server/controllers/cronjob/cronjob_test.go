@@ -87,7 +87,8 @@ func (w *world) end(index int, how batchv1.JobConditionType) {
 		interim := batchv1.JobFailureTarget
 		j.Status.StartTime = &now
 		if how == batchv1.JobComplete {
-			interim, j.Status.CompletionTime = batchv1.JobSuccessCriteriaMet, &now
+			interim = batchv1.JobSuccessCriteriaMet
+			j.Status.CompletionTime = &now
 		}
 		for _, c := range []batchv1.JobConditionType{interim, how} {
 			j.Status.Conditions = append(j.Status.Conditions, batchv1.JobCondition{Type: c, Status: corev1.ConditionTrue, LastTransitionTime: now})
@@ -148,7 +149,10 @@ func TestConcurrency(t *testing.T) {
 
 func TestSuspendAndDeadline(t *testing.T) {
 	for deadline, want := range map[int64][]string{30: nil, 90: {"01:00"}} {
-		inWorld(t, "0 * * * *", func(s *batchv1.CronJobSpec) { s.Suspend, s.StartingDeadlineSeconds = ptr.To(true), &deadline }, func(w *world) {
+		inWorld(t, "0 * * * *", func(s *batchv1.CronJobSpec) {
+			s.Suspend = ptr.To(true)
+			s.StartingDeadlineSeconds = &deadline
+		}, func(w *world) {
 			w.pass(61 * time.Minute)
 			w.started()
 			ct.Edit(w.Cluster, "tick", func(c *batchv1.CronJob) { c.Spec.Suspend = ptr.To(false) })

@@ -33,7 +33,8 @@ func (t *turn) observe() {
 }
 
 func (t *turn) observeJob(j *batchv1.Job) {
-	end, listed := jobutil.End(&j.Status), t.active(j.UID) >= 0
+	end := jobutil.End(&j.Status)
+	listed := t.active(j.UID) >= 0
 	_, ours := dueOf(t.cron, j)
 	switch {
 	case end == nil && j.DeletionTimestamp != nil:

@@ -87,7 +87,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		return p // the next plan sees the adopted and released pods
 	}
 	var settled bool
-	if s.history, settled = history.Of(v, &p, s.owner(sel)); !settled {
+	s.history, settled = history.Of(v, &p, s.owner(sel))
+	if !settled {
 		return p
 	}
 	s.hash = s.history.Present.Labels[hashLabel]

@@ -33,7 +33,8 @@ func logger(change ...func(*appsv1.DaemonSetSpec)) *appsv1.DaemonSet {
 
 func rolling(surge, unavailable int32) func(*appsv1.DaemonSetSpec) {
 	return func(s *appsv1.DaemonSetSpec) {
-		maxSurge, maxUnavailable := intstr.FromInt32(surge), intstr.FromInt32(unavailable)
+		maxSurge := intstr.FromInt32(surge)
+		maxUnavailable := intstr.FromInt32(unavailable)
 		s.UpdateStrategy = appsv1.DaemonSetUpdateStrategy{Type: appsv1.RollingUpdateDaemonSetStrategyType,
 			RollingUpdate: &appsv1.RollingUpdateDaemonSet{MaxSurge: &maxSurge, MaxUnavailable: &maxUnavailable}}
 	}
@@ -138,7 +139,8 @@ func TestNodesThatFit(t *testing.T) {
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			spec, change := tc.spec, tc.node
+			spec := tc.spec
+			change := tc.node
 			if spec == nil {
 				spec = func(*appsv1.DaemonSetSpec) {}
 			}
@@ -267,7 +269,9 @@ func TestProperty(t *testing.T) {
 			"daemonset": func(rt *rapid.T) {
 				before := serving()
 				w.loop.Step()
-				if after, nodes := serving(), int32(len(ct.List[*corev1.Node](w.Cluster))); after < before && after < nodes-unavailable {
+				after := serving()
+				nodes := int32(len(ct.List[*corev1.Node](w.Cluster)))
+				if after < before && after < nodes-unavailable {
 					rt.Fatalf("%d pods serve of %d, and before %d", after, nodes, before)
 				}
 			},

@@ -32,7 +32,8 @@ func (s *set) fits(node *corev1.Node) (wanted, tolerated bool) {
 	if name := s.spec.NodeName; (name != "" && name != node.Name) || !nodeselector.MatchesPod(node, &s.spec) {
 		return false, false
 	}
-	wanted, tolerated = true, true
+	wanted = true
+	tolerated = true
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
 		if taint.Effect == corev1.TaintEffectPreferNoSchedule ||

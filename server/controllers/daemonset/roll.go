@@ -100,7 +100,8 @@ func (s *set) rollByDeletion() {
 // rollBySurge makes new pods beside old ones, where these do not serve at once, and elsewhere as many as there may be.
 // Old pods on nodes that are not to have one any more go last, when as many as are wanted serve elsewhere.
 func (s *set) rollBySurge() {
-	surging, serving := 0, 0
+	surging := 0
+	serving := 0
 	var candidates []*place
 	var leaving []*corev1.Pod
 	for _, at := range s.places {

@@ -86,7 +86,8 @@ func (g groupNames) accept(d *definition) condition {
 		h.give(d.Name, names...)
 		return true
 	}
-	want, have := d.Spec.Names, &d.Status.AcceptedNames
+	want := d.Spec.Names
+	have := &d.Status.AcceptedNames
 	if take(g.resources, "PluralConflict", want.Plural) {
 		have.Plural = want.Plural
 	}
@@ -121,7 +122,10 @@ func setConditions(d *definition, names condition, now time.Time) {
 		}
 		*old = c
 	}
-	const yes, no = apiextensionsv1.ConditionTrue, apiextensionsv1.ConditionFalse
+	const (
+		yes = apiextensionsv1.ConditionTrue
+		no  = apiextensionsv1.ConditionFalse
+	)
 	d.Status.ObservedGeneration = d.Generation
 	set(names.Type, names.Status, names.Reason, names.Message)
 	if names.Status == yes || apihelpers.IsCRDConditionTrue(d, apiextensionsv1.Established) {

@@ -161,7 +161,8 @@ func (r *observed) count(rs *appsv1.ReplicaSet) podCounts {
 		if !podutil.Active(pod) {
 			continue
 		}
-		if n.active++; podutil.Available(pod, rs.Spec.MinReadySeconds, r.now) {
+		n.active++
+		if podutil.Available(pod, rs.Spec.MinReadySeconds, r.now) {
 			n.available++
 		}
 	}

@@ -189,7 +189,9 @@ func TestHistoryOfRollbacksIsBounded(t *testing.T) {
 	ct.Edit(w.Cluster, old, func(rs *appsv1.ReplicaSet) { rs.Annotations[key] = "oldest," + strings.Repeat("1000,", 398) + "200" }) // 2,000
 	w.image("v1")
 	w.settle()
-	if got, want := ct.Get[*appsv1.ReplicaSet](w.Cluster, old).Annotations[key], strings.Repeat("1000,", 398)+"200,1"; got != want {
+	got := ct.Get[*appsv1.ReplicaSet](w.Cluster, old).Annotations[key]
+	want := strings.Repeat("1000,", 398) + "200,1"
+	if got != want {
 		t.Errorf("the history has %d characters, want %d: %s", len(got), len(want), got)
 	}
 }
@@ -204,7 +206,8 @@ func TestHistoryLimit(t *testing.T) {
 	for image := range w.sizes() {
 		kept = append(kept, image)
 	}
-	if slices.Sort(kept); !slices.Equal(kept, []string{"v3", "v4", "v5"}) {
+	slices.Sort(kept)
+	if !slices.Equal(kept, []string{"v3", "v4", "v5"}) {
 		t.Errorf("kept %v", kept)
 	}
 }
@@ -235,7 +238,10 @@ func TestRecreateScalesAmidARollout(t *testing.T) {
 	w.k.Sick["v2"] = true
 	w.image("v2")
 	w.settle() // stuck with pods of both
-	w.edit(func(d *appsv1.Deployment) { recreate(d); d.Spec.Replicas = ptr.To[int32](6) })
+	w.edit(func(d *appsv1.Deployment) {
+		recreate(d)
+		d.Spec.Replicas = ptr.To[int32](6)
+	})
 	w.k.Sick = map[string]bool{}
 	w.image("v3")
 	w.done("v3", 6)

@@ -32,7 +32,9 @@ func TestRolloutStaysWithinItsBounds(t *testing.T) {
 		c.Now = time.Now().Truncate(time.Second)
 		replicas := rapid.Int32Range(0, 6).Draw(rt, "replicas")
 		c.Create(web(replicas, surge(intstr.FromInt32(maxSurge), intstr.FromInt32(maxUnavailable))))
-		d, rs, k := c.Loop(deployment.New()), c.Loop(replicaset.New()), c.Kubelet("n1")
+		d := c.Loop(deployment.New())
+		rs := c.Loop(replicaset.New())
+		k := c.Kubelet("n1")
 		m := &machine{rt, c, d, rs, k, maxSurge, maxUnavailable}
 		m.settleSizes(m.bounded)
 		rt.Repeat(map[string]func(*rapid.T){
@@ -119,7 +121,8 @@ func (m *machine) promised() (most, available int32) {
 				}
 			}
 		}
-		most, available = most+max(has, *rs.Spec.Replicas), available+min(ready, *rs.Spec.Replicas)
+		most = most + max(has, *rs.Spec.Replicas)
+		available = available + min(ready, *rs.Spec.Replicas)
 	}
 	return most, available
 }
@@ -193,7 +196,9 @@ func TestRecreateProperty(t *testing.T) {
 		c := ct.New(rt)
 		c.Now = time.Now().Truncate(time.Second)
 		c.Create(web(rapid.Int32Range(1, 4).Draw(rt, "replicas"), recreate))
-		d, rs, k := c.Loop(deployment.New()), c.Loop(replicaset.New()), c.Kubelet("n1")
+		d := c.Loop(deployment.New())
+		rs := c.Loop(replicaset.New())
+		k := c.Kubelet("n1")
 		m := &machine{rt, c, d, rs, k, 0, 0}
 		rt.Repeat(map[string]func(*rapid.T){
 			"deployment": func(*rapid.T) { d.Step() },

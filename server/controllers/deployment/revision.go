@@ -35,7 +35,8 @@ const maxHistory = 2000
 
 // sameTemplate compares templates without the label that tells ReplicaSets apart.
 func sameTemplate(a, b *corev1.PodTemplateSpec) bool {
-	a, b = a.DeepCopy(), b.DeepCopy()
+	a = a.DeepCopy()
+	b = b.DeepCopy()
 	delete(a.Labels, hashLabel)
 	delete(b.Labels, hashLabel)
 	return equality.Semantic.DeepEqual(a, b)
@@ -165,13 +166,15 @@ func (r *rollout) keepRevision() bool {
 	rev := max(revision(r.state.new), r.state.nextRevision())
 	changed := false
 	want := r.annotations(r.state.new.Annotations, rev)
-	want[desiredAnnotation], want[maxAnnotation] = r.state.new.Annotations[desiredAnnotation], r.state.new.Annotations[maxAnnotation]
+	want[desiredAnnotation] = r.state.new.Annotations[desiredAnnotation]
+	want[maxAnnotation] = r.state.new.Annotations[maxAnnotation]
 	if want[desiredAnnotation] == "" {
 		r.setSizes(want) // an adopted ReplicaSet has none yet
 	}
 	if !maps.Equal(want, r.state.new.Annotations) || r.state.new.Spec.MinReadySeconds != r.d.Spec.MinReadySeconds {
 		rs := r.state.new.DeepCopy()
-		rs.Annotations, rs.Spec.MinReadySeconds = want, r.d.Spec.MinReadySeconds
+		rs.Annotations = want
+		rs.Spec.MinReadySeconds = r.d.Spec.MinReadySeconds
 		r.plan.Update(replicaSets, rs)
 		changed = true
 	}

@@ -207,7 +207,8 @@ func (r *rollout) spread(active []*appsv1.ReplicaSet) {
 	targets := make([]int32, len(active))
 	for i, rs := range active {
 		share := r.state.share(rs, left, allowed)
-		targets[i], left = *rs.Spec.Replicas+share, left-share
+		targets[i] = *rs.Spec.Replicas + share
+		left = left - share
 	}
 	targets[0] = max(0, targets[0]+left) // the remainder of the rounding
 	for i, rs := range active {

@@ -63,7 +63,11 @@ func (r *report) statusPlanned() bool {
 }
 
 func counts(s *appsv1.DeploymentStatus, all []*appsv1.ReplicaSet, present *appsv1.ReplicaSet) {
-	s.Replicas, s.ReadyReplicas, s.AvailableReplicas, s.UpdatedReplicas, s.TerminatingReplicas = 0, 0, 0, 0, nil
+	s.Replicas = 0
+	s.ReadyReplicas = 0
+	s.AvailableReplicas = 0
+	s.UpdatedReplicas = 0
+	s.TerminatingReplicas = nil
 	for _, rs := range all {
 		s.Replicas += rs.Status.Replicas
 		s.ReadyReplicas += rs.Status.ReadyReplicas
@@ -211,5 +215,8 @@ func (r *report) set(s *appsv1.DeploymentStatus, t appsv1.DeploymentConditionTyp
 	if c.Status != status {
 		c.LastTransitionTime = now
 	}
-	c.Status, c.Reason, c.Message, c.LastUpdateTime = status, reason, message, now
+	c.Status = status
+	c.Reason = reason
+	c.Message = message
+	c.LastUpdateTime = now
 }

@@ -31,7 +31,8 @@ func newWorld(t *testing.T) *world {
 // run starts a pod on the device of its name.
 func (w *world) run(name string, tolerations ...resourcev1.DeviceToleration) {
 	pod := ct.Pod(name, nil)
-	pod.Spec.NodeName, pod.Spec.ResourceClaims = "n1", []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &name}}
+	pod.Spec.NodeName = "n1"
+	pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{Name: "gpu", ResourceClaimName: &name}}
 	w.Create(pod)
 	w.Put(&resourcev1.ResourceClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name}, Status: resourcev1.ResourceClaimStatus{
 		ReservedFor: []resourcev1.ResourceClaimConsumerReference{{Resource: "pods", Name: name, UID: pod.UID}},
@@ -67,7 +68,10 @@ func tolerating(key string, effect resourcev1.DeviceTaintEffect, seconds *int64)
 }
 
 func TestATaintEvictsWhenItsTolerationEnds(t *testing.T) {
-	const never, noExecute = 100, resourcev1.DeviceTaintEffectNoExecute
+	const (
+		never     = 100
+		noExecute = resourcev1.DeviceTaintEffectNoExecute
+	)
 	type all = []resourcev1.DeviceToleration
 	for name, c := range map[string]struct {
 		effect      resourcev1.DeviceTaintEffect
@@ -102,7 +106,8 @@ func TestANewerGenerationOfThePoolCancelsAnEviction(t *testing.T) {
 	w.publish("s1", 1, w.taint(resourcev1.DeviceTaintEffectNoExecute))
 	w.after(time.Second)
 	w.publish("s2", 2)
-	if w.after(time.Hour); w.evicted("a") {
+	w.after(time.Hour)
+	if w.evicted("a") {
 		t.Error("evicted")
 	}
 }

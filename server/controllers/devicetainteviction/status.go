@@ -30,7 +30,8 @@ func (e evictor) report(v fsm.View, p *controllers.Plan, rule *resourcev1.Device
 			return
 		}
 	}
-	next, c := rule.DeepCopy(), e.condition(v, rule)
+	next := rule.DeepCopy()
+	c := e.condition(v, rule)
 	if meta.SetStatusCondition(&next.Status.Conditions, c) {
 		meta.FindStatusCondition(next.Status.Conditions, c.Type).LastTransitionTime = metav1.NewTime(now.Truncate(time.Second))
 		p.UpdateStatus(rules, next)
@@ -48,9 +49,11 @@ func (e evictor) condition(v fsm.View, rule *resourcev1.DeviceTaintRule) metav1.
 			count(published(v, rule), "published device", "published devices"), count(reach.devices, "allocated device", "allocated devices"),
 			count(len(reach.pods), "pod", "pods"), reach.where())
 	case !evicts(rule.Spec.Taint):
-		c.Reason, c.Message = "OtherEffect", "Eviction only happens for the NoExecute effect."
+		c.Reason = "OtherEffect"
+		c.Message = "Eviction only happens for the NoExecute effect."
 	case len(reach.pods) > 0:
-		c.Status, c.Reason = metav1.ConditionTrue, "PodsPendingEviction"
+		c.Status = metav1.ConditionTrue
+		c.Reason = "PodsPendingEviction"
 		c.Message = fmt.Sprintf("%s to be evicted in %s.", count(len(reach.pods), "pod needs", "pods need"), reach.where())
 	case evicted > 0:
 		c.Reason = "Completed"
@@ -71,14 +74,16 @@ type reach struct {
 }
 
 func (e evictor) reachOf(v fsm.View, rule *resourcev1.DeviceTaintRule) reach {
-	r, taint := reach{pods: sets.New[fsm.Key](), namespaces: sets.New[string]()}, rule.Spec.Taint
+	r := reach{pods: sets.New[fsm.Key](), namespaces: sets.New[string]()}
+	taint := rule.Spec.Taint
 	taint.Effect = resourcev1.DeviceTaintEffectNoExecute
 	for claim := range allocatedClaims(v) {
 		threatened := false
 		for _, device := range claim.Status.Allocation.Devices.Results {
 			if selects(rule, device.Driver, device.Pool, device.Device) {
 				_, ends := toleratedUntil(device.Tolerations, taint)
-				r.devices, threatened = r.devices+1, threatened || ends
+				r.devices++
+				threatened = threatened || ends
 			}
 		}
 		if !threatened {

@@ -110,7 +110,8 @@ func (k *count) recount() error {
 	s := &k.budget.Status
 	s.DisruptedPods = k.pending(all)
 	s.CurrentHealthy = k.healthy(all)
-	s.ExpectedPods, s.DesiredHealthy = expected, desired
+	s.ExpectedPods = expected
+	s.DesiredHealthy = desired
 	s.ObservedGeneration = k.budget.Generation
 	s.DisruptionsAllowed = max(0, s.CurrentHealthy-desired)
 	if expected <= 0 {

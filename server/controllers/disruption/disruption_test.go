@@ -84,7 +84,10 @@ func ready(c *ct.Cluster, names ...string) {
 		p := ct.Pod(name, app)
 		p.Spec.NodeName = "n1"
 		c.Create(p)
-		ct.EditStatus(c, name, func(p *corev1.Pod) { p.Status.Phase = corev1.PodRunning; ct.SetReady(p, true, c.Time()) })
+		ct.EditStatus(c, name, func(p *corev1.Pod) {
+			p.Status.Phase = corev1.PodRunning
+			ct.SetReady(p, true, c.Time())
+		})
 	}
 }
 
@@ -138,7 +141,8 @@ func TestPaidEvictions(t *testing.T) {
 
 func TestSpend(t *testing.T) {
 	b := guard(atLeast(intstr.FromInt32(1)))
-	b.Generation, b.Status.DisruptionsAllowed = 2, 1
+	b.Generation = 2
+	b.Status.DisruptionsAllowed = 1
 	if err := pdb.Spend(b, ct.Pod("a", nil), time.Now()); err == nil {
 		t.Error("spent before it was counted")
 	}

@@ -73,7 +73,8 @@ func (k *count) size(pod *corev1.Pod) (types.UID, int32, error) {
 		return "", 0, fmt.Errorf("found no controllers for pod %q", pod.Name)
 	}
 	if above := metav1.GetControllerOfNoCopy(owner); above != nil && above.Kind == "Deployment" {
-		if owner, kind = k.controller(owner); owner == nil {
+		owner, kind = k.controller(owner)
+		if owner == nil {
 			return "", 0, fmt.Errorf("found no controllers for pod %q", pod.Name)
 		}
 	}

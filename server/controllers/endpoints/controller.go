@@ -69,8 +69,10 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 	case !equality.Semantic.DeepEqual(have.Subsets, want.Subsets) || !equality.Semantic.DeepEqual(have.Labels, want.Labels) ||
 		have.Annotations[corev1.EndpointsOverCapacity] != want.Annotations[corev1.EndpointsOverCapacity]:
 		next := have.DeepCopy()
-		next.Subsets, next.Labels = want.Subsets, want.Labels
-		if delete(next.Annotations, corev1.EndpointsOverCapacity); len(want.Annotations) > 0 {
+		next.Subsets = want.Subsets
+		next.Labels = want.Labels
+		delete(next.Annotations, corev1.EndpointsOverCapacity)
+		if len(want.Annotations) > 0 {
 			metav1.SetMetaDataAnnotation(&next.ObjectMeta, corev1.EndpointsOverCapacity, want.Annotations[corev1.EndpointsOverCapacity])
 		}
 		p.Update(resource, next)

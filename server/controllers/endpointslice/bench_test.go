@@ -27,7 +27,8 @@ func BenchmarkSweep(b *testing.B) {
 			ct.EditStatus(c, pod, func(p *corev1.Pod) { p.Status.PodIP = fmt.Sprintf("10.1.%d.%d", i, j+1) })
 		}
 	}
-	ctl, v := endpointslice.New(), c.Store.View()
+	ctl := endpointslice.New()
+	v := c.Store.View()
 	b.Run("plans", func(b *testing.B) {
 		for b.Loop() {
 			for _, k := range keys {

@@ -114,7 +114,8 @@ type planner struct {
 
 func (c *planner) countNodes(v fsm.View) int {
 	if stamp := v.Stamp("nodes"); stamp != c.counted {
-		c.counted, c.nodes = stamp, 0
+		c.counted = stamp
+		c.nodes = 0
 		for range v.List("nodes", "") {
 			c.nodes++
 		}
@@ -124,7 +125,10 @@ func (c *planner) countNodes(v fsm.View) int {
 
 // What an endpoint and the sending of a change to a node cost, in pods that a plan reads. So with 2,500 nodes or 5,000 endpoints,
 // a Service's slices change once a second at most. The first change after a quiet time is never delayed.
-const costOfEndpoint, costOfNode = 10, 20
+const (
+	costOfEndpoint = 10
+	costOfNode     = 20
+)
 
 // apply plans the way from a slice, nil if there is none, to the wanted one.
 func apply(p *controllers.Plan, have, want *discoveryv1.EndpointSlice) {
@@ -137,7 +141,9 @@ func apply(p *controllers.Plan, have, want *discoveryv1.EndpointSlice) {
 		return
 	}
 	next := have.DeepCopy()
-	next.Endpoints, next.Ports, next.Labels = want.Endpoints, want.Ports, want.Labels
+	next.Endpoints = want.Endpoints
+	next.Ports = want.Ports
+	next.Labels = want.Labels
 	p.Update(resource, next)
 }
 

@@ -110,7 +110,8 @@ func (g *group) pack(s *corev1.Service, present map[string]*discoveryv1.Endpoint
 	})
 	for _, slice := range out {
 		n := min(len(rest), maxEndpoints-len(slice.Endpoints))
-		slice.Endpoints, rest = append(slice.Endpoints, rest[:n]...), rest[n:]
+		slice.Endpoints = append(slice.Endpoints, rest[:n]...)
+		rest = rest[n:]
 	}
 	out = slices.DeleteFunc(out, func(slice *discoveryv1.EndpointSlice) bool { return len(slice.Endpoints) == 0 })
 	if len(out) == 0 {
@@ -142,7 +143,8 @@ func resolve(s *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort {
 		if !ok {
 			continue
 		}
-		name, protocol := p.Name, p.Protocol
+		name := p.Name
+		protocol := p.Protocol
 		out = append(out, discoveryv1.EndpointPort{Name: &name, Protocol: &protocol, Port: &number, AppProtocol: p.AppProtocol})
 	}
 	return out
@@ -166,7 +168,8 @@ func target(p corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
 }
 
 func endpoint(v fsm.View, s *corev1.Service, pod *corev1.Pod, ip string) discoveryv1.Endpoint {
-	serving, terminating := podutil.Ready(pod), pod.DeletionTimestamp != nil
+	serving := podutil.Ready(pod)
+	terminating := pod.DeletionTimestamp != nil
 	ready := s.Spec.PublishNotReadyAddresses || (serving && !terminating)
 	e := discoveryv1.Endpoint{
 		Addresses:  []string{ip},
@@ -225,7 +228,8 @@ func (g *group) newSlice(s *corev1.Service, n int) *discoveryv1.EndpointSlice {
 	if l == nil {
 		l = map[string]string{}
 	}
-	l[discoveryv1.LabelServiceName], l[discoveryv1.LabelManagedBy] = s.Name, managedBy
+	l[discoveryv1.LabelServiceName] = s.Name
+	l[discoveryv1.LabelManagedBy] = managedBy
 	delete(l, corev1.IsHeadlessService) // the proxy would ignore the slice
 	if s.Spec.ClusterIP == corev1.ClusterIPNone {
 		l[corev1.IsHeadlessService] = ""

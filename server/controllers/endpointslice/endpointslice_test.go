@@ -217,7 +217,8 @@ func TestSelectorIsTakenAway(t *testing.T) {
 	for name, change := range map[string]func(*corev1.Service){
 		"none": func(s *corev1.Service) { s.Spec.Selector = nil },
 		"ExternalName": func(s *corev1.Service) {
-			s.Spec.Type, s.Spec.ExternalName = corev1.ServiceTypeExternalName, "example.com"
+			s.Spec.Type = corev1.ServiceTypeExternalName
+			s.Spec.ExternalName = "example.com"
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

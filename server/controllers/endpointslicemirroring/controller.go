@@ -66,7 +66,8 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 				p.Create(resource, want)
 			} else if !equality.Semantic.DeepEqual(have.Endpoints, want.Endpoints) || !equality.Semantic.DeepEqual(have.Labels, want.Labels) {
 				next := have.DeepCopy()
-				next.Endpoints, next.Labels = want.Endpoints, want.Labels
+				next.Endpoints = want.Endpoints
+				next.Labels = want.Labels
 				p.Update(resource, next)
 			}
 		}
@@ -147,7 +148,8 @@ func newSlice(e *corev1.Endpoints, from []corev1.EndpointPort, family discoveryv
 	if l == nil {
 		l = map[string]string{}
 	}
-	l[discoveryv1.LabelServiceName], l[discoveryv1.LabelManagedBy] = e.Name, managedBy
+	l[discoveryv1.LabelServiceName] = e.Name
+	l[discoveryv1.LabelManagedBy] = managedBy
 	return &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{
 			Name: fmt.Sprintf("%s-%08x", e.Name, h.Sum32()), GenerateName: e.Name + "-", Namespace: e.Namespace, Labels: l,

@@ -86,14 +86,17 @@ func stillKept(v fsm.View, r *external.Record) map[external.Target][]netip.Addr 
 	if len(r.Kept) == 0 {
 		return nil
 	}
-	kept, answers, listed := map[external.Target][]netip.Addr{}, completeAnswers(v), sitefeed.Settings(v).PrivateBackends
+	kept := map[external.Target][]netip.Addr{}
+	answers := completeAnswers(v)
+	listed := sitefeed.Settings(v).PrivateBackends
 	for t, addrs := range r.Kept {
 		if _, exists := v.Get(fsm.Key{Resource: "namespaces", Name: t.Namespace}); !exists {
 			continue
 		}
 		if r.Pending(t) {
 			var complete bool
-			if addrs, complete = answers[t]; !complete {
+			addrs, complete = answers[t]
+			if !complete {
 				kept[t] = nil
 				continue
 			}
@@ -110,11 +113,13 @@ func stillKept(v fsm.View, r *external.Record) map[external.Target][]netip.Addr 
 // completeAnswers joins the answers for the targets that every serving node has looked up. An old agent answers nothing.
 func completeAnswers(v fsm.View) map[external.Target][]netip.Addr {
 	nodes := sitefeed.Serving(v)
-	addrs, answered := map[external.Target][]netip.Addr{}, map[external.Target]int{}
+	addrs := map[external.Target][]netip.Addr{}
+	answered := map[external.Target]int{}
 	for i, n := range nodes {
 		for _, a := range feed.ReportOf(n).External.Resolved {
 			if answered[a.Target] == i {
-				addrs[a.Target], answered[a.Target] = append(addrs[a.Target], a.Addresses...), i+1
+				addrs[a.Target] = append(addrs[a.Target], a.Addresses...)
+				answered[a.Target] = i + 1
 			}
 		}
 	}

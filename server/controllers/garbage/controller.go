@@ -30,13 +30,15 @@ func New(reg *kinds.Registry) controllers.Controller {
 	for _, k := range reg.All() {
 		watches[k.GroupResource().String()] = c.family
 	}
-	watches[kinds.CustomObjects], watches[kinds.Definitions] = c.family, c.defined
+	watches[kinds.CustomObjects] = c.family
+	watches[kinds.Definitions] = c.defined
 	return controllers.Controller{Name: "garbage-collector", Watches: watches, Plan: c.plan}
 }
 
 // defined also makes the objects dirty whose owners are of the defined kind, because they can be judged now.
 func (c collector) defined(v fsm.View, o *fsm.Object) []fsm.Key {
-	keys, spec := c.family(v, o), &o.Value.(*apiextensionsv1.CustomResourceDefinition).Spec
+	keys := c.family(v, o)
+	spec := &o.Value.(*apiextensionsv1.CustomResourceDefinition).Spec
 	for d := range v.ByIndex("", kinds.ByOwnerKind, spec.Names.Kind+"."+spec.Group) {
 		keys = append(keys, d.Key)
 	}
@@ -128,7 +130,8 @@ func spared(k fsm.Key) bool {
 // deleteInForeground deletes an object for which an owner waits; one that has dependents itself waits for them in its
 // turn. Each plan takes one step.
 func deleteInForeground(v fsm.View, p *controllers.Plan, o *fsm.Object) {
-	dependents, circle := 0, false
+	dependents := 0
+	circle := false
 	for d := range v.ByIndex("", kinds.ByOwner, string(o.Value.GetUID())) {
 		dependents++
 		circle = circle || foreground(d.Value)

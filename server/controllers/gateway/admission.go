@@ -49,7 +49,8 @@ func wishesOf(in gateway.Input) []ingress.Claim {
 // updated returns the input after the write, with the Ingresses. It reports false if the write cannot change a claim.
 func updated(in gateway.Input, a *admission.Attributes) (gateway.Input, bool) {
 	if next, ok := a.Object.(*networkingv1.Ingress); ok {
-		classes, old := sitefeed.IngressClasses(a.View), a.Old.(*networkingv1.Ingress)
+		classes := sitefeed.IngressClasses(a.View)
+		old := a.Old.(*networkingv1.Ingress)
 		if !classes.Serves(next) || classes.Serves(old) && slices.Equal(ingress.Hosts(old), ingress.Hosts(next)) {
 			return in, false
 		}

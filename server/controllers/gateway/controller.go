@@ -78,9 +78,14 @@ func nodeChanged(v fsm.View, o *fsm.Object) bool {
 
 func (c *controller) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.Plan) {
 	look := newLookup(v)
-	look.before, look.checked = c.checked, map[*corev1.Secret]error{}
-	look.read[portclaim.RangesKey], look.read[portclaim.ConsoleKey], look.read[sitefeed.SettingsKey] = true, true, true
-	c.read, c.checked, c.shared = look.read, look.checked, false
+	look.before = c.checked
+	look.checked = map[*corev1.Secret]error{}
+	look.read[portclaim.RangesKey] = true
+	look.read[portclaim.ConsoleKey] = true
+	look.read[sitefeed.SettingsKey] = true
+	c.read = look.read
+	c.checked = look.checked
+	c.shared = false
 
 	objects := c.Reader.objects(v)
 	placer := newPlacer(c.Config, look)

@@ -74,7 +74,8 @@ func (f *fixture) write(verb controllers.Verb, resource, name, content string) {
 	o := &kinds.CustomObject{}
 	f.check(yaml.Unmarshal([]byte(content), o))
 	o.SetGroupVersionKind(f.c.Kinds.ByStore(resource).GVK)
-	o.Namespace, o.Name = "default", name
+	o.Namespace = "default"
+	o.Name = name
 	if old, ok := f.c.Store.View().Get(keyOf(resource, nameOf(o))); ok {
 		o.ObjectMeta = *old.Value.(*kinds.CustomObject).ObjectMeta.DeepCopy()
 	}
@@ -182,7 +183,8 @@ func TestAgentsAndACMEGetOnlyPermittedSecrets(t *testing.T) {
 	f := newFixture(t)
 	selected := func() (keys []fsm.Key) {
 		f.reader.Feed().Select(f.c.Store.View(), func(k fsm.Key, use feed.Use) {
-			if keys = append(keys, k); k.Resource == secrets && use != feed.Certificate {
+			keys = append(keys, k)
+			if k.Resource == secrets && use != feed.Certificate {
 				t.Errorf("agents get more than the certificate of %v", k)
 			}
 		})

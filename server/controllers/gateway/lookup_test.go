@@ -10,7 +10,8 @@ import (
 )
 
 func TestCertificateWithAByteOrderMarkIsValid(t *testing.T) {
-	c, secret := controllertest.New(t), ingresstest.Certificate(t, "site", "example.com")
+	c := controllertest.New(t)
+	secret := ingresstest.Certificate(t, "site", "example.com")
 	for key, text := range secret.Data {
 		secret.Data[key] = append([]byte("\ufeff"), text...)
 	}
@@ -23,7 +24,8 @@ func TestCertificateWithAByteOrderMarkIsValid(t *testing.T) {
 }
 
 func TestASecretOfTheClusterIsNoCertificate(t *testing.T) {
-	c, secret := controllertest.New(t), ingresstest.Certificate(t, "holt-front-proxy", "example.com")
+	c := controllertest.New(t)
+	secret := ingresstest.Certificate(t, "holt-front-proxy", "example.com")
 	secret.Namespace = "kube-system"
 	c.Put(secret)
 	look := newLookup(c.Store.View())

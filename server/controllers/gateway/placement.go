@@ -56,7 +56,8 @@ func (p *placer) place(g *v1.Gateway) gateway.Placement {
 	if p.shares(g) {
 		return p.onNodes(g)
 	}
-	name, s := gateway.ServiceName(g).Name, ownService(p.lookup, g)
+	name := gateway.ServiceName(g).Name
+	s := ownService(p.lookup, g)
 	if s == nil {
 		return gateway.Placement{Pending: "The Gateway does not own a Service " + name + " yet: see its Events, or delete another Service of that name."}
 	}
@@ -92,7 +93,8 @@ func (p *placer) onNodes(g *v1.Gateway) gateway.Placement {
 		}
 	}
 	if len(open) > 0 {
-		out.Addresses, out.Pending = p.listening(open...), "No node listens on all the ports: see the nodes' annotation "+feed.ReportAnnotation+"."
+		out.Addresses = p.listening(open...)
+		out.Pending = "No node listens on all the ports: see the nodes' annotation " + feed.ReportAnnotation + "."
 	}
 	return out
 }

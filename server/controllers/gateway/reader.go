@@ -56,13 +56,16 @@ func (d *decoded[T]) list(v fsm.View, resource string) []*T {
 	defer d.mu.Unlock()
 	if stamp := v.Stamp(resource); stamp != d.stamp {
 		known := d.objects
-		d.stamp, d.objects, d.all = stamp, make(map[*fsm.Object]*T, len(known)), nil
+		d.stamp = stamp
+		d.objects = make(map[*fsm.Object]*T, len(known))
+		d.all = nil
 		for o := range v.List(resource, "") {
 			typed, ok := known[o]
 			if !ok {
 				typed = decode[T](o)
 			}
-			if d.objects[o] = typed; typed != nil {
+			d.objects[o] = typed
+			if typed != nil {
 				d.all = append(d.all, typed)
 			}
 		}

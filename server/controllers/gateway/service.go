@@ -66,7 +66,8 @@ func keepService(p *controllers.Plan, look *lookup, g *v1.Gateway, ports []int32
 }
 
 func setMetadata(s *corev1.Service, g *v1.Gateway, nodeSelector string) {
-	labels, annotations := map[string]string{}, map[string]string{}
+	labels := map[string]string{}
+	annotations := map[string]string{}
 	if i := g.Spec.Infrastructure; i != nil {
 		for key, value := range i.Labels {
 			labels[string(key)] = string(value)
@@ -84,7 +85,8 @@ func setMetadata(s *corev1.Service, g *v1.Gateway, nodeSelector string) {
 	annotations[ownAnnotations] = strings.Join(slices.Sorted(maps.Keys(annotations)), ",")
 	keepOthers(labels, s.Labels, s.Annotations[ownLabels])
 	keepOthers(annotations, s.Annotations, s.Annotations[ownAnnotations])
-	s.Labels, s.Annotations = labels, annotations
+	s.Labels = labels
+	s.Annotations = annotations
 }
 
 // keepOthers adds the old entries whose keys are neither in next nor in the list own.

@@ -87,7 +87,8 @@ func (r *Reader) PortClaims() portclaim.Sites {
 		for _, g := range o.Gateways {
 			since := g.CreationTimestamp.Time
 			if gateway.Shared(g) && o.ClassOf(g) != nil && slices.ContainsFunc(g.Spec.Listeners, wants) && (!found || since.Before(claim.Since)) {
-				claim, found = portclaim.Claim{Kind: "Gateway", Namespace: g.Namespace, Name: g.Name, Since: since}, true
+				claim = portclaim.Claim{Kind: "Gateway", Namespace: g.Namespace, Name: g.Name, Since: since}
+				found = true
 			}
 		}
 		return claim, found

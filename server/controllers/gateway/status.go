@@ -118,7 +118,8 @@ func (w statusWriter) policy(p *v1.BackendTLSPolicy, own []v1.PolicyAncestorStat
 
 // parents replaces Holt's entries. It keeps the order, so two controllers do not reorder the list in turns.
 func (w statusWriter) parents(old, own []v1.RouteParentStatus, limit int) []v1.RouteParentStatus {
-	out, own := []v1.RouteParentStatus{}, slices.Clone(own)
+	out := []v1.RouteParentStatus{}
+	own = slices.Clone(own)
 	for _, entry := range old {
 		if entry.ControllerName == gateway.ControllerName {
 			i := slices.IndexFunc(own, func(s v1.RouteParentStatus) bool { return reflect.DeepEqual(s.ParentRef, entry.ParentRef) })
@@ -165,7 +166,8 @@ func (w statusWriter) write(resource string, obj fsm.Value, old, status any) {
 	stored := get[*kinds.CustomObject](w.lookup, keyOf(resource, nameOf(obj)))
 	next := stored.DeepCopyObject().(*kinds.CustomObject)
 	next.Edit()["status"] = content
-	if k.Default(next); !next.SameContent(stored) {
+	k.Default(next)
+	if !next.SameContent(stored) {
 		w.plan.UpdateStatus(resource, next)
 	}
 }

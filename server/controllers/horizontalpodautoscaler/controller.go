@@ -75,7 +75,8 @@ func (s *scaler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		s.past[key] = &history{uid: hpa.UID}
 	}
 	t := &turn{plan: &p, view: v, now: now, metrics: s.metrics, past: s.past[key], hpa: hpa, next: hpa.Status.DeepCopy()}
-	t.kindOf, t.client = s.kindOf, metricsClient{s.fetcher, &t.past.round, hpa.Namespace}
+	t.kindOf = s.kindOf
+	t.client = metricsClient{s.fetcher, &t.past.round, hpa.Namespace}
 	t.past.round.begin(now)
 	t.next.ObservedGeneration = ptr.To(hpa.Generation)
 	target, err := s.target(v, hpa)

@@ -46,7 +46,8 @@ func readPods(t *turn, source *autoscalingv2.PodsMetricSource) (reading, error) 
 
 // readObject reads a custom metric of one object. A Namespace is always the autoscaler's own.
 func readObject(t *turn, source *autoscalingv2.ObjectMetricSource) (reading, error) {
-	ref, object := source.DescribedObject, "metrics"
+	ref := source.DescribedObject
+	object := "metrics"
 	if schema.FromAPIVersionAndKind(ref.APIVersion, ref.Kind).GroupKind() != (schema.GroupKind{Kind: "Namespace"}) {
 		k, err := t.kindOf(ref)
 		if err != nil {
@@ -81,14 +82,16 @@ func readExternal(t *turn, source *autoscalingv2.ExternalMetricSource) (reading,
 func readTotal(t *turn, total int64, target autoscalingv2.MetricTarget) (reading, error) {
 	current := t.scale.Spec.Replicas
 	if target.Value == nil || target.AverageValue != nil && target.Type == autoscalingv2.AverageValueMetricType {
-		pods, needed := float64(t.scale.Status.Replicas), float64(total)/float64(target.AverageValue.MilliValue())
+		pods := float64(t.scale.Status.Replicas)
+		needed := float64(total) / float64(target.AverageValue.MilliValue())
 		r := reading{ceil(needed), autoscalingv2.MetricValueStatus{AverageValue: milli(int64(math.Ceil(float64(total) / max(pods, 1))))}}
 		if pods > 0 && t.tolerated(needed/pods) {
 			r.replicas = t.scale.Status.Replicas
 		}
 		return r, nil
 	}
-	r, ratio := reading{current, autoscalingv2.MetricValueStatus{Value: milli(total)}}, float64(total)/float64(target.Value.MilliValue())
+	r := reading{current, autoscalingv2.MetricValueStatus{Value: milli(total)}}
+	ratio := float64(total) / float64(target.Value.MilliValue())
 	switch {
 	case current == 0:
 		r.replicas = ceil(ratio)

@@ -52,7 +52,8 @@ func (w *world) publish(location, items string) {
 		items = strings.Join(each, ",")
 	}
 	w.adapter.mu.Lock()
-	w.adapter.url, w.adapter.body = location, `{"items": [`+items+`]}`
+	w.adapter.url = location
+	w.adapter.body = `{"items": [` + items + `]}`
 	w.adapter.mu.Unlock()
 	w.cycle()
 	synctest.Wait()

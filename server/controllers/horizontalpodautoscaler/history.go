@@ -66,7 +66,8 @@ func (h *history) rests(now time.Time) bool {
 
 // bounds returns the lowest recommendation after up and the highest one after down, replicas being the newest.
 func (h *history) bounds(replicas int32, up, down time.Time) (low, high int32) {
-	low, high = replicas, replicas
+	low = replicas
+	high = replicas
 	for _, r := range h.wanted {
 		if r.at.After(up) {
 			low = min(low, r.replicas)

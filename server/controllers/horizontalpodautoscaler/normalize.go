@@ -33,9 +33,11 @@ func (t *turn) normalize(proposed int32) int32 {
 // stabilize keeps to what was recommended all through the windows.
 func (t *turn) stabilize(proposed int32) int32 {
 	current := t.scale.Spec.Replicas
-	up, down := time.Duration(0), window
+	up := time.Duration(0)
+	down := window
 	if b := t.hpa.Spec.Behavior; b != nil {
-		up, down = windowOf(b.ScaleUp, 0), windowOf(b.ScaleDown, window)
+		up = windowOf(b.ScaleUp, 0)
+		down = windowOf(b.ScaleDown, window)
 	}
 	low, high := t.past.bounds(proposed, t.now.Add(-up), t.now.Add(-down))
 	t.past.want(proposed, t.now)
@@ -66,8 +68,10 @@ func windowOf(r *autoscalingv2.HPAScalingRules, without time.Duration) time.Dura
 // limit keeps to the bounds and to the policies.
 func (t *turn) limit(wanted int32) (replicas int32, reason, message string) {
 	current := t.scale.Spec.Replicas
-	least, most := ptr.Deref(t.hpa.Spec.MinReplicas, 1), t.hpa.Spec.MaxReplicas
-	fastest, slowest := t.growthLimit(), t.shrinkLimit()
+	least := ptr.Deref(t.hpa.Spec.MinReplicas, 1)
+	most := t.hpa.Spec.MaxReplicas
+	fastest := t.growthLimit()
+	slowest := t.shrinkLimit()
 	switch {
 	case wanted > current && fastest < most && wanted > fastest:
 		return fastest, "ScaleUpLimit", "the desired replica count is increasing faster than the maximum scale rate"

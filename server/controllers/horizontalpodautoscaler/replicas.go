@@ -90,7 +90,8 @@ func use(m *metricsv1beta1.PodMetrics, name corev1.ResourceName, container strin
 			if !has {
 				return 0, at, 0, false
 			}
-			used, ok = used+q.MilliValue(), true
+			used = used + q.MilliValue()
+			ok = true
 		}
 	}
 	return used, m.Timestamp.Time, m.Window.Duration, ok
@@ -203,9 +204,11 @@ func (t *turn) replicas(s *sample, goal measureOf) (int32, ratio, error) {
 func ceil(n float64) int32 { return int32(max(0, min(math.Ceil(n), math.MaxInt32))) }
 
 func (t *turn) tolerated(of float64) bool {
-	up, down := tolerance, tolerance
+	up := tolerance
+	down := tolerance
 	if b := t.hpa.Spec.Behavior; b != nil {
-		up, down = toleranceOf(b.ScaleUp), toleranceOf(b.ScaleDown)
+		up = toleranceOf(b.ScaleUp)
+		down = toleranceOf(b.ScaleDown)
 	}
 	return 1-down <= of && of <= 1+up
 }
@@ -229,7 +232,8 @@ func requestsOf(pods []*corev1.Pod, name corev1.ResourceName, container string) 
 			requests[pod.Name] = q.MilliValue()
 			continue
 		}
-		total, found := int64(0), false
+		total := int64(0)
+		found := false
 		for c := range podrules.ContainersAndSidecars(&pod.Spec) {
 			if container != "" && container != c.Name {
 				continue
@@ -238,7 +242,8 @@ func requestsOf(pods []*corev1.Pod, name corev1.ResourceName, container string) 
 			if !ok {
 				return nil, fmt.Errorf("missing request for %s in container %s of Pod %s", name, c.Name, pod.Name)
 			}
-			total, found = total+q.MilliValue(), true
+			total = total + q.MilliValue()
+			found = true
 		}
 		if container != "" && !found {
 			return nil, fmt.Errorf("container %s not found in Pod %s", container, pod.Name)

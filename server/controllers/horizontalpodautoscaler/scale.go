@@ -15,7 +15,8 @@ import (
 // run decides on a size and gives it to the target.
 func (t *turn) run(to *target) {
 	current := t.scale.Spec.Replicas
-	least, most := ptr.Deref(t.hpa.Spec.MinReplicas, 1), t.hpa.Spec.MaxReplicas
+	least := ptr.Deref(t.hpa.Spec.MinReplicas, 1)
+	most := t.hpa.Spec.MaxReplicas
 	t.next.CurrentReplicas = current
 	scaledToZero := slices.ContainsFunc(t.next.Conditions, func(c autoscalingv2.HorizontalPodAutoscalerCondition) bool {
 		return c.Type == autoscalingv2.ScaledToZero && c.Status == corev1.ConditionTrue
@@ -29,7 +30,8 @@ func (t *turn) run(to *target) {
 	}
 	switch {
 	case current == 0 && !scaledToZero: // a user has paused the target
-		t.next.DesiredReplicas, t.next.CurrentMetrics = 0, nil
+		t.next.DesiredReplicas = 0
+		t.next.CurrentMetrics = nil
 		t.set(autoscalingv2.ScalingActive, corev1.ConditionFalse, "ScalingDisabled",
 			"scaling is disabled since the replica count of the target is zero")
 	case current > most:
@@ -111,7 +113,8 @@ func (t *turn) propose() (replicas int32, metric string, err error) {
 		}
 		t.next.CurrentMetrics = append(t.next.CurrentMetrics, *status)
 		if metric == "" || n > replicas {
-			replicas, metric = n, name
+			replicas = n
+			metric = name
 		}
 	}
 	if first != nil {

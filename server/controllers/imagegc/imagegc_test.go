@@ -63,7 +63,9 @@ func TestCollection(t *testing.T) {
 	c.Remove(pod)
 	c.Remove(&corev1.PodTemplate{ObjectMeta: meta("t")})
 	c.Remove(tag("index"))
-	if soon, later := after(59), after(30); len(soon) != 7 || !slices.Equal(later, []string{"revision", "rollback"}) {
+	soon := after(59)
+	later := after(30)
+	if len(soon) != 7 || !slices.Equal(later, []string{"revision", "rollback"}) {
 		t.Errorf("first %q and then %q are left", soon, later)
 	}
 }

@@ -17,11 +17,14 @@ import (
 
 // checkCertificates finds the reasons for which a CA or a client refuses.
 func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, now time.Time) {
-	ofSite, ofSecret := Finding{Topic: "certificate"}, Finding{Topic: "certificate", OfSecret: true}
-	conditions, optOut := acmestate.IngressConditions(in), acmestate.OptOut(in.Annotations)
+	ofSite := Finding{Topic: "certificate"}
+	ofSecret := Finding{Topic: "certificate", OfSecret: true}
+	conditions := acmestate.IngressConditions(in)
+	optOut := acmestate.OptOut(in.Annotations)
 	for _, entry := range in.Spec.TLS {
 		secret := sitefeed.Secret(v, in.Namespace, entry.SecretName)
-		if fallback := sitefeed.Settings(v).DefaultCertificate; entry.SecretName == "" {
+		fallback := sitefeed.Settings(v).DefaultCertificate
+		if entry.SecretName == "" {
 			secret = sitefeed.Secret(v, fallback.Namespace, fallback.Name)
 		}
 		condition, ordered := conditions[entry.SecretName]

@@ -158,7 +158,9 @@ func NewClass(isDefault bool) *networkingv1.IngressClass {
 }
 
 func (m *memory) planStatus(v fsm.View) (p controllers.Plan) {
-	classes, byPort, before := sitefeed.IngressClasses(v), map[uint16][]string{}, m.written
+	classes := sitefeed.IngressClasses(v)
+	byPort := map[uint16][]string{}
+	before := m.written
 	m.written = map[types.UID][]string{}
 	for o := range v.List(ingress.Resource, "") {
 		in := o.Value.(*networkingv1.Ingress)
@@ -204,7 +206,8 @@ func setAddresses(p *controllers.Plan, in *networkingv1.Ingress, addresses []str
 
 // planProblems records each problem once.
 func (m *memory) planProblems(v fsm.View, others []HostClaims) (p controllers.Plan) {
-	all, before := sitefeed.Ingresses(v), m.reported
+	all := sitefeed.Ingresses(v)
+	before := m.reported
 	problems := problemsOf(&m.translator, v, others)
 	m.reported = map[types.UID][]ingress.Problem{}
 	for _, in := range all {

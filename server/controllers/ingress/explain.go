@@ -60,7 +60,8 @@ func (f Finding) Split() (cause, next string) {
 
 // add adds a finding once. kind has all fields but the message.
 func (e *Explanation) add(kind Finding, format string, args ...any) {
-	if kind.Message = fmt.Sprintf(format, args...); !slices.Contains(e.Findings, kind) {
+	kind.Message = fmt.Sprintf(format, args...)
+	if !slices.Contains(e.Findings, kind) {
 		e.Findings = append(e.Findings, kind)
 	}
 }
@@ -128,7 +129,8 @@ func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation 
 	if x.nodes[e.Port] == nil {
 		x.nodes[e.Port] = explainNodes(x.view, e.Port)
 	}
-	e.Findings, e.Addresses = append(e.Findings, x.nodes[e.Port].Findings...), x.nodes[e.Port].Addresses
+	e.Findings = append(e.Findings, x.nodes[e.Port].Findings...)
+	e.Addresses = x.nodes[e.Port].Addresses
 	e.checkCertificates(x.view, in, now)
 	return e
 }
@@ -174,7 +176,8 @@ func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule) {
 
 // explainNodes returns the findings and the addresses that all sites at a port share.
 func explainNodes(v fsm.View, sitePort uint16) *Explanation {
-	e, nodes := &Explanation{}, sitefeed.Selected(v)
+	e := &Explanation{}
+	nodes := sitefeed.Selected(v)
 	if len(nodes) == 0 {
 		e.add(Finding{Topic: "nodes"}, "no ready node serves sites: see kubectl get nodes, and node-selector in the ConfigMap %s/%s",
 			feed.SettingsNamespace, feed.SettingsName)

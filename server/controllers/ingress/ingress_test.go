@@ -30,7 +30,8 @@ func node(number int, report string) *corev1.Node {
 
 func nginxClass(isDefault bool) *networkingv1.IngressClass {
 	c := NewClass(isDefault)
-	c.Name, c.Spec.Controller = "nginx", "k8s.io/ingress-nginx"
+	c.Name = "nginx"
+	c.Spec.Controller = "k8s.io/ingress-nginx"
 	return c
 }
 
@@ -90,7 +91,8 @@ func TestStatus(t *testing.T) {
 
 // Each step follows the advice of the step before.
 func TestExplain(t *testing.T) {
-	c, now := ct.New(t), time.Now()
+	c := ct.New(t)
+	now := time.Now()
 	expect := func(wants ...string) {
 		t.Helper()
 		v := c.Store.View()

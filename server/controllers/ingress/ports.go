@@ -19,7 +19,8 @@ func oldestClaim(v fsm.View, port int32) (oldest portclaim.Claim, found bool) {
 	}
 	for _, in := range sitefeed.Ingresses(v) {
 		if !found || in.CreationTimestamp.Time.Before(oldest.Since) {
-			oldest, found = portclaim.Claim{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name, Since: in.CreationTimestamp.Time}, true
+			oldest = portclaim.Claim{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name, Since: in.CreationTimestamp.Time}
+			found = true
 		}
 	}
 	return oldest, found

@@ -25,7 +25,8 @@ func (t *turn) reason() *batchv1.JobCondition {
 	case !indexed(t.job):
 		return nil
 	}
-	lost, limit := t.state.lost.total(), t.job.Spec.MaxFailedIndexes
+	lost := t.state.lost.total()
+	limit := t.job.Spec.MaxFailedIndexes
 	if limit != nil && lost > int(*limit) {
 		return fail(batchv1.JobReasonMaxFailedIndexesExceeded, "Job has exceeded the specified maximal number of failed indexes")
 	}

@@ -28,7 +28,8 @@ func parseIndexes(text string, limit int) indexes {
 		if err == nil && ranged {
 			last, err = strconv.Atoi(high)
 		}
-		if last = min(last, limit-1); err == nil && first <= last {
+		last = min(last, limit-1)
+		if err == nil && first <= last {
 			set = append(set, interval{first, last})
 		}
 	}
@@ -111,7 +112,8 @@ func (s indexes) missing(n, limit int) []int {
 func (s indexes) String() string {
 	var parts []string
 	for _, i := range s {
-		first, last := strconv.Itoa(i.first), strconv.Itoa(i.last)
+		first := strconv.Itoa(i.first)
+		last := strconv.Itoa(i.last)
 		switch i.last - i.first {
 		case 0:
 			parts = append(parts, first)

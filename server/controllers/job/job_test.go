@@ -120,7 +120,10 @@ var (
 )
 
 func sized(parallelism, completions int32) func(*batchv1.JobSpec) {
-	return func(s *batchv1.JobSpec) { s.Parallelism, s.Completions = &parallelism, &completions }
+	return func(s *batchv1.JobSpec) {
+		s.Parallelism = &parallelism
+		s.Completions = &completions
+	}
 }
 
 func indexed(parallelism, completions int32, more ...func(*batchv1.JobSpec)) func(*batchv1.JobSpec) {
@@ -183,7 +186,10 @@ func TestBackoff(t *testing.T) {
 }
 
 func TestFailureStopsTheOthers(t *testing.T) {
-	w := newWorld(t, func(s *batchv1.JobSpec) { sized(3, 3)(s); s.BackoffLimit = ptr.To[int32](0) })
+	w := newWorld(t, func(s *batchv1.JobSpec) {
+		sized(3, 3)(s)
+		s.BackoffLimit = ptr.To[int32](0)
+	})
 	w.k.Slow = true
 	w.end(w.active()[0], 1)
 	w.settle()
@@ -299,7 +305,10 @@ func exitRule(action batchv1.PodFailurePolicyAction, code int32) func(*batchv1.J
 }
 
 func TestFailurePolicyFailsTheJob(t *testing.T) {
-	w := newWorld(t, func(s *batchv1.JobSpec) { sized(2, 2)(s); exitRule(batchv1.PodFailurePolicyActionFailJob, 42)(s) })
+	w := newWorld(t, func(s *batchv1.JobSpec) {
+		sized(2, 2)(s)
+		exitRule(batchv1.PodFailurePolicyActionFailJob, 42)(s)
+	})
 	p := w.active()[0]
 	w.end(p, 42)
 	w.settle()

@@ -179,7 +179,8 @@ func tellIndex(c *corev1.Container) {
 
 // tellFailures hands the counts of a failed pod on to its replacement.
 func (m *manager) tellFailures(pod, failed *corev1.Pod) {
-	counted, ignored := 0, 0
+	counted := 0
+	ignored := 0
 	if failed != nil {
 		counted = noted(failed, batchv1.JobIndexFailureCountAnnotation)
 		ignored = noted(failed, batchv1.JobIndexIgnoredFailureCountAnnotation)
@@ -208,12 +209,16 @@ func (t *turn) reportSuspension() {
 	}
 	c.LastProbeTime, c.LastTransitionTime = *t.state.stamp(), *t.state.stamp()
 	if was {
-		c.Status, c.Reason, c.Message = corev1.ConditionFalse, "JobResumed", "Job resumed"
+		c.Status = corev1.ConditionFalse
+		c.Reason = "JobResumed"
+		c.Message = "Job resumed"
 		t.next.StartTime = t.state.stamp()
 		t.tell(corev1.EventTypeNormal, "Resumed", c.Message)
 		return
 	}
-	c.Status, c.Reason, c.Message = corev1.ConditionTrue, "JobSuspended", "Job suspended"
+	c.Status = corev1.ConditionTrue
+	c.Reason = "JobSuspended"
+	c.Message = "Job suspended"
 	t.next.StartTime = nil
 	t.tell(corev1.EventTypeNormal, "Suspended", c.Message)
 }

@@ -65,7 +65,8 @@ func TestCountsEachPodOnce(t *testing.T) {
 		if s.CompletionTime == nil || len(s.UncountedTerminatedPods.Succeeded)+len(s.UncountedTerminatedPods.Failed) > 0 {
 			rt.Fatalf("the job has not ended: %+v", s)
 		}
-		succeeded, failed := int32(0), int32(0)
+		succeeded := int32(0)
+		failed := int32(0)
 		for _, phase := range h.ended {
 			if phase == corev1.PodSucceeded {
 				succeeded++

@@ -15,7 +15,9 @@ func (t *turn) writeStatus() {
 			ready++
 		}
 	}
-	t.next.Active, t.next.Ready, t.next.Terminating = int32(len(t.state.live)), &ready, ptr.To(int32(len(t.state.exit)))
+	t.next.Active = int32(len(t.state.live))
+	t.next.Ready = &ready
+	t.next.Terminating = ptr.To(int32(len(t.state.exit)))
 	if equality.Semantic.DeepEqual(&t.job.Status, t.next) {
 		return
 	}

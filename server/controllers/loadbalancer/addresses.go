@@ -99,14 +99,16 @@ func (p *addressPool) assign(svc *corev1.Service) decision {
 	d := decision{status: metav1.ConditionTrue, reason: "AddressAssigned", text: "The Service has addresses of its own."}
 	var addresses []netip.Addr
 	for i, family := range svc.Spec.IPFamilies {
-		old, request := ofFamily(have, family), ofFamily(wanted, family)
+		old := ofFamily(have, family)
+		request := ofFamily(wanted, family)
 		a, failure := p.choose(svc, family, old, request)
 		optional := ptr.Deref(svc.Spec.IPFamilyPolicy, "") == corev1.IPFamilyPolicyPreferDualStack && !request.IsValid() &&
 			(len(addresses) > 0 || i+1 < len(svc.Spec.IPFamilies))
 		if !a.IsValid() && !optional {
 			d = failure
 		}
-		if a = cmp.Or(a, old); a.IsValid() {
+		a = cmp.Or(a, old)
+		if a.IsValid() {
 			addresses = append(addresses, a)
 			p.hold(a, svc, lb.SharingKey(svc))
 		}
@@ -149,7 +151,8 @@ func (p *addressPool) choose(svc *corev1.Service, family corev1.IPFamily, old, r
 func (p *addressPool) anyOf(ranges []lb.Range) netip.Addr {
 	for _, r := range ranges {
 		for a := cmp.Or(p.cursors[r], r.First); r.Contains(a); a = a.Next() {
-			if p.cursors[r] = a; p.holders[a] == nil && !p.requested[a] && !p.machines().Has(a) {
+			p.cursors[r] = a
+			if p.holders[a] == nil && !p.requested[a] && !p.machines().Has(a) {
 				return a
 			}
 		}

@@ -157,7 +157,8 @@ func (d decision) write(p *controllers.Plan, svc *corev1.Service, now time.Time)
 	}
 	switch d.status {
 	case metav1.ConditionFalse:
-		c.LastTransitionTime.Time, event = claimedSince(svc, now), corev1.EventTypeWarning
+		c.LastTransitionTime.Time = claimedSince(svc, now)
+		event = corev1.EventTypeWarning
 	case metav1.ConditionUnknown:
 		c.Message = d.text // the addresses are not Holt's
 	}

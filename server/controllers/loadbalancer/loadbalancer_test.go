@@ -126,7 +126,10 @@ func TestAnnotationsOfMetalLB(t *testing.T) {
 }
 
 func TestSharedAddress(t *testing.T) {
-	const key, shared = "metallb.io/allow-shared-ip=", "loadBalancerIP: 192.0.2.15, "
+	const (
+		key    = "metallb.io/allow-shared-ip="
+		shared = "loadBalancerIP: 192.0.2.15, "
+	)
 	w := newWorld(t, loadbalancer.Config{})
 	w.ranges(map[string]string{"default": "192.0.2.10-192.0.2.20"})
 	w.apply("tcp", shared+"ports: [{port: 53}]", key+"dns")

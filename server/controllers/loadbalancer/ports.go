@@ -38,7 +38,8 @@ func (p portPool) assign(svc *corev1.Service, since time.Time) decision {
 	var statuses []corev1.PortStatus
 	var free []lb.Port
 	for _, sp := range svc.Spec.Ports {
-		port, status := lb.Port{Protocol: sp.Protocol, Number: sp.Port}, corev1.PortStatus{Protocol: sp.Protocol, Port: sp.Port}
+		port := lb.Port{Protocol: sp.Protocol, Number: sp.Port}
+		status := corev1.PortStatus{Protocol: sp.Protocol, Port: sp.Port}
 		if rival := p.rival(port, self); rival != "" {
 			d = refusal("PortInUse", "Port %s on the nodes belongs to %s. Choose another port, or add a range with --load-balancer-range.", port, rival)
 			status.Error = new("holt.dev/PortInUse")

@@ -46,7 +46,8 @@ func (p *addressPool) hold(a netip.Addr, svc *corev1.Service, key string) {
 	h := p.holders[a]
 	if h == nil {
 		h = &holders{first: svc, key: key, services: map[*corev1.Service]bool{}, ports: map[lb.Port]*corev1.Service{}}
-		if p.holders[a] = h; key != "" {
+		p.holders[a] = h
+		if key != "" {
 			p.shared[key] = append(p.shared[key], a)
 		}
 	} else if h.obstacle(svc) != "" {

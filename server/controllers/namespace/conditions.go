@@ -24,7 +24,8 @@ type remaining struct {
 
 func (r *remaining) add(o *fsm.Object) {
 	if r.resources == nil {
-		r.resources, r.finalizers = map[string]int{}, map[string]int{}
+		r.resources = map[string]int{}
+		r.finalizers = map[string]int{}
 	}
 	r.resources[qualified(kinds.PublicName(o.Resource))]++
 	for _, f := range o.Value.GetFinalizers() {
@@ -84,7 +85,9 @@ func listed(begin string, counts map[string]int, format string) string {
 func condition(kind corev1.NamespaceConditionType, reason, message, badReason, trouble string) corev1.NamespaceCondition {
 	c := corev1.NamespaceCondition{Type: kind, Status: corev1.ConditionFalse, Reason: reason, Message: message}
 	if trouble != "" {
-		c.Status, c.Reason, c.Message = corev1.ConditionTrue, badReason, trouble
+		c.Status = corev1.ConditionTrue
+		c.Reason = badReason
+		c.Message = trouble
 	}
 	return c
 }

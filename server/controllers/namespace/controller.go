@@ -65,7 +65,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time, resources []string, remote Pur
 	}
 	left := deleteAll(v, &p, ns.Name, resources)
 	if remote != nil && left.resources[qualified(pods)] == 0 {
-		if left.remote = remote.Purge(v, ns); left.remote != nil {
+		left.remote = remote.Purge(v, ns)
+		if left.remote != nil {
 			p.At(now.Add(min(time.Second+now.Sub(ns.DeletionTimestamp.Time)/10, longestPause)))
 		}
 	}

@@ -99,7 +99,8 @@ func TestContentStaysForFiveSeconds(t *testing.T) {
 			t.Fatalf("planned again at %v, and now is %v", at, c.Now)
 		}
 		c.Now = loop.Next()
-		if c.Settle(nil, loop); !goes(c) {
+		c.Settle(nil, loop)
+		if !goes(c) {
 			t.Error("the namespace is still there")
 		}
 	})

@@ -134,7 +134,8 @@ func later(a, b time.Time) time.Time {
 
 // reportGossip adds or removes the condition about gossip of a live node. It reports whether it has changed the node.
 func (h planner) reportGossip(p *controllers.Plan, node *corev1.Node, now time.Time) bool {
-	since, reported := h.members.OnlyHeardSince(node.Name), slices.ContainsFunc(node.Status.Conditions, aboutGossip)
+	since := h.members.OnlyHeardSince(node.Name)
+	reported := slices.ContainsFunc(node.Status.Conditions, aboutGossip)
 	if since.IsZero() != reported {
 		return false
 	}

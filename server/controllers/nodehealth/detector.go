@@ -101,7 +101,8 @@ func (d *Detector) missing(listed sets.Set[string]) (nodes, others []string, any
 	defer d.mu.Unlock()
 	for node := range d.alive {
 		if !listed.Has(node) {
-			nodes, anyNew = append(nodes, node), true
+			nodes = append(nodes, node)
+			anyNew = true
 		}
 	}
 	for node, at := range d.lost {
@@ -150,7 +151,8 @@ func (d *Detector) record(alive []string, onlyHeard sets.Set[string], silent []s
 	maps.DeleteFunc(d.onlyHeard, func(node string, _ time.Time) bool { return !onlyHeard.Has(node) })
 	move(onlyHeard.UnsortedList(), nil, d.onlyHeard, now)
 	alive = append(alive, onlyHeard.UnsortedList()...)
-	came, went := move(alive, d.lost, d.alive, now), move(silent, d.alive, d.lost, now)
+	came := move(alive, d.lost, d.alive, now)
+	went := move(silent, d.alive, d.lost, now)
 	if went && mostAreSilent || now.Sub(d.lastRound) > stalledAfter {
 		d.impaired = now
 	}
@@ -166,7 +168,8 @@ func move(nodes []string, from, to map[string]time.Time, now time.Time) (moved b
 	for _, node := range nodes {
 		if _, there := to[node]; !there {
 			delete(from, node)
-			to[node], moved = now, true
+			to[node] = now
+			moved = true
 		}
 	}
 	return moved

@@ -152,7 +152,8 @@ func TestShutdownEvictsNobody(t *testing.T) {
 // A new leader has not met everybody yet. Nobody is evicted because of that.
 func TestGraceOfANewLeader(t *testing.T) {
 	w := newWorld(t)
-	w.pool.alive["n1"], w.pool.seen["n1"] = false, false
+	w.pool.alive["n1"] = false
+	w.pool.seen["n1"] = false
 	w.want(corev1.ConditionTrue)
 	at := w.loop.Next()
 	if at.IsZero() {
@@ -173,7 +174,8 @@ func TestNewNode(t *testing.T) {
 	for _, taint := range ct.Get[*corev1.Node](w.Cluster, "n2").Spec.Taints {
 		keys = append(keys, taint.Key+":"+string(taint.Effect))
 	}
-	if slices.Sort(keys); !slices.Equal(keys, notReady) {
+	slices.Sort(keys)
+	if !slices.Equal(keys, notReady) {
 		t.Errorf("taints %v", keys)
 	}
 	w.Now = w.Now.Add(time.Hour)
@@ -222,7 +224,8 @@ func TestAgentThatIsOnlyHeard(t *testing.T) {
 		w.Now = w.Now.Add(10 * time.Second)
 	}
 	w.pool.onlyHeard = time.Time{}
-	if w.settle(); len(w.node().Status.Conditions) != 1 {
+	w.settle()
+	if len(w.node().Status.Conditions) != 1 {
 		t.Errorf("conditions %v after gossip got through", w.node().Status.Conditions)
 	}
 }
@@ -230,7 +233,8 @@ func TestAgentThatIsOnlyHeard(t *testing.T) {
 // A node that gossip does not know is judged by its Lease.
 func TestLease(t *testing.T) {
 	w := newWorld(t)
-	w.pool.alive["n1"], w.pool.seen["n1"] = false, false
+	w.pool.alive["n1"] = false
+	w.pool.seen["n1"] = false
 	w.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: corev1.NamespaceNodeLease}})
 	w.Now = w.Now.Add(time.Minute)
 	renewed := metav1.NewMicroTime(w.Now)
@@ -278,7 +282,8 @@ func TestAgentWhoseClockIsAhead(t *testing.T) {
 	ct.EditStatus(w.Cluster, "n1", func(n *corev1.Node) { n.Status.Conditions[0].LastTransitionTime.Time = w.Now.Add(time.Hour) })
 	w.want(corev1.ConditionTrue)
 	w.Now = w.Now.Add(time.Second)
-	w.pool.alive["n1"], w.pool.lost = false, w.Now
+	w.pool.alive["n1"] = false
+	w.pool.lost = w.Now
 	w.want(corev1.ConditionUnknown, unreachable...)
 }
 

@@ -149,7 +149,8 @@ func (s *scenario) run(t *testing.T) map[string]float64 {
 		loops := c.Loops(nodelifecycle.New(ctx, detector, nil, 2), nodehealth.New(detector, 7946, time.Now()))
 		for ; s.second() < end; time.Sleep(500 * time.Millisecond) {
 			synctest.Wait()
-			if c.Now = time.Now(); s.paused.has(s.second()) {
+			c.Now = time.Now()
+			if s.paused.has(s.second()) {
 				continue
 			}
 			s.report(c)

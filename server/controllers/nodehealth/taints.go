@@ -29,14 +29,18 @@ func keepTaints(p *controllers.Plan, node *corev1.Node, now time.Time) {
 			continue
 		}
 		if t.Effect == corev1.TaintEffectNoExecute && t.TimeAdded == nil {
-			t.TimeAdded, changed = &at, true // a user's: tolerations count their seconds from here
+			// a user's: tolerations count their seconds from here
+			t.TimeAdded = &at
+			changed = true
 		}
-		taints, have[bare] = append(taints, t), true
+		taints = append(taints, t)
+		have[bare] = true
 	}
 	for _, t := range order {
 		if want[t] && !have[t] {
 			t.TimeAdded = &at
-			taints, changed = append(taints, t), true
+			taints = append(taints, t)
+			changed = true
 		}
 	}
 	if changed {

@@ -57,9 +57,11 @@ func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 	if len(without) == 0 {
 		return p
 	}
-	older, hindrance := OlderAgent(v), podranges.Advice
+	older := OlderAgent(v)
+	hindrance := podranges.Advice
 	if added != "" && older != "" {
-		ranges, hindrance = first, "added ranges are not used until the agent of node "+older+" is upgraded"
+		ranges = first
+		hindrance = "added ranges are not used until the agent of node " + older + " is upgraded"
 	}
 	pools := make([]*pool, len(first))
 	for i, r := range first {
@@ -73,7 +75,8 @@ func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 			complain(node, fmt.Sprintf("The node gets no pod subnet, because %v: %s", err, hindrance))
 		} else {
 			n := withRanges(node, added)
-			n.Spec.PodCIDR, n.Spec.PodCIDRs = subnets[0], subnets
+			n.Spec.PodCIDR = subnets[0]
+			n.Spec.PodCIDRs = subnets
 			p.Update(resource, n)
 		}
 	}

@@ -55,7 +55,8 @@ func TestSubnetsAreUnique(t *testing.T) {
 				if !cluster.Contains(p.Addr()) {
 					rt.Fatalf("%v is not in %v", p, cluster)
 				}
-				seen[n.Name], had[n.Name] = p, n.Spec.PodCIDR
+				seen[n.Name] = p
+				had[n.Name] = n.Spec.PodCIDR
 			}
 		}
 	})
@@ -111,7 +112,8 @@ func TestAddedRangesWaitForOlderAgents(t *testing.T) {
 	loop := c.Loop(nodeipam.New(netip.MustParsePrefix("10.42.0.0/24"), netip.MustParsePrefix("fd00:42::/63")))
 	agent := func(name, support, running string) *corev1.Node {
 		n := ct.Node(name, 10, c.Time())
-		n.Annotations, n.Status.NodeInfo.ContainerRuntimeVersion = map[string]string{localvolume.PathAnnotation: "/v"}, running
+		n.Annotations = map[string]string{localvolume.PathAnnotation: "/v"}
+		n.Status.NodeInfo.ContainerRuntimeVersion = running
 		if support != "" {
 			n.Annotations[podranges.SupportAnnotation] = support
 		}

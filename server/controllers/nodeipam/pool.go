@@ -39,7 +39,8 @@ func (p *pool) take() (netip.Prefix, bool) {
 	for len(p.ranges) > 0 {
 		subnet := netip.PrefixFrom(p.next, p.bits)
 		if !p.ranges[:1].Covers(subnet) {
-			if p.ranges = p.ranges[1:]; len(p.ranges) > 0 {
+			p.ranges = p.ranges[1:]
+			if len(p.ranges) > 0 {
 				p.next = p.ranges[0].Addr()
 			}
 			continue

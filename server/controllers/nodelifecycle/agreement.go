@@ -44,7 +44,8 @@ func (a *Agreement) Run(ctx context.Context, ask func(context.Context) Support) 
 		a.mu.Lock()
 		if support != Undecided && support != a.support {
 			close(a.changed)
-			a.support, a.changed = support, make(chan struct{})
+			a.support = support
+			a.changed = make(chan struct{})
 		}
 		a.mu.Unlock()
 		sleep.For(ctx, supportInterval)

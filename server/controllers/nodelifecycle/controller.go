@@ -101,7 +101,9 @@ func nodeOf(v fsm.View, pod *corev1.Pod) (*corev1.Node, bool) {
 func markNotReady(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
 	next := pod.DeepCopy()
 	c := podutil.Condition(next, corev1.PodReady)
-	c.Status, c.Reason, c.Message = corev1.ConditionFalse, "NodeNotReady", "The pod's node is not ready"
+	c.Status = corev1.ConditionFalse
+	c.Reason = "NodeNotReady"
+	c.Message = "The pod's node is not ready"
 	c.LastTransitionTime = metav1.NewTime(now.Truncate(time.Second))
 	p.UpdateStatus("pods", next)
 }
@@ -117,7 +119,8 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 	switch {
 	case !evicted:
 	case now.Before(deadline):
-		if p.At(deadline); volumeutil.CanLeave(v, pod) != nil {
+		p.At(deadline)
+		if volumeutil.CanLeave(v, pod) != nil {
 			p.At(now.Add(copyInterval))
 		}
 	default:
@@ -129,7 +132,8 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 // replace frees the name of a fenced pod, once no process of it is left. Until then it stays as it is: its node may come
 // back, and it goes on. Without the witnesses the pod is evicted like an unfenced pod.
 func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, now time.Time) {
-	loss, hold := l.losses.of(node, now), l.outages.holdUntil(v, node, now)
+	loss := l.losses.of(node, now)
+	hold := l.outages.holdUntil(v, node, now)
 	if loss.confirmed.IsZero() {
 		p.At(loss.nextLook(now))
 		if at := later(loss.noticed.Add(reportAfter), hold); now.Before(at) {
@@ -194,7 +198,8 @@ func ToleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, defaultSecon
 			at = later(at, hold())
 		}
 		if !forever && (!evicted || at.Before(deadline)) {
-			deadline, evicted = at, true
+			deadline = at
+			evicted = true
 		}
 	}
 	return deadline, evicted

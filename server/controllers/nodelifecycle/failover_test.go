@@ -58,7 +58,8 @@ func diskImage(peer copies.State) trait {
 			CSI: &corev1.CSIPersistentVolumeSource{Driver: copies.Driver, VolumeHandle: "pv"}}})(c, p)
 		spec := copies.Spec{Copies: []copies.Copy{{Node: "n1", State: copies.Current}}}
 		if peer != "" {
-			spec.Mirror, spec.Copies = &copies.Mirror{Primary: "n1"}, append(spec.Copies, copies.Copy{Node: "n2", State: peer})
+			spec.Mirror = &copies.Mirror{Primary: "n1"}
+			spec.Copies = append(spec.Copies, copies.Copy{Node: "n2", State: peer})
 		}
 		c.Put(&copies.VolumeCopies{ObjectMeta: metav1.ObjectMeta{Name: "pv"}, Spec: spec})
 	}
@@ -83,14 +84,16 @@ func admitted(_ *ct.Cluster, p *corev1.Pod) {
 
 func namedInTemplate(c *ct.Cluster, _ *corev1.Pod) {
 	set := &appsv1.ReplicaSet{ObjectMeta: metav1.ObjectMeta{Name: "db", Namespace: "default"}}
-	set.Spec.Replicas, set.Spec.Template.Spec.NodeName = new(int32(1)), "n1"
+	set.Spec.Replicas = new(int32(1))
+	set.Spec.Template.Spec.NodeName = "n1"
 	c.Put(set)
 }
 
 var (
-	replica, stateful = of("apps/v1", "ReplicaSet"), of("apps/v1", "StatefulSet")
-	sharedVolume      = claiming(corev1.PersistentVolumeSpec{})
-	hostPathVolume    = claiming(corev1.PersistentVolumeSpec{PersistentVolumeSource: corev1.PersistentVolumeSource{
+	replica        = of("apps/v1", "ReplicaSet")
+	stateful       = of("apps/v1", "StatefulSet")
+	sharedVolume   = claiming(corev1.PersistentVolumeSpec{})
+	hostPathVolume = claiming(corev1.PersistentVolumeSpec{PersistentVolumeSource: corev1.PersistentVolumeSource{
 		HostPath: &corev1.HostPathVolumeSource{Path: "/data"}}})
 	localVolume = claiming(corev1.PersistentVolumeSpec{NodeAffinity: &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{
 		NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: []corev1.NodeSelectorRequirement{
@@ -137,7 +140,8 @@ func (w *world) addTaint(key string) {
 func (w *world) fate() (seconds int, replaced bool) {
 	w.loseNode()
 	for range 600 {
-		if w.settle(); w.there() && !w.evicted() {
+		w.settle()
+		if w.there() && !w.evicted() {
 			seconds++
 		}
 		w.Now = w.Now.Add(time.Second)
@@ -203,7 +207,8 @@ func TestAPodLeavesALostNodeWhenItsOtherCopyTakesPods(t *testing.T) {
 			w.settle()
 		}
 		w.Now = w.Now.Add(20 * time.Second)
-		if w.settle(); w.evicted() == cordoned {
+		w.settle()
+		if w.evicted() == cordoned {
 			t.Fatalf("evicted: %t", cordoned)
 		}
 	}
@@ -219,7 +224,8 @@ func TestAPodLeavesALostNodeForACopyThatWasToMove(t *testing.T) {
 	w.loseNode()
 	w.settle()
 	w.Now = w.Now.Add(20 * time.Second)
-	if w.settle(); !w.evicted() {
+	w.settle()
+	if !w.evicted() {
 		t.Error("the pod stays")
 	}
 }
@@ -262,7 +268,8 @@ func TestAnUnfencedPodIsNeverTakenForDead(t *testing.T) {
 func TestAPodIsUnfencedWhenItsOtherNodeLosesTheLabel(t *testing.T) {
 	w := with(t, twoNodes, stateful, selecting(corev1.LabelOSStable, "linux"))
 	ct.Edit(w.Cluster, "n2", func(n *corev1.Node) { n.Labels = nil })
-	if w.settle(); w.fenced() {
+	w.settle()
+	if w.fenced() {
 		t.Error("the pod is still fenced")
 	}
 }
@@ -298,7 +305,8 @@ func TestANodeThatReturnsAtTheLastMoment(t *testing.T) {
 	if err := errors.Join(w.Writer.Write(t.Context(), "test", plan.Changes)...); err != nil {
 		t.Fatal(err)
 	}
-	if w.settle(); !w.there() || !w.evicted() {
+	w.settle()
+	if !w.there() || !w.evicted() {
 		t.Error("the pod must be evicted, and stay until its node confirms the end")
 	}
 }
@@ -308,7 +316,8 @@ func TestOutOfServiceEvictsAFencedPodAtOnce(t *testing.T) {
 	w := with(t, twoNodes, stateful, tolerating(3600), admitted)
 	w.loseNode()
 	w.addTaint(corev1.TaintNodeOutOfService)
-	if w.settle(); !w.evicted() {
+	w.settle()
+	if !w.evicted() {
 		t.Error("the pod waits for its toleration of another taint")
 	}
 }
@@ -324,7 +333,8 @@ func TestAFinalizerHoldsAReplacedPodQuietly(t *testing.T) {
 func TestAgreement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := with(t, twoNodes)
-		answers, a := make(chan nodelifecycle.Support), nodelifecycle.NewAgreement()
+		answers := make(chan nodelifecycle.Support)
+		a := nodelifecycle.NewAgreement()
 		defer close(answers)
 		go a.Run(t.Context(), func(context.Context) nodelifecycle.Support { return <-answers })
 		agreed := func(a *nodelifecycle.Agreement, node string) bool {
@@ -337,7 +347,8 @@ func TestAgreement(t *testing.T) {
 			agreed  bool
 		}{{nodelifecycle.Undecided, false}, {nodelifecycle.OlderServer, false}, {nodelifecycle.AllKnow, true}, {nodelifecycle.Undecided, true},
 			{nodelifecycle.OlderServer, false}, {nodelifecycle.Undecided, false}, {nodelifecycle.AllKnow, true}} {
-			if answers <- step.support; agreed(a, "n1") != step.agreed {
+			answers <- step.support
+			if agreed(a, "n1") != step.agreed {
 				t.Fatalf("step %d: agreed is %t", i, !step.agreed)
 			}
 		}

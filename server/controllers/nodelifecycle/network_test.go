@@ -61,7 +61,8 @@ func withNetwork(t *testing.T, nodes int, test func(*network)) {
 		n := &network{Cluster: ct.New(t), ctx: ctx, nodes: nodes, boot: time.Now().Add(-time.Hour),
 			cached: make([]int, nodes), dies: make([]time.Duration, nodes)}
 		for i := range nodes {
-			node, pod := ct.Node(fmt.Sprint(i), 10, time.Now()), ct.Pod(fmt.Sprint(i), nil)
+			node := ct.Node(fmt.Sprint(i), 10, time.Now())
+			pod := ct.Pod(fmt.Sprint(i), nil)
 			node.Annotations = map[string]string{fence.Annotation: fence.Version, fence.AgreedAnnotation: fence.Version}
 			pod.Spec.NodeName, pod.OwnerReferences = node.Name, controlledBy("apps/v1", "StatefulSet")
 			n.Create(node, pod)
@@ -209,7 +210,9 @@ func (n *network) run(w weather, d time.Duration) error {
 
 func (n *network) lead() {
 	for i := range n.nodes {
-		if name, lost := fmt.Sprint(i), !n.reaches(leader, i); lost != fence.Lost(nodeIn(n.Store.View())(name)) {
+		name := fmt.Sprint(i)
+		lost := !n.reaches(leader, i)
+		if lost != fence.Lost(nodeIn(n.Store.View())(name)) {
 			ct.EditStatus(n.Cluster, name, func(node *corev1.Node) {
 				node.Status.Conditions[0].Status = map[bool]corev1.ConditionStatus{true: corev1.ConditionUnknown, false: corev1.ConditionTrue}[lost]
 			})

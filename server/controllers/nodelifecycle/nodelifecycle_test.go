@@ -29,7 +29,8 @@ func newWorld(t *testing.T, tolerations ...corev1.Toleration) *world {
 	c.Now = time.Now().Truncate(time.Second)
 	c.Create(ct.Node("n1", 10, c.Now), ct.Node("n2", 10, c.Now))
 	p := ct.Pod("p", nil)
-	p.Spec.NodeName, p.Spec.Tolerations = "n1", tolerations
+	p.Spec.NodeName = "n1"
+	p.Spec.Tolerations = tolerations
 	c.Create(p)
 	w := &world{c, t, c.Loop(newController(t)), c.Kubelet("")}
 	w.k.Work()

@@ -36,7 +36,8 @@ func partitions() (all []partition) {
 		grown = next
 	}
 	for _, s := range sides {
-		dead, seen := slices.Max(s)+2, map[int]bool{}
+		dead := slices.Max(s) + 2
+		seen := map[int]bool{}
 		for _, servers := range []int{1, 3, 5} {
 			for _, places := range placements(servers, dead+1) {
 				leading := noSide
@@ -44,7 +45,8 @@ func partitions() (all []partition) {
 					leading = middle
 				}
 				if !seen[leading] {
-					seen[leading], all = true, append(all, partition{s, leading})
+					seen[leading] = true
+					all = append(all, partition{s, leading})
 				}
 			}
 		}
@@ -73,7 +75,8 @@ func count(all []int, value int) int {
 func (p partition) check(t *testing.T) (err error) {
 	w := weather{noLeader: p.leading == noSide, cut: map[[2]int]bool{}}
 	for i, side := range p.sides {
-		w.cut[[2]int{i, leader}], w.cut[[2]int{leader, i}] = side != p.leading, side != p.leading
+		w.cut[[2]int{i, leader}] = side != p.leading
+		w.cut[[2]int{leader, i}] = side != p.leading
 		for j, other := range p.sides {
 			w.cut[[2]int{i, j}] = side != other
 		}
@@ -125,7 +128,8 @@ func storms(t *testing.T, seeds uint64) (err error) {
 					w.cut[[2]int{r.IntN(n.nodes+1) - 1, r.IntN(n.nodes+1) - 1}] = true
 				}
 				if victim := r.IntN(3); victim < n.nodes {
-					w.cut[[2]int{victim, leader}], w.cut[[2]int{leader, victim}] = true, true
+					w.cut[[2]int{victim, leader}] = true
+					w.cut[[2]int{leader, victim}] = true
 				}
 				if r.IntN(4) == 0 {
 					n.elect()

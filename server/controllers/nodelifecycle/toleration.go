@@ -20,11 +20,13 @@ func tolerates(pod *corev1.Pod, taint *corev1.Taint, defaultSeconds int64, quick
 	if taint.TimeAdded != nil {
 		since = taint.TimeAdded.Time
 	}
-	matched, shortest := false, maxSeconds
+	matched := false
+	shortest := maxSeconds
 	for i := range pod.Spec.Tolerations {
 		t := &pod.Spec.Tolerations[i]
 		if nodeselector.Tolerates(t, taint) {
-			matched, shortest = true, min(shortest, seconds(pod, t, defaultSeconds, quick))
+			matched = true
+			shortest = min(shortest, seconds(pod, t, defaultSeconds, quick))
 		}
 	}
 	if !matched {

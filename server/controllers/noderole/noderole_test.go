@@ -26,7 +26,8 @@ func TestRoles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := ct.New(t)
 			node := ct.Node("n", 10, c.Time())
-			node.Labels, node.Status.NodeInfo.ContainerRuntimeVersion = tc.has, tc.runtime
+			node.Labels = tc.has
+			node.Status.NodeInfo.ContainerRuntimeVersion = tc.runtime
 			node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: tc.address}}
 			c.Create(node)
 			loop := c.Loop(noderole.New())

@@ -86,10 +86,12 @@ func (b *binder) tellWaiting(c *corev1.PersistentVolumeClaim) {
 			pods = append(pods, pod.Name)
 		}
 	}
-	reason, message := "WaitForPodScheduled", fmt.Sprintf("waiting for pods %s to be scheduled", strings.Join(pods, ","))
+	reason := "WaitForPodScheduled"
+	message := fmt.Sprintf("waiting for pods %s to be scheduled", strings.Join(pods, ","))
 	switch len(pods) {
 	case 0:
-		reason, message = "WaitForFirstConsumer", "waiting for first consumer to be created before binding"
+		reason = "WaitForFirstConsumer"
+		message = "waiting for first consumer to be created before binding"
 	case 1:
 		message = fmt.Sprintf("waiting for pod %s to be scheduled", pods[0])
 	}
@@ -148,7 +150,9 @@ func (b *binder) phase(c *corev1.PersistentVolumeClaim, phase corev1.PersistentV
 		return false
 	}
 	next := c.DeepCopy()
-	next.Status.Phase, next.Status.AccessModes, next.Status.Capacity = phase, nil, nil
+	next.Status.Phase = phase
+	next.Status.AccessModes = nil
+	next.Status.Capacity = nil
 	next.Status.CurrentVolumeAttributesClassName = nil
 	b.plan.UpdateStatus(volumeutil.Claims, next)
 	return true

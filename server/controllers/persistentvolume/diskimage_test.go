@@ -26,7 +26,9 @@ type record = copies.VolumeCopies
 
 func imageClass(name string, parameters ...string) *storagev1.StorageClass {
 	return localClass(name, func(class *storagev1.StorageClass) {
-		class.Annotations, class.Provisioner, class.Parameters = nil, copies.Driver, map[string]string{}
+		class.Annotations = nil
+		class.Provisioner = copies.Driver
+		class.Parameters = map[string]string{}
 		for pair := range slices.Chunk(parameters, 2) {
 			class.Parameters[pair[0]] = pair[1]
 		}
@@ -90,7 +92,8 @@ func TestADiskImageLivesAsLongAsItsClaim(t *testing.T) {
 	f := imageFixture(t, "a")
 	id := f.provisioned("c", "1G", "sized", "a")
 	f.expect("c=Bound:" + id + " " + id + "=Bound:c")
-	pv, r := ct.Get[*volume](f.Cluster, id), ct.Get[*record](f.Cluster, id)
+	pv := ct.Get[*volume](f.Cluster, id)
+	r := ct.Get[*record](f.Cluster, id)
 	if got := fmt.Sprintf("%d %s %s %v", r.Spec.Request>>20, r.Spec.FSType, pv.Spec.Capacity.Storage(), r.Annotations); got != "954 ext4 954Mi map[]" ||
 		!r.Spec.Serves("a") || r.Spec.Mirror != nil || volumeutil.RecordOf(f.Store.View(), pv) == nil || pv.Spec.NodeAffinity != nil {
 		t.Errorf("got %s, %+v and %+v", got, r.Spec, pv.Spec)
@@ -122,11 +125,13 @@ func TestADeletedVolumeFollowsItsReclaimPolicy(t *testing.T) {
 		id := f.provisioned("c", "1Gi", "sized", "a")
 		ct.Edit(f.Cluster, id, policy(p))
 		f.Delete(ct.Get[*volume](f.Cluster, id))
-		if f.settle(); f.deleted(id) {
+		f.settle()
+		if f.deleted(id) {
 			t.Fatalf("%s: the record of a claim is deleted", p)
 		}
 		f.Remove(ct.Get[*claim](f.Cluster, "c"))
-		if f.settle(); f.deleted(id) != (p == corev1.PersistentVolumeReclaimDelete) {
+		f.settle()
+		if f.deleted(id) != (p == corev1.PersistentVolumeReclaimDelete) {
 			t.Errorf("%s: deleted is %v", p, f.deleted(id))
 		}
 	}
@@ -157,7 +162,9 @@ func TestClaimsOfOneMomentShareNeitherRoomNorPorts(t *testing.T) {
 	}
 	f.wantRecords(2)
 	r := ct.List[*record](f.Cluster)
-	if one, two := r[0].Spec.Mirror, r[1].Spec.Mirror; min(one.Port, two.Port) != 17000 || max(one.Port, two.Port) != 17001 || one.Secret == two.Secret ||
+	one := r[0].Spec.Mirror
+	two := r[1].Spec.Mirror
+	if min(one.Port, two.Port) != 17000 || max(one.Port, two.Port) != 17001 || one.Secret == two.Secret ||
 		one.Primary != "a" || r[0].Spec.Copies[1] != (copies.Copy{Node: "b", ID: 2, State: copies.Stale}) {
 		t.Errorf("got %+v and %+v, with %+v", one, two, r[0].Spec.Copies)
 	}
@@ -192,7 +199,8 @@ func TestTheSecondCopyGoesWhereThePodCanFollow(t *testing.T) {
 }
 
 func TestEachRefusalOfADiskImageIsAnEvent(t *testing.T) {
-	fine, keep := copies.Offer{Bytes: 10 * gib}, func(*claim) {}
+	fine := copies.Offer{Bytes: 10 * gib}
+	keep := func(*claim) {}
 	for _, test := range []struct {
 		want   string
 		class  *storagev1.StorageClass
@@ -240,7 +248,8 @@ func TestAnImmediateClassTakesTheRoomiestNode(t *testing.T) {
 	f := imageFixture(t, "a", "b")
 	f.offer("b", copies.Offer{Bytes: 20 * gib})
 	class := imageClass("now", "fsType", "xfs")
-	class.VolumeBindingMode, class.MountOptions = nil, []string{"noatime"}
+	class.VolumeBindingMode = nil
+	class.MountOptions = []string{"noatime"}
 	f.Create(class, newClaim("c", "1Mi", ofClass("now")), newClaim("d", "1Mi", ofClass("now"), func(c *claim) { c.Spec.VolumeMode = new(corev1.PersistentVolumeBlock) }))
 	f.settle()
 	for name, want := range map[string]string{"c": "b 300Mi xfs [noatime] Filesystem", "d": "b 16Mi  [noatime] Block"} {
@@ -338,7 +347,10 @@ func TestAGrowthSaysWhatItWaitsFor(t *testing.T) {
 	for class, want := range map[string]string{"sized": "node b is Joining", "replicated": "node b is not Ready"} {
 		f := imageFixture(t, "a", "b")
 		id := f.provisioned("c", "1Gi", class, "a")
-		f.edit(id, func(s *copies.Spec) { format(s); s.BeginMove("b") })
+		f.edit(id, func(s *copies.Spec) {
+			format(s)
+			s.BeginMove("b")
+		})
 		if class == "replicated" {
 			f.lose("b")
 		}
@@ -383,11 +395,16 @@ func planCost(t *testing.T, n int, mode storagev1.VolumeBindingMode, lacking str
 }
 
 func TestTheCostOfAClaimAmongManyNodes(t *testing.T) {
-	const now, later = storagev1.VolumeBindingImmediate, storagev1.VolumeBindingWaitForFirstConsumer
+	const (
+		now   = storagev1.VolumeBindingImmediate
+		later = storagev1.VolumeBindingWaitForFirstConsumer
+	)
 	if few, many := planCost(t, 10, now, "no DRBD"), planCost(t, 60, now, "no DRBD"); many > 7*few {
 		t.Errorf("the choice among six times as many nodes makes %v allocations instead of %v", many, few)
 	}
-	if few, many := planCost(t, 2, later, ""), planCost(t, 20, later, ""); many > 2*few {
+	few := planCost(t, 2, later, "")
+	many := planCost(t, 20, later, "")
+	if many > 2*few {
 		t.Errorf("a claim that waits for its pod reads all nodes: %v allocations instead of %v", many, few)
 	}
 }

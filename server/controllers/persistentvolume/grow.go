@@ -38,7 +38,8 @@ func (p provisioner) grow(pv *corev1.PersistentVolume, c *corev1.PersistentVolum
 		p.plan.Next = append(p.plan.Next, reservation)
 		return
 	}
-	spec, size := &record.Spec, storage(record.Spec.Request)
+	spec := &record.Spec
+	size := storage(record.Spec.Request)
 	if c.Status.Capacity.Storage().Cmp(requestOf(c)) < 0 {
 		if verdict := spec.Health(volumeutil.NodesReady(p.view)); verdict.Health != copies.Healthy || spec.Arriving() != nil {
 			p.events.tellClaim(c, corev1.EventTypeWarning, "Resizing", "The volume cannot grow while "+verdict.Reason+". Next: "+verdict.Next)
@@ -61,7 +62,8 @@ func (p provisioner) grow(pv *corev1.PersistentVolume, c *corev1.PersistentVolum
 		p.showResize(next, corev1.PersistentVolumeClaimNodeResizePending, corev1.PersistentVolumeClaimFileSystemResizePending,
 			"Waiting for the node to grow the file system.")
 	default:
-		next.Status.Capacity, next.Status.AllocatedResourceStatuses = size, nil
+		next.Status.Capacity = size
+		next.Status.AllocatedResourceStatuses = nil
 		next.Status.Conditions = slices.DeleteFunc(next.Status.Conditions, aboutResize)
 		p.finishResize(next, pv)
 		return

@@ -21,7 +21,8 @@ var reservation = fsm.Key{Resource: copies.Store}
 
 // reserve serves the claims that wait for room: the growing volumes, and then the new claims by age.
 func (p provisioner) reserve() {
-	room, free := volumeutil.NewRoom(p.view), mirrorPorts{used: map[int32]bool{}, next: ports.FirstMirror}
+	room := volumeutil.NewRoom(p.view)
+	free := mirrorPorts{used: map[int32]bool{}, next: ports.FirstMirror}
 	for o := range p.view.List(copies.Store, "") {
 		record := o.Value.(*copies.VolumeCopies)
 		if m := record.Spec.Mirror; m != nil {
@@ -53,7 +54,8 @@ func (p provisioner) reserve() {
 func (p provisioner) waiting() (claims []*corev1.PersistentVolumeClaim) {
 	for o := range p.view.ByIndex(volumeutil.Claims, kinds.ByVolume, "") {
 		c := o.Value.(*corev1.PersistentVolumeClaim)
-		class, delayed := volumeutil.Class(p.view, volumeutil.ClassName(c)), volumeutil.Delayed(p.view, c)
+		class := volumeutil.Class(p.view, volumeutil.ClassName(c))
+		delayed := volumeutil.Delayed(p.view, c)
 		switch {
 		case class == nil || class.Provisioner != copies.Driver || c.DeletionTimestamp != nil || volumeutil.Has(c, volumeutil.BindCompleted):
 		case delayed && c.Annotations[volumeutil.SelectedNode] == "":
@@ -74,7 +76,8 @@ func (p provisioner) createRecord(room *volumeutil.Room, free *mirrorPorts, c *c
 	}
 	spec := order.Place(room, node)
 	if spec.Mirror != nil {
-		if spec.Mirror.Port = free.take(); spec.Mirror.Port > ports.LastMirror {
+		spec.Mirror.Port = free.take()
+		if spec.Mirror.Port > ports.LastMirror {
 			p.refuse(c, fmt.Sprintf("all ports from %d to %d belong to replicated volumes; delete such a volume", ports.FirstMirror, ports.LastMirror))
 			p.plan.At(p.now.Add(nodePause))
 			return

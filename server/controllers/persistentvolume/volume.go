@@ -108,7 +108,9 @@ func (b *binder) volumePhase(pv *corev1.PersistentVolume, phase corev1.Persisten
 	}
 	next := pv.DeepCopy()
 	at := metav1.NewTime(b.now)
-	next.Status.Phase, next.Status.Message, next.Status.LastPhaseTransitionTime = phase, message, &at
+	next.Status.Phase = phase
+	next.Status.Message = message
+	next.Status.LastPhaseTransitionTime = &at
 	b.plan.UpdateStatus(volumeutil.Volumes, next)
 	return true
 }

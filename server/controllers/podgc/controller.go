@@ -119,7 +119,8 @@ func forced(pod *corev1.Pod) bool {
 
 func fail(p *controllers.Plan, pod *corev1.Pod, why *corev1.PodCondition) {
 	pod = pod.DeepCopy()
-	pod.Status.Phase, pod.Status.ObservedGeneration = corev1.PodFailed, pod.Generation
+	pod.Status.Phase = corev1.PodFailed
+	pod.Status.ObservedGeneration = pod.Generation
 	if why != nil {
 		if c := podutil.Condition(pod, why.Type); c != nil {
 			*c = *why
@@ -158,7 +159,8 @@ func trim(v fsm.View, p *controllers.Plan, threshold int) {
 		}
 		return a.CreationTimestamp.Compare(b.CreationTimestamp.Time)
 	})
-	rank, counts := make(map[*corev1.Pod]int, len(ended)), map[string]int{}
+	rank := make(map[*corev1.Pod]int, len(ended))
+	counts := map[string]int{}
 	for _, pod := range slices.Backward(ended) {
 		counts[pod.Namespace]++
 		rank[pod] = counts[pod.Namespace]

@@ -29,7 +29,8 @@ func newWorld(t *testing.T, threshold int) *world {
 	c.Now = time.Now().Truncate(time.Second)
 	c.Create(ct.Node("n1", 10, c.Now), ct.Node("n2", 10, c.Now))
 	p := ct.Pod("p", nil)
-	p.Spec.NodeName, p.Finalizers = "n1", []string{"example.com/hold"}
+	p.Spec.NodeName = "n1"
+	p.Finalizers = []string{"example.com/hold"}
 	c.Create(p)
 	c.Kubelet("").Work()
 	w := &world{c, t, c.Loop(podgc.New(threshold))}
@@ -95,7 +96,8 @@ func TestNewPodWaitsForTheNodeThatItNames(t *testing.T) {
 		w := newWorld(t, 0)
 		for _, name := range []string{"late", "never"} {
 			p := ct.Pod(name, nil)
-			p.Spec.NodeName, p.Finalizers = name, []string{"example.com/hold"}
+			p.Spec.NodeName = name
+			p.Finalizers = []string{"example.com/hold"}
 			w.Create(p)
 		}
 		w.Now = w.Now.Add(39 * time.Second)
@@ -139,7 +141,10 @@ func TestKeepsTheYoungestThatEnded(t *testing.T) {
 		p := ct.Pod(fmt.Sprintf("p%d", i), nil)
 		p.Spec.NodeName = "n2"
 		w.Create(p)
-		ct.EditStatus(w.Cluster, p.Name, func(p *corev1.Pod) { p.Status.Phase, p.Status.Reason = corev1.PodFailed, reason })
+		ct.EditStatus(w.Cluster, p.Name, func(p *corev1.Pod) {
+			p.Status.Phase = corev1.PodFailed
+			p.Status.Reason = reason
+		})
 	}
 	w.Now = w.loop.Next()
 	w.settle()
@@ -157,7 +162,8 @@ func TestOneNamespaceDoesNotPushOutTheOthers(t *testing.T) {
 		for _, key := range strings.Fields("default/a busy/b busy/c busy/d busy/e") {
 			pod := ct.Pod("", nil)
 			pod.Namespace, pod.Name, _ = strings.Cut(key, "/")
-			pod.CreationTimestamp, pod.Status.Phase = metav1.Now(), corev1.PodSucceeded
+			pod.CreationTimestamp = metav1.Now()
+			pod.Status.Phase = corev1.PodSucceeded
 			c.Put(pod)
 			time.Sleep(time.Second)
 		}

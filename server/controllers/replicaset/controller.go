@@ -110,7 +110,8 @@ func (r *replicas) freeNames(n int) []string {
 	for i := 0; len(names) < n; i++ {
 		name := controllers.GeneratedName(r.ref, r.view.Revision(), i)
 		if _, exists := r.view.Get(fsm.Key{Resource: "pods", Namespace: r.rs.Namespace, Name: name}); !exists && !taken[name] {
-			names, taken[name] = append(names, name), true
+			names = append(names, name)
+			taken[name] = true
 		}
 	}
 	return names

@@ -43,7 +43,8 @@ func (r *replicas) allowance() int {
 	if len(r.rejected) <= freeRejections || r.now.Sub(r.rejected[0].CreationTimestamp.Time) > rejectionMemory {
 		return burst
 	}
-	newest, inRow := r.rejected[0].CreationTimestamp.Time, r.rejected
+	newest := r.rejected[0].CreationTimestamp.Time
+	inRow := r.rejected
 	for _, pod := range r.active {
 		if pod.CreationTimestamp.After(newest) {
 			newest = pod.CreationTimestamp.Time

@@ -17,7 +17,8 @@ func TestRejectedPodsAreReplacedSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := ct.New(t)
 		c.Create(set("web", 50))
-		rs, rejected := c.Loop(replicaset.New()), 0
+		rs := c.Loop(replicaset.New())
+		rejected := 0
 		for range 100 {
 			c.Settle(nil, rs)
 			rejected += c.RejectPending()
@@ -30,7 +31,8 @@ func TestRejectedPodsAreReplacedSlowly(t *testing.T) {
 			t.Error("no Event names the reason")
 		}
 		time.Sleep(10 * time.Second)
-		if c.Settle(c.Kubelet("n1"), rs); len(active(c)) != 50 {
+		c.Settle(c.Kubelet("n1"), rs)
+		if len(active(c)) != 50 {
 			t.Errorf("%d pods after a node has taken one", len(active(c)))
 		}
 	})
@@ -41,21 +43,25 @@ func TestAFewRejectionsDelayNothing(t *testing.T) {
 	c.Create(set("web", 5))
 	rs := c.Loop(replicaset.New())
 	for range 3 {
-		if c.Settle(nil, rs); c.RejectPending() != 5 {
+		c.Settle(nil, rs)
+		if c.RejectPending() != 5 {
 			t.Fatal("a replacement waits")
 		}
 	}
 }
 
 func TestANodeGetsOneBurstAtATime(t *testing.T) {
-	c, pinned := ct.New(t), set("web", 600)
+	c := ct.New(t)
+	pinned := set("web", 600)
 	pinned.Spec.Template.Spec.NodeName = "n1"
 	c.Create(pinned)
 	rs := c.Loop(replicaset.New())
-	if c.Settle(nil, rs); len(active(c)) != 500 {
+	c.Settle(nil, rs)
+	if len(active(c)) != 500 {
 		t.Errorf("%d pods wait for the node", len(active(c)))
 	}
-	if c.Settle(c.Kubelet(""), rs); len(active(c)) != 600 {
+	c.Settle(c.Kubelet(""), rs)
+	if len(active(c)) != 600 {
 		t.Errorf("%d pods run", len(active(c)))
 	}
 }

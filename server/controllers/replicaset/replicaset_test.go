@@ -88,7 +88,8 @@ func TestConvergesFromAnyState(t *testing.T) {
 				c.Delete(ct.Get[*corev1.Pod](c, p.Name))
 			}
 		}
-		k, rs := c.Kubelet("n1"), c.Loop(replicaset.New())
+		k := c.Kubelet("n1")
+		rs := c.Loop(replicaset.New())
 		for range 5 {
 			before := len(mine(c))
 			rs.Step()
@@ -133,7 +134,8 @@ func TestAdoptsInsteadOfCreating(t *testing.T) {
 func TestReleasesWhatItNoLongerSelects(t *testing.T) {
 	c := ct.New(t)
 	c.Create(set("web", 2))
-	rs, k := c.Loop(replicaset.New()), c.Kubelet("n1")
+	rs := c.Loop(replicaset.New())
+	k := c.Kubelet("n1")
 	c.Settle(k, rs)
 	away := active(c)[0]
 	ct.Edit(c, away, func(p *corev1.Pod) { p.Labels = map[string]string{"app": "debug"} })
@@ -149,7 +151,8 @@ func TestReleasesWhatItNoLongerSelects(t *testing.T) {
 func TestReplacesEndedAndDeletedPods(t *testing.T) {
 	c := ct.New(t)
 	c.Create(set("web", 2))
-	rs, k := c.Loop(replicaset.New()), c.Kubelet("n1")
+	rs := c.Loop(replicaset.New())
+	k := c.Kubelet("n1")
 	c.Settle(k, rs)
 	pods := active(c)
 	ct.EditStatus(c, pods[0], func(p *corev1.Pod) { p.Status.Phase = corev1.PodFailed })
@@ -192,7 +195,8 @@ func TestMinReadySeconds(t *testing.T) {
 	web := set("web", 1)
 	web.Spec.MinReadySeconds = 30
 	c.Create(web)
-	rs, k := c.Loop(replicaset.New()), c.Kubelet("n1")
+	rs := c.Loop(replicaset.New())
+	k := c.Kubelet("n1")
 	c.Settle(k, rs)
 	if s := ct.Get[*appsv1.ReplicaSet](c, "web").Status; s.ReadyReplicas != 1 || s.AvailableReplicas != 0 {
 		t.Fatalf("status %+v before the pod was ready long enough", s)
@@ -303,7 +307,8 @@ func TestReplicationController(t *testing.T) {
 	template := ct.Template(app, "app")
 	c.Create(&corev1.ReplicationController{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: corev1.ReplicationControllerSpec{
 		Replicas: ptr.To[int32](3), Template: &template}})
-	rc, k := c.Loop(replicaset.NewReplicationControllers()), c.Kubelet("n1")
+	rc := c.Loop(replicaset.NewReplicationControllers())
+	k := c.Kubelet("n1")
 	c.Settle(k, rc)
 	s := ct.Get[*corev1.ReplicationController](c, "web").Status
 	if want := (corev1.ReplicationControllerStatus{Replicas: 3, ReadyReplicas: 3, AvailableReplicas: 3, FullyLabeledReplicas: 3,
@@ -333,7 +338,8 @@ func TestFailureCondition(t *testing.T) {
 		return nil
 	}
 	c.Create(set("web", 3))
-	rs, k := c.Loop(replicaset.New()), c.Kubelet("n1")
+	rs := c.Loop(replicaset.New())
+	k := c.Kubelet("n1")
 	rs.Step()
 	rs.Step()
 	got := ct.Get[*appsv1.ReplicaSet](c, "web").Status

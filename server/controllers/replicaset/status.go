@@ -29,7 +29,10 @@ func (r *replicas) writeStatus() {
 // counted is the status as the pods are now. It asks for another plan when one of them will be available.
 func (r *replicas) counted() appsv1.ReplicaSetStatus {
 	s := *r.rs.Status.DeepCopy()
-	s.Replicas, s.FullyLabeledReplicas, s.ReadyReplicas, s.AvailableReplicas = int32(len(r.active)), 0, 0, 0
+	s.Replicas = int32(len(r.active))
+	s.FullyLabeledReplicas = 0
+	s.ReadyReplicas = 0
+	s.AvailableReplicas = 0
 	s.ObservedGeneration = r.rs.Generation
 	if r.countsTerminating {
 		s.TerminatingReplicas = ptr.To(int32(len(r.terminating)))

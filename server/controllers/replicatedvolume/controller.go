@@ -129,7 +129,8 @@ func (v volume) note(eventType, reason, format string, args ...any) volumeevents
 	n := volumeevents.Note{Resource: copies.Store, About: v.record,
 		Event: controllers.Event{Type: eventType, Reason: reason, Message: fmt.Sprintf(format, args...)}}
 	if c := v.claim(); c != nil {
-		n.Resource, n.About = volumeutil.Claims, c
+		n.Resource = volumeutil.Claims
+		n.About = c
 	}
 	return n
 }

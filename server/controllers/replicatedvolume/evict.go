@@ -20,7 +20,8 @@ func (v volume) evictMisplaced() {
 	s := &v.record.Spec
 	for _, pod := range v.pods() {
 		node := pod.Spec.NodeName
-		own, peer := s.On(node), s.PeerOf(node)
+		own := s.On(node)
+		peer := s.PeerOf(node)
 		if !podutil.Active(pod) || !v.ready(node) || peer == nil {
 			continue
 		}
@@ -56,7 +57,8 @@ func (v volume) evict(pod *corev1.Pod, why string) error {
 	var charged []*policyv1.PodDisruptionBudget
 	for _, o := range pdb.Of(v.view, pod) {
 		if b := o.Value.(*policyv1.PodDisruptionBudget); pdb.Costs(b, pod, v.now) {
-			if b = b.DeepCopy(); pdb.Spend(b, pod, v.now) != nil {
+			b = b.DeepCopy()
+			if pdb.Spend(b, pod, v.now) != nil {
 				return errors.New("the disruption budget " + b.Name + " allows no eviction")
 			}
 			charged = append(charged, b)

@@ -22,18 +22,21 @@ const stallTimeout = 15 * time.Second
 // namePrimary makes the primary's peer the primary, if there is a reason and the primary can let go.
 func (v volume) namePrimary() bool {
 	s := &v.record.Spec
-	old, peer := s.On(s.Mirror.Primary), s.PeerOf(s.Mirror.Primary)
+	old := s.On(s.Mirror.Primary)
+	peer := s.PeerOf(s.Mirror.Primary)
 	since := v.stalled
 	v.stalled = time.Time{}
 	if old == nil || peer == nil || peer.State != copies.Current {
 		return false
 	}
 	there := v.podsOn(old.Node)
-	wanted, kept := slices.ContainsFunc(v.podsOn(peer.Node), podutil.Active), slices.ContainsFunc(there, podutil.Active)
+	wanted := slices.ContainsFunc(v.podsOn(peer.Node), podutil.Active)
+	kept := slices.ContainsFunc(there, podutil.Active)
 	node := v.node(old.Node)
 	lost := node == nil || fence.Lost(node)
 	open := s.Mirror.InUse && !lost && old.State == copies.Current && !old.Waiting
-	why, patient := "", open
+	why := ""
+	patient := open
 	switch {
 	case old.State != copies.Current: // only a Current primary can confirm its peer
 		why = "the copy on node " + old.Node + " is " + string(old.State)
@@ -46,7 +49,8 @@ func (v volume) namePrimary() bool {
 	case wanted && !kept:
 		why = "a pod needs the volume there"
 	case old.Waiting:
-		why, patient = "the copy on node "+old.Node+" waits for its peer, and does not reach it", true
+		why = "the copy on node " + old.Node + " waits for its peer, and does not reach it"
+		patient = true
 	case kept:
 		return false
 	case mustLeave(old, peer):
@@ -58,7 +62,8 @@ func (v volume) namePrimary() bool {
 		return false
 	}
 	if patient {
-		if v.stalled = cmp.Or(since, v.now); !v.reached(v.stalled.Add(stallTimeout)) {
+		v.stalled = cmp.Or(since, v.now)
+		if !v.reached(v.stalled.Add(stallTimeout)) {
 			return false
 		}
 	}

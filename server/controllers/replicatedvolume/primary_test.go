@@ -12,7 +12,10 @@ import (
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 )
 
-const onA, onB = "*a1=Current b2=Current", "a1=Current *b2=Current"
+const (
+	onA = "*a1=Current b2=Current"
+	onB = "a1=Current *b2=Current"
+)
 
 func TestFailoverTakesOneStepAndDoesNotFlap(t *testing.T) {
 	w := newWorld(t)
@@ -20,7 +23,8 @@ func TestFailoverTakesOneStepAndDoesNotFlap(t *testing.T) {
 	w.lose("a")
 	w.want(onA) // the pod may still run, and its node may return
 	w.addPod("new", "b")
-	if w.loop.Step(); w.spec().Mirror.Primary != "b" || w.spec().Mirror.InUse {
+	w.loop.Step()
+	if w.spec().Mirror.Primary != "b" || w.spec().Mirror.InUse {
 		t.Fatalf("after one step: %+v", w.spec().Mirror)
 	}
 	w.wantEvent("PrimaryChanged", "node a is lost")
@@ -63,16 +67,19 @@ func TestThePrimaryOfAnUnusedVolume(t *testing.T) {
 		change func(*copies.Spec)
 		want   string
 	}{
-		"lost":           {[]string{"a"}, func(s *copies.Spec) { s.Mirror.InUse = true }, onB},
-		"both lost":      {[]string{"a", "b"}, func(*copies.Spec) {}, onA},
-		"peer Stale":     {[]string{"a"}, func(s *copies.Spec) { s.FencePeer("a") }, "*a1=Current b2=Stale"},
-		"peer failed":    {[]string{"a"}, func(s *copies.Spec) { s.On("b").Failed = true }, onA},
-		"peer waits":     {[]string{"a"}, func(s *copies.Spec) { s.On("b").Waiting = true }, onA},
-		"restored":       {[]string{"a"}, func(s *copies.Spec) { s.Mirror.Restored = true }, onA},
-		"failed":         {nil, func(s *copies.Spec) { s.On("a").Failed = true }, onB},
-		"moves":          {nil, func(s *copies.Spec) { s.On("a").MoveTo = "c" }, onB},
-		"both move":      {nil, func(s *copies.Spec) { s.On("a").MoveTo, s.On("b").MoveTo = "c", "c" }, onA},
-		"being resynced": {nil, func(s *copies.Spec) { s.Join("a"); s.Mirror.InUse, s.On("b").Waiting = true, true }, "a1=Joining *b2=Current"},
+		"lost":        {[]string{"a"}, func(s *copies.Spec) { s.Mirror.InUse = true }, onB},
+		"both lost":   {[]string{"a", "b"}, func(*copies.Spec) {}, onA},
+		"peer Stale":  {[]string{"a"}, func(s *copies.Spec) { s.FencePeer("a") }, "*a1=Current b2=Stale"},
+		"peer failed": {[]string{"a"}, func(s *copies.Spec) { s.On("b").Failed = true }, onA},
+		"peer waits":  {[]string{"a"}, func(s *copies.Spec) { s.On("b").Waiting = true }, onA},
+		"restored":    {[]string{"a"}, func(s *copies.Spec) { s.Mirror.Restored = true }, onA},
+		"failed":      {nil, func(s *copies.Spec) { s.On("a").Failed = true }, onB},
+		"moves":       {nil, func(s *copies.Spec) { s.On("a").MoveTo = "c" }, onB},
+		"both move":   {nil, func(s *copies.Spec) { s.On("a").MoveTo, s.On("b").MoveTo = "c", "c" }, onA},
+		"being resynced": {nil, func(s *copies.Spec) {
+			s.Join("a")
+			s.Mirror.InUse, s.On("b").Waiting = true, true
+		}, "a1=Joining *b2=Current"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -113,7 +120,8 @@ func TestAMoveRespectsBudgetsAndBarePods(t *testing.T) {
 	w.wantEvicted("old", false)
 	w.wantEvent("EvictionBlocked", "budget db")
 	ct.EditStatus(w.Cluster, "db", func(b *policyv1.PodDisruptionBudget) {
-		b.Status.ObservedGeneration, b.Status.DisruptionsAllowed = b.Generation, 2
+		b.Status.ObservedGeneration = b.Generation
+		b.Status.DisruptionsAllowed = 2
 	})
 	w.pass(10 * time.Second)
 	w.wantEvicted("old", true)

@@ -37,12 +37,15 @@ func (v volume) replaceStale() bool {
 	if old == nil || old.State != copies.Stale || !v.usable(s.Mirror.Primary) {
 		return false
 	}
-	from, to, why := old.Node, old.MoveTo, v.whyReplace(old)
+	from := old.Node
+	to := old.MoveTo
+	why := v.whyReplace(old)
 	if why == "" {
 		return false
 	}
 	if to == "" {
-		if to = v.thirdNode(); to == "" && old.Failed && v.ready(from) {
+		to = v.thirdNode()
+		if to == "" && old.Failed && v.ready(from) {
 			to = from
 		} else if to == "" {
 			v.blocked("NoNodeForCopy", "The copy on node %s is not replaced, although %s: %s", from, why, v.refusals())

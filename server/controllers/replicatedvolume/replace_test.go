@@ -11,7 +11,10 @@ import (
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 )
 
-const stale, replaced = "*a1=Current b2=Stale", "*a1=Current b2=Retired c3=Stale"
+const (
+	stale    = "*a1=Current b2=Stale"
+	replaced = "*a1=Current b2=Retired c3=Stale"
+)
 
 func fence(s *copies.Spec) { s.FencePeer("a") }
 
@@ -105,7 +108,8 @@ func TestMove(t *testing.T) {
 	w.addNode("d", copies.Offer{Bytes: 2 * size})
 	w.edit(move)
 	w.want(onA)
-	if w.wantEvent("MoveWithdrawn", "cannot reserve"); w.spec().On("b").MoveTo != "" {
+	w.wantEvent("MoveWithdrawn", "cannot reserve")
+	if w.spec().On("b").MoveTo != "" {
 		t.Fatal("the move goes on")
 	}
 	w.addNode("c", copies.Offer{Bytes: size})

@@ -20,7 +20,8 @@ func reconcile(v fsm.View, p *controllers.Plan, claim *resourcev1.ResourceClaim)
 	switch {
 	case len(consumers) == 0 && (changed || deleted) && claim.Status.Allocation != nil && slices.Contains(claim.Finalizers, resourcev1.Finalizer):
 		next := claim.DeepCopy()
-		next.Status.ReservedFor, next.Status.Allocation = nil, nil
+		next.Status.ReservedFor = nil
+		next.Status.Allocation = nil
 		p.UpdateStatus(claims, next)
 		p.Next = append(p.Next, fsm.Key{Resource: deallocated, Namespace: claim.Namespace, Name: claim.Name})
 	case changed:

@@ -28,9 +28,11 @@ func generate(v fsm.View, p *controllers.Plan, pod *corev1.Pod) {
 		case claim == "":
 			create(v, p, pod, i)
 		case at >= 0:
-			statuses[at].ResourceClaimName, changed = &claim, true
+			statuses[at].ResourceClaimName = &claim
+			changed = true
 		default:
-			statuses, changed = append(statuses, corev1.PodResourceClaimStatus{Name: entry.Name, ResourceClaimName: &claim}), true
+			statuses = append(statuses, corev1.PodResourceClaimStatus{Name: entry.Name, ResourceClaimName: &claim})
+			changed = true
 		}
 	}
 	if changed {

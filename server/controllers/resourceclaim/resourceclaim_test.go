@@ -50,7 +50,8 @@ func template() *resourcev1.ResourceClaimTemplate {
 
 func podWith(name, node string, entries ...corev1.PodResourceClaim) *corev1.Pod {
 	p := ct.Pod(name, nil)
-	p.Spec.NodeName, p.Spec.ResourceClaims = node, entries
+	p.Spec.NodeName = node
+	p.Spec.ResourceClaims = entries
 	return p
 }
 

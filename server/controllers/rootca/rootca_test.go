@@ -31,7 +31,10 @@ func TestEveryNamespaceHasTheCertificate(t *testing.T) {
 	check(2)
 	c.Create(&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "more"}})
 	check(3)
-	ct.Edit(c, "kube-root-ca.crt", func(m *corev1.ConfigMap) { m.Data["ca.crt"], m.Data["more"] = "other", "x" })
+	ct.Edit(c, "kube-root-ca.crt", func(m *corev1.ConfigMap) {
+		m.Data["ca.crt"] = "other"
+		m.Data["more"] = "x"
+	})
 	check(3)
 	ct.Edit(c, "kube-root-ca.crt", func(m *corev1.ConfigMap) { m.Annotations = nil })
 	check(3)

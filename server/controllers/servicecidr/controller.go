@@ -52,14 +52,16 @@ func Ready(cidr *networkingv1.ServiceCIDR, now time.Time) metav1.Condition {
 	c := metav1.Condition{Type: networkingv1.ServiceCIDRConditionReady, Status: metav1.ConditionTrue,
 		LastTransitionTime: metav1.NewTime(now), Message: "Kubernetes Service CIDR is ready"}
 	if cidr.DeletionTimestamp != nil {
-		c.Status, c.Reason = metav1.ConditionFalse, networkingv1.ServiceCIDRReasonTerminating
+		c.Status = metav1.ConditionFalse
+		c.Reason = networkingv1.ServiceCIDRReasonTerminating
 		c.Message = "The range stays until its Services are deleted or another ServiceCIDR covers them; see kubectl get ipaddresses"
 	}
 	return c
 }
 
 func plan(v fsm.View, cidr *networkingv1.ServiceCIDR, configured []netip.Prefix, now time.Time) (p controllers.Plan) {
-	deleted, protected := cidr.DeletionTimestamp, slices.Contains(cidr.Finalizers, Finalizer)
+	deleted := cidr.DeletionTimestamp
+	protected := slices.Contains(cidr.Finalizers, Finalizer)
 	switch {
 	case deleted == nil && !protected:
 		cidr.Finalizers = append(cidr.Finalizers, Finalizer)

@@ -51,7 +51,8 @@ func TestRangeStaysWhileAServiceNeedsIt(t *testing.T) {
 }
 
 func TestDefaultRangeComesBack(t *testing.T) {
-	c, configured := ct.New(t), []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}
+	c := ct.New(t)
+	configured := []netip.Prefix{netip.MustParsePrefix("10.43.0.0/16")}
 	loop := c.Loop(servicecidr.New(configured))
 	c.Create(servicecidr.Default(configured))
 	c.Delete(ct.Get[*networkingv1.ServiceCIDR](c, "kubernetes"))

@@ -89,7 +89,8 @@ func template(r *certificatesv1.CertificateSigningRequest, asked *x509.Certifica
 	if seconds := r.Spec.ExpirationSeconds; seconds != nil {
 		lifetime = min(longestLifetime, max(shortestLifetime, time.Duration(*seconds)*time.Second))
 	}
-	begin, finish := now.Add(-backdated), now.Add(lifetime)
+	begin := now.Add(-backdated)
+	finish := now.Add(lifetime)
 	if lifetime >= shortLived {
 		finish = begin.Add(lifetime)
 	}

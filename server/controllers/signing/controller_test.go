@@ -80,8 +80,14 @@ func node(edit func(*x509.CertificateRequest)) x509.CertificateRequest {
 }
 
 func TestSigning(t *testing.T) {
-	const sign, encipher, client, serve = certificatesv1.UsageDigitalSignature, certificatesv1.UsageKeyEncipherment, certificatesv1.UsageClientAuth, certificatesv1.UsageServerAuth
-	hour, minute := int32(3600), int32(600)
+	const (
+		sign     = certificatesv1.UsageDigitalSignature
+		encipher = certificatesv1.UsageKeyEncipherment
+		client   = certificatesv1.UsageClientAuth
+		serve    = certificatesv1.UsageServerAuth
+	)
+	hour := int32(3600)
+	minute := int32(600)
 	short := func(r *certificatesv1.CertificateSigningRequest, seconds *int32) *certificatesv1.CertificateSigningRequest {
 		r.Spec.ExpirationSeconds = seconds
 		return r
@@ -113,8 +119,11 @@ func TestSigning(t *testing.T) {
 		"node-dns":        {request: request(t, "node-dns", nodes, node(dns), client, sign), fails: "DNS subjectAltNames are not allowed"},
 		"serving":         {request: request(t, "serving", serving, node(dns), serve, sign), lasts: 365 * 24 * time.Hour},
 		"serving-nowhere": {request: request(t, "serving-nowhere", serving, node(nil), serve, sign), fails: "DNS or IP subjectAltName is required"},
-		"serving-mail":    {request: request(t, "serving-mail", serving, node(func(r *x509.CertificateRequest) { dns(r); r.EmailAddresses = []string{"a@b.example"} }), serve, sign), fails: "email subjectAltNames are not allowed"},
-		"somebody's":      {request: request(t, "somebodys", "example.com/a", web(), client)},
+		"serving-mail": {request: request(t, "serving-mail", serving, node(func(r *x509.CertificateRequest) {
+			dns(r)
+			r.EmailAddresses = []string{"a@b.example"}
+		}), serve, sign), fails: "email subjectAltNames are not allowed"},
+		"somebody's": {request: request(t, "somebodys", "example.com/a", web(), client)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			name := test.request.Name

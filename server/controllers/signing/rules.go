@@ -19,7 +19,8 @@ const (
 
 // end is when a request goes.
 func end(r *certificatesv1.CertificateSigningRequest) time.Time {
-	denied, failed := find(r, certificatesv1.CertificateDenied), find(r, certificatesv1.CertificateFailed)
+	denied := find(r, certificatesv1.CertificateDenied)
+	failed := find(r, certificatesv1.CertificateFailed)
 	approved := find(r, certificatesv1.CertificateApproved)
 	switch {
 	case denied != nil:

@@ -14,7 +14,10 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-const keep, drop = appsv1.RetainPersistentVolumeClaimRetentionPolicyType, appsv1.DeletePersistentVolumeClaimRetentionPolicyType
+const (
+	keep = appsv1.RetainPersistentVolumeClaimRetentionPolicyType
+	drop = appsv1.DeletePersistentVolumeClaimRetentionPolicyType
+)
 
 var podKind = corev1.SchemeGroupVersion.WithKind("Pod")
 
@@ -128,7 +131,8 @@ func (s storage) owners(c *corev1.PersistentVolumeClaim, pod *corev1.Pod) []meta
 		others = append(others, ref)
 		foreign = foreign || ref.Controller != nil && *ref.Controller
 	}
-	policy, leaves := s.policy(), !inRange(s.sts, pod)
+	policy := s.policy()
+	leaves := !inRange(s.sts, pod)
 	switch {
 	case foreign:
 	case policy.WhenScaled == drop && leaves:

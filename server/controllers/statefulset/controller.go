@@ -97,7 +97,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		return p // the next plan counts on what was adopted and released
 	}
 	var settled bool
-	if s.history, settled = history.Of(v, &p, s.owner(sel)); !settled || !s.revisions() {
+	s.history, settled = history.Of(v, &p, s.owner(sel))
+	if !settled || !s.revisions() {
 		return p
 	}
 	for _, o := range claimed {

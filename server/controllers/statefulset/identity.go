@@ -76,7 +76,8 @@ func (s *set) newPod(n int) *corev1.Pod {
 	pod := controllers.PodFromTemplate(v.template, s.ref, s.sts.Namespace, s.sts.Name+"-"+strconv.Itoa(n))
 	wear(pod, n)
 	pod.Labels[appsv1.StatefulSetRevisionLabel] = revisionLabel(v.name)
-	pod.Spec.Hostname, pod.Spec.Subdomain = pod.Name, s.sts.Spec.ServiceName
+	pod.Spec.Hostname = pod.Name
+	pod.Spec.Subdomain = s.sts.Spec.ServiceName
 	s.storage.mount(pod)
 	return pod
 }

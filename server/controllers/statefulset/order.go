@@ -27,7 +27,8 @@ func (s *set) step() {
 	}
 	ill := s.firstUnavailable()
 	for _, pod := range s.condemned {
-		if s.condemn(pod, ill); s.ordered() {
+		s.condemn(pod, ill)
+		if s.ordered() {
 			return
 		}
 	}

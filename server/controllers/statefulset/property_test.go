@@ -83,10 +83,13 @@ func serves(p *corev1.Pod) bool { return p != nil && podutil.Active(p) && poduti
 
 // step lets the controller step and judges what it did.
 func (m *machine) step() {
-	before, want := m.pods(), int(*m.get().Spec.Replicas)
+	before := m.pods()
+	want := int(*m.get().Spec.Replicas)
 	m.l.Step()
 	after := m.pods()
-	made, lost, serving := 0, 0, 0
+	made := 0
+	lost := 0
+	serving := 0
 	for i := range want {
 		name := fmt.Sprint("db-", i)
 		if serves(after[name]) {
@@ -116,7 +119,8 @@ func (m *machine) step() {
 
 // judgeScaling judges the pods that are too many: in order, the highest goes first, one at a time.
 func (m *machine) judgeScaling(before, after map[string]*corev1.Pod, want int) {
-	highest, gone := -1, 0
+	highest := -1
+	gone := 0
 	for i := want; i < 10; i++ {
 		name := fmt.Sprint("db-", i)
 		if before[name] != nil {
@@ -125,11 +129,13 @@ func (m *machine) judgeScaling(before, after map[string]*corev1.Pod, want int) {
 	}
 	for i := want; i < 10; i++ {
 		name := fmt.Sprint("db-", i)
-		b, a := before[name], after[name]
+		b := before[name]
+		a := after[name]
 		if b == nil || b.DeletionTimestamp != nil || a != nil && a.DeletionTimestamp == nil {
 			continue
 		}
-		if gone++; m.ordered && (i != highest || gone > 1) {
+		gone++
+		if m.ordered && (i != highest || gone > 1) {
 			m.rt.Fatalf("%s went, and db-%d is the highest", name, highest)
 		}
 	}

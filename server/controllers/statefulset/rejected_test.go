@@ -21,7 +21,8 @@ func TestRejectedPodsAreReplacedSlowly(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := ct.New(t)
 				c.Create(test.set)
-				sts, rejected := c.Loop(statefulset.New()), 0
+				sts := c.Loop(statefulset.New())
+				rejected := 0
 				for range 25 {
 					c.Settle(nil, sts)
 					rejected += c.RejectPending()
@@ -45,7 +46,8 @@ func TestEachRejectedPodGetsItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := ct.New(t)
 		c.Create(db(50, parallel))
-		sts, began := c.Loop(statefulset.New()), time.Now()
+		sts := c.Loop(statefulset.New())
+		began := time.Now()
 		for range 4 {
 			c.Settle(nil, sts)
 			c.RejectPending()

@@ -120,7 +120,8 @@ func verbs(changes []controllers.Change, resource string) (out []string) {
 func TestPodsHaveIdentities(t *testing.T) {
 	w := newWorld(t, db(2, func(s *appsv1.StatefulSetSpec) { s.Ordinals = &appsv1.StatefulSetOrdinals{Start: 5} })).settle()
 	w.want("db-5=v1", "db-6=v1")
-	p, s := ct.Get[*corev1.Pod](w.Cluster, "db-6"), w.status()
+	p := ct.Get[*corev1.Pod](w.Cluster, "db-6")
+	s := w.status()
 	if p.Labels["statefulset.kubernetes.io/pod-name"] != "db-6" || p.Labels["apps.kubernetes.io/pod-index"] != "6" ||
 		p.Labels["controller-revision-hash"] != s.CurrentRevision || p.Spec.Hostname != "db-6" || p.Spec.Subdomain != "svc" {
 		t.Errorf("labels %v, spec %+v", p.Labels, p.Spec)
@@ -336,7 +337,8 @@ func TestClaims(t *testing.T) {
 		t.Errorf("claim %+v", c.ObjectMeta)
 	}
 	w.edit(func(s *appsv1.StatefulSetSpec) { s.Replicas = ptr.To[int32](0) })
-	if w.settle(); len(w.claims()) != 2 {
+	w.settle()
+	if len(w.claims()) != 2 {
 		t.Errorf("claims %v: they are to stay", w.claims())
 	}
 }
@@ -366,7 +368,8 @@ func TestRetentionPolicy(t *testing.T) {
 			}
 			w.edit(func(s *appsv1.StatefulSetSpec) { s.Replicas = ptr.To[int32](3) })
 			settle()
-			if w.want("db-0=v1", "db-1=v1", "db-2=v1"); len(w.claims()) != 3 {
+			w.want("db-0=v1", "db-1=v1", "db-2=v1")
+			if len(w.claims()) != 3 {
 				t.Fatalf("claims %v after scaling up again", w.claims())
 			}
 			w.edit(func(s *appsv1.StatefulSetSpec) { s.Replicas = ptr.To[int32](1) })
@@ -425,7 +428,8 @@ func TestClaimThatChangesWhileItsPodGoes(t *testing.T) {
 		_ = err // the claim's change conflicts
 	}
 	w.Settle(w.k, w.loop, w.Loop(garbage.New(w.Kinds)))
-	if w.want(); len(w.claims()) > 0 {
+	w.want()
+	if len(w.claims()) > 0 {
 		t.Errorf("claims %v are left", w.claims())
 	}
 }

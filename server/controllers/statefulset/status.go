@@ -10,12 +10,14 @@ func (s *set) writeStatus() {
 	status := &next.Status
 	s.count(status)
 	status.ObservedGeneration = s.sts.Generation
-	status.CurrentRevision, status.UpdateRevision = s.current.name, s.update.name
+	status.CurrentRevision = s.current.name
+	status.UpdateRevision = s.update.name
 	if status.CollisionCount == nil {
 		status.CollisionCount = new(int32)
 	}
 	if want := *s.sts.Spec.Replicas; status.UpdatedReplicas == want && status.ReadyReplicas == want && status.Replicas == want {
-		status.CurrentReplicas, status.CurrentRevision = status.UpdatedReplicas, status.UpdateRevision
+		status.CurrentReplicas = status.UpdatedReplicas
+		status.CurrentRevision = status.UpdateRevision
 	}
 	if !equality.Semantic.DeepEqual(s.sts.Status, *status) {
 		s.plan.UpdateStatus(resource, next)
@@ -23,8 +25,11 @@ func (s *set) writeStatus() {
 }
 
 func (s *set) count(status *appsv1.StatefulSetStatus) {
-	status.Replicas, status.ReadyReplicas, status.AvailableReplicas = 0, 0, 0
-	status.CurrentReplicas, status.UpdatedReplicas = 0, 0
+	status.Replicas = 0
+	status.ReadyReplicas = 0
+	status.AvailableReplicas = 0
+	status.CurrentReplicas = 0
+	status.UpdatedReplicas = 0
 	for _, pod := range s.pods {
 		status.Replicas++
 		if ready(pod) {

@@ -104,11 +104,15 @@ func planDefinition(p *controllers.Plan, v fsm.View, d *apiextensionsv1.CustomRe
 		Status: apiextensionsv1.ConditionFalse, LastTransitionTime: metav1.NewTime(now), ObservedGeneration: d.Generation}
 	switch {
 	case !wanted:
-		c.Reason, c.Message = "MigrationFailed", "The migration was stopped before its end"
+		c.Reason = "MigrationFailed"
+		c.Message = "The migration was stopped before its end"
 	case rewrite(p, v, kinds.CustomObjects+d.Name, d.Spec.Group+"/"+version):
-		c.Status, c.Reason, c.Message = apiextensionsv1.ConditionTrue, "MigrationRunning", "The objects are being rewritten"
+		c.Status = apiextensionsv1.ConditionTrue
+		c.Reason = "MigrationRunning"
+		c.Message = "The objects are being rewritten"
 	default:
-		c.Reason, c.Message = "MigrationSucceeded", "All objects are in the storage version"
+		c.Reason = "MigrationSucceeded"
+		c.Message = "All objects are in the storage version"
 		next.Status.StoredVersions = []string{version}
 	}
 	if migrating != (c.Status == apiextensionsv1.ConditionTrue) || !slices.Equal(next.Status.StoredVersions, d.Status.StoredVersions) {
@@ -126,7 +130,8 @@ func rewrite(p *controllers.Plan, v fsm.View, resource, apiVersion string) bool 
 			continue
 		}
 		p.Changes = append(p.Changes, controllers.Change{Verb: controllers.Rewrite, Resource: resource, Object: o.Value.DeepCopyObject().(fsm.Value)})
-		if found++; found == batch {
+		found++
+		if found == batch {
 			break
 		}
 	}
@@ -143,7 +148,8 @@ func report(p *controllers.Plan, v fsm.View, m *migration, state, message string
 	c := metav1.Condition{Type: running, Status: metav1.ConditionFalse, Reason: "StorageVersionMigration" + state,
 		Message: message, LastTransitionTime: metav1.NewTime(now)}
 	meta.SetStatusCondition(&m.Status.Conditions, c)
-	c.Type, c.Status = state, metav1.ConditionTrue
+	c.Type = state
+	c.Status = metav1.ConditionTrue
 	meta.SetStatusCondition(&m.Status.Conditions, c)
 	p.UpdateStatus(migrations, m)
 }

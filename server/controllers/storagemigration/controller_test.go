@@ -47,7 +47,8 @@ func TestBuiltinAndUnknownResources(t *testing.T) {
 
 func TestCustomObjectsAreRewrittenBeforeStoredVersionsShrink(t *testing.T) {
 	type definition = apiextensionsv1.CustomResourceDefinition
-	c, d := ct.New(t), &definition{}
+	c := ct.New(t)
+	d := &definition{}
 	if err := yaml.Unmarshal([]byte(`{metadata: {name: things.example.com}, spec: {group: example.com, scope: Cluster,
 			names: {kind: Thing, plural: things}, versions: [{name: v1, schema: {openAPIV3Schema: {type: object}}},
 			{name: v2, storage: true, schema: {openAPIV3Schema: {type: object}}}]}}`), d); err != nil {

@@ -30,7 +30,8 @@ func (w Writer) Write(ctx context.Context, source string, changes []controllers.
 	var passed []controllers.Change
 	var at []int // of passed, in changes
 	for i, ch := range changes {
-		if errs[i] = failures[ch.Resource]; errs[i] != nil {
+		errs[i] = failures[ch.Resource]
+		if errs[i] != nil {
 			continue
 		}
 		if ch.Verb == controllers.Rewrite {
@@ -42,7 +43,8 @@ func (w Writer) Write(ctx context.Context, source string, changes []controllers.
 			}
 			ch.Object = converted
 		}
-		passed, at = append(passed, ch), append(at, i)
+		passed = append(passed, ch)
+		at = append(at, i)
 	}
 	for j, err := range w.Next.Write(ctx, source, passed) {
 		errs[at[j]] = err

@@ -77,7 +77,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer) controllers.Pla
 		}
 		return p
 	}
-	ca, have := clusterkeys.Bundle(v, clusterkeys.Key), string(secret.Data[corev1.ServiceAccountTokenKey])
+	ca := clusterkeys.Bundle(v, clusterkeys.Key)
+	have := string(secret.Data[corev1.ServiceAccountTokenKey])
 	missing := have == "" || signer.Outdated(v, have)
 	if !missing && bytes.Equal(secret.Data[corev1.ServiceAccountRootCAKey], ca) &&
 		len(secret.Data[corev1.ServiceAccountNamespaceKey]) > 0 && secret.Annotations[corev1.ServiceAccountUIDKey] != "" {

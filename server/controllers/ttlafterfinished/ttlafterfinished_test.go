@@ -43,7 +43,9 @@ func TestDeletesAJobAndItsPods(t *testing.T) {
 	}
 	c.Now = c.Now.Add(time.Second)
 	settle()
-	if jobs, pods := ct.List[*batchv1.Job](c), ct.List[*corev1.Pod](c); len(jobs)+len(pods) > 0 {
+	jobs := ct.List[*batchv1.Job](c)
+	pods := ct.List[*corev1.Pod](c)
+	if len(jobs)+len(pods) > 0 {
 		t.Fatalf("%d jobs and %d pods are left", len(jobs), len(pods))
 	}
 }
@@ -56,7 +58,8 @@ func TestAJobThatEndsAtOnceStaysForItsClient(t *testing.T) {
 		template.Spec.RestartPolicy = corev1.RestartPolicyNever
 		c.Create(&batchv1.Job{ObjectMeta: metav1.ObjectMeta{Name: "once"},
 			Spec: batchv1.JobSpec{Template: template, TTLSecondsAfterFinished: ptr.To[int32](0)}})
-		loops, k := c.Loops(job.New(), ttlafterfinished.New(), garbage.New(c.Kinds)), c.Kubelet("n1")
+		loops := c.Loops(job.New(), ttlafterfinished.New(), garbage.New(c.Kinds))
+		k := c.Kubelet("n1")
 		c.Settle(k, loops...)
 		ct.EditStatus(c, ct.List[*corev1.Pod](c)[0].Name, func(p *corev1.Pod) { p.Status.Phase = corev1.PodSucceeded })
 		c.Settle(k, loops...)

@@ -61,7 +61,9 @@ func reportUse(v fsm.View, claim *corev1.PersistentVolumeClaim, now time.Time) (
 	want := corev1.PersistentVolumeClaimCondition{Type: corev1.PersistentVolumeClaimUnused, Status: corev1.ConditionTrue,
 		Reason: "NoPodsUsingPVC", Message: "No pods are currently referencing this PVC", LastTransitionTime: metav1.NewTime(now.Truncate(time.Second))}
 	if usedBy(v, claim, func(pod *corev1.Pod) bool { return !podutil.Stopped(pod) }) {
-		want.Status, want.Reason, want.Message = corev1.ConditionFalse, "PodUsingPVC", "A pod is currently referencing this PVC"
+		want.Status = corev1.ConditionFalse
+		want.Reason = "PodUsingPVC"
+		want.Message = "A pod is currently referencing this PVC"
 	}
 	i := slices.IndexFunc(claim.Status.Conditions, func(c corev1.PersistentVolumeClaimCondition) bool { return c.Type == want.Type })
 	if i >= 0 && claim.Status.Conditions[i].Status == want.Status {

@@ -19,7 +19,8 @@ func withEphemeralClaim(t *testing.T) (*ct.Cluster, *ct.Loop) {
 	spec := corev1.PersistentVolumeClaimSpec{AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce},
 		Resources: corev1.VolumeResourceRequirements{Requests: size}}
 	pod := ct.Pod("p", nil)
-	pod.Finalizers, pod.Spec.NodeName = []string{metav1.FinalizerDeleteDependents}, "n"
+	pod.Finalizers = []string{metav1.FinalizerDeleteDependents}
+	pod.Spec.NodeName = "n"
 	pod.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{
 		Ephemeral: &corev1.EphemeralVolumeSource{VolumeClaimTemplate: &corev1.PersistentVolumeClaimTemplate{Spec: spec}}}}}
 	c.Create(pod)

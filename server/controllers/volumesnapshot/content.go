@@ -47,11 +47,13 @@ func (p *planner) content(c *content) {
 	case record != nil || old.SnapshotHandle != nil || c.Spec.Source.VolumeHandle == nil:
 		err = fmt.Errorf("no volume snapshot has the handle %q; see kubectl get volumecopies", key.Name)
 	default:
-		if err = p.createRecord(c, key.Name); err == nil {
+		err = p.createRecord(c, key.Name)
+		if err == nil {
 			return
 		}
 	}
-	next.ReadyToUse, next.Error = new(err == nil && record.Spec.Capacity > 0), nil
+	next.ReadyToUse = new(err == nil && record.Spec.Capacity > 0)
+	next.Error = nil
 	if err != nil {
 		next.Error = p.warn(old.Error, "SnapshotCreationFailed", err)
 	} else if *next.ReadyToUse {

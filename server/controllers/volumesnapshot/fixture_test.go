@@ -64,7 +64,8 @@ func restoreOf(snapshot string) *corev1.PersistentVolumeClaim {
 // boundClaim creates a claim and its volume. Without a driver, the volume is a folder.
 func (f *fixture) boundClaim(name, driver string) {
 	c := newClaim(name)
-	c.Spec.VolumeName, c.Annotations = name, map[string]string{volumeutil.BindCompleted: "yes"}
+	c.Spec.VolumeName = name
+	c.Annotations = map[string]string{volumeutil.BindCompleted: "yes"}
 	f.Create(c)
 	pv := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: corev1.PersistentVolumeSpec{AccessModes: c.Spec.AccessModes, Capacity: c.Spec.Resources.Requests, ClaimRef: volumeutil.Reference(c)}}
@@ -96,12 +97,15 @@ func keyOf(resource, name string) fsm.Key {
 // write changes a custom object. An existing object keeps its metadata.
 func (f *fixture) write(verb controllers.Verb, resource, name, manifest string) {
 	f.t.Helper()
-	o, key := &kinds.CustomObject{}, keyOf(resource, name)
+	o := &kinds.CustomObject{}
+	key := keyOf(resource, name)
 	testkit.Must(f.t, yaml.Unmarshal([]byte(manifest), o))
 	o.SetGroupVersionKind(f.Kinds.ByStore(resource).GVK)
-	o.Namespace, o.Name = key.Namespace, name
+	o.Namespace = key.Namespace
+	o.Name = name
 	if old, ok := f.Store.View().Get(key); ok {
-		if stored := old.Value.DeepCopyObject().(*kinds.CustomObject); verb == controllers.Delete {
+		stored := old.Value.DeepCopyObject().(*kinds.CustomObject)
+		if verb == controllers.Delete {
 			o = stored
 		} else {
 			o.ObjectMeta = stored.ObjectMeta
@@ -138,7 +142,10 @@ func (f *fixture) report(snapshot string, change func(*copies.Spec)) {
 	f.settle()
 }
 
-func copied(s *copies.Spec) { s.Capacity, s.Copies[0].Size = s.Request, s.Request }
+func copied(s *copies.Spec) {
+	s.Capacity = s.Request
+	s.Copies[0].Size = s.Request
+}
 
 // want checks whether a volume snapshot is ready, and a part of its error. An empty part means no error.
 func (f *fixture) want(name string, ready bool, part string) {

@@ -15,17 +15,20 @@ type readers struct {
 
 func (r *readers) add(object, reader fsm.Key) {
 	if r.byObject == nil {
-		r.byObject, r.byReader = map[fsm.Key]map[fsm.Key]bool{}, map[fsm.Key][]fsm.Key{}
+		r.byObject = map[fsm.Key]map[fsm.Key]bool{}
+		r.byReader = map[fsm.Key][]fsm.Key{}
 	}
 	if r.byObject[object] == nil {
 		r.byObject[object] = map[fsm.Key]bool{}
 	}
-	r.byObject[object][reader], r.byReader[reader] = true, append(r.byReader[reader], object)
+	r.byObject[object][reader] = true
+	r.byReader[reader] = append(r.byReader[reader], object)
 }
 
 func (r *readers) forget(reader fsm.Key) {
 	for _, object := range r.byReader[reader] {
-		if delete(r.byObject[object], reader); len(r.byObject[object]) == 0 {
+		delete(r.byObject[object], reader)
+		if len(r.byObject[object]) == 0 {
 			delete(r.byObject, object)
 		}
 	}

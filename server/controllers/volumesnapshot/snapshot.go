@@ -106,8 +106,10 @@ func (p *planner) createContent(s *snapshot) error {
 		return err
 	}
 	c := &kinds.CustomObject{}
-	c.APIVersion, c.Kind = snapshotv1.SchemeGroupVersion.String(), "VolumeSnapshotContent"
-	c.Name, c.Finalizers = volumeutil.ContentKey(s).Name, []string{contentFinalizer}
+	c.APIVersion = snapshotv1.SchemeGroupVersion.String()
+	c.Kind = "VolumeSnapshotContent"
+	c.Name = volumeutil.ContentKey(s).Name
+	c.Finalizers = []string{contentFinalizer}
 	c.Edit()["spec"] = fields(&snapshotv1.VolumeSnapshotContentSpec{
 		Driver: copies.Driver, DeletionPolicy: class.DeletionPolicy, VolumeSnapshotClassName: s.Spec.VolumeSnapshotClassName,
 		Source:            snapshotv1.VolumeSnapshotContentSource{VolumeHandle: &record.Name},
@@ -133,10 +135,13 @@ func (p *planner) bind(s *snapshot, c *content) {
 
 // showContent copies the content's status into the volume snapshot's status.
 func (p *planner) showContent(s *snapshot, c *content) {
-	old, from := ptr.Deref(s.Status, snapshotv1.VolumeSnapshotStatus{}), ptr.Deref(c.Status, snapshotv1.VolumeSnapshotContentStatus{})
-	ready, wasReady := ptr.Deref(from.ReadyToUse, false), ptr.Deref(old.ReadyToUse, false)
+	old := ptr.Deref(s.Status, snapshotv1.VolumeSnapshotStatus{})
+	from := ptr.Deref(c.Status, snapshotv1.VolumeSnapshotContentStatus{})
+	ready := ptr.Deref(from.ReadyToUse, false)
+	wasReady := ptr.Deref(old.ReadyToUse, false)
 	next := old
-	next.BoundVolumeSnapshotContentName, next.ReadyToUse = &c.Name, &ready
+	next.BoundVolumeSnapshotContentName = &c.Name
+	next.ReadyToUse = &ready
 	if from.CreationTime != nil {
 		next.CreationTime = &metav1.Time{Time: time.Unix(0, *from.CreationTime).Truncate(time.Second)}
 	}
@@ -158,7 +163,8 @@ func (p *planner) showContent(s *snapshot, c *content) {
 func (p *planner) fail(s *snapshot, reason string, err error) {
 	old := ptr.Deref(s.Status, snapshotv1.VolumeSnapshotStatus{})
 	next := old
-	if next.ReadyToUse, next.Error = new(false), p.warn(old.Error, reason, err); !foreign(old.Error) {
+	next.ReadyToUse, next.Error = new(false), p.warn(old.Error, reason, err)
+	if !foreign(old.Error) {
 		p.setStatus(&old, &next)
 	}
 }

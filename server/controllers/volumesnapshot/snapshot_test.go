@@ -67,7 +67,8 @@ func TestARetainedSnapshotIsBoundAgain(t *testing.T) {
 	f.write(controllers.Create, volumeutil.SnapshotClasses, "keep", `{driver: volumes.holt.dev, deletionPolicy: Retain, parameters: {mayPause: "true"}}`)
 	f.take("s", "spec: {volumeSnapshotClassName: keep, source: {persistentVolumeClaimName: data}}")
 	f.report("s", copied)
-	record, first := f.record("s"), volumeutil.ContentKey(f.snapshot("s"))
+	record := f.record("s")
+	first := volumeutil.ContentKey(f.snapshot("s"))
 	if !record.Spec.MayPause {
 		t.Error("the class's mayPause is ignored")
 	}
@@ -177,11 +178,15 @@ func TestWhatCannotBeRestored(t *testing.T) {
 		"at least 64Mi":             func(_ *claim, s *copies.Spec) { s.Request /= 2 },
 		"fsType: ext4":              func(_ *claim, s *copies.Spec) { s.FSType = "xfs" },
 		"has volumeMode Filesystem": func(c *claim, _ *copies.Spec) { c.Spec.VolumeMode = new(corev1.PersistentVolumeBlock) },
-		"in the claim's namespace":  func(c *claim, _ *copies.Spec) { c.Namespace, c.Spec.DataSourceRef.Namespace = "other", new("default") },
+		"in the claim's namespace": func(c *claim, _ *copies.Spec) {
+			c.Namespace = "other"
+			c.Spec.DataSourceRef.Namespace = new("default")
+		},
 		`not exist in namespace "b`: func(c *claim, _ *copies.Spec) { c.Namespace = "b" },
 		"is a Dump":                 func(c *claim, _ *copies.Spec) { c.Spec.DataSourceRef.Kind = "Dump" },
 	} {
-		c, spec := restoreOf("s"), copies.Spec{Request: size, FSType: "ext4"}
+		c := restoreOf("s")
+		spec := copies.Spec{Request: size, FSType: "ext4"}
 		change(c, &spec)
 		source, err := volumeutil.SourceOf(f.Store.View(), c)
 		if err == nil {
@@ -228,7 +233,9 @@ func TestAClaimIsReleasedWithoutReadingTheSnapshotsOfOtherClaims(t *testing.T) {
 		f.take("z", ofData)
 		return testing.AllocsPerRun(3, func() { f.loop.Plan(f.Store.View(), claimKey("default", "data"), f.Now) })
 	}
-	if few, many := cost(0), cost(10); many > 2*few {
+	few := cost(0)
+	many := cost(10)
+	if many > 2*few {
 		t.Errorf("the plan makes %v allocations beside 10 other volume snapshots, and %v without them", many, few)
 	}
 }

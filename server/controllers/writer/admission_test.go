@@ -24,7 +24,8 @@ func TestAdmissionLearnsWhatBecameOfIt(t *testing.T) {
 	fates := map[string][]admission.Outcome{}
 	refusal := errors.New("refused")
 	admit := func(_ context.Context, _ *kinds.Kind, obj fsm.Value, validate func() error) (*admission.Attributes, error) {
-		name, a := obj.GetName(), &admission.Attributes{}
+		name := obj.GetName()
+		a := &admission.Attributes{}
 		a.OnDecided(func(o admission.Outcome) { fates[name] = append(fates[name], o) })
 		if name == "refused" {
 			return a, refusal

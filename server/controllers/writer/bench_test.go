@@ -13,7 +13,8 @@ import (
 
 // BenchmarkPodLife creates a pod with an event, updates the pod and deletes it, over a store in memory.
 func BenchmarkPodLife(b *testing.B) {
-	c, n := ct.New(b), 0
+	c := ct.New(b)
+	n := 0
 	b.ReportAllocs()
 	for b.Loop() {
 		n++

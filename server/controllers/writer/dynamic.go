@@ -89,14 +89,16 @@ func (w *Writer) admitChange(ctx context.Context, k *kinds.Kind, verb controller
 		return false, nil
 	}
 	if custom, ok := old.(*kinds.CustomObject); ok { // which keeps the version that it was written in
-		if k = k.Custom.Versions[custom.APIVersion]; k == nil {
+		k = k.Custom.Versions[custom.APIVersion]
+		if k == nil {
 			return false, nil
 		}
 	}
 	a := &admission.Attributes{User: admission.ControllerManager, Operation: requests[verb].operation, Subresource: requests[verb].subresource,
 		Kind: k, Namespace: old.GetNamespace(), Name: old.GetName(), View: w.view()}
 	if verb == controllers.Bind {
-		a.User, a.Body = admission.Scheduler, next
+		a.User = admission.Scheduler
+		a.Body = next
 	} else {
 		a.Old = old
 		a.Object, _ = next.(fsm.Value)

@@ -43,7 +43,8 @@ func (w *Writer) propose(ctx context.Context, steps []step) []error {
 		}
 		results, err := w.proposer.Propose(ctx, ops(batch))
 		if err != nil { // which may have come into force all the same
-			errs, failed = abandon(errs, batch, err, admission.Unknown), err
+			errs = abandon(errs, batch, err, admission.Unknown)
+			failed = err
 			continue
 		}
 		for i, r := range results {
@@ -79,7 +80,8 @@ func ops(steps []step) []fsm.Op {
 func fitting(steps []step) int {
 	size := 0
 	for n, s := range steps {
-		if size += len(s.op.Raw); n > 0 && (size > maxProposal || n == maxOps) {
+		size += len(s.op.Raw)
+		if n > 0 && (size > maxProposal || n == maxOps) {
 			return n
 		}
 	}

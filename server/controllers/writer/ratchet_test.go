@@ -36,7 +36,9 @@ func TestAStoredTemplateThatBreaksARuleStillGetsPods(t *testing.T) {
 	}
 
 	another := ct.Pod("another", labels)
-	another.Namespace, another.OwnerReferences, another.Spec.HostnameOverride = "default", pods[0].OwnerReferences, new("Another_Error")
+	another.Namespace = "default"
+	another.OwnerReferences = pods[0].OwnerReferences
+	another.Spec.HostnameOverride = new("Another_Error")
 	if err := c.Try(controllers.Create, another, false); err == nil {
 		t.Error("created a pod with an error that its owner does not have")
 	}
@@ -51,7 +53,8 @@ func TestAStoredObjectThatBreaksARuleStaysWritable(t *testing.T) {
 	p.Finalizers = []string{"example.com/a"}
 	c.Create(p)
 	storeUnchecked(c, "p", func(p *corev1.Pod) {
-		p.Spec.HostnameOverride, p.Spec.TerminationGracePeriodSeconds = new("Not_Valid"), new(int64(-1))
+		p.Spec.HostnameOverride = new("Not_Valid")
+		p.Spec.TerminationGracePeriodSeconds = new(int64(-1))
 		p.Status.Conditions = []corev1.PodCondition{{Type: "not valid"}}
 	})
 	k := c.Kinds.Of(p)
@@ -64,7 +67,10 @@ func TestAStoredObjectThatBreaksARuleStaysWritable(t *testing.T) {
 		}
 		return writepath.ValidateUpdate(k, next, old)
 	}
-	if err := update(func(p *corev1.Pod) { p.Finalizers, p.Spec.Containers[0].Image = nil, "b" }); err != nil {
+	if err := update(func(p *corev1.Pod) {
+		p.Finalizers = nil
+		p.Spec.Containers[0].Image = "b"
+	}); err != nil {
 		t.Error(err)
 	}
 	if err := update(func(p *corev1.Pod) { p.Spec.Containers[0].Image = "" }); err == nil || strings.Contains(err.Error(), "hostnameOverride") {

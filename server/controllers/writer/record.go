@@ -34,7 +34,8 @@ func (w *Writer) record(ctx context.Context, source string, changes []controller
 			} else {
 				e = newEvent(key, about, source, ch, now)
 			}
-			events[key], order = e, append(order, key)
+			events[key] = e
+			order = append(order, key)
 		}
 		e.Count++
 		e.LastTimestamp = now

@@ -24,9 +24,11 @@ func (w *Writer) withRefusals(changes []controllers.Change, errs []error) []cont
 	told := map[types.UID]bool{}
 	for i, ch := range changes {
 		var refused apierrors.APIStatus
-		reason, message := "FailedCreate", "Error creating: "
+		reason := "FailedCreate"
+		message := "Error creating: "
 		if _, slice := ch.Object.(*discoveryv1.EndpointSlice); slice && ch.Verb == controllers.Update {
-			reason, message = "FailedToUpdateEndpointSlices", "Error updating: "
+			reason = "FailedToUpdateEndpointSlices"
+			message = "Error updating: "
 		} else if ch.Verb != controllers.Create {
 			continue
 		}

@@ -68,7 +68,8 @@ func (w *Writer) Write(ctx context.Context, source string, changes []controllers
 	if w.MayWait(changes) {
 		w.writeConcurrently(ctx, changes, errs, now)
 	} else {
-		steps, all := make([]step, len(changes)), writes(changes)
+		steps := make([]step, len(changes))
+		all := writes(changes)
 		for _, i := range all {
 			steps[i], errs[i] = w.step(ctx, changes[i], now)
 		}
@@ -94,7 +95,8 @@ func (w *Writer) commit(ctx context.Context, indexes []int, steps []step, errs [
 	var at []int // of batch, in steps
 	for _, i := range indexes {
 		if errs[i] == nil && !steps[i].undone {
-			batch, at = append(batch, steps[i]), append(at, i)
+			batch = append(batch, steps[i])
+			at = append(at, i)
 		}
 	}
 	for j, err := range w.propose(ctx, batch) {
@@ -150,7 +152,8 @@ func (w *Writer) create(ctx context.Context, k *kinds.Kind, obj fsm.Value, now m
 
 // update updates the object or one of its subresources. Taking the last finalizer off a terminating object removes it.
 func (w *Writer) update(ctx context.Context, k *kinds.Kind, stored *fsm.Object, ch controllers.Change, now metav1.Time) (s step, err error) {
-	obj, old := ch.Object, stored.Value
+	obj := ch.Object
+	old := stored.Value
 	switch ch.Verb {
 	case controllers.UpdateStatus:
 		obj, err = w.updateSubresource(k, "status", old, ch.Object)
@@ -159,7 +162,8 @@ func (w *Writer) update(ctx context.Context, k *kinds.Kind, stored *fsm.Object, 
 	case controllers.Bind:
 		obj = old.DeepCopyObject().(fsm.Value)
 		binding := bindingTo(ch.Object, now)
-		if _, err = w.admitChange(ctx, k, ch.Verb, old, binding); err == nil {
+		_, err = w.admitChange(ctx, k, ch.Verb, old, binding)
+		if err == nil {
 			err = k.Subresources["binding"].Create(obj, binding)
 		}
 	default:

@@ -51,14 +51,16 @@ func TestUpdateAndStatusKeepApart(t *testing.T) {
 	c := ct.New(t)
 	c.Create(ct.Pod("p", nil))
 	p := pod(c, "p")
-	p.Labels, p.Status.PodIP = map[string]string{"a": "b"}, "10.0.0.1"
+	p.Labels = map[string]string{"a": "b"}
+	p.Status.PodIP = "10.0.0.1"
 	var plan controllers.Plan
 	plan.Update("pods", p)
 	if errs := write(c, plan); errs[0] != nil || pod(c, "p").Status.PodIP != "" || pod(c, "p").Labels["a"] != "b" {
 		t.Fatalf("update: %v %+v", errs, pod(c, "p"))
 	}
 	p = pod(c, "p")
-	p.Labels, p.Status.PodIP = nil, "10.0.0.1"
+	p.Labels = nil
+	p.Status.PodIP = "10.0.0.1"
 	plan = controllers.Plan{}
 	plan.UpdateStatus("pods", p)
 	if errs := write(c, plan); errs[0] != nil || pod(c, "p").Status.PodIP != "10.0.0.1" || pod(c, "p").Labels["a"] != "b" {
@@ -110,7 +112,10 @@ func TestBindSaysWhen(t *testing.T) {
 }
 
 func TestDelete(t *testing.T) {
-	gone := func(c *ct.Cluster) bool { _, there := ct.Find[*corev1.Pod](c, "p"); return !there }
+	gone := func(c *ct.Cluster) bool {
+		_, there := ct.Find[*corev1.Pod](c, "p")
+		return !there
+	}
 	cases := map[string]struct {
 		node       string
 		finalizers []string
@@ -128,7 +133,8 @@ func TestDelete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := ct.New(t)
 			p := ct.Pod("p", nil)
-			p.Spec.NodeName, p.Finalizers = tc.node, tc.finalizers
+			p.Spec.NodeName = tc.node
+			p.Finalizers = tc.finalizers
 			c.Create(p)
 			if err := c.Try(controllers.Delete, pod(c, "p"), tc.force); err != nil {
 				t.Fatal(err)
@@ -152,7 +158,8 @@ func TestDelete(t *testing.T) {
 				t.Errorf("gone without finalizers: %t", gone(c))
 			}
 			if !gone(c) {
-				if c.Remove(pod(c, "p")); !gone(c) {
+				c.Remove(pod(c, "p"))
+				if !gone(c) {
 					t.Error("still there after its end")
 				}
 			}

@@ -40,7 +40,8 @@ func Of(v fsm.View, o *fsm.Object) fsm.Key {
 		if !exists {
 			name, hashed := strings.CutSuffix(key.Name, "-"+o.Value.GetLabels()[appsv1.DefaultDeploymentUniqueLabelKey])
 			if hashed && key.Resource == replicaSets {
-				key.Resource, key.Name = deployments, name
+				key.Resource = deployments
+				key.Name = name
 			}
 			return key
 		}

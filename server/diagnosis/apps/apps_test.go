@@ -95,7 +95,8 @@ func TestHealthFollowsThePod(t *testing.T) {
 		{"status: {phase: Failed}, metadata: {deletionTimestamp: " + at(0) + "}", "ending progressing"},
 		{"status: {phase: Failed}", "failing down"},
 	} {
-		pod, got := put(c, "pods", "p", "apps/v1 StatefulSet db", test.pod).Value.(*corev1.Pod), ""
+		pod := put(c, "pods", "p", "apps/v1 StatefulSet db", test.pod).Value.(*corev1.Pod)
+		got := ""
 		for now := created; !now.IsZero(); {
 			s := apps.PodStatusOf(c.Store.View(), pod, now)
 			got += fmt.Sprintf(", %s %s %s", now.Sub(created), s.State, apps.StatusOf(c.Store.View(), app, now).Health)

@@ -46,11 +46,13 @@ type Status struct {
 // StatusOf takes time in proportion to the app's pods. A CronJob has the status of its newest Job.
 func StatusOf(v fsm.View, app *fsm.Object, now time.Time) Status {
 	if _, ok := app.Value.(*batchv1.CronJob); ok {
-		if app = NewestJob(v, app); app == nil {
+		app = NewestJob(v, app)
+		if app == nil {
 			return Status{Health: Idle}
 		}
 	}
-	g, c := goalOf(app.Value), count(v, Pods(v, app), now)
+	g := goalOf(app.Value)
+	c := count(v, Pods(v, app), now)
 	s := Status{Health: Healthy, Ready: c.ready, Desired: g.desired, Recheck: c.recheck}
 	short := c.ready < g.desired
 	faulty := g.failed || c.faulty > 0 || short && c.stranded > 0
@@ -133,7 +135,8 @@ func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
 			c.ready++
 		}
 		if pod.CreationTimestamp.After(newest) {
-			newest, c.lastFailed = pod.CreationTimestamp.Time, false
+			newest = pod.CreationTimestamp.Time
+			c.lastFailed = false
 		}
 		switch {
 		case podrules.HasEnded(pod):

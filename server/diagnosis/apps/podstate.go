@@ -94,7 +94,8 @@ func placed(pod *corev1.Pod, now time.Time) PodStatus {
 			if until := RecoversAt(s); now.Before(until) {
 				failing.Recheck = until
 				if proven := s.State.Running.StartedAt.Add(slack / 2); now.Before(proven) { // a moment of readiness does not end an outage
-					failing.Serves, failing.Recheck = false, proven
+					failing.Serves = false
+					failing.Recheck = proven
 				}
 				return failing
 			}

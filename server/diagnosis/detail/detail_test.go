@@ -110,7 +110,8 @@ func undo[T fsm.Value](t *testing.T, c *consoletest.Cluster, id string) (patched
 		testkit.Must(t, err)
 		return data
 	}
-	object, patch := must(json.Marshal(controllertest.Get[T](c.Cluster, key.Name))), must(json.Marshal(r.Patch))
+	object := must(json.Marshal(controllertest.Get[T](c.Cluster, key.Name)))
+	patch := must(json.Marshal(r.Patch))
 	switch types.PatchType(r.PatchType) {
 	case types.JSONPatchType:
 		ops, err := jsonpatch.DecodePatch(patch)

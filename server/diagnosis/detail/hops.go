@@ -21,7 +21,8 @@ func (b *builder) addHop(list *[]Hop, hop Hop, what string) bool {
 		b.out.Diagnosis.Unchecked = append(b.out.Diagnosis.Unchecked, fmt.Sprintf("more than %d %s", maxHops, what))
 		return false
 	}
-	if hop.Detail = diagnosis.OneLine(hop.Detail, diagnosis.MaxText); !slices.Contains(*list, hop) {
+	hop.Detail = diagnosis.OneLine(hop.Detail, diagnosis.MaxText)
+	if !slices.Contains(*list, hop) {
 		*list = append(*list, hop)
 	}
 	return true
@@ -44,7 +45,9 @@ func anyFinding(diagnosis.Finding) bool { return true }
 
 // addServices returns the app's Services, also if the user may not list them.
 func (b *builder) addServices() map[fsm.Key]bool {
-	found, selector, adding := map[fsm.Key]bool{}, summary.NewSelector(b.View), b.lists("services")
+	found := map[fsm.Key]bool{}
+	selector := summary.NewSelector(b.View)
+	adding := b.lists("services")
 	for o := range b.View.List("services", b.app.Namespace) {
 		if !slices.Contains(selector.Apps(o.Key), b.app.Key) {
 			continue

@@ -76,17 +76,22 @@ func revisionOf(app, stored fsm.Value) (r Revision, err error) {
 		template = stored.Spec.Template.DeepCopy()
 		delete(template.Labels, appsv1.DefaultDeploymentUniqueLabelKey)
 		if d := app.(*appsv1.Deployment); !d.Spec.Paused {
-			r.Patch, r.PatchType = undo(d, stored, template), string(types.JSONPatchType)
+			r.Patch = undo(d, stored, template)
+			r.PatchType = string(types.JSONPatchType)
 		}
 	case *appsv1.ControllerRevision:
 		if template, err = history.Template(stored); err != nil {
 			return r, err
 		}
-		r.Patch, r.PatchType = json.RawMessage(stored.Data.Raw), string(types.StrategicMergePatchType)
+		r.Patch = json.RawMessage(stored.Data.Raw)
+		r.PatchType = string(types.StrategicMergePatchType)
 	}
 	r.Images = summary.Images(template)
-	if r.Fields, err = templateChanges(summary.Template(app), template); len(r.Fields) == 0 {
-		r.Current, r.Patch, r.PatchType = true, nil, ""
+	r.Fields, err = templateChanges(summary.Template(app), template)
+	if len(r.Fields) == 0 {
+		r.Current = true
+		r.Patch = nil
+		r.PatchType = ""
 	}
 	return r, err
 }

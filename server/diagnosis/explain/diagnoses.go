@@ -71,7 +71,8 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	if err := h.state.Linearize(ctx); err != nil {
 		return failure(apierrors.NewServiceUnavailable(err.Error()))
 	}
-	may, resource := rights.Of(ctx, h.authz, user), diagnosis.GroupResource(key.Resource)
+	may := rights.Of(ctx, h.authz, user)
+	resource := diagnosis.GroupResource(key.Resource)
 	if !may("get", key) {
 		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs the right to get it, which the user %q lacks", user.Name)))
 	}

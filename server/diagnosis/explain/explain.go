@@ -78,6 +78,8 @@ func (h handler) answer(r *http.Request) (int, any) {
 
 func failure(err *apierrors.StatusError) (int, any) {
 	status := err.Status()
-	status.APIVersion, status.Kind = "v1", "Status" // or clients show the JSON instead of its message
+	// or clients show the JSON instead of its message
+	status.APIVersion = "v1"
+	status.Kind = "Status"
 	return int(status.Code), status
 }

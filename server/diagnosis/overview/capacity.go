@@ -8,7 +8,8 @@ import (
 
 const (
 	// A server warns from stateWarnPercent of the limit on. From stateFullPercent on, writes are about to fail.
-	stateWarnPercent, stateFullPercent = 75, 99
+	stateWarnPercent = 75
+	stateFullPercent = 99
 	// memoryPercent is the part of a server's memory from which it warns of its state. Garbage and requests need memory
 	// too, and a server that loads the leader's snapshot holds two states.
 	memoryPercent = 50

@@ -9,7 +9,8 @@ import (
 
 func TestAStateNearItsLimitOrTheMemory(t *testing.T) {
 	report := func(state, memory int64) Input {
-		in, st := input(cluster(t)), fsm.Stats{ObjectBytes: state << 20, LimitBytes: 1000 << 20}
+		in := input(cluster(t))
+		st := fsm.Stats{ObjectBytes: state << 20, LimitBytes: 1000 << 20}
 		in.Servers[0].Problems = slices.Concat(StateProblems(st), MemoryProblems(st, memory<<20))
 		return in
 	}

@@ -74,7 +74,8 @@ func checkCertificates(r *Report, in Input) {
 	}
 	for _, key := range CertificateSecrets(in) {
 		c := CheckCertificate(in, key)
-		if r.Certificates.add(!c.Expires.IsZero()); !c.Expires.IsZero() && (r.NextExpiry.IsZero() || c.Expires.Before(r.NextExpiry)) {
+		r.Certificates.add(!c.Expires.IsZero())
+		if !c.Expires.IsZero() && (r.NextExpiry.IsZero() || c.Expires.Before(r.NextExpiry)) {
 			r.NextExpiry = c.Expires
 		}
 		if c.Problem != nil {
@@ -110,7 +111,8 @@ func CheckCertificate(in Input, key fsm.Key) (out Certificate) {
 			c.command = "holt why ingress/" + record.Owners[0].Name
 		}
 		if condition := record.Condition; condition.Status != metav1.ConditionTrue {
-			c.reason, c.stuck = joined(c.reason, condition.Message), c.stuck && condition.Reason != acmestate.ReasonOrdering
+			c.reason = joined(c.reason, condition.Message)
+			c.stuck = c.stuck && condition.Reason != acmestate.ReasonOrdering
 		}
 	}
 	if c.reason != "" {
@@ -129,7 +131,9 @@ func certificateCause(s *corev1.Secret, now time.Time) (*x509.Certificate, cause
 	if err != nil {
 		return nil, cause{reason: "unusable certificate: " + strings.TrimPrefix(err.Error(), "tls: "), stuck: true}
 	}
-	switch leaf, left := pair.Leaf, pair.Leaf.NotAfter.Sub(now); {
+	leaf := pair.Leaf
+	left := pair.Leaf.NotAfter.Sub(now)
+	switch {
 	case left < 0:
 		return nil, cause{reason: "the certificate expired " + duration.HumanDuration(-left) + " ago", stuck: true}
 	case now.Before(leaf.NotBefore):

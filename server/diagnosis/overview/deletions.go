@@ -18,7 +18,8 @@ func checkDeletions(r *Report, in Input) {
 			if due == nil || in.Now.Sub(due.Time) < slowDeletion {
 				continue
 			}
-			object, reason := kind+"/"+o.Name, "its deletion is "+duration.HumanDuration(in.Now.Sub(due.Time))+" overdue"
+			object := kind + "/" + o.Name
+			reason := "its deletion is " + duration.HumanDuration(in.Now.Sub(due.Time)) + " overdue"
 			if finalizers := o.Value.GetFinalizers(); len(finalizers) > 0 {
 				reason += fmt.Sprint(": finalizers ", finalizers)
 			}

@@ -56,7 +56,8 @@ func admissionWebhooks(v fsm.View) (all []webhook) {
 					w.server.service = serviceclient.Service{Namespace: s.Namespace, Name: s.Name, Port: ptr.Deref(s.Port, 0)}
 				}
 				if ptr.Deref(h.FailurePolicy, registrationv1.Fail) == registrationv1.Ignore {
-					w.effect, w.severity = "writes pass without it", Warning
+					w.effect = "writes pass without it"
+					w.severity = Warning
 				}
 				if len(h.Rules) > 0 {
 					all = append(all, w)
@@ -91,7 +92,8 @@ func checkWebhooks(r *Report, in Input) {
 		err  error
 		late bool
 	}
-	results, turns := map[webhookServer]*result{}, make(chan struct{}, parallelChecks)
+	results := map[webhookServer]*result{}
+	turns := make(chan struct{}, parallelChecks)
 	var wg sync.WaitGroup
 	for _, w := range all {
 		if results[w.server] != nil {
@@ -109,7 +111,8 @@ func checkWebhooks(r *Report, in Input) {
 	wg.Wait()
 	for _, w := range all {
 		res := results[w.server]
-		if r.Extensions.add(res.err == nil); res.err == nil {
+		r.Extensions.add(res.err == nil)
+		if res.err == nil {
 			continue
 		}
 		command := serverCommand(in.View, w.object, w.server.service.Namespace, w.server.service.Name)
@@ -133,7 +136,8 @@ func checkAPIServices(r *Report, in Input) {
 				available = c
 			}
 		}
-		if r.Extensions.add(available.Status == apiregistrationv1.ConditionTrue); available.Status != apiregistrationv1.ConditionTrue {
+		r.Extensions.add(available.Status == apiregistrationv1.ConditionTrue)
+		if available.Status != apiregistrationv1.ConditionTrue {
 			object := "apiservice/" + s.Name
 			r.add(Error, "", object, joined("is not available, so requests for its group fail", available.Message),
 				serverCommand(in.View, object, s.Spec.Service.Namespace, s.Spec.Service.Name))

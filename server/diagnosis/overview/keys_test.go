@@ -16,7 +16,8 @@ func TestKeys(t *testing.T) {
 	}{{8, nil, ""}, {8, []byte("{}"), "holt rotate"}, {9, nil, "holt rotate ca"}} {
 		ca, err := pki.NewAuthority(now.AddDate(-tc.years, 0, -1))
 		testkit.Must(t, err)
-		c, secret := cluster(t), clusterkeys.Secret(ca, []byte("gossip"))
+		c := cluster(t)
+		secret := clusterkeys.Secret(ca, []byte("gossip"))
 		if tc.rotation != nil {
 			secret.Data[clusterkeys.Rotation] = tc.rotation
 		}

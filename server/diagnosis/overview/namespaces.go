@@ -12,7 +12,9 @@ import (
 func checkNamespaces(r *Report, in Input) {
 	for ns := range list[*corev1.Namespace](in.View, "namespaces") {
 		for _, l := range limits.All {
-			if used, most := in.View.Sum(ns.Name, l.Name), l.In(ns.Annotations); used > 0 && used >= most-most/10 {
+			used := in.View.Sum(ns.Name, l.Name)
+			most := l.In(ns.Annotations)
+			if used > 0 && used >= most-most/10 {
 				r.add(Warning, "", "namespace/"+ns.Name, fmt.Sprintf("uses %d of %d under its limit %s: %s", used, most, l.Name, l.Advice),
 					fmt.Sprintf("kubectl annotate --overwrite namespace %s %s%s=%d", ns.Name, limits.Prefix, l.Name, 2*max(used, most)))
 			}

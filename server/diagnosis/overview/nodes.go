@@ -26,7 +26,8 @@ func checkNodes(r *Report, in Input) {
 		}
 		r.NodeVersions[version]++
 
-		if r.Nodes.add(podrules.NodeReady(n)); podrules.NodeReady(n) {
+		r.Nodes.add(podrules.NodeReady(n))
+		if podrules.NodeReady(n) {
 			load.Add(in.View, n)
 		}
 		d := in.examiner.Examine(in.ctx, o)
@@ -37,7 +38,8 @@ func checkNodes(r *Report, in Input) {
 	for i, name := range diagnosis.Resources {
 		r.Requested[string(name)] = load.Percent(i)
 	}
-	ofServers, others := serverVersions(in.Servers), maps.Clone(r.NodeVersions)
+	ofServers := serverVersions(in.Servers)
+	others := maps.Clone(r.NodeVersions)
 	maps.DeleteFunc(others, func(version string, _ int) bool { return version == otherVersion || ofServers[version] > 0 })
 	if len(ofServers) == 1 && len(others) > 0 {
 		r.add(Warning, "", "cluster", "some nodes run another version than the servers: "+tally(others), upgradeCommand)

@@ -249,7 +249,8 @@ func TestWatchOutlastsAnOutage(t *testing.T) {
 		var out, errs strings.Builder
 		calls := 0
 		testkit.Must(t, Display{Out: &out, Err: &errs, JSON: true, Watch: true, Terminal: true}.Run(ctx, func(context.Context) (*Report, error) {
-			if calls++; calls == 2 {
+			calls++
+			if calls == 2 {
 				return nil, errors.New("down")
 			}
 			return &Report{}, nil

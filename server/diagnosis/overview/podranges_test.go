@@ -21,7 +21,8 @@ func TestPodRangesThatFillUp(t *testing.T) {
 	}
 	wantProblems(t, report(), "error node/n1: has no pod subnet")
 	n1 := controllertest.Get[*corev1.Node](c, "n1").DeepCopy()
-	n1.Spec.PodCIDR, n1.Annotations[localvolume.PathAnnotation] = "10.42.3.0/24", "/volumes"
+	n1.Spec.PodCIDR = "10.42.3.0/24"
+	n1.Annotations[localvolume.PathAnnotation] = "/volumes"
 	c.Put(n1)
 	wantProblems(t, report(), "warning cluster: nodes have 4 of the 4 IPv4 pod subnets: add a range")
 	add := func(ranges string) {

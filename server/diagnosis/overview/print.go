@@ -21,9 +21,11 @@ const (
 // Text returns the report for a person. Unless all is set, it has only the first problems, and cuts long reasons.
 func (r *Report) Text(all bool) string {
 	var b strings.Builder
-	problems, width := r.Problems, maxReason
+	problems := r.Problems
+	width := maxReason
 	if !all {
-		problems, width = problems[:min(len(problems), screenProblems)], screenReason
+		problems = problems[:min(len(problems), screenProblems)]
+		width = screenReason
 	}
 	for _, p := range problems {
 		if p.Namespace != "" {
@@ -72,7 +74,10 @@ func (r *Report) writeSummary(b *strings.Builder) {
 	count("Load balancers", r.LoadBalancers, "ready")
 	count("Sites", r.Sites, "served")
 	count("API extensions", r.Extensions, "reachable")
-	valid, backup, versions, source := "valid", "no scheduled backup found", "servers: "+tally(serverVersions(r.Servers)), ""
+	valid := "valid"
+	backup := "no scheduled backup found"
+	versions := "servers: " + tally(serverVersions(r.Servers))
+	source := ""
 	if !r.NextExpiry.IsZero() {
 		valid += "; the next ends in " + duration.HumanDuration(r.NextExpiry.Sub(r.Time))
 	}

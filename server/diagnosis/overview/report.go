@@ -72,7 +72,8 @@ type Count struct {
 }
 
 func (c *Count) add(healthy bool) {
-	if c.Total++; healthy {
+	c.Total++
+	if healthy {
 		c.Healthy++
 	}
 }
@@ -162,8 +163,10 @@ func (r *Report) addProblem(p Problem) {
 	} else {
 		r.Warnings++
 	}
-	if r.listed[p.Severity]++; r.listed[p.Severity] <= maxProblems {
-		p.Reason, p.position = diagnosis.OneLine(p.Reason, maxReason), r.listed[p.Severity]
+	r.listed[p.Severity]++
+	if r.listed[p.Severity] <= maxProblems {
+		p.Reason = diagnosis.OneLine(p.Reason, maxReason)
+		p.position = r.listed[p.Severity]
 		r.Problems = append(r.Problems, p)
 	}
 }

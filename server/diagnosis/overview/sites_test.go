@@ -7,7 +7,8 @@ import (
 )
 
 func TestKeptHostsAreNamed(t *testing.T) {
-	c, record := cluster(t), external.Record{}.ConfigMap()
+	c := cluster(t)
+	record := external.Record{}.ConfigMap()
 	c.Put(record)
 	wantProblems(t, input(c))
 	record.Data[external.KeptKey] = "shop ExternalName nas.lan:80 192.168.1.5\nshop auth-url sso.lan:443"

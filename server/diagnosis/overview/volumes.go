@@ -46,7 +46,8 @@ func (v *Volumes) add(image *diagnosis.DiskImage) {
 		v.Health = map[copies.Health]int{}
 	}
 	v.Health[image.Health]++
-	if v.Bytes += image.Bytes; image.UsedBytes != nil {
+	v.Bytes += image.Bytes
+	if image.UsedBytes != nil {
 		v.UsedBytes += *image.UsedBytes
 	}
 }

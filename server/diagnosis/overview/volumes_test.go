@@ -34,7 +34,8 @@ func volumesInput(t *testing.T, more ...string) (in Input, asked *int) {
 	} {
 		objects = append(objects, diskImage(name, spec)...)
 	}
-	in, asked = input(cluster(t, objects...)), new(0)
+	in = input(cluster(t, objects...))
+	asked = new(0)
 	in.Diagnoses.Mounted = func(_ context.Context, nodes []*corev1.Node) map[string]map[nodestats.ClaimRef]nodestats.FS {
 		*asked += len(nodes)
 		return map[string]map[nodestats.ClaimRef]nodestats.FS{"n1": {

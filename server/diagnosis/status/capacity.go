@@ -49,6 +49,7 @@ func logCapacity(ctx context.Context, raft *consensus.Server, log *slog.Logger) 
 		for _, p := range problems {
 			log.Warn(p.Reason)
 		}
-		logged, loggedAt = problems, time.Now()
+		logged = problems
+		loggedAt = time.Now()
 	}
 }

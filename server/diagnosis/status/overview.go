@@ -51,20 +51,26 @@ func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []overv
 	var wg sync.WaitGroup
 	for i, m := range members {
 		out := &servers[i]
-		if *out = (overview.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil}); !out.Alive {
+		*out = (overview.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil})
+		if !out.Alive {
 			continue
 		}
 		out.Lag = last - min(last, m.Health.Applied)
 		wg.Go(func() {
 			st, ok := fetchStatus(ctx, peers, m.Address)
 			if ok {
-				out.Version, out.BackupSeconds, out.Problems = cmp.Or(st.Version, "older"), st.BackupSeconds, st.Problems
+				out.Version = cmp.Or(st.Version, "older")
+				out.BackupSeconds = st.BackupSeconds
+				out.Problems = st.Problems
 				out.Elections = st.Elections
 			}
 			if ok && st.Backups != nil {
-				out.LastBackup, out.BackupError = st.Backups.Newest, st.Backups.Error
+				out.LastBackup = st.Backups.Newest
+				out.BackupError = st.Backups.Error
 				if copies := st.Backups.S3; copies != nil {
-					out.S3Folder, out.LastS3Backup, out.S3Error = copies.Dir, copies.Newest, copies.Error
+					out.S3Folder = copies.Dir
+					out.LastS3Backup = copies.Newest
+					out.S3Error = copies.Error
 				}
 			}
 		})

@@ -68,7 +68,8 @@ func (m *machineSpeed) run(ctx context.Context, raft *consensus.Server, log *slo
 			}
 		}
 		m.mu.Lock()
-		m.network, lists[i] = networkVerdict(now.Paths(lists[i]), names), now
+		m.network = networkVerdict(now.Paths(lists[i]), names)
+		lists[i] = now
 		m.mu.Unlock()
 	}
 }

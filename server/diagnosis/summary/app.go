@@ -48,7 +48,8 @@ func AppOf(v fsm.View, o *fsm.Object, s apps.Status, usage Usage) App {
 	out := App{Health: s.Health, Ready: s.Ready, Desired: s.Desired, Images: Images(Template(o.Value)), Changed: changed(o.Value)}
 	running := slices.DeleteFunc(apps.Pods(v, o), podrules.HasEnded)
 	for _, pod := range running {
-		use, requests := usage.Pod(pod), podrules.ReadHeldRequests(pod)
+		use := usage.Pod(pod)
+		requests := podrules.ReadHeldRequests(pod)
 		out.Restarts += restarts(pod)
 		out.CPU.Used += use.CPU
 		out.Memory.Used += use.Memory

@@ -30,7 +30,8 @@ func MachineOf(v fsm.View, n *corev1.Node, usage Usage, defaultSeconds int64, no
 	}
 	if !podrules.NodeReady(n) {
 		c := ptr.Deref(podrules.NodeReadyCondition(n), corev1.NodeCondition{LastTransitionTime: n.CreationTimestamp})
-		m.State, m.Since = NotReady, c.LastTransitionTime.UTC()
+		m.State = NotReady
+		m.Since = c.LastTransitionTime.UTC()
 	}
 	use := usage[n.Name]
 	if fence.Lost(n) {
@@ -64,7 +65,8 @@ func VolumeOf(v fsm.View, c *corev1.PersistentVolumeClaim, usage Usage, may righ
 	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[volumeutil.SelectedNode],
 		Size: Amount{Requested: c.Spec.Resources.Requests.Storage().AsApproximateFloat64(), Limit: c.Status.Capacity.Storage().AsApproximateFloat64()}}
 	if record, _ := volumeutil.ClaimRecord(v, c.Namespace, c.Name); record != nil {
-		if out.Health = string(record.Spec.Health(volumeutil.NodesReady(v)).Health); record.Spec.Mirror != nil {
+		out.Health = string(record.Spec.Health(volumeutil.NodesReady(v)).Health)
+		if record.Spec.Mirror != nil {
 			out.Node = record.Spec.Mirror.Primary
 		}
 	}

@@ -36,7 +36,8 @@ func AppProblem(ctx context.Context, x *diagnosis.Examiner, app *fsm.Object, hea
 			Follow(&d, x.Examine(ctx, job))
 		}
 	}
-	if Weigh(&d, x.View, app, health, x.Now); len(d.Findings) == 0 || d.Findings[0].Transient() {
+	Weigh(&d, x.View, app, health, x.Now)
+	if len(d.Findings) == 0 || d.Findings[0].Transient() {
 		return nil
 	}
 	return ProblemOf(&d, d.Findings[0], apps.ID(app.Key))

@@ -50,7 +50,8 @@ func Hosts(listeners []routing.Listener) []*Host {
 		host *Host
 		path Path
 	}
-	hosts, seen := map[[2]string]*Host{}, map[hostPath]bool{}
+	hosts := map[[2]string]*Host{}
+	seen := map[hostPath]bool{}
 	for _, l := range listeners {
 		for _, served := range l.Hosts {
 			for _, p := range pathsOf(served.Rules) {
@@ -59,8 +60,10 @@ func Hosts(listeners []routing.Listener) []*Host {
 					hosts[key] = &Host{Namespace: key[0], Name: key[1]}
 				}
 				h := hosts[key]
-				if h.listen(l, served); !seen[hostPath{h, p}] {
-					seen[hostPath{h, p}], h.Paths = true, append(h.Paths, p)
+				h.listen(l, served)
+				if !seen[hostPath{h, p}] {
+					seen[hostPath{h, p}] = true
+					h.Paths = append(h.Paths, p)
 				}
 			}
 		}
@@ -78,7 +81,8 @@ func pathsOf(rules []*routing.Rule) (all []Path) {
 			all = append(all, p)
 		}
 		for _, b := range rule.Backends {
-			p.Service, p.Port = fsm.Key{Resource: "services", Namespace: b.Endpoints.Namespace, Name: b.Endpoints.Service}, b.Endpoints.Port
+			p.Service = fsm.Key{Resource: "services", Namespace: b.Endpoints.Namespace, Name: b.Endpoints.Service}
+			p.Port = b.Endpoints.Port
 			all = append(all, p)
 		}
 	}
@@ -88,18 +92,22 @@ func pathsOf(rules []*routing.Rule) (all []Path) {
 // listen takes the URL of the first listener with a certificate, or else of the first plain listener.
 func (h *Host) listen(l routing.Listener, served routing.Host) {
 	certificate := cmp.Or(cmp.Or(served.Certificates...), cmp.Or(l.Certificates...))
-	scheme, usual := "http://", uint16(ports.HTTP)
+	scheme := "http://"
+	usual := uint16(ports.HTTP)
 	switch plain := l.Protocol == routing.HTTP; {
 	case h.secure, plain && h.URL != "", l.Protocol == routing.HTTPS && certificate == "":
 		return
 	case !plain:
-		scheme, usual, h.secure = "https://", ports.HTTPS, true
+		scheme = "https://"
+		usual = ports.HTTPS
+		h.secure = true
 		if namespace, name, ok := strings.Cut(certificate, "/"); ok {
 			h.Certificate = fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}
 		}
 	}
 	if !strings.HasPrefix(h.Name, "*") {
-		if h.URL = scheme + h.Name; l.Port != usual {
+		h.URL = scheme + h.Name
+		if l.Port != usual {
 			h.URL += fmt.Sprint(":", l.Port)
 		}
 	}

@@ -136,7 +136,8 @@ func guardRegex(name string, run functions.FunctionOp) functions.FunctionOp {
 			if err != nil {
 				return types.WrapErr(err)
 			}
-			if r = (&regex{instructions: Instructions(parsed)}); r.instructions > 2*maxPattern {
+			r = (&regex{instructions: Instructions(parsed)})
+			if r.instructions > 2*maxPattern {
 				return tooExpensive(name)
 			}
 			if r.compiled, err = regexp.Compile(string(pattern)); err != nil {
@@ -157,7 +158,11 @@ func guardRegex(name string, run functions.FunctionOp) functions.FunctionOp {
 // repetitionCost is the cost of a match whose pattern has large repetitions, which CEL counts only as text.
 // It returns nil if CEL's own cost is higher.
 func repetitionCost(args []ref.Val, _ ref.Val) *uint64 {
-	const shortText, stepsPerCost, stepsPerByte = 64, maxRegexSteps / celconfig.PerCallLimit, 2
+	const (
+		shortText    = 64
+		stepsPerCost = maxRegexSteps / celconfig.PerCallLimit
+		stepsPerByte = 2
+	)
 	pattern, _ := args[1].(types.String)
 	if size(args[0]) <= shortText || len(pattern) > maxPattern || !strings.Contains(string(pattern), "{") {
 		return nil

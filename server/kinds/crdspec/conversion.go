@@ -29,7 +29,9 @@ func checkConversion(r *report, c *apiextensionsv1.CustomResourceConversion, pat
 	r.required(path.Child("strategy"), string(c.Strategy))
 	r.oneOf(path.Child("strategy"), string(c.Strategy), "None", "Webhook")
 	hook := ptr.Deref(c.Webhook, apiextensionsv1.WebhookConversion{})
-	client, offered, at := hook.ClientConfig, hook.ConversionReviewVersions, path.Child("webhookClientConfig")
+	client := hook.ClientConfig
+	offered := hook.ConversionReviewVersions
+	at := path.Child("webhookClientConfig")
 	switch {
 	case c.Strategy != apiextensionsv1.WebhookConverter:
 		if client != nil || len(offered) > 0 {
@@ -46,7 +48,8 @@ func checkConversion(r *report, c *apiextensionsv1.CustomResourceConversion, pat
 			r.invalid(at.Child("url"), *client.URL, "must have no user, query or fragment; desired format: https://host[/path]")
 		}
 	default:
-		s, at := client.Service, at.Child("service")
+		s := client.Service
+		at := at.Child("service")
 		r.required(at.Child("name"), s.Name)
 		r.required(at.Child("namespace"), s.Namespace)
 		r.invalid(at.Child("port"), s.Port, validation.IsValidPortNum(int(ptr.Deref(s.Port, 443)))...)

@@ -52,7 +52,9 @@ func (r *report) oneOf(path *field.Path, value string, allowed ...string) {
 
 // Validate returns the errors of a defaulted definition. old is nil for a new definition.
 func Validate(d, old *apiextensionsv1.CustomResourceDefinition) field.ErrorList {
-	r, spec, path := &report{}, &d.Spec, field.NewPath("spec")
+	r := &report{}
+	spec := &d.Spec
+	path := field.NewPath("spec")
 	if d.Name != spec.Names.Plural+"."+spec.Group {
 		r.invalid(field.NewPath("metadata", "name"), d.Name, `must be spec.names.plural+"."+spec.group`)
 	}

@@ -43,7 +43,9 @@ type ruleScope struct {
 }
 
 func (sc ruleScope) child(path *field.Path, most *int64) ruleScope {
-	sc.path, sc.root, sc.unbounded = path, false, sc.unbounded || most == nil
+	sc.path = path
+	sc.root = false
+	sc.unbounded = sc.unbounded || most == nil
 	sc.count = min(sc.count*float64(max(ptr.Deref(most, 1), 0)), math.MaxInt64)
 	return sc
 }
@@ -100,7 +102,8 @@ func (c *ruleChecker) compile(s *structural.Structural, sc ruleScope) {
 		return
 	}
 	for i, result := range results {
-		rule, at := s.XValidations[i], path.Index(i)
+		rule := s.XValidations[i]
+		at := path.Index(i)
 		c.wording(rule, s, at)
 		switch {
 		case result.Error != nil:
@@ -115,7 +118,8 @@ func (c *ruleChecker) compile(s *structural.Structural, sc ruleScope) {
 		if sc.unbounded {
 			sc.count = float64(result.MaxCardinality) // as many as fit into a request
 		}
-		cost, messageCost := float64(result.MaxCost)*sc.count, float64(result.MessageExpressionMaxCost)
+		cost := float64(result.MaxCost) * sc.count
+		messageCost := float64(result.MessageExpressionMaxCost)
 		c.limit(at.Child("rule"), "estimated rule cost", cost, maxRuleCost)
 		c.limit(at.Child("messageExpression"), "estimated messageExpression cost", messageCost, maxRuleCost)
 		c.total += cost + messageCost
@@ -124,7 +128,9 @@ func (c *ruleChecker) compile(s *structural.Structural, sc ruleScope) {
 
 // wording checks the parts of a rule that the compiler does not look at.
 func (c *ruleChecker) wording(rule apiextensionsv1.ValidationRule, s *structural.Structural, path *field.Path) {
-	switch text, message := strings.TrimSpace(rule.Rule), strings.TrimSpace(rule.Message); {
+	text := strings.TrimSpace(rule.Rule)
+	message := strings.TrimSpace(rule.Message)
+	switch {
 	case text == "":
 		c.add(field.Required(path.Child("rule"), "rule is not specified"))
 	case message == "" && rule.Message != "":

@@ -50,7 +50,8 @@ type position struct {
 }
 
 func (p position) at(path *field.Path) position {
-	p.path, p.root = path, false
+	p.path = path
+	p.root = false
 	return p
 }
 
@@ -76,7 +77,8 @@ func (c *schemaChecker) root(sent *apiextensionsv1.JSONSchemaProps, path *field.
 		c.invalid(path, "", err.Error())
 		return nil
 	}
-	if c.add(structural.ValidateStructural(path, s)...); len(c.errs) > before {
+	c.add(structural.ValidateStructural(path, s)...)
+	if len(c.errs) > before {
 		return nil
 	}
 	if c.rules > 0 {
@@ -84,7 +86,8 @@ func (c *schemaChecker) root(sent *apiextensionsv1.JSONSchemaProps, path *field.
 	}
 	if len(c.errs) == before {
 		errs, err := defaulting.ValidateDefaults(context.Background(), path, s, true, true)
-		if c.add(errs...); err != nil {
+		c.add(errs...)
+		if err != nil {
 			c.invalid(path, "", err.Error())
 		}
 	}
@@ -107,7 +110,8 @@ func (c *schemaChecker) node(s *Props, p position) {
 	if s == nil {
 		return
 	}
-	if c.fields++; c.fields > maxFields {
+	c.fields++
+	if c.fields > maxFields {
 		return
 	}
 	c.rules += len(s.XValidations)
@@ -121,7 +125,8 @@ func (c *schemaChecker) node(s *Props, p position) {
 	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
 		at := p.at(p.path.Child("properties").Key(name))
 		if (p.root || s.XEmbeddedResource) && (name == "metadata" || name == "kind" || name == "apiVersion") {
-			if at.inMeta = true; p.root {
+			at.inMeta = true
+			if p.root {
 				at.noDefault = "in top-level " + name
 			}
 		}
@@ -203,7 +208,8 @@ func (c *schemaChecker) topology(s *Props, path *field.Path) {
 	if list != "set" && list != "map" || s.Items == nil || s.Items.Schema == nil { // an array without items is not structural
 		return
 	}
-	item, at := s.Items.Schema, path.Child("items")
+	item := s.Items.Schema
+	at := path.Child("items")
 	if item.Nullable {
 		c.add(field.Forbidden(at.Child("nullable"), "cannot be nullable when "+listType+" is "+list))
 	}

@@ -34,7 +34,8 @@ func checkVersions(r *report, versions []version) {
 	var s *structural.Structural
 	storage := 0
 	for i := range versions {
-		v, at := &versions[i], path.Index(i)
+		v := &versions[i]
+		at := path.Index(i)
 		names = append(names, v.Name)
 		if v.Storage {
 			storage++

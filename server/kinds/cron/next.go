@@ -40,7 +40,8 @@ func later(t, next time.Time) time.Time {
 
 // onDay reports whether the day matches: both fields if one of them is "*", else any of them, as cron always did.
 func (s *Schedule) onDay(t time.Time) bool {
-	day, weekday := has(s.days, t.Day()), has(s.weekdays, int(t.Weekday()))
+	day := has(s.days, t.Day())
+	weekday := has(s.weekdays, int(t.Weekday()))
 	if s.anyDay {
 		return day && weekday
 	}

@@ -91,7 +91,8 @@ func (f field) parse(text string) (bits uint64, any bool, err error) {
 		if err != nil {
 			return 0, false, err
 		}
-		bits, any = bits|more, any || all
+		bits = bits | more
+		any = any || all
 	}
 	return bits, any, nil
 }
@@ -99,7 +100,9 @@ func (f field) parse(text string) (bits uint64, any bool, err error) {
 func (f field) parseRange(text string) (bits uint64, any bool, err error) {
 	bounds, stepText, stepped := strings.Cut(text, "/")
 	low, high, ranged := strings.Cut(bounds, "-")
-	from, to, step := f.min, f.max, 1
+	from := f.min
+	to := f.max
+	step := 1
 	wild := low == "*" || low == "?"
 	if !wild {
 		if from, err = f.value(low); err != nil {

@@ -49,7 +49,8 @@ func DropFromClaim(spec *resourcev1.ResourceClaimSpec) {
 
 // ValidateClaim checks what a claim asks for.
 func ValidateClaim(spec *resourcev1.ResourceClaimSpec, path *field.Path) field.ErrorList {
-	claim, at := &spec.Devices, path.Child("devices")
+	claim := &spec.Devices
+	at := path.Child("devices")
 	names := requestsOf(claim)
 	errs := eachOnce(claim.Requests, resourcev1.DeviceRequestsMaxSize, validateRequest,
 		func(r resourcev1.DeviceRequest) string { return r.Name }, at.Child("requests"))
@@ -139,7 +140,10 @@ type wanted struct {
 }
 
 func (w wanted) validate(path *field.Path) field.ErrorList {
-	const all, exact = resourcev1.DeviceAllocationModeAll, resourcev1.DeviceAllocationModeExactCount
+	const (
+		all   = resourcev1.DeviceAllocationModeAll
+		exact = resourcev1.DeviceAllocationModeExactCount
+	)
 	var errs field.ErrorList
 	if w.class == "" {
 		errs = append(errs, field.Required(path.Child("deviceClassName"), ""))

@@ -16,7 +16,9 @@ var semver = regexp.MustCompile(`^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)` +
 // validateDevice checks one device. chooses says that each device of the slice tells its own nodes.
 func validateDevice(d *resourcev1.Device, chooses bool, path *field.Path) field.ErrorList {
 	errs := validateLabel(d.Name, path.Child("name"))
-	if n, limit := len(d.Attributes)+len(d.Capacity), resourcev1.ResourceSliceMaxAttributesAndCapacitiesPerDevice; n > limit {
+	n := len(d.Attributes) + len(d.Capacity)
+	limit := resourcev1.ResourceSliceMaxAttributesAndCapacitiesPerDevice
+	if n > limit {
 		errs = append(errs, field.Invalid(path, n, fmt.Sprintf("the total number of attributes and capacities must not exceed %d", limit)))
 	}
 	at := path.Child("attributes")

@@ -15,7 +15,8 @@ import (
 
 // DropFromSlice empties the fields of features that are off.
 func DropFromSlice(spec *resourcev1.ResourceSliceSpec) {
-	spec.PartitionTypeAttribute, spec.SkipNodeOperations = nil, nil
+	spec.PartitionTypeAttribute = nil
+	spec.SkipNodeOperations = nil
 	for i := range spec.Devices {
 		d := &spec.Devices[i]
 		d.NodeAllocatableResources = nil
@@ -23,7 +24,10 @@ func DropFromSlice(spec *resourcev1.ResourceSliceSpec) {
 			d.ConsumesCounters[j].CompatibilityGroups = nil
 		}
 		for name, a := range d.Attributes {
-			a.IntValues, a.BoolValues, a.StringValues, a.VersionValues = nil, nil, nil, nil
+			a.IntValues = nil
+			a.BoolValues = nil
+			a.StringValues = nil
+			a.VersionValues = nil
 			d.Attributes[name] = a
 		}
 	}
@@ -125,7 +129,8 @@ func (p place) said(each *bool) []string {
 
 func (p place) validate(path *field.Path, nameless string, each *bool) field.ErrorList {
 	var errs field.ErrorList
-	if at := path.Child("nodeName"); p.name != nil && *p.name == "" {
+	at := path.Child("nodeName")
+	if p.name != nil && *p.name == "" {
 		errs = append(errs, field.Invalid(at, "", nameless))
 	} else if p.name != nil {
 		errs = append(errs, invalid(at, *p.name, apivalidation.NameIsDNSSubdomain(*p.name, false))...)

@@ -71,7 +71,8 @@ func DropFromStatus(status, old *resourcev1.ResourceClaimStatus) {
 // ValidateStatus checks the status of claim against its specification and its status before. A claim that is being
 // deleted gets no new users.
 func ValidateStatus(claim *resourcev1.ResourceClaim, old *resourcev1.ResourceClaimStatus, path *field.Path) field.ErrorList {
-	status, names := &claim.Status, requestsOf(&claim.Spec.Devices)
+	status := &claim.Status
+	names := requestsOf(&claim.Spec.Devices)
 	at := path.Child("reservedFor")
 	errs := eachOnce(status.ReservedFor, resourcev1.ResourceClaimReservedForMaxSize, validateUser,
 		func(r resourcev1.ResourceClaimConsumerReference) types.UID { return r.UID }, at)
@@ -185,7 +186,8 @@ func validateNetwork(n *resourcev1.NetworkDeviceData, path *field.Path) field.Er
 
 // validateBinding checks what a device waits for before its pod is bound: with successes come failures.
 func validateBinding(conditions, failures []string, path *field.Path) field.ErrorList {
-	at, failed := path.Child("bindingConditions"), path.Child("bindingFailureConditions")
+	at := path.Child("bindingConditions")
+	failed := path.Child("bindingFailureConditions")
 	errs := eachOnce(conditions, resourcev1.BindingConditionsMaxSize, metav1validation.ValidateLabelName, itself, at)
 	errs = append(errs, eachOnce(failures, resourcev1.BindingFailureConditionsMaxSize, metav1validation.ValidateLabelName, itself, failed)...)
 	for i, name := range failures {

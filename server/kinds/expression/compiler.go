@@ -107,7 +107,8 @@ func NewCompiler(s Scope) *Compiler {
 	if err == nil && s.HasPatches {
 		set, err = extend(set, nil, common.ResolverEnvOption(&mutation.DynamicTypeResolver{}), environment.UnversionedLib(library.JSONPatch))
 	}
-	if c.err = err; err == nil {
+	c.err = err
+	if err == nil {
 		c.env = set.StoredExpressionsEnv()
 	}
 	return c
@@ -127,7 +128,8 @@ func (c *Compiler) Compile(text string, results ...*cel.Type) *Program {
 	p.output = ast.OutputType()
 	switch {
 	case len(results) == 0 || slices.ContainsFunc(results, p.output.IsExactType):
-		if p.program, p.Err = c.env.Program(ast, cel.InterruptCheckFrequency(checkEvery)); p.Err != nil {
+		p.program, p.Err = c.env.Program(ast, cel.InterruptCheckFrequency(checkEvery))
+		if p.Err != nil {
 			p.Err = fmt.Errorf("program instantiation failed: %w", p.Err)
 		}
 	case len(results) == 1:

@@ -35,7 +35,8 @@ func TestExpensiveExpressions(t *testing.T) {
 		} {
 			e, end := c.Begin(t.Context(), largeObject)
 			v, err := e.Eval(c.Compile(text))
-			if end(); err == nil {
+			end()
+			if err == nil {
 				_, err = Unstructured(v)
 			}
 			if err == nil || !strings.Contains(err.Error(), want) {

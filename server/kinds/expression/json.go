@@ -31,7 +31,8 @@ type converter struct {
 }
 
 func (c *converter) convert(v ref.Val) any {
-	if c.left -= valueOverhead; c.left < 0 {
+	c.left -= valueOverhead
+	if c.left < 0 {
 		c.err = errors.New("the mutation is too large")
 	}
 	if c.err != nil {

@@ -40,7 +40,8 @@ func validateNodeAffinity(a *corev1.NodeAffinity, path *field.Path) field.ErrorL
 		errs = append(errs, ValidateNodeSelector(selector, path.Child(required))...)
 	}
 	for i := range a.PreferredDuringSchedulingIgnoredDuringExecution {
-		term, at := &a.PreferredDuringSchedulingIgnoredDuringExecution[i], path.Child(preferred).Index(i)
+		term := &a.PreferredDuringSchedulingIgnoredDuringExecution[i]
+		at := path.Child(preferred).Index(i)
 		errs = append(errs, validateWeight(term.Weight, at)...)
 		errs = append(errs, validateNodeTerm(&term.Preference, at.Child("preference"))...)
 	}

@@ -32,7 +32,8 @@ const (
 func ValidateAnnotations(annotations map[string]string, spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
-		at, value := path.Key(key), annotations[key]
+		at := path.Key(key)
+		value := annotations[key]
 		profile, local := strings.CutPrefix(value, localhost)
 		known := local || value == runtimeDefault || value == unconfined
 		switch container, appArmor := strings.CutPrefix(key, ContainerAppArmor); {
@@ -130,7 +131,8 @@ func ApplyAppArmor(pod *corev1.Pod) (keys []string) {
 			c.SecurityContext = &corev1.SecurityContext{}
 		}
 		if c.SecurityContext.AppArmorProfile == nil {
-			c.SecurityContext.AppArmorProfile, keys = profile, append(keys, key)
+			c.SecurityContext.AppArmorProfile = profile
+			keys = append(keys, key)
 		}
 	})
 	return keys

@@ -52,7 +52,8 @@ func validatePodCertificate(c *corev1.PodCertificateProjection, path *field.Path
 	errs := ValidateSigner(c.SignerName, path.Child("signerName"))
 	errs = append(errs, ValidateUserAnnotations(c.UserAnnotations, path.Child("userAnnotations"))...)
 	errs = append(errs, oneOf(path.Child("keyType"), c.KeyType, "RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519")...)
-	at, longest := path.Child("maxExpirationSeconds"), LongestCertificate(c.SignerName)
+	at := path.Child("maxExpirationSeconds")
+	longest := LongestCertificate(c.SignerName)
 	if seconds := ptr.Deref(c.MaxExpirationSeconds, longest); seconds < ShortestCertificate {
 		errs = append(errs, field.Invalid(at, seconds, fmt.Sprintf("if provided, maxExpirationSeconds must be >= %d", ShortestCertificate)))
 	} else if seconds > longest {

@@ -36,7 +36,8 @@ func ValidateClaim(spec *corev1.PersistentVolumeClaimSpec, path *field.Path) fie
 // ValidateAccessModes checks how a volume may be used by several.
 func ValidateAccessModes(modes []corev1.PersistentVolumeAccessMode, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	alone, others := false, false
+	alone := false
+	others := false
 	for _, mode := range modes {
 		wrong := oneOf(path, mode, corev1.ReadOnlyMany, corev1.ReadWriteMany, corev1.ReadWriteOnce, corev1.ReadWriteOncePod)
 		errs = append(errs, wrong...)
@@ -71,7 +72,8 @@ func validateDataSources(spec *corev1.PersistentVolumeClaimSpec, path *field.Pat
 	if s := spec.DataSource; s != nil {
 		errs = append(errs, validateDataSource(s, path.Child("dataSource"))...)
 	}
-	ref, namespace := spec.DataSourceRef, ""
+	ref := spec.DataSourceRef
+	namespace := ""
 	if ref != nil {
 		at := path.Child("dataSourceRef")
 		errs = append(errs, validateDataSource(localSource(ref), at)...)
@@ -119,7 +121,9 @@ func NormalizeDataSources(spec, old *corev1.PersistentVolumeClaimSpec) {
 	if !kept && spec.DataSourceRef == nil && !claimOrSnapshot(spec.DataSource) {
 		spec.DataSource = nil
 	}
-	switch source, ref := spec.DataSource, spec.DataSourceRef; {
+	source := spec.DataSource
+	ref := spec.DataSourceRef
+	switch {
 	case source != nil && ref == nil:
 		spec.DataSourceRef = &corev1.TypedObjectReference{APIGroup: source.APIGroup, Kind: source.Kind, Name: source.Name}
 	case ref != nil && source == nil && (ref.Namespace == nil || *ref.Namespace == ""):

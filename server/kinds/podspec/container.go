@@ -57,7 +57,8 @@ func validateAllContainers(spec *corev1.PodSpec, volumes map[string]corev1.Volum
 func (s *containerScope) initContainer(c *corev1.Container, path *field.Path) field.ErrorList {
 	// Init containers end before others start, so their host ports cannot collide with the others'.
 	alone := *s
-	alone.hostPorts, alone.hostNetwork = sets.New[string](), false
+	alone.hostPorts = sets.New[string]()
+	alone.hostNetwork = false
 	errs := alone.container(c, path)
 	errs = append(errs, validateRestart(c, path)...)
 	if podrules.IsSidecar(c) {

@@ -41,7 +41,9 @@ func validateDevices(claims []corev1.PodResourceClaim, path *field.Path) (sets.S
 // validateClaimed checks which of the pod's claims a container has: a claim as a whole, or some of its requests.
 func validateClaimed(claims []corev1.ResourceClaim, known sets.Set[string], path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	whole, parts, begun := sets.New[string](), sets.New[corev1.ResourceClaim](), sets.New[string]()
+	whole := sets.New[string]()
+	parts := sets.New[corev1.ResourceClaim]()
+	begun := sets.New[string]()
 	for i, c := range claims {
 		at := path.Index(i)
 		if c.Name == "" {

@@ -46,7 +46,8 @@ func validateEnv(vars []corev1.EnvVar, volumes map[string]corev1.VolumeSource, p
 
 func validateEnvSource(v corev1.EnvVar, volumes map[string]corev1.VolumeSource, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	from, sources := v.ValueFrom, 0
+	from := v.ValueFrom
+	sources := 0
 	if from.FieldRef != nil {
 		sources++
 		errs = append(errs, validateFieldRef(from.FieldRef, envFields, path.Child("fieldRef"))...)
@@ -144,9 +145,11 @@ func validateDivisor(ref *corev1.ResourceFieldSelector, path *field.Path) field.
 	if divisor == "0" {
 		return nil
 	}
-	allowed, unit := sets.New("1", "1k", "1M", "1G", "1T", "1P", "1E", "1Ki", "1Mi", "1Gi", "1Ti", "1Pi", "1Ei"), "memory"
+	allowed := sets.New("1", "1k", "1M", "1G", "1T", "1P", "1E", "1Ki", "1Mi", "1Gi", "1Ti", "1Pi", "1Ei")
+	unit := "memory"
 	if strings.HasSuffix(ref.Resource, ".cpu") {
-		allowed, unit = sets.New("1m", "1"), "cpu"
+		allowed = sets.New("1m", "1")
+		unit = "cpu"
 	}
 	if allowed.Has(divisor) {
 		return nil
@@ -158,7 +161,8 @@ func validateDivisor(ref *corev1.ResourceFieldSelector, path *field.Path) field.
 func validateEnvFrom(sources []corev1.EnvFromSource, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for i, source := range sources {
-		at, count := path.Index(i), 0
+		at := path.Index(i)
+		count := 0
 		if source.Prefix != "" {
 			errs = append(errs, invalid(at.Child("prefix"), source.Prefix, validation.IsRelaxedEnvVarName(source.Prefix))...)
 		}

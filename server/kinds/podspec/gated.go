@@ -45,7 +45,8 @@ func validateNarrowed(spec, old *corev1.PodSpec, path *field.Path) field.ErrorLi
 			break
 		}
 	}
-	now, before := requiredTerms(spec), requiredTerms(old)
+	now := requiredTerms(spec)
+	before := requiredTerms(old)
 	at := path.Child("affinity", "nodeAffinity", required, "nodeSelectorTerms")
 	if len(before) > 0 && len(now) != len(before) {
 		return append(errs, field.Invalid(at, now, "no additions/deletions to non-empty NodeSelectorTerms list are allowed"))
@@ -68,7 +69,8 @@ func requiredTerms(spec *corev1.PodSpec) []corev1.NodeSelectorTerm {
 
 // narrower reports whether a term has all requirements of old. One without any selects no node, and must stay so.
 func narrower(term, old corev1.NodeSelectorTerm) bool {
-	labels, names := len(old.MatchExpressions), len(old.MatchFields)
+	labels := len(old.MatchExpressions)
+	names := len(old.MatchFields)
 	if labels+names == 0 {
 		return len(term.MatchExpressions)+len(term.MatchFields) == 0
 	}

@@ -12,7 +12,9 @@ import (
 // mounts checks what a container mounts against the volumes of its pod.
 func (s *containerScope) mounts(c *corev1.Container, at *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	paths, devices, seen := sets.New[string](), sets.New[string](), sets.New[string]()
+	paths := sets.New[string]()
+	devices := sets.New[string]()
+	seen := sets.New[string]()
 	for _, d := range c.VolumeDevices {
 		devices.Insert(d.Name)
 	}

@@ -84,7 +84,8 @@ func validateHandler(a action, path *field.Path) field.ErrorList {
 	seen := 0
 	// once reports a second action, and whether this one is to be checked.
 	once := func(name string) bool {
-		if seen++; seen > 1 {
+		seen++
+		if seen > 1 {
 			errs = append(errs, field.Forbidden(path.Child(name), "may not specify more than 1 handler type"))
 			return false
 		}

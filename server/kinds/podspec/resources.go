@@ -22,7 +22,8 @@ func ValidateResources(r *corev1.ResourceRequirements, path *field.Path) field.E
 	if len(r.Limits)+len(r.Requests) == 0 {
 		return nil
 	}
-	limits, requests := path.Child("limits"), path.Child("requests")
+	limits := path.Child("limits")
+	requests := path.Child("requests")
 	errs := validateQuantities(r.Limits, limits)
 	errs = append(errs, validateQuantities(r.Requests, requests)...)
 	errs = append(errs, validateHugePages(r, path)...)
@@ -76,7 +77,8 @@ func hasCompute(list corev1.ResourceList) bool {
 func validateQuantities(list corev1.ResourceList, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, name := range sortedNames(list) {
-		at, quantity := path.Key(string(name)), list[name]
+		at := path.Key(string(name))
+		quantity := list[name]
 		errs = append(errs, ValidateResourceName(name, at)...)
 		if quantity.Sign() < 0 {
 			errs = append(errs, field.Invalid(at, quantity.String(), "must be greater than or equal to 0"))
@@ -127,7 +129,8 @@ func validateWhole(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	errs = append(errs, forbid(path, "claims may not be set for Resources at pod-level", option{"claims", len(spec.Resources.Claims) > 0})...)
 	sum := podrules.ContainerRequests(spec)
 	for _, name := range sortedNames(spec.Resources.Requests) {
-		whole, needed := spec.Resources.Requests[name], sum[name]
+		whole := spec.Resources.Requests[name]
+		needed := sum[name]
 		if needed.Cmp(whole) > 0 {
 			errs = append(errs, field.Invalid(path.Child("requests").Key(string(name)), whole.String(),
 				fmt.Sprintf("must be greater than or equal to aggregate container requests of %s", needed.String())))

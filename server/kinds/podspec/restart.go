@@ -15,7 +15,8 @@ const (
 // validateRestart checks when a container begins anew, other than its pod says.
 func validateRestart(c *corev1.Container, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	at, rules := path.Child("restartPolicy"), path.Child("restartPolicyRules")
+	at := path.Child("restartPolicy")
+	rules := path.Child("restartPolicyRules")
 	if c.RestartPolicy != nil {
 		errs = append(errs, oneOf(at, *c.RestartPolicy, corev1.ContainerRestartPolicyAlways,
 			corev1.ContainerRestartPolicyNever, corev1.ContainerRestartPolicyOnFailure)...)

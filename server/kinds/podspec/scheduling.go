@@ -20,7 +20,8 @@ func validateScheduling(spec *corev1.PodSpec, path *field.Path) field.ErrorList 
 		errs = append(errs, invalid(path.Child("readinessGates").Index(i).Child("conditionType"),
 			string(gate.ConditionType), validation.IsQualifiedName(string(gate.ConditionType)))...)
 	}
-	gates, seen := path.Child("schedulingGates"), sets.New[string]()
+	gates := path.Child("schedulingGates")
+	seen := sets.New[string]()
 	for i, gate := range spec.SchedulingGates {
 		errs = append(errs, invalid(gates.Index(i), gate.Name, validation.IsQualifiedName(gate.Name))...)
 		if seen.Has(gate.Name) {

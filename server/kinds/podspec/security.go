@@ -50,7 +50,10 @@ func validatePodSecurity(spec *corev1.PodSpec, path *field.Path) field.ErrorList
 }
 
 func validateSysctls(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
-	const pattern, maxLength = `^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?$`, 253
+	const (
+		pattern   = `^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[\./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?$`
+		maxLength = 253
+	)
 	var errs field.ErrorList
 	names := sets.New[string]()
 	for i, s := range spec.SecurityContext.Sysctls {

@@ -58,7 +58,8 @@ func validateNoNewGates(gates, old []corev1.PodSchedulingGate, path *field.Path)
 }
 
 func validateDeadline(spec, old *corev1.PodSpec, path *field.Path) field.ErrorList {
-	before, after := old.ActiveDeadlineSeconds, spec.ActiveDeadlineSeconds
+	before := old.ActiveDeadlineSeconds
+	after := spec.ActiveDeadlineSeconds
 	switch {
 	case after == nil && before != nil:
 		return field.ErrorList{field.Invalid(path, after, "must not update from a positive integer to nil value")}
@@ -75,7 +76,8 @@ func validateAdded(tolerations, old []corev1.Toleration, path *field.Path) field
 		found := false
 		for _, t := range tolerations {
 			// The seconds of a toleration may change; it stays the same toleration.
-			o.TolerationSeconds, t.TolerationSeconds = nil, nil
+			o.TolerationSeconds = nil
+			t.TolerationSeconds = nil
 			found = found || equality.Semantic.DeepEqual(o, t)
 		}
 		if !found {

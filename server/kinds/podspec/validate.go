@@ -59,7 +59,8 @@ func ValidateTemplate(template *corev1.PodTemplateSpec, path *field.Path) field.
 // they are deleted.
 func ValidateLasting(template *corev1.PodTemplateSpec, controller string, path *field.Path) field.ErrorList {
 	errs := ValidateTemplate(template, path)
-	spec, at := &template.Spec, path.Child("spec")
+	spec := &template.Spec
+	at := path.Child("spec")
 	// An unsupported policy was reported already; one that pods may have and controllers not is reported here.
 	if spec.RestartPolicy == corev1.RestartPolicyOnFailure || spec.RestartPolicy == corev1.RestartPolicyNever {
 		errs = append(errs, field.NotSupported(at.Child("restartPolicy"), spec.RestartPolicy,
@@ -139,8 +140,9 @@ func validateOverride(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 }
 
 const (
-	maxNameservers, maxSearches = 3, 32
-	maxSearchChars              = 2048
+	maxNameservers = 3
+	maxSearches    = 32
+	maxSearchChars = 2048
 )
 
 func validateDNS(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
@@ -152,7 +154,8 @@ func validateDNS(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 		return nil
 	}
 	var errs field.ErrorList
-	config, servers := spec.DNSConfig, path.Child("nameservers")
+	config := spec.DNSConfig
+	servers := path.Child("nameservers")
 	if spec.DNSPolicy == corev1.DNSNone && len(config.Nameservers) == 0 {
 		errs = append(errs, field.Required(servers, "must provide at least one DNS nameserver when `dnsPolicy` is None"))
 	}

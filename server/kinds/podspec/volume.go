@@ -18,7 +18,8 @@ func validateVolumes(volumes []corev1.Volume, at *field.Path) (map[string]corev1
 	var errs field.ErrorList
 	known := make(map[string]corev1.VolumeSource, len(volumes))
 	for i := range volumes {
-		v, here := &volumes[i], at.Index(i)
+		v := &volumes[i]
+		here := at.Index(i)
 		name := here.Child("name")
 		_, again := known[v.Name]
 		switch {
@@ -221,7 +222,10 @@ func exclusiveFiles(s corev1.VolumeProjection) (names []string) {
 
 func validateToken(source *corev1.ServiceAccountTokenProjection, at *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	const tenMinutes, longest = 10 * 60, 1 << 32
+	const (
+		tenMinutes = 10 * 60
+		longest    = 1 << 32
+	)
 	if seconds := source.ExpirationSeconds; seconds != nil && *seconds < tenMinutes {
 		errs = append(errs, field.Invalid(at.Child("expirationSeconds"), *seconds, "may not specify a duration less than 10 minutes"))
 	} else if seconds != nil && *seconds > longest {

@@ -13,12 +13,14 @@ import (
 
 // Service warns about deprecated fields, and about fields that the Service's type ignores.
 func Service(l *List, service *corev1.Service) {
-	s, path := &service.Spec, field.NewPath("spec")
+	s := &service.Spec
+	path := field.NewPath("spec")
 	const hints = "service.kubernetes.io/topology-aware-hints"
 	l.addIf(metav1.HasAnnotation(service.ObjectMeta, hints),
 		"annotation "+hints+" is deprecated, please use "+corev1.AnnotationTopologyMode+" instead")
 	ignoredInService(l, service)
-	headless, external := s.ClusterIP == corev1.ClusterIPNone, s.Type == corev1.ServiceTypeExternalName
+	headless := s.ClusterIP == corev1.ClusterIPNone
+	external := s.Type == corev1.ServiceTypeExternalName
 	l.addIf(headless && s.LoadBalancerIP != "", "spec.loadBalancerIP is ignored for headless services")
 	l.addIf(headless && s.SessionAffinity == corev1.ServiceAffinityClientIP, "spec.SessionAffinity is ignored for headless services")
 	switch {

@@ -26,7 +26,8 @@ type declaredPort struct {
 
 func (x portIndex) add(l *List, port corev1.ContainerPort, path *field.Path) {
 	if port.HostIP != "" {
-		if _, err := netip.ParseAddr(port.HostIP); port.HostPort == 0 {
+		_, err := netip.ParseAddr(port.HostIP)
+		if port.HostPort == 0 {
 			l.add("%s: hostIP set without hostPort: %+v", path, port)
 		} else if err != nil {
 			l.add("%s: %q is not an IP address, so the host port stays closed", path.Child("hostIP"), port.HostIP)

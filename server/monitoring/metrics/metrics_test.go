@@ -110,7 +110,8 @@ func (member) Members() []consensus.Member {
 
 func TestState(t *testing.T) {
 	r := kinds.Builtin()
-	store, s := fsm.New(r.Schema(), 0), metrics.New("v1")
+	store := fsm.New(r.Schema(), 0)
+	s := metrics.New("v1")
 	load := metrics.Load{API: func() api.Load { return api.Load{Reads: 1, Writes: 2, WaitingReads: 3, WaitingWrites: 4} },
 		Audit: func() audit.Stats {
 			return audit.Stats{Events: 5, Lost: 1, Levels: map[audit.Level]uint64{audit.Metadata: 9}}
@@ -145,9 +146,11 @@ func TestState(t *testing.T) {
 }
 
 func TestVolumesAreCountedByHealth(t *testing.T) {
-	c, s := ct.New(t), metrics.New("v1")
+	c := ct.New(t)
+	s := metrics.New("v1")
 	c.Put(ct.Node("a", 1, time.Now()))
-	here, gone := copies.Copy{Node: "a", State: copies.Current}, copies.Copy{Node: "gone", State: copies.Current}
+	here := copies.Copy{Node: "a", State: copies.Current}
+	gone := copies.Copy{Node: "gone", State: copies.Current}
 	for name, spec := range map[string]copies.Spec{
 		"sized": {Copies: []copies.Copy{here}}, "snapshot": {Snapshot: true, Copies: []copies.Copy{gone}},
 		"replicated": {Mirror: &copies.Mirror{Primary: "a"}, Copies: []copies.Copy{here, gone}},
@@ -161,7 +164,8 @@ func TestVolumesAreCountedByHealth(t *testing.T) {
 }
 
 func TestNothingIsRegisteredTwice(t *testing.T) {
-	s, load := metrics.New("v1"), metrics.Load{API: func() api.Load { return api.Load{} }}
+	s := metrics.New("v1")
+	load := metrics.Load{API: func() api.Load { return api.Load{} }}
 	if err := s.Register(load); err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,8 @@ type Scheduler struct {
 }
 
 func newScheduler(r *prometheus.Registry) *Scheduler {
-	outcome, short := []string{"profile", "result"}, prometheus.ExponentialBuckets(0.001, 2, 15)
+	outcome := []string{"profile", "result"}
+	short := prometheus.ExponentialBuckets(0.001, 2, 15)
 	s := &Scheduler{
 		algorithm: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "scheduler_scheduling_algorithm_duration_seconds", Help: "Time to search a node for a pod.", Buckets: short,

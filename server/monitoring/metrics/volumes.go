@@ -10,7 +10,8 @@ import (
 
 // collectVolumes counts the sized and replicated volumes by health. holt status names them.
 func collectVolumes(v fsm.View, to chan<- prometheus.Metric) {
-	counts, ready := map[copies.Health]float64{copies.Healthy: 0, copies.Degraded: 0, copies.Unavailable: 0}, volumeutil.NodesReady(v)
+	counts := map[copies.Health]float64{copies.Healthy: 0, copies.Degraded: 0, copies.Unavailable: 0}
+	ready := volumeutil.NodesReady(v)
 	for o := range v.List(copies.Store, "") {
 		if record := o.Value.(*copies.VolumeCopies); !record.Spec.Snapshot && record.DeletionTimestamp == nil {
 			counts[record.Spec.Health(ready).Health]++

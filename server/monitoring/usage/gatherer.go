@@ -114,7 +114,9 @@ func (g *Gatherer) ask(ctx context.Context, node *corev1.Node) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	a.summary, a.uid, a.asked = summary, node.UID, time.Now()
+	a.summary = summary
+	a.uid = node.UID
+	a.asked = time.Now()
 }
 
 func (g *Gatherer) fetch(ctx context.Context, node *corev1.Node, query string) (*nodestats.Summary, error) {

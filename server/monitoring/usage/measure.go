@@ -58,7 +58,8 @@ func (g *Gatherer) Pods(ctx context.Context, v fsm.View, namespace, name string)
 	var ask []*corev1.Node
 	for _, pod := range wanted {
 		if o, ok := v.Get(fsm.Key{Resource: nodes, Name: pod.Spec.NodeName}); ok && !places[pod.Spec.NodeName] {
-			places[pod.Spec.NodeName], ask = true, append(ask, o.Value.(*corev1.Node))
+			places[pod.Spec.NodeName] = true
+			ask = append(ask, o.Value.(*corev1.Node))
 		}
 	}
 	g.Refresh(ctx, ask)

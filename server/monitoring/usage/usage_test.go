@@ -75,7 +75,8 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestShowsWhatAnswers(t *testing.T) {
 	inWorld(t, func(w *world) {
-		ctx, v := context.Background(), w.Store.View()
+		ctx := context.Background()
+		v := w.Store.View()
 		nodes := w.g.Nodes(ctx, v, "", "")
 		if len(nodes) != 1 || nodes[0].GetName() != "n1" {
 			t.Fatalf("nodes %v", nodes)

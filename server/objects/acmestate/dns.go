@@ -167,7 +167,8 @@ func (z Zone) complete() error {
 		}
 	default:
 		token := &z.Cloudflare.Token
-		if *token = strings.TrimSpace(*token); *token == "" || strings.ContainsFunc(*token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		*token = strings.TrimSpace(*token)
+		if *token == "" || strings.ContainsFunc(*token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 			return errors.New("cloudflare: api-token must be the token alone, as Cloudflare shows it")
 		}
 	}
@@ -182,7 +183,8 @@ func (r *RFC2136) complete() (err error) {
 		return errors.New("key-name must be the name of the TSIG key")
 	}
 	algorithms := []string{"hmac-sha1", "hmac-sha224", "hmac-sha256", "hmac-sha384", "hmac-sha512"}
-	if r.Algorithm = cmp.Or(strings.ToLower(strings.TrimSuffix(r.Algorithm, ".")), "hmac-sha256"); !slices.Contains(algorithms, r.Algorithm) {
+	r.Algorithm = cmp.Or(strings.ToLower(strings.TrimSuffix(r.Algorithm, ".")), "hmac-sha256")
+	if !slices.Contains(algorithms, r.Algorithm) {
 		return errors.New("key-algorithm must be one of " + strings.Join(algorithms, ", "))
 	}
 	if secret, err := base64.StdEncoding.DecodeString(r.Secret); err != nil || len(secret) == 0 {
@@ -203,7 +205,8 @@ func completeServers(key string, servers []string) (err error) {
 func withPort(server string) (string, error) {
 	host, port, err := net.SplitHostPort(server)
 	if err != nil {
-		host, port = strings.Trim(server, "[]"), "53"
+		host = strings.Trim(server, "[]")
+		port = "53"
 	}
 	_, notAddress := netip.ParseAddr(host)
 	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || notAddress != nil && !isDNSName(host) {

@@ -37,7 +37,10 @@ type Source struct {
 
 // OptOut returns the name of a site's annotation that keeps ACME off the site's Secrets, or "".
 func OptOut(annotations map[string]string) string {
-	const defaultIssuer, own = "kubernetes.io/tls-acme", "holt.dev/acme"
+	const (
+		defaultIssuer = "kubernetes.io/tls-acme"
+		own           = "holt.dev/acme"
+	)
 	for _, name := range []string{"cert-manager.io/issuer", "cert-manager.io/cluster-issuer"} {
 		if annotations[name] != "" {
 			return name

@@ -56,7 +56,8 @@ func LoadSettings(v fsm.View) (s Settings, on bool, err error) {
 
 // ParseSettings reads the data of the operator's Secret. An error never shows a value.
 func ParseSettings(data map[string][]byte) (Settings, error) {
-	s, terms := Settings{Directory: LetsEncrypt}, ""
+	s := Settings{Directory: LetsEncrypt}
+	terms := ""
 	fields := map[string]*string{"email": &s.Email, "accept-terms": &terms, "directory": &s.Directory, "ca.crt": &s.CA,
 		"eab-key-id": &s.KeyID, "eab-hmac-key": &s.MACKey, "challenge": &s.Challenge}
 	for _, key := range slices.Sorted(maps.Keys(data)) {

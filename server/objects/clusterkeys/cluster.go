@@ -18,13 +18,16 @@ var Key = fsm.Key{Resource: "secrets", Namespace: metav1.NamespaceSystem, Name: 
 
 // The fields of the Secret.
 const (
-	CACert, CAKey, Gossip = "ca.crt", "ca.key", "gossip.key"
+	CACert = "ca.crt"
+	CAKey  = "ca.key"
+	Gossip = "gossip.key"
 	// Lineage is that of pki.Trust.
 	Lineage = "ca.lineage"
 	// Rotation exists while a rotation is under way. Package rotation defines its content.
 	Rotation = "rotation"
 	// Next and Old begin the fields of a key's second value.
-	Next, Old = "next.", "old."
+	Next = "next."
+	Old  = "old."
 )
 
 // ErrNoCluster says that the Secret is not in the store yet, because the cluster is being created or the server has not caught up.

@@ -48,7 +48,8 @@ type fragment string
 
 // Shortened replaces each value above limit bytes with a text: its part around the first difference. Ellipses mark the cuts.
 func (f Field) Shortened(limit int) (short Field, cut bool) {
-	from, to := Plain(f.From), Plain(f.To)
+	from := Plain(f.From)
+	to := Plain(f.To)
 	same := 0
 	for same < min(len(from), len(to)) && from[same] == to[same] {
 		same++

@@ -58,7 +58,8 @@ func Movable(v fsm.View, pod *corev1.Pod, own *corev1.Node) bool {
 	alone := true
 	for o := range v.List("nodes", "") {
 		if o.Name != own.Name {
-			if alone = false; fits(o.Value.(*corev1.Node)) {
+			alone = false
+			if fits(o.Value.(*corev1.Node)) {
 				return true
 			}
 		}

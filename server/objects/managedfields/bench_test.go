@@ -42,7 +42,8 @@ func BenchmarkCreate(b *testing.B) {
 		obj      fsm.Value
 	}{{"configmaps", sampleConfigMap()}, {"pods", samplePod()}} {
 		b.Run(c.resource, func(b *testing.B) {
-			tracker, k := managedfields.New(), kind(b, c.resource)
+			tracker := managedfields.New()
+			k := kind(b, c.resource)
 			if k.Default != nil {
 				k.Default(c.obj)
 			}
@@ -59,7 +60,8 @@ func BenchmarkCreate(b *testing.B) {
 func BenchmarkUpdate(b *testing.B) {
 	tracker := managedfields.New()
 	b.Run("configmaps", func(b *testing.B) {
-		k, live := kind(b, "configmaps"), sampleConfigMap()
+		k := kind(b, "configmaps")
+		live := sampleConfigMap()
 		tracker.Update(k, "", nil, live, "kubectl")
 		live.UID = "1"
 		b.ReportAllocs()
@@ -70,7 +72,8 @@ func BenchmarkUpdate(b *testing.B) {
 		}
 	})
 	b.Run("pods status", func(b *testing.B) {
-		k, live := kind(b, "pods"), samplePod()
+		k := kind(b, "pods")
+		live := samplePod()
 		k.Default(live)
 		tracker.Update(k, "", nil, live, "kubectl")
 		live.UID = "1"

@@ -75,8 +75,10 @@ func (c *updateCache) add(key updateKey, result []cachedEntry) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.size += size; c.results == nil || c.size > maxCached {
-		c.results, c.size = map[updateKey][]cachedEntry{}, size
+	c.size += size
+	if c.results == nil || c.size > maxCached {
+		c.results = map[updateKey][]cachedEntry{}
+		c.size = size
 	}
 	c.results[key] = result
 }
@@ -85,7 +87,8 @@ var shapes = sync.Pool{New: func() any { return &shape{numbers: map[leaf]int{}} 
 
 // keyOf returns false for an update that is not cached, such as one whose client edits managedFields.
 func keyOf(p part, live, obj fsm.Value, manager string, now int64) (updateKey, bool) {
-	entries, sent := live.GetManagedFields(), obj.GetManagedFields()
+	entries := live.GetManagedFields()
+	sent := obj.GetManagedFields()
 	if len(entries) > maxEntries || sent != nil && !slices.EqualFunc(entries, sent, sameEntry) {
 		return updateKey{}, false
 	}
@@ -103,10 +106,12 @@ func keyOf(p part, live, obj fsm.Value, manager string, now int64) (updateKey, b
 	s.text(p.gvk.Group)
 	s.text(p.gvk.Version)
 	s.text(p.gvk.Kind)
-	key, ok := sha256.Sum256(s.bytes), !s.opaque
+	key := sha256.Sum256(s.bytes)
+	ok := !s.opaque
 	if len(s.bytes) <= maxPooled {
 		clear(s.numbers)
-		s.bytes, s.opaque = s.bytes[:0], false
+		s.bytes = s.bytes[:0]
+		s.opaque = false
 		shapes.Put(s)
 	}
 	return key, ok
@@ -116,7 +121,8 @@ func sameEntry(a, b metav1.ManagedFieldsEntry) bool {
 	if !a.Time.Equal(b.Time) {
 		return false
 	}
-	a.Time, b.Time = nil, nil
+	a.Time = nil
+	b.Time = nil
 	return reflect.DeepEqual(a, b)
 }
 
@@ -175,7 +181,8 @@ func withTimes(cached []cachedEntry, live []metav1.ManagedFieldsEntry, now time.
 	entries := make([]metav1.ManagedFieldsEntry, len(cached))
 	for i, c := range cached {
 		c.DeepCopyInto(&entries[i])
-		if entries[i].Time = (&metav1.Time{Time: now}); c.timeOf >= 0 {
+		entries[i].Time = (&metav1.Time{Time: now})
+		if c.timeOf >= 0 {
 			*entries[i].Time = *live[c.timeOf].Time
 		}
 	}

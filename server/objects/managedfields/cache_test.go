@@ -80,7 +80,9 @@ func trackBoth(t *testing.T, tracker *managedfields.Tracker, k *kinds.Kind, sub 
 	want := obj.DeepCopyObject().(fsm.Value)
 	managedfields.New().Update(k, sub, live, want, manager)
 	tracker.Update(k, sub, live, obj, manager)
-	if w, g := want.GetManagedFields(), obj.GetManagedFields(); !reflect.DeepEqual(w, g) {
+	w := want.GetManagedFields()
+	g := obj.GetManagedFields()
+	if !reflect.DeepEqual(w, g) {
 		t.Fatalf("other than the library: %s", cmp.Diff(w, g))
 	}
 }
@@ -90,9 +92,11 @@ func TestCachedUpdatesEqualTheLibrarys(t *testing.T) {
 	testkit.WithoutRace(t)
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
 		synctest.Test(t, func(t *testing.T) {
-			tracker, r := managedfields.New(), rand.New(rand.NewSource(1))
+			tracker := managedfields.New()
+			r := rand.New(rand.NewSource(1))
 			for seed := range int64(8) {
-				base, number := random(k, seed), r.Int()
+				base := random(k, seed)
+				number := r.Int()
 				for range 4 {
 					live := edited(base, number, r)
 					trackBoth(t, tracker, k, "", nil, live, "a")
@@ -106,8 +110,12 @@ func TestCachedUpdatesEqualTheLibrarys(t *testing.T) {
 func TestCachedUpdatesOfEachFieldOfAPod(t *testing.T) {
 	testkit.WithoutRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		tracker, k, r, base := managedfields.New(), kind(t, "pods"), rand.New(rand.NewSource(1)), samplePod()
-		base.UID, base.Finalizers = "1", []string{"a", "b"}
+		tracker := managedfields.New()
+		k := kind(t, "pods")
+		r := rand.New(rand.NewSource(1))
+		base := samplePod()
+		base.UID = "1"
+		base.Finalizers = []string{"a", "b"}
 		base.Spec.Containers[0].LivenessProbe = &corev1.Probe{ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{}}}
 		base.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{
 			EmptyDir: &corev1.EmptyDirVolumeSource{SizeLimit: &resource.Quantity{}}}}}
@@ -123,7 +131,9 @@ func TestCachedUpdatesOfEachFieldOfAPod(t *testing.T) {
 
 func TestCachedUpdatesKeepTimesAndOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tracker, k, r := managedfields.New(), kind(t, "pods"), rand.New(rand.NewSource(1))
+		tracker := managedfields.New()
+		k := kind(t, "pods")
+		r := rand.New(rand.NewSource(1))
 		for range 300 {
 			live := samplePod()
 			trackBoth(t, tracker, k, "", nil, live, "m0")
@@ -147,7 +157,9 @@ func TestCachedUpdatesKeepTimesAndOrder(t *testing.T) {
 
 func TestAKnownShapeSkipsTheLibrary(t *testing.T) {
 	testkit.WithoutRace(t)
-	tracker, k, n := managedfields.New(), kind(t, "pods"), 0
+	tracker := managedfields.New()
+	k := kind(t, "pods")
+	n := 0
 	allocations := testing.AllocsPerRun(100, func() {
 		n++
 		pod := samplePod()

@@ -55,7 +55,8 @@ func (t *Tracker) customManager(k *kinds.Kind, subresource string) (*managedfiel
 // updateCustom is Update in the object's own version. If the content is unchanged, only the metadata is compared. So a
 // controller that removes a finalizer never waits for a conversion webhook.
 func (t *Tracker) updateCustom(k *kinds.Kind, subresource string, live, obj *kinds.CustomObject, manager string) {
-	switch k = k.Custom.Versions[obj.APIVersion]; {
+	k = k.Custom.Versions[obj.APIVersion]
+	switch {
 	case k == nil: // the definition or the version is gone
 	case obj.Edited() || !obj.SameContent(live):
 		t.update(k, subresource, live, obj, manager)

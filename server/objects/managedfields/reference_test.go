@@ -21,7 +21,8 @@ import (
 // the library finds with client-go's own schema and scheme.
 func TestUpdatesAreTrackedAsKubernetesDoes(t *testing.T) {
 	testkit.WithoutRace(t)
-	tracker, converter := managedfields.New(), applyconfigurations.NewTypeConverter(scheme.Scheme)
+	tracker := managedfields.New()
+	converter := applyconfigurations.NewTypeConverter(scheme.Scheme)
 	eachKind(t, func(t *testing.T, k *kinds.Kind) {
 		if !scheme.Scheme.Recognizes(k.GVK) {
 			testkit.NotApplicable(t, "client-go has no schema of this kind")
@@ -37,8 +38,10 @@ func TestUpdatesAreTrackedAsKubernetesDoes(t *testing.T) {
 			t.Fatal(err)
 		}
 		for seed := range int64(10) {
-			first, second := random(k, 2*seed), random(k, 2*seed+1)
-			wantFirst, wantSecond := first.DeepCopyObject().(fsm.Value), second.DeepCopyObject().(fsm.Value)
+			first := random(k, 2*seed)
+			second := random(k, 2*seed+1)
+			wantFirst := first.DeepCopyObject().(fsm.Value)
+			wantSecond := second.DeepCopyObject().(fsm.Value)
 			empty := k.New()
 			empty.GetObjectKind().SetGroupVersionKind(k.GVK)
 			if _, err := reference.Update(empty, wantFirst, "a"); err != nil {

@@ -78,7 +78,8 @@ func fieldsOf(t reflect.Type) (fields []field) {
 
 // listKeys returns the names of all fields that are keys of a list in a built-in type.
 var listKeys = sync.OnceValue(func() map[string]bool {
-	keys, seen := map[string]bool{}, map[*schema.Schema]bool{}
+	keys := map[string]bool{}
+	seen := map[*schema.Schema]bool{}
 	all, _ := builtinTypes() // without the types there is no field manager, and so no shape
 	for _, t := range all {
 		if !seen[t.Schema] {
@@ -175,7 +176,8 @@ func (s *shape) fields(v reflect.Value, l *layout, at place) {
 	fields := l.fields()
 	ownMeta := at == atOwnTop && l.typ == reflect.TypeFor[metav1.ObjectMeta]()
 	for i := range fields {
-		f, next := &fields[i], inField
+		f := &fields[i]
+		next := inField
 		switch {
 		case ownMeta && f.layout.typ == reflect.TypeFor[metav1.ManagedFieldsEntry]():
 			continue

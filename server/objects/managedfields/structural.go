@@ -90,7 +90,8 @@ func (t types) addDefinition() {
 		}
 		return s
 	}
-	root, spec := object(), object("group", "scope", "versions", "preserveUnknownFields")
+	root := object()
+	spec := object("group", "scope", "versions", "preserveUnknownFields")
 	spec.Properties["names"] = object("plural", "singular", "shortNames", "kind", "listKind", "categories")
 	spec.Properties["conversion"] = object("strategy", "webhook")
 	status := object("acceptedNames", "storedVersions", "observedGeneration")

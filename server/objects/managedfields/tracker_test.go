@@ -84,7 +84,9 @@ func TestApplyOfEveryKind(t *testing.T) {
 		if got := obj.GetLabels(); got["shared"] != "b" || got["own"] != "a" {
 			t.Errorf("labels after force: %v", got)
 		}
-		if a, b := fieldsOf(obj, "a"), fieldsOf(obj, "b"); strings.Contains(a, "shared") || !strings.Contains(b, "shared") {
+		a := fieldsOf(obj, "a")
+		b := fieldsOf(obj, "b")
+		if strings.Contains(a, "shared") || !strings.Contains(b, "shared") {
 			t.Errorf("after force a owns %s, b %s", a, b)
 		}
 		obj = mustApply(t, tracker, k, obj, labelled(k, "other", "b"), "b", false)

@@ -73,7 +73,8 @@ func Settle(b *policyv1.PodDisruptionBudget, now time.Time) {
 	c := metav1.Condition{Type: policyv1.DisruptionAllowedCondition, Status: metav1.ConditionFalse,
 		Reason: policyv1.InsufficientPodsReason}
 	if b.Status.DisruptionsAllowed > 0 {
-		c.Status, c.Reason = metav1.ConditionTrue, policyv1.SufficientPodsReason
+		c.Status = metav1.ConditionTrue
+		c.Reason = policyv1.SufficientPodsReason
 	}
 	SetCondition(b, c, now)
 }

@@ -43,7 +43,8 @@ func compute(u, requests, limits corev1.ResourceList) {
 		switch {
 		case name == corev1.ResourceCPU, name == corev1.ResourceMemory, name == corev1.ResourceEphemeralStorage,
 			strings.HasPrefix(string(name), corev1.ResourceHugePagesPrefix):
-			u[name], u[asked] = amount, amount
+			u[name] = amount
+			u[asked] = amount
 		case extended(name):
 			u[asked] = amount
 		}

@@ -38,7 +38,8 @@ func number(n int) resource.Quantity { return *resource.NewQuantity(int64(n), re
 
 // useService counts the node ports that a Service is about to have: they may not be allocated yet.
 func useService(u corev1.ResourceList, svc *corev1.Service) {
-	ports, balancers := 0, 0
+	ports := 0
+	balancers := 0
 	switch svc.Spec.Type {
 	case corev1.ServiceTypeNodePort:
 		ports = len(svc.Spec.Ports)

@@ -23,9 +23,12 @@ func Bundle() bundle.Bundle {
 
 func class() *kinds.CustomObject {
 	o := &kinds.CustomObject{}
-	o.APIVersion, o.Kind, o.Name = snapshotv1.SchemeGroupVersion.String(), "VolumeSnapshotClass", "holt"
+	o.APIVersion = snapshotv1.SchemeGroupVersion.String()
+	o.Kind = "VolumeSnapshotClass"
+	o.Name = "holt"
 	o.Annotations = map[string]string{DefaultClassAnnotation: "true"}
 	content := o.Edit()
-	content["driver"], content["deletionPolicy"] = copies.Driver, string(snapshotv1.VolumeSnapshotContentDelete)
+	content["driver"] = copies.Driver
+	content["deletionPolicy"] = string(snapshotv1.VolumeSnapshotContentDelete)
 	return o
 }

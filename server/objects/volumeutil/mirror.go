@@ -33,7 +33,9 @@ func Replicated(v fsm.View, pod *corev1.Pod) (records []*copies.VolumeCopies) {
 // CanLeave returns an error for people, unless a replacement of the pod could use the pod's replicated volumes on another node.
 // It ignores a volume that the pod's own node cannot use either. It does not consider room for the pod.
 func CanLeave(v fsm.View, pod *corev1.Pod) error {
-	own, ready, target := pod.Spec.NodeName, NodesReady(v), ""
+	own := pod.Spec.NodeName
+	ready := NodesReady(v)
+	target := ""
 	for _, r := range Replicated(v, pod) {
 		peer := r.Spec.PeerOf(own)
 		if peer == nil || !r.Spec.Serves(own) && !r.Spec.Usable(peer.Node, ready) || r.Spec.Mirror.Restored {

@@ -54,7 +54,8 @@ func OrderOf(v fsm.View, c *corev1.PersistentVolumeClaim, class *storagev1.Stora
 		o.spec.FSType = ""
 	}
 	o.spec.Request = ImageSize(c, o.spec.FSType)
-	if o.source, err = SourceOf(v, c); o.source != nil {
+	o.source, err = SourceOf(v, c)
+	if o.source != nil {
 		err = o.source.Fill(&o.spec)
 	}
 	return o, err
@@ -70,11 +71,13 @@ func (o *Order) set(key, value string) error {
 	var allowed []string
 	switch key {
 	case "copies":
-		if allowed = []string{"1", "2"}; value == "2" {
+		allowed = []string{"1", "2"}
+		if value == "2" {
 			o.spec.Mirror = &copies.Mirror{}
 		}
 	case "fsType", "csi.storage.k8s.io/fstype":
-		allowed, o.spec.FSType = []string{"ext4", "xfs"}, value
+		allowed = []string{"ext4", "xfs"}
+		o.spec.FSType = value
 	case "mayPause": // AsSource reads it
 		allowed = []string{"true", "false"}
 	default:
@@ -88,7 +91,8 @@ func (o *Order) set(key, value string) error {
 
 // ImageSize returns the claim's request in whole MiB, and at least the size that the file system needs.
 func ImageSize(c *corev1.PersistentVolumeClaim, fsType string) int64 {
-	request, least := c.Spec.Resources.Requests.Storage(), int64(16*mib)
+	request := c.Spec.Resources.Requests.Storage()
+	least := int64(16 * mib)
 	if request.Cmp(*resource.NewQuantity(maxRequest, resource.BinarySI)) > 0 {
 		return maxRequest
 	}
@@ -116,7 +120,8 @@ func (o *Order) Refusal(r *Room, node *corev1.Node) string {
 	if o.seconds == nil {
 		o.seconds = []string{}
 		for other := range r.candidates(&o.spec, o.Class) {
-			if o.seconds = append(o.seconds, other.Name); len(o.seconds) == 2 {
+			o.seconds = append(o.seconds, other.Name)
+			if len(o.seconds) == 2 {
 				break
 			}
 		}

@@ -115,6 +115,7 @@ func (s *Source) Fill(spec *copies.Spec) error {
 	case spec.Request < s.Size():
 		return fmt.Errorf("the claim is smaller than its data source; create it with a request of at least %s", resource.NewQuantity(s.Size(), resource.BinarySI))
 	}
-	spec.Source, spec.MayPause = s.Record.Name, s.mayPause
+	spec.Source = s.Record.Name
+	spec.MayPause = s.mayPause
 	return nil
 }

@@ -31,7 +31,8 @@ func (r *Room) Standby(spec *copies.Spec, c *corev1.PersistentVolumeClaim) (name
 			}
 		}
 	}
-	beside, zone := r.copiesOf(pods), ""
+	beside := r.copiesOf(pods)
+	zone := ""
 	if primary := Node(r.view, spec.Mirror.Primary); primary != nil {
 		zone = primary.Labels[corev1.LabelTopologyZone]
 	}
@@ -40,7 +41,8 @@ func (r *Room) Standby(spec *copies.Spec, c *corev1.PersistentVolumeClaim) (name
 		unwanted := slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return !admits(node, pod) })
 		rank := []int64{beside[node.Name], point(!unwanted), point(node.Labels[corev1.LabelTopologyZone] != zone), r.Free(node.Name)}
 		if slices.Compare(rank, best) > 0 {
-			name, best = node.Name, rank
+			name = node.Name
+			best = rank
 		}
 	}
 	return name

@@ -50,7 +50,8 @@ func BeforeDelete(k *kinds.Kind, old fsm.Value, opts *metav1.DeleteOptions, now 
 	case grace < storedGrace(old) && (opts.GracePeriodSeconds != nil || !runs):
 		deadline := old.GetDeletionTimestamp().Add(seconds(grace - storedGrace(old)))
 		if deadline.Before(now) { // a graceful delete stays graceful: the agent still has to confirm it
-			deadline, grace = now, min(grace, 1)
+			deadline = now
+			grace = min(grace, 1)
 		}
 		setDeadline(obj, deadline, grace)
 	}

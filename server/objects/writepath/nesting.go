@@ -5,7 +5,8 @@ const MaxNesting = 160
 
 // TooDeep reports whether JSON is nested more than MaxNesting levels deep.
 func TooDeep(data []byte) bool {
-	depth, quoted := 0, false
+	depth := 0
+	quoted := false
 	for i := 0; i < len(data); i++ {
 		switch c := data[i]; {
 		case c == '\\':
@@ -16,7 +17,8 @@ func TooDeep(data []byte) bool {
 		case c == '}' || c == ']':
 			depth--
 		case c == '{' || c == '[':
-			if depth++; depth > MaxNesting {
+			depth++
+			if depth > MaxNesting {
 				return true
 			}
 		}

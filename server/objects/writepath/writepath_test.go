@@ -39,8 +39,10 @@ func terminating(finalizers ...string) *corev1.Pod {
 
 func TestCreateThenUpdate(t *testing.T) {
 	old := terminating()
-	old.Generation, old.Status.Phase = 7, corev1.PodRunning
-	k, tracked := registry.Of(old), false
+	old.Generation = 7
+	old.Status.Phase = corev1.PodRunning
+	k := registry.Of(old)
+	tracked := false
 	writepath.BeforeCreate(k, old, "new", now.Add(time.Millisecond), func() {
 		tracked = old.Spec.RestartPolicy != "" && old.Status.QOSClass == ""
 	})
@@ -65,7 +67,8 @@ func TestCreateThenUpdate(t *testing.T) {
 }
 
 func TestBeforeDelete(t *testing.T) {
-	grace, plain := metav1.NewDeleteOptions, &metav1.DeleteOptions{}
+	grace := metav1.NewDeleteOptions
+	plain := &metav1.DeleteOptions{}
 	policy := func(p metav1.DeletionPropagation) *metav1.DeleteOptions {
 		return &metav1.DeleteOptions{PropagationPolicy: &p}
 	}
@@ -107,7 +110,8 @@ func TestBeforeDelete(t *testing.T) {
 		"same version":   {newPod(""), metav1.NewRVDeletionPrecondition("5"), "removed"},
 		"bad version":    {newPod(""), metav1.NewRVDeletionPrecondition("x"), "Invalid"},
 	} {
-		before, got := tc.old.DeepCopyObject(), "removed"
+		before := tc.old.DeepCopyObject()
+		got := "removed"
 		d, err := writepath.BeforeDelete(registry.Of(tc.old), tc.old, tc.opts, now)
 		if err != nil {
 			got = string(apierrors.ReasonForError(err))

@@ -28,9 +28,11 @@ type Reader struct {
 
 // Read opens a blob, or fails with fs.ErrNotExist.
 func (s *Store) Read(k Key) (r *Reader, err error) {
-	r, err = &Reader{store: s, key: k}, fs.ErrNotExist
+	r = &Reader{store: s, key: k}
+	err = fs.ErrNotExist
 	s.find(k, func(e *entry) {
-		if r.entry = e; time.Since(e.checked) >= checkEvery {
+		r.entry = e
+		if time.Since(e.checked) >= checkEvery {
 			r.check = digest.Digest(k.Digest).Verifier()
 		}
 		r.file, err = os.Open(s.path(k))
@@ -43,13 +45,16 @@ func (r *Reader) Read(p []byte) (int, error) {
 	n, err := r.file.Read(p)
 	if r.check != nil && r.offset == r.checkedTo {
 		_, _ = r.check.Write(p[:n]) // a hash does not fail
-		if r.checkedTo += int64(n); r.checkedTo == r.entry.size {
+		r.checkedTo += int64(n)
+		if r.checkedTo == r.entry.size {
 			if wrong := r.conclude(); wrong != nil {
-				n, err = 0, wrong
+				n = 0
+				err = wrong
 			}
 		}
 	}
-	if r.offset += int64(n); err != nil && err != io.EOF {
+	r.offset += int64(n)
+	if err != nil && err != io.EOF {
 		r.failure = err
 	}
 	return n, err
@@ -60,7 +65,8 @@ func (r *Reader) conclude() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r.check.Verified() {
-		r.entry.checked, r.check = time.Now(), nil
+		r.entry.checked = time.Now()
+		r.check = nil
 		return nil
 	}
 	err := fmt.Errorf("%s: %w, so it is removed: check the disk", r.file.Name(), ErrDigest)

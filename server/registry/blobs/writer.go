@@ -104,7 +104,8 @@ func (w *Writer) write(p []byte) error {
 	if _, err := io.MultiWriter(w.sum.Hash(), w.file).Write(p); err != nil {
 		return err
 	}
-	if w.size += int64(len(p)); w.size-w.syncedTo < syncEvery {
+	w.size += int64(len(p))
+	if w.size-w.syncedTo < syncEvery {
 		return nil
 	}
 	w.syncedTo = w.size
@@ -133,8 +134,10 @@ func (w *Writer) Commit(k Key) (err error) {
 	if got.String() != k.Digest {
 		return fmt.Errorf("%w: its %d bytes have %s, not %s", ErrDigest, w.size, got, k.Digest)
 	}
-	s, dir := w.store, filepath.Dir(w.store.path(k))
-	if err = errors.Join(<-w.synced, w.file.Sync()); err == nil {
+	s := w.store
+	dir := filepath.Dir(w.store.path(k))
+	err = errors.Join(<-w.synced, w.file.Sync())
+	if err == nil {
 		err = s.rename(w.file.Name(), k)
 	}
 	if err == nil {
@@ -173,5 +176,6 @@ func (w *Writer) Close() {
 	w.store.mu.Lock()
 	defer w.store.mu.Unlock()
 	w.store.used -= w.taken
-	w.file, w.taken = nil, 0
+	w.file = nil
+	w.taken = 0
 }

@@ -103,13 +103,15 @@ func (c *Client) forEach(ctx context.Context, transfer func(path string, b image
 			if !images.IsDigest(b.Digest) { // it becomes a file's name
 				return r, fmt.Errorf("the server lists the invalid digest %.80q", b.Digest)
 			}
-			if copied, err := transfer(images.Path+ref.Repository()+"/blobs/", b); ctx.Err() != nil {
+			copied, err := transfer(images.Path+ref.Repository()+"/blobs/", b)
+			if ctx.Err() != nil {
 				return r, ctx.Err()
 			} else if err != nil {
 				failures = append(failures, fmt.Errorf("%s: %w", ref, err))
 				break
 			} else if copied {
-				r.Blobs, r.Bytes = r.Blobs+1, r.Bytes+b.Size
+				r.Blobs++
+				r.Bytes = r.Bytes + b.Size
 			}
 		}
 	}

@@ -98,7 +98,8 @@ func (s bucket) put(ctx context.Context, b images.Blob, content io.Reader) error
 		}
 		defer os.Remove(f.Name())
 		defer f.Close()
-		file, staging = f, f
+		file = f
+		staging = f
 	}
 	if err := copyChecked(staging, b, content); err != nil {
 		return err

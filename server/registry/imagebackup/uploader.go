@@ -58,7 +58,8 @@ func (u *Uploader) Run(ctx context.Context) {
 	}
 	defer u.failure.Store("")
 	for again := true; again; again = sleep.For(ctx, min(pause, u.interval)) {
-		v, began := u.replica.Store.View(), time.Now().Truncate(u.interval)
+		v := u.replica.Store.View()
+		began := time.Now().Truncate(u.interval)
 		if err := u.sync(ctx, v, began.UTC().Format(listLayout)); err != nil && ctx.Err() == nil {
 			u.replica.Log.Error("the images in S3 are not up to date; it is tried again", "error", err)
 			u.failure.Store(err.Error())
@@ -142,7 +143,8 @@ func (u *Uploader) prune(ctx context.Context, files map[string]int64, used sets.
 		_, notList := time.Parse(listLayout, name)
 		switch {
 		case notList == nil && lists <= u.keep:
-			lists, err = lists+1, u.readList(ctx, name, used)
+			lists++
+			err = u.readList(ctx, name, used)
 		case notList == nil, isBlob && !used.Has(digest):
 			err = u.bucket.Delete(ctx, u.bucket.prefix+name)
 		}

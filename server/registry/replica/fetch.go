@@ -17,7 +17,8 @@ import (
 
 const (
 	// A server has askTimeout to say whether it has a blob. It has less if gossip has given it up.
-	askTimeout, askDeadTimeout = 10 * time.Second, 500 * time.Millisecond
+	askTimeout     = 10 * time.Second
+	askDeadTimeout = 500 * time.Millisecond
 	// StallTimeout ends a transfer without progress.
 	StallTimeout = time.Minute
 )
@@ -120,10 +121,12 @@ func (r *Replica) fetch(k blobs.Key) (failure error) {
 		if err != nil {
 			return cmp.Or(failure, err)
 		}
-		if err = r.download(h, k); err == nil || errors.Is(err, blobs.ErrNoRoom) {
+		err = r.download(h, k)
+		if err == nil || errors.Is(err, blobs.ErrNoRoom) {
 			return err
 		}
-		tried, failure = append(tried, h.Name), fmt.Errorf("fetch from server %s: %v", h.Name, err)
+		tried = append(tried, h.Name)
+		failure = fmt.Errorf("fetch from server %s: %v", h.Name, err)
 	}
 }
 

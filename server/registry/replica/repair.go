@@ -14,7 +14,8 @@ import (
 
 const (
 	// Without a change of the manifests, a round begins after idlePause. It begins after retryPause while images are missing.
-	idlePause, retryPause = time.Minute, 5 * time.Second
+	idlePause  = time.Minute
+	retryPause = 5 * time.Second
 	// leastPause lets a burst of pushes share a round.
 	leastPause = time.Second
 )
@@ -34,14 +35,17 @@ func (r *Replica) Missing() []Missing { return *r.missing.Load() }
 // Run fetches missing blobs and removes unused blobs, until ctx ends.
 func (r *Replica) Run(ctx context.Context) {
 	for {
-		v, pause := r.Store.View(), idlePause
-		if r.repair(ctx, v); len(r.Missing()) > 0 {
+		v := r.Store.View()
+		pause := idlePause
+		r.repair(ctx, v)
+		if len(r.Missing()) > 0 {
 			pause = retryPause
 		}
 		r.sweep(ctx, 0)
 		waiting, cancel := context.WithTimeout(ctx, pause)
 		_ = r.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // the timeout begins a round too
-		if cancel(); !sleep.For(ctx, leastPause) {
+		cancel()
+		if !sleep.For(ctx, leastPause) {
 			break
 		}
 	}

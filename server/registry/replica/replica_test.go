@@ -74,7 +74,8 @@ func (s *lone) upload(letter string, want error, more ...io.Reader) {
 	w, err := s.Create()
 	if err == nil {
 		defer w.Close()
-		if err = w.Append(io.MultiReader(strings.NewReader(strings.Repeat(letter, blobSize)), io.MultiReader(more...)), -1); err == nil {
+		err = w.Append(io.MultiReader(strings.NewReader(strings.Repeat(letter, blobSize)), io.MultiReader(more...)), -1)
+		if err == nil {
 			err = w.Commit(key(letter))
 		}
 	}

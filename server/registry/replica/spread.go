@@ -32,7 +32,8 @@ func (r *Replica) Spread(ctx context.Context, space string, list ...images.Blob)
 	failure := fmt.Errorf("%d of the %d servers must store an image", majority, len(voters))
 	for held, possible := 0, len(voters); possible >= majority; {
 		if err := <-results; err != nil {
-			possible, failure = possible-1, fmt.Errorf("%w; %w", failure, err)
+			possible--
+			failure = fmt.Errorf("%w; %w", failure, err)
 		} else if held++; held == majority {
 			return nil
 		}

@@ -118,7 +118,8 @@ func (s *snapshot) allocate(ctx context.Context, compiled selectors, timeout tim
 			}
 			v.refusal = "timed out trying to allocate devices on node " + node.Name
 		}
-		if verdicts[node.Name] = v; v.fatal {
+		verdicts[node.Name] = v
+		if v.fatal {
 			break
 		}
 	}

@@ -104,7 +104,8 @@ func requestsFor(pod *corev1.Pod, name corev1.ResourceName, class string) (all e
 		if count > 0 {
 			spare.containers = append(spare.containers, c.Name)
 			if count >= spare.Count {
-				spare.Name, spare.Count = request, count
+				spare.Name = request
+				spare.Count = count
 			}
 		}
 	}

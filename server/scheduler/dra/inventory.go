@@ -61,7 +61,8 @@ func Load(v fsm.View, limits Limits) *Inventory {
 // Begin starts a plan. freed reports whether the last plan has left devices free, by a deallocation or by a failed write.
 // resume reports whether a Search that was not ready should be repeated.
 func (inv *Inventory) Begin(v fsm.View, now time.Time) (freed, resume bool) {
-	inv.view, inv.now = v, now
+	inv.view = v
+	inv.now = now
 	for k, d := range inv.drafts {
 		if !d.continues(get[*resourcev1.ResourceClaim](v, k)) {
 			delete(inv.drafts, k)
@@ -133,12 +134,14 @@ func (inv *Inventory) setSlice(name string, next *resourcev1.ResourceSlice) {
 
 // count adds a slice to the pools that its node reaches, or removes it if n is -1.
 func (inv *Inventory) count(s *resourcev1.ResourceSlice, n int) {
-	node, id := nodeOf(s), poolOf(s)
+	node := nodeOf(s)
+	id := poolOf(s)
 	inv.searches.forget(node)
 	if inv.reach[node] == nil {
 		inv.reach[node] = map[poolID]int{}
 	}
-	if inv.reach[node][id] += n; inv.reach[node][id] == 0 {
+	inv.reach[node][id] += n
+	if inv.reach[node][id] == 0 {
 		delete(inv.reach[node], id)
 	}
 	if len(inv.reach[node]) == 0 {

@@ -66,7 +66,8 @@ func (inv *Inventory) Request(pod *corev1.Pod) *Request {
 		}
 	}
 	if len(extended) > 0 {
-		if r.extendedClaim = r.add(extendedEntry, extendedClaimName(pod), true); r.extendedClaim == nil {
+		r.extendedClaim = r.add(extendedEntry, extendedClaimName(pod), true)
+		if r.extendedClaim == nil {
 			r.query.Extended = extended
 		}
 	}
@@ -82,7 +83,8 @@ func (r *Request) add(entry, name string, generated bool) *resourcev1.ResourceCl
 	if slices.Contains(r.Keys, k) {
 		return c
 	}
-	if r.Keys = append(r.Keys, k); c == nil {
+	r.Keys = append(r.Keys, k)
+	if c == nil {
 		return nil
 	}
 	r.block(r.unusable(c, generated))

@@ -51,7 +51,8 @@ func (r *Request) Reserve(p *controllers.Plan, node *corev1.Node) (until time.Ti
 
 // allocate drafts the search's allocations on the node, and returns the claims that have got them.
 func (r *Request) allocate(node *corev1.Node) (claims []*resourcev1.ResourceClaim) {
-	pending, allocations := r.pending, r.verdicts[node.Name].allocations
+	pending := r.pending
+	allocations := r.verdicts[node.Name].allocations
 	if extended := r.query.Extended.on(node); len(extended) > 0 {
 		pending = append(pending, extended.claim(r.pod))
 	}
@@ -80,7 +81,8 @@ func (r *Request) Release() (changed bool) {
 		changed = true
 	}
 	if c := r.extendedClaim; c != nil && c.DeletionTimestamp == nil && metav1.IsControlledBy(c, r.pod) {
-		r.inv.edit(c).remove, changed = true, true
+		r.inv.edit(c).remove = true
+		changed = true
 	}
 	return changed
 }

@@ -62,14 +62,16 @@ func newSearches(limits Limits) searches {
 
 // begin collects the jobs that have ended, and reports whether pods may now continue their searches.
 func (all *searches) begin(now time.Time) (resume bool) {
-	resume, all.postponed = all.postponed, false
+	resume = all.postponed
+	all.postponed = false
 	clear(all.spent)
 	for id, s := range all.by {
 		switch {
 		case s.running != nil && len(s.running.result) > 0:
 			all.background.Delete(s.running.namespace)
 			s.finish(<-s.running.result)
-			s.used, resume = now, true
+			s.used = now
+			resume = true
 		case s.running == nil && now.Sub(s.used) > keptFor:
 			delete(all.by, id)
 		}

@@ -24,7 +24,9 @@ func Bundle() bundle.Bundle {
 
 func class() *kinds.CustomObject {
 	o := &kinds.CustomObject{}
-	o.APIVersion, o.Kind, o.Name = v1.GroupVersion.String(), "GatewayClass", gateway.ClassName
+	o.APIVersion = v1.GroupVersion.String()
+	o.Kind = "GatewayClass"
+	o.Name = gateway.ClassName
 	o.Edit()["spec"] = map[string]any{"controllerName": gateway.ControllerName}
 	return o
 }

@@ -39,7 +39,10 @@ func peer(n int64, code int, message string) roundTrip {
 
 // The first attempt fails in some way. A second attempt reaches a leader, so 200 means that the request was repeated.
 func TestRepeatsOnlyWhatChangedNothing(t *testing.T) {
-	const all, target = 2 * maxBuffered, "/holt/v1/x%2Fy?force=true"
+	const (
+		all    = 2 * maxBuffered
+		target = "/holt/v1/x%2Fy?force=true"
+	)
 	long := strings.Repeat("0123456789", maxBuffered/9)
 	down := func(*http.Request) (*http.Response, error) { return nil, errors.New("connection refused") }
 	for name, c := range map[string]struct {
@@ -64,7 +67,8 @@ func TestRepeatsOnlyWhatChangedNothing(t *testing.T) {
 				Leader:        func() (string, string, bool) { return "s2", "192.0.2.2:6443", false },
 				LeaderOverdue: overdue,
 				Transport: roundTrip(func(r *http.Request) (*http.Response, error) {
-					if attempts++; attempts == 1 {
+					attempts++
+					if attempts == 1 {
 						return c.first(r)
 					}
 					if got, err := io.ReadAll(r.Body); err != nil || string(got) != c.body || r.URL.RequestURI() != target {
@@ -95,11 +99,13 @@ func overdue(began time.Time) error {
 func TestWaitsForAnElection(t *testing.T) {
 	for election, want := range map[time.Duration]int{3 * time.Second: 200, 25 * time.Second: 200, time.Minute: 503} {
 		synctest.Test(t, func(t *testing.T) {
-			began, calls := time.Now(), 0
+			began := time.Now()
+			calls := 0
 			f := Forwarder{Leader: func() (string, string, bool) { return "", "", time.Since(began) > election }, LeaderOverdue: overdue}
 			w := httptest.NewRecorder()
 			f.OnLeader(w, httptest.NewRequest("POST", "/", nil), http.NoBody, nil, func(context.Context, io.Reader) (any, error) {
-				if calls++; calls == 1 {
+				calls++
+				if calls == 1 {
 					return nil, consensus.ErrNotLeader // deposed, and elected again
 				}
 				return "done", nil
@@ -141,10 +147,12 @@ func TestForwardedRequestGoesNoFurther(t *testing.T) {
 		{"/holt/v1/keys", "", 503},
 		{"/holt/v1/snapshot/restore", "true", 503},
 	} {
-		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", c.path, nil)
+		w := httptest.NewRecorder()
+		r := httptest.NewRequest("POST", c.path, nil)
 		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{server}}}
 		r.Header.Set(headerForwarded, c.header)
-		if f.OnLeader(w, r, http.NoBody, nil, nil); w.Code != c.want {
+		f.OnLeader(w, r, http.NoBody, nil, nil)
+		if w.Code != c.want {
 			t.Errorf("%+v: %d", c, w.Code)
 		}
 	}

@@ -196,7 +196,8 @@ func TestGateProperties(t *testing.T) {
 		synctest.Test(t, func(*testing.T) {
 			g := fairness.New(l)
 			var mu sync.Mutex
-			held, all := map[int]int{}, 0
+			held := map[int]int{}
+			all := 0
 			var wg sync.WaitGroup
 			for _, v := range visits {
 				wg.Go(func() {

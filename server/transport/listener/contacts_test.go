@@ -17,7 +17,8 @@ func TestContacts(t *testing.T) {
 	contacts := listener.NewContacts(func(c *x509.Certificate) (string, bool) { return c.Subject.CommonName, true })
 	closed := make(chan struct{})
 	web := &http.Server{TLSConfig: l.TLS(), Handler: http.NotFoundHandler(), ConnState: func(c net.Conn, state http.ConnState) {
-		if contacts.Track(c, state); state == http.StateClosed {
+		contacts.Track(c, state)
+		if state == http.StateClosed {
 			close(closed)
 		}
 	}}
@@ -37,12 +38,14 @@ func TestContacts(t *testing.T) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for ticks := 0; contacts.Heard("x", 50*time.Millisecond); ticks++ {
-		if <-tick.C; ticks > 3000 {
+		<-tick.C
+		if ticks > 3000 {
 			t.Fatal("a silent client is still heard")
 		}
 	}
 	_ = web.Close()
-	if <-closed; contacts.Heard("x", time.Hour) {
+	<-closed
+	if contacts.Heard("x", time.Hour) {
 		t.Error("a client without a connection is heard")
 	}
 }

@@ -188,7 +188,8 @@ func (l *Listener) done(from netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.total--
-	if l.shaking[from]--; l.shaking[from] == 0 {
+	l.shaking[from]--
+	if l.shaking[from] == 0 {
 		delete(l.shaking, from)
 	}
 }

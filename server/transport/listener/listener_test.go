@@ -41,7 +41,8 @@ func (w world) tls(groups ...string) (server, client *tls.Config) {
 		w.t.Fatal(err)
 	}
 	id := pki.Identity{Pair: pair, AuthorityPEM: w.authority.CertPEM}
-	if server, err = id.ServerTLS(); err == nil {
+	server, err = id.ServerTLS()
+	if err == nil {
 		server.NextProtos = listener.Protocols
 		client, err = id.PeerTLS()
 	}
@@ -68,7 +69,8 @@ func (w world) open(groups ...string) *listener.Listener {
 
 func TestBothSides(t *testing.T) {
 	w := newWorld(t)
-	a, b := w.open(pki.ServersGroup), w.open(pki.ServersGroup)
+	a := w.open(pki.ServersGroup)
+	b := w.open(pki.ServersGroup)
 	address := a.API().Addr().String()
 	web := &http.Server{TLSConfig: a.TLS(), Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(rw, r.Proto)
@@ -230,8 +232,14 @@ func TestClose(t *testing.T) {
 	}
 	defer c.Close()
 	ended := make(chan error, 2)
-	go func() { _, err := l.API().Accept(); ended <- err }()
-	go func() { _, err := l.Streams().Accept(); ended <- err }()
+	go func() {
+		_, err := l.API().Accept()
+		ended <- err
+	}()
+	go func() {
+		_, err := l.Streams().Accept()
+		ended <- err
+	}()
 	if err := l.Close(); err != nil {
 		t.Error(err)
 	}

@@ -13,7 +13,8 @@ func Front(w http.ResponseWriter, r *http.Request, to Target, identify func(http
 		Transport: to.Transport, ErrorHandler: fail, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 		// Rewrite runs after hop-by-hop headers are removed, so a client's Connection header cannot remove the identity.
 		Rewrite: func(p *httputil.ProxyRequest) {
-			p.Out.URL.Scheme, p.Out.URL.Host = to.URL.Scheme, to.URL.Host
+			p.Out.URL.Scheme = to.URL.Scheme
+			p.Out.URL.Host = to.URL.Host
 			p.SetXForwarded()
 			identify(p.Out.Header)
 		},

@@ -16,7 +16,8 @@ import (
 
 const (
 	// connectTimeout bounds a dial with its handshake. failoverTimeout bounds it while other endpoints remain.
-	connectTimeout, failoverTimeout = 15 * time.Second, 2 * time.Second
+	connectTimeout  = 15 * time.Second
+	failoverTimeout = 2 * time.Second
 	// failureMemory is how long a failed endpoint is tried after the other endpoints.
 	failureMemory = 30 * time.Second
 	// maxIdle bounds the idle connections of one client.
@@ -98,7 +99,8 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	for body, quick := r.Body, len(endpoints); ; quick-- {
 		a := attempt{endpoints[0], failoverTimeout}
-		if endpoints = endpoints[1:]; len(endpoints) == 0 || quick <= 0 {
+		endpoints = endpoints[1:]
+		if len(endpoints) == 0 || quick <= 0 {
 			a.timeout = connectTimeout
 		}
 		began := time.Now()

@@ -43,7 +43,8 @@ func (p *Pool) Check(ctx context.Context, t Target) error {
 		}()
 	}
 	for range endpoints {
-		if err = <-results; err == nil {
+		err = <-results
+		if err == nil {
 			break
 		}
 	}

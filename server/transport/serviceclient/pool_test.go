@@ -83,7 +83,8 @@ func newFixture(t *testing.T, pods ...string) *fixture {
 		}
 		w.Write(body)
 	}))
-	backend.TLS, backend.EnableHTTP2 = &tls.Config{Certificates: []tls.Certificate{certificate}}, true
+	backend.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
+	backend.EnableHTTP2 = true
 	backend.StartTLS()
 	t.Cleanup(backend.Close)
 	f.agent = &agent{backend: backend.Listener.Addr().String()}

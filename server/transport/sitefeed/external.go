@@ -58,7 +58,8 @@ func Refusals(v fsm.View, translate func() *ingress.Result) map[fsm.Key][]ingres
 	if len(refused) == 0 {
 		return nil
 	}
-	problems, targets := map[fsm.Key][]ingress.Problem{}, Targets(v, translate())
+	problems := map[fsm.Key][]ingress.Problem{}
+	targets := Targets(v, translate())
 	for _, t := range slices.SortedFunc(maps.Keys(refused), external.Target.Compare) {
 		for name := range targets[t] {
 			key := fsm.Key{Resource: ingress.Resource, Namespace: t.Namespace, Name: name}

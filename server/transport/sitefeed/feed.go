@@ -62,7 +62,8 @@ func New(store *fsm.Store, linearize func(context.Context) error, sources []Sour
 func (f *Feed) Run(ctx context.Context) {
 	var asked chan struct{}
 	for ctx.Err() == nil {
-		began, v := time.Now(), f.store.View()
+		began := time.Now()
+		v := f.store.View()
 		worked := f.update(v)
 		if asked != nil {
 			close(asked)
@@ -114,7 +115,8 @@ func (f *Feed) update(v fsm.View) bool {
 		}
 		return some
 	}
-	keys, ingresses := make(selection, len(f.current.Load().objects.entries)), false
+	keys := make(selection, len(f.current.Load().objects.entries))
+	ingresses := false
 	for i, s := range f.sources {
 		if changed(s.Resources...) || f.stamps == nil {
 			f.keys[i] = make(selection, len(f.keys[i]))
@@ -125,7 +127,8 @@ func (f *Feed) update(v fsm.View) bool {
 			ingresses = ingresses || k.Resource == ingress.Resource
 		}
 	}
-	old, next := f.current.Load(), &state{revision: v.Revision(), replaced: make(chan struct{})}
+	old := f.current.Load()
+	next := &state{revision: v.Revision(), replaced: make(chan struct{})}
 	if len(keys) > 0 {
 		settings := Settings(v)
 		keys.add(SettingsKey, feed.Whole)

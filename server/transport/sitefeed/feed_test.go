@@ -118,7 +118,8 @@ func TestNoSiteGetsASecretOfTheCluster(t *testing.T) {
 }
 
 func TestNodesGetOnlyTheHashesOfAUserMap(t *testing.T) {
-	f, secret := newFixture(t), crowdedSecret("default", "s")
+	f := newFixture(t)
+	secret := crowdedSecret("default", "s")
 	secret.Data["ann"] = []byte("$apr1$salt$hash\n")
 	f.Put(secret)
 	f.Put(ingresstest.New("i", "class holt", "auth-type: basic", "auth-secret: s", "auth-secret-type: auth-map"))
@@ -128,7 +129,8 @@ func TestNodesGetOnlyTheHashesOfAUserMap(t *testing.T) {
 }
 
 func TestNodesGetTheServiceOfAnAuthURL(t *testing.T) {
-	f, key := newFixture(t), fsm.Key{Resource: "services", Namespace: "sso", Name: "login"}
+	f := newFixture(t)
+	key := fsm.Key{Resource: "services", Namespace: "sso", Name: "login"}
 	f.Put(ingresstest.New("i", "class holt", "auth-url: http://login.sso.svc/"))
 	f.Put(&corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "sso", Name: "login", Annotations: map[string]string{ingress.AllowAuthAnnotation: "*"}},
 		Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 80}}}})
@@ -139,7 +141,8 @@ func TestNodesGetTheServiceOfAnAuthURL(t *testing.T) {
 
 // Agents of v0.2.0 close an Ingress that has an unknown annotation of holt.dev with the word snippet.
 func TestOldAgentsCloseWhatAServerSnippetGuards(t *testing.T) {
-	f, closing := newFixture(t), regexp.MustCompile(`"holt.dev/[a-z-]*snippet":"true"`)
+	f := newFixture(t)
+	closing := regexp.MustCompile(`"holt.dev/[a-z-]*snippet":"true"`)
 	f.Put(ingresstest.New("same", "class holt", "Prefix h/b a"))
 	f.Put(ingresstest.New("elsewhere", "class holt", "Prefix g/ a"))
 	for _, c := range [][2]string{{"location /b/admin { deny all; }", "same"}, {"add_header A b;", ""}, {"if ($arg_a) { return 403; }", "same"}} {

@@ -16,7 +16,8 @@ func IngressSource() Source {
 		guarded := ingress.Guarded(all)
 		for _, in := range all {
 			key := fsm.Key{Resource: ingress.Resource, Namespace: in.Namespace, Name: in.Name}
-			if add(key, feed.Whole); guarded[in] {
+			add(key, feed.Whole)
+			if guarded[in] {
 				add(key, feed.Guarded)
 			}
 			if name, ok := ingress.AuthService(in); ok {

@@ -112,7 +112,8 @@ func entryOf(o *fsm.Object, use feed.Use, old *entry) (*entry, error) {
 	}
 	line := encodeLine(feed.Line{Resource: o.Resource, Namespace: o.Namespace, Name: o.Name, Object: raw})
 	if old != nil && bytes.Equal(old.line, line) {
-		old.stored, old.use = o, use
+		old.stored = o
+		old.use = use
 		return old, nil
 	}
 	return &entry{line: line, sum: sha256.Sum256(line), stored: o, use: use}, nil
@@ -133,7 +134,9 @@ func trimmed(stored fsm.Value, use feed.Use) fsm.Value {
 	delete(annotations, corev1.LastAppliedConfigAnnotation)
 	obj.SetAnnotations(annotations)
 	if in, ok := obj.(*networkingv1.Ingress); ok { // a node that leaves changes the status of every Ingress
-		if in.Status, in.ResourceVersion = (networkingv1.IngressStatus{}), ""; use&feed.Guarded != 0 {
+		in.Status = (networkingv1.IngressStatus{})
+		in.ResourceVersion = ""
+		if use&feed.Guarded != 0 {
 			metav1.SetMetaDataAnnotation(&in.ObjectMeta, ingress.GuardedAnnotation, "true")
 		}
 	}

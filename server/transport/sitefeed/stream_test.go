@@ -33,7 +33,8 @@ func TestAFeedWorksOnlyForStreams(t *testing.T) {
 			c.Put(ingresstest.New(name, "class holt", "default a"))
 			time.Sleep(time.Second)
 		}
-		if create("before"); selections.Load() != 1 {
+		create("before")
+		if selections.Load() != 1 {
 			t.Errorf("%d selections without a stream, want only the first", selections.Load())
 		}
 		go create("during")

@@ -101,7 +101,8 @@ func (a *API) put(o client.Object) {
 func (a *API) request(do func() error) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.requests++; a.down {
+	a.requests++
+	if a.down {
 		return errors.New("no server answers")
 	}
 	return do()
@@ -126,7 +127,8 @@ func (a *API) Create(ctx context.Context, r schema.GroupVersionResource, o clien
 func (a *API) Update(_ context.Context, r schema.GroupVersionResource, o client.Object, _ string) error {
 	return a.request(func() error {
 		var old metav1.PartialObjectMetadata
-		if _ = json.Unmarshal(a.objects[key(o, o.GetName())], &old); old.ResourceVersion != o.GetResourceVersion() {
+		_ = json.Unmarshal(a.objects[key(o, o.GetName())], &old)
+		if old.ResourceVersion != o.GetResourceVersion() {
 			return apierrors.NewConflict(r.GroupResource(), o.GetName(), errors.New("the object has changed"))
 		}
 		a.put(o)

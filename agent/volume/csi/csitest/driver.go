@@ -97,7 +97,8 @@ func (d *Driver) Start() { d.Stop = grpctest.Serve(d.t, d.Plugin.Endpoint, d.met
 func (d *Driver) serve(ctx context.Context, c Call) (grpc.Empty, error) {
 	d.mu.Lock()
 	d.calls = append(d.calls, c)
-	fault, busy := d.fault, d.busy[c.Volume]
+	fault := d.fault
+	busy := d.busy[c.Volume]
 	d.busy[c.Volume] = true
 	d.mu.Unlock()
 	if busy { // the agent has given up on a call that still runs

@@ -59,7 +59,8 @@ func (n *Node) Start(server bool) {
 	n.Config.Synced = synced
 	m, err := sized.Open(n.Config)
 	testkit.Must(n.t, err)
-	if n.Manager = m; server {
+	n.Manager = m
+	if server {
 		n.mu.Lock()
 		n.watcher = m
 		for _, record := range n.records {
@@ -71,7 +72,10 @@ func (n *Node) Start(server bool) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var group sync.WaitGroup
 	group.Go(func() { m.Run(ctx) })
-	n.stop = func() { cancel(); group.Wait() }
+	n.stop = func() {
+		cancel()
+		group.Wait()
+	}
 }
 
 // Stop ends the agent. Mounts and devices stay.

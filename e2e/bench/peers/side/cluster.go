@@ -61,7 +61,10 @@ func (c *Cluster) Start(ctx context.Context) error {
 
 func (c *Cluster) start(ctx context.Context, p program) error {
 	if p.after != "" {
-		err := c.await(ctx, p.after, func() error { _, err := os.Stat(p.after); return err })
+		err := c.await(ctx, p.after, func() error {
+			_, err := os.Stat(p.after)
+			return err
+		})
 		if err != nil {
 			return err
 		}

@@ -159,7 +159,9 @@ func (k *kubernetes) member(i int) program {
 	for n := range k.members {
 		cluster = append(cluster, memberName(n)+"="+url("https", n, etcdPeerPort))
 	}
-	client, peer, health := url("https", i, etcdPort), url("https", i, etcdPeerPort), url("http", i, etcdHealthPort)
+	client := url("https", i, etcdPort)
+	peer := url("https", i, etcdPeerPort)
+	health := url("http", i, etcdHealthPort)
 	return program{
 		name:  memberName(i),
 		ready: health + "/readyz",

@@ -43,7 +43,8 @@ func (p *process) run(command []string, started chan<- error) {
 	}
 	defer func() { _ = log.Close() }()
 	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	err = cmd.Start()
 	if err == nil {

@@ -53,13 +53,15 @@ func (c *Client) Close() { c.transport.CloseIdleConnections() }
 // Open sends a request and returns the body of the answer if that is a success.
 func (c *Client) Open(ctx context.Context, r Request) (io.ReadCloser, error) {
 	u := c.base
-	u.Path, u.RawQuery = r.Path, r.Query
+	u.Path = r.Path
+	u.RawQuery = r.Query
 	header := http.Header{"Accept": {JSON}, "User-Agent": {"bench"}}
 	if r.Accept != "" {
 		header["Accept"][0] = r.Accept
 	}
 	if r.Node != "" {
-		header["Impersonate-User"], header["Impersonate-Group"] = []string{"system:node:" + r.Node}, []string{"system:nodes"}
+		header["Impersonate-User"] = []string{"system:node:" + r.Node}
+		header["Impersonate-Group"] = []string{"system:nodes"}
 	}
 	req := &http.Request{Method: r.Method, URL: &u, Host: u.Host, Header: header}
 	if r.Body != nil {

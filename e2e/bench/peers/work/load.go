@@ -69,7 +69,10 @@ func (l Load) run(ctx context.Context, limit int64, done *atomic.Int64,
 		})
 	}
 	over := make(chan struct{})
-	go func() { wg.Wait(); close(over) }()
+	go func() {
+		wg.Wait()
+		close(over)
+	}()
 	rate, err := l.sample(ctx, done, over, failed)
 	stopped.Store(true)
 	if err != nil {

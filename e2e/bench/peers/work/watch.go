@@ -96,7 +96,8 @@ func number(event []byte, prefix string) (n int64, ok bool, err error) {
 	if !found {
 		return 0, false, fmt.Errorf("event without a name: %.300s", event)
 	}
-	if rest, ok = bytes.CutPrefix(rest, []byte(prefix)); !ok {
+	rest, ok = bytes.CutPrefix(rest, []byte(prefix))
+	if !ok {
 		return 0, false, nil
 	}
 	for _, digit := range rest {

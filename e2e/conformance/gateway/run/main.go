@@ -76,7 +76,8 @@ func run(ctx context.Context, o options) (err error) {
 
 func kubectl(ctx context.Context, c *harness.Cluster, args ...string) error {
 	cmd := exec.CommandContext(ctx, c.Programs().Kubectl, append(args, "--kubeconfig="+c.Local.Kubeconfig())...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	return cmd.Run()
 }
 
@@ -97,7 +98,8 @@ func (o options) applyDefinitions(ctx context.Context, c *harness.Cluster) error
 
 // test runs the suite, and prints its report and the failed tests.
 func (o options) test(ctx context.Context, c *harness.Cluster, flags ...string) error {
-	log, report := filepath.Join(o.suite, "conformance.log"), filepath.Join(o.suite, "report.yaml")
+	log := filepath.Join(o.suite, "conformance.log")
+	report := filepath.Join(o.suite, "report.yaml")
 	if err := os.RemoveAll(report); err != nil {
 		return err
 	}
@@ -111,7 +113,8 @@ func (o options) test(ctx context.Context, c *harness.Cluster, flags ...string) 
 		"-conformance-profiles=GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS", "-cleanup-base-resources=false", "-report-output="+report,
 		"-organization=holt-project", "-project=holt", "-url="+project, "-contact="+project+"/issues", "-version="+o.version)...)
 	cmd.Env = []string{"KUBECONFIG=" + c.Local.Kubeconfig()}
-	cmd.Stdout, cmd.Stderr = output, output
+	cmd.Stdout = output
+	cmd.Stderr = output
 	fmt.Println("the suite's output:", log)
 	failure := errors.Join(cmd.Run(), output.Close())
 	text, errReport := os.ReadFile(report)

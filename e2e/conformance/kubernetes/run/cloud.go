@@ -16,7 +16,10 @@ import (
 )
 
 // cloudAgents gives each of three zones two nodes, which the tests of traffic distribution need.
-const cloudAgents, cloudZones = 6, 3
+const (
+	cloudAgents = 6
+	cloudZones  = 3
+)
 
 // likeInCloud puts the agents into zones, and runs test on a host outside the nodes' /16. The suite takes any client
 // address within that /16 for a node's. The host is a network namespace that ends with its last process.
@@ -40,7 +43,8 @@ func likeInCloud(ctx context.Context, c *harness.Cluster, test func() error) err
 
 // enterOutsideHost moves the calling thread into a new namespace on the cluster's bridge.
 func enterOutsideHost(c *harness.Cluster) error {
-	address, server := netlink.NewIPNet(net.IPv4(198, 18, 0, 1)), net.ParseIP(c.Servers()[0].Address)
+	address := netlink.NewIPNet(net.IPv4(198, 18, 0, 1))
+	server := net.ParseIP(c.Servers()[0].Address)
 	for _, host := range append(c.Servers(), c.Agents()...) {
 		if err := harness.InNetNS("/run/netns/"+host.NetNS, func() error { return routeOnLink(address) }); err != nil {
 			return err
@@ -61,11 +65,14 @@ func enterOutsideHost(c *harness.Cluster) error {
 	}
 	defer outside.Close()
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MasterIndex, attrs.Flags = fmt.Sprint("suite", os.Getpid()), toBridge[0].LinkIndex, net.FlagUp
+	attrs.Name = fmt.Sprint("suite", os.Getpid())
+	attrs.MasterIndex = toBridge[0].LinkIndex
+	attrs.Flags = net.FlagUp
 	if err := machine.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(outside)}); err != nil {
 		return err
 	}
-	eth0, subnet := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}}, net.CIDRMask(24, 32)
+	eth0 := &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}}
+	subnet := net.CIDRMask(24, 32)
 	return errors.Join(netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}), netlink.LinkSetUp(eth0),
 		netlink.AddrAdd(eth0, &netlink.Addr{IPNet: address}), routeOnLink(&net.IPNet{IP: server.Mask(subnet), Mask: subnet}))
 }

@@ -32,7 +32,8 @@ func runIsolated(ctx context.Context, args []string) (err error) {
 	// The shell is process 1, because it reaps orphans. It passes an interrupt on.
 	const shell = `"$@" & trap 'kill $!; wait $!' TERM; wait $!`
 	cmd := exec.CommandContext(ctx, "/bin/sh", append([]string{"-c", shell, "init", self}, args...)...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.Env = append(os.Environ(), fmt.Sprint(outerPIDEnv, "=", os.Getpid()), "HOLT_SANDBOX_ROOT="+root)
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET, Setpgid: true, Pdeathsig: syscall.SIGTERM,

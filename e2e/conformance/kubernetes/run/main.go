@@ -65,7 +65,8 @@ func parse(args []string) (options, error) {
 	o.size.LoadBalancers = true
 	o.size.AgentFlags = map[string]string{"allowed-external-ips": "203.0.113.0/24,2001:db8::/32"} // which the tests use
 	if o.cloud {
-		o.size.Agents, o.size.IPFamily = max(o.size.Agents, cloudAgents), localcluster.IPv4
+		o.size.Agents = max(o.size.Agents, cloudAgents)
+		o.size.IPFamily = localcluster.IPv4
 	}
 	if o.storage {
 		o.size.Agents = max(o.size.Agents, storageAgents)
@@ -127,7 +128,9 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		failure = o.test(ctx, c, tests.pattern)
 	}
 	if ctx.Err() != nil {
-		failure, tests.names = errors.Join(ctx.Err(), failure), nil // what did not run is not missing
+		// what did not run is not missing
+		failure = errors.Join(ctx.Err(), failure)
+		tests.names = nil
 	}
 	report, err := readReport(o.junit())
 	if err != nil {
@@ -164,14 +167,16 @@ func (o options) test(ctx context.Context, c *harness.Cluster, pattern string) (
 		fmt.Sprint("-num-nodes=", o.size.Agents), // of parallel processes, only the first counts the nodes itself
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(o.suite, "ginkgo"), append(args, o.flags...)...)
-	cmd.Stdout, cmd.Stderr = output, output
+	cmd.Stdout = output
+	cmd.Stderr = output
 	// At the first interrupt the suite removes what its test made, and writes its report.
 	// ginkgo passes no signal on, so its whole process group gets the interrupt.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
 	cmd.WaitDelay = patience
 	var status *exec.ExitError
-	if err = cmd.Run(); errors.As(err, &status) && status.ExitCode() == 1 {
+	err = cmd.Run()
+	if errors.As(err, &status) && status.ExitCode() == 1 {
 		return nil
 	}
 	return err

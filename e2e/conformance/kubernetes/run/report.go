@@ -90,7 +90,8 @@ func (c junitCase) result() (r result, ok bool) {
 	case failure != nil:
 		r.outcome, r.reason = failed, firstLines(failure.Text)
 	case c.Skipped != nil:
-		r.outcome, r.reason = skipped, strings.TrimPrefix(c.Skipped.Message, "skipped - ")
+		r.outcome = skipped
+		r.reason = strings.TrimPrefix(c.Skipped.Message, "skipped - ")
 		return r, isTest && r.reason != notSelected
 	}
 	return r, isTest || failure != nil
@@ -109,7 +110,8 @@ func firstLines(text string) string {
 func (r report) excuse(differences map[string]string) {
 	for i, one := range r {
 		if why := differences[one.name]; why != "" && one.outcome == failed {
-			r[i].outcome, r[i].reason = differs, why
+			r[i].outcome = differs
+			r[i].reason = why
 		}
 	}
 }

@@ -95,7 +95,8 @@ func mustBeStatic(program string) error {
 // debianLayers returns a small Debian, and a layer on top of it with the network programs.
 func debianLayers() (base, network ociarchive.Layer, err error) {
 	base = skeleton()
-	base["/bin"], base["/sbin"] = ociarchive.File{Link: "usr/bin"}, ociarchive.File{Link: "usr/bin"}
+	base["/bin"] = ociarchive.File{Link: "usr/bin"}
+	base["/sbin"] = ociarchive.File{Link: "usr/bin"}
 	// The tests are written for Alpine's shell. Unlike dash, bash accepts its extensions and passes on names such as data-1.
 	base["/usr/bin/sh"] = ociarchive.File{Link: "bash"}
 	if err := debianimage.AddPrograms(base, basePrograms); err != nil {

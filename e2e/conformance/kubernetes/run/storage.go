@@ -32,7 +32,8 @@ func (o options) installDriver(ctx context.Context, c *harness.Cluster) (string,
 	if _, err := o.driver().Install(ctx, c); err != nil {
 		return "", err
 	}
-	policy, definition := filepath.Join(c.Local.Dir(), "pullpolicy.yaml"), filepath.Join(c.Local.Dir(), "testdriver.yaml")
+	policy := filepath.Join(c.Local.Dir(), "pullpolicy.yaml")
+	definition := filepath.Join(c.Local.Dir(), "testdriver.yaml")
 	if err := os.WriteFile(policy, pullPolicy, 0o600); err != nil {
 		return "", err
 	}

@@ -44,7 +44,8 @@ func Device(t *testing.T, content string) string {
 		testkit.Must(t, err)
 		t.Cleanup(func() { device.Close() })
 		config := unix.LoopConfig{Fd: uint32(image.Fd()), Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR}}
-		if err = unix.IoctlLoopConfigure(int(device.Fd()), &config); err != unix.EBUSY { // or another process was faster
+		err = unix.IoctlLoopConfigure(int(device.Fd()), &config)
+		if err != unix.EBUSY { // or another process was faster
 			testkit.Must(t, err)
 			return device.Name()
 		}

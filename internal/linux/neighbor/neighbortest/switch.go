@@ -59,9 +59,11 @@ func (s *Switch) Plug() *Port {
 // Send does what neighbor.Conn.Send does on a real link.
 func (s *Switch) Send(from *Port, m neighbor.Message, also ...neighbor.MAC) {
 	to := m.Peer
-	m.Peer, m.Marked = from.MAC, !m.Frame && !from.Released && m.Kind != neighbor.Reply && m.Kind != neighbor.Pause
+	m.Peer = from.MAC
+	m.Marked = !m.Frame && !from.Released && m.Kind != neighbor.Reply && m.Kind != neighbor.Pause
 	if !m.Frame {
-		m.Sender, m.Patience = netip.Addr{}, 0
+		m.Sender = netip.Addr{}
+		m.Patience = 0
 		from.recent = append(slices.DeleteFunc(from.recent, func(t time.Time) bool { return time.Since(t) > time.Second }), time.Now())
 		from.Peak = max(from.Peak, len(from.recent))
 	}

@@ -29,7 +29,8 @@ func (p *Patience) Extra(now time.Time) time.Duration {
 // Stalled records that the holder did not run for a while. The extra time becomes at least twice that long.
 // A stall beyond the limit was an outage, and changes nothing.
 func (p *Patience) Stalled(now time.Time, length time.Duration) {
-	if p.grew = now; length <= limit {
+	p.grew = now
+	if length <= limit {
 		p.Adopt(now, 2*length)
 	}
 }
@@ -45,6 +46,7 @@ func (p *Patience) Overtaken(now time.Time) {
 // Adopt takes another machine's extra time if it is larger.
 func (p *Patience) Adopt(now time.Time, extra time.Duration) {
 	if extra > p.Extra(now)+margin {
-		p.extra, p.raised = min(extra, limit), now
+		p.extra = min(extra, limit)
+		p.raised = now
 	}
 }

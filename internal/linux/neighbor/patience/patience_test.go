@@ -33,7 +33,8 @@ func TestGrowsAndShrinks(t *testing.T) {
 		{"a takeover in a calm cluster", time.Hour, overtaken, time.Second},
 	} {
 		now = now.Add(step.after)
-		if step.event(); p.Extra(now) != step.want {
+		step.event()
+		if p.Extra(now) != step.want {
 			t.Fatalf("after %s the extra time is %s, want %s", step.why, p.Extra(now), step.want)
 		}
 	}

@@ -39,10 +39,12 @@ func (p *Processes) Ended(now time.Time, machine netip.Addr) bool {
 	if last != nil && now.Sub(last.started) < askInterval {
 		return ended
 	}
-	next, ports := &attempt{started: now}, p.Ports()
+	next := &attempt{started: now}
+	ports := p.Ports()
 	p.attempts[machine] = next
 	i := slices.IndexFunc(ports, func(port netip.AddrPort) bool { return port.Addr() == machine })
-	if next.refused.Store(ended || i < 0); i >= 0 {
+	next.refused.Store(ended || i < 0)
+	if i >= 0 {
 		go next.connect(ports[i])
 	}
 	return ended || i < 0
@@ -50,7 +52,8 @@ func (p *Processes) Ended(now time.Time, machine netip.Addr) bool {
 
 func (a *attempt) connect(port netip.AddrPort) {
 	conn, err := net.DialTimeout("tcp", port.String(), askInterval)
-	if a.refused.Store(errors.Is(err, syscall.ECONNREFUSED)); err == nil {
+	a.refused.Store(errors.Is(err, syscall.ECONNREFUSED))
+	if err == nil {
 		_ = conn.Close() // nothing was written
 	}
 }

@@ -27,7 +27,8 @@ import (
 func New(name string, lines ...string) *networkingv1.Ingress {
 	in := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: name}}
 	if namespace, name, ok := strings.Cut(name, "/"); ok {
-		in.Namespace, in.Name = namespace, name
+		in.Namespace = namespace
+		in.Name = name
 	}
 	backend := func(service string) *networkingv1.IngressBackend {
 		return &networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{Name: service, Port: networkingv1.ServiceBackendPort{Number: 80}}}

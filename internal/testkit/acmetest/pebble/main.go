@@ -31,7 +31,8 @@ func run() error {
 	if *resolver == "" {
 		return errors.New("-dns is required, so that no public name server is asked")
 	}
-	quiet, store := log.New(io.Discard, "", 0), db.NewMemoryStore()
+	quiet := log.New(io.Discard, "", 0)
+	store := db.NewMemoryStore()
 	if *keyID != "" {
 		if err := store.AddExternalAccountKeyByID(*keyID, *macKey); err != nil {
 			return err

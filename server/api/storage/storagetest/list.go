@@ -82,7 +82,9 @@ func (r *room) pod(name, node string) *corev1.Pod {
 func (r *room) podsAt(revision uint64, field string, limit int64) []string {
 	r.Helper()
 	o := r.selecting("", field)
-	o.ResourceVersion, o.ResourceVersionMatch, o.Limit = rv(revision), exact, limit
+	o.ResourceVersion = rv(revision)
+	o.ResourceVersionMatch = exact
+	o.Limit = limit
 	all := []string{}
 	for {
 		page, err := r.Read.List(r.ctx, r.pods(), o)
@@ -96,13 +98,19 @@ func (r *room) podsAt(revision uint64, field string, limit int64) []string {
 		if page.Continue == o.Continue {
 			r.Fatalf("a page that goes on where it began: %v", names(page.Objects))
 		}
-		o.ResourceVersion, o.ResourceVersionMatch, o.Continue = "", "", page.Continue
+		o.ResourceVersion = ""
+		o.ResourceVersionMatch = ""
+		o.Continue = page.Continue
 	}
 }
 
 // All pages are of the first one's revision, wherever they are taken and whatever is written meanwhile.
 func testPages(r *room) {
-	const objects, limit, writes = 40, 7, 200
+	const (
+		objects = 40
+		limit   = 7
+		writes  = 200
+	)
 	var ops []fsm.Op
 	for i := range objects {
 		ops = append(ops, r.op(fsm.Create, r.configMap(fmt.Sprintf("m%02d", i), "1")))
@@ -126,7 +134,8 @@ func testPages(r *room) {
 		whole := r.list(r.Read, storage.ListOptions{ResourceVersion: rv(first.Revision), ResourceVersionMatch: exact})
 		var paged []*fsm.Object
 		for i, page := range pages {
-			if paged = append(paged, page.Objects...); page.Revision != first.Revision {
+			paged = append(paged, page.Objects...)
+			if page.Revision != first.Revision {
 				r.Errorf("page %d is of revision %d, not %d", i, page.Revision, first.Revision)
 			}
 			rest := int64(len(whole.Objects) - len(paged))
@@ -134,7 +143,9 @@ func testPages(r *room) {
 				r.Errorf("page %d: %v remain, want %d", i, page.Remaining, rest)
 			}
 		}
-		if got, want := contents(paged), contents(whole.Objects); got != want || len(paged) == 0 {
+		got := contents(paged)
+		want := contents(whole.Objects)
+		if got != want || len(paged) == 0 {
 			r.Errorf("in pages: %s\nat once:  %s", got, want)
 		}
 	}
@@ -147,7 +158,8 @@ func (r *room) pages(limit int64) []storage.Page {
 	servers := r.servers()
 	for o := (storage.ListOptions{Limit: limit}); ; {
 		page := r.list(servers[len(pages)%len(servers)], o)
-		if pages = append(pages, page); page.Continue == "" {
+		pages = append(pages, page)
+		if page.Continue == "" {
 			return pages
 		}
 		if len(page.Objects) != int(limit) || page.Continue == o.Continue {

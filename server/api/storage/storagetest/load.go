@@ -22,7 +22,10 @@ type written struct {
 // testExactlyOnce has several clients write at random and several watch, on every server; each watcher must have seen
 // exactly what its selectors let through of what was acknowledged, in order.
 func testExactlyOnce(r *room) {
-	const writers, batches = 4, 25
+	const (
+		writers = 4
+		batches = 25
+	)
 	start := r.newest()
 	selectors := []string{"", "app=web", "app!=web"}
 	var watching sync.WaitGroup
@@ -115,7 +118,8 @@ func expected(r *room, changes []written, selector string) []string {
 	in := map[string]*fsm.Object{}
 	var all []string
 	for _, c := range changes {
-		name, was := c.object.Name, in[c.object.Name]
+		name := c.object.Name
+		was := in[c.object.Name]
 		is := c.op.Verb != fsm.Delete && selected.Matches(labels.Set(c.object.Value.GetLabels()))
 		e := storage.Event{Object: c.object, Revision: c.object.Revision}
 		switch {
@@ -124,12 +128,14 @@ func expected(r *room, changes []written, selector string) []string {
 		case is:
 			e.Type = fsm.Added
 		case was != nil:
-			e.Type, e.Object = fsm.Deleted, was
+			e.Type = fsm.Deleted
+			e.Object = was
 		default:
 			continue
 		}
 		all = append(all, spell(e))
-		if in[name] = c.object; !is {
+		in[name] = c.object
+		if !is {
 			delete(in, name)
 		}
 	}

@@ -12,7 +12,8 @@ import (
 func testWatchFrom(r *room) {
 	start := r.newest()
 	early := r.watch(r.Read, storage.ListOptions{ResourceVersion: rv(start)})
-	a, b := r.create("a", "1"), r.create("b", "1")
+	a := r.create("a", "1")
+	b := r.create("b", "1")
 	r.must(r.op(fsm.Create, r.pod("p", "")))
 	b2 := r.update("b", "2")
 	r.update("b", "2") // changes nothing
@@ -116,8 +117,10 @@ func testInitialEvents(r *room) {
 // Every other way to start, with and without bookmarks.
 func testStarts(r *room) {
 	a := r.create("a", "1")
-	yes, no := true, false
-	initial, none := []string{did(fsm.Added, a)}, []string{}
+	yes := true
+	no := false
+	initial := []string{did(fsm.Added, a)}
+	none := []string{}
 	for _, test := range []struct {
 		o      storage.ListOptions
 		want   []string
@@ -192,7 +195,8 @@ func testBookmarks(r *room) {
 // Changes that the selectors keep from a client must not keep the bookmarks from it as well.
 func testQuietBookmarks(r *room) {
 	o := r.selecting("app=none", "")
-	o.ResourceVersion, o.AllowWatchBookmarks = rv(r.newest()), true
+	o.ResourceVersion = rv(r.newest())
+	o.AllowWatchBookmarks = true
 	w := r.watch(r.Read, o)
 	r.create("a", "")
 	var writer sync.WaitGroup
@@ -211,7 +215,8 @@ func testQuietBookmarks(r *room) {
 		if mark.Type != storage.Bookmark || mark.Revision <= last {
 			r.Fatalf("%s after %d", spell(mark), last)
 		}
-		if last = mark.Revision; last >= r.newest() {
+		last = mark.Revision
+		if last >= r.newest() {
 			return // it is as far as can be
 		}
 	}

@@ -30,7 +30,8 @@ func testPreconditions(r *room) {
 	changed.UID = "uid-1"
 	none := r.configMap("none", "1")
 	with := func(op fsm.Op, revision uint64, uid string) fsm.Op {
-		op.IfRevision, op.IfUID = revision, uid
+		op.IfRevision = revision
+		op.IfUID = uid
 		return op
 	}
 	refused("create of what is there", r.op(fsm.Create, changed), fsm.ErrExists)

@@ -15,7 +15,8 @@ import (
 const Secret = "client-secret"
 
 func (i *Issuer) authorize(w http.ResponseWriter, r *http.Request) {
-	code, asked := rand.Text(), r.URL.Query()
+	code := rand.Text()
+	asked := r.URL.Query()
 	i.codes.Store(code, asked)
 	http.Redirect(w, r, asked.Get("redirect_uri")+"?"+url.Values{"code": {code}, "state": asked["state"]}.Encode(), http.StatusFound)
 }

@@ -110,10 +110,14 @@ func TestPolicyIsCompleted(t *testing.T) {
 	s.settle()
 	extra := rbacv1.PolicyRule{Verbs: []string{"get"}, APIGroups: []string{"x"}, Resources: []string{"y"}}
 	edit(s, "system:basic-user", func(r *rbacv1.ClusterRole) { r.Rules = []rbacv1.PolicyRule{extra} })
-	edit(s, "view", func(r *rbacv1.ClusterRole) { r.AggregationRule, r.Labels = nil, map[string]string{"mine": "1"} })
+	edit(s, "view", func(r *rbacv1.ClusterRole) {
+		r.AggregationRule = nil
+		r.Labels = map[string]string{"mine": "1"}
+	})
 	edit(s, "system:discovery", func(b *rbacv1.ClusterRoleBinding) { b.Subjects = nil })
 	edit(s, "system:monitoring", func(r *rbacv1.ClusterRole) {
-		r.Rules, r.Annotations = nil, map[string]string{rbacv1.AutoUpdateAnnotationKey: "false"}
+		r.Rules = nil
+		r.Annotations = map[string]string{rbacv1.AutoUpdateAnnotationKey: "false"}
 	})
 	edit(s, "cluster-admin", func(r *rbacv1.ClusterRole) {
 		r.AggregationRule = &rbacv1.AggregationRule{ClusterRoleSelectors: []metav1.LabelSelector{{}}}

@@ -31,7 +31,8 @@ type Store struct {
 
 // New serves a store until the test ends.
 func New(t testing.TB) *Store {
-	s, dir := &Store{}, t.TempDir()
+	s := &Store{}
+	dir := t.TempDir()
 	web := httptest.NewTLSServer(http.HandlerFunc(s.serve))
 	t.Cleanup(web.Close)
 	s.Config = s3.Config{Endpoint: web.URL, Region: "here", CAFile: filepath.Join(dir, "ca.pem"), CredentialsFile: filepath.Join(dir, "credentials")}
@@ -113,7 +114,8 @@ func signed(r *http.Request, body []byte) bool {
 		canonical = fmt.Appendf(canonical, "%s:%s\n", name, headers.Get(name))
 	}
 	canonical = fmt.Appendf(canonical, "\n%s\n%x", names, sha256.Sum256(body))
-	date, key := headers.Get("X-Amz-Date"), []byte("AWS4secret")
+	date := headers.Get("X-Amz-Date")
+	key := []byte("AWS4secret")
 	day, _, _ := strings.Cut(date, "T")
 	for _, part := range []string{day, "here", "s3", "aws4_request", fmt.Sprintf("AWS4-HMAC-SHA256\n%s\n%s\n%x", date, scope, sha256.Sum256(canonical))} {
 		mac := hmac.New(sha256.New, key)

@@ -20,14 +20,16 @@ const (
 	// silenceTimeout bounds the wait for a server that does not answer, if another server has the record.
 	silenceTimeout = 30 * time.Second
 
-	firstPause, maxPause = 250 * time.Millisecond, 4 * time.Second
+	firstPause = 250 * time.Millisecond
+	maxPause   = 4 * time.Second
 )
 
 var errMissing = errors.New("it answers without the record")
 
 // Await returns when the authoritative servers have the records. After an error it returns the record that is late.
 func (c *Client) Await(ctx context.Context, records []Record) (late Record, err error) {
-	start, servers := time.Now(), map[string]map[string][]string{}
+	start := time.Now()
+	servers := map[string]map[string][]string{}
 	silent := map[string]bool{} // each server delays only the first record
 	for _, r := range records {
 		if servers[r.Zone] == nil {
@@ -49,7 +51,8 @@ func (c *Client) Await(ctx context.Context, records []Record) (late Record, err 
 
 // await deletes each server from waiting once it has the record.
 func (c *Client) await(ctx context.Context, r Record, waiting map[string][]string, start time.Time) error {
-	all, first := len(waiting), time.Now()
+	all := len(waiting)
+	first := time.Now()
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		var why error
 		for _, name := range slices.Sorted(maps.Keys(waiting)) {

@@ -20,7 +20,8 @@ func (c *Client) callCloudflare(ctx context.Context, s *acmestate.Cloudflare, r 
 	provider := &cloudflare.Provider{APIToken: s.Token, HTTPClient: web}
 	records := []libdns.Record{libdns.TXT{Name: libdns.RelativeName(r.Name, r.Zone), Text: r.Value, TTL: ttl}}
 	if add {
-		if _, err = provider.AppendRecords(ctx, r.Zone, records); err != nil && isDuplicate(err) {
+		_, err = provider.AppendRecords(ctx, r.Zone, records)
+		if err != nil && isDuplicate(err) {
 			return nil
 		}
 	} else {

@@ -57,7 +57,8 @@ func (m *mockCloudflare) answer(req *http.Request) (result any, status, code int
 		if json.NewDecoder(req.Body).Decode(&r) != nil || r.Type != "TXT" || r.TTL < 60 {
 			return nil, http.StatusBadRequest, 1004
 		}
-		r.ID, r.Name = strings.Trim(r.Content, `"`), r.Name+".a.test"
+		r.ID = strings.Trim(r.Content, `"`)
+		r.Name = r.Name + ".a.test"
 		if _, exists := m.records[r.ID]; exists {
 			return nil, http.StatusBadRequest, 81058
 		}
@@ -85,7 +86,8 @@ func TestCloudflare(t *testing.T) {
 	defer m.Close()
 	account := &acmestate.Cloudflare{Token: "good-token"}
 	c := &Client{settings: acmestate.DNS{Zones: map[string]acmestate.Zone{"a.test": {Cloudflare: account}}}, web: m}
-	one, two := Record{"a.test", "_acme-challenge.a.test", "one"}, Record{"a.test", "_acme-challenge.a.test", "one-more"}
+	one := Record{"a.test", "_acme-challenge.a.test", "one"}
+	two := Record{"a.test", "_acme-challenge.a.test", "one-more"}
 	step := func(err error, wantErr string, want int) {
 		t.Helper()
 		m.Lock()

@@ -21,7 +21,8 @@ func offline(answer func(question string) (string, error)) *Client {
 		if server == "dead" {
 			return new(dns.Msg).SetRcode(m, dns.RcodeServerFailure), nil
 		}
-		q, reply := m.Question[0], new(dns.Msg).SetReply(m)
+		q := m.Question[0]
+		reply := new(dns.Msg).SetReply(m)
 		text, err := answer(server + " " + dns.TypeToString[q.Qtype] + " " + q.Name)
 		for data := range strings.FieldsSeq(text) {
 			rr, _ := dns.NewRR(q.Name + " " + dns.TypeToString[q.Qtype] + " " + data)
@@ -57,7 +58,10 @@ func TestWhereTheRecordGoes(t *testing.T) {
 }
 
 func TestWaitingForTheAuthoritativeServers(t *testing.T) {
-	const never, silent = time.Hour, -1
+	const (
+		never  = time.Hour
+		silent = -1
+	)
 	for name, c := range map[string]struct {
 		first, second, took time.Duration
 		want                string

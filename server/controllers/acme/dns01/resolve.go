@@ -20,10 +20,12 @@ func (c *Client) Locate(ctx context.Context, host, value string) (Record, error)
 	for range maxCNAMEs + 1 {
 		zone, writable := acmestate.Closest(c.settings.Zones, name)
 		target, err := c.cname(ctx, name)
-		if _, parent, _ := strings.Cut(name, "."); err == nil && target != "" && writable {
+		_, parent, _ := strings.Cut(name, ".")
+		if err == nil && target != "" && writable {
 			// A wildcard's CNAME answers for each missing name. The new record takes its place.
 			var wildcard string
-			if wildcard, err = c.cname(ctx, "*."+parent); wildcard == target {
+			wildcard, err = c.cname(ctx, "*."+parent)
+			if wildcard == target {
 				target = ""
 			}
 		}
@@ -54,7 +56,8 @@ func (c *Client) cname(ctx context.Context, name string) (string, error) {
 
 // resolve returns the answer of the first resolver that has one.
 func (c *Client) resolve(ctx context.Context, name string, kind uint16) ([]dns.RR, error) {
-	resolvers, err := c.settings.Resolvers, errors.New("/etc/resolv.conf names no resolver")
+	resolvers := c.settings.Resolvers
+	err := errors.New("/etc/resolv.conf names no resolver")
 	if len(resolvers) == 0 {
 		if machine, unreadable := dns.ClientConfigFromFile("/etc/resolv.conf"); unreadable == nil {
 			for _, server := range machine.Servers {
@@ -64,7 +67,8 @@ func (c *Client) resolve(ctx context.Context, name string, kind uint16) ([]dns.R
 	}
 	for _, resolver := range resolvers {
 		var reply *dns.Msg
-		if reply, err = c.query(ctx, resolver, name, kind, true); err == nil {
+		reply, err = c.query(ctx, resolver, name, kind, true)
+		if err == nil {
 			return reply.Answer, nil
 		}
 	}

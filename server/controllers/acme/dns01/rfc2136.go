@@ -28,13 +28,16 @@ func (c *Client) update(ctx context.Context, s *acmestate.RFC2136, r Record, add
 	if reply == nil || reply.Rcode == dns.RcodeSuccess {
 		return err
 	}
-	code, advice := reply.Rcode, "check that it is the primary of the zone, and lets the key update this TXT record"
+	code := reply.Rcode
+	advice := "check that it is the primary of the zone, and lets the key update this TXT record"
 	switch signature := reply.IsTsig(); {
 	case signature == nil || signature.Error == dns.RcodeSuccess:
 	case signature.Error == dns.RcodeBadTime:
-		code, advice = dns.RcodeBadTime, "its clock differs from the leader's"
+		code = dns.RcodeBadTime
+		advice = "its clock differs from the leader's"
 	default:
-		code, advice = int(signature.Error), "check key-name, key-algorithm and key-secret"
+		code = int(signature.Error)
+		advice = "check key-name, key-algorithm and key-secret"
 	}
 	return fmt.Errorf("%s answers %s: %s", s.Server, dns.RcodeToString[code], advice)
 }

@@ -72,7 +72,8 @@ func storedForm(t *testing.T, d *definition) []byte {
 	c.Create(d)
 	c.Settle(nil, c.Loop(naming.NewNaming(c.Kinds)))
 	d = controllertest.Get[*definition](c, d.Name)
-	d.UID, d.CreationTimestamp = "", metav1.Time{}
+	d.UID = ""
+	d.CreationTimestamp = metav1.Time{}
 	raw, err := c.Kinds.Of(d).Encode(d)
 	testkit.Must(t, err)
 	return raw

@@ -91,7 +91,8 @@ func (a *archive) resume() {
 	p.Begins = cmp.Or(p.Begins, time.Now())
 	for _, s := range a.segments { // after a crash, the segments may be ahead of progressFile
 		p.Stopped = p.Stopped && s.last <= p.Revision
-		p.Begins, p.Revision = earlier(p.Begins, s.oldest), max(p.Revision, s.last)
+		p.Begins = earlier(p.Begins, s.oldest)
+		p.Revision = max(p.Revision, s.last)
 	}
 	if p.Revision > 0 && !p.Stopped { // a power cut may have taken the last flush too
 		a.addGap(gap{From: later(p.Begins, p.Seen.Add(-flushEvery)), Until: time.Now(), Reason: reasonCrash})
@@ -109,7 +110,8 @@ func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
 		s.ring = ring.Only(c.key)
 	}
 	err = cmp.Or(err, json.Unmarshal(c.head, &s.stream))
-	if s.index(string(c.lines)); s.Class == failures {
+	s.index(string(c.lines))
+	if s.Class == failures {
 		a.faults.replay(s.stream, string(c.lines))
 	}
 	if len(c.lines) == 0 {
@@ -126,10 +128,15 @@ func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
 
 // flush appends the pending lines, and then saves the progress. It leaves the disk alone if nothing is new.
 func (a *archive) flush() error {
-	ring, p, dirty := a.keys.Ring(), a.position(), false
+	ring := a.keys.Ring()
+	p := a.position()
+	dirty := false
 	a.locked(func() {
-		a.writing, a.pending, a.pendingBytes = a.pending, map[stream]buffer{}, 0
-		dirty, a.dirty = a.dirty, false
+		a.writing = a.pending
+		a.pending = map[stream]buffer{}
+		a.pendingBytes = 0
+		dirty = a.dirty
+		a.dirty = false
 	})
 	defer a.locked(func() { a.writing = nil })
 	if !dirty && a.progressKey == ring.Primary() {
@@ -138,15 +145,18 @@ func (a *archive) flush() error {
 	unprepared := a.prepare()
 	failure := unprepared
 	for s, b := range a.writing {
-		lines, err := b.lines, unprepared
+		lines := b.lines
+		err := unprepared
 		for len(lines) > 0 && err == nil {
 			lines, err = a.write(ring, s, lines)
 		}
-		if failure = cmp.Or(failure, err); len(lines) > 0 {
+		failure = cmp.Or(failure, err)
+		if len(lines) > 0 {
 			a.addGap(gapOf(s, lines, reasonDisk))
 		}
 	}
-	p.Gaps, p.Stopped = a.position().Gaps, false
+	p.Gaps = a.position().Gaps
+	p.Stopped = false
 	return cmp.Or(failure, a.save(ring, p))
 }
 
@@ -166,7 +176,8 @@ func (a *archive) save(ring encryption.Ring, p progress) error {
 func (a *archive) write(ring encryption.Ring, to stream, lines []string) (rest []string, err error) {
 	const maxFirstFrame = 256
 	before := a.open(ring, to, len(lines[0]))
-	n, size := 0, max(before.size, maxFirstFrame)+frameOverhead
+	n := 0
+	size := max(before.size, maxFirstFrame) + frameOverhead
 	for ; n < len(lines) && size+len(lines[n]) <= segmentBytes; n++ {
 		size += len(lines[n])
 	}
@@ -182,7 +193,8 @@ func (a *archive) write(ring encryption.Ring, to stream, lines []string) (rest [
 	case before.size == 0:
 		_ = os.Remove(a.path(before.number)) // the next start drops a torn file too
 	default:
-		if before.closed = os.Truncate(a.path(before.number), int64(before.size)) != nil; before.closed {
+		before.closed = os.Truncate(a.path(before.number), int64(before.size)) != nil
+		if before.closed {
 			before.size = after.size
 		}
 		a.publish(&before)

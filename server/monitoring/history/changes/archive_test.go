@@ -20,7 +20,8 @@ func TestFilesAreEncryptedAndRestWhileNothingChanges(t *testing.T) {
 		s.Put(note("default", "telltale", ""))
 		s.pass(time.Minute)
 		files := s.files()
-		if s.pass(time.Hour); len(files) != 2 || !maps.Equal(files, s.files()) || strings.Contains(fmt.Sprint(files), "telltale") {
+		s.pass(time.Hour)
+		if len(files) != 2 || !maps.Equal(files, s.files()) || strings.Contains(fmt.Sprint(files), "telltale") {
 			t.Errorf("%q became %q", files, s.files())
 		}
 		s.stop()
@@ -46,10 +47,12 @@ func TestRecordsExpire(t *testing.T) {
 		away(3)
 		s.expect(admin, "", "created new: created")
 		size := len(s.files()[s.cfg.Dir+"/1"])
-		if away(1); len(s.files()[s.cfg.Dir+"/1"]) > size-240 {
+		away(1)
+		if len(s.files()[s.cfg.Dir+"/1"]) > size-240 {
 			t.Error("the expired record stays in its file")
 		}
-		if away(4); len(s.files()) != 1 {
+		away(4)
+		if len(s.files()) != 1 {
 			t.Error("the expired file stays")
 		}
 	})

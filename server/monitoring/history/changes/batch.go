@@ -29,7 +29,9 @@ func (b *batch) record() {
 	b.budget.renew(b.now)
 	all, complete := b.eventsUpTo(b.view.Revision())
 	if !complete {
-		if b.skipped[stream{}], b.checkDue = reasonReplaced, b.now; b.late {
+		b.skipped[stream{}] = reasonReplaced
+		b.checkDue = b.now
+		if b.late {
 			b.skipped[stream{}] = reasonAbsent
 		}
 	}
@@ -136,7 +138,8 @@ func (b *batch) add(s stream, r *record) {
 	if !b.late {
 		r.Time = time.Now()
 	} else if r.Time.Before(b.seen.Add(-maxDelay)) || r.Time.After(b.now) {
-		b.skipped[stream{}], r.Time = reasonAbsent, b.now
+		b.skipped[stream{}] = reasonAbsent
+		r.Time = b.now
 		if r.Type != Unhealthy && r.Type != Healthy {
 			return
 		}

@@ -40,7 +40,10 @@ func BenchmarkRecorder(b *testing.B) {
 			}
 			r := newRecorder(Config{Kinds: c.Kinds, Store: c.Store}, nil)
 			for b.Loop() {
-				r.journal, r.revision, r.seen, r.budget = newJournal(), 1, time.Now(), budget{}
+				r.journal = newJournal()
+				r.revision = 1
+				r.seen = time.Now()
+				r.budget = budget{}
 				if name == "skipped" {
 					r.budget.ends = r.seen.Add(time.Hour)
 				}

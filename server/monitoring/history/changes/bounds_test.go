@@ -22,7 +22,8 @@ func TestBoundsHoldAfterTenTimesTheUsualChurn(t *testing.T) {
 		}
 		for hour := range 8 * 24 {
 			for i := range 1000 {
-				in, serial := "n0", hour*1000+i
+				in := "n0"
+				serial := hour*1000 + i
 				if i < 95 {
 					in = fmt.Sprint("n", 1+i%19)
 				}
@@ -58,7 +59,8 @@ func TestBoundsHoldWithThousandsOfDeletedNamespaces(t *testing.T) {
 		s.Put(note("default", "a", ""))
 		s.Put(event("default", "p", "text"))
 		for i := range 3150 {
-			if s.Put(note(fmt.Sprint("gone-", i), "a", "")); i%500 == 0 {
+			s.Put(note(fmt.Sprint("gone-", i), "a", ""))
+			if i%500 == 0 {
 				s.pass(time.Minute)
 			}
 		}
@@ -98,7 +100,8 @@ func (s *server) checkMemory() {
 	s.stop()
 	s.history = nil
 	used := with - heap()
-	if s.t.Logf("the history takes %d KiB of memory", used>>10); used > 2<<20 {
+	s.t.Logf("the history takes %d KiB of memory", used>>10)
+	if used > 2<<20 {
 		s.t.Fail()
 	}
 }

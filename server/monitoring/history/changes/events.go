@@ -26,7 +26,8 @@ func (b *batch) reported(e fsm.Event) {
 	ref := &event.InvolvedObject
 	key := fsm.Key{Namespace: event.Namespace, Name: ref.Name} // an Event cannot write into the history of another namespace
 	if k := b.Kinds.ByGroupKind(ref.GroupVersionKind().GroupKind()); k != nil {
-		if key.Resource = k.StoredAs(); !k.Namespaced && ref.Namespace == "" {
+		key.Resource = k.StoredAs()
+		if !k.Namespaced && ref.Namespace == "" {
 			key.Namespace = ""
 		}
 	}
@@ -56,7 +57,8 @@ func eventRecord(event *corev1.Event) (r record) {
 	if count > 1 {
 		r.Summary += fmt.Sprintf(" (%d times)", count)
 	}
-	if r.Summary += ": " + strings.Join(strings.Fields(clip(event.Message, maxText)), " "); len(r.Summary) > maxText {
+	r.Summary += ": " + strings.Join(strings.Fields(clip(event.Message, maxText)), " ")
+	if len(r.Summary) > maxText {
 		r.diff = encodeFields([]diff.Field{{Path: "message", To: clip(event.Message, 4*maxText)}})
 	}
 	if event.Type == corev1.EventTypeWarning {

@@ -102,7 +102,8 @@ func (f folder) read(ring encryption.Ring, number uint64, since time.Time) (c co
 		if int64(binary.BigEndian.Uint64(header[5:])) < since.UnixMicro() && c.head != nil {
 			continue
 		}
-		if content, err = ring.Open(sealed, f.context(number, header)); c.head == nil {
+		content, err = ring.Open(sealed, f.context(number, header))
+		if c.head == nil {
 			c.head = content
 			c.key, _ = encryption.KeyID(sealed) // Open reports the same error
 		} else {

@@ -36,7 +36,8 @@ func withGap(gaps []gap, g gap) []gap {
 		}
 	}
 	if len(gaps) >= maxGaps {
-		a, b := gaps[0], gaps[1]
+		a := gaps[0]
+		b := gaps[1]
 		gaps = slices.Replace(gaps, 0, 2, gap{From: earlier(a.From, b.From), Until: later(a.Until, b.Until), Reason: reasonMany})
 	}
 	return append(gaps, g)

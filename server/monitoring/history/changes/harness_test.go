@@ -71,7 +71,10 @@ func (s *server) launch() {
 	var wg sync.WaitGroup
 	s.history = changes.New(s.cfg)
 	wg.Go(func() { s.history.Run(ctx) })
-	s.stop = func() { cancel(); wg.Wait() }
+	s.stop = func() {
+		cancel()
+		wg.Wait()
+	}
 }
 
 func (s *server) start() {

@@ -35,7 +35,8 @@ func subjectOf(s stream, r *record) subject {
 }
 
 func (f faults) note(s stream, r *record) {
-	if key := subjectOf(s, r); r.Type == Healthy {
+	key := subjectOf(s, r)
+	if r.Type == Healthy {
 		delete(f, key)
 	} else if r.Type == Unhealthy && f.hasRoom(key) {
 		f[subject{key.uid, strings.Clone(key.app), strings.Clone(key.node)}] = Severity(strings.Clone(string(r.Severity)))
@@ -94,17 +95,20 @@ func (b *batch) appHealth(o *fsm.Object) {
 func (b *batch) nodeHealth(o *fsm.Object) {
 	node := o.Value.(*corev1.Node)
 	ready := podrules.NodeReadyCondition(node)
-	severity, summary := Severity(""), "ready"
+	severity := Severity("")
+	summary := "ready"
 	switch joined := node.CreationTimestamp.Add(setupTime); {
 	case ready == nil:
 		return
 	case ready.Status == corev1.ConditionUnknown:
-		severity, summary = Error, "lost"
+		severity = Error
+		summary = "lost"
 	case ready.Status == corev1.ConditionFalse && b.now.Before(joined):
 		b.checkDue = apps.Earlier(b.checkDue, joined)
 		return
 	case ready.Status == corev1.ConditionFalse:
-		severity, summary = Warning, "not ready: "+ready.Message
+		severity = Warning
+		summary = "not ready: " + ready.Message
 	}
 	if b.turns(o, severity) {
 		r := b.healthRecord(o, severity, summary)
@@ -138,9 +142,11 @@ func (b *batch) healthRecord(o *fsm.Object, severity Severity, summary string) r
 
 // closeIfGone ends the fault of a machine or an app that no longer exists.
 func (b *batch) closeIfGone(of subject) {
-	key, kind := fsm.Key{Resource: nodes, Name: of.node}, "node"
+	key := fsm.Key{Resource: nodes, Name: of.node}
+	kind := "node"
 	if app, ok := apps.Parse(of.app); ok {
-		key, kind = app, strings.Split(of.app, "/")[1]
+		key = app
+		kind = strings.Split(of.app, "/")[1]
 	}
 	uid, _ := namespaceUID(b.view, key.Namespace)
 	_, isServer := b.servers[of.node]

@@ -57,7 +57,10 @@ func newJournal() *journal {
 
 // add makes a record visible to queries. If the memory is full, the largest buffer is lost.
 func (j *journal) add(s stream, r *record) {
-	const lineOverhead, bufferOverhead = 32, 256
+	const (
+		lineOverhead   = 32
+		bufferOverhead = 256
+	)
 	line := r.line()
 	size := len(line) + len(line)/8 + lineOverhead // the allocator rounds up
 	j.mu.Lock()
@@ -66,8 +69,10 @@ func (j *journal) add(s stream, r *record) {
 	if !exists {
 		size += bufferOverhead
 	}
-	j.pending[s], j.dirty = buffer{append(b.lines, line), later(b.newest, r.Time), b.size + size}, true
-	if j.pendingBytes += size; j.pendingBytes > maxPending/4 {
+	j.pending[s] = buffer{append(b.lines, line), later(b.newest, r.Time), b.size + size}
+	j.dirty = true
+	j.pendingBytes += size
+	if j.pendingBytes > maxPending/4 {
 		select {
 		case j.filling <- struct{}{}:
 		default:
@@ -85,14 +90,18 @@ func largest[K comparable, V any](all map[K]V, size func(V) int) (key K) {
 	most := -1
 	for k, v := range all {
 		if n := size(v); n > most {
-			key, most = k, n
+			key = k
+			most = n
 		}
 	}
 	return key
 }
 
 func (j *journal) addGap(g gap) {
-	j.locked(func() { j.progress.Gaps, j.dirty = withGap(j.progress.Gaps, g), true })
+	j.locked(func() {
+		j.progress.Gaps = withGap(j.progress.Gaps, g)
+		j.dirty = true
+	})
 }
 
 func (j *journal) locked(do func()) {

@@ -19,7 +19,8 @@ import (
 
 // pod records the life of a pod. The creation and deletion of a controller's pod are transitions, and not writes.
 func (b *batch) pod(e fsm.Event) {
-	o, pod := e.Object, e.Object.Value.(*corev1.Pod)
+	o := e.Object
+	pod := e.Object.Value.(*corev1.Pod)
 	controlled := metav1.GetControllerOfNoCopy(pod) != nil
 	switch {
 	case e.Type != fsm.Modified && !controlled:
@@ -72,7 +73,8 @@ func podTransition(old, pod *corev1.Pod) record {
 // containers records each unexpected end once, whether the status shows it before or after the restart.
 func (b *batch) containers(o *fsm.Object, before, after []corev1.ContainerStatus) {
 	for i := range after {
-		now, old := &after[i], &corev1.ContainerStatus{}
+		now := &after[i]
+		old := &corev1.ContainerStatus{}
 		if j := slices.IndexFunc(before, func(s corev1.ContainerStatus) bool { return s.Name == now.Name }); j >= 0 {
 			old = &before[j]
 		}

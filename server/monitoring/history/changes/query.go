@@ -74,7 +74,8 @@ func (q *query) set(name, value string) (err error) {
 			return errors.New("give the id of a change")
 		}
 	case name == "limit":
-		if q.limit, err = strconv.Atoi(value); err != nil || q.limit < 1 || q.limit > MaxLimit {
+		q.limit, err = strconv.Atoi(value)
+		if err != nil || q.limit < 1 || q.limit > MaxLimit {
 			return fmt.Errorf("give a number from 1 to %d", MaxLimit)
 		}
 	case name == "fields":
@@ -83,7 +84,8 @@ func (q *query) set(name, value string) (err error) {
 		}
 	case name == "type":
 		for t := range strings.SplitSeq(value, ",") {
-			if q.types |= setOf(Type(t)); !q.types.has(Type(t)) {
+			q.types |= setOf(Type(t))
+			if !q.types.has(Type(t)) {
 				return fmt.Errorf("the types are %v", allTypes)
 			}
 		}
@@ -112,7 +114,8 @@ func (q *query) resolveKind(reg *kinds.Registry) error {
 	case q.Namespace == "" && q.Name != "":
 		return fmt.Errorf("name the namespace of this %s", k.GVK.Kind)
 	}
-	if q.Resource = k.GroupResource().String(); q.Name != "" {
+	q.Resource = k.GroupResource().String()
+	if q.Name != "" {
 		q.members = apps.ID(q.Key)
 	}
 	return nil

@@ -134,7 +134,8 @@ func encodeFields(fields []diff.Field) string {
 	for i, f := range fields {
 		f, _ = f.Shortened(max(100, maxDiff/16/len(fields))) // JSON takes up to six bytes for one
 		f.Path = clip(f.Path, maxText)
-		if size += len(diff.Text(f)) + 1; size > maxDiff {
+		size += len(diff.Text(f)) + 1
+		if size > maxDiff {
 			kept = append(kept, diff.Field{Path: "…", To: fmt.Sprintf("%d more fields", len(fields)-i)})
 			break
 		}

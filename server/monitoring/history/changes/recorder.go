@@ -64,7 +64,8 @@ func (r *recorder) run(ctx context.Context) {
 	if !r.catchUp(ctx) {
 		return
 	}
-	r.revision, r.seen = r.Store.View().Revision(), time.Now()
+	r.revision = r.Store.View().Revision()
+	r.seen = time.Now()
 	select {
 	case <-r.journal.loaded:
 	case <-ctx.Done():
@@ -120,8 +121,12 @@ func (r *recorder) step() {
 	for s, reason := range b.skipped {
 		r.journal.addGap(gap{s, r.seen, b.now, reason})
 	}
-	r.revision, r.seen = b.view.Revision(), b.now
-	r.journal.locked(func() { r.journal.progress.Revision, r.journal.progress.Seen = r.revision, r.seen })
+	r.revision = b.view.Revision()
+	r.seen = b.now
+	r.journal.locked(func() {
+		r.journal.progress.Revision = r.revision
+		r.journal.progress.Seen = r.seen
+	})
 }
 
 // eventsUpTo returns the new events in their order, and whether the store still had all of them.
@@ -139,7 +144,8 @@ func (r *recorder) eventsUpTo(revision uint64) (all []fsm.Event, complete bool) 
 		if err != nil && resource == namespaces { // any other event may belong to the predecessor of its namespace
 			return nil, false
 		}
-		all, complete = append(all, some...), complete && err == nil
+		all = append(all, some...)
+		complete = complete && err == nil
 	}
 	all = slices.DeleteFunc(all, func(e fsm.Event) bool { return e.Object.Revision > revision })
 	slices.SortFunc(all, func(a, b fsm.Event) int { return cmp.Compare(a.Object.Revision, b.Object.Revision) })

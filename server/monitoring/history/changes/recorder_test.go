@@ -90,7 +90,8 @@ func TestALostMachine(t *testing.T) {
 		s.Put(node)
 		s.Create(shop())
 		s.settle()
-		node.Spec.Unschedulable, node.Spec.Taints = true, []corev1.Taint{{Key: corev1.TaintNodeUnschedulable, Effect: "NoSchedule"}}
+		node.Spec.Unschedulable = true
+		node.Spec.Taints = []corev1.Taint{{Key: corev1.TaintNodeUnschedulable, Effect: "NoSchedule"}}
 		s.Put(node)
 		node.Status.Conditions[0].Status = corev1.ConditionUnknown
 		s.Put(node)

@@ -17,7 +17,8 @@ const expirySlack = 24 * time.Hour
 // evict removes files until the bounds hold.
 func (a *archive) evict() error {
 	for {
-		total, weight := 0, (*segment).onDisk
+		total := 0
+		weight := (*segment).onDisk
 		for _, s := range a.segments {
 			total += s.onDisk()
 		}
@@ -67,7 +68,8 @@ func (a *archive) remove(s *segment) error {
 
 // tidy drops expired records, and encrypts the files of an older key again. After each such file it returns if pause says so.
 func (a *archive) tidy(pause func() bool) (err error) {
-	expiry, key := time.Now().Add(-retention), a.keys.Ring().Primary()
+	expiry := time.Now().Add(-retention)
+	key := a.keys.Ring().Primary()
 	overdue := expiry.Add(-expirySlack)
 	a.locked(func() {
 		a.progress.Gaps = slices.DeleteFunc(a.progress.Gaps, func(g gap) bool { return g.Until.Before(expiry) })
@@ -77,7 +79,8 @@ func (a *archive) tidy(pause func() bool) (err error) {
 		case s.newest.Before(expiry):
 			err = cmp.Or(err, a.remove(s))
 		case s.ring.Primary() != key || s.oldest.Before(overdue):
-			if err = cmp.Or(err, a.rewrite(s, expiry)); pause() {
+			err = cmp.Or(err, a.rewrite(s, expiry))
+			if pause() {
 				return err
 			}
 		}
@@ -93,7 +96,8 @@ func (a *archive) rewrite(s *segment, expiry time.Time) error {
 	var kept strings.Builder
 	var r record
 	for line := range strings.Lines(string(c.lines)) {
-		if r.parse(line); !r.Time.Before(expiry) {
+		r.parse(line)
+		if !r.Time.Before(expiry) {
 			kept.WriteString(line)
 		}
 	}

@@ -110,13 +110,15 @@ func (s *search) mayRead(from stream, r *record) bool {
 func (s *search) scan(from stream, lines []string) {
 	var r record
 	for _, line := range slices.Backward(lines) {
-		if r.parse(line); s.needs(r.Time) && s.matches(&r) && s.mayRead(from, &r) {
+		r.parse(line)
+		if s.needs(r.Time) && s.matches(&r) && s.mayRead(from, &r) {
 			s.keep(&r)
 		}
 	}
 	size := 0
 	for i, r := range s.found {
-		if size += len(r.diff); size > maxAnswerDiffs {
+		size += len(r.diff)
+		if size > maxAnswerDiffs {
 			s.cutAt(i)
 			break
 		}
@@ -134,7 +136,8 @@ func (s *search) keep(r *record) {
 	}
 	kept := new(record)
 	kept.parse(r.line())
-	if s.found = slices.Insert(s.found, i, kept); len(s.found) > s.limit {
+	s.found = slices.Insert(s.found, i, kept)
+	if len(s.found) > s.limit {
 		s.cutAt(s.limit)
 	}
 }
@@ -147,7 +150,8 @@ func (s *search) cutAt(i int) {
 func (s *search) page(begins time.Time, gaps []gap) Page {
 	page := Page{Begins: begins.UTC(), Changes: make([]Change, len(s.found)), More: s.cut != nil}
 	for i, r := range s.found {
-		if r.ID = r.id(); r.diff != "" {
+		r.ID = r.id()
+		if r.diff != "" {
 			_ = json.Unmarshal([]byte(r.diff), &r.Fields) // encodeFields wrote it
 		}
 		page.Changes[i] = r.Change

@@ -41,10 +41,12 @@ func (s *segment) index(lines string) {
 	for line := range strings.Lines(lines) {
 		r.parse(line)
 		if s.oldest.IsZero() {
-			s.oldest, s.first = r.Time, r.revision
+			s.oldest = r.Time
+			s.first = r.revision
 		}
 		s.oldest, s.newest = earlier(s.oldest, r.Time), later(s.newest, r.Time)
-		s.first, s.last = min(s.first, r.revision), max(s.last, r.revision)
+		s.first = min(s.first, r.revision)
+		s.last = max(s.last, r.revision)
 		s.types |= setOf(r.Type)
 		if guard := unique.Make(r.guard()); len(s.guards) < maxGuards && !slices.Contains(s.guards, guard) {
 			s.guards = append(slices.Clip(s.guards), guard)

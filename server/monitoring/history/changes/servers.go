@@ -25,7 +25,9 @@ func (b *batch) serverHealth() {
 		r := record{revision: b.view.Revision(), part: name + "-" + b.now.Format("150405"), // an idle cluster keeps its revision
 			Change: Change{Type: Healthy, Resource: nodes, Kind: "server", Name: name, Node: name, Summary: "answers again"}}
 		if !alive {
-			r.Type, r.Severity, r.Summary = Unhealthy, Error, "lost"
+			r.Type = Unhealthy
+			r.Severity = Error
+			r.Summary = "lost"
 		}
 		b.add(stream{Class: failures}, &r)
 	}

@@ -103,9 +103,12 @@ func phrase(f diff.Field, secret bool) string {
 		}
 		return words[1]
 	}
-	name, from, to := fieldName(f.Path), diff.Plain(f.From), diff.Plain(f.To)
+	name := fieldName(f.Path)
+	from := diff.Plain(f.From)
+	to := diff.Plain(f.To)
 	if name == "image" && shortImage(from) != shortImage(to) {
-		from, to = shortImage(from), shortImage(to)
+		from = shortImage(from)
+		to = shortImage(to)
 	}
 	shown := !secret && max(len(from), len(to)) <= maxValue && to != "" && from != "" && !strings.ContainsAny(from+to, "\n{")
 	switch {

@@ -76,7 +76,8 @@ func sameContent(a, b fsm.Value) bool {
 	if kinds.Compressed(a) {
 		return a.GetGeneration() == b.GetGeneration()
 	}
-	x, y := reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem()
+	x := reflect.ValueOf(a).Elem()
+	y := reflect.ValueOf(b).Elem()
 	for i := range x.NumField() {
 		if f := x.Type().Field(i); !f.Anonymous && f.Name != "Status" && !reflect.DeepEqual(x.Field(i).Addr().Interface(), y.Field(i).Addr().Interface()) {
 			return false
@@ -107,7 +108,8 @@ func (b *batch) edit(e fsm.Event) {
 		r.diff = encodeFields(fields)
 	}
 	by := writer(e.Prev.Value.GetManagedFields(), o.Value.GetManagedFields(), r.Type)
-	if r.Author = by.Manager; by.Time != nil {
+	r.Author = by.Manager
+	if by.Time != nil {
 		r.Time = by.Time.Time
 	}
 	if isNew := b.now.Sub(o.Value.GetCreationTimestamp().Time) < setupTime; isNew &&
@@ -128,7 +130,8 @@ func intent(v fsm.Value) (data []byte, err error) {
 	meta := metav1.ObjectMeta{Labels: v.GetLabels(), Annotations: annotationsOf(v)}
 	if custom, ok := v.(*kinds.CustomObject); ok {
 		content := maps.Clone(custom.Content())
-		content["metadata"], content["status"] = meta, nil
+		content["metadata"] = meta
+		content["status"] = nil
 		return json.Marshal(content)
 	}
 	shallow := reflect.New(reflect.TypeOf(v).Elem())
@@ -139,7 +142,8 @@ func intent(v fsm.Value) (data []byte, err error) {
 	}
 	switch o := shallow.Interface().(type) {
 	case *corev1.Node:
-		o.Spec.PodCIDR, o.Spec.PodCIDRs = "", nil
+		o.Spec.PodCIDR = ""
+		o.Spec.PodCIDRs = nil
 		o.Spec.Taints = slices.DeleteFunc(slices.Clone(o.Spec.Taints), func(t corev1.Taint) bool {
 			return strings.HasPrefix(t.Key, "node.kubernetes.io/") && t.Key != corev1.TaintNodeOutOfService // they mirror conditions
 		})

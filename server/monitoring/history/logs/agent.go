@@ -19,7 +19,10 @@ import (
 )
 
 // maxValue bounds one JSON value of an answer, and maxPodValue the value of a pod. Escapes make a line up to six times as long.
-const maxValue, maxPodValue = 128 << 10, 4 << 10
+const (
+	maxValue    = 128 << 10
+	maxPodValue = 4 << 10
+)
 
 var (
 	errOldAgent = errors.New("the agent is of an older release")
@@ -92,7 +95,8 @@ func (a agent) find(ctx context.Context, find podlogs.Find, wanted func(podlogs.
 }
 
 func (a agent) read(ctx context.Context, read podlogs.Read) (podlogs.Answer, error) {
-	sources, room := len(read.Sources), read.Limit
+	sources := len(read.Sources)
+	room := read.Limit
 	answer := podlogs.Answer{Progress: make([]podlogs.Progress, sources)}
 	n, err := a.post(ctx, podlogs.ReadPath, read, maxValue, func(i int, value []byte) error {
 		var line podlogs.Line

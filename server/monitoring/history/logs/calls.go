@@ -47,7 +47,8 @@ func (s *stream) call(ctx context.Context, name string, ask func(context.Context
 		}
 		select {
 		case s.calls.results <- func() {
-			n.busy, n.slow = false, n.slow && err != nil
+			n.busy = false
+			n.slow = n.slow && err != nil
 			s.calls.open--
 			done(err)
 		}:

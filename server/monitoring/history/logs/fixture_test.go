@@ -63,7 +63,8 @@ func resource[T any](name string) fsm.Resource {
 
 func inCluster(t *testing.T, nodes int, test func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c, dir := &cluster{T: t, nodes: map[string]*node{}}, t.TempDir()
+		c := &cluster{T: t, nodes: map[string]*node{}}
+		dir := t.TempDir()
 		schema := fsm.NewSchema(nil, resource[corev1.Pod]("pods"), resource[corev1.Node]("nodes"), resource[corev1.Namespace]("namespaces"),
 			resource[metav1.PartialObjectMetadata]("jobs.batch"))
 		c.cfg = logs.Config{Store: fsm.New(schema, 16), Authz: c, Linearize: func(context.Context) error { return nil },
@@ -104,7 +105,8 @@ func (n *node) RoundTrip(r *http.Request) (*http.Response, error) {
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
-	cfg, w := streams.Config{LogDir: n.paths.PodLogs(), Allow: func(*http.Request) bool { return true }}, httptest.NewRecorder()
+	cfg := streams.Config{LogDir: n.paths.PodLogs(), Allow: func(*http.Request) bool { return true }}
+	w := httptest.NewRecorder()
 	if !n.old.Load() {
 		cfg.PodLogs = n.Handler(func() []podlogs.Pod { return nil })
 	}
@@ -195,7 +197,8 @@ func (w *client) Write(message []byte) (int, error) {
 	defer w.mu.Unlock()
 	var b logs.Batch
 	err := json.Unmarshal(message, &b)
-	b.Lines, b.Notes = append(w.got.Lines, b.Lines...), append(w.got.Notes, b.Notes...)
+	b.Lines = append(w.got.Lines, b.Lines...)
+	b.Notes = append(w.got.Notes, b.Notes...)
 	w.got = b
 	w.messages.Add(1)
 	return len(message), err
@@ -207,7 +210,8 @@ func (w *client) after(d time.Duration, notes ...string) (got logs.Batch) {
 	pass(d)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	got, w.got = w.got, logs.Batch{}
+	got = w.got
+	w.got = logs.Batch{}
 	ok := len(got.Notes) == len(notes)
 	for _, note := range notes {
 		ok = ok && strings.Contains(strings.Join(got.Notes, "\n"), note)

@@ -17,7 +17,9 @@ const follow = shop + "&follow=true"
 
 func TestTheBacklogIsMergedByTime(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
-		a, b, gone := c.pod("a", "n1"), c.pod("b", "n2"), c.pod("gone", "n3")
+		a := c.pod("a", "n1")
+		b := c.pod("b", "n2")
+		gone := c.pod("gone", "n3")
 		middle := time.Now().UTC().Format(time.RFC3339Nano)
 		c.print(a, "main", 1, "restarted")
 		c.print(b, "side", 0, "side")
@@ -54,7 +56,8 @@ func TestFollowHasEachLineOnce(t *testing.T) {
 	inCluster(t, 2, func(c *cluster) {
 		a := c.pod("a", "n1")
 		w := c.open(follow + "&tail=0")
-		if w.after(11 * time.Second); w.messages.Load() != 3 {
+		w.after(11 * time.Second)
+		if w.messages.Load() != 3 {
 			c.Errorf("%d messages, want the first and two heartbeats", w.messages.Load())
 		}
 		c.print(a, "main", 0, "panic")
@@ -69,7 +72,8 @@ func TestFollowHasEachLineOnce(t *testing.T) {
 		}
 		w.want("bye* a")
 		before := c.nodes["n2"].requests.Load()
-		if w.want(""); c.nodes["n2"].requests.Load() != before {
+		w.want("")
+		if c.nodes["n2"].requests.Load() != before {
 			c.Error("a node without pods is still asked")
 		}
 	})
@@ -77,7 +81,8 @@ func TestFollowHasEachLineOnce(t *testing.T) {
 
 func TestASilentNodeHoldsUpNoLines(t *testing.T) {
 	inCluster(t, 2, func(c *cluster) {
-		a, _ := c.pod("a", "n1"), c.pod("b", "n2")
+		a := c.pod("a", "n1")
+		_ = c.pod("b", "n2")
 		c.nodes["n2"].delay.Store(int64(time.Hour))
 		w := c.open(follow)
 		w.want("a", "n2 does not answer")
@@ -122,7 +127,8 @@ func TestHugeLinesComeInPieces(t *testing.T) {
 			c.print(c.pod("a", "n1"), "main", 0, huge+"\xff")
 			var got string
 			for _, l := range c.open(shop).after(time.Second, notes...).Lines {
-				if got += l.Text[:min(len(l.Text), 16<<10)]; !l.Partial {
+				got += l.Text[:min(len(l.Text), 16<<10)]
+				if !l.Partial {
 					got += "\n"
 				}
 			}
@@ -135,7 +141,8 @@ func TestHugeLinesComeInPieces(t *testing.T) {
 
 func TestRights(t *testing.T) {
 	inCluster(t, 2, func(c *cluster) {
-		a, b := c.pod("a", "n1"), c.pod("b", "n1")
+		a := c.pod("a", "n1")
+		b := c.pod("b", "n1")
 		c.delete(c.pod("gone", "n1"))
 		w := c.open(follow)
 		w.want("a b gone*")
@@ -186,7 +193,8 @@ func TestPodsAndNodesAreBounded(t *testing.T) {
 			pass(time.Second)
 		}
 		w := c.open(follow)
-		got, asked := w.after(time.Second, "only 50 pods", "last 50 deleted", "only 100 nodes"), int64(0)
+		got := w.after(time.Second, "only 50 pods", "last 50 deleted", "only 100 nodes")
+		asked := int64(0)
 		for _, n := range c.nodes {
 			asked += min(1, n.requests.Load())
 		}
@@ -211,7 +219,8 @@ func TestLinesAreBounded(t *testing.T) {
 		}
 		check(w, "too fast", 500, 525)
 		check(c.open(shop), "last 1000 lines", 1000, 1000)
-		if w = c.open(shop + "&tail=20000"); w.messages.Load() != 1 {
+		w = c.open(shop + "&tail=20000")
+		if w.messages.Load() != 1 {
 			c.Errorf("%d messages without a pause", w.messages.Load())
 		}
 		check(w, "too large", 2000, 2100)

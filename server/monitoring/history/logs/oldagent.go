@@ -104,8 +104,10 @@ func (r *oldReader) readLines(body io.Reader, line podlogs.Line) error {
 		if cursors := r.answer.Progress[line.Source].Cursors; line.Time.After(cursors[line.Container].Time) {
 			cursors[line.Container] = podlogs.Cursor{Time: line.Time}
 		}
-		line.Text, line.Partial = string(text), partial
-		if r.answer.Lines = append(r.answer.Lines, line); !room.Take(line) {
+		line.Text = string(text)
+		line.Partial = partial
+		r.answer.Lines = append(r.answer.Lines, line)
+		if !room.Take(line) {
 			room = r.request.Limit
 			r.answer.Trim(room)
 		}

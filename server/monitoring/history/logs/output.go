@@ -17,7 +17,8 @@ const (
 	messagePause = 100 * time.Millisecond
 	heartbeat    = 5 * time.Second
 	// messageBytes and messageLines end a message.
-	messageBytes, messageLines = 512 << 10, 5000
+	messageBytes = 512 << 10
+	messageLines = 5000
 	// A note is repeated only after its cause has been absent for noteMemory. At most maxNotes are remembered.
 	noteMemory = 30 * time.Second
 	maxNotes   = 20
@@ -64,8 +65,10 @@ func (o *output) keepLast(n int) bool {
 
 func (o *output) flush(ctx context.Context) error {
 	o.sort()
-	lines, notes := o.lines, o.notes
-	o.lines, o.notes = nil, nil
+	lines := o.lines
+	notes := o.notes
+	o.lines = nil
+	o.notes = nil
 	for _, l := range lines {
 		if o.first[0] == "" {
 			o.first = [2]string{l.Pod, l.Container}
@@ -81,7 +84,8 @@ func (o *output) flush(ctx context.Context) error {
 		if err := o.write(ctx, Batch{Lines: lines[:n], Notes: notes, Several: o.several && n > 0}); err != nil {
 			return err
 		}
-		lines, notes = lines[n:], nil
+		lines = lines[n:]
+		notes = nil
 	}
 	return ctx.Err()
 }

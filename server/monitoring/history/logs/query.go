@@ -68,7 +68,8 @@ func (q *query) set(name, value string) (ok bool, want string) {
 		return q.until.UnmarshalText([]byte(value)) == nil, aTime
 	case "tail":
 		n, err := strconv.Atoi(value)
-		q.tail, q.hasTail = n, true
+		q.tail = n
+		q.hasTail = true
 		return err == nil && n >= 0 && n <= podlogs.MaxLines, fmt.Sprintf("a number from 0 to %d", podlogs.MaxLines)
 	case "follow":
 		q.follow = value == "true"

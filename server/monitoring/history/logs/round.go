@@ -12,7 +12,8 @@ import (
 
 const (
 	// roundBytes bounds a round after the backlog. The nodes share it, but each may send minBytes, which fits any line.
-	roundBytes, minBytes = 2 << 20, 64 << 10
+	roundBytes = 2 << 20
+	minBytes   = 64 << 10
 	// restTime is the pause for a node that has failed, and for an old agent, which scans the whole log for each request.
 	restTime = 2 * time.Second
 )
@@ -38,7 +39,8 @@ func (s *stream) readRound(ctx context.Context) {
 		}
 		limit := podlogs.Limit{Lines: podlogs.MaxLines, Bytes: max(minBytes, roundBytes/len(due))}
 		if first := slices.DeleteFunc(slices.Clone(sources), func(src *source) bool { return src.stage != backlog }); len(first) > 0 {
-			sources, limit = first, podlogs.Limit{Lines: s.tail, Bytes: podlogs.MaxBytes / s.mostNodes}
+			sources = first
+			limit = podlogs.Limit{Lines: s.tail, Bytes: podlogs.MaxBytes / s.mostNodes}
 		}
 		s.read(ctx, name, sources, limit)
 	}
@@ -58,7 +60,8 @@ func (s *stream) read(ctx context.Context, node string, sources []*source, limit
 	var old bool
 	s.call(ctx, node, func(ctx context.Context, a agent) (err error) {
 		answer, err = a.read(ctx, request)
-		if old = errors.Is(err, errOldAgent); old {
+		old = errors.Is(err, errOldAgent)
+		if old {
 			answer, err = a.readOld(ctx, request, asked)
 		}
 		return err
@@ -79,7 +82,8 @@ func (s *stream) read(ctx context.Context, node string, sources []*source, limit
 
 // advance finishes a pod only if the pod had ended before the request, so that its last lines are read.
 func (s *stream) advance(src *source, asked source, progress podlogs.Progress) {
-	src.After, src.stage = progress.Cursors, following
+	src.After = progress.Cursors
+	src.stage = following
 	s.hasLogs = s.hasLogs || len(progress.Cursors) > 0
 	ended := asked.pod != nil && podrules.HasEnded(asked.pod)
 	if !s.follow || ended || asked.isGone() && src.isGone() && !progress.Live {

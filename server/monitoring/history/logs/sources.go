@@ -93,7 +93,9 @@ func (s *stream) observe(v fsm.View, o *fsm.Object, deleted bool) {
 	if src.stage == finished && !podrules.HasEnded(pod) { // a static pod returns with its UID
 		src.stage = waiting
 	}
-	if src.pod, src.gone = pod, (time.Time{}); deleted {
+	src.pod = pod
+	src.gone = (time.Time{})
+	if deleted {
 		src.gone = time.Now()
 	}
 }
@@ -115,7 +117,8 @@ func (s *stream) admit(to stage) {
 			room--
 		}
 	}
-	if room = max(room, 0); len(queue) > room {
+	room = max(room, 0)
+	if len(queue) > room {
 		s.out.note("only %d pods are read at a time, the newest first: name a pod or a node to see the others", maxPods)
 	}
 	if room == 0 {

@@ -15,7 +15,11 @@ import (
 )
 
 // The pause between two rounds grows with the nodes, so that a stream makes about ten requests a second.
-const minPause, pausePerNode, maxPause = 250 * time.Millisecond, 100 * time.Millisecond, 2 * time.Second
+const (
+	minPause     = 250 * time.Millisecond
+	pausePerNode = 100 * time.Millisecond
+	maxPause     = 2 * time.Second
+)
 
 // stream is the state of one request.
 type stream struct {

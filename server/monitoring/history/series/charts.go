@@ -81,14 +81,17 @@ func parseQuery(raw string) (over table.Range, names []string, err error) {
 	if !known {
 		return over, nil, fmt.Errorf("the range %.40q is unknown; use hour or day", query.Get("range"))
 	}
-	if names = query["subject"]; len(names) > maxSubjects {
+	names = query["subject"]
+	if len(names) > maxSubjects {
 		return over, nil, fmt.Errorf("a query has at most %d subjects; split it", maxSubjects)
 	}
 	return over, names, nil
 }
 
 func (h *History) charts(over table.Range, names []string, may rights.May) Charts {
-	v, last, end := h.cfg.View(), h.last.Load(), h.cfg.Now()
+	v := h.cfg.View()
+	last := h.last.Load()
+	end := h.cfg.Now()
 	if age := end.Sub(last.until); age > -time.Second && age < 2*restingPeriod(last.nodes) {
 		end = last.until.Add(-time.Second) // the time that awaits its sample is no gap
 	}

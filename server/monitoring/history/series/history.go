@@ -102,11 +102,13 @@ func restingPeriod(nodes int) time.Duration {
 // awaitRound waits for a multiple of the period, so that a sample falls into one step. The first query starts a round at once.
 func (h *History) awaitRound(ctx context.Context) bool {
 	for last := h.last.Load(); ; {
-		period, wake := restingPeriod(last.nodes), h.wake
+		period := restingPeriod(last.nodes)
+		wake := h.wake
 		if last.nodes > smallCluster {
 			wake = nil
 		} else if time.Since(*h.queried.Load()) < liveFor {
-			period, wake = livePeriod, nil
+			period = livePeriod
+			wake = nil
 		}
 		now := h.cfg.Now()
 		wait := now.Truncate(period).Add(period).Sub(now)
@@ -125,7 +127,8 @@ func (h *History) sample(ctx context.Context) bool {
 	last := h.last.Load()
 	r := &round{History: h, wasBusy: last.busy, span: time.Since(last.began),
 		outcome: outcome{began: time.Now(), until: h.cfg.Now().Round(time.Second), busy: map[string]bool{}}}
-	if r.first = r.span > nodestats.MaxWindow; r.first {
+	r.first = r.span > nodestats.MaxWindow
+	if r.first {
 		r.span = time.Second
 	}
 	from := r.until.Add(-r.span)

@@ -23,15 +23,20 @@ import (
 
 func TestSumsOverNodes(t *testing.T) {
 	inWorld(t, func(w *world) {
-		s, n1, n2 := w.start(), w.samples["n1"], w.samples["n2"]
-		other, deleted := ofRoute, ofRoute
-		other.Path, deleted.Name = "/other", "deleted"
+		s := w.start()
+		n1 := w.samples["n1"]
+		n2 := w.samples["n2"]
+		other := ofRoute
+		deleted := ofRoute
+		other.Path = "/other"
+		deleted.Name = "deleted"
 		n1.Pods["default/on-n2"] = n1.Node // of another node
 		n1.Traffic = []nodestats.Traffic{{Target: ofRoute, Total: 540, Latency: [12]uint64{1: 540}}, {Target: deleted, Total: 600},
 			{Target: nodestats.Target{Kind: "Service", Namespace: "default", Name: "web"}, Total: 120, Failed: 60}}
 		n2.Traffic = []nodestats.Traffic{{Target: other, Total: 60, Failed: 30, Latency: [12]uint64{7: 60}}}
 		w.pass(time.Minute)
-		n1.Traffic, n2.Traffic = []nodestats.Traffic{{Target: ofRoute, Total: 600, Latency: [12]uint64{1: 600}}}, nil
+		n1.Traffic = []nodestats.Traffic{{Target: ofRoute, Total: 600, Latency: [12]uint64{1: 600}}}
+		n2.Traffic = nil
 		w.pass(time.Minute)
 		n1.Traffic = []nodestats.Traffic{{Target: ofRoute}}
 		w.pass(2 * time.Minute)
@@ -52,11 +57,16 @@ func TestSumsOverNodes(t *testing.T) {
 
 func TestFailuresGiveGaps(t *testing.T) {
 	inWorld(t, func(w *world) {
-		s, n2 := w.start(), w.samples["n2"]
+		s := w.start()
+		n2 := w.samples["n2"]
 		w.pass(90 * time.Second)
 		for _, change := range []func(){
 			func() { n2.Traffic[0].Reset = true },
-			func() { n2.Traffic[0].Reset, n2.Started, n2.Window = false, true, time.Second },
+			func() {
+				n2.Traffic[0].Reset = false
+				n2.Started = true
+				n2.Window = time.Second
+			},
 			func() { w.samples["n2"] = nil },
 			func() { ct.EditStatus(w.Cluster, "n2", func(n *corev1.Node) { n.Status.Conditions = nil }) },
 			func() { // a new agent has had 60 requests in its first second
@@ -203,7 +213,8 @@ func TestTheFile(t *testing.T) {
 		w.check(strings.Contains(s.log.String(), "cannot be read"), "a warning", &s.log)
 
 		s.stop()
-		s.cfg.Off, w.asked = true, 0
+		s.cfg.Off = true
+		w.asked = 0
 		s.run()
 		answer := get(s.Serve, administrator, "")
 		w.pass(time.Hour)

@@ -124,7 +124,8 @@ func trafficPart(t nodestats.Traffic, seconds float64) (p table.Part) {
 		p.Values[0], p.Values[1] = math.NaN(), math.NaN()
 		return p
 	}
-	p.Values[0], p.Values[1] = float64(t.Total)/seconds, float64(t.Failed)/seconds
+	p.Values[0] = float64(t.Total) / seconds
+	p.Values[1] = float64(t.Failed) / seconds
 	for i, n := range t.Latency {
 		p.Latency[i] = float32(float64(n) / seconds)
 	}

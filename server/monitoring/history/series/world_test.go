@@ -71,7 +71,9 @@ func inWorld(t *testing.T, test func(*world)) {
 
 func (w *world) addNode(name string) {
 	pod := ct.Pod("on-"+name, nil)
-	pod.Namespace, pod.Spec.NodeName, pod.Status.Phase = "default", name, corev1.PodRunning
+	pod.Namespace = "default"
+	pod.Spec.NodeName = name
+	pod.Status.Phase = corev1.PodRunning
 	pod.OwnerReferences = []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: "web", UID: "u", Controller: new(true)}}
 	w.Put(ct.Node(name, 10, time.Now()))
 	w.Put(pod)
@@ -186,7 +188,8 @@ func (s *server) expect(over, subject, metric, want string) {
 		tail := func(v []table.Value) string {
 			return strings.Trim(fmt.Sprintf("%.4g", v[len(v)-len(strings.Fields(means)):]), "[]")
 		}
-		if got = tail(all[i].Values); all[i].Max != nil {
+		got = tail(all[i].Values)
+		if all[i].Max != nil {
 			got += " | " + tail(all[i].Max)
 		}
 	}

@@ -25,7 +25,8 @@ var decoding, _ = cbor.DecOptions{MaxArrayElements: 16, MaxMapPairs: 16}.DecMode
 // Encode writes the table for Merge. Rounds go on meanwhile.
 func (t *Table) Encode(w io.Writer) error {
 	t.mu.Lock()
-	h, names := t.header, slices.Collect(maps.Keys(t.records))
+	h := t.header
+	names := slices.Collect(maps.Keys(t.records))
 	t.mu.Unlock()
 	encoder := cbor.NewEncoder(w)
 	if err := encoder.Encode(h); err != nil {
@@ -68,7 +69,8 @@ func (t *Table) Merge(from io.Reader, now time.Time) error {
 func (t *Table) merge(h header, r *record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.header.Begins, t.header.Full = min(t.header.Begins, h.Begins), max(t.header.Full, h.Full)
+	t.header.Begins = min(t.header.Begins, h.Begins)
+	t.header.Full = max(t.header.Full, h.Full)
 	own := t.records[r.Name]
 	switch {
 	case own == nil && t.makeRoom(r.Name, r.namespace(), r.shape):

@@ -45,10 +45,12 @@ func (t *Table) Read(subject string, over Range, end time.Time, allowed func(obj
 	minute := end.Unix() / 60
 	for metric, name := range r.shape.metrics {
 		s := Series{Subject: subject, Metric: name}
-		if hour, mean, peak := r.rings(metric); over == Hour {
+		hour, mean, peak := r.rings(metric)
+		if over == Hour {
 			s.Values = hour.until(minute, r.Minute)
 		} else {
-			last, newest := minute/stepMinutes, r.Minute/stepMinutes
+			last := minute / stepMinutes
+			newest := r.Minute / stepMinutes
 			s.Values, s.Max = mean.until(last, newest), peak.until(last, newest)
 		}
 		all = append(all, s)

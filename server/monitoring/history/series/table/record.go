@@ -38,7 +38,8 @@ type sum struct {
 
 func (s *sum) add(p Part) {
 	for i, v := range p.Values {
-		if s.parts[i]++; math.IsNaN(v) {
+		s.parts[i]++
+		if math.IsNaN(v) {
 			s.missing[i]++
 		} else {
 			s.Values[i] += v
@@ -69,7 +70,8 @@ func (r *record) move(minute int64) {
 	if minute == r.Minute {
 		return
 	}
-	from, to := r.Minute/stepMinutes, minute/stepMinutes
+	from := r.Minute / stepMinutes
+	to := minute / stepMinutes
 	for metric := range r.shape.metrics {
 		hour, mean, peak := r.rings(metric)
 		hour.move(r.Minute, minute)
@@ -117,7 +119,9 @@ func (r *record) set(metric int, v Value) {
 	var total, most, count Value
 	for minute := step * stepMinutes; minute <= r.Minute; minute++ {
 		if v := hour.at(minute); v.Known() {
-			total, most, count = total+v, max(most, v), count+1
+			total = total + v
+			most = max(most, v)
+			count++
 		}
 	}
 	if count > 0 && !r.shape.hourOnly {
@@ -163,7 +167,8 @@ func (h *histogram) quantile(q float64) Value {
 		if rank <= n {
 			return Value(lower + (upper-lower)*rank/n)
 		}
-		rank, lower = rank-n, upper
+		rank = rank - n
+		lower = upper
 	}
 	return Value(lower)
 }

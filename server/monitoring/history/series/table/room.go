@@ -57,7 +57,8 @@ func (m *room) insert(r *record) {
 	r.sum.partial = m.lostParts
 	g := m.group(r.namespace())
 	g.records, g.bytes = append(g.records, r), g.bytes+cost(r.Name, r.shape)
-	m.groups[r.namespace()], m.largest = g, nil
+	m.groups[r.namespace()] = g
+	m.largest = nil
 }
 
 func (m *room) remove(r *record) {
@@ -68,7 +69,8 @@ func (m *room) remove(r *record) {
 	}
 	g := m.groups[r.namespace()]
 	g.records = slices.DeleteFunc(g.records, func(other *record) bool { return other == r })
-	g.bytes, m.largest = g.bytes-cost(r.Name, r.shape), nil
+	g.bytes = g.bytes - cost(r.Name, r.shape)
+	m.largest = nil
 	if len(g.records) == 0 {
 		delete(m.groups, r.namespace())
 	}
@@ -76,7 +78,9 @@ func (m *room) remove(r *record) {
 
 // rank lists the victims after a round.
 func (m *room) rank(round int) {
-	m.dead, m.pods, m.deadBefore = nil, nil, round
+	m.dead = nil
+	m.pods = nil
+	m.deadBefore = round
 	for name, r := range m.records {
 		if r.round < round {
 			m.dead = append(m.dead, name)
@@ -86,7 +90,8 @@ func (m *room) rank(round int) {
 		}
 	}
 	slices.SortFunc(m.dead, func(x, y string) int {
-		a, b := m.records[x], m.records[y]
+		a := m.records[x]
+		b := m.records[y]
 		return cmp.Or(cmp.Compare(b.shape.minutes(), a.shape.minutes()), cmp.Compare(b.Minute, a.Minute))
 	})
 }
@@ -97,8 +102,10 @@ func (m *room) makeRoom(name, namespace string, s *shape) bool {
 		m.lost = true
 		victim := m.pop(&m.dead, func(r *record) bool { return r.round < m.deadBefore })
 		if victim == nil && !s.hourOnly {
-			if victim = m.pop(&m.pods, func(*record) bool { return true }); victim == nil {
-				victim, m.lostParts = m.ofLargest(m.group(namespace).bytes+need), true
+			victim = m.pop(&m.pods, func(*record) bool { return true })
+			if victim == nil {
+				victim = m.ofLargest(m.group(namespace).bytes + need)
+				m.lostParts = true
 			}
 		}
 		if victim == nil {

@@ -95,7 +95,8 @@ func (t *Table) End(from, to time.Time, traffic bool) {
 	if t.lost {
 		t.header.Full = to.Unix()
 	}
-	t.lost, t.lostParts = false, false
+	t.lost = false
+	t.lostParts = false
 }
 
 // Times returns when the recording began, and when a subject last lost its series to the bound.

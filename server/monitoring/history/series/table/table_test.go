@@ -92,7 +92,8 @@ func (f *fixture) expectSize(t *testing.T, heapBefore, most int) {
 }
 
 func TestASmallClusterTakesLittle(t *testing.T) {
-	before, f := heap(), newFixture()
+	before := heap()
+	f := newFixture()
 	f.round(time.Minute, batch{"node", "", 0, 5}, batch{"app", "a", 0, 30}, batch{"pod", "a", 0, 100}, batch{"service", "a", 0, 30},
 		batch{"site", "a", 0, 10}, batch{"route", "a", 0, 20})
 	f.expectSize(t, before, 1<<20)
@@ -101,8 +102,10 @@ func TestASmallClusterTakesLittle(t *testing.T) {
 // A cluster of 20 nodes, 100 apps and 500 pods usually replaces 600 pods, 12 apps, 12 Services and 12 routes an hour.
 func TestBoundsHoldAfterTenTimesTheUsualChurn(t *testing.T) {
 	testkit.WithoutRace(t)
-	before, f := heap(), newFixture()
-	nodes, apps := batch{"node", "", 0, 20}, batch{"app", "shop", 0, 100}
+	before := heap()
+	f := newFixture()
+	nodes := batch{"node", "", 0, 20}
+	apps := batch{"app", "shop", 0, 100}
 	var pods batch
 	for i := range table.Day.Steps + 24 {
 		preview := fmt.Sprint("preview-", i)
@@ -120,9 +123,14 @@ func TestBoundsHoldAfterTenTimesTheUsualChurn(t *testing.T) {
 
 func TestWhoLosesAtTheBound(t *testing.T) {
 	testkit.WithoutRace(t)
-	before, f := heap(), newFixture()
-	dead, pods, small := batch{"app", "gone", 0, 50}, batch{"pod", "small", 0, 20_000}, batch{"app", "small", 0, 100}
-	large, late, nodes := batch{"app", "large", 0, 5000}, batch{"app", "late", 0, 100}, batch{"node", "", 0, 3000}
+	before := heap()
+	f := newFixture()
+	dead := batch{"app", "gone", 0, 50}
+	pods := batch{"pod", "small", 0, 20_000}
+	small := batch{"app", "small", 0, 100}
+	large := batch{"app", "large", 0, 5000}
+	late := batch{"app", "late", 0, 100}
+	nodes := batch{"node", "", 0, 3000}
 	f.round(time.Minute, dead, pods, small)
 	f.expectSize(t, before, table.MaxBytes)
 	f.expect(t, pods, table.Hour, 1, 8000, 10_000)
