@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -88,7 +89,7 @@ func (d *download) pause(err error) error {
 		return fmt.Errorf("after %d of %d bytes: %w", d.read, d.blob.Size, err)
 	}
 	d.fetch.store.log.Warn("a download goes on with another connection", "image", d.fetch.ref.String(), "blob", d.blob.Digest, "at", d.read, "error", err)
-	return rest(d.ctx, d.fetch.store.opts.RetryDelay<<(d.failed-1))
+	return rest(d.ctx, d.fetch.store.opts.retryBackoff().After(d.failed))
 }
 
 // connect requests the rest of the blob, unless a connection is open.
@@ -181,13 +182,13 @@ func (c *connection) Close() error {
 }
 
 // insist repeats try while it fails with ErrCorrupt, because the network may have damaged the content.
-func insist(ctx context.Context, times int, delay time.Duration, try func() error) error {
+func insist(ctx context.Context, times int, retry backoff.Policy, try func() error) error {
 	for n := 1; ; n++ {
 		err := try()
 		if n >= times || !errors.Is(err, ErrCorrupt) {
 			return err
 		}
-		if err := rest(ctx, delay<<(n-1)); err != nil {
+		if err := rest(ctx, retry.After(n)); err != nil {
 			return err
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"github.com/opencontainers/go-digest"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -28,8 +28,8 @@ type layerInfo struct {
 type layers struct {
 	dir       folder
 	log       *slog.Logger
-	retry     time.Duration // the pause before a corrupt layer is fetched again
-	unpacking keyedLocks    // by chain ID and registry
+	retry     backoff.Policy // the delay before a corrupt layer is fetched again
+	unpacking keyedLocks     // by chain ID and registry
 	unsynced  *unsyncedLayers
 }
 

@@ -118,7 +118,7 @@ func (s *Store) pullFrom(ctx context.Context, ref name.Reference, e endpoint, r 
 	if f.ref, err = e.name(ref); err != nil {
 		return Image{}, err
 	}
-	var way http.RoundTripper = rateLimitRetry{transport.NewUserAgent(gate, "holt"), s.opts.RetryDelay}
+	var way http.RoundTripper = rateLimitRetry{transport.NewUserAgent(gate, "holt"), s.opts.retryBackoff()}
 	way = transport.NewRetry(way, transport.WithRetryBackoff(
 		transport.Backoff{Duration: s.opts.RetryDelay, Factor: 2, Jitter: 0.2, Steps: attempts}),
 		transport.WithRetryPredicate(passing), transport.WithRetryStatusCodes(http.StatusRequestTimeout,
@@ -233,7 +233,7 @@ func (f *fetch) expect(m imagefile.Manifest) error {
 }
 
 func (f *fetch) config(ctx context.Context, d ociv1.Descriptor) (data []byte, err error) {
-	err = insist(ctx, attempts, f.store.opts.RetryDelay, func() error {
+	err = insist(ctx, attempts, f.store.opts.retryBackoff(), func() error {
 		content := f.open(ctx, d)
 		data, err = io.ReadAll(content)
 		return errors.Join(err, content.Close())

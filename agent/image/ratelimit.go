@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/holt-project/holt/internal/backoff"
 )
 
 // maxRetryAfter is the longest wait that a registry gets within a pull. Longer waits are left to the pod's back-off.
@@ -17,7 +19,7 @@ var errRateLimited = errors.New("429 Too Many Requests")
 // rateLimitRetry repeats a request that was answered with 429, no sooner than Retry-After allows.
 type rateLimitRetry struct {
 	next  http.RoundTripper
-	delay time.Duration // the shortest wait; it doubles with each attempt
+	retry backoff.Policy // the shortest delays; Retry-After may ask for longer ones
 }
 
 func (r rateLimitRetry) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -35,7 +37,7 @@ func (r rateLimitRetry) RoundTrip(req *http.Request) (*http.Response, error) {
 			}
 			return nil, fmt.Errorf("%w from %s; try again %s, or use a pull secret or a mirror", errRateLimited, req.URL.Host, when)
 		}
-		if err := rest(req.Context(), max(asked, r.delay<<(n-1))); err != nil {
+		if err := rest(req.Context(), max(asked, r.retry.After(n))); err != nil {
 			return nil, err
 		}
 		if req.GetBody != nil { // a request for a token may be a POST

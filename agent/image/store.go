@@ -13,6 +13,8 @@ import (
 
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/backoff"
 )
 
 // Image is one image of the store. It is a value; callers must not change what its slices and maps hold.
@@ -52,7 +54,7 @@ type Options struct {
 	ResponseTimeout time.Duration
 	// StallTimeout ends a transfer of which nothing arrives for so long. Zero means 60 s.
 	StallTimeout time.Duration
-	// RetryDelay is the pause before the second attempt of a failed transfer; it doubles. Zero means 500 ms.
+	// RetryDelay is the delay before the second attempt of a failed transfer; it doubles. Zero means 500 ms.
 	RetryDelay time.Duration
 	// HighPercent and LowPercent are how full the disk has to be for Collect to begin, and to end: 85 and 80 if zero.
 	HighPercent, LowPercent int
@@ -82,6 +84,9 @@ func (o Options) withDefaults() Options {
 	o.LowPercent = cmp.Or(o.LowPercent, 80)
 	return o
 }
+
+// retryBackoff has no maximum, because a transfer is tried only a few times.
+func (o Options) retryBackoff() backoff.Policy { return backoff.Policy{First: o.RetryDelay} }
 
 // Store holds a node's images. Make one with Open.
 type Store struct {
@@ -134,7 +139,7 @@ func Open(dir string, opts Options, log *slog.Logger) (*Store, error) {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return &Store{dir: d, opts: opts, log: log, lock: lock, salt: salt, catalog: c, pulls: newPulls(), places: make(chan struct{}, parallelAll),
-		layers: &layers{dir: d, log: log, retry: opts.RetryDelay, unsynced: unsynced}}, nil
+		layers: &layers{dir: d, log: log, retry: opts.retryBackoff(), unsynced: unsynced}}, nil
 }
 
 func lockFile(path string) (*os.File, error) {

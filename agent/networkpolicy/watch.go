@@ -14,6 +14,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/internal/sleep"
@@ -82,7 +83,8 @@ func WatchPeers(ctx context.Context, c *client.Client) func(*Enforcer) (stop fun
 // AwaitPolicies waits until the node enforces the policies that are older than the pod. The watch of policies may lag
 // behind the watch of pods, so it asks a server. A static pod, and a pod that has run before, cause no request.
 func AwaitPolicies(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod, static bool) error {
-	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+	retry := backoff.Policy{First: 2 * time.Millisecond, Max: 250 * time.Millisecond}
+	for delay := retry.First; ; delay = retry.Next(delay) {
 		err := e.syncModel()
 		if err == nil && !static && pod.Status.PodIP == "" {
 			err = compareWithServer(ctx, c, e, pod)
@@ -93,7 +95,7 @@ func AwaitPolicies(ctx context.Context, c *client.Client, e *Enforcer, pod *core
 		if !errors.Is(err, ErrIncomplete) {
 			return err
 		}
-		if !sleep.For(ctx, pause) {
+		if !sleep.For(ctx, delay) {
 			return fmt.Errorf("%w: %w", err, ctx.Err())
 		}
 	}

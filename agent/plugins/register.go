@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -37,15 +38,15 @@ type registrationStatus struct {
 const (
 	service     = "/pluginregistration.Registration/"
 	callTimeout = 10 * time.Second
-	// A socket appears just before its plug-in listens, so the first retry comes soon.
-	firstRetry = 20 * time.Millisecond
-	lastRetry  = 30 * time.Second
 )
+
+// A socket appears just before its plugin listens, so the first retry comes soon.
+var registerBackoff = backoff.Policy{First: 20 * time.Millisecond, Max: 30 * time.Second}
 
 // follow registers the plug-in of a socket, and deregisters it when present has ended.
 func (w Watcher) follow(ctx, present context.Context, socket string) {
 	told := ""
-	for pause := firstRetry; present.Err() == nil; pause = min(2*pause, lastRetry) {
+	for delay := registerBackoff.First; present.Err() == nil; delay = registerBackoff.Next(delay) {
 		p, err := w.register(ctx, present, socket)
 		if err == nil {
 			w.Log.Info("a plug-in is registered", "type", p.Type, "name", p.Name)
@@ -56,11 +57,11 @@ func (w Watcher) follow(ctx, present context.Context, socket string) {
 			}
 			return
 		}
-		if pause > time.Second && err.Error() != told && present.Err() == nil {
+		if delay > time.Second && err.Error() != told && present.Err() == nil {
 			told = err.Error()
 			w.Log.Warn("a plug-in cannot be registered; see the logs of its pod", "socket", socket, "error", err)
 		}
-		sleep.For(present, pause)
+		sleep.For(present, delay)
 	}
 }
 

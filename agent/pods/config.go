@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/agent/volume/sized"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/contract/podlogs"
 	"github.com/holt-project/holt/internal/dualstack"
 )
@@ -141,7 +142,7 @@ type Config struct {
 	Timing     Timing
 }
 
-// Timing holds the pauses; zero values mean Kubernetes' own.
+// Timing holds the delays; zero values mean Kubernetes' own.
 type Timing struct {
 	// The first restart of a container is immediate; then Restart (10 s) doubles up to RestartMax (5 m), and is
 	// forgotten after RestartReset (10 m) of running.
@@ -194,13 +195,14 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// backoff is a pause that doubles.
-type backoff struct{ first, most, next time.Duration }
-
-func (b *backoff) pause() time.Duration {
-	out := max(b.next, b.first)
-	b.next = min(2*out, b.most)
-	return out
+func (t Timing) restartBackoff() backoff.Policy {
+	return backoff.Policy{First: t.Restart, Max: t.RestartMax}
 }
 
-func (b *backoff) reset() { b.next = 0 }
+func (t Timing) pullBackoff() backoff.Policy {
+	return backoff.Policy{First: t.Pull, Max: t.PullMax}
+}
+
+func (t Timing) retryBackoff() backoff.Policy {
+	return backoff.Policy{First: t.Retry, Max: t.RetryMax}
+}

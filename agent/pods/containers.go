@@ -255,7 +255,7 @@ func (s *starter) nextAttempt(ctx context.Context, c *corev1.Container, f *statu
 	}
 	if again {
 		f.Again()
-		f.Delay = s.nextDelay(f.Delay)
+		f.Delay = s.m.cfg.Timing.restartBackoff().Next(f.Delay)
 	}
 	f.ID = attemptID(c.Name, f.Attempt)
 	f.HashedID = true

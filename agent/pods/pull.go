@@ -45,21 +45,20 @@ type pull struct {
 // pullState is how a container's pulls of one image have fared.
 type pullState struct {
 	ref            string
-	backoff        backoff
-	asked          time.Time    // when the image was first wanted that is not there yet
-	until          time.Time    // no pull before
-	failure        string       // the last pull's error
-	showErrorUntil time.Time    // the waiting reason is ErrImagePull before, and ImagePullBackOff after
-	auth           credentials  // the pod's when it last looked: its containers begin again also while no server answers
-	fresh          *image.Image // pulled for the next attempt
+	retryDelay     time.Duration // the delay after the last failed pull; zero after a success
+	asked          time.Time     // when the image was first wanted that is not there yet
+	until          time.Time     // no pull before
+	failure        string        // the last pull's error
+	showErrorUntil time.Time     // the waiting reason is ErrImagePull before, and ImagePullBackOff after
+	auth           credentials   // the pod's when it last looked: its containers begin again also while no server answers
+	fresh          *image.Image  // pulled for the next attempt
 }
 
 // state returns the container's pull state. A changed image gets a new state, without the old image's backoff.
 func (p *puller) state(container, ref string) *pullState {
 	s := p.states[container]
 	if s == nil || s.ref != ref {
-		s = &pullState{ref: ref, backoff: backoff{first: p.timing.Pull, most: p.timing.PullMax},
-			auth: credentials{all: []image.Auth{{}}}}
+		s = &pullState{ref: ref, auth: credentials{all: []image.Auth{{}}}}
 		p.states[container] = s
 	}
 	return s
@@ -158,13 +157,14 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 	case done.err == nil:
 		state.fresh = &done.img
 		state.failure = ""
-		state.backoff.reset()
+		state.retryDelay = 0
 		p.event(c.Name, corev1.EventTypeNormal, "Pulled", fmt.Sprintf("Successfully pulled image %q in %s (%s including waiting). Image size: %d bytes.",
 			c.Image, time.Since(done.began).Round(time.Millisecond), time.Since(state.asked).Round(time.Millisecond), done.img.Size))
 	case errors.Is(done.err, context.Canceled):
 	case p.reuse(c, state, done.err):
 	default:
-		state.until = time.Now().Add(state.backoff.pause())
+		state.retryDelay = p.timing.pullBackoff().Next(state.retryDelay)
+		state.until = time.Now().Add(state.retryDelay)
 		if state.failure == "" {
 			state.showErrorUntil = time.Now().Add(min(p.timing.Pull/2, showPullError))
 		}

@@ -65,7 +65,7 @@ func (s *starter) reset(ctx context.Context, c *corev1.Container, f *status.Cont
 	}
 	if action, _ := status.Rule(c, f.Ended.ExitCode); action == corev1.ContainerRestartRuleActionRestartAllContainers {
 		s.retryAt[c.Name] = f.Ended.FinishedAt.Add(f.Delay)
-		f.Delay = s.nextDelay(f.Delay)
+		f.Delay = s.m.cfg.Timing.restartBackoff().Next(f.Delay)
 	}
 	f.Again()
 	f.ID = ""
@@ -84,14 +84,6 @@ func asksForAll(pod *corev1.Pod, facts *status.Facts) bool {
 		asks = asks || action == corev1.ContainerRestartRuleActionRestartAllContainers
 	})
 	return asks
-}
-
-// nextDelay is the pause before a restart that follows one with the given pause.
-func (s *starter) nextDelay(last time.Duration) time.Duration {
-	if last == 0 {
-		return s.m.cfg.Timing.Restart
-	}
-	return min(2*last, s.m.cfg.Timing.RestartMax)
 }
 
 // markForRestart marks a container to be stopped within grace, or within the pod's grace period if grace is nil. The

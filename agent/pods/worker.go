@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/record"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -36,7 +37,7 @@ type worker struct {
 	starter    *starter
 	terminator *terminator
 	writer     *statusWriter
-	retry      backoff
+	retry      backoff.Policy
 	tally      tally
 }
 
@@ -50,7 +51,7 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 		data: podDir(m.cfg.DataDir, uid), runs: podDir(m.cfg.RunDir, uid),
 		log: log, wake: make(chan struct{}, 1), pod: pod, gone: pod == nil, lastEvents: map[string]lastEvent{}, done: make(chan struct{}),
 	}
-	retry := backoff{first: m.cfg.Timing.Retry, most: m.cfg.Timing.RetryMax}
+	retry := m.cfg.Timing.retryBackoff()
 	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.data, cfg: &m.cfg}, deadline: loadShimDeadline(state.runs, log)}
 	killer := &containerKiller{state: state, timing: m.cfg.Timing, box: box, all: map[string]*killProgress{}}
 	shared := volume.Node{Source: m.parts.Sources, Certificates: m.parts.Certificates, CSI: m.parts.CSI, Sized: m.parts.Sized,
@@ -99,6 +100,7 @@ func (w *worker) run(ctx context.Context) {
 	syncCtx := w.syncContext(ctx)
 	w.state.group.Go(func() { w.writer.run(ctx) })
 	w.state.group.Go(func() { w.box.deadline.persist(ctx) })
+	var retryDelay time.Duration
 	for ctx.Err() == nil {
 		if syncCtx.Err() != nil {
 			syncCtx = w.syncContext(ctx)
@@ -110,13 +112,14 @@ func (w *worker) run(ctx context.Context) {
 		}
 		switch {
 		case err == nil:
-			w.retry.reset()
+			retryDelay = 0
 		case errors.Is(err, context.Canceled) && syncCtx.Err() != nil && w.state.rec != nil && w.state.rec.Stage == syncing:
 			wait = 0 // the pod is to end now; the next step begins with that
 		case ctx.Err() != nil:
 			return
 		default:
-			wait = w.retry.pause()
+			retryDelay = w.retry.Next(retryDelay)
+			wait = retryDelay
 			w.state.log.Warn("pod is tried again", "in", wait, "error", err)
 		}
 		if !w.starter.launched || wait > 0 { // otherwise the status is outdated, and the next step follows at once

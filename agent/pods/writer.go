@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/pods/status"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -26,7 +27,7 @@ const firstWait = 200 * time.Millisecond
 type statusWriter struct {
 	cluster Cluster
 	log     *slog.Logger
-	retry   backoff
+	retry   backoff.Policy
 	settled func() // called after a write that leaves nothing to do
 	kick    chan struct{}
 	first   time.Time // when the pod had a status to be written; belongs to run
@@ -86,6 +87,7 @@ func (s *statusWriter) next() (*corev1.Pod, bool) {
 
 // run writes until ctx ends.
 func (s *statusWriter) run(ctx context.Context) {
+	var retryDelay time.Duration
 	for ctx.Err() == nil {
 		s.mu.Lock()
 		pod, todo := s.next()
@@ -103,14 +105,15 @@ func (s *statusWriter) run(ctx context.Context) {
 			continue
 		}
 		if err := s.write(ctx, seen, pod); err != nil {
+			retryDelay = s.retry.Next(retryDelay)
 			if apierrors.IsConflict(err) { // the pod's next version resolves it
-				sleep.OrWake(ctx, s.retry.pause(), s.kick)
+				sleep.OrWake(ctx, retryDelay, s.kick)
 			} else {
-				sleep.For(ctx, s.retry.pause())
+				sleep.For(ctx, retryDelay)
 			}
 			continue
 		}
-		s.retry.reset()
+		retryDelay = 0
 		if s.done() {
 			s.settled()
 		}

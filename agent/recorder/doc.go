@@ -1,6 +1,6 @@
 // Package recorder writes a node's Events. A repeated event raises the count of its Event instead of making a new one.
 //
-// The first occurrence is written at once. Repetitions are gathered for a pause that doubles from a second to five
+// The first occurrence is written at once. Repetitions are gathered for a delay that doubles from a second to five
 // minutes, so a failing probe costs few writes. Many different messages with one object and reason share one Event.
 //
 // Events outlast an outage of the servers of up to an hour, because the events of an outage explain the most.

@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/tools/record/util"
 	"k8s.io/utils/lru"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
 )
 
@@ -26,17 +27,18 @@ const (
 	maxTopics   = 1024
 	maxMessages = 16
 
-	minPause = time.Second
-	maxPause = 5 * time.Minute
 	// quiet is the time without a repetition after which a message no longer counts towards maxMessages.
 	quiet        = 10 * time.Minute
 	writeTimeout = 10 * time.Second
-	// A write that has failed for a passing reason is repeated after retryPause, until the event is retryFor old.
-	retryPause = 5 * time.Second
+	// A write that has failed for a passing reason is repeated after retryDelay, until the event is retryFor old.
+	retryDelay = 5 * time.Second
 	retryFor   = time.Hour
 
 	combined = "(combined from similar events): "
 )
+
+// repeatBackoff spaces the writes of an event that keeps occurring.
+var repeatBackoff = backoff.Policy{First: time.Second, Max: 5 * time.Minute}
 
 // API sends requests to the cluster.
 type API interface {
@@ -52,8 +54,8 @@ type topic struct {
 // series is one Event. Recorder.mu guards it.
 type series struct {
 	event   corev1.Event
-	pending bool          // a write is queued, or waits for its pause
-	pause   time.Duration // before the next write
+	pending bool          // a write is queued, or waits for its delay
+	delay   time.Duration // before the next write
 }
 
 // Recorder counts and writes the events of one node.
@@ -99,7 +101,7 @@ func (r *Recorder) Record(about corev1.ObjectReference, kind, reason, message st
 		similar[key] = s
 	}
 	if now.Sub(s.event.LastTimestamp.Time) > quiet {
-		s.pause = 0
+		s.delay = 0
 	}
 	s.event.Message = message
 	s.event.LastTimestamp = now
@@ -117,22 +119,22 @@ func (r *Recorder) similar(t topic) map[string]*series {
 	return fresh
 }
 
-// schedule has the series written after its pause. It needs mu.
+// schedule has the series written after its delay. It needs mu.
 func (r *Recorder) schedule(s *series) {
 	if s.pending {
 		return
 	}
 	s.pending = true
-	if s.pause == 0 {
+	if s.delay == 0 {
 		r.enqueue(s) // without a timer, new events keep their order
 	} else {
-		r.enqueueAfter(s, s.pause)
+		r.enqueueAfter(s, s.delay)
 	}
-	s.pause = min(max(2*s.pause, minPause), maxPause)
+	s.delay = repeatBackoff.Next(s.delay)
 }
 
-func (r *Recorder) enqueueAfter(s *series, pause time.Duration) {
-	time.AfterFunc(pause, func() {
+func (r *Recorder) enqueueAfter(s *series, delay time.Duration) {
+	time.AfterFunc(delay, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.enqueue(s)
@@ -178,7 +180,7 @@ func (r *Recorder) retry(s *series, err error) bool {
 	defer r.mu.Unlock()
 	if !s.pending && time.Since(s.event.LastTimestamp.Time) < retryFor {
 		s.pending = true
-		r.enqueueAfter(s, retryPause)
+		r.enqueueAfter(s, retryDelay)
 	}
 	return s.pending
 }

@@ -3,33 +3,30 @@ package sites
 import (
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// The pause before the feed is requested again grows from the first to the second.
-const (
-	minPause = 20 * time.Millisecond
-	maxPause = 3 * time.Second
-)
+// feedBackoff sets the delay before the feed is requested again.
+var feedBackoff = backoff.Policy{First: 20 * time.Millisecond, Max: 3 * time.Second}
 
 // follow sends the feed's batches until ctx ends.
 func follow(ctx context.Context, api API, batches chan<- feed.Batch, log *slog.Logger) {
 	digest := ""
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	for delay := feedBackoff.First; ; delay = feedBackoff.Next(delay) {
 		body, err := api.Stream(ctx, client.Request{Method: http.MethodGet, Path: feed.Path, Query: url.Values{feed.DigestParameter: {digest}}.Encode()})
 		if err == nil {
 			err = feed.Read(body, func(b feed.Batch) {
 				digest = b.Digest
-				pause = minPause
+				delay = feedBackoff.First
 				send(ctx, batches, b)
 			})
 			_ = body.Close() // it was only read
@@ -42,6 +39,6 @@ func follow(ctx context.Context, api API, batches chan<- feed.Batch, log *slog.L
 			level = slog.LevelDebug
 		}
 		log.Log(ctx, level, "the feed of sites ended; it is resumed", "error", err)
-		sleep.For(ctx, pause/2+rand.N(pause))
+		sleep.For(ctx, backoff.Jitter(delay))
 	}
 }

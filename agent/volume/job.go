@@ -14,15 +14,13 @@ import (
 
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/agent/volume/sized"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// A failed mount is repeated after firstRetry, doubling up to lastRetry.
-const (
-	firstRetry = 100 * time.Millisecond
-	lastRetry  = 20 * time.Second
-)
+// mountBackoff sets the delay before a failed mount is retried.
+var mountBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 20 * time.Second}
 
 // errPending is the state of a job before its first attempt has ended.
 var errPending = errors.New("the volume is being mounted")
@@ -82,7 +80,7 @@ func (j *job) cancelled() bool {
 
 func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 	defer close(j.done)
-	for pause := firstRetry; j.result.Load().err != nil; pause = min(2*pause, lastRetry) {
+	for delay := mountBackoff.First; j.result.Load().err != nil; delay = mountBackoff.Next(delay) {
 		began := time.Now()
 		place, err := mountAndLink(ctx, r, mount)
 		if ctx.Err() != nil {
@@ -91,7 +89,7 @@ func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 		r.set.node.Observe(r.kind.pluginAt(place), began, err)
 		j.result.Store(&jobResult{place, err})
 		r.set.wake()
-		if errors.Is(err, csi.ErrAttachLimit) || err != nil && !awaitRetry(ctx, pause, err) {
+		if errors.Is(err, csi.ErrAttachLimit) || err != nil && !awaitRetry(ctx, delay, err) {
 			return
 		}
 	}
@@ -100,9 +98,9 @@ func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 	}
 }
 
-// awaitRetry pauses after a failed mount. A change of a disk image shortens the pause. It returns false when ctx has ended.
-func awaitRetry(ctx context.Context, pause time.Duration, failure error) bool {
-	return sleep.For(ctx, firstRetry) && sleep.OrWake(ctx, pause-firstRetry, sized.RetrySignal(failure))
+// awaitRetry waits after a failed mount. A change of a disk image shortens the delay. It returns false when ctx has ended.
+func awaitRetry(ctx context.Context, delay time.Duration, failure error) bool {
+	return sleep.For(ctx, mountBackoff.First) && sleep.OrWake(ctx, delay-mountBackoff.First, sized.RetrySignal(failure))
 }
 
 // mountAndLink makes the entries last, so an entry that leads to a mount stands for a finished volume.

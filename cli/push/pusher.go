@@ -15,13 +15,17 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"github.com/holt-project/holt/cli/progress"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// rounds is how often each server is tried. The pauses between the rounds add up to 15 s, which outlasts an election.
+// rounds is how often each server is tried. The delays between the rounds add up to 15 s, which outlasts an election.
 const rounds = 5
+
+// roundBackoff sets the delay after a round in which every server failed.
+var roundBackoff = backoff.Policy{First: time.Second}
 
 // Pusher sends images to the servers of one cluster.
 type Pusher struct {
@@ -134,7 +138,7 @@ func (p *Pusher) try(ctx context.Context, bar *progress.Bar, attempt func(server
 			return fmt.Errorf("%w\nCheck the cluster with holt status, and repeat the command. Layers that have arrived are not sent again", cause)
 		}
 		bar.Note(fmt.Sprintf("%s: %v; trying %s", p.servers[at].url, err, p.servers[(at+1)%n].url))
-		if tried%n == 0 && !sleep.For(ctx, time.Second<<(tried/n-1)) {
+		if tried%n == 0 && !sleep.For(ctx, roundBackoff.After(tried/n)) {
 			return context.Cause(ctx)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/cli/machine"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -170,7 +171,8 @@ func retry(ctx context.Context, limit time.Duration, try func(context.Context) e
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var last error
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	policy := backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}
+	for delay := policy.First; ; delay = policy.Next(delay) {
 		err := try(ctx)
 		if err == nil {
 			return nil
@@ -178,7 +180,7 @@ func retry(ctx context.Context, limit time.Duration, try func(context.Context) e
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
-		if !sleep.For(ctx, pause) {
+		if !sleep.For(ctx, delay) {
 			return last
 		}
 	}

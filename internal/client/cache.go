@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"slices"
@@ -21,16 +20,14 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// The pause before a broken watch is tried again grows from the first to the second.
-const (
-	minRetry = 100 * time.Millisecond
-	maxRetry = 3 * time.Second
-)
+// watchBackoff sets the delay before a broken watch is resumed.
+var watchBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 3 * time.Second}
 
-// absentRetry is the pause before an optional resource is asked for again.
+// absentRetry is the delay before an optional resource is asked for again.
 const absentRetry = 10 * time.Second
 
 // pointer is the pointer type of an API type.
@@ -129,14 +126,14 @@ func (c *Cache[T, P]) Get(namespace, name string) P {
 
 // Run keeps the cache until ctx ends.
 func (c *Cache[T, P]) Run(ctx context.Context) {
-	pause := minRetry
+	delay := watchBackoff.First
 	for ctx.Err() == nil {
 		progress, err := c.follow(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		if progress {
-			pause = minRetry
+			delay = watchBackoff.First
 		}
 		if apierrors.IsResourceExpired(err) || apierrors.IsGone(err) {
 			c.revision = "" // list again
@@ -147,11 +144,11 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 		}
 		if c.Optional && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
 			level = slog.LevelDebug
-			pause = absentRetry
+			delay = absentRetry
 		}
 		c.log.Log(ctx, level, "watch ended; it is resumed", "resource", c.resource.Resource, "error", err)
-		sleep.For(ctx, pause/2+rand.N(pause))
-		pause = min(2*pause, maxRetry)
+		sleep.For(ctx, backoff.Jitter(delay))
+		delay = watchBackoff.Next(delay)
 	}
 }
 

@@ -20,6 +20,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/backoff"
+	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
 )
 
@@ -40,6 +42,10 @@ const (
 	undoneForgotten = "forgotten"  // not applied by this attempt: its ID is too old
 	undoneVoid      = "void"       // not applied by any attempt: one has spent its ID to say so, and was lost itself
 )
+
+// forwardBackoff spaces the attempts to reach the leader. Its delays are short enough that a write succeeds soon after an
+// election, and long enough not to disturb the election.
+var forwardBackoff = backoff.Policy{First: 10 * time.Millisecond, Max: 250 * time.Millisecond}
 
 // fromServer reports whether the TLS peer itself is a server of the cluster. A token, of whatever group, is not enough.
 func fromServer(r *http.Request, u auth.User) bool {
@@ -111,9 +117,8 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 	}
 	ctx, cancel := context.WithTimeout(r.http.Context(), f.timeout.of(r.query))
 	defer cancel()
-	pauses := newBackoff()
 	var firstFailure time.Time
-	for {
+	for delay := forwardBackoff.First; ; delay = forwardBackoff.Next(delay) {
 		done, err := f.try(ctx, w, r, forwarded)
 		switch {
 		case done:
@@ -136,7 +141,7 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 		if isOutage(overdue) && !isUnknown(err) {
 			err = overdue
 		}
-		if errors.Is(err, fsm.ErrForgotten) || overdue != nil || !pauses.wait(ctx) {
+		if errors.Is(err, fsm.ErrForgotten) || overdue != nil || !sleep.For(ctx, backoff.Jitter(delay)) {
 			f.out.fail(w, r.http, err)
 			return
 		}

@@ -161,7 +161,7 @@ func (p *Plan) At(t time.Time) {
 // again is when the key must be planned again at the earliest: a time that has passed already is no reason to plan
 // without a pause.
 func (p *Plan) again(now time.Time) time.Time {
-	if soon := now.Add(minBackoff); !p.Again.IsZero() && p.Again.Before(soon) && !p.Again.After(now) {
+	if soon := now.Add(minAgainDelay); !p.Again.IsZero() && p.Again.Before(soon) && !p.Again.After(now) {
 		return soon
 	}
 	return p.Again

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
-	// The pause before a key is tried again after a failed write grows from the first to the second.
-	minBackoff = 50 * time.Millisecond
-	maxBackoff = 30 * time.Second
+	// minAgainDelay postpones a plan whose Again is already due, so that it cannot keep the loop spinning.
+	minAgainDelay = 50 * time.Millisecond
 	// conflictsAtOnce is how many conflicts in a row are answered with a new plan at once. A plan that conflicts
 	// with every view contradicts itself, and must not keep the leader busy.
 	conflictsAtOnce = 5
@@ -28,6 +28,9 @@ const (
 	manyResources = 20
 	idlePause     = 20 * time.Millisecond
 )
+
+// writeBackoff sets the delay before a key is planned again after a failed write.
+var writeBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 30 * time.Second}
 
 // share is what a namespace has used of a step.
 type share struct {
@@ -266,10 +269,10 @@ func (l *loop) settle(k fsm.Key, err error, now time.Time) {
 		l.mark([]fsm.Key{k})
 		return
 	}
-	pause := min(minBackoff<<min(n, 10), maxBackoff)
-	l.log.Warn("a change failed; it is tried again", "key", k.String(), "in", pause, "error", err)
-	if at, any := l.timers.at[k]; !any || now.Add(pause).Before(at) {
-		l.timers.set(k, now.Add(pause))
+	delay := writeBackoff.After(n)
+	l.log.Warn("a change failed; it is tried again", "key", k.String(), "in", delay, "error", err)
+	if at, any := l.timers.at[k]; !any || now.Add(delay).Before(at) {
+		l.timers.set(k, now.Add(delay))
 	}
 }
 

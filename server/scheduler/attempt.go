@@ -69,7 +69,7 @@ func (r *round) reserve(w *waiting, node *corev1.Node) (wait bool) {
 		// This status cannot be removed, so it is the last write before the binding.
 		if status := a.devices.ExtendedStatus(node); !wait && until.IsZero() && status != nil && !equality.Semantic.DeepEqual(status, extended) {
 			extended = status
-			until = r.now.Add(maxBackoff)
+			until = r.now.Add(podBackoff.Max)
 		}
 	}
 	if !wait && until.IsZero() {

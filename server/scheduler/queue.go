@@ -9,15 +9,14 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/backoff"
 )
 
-const (
-	// The backoff of an unschedulable pod starts at minBackoff and doubles up to maxBackoff.
-	minBackoff = time.Second
-	maxBackoff = 10 * time.Second
-	// longest is the time after which a parked pod is tried again without any event, in case a filter's wakes are incomplete.
-	longest = 5 * time.Minute
-)
+// podBackoff sets the delay before an unschedulable pod is tried again.
+var podBackoff = backoff.Policy{First: time.Second, Max: 10 * time.Second}
+
+// longest is the time after which a parked pod is tried again without any event, in case a filter's wakes are incomplete.
+const longest = 5 * time.Minute
 
 // waiting is a pod that has no node.
 //
@@ -171,11 +170,8 @@ func (q *queue) wake(what event, now time.Time) {
 
 func (q *queue) backoff(w *waiting, now time.Time) {
 	w.wakes = 0
-	pause := maxBackoff
-	if w.attempts <= 4 {
-		pause = min(minBackoff<<max(0, w.attempts-1), maxBackoff)
-	}
-	if at := w.failed.Add(pause); at.After(now) {
+	delay := podBackoff.After(max(1, w.attempts))
+	if at := w.failed.Add(delay); at.After(now) {
 		q.at(w, at)
 	} else {
 		q.activate(w)

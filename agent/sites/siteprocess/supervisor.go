@@ -11,20 +11,22 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/agent/sites/httpproxy"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
-	// The pause before the next child grows from the first to the second. A child that has lived for stableAfter resets it.
-	minPause    = 10 * time.Millisecond
-	maxPause    = 2 * time.Second
+	// stableAfter is how long a child must have run to reset restartBackoff.
 	stableAfter = 10 * time.Second
 	// brokenAfter is how many children in a row must end before they serve, until Broken says so.
 	brokenAfter = 3
 	// maxWaiting bounds the clients that wait for a child, as the kernel bounds those of a listener.
 	maxWaiting = 4096
 )
+
+// restartBackoff sets the delay before the next child is started.
+var restartBackoff = backoff.Policy{First: 10 * time.Millisecond, Max: 2 * time.Second}
 
 // Config connects a Supervisor with the agent.
 type Config struct {
@@ -89,7 +91,7 @@ func New(cfg Config) *Supervisor {
 // Run keeps a child running until ctx ends. Then the child stops accepting, and finishes its requests.
 func (s *Supervisor) Run(ctx context.Context) {
 	defer s.close()
-	for pause := minPause; ctx.Err() == nil; pause = min(2*pause, maxPause) {
+	for delay := restartBackoff.First; ctx.Err() == nil; delay = restartBackoff.Next(delay) {
 		began := time.Now()
 		err := runSession(ctx, s)
 		if ctx.Err() != nil {
@@ -100,9 +102,9 @@ func (s *Supervisor) Run(ctx context.Context) {
 		}
 		s.noteEnd(err)
 		if time.Since(began) > stableAfter {
-			pause = minPause
+			delay = restartBackoff.First
 		}
-		sleep.For(ctx, pause)
+		sleep.For(ctx, delay)
 	}
 }
 

@@ -89,9 +89,6 @@ func (n *Node) eachRecord(pattern string, visit func(dir string, r *record)) {
 }
 
 const (
-	// Failed steps are repeated after firstRetry, doubling up to lastRetry.
-	firstRetry = 250 * time.Millisecond
-	lastRetry  = 20 * time.Second
 	// resync is how often the cached Node is compared with the drivers and volumes.
 	resync = 10 * time.Second
 	// startGrace is how long the drivers of the previous agent have to register again.

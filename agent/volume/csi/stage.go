@@ -7,10 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/sleep"
@@ -129,7 +131,8 @@ func (n *Node) takeUnused() (unused []*nodeVolume) {
 
 // unstageUnused tries until the volume is unstaged or used again, or ctx ends.
 func (n *Node) unstageUnused(ctx context.Context, v *nodeVolume) {
-	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
+	retry := backoff.Policy{First: 250 * time.Millisecond, Max: 20 * time.Second}
+	for delay := retry.First; ; delay = retry.Next(delay) {
 		err := v.turn.with(ctx, func() error { return n.unstage(ctx, v) })
 		if err == nil {
 			break
@@ -139,7 +142,7 @@ func (n *Node) unstageUnused(ctx context.Context, v *nodeVolume) {
 			n.cfg.Event(corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: n.cfg.Name, UID: types.UID(n.cfg.Name)},
 				corev1.EventTypeWarning, "FailedUnmount", "The volume "+v.id.Handle+" stays staged and attached: "+err.Error())
 		}
-		if !sleep.For(ctx, pause) {
+		if !sleep.For(ctx, delay) {
 			return
 		}
 	}

@@ -14,18 +14,22 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/agent/volume/drbd"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
-	// retry is the pause before a command or a write is repeated. For a command it doubles up to lastRetry.
+	// retry is the delay before a command or a write is repeated. For a command it doubles up to lastRetry.
 	retry     = 250 * time.Millisecond
 	lastRetry = 16 * time.Second
 	// patience limits a request to a server, and the wait for a frozen primary's question.
 	patience = 5 * time.Second
 )
+
+// commandBackoff sets the delay before a DRBD command is repeated.
+var commandBackoff = backoff.Policy{First: retry, Max: lastRetry}
 
 // volume is the node's copy of one replicated volume.
 type volume struct {
@@ -55,7 +59,7 @@ type volume struct {
 // try paces a command that has failed, or whose effect does not last.
 type try struct {
 	next  time.Time
-	pause time.Duration
+	delay time.Duration
 	count int
 }
 
@@ -93,16 +97,16 @@ var errPending = errors.New("the copy is not yet as its record asks")
 // run is the worker. It ends with ctx, or when the volume is dropped.
 func (v *volume) run(ctx context.Context) {
 	for told, dropped := "", false; ctx.Err() == nil && !dropped; v.locked(func() { dropped = v.dropped }) {
-		pause := retry
+		delay := retry
 		switch _, err := v.step(ctx); {
 		case err == nil:
 			told = ""
-			pause = lastRetry
+			delay = lastRetry
 		case err != errPending && ctx.Err() == nil && err.Error() != told:
 			told = err.Error()
 			v.log.Warn("a replicated volume is not as its record asks; it is tried again", "error", err)
 		}
-		sleep.OrWake(ctx, pause, v.wake)
+		sleep.OrWake(ctx, delay, v.wake)
 	}
 }
 
@@ -170,12 +174,12 @@ func (v *volume) act(s situation) error {
 	if command != drbd.Remove || err != nil {
 		v.failure = err
 	}
-	t.pause = min(max(2*t.pause, retry), lastRetry)
+	t.delay = commandBackoff.Next(t.delay)
 	t.count++
 	if command == drbd.Promote || command == drbd.Demote {
-		t.pause = min(t.pause, 4*retry) // a pod waits
+		t.delay = min(t.delay, 4*retry) // a pod waits
 	}
-	t.next = time.Now().Add(t.pause)
+	t.next = time.Now().Add(t.delay)
 	v.tries[command] = try{}
 	if err != nil || command == drbd.Connect || command == drbd.Attach { // these two can be undone at once, by the peer or the disk
 		v.tries[command] = t
@@ -189,7 +193,7 @@ func (v *volume) observe(s situation) {
 	switch k := s.kernel; {
 	case k.Linked() && k.Disk == drbd.Diskless:
 		v.failure = fmt.Errorf("%w: its disk has failed a request; read dmesg", drbd.ErrDisk)
-		v.tries[drbd.Attach] = try{next: time.Now().Add(lastRetry), pause: lastRetry}
+		v.tries[drbd.Attach] = try{next: time.Now().Add(lastRetry), delay: lastRetry}
 	case k.Connection == drbd.Connected || k.Connection == drbd.Syncing && k.Disk == drbd.Inconsistent:
 		delete(v.tries, drbd.Connect)
 		v.locked(func() { v.conflict = "" })

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/datadir"
@@ -56,14 +57,21 @@ func (m *Manager) keepOffer(ctx context.Context) {
 		v.wake.raise() // some may have no record
 	}
 	m.mu.Unlock()
-	for retry := firstRetry; ctx.Err() == nil; {
-		pause := offerInterval
-		if err := m.writeOffer(ctx); err == nil {
-			retry = firstRetry
-		} else if pause, retry = retry, min(2*retry, offerInterval); pause < retry && retry == offerInterval {
+	retry := backoff.Policy{First: firstRetry, Max: offerInterval}
+	var delay time.Duration
+	for ctx.Err() == nil {
+		err := m.writeOffer(ctx)
+		if err == nil {
+			delay = 0
+			sleep.OrWake(ctx, offerInterval, m.resized)
+			continue
+		}
+		delay = retry.Next(delay)
+		// Warn once per series of failures, just before the delay reaches its maximum.
+		if delay < retry.Max && retry.Next(delay) == retry.Max {
 			m.cfg.Log.Warn("the node's offer of disk images is not written; it is tried again", "error", err)
 		}
-		sleep.OrWake(ctx, pause, m.resized)
+		sleep.OrWake(ctx, delay, m.resized)
 	}
 }
 

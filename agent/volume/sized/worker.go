@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/sleep"
@@ -34,7 +35,10 @@ var (
 
 // run is the worker. It ends with ctx, or when neither a record nor a file is left.
 func (v *volume) run(ctx context.Context) {
-	for pause, told := firstRetry, ""; ctx.Err() == nil; {
+	retry := backoff.Policy{First: firstRetry, Max: lastRetry}
+	delay := retry.First
+	told := ""
+	for ctx.Err() == nil {
 		var record *copies.VolumeCopies
 		synced := v.m.synced() // before the record is read
 		step, cancel := context.WithCancel(ctx)
@@ -53,7 +57,7 @@ func (v *volume) run(ctx context.Context) {
 		case err == errForgotten:
 			return
 		case err == nil && !waiting:
-			pause = firstRetry
+			delay = retry.First
 			told = ""
 			sleep.OrWake(ctx, resync, v.wake)
 			continue
@@ -62,10 +66,10 @@ func (v *volume) run(ctx context.Context) {
 			v.m.cfg.Log.Warn("a disk image is not as its record asks; it is tried again", "volume", v.name, "error", err)
 		}
 		if waiting {
-			pause = firstRetry
+			delay = retry.First
 		}
-		sleep.OrWake(ctx, pause, v.wake)
-		pause = min(2*pause, lastRetry)
+		sleep.OrWake(ctx, delay, v.wake)
+		delay = retry.Next(delay)
 	}
 }
 

@@ -13,20 +13,23 @@ import (
 	apiregistrationv1 "k8s.io/kube-aggregator/pkg/apis/apiregistration/v1"
 	"k8s.io/kube-openapi/pkg/spec3"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/server/api/catalog"
 	"github.com/holt-project/holt/server/api/document"
 	"github.com/holt-project/holt/server/api/openapi"
 )
 
 const (
-	// checkInterval is the pause after a passed check, as in Kubernetes.
+	// checkInterval is the delay after a passed check, as in Kubernetes.
 	checkInterval = 30 * time.Second
-	// The pause after a failed check doubles from minPause to maxRetryPause. No pause is shorter than minPause.
-	minPause      = 200 * time.Millisecond
-	maxRetryPause = 10 * time.Second
+	// minDelay is the shortest time between two checks, however often the APIService changes.
+	minDelay = 200 * time.Millisecond
 	// checkAttempts is how many requests in a row must fail, so that one lost request does not fail the API.
 	checkAttempts = 3
 )
+
+// checkBackoff sets the delay after a failed check.
+var checkBackoff = backoff.Policy{First: minDelay, Max: 10 * time.Second}
 
 // monitor checks one APIService. It belongs to one goroutine.
 type monitor struct {
@@ -40,19 +43,20 @@ type monitor struct {
 }
 
 func (m *monitor) run(ctx context.Context, updates <-chan *apiregistrationv1.APIService) {
-	for retry := minPause; ; {
-		pause := checkInterval
+	failures := 0
+	for {
+		delay := checkInterval
 		if m.check(ctx) {
-			retry = minPause
+			failures = 0
 		} else {
-			pause = retry
-			retry = min(2*retry, maxRetryPause)
+			failures++
+			delay = checkBackoff.After(failures)
 		}
-		earliest := time.After(minPause)
+		earliest := time.After(minDelay)
 		select {
 		case m.service = <-updates:
-			retry = minPause
-		case <-time.After(pause):
+			failures = 0
+		case <-time.After(delay):
 		case <-ctx.Done():
 		}
 		select {

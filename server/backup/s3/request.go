@@ -17,16 +17,18 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/minio/minio-go/v7/pkg/signer"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
 const (
 	attempts = 4
-	// firstPause is the least pause before the second attempt. Later pauses double.
-	firstPause = 100 * time.Millisecond
 	// MaxObject is S3's limit on one upload, in bytes.
 	MaxObject = 5 << 30
 )
+
+// retryBackoff sets the shortest delay before the next attempt. Jitter adds up to the same again.
+var retryBackoff = backoff.Policy{First: 100 * time.Millisecond}
 
 type request struct {
 	method, key string
@@ -59,7 +61,7 @@ func (t transient) Unwrap() error { return t.error }
 
 // do passes a successful response to read, which owns its body. All requests are safe to repeat.
 func (b *Bucket) do(ctx context.Context, r request, read func(*http.Response) error) error {
-	for attempt, pause := 1, firstPause; ; attempt, pause = attempt+1, 2*pause {
+	for attempt := 1; ; attempt++ {
 		resp, err := b.send(ctx, r)
 		if err == nil {
 			err = read(resp)
@@ -70,7 +72,8 @@ func (b *Bucket) do(ctx context.Context, r request, read func(*http.Response) er
 		if attempt == attempts || !errors.As(err, &transient{}) {
 			return fmt.Errorf("%s %s: %w", r.method, b.Address(r.key), err)
 		}
-		if !sleep.For(ctx, pause+rand.N(pause)) {
+		delay := retryBackoff.After(attempt)
+		if !sleep.For(ctx, delay+rand.N(delay)) {
 			return ctx.Err()
 		}
 	}

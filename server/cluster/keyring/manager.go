@@ -11,16 +11,14 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/transport/admin"
 )
 
-// The pause before a failed step is tried again grows from the first to the second.
-const (
-	minRetry = 200 * time.Millisecond
-	maxRetry = 5 * time.Second
-)
+// stepBackoff sets the delay before a failed step is retried.
+var stepBackoff = backoff.Policy{First: 200 * time.Millisecond, Max: 5 * time.Second}
 
 // Errors of Rotate and Drop; compare with errors.Is.
 var (
@@ -101,25 +99,25 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// retry does a step until it succeeds or ctx ends. A change of Secrets cuts the pause short.
+// retry does a step until it succeeds or ctx ends. A change of Secrets cuts the delay short.
 func (m *Manager) retry(ctx context.Context, step func(context.Context) error) {
-	for pause := minRetry; ctx.Err() == nil; pause = min(2*pause, maxRetry) {
+	for delay := stepBackoff.First; ctx.Err() == nil; delay = stepBackoff.Next(delay) {
 		seen := m.Store.View().Revision()
 		err := step(ctx)
 		if err == nil {
 			return
 		}
-		m.report(ctx, err, pause)
-		wait, cancel := context.WithTimeout(ctx, pause)
+		m.report(ctx, err, delay)
+		wait, cancel := context.WithTimeout(ctx, delay)
 		_ = m.Store.WaitChange(wait, seen, secretKey.Resource) // it fails with wait only
 		cancel()
 	}
 }
 
 // report warns of what does not end by itself.
-func (m *Manager) report(ctx context.Context, err error, pause time.Duration) {
+func (m *Manager) report(ctx context.Context, err error, delay time.Duration) {
 	level := slog.LevelDebug
-	if pause == maxRetry {
+	if delay == stepBackoff.Max {
 		level = slog.LevelWarn
 	}
 	m.Log.Log(ctx, level, "the key ring is not as the cluster lists it yet; it is tried again", "error", err)

@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
 const (
-	// The pause after an error that cost no order doubles from a second to maxErrorPause.
-	maxErrorPause = 10 * time.Minute
-	// changedPause bounds the pause after a failure once the user has changed something.
-	changedPause = 15 * time.Second
+	// changedDelay bounds the delay after a failure once the user has changed something.
+	changedDelay = 15 * time.Second
 	// historyTTL is how long a failure or a certificate affects the next order.
 	historyTTL = 12 * time.Hour
 
@@ -20,29 +19,32 @@ const (
 	duplicateInterval = 34 * time.Hour
 )
 
-// orderPause is the pause after n+1 orders in a row. It allows five orders in an hour, which is Let's Encrypt's limit
-// of failed validations. The first pauses are short, because the other challenge or another node may succeed.
-func orderPause(n int) time.Duration {
-	pauses := [...]time.Duration{2 * time.Second, 15 * time.Second, 5 * time.Minute, 20 * time.Minute, time.Hour, 3 * time.Hour, 6 * time.Hour}
-	return pauses[min(max(n, 0), len(pauses)-1)]
+// errorBackoff sets the delay after an error that cost no order.
+var errorBackoff = backoff.Policy{First: time.Second, Max: 10 * time.Minute}
+
+// orderDelay is the delay after n+1 orders in a row. It allows five orders in an hour, which is Let's Encrypt's limit
+// of failed validations. The first delays are short, because the other challenge or another node may succeed.
+func orderDelay(n int) time.Duration {
+	delays := [...]time.Duration{2 * time.Second, 15 * time.Second, 5 * time.Minute, 20 * time.Minute, time.Hour, 3 * time.Hour, 6 * time.Hour}
+	return delays[min(max(n, 0), len(delays)-1)]
 }
 
 // nextAttempt is the earliest time to order the hosts. It depends on stored times only, so all leaders agree on it.
 func nextAttempt(r acmestate.Record, hosts []string, w *wanted, s acmestate.Settings) time.Time {
 	f := r.Failure
-	pause := orderPause(f.Refusals - 1)
+	delay := orderDelay(f.Refusals - 1)
 	if f.Errors > 0 {
-		pause = min(time.Second<<min(f.Errors-1, 10), maxErrorPause)
+		delay = errorBackoff.After(f.Errors)
 	}
 	if f.Input != inputHash(w, s) {
-		pause = min(pause, changedPause)
+		delay = min(delay, changedDelay)
 	}
-	next := f.At.Add(pause)
+	next := f.At.Add(delay)
 	if f.Subject == subjectHash(s.Directory, hosts) {
 		next = latest(next, f.RetryAfter)
 	}
 	if r.IssuedFor == subjectHash(s.Directory, hosts) { // a program may delete the Secret in a loop
-		next = latest(next, r.Issued.Add(orderPause(r.Repeats)))
+		next = latest(next, r.Issued.Add(orderDelay(r.Repeats)))
 	}
 	return next
 }

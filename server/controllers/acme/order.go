@@ -13,11 +13,13 @@ import (
 
 	acmez "github.com/mholt/acmez/v3/acme"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
-const maxPollInterval = 8 * time.Second
+// pollBackoff sets the delay between two requests for the status of an order.
+var pollBackoff = backoff.Policy{First: pollInterval, Max: 8 * time.Second}
 
 // obtain takes the stored order, or a new one, from its present status to a stored certificate.
 func (a *attempt) obtain(ctx context.Context) (err error) {
@@ -31,7 +33,9 @@ func (a *attempt) obtain(ctx context.Context) (err error) {
 	}
 	order, err := a.openOrder(ctx)
 	var open openChallenges
-	for pause, answered, finalized := pollInterval, false, false; err == nil; {
+	var answered, finalized bool
+	delay := pollBackoff.First
+	for err == nil {
 		switch {
 		case order.Status == acmez.StatusValid:
 			return a.download(ctx, order)
@@ -42,14 +46,14 @@ func (a *attempt) obtain(ctx context.Context) (err error) {
 			order, err = a.finalize(ctx, order)
 			finalized = true
 		case slices.Contains([]string{acmez.StatusPending, acmez.StatusReady, acmez.StatusProcessing}, order.Status):
-			if !sleep.For(ctx, max(pause, time.Until(a.reply.retryAfter))) {
+			if !sleep.For(ctx, max(delay, time.Until(a.reply.retryAfter))) {
 				return errors.Join(ctx.Err(), obstacle{"CASlow", fmt.Sprintf("The CA answers, but has left the order %s for %s.", order.Status, attemptTimeout)})
 			}
 			order, err = a.getOrder(ctx)
-			if err == nil && order.Status == acmez.StatusPending && pause > pollInterval {
+			if err == nil && order.Status == acmez.StatusPending && delay > pollBackoff.First {
 				err = a.checkChallenges(ctx, &open)
 			}
-			pause = min(2*pause, maxPollInterval)
+			delay = pollBackoff.Next(delay)
 		default:
 			return a.explainInvalid(ctx, order)
 		}

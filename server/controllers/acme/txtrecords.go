@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/controllers/acme/dns01"
 	"github.com/holt-project/holt/server/objects/acmestate"
@@ -21,8 +22,7 @@ const (
 	// txtSecret lists the records that may be in the DNS.
 	txtSecret = acmestate.DNSName + "-records"
 	// abandonAfter ends the attempts to remove a record.
-	abandonAfter  = 7 * 24 * time.Hour
-	maxCleanPause = time.Minute
+	abandonAfter = 7 * 24 * time.Hour
 )
 
 // txtRecords keeps the records of DNS-01. Each is listed before it is written, so that any leader can remove it.
@@ -105,14 +105,16 @@ func (t *txtRecords) read() *corev1.Secret {
 
 // keepClean removes the records that no order needs, until ctx ends. It also runs while ACME is off.
 func (t *txtRecords) keepClean(ctx context.Context, store *fsm.Store, log *slog.Logger) {
-	for pause := time.Second; sleep.For(ctx, passPause); {
+	retry := backoff.Policy{First: time.Second, Max: time.Minute}
+	var delay time.Duration
+	for sleep.For(ctx, passPause) {
 		seen := store.View().Revision()
 		if t.clean(ctx, log) {
-			pause = time.Second
+			delay = 0
 			_ = store.WaitChange(ctx, seen, "secrets") // the loop's condition handles the end
 		} else {
-			sleep.For(ctx, pause)
-			pause = min(2*pause, maxCleanPause)
+			delay = retry.Next(delay)
+			sleep.For(ctx, delay)
 		}
 	}
 }

@@ -9,22 +9,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/objects/podutil"
 )
 
-// The pause after a failure doubles from the first to the second.
-const (
-	minPause = 10 * time.Second
-	maxPause = 10 * time.Minute
-)
-
-func pause(failures int) time.Duration {
-	if failures == 0 {
-		return 0
-	}
-	return min(minPause<<min(failures-1, 16), maxPause)
-}
+// failureBackoff sets the delay before a failed pod is replaced.
+var failureBackoff = backoff.Policy{First: 10 * time.Second, Max: 10 * time.Minute}
 
 // resting returns the end of the backoff for the pods that failed since the last success. It is zero if no pod failed.
 func (o *observed) resting() time.Time {
@@ -48,7 +39,7 @@ func (o *observed) resting() time.Time {
 	if failures == 0 {
 		return time.Time{}
 	}
-	return failure.Add(pause(failures))
+	return failure.Add(failureBackoff.After(failures))
 }
 
 // beforeStart reports whether at lies before the job was started or last resumed.
@@ -61,7 +52,7 @@ func restingIndex(failed *corev1.Pod) time.Time {
 	if failed == nil {
 		return time.Time{}
 	}
-	return endedAt(failed).Add(pause(failuresBefore(failed) + 1))
+	return endedAt(failed).Add(failureBackoff.After(failuresBefore(failed) + 1))
 }
 
 // failuresBefore returns how many earlier pods of the pod's index failed, including ignored failures.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -19,10 +20,10 @@ const (
 	awaitTimeout = 3 * time.Minute
 	// silenceTimeout bounds the wait for a server that does not answer, if another server has the record.
 	silenceTimeout = 30 * time.Second
-
-	firstPause = 250 * time.Millisecond
-	maxPause   = 4 * time.Second
 )
+
+// pollBackoff sets the delay between two rounds of queries.
+var pollBackoff = backoff.Policy{First: 250 * time.Millisecond, Max: 4 * time.Second}
 
 var errMissing = errors.New("it answers without the record")
 
@@ -53,7 +54,7 @@ func (c *Client) Await(ctx context.Context, records []Record) (late Record, err 
 func (c *Client) await(ctx context.Context, r Record, waiting map[string][]string, start time.Time) error {
 	all := len(waiting)
 	first := time.Now()
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	for delay := pollBackoff.First; ; delay = pollBackoff.Next(delay) {
 		var why error
 		for _, name := range slices.Sorted(maps.Keys(waiting)) {
 			if err := c.has(ctx, waiting[name], r); err == nil {
@@ -65,7 +66,7 @@ func (c *Client) await(ctx context.Context, r Record, waiting map[string][]strin
 		if why == nil || !errors.Is(why, errMissing) && len(waiting) < all && time.Since(first) > silenceTimeout {
 			return nil
 		}
-		if time.Since(start) > awaitTimeout || !sleep.For(ctx, pause) {
+		if time.Since(start) > awaitTimeout || !sleep.For(ctx, delay) {
 			return why
 		}
 	}

@@ -90,7 +90,7 @@ func TestWaitingForTheAuthoritativeServers(t *testing.T) {
 				return "old v w", nil
 			})
 			_, err := client.Await(t.Context(), []Record{{"a.test", "x.a.test", "v"}, {"a.test", "x.a.test", "w"}})
-			if took := time.Since(start); !strings.Contains(fmt.Sprint(err), c.want) || took < c.took || took > c.took+maxPause {
+			if took := time.Since(start); !strings.Contains(fmt.Sprint(err), c.want) || took < c.took || took > c.took+pollBackoff.Max {
 				t.Errorf("%s: %v after %s, want %s after %s", name, err, took, c.want, c.took)
 			}
 		})
