@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -144,16 +143,7 @@ func writeNewFile(path string, write func(*os.File) error) error {
 	if _, err := os.Lstat(path); err == nil {
 		return fmt.Errorf("%s exists; remove it, or give another name", path)
 	}
-	part := path + ".part"
-	_ = os.Remove(part) // creating it reports what matters
-	f, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(write(f), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(part))
-	}
-	return errors.Join(os.Rename(part, path), datadir.Sync(filepath.Dir(path)))
+	return datadir.Write(path, datadir.Options{Temp: path + ".part"}, write)
 }
 
 func newVolumeImport() *cobra.Command {

@@ -2,11 +2,12 @@ package image
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // folder is a store's folder, and knows what lies where in it.
@@ -70,17 +71,9 @@ func (d folder) writeJSON(path string, v any) error {
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", filepath.Base(path), err)
 	}
-	tmp, err := os.CreateTemp(d.tmp(), "json-")
-	if err != nil {
-		return err
-	}
-	_, err = tmp.Write(data)
-	err = errors.Join(err, tmp.Close())
-	if err == nil {
-		err = os.Rename(tmp.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("write %s: %w", path, err), os.Remove(tmp.Name()))
+	opts := datadir.Options{Durability: datadir.SyncNone, Temp: filepath.Join(d.tmp(), "json-"), Unique: true}
+	if err := datadir.Write(path, opts, datadir.Bytes(data)); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 const (
@@ -75,19 +76,15 @@ func (s *Store) write(e entry, content []part) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(s.dir, unfinished), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	for _, p := range content {
-		if _, err := io.CopyN(f, p, p.Size()); err != nil {
-			return errors.Join(err, f.Close())
+	opts := datadir.Options{Durability: datadir.SyncNone, Temp: filepath.Join(s.dir, unfinished)}
+	return datadir.Write(filepath.Join(s.dir, e.name), opts, func(f *os.File) error {
+		for _, p := range content {
+			if _, err := io.CopyN(f, p, p.Size()); err != nil {
+				return err
+			}
 		}
-	}
-	if err := errors.Join(f.Close(), os.Chtimes(f.Name(), e.removed, e.removed)); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), filepath.Join(s.dir, e.name))
+		return os.Chtimes(f.Name(), e.removed, e.removed)
+	})
 }
 
 // openKept opens the file of a deleted pod.

@@ -188,7 +188,6 @@ func (s *Store) add(name string, content []part) error {
 	err := s.write(added, content)
 	if err != nil {
 		s.drop(len(s.entries) - 1)
-		s.remove(unfinished)
 	}
 	return err
 }

@@ -108,17 +108,10 @@ func (f *files) link(target, path string) error {
 
 // replace sets the mode before the rename, so systemd never finds a holt that it cannot start.
 func replace(path string, content []byte, mode fs.FileMode) error {
-	f, err := os.OpenFile(path+".installing", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(content)
-	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return datadir.Sync(filepath.Dir(path))
+	return datadir.Write(path, datadir.Options{Temp: path + ".installing"}, func(f *os.File) error {
+		if _, err := f.Write(content); err != nil {
+			return err
+		}
+		return f.Chmod(mode)
+	})
 }

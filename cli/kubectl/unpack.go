@@ -2,7 +2,7 @@ package kubectl
 
 import (
 	"embed"
-	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // The pattern matches kubectl.go too, so the package compiles without the program.
@@ -44,11 +46,12 @@ func unpack(files fs.FS, cache string) (string, error) {
 		return program, nil
 	}
 	removeOthers(cache, filepath.Base(dir))
-	defer os.Remove(program + ".new")
-	if err := decompress(files, name, program+".new"); err != nil {
+	opts := datadir.Options{Mode: 0o700, Durability: datadir.SyncContent}
+	err = datadir.Write(program, opts, func(f *os.File) error { return decompress(files, name, f) })
+	if err != nil {
 		return "", err
 	}
-	return program, os.Rename(program+".new", program)
+	return program, nil
 }
 
 // removeOthers removes the programs of other versions. A program of the last day stays, as another holt may be starting it.
@@ -61,7 +64,7 @@ func removeOthers(cache, own string) {
 	}
 }
 
-func decompress(files fs.FS, name, target string) error {
+func decompress(files fs.FS, name string, out io.Writer) error {
 	packed, err := files.Open(name)
 	if err != nil {
 		return err
@@ -72,10 +75,6 @@ func decompress(files fs.FS, name, target string) error {
 		return err
 	}
 	defer content.Close()
-	f, err := os.OpenFile(target, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o700)
-	if err != nil {
-		return err
-	}
-	_, err = content.WriteTo(f)
-	return errors.Join(err, f.Sync(), f.Close())
+	_, err = content.WriteTo(out)
+	return err
 }

@@ -14,6 +14,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 const (
@@ -112,9 +113,5 @@ const (
 
 // Inject sets the fault of a method such as NodeStageVolume, on all nodes.
 func (d Driver) Inject(method string, fault Fault) error {
-	file := filepath.Join(d.folder, "faults", method)
-	if err := os.WriteFile(file+".new", []byte(fault), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(file+".new", file)
+	return datadir.Put(filepath.Join(d.folder, "faults", method), []byte(fault))
 }

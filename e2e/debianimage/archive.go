@@ -3,7 +3,6 @@ package debianimage
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -12,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
@@ -66,14 +66,7 @@ func fingerprint(spec ociarchive.Spec) ([]byte, error) {
 func hidden(file string) string { return filepath.Join(filepath.Dir(file), "."+filepath.Base(file)) }
 
 // write replaces an archive at once.
-func write(file string, spec ociarchive.Spec) (err error) {
-	tmp := hidden(file)
-	f, err := os.Create(tmp)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(ociarchive.Write(f, spec), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(tmp))
-	}
-	return os.Rename(tmp, file)
+func write(file string, spec ociarchive.Spec) error {
+	opts := datadir.Options{Mode: 0o666, Durability: datadir.SyncNone, Temp: hidden(file)}
+	return datadir.Write(file, opts, func(f *os.File) error { return ociarchive.Write(f, spec) })
 }

@@ -12,6 +12,7 @@ import (
 
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
 )
 
@@ -117,8 +118,6 @@ func write(file string, spec ociarchive.Spec) error {
 	}
 	// The name begins with a dot: a folder that is being imported passes over it.
 	tmp := filepath.Join(filepath.Dir(file), "."+filepath.Base(file))
-	if err := os.WriteFile(tmp, b.Bytes(), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(tmp, file)
+	opts := datadir.Options{Mode: 0o644, Durability: datadir.SyncNone, Temp: tmp}
+	return datadir.Write(file, opts, datadir.Bytes(b.Bytes()))
 }

@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
 // Name of the program in this folder, ignored by git.
@@ -55,16 +57,14 @@ func writeOut(dir string, program io.ReadSeeker) (string, error) {
 	if _, err := program.Seek(0, io.SeekStart); err != nil {
 		return "", err
 	}
-	f, err := os.CreateTemp(dir, Name+".new-")
+	opts := datadir.Options{Durability: datadir.SyncContent, Temp: filepath.Join(dir, Name+".new-"), Unique: true}
+	err = datadir.Write(path, opts, func(f *os.File) error {
+		if _, err := io.Copy(f, program); err != nil {
+			return err
+		}
+		return f.Chmod(mode)
+	})
 	if err != nil {
-		return "", err
-	}
-	defer os.Remove(f.Name()) // fails after the rename, as it should
-	_, err = io.Copy(f, program)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return "", fmt.Errorf("write out the shim: %w", err)
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
 		return "", fmt.Errorf("write out the shim: %w", err)
 	}
 	return path, nil

@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -20,30 +19,22 @@ const noCopyOnWrite = 0x00800000
 // Create makes an image of size bytes. fill gets the image under a temporary name, while it is all zeros.
 // After an error, nothing is left.
 func Create(path string, size int64, fill func(*os.File) error) error {
-	f, err := createAnew(path + datadir.HalfSuffix)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	err = reserve(f, 0, size)
-	if err == nil {
+	// The temporary file is a new inode, so the mkfs of a killed agent cannot write to it.
+	return datadir.Write(path, datadir.Options{}, func(f *os.File) error {
+		disableCopyOnWrite(f)
+		if err := reserve(f, 0, size); err != nil {
+			return err
+		}
 		failpoint.Here(failpoint.DiskImageAllocated)
-		err = fill(f)
-	}
-	if err == nil {
+		if err := fill(f); err != nil {
+			return err
+		}
 		failpoint.Here(failpoint.DiskImageFilled)
-		err = finish(f, size)
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return datadir.Sync(filepath.Dir(path))
+		return finish(f, size)
+	})
 }
 
-// createAnew makes a new inode, because a killed agent's mkfs may still write to the old one.
+// createAnew creates an empty file with the same flags as an image, in place of any file at path.
 func createAnew(path string) (*os.File, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -52,10 +43,15 @@ func createAnew(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	disableCopyOnWrite(f)
+	return f, nil
+}
+
+// disableCopyOnWrite has an effect only while the file is empty.
+func disableCopyOnWrite(f *os.File) {
 	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
 		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite)) // other file systems refuse it
 	}
-	return f, nil
 }
 
 // finish fills the holes that some versions of mkfs punch, and writes the image to the disk.

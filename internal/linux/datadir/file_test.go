@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/holt-project/holt/internal/linux/datadir"
@@ -75,5 +76,79 @@ func TestSecretsStayOutOfAnExistingHalf(t *testing.T) {
 	}
 	if info, err := os.Lstat(path); err != nil || info.Mode() != 0o600 {
 		t.Errorf("want a private file, got %v, %v", info, err)
+	}
+}
+
+func TestWriteCreatesTheFileWithItsMode(t *testing.T) {
+	for _, durability := range []datadir.Durability{datadir.SyncAll, datadir.SyncContent, datadir.SyncNone} {
+		path := filepath.Join(t.TempDir(), "f")
+		if err := datadir.Write(path, datadir.Options{Mode: 0o700, Durability: durability}, datadir.Bytes([]byte("x"))); err != nil {
+			t.Fatal(err)
+		}
+		if info, err := os.Stat(path); err != nil || info.Mode() != 0o700 || info.Size() != 1 {
+			t.Errorf("durability %d: got %v, %v", durability, info, err)
+		}
+	}
+}
+
+func TestWriteUsesTheGivenTemporaryFile(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "f")
+	temp := filepath.Join(dir, "unfinished")
+	if err := os.WriteFile(temp, []byte("left by a crash"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	err := datadir.Write(path, datadir.Options{Temp: temp}, func(f *os.File) error {
+		if f.Name() != temp {
+			t.Errorf("the temporary file is %s", f.Name())
+		}
+		if _, err := os.Stat(path); !os.IsNotExist(err) {
+			t.Errorf("the target exists before it is complete: %v", err)
+		}
+		if _, err := f.WriteString("x"); err != nil {
+			return err
+		}
+		_, err := f.ReadAt(make([]byte, 1), 0) // the file is open for reading too
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantOnlyFile(t, path, "x")
+}
+
+func TestUniqueWritersMayOverlap(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "f")
+	opts := datadir.Options{Temp: filepath.Join(dir, "tmp-"), Unique: true}
+	err := datadir.Write(path, opts, func(f *os.File) error {
+		if !strings.HasPrefix(f.Name(), opts.Temp) {
+			t.Errorf("the temporary file is %s", f.Name())
+		}
+		if _, err := f.WriteString("outer"); err != nil {
+			return err
+		}
+		return datadir.Write(path, opts, datadir.Bytes([]byte("the inner writer")))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantOnlyFile(t, path, "outer")
+
+	broken := errors.New("broken")
+	if err := datadir.Write(path, opts, func(*os.File) error { return broken }); !errors.Is(err, broken) {
+		t.Errorf("got %v, want the writer's error", err)
+	}
+	wantOnlyFile(t, path, "outer")
+}
+
+// wantOnlyFile checks the content of path, and that nothing else is in its directory.
+func wantOnlyFile(t *testing.T, path, want string) {
+	t.Helper()
+	if got, err := os.ReadFile(path); err != nil || string(got) != want {
+		t.Errorf("read %q, %v; want %q", got, err, want)
+	}
+	if entries, err := os.ReadDir(filepath.Dir(path)); err != nil || len(entries) != 1 {
+		t.Errorf("the directory holds %v, %v", entries, err)
 	}
 }
