@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/images"
 	"github.com/holt-project/holt/internal/imagefile"
+	"github.com/holt-project/holt/internal/plaintext"
 )
 
 // reportInterval is how often the log tells how far a pull is.
@@ -84,7 +84,7 @@ func (s *Store) pull(ctx context.Context, full string, auth Auth, p *progress) (
 		}
 		s.log.Warn("an endpoint does not give the image; trying the next", "image", full, "endpoint", e.url.Host, "error", err)
 		last = err
-		failed += fmt.Sprintf("; before that %s: %s", e.url.Host, oneLine(err))
+		failed += fmt.Sprintf("; before that %s: %s", e.url.Host, briefText(err))
 	}
 	img, err := s.pullPushed(ctx, ref, auth.Namespace, p)
 	if err != nil && errors.Is(last, ErrUnauthorized) { // the pod's next pull secret may do
@@ -290,10 +290,10 @@ func typed(err error) error {
 	switch {
 	case answer.StatusCode == http.StatusNotFound,
 		has(transport.ManifestUnknownErrorCode, transport.NameUnknownErrorCode, transport.BlobUnknownErrorCode):
-		return fmt.Errorf("%w: %s", ErrNotFound, oneLine(err))
+		return fmt.Errorf("%w: %s", ErrNotFound, briefText(err))
 	case answer.StatusCode == http.StatusUnauthorized, answer.StatusCode == http.StatusForbidden,
 		has(transport.UnauthorizedErrorCode, transport.DeniedErrorCode):
-		return fmt.Errorf("%w: %s", ErrUnauthorized, oneLine(err))
+		return fmt.Errorf("%w: %s", ErrUnauthorized, briefText(err))
 	}
 	return err
 }
@@ -301,13 +301,10 @@ func typed(err error) error {
 // brief is an error whose text is fit for a log and for a pod's status, whatever a registry says.
 type brief struct{ error }
 
-func (b brief) Error() string { return oneLine(b.error) }
+func (b brief) Error() string { return briefText(b.error) }
 func (b brief) Unwrap() error { return b.error }
 
-func oneLine(err error) string {
-	text := strings.Join(strings.Fields(err.Error()), " ")
-	if len(text) > 500 {
-		text = text[:500] + "..."
-	}
-	return strings.ToValidUTF8(text, "")
+// briefText returns the text of err as one line of limited length.
+func briefText(err error) string {
+	return plaintext.Clip(plaintext.OneLine(err.Error()), 500, "...")
 }

@@ -1,12 +1,13 @@
 package node
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/plaintext"
 )
 
 // tellProblem gives the Node one of Holt's own conditions, or removes it if the message is empty. A healthy node has the same
@@ -19,10 +20,10 @@ func tellProblem(s *corev1.NodeStatus, t corev1.NodeConditionType, reason, messa
 	s.Conditions = slices.DeleteFunc(s.Conditions, func(c corev1.NodeCondition) bool { return c.Type == t })
 }
 
-// oneLine is empty for nil. It cuts the text, because the kernel can return an error for each rule.
-func oneLine(err error) string {
+// problemText is empty for nil. It cuts the text, because the kernel can return an error for each rule.
+func problemText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return fmt.Sprintf("%.1000s", strings.ReplaceAll(err.Error(), "\n", "; "))
+	return plaintext.Truncate(strings.ReplaceAll(err.Error(), "\n", "; "), 1000)
 }

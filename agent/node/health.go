@@ -46,7 +46,7 @@ func (h Health) tell(s *corev1.NodeStatus, now metav1.Time) {
 		}
 	}
 	tellProblem(s, slowness.NodeCondition, "AgentWaitsForCPU", h.Slow, now)
-	tellProblem(s, noderules.Condition, "RulesNotApplied", oneLine(h.Rules), now)
+	tellProblem(s, noderules.Condition, "RulesNotApplied", problemText(h.Rules), now)
 	if h.NotReady != "" {
 		set(s, corev1.NodeReady, corev1.ConditionFalse, "KubeletNotReady", h.NotReady, now)
 		return

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/plaintext"
 )
 
 // The bounds of a container's termination message, as in Kubernetes: from its file, and from its log.
@@ -77,11 +78,11 @@ func readLogTail(path string) string {
 
 // lastLines keeps the end of a text within the bounds.
 func lastLines(text string) string {
-	text = text[max(0, len(text)-maxLogWords):]
+	text = plaintext.Tail(text, maxLogWords)
 	for count := strings.Count(text, "\n"); count >= maxLogLines; count-- {
 		_, text, _ = strings.Cut(text, "\n")
 	}
-	return strings.ToValidUTF8(text, "")
+	return text
 }
 
 // readMessage reads a container's termination message from its file.
@@ -95,5 +96,6 @@ func readMessage(path string) string {
 	if err != nil {
 		return ""
 	}
-	return strings.ToValidUTF8(string(text), "") // the API would change anything else, and the status be written again for ever
+	// Truncate also drops invalid UTF-8. The API would alter it, and the agent would then rewrite the status forever.
+	return plaintext.Truncate(string(text), maxMessage)
 }

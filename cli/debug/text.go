@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/holt-project/holt/internal/plaintext"
 )
 
 const (
@@ -75,7 +77,7 @@ func (f *filter) word(s string) string {
 // text keeps the program's phrases, small numbers beside them, reasons, addresses and places in the source.
 func (f *filter) text(s string) string {
 	var clauses []string
-	for clause := range strings.SplitSeq(s[:min(len(s), maxText)], ": ") {
+	for clause := range strings.SplitSeq(plaintext.Truncate(s, maxText), ": ") {
 		clauses = append(clauses, f.clause(strings.Fields(clause)))
 	}
 	return strings.Join(slices.Compact(clauses), ": ")

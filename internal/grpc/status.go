@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/holt-project/holt/internal/plaintext"
 )
 
 // Code is gRPC's status code.
@@ -94,7 +96,7 @@ func readStatus(response *http.Response) error {
 	if decoded, err := url.PathUnescape(message); err == nil {
 		message = decoded
 	}
-	return &Error{Code(code), strings.ToValidUTF8(message[:min(len(message), maxStatusMessage)], "?"), true}
+	return &Error{Code(code), plaintext.Truncate(message, maxStatusMessage), true}
 }
 
 func writeStatus(w http.ResponseWriter, err error) {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"unicode"
 
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/scheduler"
 )
 
@@ -94,12 +94,7 @@ func addOnce(list *[]string, text string) {
 
 // OneLine removes what could control a terminal, because containers and nodes write the messages.
 func OneLine(text string, limit int) string {
-	words := strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-	line := []rune(strings.Join(words, " "))
-	if len(line) > limit {
-		line = append(line[:limit-1], '…')
-	}
-	return string(line)
+	return plaintext.ClipRunes(plaintext.OneLine(text), limit)
 }
 
 // joined joins the parts that are not empty by colons.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/grpc"
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -105,9 +105,6 @@ func (r healthReport) at(now time.Time) deviceHealth {
 	if r.TimeoutSeconds > 0 {
 		health.until = now.Add(time.Duration(min(r.TimeoutSeconds, math.MaxInt32)) * time.Second)
 	}
-	if len(r.Message) > corev1.ResourceHealthMessageMaxLength {
-		health.message = r.Message[:corev1.ResourceHealthMessageMaxLength-len("...")] + "..."
-	}
-	health.message = strings.ToValidUTF8(health.message, "")
+	health.message = plaintext.Clip(r.Message, corev1.ResourceHealthMessageMaxLength, "...")
 	return health
 }

@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/plaintext"
 )
 
 func need(pkg string, programs ...string) error {
@@ -27,8 +29,7 @@ func Run(program string, args ...string) error {
 		return nil
 	}
 	text, _, _ = strings.Cut(text, "Usage:")
-	text = strings.Join(strings.Fields(text), " ")
-	return fmt.Errorf("%s: %w: %s", program, err, strings.ToValidUTF8(text[max(0, len(text)-400):], ""))
+	return fmt.Errorf("%s: %w: %s", program, err, plaintext.Tail(plaintext.OneLine(text), 400))
 }
 
 // Output gives the program its own session, and a file instead of a pipe. So no signal ends it together with the agent.

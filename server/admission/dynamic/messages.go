@@ -2,9 +2,8 @@ package dynamic
 
 import (
 	"encoding/json"
-	"strings"
-	"unicode"
 
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/admission"
 )
 
@@ -18,14 +17,10 @@ const (
 	maxQuoted     = 256
 )
 
-func shorten(text string, limit int) string {
-	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
-}
-
 // warn adds a warning that fits into an HTTP header.
 func warn(a *admission.Attributes, text string) {
 	if text != "" && len(a.Warnings) < maxWarnings {
-		a.Warn(strings.Join(strings.FieldsFunc(shorten(text, maxWarning), unicode.IsControl), " "))
+		a.Warn(plaintext.WithoutControls(plaintext.Truncate(text, maxWarning)))
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/transport/fairness"
 	"github.com/holt-project/holt/server/transport/serviceclient"
@@ -81,7 +82,7 @@ func (h *webhook) review(ctx context.Context, clients *serviceclient.Pool, v *ve
 		err = h.verify(&sent, &got)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("received invalid webhook response: %s", shorten(err.Error(), maxQuoted))
+		return nil, fmt.Errorf("received invalid webhook response: %s", plaintext.Truncate(err.Error(), maxQuoted))
 	}
 	return got.Response, nil
 }

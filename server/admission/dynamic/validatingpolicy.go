@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds/expression"
 )
@@ -73,7 +74,7 @@ func (f *findings) evaluate(ctx context.Context, in invocation, inputs expressio
 			f.denial = cmp.Or(f.denial, in.deny(f.a, err.Error(), metav1.StatusReasonInvalid))
 		}
 		key := in.policy.name + "/" + a.key
-		value = shorten(value, maxAnnotation)
+		value = plaintext.Truncate(value, maxAnnotation)
 		if value != "" && !slices.Contains(f.annotations[key], value) {
 			f.annotations[key] = append(f.annotations[key], value)
 		}
@@ -113,7 +114,7 @@ func (f *findings) add(in invocation, index int, message string, reason metav1.S
 		case action == registrationv1.Warn:
 			warn(f.a, "Validation failed for "+in.String()+": "+message)
 		case action == registrationv1.Audit && len(f.audited) < maxAudited:
-			f.audited = append(f.audited, map[string]any{"message": shorten(message, maxMessage), "policy": in.policy.name,
+			f.audited = append(f.audited, map[string]any{"message": plaintext.Truncate(message, maxMessage), "policy": in.policy.name,
 				"binding": in.binding.name, "expressionIndex": index, "validationActions": actions})
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/kinds/expression"
@@ -146,7 +147,7 @@ func (c *call) result(ctx context.Context, t *attempt) error {
 	}
 	explanation := " without explanation"
 	if text := cmp.Or(status.Message, string(status.Reason)); text != "" {
-		explanation = ": " + shorten(text, maxDenial)
+		explanation = ": " + plaintext.Truncate(text, maxDenial)
 	}
 	status.Status, status.Message = metav1.StatusFailure, fmt.Sprintf("admission webhook %q denied the request%s", c.hook.spec.Name, explanation)
 	return &apierrors.StatusError{ErrStatus: status}

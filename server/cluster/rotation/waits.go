@@ -20,6 +20,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/join"
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
@@ -181,7 +182,7 @@ func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.Pro
 }
 
 // printable bounds a node's text, and escapes what could control a terminal.
-func printable(text string) string { return strings.Trim(fmt.Sprintf("%.400q", text), `"`) }
+func printable(text string) string { return plaintext.Escape(plaintext.Truncate(text, 400)) }
 
 func ask(ctx context.Context, transport http.RoundTripper, base string, req join.ProgressRequest) (p join.Progress, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

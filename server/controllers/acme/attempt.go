@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	acmez "github.com/mholt/acmez/v3/acme"
 
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
@@ -167,8 +167,5 @@ func describe(err error) string {
 
 // shorten makes text from outside fit into one line of a terminal or an Event.
 func shorten(text string) string {
-	if len(text) > maxMessage {
-		text = text[:maxMessage] + "…"
-	}
-	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, ""), unicode.IsControl), " ")
+	return plaintext.WithoutControls(plaintext.Clip(text, maxMessage, "…"))
 }

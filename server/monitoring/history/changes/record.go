@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/server/objects/diff"
 )
 
@@ -84,12 +85,7 @@ func (r *record) line() string {
 	return string(b) + "\t" + r.diff + "\n"
 }
 
-func clip(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit-len("…")], "") + "…"
-}
+func clip(text string, limit int) string { return plaintext.Clip(text, limit, "…") }
 
 // parse reads a line, and shares its memory. The encryption has authenticated the line. Further columns are ignored.
 func (r *record) parse(line string) {
