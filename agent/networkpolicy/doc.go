@@ -1,5 +1,6 @@
 // Package networkpolicy enforces NetworkPolicies on one node: in the nftables table holt-policy for packets, and by
-// Permits for the connections that the node's proxies make. DESIGN.md has the reasons.
+// Permits for the connections that the node's proxies make. The model of policies and endpoints is in internal/netpolicy.
+// See DESIGN.md for the reasons.
 //
 //	API, leases, proxy --> queue --> model --> ruleset and gate --> table --> kernel
 //	                                   \--> Permits, PermitsSite

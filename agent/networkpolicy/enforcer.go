@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -17,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
-	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/netpolicy"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -73,7 +72,7 @@ type Enforcer struct {
 
 	// A writer of the model holds mu and modelMu, and a reader holds either.
 	modelMu sync.RWMutex
-	model   *model
+	model   *netpolicy.Model
 	open    openPods // decides in place of the model while the table is inherited
 
 	mu           sync.Mutex // guards what follows
@@ -90,11 +89,11 @@ func New(cfg Config, log *slog.Logger) (*Enforcer, error) {
 	if cfg.Enter == nil {
 		cfg.Enter = func(f func() error) error { return f() }
 	}
-	e := &Enforcer{cfg: cfg, log: log, wake: make(chan struct{}, 1), ready: make(chan struct{}), model: newModel(cfg.PodCIDRs),
-		destinations: map[destination][]netip.AddrPort{}}
+	e := &Enforcer{cfg: cfg, log: log, wake: make(chan struct{}, 1), ready: make(chan struct{}),
+		model: netpolicy.NewModel(cfg.PodCIDRs), destinations: map[destination][]netip.AddrPort{}}
 	e.changed = make(chan struct{}, 1)
 	e.failure.Store(new(error))
-	e.model.setEndpoint(key{source: fromDNS}, dnsEndpoint(cfg.DNS))
+	e.model.SetDNS(cfg.DNS)
 	var exists bool
 	if err := cfg.Enter(func() (err error) {
 		exists, err = tableExists(&nftables.Conn{})
@@ -156,9 +155,9 @@ func (e *Enforcer) permits(client netip.Addr, protocol uint8, backend netip.Addr
 	e.modelMu.RLock()
 	defer e.modelMu.RUnlock()
 	if mode == inherited {
-		return e.open[backend.Addr()][ingress] && (!e.model.isLocal(client) || e.open[client][egress])
+		return e.open[backend.Addr()][netpolicy.Ingress] && (!e.model.IsLocal(client) || e.open[client][netpolicy.Egress])
 	}
-	return e.model.permits(client, protocol, backend, site)
+	return e.model.Permits(client, protocol, backend, site)
 }
 
 // Run applies the changes until ctx ends.
@@ -220,11 +219,11 @@ func (e *Enforcer) updateRuleset() error {
 	defer e.noteChange()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	defer func() { e.model.touched = map[netip.Addr]bool{} }() // a new ruleset reads the whole model
+	defer e.model.ClearTouched() // a new ruleset reads the whole model
 	if err := e.updateModel(); err != nil {
 		return err
 	}
-	if e.model.policies == 0 {
+	if !e.model.HasPolicies() {
 		return e.stop()
 	}
 	if e.ruleset == nil {
@@ -253,22 +252,18 @@ func (e *Enforcer) updateModel() error {
 		change()
 		e.modelMu.Unlock()
 	}
-	if e.model.policies > 0 && e.stopPeers == nil {
+	if e.model.HasPolicies() && e.stopPeers == nil {
 		e.stopPeers = e.cfg.WatchPeers(e)
 	}
-	if !e.policiesListed || e.model.policies > 0 && !e.peersListed {
+	if !e.policiesListed || e.model.HasPolicies() && !e.peersListed {
 		e.followInheritedTable()
 		return ErrIncomplete
 	}
-	if e.model.policies == 0 {
+	if !e.model.HasPolicies() {
 		return nil
 	}
 	if !e.podsCurrent {
-		pods := e.cfg.LocalPods()
-		e.modelMu.Lock()
-		e.model.setLocalPods(e.localPods, pods)
-		e.modelMu.Unlock()
-		e.localPods = pods
+		e.setLocalPods(e.cfg.LocalPods())
 		e.podsCurrent = true
 	}
 	e.setMode(enforcing)
@@ -302,7 +297,7 @@ func (e *Enforcer) stop() error {
 		e.stopPeers = nil
 		e.enqueue(func() { // behind the last changes of the watch
 			e.peersListed = false
-			e.model.forgetPeers()
+			e.model.ForgetPeers()
 		})
 	}
 	return nil
@@ -331,23 +326,18 @@ func (e *Enforcer) forget(stale addrSet) {
 func (e *Enforcer) knows(namespace string, policies []networkingv1.NetworkPolicy) bool {
 	want := map[string]string{}
 	for i := range policies {
-		want[policies[i].Name] = policyID(&policies[i])
+		want[policies[i].Name] = netpolicy.PolicyID(&policies[i])
 	}
 	e.modelMu.RLock()
 	defer e.modelMu.RUnlock()
-	return maps.EqualFunc(e.model.policiesOf(namespace), want, func(p *policy, id string) bool { return p.id == id })
+	return e.model.HasExactly(namespace, want)
 }
 
 // selects reports whether a policy selects the pod.
 func (e *Enforcer) selects(pod *corev1.Pod) bool {
 	e.modelMu.RLock()
 	defer e.modelMu.RUnlock()
-	for _, p := range e.model.policiesOf(pod.Namespace) {
-		if p.subjects.pods.Matches(labels.Set(pod.Labels)) {
-			return true
-		}
-	}
-	return false
+	return e.model.Selects(pod)
 }
 
 // Repair writes the table again if another program has changed it.

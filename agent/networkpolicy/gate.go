@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netpolicy"
 )
 
 // loopback is the link by which the node's own programs reach the proxy.
@@ -41,13 +43,13 @@ func (d destination) key() string {
 // gate drops a client's first packet to the proxy unless some backend of the destination is permitted.
 type gate struct {
 	cfg   Config
-	model *model
+	model *netpolicy.Model
 	table *table
 
 	restricted *object // the links of pods that are isolated for egress
 	hairpins   *object // each pod's link twice, for a packet that NAT sends back to its pod
 
-	clients   map[string]*endpoint // by link
+	clients   map[string]*netpolicy.Endpoint // by link
 	frontends map[destination]*frontend
 	byBackend map[netip.Addr]map[*frontend]bool
 
@@ -75,20 +77,20 @@ type blocksChain struct {
 	size int // in elements
 }
 
-func blocksChainOf(f *family, rules map[string]*rule) (c blocksChain) {
+func blocksChainOf(f *family, rules map[string]*netpolicy.Rule) (c blocksChain) {
 	if len(rules) > 0 {
-		c.name = "from" + f.suffix + "_" + digest(slices.Sorted(maps.Keys(rules)))
+		c.name = "from" + f.suffix + "_" + netpolicy.Digest(slices.Sorted(maps.Keys(rules)))
 	}
 	for _, r := range rules {
-		c.size += elementsPerRule + len(r.blocks)
+		c.size += elementsPerRule + len(r.Blocks)
 	}
 	return c
 }
 
-func newGate(cfg Config, m *model, t *table) *gate {
+func newGate(cfg Config, m *netpolicy.Model, t *table) *gate {
 	return &gate{cfg: cfg, model: m, table: t,
 		restricted: t.set("restricted", inputLink), hairpins: t.set("hairpins", inputLink, outputLink),
-		clients:   map[string]*endpoint{loopback: {addrs: cfg.NodeIPs}},
+		clients:   map[string]*netpolicy.Endpoint{loopback: {Addrs: cfg.NodeIPs}},
 		frontends: map[destination]*frontend{}, byBackend: map[netip.Addr]map[*frontend]bool{},
 		changedClients: map[string]bool{}, changedFrontends: map[*frontend]bool{},
 		unchecked: map[*frontend]bool{}, rechecked: time.Now(), chainUsers: map[blocksChain]int{}}
@@ -130,7 +132,7 @@ func (g *gate) chain() *object {
 }
 
 // othersChain decides about the clients that have no element.
-func (g *gate) othersChain(f *family, rules map[string]*rule, open bool) *object {
+func (g *gate) othersChain(f *family, rules map[string]*netpolicy.Rule, open bool) *object {
 	counted := exprs{&expr.Counter{}}
 	if open {
 		return g.table.chain("open", func(c *object) {
@@ -145,7 +147,7 @@ func (g *gate) othersChain(f *family, rules map[string]*rule, open bool) *object
 		c.rule(lookUp(g.restricted, inputLink), counted, drop)
 		c.rule(inputLink.is([]byte(linkKey(loopback))...), counted, drop)
 		for _, r := range rules {
-			if set := g.table.intervals(f, r.blocks); set != nil {
+			if set := g.table.intervals(f, r.Blocks); set != nil {
 				c.rule(f.match(), lookUp(c.use(set), f.source), accept)
 			}
 		}
@@ -154,13 +156,13 @@ func (g *gate) othersChain(f *family, rules map[string]*rule, open bool) *object
 }
 
 // setClient takes nil for a pod that has gone.
-func (g *gate) setClient(link string, e *endpoint) {
+func (g *gate) setClient(link string, e *netpolicy.Endpoint) {
 	g.clients[link] = e
 	if e == nil {
 		delete(g.clients, link)
 	}
 	g.changedClients[link] = true
-	g.table.keep(g.restricted, linkKey(link), e.isolated(egress))
+	g.table.keep(g.restricted, linkKey(link), e.Isolated(netpolicy.Egress))
 	g.table.keep(g.hairpins, linkKey(link)+linkKey(link), e != nil)
 }
 
@@ -188,7 +190,7 @@ func (g *gate) setDestination(d destination, backends []netip.AddrPort) {
 // update decides again about each pair whose client or backends have changed.
 func (g *gate) update() {
 	g.steps = 0
-	for addr := range g.model.touched {
+	for addr := range g.model.Touched() {
 		maps.Copy(g.changedFrontends, g.byBackend[addr])
 	}
 	if len(g.unchecked) > 0 && time.Since(g.rechecked) > recheckPause {
@@ -236,12 +238,12 @@ func (g *gate) updateFrontend(f *frontend) {
 // check decides about all clients of the frontend, and returns the chain for the other clients. It returns nil beyond a bound.
 func (g *gate) check(f *frontend) *object {
 	for _, b := range f.backends {
-		if !g.spend(g.model.at(b.Addr()).terms(ingress)) {
+		if !g.spend(g.model.At(b.Addr()).Terms(netpolicy.Ingress)) {
 			return nil
 		}
 	}
-	var rules map[string]*rule
-	rules, f.open = g.model.outsideClients(f.protocol, f.backends)
+	var rules map[string]*netpolicy.Rule
+	rules, f.open = g.model.OutsideClients(f.protocol, f.backends)
 	g.setChain(f, blocksChainOf(familyOf(f.addr.Addr()), rules))
 	if g.size > mostGateSize {
 		return nil
@@ -281,14 +283,14 @@ func (g *gate) spend(terms int64) bool {
 // decide returns false beyond a bound.
 func (g *gate) decide(link string, f *frontend) bool {
 	want := false
-	if client := g.clients[link]; !f.open || client.isolated(egress) {
-		from := client.addrs.For(f.addr.Addr())
+	if client := g.clients[link]; !f.open || client.Isolated(netpolicy.Egress) {
+		from := client.Addrs.For(f.addr.Addr())
 		for i := 0; i < len(f.backends) && !want; i++ {
 			b := f.backends[i]
-			if g.steps > mostGateSteps || !g.spend(client.terms(egress)+g.model.at(b.Addr()).terms(ingress)) {
+			if g.steps > mostGateSteps || !g.spend(client.Terms(netpolicy.Egress)+g.model.At(b.Addr()).Terms(netpolicy.Ingress)) {
 				return false
 			}
-			want = g.model.permits(from, f.protocol, b, false)
+			want = g.model.Permits(from, f.protocol, b, false)
 		}
 	}
 	if want && !f.permitted[link] && g.size >= mostGateSize {

@@ -6,17 +6,19 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables"
+
+	"github.com/holt-project/holt/internal/netpolicy"
 )
 
 // podsMap names the map from the link of an isolated pod to its chain.
-func podsMap(d direction) string { return d.String() + "_pods" }
+func podsMap(d netpolicy.Direction) string { return d.String() + "_pods" }
 
 // isolatedLinks has the keys of the links that the last agent's table isolates.
-type isolatedLinks [directions]map[string]bool
+type isolatedLinks [netpolicy.Directions]map[string]bool
 
 func readIsolatedLinks(c *nftables.Conn) (*isolatedLinks, error) {
 	var links isolatedLinks
-	for d := range directions {
+	for d := range netpolicy.Directions {
 		elements, err := c.GetSetElements(&nftables.Set{Table: tableHeader, Name: podsMap(d)})
 		if err != nil {
 			return nil, err
@@ -30,13 +32,16 @@ func readIsolatedLinks(c *nftables.Conn) (*isolatedLinks, error) {
 }
 
 // openPods says for the address of each local pod in which directions the last agent's table does not isolate the pod.
-type openPods map[netip.Addr][directions]bool
+type openPods map[netip.Addr][netpolicy.Directions]bool
 
 func (l *isolatedLinks) openPods(pods map[string]LocalPod) openPods {
 	open := openPods{}
 	for link, pod := range pods {
 		for _, addr := range pod.Addrs {
-			open[addr] = [directions]bool{ingress: !l[ingress][linkKey(link)], egress: !l[egress][linkKey(link)]}
+			open[addr] = [netpolicy.Directions]bool{
+				netpolicy.Ingress: !l[netpolicy.Ingress][linkKey(link)],
+				netpolicy.Egress:  !l[netpolicy.Egress][linkKey(link)],
+			}
 		}
 	}
 	return open

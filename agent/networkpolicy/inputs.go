@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/netpolicy"
 )
 
 // LocalPod is a pod that has a link on this node.
@@ -35,31 +36,24 @@ func (e *Enforcer) enqueue(change func()) {
 
 // SetPolicy takes a change as a client.Cache reports it. So do SetNamespace, SetPeer and SetNode.
 func (e *Enforcer) SetPolicy(old, now *networkingv1.NetworkPolicy) {
-	var p *policy
+	var p *netpolicy.Policy
 	if now != nil {
-		p = compile(now)
+		p = netpolicy.Compile(now)
 	}
 	np := cmp.Or(now, old)
-	e.enqueue(func() { e.model.setPolicy(np.Namespace, np.Name, p) })
+	e.enqueue(func() { e.model.SetPolicy(np.Namespace, np.Name, p) })
 }
 
 // SetNamespace takes a namespace's labels and limits.
 func (e *Enforcer) SetNamespace(old, now *corev1.Namespace) {
 	ns := cmp.Or(now, old)
-	e.enqueue(func() { e.model.setNamespace(ns.Name, now != nil, ns.Labels, ns.Annotations) })
+	e.enqueue(func() { e.model.SetNamespace(ns.Name, now != nil, ns.Labels, ns.Annotations) })
 }
 
 // SetPeer takes a pod of any node.
 func (e *Enforcer) SetPeer(old, now *podpeer.Peer) {
 	p := cmp.Or(now, old)
-	e.enqueue(func() {
-		k := (key{fromPeer, p.Namespace + "/" + p.Name})
-		if now == nil {
-			e.model.removeEndpoint(k)
-		} else {
-			e.model.setEndpoint(k, &endpoint{addrs: p.Addrs, pod: p})
-		}
-	})
+	e.enqueue(func() { e.model.SetPeer(p.Namespace, p.Name, now) })
 }
 
 // SetNode takes the addresses from which a node reaches pods.
@@ -69,14 +63,8 @@ func (e *Enforcer) SetNode(old, now *corev1.Node) {
 		if slices.Equal(addrs, sourcesOf(old, like)) {
 			continue
 		}
-		k := key{fromNode, fmt.Sprint(cmp.Or(now, old).Name, "/", familyOf(like).suffix)}
-		e.enqueue(func() {
-			if addrs == nil {
-				e.model.removeEndpoint(k)
-			} else {
-				e.model.setEndpoint(k, &endpoint{addrs: addrs, node: addrs[0]})
-			}
-		})
+		name := fmt.Sprint(cmp.Or(now, old).Name, "/", familyOf(like).suffix)
+		e.enqueue(func() { e.model.SetNode(name, addrs) })
 	}
 }
 
@@ -117,22 +105,17 @@ func (e *Enforcer) PoliciesListed() { e.enqueue(func() { e.policiesListed = true
 // PeersListed says that Config.WatchPeers has given all namespaces and pods.
 func (e *Enforcer) PeersListed() { e.enqueue(func() { e.peersListed = true }) }
 
-// setLocalPods takes the pods by link. A deleted pod keeps its labels until its link is gone.
-func (m *model) setLocalPods(before, now map[string]LocalPod) {
-	for link := range before {
-		if _, ok := now[link]; !ok {
-			m.removeEndpoint(key{fromLease, link})
+// setLocalPods updates the model to the given pods, by link. The caller holds mu.
+func (e *Enforcer) setLocalPods(pods map[string]LocalPod) {
+	e.modelMu.Lock()
+	defer e.modelMu.Unlock()
+	for link := range e.localPods {
+		if _, ok := pods[link]; !ok {
+			e.model.RemoveLocalPod(link)
 		}
 	}
-	for link, local := range now {
-		old := m.endpoints[key{fromLease, link}]
-		e := &endpoint{addrs: local.Addrs, link: link}
-		if local.Pod != nil {
-			e.pod = podpeer.Of(local.Pod)
-			e.pod.Addrs = nil
-		}
-		if old == nil || !slices.Equal(old.addrs, e.addrs) || e.pod != nil && (old.pod == nil || !old.pod.Equal(e.pod)) {
-			m.setEndpoint(key{fromLease, link}, e)
-		}
+	for link, local := range pods {
+		e.model.SetLocalPod(link, local.Addrs, local.Pod)
 	}
+	e.localPods = pods
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/internal/netpolicy"
 )
 
 // Admission cannot know which pods the selectors match. So a node also counts what the policies become, and converts it.
@@ -30,73 +31,73 @@ type load struct {
 var combinationSeed = maphash.MakeSeed()
 
 // weigh counts the policies that select the local pods of one namespace. It builds no chain and no set.
-func (r *ruleset) weigh(name string, pods []*endpoint, before load) load {
+func (r *ruleset) weigh(name string, pods []*netpolicy.Endpoint, before load) load {
 	var terms, ranges, jumps, members int64
-	policies := map[*policy]bool{}
+	policies := map[*netpolicy.Policy]bool{}
 	combinations := map[uint64]bool{}
 	for _, e := range pods {
-		for d := range directions {
+		for d := range netpolicy.Directions {
 			combination := uint64(d)
-			for _, p := range e.policies[d] {
+			for _, p := range e.Policies[d] {
 				combination += maphash.Comparable(combinationSeed, p)
 				if !policies[p] {
 					policies[p] = true
-					terms = terms + p.terms
-					ranges = ranges + p.ranges
+					terms = terms + p.Terms
+					ranges = ranges + p.Ranges
 				}
 			}
 			if !combinations[combination] { // pods with the same policies share a chain
 				combinations[combination] = true
-				jumps = jumps + int64(len(e.policies[d]))
+				jumps = jumps + int64(len(e.Policies[d]))
 			}
 		}
 	}
-	ns := r.model.namespaces[name]
+	mostTerms, mostRanges := r.model.Limits(name)
 	now := load{members: map[string]int{}}
 	terms = max(terms, jumps/jumpsPerTerm)
-	if terms > ns.mostTerms {
-		return load{excess: limits.PolicyTerms.Exceeded(name, terms, ns.mostTerms)}
+	if terms > mostTerms {
+		return load{excess: limits.PolicyTerms.Exceeded(name, terms, mostTerms)}
 	}
 	count := func(id string, of memberFunc) {
-		if _, shared := now.members[id]; shared || members/membersPerRange > ns.mostRanges {
+		if _, shared := now.members[id]; shared || members/membersPerRange > mostRanges {
 			return
 		}
 		n, known := before.members[id]
 		if !known {
-			for addr := range r.model.claims {
-				n += len(of(addr, r.model.at(addr)))
+			for addr := range r.model.Addrs() {
+				n += len(of(addr, r.model.At(addr)))
 			}
 		}
 		now.members[id], members = n, members+int64(n)
 	}
 	for p := range policies {
-		for d := range directions {
-			for i, rule := range p.rules[d] {
-				if !rule.anyPeer {
-					count(rule.peersID, rule.selectedPeers)
+		for d := range netpolicy.Directions {
+			for i, rule := range p.Rules[d] {
+				if !rule.AnyPeer {
+					count(rule.PeersID, selectedPeers(rule))
 				}
-				if rule.ports != nil && len(rule.ports.named) > 0 {
-					count(p.ruleName(d, i), p.namedPorts(d, rule))
+				if rule.Ports != nil && len(rule.Ports.Named) > 0 {
+					count(ruleName(p, d, i), namedPorts(p, d, rule))
 				}
 			}
 		}
 	}
 	ranges = max(ranges, members/membersPerRange)
-	if ranges > ns.mostRanges {
-		now.excess = limits.PolicyRanges.Exceeded(name, ranges, ns.mostRanges)
+	if ranges > mostRanges {
+		now.excess = limits.PolicyRanges.Exceeded(name, ranges, mostRanges)
 	}
 	return now
 }
 
 // reweigh weighs the namespaces whose local pods have changed. If a namespace has crossed a limit, it touches all these pods.
 func (r *ruleset) reweigh() {
-	local := map[string][]*endpoint{}
+	local := map[string][]*netpolicy.Endpoint{}
 	changed := map[string]bool{}
 	for link := range r.links {
-		if e := r.model.endpoints[key{fromLease, link}]; e != nil && e.pod != nil {
-			name := e.pod.Namespace
+		if e := r.model.LocalPod(link); e != nil && e.Pod != nil {
+			name := e.Pod.Namespace
 			local[name] = append(local[name], e)
-			changed[name] = changed[name] || slices.ContainsFunc(e.addrs, func(a netip.Addr) bool { return r.model.touched[a] })
+			changed[name] = changed[name] || slices.ContainsFunc(e.Addrs, func(a netip.Addr) bool { return r.model.Touched()[a] })
 		}
 	}
 	maps.DeleteFunc(r.loads, func(name string, _ load) bool { return local[name] == nil })
@@ -110,7 +111,7 @@ func (r *ruleset) reweigh() {
 		r.loads[name] = now
 		if (now.excess == nil) != (before.excess == nil) {
 			for _, e := range pods {
-				r.model.touch(e)
+				r.model.Touch(e)
 			}
 		}
 	}

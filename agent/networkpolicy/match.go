@@ -10,6 +10,8 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/netpolicy"
 )
 
 // exprs is a rule of nftables, or a part of a rule.
@@ -88,8 +90,8 @@ func (f field) between(first, last []byte) exprs {
 }
 
 func (f field) within(p netip.Prefix) exprs {
-	r := rangeOf(p)
-	return slices.Concat(familyOf(p.Addr()).match(), f.between(r.first.AsSlice(), r.last.AsSlice()))
+	r := netpolicy.RangeOf(p)
+	return slices.Concat(familyOf(p.Addr()).match(), f.between(r.First.AsSlice(), r.Last.AsSlice()))
 }
 
 // masked compares some bits with zero.

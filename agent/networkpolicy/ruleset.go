@@ -14,23 +14,27 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/netpolicy"
 )
 
 // ruleset translates the model to the table. It exists while policies are enforced.
 type ruleset struct {
-	model    *model
+	model    *netpolicy.Model
 	table    *table
 	families []*family
 	gate     *gate
 
-	pods   [directions]*object      // maps from the link of an isolated pod to its chain
-	links  map[string]bool          // of all local pods
-	groups map[*object]*group       // the sets that follow endpoints
-	owners map[netip.Addr]types.UID // of the addresses that are local or have been in a group
-	loads  map[string]load          // of the namespaces with local pods
+	pods   [netpolicy.Directions]*object // maps from the link of an isolated pod to its chain
+	links  map[string]bool               // of all local pods
+	groups map[*object]*group            // the sets that follow endpoints
+	owners map[netip.Addr]types.UID      // of the addresses that are local or have been in a group
+	loads  map[string]load               // of the namespaces with local pods
 	// The connections of these addresses belong to former pods.
 	staleLocal, staleRemote addrSet
 }
+
+// memberFunc returns the elements that an endpoint's address has in a set.
+type memberFunc func(netip.Addr, *netpolicy.Endpoint) []string
 
 // group fills a set from the endpoints.
 type group struct {
@@ -39,7 +43,7 @@ type group struct {
 	members  map[netip.Addr][]string
 }
 
-func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrPort) *ruleset {
+func newRuleset(cfg Config, m *netpolicy.Model, destinations map[destination][]netip.AddrPort) *ruleset {
 	t := newTable()
 	r := &ruleset{model: m, table: t, links: map[string]bool{}, groups: map[*object]*group{}, owners: map[netip.Addr]types.UID{},
 		loads: map[string]load{}, staleLocal: addrSet{}, staleRemote: addrSet{}}
@@ -49,12 +53,12 @@ func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrP
 	}
 	r.gate = newGate(cfg, m, t)
 	established := connState.masked(expr.CmpOpNeq, word(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)...)
-	overlay := r.overlayChain()
+	overlay := r.overlayChain(cfg.PodCIDRs)
 	toOverlay := slices.Concat(l4Protocol.is(unix.IPPROTO_UDP), serverPort.is(portBytes(ports.VXLAN)...))
 	// An accept ends only its own base chain, so a forwarded packet has to pass both directions.
-	for d, link := range [directions]field{ingress: outputLink, egress: inputLink} {
-		r.pods[d] = t.verdictMap(podsMap(direction(d)), link)
-		t.baseChain(fmt.Sprint("forward_", direction(d)), nftables.ChainHookForward, func(c *object) {
+	for d, link := range [netpolicy.Directions]field{netpolicy.Ingress: outputLink, netpolicy.Egress: inputLink} {
+		r.pods[d] = t.verdictMap(podsMap(netpolicy.Direction(d)), link)
+		t.baseChain(fmt.Sprint("forward_", netpolicy.Direction(d)), nftables.ChainHookForward, func(c *object) {
 			c.rule(established, accept)
 			c.rule(toOverlay, jump(c.use(overlay)))
 			c.rule(lookUp(c.use(r.gate.hairpins), inputLink, outputLink), accept)
@@ -70,27 +74,28 @@ func newRuleset(cfg Config, m *model, destinations map[destination][]netip.AddrP
 		c.rule(packetMark.masked(expr.CmpOpNeq, word(cfg.ProxyMark)...), jump(c.use(r.gate.chain())))
 		c.rule(l4Protocol.is(unix.IPPROTO_ICMPV6), icmpType.between([]byte{neighborSolicitation}, []byte{neighborAdvertisement}), accept)
 		c.rule(toOverlay, jump(c.use(overlay)))
-		c.rule(lookUp(c.use(r.pods[egress]), inputLink))
+		c.rule(lookUp(c.use(r.pods[netpolicy.Egress]), inputLink))
 	})
 	for d, backends := range destinations {
 		r.gate.setDestination(d, backends)
 	}
-	for addr := range m.claims {
-		m.touched[addr] = true
-		if e := m.at(addr); e.link != "" { // running pods keep their connections
-			r.owners[addr] = e.uid()
+	for addr := range m.Addrs() {
+		e := m.At(addr)
+		m.Touch(e)
+		if e.Link != "" { // running pods keep their connections
+			r.owners[addr] = ownerOf(e)
 		}
 	}
 	return r
 }
 
 // overlayChain drops VXLAN from local pods to nodes. The inner packet could name any pod as its source.
-func (r *ruleset) overlayChain() *object {
+func (r *ruleset) overlayChain(subnets []netip.Prefix) *object {
 	return r.table.chain("overlay", func(c *object) {
-		for _, subnet := range r.model.subnets {
+		for _, subnet := range subnets {
 			f := familyOf(subnet.Addr())
-			nodes := r.group("nodes"+f.suffix, f, func(addr netip.Addr, e *endpoint) []string {
-				if e.node.IsValid() {
+			nodes := r.group("nodes"+f.suffix, f, func(addr netip.Addr, e *netpolicy.Endpoint) []string {
+				if e.Node.IsValid() {
 					return []string{addrKey(addr)}
 				}
 				return nil
@@ -103,33 +108,33 @@ func (r *ruleset) overlayChain() *object {
 
 // update brings the table up to the model's touched addresses.
 func (r *ruleset) update() {
-	for addr := range r.model.touched {
-		if e := r.model.at(addr); e != nil && e.link != "" {
-			r.links[e.link] = true
+	for addr := range r.model.Touched() {
+		if e := r.model.At(addr); e != nil && e.Link != "" {
+			r.links[e.Link] = true
 		}
 	}
 	r.reweigh()
-	for addr := range r.model.touched {
-		e := r.model.at(addr)
-		if owner, ok := r.owners[addr]; ok && owner != e.uid() {
+	for addr := range r.model.Touched() {
+		e := r.model.At(addr)
+		if owner, ok := r.owners[addr]; ok && owner != ownerOf(e) {
 			delete(r.owners, addr)
-			if !r.model.isLocal(addr) {
+			if !r.model.IsLocal(addr) {
 				r.staleRemote[addr] = true
 			}
 		}
 		for set, g := range r.groups {
 			r.updateMember(set, g, addr)
 		}
-		if e != nil && e.link != "" {
+		if e != nil && e.Link != "" {
 			if _, ok := r.owners[addr]; !ok {
-				r.owners[addr] = e.uid()
+				r.owners[addr] = ownerOf(e)
 				r.staleLocal[addr] = true
 			}
-			r.setPod(e.link, e)
+			r.setPod(e.Link, e)
 		}
 	}
 	for link := range r.links {
-		if r.model.endpoints[key{fromLease, link}] == nil {
+		if r.model.LocalPod(link) == nil {
 			delete(r.links, link)
 			r.setPod(link, nil)
 		}
@@ -137,40 +142,40 @@ func (r *ruleset) update() {
 	r.gate.update()
 }
 
-// uid tells the successive owners of an address apart.
-func (e *endpoint) uid() types.UID {
+// ownerOf tells the successive owners of an address apart.
+func ownerOf(e *netpolicy.Endpoint) types.UID {
 	switch {
 	case e == nil:
 		return ""
-	case e.link != "" || e.pod == nil:
-		return types.UID(e.link)
+	case e.Link != "" || e.Pod == nil:
+		return types.UID(e.Link)
 	}
-	return e.pod.UID
+	return e.Pod.UID
 }
 
 // setPod takes nil for a pod that has gone.
-func (r *ruleset) setPod(link string, e *endpoint) {
+func (r *ruleset) setPod(link string, e *netpolicy.Endpoint) {
 	r.gate.setClient(link, e)
-	for d := range directions {
+	for d := range netpolicy.Directions {
 		switch {
-		case !e.isolated(d):
+		case !e.Isolated(d):
 			r.table.keep(r.pods[d], linkKey(link), false)
-		case e.pod != nil && r.loads[e.pod.Namespace].excess != nil:
+		case e.Pod != nil && r.loads[e.Pod.Namespace].excess != nil:
 			r.table.put(r.pods[d], linkKey(link), r.podChain(d, nil))
 		default:
-			r.table.put(r.pods[d], linkKey(link), r.podChain(d, e.policies[d]))
+			r.table.put(r.pods[d], linkKey(link), r.podChain(d, e.Policies[d]))
 		}
 	}
 }
 
 // podChain is shared by the pods that have these policies.
-func (r *ruleset) podChain(d direction, policies []*policy) *object {
-	policies = slices.SortedFunc(slices.Values(policies), func(a, b *policy) int { return strings.Compare(a.id, b.id) })
+func (r *ruleset) podChain(d netpolicy.Direction, policies []*netpolicy.Policy) *object {
+	policies = slices.SortedFunc(slices.Values(policies), func(a, b *netpolicy.Policy) int { return strings.Compare(a.ID, b.ID) })
 	ids := make([]string, len(policies))
 	for i, p := range policies {
-		ids[i] = p.id
+		ids[i] = p.ID
 	}
-	return r.table.chain(fmt.Sprint(d, "_", digest(ids)), func(c *object) {
+	return r.table.chain(fmt.Sprint(d, "_", netpolicy.Digest(ids)), func(c *object) {
 		for _, p := range policies {
 			c.rule(jump(c.use(r.policyChain(d, p))))
 		}
@@ -179,22 +184,22 @@ func (r *ruleset) podChain(d direction, policies []*policy) *object {
 }
 
 // policyChain matches the peers, and further chains match the ports. So the rules grow with the sum of both.
-func (r *ruleset) policyChain(d direction, p *policy) *object {
-	return r.table.chain(fmt.Sprint(d, "/", p.id), func(c *object) {
-		for i, rule := range p.rules[d] {
+func (r *ruleset) policyChain(d netpolicy.Direction, p *netpolicy.Policy) *object {
+	return r.table.chain(fmt.Sprint(d, "/", p.ID), func(c *object) {
+		for i, rule := range p.Rules[d] {
 			verdict := accept
-			if rule.ports != nil {
-				verdict = jump(c.use(r.portsChain(p.ruleName(d, i), d, p, rule)))
+			if rule.Ports != nil {
+				verdict = jump(c.use(r.portsChain(ruleName(p, d, i), d, p, rule)))
 			}
-			if rule.anyPeer {
+			if rule.AnyPeer {
 				c.rule(verdict)
 				continue
 			}
 			for _, f := range r.families {
-				peer := [directions]field{ingress: f.source, egress: f.destination}[d]
-				selected := r.group("peers"+f.suffix+"_"+rule.peersID, f, rule.selectedPeers, peer)
+				peer := [netpolicy.Directions]field{netpolicy.Ingress: f.source, netpolicy.Egress: f.destination}[d]
+				selected := r.group("peers"+f.suffix+"_"+rule.PeersID, f, selectedPeers(rule), peer)
 				c.rule(f.match(), lookUp(c.use(selected), peer), verdict)
-				if blocks := r.table.intervals(f, rule.blocks); blocks != nil {
+				if blocks := r.table.intervals(f, rule.Blocks); blocks != nil {
 					c.rule(f.match(), lookUp(c.use(blocks), peer), verdict)
 				}
 			}
@@ -202,27 +207,31 @@ func (r *ruleset) policyChain(d direction, p *policy) *object {
 	})
 }
 
+func ruleName(p *netpolicy.Policy, d netpolicy.Direction, i int) string {
+	return fmt.Sprint(d, "/", p.ID, "/", i)
+}
+
 // mostPortRules is the longest list of a protocol's ports that gets rules instead of a set. The kernel finds a set in a
 // linked list, so its time grows with the square of the sets.
 const mostPortRules = 4
 
-func (r *ruleset) portsChain(name string, d direction, p *policy, rule *rule) *object {
+func (r *ruleset) portsChain(name string, d netpolicy.Direction, p *netpolicy.Policy, rule *netpolicy.Rule) *object {
 	return r.table.chain(name, func(c *object) {
-		for i, all := range rule.ports.numbered {
+		for i, all := range rule.Ports.Numbered {
 			if len(all) > mostPortRules {
-				c.rule(l4Protocol.is(protocols[i]), lookUp(c.use(r.table.portIntervals(all)), serverPort), accept)
+				c.rule(l4Protocol.is(netpolicy.Protocols[i]), lookUp(c.use(r.table.portIntervals(all)), serverPort), accept)
 				continue
 			}
 			for _, one := range all {
-				c.rule(l4Protocol.is(protocols[i]), serverPort.between(portBytes(one.first), portBytes(one.last)), accept)
+				c.rule(l4Protocol.is(netpolicy.Protocols[i]), serverPort.between(portBytes(one.First), portBytes(one.Last)), accept)
 			}
 		}
-		if len(rule.ports.named) == 0 {
+		if len(rule.Ports.Named) == 0 {
 			return
 		}
 		for _, f := range r.families {
 			fields := []field{f.destination, l4Protocol, serverPort}
-			c.rule(f.match(), lookUp(c.use(r.group(name+"/named"+f.suffix, f, p.namedPorts(d, rule), fields...)), fields...), accept)
+			c.rule(f.match(), lookUp(c.use(r.group(name+"/named"+f.suffix, f, namedPorts(p, d, rule), fields...)), fields...), accept)
 		}
 	})
 }
@@ -231,7 +240,7 @@ func (r *ruleset) group(name string, f *family, elements memberFunc, fields ...f
 	set := r.table.set(name, fields...)
 	if r.groups[set] == nil {
 		r.groups[set] = &group{f, elements, map[netip.Addr][]string{}}
-		for addr := range r.model.claims {
+		for addr := range r.model.Addrs() {
 			r.updateMember(set, r.groups[set], addr)
 		}
 	}
@@ -243,36 +252,38 @@ func (r *ruleset) updateMember(set *object, g *group, addr netip.Addr) {
 		r.table.keep(set, element, false)
 	}
 	delete(g.members, addr)
-	e := r.model.at(addr)
+	e := r.model.At(addr)
 	if e == nil || familyOf(addr) != g.family {
 		return
 	}
 	for _, element := range g.elements(addr, e) {
 		r.table.keep(set, element, true)
 		g.members[addr] = append(g.members[addr], element)
-		if _, ok := r.owners[addr]; !ok && e.link == "" {
-			r.owners[addr] = e.uid()
+		if _, ok := r.owners[addr]; !ok && e.Link == "" {
+			r.owners[addr] = ownerOf(e)
 		}
 	}
 }
 
-// selectedPeers is the memberFunc of the peers that the rule's blocks lack.
-func (r *rule) selectedPeers(addr netip.Addr, e *endpoint) []string {
-	if !r.blocks.contains(addr) && r.selects(e, true) {
-		return []string{addrKey(addr)}
+// selectedPeers returns the memberFunc of the peers that the rule's blocks lack.
+func selectedPeers(r *netpolicy.Rule) memberFunc {
+	return func(addr netip.Addr, e *netpolicy.Endpoint) []string {
+		if !r.Blocks.Contains(addr) && r.Selects(e, true) {
+			return []string{addrKey(addr)}
+		}
+		return nil
 	}
-	return nil
 }
 
 // namedPorts returns the memberFunc of the servers' ports that a rule of the policy names.
-func (p *policy) namedPorts(d direction, r *rule) memberFunc {
-	return func(addr netip.Addr, e *endpoint) (elements []string) {
-		if d == ingress && (e.link == "" || !p.subjects.matches(e)) || d == egress && !r.matchesPeer(addr, e, false) {
+func namedPorts(p *netpolicy.Policy, d netpolicy.Direction, r *netpolicy.Rule) memberFunc {
+	return func(addr netip.Addr, e *netpolicy.Endpoint) (elements []string) {
+		if d == netpolicy.Ingress && (e.Link == "" || !p.Selects(e)) || d == netpolicy.Egress && !r.MatchesPeer(addr, e, false) {
 			return nil
 		}
-		for _, port := range r.ports.named {
-			for _, number := range port.numbers(e) {
-				elements = append(elements, destination{port.protocol, netip.AddrPortFrom(addr, number)}.key())
+		for _, port := range r.Ports.Named {
+			for _, number := range port.Numbers(e) {
+				elements = append(elements, destination{port.Protocol, netip.AddrPortFrom(addr, number)}.key())
 			}
 		}
 		return elements

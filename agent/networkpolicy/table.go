@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
+
+	"github.com/holt-project/holt/internal/netpolicy"
 )
 
 // TableName names the nftables table.
@@ -114,19 +116,19 @@ func (t *table) verdictMap(name string, fields ...field) *object {
 }
 
 // intervals returns the set of the family's ranges, or nil if the family has no range. The set never changes.
-func (t *table) intervals(f *family, all ranges) *object {
-	own := slices.DeleteFunc(slices.Clone(all), func(r addrRange) bool { return familyOf(r.first) != f })
+func (t *table) intervals(f *family, all netpolicy.AddrRanges) *object {
+	own := slices.DeleteFunc(slices.Clone(all), func(r netpolicy.AddrRange) bool { return familyOf(r.First) != f })
 	if len(own) == 0 {
 		return nil
 	}
-	o := t.set("blocks"+f.suffix+"_"+digest(fmt.Sprint(own)), f.source)
+	o := t.set("blocks"+f.suffix+"_"+netpolicy.Digest(fmt.Sprint(own)), f.source)
 	if o.set.Interval {
 		return o
 	}
 	o.set.Interval = true
 	for _, r := range own {
-		o.intervals = append(o.intervals, nftables.SetElement{Key: r.first.AsSlice()})
-		if end := r.last.Next(); end.IsValid() {
+		o.intervals = append(o.intervals, nftables.SetElement{Key: r.First.AsSlice()})
+		if end := r.Last.Next(); end.IsValid() {
 			o.intervals = append(o.intervals, nftables.SetElement{Key: end.AsSlice(), IntervalEnd: true})
 		}
 	}
@@ -134,16 +136,16 @@ func (t *table) intervals(f *family, all ranges) *object {
 }
 
 // portIntervals returns the set of the ranges. The set never changes.
-func (t *table) portIntervals(all []portRange) *object {
-	o := t.set("ports_"+digest(fmt.Sprint(all)), serverPort)
+func (t *table) portIntervals(all []netpolicy.PortRange) *object {
+	o := t.set("ports_"+netpolicy.Digest(fmt.Sprint(all)), serverPort)
 	if o.set.Interval {
 		return o
 	}
 	o.set.Interval = true
 	for _, r := range all {
-		o.intervals = append(o.intervals, nftables.SetElement{Key: portBytes(r.first)})
-		if r.last < math.MaxUint16 {
-			o.intervals = append(o.intervals, nftables.SetElement{Key: portBytes(r.last + 1), IntervalEnd: true})
+		o.intervals = append(o.intervals, nftables.SetElement{Key: portBytes(r.First)})
+		if r.Last < math.MaxUint16 {
+			o.intervals = append(o.intervals, nftables.SetElement{Key: portBytes(r.Last + 1), IntervalEnd: true})
 		}
 	}
 	return o

@@ -16,10 +16,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/netpolicy"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -55,7 +55,7 @@ type Examiner struct {
 
 	// These are filled at their first use.
 	events    map[string]map[types.UID][]*corev1.Event       // by namespace
-	judges    map[string]*networkpolicy.Judge                // by namespace
+	judges    map[string]*netpolicy.Judge                    // by namespace
 	mounted   map[string]map[nodestats.ClaimRef]nodestats.FS // by node
 	sites     *ingress.Examiner
 	siteNodes []*corev1.Node

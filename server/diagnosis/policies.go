@@ -8,23 +8,23 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holt-project/holt/agent/networkpolicy"
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/netpolicy"
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
 // judge returns the policies of the visit's namespace, or nil if the caller may not list them.
-func (v visit) judge() *networkpolicy.Judge {
+func (v visit) judge() *netpolicy.Judge {
 	namespace := v.key.Namespace
 	if !v.may(policies, namespace, "") {
 		return nil
 	}
 	if v.judges == nil {
-		v.judges = map[string]*networkpolicy.Judge{}
+		v.judges = map[string]*netpolicy.Judge{}
 	}
 	if v.judges[namespace] == nil {
 		all, _ := list[*networkingv1.NetworkPolicy](v, policies)
-		v.judges[namespace] = networkpolicy.NewJudge(all)
+		v.judges[namespace] = netpolicy.NewJudge(all)
 	}
 	return v.judges[namespace]
 }

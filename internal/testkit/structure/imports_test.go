@@ -81,6 +81,18 @@ var importRules = []rule{
 		},
 	},
 	{
+		name: "server does not import agent",
+		why: "a server talks to agents only over the network, and they may run another release. Importing the agent's packages " +
+			"also pulls in its kernel code. Move what both need to internal/. Tests may start parts of an agent.",
+		check: forbid(direction{from: []string{"./server"}, to: []string{"./agent"}}),
+		sample: map[string]string{
+			"cli/agent.go":                      importing("HOLT/agent"),
+			"server/diagnosis/policies.go":      importing("HOLT/agent/networkpolicy", "HOLT/internal/netpolicy"),
+			"server/diagnosis/policies_test.go": importing("HOLT/agent/networkpolicy"),
+		},
+		want: []string{"server/diagnosis/policies.go:3: imports " + modulePath + "/agent/networkpolicy"},
+	},
+	{
 		name: "libcontainer is the shim's",
 		why: "libcontainer brings cgo and re-executes its own program; only the shim is made for that, and only the shim " +
 			"pays for its size. Ask the shim over its socket, and take cgroups from github.com/opencontainers/cgroups.",
