@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/linux/datadir"
-	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 // kubeconfigOptions are the flags of holt kubeconfig.
@@ -112,7 +112,7 @@ func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 		return nil, err
 	}
 	defer c.Close()
-	if err := membership.CheckNotRevoked(ctx, c, o.user.Name); err != nil {
+	if err := credentials.CheckNotRevoked(ctx, c, o.user.Name); err != nil {
 		return nil, err
 	}
 	id, err := o.user.Issue(ctx, c)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/cli/check"
+	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/cli/drill"
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/localcluster"
@@ -30,7 +31,7 @@ var printedAsJSON = map[string]reflect.Type{
 	"snapshot drill":   reflect.TypeFor[drill.Report](),
 	"snapshot inspect": reflect.TypeFor[backup.Report](),
 	"status":           reflect.TypeFor[overview.Report](),
-	"token list":       reflect.TypeFor[[]membership.TokenInfo](),
+	"token list":       reflect.TypeFor[[]credentials.TokenInfo](),
 	"volume list":      reflect.TypeFor[[]volume.Row](),
 }
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/cluster/membership"
+	"github.com/holt-project/holt/internal/contract/usernames"
 )
 
 func newRevoke() *cobra.Command {
@@ -29,20 +29,20 @@ Its watches, streams and console logins end. Servers of release v0.1.0 ignore a 
 			note := ""
 			switch {
 			case kind == "node" && len(validation.IsDNS1123Subdomain(user)) == 0:
-				user, note = auth.NodePrefix+user, "To end the tokens of its pods, run: kubectl delete node "+user+"\n"+
+				user, note = usernames.NodePrefix+user, "To end the tokens of its pods, run: kubectl delete node "+user+"\n"+
 					"If the machine was stolen, run then: holt rotate gossip\n"
 			case kind != "user" || user == "":
 				return errors.New("the argument is not node/NAME or user/NAME; for a join token, use holt token revoke")
 			case strings.HasPrefix(user, "system:"):
 				return fmt.Errorf("%q is a name of the cluster, and cannot be revoked as a user: see SECURITY.md", user)
-			case user == auth.AdminUser:
+			case user == usernames.AdminUser:
 				note = "A server's admin.kubeconfig stays valid until you run: holt rotate all\n"
 			}
 			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
-				if err := membership.RevokeCertificates(ctx, c, user); err != nil {
+				if err := credentials.RevokeCertificates(ctx, c, user); err != nil {
 					return err
 				}
-				key := auth.RevocationKey(user)
+				key := usernames.RevocationSecret(user)
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "The certificates of %s are revoked.\n%sTo undo it, run: kubectl delete secret -n %s %s\n",
 					args[0], note, key.Namespace, key.Name)
 				return err

@@ -11,10 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/jointoken"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 var secrets = corev1.SchemeGroupVersion.WithResource("secrets")
@@ -81,7 +82,7 @@ func createToken(ctx context.Context, c *client.Client, role string, ttl time.Du
 	if ttl != 0 {
 		expires = time.Now().Add(ttl)
 	}
-	return t, c.Create(ctx, secrets, membership.TokenSecret(t, expires))
+	return t, c.Create(ctx, secrets, jointoken.Secret(t, expires))
 }
 
 func newTokenList() *cobra.Command {
@@ -92,9 +93,9 @@ func newTokenList() *cobra.Command {
 			if output != "" && output != "json" {
 				return fmt.Errorf("--output %q: it is json, or left out", output)
 			}
-			var tokens []membership.TokenInfo
+			var tokens []credentials.TokenInfo
 			err := withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) (err error) {
-				tokens, err = membership.ListTokens(ctx, c)
+				tokens, err = credentials.ListTokens(ctx, c)
 				return err
 			})
 			if err != nil {
@@ -125,7 +126,7 @@ func newTokenRevoke() *cobra.Command {
 		Use: "revoke ID|TOKEN", Short: "Revoke a join token; machines that have joined with it stay", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
-				id, err := membership.RevokeToken(ctx, c, args[0])
+				id, err := credentials.RevokeToken(ctx, c, args[0])
 				if err != nil {
 					return err
 				}

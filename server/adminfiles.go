@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
@@ -67,13 +68,13 @@ func (k *adminKubeconfig) write() error {
 }
 
 func (k *adminKubeconfig) issue(cluster clusterkeys.Cluster) error {
-	pair, err := cluster.Authority.Issue(pki.Subject{User: auth.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
+	pair, err := cluster.Authority.Issue(pki.Subject{User: usernames.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
 	if err != nil {
 		return err
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.save(pki.NewIdentity(pair, cluster.Trust).Kubeconfig(k.cfg.clientURL(), auth.AdminUser))
+	return k.save(pki.NewIdentity(pair, cluster.Trust).Kubeconfig(k.cfg.clientURL(), usernames.AdminUser))
 }
 
 // run adds the contexts of new servers until ctx ends. A deleted kubeconfig stays deleted.

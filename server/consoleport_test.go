@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/console/gate"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/kubeconfig"
@@ -26,7 +27,6 @@ import (
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/auth/oidc/oidctest"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 func consoleAddress(c server.Config) string {
@@ -173,7 +173,7 @@ func TestConsoleLinks(t *testing.T) {
 		allSucceed(t, err, pairErr)
 		login := browsers[0].logIn(t, admin.showing(pair).link(t).URL, "", time.Hour)
 		login.getsStatus(t, 403, `\"ann\"`, "GET", systemMaps, "")
-		checkLoginEnds(t, login, func() { allSucceed(t, membership.RevokeCertificates(t.Context(), api(t, first), "ann")) })
+		checkLoginEnds(t, login, func() { allSucceed(t, credentials.RevokeCertificates(t.Context(), api(t, first), "ann")) })
 		eventually(t, func() bool {
 			log, _ := os.ReadFile(first.AuditLog.Path)
 			return strings.Contains(string(log), `"username":"ann"`) &&
@@ -248,7 +248,7 @@ func TestConsoleLoginByOIDC(t *testing.T) {
 			checkCodeFlow(t, issuer, browser)
 			ann := adminOf(t, c).showing().with("Authorization", "Bearer "+issuer.Token(t, map[string]any{"aud": client}))
 			browser.logIn(t, ann.link(t).URL, "", time.Hour).must(t, "GET", "/api", "")
-			allSucceed(t, membership.RevokeCertificates(t.Context(), api(t, c), "ann"))
+			allSucceed(t, credentials.RevokeCertificates(t.Context(), api(t, c), "ann"))
 			ann.getsStatus(t, 403, "revoked", "POST", gate.PathLink, "")
 		})
 	}

@@ -11,13 +11,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/gossip"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/cluster/bootstrap"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/membership"
@@ -52,7 +52,7 @@ func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 	case err != nil:
 		return credentials{}, fmt.Errorf("the server's certificates: %w", err)
 	}
-	mine := join.Member{Role: "server", Prefix: auth.ServerPrefix, Name: c.Name}
+	mine := join.Member{Role: "server", Prefix: usernames.ServerPrefix, Name: c.Name}
 	if err := mine.Owns(id, c.DataDir, c.Token); err != nil {
 		return credentials{}, err
 	}

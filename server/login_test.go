@@ -17,7 +17,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
@@ -25,7 +27,6 @@ import (
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/oidc/oidctest"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 // documentedLogin writes the example of docs/operate/login.md, for the test's issuer.
@@ -106,13 +107,13 @@ func TestRevokedTokenAdmitsNobody(t *testing.T) {
 	if _, _, err := join.Join(t.Context(), admin.Servers(), join.Applicant{Token: token, Name: "a", Address: c.Bind.String()}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := membership.RevokeToken(t.Context(), admin, token.ID); err != nil {
+	if _, err := credentials.RevokeToken(t.Context(), admin, token.ID); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := join.Join(t.Context(), admin.Servers(), join.Applicant{Token: token, Name: "b", Address: c.Bind.String()}); err == nil || !strings.Contains(err.Error(), "not valid") {
 		t.Errorf("joining with a revoked token: %v", err)
 	}
-	if left, err := membership.ListTokens(t.Context(), admin); err != nil || len(left) != 1 || left[0].Role != pki.RoleServer {
+	if left, err := credentials.ListTokens(t.Context(), admin); err != nil || len(left) != 1 || left[0].Role != pki.RoleServer {
 		t.Errorf("left are %v, %v", left, err)
 	}
 }
@@ -157,8 +158,8 @@ func TestRevokedNodeStaysOut(t *testing.T) {
 	must(err)
 	defer watch.Close()
 
-	for _, user := range []string{"system:node:stolen", "system:node:stolen", auth.AdminUser} {
-		must(membership.RevokeCertificates(t.Context(), admin, user))
+	for _, user := range []string{"system:node:stolen", "system:node:stolen", usernames.AdminUser} {
+		must(credentials.RevokeCertificates(t.Context(), admin, user))
 	}
 	_, _ = io.Copy(io.Discard, watch)
 	if watching.Err() != nil {

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/kinds"
@@ -65,7 +65,7 @@ func (c *Config) survivor(id pki.Identity) (*consensus.Survivor, Survivor, error
 	if err != nil {
 		return nil, me, fmt.Errorf("the server's certificate: %w", err)
 	}
-	name, ok := strings.CutPrefix(cert.Subject.CommonName, auth.ServerPrefix)
+	name, ok := strings.CutPrefix(cert.Subject.CommonName, usernames.ServerPrefix)
 	if !ok {
 		return nil, me, fmt.Errorf("%s is the data folder of %s, not of a server: name a server's with --data-dir", c.DataDir, cert.Subject.CommonName)
 	}

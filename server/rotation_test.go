@@ -16,11 +16,11 @@ import (
 
 	"github.com/holt-project/holt/cli/rotate"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/jointoken"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/cluster/rotation"
 )
 
@@ -109,7 +109,7 @@ func TestServersAfterRotations(t *testing.T) {
 
 	token, err := pki.NewToken(pki.RoleServer, "")
 	testkit.Must(t, err)
-	testkit.Must(t, api(t, first).Create(t.Context(), secrets, membership.TokenSecret(token, time.Time{})))
+	testkit.Must(t, api(t, first).Create(t.Context(), secrets, jointoken.Secret(token, time.Time{})))
 	released := join.Request{TokenID: token.ID, Secret: token.Secret, Role: token.Role, Name: "s3", Address: "127.0.0.3"}
 	err = pod.Do(t.Context(), client.Request{Method: http.MethodPost, Path: join.PathJoin, Body: released}, nil)
 	if err == nil || !strings.Contains(err.Error(), "install the version that the servers run") {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // logTimeout bounds the wait for a node that does not answer.

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 var neverPruned = []schema.GroupKind{apply.Namespace, apply.Definition, claimKind, {Kind: "PersistentVolume"},
@@ -98,7 +98,7 @@ func uses(objects []object) map[key]string {
 	for _, u := range objects {
 		pod := &corev1.Pod{Spec: *typed[corev1.PodSpec](podSpec(u))}
 		for _, kind := range []schema.GroupKind{secretKind, configMapKind} {
-			for _, name := range auth.References(pod, strings.ToLower(kind.Kind)+"s") {
+			for _, name := range podrules.References(pod, strings.ToLower(kind.Kind)+"s") {
 				k := key{kind, u.GetNamespace(), name}
 				all[k] = cmp.Or(all[k], apply.Name(u)+" still names it")
 			}

@@ -7,11 +7,11 @@ import (
 	"os"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/cluster/membership"
 )
 
@@ -79,7 +79,7 @@ func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
 		servers[m.Name] = "https://" + m.Address
 	}
 	id := pki.Identity{Pair: pki.Pair{CertPEM: cert, KeyPEM: key}, AuthorityPEM: authority}
-	content, err := kubeconfig.WithServers(id.Kubeconfig(r.api.Servers()[0], auth.AdminUser), servers)
+	content, err := kubeconfig.WithServers(id.Kubeconfig(r.api.Servers()[0], usernames.AdminUser), servers)
 	if err != nil {
 		return err
 	}

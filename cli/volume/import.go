@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/internal/contract/transfer"
-	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
 // Import describes one import.
@@ -98,7 +98,7 @@ func (c Cluster) fill(ctx context.Context, o Import, marked *bool) error {
 // provision does the scheduler's part for a Pending claim, and waits for the volume.
 func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeClaim, node string) (marked bool, err error) {
 	marked = claim.Annotations[transfer.IncompleteAnnotation] != ""
-	if selected := claim.Annotations[volumeutil.SelectedNode]; node == "" && selected == "" {
+	if selected := claim.Annotations[selectednode.Annotation]; node == "" && selected == "" {
 		return marked, fmt.Errorf("claim %s is Pending; choose the node for its volume with --node", claim.Name)
 	} else if node == "" {
 		node = selected
@@ -106,7 +106,7 @@ func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeCl
 	if _, err := c.readyNode(ctx, node); err != nil {
 		return marked, err
 	}
-	if err := c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: "true", volumeutil.SelectedNode: node}); err != nil {
+	if err := c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: "true", selectednode.Annotation: node}); err != nil {
 		return marked, err
 	}
 	c.notef("Creating the volume of claim %s on node %s.", claim.Name, node)
@@ -124,7 +124,7 @@ func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeCl
 		if err != nil {
 			err = fmt.Errorf("%w; see holt why -n %s pvc/%s", err, claim.Namespace, claim.Name)
 		}
-		if err != nil && now.Status.Phase == corev1.ClaimPending && now.Annotations[volumeutil.SelectedNode] == "" { // the leader refuses the node
+		if err != nil && now.Status.Phase == corev1.ClaimPending && now.Annotations[selectednode.Annotation] == "" { // the leader refuses the node
 			return finalError{err}
 		}
 		return err

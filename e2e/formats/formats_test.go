@@ -21,6 +21,7 @@ import (
 
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
@@ -127,7 +128,7 @@ func adminCertificate(t *testing.T, released objects) tls.Certificate {
 	testkit.Must(t, runtime.DefaultUnstructuredConverter.FromUnstructured(released["/api/v1/secrets"]["kube-system/holt-cluster"], &secret))
 	ca, err := pki.LoadAuthority(secret.Data[clusterkeys.CACert], secret.Data[clusterkeys.CAKey])
 	testkit.Must(t, err)
-	pair, err := ca.Issue(pki.Subject{User: auth.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
+	pair, err := ca.Issue(pki.Subject{User: usernames.AdminUser, Groups: []string{auth.AdminGroup}}, time.Now())
 	testkit.Must(t, err)
 	certificate, err := tls.X509KeyPair(pair.CertPEM, pair.KeyPEM)
 	testkit.Must(t, err)

@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // restrictedMirror lets an agent create only mirrors of its static pods. A mirror is bound to the agent's node, owned by
@@ -57,9 +57,9 @@ func apiReference(pod *corev1.Pod) string {
 	switch {
 	case pod.Spec.ServiceAccountName != "":
 		return "serviceaccounts"
-	case len(auth.References(pod, "secrets")) > 0:
+	case len(podrules.References(pod, "secrets")) > 0:
 		return "secrets"
-	case len(auth.References(pod, "configmaps")) > 0:
+	case len(podrules.References(pod, "configmaps")) > 0:
 		return "configmaps"
 	case len(pod.Spec.ResourceClaims) > 0:
 		return "resourceclaims"

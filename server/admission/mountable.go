@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/internal/podrules"
 )
 
 // limitSecrets is the annotation of an account whose pods may use only the Secrets that it lists.
@@ -19,7 +19,7 @@ func limitsSecrets(sa *corev1.ServiceAccount) bool {
 }
 
 // secretsOf lists the Secrets that the pod refers to.
-func secretsOf(pod *corev1.Pod) []string { return auth.References(pod, "secrets") }
+func secretsOf(pod *corev1.Pod) []string { return podrules.References(pod, "secrets") }
 
 // mountable says which Secret the pod may not use, because its account does not list it.
 func mountable(sa *corev1.ServiceAccount, pod *corev1.Pod) error {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/auth"
@@ -26,7 +27,7 @@ func (a inNodesGroup) Authenticate(r *http.Request) (auth.User, error) {
 func TestAServerWithoutALeaderSendsAgentsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const (
-			agent = auth.NodePrefix + "a"
+			agent = usernames.NodePrefix + "a"
 			watch = "/api/v1/services?watch=1"
 			feed  = "/feed"
 		)

@@ -15,11 +15,11 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/pdb"
-	"github.com/holt-project/holt/server/objects/podutil"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/objects/writepath"
 )

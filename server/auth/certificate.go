@@ -4,19 +4,16 @@ import (
 	"crypto/x509"
 	"net/http"
 	"strings"
+
+	"github.com/holt-project/holt/internal/contract/usernames"
 )
 
 // The identities that the cluster's CA signs.
 const (
 	// AdminGroup may do everything.
 	AdminGroup = "system:masters"
-	// AdminUser is the name in admin.kubeconfig.
-	AdminUser = "admin"
-	// NodesGroup holds the agents, whose user names are NodePrefix and the node's name.
+	// NodesGroup holds the agents, whose user names are usernames.NodePrefix and the node's name.
 	NodesGroup = "system:nodes"
-	NodePrefix = "system:node:"
-	// ServerPrefix begins the user names of servers.
-	ServerPrefix = "system:holt:server:"
 
 	// AuthenticatedGroup holds everybody who has an identity, UnauthenticatedGroup everybody else.
 	AuthenticatedGroup   = "system:authenticated"
@@ -50,6 +47,6 @@ func FromCertificate(cert *x509.Certificate) User {
 
 // NodeName returns the name of the node whose agent the user is.
 func (u User) NodeName() (string, bool) {
-	name, ok := strings.CutPrefix(u.Name, NodePrefix)
+	name, ok := strings.CutPrefix(u.Name, usernames.NodePrefix)
 	return name, ok && name != "" && u.In(NodesGroup)
 }

@@ -1,29 +1,23 @@
 package auth
 
 import (
-	"crypto/sha256"
 	"crypto/x509"
-	"encoding/hex"
 	"errors"
 	"fmt"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// RevokedPrefix begins the names of the Secrets in kube-system that revoke certificates.
-const RevokedPrefix = "holt-revoked-"
-
 var errRevoked = errors.New("the certificate's name is revoked")
 
-// RevocationKey names the Secret whose existence revokes all certificates of a user name. It counts by name, because an
-// agent can get further serial numbers by renewing.
+// RevocationKey is the key of the Secret whose existence revokes all certificates of a user name.
 func RevocationKey(user string) fsm.Key {
-	sum := sha256.Sum256([]byte(user))
-	return fsm.Key{Resource: "secrets", Namespace: metav1.NamespaceSystem, Name: RevokedPrefix + hex.EncodeToString(sum[:16])}
+	secret := usernames.RevocationSecret(user)
+	return fsm.Key{Resource: "secrets", Namespace: secret.Namespace, Name: secret.Name}
 }
 
 // Revoked reports whether the certificates of a user name are revoked.

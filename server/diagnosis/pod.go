@@ -11,8 +11,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
-	"github.com/holt-project/holt/server/objects/podutil"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 	"github.com/holt-project/holt/server/scheduler"
 )

@@ -21,9 +21,9 @@ import (
 	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 const (

@@ -10,12 +10,12 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/daemonset"
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/replicaset"
 	"github.com/holt-project/holt/server/controllers/statefulset"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // replicas are the numbers in a workload's status. outdated counts the pods that a rollout has yet to replace.

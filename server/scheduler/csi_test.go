@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -45,7 +46,7 @@ func (w *world) disk(name string, mode corev1.PersistentVolumeAccessMode) {
 
 func (w *world) selected(claim string) string {
 	w.settle()
-	return ct.Get[*corev1.PersistentVolumeClaim](w.Cluster, claim).Annotations[volumeutil.SelectedNode]
+	return ct.Get[*corev1.PersistentVolumeClaim](w.Cluster, claim).Annotations[selectednode.Annotation]
 }
 
 func TestAttachLimits(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -53,7 +54,7 @@ func (cache *clusterCache) imageRoom() *volumeutil.Room {
 		cache.diskRoom = volumeutil.NewRoom(cache.view)
 		for o := range cache.view.ByIndex(volumeutil.Claims, kinds.ByVolume, "") {
 			c := o.Value.(*corev1.PersistentVolumeClaim)
-			if node := c.Annotations[volumeutil.SelectedNode]; node != "" && c.DeletionTimestamp == nil {
+			if node := c.Annotations[selectednode.Annotation]; node != "" && c.DeletionTimestamp == nil {
 				if order, err := orderOf(cache.view, c); order != nil && err == nil {
 					order.Place(cache.diskRoom, node)
 				}

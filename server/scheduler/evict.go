@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
 // preempt evicts pods of lower priority if that makes room for the pod. It returns the nominated node, or a message that says

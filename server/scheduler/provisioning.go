@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -25,9 +26,9 @@ func (h *provisioning) ask(p *controllers.Plan, c *corev1.PersistentVolumeClaim,
 		h.failed = map[string]int{}
 	}
 	h.asked[c.UID] = node
-	if c.Annotations[volumeutil.SelectedNode] != node {
+	if c.Annotations[selectednode.Annotation] != node {
 		next := c.DeepCopy()
-		volumeutil.Annotate(next, volumeutil.SelectedNode, node)
+		volumeutil.Annotate(next, selectednode.Annotation, node)
 		p.Update(volumeutil.Claims, next)
 	}
 }
@@ -39,7 +40,7 @@ func (h *provisioning) failure(s *volumes) (message string) {
 		return ""
 	}
 	for _, c := range s.delayed {
-		if node := h.asked[c.UID]; node != "" && !volumeutil.Has(c, volumeutil.SelectedNode) && volumeutil.Has(c, volumeutil.StorageProvisioner) {
+		if node := h.asked[c.UID]; node != "" && !volumeutil.Has(c, selectednode.Annotation) && volumeutil.Has(c, volumeutil.StorageProvisioner) {
 			h.failed[node]++
 			delete(h.asked, c.UID)
 			message = fmt.Sprintf("binding volumes: provisioning failed for PVC %q on node %s", c.Name, node)

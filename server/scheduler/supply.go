@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -33,7 +34,7 @@ type storagePool struct {
 }
 
 func newSupply(v fsm.View, c *corev1.PersistentVolumeClaim) supply {
-	s := supply{class: volumeutil.Class(v, volumeutil.ClassName(c)), selected: c.Annotations[volumeutil.SelectedNode]}
+	s := supply{class: volumeutil.Class(v, volumeutil.ClassName(c)), selected: c.Annotations[selectednode.Annotation]}
 	driver := volumeutil.Driver(v, s.class.Provisioner)
 	if s.selected != "" || driver == nil || !ptr.Deref(driver.Spec.StorageCapacity, false) {
 		return s

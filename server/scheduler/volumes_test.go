@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/ephemeral"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
@@ -79,7 +80,7 @@ func TestAPodGoesWhereItsVolumesAre(t *testing.T) {
 	if at := place(c, "p"); at != "b" {
 		t.Fatalf("the pod is at %q", at)
 	}
-	if at := ct.Get[*corev1.PersistentVolumeClaim](c, "z").Annotations[volumeutil.SelectedNode]; at != "b" {
+	if at := ct.Get[*corev1.PersistentVolumeClaim](c, "z").Annotations[selectednode.Annotation]; at != "b" {
 		t.Errorf("the folder is on %q", at)
 	}
 	// The next pod of a claim follows its volume.

@@ -10,8 +10,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/auth"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // effects compares a fork before and after a plan, as far as the user may read it.

@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/validation"
 
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/server/auth"
 )
 
@@ -52,7 +53,7 @@ func nameAlone(u auth.User) bool { return u.UID == "" && len(u.Groups) == 0 && l
 
 // nodeName returns the name of the node that a user name stands for.
 func nodeName(user string) (string, bool) {
-	name, ok := strings.CutPrefix(user, auth.NodePrefix)
+	name, ok := strings.CutPrefix(user, usernames.NodePrefix)
 	return name, ok && len(validation.NameIsDNSSubdomain(name, false)) == 0
 }
 

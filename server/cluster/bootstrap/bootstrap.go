@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/jointoken"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/pki"
@@ -22,7 +23,6 @@ import (
 	"github.com/holt-project/holt/server/api/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/cluster/keyring"
-	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/controllers/servicecidr"
@@ -181,7 +181,7 @@ func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 			objs = append(objs, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: open.Namespace, Name: open.Name}})
 		}
 		for _, t := range f.Tokens {
-			objs = append(objs, membership.TokenSecret(t, time.Time{}))
+			objs = append(objs, jointoken.Secret(t, time.Time{}))
 		}
 	}
 	return objs, nil

@@ -4,7 +4,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/objects/protected"
 )
@@ -17,7 +17,7 @@ var ClusterIdentity = []fsm.Selection{
 	KeyListing,
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-service-account-keys"},
 	{Resource: "secrets", Namespace: membership.Namespace, Name: "holt-token-", Prefix: true},
-	{Resource: "secrets", Namespace: membership.Namespace, Name: auth.RevokedPrefix, Prefix: true},
+	{Resource: "secrets", Namespace: membership.Namespace, Name: usernames.RevokedPrefix, Prefix: true},
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: "holt-removed-", Prefix: true},
 	{Resource: "configmaps", Namespace: membership.Namespace, Name: protected.ConsoleOpen.Name}, // a restore opens no port
 	{Resource: "services", Namespace: metav1.NamespaceDefault, Name: apiService},

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
@@ -51,7 +52,7 @@ func earlierMachine(v fsm.View, trust pki.Trust, req join.Request) (machine stri
 		return "", false
 	}
 	cert, err := req.Proof.Verify(trust, req.CSR)
-	if err != nil || !isAgent(cert) || cert.Subject.CommonName != auth.NodePrefix+req.Name ||
+	if err != nil || !isAgent(cert) || cert.Subject.CommonName != usernames.NodePrefix+req.Name ||
 		auth.Refusal(v, trust.ClusterID(), cert) != nil {
 		return "", false
 	}

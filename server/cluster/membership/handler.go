@@ -17,6 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/join"
@@ -70,7 +72,7 @@ func NewHandler(state State, alive func(ctx context.Context, role, name string) 
 // ServerSubject is the subject of a server's certificate.
 func ServerSubject(name string, address, serviceIP netip.Addr) pki.Subject {
 	s := pki.Subject{
-		User: auth.ServerPrefix + name, Groups: []string{auth.ServersGroup},
+		User: usernames.ServerPrefix + name, Groups: []string{auth.ServersGroup},
 		DNS: []string{"localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc",
 			"kubernetes.default.svc.cluster.local"},
 		IPs: []net.IP{net.IPv4(127, 0, 0, 1), serviceIP.AsSlice()},
@@ -84,7 +86,7 @@ func ServerSubject(name string, address, serviceIP netip.Addr) pki.Subject {
 
 // AgentSubject is the subject of an agent's certificate.
 func AgentSubject(name string, address netip.Addr) pki.Subject {
-	return pki.Subject{User: auth.NodePrefix + name, Groups: []string{auth.NodesGroup},
+	return pki.Subject{User: usernames.NodePrefix + name, Groups: []string{auth.NodesGroup},
 		DNS: []string{name}, IPs: []net.IP{address.AsSlice()}}
 }
 
@@ -186,19 +188,19 @@ func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) 
 // checkToken gives the same answer for an unknown token as for a wrong secret.
 func checkToken(v fsm.View, req join.Request, now time.Time) error {
 	wrong := refusal{http.StatusUnauthorized, "the token is not valid here: print a new one with: holt token create --role " + pki.RoleServer + "|" + pki.RoleAgent}
-	o, ok := v.Get(fsm.Key{Resource: "secrets", Namespace: Namespace, Name: tokenPrefix + req.TokenID})
+	o, ok := v.Get(fsm.Key{Resource: "secrets", Namespace: jointoken.Namespace, Name: jointoken.NamePrefix + req.TokenID})
 	if !ok {
 		return wrong
 	}
 	s := o.Value.(*corev1.Secret)
 	hash := pki.Token{Secret: req.Secret}.SecretHash()
-	if s.Type != typeToken || subtle.ConstantTimeCompare([]byte(hash), s.Data[keyHash]) != 1 {
+	if s.Type != jointoken.SecretType || subtle.ConstantTimeCompare([]byte(hash), s.Data[jointoken.KeyHash]) != 1 {
 		return wrong
 	}
-	if expired(s, now) {
+	if jointoken.Expired(s, now) {
 		return refusal{http.StatusUnauthorized, "the token has expired: print a new one with: holt token create --role " + req.Role}
 	}
-	if role := string(s.Data[keyRole]); role != req.Role {
+	if role := string(s.Data[jointoken.KeyRole]); role != req.Role {
 		return refusal{http.StatusForbidden, fmt.Sprintf("the token is for a node of the role %s, not %s", role, req.Role)}
 	}
 	return nil
@@ -222,7 +224,7 @@ func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, e
 	switch req.Role {
 	case pki.RoleServer:
 		s := h.serverNames
-		s.User = auth.ServerPrefix + req.Name
+		s.User = usernames.ServerPrefix + req.Name
 		s.DNS = append(append([]string(nil), s.DNS...), req.Name)
 		s.IPs = append(append([]net.IP(nil), s.IPs...), address.AsSlice())
 		return s, nil

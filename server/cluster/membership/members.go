@@ -6,8 +6,8 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/transport/admin"
 )
@@ -96,7 +96,7 @@ func Members(m Membership, removed func(ctx context.Context, id string) (reason 
 // isServer reports whether the peer has the certificate of the server of that name.
 func isServer(r *http.Request, name string) bool {
 	peer, ok := admin.PeerServer(r)
-	return ok && peer == auth.ServerPrefix+name
+	return ok && peer == usernames.ServerPrefix+name
 }
 
 // Status returns the handler that tells how this server is.

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/jointoken"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
@@ -130,7 +131,7 @@ func (w *world) token(t testing.TB, role string, expires time.Time) pki.Token {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.put(t, membership.TokenSecret(token, expires))
+	w.put(t, jointoken.Secret(token, expires))
 	return token
 }
 

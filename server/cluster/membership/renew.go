@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
@@ -53,7 +54,7 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
 	}
 	old := *r.TLS.PeerCertificates[0] // a copy: the connection's other requests share it
 	if r.URL.Query().Has(join.RenewAddress) {
-		address, err := h.movedAddress(r, strings.TrimPrefix(old.Subject.CommonName, auth.NodePrefix))
+		address, err := h.movedAddress(r, strings.TrimPrefix(old.Subject.CommonName, usernames.NodePrefix))
 		if err != nil {
 			writeFailure(w, err)
 			return

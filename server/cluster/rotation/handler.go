@@ -15,7 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/cluster/membership"
+	"github.com/holt-project/holt/internal/contract/jointoken"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
@@ -180,8 +180,8 @@ func (h *Handler) begin(ctx context.Context, checked fsm.View, next State) error
 
 // joinTokenDeletions revokes all join tokens. They name the old CA, and a thief of its key could have made any of them.
 func joinTokenDeletions(v fsm.View) (ops []fsm.Op) {
-	for o := range v.List("secrets", membership.Namespace) {
-		if membership.IsToken(o.Value.(*corev1.Secret)) {
+	for o := range v.List("secrets", jointoken.Namespace) {
+		if jointoken.IsToken(o.Value.(*corev1.Secret)) {
 			ops = append(ops, fsm.Op{Verb: fsm.Delete, Resource: o.Resource, Namespace: o.Namespace, Name: o.Name})
 		}
 	}

@@ -11,11 +11,11 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/overview"
 	"github.com/holt-project/holt/server/diagnosis/summary"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 const (

@@ -13,10 +13,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"pgregory.net/rapid"
 
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/daemonset"
-	"github.com/holt-project/holt/server/objects/podutil"
 	"github.com/holt-project/holt/server/scheduler"
 )
 

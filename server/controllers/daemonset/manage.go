@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/podrules"
-	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
 // patience is how old a failed pod must be before it is replaced.

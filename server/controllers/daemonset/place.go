@@ -9,8 +9,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // place is a node and the DaemonSet's pods that are on it or are meant for it, the oldest first.

@@ -16,10 +16,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/replicaset"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 var app = map[string]string{"app": "web"}

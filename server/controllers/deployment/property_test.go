@@ -10,12 +10,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"pgregory.net/rapid"
 
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/replicaset"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // Whatever users, nodes and the order of steps do, the controllers never take a rollout above replicas+maxSurge pods

@@ -13,8 +13,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 const (

@@ -19,8 +19,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // maxEndpoints is how many endpoints one slice holds, as in Kubernetes.

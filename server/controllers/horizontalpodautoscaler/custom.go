@@ -10,7 +10,7 @@ import (
 	apiresource "k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
-	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
 // reading is the number of replicas that a custom or external metric asks for, and the metric's value.

@@ -12,9 +12,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/job"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // world runs one job.

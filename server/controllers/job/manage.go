@@ -11,9 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/jobutil"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/objects/jobutil"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // observed holds a job's pods, and the counts that follow from them.

@@ -8,8 +8,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // settle counts the pods whose UIDs the stored status has and whose finalizers are gone.

@@ -10,10 +10,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // world has the nodes n1 and n2, and a running pod on n1.

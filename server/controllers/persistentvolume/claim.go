@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -40,7 +41,7 @@ func (b *binder) seek(c *corev1.PersistentVolumeClaim) {
 		return
 	}
 	switch class := volumeutil.ClassName(c); {
-	case delayed && c.Annotations[volumeutil.SelectedNode] == "":
+	case delayed && c.Annotations[selectednode.Annotation] == "":
 		b.provisioner.foresee(c)
 		b.tellWaiting(c)
 	case class != "":

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -30,7 +31,7 @@ func (p provisioner) provisionImage(c *corev1.PersistentVolumeClaim, class *stor
 
 // order returns the claim's order and the node of its first copy. It returns nil if the claim must wait, and tells why.
 func (p provisioner) order(room *volumeutil.Room, c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*volumeutil.Order, string) {
-	selected := c.Annotations[volumeutil.SelectedNode]
+	selected := c.Annotations[selectednode.Annotation]
 	order, err := volumeutil.OrderOf(p.view, c, class)
 	node := volumeutil.Node(p.view, selected)
 	switch {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
@@ -169,7 +170,7 @@ func TestClaimsOfOneMomentShareNeitherRoomNorPorts(t *testing.T) {
 		t.Errorf("got %+v and %+v, with %+v", one, two, r[0].Spec.Copies)
 	}
 	f.told(`z ProvisioningFailed: node "a" cannot reserve 4Gi for the volume; another one is selected`)
-	if volumeutil.Has(ct.Get[*claim](f.Cluster, "z"), volumeutil.SelectedNode) {
+	if volumeutil.Has(ct.Get[*claim](f.Cluster, "z"), selectednode.Annotation) {
 		t.Error("the claim keeps its full node")
 	}
 }

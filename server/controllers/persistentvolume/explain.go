@@ -7,6 +7,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -14,13 +15,13 @@ import (
 // Obstacle returns the Event by which the controller explains an unbound claim, or the zero Event if the claim makes progress.
 // For a claim that waits for a pod, it returns the refusal that would follow the choice of a node.
 func Obstacle(v fsm.View, c *corev1.PersistentVolumeClaim, now time.Time) controllers.Event {
-	if c.Annotations[volumeutil.SelectedNode] == "" && volumeutil.Delayed(v, c) && volumeutil.Best(c, volumeutil.All(v), false) == nil {
+	if c.Annotations[selectednode.Annotation] == "" && volumeutil.Delayed(v, c) && volumeutil.Best(c, volumeutil.All(v), false) == nil {
 		for node := range v.List("nodes", "") {
 			if node.Value.GetAnnotations()[localvolume.PathAnnotation] == "" {
 				continue
 			}
 			placed := c.DeepCopy()
-			volumeutil.Annotate(placed, volumeutil.SelectedNode, node.Name)
+			volumeutil.Annotate(placed, selectednode.Annotation, node.Name)
 			if e := firstEvent(v, placed, now); e.Type == corev1.EventTypeWarning {
 				return e
 			}

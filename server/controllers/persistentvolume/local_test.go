@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -34,7 +35,7 @@ func nodeAt(f *fixture, name, path string) *corev1.Node {
 }
 
 func selected(node string) func(*claim) {
-	return func(c *claim) { c.Annotations = map[string]string{volumeutil.SelectedNode: node} }
+	return func(c *claim) { c.Annotations = map[string]string{selectednode.Annotation: node} }
 }
 
 func TestAFolderIsMadeOnTheSelectedNode(t *testing.T) {
@@ -124,7 +125,7 @@ func TestAnotherNodeIsSelectedWhenTheFirstIsGone(t *testing.T) {
 	f := newFixture(t)
 	f.Create(localClass("local"), newClaim("c", "1Gi", ofClass("local"), selected("gone")))
 	f.expect("c=Pending:")
-	if _, still := ct.Get[*claim](f.Cluster, "c").Annotations[volumeutil.SelectedNode]; still {
+	if _, still := ct.Get[*claim](f.Cluster, "c").Annotations[selectednode.Annotation]; still {
 		t.Error("the claim waits for a node that is gone")
 	}
 }

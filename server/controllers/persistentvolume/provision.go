@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -77,7 +78,7 @@ func (p provisioner) provisionFolder(c *corev1.PersistentVolumeClaim, class *sto
 		p.refuse(c, why)
 		return
 	}
-	selected := c.Annotations[volumeutil.SelectedNode]
+	selected := c.Annotations[selectednode.Annotation]
 	o, exists := p.view.Get(fsm.Key{Resource: "nodes", Name: selected})
 	if !exists {
 		p.reselect(c, "is gone")
@@ -105,16 +106,16 @@ func (p provisioner) create(c *corev1.PersistentVolumeClaim, pv *corev1.Persiste
 // reselect lets the scheduler choose again. The reason follows the words "node NAME".
 func (p provisioner) reselect(c *corev1.PersistentVolumeClaim, why string) {
 	next := c.DeepCopy()
-	delete(next.Annotations, volumeutil.SelectedNode)
+	delete(next.Annotations, selectednode.Annotation)
 	p.plan.Update(volumeutil.Claims, next)
 	p.plan.Report(volumeutil.Claims, c, corev1.EventTypeWarning, "ProvisioningFailed",
-		fmt.Sprintf("node %q %s; another one is selected", c.Annotations[volumeutil.SelectedNode], why))
+		fmt.Sprintf("node %q %s; another one is selected", c.Annotations[selectednode.Annotation], why))
 }
 
 // unservable says what the claim or its class asks for that a folder is not, or nothing.
 func unservable(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) string {
 	switch {
-	case c.Annotations[volumeutil.SelectedNode] == "":
+	case c.Annotations[selectednode.Annotation] == "":
 		return fmt.Sprintf("class %q binds at once, before a node is known to make the folder on: make one with volumeBindingMode WaitForFirstConsumer", class.Name)
 	case !volumeutil.SingleWriter(c):
 		return "a folder of one node cannot be shared by several: of the access modes only ReadWriteOnce and ReadWriteOncePod are possible"

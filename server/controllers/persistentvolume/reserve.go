@@ -10,6 +10,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -58,7 +59,7 @@ func (p provisioner) waiting() (claims []*corev1.PersistentVolumeClaim) {
 		delayed := volumeutil.Delayed(p.view, c)
 		switch {
 		case class == nil || class.Provisioner != copies.Driver || c.DeletionTimestamp != nil || volumeutil.Has(c, volumeutil.BindCompleted):
-		case delayed && c.Annotations[volumeutil.SelectedNode] == "":
+		case delayed && c.Annotations[selectednode.Annotation] == "":
 		case volumeutil.Record(p.view, volumeutil.VolumeName(c)) == nil && volumeutil.Best(c, volumeutil.All(p.view), delayed) == nil:
 			claims = append(claims, c)
 		}

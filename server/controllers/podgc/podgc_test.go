@@ -12,9 +12,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/podgc"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // world has the nodes n1 and n2, and a running pod on n1 that a finalizer holds.

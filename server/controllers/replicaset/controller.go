@@ -10,8 +10,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // burst bounds how many pods one plan creates, so that a mistake in a number does not flood the cluster at once.

@@ -17,10 +17,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/replicaset"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 var app = map[string]string{"app": "web"}

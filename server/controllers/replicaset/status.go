@@ -12,8 +12,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 func (r *replicas) writeStatus() {

@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // deletionCost is the annotation by which a user ranks pods (KEP-2255).

@@ -8,9 +8,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/objects/failover"
 	"github.com/holt-project/holt/server/objects/pdb"
-	"github.com/holt-project/holt/server/objects/podutil"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 

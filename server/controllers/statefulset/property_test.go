@@ -10,10 +10,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"pgregory.net/rapid"
 
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/statefulset"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // Whatever users, nodes and the order of steps do: in order, a pod is only made when all before it are available, and

@@ -9,7 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
-	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
 // State sums up a pod.

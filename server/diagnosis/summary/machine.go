@@ -11,14 +11,15 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/diagnosis/overview"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/objects/podutil"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -62,7 +63,7 @@ func nextEviction(v fsm.View, n *corev1.Node, defaultSeconds int64, now time.Tim
 
 // VolumeOf sums up a claim. As in a diagnosis, a volume's node, health and use belong to its claim.
 func VolumeOf(v fsm.View, c *corev1.PersistentVolumeClaim, usage Usage, may rights.May) Volume {
-	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[volumeutil.SelectedNode],
+	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[selectednode.Annotation],
 		Size: Amount{Requested: c.Spec.Resources.Requests.Storage().AsApproximateFloat64(), Limit: c.Status.Capacity.Storage().AsApproximateFloat64()}}
 	if record, _ := volumeutil.ClaimRecord(v, c.Namespace, c.Name); record != nil {
 		out.Health = string(record.Spec.Health(volumeutil.NodesReady(v)).Health)

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
 // Resource is where budgets are stored.

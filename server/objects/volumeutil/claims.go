@@ -22,8 +22,6 @@ const (
 	BindCompleted = "pv.kubernetes.io/bind-completed"
 	// BoundByController of a claim or volume: its link to the other was not made by a user.
 	BoundByController = "pv.kubernetes.io/bound-by-controller"
-	// SelectedNode of a claim is where its first pod is to run.
-	SelectedNode = "volume.kubernetes.io/selected-node"
 	// StorageProvisioner of a claim asks that provisioner for a volume.
 	StorageProvisioner = "volume.kubernetes.io/storage-provisioner"
 	// BetaStorageProvisioner is its older name.

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -135,7 +136,7 @@ func TestTheErrorWithoutALeaderSaysWhatTheServerKnows(t *testing.T) {
 }
 
 func TestForwardedRequestGoesNoFurther(t *testing.T) {
-	server := &x509.Certificate{Subject: pkix.Name{CommonName: auth.ServerPrefix + "s1", Organization: []string{auth.ServersGroup}}}
+	server := &x509.Certificate{Subject: pkix.Name{CommonName: usernames.ServerPrefix + "s1", Organization: []string{auth.ServersGroup}}}
 	f := Forwarder{Leader: func() (string, string, bool) { return "s2", "192.0.2.2:6443", false }}
 	for _, c := range []struct {
 		path, header string

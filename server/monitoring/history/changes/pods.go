@@ -13,8 +13,8 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
-	"github.com/holt-project/holt/server/objects/podutil"
 )
 
 // pod records the life of a pod. The creation and deletion of a controller's pod are transitions, and not writes.

@@ -1,4 +1,4 @@
-package membership
+package credentials
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/jointoken"
 	"github.com/holt-project/holt/internal/pki"
 )
 
@@ -30,25 +31,18 @@ type TokenInfo struct {
 	Expired bool   `json:"expired"`
 }
 
-// expired is also true for an expiry that cannot be read.
-func expired(token *corev1.Secret, now time.Time) bool {
-	text := string(token.Data[keyExpires])
-	t, err := time.Parse(time.RFC3339, text)
-	return text != "" && (err != nil || !now.Before(t))
-}
-
 // ListTokens returns the join tokens, the oldest first.
 func ListTokens(ctx context.Context, c *client.Client) ([]TokenInfo, error) {
 	var list corev1.SecretList
-	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(secrets, Namespace, "", ""),
-		Query: "fieldSelector=" + url.QueryEscape("type="+string(typeToken))}, &list)
+	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(secrets, jointoken.Namespace, "", ""),
+		Query: "fieldSelector=" + url.QueryEscape("type="+string(jointoken.SecretType))}, &list)
 	if err != nil {
 		return nil, err
 	}
 	tokens := []TokenInfo{}
 	for _, s := range list.Items {
-		if id, ok := strings.CutPrefix(s.Name, tokenPrefix); ok {
-			tokens = append(tokens, TokenInfo{id, string(s.Data[keyRole]), s.CreationTimestamp.UTC(), string(s.Data[keyExpires]), expired(&s, time.Now())})
+		if id, ok := strings.CutPrefix(s.Name, jointoken.NamePrefix); ok {
+			tokens = append(tokens, TokenInfo{id, string(s.Data[jointoken.KeyRole]), s.CreationTimestamp.UTC(), string(s.Data[jointoken.KeyExpires]), jointoken.Expired(&s, time.Now())})
 		}
 	}
 	slices.SortStableFunc(tokens, func(a, b TokenInfo) int { return a.Created.Compare(b.Created) })
@@ -69,16 +63,16 @@ func RevokeToken(ctx context.Context, c *client.Client, idOrToken string) (strin
 	if !slices.ContainsFunc(tokens, func(t TokenInfo) bool { return t.ID == id }) {
 		return "", errors.New("the cluster has no such token: see holt token list")
 	}
-	name := tokenPrefix + id
-	err = c.Delete(ctx, secrets, Namespace, name, metav1.DeleteOptions{})
+	name := jointoken.NamePrefix + id
+	err = c.Delete(ctx, secrets, jointoken.Namespace, name, metav1.DeleteOptions{})
 	if err == nil {
-		err = c.Get(ctx, secrets, Namespace, name, &corev1.Secret{})
+		err = c.Get(ctx, secrets, jointoken.Namespace, name, &corev1.Secret{})
 	}
 	switch {
 	case apierrors.IsNotFound(err):
 		return id, nil
 	case err == nil:
-		return "", fmt.Errorf("the token is still valid: remove the finalizers of the Secret %s/%s", Namespace, name)
+		return "", fmt.Errorf("the token is still valid: remove the finalizers of the Secret %s/%s", jointoken.Namespace, name)
 	}
 	return "", err
 }

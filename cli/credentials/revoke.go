@@ -1,4 +1,4 @@
-package membership
+package credentials
 
 import (
 	"context"
@@ -9,12 +9,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/internal/contract/usernames"
 )
 
 // RevokeCertificates makes the servers refuse all certificates of a user name. It may be repeated.
 func RevokeCertificates(ctx context.Context, c *client.Client, user string) error {
-	key := auth.RevocationKey(user)
+	key := usernames.RevocationSecret(user)
 	err := c.Create(ctx, secrets, &corev1.Secret{Type: "holt.dev/revoked",
 		ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name, Annotations: map[string]string{"holt.dev/user": user}}})
 	if apierrors.IsAlreadyExists(err) {
@@ -25,7 +25,7 @@ func RevokeCertificates(ctx context.Context, c *client.Client, user string) erro
 
 // CheckNotRevoked fails if c can see that a new certificate of the user name would be refused, or if it cannot ask.
 func CheckNotRevoked(ctx context.Context, c *client.Client, user string) error {
-	key := auth.RevocationKey(user)
+	key := usernames.RevocationSecret(user)
 	err := c.Get(ctx, secrets, key.Namespace, key.Name, &corev1.Secret{})
 	switch {
 	case err == nil:
