@@ -7,6 +7,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/server/objects/bundle"
+	"github.com/holt-project/holt/server/objects/volumesnapshotapi"
 	"github.com/holt-project/holt/server/sites/gatewayapi"
 )
 
@@ -15,6 +16,10 @@ func newGateway() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newBundleInstall("install", "the Gateway API and the GatewayClass holt", gatewayapi.Bundle))
 	return cmd
+}
+
+func newVolumeInstallSnapshots() *cobra.Command {
+	return newBundleInstall("install-snapshots", "volume snapshots and the VolumeSnapshotClass holt", volumesnapshotapi.Bundle)
 }
 
 // newBundleInstall returns a command that installs a bundle.

@@ -15,8 +15,9 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/monitoring/history/changes"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 )
 
 type historyFlags struct {
@@ -46,7 +47,7 @@ Without a name it shows the namespace's writes, restarts and changes of health. 
 				return err
 			}
 			if h.output == "" {
-				return page.Print(cmd.OutOrStdout(), h.allNamespaces)
+				return display.History(cmd.OutOrStdout(), page, h.allNamespaces)
 			}
 			enc := json.NewEncoder(cmd.OutOrStdout())
 			enc.SetIndent("", "  ")
@@ -60,7 +61,7 @@ Without a name it shows the namespace's writes, restarts and changes of health. 
 	f.StringVar(&h.since, "since", "", "leave out older changes: an age such as 90m or 2d, or a time in RFC 3339")
 	f.StringVar(&h.until, "until", "", "leave out newer changes, in the form of --since")
 	f.StringSliceVar(&h.types, "type", nil, "some of created, edited, deleted, rollout, scaled, restart, unhealthy, healthy, pod and event")
-	f.IntVar(&h.limit, "limit", 200, fmt.Sprintf("show this many of the newest changes, at most %d", changes.MaxLimit))
+	f.IntVar(&h.limit, "limit", 200, fmt.Sprintf("show this many of the newest changes, at most %d", historyapi.MaxLimit))
 	f.StringVarP(&h.output, "output", "o", "", "json")
 	cmd.MarkFlagsMutuallyExclusive("namespace", "all-namespaces")
 	return cmd
@@ -105,7 +106,7 @@ func historyTime(flag, value string) (string, error) {
 	return time.Now().Add(-age).Format(time.RFC3339Nano), nil
 }
 
-func (h historyFlags) fetch(ctx context.Context, query url.Values) (page changes.Page, err error) {
+func (h historyFlags) fetch(ctx context.Context, query url.Values) (page historyapi.Page, err error) {
 	c, ofContext, err := connectAll(ctx, h.kubeconfig)
 	if err != nil {
 		return page, err
@@ -114,7 +115,7 @@ func (h historyFlags) fetch(ctx context.Context, query url.Values) (page changes
 	if !h.allNamespaces {
 		query.Set("namespace", cmp.Or(h.namespace, ofContext, "default"))
 	}
-	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: changes.Path, Query: query.Encode()}, &page)
+	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: historyapi.Path, Query: query.Encode()}, &page)
 	// An older server refuses the path itself, with other words.
 	if (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) && !strings.Contains(err.Error(), "the history") {
 		err = errors.New("the server is too old to keep a history: upgrade it, or use kubectl events and kubectl rollout history")

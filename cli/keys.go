@@ -18,7 +18,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
-	"github.com/holt-project/holt/server/cluster/keyring"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 )
 
 func newKeys() *cobra.Command {
@@ -56,14 +56,14 @@ func keysCommand(use, short string, run func(*cobra.Command, *client.Client, []s
 }
 
 func listKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
-	var r keyring.Report
-	if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: keyring.PathKeys}, &r); err != nil {
+	var r keysapi.Report
+	if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &r); err != nil {
 		return err
 	}
 	return printKeys(cmd.OutOrStdout(), r, time.Now())
 }
 
-func printKeys(to io.Writer, r keyring.Report, now time.Time) error {
+func printKeys(to io.Writer, r keysapi.Report, now time.Time) error {
 	w := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "KEY\tAGE\tSEALS\tNEEDED BY")
 	for i, key := range r.Keys {
@@ -96,8 +96,8 @@ func printKeys(to io.Writer, r keyring.Report, now time.Time) error {
 func names(list []string) string { return cmp.Or(strings.Join(list, ","), "<none>") }
 
 func rotateKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
-	var r keyring.Rotation
-	if err := c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: keyring.PathKeys}, &r); err != nil {
+	var r keysapi.Rotation
+	if err := c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathKeys}, &r); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "key %s is the primary one now; the servers take it over (holt keys list)\n", r.Primary)
@@ -108,7 +108,7 @@ func dropKey(cmd *cobra.Command, c *client.Client, args []string) error {
 	if args[0] == "" || strings.ContainsAny(args[0], "/?#%") {
 		return fmt.Errorf("%q is not the ID of a key: see holt keys list", args[0])
 	}
-	err := c.Do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: keyring.PathKeys + "/" + args[0]}, nil)
+	err := c.Do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: keysapi.PathKeys + "/" + args[0]}, nil)
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func dropKey(cmd *cobra.Command, c *client.Client, args []string) error {
 }
 
 func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
-	ring, err := c.Fetch(cmd.Context(), keyring.PathRing)
+	ring, err := c.Fetch(cmd.Context(), keysapi.PathRing)
 	if err != nil {
 		return err
 	}
@@ -130,21 +130,21 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 	if err := json.Unmarshal(ring, &printed); err != nil {
 		return fmt.Errorf("the server's answer is not a key ring: %w", err)
 	}
-	markKeys(cmd, c, keyring.Marks{Exported: printed.IDs()})
+	markKeys(cmd, c, keysapi.Marks{Exported: printed.IDs()})
 	return nil
 }
 
 // markSaved records that a backup has left the servers, and warns if its key has not.
 func markSaved(cmd *cobra.Command, c *client.Client, id string) {
-	keys := markKeys(cmd, c, keyring.Marks{Saved: []string{id}})
-	if slices.ContainsFunc(keys, func(key keyring.Entry) bool { return key.ID == id && !key.Exported }) {
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and the backup needs it. Run: %s\n", id, keyring.ExportCommand(id))
+	keys := markKeys(cmd, c, keysapi.Marks{Saved: []string{id}})
+	if slices.ContainsFunc(keys, func(key keysapi.Entry) bool { return key.ID == id && !key.Exported }) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: key %s has never been exported, and the backup needs it. Run: %s\n", id, keysapi.ExportCommand(id))
 	}
 }
 
 // markKeys records the marks for holt status, and returns the keys. A failure does not fail the command, whose work is done.
-func markKeys(cmd *cobra.Command, c *client.Client, marks keyring.Marks) (keys keyring.Listing) {
-	request := client.Request{Method: http.MethodPost, Path: keyring.PathMarks, Query: marks.Query(), Idempotent: true}
+func markKeys(cmd *cobra.Command, c *client.Client, marks keysapi.Marks) (keys keysapi.Listing) {
+	request := client.Request{Method: http.MethodPost, Path: keysapi.PathMarks, Query: marks.Query(), Idempotent: true}
 	err := c.Do(cmd.Context(), request, &keys)
 	if apierrors.IsTimeout(err) { // the leader failed during the request, and the next one can take it
 		err = c.Do(cmd.Context(), request, &keys)

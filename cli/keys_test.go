@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holt-project/holt/server/cluster/keyring"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 )
 
 func TestPrintKeys(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	r := keyring.Report{
-		Keys: keyring.Listing{{ID: "new", Created: now.Add(-time.Minute)}, {ID: "old", Created: now.AddDate(0, 0, -40)}},
-		Servers: []keyring.Server{
-			{Name: "s1", Use: keyring.Use{Primary: "new", Needed: []string{"new"}}},
-			{Name: "s2", Use: keyring.Use{Primary: "new", Needed: []string{"new", "old"}}},
+	r := keysapi.Report{
+		Keys: keysapi.Listing{{ID: "new", Created: now.Add(-time.Minute)}, {ID: "old", Created: now.AddDate(0, 0, -40)}},
+		Servers: []keysapi.Server{
+			{Name: "s1", Use: keysapi.Use{Primary: "new", Needed: []string{"new"}}},
+			{Name: "s2", Use: keysapi.Use{Primary: "new", Needed: []string{"new", "old"}}},
 			{Name: "s3", Error: "connection refused"},
 		},
 	}

@@ -8,21 +8,21 @@ import (
 	"io"
 	"strings"
 
+	"github.com/holt-project/holt/internal/holtapi/logsapi"
 	"github.com/holt-project/holt/internal/terminal"
-	"github.com/holt-project/holt/server/monitoring/history/logs"
 )
 
-// logPrinter prints a stream of logs.Batch. A write error of out shows at its Flush.
+// logPrinter prints a stream of logsapi.Batch. A write error of out shows at its Flush.
 type logPrinter struct {
 	out        *bufio.Writer
 	notes      io.Writer
 	timestamps bool
-	previous   logs.Line
+	previous   logsapi.Line
 }
 
 func (p *logPrinter) copy(body io.Reader) error {
 	for in := json.NewDecoder(body); ; {
-		var batch logs.Batch
+		var batch logsapi.Batch
 		if err := in.Decode(&batch); err != nil {
 			return fmt.Errorf("the log broke off: %w; run the command again", err)
 		}
@@ -42,7 +42,7 @@ func (p *logPrinter) copy(body io.Reader) error {
 }
 
 // print joins the pieces of a long line, unless another container's line comes between them.
-func (p *logPrinter) print(line logs.Line, prefix bool) {
+func (p *logPrinter) print(line logsapi.Line, prefix bool) {
 	continues := p.previous.Partial && p.previous.Pod == line.Pod && p.previous.Container == line.Container
 	if p.previous.Partial && !continues {
 		fmt.Fprintln(p.out)

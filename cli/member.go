@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/memberapi"
 	"github.com/holt-project/holt/internal/join"
-	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 func newMember() *cobra.Command {
@@ -48,7 +48,7 @@ be asked, also while there is no leader; then the list is what that server knows
 				return err
 			}
 			defer c.Close()
-			var l membership.MemberList
+			var l memberapi.MemberList
 			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: join.PathMembers}, &l); err != nil {
 				return err
 			}
@@ -67,7 +67,7 @@ be asked, also while there is no leader; then the list is what that server knows
 	return cmd
 }
 
-func printMembers(out io.Writer, l membership.MemberList) error {
+func printMembers(out io.Writer, l memberapi.MemberList) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	_, _ = fmt.Fprintln(w, "NAME\tADDRESS\tROLE\tALIVE\tLAST\tLAG\tSTATE")
 	for _, m := range l.Members {
@@ -119,13 +119,13 @@ would be no majority afterwards; with --force it is, and the cluster stands stil
 }
 
 func newMemberTransfer(kubeconfig *string) *cobra.Command {
-	var req membership.TransferRequest
+	var req memberapi.TransferRequest
 	cmd := &cobra.Command{
 		Use:   "transfer",
 		Short: "Transfer leadership to another server",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var done membership.Transferred
+			var done memberapi.Transferred
 			err := withClient(cmd.Context(), *kubeconfig, func(ctx context.Context, c *client.Client) error {
 				return c.Do(ctx, client.Request{Method: http.MethodPost, Path: join.PathMembers + "/transfer", Body: req}, &done)
 			})

@@ -11,16 +11,17 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/api/plan"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 )
 
 func newPlan() *cobra.Command {
 	var kubeconfig, output string
 	var files []string
 	var recursive bool
-	var req plan.Request
+	var req planapi.Request
 	cmd := &cobra.Command{
 		Use:   "plan -f FILE",
 		Short: "Show what an apply would do: changed fields, pods and their nodes, refusals",
@@ -37,7 +38,7 @@ It fails if something would be refused, or a new pod would get no node.`,
 			if req.ForceConflicts && !req.ServerSide {
 				return errors.New("--force-conflicts needs --server-side")
 			}
-			if req.Objects, err = manifests.Read(files, recursive, cmd.InOrStdin(), plan.MaxRequest); err != nil {
+			if req.Objects, err = manifests.Read(files, recursive, cmd.InOrStdin(), planapi.MaxRequest); err != nil {
 				return err
 			}
 			c, ofContext, err := connectAll(cmd.Context(), kubeconfig)
@@ -46,8 +47,8 @@ It fails if something would be refused, or a new pod would get no node.`,
 			}
 			defer c.Close()
 			req.Namespace, req.EnforceNamespace = cmp.Or(req.Namespace, ofContext), req.Namespace != ""
-			var report plan.Report
-			err = c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: plan.Path, Body: req, Idempotent: true}, &report)
+			var report planapi.Report
+			err = c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: planapi.Path, Body: req, Idempotent: true}, &report)
 			switch {
 			case apierrors.IsNotFound(err):
 				return errors.New("the server is too old for holt plan: upgrade it, or use kubectl diff")
@@ -77,8 +78,8 @@ It fails if something would be refused, or a new pod would get no node.`,
 	return cmd
 }
 
-func printPlan(out io.Writer, report *plan.Report) error {
-	if err := report.Print(out); err != nil {
+func printPlan(out io.Writer, report *planapi.Report) error {
+	if err := display.Plan(out, report); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(out, "Nothing was changed.")

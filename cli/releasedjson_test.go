@@ -13,24 +13,24 @@ import (
 	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/cli/drill"
 	"github.com/holt-project/holt/cli/volume"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi/memberapi"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/localcluster"
-	"github.com/holt-project/holt/server/api/plan"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/cluster/membership"
-	"github.com/holt-project/holt/server/diagnosis/overview"
-	"github.com/holt-project/holt/server/monitoring/history/changes"
 )
 
 // printedAsJSON has the type that each command encodes for -o json.
 var printedAsJSON = map[string]reflect.Type{
 	"check":            reflect.TypeFor[check.Report](),
-	"history":          reflect.TypeFor[changes.Page](),
+	"history":          reflect.TypeFor[historyapi.Page](),
 	"hosts":            reflect.TypeFor[[]localcluster.Host](),
-	"member list":      reflect.TypeFor[membership.MemberList](),
-	"plan":             reflect.TypeFor[plan.Report](),
+	"member list":      reflect.TypeFor[memberapi.MemberList](),
+	"plan":             reflect.TypeFor[planapi.Report](),
 	"snapshot drill":   reflect.TypeFor[drill.Report](),
 	"snapshot inspect": reflect.TypeFor[backup.Report](),
-	"status":           reflect.TypeFor[overview.Report](),
+	"status":           reflect.TypeFor[statusapi.Report](),
 	"token list":       reflect.TypeFor[[]credentials.TokenInfo](),
 	"volume list":      reflect.TypeFor[[]volume.Row](),
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/cli/rotate"
-	"github.com/holt-project/holt/server/cluster/rotation"
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 )
 
 func newRotate() *cobra.Command {
@@ -23,12 +23,12 @@ func newRotate() *cobra.Command {
 The cluster goes on working. All machines learn the new keys, then use them, and drop the old keys when you confirm it.
 The command says what it waits for. You may interrupt it: holt rotate without an argument goes on.
 For the keys that encrypt the servers' disks, use holt keys rotate.`,
-		ValidArgs: append([]string{"all"}, rotation.Keys...),
+		ValidArgs: append([]string{"all"}, rotateapi.Keys...),
 		Args:      cobra.OnlyValidArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Keys = slices.Compact(slices.Sorted(slices.Values(args)))
 			if slices.Contains(args, "all") {
-				o.Keys = rotation.Keys
+				o.Keys = rotateapi.Keys
 			}
 			first := append(filepath.SplitList(o.Kubeconfig), "")[0]
 			o.NewKubeconfig, o.UserAgent, o.Out = cmp.Or(o.NewKubeconfig, first+".new"), "holt/"+version, cmd.OutOrStdout()

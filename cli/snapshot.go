@@ -20,6 +20,7 @@ import (
 	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3"
 )
@@ -220,7 +221,7 @@ to the server over TLS; the ring itself is not sent. If all servers are gone, se
 				if err := c.RequireLeader(ctx); err != nil {
 					return err
 				}
-				var a backup.Answer
+				var a snapshotapi.Answer
 				bar := progress.New(cmd.ErrOrStderr())
 				err := backup.Fetch(cmd.Context(), store, args[0], bar.Show, func(path string) (err error) {
 					a, err = backupClient(c, bar, "restore").Restore(cmd.Context(), path, ring)

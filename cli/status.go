@@ -6,13 +6,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holt-project/holt/cli/clusterstatus"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/terminal"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 func newStatus() *cobra.Command {
 	var file, output string
-	var d overview.Display
+	var d clusterstatus.Display
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster on one screen, with its problems first",
@@ -30,7 +31,7 @@ Each problem has its reason and a command that helps. Any server of the kubeconf
 				return err
 			}
 			defer c.Close()
-			return d.Run(cmd.Context(), func(ctx context.Context) (*overview.Report, error) { return overview.Fetch(ctx, c) })
+			return d.Run(cmd.Context(), func(ctx context.Context) (*statusapi.Report, error) { return clusterstatus.Fetch(ctx, c) })
 		},
 	}
 	kubeconfigFlag(cmd, &file)

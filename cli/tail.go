@@ -14,12 +14,11 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/podlogs"
-	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/diagnosis/apps"
-	"github.com/holt-project/holt/server/monitoring/history/logs"
+	"github.com/holt-project/holt/internal/holtapi/appid"
+	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 type tailOptions struct {
@@ -50,7 +49,7 @@ holt logs is kubectl logs: it prints the whole, unchanged output of one living c
 	f.StringVar(&o.node, "node", "", "only the pods of this node")
 	f.BoolVarP(&o.follow, "follow", "f", false, "go on with new lines, restarts and new pods")
 	f.DurationVar(&o.since, "since", 0, "only lines that are newer than this, such as 10m")
-	f.IntVar(&o.tail, "tail", logs.DefaultTail, fmt.Sprintf("begin with this many lines, at most %d", podlogs.MaxLines))
+	f.IntVar(&o.tail, "tail", logsapi.DefaultTail, fmt.Sprintf("begin with this many lines, at most %d", podlogs.MaxLines))
 	f.BoolVar(&o.timestamps, "timestamps", false, "print each line's time")
 	return cmd
 }
@@ -71,7 +70,7 @@ func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	defer c.Close()
 	app.Namespace = cmp.Or(o.namespace, namespace, "default")
-	body, err := c.Stream(cmd.Context(), client.Request{Method: http.MethodGet, Path: logs.Path, Query: o.query(app, cmd.Flags().Changed("tail"))})
+	body, err := c.Stream(cmd.Context(), client.Request{Method: http.MethodGet, Path: logsapi.Path, Query: o.query(app, cmd.Flags().Changed("tail"))})
 	if lacksLogsPath(err) {
 		return fmt.Errorf("this server's release has no merged logs; run holt upgrade, or use holt logs: %w", err)
 	}
@@ -87,8 +86,8 @@ func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
 }
 
 // query leaves out the default tail, so that the server tells when it cuts the backlog.
-func (o *tailOptions) query(app fsm.Key, hasTail bool) string {
-	query := url.Values{"app": {apps.ID(app)}, "container": {o.container}, "node": {o.node}, "follow": {strconv.FormatBool(o.follow)}}
+func (o *tailOptions) query(app appid.ID, hasTail bool) string {
+	query := url.Values{"app": {app.String()}, "container": {o.container}, "node": {o.node}, "follow": {strconv.FormatBool(o.follow)}}
 	if o.since > 0 {
 		query.Set("since", time.Now().Add(-o.since).Format(time.RFC3339Nano))
 	}
@@ -98,17 +97,17 @@ func (o *tailOptions) query(app fsm.Key, hasTail bool) string {
 	return query.Encode()
 }
 
-func parseApp(arg string) (fsm.Key, bool) {
+func parseApp(arg string) (appid.ID, bool) {
 	word, name, hasKind := strings.Cut(arg, "/")
 	if !hasKind {
 		word, name = "pod", word
 	}
-	kind, _ := diagnosis.KindNamed(word)
-	return apps.Parse("default/" + kind.Name + "/" + name)
+	kind, _ := whyapi.KindNamed(word)
+	return appid.Parse("default/" + kind.Name + "/" + name)
 }
 
 // lacksLogsPath recognizes an older server, which refuses the path itself.
 func lacksLogsPath(err error) bool {
 	return apierrors.IsNotFound(err) && !strings.Contains(err.Error(), "namespace") ||
-		apierrors.IsForbidden(err) && strings.Contains(err.Error(), logs.Path)
+		apierrors.IsForbidden(err) && strings.Contains(err.Error(), logsapi.Path)
 }

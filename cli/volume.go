@@ -16,14 +16,13 @@ import (
 	"github.com/holt-project/holt/cli/progress"
 	"github.com/holt-project/holt/cli/volume"
 	"github.com/holt-project/holt/internal/linux/datadir"
-	"github.com/holt-project/holt/server/objects/volumesnapshotapi"
 )
 
 func newVolume() *cobra.Command {
 	cmd := &cobra.Command{Use: "volume", Short: "List, move, export and import persistent volumes",
 		Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newVolumeList(), newVolumeMove(), newVolumeExport(), newVolumeImport(), newVolumePromote(),
-		newBundleInstall("install-snapshots", "volume snapshots and the VolumeSnapshotClass holt", volumesnapshotapi.Bundle))
+		newVolumeInstallSnapshots())
 	return cmd
 }
 

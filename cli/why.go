@@ -12,12 +12,9 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/api"
-	"github.com/holt-project/holt/server/controllers/ingress"
-	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/diagnosis/explain"
-	"github.com/holt-project/holt/server/scheduler"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 func newWhy() *cobra.Command {
@@ -51,7 +48,7 @@ It shows other objects only if you may read them.`,
 			if probe {
 				siteProber{net.DefaultResolver.LookupHost, new(net.Dialer).DialContext}.probe(cmd.Context(), &d)
 			}
-			_, err = fmt.Fprint(cmd.OutOrStdout(), d.Text())
+			_, err = fmt.Fprint(cmd.OutOrStdout(), display.Diagnosis(&d))
 			return err
 		},
 	}
@@ -64,20 +61,20 @@ It shows other objects only if you may read them.`,
 // parseWhyObject returns the kind's singular and the name. It takes the spellings that kubectl takes and prints.
 func parseWhyObject(args []string) (kind, name string, err error) {
 	word, name, _ := strings.Cut(strings.Join(args, "/"), "/")
-	if k, ok := diagnosis.KindNamed(word); ok && name != "" && !strings.Contains(name, "/") {
+	if k, ok := whyapi.KindNamed(word); ok && name != "" && !strings.Contains(name, "/") {
 		return k.Name, name, nil
 	}
 	var names []string
-	for _, k := range diagnosis.Kinds {
+	for _, k := range whyapi.Kinds {
 		names = append(names, k.Name)
 	}
 	return "", "", fmt.Errorf("%q is not KIND/NAME with one of the kinds %s; for other objects, run holt status or kubectl describe",
 		strings.Join(args, " "), strings.Join(names, ", "))
 }
 
-func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name string) (d diagnosis.Diagnosis, err error) {
+func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name string) (d whyapi.Diagnosis, err error) {
 	query := url.Values{"kind": {kind}, "namespace": {namespace}, "name": {name}}
-	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: explain.Path, Query: query.Encode()}, &d)
+	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.Path, Query: query.Encode()}, &d)
 	// An older server refuses the path itself, so its error does not name the object.
 	if refusal, ok := errors.AsType[*apierrors.StatusError](err); ok && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
 		if details := refusal.ErrStatus.Details; details == nil || details.Name != name {
@@ -88,22 +85,22 @@ func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name
 }
 
 // fetchFromOlderServer uses the routes of v0.2.0.
-func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace, name string) (d diagnosis.Diagnosis, err error) {
-	d = diagnosis.Diagnosis{Object: kind + "/" + name, Namespace: namespace, Unchecked: []string{"all that needs a server of this version"}}
+func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace, name string) (d whyapi.Diagnosis, err error) {
+	d = whyapi.Diagnosis{Object: kind + "/" + name, Namespace: namespace, Unchecked: []string{"all that needs a server of this version"}}
 	object := url.PathEscape(namespace) + "/" + url.PathEscape(name)
 	switch kind {
 	case "pod":
-		var e scheduler.Explanation
-		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: api.PathWhy + object}, &e)
+		var e whyapi.Explanation
+		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.PathWhy + object}, &e)
 		d.State = e.Status
 		d.Placement = &e
 		d.Checked = []string{"the scheduler's filters"}
 		if e.Nearest != "" {
-			d.Add(diagnosis.Finding{Severity: diagnosis.Error, Cause: "Node " + e.Nearest + " misses the least.", Next: strings.Join(e.Help, " ")})
+			d.Add(whyapi.Finding{Severity: whyapi.Error, Cause: "Node " + e.Nearest + " misses the least.", Next: strings.Join(e.Help, " ")})
 		}
 	case "ingress":
-		var e ingress.Explanation
-		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: api.PathWhyIngress + object}, &e)
+		var e whyapi.IngressExplanation
+		err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.PathWhyIngress + object}, &e)
 		d.State = fmt.Sprintf("served at %d addresses", len(e.Addresses))
 		d.Checked = []string{"routes", "endpoints", "certificates"}
 		d.Hosts = e.Hosts
@@ -111,7 +108,7 @@ func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace
 		d.Port = e.Port
 		for _, f := range e.Findings {
 			cause, next := f.Split()
-			d.Add(diagnosis.Finding{Severity: diagnosis.Error, Cause: cause, Next: next})
+			d.Add(whyapi.Finding{Severity: whyapi.Error, Cause: cause, Next: next})
 		}
 	default:
 		err = errors.New("this server explains only pods and Ingresses: upgrade it, or run kubectl describe")

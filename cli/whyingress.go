@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 const (
@@ -24,10 +24,10 @@ type siteProber struct {
 	dial   func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-func (p siteProber) probe(ctx context.Context, d *diagnosis.Diagnosis) {
+func (p siteProber) probe(ctx context.Context, d *whyapi.Diagnosis) {
 	hosts := d.Hosts[:min(len(d.Hosts), maxProbes)]
 	addresses := d.Addresses[:min(len(d.Addresses), maxProbes)]
-	results := make([]diagnosis.Finding, len(hosts)+len(addresses))
+	results := make([]whyapi.Finding, len(hosts)+len(addresses))
 	var wg sync.WaitGroup
 	for i, host := range hosts {
 		wg.Go(func() { results[i] = p.probeHost(ctx, host, d.Addresses) })
@@ -35,7 +35,7 @@ func (p siteProber) probe(ctx context.Context, d *diagnosis.Diagnosis) {
 	for i, address := range addresses {
 		wg.Go(func() {
 			if err := p.connect(ctx, address, d.Port); err != nil {
-				results[len(hosts)+i] = diagnosis.Finding{Severity: diagnosis.Error,
+				results[len(hosts)+i] = whyapi.Finding{Severity: whyapi.Error,
 					Cause: fmt.Sprintf("the node at %s listens, but this machine cannot connect (%v)", address, err),
 					Next:  fmt.Sprintf("open port %d in the firewalls between them", d.Port)}
 			}
@@ -53,21 +53,21 @@ func (p siteProber) probe(ctx context.Context, d *diagnosis.Diagnosis) {
 }
 
 // probeHost returns the zero Finding if the host leads to the site.
-func (p siteProber) probeHost(ctx context.Context, host string, addresses []string) diagnosis.Finding {
+func (p siteProber) probeHost(ctx context.Context, host string, addresses []string) whyapi.Finding {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	found, err := p.lookup(ctx, strings.Replace(host, "*", "holt-why", 1))
 	foreign := slices.DeleteFunc(found, func(address string) bool { return slices.Contains(addresses, address) })
 	switch {
 	case err != nil:
-		return diagnosis.Finding{Severity: diagnosis.Error, Cause: fmt.Sprintf("%s has no address in DNS (%v)", host, err),
+		return whyapi.Finding{Severity: whyapi.Error, Cause: fmt.Sprintf("%s has no address in DNS (%v)", host, err),
 			Next: "add A or AAAA records with the addresses that kubectl get ingress shows"}
 	case len(foreign) > 0:
-		return diagnosis.Finding{Severity: diagnosis.Warning,
+		return whyapi.Finding{Severity: whyapi.Warning,
 			Cause: fmt.Sprintf("%s leads to %s, which no serving node has", host, strings.Join(foreign, ", ")),
 			Next:  "correct the DNS record, unless a load balancer or NAT forwards from there"}
 	}
-	return diagnosis.Finding{}
+	return whyapi.Finding{}
 }
 
 func (p siteProber) connect(ctx context.Context, address string, port uint16) error {

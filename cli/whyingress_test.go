@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/cli/display"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 func TestWhyProbesASite(t *testing.T) {
@@ -26,9 +27,9 @@ func TestWhyProbesASite(t *testing.T) {
 			return conn, nil
 		},
 	}
-	e := diagnosis.Diagnosis{Hosts: []string{"*.good", "moved", "unknown"}, Addresses: []string{"192.0.2.1", "192.0.2.2"}, Port: 443}
+	e := whyapi.Diagnosis{Hosts: []string{"*.good", "moved", "unknown"}, Addresses: []string{"192.0.2.1", "192.0.2.2"}, Port: 443}
 	p.probe(t.Context(), &e)
-	out := e.Text()
+	out := display.Diagnosis(&e)
 	if len(e.Findings) != 3 {
 		t.Error(e.Findings)
 	}

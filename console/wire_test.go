@@ -14,25 +14,31 @@ import (
 	"testing"
 
 	"github.com/holt-project/holt/console/gate"
-	"github.com/holt-project/holt/server/api/plan"
-	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/diagnosis/apps"
+	"github.com/holt-project/holt/internal/holtapi/appid"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi/logsapi"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/diagnosis/detail"
 	"github.com/holt-project/holt/server/diagnosis/summary"
-	"github.com/holt-project/holt/server/monitoring/history/changes"
-	"github.com/holt-project/holt/server/monitoring/history/logs"
 	"github.com/holt-project/holt/server/monitoring/history/series"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write src/api/wire.ts")
 
 // messages are what the page sends and reads, besides Kubernetes' own API.
-var messages = []any{gate.Options{}, gate.Grant{}, summary.Update{}, detail.Detail{}, changes.Page{}, series.Charts{}, logs.Batch{},
-	plan.Request{}, plan.Report{}}
+var messages = []any{gate.Options{}, gate.Grant{}, summary.Update{}, detail.Detail{}, historyapi.Page{}, series.Charts{}, logsapi.Batch{},
+	planapi.Request{}, planapi.Report{}}
 
 // renamed has the types whose name needs its package.
-var renamed = map[string]string{"gate.Options": "LoginOptions", "changes.Page": "Changes", "overview.Problem": "ReportedProblem",
-	"plan.Request": "PlanRequest", "plan.Report": "Plan", "plan.Object": "PlannedObject", "plan.Pod": "PlannedPod"}
+var renamed = map[string]string{"gate.Options": "LoginOptions", "historyapi.Page": "Changes", "statusapi.Problem": "ReportedProblem",
+	"planapi.Request": "PlanRequest", "planapi.Report": "Plan", "planapi.Object": "PlannedObject", "planapi.Pod": "PlannedPod"}
+
+// filledBy has the server package that fills in a type of internal/holtapi, by that type or by its package. The comment
+// of an interface shows this package, and the interfaces are sorted by their comments.
+var filledBy = map[string]string{"fielddiff": "diff", "historyapi": "changes", "logsapi": "logs", "planapi": "plan",
+	"statusapi": "overview", "whyapi": "diagnosis",
+	"whyapi.Explanation": "scheduler", "whyapi.Verdict": "scheduler", "whyapi.Refusal": "scheduler"}
 
 // marshaled has the types that encode themselves.
 var marshaled = map[string]string{"time.Time": "string", "json.RawMessage": "unknown", "table.Value": "number | null"}
@@ -44,11 +50,11 @@ func TestWireTypes(t *testing.T) {
 		g.typeOf(reflect.TypeOf(message))
 	}
 	text := "// Code generated from the Go types by make console. DO NOT EDIT.\n\nexport const appKinds = ["
-	for _, k := range apps.Kinds {
+	for _, k := range appid.Kinds {
 		text += fmt.Sprintf("%q, ", k.Name)
 	}
 	text += "];\nexport const diagnosedKinds = ["
-	for _, k := range diagnosis.Kinds {
+	for _, k := range whyapi.Kinds {
 		text += fmt.Sprintf("%q, ", k.Name)
 	}
 	text += "];\n" + strings.Join(slices.Sorted(maps.Values(g.interfaces)), "")
@@ -93,7 +99,9 @@ func (g generator) typeOf(t reflect.Type) string {
 
 func (g generator) declare(t reflect.Type) string {
 	name := cmp.Or(renamed[t.String()], t.Name())
-	text := fmt.Sprintf("\n/** %s */\nexport interface %s {\n", t, name)
+	declaredIn, _, _ := strings.Cut(t.String(), ".")
+	origin := cmp.Or(filledBy[t.String()], filledBy[declaredIn], declaredIn)
+	text := fmt.Sprintf("\n/** %s.%s */\nexport interface %s {\n", origin, t.Name(), name)
 	for _, field := range reflect.VisibleFields(t) {
 		if key, _, optional := strings.Cut(field.Tag.Get("json"), ",omit"); optional {
 			text += fmt.Sprintf("  %s?: %s;\n", key, strings.TrimSuffix(g.typeOf(field.Type), " | null"))

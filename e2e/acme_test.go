@@ -20,11 +20,12 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/e2e/harness"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/acmetest"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 const acmeHosts = 100
@@ -265,9 +266,9 @@ func (s *acmeScenario) status(t *testing.T) {
 		testkit.Must(t, s.c.Local.Kill(within(t, bound), server.Name))
 	}
 	testkit.Must(t, harness.AwaitCommand(within(t, bound), "the loss of the majority is reported", func(context.Context) error {
-		var r overview.Report
+		var r statusapi.Report
 		testkit.Must(t, json.Unmarshal([]byte(holt(t, "status", "-o", "json", "--kubeconfig", s.c.Local.Kubeconfig())), &r))
-		text = r.Text(false)
+		text = clusterstatus.Text(&r, false)
 		if !strings.HasPrefix(text, "ERROR    cluster: no leader: 1 of 3 voters") || r.Certificates.Healthy != acmeHosts+3 {
 			return errors.New(text)
 		}

@@ -28,10 +28,10 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/localcluster"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/cluster/rotation"
 )
 
 const rotationNamespace = "rotation"
@@ -59,17 +59,17 @@ func TestRotation(t *testing.T) {
 	stopWriting := r.startWriting()
 	load := harness.StartLoad(20, nodeURL(c.Agents()[0], port), nodeURL(c.Agents()[1], port))
 
-	r.killLeaderAfter(rotation.None)
-	r.killLeaderAfter(rotation.Add)
+	r.killLeaderAfter(rotateapi.None)
+	r.killLeaderAfter(rotateapi.Add)
 	watch, err := c.API.Stream(t.Context(), client.Request{Method: http.MethodGet, Path: "/api/v1/nodes", Query: "watch=1"})
 	testkit.Must(t, err)
 	defer watch.Close()
 	r.rotate(1, "the old keys are still trusted")
-	if _, err := r.step(rotation.Use); err == nil || !strings.Contains(err.Error(), "the old CA has signed your certificate") {
+	if _, err := r.step(rotateapi.Use); err == nil || !strings.Contains(err.Error(), "the old CA has signed your certificate") {
 		t.Fatalf("dropping with the old kubeconfig: %v", err)
 	}
 	r.adoptNewKubeconfig()
-	r.killLeaderAfter(rotation.Use)
+	r.killLeaderAfter(rotateapi.Use)
 	r.rotate(0, "Done.")
 
 	checkWritten(t, c, rotationNamespace, stopWriting())
@@ -192,14 +192,14 @@ func (r *rotationRun) startWriting() (stop func() (acked []string)) {
 	}
 }
 
-func (r *rotationRun) step(from rotation.Phase) (s rotation.Status, err error) {
-	err = r.cluster.API.Do(within(r.t, bound), client.Request{Method: http.MethodPost, Path: rotation.Path,
-		Body: rotation.Step{From: from, Keys: rotation.Keys}}, &s)
+func (r *rotationRun) step(from rotateapi.Phase) (s rotateapi.Status, err error) {
+	err = r.cluster.API.Do(within(r.t, bound), client.Request{Method: http.MethodPost, Path: rotateapi.Path,
+		Body: rotateapi.Step{From: from, Keys: rotateapi.Keys}}, &s)
 	return s, err
 }
 
 // killLeaderAfter begins the phase after from, and kills the leader at once. holt rotate must then wait for that server.
-func (r *rotationRun) killLeaderAfter(from rotation.Phase) {
+func (r *rotationRun) killLeaderAfter(from rotateapi.Phase) {
 	r.t.Helper()
 	c := r.cluster
 	leader, err := c.Leader(within(r.t, bound))

@@ -15,12 +15,11 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/diagnosis"
-	"github.com/holt-project/holt/server/diagnosis/explain"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // mistake is an ordinary way to break a cluster. NS in its texts stands for its own namespace.
@@ -110,7 +109,7 @@ func (p patient) treat() {
 	}
 	p.await("holt status agrees", func(ctx context.Context) error {
 		found, err := p.problems(ctx)
-		agrees := func(f diagnosis.Finding) bool { return p.seenBy == briefInStatus || cause.MatchString(f.Cause) }
+		agrees := func(f whyapi.Finding) bool { return p.seenBy == briefInStatus || cause.MatchString(f.Cause) }
 		if p.seenBy != onlyWhy && !slices.ContainsFunc(found, agrees) {
 			return errors.Join(err, fmt.Errorf("it has %+v", found))
 		}
@@ -165,14 +164,14 @@ func (p patient) take(steps []string, printed string) {
 	}
 }
 
-func (p patient) findings(ctx context.Context) ([]diagnosis.Finding, error) {
+func (p patient) findings(ctx context.Context) ([]whyapi.Finding, error) {
 	if p.seenBy == onlyStatus {
 		return p.problems(ctx)
 	}
 	kind, name, _ := strings.Cut(p.object, "/")
-	var d diagnosis.Diagnosis
+	var d whyapi.Diagnosis
 	query := url.Values{"kind": {kind}, "namespace": {p.name}, "name": {name}}
-	err := p.c.PatientAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: explain.Path, Query: query.Encode()}, &d)
+	err := p.c.PatientAPI.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.Path, Query: query.Encode()}, &d)
 	if err == nil && len(d.Findings)+len(d.Checked) == 0 {
 		err = errors.New("the diagnosis does not say what it has checked")
 	}
@@ -180,21 +179,21 @@ func (p patient) findings(ctx context.Context) ([]diagnosis.Finding, error) {
 }
 
 // problems returns what holt status lists for the object.
-func (p patient) problems(ctx context.Context) (found []diagnosis.Finding, err error) {
-	r, err := overview.Fetch(ctx, p.c.PatientAPI)
+func (p patient) problems(ctx context.Context) (found []whyapi.Finding, err error) {
+	r, err := clusterstatus.Fetch(ctx, p.c.PatientAPI)
 	if err != nil {
 		return nil, err
 	}
 	for _, problem := range r.Problems {
 		if problem.Object == p.object && cmp.Or(problem.Namespace, p.name) == p.name {
-			found = append(found, diagnosis.Finding{Cause: problem.Reason, Command: problem.Command})
+			found = append(found, whyapi.Finding{Cause: problem.Reason, Command: problem.Command})
 		}
 	}
 	return slices.DeleteFunc(found, aboutSlowness), nil
 }
 
 // aboutSlowness recognizes the warning about a slow machine, which is no part of any mistake.
-func aboutSlowness(f diagnosis.Finding) bool { return strings.HasPrefix(f.Command, "holt check") }
+func aboutSlowness(f whyapi.Finding) bool { return strings.HasPrefix(f.Command, "holt check") }
 
 // awaitSite shows that the diagnosis of an Ingress agrees with what a visitor gets.
 func (p patient) awaitSite(works bool) {

@@ -18,6 +18,10 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/upgrade"
@@ -36,14 +40,12 @@ import (
 	"github.com/holt-project/holt/server/auth/review"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/cluster/bootstrap"
-	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/membership"
 	"github.com/holt-project/holt/server/consensus/raftlog"
 	"github.com/holt-project/holt/server/console/live"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/detail"
 	"github.com/holt-project/holt/server/diagnosis/explain"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 	"github.com/holt-project/holt/server/diagnosis/status"
 	"github.com/holt-project/holt/server/monitoring/usage"
 	"github.com/holt-project/holt/server/objects/managedfields"
@@ -101,35 +103,35 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 		Listens: c.services.Listens, Mounted: c.usage.Volumes}
 	joins := newJoins(cfg, m.state(), m.gossip, m.keys)
 	extra := map[string]http.Handler{
-		join.PathCA:         http.HandlerFunc(joins.CA),
-		join.PathJoin:       http.HandlerFunc(joins.Join),
-		join.PathRenew:      http.HandlerFunc(joins.Renew),
-		join.PathRenewAdmin: http.HandlerFunc(joins.RenewAdmin),
-		join.PathKeys:       http.HandlerFunc(joins.Keys),
-		join.PathMembers:    newMembers(m, cfg.Log),
-		join.PathStatus:     membership.Status(reporter.Own),
-		overview.Path:       reporter.Overview(site.FeedSources(), diagnoses, c.services, m.servers()),
-		client.PathLeader:   status.Leader(m.state().Linearize),
-		keyring.PathKeys:    m.keyring.Handler(),
-		api.PathWhy:         explain.Pods(m.state()),
-		api.PathWhyIngress:  explain.Ingresses(m.state(), diagnoses),
-		upgrade.Path:        upgrader,
-		pathMetrics:         scrapes,
+		join.PathCA:           http.HandlerFunc(joins.CA),
+		join.PathJoin:         http.HandlerFunc(joins.Join),
+		join.PathRenew:        http.HandlerFunc(joins.Renew),
+		join.PathRenewAdmin:   http.HandlerFunc(joins.RenewAdmin),
+		join.PathKeys:         http.HandlerFunc(joins.Keys),
+		join.PathMembers:      newMembers(m, cfg.Log),
+		join.PathStatus:       membership.Status(reporter.Own),
+		statusapi.Path:        reporter.Overview(site.FeedSources(), diagnoses, c.services, m.servers()),
+		client.PathLeader:     status.Leader(m.state().Linearize),
+		keysapi.PathKeys:      m.keyring.Handler(),
+		whyapi.PathWhy:        explain.Pods(m.state()),
+		whyapi.PathWhyIngress: explain.Ingresses(m.state(), diagnoses),
+		upgrade.Path:          upgrader,
+		pathMetrics:           scrapes,
 	}
 	maps.Copy(extra, m.backups.Routes())
 	maps.Copy(extra, users.tokens.Documents(m.store.View))
 	hub, details := newScreens(cfg, m, site, reporter, diagnoses.Repeated(), users, c)
 	return routes{extra, map[string]func(http.ResponseWriter, *http.Request, auth.User){
 		feed.Path:    sites.Stream(siteFeed),
-		plan.Path:    plans.Serve,
+		planapi.Path: plans.Serve,
 		live.Path:    hub.Serve,
 		detail.Path:  details.Serve,
-		explain.Path: explain.NewDiagnoses(m.state(), diagnoses, users.authz).Serve,
+		whyapi.Path:  explain.NewDiagnoses(m.state(), diagnoses, users.authz).Serve,
 	}}
 }
 
 // earlyPaths are served before the server has caught up. They let a node join and an administrator diagnose without a leader.
-var earlyPaths = []string{join.PathCA, join.PathJoin, join.PathRenew, join.PathMembers, join.PathStatus, overview.Path, pathMetrics}
+var earlyPaths = []string{join.PathCA, join.PathJoin, join.PathRenew, join.PathMembers, join.PathStatus, statusapi.Path, pathMetrics}
 
 // newAPI wires the API, and registers the metrics that are read at each scrape.
 func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Chain, fields *managedfields.Tracker, own routes,
@@ -153,7 +155,7 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 		Aggregator:       c.apiServers,
 		Extra:            own.extra,
 		Streams:          own.streams,
-		Finite:           []string{plan.Path, explain.Path},
+		Finite:           []string{planapi.Path, whyapi.Path},
 		Answers:          answers(users.tokens, users.bearers, users.reviews),
 		Measures:         measures(c.usage),
 		Admission:        chain,

@@ -21,6 +21,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
@@ -404,7 +405,7 @@ func TestSnapshotsAreForAdministrators(t *testing.T) {
 		if _, err := os.Stat(path); !os.IsNotExist(err) {
 			t.Errorf("%s has a file: %v", who.User, err)
 		}
-		if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: backup.PathRestore, Body: []byte("x")}, nil); !apierrors.IsForbidden(err) {
+		if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: snapshotapi.PathRestore, Body: []byte("x")}, nil); !apierrors.IsForbidden(err) {
 			t.Errorf("%s restores: %v", who.User, err)
 		}
 		if _, err := backup.NewClient(cl).List(t.Context()); !apierrors.IsForbidden(err) {

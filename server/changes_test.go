@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/monitoring/history/changes"
 )
 
 // The history has the users' writes and their managers. It has neither the cluster's first objects nor the replay of the log.
@@ -25,8 +25,8 @@ func TestHistoryOfCustomObjectsOutlivesARestart(t *testing.T) {
 			ContentType: "application/apply-patch+yaml", Body: []byte(body)}, nil)
 	}
 	history := func(query string) (lines []string) {
-		var page changes.Page
-		testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: changes.Path, Query: query}, &page))
+		var page historyapi.Page
+		testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: historyapi.Path, Query: query}, &page))
 		for _, c := range page.Changes {
 			lines = append([]string{c.Author + " " + c.Kind + " " + c.Summary}, lines...)
 		}
@@ -52,7 +52,7 @@ func TestHistoryOfCustomObjectsOutlivesARestart(t *testing.T) {
 	if got := history("type=created,edited,deleted"); fmt.Sprint(got[:len(got)-1]) != fmt.Sprint(want) {
 		t.Errorf("%q", got)
 	}
-	if _, body := bearing(t, c, tokenFor(t, cl), http.MethodGet, changes.Path); !strings.Contains(string(body), `"changes":[]`) {
+	if _, body := bearing(t, c, tokenFor(t, cl), http.MethodGet, historyapi.Path); !strings.Contains(string(body), `"changes":[]`) {
 		t.Errorf("a user without rights gets %s", body)
 	}
 }

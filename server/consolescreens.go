@@ -8,12 +8,12 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/console/live"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/detail"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 	"github.com/holt-project/holt/server/diagnosis/status"
 	"github.com/holt-project/holt/server/diagnosis/summary"
 	"github.com/holt-project/holt/server/sites"
@@ -35,7 +35,7 @@ func newScreens(cfg *Config, m *member, site sites.Sites, reporter *status.Repor
 		UnreachableSeconds: cfg.UnreachableSeconds,
 		Listeners:          listeners,
 		Members:            func() []live.Member { return liveMembers(m) },
-		Servers:            func(ctx context.Context) []overview.Server { return reporter.Servers(ctx, servers) },
+		Servers:            func(ctx context.Context) []statusapi.Server { return reporter.Servers(ctx, servers) },
 		Measure:            c.usage.Visit,
 		Sites:              site.FeedSources(),
 		Diagnoses:          diagnoses,

@@ -52,5 +52,6 @@
 //
 // If the API fails or the cluster refuses the server, the stop begins at step 3.
 //
-// Recover (recover.go) and Restore (restore.go) work on the data folder of a stopped server.
+// Recover (recover.go) and Restore (restore.go) work on the data folder of a stopped server. The functions in offline.go
+// decode backups and manifests for commands, without any server.
 package server

@@ -15,8 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
-	"github.com/holt-project/holt/server/scheduler"
 )
 
 // Only a user with the right to get a pod may ask why it has no node.
@@ -33,7 +33,7 @@ func TestWhy(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var e scheduler.Explanation
+	var e whyapi.Explanation
 	if err := cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: "/holt/v1/why/default/p"}, &e); err != nil || e.Status != "There are no nodes." {
 		t.Errorf("%v %+v", err, e)
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi/logsapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/monitoring/history/changes"
@@ -19,10 +21,10 @@ import (
 func newHistory(cfg *Config, m *member, authz auth.Rules, agents *peers.Agents, own routes) (record, sample service) {
 	past := newChanges(cfg, m, authz)
 	metrics := newSeries(cfg, m, authz)
-	own.streams[changes.Path] = past.Serve
+	own.streams[historyapi.Path] = past.Serve
 	own.streams[series.Path] = metrics.Serve
 	own.streams[series.CopyPath] = metrics.ServeCopy
-	own.streams[logs.Path] = logs.New(logs.Config{Store: m.store, Linearize: m.state().Linearize, Authz: authz,
+	own.streams[logsapi.Path] = logs.New(logs.Config{Store: m.store, Linearize: m.state().Linearize, Authz: authz,
 		Agent: agents.Agent, NoHistory: cfg.NoHistory}).Serve
 	return past.Run, metrics.Run
 }

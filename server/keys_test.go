@@ -19,6 +19,7 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/cluster/keyring"
 )
@@ -39,10 +40,10 @@ func three(t *testing.T) (all []server.Config, stops []func()) {
 	return all, stops
 }
 
-func report(t *testing.T, cl *client.Client) keyring.Report {
+func report(t *testing.T, cl *client.Client) keysapi.Report {
 	t.Helper()
-	var r keyring.Report
-	if err := cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: keyring.PathKeys}, &r); err != nil {
+	var r keysapi.Report
+	if err := cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &r); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -50,15 +51,15 @@ func report(t *testing.T, cl *client.Client) keyring.Report {
 
 func rotateRing(t *testing.T, cl *client.Client) string {
 	t.Helper()
-	var r keyring.Rotation
-	if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keyring.PathKeys}, &r); err != nil {
+	var r keysapi.Rotation
+	if err := cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathKeys}, &r); err != nil {
 		t.Fatal(err)
 	}
 	return r.Primary
 }
 
 func drop(ctx context.Context, cl *client.Client, id string) error {
-	return cl.Do(ctx, client.Request{Method: http.MethodDelete, Path: keyring.PathKeys + "/" + id}, nil)
+	return cl.Do(ctx, client.Request{Method: http.MethodDelete, Path: keysapi.PathKeys + "/" + id}, nil)
 }
 
 // settled waits until the servers use only this key.

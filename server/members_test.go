@@ -16,8 +16,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/memberapi"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 // patience ends a test that hangs. No test asserts a speed.
@@ -72,13 +72,13 @@ func endsWith(t *testing.T, ended <-chan error, text string) {
 	}
 }
 
-func members(t *testing.T, c *client.Client) map[string]membership.MemberStatus {
+func members(t *testing.T, c *client.Client) map[string]memberapi.MemberStatus {
 	t.Helper()
-	var l membership.MemberList
+	var l memberapi.MemberList
 	if err := c.Do(t.Context(), client.Request{Method: http.MethodGet, Path: "/holt/v1/members"}, &l); err != nil {
 		t.Fatal(err)
 	}
-	byName := map[string]membership.MemberStatus{}
+	byName := map[string]memberapi.MemberStatus{}
 	for _, m := range l.Members {
 		byName[m.Name] = m
 	}
@@ -106,7 +106,7 @@ func TestServersComeAndGo(t *testing.T) {
 	checkOnlyAdministrators(t, first)
 
 	transfer := func(to string) error {
-		return at.Do(t.Context(), client.Request{Method: http.MethodPost, Path: "/holt/v1/members/transfer", Body: membership.TransferRequest{To: to}}, nil)
+		return at.Do(t.Context(), client.Request{Method: http.MethodPost, Path: "/holt/v1/members/transfer", Body: memberapi.TransferRequest{To: to}}, nil)
 	}
 	remove := func(name string) error {
 		return at.Do(t.Context(), client.Request{Method: http.MethodDelete, Path: "/holt/v1/members/" + name}, nil)

@@ -22,19 +22,19 @@ import (
 
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/api/plan"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 )
 
-func planOf(t *testing.T, cl *client.Client, text string) (r plan.Report, err error) {
-	objects, err := manifests.Read([]string{"-"}, false, strings.NewReader(text), plan.MaxRequest)
+func planOf(t *testing.T, cl *client.Client, text string) (r planapi.Report, err error) {
+	objects, err := manifests.Read([]string{"-"}, false, strings.NewReader(text), planapi.MaxRequest)
 	if err == nil {
-		err = cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: plan.Path, Body: plan.Request{Objects: objects, Namespace: "new"}}, &r)
+		err = cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: planapi.Path, Body: planapi.Request{Objects: objects, Namespace: "new"}}, &r)
 	}
 	return r, err
 }
 
 // awaitPlan asks again if the client has hung up after a late ping. The abandoned plan keeps its place for a moment.
-func awaitPlan(t *testing.T, cl *client.Client, text string) (r plan.Report, err error) {
+func awaitPlan(t *testing.T, cl *client.Client, text string) (r planapi.Report, err error) {
 	t.Helper()
 	eventually(t, func() bool {
 		r, err = planOf(t, cl, text)
@@ -117,13 +117,13 @@ func TestAPlanOfAnEdit(t *testing.T) {
 		{"  b:", "\tb:", "tab", ""},
 		{"two\n", "two\n---\nkind: Pod\n", "second document", ""},
 	} {
-		var r plan.Report
-		edit := &plan.Edit{Before: before, After: strings.ReplaceAll(before, c.old, c.new)}
+		var r planapi.Report
+		edit := &planapi.Edit{Before: before, After: strings.ReplaceAll(before, c.old, c.new)}
 		eventually(t, func() bool {
-			return cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: plan.Path, Body: plan.Request{Edit: edit}}, &r) == nil
+			return cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: planapi.Path, Body: planapi.Request{Edit: edit}}, &r) == nil
 		})
 		o := r.Objects[0]
-		if got := fmt.Sprintln(o.Action, o.Fields, o.Reason); !strings.Contains(got, c.want) || cmp.Or(o.Patch, &plan.Patch{}).Body != c.patch {
+		if got := fmt.Sprintln(o.Action, o.Fields, o.Reason); !strings.Contains(got, c.want) || cmp.Or(o.Patch, &planapi.Patch{}).Body != c.patch {
 			t.Errorf("%q to %q: %s, patch %v", c.old, c.new, got, o.Patch)
 		}
 	}

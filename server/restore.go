@@ -20,6 +20,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/memory"
 	"github.com/holt-project/holt/internal/pki"
@@ -210,7 +211,7 @@ func (r *restore) write(keys encryption.Ring) error {
 	if err != nil {
 		return err
 	}
-	if err := r.adapt(keyring.ListingOf(ring).Marked(keyring.Marks{Exported: keys.IDs()})); err != nil {
+	if err := r.adapt(keyring.ListingOf(ring).Marked(keysapi.Marks{Exported: keys.IDs()})); err != nil {
 		return err
 	}
 	if err := consensus.Seed(consensus.Config{Name: c.Name, Address: c.address(), Cluster: r.cluster.Trust.ClusterID(), DataDir: unfinished,
@@ -243,8 +244,8 @@ func emptyFolder(dir string) error {
 
 // adapt lists the server's keys, because the backup may list a key that was replaced since. It also removes the API's
 // endpoints, which would send the agents to the old servers.
-func (r *restore) adapt(keys keyring.Listing) error {
-	secret, err := keys.Secret()
+func (r *restore) adapt(keys keysapi.Listing) error {
+	secret, err := keyring.Secret(keys)
 	if err != nil {
 		return err
 	}

@@ -19,12 +19,13 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/backup/s3/s3test"
-	"github.com/holt-project/holt/server/cluster/keyring"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // saved returns a backup of the cluster, and its header.
@@ -115,11 +116,11 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 	file, _ := saved(t, cl)
 	testkit.Must(t, cl.Create(t.Context(), configMaps, note("later")))
 	send := func(ctx context.Context, body func() (io.ReadCloser, error)) error {
-		return cl.Do(ctx, client.Request{Method: http.MethodPost, Path: backup.PathRestore, Body: body}, nil)
+		return cl.Do(ctx, client.Request{Method: http.MethodPost, Path: snapshotapi.PathRestore, Body: body}, nil)
 	}
 	staged := func() bool { // a backup's digest leaves out what is staged
 		before := statusOf(t, ordered[1])
-		body, err := cl.Stream(t.Context(), client.Request{Method: http.MethodGet, Path: backup.PathSave})
+		body, err := cl.Stream(t.Context(), client.Request{Method: http.MethodGet, Path: snapshotapi.PathSave})
 		if err != nil {
 			return true
 		}
@@ -169,22 +170,22 @@ func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
 		cl := api(t, c)
 		want := func(when string, warning bool) {
 			t.Helper()
-			report, err := cl.Fetch(t.Context(), overview.Path)
+			report, err := cl.Fetch(t.Context(), statusapi.Path)
 			testkit.Must(t, err)
 			if bytes.Contains(report, []byte("never been exported")) != warning ||
 				bytes.Contains(report, []byte("keyring.json")) { // the advice must not overwrite a key ring
 				t.Errorf("S3 %q, %s: %s", c.SnapshotS3, when, report)
 			}
 		}
-		mark := func(m keyring.Marks) {
-			testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keyring.PathMarks, Query: m.Query()}, nil))
+		mark := func(m keysapi.Marks) {
+			testkit.Must(t, cl.Do(t.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathMarks, Query: m.Query()}, nil))
 		}
 		for _, key := range []func() string{ringOf(t, c).Primary, func() string { return rotateRing(t, cl) }} {
 			ids := []string{key()}
 			want("with a new key", c.SnapshotS3 != "")
-			mark(keyring.Marks{Saved: ids})
+			mark(keysapi.Marks{Saved: ids})
 			want("after a save", true)
-			mark(keyring.Marks{Exported: ids})
+			mark(keysapi.Marks{Exported: ids})
 			want("after the export", false)
 		}
 	}

@@ -17,11 +17,11 @@ import (
 	"github.com/holt-project/holt/cli/rotate"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/cluster/rotation"
 )
 
 func rotateKeys(t *testing.T, c server.Config, confirm bool, keys ...string) error {
@@ -55,9 +55,9 @@ func TestEachKeyIsRotatedAlone(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: "robot", Annotations: map[string]string{corev1.ServiceAccountNameKey: "default"}}}))
 	eventually(t, func() bool { return keysOf(t, c)["robot/token"] != "" })
 	for key, want := range map[string]string{
-		rotation.Gossip: "holt-cluster/gossip.key",
-		rotation.Token:  "holt-service-account-keys/keys.pem robot/token",
-		rotation.CA: "holt-cluster/ca.crt holt-cluster/ca.key holt-cluster/ca.lineage holt-front-proxy/ca.crt holt-front-proxy/ca.key " +
+		rotateapi.Gossip: "holt-cluster/gossip.key",
+		rotateapi.Token:  "holt-service-account-keys/keys.pem robot/token",
+		rotateapi.CA: "holt-cluster/ca.crt holt-cluster/ca.key holt-cluster/ca.lineage holt-front-proxy/ca.crt holt-front-proxy/ca.key " +
 			"robot/ca.crt",
 	} {
 		before := keysOf(t, c)
@@ -78,17 +78,17 @@ func TestServersAfterRotations(t *testing.T) {
 	stopFirst := run(t, first)
 	firstCA, err := api(t, first).Fetch(t.Context(), join.PathCA)
 	testkit.Must(t, err)
-	if err := rotateKeys(t, first, false, rotation.CA, rotation.Gossip); err == nil || !strings.Contains(err.Error(), "--yes") {
+	if err := rotateKeys(t, first, false, rotateapi.CA, rotateapi.Gossip); err == nil || !strings.Contains(err.Error(), "--yes") {
 		t.Fatalf("without a confirmation: %v", err)
 	}
-	if err := rotateKeys(t, first, true, rotation.Token); err == nil || !strings.Contains(err.Error(), "is under way") {
+	if err := rotateKeys(t, first, true, rotateapi.Token); err == nil || !strings.Contains(err.Error(), "is under way") {
 		t.Errorf("a second rotation: %v", err)
 	}
 	second := config(t, "s2")
 	second.Token, second.Join = readToken(t, first, "server-token"), api(t, first).Servers()
 	stopSecond := run(t, second) // in phase 2, with a token of the old CA
 	testkit.Must(t, rotateKeys(t, second, true))
-	testkit.Must(t, rotateKeys(t, first, true, rotation.Keys...))
+	testkit.Must(t, rotateKeys(t, first, true, rotateapi.Keys...))
 
 	stopSecond()
 	second.Bind = config(t, "").Bind

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/linux/kernel"
@@ -20,7 +21,6 @@ import (
 	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/cluster/bootstrap"
 	"github.com/holt-project/holt/server/cluster/membership"
-	"github.com/holt-project/holt/server/cluster/rotation"
 	"github.com/holt-project/holt/server/cluster/upgrades"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers/gateway"
@@ -116,7 +116,7 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	kubeconfig := &adminKubeconfig{cfg: cfg, store: m.store, members: m.raft.Members}
 	renewal := &certificateRenewal{cfg: cfg, store: m.store, identity: m.identity, writeKubeconfig: kubeconfig.write}
 	follower := newFollower(cfg, m, renewal)
-	own.extra[rotation.Path] = newRotation(cfg, m, c.agents, users.tokens)
+	own.extra[rotateapi.Path] = newRotation(cfg, m, c.agents, users.tokens)
 	own.extra[join.PathProgress] = follower
 	recordChanges, sampleMetrics := newHistory(cfg, m, users.authz, c.agents, own)
 	consolePort := newConsolePort(cfg, m, users, own)

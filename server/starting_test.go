@@ -10,9 +10,9 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // A server that starts without a majority cannot learn what is committed, so it stays as far as a server in its replay.
@@ -55,7 +55,7 @@ func TestAServerThatHasNotCaughtUpServesOnlyDiagnosis(t *testing.T) {
 	if answer, err := cl.Fetch(ctx, list); !apierrors.IsServiceUnavailable(err) || !strings.Contains(err.Error(), "waits for a leader") {
 		t.Errorf("a list before the server has caught up: %s, %v", answer, err)
 	}
-	if report := await(overview.Path); !strings.Contains(string(report), "serves no clients") {
+	if report := await(statusapi.Path); !strings.Contains(string(report), "serves no clients") {
 		t.Errorf("holt status: %s", report)
 	}
 	run(t, second)

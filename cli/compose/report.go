@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/holt-project/holt/server/objects/diff"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 )
 
 // position is a line of a file. Line 0 stands for the whole file.
@@ -57,7 +57,7 @@ func (r *report) lines(messages []message) (lines []string) {
 		if m.line > 0 {
 			place += ":" + strconv.Itoa(m.line)
 		}
-		lines = append(lines, diff.Printable(fmt.Sprintf("%s: %.1000s", place, m.text)))
+		lines = append(lines, fielddiff.Printable(fmt.Sprintf("%s: %.1000s", place, m.text)))
 	}
 	return lines
 }

@@ -12,8 +12,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/holt-project/holt/cli/display"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/ingress"
-	"github.com/holt-project/holt/server/diagnosis"
 )
 
 const (
@@ -58,7 +59,7 @@ func (r *run) awaitAddresses(ctx context.Context) error {
 		return err
 	}
 	for _, w := range pending {
-		fmt.Fprint(r.Out, "\n", w.last.why.Text())
+		fmt.Fprint(r.Out, "\n", display.Diagnosis(&w.last.why))
 	}
 	r.printURLs(ctx)
 	return fmt.Errorf("the new version runs, but is not fully served by %s: remove the cause above, and deploy again", names(pending))
@@ -90,8 +91,8 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 }
 
 // stopsSite is false for a warning, and for a site that is served with a self-signed certificate because ACME is off.
-func stopsSite(f diagnosis.Finding) bool {
-	return f.Severity == diagnosis.Error && !strings.Contains(f.Next, "turn ACME on")
+func stopsSite(f whyapi.Finding) bool {
+	return f.Severity == whyapi.Error && !strings.Contains(f.Next, "turn ACME on")
 }
 
 func loadBalancerAddresses(live object) (all []string) {

@@ -14,9 +14,9 @@ import (
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/push"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/internal/terminal"
-	"github.com/holt-project/holt/server/diagnosis"
 )
 
 // manager is the field manager of all writes.
@@ -41,7 +41,7 @@ type Options struct {
 	// Timeout bounds each wait. Patience is how long an object may be faulty.
 	Timeout, Patience time.Duration
 	// Diagnose is holt why.
-	Diagnose func(ctx context.Context, c *client.Client, kind, namespace, name string) (diagnosis.Diagnosis, error)
+	Diagnose func(ctx context.Context, c *client.Client, kind, namespace, name string) (whyapi.Diagnosis, error)
 	// Kubeconfig, unless empty, is named in the commands that are printed.
 	Kubeconfig string
 	// Progress gets the output of builds and pushes, and Out all else.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/holt-project/holt/cli/deploy"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 	"github.com/holt-project/holt/internal/testkit"
-	"github.com/holt-project/holt/server/api/plan"
 )
 
 const note = "{apiVersion: v1, kind: ConfigMap, metadata: {name: note, namespace: a}}"
@@ -62,7 +62,7 @@ func emptyCluster(t *testing.T, platforms string, planned *os.File) *client.Clie
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Docker-Distribution-Api-Version", "registry/2.0")
 		switch path := r.URL.Path; {
-		case path == plan.Path:
+		case path == planapi.Path:
 			_, _ = io.Copy(planned, r.Body)
 			fmt.Fprint(w, "{}")
 		case r.Method != http.MethodGet:

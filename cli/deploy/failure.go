@@ -13,17 +13,18 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
-	"github.com/holt-project/holt/server/diagnosis"
 )
 
 // logTimeout bounds the wait for a node that does not answer.
 const logTimeout = 10 * time.Second
 
 // explain prints why a workload is not ready, the log of one broken pod, and what has become of its old version.
-func (r *run) explain(ctx context.Context, w workload, why diagnosis.Diagnosis) {
-	fmt.Fprint(r.Out, "\n", why.Text())
+func (r *run) explain(ctx context.Context, w workload, why whyapi.Diagnosis) {
+	fmt.Fprint(r.Out, "\n", display.Diagnosis(&why))
 	broken := slices.DeleteFunc(slices.Clone(w.pods), func(p *corev1.Pod) bool {
 		return podutil.Ready(p) && restarts(p) == 0 || p.Status.Phase == corev1.PodSucceeded
 	})

@@ -14,8 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/api/plan"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 )
 
 // compare labels the objects, and looks at their stored versions.
@@ -96,18 +97,18 @@ func (r *run) showPlan(ctx context.Context) error {
 	}
 	for i, o := range report.Objects {
 		for k := range r.replaced {
-			if o.Action == plan.Create && o.Kind == k.kind.Kind && o.Namespace == k.namespace && o.Name == k.name {
+			if o.Action == planapi.Create && o.Kind == k.kind.Kind && o.Namespace == k.namespace && o.Name == k.name {
 				report.Objects[i].Action = "replace"
 			}
 		}
 	}
 	report.Objects = append(report.Objects, r.plannedLeftovers()...)
 	r.say("The plan for the project %s:", r.project.name)
-	if err := report.Print(r.Out); err != nil {
+	if err := display.Plan(r.Out, &report); err != nil {
 		return err
 	}
 	// A pod that waits in a plan may get a node in the cluster, where Jobs finish and drivers create volumes.
-	refused := slices.ContainsFunc(report.Objects, func(o plan.Object) bool { return o.Action == plan.Refused })
+	refused := slices.ContainsFunc(report.Objects, func(o planapi.Object) bool { return o.Action == planapi.Refused })
 	if refused || len(report.Blocked) > 0 || r.DryRun && !report.Succeeds() {
 		return errors.New("the deploy would not succeed: see the reasons above")
 	}
@@ -115,23 +116,23 @@ func (r *run) showPlan(ctx context.Context) error {
 }
 
 // checkOutage keeps a deploy from stopping a service whose new pod has no node in the plan.
-func (r *run) checkOutage(pods []plan.Pod) error {
+func (r *run) checkOutage(pods []planapi.Pod) error {
 	for _, u := range r.objects() {
-		would := func(action plan.Action) bool {
-			return slices.ContainsFunc(pods, func(p plan.Pod) bool {
+		would := func(action planapi.Action) bool {
+			return slices.ContainsFunc(pods, func(p planapi.Pod) bool {
 				suffix, ok := strings.CutPrefix(p.Name, u.GetName()+"-")
 				return ok && strings.Count(suffix, "-") == 1 && p.Namespace == u.GetNamespace() && p.Action == action
 			})
 		}
-		if isRecreated(u) && would(plan.End) && would(plan.Wait) && !would(plan.Create) {
+		if isRecreated(u) && would(planapi.End) && would(planapi.Wait) && !would(planapi.Create) {
 			return fmt.Errorf("%s would stop, and its new pod would get no node: remove the reason above, or scale it to 0 first", apply.Name(u))
 		}
 	}
 	return nil
 }
 
-func (r *run) fetchPlan(ctx context.Context) (report plan.Report, err error) {
-	request := plan.Request{ServerSide: true, ForceConflicts: true, FieldManager: manager, Adopt: adopted}
+func (r *run) fetchPlan(ctx context.Context) (report planapi.Report, err error) {
+	request := planapi.Request{ServerSide: true, ForceConflicts: true, FieldManager: manager, Adopt: adopted}
 	for _, u := range append(r.objects(), r.record.object()) {
 		raw, err := u.MarshalJSON()
 		if err != nil {
@@ -144,12 +145,12 @@ func (r *run) fetchPlan(ctx context.Context) (report plan.Report, err error) {
 	for _, old := range r.replaced {
 		request.Replace = append(request.Replace, old.GetUID())
 	}
-	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: plan.Path, Body: request, Idempotent: true}, &report)
+	err = r.cluster.Do(ctx, client.Request{Method: http.MethodPost, Path: planapi.Path, Body: request, Idempotent: true}, &report)
 	if apierrors.IsNotFound(err) {
 		err = errors.New("the server is too old for holt deploy: upgrade it")
 	}
-	report.Objects = slices.DeleteFunc(report.Objects, func(o plan.Object) bool {
-		return o.Kind == configMapKind.Kind && o.Name == r.record.name && o.Action != plan.Refused
+	report.Objects = slices.DeleteFunc(report.Objects, func(o planapi.Object) bool {
+		return o.Kind == configMapKind.Kind && o.Name == r.record.name && o.Action != planapi.Refused
 	})
 	return report, err
 }

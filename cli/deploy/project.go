@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/cli/compose"
 	"github.com/holt-project/holt/cli/manifests"
 	"github.com/holt-project/holt/internal/contract/images"
-	"github.com/holt-project/holt/server/api/plan"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 )
 
 // Source says where a project's files are.
@@ -106,7 +106,7 @@ func loadManifests(s Source, path string) (*Project, error) {
 	if len(validation.IsDNS1123Label(name)) > 0 {
 		return nil, fmt.Errorf("%q gives no name for the project: choose one with --name", filepath.Base(path))
 	}
-	raw, err := manifests.ReadTree(path, plan.MaxRequest)
+	raw, err := manifests.ReadTree(path, planapi.MaxRequest)
 	if err != nil {
 		return nil, fmt.Errorf("reading manifests, because there is no compose.yaml: %w", err)
 	}

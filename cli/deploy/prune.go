@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/cli/apply"
-	"github.com/holt-project/holt/server/api/plan"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 )
 
 // leftover is a stored object of the project that the files no longer have.
@@ -98,9 +98,9 @@ func (r *run) checkClaims() error {
 	return nil
 }
 
-func (r *run) plannedLeftovers() (all []plan.Object) {
+func (r *run) plannedLeftovers() (all []planapi.Object) {
 	for _, l := range r.leftovers {
-		o := plan.Object{Kind: l.live.GetKind(), Namespace: l.live.GetNamespace(), Name: l.live.GetName(), Action: "prune"}
+		o := planapi.Object{Kind: l.live.GetKind(), Namespace: l.live.GetNamespace(), Name: l.live.GetName(), Action: "prune"}
 		if l.stays != "" {
 			o.Action = "keep"
 			o.Reason = "it has left the files, but " + l.stays

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/cli/apply"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/diagnosis"
 )
 
 const (
@@ -29,7 +29,7 @@ type observation struct {
 	grace          time.Duration
 	// updated counts the pods of the new version. A rise forgives earlier faults.
 	updated int64
-	why     diagnosis.Diagnosis
+	why     whyapi.Diagnosis
 }
 
 // waiter follows one object.
@@ -38,7 +38,7 @@ type waiter struct {
 	last                    observation
 	readySince, faultySince time.Time
 	updated                 int64
-	why                     diagnosis.Diagnosis // explains a failure
+	why                     whyapi.Diagnosis // explains a failure
 	told                    map[string]bool
 }
 
@@ -137,13 +137,13 @@ func goal(u object) string {
 func (r *run) diagnose(ctx context.Context, u object) (o observation, ok bool) {
 	d, err := r.Diagnose(ctx, r.API, strings.ToLower(u.GetKind()), u.GetNamespace(), u.GetName())
 	if err != nil {
-		d = diagnosis.Diagnosis{Object: apply.Name(u), State: "has no diagnosis: " + diagnosis.OneLine(err.Error(), diagnosis.MaxText)}
+		d = whyapi.Diagnosis{Object: apply.Name(u), State: "has no diagnosis: " + whyapi.OneLine(err.Error(), whyapi.MaxText)}
 	}
 	return observation{why: d, faulty: hasError(d)}, err == nil
 }
 
-func hasError(d diagnosis.Diagnosis) bool {
-	return len(d.Findings) > 0 && d.Findings[0].Severity == diagnosis.Error
+func hasError(d whyapi.Diagnosis) bool {
+	return len(d.Findings) > 0 && d.Findings[0].Severity == whyapi.Error
 }
 
 func names(pending []*waiter) string {

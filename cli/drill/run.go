@@ -160,11 +160,11 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	report := &Report{Backup: header, Servers: in.Servers, RestoreSeconds: time.Since(began).Seconds(), Read: map[string]int{}}
 	var done, total int64
 	for _, o := range objects {
-		total += o.size
+		total += o.Size
 	}
 	for i, o := range objects {
 		report.verify(ctx, clients[i%len(clients)], o)
-		done += o.size
+		done += o.Size
 		progress("reading back", done, total)
 	}
 	return send(output{Report: report})

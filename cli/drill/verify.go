@@ -11,16 +11,11 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
 	"github.com/holt-project/holt/server"
-	"github.com/holt-project/holt/server/api/customresources"
 	"github.com/holt-project/holt/server/backup"
-	"github.com/holt-project/holt/server/kinds"
 )
 
 // Report is the result of a drill. Each object of the backup counts in one of Read, Identity, Unserved and Problems.
@@ -37,16 +32,8 @@ type Report struct {
 	Problems []string `json:"problems,omitempty"`
 }
 
-// object is an object of the backup. Its resource is empty if the API does not serve it.
-type object struct {
-	key      fsm.Key
-	uid      types.UID
-	size     int64
-	resource schema.GroupVersionResource
-}
-
 // readBackup decodes every object of the file.
-func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h backup.Header, objects []object, err error) {
+func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h backup.Header, objects []server.StoredObject, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return h, nil, err
@@ -60,40 +47,27 @@ func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h 
 	if err != nil {
 		return h, nil, err
 	}
-	reg := kinds.Builtin()
-	store := fsm.New(reg.Schema(), 0)
-	if err := store.Restore(body); err != nil {
+	objects, err = server.ListBackup(body)
+	if err != nil {
 		return h, nil, fmt.Errorf("%w: drill with holt %s, which wrote the backup", err, file.Holt)
-	}
-	reg.Extend(customresources.NewCatalog(store, nil).Kinds)
-	for stored := range store.View().All() {
-		o := object{key: stored.Key, uid: stored.Value.GetUID(), size: int64(len(stored.Raw))}
-		k := reg.ByStore(stored.Resource)
-		if custom, ok := stored.Value.(*kinds.CustomObject); ok {
-			k = reg.Of(custom) // its own version needs no conversion webhook
-		}
-		if k != nil {
-			o.resource = k.GVR()
-		}
-		objects = append(objects, o)
 	}
 	return file.Header, objects, nil
 }
 
-func (r *Report) verify(ctx context.Context, c *client.Client, o object) {
+func (r *Report) verify(ctx context.Context, c *client.Client, o server.StoredObject) {
 	switch {
-	case server.KeptByRestore(o.key):
+	case server.KeptByRestore(o.Key):
 		r.Identity++
-	case o.resource.Empty():
+	case o.Resource.Empty():
 		r.Unserved++
 	default:
 		var got metav1.PartialObjectMetadata
-		if err := c.Get(ctx, o.resource, o.key.Namespace, o.key.Name, &got); err != nil {
-			r.Problems = append(r.Problems, fmt.Sprintf("%s: %v", o.key, err))
-		} else if got.UID != o.uid {
-			r.Problems = append(r.Problems, fmt.Sprintf("%s: its UID is %s, but %s in the backup", o.key, got.UID, o.uid))
+		if err := c.Get(ctx, o.Resource, o.Key.Namespace, o.Key.Name, &got); err != nil {
+			r.Problems = append(r.Problems, fmt.Sprintf("%s: %v", o.Key, err))
+		} else if got.UID != o.UID {
+			r.Problems = append(r.Problems, fmt.Sprintf("%s: its UID is %s, but %s in the backup", o.Key, got.UID, o.UID))
 		} else {
-			r.Read[o.resource.GroupResource().String()]++
+			r.Read[o.Resource.GroupResource().String()]++
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/cli/manifests"
-	"github.com/holt-project/holt/server/kinds"
+	"github.com/holt-project/holt/server"
 )
 
 // maxManifests bounds the bytes of all files together.
@@ -30,7 +30,6 @@ type manifestSet struct {
 // readManifests reads files, and folders with their subfolders. It checks the names, kinds and fields, without a cluster.
 func readManifests(paths []string) (*manifestSet, error) {
 	m := &manifestSet{files: map[*unstructured.Unstructured]string{}}
-	builtin := kinds.Builtin()
 	documents, err := readDocuments(paths)
 	if err != nil {
 		return nil, err
@@ -38,7 +37,7 @@ func readManifests(paths []string) (*manifestSet, error) {
 	var custom []*unstructured.Unstructured
 	seen := map[string]*unstructured.Unstructured{}
 	for _, d := range documents {
-		u, err := decode(d.JSON, builtin)
+		u, err := decode(d.JSON)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", d.File, err)
 		}
@@ -49,7 +48,7 @@ func readManifests(paths []string) (*manifestSet, error) {
 		}
 		seen[key] = u
 		m.files[u] = d.File
-		if builtin.ByKind(u.GroupVersionKind()) == nil {
+		if _, builtin := server.NewBuiltinObject(u.GroupVersionKind()); !builtin {
 			custom = append(custom, u)
 		} else {
 			m.objects = append(m.objects, u)
@@ -70,7 +69,7 @@ func readDocuments(paths []string) ([]manifests.Document, error) {
 	return documents, err
 }
 
-func decode(raw json.RawMessage, builtin *kinds.Registry) (*unstructured.Unstructured, error) {
+func decode(raw json.RawMessage) (*unstructured.Unstructured, error) {
 	var head metav1.TypeMeta
 	if json.Unmarshal(raw, &head) == nil && head.GroupVersionKind().Group == "kustomize.config.k8s.io" {
 		return nil, errors.New("this file is for kustomize: apply the output of kubectl kustomize instead")
@@ -81,12 +80,13 @@ func decode(raw json.RawMessage, builtin *kinds.Registry) (*unstructured.Unstruc
 	}
 	u := decoded[0]
 	gvk := u.GroupVersionKind()
-	if kind := builtin.ByKind(gvk); kind != nil {
-		unknown, err := kjson.UnmarshalStrict(raw, kind.New())
+	typed, builtin := server.NewBuiltinObject(gvk)
+	if typed != nil {
+		unknown, err := kjson.UnmarshalStrict(raw, typed)
 		if err = errors.Join(append(unknown, err)...); err != nil {
 			return nil, fmt.Errorf("%s: %w", apply.Name(u), err)
 		}
-	} else if !strings.Contains(gvk.Group, ".") || builtin.ByGroupKind(gvk.GroupKind()) != nil { // a custom group has a dot
+	} else if !strings.Contains(gvk.Group, ".") || builtin { // a custom group has a dot
 		return nil, fmt.Errorf("%s: there is no kind %q in %q: correct kind or apiVersion", apply.Name(u), gvk.Kind, u.GetAPIVersion())
 	}
 	return u, nil

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"github.com/holt-project/holt/internal/client"
-	"github.com/holt-project/holt/server/objects/diff"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 )
 
 // ErrNotFound means that the servers have no such image or namespace.
@@ -49,7 +49,7 @@ func answerError(resp *http.Response, body []byte) error {
 	_ = json.Unmarshal(body, &answer) // a proxy may answer in any form
 	first := answer.Errors[0]
 	message := cmp.Or(first.Message, answer.Message, fmt.Sprintf("the server answers %d %s", status, http.StatusText(status)))
-	return refusal{status, first.Code, diff.Printable(fmt.Sprintf("%.2000s", message))}
+	return refusal{status, first.Code, fielddiff.Printable(fmt.Sprintf("%.2000s", message))}
 }
 
 // isFinal reports whether another attempt would fail in the same way.

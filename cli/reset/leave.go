@@ -15,9 +15,9 @@ import (
 
 	"github.com/holt-project/holt/cli/machine"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/memberapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 // clusterTimeout bounds the questions to the cluster, and each change of it.
@@ -101,7 +101,7 @@ func (c *cluster) certificate(ctx context.Context, r machine.Role) (*x509.Certif
 	return cert, err
 }
 
-func (c *cluster) members(ctx context.Context) (l membership.MemberList, err error) {
+func (c *cluster) members(ctx context.Context) (l memberapi.MemberList, err error) {
 	err = c.api.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathMembers}, &l)
 	return l, err
 }
@@ -120,7 +120,7 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 	}
 	name := machine.NameIn(cert)
 	// A machine that has replaced this one may have its name.
-	isSelf := func(s membership.MemberStatus) bool {
+	isSelf := func(s memberapi.MemberStatus) bool {
 		host, _, _ := net.SplitHostPort(s.Address)
 		return s.Name == name && cert.VerifyHostname(host) == nil
 	}
@@ -152,7 +152,7 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 		run: func(ctx context.Context) error { return retry(ctx, clusterTimeout, remove) }}}, false, nil
 }
 
-func otherVoters(l membership.MemberList, name string) (voters, alive int) {
+func otherVoters(l memberapi.MemberList, name string) (voters, alive int) {
 	for _, s := range l.Members {
 		if s.Name != name && s.Role != "non-voter" {
 			voters++

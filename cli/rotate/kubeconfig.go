@@ -8,11 +8,11 @@ import (
 
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/usernames"
+	"github.com/holt-project/holt/internal/holtapi/memberapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/linux/datadir"
 	"github.com/holt-project/holt/internal/pki"
-	"github.com/holt-project/holt/server/cluster/membership"
 )
 
 func connect(ctx context.Context, paths, userAgent string) (*client.Client, error) {
@@ -70,7 +70,7 @@ func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
 	if err != nil {
 		return err
 	}
-	var list membership.MemberList
+	var list memberapi.MemberList
 	if err := r.api.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathMembers}, &list); err != nil {
 		return err
 	}

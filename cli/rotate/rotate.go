@@ -13,8 +13,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/sleep"
-	"github.com/holt-project/holt/server/cluster/rotation"
 )
 
 const (
@@ -69,16 +69,16 @@ func Run(ctx context.Context, o Options) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case state.Phase == rotation.None && len(o.Keys) == 0:
+	case state.Phase == rotateapi.None && len(o.Keys) == 0:
 		fmt.Fprintln(o.Out, "No rotation is under way. To begin one, run: holt rotate all")
 		return nil
-	case state.Phase != rotation.None && len(o.Keys) > 0 && !slices.Equal(o.Keys, state.Keys):
+	case state.Phase != rotateapi.None && len(o.Keys) > 0 && !slices.Equal(o.Keys, state.Keys):
 		return fmt.Errorf("a rotation of %s is under way: finish it first, with holt rotate", strings.Join(state.Keys, ", "))
 	}
 	for {
 		r.entered = time.Now()
 		r.announce(state)
-		if state.Phase == rotation.Use {
+		if state.Phase == rotateapi.Use {
 			if err := r.prepareDrop(ctx, state); err != nil {
 				return err
 			}
@@ -86,18 +86,18 @@ func Run(ctx context.Context, o Options) (err error) {
 		if state, err = r.await(ctx, state.Phase, true); err != nil {
 			return fmt.Errorf("%w; to go on, run: %s", err, r.resume())
 		}
-		if state.Phase == rotation.None {
+		if state.Phase == rotateapi.None {
 			fmt.Fprintln(o.Out, "Done. Older backups have the old keys, so save a new one: holt snapshot save")
 			return nil
 		}
 	}
 }
 
-func (r *run) announce(s rotation.State) {
-	if text, ok := map[rotation.Phase]string{
-		rotation.Add:  "Phase 1 of 3: all machines and pods learn the new keys (%s).\n",
-		rotation.Use:  "Phase 2 of 3: the new keys sign and encrypt (%s).\n",
-		rotation.Drop: "Phase 3 of 3: the old keys are dropped (%s).\n",
+func (r *run) announce(s rotateapi.State) {
+	if text, ok := map[rotateapi.Phase]string{
+		rotateapi.Add:  "Phase 1 of 3: all machines and pods learn the new keys (%s).\n",
+		rotateapi.Use:  "Phase 2 of 3: the new keys sign and encrypt (%s).\n",
+		rotateapi.Drop: "Phase 3 of 3: the old keys are dropped (%s).\n",
 	}[s.Phase]; ok {
 		fmt.Fprintf(r.Out, text, strings.Join(s.Keys, ", "))
 	}
@@ -106,25 +106,25 @@ func (r *run) announce(s rotation.State) {
 func (r *run) resume() string { return "holt rotate --kubeconfig " + r.Kubeconfig }
 
 // prepareDrop returns once nothing in the cluster needs the old keys, and the administrator has agreed.
-func (r *run) prepareDrop(ctx context.Context, s rotation.State) error {
-	if now, err := r.await(ctx, rotation.Use, false); err != nil || now.Phase != rotation.Use {
+func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
+	if now, err := r.await(ctx, rotateapi.Use, false); err != nil || now.Phase != rotateapi.Use {
 		return err
 	}
 	renewed := time.Now()
-	if s.Has(rotation.CA) {
+	if s.Has(rotateapi.CA) {
 		if err := r.switchKubeconfig(ctx); err != nil {
 			return fmt.Errorf("the old CA stays, because you have no new kubeconfig: %w", err)
 		}
 		fmt.Fprintln(r.Out, "Dropping the old CA ends all join tokens, the exec sessions and kubeconfigs from before phase 2, "+
 			"and copies of admin.kubeconfig.")
 	}
-	if s.Has(rotation.Token) {
+	if s.Has(rotateapi.Token) {
 		fmt.Fprintln(r.Out, "Dropping the old token key ends the service account tokens that were copied out of the cluster or into variables.")
 	}
-	if (s.Has(rotation.CA) || s.Has(rotation.Token)) && !r.Confirm() {
+	if (s.Has(rotateapi.CA) || s.Has(rotateapi.Token)) && !r.Confirm() {
 		return fmt.Errorf("the old keys are still trusted; to drop them, run: %s --yes", r.resume())
 	}
-	if left := r.TokenGrace - time.Since(renewed); s.Has(rotation.Token) && left > 0 {
+	if left := r.TokenGrace - time.Since(renewed); s.Has(rotateapi.Token) && left > 0 {
 		fmt.Fprintf(r.Out, "Programs in pods get %s to read their new tokens.\n", left.Round(time.Second))
 		sleep.For(ctx, left)
 	}
@@ -132,14 +132,14 @@ func (r *run) prepareDrop(ctx context.Context, s rotation.State) error {
 }
 
 // await returns when nothing is behind the phase. With advance it also begins the next phase.
-func (r *run) await(ctx context.Context, phase rotation.Phase, advance bool) (rotation.State, error) {
+func (r *run) await(ctx context.Context, phase rotateapi.Phase, advance bool) (rotateapi.State, error) {
 	said := ""
 	sayAfter := time.Now().Add(quiet)
 	for {
 		force := r.Force && time.Since(r.entered) >= patience
-		var step *rotation.Step
+		var step *rotateapi.Step
 		if advance {
-			step = &rotation.Step{From: phase, Keys: r.Keys, Force: force}
+			step = &rotateapi.Step{From: phase, Keys: r.Keys, Force: force}
 		}
 		s, err := r.ask(ctx, step)
 		if err != nil || s.Phase != phase || !advance && (s.Waiting == 0 || force && s.Waits[0].Optional) {
@@ -157,7 +157,7 @@ func (r *run) await(ctx context.Context, phase rotation.Phase, advance bool) (ro
 }
 
 // describe names only a few pods, because all pods wait for the same thing.
-func describe(s rotation.Status) (text string) {
+func describe(s rotateapi.Status) (text string) {
 	more := s.Waiting
 	pods := 0
 	for _, w := range s.Waits {
@@ -177,14 +177,14 @@ func describe(s rotation.Status) (text string) {
 }
 
 // ask sends the step, or without a step reads the status. Both may be repeated, so it outlasts the loss of a server.
-func (r *run) ask(ctx context.Context, step *rotation.Step) (rotation.Status, error) {
-	req := client.Request{Method: http.MethodGet, Path: rotation.Path}
+func (r *run) ask(ctx context.Context, step *rotateapi.Step) (rotateapi.Status, error) {
+	req := client.Request{Method: http.MethodGet, Path: rotateapi.Path}
 	if step != nil {
 		req.Method = http.MethodPost
 		req.Body = step
 	}
 	for began, said := time.Now(), false; ; {
-		var s rotation.Status
+		var s rotateapi.Status
 		err := r.api.Do(ctx, req, &s)
 		var status apierrors.APIStatus
 		switch {

@@ -23,9 +23,9 @@ import (
 	"github.com/holt-project/holt/e2e/harness"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
-	"github.com/holt-project/holt/server/monitoring/history/changes"
 	"github.com/holt-project/holt/server/monitoring/history/series"
 )
 
@@ -131,7 +131,7 @@ func (a *appCluster) readHistory(ctx context.Context) error {
 		return err
 	}
 	var page json.RawMessage
-	request := client.Request{Method: http.MethodGet, Path: changes.Path, Query: "namespace=notes&fields=true&limit=2000"}
+	request := client.Request{Method: http.MethodGet, Path: historyapi.Path, Query: "namespace=notes&fields=true&limit=2000"}
 	if err := a.API.Do(ctx, request, &page); err != nil {
 		return err
 	}

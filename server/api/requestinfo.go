@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/auth"
 )
 
@@ -156,12 +157,6 @@ func (i RequestInfo) gvr() schema.GroupVersionResource {
 	return schema.GroupVersionResource{Group: i.Group, Version: i.Version, Resource: i.Resource}
 }
 
-// PathWhy, followed by a pod's namespace and name, explains why the pod is not scheduled. It needs the right to get the pod.
-const PathWhy = "/holt/v1/why/"
-
-// PathWhyIngress is PathWhy for an Ingress whose site does not answer.
-const PathWhyIngress = "/holt/v1/why-ingress/"
-
 // asksWhy returns the object that the request is about, if its path has the prefix.
 func (i RequestInfo) asksWhy(prefix string) (namespace, name string, ok bool) {
 	rest, ok := strings.CutPrefix(i.Path, prefix)
@@ -174,11 +169,11 @@ func (i RequestInfo) asksWhy(prefix string) (namespace, name string, ok bool) {
 
 // attributes is the question that the authorizer answers.
 func (i RequestInfo) attributes(u auth.User) auth.Attributes {
-	if namespace, name, ok := i.asksWhy(PathWhyIngress); ok {
+	if namespace, name, ok := i.asksWhy(whyapi.PathWhyIngress); ok {
 		return auth.Attributes{User: u, Verb: i.Verb, Path: i.Path, ResourceRequest: true, Group: "networking.k8s.io", Version: "v1",
 			Resource: "ingresses", Namespace: namespace, Name: name}
 	}
-	if namespace, name, ok := i.asksWhy(PathWhy); ok {
+	if namespace, name, ok := i.asksWhy(whyapi.PathWhy); ok {
 		return auth.Attributes{User: u, Verb: i.Verb, Path: i.Path, ResourceRequest: true, Version: "v1", Resource: "pods",
 			Namespace: namespace, Name: name}
 	}

@@ -13,6 +13,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -40,7 +41,8 @@ func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (
 	}
 	upload := func() (err error) {
 		last = &trackedBody{}
-		answer, err = c.client.Stream(ctx, client.Request{Method: http.MethodPost, Path: PathRestore, Body: body, ContentType: "application/octet-stream"})
+		answer, err = c.client.Stream(ctx, client.Request{Method: http.MethodPost, Path: snapshotapi.PathRestore, Body: body,
+			ContentType: "application/octet-stream"})
 		return err
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
@@ -39,7 +40,7 @@ func (c *Client) Save(ctx context.Context, path string, plain, force bool) (Head
 	}
 	var header Header
 	err := c.client.Download(ctx, client.Download{
-		Path:       PathSave,
+		Path:       snapshotapi.PathSave,
 		Query:      fmt.Sprintf("plain=%t", plain),
 		Restarting: c.Repeating,
 		Receive: func(body io.Reader) (err error) {
@@ -66,8 +67,8 @@ func receive(body io.Reader, path string) (header Header, err error) {
 // Restore sends a file to the cluster, and returns what it has done with it. With a ring, which need not be the
 // cluster's own, the file is opened here and sent plain. It begins again after an interruption that has
 // changed nothing, because a long restore may meet an election or a stalled server.
-func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring) (Answer, error) {
-	var done Answer
+func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring) (snapshotapi.Answer, error) {
+	var done snapshotapi.Answer
 	if err := c.checkSize(ctx, path); err != nil {
 		return done, err
 	}
@@ -91,7 +92,7 @@ func (c *Client) checkSize(ctx context.Context, path string) error {
 	if info, err := os.Stat(path); err != nil || info.Size() <= fsm.MaxStaged+framing {
 		return err
 	}
-	err := c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: PathRestore}, nil)
+	err := c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: snapshotapi.PathRestore}, nil)
 	if apierrors.IsMethodNotSupported(err) {
 		return fmt.Errorf("%w: upgrade the servers first, with holt upgrade --to FILE", ErrTooLarge)
 	}
@@ -101,7 +102,7 @@ func (c *Client) checkSize(ctx context.Context, path string) error {
 // List returns the scheduled files of the server that answers.
 func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	var entries []Entry
-	return entries, c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: PathList}, &entries)
+	return entries, c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: snapshotapi.PathList}, &entries)
 }
 
 // check reads the whole file before anything is sent.

@@ -11,18 +11,8 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/server/transport/admin"
-)
-
-// The paths of a Handler.
-const (
-	// PathSave answers GET with a file. The query plain=true leaves it unsealed.
-	PathSave = "/holt/v1/snapshot"
-	// PathRestore takes a file by POST, and answers with an Answer. It answers GET with 200 if the cluster takes a
-	// large backup now, and otherwise with 413 and the reason. Release v0.2.0 answers GET with 405.
-	PathRestore = "/holt/v1/snapshot/restore"
-	// PathList answers GET with the scheduled files of this server, a list of Entry.
-	PathList = "/holt/v1/snapshots"
 )
 
 const (
@@ -31,17 +21,6 @@ const (
 	// maxFile bounds what a client or a store may send: twice the encoded objects of the largest state.
 	maxFile = fsm.MaxState / 2
 )
-
-// Answer is what a restore has done.
-type Answer struct {
-	// Before is the cluster's revision before, Snapshot that of the file, and After the cluster's now.
-	Before   uint64 `json:"before"`
-	Snapshot uint64 `json:"snapshot"`
-	After    uint64 `json:"after"`
-	// Objects counts what was restored, Kept what stayed because it makes the cluster this one.
-	Objects int `json:"objects"`
-	Kept    int `json:"kept"`
-}
 
 // Handler serves files over HTTP. All of its fields are set; Schedule may be nil.
 type Handler struct {
@@ -104,7 +83,7 @@ func (h *Handler) Restore(w http.ResponseWriter, r *http.Request) {
 			return nil, err
 		}
 		h.Log.Warn("a snapshot was restored", "objects", done.Objects, "before", done.Before, "snapshot", done.Snapshot, "after", done.After)
-		return Answer(done), nil
+		return snapshotapi.Answer(done), nil
 	})
 }
 

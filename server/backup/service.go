@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/snapshotapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -26,9 +27,9 @@ type Service struct {
 // Routes returns the handlers by path.
 func (s Service) Routes() map[string]http.Handler {
 	return map[string]http.Handler{
-		PathSave:    http.HandlerFunc(s.Handler.Save),
-		PathRestore: http.HandlerFunc(s.Handler.Restore),
-		PathList:    http.HandlerFunc(s.Handler.List),
+		snapshotapi.PathSave:    http.HandlerFunc(s.Handler.Save),
+		snapshotapi.PathRestore: http.HandlerFunc(s.Handler.Restore),
+		snapshotapi.PathList:    http.HandlerFunc(s.Handler.List),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 )
 
 // Capabilities lists the formats, kinds and features that a server's build knows.
+// holt member list gets them as a memberapi.Capabilities, so add a new field there too.
 type Capabilities struct {
 	Log      fsm.Format `json:"log"`
 	Snapshot fsm.Format `json:"snapshot"`

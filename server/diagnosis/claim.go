@@ -5,6 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -68,7 +69,8 @@ func (v visit) provisioning(c *corev1.PersistentVolumeClaim, waiting string) {
 	case began != nil:
 		v.add(slow, began.Message, "wait, or "+readLog, v.kubectl("describe"))
 	default:
-		v.add(slow, joined("no provisioner has answered", waiting), "start that provisioner, or create the claim again with the class local", v.kubectl("describe"))
+		v.add(slow, whyapi.Joined("no provisioner has answered", waiting),
+			"start that provisioner, or create the claim again with the class local", v.kubectl("describe"))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
@@ -63,8 +64,8 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 	case waiting != nil && last != nil && (waiting.Reason == "CrashLoopBackOff" || waiting.Reason == "RunContainerError"):
 		v.fail(ending(c, "keeps ending", last), endingAdvice(c, last), logs(pod, c, last, " --previous"))
 	case apps.CannotStart(s):
-		cause := joined(waiting.Reason, waiting.Message)
-		v.fail(joined("container "+c.Name, cause), adviceFor(waitingAdvice, cause), v.kubectl("describe"))
+		cause := whyapi.Joined(waiting.Reason, waiting.Message)
+		v.fail(whyapi.Joined("container "+c.Name, cause), adviceFor(waitingAdvice, cause), v.kubectl("describe"))
 	case end != nil && end.ExitCode != 0:
 		v.fail(ending(c, "has ended", end), endingAdvice(c, end), logs(pod, c, end, ""))
 	case end != nil, last == nil:
@@ -78,7 +79,7 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 }
 
 func ending(c *corev1.Container, verb string, end *corev1.ContainerStateTerminated) string {
-	return joined(fmt.Sprintf("container %s %s with code %d", c.Name, verb, end.ExitCode), end.Reason, end.Message)
+	return whyapi.Joined(fmt.Sprintf("container %s %s with code %d", c.Name, verb, end.ExitCode), end.Reason, end.Message)
 }
 
 func endingAdvice(c *corev1.Container, end *corev1.ContainerStateTerminated) string {
@@ -101,7 +102,7 @@ func endingAdvice(c *corev1.Container, end *corev1.ContainerStateTerminated) str
 
 func logs(pod *corev1.Pod, c *corev1.Container, end *corev1.ContainerStateTerminated, flags string) string {
 	if end.Reason == "StartError" { // the program has not run
-		return inNamespace("kubectl describe pod/"+pod.Name, pod.Namespace)
+		return whyapi.InNamespace("kubectl describe pod/"+pod.Name, pod.Namespace)
 	}
-	return inNamespace("kubectl logs "+pod.Name+" -c "+c.Name+flags, pod.Namespace)
+	return whyapi.InNamespace("kubectl logs "+pod.Name+" -c "+c.Name+flags, pod.Namespace)
 }

@@ -6,6 +6,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
@@ -51,7 +52,7 @@ func (v visit) claimTemplate(pod *corev1.Pod, name string) {
 func (v visit) resourceClaim(c *resourcev1.ResourceClaim) {
 	if c.Status.Allocation != nil {
 		if waits, failure := dra.BindingState(c, v.Now); waits {
-			v.warn(joined("waits for the binding conditions of its devices", failure),
+			v.warn(whyapi.Joined("waits for the binding conditions of its devices", failure),
 				"read the log of the driver's controller; after 10 minutes the scheduler allocates the claim again", v.kubectl("describe"))
 		}
 		return
@@ -79,7 +80,7 @@ func (v visit) unhealthyDevices(c *corev1.Container, s *corev1.ContainerStatus) 
 	for _, resource := range s.AllocatedResourcesStatus {
 		for _, device := range resource.Resources {
 			if device.Health == corev1.ResourceHealthStatusUnhealthy {
-				v.warn(joined("container "+c.Name+" has the unhealthy device "+string(device.ResourceID), ptr.Deref(device.Message, "")),
+				v.warn(whyapi.Joined("container "+c.Name+" has the unhealthy device "+string(device.ResourceID), ptr.Deref(device.Message, "")),
 					"repair the device, or delete the pod so that its replacement gets another", v.kubectl("describe"))
 			}
 		}

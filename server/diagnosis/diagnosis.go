@@ -1,110 +1,23 @@
 package diagnosis
 
 import (
-	"cmp"
 	"slices"
 	"strings"
-	"unicode"
 
-	"github.com/holt-project/holt/server/scheduler"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
-const (
-	// maxEntries bounds the errors, the warnings and each other list of a Diagnosis.
-	maxEntries = 20
-	// MaxText bounds each text, in characters.
-	MaxText = 1000
-)
+// MaxText bounds each text, in characters.
+const MaxText = whyapi.MaxText
 
-// Severity is Error if something does not work, and Warning if it is at risk or in progress.
-type Severity string
-
-// The severities, which sort by their names.
-const (
-	Error   Severity = "error"
-	Warning Severity = "warning"
-)
-
-// Diagnosis is the result of one examination.
-type Diagnosis struct {
-	Object    string `json:"object"` // kind/name
-	Namespace string `json:"namespace,omitempty"`
-	State     string `json:"state"`
-	// Findings has the errors first.
-	Findings []Finding `json:"findings,omitempty"`
-	// Notes are facts that may be intended, and may explain a symptom.
-	Notes []string `json:"notes,omitempty"`
-	// Checked and Unchecked say how far a result without findings holds.
-	Checked   []string `json:"checked,omitempty"`
-	Unchecked []string `json:"unchecked,omitempty"`
-	// Placement is about the first pod that waits for a node.
-	Placement *scheduler.Explanation `json:"placement,omitempty"`
-	// DiskImage is set if the object is a sized or replicated volume, or its claim.
-	DiskImage *DiskImage `json:"diskImage,omitempty"`
-	// A client can check a site from outside. Addresses are of all serving nodes.
-	Hosts     []string `json:"hosts,omitempty"`
-	Addresses []string `json:"addresses,omitempty"`
-	Port      uint16   `json:"port,omitempty"`
-}
-
-// Finding is one cause.
-type Finding struct {
-	Severity Severity `json:"severity"`
-	// Chain leads from the examined object to the object with the cause. It is empty if these are the same.
-	Chain []string `json:"chain,omitempty"`
-	Cause string   `json:"cause"`
-	Next  string   `json:"next"`
-	// Command, unless empty, helps with the next step.
-	Command string `json:"command,omitempty"`
-	// Topic is set for the findings of a site itself.
-	Topic string `json:"-"`
-	// OfPods is set if a Service is correct, and only lacks ready pods.
-	OfPods bool `json:"-"`
-}
-
-// Transient reports whether the finding is a warning whose next step is to wait.
-func (f Finding) Transient() bool { return f.Severity == Warning && strings.HasPrefix(f.Next, "wait") }
-
-// Reason returns the chain and the cause as one line.
-func (f Finding) Reason() string { return joined(append(slices.Clone(f.Chain), f.Cause)...) }
-
-// Add adds a finding once, behind the findings that are as severe.
-func (d *Diagnosis) Add(f Finding) {
-	f.Cause, f.Next = OneLine(f.Cause, MaxText), OneLine(f.Next, MaxText)
-	equals := 0
-	for _, have := range d.Findings {
-		if have.Reason() == f.Reason() {
-			return
-		} else if have.Severity == f.Severity {
-			equals++
-		}
-	}
-	if equals < maxEntries {
-		d.Findings = append(d.Findings, f)
-		slices.SortStableFunc(d.Findings, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
-	}
-}
+// OneLine removes what could control a terminal, because containers and nodes write the messages.
+func OneLine(text string, limit int) string { return whyapi.OneLine(text, limit) }
 
 func addOnce(list *[]string, text string) {
 	text = OneLine(text, MaxText)
-	if len(*list) < maxEntries && !slices.Contains(*list, text) {
+	if len(*list) < whyapi.MaxEntries && !slices.Contains(*list, text) {
 		*list = append(*list, text)
 	}
-}
-
-// OneLine removes what could control a terminal, because containers and nodes write the messages.
-func OneLine(text string, limit int) string {
-	words := strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
-	line := []rune(strings.Join(words, " "))
-	if len(line) > limit {
-		line = append(line[:limit-1], '…')
-	}
-	return string(line)
-}
-
-// joined joins the parts that are not empty by colons.
-func joined(parts ...string) string {
-	return strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), ": ")
 }
 
 // advice is the next step for the messages that contain a phrase.
@@ -113,9 +26,4 @@ type advice struct{ phrase, next string }
 // adviceFor returns the first step that fits the message. A table ends with an empty phrase.
 func adviceFor(table []advice, message string) string {
 	return table[slices.IndexFunc(table, func(a advice) bool { return strings.Contains(message, a.phrase) })].next
-}
-
-// CommandFor returns the finding's command, or else the command that examines the object.
-func (d *Diagnosis) CommandFor(f Finding) string {
-	return cmp.Or(f.Command, inNamespace("holt why "+d.Object, d.Namespace))
 }

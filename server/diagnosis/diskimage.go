@@ -8,6 +8,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -16,28 +17,13 @@ import (
 // fullVolumePercent is the use of a volume's bytes or inodes from which it gets a warning.
 const fullVolumePercent = 90
 
-// DiskImage describes a sized or replicated volume.
-type DiskImage struct {
-	Health copies.Health `json:"health"`
-	Bytes  int64         `json:"bytes"`
-	// UsedBytes is known while a pod has the file system mounted, and its node answers.
-	UsedBytes *uint64 `json:"usedBytes,omitempty"`
-}
-
-// Size formats bytes for people.
-func Size[T int64 | uint64](bytes T) string {
-	if bytes < 1<<30 {
-		return fmt.Sprintf("%.0f MiB", float64(bytes)/(1<<20))
-	}
-	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
-}
-
 // persistentVolume examines a volume without its claim.
 func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
 	v.state("is %s", pv.Status.Phase)
 	v.checked("the volume's phase")
 	if pv.Status.Phase == corev1.VolumeFailed {
-		v.fail(joined("cannot be reclaimed", pv.Status.Message), "remove that cause, or remove the data yourself and delete the volume", v.kubectl("describe"))
+		v.fail(whyapi.Joined("cannot be reclaimed", pv.Status.Message),
+			"remove that cause, or remove the data yourself and delete the volume", v.kubectl("describe"))
 	}
 	v.diskImage(pv)
 }
@@ -47,7 +33,7 @@ func (v visit) copying(c *corev1.PersistentVolumeClaim, message string) {
 	next := "wait"
 	if record := volumeutil.Record(v.View, volumeutil.VolumeName(c)); record != nil {
 		if verdict := record.Spec.Health(volumeutil.NodesReady(v.View)); verdict.Health == copies.Unavailable {
-			message = joined(message, verdict.Reason)
+			message = whyapi.Joined(message, verdict.Reason)
 			next = verdict.Next
 		}
 	}
@@ -91,7 +77,7 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 		return record
 	}
 	verdict := record.Spec.Health(volumeutil.NodesReady(v.View))
-	cause := joined("the volume is "+string(verdict.Health), verdict.Reason)
+	cause := whyapi.Joined("the volume is "+string(verdict.Health), verdict.Reason)
 	switch {
 	case verdict.Health == copies.Unavailable:
 		v.fail(cause, verdict.Next, promote(pv, verdict.Promote))
@@ -102,10 +88,10 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 	default:
 		v.note("%s. Next: %s", cause, verdict.Next)
 	}
-	image := DiskImage{Health: verdict.Health, Bytes: record.Spec.Capacity, UsedBytes: v.fullness(pv, &record.Spec)}
-	text := fmt.Sprintf("%s, with %s", image.Health, Size(image.Bytes))
+	image := whyapi.DiskImage{Health: verdict.Health, Bytes: record.Spec.Capacity, UsedBytes: v.fullness(pv, &record.Spec)}
+	text := fmt.Sprintf("%s, with %s", image.Health, whyapi.Size(image.Bytes))
 	if image.UsedBytes != nil {
-		text += ", of which " + Size(*image.UsedBytes) + " are used"
+		text += ", of which " + whyapi.Size(*image.UsedBytes) + " are used"
 	}
 	if len(v.chain) == 0 {
 		v.d.DiskImage = &image
@@ -132,7 +118,7 @@ func promote(pv *corev1.PersistentVolume, node string) string {
 	if node == "" || pv.Status.Phase != corev1.VolumeBound || pv.Spec.ClaimRef == nil {
 		return ""
 	}
-	return inNamespace("holt volume promote "+pv.Spec.ClaimRef.Name+" --node "+node, pv.Spec.ClaimRef.Namespace)
+	return whyapi.InNamespace("holt volume promote "+pv.Spec.ClaimRef.Name+" --node "+node, pv.Spec.ClaimRef.Namespace)
 }
 
 // blockedRepair quotes the leader's last word on the volume's copies, if that says why it cannot act.
@@ -168,7 +154,7 @@ func (v visit) fullness(pv *corev1.PersistentVolume, spec *copies.Spec) *uint64 
 		switch cause := fmt.Sprintf("%d%% of the volume's %s are used", most, what); {
 		case most < fullVolumePercent:
 		case len(v.chain) == 0:
-			v.warn(cause, next, inNamespace("kubectl edit pvc/"+ref.Name, ref.Namespace))
+			v.warn(cause, next, whyapi.InNamespace("kubectl edit pvc/"+ref.Name, ref.Namespace))
 		default:
 			v.note("%s. Next: %s", cause, next)
 		}

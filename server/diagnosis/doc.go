@@ -1,4 +1,5 @@
 // Package diagnosis finds out why an object does not work. holt why prints its result, and holt status lists it.
+// The types of the result are in package whyapi.
 //
 // An examination follows the chain from an object to the cause, such as Deployment, pod, claim. The verdicts come from the
 // code that acts, so this package has no copy of its rules. It adds the next step.

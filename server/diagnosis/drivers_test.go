@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/kubernetes/scheme"
 
+	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/attachment"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
@@ -75,10 +76,10 @@ func wantFinding(t *testing.T, may func(string, fsm.Key) bool, all objects, patt
 	p, _ := x.View.Get(fsm.Key{Resource: "pods", Namespace: "default", Name: "p"})
 	d := x.Examine(t.Context(), p)
 	if len(d.Findings) == 0 {
-		t.Fatalf("no finding:\n%s", d.Text())
+		t.Fatalf("no finding:\n%s", display.Diagnosis(&d))
 	}
 	if f := d.Findings[0]; !regexp.MustCompile(pattern).MatchString(f.Reason() + " => " + f.Next + " $ " + f.Command) {
-		t.Errorf("want %s:\n%s", pattern, d.Text())
+		t.Errorf("want %s:\n%s", pattern, display.Diagnosis(&d))
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodestats"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -66,15 +67,15 @@ type Examiner struct {
 type visit struct {
 	*Examiner
 	ctx   context.Context
-	d     *Diagnosis
+	d     *whyapi.Diagnosis
 	chain []string
 	key   fsm.Key
 	seen  map[fsm.Key]bool // see first
 }
 
-// Examine takes an object of one of Kinds. ctx bounds the connections to pods.
-func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) Diagnosis {
-	d := Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
+// Examine takes an object of one of whyapi.Kinds. ctx bounds the connections to pods.
+func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) whyapi.Diagnosis {
+	d := whyapi.Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
 	visit{Examiner: x, ctx: ctx, d: &d, key: o.Key, seen: map[fsm.Key]bool{}}.examine(o.Value)
 	x.hideRivals(&d)
 	return d
@@ -163,7 +164,7 @@ func (v visit) may(resource, namespace, name string) bool {
 	what := label(resource, name)
 	if name == "" {
 		verb = "list"
-		what = GroupResource(resource).Resource
+		what = whyapi.GroupResource(resource).Resource
 	}
 	if v.May == nil || v.May(verb, fsm.Key{Resource: resource, Namespace: namespace, Name: name}) {
 		return true
@@ -243,18 +244,18 @@ func newer(a, b *corev1.Event) bool {
 		cmp.Compare(a.ResourceVersion, b.ResourceVersion)) > 0
 }
 
-func (v visit) add(s Severity, cause, next, command string) {
-	v.d.Add(Finding{Severity: s, Chain: v.chain, Cause: cause, Next: next, Command: command})
+func (v visit) add(s whyapi.Severity, cause, next, command string) {
+	v.d.Add(whyapi.Finding{Severity: s, Chain: v.chain, Cause: cause, Next: next, Command: command})
 }
 
-func (v visit) fail(cause, next, command string) { v.add(Error, cause, next, command) }
-func (v visit) warn(cause, next, command string) { v.add(Warning, cause, next, command) }
+func (v visit) fail(cause, next, command string) { v.add(whyapi.Error, cause, next, command) }
+func (v visit) warn(cause, next, command string) { v.add(whyapi.Warning, cause, next, command) }
 
-func errorIf(stuck bool) Severity {
+func errorIf(stuck bool) whyapi.Severity {
 	if stuck {
-		return Error
+		return whyapi.Error
 	}
-	return Warning
+	return whyapi.Warning
 }
 
 // state describes the examined object. It has no effect further down the chain.
@@ -266,7 +267,7 @@ func (v visit) state(format string, args ...any) {
 
 func (v visit) note(format string, args ...any) {
 	if !v.Survey {
-		addOnce(&v.d.Notes, joined(append(slices.Clone(v.chain), fmt.Sprintf(format, args...))...))
+		addOnce(&v.d.Notes, whyapi.Joined(append(slices.Clone(v.chain), fmt.Sprintf(format, args...))...))
 	}
 }
 
@@ -286,7 +287,7 @@ func (v visit) unchecked(format string, args ...any) {
 
 // kubectl returns a command about the visit's object, which must exist.
 func (v visit) kubectl(verb string) string {
-	return inNamespace("kubectl "+verb+" "+label(v.key.Resource, v.key.Name), v.key.Namespace)
+	return whyapi.InNamespace("kubectl "+verb+" "+label(v.key.Resource, v.key.Name), v.key.Namespace)
 }
 
 // change is kubectl for a command that changes the object at once. A survey shows commands without their conditions, so it
@@ -296,11 +297,4 @@ func (v visit) change(verb string) string {
 		return ""
 	}
 	return v.kubectl(verb)
-}
-
-func inNamespace(command, namespace string) string {
-	if namespace == "" {
-		return command
-	}
-	return command + " -n " + namespace
 }

@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/kinds"
@@ -60,7 +61,7 @@ func (v visit) gatewayObject(o *kinds.CustomObject) {
 		v.route(o, f)
 	}
 	v.state("is accepted")
-	if slices.ContainsFunc(v.d.Findings, func(f Finding) bool { return len(f.Chain) == 0 }) {
+	if slices.ContainsFunc(v.d.Findings, func(f whyapi.Finding) bool { return len(f.Chain) == 0 }) {
 		v.state("is not served as written")
 	}
 }
@@ -71,14 +72,14 @@ func (v visit) conditions(o *kinds.CustomObject, part string, all []metav1.Condi
 		switch c := meta.FindStatusCondition(all, kind); {
 		case c == nil:
 		case c.Status != metav1.ConditionTrue:
-			v.fail(joined(part, c.Reason, c.Message), adviceFor(conditionAdvice, c.Reason), "")
+			v.fail(whyapi.Joined(part, c.Reason, c.Message), adviceFor(conditionAdvice, c.Reason), "")
 			return true
 		case c.ObservedGeneration != 0 && c.ObservedGeneration < o.GetGeneration():
 			v.warn("its controller has not recorded the last change", "wait; if this lasts, check that the controller of its class runs", "")
 		}
 	}
 	if c := meta.FindStatusCondition(all, "PartiallyInvalid"); c != nil && c.Status == metav1.ConditionTrue {
-		v.fail(joined(part, c.Reason, c.Message), adviceFor(conditionAdvice, c.Reason), "")
+		v.fail(whyapi.Joined(part, c.Reason, c.Message), adviceFor(conditionAdvice, c.Reason), "")
 	}
 	return false
 }
@@ -169,7 +170,7 @@ func (v visit) parent() {
 		if f, err := fieldsOf(o); err == nil && !v.conditions(o, "", f.Status.Conditions) {
 			for _, l := range f.Status.Listeners {
 				if !meta.IsStatusConditionTrue(l.Conditions, "Programmed") {
-					v.warn("listener "+string(l.Name)+" does not serve", "examine the Gateway", inNamespace("holt why gateway/"+o.GetName(), o.GetNamespace()))
+					v.warn("listener "+string(l.Name)+" does not serve", "examine the Gateway", whyapi.InNamespace("holt why gateway/"+o.GetName(), o.GetNamespace()))
 				}
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/htpasswd"
 	sites "github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -30,7 +31,7 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 		return
 	}
 	if v.NoSites {
-		v.d.Add(Finding{Severity: Error, Topic: "class", Cause: "the servers run with --sites=false",
+		v.d.Add(whyapi.Finding{Severity: whyapi.Error, Topic: "class", Cause: "the servers run with --sites=false",
 			Next: "remove the flag, or ask the cluster's own ingress controller"})
 		return
 	}
@@ -45,7 +46,7 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 		// A survey has the nodes and the certificates as objects of their own.
 		if !v.Survey || !f.Partial && !f.OfSecret {
 			cause, next := f.Split()
-			v.d.Add(Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: cause, Next: next})
+			v.d.Add(whyapi.Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: cause, Next: next})
 		}
 	}
 	if v.sites.Serves(in) {

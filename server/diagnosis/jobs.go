@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/cronjob"
@@ -29,7 +30,7 @@ func (v visit) job(j *batchv1.Job) {
 			if c.Reason == batchv1.JobReasonDeadlineExceeded {
 				next = "raise activeDeadlineSeconds; then delete the Job and create it again"
 			}
-			v.fail(joined("has failed", c.Message), next, v.kubectl("describe"))
+			v.fail(whyapi.Joined("has failed", c.Message), next, v.kubectl("describe"))
 			v.pods(lastFailed(all), anyFinding)
 			return
 		}
@@ -46,7 +47,7 @@ func (v visit) job(j *batchv1.Job) {
 	}
 	v.pods(lastFailed(all), anyFinding)
 	// The pods of Jobs start all the time, which is no news in a survey.
-	v.pods(slices.DeleteFunc(all, podrules.HasEnded), func(f Finding) bool { return f.Severity == Error || !v.Survey })
+	v.pods(slices.DeleteFunc(all, podrules.HasEnded), func(f whyapi.Finding) bool { return f.Severity == whyapi.Error || !v.Survey })
 }
 
 func startsNoPod(j *batchv1.Job, now time.Time) bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/noderules"
 	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -135,5 +136,5 @@ func (v visit) unreadyNode(n *corev1.Node) {
 			next = c.Message
 		}
 	}
-	v.fail(joined("not ready", message), next, "journalctl -u 'holt@*'   # on "+n.Name)
+	v.fail(whyapi.Joined("not ready", message), next, "journalctl -u 'holt@*'   # on "+n.Name)
 }

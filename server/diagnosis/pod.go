@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -47,7 +48,7 @@ func (v visit) pod(pod *corev1.Pod) {
 }
 
 // pods examines the pods of a workload or a Service. Of the findings with one next step it keeps the first.
-func (v visit) pods(all []*corev1.Pod, keep func(Finding) bool) {
+func (v visit) pods(all []*corev1.Pod, keep func(whyapi.Finding) bool) {
 	for _, pod := range all {
 		if v.Survey && flawless(pod) {
 			continue
@@ -62,7 +63,7 @@ func (v visit) pods(all []*corev1.Pod, keep func(Finding) bool) {
 		found := v.d.Findings
 		v.d.Findings = others
 		for _, f := range found {
-			if keep(f) && !slices.ContainsFunc(others, func(o Finding) bool { return o.Next == f.Next && o.Severity <= f.Severity }) {
+			if keep(f) && !slices.ContainsFunc(others, func(o whyapi.Finding) bool { return o.Next == f.Next && o.Severity <= f.Severity }) {
 				v.d.Add(f)
 			}
 		}
@@ -79,7 +80,7 @@ func flawless(pod *corev1.Pod) bool {
 	return pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil && podutil.Ready(pod)
 }
 
-func anyFinding(Finding) bool { return true }
+func anyFinding(whyapi.Finding) bool { return true }
 
 func (v visit) failedPod(pod *corev1.Pod) {
 	for c, s := range containers(pod) {
@@ -88,7 +89,7 @@ func (v visit) failedPod(pod *corev1.Pod) {
 			return
 		}
 	}
-	v.warn(joined("has failed", pod.Status.Reason, pod.Status.Message), adviceFor(failureAdvice, pod.Status.Reason), v.kubectl("describe"))
+	v.warn(whyapi.Joined("has failed", pod.Status.Reason, pod.Status.Message), adviceFor(failureAdvice, pod.Status.Reason), v.kubectl("describe"))
 }
 
 // placementAdvice is for a survey, which has only the scheduler's message.
@@ -115,14 +116,15 @@ func (v visit) unscheduled(pod *corev1.Pod) {
 		if v.Live {
 			condition.Message, _, _ = strings.Cut(condition.Message, " preemption:")
 		}
-		v.add(errorIf(condition.Reason == corev1.PodReasonUnschedulable), joined("no node", condition.Message), adviceFor(placementAdvice, condition.Message),
-			inNamespace("holt why pod/"+pod.Name, pod.Namespace))
+		v.add(errorIf(condition.Reason == corev1.PodReasonUnschedulable), whyapi.Joined("no node", condition.Message),
+			adviceFor(placementAdvice, condition.Message),
+			whyapi.InNamespace("holt why pod/"+pod.Name, pod.Namespace))
 	case v.d.Placement == nil: // each call takes time in proportion to the cluster
 		v.placement(pod, scheduler.Explain(v.View, pod))
 	}
 }
 
-func (v visit) placement(pod *corev1.Pod, e scheduler.Explanation) {
+func (v visit) placement(pod *corev1.Pod, e whyapi.Explanation) {
 	v.d.Placement = &e
 	switch {
 	case len(pod.Spec.SchedulingGates) > 0:
@@ -216,21 +218,21 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	}
 	switch {
 	case pod.Status.Reason != "":
-		v.fail(joined(pod.Status.Reason, pod.Status.Message), "change the pod so that it does without that", describe)
+		v.fail(whyapi.Joined(pod.Status.Reason, pod.Status.Message), "change the pod so that it does without that", describe)
 	case ready.Reason == "NodeNotReady":
 		v.fail("its agent has not reported on it since node "+pod.Spec.NodeName+" was lost",
 			"start the node; if the node is ready, look for a webhook that refuses the pod's status", "holt status")
 	case ready.Reason == "ReadinessGatesNotReady":
-		v.warn(joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
+		v.warn(whyapi.Joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
 	case last.Type == corev1.EventTypeWarning && setupAdvice[last.Reason] != nil:
-		v.fail(joined(last.Reason, last.Message), adviceFor(setupAdvice[last.Reason], last.Message), describe)
+		v.fail(whyapi.Joined(last.Reason, last.Message), adviceFor(setupAdvice[last.Reason], last.Message), describe)
 	case probe != nil:
-		v.add(errorIf(v.Now.Sub(ready.LastTransitionTime.Time) > slowStart), joined(cause, probe.Message),
+		v.add(errorIf(v.Now.Sub(ready.LastTransitionTime.Time) > slowStart), whyapi.Joined(cause, probe.Message),
 			"correct the probe's port and path, or read in the log why the program does not answer", logsOfAll(pod))
 	case pod.Status.Phase == corev1.PodPending && slices.ContainsFunc(pod.Status.InitContainerStatuses, runsUnready):
-		v.warn(joined(cause, "an init container still runs"), "read in its log what it waits for", logsOfAll(pod))
+		v.warn(whyapi.Joined(cause, "an init container still runs"), "read in its log what it waits for", logsOfAll(pod))
 	default:
-		v.warn(joined(cause, cmp.Or(last.Message, ready.Message)), "wait for the pod to start", describe)
+		v.warn(whyapi.Joined(cause, cmp.Or(last.Message, ready.Message)), "wait for the pod to start", describe)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/contract/podpeer"
 	"github.com/holt-project/holt/internal/contract/serviceproxy"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sites/ingress"
@@ -49,8 +50,8 @@ func (v visit) service(s *corev1.Service) {
 		return
 	}
 	for i, port := range s.Spec.Ports {
-		if i == maxEntries {
-			v.unchecked("more than %d ports of a Service", maxEntries)
+		if i == whyapi.MaxEntries {
+			v.unchecked("more than %d ports of a Service", whyapi.MaxEntries)
 			break
 		}
 		v.endpoints(s, &port, false)
@@ -89,7 +90,7 @@ func (v visit) loadBalancer(s *corev1.Service) {
 		next = "choose another port or address, free that one, or add a range of addresses (docs/network/load-balancers.md)"
 	}
 	if c := meta.FindStatusCondition(s.Status.Conditions, loadbalancer.Condition); c != nil && c.Status == metav1.ConditionFalse {
-		cause = joined(cause, c.Message)
+		cause = whyapi.Joined(cause, c.Message)
 	}
 	if cause != "" {
 		v.fail(cause, next, v.kubectl("describe"))
@@ -201,7 +202,7 @@ func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
 }
 
 func (v visit) lacksPods(cause, next, command string) {
-	v.d.Add(Finding{Severity: Error, Chain: v.chain, Cause: cause, Next: next, Command: command, OfPods: true})
+	v.d.Add(whyapi.Finding{Severity: whyapi.Error, Chain: v.chain, Cause: cause, Next: next, Command: command, OfPods: true})
 }
 
 // withoutPods follows to the workloads that should have the Service's pods, or names the labels that pods have instead.

@@ -1,6 +1,10 @@
 package diagnosis
 
-import corev1 "k8s.io/api/core/v1"
+import (
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+)
 
 const (
 	nextRegister = "run the driver's DaemonSet on that node, with its registrar and the node's kubelet folder; " +
@@ -48,7 +52,7 @@ func (v visit) teardown(pod *corev1.Pod) {
 		return
 	}
 	if e := v.lastEvent(pod, "FailedUnmount", "FailedUnprepareDynamicResources"); e != nil && pod.Spec.NodeName != "" {
-		v.fail(joined("its deletion waits", e.Reason, e.Message),
+		v.fail(whyapi.Joined("its deletion waits", e.Reason, e.Message),
 			"start the driver on the pod's node, or the NFS server; the agent tries again by itself", podsOn(pod.Spec.NodeName))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/internal/contract/attachment"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -94,7 +95,7 @@ func (v visit) attachment(a *storagev1.VolumeAttachment) {
 		v.detaching(a)
 	case a.Status.Attached:
 	case a.Status.AttachError != nil:
-		v.fail(joined("the attachment to node "+a.Spec.NodeName+" has failed", a.Status.AttachError.Message), nextAttachError, v.kubectl("describe"))
+		v.fail(whyapi.Joined("the attachment to node "+a.Spec.NodeName+" has failed", a.Status.AttachError.Message), nextAttachError, v.kubectl("describe"))
 	default:
 		v.add(errorIf(v.Now.Sub(a.CreationTimestamp.Time) > slowAttach), "waits for the attacher of "+a.Spec.Attacher, nextAttacher, v.kubectl("describe"))
 	}
@@ -102,7 +103,8 @@ func (v visit) attachment(a *storagev1.VolumeAttachment) {
 
 func (v visit) detaching(a *storagev1.VolumeAttachment) {
 	failure := ptr.Deref(a.Status.DetachError, storagev1.VolumeError{}).Message
-	v.add(errorIf(failure != "" || v.Now.Sub(a.DeletionTimestamp.Time) > slowAttach), joined("is still being detached from node "+a.Spec.NodeName, failure),
+	v.add(errorIf(failure != "" || v.Now.Sub(a.DeletionTimestamp.Time) > slowAttach),
+		whyapi.Joined("is still being detached from node "+a.Spec.NodeName, failure),
 		"start the attacher of "+a.Spec.Attacher+", or read its log", v.kubectl("describe"))
 }
 
@@ -146,7 +148,7 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 		return &c.Status.Conditions[i]
 	}
 	if failed := condition(corev1.PersistentVolumeClaimVolumeModifyVolumeError); failed != nil {
-		v.warn(joined("the change of its VolumeAttributesClass has failed", failed.Message), readLog+", or name another class", v.kubectl("describe"))
+		v.warn(whyapi.Joined("the change of its VolumeAttributesClass has failed", failed.Message), readLog+", or name another class", v.kubectl("describe"))
 	}
 	have := c.Status.Capacity.Storage()
 	want := c.Spec.Resources.Requests.Storage()
@@ -156,7 +158,7 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 	cause := "its resize from " + have.String() + " to " + want.String()
 	switch failed := cmp.Or(condition(corev1.PersistentVolumeClaimControllerResizeError), condition(corev1.PersistentVolumeClaimNodeResizeError)); {
 	case failed != nil:
-		v.warn(joined(cause+" has failed", failed.Message), readLog+", or request a smaller size", v.kubectl("describe"))
+		v.warn(whyapi.Joined(cause+" has failed", failed.Message), readLog+", or request a smaller size", v.kubectl("describe"))
 	case condition(corev1.PersistentVolumeClaimFileSystemResizePending) != nil:
 		v.warn(cause+" waits for a node to grow the file system", "start a pod that uses the claim; restart the pod if the driver resizes only unused volumes",
 			v.kubectl("describe"))

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/controllers"
@@ -52,7 +53,7 @@ func (v visit) workload(obj metav1.Object, r replicas, all []*corev1.Pod, causes
 		v.warn("its pods are not all ready and updated", "wait; if this lasts, read its Events", v.kubectl("describe"))
 	}
 	if !v.Live && r.ready == 0 && r.desired > 0 && len(v.d.Findings) > 0 {
-		v.d.Findings[0].Severity = Error
+		v.d.Findings[0].Severity = whyapi.Error
 	}
 }
 

@@ -11,42 +11,21 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
-// Explanation is the scheduler's view of a pod, node by node.
-type Explanation struct {
-	Namespace string `json:"namespace"`
-	Name      string `json:"name"`
-	// Status says in one sentence how things are.
-	Status string `json:"status"`
-	// Nodes has a verdict for each, by name. It is empty for a pod that the scheduler does not look at.
-	Nodes []Verdict `json:"nodes,omitempty"`
-	// Nearest is the node that comes closest to admitting the pod. Help lists the changes that would make it fit.
-	Nearest string   `json:"nearest,omitempty"`
-	Help    []string `json:"help,omitempty"`
-}
-
-// Verdict lists the reasons that keep a pod off one node.
-type Verdict struct {
-	Node string `json:"node"`
-	// Refusals is empty if the node admits the pod.
-	Refusals []Refusal `json:"refusals,omitempty"`
-}
-
-// Refusal is one filter that a node fails.
-type Refusal struct {
-	Rule    string   `json:"rule"`
-	Reasons []string `json:"reasons"`
-	// unresolvable and help serve to find the nearest miss.
+// miss is a Refusal with the details that serve to find the nearest node.
+type miss struct {
+	whyapi.Refusal
 	unresolvable bool
 	help         []string
 }
 
 // Explain runs every filter on every node. It is a pure function of the view.
-func Explain(v fsm.View, pod *corev1.Pod) Explanation {
-	e := Explanation{Namespace: pod.Namespace, Name: pod.Name}
+func Explain(v fsm.View, pod *corev1.Pod) whyapi.Explanation {
+	e := whyapi.Explanation{Namespace: pod.Namespace, Name: pod.Name}
 	known := slices.ContainsFunc(Profiles(), func(p Profile) bool { return p.Name == pod.Spec.SchedulerName })
 	switch {
 	case podrules.HasEnded(pod):
@@ -58,12 +37,12 @@ func Explain(v fsm.View, pod *corev1.Pod) Explanation {
 	case !known:
 		e.Status = "It waits for the scheduler " + pod.Spec.SchedulerName + ", which is not Holt's."
 	default:
-		e.evaluate(load(v, blockingLimits), pod)
+		fillVerdicts(&e, load(v, blockingLimits), pod)
 	}
 	return e
 }
 
-func (e *Explanation) evaluate(cache *clusterCache, pod *corev1.Pod) {
+func fillVerdicts(e *whyapi.Explanation, cache *clusterCache, pod *corev1.Pod) {
 	admitted := 0
 	var taken sets.Set[string]
 	if devices := cache.begin(pod, &provisioning{}).devices; devices != nil {
@@ -71,16 +50,22 @@ func (e *Explanation) evaluate(cache *clusterCache, pod *corev1.Pod) {
 		taken = devices.Taken(cache.deviceNodes(pod))
 	}
 	checks := cache.checks(pod, anyFilter)
+	misses := map[string][]miss{} // by node
 	for _, slot := range cache.order {
-		verdict := Verdict{Node: cache.slots[slot].obj.Name}
+		verdict := whyapi.Verdict{Node: cache.slots[slot].obj.Name}
+		refuse := func(c *check, reasons []string, unresolvable bool, help []string) {
+			refusal := whyapi.Refusal{Rule: c.name, Reasons: reasons}
+			verdict.Refusals = append(verdict.Refusals, refusal)
+			misses[verdict.Node] = append(misses[verdict.Node], miss{refusal, unresolvable, help})
+		}
 		for i := range checks {
 			switch c := &checks[i]; {
 			case c.admits(slot):
 			case c.why(slot)[0] == dra.Unsearched && len(verdict.Refusals) > 0: // another filter has ruled the node out
 			case c.why(slot)[0] == dra.NoDevices && taken.Has(verdict.Node):
-				verdict.Refusals = append(verdict.Refusals, Refusal{c.name, []string{dra.NoDevices + ": the devices are taken"}, false, []string{takenHelp}})
+				refuse(c, []string{dra.NoDevices + ": the devices are taken"}, false, []string{takenHelp})
 			default:
-				verdict.Refusals = append(verdict.Refusals, Refusal{c.name, c.why(slot), c.unresolvable, help(cache, c, slot, pod)})
+				refuse(c, c.why(slot), c.unresolvable, help(cache, c, slot, pod))
 			}
 		}
 		if len(verdict.Refusals) == 0 {
@@ -102,7 +87,7 @@ func (e *Explanation) evaluate(cache *clusterCache, pod *corev1.Pod) {
 		e.Status = fmt.Sprintf("%d of %d nodes admit it; it is placed as soon as its turn comes.", admitted, len(cache.order))
 	default:
 		e.Status = fmt.Sprintf("None of %d nodes admits it.", len(cache.order))
-		e.near()
+		fillNearest(e, misses)
 		if n := pod.Status.NominatedNodeName; n != "" {
 			e.Status += " Node " + n + " is being emptied for it."
 		}
@@ -117,12 +102,12 @@ func gateNames(pod *corev1.Pod) string {
 	return strings.Join(names, ", ")
 }
 
-// near finds the node that fails the fewest filters. Unresolvable filters count more.
-func (e *Explanation) near() {
+// fillNearest finds the node that fails the fewest filters. Unresolvable filters count more.
+func fillNearest(e *whyapi.Explanation, missesByNode map[string][]miss) {
 	least := -1
 	for _, n := range e.Nodes {
 		misses := 0
-		for _, r := range n.Refusals {
+		for _, r := range missesByNode[n.Node] {
 			misses += 10 + len(r.Reasons)
 			if r.unresolvable {
 				misses += 100
@@ -134,7 +119,7 @@ func (e *Explanation) near() {
 		least = misses
 		e.Nearest = n.Node
 		e.Help = nil
-		for _, r := range n.Refusals {
+		for _, r := range missesByNode[n.Node] {
 			e.Help = append(e.Help, r.help...)
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 	"github.com/holt-project/holt/server/api"
 	"github.com/holt-project/holt/server/api/storage"
 	"github.com/holt-project/holt/server/auth"
@@ -37,7 +38,7 @@ const maxManifest = 3 << 20
 type applier struct {
 	api     http.Handler
 	kinds   *kinds.Registry
-	request Request
+	request planapi.Request
 	spend   func(bytes int)
 }
 
@@ -46,15 +47,15 @@ type fixedUser auth.User
 
 func (u fixedUser) Authenticate(*http.Request) (auth.User, error) { return auth.User(u), nil }
 
-func newApplier(p Parts, log *Log, user auth.User, req Request) (*applier, error) {
+func newApplier(p Parts, log *Log, user auth.User, req planapi.Request) (*applier, error) {
 	handler, err := api.New(api.Config{Kinds: p.Kinds, Store: storage.New(log.store, log, 0), Leadership: log, Auth: fixedUser(user),
 		Authz: p.Authz, Admission: p.Admission, Fields: p.Fields})
 	return &applier{handler, p.Kinds, req, log.spend}, err
 }
 
 // results applies the request's objects one by one, and then its edit.
-func (a *applier) results(ctx context.Context) iter.Seq[Object] {
-	return func(yield func(Object) bool) {
+func (a *applier) results(ctx context.Context) iter.Seq[planapi.Object] {
+	return func(yield func(planapi.Object) bool) {
 		for _, raw := range a.request.Objects {
 			if !yield(a.apply(ctx, raw, a.write)) {
 				return
@@ -67,14 +68,14 @@ func (a *applier) results(ctx context.Context) iter.Seq[Object] {
 }
 
 // A writeFunc returns the object as the user reads it before and after the write. before is nil for a new object.
-type writeFunc func(context.Context, *kinds.Kind, *unstructured.Unstructured, *Object) (before, after []byte, err error)
+type writeFunc func(context.Context, *kinds.Kind, *unstructured.Unstructured, *planapi.Object) (before, after []byte, err error)
 
-func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) Object {
+func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planapi.Object {
 	var u unstructured.Unstructured
 	if len(raw) > maxManifest || u.UnmarshalJSON(raw) != nil {
-		return Object{Action: Refused, Reason: "a manifest must have an apiVersion and a kind, and at most 3 MiB"}
+		return planapi.Object{Action: planapi.Refused, Reason: "a manifest must have an apiVersion and a kind, and at most 3 MiB"}
 	}
-	o := Object{Kind: u.GetKind(), Name: u.GetName(), Action: Refused}
+	o := planapi.Object{Kind: u.GetKind(), Name: u.GetName(), Action: planapi.Refused}
 	k := a.kinds.ByKind(u.GroupVersionKind())
 	if k == nil {
 		o.Reason = fmt.Sprintf("the cluster does not store this kind in %s: put its CustomResourceDefinition first", u.GetAPIVersion())
@@ -104,18 +105,18 @@ func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) Object
 	case err != nil:
 		o.Reason = err.Error()
 	case before == nil:
-		o.Action = Create
+		o.Action = planapi.Create
 	case len(o.Fields) > 0:
-		o.Action = Change
+		o.Action = planapi.Change
 	default:
-		o.Action = Unchanged
+		o.Action = planapi.Unchanged
 		o.Patch = nil
 	}
 	return o
 }
 
 // write is the writeFunc of kubectl apply.
-func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *Object) (before, after []byte, err error) {
+func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *planapi.Object) (before, after []byte, err error) {
 	collection := client.Path(k.GVR(), o.Namespace, "", "")
 	at := url.URL{Path: collection + "/" + o.Name}
 	before, err = a.send(ctx, http.MethodGet, at, "", nil, o)
@@ -153,7 +154,7 @@ func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unst
 }
 
 // writeOptions keeps a webhook configuration out of the fork, and says so in o.
-func writeOptions(k *kinds.Kind, manager string, o *Object) url.Values {
+func writeOptions(k *kinds.Kind, manager string, o *planapi.Object) url.Values {
 	query := url.Values{"fieldManager": {manager}, "fieldValidation": {metav1.FieldValidationStrict}}
 	if k.GVK.Group == registrationv1.GroupName && strings.HasSuffix(k.Resource, "webhookconfigurations") {
 		query.Set("dryRun", metav1.DryRunAll)
@@ -206,7 +207,7 @@ func patchOf(k *kinds.Kind, original, modified, current []byte) (types.PatchType
 }
 
 // send returns the body of a successful response. It adds the warnings of a write to o.
-func (a *applier) send(ctx context.Context, method string, at url.URL, contentType string, body []byte, o *Object) ([]byte, error) {
+func (a *applier) send(ctx context.Context, method string, at url.URL, contentType string, body []byte, o *planapi.Object) ([]byte, error) {
 	r, err := http.NewRequestWithContext(ctx, method, at.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err

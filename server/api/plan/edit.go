@@ -9,33 +9,20 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/yaml"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 	"github.com/holt-project/holt/internal/yamlfile"
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// Edit is one object's YAML before and after a user has edited it. As in kubectl edit, only the difference is written.
-// So the edit keeps what others have changed meanwhile.
-type Edit struct {
-	Before string `json:"before"`
-	After  string `json:"after"`
-}
-
-// Patch is the request that applies an Edit.
-type Patch struct {
-	Type types.PatchType `json:"type"`
-	Body string          `json:"body"`
-}
-
-func (a *applier) edit(ctx context.Context, e Edit) Object {
-	original, modified, err := e.decode()
+func (a *applier) edit(ctx context.Context, e planapi.Edit) planapi.Object {
+	original, modified, err := decodeEdit(e)
 	if err != nil {
-		return Object{Action: Refused, Reason: err.Error()}
+		return planapi.Object{Action: planapi.Refused, Reason: err.Error()}
 	}
-	return a.apply(ctx, original, func(ctx context.Context, k *kinds.Kind, _ *unstructured.Unstructured, o *Object) (before, after []byte, err error) {
+	return a.apply(ctx, original, func(ctx context.Context, k *kinds.Kind, _ *unstructured.Unstructured, o *planapi.Object) (before, after []byte, err error) {
 		at := url.URL{Path: client.Path(k.GVR(), o.Namespace, "", "") + "/" + o.Name}
 		if before, err = a.send(ctx, http.MethodGet, at, "", nil, o); err != nil {
 			return nil, nil, err
@@ -47,14 +34,14 @@ func (a *applier) edit(ctx context.Context, e Edit) Object {
 		at.RawQuery = writeOptions(k, "holt-console", o).Encode()
 		after, err = a.send(ctx, http.MethodPatch, at, string(contentType), body, o)
 		if err == nil {
-			o.Patch = &Patch{contentType, string(body)}
+			o.Patch = &planapi.Patch{Type: contentType, Body: string(body)}
 		}
 		return before, after, err
 	})
 }
 
-// decode returns both versions as JSON.
-func (e Edit) decode() (original, modified []byte, err error) {
+// decodeEdit returns both versions as JSON.
+func decodeEdit(e planapi.Edit) (original, modified []byte, err error) {
 	if max(len(e.Before), len(e.After)) > maxManifest {
 		return nil, nil, errors.New("an edited object may have at most 3 MiB")
 	}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/auth"
 )
@@ -22,7 +23,7 @@ type effects struct {
 	endReasons    map[types.UID]string
 }
 
-func (e effects) addTo(ctx context.Context, r *Report, refusals map[fsm.Key]error) {
+func (e effects) addTo(ctx context.Context, r *planapi.Report, refusals map[fsm.Key]error) {
 	for _, p := range e.pods() {
 		if e.mayList(ctx, "pods", p.Namespace) {
 			r.Pods = append(r.Pods, p)
@@ -31,7 +32,8 @@ func (e effects) addTo(ctx context.Context, r *Report, refusals map[fsm.Key]erro
 	for _, key := range sortedKeys(refusals) {
 		// After a real apply the user would read the reason in an Event.
 		if k := e.parts.Kinds.ByStore(key.Resource); k != nil && e.mayList(ctx, "events", key.Namespace) {
-			r.Blocked = append(r.Blocked, Object{Kind: k.GVK.Kind, Namespace: key.Namespace, Name: key.Name, Action: Refused, Reason: refusals[key].Error()})
+			r.Blocked = append(r.Blocked, planapi.Object{Kind: k.GVK.Kind, Namespace: key.Namespace, Name: key.Name,
+				Action: planapi.Refused, Reason: refusals[key].Error()})
 		}
 	}
 	// The note depends only on rights, so it does not reveal whether anything is left out.
@@ -46,12 +48,13 @@ func (e effects) mayList(ctx context.Context, resource, namespace string) bool {
 	return allowed
 }
 
-func (e effects) pods() (pods []Pod) {
+func (e effects) pods() (pods []planapi.Pod) {
 	for o := range e.before.List("pods", "") {
 		pod := o.Value.(*corev1.Pod)
 		next := samePod(e.after, o)
 		if podutil.Active(pod) && (next == nil || !podutil.Active(next)) {
-			pods = append(pods, Pod{pod.Namespace, pod.Name, End, pod.Spec.NodeName, e.endReasons[pod.UID]})
+			pods = append(pods, planapi.Pod{Namespace: pod.Namespace, Name: pod.Name, Action: planapi.End,
+				Node: pod.Spec.NodeName, Reason: e.endReasons[pod.UID]})
 		}
 	}
 	for o := range e.after.List("pods", "") {
@@ -62,23 +65,23 @@ func (e effects) pods() (pods []Pod) {
 		case old == nil:
 			pods = append(pods, newPod(pod))
 		case old.Spec.NodeName != pod.Spec.NodeName:
-			pods = append(pods, Pod{pod.Namespace, pod.Name, Place, pod.Spec.NodeName, ""})
+			pods = append(pods, planapi.Pod{Namespace: pod.Namespace, Name: pod.Name, Action: planapi.Place, Node: pod.Spec.NodeName})
 		}
 	}
-	slices.SortFunc(pods, func(a, b Pod) int {
+	slices.SortFunc(pods, func(a, b planapi.Pod) int {
 		return cmp.Or(cmp.Compare(a.Action, b.Action), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name),
 			cmp.Compare(a.Node, b.Node), cmp.Compare(a.Reason, b.Reason))
 	})
 	return pods
 }
 
-func newPod(pod *corev1.Pod) Pod {
-	p := Pod{pod.Namespace, pod.Name, Create, pod.Spec.NodeName, ""}
+func newPod(pod *corev1.Pod) planapi.Pod {
+	p := planapi.Pod{Namespace: pod.Namespace, Name: pod.Name, Action: planapi.Create, Node: pod.Spec.NodeName}
 	if pod.GenerateName != "" && pod.Labels[appsv1.StatefulSetPodNameLabel] == "" {
 		p.Name = pod.GenerateName + "*"
 	}
 	if p.Node == "" {
-		p.Action = Wait
+		p.Action = planapi.Wait
 		p.Reason = "the scheduler " + pod.Spec.SchedulerName + " has not bound it in the plan"
 		if c := podutil.Condition(pod, corev1.PodScheduled); c != nil {
 			p.Reason = c.Message

@@ -10,17 +10,13 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/transport/admin"
 )
 
-// Path takes a Request by POST, and answers with a Report.
-const Path = "/holt/v1/plan"
-
 // The bounds of plans.
 const (
-	// MaxRequest is the size of a Request, in bytes.
-	MaxRequest = 16 << 20
 	maxObjects = 5000
 	maxPlans   = 2 // at once on a server, and one for each user
 	maxWrites  = 50_000
@@ -75,12 +71,12 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	admin.WriteJSON(w, http.StatusOK, report)
 }
 
-func readRequest(w http.ResponseWriter, r *http.Request) (Request, error) {
+func readRequest(w http.ResponseWriter, r *http.Request) (planapi.Request, error) {
 	var body struct {
-		Request
+		planapi.Request
 		Objects [maxObjects + 1]json.RawMessage `json:"objects"` // the decoder drops what an array has no room for
 	}
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, MaxRequest)).Decode(&body)
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, planapi.MaxRequest)).Decode(&body)
 	req := body.Request
 	for _, raw := range body.Objects[:] {
 		if raw != nil {
@@ -109,7 +105,7 @@ func (h *Handler) leave(user string) {
 	h.users = slices.DeleteFunc(h.users, func(name string) bool { return name == user })
 }
 
-func (h *Handler) plan(ctx context.Context, req Request, user auth.User) (*Report, error) {
+func (h *Handler) plan(ctx context.Context, req planapi.Request, user auth.User) (*planapi.Report, error) {
 	if err := h.Linearize(ctx); err != nil {
 		return nil, err
 	}
@@ -131,7 +127,7 @@ func (h *Handler) plan(ctx context.Context, req Request, user auth.User) (*Repor
 	if err != nil {
 		return nil, err
 	}
-	report := &Report{Revision: before.Revision(), Objects: []Object{}, Pods: []Pod{}}
+	report := &planapi.Report{Revision: before.Revision(), Objects: []planapi.Object{}, Pods: []planapi.Pod{}}
 	for o := range client.results(ctx) {
 		if ctx.Err() != nil {
 			break

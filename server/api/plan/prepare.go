@@ -11,6 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/csaupgrade"
+
+	"github.com/holt-project/holt/internal/holtapi/planapi"
 )
 
 // prepare carries out the request's Replace and Adopt for one stored object. It returns nil if no object is left.
@@ -25,12 +27,12 @@ func (a *applier) prepare(ctx context.Context, at url.URL, options url.Values, s
 	at.RawQuery = options.Encode()
 	if slices.Contains(a.request.Replace, head.UID) {
 		at.RawQuery += "&propagationPolicy=Background" // a fork has no garbage collector that would remove a finalizer
-		_, err := a.send(ctx, http.MethodDelete, at, "", nil, &Object{})
+		_, err := a.send(ctx, http.MethodDelete, at, "", nil, &planapi.Object{})
 		return nil, err
 	}
 	patch, err := csaupgrade.UpgradeManagedFieldsPatch(&head, sets.New(a.request.Adopt...), manager)
 	if patch == nil {
 		return stored, err
 	}
-	return a.send(ctx, http.MethodPatch, at, string(types.JSONPatchType), patch, &Object{})
+	return a.send(ctx, http.MethodPatch, at, string(types.JSONPatchType), patch, &planapi.Object{})
 }

@@ -146,7 +146,7 @@ func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 	for _, name := range namespaces {
 		objs = append(objs, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}})
 	}
-	keys, err := keyring.ListingOf(b.cfg.Keys.Ring()).Secret()
+	keys, err := keyring.Secret(keyring.ListingOf(b.cfg.Keys.Ring()))
 	if err != nil {
 		return nil, err
 	}

@@ -6,47 +6,33 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/transport/admin"
-)
-
-// The paths of the key ring on every server. Administrators and servers may use them; the API has made sure of that.
-const (
-	// PathKeys answers GET with a Report and POST, which rotates, with a Rotation. DELETE of PathKeys/ID drops a key.
-	PathKeys = "/holt/v1/keys"
-	// PathRing answers GET with the server's ring, secrets included.
-	PathRing = PathKeys + "/ring"
-	// PathMarks takes the query of Marks by POST, and answers with the Listing. Release v0.2.0 answers with 405.
-	PathMarks = PathKeys + "/marks"
 )
 
 // changeTimeout bounds a rotation and a drop.
 const changeTimeout = 20 * time.Second
 
-// Rotation is the answer to a rotation.
-type Rotation struct {
-	// Primary is the ID of the new key.
-	Primary string `json:"primary"`
-}
-
-// Handler returns the handler of PathKeys and what is below it. A server that does not lead asks the leader for changes.
+// Handler returns the handler of keysapi.PathKeys and what is below it.
+// A server that does not lead asks the leader for changes.
 func (m *Manager) Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+PathKeys, func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("GET "+keysapi.PathKeys, func(w http.ResponseWriter, r *http.Request) {
 		_ = m.Cluster.Linearize(r.Context()) // without a quorum, what this server knows is worth telling
 		admin.WriteJSON(w, http.StatusOK, m.Report(r.Context()))
 	})
-	mux.HandleFunc("GET "+PathRing, func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("GET "+keysapi.PathRing, func(w http.ResponseWriter, _ *http.Request) {
 		admin.WriteJSON(w, http.StatusOK, m.Keys.Ring())
 	})
-	mux.HandleFunc("POST "+PathKeys, m.onLeader(func(ctx context.Context, _ *http.Request) (any, error) {
+	mux.HandleFunc("POST "+keysapi.PathKeys, m.onLeader(func(ctx context.Context, _ *http.Request) (any, error) {
 		id, err := m.Rotate(ctx, time.Now())
-		return Rotation{id}, err
+		return keysapi.Rotation{Primary: id}, err
 	}))
-	mux.HandleFunc("POST "+PathMarks, m.onLeader(func(ctx context.Context, r *http.Request) (any, error) {
-		return m.Mark(ctx, Marks{Saved: r.URL.Query()["saved"], Exported: r.URL.Query()["exported"]})
+	mux.HandleFunc("POST "+keysapi.PathMarks, m.onLeader(func(ctx context.Context, r *http.Request) (any, error) {
+		return m.Mark(ctx, keysapi.Marks{Saved: r.URL.Query()["saved"], Exported: r.URL.Query()["exported"]})
 	}))
-	mux.HandleFunc("DELETE "+PathKeys+"/{id}", m.onLeader(func(ctx context.Context, r *http.Request) (any, error) {
+	mux.HandleFunc("DELETE "+keysapi.PathKeys+"/{id}", m.onLeader(func(ctx context.Context, r *http.Request) (any, error) {
 		return struct{}{}, m.Drop(ctx, r.PathValue("id"))
 	}))
 	return mux

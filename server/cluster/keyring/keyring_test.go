@@ -19,6 +19,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/kinds"
@@ -104,9 +105,9 @@ func (w *world) Reseal(context.Context) error {
 }
 
 // list puts a listing into the state.
-func (w *world) list(l keyring.Listing) {
+func (w *world) list(l keysapi.Listing) {
 	w.t.Helper()
-	secret, err := l.Secret()
+	secret, err := keyring.Secret(l)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -193,7 +194,7 @@ func TestRotation(t *testing.T) {
 // peers answers for other servers.
 type peers struct {
 	ring encryption.Ring
-	use  keyring.Use
+	use  keysapi.Use
 
 	mu    sync.Mutex
 	down  bool // guarded by mu
@@ -227,12 +228,12 @@ func (p *peers) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch {
 	case p.refuses():
 		return nil, errors.New("connection refused")
-	case r.URL.Path == keyring.PathRing:
+	case r.URL.Path == keysapi.PathRing:
 		v = p.ring
 	case r.URL.Path == "/holt/v1/status":
 		v = map[string]any{"keys": p.use}
 	default:
-		v = keyring.Rotation{Primary: r.URL.Host + " " + r.Method}
+		v = keysapi.Rotation{Primary: r.URL.Host + " " + r.Method}
 	}
 	err := json.NewEncoder(rec).Encode(v)
 	return rec.Result(), err
@@ -255,11 +256,11 @@ func TestKeyIsFetchedFromAnotherServer(t *testing.T) {
 	}
 	p.answer(true)
 	w.run(func() bool { return w.keys.Ring().Equal(next) })
-	p.use = keyring.Use{Primary: first.Primary(), Needed: []string{first.Primary()}}
+	p.use = keysapi.Use{Primary: first.Primary(), Needed: []string{first.Primary()}}
 	if err := w.manager.Drop(t.Context(), first.Primary()); !errors.Is(err, keyring.ErrNeeded) || !strings.Contains(err.Error(), "s2") {
 		t.Errorf("while another needs it: %v", err)
 	}
-	p.use = keyring.Use{Primary: next.Primary(), Needed: []string{next.Primary()}}
+	p.use = keysapi.Use{Primary: next.Primary(), Needed: []string{next.Primary()}}
 	if err := w.manager.Drop(t.Context(), first.Primary()); err != nil {
 		t.Error(err)
 	}
@@ -281,20 +282,20 @@ func TestHandler(t *testing.T) {
 		method, path string
 		code         int
 	}{
-		{"GET", keyring.PathKeys, 200}, {"GET", keyring.PathRing, 200}, {"PUT", keyring.PathKeys, 405},
-		{"DELETE", keyring.PathKeys + "/" + own, 409}, {"DELETE", keyring.PathKeys + "/x", 404}, {"GET", keyring.PathKeys + "/x", 405},
-		{"POST", keyring.PathKeys, 200},
+		{"GET", keysapi.PathKeys, 200}, {"GET", keysapi.PathRing, 200}, {"PUT", keysapi.PathKeys, 405},
+		{"DELETE", keysapi.PathKeys + "/" + own, 409}, {"DELETE", keysapi.PathKeys + "/x", 404}, {"GET", keysapi.PathKeys + "/x", 405},
+		{"POST", keysapi.PathKeys, 200},
 	} {
 		if rec := ask(c.method, c.path, nil); rec.Code != c.code {
 			t.Errorf("%s %s: %d %s, want %d", c.method, c.path, rec.Code, rec.Body, c.code)
 		}
 	}
 	w.refuse = consensus.ErrUnknownOutcome
-	if rec := ask("POST", keyring.PathKeys, nil); rec.Code != 504 {
+	if rec := ask("POST", keysapi.PathKeys, nil); rec.Code != 504 {
 		t.Errorf("an unknown outcome: %d", rec.Code)
 	}
 	w.leader = "s2"
-	if rec := ask("POST", keyring.PathKeys, nil); !strings.Contains(rec.Body.String(), "192.0.2.9:6443 POST") {
+	if rec := ask("POST", keysapi.PathKeys, nil); !strings.Contains(rec.Body.String(), "192.0.2.9:6443 POST") {
 		t.Errorf("not passed on to the leader: %s", rec.Body)
 	}
 }
@@ -326,7 +327,7 @@ func TestListingTellsNoSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	secret, err := keyring.ListingOf(ring).Secret()
+	secret, err := keyring.Secret(keyring.ListingOf(ring))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,13 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 )
 
 // The Secret that lists the keys.
@@ -24,44 +24,22 @@ const (
 
 var secretKey = fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}
 
-// Entry names one of the cluster's keys.
-type Entry struct {
-	ID      string    `json:"id"`
-	Created time.Time `json:"created"`
-	// Saved says that holt snapshot save has written a backup with the key. Exported says that holt keys export has
-	// printed the key. A leader of release v0.2.0 forgets both when it changes the listing.
-	Saved    bool `json:"saved,omitempty"`
-	Exported bool `json:"exported,omitempty"`
-}
-
-// Listing is the cluster's keys, the primary one first. It holds no secret.
-type Listing []Entry
-
 // ListingOf lists the keys of a ring.
-func ListingOf(ring encryption.Ring) Listing {
-	var l Listing
+func ListingOf(ring encryption.Ring) keysapi.Listing {
+	var l keysapi.Listing
 	for _, k := range ring.Keys() {
-		l = append(l, Entry{ID: k.ID, Created: k.Created})
+		l = append(l, keysapi.Entry{ID: k.ID, Created: k.Created})
 	}
 	return l
 }
 
 // Listed returns the cluster's keys as the state lists them.
-func Listed(v fsm.View) Listing { return load(v).Listing }
+func Listed(v fsm.View) keysapi.Listing { return load(v).Listing }
 
-// IDs returns the keys' IDs.
-func (l Listing) IDs() []string {
-	var ids []string
-	for _, e := range l {
-		ids = append(ids, e.ID)
-	}
-	return ids
-}
-
-func (l Listing) has(id string) bool { return slices.Contains(l.IDs(), id) }
+func (l listed) has(id string) bool { return slices.Contains(l.IDs(), id) }
 
 // Secret is the object that keeps the listing.
-func (l Listing) Secret() (*corev1.Secret, error) {
+func Secret(l keysapi.Listing) (*corev1.Secret, error) {
 	data, err := json.Marshal(l)
 	return &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name},
@@ -72,7 +50,7 @@ func (l Listing) Secret() (*corev1.Secret, error) {
 
 // listed is the listing as it is in the state.
 type listed struct {
-	Listing
+	keysapi.Listing
 	secret   *corev1.Secret // nil if there is none yet
 	revision uint64
 }
@@ -91,11 +69,11 @@ func load(v fsm.View) listed {
 }
 
 // op makes the update that replaces the listing, unless it has changed meanwhile.
-func (l listed) op(next Listing, encode func(fsm.Value) ([]byte, error)) (fsm.Op, error) {
+func (l listed) op(next keysapi.Listing, encode func(fsm.Value) ([]byte, error)) (fsm.Op, error) {
 	if l.secret == nil {
 		return fsm.Op{}, fmt.Errorf("%w: the Secret %s/%s is not there yet", ErrUnavailable, namespace, name)
 	}
-	fresh, err := next.Secret()
+	fresh, err := Secret(next)
 	if err != nil {
 		return fsm.Op{}, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/consensus"
 )
@@ -33,7 +34,7 @@ func (p peers) rings(ctx context.Context, others []consensus.Member, wanted []st
 			break
 		}
 		var ring encryption.Ring
-		err := p.get(ctx, m, PathRing, &ring)
+		err := p.get(ctx, m, keysapi.PathRing, &ring)
 		if err == nil {
 			ring, err = found.With(ring.Only(wanted...))
 		}
@@ -47,15 +48,15 @@ func (p peers) rings(ctx context.Context, others []consensus.Member, wanted []st
 }
 
 // use asks a server which keys it uses.
-func (p peers) use(ctx context.Context, m consensus.Member) (Use, error) {
+func (p peers) use(ctx context.Context, m consensus.Member) (keysapi.Use, error) {
 	var answer struct {
-		Keys *Use `json:"keys"`
+		Keys *keysapi.Use `json:"keys"`
 	}
 	if err := p.get(ctx, m, join.PathStatus, &answer); err != nil {
-		return Use{}, err
+		return keysapi.Use{}, err
 	}
 	if answer.Keys == nil {
-		return Use{}, errors.New("it does not tell which keys it uses")
+		return keysapi.Use{}, errors.New("it does not tell which keys it uses")
 	}
 	return *answer.Keys, nil
 }

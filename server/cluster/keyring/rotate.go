@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
 	"github.com/holt-project/holt/server/consensus"
 )
 
@@ -77,7 +78,7 @@ func (m *Manager) lead(ctx context.Context) error {
 }
 
 // propose replaces the listing.
-func (m *Manager) propose(ctx context.Context, l listed, next Listing) error {
+func (m *Manager) propose(ctx context.Context, l listed, next keysapi.Listing) error {
 	op, err := l.op(next, m.Encode)
 	if err != nil {
 		return err

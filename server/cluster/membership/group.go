@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/holt-project/holt/internal/holtapi/memberapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/consensus"
@@ -85,35 +86,8 @@ func (g *Group) Handler(admit http.Handler) http.Handler {
 	})
 }
 
-// MemberList is the answer to GET.
-type MemberList struct {
-	// Leader is the leader's name; empty if the asked server knows none.
-	Leader  string         `json:"leader"`
-	Members []MemberStatus `json:"members"`
-}
-
-// MemberStatus is one server.
-type MemberStatus struct {
-	Name    string `json:"name"`
-	ID      string `json:"id"`
-	Address string `json:"address"`
-	Role    string `json:"role"` // leader, voter or non-voter
-	// Alive means that the member answers the asked server. Otherwise the following fields are zero.
-	Alive bool `json:"alive"`
-	// LastIndex is its last entry, AppliedIndex the last that it has applied, and Lag how many more the most advanced
-	// server has.
-	LastIndex    uint64 `json:"lastIndex"`
-	AppliedIndex uint64 `json:"appliedIndex"`
-	Lag          uint64 `json:"lag"`
-	// Revision and Digest describe the member's state.
-	Revision uint64 `json:"revision"`
-	Digest   string `json:"digest"`
-	// Capabilities are its formats and kinds. A server of release v0.1.0 does not report them.
-	Capabilities *consensus.Capabilities `json:"capabilities,omitempty"`
-}
-
 func (g *Group) list(w http.ResponseWriter, r *http.Request) {
-	var l MemberList
+	var l memberapi.MemberList
 	l.Leader = g.awaitLeader(r.Context())
 	observed := g.observe.Observe(r.Context())
 	var last uint64
@@ -123,7 +97,7 @@ func (g *Group) list(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	for _, o := range observed {
-		m := MemberStatus{Name: o.Name, ID: o.ID, Address: o.Address, Role: "non-voter", Alive: o.Health != nil}
+		m := memberapi.MemberStatus{Name: o.Name, ID: o.ID, Address: o.Address, Role: "non-voter", Alive: o.Health != nil}
 		switch {
 		case o.Leader:
 			m.Role = "leader"
@@ -135,12 +109,24 @@ func (g *Group) list(w http.ResponseWriter, r *http.Request) {
 			m.AppliedIndex = h.Applied
 			m.Revision = h.Revision
 			m.Digest = h.Digest
-			m.Capabilities = h.Capabilities
+			m.Capabilities = listedCapabilities(h.Capabilities)
 			m.Lag = last - min(last, h.Applied)
 		}
 		l.Members = append(l.Members, m)
 	}
 	admin.WriteJSON(w, http.StatusOK, l)
+}
+
+// listedCapabilities returns the form of c in a member list, or nil if c is nil.
+func listedCapabilities(c *consensus.Capabilities) *memberapi.Capabilities {
+	if c == nil {
+		return nil
+	}
+	listed := &memberapi.Capabilities{Log: memberapi.Format(c.Log), Snapshot: memberapi.Format(c.Snapshot), Resources: c.Resources}
+	for _, feature := range c.Features {
+		listed.Features = append(listed.Features, string(feature))
+	}
+	return listed
 }
 
 // awaitLeader names the leader. During an election it waits for its end, if that comes soon.
@@ -157,19 +143,9 @@ func (g *Group) awaitLeader(ctx context.Context) string {
 	}
 }
 
-// TransferRequest is the body of a transfer; an empty To lets the leader choose. Transferred is its answer.
-type (
-	TransferRequest struct {
-		To string `json:"to"`
-	}
-	Transferred struct {
-		Leader string `json:"leader"` // empty if it is not known yet
-	}
-)
-
 func (g *Group) transfer(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequest))
-	var req TransferRequest
+	var req memberapi.TransferRequest
 	if err == nil && len(body) > 0 {
 		err = json.Unmarshal(body, &req)
 	}
@@ -179,13 +155,13 @@ func (g *Group) transfer(w http.ResponseWriter, r *http.Request) {
 	}
 	g.onLeader(w, r, body, func(ctx context.Context) (any, error) {
 		if name, _, _ := g.observe.Leader(); name != "" && name == req.To {
-			return Transferred{name}, nil // it leads already
+			return memberapi.Transferred{Leader: name}, nil // it leads already
 		}
 		if err := g.change.Transfer(ctx, req.To); err != nil {
 			return nil, err
 		}
 		name, _, _ := g.observe.Leader()
-		return Transferred{name}, nil
+		return memberapi.Transferred{Leader: name}, nil
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
@@ -25,29 +26,10 @@ import (
 	"github.com/holt-project/holt/server/transport/peers"
 )
 
-// Path answers a GET, and a POST of a Step, with a Status.
-const Path = "/holt/v1/rotation"
-
 // maxWaits bounds Status.Waits.
 const maxWaits = 20
 
-// Status is a rotation with what it waits for.
-type Status struct {
-	State
-	// Waits are the first of Waiting things.
-	Waits   []Wait `json:"waits,omitempty"`
-	Waiting int    `json:"waiting,omitempty"`
-}
-
-// Step asks for the phase after From. It changes nothing if the rotation is in another phase, or has to wait.
-type Step struct {
-	From Phase `json:"from,omitempty"`
-	// Keys are the keys to replace. They count only in the step that begins a rotation.
-	Keys  []string `json:"keys,omitempty"`
-	Force bool     `json:"force,omitempty"`
-}
-
-// Handler serves Path.
+// Handler serves rotateapi.Path.
 type Handler struct {
 	Store     *fsm.Store
 	Secrets   *kinds.Kind
@@ -68,7 +50,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case !admin.Allowed(r):
 		admin.WriteStatus(w, http.StatusForbidden, "only an administrator with a certificate may rotate keys")
-	case r.URL.Path != Path:
+	case r.URL.Path != rotateapi.Path:
 		admin.WriteStatus(w, http.StatusNotFound, "there is no such route")
 	case r.Method == http.MethodGet:
 		h.Forwarder.OnLeader(w, r, http.NoBody, nil, func(ctx context.Context, _ io.Reader) (any, error) { return h.step(ctx, nil) })
@@ -80,20 +62,20 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) post(w http.ResponseWriter, r *http.Request) {
-	var step Step
+	var step rotateapi.Step
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	if err == nil {
 		err = json.Unmarshal(body, &step)
 	}
-	unknown := func(key string) bool { return !slices.Contains(Keys, key) }
-	if err == nil && step.From == None && (len(step.Keys) == 0 || slices.ContainsFunc(step.Keys, unknown)) {
-		err = fmt.Errorf("the keys must be some of %q", Keys)
+	unknown := func(key string) bool { return !slices.Contains(rotateapi.Keys, key) }
+	if err == nil && step.From == rotateapi.None && (len(step.Keys) == 0 || slices.ContainsFunc(step.Keys, unknown)) {
+		err = fmt.Errorf("the keys must be some of %q", rotateapi.Keys)
 	}
 	if err != nil {
 		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	if step.From == Use && !h.survivesDrop(w, r) {
+	if step.From == rotateapi.Use && !h.survivesDrop(w, r) {
 		return
 	}
 	h.Forwarder.OnLeader(w, r, bytes.NewReader(body), nil, func(ctx context.Context, _ io.Reader) (any, error) { return h.step(ctx, &step) })
@@ -118,35 +100,35 @@ func (h *Handler) survivesDrop(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // step reports the status. Unless step is nil, it begins the next phase if it can.
-func (h *Handler) step(ctx context.Context, step *Step) (Status, error) {
+func (h *Handler) step(ctx context.Context, step *rotateapi.Step) (rotateapi.Status, error) {
 	if err := h.Linearize(ctx); err != nil {
-		return Status{}, err
+		return rotateapi.Status{}, err
 	}
 	v := h.Store.View()
 	state, err := Load(v)
-	if err != nil || step == nil && state.Phase == None || step != nil && step.From != state.Phase {
-		return Status{State: state}, err
+	if err != nil || step == nil && state.Phase == rotateapi.None || step != nil && step.From != state.Phase {
+		return rotateapi.Status{State: state}, err
 	}
 	waits := h.waits(ctx, v, state)
 	if step == nil || len(waits) > 0 && (!step.Force || !waits[0].Optional) {
-		return Status{state, waits[:min(len(waits), maxWaits)], len(waits)}, nil
+		return rotateapi.Status{State: state, Waits: waits[:min(len(waits), maxWaits)], Waiting: len(waits)}, nil
 	}
-	next := State{state.Phase.Next(), state.Keys}
-	if state.Phase == None {
+	next := rotateapi.State{Phase: state.Phase.Next(), Keys: state.Keys}
+	if state.Phase == rotateapi.None {
 		next.Keys = slices.Compact(slices.Sorted(slices.Values(step.Keys)))
 	}
 	if err := h.begin(ctx, v, next); err != nil {
-		return Status{}, err
+		return rotateapi.Status{}, err
 	}
 	h.Log.Warn("a rotation of keys enters its next phase", "keys", next.Keys, "phase", next.Phase, "skipped", len(waits))
 	state, err = Load(h.Store.View())
-	return Status{State: state}, err
+	return rotateapi.Status{State: state}, err
 }
 
 var errChanged = errors.New("the keys have changed meanwhile: run holt rotate again")
 
 // begin writes the phase, if the keys are still those of the view that was checked.
-func (h *Handler) begin(ctx context.Context, checked fsm.View, next State) error {
+func (h *Handler) begin(ctx context.Context, checked fsm.View, next rotateapi.State) error {
 	h.writing.Lock()
 	defer h.writing.Unlock()
 	v := h.Store.View()
@@ -154,7 +136,7 @@ func (h *Handler) begin(ctx context.Context, checked fsm.View, next State) error
 	if now, _ := v.Get(clusterkeys.Key); now != before {
 		return errChanged
 	}
-	for _, e := range next.edits() {
+	for _, e := range edits(next) {
 		old, ok := v.Get(e.secret)
 		if !ok {
 			return fmt.Errorf("%s is missing: the leader makes it within 10 s", e.secret)
@@ -168,7 +150,7 @@ func (h *Handler) begin(ctx context.Context, checked fsm.View, next State) error
 			return err
 		}
 		ops := []fsm.Op{op}
-		if e.secret == clusterkeys.Key && next.Phase == Drop && next.Has(CA) {
+		if e.secret == clusterkeys.Key && next.Phase == rotateapi.Drop && next.Has(rotateapi.CA) {
 			ops = append(joinTokenDeletions(h.Store.View()), op)
 		}
 		if err := h.write(ctx, ops); err != nil {

@@ -12,50 +12,15 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/gossip"
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/api/aggregator"
 	"github.com/holt-project/holt/server/auth/tokens"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
-// The keys that can be rotated. CA includes the front proxy's CA.
-const (
-	CA     = "ca"
-	Gossip = "gossip"
-	Token  = "token"
-)
-
-// Keys lists them, sorted.
-var Keys = []string{CA, Gossip, Token}
-
-// Phase is how far a rotation is. The values are stored.
-type Phase string
-
-const (
-	// None means that no rotation is under way.
-	None Phase = ""
-	// Add trusts the new keys, while the old keys sign.
-	Add Phase = "add"
-	// Use signs with the new keys, and still trusts the old keys.
-	Use Phase = "use"
-	// Drop trusts only the new keys.
-	Drop Phase = "drop"
-)
-
-// Next returns the phase that follows.
-func (p Phase) Next() Phase { return map[Phase]Phase{None: Add, Add: Use, Use: Drop}[p] }
-
-// State is a rotation. The zero value means that none is under way.
-type State struct {
-	Phase Phase    `json:"phase,omitempty"`
-	Keys  []string `json:"keys,omitempty"`
-}
-
-// Has reports whether the rotation replaces the key.
-func (s State) Has(key string) bool { return slices.Contains(s.Keys, key) }
-
 // Load reads the rotation that is under way.
-func Load(v fsm.View) (s State, err error) {
+func Load(v fsm.View) (s rotateapi.State, err error) {
 	o, ok := v.Get(clusterkeys.Key)
 	if !ok {
 		return s, clusterkeys.ErrNoCluster
@@ -75,30 +40,31 @@ type edit struct {
 }
 
 // edits returns the changes that begin the phase of s. The last edit records the phase, so an interrupted step is repeated.
-func (s State) edits() (all []edit) {
-	if s.Has(Token) && s.Phase != None {
-		change := map[Phase]func(map[string][]byte) error{Add: tokens.AddKey, Use: tokens.UseNewKey, Drop: tokens.DropOldKeys}
+func edits(s rotateapi.State) (all []edit) {
+	if s.Has(rotateapi.Token) && s.Phase != rotateapi.None {
+		change := map[rotateapi.Phase]func(map[string][]byte) error{rotateapi.Add: tokens.AddKey, rotateapi.Use: tokens.UseNewKey,
+			rotateapi.Drop: tokens.DropOldKeys}
 		all = append(all, edit{tokens.SecretKey, change[s.Phase]})
 	}
-	if s.Has(CA) && s.Phase != None {
-		all = append(all, edit{aggregator.AuthorityKey, func(data map[string][]byte) error { return s.Phase.turn(data, addCA) }})
+	if s.Has(rotateapi.CA) && s.Phase != rotateapi.None {
+		all = append(all, edit{aggregator.AuthorityKey, func(data map[string][]byte) error { return turn(s.Phase, data, addCA) }})
 	}
-	return append(all, edit{clusterkeys.Key, s.changeCluster})
+	return append(all, edit{clusterkeys.Key, func(data map[string][]byte) error { return changeCluster(s, data) }})
 }
 
-func (s State) changeCluster(data map[string][]byte) (err error) {
-	if s.Phase == None {
+func changeCluster(s rotateapi.State, data map[string][]byte) (err error) {
+	if s.Phase == rotateapi.None {
 		delete(data, clusterkeys.Rotation)
 		return nil
 	}
 	if data[clusterkeys.Rotation], err = json.Marshal(s); err != nil {
 		return err
 	}
-	return s.Phase.turn(data, func(data map[string][]byte) error {
-		if s.Has(Gossip) {
+	return turn(s.Phase, data, func(data map[string][]byte) error {
+		if s.Has(rotateapi.Gossip) {
 			data[clusterkeys.Next+clusterkeys.Gossip] = gossip.NewKey()
 		}
-		if !s.Has(CA) {
+		if !s.Has(rotateapi.CA) {
 			return nil
 		}
 		if err := addCA(data); err != nil {
@@ -109,15 +75,15 @@ func (s State) changeCluster(data map[string][]byte) (err error) {
 }
 
 // turn changes a Secret with the fields of package clusterkeys. add puts the next values into it.
-func (p Phase) turn(data map[string][]byte, add func(map[string][]byte) error) error {
-	if p == Add {
+func turn(p rotateapi.Phase, data map[string][]byte, add func(map[string][]byte) error) error {
+	if p == rotateapi.Add {
 		return add(data)
 	}
 	for _, field := range slices.Collect(maps.Keys(data)) {
-		if name, next := strings.CutPrefix(field, clusterkeys.Next); next && p == Use {
+		if name, next := strings.CutPrefix(field, clusterkeys.Next); next && p == rotateapi.Use {
 			data[clusterkeys.Old+name], data[name] = data[name], data[field]
 			delete(data, field)
-		} else if p == Drop && strings.HasPrefix(field, clusterkeys.Old) {
+		} else if p == rotateapi.Drop && strings.HasPrefix(field, clusterkeys.Old) {
 			delete(data, field)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
@@ -33,15 +34,6 @@ const (
 	maxBody = 1 << 20
 )
 
-// Wait is one thing that keeps the next phase from beginning.
-type Wait struct {
-	// For is KIND/NAME.
-	For string `json:"for"`
-	Why string `json:"why"`
-	// Optional says that Step.Force does not wait for it.
-	Optional bool `json:"optional,omitempty"`
-}
-
 var errTooOld = errors.New("its release cannot rotate keys: upgrade it with holt upgrade")
 
 // answers remembers each node's last answer in a phase, because one round may be too short for a large cluster.
@@ -53,7 +45,7 @@ type answers struct {
 
 type answer struct {
 	asked time.Time // zero if the node was never asked
-	waits []Wait
+	waits []rotateapi.Wait
 	final bool // the node and its pods have the keys
 }
 
@@ -77,32 +69,32 @@ func (a *answers) set(revision uint64, node types.UID, last answer) {
 }
 
 // waits asks all machines to take the keys of v, and lists what is behind. What Step.Force waits for comes first.
-func (h *Handler) waits(ctx context.Context, v fsm.View, s State) []Wait {
+func (h *Handler) waits(ctx context.Context, v fsm.View, s rotateapi.State) []rotateapi.Wait {
 	secret, _ := v.Get(clusterkeys.Key) // s was read from it
 	all := h.controllerWaits(v, secret)
 	published := len(all) == 0 // before that, pods would read the old bundle again
-	req := join.ProgressRequest{Revision: secret.Revision, Pods: published && (s.Has(CA) || s.Has(Token))}
+	req := join.ProgressRequest{Revision: secret.Revision, Pods: published && (s.Has(rotateapi.CA) || s.Has(rotateapi.Token))}
 
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	members := h.Members()
-	ofServers := make([][]Wait, len(members))
+	ofServers := make([][]rotateapi.Wait, len(members))
 	for i, m := range members {
 		wg.Go(func() { ofServers[i] = h.serverWaits(ctx, m.Name, m.Address, req) })
 	}
 	// Before a rotation no answer is final, because the node may be downgraded.
-	ofNodes := h.askNodes(ctx, v, req, published && s.Phase != None)
+	ofNodes := h.askNodes(ctx, v, req, published && s.Phase != rotateapi.None)
 	wg.Wait()
 	all = slices.Concat(all, slices.Concat(ofServers...), ofNodes)
-	slices.SortFunc(all, func(a, b Wait) int {
+	slices.SortFunc(all, func(a, b rotateapi.Wait) int {
 		return cmp.Or(strings.Compare(fmt.Sprint(a.Optional), fmt.Sprint(b.Optional)), strings.Compare(a.For, b.For))
 	})
 	return all
 }
 
 // askNodes asks until ctx ends, beginning with the nodes whose answers are oldest. It returns the last answers of all nodes.
-func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressRequest, final bool) (all []Wait) {
+func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressRequest, final bool) (all []rotateapi.Wait) {
 	last := func(o *fsm.Object) answer { return h.answers.get(req.Revision, o.Value.GetUID()) }
 	nodes := slices.SortedFunc(v.List("nodes", ""), func(a, b *fsm.Object) int { return last(a).asked.Compare(last(b).asked) })
 	var asks errgroup.Group
@@ -121,7 +113,7 @@ func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressReq
 	_ = asks.Wait() // no function fails
 	for _, o := range nodes {
 		if a := last(o); a.asked.IsZero() {
-			all = append(all, Wait{For: "node/" + o.Name, Why: "it will be asked in the next round"})
+			all = append(all, rotateapi.Wait{For: "node/" + o.Name, Why: "it will be asked in the next round"})
 		} else {
 			all = append(all, a.waits...)
 		}
@@ -130,19 +122,20 @@ func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressReq
 }
 
 // controllerWaits lists the objects that a controller has not yet changed after the change of the secret.
-func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []Wait) {
+func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []rotateapi.Wait) {
 	for _, c := range h.Controllers {
 		for _, key := range c.Watches[secret.Resource](v, secret) {
 			for _, change := range c.Plan(v, key, time.Now()).Changes {
 				name := change.Resource + "/" + change.Object.GetNamespace() + "/" + change.Object.GetName()
-				all = append(all, Wait{name, "it has an old CA bundle or token; if that lasts, see whether a webhook refuses the change", true})
+				all = append(all, rotateapi.Wait{For: name,
+					Why: "it has an old CA bundle or token; if that lasts, see whether a webhook refuses the change", Optional: true})
 			}
 		}
 	}
 	return all
 }
 
-func (h *Handler) serverWaits(ctx context.Context, name, address string, req join.ProgressRequest) []Wait {
+func (h *Handler) serverWaits(ctx context.Context, name, address string, req join.ProgressRequest) []rotateapi.Wait {
 	progress, err := ask(ctx, h.Forwarder.Transport, "https://"+address, req)
 	why := progress.Behind
 	if errors.Is(err, errTooOld) {
@@ -153,10 +146,10 @@ func (h *Handler) serverWaits(ctx context.Context, name, address string, req joi
 	if why == "" {
 		return nil
 	}
-	return []Wait{{For: "server/" + name, Why: why}}
+	return []rotateapi.Wait{{For: "server/" + name, Why: why}}
 }
 
-func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.ProgressRequest) (all []Wait) {
+func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.ProgressRequest) (all []rotateapi.Wait) {
 	var progress join.Progress
 	req.Node = node.Name
 	base, transport, err := h.Agents.Agent(node)
@@ -166,16 +159,17 @@ func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.Pro
 	name := "node/" + node.Name
 	switch {
 	case errors.Is(err, errTooOld):
-		return []Wait{{For: name, Why: err.Error()}}
+		return []rotateapi.Wait{{For: name, Why: err.Error()}}
 	case err != nil:
-		return []Wait{{name, fmt.Sprintf("it does not answer (%s): start it, or run: kubectl delete node %s",
-			printable(err.Error()), node.Name), true}}
+		return []rotateapi.Wait{{For: name, Why: fmt.Sprintf("it does not answer (%s): start it, or run: kubectl delete node %s",
+			printable(err.Error()), node.Name), Optional: true}}
 	case progress.Behind != "":
-		return []Wait{{name, fmt.Sprintf("%s; if it is gone for good, run: kubectl delete node %s", printable(progress.Behind), node.Name), true}}
+		return []rotateapi.Wait{{For: name,
+			Why: fmt.Sprintf("%s; if it is gone for good, run: kubectl delete node %s", printable(progress.Behind), node.Name), Optional: true}}
 	}
 	for _, pod := range progress.Pods {
-		all = append(all, Wait{"pod/" + printable(pod),
-			"its volumes may have an old CA bundle or token; if that lasts, see the log of " + name, true})
+		all = append(all, rotateapi.Wait{For: "pod/" + printable(pod),
+			Why: "its volumes may have an old CA bundle or token; if that lasts, see the log of " + name, Optional: true})
 	}
 	return all
 }

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holt-project/holt/internal/holtapi/rotateapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/consensus"
@@ -37,7 +38,7 @@ func (a agents) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // round returns a function that lists the waits of the first phase. Each node's address is its name.
-func round(t *testing.T, a agents, nodes ...string) func() []Wait {
+func round(t *testing.T, a agents, nodes ...string) func() []rotateapi.Wait {
 	c := controllertest.New(t)
 	ca, err := pki.NewAuthority(time.Now())
 	testkit.Must(t, err)
@@ -47,7 +48,9 @@ func round(t *testing.T, a agents, nodes ...string) func() []Wait {
 			Status: corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: name}}}})
 	}
 	h := &Handler{Members: func() []consensus.Member { return nil }, Agents: &peers.Agents{Transport: a}}
-	return func() []Wait { return h.waits(t.Context(), c.Store.View(), State{Add, Keys}) }
+	return func() []rotateapi.Wait {
+		return h.waits(t.Context(), c.Store.View(), rotateapi.State{Phase: rotateapi.Add, Keys: rotateapi.Keys})
+	}
 }
 
 func TestWaitsForNodes(t *testing.T) {

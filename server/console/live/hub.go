@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/auth"
@@ -43,7 +44,7 @@ type Config struct {
 	Listeners func(fsm.View) []routing.Listener
 	// Members must answer at once, in a stable order. Servers and Measure ask other machines.
 	Members func() []Member
-	Servers func(context.Context) []overview.Server
+	Servers func(context.Context) []statusapi.Server
 	Measure func(context.Context, []*corev1.Node, func(node string, s *nodestats.Summary))
 	// Sites, Diagnoses and Webhooks are as in overview.Input.
 	Sites     []sitefeed.Source
@@ -132,7 +133,7 @@ type run struct {
 
 	usage   latest[summary.Usage]
 	answers latest[answers]
-	report  latest[overview.Report]
+	report  latest[overview.Result]
 	refused latest[map[podPort]bool]
 	hosts   latest[map[fsm.Key][]appHost] // by app
 }

@@ -11,9 +11,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/auth/rights"
-	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/overview"
 	"github.com/holt-project/holt/server/diagnosis/summary"
 )
@@ -22,7 +23,7 @@ import (
 type machines struct {
 	*run
 	members []Member
-	servers []overview.Server // in the order of members
+	servers []statusapi.Server // in the order of members
 	// lostAt is zero for a server that was lost before the hub began.
 	lostAt map[string]time.Time
 }
@@ -104,7 +105,7 @@ func nodeProblems(p *pass, node *fsm.Object) {
 	}
 }
 
-func (m *machines) withServer(out summary.Machine, member Member, s overview.Server) *summary.Machine {
+func (m *machines) withServer(out summary.Machine, member Member, s statusapi.Server) *summary.Machine {
 	out.Server = member.Role
 	out.Address = cmp.Or(out.Address, member.Address)
 	out.Version = cmp.Or(s.Version, out.Version)
@@ -127,10 +128,10 @@ func (m *machines) cluster(p *pass) {
 	problems := overview.ServerProblems(in)
 	if last := m.report.Load(); last != nil {
 		problems = append(problems, last.Remaining()...)
-		report := *last
+		report := last.Report
 		report.Leader = in.Leader
 		report.Servers = in.Servers
-		report.Problems = []overview.Problem{}
+		report.Problems = []statusapi.Problem{}
 		add(p, itemID{section: ofReport}, "", false, only(everything, &report))
 	}
 	counts := map[[2]string]int{}
@@ -138,7 +139,7 @@ func (m *machines) cluster(p *pass) {
 		needs := everything
 		object := [2]string{problem.Namespace, problem.Object}
 		word, _, _ := strings.Cut(problem.Object, "/")
-		if kind, ok := diagnosis.KindNamed(word); ok && problem.Namespace != "" { // an overdue deletion
+		if kind, ok := whyapi.KindNamed(word); ok && problem.Namespace != "" { // an overdue deletion
 			needs = fsm.Key{Resource: kind.Resource, Namespace: problem.Namespace}
 		}
 		counts[object]++

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/diagnosis"
@@ -55,17 +56,17 @@ func (r *run) measure(ctx context.Context) {
 // answers has what the servers have answered, and the members as they were before the question.
 type answers struct {
 	members []Member
-	servers []overview.Server
+	servers []statusapi.Server
 }
 
 func (r *run) askServers(ctx context.Context) { r.answers.Store(&answers{r.Members(), r.Servers(ctx)}) }
 
 // describe returns a server for each member. Gossip overrules an answer if it has changed its verdict since the question.
-func (a answers) describe(members []Member) []overview.Server {
-	all := make([]overview.Server, len(members))
+func (a answers) describe(members []Member) []statusapi.Server {
+	all := make([]statusapi.Server, len(members))
 	for i, m := range members {
-		all[i] = overview.Server{Name: m.Name, Alive: m.Alive}
-		at := slices.IndexFunc(a.servers, func(s overview.Server) bool { return s.Name == m.Name })
+		all[i] = statusapi.Server{Name: m.Name, Alive: m.Alive}
+		at := slices.IndexFunc(a.servers, func(s statusapi.Server) bool { return s.Name == m.Name })
 		if at >= 0 && slices.ContainsFunc(a.members, func(was Member) bool { return was.Name == m.Name && was.Alive == m.Alive }) {
 			all[i] = a.servers[at]
 		}

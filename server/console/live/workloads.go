@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/holtapi/appid"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/diagnosis/summary"
@@ -24,7 +25,7 @@ const (
 )
 
 func appResources() (all []string) {
-	for _, k := range apps.Kinds {
+	for _, k := range appid.Kinds {
 		all = append(all, k.Resource)
 	}
 	return all
@@ -72,7 +73,7 @@ func (r *run) appSource() *source {
 	routed := r.hosts.changes()
 	return &source{resources: append(appResources(), nodes), patience: 2 * time.Second, compute: r.app, mark: func(p *pass) {
 		if cmp.Or(p.complete, measured(), routed()) {
-			for _, k := range apps.Kinds {
+			for _, k := range appid.Kinds {
 				for o := range p.View.List(k.Resource, "") {
 					if apps.Is(o) {
 						p.dirty[o.Key] = true

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/objects/acmestate"
 	"github.com/holt-project/holt/server/transport/sitefeed"
@@ -17,8 +18,8 @@ import (
 
 // checkCertificates finds the reasons for which a CA or a client refuses.
 func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, now time.Time) {
-	ofSite := Finding{Topic: "certificate"}
-	ofSecret := Finding{Topic: "certificate", OfSecret: true}
+	ofSite := whyapi.IngressFinding{Topic: "certificate"}
+	ofSecret := whyapi.IngressFinding{Topic: "certificate", OfSecret: true}
 	conditions := acmestate.IngressConditions(in)
 	optOut := acmestate.OptOut(in.Annotations)
 	for _, entry := range in.Spec.TLS {
@@ -41,7 +42,7 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 				e.add(ofSite, format, secret.Name, problem)
 			}
 		case entry.SecretName == "":
-			e.add(Finding{Topic: ofSite.Topic, Partial: true}, "an entry of spec.tls gets a self-signed certificate: give it a secretName")
+			e.add(whyapi.IngressFinding{Topic: ofSite.Topic, Partial: true}, "an entry of spec.tls gets a self-signed certificate: give it a secretName")
 		case optOut != "":
 			e.add(ofSecret, "the Secret %s does not exist, and the annotation %s leaves it to another issuer: "+
 				"check that issuer, or remove the annotation to use Holt's ACME", entry.SecretName, optOut)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
@@ -22,44 +22,18 @@ import (
 const (
 	// maxNodeFindings bounds the findings about single nodes.
 	maxNodeFindings = 6
-	topicRoutes     = "routes"
 )
 
 // Explanation tells why a site does not answer, as far as the translation and the nodes' reports show it.
 type Explanation struct {
-	Findings []Finding `json:"findings,omitempty"`
-	// A client can check the rest from outside. Addresses are of all serving nodes.
-	Hosts     []string `json:"hosts,omitempty"`
-	Addresses []string `json:"addresses,omitempty"`
-	Port      uint16   `json:"port,omitempty"`
+	whyapi.IngressExplanation
 	// The caller examines the Services, and the htpasswd files, which are by the names of their Secrets.
-	Backends  []routing.EndpointsKey `json:"-"`
-	UserFiles map[string][]byte      `json:"-"`
-}
-
-// Finding is one cause, with the next thing to do.
-type Finding struct {
-	Topic   string `json:"topic"`
-	Message string `json:"message"`
-	// Partial is set if the site answers all the same. OfSecret is set if the cause is a missing or unusable certificate.
-	Partial  bool `json:"-"`
-	OfSecret bool `json:"-"`
-}
-
-// Split returns the two parts of the message. The translation may quote text in its advice, and other topics in their causes.
-func (f Finding) Split() (cause, next string) {
-	at := strings.LastIndex(f.Message, ": ")
-	if f.Topic == topicRoutes {
-		at = strings.Index(f.Message, ": ")
-	}
-	if at < 0 {
-		return f.Message, "correct the Ingress"
-	}
-	return f.Message[:at], f.Message[at+2:]
+	Backends  []routing.EndpointsKey
+	UserFiles map[string][]byte
 }
 
 // add adds a finding once. kind has all fields but the message.
-func (e *Explanation) add(kind Finding, format string, args ...any) {
+func (e *Explanation) add(kind whyapi.IngressFinding, format string, args ...any) {
 	kind.Message = fmt.Sprintf(format, args...)
 	if !slices.Contains(e.Findings, kind) {
 		e.Findings = append(e.Findings, kind)
@@ -109,19 +83,20 @@ func (x *Examiner) Serves(in *networkingv1.Ingress) bool { return x.classes.Serv
 func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation {
 	e := Explanation{UserFiles: map[string][]byte{}}
 	if !x.Serves(in) {
-		e.add(Finding{Topic: "class"}, "%s: set spec.ingressClassName to %s", classProblem(x.classes, ingress.ClassOf(in)), ingress.Class)
+		e.add(whyapi.IngressFinding{Topic: "class"}, "%s: set spec.ingressClassName to %s", classProblem(x.classes, ingress.ClassOf(in)), ingress.Class)
 		return e
 	}
 	e.Hosts, e.Port = ingress.Hosts(in), portOf(in)
 	for _, p := range x.problems[in] {
-		e.add(Finding{Topic: topicRoutes, Partial: p.Reason == ingress.AnnotationIgnored || p.Reason == ingress.SecretIgnored}, "%s", p.Message)
+		e.add(whyapi.IngressFinding{Topic: whyapi.TopicRoutes,
+			Partial: p.Reason == ingress.AnnotationIgnored || p.Reason == ingress.SecretIgnored}, "%s", p.Message)
 	}
 	for _, t := range x.unresolved[fsm.Key{Namespace: in.Namespace, Name: in.Name}] {
 		next := "correct the name, or add it to the DNS that the nodes use"
 		if t.Kind == external.AuthURL {
 			next += "; for a Service, write NAME.NAMESPACE.svc.cluster.local"
 		}
-		e.add(Finding{Topic: "endpoints"}, "the %s %s does not resolve on the nodes: %s", t.Kind, t.Host, next)
+		e.add(whyapi.IngressFinding{Topic: "endpoints"}, "the %s %s does not resolve on the nodes: %s", t.Kind, t.Host, next)
 	}
 	for _, rule := range ingress.Rules(in, sitefeed.Lookup(x.view)) {
 		e.checkRule(x.view, rule)
@@ -167,7 +142,8 @@ func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule) {
 	if a := rule.BasicAuth; a != nil {
 		name, file := ingress.Users(a.Users, func(namespace, name string) *corev1.Secret { return sitefeed.Secret(v, namespace, name) })
 		if len(file) == 0 {
-			e.add(Finding{Topic: topicRoutes}, "the Secret %s has no users: create it with an htpasswd file under the key %s", name, ingress.UsersKey)
+			e.add(whyapi.IngressFinding{Topic: whyapi.TopicRoutes},
+				"the Secret %s has no users: create it with an htpasswd file under the key %s", name, ingress.UsersKey)
 		} else {
 			e.UserFiles[name] = file
 		}
@@ -179,7 +155,7 @@ func explainNodes(v fsm.View, sitePort uint16) *Explanation {
 	e := &Explanation{}
 	nodes := sitefeed.Selected(v)
 	if len(nodes) == 0 {
-		e.add(Finding{Topic: "nodes"}, "no ready node serves sites: see kubectl get nodes, and node-selector in the ConfigMap %s/%s",
+		e.add(whyapi.IngressFinding{Topic: "nodes"}, "no ready node serves sites: see kubectl get nodes, and node-selector in the ConfigMap %s/%s",
 			feed.SettingsNamespace, feed.SettingsName)
 	}
 	for _, n := range nodes {
@@ -187,11 +163,13 @@ func explainNodes(v fsm.View, sitePort uint16) *Explanation {
 		if slices.Contains(report.Ports, sitePort) {
 			e.Addresses = append(e.Addresses, sitefeed.NodeAddresses(n)...)
 		} else if report.Blocked[sitePort] == "" && len(e.Findings) < maxNodeFindings {
-			e.add(Finding{Topic: "nodes"}, "the node %s does not report port %d: wait a moment, read its agent's log, or upgrade its agent", n.Name, sitePort)
+			e.add(whyapi.IngressFinding{Topic: "nodes"},
+				"the node %s does not report port %d: wait a moment, read its agent's log, or upgrade its agent", n.Name, sitePort)
 		}
 		for _, port := range slices.Sorted(maps.Keys(report.Blocked)) {
 			if (port == ports.HTTP || port == sitePort) && len(e.Findings) < maxNodeFindings {
-				e.add(Finding{Topic: "port"}, "port %d is blocked on the node %s: %s: free the port, or keep sites off that node", port, n.Name, report.Blocked[port])
+				e.add(whyapi.IngressFinding{Topic: "port"},
+					"port %d is blocked on the node %s: %s: free the port, or keep sites off that node", port, n.Name, report.Blocked[port])
 			}
 		}
 	}

@@ -7,20 +7,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/appid"
 )
-
-// Kind is a kind whose objects can be apps.
-type Kind struct {
-	// Name is the kind in lower case, and Resource its name in the store.
-	Name, APIVersion, Resource string
-}
-
-// Kinds lists them all.
-var Kinds = []Kind{
-	{"pod", "v1", "pods"}, {"replicaset", "apps/v1", replicaSets}, {"deployment", "apps/v1", deployments},
-	{"statefulset", "apps/v1", "statefulsets.apps"}, {"daemonset", "apps/v1", "daemonsets.apps"},
-	{"job", "batch/v1", "jobs.batch"}, {"cronjob", "batch/v1", "cronjobs.batch"}, {"replicationcontroller", "v1", "replicationcontrollers"},
-}
 
 const (
 	replicaSets = "replicasets.apps"
@@ -58,8 +46,8 @@ func Is(o *fsm.Object) bool {
 
 // controller returns the workload that controls the object. The API does not validate an owner's name.
 func controller(o *fsm.Object) (fsm.Key, bool) {
-	if ref := metav1.GetControllerOfNoCopy(o.Value); ref != nil && validName(ref.Name) {
-		for _, k := range Kinds[1:] {
+	if ref := metav1.GetControllerOfNoCopy(o.Value); ref != nil && appid.ValidName(ref.Name) {
+		for _, k := range appid.Kinds[1:] {
 			if k.APIVersion == ref.APIVersion && strings.EqualFold(k.Name, ref.Kind) {
 				return fsm.Key{Resource: k.Resource, Namespace: o.Namespace, Name: ref.Name}, true
 			}
@@ -68,15 +56,11 @@ func controller(o *fsm.Object) (fsm.Key, bool) {
 	return fsm.Key{}, false
 }
 
-func validName(name string) bool {
-	return name != "" && len(name) <= 253 && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-.") == ""
-}
-
-// ID returns NAMESPACE/KIND/NAME, or "" if the key is of no Kind.
+// ID returns NAMESPACE/KIND/NAME, or "" if the key is of no appid.Kind.
 func ID(app fsm.Key) string {
-	for _, k := range Kinds {
+	for _, k := range appid.Kinds {
 		if k.Resource == app.Resource {
-			return app.Namespace + "/" + k.Name + "/" + app.Name
+			return appid.ID{Namespace: app.Namespace, Kind: k, Name: app.Name}.String()
 		}
 	}
 	return ""
@@ -84,12 +68,6 @@ func ID(app fsm.Key) string {
 
 // Parse is the inverse of ID.
 func Parse(id string) (fsm.Key, bool) {
-	namespace, rest, _ := strings.Cut(id, "/")
-	kind, name, _ := strings.Cut(rest, "/")
-	for _, k := range Kinds {
-		if k.Name == kind && validName(namespace) && validName(name) {
-			return fsm.Key{Resource: k.Resource, Namespace: namespace, Name: name}, true
-		}
-	}
-	return fsm.Key{}, false
+	app, ok := appid.Parse(id)
+	return fsm.Key{Resource: app.Kind.Resource, Namespace: app.Namespace, Name: app.Name}, ok
 }

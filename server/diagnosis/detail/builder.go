@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/diagnosis/summary"
@@ -48,7 +49,7 @@ func (b *builder) build() Detail {
 // lists reports whether the user may list a resource in the app's namespace, and notes the gap if not.
 func (b *builder) lists(resource string) bool {
 	allowed := b.May("list", b.key(resource, ""))
-	if name := diagnosis.GroupResource(resource).Resource; !allowed && !slices.Contains(b.out.Omitted, name) {
+	if name := whyapi.GroupResource(resource).Resource; !allowed && !slices.Contains(b.out.Omitted, name) {
 		b.out.Omitted = append(b.out.Omitted, name)
 	}
 	return allowed

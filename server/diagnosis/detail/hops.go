@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/summary"
@@ -30,18 +31,18 @@ func (b *builder) addHop(list *[]Hop, hop Hop, what string) bool {
 
 // follow adds the findings of a hop that keep accepts. It leaves out the findings about pods, which the workload has.
 // It returns the hop's first error.
-func (b *builder) follow(d diagnosis.Diagnosis, keep func(diagnosis.Finding) bool) string {
-	d.Findings = slices.DeleteFunc(slices.Clone(d.Findings), func(f diagnosis.Finding) bool {
+func (b *builder) follow(d whyapi.Diagnosis, keep func(whyapi.Finding) bool) string {
+	d.Findings = slices.DeleteFunc(slices.Clone(d.Findings), func(f whyapi.Finding) bool {
 		return !keep(f) || f.OfPods && !b.health.Faulty() || slices.ContainsFunc(f.Chain, func(link string) bool { return strings.HasPrefix(link, "pod/") })
 	})
 	summary.Follow(&b.out.Diagnosis, d)
 	// A host leaves the errors of its Service to the next hop.
-	return summary.FirstError(&d, func(f diagnosis.Finding) bool {
+	return summary.FirstError(&d, func(f whyapi.Finding) bool {
 		return !slices.ContainsFunc(b.out.Services, func(s Hop) bool { return s.Object == cmp.Or(f.Chain...) && s.Problem != "" })
 	})
 }
 
-func anyFinding(diagnosis.Finding) bool { return true }
+func anyFinding(whyapi.Finding) bool { return true }
 
 // addServices returns the app's Services, also if the user may not list them.
 func (b *builder) addServices() map[fsm.Key]bool {
@@ -71,7 +72,7 @@ func (b *builder) addHosts(services map[fsm.Key]bool) {
 	if len(services) == 0 {
 		return
 	}
-	examined := map[fsm.Key]*diagnosis.Diagnosis{}
+	examined := map[fsm.Key]*whyapi.Diagnosis{}
 	for _, h := range summary.Hosts(b.cfg.Listeners(b.View)) {
 		for _, p := range h.Paths {
 			if !services[p.Service] || !b.readsRoute(p.Object) {

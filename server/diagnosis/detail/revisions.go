@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 	"github.com/holt-project/holt/server/controllers/history"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -111,7 +112,7 @@ func undo(d *appsv1.Deployment, to *appsv1.ReplicaSet, template *corev1.PodTempl
 	}
 }
 
-func templateChanges(from, to *corev1.PodTemplateSpec) ([]diff.Field, error) {
+func templateChanges(from, to *corev1.PodTemplateSpec) ([]fielddiff.Field, error) {
 	before, errBefore := json.Marshal(map[string]any{"spec": map[string]any{"template": from}})
 	after, errAfter := json.Marshal(map[string]any{"spec": map[string]any{"template": to}})
 	if err := errors.Join(errBefore, errAfter); err != nil {

@@ -10,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
@@ -18,9 +19,6 @@ import (
 	"github.com/holt-project/holt/server/transport/admin"
 	"github.com/holt-project/holt/server/transport/fairness"
 )
-
-// Path answers a GET with the parameters kind, namespace and name with a diagnosis.Diagnosis.
-const Path = "/holt/v1/diagnosis"
 
 const (
 	// connectTimeout bounds the connections to pods. requestTimeout bounds the wait for the state, and for the client.
@@ -31,7 +29,7 @@ const (
 // limits bound the examinations of one server. A share is that of one user.
 var limits = fairness.Limits{Seats: 8, Share: 4, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
 
-// Diagnoses serves Path.
+// Diagnoses serves whyapi.Path.
 type Diagnoses struct {
 	state raftlog.State
 	cfg   diagnosis.Config
@@ -60,7 +58,7 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
 	query := r.URL.Query()
-	kind, known := diagnosis.KindNamed(query.Get("kind"))
+	kind, known := whyapi.KindNamed(query.Get("kind"))
 	key := fsm.Key{Resource: kind.Resource, Name: query.Get("name")}
 	if kind.Namespaced() {
 		key.Namespace = query.Get("namespace")
@@ -72,7 +70,7 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 		return failure(apierrors.NewServiceUnavailable(err.Error()))
 	}
 	may := rights.Of(ctx, h.authz, user)
-	resource := diagnosis.GroupResource(key.Resource)
+	resource := whyapi.GroupResource(key.Resource)
 	if !may("get", key) {
 		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs the right to get it, which the user %q lacks", user.Name)))
 	}

@@ -13,9 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
-	"github.com/holt-project/holt/server/api"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/consensus/raftlog"
-	"github.com/holt-project/holt/server/controllers/ingress"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/scheduler"
 	"github.com/holt-project/holt/server/transport/admin"
@@ -29,27 +28,27 @@ type handler struct {
 	explain  func(context.Context, fsm.View, *fsm.Object) any
 }
 
-// Pods serves api.PathWhy.
+// Pods serves whyapi.PathWhy.
 func Pods(st raftlog.State) http.Handler {
-	return handler{st, api.PathWhy, corev1.Resource("pods"), func(_ context.Context, v fsm.View, o *fsm.Object) any {
+	return handler{st, whyapi.PathWhy, corev1.Resource("pods"), func(_ context.Context, v fsm.View, o *fsm.Object) any {
 		return scheduler.Explain(v, o.Value.(*corev1.Pod))
 	}}
 }
 
-// Ingresses serves api.PathWhyIngress. It knows no user, so it follows an Ingress only to its Services and their endpoints.
+// Ingresses serves whyapi.PathWhyIngress. It knows no user, so it follows an Ingress only to its Services and their endpoints.
 func Ingresses(st raftlog.State, cfg diagnosis.Config) http.Handler {
 	cfg.Listens = nil
 	may := func(_ string, k fsm.Key) bool {
 		return k.Resource == "services" || k.Resource == "endpointslices.discovery.k8s.io"
 	}
-	return handler{st, api.PathWhyIngress, networkingv1.Resource("ingresses"), func(ctx context.Context, v fsm.View, o *fsm.Object) any {
+	return handler{st, whyapi.PathWhyIngress, networkingv1.Resource("ingresses"), func(ctx context.Context, v fsm.View, o *fsm.Object) any {
 		d := (&diagnosis.Examiner{Config: cfg, View: v, Now: time.Now(), May: may}).Examine(ctx, o)
-		e := ingress.Explanation{Hosts: d.Hosts, Addresses: d.Addresses, Port: d.Port}
+		e := whyapi.IngressExplanation{Hosts: d.Hosts, Addresses: d.Addresses, Port: d.Port}
 		for _, f := range d.Findings {
-			e.Findings = append(e.Findings, ingress.Finding{Topic: cmp.Or(f.Topic, "endpoints"), Message: f.Reason() + ": " + f.Next})
+			e.Findings = append(e.Findings, whyapi.IngressFinding{Topic: cmp.Or(f.Topic, "endpoints"), Message: f.Reason() + ": " + f.Next})
 		}
 		if len(e.Findings)+len(e.Addresses) == 0 {
-			e.Findings = []ingress.Finding{{Topic: "class", Message: d.State + ": ask that controller"}}
+			e.Findings = []whyapi.IngressFinding{{Topic: "class", Message: d.State + ": ask that controller"}}
 		}
 		return e
 	}}

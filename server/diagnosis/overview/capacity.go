@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 const (
@@ -18,23 +20,26 @@ const (
 )
 
 // StateProblems tells whether the cluster's state is near its limit.
-func StateProblems(st fsm.Stats) []OwnProblem {
+func StateProblems(st fsm.Stats) []statusapi.OwnProblem {
 	switch percent := 100 * st.ObjectBytes / st.LimitBytes; {
 	case percent >= stateFullPercent:
-		return []OwnProblem{{Error, fmt.Sprintf("the cluster's state is full (%d%% of its limit): most writes fail, but lost "+
-			"nodes' pods are still replaced; delete objects that are not needed", percent), largestKinds}}
+		return []statusapi.OwnProblem{{Severity: whyapi.Error,
+			Reason: fmt.Sprintf("the cluster's state is full (%d%% of its limit): most writes fail, but lost "+
+				"nodes' pods are still replaced; delete objects that are not needed", percent), Command: largestKinds}}
 	case percent >= stateWarnPercent:
-		return []OwnProblem{{Warning, fmt.Sprintf("the cluster's state has reached %d%% of its limit; delete objects that are "+
-			"not needed, such as old Helm revisions", percent), largestKinds}}
+		return []statusapi.OwnProblem{{Severity: whyapi.Warning,
+			Reason: fmt.Sprintf("the cluster's state has reached %d%% of its limit; delete objects that are "+
+				"not needed, such as old Helm revisions", percent), Command: largestKinds}}
 	}
 	return nil
 }
 
 // MemoryProblems tells whether the state is too large for a server that may use memory bytes. 0 stands for unknown.
-func MemoryProblems(st fsm.Stats, memory int64) []OwnProblem {
+func MemoryProblems(st fsm.Stats, memory int64) []statusapi.OwnProblem {
 	if memory <= 0 || 100*st.ObjectBytes/memory < memoryPercent {
 		return nil
 	}
-	return []OwnProblem{{Warning, fmt.Sprintf("the cluster's state takes about %d MiB of the %d MiB of memory that this server "+
-		"may use; add memory, or delete objects that are not needed", st.ObjectBytes>>20, memory>>20), largestKinds}}
+	return []statusapi.OwnProblem{{Severity: whyapi.Warning,
+		Reason: fmt.Sprintf("the cluster's state takes about %d MiB of the %d MiB of memory that this server "+
+			"may use; add memory, or delete objects that are not needed", st.ObjectBytes>>20, memory>>20), Command: largestKinds}}
 }

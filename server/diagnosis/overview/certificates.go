@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -31,11 +33,11 @@ type cause struct {
 	stuck bool
 }
 
-func (c cause) severity() Severity {
+func (c cause) severity() whyapi.Severity {
 	if c.stuck {
-		return Error
+		return whyapi.Error
 	}
-	return Warning
+	return whyapi.Warning
 }
 
 // CertificateSecrets returns the TLS Secrets of sites, sorted. Some may be missing.
@@ -67,19 +69,19 @@ func CertificateSecrets(in Input) []fsm.Key {
 	})
 }
 
-func checkCertificates(r *Report, in Input) {
+func checkCertificates(r *Result, in Input) {
 	if _, _, err := acmestate.LoadSettings(in.View); err != nil {
 		object := "secret/" + acmestate.SettingsName
-		r.add(Error, metav1.NamespaceSystem, object, "ACME is off: "+err.Error(), "kubectl edit "+object)
+		r.add(whyapi.Error, metav1.NamespaceSystem, object, "ACME is off: "+err.Error(), "kubectl edit "+object)
 	}
 	for _, key := range CertificateSecrets(in) {
 		c := CheckCertificate(in, key)
-		r.Certificates.add(!c.Expires.IsZero())
+		r.Certificates.Add(!c.Expires.IsZero())
 		if !c.Expires.IsZero() && (r.NextExpiry.IsZero() || c.Expires.Before(r.NextExpiry)) {
 			r.NextExpiry = c.Expires
 		}
 		if c.Problem != nil {
-			r.addProblem(*c.Problem)
+			r.addProblem(problem{Problem: *c.Problem, separate: true})
 		}
 	}
 }
@@ -87,7 +89,7 @@ func checkCertificates(r *Report, in Input) {
 // Certificate is the state of a TLS Secret. Expires is zero unless the certificate is valid.
 type Certificate struct {
 	Expires time.Time
-	Problem *Problem
+	Problem *statusapi.Problem
 }
 
 // CheckCertificate examines one of CertificateSecrets.
@@ -111,13 +113,13 @@ func CheckCertificate(in Input, key fsm.Key) (out Certificate) {
 			c.command = "holt why ingress/" + record.Owners[0].Name
 		}
 		if condition := record.Condition; condition.Status != metav1.ConditionTrue {
-			c.reason = joined(c.reason, condition.Message)
+			c.reason = whyapi.Joined(c.reason, condition.Message)
 			c.stuck = c.stuck && condition.Reason != acmestate.ReasonOrdering
 		}
 	}
 	if c.reason != "" {
-		out.Problem = &Problem{Severity: c.severity(), Object: "secret/" + name, Namespace: key.Namespace,
-			Reason: diagnosis.OneLine(c.reason, maxReason), Command: inNamespace(c.command, key.Namespace), separate: true}
+		out.Problem = &statusapi.Problem{Severity: c.severity(), Object: "secret/" + name, Namespace: key.Namespace,
+			Reason: diagnosis.OneLine(c.reason, maxReason), Command: whyapi.InNamespace(c.command, key.Namespace)}
 	}
 	return out
 }

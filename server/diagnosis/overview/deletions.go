@@ -5,13 +5,15 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 // slowDeletion is how long an object may outlast its grace period.
 const slowDeletion = 5 * time.Minute
 
 // checkDeletions reports objects that stay Terminating. The other checks skip them.
-func checkDeletions(r *Report, in Input) {
+func checkDeletions(r *Result, in Input) {
 	for _, kind := range []string{"namespace", "pod", "persistentvolumeclaim"} {
 		for o := range in.View.List(kind+"s", "") {
 			due := o.Value.GetDeletionTimestamp()
@@ -23,7 +25,7 @@ func checkDeletions(r *Report, in Input) {
 			if finalizers := o.Value.GetFinalizers(); len(finalizers) > 0 {
 				reason += fmt.Sprint(": finalizers ", finalizers)
 			}
-			r.add(Warning, o.Namespace, object, reason, "kubectl describe "+object)
+			r.add(whyapi.Warning, o.Namespace, object, reason, "kubectl describe "+object)
 		}
 	}
 }

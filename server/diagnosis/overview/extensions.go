@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/transport/serviceclient"
 )
@@ -27,7 +28,7 @@ type Webhooks interface {
 // webhook is an admission webhook or a conversion webhook.
 type webhook struct {
 	object, name, effect string
-	severity             Severity
+	severity             whyapi.Severity
 	server               webhookServer
 }
 
@@ -50,14 +51,14 @@ func admissionWebhooks(v fsm.View) (all []webhook) {
 		for o := range v.List(kind+"s."+registrationv1.GroupName, "") {
 			for _, h := range kinds.AdmissionWebhooks(o.Value) {
 				c := h.ClientConfig
-				w := webhook{kind + "/" + o.Name, "the webhook " + h.Name, "the writes that it covers fail", Error,
+				w := webhook{kind + "/" + o.Name, "the webhook " + h.Name, "the writes that it covers fail", whyapi.Error,
 					webhookServer{url: ptr.Deref(c.URL, ""), caBundle: string(c.CABundle)}}
 				if s := c.Service; s != nil {
 					w.server.service = serviceclient.Service{Namespace: s.Namespace, Name: s.Name, Port: ptr.Deref(s.Port, 0)}
 				}
 				if ptr.Deref(h.FailurePolicy, registrationv1.Fail) == registrationv1.Ignore {
 					w.effect = "writes pass without it"
-					w.severity = Warning
+					w.severity = whyapi.Warning
 				}
 				if len(h.Rules) > 0 {
 					all = append(all, w)
@@ -75,7 +76,7 @@ func conversionWebhooks(v fsm.View) (all []webhook) {
 			continue
 		}
 		c := conversion.Webhook.ClientConfig
-		w := webhook{"customresourcedefinition/" + d.Name, "its conversion webhook", "requests for other versions than the stored one fail", Error,
+		w := webhook{"customresourcedefinition/" + d.Name, "its conversion webhook", "requests for other versions than the stored one fail", whyapi.Error,
 			webhookServer{url: ptr.Deref(c.URL, ""), caBundle: string(c.CABundle)}}
 		if s := c.Service; s != nil {
 			w.server.service = serviceclient.Service{Namespace: s.Namespace, Name: s.Name, Port: ptr.Deref(s.Port, 0)}
@@ -86,7 +87,7 @@ func conversionWebhooks(v fsm.View) (all []webhook) {
 }
 
 // checkWebhooks connects to each server once. A timeout is only a warning, because a write waits longer than a report.
-func checkWebhooks(r *Report, in Input) {
+func checkWebhooks(r *Result, in Input) {
 	all := append(admissionWebhooks(in.View), conversionWebhooks(in.View)...)
 	type result struct {
 		err  error
@@ -111,13 +112,13 @@ func checkWebhooks(r *Report, in Input) {
 	wg.Wait()
 	for _, w := range all {
 		res := results[w.server]
-		r.Extensions.add(res.err == nil)
+		r.Extensions.Add(res.err == nil)
 		if res.err == nil {
 			continue
 		}
 		command := serverCommand(in.View, w.object, w.server.service.Namespace, w.server.service.Name)
 		if res.late {
-			r.add(Warning, "", w.object, fmt.Sprintf("%s has not answered within %s; if that lasts, %s", w.name, connectTimeout, w.effect), command)
+			r.add(whyapi.Warning, "", w.object, fmt.Sprintf("%s has not answered within %s; if that lasts, %s", w.name, connectTimeout, w.effect), command)
 		} else {
 			r.add(w.severity, "", w.object, fmt.Sprintf("%s cannot be reached, so %s: %v", w.name, w.effect, res.err), command)
 		}
@@ -125,7 +126,7 @@ func checkWebhooks(r *Report, in Input) {
 }
 
 // checkAPIServices reports the condition that the aggregator's checks have set.
-func checkAPIServices(r *Report, in Input) {
+func checkAPIServices(r *Result, in Input) {
 	for s := range list[*apiregistrationv1.APIService](in.View, "apiservices."+apiregistrationv1.GroupName) {
 		if s.Spec.Service == nil {
 			continue
@@ -136,10 +137,10 @@ func checkAPIServices(r *Report, in Input) {
 				available = c
 			}
 		}
-		r.Extensions.add(available.Status == apiregistrationv1.ConditionTrue)
+		r.Extensions.Add(available.Status == apiregistrationv1.ConditionTrue)
 		if available.Status != apiregistrationv1.ConditionTrue {
 			object := "apiservice/" + s.Name
-			r.add(Error, "", object, joined("is not available, so requests for its group fail", available.Message),
+			r.add(whyapi.Error, "", object, whyapi.Joined("is not available, so requests for its group fail", available.Message),
 				serverCommand(in.View, object, s.Spec.Service.Namespace, s.Spec.Service.Name))
 		}
 	}
@@ -148,7 +149,7 @@ func checkAPIServices(r *Report, in Input) {
 // serverCommand leads to an extension's Service, or else to the object that names the missing server.
 func serverCommand(v fsm.View, object, namespace, service string) string {
 	if get[*corev1.Service](v, "services", namespace, service) != nil {
-		return inNamespace("holt why service/"+service, namespace)
+		return whyapi.InNamespace("holt why service/"+service, namespace)
 	}
 	return "kubectl describe " + object + "   # start its server, or delete the object if its program is uninstalled"
 }

@@ -5,6 +5,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
@@ -12,7 +13,7 @@ import (
 // authorityWarning is a certificate's lifetime: from then on, renewed certificates end early.
 const authorityWarning = 365 * 24 * time.Hour
 
-func checkKeys(r *Report, in Input) {
+func checkKeys(r *Result, in Input) {
 	cluster, err := clusterkeys.Load(in.View)
 	if err != nil { // the server logs it
 		return
@@ -20,8 +21,8 @@ func checkKeys(r *Report, in Input) {
 	ca, _ := pki.ParseCertificate(cluster.Authority.CertPEM) // Load has parsed it
 	switch left := ca.NotAfter.Sub(in.Now); {
 	case cluster.Rotating:
-		r.add(Warning, "", "cluster/keys", "a rotation is not finished, so the old keys may still count", "holt rotate")
+		r.add(whyapi.Warning, "", "cluster/keys", "a rotation is not finished, so the old keys may still count", "holt rotate")
 	case left < authorityWarning:
-		r.add(Warning, "", "cluster/keys", "the CA expires in "+duration.HumanDuration(left), "holt rotate ca")
+		r.add(whyapi.Warning, "", "cluster/keys", "the CA expires in "+duration.HumanDuration(left), "holt rotate ca")
 	}
 }

@@ -6,16 +6,17 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/internal/contract/limits"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 // checkNamespaces warns before a limit refuses writes. After an upgrade, a namespace may be beyond a limit.
-func checkNamespaces(r *Report, in Input) {
+func checkNamespaces(r *Result, in Input) {
 	for ns := range list[*corev1.Namespace](in.View, "namespaces") {
 		for _, l := range limits.All {
 			used := in.View.Sum(ns.Name, l.Name)
 			most := l.In(ns.Annotations)
 			if used > 0 && used >= most-most/10 {
-				r.add(Warning, "", "namespace/"+ns.Name, fmt.Sprintf("uses %d of %d under its limit %s: %s", used, most, l.Name, l.Advice),
+				r.add(whyapi.Warning, "", "namespace/"+ns.Name, fmt.Sprintf("uses %d of %d under its limit %s: %s", used, most, l.Name, l.Advice),
 					fmt.Sprintf("kubectl annotate --overwrite namespace %s %s%s=%d", ns.Name, limits.Prefix, l.Name, 2*max(used, most)))
 			}
 		}

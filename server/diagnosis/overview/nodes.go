@@ -6,6 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/diagnosis"
 )
@@ -16,7 +18,7 @@ const (
 	otherVersion = "other"
 )
 
-func checkNodes(r *Report, in Input) {
+func checkNodes(r *Result, in Input) {
 	var load diagnosis.Load
 	for o := range objects(in.View, "nodes") {
 		n := o.Value.(*corev1.Node)
@@ -26,7 +28,7 @@ func checkNodes(r *Report, in Input) {
 		}
 		r.NodeVersions[version]++
 
-		r.Nodes.add(podrules.NodeReady(n))
+		r.Nodes.Add(podrules.NodeReady(n))
 		if podrules.NodeReady(n) {
 			load.Add(in.View, n)
 		}
@@ -38,14 +40,14 @@ func checkNodes(r *Report, in Input) {
 	for i, name := range diagnosis.Resources {
 		r.Requested[string(name)] = load.Percent(i)
 	}
-	ofServers := serverVersions(in.Servers)
+	ofServers := statusapi.ServerVersions(in.Servers)
 	others := maps.Clone(r.NodeVersions)
 	maps.DeleteFunc(others, func(version string, _ int) bool { return version == otherVersion || ofServers[version] > 0 })
 	if len(ofServers) == 1 && len(others) > 0 {
-		r.add(Warning, "", "cluster", "some nodes run another version than the servers: "+tally(others), upgradeCommand)
+		r.add(whyapi.Warning, "", "cluster", "some nodes run another version than the servers: "+statusapi.Tally(others), upgradeCommand)
 	}
 	if r.Nodes.Total == 0 {
-		r.add(Warning, "", "cluster", "has no node, so no pod can run", "holt agent --help")
+		r.add(whyapi.Warning, "", "cluster", "has no node, so no pod can run", "holt agent --help")
 	}
 }
 

@@ -19,7 +19,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holt-project/holt/cli/clusterstatus"
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/controllers/controllertest"
@@ -66,7 +68,7 @@ func ownedBy(kind, name string) string {
 }
 
 func input(c *controllertest.Cluster) Input {
-	return Input{Server: "s1", Leader: "s1", View: c.Store.View(), Now: now, Servers: []Server{
+	return Input{Server: "s1", Leader: "s1", View: c.Store.View(), Now: now, Servers: []statusapi.Server{
 		{Name: "s1", Voter: true, Alive: true, Version: "v1", LastBackup: now.Add(-3 * time.Hour)},
 		{Name: "s2", Voter: true, Alive: true, Version: "v1", Lag: 3}, {Name: "s3", Voter: true, Alive: true, Version: "v1"}}}
 }
@@ -119,7 +121,7 @@ Last backup     3h ago
 Versions        servers: v1 (3); nodes: v1 (1)
 Seen by         s1 at 2030-01-01 00:00:00 UTC
 `
-	if diff := cmp.Diff(want, Build(t.Context(), input(c)).Text(false)); diff != "" {
+	if diff := cmp.Diff(want, clusterstatus.Text(&Build(t.Context(), input(c)).Report, false)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -237,26 +239,7 @@ func TestManyProblemsFitOnAScreen(t *testing.T) {
 	r := Build(t.Context(), input(c))
 	data, err := json.Marshal(r)
 	testkit.Must(t, err)
-	if text := r.Text(false); strings.Count(text, "\n") > 24 || !strings.Contains(text, "ingress/web") || !strings.Contains(text, "and 2996 more") || len(data) > 10<<10 {
+	if text := clusterstatus.Text(&r.Report, false); strings.Count(text, "\n") > 24 || !strings.Contains(text, "ingress/web") || !strings.Contains(text, "and 2996 more") || len(data) > 10<<10 {
 		t.Errorf("%d bytes of JSON, and the text:\n%s", len(data), text)
 	}
-}
-
-func TestWatchOutlastsAnOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		var out, errs strings.Builder
-		calls := 0
-		testkit.Must(t, Display{Out: &out, Err: &errs, JSON: true, Watch: true, Terminal: true}.Run(ctx, func(context.Context) (*Report, error) {
-			calls++
-			if calls == 2 {
-				return nil, errors.New("down")
-			}
-			return &Report{}, nil
-		}))
-		if lines := strings.Fields(out.String()); len(lines) != 2 || !json.Valid([]byte(lines[1])) || errs.String() != "holt: down\n" {
-			t.Errorf("got %q and %q", out.String(), errs.String())
-		}
-	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/podranges"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/controllers/nodeipam"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -16,12 +17,12 @@ import (
 const subnetsWarnPercent = 80
 
 // checkPodRanges warns before the pod ranges are full. checkNodes reports a node without a subnet.
-func checkPodRanges(r *Report, in Input) {
+func checkPodRanges(r *Result, in Input) {
 	first := in.Diagnoses.PodRanges
 	ranges := kinds.PodRanges(in.View, first)
 	if len(ranges) > len(first) {
 		if older := nodeipam.OlderAgent(in.View); older != "" {
-			r.add(Warning, "", "node/"+older, "its agent does not know the added pod ranges: it does not reach their pods, and "+
+			r.add(whyapi.Warning, "", "node/"+older, "its agent does not know the added pod ranges: it does not reach their pods, and "+
 				"no further node gets a subnet of them", upgradeCommand)
 		}
 	}
@@ -36,7 +37,7 @@ func checkPodRanges(r *Report, in Input) {
 			}
 		}
 		if 100*used >= subnetsWarnPercent*all {
-			r.add(Warning, "", "cluster", fmt.Sprintf("nodes have %.0f of the %.0f %s pod subnets: %s", used, all,
+			r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("nodes have %.0f of the %.0f %s pod subnets: %s", used, all,
 				dualstack.Family(family.Addr()), podranges.Advice), "kubectl get nodes -o custom-columns=NAME:metadata.name,SUBNETS:spec.podCIDRs")
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/dualstack"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
 	"github.com/holt-project/holt/internal/sites/gateway"
@@ -17,9 +18,9 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-func checkLoadBalancers(r *Report, in Input) {
+func checkLoadBalancers(r *Result, in Input) {
 	for _, o := range LoadBalancers(in.View) {
-		r.LoadBalancers.add(r.examine(in, o, false))
+		r.LoadBalancers.Add(r.examine(in, o, false))
 	}
 }
 
@@ -30,9 +31,9 @@ func LoadBalancers(v fsm.View) []*fsm.Object {
 	})
 }
 
-func checkSites(r *Report, in Input) {
+func checkSites(r *Result, in Input) {
 	for _, o := range Sites(in.View) {
-		r.Sites.add(r.examine(in, o, false))
+		r.Sites.Add(r.examine(in, o, false))
 	}
 }
 
@@ -53,7 +54,7 @@ func Sites(v fsm.View) (all []*fsm.Object) {
 }
 
 // checkKeptHosts names the private hosts that sites reach only because they did before an upgrade.
-func checkKeptHosts(r *Report, in Input) {
+func checkKeptHosts(r *Result, in Input) {
 	record := sitefeed.Record(in.View)
 	if record == nil {
 		return
@@ -66,6 +67,6 @@ func checkKeptHosts(r *Report, in Input) {
 			reason = fmt.Sprintf("the %s %s in %s may have any private address until all nodes have looked it up: "+
 				"upgrade them, or delete its line", t.Kind, t.Address(), t.Namespace)
 		}
-		r.add(Warning, external.RecordNamespace, object, reason, "kubectl edit "+object)
+		r.add(whyapi.Warning, external.RecordNamespace, object, reason, "kubectl edit "+object)
 	}
 }

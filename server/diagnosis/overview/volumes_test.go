@@ -8,6 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/cli/clusterstatus"
+	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/nodestats"
@@ -56,7 +58,7 @@ func TestVolumes(t *testing.T) {
 		t.Errorf("the node was asked %d times", *asked)
 	}
 	const row = "Volumes         2 Healthy, 1 Degraded, 2 Unavailable; 4.0 GiB in all, mounted volumes use 960 MiB\n"
-	if text := Build(t.Context(), in).Text(false); !strings.Contains(text, row) {
+	if text := clusterstatus.Text(&Build(t.Context(), in).Report, false); !strings.Contains(text, row) {
 		t.Error(text)
 	}
 }
@@ -85,8 +87,8 @@ func TestWhyExplainsVolumes(t *testing.T) {
 		}
 		o, _ := in.View.Get(key)
 		d := (&diagnosis.Examiner{Config: in.Diagnoses, View: in.View, Now: now}).Examine(t.Context(), o)
-		if !strings.Contains(d.Text(), c.want) {
-			t.Errorf("want %q:\n%s", c.want, d.Text())
+		if !strings.Contains(display.Diagnosis(&d), c.want) {
+			t.Errorf("want %q:\n%s", c.want, display.Diagnosis(&d))
 		}
 	}
 }

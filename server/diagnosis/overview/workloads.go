@@ -13,11 +13,11 @@ import (
 )
 
 // checkWorkloads reports each workload once, with its first cause, and each pod that belongs to no workload.
-func checkWorkloads(r *Report, in Input) {
+func checkWorkloads(r *Result, in Input) {
 	for o := range objects(in.View, "pods") {
 		pod := o.Value.(*corev1.Pod)
 		if !podrules.HasEnded(pod) {
-			r.Pods.add(podutil.Ready(pod))
+			r.Pods.Add(podutil.Ready(pod))
 		}
 		ref := metav1.GetControllerOfNoCopy(pod)
 		if ref == nil || !slices.Contains([]string{"apps/v1", "batch/v1"}, ref.APIVersion) && ref.Kind != "ReplicationController" {
@@ -27,18 +27,18 @@ func checkWorkloads(r *Report, in Input) {
 	for _, resource := range []string{"deployments.apps", "statefulsets.apps", "daemonsets.apps", "replicasets.apps", "replicationcontrollers"} {
 		for o := range objects(in.View, resource) {
 			if controllerOfKind(o.Value, "Deployment") == nil {
-				r.Workloads.add(r.examine(in, o, true))
+				r.Workloads.Add(r.examine(in, o, true))
 			}
 		}
 	}
 	for o := range objects(in.View, "jobs.batch") {
 		if job := o.Value.(*batchv1.Job); job.Status.CompletionTime == nil && !superseded(in.View, job) {
-			r.Workloads.add(r.examine(in, o, false))
+			r.Workloads.Add(r.examine(in, o, false))
 		}
 	}
 	for o := range objects(in.View, "cronjobs.batch") { // a CronJob counts only while it cannot create its Job
 		if !r.examine(in, o, false) {
-			r.Workloads.add(false)
+			r.Workloads.Add(false)
 		}
 	}
 }

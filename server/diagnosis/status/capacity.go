@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/linux/memory"
 	"github.com/holt-project/holt/server/consensus"
 	"github.com/holt-project/holt/server/diagnosis/overview"
@@ -20,7 +21,7 @@ const (
 
 // capacityProblems reports a state that nears this server's memory. The leader also reports the state's own limit,
 // which is the same on all servers.
-func capacityProblems(raft *consensus.Server) []overview.OwnProblem {
+func capacityProblems(raft *consensus.Server) []statusapi.OwnProblem {
 	st := raft.Status()
 	problems := overview.MemoryProblems(st.Store, memory.Limit(os.DirFS("/")))
 	if st.Role == "leader" {
@@ -33,7 +34,7 @@ func capacityProblems(raft *consensus.Server) []overview.OwnProblem {
 func logCapacity(ctx context.Context, raft *consensus.Server, log *slog.Logger) {
 	tick := time.NewTicker(capacityCheck)
 	defer tick.Stop()
-	var logged []overview.OwnProblem
+	var logged []statusapi.OwnProblem
 	var loggedAt time.Time
 	for {
 		select {
@@ -42,7 +43,7 @@ func logCapacity(ctx context.Context, raft *consensus.Server, log *slog.Logger) 
 			return
 		}
 		problems := capacityProblems(raft)
-		same := slices.EqualFunc(problems, logged, func(a, b overview.OwnProblem) bool { return a.Severity == b.Severity })
+		same := slices.EqualFunc(problems, logged, func(a, b statusapi.OwnProblem) bool { return a.Severity == b.Severity })
 		if same && time.Since(loggedAt) < capacityRepeat {
 			continue
 		}

@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holt-project/holt/server/diagnosis/overview"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/registry/replica"
 )
 
@@ -14,7 +15,7 @@ import (
 const namedImages = 20
 
 // imageProblems names the lost images only on the leader, because all servers lack them.
-func imageProblems(missing []replica.Missing, leads bool) (problems []overview.OwnProblem) {
+func imageProblems(missing []replica.Missing, leads bool) (problems []statusapi.OwnProblem) {
 	const restore = "holt push, or holt snapshot restore-images"
 	var lost, elsewhere []replica.Missing
 	for _, m := range slices.SortedFunc(slices.Values(missing), byImage) {
@@ -29,20 +30,20 @@ func imageProblems(missing []replica.Missing, leads bool) (problems []overview.O
 		if i == namedImages {
 			reason = fmt.Sprintf("%d more images are missing", len(lost)-i)
 		}
-		problems = append(problems, overview.OwnProblem{Severity: overview.Error, Reason: reason, Command: restore})
+		problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Error, Reason: reason, Command: restore})
 	}
 	if len(elsewhere) > 0 {
-		problems = append(problems, overview.OwnProblem{Severity: overview.Warning, Command: "kubectl get imagemanifests -A",
+		problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Warning, Command: "kubectl get imagemanifests -A",
 			Reason: fmt.Sprintf("lacks %d of the pushed images, such as %s: %v", len(elsewhere), elsewhere[0].Image, elsewhere[0].Cause)})
 	}
 	return problems
 }
 
-func imageUploadProblems(failure, server string) []overview.OwnProblem {
+func imageUploadProblems(failure, server string) []statusapi.OwnProblem {
 	if failure == "" {
 		return nil
 	}
-	return []overview.OwnProblem{{Severity: overview.Warning, Reason: "the pushed images in S3 are not up to date: " + failure,
+	return []statusapi.OwnProblem{{Severity: whyapi.Warning, Reason: "the pushed images in S3 are not up to date: " + failure,
 		Command: "journalctl -u holt@server   # on " + server}}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/join"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/overview"
@@ -23,7 +24,7 @@ const overviewTimeout = 2 * time.Second
 // Overview serves the report of holt status. The API admits only users that may list all resources.
 func (r *Reporter) Overview(sites []sitefeed.Source, diagnoses diagnosis.Config, webhooks overview.Webhooks, peers http.RoundTripper) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+overview.Path, func(w http.ResponseWriter, req *http.Request) {
+	mux.HandleFunc("GET "+statusapi.Path, func(w http.ResponseWriter, req *http.Request) {
 		ctx, cancel := context.WithTimeout(req.Context(), overviewTimeout)
 		defer cancel()
 		var wg sync.WaitGroup
@@ -39,7 +40,7 @@ func (r *Reporter) Overview(sites []sitefeed.Source, diagnoses diagnosis.Config,
 }
 
 // Servers asks all servers for their state. It waits a few seconds for a server that does not answer.
-func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []overview.Server {
+func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []statusapi.Server {
 	members := r.cfg.Raft.Group().Observe(ctx)
 	var last uint64
 	for _, m := range members {
@@ -47,11 +48,11 @@ func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []overv
 			last = max(last, m.Health.Last)
 		}
 	}
-	servers := make([]overview.Server, len(members))
+	servers := make([]statusapi.Server, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		out := &servers[i]
-		*out = (overview.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil})
+		*out = (statusapi.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil})
 		if !out.Alive {
 			continue
 		}
@@ -76,7 +77,7 @@ func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []overv
 		})
 	}
 	wg.Wait()
-	slices.SortFunc(servers, func(a, b overview.Server) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(servers, func(a, b statusapi.Server) int { return cmp.Compare(a.Name, b.Name) })
 	return servers
 }
 

@@ -7,10 +7,12 @@ import (
 	"net/netip"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/virtualip"
 	"github.com/holt-project/holt/server/consensus"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // stillStarting returns the reason why a server has not caught up yet, or nil. It does not wait.
@@ -21,7 +23,7 @@ func stillStarting(raft *consensus.Server) error {
 }
 
 // startProblems reports a server that has not caught up.
-func startProblems(raft *consensus.Server) []overview.OwnProblem {
+func startProblems(raft *consensus.Server) []statusapi.OwnProblem {
 	err := stillStarting(raft)
 	if err == nil {
 		return nil
@@ -29,11 +31,11 @@ func startProblems(raft *consensus.Server) []overview.OwnProblem {
 	if errors.Is(err, consensus.ErrNoQuorum) { // the full message would send the reader of holt status to holt status
 		err = fmt.Errorf("%w: it waits for a leader", consensus.ErrCatchingUp)
 	}
-	return []overview.OwnProblem{{Severity: overview.Warning, Reason: "serves no clients: " + err.Error(), Command: "holt member list"}}
+	return []statusapi.OwnProblem{{Severity: whyapi.Warning, Reason: "serves no clients: " + err.Error(), Command: "holt member list"}}
 }
 
 // virtualIPProblems names a machine that answers for the virtual IP while this server holds it.
-func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []overview.OwnProblem {
+func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []statusapi.OwnProblem {
 	if holder == nil {
 		return nil
 	}
@@ -41,14 +43,14 @@ func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []overview.OwnP
 	if rival == nil {
 		return nil
 	}
-	return []overview.OwnProblem{{Severity: overview.Error, Command: "ip address show to " + ip.String(), Reason: fmt.Sprintf(
+	return []statusapi.OwnProblem{{Severity: whyapi.Error, Command: "ip address show to " + ip.String(), Reason: fmt.Sprintf(
 		"the machine %s also answers for the virtual IP %s: remove the address there, "+
 			"or let the switches between the servers pass EtherType 0x88b5", rival, ip)}}
 }
 
 // backupProblems warns if backups are stored elsewhere, but their key has never been exported. Only the leader warns
 // of the files of holt snapshot save, so that the warning appears once.
-func backupProblems(v fsm.View, uploads, leads bool) []overview.OwnProblem {
+func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
 	for i, key := range keyring.Listed(v) {
 		where := "holt snapshot save has written backups"
 		switch {
@@ -59,7 +61,7 @@ func backupProblems(v fsm.View, uploads, leads bool) []overview.OwnProblem {
 		case !leads || !key.Saved:
 			continue
 		}
-		return []overview.OwnProblem{{Severity: overview.Warning, Command: keyring.ExportCommand(key.ID),
+		return []statusapi.OwnProblem{{Severity: whyapi.Warning, Command: keysapi.ExportCommand(key.ID),
 			Reason: fmt.Sprintf("%s with key %s, which has never been exported: they are lost with the servers", where, key.ID)}}
 	}
 	return nil

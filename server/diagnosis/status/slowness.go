@@ -10,9 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/server/consensus"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // listsPerWindow is how often a server lists the machine's connections, which may be many, in one slowness.Window.
@@ -26,13 +27,13 @@ type machineSpeed struct {
 	network string // the last verdict; guarded by mu
 }
 
-func (m *machineSpeed) problems(server string, syncs slowness.Summary) (problems []overview.OwnProblem) {
+func (m *machineSpeed) problems(server string, syncs slowness.Summary) (problems []statusapi.OwnProblem) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delays := m.cpu.Delays()
 	for _, verdict := range []string{slowness.CPUVerdict(delays), slowness.SyncVerdict(syncs, delays), m.network} {
 		if verdict != "" {
-			problems = append(problems, overview.OwnProblem{Severity: overview.Warning, Reason: verdict,
+			problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Warning, Reason: verdict,
 				Command: "holt check   # on " + server})
 		}
 	}

@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/keysapi"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/server/backup"
 	"github.com/holt-project/holt/server/cluster/keyring"
 	"github.com/holt-project/holt/server/cluster/virtualip"
 	"github.com/holt-project/holt/server/consensus"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 	"github.com/holt-project/holt/server/registry/imagebackup"
 	"github.com/holt-project/holt/server/registry/replica"
 )
@@ -66,15 +67,15 @@ type Status struct {
 	Revision     uint64 `json:"revision"`
 	Digest       string `json:"digest"`
 	// Keys names the keys that encrypt the server's disk. It is nil if the disk cannot be read now.
-	Keys *keyring.Use `json:"keys"`
+	Keys *keysapi.Use `json:"keys"`
 	// Backups is nil if the server has no schedule.
 	Backups *backup.Status `json:"snapshots,omitempty"`
 	// Release v0.1.0 does not report the interval of its backups, nor its version.
-	BackupSeconds int64              `json:"snapshotIntervalSeconds,omitempty"`
-	Version       string             `json:"version,omitempty"`
-	Elections     overview.Elections `json:"elections"`
+	BackupSeconds int64               `json:"snapshotIntervalSeconds,omitempty"`
+	Version       string              `json:"version,omitempty"`
+	Elections     statusapi.Elections `json:"elections"`
 	// Problems appear in holt status under this server's name. Release v0.2.0 reports none.
-	Problems []overview.OwnProblem `json:"problems,omitempty"`
+	Problems []statusapi.OwnProblem `json:"problems,omitempty"`
 }
 
 // Own returns this server's status.
@@ -83,7 +84,7 @@ func (r *Reporter) Own() Status {
 	out := Status{Name: st.Name, Role: st.Role, Voter: st.Voter, Leader: st.Leader, Term: st.Term, CommitIndex: st.CommitIndex,
 		AppliedIndex: st.AppliedIndex, Revision: st.Revision, Digest: st.Digest, Backups: r.cfg.Backups.Status(),
 		BackupSeconds: int64(r.cfg.BackupInterval.Seconds()), Version: r.cfg.Version}
-	out.Elections = overview.Elections{Count: st.Elections, WindowSeconds: int64(consensus.ElectionWindow.Seconds()),
+	out.Elections = statusapi.Elections{Count: st.Elections, WindowSeconds: int64(consensus.ElectionWindow.Seconds()),
 		HeartbeatMillis: st.HeartbeatTimeout.Milliseconds(), ConfiguredMillis: r.cfg.HeartbeatTimeout.Milliseconds()}
 	if use, err := r.cfg.Keyring.Use(); err == nil {
 		out.Keys = &use

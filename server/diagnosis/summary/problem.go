@@ -9,22 +9,23 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/apps"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // settling is how long a new pod may wait for its volumes and its network without an error.
 const settling = 10 * time.Second
 
 // ProblemOf turns a finding into a problem.
-func ProblemOf(d *diagnosis.Diagnosis, f diagnosis.Finding, app string) *Problem {
+func ProblemOf(d *whyapi.Diagnosis, f whyapi.Finding, app string) *Problem {
 	return &Problem{Severity: f.Severity, Object: d.Object, Namespace: d.Namespace, App: app, Chain: f.Chain, Cause: f.Cause,
 		Next: f.Next, Command: d.CommandFor(f)}
 }
 
 // Reported converts a problem of holt status.
-func Reported(p overview.Problem) *Problem {
+func Reported(p statusapi.Problem) *Problem {
 	return &Problem{Severity: p.Severity, Object: p.Object, Namespace: p.Namespace, Cause: p.Reason, Command: p.Command}
 }
 
@@ -44,9 +45,9 @@ func AppProblem(ctx context.Context, x *diagnosis.Examiner, app *fsm.Object, hea
 }
 
 // Follow adds the findings of a related object, unless the diagnosis has their causes already.
-func Follow(d *diagnosis.Diagnosis, related diagnosis.Diagnosis) {
+func Follow(d *whyapi.Diagnosis, related whyapi.Diagnosis) {
 	for _, f := range related.Findings {
-		if !slices.ContainsFunc(d.Findings, func(have diagnosis.Finding) bool { return have.Cause == f.Cause && have.Next == f.Next }) {
+		if !slices.ContainsFunc(d.Findings, func(have whyapi.Finding) bool { return have.Cause == f.Cause && have.Next == f.Next }) {
 			f.Chain = append([]string{related.Object}, f.Chain...)
 			d.Add(f)
 		}
@@ -54,19 +55,19 @@ func Follow(d *diagnosis.Diagnosis, related diagnosis.Diagnosis) {
 }
 
 // Weigh makes an app's findings agree with its health. A faulty app has an error, and an app that has just started a pod has no error.
-func Weigh(d *diagnosis.Diagnosis, v fsm.View, app *fsm.Object, health apps.Health, now time.Time) {
+func Weigh(d *whyapi.Diagnosis, v fsm.View, app *fsm.Object, health apps.Health, now time.Time) {
 	if len(d.Findings) == 0 {
 		return
 	}
-	if i := slices.IndexFunc(d.Findings, func(f diagnosis.Finding) bool { return !f.Transient() }); i > 0 {
+	if i := slices.IndexFunc(d.Findings, func(f whyapi.Finding) bool { return !f.Transient() }); i > 0 {
 		d.Findings[0], d.Findings[i] = d.Findings[i], d.Findings[0]
 	}
 	young := func(pod *corev1.Pod) bool { return now.Sub(pod.CreationTimestamp.Time) < settling }
 	if health.Faulty() {
-		d.Findings[0].Severity = diagnosis.Error
-	} else if d.Findings[0].Severity == diagnosis.Error && slices.ContainsFunc(apps.Pods(v, app), young) {
+		d.Findings[0].Severity = whyapi.Error
+	} else if d.Findings[0].Severity == whyapi.Error && slices.ContainsFunc(apps.Pods(v, app), young) {
 		for i := range d.Findings {
-			d.Findings[i].Severity = diagnosis.Warning
+			d.Findings[i].Severity = whyapi.Warning
 		}
 	}
 }

@@ -13,10 +13,10 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
-	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/kinds"
 )
 
@@ -75,7 +75,7 @@ func Hosts(listeners []routing.Listener) []*Host {
 
 func pathsOf(rules []*routing.Rule) (all []Path) {
 	for _, rule := range rules {
-		kind, _ := diagnosis.KindNamed(rule.Source.Kind)
+		kind, _ := whyapi.KindNamed(rule.Source.Kind)
 		p := Path{Object: fsm.Key{Resource: kind.Resource, Namespace: rule.Source.Namespace, Name: rule.Source.Name}, Text: rule.Match.Path}
 		if len(rule.Backends) == 0 {
 			all = append(all, p)
@@ -137,16 +137,16 @@ func (p Path) Endpoints(v fsm.View) (most int) {
 }
 
 // Concerns reports whether a finding of the path's object affects the path. A finding about another Service does not.
-func (p Path) Concerns(f diagnosis.Finding) bool {
+func (p Path) Concerns(f whyapi.Finding) bool {
 	link, _, _ := strings.Cut(cmp.Or(f.Chain...), " ")
 	name, ofService := strings.CutPrefix(link, "service/")
 	return !ofService || name == p.Service.Name
 }
 
 // FirstError returns the reason of the first error that keep accepts, or "". d may be nil.
-func FirstError(d *diagnosis.Diagnosis, keep func(diagnosis.Finding) bool) string {
-	for _, f := range ptr.Deref(d, diagnosis.Diagnosis{}).Findings {
-		if f.Severity == diagnosis.Error && keep(f) {
+func FirstError(d *whyapi.Diagnosis, keep func(whyapi.Finding) bool) string {
+	for _, f := range ptr.Deref(d, whyapi.Diagnosis{}).Findings {
+		if f.Severity == whyapi.Error && keep(f) {
 			return f.Reason()
 		}
 	}

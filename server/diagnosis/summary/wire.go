@@ -3,9 +3,9 @@ package summary
 import (
 	"time"
 
-	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
-	"github.com/holt-project/holt/server/diagnosis/overview"
 )
 
 // Update is one message of the live stream. With Reset it has everything, and otherwise the changes. A nil item is removed.
@@ -15,7 +15,7 @@ type Update struct {
 	Viewer  *Viewer   `json:"viewer,omitempty"`
 	Cluster *Cluster  `json:"cluster,omitempty"`
 	// Report lists no problems. It follows the first Update once the other servers have answered.
-	Report   *overview.Report    `json:"report,omitempty"`
+	Report   *statusapi.Report   `json:"report,omitempty"`
 	Problems map[string]*Problem `json:"problems,omitempty"`
 	Apps     map[string]*App     `json:"apps,omitempty"`     // by apps.ID
 	Pods     map[string]*Pod     `json:"pods,omitempty"`     // by NAMESPACE/NAME
@@ -45,14 +45,14 @@ type Cluster struct {
 
 // Problem is one thing that needs attention.
 type Problem struct {
-	Severity  diagnosis.Severity `json:"severity"`
-	Object    string             `json:"object"` // kind/name
-	Namespace string             `json:"namespace,omitempty"`
-	App       string             `json:"app,omitempty"`
-	Chain     []string           `json:"chain,omitempty"`
-	Cause     string             `json:"cause"`
-	Next      string             `json:"next,omitempty"`
-	Command   string             `json:"command,omitempty"`
+	Severity  whyapi.Severity `json:"severity"`
+	Object    string          `json:"object"` // kind/name
+	Namespace string          `json:"namespace,omitempty"`
+	App       string          `json:"app,omitempty"`
+	Chain     []string        `json:"chain,omitempty"`
+	Cause     string          `json:"cause"`
+	Next      string          `json:"next,omitempty"`
+	Command   string          `json:"command,omitempty"`
 }
 
 // App is a top-level workload. Restarts, CPU and Memory are sums over its pods.

@@ -11,6 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/json"
+
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 )
 
 const (
@@ -21,15 +23,8 @@ const (
 	maxFields = 1000
 )
 
-// Field is a changed field. From is nil for a new field, and To for a removed field.
-type Field struct {
-	Path string `json:"path"`
-	From any    `json:"from,omitempty"`
-	To   any    `json:"to,omitempty"`
-}
-
 // Fields compares two versions of an object in JSON, without the fields that every write changes. secret hides all values.
-func Fields(before, after []byte, secret bool) ([]Field, error) {
+func Fields(before, after []byte, secret bool) ([]fielddiff.Field, error) {
 	var from, to map[string]any
 	if err := errors.Join(json.Unmarshal(before, &from), json.Unmarshal(after, &to)); err != nil {
 		return nil, err
@@ -55,7 +50,7 @@ func Fields(before, after []byte, secret bool) ([]Field, error) {
 }
 
 // compare appends the differences below path.
-func compare(fields []Field, path string, from, to any) []Field {
+func compare(fields []fielddiff.Field, path string, from, to any) []fielddiff.Field {
 	if reflect.DeepEqual(from, to) {
 		return fields
 	}
@@ -72,7 +67,7 @@ func compare(fields []Field, path string, from, to any) []Field {
 	if len(fields) > found {
 		return fields
 	}
-	return append(fields, Field{strings.TrimPrefix(path, "."), from, to})
+	return append(fields, fielddiff.Field{Path: strings.TrimPrefix(path, "."), From: from, To: to})
 }
 
 // children returns the parts of a map, or of a list whose items have distinct names, by their step in a path.

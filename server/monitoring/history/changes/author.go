@@ -5,13 +5,15 @@ import (
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 )
 
 type managerEntry = metav1.ManagedFieldsEntry
 
 // writer returns the entry of the field manager that made a write. It returns the zero entry if the entries do not tell.
 // An update that only removes fields leaves no trace of its manager.
-func writer(before, after []managerEntry, t Type) managerEntry {
+func writer(before, after []managerEntry, t historyapi.Type) managerEntry {
 	for _, e := range after {
 		i := slices.IndexFunc(before, func(old managerEntry) bool {
 			return old.Manager == e.Manager && old.Operation == e.Operation && old.Subresource == e.Subresource && old.APIVersion == e.APIVersion
@@ -27,10 +29,10 @@ func writer(before, after []managerEntry, t Type) managerEntry {
 }
 
 // repeatedWriter finds a manager that has changed only its own fields, within the second of its last write or through the scale.
-func repeatedWriter(entries []managerEntry, t Type) (newest managerEntry) {
+func repeatedWriter(entries []managerEntry, t historyapi.Type) (newest managerEntry) {
 	for _, e := range entries {
 		switch {
-		case e.Subresource == "scale" && t == Scaled:
+		case e.Subresource == "scale" && t == historyapi.Scaled:
 			return managerEntry{Manager: e.Manager}
 		case e.Subresource != "":
 		case newest.Time == nil || newest.Time.Before(e.Time):

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/protected"
@@ -140,7 +141,7 @@ func (b *batch) add(s stream, r *record) {
 	} else if r.Time.Before(b.seen.Add(-maxDelay)) || r.Time.After(b.now) {
 		b.skipped[stream{}] = reasonAbsent
 		r.Time = b.now
-		if r.Type != Unhealthy && r.Type != Healthy {
+		if r.Type != historyapi.Unhealthy && r.Type != historyapi.Healthy {
 			return
 		}
 	}

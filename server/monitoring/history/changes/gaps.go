@@ -3,6 +3,8 @@ package changes
 import (
 	"slices"
 	"time"
+
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 )
 
 const maxGaps = 200
@@ -52,9 +54,9 @@ func gapOf(s stream, lines []string, reason string) gap {
 	return gap{s, lost.oldest, lost.newest, reason}
 }
 
-func (g gap) shown(begins time.Time) Gap {
-	types := slices.DeleteFunc(slices.Clone(allTypes), func(t Type) bool { return !g.Class.has(t) })
-	return Gap{later(g.From, begins).UTC(), g.Until.UTC(), g.Namespace, types, g.Reason}
+func (g gap) shown(begins time.Time) historyapi.Gap {
+	types := slices.DeleteFunc(slices.Clone(allTypes), func(t historyapi.Type) bool { return !g.Class.has(t) })
+	return historyapi.Gap{From: later(g.From, begins).UTC(), Until: g.Until.UTC(), Namespace: g.Namespace, Types: types, Reason: g.Reason}
 }
 
 func (g gap) within(other gap) bool {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/transport/admin"
@@ -42,7 +43,7 @@ func (h *History) answer(w http.ResponseWriter, r *http.Request, user auth.User,
 	defer leave()
 	ctx, cancel := context.WithTimeout(r.Context(), queryTimeout)
 	defer cancel()
-	var page Page
+	var page historyapi.Page
 	var err error
 	select {
 	case <-h.journal.loaded:

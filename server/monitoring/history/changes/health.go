@@ -9,6 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/appid"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
@@ -22,7 +24,7 @@ const (
 )
 
 // faults has the apps and nodes whose last record is Unhealthy.
-type faults map[subject]Severity
+type faults map[subject]historyapi.Severity
 
 // subject is an app or a node. uid is that of the app's namespace.
 type subject struct{ uid, app, node string }
@@ -36,10 +38,10 @@ func subjectOf(s stream, r *record) subject {
 
 func (f faults) note(s stream, r *record) {
 	key := subjectOf(s, r)
-	if r.Type == Healthy {
+	if r.Type == historyapi.Healthy {
 		delete(f, key)
-	} else if r.Type == Unhealthy && f.hasRoom(key) {
-		f[subject{key.uid, strings.Clone(key.app), strings.Clone(key.node)}] = Severity(strings.Clone(string(r.Severity)))
+	} else if r.Type == historyapi.Unhealthy && f.hasRoom(key) {
+		f[subject{key.uid, strings.Clone(key.app), strings.Clone(key.node)}] = historyapi.Severity(strings.Clone(string(r.Severity)))
 	}
 }
 
@@ -63,7 +65,7 @@ func (b *batch) checkHealth() {
 	for o := range b.view.List(nodes, "") {
 		b.nodeHealth(o)
 	}
-	for _, k := range apps.Kinds {
+	for _, k := range appid.Kinds {
 		for o := range b.view.List(k.Resource, "") {
 			if apps.Is(o) {
 				b.appHealth(o)
@@ -77,7 +79,7 @@ func (b *batch) checkHealth() {
 func (b *batch) appHealth(o *fsm.Object) {
 	status := apps.StatusOf(b.view, o, b.now)
 	b.checkDue = apps.Earlier(b.checkDue, status.Recheck)
-	severity := map[apps.Health]Severity{apps.Degraded: Warning, apps.Down: Error}[status.Health]
+	severity := map[apps.Health]historyapi.Severity{apps.Degraded: historyapi.Warning, apps.Down: historyapi.Error}[status.Health]
 	if status.Health == apps.Progressing || !b.turns(o, severity) {
 		return
 	}
@@ -95,19 +97,19 @@ func (b *batch) appHealth(o *fsm.Object) {
 func (b *batch) nodeHealth(o *fsm.Object) {
 	node := o.Value.(*corev1.Node)
 	ready := podrules.NodeReadyCondition(node)
-	severity := Severity("")
+	severity := historyapi.Severity("")
 	summary := "ready"
 	switch joined := node.CreationTimestamp.Add(setupTime); {
 	case ready == nil:
 		return
 	case ready.Status == corev1.ConditionUnknown:
-		severity = Error
+		severity = historyapi.Error
 		summary = "lost"
 	case ready.Status == corev1.ConditionFalse && b.now.Before(joined):
 		b.checkDue = apps.Earlier(b.checkDue, joined)
 		return
 	case ready.Status == corev1.ConditionFalse:
-		severity = Warning
+		severity = historyapi.Warning
 		summary = "not ready: " + ready.Message
 	}
 	if b.turns(o, severity) {
@@ -118,9 +120,9 @@ func (b *batch) nodeHealth(o *fsm.Object) {
 }
 
 // turns reports whether the severity differs from the object's last record, and can be recorded now.
-func (b *batch) turns(o *fsm.Object, severity Severity) bool {
+func (b *batch) turns(o *fsm.Object, severity historyapi.Severity) bool {
 	s := b.streamOf(o, failures)
-	key := subjectOf(s, &record{Change: Change{App: apps.ID(o.Key), Name: o.Name}})
+	key := subjectOf(s, &record{Change: historyapi.Change{App: apps.ID(o.Key), Name: o.Name}})
 	if b.journal.faults[key] == severity {
 		return false
 	}
@@ -131,10 +133,10 @@ func (b *batch) turns(o *fsm.Object, severity Severity) bool {
 	return false
 }
 
-func (b *batch) healthRecord(o *fsm.Object, severity Severity, summary string) record {
-	r := record{part: string(severity), Change: Change{Type: Unhealthy, Severity: severity, Summary: summary}}
+func (b *batch) healthRecord(o *fsm.Object, severity historyapi.Severity, summary string) record {
+	r := record{part: string(severity), Change: historyapi.Change{Type: historyapi.Unhealthy, Severity: severity, Summary: summary}}
 	if severity == "" {
-		r.Type = Healthy
+		r.Type = historyapi.Healthy
 	}
 	b.identify(&r, o)
 	return r
@@ -153,6 +155,7 @@ func (b *batch) closeIfGone(of subject) {
 	if o, exists := b.view.Get(key); isServer || exists && uid == of.uid && b.appOf(o) == of.app {
 		return
 	}
-	b.add(stream{key.Namespace, of.uid, failures}, &record{revision: b.view.Revision(), part: of.app + of.node, Change: Change{Type: Healthy,
-		Resource: key.Resource, Kind: kind, Namespace: key.Namespace, Name: key.Name, App: of.app, Node: of.node, Summary: "no longer exists"}})
+	b.add(stream{key.Namespace, of.uid, failures}, &record{revision: b.view.Revision(), part: of.app + of.node,
+		Change: historyapi.Change{Type: historyapi.Healthy,
+			Resource: key.Resource, Kind: kind, Namespace: key.Namespace, Name: key.Name, App: of.app, Node: of.node, Summary: "no longer exists"}})
 }

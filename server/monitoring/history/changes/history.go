@@ -38,7 +38,7 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// History records the changes that one server sees, and serves Path.
+// History records the changes that one server sees, and serves historyapi.Path.
 type History struct {
 	cfg       Config
 	firstRing encryption.Ring

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/diagnosis/apps"
@@ -44,8 +45,8 @@ func (b *batch) pod(e fsm.Event) {
 	}
 }
 
-func transition(severity Severity, summary string, at time.Time) record {
-	return record{Change: Change{Type: Pod, Severity: severity, Summary: summary, Time: at}}
+func transition(severity historyapi.Severity, summary string, at time.Time) record {
+	return record{Change: historyapi.Change{Type: historyapi.Pod, Severity: severity, Summary: summary, Time: at}}
 }
 
 func podTransition(old, pod *corev1.Pod) record {
@@ -57,13 +58,13 @@ func podTransition(old, pod *corev1.Pod) record {
 	}
 	switch phase := pod.Status.Phase; {
 	case phase != old.Status.Phase && phase == corev1.PodFailed:
-		return transition(Error, strings.TrimSuffix("failed: "+pod.Status.Reason, ": "), time.Time{})
+		return transition(historyapi.Error, strings.TrimSuffix("failed: "+pod.Status.Reason, ": "), time.Time{})
 	case phase != old.Status.Phase && phase == corev1.PodSucceeded:
 		return transition("", "completed", time.Time{})
 	case podutil.Ready(pod) && !podutil.Ready(old):
 		return transition("", "ready", since(corev1.PodReady))
 	case !podutil.Ready(pod) && podutil.Ready(old):
-		return transition(Warning, "not ready", since(corev1.PodReady))
+		return transition(historyapi.Warning, "not ready", since(corev1.PodReady))
 	case pod.Spec.NodeName != old.Spec.NodeName:
 		return transition("", "placed on "+pod.Spec.NodeName, since(corev1.PodScheduled))
 	}
@@ -81,12 +82,12 @@ func (b *batch) containers(o *fsm.Object, before, after []corev1.ContainerStatus
 		end := cmp.Or(now.State.Terminated, now.LastTerminationState.Terminated)
 		switch {
 		case end == nil && apps.CannotStart(now) && !apps.CannotStart(old):
-			r := transition(Error, "container "+now.Name+" cannot start: "+now.State.Waiting.Reason, time.Time{})
+			r := transition(historyapi.Error, "container "+now.Name+" cannot start: "+now.State.Waiting.Reason, time.Time{})
 			r.part = now.Name
 			b.emit(o, r)
 		case end == nil || sameEnd(end, old.State.Terminated) || sameEnd(end, old.LastTerminationState.Terminated):
 		case end.ExitCode != 0 || shouldRun(o.Value.(*corev1.Pod), now.Name):
-			b.emit(o, record{part: now.Name, Change: Change{Type: Restart, Severity: Error, Time: end.FinishedAt.Time,
+			b.emit(o, record{part: now.Name, Change: historyapi.Change{Type: historyapi.Restart, Severity: historyapi.Error, Time: end.FinishedAt.Time,
 				Summary: "container " + now.Name + " " + endSummary(end)}})
 		}
 	}

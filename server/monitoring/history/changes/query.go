@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -75,8 +76,8 @@ func (q *query) set(name, value string) (err error) {
 		}
 	case name == "limit":
 		q.limit, err = strconv.Atoi(value)
-		if err != nil || q.limit < 1 || q.limit > MaxLimit {
-			return fmt.Errorf("give a number from 1 to %d", MaxLimit)
+		if err != nil || q.limit < 1 || q.limit > historyapi.MaxLimit {
+			return fmt.Errorf("give a number from 1 to %d", historyapi.MaxLimit)
 		}
 	case name == "fields":
 		if q.fields, err = strconv.ParseBool(value); err != nil {
@@ -84,8 +85,8 @@ func (q *query) set(name, value string) (err error) {
 		}
 	case name == "type":
 		for t := range strings.SplitSeq(value, ",") {
-			q.types |= setOf(Type(t))
-			if !q.types.has(Type(t)) {
+			q.types |= setOf(historyapi.Type(t))
+			if !q.types.has(historyapi.Type(t)) {
 				return fmt.Errorf("the types are %v", allTypes)
 			}
 		}

@@ -9,7 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holt-project/holt/server/objects/diff"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 )
 
 const (
@@ -22,16 +23,17 @@ const (
 // typeSet has one bit for each of allTypes. The bits are in the files, so new types go last.
 type typeSet uint16
 
-var allTypes = []Type{Created, Edited, Deleted, Rollout, Scaled, Restart, Unhealthy, Healthy, Pod, Event}
+var allTypes = []historyapi.Type{historyapi.Created, historyapi.Edited, historyapi.Deleted, historyapi.Rollout, historyapi.Scaled,
+	historyapi.Restart, historyapi.Unhealthy, historyapi.Healthy, historyapi.Pod, historyapi.Event}
 
 // The classes of types. Each class has its own files and budget, so a flood of Events erases no rollout.
 var (
-	writes   = setOf(Created, Edited, Deleted, Rollout, Scaled)
-	failures = setOf(Restart, Unhealthy, Healthy)
-	routine  = setOf(Pod, Event)
+	writes   = setOf(historyapi.Created, historyapi.Edited, historyapi.Deleted, historyapi.Rollout, historyapi.Scaled)
+	failures = setOf(historyapi.Restart, historyapi.Unhealthy, historyapi.Healthy)
+	routine  = setOf(historyapi.Pod, historyapi.Event)
 )
 
-func setOf(types ...Type) (set typeSet) {
+func setOf(types ...historyapi.Type) (set typeSet) {
 	for _, t := range types {
 		if i := slices.Index(allTypes, t); i >= 0 {
 			set |= 1 << i
@@ -40,9 +42,9 @@ func setOf(types ...Type) (set typeSet) {
 	return set
 }
 
-func (s typeSet) has(t Type) bool { return s&setOf(t) != 0 }
+func (s typeSet) has(t historyapi.Type) bool { return s&setOf(t) != 0 }
 
-func classOf(t Type) typeSet {
+func classOf(t historyapi.Type) typeSet {
 	switch {
 	case writes.has(t):
 		return writes
@@ -61,7 +63,7 @@ type stream struct {
 
 // record is a stored Change. Its ID and Fields are empty until a query returns it.
 type record struct {
-	Change
+	historyapi.Change
 	revision uint64
 	// part tells the records of one revision and type apart.
 	part string
@@ -79,7 +81,7 @@ func (r *record) line() string {
 	b := strconv.AppendInt(make([]byte, 0, 512), r.Time.UnixMicro(), 36)
 	b = strconv.AppendUint(append(b, '\t'), r.revision, 36)
 	for _, text := range r.texts() {
-		b = append(append(b, '\t'), clip(diff.Printable(*text), maxText)...)
+		b = append(append(b, '\t'), clip(fielddiff.Printable(*text), maxText)...)
 	}
 	return string(b) + "\t" + r.diff + "\n"
 }
@@ -113,7 +115,7 @@ func (r *record) id() string {
 
 // guard is the resource whose readers may read the record.
 func (r *record) guard() string {
-	if r.Type == Event {
+	if r.Type == historyapi.Event {
 		return events
 	}
 	return r.Resource
@@ -124,22 +126,22 @@ func newestFirst(a, b *record) int {
 }
 
 // encodeFields fits the fields into maxDiff. It shortens long values first, and then leaves out the last fields.
-func encodeFields(fields []diff.Field) string {
+func encodeFields(fields []fielddiff.Field) string {
 	if whole, _ := json.Marshal(fields); len(whole) <= maxDiff { // the values were decoded from JSON
 		return string(whole)
 	}
 	const reserve = 64 // for the note on further fields
-	var kept []diff.Field
+	var kept []fielddiff.Field
 	size := reserve
 	for i, f := range fields {
 		f, _ = f.Shortened(max(100, maxDiff/16/len(fields))) // JSON takes up to six bytes for one
 		f.Path = clip(f.Path, maxText)
-		size += len(diff.Text(f)) + 1
+		size += len(fielddiff.Text(f)) + 1
 		if size > maxDiff {
-			kept = append(kept, diff.Field{Path: "…", To: fmt.Sprintf("%d more fields", len(fields)-i)})
+			kept = append(kept, fielddiff.Field{Path: "…", To: fmt.Sprintf("%d more fields", len(fields)-i)})
 			break
 		}
 		kept = append(kept, f)
 	}
-	return diff.Text(kept)
+	return fielddiff.Text(kept)
 }

@@ -14,11 +14,12 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/cli/display"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 	"github.com/holt-project/holt/internal/testkit"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/deployment"
 	"github.com/holt-project/holt/server/controllers/replicaset"
-	"github.com/holt-project/holt/server/objects/diff"
 )
 
 const (
@@ -143,9 +144,9 @@ func TestALargeEditKeepsItsDifference(t *testing.T) {
 		s.Put(large)
 		p := s.page(admin, "type=edited&fields=true")
 		var out bytes.Buffer
-		testkit.Must(t, p.Print(&out, false))
+		testkit.Must(t, display.History(&out, p, false))
 		text := out.String()
-		if len(diff.Text(p.Changes[0])) > 16<<10 || !strings.Contains(text, "after") || !strings.Contains(text, "more fields") || strings.Contains(text, "\x1b") {
+		if len(fielddiff.Text(p.Changes[0])) > 16<<10 || !strings.Contains(text, "after") || !strings.Contains(text, "more fields") || strings.Contains(text, "\x1b") {
 			t.Errorf("%q", text)
 		}
 	})

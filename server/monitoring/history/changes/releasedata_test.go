@@ -11,8 +11,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/internal/testkit/releasedata"
-	"github.com/holt-project/holt/server/monitoring/history/changes"
 )
 
 func TestChangesOfEachRelease(t *testing.T) {
@@ -30,9 +30,9 @@ func TestChangesOfEachRelease(t *testing.T) {
 			s.start()
 			defer s.stop()
 
-			want := releasedata.Read[changes.Page](t, dir, "changes.json").Changes
+			want := releasedata.Read[historyapi.Page](t, dir, "changes.json").Changes
 			got := s.page(admin, "namespace=notes&fields=true&limit=2000").Changes
-			got = slices.DeleteFunc(got, func(c changes.Change) bool { return c.Time.After(app.Time) })
+			got = slices.DeleteFunc(got, func(c historyapi.Change) bool { return c.Time.After(app.Time) })
 			if diff := cmp.Diff(want, got); diff != "" || len(want) == 0 {
 				t.Errorf("%d changes (-release +this build):\n%s", len(want), diff)
 			}

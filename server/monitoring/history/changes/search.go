@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/encryption"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/server/auth/rights"
 )
 
@@ -33,7 +34,7 @@ type search struct {
 }
 
 // search reads the newest files first, and stops when older files cannot change the answer.
-func (h *History) search(ctx context.Context, s *search) (Page, error) {
+func (h *History) search(ctx context.Context, s *search) (historyapi.Page, error) {
 	expiry := time.Now().Add(-retention)
 	s.since = later(s.since, expiry)
 	buffers, segments := h.journal.sources(s.since)
@@ -104,7 +105,7 @@ func (s *search) mayReadSome(file *segment) bool {
 }
 
 func (s *search) mayRead(from stream, r *record) bool {
-	return r.Type != Event && s.named == fsm.Key{Resource: r.Resource, Namespace: r.Namespace, Name: r.Name} || s.mayList(r.guard(), from)
+	return r.Type != historyapi.Event && s.named == fsm.Key{Resource: r.Resource, Namespace: r.Namespace, Name: r.Name} || s.mayList(r.guard(), from)
 }
 
 func (s *search) scan(from stream, lines []string) {
@@ -147,8 +148,8 @@ func (s *search) cutAt(i int) {
 	s.found = slices.Delete(s.found, i, len(s.found))
 }
 
-func (s *search) page(begins time.Time, gaps []gap) Page {
-	page := Page{Begins: begins.UTC(), Changes: make([]Change, len(s.found)), More: s.cut != nil}
+func (s *search) page(begins time.Time, gaps []gap) historyapi.Page {
+	page := historyapi.Page{Begins: begins.UTC(), Changes: make([]historyapi.Change, len(s.found)), More: s.cut != nil}
 	for i, r := range s.found {
 		r.ID = r.id()
 		if r.diff != "" {

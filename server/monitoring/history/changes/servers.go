@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 )
 
 // serverHealth records the loss and the return of servers. The Node of a machine with an agent has these records already.
@@ -23,10 +24,10 @@ func (b *batch) serverHealth() {
 			continue
 		}
 		r := record{revision: b.view.Revision(), part: name + "-" + b.now.Format("150405"), // an idle cluster keeps its revision
-			Change: Change{Type: Healthy, Resource: nodes, Kind: "server", Name: name, Node: name, Summary: "answers again"}}
+			Change: historyapi.Change{Type: historyapi.Healthy, Resource: nodes, Kind: "server", Name: name, Node: name, Summary: "answers again"}}
 		if !alive {
-			r.Type = Unhealthy
-			r.Severity = Error
+			r.Type = historyapi.Unhealthy
+			r.Severity = historyapi.Error
 			r.Summary = "lost"
 		}
 		b.add(stream{Class: failures}, &r)

@@ -12,8 +12,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
-	"github.com/holt-project/holt/server/objects/diff"
 )
 
 const (
@@ -62,14 +63,14 @@ func listed(phrases []string, total int) string {
 }
 
 // summarize names the most telling fields of an edit: images first, and metadata last.
-func summarize(key fsm.Key, fields []diff.Field) (Type, string) {
-	t := Edited
-	var images, others, metadata []diff.Field
+func summarize(key fsm.Key, fields []fielddiff.Field) (historyapi.Type, string) {
+	t := historyapi.Edited
+	var images, others, metadata []fielddiff.Field
 	for _, f := range fields {
 		if strings.HasPrefix(f.Path, "spec.template.") && apps.ID(key) != "" {
-			t = Rollout
-		} else if f.Path == "spec.replicas" && t == Edited {
-			t = Scaled
+			t = historyapi.Rollout
+		} else if f.Path == "spec.replicas" && t == historyapi.Edited {
+			t = historyapi.Scaled
 		}
 		switch {
 		case strings.HasSuffix(f.Path, "].name") && strings.Contains(f.Path, ".env["): // the value's field says it
@@ -96,7 +97,7 @@ var switches = map[string][2]string{
 	"spec.unschedulable": {"cordoned", "uncordoned"}, "spec.paused": {"paused", "resumed"}, "spec.suspend": {"suspended", "resumed"},
 }
 
-func phrase(f diff.Field, secret bool) string {
+func phrase(f fielddiff.Field, secret bool) string {
 	if words, ok := switches[f.Path]; ok {
 		if f.To == true {
 			return words[0]
@@ -104,8 +105,8 @@ func phrase(f diff.Field, secret bool) string {
 		return words[1]
 	}
 	name := fieldName(f.Path)
-	from := diff.Plain(f.From)
-	to := diff.Plain(f.To)
+	from := fielddiff.Plain(f.From)
+	to := fielddiff.Plain(f.To)
 	if name == "image" && shortImage(from) != shortImage(to) {
 		from = shortImage(from)
 		to = shortImage(to)

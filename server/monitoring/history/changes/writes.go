@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/diff"
@@ -24,13 +25,13 @@ func (b *batch) write(e fsm.Event) {
 	o := e.Object
 	switch {
 	case e.Type == fsm.Added && !isFixture(o):
-		b.emit(o, record{Change: Change{Type: Created, Summary: creationSummary(o.Value), Time: o.Value.GetCreationTimestamp().Time,
-			Author: writer(nil, o.Value.GetManagedFields(), Created).Manager}})
+		b.emit(o, record{Change: historyapi.Change{Type: historyapi.Created, Summary: creationSummary(o.Value), Time: o.Value.GetCreationTimestamp().Time,
+			Author: writer(nil, o.Value.GetManagedFields(), historyapi.Created).Manager}})
 	case e.Type == fsm.Deleted && (!isFixture(o) || o.Namespace == ""):
-		b.emit(o, record{Change: Change{Type: Deleted, Summary: "deleted"}})
+		b.emit(o, record{Change: historyapi.Change{Type: historyapi.Deleted, Summary: "deleted"}})
 	case e.Type != fsm.Modified:
 	case beginsDeletion(e):
-		b.emit(o, record{Change: Change{Type: Edited, Summary: "deletion requested", Time: deletionTime(o.Value)}})
+		b.emit(o, record{Change: historyapi.Change{Type: historyapi.Edited, Summary: "deletion requested", Time: deletionTime(o.Value)}})
 	case !sameMetadata(e.Prev.Value, o.Value) || !sameContent(e.Prev.Value, o.Value):
 		b.edit(e)
 	}
@@ -99,7 +100,7 @@ func (b *batch) edit(e fsm.Event) {
 	before, errBefore := intent(e.Prev.Value)
 	after, errAfter := intent(o.Value)
 	fields, err := diff.Fields(before, after, o.Resource == "secrets")
-	r := record{Change: Change{Type: Edited, Summary: "changed; the versions cannot be compared"}} // an error may quote a value
+	r := record{Change: historyapi.Change{Type: historyapi.Edited, Summary: "changed; the versions cannot be compared"}} // an error may quote a value
 	if errors.Join(errBefore, errAfter, err) == nil {
 		if len(fields) == 0 {
 			return

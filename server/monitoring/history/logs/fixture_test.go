@@ -26,6 +26,7 @@ import (
 	"github.com/holt-project/holt/agent/streams"
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/holtapi/logsapi"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/monitoring/history/logs"
@@ -181,13 +182,13 @@ type client struct {
 	*httptest.ResponseRecorder
 	t        *testing.T
 	mu       sync.Mutex
-	got      logs.Batch
+	got      logsapi.Batch
 	messages atomic.Int32
 }
 
 func (c *cluster) open(query string) *client {
 	w := &client{ResponseRecorder: httptest.NewRecorder(), t: c.T}
-	go logs.New(c.cfg).Serve(w, httptest.NewRequestWithContext(c.Context(), http.MethodGet, logs.Path+"?"+query, nil), auth.User{Name: "ann"})
+	go logs.New(c.cfg).Serve(w, httptest.NewRequestWithContext(c.Context(), http.MethodGet, logsapi.Path+"?"+query, nil), auth.User{Name: "ann"})
 	synctest.Wait()
 	return w
 }
@@ -195,7 +196,7 @@ func (c *cluster) open(query string) *client {
 func (w *client) Write(message []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var b logs.Batch
+	var b logsapi.Batch
 	err := json.Unmarshal(message, &b)
 	b.Lines = append(w.got.Lines, b.Lines...)
 	b.Notes = append(w.got.Notes, b.Notes...)
@@ -205,13 +206,13 @@ func (w *client) Write(message []byte) (int, error) {
 }
 
 // after returns what has come since the last call, and wants exactly these notes in it.
-func (w *client) after(d time.Duration, notes ...string) (got logs.Batch) {
+func (w *client) after(d time.Duration, notes ...string) (got logsapi.Batch) {
 	w.t.Helper()
 	pass(d)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	got = w.got
-	w.got = logs.Batch{}
+	w.got = logsapi.Batch{}
 	ok := len(got.Notes) == len(notes)
 	for _, note := range notes {
 		ok = ok && strings.Contains(strings.Join(got.Notes, "\n"), note)
@@ -223,7 +224,7 @@ func (w *client) after(d time.Duration, notes ...string) (got logs.Batch) {
 }
 
 // want compares the texts of the next second. A star marks a deleted pod.
-func (w *client) want(lines string, notes ...string) logs.Batch {
+func (w *client) want(lines string, notes ...string) logsapi.Batch {
 	w.t.Helper()
 	got := w.after(time.Second, notes...)
 	var texts []string

@@ -27,7 +27,7 @@ type Config struct {
 	NoHistory bool
 }
 
-// Handler serves Path.
+// Handler serves logsapi.Path.
 type Handler struct {
 	cfg Config
 	// A stream has a seat of backlogs only at its start, when it needs the most memory.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holt-project/holt/internal/holtapi/logsapi"
 	"github.com/holt-project/holt/internal/sleep"
 	"github.com/holt-project/holt/server/transport/jsonstream"
 )
@@ -27,7 +28,7 @@ const (
 // output gathers the lines and notes of a round, and sends them.
 type output struct {
 	send  jsonstream.Send
-	lines []Line
+	lines []logsapi.Line
 	notes []string
 
 	noted   map[string]time.Time
@@ -52,7 +53,7 @@ func (o *output) note(format string, args ...any) {
 }
 
 func (o *output) sort() {
-	slices.SortStableFunc(o.lines, func(a, b Line) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(o.lines, func(a, b logsapi.Line) int { return a.Time.Compare(b.Time) })
 }
 
 // keepLast drops all but the newest n lines, and reports whether it has dropped any.
@@ -81,7 +82,7 @@ func (o *output) flush(ctx context.Context) error {
 			size += len(lines[n].Text)
 		}
 		sleep.For(ctx, time.Until(o.sent.Add(messagePause)))
-		if err := o.write(ctx, Batch{Lines: lines[:n], Notes: notes, Several: o.several && n > 0}); err != nil {
+		if err := o.write(ctx, logsapi.Batch{Lines: lines[:n], Notes: notes, Several: o.several && n > 0}); err != nil {
 			return err
 		}
 		lines = lines[n:]
@@ -92,14 +93,14 @@ func (o *output) flush(ctx context.Context) error {
 
 // end sends the last message, by which a client tells a whole log from a stream that broke off.
 func (o *output) end(ctx context.Context, failure error) {
-	last := Batch{Last: true, Failed: failure != nil}
+	last := logsapi.Batch{Last: true, Failed: failure != nil}
 	if failure != nil {
 		last.Notes = []string{failure.Error()}
 	}
 	_ = o.write(ctx, last) // fails only if the client has left, or the server stops
 }
 
-func (o *output) write(ctx context.Context, b Batch) error {
+func (o *output) write(ctx context.Context, b logsapi.Batch) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/holtapi/logsapi"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
@@ -33,7 +34,7 @@ type query struct {
 }
 
 func parseQuery(values url.Values) (query, error) {
-	q := query{tail: DefaultTail}
+	q := query{tail: logsapi.DefaultTail}
 	for name := range values {
 		if value := values.Get(name); value != "" {
 			if ok, want := q.set(name, value); !ok {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/holtapi/logsapi"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -97,7 +98,8 @@ func (s *stream) advance(src *source, asked source, progress podlogs.Progress) {
 func (s *stream) emit(node string, asked []source, answer podlogs.Answer) {
 	for _, l := range answer.Lines {
 		if src := &asked[l.Source]; s.mayRead(src.Name) {
-			s.out.lines = append(s.out.lines, Line{l.Time, src.Name, l.Container, l.Text, src.isGone(), l.Partial})
+			s.out.lines = append(s.out.lines, logsapi.Line{Time: l.Time, Pod: src.Name, Container: l.Container, Text: l.Text,
+				Deleted: src.isGone(), Partial: l.Partial})
 		}
 	}
 	switch {

@@ -1,4 +1,4 @@
-package overview
+package clusterstatus
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -22,11 +23,11 @@ const (
 )
 
 // Fetch asks the first server that answers.
-func Fetch(ctx context.Context, c *client.Client) (*Report, error) {
+func Fetch(ctx context.Context, c *client.Client) (*statusapi.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	var r Report
-	switch err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: Path}, &r); {
+	var r statusapi.Report
+	switch err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: statusapi.Path}, &r); {
 	case apierrors.IsNotFound(err):
 		return nil, errors.New("the server is too old for holt status: upgrade it, or use holt member list")
 	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err), client.IsUnknownAuthority(err):
@@ -48,7 +49,7 @@ type Display struct {
 }
 
 // Run prints what fetch returns.
-func (d Display) Run(ctx context.Context, fetch func(context.Context) (*Report, error)) error {
+func (d Display) Run(ctx context.Context, fetch func(context.Context) (*statusapi.Report, error)) error {
 	for {
 		r, err := fetch(ctx)
 		switch {
@@ -72,7 +73,7 @@ func (d Display) Run(ctx context.Context, fetch func(context.Context) (*Report, 
 	}
 }
 
-func (d Display) print(r *Report) error {
+func (d Display) print(r *statusapi.Report) error {
 	if d.JSON {
 		enc := json.NewEncoder(d.Out)
 		if !d.Watch {
@@ -80,7 +81,7 @@ func (d Display) print(r *Report) error {
 		}
 		return enc.Encode(r)
 	}
-	text := r.Text(d.All)
+	text := Text(r, d.All)
 	if d.Watch && !d.Terminal {
 		text += "\n"
 	}

@@ -1,15 +1,15 @@
-package overview
+package clusterstatus
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
-	"github.com/holt-project/holt/server/diagnosis"
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/holtapi/statusapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 // Six problems and the summary make 24 lines.
@@ -19,10 +19,10 @@ const (
 )
 
 // Text returns the report for a person. Unless all is set, it has only the first problems, and cuts long reasons.
-func (r *Report) Text(all bool) string {
+func Text(r *statusapi.Report, all bool) string {
 	var b strings.Builder
 	problems := r.Problems
-	width := maxReason
+	width := whyapi.MaxText
 	if !all {
 		problems = problems[:min(len(problems), screenProblems)]
 		width = screenReason
@@ -31,7 +31,7 @@ func (r *Report) Text(all bool) string {
 		if p.Namespace != "" {
 			p.Object += " in " + p.Namespace
 		}
-		fmt.Fprintf(&b, "%-8s %s: %s\n         $ %s\n", strings.ToUpper(string(p.Severity)), p.Object, diagnosis.OneLine(p.Reason, width), p.Command)
+		fmt.Fprintf(&b, "%-8s %s: %s\n         $ %s\n", strings.ToUpper(string(p.Severity)), p.Object, whyapi.OneLine(p.Reason, width), p.Command)
 	}
 	switch more := r.Errors + r.Warnings - len(problems); {
 	case len(problems) == 0:
@@ -42,13 +42,13 @@ func (r *Report) Text(all bool) string {
 		fmt.Fprintf(&b, "and %d more: holt status --all\n", more)
 	}
 	b.WriteString("\n")
-	r.writeSummary(&b)
+	writeSummary(&b, r)
 	return b.String()
 }
 
-func (r *Report) writeSummary(b *strings.Builder) {
+func writeSummary(b *strings.Builder, r *statusapi.Report) {
 	row := func(name, text string) { fmt.Fprintf(b, "%-15s %s\n", name, text) }
-	count := func(name string, c Count, text string) {
+	count := func(name string, c statusapi.Count, text string) {
 		if c.Total > 0 {
 			row(name, fmt.Sprintf("%d/%d %s", c.Healthy, c.Total, text))
 		}
@@ -69,14 +69,14 @@ func (r *Report) writeSummary(b *strings.Builder) {
 	count("Workloads", r.Workloads, "as desired")
 	count("Pods", r.Pods, "ready")
 	if r.Volumes.Health != nil {
-		row("Volumes", r.Volumes.text())
+		row("Volumes", volumesText(r.Volumes))
 	}
 	count("Load balancers", r.LoadBalancers, "ready")
 	count("Sites", r.Sites, "served")
 	count("API extensions", r.Extensions, "reachable")
 	valid := "valid"
 	backup := "no scheduled backup found"
-	versions := "servers: " + tally(serverVersions(r.Servers))
+	versions := "servers: " + statusapi.Tally(statusapi.ServerVersions(r.Servers))
 	source := ""
 	if !r.NextExpiry.IsZero() {
 		valid += "; the next ends in " + duration.HumanDuration(r.NextExpiry.Sub(r.Time))
@@ -85,7 +85,7 @@ func (r *Report) writeSummary(b *strings.Builder) {
 		backup = duration.HumanDuration(max(0, r.Time.Sub(r.LastBackup))) + " ago"
 	}
 	if len(r.NodeVersions) > 0 {
-		versions += "; nodes: " + tally(r.NodeVersions)
+		versions += "; nodes: " + statusapi.Tally(r.NodeVersions)
 	}
 	if r.Leader == "" {
 		source = "; its state may be old"
@@ -96,11 +96,12 @@ func (r *Report) writeSummary(b *strings.Builder) {
 	row("Seen by", r.Server+" at "+r.Time.UTC().Format(time.DateTime)+" UTC"+source)
 }
 
-// tally lists names with their counts.
-func tally(counts map[string]int) string {
-	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(counts)) {
-		parts = append(parts, fmt.Sprintf("%s (%d)", name, counts[name]))
+func volumesText(v statusapi.Volumes) string {
+	var counts []string
+	for _, h := range []copies.Health{copies.Healthy, copies.Degraded, copies.Unavailable} {
+		if v.Health[h] > 0 {
+			counts = append(counts, fmt.Sprint(v.Health[h], " ", h))
+		}
 	}
-	return strings.Join(parts, ", ")
+	return fmt.Sprintf("%s; %s in all, mounted volumes use %s", strings.Join(counts, ", "), whyapi.Size(v.Bytes), whyapi.Size(v.UsedBytes))
 }

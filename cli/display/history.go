@@ -1,4 +1,4 @@
-package changes
+package display
 
 import (
 	"bufio"
@@ -7,11 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holt-project/holt/server/objects/diff"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
+	"github.com/holt-project/holt/internal/holtapi/historyapi"
 )
 
-// Print writes the page for people, with the newest change last.
-func (p Page) Print(out io.Writer, withNamespaces bool) error {
+// History writes the page for people, with the newest change last.
+func History(out io.Writer, p historyapi.Page, withNamespaces bool) error {
 	w := bufio.NewWriter(out)
 	local := func(t time.Time) string { return t.Local().Format(time.DateTime) }
 	for _, c := range slices.Backward(p.Changes) {
@@ -23,8 +24,8 @@ func (p Page) Print(out io.Writer, withNamespaces bool) error {
 		if c.Author != "" {
 			line += "  (by " + c.Author + ")"
 		}
-		fmt.Fprintln(w, diff.Printable(line))
-		diff.Print(w, c.Fields)
+		fmt.Fprintln(w, fielddiff.Printable(line))
+		printFields(w, c.Fields)
 	}
 	if len(p.Changes) == 0 {
 		fmt.Fprintln(w, "No changes found that you may read.")
@@ -37,7 +38,7 @@ func (p Page) Print(out io.Writer, withNamespaces bool) error {
 		if g.Namespace != "" {
 			what += " in the namespace " + g.Namespace
 		}
-		fmt.Fprintln(w, diff.Printable(fmt.Sprintf("Gap: from %s to %s, %s may be missing: %s.", local(g.From), local(g.Until), what, g.Reason)))
+		fmt.Fprintln(w, fielddiff.Printable(fmt.Sprintf("Gap: from %s to %s, %s may be missing: %s.", local(g.From), local(g.Until), what, g.Reason)))
 	}
 	if p.More {
 		fmt.Fprintln(w, "There are older changes: use --limit, --until or --type.")

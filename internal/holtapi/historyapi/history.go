@@ -1,9 +1,9 @@
-package changes
+package historyapi
 
 import (
 	"time"
 
-	"github.com/holt-project/holt/server/objects/diff"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 )
 
 // Path answers a GET with a Page. docs/operate/history.md lists the parameters.
@@ -32,19 +32,19 @@ type Gap struct {
 
 // Change is one entry of the history. The change of an Event names the Event's object.
 type Change struct {
-	ID        string       `json:"id"`
-	Time      time.Time    `json:"time"`
-	Type      Type         `json:"type"`
-	Severity  Severity     `json:"severity,omitempty"`
-	Resource  string       `json:"resource"`
-	Kind      string       `json:"kind"`
-	Namespace string       `json:"namespace,omitempty"`
-	Name      string       `json:"name"`
-	App       string       `json:"app,omitempty"`
-	Node      string       `json:"node,omitempty"`
-	Author    string       `json:"author,omitempty"`
-	Summary   string       `json:"summary"`
-	Fields    []diff.Field `json:"fields,omitempty"`
+	ID        string            `json:"id"`
+	Time      time.Time         `json:"time"`
+	Type      Type              `json:"type"`
+	Severity  Severity          `json:"severity,omitempty"`
+	Resource  string            `json:"resource"`
+	Kind      string            `json:"kind"`
+	Namespace string            `json:"namespace,omitempty"`
+	Name      string            `json:"name"`
+	App       string            `json:"app,omitempty"`
+	Node      string            `json:"node,omitempty"`
+	Author    string            `json:"author,omitempty"`
+	Summary   string            `json:"summary"`
+	Fields    []fielddiff.Field `json:"fields,omitempty"`
 }
 
 // Type says what happened.

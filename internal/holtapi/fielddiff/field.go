@@ -1,24 +1,16 @@
-package diff
+package fielddiff
 
 import (
 	"encoding/json"
-	"fmt"
-	"io"
 	"strings"
 	"unicode"
 )
 
-// Print writes one indented line for each field. The lines cannot control a terminal.
-func Print(w io.Writer, fields []Field) {
-	const limit = 200
-	for _, f := range fields {
-		f, cut := f.Shortened(limit)
-		line := fmt.Sprintf("    %s: %s -> %s", f.Path, Text(f.From), Text(f.To))
-		if cut {
-			line += " (see -o json)"
-		}
-		fmt.Fprintln(w, Printable(line))
-	}
+// Field is a changed field. From is nil for a new field, and To for a removed field.
+type Field struct {
+	Path string `json:"path"`
+	From any    `json:"from,omitempty"`
+	To   any    `json:"to,omitempty"`
 }
 
 // Text returns a value of a Field as JSON, or "(unset)".

@@ -1,18 +1,19 @@
-package plan
+package planapi
 
 import (
-	"cmp"
 	"encoding/json"
-	"fmt"
-	"io"
 	"slices"
-	"strings"
-	"text/tabwriter"
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/server/objects/diff"
+	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 )
+
+// Path takes a Request by POST, and answers with a Report.
+const Path = "/holt/v1/plan"
+
+// MaxRequest is the size of a Request, in bytes.
+const MaxRequest = 16 << 20
 
 // Request asks for a plan.
 type Request struct {
@@ -31,6 +32,19 @@ type Request struct {
 	Replace []types.UID `json:"replace,omitempty"`
 	// Edit comes from the console's editor.
 	Edit *Edit `json:"edit,omitempty"`
+}
+
+// Edit is one object's YAML before and after a user has edited it. As in kubectl edit, only the difference is written.
+// So the edit keeps what others have changed meanwhile.
+type Edit struct {
+	Before string `json:"before"`
+	After  string `json:"after"`
+}
+
+// Patch is the request that applies an Edit.
+type Patch struct {
+	Type types.PatchType `json:"type"`
+	Body string          `json:"body"`
 }
 
 // Action is what would happen to an object.
@@ -61,13 +75,13 @@ type Report struct {
 
 // Object is the result for one object.
 type Object struct {
-	Kind      string       `json:"kind"`
-	Namespace string       `json:"namespace,omitempty"`
-	Name      string       `json:"name"`
-	Action    Action       `json:"action"`
-	Fields    []diff.Field `json:"fields,omitempty"`
-	Reason    string       `json:"reason,omitempty"`
-	Warnings  []string     `json:"warnings,omitempty"`
+	Kind      string            `json:"kind"`
+	Namespace string            `json:"namespace,omitempty"`
+	Name      string            `json:"name"`
+	Action    Action            `json:"action"`
+	Fields    []fielddiff.Field `json:"fields,omitempty"`
+	Reason    string            `json:"reason,omitempty"`
+	Warnings  []string          `json:"warnings,omitempty"`
 	// Patch is set for an Edit that would change the object.
 	Patch *Patch `json:"patch,omitempty"`
 }
@@ -86,46 +100,4 @@ func (r *Report) Succeeds() bool {
 	return r.Incomplete == "" && len(r.Blocked) == 0 &&
 		!slices.ContainsFunc(r.Objects, func(o Object) bool { return o.Action == Refused }) &&
 		!slices.ContainsFunc(r.Pods, func(p Pod) bool { return p.Action == Wait })
-}
-
-// Print writes the report for people.
-func (r *Report) Print(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	for _, o := range r.Objects {
-		o.print(w, string(o.Action))
-	}
-	for _, o := range r.Blocked {
-		o.print(w, "blocked")
-	}
-	alike := map[Pod]int{}
-	total := map[Action]int{}
-	for _, p := range r.Pods {
-		alike[p]++
-		total[p.Action]++
-	}
-	if len(r.Pods) > 0 {
-		fmt.Fprint(w, "\nACTION\tPODS\tNAME\tNODE\tREASON\n")
-	}
-	for _, p := range slices.Compact(slices.Clone(r.Pods)) {
-		fmt.Fprintf(w, "%s\t%d\t%s/%s\t%s\t%s\n", p.Action, alike[p], p.Namespace, p.Name, cmp.Or(p.Node, "-"), cmp.Or(p.Reason, "-"))
-	}
-	fmt.Fprintf(w, "\nPods: %d would start, %d would end, %d would wait.\n", total[Create]+total[Place], total[End], total[Wait])
-	for _, note := range r.Notes {
-		fmt.Fprintln(w, "Note:", note)
-	}
-	if r.Incomplete != "" {
-		fmt.Fprintln(w, "Incomplete:", r.Incomplete)
-	}
-	return w.Flush()
-}
-
-func (o Object) print(w io.Writer, action string) {
-	fmt.Fprintf(w, "%-9s %s %s\n", action, o.Kind, strings.TrimPrefix(o.Namespace+"/"+o.Name, "/"))
-	diff.Print(w, o.Fields)
-	if o.Reason != "" {
-		fmt.Fprintf(w, "    %s\n", o.Reason)
-	}
-	for _, warning := range o.Warnings {
-		fmt.Fprintf(w, "    warning: %s\n", warning)
-	}
 }

@@ -1,15 +1,15 @@
-package diagnosis
+package display
 
 import (
 	"fmt"
 	"strings"
 	"text/tabwriter"
 
-	"github.com/holt-project/holt/server/scheduler"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
-// Text returns the diagnosis for a person.
-func (d *Diagnosis) Text() string {
+// Diagnosis returns the diagnosis for a person.
+func Diagnosis(d *whyapi.Diagnosis) string {
 	var b strings.Builder
 	b.WriteString(d.Object)
 	if d.Namespace != "" {
@@ -37,7 +37,7 @@ func (d *Diagnosis) Text() string {
 	return b.String()
 }
 
-func writeVerdicts(b *strings.Builder, verdicts []scheduler.Verdict) {
+func writeVerdicts(b *strings.Builder, verdicts []whyapi.Verdict) {
 	w := tabwriter.NewWriter(b, 0, 0, 3, ' ', 0)
 	fmt.Fprint(w, "\nNODE\tVERDICT\tREASON\n")
 	for _, n := range verdicts {
@@ -45,7 +45,7 @@ func writeVerdicts(b *strings.Builder, verdicts []scheduler.Verdict) {
 			fmt.Fprintf(w, "%s\tfits\t\n", n.Node)
 		}
 		for _, r := range n.Refusals {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", n.Node, r.Rule, OneLine(strings.Join(r.Reasons, ", "), MaxText))
+			fmt.Fprintf(w, "%s\t%s\t%s\n", n.Node, r.Rule, whyapi.OneLine(strings.Join(r.Reasons, ", "), whyapi.MaxText))
 		}
 	}
 	_ = w.Flush() // a Builder takes everything

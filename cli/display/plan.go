@@ -1,0 +1,55 @@
+package display
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/holt-project/holt/internal/holtapi/planapi"
+)
+
+// Plan writes the report for people.
+func Plan(out io.Writer, r *planapi.Report) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, o := range r.Objects {
+		printPlannedObject(w, o, string(o.Action))
+	}
+	for _, o := range r.Blocked {
+		printPlannedObject(w, o, "blocked")
+	}
+	alike := map[planapi.Pod]int{}
+	total := map[planapi.Action]int{}
+	for _, p := range r.Pods {
+		alike[p]++
+		total[p.Action]++
+	}
+	if len(r.Pods) > 0 {
+		fmt.Fprint(w, "\nACTION\tPODS\tNAME\tNODE\tREASON\n")
+	}
+	for _, p := range slices.Compact(slices.Clone(r.Pods)) {
+		fmt.Fprintf(w, "%s\t%d\t%s/%s\t%s\t%s\n", p.Action, alike[p], p.Namespace, p.Name, cmp.Or(p.Node, "-"), cmp.Or(p.Reason, "-"))
+	}
+	fmt.Fprintf(w, "\nPods: %d would start, %d would end, %d would wait.\n",
+		total[planapi.Create]+total[planapi.Place], total[planapi.End], total[planapi.Wait])
+	for _, note := range r.Notes {
+		fmt.Fprintln(w, "Note:", note)
+	}
+	if r.Incomplete != "" {
+		fmt.Fprintln(w, "Incomplete:", r.Incomplete)
+	}
+	return w.Flush()
+}
+
+func printPlannedObject(w io.Writer, o planapi.Object, action string) {
+	fmt.Fprintf(w, "%-9s %s %s\n", action, o.Kind, strings.TrimPrefix(o.Namespace+"/"+o.Name, "/"))
+	printFields(w, o.Fields)
+	if o.Reason != "" {
+		fmt.Fprintf(w, "    %s\n", o.Reason)
+	}
+	for _, warning := range o.Warnings {
+		fmt.Fprintf(w, "    warning: %s\n", warning)
+	}
+}

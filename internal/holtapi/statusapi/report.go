@@ -1,0 +1,88 @@
+package statusapi
+
+import (
+	"time"
+
+	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+)
+
+// Path is the route of the report.
+const Path = "/holt/v1/overview"
+
+// Report is the state of a cluster as one server sees it.
+type Report struct {
+	Server string    `json:"server"`
+	Time   time.Time `json:"time"`
+	// Leader is empty if the server knows no leader. The objects may be out of date then.
+	Leader string `json:"leader"`
+	// Errors and Warnings count all problems, also the unlisted ones.
+	Errors   int       `json:"errors"`
+	Warnings int       `json:"warnings"`
+	Problems []Problem `json:"problems"`
+
+	Servers       []Server `json:"servers"`
+	Nodes         Count    `json:"nodes"`
+	Pods          Count    `json:"pods"`
+	Workloads     Count    `json:"workloads"`
+	LoadBalancers Count    `json:"loadBalancers"`
+	Sites         Count    `json:"sites"`
+	Certificates  Count    `json:"certificates"`
+	Volumes       Volumes  `json:"volumes,omitzero"`
+	// Extensions counts webhooks, and APIServices of other servers.
+	Extensions Count `json:"extensions"`
+	// Requested is the percentage of the ready nodes' cpu, memory and pods that pods request.
+	Requested map[string]int `json:"requested"`
+	// NextExpiry is the earliest end of a valid certificate.
+	NextExpiry time.Time `json:"nextExpiry,omitzero"`
+	LastBackup time.Time `json:"lastBackup,omitzero"`
+	// NodeVersions counts the nodes by their version.
+	NodeVersions map[string]int `json:"nodeVersions"`
+}
+
+// Count says how many objects are healthy.
+type Count struct {
+	Healthy int `json:"healthy"`
+	Total   int `json:"total"`
+}
+
+// Add counts one object.
+func (c *Count) Add(healthy bool) {
+	c.Total++
+	if healthy {
+		c.Healthy++
+	}
+}
+
+// Problem is one thing that needs attention.
+type Problem struct {
+	Severity  whyapi.Severity `json:"severity"`
+	Object    string          `json:"object"` // kind/name
+	Namespace string          `json:"namespace,omitempty"`
+	Reason    string          `json:"reason"`
+	// Command helps to understand or to mend the problem.
+	Command string `json:"command"`
+}
+
+// Volumes sums up the sized and replicated volumes.
+type Volumes struct {
+	Health map[copies.Health]int `json:"health"`
+	Bytes  int64                 `json:"bytes"`
+	// UsedBytes counts only the volumes that pods have mounted.
+	UsedBytes uint64 `json:"usedBytes"`
+}
+
+// Add counts one volume. It ignores nil.
+func (v *Volumes) Add(image *whyapi.DiskImage) {
+	if image == nil {
+		return
+	}
+	if v.Health == nil {
+		v.Health = map[copies.Health]int{}
+	}
+	v.Health[image.Health]++
+	v.Bytes += image.Bytes
+	if image.UsedBytes != nil {
+		v.UsedBytes += *image.UsedBytes
+	}
+}

@@ -1,0 +1,62 @@
+package whyapi
+
+import (
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holt-project/holt/internal/sites/gateway"
+	"github.com/holt-project/holt/internal/sites/ingress"
+)
+
+// customPrefix begins the name of a custom resource in the store.
+const customPrefix = "custom:"
+
+// Kind is a kind that can be examined.
+type Kind struct {
+	// Name is the singular in lower case, and Short is kubectl's abbreviation.
+	Name, Short string
+	// Resource is the name in the store.
+	Resource string
+}
+
+// Kinds lists all kinds that can be examined.
+var Kinds = []Kind{
+	{"pod", "po", "pods"},
+	{"deployment", "deploy", "deployments.apps"},
+	{"statefulset", "sts", "statefulsets.apps"},
+	{"daemonset", "ds", "daemonsets.apps"},
+	{"replicaset", "rs", "replicasets.apps"},
+	{"replicationcontroller", "rc", "replicationcontrollers"},
+	{"job", "", "jobs.batch"},
+	{"cronjob", "cj", "cronjobs.batch"},
+	{"service", "svc", "services"},
+	{"persistentvolumeclaim", "pvc", "persistentvolumeclaims"},
+	{"ingress", "ing", ingress.Resource},
+	{"gateway", "gtw", gateway.Gateways},
+	{"httproute", "", gateway.HTTPRoutes},
+	{"grpcroute", "", gateway.GRPCRoutes},
+	{"tlsroute", "", gateway.TLSRoutes},
+	{"node", "no", "nodes"},
+	{"persistentvolume", "pv", "persistentvolumes"},
+}
+
+// KindNamed takes the spellings that kubectl takes and prints.
+func KindNamed(word string) (Kind, bool) {
+	word, group, qualified := strings.Cut(strings.ToLower(word), ".")
+	for _, k := range Kinds {
+		if r := GroupResource(k.Resource); word != "" && slices.Contains([]string{k.Name, k.Short, r.Resource}, word) && (!qualified || group == r.Group) {
+			return k, true
+		}
+	}
+	return Kind{}, false
+}
+
+// Namespaced reports whether the kind's objects are in namespaces.
+func (k Kind) Namespaced() bool { return k.Resource != "nodes" && k.Resource != "persistentvolumes" }
+
+// GroupResource returns the API's name of a resource in the store.
+func GroupResource(resource string) schema.GroupResource {
+	return schema.ParseGroupResource(strings.TrimPrefix(resource, customPrefix))
+}
