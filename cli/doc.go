@@ -1,7 +1,13 @@
-// Package cli is holt's command tree: one file per command group, no logic of its own.
+// Package cli is holt's command tree: one file per command group, with its flags and help.
 //
-// Commands parse flags, wire concrete types together and print; everything else lives in the packages
-// that they call. Main may be called once per process.
+// The files also hold the work of the smaller commands: they check arguments, call the API, fall back to the routes of older
+// servers, and print the results. Larger commands, such as holt deploy and holt install, have a package below this one.
+// The commands holt server and holt agent turn their flags into a Config, and run the package server or agent.
+//
+// A command talks to a cluster through the Kubernetes API and the routes of internal/holtapi. It imports server code only
+// to configure and run a server, to work on backup files, or to install the built-in CRDs.
+//
+// Main may be called once per process.
 //
 // The package compiles for macOS and Windows too. A command that needs Linux has a build constraint, and a line in system_other.go.
 package cli

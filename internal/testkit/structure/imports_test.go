@@ -213,7 +213,7 @@ var importRules = []rule{
 		name: "controllers are strangers",
 		why: "each controller is a function of the state and talks to the others through it; one that calls another cannot be " +
 			"tested or reasoned about alone. Code that several controllers need belongs in server/controllers itself, " +
-			"and queries about pods, Jobs or volumes belong in server/objects.",
+			"and queries about pods, Jobs or volumes belong in internal/podrules or server/objects.",
 		check: strangers("server/controllers", controllerSiblings, "server/controllers/volumeevents"),
 		sample: map[string]string{
 			"server/controllers/job/job.go":         importing("HOLT/server/controllers"),

@@ -26,7 +26,8 @@ type rule struct {
 }
 
 // rules are all of them; TestRules holds the repository to each.
-var rules = slices.Concat(importRules, layerRules, shapeRules, habitRules, wordRules, documentRules, releaseRules, tierRules, buildRules)
+var rules = slices.Concat(importRules, layerRules, commandRules, shapeRules, habitRules, wordRules, documentRules, releaseRules,
+	tierRules, buildRules)
 
 func TestRules(t *testing.T) {
 	testkit.WithoutRace(t)
