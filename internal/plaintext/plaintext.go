@@ -57,3 +57,8 @@ func Escape(text string) string {
 	quoted := strconv.Quote(text)
 	return quoted[1 : len(quoted)-1]
 }
+
+// ShortLine is OneLine with at most limit runes. It suits messages that containers or nodes have written.
+func ShortLine(text string, limit int) string {
+	return ClipRunes(OneLine(text), limit)
+}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/podrules"
-	"github.com/holt-project/holt/server/objects/podutil"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
 // failureBackoff sets the delay before a failed pod is replaced.

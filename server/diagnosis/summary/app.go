@@ -13,9 +13,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/auth/rights"
-	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -29,7 +29,7 @@ func PodOf(v fsm.View, reg *kinds.Registry, o *fsm.Object, state apps.State) Pod
 	out := Pod{App: apps.ID(apps.Of(v, o)), Node: pod.Spec.NodeName, State: state, Restarts: restarts(pod)}
 	if state != apps.Ready {
 		const statusColumn = 1
-		out.Reason = diagnosis.OneLine(fmt.Sprint(reg.ByStore(o.Resource).Row(pod, time.Time{})[statusColumn]), maxWord)
+		out.Reason = plaintext.ShortLine(fmt.Sprint(reg.ByStore(o.Resource).Row(pod, time.Time{})[statusColumn]), maxWord)
 	}
 	return out
 }
@@ -101,7 +101,7 @@ func Images(t *corev1.PodTemplateSpec) []string {
 	const maxImages = 20
 	images := []string{}
 	for c := range podrules.ContainersAndSidecars(&t.Spec) {
-		if image := diagnosis.OneLine(c.Image, maxWord); len(images) < maxImages && !slices.Contains(images, image) {
+		if image := plaintext.ShortLine(c.Image, maxWord); len(images) < maxImages && !slices.Contains(images, image) {
 			images = append(images, image)
 		}
 	}

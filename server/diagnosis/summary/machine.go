@@ -11,14 +11,16 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/fence"
 	"github.com/holt-project/holt/internal/contract/nodestats"
+	"github.com/holt-project/holt/internal/contract/selectednode"
+	"github.com/holt-project/holt/internal/plaintext"
 	"github.com/holt-project/holt/internal/podrules"
+	"github.com/holt-project/holt/internal/podrules/podutil"
 	"github.com/holt-project/holt/server/auth/rights"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
 	"github.com/holt-project/holt/server/diagnosis"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/diagnosis/overview"
 	"github.com/holt-project/holt/server/kinds"
-	"github.com/holt-project/holt/server/objects/podutil"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
@@ -26,7 +28,7 @@ import (
 func MachineOf(v fsm.View, n *corev1.Node, usage Usage, defaultSeconds int64, now time.Time) Machine {
 	m := Machine{State: Ready, Node: true, Cordoned: n.Spec.Unschedulable, Version: overview.NodeVersion(n)}
 	if i := slices.IndexFunc(n.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Type == corev1.NodeInternalIP }); i >= 0 {
-		m.Address = diagnosis.OneLine(n.Status.Addresses[i].Address, maxWord)
+		m.Address = plaintext.ShortLine(n.Status.Addresses[i].Address, maxWord)
 	}
 	if !podrules.NodeReady(n) {
 		c := ptr.Deref(podrules.NodeReadyCondition(n), corev1.NodeCondition{LastTransitionTime: n.CreationTimestamp})
@@ -62,7 +64,7 @@ func nextEviction(v fsm.View, n *corev1.Node, defaultSeconds int64, now time.Tim
 
 // VolumeOf sums up a claim. As in a diagnosis, a volume's node, health and use belong to its claim.
 func VolumeOf(v fsm.View, c *corev1.PersistentVolumeClaim, usage Usage, may rights.May) Volume {
-	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[volumeutil.SelectedNode],
+	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[selectednode.Annotation],
 		Size: Amount{Requested: c.Spec.Resources.Requests.Storage().AsApproximateFloat64(), Limit: c.Status.Capacity.Storage().AsApproximateFloat64()}}
 	if record, _ := volumeutil.ClaimRecord(v, c.Namespace, c.Name); record != nil {
 		out.Health = string(record.Spec.Health(volumeutil.NodesReady(v)).Health)
@@ -78,6 +80,6 @@ func VolumeOf(v fsm.View, c *corev1.PersistentVolumeClaim, usage Usage, may righ
 		}
 	}
 	out.Size.Used = number(usage[out.Node].Claims[nodestats.ClaimRef{Namespace: c.Namespace, Name: c.Name}].UsedBytes)
-	out.Size, out.Node = out.Size.rounded(), diagnosis.OneLine(out.Node, maxWord)
+	out.Size, out.Node = out.Size.rounded(), plaintext.ShortLine(out.Node, maxWord)
 	return out
 }
