@@ -17,7 +17,7 @@ import (
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 )
 
-// Bounds of one call. Each is a fraction of a second.
+// Limits on a single call. A call at its limit takes a fraction of a second.
 const (
 	maxRegexSteps  = 50_000_000 // instructions of the pattern times bytes of the text
 	maxPattern     = 32 << 10   // bytes
@@ -30,8 +30,9 @@ const MaxResult = 16 << 20
 
 var regexFunctions = []string{"matches", "find", "findAll"}
 
-// affordable has the functions whose time or memory grows with the product of their arguments' sizes.
-var affordable = map[string]func(args []ref.Val) bool{
+// argumentChecks lists the functions whose time or memory grows with the product of their arguments' sizes. Each check
+// reports whether a call is cheap enough to run.
+var argumentChecks = map[string]func(args []ref.Val) bool{
 	"sets.contains": fewPairs, "sets.intersects": fewPairs, "sets.equivalent": fewPairs, "distinct": fewPairs,
 	"indexOf": shortSearch, "lastIndexOf": shortSearch,
 	"join": func(args []ref.Val) bool { return len(args) == 1 || size(args[0])*size(args[1]) <= MaxResult },
@@ -46,7 +47,8 @@ func fewPairs(args []ref.Val) bool { return size(args[0])*size(args[len(args)-1]
 
 func shortSearch(args []ref.Val) bool { return size(args[0])*size(args[1]) <= maxSearchSteps }
 
-// size is a float, so that products do not overflow.
+// size returns the length of a string or collection, and 1 for other values. It is a float so that products do not
+// overflow.
 func size(v ref.Val) float64 {
 	switch v := v.(type) {
 	case types.String:
@@ -71,15 +73,17 @@ func guardOptions(env *cel.Env) []cel.ProgramOption {
 		}
 		return i, nil
 	})}
-	// CEL replaces a call that has a constant pattern. An optimization for the overload takes precedence and keeps the guard.
+	// CEL's optimizer replaces a call that has a constant pattern, which would drop the guard. An optimization that is
+	// registered for the overload takes precedence, so register one that keeps the call.
 	keep := func(call interpreter.InterpretableCall, pattern string) (interpreter.InterpretableCall, error) {
 		_, err := syntax.Parse(pattern, syntax.Perl)
 		return call, err
 	}
 	for _, name := range regexFunctions {
 		for _, o := range declared[name].OverloadDecls() {
-			options = append(options, cel.OptimizeRegex(&interpreter.RegexOptimization{Function: name, OverloadID: o.ID(), RegexIndex: 1, Factory: keep}),
-				cel.CostTrackerOptions(interpreter.OverloadCostTracker(o.ID(), repetitionCost)))
+			optimization := &interpreter.RegexOptimization{Function: name, OverloadID: o.ID(), RegexIndex: 1, Factory: keep}
+			costTracker := interpreter.OverloadCostTracker(o.ID(), repetitionCost)
+			options = append(options, cel.OptimizeRegex(optimization), cel.CostTrackerOptions(costTracker))
 		}
 	}
 	return options
@@ -87,7 +91,7 @@ func guardOptions(env *cel.Env) []cel.ProgramOption {
 
 func guard(call interpreter.InterpretableCall, f *decls.FunctionDecl) (interpreter.InterpretableV2, error) {
 	name := call.Function()
-	fits := affordable[name]
+	fits := argumentChecks[name]
 	if fits == nil && !slices.Contains(regexFunctions, name) {
 		return call, nil
 	}
@@ -118,7 +122,7 @@ type regex struct {
 	instructions float64
 }
 
-// guardRegex guards one call of a regular expression, and keeps its last pattern compiled.
+// guardRegex wraps one call site of a regular expression function with size checks. It caches the last compiled pattern.
 func guardRegex(name string, run functions.FunctionOp) functions.FunctionOp {
 	var last atomic.Pointer[regex]
 	return func(args ...ref.Val) ref.Val {
@@ -136,11 +140,12 @@ func guardRegex(name string, run functions.FunctionOp) functions.FunctionOp {
 			if err != nil {
 				return types.WrapErr(err)
 			}
-			r = (&regex{instructions: Instructions(parsed)})
+			r = &regex{instructions: Instructions(parsed)}
 			if r.instructions > 2*maxPattern {
 				return tooExpensive(name)
 			}
-			if r.compiled, err = regexp.Compile(string(pattern)); err != nil {
+			r.compiled, err = regexp.Compile(string(pattern))
+			if err != nil {
 				return types.WrapErr(err)
 			}
 			last.Store(r)
@@ -173,7 +178,7 @@ func repetitionCost(args []ref.Val, _ ref.Val) *uint64 {
 	}
 	n := Instructions(parsed)
 	steps := n * size(args[0])
-	if n <= stepsPerByte*size(pattern) || steps > maxRegexSteps { // the guard has refused the latter
+	if n <= stepsPerByte*size(pattern) || steps > maxRegexSteps { // guardRegex has already rejected the second case
 		return nil
 	}
 	return new(uint64(steps / stepsPerCost))

@@ -6,13 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// threadClock returns the calling thread's clock of pthread_getcpuclockid(3). Any thread may read it.
+// threadClock returns a function that reads the CPU time of the calling thread; see pthread_getcpuclockid(3). Any thread
+// may call that function.
 func threadClock() func() time.Duration {
 	const scheduledPerThread = 6
 	id := int32(^unix.Gettid()<<3 | scheduledPerThread)
 	return func() time.Duration {
 		var t unix.Timespec
-		_ = unix.ClockGettime(id, &t) // fails only for a thread that has ended
+		_ = unix.ClockGettime(id, &t) // fails only if the thread has exited
 		return time.Duration(t.Nano())
 	}
 }

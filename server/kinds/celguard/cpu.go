@@ -8,8 +8,8 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// WithCPULimit is like context.WithTimeoutCause, but counts the processor time of the calling goroutine. Waiting does not
-// count, so a busy server refuses no cheap expression. The same goroutine must call end, once.
+// WithCPULimit is like context.WithTimeoutCause, but counts the CPU time of the calling goroutine. Time spent waiting does
+// not count, so a busy server does not reject cheap expressions. The same goroutine must call end exactly once.
 func WithCPULimit(parent context.Context, limit time.Duration, cause error) (ctx context.Context, end func()) {
 	runtime.LockOSThread()
 	ctx, cancel := context.WithCancelCause(parent)

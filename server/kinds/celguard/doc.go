@@ -1,8 +1,8 @@
 // Package celguard bounds the time of CEL expressions, where Kubernetes' cost limits do not.
 //
-// CEL counts a function's cost after the call and cannot interrupt it. So the arguments of expensive functions are
-// checked before the call.
+// CEL counts the cost of a function only after the call, and cannot interrupt it. This package therefore checks the
+// arguments of expensive functions before they run.
 //
-// Code that compiles CEL calls Environment first, also if one of Kubernetes' libraries compiles for it.
-// Any goroutine may use the package.
+// Call Environment before compiling any CEL, even if one of Kubernetes' libraries does the compiling. The package is safe
+// for concurrent use.
 package celguard

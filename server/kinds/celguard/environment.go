@@ -10,7 +10,8 @@ import (
 
 // Environment returns Kubernetes' base environment with the guards. The first call builds it.
 //
-// The libraries for definitions and devices accept no environment: they fetch a shared one. So that one is changed.
+// Kubernetes' libraries for CRDs and devices do not accept an environment. They fetch a shared one, so this function
+// modifies the shared environment in place.
 var Environment = sync.OnceValues(func() (*environment.EnvSet, error) {
 	shared := environment.MustBaseEnvSet(environment.DefaultCompatibilityVersion())
 	guarded, err := shared.Extend(environment.VersionedOptions{

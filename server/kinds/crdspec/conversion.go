@@ -12,7 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// ReviewVersion returns the first of a webhook's ConversionReview versions that Holt speaks, or "".
+// ReviewVersion returns the first of a webhook's ConversionReview versions that Holt supports, or "".
 func ReviewVersion(offered []string) string {
 	for _, v := range offered {
 		if v == "v1" || v == "v1beta1" {

@@ -35,7 +35,7 @@ func (r *report) invalid(path *field.Path, value any, messages ...string) {
 	}
 }
 
-// required reports whether the value is set.
+// required adds an error if the value is empty, and reports whether it is set.
 func (r *report) required(path *field.Path, value string) bool {
 	if value == "" {
 		r.add(field.Required(path, ""))
@@ -43,14 +43,14 @@ func (r *report) required(path *field.Path, value string) bool {
 	return value != ""
 }
 
-// oneOf accepts an empty value.
+// oneOf adds an error unless the value is empty or one of the allowed values.
 func (r *report) oneOf(path *field.Path, value string, allowed ...string) {
 	if value != "" && !slices.Contains(allowed, value) {
 		r.add(field.NotSupported(path, value, allowed))
 	}
 }
 
-// Validate returns the errors of a defaulted definition. old is nil for a new definition.
+// Validate returns the errors of a CRD whose defaults are set. old is nil for a new CRD.
 func Validate(d, old *apiextensionsv1.CustomResourceDefinition) field.ErrorList {
 	r := &report{}
 	spec := &d.Spec
@@ -82,7 +82,7 @@ func Validate(d, old *apiextensionsv1.CustomResourceDefinition) field.ErrorList 
 	if old != nil && apihelpers.IsCRDConditionTrue(old, apiextensionsv1.Established) {
 		r.add(apivalidation.ValidateImmutableField(spec.Scope, old.Spec.Scope, path.Child("scope"))...)
 		r.add(apivalidation.ValidateImmutableField(spec.Names.Kind, old.Spec.Names.Kind, path.Child("names", "kind"))...)
-		if hasBadBundle(d) && !hasBadBundle(old) { // a new definition may have a placeholder, for a tool to replace
+		if hasBadBundle(d) && !hasBadBundle(old) { // a new CRD may have a placeholder that a tool replaces later
 			r.invalid(path.Child("conversion", "webhookClientConfig", "caBundle"), field.OmitValueType{},
 				"unable to load root certificates: unable to parse bytes as PEM block")
 		}
@@ -93,14 +93,16 @@ func Validate(d, old *apiextensionsv1.CustomResourceDefinition) field.ErrorList 
 // ValidateNames checks the spelling of the names that are set.
 func ValidateNames(names *apiextensionsv1.CustomResourceDefinitionNames, path *field.Path) field.ErrorList {
 	var r report
-	for _, name := range [][2]string{{"plural", names.Plural}, {"singular", names.Singular}} {
-		if name[1] != "" {
-			r.invalid(path.Child(name[0]), name[1], validation.IsDNS1035Label(name[1])...)
+	type namedValue struct{ field, value string }
+	for _, n := range []namedValue{{"plural", names.Plural}, {"singular", names.Singular}} {
+		if n.value != "" {
+			r.invalid(path.Child(n.field), n.value, validation.IsDNS1035Label(n.value)...)
 		}
 	}
-	for _, name := range [][2]string{{"kind", names.Kind}, {"listKind", names.ListKind}} {
-		if wrong := validation.IsDNS1035Label(strings.ToLower(name[1])); name[1] != "" && len(wrong) > 0 {
-			r.invalid(path.Child(name[0]), name[1], "may have mixed case, but should otherwise match: "+strings.Join(wrong, ","))
+	for _, n := range []namedValue{{"kind", names.Kind}, {"listKind", names.ListKind}} {
+		problems := validation.IsDNS1035Label(strings.ToLower(n.value))
+		if n.value != "" && len(problems) > 0 {
+			r.invalid(path.Child(n.field), n.value, "may have mixed case, but should otherwise match: "+strings.Join(problems, ","))
 		}
 	}
 	if names.Kind != "" && names.Kind == names.ListKind {
@@ -125,7 +127,7 @@ func checkStoredVersions(r *report, d *apiextensionsv1.CustomResourceDefinition)
 	}
 }
 
-// checkApproval protects the groups below k8s.io and kubernetes.io.
+// checkApproval requires the approval annotation for groups under k8s.io and kubernetes.io.
 func checkApproval(r *report, d *apiextensionsv1.CustomResourceDefinition) {
 	if !apihelpers.IsProtectedCommunityGroup(d.Spec.Group) {
 		return

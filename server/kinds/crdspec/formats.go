@@ -13,7 +13,7 @@ import (
 // maxWarnings bounds the headers of a response.
 const maxWarnings = 16
 
-// Warnings names the formats in a definition's schemas that no validation knows.
+// Warnings returns a warning for each format in a CRD's schemas that validation does not recognize.
 func Warnings(d *apiextensionsv1.CustomResourceDefinition) []string {
 	found := sets.New[string]()
 	for _, v := range d.Spec.Versions {

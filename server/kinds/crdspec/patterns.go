@@ -14,11 +14,11 @@ import (
 // Go's regular expressions do not backtrack, but a match can take the pattern's size times the string's length.
 // Repetitions make a short pattern large. So both the size and the product are bounded.
 const (
-	maxInstructions = 1_000_000  // of all patterns of a definition
+	maxInstructions = 1_000_000  // for all patterns of a CRD
 	maxSteps        = 30_000_000 // for all strings of an object
 )
 
-// patternSizes remembers about how many instructions each pattern compiles to.
+// patternSizes caches the estimated number of instructions that each pattern compiles to.
 type patternSizes map[string]int
 
 func (known patternSizes) of(pattern string) int {
@@ -81,7 +81,8 @@ var matchCall = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`\bself((?:\.\w+)*)\.(?:matches|find|findAll)\(\s*r?(?:'+([^']*)'|"+([^"]*)")`)
 })
 
-// rulePatterns returns the patterns in a node's rules. Many items may each have a rule, and nothing interrupts between rules.
+// rulePatterns returns the patterns in a node's CEL rules. They count toward the limit because a rule may run for each of
+// many items, and evaluation cannot be interrupted between rules.
 func rulePatterns(s *Props, sizes patternSizes) (found []*Patterns) {
 	for _, rule := range s.XValidations {
 		for _, call := range matchCall().FindAllStringSubmatch(rule.Rule, -1) {

@@ -42,23 +42,24 @@ type ruleScope struct {
 	uncorrelated *field.Path
 }
 
-func (sc ruleScope) child(path *field.Path, most *int64) ruleScope {
+func (sc ruleScope) child(path *field.Path, maxCount *int64) ruleScope {
 	sc.path = path
 	sc.root = false
-	sc.unbounded = sc.unbounded || most == nil
-	sc.count = min(sc.count*float64(max(ptr.Deref(most, 1), 0)), math.MaxInt64)
+	sc.unbounded = sc.unbounded || maxCount == nil
+	sc.count = min(sc.count*float64(max(ptr.Deref(maxCount, 1), 0)), math.MaxInt64)
 	return sc
 }
 
 // NewRules compiles the CEL rules of a valid schema. It returns nil, and leaves CEL unused, for a schema without rules.
 func NewRules(s *structural.Structural) (*cel.Validator, error) {
 	var err error
-	(&structural.Visitor{Structural: func(node *structural.Structural) (changed bool) {
+	visitor := structural.Visitor{Structural: func(node *structural.Structural) (changed bool) {
 		if len(node.XValidations) > 0 {
-			_, err = celguard.Environment()
+			_, err = celguard.Environment() // installs the guards before NewValidator compiles the rules
 		}
 		return false
-	}}).Visit(s)
+	}}
+	visitor.Visit(s)
 	if err != nil {
 		return nil, err
 	}
@@ -92,11 +93,13 @@ func (c *ruleChecker) node(s *structural.Structural, sc ruleScope) {
 
 func (c *ruleChecker) compile(s *structural.Structural, sc ruleScope) {
 	path := sc.path.Child("x-kubernetes-validations")
-	var results []cel.CompilationResult
 	env, err := celguard.Environment()
-	if err == nil {
-		results, err = cel.Compile(s, model.SchemaDeclType(s, sc.root || s.XEmbeddedResource), celconfig.PerCallLimit, env, cel.NewExpressionsEnvLoader())
+	if err != nil {
+		c.invalid(path, field.OmitValueType{}, err.Error())
+		return
 	}
+	declType := model.SchemaDeclType(s, sc.root || s.XEmbeddedResource)
+	results, err := cel.Compile(s, declType, celconfig.PerCallLimit, env, cel.NewExpressionsEnvLoader())
 	if err != nil {
 		c.invalid(path, field.OmitValueType{}, err.Error())
 		return
@@ -104,7 +107,7 @@ func (c *ruleChecker) compile(s *structural.Structural, sc ruleScope) {
 	for i, result := range results {
 		rule := s.XValidations[i]
 		at := path.Index(i)
-		c.wording(rule, s, at)
+		c.checkRuleFields(rule, s, at)
 		switch {
 		case result.Error != nil:
 			c.invalid(at.Child("rule"), rule.Rule, result.Error.Detail)
@@ -126,8 +129,8 @@ func (c *ruleChecker) compile(s *structural.Structural, sc ruleScope) {
 	}
 }
 
-// wording checks the parts of a rule that the compiler does not look at.
-func (c *ruleChecker) wording(rule apiextensionsv1.ValidationRule, s *structural.Structural, path *field.Path) {
+// checkRuleFields checks the parts of a rule that the compiler does not look at.
+func (c *ruleChecker) checkRuleFields(rule apiextensionsv1.ValidationRule, s *structural.Structural, path *field.Path) {
 	text := strings.TrimSpace(rule.Rule)
 	message := strings.TrimSpace(rule.Message)
 	switch {
@@ -148,9 +151,9 @@ func (c *ruleChecker) wording(rule apiextensionsv1.ValidationRule, s *structural
 	}
 }
 
-func (c *ruleChecker) limit(path *field.Path, what string, cost, most float64) {
+func (c *ruleChecker) limit(path *field.Path, what string, cost, budget float64) {
 	factor := "more than 100x"
-	switch times := cost / most; {
+	switch times := cost / budget; {
 	case times <= 1:
 		return
 	case times < 1.5:

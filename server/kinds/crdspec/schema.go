@@ -15,7 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// Limits of one definition, over all its distinct schemas. They bound the time and memory of its validation.
+// Limits on one CRD, summed over its distinct schemas. They bound the time and memory that validation takes.
 const (
 	maxFields = 50_000
 	maxRules  = 2_000
@@ -30,11 +30,11 @@ func Convert(s *apiextensionsv1.JSONSchemaProps) (*Props, error) {
 	return out, apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(s, out, nil)
 }
 
-// schemaChecker checks the schemas of one definition.
+// schemaChecker checks the schemas of one CRD.
 type schemaChecker struct {
 	*report
 	fields, rules int
-	// instructions is the size of all patterns, and steps what matching all defaults against them takes.
+	// instructions is the total size of all patterns. steps is the cost of matching all defaults against them.
 	instructions, steps int
 	sizes               patternSizes
 }
@@ -97,7 +97,7 @@ func (c *schemaChecker) root(sent *apiextensionsv1.JSONSchemaProps, path *field.
 func (c *schemaChecker) limits(path *field.Path) {
 	limit := func(have, most int, what string) {
 		if have > most {
-			c.add(field.Forbidden(path, fmt.Sprintf("the definition has more than %d %s: simplify it", most, what)))
+			c.add(field.Forbidden(path, fmt.Sprintf("the CRD has more than %d %s; simplify it", most, what)))
 		}
 	}
 	limit(c.fields, maxFields, "fields")
@@ -156,7 +156,7 @@ func (c *schemaChecker) node(s *Props, p position) {
 	each("oneOf", s.OneOf)
 }
 
-// keywords refuses the parts of JSON Schema that Kubernetes does not support.
+// keywords rejects the parts of JSON Schema that Kubernetes does not support.
 func (c *schemaChecker) keywords(s *Props, p position) {
 	forbid := func(used bool, keyword, reason string) {
 		if used {
@@ -205,7 +205,10 @@ func (c *schemaChecker) topology(s *Props, path *field.Path) {
 	if len(s.XListMapKeys) > 0 && list != "map" {
 		c.invalid(path.Child(listType), list, "must be map if "+listKeys+" is non-empty")
 	}
-	if list != "set" && list != "map" || s.Items == nil || s.Items.Schema == nil { // an array without items is not structural
+	if list != "set" && list != "map" {
+		return
+	}
+	if s.Items == nil || s.Items.Schema == nil { // the structural check reports an array without items
 		return
 	}
 	item := s.Items.Schema

@@ -20,7 +20,8 @@ const (
 	maxWarning          = 256
 )
 
-// maxPath bounds the JSON paths of columns and scales. Their parser and setter take stack or depth for each step.
+// maxPath bounds the length of the JSON paths of printer columns and the scale subresource. Each step of a path adds
+// recursion or nesting when it is parsed or set.
 const maxPath = 1024
 
 type version = apiextensionsv1.CustomResourceDefinitionVersion
@@ -28,7 +29,8 @@ type version = apiextensionsv1.CustomResourceDefinitionVersion
 func checkVersions(r *report, versions []version) {
 	path := field.NewPath("spec", "versions")
 	// A schema that all versions share is checked once. Kubernetes reports its errors under spec.validation.
-	shared := len(versions) > 0 && !slices.ContainsFunc(versions[1:], func(v version) bool { return !reflect.DeepEqual(v.Schema, versions[0].Schema) })
+	differsFromFirst := func(v version) bool { return !reflect.DeepEqual(v.Schema, versions[0].Schema) }
+	shared := len(versions) > 0 && !slices.ContainsFunc(versions[1:], differsFromFirst)
 	schemas := &schemaChecker{report: r}
 	var names []string
 	var s *structural.Structural
@@ -99,8 +101,10 @@ func checkColumns(r *report, columns []apiextensionsv1.CustomResourceColumnDefin
 
 func checkSubresources(r *report, v *version, path *field.Path) {
 	// The status is validated alone, so no keyword at the root may tie it to other fields.
-	if s := v.Schema.OpenAPIV3Schema; v.Subresources.Status != nil && (len(s.AllOf)+len(s.AnyOf)+len(s.OneOf)+len(s.Enum) > 0 ||
-		s.Not != nil || s.Default != nil || s.MinProperties != nil || s.MaxProperties != nil || s.XMapType != nil) {
+	s := v.Schema.OpenAPIV3Schema
+	hasAlternatives := len(s.AllOf)+len(s.AnyOf)+len(s.OneOf)+len(s.Enum) > 0 || s.Not != nil
+	constrainsWholeObject := s.Default != nil || s.MinProperties != nil || s.MaxProperties != nil || s.XMapType != nil
+	if v.Subresources.Status != nil && (hasAlternatives || constrainsWholeObject) {
 		r.invalid(path.Child("schema", "openAPIV3Schema"), field.OmitValueType{}, "allOf, anyOf, oneOf, not, enum, default, minProperties, "+
 			"maxProperties and x-kubernetes-map-type are not allowed at the root of the schema if the status subresource is enabled")
 	}

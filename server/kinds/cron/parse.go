@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// Schedule is when something is due.
+// Schedule is a parsed cron schedule.
 type Schedule struct {
 	// The values of each field that match, as bits.
 	minutes, hours, days, months, weekdays uint64
-	// anyDay says that one of the two fields of days is "*", so that the other one decides alone.
+	// anyDay is set if one of the two day fields is "*", so that the other one decides.
 	anyDay bool
-	// every, unless zero, is all there is.
+	// every is the interval of an "@every" schedule. If it is not zero, the other fields are unused.
 	every time.Duration
 }
 
-// field is the values that may stand in one place of a schedule.
+// field describes the values that are valid in one of the five positions of a schedule.
 type field struct {
 	min, max int
 	names    []string // of the values from min on
@@ -38,7 +38,7 @@ var shorthands = map[string]string{
 
 const everyPrefix = "@every "
 
-// Parse reads a schedule. Its errors are those that users of Kubernetes know.
+// Parse parses a schedule. Its error messages match those of Kubernetes.
 func Parse(text string) (*Schedule, error) {
 	if text == "" {
 		return nil, fmt.Errorf("empty spec string")
@@ -60,17 +60,20 @@ func Parse(text string) (*Schedule, error) {
 	s := &Schedule{}
 	var err error
 	var anyDayOfMonth, anyWeekday bool
-	for i, target := range []struct {
-		field field
-		bits  *uint64
-		any   *bool
-	}{
-		{minutes, &s.minutes, new(bool)}, {hours, &s.hours, new(bool)}, {days, &s.days, &anyDayOfMonth},
-		{months, &s.months, new(bool)}, {weekdays, &s.weekdays, &anyWeekday},
-	} {
-		if *target.bits, *target.any, err = target.field.parse(parts[i]); err != nil {
-			return nil, err
-		}
+	if s.minutes, _, err = minutes.parse(parts[0]); err != nil {
+		return nil, err
+	}
+	if s.hours, _, err = hours.parse(parts[1]); err != nil {
+		return nil, err
+	}
+	if s.days, anyDayOfMonth, err = days.parse(parts[2]); err != nil {
+		return nil, err
+	}
+	if s.months, _, err = months.parse(parts[3]); err != nil {
+		return nil, err
+	}
+	if s.weekdays, anyWeekday, err = weekdays.parse(parts[4]); err != nil {
+		return nil, err
 	}
 	s.anyDay = anyDayOfMonth || anyWeekday
 	return s, nil
@@ -84,20 +87,20 @@ func parseEvery(text, interval string) (*Schedule, error) {
 	return &Schedule{every: max(d.Truncate(time.Second), time.Second)}, nil
 }
 
-// parse reads a list of ranges. any reports whether a "*" without a step is among them.
-func (f field) parse(text string) (bits uint64, any bool, err error) {
+// parse parses a comma-separated list of ranges. isWildcard reports whether one of them is a "*" without a step.
+func (f field) parse(text string) (bits uint64, isWildcard bool, err error) {
 	for _, part := range strings.FieldsFunc(text, func(c rune) bool { return c == ',' }) {
 		more, all, err := f.parseRange(part)
 		if err != nil {
 			return 0, false, err
 		}
-		bits = bits | more
-		any = any || all
+		bits |= more
+		isWildcard = isWildcard || all
 	}
-	return bits, any, nil
+	return bits, isWildcard, nil
 }
 
-func (f field) parseRange(text string) (bits uint64, any bool, err error) {
+func (f field) parseRange(text string) (bits uint64, isWildcard bool, err error) {
 	bounds, stepText, stepped := strings.Cut(text, "/")
 	low, high, ranged := strings.Cut(bounds, "-")
 	from := f.min
@@ -115,7 +118,7 @@ func (f field) parseRange(text string) (bits uint64, any bool, err error) {
 			if to, err = f.value(high); err != nil {
 				return 0, false, err
 			}
-		case !stepped: // "5/10" goes on from 5
+		case !stepped: // "5/10" runs from 5 to the maximum
 			to = from
 		}
 	}
@@ -130,7 +133,7 @@ func (f field) parseRange(text string) (bits uint64, any bool, err error) {
 	if err := f.check(from, to, step, text); err != nil {
 		return 0, false, err
 	}
-	for i := from; i <= to; i += min(step, f.max+1) { // the step may be the largest number: to add it would overflow
+	for i := from; i <= to; i += min(step, f.max+1) { // adding a huge step would overflow
 		bits |= 1 << i
 	}
 	return bits, wild && step == 1, nil

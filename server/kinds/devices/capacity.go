@@ -9,10 +9,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// maxValues is how many amounts of a capacity may be listed.
+// maxValues is the maximum number of validValues in a request policy.
 const maxValues = 10
 
-// validatePolicy checks what amounts of a capacity claims may ask for, when a device is shared.
+// validatePolicy checks the request policy of a capacity, which limits the amounts that claims may request from a shared
+// device.
 func validatePolicy(d *resourcev1.Device, name resourcev1.QualifiedName, path *field.Path) field.ErrorList {
 	capacity := d.Capacity[name]
 	p := capacity.RequestPolicy
@@ -33,7 +34,7 @@ func validatePolicy(d *resourcev1.Device, name resourcev1.QualifiedName, path *f
 	return nil
 }
 
-func validateValues(standard, most resource.Quantity, values []resource.Quantity, path *field.Path) field.ErrorList {
+func validateValues(defaultValue, total resource.Quantity, values []resource.Quantity, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for i := 1; i < len(values); i++ {
 		if values[i-1].Cmp(values[i]) > 0 {
@@ -41,20 +42,24 @@ func validateValues(standard, most resource.Quantity, values []resource.Quantity
 		}
 	}
 	found := false
-	errs = append(errs, eachOnce(values, maxValues, func(v resource.Quantity, path *field.Path) field.ErrorList {
-		found = found || v.Cmp(standard) == 0
-		if v.Cmp(most) <= 0 {
+	checkValue := func(v resource.Quantity, path *field.Path) field.ErrorList {
+		if v.Cmp(defaultValue) == 0 {
+			found = true
+		}
+		if v.Cmp(total) <= 0 {
 			return nil
 		}
-		return field.ErrorList{field.Invalid(path, v.String(), "option is larger than capacity value: "+most.String())}
-	}, func(v resource.Quantity) string { return v.AsDec().String() }, path)...)
+		return field.ErrorList{field.Invalid(path, v.String(), "option is larger than capacity value: "+total.String())}
+	}
+	decimal := func(v resource.Quantity) string { return v.AsDec().String() }
+	errs = append(errs, eachOnce(values, maxValues, checkValue, decimal, path)...)
 	if !found {
-		errs = append(errs, field.Invalid(path, standard.String(), "default value is not valid according to the requestPolicy"))
+		errs = append(errs, field.Invalid(path, defaultValue.String(), "default value is not valid according to the requestPolicy"))
 	}
 	return errs
 }
 
-func validateRange(standard, most resource.Quantity, r *resourcev1.CapacityRequestPolicyRange, path *field.Path) field.ErrorList {
+func validateRange(defaultValue, total resource.Quantity, r *resourcev1.CapacityRequestPolicyRange, path *field.Path) field.ErrorList {
 	if r.Min == nil {
 		return field.ErrorList{field.Required(path.Child("min"), "required when validRange is defined")}
 	}
@@ -64,20 +69,20 @@ func validateRange(standard, most resource.Quantity, r *resourcev1.CapacityReque
 			errs = append(errs, field.Invalid(path.Child(name), value.String(), detail+": "+bound.String()))
 		}
 	}
-	limit("min", r.Min.Cmp(most) > 0, *r.Min, "min is larger than capacity value", most)
-	limit("default", standard.Cmp(*r.Min) < 0, standard, "default is less than min", *r.Min)
+	limit("min", r.Min.Cmp(total) > 0, *r.Min, "min is larger than capacity value", total)
+	limit("default", defaultValue.Cmp(*r.Min) < 0, defaultValue, "default is less than min", *r.Min)
 	if r.Max != nil {
 		limit("max", r.Min.Cmp(*r.Max) > 0, *r.Min, "min is larger than max", *r.Max)
-		limit("max", r.Max.Cmp(most) > 0, *r.Max, "max is larger than capacity value", most)
-		limit("default", standard.Cmp(*r.Max) > 0, standard, "default is more than max", *r.Max)
+		limit("max", r.Max.Cmp(total) > 0, *r.Max, "max is larger than capacity value", total)
+		limit("default", defaultValue.Cmp(*r.Max) > 0, defaultValue, "default is more than max", *r.Max)
 	}
 	if r.Step == nil {
 		return errs
 	}
-	return append(errs, validateStep(standard, most, r, path)...)
+	return append(errs, validateStep(defaultValue, total, r, path)...)
 }
 
-func validateStep(standard, most resource.Quantity, r *resourcev1.CapacityRequestPolicyRange, path *field.Path) field.ErrorList {
+func validateStep(defaultValue, total resource.Quantity, r *resourcev1.CapacityRequestPolicyRange, path *field.Path) field.ErrorList {
 	at := path.Child("step")
 	if r.Step.Sign() <= 0 {
 		return field.ErrorList{field.Invalid(at, r.Step.String(), "must be greater than zero")}
@@ -85,16 +90,16 @@ func validateStep(standard, most resource.Quantity, r *resourcev1.CapacityReques
 	var errs field.ErrorList
 	first := r.Min.DeepCopy()
 	first.Add(*r.Step)
-	if first.Cmp(most) > 0 {
+	if first.Cmp(total) > 0 {
 		errs = append(errs, field.Invalid(at, r.Step.String(),
-			fmt.Sprintf("one step %s is larger than capacity value: %s", first.String(), most.String())))
+			fmt.Sprintf("one step %s is larger than capacity value: %s", first.String(), total.String())))
 	}
-	values := []resource.Quantity{standard}
+	values := []resource.Quantity{defaultValue}
 	if r.Max != nil {
 		values = append(values, *r.Max)
 	}
 	for _, v := range values {
-		if !whole(v, *r.Min, *r.Step) {
+		if !isWholeSteps(v, *r.Min, *r.Step) {
 			errs = append(errs, field.Invalid(at, v.String(),
 				fmt.Sprintf("value is not a multiple of a given step (%s) from (%s)", r.Step.String(), r.Min.String())))
 		}
@@ -102,15 +107,15 @@ func validateStep(standard, most resource.Quantity, r *resourcev1.CapacityReques
 	return errs
 }
 
-// whole reports whether a whole number of steps leads from the start to v. It counts exactly, however large they are.
-func whole(v, start, step resource.Quantity) bool {
+// isWholeSteps reports whether v minus start is a multiple of step. The arithmetic is exact for values of any size.
+func isWholeSteps(v, start, step resource.Quantity) bool {
 	rest := new(big.Rat).Sub(rational(v), rational(start))
 	return rest.Quo(rest, rational(step)).IsInt()
 }
 
 func rational(q resource.Quantity) *big.Rat {
 	r, ok := new(big.Rat).SetString(q.AsDec().String())
-	if !ok { // no Quantity is written in a way that this cannot read
+	if !ok { // cannot happen: every Quantity has a decimal form
 		return new(big.Rat)
 	}
 	return r

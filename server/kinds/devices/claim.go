@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// DefaultClaim asks for one device of each request that does not say otherwise.
+// DefaultClaim sets the defaults of a claim. A request asks for exactly one device unless it says otherwise.
 func DefaultClaim(spec *resourcev1.ResourceClaimSpec) {
 	for i := range spec.Devices.Requests {
 		r := &spec.Devices.Requests[i]
@@ -34,7 +34,7 @@ func defaultAmount(mode *resourcev1.DeviceAllocationMode, count *int64) {
 	}
 }
 
-// DropFromClaim empties the fields of features that are off.
+// DropFromClaim clears the fields of disabled features.
 func DropFromClaim(spec *resourcev1.ResourceClaimSpec) {
 	for i := range spec.Devices.Requests {
 		r := &spec.Devices.Requests[i]
@@ -47,7 +47,7 @@ func DropFromClaim(spec *resourcev1.ResourceClaimSpec) {
 	}
 }
 
-// ValidateClaim checks what a claim asks for.
+// ValidateClaim checks the spec of a ResourceClaim.
 func ValidateClaim(spec *resourcev1.ResourceClaimSpec, path *field.Path) field.ErrorList {
 	claim := &spec.Devices
 	at := path.Child("devices")
@@ -60,7 +60,7 @@ func ValidateClaim(spec *resourcev1.ResourceClaimSpec, path *field.Path) field.E
 	}, at.Child("config"))...)
 }
 
-// requests are the names of a claim's requests, and of the alternatives in each.
+// requests maps the name of each request in a claim to the names of its subrequests.
 type requests map[string]sets.Set[string]
 
 func requestsOf(claim *resourcev1.DeviceClaim) requests {
@@ -78,7 +78,7 @@ func (r requests) validateAll(names []string, path *field.Path) field.ErrorList 
 	return eachOnce(names, resourcev1.DeviceRequestsMaxSize, r.validateName, itself, path)
 }
 
-// validateName checks the name of a request, or that of a request and one of its alternatives.
+// validateName checks a reference of the form "request" or "request/subrequest".
 func (r requests) validateName(name string, path *field.Path) field.ErrorList {
 	const unknown = "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
 	parts := strings.Split(name, "/")
@@ -90,7 +90,8 @@ func (r requests) validateName(name string, path *field.Path) field.ErrorList {
 		errs = append(errs, validateLabel(part, path)...)
 	}
 	alternatives, found := r[parts[0]]
-	if !found || len(parts) == 2 && !alternatives.Has(parts[1]) {
+	unknownSubrequest := len(parts) == 2 && !alternatives.Has(parts[1])
+	if !found || unknownSubrequest {
 		errs = append(errs, field.Invalid(path, name, unknown))
 	}
 	return errs
@@ -120,17 +121,22 @@ func validateRequest(r resourcev1.DeviceRequest, path *field.Path) field.ErrorLi
 		return append(errs, field.Invalid(path, nil, one+", but multiple fields are set"))
 	case r.Exactly != nil:
 		e := r.Exactly
-		return append(errs, wanted{e.DeviceClassName, e.Selectors, e.AllocationMode, e.Count, e.Tolerations, e.Capacity}.validate(path.Child("exactly"))...)
+		request := deviceRequest{e.DeviceClassName, e.Selectors, e.AllocationMode, e.Count, e.Tolerations, e.Capacity}
+		return append(errs, request.validate(path.Child("exactly"))...)
 	}
-	return append(errs, eachOnce(r.FirstAvailable, resourcev1.FirstAvailableDeviceRequestMaxSize,
-		func(s resourcev1.DeviceSubRequest, path *field.Path) field.ErrorList {
-			errs := validateLabel(s.Name, path.Child("name"))
-			return append(errs, wanted{s.DeviceClassName, s.Selectors, s.AllocationMode, s.Count, s.Tolerations, s.Capacity}.validate(path)...)
-		}, func(s resourcev1.DeviceSubRequest) string { return s.Name }, path.Child("firstAvailable"))...)
+	nameOf := func(s resourcev1.DeviceSubRequest) string { return s.Name }
+	return append(errs, eachOnce(r.FirstAvailable, resourcev1.FirstAvailableDeviceRequestMaxSize, validateSubRequest, nameOf,
+		path.Child("firstAvailable"))...)
 }
 
-// wanted is what a request says of devices, whether it is alone or one of several alternatives.
-type wanted struct {
+func validateSubRequest(s resourcev1.DeviceSubRequest, path *field.Path) field.ErrorList {
+	errs := validateLabel(s.Name, path.Child("name"))
+	request := deviceRequest{s.DeviceClassName, s.Selectors, s.AllocationMode, s.Count, s.Tolerations, s.Capacity}
+	return append(errs, request.validate(path)...)
+}
+
+// deviceRequest holds the fields that an exact request and a subrequest have in common.
+type deviceRequest struct {
 	class       string
 	selectors   []resourcev1.DeviceSelector
 	mode        resourcev1.DeviceAllocationMode
@@ -139,7 +145,7 @@ type wanted struct {
 	capacity    *resourcev1.CapacityRequirements
 }
 
-func (w wanted) validate(path *field.Path) field.ErrorList {
+func (w deviceRequest) validate(path *field.Path) field.ErrorList {
 	const (
 		all   = resourcev1.DeviceAllocationModeAll
 		exact = resourcev1.DeviceAllocationModeExactCount

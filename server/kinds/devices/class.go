@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// ValidateClass checks a class of devices.
+// ValidateClass checks the spec of a DeviceClass.
 func ValidateClass(spec *resourcev1.DeviceClassSpec, path *field.Path) field.ErrorList {
 	errs := validateSelectors(spec.Selectors, path.Child("selectors"))
 	errs = append(errs, each(spec.Config, resourcev1.DeviceConfigMaxSize, func(c resourcev1.DeviceClassConfiguration, path *field.Path) field.ErrorList {

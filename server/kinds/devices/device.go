@@ -13,8 +13,8 @@ var semver = regexp.MustCompile(`^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)` +
 	`(-(0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)(\.(0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*))*)?` +
 	`(\+[0-9a-zA-Z-]+(\.[0-9a-zA-Z-]+)*)?$`)
 
-// validateDevice checks one device. chooses says that each device of the slice tells its own nodes.
-func validateDevice(d *resourcev1.Device, chooses bool, path *field.Path) field.ErrorList {
+// validateDevice checks one device. perDeviceNodes is set if each device of the slice selects its own nodes.
+func validateDevice(d *resourcev1.Device, perDeviceNodes bool, path *field.Path) field.ErrorList {
 	errs := validateLabel(d.Name, path.Child("name"))
 	n := len(d.Attributes) + len(d.Capacity)
 	limit := resourcev1.ResourceSliceMaxAttributesAndCapacitiesPerDevice
@@ -36,15 +36,15 @@ func validateDevice(d *resourcev1.Device, chooses bool, path *field.Path) field.
 	errs = append(errs, each(d.Taints, resourcev1.DeviceTaintsMaxLength, ValidateTaint, path.Child("taints"))...)
 	errs = append(errs, eachOnce(d.ConsumesCounters, resourcev1.ResourceSliceMaxDeviceCounterConsumptionsPerDevice, validateConsumption,
 		func(c resourcev1.DeviceCounterConsumption) string { return c.CounterSet }, path.Child("consumesCounters"))...)
-	errs = append(errs, validatePlace(d, chooses, path)...)
+	errs = append(errs, validateNodeSelection(d, perDeviceNodes, path)...)
 	return append(errs, validateBinding(d.BindingConditions, d.BindingFailureConditions, path)...)
 }
 
-func validatePlace(d *resourcev1.Device, chooses bool, path *field.Path) field.ErrorList {
-	if chooses {
+func validateNodeSelection(d *resourcev1.Device, perDeviceNodes bool, path *field.Path) field.ErrorList {
+	if perDeviceNodes {
 		const rule = "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required when `perDeviceNodeSelection` is set to true in the ResourceSlice spec"
-		places := place{name: d.NodeName, selector: d.NodeSelector, all: d.AllNodes}
-		return append(places.validate(path, "must not be empty", nil), exactlyOne(places.said(nil), path, rule, "")...)
+		selection := nodeSelection{name: d.NodeName, selector: d.NodeSelector, all: d.AllNodes}
+		return append(selection.validate(path, "must not be empty", nil), exactlyOne(selection.setFields(nil), path, rule, "")...)
 	}
 	if d.NodeName == nil && d.NodeSelector == nil && d.AllNodes == nil {
 		return nil
@@ -56,8 +56,8 @@ func validatePlace(d *resourcev1.Device, chooses bool, path *field.Path) field.E
 func validateAttribute(a resourcev1.DeviceAttribute, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	values := 0
-	for _, said := range []bool{a.BoolValue != nil, a.IntValue != nil, a.StringValue != nil, a.VersionValue != nil} {
-		if said {
+	for _, set := range []bool{a.BoolValue != nil, a.IntValue != nil, a.StringValue != nil, a.VersionValue != nil} {
+		if set {
 			values++
 		}
 	}

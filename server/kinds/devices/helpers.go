@@ -24,7 +24,7 @@ func invalid(path *field.Path, value any, messages []string) field.ErrorList {
 	return errs
 }
 
-// each checks a list that is not too long; beyond the limit it looks at nothing.
+// each runs check on every item of a list. If the list is longer than limit, it reports only that.
 func each[T any](list []T, limit int, check func(T, *field.Path) field.ErrorList, path *field.Path) field.ErrorList {
 	if len(list) > limit {
 		return field.ErrorList{field.TooMany(path, len(list), limit)}
@@ -36,7 +36,7 @@ func each[T any](list []T, limit int, check func(T, *field.Path) field.ErrorList
 	return errs
 }
 
-// eachOnce is each for a list that has every key once.
+// eachOnce is like each, and also rejects items with duplicate keys.
 func eachOnce[T any, K comparable](list []T, limit int, check func(T, *field.Path) field.ErrorList, key func(T) K, path *field.Path) field.ErrorList {
 	errs := each(list, limit, check, path)
 	if len(list) > limit {
@@ -64,7 +64,7 @@ func oneOf[T ~string](path *field.Path, value T, allowed ...T) field.ErrorList {
 	return field.ErrorList{field.NotSupported(path, value, allowed)}
 }
 
-// required is oneOf for what cannot be left out.
+// required is like oneOf, but reports an empty value as missing.
 func required[T ~string](path *field.Path, value T, allowed ...T) field.ErrorList {
 	if value == "" {
 		return field.ErrorList{field.Required(path, "")}
@@ -72,7 +72,7 @@ func required[T ~string](path *field.Path, value T, allowed ...T) field.ErrorLis
 	return oneOf(path, value, allowed...)
 }
 
-// validateDriver checks the name of a driver, of which the case does not matter.
+// validateDriver checks the name of a driver, ignoring case.
 func validateDriver(name string, path *field.Path) field.ErrorList {
 	if name == "" {
 		return field.ErrorList{field.Required(path, "")}
@@ -102,7 +102,7 @@ func validateLabel(name string, path *field.Path) field.ErrorList {
 	return invalid(path, name, validation.IsDNS1123Label(name))
 }
 
-// validateQualified checks an identifier, which may stand in a driver's domain.
+// validateQualified checks an identifier that may be prefixed with a driver's domain.
 func validateQualified(name string, path *field.Path) field.ErrorList {
 	domain, id, prefixed := strings.Cut(name, "/")
 	if !prefixed {
@@ -136,7 +136,7 @@ func validateIdentifier(id string, path *field.Path) field.ErrorList {
 	return append(errs, invalid(path, id, content.IsCIdentifier(id))...)
 }
 
-// validateJSON wants an object of at most so many bytes.
+// validateJSON requires a JSON object of at most limit bytes.
 func validateJSON(e runtime.RawExtension, limit int, path *field.Path) field.ErrorList {
 	if len(e.Raw) == 0 {
 		return field.ErrorList{field.Required(path, "")}

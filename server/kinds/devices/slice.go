@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// DropFromSlice empties the fields of features that are off.
+// DropFromSlice clears the fields of disabled features.
 func DropFromSlice(spec *resourcev1.ResourceSliceSpec) {
 	spec.PartitionTypeAttribute = nil
 	spec.SkipNodeOperations = nil
@@ -33,7 +33,8 @@ func DropFromSlice(spec *resourcev1.ResourceSliceSpec) {
 	}
 }
 
-// DefaultTaints says since when the taints of a slice's devices are there, if they do not: as before, or since added.
+// DefaultTaints sets timeAdded on the device taints that lack it. A taint that is also in the old spec keeps its time, and
+// any other gets added.
 func DefaultTaints(spec, old *resourcev1.ResourceSliceSpec, added metav1.Time) {
 	type key struct {
 		device, key string
@@ -52,13 +53,14 @@ func DefaultTaints(spec, old *resourcev1.ResourceSliceSpec, added metav1.Time) {
 	for i := range spec.Devices {
 		d := &spec.Devices[i]
 		for j := range d.Taints {
-			DefaultTaint(&d.Taints[j], since[key{d.Name, d.Taints[j].Key, d.Taints[j].Effect}])
-			DefaultTaint(&d.Taints[j], added)
+			taint := &d.Taints[j]
+			DefaultTaint(taint, since[key{d.Name, taint.Key, taint.Effect}])
+			DefaultTaint(taint, added) // has no effect if the old slice had a time
 		}
 	}
 }
 
-// ValidateSlice checks what a driver publishes.
+// ValidateSlice checks the spec of a ResourceSlice.
 func ValidateSlice(spec *resourcev1.ResourceSliceSpec, path *field.Path) field.ErrorList {
 	errs := validateDriver(spec.Driver, path.Child("driver"))
 	pool := path.Child("pool")
@@ -69,31 +71,32 @@ func ValidateSlice(spec *resourcev1.ResourceSliceSpec, path *field.Path) field.E
 	if n := spec.Pool.Generation; n < 0 {
 		errs = append(errs, field.Invalid(pool.Child("generation"), n, "must be greater than or equal to zero"))
 	}
-	places := place{name: spec.NodeName, selector: spec.NodeSelector, all: spec.AllNodes}
-	each := spec.PerDeviceNodeSelection
-	errs = append(errs, places.validate(path, "must be either unset or set to a non-empty string", each)...)
+	selection := nodeSelection{name: spec.NodeName, selector: spec.NodeSelector, all: spec.AllNodes}
+	perDevice := spec.PerDeviceNodeSelection
+	errs = append(errs, selection.validate(path, "must be either unset or set to a non-empty string", perDevice)...)
 	if s := spec.NodeSelector; s != nil && len(s.NodeSelectorTerms) != 1 {
 		errs = append(errs, field.Invalid(path.Child("nodeSelector", "nodeSelectorTerms"), s.NodeSelectorTerms, "must have exactly one node selector term"))
 	}
-	errs = append(errs, exactlyOne(places.said(each), path, "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required", ", but multiple fields are set")...)
+	const rule = "exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required"
+	errs = append(errs, exactlyOne(selection.setFields(perDevice), path, rule, ", but multiple fields are set")...)
 	if spec.SharedCounters != nil && spec.Devices != nil {
 		errs = append(errs, field.Invalid(path, "", "only one of `sharedCounters` or `devices` is allowed"))
 	}
 	errs = append(errs, eachOnce(spec.Devices, maxDevices(spec), func(d resourcev1.Device, path *field.Path) field.ErrorList {
-		return validateDevice(&d, each != nil && *each, path)
+		return validateDevice(&d, perDevice != nil && *perDevice, path)
 	}, func(d resourcev1.Device) string { return d.Name }, path.Child("devices"))...)
 	return append(errs, eachOnce(spec.SharedCounters, resourcev1.ResourceSliceMaxCounterSets, validateCounterSet,
 		func(s resourcev1.CounterSet) string { return s.Name }, path.Child("sharedCounters"))...)
 }
 
-// ValidateSliceUpdate keeps whose devices they are.
+// ValidateSliceUpdate rejects changes to the pool name, the driver and the node name.
 func ValidateSliceUpdate(spec, old *resourcev1.ResourceSliceSpec, path *field.Path) field.ErrorList {
 	errs := apivalidation.ValidateImmutableField(spec.Pool.Name, old.Pool.Name, path.Child("pool", "name"))
 	errs = append(errs, apivalidation.ValidateImmutableField(spec.Driver, old.Driver, path.Child("driver"))...)
 	return append(errs, apivalidation.ValidateImmutableField(spec.NodeName, old.NodeName, path.Child("nodeName"))...)
 }
 
-// maxDevices is lower for slices whose devices take more room.
+// maxDevices returns how many devices a slice may have. The limit is lower if a device has taints or consumes counters.
 func maxDevices(spec *resourcev1.ResourceSliceSpec) int {
 	for i := range spec.Devices {
 		if len(spec.Devices[i].Taints)+len(spec.Devices[i].ConsumesCounters) > 0 {
@@ -103,35 +106,36 @@ func maxDevices(spec *resourcev1.ResourceSliceSpec) int {
 	return resourcev1.ResourceSliceMaxDevices
 }
 
-// place says on which nodes devices can be used.
-type place struct {
+// nodeSelection holds the fields that select the nodes on which devices can be used.
+type nodeSelection struct {
 	name     *string
 	selector *corev1.NodeSelector
 	all      *bool
 }
 
-// said lists the fields that say it. each, which only slices have, leaves it to the devices.
-func (p place) said(each *bool) []string {
+// setFields returns the names of the fields that are set. perDevice is a slice's perDeviceNodeSelection, and nil for a
+// device.
+func (p nodeSelection) setFields(perDevice *bool) []string {
 	var fields []string
 	for _, f := range []struct {
 		name string
-		said bool
+		set  bool
 	}{
 		{"`nodeName`", p.name != nil && *p.name != ""}, {"`nodeSelector`", p.selector != nil},
-		{"`allNodes`", p.all != nil && *p.all}, {"`perDeviceNodeSelection`", each != nil && *each},
+		{"`allNodes`", p.all != nil && *p.all}, {"`perDeviceNodeSelection`", perDevice != nil && *perDevice},
 	} {
-		if f.said {
+		if f.set {
 			fields = append(fields, f.name)
 		}
 	}
 	return fields
 }
 
-func (p place) validate(path *field.Path, nameless string, each *bool) field.ErrorList {
+func (p nodeSelection) validate(path *field.Path, emptyNameMessage string, perDevice *bool) field.ErrorList {
 	var errs field.ErrorList
 	at := path.Child("nodeName")
 	if p.name != nil && *p.name == "" {
-		errs = append(errs, field.Invalid(at, "", nameless))
+		errs = append(errs, field.Invalid(at, "", emptyNameMessage))
 	} else if p.name != nil {
 		errs = append(errs, invalid(at, *p.name, apivalidation.NameIsDNSSubdomain(*p.name, false))...)
 	}
@@ -141,7 +145,7 @@ func (p place) validate(path *field.Path, nameless string, each *bool) field.Err
 	for _, f := range []struct {
 		name  string
 		value *bool
-	}{{"allNodes", p.all}, {"perDeviceNodeSelection", each}} {
+	}{{"allNodes", p.all}, {"perDeviceNodeSelection", perDevice}} {
 		if f.value != nil && !*f.value {
 			errs = append(errs, field.Invalid(path.Child(f.name), false, "must be either unset or set to true"))
 		}
@@ -149,14 +153,14 @@ func (p place) validate(path *field.Path, nameless string, each *bool) field.Err
 	return errs
 }
 
-func exactlyOne(said []string, path *field.Path, rule, several string) field.ErrorList {
-	switch len(said) {
+func exactlyOne(set []string, path *field.Path, rule, several string) field.ErrorList {
+	switch len(set) {
 	case 0:
 		return field.ErrorList{field.Required(path, rule)}
 	case 1:
 		return nil
 	}
-	return field.ErrorList{field.Invalid(path, fmt.Sprintf("{%s}", strings.Join(said, ", ")), rule+several)}
+	return field.ErrorList{field.Invalid(path, fmt.Sprintf("{%s}", strings.Join(set, ", ")), rule+several)}
 }
 
 func validateCounterSet(s resourcev1.CounterSet, path *field.Path) field.ErrorList {

@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// device names one that a claim has, or the share of one.
+// device identifies an allocated device, or a share of one.
 type device struct{ driver, pool, name, share string }
 
 func (d device) String() string {
@@ -50,36 +50,36 @@ func valueOf[T ~string](s *T) T {
 	return *s
 }
 
-// DropFromStatus empties the fields of features that are off, and what drivers report of devices that the claim, whose
-// status was old, no longer has.
+// DropFromStatus clears the fields of disabled features. It also removes the status of each device that was allocated in
+// old and has since been deallocated.
 func DropFromStatus(status, old *resourcev1.ResourceClaimStatus) {
 	if status.Allocation != nil {
 		for i := range status.Allocation.Devices.Results {
 			status.Allocation.Devices.Results[i].SkipNodeOperations = nil
 		}
 	}
-	gone := allocated(old.Allocation).Difference(allocated(status.Allocation))
+	deallocated := allocated(old.Allocation).Difference(allocated(status.Allocation))
 	var kept []resourcev1.AllocatedDeviceStatus
 	for _, s := range status.Devices {
-		if !gone.Has(reported(s)) {
+		if !deallocated.Has(reported(s)) {
 			kept = append(kept, s)
 		}
 	}
 	status.Devices = kept
 }
 
-// ValidateStatus checks the status of claim against its specification and its status before. A claim that is being
-// deleted gets no new users.
+// ValidateStatus checks the status of a claim against its spec and its previous status. A claim that is being deleted
+// cannot get new consumers.
 func ValidateStatus(claim *resourcev1.ResourceClaim, old *resourcev1.ResourceClaimStatus, path *field.Path) field.ErrorList {
 	status := &claim.Status
 	names := requestsOf(&claim.Spec.Devices)
 	at := path.Child("reservedFor")
-	errs := eachOnce(status.ReservedFor, resourcev1.ResourceClaimReservedForMaxSize, validateUser,
+	errs := eachOnce(status.ReservedFor, resourcev1.ResourceClaimReservedForMaxSize, validateConsumer,
 		func(r resourcev1.ResourceClaimConsumerReference) types.UID { return r.UID }, at)
-	has := allocated(status.Allocation)
+	allocatedDevices := allocated(status.Allocation)
 	errs = append(errs, eachOnce(status.Devices, resourcev1.AllocationResultsMaxSize,
 		func(s resourcev1.AllocatedDeviceStatus, path *field.Path) field.ErrorList {
-			return validateReported(&s, has, path)
+			return validateReported(&s, allocatedDevices, path)
 		},
 		reported, path.Child("devices"))...)
 	switch {
@@ -99,7 +99,7 @@ func ValidateStatus(claim *resourcev1.ResourceClaim, old *resourcev1.ResourceCla
 	return errs
 }
 
-func validateUser(r resourcev1.ResourceClaimConsumerReference, path *field.Path) field.ErrorList {
+func validateConsumer(r resourcev1.ResourceClaimConsumerReference, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, part := range []struct{ name, value string }{{"resource", r.Resource}, {"name", r.Name}, {"uid", string(r.UID)}} {
 		if part.value == "" {
@@ -149,12 +149,12 @@ func validateShare[T ~string](id T, path *field.Path) field.ErrorList {
 	return nil
 }
 
-func validateReported(s *resourcev1.AllocatedDeviceStatus, has sets.Set[device], path *field.Path) field.ErrorList {
+func validateReported(s *resourcev1.AllocatedDeviceStatus, allocatedDevices sets.Set[device], path *field.Path) field.ErrorList {
 	errs := validateDriver(s.Driver, path.Child("driver"))
 	errs = append(errs, validatePool(s.Pool, path.Child("pool"))...)
 	errs = append(errs, validateLabel(s.Device, path.Child("device"))...)
 	errs = append(errs, validateShare(valueOf(s.ShareID), path.Child("shareID"))...)
-	if d := reported(*s); !has.Has(d) {
+	if d := reported(*s); !allocatedDevices.Has(d) {
 		errs = append(errs, field.Invalid(path, d.String(), "must be an allocated device in the claim"))
 	}
 	at := path.Child("conditions")
@@ -184,7 +184,8 @@ func validateNetwork(n *resourcev1.NetworkDeviceData, path *field.Path) field.Er
 	}, itself, path.Child("ips"))...)
 }
 
-// validateBinding checks what a device waits for before its pod is bound: with successes come failures.
+// validateBinding checks the conditions that a device must reach before its pod is bound. Binding conditions and failure
+// conditions must be set together.
 func validateBinding(conditions, failures []string, path *field.Path) field.ErrorList {
 	at := path.Child("bindingConditions")
 	failed := path.Child("bindingFailureConditions")

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// DefaultTaint says since when a taint is there, if it does not.
+// DefaultTaint sets the taint's timeAdded, unless it is already set or added is zero.
 func DefaultTaint(t *resourcev1.DeviceTaint, added metav1.Time) {
 	if t.TimeAdded == nil && !added.IsZero() {
 		t.TimeAdded = &added
@@ -22,12 +22,12 @@ func ValidateTaint(t resourcev1.DeviceTaint, path *field.Path) field.ErrorList {
 	return append(errs, required(path.Child("effect"), t.Effect, effects...)...)
 }
 
-// effects are what a taint may do.
+// effects lists the valid effects of a device taint.
 var effects = []resourcev1.DeviceTaintEffect{
 	resourcev1.DeviceTaintEffectNoExecute, resourcev1.DeviceTaintEffectNoSchedule, resourcev1.DeviceTaintEffectNone,
 }
 
-// ValidateTaintSelector checks which devices a rule taints; nil stands for none.
+// ValidateTaintSelector checks the device selector of a DeviceTaintRule. A nil selector is valid and selects no devices.
 func ValidateTaintSelector(s *resourcev1.DeviceTaintSelector, path *field.Path) field.ErrorList {
 	if s == nil {
 		return nil

@@ -32,7 +32,7 @@ const (
 	variables          = "variables"
 )
 
-// checkEvery is how many iterations of loops pass between two checks of the time limit.
+// checkEvery is the number of loop iterations between two checks of the time limit.
 const checkEvery = 10
 
 // The result types of mutations.
@@ -100,18 +100,27 @@ func NewCompiler(s Scope) *Compiler {
 	if s.HasParams {
 		options = append(options, cel.Variable(Params, declare(s.Params, "kubernetes.Params")))
 	}
-	set, err := baseEnvironment()
-	if err == nil {
-		set, err = extend(set, types, options...)
-	}
-	if err == nil && s.HasPatches {
-		set, err = extend(set, nil, common.ResolverEnvOption(&mutation.DynamicTypeResolver{}), environment.UnversionedLib(library.JSONPatch))
-	}
-	c.err = err
-	if err == nil {
-		c.env = set.StoredExpressionsEnv()
-	}
+	c.env, c.err = newEnvironment(types, options, s.HasPatches)
 	return c
+}
+
+// newEnvironment extends the base environment with the types and variables of one policy or webhook.
+func newEnvironment(types []*apiservercel.DeclType, options []cel.EnvOption, hasPatches bool) (*cel.Env, error) {
+	set, err := baseEnvironment()
+	if err != nil {
+		return nil, err
+	}
+	set, err = extend(set, types, options...)
+	if err != nil {
+		return nil, err
+	}
+	if hasPatches {
+		set, err = extend(set, nil, common.ResolverEnvOption(&mutation.DynamicTypeResolver{}), environment.UnversionedLib(library.JSONPatch))
+		if err != nil {
+			return nil, err
+		}
+	}
+	return set.StoredExpressionsEnv(), nil
 }
 
 // Compile compiles an expression whose result has one of the types, or any type if no type is given.

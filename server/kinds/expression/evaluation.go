@@ -76,7 +76,7 @@ func (e *Evaluation) Eval(p *Program) (ref.Val, error) {
 	return v, nil
 }
 
-// All reports whether all conditions hold. A false condition outweighs the errors of the other conditions.
+// All reports whether all conditions are true. If one is false, errors in the other conditions are ignored.
 func (e *Evaluation) All(conditions []*Program) (bool, error) {
 	var first error
 	for _, p := range conditions {

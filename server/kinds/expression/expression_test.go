@@ -71,7 +71,8 @@ func TestExpressionsShareCost(t *testing.T) {
 		e, end := c.Begin(t.Context(), largeObject)
 		defer end()
 		var err error
-		for p, i := c.Compile("object.text.contains('"+strings.Repeat("b", 80)+"')"), 0; i < 20; i++ {
+		p := c.Compile("object.text.contains('" + strings.Repeat("b", 80) + "')")
+		for range 20 {
 			_, err = e.Eval(p)
 		}
 		if !errors.Is(err, errCost) {

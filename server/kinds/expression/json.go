@@ -69,7 +69,8 @@ func (c *converter) convert(v ref.Val) any {
 		return c.object(v)
 	case traits.Lister:
 		list := []any{}
-		for it := v.Iterator(); c.err == nil && it.HasNext() == types.True; {
+		it := v.Iterator()
+		for c.err == nil && it.HasNext() == types.True {
 			list = append(list, c.convert(it.Next()))
 		}
 		return list
@@ -83,7 +84,8 @@ func (c *converter) convert(v ref.Val) any {
 
 func (c *converter) object(m traits.Mapper) map[string]any {
 	object := map[string]any{}
-	for it := m.Iterator(); c.err == nil && it.HasNext() == types.True; {
+	it := m.Iterator()
+	for c.err == nil && it.HasNext() == types.True {
 		key := it.Next()
 		name, ok := key.(types.String)
 		if !ok {

@@ -48,7 +48,7 @@ func validateNodeAffinity(a *corev1.NodeAffinity, path *field.Path) field.ErrorL
 	return errs
 }
 
-// ValidateNodeSelector checks what a node must fulfil.
+// ValidateNodeSelector checks a required node selector.
 func ValidateNodeSelector(selector *corev1.NodeSelector, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	at := path.Child("nodeSelectorTerms")

@@ -40,8 +40,8 @@ func ValidateAnnotations(annotations map[string]string, spec *corev1.PodSpec, pa
 		case key == corev1.PodDeletionCost && !validCost(value):
 			errs = append(errs, field.Invalid(at, value, "must be a 32bit integer"))
 		case appArmor:
-			if !hasContainer(spec, container) && !slices.ContainsFunc(spec.EphemeralContainers,
-				func(c corev1.EphemeralContainer) bool { return c.Name == container }) {
+			isEphemeral := slices.ContainsFunc(spec.EphemeralContainers, func(c corev1.EphemeralContainer) bool { return c.Name == container })
+			if !hasContainer(spec, container) && !isEphemeral {
 				errs = append(errs, field.Invalid(at, container, "container not found"))
 			}
 			if !known && value != "" {
@@ -59,8 +59,10 @@ func ValidateAnnotations(annotations map[string]string, spec *corev1.PodSpec, pa
 
 // validCost allows neither a plus sign nor a leading zero.
 func validCost(text string) bool {
-	_, err := strconv.ParseInt(text, 10, 32)
-	return err == nil && (text == "0" || text[0] != '0' && text[0] != '+')
+	if _, err := strconv.ParseInt(text, 10, 32); err != nil {
+		return false
+	}
+	return text == "0" || (text[0] != '0' && text[0] != '+')
 }
 
 // ValidateProfiles checks that the fields for seccomp and AppArmor agree with the annotations, if both are set.
@@ -97,7 +99,7 @@ func ValidateProfiles(annotations map[string]string, spec *corev1.PodSpec, path 
 	return errs
 }
 
-// ValidateAnnotationsUpdate refuses to add, change or remove the AppArmor annotations of a pod.
+// ValidateAnnotationsUpdate rejects adding, changing or removing the AppArmor annotations of a pod.
 func ValidateAnnotationsUpdate(annotations, old map[string]string, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for key, was := range old {
@@ -116,7 +118,8 @@ func ValidateAnnotationsUpdate(annotations, old map[string]string, path *field.P
 // ApplyAppArmor copies the AppArmor annotations of a new pod to the containers that have no profile. It returns the keys
 // of these annotations. It skips runtime/default, because most nodes lack that profile and would not start the pod.
 func ApplyAppArmor(pod *corev1.Pod) (keys []string) {
-	if len(pod.Annotations) == 0 || pod.Spec.SecurityContext != nil && pod.Spec.SecurityContext.AppArmorProfile != nil {
+	podHasProfile := pod.Spec.SecurityContext != nil && pod.Spec.SecurityContext.AppArmorProfile != nil
+	if len(pod.Annotations) == 0 || podHasProfile {
 		return nil
 	}
 	EachContainer(&pod.Spec, nil, func(c *corev1.Container, _ *field.Path) {

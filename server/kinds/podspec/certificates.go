@@ -14,10 +14,10 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// ShortestCertificate is the least lifetime of a pod's certificate, in seconds.
+// ShortestCertificate is the minimum lifetime of a pod's certificate, in seconds.
 const ShortestCertificate = 60 * 60
 
-// LongestCertificate returns the greatest lifetime of a pod's certificate from the signer, in seconds.
+// LongestCertificate returns the maximum lifetime of a pod's certificate from the signer, in seconds.
 func LongestCertificate(signer string) int32 {
 	const day = 24 * 60 * 60
 	if domain, _, _ := strings.Cut(signer, "/"); strings.HasSuffix("."+domain, ".kubernetes.io") {

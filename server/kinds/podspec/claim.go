@@ -33,18 +33,21 @@ func ValidateClaim(spec *corev1.PersistentVolumeClaimSpec, path *field.Path) fie
 	return append(errs, validateClass(spec.VolumeAttributesClassName, path.Child("volumeAttributesClassName"))...)
 }
 
-// ValidateAccessModes checks how a volume may be used by several.
+// ValidateAccessModes checks the access modes of a PersistentVolume or PersistentVolumeClaim.
 func ValidateAccessModes(modes []corev1.PersistentVolumeAccessMode, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	alone := false
-	others := false
+	hasOncePod := false
+	hasOtherMode := false
 	for _, mode := range modes {
-		wrong := oneOf(path, mode, corev1.ReadOnlyMany, corev1.ReadWriteMany, corev1.ReadWriteOnce, corev1.ReadWriteOncePod)
-		errs = append(errs, wrong...)
-		alone = alone || mode == corev1.ReadWriteOncePod
-		others = others || mode != corev1.ReadWriteOncePod && len(wrong) == 0
+		modeErrs := oneOf(path, mode, corev1.ReadOnlyMany, corev1.ReadWriteMany, corev1.ReadWriteOnce, corev1.ReadWriteOncePod)
+		errs = append(errs, modeErrs...)
+		if mode == corev1.ReadWriteOncePod {
+			hasOncePod = true
+		} else if len(modeErrs) == 0 {
+			hasOtherMode = true
+		}
 	}
-	if alone && others {
+	if hasOncePod && hasOtherMode {
 		errs = append(errs, field.Forbidden(path, "may not use ReadWriteOncePod with other access modes"))
 	}
 	return errs

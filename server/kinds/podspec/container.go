@@ -18,19 +18,19 @@ type containerScope struct {
 	names sets.Set[string]
 	// hostPorts are the "PROTOCOL/IP/port" seen so far.
 	hostPorts sets.Set[string]
-	// devices are the names of the pod's claims of devices.
+	// devices holds the names in the pod's spec.resourceClaims.
 	devices     sets.Set[string]
 	restart     corev1.RestartPolicy
 	hostNetwork bool
 	hostUsers   bool
-	// graceful is the pod's grace period; nil when missing.
-	graceful *int64
+	// gracePeriod is the pod's terminationGracePeriodSeconds, or nil.
+	gracePeriod *int64
 }
 
 func validateAllContainers(spec *corev1.PodSpec, volumes map[string]corev1.VolumeSource, path *field.Path) field.ErrorList {
 	scope := &containerScope{
 		volumes: volumes, names: sets.New[string](), hostPorts: sets.New[string](),
-		hostNetwork: spec.HostNetwork, restart: spec.RestartPolicy, graceful: spec.TerminationGracePeriodSeconds,
+		hostNetwork: spec.HostNetwork, restart: spec.RestartPolicy, gracePeriod: spec.TerminationGracePeriodSeconds,
 		hostUsers: spec.HostUsers == nil || *spec.HostUsers,
 	}
 	var errs field.ErrorList
@@ -55,11 +55,11 @@ func validateAllContainers(spec *corev1.PodSpec, volumes map[string]corev1.Volum
 
 // initContainer allows probes and hooks only for a sidecar, which is an init container that always restarts.
 func (s *containerScope) initContainer(c *corev1.Container, path *field.Path) field.ErrorList {
-	// Init containers end before others start, so their host ports cannot collide with the others'.
-	alone := *s
-	alone.hostPorts = sets.New[string]()
-	alone.hostNetwork = false
-	errs := alone.container(c, path)
+	// Init containers exit before the other containers start, so their host ports cannot collide.
+	initScope := *s
+	initScope.hostPorts = sets.New[string]()
+	initScope.hostNetwork = false
+	errs := initScope.container(c, path)
 	errs = append(errs, validateRestart(c, path)...)
 	if podrules.IsSidecar(c) {
 		return append(errs, s.probes(c, path)...)
@@ -139,7 +139,7 @@ func (s *containerScope) container(c *corev1.Container, path *field.Path) field.
 	errs = append(errs, validateEnvFrom(c.EnvFrom, path.Child("envFrom"))...)
 	errs = append(errs, s.mounts(c, path)...)
 	errs = append(errs, ValidateResources(&c.Resources, path.Child("resources"))...)
-	errs = append(errs, validateClaimed(c.Resources.Claims, s.devices, path.Child("resources", "claims"))...)
+	errs = append(errs, validateContainerClaims(c.Resources.Claims, s.devices, path.Child("resources", "claims"))...)
 	errs = append(errs, validateResize(c.ResizePolicy, s.restart, path.Child("resizePolicy"))...)
 	errs = append(errs, validateSecurity(c.SecurityContext, s.hostUsers, path.Child("securityContext"))...)
 	return errs

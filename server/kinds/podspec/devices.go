@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// validateDevices checks the claims of devices that a pod refers to. It returns their names in the pod.
+// validateDevices checks a pod's spec.resourceClaims, and returns the names that its containers may refer to.
 func validateDevices(claims []corev1.PodResourceClaim, path *field.Path) (sets.Set[string], field.ErrorList) {
 	var errs field.ErrorList
 	names := sets.New[string]()
@@ -38,12 +38,13 @@ func validateDevices(claims []corev1.PodResourceClaim, path *field.Path) (sets.S
 	return names, errs
 }
 
-// validateClaimed checks which of the pod's claims a container has: a claim as a whole, or some of its requests.
-func validateClaimed(claims []corev1.ResourceClaim, known sets.Set[string], path *field.Path) field.ErrorList {
+// validateContainerClaims checks a container's references to the pod's resource claims. Each refers to a whole claim, or
+// to one of its requests.
+func validateContainerClaims(claims []corev1.ResourceClaim, known sets.Set[string], path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	whole := sets.New[string]()
-	parts := sets.New[corev1.ResourceClaim]()
-	begun := sets.New[string]()
+	wholeClaims := sets.New[string]()
+	seenEntries := sets.New[corev1.ResourceClaim]()
+	seenNames := sets.New[string]()
 	for i, c := range claims {
 		at := path.Index(i)
 		if c.Name == "" {
@@ -53,13 +54,14 @@ func validateClaimed(claims []corev1.ResourceClaim, known sets.Set[string], path
 		if c.Request != "" {
 			errs = append(errs, invalid(at.Child("request"), c.Request, validation.IsDNS1123Label(c.Request))...)
 		}
-		if whole.Has(c.Name) || parts.Has(c) || c.Request == "" && begun.Has(c.Name) {
+		coversEarlierEntry := c.Request == "" && seenNames.Has(c.Name)
+		if wholeClaims.Has(c.Name) || seenEntries.Has(c) || coversEarlierEntry {
 			errs = append(errs, field.Duplicate(at, c.Name))
 		}
-		parts.Insert(c)
-		begun.Insert(c.Name)
+		seenEntries.Insert(c)
+		seenNames.Insert(c.Name)
 		if c.Request == "" {
-			whole.Insert(c.Name)
+			wholeClaims.Insert(c.Name)
 		}
 		if !known.Has(c.Name) {
 			unknown := field.NotFound(at, c.Name)

@@ -17,13 +17,14 @@ func hostPortKey(port corev1.ContainerPort) string {
 }
 
 var (
-	// envFields are the fields of a pod that an environment variable may show; volumeFields those that a file may.
+	// envFields are the pod fields that an environment variable may expose, and volumeFields those that a downward API
+	// volume may.
 	envFields = sets.New("metadata.name", "metadata.namespace", "metadata.uid", "spec.nodeName",
 		"spec.serviceAccountName", "status.hostIP", "status.hostIPs", "status.podIP", "status.podIPs")
 	volumeFields = sets.New("metadata.name", "metadata.namespace", "metadata.labels", "metadata.annotations", "metadata.uid")
-	// otherFields are known and shown by neither.
+	// otherFields are valid field paths that neither may expose.
 	otherFields = sets.New("spec.restartPolicy", "spec.schedulerName", "status.phase")
-	// containerResources may be shown by either, and huge pages of any size too.
+	// containerResources are the resources that both may expose, in addition to huge pages of any size.
 	containerResources = sets.New("limits.cpu", "limits.memory", "limits.ephemeral-storage",
 		"requests.cpu", "requests.memory", "requests.ephemeral-storage")
 )

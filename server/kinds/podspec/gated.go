@@ -6,7 +6,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// maskGated permits what may change as long as a pod is kept from scheduling: its gates, and which nodes it may go to.
+// maskGated copies from old to masked the fields that may change while a pod has scheduling gates: the gates, the node
+// selector and the node affinity. The caller then rejects any remaining difference.
 func maskGated(masked, old *corev1.PodSpec) {
 	masked.SchedulingGates = old.SchedulingGates
 	if len(old.SchedulingGates) == 0 {
@@ -39,21 +40,21 @@ func validateNarrowed(spec, old *corev1.PodSpec, path *field.Path) field.ErrorLi
 	}
 	var errs field.ErrorList
 	for key, value := range old.NodeSelector {
-		if now, there := spec.NodeSelector[key]; !there || now != value {
+		if updated, found := spec.NodeSelector[key]; !found || updated != value {
 			errs = append(errs, field.Invalid(path.Child("nodeSelector"), spec.NodeSelector,
 				"only additions to spec.nodeSelector are allowed (no mutations or deletions)"))
 			break
 		}
 	}
-	now := requiredTerms(spec)
+	updated := requiredTerms(spec)
 	before := requiredTerms(old)
 	at := path.Child("affinity", "nodeAffinity", required, "nodeSelectorTerms")
-	if len(before) > 0 && len(now) != len(before) {
-		return append(errs, field.Invalid(at, now, "no additions/deletions to non-empty NodeSelectorTerms list are allowed"))
+	if len(before) > 0 && len(updated) != len(before) {
+		return append(errs, field.Invalid(at, updated, "no additions/deletions to non-empty NodeSelectorTerms list are allowed"))
 	}
 	for i := range before {
-		if !narrower(now[i], before[i]) {
-			errs = append(errs, field.Invalid(at.Index(i), now[i], "only additions are allowed (no mutations or deletions)"))
+		if !narrower(updated[i], before[i]) {
+			errs = append(errs, field.Invalid(at.Index(i), updated[i], "only additions are allowed (no mutations or deletions)"))
 		}
 	}
 	return errs
@@ -67,7 +68,7 @@ func requiredTerms(spec *corev1.PodSpec) []corev1.NodeSelectorTerm {
 	return a.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms
 }
 
-// narrower reports whether a term has all requirements of old. One without any selects no node, and must stay so.
+// narrower reports whether a term has all the requirements of old. An empty term selects no node, so it must stay empty.
 func narrower(term, old corev1.NodeSelectorTerm) bool {
 	labels := len(old.MatchExpressions)
 	names := len(old.MatchFields)

@@ -95,7 +95,8 @@ func validatePropagation(m corev1.VolumeMount, c *corev1.Container, at *field.Pa
 	return errs
 }
 
-// validateRecursive refuses a mount that asks to be read-only throughout, but would be writable or gain writable mounts.
+// validateRecursive rejects recursiveReadOnly on a mount that is writable, or that could gain writable mounts through
+// propagation.
 func validateRecursive(m corev1.VolumeMount, at *field.Path) field.ErrorList {
 	mode := ptr.Deref(m.RecursiveReadOnly, corev1.RecursiveReadOnlyDisabled)
 	if mode != corev1.RecursiveReadOnlyEnabled && mode != corev1.RecursiveReadOnlyIfPossible {

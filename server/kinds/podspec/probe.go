@@ -12,9 +12,9 @@ import (
 func (s *containerScope) probes(c *corev1.Container, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, p := range []struct {
-		name  string
-		probe *corev1.Probe
-		once  bool
+		name           string
+		probe          *corev1.Probe
+		killsOnFailure bool
 	}{
 		{"livenessProbe", c.LivenessProbe, true},
 		{"readinessProbe", c.ReadinessProbe, false},
@@ -25,10 +25,10 @@ func (s *containerScope) probes(c *corev1.Container, path *field.Path) field.Err
 		}
 		at := path.Child(p.name)
 		errs = append(errs, validateProbe(p.probe, at)...)
-		if p.once && p.probe.SuccessThreshold != 1 {
+		if p.killsOnFailure && p.probe.SuccessThreshold != 1 {
 			errs = append(errs, field.Invalid(at.Child("successThreshold"), p.probe.SuccessThreshold, "must be 1"))
 		}
-		if !p.once && p.probe.TerminationGracePeriodSeconds != nil {
+		if !p.killsOnFailure && p.probe.TerminationGracePeriodSeconds != nil {
 			errs = append(errs, field.Invalid(at.Child("terminationGracePeriodSeconds"),
 				*p.probe.TerminationGracePeriodSeconds, "must not be set for readinessProbes"))
 		}
@@ -63,14 +63,14 @@ func (s *containerScope) hook(h *corev1.LifecycleHandler, path *field.Path) fiel
 		return nil
 	}
 	errs := validateHandler(action{exec: h.Exec, get: h.HTTPGet, tcp: h.TCPSocket, sleep: h.Sleep}, path)
-	if h.Sleep != nil && s.graceful != nil && (h.Sleep.Seconds < 0 || h.Sleep.Seconds > *s.graceful) {
+	if h.Sleep != nil && s.gracePeriod != nil && (h.Sleep.Seconds < 0 || h.Sleep.Seconds > *s.gracePeriod) {
 		errs = append(errs, field.Invalid(path.Child("sleep"), h.Sleep.Seconds,
 			"must be non-negative and less than terminationGracePeriodSeconds"))
 	}
 	return errs
 }
 
-// action holds what a probe or a hook does; exactly one is to be set.
+// action holds the handlers of a probe or lifecycle hook. Exactly one must be set.
 type action struct {
 	exec  *corev1.ExecAction
 	get   *corev1.HTTPGetAction
@@ -82,8 +82,8 @@ type action struct {
 func validateHandler(a action, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	seen := 0
-	// once reports a second action, and whether this one is to be checked.
-	once := func(name string) bool {
+	// isFirst counts a handler and reports whether it is the first. Any further handler is an error.
+	isFirst := func(name string) bool {
 		seen++
 		if seen > 1 {
 			errs = append(errs, field.Forbidden(path.Child(name), "may not specify more than 1 handler type"))
@@ -91,20 +91,20 @@ func validateHandler(a action, path *field.Path) field.ErrorList {
 		}
 		return true
 	}
-	if a.exec != nil && once("exec") && len(a.exec.Command) == 0 {
+	if a.exec != nil && isFirst("exec") && len(a.exec.Command) == 0 {
 		errs = append(errs, field.Required(path.Child("exec", "command"), ""))
 	}
-	if a.get != nil && once("httpGet") {
+	if a.get != nil && isFirst("httpGet") {
 		errs = append(errs, validateHTTPGet(a.get, path.Child("httpGet"))...)
 	}
-	if a.tcp != nil && once("tcpSocket") {
+	if a.tcp != nil && isFirst("tcpSocket") {
 		errs = append(errs, validatePort(a.tcp.Port, path.Child("tcpSocket", "port"))...)
 	}
-	if a.grpc != nil && once("grpc") {
+	if a.grpc != nil && isFirst("grpc") {
 		errs = append(errs, invalid(path.Child("grpc", "port"), a.grpc.Port, validation.IsValidPortNum(int(a.grpc.Port)))...)
 	}
 	if a.sleep != nil {
-		once("sleep")
+		isFirst("sleep")
 	}
 	if seen == 0 {
 		errs = append(errs, field.Required(path, "must specify a handler type"))

@@ -105,7 +105,8 @@ func ValidateResourceName(name corev1.ResourceName, path *field.Path) field.Erro
 	return field.ErrorList{field.Invalid(path, name, "must be a standard resource for containers")}
 }
 
-// Overcommits reports whether a request may be lower than its limit: not for huge pages, nor for devices.
+// Overcommits reports whether a request for the resource may be lower than its limit. That is not allowed for huge pages
+// and extended resources.
 func Overcommits(name corev1.ResourceName) bool {
 	domain, _, prefixed := strings.Cut(string(name), "/")
 	native := !prefixed || domain == "kubernetes.io" || strings.HasSuffix(domain, ".kubernetes.io")
@@ -121,18 +122,18 @@ func sortedNames(list corev1.ResourceList) []corev1.ResourceName {
 	return names
 }
 
-// validateWhole checks the pod-level resources, and that they cover the containers' resources.
-func validateWhole(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
+// validatePodResources checks the pod-level resources, and that they cover the containers' resources.
+func validatePodResources(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	errs := ValidateResources(spec.Resources, path)
 	errs = append(errs, validatePodLevel(spec.Resources.Limits, path.Child("limits"))...)
 	errs = append(errs, validatePodLevel(spec.Resources.Requests, path.Child("requests"))...)
 	errs = append(errs, forbid(path, "claims may not be set for Resources at pod-level", option{"claims", len(spec.Resources.Claims) > 0})...)
 	sum := podrules.ContainerRequests(spec)
 	for _, name := range sortedNames(spec.Resources.Requests) {
-		whole := spec.Resources.Requests[name]
+		podLevel := spec.Resources.Requests[name]
 		needed := sum[name]
-		if needed.Cmp(whole) > 0 {
-			errs = append(errs, field.Invalid(path.Child("requests").Key(string(name)), whole.String(),
+		if needed.Cmp(podLevel) > 0 {
+			errs = append(errs, field.Invalid(path.Child("requests").Key(string(name)), podLevel.String(),
 				fmt.Sprintf("must be greater than or equal to aggregate container requests of %s", needed.String())))
 		}
 	}
@@ -140,9 +141,9 @@ func validateWhole(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 		limits := spec.Containers[i].Resources.Limits
 		for _, name := range sortedNames(limits) {
 			limit := limits[name]
-			if whole, limited := spec.Resources.Limits[name]; limited && limit.Cmp(whole) > 0 {
+			if podLevel, limited := spec.Resources.Limits[name]; limited && limit.Cmp(podLevel) > 0 {
 				errs = append(errs, field.Invalid(path.Child("containers").Index(i).Key(string(name)).Child("limits"), limit.String(),
-					fmt.Sprintf("must be less than or equal to pod limits of %s", whole.String())))
+					fmt.Sprintf("must be less than or equal to pod limits of %s", podLevel.String())))
 			}
 		}
 	}

@@ -6,13 +6,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// Bounds of the rules by which a container restarts.
+// Limits on a container's restart rules.
 const (
 	maxRestartRules = 20
 	maxExitCodes    = 255
 )
 
-// validateRestart checks when a container begins anew, other than its pod says.
+// validateRestart checks a container's own restart policy and rules, which override the pod's policy.
 func validateRestart(c *corev1.Container, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	at := path.Child("restartPolicy")
@@ -43,7 +43,7 @@ func validateRestart(c *corev1.Container, path *field.Path) field.ErrorList {
 	return errs
 }
 
-// validateResize checks what a change of a container's resources does to it.
+// validateResize checks a container's resizePolicy.
 func validateResize(policies []corev1.ContainerResizePolicy, pod corev1.RestartPolicy, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	seen := sets.New[corev1.ResourceName]()

@@ -32,6 +32,7 @@ func validateScheduling(spec *corev1.PodSpec, path *field.Path) field.ErrorList 
 	return errs
 }
 
+// ValidateTolerations checks the tolerations of a pod or a RuntimeClass.
 func ValidateTolerations(tolerations []corev1.Toleration, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for i, t := range tolerations {

@@ -62,14 +62,14 @@ func validateSysctls(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 		switch {
 		case s.Name == "":
 			errs = append(errs, field.Required(at, ""))
-		case len(s.Name) > maxLength || !sysctlName(s.Name):
+		case len(s.Name) > maxLength || !isValidSysctlName(s.Name):
 			errs = append(errs, field.Invalid(at, s.Name,
 				fmt.Sprintf("must have at most %d characters and match regex %s", maxLength, pattern)))
 		case names.Has(name):
 			errs = append(errs, field.Duplicate(at, s.Name))
 		case spec.HostNetwork && strings.HasPrefix(name, "net."):
 			errs = append(errs, field.Invalid(at, s.Name, "may not be specified when 'hostNetwork' is true"))
-		case spec.HostIPC && ofIPC(name):
+		case spec.HostIPC && isIPCSysctl(name):
 			errs = append(errs, field.Invalid(at, s.Name, "may not be specified when 'hostIPC' is true"))
 		}
 		names.Insert(name)
@@ -77,21 +77,23 @@ func validateSysctls(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	return errs
 }
 
-// ofIPC reports whether a sysctl belongs to the IPC namespace.
-func ofIPC(name string) bool {
+// isIPCSysctl reports whether a sysctl belongs to the IPC namespace.
+func isIPCSysctl(name string) bool {
 	return name == "kernel.sem" || strings.HasPrefix(name, "kernel.shm") || strings.HasPrefix(name, "kernel.msg") ||
 		strings.HasPrefix(name, "fs.mqueue.")
 }
 
-// sysctlName reports dot- or slash-separated words of lower-case letters, digits, and inner dashes and underscores.
-func sysctlName(name string) bool {
+// isValidSysctlName reports whether name consists of words separated by dots or slashes. A word has lowercase letters and
+// digits, and may have dashes and underscores inside. name must not be empty.
+func isValidSysctlName(name string) bool {
 	for _, word := range strings.FieldsFunc(name+".", func(r rune) bool { return r == '.' || r == '/' }) {
 		if strings.Trim(word, "-_") != word || strings.Trim(word, "abcdefghijklmnopqrstuvwxyz0123456789-_") != "" {
 			return false
 		}
 	}
-	return !strings.ContainsAny(name[:1]+name[len(name)-1:], "./") &&
-		!strings.Contains(strings.ReplaceAll(name, "/", "."), "..")
+	separatorAtEdge := strings.ContainsAny(name[:1]+name[len(name)-1:], "./")
+	doubleSeparator := strings.Contains(strings.ReplaceAll(name, "/", "."), "..")
+	return !separatorAtEdge && !doubleSeparator
 }
 
 func validateSecurity(sc *corev1.SecurityContext, hostUsers bool, path *field.Path) field.ErrorList {
@@ -117,7 +119,7 @@ func validateSecurity(sc *corev1.SecurityContext, hostUsers bool, path *field.Pa
 	}
 	if sc.Capabilities != nil {
 		for _, capability := range sc.Capabilities.Add {
-			if capability == "CAP_SYS_ADMIN" { // Kubernetes refuses only this spelling
+			if capability == "CAP_SYS_ADMIN" { // Kubernetes rejects only this spelling
 				errs = append(errs, field.Invalid(path, sc,
 					"cannot set `allowPrivilegeEscalation` to false and `capabilities.Add` CAP_SYS_ADMIN"))
 			}

@@ -13,11 +13,11 @@ const immutable = "pod updates may not change fields other than `spec.containers
 	"`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing " +
 	"tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)"
 
-// ValidateUpdate returns what of the change of a pod from old is not allowed. A bound pod's node cannot change this
-// way; it is bound through its binding.
+// ValidateUpdate returns the errors for changes to a pod's spec that are not allowed. An update cannot set or change the
+// node; only the binding subresource assigns one.
 func ValidateUpdate(spec, old *corev1.PodSpec, path *field.Path) field.ErrorList {
 	errs := validateDeadline(spec, old, path.Child("activeDeadlineSeconds"))
-	errs = append(errs, validateAdded(spec.Tolerations, old.Tolerations, path.Child("tolerations"))...)
+	errs = append(errs, validateTolerationsKept(spec.Tolerations, old.Tolerations, path.Child("tolerations"))...)
 	errs = append(errs, validateNarrowed(spec, old, path)...)
 	const fixed = "pod updates may not add or remove containers"
 	if len(spec.Containers) != len(old.Containers) {
@@ -71,7 +71,7 @@ func validateDeadline(spec, old *corev1.PodSpec, path *field.Path) field.ErrorLi
 	return nil
 }
 
-func validateAdded(tolerations, old []corev1.Toleration, path *field.Path) field.ErrorList {
+func validateTolerationsKept(tolerations, old []corev1.Toleration, path *field.Path) field.ErrorList {
 	for _, o := range old {
 		found := false
 		for _, t := range tolerations {

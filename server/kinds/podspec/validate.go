@@ -36,12 +36,12 @@ func validateSpec(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	errs = append(errs, validatePodSecurity(spec, path)...)
 	errs = append(errs, validateDNS(spec, path)...)
 	if spec.Resources != nil {
-		errs = append(errs, validateWhole(spec, path.Child("resources"))...)
+		errs = append(errs, validatePodResources(spec, path.Child("resources"))...)
 	}
 	return append(errs, ValidateResources(&corev1.ResourceRequirements{Limits: spec.Overhead}, path.Child("overhead"))...)
 }
 
-// ValidateTemplate returns all that is wrong with a template of pods.
+// ValidateTemplate returns the errors in a pod template.
 func ValidateTemplate(template *corev1.PodTemplateSpec, path *field.Path) field.ErrorList {
 	errs := metav1validation.ValidateLabels(template.Labels, path.Child("labels"))
 	errs = append(errs, apivalidation.ValidateAnnotations(template.Annotations, path.Child("annotations"))...)
@@ -55,13 +55,13 @@ func ValidateTemplate(template *corev1.PodTemplateSpec, path *field.Path) field.
 	return errs
 }
 
-// ValidateLasting returns all that is wrong with the template of a controller, by its kind's name, whose pods run until
-// they are deleted.
+// ValidateLasting returns the errors in the pod template of a controller whose pods run until they are deleted. controller
+// is the kind to mention in messages.
 func ValidateLasting(template *corev1.PodTemplateSpec, controller string, path *field.Path) field.ErrorList {
 	errs := ValidateTemplate(template, path)
 	spec := &template.Spec
 	at := path.Child("spec")
-	// An unsupported policy was reported already; one that pods may have and controllers not is reported here.
+	// ValidateTemplate has reported unknown policies. These two are valid for a pod, but not for such a controller.
 	if spec.RestartPolicy == corev1.RestartPolicyOnFailure || spec.RestartPolicy == corev1.RestartPolicyNever {
 		errs = append(errs, field.NotSupported(at.Child("restartPolicy"), spec.RestartPolicy,
 			[]corev1.RestartPolicy{corev1.RestartPolicyAlways}))
@@ -107,7 +107,7 @@ func validateNames(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	if spec.RuntimeClassName != nil {
 		errs = append(errs, invalid(path.Child("runtimeClassName"), *spec.RuntimeClassName, validation.IsDNS1123Subdomain(*spec.RuntimeClassName))...)
 	}
-	errs = append(errs, validateOverride(spec, path.Child("hostnameOverride"))...)
+	errs = append(errs, validateHostnameOverride(spec, path.Child("hostnameOverride"))...)
 	for i, alias := range spec.HostAliases {
 		at := path.Child("hostAliases").Index(i)
 		errs = append(errs, validation.IsValidIPForLegacyField(at.Child("ip"), alias.IP, true, nil)...)
@@ -121,7 +121,7 @@ func validateNames(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 // maxHostname is the longest host name that Linux accepts.
 const maxHostname = 64
 
-func validateOverride(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
+func validateHostnameOverride(spec *corev1.PodSpec, path *field.Path) field.ErrorList {
 	name := spec.HostnameOverride
 	if name == nil {
 		return nil
@@ -227,7 +227,7 @@ type option struct {
 	set  bool
 }
 
-// forbid reports those of the options that are set.
+// forbid returns a Forbidden error for each option that is set.
 func forbid(path *field.Path, detail string, options ...option) field.ErrorList {
 	var errs field.ErrorList
 	for _, o := range options {

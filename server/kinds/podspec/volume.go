@@ -21,11 +21,11 @@ func validateVolumes(volumes []corev1.Volume, at *field.Path) (map[string]corev1
 		v := &volumes[i]
 		here := at.Index(i)
 		name := here.Child("name")
-		_, again := known[v.Name]
+		_, duplicate := known[v.Name]
 		switch {
 		case v.Name == "":
 			errs = append(errs, field.Required(name, ""))
-		case again:
+		case duplicate:
 			errs = append(errs, field.Duplicate(name, v.Name))
 		default:
 			errs = append(errs, invalid(name, v.Name, validation.IsDNS1123Label(v.Name))...)
@@ -98,7 +98,7 @@ func validateSource(v *corev1.Volume, at *field.Path) field.ErrorList {
 // maxDriverName is CSI's own limit.
 const maxDriverName = 63
 
-// validateDriver checks a volume that a driver makes for the pod alone. The case of its name does not matter.
+// validateDriver checks an inline CSI volume. The driver's name is not case-sensitive.
 func validateDriver(source *corev1.CSIVolumeSource, at *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	driver := at.Child("driver")
@@ -120,7 +120,7 @@ func validateDriver(source *corev1.CSIVolumeSource, at *field.Path) field.ErrorL
 	return errs
 }
 
-// ValidateHostPath checks a path of the node.
+// ValidateHostPath checks a hostPath volume.
 func ValidateHostPath(source *corev1.HostPathVolumeSource, at *field.Path) field.ErrorList {
 	if source.Path == "" {
 		return field.ErrorList{field.Required(at.Child("path"), "")}
@@ -134,7 +134,7 @@ func ValidateHostPath(source *corev1.HostPathVolumeSource, at *field.Path) field
 	return errs
 }
 
-// ValidateNFS checks a share of an NFS server.
+// ValidateNFS checks an NFS volume.
 func ValidateNFS(source *corev1.NFSVolumeSource, at *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	if source.Server == "" {
@@ -273,7 +273,8 @@ func validateDownward(items []corev1.DownwardAPIVolumeFile, at *field.Path) fiel
 	return errs
 }
 
-// validateRelative keeps a file inside its volume: CVE-2017-1002101 and its kin came in by such paths.
+// validateRelative rejects a path that could lead out of its volume, which is how CVE-2017-1002101 and similar attacks
+// worked.
 func validateRelative(name string, at *field.Path) field.ErrorList {
 	if name == "" {
 		return field.ErrorList{field.Required(at, "")}
@@ -292,7 +293,7 @@ func validateLocal(name string, at *field.Path) field.ErrorList {
 	return ForbidBacksteps(name, at)
 }
 
-// ForbidBacksteps refuses a path that leads upwards.
+// ForbidBacksteps rejects a path with a ".." segment.
 func ForbidBacksteps(name string, at *field.Path) field.ErrorList {
 	for _, part := range strings.Split(name, "/") {
 		if part == ".." {

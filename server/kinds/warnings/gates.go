@@ -10,7 +10,7 @@ import (
 // gated warns about a field that Kubernetes drops unless a feature gate is on, and that Holt stores without acting on it.
 func (l *List) gated(set bool, path *field.Path, name string, more ...string) {
 	if set {
-		l.add("%s: Holt ignores this field, as Kubernetes does without its feature gate", path.Child(name, more...))
+		l.add("%s: Holt ignores this field, as Kubernetes does when its feature gate is off", path.Child(name, more...))
 	}
 }
 
@@ -51,7 +51,10 @@ func ownedFields(items []corev1.DownwardAPIVolumeFile) bool {
 }
 
 func ownedSource(s corev1.VolumeProjection) bool {
-	return s.Secret != nil && ownedKeys(s.Secret.Items) || s.ConfigMap != nil && ownedKeys(s.ConfigMap.Items) ||
-		s.DownwardAPI != nil && ownedFields(s.DownwardAPI.Items) || s.ServiceAccountToken != nil && s.ServiceAccountToken.User != nil ||
-		s.ClusterTrustBundle != nil && s.ClusterTrustBundle.User != nil || s.PodCertificate != nil && s.PodCertificate.User != nil
+	return (s.Secret != nil && ownedKeys(s.Secret.Items)) ||
+		(s.ConfigMap != nil && ownedKeys(s.ConfigMap.Items)) ||
+		(s.DownwardAPI != nil && ownedFields(s.DownwardAPI.Items)) ||
+		(s.ServiceAccountToken != nil && s.ServiceAccountToken.User != nil) ||
+		(s.ClusterTrustBundle != nil && s.ClusterTrustBundle.User != nil) ||
+		(s.PodCertificate != nil && s.PodCertificate.User != nil)
 }

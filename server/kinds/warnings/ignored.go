@@ -13,11 +13,11 @@ import (
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// networkPluginPrefixes begin the pod annotations that CNI plug-ins read.
+// networkPluginPrefixes are the prefixes of the pod annotations that CNI plugins read.
 var networkPluginPrefixes = []string{"kubernetes.io/ingress-bandwidth", "kubernetes.io/egress-bandwidth", "k8s.v1.cni.cncf.io/networks",
 	"v1.multus-cni.io/", "cni.projectcalico.org/ip", "cni.projectcalico.org/hwAddr", "ipam.cilium.io/"}
 
-// balancerPrefixes begin the Service annotations that other load balancers read.
+// balancerPrefixes are the prefixes of the Service annotations that other load balancers read.
 var balancerPrefixes = []string{"service.beta.kubernetes.io/", "networking.gke.io/", "cloud.google.com/", "load-balancer.hetzner.cloud/",
 	"kube-vip.io/", "lbipam.cilium.io/", "io.cilium/lb-ipam-", "purelb.io/"}
 
@@ -33,10 +33,10 @@ func (l *List) annotations(path *field.Path, annotations map[string]string, pref
 
 // ignoredInPod warns about what Kubernetes or its usual add-ons act on, and Holt does not.
 func ignoredInPod(l *List, annotations map[string]string, spec *corev1.PodSpec, root *field.Path) {
-	l.annotations(root, annotations, networkPluginPrefixes, "has no effect, because Holt's pod network uses no CNI plug-ins")
+	l.annotations(root, annotations, networkPluginPrefixes, "has no effect, because Holt's pod network does not use CNI plugins")
 	seLinux := func(options *corev1.SELinuxOptions, at *field.Path) {
 		if options != nil && *options != (corev1.SELinuxOptions{}) {
-			l.add("%s: has no effect, because Holt sets no SELinux labels", at.Child("securityContext", "seLinuxOptions"))
+			l.add("%s: has no effect, because Holt does not set SELinux labels", at.Child("securityContext", "seLinuxOptions"))
 		}
 	}
 	seLinux(ptr.Deref(spec.SecurityContext, corev1.PodSecurityContext{}).SELinuxOptions, root.Child("spec"))

@@ -31,7 +31,7 @@ func Service(l *List, service *corev1.Service) {
 		l.add(`spec.externalIPs is ignored when spec.type is "ExternalName"`)
 	default:
 		l.add("spec.externalIPs is deprecated and may no longer be implemented in some clusters; " +
-			"Holt serves the addresses that an agent's --allowed-external-ips covers")
+			"Holt serves only the addresses allowed by an agent's --allowed-external-ips")
 	}
 	for i, ip := range s.ExternalIPs {
 		l.ip(path.Child("externalIPs").Index(i), ip)

@@ -111,7 +111,11 @@ func environment(l *List, vars []corev1.EnvVar, path *field.Path) {
 	for i, v := range vars {
 		if !seen[v.Name] {
 			seen[v.Name] = true
-		} else if self := "$(" + v.Name + ")"; v.Value == self || !strings.Contains(v.Value, self) {
+			continue
+		}
+		self := "$(" + v.Name + ")"
+		extendsEarlier := v.Value != self && strings.Contains(v.Value, self)
+		if !extendsEarlier {
 			l.add("%s: hides previous definition of %q, which may be dropped when using apply", path.Child("env").Index(i), v.Name)
 		}
 	}

@@ -33,7 +33,7 @@ var deprecatedVolumes = map[string]string{
 func volumeTypes(l *List, names []string, path *field.Path) {
 	for _, name := range names {
 		if !slices.Contains(mountable, name) {
-			l.add("%s: %s", path.Child(name), cmp.Or(deprecatedVolumes[name], "Holt cannot mount this type of volume, so pods that use it do not start"))
+			l.add("%s: %s", path.Child(name), cmp.Or(deprecatedVolumes[name], "Holt cannot mount this type of volume, so pods that use it will not start"))
 		}
 	}
 }
@@ -110,11 +110,11 @@ func downwardFiles(items []corev1.DownwardAPIVolumeFile, source string) (files [
 
 // overlaps warns about each file that lies at or below the path of another file. Sorting puts it right after that file.
 func overlaps(l *List, name, kind string, files []volumeFile) {
-	folder := func(f volumeFile) string { return strings.TrimRight(f.path, "/") + "/" }
-	slices.SortStableFunc(files, func(a, b volumeFile) int { return strings.Compare(folder(a), folder(b)) })
+	asDirectory := func(f volumeFile) string { return strings.TrimRight(f.path, "/") + "/" }
+	slices.SortStableFunc(files, func(a, b volumeFile) int { return strings.Compare(asDirectory(a), asDirectory(b)) })
 	var parent volumeFile
 	for _, f := range files {
-		if parent.path != "" && strings.HasPrefix(folder(f), folder(parent)) {
+		if parent.path != "" && strings.HasPrefix(asDirectory(f), asDirectory(parent)) {
 			l.add("volume %q (%s): overlapping paths: %s with %s", name, kind, f, parent)
 		} else {
 			parent = f
