@@ -38,16 +38,18 @@ func mutatingAdmissionPolicyBinding() *Kind {
 
 func admissionBinding(kind string, k *Kind) *Kind {
 	k.Default = func(obj fsm.Value) { defaultMatchResources(PolicyBinding(obj).MatchResources) }
-	k.Prepare = specified[fsm.Value]{spec: func(obj fsm.Value) any { return PolicyBinding(obj) }}.prepare
+	k.Prepare = preparer[fsm.Value]{spec: func(obj fsm.Value) any { return PolicyBinding(obj) }}.prepare
 	k.Columns = []metav1.TableColumnDefinition{column("PolicyName", "string", "The policy that the binding applies."),
 		column("ParamRef", "string", "The parameters that the policy gets."), ageColumn()}
 	k.Row = func(obj fsm.Value, now time.Time) []any {
 		s := PolicyBinding(obj)
 		params := noParams
-		if r := s.ParamRef; r != nil && r.Name != "" {
-			params = cmp.Or(r.Namespace, "*") + "/" + r.Name
-		} else if r != nil {
-			params = metav1.FormatLabelSelector(r.Selector)
+		switch ref := s.ParamRef; {
+		case ref == nil:
+		case ref.Name != "":
+			params = cmp.Or(ref.Namespace, "*") + "/" + ref.Name
+		default:
+			params = metav1.FormatLabelSelector(ref.Selector)
 		}
 		return []any{s.PolicyName, params, age(obj, now)}
 	}

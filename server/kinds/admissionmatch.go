@@ -25,7 +25,7 @@ var (
 	mutationOperations  = []registrationv1.OperationType{"*", "CONNECT", "CREATE", "UPDATE"}
 )
 
-// firstUse adds the value to seen, and refuses a value that is there already.
+// firstUse adds the value to seen, and returns a Duplicate error if it was already there.
 func firstUse[T comparable](seen sets.Set[T], path *field.Path, value T) field.ErrorList {
 	if seen.Has(value) {
 		return field.ErrorList{field.Duplicate(path, value)}
@@ -53,12 +53,12 @@ func defaultMatchResources(m *registrationv1.MatchResources) {
 	if m == nil {
 		return
 	}
-	setPointer(&m.MatchPolicy, registrationv1.Equivalent)
-	setPointer(&m.NamespaceSelector, metav1.LabelSelector{})
-	setPointer(&m.ObjectSelector, metav1.LabelSelector{})
+	setDefaultPointer(&m.MatchPolicy, registrationv1.Equivalent)
+	setDefaultPointer(&m.NamespaceSelector, metav1.LabelSelector{})
+	setDefaultPointer(&m.ObjectSelector, metav1.LabelSelector{})
 	for _, rules := range [][]registrationv1.NamedRuleWithOperations{m.ResourceRules, m.ExcludeResourceRules} {
 		for i := range rules {
-			setPointer(&rules[i].Scope, registrationv1.AllScopes)
+			setDefaultPointer(&rules[i].Scope, registrationv1.AllScopes)
 		}
 	}
 }
@@ -115,7 +115,8 @@ func wildcardOrList[T ~string](path *field.Path, values []T, wildcard T, what st
 	return nil
 }
 
-// validateAdmissionResources refuses an entry that an earlier wildcard covers. Kubernetes accepts the opposite order.
+// validateAdmissionResources rejects an entry that an earlier wildcard already covers. Like Kubernetes, it accepts a
+// wildcard that comes after the entry.
 func validateAdmissionResources(resources []string, path *field.Path) field.ErrorList {
 	errs := wildcardOrList(path, resources, "*/*", "resources")
 	earlier := sets.New[string]()

@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// noParams stands in a table for a policy or binding without parameters.
+// noParams is the table cell of a policy or binding without parameters.
 const noParams = "<unset>"
 
 func validatingAdmissionPolicy() *Kind {
@@ -22,13 +22,13 @@ func validatingAdmissionPolicy() *Kind {
 		New:     func() fsm.Value { return &policy{} },
 		NewList: func() runtime.Object { return &registrationv1.ValidatingAdmissionPolicyList{} },
 		Default: func(obj fsm.Value) {
-			setPointer(&obj.(*policy).Spec.FailurePolicy, registrationv1.Fail)
+			setDefaultPointer(&obj.(*policy).Spec.FailurePolicy, registrationv1.Fail)
 			defaultMatchResources(obj.(*policy).Spec.MatchConstraints)
 		},
-		Prepare: specified[*policy]{
-			spec:  func(p *policy) any { return &p.Spec },
-			start: func(p *policy) { p.Status = registrationv1.ValidatingAdmissionPolicyStatus{} },
-			keep:  func(p, old *policy) { p.Status = old.Status },
+		Prepare: preparer[*policy]{
+			spec:       func(p *policy) any { return &p.Spec },
+			initStatus: func(p *policy) { p.Status = registrationv1.ValidatingAdmissionPolicyStatus{} },
+			keepStatus: func(p, old *policy) { p.Status = old.Status },
 		}.prepare,
 		Validate: func(obj fsm.Value) field.ErrorList { return validateValidatingPolicy(obj.(*policy)) },
 		Columns:  admissionPolicyColumns("Validations"),
@@ -37,7 +37,7 @@ func validatingAdmissionPolicy() *Kind {
 			return []any{int64(len(s.Validations)), paramKindCell(s.ParamKind), age(obj, now)}
 		},
 	})
-	k.Subresources = map[string]Subresource{"status": statusAlone(k.GVK, k.New, takeAdmissionPolicyStatus)}
+	k.Subresources = map[string]Subresource{"status": statusOnlySubresource(k.GVK, k.New, takeAdmissionPolicyStatus)}
 	return k
 }
 
@@ -67,10 +67,10 @@ func mutatingAdmissionPolicy() *Kind {
 		New:     func() fsm.Value { return &policy{} },
 		NewList: func() runtime.Object { return &registrationv1.MutatingAdmissionPolicyList{} },
 		Default: func(obj fsm.Value) {
-			setPointer(&obj.(*policy).Spec.FailurePolicy, registrationv1.Fail)
+			setDefaultPointer(&obj.(*policy).Spec.FailurePolicy, registrationv1.Fail)
 			defaultMatchResources(obj.(*policy).Spec.MatchConstraints)
 		},
-		Prepare:  specified[*policy]{spec: func(p *policy) any { return &p.Spec }}.prepare,
+		Prepare:  preparer[*policy]{spec: func(p *policy) any { return &p.Spec }}.prepare,
 		Validate: func(obj fsm.Value) field.ErrorList { return validateMutatingPolicy(&obj.(*policy).Spec) },
 		Columns:  admissionPolicyColumns("Mutations"),
 		Row: func(obj fsm.Value, now time.Time) []any {

@@ -96,7 +96,8 @@ func validatePolicyMutation(c *expression.Compiler, m registrationv1.Mutation, p
 		return errs
 	}
 	check := func(name string, t registrationv1.PatchType, patch *registrationv1.JSONPatch, result *cel.Type) field.ErrorList {
-		switch at := path.Child(name); {
+		at := path.Child(name)
+		switch {
 		case patch == nil && m.PatchType == t:
 			return field.ErrorList{field.Required(at, "must be specified when patchType is "+string(t))}
 		case patch == nil:
@@ -144,7 +145,8 @@ func validatePolicyVariables(c *expression.Compiler, variables []registrationv1.
 	for i, v := range variables {
 		path := field.NewPath("spec", "variables").Index(i)
 		escaped, _ := apiservercel.Escape(v.Name)
-		if reserved := escaped == "__"+v.Name+"__"; reserved || len(content.IsCIdentifier(v.Name)) > 0 {
+		reserved := escaped == "__"+v.Name+"__"
+		if reserved || len(content.IsCIdentifier(v.Name)) > 0 {
 			errs = append(errs, field.Invalid(path.Child("name"), v.Name, "must be a valid CEL identifier"))
 		}
 		errs = append(errs, compileErrors(path.Child("expression"), v.Expression, c.Define(v.Name, v.Expression))...)

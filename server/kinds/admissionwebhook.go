@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/expression"
 )
 
-// admissionKind completes a kind of admissionregistration.k8s.io.
+// admissionKind fills in the fields that all kinds of admissionregistration.k8s.io have in common.
 func admissionKind(kind, resource string, k *Kind) *Kind {
 	k.GVK = registrationv1.SchemeGroupVersion.WithKind(kind)
 	k.Resource = resource
@@ -59,7 +59,7 @@ func validatingWebhookConfiguration() *Kind {
 }
 
 func webhookConfiguration(kind string, k *Kind) *Kind {
-	k.Prepare = specified[fsm.Value]{spec: func(obj fsm.Value) any { return AdmissionWebhooks(obj) }}.prepare
+	k.Prepare = preparer[fsm.Value]{spec: func(obj fsm.Value) any { return AdmissionWebhooks(obj) }}.prepare
 	k.Validate = func(obj fsm.Value) (errs field.ErrorList) {
 		names := sets.New[string]()
 		for i, h := range AdmissionWebhooks(obj) {
@@ -92,7 +92,7 @@ func AdmissionWebhooks(configuration fsm.Value) []registrationv1.MutatingWebhook
 	return hooks
 }
 
-// AdmissionReviewVersion returns the first of a webhook's versions that Holt speaks, or "".
+// AdmissionReviewVersion returns the first of a webhook's versions that Holt supports, or "".
 func AdmissionReviewVersion(versions []string) string {
 	if i := slices.IndexFunc(versions, func(v string) bool { return v == "v1" || v == "v1beta1" }); i >= 0 {
 		return versions[i]
@@ -101,17 +101,17 @@ func AdmissionReviewVersion(versions []string) string {
 }
 
 func defaultAdmissionWebhook(h *registrationv1.MutatingWebhook) {
-	setPointer(&h.FailurePolicy, registrationv1.Fail)
-	setPointer(&h.MatchPolicy, registrationv1.Equivalent)
-	setPointer(&h.NamespaceSelector, metav1.LabelSelector{})
-	setPointer(&h.ObjectSelector, metav1.LabelSelector{})
-	setPointer(&h.TimeoutSeconds, 10)
-	setPointer(&h.ReinvocationPolicy, registrationv1.NeverReinvocationPolicy)
+	setDefaultPointer(&h.FailurePolicy, registrationv1.Fail)
+	setDefaultPointer(&h.MatchPolicy, registrationv1.Equivalent)
+	setDefaultPointer(&h.NamespaceSelector, metav1.LabelSelector{})
+	setDefaultPointer(&h.ObjectSelector, metav1.LabelSelector{})
+	setDefaultPointer(&h.TimeoutSeconds, 10)
+	setDefaultPointer(&h.ReinvocationPolicy, registrationv1.NeverReinvocationPolicy)
 	if s := h.ClientConfig.Service; s != nil {
-		setPointer(&s.Port, 443)
+		setDefaultPointer(&s.Port, 443)
 	}
 	for i := range h.Rules {
-		setPointer(&h.Rules[i].Scope, registrationv1.AllScopes)
+		setDefaultPointer(&h.Rules[i].Scope, registrationv1.AllScopes)
 	}
 }
 

@@ -29,14 +29,14 @@ func apiService() *Kind {
 		Default: func(obj fsm.Value) {
 			apiregistrationv1.SetObjectDefaults_APIService(obj.(*apiregistrationv1.APIService))
 		},
-		Prepare: specified[*apiregistrationv1.APIService]{
-			spec:  func(s *apiregistrationv1.APIService) any { return &s.Spec },
-			start: func(s *apiregistrationv1.APIService) { s.Status = apiregistrationv1.APIServiceStatus{} },
-			keep:  func(s, old *apiregistrationv1.APIService) { s.Status = old.Status },
+		Prepare: preparer[*apiregistrationv1.APIService]{
+			spec:       func(s *apiregistrationv1.APIService) any { return &s.Spec },
+			initStatus: func(s *apiregistrationv1.APIService) { s.Status = apiregistrationv1.APIServiceStatus{} },
+			keepStatus: func(s, old *apiregistrationv1.APIService) { s.Status = old.Status },
 		}.prepare,
 		ValidateName: func(name string, _ bool) []string { return content.IsPathSegmentName(name) },
 		Validate:     validateAPIService,
-		Subresources: map[string]Subresource{"status": statusAlone(gvk, newBody, takeAPIServiceStatus)},
+		Subresources: map[string]Subresource{"status": statusOnlySubresource(gvk, newBody, takeAPIServiceStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("Service", "string", "The Service of the API server, or Local."),
 			column("Available", "string", "Whether the API server answers."), ageColumn(),

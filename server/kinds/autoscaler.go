@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// defaultUtilization is the share of the processors, in percent, that pods are to use unless something else is said.
+// defaultUtilization is the target CPU utilization, in percent, of an autoscaler that specifies no metrics.
 const defaultUtilization int32 = 80
 
 func horizontalPodAutoscaler() *Kind {
@@ -31,12 +31,12 @@ func horizontalPodAutoscaler() *Kind {
 		New:        newBody,
 		NewList:    func() runtime.Object { return &autoscalingv2.HorizontalPodAutoscalerList{} },
 		Default:    defaultAutoscaler,
-		Prepare: specified[*autoscalingv2.HorizontalPodAutoscaler]{
+		Prepare: preparer[*autoscalingv2.HorizontalPodAutoscaler]{
 			spec: func(a *autoscalingv2.HorizontalPodAutoscaler) any { return &a.Spec },
-			start: func(a *autoscalingv2.HorizontalPodAutoscaler) {
+			initStatus: func(a *autoscalingv2.HorizontalPodAutoscaler) {
 				a.Status = autoscalingv2.HorizontalPodAutoscalerStatus{}
 			},
-			keep: func(a, old *autoscalingv2.HorizontalPodAutoscaler) { a.Status = old.Status },
+			keepStatus: func(a, old *autoscalingv2.HorizontalPodAutoscaler) { a.Status = old.Status },
 		}.prepare,
 		Validate:       validateAutoscaler,
 		ValidateCreate: validateScaleTarget,
@@ -48,7 +48,7 @@ func horizontalPodAutoscaler() *Kind {
 			}
 			return validateScaleTarget(obj)
 		},
-		Subresources: map[string]Subresource{"status": statusOf(gvk, newBody, takeAutoscalerStatus)},
+		Subresources: map[string]Subresource{"status": statusSubresource(gvk, newBody, takeAutoscalerStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("Reference", "string", spec["scaleTargetRef"]),
 			column("Targets", "string", spec["metrics"]),
@@ -63,25 +63,25 @@ func horizontalPodAutoscaler() *Kind {
 
 func defaultAutoscaler(obj fsm.Value) {
 	spec := &obj.(*autoscalingv2.HorizontalPodAutoscaler).Spec
-	setPointer(&spec.MinReplicas, 1)
+	setDefaultPointer(&spec.MinReplicas, 1)
 	if len(spec.Metrics) == 0 {
 		spec.Metrics = []autoscalingv2.MetricSpec{utilizationOfCPU(defaultUtilization)}
 	}
 	if spec.Behavior == nil {
 		return
 	}
-	setPointer(&spec.Behavior.ScaleUp, autoscalingv2.HPAScalingRules{})
-	setPointer(&spec.Behavior.ScaleDown, autoscalingv2.HPAScalingRules{})
+	setDefaultPointer(&spec.Behavior.ScaleUp, autoscalingv2.HPAScalingRules{})
+	setDefaultPointer(&spec.Behavior.ScaleDown, autoscalingv2.HPAScalingRules{})
 	const period = 15
-	all := autoscalingv2.HPAScalingPolicy{Type: autoscalingv2.PercentScalingPolicy, Value: 100, PeriodSeconds: period}
-	four := autoscalingv2.HPAScalingPolicy{Type: autoscalingv2.PodsScalingPolicy, Value: 4, PeriodSeconds: period}
-	defaultScaling(spec.Behavior.ScaleUp, four, all)
-	setPointer(&spec.Behavior.ScaleUp.StabilizationWindowSeconds, 0)
-	defaultScaling(spec.Behavior.ScaleDown, all)
+	allPods := autoscalingv2.HPAScalingPolicy{Type: autoscalingv2.PercentScalingPolicy, Value: 100, PeriodSeconds: period}
+	fourPods := autoscalingv2.HPAScalingPolicy{Type: autoscalingv2.PodsScalingPolicy, Value: 4, PeriodSeconds: period}
+	defaultScaling(spec.Behavior.ScaleUp, fourPods, allPods)
+	setDefaultPointer(&spec.Behavior.ScaleUp.StabilizationWindowSeconds, 0)
+	defaultScaling(spec.Behavior.ScaleDown, allPods)
 }
 
 func defaultScaling(rules *autoscalingv2.HPAScalingRules, policies ...autoscalingv2.HPAScalingPolicy) {
-	setPointer(&rules.SelectPolicy, autoscalingv2.MaxChangePolicySelect)
+	setDefaultPointer(&rules.SelectPolicy, autoscalingv2.MaxChangePolicySelect)
 	if rules.Policies == nil {
 		rules.Policies = policies
 	}
@@ -113,17 +113,17 @@ func takeAutoscalerStatus(a, body *autoscalingv2.HorizontalPodAutoscaler) field.
 
 func autoscalerRow(obj fsm.Value, now time.Time) []any {
 	a := obj.(*autoscalingv2.HorizontalPodAutoscaler)
-	least := unset
+	minReplicas := unset
 	if a.Spec.MinReplicas != nil {
-		least = fmt.Sprint(*a.Spec.MinReplicas)
+		minReplicas = fmt.Sprint(*a.Spec.MinReplicas)
 	}
 	return []any{
 		a.Spec.ScaleTargetRef.Kind + "/" + a.Spec.ScaleTargetRef.Name, metricsCell(a.Spec.Metrics, a.Status.CurrentMetrics),
-		least, int64(a.Spec.MaxReplicas), int64(a.Status.CurrentReplicas), age(obj, now),
+		minReplicas, int64(a.Spec.MaxReplicas), int64(a.Status.CurrentReplicas), age(obj, now),
 	}
 }
 
-// maxMetricsShown is how many metrics a table's cell lists before it only counts them.
+// maxMetricsShown is how many metrics a table cell lists. The rest appear as a count.
 const maxMetricsShown = 2
 
 func metricsCell(metrics []autoscalingv2.MetricSpec, current []autoscalingv2.MetricStatus) string {
@@ -144,7 +144,7 @@ func metricsCell(metrics []autoscalingv2.MetricSpec, current []autoscalingv2.Met
 	return strings.Join(texts, ", ")
 }
 
-// metricText shows one metric as "what: current/target"; what is empty but for resources.
+// metricText formats one metric as "current/target". For a resource metric, the name of the resource comes first.
 func metricText(m autoscalingv2.MetricSpec, s autoscalingv2.MetricStatus) string {
 	var current autoscalingv2.MetricValueStatus
 	switch {
@@ -167,12 +167,12 @@ func metricText(m autoscalingv2.MetricSpec, s autoscalingv2.MetricStatus) string
 		if s.Resource != nil {
 			current = s.Resource.Current
 		}
-		return string(m.Resource.Name) + ": " + shareText(m.Resource.Target, current)
+		return string(m.Resource.Name) + ": " + resourceMetricText(m.Resource.Target, current)
 	case m.Type == autoscalingv2.ContainerResourceMetricSourceType && m.ContainerResource != nil:
 		if s.ContainerResource != nil {
 			current = s.ContainerResource.Current
 		}
-		return string(m.ContainerResource.Name) + ": " + shareText(m.ContainerResource.Target, current)
+		return string(m.ContainerResource.Name) + ": " + resourceMetricText(m.ContainerResource.Target, current)
 	}
 	return "<unknown type>"
 }
@@ -184,16 +184,16 @@ func valueText(target autoscalingv2.MetricTarget, current autoscalingv2.MetricVa
 	return quantityText(current.Value) + "/" + quantityText(target.Value)
 }
 
-func shareText(target autoscalingv2.MetricTarget, current autoscalingv2.MetricValueStatus) string {
+func resourceMetricText(target autoscalingv2.MetricTarget, current autoscalingv2.MetricValueStatus) string {
 	if target.AverageValue != nil {
 		return quantityText(current.AverageValue) + "/" + quantityText(target.AverageValue)
 	}
 	return percentText(current.AverageUtilization, unknown) + "/" + percentText(target.AverageUtilization, "<auto>")
 }
 
-func percentText(percent *int32, without string) string {
+func percentText(percent *int32, fallback string) string {
 	if percent == nil {
-		return without
+		return fallback
 	}
 	return fmt.Sprintf("%d%%", *percent)
 }

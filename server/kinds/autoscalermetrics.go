@@ -63,11 +63,11 @@ func metricFromV1(m *autoscalingv1.MetricSpec) autoscalingv2.MetricSpec {
 		}
 	}
 	if s := m.Resource; s != nil {
-		out.Resource = &autoscalingv2.ResourceMetricSource{Name: s.Name, Target: shareTarget(s.TargetAverageUtilization, s.TargetAverageValue)}
+		out.Resource = &autoscalingv2.ResourceMetricSource{Name: s.Name, Target: resourceMetricTarget(s.TargetAverageUtilization, s.TargetAverageValue)}
 	}
 	if s := m.ContainerResource; s != nil {
 		out.ContainerResource = &autoscalingv2.ContainerResourceMetricSource{
-			Name: s.Name, Container: s.Container, Target: shareTarget(s.TargetAverageUtilization, s.TargetAverageValue),
+			Name: s.Name, Container: s.Container, Target: resourceMetricTarget(s.TargetAverageUtilization, s.TargetAverageValue),
 		}
 	}
 	if s := m.External; s != nil {
@@ -153,7 +153,7 @@ func identifier(name string, selector *metav1.LabelSelector) autoscalingv2.Metri
 	return autoscalingv2.MetricIdentifier{Name: name, Selector: selector}
 }
 
-func shareTarget(utilization *int32, value *resource.Quantity) autoscalingv2.MetricTarget {
+func resourceMetricTarget(utilization *int32, value *resource.Quantity) autoscalingv2.MetricTarget {
 	t := autoscalingv2.MetricTarget{Type: autoscalingv2.UtilizationMetricType, AverageUtilization: utilization, AverageValue: value}
 	if utilization == nil {
 		t.Type = autoscalingv2.AverageValueMetricType

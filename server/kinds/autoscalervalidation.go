@@ -1,7 +1,6 @@
 package kinds
 
 import (
-	"errors"
 	"fmt"
 
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
@@ -14,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// The longest times, in seconds, that an autoscaler may look back on.
+// The maximum scaling period and stabilization window, in seconds.
 const (
 	maxScalingPeriod = 1800
 	maxStabilization = 3600
@@ -24,24 +23,26 @@ func validateAutoscaler(obj fsm.Value) field.ErrorList {
 	spec := &obj.(*autoscalingv2.HorizontalPodAutoscaler).Spec
 	path := field.NewPath("spec")
 	errs := nonNegative(count{path.Child("minReplicas"), valueOf(spec.MinReplicas)})
-	most := path.Child("maxReplicas")
+	maxReplicasPath := path.Child("maxReplicas")
 	switch {
 	case spec.MaxReplicas == 0:
-		errs = append(errs, field.Required(most, "must be set and greater than 0"))
+		errs = append(errs, field.Required(maxReplicasPath, "must be set and greater than 0"))
 	case spec.MaxReplicas < 0:
-		errs = append(errs, field.Invalid(most, spec.MaxReplicas, "must be greater than or equal to 1"))
+		errs = append(errs, field.Invalid(maxReplicasPath, spec.MaxReplicas, "must be greater than or equal to 1"))
 	}
 	if spec.MinReplicas != nil && spec.MaxReplicas < *spec.MinReplicas {
-		errs = append(errs, field.Invalid(most, spec.MaxReplicas, "must be greater than or equal to `minReplicas`"))
+		errs = append(errs, field.Invalid(maxReplicasPath, spec.MaxReplicas, "must be greater than or equal to `minReplicas`"))
 	}
 	errs = append(errs, validateReference(spec.ScaleTargetRef, path.Child("scaleTargetRef"))...)
-	fromOutside := false
+	hasObjectOrExternalMetric := false
 	for i := range spec.Metrics {
 		m := &spec.Metrics[i]
 		errs = append(errs, validateMetric(m, path.Child("metrics").Index(i))...)
-		fromOutside = fromOutside || m.Type == autoscalingv2.ObjectMetricSourceType || m.Type == autoscalingv2.ExternalMetricSourceType
+		if m.Type == autoscalingv2.ObjectMetricSourceType || m.Type == autoscalingv2.ExternalMetricSourceType {
+			hasObjectOrExternalMetric = true
+		}
 	}
-	if spec.MinReplicas != nil && *spec.MinReplicas == 0 && !fromOutside { // no pod, nothing to measure
+	if spec.MinReplicas != nil && *spec.MinReplicas == 0 && !hasObjectOrExternalMetric { // the other metrics need a running pod
 		errs = append(errs, field.Forbidden(path.Child("metrics"),
 			"must specify at least one Object or External metric to support scaling to zero replicas"))
 	}
@@ -52,25 +53,26 @@ func validateAutoscaler(obj fsm.Value) field.ErrorList {
 	return errs
 }
 
-// validateScaleTarget wants the group of what is scaled: kinds of the same name are in several. Only replication
-// controllers have none.
+// validateScaleTarget requires the API group of the target, because several groups may have a kind of the same name. Only
+// ReplicationController is in the core group, whose name is empty.
 func validateScaleTarget(obj fsm.Value) field.ErrorList {
 	ref := obj.(*autoscalingv2.HorizontalPodAutoscaler).Spec.ScaleTargetRef
+	path := field.NewPath("spec", "scaleTargetRef", "apiVersion")
 	gv, err := schema.ParseGroupVersion(ref.APIVersion)
-	if err == nil && gv.Group == "" && ref.Kind != "ReplicationController" {
-		err = errors.New("apiVersion must specify API group")
+	if err != nil {
+		return field.ErrorList{field.Invalid(path, ref.APIVersion, err.Error())}
 	}
-	if err == nil {
-		return nil
+	if gv.Group == "" && ref.Kind != "ReplicationController" {
+		return field.ErrorList{field.Invalid(path, ref.APIVersion, "apiVersion must specify API group")}
 	}
-	return field.ErrorList{field.Invalid(field.NewPath("spec", "scaleTargetRef", "apiVersion"), ref.APIVersion, err.Error())}
+	return nil
 }
 
 func validateReference(ref autoscalingv2.CrossVersionObjectReference, path *field.Path) field.ErrorList {
 	return append(requireSegment(ref.Kind, path.Child("kind"), ""), requireSegment(ref.Name, path.Child("name"), "")...)
 }
 
-// requireSegment checks what becomes a part of a URL.
+// requireSegment checks a required value that becomes a segment of a URL path.
 func requireSegment(text string, path *field.Path, missing string) field.ErrorList {
 	if text == "" {
 		return field.ErrorList{field.Required(path, missing)}
@@ -99,21 +101,21 @@ func validateMetric(m *autoscalingv2.MetricSpec, path *field.Path) field.ErrorLi
 	}
 	for _, s := range sources {
 		switch {
-		case s.of == m.Type && !s.present:
+		case s.sourceType == m.Type && !s.present:
 			errs = append(errs, field.Required(path.Child(s.name), "must populate information for the given metric source"))
-		case s.of != m.Type && s.present && present > 1:
+		case s.sourceType != m.Type && s.present && present > 1:
 			errs = append(errs, field.Forbidden(path.Child(s.name), "must populate the given metric source only"))
 		}
 	}
 	return errs
 }
 
-// metricSource is one of the places that a metric may come from.
+// metricSource describes one of the mutually exclusive source fields of a MetricSpec.
 type metricSource struct {
-	of       autoscalingv2.MetricSourceType
-	name     string
-	present  bool
-	validate func(*field.Path) field.ErrorList
+	sourceType autoscalingv2.MetricSourceType
+	name       string
+	present    bool
+	validate   func(*field.Path) field.ErrorList
 }
 
 func metricSources(m *autoscalingv2.MetricSpec) []metricSource {

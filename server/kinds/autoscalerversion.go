@@ -13,20 +13,20 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// The annotations in which autoscaling/v1 keeps what it has no fields for. They are Kubernetes', and in its form.
+// autoscaling/v1 keeps the v2 fields that it lacks in these annotations. The keys and the format are Kubernetes' own.
 const (
-	otherMetrics   = "autoscaling.alpha.kubernetes.io/metrics"
-	currentMetrics = "autoscaling.alpha.kubernetes.io/current-metrics"
-	conditions     = "autoscaling.alpha.kubernetes.io/conditions"
-	behavior       = "autoscaling.alpha.kubernetes.io/behavior"
+	metricsAnnotation        = "autoscaling.alpha.kubernetes.io/metrics"
+	currentMetricsAnnotation = "autoscaling.alpha.kubernetes.io/current-metrics"
+	conditionsAnnotation     = "autoscaling.alpha.kubernetes.io/conditions"
+	behaviorAnnotation       = "autoscaling.alpha.kubernetes.io/behavior"
 )
 
-// autoscalerV1 is the older version of the autoscaler, which knows of one metric.
+// autoscalerV1 returns the autoscaling/v1 version of the HorizontalPodAutoscaler, which has a field for only one metric.
 func autoscalerV1(stored *Kind) *Kind {
 	gvk := autoscalingv1.SchemeGroupVersion.WithKind("HorizontalPodAutoscaler")
 	newBody := func() fsm.Value { return &autoscalingv1.HorizontalPodAutoscaler{} }
-	// through lets change work on the stored form of obj.
-	through := func(obj fsm.Value, change func(fsm.Value)) {
+	// changeAsV2 converts obj to the stored version, applies change, and converts the result back into obj.
+	changeAsV2 := func(obj fsm.Value, change func(fsm.Value)) {
 		in := fromAutoscalerV1(obj).DeepCopyObject().(fsm.Value)
 		change(in)
 		typed := obj.(*autoscalingv1.HorizontalPodAutoscaler)
@@ -38,16 +38,16 @@ func autoscalerV1(stored *Kind) *Kind {
 		GVK:     gvk,
 		New:     newBody,
 		NewList: func() runtime.Object { return &autoscalingv1.HorizontalPodAutoscalerList{} },
-		Default: func(obj fsm.Value) { through(obj, stored.Default) },
+		Default: func(obj fsm.Value) { changeAsV2(obj, stored.Default) },
 		Prepare: func(obj, old fsm.Value) {
 			if old != nil {
 				old = fromAutoscalerV1(old)
 			}
-			through(obj, func(in fsm.Value) { stored.Prepare(in, old) })
+			changeAsV2(obj, func(in fsm.Value) { stored.Prepare(in, old) })
 		},
 		Subresources: map[string]Subresource{
-			"status": statusOf(gvk, newBody, func(a, body *autoscalingv1.HorizontalPodAutoscaler) (errs field.ErrorList) {
-				through(a, func(in fsm.Value) { errs = stored.Subresources["status"].Update(in, fromAutoscalerV1(body)) })
+			"status": statusSubresource(gvk, newBody, func(a, body *autoscalingv1.HorizontalPodAutoscaler) (errs field.ErrorList) {
+				changeAsV2(a, func(in fsm.Value) { errs = stored.Subresources["status"].Update(in, fromAutoscalerV1(body)) })
 				return errs
 			}),
 		},
@@ -56,7 +56,7 @@ func autoscalerV1(stored *Kind) *Kind {
 
 func toAutoscalerV1(obj fsm.Value) fsm.Value {
 	a := obj.(*autoscalingv2.HorizontalPodAutoscaler)
-	shown := &autoscalingv1.HorizontalPodAutoscaler{
+	v1 := &autoscalingv1.HorizontalPodAutoscaler{
 		ObjectMeta: a.ObjectMeta,
 		Spec: autoscalingv1.HorizontalPodAutoscalerSpec{
 			ScaleTargetRef: autoscalingv1.CrossVersionObjectReference(a.Spec.ScaleTargetRef),
@@ -67,14 +67,14 @@ func toAutoscalerV1(obj fsm.Value) fsm.Value {
 			CurrentReplicas: a.Status.CurrentReplicas, DesiredReplicas: a.Status.DesiredReplicas,
 		},
 	}
-	notes := withoutNotes(a.Annotations)
+	annotations := withoutConversionAnnotations(a.Annotations)
 	var others []autoscalingv1.MetricSpec
 	for i := range a.Spec.Metrics {
 		switch percent := cpuTarget(&a.Spec.Metrics[i]); {
 		case percent == nil:
 			others = append(others, metricToV1(&a.Spec.Metrics[i]))
-		case shown.Spec.TargetCPUUtilizationPercentage == nil:
-			shown.Spec.TargetCPUUtilizationPercentage = percent
+		case v1.Spec.TargetCPUUtilizationPercentage == nil:
+			v1.Spec.TargetCPUUtilizationPercentage = percent
 		}
 	}
 	var current []autoscalingv1.MetricStatus
@@ -82,15 +82,15 @@ func toAutoscalerV1(obj fsm.Value) fsm.Value {
 		m := &a.Status.CurrentMetrics[i]
 		current = append(current, metricStatusToV1(m))
 		if m.Resource != nil && m.Resource.Name == corev1.ResourceCPU && m.Resource.Current.AverageUtilization != nil {
-			shown.Status.CurrentCPUUtilizationPercentage = m.Resource.Current.AverageUtilization
+			v1.Status.CurrentCPUUtilizationPercentage = m.Resource.Current.AverageUtilization
 		}
 	}
-	note(notes, otherMetrics, others, len(others) > 0)
-	note(notes, currentMetrics, current, len(current) > 0)
-	note(notes, behavior, a.Spec.Behavior, a.Spec.Behavior != nil)
-	note(notes, conditions, a.Status.Conditions, len(a.Status.Conditions) > 0)
-	shown.Annotations = orNil(notes)
-	return shown
+	writeJSONAnnotation(annotations, metricsAnnotation, others, len(others) > 0)
+	writeJSONAnnotation(annotations, currentMetricsAnnotation, current, len(current) > 0)
+	writeJSONAnnotation(annotations, behaviorAnnotation, a.Spec.Behavior, a.Spec.Behavior != nil)
+	writeJSONAnnotation(annotations, conditionsAnnotation, a.Status.Conditions, len(a.Status.Conditions) > 0)
+	v1.Annotations = orNil(annotations)
+	return v1
 }
 
 func fromAutoscalerV1(obj fsm.Value) fsm.Value {
@@ -107,7 +107,7 @@ func fromAutoscalerV1(obj fsm.Value) fsm.Value {
 		},
 	}
 	var others []autoscalingv1.MetricSpec
-	noted(a.Annotations, otherMetrics, &others)
+	readJSONAnnotation(a.Annotations, metricsAnnotation, &others)
 	for i := range others {
 		stored.Spec.Metrics = append(stored.Spec.Metrics, metricFromV1(&others[i]))
 	}
@@ -118,19 +118,19 @@ func fromAutoscalerV1(obj fsm.Value) fsm.Value {
 		stored.Spec.Metrics = []autoscalingv2.MetricSpec{utilizationOfCPU(defaultUtilization)}
 	}
 	var rules autoscalingv2.HorizontalPodAutoscalerBehavior
-	if noted(a.Annotations, behavior, &rules) && rules != (autoscalingv2.HorizontalPodAutoscalerBehavior{}) {
+	if readJSONAnnotation(a.Annotations, behaviorAnnotation, &rules) && rules != (autoscalingv2.HorizontalPodAutoscalerBehavior{}) {
 		stored.Spec.Behavior = &rules
 	}
 	stored.Status.CurrentMetrics = currentFromV1(a)
-	noted(a.Annotations, conditions, &stored.Status.Conditions)
-	stored.Annotations = orNil(withoutNotes(a.Annotations))
+	readJSONAnnotation(a.Annotations, conditionsAnnotation, &stored.Status.Conditions)
+	stored.Annotations = orNil(withoutConversionAnnotations(a.Annotations))
 	return stored
 }
 
-// currentFromV1 prefers the annotation, which says more than the field.
+// currentFromV1 returns the current metrics. It prefers the annotation, which has more detail than the status field.
 func currentFromV1(a *autoscalingv1.HorizontalPodAutoscaler) []autoscalingv2.MetricStatus {
 	var current []autoscalingv1.MetricStatus
-	if noted(a.Annotations, currentMetrics, &current) {
+	if readJSONAnnotation(a.Annotations, currentMetricsAnnotation, &current) {
 		statuses := make([]autoscalingv2.MetricStatus, len(current))
 		for i := range current {
 			statuses[i] = metricStatusFromV1(&current[i])
@@ -146,7 +146,8 @@ func currentFromV1(a *autoscalingv1.HorizontalPodAutoscaler) []autoscalingv2.Met
 	}}}
 }
 
-// cpuTarget is the percentage of a metric that autoscaling/v1 has a field for, or nil.
+// cpuTarget returns the target of a CPU utilization metric, the only one that autoscaling/v1 has a field for. It returns
+// nil for any other metric.
 func cpuTarget(m *autoscalingv2.MetricSpec) *int32 {
 	if m.Type != autoscalingv2.ResourceMetricSourceType || m.Resource == nil || m.Resource.Name != corev1.ResourceCPU {
 		return nil
@@ -154,9 +155,9 @@ func cpuTarget(m *autoscalingv2.MetricSpec) *int32 {
 	return m.Resource.Target.AverageUtilization
 }
 
-func withoutNotes(annotations map[string]string) map[string]string {
+func withoutConversionAnnotations(annotations map[string]string) map[string]string {
 	rest := maps.Clone(annotations)
-	for _, key := range []string{otherMetrics, currentMetrics, conditions, behavior} {
+	for _, key := range []string{metricsAnnotation, currentMetricsAnnotation, conditionsAnnotation, behaviorAnnotation} {
 		delete(rest, key)
 	}
 	if rest == nil {
@@ -172,17 +173,18 @@ func orNil(m map[string]string) map[string]string {
 	return m
 }
 
-func note(annotations map[string]string, key string, value any, said bool) {
-	if !said {
+func writeJSONAnnotation(annotations map[string]string, key string, value any, present bool) {
+	if !present {
 		return
 	}
-	if text, err := json.Marshal(value); err == nil { // these types are made of plain values: it cannot fail
+	if text, err := json.Marshal(value); err == nil { // these types always marshal
 		annotations[key] = string(text)
 	}
 }
 
-// noted reports whether the annotation could be read; one that cannot is ignored, as by Kubernetes.
-func noted(annotations map[string]string, key string, value any) bool {
+// readJSONAnnotation decodes an annotation into value, and reports whether that worked. Like Kubernetes, it ignores a
+// malformed annotation.
+func readJSONAnnotation(annotations map[string]string, key string, value any) bool {
 	text, found := annotations[key]
 	return found && json.Unmarshal([]byte(text), value) == nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// binding is the subresource by which a scheduler places a pod on a node, once.
+// binding returns the subresource through which a scheduler assigns a pod to a node. A pod can be bound only once.
 func binding() Subresource {
 	return Subresource{
 		GVK: corev1.SchemeGroupVersion.WithKind("Binding"),
@@ -24,7 +24,8 @@ func binding() Subresource {
 	}
 }
 
-// bind returns an error of the API: Invalid for a bad binding, Conflict for a pod that cannot be bound any more.
+// bind assigns the pod to the binding's node. It returns an Invalid error for a bad binding, and a Conflict error if the
+// pod cannot be bound.
 func bind(p *corev1.Pod, b *corev1.Binding) error {
 	if errs := validateBinding(b); len(errs) > 0 {
 		return apierrors.NewInvalid(schema.GroupKind{Kind: "Binding"}, p.Name, errs)
@@ -64,7 +65,8 @@ func validateBinding(b *corev1.Binding) field.ErrorList {
 	return errs
 }
 
-// setScheduled takes the time from the binding, because kinds read no clock.
+// setScheduled sets the PodScheduled condition. It takes the time from the binding, because this package never reads the
+// clock.
 func setScheduled(p *corev1.Pod, b *corev1.Binding) {
 	scheduled := corev1.PodCondition{
 		Type: corev1.PodScheduled, Status: corev1.ConditionTrue,

@@ -27,8 +27,8 @@ func certificateSigningRequest() *Kind {
 		Validate:     validateSigningRequest,
 		ValidateName: func(name string, _ bool) []string { return content.IsPathSegmentName(name) },
 		Subresources: map[string]Subresource{
-			"status":   statusOf(gvk, newBody, takeSigningStatus),
-			"approval": statusOf(gvk, newBody, takeApproval),
+			"status":   statusSubresource(gvk, newBody, takeSigningStatus),
+			"approval": statusSubresource(gvk, newBody, takeApproval),
 		},
 		Fields: func(obj fsm.Value) fields.Set {
 			return fields.Set{"spec.signerName": obj.(*certificatesv1.CertificateSigningRequest).Spec.SignerName}
@@ -42,17 +42,17 @@ func certificateSigningRequest() *Kind {
 		},
 		Row: func(obj fsm.Value, now time.Time) []any {
 			r := obj.(*certificatesv1.CertificateSigningRequest)
-			asked := none
+			requestedDuration := none
 			if seconds := r.Spec.ExpirationSeconds; seconds != nil {
-				asked = duration.HumanDuration(time.Duration(*seconds) * time.Second)
+				requestedDuration = duration.HumanDuration(time.Duration(*seconds) * time.Second)
 			}
-			return []any{age(obj, now), orNone(r.Spec.SignerName), r.Spec.Username, asked, signingState(r)}
+			return []any{age(obj, now), orNone(r.Spec.SignerName), r.Spec.Username, requestedDuration, signingState(r)}
 		},
 	}
 }
 
-// prepareSigningRequest lets nobody say who asks, which admission fills in, nor approve while asking. Afterwards only the
-// subresources change anything.
+// prepareSigningRequest clears the requester's identity, which admission fills in, and the status, so that a client cannot
+// approve a request as it creates it. After that, spec and status can change only through the subresources.
 func prepareSigningRequest(obj, before fsm.Value) {
 	r := obj.(*certificatesv1.CertificateSigningRequest)
 	if before != nil {
@@ -81,13 +81,14 @@ func signingState(r *certificatesv1.CertificateSigningRequest) string {
 			failed = ",Failed"
 		}
 	}
+	state += failed
 	if len(r.Status.Certificate) > 0 {
-		failed += ",Issued"
+		state += ",Issued"
 	}
-	return state + failed
+	return state
 }
 
-// takeSigningStatus is the signer's part: the certificate, and every condition but the approver's.
+// takeSigningStatus applies a signer's update: the certificate, and all conditions except Approved and Denied.
 func takeSigningStatus(r, body *certificatesv1.CertificateSigningRequest) field.ErrorList {
 	old := r.Status
 	r.Status = *body.Status.DeepCopy()
@@ -103,29 +104,29 @@ func takeSigningStatus(r, body *certificatesv1.CertificateSigningRequest) field.
 	return append(errs, validateSigningConditions(r.Status.Conditions)...)
 }
 
-// takeApproval is the approver's part: the conditions.
+// takeApproval applies an approver's update, which can change only the conditions.
 func takeApproval(r, body *certificatesv1.CertificateSigningRequest) field.ErrorList {
 	old := r.Status.Conditions
 	r.Status.Conditions = body.DeepCopy().Status.Conditions
 	return append(validateDecision(r.Status.Conditions, old, true), validateSigningConditions(r.Status.Conditions)...)
 }
 
-// keepDecision puts the approver's conditions back as they were, if there are as many of each: a signer cannot change
-// them by accident.
+// keepDecision restores the old Approved and Denied conditions, so that a signer cannot change them by accident. If their
+// number has changed, it leaves them for validateDecision to reject.
 func keepDecision(conditions, old []certificatesv1.CertificateSigningRequestCondition) {
 	for _, kind := range decisions {
-		now := conditionsOf(conditions, kind)
-		was := conditionsOf(old, kind)
-		if len(now) != len(was) {
+		newIndexes := conditionsOf(conditions, kind)
+		oldIndexes := conditionsOf(old, kind)
+		if len(newIndexes) != len(oldIndexes) {
 			continue
 		}
-		for i := range now {
-			conditions[now[i]] = old[was[i]]
+		for i := range newIndexes {
+			conditions[newIndexes[i]] = old[oldIndexes[i]]
 		}
 	}
 }
 
-// conditionsOf returns where the conditions of a type are.
+// conditionsOf returns the indexes of the conditions of one type.
 func conditionsOf(conditions []certificatesv1.CertificateSigningRequestCondition, kind certificatesv1.RequestConditionType) []int {
 	var at []int
 	for i, c := range conditions {

@@ -16,10 +16,10 @@ import (
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// shortestCertificate is how many seconds a certificate must at least be asked for.
-const shortestCertificate = 600
+// minCertificateSeconds is the shortest lifetime that a request may ask for.
+const minCertificateSeconds = 600
 
-// certificateUsages are what a certificate can be asked for, in the order of their names.
+// certificateUsages lists the valid key usages, sorted by name.
 var certificateUsages = slices.Sorted(slices.Values([]certificatesv1.KeyUsage{
 	certificatesv1.UsageSigning, certificatesv1.UsageDigitalSignature, certificatesv1.UsageContentCommitment,
 	certificatesv1.UsageKeyEncipherment, certificatesv1.UsageKeyAgreement, certificatesv1.UsageDataEncipherment,
@@ -30,7 +30,7 @@ var certificateUsages = slices.Sorted(slices.Values([]certificatesv1.KeyUsage{
 	certificatesv1.UsageOCSPSigning, certificatesv1.UsageMicrosoftSGC, certificatesv1.UsageNetscapeSGC,
 }))
 
-// decisions are the approver's conditions; only approval sets them, and nothing takes them back.
+// decisions are the conditions that only the approval subresource may add. They can never be removed.
 var decisions = []certificatesv1.RequestConditionType{certificatesv1.CertificateApproved, certificatesv1.CertificateDenied}
 
 func validateSigningRequest(obj fsm.Value) field.ErrorList {
@@ -53,14 +53,14 @@ func validateSigningRequest(obj fsm.Value) field.ErrorList {
 		seen.Insert(usage)
 	}
 	errs = append(errs, podspec.ValidateSigner(r.Spec.SignerName, path.Child("signerName"))...)
-	if seconds := r.Spec.ExpirationSeconds; seconds != nil && *seconds < shortestCertificate {
+	if seconds := r.Spec.ExpirationSeconds; seconds != nil && *seconds < minCertificateSeconds {
 		errs = append(errs, field.Invalid(path.Child("expirationSeconds"), *seconds, "may not specify a duration less than 600 seconds (10 minutes)"))
 	}
 	return errs
 }
 
-// ParseSigningRequest reads the PKCS #10 request of a CertificateSigningRequest, which is in PEM, and checks that its
-// sender has the key.
+// ParseSigningRequest parses the PEM-encoded PKCS #10 request of a CertificateSigningRequest. It also checks the
+// signature, which proves that the sender has the private key.
 func ParseSigningRequest(data []byte) (*x509.CertificateRequest, error) {
 	block, _ := pem.Decode(data)
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {
@@ -102,24 +102,25 @@ func validateSigningConditions(conditions []certificatesv1.CertificateSigningReq
 	return errs
 }
 
-// validateDecision lets no decision and no failure be taken back, and only an approver decide.
+// validateDecision rejects the removal of an Approved, Denied or Failed condition. Only an approver may add Approved or
+// Denied.
 func validateDecision(conditions, old []certificatesv1.CertificateSigningRequestCondition, approver bool) field.ErrorList {
 	path := field.NewPath("status", "conditions")
 	var errs field.ErrorList
 	for _, kind := range append(slices.Clone(decisions), certificatesv1.CertificateFailed) {
-		now := len(conditionsOf(conditions, kind))
-		was := len(conditionsOf(old, kind))
+		newCount := len(conditionsOf(conditions, kind))
+		oldCount := len(conditionsOf(old, kind))
 		switch {
-		case now < was:
+		case newCount < oldCount:
 			errs = append(errs, field.Forbidden(path, fmt.Sprintf("updates may not remove a condition of type %q", kind)))
-		case now > was && !approver && slices.Contains(decisions, kind):
+		case newCount > oldCount && !approver && slices.Contains(decisions, kind):
 			errs = append(errs, field.Forbidden(path, fmt.Sprintf("updates may not add a condition of type %q", kind)))
 		}
 	}
 	return errs
 }
 
-// checkCertificates wants PEM with nothing but certificates in it, or nothing at all.
+// checkCertificates checks that data is empty or is PEM that contains only certificates.
 func checkCertificates(data []byte) error {
 	if len(data) == 0 {
 		return nil
@@ -137,9 +138,11 @@ func checkCertificates(data []byte) error {
 		case len(block.Headers) > 0:
 			return errors.New("no PEM block headers are permitted")
 		}
-		if certs, err := x509.ParseCertificates(block.Bytes); err != nil {
+		certs, err := x509.ParseCertificates(block.Bytes)
+		if err != nil {
 			return err
-		} else if len(certs) == 0 {
+		}
+		if len(certs) == 0 {
 			return errors.New("found CERTIFICATE PEM block containing 0 certificates")
 		}
 		data = rest

@@ -55,7 +55,8 @@ func clusterTrustBundle() *Kind {
 	}
 }
 
-// validateBundleOwner wants a signer's bundles to be named for it, so that nobody else's can be taken for them.
+// validateBundleOwner requires the name of a signer's bundle to start with the signer's name, so that no other bundle can
+// be mistaken for it.
 func validateBundleOwner(obj fsm.Value) field.ErrorList {
 	b := obj.(*certificatesv1.ClusterTrustBundle)
 	at := field.NewPath("metadata", "name")
@@ -75,14 +76,14 @@ func validateBundleOwner(obj fsm.Value) field.ErrorList {
 	return append(errs, invalid(at, b.Name, apivalidation.NameIsDNSSubdomain(name, false))...)
 }
 
-// validateTrustBundle wants certificates of authorities, each once.
+// validateTrustBundle checks that a bundle contains only CA certificates, without duplicates.
 func validateTrustBundle(text string) field.ErrorList {
 	path := field.NewPath("spec", "trustBundle")
 	if len(text) > maxTrustBundle {
 		return field.ErrorList{field.TooLong(path, "", maxTrustBundle)}
 	}
 	var errs field.ErrorList
-	refuse := func(format string, args ...any) {
+	reject := func(format string, args ...any) {
 		errs = append(errs, field.Invalid(path, "<value omitted>", fmt.Sprintf(format, args...)))
 	}
 	first := map[string]int{}
@@ -94,20 +95,20 @@ func validateTrustBundle(text string) field.ErrorList {
 			break
 		}
 		if problem := anchorProblem(block); problem != "" {
-			refuse("entry %d %s", i, problem)
+			reject("entry %d %s", i, problem)
 		} else if j, twice := first[string(block.Bytes)]; twice {
-			refuse("duplicate trust anchor (indices [%d %d])", j, i)
+			reject("duplicate trust anchor (indices [%d %d])", j, i)
 		} else {
 			first[string(block.Bytes)] = i
 		}
 	}
 	if len(errs)+len(first) == 0 {
-		refuse("at least one trust anchor must be provided")
+		reject("at least one trust anchor must be provided")
 	}
 	return errs
 }
 
-// anchorProblem says why a block is no certificate of an authority; empty if it is.
+// anchorProblem explains why a block is not a CA certificate. It returns "" for a valid block.
 func anchorProblem(block *pem.Block) string {
 	if block.Type != "CERTIFICATE" {
 		return "has bad block type: " + block.Type

@@ -13,9 +13,9 @@ type message interface {
 	Size() int
 }
 
-// Encode returns the bytes under which the store keeps v: protobuf without the resource version, which the store
-// assigns. v is left as it was. The bytes of equal objects are equal. A custom object has a form of its own, and
-// keeps its version.
+// Encode returns the stored form of v: protobuf without the resource version, which the store assigns. Equal objects
+// encode to equal bytes, and v is unchanged when Encode returns. A custom object has its own format, and keeps its API
+// version.
 func (k *Kind) Encode(v fsm.Value) ([]byte, error) {
 	if k.Version != nil {
 		return k.Version.Of.Encode(k.Version.To(v))
@@ -43,7 +43,8 @@ func (k *Kind) Encode(v fsm.Value) ([]byte, error) {
 	return data, nil
 }
 
-// EncodedSize returns the length of Encode's result, plus that of a resource version at most. It does not change v.
+// EncodedSize returns the length of Encode's result, which it may overstate by the size of the resource version. It does
+// not change v.
 func (k *Kind) EncodedSize(v fsm.Value) (int, error) {
 	if k.Version != nil {
 		v = k.Version.To(v)
@@ -58,7 +59,7 @@ func (k *Kind) EncodedSize(v fsm.Value) (int, error) {
 	return 0, fmt.Errorf("measure %s: %T has no protobuf form", k.GVK.Kind, v)
 }
 
-// Decode is the inverse of Encode. The object knows its kind and API version.
+// Decode is the inverse of Encode. The result has its kind and API version set.
 func (k *Kind) Decode(raw []byte) (fsm.Value, error) {
 	if k.Version != nil {
 		v, err := k.Version.Of.Decode(raw)

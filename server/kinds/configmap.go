@@ -46,7 +46,7 @@ func validateConfigMap(obj fsm.Value) field.ErrorList {
 		total += len(cm.Data[key])
 		at := field.NewPath("data").Key(key)
 		errs = append(errs, invalid(at, key, validation.IsConfigMapKey(key))...)
-		if _, again := cm.BinaryData[key]; again {
+		if _, duplicate := cm.BinaryData[key]; duplicate {
 			errs = append(errs, field.Invalid(at, key, "duplicate of key present in binaryData"))
 		}
 	}
@@ -67,12 +67,13 @@ func validateConfigMap(obj fsm.Value) field.ErrorList {
 	return errs
 }
 
-// RequireText refuses binaryData in a ConfigMap with settings of Holt. kubectl puts a UTF-16 file there.
+// RequireText rejects binaryData in a ConfigMap that holds Holt settings. kubectl puts a UTF-16 file there, where Holt
+// would not read it.
 func RequireText(cm *corev1.ConfigMap) field.ErrorList {
 	if len(cm.BinaryData) == 0 {
 		return nil
 	}
-	return field.ErrorList{field.Forbidden(field.NewPath("binaryData"), "Holt reads only data: save the file as UTF-8")}
+	return field.ErrorList{field.Forbidden(field.NewPath("binaryData"), "Holt ignores binaryData in this ConfigMap; save the file as UTF-8 so that it is stored in data")}
 }
 
 const whenImmutable = "field is immutable when `immutable` is set"

@@ -40,7 +40,7 @@ func controllerRevision() *Kind {
 	}
 }
 
-// validateControllerRevision wants an object as the data: it is a patch of what the controller owns.
+// validateControllerRevision requires the data to be a JSON object, because it holds a patch.
 func validateControllerRevision(obj fsm.Value) field.ErrorList {
 	r := obj.(*appsv1.ControllerRevision)
 	path := field.NewPath("data")
@@ -61,7 +61,7 @@ func validateControllerRevision(obj fsm.Value) field.ErrorList {
 	return errs
 }
 
-// controllerOf names the object's controller as kubectl does: "statefulset.apps/web".
+// controllerOf formats the object's controller as kubectl does: "statefulset.apps/web".
 func controllerOf(obj fsm.Value) string {
 	owner := metav1.GetControllerOf(obj)
 	if owner == nil {

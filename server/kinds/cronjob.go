@@ -29,16 +29,16 @@ func cronJob() *Kind {
 		New:        newBody,
 		NewList:    func() runtime.Object { return &batchv1.CronJobList{} },
 		Default:    defaultCronJob,
-		Prepare: specified[*batchv1.CronJob]{
-			spec:  func(c *batchv1.CronJob) any { return &c.Spec },
-			start: func(c *batchv1.CronJob) { c.Status = batchv1.CronJobStatus{} },
-			keep:  func(c, old *batchv1.CronJob) { c.Status = old.Status },
+		Prepare: preparer[*batchv1.CronJob]{
+			spec:       func(c *batchv1.CronJob) any { return &c.Spec },
+			initStatus: func(c *batchv1.CronJob) { c.Status = batchv1.CronJobStatus{} },
+			keepStatus: func(c, old *batchv1.CronJob) { c.Status = old.Status },
 		}.prepare,
 		Warnings:       warn(warnings.CronJob),
 		Validate:       validateCronJob,
 		ValidateCreate: validateCronJobName,
 		Subresources: map[string]Subresource{
-			"status": statusOf(gvk, newBody, func(c, body *batchv1.CronJob) field.ErrorList {
+			"status": statusSubresource(gvk, newBody, func(c, body *batchv1.CronJob) field.ErrorList {
 				c.Status = body.Status
 				return nil
 			}),
@@ -58,9 +58,9 @@ func cronJob() *Kind {
 func defaultCronJob(obj fsm.Value) {
 	spec := &obj.(*batchv1.CronJob).Spec
 	setDefault(&spec.ConcurrencyPolicy, batchv1.AllowConcurrent)
-	setPointer(&spec.Suspend, false)
-	setPointer(&spec.SuccessfulJobsHistoryLimit, 3)
-	setPointer(&spec.FailedJobsHistoryLimit, 1)
+	setDefaultPointer(&spec.Suspend, false)
+	setDefaultPointer(&spec.SuccessfulJobsHistoryLimit, 3)
+	setDefaultPointer(&spec.FailedJobsHistoryLimit, 1)
 	spec.JobTemplate.Spec.Scheduling = nil // as in a job
 	defaultJobPods(&spec.JobTemplate.Spec)
 }
@@ -93,9 +93,9 @@ func validateCronJob(obj fsm.Value) field.ErrorList {
 	return errs
 }
 
-// validateCronJobName leaves room for the time in the names of its jobs.
+// validateCronJobName leaves room for the timestamp that is appended to the names of the CronJob's Jobs.
 func validateCronJobName(obj fsm.Value) field.ErrorList {
-	const limit = maxObjectName - cronSuffix
+	const limit = maxObjectName - cronJobSuffixLength
 	if len(obj.GetName()) <= limit {
 		return nil
 	}
@@ -149,7 +149,10 @@ func cronJobRow(obj fsm.Value, now time.Time) []any {
 		zone = *c.Spec.TimeZone
 	}
 	if c.Spec.Suspend != nil {
-		suspended = map[bool]string{true: "True", false: "False"}[*c.Spec.Suspend]
+		suspended = "False"
+		if *c.Spec.Suspend {
+			suspended = "True"
+		}
 	}
 	job := &c.Spec.JobTemplate.Spec
 	return append([]any{c.Spec.Schedule, zone, suspended, int64(len(c.Status.Active)), last, age(obj, now)},

@@ -17,11 +17,11 @@ import (
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
-// The bounds of what a driver asks for, in seconds.
+// Limits on the durations in a CSIDriver, in seconds.
 const (
-	shortestToken         = 10 * 60
-	longestToken          = 1 << 32
-	shortestAllocatableBy = 10
+	minTokenSeconds            = 10 * 60
+	maxTokenSeconds            = 1 << 32
+	minAllocatableUpdatePeriod = 10
 )
 
 func csiDriver() *Kind {
@@ -52,19 +52,19 @@ func csiDriver() *Kind {
 
 func defaultCSIDriver(obj fsm.Value) {
 	spec := &obj.(*storagev1.CSIDriver).Spec
-	setPointer(&spec.AttachRequired, true)
+	setDefaultPointer(&spec.AttachRequired, true)
 	for _, off := range []**bool{
 		&spec.PodInfoOnMount, &spec.StorageCapacity, &spec.RequiresRepublish, &spec.SELinuxMount, &spec.PreventPodSchedulingIfMissing,
 	} {
-		setPointer(off, false)
+		setDefaultPointer(off, false)
 	}
-	setPointer(&spec.FSGroupPolicy, storagev1.ReadWriteOnceWithFSTypeFSGroupPolicy)
+	setDefaultPointer(&spec.FSGroupPolicy, storagev1.ReadWriteOnceWithFSTypeFSGroupPolicy)
 	if len(spec.VolumeLifecycleModes) == 0 {
 		spec.VolumeLifecycleModes = []storagev1.VolumeLifecycleMode{storagev1.VolumeLifecyclePersistent}
 	}
 }
 
-// prepareCSIDriver counts the changes of the specification alone: a new driver has no generation, as in Kubernetes.
+// prepareCSIDriver increments the generation when the spec changes. As in Kubernetes, a new CSIDriver has no generation.
 func prepareCSIDriver(obj, before fsm.Value) {
 	if before == nil {
 		return
@@ -98,9 +98,9 @@ func validateCSIDriver(obj fsm.Value) field.ErrorList {
 	for _, mode := range spec.VolumeLifecycleModes {
 		errs = append(errs, oneOf(path.Child("volumeLifecycleModes"), mode, storagev1.VolumeLifecyclePersistent, storagev1.VolumeLifecycleEphemeral)...)
 	}
-	if seconds := spec.NodeAllocatableUpdatePeriodSeconds; seconds != nil && *seconds < shortestAllocatableBy {
+	if seconds := spec.NodeAllocatableUpdatePeriodSeconds; seconds != nil && *seconds < minAllocatableUpdatePeriod {
 		errs = append(errs, field.Invalid(path.Child("nodeAllocatableUpdatePeriodSeconds"), *seconds,
-			fmt.Sprintf("must be greater than or equal to %d seconds", shortestAllocatableBy)))
+			fmt.Sprintf("must be greater than or equal to %d seconds", minAllocatableUpdatePeriod)))
 	}
 	if spec.ServiceAccountTokenInSecrets != nil && len(spec.TokenRequests) == 0 {
 		errs = append(errs, field.Invalid(path.Child("serviceAccountTokenInSecrets"), *spec.ServiceAccountTokenInSecrets,
@@ -123,10 +123,10 @@ func validateTokenRequests(requests []storagev1.TokenRequest, path *field.Path) 
 			continue
 		}
 		at = at.Child("expirationSeconds")
-		if *r.ExpirationSeconds < shortestToken {
+		if *r.ExpirationSeconds < minTokenSeconds {
 			errs = append(errs, field.Invalid(at, *r.ExpirationSeconds, "may not specify a duration less than 10 minutes"))
 		}
-		if *r.ExpirationSeconds > longestToken {
+		if *r.ExpirationSeconds > maxTokenSeconds {
 			errs = append(errs, field.Invalid(at, *r.ExpirationSeconds, "may not specify a duration larger than 2^32 seconds"))
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// maxNodeID is how long the name may be that a driver has for a node.
+// maxNodeID is the maximum length of the ID that a driver assigns to a node.
 const maxNodeID = 256
 
 func csiNode() *Kind {
@@ -24,7 +24,7 @@ func csiNode() *Kind {
 		RequiresResourceVersion: true,
 		New:                     func() fsm.Value { return &storagev1.CSINode{} },
 		NewList:                 func() runtime.Object { return &storagev1.CSINodeList{} },
-		// The status belongs to a feature that Kubernetes has off: it is neither kept nor a subresource.
+		// The status belongs to a feature that is off in Kubernetes, so it is not stored and has no subresource.
 		Prepare: func(obj, _ fsm.Value) { obj.(*storagev1.CSINode).Status = storagev1.CSINodeStatus{} },
 		Validate: func(obj fsm.Value) field.ErrorList {
 			return validateNodeDrivers(obj.(*storagev1.CSINode).Spec.Drivers, field.NewPath("spec", "drivers"))
@@ -78,7 +78,8 @@ func validateTopologyKeys(keys []string, path *field.Path) field.ErrorList {
 	return errs
 }
 
-// validateCSINodeUpdate lets drivers come and go, and one that stays only change how many volumes it can attach.
+// validateCSINodeUpdate allows drivers to be added and removed. An existing driver may change only how many volumes it can
+// attach.
 func validateCSINodeUpdate(obj, before fsm.Value) field.ErrorList {
 	stored := map[string]storagev1.CSINodeDriver{}
 	for _, d := range before.(*storagev1.CSINode).Spec.Drivers {

@@ -25,7 +25,7 @@ func csiStorageCapacity() *Kind {
 		NewList:                 func() runtime.Object { return &storagev1.CSIStorageCapacityList{} },
 		Warnings:                warn(warnings.CSIStorageCapacity),
 		Validate:                validateStorageCapacity,
-		// What the driver was asked with stays; only its answer changes.
+		// The topology and the class identify what was measured, so they cannot change.
 		ValidateUpdate: func(obj, before fsm.Value) field.ErrorList {
 			c := obj.(*storagev1.CSIStorageCapacity)
 			old := before.(*storagev1.CSIStorageCapacity)

@@ -12,15 +12,15 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// CustomObjects is the store's family of all custom resources. A resource is stored under this prefix and the name of
-// its definition. No built-in kind has the prefix, so a kind of a later release is never taken for a custom one.
+// CustomObjects is the prefix of all custom resources in the store. It is followed by the name of the CRD. No built-in
+// kind has this prefix, so a kind that a later release adds is never mistaken for a custom one.
 const CustomObjects = "custom:"
 
 // PublicName returns the group resource that clients know for a name in the store.
 func PublicName(stored string) string { return strings.TrimPrefix(stored, CustomObjects) }
 
-// Custom is what a Kind has in addition if it is a version of a custom resource. Its objects are CustomObjects.
-// A stored object keeps the version in which it was written, which need not be the storage version any more.
+// Custom holds the additional fields of a Kind that is a version of a custom resource. Its objects are CustomObjects. A
+// stored object keeps the version in which it was written, even if the storage version changes later.
 type Custom struct {
 	// Storage is the version that writes are stored in. Versions are all versions by apiVersion, served or not.
 	Storage  *Kind
@@ -31,7 +31,7 @@ type Custom struct {
 	Deprecation string
 	// ReplicasPath is the field that the scale subresource sets, or nil.
 	ReplicasPath []string
-	// Lifetime ends soon after the definition changes or is removed. Current reports that without a delay.
+	// Lifetime is canceled soon after the CRD changes or is deleted. Current reports such a change immediately.
 	Lifetime context.Context
 	Current  func() bool
 
@@ -46,12 +46,12 @@ type Custom struct {
 	Derived sync.Map
 }
 
-// DefinitionKey is the store's key of a custom kind's definition.
+// DefinitionKey returns the store key of a custom kind's CRD.
 func (k *Kind) DefinitionKey() fsm.Key {
 	return fsm.Key{Resource: Definitions, Name: k.GroupResource().String()}
 }
 
-// undefinedKind lets controllers remove custom objects whose definition is gone.
+// undefinedKind returns a placeholder kind that lets controllers delete custom objects whose CRD is gone.
 func undefinedKind(stored string) *Kind {
 	name := schema.ParseGroupResource(PublicName(stored))
 	k := &Kind{GVK: schema.GroupVersionKind{Group: name.Group}, Resource: name.Resource, Namespaced: true,
@@ -75,8 +75,8 @@ func (k *Kind) Convert(ctx context.Context, v fsm.Value) (fsm.Value, error) {
 	return k.ShownValue(v), nil
 }
 
-// ConvertAll returns stored objects in this kind's version, with as few calls of a webhook as possible. An object that
-// needs no change stays the same, with its cached encoding. Definitions stay compressed.
+// ConvertAll converts stored objects to this kind's version, with as few webhook calls as possible. An object that needs
+// no change is returned as it is, with its cached encoding. CRDs stay compressed.
 func (k *Kind) ConvertAll(ctx context.Context, stored []*fsm.Object) ([]*fsm.Object, error) {
 	out := slices.Clone(stored)
 	if k.Custom == nil {

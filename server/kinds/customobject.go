@@ -2,7 +2,6 @@ package kinds
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -27,7 +26,8 @@ type CustomObject struct {
 
 	encoded []byte         // the content with sorted keys; shared, and nil if decoded is in use
 	decoded map[string]any // the content while a write changes it
-	// PrunedBy and DefaultedBy are the IDs of the versions that did so since the last Edit, or zero.
+	// PrunedBy and DefaultedBy are the IDs of the versions that have pruned and defaulted the object since the last Edit,
+	// or zero.
 	PrunedBy, DefaultedBy uint64
 	// Conversions is nil unless the object comes from the store. A copy does not have it.
 	Conversions *Conversions
@@ -36,13 +36,13 @@ type CustomObject struct {
 // Conversions remembers how a stored object is served: in its own version, and in the last other version asked for.
 type Conversions struct{ Own, Other atomic.Pointer[Conversion] }
 
-// Conversion is an object as one version of one revision of a definition serves it.
+// Conversion is an object in the form in which one version of one revision of a CRD serves it.
 type Conversion struct {
 	VersionID uint64
 	Object    *CustomObject
 }
 
-// NoteWritten spares the first read of a stored custom object its pruning and defaulting, if the write has done both.
+// NoteWritten records that a write has already pruned and defaulted a custom object, so that the first read can skip both.
 func NoteWritten(written, stored fsm.Value) {
 	if w, ok := written.(*CustomObject); ok && w.DefaultedBy != 0 {
 		o := stored.(*CustomObject)
@@ -113,14 +113,22 @@ func (o *CustomObject) Map() map[string]any {
 	return m
 }
 
-// SetMap replaces the object, and keeps the values of m. It returns the paths of unknown fields in the metadata.
+// SetMap replaces the object with m, whose values it shares instead of copying. It returns the paths of unknown fields in
+// the metadata.
 func (o *CustomObject) SetMap(m map[string]any) (unknown []string, err error) {
-	apiVersion, _, errVersion := unstructured.NestedString(m, "apiVersion")
-	kind, _, errKind := unstructured.NestedString(m, "kind")
-	meta, _, unknown, err := objectmeta.GetObjectMetaWithOptions(m, objectmeta.ObjectMetaOptions{ReturnUnknownFieldPaths: true})
-	if err := cmp.Or(errVersion, errKind, err); err != nil {
+	apiVersion, _, err := unstructured.NestedString(m, "apiVersion")
+	if err != nil {
 		return nil, err
 	}
+	kind, _, err := unstructured.NestedString(m, "kind")
+	if err != nil {
+		return nil, err
+	}
+	meta, _, unknown, err := objectmeta.GetObjectMetaWithOptions(m, objectmeta.ObjectMetaOptions{ReturnUnknownFieldPaths: true})
+	if err != nil {
+		return nil, err
+	}
+
 	*o = CustomObject{TypeMeta: metav1.TypeMeta{APIVersion: apiVersion, Kind: kind}, decoded: maps.Clone(m)}
 	if meta != nil {
 		o.ObjectMeta = *meta
@@ -151,6 +159,7 @@ func (o *CustomObject) MarshalJSON() ([]byte, error) {
 	if err != nil || len(content) == len("{}") {
 		return head, err
 	}
+	// Join the two JSON objects: replace the closing brace of the first, and skip the opening brace of the second.
 	head[len(head)-1] = ','
 	return slices.Concat(head, content[1:]), nil
 }
@@ -160,8 +169,8 @@ func (o *CustomObject) DeepCopyObject() runtime.Object {
 	return &CustomObject{TypeMeta: o.TypeMeta, ObjectMeta: *o.ObjectMeta.DeepCopy(), encoded: o.encoded, decoded: runtime.DeepCopyJSON(o.decoded)}
 }
 
-// customFormat is the first byte of a stored custom object. Its apiVersion, its kind and its metadata as protobuf
-// follow, each behind its length. The rest is the content as JSON.
+// customFormat is the first byte of a stored custom object. It is followed by the apiVersion, the kind and the metadata as
+// protobuf, each prefixed with its length. The rest is the content as JSON.
 const customFormat = 1
 
 func encodeCustom(o *CustomObject) ([]byte, error) {
@@ -175,18 +184,21 @@ func encodeCustom(o *CustomObject) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	raw := appendSized(appendSized([]byte{customFormat}, o.APIVersion), o.Kind)
-	return slices.Concat(binary.AppendUvarint(raw, uint64(len(head))), head, content), nil
+	raw := []byte{customFormat}
+	raw = appendSized(raw, o.APIVersion)
+	raw = appendSized(raw, o.Kind)
+	raw = binary.AppendUvarint(raw, uint64(len(head)))
+	return slices.Concat(raw, head, content), nil
 }
 
-// decodeCustom needs no definition. The object shares its content with raw.
+// decodeCustom decodes a stored custom object without needing its CRD. The object shares its content with raw.
 func decodeCustom(raw []byte) (fsm.Value, error) {
 	rest, known := bytes.CutPrefix(raw, []byte{customFormat})
 	apiVersion, rest := cutSized(rest)
 	kind, rest := cutSized(rest)
 	meta, content := cutSized(rest)
 	if !known || !bytes.HasPrefix(content, []byte("{")) || !json.Valid(content) {
-		return nil, errors.New("decode custom object: damaged, or of an unknown format")
+		return nil, errors.New("decode custom object: the data is damaged or has an unknown format")
 	}
 	o := &CustomObject{encoded: content, Conversions: &Conversions{}}
 	o.APIVersion = string(apiVersion)

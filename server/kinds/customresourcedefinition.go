@@ -15,11 +15,11 @@ import (
 	"github.com/holt-project/holt/server/kinds/crdspec"
 )
 
-// Definitions is the name under which the store keeps CustomResourceDefinitions. A stored definition has its schemas
-// compressed: read them through WholeDefinition. All other fields can be read directly.
+// Definitions is the store's name for CustomResourceDefinitions (CRDs). The schemas of a stored CRD are compressed, so
+// read them through WholeDefinition. All other fields can be read directly.
 const Definitions = "customresourcedefinitions.apiextensions.k8s.io"
 
-// ByGroup is the index of definitions by their API group.
+// ByGroup indexes CRDs by their API group.
 const ByGroup = "group"
 
 type definition = apiextensionsv1.CustomResourceDefinition
@@ -43,7 +43,7 @@ func customResourceDefinition() *Kind {
 			return crdspec.Validate(obj.(*definition), old.(*definition))
 		},
 		Subresources: map[string]Subresource{
-			"status": statusAlone(gvk, newBody, func(obj, body *definition) field.ErrorList {
+			"status": statusOnlySubresource(gvk, newBody, func(obj, body *definition) field.ErrorList {
 				obj.Status = body.Status
 				if version, err := apihelpers.GetCRDStorageVersion(obj); err == nil && len(obj.Status.StoredVersions) == 0 {
 					obj.Status.StoredVersions = []string{version}
@@ -63,10 +63,10 @@ func customResourceDefinition() *Kind {
 
 // prepareDefinition records each storage version in the status, because objects may exist in that version from now on.
 func prepareDefinition(obj, old fsm.Value) {
-	specified[*definition]{
-		spec:  func(d *definition) any { return &d.Spec },
-		start: func(d *definition) { d.Status = apiextensionsv1.CustomResourceDefinitionStatus{} },
-		keep:  func(d, old *definition) { d.Status = *old.Status.DeepCopy() },
+	preparer[*definition]{
+		spec:       func(d *definition) any { return &d.Spec },
+		initStatus: func(d *definition) { d.Status = apiextensionsv1.CustomResourceDefinitionStatus{} },
+		keepStatus: func(d, old *definition) { d.Status = *old.Status.DeepCopy() },
 	}.prepare(obj, old)
 	d := obj.(*definition)
 	if version, err := apihelpers.GetCRDStorageVersion(d); err == nil && !slices.Contains(d.Status.StoredVersions, version) {

@@ -38,7 +38,7 @@ func daemonSet() *Kind {
 			return apivalidation.ValidateImmutableField(obj.(*appsv1.DaemonSet).Spec.Selector,
 				old.(*appsv1.DaemonSet).Spec.Selector, field.NewPath("spec", "selector"))
 		},
-		Subresources: map[string]Subresource{"status": statusOf(gvk, newBody, takeDaemonSetStatus)},
+		Subresources: map[string]Subresource{"status": statusSubresource(gvk, newBody, takeDaemonSetStatus)},
 		Columns:      daemonSetColumns(),
 		Row: func(obj fsm.Value, now time.Time) []any {
 			ds := obj.(*appsv1.DaemonSet)
@@ -69,20 +69,20 @@ func defaultDaemonSet(obj fsm.Value) {
 	spec := &obj.(*appsv1.DaemonSet).Spec
 	setDefault(&spec.UpdateStrategy.Type, appsv1.RollingUpdateDaemonSetStrategyType)
 	if spec.UpdateStrategy.Type == appsv1.RollingUpdateDaemonSetStrategyType {
-		setPointer(&spec.UpdateStrategy.RollingUpdate, appsv1.RollingUpdateDaemonSet{})
-		setPointer(&spec.UpdateStrategy.RollingUpdate.MaxUnavailable, intstr.FromInt32(1))
-		setPointer(&spec.UpdateStrategy.RollingUpdate.MaxSurge, intstr.FromInt32(0))
+		setDefaultPointer(&spec.UpdateStrategy.RollingUpdate, appsv1.RollingUpdateDaemonSet{})
+		setDefaultPointer(&spec.UpdateStrategy.RollingUpdate.MaxUnavailable, intstr.FromInt32(1))
+		setDefaultPointer(&spec.UpdateStrategy.RollingUpdate.MaxSurge, intstr.FromInt32(0))
 	}
-	setPointer(&spec.RevisionHistoryLimit, 10)
+	setDefaultPointer(&spec.RevisionHistoryLimit, 10)
 	podrules.DefaultTemplate(&spec.Template.Spec)
 }
 
-// prepareDaemonSet counts the changes of the template in an annotation too, as Kubernetes does since its first days.
+// prepareDaemonSet also counts changes to the pod template in a legacy annotation, as Kubernetes does.
 func prepareDaemonSet(obj, before fsm.Value) {
-	specified[*appsv1.DaemonSet]{
-		spec:  func(ds *appsv1.DaemonSet) any { return &ds.Spec },
-		start: func(ds *appsv1.DaemonSet) { ds.Status = appsv1.DaemonSetStatus{} },
-		keep:  func(ds, old *appsv1.DaemonSet) { ds.Status = old.Status },
+	preparer[*appsv1.DaemonSet]{
+		spec:       func(ds *appsv1.DaemonSet) any { return &ds.Spec },
+		initStatus: func(ds *appsv1.DaemonSet) { ds.Status = appsv1.DaemonSetStatus{} },
+		keepStatus: func(ds, old *appsv1.DaemonSet) { ds.Status = old.Status },
 	}.prepare(obj, before)
 	ds := obj.(*appsv1.DaemonSet)
 	n := int64(1)
@@ -103,7 +103,7 @@ func prepareDaemonSet(obj, before fsm.Value) {
 	ds.Annotations = annotations
 }
 
-// templateGeneration is zero when the annotation says nothing that can be read.
+// templateGeneration returns the value of that annotation, or zero if it is missing or malformed.
 func templateGeneration(ds *appsv1.DaemonSet) int64 {
 	n, err := strconv.ParseInt(ds.Annotations[appsv1.DeprecatedTemplateGeneration], 10, 64)
 	if err != nil {
@@ -135,14 +135,14 @@ func validateDaemonSetStrategy(s *appsv1.DaemonSetUpdateStrategy, path *field.Pa
 	}
 	unavailable := s.RollingUpdate.MaxUnavailable
 	surge := s.RollingUpdate.MaxSurge
-	errs := validateShare(unavailable, rolling.Child("maxUnavailable"))
-	errs = append(errs, validateShare(surge, rolling.Child("maxSurge"))...)
-	errs = append(errs, validateWhole(unavailable, rolling.Child("maxUnavailable"))...)
-	errs = append(errs, validateWhole(surge, rolling.Child("maxSurge"))...)
+	errs := validateIntOrPercent(unavailable, rolling.Child("maxUnavailable"))
+	errs = append(errs, validateIntOrPercent(surge, rolling.Child("maxSurge"))...)
+	errs = append(errs, validateAtMost100Percent(unavailable, rolling.Child("maxUnavailable"))...)
+	errs = append(errs, validateAtMost100Percent(surge, rolling.Child("maxSurge"))...)
 	switch {
-	case share(unavailable) != 0 && share(surge) != 0:
+	case intOrPercentValue(unavailable) != 0 && intOrPercentValue(surge) != 0:
 		errs = append(errs, field.Invalid(rolling.Child("maxSurge"), surge, "may not be set when maxUnavailable is non-zero"))
-	case share(unavailable) == 0 && share(surge) == 0:
+	case intOrPercentValue(unavailable) == 0 && intOrPercentValue(surge) == 0:
 		errs = append(errs, field.Required(rolling.Child("maxUnavailable"), "cannot be 0 when maxSurge is 0"))
 	}
 	return errs

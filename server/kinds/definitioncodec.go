@@ -2,7 +2,6 @@ package kinds
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,10 +16,10 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// A decoded schema takes about fifty times the memory of its compressed form, and most schemas are rarely read. So a
-// stored definition holds all its schemas, and kubectl's annotation that repeats them, as one zstd frame. The frame
-// stands in the first version's schema, marked with an id, which no valid schema has. A controller can copy, change
-// and write such a definition without losing anything.
+// A decoded schema takes about fifty times the memory of its compressed form, and most schemas are rarely read. A stored
+// CRD therefore holds all its schemas in one zstd frame, along with kubectl's last-applied annotation, which repeats them.
+// The frame takes the place of the first version's schema and is marked with an id, which no valid schema has. A
+// controller can copy, change and write such a CRD without losing anything.
 const (
 	compressedID = "holt:zstd:1"
 	// maxDefinition bounds the bytes in a frame.
@@ -40,7 +39,7 @@ var (
 	}}
 )
 
-// Compressed reports whether v is a definition in its stored form.
+// Compressed reports whether v is a CRD in its stored, compressed form.
 func Compressed(v fsm.Value) bool { return frameOf(v) != nil }
 
 func frameOf(v fsm.Value) *apiextensionsv1.JSON {
@@ -54,7 +53,7 @@ func frameOf(v fsm.Value) *apiextensionsv1.JSON {
 	return nil
 }
 
-// shareFrame makes a decoded definition use the frame in raw instead of a copy.
+// shareFrame makes a decoded CRD point to the frame in raw instead of holding a copy.
 func shareFrame(v fsm.Value, raw []byte) {
 	if frame := frameOf(v); frame != nil {
 		if at := bytes.Index(raw, frame.Raw); at >= 0 {
@@ -82,7 +81,7 @@ func compressDefinition(whole *definition) (*definition, error) {
 	size := schemas.Size()
 	plain := append(appendSized(nil, applied), make([]byte, size)...)
 	if len(plain) > maxDefinition {
-		return nil, apierrors.NewRequestEntityTooLargeError("the schemas are too large: split the definition")
+		return nil, apierrors.NewRequestEntityTooLargeError("the schemas are too large; split the CRD into smaller ones")
 	}
 	if _, err := schemas.MarshalToSizedBuffer(plain[len(plain)-size:]); err != nil {
 		return nil, err
@@ -94,7 +93,7 @@ func compressDefinition(whole *definition) (*definition, error) {
 	return &d, nil
 }
 
-// decompress returns the whole metadata of a compressed definition, and its encoded schemas.
+// decompress returns the complete metadata of a compressed CRD, and its encoded schemas.
 func decompress(d *definition) (meta metav1.ObjectMeta, schemas []byte, err error) {
 	z := decompressors.Get().(*zstd.Decoder)
 	defer decompressors.Put(z)
@@ -111,8 +110,8 @@ func decompress(d *definition) (meta metav1.ObjectMeta, schemas []byte, err erro
 	return meta, schemas, nil
 }
 
-// LimitedMeta returns the metadata that the limit on annotations applies to. It leaves out kubectl's annotation of a
-// definition, which compresses to little. So kubectl apply works for definitions above 256 KiB.
+// LimitedMeta returns the metadata that the size limit on annotations applies to. For a CRD it leaves out kubectl's
+// last-applied annotation, which compresses well, so that kubectl apply works for CRDs above 256 KiB.
 func LimitedMeta(v fsm.Value) metav1.Object {
 	d, ok := v.(*definition)
 	if !ok {
@@ -124,31 +123,33 @@ func LimitedMeta(v fsm.Value) metav1.Object {
 	return &meta
 }
 
-// WholeMeta returns the metadata of a compressed definition, without the cost of decoding its schemas.
+// WholeMeta returns the complete metadata of a compressed CRD, without the cost of decoding its schemas.
 func WholeMeta(v fsm.Value) metav1.ObjectMeta {
-	meta, _, _ := decompress(v.(*definition)) // a damaged frame costs one annotation here, and WholeDefinition reports it
+	meta, _, _ := decompress(v.(*definition)) // a damaged frame only loses one annotation here; WholeDefinition reports the error
 	return meta
 }
 
-// WholeDefinition returns a stored definition with its schemas. The result is large, so callers should not keep it.
-// It must not be changed.
+// WholeDefinition returns a stored CRD with its schemas decompressed. Callers must not change the result, and should not
+// keep it, because it is large.
 func WholeDefinition(v fsm.Value) (*apiextensionsv1.CustomResourceDefinition, error) {
 	d := *v.(*definition)
 	if !Compressed(v) {
 		return &d, nil
 	}
-	var schemas apiextensionsv1.CustomResourceDefinitionSpec
 	meta, data, err := decompress(&d)
-	if err == nil {
-		err = schemas.Unmarshal(data)
-	}
-	if err == nil && len(schemas.Versions) != len(d.Spec.Versions) {
-		err = errors.New("they do not match the versions")
-	}
 	if err != nil {
 		return nil, fmt.Errorf("read the schemas of %s: %w", d.Name, err)
 	}
-	d.ObjectMeta, d.Spec.Versions = meta, slices.Clone(d.Spec.Versions)
+	var schemas apiextensionsv1.CustomResourceDefinitionSpec
+	if err := schemas.Unmarshal(data); err != nil {
+		return nil, fmt.Errorf("read the schemas of %s: %w", d.Name, err)
+	}
+	if len(schemas.Versions) != len(d.Spec.Versions) {
+		return nil, fmt.Errorf("read the schemas of %s: they do not match the versions", d.Name)
+	}
+
+	d.ObjectMeta = meta
+	d.Spec.Versions = slices.Clone(d.Spec.Versions)
 	for i, version := range schemas.Versions {
 		d.Spec.Versions[i].Schema = version.Schema
 	}

@@ -32,10 +32,10 @@ func deployment() *Kind {
 		New:        newBody,
 		NewList:    func() runtime.Object { return &appsv1.DeploymentList{} },
 		Default:    defaultDeployment,
-		Prepare: specified[*appsv1.Deployment]{
-			spec:  wantedOfDeployment,
-			start: func(d *appsv1.Deployment) { d.Status = appsv1.DeploymentStatus{} },
-			keep:  func(d, old *appsv1.Deployment) { d.Status = old.Status },
+		Prepare: preparer[*appsv1.Deployment]{
+			spec:       deploymentGenerationFields,
+			initStatus: func(d *appsv1.Deployment) { d.Status = appsv1.DeploymentStatus{} },
+			keepStatus: func(d, old *appsv1.Deployment) { d.Status = old.Status },
 		}.prepare,
 		Warnings: warn(warnings.Deployment),
 		Validate: validateDeployment,
@@ -45,7 +45,7 @@ func deployment() *Kind {
 		},
 		Subresources: map[string]Subresource{
 			"status": deploymentStatus(gvk, newBody),
-			"scale": scaleOf(func(obj fsm.Value) scalable {
+			"scale": scaleSubresource(func(obj fsm.Value) scalable {
 				d := obj.(*appsv1.Deployment)
 				return scalable{replicas: &d.Spec.Replicas, current: d.Status.Replicas, selector: d.Spec.Selector}
 			}),
@@ -68,14 +68,14 @@ func deployment() *Kind {
 
 func defaultDeployment(obj fsm.Value) {
 	spec := &obj.(*appsv1.Deployment).Spec
-	setPointer(&spec.Replicas, 1)
-	setPointer(&spec.RevisionHistoryLimit, 10)
-	setPointer(&spec.ProgressDeadlineSeconds, 600)
+	setDefaultPointer(&spec.Replicas, 1)
+	setDefaultPointer(&spec.RevisionHistoryLimit, 10)
+	setDefaultPointer(&spec.ProgressDeadlineSeconds, 600)
 	setDefault(&spec.Strategy.Type, appsv1.RollingUpdateDeploymentStrategyType)
 	if spec.Strategy.Type == appsv1.RollingUpdateDeploymentStrategyType {
-		setPointer(&spec.Strategy.RollingUpdate, appsv1.RollingUpdateDeployment{})
-		setPointer(&spec.Strategy.RollingUpdate.MaxUnavailable, intstr.FromString("25%"))
-		setPointer(&spec.Strategy.RollingUpdate.MaxSurge, intstr.FromString("25%"))
+		setDefaultPointer(&spec.Strategy.RollingUpdate, appsv1.RollingUpdateDeployment{})
+		setDefaultPointer(&spec.Strategy.RollingUpdate.MaxUnavailable, intstr.FromString("25%"))
+		setDefaultPointer(&spec.Strategy.RollingUpdate.MaxSurge, intstr.FromString("25%"))
 	}
 	podrules.DefaultTemplate(&spec.Template.Spec)
 }
@@ -111,32 +111,32 @@ func validateStrategy(s *appsv1.DeploymentStrategy, path *field.Path) field.Erro
 		if s.RollingUpdate == nil {
 			return field.ErrorList{field.Required(path.Child("rollingUpdate"), "this should be defaulted and never be nil")}
 		}
-		return validateRolling(s.RollingUpdate, path.Child("rollingUpdate"))
+		return validateRollingUpdate(s.RollingUpdate, path.Child("rollingUpdate"))
 	}
 	return oneOf(path.Child("type"), s.Type, appsv1.RecreateDeploymentStrategyType, appsv1.RollingUpdateDeploymentStrategyType)
 }
 
-func validateRolling(r *appsv1.RollingUpdateDeployment, path *field.Path) field.ErrorList {
+func validateRollingUpdate(r *appsv1.RollingUpdateDeployment, path *field.Path) field.ErrorList {
 	unavailable := path.Child("maxUnavailable")
 	surge := path.Child("maxSurge")
-	errs := validateShare(r.MaxUnavailable, unavailable)
-	errs = append(errs, validateShare(r.MaxSurge, surge)...)
-	if share(r.MaxUnavailable) == 0 && share(r.MaxSurge) == 0 {
+	errs := validateIntOrPercent(r.MaxUnavailable, unavailable)
+	errs = append(errs, validateIntOrPercent(r.MaxSurge, surge)...)
+	if intOrPercentValue(r.MaxUnavailable) == 0 && intOrPercentValue(r.MaxSurge) == 0 {
 		errs = append(errs, field.Invalid(unavailable, r.MaxUnavailable, "may not be 0 when `maxSurge` is 0"))
 	}
-	return append(errs, validateWhole(r.MaxUnavailable, unavailable)...)
+	return append(errs, validateAtMost100Percent(r.MaxUnavailable, unavailable)...)
 }
 
-// validateWhole refuses more than all.
-func validateWhole(value *intstr.IntOrString, path *field.Path) field.ErrorList {
-	if value != nil && value.Type == intstr.String && share(value) > 100 {
+// validateAtMost100Percent rejects a percentage above 100.
+func validateAtMost100Percent(value *intstr.IntOrString, path *field.Path) field.ErrorList {
+	if value != nil && value.Type == intstr.String && intOrPercentValue(value) > 100 {
 		return field.ErrorList{field.Invalid(path, value, "must not be greater than 100%")}
 	}
 	return nil
 }
 
-// validateShare checks a number of pods or a percentage of them.
-func validateShare(value *intstr.IntOrString, path *field.Path) field.ErrorList {
+// validateIntOrPercent checks a number of pods or a percentage of them.
+func validateIntOrPercent(value *intstr.IntOrString, path *field.Path) field.ErrorList {
 	switch {
 	case value == nil:
 		return nil
@@ -146,8 +146,8 @@ func validateShare(value *intstr.IntOrString, path *field.Path) field.ErrorList 
 	return apivalidation.ValidateNonnegativeField(int64(value.IntVal), path)
 }
 
-// share is the number, whether of pods or of percents; zero when it is neither.
-func share(value *intstr.IntOrString) int {
+// intOrPercentValue returns the number of pods or the percentage. It returns zero if the value is missing or malformed.
+func intOrPercentValue(value *intstr.IntOrString) int {
 	switch {
 	case value == nil:
 		return 0
@@ -161,9 +161,9 @@ func share(value *intstr.IntOrString) int {
 	return n
 }
 
-// wantedOfDeployment returns the fields whose change makes a new generation: the spec, and the annotations, which its
+// deploymentGenerationFields returns the fields whose change makes a new generation: the spec, and the annotations, which its
 // ReplicaSets copy. The revision annotation is left out, because the controller sets it.
-func wantedOfDeployment(d *appsv1.Deployment) any {
+func deploymentGenerationFields(d *appsv1.Deployment) any {
 	annotations := maps.Clone(d.Annotations)
 	delete(annotations, "deployment.kubernetes.io/revision")
 	return []any{&d.Spec, annotations}
@@ -171,10 +171,10 @@ func wantedOfDeployment(d *appsv1.Deployment) any {
 
 // deploymentStatus returns the status subresource. Unlike in other kinds, a write of the status cannot change the labels.
 func deploymentStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Subresource {
-	status := statusOf(gvk, newBody, takeDeploymentStatus)
+	status := statusSubresource(gvk, newBody, takeDeploymentStatus)
 	status.Meta = func(obj fsm.Value, body metav1.Object) {
 		labels := obj.GetLabels()
-		takeMeta(obj, body)
+		copyMeta(obj, body)
 		obj.SetLabels(labels)
 	}
 	return status

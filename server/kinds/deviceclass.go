@@ -18,7 +18,7 @@ func deviceClass() *Kind {
 		Resource: "deviceclasses", Singular: "deviceclass",
 		New:     func() fsm.Value { return &resourcev1.DeviceClass{} },
 		NewList: func() runtime.Object { return &resourcev1.DeviceClassList{} },
-		Prepare: specified[*resourcev1.DeviceClass]{
+		Prepare: preparer[*resourcev1.DeviceClass]{
 			spec: func(c *resourcev1.DeviceClass) any { return &c.Spec },
 		}.prepare,
 		Validate: func(obj fsm.Value) field.ErrorList {

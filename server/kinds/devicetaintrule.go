@@ -17,10 +17,10 @@ func deviceTaintRule() *Kind {
 	gvk := resourcev1.SchemeGroupVersion.WithKind("DeviceTaintRule")
 	newBody := func() fsm.Value { return &resourcev1.DeviceTaintRule{} }
 	taint := resourcev1.DeviceTaint{}.SwaggerDoc()
-	counted := specified[*resourcev1.DeviceTaintRule]{
-		spec:  func(r *resourcev1.DeviceTaintRule) any { return &r.Spec },
-		start: func(r *resourcev1.DeviceTaintRule) { r.Status = resourcev1.DeviceTaintRuleStatus{} },
-		keep:  func(r, old *resourcev1.DeviceTaintRule) { r.Status = old.Status },
+	generation := preparer[*resourcev1.DeviceTaintRule]{
+		spec:       func(r *resourcev1.DeviceTaintRule) any { return &r.Spec },
+		initStatus: func(r *resourcev1.DeviceTaintRule) { r.Status = resourcev1.DeviceTaintRuleStatus{} },
+		keepStatus: func(r, old *resourcev1.DeviceTaintRule) { r.Status = old.Status },
 	}
 	return &Kind{
 		GVK:      gvk,
@@ -35,7 +35,7 @@ func deviceTaintRule() *Kind {
 				since = *old.(*resourcev1.DeviceTaintRule).Spec.Taint.TimeAdded
 			}
 			devices.DefaultTaint(&r.Spec.Taint, since)
-			counted.prepare(obj, old)
+			generation.prepare(obj, old)
 		},
 		Validate: func(obj fsm.Value) field.ErrorList {
 			spec := &obj.(*resourcev1.DeviceTaintRule).Spec
@@ -43,7 +43,7 @@ func deviceTaintRule() *Kind {
 			errs := devices.ValidateTaintSelector(spec.DeviceSelector, path.Child("deviceSelector"))
 			return append(errs, devices.ValidateTaint(spec.Taint, path.Child("taint"))...)
 		},
-		Subresources: map[string]Subresource{"status": statusAlone(gvk, newBody, takeTaintRuleStatus)},
+		Subresources: map[string]Subresource{"status": statusOnlySubresource(gvk, newBody, takeTaintRuleStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("Key", "string", taint["key"]), column("Value", "string", taint["value"]), column("Effect", "string", taint["effect"]),
 			column("TimeAdded", "string", taint["timeAdded"]), ageColumn(),

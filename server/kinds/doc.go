@@ -9,7 +9,8 @@
 //
 // Validation ratchets: a write fails only for errors that the stored object does not have. See ratchet.go.
 //
-// Package customresources makes the custom kinds. They are in a second Registry, which a new definition replaces.
+// Package customresources creates the custom kinds. They are in a second Registry, which is replaced when a CRD is added
+// or changed.
 //
 // A Registry is read-only once it is built, so any goroutine may use it. The functions of a built-in Kind read no clock
 // and keep no state. Only Default, Prepare and Restore change their argument.

@@ -41,14 +41,14 @@ func endpointSlice() *Kind {
 		Default: func(obj fsm.Value) {
 			for i := range obj.(*discoveryv1.EndpointSlice).Ports {
 				port := &obj.(*discoveryv1.EndpointSlice).Ports[i]
-				setPointer(&port.Name, "")
-				setPointer(&port.Protocol, corev1.ProtocolTCP)
+				setDefaultPointer(&port.Name, "")
+				setDefaultPointer(&port.Protocol, corev1.ProtocolTCP)
 			}
 			for i := range obj.(*discoveryv1.EndpointSlice).Endpoints {
 				obj.(*discoveryv1.EndpointSlice).Endpoints[i].DeprecatedTopology = nil // read-only in v1
 			}
 		},
-		Prepare: specified[*discoveryv1.EndpointSlice]{
+		Prepare: preparer[*discoveryv1.EndpointSlice]{
 			spec: func(s *discoveryv1.EndpointSlice) any { return []any{s.Endpoints, s.Ports, s.Labels} },
 		}.prepare,
 		Validate: validateEndpointSlice,
@@ -186,7 +186,7 @@ func validateEndpointPorts(ports []discoveryv1.EndpointPort, path *field.Path) f
 	return errs
 }
 
-// maxShown is how many ports or addresses a table's cell lists before it only counts them.
+// maxShown is how many ports or addresses a table cell lists. The rest appear as a count.
 const maxShown = 3
 
 func slicePorts(ports []discoveryv1.EndpointPort) string {

@@ -9,8 +9,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 )
 
-// essential selects the writes that go on when the state is full: what it takes to mark a lost node, to replace its
-// pods, to send traffic to the new pods, and to administer the servers. Events are not essential.
+// essential reports whether a write is still accepted when the state is full. Essential writes are those needed to mark a
+// lost node, replace its pods, send traffic to the new pods, and administer the servers. Events are not essential.
 func essential(op fsm.Op, v fsm.Value) bool {
 	switch op.Resource {
 	case "nodes", "leases.coordination.k8s.io", "endpoints", "endpointslices.discovery.k8s.io", "persistentvolumes",

@@ -52,7 +52,8 @@ func eventFields(obj fsm.Value) fields.Set {
 	}
 }
 
-// eventColumns has the name among the wide columns at the end: in the first it would only repeat the object's.
+// eventColumns returns the table columns. Name is the last wide column, because an Event's name mostly repeats the name of
+// its object.
 func eventColumns() []metav1.TableColumnDefinition {
 	doc := corev1.Event{}.SwaggerDoc()
 	return []metav1.TableColumnDefinition{

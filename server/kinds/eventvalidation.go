@@ -14,49 +14,53 @@ import (
 
 // Kubernetes' limits on the texts of an event, in bytes.
 const (
-	maxEventWord = 128
-	maxEventNote = 1024
+	maxEventFieldLength = 128
+	maxEventNote        = 1024
 )
 
-// validateEvent wants an event beside the object that it is about; those about cluster-scoped objects are in default.
+// validateEvent requires an Event to be in the namespace of its object. Events about cluster-scoped objects belong in the
+// default namespace.
 func validateEvent(obj fsm.Value) field.ErrorList {
 	return validateAnyEvent(obj.(*corev1.Event), "reportingComponent")
 }
 
-// validateAnyEvent is given the name that the version has for the reporting controller.
+// validateAnyEvent validates an Event of either API group. controller is that group's name for the reporting controller
+// field.
 func validateAnyEvent(e *corev1.Event, controller string) field.ErrorList {
-	elsewhere := field.ErrorList{field.Invalid(field.NewPath("involvedObject", "namespace"), e.InvolvedObject.Namespace,
+	namespaceMismatch := field.ErrorList{field.Invalid(field.NewPath("involvedObject", "namespace"), e.InvolvedObject.Namespace,
 		"does not match event.namespace")}
-	about := e.InvolvedObject.Namespace
+	objectNamespace := e.InvolvedObject.Namespace
 	if e.EventTime.IsZero() { // an event of the older form
-		if about == "" && e.Namespace != "" && e.Namespace != metav1.NamespaceDefault || about != "" && about != e.Namespace {
-			return elsewhere
+		clusterScopedOutsideDefault := objectNamespace == "" && e.Namespace != "" && e.Namespace != metav1.NamespaceDefault
+		inOtherNamespace := objectNamespace != "" && objectNamespace != e.Namespace
+		if clusterScopedOutsideDefault || inOtherNamespace {
+			return namespaceMismatch
 		}
 		return nil
 	}
 	var errs field.ErrorList
-	if about == "" && e.Namespace != metav1.NamespaceDefault && e.Namespace != metav1.NamespaceSystem {
-		errs = elsewhere
+	if objectNamespace == "" && e.Namespace != metav1.NamespaceDefault && e.Namespace != metav1.NamespaceSystem {
+		errs = namespaceMismatch
 	}
 	if e.ReportingController == "" {
 		errs = append(errs, field.Required(field.NewPath(controller), ""))
 	}
 	errs = append(errs, invalid(field.NewPath(controller), e.ReportingController, qualifiedName(e.ReportingController))...)
-	errs = append(errs, validateEventWord(e.ReportingInstance, "reportingInstance")...)
-	errs = append(errs, validateEventWord(e.Action, "action")...)
-	errs = append(errs, validateEventWord(e.Reason, "reason")...)
+	errs = append(errs, validateEventField(e.ReportingInstance, "reportingInstance")...)
+	errs = append(errs, validateEventField(e.Action, "action")...)
+	errs = append(errs, validateEventField(e.Reason, "reason")...)
 	if len(e.Message) > maxEventNote {
 		errs = append(errs, tooLongFor("message", maxEventNote))
 	}
 	return errs
 }
 
-func validateEventWord(word, name string) field.ErrorList {
+func validateEventField(value, name string) field.ErrorList {
 	switch {
-	case word == "":
+	case value == "":
 		return field.ErrorList{field.Required(field.NewPath(name), "")}
-	case len(word) > maxEventWord:
-		return field.ErrorList{tooLongFor(name, maxEventWord)}
+	case len(value) > maxEventFieldLength:
+		return field.ErrorList{tooLongFor(name, maxEventFieldLength)}
 	}
 	return nil
 }
@@ -65,7 +69,8 @@ func tooLongFor(name string, limit int) *field.Error {
 	return field.Invalid(field.NewPath(name), "", fmt.Sprintf("can have at most %v characters", limit))
 }
 
-// validateNewEvent holds the events of events.k8s.io to its form: they are about a series, not a count.
+// validateNewEvent applies the stricter rules of events.k8s.io, which uses a series instead of the deprecated count,
+// source and timestamps.
 func validateNewEvent(e *corev1.Event) field.ErrorList {
 	errs := validateEventSeries(e.Series)
 	if e.EventTime.IsZero() {
@@ -102,15 +107,15 @@ func validateEventSeries(s *corev1.EventSeries) field.ErrorList {
 	return errs
 }
 
-// validateEventUpdate lets the series of an event of events.k8s.io go on, and nothing else change.
+// validateEventUpdate allows only the series of an events.k8s.io Event to change.
 func validateEventUpdate(e, old *corev1.Event) field.ErrorList {
 	var errs field.ErrorList
 	if !equality.Semantic.DeepEqual(e.Series, old.Series) {
 		errs = validateEventSeries(e.Series)
 	}
 	for _, f := range []struct {
-		name     string
-		now, was any
+		name               string
+		newValue, oldValue any
 	}{
 		{"involvedObject", e.InvolvedObject, old.InvolvedObject}, {"reason", e.Reason, old.Reason},
 		{"message", e.Message, old.Message}, {"source", e.Source, old.Source},
@@ -120,7 +125,7 @@ func validateEventUpdate(e, old *corev1.Event) field.ErrorList {
 		{"reportingController", e.ReportingController, old.ReportingController},
 		{"reportingInstance", e.ReportingInstance, old.ReportingInstance},
 	} {
-		errs = append(errs, apivalidation.ValidateImmutableField(f.now, f.was, field.NewPath(f.name))...)
+		errs = append(errs, apivalidation.ValidateImmutableField(f.newValue, f.oldValue, field.NewPath(f.name))...)
 	}
 	return errs
 }

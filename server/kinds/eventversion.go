@@ -11,7 +11,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// eventsEvent is the event of events.k8s.io: the same objects as the core group's, under better names and stricter rules.
+// eventsEvent returns the Event kind of events.k8s.io. It serves the same objects as the core group, with other field
+// names and stricter rules.
 func eventsEvent(stored *Kind) *Kind {
 	return versionOf(stored, toEventsEvent, fromEventsEvent, Kind{
 		GVK:     eventsv1.SchemeGroupVersion.WithKind("Event"),

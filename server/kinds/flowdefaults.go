@@ -5,7 +5,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// The groups and users that the schemas of every cluster name.
+// The groups and users that the default FlowSchemas refer to.
 const (
 	flowMasters           = "system:masters"
 	flowNodes             = "system:nodes"
@@ -16,7 +16,7 @@ const (
 	flowScheduler         = "system:kube-scheduler"
 )
 
-// mandatoryPriorityLevels are Kubernetes' levels that nobody can change, mandatoryFlowSchemas the schemas for them.
+// mandatoryPriorityLevels returns the priority levels that Kubernetes requires and that cannot be changed.
 func mandatoryPriorityLevels() []*flowcontrolv1.PriorityLevelConfiguration {
 	zero := int32(0)
 	exempt := flowLevel(flowcontrolv1.PriorityLevelConfigurationNameExempt, 0, 0, nil)
@@ -27,6 +27,7 @@ func mandatoryPriorityLevels() []*flowcontrolv1.PriorityLevelConfiguration {
 	return []*flowcontrolv1.PriorityLevelConfiguration{exempt, flowLevel(flowcontrolv1.PriorityLevelConfigurationNameCatchAll, 5, 0, nil)}
 }
 
+// mandatoryFlowSchemas returns the FlowSchemas for the mandatory priority levels.
 func mandatoryFlowSchemas() []*flowcontrolv1.FlowSchema {
 	return []*flowcontrolv1.FlowSchema{
 		flow(flowcontrolv1.FlowSchemaNameExempt, flowcontrolv1.PriorityLevelConfigurationNameExempt, 1, "", flowRequests(flowGroups(flowMasters))),
@@ -35,7 +36,7 @@ func mandatoryFlowSchemas() []*flowcontrolv1.FlowSchema {
 	}
 }
 
-// suggestedPriorityLevels are those that a new cluster has and its administrators may change.
+// suggestedPriorityLevels returns the priority levels that a new cluster starts with, and that administrators may change.
 func suggestedPriorityLevels() []*flowcontrolv1.PriorityLevelConfiguration {
 	return []*flowcontrolv1.PriorityLevelConfiguration{
 		flowLevel("system", 30, 33, flowQueues(64, 6)),
@@ -85,7 +86,8 @@ func flowQueues(n, hand int32) *flowcontrolv1.QueuingConfiguration {
 	return &flowcontrolv1.QueuingConfiguration{Queues: n, HandSize: hand, QueueLengthLimit: 50}
 }
 
-// flowLevel is a limited one. Without queues it rejects what is too much.
+// flowLevel returns a priority level of type Limited. If q is nil, the level rejects excess requests instead of queuing
+// them.
 func flowLevel(name string, shares, lendable int32, q *flowcontrolv1.QueuingConfiguration) *flowcontrolv1.PriorityLevelConfiguration {
 	response := flowcontrolv1.LimitResponse{Type: flowcontrolv1.LimitResponseTypeReject}
 	if q != nil {

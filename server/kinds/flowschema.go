@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
-// defaultPrecedence is that of a schema that names none; the lower goes first.
+// defaultPrecedence is the matchingPrecedence of a FlowSchema that sets none. Lower values match first.
 const defaultPrecedence = 1000
 
 func flowSchema() *Kind {
@@ -29,13 +29,13 @@ func flowSchema() *Kind {
 		Default: func(obj fsm.Value) {
 			setDefault(&obj.(*flowcontrolv1.FlowSchema).Spec.MatchingPrecedence, defaultPrecedence)
 		},
-		Prepare: specified[*flowcontrolv1.FlowSchema]{
-			spec:  func(s *flowcontrolv1.FlowSchema) any { return &s.Spec },
-			start: func(s *flowcontrolv1.FlowSchema) { s.Status = flowcontrolv1.FlowSchemaStatus{} },
-			keep:  func(s, old *flowcontrolv1.FlowSchema) { s.Status = old.Status },
+		Prepare: preparer[*flowcontrolv1.FlowSchema]{
+			spec:       func(s *flowcontrolv1.FlowSchema) any { return &s.Spec },
+			initStatus: func(s *flowcontrolv1.FlowSchema) { s.Status = flowcontrolv1.FlowSchemaStatus{} },
+			keepStatus: func(s, old *flowcontrolv1.FlowSchema) { s.Status = old.Status },
 		}.prepare,
 		Validate:     validateFlowSchema,
-		Subresources: map[string]Subresource{"status": statusOf(gvk, newBody, takeFlowSchemaStatus)},
+		Subresources: map[string]Subresource{"status": statusSubresource(gvk, newBody, takeFlowSchemaStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("PriorityLevel", "string", flowcontrolv1.PriorityLevelConfigurationReference{}.SwaggerDoc()["name"]),
 			column("MatchingPrecedence", "string", spec["matchingPrecedence"]),
@@ -72,7 +72,7 @@ func takeFlowSchemaStatus(s, body *flowcontrolv1.FlowSchema) field.ErrorList {
 	return validateConditionTypes(names)
 }
 
-// validateConditionTypes wants the types of a status's conditions to be there, and each once.
+// validateConditionTypes rejects empty and duplicate condition types.
 func validateConditionTypes(names []string) field.ErrorList {
 	path := field.NewPath("status", "conditions")
 	var errs field.ErrorList

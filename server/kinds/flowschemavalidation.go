@@ -14,10 +14,10 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// flowAll stands in a rule for all there is.
+// flowAll is the wildcard in a rule.
 const flowAll = "*"
 
-// flowVerbs are those that a rule may name.
+// flowVerbs lists the verbs that a rule may use.
 var flowVerbs = []string{"create", "delete", "deletecollection", "get", "list", "patch", "proxy", "update", "watch"}
 
 func validateFlowSchema(obj fsm.Value) field.ErrorList {
@@ -90,12 +90,12 @@ func validateFlowSubject(s *flowcontrolv1.Subject, path *field.Path) field.Error
 	for _, part := range []struct {
 		name string
 		kind flowcontrolv1.SubjectKind
-		said bool
+		set  bool
 	}{{"serviceAccount", account, s.ServiceAccount != nil}, {"user", user, s.User != nil}, {"group", group, s.Group != nil}} {
 		switch at := path.Child(part.name); {
-		case part.said && s.Kind != part.kind:
+		case part.set && s.Kind != part.kind:
 			errs = append(errs, field.Forbidden(at, fmt.Sprintf("%s is forbidden when subject kind is not '%s'", part.name, part.kind)))
-		case !part.said && s.Kind == part.kind:
+		case !part.set && s.Kind == part.kind:
 			errs = append(errs, field.Required(at, fmt.Sprintf("%s is required when subject kind is '%s'", part.name, part.kind)))
 		}
 	}
@@ -123,7 +123,7 @@ func validateFlowAccount(s *flowcontrolv1.ServiceAccountSubject, path *field.Pat
 	return append(errs, invalid(path.Child("namespace"), s.Namespace, apivalidation.ValidateNamespaceName(s.Namespace, false))...)
 }
 
-// validateFlowList wants a list with something in it, and the wildcard in no company.
+// validateFlowList requires a list that is not empty, and in which a wildcard is the only entry.
 func validateFlowList(list []string, missing, others string, path *field.Path) field.ErrorList {
 	switch {
 	case len(list) == 0:
@@ -177,7 +177,7 @@ func validateFlowURLs(r *flowcontrolv1.NonResourcePolicyRule, path *field.Path) 
 	return errs
 }
 
-// flowURLProblem says what is wrong with the path of a URL, of which the last part may be a wildcard.
+// flowURLProblem explains what is wrong with a URL path, or returns "". The last segment may be a wildcard.
 func flowURLProblem(path string) string {
 	wildcards := strings.Count(path, flowAll)
 	switch {

@@ -16,36 +16,38 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// specified is a kind with a specification and a status: what Prepare needs to know of it.
-type specified[T fsm.Value] struct {
-	// spec returns what the generation counts the changes of; nil for a kind whose objects have no generation.
+// preparer implements Kind.Prepare for a kind with a spec, a status, or both.
+type preparer[T fsm.Value] struct {
+	// spec returns the fields whose changes increment the generation. It is nil for a kind without a generation.
 	spec func(T) any
-	// start sets the status of a new object; keep copies it from the stored one. Both are nil for a kind without status.
-	start func(T)
-	keep  func(obj, old T)
+	// initStatus sets the status of a new object, and keepStatus copies it from the stored object on update. Both are nil
+	// for a kind without a status.
+	initStatus func(T)
+	keepStatus func(obj, old T)
 }
 
-// prepare makes a Kind's Prepare.
-func (s specified[T]) prepare(value, before fsm.Value) {
+// prepare is the function to use as Kind.Prepare. before is nil on create.
+func (s preparer[T]) prepare(value, before fsm.Value) {
 	obj := value.(T)
 	if before == nil {
 		if s.spec != nil {
 			obj.SetGeneration(1)
 		}
-		if s.start != nil {
-			s.start(obj)
+		if s.initStatus != nil {
+			s.initStatus(obj)
 		}
 		return
 	}
 	old := before.(T)
-	if s.keep != nil {
-		s.keep(obj, old)
+	if s.keepStatus != nil {
+		s.keepStatus(obj, old)
 	}
 	obj.SetGeneration(old.GetGeneration())
 	if s.spec == nil {
 		return
 	}
-	// Most updates leave the specification identical, which reflect finds out several times faster.
+	// Most updates leave the spec identical, and reflect.DeepEqual detects that several times faster than semantic
+	// equality.
 	a := s.spec(obj)
 	b := s.spec(old)
 	if !reflect.DeepEqual(a, b) && !equality.Semantic.DeepEqual(a, b) {
@@ -53,23 +55,25 @@ func (s specified[T]) prepare(value, before fsm.Value) {
 	}
 }
 
-// statusOf makes the "status" subresource: the body is a whole object, and of it only metadata and status are taken.
-func statusOf[T fsm.Value](gvk schema.GroupVersionKind, newBody func() fsm.Value, take func(obj, body T) field.ErrorList) Subresource {
-	sub := statusAlone(gvk, newBody, take)
-	sub.Meta = takeMeta
+// statusSubresource returns a "status" subresource. The request body is a whole object, of which only the status and some
+// metadata are used. take copies the status from body to obj and validates it.
+func statusSubresource[T fsm.Value](gvk schema.GroupVersionKind, newBody func() fsm.Value, take func(obj, body T) field.ErrorList) Subresource {
+	sub := statusOnlySubresource(gvk, newBody, take)
+	sub.Meta = copyMeta
 	return sub
 }
 
-// takeMeta lets who may write a status set labels, annotations, finalizers and owners with it, as with most kinds.
-func takeMeta(obj fsm.Value, body metav1.Object) {
+// copyMeta copies labels, annotations, finalizers and owners. For most kinds, a status update may change these too.
+func copyMeta(obj fsm.Value, body metav1.Object) {
 	obj.SetLabels(body.GetLabels())
 	obj.SetAnnotations(body.GetAnnotations())
 	obj.SetFinalizers(body.GetFinalizers())
 	obj.SetOwnerReferences(body.GetOwnerReferences())
 }
 
-// statusAlone is statusOf for the kinds of which the metadata is not taken. The errors of the stored status do not count.
-func statusAlone[T fsm.Value](gvk schema.GroupVersionKind, newBody func() fsm.Value, take func(obj, body T) field.ErrorList) Subresource {
+// statusOnlySubresource is like statusSubresource, but ignores the metadata in the body. It does not report errors that
+// the stored status already had.
+func statusOnlySubresource[T fsm.Value](gvk schema.GroupVersionKind, newBody func() fsm.Value, take func(obj, body T) field.ErrorList) Subresource {
 	return Subresource{
 		GVK: gvk,
 		New: func() runtime.Object { return newBody() },
@@ -78,7 +82,8 @@ func statusAlone[T fsm.Value](gvk schema.GroupVersionKind, newBody func() fsm.Va
 			// take replaces fields of obj, so a shallow copy keeps the stored values.
 			stored := reflect.New(reflect.TypeOf(obj).Elem())
 			stored.Elem().Set(reflect.ValueOf(obj).Elem())
-			return added(take(obj.(T), body.(T)), func() field.ErrorList {
+			errs := take(obj.(T), body.(T))
+			return newErrors(errs, func() field.ErrorList {
 				old := stored.Interface().(T)
 				return take(old.DeepCopyObject().(T), old.DeepCopyObject().(T))
 			})
@@ -108,13 +113,13 @@ func setDefault[T comparable](field *T, value T) {
 	}
 }
 
-func setPointer[T any](field **T, value T) {
+func setDefaultPointer[T any](field **T, value T) {
 	if *field == nil {
 		*field = &value
 	}
 }
 
-// count is a number in a specification or status that cannot be negative.
+// count is a field that must not be negative, with its path.
 type count struct {
 	path  *field.Path
 	value int32
@@ -138,17 +143,18 @@ func atMost(limit int32, message string, counts ...count) field.ErrorList {
 	return errs
 }
 
-// unknown stands in a table for what an object does not say; none for what it does not have.
+// Placeholders for table cells: unknown for a value that is not reported, and none for a value that does not exist.
 const (
 	unknown = "<unknown>"
 	none    = "<none>"
 )
 
-// column is one that kubectl always shows; wide one that it shows with -o wide.
+// column returns a column that kubectl always shows.
 func column(name, kind, description string) metav1.TableColumnDefinition {
 	return metav1.TableColumnDefinition{Name: name, Type: kind, Description: description}
 }
 
+// wide returns a column that kubectl shows only with -o wide.
 func wide(name, kind, description string) metav1.TableColumnDefinition {
 	return metav1.TableColumnDefinition{Name: name, Type: kind, Description: description, Priority: 1}
 }
@@ -157,7 +163,7 @@ func ageColumn() metav1.TableColumnDefinition {
 	return column("Age", "string", metav1.ObjectMeta{}.SwaggerDoc()["creationTimestamp"])
 }
 
-// age is how long ago an object was created, as people read it: "5m".
+// age formats the time since an object was created, for example "5m".
 func age(obj fsm.Value, now time.Time) string { return since(obj.GetCreationTimestamp().Time, now) }
 
 func since(then, now time.Time) string {
@@ -167,7 +173,7 @@ func since(then, now time.Time) string {
 	return duration.HumanDuration(now.Sub(then))
 }
 
-// createdAt and createdCell are the table of kinds that Kubernetes has no other for.
+// createdAt returns the column for kinds that have no table of their own in Kubernetes. createdCell fills it.
 func createdAt() metav1.TableColumnDefinition {
 	return column("Created At", "date", metav1.ObjectMeta{}.SwaggerDoc()["creationTimestamp"])
 }

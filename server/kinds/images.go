@@ -20,7 +20,7 @@ const (
 	ByReferred = "referred"
 )
 
-// ManifestID stands for a manifest in the indexes.
+// ManifestID returns the index value that identifies a manifest.
 func ManifestID(namespace, repository, digest string) string {
 	return namespace + "/" + repository + "@" + digest
 }
@@ -105,14 +105,15 @@ func validateImageManifest(obj fsm.Value) field.ErrorList {
 	return validatePushed(obj, images.ManifestName(s.Repository, s.Digest), digests...)
 }
 
-// validatePushed checks what servers rely on: they find objects by their names, and make paths from digests.
+// validatePushed checks the name and the digests, because servers look objects up by name and build file paths from
+// digests.
 func validatePushed(obj fsm.Value, name string, digests ...string) (errs field.ErrorList) {
 	if obj.GetName() != name {
 		errs = append(errs, field.Invalid(field.NewPath("metadata", "name"), obj.GetName(), "must be "+name))
 	}
 	for _, digest := range digests {
 		if !images.IsDigest(digest) {
-			errs = append(errs, field.Invalid(field.NewPath("spec"), digest, "must be a digest of SHA-256 or SHA-512"))
+			errs = append(errs, field.Invalid(field.NewPath("spec"), digest, "must be a SHA-256 or SHA-512 digest"))
 		}
 	}
 	return errs

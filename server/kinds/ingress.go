@@ -25,16 +25,16 @@ func ingress() *Kind {
 		New:        newBody,
 		NewList:    func() runtime.Object { return &networkingv1.IngressList{} },
 		Warnings:   warn(warnings.Ingress),
-		Prepare: specified[*networkingv1.Ingress]{
-			spec:  func(i *networkingv1.Ingress) any { return &i.Spec },
-			start: func(i *networkingv1.Ingress) { i.Status = networkingv1.IngressStatus{} },
-			keep:  func(i, old *networkingv1.Ingress) { i.Status = old.Status },
+		Prepare: preparer[*networkingv1.Ingress]{
+			spec:       func(i *networkingv1.Ingress) any { return &i.Spec },
+			initStatus: func(i *networkingv1.Ingress) { i.Status = networkingv1.IngressStatus{} },
+			keepStatus: func(i, old *networkingv1.Ingress) { i.Status = old.Status },
 		}.prepare,
 		Validate: func(obj fsm.Value) field.ErrorList {
 			return validateIngress(&obj.(*networkingv1.Ingress).Spec, field.NewPath("spec"))
 		},
 		ValidateCreate: validateIngressAnnotation,
-		Subresources:   map[string]Subresource{"status": statusOf(gvk, newBody, takeIngressStatus)},
+		Subresources:   map[string]Subresource{"status": statusSubresource(gvk, newBody, takeIngressStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("Class", "string", "The name of the IngressClass resource that should be used for additional configuration"),
 			column("Hosts", "string", "Hosts that incoming requests are matched against before the ingress rule"),
@@ -59,7 +59,7 @@ func ingressRow(obj fsm.Value, now time.Time) []any {
 	return []any{class, ingressHosts(i.Spec.Rules), ingressAddresses(i.Status.LoadBalancer.Ingress), ports, age(obj, now)}
 }
 
-// ingressHosts lists the first hosts of the rules; a rule without one stands for all.
+// ingressHosts lists the first few hosts of the rules, or "*" if no rule has a host.
 func ingressHosts(rules []networkingv1.IngressRule) string {
 	var hosts []string
 	more := false

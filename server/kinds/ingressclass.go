@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// maxControllerName is how long the name of the controller of an ingress class may be.
+// maxControllerName is the maximum length of an IngressClass's controller name.
 const maxControllerName = 250
 
 func ingressClass() *Kind {
@@ -24,10 +24,10 @@ func ingressClass() *Kind {
 		NewList: func() runtime.Object { return &networkingv1.IngressClassList{} },
 		Default: func(obj fsm.Value) {
 			if p := obj.(*networkingv1.IngressClass).Spec.Parameters; p != nil {
-				setPointer(&p.Scope, networkingv1.IngressClassParametersReferenceScopeCluster)
+				setDefaultPointer(&p.Scope, networkingv1.IngressClassParametersReferenceScopeCluster)
 			}
 		},
-		Prepare: specified[*networkingv1.IngressClass]{
+		Prepare: preparer[*networkingv1.IngressClass]{
 			spec: func(c *networkingv1.IngressClass) any { return &c.Spec },
 		}.prepare,
 		Validate: validateIngressClass,

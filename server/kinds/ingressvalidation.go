@@ -13,16 +13,17 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// ingressClassAnnotation is where the class of an ingress was before it had a field.
+// ingressClassAnnotation is the predecessor of the ingressClassName field.
 const ingressClassAnnotation = "kubernetes.io/ingress.class"
 
-// What a path may not contain or end with: a backend and the controller before it could take it for another one.
+// A path must not contain or end with these strings, because the ingress controller and the backend could interpret it
+// differently.
 var (
 	forbiddenInPaths  = []string{"//", "/./", "/../", "%2f", "%2F"}
 	forbiddenPathEnds = []string{"/..", "/."}
 )
 
-const noAddress = "must be a DNS name, not an IP address"
+const mustBeDNSName = "must be a DNS name, not an IP address"
 
 func validateIngress(spec *networkingv1.IngressSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
@@ -60,7 +61,7 @@ func validateIngressAnnotation(obj fsm.Value) field.ErrorList {
 		"must match `ingressClassName` when both are specified")}
 }
 
-// validateIngressHost checks a name, of which the first part may be a wildcard.
+// validateIngressHost checks a host name, whose first label may be a wildcard.
 func validateIngressHost(host string, path *field.Path) field.ErrorList {
 	if strings.Contains(host, "*") {
 		return invalid(path, host, validation.IsWildcardDNS1123Subdomain(host))
@@ -73,7 +74,7 @@ func validateIngressRule(rule *networkingv1.IngressRule, path *field.Path) field
 	if rule.Host != "" {
 		at := path.Child("host")
 		if net.ParseIP(rule.Host) != nil {
-			errs = append(errs, field.Invalid(at, rule.Host, noAddress))
+			errs = append(errs, field.Invalid(at, rule.Host, mustBeDNSName))
 		}
 		errs = append(errs, validateIngressHost(rule.Host, at)...)
 	}
@@ -102,7 +103,8 @@ func validateIngressPath(p *networkingv1.HTTPIngressPath, path *field.Path) fiel
 	errs := oneOf(path.Child("pathType"), *p.PathType, exact, specific, prefix)
 	at := path.Child("path")
 	known := len(errs) == 0
-	if known && !strings.HasPrefix(p.Path, "/") && (p.Path != "" || *p.PathType != specific) {
+	validEmptyPath := p.Path == "" && *p.PathType == specific
+	if known && !validEmptyPath && !strings.HasPrefix(p.Path, "/") {
 		errs = append(errs, field.Invalid(at, p.Path, "must be an absolute path"))
 	}
 	if known && *p.PathType != specific {
@@ -163,7 +165,7 @@ func takeIngressStatus(i, body *networkingv1.Ingress) field.ErrorList {
 		}
 		errs = append(errs, invalid(at.Child("hostname"), point.Hostname, validation.IsDNS1123Subdomain(point.Hostname))...)
 		if net.ParseIP(point.Hostname) != nil {
-			errs = append(errs, field.Invalid(at.Child("hostname"), point.Hostname, noAddress))
+			errs = append(errs, field.Invalid(at.Child("hostname"), point.Hostname, mustBeDNSName))
 		}
 	}
 	return errs

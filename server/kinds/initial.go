@@ -9,8 +9,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
-// Initial returns objects of our own that every cluster has from the beginning, whatever its configuration is: the
-// system's priority classes, and Kubernetes' schemas and levels of flow control.
+// Initial returns new copies of the objects that every cluster has, regardless of its configuration: the system
+// PriorityClasses, and Kubernetes' default FlowSchemas and priority levels.
 func Initial() []fsm.Value {
 	objs := []fsm.Value{
 		systemPriority("system-cluster-critical", "Used for system critical pods that must run in the cluster, but can be moved to another node if necessary."),
@@ -25,8 +25,8 @@ func Initial() []fsm.Value {
 	return objs
 }
 
-// NewClusterDefaults returns the objects that are created only once, with the cluster: the default storage class. Users
-// may change or delete them for good.
+// NewClusterDefaults returns the objects that are created only once, with the cluster: the default StorageClass. If users
+// change or delete them, they are not restored.
 func NewClusterDefaults() []fsm.Value {
 	mode := storagev1.VolumeBindingWaitForFirstConsumer
 	expand := true

@@ -44,7 +44,7 @@ func ipAddress() *Kind {
 	}
 }
 
-// validateAddressName wants the one way to write an address, so that none has two objects.
+// validateAddressName requires the canonical form of an IP address, so that no address can have two objects.
 func validateAddressName(name string, _ bool) []string {
 	var messages []string
 	for _, err := range validation.IsValidIP(&field.Path{}, name) {

@@ -32,24 +32,24 @@ func job() *Kind {
 		Default:         defaultJob,
 		Prepare: func(obj, old fsm.Value) {
 			j := obj.(*batchv1.Job)
-			j.Spec.Scheduling = nil // the gate of gangs is closed
-			if old == nil && (j.Spec.ManualSelector == nil || !*j.Spec.ManualSelector) {
-				selectOwnPods(j)
+			j.Spec.Scheduling = nil // the feature gate for gang scheduling is off
+			if old == nil && !isTrue(j.Spec.ManualSelector) {
+				generateJobSelector(j)
 			}
-			if len(j.Labels) == 0 { // the pods' labels, with the new job-name, by which clients look for jobs
+			if len(j.Labels) == 0 { // clients find Jobs by the pod labels, including the generated job-name
 				j.Labels = maps.Clone(j.Spec.Template.Labels)
 			}
-			specified[*batchv1.Job]{
-				spec:  func(j *batchv1.Job) any { return &j.Spec },
-				start: func(j *batchv1.Job) { j.Status = batchv1.JobStatus{} },
-				keep:  func(j, old *batchv1.Job) { j.Status = old.Status },
+			preparer[*batchv1.Job]{
+				spec:       func(j *batchv1.Job) any { return &j.Spec },
+				initStatus: func(j *batchv1.Job) { j.Status = batchv1.JobStatus{} },
+				keepStatus: func(j, old *batchv1.Job) { j.Status = old.Status },
 			}.prepare(obj, old)
 		},
 		Warnings:       warn(warnings.Job),
 		Validate:       validateJob,
-		ValidateCreate: validateOwnSelector,
+		ValidateCreate: validateGeneratedSelector,
 		ValidateUpdate: validateJobUpdate,
-		Subresources:   map[string]Subresource{"status": statusOf(gvk, newBody, takeJobStatus)},
+		Subresources:   map[string]Subresource{"status": statusSubresource(gvk, newBody, takeJobStatus)},
 		Fields: func(obj fsm.Value) fields.Set {
 			return fields.Set{"status.successful": strconv.Itoa(int(obj.(*batchv1.Job).Status.Succeeded))}
 		},
@@ -66,20 +66,20 @@ func job() *Kind {
 func defaultJob(obj fsm.Value) {
 	spec := &obj.(*batchv1.Job).Spec
 	if spec.Parallelism == nil {
-		setPointer(&spec.Completions, 1)
-		setPointer(&spec.Parallelism, 1)
+		setDefaultPointer(&spec.Completions, 1)
+		setDefaultPointer(&spec.Parallelism, 1)
 	}
 	if spec.BackoffLimitPerIndex != nil {
-		setPointer(&spec.BackoffLimit, math.MaxInt32)
+		setDefaultPointer(&spec.BackoffLimit, math.MaxInt32)
 	}
-	setPointer(&spec.BackoffLimit, 6)
-	setPointer(&spec.CompletionMode, batchv1.NonIndexedCompletion)
-	setPointer(&spec.Suspend, false)
+	setDefaultPointer(&spec.BackoffLimit, 6)
+	setDefaultPointer(&spec.CompletionMode, batchv1.NonIndexedCompletion)
+	setDefaultPointer(&spec.Suspend, false)
 	if spec.PodFailurePolicy != nil {
-		setPointer(&spec.PodReplacementPolicy, batchv1.Failed)
+		setDefaultPointer(&spec.PodReplacementPolicy, batchv1.Failed)
 	}
-	setPointer(&spec.PodReplacementPolicy, batchv1.TerminatingOrFailed)
-	setPointer(&spec.ManualSelector, false)
+	setDefaultPointer(&spec.PodReplacementPolicy, batchv1.TerminatingOrFailed)
+	setDefaultPointer(&spec.ManualSelector, false)
 	defaultJobPods(spec)
 }
 
@@ -95,8 +95,9 @@ func defaultJobPods(spec *batchv1.JobSpec) {
 	podrules.DefaultTemplate(&spec.Template.Spec)
 }
 
-// selectOwnPods makes the job's pods known by its UID. Labels that the user set otherwise stay, and are refused later.
-func selectOwnPods(j *batchv1.Job) {
+// generateJobSelector labels the pod template with the Job's name and UID, and selects pods by that UID. It keeps
+// conflicting labels that the user has set, so that validation rejects them.
+func generateJobSelector(j *batchv1.Job) {
 	labels := jobLabels(j)
 	maps.Copy(labels, j.Spec.Template.Labels)
 	j.Spec.Template.Labels = labels
@@ -108,7 +109,7 @@ func selectOwnPods(j *batchv1.Job) {
 	j.Spec.Selector.MatchLabels = match
 }
 
-// Kubernetes' labels of a job's pods from before they had a prefix; pods still carry both.
+// The legacy, unprefixed labels of a Job's pods. Pods carry both forms.
 const (
 	legacyControllerUID = "controller-uid"
 	legacyJobName       = "job-name"

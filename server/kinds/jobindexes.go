@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// interval is the indexes from first to last, both included.
+// interval is an inclusive range of indexes.
 type interval struct{ first, last int32 }
 
 type intervals []interval
@@ -19,7 +19,8 @@ func (all intervals) total() int32 {
 	return n
 }
 
-// parseIndexes reads indexes below completions as a job's status has them: "1,3-5,7". On an error there are none.
+// parseIndexes parses a list of indexes in the format of a Job's status, such as "1,3-5,7". Each index must be less than
+// completions. It returns no intervals on error.
 func parseIndexes(text string, completions int32) (intervals, error) {
 	if text == "" {
 		return nil, nil
@@ -44,14 +45,20 @@ func parseInterval(text string, completions int32) (interval, error) {
 		return interval{}, fmt.Errorf("the fragment %q violates the requirement that an index interval can have at most two parts separated by '-'", text)
 	}
 	first, err := parseIndex(low, completions)
-	if err != nil || !ranged {
-		return interval{first, first}, err
+	if err != nil {
+		return interval{}, err
+	}
+	if !ranged {
+		return interval{first, first}, nil
 	}
 	last, err := parseIndex(high, completions)
-	if err == nil && first >= last {
-		err = fmt.Errorf("non-increasing order, previous: %d, current: %d", first, last)
+	if err != nil {
+		return interval{}, err
 	}
-	return interval{first, last}, err
+	if first >= last {
+		return interval{}, fmt.Errorf("non-increasing order, previous: %d, current: %d", first, last)
+	}
+	return interval{first, last}, nil
 }
 
 func parseIndex(text string, completions int32) (int32, error) {

@@ -65,7 +65,7 @@ func validateFailurePolicy(spec *batchv1.JobSpec, path *field.Path) field.ErrorL
 	return errs
 }
 
-// requireValid is oneOf for a field that must be set; what is missing is told the choices.
+// requireValid is like oneOf for a required field. The error for a missing value lists the valid ones.
 func requireValid[T ~string](path *field.Path, value T, allowed ...T) field.ErrorList {
 	if value == "" {
 		return field.ErrorList{field.Required(path, fmt.Sprintf("valid values: %q", allowed))}

@@ -18,8 +18,8 @@ func validateJobUpdate(obj, before fsm.Value) field.ErrorList {
 	errs = append(errs, apivalidation.ValidateImmutableField(j.Spec.Selector, old.Spec.Selector, path.Child("selector"))...)
 	errs = append(errs, validateJobTemplateUpdate(j, old, path)...)
 	for _, f := range []struct {
-		name     string
-		now, was any
+		name            string
+		updated, stored any
 	}{
 		{"completionMode", j.Spec.CompletionMode, old.Spec.CompletionMode},
 		{"podFailurePolicy", j.Spec.PodFailurePolicy, old.Spec.PodFailurePolicy},
@@ -27,12 +27,12 @@ func validateJobUpdate(obj, before fsm.Value) field.ErrorList {
 		{"managedBy", j.Spec.ManagedBy, old.Spec.ManagedBy},
 		{"successPolicy", j.Spec.SuccessPolicy, old.Spec.SuccessPolicy},
 	} {
-		errs = append(errs, apivalidation.ValidateImmutableField(f.now, f.was, path.Child(f.name))...)
+		errs = append(errs, apivalidation.ValidateImmutableField(f.updated, f.stored, path.Child(f.name))...)
 	}
 	return errs
 }
 
-// validateCompletionsUpdate lets a job with indexes change its size, and no other.
+// validateCompletionsUpdate allows completions to change only in an Indexed Job, and only together with parallelism.
 func validateCompletionsUpdate(spec, old *batchv1.JobSpec, path *field.Path) field.ErrorList {
 	switch {
 	case !indexed(spec):
@@ -44,11 +44,12 @@ func validateCompletionsUpdate(spec, old *batchv1.JobSpec, path *field.Path) fie
 	return field.ErrorList{field.Invalid(path, spec.Completions, "can only be modified in tandem with spec.parallelism")}
 }
 
-// validateJobTemplateUpdate lets a job that is suspended, and has no pods, be placed elsewhere and be given other resources.
+// validateJobTemplateUpdate allows a suspended Job without active pods to change its pods' scheduling constraints and
+// resources. Otherwise the template is immutable.
 func validateJobTemplateUpdate(j, old *batchv1.Job, path *field.Path) field.ErrorList {
 	suspended := old.Spec.Suspend != nil && *old.Spec.Suspend
-	resting := old.Status.StartTime == nil || jobHas(&old.Status, batchv1.JobSuspended)
-	if !suspended || !resting || old.Status.Active > 0 {
+	stopped := old.Status.StartTime == nil || jobHas(&old.Status, batchv1.JobSuspended)
+	if !suspended || !stopped || old.Status.Active > 0 {
 		return apivalidation.ValidateImmutableField(&j.Spec.Template, &old.Spec.Template, path.Child("template"))
 	}
 	allowed := old.Spec.Template.Spec.DeepCopy()
@@ -58,31 +59,31 @@ func validateJobTemplateUpdate(j, old *batchv1.Job, path *field.Path) field.Erro
 	return apivalidation.ValidateImmutableField(j.Spec.Template.Spec, *allowed, path.Child("template.spec"))
 }
 
-func maskPlacement(allowed, now *corev1.PodSpec) {
-	allowed.NodeSelector = now.NodeSelector
-	allowed.Tolerations = now.Tolerations
-	allowed.SchedulingGates = now.SchedulingGates
+func maskPlacement(allowed, updated *corev1.PodSpec) {
+	allowed.NodeSelector = updated.NodeSelector
+	allowed.Tolerations = updated.Tolerations
+	allowed.SchedulingGates = updated.SchedulingGates
 	switch {
-	case allowed.Affinity == nil && now.Affinity == nil:
+	case allowed.Affinity == nil && updated.Affinity == nil:
 		return
 	case allowed.Affinity == nil:
 		allowed.Affinity = &corev1.Affinity{}
 	}
 	allowed.Affinity.NodeAffinity = nil
-	if now.Affinity != nil {
-		allowed.Affinity.NodeAffinity = now.Affinity.NodeAffinity
+	if updated.Affinity != nil {
+		allowed.Affinity.NodeAffinity = updated.Affinity.NodeAffinity
 	} else if *allowed.Affinity == (corev1.Affinity{}) {
 		allowed.Affinity = nil
 	}
 }
 
-func maskResources(allowed, now []corev1.Container) {
-	if len(allowed) != len(now) {
+func maskResources(allowed, updated []corev1.Container) {
+	if len(allowed) != len(updated) {
 		return
 	}
 	for i := range allowed {
-		if allowed[i].Name == now[i].Name {
-			allowed[i].Resources = now[i].Resources
+		if allowed[i].Name == updated[i].Name {
+			allowed[i].Resources = updated[i].Resources
 		}
 	}
 }

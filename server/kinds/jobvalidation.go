@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// How large a job with an index for each pod may be: the indexes are kept in its status.
+// Kubernetes' limits on Jobs. The size of an Indexed Job is limited because its status lists the indexes.
 const (
 	maxIndexedParallelism   = 100_000
 	maxFailedIndexes        = 100_000
@@ -24,7 +24,7 @@ const (
 	maxParallelismForMany   = 10_000
 	maxFailedIndexesForMany = 10_000
 	maxManagedBy            = 63
-	cronSuffix              = 11
+	cronJobSuffixLength     = 11
 	maxObjectName           = 63
 )
 
@@ -44,10 +44,11 @@ func validateJob(obj fsm.Value) field.ErrorList {
 	return append(errs, validateIndexedName(j)...)
 }
 
-// validateOwnSelector refuses labels and selectors of the user's own where the job chooses them.
-func validateOwnSelector(obj fsm.Value) field.ErrorList {
+// validateGeneratedSelector rejects labels and selectors that conflict with the generated ones, unless manualSelector is
+// set.
+func validateGeneratedSelector(obj fsm.Value) field.ErrorList {
 	j := obj.(*batchv1.Job)
-	if j.Spec.Selector == nil || j.Spec.ManualSelector != nil && *j.Spec.ManualSelector {
+	if j.Spec.Selector == nil || isTrue(j.Spec.ManualSelector) {
 		return nil
 	}
 	var errs field.ErrorList
@@ -70,7 +71,8 @@ func validateOwnSelector(obj fsm.Value) field.ErrorList {
 	return errs
 }
 
-// validateIndexedName makes sure that the last pod can have its name and index as its host name.
+// validateIndexedName checks that the host name of the last pod, which is the Job's name plus an index, is a valid DNS
+// label.
 func validateIndexedName(j *batchv1.Job) field.ErrorList {
 	if !indexed(&j.Spec) || valueOf(j.Spec.Completions) <= 0 {
 		return nil
@@ -122,7 +124,7 @@ func validateJobSpec(spec *batchv1.JobSpec, path *field.Path) field.ErrorList {
 
 func validateIndexedJob(spec *batchv1.JobSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	most := func(name string, value *int32, limit int32, format string, args ...any) {
+	checkMax := func(name string, value *int32, limit int32, format string, args ...any) {
 		if value != nil && *value > limit {
 			errs = append(errs, field.Invalid(path.Child(name), *value, "must be less than or equal to "+fmt.Sprintf(format, args...)))
 		}
@@ -130,11 +132,11 @@ func validateIndexedJob(spec *batchv1.JobSpec, path *field.Path) field.ErrorList
 	if spec.Completions == nil {
 		errs = append(errs, field.Required(path.Child("completions"), "when completion mode is Indexed"))
 	}
-	most("parallelism", spec.Parallelism, maxIndexedParallelism, "%d when completion mode is Indexed", maxIndexedParallelism)
+	checkMax("parallelism", spec.Parallelism, maxIndexedParallelism, "%d when completion mode is Indexed", maxIndexedParallelism)
 	if spec.Completions != nil {
-		most("maxFailedIndexes", spec.MaxFailedIndexes, *spec.Completions, "completions")
+		checkMax("maxFailedIndexes", spec.MaxFailedIndexes, *spec.Completions, "completions")
 	}
-	most("maxFailedIndexes", spec.MaxFailedIndexes, maxFailedIndexes, "%d", maxFailedIndexes)
+	checkMax("maxFailedIndexes", spec.MaxFailedIndexes, maxFailedIndexes, "%d", maxFailedIndexes)
 	if valueOf(spec.Completions) <= manyCompletions || spec.BackoffLimitPerIndex == nil {
 		return errs
 	}
@@ -142,8 +144,8 @@ func validateIndexedJob(spec *batchv1.JobSpec, path *field.Path) field.ErrorList
 		errs = append(errs, field.Required(path.Child("maxFailedIndexes"), fmt.Sprintf("must be specified when completions is above %d", manyCompletions)))
 	}
 	const many = "%d when completions are above %d and used with backoff limit per index"
-	most("parallelism", spec.Parallelism, maxParallelismForMany, many, maxParallelismForMany, manyCompletions)
-	most("maxFailedIndexes", spec.MaxFailedIndexes, maxFailedIndexesForMany, many, maxFailedIndexesForMany, manyCompletions)
+	checkMax("parallelism", spec.Parallelism, maxParallelismForMany, many, maxParallelismForMany, manyCompletions)
+	checkMax("maxFailedIndexes", spec.MaxFailedIndexes, maxFailedIndexesForMany, many, maxFailedIndexesForMany, manyCompletions)
 	return errs
 }
 

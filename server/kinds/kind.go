@@ -24,17 +24,18 @@ type Kind struct {
 	// RequiresResourceVersion says that an update must name the resource version that it replaces.
 	RequiresResourceVersion bool
 
-	// OrphanByDefault says that the dependents of a deleted object stay, unless the client or a finalizer wants it otherwise.
+	// OrphanByDefault says that the dependents of a deleted object are kept, unless the client or a finalizer asks
+	// otherwise.
 	OrphanByDefault bool
 	// Finalizer, unless empty, is added when an object is first deleted.
 	Finalizer string
 
-	// CreateOnUpdate says that an update of an object that is not there creates it.
+	// CreateOnUpdate says that updating an object that does not exist creates it.
 	CreateOnUpdate bool
 
-	// Version, unless nil, says that the objects are those of another kind, in another version.
+	// Version is set if this kind is another API version of a stored kind.
 	Version *Version
-	// Custom, unless nil, says that a CustomResourceDefinition defines the kind.
+	// Custom is set if a CustomResourceDefinition defines the kind.
 	Custom *Custom
 
 	// ReviewOnly says that the server answers what clients post ("tokenreviews") and stores nothing. Such a kind needs
@@ -50,24 +51,25 @@ type Kind struct {
 
 	// Default fills in what the user left out. It runs on every object that a client sent; nil does nothing.
 	Default func(obj fsm.Value)
-	// Restore puts back what the stored form of an object leaves out, whenever one is decoded. nil does nothing.
+	// Restore runs on every decoded object, and puts back the fields that the stored form leaves out. nil does nothing.
 	Restore func(obj fsm.Value)
-	// Prepare sets what clients may not: on create (old is nil) it empties the status and starts the generation;
-	// on update it keeps the old status and counts the generation up when the specification changed. It runs after
-	// Default and before Validate, and not for subresources: their functions do what is needed. nil does nothing.
+	// Prepare sets the fields that clients may not set. On create, when old is nil, it clears the status and initializes
+	// the generation. On update, it keeps the old status and increments the generation if the spec has changed. It runs
+	// after Default and before Validate, but not for subresources, whose own functions do this work. nil does nothing.
 	Prepare func(obj, old fsm.Value)
 	// Validate returns all errors of an object at once; the object's metadata is checked by package writepath.
 	Validate func(obj fsm.Value) field.ErrorList
-	// ValidateCreate returns the errors of a new object, on top of Validate: what old objects were not held to.
+	// ValidateCreate returns errors in addition to those of Validate, for rules that apply only to new objects.
 	ValidateCreate func(obj fsm.Value) field.ErrorList
-	// ValidateUpdate returns the errors of the change from old, on top of Validate: immutable fields.
+	// ValidateUpdate returns errors in addition to those of Validate, for changes that are not allowed, such as to
+	// immutable fields.
 	ValidateUpdate func(obj, old fsm.Value) field.ErrorList
 	// Warnings returns what is valid but probably a mistake. Clients get it on create, and when the generation changes.
 	Warnings func(obj fsm.Value) []string
-	// ValidateName returns what is wrong with an object's name; nil stands for a DNS subdomain name.
+	// ValidateName returns what is wrong with an object's name. If it is nil, the name must be a DNS subdomain.
 	ValidateName func(name string, prefix bool) []string
-	// GracePeriod, unless nil, makes deletion graceful: it returns the default seconds that this object gets
-	// between the request and its end. An object that does not run is deleted at once, whatever the request says.
+	// GracePeriod, if set, makes deletion graceful. It returns the object's default grace period in seconds. If runs is
+	// false, the object is deleted immediately, whatever the request asks for.
 	GracePeriod func(obj fsm.Value) (seconds int64, runs bool)
 
 	// Subresources by name: "status", "scale", "binding", "log", ...
@@ -77,11 +79,11 @@ type Kind struct {
 	Fields func(obj fsm.Value) fields.Set
 	// Indexes that the store keeps for this kind.
 	Indexes map[string]fsm.IndexFunc
-	// FromBackup, unless nil, is that of fsm.Resource.
+	// FromBackup is passed to the store; see fsm.Resource. It may be nil.
 	FromBackup func(raw []byte) ([]byte, error)
 
-	// Columns and Row make the table that kubectl prints: all of it, the age too, but for the name, which the API
-	// puts first unless there is a column "Name" already. Without them it shows name and age.
+	// Columns and Row define the table that kubectl prints, including the age. The API adds the name as the first column,
+	// unless there already is a column called "Name". Without them, the table shows name and age.
 	Columns []metav1.TableColumnDefinition
 	Row     func(obj fsm.Value, now time.Time) []any
 }
@@ -99,18 +101,17 @@ type Subresource struct {
 	Update func(obj fsm.Value, body runtime.Object) field.ErrorList
 	// Validate, unless nil, checks the updated object after mutating admission.
 	Validate func(obj, old fsm.Value) field.ErrorList
-	// Meta takes from an updating body, before Update, what of its metadata clients may change. nil takes nothing.
+	// Meta runs before Update, and copies the metadata that clients may change from the body to obj. nil copies nothing.
 	Meta func(obj fsm.Value, body metav1.Object)
-	// Create changes obj, a copy of the stored object, as the posted body asks ("binding"). nil forbids create. The
-	// API sets the body's creation timestamp before: it is the time of the change. Errors are the API's own
-	// (apimachinery's StatusError).
+	// Create changes obj, a copy of the stored object, as the posted body asks ("binding"). nil forbids create. The API
+	// first sets the body's creation timestamp to the time of the change. Errors must be apimachinery StatusErrors.
 	Create func(obj fsm.Value, body runtime.Object) error
 	// ReviewOnly says that the server answers what clients post ("token") and leaves the stored object unchanged.
 	ReviewOnly bool
-	// Evicts says that what is posted asks for the object's deletion as far as its disruption budget allows ("eviction").
+	// Evicts says that a POST asks to delete the object, if its disruption budget allows that ("eviction").
 	Evicts bool
-	// Connect are the verbs by which a stream ("log") is opened: the API passes it on to the agent of the object's
-	// node. nil for what is no stream.
+	// Connect lists the verbs that open a stream ("log"), which the API forwards to the agent on the object's node. It is
+	// nil if the subresource is not a stream.
 	Connect []string
 	// Beneath says that the paths below the subresource belong to the stream ("proxy").
 	Beneath bool

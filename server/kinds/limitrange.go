@@ -25,7 +25,7 @@ func limitRange() *Kind {
 				defaultLimits(&obj.(*corev1.LimitRange).Spec.Limits[i])
 			}
 		},
-		// A limit range needs no name: Kubernetes gives it a unique one.
+		// As in Kubernetes, a LimitRange without a name gets a unique one.
 		Prepare: func(obj, old fsm.Value) {
 			if old == nil && obj.GetName() == "" {
 				obj.SetName(string(obj.GetUID()))
@@ -49,7 +49,7 @@ func defaultLimits(item *corev1.LimitRangeItem) {
 	}
 }
 
-// fill adds what is not in the list.
+// fill adds the resources of from that the list does not have yet.
 func fill(list *corev1.ResourceList, from corev1.ResourceList) {
 	all := from.DeepCopy()
 	if all == nil {

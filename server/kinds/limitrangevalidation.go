@@ -45,23 +45,23 @@ func validateLimitType(kind corev1.LimitType, path *field.Path) field.ErrorList 
 }
 
 func validateLimits(item *corev1.LimitRangeItem, path *field.Path) field.ErrorList {
-	named := validateLimitRangeResource(item.Type)
-	errs := named(item.Max, path.Child("max"))
-	errs = append(errs, named(item.Min, path.Child("min"))...)
+	validateNames := validateLimitRangeResource(item.Type)
+	errs := validateNames(item.Max, path.Child("max"))
+	errs = append(errs, validateNames(item.Min, path.Child("min"))...)
 	lists := []corev1.ResourceList{item.Max, item.Min, item.MaxLimitRequestRatio}
 	if item.Type == corev1.LimitTypePod {
 		errs = append(errs, forbidDefaults(item, path)...)
 	} else {
-		errs = append(errs, named(item.Default, path.Child("default"))...)
-		errs = append(errs, named(item.DefaultRequest, path.Child("defaultRequest"))...)
+		errs = append(errs, validateNames(item.Default, path.Child("default"))...)
+		errs = append(errs, validateNames(item.DefaultRequest, path.Child("defaultRequest"))...)
 		lists = append(lists, item.Default, item.DefaultRequest)
 	}
-	_, atLeast := item.Min[corev1.ResourceStorage]
-	_, atMost := item.Max[corev1.ResourceStorage]
-	if item.Type == corev1.LimitTypePersistentVolumeClaim && !atLeast && !atMost {
+	_, hasMin := item.Min[corev1.ResourceStorage]
+	_, hasMax := item.Max[corev1.ResourceStorage]
+	if item.Type == corev1.LimitTypePersistentVolumeClaim && !hasMin && !hasMax {
 		errs = append(errs, field.Required(path.Child("limits"), "either minimum or maximum storage value is required, but neither was provided"))
 	}
-	errs = append(errs, named(item.MaxLimitRequestRatio, path.Child("maxLimitRequestRatio"))...)
+	errs = append(errs, validateNames(item.MaxLimitRequestRatio, path.Child("maxLimitRequestRatio"))...)
 	names := sets.New[corev1.ResourceName]()
 	for _, list := range lists {
 		names.Insert(sortedKeys(list)...)
@@ -72,7 +72,8 @@ func validateLimits(item *corev1.LimitRangeItem, path *field.Path) field.ErrorLi
 	return errs
 }
 
-// validateLimitRangeResource returns how the names of resources are checked: pods and containers have fewer of them.
+// validateLimitRangeResource returns the check for the resource names of a limit type. Pods and containers allow fewer
+// names.
 func validateLimitRangeResource(kind corev1.LimitType) func(corev1.ResourceList, *field.Path) field.ErrorList {
 	check := validateAnyResource
 	if kind == corev1.LimitTypePod || kind == corev1.LimitTypeContainer {
@@ -98,10 +99,10 @@ func forbidDefaults(item *corev1.LimitRangeItem, path *field.Path) field.ErrorLi
 	return errs
 }
 
-// bounds are what is said of one resource; nil for what is not.
+// bounds holds the values that a LimitRange item sets for one resource. A value that is not set is nil.
 type bounds struct {
-	name                              corev1.ResourceName
-	least, most, usual, wanted, ratio *resource.Quantity
+	name                                                  corev1.ResourceName
+	minimum, maximum, defaultLimit, defaultRequest, ratio *resource.Quantity
 }
 
 func limitsOf(item *corev1.LimitRangeItem, name corev1.ResourceName) bounds {
@@ -111,16 +112,17 @@ func limitsOf(item *corev1.LimitRangeItem, name corev1.ResourceName) bounds {
 		}
 		return nil
 	}
-	b := bounds{name: name, least: of(item.Min), most: of(item.Max), ratio: of(item.MaxLimitRequestRatio)}
+	b := bounds{name: name, minimum: of(item.Min), maximum: of(item.Max), ratio: of(item.MaxLimitRequestRatio)}
 	if item.Type != corev1.LimitTypePod {
-		b.usual, b.wanted = of(item.Default), of(item.DefaultRequest)
+		b.defaultLimit = of(item.Default)
+		b.defaultRequest = of(item.DefaultRequest)
 	}
 	return b
 }
 
-func above(a, b *resource.Quantity) bool { return a != nil && b != nil && a.Cmp(*b) > 0 }
+func exceeds(a, b *resource.Quantity) bool { return a != nil && b != nil && a.Cmp(*b) > 0 }
 
-// validate wants least <= wanted <= usual <= most.
+// validate requires minimum <= defaultRequest <= defaultLimit <= maximum.
 func (b bounds) validate(path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, rule := range []struct {
@@ -129,27 +131,27 @@ func (b bounds) validate(path *field.Path) field.ErrorList {
 		value     *resource.Quantity
 		message   string
 	}{
-		{b.least, b.most, "min", b.least, "min value %s is greater than max value %s"},
-		{b.least, b.wanted, "defaultRequest", b.wanted, "min value %s is greater than default request value %s"},
-		{b.wanted, b.most, "defaultRequest", b.wanted, "default request value %s is greater than max value %s"},
-		{b.wanted, b.usual, "defaultRequest", b.wanted, "default request value %s is greater than default limit value %s"},
-		{b.least, b.usual, "default", b.least, "min value %s is greater than default value %s"},
-		{b.usual, b.most, "default", b.most, "default value %s is greater than max value %s"},
+		{b.minimum, b.maximum, "min", b.minimum, "min value %s is greater than max value %s"},
+		{b.minimum, b.defaultRequest, "defaultRequest", b.defaultRequest, "min value %s is greater than default request value %s"},
+		{b.defaultRequest, b.maximum, "defaultRequest", b.defaultRequest, "default request value %s is greater than max value %s"},
+		{b.defaultRequest, b.defaultLimit, "defaultRequest", b.defaultRequest, "default request value %s is greater than default limit value %s"},
+		{b.minimum, b.defaultLimit, "default", b.minimum, "min value %s is greater than default value %s"},
+		{b.defaultLimit, b.maximum, "default", b.maximum, "default value %s is greater than max value %s"},
 	} {
-		if above(rule.low, rule.high) {
+		if exceeds(rule.low, rule.high) {
 			errs = append(errs, field.Invalid(path.Child(rule.field).Key(string(b.name)), rule.value.String(),
 				fmt.Sprintf(rule.message, rule.low, rule.high)))
 		}
 	}
 	errs = append(errs, b.validateRatio(path.Child("maxLimitRequestRatio").Key(string(b.name)))...)
-	if !podspec.Overcommits(b.name) && b.usual != nil && b.wanted != nil && b.usual.Cmp(*b.wanted) != 0 {
-		errs = append(errs, field.Invalid(path.Child("defaultRequest").Key(string(b.name)), b.wanted.String(),
-			fmt.Sprintf("default value %s must equal to defaultRequest value %s in %s", b.usual, b.wanted, b.name)))
+	if !podspec.Overcommits(b.name) && b.defaultLimit != nil && b.defaultRequest != nil && b.defaultLimit.Cmp(*b.defaultRequest) != 0 {
+		errs = append(errs, field.Invalid(path.Child("defaultRequest").Key(string(b.name)), b.defaultRequest.String(),
+			fmt.Sprintf("default value %s must equal to defaultRequest value %s in %s", b.defaultLimit, b.defaultRequest, b.name)))
 	}
 	return errs
 }
 
-// validateRatio refuses a ratio of limit to request that no request between least and most can have.
+// validateRatio rejects a maxLimitRequestRatio that is less than 1 or greater than maximum/minimum.
 func (b bounds) validateRatio(path *field.Path) field.ErrorList {
 	if b.ratio == nil {
 		return nil
@@ -158,10 +160,11 @@ func (b bounds) validateRatio(path *field.Path) field.ErrorList {
 	if b.ratio.Cmp(*resource.NewQuantity(1, resource.DecimalSI)) < 0 {
 		errs = append(errs, field.Invalid(path, b.ratio.String(), fmt.Sprintf("ratio %s is less than 1", b.ratio)))
 	}
-	if b.least == nil || b.most == nil {
+	if b.minimum == nil || b.maximum == nil {
 		return errs
 	}
-	if largest := b.most.AsApproximateFloat64() / b.least.AsApproximateFloat64(); b.ratio.AsApproximateFloat64() > largest {
+	largest := b.maximum.AsApproximateFloat64() / b.minimum.AsApproximateFloat64()
+	if b.ratio.AsApproximateFloat64() > largest {
 		errs = append(errs, field.Invalid(path, b.ratio.String(), fmt.Sprintf("ratio %s is greater than max/min = %f", b.ratio, largest)))
 	}
 	return errs

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// What nodes and pods take, as metrics-server shows it.
+// These kinds report the resource usage of nodes and pods, in the format of metrics-server.
 
 func nodeMetrics() *Kind {
 	return measured("NodeMetrics", "nodes", false,

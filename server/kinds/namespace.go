@@ -29,8 +29,8 @@ func namespace() *Kind {
 		Validate:     validateNamespace,
 		ValidateName: apivalidation.ValidateNamespaceName,
 		Subresources: map[string]Subresource{
-			"status": statusOf(gvk, newBody, takeNamespaceStatus),
-			// The namespace's controller takes its finalizer away here, and nothing else can.
+			"status": statusSubresource(gvk, newBody, takeNamespaceStatus),
+			// spec.finalizers can be changed only through this subresource, which the namespace controller uses.
 			"finalize": {
 				GVK: gvk,
 				New: func() runtime.Object { return newBody() },
@@ -81,7 +81,7 @@ func prepareNamespace(obj, before fsm.Value) {
 	}
 }
 
-// takeNamespaceStatus lets only a deletion change the phase.
+// takeNamespaceStatus requires the phase to be Terminating if the namespace is being deleted, and Active otherwise.
 func takeNamespaceStatus(ns, body *corev1.Namespace) field.ErrorList {
 	ns.Status = body.Status
 	setDefault(&ns.Status.Phase, corev1.NamespaceActive)

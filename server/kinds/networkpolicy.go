@@ -25,7 +25,7 @@ func networkPolicy() *Kind {
 		New:        func() fsm.Value { return &networkingv1.NetworkPolicy{} },
 		NewList:    func() runtime.Object { return &networkingv1.NetworkPolicyList{} },
 		Default:    defaultNetworkPolicy,
-		Prepare: specified[*networkingv1.NetworkPolicy]{
+		Prepare: preparer[*networkingv1.NetworkPolicy]{
 			spec: func(p *networkingv1.NetworkPolicy) any { return &p.Spec },
 		}.prepare,
 		Validate: func(obj fsm.Value) field.ErrorList {
@@ -42,8 +42,8 @@ func networkPolicy() *Kind {
 	}
 }
 
-// defaultNetworkPolicy lets a policy that does not say which way it means mean what comes in, and what goes out if it has
-// rules for that.
+// defaultNetworkPolicy defaults each port to TCP, and policyTypes to Ingress, plus Egress if the policy has egress
+// rules.
 func defaultNetworkPolicy(obj fsm.Value) {
 	spec := &obj.(*networkingv1.NetworkPolicy).Spec
 	if len(spec.PolicyTypes) == 0 {
@@ -62,7 +62,7 @@ func defaultNetworkPolicy(obj fsm.Value) {
 
 func defaultPolicyPorts(ports []networkingv1.NetworkPolicyPort) {
 	for i := range ports {
-		setPointer(&ports[i].Protocol, corev1.ProtocolTCP)
+		setDefaultPointer(&ports[i].Protocol, corev1.ProtocolTCP)
 	}
 }
 
@@ -84,20 +84,20 @@ func validateNetworkPolicy(spec *networkingv1.NetworkPolicySpec, path *field.Pat
 	return errs
 }
 
-// validatePolicySize refuses a policy that would hold up a node's pods and Services. The kernel's time to load a policy
-// grows with the square of its rules. A stored policy may keep its size.
+// validatePolicySize rejects a policy so large that it would delay a node's pods and Services. The time that the kernel
+// takes to load a policy grows with the square of its rules. A stored policy that exceeds the limits may keep its size.
 func validatePolicySize(obj, old fsm.Value) field.ErrorList {
 	const (
-		mostRules = 1000
-		mostPorts = 5000
+		maxRules = 1000
+		maxPorts = 5000
 	)
 	rules, ports := policySize(&obj.(*networkingv1.NetworkPolicy).Spec)
 	oldRules, oldPorts := policySize(&old.(*networkingv1.NetworkPolicy).Spec)
-	if rules <= max(mostRules, oldRules) && ports <= max(mostPorts, oldPorts) {
+	if rules <= max(maxRules, oldRules) && ports <= max(maxPorts, oldPorts) {
 		return nil
 	}
 	return field.ErrorList{field.Forbidden(field.NewPath("spec"), fmt.Sprintf(
-		"may have at most %d rules and %d ports: list several peers in one rule, and use endPort", mostRules, mostPorts))}
+		"may have at most %d rules and %d ports; list several peers in one rule, and use endPort for port ranges", maxRules, maxPorts))}
 }
 
 func policySize(spec *networkingv1.NetworkPolicySpec) (rules, ports int) {
@@ -110,7 +110,7 @@ func policySize(spec *networkingv1.NetworkPolicySpec) (rules, ports int) {
 	return len(spec.Ingress) + len(spec.Egress), ports
 }
 
-// validatePolicyRule checks a rule whose peers are in the field of that name.
+// validatePolicyRule checks an ingress or egress rule. name is the field that holds its peers: "from" or "to".
 func validatePolicyRule(ports []networkingv1.NetworkPolicyPort, peers []networkingv1.NetworkPolicyPeer, name string, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for i := range ports {
@@ -173,7 +173,7 @@ func validatePolicyPeer(p *networkingv1.NetworkPolicyPeer, path *field.Path) fie
 	return errs
 }
 
-// validateIPBlock takes addresses in any notation, as Kubernetes does in its older fields.
+// validateIPBlock checks an ipBlock with the rules that Kubernetes applies to its legacy CIDR fields.
 func validateIPBlock(b *networkingv1.IPBlock, path *field.Path) field.ErrorList {
 	if b.CIDR == "" {
 		return field.ErrorList{field.Required(path.Child("cidr"), "")}

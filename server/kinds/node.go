@@ -43,7 +43,7 @@ func node() *Kind {
 		ValidateUpdate: validateNodeUpdate,
 		Subresources: map[string]Subresource{
 			"proxy": proxied[corev1.NodeProxyOptions]("NodeProxyOptions"),
-			"status": statusOf(gvk, newBody, func(obj, body *corev1.Node) field.ErrorList {
+			"status": statusSubresource(gvk, newBody, func(obj, body *corev1.Node) field.ErrorList {
 				obj.Status = body.Status
 				defaultNodeStatus(&obj.Status)
 				return validateNode(obj)
@@ -167,7 +167,9 @@ func validateNodeUpdate(obj, before fsm.Value) field.ErrorList {
 	old := before.(*corev1.Node).Spec
 	spec := field.NewPath("spec")
 	var errs field.ErrorList
-	if old.PodCIDR != "" && old.PodCIDR != n.PodCIDR || len(old.PodCIDRs) > 0 && !slices.Equal(old.PodCIDRs, n.PodCIDRs) {
+	cidrChanged := old.PodCIDR != "" && old.PodCIDR != n.PodCIDR
+	cidrsChanged := len(old.PodCIDRs) > 0 && !slices.Equal(old.PodCIDRs, n.PodCIDRs)
+	if cidrChanged || cidrsChanged {
 		errs = append(errs, field.Forbidden(spec.Child("podCIDRs"), "node updates may not change podCIDR except from \"\" to valid"))
 	}
 	if old.DoNotUseExternalID != n.DoNotUseExternalID {

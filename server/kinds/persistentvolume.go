@@ -31,17 +31,17 @@ func persistentVolume() *Kind {
 		NewList:  func() runtime.Object { return &corev1.PersistentVolumeList{} },
 		Warnings: warn(warnings.PersistentVolume),
 		Default:  defaultPersistentVolume,
-		Prepare: specified[*corev1.PersistentVolume]{
-			start: func(v *corev1.PersistentVolume) {
-				born := v.CreationTimestamp
-				v.Status = corev1.PersistentVolumeStatus{Phase: corev1.VolumePending, LastPhaseTransitionTime: &born}
+		Prepare: preparer[*corev1.PersistentVolume]{
+			initStatus: func(v *corev1.PersistentVolume) {
+				created := v.CreationTimestamp
+				v.Status = corev1.PersistentVolumeStatus{Phase: corev1.VolumePending, LastPhaseTransitionTime: &created}
 			},
-			keep: func(v, old *corev1.PersistentVolume) { v.Status = old.Status },
+			keepStatus: func(v, old *corev1.PersistentVolume) { v.Status = old.Status },
 		}.prepare,
 		Validate:       validatePersistentVolume,
 		ValidateUpdate: validatePersistentVolumeUpdate,
 		Subresources: map[string]Subresource{
-			"status": statusOf(gvk, newBody, func(v, body *corev1.PersistentVolume) field.ErrorList {
+			"status": statusSubresource(gvk, newBody, func(v, body *corev1.PersistentVolume) field.ErrorList {
 				since := v.Status.LastPhaseTransitionTime
 				phase := v.Status.Phase
 				v.Status = body.Status
@@ -52,11 +52,11 @@ func persistentVolume() *Kind {
 				return nil
 			}),
 		},
-		// By this field a node follows the volumes that are its folders, and no others.
+		// An agent selects on this field to watch only the local volumes on its own node.
 		Fields: func(obj fsm.Value) fields.Set {
 			return fields.Set{localvolume.NodeField: localvolume.NodeOf(obj.(*corev1.PersistentVolume))}
 		},
-		Indexes: map[string]fsm.IndexFunc{ByClaim: claimOfVolume, ByCSIVolume: csiVolumeOf, ByFolder: nodeOfFolder},
+		Indexes: map[string]fsm.IndexFunc{ByClaim: claimOfVolume, ByCSIVolume: csiVolumeOf, ByFolder: nodeOfLocalVolume},
 		Columns: []metav1.TableColumnDefinition{
 			column("Capacity", "string", spec["capacity"]),
 			column("Access Modes", "string", spec["accessModes"]),
@@ -98,10 +98,10 @@ func defaultPersistentVolume(obj fsm.Value) {
 	v := obj.(*corev1.PersistentVolume)
 	setDefault(&v.Status.Phase, corev1.VolumePending)
 	setDefault(&v.Spec.PersistentVolumeReclaimPolicy, corev1.PersistentVolumeReclaimRetain)
-	setPointer(&v.Spec.VolumeMode, corev1.PersistentVolumeFilesystem)
+	setDefaultPointer(&v.Spec.VolumeMode, corev1.PersistentVolumeFilesystem)
 	podrules.RoundUp(v.Spec.Capacity)
 	if v.Spec.HostPath != nil {
-		setPointer(&v.Spec.HostPath.Type, corev1.HostPathUnset)
+		setDefaultPointer(&v.Spec.HostPath.Type, corev1.HostPathUnset)
 	}
 	if v.Spec.ISCSI != nil {
 		setDefault(&v.Spec.ISCSI.ISCSIInterface, "default")
@@ -116,10 +116,10 @@ func defaultPersistentVolume(obj fsm.Value) {
 		setDefault(&s.FSType, "xfs")
 	}
 	if disk := v.Spec.AzureDisk; disk != nil {
-		setPointer(&disk.CachingMode, corev1.AzureDataDiskCachingReadWrite)
-		setPointer(&disk.Kind, corev1.AzureSharedBlobDisk)
-		setPointer(&disk.FSType, "ext4")
-		setPointer(&disk.ReadOnly, false)
+		setDefaultPointer(&disk.CachingMode, corev1.AzureDataDiskCachingReadWrite)
+		setDefaultPointer(&disk.Kind, corev1.AzureSharedBlobDisk)
+		setDefaultPointer(&disk.FSType, "ext4")
+		setDefaultPointer(&disk.ReadOnly, false)
 	}
 }
 
@@ -127,14 +127,14 @@ func validatePersistentVolumeUpdate(obj, before fsm.Value) field.ErrorList {
 	v := obj.(*corev1.PersistentVolume)
 	old := before.(*corev1.PersistentVolume)
 	var errs field.ErrorList
-	if m := localvolume.MoveOf(old); m.Active && localvolume.NodeOf(v) == m.To { // the end of holt volume move
+	if m := localvolume.MoveOf(old); m.Active && localvolume.NodeOf(v) == m.To { // the last step of holt volume move
 		old = localvolume.Moved(old, path.Dir(v.Spec.Local.Path))
 	}
 	source := v.Spec.PersistentVolumeSource
-	had := old.Spec.CSI
-	has := source.CSI
-	if had != nil && has != nil && had.ControllerExpandSecretRef == nil {
-		driver := *has // that secret may be added later
+	oldCSI := old.Spec.CSI
+	newCSI := source.CSI
+	if oldCSI != nil && newCSI != nil && oldCSI.ControllerExpandSecretRef == nil {
+		driver := *newCSI // that secret may be added later
 		driver.ControllerExpandSecretRef = nil
 		source.CSI = &driver
 	}
@@ -174,9 +174,10 @@ func persistentVolumeRow(obj fsm.Value, now time.Time) []any {
 	}
 }
 
-// ByFolder finds PersistentVolumes by the node that has their local folder. All others have the empty name.
+// ByFolder indexes local PersistentVolumes by the node that has their directory. All other volumes are under the empty
+// name.
 const ByFolder = "folder"
 
-func nodeOfFolder(obj fsm.Value) []string {
+func nodeOfLocalVolume(obj fsm.Value) []string {
 	return []string{localvolume.NodeOf(obj.(*corev1.PersistentVolume))}
 }

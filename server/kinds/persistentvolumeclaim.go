@@ -43,7 +43,7 @@ func persistentVolumeClaim() *Kind {
 		Indexes: map[string]fsm.IndexFunc{ByVolume: func(obj fsm.Value) []string {
 			return []string{obj.(*corev1.PersistentVolumeClaim).Spec.VolumeName}
 		}},
-		Subresources: map[string]Subresource{"status": statusOf(gvk, newBody, takeClaimStatus)},
+		Subresources: map[string]Subresource{"status": statusSubresource(gvk, newBody, takeClaimStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("Status", "string", status["phase"]),
 			column("Volume", "string", spec["volumeName"]),
@@ -58,10 +58,10 @@ func persistentVolumeClaim() *Kind {
 	}
 }
 
-// ByVolume is the index of claims by the volumes that they name; those that name none are under the empty name.
+// ByVolume indexes PVCs by spec.volumeName. PVCs without a volume are under the empty name.
 const ByVolume = "volume"
 
-// prepareClaim gives a new claim its phase: a status without one is not a claim's.
+// prepareClaim starts a new PVC in the Pending phase, keeps the status on update, and normalizes the data sources.
 func prepareClaim(obj, before fsm.Value) {
 	c := obj.(*corev1.PersistentVolumeClaim)
 	if before == nil {
@@ -74,8 +74,8 @@ func prepareClaim(obj, before fsm.Value) {
 	podspec.NormalizeDataSources(&c.Spec, &old.Spec)
 }
 
-// validateClaimUpdate lets a claim be bound, once, and a bound one grow; all else of it is what quotas and limits were
-// checked against.
+// validateClaimUpdate allows a PVC to be bound once, and a bound PVC to grow. Most of the spec is immutable, because
+// quotas and limits were checked against it.
 func validateClaimUpdate(obj, before fsm.Value) field.ErrorList {
 	c := obj.(*corev1.PersistentVolumeClaim)
 	old := before.(*corev1.PersistentVolumeClaim)
@@ -90,9 +90,9 @@ func validateClaimUpdate(obj, before fsm.Value) field.ErrorList {
 			"volumeAttributesClassName for bound claims"))
 	}
 	size := c.Spec.Resources.Requests.Storage()
-	was := old.Spec.Resources.Requests.Storage()
-	has := old.Status.Capacity.Storage()
-	if size.Cmp(*was) < 0 && size.Cmp(*has) <= 0 {
+	oldSize := old.Spec.Resources.Requests.Storage()
+	capacity := old.Status.Capacity.Storage()
+	if size.Cmp(*oldSize) < 0 && size.Cmp(*capacity) <= 0 {
 		errs = append(errs, field.Forbidden(spec.Child("resources", "requests", "storage"), "field can not be less than status.capacity"))
 	}
 	errs = append(errs, apivalidation.ValidateImmutableField(c.Spec.VolumeMode, old.Spec.VolumeMode, field.NewPath("volumeMode"))...)
@@ -111,12 +111,14 @@ func validateClaimUpdate(obj, before fsm.Value) field.ErrorList {
 	return errs
 }
 
-// upgradesClass reports whether the class moves from the annotation, where it was long ago, to its field.
+// upgradesClass reports whether the update moves the storage class from the legacy annotation to spec.storageClassName.
 func upgradesClass(c, old *corev1.PersistentVolumeClaim) bool {
-	was, had := old.Annotations[corev1.BetaStorageClassAnnotation]
-	now, has := c.Annotations[corev1.BetaStorageClassAnnotation]
+	oldValue, hadAnnotation := old.Annotations[corev1.BetaStorageClassAnnotation]
+	newValue, hasAnnotation := c.Annotations[corev1.BetaStorageClassAnnotation]
 	class := c.Spec.StorageClassName
-	return had && old.Spec.StorageClassName == nil && class != nil && *class == was && (!has || now == was)
+	copiedToField := hadAnnotation && old.Spec.StorageClassName == nil && class != nil && *class == oldValue
+	annotationKeptOrRemoved := !hasAnnotation || newValue == oldValue
+	return copiedToField && annotationKeptOrRemoved
 }
 
 // maskClaim returns the claim's spec with the old values in all fields that may change.
@@ -126,7 +128,9 @@ func maskClaim(c, old *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeCla
 		masked.VolumeName = ""
 	}
 	annotated, had := old.Annotations[corev1.BetaStorageClassAnnotation]
-	if class := c.Spec.StorageClassName; old.Spec.StorageClassName == nil && class != nil && (!had || *class == annotated) {
+	class := c.Spec.StorageClassName
+	classAdded := old.Spec.StorageClassName == nil && class != nil
+	if classAdded && (!had || *class == annotated) {
 		masked.StorageClassName = nil
 	}
 	if old.Status.Phase != corev1.ClaimBound {

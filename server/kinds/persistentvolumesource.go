@@ -1,24 +1,26 @@
 package kinds
 
 import (
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// volumeSource is one of the ways to provide a volume: its field, whether it is used, and then its errors.
+// volumeSource describes one volume type: its field name, whether the field is set, and how to validate it.
 type volumeSource struct {
 	name     string
 	used     bool
 	validate func(at *field.Path) field.ErrorList
 }
 
-// validateVolumeSource wants exactly one source.
+// validateVolumeSource requires exactly one source, and validates it.
 func validateVolumeSource(v *corev1.PersistentVolume, spec *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	found := false
-	for _, s := range append(nodeSources(v, spec), append(fileSources(v), blockSources(v)...)...) {
+	for _, s := range slices.Concat(nodeSources(v, spec), fileSources(v), blockSources(v)) {
 		switch {
 		case !s.used:
 			continue
@@ -35,7 +37,7 @@ func validateVolumeSource(v *corev1.PersistentVolume, spec *field.Path) field.Er
 	return errs
 }
 
-// nodeSources are on a node itself, or of a driver that is.
+// nodeSources returns the volume types that are provided by the node itself, or by a driver on the node.
 func nodeSources(v *corev1.PersistentVolume, spec *field.Path) []volumeSource {
 	s := &v.Spec.PersistentVolumeSource
 	return []volumeSource{
@@ -46,7 +48,7 @@ func nodeSources(v *corev1.PersistentVolume, spec *field.Path) []volumeSource {
 	}
 }
 
-// fileSources are shared file systems.
+// fileSources returns the volume types that are shared file systems.
 func fileSources(v *corev1.PersistentVolume) []volumeSource {
 	s := &v.Spec.PersistentVolumeSource
 	return []volumeSource{
@@ -65,7 +67,7 @@ func fileSources(v *corev1.PersistentVolume) []volumeSource {
 	}
 }
 
-// blockSources are disks that are attached.
+// blockSources returns the volume types that are attached disks.
 func blockSources(v *corev1.PersistentVolume) []volumeSource {
 	s := &v.Spec.PersistentVolumeSource
 	return []volumeSource{

@@ -34,10 +34,10 @@ func pod() *Kind {
 		New:        newBody,
 		NewList:    func() runtime.Object { return &corev1.PodList{} },
 		Default:    func(obj fsm.Value) { podrules.DefaultPod(&obj.(*corev1.Pod).Spec) },
-		Prepare: specified[*corev1.Pod]{
-			spec:  func(p *corev1.Pod) any { return &p.Spec },
-			start: startPod,
-			keep: func(p, old *corev1.Pod) {
+		Prepare: preparer[*corev1.Pod]{
+			spec:       func(p *corev1.Pod) any { return &p.Spec },
+			initStatus: initPodStatus,
+			keepStatus: func(p, old *corev1.Pod) {
 				p.Status = old.Status
 				if p.Spec.Resources == nil { // an old client omits the field
 					p.Spec.Resources = old.Spec.Resources.DeepCopy()
@@ -53,8 +53,8 @@ func pod() *Kind {
 		Subresources: map[string]Subresource{
 			"status":              podStatus(gvk, newBody),
 			"binding":             binding(),
-			"ephemeralcontainers": specPart(gvk, newBody, takeEphemeral),
-			"resize":              specPart(gvk, newBody, takeResize),
+			"ephemeralcontainers": specSubresource(gvk, newBody, takeEphemeral),
+			"resize":              specSubresource(gvk, newBody, takeResize),
 			"eviction": {
 				GVK: policyv1.SchemeGroupVersion.WithKind("Eviction"),
 				New: func() runtime.Object { return &policyv1.Eviction{} }, Evicts: true,
@@ -119,14 +119,14 @@ func validatePodUpdate(obj, stored fsm.Value) field.ErrorList {
 	errs := podspec.ValidateUpdate(&p.Spec, &old.Spec, path)
 	errs = append(errs, podspec.ValidateAnnotationsUpdate(p.Annotations, old.Annotations, field.NewPath("metadata", "annotations"))...)
 	if old.Spec.NodeName != "" && fence.Fenced(p) && fence.Dead(p) < fence.Dead(old) {
-		errs = append(errs, field.Forbidden(path.Child("tolerations"), "a fenced pod cannot tolerate an unreachable node for less time, "+
-			"because a node that is cut off would not learn of that. Change the StatefulSet's template. If the machine is off, "+
-			"taint its Node with "+corev1.TaintNodeOutOfService+":NoExecute"))
+		errs = append(errs, field.Forbidden(path.Child("tolerations"),
+			"cannot shorten how long a fenced pod tolerates an unreachable node, because a node that is cut off would not see the change. "+
+				"Change the StatefulSet's template instead. If the machine is off, taint its Node with "+corev1.TaintNodeOutOfService+":NoExecute"))
 	}
 	return errs
 }
 
-func startPod(p *corev1.Pod) {
+func initPodStatus(p *corev1.Pod) {
 	p.Status = corev1.PodStatus{Phase: corev1.PodPending, QOSClass: podrules.ComputeQOS(&p.Spec)}
 	if len(p.Spec.SchedulingGates) > 0 {
 		p.Status.Conditions = []corev1.PodCondition{{
@@ -148,8 +148,9 @@ func validatePod(obj fsm.Value) field.ErrorList {
 	return errs
 }
 
-// podGrace is zero for a pod that no node runs, or that has ended: there is nothing to wait for. A pod that must not run
-// twice gets a second at least, so its object stays until its node confirms the end.
+// podGrace returns the default grace period. A pod that has no node or has finished needs none, because there is nothing
+// to wait for. A pod that must not run twice gets at least one second, so that its object stays until the node confirms
+// that it has stopped.
 func podGrace(obj fsm.Value) (int64, bool) {
 	p := obj.(*corev1.Pod)
 	if p.Spec.NodeName == "" || podrules.HasEnded(p) {
@@ -158,8 +159,12 @@ func podGrace(obj fsm.Value) (int64, bool) {
 	if p.Spec.TerminationGracePeriodSeconds == nil {
 		return corev1.DefaultTerminationGracePeriodSeconds, true
 	}
-	if seconds := *p.Spec.TerminationGracePeriodSeconds; seconds > 0 || seconds == 0 && !fence.Exclusive(p) {
+	seconds := *p.Spec.TerminationGracePeriodSeconds
+	if seconds > 0 {
 		return seconds, true
+	}
+	if seconds == 0 && !fence.Exclusive(p) {
+		return 0, true
 	}
 	return 1, true
 }

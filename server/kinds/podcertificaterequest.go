@@ -39,16 +39,16 @@ func podCertificateRequest() *Kind {
 		Namespaced: true, RequiresResourceVersion: true,
 		New:     newBody,
 		NewList: func() runtime.Object { return &certificatesv1.PodCertificateRequestList{} },
-		Default: func(obj fsm.Value) { setPointer(&obj.(*request).Spec.MaxExpirationSeconds, 24*60*60) },
-		Prepare: specified[*request]{
-			start: func(r *request) { r.Status = certificatesv1.PodCertificateRequestStatus{} },
-			keep:  func(r, old *request) { r.Status = old.Status },
+		Default: func(obj fsm.Value) { setDefaultPointer(&obj.(*request).Spec.MaxExpirationSeconds, 24*60*60) },
+		Prepare: preparer[*request]{
+			initStatus: func(r *request) { r.Status = certificatesv1.PodCertificateRequestStatus{} },
+			keepStatus: func(r, old *request) { r.Status = old.Status },
 		}.prepare,
 		ValidateCreate: validatePodCertificateRequest,
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
 			return apivalidation.ValidateImmutableField(obj.(*request).Spec, old.(*request).Spec, field.NewPath("spec"))
 		},
-		Subresources: map[string]Subresource{"status": statusAlone(gvk, newBody, takePodCertificateStatus)},
+		Subresources: map[string]Subresource{"status": statusOnlySubresource(gvk, newBody, takePodCertificateStatus)},
 		Fields: func(obj fsm.Value) fields.Set {
 			s := &obj.(*request).Spec
 			return fields.Set{"spec.signerName": s.SignerName, "spec.podName": s.PodName, "spec.nodeName": string(s.NodeName)}

@@ -27,20 +27,20 @@ func takePodCertificateStatus(r, body *certificatesv1.PodCertificateRequest) fie
 	path := field.NewPath("status")
 	r.Status = *body.Status.DeepCopy()
 	conditions := r.Status.Conditions
-	refuse := func(why string) field.ErrorList { return invalid(path, field.OmitValueType{}, []string{why}) }
+	reject := func(why string) field.ErrorList { return invalid(path, field.OmitValueType{}, []string{why}) }
 	switch errs := validatePodCertificateConditions(conditions, path.Child("conditions")); {
 	case len(errs) > 0, equality.Semantic.DeepEqual(r.Status, old):
 		return errs
 	case len(old.Conditions) > 0:
-		return refuse("immutable after PodCertificateRequest is issued, denied, or failed")
+		return reject("immutable after PodCertificateRequest is issued, denied, or failed")
 	case len(conditions) == 0:
-		return refuse(`status is immutable unless transitioning to "Issued", "Denied", or "Failed"`)
+		return reject(`status is immutable unless transitioning to "Issued", "Denied", or "Failed"`)
 	case conditions[0].Type == certificatesv1.PodCertificateRequestConditionTypeIssued:
 		if err := validateIssued(r, path); err != nil {
 			return field.ErrorList{err}
 		}
 	case !equality.Semantic.DeepEqual(r.Status, certificatesv1.PodCertificateRequestStatus{Conditions: conditions}):
-		return refuse("non-condition status fields must be empty when denying or failing the PodCertificateRequest")
+		return reject("non-condition status fields must be empty when denying or failing the PodCertificateRequest")
 	}
 	return nil
 }

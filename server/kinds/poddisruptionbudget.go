@@ -23,14 +23,14 @@ func podDisruptionBudget() *Kind {
 		Namespaced:              true,
 		New:                     newBody,
 		NewList:                 func() runtime.Object { return &policyv1.PodDisruptionBudgetList{} },
-		Prepare: specified[*policyv1.PodDisruptionBudget]{
-			spec:  func(b *policyv1.PodDisruptionBudget) any { return &b.Spec },
-			start: func(b *policyv1.PodDisruptionBudget) { b.Status = policyv1.PodDisruptionBudgetStatus{} },
-			keep:  func(b, old *policyv1.PodDisruptionBudget) { b.Status = old.Status },
+		Prepare: preparer[*policyv1.PodDisruptionBudget]{
+			spec:       func(b *policyv1.PodDisruptionBudget) any { return &b.Spec },
+			initStatus: func(b *policyv1.PodDisruptionBudget) { b.Status = policyv1.PodDisruptionBudgetStatus{} },
+			keepStatus: func(b, old *policyv1.PodDisruptionBudget) { b.Status = old.Status },
 		}.prepare,
 		Validate:     validateBudget,
-		ValidateName: pathSegment, // nothing is called after a budget
-		Subresources: map[string]Subresource{"status": statusOf(gvk, newBody, takeBudgetStatus)},
+		ValidateName: pathSegment, // no other name is derived from a budget's name
+		Subresources: map[string]Subresource{"status": statusSubresource(gvk, newBody, takeBudgetStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("Min Available", "string", "The minimum number of pods that must be available."),
 			column("Max Unavailable", "string", "The maximum number of pods that may be unavailable."),
@@ -62,8 +62,8 @@ func validateBudget(obj fsm.Value) field.ErrorList {
 		name  string
 		value *intstr.IntOrString
 	}{{"minAvailable", spec.MinAvailable}, {"maxUnavailable", spec.MaxUnavailable}} {
-		errs = append(errs, validateShare(s.value, path.Child(s.name))...)
-		errs = append(errs, validateWhole(s.value, path.Child(s.name))...)
+		errs = append(errs, validateIntOrPercent(s.value, path.Child(s.name))...)
+		errs = append(errs, validateAtMost100Percent(s.value, path.Child(s.name))...)
 	}
 	errs = append(errs, metav1validation.ValidateLabelSelector(spec.Selector, metav1validation.LabelSelectorValidationOptions{}, path.Child("selector"))...)
 	if policy := spec.UnhealthyPodEvictionPolicy; policy != nil {

@@ -11,8 +11,8 @@ func TestTheTolerationOfAFencedPodCannotShrink(t *testing.T) {
 	const pod = `{metadata: {annotations: {%s}, ownerReferences: [{kind: StatefulSet, controller: true}]}, spec: {nodeName: "%s",
 		tolerations: [{key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: %s}]}}`
 	for _, c := range []struct{ annotation, node, from, to, want string }{
-		{"", "a", "3600", "2", "for less time"},
-		{"", "a", "null", "3600", "for less time"},
+		{"", "a", "3600", "2", "cannot shorten how long a fenced pod tolerates"},
+		{"", "a", "null", "3600", "cannot shorten how long a fenced pod tolerates"},
 		{"", "a", "60", "3600", ""},
 		{"", "a", "10", "2", ""},
 		{"", "", "3600", "2", ""},

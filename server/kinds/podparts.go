@@ -16,9 +16,9 @@ import (
 	"github.com/holt-project/holt/server/kinds/podspec"
 )
 
-// specPart makes a subresource that changes a part of a pod's specification.
-func specPart(gvk schema.GroupVersionKind, newBody func() fsm.Value, take func(p, body *corev1.Pod) field.ErrorList) Subresource {
-	sub := statusAlone(gvk, newBody, take)
+// specSubresource returns a subresource that changes part of a pod's spec.
+func specSubresource(gvk schema.GroupVersionKind, newBody func() fsm.Value, take func(p, body *corev1.Pod) field.ErrorList) Subresource {
+	sub := statusOnlySubresource(gvk, newBody, take)
 	sub.Update = func(obj fsm.Value, body runtime.Object) field.ErrorList {
 		return take(obj.(*corev1.Pod), body.(*corev1.Pod))
 	}
@@ -42,7 +42,7 @@ func takeEphemeral(p, body *corev1.Pod) field.ErrorList {
 			errs = append(errs, field.Forbidden(path, fmt.Sprintf("existing ephemeral containers %q may not be changed", old.Name)))
 		}
 	}
-	return append(errs, respecified(p, before)...)
+	return append(errs, finishSpecChange(p, before)...)
 }
 
 // takeResize changes how much CPU and memory a pod and its containers may use ("resize"), and nothing else.
@@ -56,29 +56,29 @@ func takeResize(p, body *corev1.Pod) field.ErrorList {
 	}
 	podrules.DefaultPod(&p.Spec)
 	podrules.DefaultPodResources(&p.Spec)
-	var was []*corev1.Container
-	podspec.EachContainer(&before.Spec, path, func(c *corev1.Container, _ *field.Path) { was = append(was, c) })
+	var oldContainers []*corev1.Container
+	podspec.EachContainer(&before.Spec, path, func(c *corev1.Container, _ *field.Path) { oldContainers = append(oldContainers, c) })
 	podspec.EachContainer(&p.Spec, path, func(c *corev1.Container, at *field.Path) {
-		errs = append(errs, validateResized(&c.Resources, &was[0].Resources, at.Child("resources"))...)
-		if !slices.Equal(c.ResizePolicy, was[0].ResizePolicy) {
-			errs = append(errs, field.Forbidden(at.Child("resizePolicy"), onlyCompute))
+		errs = append(errs, validateResized(&c.Resources, &oldContainers[0].Resources, at.Child("resources"))...)
+		if !slices.Equal(c.ResizePolicy, oldContainers[0].ResizePolicy) {
+			errs = append(errs, field.Forbidden(at.Child("resizePolicy"), onlyCPUAndMemoryMutable))
 		}
-		was = was[1:]
+		oldContainers = oldContainers[1:]
 	})
-	if own := p.Spec.Resources; own != nil {
+	if podLevel := p.Spec.Resources; podLevel != nil {
 		old := cmp.Or(before.Spec.Resources, &corev1.ResourceRequirements{})
-		errs = append(errs, validateResized(own, old, path.Child("resources"))...)
-		if before.Spec.Resources == nil && len(own.Requests)+len(own.Limits) == 0 {
-			errs = append(errs, field.Forbidden(path, onlyCompute))
+		errs = append(errs, validateResized(podLevel, old, path.Child("resources"))...)
+		if before.Spec.Resources == nil && len(podLevel.Requests)+len(podLevel.Limits) == 0 {
+			errs = append(errs, field.Forbidden(path, onlyCPUAndMemoryMutable))
 		}
 	}
-	if now := podrules.ComputeQOS(&p.Spec); now != podrules.ComputeQOS(&before.Spec) {
-		errs = append(errs, field.Invalid(path, now, "Pod QOS Class may not change as a result of resizing"))
+	if qos := podrules.ComputeQOS(&p.Spec); qos != podrules.ComputeQOS(&before.Spec) {
+		errs = append(errs, field.Invalid(path, qos, "Pod QOS Class may not change as a result of resizing"))
 	}
-	return append(errs, respecified(p, before)...)
+	return append(errs, finishSpecChange(p, before)...)
 }
 
-const onlyCompute = "only cpu and memory resources are mutable"
+const onlyCPUAndMemoryMutable = "only cpu and memory resources are mutable"
 
 func takeResources(list, from []corev1.Container, path *field.Path) field.ErrorList {
 	if len(list) != len(from) {
@@ -94,46 +94,47 @@ func takeResources(list, from []corev1.Container, path *field.Path) field.ErrorL
 	return nil
 }
 
-func validateResized(now, old *corev1.ResourceRequirements, path *field.Path) field.ErrorList {
-	errs := append(kept(old.Requests, now.Requests, "requests", path), kept(old.Limits, now.Limits, "limits", path)...)
-	if !slices.Equal(now.Claims, old.Claims) {
-		errs = append(errs, field.Forbidden(path.Child("claims"), onlyCompute))
+func validateResized(updated, old *corev1.ResourceRequirements, path *field.Path) field.ErrorList {
+	errs := append(validateResizedList(old.Requests, updated.Requests, "requests", path), validateResizedList(old.Limits, updated.Limits, "limits", path)...)
+	if !slices.Equal(updated.Claims, old.Claims) {
+		errs = append(errs, field.Forbidden(path.Child("claims"), onlyCPUAndMemoryMutable))
 	}
 	return errs
 }
 
-// kept refuses to remove a resource, or to add or change any resource except CPU and memory.
-func kept(now, want corev1.ResourceList, what string, path *field.Path) field.ErrorList {
+// validateResizedList rejects removing a resource, and adding or changing any resource other than CPU and memory.
+func validateResizedList(old, updated corev1.ResourceList, what string, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	for name, amount := range now {
-		next, there := want[name]
+	for name, amount := range old {
+		next, found := updated[name]
 		switch {
-		case !there:
+		case !found:
 			errs = append(errs, field.Forbidden(path.Child(what), fmt.Sprintf("resource %s cannot be removed", what)))
 		case name != corev1.ResourceCPU && name != corev1.ResourceMemory && next.Cmp(amount) != 0:
-			errs = append(errs, field.Forbidden(path.Child(what), onlyCompute))
+			errs = append(errs, field.Forbidden(path.Child(what), onlyCPUAndMemoryMutable))
 		}
 	}
-	for name := range want {
-		if _, there := now[name]; !there && name != corev1.ResourceCPU && name != corev1.ResourceMemory {
-			errs = append(errs, field.Forbidden(path.Child(what), onlyCompute))
+	for name := range updated {
+		if _, found := old[name]; !found && name != corev1.ResourceCPU && name != corev1.ResourceMemory {
+			errs = append(errs, field.Forbidden(path.Child(what), onlyCPUAndMemoryMutable))
 		}
 	}
 	return errs
 }
 
-// respecified checks the changed specification, and counts it.
-func respecified(p, before *corev1.Pod) field.ErrorList {
+// finishSpecChange increments the generation if the spec has changed, and returns the validation errors that the change
+// adds.
+func finishSpecChange(p, before *corev1.Pod) field.ErrorList {
 	if !equality.Semantic.DeepEqual(&p.Spec, &before.Spec) {
 		p.Generation++
 	}
 	path := field.NewPath("spec")
-	return added(podspec.Validate(&p.Spec, path), func() field.ErrorList { return podspec.Validate(&before.Spec, path) })
+	return newErrors(podspec.Validate(&p.Spec, path), func() field.ErrorList { return podspec.Validate(&before.Spec, path) })
 }
 
-// restarts tells whether a container that has ended with a code may run again, by its own rules and policy or the
-// pod's. A rule of one container may restart them all.
-func restarts(spec *corev1.PodSpec, name string, code int32) bool {
+// containerMayRestart reports whether a container that exited with the code may run again, according to its restart rules,
+// its restart policy or the pod's. A RestartAllContainers rule in any container applies to all of them.
+func containerMayRestart(spec *corev1.PodSpec, name string, code int32) bool {
 	policy := spec.RestartPolicy
 	for i := range spec.Containers {
 		c := &spec.Containers[i]
@@ -141,8 +142,12 @@ func restarts(spec *corev1.PodSpec, name string, code int32) bool {
 			if rule.Action == corev1.ContainerRestartRuleActionRestartAllContainers {
 				return true
 			}
-			if on := rule.ExitCodes; c.Name == name && on != nil &&
-				slices.Contains(on.Values, code) == (on.Operator == corev1.ContainerRestartRuleOnExitCodesOpIn) {
+			if c.Name != name || rule.ExitCodes == nil {
+				continue
+			}
+			listed := slices.Contains(rule.ExitCodes.Values, code)
+			restartsIfListed := rule.ExitCodes.Operator == corev1.ContainerRestartRuleOnExitCodesOpIn
+			if listed == restartsIfListed {
 				return true
 			}
 		}
@@ -150,5 +155,5 @@ func restarts(spec *corev1.PodSpec, name string, code int32) bool {
 			policy = corev1.RestartPolicy(*c.RestartPolicy)
 		}
 	}
-	return policy == corev1.RestartPolicyAlways || policy == corev1.RestartPolicyOnFailure && code != 0
+	return policy == corev1.RestartPolicyAlways || (policy == corev1.RestartPolicyOnFailure && code != 0)
 }

@@ -18,18 +18,18 @@ import (
 
 // podStatus returns the status subresource. A write of the status cannot change the pod's ownerReferences.
 func podStatus(gvk schema.GroupVersionKind, newBody func() fsm.Value) Subresource {
-	sub := statusOf(gvk, newBody, takePodStatus)
+	sub := statusSubresource(gvk, newBody, takePodStatus)
 	sub.Meta = func(obj fsm.Value, body metav1.Object) {
 		pod := obj.(*corev1.Pod)
 		old := *pod
-		takeMeta(pod, body)
+		copyMeta(pod, body)
 		pod.OwnerReferences = old.OwnerReferences
 		fence.KeepUnfenced(pod, &old)
 	}
 	return sub
 }
 
-// takePodStatus keeps the quality of service, which follows from the specification alone.
+// takePodStatus applies and validates a status update. It keeps the QoS class, which depends only on the spec.
 func takePodStatus(p, body *corev1.Pod) field.ErrorList {
 	path := field.NewPath("status")
 	errs := oneOf(path.Child("phase"), body.Status.Phase, corev1.PodPending, corev1.PodRunning,
@@ -49,7 +49,7 @@ func takePodStatus(p, body *corev1.Pod) field.ErrorList {
 	setDefault(&p.Status.Phase, corev1.PodPending)
 	setDefault(&p.Status.ObservedGeneration, old.ObservedGeneration)
 	syncPodIPs(&p.Status)
-	errs = append(errs, added(podspec.ValidateDeviceStatus(&p.Spec, &p.Status, path),
+	errs = append(errs, newErrors(podspec.ValidateDeviceStatus(&p.Spec, &p.Status, path),
 		func() field.ErrorList { return podspec.ValidateDeviceStatus(&p.Spec, &old, path) })...)
 	return append(errs, validatePodStatus(&p.Status, path)...)
 }
@@ -92,19 +92,21 @@ func validateIPs[T corev1.PodIP | corev1.HostIP](list []T, path *field.Path) fie
 			families = append(families, ip.Is4())
 		}
 	}
-	if len(families) > 2 || len(families) == 2 && families[0] == families[1] {
+	repeatsFamily := len(families) == 2 && families[0] == families[1]
+	if len(families) > 2 || repeatsFamily {
 		errs = append(errs, field.Invalid(path, list, "may specify no more than one IP for each IP family"))
 	}
 	return errs
 }
 
-// validateRestart refuses a status that revives a terminated container which its policy does not restart.
-func validateRestart(before corev1.ContainerStatus, now []corev1.ContainerStatus, spec *corev1.PodSpec, path *field.Path) field.ErrorList {
-	final := before.State.Terminated
-	if final == nil || restarts(spec, before.Name, final.ExitCode) {
+// validateRestart rejects a status in which a terminated container runs again although its restart policy does not allow
+// that.
+func validateRestart(before corev1.ContainerStatus, statuses []corev1.ContainerStatus, spec *corev1.PodSpec, path *field.Path) field.ErrorList {
+	terminated := before.State.Terminated
+	if terminated == nil || containerMayRestart(spec, before.Name, terminated.ExitCode) {
 		return nil
 	}
-	for _, status := range now {
+	for _, status := range statuses {
 		if status.Name == before.Name && status.State.Terminated == nil {
 			return field.ErrorList{field.Forbidden(path.Child("state"), "may not be transitioned to non-terminated state")}
 		}

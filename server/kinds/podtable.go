@@ -36,7 +36,7 @@ func podRow(obj fsm.Value, now time.Time) []any {
 	}
 	return []any{
 		fmt.Sprintf("%d/%d", s.ready, s.total), s.status, restarts, age(obj, now),
-		orNone(podIP(p)), orNone(p.Spec.NodeName), orNone(p.Status.NominatedNodeName), gates(p),
+		orNone(podIP(p)), orNone(p.Spec.NodeName), orNone(p.Status.NominatedNodeName), readinessGatesCell(p),
 	}
 }
 
@@ -47,7 +47,7 @@ func podIP(p *corev1.Pod) string {
 	return p.Status.PodIP
 }
 
-func gates(p *corev1.Pod) string {
+func readinessGatesCell(p *corev1.Pod) string {
 	if len(p.Spec.ReadinessGates) == 0 {
 		return none
 	}
@@ -92,7 +92,9 @@ func summarize(p *corev1.Pod) summary {
 		s.status = corev1.PodReasonSchedulingGated
 	}
 	initializing := s.initContainers(p, sidecars)
-	if c := podCondition(p, corev1.PodInitialized); !initializing || c != nil && c.Status == corev1.ConditionTrue {
+	condition := podCondition(p, corev1.PodInitialized)
+	initialized := condition != nil && condition.Status == corev1.ConditionTrue
+	if !initializing || initialized {
 		s.containers(p, sidecars)
 	}
 	if p.DeletionTimestamp != nil {
@@ -106,7 +108,7 @@ func summarize(p *corev1.Pod) summary {
 	return s
 }
 
-// initContainers reports whether the pod is still initializing, and then says in its status how far it is.
+// initContainers reports whether the pod is still initializing. If so, it sets the summary's status to show the progress.
 func (s *summary) initContainers(p *corev1.Pod, sidecars map[string]bool) bool {
 	initializing := false
 	for i := range p.Status.InitContainerStatuses {
@@ -125,7 +127,7 @@ func (s *summary) initContainers(p *corev1.Pod, sidecars map[string]bool) bool {
 		case sidecar && c.Started != nil && *c.Started:
 			continue
 		case c.State.Terminated != nil:
-			s.status = "Init:" + ended(c.State.Terminated)
+			s.status = "Init:" + terminationReason(c.State.Terminated)
 		case c.State.Waiting != nil && c.State.Waiting.Reason != "" && c.State.Waiting.Reason != "PodInitializing":
 			s.status = "Init:" + c.State.Waiting.Reason
 		default:
@@ -136,8 +138,8 @@ func (s *summary) initContainers(p *corev1.Pod, sidecars map[string]bool) bool {
 	return initializing
 }
 
-// containers starts the count of restarts again, but for sidecars, and takes the status of the first container that
-// says one.
+// containers summarizes the main containers. It resets the restart count to that of the sidecars, and takes the status
+// from the first container that is waiting with a reason or has terminated.
 func (s *summary) containers(p *corev1.Pod, sidecars map[string]bool) {
 	s.restarts = 0
 	s.lastRestart = time.Time{}
@@ -154,7 +156,7 @@ func (s *summary) containers(p *corev1.Pod, sidecars map[string]bool) {
 		case c.State.Waiting != nil && c.State.Waiting.Reason != "":
 			s.status = c.State.Waiting.Reason
 		case c.State.Terminated != nil:
-			s.status = ended(c.State.Terminated)
+			s.status = terminationReason(c.State.Terminated)
 		case c.Ready && c.State.Running != nil:
 			running = true
 			s.ready++
@@ -175,7 +177,7 @@ func (s *summary) count(c *corev1.ContainerStatus) {
 	}
 }
 
-func ended(t *corev1.ContainerStateTerminated) string {
+func terminationReason(t *corev1.ContainerStateTerminated) string {
 	switch {
 	case t.Reason != "":
 		return t.Reason

@@ -23,10 +23,10 @@ func podTemplate() *Kind {
 		New:        func() fsm.Value { return &corev1.PodTemplate{} },
 		NewList:    func() runtime.Object { return &corev1.PodTemplateList{} },
 		Default:    func(obj fsm.Value) { podrules.DefaultTemplate(&obj.(*corev1.PodTemplate).Template.Spec) },
-		Prepare: specified[*corev1.PodTemplate]{
-			spec:  func(t *corev1.PodTemplate) any { return &t.Template },
-			start: func(*corev1.PodTemplate) {},
-			keep:  func(_, _ *corev1.PodTemplate) {},
+		Prepare: preparer[*corev1.PodTemplate]{
+			spec:       func(t *corev1.PodTemplate) any { return &t.Template },
+			initStatus: func(*corev1.PodTemplate) {},
+			keepStatus: func(_, _ *corev1.PodTemplate) {},
 		}.prepare,
 		Warnings: warn(warnings.PodTemplate),
 		Validate: func(obj fsm.Value) field.ErrorList {

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// highestPriority is the highest that users may give; above are the system's own classes, by name.
+	// highestPriority is the highest value that users may assign. Only the classes in systemPriorities are above it.
 	highestPriority      = 1_000_000_000
 	systemPriorityPrefix = "system-"
 )
 
-// systemPriorities are the classes whose names begin with the system's prefix.
+// systemPriorities lists the only classes whose names may start with systemPriorityPrefix, with their values.
 var systemPriorities = map[string]int32{
 	"system-cluster-critical": 2 * highestPriority,
 	"system-node-critical":    2*highestPriority + 1000,
@@ -35,10 +35,10 @@ func priorityClass() *Kind {
 		New:     func() fsm.Value { return &schedulingv1.PriorityClass{} },
 		NewList: func() runtime.Object { return &schedulingv1.PriorityClassList{} },
 		Default: func(obj fsm.Value) {
-			setPointer(&obj.(*schedulingv1.PriorityClass).PreemptionPolicy, corev1.PreemptLowerPriority)
+			setDefaultPointer(&obj.(*schedulingv1.PriorityClass).PreemptionPolicy, corev1.PreemptLowerPriority)
 		},
-		Prepare: specified[*schedulingv1.PriorityClass]{
-			// Nothing of a class may change but its description, which no controller acts on.
+		Prepare: preparer[*schedulingv1.PriorityClass]{
+			// The value and the preemption policy are immutable, and the generation always stays 1.
 			spec: func(*schedulingv1.PriorityClass) any { return nil },
 		}.prepare,
 		Validate: validatePriorityClass,

@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
-// The bounds of the queues of a priority level: so many that it still makes sense to choose among them, and a choice that
-// the bits of one hash decide.
+// Kubernetes' limits on the queues of a priority level. Shuffle sharding picks a hand of queues from a single hash, so the
+// choice must fit into maxHashBits.
 const (
 	maxQueues   = 10_000_000
 	maxHashBits = 60
@@ -33,15 +33,15 @@ func priorityLevel() *Kind {
 		NewList:  func() runtime.Object { return &flowcontrolv1.PriorityLevelConfigurationList{} },
 		Warnings: storedOnly(warnings.NoFlowControl),
 		Default:  func(obj fsm.Value) { defaultPriorityLevel(&obj.(*flowcontrolv1.PriorityLevelConfiguration).Spec) },
-		Prepare: specified[*flowcontrolv1.PriorityLevelConfiguration]{
+		Prepare: preparer[*flowcontrolv1.PriorityLevelConfiguration]{
 			spec: func(l *flowcontrolv1.PriorityLevelConfiguration) any { return &l.Spec },
-			start: func(l *flowcontrolv1.PriorityLevelConfiguration) {
+			initStatus: func(l *flowcontrolv1.PriorityLevelConfiguration) {
 				l.Status = flowcontrolv1.PriorityLevelConfigurationStatus{}
 			},
-			keep: func(l, old *flowcontrolv1.PriorityLevelConfiguration) { l.Status = old.Status },
+			keepStatus: func(l, old *flowcontrolv1.PriorityLevelConfiguration) { l.Status = old.Status },
 		}.prepare,
 		Validate:     validatePriorityLevel,
-		Subresources: map[string]Subresource{"status": statusOf(gvk, newBody, takePriorityLevelStatus)},
+		Subresources: map[string]Subresource{"status": statusSubresource(gvk, newBody, takePriorityLevelStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("Type", "string", flowcontrolv1.PriorityLevelConfigurationSpec{}.SwaggerDoc()["type"]),
 			column("NominalConcurrencyShares", "string", flowcontrolv1.LimitedPriorityLevelConfiguration{}.SwaggerDoc()["nominalConcurrencyShares"]),
@@ -69,14 +69,14 @@ func priorityLevel() *Kind {
 
 func defaultPriorityLevel(spec *flowcontrolv1.PriorityLevelConfigurationSpec) {
 	if spec.Exempt != nil {
-		setPointer(&spec.Exempt.NominalConcurrencyShares, 0)
-		setPointer(&spec.Exempt.LendablePercent, 0)
+		setDefaultPointer(&spec.Exempt.NominalConcurrencyShares, 0)
+		setDefaultPointer(&spec.Exempt.LendablePercent, 0)
 	}
 	if spec.Limited == nil {
 		return
 	}
-	setPointer(&spec.Limited.NominalConcurrencyShares, 30)
-	setPointer(&spec.Limited.LendablePercent, 0)
+	setDefaultPointer(&spec.Limited.NominalConcurrencyShares, 30)
+	setDefaultPointer(&spec.Limited.LendablePercent, 0)
 	if q := spec.Limited.LimitResponse.Queuing; q != nil {
 		setDefault(&q.HandSize, 8)
 		setDefault(&q.Queues, 64)
@@ -179,7 +179,7 @@ func validateQueues(q *flowcontrolv1.QueuingConfiguration, path *field.Path) fie
 	return errs
 }
 
-// validateFixedLevel keeps the levels that every cluster needs as they are, but for the shares of the exempt one.
+// validateFixedLevel rejects changes to the mandatory priority levels, except to spec.exempt of the exempt level.
 func validateFixedLevel(l *flowcontrolv1.PriorityLevelConfiguration, path *field.Path) field.ErrorList {
 	for _, fixed := range mandatoryPriorityLevels() {
 		if fixed.Name != l.Name {

@@ -15,26 +15,26 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// sortedKeys are a map's keys in order, so that errors come in the same order every time.
+// sortedKeys returns a map's keys in order, so that errors are always reported in the same order.
 func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
 
 func qualifiedName[T ~string](name T) []string { return validation.IsQualifiedName(string(name)) }
 
-// nativeResource reports whether Kubernetes itself says what the resource is.
+// nativeResource reports whether Kubernetes itself defines the resource.
 func nativeResource(name corev1.ResourceName) bool {
 	domain, _, prefixed := strings.Cut(string(name), "/")
 	return !prefixed || domain == "kubernetes.io" || strings.HasSuffix(domain, ".kubernetes.io")
 }
 
-// counted are the objects that a quota counts under names of their own.
-var counted = sets.New(
+// countedResources are the object counts that a quota can limit by a standard name.
+var countedResources = sets.New(
 	corev1.ResourcePods, corev1.ResourceQuotas, corev1.ResourceServices, corev1.ResourceReplicationControllers,
 	corev1.ResourceSecrets, corev1.ResourceConfigMaps, corev1.ResourcePersistentVolumeClaims,
 	corev1.ResourceServicesNodePorts, corev1.ResourceServicesLoadBalancers,
 )
 
 // quotaResources are what a quota may limit without a prefix.
-var quotaResources = counted.Union(sets.New(
+var quotaResources = countedResources.Union(sets.New(
 	corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage, corev1.ResourceRequestsStorage,
 	corev1.ResourceRequestsCPU, corev1.ResourceRequestsMemory, corev1.ResourceRequestsEphemeralStorage,
 	corev1.ResourceLimitsCPU, corev1.ResourceLimitsMemory, corev1.ResourceLimitsEphemeralStorage,
@@ -56,13 +56,13 @@ func validateAnyResource(name corev1.ResourceName, path *field.Path) field.Error
 	return field.ErrorList{field.Invalid(path, name, "must be a standard resource type or fully qualified")}
 }
 
-// validateQuantity checks an amount: what is counted is counted in whole numbers.
+// validateQuantity checks that an amount is not negative. Object counts and extended resources must also be integers.
 func validateQuantity(name corev1.ResourceName, amount resource.Quantity, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	if amount.Sign() < 0 {
 		errs = append(errs, field.Invalid(path, amount.String(), "must be greater than or equal to 0"))
 	}
-	if (counted.Has(name) || podrules.IsExtendedResource(name)) && amount.MilliValue()%1000 != 0 {
+	if (countedResources.Has(name) || podrules.IsExtendedResource(name)) && amount.MilliValue()%1000 != 0 {
 		errs = append(errs, field.Invalid(path, amount.String(), "must be an integer"))
 	}
 	return errs

@@ -13,8 +13,9 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// An earlier release may have stored an object that today's rules refuse. Validation therefore ratchets: a write fails only
-// for the errors that it adds. The functions here validate a stored object only after the write has shown errors.
+// An earlier release may have stored an object that the current rules reject. Validation therefore ratchets: a write fails
+// only for the errors that it adds. To save time, these functions validate the stored object only if the new one has
+// errors.
 
 // AddedErrors returns the errors of Validate that obj has and old does not have.
 func (k *Kind) AddedErrors(obj, old fsm.Value) field.ErrorList {
@@ -22,18 +23,18 @@ func (k *Kind) AddedErrors(obj, old fsm.Value) field.ErrorList {
 		return nil
 	}
 	errs := k.Validate(obj)
-	if len(errs) == 0 || k.Custom != nil { // a definition's schema has its own rules for ratcheting
+	if len(errs) == 0 || k.Custom != nil { // a CRD's schema has its own rules for ratcheting
 		return errs
 	}
 	old = old.DeepCopyObject().(fsm.Value)
 	if k.Default != nil {
 		k.Default(old)
 	}
-	return added(errs, func() field.ErrorList { return k.Validate(old) })
+	return newErrors(errs, func() field.ErrorList { return k.Validate(old) })
 }
 
-// added removes from errs one occurrence of each error of the stored object.
-func added(errs field.ErrorList, stored func() field.ErrorList) field.ErrorList {
+// newErrors returns the errors in errs that the stored object does not have. Each stored error cancels one equal error.
+func newErrors(errs field.ErrorList, stored func() field.ErrorList) field.ErrorList {
 	if len(errs) == 0 {
 		return nil
 	}
@@ -48,8 +49,8 @@ func added(errs field.ErrorList, stored func() field.ErrorList) field.ErrorList 
 	})
 }
 
-// NotInherited removes the errors that a new object has from the stored template of its controller. So a workload that an
-// earlier release has stored still gets its pods. Only Holt's own controllers may create objects this way.
+// NotInherited removes the errors that a new object has inherited from its controller's stored template, so that a
+// workload stored by an earlier release still gets its pods. Only Holt's own controllers may create objects this way.
 func (r *Registry) NotInherited(view fsm.View, obj fsm.Value, errs field.ErrorList) field.ErrorList {
 	ref := metav1.GetControllerOfNoCopy(obj)
 	if len(errs) == 0 || ref == nil {
@@ -65,15 +66,17 @@ func (r *Registry) NotInherited(view fsm.View, obj fsm.Value, errs field.ErrorLi
 	}
 	had := map[string]bool{}
 	for _, err := range k.Validate(owner.Value) {
-		had[withoutPlace(err)] = true
+		had[withoutPathPrefix(err)] = true
 	}
-	return slices.DeleteFunc(errs, func(err *field.Error) bool { return had[withoutPlace(err)] })
+	return slices.DeleteFunc(errs, func(err *field.Error) bool { return had[withoutPathPrefix(err)] })
 }
 
 var subscripts = regexp.MustCompile(`\[[^\]]*\]`)
 
-// withoutPlace keeps only the last name of an error's path, because the field has another place in a template.
-func withoutPlace(err *field.Error) string {
+// withoutPathPrefix formats an error with only the last name of its path, because the same field has a different path in a
+// template.
+func withoutPathPrefix(err *field.Error) string {
 	path := subscripts.ReplaceAllString(err.Field, "")
-	return fmt.Sprint(path[strings.LastIndex(path, ".")+1:], ": ", err.ErrorBody())
+	lastName := path[strings.LastIndex(path, ".")+1:]
+	return fmt.Sprint(lastName, ": ", err.ErrorBody())
 }

@@ -21,8 +21,8 @@ const ByOwnerKind = "ownerKind"
 
 // Registry is the set of kinds that a server knows. A look-up tries the built-in kinds first, then the custom ones.
 type Registry struct {
-	kinds       []*Kind // those that are stored
-	served      []*Kind // and their other versions, and questions
+	kinds       []*Kind // the stored kinds
+	served      []*Kind // the stored kinds, their other versions, and review and computed kinds
 	byResource  map[schema.GroupVersionResource]*Kind
 	byKind      map[schema.GroupVersionKind]*Kind
 	byStore     map[string]*Kind
@@ -31,7 +31,7 @@ type Registry struct {
 	custom      func() *Registry // nil without custom kinds
 }
 
-// NewRegistry makes a registry. It panics on a duplicate, because that is a mistake in a registration.
+// NewRegistry returns a registry of the kinds. It panics on a duplicate, which is a programming error.
 func NewRegistry(all ...*Kind) *Registry {
 	r := &Registry{
 		byResource:  map[schema.GroupVersionResource]*Kind{},
@@ -41,7 +41,8 @@ func NewRegistry(all ...*Kind) *Registry {
 		byGroupKind: map[schema.GroupKind]*Kind{},
 	}
 	for _, k := range all {
-		if r.byKind[k.GVK] != nil || k.Version == nil && r.byStore[k.StoredAs()] != nil {
+		storeNameTaken := k.Version == nil && r.byStore[k.StoredAs()] != nil
+		if r.byKind[k.GVK] != nil || storeNameTaken {
 			panic(fmt.Sprintf("kinds: %s is registered twice", k.GVK))
 		}
 		r.byResource[k.GVR()] = k
@@ -49,7 +50,8 @@ func NewRegistry(all ...*Kind) *Registry {
 		r.byType[reflect.TypeOf(k.New())] = k
 		r.served = append(r.served, k)
 		if k.Version == nil && !k.ReviewOnly && !k.Computed {
-			r.byStore[k.StoredAs()], r.byGroupKind[k.GVK.GroupKind()] = k, k
+			r.byStore[k.StoredAs()] = k
+			r.byGroupKind[k.GVK.GroupKind()] = k
 			r.kinds = append(r.kinds, k)
 		}
 	}
@@ -63,7 +65,9 @@ func NewCustomRegistry(all []*Kind) *Registry {
 	r := NewRegistry()
 	for _, k := range all {
 		if k.Custom.Served {
-			r.byResource[k.GVR()], r.byKind[k.GVK], r.byGroupKind[k.GVK.GroupKind()] = k, k, k.Stored()
+			r.byResource[k.GVR()] = k
+			r.byKind[k.GVK] = k
+			r.byGroupKind[k.GVK.GroupKind()] = k.Stored()
 			r.served = append(r.served, k)
 		}
 		if k == k.Stored() {
@@ -101,7 +105,8 @@ func (r *Registry) Versions(k *Kind) []*Kind {
 	return served
 }
 
-// byName leaves the versions of a kind in the order in which they are registered.
+// byName orders kinds by group and resource. The versions of a kind compare equal, so a stable sort keeps their order of
+// registration.
 func byName(a, b *Kind) int {
 	return cmp.Or(strings.Compare(a.GVK.Group, b.GVK.Group), strings.Compare(a.Resource, b.Resource))
 }
@@ -110,8 +115,8 @@ func byName(a, b *Kind) int {
 // Like Served, it leaves out the kinds of Custom.
 func (r *Registry) All() []*Kind { return r.kinds }
 
-// Served returns the kinds in all versions, and those that are questions or measured, in the same order; of each the preferred version comes first. The slice must
-// not be changed.
+// Served returns all versions of all built-in kinds, including review and computed kinds, in the same order as All. The
+// preferred version of each kind comes first. The slice must not be changed.
 func (r *Registry) Served() []*Kind { return r.served }
 
 // ByResource finds a kind by its place in URLs, or returns nil.

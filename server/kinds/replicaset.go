@@ -28,13 +28,13 @@ func replicaSet() *Kind {
 		NewList:    func() runtime.Object { return &appsv1.ReplicaSetList{} },
 		Default: func(obj fsm.Value) {
 			rs := obj.(*appsv1.ReplicaSet)
-			setPointer(&rs.Spec.Replicas, 1)
+			setDefaultPointer(&rs.Spec.Replicas, 1)
 			podrules.DefaultTemplate(&rs.Spec.Template.Spec)
 		},
-		Prepare: specified[*appsv1.ReplicaSet]{
-			spec:  func(rs *appsv1.ReplicaSet) any { return &rs.Spec },
-			start: func(rs *appsv1.ReplicaSet) { rs.Status = appsv1.ReplicaSetStatus{} },
-			keep:  func(rs, old *appsv1.ReplicaSet) { rs.Status = old.Status },
+		Prepare: preparer[*appsv1.ReplicaSet]{
+			spec:       func(rs *appsv1.ReplicaSet) any { return &rs.Spec },
+			initStatus: func(rs *appsv1.ReplicaSet) { rs.Status = appsv1.ReplicaSetStatus{} },
+			keepStatus: func(rs, old *appsv1.ReplicaSet) { rs.Status = old.Status },
 		}.prepare,
 		Warnings: warn(warnings.ReplicaSet),
 		Validate: validateReplicaSet,
@@ -43,8 +43,8 @@ func replicaSet() *Kind {
 				old.(*appsv1.ReplicaSet).Spec.Selector, field.NewPath("spec", "selector"))
 		},
 		Subresources: map[string]Subresource{
-			"status": statusOf(gvk, newBody, takeReplicaSetStatus),
-			"scale": scaleOf(func(obj fsm.Value) scalable {
+			"status": statusSubresource(gvk, newBody, takeReplicaSetStatus),
+			"scale": scaleSubresource(func(obj fsm.Value) scalable {
 				rs := obj.(*appsv1.ReplicaSet)
 				return scalable{replicas: &rs.Spec.Replicas, current: rs.Status.Replicas, selector: rs.Spec.Selector}
 			}),

@@ -30,16 +30,16 @@ func replicationController() *Kind {
 		New:             newBody,
 		NewList:         func() runtime.Object { return &corev1.ReplicationControllerList{} },
 		Default:         defaultReplicationController,
-		Prepare: specified[*corev1.ReplicationController]{
-			spec:  func(rc *corev1.ReplicationController) any { return &rc.Spec },
-			start: func(rc *corev1.ReplicationController) { rc.Status = corev1.ReplicationControllerStatus{} },
-			keep:  func(rc, old *corev1.ReplicationController) { rc.Status = old.Status },
+		Prepare: preparer[*corev1.ReplicationController]{
+			spec:       func(rc *corev1.ReplicationController) any { return &rc.Spec },
+			initStatus: func(rc *corev1.ReplicationController) { rc.Status = corev1.ReplicationControllerStatus{} },
+			keepStatus: func(rc, old *corev1.ReplicationController) { rc.Status = old.Status },
 		}.prepare,
 		Warnings: warn(warnings.ReplicationController),
 		Validate: validateReplicationController,
 		Subresources: map[string]Subresource{
-			"status": statusOf(gvk, newBody, takeReplicationControllerStatus),
-			"scale": scaleOf(func(obj fsm.Value) scalable {
+			"status": statusSubresource(gvk, newBody, takeReplicationControllerStatus),
+			"scale": scaleSubresource(func(obj fsm.Value) scalable {
 				rc := obj.(*corev1.ReplicationController)
 				return scalable{replicas: &rc.Spec.Replicas, current: rc.Status.Replicas, selector: &metav1.LabelSelector{MatchLabels: rc.Spec.Selector}}
 			}),
@@ -57,10 +57,11 @@ func replicationController() *Kind {
 	}
 }
 
-// defaultReplicationController selects by the template's labels, and wears them, if nothing else is said.
+// defaultReplicationController uses the template's labels as the default for both the selector and the controller's own
+// labels.
 func defaultReplicationController(obj fsm.Value) {
 	rc := obj.(*corev1.ReplicationController)
-	setPointer(&rc.Spec.Replicas, 1)
+	setDefaultPointer(&rc.Spec.Replicas, 1)
 	if rc.Spec.Template == nil {
 		return
 	}

@@ -38,7 +38,7 @@ func resourceClaim() *Kind {
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
 			return apivalidation.ValidateImmutableField(obj.(*resourcev1.ResourceClaim).Spec, old.(*resourcev1.ResourceClaim).Spec, field.NewPath("spec"))
 		},
-		Subresources: map[string]Subresource{"status": statusAlone(gvk, newBody, takeResourceClaimStatus)},
+		Subresources: map[string]Subresource{"status": statusOnlySubresource(gvk, newBody, takeResourceClaimStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("State", "string", "A summary of the current state (allocated, pending, reserved, etc.)."), ageColumn(),
 		},

@@ -27,9 +27,9 @@ func resourceQuota() *Kind {
 		NewList:    func() runtime.Object { return &corev1.ResourceQuotaList{} },
 		Warnings:   warn(warnings.ResourceQuota),
 		Default:    func(obj fsm.Value) { podrules.RoundUp(obj.(*corev1.ResourceQuota).Spec.Hard) },
-		Prepare: specified[*corev1.ResourceQuota]{
-			start: func(q *corev1.ResourceQuota) { q.Status = corev1.ResourceQuotaStatus{} },
-			keep:  func(q, old *corev1.ResourceQuota) { q.Status = old.Status },
+		Prepare: preparer[*corev1.ResourceQuota]{
+			initStatus: func(q *corev1.ResourceQuota) { q.Status = corev1.ResourceQuotaStatus{} },
+			keepStatus: func(q, old *corev1.ResourceQuota) { q.Status = old.Status },
 		}.prepare,
 		Validate: validateResourceQuota,
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
@@ -41,7 +41,7 @@ func resourceQuota() *Kind {
 			return field.ErrorList{field.Invalid(field.NewPath("spec", "scopes"), scopes, "field is immutable")}
 		},
 		Subresources: map[string]Subresource{
-			"status": statusOf(gvk, newBody, func(q, body *corev1.ResourceQuota) field.ErrorList {
+			"status": statusSubresource(gvk, newBody, func(q, body *corev1.ResourceQuota) field.ErrorList {
 				q.Status = body.Status
 				podrules.RoundUp(q.Status.Hard)
 				podrules.RoundUp(q.Status.Used)

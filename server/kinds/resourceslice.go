@@ -18,7 +18,7 @@ import (
 const ByPool = "pool"
 
 func resourceSlice() *Kind {
-	counted := specified[*resourcev1.ResourceSlice]{spec: func(s *resourcev1.ResourceSlice) any { return &s.Spec }}
+	generation := preparer[*resourcev1.ResourceSlice]{spec: func(s *resourcev1.ResourceSlice) any { return &s.Spec }}
 	spec := resourcev1.ResourceSliceSpec{}.SwaggerDoc()
 	return &Kind{
 		GVK:      resourcev1.SchemeGroupVersion.WithKind("ResourceSlice"),
@@ -34,7 +34,7 @@ func resourceSlice() *Kind {
 			} else {
 				devices.DefaultTaints(&s.Spec, &old.(*resourcev1.ResourceSlice).Spec, metav1.Time{})
 			}
-			counted.prepare(obj, old)
+			generation.prepare(obj, old)
 		},
 		Validate: func(obj fsm.Value) field.ErrorList {
 			return devices.ValidateSlice(&obj.(*resourcev1.ResourceSlice).Spec, field.NewPath("spec"))

@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// The reviews ask what somebody may do, and who one is.
+// The review kinds ask what a user is allowed to do, or who the caller is.
 
 func subjectAccessReview() *Kind {
 	return review(authorizationv1.SchemeGroupVersion, "SubjectAccessReview", "subjectaccessreview",

@@ -13,8 +13,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// ByAggregation is the index of the cluster roles whose rules are collected from others; they have the value
-// Aggregated.
+// ByAggregation indexes the ClusterRoles that have an aggregation rule, under the value Aggregated.
 const (
 	ByAggregation = "aggregation"
 	Aggregated    = "true"
@@ -60,7 +59,8 @@ func clusterRole() *Kind {
 	}
 }
 
-// pathSegment is what the name of a role, of a binding or of a budget must be: colons are usual in the first two.
+// pathSegment accepts any name that is valid as a segment of a URL path. The names of roles and bindings often contain
+// colons.
 func pathSegment(name string, _ bool) []string { return content.IsPathSegmentName(name) }
 
 func validateRules(rules []rbacv1.PolicyRule, namespaced bool) field.ErrorList {

@@ -13,15 +13,15 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// BySubject is the index of bindings by whom they grant something to: SubjectInNamespace of each subject for a
-// RoleBinding, SubjectKey for a ClusterRoleBinding.
+// BySubject indexes bindings by their subjects. The value is SubjectInNamespace for a RoleBinding, and SubjectKey for a
+// ClusterRoleBinding.
 const BySubject = "subject"
 
 // serviceAccountUser begins the user names of service accounts; the namespace, a colon and the name follow.
 const serviceAccountUser = "system:serviceaccount:"
 
-// SubjectKey is the user or group under which a subject is found. A service account is a user; one without a namespace
-// is of the binding's. It is empty for a subject that nobody can be.
+// SubjectKey returns the index key of the user or group that a subject refers to. A service account counts as a user, and
+// its namespace defaults to that of the binding. The key is empty if the subject cannot match anyone.
 func SubjectKey(s rbacv1.Subject, namespace string) string {
 	switch s.Kind {
 	case rbacv1.UserKind:
@@ -39,13 +39,14 @@ func SubjectKey(s rbacv1.Subject, namespace string) string {
 	return ""
 }
 
-// UserKey and GroupKey are the SubjectKeys of a user and of a group.
+// UserKey returns the SubjectKey of a user.
 func UserKey(name string) string { return "user:" + name }
 
-// GroupKey is UserKey for a group.
+// GroupKey returns the SubjectKey of a group.
 func GroupKey(name string) string { return "group:" + name }
 
-// SubjectInNamespace is where the RoleBindings of a namespace that mean the holder of a SubjectKey are found.
+// SubjectInNamespace returns the BySubject value of the RoleBindings in a namespace that have the subject with this
+// SubjectKey.
 func SubjectInNamespace(namespace, key string) string { return namespace + "/" + key }
 
 func roleBinding() *Kind {
@@ -85,8 +86,8 @@ func clusterRoleBinding() *Kind {
 	})
 }
 
-// bindingKind completes one of the two kinds of bindings, with what they have in common. word is the kind's name in
-// the descriptions of its columns.
+// bindingKind fills in the fields that RoleBinding and ClusterRoleBinding have in common. word is the kind's name in the
+// column descriptions.
 func bindingKind(k Kind, doc map[string]string, word string, parts func(fsm.Value) (*rbacv1.RoleRef, []rbacv1.Subject)) *Kind {
 	roles := []string{"ClusterRole"}
 	if k.Namespaced {
@@ -170,7 +171,7 @@ func validateSubject(s *rbacv1.Subject, namespaced bool, path *field.Path) field
 	return errs
 }
 
-// subjectRow are the users, the groups and the service accounts among subjects.
+// subjectRow returns the table cells that list the users, groups and service accounts among the subjects.
 func subjectRow(subjects []rbacv1.Subject) []any {
 	var users, groups, accounts []string
 	for _, s := range subjects {

@@ -61,7 +61,7 @@ func validateRuntimeClass(obj fsm.Value) field.ErrorList {
 	errs = append(errs, podspec.ValidateTolerations(c.Scheduling.Tolerations, path)...)
 	seen := sets.New[corev1.Toleration]()
 	for i, t := range c.Scheduling.Tolerations {
-		t.TolerationSeconds = nil // it does not tell tolerations apart
+		t.TolerationSeconds = nil // tolerations that differ only in this field are duplicates
 		if seen.Has(t) {
 			errs = append(errs, field.Duplicate(path.Index(i), t))
 		}

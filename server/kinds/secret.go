@@ -45,7 +45,7 @@ func secret() *Kind {
 	}
 }
 
-// defaultSecret also folds the text that users may write in place of base64 into the data; it is never stored.
+// defaultSecret sets the default type, and merges stringData into data. stringData is never stored.
 func defaultSecret(obj fsm.Value) {
 	s := obj.(*corev1.Secret)
 	setDefault(&s.Type, corev1.SecretTypeOpaque)
@@ -100,7 +100,7 @@ func validateSecret(obj fsm.Value) field.ErrorList {
 	return errs
 }
 
-// requireJSON never shows the value: it holds credentials.
+// requireJSON requires valid JSON under the key. The error never shows the value, because it holds credentials.
 func requireJSON(data map[string][]byte, key string, path *field.Path) field.ErrorList {
 	value, found := data[key]
 	if !found {

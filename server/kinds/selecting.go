@@ -31,8 +31,8 @@ func labelValues(obj fsm.Value) []string {
 	return values
 }
 
-// SelectedPods yields the pods of a namespace that a selector matches, ordered by name. If the selector demands the values
-// of labels, it reads only the pods with the rarest of them.
+// SelectedPods yields the pods of a namespace that a selector matches, ordered by name. If the selector requires exact
+// label values, it uses the label index and reads only the pods with a rare one of those labels.
 func SelectedPods(v fsm.View, namespace string, selector labels.Selector) iter.Seq[*fsm.Object] {
 	var candidates []iter.Seq[*fsm.Object]
 	requirements, _ := selector.Requirements()

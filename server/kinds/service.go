@@ -40,7 +40,7 @@ func service() *Kind {
 		ValidateName:   apivalidation.NameIsDNSLabel,
 		Subresources: map[string]Subresource{
 			"proxy":  proxied[corev1.ServiceProxyOptions]("ServiceProxyOptions"),
-			"status": statusOf(gvk, newBody, takeServiceStatus),
+			"status": statusSubresource(gvk, newBody, takeServiceStatus),
 		},
 		Fields: func(obj fsm.Value) fields.Set {
 			s := obj.(*corev1.Service)
@@ -60,9 +60,9 @@ func defaultService(obj fsm.Value) {
 	case corev1.ServiceAffinityNone:
 		spec.SessionAffinityConfig = nil
 	case corev1.ServiceAffinityClientIP:
-		setPointer(&spec.SessionAffinityConfig, corev1.SessionAffinityConfig{})
-		setPointer(&spec.SessionAffinityConfig.ClientIP, corev1.ClientIPConfig{})
-		setPointer(&spec.SessionAffinityConfig.ClientIP.TimeoutSeconds, corev1.DefaultClientIPServiceAffinitySeconds)
+		setDefaultPointer(&spec.SessionAffinityConfig, corev1.SessionAffinityConfig{})
+		setDefaultPointer(&spec.SessionAffinityConfig.ClientIP, corev1.ClientIPConfig{})
+		setDefaultPointer(&spec.SessionAffinityConfig.ClientIP.TimeoutSeconds, corev1.DefaultClientIPServiceAffinitySeconds)
 	}
 	for i := range spec.Ports {
 		port := &spec.Ports[i]
@@ -80,9 +80,9 @@ func defaultService(obj fsm.Value) {
 	if externallyAccessible(spec) {
 		setDefault(&spec.ExternalTrafficPolicy, corev1.ServiceExternalTrafficPolicyCluster)
 	}
-	setPointer(&spec.InternalTrafficPolicy, corev1.ServiceInternalTrafficPolicyCluster)
+	setDefaultPointer(&spec.InternalTrafficPolicy, corev1.ServiceInternalTrafficPolicyCluster)
 	if spec.Type == corev1.ServiceTypeLoadBalancer {
-		setPointer(&spec.AllocateLoadBalancerNodePorts, true)
+		setDefaultPointer(&spec.AllocateLoadBalancerNodePorts, true)
 	}
 }
 
@@ -96,14 +96,14 @@ func FamiliesOf(addresses []string) (families []corev1.IPFamily) {
 	return families
 }
 
-// AllocatesNodePorts reports whether each port of the Service gets a node port unasked.
+// AllocatesNodePorts reports whether each port of the Service gets a node port automatically.
 func AllocatesNodePorts(spec *corev1.ServiceSpec) bool {
 	return spec.Type == corev1.ServiceTypeNodePort ||
-		spec.Type == corev1.ServiceTypeLoadBalancer && ptr.Deref(spec.AllocateLoadBalancerNodePorts, true)
+		(spec.Type == corev1.ServiceTypeLoadBalancer && ptr.Deref(spec.AllocateLoadBalancerNodePorts, true))
 }
 
 func externallyAccessible(spec *corev1.ServiceSpec) bool {
-	return hasNodePorts(spec) || spec.Type == corev1.ServiceTypeClusterIP && len(spec.ExternalIPs) > 0
+	return hasNodePorts(spec) || (spec.Type == corev1.ServiceTypeClusterIP && len(spec.ExternalIPs) > 0)
 }
 
 func hasNodePorts(spec *corev1.ServiceSpec) bool {
@@ -137,12 +137,12 @@ func NormalizeClusterIPs(spec, old *corev1.ServiceSpec) {
 			spec.IPFamilies = slices.Clone(old.IPFamilies)
 		}
 		if old.IPFamilyPolicy != nil {
-			setPointer(&spec.IPFamilyPolicy, *old.IPFamilyPolicy)
+			setDefaultPointer(&spec.IPFamilyPolicy, *old.IPFamilyPolicy)
 		}
 	}
 	single := ptr.Deref(spec.IPFamilyPolicy, "") == corev1.IPFamilyPolicySingleStack
 	switch {
-	case len(spec.ClusterIPs) > 0 && !slices.Equal(spec.ClusterIPs, old.ClusterIPs): // the client knows the list
+	case len(spec.ClusterIPs) > 0 && !slices.Equal(spec.ClusterIPs, old.ClusterIPs): // the client has set clusterIPs itself
 	case spec.ClusterIP == "":
 		spec.ClusterIPs = nil
 	case spec.ClusterIP != old.ClusterIP || single:
@@ -191,11 +191,12 @@ func keepNodePorts(spec, old *corev1.ServiceSpec) {
 	}
 }
 
-// dropAllocated clears what the service had and its new type does not have, unless the client changed it too: that
-// would be its mistake, and Validate reports it.
+// dropAllocated clears the fields that do not apply to the Service's new type. If the client has changed such a field in
+// the same update, the field is kept, so that Validate reports the mistake.
 func dropAllocated(spec, old *corev1.ServiceSpec) {
-	if spec.Type == corev1.ServiceTypeExternalName && old.Type != corev1.ServiceTypeExternalName &&
-		(len(spec.ClusterIPs) == 0 || spec.ClusterIP == old.ClusterIP && slices.Equal(spec.ClusterIPs, old.ClusterIPs)) {
+	becomesExternalName := spec.Type == corev1.ServiceTypeExternalName && old.Type != corev1.ServiceTypeExternalName
+	sameClusterIPs := spec.ClusterIP == old.ClusterIP && slices.Equal(spec.ClusterIPs, old.ClusterIPs)
+	if becomesExternalName && (len(spec.ClusterIPs) == 0 || sameClusterIPs) {
 		spec.ClusterIP = ""
 		spec.ClusterIPs = nil
 		spec.IPFamilies = nil

@@ -21,7 +21,7 @@ func serviceAccount() *Kind {
 		Warnings:   warn(warnings.ServiceAccount),
 		Default: func(obj fsm.Value) {
 			secrets := obj.(*corev1.ServiceAccount).Secrets
-			for i := range secrets { // a Secret is always of the account's own namespace
+			for i := range secrets { // the Secrets are always in the account's own namespace
 				secrets[i] = corev1.ObjectReference{Name: secrets[i].Name}
 			}
 		},

@@ -47,12 +47,12 @@ func validateHealthPort(s *corev1.ServiceSpec, path *field.Path) field.ErrorList
 	return invalid(path, port, validation.IsValidPortNum(int(port)))
 }
 
-// HealthChecked reports whether balancers ask nodes if they have pods of the Service.
+// HealthChecked reports whether load balancers probe the nodes to find out which of them run the Service's pods.
 func HealthChecked(s *corev1.ServiceSpec) bool {
 	return s.Type == corev1.ServiceTypeLoadBalancer && s.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal
 }
 
-// validateBalancerUpdate keeps a load balancer with the provider that has begun to serve it.
+// validateBalancerUpdate rejects changes to the health check node port and the class of an existing load balancer.
 func validateBalancerUpdate(s, old *corev1.ServiceSpec, path *field.Path) field.ErrorList {
 	if HealthChecked(s) && old.HealthCheckNodePort != 0 && s.HealthCheckNodePort != old.HealthCheckNodePort {
 		return field.ErrorList{field.Forbidden(path.Child("healthCheckNodePort"), "field is immutable")}
@@ -87,7 +87,7 @@ func takeServiceStatus(s, body *corev1.Service) (errs field.ErrorList) {
 		in := &ingress[i]
 		at := path.Index(i)
 		if in.IP != "" {
-			setPointer(&in.IPMode, corev1.LoadBalancerIPModeVIP)
+			setDefaultPointer(&in.IPMode, corev1.LoadBalancerIPModeVIP)
 			errs = append(errs, validation.IsValidIPForLegacyField(at.Child("ip"), in.IP, true, nil)...)
 			errs = append(errs, oneOf(at.Child("ipMode"), *in.IPMode, corev1.LoadBalancerIPModeProxy, corev1.LoadBalancerIPModeVIP)...)
 		} else if in.IPMode != nil {

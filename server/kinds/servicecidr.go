@@ -29,16 +29,16 @@ func serviceCIDR() *Kind {
 		Resource: "servicecidrs", Singular: "servicecidr",
 		New:     newBody,
 		NewList: func() runtime.Object { return &networkingv1.ServiceCIDRList{} },
-		Prepare: specified[*networkingv1.ServiceCIDR]{
-			start: func(c *networkingv1.ServiceCIDR) { c.Status = networkingv1.ServiceCIDRStatus{} },
-			keep:  func(c, old *networkingv1.ServiceCIDR) { c.Status = old.Status },
+		Prepare: preparer[*networkingv1.ServiceCIDR]{
+			initStatus: func(c *networkingv1.ServiceCIDR) { c.Status = networkingv1.ServiceCIDRStatus{} },
+			keepStatus: func(c, old *networkingv1.ServiceCIDR) { c.Status = old.Status },
 		}.prepare,
 		ValidateCreate: func(obj fsm.Value) field.ErrorList {
 			return validateCIDRs(obj.(*networkingv1.ServiceCIDR).Spec.CIDRs)
 		},
 		ValidateUpdate: validateServiceCIDRUpdate,
 		Subresources: map[string]Subresource{
-			"status": statusAlone(gvk, newBody, func(c, body *networkingv1.ServiceCIDR) field.ErrorList {
+			"status": statusOnlySubresource(gvk, newBody, func(c, body *networkingv1.ServiceCIDR) field.ErrorList {
 				c.Status = body.Status
 				return nil
 			}),
@@ -74,7 +74,7 @@ func validateCIDRs(cidrs []string) field.ErrorList {
 	return errs
 }
 
-// validateServiceCIDRUpdate lets a range get one of the other family beside it, and nothing else.
+// validateServiceCIDRUpdate allows only one change: adding a second CIDR of the other IP family.
 func validateServiceCIDRUpdate(obj, before fsm.Value) field.ErrorList {
 	cidrs := obj.(*networkingv1.ServiceCIDR).Spec.CIDRs
 	old := before.(*networkingv1.ServiceCIDR).Spec.CIDRs

@@ -156,7 +156,8 @@ func ValidateClusterIPs(s *corev1.ServiceSpec) field.ErrorList {
 	for i, family := range s.IPFamilies {
 		errs = append(errs, oneOf(families.Index(i), family, corev1.IPv4Protocol, corev1.IPv6Protocol)...)
 	}
-	if len(s.IPFamilies) > 2 || len(s.IPFamilies) == 2 && s.IPFamilies[0] == s.IPFamilies[1] {
+	repeatsFamily := len(s.IPFamilies) == 2 && s.IPFamilies[0] == s.IPFamilies[1]
+	if len(s.IPFamilies) > 2 || repeatsFamily {
 		errs = append(errs, field.Invalid(families, s.IPFamilies, "may only hold up to 2 different values"))
 	}
 	if s.IPFamilyPolicy != nil {

@@ -11,7 +11,7 @@ import (
 // Share replaces each part of v that equals the same part of like with like's part. So the revisions of an object, and the
 // pods of a workload, hold their common parts once. Both objects have one type, and neither may be changed afterwards.
 func Share(v, like fsm.Value) {
-	if _, ok := v.(*definition); !ok { // a definition's frame would keep like's whole encoding alive
+	if _, ok := v.(*definition); !ok { // sharing a CRD's frame would keep like's whole encoding alive
 		shareValue(reflect.ValueOf(v).Elem(), reflect.ValueOf(like).Elem())
 	}
 }
@@ -22,7 +22,10 @@ func shareValue(v, like reflect.Value) (equal bool) {
 	case reflect.Struct:
 		equal = true
 		for i := range v.NumField() {
-			equal = shareValue(v.Field(i), like.Field(i)) && equal
+			// Keep going after a difference, because later fields may still be shared.
+			if !shareValue(v.Field(i), like.Field(i)) {
+				equal = false
+			}
 		}
 		return equal
 	case reflect.String:
@@ -56,7 +59,9 @@ func shareReferenced(v, like reflect.Value) bool {
 	case kind == reflect.Slice:
 		equal := v.Len() == like.Len()
 		for i := range min(v.Len(), like.Len()) {
-			equal = shareValue(v.Index(i), like.Index(i)) && equal
+			if !shareValue(v.Index(i), like.Index(i)) {
+				equal = false
+			}
 		}
 		return equal
 	}

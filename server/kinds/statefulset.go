@@ -26,19 +26,19 @@ func statefulSet() *Kind {
 		New:        newBody,
 		NewList:    func() runtime.Object { return &appsv1.StatefulSetList{} },
 		Default:    defaultStatefulSet,
-		Restore:    typeClaims,
-		Prepare: specified[*appsv1.StatefulSet]{
-			spec:  func(s *appsv1.StatefulSet) any { return &s.Spec },
-			start: func(s *appsv1.StatefulSet) { s.Status = appsv1.StatefulSetStatus{} },
-			keep:  func(s, old *appsv1.StatefulSet) { s.Status = old.Status },
+		Restore:    setClaimTemplateTypes,
+		Prepare: preparer[*appsv1.StatefulSet]{
+			spec:       func(s *appsv1.StatefulSet) any { return &s.Spec },
+			initStatus: func(s *appsv1.StatefulSet) { s.Status = appsv1.StatefulSetStatus{} },
+			keepStatus: func(s, old *appsv1.StatefulSet) { s.Status = old.Status },
 		}.prepare,
 		Warnings:       warn(warnings.StatefulSet),
 		Validate:       validateStatefulSet,
 		ValidateUpdate: validateStatefulSetUpdate,
 		ValidateName:   apivalidation.NameIsDNSLabel,
 		Subresources: map[string]Subresource{
-			"status": statusOf(gvk, newBody, takeStatefulSetStatus),
-			"scale": scaleOf(func(obj fsm.Value) scalable {
+			"status": statusSubresource(gvk, newBody, takeStatefulSetStatus),
+			"scale": scaleSubresource(func(obj fsm.Value) scalable {
 				s := obj.(*appsv1.StatefulSet)
 				return scalable{replicas: &s.Spec.Replicas, current: s.Status.Replicas, selector: s.Spec.Selector}
 			}),
@@ -62,28 +62,28 @@ func defaultStatefulSet(obj fsm.Value) {
 	setDefault(&spec.PodManagementPolicy, appsv1.OrderedReadyPodManagement)
 	if spec.UpdateStrategy.Type == "" {
 		spec.UpdateStrategy.Type = appsv1.RollingUpdateStatefulSetStrategyType
-		setPointer(&spec.UpdateStrategy.RollingUpdate, appsv1.RollingUpdateStatefulSetStrategy{})
+		setDefaultPointer(&spec.UpdateStrategy.RollingUpdate, appsv1.RollingUpdateStatefulSetStrategy{})
 	}
 	if r := spec.UpdateStrategy.RollingUpdate; r != nil && spec.UpdateStrategy.Type == appsv1.RollingUpdateStatefulSetStrategyType {
-		setPointer(&r.Partition, 0)
-		setPointer(&r.MaxUnavailable, intstr.FromInt32(1))
+		setDefaultPointer(&r.Partition, 0)
+		setDefaultPointer(&r.MaxUnavailable, intstr.FromInt32(1))
 	}
-	setPointer(&spec.PersistentVolumeClaimRetentionPolicy, appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{})
+	setDefaultPointer(&spec.PersistentVolumeClaimRetentionPolicy, appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{})
 	setDefault(&spec.PersistentVolumeClaimRetentionPolicy.WhenDeleted, appsv1.RetainPersistentVolumeClaimRetentionPolicyType)
 	setDefault(&spec.PersistentVolumeClaimRetentionPolicy.WhenScaled, appsv1.RetainPersistentVolumeClaimRetentionPolicyType)
-	setPointer(&spec.Replicas, 1)
-	setPointer(&spec.RevisionHistoryLimit, 10)
+	setDefaultPointer(&spec.Replicas, 1)
+	setDefaultPointer(&spec.RevisionHistoryLimit, 10)
 	podrules.DefaultTemplate(&spec.Template.Spec)
 	for i := range spec.VolumeClaimTemplates {
 		podrules.DefaultClaim(&spec.VolumeClaimTemplates[i].Spec)
 		setDefault(&spec.VolumeClaimTemplates[i].Status.Phase, corev1.ClaimPending)
 	}
-	typeClaims(obj)
+	setClaimTemplateTypes(obj)
 }
 
-// typeClaims sets the apiVersion and kind of the claim templates. Users write these fields and protobuf drops them, so an
+// setClaimTemplateTypes sets the apiVersion and kind of the claim templates. Users write these fields and protobuf drops them, so an
 // applied manifest would always differ from the stored object.
-func typeClaims(obj fsm.Value) {
+func setClaimTemplateTypes(obj fsm.Value) {
 	templates := obj.(*appsv1.StatefulSet).Spec.VolumeClaimTemplates
 	for i := range templates {
 		templates[i].TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolumeClaim"}

@@ -24,7 +24,7 @@ func validateStatefulSet(obj fsm.Value) field.ErrorList {
 		errs = append(errs, field.Invalid(path.Child("podManagementPolicy"), spec.PodManagementPolicy,
 			fmt.Sprintf("must be '%s' or '%s'", appsv1.OrderedReadyPodManagement, appsv1.ParallelPodManagement)))
 	}
-	errs = append(errs, validateSetStrategy(&spec.UpdateStrategy, path.Child("updateStrategy"))...)
+	errs = append(errs, validateStatefulSetStrategy(&spec.UpdateStrategy, path.Child("updateStrategy"))...)
 	policy := spec.PersistentVolumeClaimRetentionPolicy
 	at := path.Child("persistentVolumeClaimRetentionPolicy")
 	if policy != nil {
@@ -44,14 +44,14 @@ func validateStatefulSet(obj fsm.Value) field.ErrorList {
 		errs = append(errs, invalid(path.Child("serviceName"), spec.ServiceName, validation.IsDNS1123Label(spec.ServiceName))...)
 	}
 	errs = append(errs, validateSelector(spec.Selector, spec.Template.Labels, "statefulset", path)...)
-	return append(errs, podspec.ValidateLasting(identified(spec), "StatefulSet", path.Child("template"))...)
+	return append(errs, podspec.ValidateLasting(templateForValidation(spec), "StatefulSet", path.Child("template"))...)
 }
 
 func validateRetention(policy appsv1.PersistentVolumeClaimRetentionPolicyType, path *field.Path) field.ErrorList {
 	return oneOf(path, policy, appsv1.RetainPersistentVolumeClaimRetentionPolicyType, appsv1.DeletePersistentVolumeClaimRetentionPolicyType)
 }
 
-func validateSetStrategy(s *appsv1.StatefulSetUpdateStrategy, path *field.Path) field.ErrorList {
+func validateStatefulSetStrategy(s *appsv1.StatefulSetUpdateStrategy, path *field.Path) field.ErrorList {
 	rolling := path.Child("rollingUpdate")
 	switch s.Type {
 	case appsv1.OnDeleteStatefulSetStrategyType:
@@ -75,15 +75,16 @@ func validateUnavailable(value *intstr.IntOrString, path *field.Path) field.Erro
 	if value == nil {
 		return nil
 	}
-	errs := validateShare(value, path)
-	if share(value) == 0 {
+	errs := validateIntOrPercent(value, path)
+	if intOrPercentValue(value) == 0 {
 		errs = append(errs, field.Invalid(path, *value, "cannot be 0"))
 	}
-	return append(errs, validateWhole(value, path)...)
+	return append(errs, validateAtMost100Percent(value, path)...)
 }
 
-// identified is the template of a set's pods without what each pod gets of its own, and with the volumes of its claims.
-func identified(spec *appsv1.StatefulSetSpec) *corev1.PodTemplateSpec {
+// templateForValidation returns a copy of the pod template with a volume for each claim template. It clears hostname and
+// subdomain, which the controller sets for each pod.
+func templateForValidation(spec *appsv1.StatefulSetSpec) *corev1.PodTemplateSpec {
 	template := spec.Template.DeepCopy()
 	template.Spec.Hostname = ""
 	template.Spec.Subdomain = ""
@@ -137,11 +138,11 @@ func takeStatefulSetStatus(set, body *appsv1.StatefulSet) field.ErrorList {
 	return append(errs, validateCollisions(s.CollisionCount, collisions, path.Child("collisionCount"))...)
 }
 
-// validateCollisions lets the count of names that were taken only grow: revisions are named with it.
-func validateCollisions(now *int32, before int32, path *field.Path) field.ErrorList {
-	errs := nonNegative(count{path, valueOf(now)})
-	if valueOf(now) < before {
-		errs = append(errs, field.Invalid(path, valueOf(now), "cannot be decremented"))
+// validateCollisions rejects a decrease of the collision count, because the names of revisions are derived from it.
+func validateCollisions(updated *int32, before int32, path *field.Path) field.ErrorList {
+	errs := nonNegative(count{path, valueOf(updated)})
+	if valueOf(updated) < before {
+		errs = append(errs, field.Invalid(path, valueOf(updated), "cannot be decremented"))
 	}
 	return errs
 }

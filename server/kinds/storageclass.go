@@ -18,13 +18,13 @@ import (
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
-// How many parameters a class may have, and how many bytes all in all.
+// Limits on the number and the total size of a class's parameters.
 const (
 	maxParameters     = 512
 	maxParameterBytes = 256 << 10
 )
 
-// The annotations, the older one last, that make a storage class the one of claims that name none.
+// The annotations that make a StorageClass the default for PVCs that specify no class.
 const (
 	defaultStorageClass     = "storageclass.kubernetes.io/is-default-class"
 	betaDefaultStorageClass = "storageclass.beta.kubernetes.io/is-default-class"
@@ -40,8 +40,8 @@ func storageClass() *Kind {
 		Warnings: warn(warnings.StorageClass),
 		Default: func(obj fsm.Value) {
 			c := obj.(*storagev1.StorageClass)
-			setPointer(&c.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete)
-			setPointer(&c.VolumeBindingMode, storagev1.VolumeBindingImmediate)
+			setDefaultPointer(&c.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete)
+			setDefaultPointer(&c.VolumeBindingMode, storagev1.VolumeBindingImmediate)
 		},
 		Validate:       validateStorageClass,
 		ValidateUpdate: validateStorageClassUpdate,
@@ -86,7 +86,7 @@ func validateStorageClass(obj fsm.Value) field.ErrorList {
 	return append(errs, validateTopologies(c.AllowedTopologies, field.NewPath("allowedTopologies"))...)
 }
 
-// validateProvisioner checks the name of a driver, of which the case does not matter.
+// validateProvisioner checks the name of a driver, ignoring case.
 func validateProvisioner(name string, path *field.Path) field.ErrorList {
 	if name == "" {
 		return field.ErrorList{field.Required(path, name)}
@@ -161,7 +161,7 @@ func validateTopology(r corev1.TopologySelectorLabelRequirement, path *field.Pat
 	return append(errs, metav1validation.ValidateLabelName(r.Key, path.Child("key"))...)
 }
 
-// validateStorageClassUpdate keeps what volumes were made by.
+// validateStorageClassUpdate rejects changes to the fields that existing volumes were provisioned with.
 func validateStorageClassUpdate(obj, before fsm.Value) field.ErrorList {
 	c := obj.(*storagev1.StorageClass)
 	old := before.(*storagev1.StorageClass)

@@ -27,15 +27,15 @@ func storageVersionMigration() *Kind {
 		RequiresResourceVersion: true,
 		New:                     newBody,
 		NewList:                 func() runtime.Object { return &storagemigrationv1.StorageVersionMigrationList{} },
-		Prepare: specified[*migration]{
-			start: func(m *migration) { m.Status = storagemigrationv1.StorageVersionMigrationStatus{} },
-			keep:  func(m, old *migration) { m.Status = old.Status },
+		Prepare: preparer[*migration]{
+			initStatus: func(m *migration) { m.Status = storagemigrationv1.StorageVersionMigrationStatus{} },
+			keepStatus: func(m, old *migration) { m.Status = old.Status },
 		}.prepare,
 		Validate: validateMigration,
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
 			return apivalidation.ValidateImmutableField(obj.(*migration).Spec, old.(*migration).Spec, field.NewPath("spec"))
 		},
-		Subresources: map[string]Subresource{"status": statusAlone(gvk, newBody, takeMigrationStatus)},
+		Subresources: map[string]Subresource{"status": statusOnlySubresource(gvk, newBody, takeMigrationStatus)},
 		Columns: []metav1.TableColumnDefinition{
 			column("Resource", "string", "The resource to migrate."), column("Status", "string", "Running, Succeeded or Failed."),
 		},

@@ -14,7 +14,7 @@ const nameColumn = "Name"
 // TableColumns returns the columns that kubectl prints: the name, unless the kind has its own Name column, and then the kind's
 // columns. A kind without a Row function shows name and age.
 func (k *Kind) TableColumns() []metav1.TableColumnDefinition {
-	if k.namesItself() {
+	if k.hasNameColumn() {
 		return k.Columns
 	}
 	columns := k.Columns
@@ -45,12 +45,12 @@ func (k *Kind) TableRow(obj fsm.Value, now time.Time) []any {
 		return []any{obj.GetName(), age(obj, now)}
 	}
 	cells := k.Row(obj, now)
-	if k.namesItself() {
+	if k.hasNameColumn() {
 		return cells
 	}
 	return append([]any{obj.GetName()}, cells...)
 }
 
-func (k *Kind) namesItself() bool {
+func (k *Kind) hasNameColumn() bool {
 	return slices.ContainsFunc(k.Columns, func(c metav1.TableColumnDefinition) bool { return c.Name == nameColumn })
 }

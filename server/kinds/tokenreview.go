@@ -7,7 +7,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// tokenReview asks whose a bearer token is.
+// tokenReview returns the kind that asks which user a bearer token belongs to.
 func tokenReview() *Kind {
 	return &Kind{
 		GVK:      authenticationv1.SchemeGroupVersion.WithKind("TokenReview"),

@@ -1,6 +1,6 @@
 package kinds
 
-// Verbs are what may be done with objects of the kind, in the words of discovery and of authorization.
+// Verbs returns the verbs that the kind supports, as discovery and authorization spell them.
 func (k *Kind) Verbs() []string {
 	switch {
 	case k.ReviewOnly:
@@ -11,7 +11,8 @@ func (k *Kind) Verbs() []string {
 	return []string{"create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"}
 }
 
-// Verbs are what may be done with the subresource. A patch needs something to change, so there is none without Get.
+// Verbs returns the verbs that the subresource supports. A patch is applied to the current body, so it needs Get as well
+// as Update.
 func (s Subresource) Verbs() []string {
 	verbs := []string{}
 	if s.Create != nil || s.ReviewOnly || s.Evicts {

@@ -9,13 +9,13 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// Version says that a kind is another version of one that is stored: its objects are converted whenever they are read
-// or written, and everything between works on objects of its own.
+// Version marks a kind as another API version of a stored kind. Objects are converted when they are read from or written
+// to the store, and all other code works with this version's own type.
 type Version struct {
 	// Of is the kind in whose form the objects are stored.
 	Of *Kind
-	// From makes an object of this version of a stored one, To the opposite. They share with their argument what they do
-	// not change, and leave it as it is. What this version cannot say is kept in the object's annotations or lost.
+	// From converts a stored object to this version, and To converts it back. Neither changes its argument, but the result
+	// shares unchanged parts with it. Fields that this version lacks are kept in annotations, or lost.
 	From, To func(fsm.Value) fsm.Value
 }
 
@@ -48,7 +48,7 @@ func versionOf(stored *Kind, from, to func(fsm.Value) fsm.Value, k Kind) *Kind {
 	return &k
 }
 
-// Stored is the kind whose form the store keeps: k itself, unless it is another version.
+// Stored returns the kind in whose form the objects are stored. That is k itself, unless k is another version.
 func (k *Kind) Stored() *Kind {
 	if k.Custom != nil {
 		return k.Custom.Storage
@@ -67,8 +67,8 @@ func (k *Kind) StoredAs() string {
 	return k.Stored().GroupResource().String()
 }
 
-// Shown returns a stored object as this kind shows it: itself, unless the kind is another version. An object that was
-// converted already stays as it is. Custom objects and definitions need Convert instead.
+// Shown converts a stored object to this kind's version. It returns o itself if no conversion is needed. For custom
+// objects and CRDs, use Convert instead.
 func (k *Kind) Shown(o *fsm.Object) *fsm.Object {
 	if o == nil || k.Version == nil || o.Value.GetObjectKind().GroupVersionKind() == k.GVK {
 		return o
@@ -76,7 +76,7 @@ func (k *Kind) Shown(o *fsm.Object) *fsm.Object {
 	return &fsm.Object{Key: o.Key, Revision: o.Revision, Value: k.ShownValue(o.Value)}
 }
 
-// ShownValue is Shown for an object alone.
+// ShownValue is like Shown, for a value without its key and revision.
 func (k *Kind) ShownValue(v fsm.Value) fsm.Value {
 	if k.Version == nil || v.GetObjectKind().GroupVersionKind() == k.GVK {
 		return v

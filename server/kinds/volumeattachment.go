@@ -34,9 +34,9 @@ func volumeAttachment() *Kind {
 		RequiresResourceVersion: true,
 		New:                     newBody,
 		NewList:                 func() runtime.Object { return &storagev1.VolumeAttachmentList{} },
-		Prepare: specified[*storagev1.VolumeAttachment]{
-			start: func(a *storagev1.VolumeAttachment) { a.Status = storagev1.VolumeAttachmentStatus{} },
-			keep:  func(a, old *storagev1.VolumeAttachment) { a.Status = old.Status },
+		Prepare: preparer[*storagev1.VolumeAttachment]{
+			initStatus: func(a *storagev1.VolumeAttachment) { a.Status = storagev1.VolumeAttachmentStatus{} },
+			keepStatus: func(a, old *storagev1.VolumeAttachment) { a.Status = old.Status },
 		}.prepare,
 		Validate: func(obj fsm.Value) field.ErrorList {
 			return validateAttachment(&obj.(*storagev1.VolumeAttachment).Spec, field.NewPath("spec"))
@@ -44,7 +44,7 @@ func volumeAttachment() *Kind {
 		ValidateUpdate: func(obj, old fsm.Value) field.ErrorList {
 			return apivalidation.ValidateImmutableField(obj.(*storagev1.VolumeAttachment).Spec, old.(*storagev1.VolumeAttachment).Spec, field.NewPath("spec"))
 		},
-		Subresources: map[string]Subresource{"status": statusAlone(gvk, newBody, takeAttachmentStatus)},
+		Subresources: map[string]Subresource{"status": statusOnlySubresource(gvk, newBody, takeAttachmentStatus)},
 		Indexes: map[string]fsm.IndexFunc{
 			ByNode:      func(obj fsm.Value) []string { return []string{obj.(*storagev1.VolumeAttachment).Spec.NodeName} },
 			ByCSIVolume: func(obj fsm.Value) []string { return []string{obj.GetAnnotations()[attachment.VolumeAnnotation]} },
@@ -89,7 +89,8 @@ func validateAttachmentSource(s *storagev1.VolumeAttachmentSource, path *field.P
 	return invalid(at, *s.PersistentVolumeName, apivalidation.NameIsDNSSubdomain(*s.PersistentVolumeName, false))
 }
 
-// validateInlineVolume checks the volume of a pod that was never an object: it has neither a claim nor a size of its own.
+// validateInlineVolume checks a volume that is defined in a pod and has no PersistentVolume object, so it has no claim or
+// capacity.
 func validateInlineVolume(spec *corev1.PersistentVolumeSpec, path *field.Path) field.ErrorList {
 	const inline = "in the context of inline volumes"
 	var errs field.ErrorList
@@ -121,7 +122,7 @@ func validateInlineVolume(spec *corev1.PersistentVolumeSpec, path *field.Path) f
 	return append(errs, validateAttributesClass(spec, path)...)
 }
 
-// validateDriverName checks the name of a CSI driver, of which the case does not matter.
+// validateDriverName checks the name of a CSI driver, ignoring case.
 func validateDriverName(name string, path *field.Path) field.ErrorList {
 	if name == "" {
 		return field.ErrorList{field.Required(path, "")}

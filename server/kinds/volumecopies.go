@@ -40,7 +40,7 @@ func volumeCopies() *Kind {
 		Finalizer:               copies.Finalizer,
 		New:                     func() fsm.Value { return &copies.VolumeCopies{} },
 		NewList:                 func() runtime.Object { return &copies.List{} },
-		Prepare:                 drawMirrorSecret,
+		Prepare:                 generateMirrorSecret,
 		FromBackup:              markRestored,
 		Validate:                validateVolumeCopies,
 		ValidateUpdate:          validateVolumeCopiesUpdate,
@@ -54,8 +54,9 @@ func volumeCopies() *Kind {
 	}
 }
 
-// drawMirrorSecret replaces an empty secret. Controllers leave it empty, because their plans are pure.
-func drawMirrorSecret(obj, _ fsm.Value) {
+// generateMirrorSecret fills in an empty secret with random bytes. Controllers leave it empty, because their plans are
+// pure functions.
+func generateMirrorSecret(obj, _ fsm.Value) {
 	if m := obj.(*copies.VolumeCopies).Spec.Mirror; m != nil && m.Secret == "" {
 		secret := make([]byte, mirrorSecretBytes)
 		rand.Read(secret)
@@ -63,11 +64,15 @@ func drawMirrorSecret(obj, _ fsm.Value) {
 	}
 }
 
-// markRestored keeps the agents from trusting the states in a backup, which may be older than the copies.
+// markRestored marks a replicated volume as restored from a backup. Agents must not trust its recorded states, which may
+// be older than the data in the copies.
 func markRestored(raw []byte) ([]byte, error) {
 	var record copies.VolumeCopies
-	if err := record.Unmarshal(raw); err != nil || record.Spec.Mirror == nil {
+	if err := record.Unmarshal(raw); err != nil {
 		return raw, err
+	}
+	if record.Spec.Mirror == nil {
+		return raw, nil
 	}
 	record.Spec.Mirror.Restored = true
 	record.Spec.Mirror.LossAccepted = false
@@ -119,7 +124,7 @@ func validateCopy(c *copies.Copy, earlier []copies.Copy, path *field.Path) field
 		errs = append(errs, field.Invalid(path.Child("id"), c.ID, "must be greater than 0"))
 	}
 	if slices.ContainsFunc(earlier, func(other copies.Copy) bool { return other.Node == c.Node || other.ID == c.ID }) {
-		errs = append(errs, field.Forbidden(path, "must have another node and another id than the other copies"))
+		errs = append(errs, field.Forbidden(path, "must not have the same node or id as another copy"))
 	}
 	if c.Address != "" {
 		errs = append(errs, validation.IsValidIP(path.Child("address"), c.Address)...)
@@ -130,7 +135,7 @@ func validateCopy(c *copies.Copy, earlier []copies.Copy, path *field.Path) field
 	return errs
 }
 
-// validateMirror lets a deleted record lose its copies.
+// validateMirror checks the replication settings. A record that is being deleted may have fewer than two copies.
 func validateMirror(spec *copies.Spec, deleted bool, path *field.Path) field.ErrorList {
 	m := spec.Mirror
 	errs := invalid(path.Child("port"), m.Port, validation.IsInRange(int(m.Port), ports.FirstMirror, ports.LastMirror))
@@ -138,7 +143,7 @@ func validateMirror(spec *copies.Spec, deleted bool, path *field.Path) field.Err
 		errs = append(errs, field.Invalid(path.Child("secret"), field.OmitValueType{}, fmt.Sprintf("must be %d hex digits", 2*mirrorSecretBytes)))
 	}
 	if spec.Snapshot {
-		errs = append(errs, field.Forbidden(path, "a volume snapshot is not replicated"))
+		errs = append(errs, field.Forbidden(path, "a volume snapshot cannot be replicated"))
 	}
 	active := slices.DeleteFunc(slices.Clone(spec.Copies), func(c copies.Copy) bool { return c.State == copies.Retired })
 	if !deleted && (len(active) != 2 || spec.On(m.Primary) == nil) {

@@ -24,10 +24,10 @@ func TestVolumeCopies(t *testing.T) {
 			`spec.fsType: Unsupported value: "vfat": supported values: "ext4", "xfs"`, `spec.source: Invalid value: "A": ` + notSubdomain}},
 		{"odd copies", copies.Store, `{spec: {request: 1048576, copies: [{node: a, id: 1, state: Current}, {node: a, state: Stale, size: -1}]}}`, []string{
 			"spec.copies[1].size: Invalid value: -1: must be greater than or equal to 0", "spec.copies[1].id: Invalid value: 0: must be greater than 0",
-			"spec.copies[1]: Forbidden: must have another node and another id than the other copies"}},
+			"spec.copies[1]: Forbidden: must not have the same node or id as another copy"}},
 		{"odd mirror", copies.Store, `{spec: {` + twoCopies + `, snapshot: true, mirror: {primary: c, port: 22, secret: abc}}}`, []string{
 			"spec.mirror.port: Invalid value: 22: must be between 17000 and 19999, inclusive", "spec.mirror.secret: Invalid value: must be 32 hex digits",
-			"spec.mirror: Forbidden: a volume snapshot is not replicated", needsTwo}},
+			"spec.mirror: Forbidden: a volume snapshot cannot be replicated", needsTwo}},
 	})
 	judgeChanges(t, []changed{
 		{"grown", copies.Store, `{spec: {request: 1048576}}`, `{spec: {request: 2097152, capacity: 1048576}}`, nil},

@@ -5,7 +5,7 @@ import (
 	"github.com/holt-project/holt/server/kinds/warnings"
 )
 
-// warn makes a Kind's Warnings from a function of package warnings.
+// warn adapts a function of package warnings for use as Kind.Warnings.
 func warn[T fsm.Value](examine func(*warnings.List, T)) func(fsm.Value) []string {
 	return func(obj fsm.Value) []string {
 		var l warnings.List
@@ -14,7 +14,7 @@ func warn[T fsm.Value](examine func(*warnings.List, T)) func(fsm.Value) []string
 	}
 }
 
-// storedOnly makes the Warnings of a kind that Holt does not act on.
+// storedOnly returns a Kind.Warnings that always gives one warning, for a kind that Holt stores but does not act on.
 func storedOnly(text string) func(fsm.Value) []string {
 	return func(fsm.Value) []string { return []string{text} }
 }

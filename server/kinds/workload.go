@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// validateSelector checks that a controller, named as Kubernetes does in its errors, selects something, and its own pods
-// in any case.
+// validateSelector checks that a controller's selector is not empty and matches the labels of its pod template. controller
+// is the name that Kubernetes uses for the kind in its errors.
 func validateSelector(selector *metav1.LabelSelector, template map[string]string, controller string, path *field.Path) field.ErrorList {
 	at := path.Child("selector")
 	if selector == nil {
@@ -37,15 +37,16 @@ func validateSelector(selector *metav1.LabelSelector, template map[string]string
 	return errs
 }
 
-// scalable is what the scale of a kind is read from and written to.
+// scalable holds the fields of an object that its scale subresource reads and writes.
 type scalable struct {
 	replicas **int32
 	current  int32
 	selector *metav1.LabelSelector
 }
 
-// scaleOf makes the "scale" subresource of a kind with replicas. A change counts the generation up.
-func scaleOf(of func(obj fsm.Value) scalable) Subresource {
+// scaleSubresource returns the "scale" subresource of a kind with replicas. Changing the replicas increments the
+// generation.
+func scaleSubresource(of func(obj fsm.Value) scalable) Subresource {
 	return Subresource{
 		GVK: autoscalingv1.SchemeGroupVersion.WithKind("Scale"),
 		New: func() runtime.Object { return &autoscalingv1.Scale{} },
