@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	keep = appsv1.RetainPersistentVolumeClaimRetentionPolicyType
-	drop = appsv1.DeletePersistentVolumeClaimRetentionPolicyType
+	retainClaims = appsv1.RetainPersistentVolumeClaimRetentionPolicyType
+	deleteClaims = appsv1.DeletePersistentVolumeClaimRetentionPolicyType
 )
 
 var podKind = corev1.SchemeGroupVersion.WithKind("Pod")
@@ -33,7 +33,7 @@ func (s storage) claimName(t *corev1.PersistentVolumeClaim, pod *corev1.Pod) str
 	return t.Name + "-" + s.sts.Name + "-" + strconv.Itoa(ordinal(pod))
 }
 
-// mount gives a new pod the volumes of its claims, in place of the template's of the same names.
+// mount adds the volumes of its claims to a new pod. They replace the template's volumes that have the same names.
 func (s storage) mount(pod *corev1.Pod) {
 	var volumes []corev1.Volume
 	claimed := map[string]bool{}
@@ -80,14 +80,14 @@ func (s storage) createClaims(pod *corev1.Pod) {
 	}
 }
 
-// stale reports whether a claim of a pod that is to be made still goes with an earlier pod of its name.
+// stale reports whether a claim of a pod that is about to be created is still owned by an earlier pod with the same name.
 func (s storage) stale(pod *corev1.Pod) bool {
-	if s.policy().WhenScaled == keep {
+	if s.policy().WhenScaled == retainClaims {
 		return false
 	}
 	for i := range s.sts.Spec.VolumeClaimTemplates {
 		c, ok := s.claim(&s.sts.Spec.VolumeClaimTemplates[i], pod)
-		if ok && slices.ContainsFunc(c.OwnerReferences, func(ref metav1.OwnerReference) bool { return isOf(ref, pod, podKind.Kind) }) {
+		if ok && slices.ContainsFunc(c.OwnerReferences, func(ref metav1.OwnerReference) bool { return refersByName(ref, pod, podKind.Kind) }) {
 			return true
 		}
 	}
@@ -98,11 +98,11 @@ func (s storage) policy() appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy
 	if p := s.sts.Spec.PersistentVolumeClaimRetentionPolicy; p != nil {
 		return *p
 	}
-	return appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{WhenDeleted: keep, WhenScaled: keep}
+	return appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{WhenDeleted: retainClaims, WhenScaled: retainClaims}
 }
 
-// retain plans the owners of a pod's claims by which the garbage collector follows the retention policy.
-func (s storage) retain(pod *corev1.Pod) {
+// syncOwners updates the owners of a pod's claims, so that the garbage collector carries out the retention policy.
+func (s storage) syncOwners(pod *corev1.Pod) {
 	for i := range s.sts.Spec.VolumeClaimTemplates {
 		c, ok := s.claim(&s.sts.Spec.VolumeClaimTemplates[i], pod)
 		if !ok || c.DeletionTimestamp != nil {
@@ -116,34 +116,37 @@ func (s storage) retain(pod *corev1.Pod) {
 	}
 }
 
-// owners are those that the claim of a pod is to have. What another controller owns is its own affair, and so is what
-// belongs to an earlier pod or StatefulSet of the name.
+// owners returns the owner references that a pod's claim should have. A claim that another controller owns gets no
+// reference to the pod or the set. A claim that belongs to an earlier pod or StatefulSet with the same name is left as it
+// is.
 func (s storage) owners(c *corev1.PersistentVolumeClaim, pod *corev1.Pod) []metav1.OwnerReference {
 	var others []metav1.OwnerReference
-	foreign := false
+	otherController := false
 	for _, ref := range c.OwnerReferences {
 		switch {
 		case ref.UID == s.sts.UID || ref.UID == pod.UID:
 			continue
-		case isOf(ref, s.sts, s.ref.Kind) || isOf(ref, pod, podKind.Kind):
+		case refersByName(ref, s.sts, s.ref.Kind) || refersByName(ref, pod, podKind.Kind):
 			return c.OwnerReferences
 		}
 		others = append(others, ref)
-		foreign = foreign || ref.Controller != nil && *ref.Controller
+		if ref.Controller != nil && *ref.Controller {
+			otherController = true
+		}
 	}
 	policy := s.policy()
-	leaves := !inRange(s.sts, pod)
+	scaledDown := !inRange(s.sts, pod)
 	switch {
-	case foreign:
-	case policy.WhenScaled == drop && leaves:
+	case otherController:
+	case policy.WhenScaled == deleteClaims && scaledDown:
 		others = append(others, *metav1.NewControllerRef(pod, podKind))
-	case policy.WhenDeleted == drop:
+	case policy.WhenDeleted == deleteClaims:
 		others = append(others, s.ref)
 	}
 	return others
 }
 
-// isOf reports whether an owner has the name and kind of obj, whichever object of that name it is.
-func isOf(ref metav1.OwnerReference, obj fsm.Value, kind string) bool {
+// refersByName reports whether an owner reference has the name and kind of obj, regardless of its UID.
+func refersByName(ref metav1.OwnerReference, obj fsm.Value, kind string) bool {
 	return ref.Name == obj.GetName() && ref.Kind == kind
 }

@@ -19,7 +19,7 @@ import (
 const (
 	resource = "statefulsets.apps"
 	claims   = "persistentvolumeclaims"
-	// hashLabel is under which revisions wear their hash.
+	// hashLabel is the label that holds a ControllerRevision's hash.
 	hashLabel = "controller.kubernetes.io/hash"
 	// burst bounds how many pods one plan creates, so that a mistake in a number does not flood the cluster at once.
 	burst = 500
@@ -43,7 +43,7 @@ func New() controllers.Controller {
 	}
 }
 
-// setsOfClaim makes the StatefulSets dirty for whose pods a claim of this name would be.
+// setsOfClaim returns the keys of the StatefulSets whose claim templates could produce the claim's name.
 func setsOfClaim(v fsm.View, o *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
 	for owner := range v.List(resource, o.Namespace) {
@@ -65,12 +65,15 @@ type set struct {
 	ref     metav1.OwnerReference
 	history history.History
 	storage storage
-	// current and update are the revisions that pods are at and to come to, and their templates. They may be the same.
+	// current is the revision from before a rollout, and update is the one that the rollout leads to. They may be the same.
 	current, update version
-	// pods are all that there are, in order; replicas those that are wanted, with some that are made up because they are
-	// missing; condemned those that are too many, the highest first.
-	pods, replicas, condemned []*corev1.Pod
-	missing, made             int
+
+	pods      []*corev1.Pod // all existing pods, by ordinal
+	replicas  []*corev1.Pod // the desired pods, with placeholders for those that this plan may create
+	condemned []*corev1.Pod // the surplus pods, highest ordinal first
+
+	missing      int // how many desired pods do not exist
+	placeholders int // how many of those have a placeholder in replicas
 }
 
 type version struct {
@@ -87,14 +90,14 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	sts := stored.Value.(*appsv1.StatefulSet)
 	sel, err := metav1.LabelSelectorAsSelector(sts.Spec.Selector)
 	if err != nil {
-		return p // refused by validation; nothing can be selected
+		return p // validation rejects such a selector
 	}
 	s := &set{plan: &p, now: now, sts: sts,
 		ref: *metav1.NewControllerRef(sts, appsv1.SchemeGroupVersion.WithKind("StatefulSet"))}
 	s.storage = storage{plan: &p, view: v, sts: sts, ref: s.ref}
 	claimed := controllers.ClaimMembers(v, &p, "pods", sts, s.ref, sel, s.member)
 	if len(p.Changes) > 0 {
-		return p // the next plan counts on what was adopted and released
+		return p // the next plan sees the adopted and released pods
 	}
 	var settled bool
 	s.history, settled = history.Of(v, &p, s.owner(sel))
@@ -138,37 +141,39 @@ func (s *set) revisions() bool {
 	return true
 }
 
-// split tells the pods that are wanted from those that are too many.
+// split sorts the pods into replicas and condemned.
 func (s *set) split() {
 	slices.SortFunc(s.pods, func(a, b *corev1.Pod) int { return cmp.Compare(ordinal(a), ordinal(b)) })
-	next := start(s.sts)
+	next := firstOrdinal(s.sts)
 	for _, pod := range s.pods {
 		if !inRange(s.sts, pod) {
 			s.condemned = append(s.condemned, pod)
 			continue
 		}
-		s.makeUp(next, ordinal(pod))
-		s.replicas, next = append(s.replicas, pod), ordinal(pod)+1
+		s.addPlaceholders(next, ordinal(pod))
+		s.replicas = append(s.replicas, pod)
+		next = ordinal(pod) + 1
 	}
-	s.makeUp(next, start(s.sts)+int(*s.sts.Spec.Replicas))
+	s.addPlaceholders(next, firstOrdinal(s.sts)+int(*s.sts.Spec.Replicas))
 	slices.Reverse(s.condemned)
 }
 
-// makeUp adds the pods of the numbers from first to before end, none of which is there, as far as one plan may create them.
-func (s *set) makeUp(first, end int) {
+// addPlaceholders adds new pods to replicas for the missing ordinals in [first, end), up to the number that one plan may
+// create.
+func (s *set) addPlaceholders(first, end int) {
 	most := burst
 	if s.ordered() {
 		most = 1 // the others wait for it
 	}
-	n := max(0, min(end-first, most-s.made))
+	n := max(0, min(end-first, most-s.placeholders))
 	for i := range n {
 		s.replicas = append(s.replicas, s.newPod(first+i))
 	}
-	s.made += n
+	s.placeholders += n
 	s.missing += max(0, end-first)
 }
 
-// live revisions are those that pods have or are to have.
+// live reports whether a revision is in use by a pod, or is the current or the update revision.
 func (s *set) live(r *appsv1.ControllerRevision) bool {
 	return r.Name == s.current.name || r.Name == s.update.name ||
 		slices.ContainsFunc(s.pods, func(p *corev1.Pod) bool { return hasRevision(p, r.Name) })

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// parse splits a pod's name into that of its StatefulSet and its number; -1 if it has none.
+// parse splits a pod's name into the name of its StatefulSet and its ordinal. The ordinal is -1 if the name has none.
 func parse(name string) (parent string, number int) {
 	at := strings.LastIndexByte(name, '-')
 	if at < 0 {
@@ -36,20 +36,20 @@ func (s *set) member(obj fsm.Value) bool {
 	return n >= 0 && parent == s.sts.Name
 }
 
-func start(sts *appsv1.StatefulSet) int {
+func firstOrdinal(sts *appsv1.StatefulSet) int {
 	if sts.Spec.Ordinals != nil {
 		return int(sts.Spec.Ordinals.Start)
 	}
 	return 0
 }
 
-// inRange reports whether the pod is one of those that are wanted.
+// inRange reports whether the pod's ordinal is one of the desired ordinals.
 func inRange(sts *appsv1.StatefulSet, pod *corev1.Pod) bool {
-	n := ordinal(pod) - start(sts)
+	n := ordinal(pod) - firstOrdinal(sts)
 	return n >= 0 && n < int(*sts.Spec.Replicas)
 }
 
-// partition is the first number that an update reaches, counted from start.
+// partition returns the lowest ordinal that a rolling update changes, relative to the first ordinal.
 func partition(sts *appsv1.StatefulSet) int {
 	if r := sts.Spec.UpdateStrategy.RollingUpdate; r != nil && r.Partition != nil {
 		return int(*r.Partition)
@@ -57,24 +57,24 @@ func partition(sts *appsv1.StatefulSet) int {
 	return 0
 }
 
-// versionOf is which template a new pod gets: before the partition the one that the others there have.
+// versionOf returns the revision for a new pod: the current one below the partition, and the update revision otherwise.
 func (s *set) versionOf(n int) version {
 	strategy := s.sts.Spec.UpdateStrategy
 	before := partition(s.sts)
 	if strategy.RollingUpdate == nil {
 		before = int(s.sts.Status.CurrentReplicas)
 	}
-	if strategy.Type == appsv1.RollingUpdateStatefulSetStrategyType && n < start(s.sts)+before {
+	if strategy.Type == appsv1.RollingUpdateStatefulSetStrategyType && n < firstOrdinal(s.sts)+before {
 		return s.current
 	}
 	return s.update
 }
 
-// newPod makes the pod of a number.
+// newPod returns the pod for an ordinal.
 func (s *set) newPod(n int) *corev1.Pod {
 	v := s.versionOf(n)
 	pod := controllers.PodFromTemplate(v.template, s.ref, s.sts.Namespace, s.sts.Name+"-"+strconv.Itoa(n))
-	wear(pod, n)
+	setIdentityLabels(pod, n)
 	pod.Labels[appsv1.StatefulSetRevisionLabel] = revisionLabel(v.name)
 	pod.Spec.Hostname = pod.Name
 	pod.Spec.Subdomain = s.sts.Spec.ServiceName
@@ -82,8 +82,8 @@ func (s *set) newPod(n int) *corev1.Pod {
 	return pod
 }
 
-// wear gives the pod the labels of its identity.
-func wear(pod *corev1.Pod, n int) {
+// setIdentityLabels sets the labels with the pod's name and ordinal.
+func setIdentityLabels(pod *corev1.Pod, n int) {
 	if pod.Labels == nil {
 		pod.Labels = map[string]string{}
 	}

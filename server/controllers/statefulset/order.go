@@ -14,20 +14,27 @@ import (
 func (s *set) step() {
 	due := s.dueRejected()
 	for _, pod := range s.replicas {
-		if wait := podrules.WasRejected(pod) && !slices.Contains(due, pod) || s.keep(pod); wait && s.ordered() {
+		wait := podrules.WasRejected(pod) && !slices.Contains(due, pod) // its replacement is delayed
+		if !wait {
+			wait = s.syncReplica(pod)
+		}
+		if wait && s.ordered() {
 			return
 		}
 	}
+
+	// Store the owners of the claims before deleting any pod, because claims are found only through existing pods.
 	before := len(s.plan.Changes)
 	for _, pod := range s.condemned {
-		s.storage.retain(pod)
+		s.storage.syncOwners(pod)
 	}
 	if len(s.plan.Changes) > before {
-		return // a deleted pod's claims could not be found any more
+		return
 	}
-	ill := s.firstUnavailable()
+
+	firstUnavailable := s.firstUnavailable()
 	for _, pod := range s.condemned {
-		s.condemn(pod, ill)
+		s.condemn(pod, firstUnavailable)
 		if s.ordered() {
 			return
 		}
@@ -39,8 +46,8 @@ func (s *set) step() {
 
 func (s *set) ordered() bool { return s.sts.Spec.PodManagementPolicy != appsv1.ParallelPodManagement }
 
-// keep plans for a wanted pod. It reports whether the pods with higher ordinals must wait.
-func (s *set) keep(pod *corev1.Pod) bool {
+// syncReplica plans the next step for a desired pod. It reports whether the pods with higher ordinals must wait.
+func (s *set) syncReplica(pod *corev1.Pod) bool {
 	switch {
 	case !created(pod):
 		if !s.storage.stale(pod) {
@@ -60,9 +67,9 @@ func (s *set) keep(pod *corev1.Pod) bool {
 		return true
 	}
 	if !terminating(pod) {
-		s.identify(pod)
+		s.restoreIdentity(pod)
 	}
-	s.storage.retain(pod)
+	s.storage.syncOwners(pod)
 	return false
 }
 
@@ -79,26 +86,26 @@ func (s *set) delete(pod *corev1.Pod) {
 		"delete Pod "+pod.Name+" in StatefulSet "+s.sts.Name+" successful")
 }
 
-// identify gives back the labels by which Services and users find the pod.
-func (s *set) identify(pod *corev1.Pod) {
+// restoreIdentity restores the labels by which Services and users find the pod.
+func (s *set) restoreIdentity(pod *corev1.Pod) {
 	if pod.Labels[appsv1.StatefulSetPodNameLabel] == pod.Name {
 		return
 	}
 	pod = pod.DeepCopy()
-	wear(pod, ordinal(pod))
+	setIdentityLabels(pod, ordinal(pod))
 	s.plan.Update("pods", pod)
 }
 
 // condemn plans the deletion of a surplus pod. With OrderedReady, an unavailable pod is deleted only if it is the first
 // unavailable one. Otherwise the set would lose two members at once.
-func (s *set) condemn(pod, ill *corev1.Pod) {
-	if terminating(pod) || (s.ordered() && s.unavailable(pod) && pod != ill) {
+func (s *set) condemn(pod, firstUnavailable *corev1.Pod) {
+	if terminating(pod) || (s.ordered() && s.unavailable(pod) && pod != firstUnavailable) {
 		return
 	}
 	s.delete(pod)
 }
 
-// firstUnavailable returns the unavailable pod with the lowest ordinal. Wanted pods come before surplus pods.
+// firstUnavailable returns the unavailable pod with the lowest ordinal. Desired pods come before surplus pods.
 func (s *set) firstUnavailable() *corev1.Pod {
 	for _, pod := range s.replicas {
 		if s.unavailable(pod) {
@@ -119,10 +126,11 @@ func terminating(pod *corev1.Pod) bool { return pod.DeletionTimestamp != nil }
 
 func ready(pod *corev1.Pod) bool { return pod.Status.Phase == corev1.PodRunning && podutil.Ready(pod) }
 
-// unavailable pods do not serve, or not for long enough, or not for much longer.
+// unavailable reports whether the pod is terminating, is not ready, or has been ready for less than minReadySeconds.
 func (s *set) unavailable(pod *corev1.Pod) bool { return terminating(pod) || !s.available(pod) }
 
-// available asks for another plan when a pod that is ready has not been so for long enough.
+// available reports whether the pod has been ready for minReadySeconds. For a pod that became ready more recently, it
+// schedules another plan.
 func (s *set) available(pod *corev1.Pod) bool {
 	if !ready(pod) {
 		return false

@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/server/objects/podutil"
 )
 
-// maxUnavailable is how many pods an update may take away at a time.
+// maxUnavailable returns how many pods may be unavailable during a rolling update.
 func (s *set) maxUnavailable() int {
 	r := s.sts.Spec.UpdateStrategy.RollingUpdate
 	if r == nil || r.MaxUnavailable == nil {
@@ -17,13 +17,13 @@ func (s *set) maxUnavailable() int {
 	}
 	n, err := intstr.GetScaledValueFromIntOrPercent(r.MaxUnavailable, int(*s.sts.Spec.Replicas), false)
 	if err != nil {
-		return 1 // refused by validation
+		return 1 // validation rejects such a value
 	}
 	return max(1, n)
 }
 
-// roll takes away pods of an old revision, from the highest number down. Parallel pods that are of no use anyway go
-// without being counted, or a broken revision could never be replaced.
+// roll deletes pods of an old revision, from the highest ordinal down. In a Parallel set, pods that are already
+// unavailable are deleted regardless of the budget. Otherwise a broken revision could never be replaced.
 func (s *set) roll() {
 	old := s.outdated()
 	budget := s.maxUnavailable() - s.missing
@@ -43,11 +43,11 @@ func (s *set) roll() {
 	}
 }
 
-// outdated are the pods that an update is to replace and does not yet, the highest first.
+// outdated returns the active pods that the update still has to replace, highest ordinal first.
 func (s *set) outdated() []*corev1.Pod {
 	var old []*corev1.Pod
 	for _, pod := range slices.Backward(s.replicas) {
-		if ordinal(pod) >= start(s.sts)+partition(s.sts) && created(pod) && podutil.Active(pod) && !hasRevision(pod, s.update.name) {
+		if ordinal(pod) >= firstOrdinal(s.sts)+partition(s.sts) && created(pod) && podutil.Active(pod) && !hasRevision(pod, s.update.name) {
 			old = append(old, pod)
 		}
 	}
