@@ -14,23 +14,24 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// preResizeCapacity of a volume is the size of its file system, which a node has not expanded yet. The resizer writes it.
+// preResizeCapacity is a volume's annotation with the size of its file system before a node expands it. The CSI resizer
+// writes it.
 const preResizeCapacity = "volume.alpha.kubernetes.io/pre-resize-capacity"
 
-// claim plans for a claim: one that was bound once is kept, or lost; others seek a volume.
+// claim plans the next step for a PersistentVolumeClaim. A claim that has been bound never gets another volume.
 func (b *binder) claim(c *corev1.PersistentVolumeClaim) {
 	switch {
 	case volumeutil.Has(c, volumeutil.BindCompleted):
-		b.bound(c)
+		b.syncBound(c)
 	case c.Spec.VolumeName != "":
-		b.requested(c)
+		b.bindRequested(c)
 	default:
-		b.seek(c)
+		b.findVolume(c)
 	}
 }
 
-// seek finds the best volume for a claim, or has one made.
-func (b *binder) seek(c *corev1.PersistentVolumeClaim) {
+// findVolume binds the claim to the best existing volume, or has one provisioned.
+func (b *binder) findVolume(c *corev1.PersistentVolumeClaim) {
 	delayed := volumeutil.Delayed(b.view, c)
 	if pv := volumeutil.Best(c, volumeutil.All(b.view), delayed); pv != nil {
 		b.bind(pv, c)
@@ -41,32 +42,33 @@ func (b *binder) seek(c *corev1.PersistentVolumeClaim) {
 	}
 	switch class := volumeutil.ClassName(c); {
 	case delayed && c.Annotations[volumeutil.SelectedNode] == "":
-		b.provisioner.foresee(c)
-		b.tellWaiting(c)
+		b.provisioner.warnIfUnschedulable(c)
+		b.reportWaiting(c)
 	case class != "":
-		if annotated := b.provisioner.provision(c, class); annotated {
+		annotated := b.provisioner.provision(c, class)
+		if annotated {
 			return
 		}
 	default:
-		b.events.tellClaim(c, corev1.EventTypeNormal, "FailedBinding", "no persistent volumes available for this claim and no storage class is set")
+		b.events.recordOnClaim(c, corev1.EventTypeNormal, "FailedBinding", "no persistent volumes available for this claim and no storage class is set")
 	}
-	b.phase(c, corev1.ClaimPending)
+	b.setClaimPhase(c, corev1.ClaimPending)
 }
 
-// takeDefaultClass gives a claim from before there was a default class the one that there is now.
+// takeDefaultClass assigns the default StorageClass to a claim that was created before there was one. It reports whether
+// it changed the claim.
 func (b *binder) takeDefaultClass(c *corev1.PersistentVolumeClaim) bool {
 	if c.Spec.StorageClassName != nil || volumeutil.Has(c, corev1.BetaStorageClassAnnotation) || c.DeletionTimestamp != nil {
 		return false
 	}
 	var class *storagev1.StorageClass
 	for o := range b.view.List(volumeutil.Classes, "") {
-		one, ok := o.Value.(*storagev1.StorageClass)
-		if !ok || one.Annotations["storageclass.kubernetes.io/is-default-class"] != "true" &&
-			one.Annotations["storageclass.beta.kubernetes.io/is-default-class"] != "true" {
+		candidate, ok := o.Value.(*storagev1.StorageClass)
+		if !ok || !isDefaultClass(candidate) {
 			continue
 		}
-		if class == nil || one.CreationTimestamp.After(class.CreationTimestamp.Time) { // of equals the first by name
-			class = one
+		if class == nil || candidate.CreationTimestamp.After(class.CreationTimestamp.Time) { // the newest wins, then the first by name
+			class = candidate
 		}
 	}
 	if class == nil {
@@ -78,8 +80,13 @@ func (b *binder) takeDefaultClass(c *corev1.PersistentVolumeClaim) bool {
 	return true
 }
 
-// tellWaiting says for which pods a delayed claim waits.
-func (b *binder) tellWaiting(c *corev1.PersistentVolumeClaim) {
+func isDefaultClass(class *storagev1.StorageClass) bool {
+	return class.Annotations["storageclass.kubernetes.io/is-default-class"] == "true" ||
+		class.Annotations["storageclass.beta.kubernetes.io/is-default-class"] == "true"
+}
+
+// reportWaiting records an Event with the pods that a WaitForFirstConsumer claim is waiting for.
+func (b *binder) reportWaiting(c *corev1.PersistentVolumeClaim) {
 	var pods []string
 	for o := range b.view.ByIndex("pods", kinds.ByClaim, c.Namespace+"/"+c.Name) {
 		if pod := o.Value.(*corev1.Pod); pod.Spec.NodeName == "" && pod.DeletionTimestamp == nil {
@@ -95,11 +102,11 @@ func (b *binder) tellWaiting(c *corev1.PersistentVolumeClaim) {
 	case 1:
 		message = fmt.Sprintf("waiting for pod %s to be scheduled", pods[0])
 	}
-	b.events.tellClaim(c, corev1.EventTypeNormal, reason, message)
+	b.events.recordOnClaim(c, corev1.EventTypeNormal, reason, message)
 }
 
-// requested serves a claim that names its volume.
-func (b *binder) requested(c *corev1.PersistentVolumeClaim) {
+// bindRequested binds a claim to the volume in its spec.volumeName, if that volume is free and fits.
+func (b *binder) bindRequested(c *corev1.PersistentVolumeClaim) {
 	pv := volumeutil.Volume(b.view, c.Spec.VolumeName)
 	switch {
 	case pv == nil:
@@ -107,45 +114,46 @@ func (b *binder) requested(c *corev1.PersistentVolumeClaim) {
 		b.bind(pv, c)
 		return
 	case pv.Spec.ClaimRef != nil:
-		b.events.tellClaim(c, corev1.EventTypeWarning, "FailedBinding", fmt.Sprintf("volume %q already bound to a different claim.", pv.Name))
+		b.events.recordOnClaim(c, corev1.EventTypeWarning, "FailedBinding", fmt.Sprintf("volume %q already bound to a different claim.", pv.Name))
 	default:
 		err := volumeutil.Unfit(pv, c)
 		if err == nil {
 			b.bind(pv, c)
 			return
 		}
-		b.events.tellClaim(c, corev1.EventTypeWarning, "VolumeMismatch", fmt.Sprintf("Cannot bind to requested volume %q: %s", pv.Name, err))
+		b.events.recordOnClaim(c, corev1.EventTypeWarning, "VolumeMismatch", fmt.Sprintf("Cannot bind to requested volume %q: %s", pv.Name, err))
 	}
-	b.phase(c, corev1.ClaimPending)
+	b.setClaimPhase(c, corev1.ClaimPending)
 }
 
-// bound keeps a claim that has its volume, or declares it lost.
-func (b *binder) bound(c *corev1.PersistentVolumeClaim) {
+// syncBound completes the binding of a claim and resizes its volume, or marks the claim as Lost.
+func (b *binder) syncBound(c *corev1.PersistentVolumeClaim) {
 	if c.Spec.VolumeName == "" {
-		b.lose(c, "ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!")
+		b.markLost(c, "ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!")
 		return
 	}
 	pv := volumeutil.Volume(b.view, c.Spec.VolumeName)
 	switch {
 	case pv == nil:
-		b.lose(c, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!")
+		b.markLost(c, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!")
 	case pv.Spec.ClaimRef == nil || pv.Spec.ClaimRef.UID == c.UID:
-		if !b.bind(pv, c) {
+		changed := b.bind(pv, c)
+		if !changed {
 			b.provisioner.resize(pv, c)
 		}
 	default:
-		b.lose(c, "ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly")
+		b.markLost(c, "ClaimMisbound", "Two claims are bound to the same volume, this one is bound incorrectly")
 	}
 }
 
-func (b *binder) lose(c *corev1.PersistentVolumeClaim, reason, message string) {
-	if b.phase(c, corev1.ClaimLost) {
+func (b *binder) markLost(c *corev1.PersistentVolumeClaim, reason, message string) {
+	if b.setClaimPhase(c, corev1.ClaimLost) {
 		b.plan.Report(volumeutil.Claims, c, corev1.EventTypeWarning, reason, message)
 	}
 }
 
-// phase sets the phase of a claim without a volume, and reports whether that changes it.
-func (b *binder) phase(c *corev1.PersistentVolumeClaim, phase corev1.PersistentVolumeClaimPhase) bool {
+// setClaimPhase sets the phase of a claim that has no volume, and reports whether the status changed.
+func (b *binder) setClaimPhase(c *corev1.PersistentVolumeClaim, phase corev1.PersistentVolumeClaimPhase) bool {
 	if c.Status.Phase == phase && len(c.Status.AccessModes) == 0 && len(c.Status.Capacity) == 0 {
 		return false
 	}
@@ -158,13 +166,13 @@ func (b *binder) phase(c *corev1.PersistentVolumeClaim, phase corev1.PersistentV
 	return true
 }
 
-// bind does the next thing to bind the two, and reports whether there was any.
+// bind plans the first write that the binding still needs, and reports whether there was one.
 func (b *binder) bind(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool {
-	return b.reserve(pv, c) || b.name(pv, c) || b.settle(pv, c)
+	return b.setClaimRef(pv, c) || b.setVolumeName(pv, c) || b.setBoundStatus(pv, c)
 }
 
-// reserve makes the volume the claim's.
-func (b *binder) reserve(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool {
+// setClaimRef points the volume to the claim, and reports whether that is a change.
+func (b *binder) setClaimRef(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool {
 	if ref := pv.Spec.ClaimRef; ref != nil && ref.UID == c.UID {
 		return false
 	}
@@ -177,8 +185,8 @@ func (b *binder) reserve(pv *corev1.PersistentVolume, c *corev1.PersistentVolume
 	return true
 }
 
-// name makes the claim name its volume.
-func (b *binder) name(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool {
+// setVolumeName points the claim to the volume, and reports whether that is a change.
+func (b *binder) setVolumeName(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool {
 	if c.Spec.VolumeName == pv.Name && volumeutil.Has(c, volumeutil.BindCompleted) {
 		return false
 	}
@@ -192,10 +200,12 @@ func (b *binder) name(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeCla
 	return true
 }
 
-// settle shows in the claim's status what it has. The capacity of a bound claim is for who resizes it to tell.
-func (b *binder) settle(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool {
+// setBoundStatus copies the volume's properties into the claim's status, and reports whether that is a change. Once the
+// claim is bound, only a resize updates its capacity.
+func (b *binder) setBoundStatus(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool {
 	next := c.DeepCopy()
-	next.Status.Phase, next.Status.AccessModes = corev1.ClaimBound, slices.Clone(pv.Spec.AccessModes)
+	next.Status.Phase = corev1.ClaimBound
+	next.Status.AccessModes = slices.Clone(pv.Spec.AccessModes)
 	if c.Status.Phase != corev1.ClaimBound {
 		next.Status.Capacity = pv.Spec.Capacity.DeepCopy()
 		if size, err := resource.ParseQuantity(pv.Annotations[preResizeCapacity]); err == nil {

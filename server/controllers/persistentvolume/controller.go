@@ -52,7 +52,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	return p
 }
 
-// ofClaim returns the claim, the volume that it names, those that name it, and the record that was made for it.
+// ofClaim returns the keys of the claim, of the volumes that it refers to or that refer to it, and of its record.
 func ofClaim(v fsm.View, o *fsm.Object) []fsm.Key {
 	keys := []fsm.Key{o.Key}
 	if c, ok := o.Value.(*corev1.PersistentVolumeClaim); ok && c.Spec.VolumeName != "" {
@@ -67,7 +67,7 @@ func ofClaim(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// ofVolume returns the volume and its claim, or all that it may be for.
+// ofVolume returns the keys of the volume, its record and its claim. For a free volume, it adds all unbound claims.
 func ofVolume(v fsm.View, o *fsm.Object) []fsm.Key {
 	pv, ok := o.Value.(*corev1.PersistentVolume)
 	if !ok {
@@ -114,8 +114,8 @@ func ofPod(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// ofNode returns the records of a node that is not Ready. For a node that is gone, it adds its folders, and the claims that may
-// have selected it.
+// ofNode returns the records that have a copy on a node that is not Ready. For a deleted node, it adds the local volumes
+// there and the claims that may have selected the node.
 func ofNode(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
 	node := volumeutil.Node(v, o.Name)
 	if node == nil || !podrules.NodeReady(node) {
@@ -150,12 +150,12 @@ type recorder struct {
 	view fsm.View
 }
 
-// tell notes an event, once.
-func (r recorder) tell(resource string, obj fsm.Value, kind, reason, message string) {
+// record adds an Event, unless the same Event exists already.
+func (r recorder) record(resource string, obj fsm.Value, kind, reason, message string) {
 	volumeevents.Tell(r.view, r.plan, name, volumeevents.Note{Resource: resource, About: obj,
 		Event: controllers.Event{Type: kind, Reason: reason, Message: message}})
 }
 
-func (r recorder) tellClaim(c *corev1.PersistentVolumeClaim, kind, reason, message string) {
-	r.tell(volumeutil.Claims, c, kind, reason, message)
+func (r recorder) recordOnClaim(c *corev1.PersistentVolumeClaim, kind, reason, message string) {
+	r.record(volumeutil.Claims, c, kind, reason, message)
 }

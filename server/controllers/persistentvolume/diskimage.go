@@ -12,23 +12,25 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// provisionImage takes the next step to a volume of Holt's driver: the record, and then the PersistentVolume.
+// provisionImage plans the next step toward a disk image volume: first the record, then the PersistentVolume.
 func (p provisioner) provisionImage(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) {
 	switch record := volumeutil.Record(p.view, volumeutil.VolumeName(c)); {
 	case record == nil:
 		if order, _ := p.order(volumeutil.NewRoom(p.view), c, class); order != nil {
 			p.plan.Next = append(p.plan.Next, reservation)
 		}
-	case record.DeletionTimestamp != nil, stranded(p.view, record) && volumeutil.Has(record, pendingClaim): // its removal wakes the claim
-	case record.Spec.Source != "" && record.Spec.Capacity == 0: // users take Bound for the end of the copying
-		p.events.tellClaim(c, corev1.EventTypeNormal, "Provisioning", "Copying the data source "+record.Spec.Source)
-		p.tellProblems(c, record, "ProvisioningFailed")
+	case record.DeletionTimestamp != nil, stranded(p.view, record) && volumeutil.Has(record, pendingClaim):
+		// The record is about to be removed, which triggers another plan for the claim.
+	case record.Spec.Source != "" && record.Spec.Capacity == 0: // users expect a Bound claim to have its data
+		p.events.recordOnClaim(c, corev1.EventTypeNormal, "Provisioning", "Copying the data source "+record.Spec.Source)
+		p.reportProblems(c, record, "ProvisioningFailed")
 	default:
 		p.create(c, imageFor(c, class, record))
 	}
 }
 
-// order returns the claim's order and the node of its first copy. It returns nil if the claim must wait, and tells why.
+// order returns the claim's order and the node for its first copy. If the claim must wait, it records an Event with the
+// reason and returns nil.
 func (p provisioner) order(room *volumeutil.Room, c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (*volumeutil.Order, string) {
 	selected := c.Annotations[volumeutil.SelectedNode]
 	order, err := volumeutil.OrderOf(p.view, c, class)
@@ -47,15 +49,15 @@ func (p provisioner) order(room *volumeutil.Room, c *corev1.PersistentVolumeClai
 		}
 	}
 	if err != nil {
-		p.refuse(c, err.Error())
-		p.plan.At(p.now.Add(nodePause)) // no watch covers offers and data sources
+		p.reportFailure(c, err.Error())
+		p.plan.At(p.now.Add(retryInterval)) // no watch covers offers and data sources
 		return nil, ""
 	}
 	return order, node.Name
 }
 
-// foresee tells a claim that waits for its node why the scheduler will find no node.
-func (p provisioner) foresee(c *corev1.PersistentVolumeClaim) {
+// warnIfUnschedulable records an Event on a claim that is waiting for a node, if the scheduler will not find one.
+func (p provisioner) warnIfUnschedulable(c *corev1.PersistentVolumeClaim) {
 	class := volumeutil.Class(p.view, volumeutil.ClassName(c))
 	if class.Provisioner != copies.Driver || c.DeletionTimestamp != nil {
 		return
@@ -65,16 +67,20 @@ func (p provisioner) foresee(c *corev1.PersistentVolumeClaim) {
 		return
 	}
 	room := volumeutil.NewRoom(p.view)
-	if order, err := volumeutil.OrderOf(p.view, c, class); (err != nil || !order.Fits(room)) && volumeutil.Best(c, volumeutil.All(p.view), false) == nil {
-		p.order(room, c, class)
+	order, err := volumeutil.OrderOf(p.view, c, class)
+	if err == nil && order.Fits(room) {
+		return
+	}
+	if volumeutil.Best(c, volumeutil.All(p.view), false) == nil {
+		p.order(room, c, class) // called only for the Event that it records
 	}
 }
 
-// tellProblems passes on what the agents of the copies report.
-func (p provisioner) tellProblems(c *corev1.PersistentVolumeClaim, record *copies.VolumeCopies, reason string) {
+// reportProblems records an Event for each problem that an agent reports about its copy.
+func (p provisioner) reportProblems(c *corev1.PersistentVolumeClaim, record *copies.VolumeCopies, reason string) {
 	for _, one := range record.Spec.Copies {
 		if one.Problem != "" {
-			p.events.tellClaim(c, corev1.EventTypeWarning, reason, fmt.Sprintf("node %s: %s", one.Node, one.Problem))
+			p.events.recordOnClaim(c, corev1.EventTypeWarning, reason, fmt.Sprintf("node %s: %s", one.Node, one.Problem))
 		}
 	}
 }

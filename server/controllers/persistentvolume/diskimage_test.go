@@ -168,7 +168,7 @@ func TestClaimsOfOneMomentShareNeitherRoomNorPorts(t *testing.T) {
 		one.Primary != "a" || r[0].Spec.Copies[1] != (copies.Copy{Node: "b", ID: 2, State: copies.Stale}) {
 		t.Errorf("got %+v and %+v, with %+v", one, two, r[0].Spec.Copies)
 	}
-	f.told(`z ProvisioningFailed: node "a" cannot reserve 4Gi for the volume; another one is selected`)
+	f.told(`z ProvisioningFailed: node "a" cannot reserve 4Gi for the volume; the scheduler will choose another node`)
 	if volumeutil.Has(ct.Get[*claim](f.Cluster, "z"), volumeutil.SelectedNode) {
 		t.Error("the claim keeps its full node")
 	}
@@ -329,7 +329,7 @@ func TestADeletionSaysWhatItWaitsFor(t *testing.T) {
 	clone := f.provisioned("d", "1Gi", "sized", "a", cloneOf("c"))
 	f.Remove(ct.Get[*claim](f.Cluster, "c"))
 	f.settle()
-	f.told(id + " VolumeDelete: waiting until " + clone + " is copied from the volume")
+	f.told(id + " VolumeDelete: waiting until the volume has been copied to " + clone)
 	f.edit(clone, format)
 	f.edit(id, func(s *copies.Spec) { s.Copies = s.Copies[1:] })
 	f.lose("b")
@@ -399,11 +399,13 @@ func TestTheCostOfAClaimAmongManyNodes(t *testing.T) {
 		now   = storagev1.VolumeBindingImmediate
 		later = storagev1.VolumeBindingWaitForFirstConsumer
 	)
-	if few, many := planCost(t, 10, now, "no DRBD"), planCost(t, 60, now, "no DRBD"); many > 7*few {
+	few := planCost(t, 10, now, "no DRBD")
+	many := planCost(t, 60, now, "no DRBD")
+	if many > 7*few {
 		t.Errorf("the choice among six times as many nodes makes %v allocations instead of %v", many, few)
 	}
-	few := planCost(t, 2, later, "")
-	many := planCost(t, 20, later, "")
+	few = planCost(t, 2, later, "")
+	many = planCost(t, 20, later, "")
 	if many > 2*few {
 		t.Errorf("a claim that waits for its pod reads all nodes: %v allocations instead of %v", many, few)
 	}

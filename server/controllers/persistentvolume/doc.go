@@ -1,5 +1,5 @@
-// Package persistentvolume binds claims to volumes, provisions folders and disk images, and reclaims volumes whose claim is gone.
-// Phases, events and annotations are Kubernetes'.
+// Package persistentvolume binds PersistentVolumeClaims to volumes, provisions local directories and disk images, and
+// reclaims volumes whose claim is gone. It uses the same phases, Events and annotations as Kubernetes.
 //
 //	claim   Pending -> Bound -> Lost (its volume is gone or belongs to another claim)
 //	volume  Pending -> Available -> Bound -> Released -> gone (Delete), or kept (Retain); Failed if it cannot be deleted

@@ -11,8 +11,8 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// Obstacle returns the Event by which the controller explains an unbound claim, or the zero Event if the claim makes progress.
-// For a claim that waits for a pod, it returns the refusal that would follow the choice of a node.
+// Obstacle returns the Event that explains why a claim is unbound, or the zero Event if the claim is making progress. For
+// a claim that is waiting for a pod, it returns the error that would occur once a node is selected.
 func Obstacle(v fsm.View, c *corev1.PersistentVolumeClaim, now time.Time) controllers.Event {
 	if c.Annotations[volumeutil.SelectedNode] == "" && volumeutil.Delayed(v, c) && volumeutil.Best(c, volumeutil.All(v), false) == nil {
 		for node := range v.List("nodes", "") {
@@ -30,10 +30,15 @@ func Obstacle(v fsm.View, c *corev1.PersistentVolumeClaim, now time.Time) contro
 	return firstEvent(v, c, now)
 }
 
+// firstEvent plans the claim without applying the plan, and returns the first Event that does not depend on a write.
 func firstEvent(v fsm.View, c *corev1.PersistentVolumeClaim, now time.Time) controllers.Event {
 	var p controllers.Plan
-	events := recorder{&p, fsm.New(fsm.NewSchema(nil), 1).View()} // a plan leaves out the Events that the recorder's view has
-	(&binder{plan: &p, view: v, now: now, events: events, provisioner: provisioner{&p, v, now, events}}).claim(c)
+	// The recorder skips Events that exist in its view, so it gets an empty view.
+	emptyView := fsm.New(fsm.NewSchema(nil), 1).View()
+	events := recorder{&p, emptyView}
+	b := &binder{plan: &p, view: v, now: now, events: events, provisioner: provisioner{&p, v, now, events}}
+	b.claim(c)
+
 	for _, change := range p.Changes {
 		if change.Verb == controllers.Record && !change.IfDone {
 			return change.Event

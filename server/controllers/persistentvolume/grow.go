@@ -12,7 +12,8 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// grown returns the record with the request of its claim. It returns nil if the record must stay as it is, and tells why.
+// grown returns a copy of the record with the claim's larger request, or nil if the record must stay as it is. If a node
+// lacks the space, it also records an Event.
 func (p provisioner) grown(room *volumeutil.Room, c *corev1.PersistentVolumeClaim, record *copies.VolumeCopies) *copies.VolumeCopies {
 	want := volumeutil.ImageSize(c, record.Spec.FSType)
 	if want <= record.Spec.Request || c.DeletionTimestamp != nil || record.DeletionTimestamp != nil || record.Spec.Arriving() != nil {
@@ -20,9 +21,9 @@ func (p provisioner) grown(room *volumeutil.Room, c *corev1.PersistentVolumeClai
 	}
 	for _, one := range record.Spec.Copies {
 		if one.State != copies.Retired && room.Free(one.Node) < want-max(record.Spec.Request, one.Size) {
-			p.events.tellClaim(c, corev1.EventTypeWarning, "VolumeResizeFailed", fmt.Sprintf("node %s has no room for the volume to grow to %s; "+
+			p.events.recordOnClaim(c, corev1.EventTypeWarning, "VolumeResizeFailed", fmt.Sprintf("node %s has no room for the volume to grow to %s; "+
 				"request less, delete other volumes there, or move the volume with holt volume move", one.Node, new(requestOf(c))))
-			p.plan.At(p.now.Add(nodePause))
+			p.plan.At(p.now.Add(retryInterval))
 			return nil
 		}
 	}
@@ -42,7 +43,7 @@ func (p provisioner) grow(pv *corev1.PersistentVolume, c *corev1.PersistentVolum
 	size := storage(record.Spec.Request)
 	if c.Status.Capacity.Storage().Cmp(requestOf(c)) < 0 {
 		if verdict := spec.Health(volumeutil.NodesReady(p.view)); verdict.Health != copies.Healthy || spec.Arriving() != nil {
-			p.events.tellClaim(c, corev1.EventTypeWarning, "Resizing", "The volume cannot grow while "+verdict.Reason+". Next: "+verdict.Next)
+			p.events.recordOnClaim(c, corev1.EventTypeWarning, "Resizing", "The volume cannot grow while "+verdict.Reason+". Next: "+verdict.Next)
 		}
 	}
 	if c.Status.Capacity.Storage().Value() >= spec.Request {
@@ -50,16 +51,17 @@ func (p provisioner) grow(pv *corev1.PersistentVolume, c *corev1.PersistentVolum
 	}
 	next := c.DeepCopy()
 	next.Status.AllocatedResources = size
-	switch small := func(one copies.Copy) bool { return one.State == copies.Current && one.Size < spec.Request }; {
-	case spec.Capacity < spec.Request && slices.ContainsFunc(spec.Copies, small):
-		p.showResize(next, corev1.PersistentVolumeClaimControllerResizeInProgress, corev1.PersistentVolumeClaimResizing, "")
+	tooSmall := func(one copies.Copy) bool { return one.State == copies.Current && one.Size < spec.Request }
+	switch {
+	case spec.Capacity < spec.Request && slices.ContainsFunc(spec.Copies, tooSmall):
+		p.setResizeStatus(next, corev1.PersistentVolumeClaimControllerResizeInProgress, corev1.PersistentVolumeClaimResizing, "")
 	case pv.Spec.Capacity.Storage().Value() < spec.Request:
 		larger := pv.DeepCopy()
 		larger.Spec.Capacity = size
 		p.plan.Update(volumeutil.Volumes, larger)
 		return
 	case spec.Capacity < spec.Request:
-		p.showResize(next, corev1.PersistentVolumeClaimNodeResizePending, corev1.PersistentVolumeClaimFileSystemResizePending,
+		p.setResizeStatus(next, corev1.PersistentVolumeClaimNodeResizePending, corev1.PersistentVolumeClaimFileSystemResizePending,
 			"Waiting for the node to grow the file system.")
 	default:
 		next.Status.Capacity = size
@@ -68,14 +70,14 @@ func (p provisioner) grow(pv *corev1.PersistentVolume, c *corev1.PersistentVolum
 		p.finishResize(next, pv)
 		return
 	}
-	p.tellProblems(c, record, "VolumeResizeFailed")
+	p.reportProblems(c, record, "VolumeResizeFailed")
 	if !equality.Semantic.DeepEqual(next.Status, c.Status) {
 		p.plan.UpdateStatus(volumeutil.Claims, next)
 	}
 }
 
-// showResize makes the condition the claim's only one about its expansion.
-func (p provisioner) showResize(c *corev1.PersistentVolumeClaim, status corev1.ClaimResourceStatus, kind corev1.PersistentVolumeClaimConditionType, message string) {
+// setResizeStatus sets the claim's resize status, and replaces its other resize condition with the given one.
+func (p provisioner) setResizeStatus(c *corev1.PersistentVolumeClaim, status corev1.ClaimResourceStatus, kind corev1.PersistentVolumeClaimConditionType, message string) {
 	c.Status.AllocatedResourceStatuses = map[corev1.ResourceName]corev1.ClaimResourceStatus{corev1.ResourceStorage: status}
 	if !slices.ContainsFunc(c.Status.Conditions, func(have corev1.PersistentVolumeClaimCondition) bool { return have.Type == kind }) {
 		c.Status.Conditions = append(slices.DeleteFunc(c.Status.Conditions, aboutResize), corev1.PersistentVolumeClaimCondition{

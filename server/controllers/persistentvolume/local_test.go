@@ -104,9 +104,9 @@ func TestWhatAFolderCannotBe(t *testing.T) {
 		"a folder of one node cannot be shared by several": func(c *claim) {
 			c.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany}
 		},
-		"a folder is no block device":        func(c *claim) { c.Spec.VolumeMode = &block },
-		"claim Selector is not supported":    func(c *claim) { c.Spec.Selector = &metav1.LabelSelector{} },
-		`node "bare" does not say where its`: selected("bare"),
+		"a local directory is not a block device":    func(c *claim) { c.Spec.VolumeMode = &block },
+		"claim Selector is not supported":            func(c *claim) { c.Spec.Selector = &metav1.LabelSelector{} },
+		`node "bare" has not reported its directory`: selected("bare"),
 	} {
 		f := newFixture(t)
 		f.Create(localClass("local"), nodeAt(f, "n", "/data"), nodeAt(f, "bare", ""), newClaim("c", "1Gi", ofClass("local"), selected("n"), change))
@@ -117,7 +117,7 @@ func TestWhatAFolderCannotBe(t *testing.T) {
 	now := storagev1.VolumeBindingImmediate
 	f.Create(localClass("now", func(c *storagev1.StorageClass) { c.VolumeBindingMode = &now }), newClaim("c", "1Gi", ofClass("now")))
 	f.expect("c=Pending:")
-	f.told(`c ProvisioningFailed: class "now" binds at once`)
+	f.told(`c ProvisioningFailed: class "now" binds immediately`)
 }
 
 func TestAnotherNodeIsSelectedWhenTheFirstIsGone(t *testing.T) {

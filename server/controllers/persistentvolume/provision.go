@@ -20,8 +20,9 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// nodePause is how long a node that does not say where its volumes are is given to do so.
-const nodePause = 10 * time.Second
+// retryInterval is how often a claim is planned again while it waits for something that no watch covers, such as free
+// space.
+const retryInterval = 10 * time.Second
 
 // provisioner creates and resizes the volumes of claims.
 type provisioner struct {
@@ -31,35 +32,35 @@ type provisioner struct {
 	events recorder
 }
 
-// provision creates a folder or a disk image for the claim, or asks the class's external provisioner. It reports whether it
+// provision creates a directory or a disk image for the claim, or asks the class's external provisioner. It reports whether it
 // annotated the claim for that provisioner.
 func (p provisioner) provision(c *corev1.PersistentVolumeClaim, className string) (annotated bool) {
 	class := volumeutil.Class(p.view, className)
 	switch {
 	case c.DeletionTimestamp != nil:
 	case class == nil:
-		p.refuse(c, fmt.Sprintf("storageclass.storage.k8s.io %q not found", className))
+		p.reportFailure(c, fmt.Sprintf("storageclass.storage.k8s.io %q not found", className))
 	case class.Provisioner == localvolume.Provisioner:
-		p.provisionFolder(c, class)
+		p.provisionDirectory(c, class)
 	case class.Provisioner == copies.Driver:
 		p.provisionImage(c, class)
 	case strings.HasPrefix(class.Provisioner, "kubernetes.io/"):
-		p.refuse(c, "no volume plugin matched name: "+class.Provisioner)
+		p.reportFailure(c, "no volume plugin matched name: "+class.Provisioner)
 	case p.askProvisioner(c, class.Provisioner):
 		return true
 	default:
-		p.events.tellClaim(c, corev1.EventTypeNormal, "ExternalProvisioning", fmt.Sprintf("Waiting for a volume to be created either by the external "+
+		p.events.recordOnClaim(c, corev1.EventTypeNormal, "ExternalProvisioning", fmt.Sprintf("Waiting for a volume to be created either by the external "+
 			"provisioner '%s' or manually by the system administrator. If volume creation is delayed, please verify that the provisioner "+
 			"is running and correctly registered.", class.Provisioner))
 	}
 	return false
 }
 
-func (p provisioner) refuse(c *corev1.PersistentVolumeClaim, why string) {
-	p.events.tellClaim(c, corev1.EventTypeWarning, "ProvisioningFailed", why)
+func (p provisioner) reportFailure(c *corev1.PersistentVolumeClaim, why string) {
+	p.events.recordOnClaim(c, corev1.EventTypeWarning, "ProvisioningFailed", why)
 }
 
-// askProvisioner names on the claim who is to make its volume, and reports whether that was left to do.
+// askProvisioner annotates the claim with its external provisioner, and reports whether the annotation was missing.
 func (p provisioner) askProvisioner(c *corev1.PersistentVolumeClaim, driver string) bool {
 	if c.Annotations[volumeutil.StorageProvisioner] == driver {
 		return false
@@ -71,10 +72,10 @@ func (p provisioner) askProvisioner(c *corev1.PersistentVolumeClaim, driver stri
 	return true
 }
 
-// provisionFolder makes the volume whose folder the selected node will make.
-func (p provisioner) provisionFolder(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) {
-	if why := unservable(c, class); why != "" {
-		p.refuse(c, why)
+// provisionDirectory creates a local volume. The selected node creates the directory itself.
+func (p provisioner) provisionDirectory(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) {
+	if why := unsupported(c, class); why != "" {
+		p.reportFailure(c, why)
 		return
 	}
 	selected := c.Annotations[volumeutil.SelectedNode]
@@ -85,16 +86,16 @@ func (p provisioner) provisionFolder(c *corev1.PersistentVolumeClaim, class *sto
 	}
 	node, ok := o.Value.(*corev1.Node)
 	if !ok || node.Annotations[localvolume.PathAnnotation] == "" {
-		p.refuse(c, fmt.Sprintf("node %q does not say where its local volumes are: it has no annotation %s", selected, localvolume.PathAnnotation))
-		p.plan.At(p.now.Add(nodePause))
+		p.reportFailure(c, fmt.Sprintf("node %q has not reported its directory for local volumes: the annotation %s is missing", selected, localvolume.PathAnnotation))
+		p.plan.At(p.now.Add(retryInterval))
 		return
 	}
-	p.create(c, folderFor(c, class, node))
+	p.create(c, localVolumeFor(c, class, node))
 }
 
 func (p provisioner) create(c *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) {
 	if volumeutil.Volume(p.view, pv.Name) != nil {
-		p.refuse(c, fmt.Sprintf("volume %q exists already and does not match the claim", pv.Name))
+		p.reportFailure(c, fmt.Sprintf("volume %q already exists and does not match the claim", pv.Name))
 		return
 	}
 	p.plan.Create(volumeutil.Volumes, pv)
@@ -108,32 +109,32 @@ func (p provisioner) reselect(c *corev1.PersistentVolumeClaim, why string) {
 	delete(next.Annotations, volumeutil.SelectedNode)
 	p.plan.Update(volumeutil.Claims, next)
 	p.plan.Report(volumeutil.Claims, c, corev1.EventTypeWarning, "ProvisioningFailed",
-		fmt.Sprintf("node %q %s; another one is selected", c.Annotations[volumeutil.SelectedNode], why))
+		fmt.Sprintf("node %q %s; the scheduler will choose another node", c.Annotations[volumeutil.SelectedNode], why))
 }
 
-// unservable says what the claim or its class asks for that a folder is not, or nothing.
-func unservable(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) string {
+// unsupported explains why a local directory cannot satisfy the claim or its class, or returns "".
+func unsupported(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) string {
 	switch {
 	case c.Annotations[volumeutil.SelectedNode] == "":
-		return fmt.Sprintf("class %q binds at once, before a node is known to make the folder on: make one with volumeBindingMode WaitForFirstConsumer", class.Name)
+		return fmt.Sprintf("class %q binds immediately, but a local directory needs a node first: use a class with volumeBindingMode WaitForFirstConsumer", class.Name)
 	case !volumeutil.SingleWriter(c):
 		return "a folder of one node cannot be shared by several: of the access modes only ReadWriteOnce and ReadWriteOncePod are possible"
 	case c.Spec.VolumeMode != nil && *c.Spec.VolumeMode == corev1.PersistentVolumeBlock:
-		return "a folder is no block device: volumeMode Block is not possible"
+		return "a local directory is not a block device: volumeMode Block is not supported"
 	case c.Spec.Selector != nil:
 		return "claim Selector is not supported"
 	case c.Spec.DataSource != nil || c.Spec.DataSourceRef != nil:
-		return "a folder begins empty: a data source is not supported"
+		return "a local directory always starts empty: a data source is not supported"
 	case len(class.Parameters) > 0:
-		return fmt.Sprintf("class %q has parameters, and provisioner %s knows none", class.Name, localvolume.Provisioner)
+		return fmt.Sprintf("class %q has parameters, but provisioner %s does not support any", class.Name, localvolume.Provisioner)
 	case len(class.MountOptions) > 0:
 		return fmt.Sprintf("Mount options are not supported by the provisioner but StorageClass %q has mount options %v", class.Name, class.MountOptions)
 	}
 	return ""
 }
 
-// folderFor is the volume for the claim on the node.
-func folderFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, node *corev1.Node) *corev1.PersistentVolume {
+// localVolumeFor returns the local volume for the claim on the node.
+func localVolumeFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, node *corev1.Node) *corev1.PersistentVolume {
 	pv := volumeFor(c, class, localvolume.Finalizer)
 	pv.Annotations[localvolume.NodeAnnotation] = node.Name
 	pv.Spec.Local = &corev1.LocalVolumeSource{Path: path.Join(node.Annotations[localvolume.PathAnnotation], pv.Name)}
@@ -141,7 +142,8 @@ func folderFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, n
 	return pv
 }
 
-// volumeFor is the claim's volume without its source. Its name follows from the claim's UID, so it is never made twice.
+// volumeFor returns the claim's volume without a source. Its name is derived from the claim's UID, so it is never created
+// twice.
 func volumeFor(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass, finalizer string) *corev1.PersistentVolume {
 	return &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{Name: volumeutil.VolumeName(c), Finalizers: []string{finalizer},
@@ -162,8 +164,8 @@ func requestOf(c *corev1.PersistentVolumeClaim) resource.Quantity {
 	return *c.Spec.Resources.Requests.Storage()
 }
 
-// resize lets a claim that asks for more have it. A folder has no size of its own; other volumes grow by who made them.
-// Admission has checked that the class allows it.
+// resize expands the volume of a claim that requests more than it has. A local directory has no size, so only the numbers
+// change. Volumes of other drivers are left to those drivers. Admission has checked that the class allows expansion.
 func (p provisioner) resize(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
 	if record := volumeutil.RecordOf(p.view, pv); record != nil {
 		p.grow(pv, c, record)
@@ -175,9 +177,9 @@ func (p provisioner) resize(pv *corev1.PersistentVolume, c *corev1.PersistentVol
 	}
 	switch {
 	case pv.Spec.CSI != nil:
-		p.events.tellClaim(c, corev1.EventTypeNormal, "ExternalExpanding", "waiting for an external controller to expand this PVC")
+		p.events.recordOnClaim(c, corev1.EventTypeNormal, "ExternalExpanding", "waiting for an external controller to expand this PVC")
 	case localvolume.NodeOf(pv) == "":
-		p.events.tellClaim(c, corev1.EventTypeWarning, "ExternalExpanding", "waiting for an external controller to expand this PVC")
+		p.events.recordOnClaim(c, corev1.EventTypeWarning, "ExternalExpanding", "waiting for an external controller to expand this PVC")
 	case pv.Spec.Capacity.Storage().Cmp(want) < 0:
 		next := pv.DeepCopy()
 		next.Spec.Capacity[corev1.ResourceStorage] = want

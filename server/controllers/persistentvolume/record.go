@@ -12,8 +12,9 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// pendingClaim of a record has the namespace and the name of its claim, until the PersistentVolume exists. No pod has used
-// such a record, so it is deleted with its claim. Any other record without a PersistentVolume was retained, and stays.
+// pendingClaim is a record's annotation with the namespace and name of its claim, until the PersistentVolume exists. No
+// pod has used such a record, so it is deleted with its claim. Any other record without a PersistentVolume was retained,
+// and stays.
 const pendingClaim = "volumes.holt.dev/pending-claim"
 
 func pendingClaimKey(record *copies.VolumeCopies) (key fsm.Key, pending bool) {
@@ -48,7 +49,7 @@ func (b *binder) record(record *copies.VolumeCopies) {
 		if !slices.ContainsFunc(record.Spec.Copies, func(c copies.Copy) bool { return volumeutil.Node(b.view, c.Node) != nil }) {
 			b.dropFinalizer(copies.Store, record)
 		}
-	case !pending:
+	case !pending: // nothing to clean up
 	case pv != nil && volumeutil.IsDiskImage(pv):
 		next := record.DeepCopy()
 		delete(next.Annotations, pendingClaim)
@@ -71,7 +72,7 @@ func (b *binder) removeImage(pv *corev1.PersistentVolume) {
 	switch record := volumeutil.RecordOf(b.view, pv); {
 	case record != nil && record.DeletionTimestamp == nil:
 		if reader := volumeutil.CopiedTo(b.view, record.Name); reader != "" {
-			b.events.tell(volumeutil.Volumes, pv, corev1.EventTypeNormal, "VolumeDelete", "waiting until "+reader+" is copied from the volume")
+			b.events.record(volumeutil.Volumes, pv, corev1.EventTypeNormal, "VolumeDelete", "waiting until the volume has been copied to "+reader)
 		} else {
 			b.plan.Delete(copies.Store, record)
 		}
@@ -80,14 +81,15 @@ func (b *binder) removeImage(pv *corev1.PersistentVolume) {
 	case record != nil:
 		for _, c := range record.Spec.Copies {
 			if node := volumeutil.Node(b.view, c.Node); node != nil && !podrules.NodeReady(node) {
-				b.events.tell(volumeutil.Volumes, pv, corev1.EventTypeWarning, "VolumeDelete",
+				b.events.record(volumeutil.Volumes, pv, corev1.EventTypeWarning, "VolumeDelete",
 					"waiting for node "+c.Node+" to remove its disk image; start the node, or delete it if it is gone")
 			}
 		}
 	}
 }
 
-// forgetRecord lets a deleted volume go once its record is gone, or is to stay. It reports whether it changes the volume.
+// forgetRecord removes the finalizer of a deleted volume once its record is gone, or if the record is retained. It reports
+// whether it changed the volume.
 func (b *binder) forgetRecord(pv *corev1.PersistentVolume) bool {
 	if pv.DeletionTimestamp == nil || !volumeutil.IsDiskImage(pv) {
 		return false

@@ -15,11 +15,11 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// reservation is the key of the only plan that creates records and raises their requests. The plans of all keys read the same
-// view, so plans for single claims would give the same bytes or the same port away twice.
+// reservation is the key of the only plan that creates records and raises their requests. All plans of a step read the
+// same view, so separate plans for each claim could hand out the same space or port twice.
 var reservation = fsm.Key{Resource: copies.Store}
 
-// reserve serves the claims that wait for room: the growing volumes, and then the new claims by age.
+// reserve allocates disk space, first to the volumes that are growing and then to new claims, oldest first.
 func (p provisioner) reserve() {
 	room := volumeutil.NewRoom(p.view)
 	free := mirrorPorts{used: map[int32]bool{}, next: ports.FirstMirror}
@@ -43,7 +43,7 @@ func (p provisioner) reserve() {
 	p.plan.Refused = func(v fsm.View, err error) (after controllers.Plan) { // such as while a server is too old for the kind
 		for _, c := range waiting {
 			if volumeutil.Record(v, volumeutil.VolumeName(c)) == nil {
-				recorder{&after, v}.tellClaim(c, corev1.EventTypeWarning, "ProvisioningFailed", err.Error())
+				recorder{&after, v}.recordOnClaim(c, corev1.EventTypeWarning, "ProvisioningFailed", err.Error())
 			}
 		}
 		return after
@@ -78,13 +78,18 @@ func (p provisioner) createRecord(room *volumeutil.Room, free *mirrorPorts, c *c
 	if spec.Mirror != nil {
 		spec.Mirror.Port = free.take()
 		if spec.Mirror.Port > ports.LastMirror {
-			p.refuse(c, fmt.Sprintf("all ports from %d to %d belong to replicated volumes; delete such a volume", ports.FirstMirror, ports.LastMirror))
-			p.plan.At(p.now.Add(nodePause))
+			p.reportFailure(c, fmt.Sprintf("all ports from %d to %d are in use by replicated volumes; delete one of those volumes", ports.FirstMirror, ports.LastMirror))
+			p.plan.At(p.now.Add(retryInterval))
 			return
 		}
 	}
-	p.plan.Create(copies.Store, &copies.VolumeCopies{Spec: *spec, ObjectMeta: metav1.ObjectMeta{Name: volumeutil.VolumeName(c),
-		Annotations: map[string]string{pendingClaim: c.Namespace + "/" + c.Name}}})
+	p.plan.Create(copies.Store, &copies.VolumeCopies{
+		ObjectMeta: metav1.ObjectMeta{
+			Name:        volumeutil.VolumeName(c),
+			Annotations: map[string]string{pendingClaim: c.Namespace + "/" + c.Name},
+		},
+		Spec: *spec,
+	})
 }
 
 // mirrorPorts hands out the free ports of replicated volumes in ascending order.

@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// volume plans for a volume, by what has become of its claim.
+// volume plans the next step for a PersistentVolume, depending on the state of its claim.
 func (b *binder) volume(pv *corev1.PersistentVolume) {
 	if b.forgetRecord(pv) {
 		return
@@ -21,7 +21,7 @@ func (b *binder) volume(pv *corev1.PersistentVolume) {
 	b.forgetNode(pv)
 	ref := pv.Spec.ClaimRef
 	if ref == nil || ref.UID == "" {
-		b.volumePhase(pv, corev1.VolumeAvailable, "")
+		b.setVolumePhase(pv, corev1.VolumeAvailable, "")
 		return
 	}
 	c := volumeutil.Claim(b.view, ref.Namespace, ref.Name)
@@ -29,28 +29,29 @@ func (b *binder) volume(pv *corev1.PersistentVolume) {
 	case c == nil || c.UID != ref.UID:
 		b.release(pv)
 	case c.Spec.VolumeName == pv.Name:
-		b.volumePhase(pv, corev1.VolumeBound, "")
+		b.setVolumePhase(pv, corev1.VolumeBound, "")
 	case c.Spec.VolumeName == "":
-		b.tellMismatch(pv, c)
+		b.reportMismatch(pv, c)
 	case volumeutil.Has(pv, localvolume.ProvisionedBy) && pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete:
-		b.release(pv) // made for the claim, which has found another
+		b.release(pv) // provisioned for a claim that is bound to another volume
 	default:
 		b.unbind(pv)
 	}
 }
 
-// tellMismatch says why a claim does not take the volume that is reserved for it. Else the claim's own plan goes on.
-func (b *binder) tellMismatch(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
+// reportMismatch records Events if a claim cannot use the volume that is reserved for it because their volume modes
+// differ. Otherwise the claim's own plan completes the binding.
+func (b *binder) reportMismatch(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) {
 	if volumeutil.SameMode(pv, c) {
 		return
 	}
-	b.events.tell(volumeutil.Volumes, pv, corev1.EventTypeWarning, "VolumeMismatch",
+	b.events.record(volumeutil.Volumes, pv, corev1.EventTypeWarning, "VolumeMismatch",
 		fmt.Sprintf("Cannot bind PersistentVolume to requested PersistentVolumeClaim %q due to incompatible volumeMode.", c.Name))
-	b.events.tellClaim(c, corev1.EventTypeWarning, "VolumeMismatch",
+	b.events.recordOnClaim(c, corev1.EventTypeWarning, "VolumeMismatch",
 		fmt.Sprintf("Cannot bind PersistentVolume %q to requested PersistentVolumeClaim due to incompatible volumeMode.", pv.Name))
 }
 
-// unbind gives a volume back whose claim is bound elsewhere. What a user has reserved stays reserved.
+// unbind frees a volume whose claim is bound to another volume. A reservation that a user made stays in place.
 func (b *binder) unbind(pv *corev1.PersistentVolume) {
 	next := pv.DeepCopy()
 	if volumeutil.Has(pv, volumeutil.BoundByController) {
@@ -62,10 +63,10 @@ func (b *binder) unbind(pv *corev1.PersistentVolume) {
 	b.plan.Update(volumeutil.Volumes, next)
 }
 
-// release does with a volume whose claim is gone what its policy says.
+// release applies the reclaim policy to a volume whose claim is gone.
 func (b *binder) release(pv *corev1.PersistentVolume) {
 	if pv.Status.Phase != corev1.VolumeReleased && pv.Status.Phase != corev1.VolumeFailed {
-		b.volumePhase(pv, corev1.VolumeReleased, "")
+		b.setVolumePhase(pv, corev1.VolumeReleased, "")
 		return
 	}
 	switch pv.Spec.PersistentVolumeReclaimPolicy {
@@ -80,7 +81,8 @@ func (b *binder) release(pv *corev1.PersistentVolume) {
 	}
 }
 
-// remove deletes a volume that was made here; its node does the rest. Other volumes are left to their provisioner or CSI driver.
+// remove deletes a volume that Holt provisioned, and its node then removes the data. Other volumes are left to their
+// provisioner or CSI driver.
 func (b *binder) remove(pv *corev1.PersistentVolume) {
 	switch by := pv.Annotations[localvolume.ProvisionedBy]; {
 	case volumeutil.IsDiskImage(pv):
@@ -94,15 +96,15 @@ func (b *binder) remove(pv *corev1.PersistentVolume) {
 	}
 }
 
-// fail shows that a volume cannot be reclaimed, once.
+// fail marks a volume that cannot be reclaimed as Failed, and records an Event the first time.
 func (b *binder) fail(pv *corev1.PersistentVolume, reason, message string) {
-	if b.volumePhase(pv, corev1.VolumeFailed, message) {
+	if b.setVolumePhase(pv, corev1.VolumeFailed, message) {
 		b.plan.Report(volumeutil.Volumes, pv, corev1.EventTypeWarning, reason, message)
 	}
 }
 
-// volumePhase sets a volume's phase, and reports whether that changes it.
-func (b *binder) volumePhase(pv *corev1.PersistentVolume, phase corev1.PersistentVolumePhase, message string) bool {
+// setVolumePhase sets a volume's phase, and reports whether that changes it.
+func (b *binder) setVolumePhase(pv *corev1.PersistentVolume, phase corev1.PersistentVolumePhase, message string) bool {
 	if pv.Status.Phase == phase {
 		return false
 	}
@@ -115,7 +117,7 @@ func (b *binder) volumePhase(pv *corev1.PersistentVolume, phase corev1.Persisten
 	return true
 }
 
-// forgetNode lets a volume go whose node is gone for good, and its folder with it.
+// forgetNode removes the finalizer of a deleted local volume whose Node is gone, because no agent is left to do so.
 func (b *binder) forgetNode(pv *corev1.PersistentVolume) {
 	node := localvolume.NodeOf(pv)
 	if node == "" || pv.DeletionTimestamp == nil || !slices.Equal(pv.Finalizers, []string{localvolume.Finalizer}) {

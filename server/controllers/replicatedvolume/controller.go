@@ -17,7 +17,8 @@ import (
 
 const name = "volume-mirror-controller"
 
-// retryInterval is how often a blocked plan is made again. Room, budgets and third nodes are not watched.
+// retryInterval is how often a blocked plan is retried, because free space, disruption budgets and other nodes are not
+// watched.
 const retryInterval = 10 * time.Second
 
 // New returns the controller for one term.
@@ -42,7 +43,9 @@ func New() controllers.Controller {
 			if all[key.Name] == nil {
 				all[key.Name] = &timers{}
 			}
-			volume{view: v, room: room.In(v), now: now, plan: &p, timers: all[key.Name], record: o.Value.(*copies.VolumeCopies).DeepCopy()}.tend()
+			record := o.Value.(*copies.VolumeCopies).DeepCopy()
+			vol := volume{view: v, room: room.In(v), now: now, plan: &p, timers: all[key.Name], record: record}
+			vol.reconcile()
 			return p
 		},
 	}
@@ -69,9 +72,9 @@ func onNode(v fsm.View, node *fsm.Object) (keys []fsm.Key) {
 	return keys
 }
 
-// timers are what the leader remembers of one volume. A new leader counts anew.
+// timers are what the leader remembers of one volume. A new leader starts counting again.
 type timers struct {
-	// stalled is since when the primary has the volume open without a pod, or waits for its usable peer.
+	// stalled is since when the primary has had the volume open without a pod, or has been waiting for its usable peer.
 	stalled time.Time
 	// replaced is when the leader last replaced a copy.
 	replaced time.Time
@@ -87,13 +90,20 @@ type volume struct {
 	record *copies.VolumeCopies // the plan owns it
 }
 
-// tend changes the record at most once. That write leads to the next plan.
-func (v volume) tend() {
-	switch mirror := v.record.Spec.Mirror; {
-	case mirror == nil:
+// reconcile changes the record at most once. That write leads to the next plan.
+func (v volume) reconcile() {
+	mirror := v.record.Spec.Mirror
+	if mirror == nil {
 		v.dropRetired()
-	case mirror.Restored, v.namePrimary(), v.withdrawMove(), v.replaceStale(), v.dropRetired():
-	default:
+		return
+	}
+	if mirror.Restored {
+		return // a restored record must not change until its copies have connected
+	}
+
+	// Each step reports whether it changed the record, and the first change skips the remaining steps.
+	changed := v.switchPrimary() || v.withdrawMove() || v.replaceStale() || v.dropRetired()
+	if !changed {
 		v.evictMisplaced()
 	}
 }
@@ -109,7 +119,7 @@ func (v volume) dropRetired() bool {
 	}
 	node := s.Copies[i].Node
 	s.Copies = slices.Delete(s.Copies, i, i+1)
-	v.write(corev1.EventTypeNormal, "CopyDropped", "Forgot the Retired copy on node %s, which was removed", node)
+	v.write(corev1.EventTypeNormal, "CopyDropped", "Dropped the Retired copy on node %s because the node was removed", node)
 	return true
 }
 
@@ -142,7 +152,7 @@ func (v volume) write(eventType, reason, format string, args ...any) {
 	v.plan.Report(n.Resource, n.About, n.Type, n.Reason, n.Message)
 }
 
-// blocked says once why the leader cannot act, and asks for another plan.
+// blocked records an Event that explains why the leader cannot act, and schedules a retry.
 func (v volume) blocked(reason, format string, args ...any) {
 	volumeevents.Tell(v.view, v.plan, name, v.note(corev1.EventTypeWarning, reason, format, args...))
 	v.plan.At(v.now.Add(retryInterval))

@@ -1,14 +1,14 @@
-// Package replicatedvolume is the leader's part of replicated volumes. It names the primary, and replaces copies.
+// Package replicatedvolume is the leader's part of replicated volumes. It chooses the primary and replaces copies.
 //
-// The primary follows the pod. Without a pod it leaves a lost node, and a copy that has failed or is to move, because only
-// the primary's agent can declare a copy Stale. Only a Stale copy is replaced. The primary also leaves a copy that keeps Waiting
-// beside a usable peer.
+// The primary follows the pod. When there is no pod, it moves away from a lost node, and from a copy that has failed or is
+// being moved. That is necessary because only a Stale copy is replaced, and only the primary's agent can declare a copy
+// Stale. The primary also moves away from a copy that stays Waiting although its peer is usable.
 //
 // Invariants:
 //
 //   - A pod on a node that is not lost keeps a working volume. So two pods on two nodes never take turns.
 //   - A copy is replaced only while its peer is usable, because a Stale copy may be the last data that is left.
-//   - A record that was restored from a backup does not change until its copies have met.
+//   - A record that was restored from a backup does not change until its copies have connected.
 //
-// The safety of the data does not depend on this package or on its clock. agent/volume/replicated/DESIGN.md has those rules.
+// The safety of the data does not depend on this package or on its clock. See agent/volume/replicated/DESIGN.md.
 package replicatedvolume

@@ -14,8 +14,9 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// evictMisplaced evicts a pod whose node's copy has failed, is to move, or is not Current. The last happens if a copy falls
-// behind just after the pod was scheduled. The pods of nodes that are not Ready are left to package nodelifecycle.
+// evictMisplaced evicts a pod if the copy on its node has failed, is being moved, or is not Current. The last case occurs
+// when a copy falls behind just after the pod was scheduled. Pods on nodes that are not Ready are left to package
+// nodelifecycle.
 func (v volume) evictMisplaced() {
 	s := &v.record.Spec
 	for _, pod := range v.pods() {
@@ -36,17 +37,18 @@ func (v volume) evictMisplaced() {
 		case own.Failed:
 			why = "the copy on node " + node + " has failed"
 		default:
-			why = "the copy on node " + node + " is to move"
+			why = "the copy on node " + node + " is being moved"
 		}
 		if err := v.evict(pod, why); err != nil {
-			v.blocked("EvictionBlocked", "Pod %s should leave, because %s. It is not evicted: %v. Delete the pod, if it may stop", pod.Name, why, err)
+			v.blocked("EvictionBlocked", "Pod %s needs to move because %s, but it cannot be evicted: %v. Delete the pod if it is safe to stop it", pod.Name, why, err)
 			continue
 		}
 		return // pods may share a budget
 	}
 }
 
-// evict charges the pod's disruption budgets. It deletes the pod when the budgets have stored the charge.
+// evict first charges the eviction to the pod's disruption budgets. A later plan, which sees the stored charge, deletes
+// the pod.
 func (v volume) evict(pod *corev1.Pod, why string) error {
 	if !failover.Movable(v.view, pod, v.node(pod.Spec.NodeName)) {
 		return errors.New("no controller would replace it on another node")
@@ -58,8 +60,8 @@ func (v volume) evict(pod *corev1.Pod, why string) error {
 	for _, o := range pdb.Of(v.view, pod) {
 		if b := o.Value.(*policyv1.PodDisruptionBudget); pdb.Costs(b, pod, v.now) {
 			b = b.DeepCopy()
-			if pdb.Spend(b, pod, v.now) != nil {
-				return errors.New("the disruption budget " + b.Name + " allows no eviction")
+			if err := pdb.Spend(b, pod, v.now); err != nil {
+				return errors.New("the disruption budget " + b.Name + " does not allow an eviction")
 			}
 			charged = append(charged, b)
 		}
@@ -72,7 +74,7 @@ func (v volume) evict(pod *corev1.Pod, why string) error {
 		victim := pod.DeepCopy()
 		podutil.SetCondition(victim, corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue, ObservedGeneration: pod.Generation,
 			LastTransitionTime: metav1.NewTime(v.now).Rfc3339Copy(), Reason: "EvictionByVolumeMirror", Message: why})
-		n := v.note(corev1.EventTypeNormal, "PodEvicted", "Evicted pod %s, because %s", pod.Name, why)
+		n := v.note(corev1.EventTypeNormal, "PodEvicted", "Evicted pod %s because %s", pod.Name, why)
 		v.plan.Delete("pods", victim)
 		v.plan.Report(n.Resource, n.About, n.Type, n.Reason, n.Message)
 	}

@@ -58,7 +58,8 @@ func (w *world) addNode(name string, offer copies.Offer) {
 
 func (w *world) setReady(node string, status corev1.ConditionStatus) {
 	ct.EditStatus(w.Cluster, node, func(n *corev1.Node) {
-		n.Status.Conditions[0].Status, n.Status.Conditions[0].LastTransitionTime = status, metav1.NewTime(w.Now)
+		n.Status.Conditions[0].Status = status
+		n.Status.Conditions[0].LastTransitionTime = metav1.NewTime(w.Now)
 	})
 }
 

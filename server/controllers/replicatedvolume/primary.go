@@ -15,69 +15,74 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// stallTimeout is how long a primary may take to close a volume without pods, or to meet its peer after a reboot.
+// stallTimeout is how long a primary may take to close a volume without pods, or to reach its peer after a reboot.
 // Taking the volume from such a primary costs a resync.
 const stallTimeout = 15 * time.Second
 
-// namePrimary makes the primary's peer the primary, if there is a reason and the primary can let go.
-func (v volume) namePrimary() bool {
+// switchPrimary makes the primary's peer the new primary, if there is a reason to and the old primary can give the volume
+// up. It reports whether it changed the record.
+func (v volume) switchPrimary() bool {
 	s := &v.record.Spec
-	old := s.On(s.Mirror.Primary)
+	primary := s.On(s.Mirror.Primary)
 	peer := s.PeerOf(s.Mirror.Primary)
-	since := v.stalled
+	stalledSince := v.stalled
 	v.stalled = time.Time{}
-	if old == nil || peer == nil || peer.State != copies.Current {
+	if primary == nil || peer == nil || peer.State != copies.Current {
 		return false
 	}
-	there := v.podsOn(old.Node)
-	wanted := slices.ContainsFunc(v.podsOn(peer.Node), podutil.Active)
-	kept := slices.ContainsFunc(there, podutil.Active)
-	node := v.node(old.Node)
+
+	primaryPods := v.podsOn(primary.Node)
+	neededOnPeer := slices.ContainsFunc(v.podsOn(peer.Node), podutil.Active)
+	neededOnPrimary := slices.ContainsFunc(primaryPods, podutil.Active)
+	node := v.node(primary.Node)
 	lost := node == nil || fence.Lost(node)
-	open := s.Mirror.InUse && !lost && old.State == copies.Current && !old.Waiting
+	open := s.Mirror.InUse && !lost && primary.State == copies.Current && !primary.Waiting
+
 	why := ""
-	patient := open
+	waitForTimeout := open
 	switch {
-	case old.State != copies.Current: // only a Current primary can confirm its peer
-		why = "the copy on node " + old.Node + " is " + string(old.State)
+	case primary.State != copies.Current: // only a Current primary can confirm its peer
+		why = "the copy on node " + primary.Node + " is " + string(primary.State)
 	case !v.usable(peer.Node):
 		return false
-	case lost && (wanted || !kept):
-		why = "node " + old.Node + " is lost"
-	case old.Failed:
-		why = "the copy on node " + old.Node + " has failed"
-	case wanted && !kept:
+	case lost && (neededOnPeer || !neededOnPrimary):
+		why = "node " + primary.Node + " is lost"
+	case primary.Failed:
+		why = "the copy on node " + primary.Node + " has failed"
+	case neededOnPeer && !neededOnPrimary:
 		why = "a pod needs the volume there"
-	case old.Waiting:
-		why = "the copy on node " + old.Node + " waits for its peer, and does not reach it"
-		patient = true
-	case kept:
+	case primary.Waiting:
+		why = "the copy on node " + primary.Node + " is waiting for its peer and cannot reach it"
+		waitForTimeout = true
+	case neededOnPrimary:
 		return false
-	case mustLeave(old, peer):
-		why = "the copy on node " + old.Node + " is to move"
+	case mustLeave(primary, peer):
+		why = "the copy on node " + primary.Node + " is being moved"
 	default:
 		return false
 	}
-	if open && len(there) > 0 {
+
+	if open && len(primaryPods) > 0 {
 		return false
 	}
-	if patient {
-		v.stalled = cmp.Or(since, v.now)
+	if waitForTimeout {
+		v.stalled = cmp.Or(stalledSince, v.now)
 		if !v.reached(v.stalled.Add(stallTimeout)) {
 			return false
 		}
 	}
 	s.NamePrimary(peer.Node)
-	v.write(corev1.EventTypeNormal, "PrimaryChanged", "Node %s is the primary now, because %s", peer.Node, why)
+	v.write(corev1.EventTypeNormal, "PrimaryChanged", "Node %s is now the primary because %s", peer.Node, why)
 	return true
 }
 
-// mustLeave reports whether the primary should go from a copy to its peer. If both copies are to move, the standby moves first.
+// mustLeave reports whether the primary should switch from a copy to its peer. If both copies are being moved, the standby
+// moves first.
 func mustLeave(own, peer *copies.Copy) bool {
-	return own.Failed || own.MoveTo != "" && peer.MoveTo == ""
+	return own.Failed || (own.MoveTo != "" && peer.MoveTo == "")
 }
 
-// pods returns the pods that have a node and may use the volume, also those that are terminating.
+// pods returns the pods that have a node and may use the volume, including terminating pods.
 func (v volume) pods() (all []*corev1.Pod) {
 	c := v.claim()
 	if c == nil {

@@ -75,10 +75,14 @@ func TestThePrimaryOfAnUnusedVolume(t *testing.T) {
 		"restored":    {[]string{"a"}, func(s *copies.Spec) { s.Mirror.Restored = true }, onA},
 		"failed":      {nil, func(s *copies.Spec) { s.On("a").Failed = true }, onB},
 		"moves":       {nil, func(s *copies.Spec) { s.On("a").MoveTo = "c" }, onB},
-		"both move":   {nil, func(s *copies.Spec) { s.On("a").MoveTo, s.On("b").MoveTo = "c", "c" }, onA},
+		"both move": {nil, func(s *copies.Spec) {
+			s.On("a").MoveTo = "c"
+			s.On("b").MoveTo = "c"
+		}, onA},
 		"being resynced": {nil, func(s *copies.Spec) {
 			s.Join("a")
-			s.Mirror.InUse, s.On("b").Waiting = true, true
+			s.Mirror.InUse = true
+			s.On("b").Waiting = true
 		}, "a1=Joining *b2=Current"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -151,7 +155,7 @@ func TestAPrimaryThatKeepsWaitingGivesWayToAUsablePeer(t *testing.T) {
 	w.want(onA)
 	w.pass(time.Second)
 	w.want(onB)
-	w.wantEvent("PrimaryChanged", "waits for its peer")
+	w.wantEvent("PrimaryChanged", "is waiting for its peer")
 	w.edit(func(s *copies.Spec) { s.FencePeer("b") })
 	w.wantEvicted("old", true)
 }

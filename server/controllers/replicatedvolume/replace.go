@@ -12,17 +12,18 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// failurePause spaces the replacements of failed copies, because a new copy on a broken disk fails at once.
-const failurePause = time.Minute
+// failureDelay is the minimum time between replacements of failed copies, because a new copy on a broken disk fails at
+// once.
+const failureDelay = time.Minute
 
 // withdrawMove cancels a move whose target cannot take the copy. The copy would otherwise stay disconnected.
 func (v volume) withdrawMove() bool {
 	for i := range v.record.Spec.Copies {
 		c := &v.record.Spec.Copies[i]
 		if to := c.MoveTo; to != "" {
-			if why := v.refusal(to); why != "" {
+			if why := v.whyUnfit(to); why != "" {
 				c.MoveTo = ""
-				v.write(corev1.EventTypeWarning, "MoveWithdrawn", "The copy on node %s stays, because node %s %s", c.Node, to, why)
+				v.write(corev1.EventTypeWarning, "MoveWithdrawn", "The copy on node %s was not moved because node %s %s", c.Node, to, why)
 				return true
 			}
 		}
@@ -48,67 +49,76 @@ func (v volume) replaceStale() bool {
 		if to == "" && old.Failed && v.ready(from) {
 			to = from
 		} else if to == "" {
-			v.blocked("NoNodeForCopy", "The copy on node %s is not replaced, although %s: %s", from, why, v.refusals())
+			v.blocked("NoNodeForCopy", "The copy on node %s must be replaced because %s, but no node is available: %s", from, why, v.whyNoThirdNode())
 			return false
 		}
 	}
-	// A Retired copy on the target begins anew. The server draws a secret in place of the empty one.
+	// A Retired copy on the target node starts from scratch. The server generates a secret to replace the empty one.
 	s.Copies = slices.DeleteFunc(s.Copies, func(c copies.Copy) bool { return c.Node == to && c.State == copies.Retired })
 	s.Replace(from, to, "")
 	v.room.Take(v.record.Name, s)
 	v.replaced = v.now
-	v.write(corev1.EventTypeNormal, "CopyReplaced", "A new copy on node %s replaces the copy on node %s, because %s", to, from, why)
+	v.write(corev1.EventTypeNormal, "CopyReplaced", "A new copy on node %s replaces the copy on node %s because %s", to, from, why)
 	return true
 }
 
-// whyReplace is empty if the copy is to stay for now.
+// whyReplace returns the reason to replace a copy, or "" if the copy should stay for now.
 func (v volume) whyReplace(c *copies.Copy) string {
 	switch node := v.node(c.Node); {
 	case c.MoveTo != "":
-		return "it is to move"
+		return "it is being moved"
 	case node == nil:
 		return "its node was removed"
-	case c.Failed && v.reached(v.replaced.Add(failurePause)):
+	case c.Failed && v.reached(v.replaced.Add(failureDelay)):
 		return "it has failed"
-	// After an outage of both nodes, the standby gets its whole time to follow the primary.
-	case !podrules.NodeReady(node) && v.reached(changed(node).Add(copies.ReplaceAfter)) &&
-		v.reached(changed(v.node(v.record.Spec.Mirror.Primary)).Add(copies.ReplaceAfter)):
-		return "its node has been away for 10 minutes"
+	case !podrules.NodeReady(node) && v.replacementDue(node):
+		return "its node has not been Ready for 10 minutes"
 	}
 	return ""
 }
 
-// changed returns when the node's readiness last changed.
-func changed(node *corev1.Node) time.Time {
+// replacementDue reports whether an unready node has had its time to come back. That time also restarts when the primary's
+// node changes its readiness, so after an outage of both nodes the standby gets the full period to follow the primary.
+func (v volume) replacementDue(node *corev1.Node) bool {
+	if !v.reached(readinessChangedAt(node).Add(copies.ReplaceAfter)) {
+		return false
+	}
+	primary := v.node(v.record.Spec.Mirror.Primary)
+	return v.reached(readinessChangedAt(primary).Add(copies.ReplaceAfter))
+}
+
+// readinessChangedAt returns when the node's readiness last changed.
+func readinessChangedAt(node *corev1.Node) time.Time {
 	if c := podrules.NodeReadyCondition(node); c != nil {
 		return c.LastTransitionTime.Time
 	}
 	return node.CreationTimestamp.Time
 }
 
-// thirdNode returns the best node for a new copy, or nothing. A Retired copy bars its node only if that copy has failed.
+// thirdNode returns the best node for a new copy, or "". A Retired copy rules out its node only if that copy has failed.
 func (v volume) thirdNode() string {
 	s := v.record.Spec.Clone()
 	s.Copies = slices.DeleteFunc(s.Copies, func(c copies.Copy) bool { return c.State == copies.Retired && !c.Failed })
 	return v.room.Standby(&s, v.claim())
 }
 
-// refusal says why a node cannot take a new copy, or nothing. The text follows the words "node NAME".
-func (v volume) refusal(node string) string {
+// whyUnfit explains why a node cannot take a new copy, or returns "". The text follows the words "node NAME".
+func (v volume) whyUnfit(node string) string {
 	if c := v.record.Spec.On(node); c != nil && (c.State != copies.Retired || c.Failed) {
-		return "has a copy already"
-	} else if !v.ready(node) {
+		return "already has a copy"
+	}
+	if !v.ready(node) {
 		return "is not Ready"
 	}
 	return v.room.Refusal(node, &v.record.Spec)
 }
 
-// refusals explains why thirdNode has found no node.
-func (v volume) refusals() string {
+// whyNoThirdNode explains why thirdNode has found no node.
+func (v volume) whyNoThirdNode() string {
 	var all []string
 	for o := range v.view.List("nodes", "") {
 		if v.record.Spec.On(o.Name) == nil && len(all) < 3 {
-			all = append(all, "node "+o.Name+" "+cmp.Or(v.refusal(o.Name), "is cordoned, or outside the class's topologies"))
+			all = append(all, "node "+o.Name+" "+cmp.Or(v.whyUnfit(o.Name), "is cordoned, or outside the class's topologies"))
 		}
 	}
 	return cmp.Or(strings.Join(all, "; "), "there is no third node; add one")

@@ -14,14 +14,14 @@ type Note struct {
 	controllers.Event
 }
 
-// Tell plans the event, unless source has noted the same already: a plan is made again and again, and nothing is written
-// in a cluster where nothing happens.
+// Tell plans the Event, unless source has already recorded the same one. Plans run repeatedly, and an idle cluster must
+// not write anything.
 func Tell(v fsm.View, p *controllers.Plan, source string, n Note) {
 	namespace := n.About.GetNamespace()
 	if namespace == "" {
 		namespace = metav1.NamespaceDefault
 	}
-	if _, told := v.Get(fsm.Key{Resource: "events", Namespace: namespace, Name: n.Name(source, n.About)}); !told {
+	if _, exists := v.Get(fsm.Key{Resource: "events", Namespace: namespace, Name: n.Name(source, n.About)}); !exists {
 		p.Record(n.Resource, n.About, n.Type, n.Reason, n.Message)
 	}
 }

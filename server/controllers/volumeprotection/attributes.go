@@ -12,19 +12,20 @@ import (
 
 const attributes = "volumeattributesclasses.storage.k8s.io"
 
-// NewAttributes returns the controller of the classes of volumes' attributes.
+// NewAttributes returns the controller that protects VolumeAttributesClasses.
 func NewAttributes() controllers.Controller {
 	return controllers.Controller{
 		Name:    "vac-protection-controller",
-		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{attributes: controllers.Self, claims: leaving, volumes: leaving},
+		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{attributes: controllers.Self, claims: terminatingClasses, volumes: terminatingClasses},
 		Plan: func(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 			return release(v, key, admission.AttributesProtection, func(fsm.Value) bool { return classInUse(v, key.Name) })
 		},
 	}
 }
 
-// leaving returns the classes that are to go: a claim or volume may have been the last that kept one.
-func leaving(v fsm.View, _ *fsm.Object) []fsm.Key {
+// terminatingClasses returns the classes that are being deleted, because the changed claim or volume may have been their
+// last user.
+func terminatingClasses(v fsm.View, _ *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
 	for o := range v.List(attributes, "") {
 		if o.Value.GetDeletionTimestamp() != nil {
@@ -43,8 +44,8 @@ func classInUse(v fsm.View, class string) bool {
 			continue
 		}
 		modifying := c.Status.ModifyVolumeStatus
-		if is(c.Spec.VolumeAttributesClassName) || is(c.Status.CurrentVolumeAttributesClassName) ||
-			modifying != nil && modifying.TargetVolumeAttributesClassName == class {
+		isTarget := modifying != nil && modifying.TargetVolumeAttributesClassName == class
+		if is(c.Spec.VolumeAttributesClassName) || is(c.Status.CurrentVolumeAttributesClassName) || isTarget {
 			return true
 		}
 	}

@@ -52,7 +52,8 @@ func usedBy(v fsm.View, claim *corev1.PersistentVolumeClaim, match func(*corev1.
 // that waits for the deletion of its own claim, in the foreground, does not protect that claim.
 func protected(v fsm.View, claim *corev1.PersistentVolumeClaim) bool {
 	return usedBy(v, claim, func(pod *corev1.Pod) bool {
-		return pod.Spec.NodeName != "" && !(podutil.Forced(pod) && metav1.IsControlledBy(claim, pod))
+		waitsForClaim := podutil.Forced(pod) && metav1.IsControlledBy(claim, pod)
+		return pod.Spec.NodeName != "" && !waitsForClaim
 	})
 }
 

@@ -29,7 +29,7 @@ func NewVolumes() controllers.Controller {
 	}
 }
 
-// release plans the end of an object's protection if it is to go and is not in use.
+// release removes the finalizer from an object that is being deleted and is not in use.
 func release(v fsm.View, key fsm.Key, finalizer string, used func(fsm.Value) bool) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)

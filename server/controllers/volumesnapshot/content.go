@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// roomPause is the time after which a content looks again for room on its node.
-const roomPause = 10 * time.Second
+// spaceRetryDelay is how long a content waits before it checks again for free space on its node.
+const spaceRetryDelay = 10 * time.Second
 
 type content = snapshotv1.VolumeSnapshotContent
 
@@ -35,15 +35,20 @@ func (p *planner) content(c *content) {
 		p.deleteContent(c, record)
 		return
 	}
-	if c.DeletionTimestamp == nil && p.addFinalizer(p.key, contentFinalizer) {
-		return
+	if c.DeletionTimestamp == nil {
+		added := p.addFinalizer(p.key, contentFinalizer)
+		if added {
+			return
+		}
 	}
+
 	old := ptr.Deref(c.Status, snapshotv1.VolumeSnapshotContentStatus{})
 	next := old
 	var err error
 	switch {
 	case record != nil && record.DeletionTimestamp == nil:
-		next.SnapshotHandle, err = &record.Name, problemOf(record)
+		next.SnapshotHandle = &record.Name
+		err = problemOf(record)
 	case record != nil || old.SnapshotHandle != nil || c.Spec.Source.VolumeHandle == nil:
 		err = fmt.Errorf("no volume snapshot has the handle %q; see kubectl get volumecopies", key.Name)
 	default:
@@ -63,7 +68,8 @@ func (p *planner) content(c *content) {
 	p.setStatus(&old, &next)
 }
 
-// takenAt returns the time of a record that has just become ready. The agent may have waited long for the volume to be unused.
+// takenAt returns the creation time for a record that has just become ready. For a new snapshot that is now, because the
+// agent may have waited a long time for the volume to be unused.
 func (p *planner) takenAt(c *content, record *copies.VolumeCopies) time.Time {
 	if c.Spec.Source.SnapshotHandle != nil {
 		return record.CreationTimestamp.Time
@@ -74,7 +80,8 @@ func (p *planner) takenAt(c *content, record *copies.VolumeCopies) time.Time {
 // problemOf returns the reason why the agent cannot fill or keep a volume snapshot's image.
 func problemOf(record *copies.VolumeCopies) error {
 	for _, c := range record.Spec.Copies {
-		if c.State == copies.Current && (c.Failed || c.Problem != "" && record.Spec.Capacity == 0) {
+		cannotFill := c.Problem != "" && record.Spec.Capacity == 0
+		if c.State == copies.Current && (c.Failed || cannotFill) {
 			return fmt.Errorf("node %s: %s", c.Node, c.Problem)
 		}
 	}
@@ -107,7 +114,7 @@ func (p *planner) createRecord(c *content, name string) error {
 	record.Spec.MayPause = record.Spec.MayPause || class.Parameters["mayPause"] == "true"
 	room := p.room.In(p.view)
 	if refusal := room.Refusal(source.Node, &record.Spec); refusal != "" {
-		p.At(p.now.Add(roomPause))
+		p.At(p.now.Add(spaceRetryDelay))
 		return fmt.Errorf("node %s %s; delete volumes or volume snapshots there, or move the volume", source.Node, refusal)
 	}
 	room.Take(name, &record.Spec)
@@ -130,7 +137,7 @@ func (p *planner) deleteContent(c *content, record *copies.VolumeCopies) {
 	}
 	if reader := volumeutil.CopiedTo(p.view, record.Name); reader != "" {
 		p.watch(fsm.Key{Resource: copies.Store, Name: reader})
-		p.tell(corev1.EventTypeNormal, "SnapshotDeletePending", fmt.Sprintf("waiting until the volume %s is restored", reader))
+		p.recordEvent(corev1.EventTypeNormal, "SnapshotDeletePending", fmt.Sprintf("waiting until the volume %s is restored", reader))
 		return
 	}
 	p.Delete(copies.Store, record.DeepCopy())

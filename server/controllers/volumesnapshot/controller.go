@@ -14,7 +14,7 @@ import (
 
 const name = "volume-snapshot-controller"
 
-// ownFinalizer marks a volume snapshot as Holt's, also when its claim, class and content are gone.
+// ownFinalizer marks a volume snapshot as Holt's, even when its claim, class and content are gone.
 // The other finalizers are those of Kubernetes' controller.
 const (
 	ownFinalizer     = "volumes.holt.dev/snapshot"
@@ -24,10 +24,10 @@ const (
 	claimFinalizer   = "snapshot.storage.kubernetes.io/pvc-as-source-protection"
 )
 
-// controller has what plans remember.
+// controller holds the state that is kept between plans.
 type controller struct {
 	readers readers
-	// untaken has the volume snapshots that still need their claims, as the readers of these claims.
+	// untaken maps each claim to its volume snapshots that have not been taken yet.
 	untaken readers
 	room    volumeutil.SharedRoom
 }

@@ -40,13 +40,14 @@ func (p *planner) snapshot(s *snapshot) {
 			p.removeFinalizers(p.key, ownFinalizer, sourceFinalizer, boundFinalizer)
 		}
 	case bound:
-		if !p.addFinalizer(p.key, ownFinalizer) {
-			p.showContent(s, c)
+		added := p.addFinalizer(p.key, ownFinalizer)
+		if !added {
+			p.copyContentStatus(s, c)
 		}
 	case c != nil:
 		p.bind(s, c)
-	case !marked && p.otherDriver(s):
-	case claimOf(s) == "" || s.Status != nil && s.Status.BoundVolumeSnapshotContentName != nil:
+	case !marked && p.otherDriver(s): // left to that driver's controller
+	case claimOf(s) == "" || (s.Status != nil && s.Status.BoundVolumeSnapshotContentName != nil):
 		p.fail(s, "SnapshotContentMissing", fmt.Errorf("VolumeSnapshotContent %q does not exist", key.Name))
 	default:
 		if err := p.createContent(s); err != nil {
@@ -56,7 +57,7 @@ func (p *planner) snapshot(s *snapshot) {
 }
 
 // otherDriver reports whether a volume snapshot without a content belongs to another driver.
-// Holt answers for all other volume snapshots, because the cluster may have no other controller.
+// Holt handles all other volume snapshots, because the cluster may have no other controller.
 func (p *planner) otherDriver(s *snapshot) bool {
 	driver := ""
 	if s.Spec.VolumeSnapshotClassName != nil {
@@ -65,7 +66,8 @@ func (p *planner) otherDriver(s *snapshot) bool {
 		}
 	}
 	if claimOf(s) != "" {
-		if claim := volumeutil.Claim(p.view, s.Namespace, p.watch(claimKey(s.Namespace, claimOf(s))).Name); claim != nil {
+		key := p.watch(claimKey(s.Namespace, claimOf(s)))
+		if claim := volumeutil.Claim(p.view, key.Namespace, key.Name); claim != nil {
 			driver = cmp.Or(p.driverOf(claim), driver)
 		}
 	}
@@ -75,7 +77,10 @@ func (p *planner) otherDriver(s *snapshot) bool {
 // driverOf returns the CSI driver or the provisioner of a claim's volume, or nothing if it has neither.
 func (p *planner) driverOf(claim *corev1.PersistentVolumeClaim) string {
 	if pv := volumeutil.Volume(p.view, claim.Spec.VolumeName); pv != nil {
-		return ptr.Deref(pv.Spec.CSI, corev1.CSIPersistentVolumeSource{Driver: pv.Annotations[localvolume.ProvisionedBy]}).Driver
+		if pv.Spec.CSI != nil {
+			return pv.Spec.CSI.Driver
+		}
+		return pv.Annotations[localvolume.ProvisionedBy]
 	}
 	if class := volumeutil.Class(p.view, volumeutil.ClassName(claim)); class != nil {
 		return class.Provisioner
@@ -83,7 +88,8 @@ func (p *planner) driverOf(claim *corev1.PersistentVolumeClaim) string {
 	return ""
 }
 
-// createContent takes one step: it names the default class, protects the volume snapshot, protects the claim, or creates the content.
+// createContent plans the first of these steps that is still needed: set the default class, add the finalizer to the
+// volume snapshot, add the finalizer to the claim, and create the content.
 func (p *planner) createContent(s *snapshot) error {
 	key := p.watch(claimKey(s.Namespace, claimOf(s)))
 	record, err := volumeutil.ClaimRecord(p.view, key.Namespace, key.Name)
@@ -94,17 +100,26 @@ func (p *planner) createContent(s *snapshot) error {
 		return fmt.Errorf("claim %q is being deleted", key.Name)
 	}
 	if s.Spec.VolumeSnapshotClassName == nil {
-		if names := p.defaultClasses(); len(names) > 1 {
-			return fmt.Errorf("the driver has several default classes: %s; name one, or keep only one default", strings.Join(names, ", "))
-		} else if len(names) == 1 {
+		names := p.defaultClasses()
+		if len(names) > 1 {
+			return fmt.Errorf("the driver has several default classes: %s; specify one, or keep only one default", strings.Join(names, ", "))
+		}
+		if len(names) == 1 {
 			p.setField(p.key, names[0], "spec", "volumeSnapshotClassName")
 			return nil
 		}
 	}
 	class, err := p.class(s.Spec.VolumeSnapshotClassName)
-	if err != nil || p.addFinalizer(p.key, ownFinalizer) || p.addFinalizer(key, claimFinalizer) {
+	if err != nil {
 		return err
 	}
+	if p.addFinalizer(p.key, ownFinalizer) {
+		return nil
+	}
+	if p.addFinalizer(key, claimFinalizer) {
+		return nil
+	}
+
 	c := &kinds.CustomObject{}
 	c.APIVersion = snapshotv1.SchemeGroupVersion.String()
 	c.Kind = "VolumeSnapshotContent"
@@ -133,8 +148,8 @@ func (p *planner) bind(s *snapshot, c *content) {
 	}
 }
 
-// showContent copies the content's status into the volume snapshot's status.
-func (p *planner) showContent(s *snapshot, c *content) {
+// copyContentStatus copies the content's status into the volume snapshot's status.
+func (p *planner) copyContentStatus(s *snapshot, c *content) {
 	old := ptr.Deref(s.Status, snapshotv1.VolumeSnapshotStatus{})
 	from := ptr.Deref(c.Status, snapshotv1.VolumeSnapshotContentStatus{})
 	ready := ptr.Deref(from.ReadyToUse, false)
@@ -151,19 +166,21 @@ func (p *planner) showContent(s *snapshot, c *content) {
 	if !foreign(old.Error) || ready != wasReady {
 		next.Error = from.Error
 	}
-	if p.setStatus(&old, &next) && ready && !wasReady {
+	changed := p.setStatus(&old, &next)
+	if changed && ready && !wasReady {
 		p.Report(p.key.Resource, p.stored(p.key), corev1.EventTypeNormal, "SnapshotReady", fmt.Sprintf("Snapshot %s/%s is ready to use.", s.Namespace, s.Name))
 	}
 	if from.Error != nil {
-		p.tell(corev1.EventTypeWarning, "SnapshotCreationFailed", strings.TrimPrefix(messageOf(from.Error), errorMark))
+		p.recordEvent(corev1.EventTypeWarning, "SnapshotCreationFailed", strings.TrimPrefix(messageOf(from.Error), errorMark))
 	}
 }
 
-// fail says why a volume snapshot has no content.
+// fail reports why a volume snapshot has no content, in an Event and in its status.
 func (p *planner) fail(s *snapshot, reason string, err error) {
 	old := ptr.Deref(s.Status, snapshotv1.VolumeSnapshotStatus{})
 	next := old
-	next.ReadyToUse, next.Error = new(false), p.warn(old.Error, reason, err)
+	next.ReadyToUse = new(false)
+	next.Error = p.warn(old.Error, reason, err)
 	if !foreign(old.Error) {
 		p.setStatus(&old, &next)
 	}
@@ -174,8 +191,8 @@ func (p *planner) deleteSnapshot(s *snapshot, c *content) {
 	for o := range p.view.ByIndex(volumeutil.Claims, kinds.ByVolume, "") {
 		if claim := o.Value.(*corev1.PersistentVolumeClaim); claim.Namespace == s.Namespace && volumeutil.RestoredSnapshot(claim) == s.Name {
 			p.watch(o.Key)
-			p.tell(corev1.EventTypeWarning, "SnapshotDeletePending",
-				fmt.Sprintf("claim %q waits to be restored from this snapshot; start a pod that uses the claim, or delete the claim", claim.Name))
+			p.recordEvent(corev1.EventTypeWarning, "SnapshotDeletePending",
+				fmt.Sprintf("claim %q is waiting to be restored from this snapshot; start a pod that uses the claim, or delete the claim", claim.Name))
 			return
 		}
 	}

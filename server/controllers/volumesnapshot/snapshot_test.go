@@ -106,7 +106,7 @@ func TestTwoSnapshotsDoNotGetTheSameRoom(t *testing.T) {
 	f.write(controllers.Create, volumeutil.Snapshots, "two", ofData)
 	for range 2 {
 		f.Settle(nil, f.loop)
-		f.Now = f.Time().Add(roomPause)
+		f.Now = f.Time().Add(spaceRetryDelay)
 	}
 	if n := len(ct.List[*copies.VolumeCopies](f.Cluster)); n != 2 {
 		t.Fatalf("%d records, want the volume and one volume snapshot", n)
@@ -115,7 +115,7 @@ func TestTwoSnapshotsDoNotGetTheSameRoom(t *testing.T) {
 		t.Errorf("the errors are %q", all)
 	}
 	ct.Edit(f.Cluster, "a", func(n *corev1.Node) { n.Annotations[copies.OfferAnnotation] = `{"bytes":1000000000}` })
-	f.Now = f.Now.Add(roomPause)
+	f.Now = f.Now.Add(spaceRetryDelay)
 	f.settle()
 	f.want("one", false, "")
 	f.want("two", false, "")

@@ -28,10 +28,10 @@ func (p *planner) stored(key fsm.Key) fsm.Value {
 	return o.Value
 }
 
-// edit returns a copy of a stored object. Unlike a decoded object, it keeps the fields of newer definitions.
+// edit returns a copy of a stored object. Unlike a decoded object, it keeps the fields of newer CRDs.
 func (p *planner) edit(key fsm.Key) fsm.Value { return p.stored(key).DeepCopyObject().(fsm.Value) }
 
-// addFinalizer reports whether the finalizer was missing.
+// addFinalizer plans to add the finalizer, and reports whether it was missing.
 func (p *planner) addFinalizer(key fsm.Key, finalizer string) bool {
 	if slices.Contains(p.stored(key).GetFinalizers(), finalizer) {
 		return false
@@ -43,7 +43,8 @@ func (p *planner) addFinalizer(key fsm.Key, finalizer string) bool {
 }
 
 func (p *planner) removeFinalizers(key fsm.Key, finalizers ...string) {
-	if listed := func(f string) bool { return slices.Contains(finalizers, f) }; slices.ContainsFunc(p.stored(key).GetFinalizers(), listed) {
+	listed := func(f string) bool { return slices.Contains(finalizers, f) }
+	if slices.ContainsFunc(p.stored(key).GetFinalizers(), listed) {
 		next := p.edit(key)
 		next.SetFinalizers(slices.DeleteFunc(next.GetFinalizers(), listed))
 		p.Update(key.Resource, next)
@@ -73,15 +74,15 @@ func fields(typed any) map[string]any {
 	return m
 }
 
-// tell notes an Event about the plan's object, once.
-func (p *planner) tell(kind, reason, message string) {
+// recordEvent records an Event about the plan's object, unless the same Event exists already.
+func (p *planner) recordEvent(kind, reason, message string) {
 	volumeevents.Tell(p.view, &p.Plan, name, volumeevents.Note{Resource: p.key.Resource, About: p.stored(p.key),
 		Event: controllers.Event{Type: kind, Reason: reason, Message: message}})
 }
 
-// warn notes a failure as an Event, and returns it as the error of a status. The same failure keeps its time.
+// warn records a failure as an Event, and returns it as the error of a status. The same failure keeps its time.
 func (p *planner) warn(old *snapshotv1.VolumeSnapshotError, reason string, err error) *snapshotv1.VolumeSnapshotError {
-	p.tell(corev1.EventTypeWarning, reason, err.Error())
+	p.recordEvent(corev1.EventTypeWarning, reason, err.Error())
 	if message := errorMark + err.Error(); message != messageOf(old) {
 		return &snapshotv1.VolumeSnapshotError{Time: &metav1.Time{Time: p.now}, Message: &message}
 	}
