@@ -13,18 +13,19 @@ import (
 )
 
 const (
-	grace = time.Hour
-	// recheck is the time between two searches of a namespace with untagged images. A watch would wake at each change of a pod.
-	recheck = 10 * time.Minute
-	// fresh is how long a new manifest is not marked, because its tag usually follows.
-	fresh = time.Minute
+	// gracePeriod is how long a manifest must be unused before it is deleted.
+	gracePeriod = time.Hour
+	// recheckInterval is how often a namespace with untagged images is searched. A watch would fire on every pod change.
+	recheckInterval = 10 * time.Minute
+	// minAge is how long a new manifest counts as used, because its tag usually follows shortly.
+	minAge = time.Minute
 )
 
-// users can name an image. A pod's status has the digest that its tag had at the pull.
-var users = []string{"pods", "podtemplates", "replicationcontrollers", "replicasets.apps", "deployments.apps", "statefulsets.apps",
+// imageUsers are the resources that can refer to an image. A pod's status has the digest that its tag had at the pull.
+var imageUsers = []string{"pods", "podtemplates", "replicationcontrollers", "replicasets.apps", "deployments.apps", "statefulsets.apps",
 	"daemonsets.apps", "controllerrevisions.apps", "jobs.batch", "cronjobs.batch", kinds.CustomObjects}
 
-var digests = regexp.MustCompile(`sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})`)
+var digestPattern = regexp.MustCompile(`sha(256:[0-9a-f]{64}|512:[0-9a-f]{128})`)
 
 // New returns the controller. Its keys are namespaces.
 func New() controllers.Controller {
@@ -42,17 +43,19 @@ func plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Plan) {
 	used := marks{}
 	for o := range v.List(images.TagStore, key.Name) {
 		tag := o.Value.(*images.Tag)
-		if !used.add(v, kinds.ManifestKey(key.Name, tag.Spec.Repository, tag.Spec.Digest)) && tag.DeletionTimestamp == nil {
+		manifestExists := used.add(v, kinds.ManifestKey(key.Name, tag.Spec.Repository, tag.Spec.Digest))
+		if !manifestExists && tag.DeletionTimestamp == nil {
 			p.Delete(images.TagStore, tag) // a user deleted the manifest while the tag was pushed
 		}
 	}
-	var named map[string]bool
+
+	var referenced map[string]bool
 	for o := range v.List(images.ManifestStore, key.Name) {
-		if !used[o.Key] && named == nil {
-			named = namedDigests(v, key.Name)
-			p.At(now.Add(recheck))
+		if !used[o.Key] && referenced == nil {
+			referenced = referencedDigests(v, key.Name)
+			p.At(now.Add(recheckInterval))
 		}
-		if m := o.Value.(*images.Manifest); named[m.Spec.Digest] || now.Sub(m.CreationTimestamp.Time) < fresh {
+		if m := o.Value.(*images.Manifest); referenced[m.Spec.Digest] || now.Sub(m.CreationTimestamp.Time) < minAge {
 			used.add(v, o.Key)
 		}
 	}
@@ -62,6 +65,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Plan) {
 	return p
 }
 
+// planManifest marks an unused manifest and deletes it after the grace period. It unmarks one that is in use again.
 func planManifest(p *controllers.Plan, m *images.Manifest, used bool, now time.Time) {
 	mark := func(since time.Time) {
 		next := m.DeepCopy()
@@ -73,7 +77,7 @@ func planManifest(p *controllers.Plan, m *images.Manifest, used bool, now time.T
 		mark(time.Time{})
 	case !used && !marked:
 		mark(now)
-	case !used && now.Sub(m.Spec.UnusedSince.Time) >= grace && m.DeletionTimestamp == nil:
+	case !used && now.Sub(m.Spec.UnusedSince.Time) >= gracePeriod && m.DeletionTimestamp == nil:
 		p.Delete(images.ManifestStore, m)
 	}
 }
@@ -98,15 +102,16 @@ func (used marks) add(v fsm.View, key fsm.Key) bool {
 	return true
 }
 
-// namedDigests searches the stored bytes, because revisions and custom objects have their templates in unknown fields.
-func namedDigests(v fsm.View, namespace string) map[string]bool {
-	named := map[string]bool{}
-	for _, resource := range users {
+// referencedDigests returns the digests that occur in the namespace's objects. It searches the stored bytes, because
+// revisions and custom objects keep their templates in unknown fields.
+func referencedDigests(v fsm.View, namespace string) map[string]bool {
+	referenced := map[string]bool{}
+	for _, resource := range imageUsers {
 		for o := range v.List(resource, namespace) {
-			for _, digest := range digests.FindAll(o.Raw, -1) {
-				named[string(digest)] = true
+			for _, digest := range digestPattern.FindAll(o.Raw, -1) {
+				referenced[string(digest)] = true
 			}
 		}
 	}
-	return named
+	return referenced
 }

@@ -33,12 +33,16 @@ func TestCollection(t *testing.T) {
 	for name, spec := range map[string]images.ManifestSpec{"index": {Manifests: []string{sum("member")}}, "member": {},
 		"signature": {Subject: sum("member")}, "running": {}, "rollback": {}, "revision": {}, "late": {},
 		"unused": {}, "unused signature": {Subject: sum("unused")}, "foreign": {}} {
-		spec.Repository, spec.MediaType, spec.Digest, spec.Blobs = "web", name, sum(name), []images.Blob{{Digest: sum(name)}}
+		spec.Repository = "web"
+		spec.MediaType = name
+		spec.Digest = sum(name)
+		spec.Blobs = []images.Blob{{Digest: sum(name)}}
 		c.Create(&images.Manifest{ObjectMeta: meta("web@" + sum(name)), Spec: spec})
 	}
 	c.Create(tag("index"), tag("dangling"))
 	pod := ct.Pod("p", nil)
-	pod.Namespace, pod.Status.ContainerStatuses = "default", []corev1.ContainerStatus{{ImageID: pinned("running")}}
+	pod.Namespace = "default"
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{ImageID: pinned("running")}}
 	c.Put(pod)
 	c.Put(&appsv1.ReplicaSet{ObjectMeta: meta("old"), Spec: appsv1.ReplicaSetSpec{Template: ct.Template(nil, pinned("rollback"))}})
 	c.Put(&appsv1.ControllerRevision{ObjectMeta: meta("old"), Data: runtime.RawExtension{Raw: []byte(`{"image": "` + pinned("revision") + `"}`)}})

@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-// checkCertificates finds the reasons for which a CA or a client refuses.
+// checkCertificates adds a finding for each certificate that has not been issued, or that a client would reject.
 func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, now time.Time) {
 	ofSite := Finding{Topic: "certificate"}
 	ofSecret := Finding{Topic: "certificate", OfSecret: true}
@@ -35,7 +35,8 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 		switch {
 		case secret != nil:
 			const format = "the certificate in the Secret %s %s: replace it"
-			if problem, usable := certificateProblem(secret, entry.Hosts, now); !usable {
+			problem, usable := certificateProblem(secret, entry.Hosts, now)
+			if !usable {
 				e.add(ofSecret, format, secret.Name, problem)
 			} else if problem != "" {
 				e.add(ofSite, format, secret.Name, problem)
@@ -51,6 +52,8 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 	}
 }
 
+// certificateProblem describes what is wrong with the certificate, or returns "". A certificate that only lacks some
+// of the hosts is still usable.
 func certificateProblem(secret *corev1.Secret, hosts []string, now time.Time) (problem string, usable bool) {
 	pair, err := routing.KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
 	switch {
@@ -61,8 +64,10 @@ func certificateProblem(secret *corev1.Secret, hosts []string, now time.Time) (p
 	case now.Before(pair.Leaf.NotBefore):
 		return "is not valid before " + pair.Leaf.NotBefore.Format(time.RFC3339), false
 	}
-	if lacking := slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return pair.Leaf.VerifyHostname(h) == nil }); len(lacking) > 0 {
-		return "is not for " + strings.Join(lacking, ", "), true
+	covered := func(host string) bool { return pair.Leaf.VerifyHostname(host) == nil }
+	uncovered := slices.DeleteFunc(slices.Clone(hosts), covered)
+	if len(uncovered) > 0 {
+		return "is not valid for " + strings.Join(uncovered, ", "), true
 	}
 	return "", true
 }

@@ -41,7 +41,7 @@ type HostClaims struct {
 	List      func(fsm.View) []ingress.Claim
 }
 
-// problemsOf returns the problems of the translation, after the refusals of the nodes.
+// problemsOf returns the problems of each Ingress: first what the nodes have rejected, then what the translation found.
 func problemsOf(t *ingress.Translator, v fsm.View, others []HostClaims) map[*networkingv1.Ingress][]ingress.Problem {
 	all := sitefeed.Ingresses(v)
 	var claims []ingress.Claim
@@ -52,7 +52,7 @@ func problemsOf(t *ingress.Translator, v fsm.View, others []HostClaims) map[*net
 	}
 	r := t.Translate(all, sitefeed.Lookup(v), claims...)
 	for key, refusals := range sitefeed.Refusals(v, func() *ingress.Result { return r }) {
-		o, _ := v.Get(key) // the translation has it from the view
+		o, _ := v.Get(key) // exists, because the translation read it from the same view
 		in := o.Value.(*networkingv1.Ingress)
 		r.Problems[in] = append(refusals, r.Problems[in]...)
 	}
@@ -74,7 +74,7 @@ func New(others ...HostClaims) controllers.Controller {
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			ingress.Resource:      always(statusKey, problemsKey),
 			ingress.ClassResource: always(classKey, statusKey, problemsKey),
-			"namespaces":          always(classKey), // a cluster without classes has to be planned too
+			"namespaces":          always(classKey), // triggers a plan even in a cluster that has no classes
 			"nodes": func(_ fsm.View, o *fsm.Object) []fsm.Key {
 				if len(feed.ReportOf(o.Value.(*corev1.Node)).External.Refused) > 0 {
 					return []fsm.Key{statusKey, problemsKey}
@@ -133,8 +133,8 @@ func NewRemoval() controllers.Controller {
 	}
 }
 
-// planClass creates the missing class. It is the default only if nothing hints at another controller, which may serve
-// Ingresses without a class.
+// planClass creates Holt's IngressClass if it is missing. The class becomes the default only if there is no sign of
+// another ingress controller, which might be serving the Ingresses that have no class.
 func planClass(v fsm.View) (p controllers.Plan) {
 	if _, exists := v.Get(classKey); exists {
 		return p
@@ -157,6 +157,7 @@ func NewClass(isDefault bool) *networkingv1.IngressClass {
 	return class
 }
 
+// planStatus writes the addresses of the serving nodes into the status of Holt's Ingresses.
 func (m *memory) planStatus(v fsm.View) (p controllers.Plan) {
 	classes := sitefeed.IngressClasses(v)
 	byPort := map[uint16][]string{}
@@ -171,14 +172,14 @@ func (m *memory) planStatus(v fsm.View) (p controllers.Plan) {
 			}
 			m.written[in.UID] = byPort[port]
 			setAddresses(&p, in, byPort[port])
-		} else if old := before[in.UID]; len(old) > 0 && hasAddresses(in, old) { // it has changed its class
+		} else if old := before[in.UID]; len(old) > 0 && hasAddresses(in, old) { // it has moved to another class
 			setAddresses(&p, in, nil)
 		}
 	}
 	return p
 }
 
-// portOf returns the port without which a node cannot serve the Ingress.
+// portOf returns the port that a node needs to serve the Ingress.
 func portOf(in *networkingv1.Ingress) uint16 {
 	if len(in.Spec.TLS) > 0 {
 		return ports.HTTPS
@@ -204,7 +205,7 @@ func setAddresses(p *controllers.Plan, in *networkingv1.Ingress, addresses []str
 	p.UpdateStatus(ingress.Resource, next)
 }
 
-// planProblems records each problem once.
+// planProblems records an Event for each problem that the previous plan did not report.
 func (m *memory) planProblems(v fsm.View, others []HostClaims) (p controllers.Plan) {
 	all := sitefeed.Ingresses(v)
 	before := m.reported

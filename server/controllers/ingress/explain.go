@@ -25,14 +25,14 @@ const (
 	topicRoutes     = "routes"
 )
 
-// Explanation tells why a site does not answer, as far as the translation and the nodes' reports show it.
+// Explanation describes why a site does not answer, as far as the translation and the nodes' reports show it.
 type Explanation struct {
 	Findings []Finding `json:"findings,omitempty"`
-	// A client can check the rest from outside. Addresses are of all serving nodes.
+	// Hosts, Addresses and Port let a client test the site from outside. Addresses covers all serving nodes.
 	Hosts     []string `json:"hosts,omitempty"`
 	Addresses []string `json:"addresses,omitempty"`
 	Port      uint16   `json:"port,omitempty"`
-	// The caller examines the Services, and the htpasswd files, which are by the names of their Secrets.
+	// Backends and UserFiles are left for the caller to examine. UserFiles has the htpasswd files by Secret name.
 	Backends  []routing.EndpointsKey `json:"-"`
 	UserFiles map[string][]byte      `json:"-"`
 }
@@ -41,12 +41,14 @@ type Explanation struct {
 type Finding struct {
 	Topic   string `json:"topic"`
 	Message string `json:"message"`
-	// Partial is set if the site answers all the same. OfSecret is set if the cause is a missing or unusable certificate.
+	// Partial is set if the site still answers. OfSecret is set if the cause is a missing or unusable certificate.
 	Partial  bool `json:"-"`
 	OfSecret bool `json:"-"`
 }
 
-// Split returns the two parts of the message. The translation may quote text in its advice, and other topics in their causes.
+// Split divides the message into its cause and its next step. A message about routes is split at the first colon, because
+// its advice may quote text with colons. Other messages may quote such text in the cause, so they are split at the last
+// one.
 func (f Finding) Split() (cause, next string) {
 	at := strings.LastIndex(f.Message, ": ")
 	if f.Topic == topicRoutes {
@@ -66,7 +68,7 @@ func (e *Explanation) add(kind Finding, format string, args ...any) {
 	}
 }
 
-// Examiner explains the Ingresses of one view, which it translates once. One goroutine uses it.
+// Examiner explains the Ingresses of one view, which it translates once. It is not safe for concurrent use.
 type Examiner struct {
 	view       fsm.View
 	classes    ingress.Classes
@@ -78,7 +80,13 @@ type Examiner struct {
 // NewExaminer translates the view's Ingresses.
 func NewExaminer(v fsm.View, others ...HostClaims) *Examiner {
 	var t ingress.Translator
-	x := &Examiner{v, sitefeed.IngressClasses(v), problemsOf(&t, v, others), map[fsm.Key][]external.Target{}, map[uint16]*Explanation{}}
+	x := &Examiner{
+		view:       v,
+		classes:    sitefeed.IngressClasses(v),
+		problems:   problemsOf(&t, v, others),
+		unresolved: map[fsm.Key][]external.Target{},
+		nodes:      map[uint16]*Explanation{},
+	}
 	if unresolved := Unresolved(v); len(unresolved) > 0 {
 		targets := sitefeed.Targets(v, t.Translate(sitefeed.Ingresses(v), sitefeed.Lookup(v)))
 		for _, target := range slices.SortedFunc(maps.Keys(unresolved), external.Target.Compare) {
@@ -112,9 +120,12 @@ func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation 
 		e.add(Finding{Topic: "class"}, "%s: set spec.ingressClassName to %s", classProblem(x.classes, ingress.ClassOf(in)), ingress.Class)
 		return e
 	}
-	e.Hosts, e.Port = ingress.Hosts(in), portOf(in)
+
+	e.Hosts = ingress.Hosts(in)
+	e.Port = portOf(in)
 	for _, p := range x.problems[in] {
-		e.add(Finding{Topic: topicRoutes, Partial: p.Reason == ingress.AnnotationIgnored || p.Reason == ingress.SecretIgnored}, "%s", p.Message)
+		stillServed := p.Reason == ingress.AnnotationIgnored || p.Reason == ingress.SecretIgnored
+		e.add(Finding{Topic: topicRoutes, Partial: stillServed}, "%s", p.Message)
 	}
 	for _, t := range x.unresolved[fsm.Key{Namespace: in.Namespace, Name: in.Name}] {
 		next := "correct the name, or add it to the DNS that the nodes use"
@@ -151,6 +162,7 @@ func alwaysAnswers(s *routing.Snippet) bool {
 	return slices.ContainsFunc(s.Steps, func(step routing.Step) bool { return step.If == nil && step.Answer != nil })
 }
 
+// checkRule collects the Services and the password file that a rule depends on.
 func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule) {
 	var backends []routing.Backend
 	if rule.Filters.Redirect == nil && !slices.ContainsFunc(rule.Snippets, alwaysAnswers) {

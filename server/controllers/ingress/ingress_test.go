@@ -125,7 +125,7 @@ func TestExplain(t *testing.T) {
 	annotate(nil)
 	ct.Edit(c, "n1", func(n *corev1.Node) { n.Annotations[feed.ReportAnnotation] = listening })
 	c.Create(ingresstest.Certificate(t, "s", "g.example"))
-	expect("is not for h.example")
+	expect("is not valid for h.example")
 
 	ct.Edit(c, "s", func(s *corev1.Secret) { s.Data = ingresstest.Certificate(t, "s", "h.example").Data })
 	expect()

@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-// Claims tells load balancers since when Ingresses want their two ports.
+// Claims lets the load balancer controller find out since when Ingresses have needed the HTTP and HTTPS ports.
 func Claims() portclaim.Sites {
 	return portclaim.Sites{Resources: []string{ingress.Resource, ingress.ClassResource}, Oldest: oldestClaim}
 }

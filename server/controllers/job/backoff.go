@@ -26,8 +26,8 @@ func pause(failures int) time.Duration {
 	return min(minPause<<min(failures-1, 16), maxPause)
 }
 
-// resting returns the end of the backoff for the pods that failed since the last success. It is zero if no pod failed.
-func (o *observed) resting() time.Time {
+// backoffUntil returns the end of the backoff for the pods that failed since the last success. It is zero if none did.
+func (o *observed) backoffUntil() time.Time {
 	var success, failure time.Time
 	for _, pod := range o.pods {
 		if at := endedAt(pod); pod.Status.Phase == corev1.PodSucceeded && at.After(success) {
@@ -51,13 +51,13 @@ func (o *observed) resting() time.Time {
 	return failure.Add(pause(failures))
 }
 
-// beforeStart reports whether at lies before the job was started or last resumed.
+// beforeStart reports whether at is before the job was started or last resumed.
 func (o *observed) beforeStart(at time.Time) bool {
 	return o.job.Status.StartTime != nil && at.Before(o.job.Status.StartTime.Time)
 }
 
-// restingIndex returns the end of the backoff for a failed pod's index.
-func restingIndex(failed *corev1.Pod) time.Time {
+// indexBackoffUntil returns the end of the backoff for a failed pod's index.
+func indexBackoffUntil(failed *corev1.Pod) time.Time {
 	if failed == nil {
 		return time.Time{}
 	}
@@ -66,11 +66,11 @@ func restingIndex(failed *corev1.Pod) time.Time {
 
 // failuresBefore returns how many earlier pods of the pod's index failed, including ignored failures.
 func failuresBefore(pod *corev1.Pod) int {
-	return noted(pod, batchv1.JobIndexFailureCountAnnotation) + noted(pod, batchv1.JobIndexIgnoredFailureCountAnnotation)
+	return annotatedCount(pod, batchv1.JobIndexFailureCountAnnotation) + annotatedCount(pod, batchv1.JobIndexIgnoredFailureCountAnnotation)
 }
 
-// noted reads a count off an annotation; users may have written anything there.
-func noted(pod *corev1.Pod, annotation string) int {
+// annotatedCount reads a count from an annotation. It returns 0 for an invalid value, because users can edit annotations.
+func annotatedCount(pod *corev1.Pod, annotation string) int {
 	n, err := strconv.Atoi(pod.Annotations[annotation])
 	if err != nil || n < 0 || n > math.MaxInt32 {
 		return 0
@@ -78,8 +78,8 @@ func noted(pod *corev1.Pod, annotation string) int {
 	return n
 }
 
-// endedAt is when a pod ended: when its last container did, or else when it ceased to be ready, or else when its deletion
-// was asked for.
+// endedAt returns when a pod finished: when its last container exited, or else when it became unready, or else when its
+// deletion was requested.
 func endedAt(pod *corev1.Pod) time.Time {
 	if at := containersEnded(pod); !at.IsZero() {
 		return at
@@ -93,7 +93,7 @@ func endedAt(pod *corev1.Pod) time.Time {
 	return pod.CreationTimestamp.Time
 }
 
-// containersEnded is zero unless all containers and sidecars have ended.
+// containersEnded returns when the last container or sidecar exited. It is zero unless all of them have.
 func containersEnded(pod *corev1.Pod) time.Time {
 	sidecars := map[string]bool{}
 	for i := range pod.Spec.InitContainers {

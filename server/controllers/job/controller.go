@@ -40,7 +40,7 @@ func New() controllers.Controller {
 	}
 }
 
-// tracked makes a pod dirty that has the finalizer and may have no job to take it away.
+// tracked returns the key of a pod that has the tracking finalizer but no running Job to remove it.
 func tracked(v fsm.View, o *fsm.Object) []fsm.Key {
 	if pod := o.Value.(*corev1.Pod); !isTracked(pod) || isOwned(v, pod) {
 		return nil
@@ -48,7 +48,7 @@ func tracked(v fsm.View, o *fsm.Object) []fsm.Key {
 	return []fsm.Key{o.Key}
 }
 
-// leftBehind makes the pods of a job dirty that no longer looks after them: it is gone, or has ended.
+// leftBehind returns the keys of the pods that still have the tracking finalizer after their Job is gone or has finished.
 func leftBehind(v fsm.View, o *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
 	for owned := range v.ByIndex("", kinds.ByOwner, string(o.Value.GetUID())) {
@@ -63,7 +63,7 @@ func isTracked(pod *corev1.Pod) bool {
 	return slices.Contains(pod.Finalizers, batchv1.JobTrackingFinalizer)
 }
 
-// isOwned reports whether somebody looks after a tracked pod: a job that runs, or a controller other than this one.
+// isOwned reports whether a running Job or another controller is responsible for a tracked pod.
 func isOwned(v fsm.View, pod *corev1.Pod) bool {
 	ref := metav1.GetControllerOfNoCopy(pod)
 	switch {
@@ -104,12 +104,12 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 func planJob(v fsm.View, p *controllers.Plan, j *batchv1.Job, now time.Time) {
 	sel, err := metav1.LabelSelectorAsSelector(j.Spec.Selector)
 	if err != nil {
-		return // refused by validation; nothing can be selected
+		return // validation rejects such a selector
 	}
 	claimed := controllers.Claim(v, p, pods, j, *metav1.NewControllerRef(j, kind), sel)
 	if len(p.Changes) > 0 {
 		trackClaims(p, j)
-		return // the next plan counts on what was adopted and released
+		return // the next plan sees the adopted and released pods
 	}
 	all := make([]*corev1.Pod, len(claimed))
 	for i, o := range claimed {
@@ -118,7 +118,7 @@ func planJob(v fsm.View, p *controllers.Plan, j *batchv1.Job, now time.Time) {
 	newTurn(v, p, j, all, now).run()
 }
 
-// trackClaims makes the pods that are adopted tracked ones, and those that are released free ones.
+// trackClaims adds the tracking finalizer to the pods that the plan adopts, and removes it from those that it releases.
 func trackClaims(p *controllers.Plan, j *batchv1.Job) {
 	for i, ch := range p.Changes {
 		pod := ch.Object.(*corev1.Pod)
@@ -131,7 +131,7 @@ func trackClaims(p *controllers.Plan, j *batchv1.Job) {
 	}
 }
 
-// untracked is the pod without the finalizer.
+// untracked returns a copy of the pod without the tracking finalizer.
 func untracked(pod *corev1.Pod) *corev1.Pod {
 	pod = pod.DeepCopy()
 	pod.Finalizers = slices.DeleteFunc(pod.Finalizers, func(f string) bool { return f == batchv1.JobTrackingFinalizer })
@@ -144,7 +144,7 @@ func indexed(j *batchv1.Job) bool {
 	return ptr.Deref(j.Spec.CompletionMode, batchv1.NonIndexedCompletion) == batchv1.IndexedCompletion
 }
 
-// onlyReplaceFailed reports whether a pod counts as failed, and is replaced, only once it has ended.
+// onlyReplaceFailed reports whether a pod counts as failed, and is replaced, only once it has terminated.
 func onlyReplaceFailed(j *batchv1.Job) bool {
 	return ptr.Deref(j.Spec.PodReplacementPolicy, batchv1.TerminatingOrFailed) == batchv1.Failed
 }

@@ -4,9 +4,9 @@
 // counts exactly once, across deletions and changes of leader. Each arrow is a separate plan, because each write must be
 // stored before the next:
 //
-//	pod ends -> its UID (or index) is in the status -> its finalizer goes -> the counter is raised, the UID goes
+//	pod finishes -> status lists its UID (or index) -> finalizer is removed -> counter is raised and UID is removed
 //
-// A Job ends in steps too. First the interim condition (FailureTarget or SuccessCriteriaMet) is stored. Then the
+// A Job finishes in steps too. First the interim condition (FailureTarget or SuccessCriteriaMet) is stored. Then the
 // remaining pods are deleted. The final condition (Failed or Complete) follows when no pod is left.
 //
 // The backoff is computed from the stored pods that failed since the last success.

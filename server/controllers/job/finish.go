@@ -7,13 +7,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// reason returns why the job must end now, as its interim condition; nil if it may go on.
-func (t *turn) reason() *batchv1.JobCondition {
+// checkFinished returns the interim condition with which the Job must finish now, or nil if it may keep running.
+func (t *turn) checkFinished() *batchv1.JobCondition {
 	fail := func(reason, message string) *batchv1.JobCondition {
-		return t.interim(batchv1.JobFailureTarget, reason, message)
+		return t.trueCondition(batchv1.JobFailureTarget, reason, message)
 	}
 	for _, pod := range t.state.pods {
-		if v := judge(t.job.Spec.PodFailurePolicy, pod); t.state.failed(pod) && v.action == batchv1.PodFailurePolicyActionFailJob {
+		v := applyFailurePolicy(t.job.Spec.PodFailurePolicy, pod)
+		if t.state.failed(pod) && v.action == batchv1.PodFailurePolicyActionFailJob {
 			return fail(batchv1.JobReasonPodFailurePolicy, v.message)
 		}
 	}
@@ -25,21 +26,21 @@ func (t *turn) reason() *batchv1.JobCondition {
 	case !indexed(t.job):
 		return nil
 	}
-	lost := t.state.lost.total()
+	failed := t.state.failedIndexes.total()
 	limit := t.job.Spec.MaxFailedIndexes
-	if limit != nil && lost > int(*limit) {
+	if limit != nil && failed > int(*limit) {
 		return fail(batchv1.JobReasonMaxFailedIndexesExceeded, "Job has exceeded the specified maximal number of failed indexes")
 	}
-	if lost > 0 && lost+t.state.done.total() >= t.state.completions() {
+	if failed > 0 && failed+t.state.succeededIndexes.total() >= t.state.completions() {
 		return fail(batchv1.JobReasonFailedIndexes, "Job has failed indexes")
 	}
-	if message, met := successRule(t.job.Spec.SuccessPolicy, t.state.completions(), t.state.done); met {
-		return t.interim(batchv1.JobSuccessCriteriaMet, batchv1.JobReasonSuccessPolicy, message)
+	if message, met := successRule(t.job.Spec.SuccessPolicy, t.state.completions(), t.state.succeededIndexes); met {
+		return t.trueCondition(batchv1.JobSuccessCriteriaMet, batchv1.JobReasonSuccessPolicy, message)
 	}
 	return nil
 }
 
-// restartedTooOften is the limit for pods that restart in place, and so never fail.
+// restartedTooOften applies the backoff limit to pods with restartPolicy OnFailure, which restart instead of failing.
 func (o *observed) restartedTooOften() bool {
 	if o.job.Spec.Template.Spec.RestartPolicy != corev1.RestartPolicyOnFailure {
 		return false
@@ -58,7 +59,7 @@ func (o *observed) restartedTooOften() bool {
 	return restarts > 0 && restarts >= *o.job.Spec.BackoffLimit
 }
 
-// overdue reports whether the job has had its time, or asks to be planned again when it will have.
+// overdue reports whether the Job has passed its active deadline. If not, it schedules a plan for that time.
 func (t *turn) overdue() bool {
 	if t.job.Spec.ActiveDeadlineSeconds == nil || t.next.StartTime == nil || suspended(t.job) {
 		return false
@@ -74,20 +75,21 @@ func (t *turn) overdue() bool {
 // conclude writes the interim condition, and the final one once no pod is left that might still be counted.
 func (t *turn) conclude(ending *batchv1.JobCondition) {
 	switch {
-	case ending == nil:
-	case t.state.end == nil:
+	case ending == nil: // still running
+	case t.state.storedEnding == nil:
 		t.next.Conditions = append(t.next.Conditions, *ending)
-	case len(t.state.live)+len(t.state.exit)+t.uncounted() > 0 || t.state.anyTracked():
+	case len(t.state.live)+len(t.state.terminating)+t.uncounted() > 0 || t.state.anyTracked():
+		// Wait until all pods have terminated and are counted.
 	case ending.Type == batchv1.JobFailureTarget:
-		t.next.Conditions = append(t.next.Conditions, *t.interim(batchv1.JobFailed, ending.Reason, ending.Message))
-		t.tell(corev1.EventTypeWarning, ending.Reason, ending.Message)
+		t.next.Conditions = append(t.next.Conditions, *t.trueCondition(batchv1.JobFailed, ending.Reason, ending.Message))
+		t.queueEvent(corev1.EventTypeWarning, ending.Reason, ending.Message)
 	default:
-		t.next.Conditions = append(t.next.Conditions, *t.interim(batchv1.JobComplete, ending.Reason, ending.Message))
-		t.next.CompletionTime = t.state.stamp()
+		t.next.Conditions = append(t.next.Conditions, *t.trueCondition(batchv1.JobComplete, ending.Reason, ending.Message))
+		t.next.CompletionTime = t.state.timestamp()
 		if t.job.Spec.Completions != nil && int(t.next.Succeeded) > t.state.completions() {
-			t.tell(corev1.EventTypeWarning, "TooManySucceededPods", "Too many succeeded pods running after completion count reached")
+			t.queueEvent(corev1.EventTypeWarning, "TooManySucceededPods", "Too many succeeded pods running after completion count reached")
 		}
-		t.tell(corev1.EventTypeNormal, "Completed", "Job completed")
+		t.queueEvent(corev1.EventTypeNormal, "Completed", "Job completed")
 	}
 }
 
@@ -100,8 +102,8 @@ func (o *observed) anyTracked() bool {
 	return false
 }
 
-// interim makes a condition that is true.
-func (t *turn) interim(c batchv1.JobConditionType, reason, message string) *batchv1.JobCondition {
-	return &batchv1.JobCondition{Type: c, Status: corev1.ConditionTrue, LastProbeTime: *t.state.stamp(),
-		LastTransitionTime: *t.state.stamp(), Reason: reason, Message: message}
+// trueCondition returns a condition with the status True.
+func (t *turn) trueCondition(c batchv1.JobConditionType, reason, message string) *batchv1.JobCondition {
+	return &batchv1.JobCondition{Type: c, Status: corev1.ConditionTrue, LastProbeTime: *t.state.timestamp(),
+		LastTransitionTime: *t.state.timestamp(), Reason: reason, Message: message}
 }

@@ -18,7 +18,7 @@ type interval struct{ first, last int }
 // indexes is a set of completion indexes: intervals in order that neither overlap nor touch.
 type indexes []interval
 
-// parseIndexes reads the indexes below limit of a text such as "1,3-5,7". Parts that cannot be read are left out.
+// parseIndexes parses a list such as "1,3-5,7" and keeps the indexes below limit. It skips invalid parts.
 func parseIndexes(text string, limit int) indexes {
 	var set indexes
 	for part := range strings.SplitSeq(text, ",") {
@@ -46,7 +46,7 @@ func single(list ...int) indexes {
 
 func (s indexes) union(other indexes) indexes { return slices.Concat(s, other).merged() }
 
-// merged brings intervals into order and joins those that overlap or touch. It owns s.
+// merged sorts the intervals and joins those that overlap or touch. It reorders s in place.
 func (s indexes) merged() indexes {
 	slices.SortFunc(s, func(a, b interval) int { return a.first - b.first })
 	var set indexes
@@ -126,7 +126,7 @@ func (s indexes) String() string {
 	return strings.Join(parts, ",")
 }
 
-// indexOf is a pod's completion index, or noIndex.
+// indexOf returns a pod's completion index, or noIndex.
 func indexOf(pod *corev1.Pod) int {
 	n, err := strconv.Atoi(pod.Annotations[batchv1.JobCompletionIndexAnnotation])
 	if err != nil || n < 0 {
@@ -135,7 +135,7 @@ func indexOf(pod *corev1.Pod) int {
 	return n
 }
 
-// indexesOf are the completion indexes that pods have.
+// indexesOf returns the completion indexes of the pods.
 func indexesOf(list []*corev1.Pod) indexes {
 	var all []int
 	for _, pod := range list {

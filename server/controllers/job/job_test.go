@@ -283,7 +283,8 @@ func TestBackoffLimitPerIndex(t *testing.T) {
 
 func TestMaxFailedIndexes(t *testing.T) {
 	w := newWorld(t, indexed(4, 4, func(s *batchv1.JobSpec) {
-		s.BackoffLimitPerIndex, s.MaxFailedIndexes = ptr.To[int32](0), ptr.To[int32](1)
+		s.BackoffLimitPerIndex = ptr.To[int32](0)
+		s.MaxFailedIndexes = ptr.To[int32](1)
 	}))
 	w.end(w.at(0), 1)
 	w.settle()

@@ -21,21 +21,22 @@ const (
 	burst = 500
 	// indexVariable is the environment variable that tells a container its completion index.
 	indexVariable = "JOB_COMPLETION_INDEX"
-	// maxBase is how much of a pod's name is not random.
+	// maxBase is the maximum length of a pod's name without its random suffix.
 	maxBase = 58
 )
 
-// manager makes and deletes pods.
+// manager creates and deletes pods.
 type manager struct {
 	job   *batchv1.Job
 	state *observed
 	plan  *controllers.Plan
 }
 
-// manage brings the number of running pods to what is wanted.
+// manage creates or deletes pods until the desired number is running.
 func (m *manager) manage() {
-	want := m.wanted()
-	if surplus := m.surplus(len(m.state.live) - want); len(surplus) > 0 {
+	want := m.desiredPods()
+	surplus := m.surplus(len(m.state.live) - want)
+	if len(surplus) > 0 {
 		for _, pod := range surplus[:min(len(surplus), burst)] {
 			deleteUntracked(m.plan, m.job, pod)
 		}
@@ -43,14 +44,14 @@ func (m *manager) manage() {
 	}
 	missing := want - len(m.state.live)
 	if onlyReplaceFailed(m.job) {
-		missing -= len(m.state.exit)
+		missing -= len(m.state.terminating)
 	}
 	if missing > 0 {
 		m.start(min(missing, burst))
 	}
 }
 
-func (m *manager) wanted() int {
+func (m *manager) desiredPods() int {
 	parallelism := int(*m.job.Spec.Parallelism)
 	switch {
 	case suspended(m.job):
@@ -58,32 +59,32 @@ func (m *manager) wanted() int {
 	case m.job.Spec.Completions != nil:
 		return max(0, min(m.state.completions()-m.state.succeeded, parallelism))
 	case m.state.succeeded > 0:
-		return len(m.state.live) // one has succeeded: those that run may end, and no other is started
+		return len(m.state.live) // after the first success, running pods may finish but no new ones start
 	}
 	return parallelism
 }
 
-// surplus returns the running pods that must go: those whose index is wrong or taken, and at least n.
+// surplus returns the running pods to delete: all with an invalid or duplicate index, and at least n in total.
 func (m *manager) surplus(n int) []*corev1.Pod {
 	ranked := slices.SortedStableFunc(slices.Values(m.state.live), cheaper)
 	if !indexed(m.job) {
 		return ranked[:max(0, n)]
 	}
-	var gone, left []*corev1.Pod
+	var remove, keep []*corev1.Pod
 	taken := map[int]bool{}
 	for _, pod := range slices.Backward(ranked) { // the most advanced one of each index stays
 		if !m.state.valid(pod) || taken[indexOf(pod)] {
-			gone = append(gone, pod)
+			remove = append(remove, pod)
 		} else {
-			left = append(left, pod)
+			keep = append(keep, pod)
 		}
 		taken[indexOf(pod)] = true
 	}
-	slices.Reverse(left)
-	return append(gone, left[:max(0, n-len(gone))]...)
+	slices.Reverse(keep)
+	return append(remove, keep[:max(0, n-len(remove))]...)
 }
 
-// cheaper orders pods so that those come first whose loss costs least.
+// cheaper orders pods by how little work their deletion would lose.
 func cheaper(a, b *corev1.Pod) int {
 	return cmp.Or(
 		cmp.Compare(progress(a), progress(b)),
@@ -104,10 +105,10 @@ func progress(pod *corev1.Pod) int {
 	return 3
 }
 
-// start creates n pods, or asks to be planned again when it may.
+// start creates n pods. During a backoff, it schedules another plan instead.
 func (m *manager) start(n int) {
 	if m.job.Spec.BackoffLimitPerIndex == nil {
-		if until := m.state.resting(); m.state.now.Before(until) {
+		if until := m.state.backoffUntil(); m.state.now.Before(until) {
 			m.plan.At(until)
 			return
 		}
@@ -118,12 +119,12 @@ func (m *manager) start(n int) {
 		}
 		return
 	}
-	taken := m.state.done.union(m.state.lost).union(indexesOf(m.state.live))
+	taken := m.state.succeededIndexes.union(m.state.failedIndexes).union(indexesOf(m.state.live))
 	if onlyReplaceFailed(m.job) {
-		taken = taken.union(indexesOf(m.state.exit))
+		taken = taken.union(indexesOf(m.state.terminating))
 	}
 	for _, index := range taken.missing(n, m.state.completions()) {
-		if until := restingIndex(m.state.rest[index]); m.state.now.Before(until) {
+		if until := indexBackoffUntil(m.state.awaitingRetry[index]); m.state.now.Before(until) {
 			m.plan.At(until)
 		} else {
 			m.create(m.indexedPod(index))
@@ -133,7 +134,7 @@ func (m *manager) start(n int) {
 
 func (o *observed) owner() metav1.OwnerReference { return *metav1.NewControllerRef(o.job, kind) }
 
-// create plans the creation of a pod under a name that begins with base and that no other has.
+// create plans the creation of a pod with an unused name that begins with base.
 func (m *manager) create(pod *corev1.Pod, base string) {
 	pod.Finalizers = append(pod.Finalizers, batchv1.JobTrackingFinalizer)
 	pod.GenerateName = base + "-"
@@ -149,7 +150,7 @@ func (m *manager) create(pod *corev1.Pod, base string) {
 	m.plan.Report(resource, m.job, corev1.EventTypeNormal, "SuccessfulCreate", "Created pod: "+pod.Name)
 }
 
-// indexedPod makes the pod of an index, and the beginning of its name. It is told how many have failed before it.
+// indexedPod returns the pod for an index, and the prefix of its name.
 func (m *manager) indexedPod(index int) (*corev1.Pod, string) {
 	pod := controllers.PodFromTemplate(&m.job.Spec.Template, m.state.owner(), m.job.Namespace, "")
 	text := strconv.Itoa(index)
@@ -158,17 +159,17 @@ func (m *manager) indexedPod(index int) (*corev1.Pod, string) {
 	pod.Spec.Hostname = m.job.Name + "-" + text
 	for _, list := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
 		for i := range list {
-			tellIndex(&list[i])
+			addIndexVariable(&list[i])
 		}
 	}
 	if m.job.Spec.BackoffLimitPerIndex != nil {
-		m.tellFailures(pod, m.state.rest[index])
+		m.inheritFailureCounts(pod, m.state.awaitingRetry[index])
 	}
 	suffix := "-" + text
 	return pod, m.job.Name[:min(len(m.job.Name), maxBase-1-len(suffix))] + suffix
 }
 
-func tellIndex(c *corev1.Container) {
+func addIndexVariable(c *corev1.Container) {
 	if slices.ContainsFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == indexVariable }) {
 		return
 	}
@@ -177,14 +178,14 @@ func tellIndex(c *corev1.Container) {
 		ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: path}}})
 }
 
-// tellFailures hands the counts of a failed pod on to its replacement.
-func (m *manager) tellFailures(pod, failed *corev1.Pod) {
+// inheritFailureCounts passes the failure counts of a failed pod on to its replacement. failed may be nil.
+func (m *manager) inheritFailureCounts(pod, failed *corev1.Pod) {
 	counted := 0
 	ignored := 0
 	if failed != nil {
-		counted = noted(failed, batchv1.JobIndexFailureCountAnnotation)
-		ignored = noted(failed, batchv1.JobIndexIgnoredFailureCountAnnotation)
-		if judge(m.job.Spec.PodFailurePolicy, failed).counts() {
+		counted = annotatedCount(failed, batchv1.JobIndexFailureCountAnnotation)
+		ignored = annotatedCount(failed, batchv1.JobIndexIgnoredFailureCountAnnotation)
+		if applyFailurePolicy(m.job.Spec.PodFailurePolicy, failed).counts() {
 			counted++
 		} else {
 			ignored++
@@ -196,29 +197,30 @@ func (m *manager) tellFailures(pod, failed *corev1.Pod) {
 	}
 }
 
-// reportSuspension keeps the condition Suspended; a job that goes on has its deadline counted from then.
+// reportSuspension updates the Suspended condition. A resumed Job's active deadline counts from the time it resumed.
 func (t *turn) reportSuspension() {
 	c := jobutil.Condition(t.next, batchv1.JobSuspended)
-	was := c != nil && c.Status == corev1.ConditionTrue
-	if was == suspended(t.job) {
+	wasSuspended := c != nil && c.Status == corev1.ConditionTrue
+	if wasSuspended == suspended(t.job) {
 		return
 	}
 	if c == nil {
 		t.next.Conditions = append(t.next.Conditions, batchv1.JobCondition{Type: batchv1.JobSuspended})
 		c = jobutil.Condition(t.next, batchv1.JobSuspended)
 	}
-	c.LastProbeTime, c.LastTransitionTime = *t.state.stamp(), *t.state.stamp()
-	if was {
+	c.LastProbeTime = *t.state.timestamp()
+	c.LastTransitionTime = *t.state.timestamp()
+	if wasSuspended {
 		c.Status = corev1.ConditionFalse
 		c.Reason = "JobResumed"
 		c.Message = "Job resumed"
-		t.next.StartTime = t.state.stamp()
-		t.tell(corev1.EventTypeNormal, "Resumed", c.Message)
+		t.next.StartTime = t.state.timestamp()
+		t.queueEvent(corev1.EventTypeNormal, "Resumed", c.Message)
 		return
 	}
 	c.Status = corev1.ConditionTrue
 	c.Reason = "JobSuspended"
 	c.Message = "Job suspended"
 	t.next.StartTime = nil
-	t.tell(corev1.EventTypeNormal, "Suspended", c.Message)
+	t.queueEvent(corev1.EventTypeNormal, "Suspended", c.Message)
 }

@@ -8,16 +8,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// verdict is what the first rule of a podFailurePolicy that matches says of a failed pod. The zero verdict is that of no
-// rule: the failure counts, and no more.
+// verdict is the result of the first podFailurePolicy rule that matches a failed pod. The zero value means that no rule
+// matched, so the failure simply counts toward the backoff limit.
 type verdict struct {
 	action  batchv1.PodFailurePolicyAction
-	message string // of FailJob: why
+	message string // the explanation, for the action FailJob
 }
 
 func (v verdict) counts() bool { return v.action != batchv1.PodFailurePolicyActionIgnore }
 
-func judge(policy *batchv1.PodFailurePolicy, pod *corev1.Pod) verdict {
+func applyFailurePolicy(policy *batchv1.PodFailurePolicy, pod *corev1.Pod) verdict {
 	if policy == nil {
 		return verdict{}
 	}
@@ -41,7 +41,7 @@ func judge(policy *batchv1.PodFailurePolicy, pod *corev1.Pod) verdict {
 	return verdict{}
 }
 
-// exitOf returns the status of a container that failed with a code that the rule speaks of; ordinary ones come first.
+// exitOf returns the status of a failed container whose exit code matches the rule. Init containers are checked last.
 func exitOf(s *corev1.PodStatus, rule *batchv1.PodFailurePolicyOnExitCodesRequirement) *corev1.ContainerStatus {
 	for _, list := range [][]corev1.ContainerStatus{s.ContainerStatuses, s.InitContainerStatuses} {
 		for i := range list {
@@ -81,13 +81,14 @@ func successRule(policy *batchv1.SuccessPolicy, completions int, succeeded index
 		met := false
 		if rule.SucceededIndexes != nil {
 			required := parseIndexes(*rule.SucceededIndexes, completions)
-			count = required.common(succeeded)
-			met = len(required) > 0 && count == required.total()
 			if len(required) == 0 {
 				continue
 			}
+			count = required.common(succeeded)
+			met = count == required.total()
 		}
-		if met || rule.SucceededCount != nil && count >= int(*rule.SucceededCount) {
+		countReached := rule.SucceededCount != nil && count >= int(*rule.SucceededCount)
+		if met || countReached {
 			return fmt.Sprintf("Matched rules at index %d", i), true
 		}
 	}

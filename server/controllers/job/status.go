@@ -7,7 +7,7 @@ import (
 	"github.com/holt-project/holt/server/objects/podutil"
 )
 
-// writeStatus adds the numbers of pods that are there now, and writes the status if it changed.
+// writeStatus fills in the current pod counts, and writes the status if it has changed.
 func (t *turn) writeStatus() {
 	ready := int32(0)
 	for _, pod := range t.state.live {
@@ -17,19 +17,19 @@ func (t *turn) writeStatus() {
 	}
 	t.next.Active = int32(len(t.state.live))
 	t.next.Ready = &ready
-	t.next.Terminating = ptr.To(int32(len(t.state.exit)))
+	t.next.Terminating = ptr.To(int32(len(t.state.terminating)))
 	if equality.Semantic.DeepEqual(&t.job.Status, t.next) {
 		return
 	}
 	j := t.job.DeepCopy()
 	j.Status = *t.next
 	t.plan.UpdateStatus(resource, j)
-	for _, e := range t.news {
+	for _, e := range t.events {
 		t.plan.Report(resource, t.job, e.eventType, e.reason, e.message)
 	}
 }
 
-// tell notes what users are to read once the status is written.
-func (t *turn) tell(eventType, reason, message string) {
-	t.news = append(t.news, event{eventType, reason, message})
+// queueEvent adds an Event that is recorded once the status is written.
+func (t *turn) queueEvent(eventType, reason, message string) {
+	t.events = append(t.events, event{eventType, reason, message})
 }

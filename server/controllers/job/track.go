@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/server/objects/podutil"
 )
 
-// settle counts the pods whose UIDs the stored status has and whose finalizers are gone.
+// settle moves the pods whose finalizers are gone from uncountedTerminatedPods to the status's counters.
 func (t *turn) settle() {
 	tracked := sets.New[types.UID]()
 	for _, pod := range t.state.pods {
@@ -35,74 +35,75 @@ func (t *turn) uncounted() int {
 	return len(u.Succeeded) + len(u.Failed)
 }
 
-// record notes in the status which pods have ended. When a job fails every pod that it still has counts as failed.
+// record adds the finished pods to the status. When a Job fails, its unfinished pods count as failed too.
 func (t *turn) record(ending *batchv1.JobCondition) {
 	u := t.next.UncountedTerminatedPods
 	for _, pod := range t.state.pods {
 		if t.uncounted() >= maxUncounted {
 			break // the rest follows when these are counted
 		}
-		if !isTracked(pod) || !t.state.mayLetGo(pod, ending) {
+		if !isTracked(pod) || !t.state.mayRelease(pod, ending) {
 			continue
 		}
-		switch good, bad := t.state.outcome(pod, ending); {
-		case good && !indexed(t.job) && !t.state.good.Has(pod.UID):
+		switch succeeded, failed := t.state.outcome(pod, ending); {
+		case succeeded && !indexed(t.job) && !t.state.uncountedSucceeded.Has(pod.UID):
 			u.Succeeded = append(u.Succeeded, pod.UID)
-		case bad && !t.state.bad.Has(pod.UID):
+		case failed && !t.state.uncountedFailed.Has(pod.UID):
 			u.Failed = append(u.Failed, pod.UID)
 		}
 	}
 	if !indexed(t.job) {
 		return
 	}
-	t.next.CompletedIndexes, t.next.Succeeded = t.state.done.String(), int32(t.state.done.total())
+	t.next.CompletedIndexes = t.state.succeededIndexes.String()
+	t.next.Succeeded = int32(t.state.succeededIndexes.total())
 	if t.job.Spec.BackoffLimitPerIndex != nil {
-		lost := t.state.lost.String()
+		lost := t.state.failedIndexes.String()
 		t.next.FailedIndexes = &lost
 	}
 }
 
-// outcome is as what a pod counts: as succeeded, as failed, or not at all.
-func (o *observed) outcome(pod *corev1.Pod, ending *batchv1.JobCondition) (good, bad bool) {
+// outcome reports whether a pod counts as succeeded or as failed. It may count as neither.
+func (o *observed) outcome(pod *corev1.Pod, ending *batchv1.JobCondition) (succeeded, failed bool) {
 	failing := ending != nil && ending.Type == batchv1.JobFailureTarget
 	switch {
 	case !o.valid(pod):
 		return false, false
-	case pod.Status.Phase == corev1.PodSucceeded && !o.bad.Has(pod.UID):
+	case pod.Status.Phase == corev1.PodSucceeded && !o.uncountedFailed.Has(pod.UID):
 		return true, false
 	case o.failed(pod) || failing:
-		return false, judge(o.job.Spec.PodFailurePolicy, pod).counts()
+		return false, applyFailurePolicy(o.job.Spec.PodFailurePolicy, pod).counts()
 	}
 	return false, false
 }
 
-// mayLetGo reports whether the job needs a pod no more.
-func (o *observed) mayLetGo(pod *corev1.Pod, ending *batchv1.JobCondition) bool {
+// mayRelease reports whether the Job is done with a pod.
+func (o *observed) mayRelease(pod *corev1.Pod, ending *batchv1.JobCondition) bool {
 	if o.job.DeletionTimestamp != nil || ending != nil || pod.Status.Phase == corev1.PodSucceeded {
 		return true
 	}
-	return o.failed(pod) && o.rest[indexOf(pod)] != pod
+	return o.failed(pod) && o.awaitingRetry[indexOf(pod)] != pod
 }
 
-// recorded reports whether the stored status knows all that it must know of a pod.
+// recorded reports whether the stored status has the pod's outcome, so that its finalizer can be removed.
 func (o *observed) recorded(pod *corev1.Pod) bool {
-	good, bad := o.outcome(pod, o.end)
+	succeeded, failed := o.outcome(pod, o.storedEnding)
 	switch {
-	case bad:
-		return o.bad.Has(pod.UID)
-	case good && indexed(o.job):
-		return o.told.has(indexOf(pod))
-	case good:
-		return o.good.Has(pod.UID)
+	case failed:
+		return o.uncountedFailed.Has(pod.UID)
+	case succeeded && indexed(o.job):
+		return o.storedSucceeded.has(indexOf(pod))
+	case succeeded:
+		return o.uncountedSucceeded.Has(pod.UID)
 	}
 	return true
 }
 
-// letGo frees the pods that are recorded, and when the job ends deletes those that still run.
-func (t *turn) letGo() {
+// releasePods removes the finalizers of recorded pods. If the Job is finishing, it also deletes the running pods.
+func (t *turn) releasePods() {
 	for _, pod := range t.state.pods {
-		free := isTracked(pod) && t.state.mayLetGo(pod, t.state.end) && t.state.recorded(pod)
-		switch drop := t.state.end != nil && podutil.Active(pod); {
+		free := isTracked(pod) && t.state.mayRelease(pod, t.state.storedEnding) && t.state.recorded(pod)
+		switch drop := t.state.storedEnding != nil && podutil.Active(pod); {
 		case drop && free:
 			deleteUntracked(t.plan, t.job, pod)
 		case drop:

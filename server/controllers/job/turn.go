@@ -15,11 +15,11 @@ const maxUncounted = 500
 
 // turn is one plan for one job.
 type turn struct {
-	job   *batchv1.Job
-	state *observed
-	plan  *controllers.Plan
-	next  *batchv1.JobStatus // what the status is to be
-	news  []event            // to be told with the status
+	job    *batchv1.Job
+	state  *observed
+	plan   *controllers.Plan
+	next   *batchv1.JobStatus // the status to write
+	events []event            // recorded once the status is written
 }
 
 type event struct{ eventType, reason, message string }
@@ -32,32 +32,33 @@ func newTurn(v fsm.View, p *controllers.Plan, j *batchv1.Job, all []*corev1.Pod,
 	return t
 }
 
-// run plans what is next.
+// run plans the Job's next step.
 func (t *turn) run() {
 	if t.next.StartTime == nil && !suspended(t.job) {
-		t.next.StartTime = t.state.stamp()
+		t.next.StartTime = t.state.timestamp()
 	}
-	ending := t.state.end
+	ending := t.state.storedEnding
 	if ending == nil {
-		ending = t.reason()
+		ending = t.checkFinished()
 	}
 	if ending == nil {
-		ending = t.goOn()
+		ending = t.keepRunning()
 	}
 	t.settle()
 	t.record(ending)
-	t.letGo()
+	t.releasePods()
 	t.conclude(ending)
 	t.writeStatus()
 }
 
-// goOn keeps the job running, unless it has all it wanted.
-func (t *turn) goOn() *batchv1.JobCondition {
+// keepRunning creates and deletes pods. It returns the interim condition if the Job has reached its completions.
+func (t *turn) keepRunning() *batchv1.JobCondition {
 	if t.job.DeletionTimestamp == nil {
-		(&manager{t.job, t.state, t.plan}).manage()
+		m := &manager{job: t.job, state: t.state, plan: t.plan}
+		m.manage()
 	}
 	if t.state.complete() {
-		return t.interim(batchv1.JobSuccessCriteriaMet, batchv1.JobReasonCompletionsReached, "Reached expected number of succeeded pods")
+		return t.trueCondition(batchv1.JobSuccessCriteriaMet, batchv1.JobReasonCompletionsReached, "Reached expected number of succeeded pods")
 	}
 	if t.job.DeletionTimestamp == nil {
 		t.reportSuspension()

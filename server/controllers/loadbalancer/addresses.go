@@ -24,14 +24,20 @@ type addressPool struct {
 	shared    map[string][]netip.Addr // by sharing key
 	requested map[netip.Addr]bool
 	machines  func() sets.Set[netip.Addr] // the addresses of nodes and servers
-	cursors   map[lb.Range]netip.Addr     // where the search of a range goes on
+	cursors   map[lb.Range]netip.Addr     // where the next search of each range starts
 }
 
-// newAddressPool takes the Services in the order of their last changes. An edit therefore takes no address from another Service.
+// newAddressPool records who holds which address. all must be in the order of the last changes, so that editing a Service
+// never takes an address away from another one.
 func newAddressPool(v fsm.View, ranges []lb.Range, virtualIP netip.Addr, all []*corev1.Service) *addressPool {
-	p := &addressPool{ranges: ranges, holders: map[netip.Addr]*holders{}, shared: map[string][]netip.Addr{}, requested: map[netip.Addr]bool{},
-		cursors:  map[lb.Range]netip.Addr{},
-		machines: sync.OnceValue(func() sets.Set[netip.Addr] { return sets.New(kinds.MachineAddrs(v)...).Insert(virtualIP) })}
+	p := &addressPool{
+		ranges:    ranges,
+		holders:   map[netip.Addr]*holders{},
+		shared:    map[string][]netip.Addr{},
+		requested: map[netip.Addr]bool{},
+		cursors:   map[lb.Range]netip.Addr{},
+		machines:  sync.OnceValue(func() sets.Set[netip.Addr] { return sets.New(kinds.MachineAddrs(v)...).Insert(virtualIP) }),
+	}
 	for _, svc := range all {
 		for _, a := range statusAddresses(svc) {
 			if !lb.Owned(svc) { // another program has chosen the address
@@ -51,7 +57,8 @@ func newAddressPool(v fsm.View, ranges []lb.Range, virtualIP netip.Addr, all []*
 	return p
 }
 
-// requests returns the addresses that the Service asks for. ok is false unless each has another of the Service's families.
+// requests returns the addresses that the Service asks for. ok is false if one is invalid, is not in one of the Service's
+// IP families, or is the second of its family.
 func requests(svc *corev1.Service) (addresses []netip.Addr, ok bool) {
 	for _, text := range lb.SplitList(lb.RequestedAddresses(svc)) {
 		a, err := netip.ParseAddr(text)
@@ -81,8 +88,11 @@ func (p *addressPool) serves(svc *corev1.Service) bool {
 		return true
 	}
 	name := svc.Annotations[lb.RangeAnnotation]
-	return name != lb.NodesRange && (len(p.ranges) > 0 || len(lb.Announced(svc)) > 0 ||
-		cmp.Or(name, svc.Annotations[lb.AddressesAnnotation], svc.Spec.LoadBalancerIP) != "")
+	if name == lb.NodesRange {
+		return false
+	}
+	asksForAddress := cmp.Or(name, svc.Annotations[lb.AddressesAnnotation], svc.Spec.LoadBalancerIP) != ""
+	return len(p.ranges) > 0 || len(lb.Announced(svc)) > 0 || asksForAddress
 }
 
 // assign finds an address for each family. A Service keeps an address that cannot be replaced, so that a mistyped
@@ -91,7 +101,7 @@ func (p *addressPool) assign(svc *corev1.Service) decision {
 	wanted, valid := requests(svc)
 	have := slices.DeleteFunc(lb.Announced(svc), func(a netip.Addr) bool { return p.holders[a].obstacle(svc) != "" })
 	if !valid {
-		d := refusal("InvalidAddress", "The Service asks for %.100q. Ask for at most one address for each of the families %v.",
+		d := rejection("InvalidAddress", "The requested address %.100q is invalid. Request at most one address for each of the IP families %v.",
 			lb.RequestedAddresses(svc), svc.Spec.IPFamilies)
 		d.ingress = ingressOf(have, nil)
 		return d
@@ -102,8 +112,9 @@ func (p *addressPool) assign(svc *corev1.Service) decision {
 		old := ofFamily(have, family)
 		request := ofFamily(wanted, family)
 		a, failure := p.choose(svc, family, old, request)
-		optional := ptr.Deref(svc.Spec.IPFamilyPolicy, "") == corev1.IPFamilyPolicyPreferDualStack && !request.IsValid() &&
-			(len(addresses) > 0 || i+1 < len(svc.Spec.IPFamilies))
+		preferDualStack := ptr.Deref(svc.Spec.IPFamilyPolicy, "") == corev1.IPFamilyPolicyPreferDualStack
+		otherFamilyMayServe := len(addresses) > 0 || i+1 < len(svc.Spec.IPFamilies)
+		optional := preferDualStack && !request.IsValid() && otherFamilyMayServe
 		if !a.IsValid() && !optional {
 			d = failure
 		}
@@ -121,34 +132,36 @@ func (p *addressPool) assign(svc *corev1.Service) decision {
 func (p *addressPool) choose(svc *corev1.Service, family corev1.IPFamily, old, request netip.Addr) (a netip.Addr, failure decision) {
 	name := lb.RequestedRange(svc)
 	ranges := slices.DeleteFunc(slices.Clone(p.ranges), func(r lb.Range) bool {
-		return dualstack.Family(r.First) != family || name != "" && r.Name != name
+		return dualstack.Family(r.First) != family || (name != "" && r.Name != name)
 	})
 	preferred := cmp.Or(request, old)
 	inRange := slices.ContainsFunc(ranges, func(r lb.Range) bool { return r.Contains(preferred) })
 	isDefault := func(r lb.Range) bool { return r.Name == lb.DefaultRange }
 	if name == "" && !inRange && !request.IsValid() && slices.ContainsFunc(p.ranges, isDefault) {
-		ranges = slices.DeleteFunc(ranges, func(r lb.Range) bool { return !isDefault(r) }) // other ranges need their name
+		ranges = slices.DeleteFunc(ranges, func(r lb.Range) bool { return !isDefault(r) }) // other ranges are used only on request
 	}
 	switch obstacle := p.holders[request].obstacle(svc); {
 	case len(ranges) == 0:
-		return a, refusal("NoRange", "There is no %s range named %.63q. Add it to the ConfigMap kube-system/%s, or to --load-balancer-range on all servers.",
+		return a, rejection("NoRange", "There is no %s range named %.63q. Add it to the ConfigMap kube-system/%s, or to --load-balancer-range on all servers.",
 			family, cmp.Or(name, lb.DefaultRange), lb.RangesConfigMap)
 	case inRange && preferred == old:
 		return old, failure
 	case !request.IsValid():
-		return cmp.Or(p.toShare(svc, ranges), p.anyOf(ranges)), refusal("RangeFull", "The Service's ranges have no free %s address. Add a range or delete a Service.", family)
+		// The caller uses the failure only if the address is zero.
+		a = cmp.Or(p.shareable(svc, ranges), p.firstFree(ranges))
+		return a, rejection("RangeFull", "The Service's ranges have no free %s address. Add a range or delete a Service.", family)
 	case !inRange:
-		return a, refusal("AddressNotInRange", "%s is outside the ranges that the Service may use. Ask for another address or add a range.", request)
+		return a, rejection("AddressNotInRange", "%s is outside the ranges that the Service may use. Ask for another address or add a range.", request)
 	case p.machines().Has(request):
-		return a, refusal("AddressInUse", "%s belongs to a node or a server. Ask for another address.", request)
+		return a, rejection("AddressInUse", "%s belongs to a node or a server. Ask for another address.", request)
 	case obstacle != "":
-		return a, refusal("AddressInUse", "%s %s", request, obstacle)
+		return a, rejection("AddressInUse", "%s %s", request, obstacle)
 	}
 	return request, failure
 }
 
-// anyOf returns the lowest free address, or the zero address.
-func (p *addressPool) anyOf(ranges []lb.Range) netip.Addr {
+// firstFree returns the lowest free address, or the zero address.
+func (p *addressPool) firstFree(ranges []lb.Range) netip.Addr {
 	for _, r := range ranges {
 		for a := cmp.Or(p.cursors[r], r.First); r.Contains(a); a = a.Next() {
 			p.cursors[r] = a

@@ -23,15 +23,15 @@ import (
 const (
 	services       = "services"
 	endpointSlices = "endpointslices.discovery.k8s.io"
-	// cloudFinalizer marks a Service for which a cloud's controller makes a load balancer.
+	// cloudFinalizer marks a Service for which a cloud's controller creates a load balancer.
 	cloudFinalizer = "service.kubernetes.io/load-balancer-cleanup"
 )
 
 // Config has the settings of the controller.
 type Config struct {
-	// Off takes back all addresses that the controller has given.
+	// Off removes all addresses that the controller has assigned.
 	Off bool
-	// Ranges are those of the flags.
+	// Ranges are the address ranges from the command-line flags.
 	Ranges []lb.Range
 	// VirtualIP is the address of the API, if it has one.
 	VirtualIP   netip.Addr
@@ -52,7 +52,11 @@ func New(c Config) controllers.Controller {
 		"nodes": ifAnyWithoutOwnAddress,
 		endpointSlices: func(v fsm.View, o *fsm.Object) []fsm.Key {
 			s, ok := v.Get(fsm.Key{Resource: services, Namespace: o.Namespace, Name: o.Value.GetLabels()[discoveryv1.LabelServiceName]})
-			return allIf(ok && kinds.HealthChecked(&s.Value.(*corev1.Service).Spec) && len(lb.HeldPorts(s.Value.(*corev1.Service))) > 0)
+			if !ok {
+				return nil
+			}
+			svc := s.Value.(*corev1.Service)
+			return allIf(kinds.HealthChecked(&svc.Spec) && len(lb.HeldPorts(svc)) > 0)
 		},
 	}
 	for _, sites := range c.Sites {
@@ -89,10 +93,10 @@ type decision struct {
 	ingress      []corev1.LoadBalancerIngress
 	status       metav1.ConditionStatus
 	reason, text string
-	warning      string // follows the text
+	warning      string // appended to text
 }
 
-func refusal(reason, format string, args ...any) decision {
+func rejection(reason, format string, args ...any) decision {
 	return decision{status: metav1.ConditionFalse, reason: reason, text: fmt.Sprintf(format, args...)}
 }
 
@@ -105,12 +109,15 @@ func (c Config) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.Plan) 
 		condition := meta.FindStatusCondition(svc.Status.Conditions, lb.Condition)
 		var d decision
 		switch {
-		case condition == nil && len(svc.Status.LoadBalancer.Ingress) > 0, condition != nil && condition.Status == metav1.ConditionUnknown:
-			continue
+		case condition == nil && len(svc.Status.LoadBalancer.Ingress) > 0:
+			continue // another program has assigned the addresses
+		case condition != nil && condition.Status == metav1.ConditionUnknown:
+			continue // already marked as OtherController
 		case condition != nil && !lb.Owned(svc):
 			d = decision{ingress: svc.Status.LoadBalancer.Ingress, status: metav1.ConditionUnknown, reason: "OtherController",
-				text: "Another program has changed the status, so Holt leaves this Service alone. Empty the status to give it back."}
+				text: "Another program has changed the status, so Holt leaves this Service alone. Clear the status to let Holt manage it again."}
 		case c.Off || svc.Spec.LoadBalancerClass != nil || slices.Contains(svc.Finalizers, cloudFinalizer):
+			// Holt does not serve this Service. The zero decision removes what Holt has assigned.
 		case addresses.serves(svc):
 			d = addresses.assign(svc)
 		default:
@@ -136,7 +143,7 @@ func byRevision(v fsm.View) []*corev1.Service {
 	return all
 }
 
-// claimedSince returns the time since which the Service wants what it lacks. An edit is a new claim.
+// claimedSince returns since when the Service has been waiting for an address or a port. An edit restarts that time.
 func claimedSince(svc *corev1.Service, now time.Time) time.Time {
 	switch c := meta.FindStatusCondition(svc.Status.Conditions, lb.Condition); {
 	case c == nil:
@@ -190,7 +197,7 @@ func ingressOf(addresses []netip.Addr, ports []corev1.PortStatus) (ingress []cor
 	return ingress
 }
 
-// statusAddresses returns the addresses in the status, also those of another program.
+// statusAddresses returns the addresses in the status, including those that another program assigned.
 func statusAddresses(svc *corev1.Service) (addresses []netip.Addr) {
 	for _, in := range svc.Status.LoadBalancer.Ingress {
 		if a, err := netip.ParseAddr(in.IP); err == nil {

@@ -30,7 +30,8 @@ type portPool struct {
 	given    map[lb.Port]portclaim.Claim
 }
 
-// assign gives a new Service all of its ports or no port. A Service that holds ports keeps them beside a conflict.
+// assign gives a new Service all of its ports or none. A Service that already holds ports keeps them if another of its
+// ports has a conflict.
 func (p portPool) assign(svc *corev1.Service, since time.Time) decision {
 	self := portclaim.Claim{Kind: "Service", Namespace: svc.Namespace, Name: svc.Name, Since: since}
 	d := decision{status: metav1.ConditionTrue, reason: "NodeAddresses", text: "The Service has its ports on the nodes."}
@@ -41,7 +42,7 @@ func (p portPool) assign(svc *corev1.Service, since time.Time) decision {
 		port := lb.Port{Protocol: sp.Protocol, Number: sp.Port}
 		status := corev1.PortStatus{Protocol: sp.Protocol, Port: sp.Port}
 		if rival := p.rival(port, self); rival != "" {
-			d = refusal("PortInUse", "Port %s on the nodes belongs to %s. Choose another port, or add a range with --load-balancer-range.", port, rival)
+			d = rejection("PortInUse", "Port %s on the nodes belongs to %s. Choose another port, or add a range with --load-balancer-range.", port, rival)
 			status.Error = new("holt.dev/PortInUse")
 		} else {
 			free = append(free, port)
@@ -53,7 +54,7 @@ func (p portPool) assign(svc *corev1.Service, since time.Time) decision {
 	}
 	addresses := p.addresses(svc, len(held) > 0)
 	if len(addresses) == 0 {
-		return refusal("NoNodes", "No ready node without the label %s has an address of the families %v.",
+		return rejection("NoNodes", "No ready node without the label %s has an address in the IP families %v.",
 			corev1.LabelNodeExcludeBalancers, svc.Spec.IPFamilies)
 	}
 	for _, port := range free {
@@ -63,7 +64,7 @@ func (p portPool) assign(svc *corev1.Service, since time.Time) decision {
 	return d
 }
 
-// rival names what keeps the port from the Service, or returns "".
+// rival describes who has a prior claim to the port, or returns "".
 func (p portPool) rival(port lb.Port, self portclaim.Claim) string {
 	holder, held := p.given[port]
 	if !held {
@@ -85,8 +86,8 @@ func (p portPool) rival(port lb.Port, self portclaim.Claim) string {
 	return ""
 }
 
-// addresses returns those of the nodes that can serve the Service. While no node can, a Service that holds ports keeps
-// its addresses, because they record its claim.
+// addresses returns the addresses of the nodes that can serve the Service. While no node can, a Service that holds ports
+// keeps its addresses, because they record its claim.
 func (p portPool) addresses(svc *corev1.Service, holds bool) []netip.Addr {
 	var addresses []netip.Addr
 	if kinds.HealthChecked(&svc.Spec) {

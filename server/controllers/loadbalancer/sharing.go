@@ -11,8 +11,8 @@ import (
 	lb "github.com/holt-project/holt/internal/contract/loadbalancer"
 )
 
-// holders are the Services that have one address. Several Services have it only if they have the same sharing key,
-// and no port in common.
+// holders are the Services that use one address. Services can share an address only if they have the same sharing key and
+// no port in common.
 type holders struct {
 	first    *corev1.Service
 	key      string
@@ -59,8 +59,8 @@ func (p *addressPool) hold(a netip.Addr, svc *corev1.Service, key string) {
 	}
 }
 
-// toShare returns an address of the ranges that the Service can share, or the zero address.
-func (p *addressPool) toShare(svc *corev1.Service, ranges []lb.Range) netip.Addr {
+// shareable returns an address of the ranges that the Service can share, or the zero address.
+func (p *addressPool) shareable(svc *corev1.Service, ranges []lb.Range) netip.Addr {
 	for _, a := range p.shared[lb.SharingKey(svc)] {
 		if p.holders[a].obstacle(svc) == "" && slices.ContainsFunc(ranges, func(r lb.Range) bool { return r.Contains(a) }) {
 			return a

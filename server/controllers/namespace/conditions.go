@@ -18,7 +18,7 @@ import (
 // remaining is what is still in a namespace: how many objects of each resource, and how many each finalizer holds.
 type remaining struct {
 	resources, finalizers map[string]int
-	// remote says what other API servers still have.
+	// remote explains what remains on other API servers.
 	remote error
 }
 
@@ -33,7 +33,7 @@ func (r *remaining) add(o *fsm.Object) {
 	}
 }
 
-// qualified is a resource's name with its group behind a dot, also when that is empty, as Kubernetes prints it here.
+// qualified returns "RESOURCE.GROUP". The dot stays if the group is empty, as in the messages of Kubernetes.
 func qualified(resource string) string {
 	if strings.Contains(resource, ".") {
 		return resource
@@ -41,7 +41,8 @@ func qualified(resource string) string {
 	return resource + "."
 }
 
-// conditions are those of Kubernetes, in its order. The first two cannot fail here: there is nothing to discover.
+// conditions returns the same conditions as Kubernetes, in the same order. The first two never fail, because Holt needs no
+// discovery to find the resources.
 func (r remaining) conditions(namespace string) []corev1.NamespaceCondition {
 	return []corev1.NamespaceCondition{
 		condition(corev1.NamespaceDeletionDiscoveryFailure, "ResourcesDiscovered", "All resources successfully discovered", "", ""),
@@ -50,14 +51,14 @@ func (r remaining) conditions(namespace string) []corev1.NamespaceCondition {
 			"ContentDeleted", "All content successfully deleted, may be waiting on finalization",
 			"ContentDeletionFailed", r.failure(namespace)),
 		condition(corev1.NamespaceContentRemaining, "ContentRemoved", "All content successfully removed",
-			"SomeResourcesRemain", listed("Some resources are remaining: ", r.resources, "%s has %d resource instances")),
+			"SomeResourcesRemain", formatCounts("Some resources are remaining: ", r.resources, "%s has %d resource instances")),
 		condition(corev1.NamespaceFinalizersRemaining, "ContentHasNoFinalizers", "All content-preserving finalizers finished",
-			"SomeFinalizersRemain", listed("Some content in the namespace has finalizers remaining: ", r.finalizers,
+			"SomeFinalizersRemain", formatCounts("Some content in the namespace has finalizers remaining: ", r.finalizers,
 				"%s in %d resource instances")),
 	}
 }
 
-// failure says why not everything is being deleted yet: pods go before anything else does.
+// failure explains why the deletion is held up, or returns "". Pods are deleted before anything else.
 func (r remaining) failure(namespace string) string {
 	if r.remote != nil {
 		return r.remote.Error()
@@ -69,8 +70,8 @@ func (r remaining) failure(namespace string) string {
 		"for gvr: /v1, Resource=pods", namespace)
 }
 
-// listed is a sentence of counts, by name; empty without any.
-func listed(begin string, counts map[string]int, format string) string {
+// formatCounts lists the counts by name after the prefix. It returns "" if there are no counts.
+func formatCounts(prefix string, counts map[string]int, format string) string {
 	if len(counts) == 0 {
 		return ""
 	}
@@ -78,21 +79,21 @@ func listed(begin string, counts map[string]int, format string) string {
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		parts = append(parts, fmt.Sprintf(format, name, counts[name]))
 	}
-	return begin + strings.Join(parts, ", ")
+	return prefix + strings.Join(parts, ", ")
 }
 
-// condition is true with the trouble, if there is one.
-func condition(kind corev1.NamespaceConditionType, reason, message, badReason, trouble string) corev1.NamespaceCondition {
+// condition returns a True condition with problemReason if there is a problem, and a False condition otherwise.
+func condition(kind corev1.NamespaceConditionType, reason, message, problemReason, problem string) corev1.NamespaceCondition {
 	c := corev1.NamespaceCondition{Type: kind, Status: corev1.ConditionFalse, Reason: reason, Message: message}
-	if trouble != "" {
+	if problem != "" {
 		c.Status = corev1.ConditionTrue
-		c.Reason = badReason
-		c.Message = trouble
+		c.Reason = problemReason
+		c.Message = problem
 	}
 	return c
 }
 
-// explain notes in the status what keeps the namespace. Conditions of others stay.
+// explain writes the conditions that show why the namespace still exists. It leaves other conditions alone.
 func explain(p *controllers.Plan, ns *corev1.Namespace, left remaining, now time.Time) {
 	var next *corev1.Namespace
 	for _, c := range left.conditions(ns.Name) {

@@ -13,13 +13,13 @@ import (
 const (
 	resource = "namespaces"
 	pods     = "pods"
-	// delay is how long a deleted namespace keeps its content, as in Kubernetes. kubectl delete -f of a file that begins
+	// deletionDelay is how long a deleted namespace keeps its content, as in Kubernetes. kubectl delete -f of a file that begins
 	// with the namespace needs that time to find the file's other objects.
-	delay = 5 * time.Second
-	// batch bounds how many objects one plan deletes.
-	batch = 500
-	// longestPause bounds the growing pause between two questions to other API servers.
-	longestPause = 30 * time.Second
+	deletionDelay = 5 * time.Second
+	// batchSize bounds how many objects one plan deletes.
+	batchSize = 500
+	// maxPurgeDelay bounds the growing delay between two purge requests to other API servers.
+	maxPurgeDelay = 30 * time.Second
 )
 
 // Purger deletes the objects of other API servers.
@@ -43,7 +43,7 @@ func New(resources []string, remote Purger) controllers.Controller {
 	}
 }
 
-// terminating makes the object's namespace dirty if it is being deleted.
+// terminating returns the key of the object's namespace if that namespace is being deleted.
 func terminating(v fsm.View, o *fsm.Object) []fsm.Key {
 	key := fsm.Key{Resource: resource, Name: o.Namespace}
 	if ns, ok := v.Get(key); ok && ns.Value.GetDeletionTimestamp() != nil {
@@ -59,7 +59,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time, resources []string, remote Pur
 		return p
 	}
 	ns := stored.Value.(*corev1.Namespace)
-	if begin := ns.DeletionTimestamp.Add(delay); now.Before(begin) {
+	if begin := ns.DeletionTimestamp.Add(deletionDelay); now.Before(begin) {
 		p.At(begin)
 		return p
 	}
@@ -67,7 +67,9 @@ func plan(v fsm.View, key fsm.Key, now time.Time, resources []string, remote Pur
 	if remote != nil && left.resources[qualified(pods)] == 0 {
 		left.remote = remote.Purge(v, ns)
 		if left.remote != nil {
-			p.At(now.Add(min(time.Second+now.Sub(ns.DeletionTimestamp.Time)/10, longestPause)))
+			terminatingFor := now.Sub(ns.DeletionTimestamp.Time)
+			retryDelay := min(time.Second+terminatingFor/10, maxPurgeDelay)
+			p.At(now.Add(retryDelay))
 		}
 	}
 	switch {
@@ -79,8 +81,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time, resources []string, remote Pur
 	return p
 }
 
-// deleteAll asks for the deletion of what is in the namespace and returns what is still there. Pods go first, as in
-// Kubernetes: while there are any, what they may need stays, network policies among it.
+// deleteAll plans the deletion of the objects in the namespace, and returns what is still there. As in Kubernetes, pods
+// are deleted first, so that the objects they depend on, such as NetworkPolicies, outlive them.
 func deleteAll(v fsm.View, p *controllers.Plan, namespace string, resources []string) remaining {
 	var left remaining
 	deleteOf(v, p, namespace, pods, &left)
@@ -96,13 +98,13 @@ func deleteAll(v fsm.View, p *controllers.Plan, namespace string, resources []st
 func deleteOf(v fsm.View, p *controllers.Plan, namespace, resource string, left *remaining) {
 	for o := range v.List(resource, namespace) {
 		left.add(o)
-		if o.Value.GetDeletionTimestamp() == nil && len(p.Changes) < batch {
+		if o.Value.GetDeletionTimestamp() == nil && len(p.Changes) < batchSize {
 			p.Delete(o.Resource, o.Value)
 		}
 	}
 }
 
-// finalize takes the namespace's own finalizer away; without any other it is gone with that.
+// finalize removes the "kubernetes" finalizer. That deletes the namespace unless it has other finalizers.
 func finalize(p *controllers.Plan, ns *corev1.Namespace) {
 	if i := slices.Index(ns.Spec.Finalizers, corev1.FinalizerKubernetes); i >= 0 {
 		next := ns.DeepCopy()

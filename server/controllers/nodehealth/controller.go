@@ -14,8 +14,8 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// joinGrace is how long a node may be missing from gossip while that says little: the node or the leader is new, or the
-// leader was impaired.
+// joinGrace is how long a node may be missing from gossip while its absence proves little, because the node or the leader
+// is new or the leader was impaired.
 const joinGrace = 10 * time.Second
 
 // gossipUnavailable is the condition of a node whose agent reaches the API while gossip does not reach the agent.
@@ -26,7 +26,8 @@ type Members interface {
 	// Agent reports whether the node's agent is alive, and since when it has been alive or lost. The time is zero for an
 	// agent that this leader has never seen.
 	Agent(node string) (alive bool, since time.Time)
-	// OnlyHeardSince returns since when a live agent reaches a server and answers no gossip. It is zero for other agents.
+	// OnlyHeardSince returns since when a live agent has been reaching a server without answering gossip. It is zero for
+	// all other agents.
 	OnlyHeardSince(node string) time.Time
 	// ImpairedAt returns when this server last could not judge nodes: it was paused, or lost most agents at once.
 	ImpairedAt() time.Time
@@ -36,6 +37,7 @@ type Members interface {
 
 // New returns the controller of a server that gossips on gossipPort and began to lead at elected.
 func New(members Members, gossipPort uint16, elected time.Time) controllers.Controller {
+	h := planner{members: members, gossipPort: gossipPort, elected: elected, reports: map[string]report{}, restarts: restarts{}}
 	return controllers.Controller{
 		Name: "node-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
@@ -43,7 +45,7 @@ func New(members Members, gossipPort uint16, elected time.Time) controllers.Cont
 			leases:  leaseHolder,
 		},
 		Wake: members.Changed,
-		Plan: planner{members, gossipPort, elected, map[string]report{}, restarts{}}.plan,
+		Plan: h.plan,
 	}
 }
 
@@ -78,29 +80,34 @@ func (h planner) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Pla
 		p.Update("nodes", next)
 		return p
 	}
-	switch graceEnds := later(restartEnds, h.graceEnds(v, node, since, reported)); {
-	case alive && h.reportGossip(&p, node, now):
-		return p
+
+	graceEnds := later(restartEnds, h.graceEnds(v, node, since, reported))
+	switch {
 	case alive:
-		showLease(&p, v, node, now)
+		statusChanged := h.reportGossip(&p, node, now)
+		if statusChanged {
+			return p
+		}
+		ensureLease(&p, v, node, now)
 	case now.Before(graceEnds):
 		p.At(graceEnds)
 	case !fence.Lost(node):
 		h.markLost(&p, node, reported.After(since), now)
 		return p
 	}
-	keepTaints(&p, node, now)
+	syncTaints(&p, node, now)
 	return p
 }
 
-// graceEnds returns until when a node that gossip misses is believed to live.
+// graceEnds returns until when a node that is missing from gossip is still treated as alive.
 func (h planner) graceEnds(v fsm.View, node *corev1.Node, lostAt, reported time.Time) time.Time {
 	var ends time.Time
 	if lostAt.IsZero() { // the agent may still be on its way, or the node may be a virtual one
-		ends = later(later(h.elected, node.CreationTimestamp.Time).Add(joinGrace), leaseEnds(v, node.Name))
+		joinDeadline := later(h.elected, node.CreationTimestamp.Time).Add(joinGrace)
+		ends = later(joinDeadline, leaseEnds(v, node.Name))
 	}
-	// An agent that reports after its loss reaches a server. Without a grace, agent and leader would contradict each other
-	// as fast as they can write.
+	// An agent that reports Ready after it was lost can evidently reach a server. Without a grace period, the agent and
+	// the leader would overwrite each other as fast as they can.
 	if reported.After(lostAt) {
 		ends = later(ends, reported.Add(joinGrace))
 	}
@@ -136,7 +143,8 @@ func later(a, b time.Time) time.Time {
 func (h planner) reportGossip(p *controllers.Plan, node *corev1.Node, now time.Time) bool {
 	since := h.members.OnlyHeardSince(node.Name)
 	reported := slices.ContainsFunc(node.Status.Conditions, aboutGossip)
-	if since.IsZero() != reported {
+	blocked := !since.IsZero()
+	if blocked == reported {
 		return false
 	}
 	if at := since.Add(joinGrace); now.Before(at) { // a busy machine answers again by then
@@ -157,11 +165,11 @@ func (h planner) gossipBlocked(at metav1.Time) corev1.NodeCondition {
 	return corev1.NodeCondition{
 		Type: gossipUnavailable, Status: corev1.ConditionTrue, Reason: "GossipBlocked", LastTransitionTime: at, LastHeartbeatTime: at,
 		Message: fmt.Sprintf("The agent reaches the API, but gossip does not get through. Open port %d, TCP and UDP, "+
-			"between all machines, and %d on machines that are server and agent.", h.gossipPort, h.gossipPort+1),
+			"between all machines, and %d on machines that run both a server and an agent.", h.gossipPort, h.gossipPort+1),
 	}
 }
 
-// markLost sets Ready to Unknown. If the agent has reached the API since gossip missed it, a condition names the ports.
+// markLost sets Ready to Unknown. If the agent has reached the API since gossip missed it, a condition lists the ports.
 func (h planner) markLost(p *controllers.Plan, node *corev1.Node, reachesAPI bool, now time.Time) {
 	next := node.DeepCopy()
 	at := metav1.NewTime(now.Truncate(time.Second))

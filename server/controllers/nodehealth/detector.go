@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// roundInterval is the longest pause between two rounds of the detector.
+	// roundInterval is the longest time between two rounds of the detector.
 	roundInterval = 500 * time.Millisecond
-	// stalledAfter is the time without a round that shows that this process did not run. A round takes 1.25 s at most.
+	// stalledAfter is the gap between rounds that shows that this process was paused. A round takes at most 1.25 s.
 	stalledAfter = 3 * time.Second
 	// recentLoss is how long a lost agent is still pinged, and counts as lost together with the next agent.
 	recentLoss = 30 * time.Second
@@ -25,18 +25,19 @@ const (
 
 // Pool is the gossip pool, reduced to its agents.
 type Pool interface {
-	// Agents returns the names of the nodes whose agents gossip takes for alive. The caller owns the slice.
+	// Agents returns the names of the nodes whose agents gossip considers alive. The caller owns the slice.
 	Agents() []string
 	// Ping asks the agent's process directly, and reports within 250 ms whether it has answered.
 	Ping(node string) bool
-	// Heard reports within 250 ms whether any server has lately received something from the agent.
+	// Heard reports within 250 ms whether any server has recently received something from the agent.
 	Heard(node string) bool
 	// Changed is closed when an agent comes or goes.
 	Changed() <-chan struct{}
 }
 
-// Detector checks gossip's verdicts with pings of its own, and with what the servers have heard. It serves for one term
-// of a leader, so it knows nothing of the time before. Its methods may be called by any goroutine, Run by one.
+// Detector verifies gossip's verdicts with its own pings, and with what the servers have heard. It lives for one term of a
+// leader, so it knows nothing about earlier terms. Its methods are safe for concurrent use, but only one goroutine may
+// call Run.
 type Detector struct {
 	pool Pool
 
@@ -71,8 +72,8 @@ func (d *Detector) Run(ctx context.Context) {
 	}
 }
 
-// round pings the agents that gossip has given up. A sample of the others is pinged first: if the network comes back in between,
-// the missing agent answers too.
+// round pings the agents that gossip has declared dead. It first pings a sample of the other agents to test the network.
+// In that order, if the network recovers between the two steps, the missing agents answer too and are not marked as lost.
 func (d *Detector) round() {
 	listed := d.pool.Agents()
 	missing, others, anyNew := d.missing(sets.New(listed...))
@@ -83,19 +84,23 @@ func (d *Detector) round() {
 		_, silent := ask(sample, sampleTries, d.pool.Ping)
 		silentOthers = len(silent) * len(listed) / len(sample)
 	}
+
 	var heard []string
 	var servers sync.WaitGroup
 	servers.Go(func() { heard, _ = ask(slices.Concat(missing, others), 1, d.pool.Heard) })
 	answering, silent := ask(missing, 1, d.pool.Ping)
 	servers.Wait()
+
 	onlyHeard := sets.New(heard...).Delete(answering...)
 	silent = slices.DeleteFunc(silent, onlyHeard.Has)
 	allSilent := len(silent) + silentOthers
-	d.record(slices.Concat(listed, answering), onlyHeard, silent, allSilent > 1 && 2*allSilent > len(listed)+len(missing))
+	mostAreSilent := allSilent > 1 && 2*allSilent > len(listed)+len(missing)
+	d.record(slices.Concat(listed, answering), onlyHeard, silent, mostAreSilent)
 }
 
-// missing returns the agents that gossip does not list and that were alive lately. anyNew says that one of them still
-// counts as alive. others are further nodes that the controllers have asked about, because their Nodes have changed.
+// missing returns the agents that were recently alive but that gossip does not list. anyNew reports whether one of them
+// still counts as alive. others are the remaining unlisted nodes that controllers have asked about after their Nodes
+// changed.
 func (d *Detector) missing(listed sets.Set[string]) (nodes, others []string, anyNew bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -121,7 +126,7 @@ func (d *Detector) missing(listed sets.Set[string]) (nodes, others []string, any
 	return nodes, others, anyNew
 }
 
-// ask asks about all nodes at once.
+// ask calls answers for all nodes concurrently, up to tries times each, and splits the nodes by the result.
 func ask(nodes []string, tries int, answers func(node string) bool) (answering, silent []string) {
 	answered := make([]bool, len(nodes))
 	var wg sync.WaitGroup
@@ -143,6 +148,7 @@ func ask(nodes []string, tries int, answers func(node string) bool) (answering, 
 	return answering, silent
 }
 
+// record stores the results of a round, and wakes the controllers if anything has changed.
 func (d *Detector) record(alive []string, onlyHeard sets.Set[string], silent []string, mostAreSilent bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -153,7 +159,8 @@ func (d *Detector) record(alive []string, onlyHeard sets.Set[string], silent []s
 	alive = append(alive, onlyHeard.UnsortedList()...)
 	came := move(alive, d.lost, d.alive, now)
 	went := move(silent, d.alive, d.lost, now)
-	if went && mostAreSilent || now.Sub(d.lastRound) > stalledAfter {
+	stalled := now.Sub(d.lastRound) > stalledAfter
+	if (went && mostAreSilent) || stalled {
 		d.impaired = now
 	}
 	d.lastRound = now
@@ -198,7 +205,7 @@ func (d *Detector) ImpairedAt() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if now := time.Now(); now.Sub(d.lastRound) > stalledAfter {
-		return now // the process has just woken up, and the caller came before Run
+		return now // the process has just resumed, and Run has not noticed yet
 	}
 	return d.impaired
 }

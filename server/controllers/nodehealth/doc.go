@@ -5,5 +5,5 @@
 //
 // The Detector checks each loss with pings of its own, and tells a fault of the network from a fault of a node.
 // The controller writes only when something changes, so an idle cluster writes nothing. A node that gossip does not
-// know, such as a virtual node, lives as long as it renews its Lease. DESIGN.md has the reasons.
+// know, such as a virtual node, lives as long as it renews its Lease. See DESIGN.md for the reasons.
 package nodehealth

@@ -11,12 +11,12 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// leaseGrace is how long a Lease speaks for a node after it was renewed, as in Kubernetes.
+// leaseGrace is how long a renewed Lease keeps its node alive, as in Kubernetes.
 const leaseGrace = 40 * time.Second
 
 const leases = "leases.coordination.k8s.io"
 
-// leaseHolder makes the node of a node's Lease dirty.
+// leaseHolder returns the key of the Node that a node Lease belongs to.
 func leaseHolder(_ fsm.View, o *fsm.Object) []fsm.Key {
 	if o.Namespace != corev1.NamespaceNodeLease {
 		return nil
@@ -32,8 +32,8 @@ func leaseOf(v fsm.View, node string) *coordinationv1.Lease {
 	return o.Value.(*coordinationv1.Lease)
 }
 
-// leaseEnds returns until when the Lease speaks for a node that gossip does not know, such as a virtual one; zero
-// without a Lease that is renewed.
+// leaseEnds returns until when the Lease keeps alive a node that gossip does not know, such as a virtual node. It is zero
+// if the node has no Lease or has never renewed it.
 func leaseEnds(v fsm.View, node string) time.Time {
 	lease := leaseOf(v, node)
 	if lease == nil || lease.Spec.RenewTime == nil {
@@ -42,9 +42,9 @@ func leaseEnds(v fsm.View, node string) time.Time {
 	return lease.Spec.RenewTime.Add(leaseGrace)
 }
 
-// showLease gives a node that gossip knows the Lease that people and tools look for. The stored Lease has no renewal
+// ensureLease gives a node that gossip knows the Lease that people and tools look for. The stored Lease has no renewal
 // time, because an idle cluster writes nothing. The API adds that time to a get.
-func showLease(p *controllers.Plan, v fsm.View, node *corev1.Node, now time.Time) {
+func ensureLease(p *controllers.Plan, v fsm.View, node *corev1.Node, now time.Time) {
 	if _, ok := v.Get(fsm.Key{Resource: "namespaces", Name: corev1.NamespaceNodeLease}); !ok || leaseOf(v, node.Name) != nil {
 		return
 	}

@@ -199,7 +199,8 @@ func (s *scenario) report(c *ct.Cluster) {
 		away := span{silent.from, max(silent.to+1+s.slowReport, s.rumour.to)}
 		if name := fmt.Sprint(i); !away.has(s.second()) && fence.Lost(ct.Get[*corev1.Node](c, name)) {
 			ct.EditStatus(c, name, func(n *corev1.Node) {
-				n.Status.Conditions[0].Status, n.Status.Conditions[0].LastTransitionTime = corev1.ConditionTrue, metav1.Now()
+				n.Status.Conditions[0].Status = corev1.ConditionTrue
+				n.Status.Conditions[0].LastTransitionTime = metav1.Now()
 			})
 		}
 	}

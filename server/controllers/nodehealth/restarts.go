@@ -16,7 +16,8 @@ type restart struct {
 	ends  time.Time
 }
 
-// ends returns until when the node must not be given up, by this leader's clock. It is zero without an announcement.
+// ends returns until when the node must not be marked as lost, by this leader's clock. It is zero if the agent has
+// announced no restart.
 func (all restarts) ends(node *corev1.Node, now time.Time) time.Time {
 	if value, ok := node.Annotations[fence.RestartAnnotation]; !ok {
 		delete(all, node.Name)

@@ -11,32 +11,32 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// keepTaints gives the node the taints that its conditions stand for, as Kubernetes' node controller does.
-func keepTaints(p *controllers.Plan, node *corev1.Node, now time.Time) {
+// syncTaints gives the node the taints that its conditions stand for, as Kubernetes' node controller does.
+func syncTaints(p *controllers.Plan, node *corev1.Node, now time.Time) {
 	status := corev1.ConditionFalse // a node that has not reported is not ready
 	if c := podrules.NodeReadyCondition(node); c != nil {
 		status = c.Status
 	}
 	var taints []corev1.Taint
 	have := map[corev1.Taint]bool{}
-	want := wanted(node, status)
+	want := desiredTaints(node, status)
 	at := metav1.NewTime(now.Truncate(time.Second))
 	changed := false
 	for _, t := range node.Spec.Taints {
 		bare := corev1.Taint{Key: t.Key, Effect: t.Effect}
-		if ours(t.Key) && !want[bare] {
+		if isManaged(t.Key) && !want[bare] {
 			changed = true
 			continue
 		}
 		if t.Effect == corev1.TaintEffectNoExecute && t.TimeAdded == nil {
-			// a user's: tolerations count their seconds from here
+			// A user added this taint. Record the time, because tolerationSeconds counts from it.
 			t.TimeAdded = &at
 			changed = true
 		}
 		taints = append(taints, t)
 		have[bare] = true
 	}
-	for _, t := range order {
+	for _, t := range managedTaints {
 		if want[t] && !have[t] {
 			t.TimeAdded = &at
 			taints = append(taints, t)
@@ -50,8 +50,8 @@ func keepTaints(p *controllers.Plan, node *corev1.Node, now time.Time) {
 	}
 }
 
-// order holds all taints that are kept here.
-var order = []corev1.Taint{
+// managedTaints are the taints that this controller adds and removes, in the order in which it adds them.
+var managedTaints = []corev1.Taint{
 	{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoSchedule},
 	{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute},
 	{Key: corev1.TaintNodeNotReady, Effect: corev1.TaintEffectNoSchedule},
@@ -63,7 +63,7 @@ var order = []corev1.Taint{
 	{Key: corev1.TaintNodeNetworkUnavailable, Effect: corev1.TaintEffectNoSchedule},
 }
 
-// pressures are the conditions that taints stand for as long as they are true.
+// pressures maps a taint to the condition that causes it.
 var pressures = map[string]corev1.NodeConditionType{
 	corev1.TaintNodeMemoryPressure:     corev1.NodeMemoryPressure,
 	corev1.TaintNodeDiskPressure:       corev1.NodeDiskPressure,
@@ -71,12 +71,12 @@ var pressures = map[string]corev1.NodeConditionType{
 	corev1.TaintNodeNetworkUnavailable: corev1.NodeNetworkUnavailable,
 }
 
-// shuttingDown is the message of a node that ends its pods in order before its machine shuts down. The cluster must not evict
-// them meanwhile, because that would break the order.
+// shuttingDown is the Ready message of a node that is stopping its pods in order before the machine shuts down. The
+// cluster must not evict those pods in the meantime, because that would break the order.
 const shuttingDown = "node is shutting down"
 
-func ours(key string) bool {
-	for _, t := range order {
+func isManaged(key string) bool {
+	for _, t := range managedTaints {
 		if t.Key == key {
 			return true
 		}
@@ -84,16 +84,16 @@ func ours(key string) bool {
 	return false
 }
 
-func wanted(node *corev1.Node, ready corev1.ConditionStatus) map[corev1.Taint]bool {
+func desiredTaints(node *corev1.Node, ready corev1.ConditionStatus) map[corev1.Taint]bool {
 	want := map[corev1.Taint]bool{}
-	for _, t := range order {
+	for _, t := range managedTaints {
 		switch t.Key {
 		case corev1.TaintNodeUnreachable:
 			want[t] = ready == corev1.ConditionUnknown
 		case corev1.TaintNodeNotReady:
-			own := podrules.NodeReadyCondition(node)
-			leaves := own != nil && own.Message == shuttingDown && t.Effect == corev1.TaintEffectNoExecute
-			want[t] = ready == corev1.ConditionFalse && !leaves
+			condition := podrules.NodeReadyCondition(node)
+			sparePods := condition != nil && condition.Message == shuttingDown && t.Effect == corev1.TaintEffectNoExecute
+			want[t] = ready == corev1.ConditionFalse && !sparePods
 		case corev1.TaintNodeUnschedulable:
 			want[t] = node.Spec.Unschedulable
 		default:

@@ -19,7 +19,7 @@ import (
 
 const (
 	resource = "nodes"
-	// exhausted is the reason of the event about a node that gets no subnet.
+	// exhausted is the reason of the Event for a node that gets no subnet.
 	exhausted = "CIDRNotAvailable"
 )
 
@@ -46,44 +46,48 @@ func New(first ...netip.Prefix) controllers.Controller {
 func plan(v fsm.View, first dualstack.Prefixes) (p controllers.Plan) {
 	ranges := kinds.PodRanges(v, first)
 	added := ranges[len(first):].String()
-	var without []*corev1.Node
+	var unassigned []*corev1.Node
 	for o := range v.List(resource, "") {
 		if node := o.Value.(*corev1.Node); node.Spec.PodCIDR == "" {
-			without = append(without, node)
+			unassigned = append(unassigned, node)
 		} else if node.Annotations[podranges.Annotation] != added {
 			p.Update(resource, withRanges(node, added))
 		}
 	}
-	if len(without) == 0 {
+	if len(unassigned) == 0 {
 		return p
 	}
+
 	older := OlderAgent(v)
-	hindrance := podranges.Advice
+	advice := podranges.Advice
 	if added != "" && older != "" {
 		ranges = first
-		hindrance = "added ranges are not used until the agent of node " + older + " is upgraded"
+		advice = "added ranges are not used until the agent of node " + older + " is upgraded"
 	}
 	pools := make([]*pool, len(first))
 	for i, r := range first {
 		pools[i] = newPool(v, ranges.AllFor(r.Addr()))
 	}
-	complain := complainer(v, &p)
-	for _, node := range without {
+	warn := newWarner(v, &p)
+	for _, node := range unassigned {
 		if added != "" && podranges.Unsupported(node) {
-			complain(node, "The node gets no pod subnet, because its agent does not know added pod ranges: upgrade it")
-		} else if subnets, err := takeEach(pools); err != nil {
-			complain(node, fmt.Sprintf("The node gets no pod subnet, because %v: %s", err, hindrance))
-		} else {
-			n := withRanges(node, added)
-			n.Spec.PodCIDR = subnets[0]
-			n.Spec.PodCIDRs = subnets
-			p.Update(resource, n)
+			warn(node, "The node has no pod subnet because its agent does not support added pod ranges: upgrade the agent")
+			continue
 		}
+		subnets, err := takeEach(pools)
+		if err != nil {
+			warn(node, fmt.Sprintf("The node has no pod subnet because %v: %s", err, advice))
+			continue
+		}
+		next := withRanges(node, added)
+		next.Spec.PodCIDR = subnets[0]
+		next.Spec.PodCIDRs = subnets
+		p.Update(resource, next)
 	}
 	return p
 }
 
-// OlderAgent names a node whose agent keeps added ranges from being used. The name is empty if there is no such node.
+// OlderAgent returns the name of a node whose agent is too old for added ranges, or "" if there is none.
 func OlderAgent(v fsm.View) string {
 	for o := range v.List(resource, "") {
 		if node := o.Value.(*corev1.Node); node.Spec.PodCIDR != "" && podranges.Unsupported(node) {
@@ -103,24 +107,24 @@ func withRanges(node *corev1.Node, added string) *corev1.Node {
 	return node
 }
 
-// complainer returns a function that records why a node has no subnet. It repeats no Event, because every change of any Node
+// newWarner returns a function that records why a node has no subnet. It repeats no Event, because every change of any Node
 // causes a plan.
-func complainer(v fsm.View, p *controllers.Plan) func(node *corev1.Node, message string) {
-	type complaint struct {
+func newWarner(v fsm.View, p *controllers.Plan) func(node *corev1.Node, message string) {
+	type warning struct {
 		node    types.UID
 		message string
 	}
-	recorded := sync.OnceValue(func() map[complaint]bool {
-		recorded := map[complaint]bool{}
+	recorded := sync.OnceValue(func() map[warning]bool {
+		recorded := map[warning]bool{}
 		for o := range v.List("events", metav1.NamespaceDefault) {
 			if e := o.Value.(*corev1.Event); e.Reason == exhausted {
-				recorded[complaint{e.InvolvedObject.UID, e.Message}] = true
+				recorded[warning{e.InvolvedObject.UID, e.Message}] = true
 			}
 		}
 		return recorded
 	})
 	return func(node *corev1.Node, message string) {
-		if !recorded()[complaint{node.UID, message}] {
+		if !recorded()[warning{node.UID, message}] {
 			p.Record(resource, node, corev1.EventTypeWarning, exhausted, message)
 		}
 	}

@@ -14,19 +14,19 @@ import (
 
 // pool yields the free subnets of one family's ranges, each range in ascending order.
 type pool struct {
-	ranges dualstack.Prefixes // from the range of next on
+	ranges dualstack.Prefixes // the ranges that are left; the first one contains next
 	bits   int
 	next   netip.Addr
 	family corev1.IPFamily
 	taken  map[netip.Prefix]bool
-	larger []netip.Prefix // subnets that users chose
+	larger []netip.Prefix // subnets that users assigned, larger than the usual size
 }
 
 func newPool(v fsm.View, ranges dualstack.Prefixes) *pool {
-	like := ranges[0].Masked().Addr()
-	p := &pool{ranges: ranges, bits: podranges.SubnetBits(like), next: like, family: dualstack.Family(like), taken: map[netip.Prefix]bool{}}
+	firstAddr := ranges[0].Masked().Addr()
+	p := &pool{ranges: ranges, bits: podranges.SubnetBits(firstAddr), next: firstAddr, family: dualstack.Family(firstAddr), taken: map[netip.Prefix]bool{}}
 	for o := range v.List(resource, "") {
-		if subnet := dualstack.PodSubnets(o.Value.(*corev1.Node)).For(like); subnet.Bits() >= p.bits {
+		if subnet := dualstack.PodSubnets(o.Value.(*corev1.Node)).For(firstAddr); subnet.Bits() >= p.bits {
 			p.taken[netip.PrefixFrom(subnet.Addr(), p.bits).Masked()] = true
 		} else if subnet.IsValid() {
 			p.larger = append(p.larger, subnet)
@@ -46,7 +46,7 @@ func (p *pool) take() (netip.Prefix, bool) {
 			continue
 		}
 		if i := slices.IndexFunc(p.larger, subnet.Overlaps); i >= 0 {
-			p.next = dualstack.Last(p.larger[i]).Next() // in one step: it may hold billions of subnets
+			p.next = dualstack.Last(p.larger[i]).Next() // skip it in one step, because it may hold billions of subnets
 			continue
 		}
 		p.next = dualstack.Last(subnet).Next()

@@ -14,7 +14,8 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// supportInterval is how often the servers are asked. A rollback restarts the leader last, so the leader sees it begin.
+// supportInterval is how often the leader asks the servers for their version. A rollback restarts the leader last, so the
+// leader notices the first older server.
 const supportInterval = time.Second
 
 // Support says whether the servers know fence.Version.
@@ -75,13 +76,16 @@ func (a *Agreement) plan(v fsm.View, key fsm.Key, _ time.Time) (p controllers.Pl
 	a.mu.Lock()
 	support := a.support
 	a.mu.Unlock()
-	switch agreed := fence.Agreed(node); {
+
+	agreed := fence.Agreed(node)
+	switch {
 	case agreed && support == OlderServer:
 		node = node.DeepCopy()
 		delete(node.Annotations, fence.AgreedAnnotation)
 		p.Update("nodes", node)
 	case agreed || node.Annotations[fence.Annotation] != fence.Version:
-	case support == AllKnow || support == Undecided && anyNode(v, fence.Agreed): // an earlier leader has asked
+		// The node is annotated already, or its agent uses another version.
+	case support == AllKnow || (support == Undecided && anyNode(v, fence.Agreed)): // an earlier leader may have heard from all servers
 		node = node.DeepCopy()
 		metav1.SetMetaDataAnnotation(&node.ObjectMeta, fence.AgreedAnnotation, fence.Version)
 		p.Update("nodes", node)

@@ -23,7 +23,7 @@ var allNodes = fsm.Key{Resource: "nodes"}
 const (
 	// recheckInterval is how often a fenced pod is checked again, because other nodes may have lost a label or gone.
 	recheckInterval = 30 * time.Second
-	// copyInterval is how often a pod on a failed node looks again whether the other copy of its volume is usable.
+	// copyInterval is how often a pod on a failed node rechecks whether the other copy of its volume is usable.
 	copyInterval = time.Second
 	// reportAfter is how long the witnesses may take before an Event says that they are missing.
 	reportAfter = 10 * time.Second
@@ -51,7 +51,7 @@ type lifecycle struct {
 }
 
 func (l *lifecycle) podsOn(v fsm.View, node *fsm.Object) []fsm.Key {
-	l.losses.hear(node.Value.(*corev1.Node))
+	l.losses.observe(node.Value.(*corev1.Node))
 	keys := []fsm.Key{allNodes}
 	for o := range v.ByIndex("pods", "node", node.Name) {
 		keys = append(keys, o.Key)
@@ -79,7 +79,7 @@ func (l *lifecycle) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 	case fence.Fenced(pod) && !failover.Movable(v, pod, node):
 		unfence(&p, pod)
 	case fence.Lost(node) && podutil.Ready(pod):
-		markNotReady(&p, pod, now) // one object is changed once in a plan; the next one may evict it
+		markNotReady(&p, pod, now) // a plan changes an object only once, so any eviction waits for the next plan
 	case fence.Lost(node) && fence.Fenced(pod) && node.Annotations[fence.Annotation] != "":
 		l.replace(v, &p, pod, node, now)
 	default:
@@ -96,8 +96,8 @@ func nodeOf(v fsm.View, pod *corev1.Pod) (*corev1.Node, bool) {
 	return o.Value.(*corev1.Node), true
 }
 
-// markNotReady takes the pod out of its Services. The agent of a node that is merely not ready goes on telling how its pods
-// are, and would be contradicted.
+// markNotReady takes the pod out of its Services. It is only for lost nodes: the agent of a node that is merely not ready
+// keeps reporting its pods' status, and would overwrite the change.
 func markNotReady(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
 	next := pod.DeepCopy()
 	c := podutil.Condition(next, corev1.PodReady)
@@ -108,13 +108,13 @@ func markNotReady(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
 	p.UpdateStatus("pods", next)
 }
 
-// evict deletes the pod once it no longer tolerates its node, and asks to be called again then. The node's health evicts
-// no pod before patience.
-func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, patience, now time.Time) {
+// evict deletes the pod if its toleration of the node's taints has expired, and otherwise schedules a plan for that time.
+// Taints about the node's health evict no pod before notBefore.
+func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, notBefore, now time.Time) {
 	if pod.DeletionTimestamp != nil || podrules.HasEnded(pod) {
 		return
 	}
-	hold := func() time.Time { return later(patience, l.outages.holdUntil(v, node, now)) }
+	hold := func() time.Time { return later(notBefore, l.outages.holdUntil(v, node, now)) }
 	deadline, evicted := ToleratedUntil(v, pod, node, l.defaultSeconds, hold, now)
 	switch {
 	case !evicted:
@@ -129,13 +129,14 @@ func (l *lifecycle) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node
 	}
 }
 
-// replace frees the name of a fenced pod, once no process of it is left. Until then it stays as it is: its node may come
-// back, and it goes on. Without the witnesses the pod is evicted like an unfenced pod.
+// replace deletes a fenced pod, and so frees its name, once none of its processes can still be running. Until then the pod
+// is left alone, because it keeps running if its node comes back. As long as the witnesses have not confirmed the loss,
+// the pod is evicted like an unfenced pod.
 func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, node *corev1.Node, now time.Time) {
 	loss := l.losses.of(node, now)
 	hold := l.outages.holdUntil(v, node, now)
 	if loss.confirmed.IsZero() {
-		p.At(loss.nextLook(now))
+		p.At(loss.nextCheck(now))
 		if at := later(loss.noticed.Add(reportAfter), hold); now.Before(at) {
 			p.At(at)
 		} else if !loss.reported {
@@ -146,7 +147,9 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 		l.evict(v, p, pod, node, loss.noticed.Add(fence.Term(pod)), now)
 		return
 	}
-	switch dead := later(loss.confirmed.Add(fence.Dead(pod)), hold); {
+
+	dead := later(loss.confirmed.Add(fence.Dead(pod)), hold)
+	switch {
 	case now.Before(dead):
 		p.At(dead)
 		l.evict(v, p, pod, node, dead, now)
@@ -155,14 +158,14 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 		// the node still lost after the deletion has begun, and no agent starts a pod that is being deleted.
 		p.Delete("pods", pod)
 		p.Report("pods", pod, corev1.EventTypeNormal, "TaintManagerEviction",
-			"Deleting pod from node "+node.Name+", which has ended it by itself")
+			"Deleting pod from node "+node.Name+", which has already stopped it")
 	case ptr.Deref(pod.DeletionGracePeriodSeconds, 0) > 0: // otherwise only finalizers hold the pod
 		releaseVolumes(v, p, pod)
 		p.ForceDelete("pods", pod)
 	}
 }
 
-// unfence tells the agent and all later leaders that ending the pod would not help, because nothing could replace it.
+// unfence tells the agent and all later leaders that killing the pod would not help, because nothing could replace it.
 func unfence(p *controllers.Plan, pod *corev1.Pod) {
 	reason := "BoundToNode"
 	if !failover.Replica(pod) {
@@ -173,27 +176,31 @@ func unfence(p *controllers.Plan, pod *corev1.Pod) {
 	p.Update("pods", next)
 }
 
-// quick reports whether an eviction leads to a replacement at once. An exclusive pod needs its node for that, and so does a
-// pod whose replacement waits for the unmount of a volume. A replicated volume must be usable on another node.
-func quick(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
+// replacedQuickly reports whether an eviction would lead to an immediate replacement. That is not so on a lost node if the
+// pod is exclusive, or if its replacement would wait for a volume to be unmounted. A replicated volume must also be usable
+// on another node.
+func replacedQuickly(v fsm.View, pod *corev1.Pod, node *corev1.Node) bool {
 	if fence.Lost(node) && (fence.Exclusive(pod) || blocksVolume(v, pod)) {
 		return false
 	}
-	return (!fence.Exclusive(pod) || fence.Fenced(pod)) && failover.Movable(v, pod, node) && volumeutil.CanLeave(v, pod) == nil
+	if fence.Exclusive(pod) && !fence.Fenced(pod) {
+		return false
+	}
+	return failover.Movable(v, pod, node) && volumeutil.CanLeave(v, pod) == nil
 }
 
-// ToleratedUntil returns when the pod must leave its node. It reports false if the pod may stay for ever.
+// ToleratedUntil returns when the pod must leave its node. It reports false if the pod may stay forever.
 // hold returns the time before which the node's health evicts no pod.
 func ToleratedUntil(v fsm.View, pod *corev1.Pod, node *corev1.Node, defaultSeconds int64, hold func() time.Time,
 	now time.Time) (deadline time.Time, evicted bool) {
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
-		outdated := failover.HealthTaint(taint.Key) && podrules.NodeReady(node) ||
-			taint.Key == corev1.TaintNodeUnreachable && !fence.Lost(node)
+		outdated := (failover.HealthTaint(taint.Key) && podrules.NodeReady(node)) ||
+			(taint.Key == corev1.TaintNodeUnreachable && !fence.Lost(node))
 		if taint.Effect != corev1.TaintEffectNoExecute || outdated { // package nodehealth is about to remove an outdated taint
 			continue
 		}
-		at, forever := tolerates(pod, taint, defaultSeconds, quick(v, pod, node), now)
+		at, forever := tolerates(pod, taint, defaultSeconds, replacedQuickly(v, pod, node), now)
 		if failover.HealthTaint(taint.Key) {
 			at = later(at, hold())
 		}

@@ -14,20 +14,20 @@ import (
 const (
 	// askTimeout bounds one round of questions to the witnesses.
 	askTimeout = time.Second
-	// The pause before the next look at the witnesses grows with the age of the loss, from the first to the second.
-	minPause = 100 * time.Millisecond
-	maxPause = 2 * time.Second
+	// The delay between checks for the witnesses' answers grows with the age of the loss, within these bounds.
+	minCheckDelay = 100 * time.Millisecond
+	maxCheckDelay = 2 * time.Second
 )
 
-// losses knows since when lost nodes get no permit for their fenced pods. It goes by this process's clock alone, so a new
-// leader counts anew. The control loop's goroutine uses it.
+// losses tracks since when each lost node has been unable to get a permit for its fenced pods. It relies only on this
+// process's clock, so a new leader starts counting again. Only the control loop's goroutine may use it.
 type losses struct {
 	term    context.Context
 	confirm fence.Confirm
 	byNode  map[string]*loss
 }
 
-// loss is one unbroken time in which a node is lost.
+// loss is one uninterrupted period during which a node is lost.
 type loss struct {
 	noticed   time.Time
 	revision  string    // of the Node when the loss was noticed
@@ -39,8 +39,8 @@ type loss struct {
 
 func (l *losses) forget() { l.byNode = map[string]*loss{} }
 
-// hear takes every state of a node, so a node that was back for a moment counts from its second loss.
-func (l *losses) hear(node *corev1.Node) {
+// observe must see every state of a node, so that a node that came back briefly is counted from its second loss.
+func (l *losses) observe(node *corev1.Node) {
 	if !fence.Lost(node) {
 		delete(l.byNode, node.Name)
 	}
@@ -53,11 +53,13 @@ func (l *losses) of(node *corev1.Node, now time.Time) *loss {
 		s = &loss{noticed: now, revision: node.ResourceVersion}
 		l.byNode[node.Name] = s
 	}
-	switch witnesses, has := fence.WitnessesOf(node); {
+
+	witnesses, hasWitnesses := fence.WitnessesOf(node)
+	switch {
 	case !s.confirmed.IsZero():
 	case s.answered.Load() && seededbugs.On(seededbugs.CountFromLoss):
 		s.confirmed = s.noticed
-	case !has || s.answered.Load():
+	case !hasWitnesses || s.answered.Load():
 		s.confirmed = now
 	case s.asking.CompareAndSwap(false, true):
 		go func() {
@@ -72,7 +74,8 @@ func (l *losses) of(node *corev1.Node, now time.Time) *loss {
 	return s
 }
 
-// nextLook is when to look for the witnesses' answers again.
-func (s *loss) nextLook(now time.Time) time.Time {
-	return now.Add(min(minPause+now.Sub(s.noticed)/10, maxPause))
+// nextCheck returns when to check for the witnesses' answers again.
+func (s *loss) nextCheck(now time.Time) time.Time {
+	delay := min(minCheckDelay+now.Sub(s.noticed)/10, maxCheckDelay)
+	return now.Add(delay)
 }

@@ -64,7 +64,8 @@ func withNetwork(t *testing.T, nodes int, test func(*network)) {
 			node := ct.Node(fmt.Sprint(i), 10, time.Now())
 			pod := ct.Pod(fmt.Sprint(i), nil)
 			node.Annotations = map[string]string{fence.Annotation: fence.Version, fence.AgreedAnnotation: fence.Version}
-			pod.Spec.NodeName, pod.OwnerReferences = node.Name, controlledBy("apps/v1", "StatefulSet")
+			pod.Spec.NodeName = node.Name
+			pod.OwnerReferences = controlledBy("apps/v1", "StatefulSet")
 			n.Create(node, pod)
 			n.dies[i] = n.now() + 10*time.Second
 		}

@@ -30,8 +30,9 @@ type Members interface {
 // outages holds evictions back while the fault may be the network's or the leader's, and while nodes come back.
 type outages struct {
 	members Members
-	// judging is since when this leader has seen some node ready without a break. It is zero while no node is ready.
-	judging time.Time
+	// anyReadySince is since when this leader has continuously seen at least one ready node. It is zero while no node is
+	// ready.
+	anyReadySince time.Time
 	// observed is the revision at which the nodes were read last, so that the plans of one step read them once.
 	observed uint64
 }
@@ -43,22 +44,22 @@ func (o *outages) observe(v fsm.View, now time.Time) {
 	}
 	o.observed = v.Revision()
 	if !anyNode(v, podrules.NodeReady) {
-		o.judging = time.Time{}
-	} else if o.judging.IsZero() {
-		o.judging = now
+		o.anyReadySince = time.Time{}
+	} else if o.anyReadySince.IsZero() {
+		o.anyReadySince = now
 	}
 }
 
 // holdUntil returns the time before which no pod is evicted for the health of the node.
 func (o *outages) holdUntil(v fsm.View, node *corev1.Node, now time.Time) time.Time {
 	o.observe(v, now)
-	if o.judging.IsZero() {
-		return now.Add(returnGrace) // no event of this node tells when another node is back
+	if o.anyReadySince.IsZero() {
+		return now.Add(returnGrace) // poll, because this node's pods are not planned when another node returns
 	}
 	until := o.members.ImpairedAt().Add(networkGrace)
 	alive, since := o.members.Agent(node.Name)
-	if !since.After(o.judging) {
-		until = later(until, o.judging.Add(returnGrace))
+	if !since.After(o.anyReadySince) {
+		until = later(until, o.anyReadySince.Add(returnGrace))
 	}
 	if alive && fence.Lost(node) {
 		until = later(until, since.Add(reportGrace))

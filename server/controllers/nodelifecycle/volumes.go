@@ -11,7 +11,8 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// releaseVolumes notes on the attachments of a pod that has passed its fence that they need not wait for an unmount.
+// releaseVolumes marks the VolumeAttachments of a fenced pod that must have stopped, so that they are detached without
+// waiting for an unmount.
 func releaseVolumes(v fsm.View, p *controllers.Plan, pod *corev1.Pod) {
 	for _, pv := range volumeutil.CSIVolumes(v, pod) {
 		if a := volumeutil.Attachment(v, pv, pod.Spec.NodeName); a != nil && a.Annotations[attachment.DetachingAnnotation] == "" {

@@ -53,7 +53,7 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) (p controllers.Plan) {
 	if !hasRole(node) {
 		missing = append(missing, worker)
 	}
-	if !metav1.HasLabel(node.ObjectMeta, controlPlane) && besideServer(v, node) {
+	if !metav1.HasLabel(node.ObjectMeta, controlPlane) && runsOnServer(v, node) {
 		missing = append(missing, controlPlane)
 	}
 	if len(missing) > 0 {
@@ -75,7 +75,8 @@ func hasRole(node *corev1.Node) bool {
 	return false
 }
 
-func besideServer(v fsm.View, node *corev1.Node) bool {
+// runsOnServer reports whether the node has the address of a live server.
+func runsOnServer(v fsm.View, node *corev1.Node) bool {
 	o, ok := v.Get(servers)
 	return ok && slices.ContainsFunc(o.Value.(*discoveryv1.EndpointSlice).Endpoints, func(e discoveryv1.Endpoint) bool {
 		return slices.ContainsFunc(node.Status.Addresses, func(a corev1.NodeAddress) bool {

@@ -18,19 +18,19 @@ import (
 const (
 	pods  = "pods"
 	nodes = "nodes"
-	// Threshold is how many ended pods the cluster keeps by default, as in Kubernetes.
+	// Threshold is how many finished pods the cluster keeps by default, as in Kubernetes.
 	Threshold = 12500
-	// look is how often they are counted.
-	look = 20 * time.Second
-	// quarantine is how long a new pod waits for the Node that its author has named, as in Kubernetes.
+	// countInterval is how often the finished pods are counted.
+	countInterval = 20 * time.Second
+	// quarantine is how long a new pod waits for the Node in its spec.nodeName to appear, as in Kubernetes.
 	quarantine = 40 * time.Second
 )
 
-// everything is the key whose plan is about the pods that have ended. It watches namespaces because there always are
-// some, and they seldom change: the sweep at the start finds it.
-var everything = fsm.Key{Resource: pods}
+// finishedPodsKey is the key of the plan that trims finished pods. It is triggered by namespaces, because some always
+// exist and they rarely change, so the initial sweep is sure to run it.
+var finishedPodsKey = fsm.Key{Resource: pods}
 
-// New returns the controller. Of the pods that have ended it keeps threshold; zero keeps all.
+// New returns the controller. It keeps at most threshold finished pods, or all of them if threshold is zero.
 func New(threshold int) controllers.Controller {
 	gone := goneNodes{}
 	return controllers.Controller{
@@ -42,13 +42,13 @@ func New(threshold int) controllers.Controller {
 				delete(gone, node.Name) // the name may have been in use again
 				return podsOn(v, node)
 			},
-			"namespaces": func(fsm.View, *fsm.Object) []fsm.Key { return []fsm.Key{everything} },
+			"namespaces": func(fsm.View, *fsm.Object) []fsm.Key { return []fsm.Key{finishedPodsKey} },
 		},
 		Plan: func(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 			var p controllers.Plan
-			if key == everything {
+			if key == finishedPodsKey {
 				trim(v, &p, threshold)
-				p.At(now.Add(look))
+				p.At(now.Add(countInterval))
 			} else if o, ok := v.Get(key); ok {
 				collect(v, &p, o.Value.(*corev1.Pod), gone, now)
 			}
@@ -75,33 +75,35 @@ func podsOn(v fsm.View, node *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// collect removes a pod that is lost to everybody, in two steps.
+// collect deletes a pod that no agent will delete. An unfinished pod is first marked as Failed, and a later plan deletes
+// it.
 func collect(v fsm.View, p *controllers.Plan, pod *corev1.Pod, gone goneNodes, now time.Time) {
-	node, placed := v.Get(fsm.Key{Resource: nodes, Name: pod.Spec.NodeName})
-	orphaned := pod.Spec.NodeName != "" && !placed
+	node, nodeExists := v.Get(fsm.Key{Resource: nodes, Name: pod.Spec.NodeName})
+	orphaned := pod.Spec.NodeName != "" && !nodeExists
 	if ends := pod.CreationTimestamp.Add(quarantine); orphaned && untouched(pod) && now.Before(ends) {
 		p.At(ends)
 		return
 	}
 	if orphaned && fence.Exclusive(pod) {
-		if dead := gone.since(pod.Spec.NodeName, now).Add(fence.Dead(pod)); now.Before(dead) { // the machine may be there still
+		if dead := gone.since(pod.Spec.NodeName, now).Add(fence.Dead(pod)); now.Before(dead) { // the machine may still be running it
 			p.At(dead)
 			return
 		}
 	}
 	switch {
-	case forced(pod) && podrules.HasEnded(pod):
+	case forced(pod) && podrules.HasEnded(pod): // only its finalizers keep it
 	case orphaned && !podrules.HasEnded(pod):
-		fail(p, pod, &corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue,
+		markFailed(p, pod, &corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue,
 			Reason: "DeletionByPodGC", Message: "PodGC: node no longer exists", ObservedGeneration: pod.Generation,
 			LastTransitionTime: metav1.NewTime(now.Truncate(time.Second))})
 	case orphaned:
 		p.ForceDelete(pods, pod)
 		p.Report(pods, pod, corev1.EventTypeNormal, "DeletingOrphanedPod",
 			"The node "+pod.Spec.NodeName+" no longer exists")
-	case pod.DeletionTimestamp == nil || placed && !outOfService(node.Value.(*corev1.Node)):
+	case pod.DeletionTimestamp == nil: // not being deleted
+	case nodeExists && !outOfService(node.Value.(*corev1.Node)): // its agent will finish the deletion
 	case !podrules.HasEnded(pod):
-		fail(p, pod, nil)
+		markFailed(p, pod, nil)
 	default:
 		p.ForceDelete(pods, pod)
 	}
@@ -117,7 +119,7 @@ func forced(pod *corev1.Pod) bool {
 	return podutil.Forced(pod) && len(pod.Finalizers) > 0
 }
 
-func fail(p *controllers.Plan, pod *corev1.Pod, why *corev1.PodCondition) {
+func markFailed(p *controllers.Plan, pod *corev1.Pod, why *corev1.PodCondition) {
 	pod = pod.DeepCopy()
 	pod.Status.Phase = corev1.PodFailed
 	pod.Status.ObservedGeneration = pod.Generation
@@ -138,35 +140,40 @@ func outOfService(n *corev1.Node) bool {
 	})
 }
 
-// trim deletes the ended pods beyond threshold from the namespaces that have the most, so that one namespace does not push
+// trim deletes the finished pods beyond threshold from the namespaces that have the most, so that one namespace does not push
 // out the pods of the others. Evicted pods go first, and then the oldest.
 func trim(v fsm.View, p *controllers.Plan, threshold int) {
 	if threshold <= 0 {
 		return
 	}
-	var ended []*corev1.Pod
+	var finished []*corev1.Pod
 	for o := range v.List(pods, "") {
 		if pod := o.Value.(*corev1.Pod); podrules.HasEnded(pod) && !forced(pod) {
-			ended = append(ended, pod)
+			finished = append(finished, pod)
 		}
 	}
-	if len(ended) <= threshold {
+	if len(finished) <= threshold {
 		return
 	}
-	slices.SortStableFunc(ended, func(a, b *corev1.Pod) int {
-		if evicted(a) != evicted(b) {
-			return map[bool]int{true: -1, false: 1}[evicted(a)]
+	slices.SortStableFunc(finished, func(a, b *corev1.Pod) int {
+		switch {
+		case evicted(a) && !evicted(b):
+			return -1
+		case evicted(b) && !evicted(a):
+			return 1
 		}
 		return a.CreationTimestamp.Compare(b.CreationTimestamp.Time)
 	})
-	rank := make(map[*corev1.Pod]int, len(ended))
+
+	// A pod's rank is its position in its namespace, counted from the pod that is kept longest. High ranks are deleted first.
+	rank := make(map[*corev1.Pod]int, len(finished))
 	counts := map[string]int{}
-	for _, pod := range slices.Backward(ended) {
+	for _, pod := range slices.Backward(finished) {
 		counts[pod.Namespace]++
 		rank[pod] = counts[pod.Namespace]
 	}
-	slices.SortStableFunc(ended, func(a, b *corev1.Pod) int { return rank[b] - rank[a] })
-	for _, pod := range ended[:len(ended)-threshold] {
+	slices.SortStableFunc(finished, func(a, b *corev1.Pod) int { return rank[b] - rank[a] })
+	for _, pod := range finished[:len(finished)-threshold] {
 		p.ForceDelete(pods, pod)
 	}
 }

@@ -48,6 +48,7 @@ func New(registry *kinds.Registry) controllers.Controller {
 	}
 }
 
+// check compiles the policy's expressions against each kind that it matches, and returns the errors as warnings.
 func check(registry *kinds.Registry, s *registrationv1.ValidatingAdmissionPolicySpec) []registrationv1.ExpressionWarning {
 	var texts []string
 	var warnings []registrationv1.ExpressionWarning
@@ -70,7 +71,10 @@ func check(registry *kinds.Registry, s *registrationv1.ValidatingAdmissionPolicy
 		}
 		for i, text := range texts {
 			if err := c.Compile(text).Err; err != nil && size < maxWarnings {
-				warning := fmt.Sprintf("%v: %.4096v\n", k.GVK, cmp.Or(errors.Unwrap(err), err))
+				if cause := errors.Unwrap(err); cause != nil {
+					err = cause
+				}
+				warning := fmt.Sprintf("%v: %.4096v\n", k.GVK, err)
 				warnings[i].Warning += warning
 				size += len(warning)
 			}
@@ -81,9 +85,10 @@ func check(registry *kinds.Registry, s *registrationv1.ValidatingAdmissionPolicy
 
 func namedKinds(registry *kinds.Registry, rules []registrationv1.NamedRuleWithOperations) (named []*kinds.Kind) {
 	for _, k := range slices.Concat(registry.Served(), registry.Custom().Served()) {
-		if len(named) < maxKinds && slices.ContainsFunc(rules, func(r registrationv1.NamedRuleWithOperations) bool {
+		matches := func(r registrationv1.NamedRuleWithOperations) bool {
 			return slices.Contains(r.APIGroups, k.GVK.Group) && slices.Contains(r.APIVersions, k.GVK.Version) && slices.Contains(r.Resources, k.Resource)
-		}) {
+		}
+		if len(named) < maxKinds && slices.ContainsFunc(rules, matches) {
 			named = append(named, k)
 		}
 	}
@@ -103,7 +108,7 @@ func typeOf(k *kinds.Kind) *apiservercel.DeclType {
 		return nil
 	}
 	t := model.SchemaDeclType(s, true)
-	if t != nil && t.IsObject() { // a definition's own rules see only the name, and policies see all metadata
+	if t != nil && t.IsObject() { // a CRD's own rules see only the name, and policies see all metadata
 		t.Fields["metadata"] = apiservercel.NewDeclField("metadata", expression.GoType(reflect.TypeFor[metav1.ObjectMeta]()), false, nil, nil)
 	}
 	return t

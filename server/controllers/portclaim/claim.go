@@ -35,13 +35,15 @@ type Reserved []int32
 
 // Has reports whether the port is in the list or in the range of node ports.
 func (r Reserved) Has(port int32) bool {
-	return slices.Contains(r, port) || admission.DefaultNodePorts.First <= port && port <= admission.DefaultNodePorts.Last
+	isNodePort := admission.DefaultNodePorts.First <= port && port <= admission.DefaultNodePorts.Last
+	return isNodePort || slices.Contains(r, port)
 }
 
 // ConsoleKey is the key of the ConfigMap that WithConsole reads.
 var ConsoleKey = protected.ConsoleOpen
 
-// WithConsole adds the console's port while it is open. So an upgrade takes that port from no Service and no Gateway.
+// WithConsole adds the console's port, but only while the console is open. That way, an upgrade never takes the port away
+// from a Service or a Gateway.
 func (r Reserved) WithConsole(v fsm.View, port uint16) Reserved {
 	if _, open := v.Get(ConsoleKey); open {
 		return append(slices.Clip(r), int32(port))

@@ -60,7 +60,7 @@ func (k *kind) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	rs := k.read(stored.Value)
 	sel, err := metav1.LabelSelectorAsSelector(rs.Spec.Selector)
 	if err != nil {
-		return p // refused by validation; nothing can be selected
+		return p // validation rejects such a selector
 	}
 	r := &replicas{kind: k, plan: &p, view: v, now: now, stored: stored.Value, rs: rs, ref: *metav1.NewControllerRef(rs, k.gvk)}
 	claimed := controllers.Claim(v, &p, "pods", rs, r.ref, sel)
@@ -90,11 +90,13 @@ func (r *replicas) scale() {
 	diff := len(r.active) - int(*r.rs.Spec.Replicas)
 	switch {
 	case diff < 0:
-		for _, name := range r.freeNames(min(-diff, r.allowance(), max(0, burst-r.undecided()))) {
+		admissionRoom := max(0, burst-r.awaitingAdmission())
+		count := min(-diff, r.allowance(), admissionRoom)
+		for _, name := range r.freeNames(count) {
 			r.plan.Create("pods", controllers.PodFromTemplate(&r.rs.Spec.Template, r.ref, r.rs.Namespace, name))
 			r.plan.Report(r.resource, r.stored, corev1.EventTypeNormal, "SuccessfulCreate", "Created pod: "+name)
 		}
-		r.plan.Refused = r.refused
+		r.plan.Refused = r.reportCreateFailure
 	case diff > 0:
 		for _, pod := range victims(r.siblings(), r.active)[:diff] {
 			r.plan.Delete("pods", pod)

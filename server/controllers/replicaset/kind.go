@@ -9,15 +9,15 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// kind is one of the two kinds that are kept at a number of pods. A plan sees both as ReplicaSets.
+// kind describes ReplicaSets or ReplicationControllers. A plan sees both as ReplicaSets.
 type kind struct {
 	name, resource string
 	gvk            schema.GroupVersionKind
-	// read gives a stored object as a ReplicaSet, which shares its parts and must not be changed.
+	// read returns a stored object as a ReplicaSet. The result shares memory with the store and must not be modified.
 	read func(fsm.Value) *appsv1.ReplicaSet
-	// withStatus is a copy of a stored object with another status.
+	// withStatus returns a copy of a stored object with the given status.
 	withStatus func(fsm.Value, *appsv1.ReplicaSetStatus) fsm.Value
-	// countsTerminating says that the status has room for the pods that are going.
+	// countsTerminating is true if the status has the field terminatingReplicas.
 	countsTerminating bool
 }
 
@@ -35,7 +35,7 @@ var replicaSets = &kind{
 var replicationControllers = &kind{
 	name: "replication-controller", resource: "replicationcontrollers",
 	gvk:  corev1.SchemeGroupVersion.WithKind("ReplicationController"),
-	read: func(obj fsm.Value) *appsv1.ReplicaSet { return setOf(obj.(*corev1.ReplicationController)) },
+	read: func(obj fsm.Value) *appsv1.ReplicaSet { return asReplicaSet(obj.(*corev1.ReplicationController)) },
 	withStatus: func(obj fsm.Value, s *appsv1.ReplicaSetStatus) fsm.Value {
 		rc := obj.(*corev1.ReplicationController).DeepCopy()
 		rc.Status = controllerStatus(s)
@@ -43,8 +43,8 @@ var replicationControllers = &kind{
 	},
 }
 
-// setOf is a ReplicationController as a ReplicaSet.
-func setOf(rc *corev1.ReplicationController) *appsv1.ReplicaSet {
+// asReplicaSet converts a ReplicationController to a ReplicaSet.
+func asReplicaSet(rc *corev1.ReplicationController) *appsv1.ReplicaSet {
 	rs := &appsv1.ReplicaSet{ObjectMeta: rc.ObjectMeta, Spec: appsv1.ReplicaSetSpec{
 		Replicas: rc.Spec.Replicas, MinReadySeconds: rc.Spec.MinReadySeconds,
 		Selector: &metav1.LabelSelector{MatchLabels: rc.Spec.Selector},

@@ -8,13 +8,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// A template with a nodeName can make its node reject every pod. Without a pause, the pods would fill the agent's memory.
+// A node can reject every pod of a template that sets nodeName. Without a delay, the replacements would fill the agent's
+// memory.
 const (
-	// freeRejections is how many rejections in a row cause no pause. Each further rejection adds a second.
+	// freeRejections is how many consecutive rejections cause no delay. Each further rejection adds a second.
 	freeRejections = 10
-	// keptRejections is how many rejected pods stay, for their messages. So it also bounds the pause.
+	// keptRejections is how many rejected pods are kept so that users can read their messages. It also bounds the delay.
 	keptRejections = 20
-	// rejectionMemory is the age of the newest rejected pod at which the pauses end.
+	// rejectionMemory is how old the newest rejected pod must be for the delay to be lifted.
 	rejectionMemory = time.Minute
 )
 
@@ -28,8 +29,8 @@ func (r *replicas) dropRejected() {
 	r.rejected = r.rejected[:kept]
 }
 
-// undecided counts the pods that have passed no scheduler, and wait for their node's admission.
-func (r *replicas) undecided() (count int) {
+// awaitingAdmission counts the pods that bypassed the scheduler and that their node has not admitted yet.
+func (r *replicas) awaitingAdmission() (count int) {
 	for _, pod := range r.active {
 		if r.rs.Spec.Template.Spec.NodeName != "" && pod.Status.PodIP == "" {
 			count++
@@ -38,29 +39,29 @@ func (r *replicas) undecided() (count int) {
 	return count
 }
 
-// allowance is how many pods the plan may create. While nodes reject all new pods, it is one pod after each pause.
+// allowance returns how many pods the plan may create. While nodes reject all new pods, it allows one after each delay.
 func (r *replicas) allowance() int {
 	if len(r.rejected) <= freeRejections || r.now.Sub(r.rejected[0].CreationTimestamp.Time) > rejectionMemory {
 		return burst
 	}
 	newest := r.rejected[0].CreationTimestamp.Time
-	inRow := r.rejected
+	consecutive := r.rejected
 	for _, pod := range r.active {
 		if pod.CreationTimestamp.After(newest) {
 			newest = pod.CreationTimestamp.Time
 		}
-		for pod.Status.PodIP != "" && len(inRow) > 0 && inRow[len(inRow)-1].CreationTimestamp.Before(&pod.CreationTimestamp) {
-			inRow = inRow[:len(inRow)-1] // a node has admitted a newer pod
+		for pod.Status.PodIP != "" && len(consecutive) > 0 && consecutive[len(consecutive)-1].CreationTimestamp.Before(&pod.CreationTimestamp) {
+			consecutive = consecutive[:len(consecutive)-1] // a node has admitted a newer pod
 		}
 	}
-	if len(inRow) <= freeRejections {
+	if len(consecutive) <= freeRejections {
 		return burst
 	}
-	if next := newest.Add(time.Duration(len(inRow)-freeRejections) * time.Second); r.now.Before(next) {
+	if next := newest.Add(time.Duration(len(consecutive)-freeRejections) * time.Second); r.now.Before(next) {
 		r.plan.At(next)
 		return 0
 	}
 	r.plan.Report(r.resource, r.stored, corev1.EventTypeWarning, "BackOff",
-		fmt.Sprintf("Nodes reject the new pods (%s), so they are created one at a time", inRow[0].Status.Reason))
+		fmt.Sprintf("Nodes keep rejecting the new pods (%s), so they are created one at a time", consecutive[0].Status.Reason))
 	return 1
 }

@@ -17,7 +17,7 @@ import (
 )
 
 func (r *replicas) writeStatus() {
-	next := r.counted()
+	next := r.currentStatus()
 	if len(r.active) >= int(*r.rs.Spec.Replicas) {
 		next.Conditions = withoutFailure(next.Conditions)
 	}
@@ -26,8 +26,8 @@ func (r *replicas) writeStatus() {
 	}
 }
 
-// counted is the status as the pods are now. It asks for another plan when one of them will be available.
-func (r *replicas) counted() appsv1.ReplicaSetStatus {
+// currentStatus computes the status from the pods. It schedules another plan for when a ready pod becomes available.
+func (r *replicas) currentStatus() appsv1.ReplicaSetStatus {
 	s := *r.rs.Status.DeepCopy()
 	s.Replicas = int32(len(r.active))
 	s.FullyLabeledReplicas = 0
@@ -55,8 +55,9 @@ func (r *replicas) counted() appsv1.ReplicaSetStatus {
 	return s
 }
 
-// refused says in the status that pods were refused. It stays said until no pod is missing any more.
-func (r *replicas) refused(v fsm.View, err error) controllers.Plan {
+// reportCreateFailure sets the ReplicaFailure condition after a pod could not be created. The condition stays until no
+// pods are missing.
+func (r *replicas) reportCreateFailure(v fsm.View, err error) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(r.key())
 	if !ok || stored.Value.GetUID() != r.rs.UID {

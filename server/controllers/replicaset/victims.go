@@ -15,9 +15,9 @@ import (
 // deletionCost is the annotation by which a user ranks pods (KEP-2255).
 const deletionCost = "controller.kubernetes.io/pod-deletion-cost"
 
-// victims orders pods so that those come first whose loss hurts least: not yet placed, not running, not ready, of low
-// deletion cost, on a node with more siblings, ready for a shorter time, restarted more often, younger.
-// perNode counts the siblings by node.
+// victims sorts pods into the order in which they are deleted: unscheduled first, then not running, not ready, with a
+// lower deletion cost, on a node with more siblings, ready for a shorter time, restarted more often, and younger. perNode
+// has the number of siblings on each node.
 func victims(perNode map[string]int, active []*corev1.Pod) []*corev1.Pod {
 	return slices.SortedStableFunc(slices.Values(active), func(a, b *corev1.Pod) int {
 		return cmp.Or(

@@ -17,8 +17,9 @@ func reconcile(v fsm.View, p *controllers.Plan, claim *resourcev1.ResourceClaim)
 	consumers := consumersOf(v, claim)
 	changed := !slices.Equal(consumers, claim.Status.ReservedFor)
 	deleted := claim.DeletionTimestamp != nil
+	allocatedByScheduler := claim.Status.Allocation != nil && slices.Contains(claim.Finalizers, resourcev1.Finalizer)
 	switch {
-	case len(consumers) == 0 && (changed || deleted) && claim.Status.Allocation != nil && slices.Contains(claim.Finalizers, resourcev1.Finalizer):
+	case len(consumers) == 0 && (changed || deleted) && allocatedByScheduler:
 		next := claim.DeepCopy()
 		next.Status.ReservedFor = nil
 		next.Status.Allocation = nil
@@ -28,7 +29,7 @@ func reconcile(v fsm.View, p *controllers.Plan, claim *resourcev1.ResourceClaim)
 		next := claim.DeepCopy()
 		next.Status.ReservedFor = consumers
 		p.UpdateStatus(claims, next)
-	case len(consumers) > 0:
+	case len(consumers) > 0: // still in use
 	case deleted:
 		removeFinalizer(p, claim)
 	case ownerIsDone(v, claim):
@@ -36,7 +37,7 @@ func reconcile(v fsm.View, p *controllers.Plan, claim *resourcev1.ResourceClaim)
 	}
 }
 
-// consumersOf returns the reservations that the claim is to have. Consumers of other types than pods stay.
+// consumersOf returns the reservations that the claim should have. Consumers that are not pods are always kept.
 func consumersOf(v fsm.View, claim *resourcev1.ResourceClaim) []resourcev1.ResourceClaimConsumerReference {
 	consumers := slices.DeleteFunc(slices.Clone(claim.Status.ReservedFor), func(r resourcev1.ResourceClaimConsumerReference) bool {
 		if r.APIGroup != "" || r.Resource != pods {
@@ -50,15 +51,17 @@ func consumersOf(v fsm.View, claim *resourcev1.ResourceClaim) []resourcev1.Resou
 	}
 	for o := range v.ByIndex(pods, kinds.ByResourceClaim, claim.Namespace+"/"+claim.Name) {
 		pod := o.Value.(*corev1.Pod)
-		if len(consumers) < resourcev1.ResourceClaimReservedForMaxSize && mayReserve(pod, claim) &&
-			!slices.ContainsFunc(consumers, func(r resourcev1.ResourceClaimConsumerReference) bool { return r.UID == pod.UID }) {
+		isPod := func(r resourcev1.ResourceClaimConsumerReference) bool { return r.UID == pod.UID }
+		hasRoom := len(consumers) < resourcev1.ResourceClaimReservedForMaxSize
+		if hasRoom && mayReserve(pod, claim) && !slices.ContainsFunc(consumers, isPod) {
 			consumers = append(consumers, resourcev1.ResourceClaimConsumerReference{Resource: pods, Name: pod.Name, UID: pod.UID})
 		}
 	}
 	return consumers
 }
 
-// mayReserve reports whether the pod is on a node, and names or owns the claim. No scheduler serves such a pod.
+// mayReserve reports whether the pod is on a node and refers to or owns the claim. The scheduler never sees a pod that
+// already has a node, so this controller makes the reservation.
 func mayReserve(pod *corev1.Pod, claim *resourcev1.ResourceClaim) bool {
 	named := slices.ContainsFunc(pod.Spec.ResourceClaims, func(c corev1.PodResourceClaim) bool {
 		return c.ResourceClaimName != nil && *c.ResourceClaimName == claim.Name

@@ -86,7 +86,7 @@ func ofTemplate(v fsm.View, template *fsm.Object) (keys []fsm.Key) {
 
 // done reports whether the pod will never use a device again.
 func done(pod *corev1.Pod) bool {
-	return podrules.HasEnded(pod) || pod.DeletionTimestamp != nil && pod.Spec.NodeName == ""
+	return podrules.HasEnded(pod) || (pod.DeletionTimestamp != nil && pod.Spec.NodeName == "")
 }
 
 // podNamed returns the pod, or nil.

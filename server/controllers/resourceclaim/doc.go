@@ -4,8 +4,8 @@
 //
 //	pod names a template      -> a claim that the pod owns, then its name in the pod's status.resourceClaimStatuses
 //	pod was created on a node -> a reservation, once the claim is allocated
-//	pod has ended or is gone  -> no reservation; after the last one no allocation, then no finalizer
-//	owner has ended           -> the generated claim is deleted, also the scheduler's claim for extended resources
+//	pod finished or is gone   -> no reservation; after the last one no allocation, then no finalizer
+//	owner has finished        -> the generated claim is deleted, also the scheduler's claim for extended resources
 //
 // Only a claim with the scheduler's finalizer is deallocated. The controller holds no state.
 package resourceclaim

@@ -21,7 +21,7 @@ func generate(v fsm.View, p *controllers.Plan, pod *corev1.Pod) {
 	changed := false
 	for i, entry := range pod.Spec.ResourceClaims {
 		at := slices.IndexFunc(statuses, func(s corev1.PodResourceClaimStatus) bool { return s.Name == entry.Name })
-		if entry.ResourceClaimTemplateName == nil || at >= 0 && settled(v, pod, statuses[at]) {
+		if entry.ResourceClaimTemplateName == nil || (at >= 0 && settled(v, pod, statuses[at])) {
 			continue
 		}
 		switch claim := generated(v, pod, entry.Name); {
@@ -78,7 +78,8 @@ func create(v fsm.View, p *controllers.Plan, pod *corev1.Pod, index int) {
 		Namespace: pod.Namespace, Labels: template.Labels, Annotations: template.Annotations,
 		OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID, Controller: new(true)}},
 	}}
-	// The pod's revision stays while a quota refuses the claim, so each refusal counts towards the same Event.
+	// The name is derived from the pod's revision, which does not change while a quota rejects the claim. All those errors
+	// therefore have the same text, and count toward one Event.
 	revision, _ := strconv.ParseUint(pod.ResourceVersion, 10, 64)
 	for i := index; claim.Name == "" || claimNamed(v, pod.Namespace, claim.Name) != nil; i += len(pod.Spec.ResourceClaims) {
 		claim.Name = controllers.GeneratedName(base, revision, i)

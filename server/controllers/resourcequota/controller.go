@@ -26,7 +26,7 @@ func New(namespaced []string) controllers.Controller {
 
 // counting returns the quotas that objects like o count against.
 func counting(v fsm.View, o *fsm.Object) []fsm.Key {
-	if o.Namespace == "" { // a custom object of the cluster
+	if o.Namespace == "" { // a cluster-scoped custom object
 		return nil
 	}
 	return limiting(v, o.Namespace, o.Resource)

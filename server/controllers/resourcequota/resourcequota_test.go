@@ -64,7 +64,8 @@ func TestStatusFollowsWhatIsUsed(t *testing.T) {
 	used(map[corev1.ResourceName]string{"pods": "1", "resourcequotas": "1"})
 
 	dying := ct.Get[*corev1.Pod](c, "a")
-	dying.DeletionTimestamp, dying.DeletionGracePeriodSeconds = &metav1.Time{Time: c.Now.Add(30 * time.Second)}, ptr.To[int64](30)
+	dying.DeletionTimestamp = &metav1.Time{Time: c.Now.Add(30 * time.Second)}
+	dying.DeletionGracePeriodSeconds = ptr.To[int64](30)
 	c.Put(dying)
 	used(map[corev1.ResourceName]string{"pods": "1", "resourcequotas": "1"})
 	c.Now = loop.Next()

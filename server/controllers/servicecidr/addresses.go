@@ -36,8 +36,9 @@ func planAddress(v fsm.View, key fsm.Key, _ time.Time) (p controllers.Plan) {
 	}
 	if o, exists := v.Get(key); exists {
 		have := o.Value.(*networkingv1.IPAddress)
-		if have.Labels[networkingv1.LabelManagedBy] == kinds.IPAllocator && have.DeletionTimestamp == nil && !ptr.Equal(have.Spec.ParentRef, parent) {
-			p.Delete(kinds.IPAddresses, have.DeepCopy()) // the parent is immutable
+		managedByHolt := have.Labels[networkingv1.LabelManagedBy] == kinds.IPAllocator
+		if managedByHolt && have.DeletionTimestamp == nil && !ptr.Equal(have.Spec.ParentRef, parent) {
+			p.Delete(kinds.IPAddresses, have.DeepCopy()) // parentRef is immutable, so a later plan creates it again if needed
 		}
 	} else if parent != nil {
 		p.Create(kinds.IPAddresses, &networkingv1.IPAddress{

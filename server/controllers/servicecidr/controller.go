@@ -19,13 +19,13 @@ import (
 // Finalizer keeps a ServiceCIDR while Services need it.
 const Finalizer = "networking.k8s.io/service-cidr-finalizer"
 
-// recheck is the time between two searches for the Services of a deleted range. The first search waits as long, so that
+// recheckInterval is the time between two searches for the Services of a deleted range. The first search waits as long, so that
 // it finds Services that were admitted just before the deletion.
-const recheck = 5 * time.Second
+const recheckInterval = 5 * time.Second
 
 const defaultName = "kubernetes"
 
-// Default returns the object of the ranges of --service-cidr.
+// Default returns the ServiceCIDR for the ranges of --service-cidr.
 func Default(configured dualstack.Prefixes) *networkingv1.ServiceCIDR {
 	return &networkingv1.ServiceCIDR{ObjectMeta: metav1.ObjectMeta{Name: defaultName, Finalizers: []string{Finalizer}},
 		Spec: networkingv1.ServiceCIDRSpec{CIDRs: configured.Strings()}}
@@ -68,9 +68,9 @@ func plan(v fsm.View, cidr *networkingv1.ServiceCIDR, configured []netip.Prefix,
 		p.Update(kinds.ServiceCIDRs, cidr)
 	case meta.SetStatusCondition(&cidr.Status.Conditions, Ready(cidr, now)):
 		p.UpdateStatus(kinds.ServiceCIDRs, cidr)
-	case deleted == nil || !protected:
-	case now.Before(deleted.Add(recheck)) || needed(v, kinds.PrefixesOf(cidr), kinds.ServiceRanges(v, configured)):
-		p.At(now.Add(recheck))
+	case deleted == nil || !protected: // no finalizer to remove
+	case now.Before(deleted.Add(recheckInterval)) || needed(v, kinds.PrefixesOf(cidr), kinds.ServiceRanges(v, configured)):
+		p.At(now.Add(recheckInterval))
 	default:
 		cidr.Finalizers = slices.DeleteFunc(cidr.Finalizers, func(f string) bool { return f == Finalizer })
 		p.Update(kinds.ServiceCIDRs, cidr)

@@ -18,7 +18,7 @@ import (
 
 const resource = "certificatesigningrequests.certificates.k8s.io"
 
-// Lifetimes of certificates. One that is asked for a shorter time begins no earlier than it must for clocks that differ.
+// Certificates are backdated to allow for clock skew. That time counts toward their lifetime, unless they are short-lived.
 const (
 	longestLifetime  = 365 * 24 * time.Hour
 	shortestLifetime = 10 * time.Minute
@@ -26,11 +26,11 @@ const (
 	backdated        = 5 * time.Minute
 )
 
-// retry is the pause before a request is signed again that the authority could not sign.
-const retry = 10 * time.Second
+// retryDelay is how long to wait after the CA has failed to sign a request.
+const retryDelay = 10 * time.Second
 
-// Sign signs a certificate for a public key with the authority of the cluster whose state v is, and returns it in PEM. It
-// ends no later than the authority.
+// Sign signs a certificate for a public key with the cluster's CA in v, and returns it in PEM. The certificate expires no
+// later than the CA.
 type Sign func(v fsm.View, template *x509.Certificate, public any) ([]byte, error)
 
 // New returns the controller.
@@ -51,20 +51,23 @@ func plan(v fsm.View, key fsm.Key, now time.Time, sign Sign) controllers.Plan {
 		return p
 	}
 	r := stored.Value.(*certificatesv1.CertificateSigningRequest)
-	ends := end(r)
-	if !now.Before(ends) {
+	deadline := deleteAt(r)
+	if !now.Before(deadline) {
 		p.Delete(resource, r)
 		return p
 	}
-	p.At(ends)
+	p.At(deadline)
 	rules, ours := signers[r.Spec.SignerName]
-	if !ours || len(r.Status.Certificate) > 0 || find(r, certificatesv1.CertificateApproved) == nil || find(r, certificatesv1.CertificateFailed) != nil {
+	approved := trueCondition(r, certificatesv1.CertificateApproved) != nil
+	failed := trueCondition(r, certificatesv1.CertificateFailed) != nil
+	if !ours || len(r.Status.Certificate) > 0 || !approved || failed {
 		return p
 	}
+
 	next := r.DeepCopy()
-	asked, problem := kinds.ParseSigningRequest(r.Spec.Request)
+	request, problem := kinds.ParseSigningRequest(r.Spec.Request)
 	if problem == nil {
-		problem = rules.check(asked, r.Spec.Usages)
+		problem = rules.check(request, r.Spec.Usages)
 	}
 	if problem != nil {
 		next.Status.Conditions = append(next.Status.Conditions, certificatesv1.CertificateSigningRequestCondition{
@@ -74,9 +77,10 @@ func plan(v fsm.View, key fsm.Key, now time.Time, sign Sign) controllers.Plan {
 		p.UpdateStatus(resource, next)
 		return p
 	}
-	cert, err := sign(v, template(r, asked, now), asked.PublicKey)
-	if err != nil { // the request is not to blame
-		p.At(now.Add(retry))
+
+	cert, err := sign(v, template(r, request, now), request.PublicKey)
+	if err != nil { // a problem with the CA, so the request is not marked as Failed
+		p.At(now.Add(retryDelay))
 		return p
 	}
 	next.Status.Certificate = cert
@@ -84,22 +88,22 @@ func plan(v fsm.View, key fsm.Key, now time.Time, sign Sign) controllers.Plan {
 	return p
 }
 
-func template(r *certificatesv1.CertificateSigningRequest, asked *x509.CertificateRequest, now time.Time) *x509.Certificate {
+func template(r *certificatesv1.CertificateSigningRequest, request *x509.CertificateRequest, now time.Time) *x509.Certificate {
 	lifetime := longestLifetime
 	if seconds := r.Spec.ExpirationSeconds; seconds != nil {
 		lifetime = min(longestLifetime, max(shortestLifetime, time.Duration(*seconds)*time.Second))
 	}
-	begin := now.Add(-backdated)
-	finish := now.Add(lifetime)
+	notBefore := now.Add(-backdated)
+	notAfter := now.Add(lifetime)
 	if lifetime >= shortLived {
-		finish = begin.Add(lifetime)
+		notAfter = notBefore.Add(lifetime)
 	}
 	hash := sha256.Sum256([]byte(r.UID))
 	t := &x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(hash[:16]),
-		Subject:      asked.Subject, DNSNames: asked.DNSNames, IPAddresses: asked.IPAddresses,
-		EmailAddresses: asked.EmailAddresses, URIs: asked.URIs,
-		NotBefore: begin, NotAfter: finish, BasicConstraintsValid: true,
+		Subject:      request.Subject, DNSNames: request.DNSNames, IPAddresses: request.IPAddresses,
+		EmailAddresses: request.EmailAddresses, URIs: request.URIs,
+		NotBefore: notBefore, NotAfter: notAfter, BasicConstraintsValid: true,
 	}
 	for _, usage := range r.Spec.Usages {
 		t.KeyUsage |= keyUsages[usage]
@@ -110,7 +114,7 @@ func template(r *certificatesv1.CertificateSigningRequest, asked *x509.Certifica
 	return t
 }
 
-func find(r *certificatesv1.CertificateSigningRequest, kind certificatesv1.RequestConditionType) *certificatesv1.CertificateSigningRequestCondition {
+func trueCondition(r *certificatesv1.CertificateSigningRequest, kind certificatesv1.RequestConditionType) *certificatesv1.CertificateSigningRequestCondition {
 	for i := range r.Status.Conditions {
 		if c := &r.Status.Conditions[i]; c.Type == kind && c.Status == corev1.ConditionTrue {
 			return c

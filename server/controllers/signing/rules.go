@@ -11,29 +11,29 @@ import (
 	certificatesv1 "k8s.io/api/certificates/v1"
 )
 
-// How long requests stay once they are decided, and when nobody decides.
+// How long a request is kept after it was decided, and if it never is.
 const (
-	decidedStays   = time.Hour
-	undecidedStays = 24 * time.Hour
+	decidedRetention   = time.Hour
+	undecidedRetention = 24 * time.Hour
 )
 
-// end is when a request goes.
-func end(r *certificatesv1.CertificateSigningRequest) time.Time {
-	denied := find(r, certificatesv1.CertificateDenied)
-	failed := find(r, certificatesv1.CertificateFailed)
-	approved := find(r, certificatesv1.CertificateApproved)
+// deleteAt returns when a request is deleted.
+func deleteAt(r *certificatesv1.CertificateSigningRequest) time.Time {
+	denied := trueCondition(r, certificatesv1.CertificateDenied)
+	failed := trueCondition(r, certificatesv1.CertificateFailed)
+	approved := trueCondition(r, certificatesv1.CertificateApproved)
 	switch {
 	case denied != nil:
-		return denied.LastUpdateTime.Add(decidedStays)
+		return denied.LastUpdateTime.Add(decidedRetention)
 	case failed != nil:
-		return failed.LastUpdateTime.Add(decidedStays)
+		return failed.LastUpdateTime.Add(decidedRetention)
 	case approved != nil && len(r.Status.Certificate) > 0:
-		return approved.LastUpdateTime.Add(decidedStays)
+		return approved.LastUpdateTime.Add(decidedRetention)
 	}
-	return r.CreationTimestamp.Add(undecidedStays)
+	return r.CreationTimestamp.Add(undecidedRetention)
 }
 
-// The usages that the signers allow, in the words of X.509.
+// The usages that the signers allow, mapped to their X.509 values.
 var (
 	keyUsages = map[certificatesv1.KeyUsage]x509.KeyUsage{
 		certificatesv1.UsageDigitalSignature: x509.KeyUsageDigitalSignature,
@@ -45,12 +45,13 @@ var (
 	}
 )
 
-// rules are what a signer signs.
+// rules describe which requests a signer accepts.
 type rules struct {
-	// usage must be among those asked for, with a digital signature if node is set; a digital signature and the
-	// encipherment of keys may.
+	// usage must be among the requested usages. Digital signature and key encipherment are also allowed, and a node must
+	// request digital signature.
 	usage certificatesv1.KeyUsage
-	// node wants the name and the group of a node; serves wants addresses, which a node that is a client cannot have.
+	// node requires the subject of a node. serves requires a DNS name or an IP address, which the client certificate of a
+	// node must not have.
 	node, serves bool
 }
 

@@ -26,7 +26,7 @@ const (
 
 	// batch bounds the objects that one plan rewrites.
 	batch = 200
-	// definitionWait is how long a migration waits for its resource, whose definition may be applied after it.
+	// definitionWait is how long a migration waits for its resource, whose CRD may be applied after it.
 	definitionWait = time.Minute
 )
 
@@ -47,7 +47,7 @@ func New(registry *kinds.Registry) controllers.Controller {
 	}
 }
 
-// migratingDefinition has the next batch planned when an object of a running migration was written.
+// migratingDefinition triggers the next batch when an object of a running migration is written.
 func migratingDefinition(v fsm.View, o *fsm.Object) []fsm.Key {
 	d, ok := v.Get(fsm.Key{Resource: kinds.Definitions, Name: kinds.PublicName(o.Resource)})
 	if !ok || !apihelpers.IsCRDConditionTrue(d.Value.(*apiextensionsv1.CustomResourceDefinition), apiextensionsv1.StorageMigrating) {
@@ -75,7 +75,7 @@ func plan(registry *kinds.Registry, v fsm.View, key fsm.Key, now time.Time) (p c
 		case now.Before(end):
 			p.At(end)
 		default:
-			report(&p, v, m, failed, "The resource does not exist; kubectl api-resources lists the names", now)
+			report(&p, v, m, failed, "The resource does not exist; see kubectl api-resources for the valid names", now)
 		}
 	}
 	return p
@@ -92,11 +92,11 @@ func unfinished(v fsm.View, resource string) (open []*migration) {
 	return open
 }
 
-// planDefinition rewrites the next objects, and keeps the definition's status. It adds nothing once all is migrated.
+// planDefinition rewrites the next objects, and keeps the CRD's status current. It plans nothing once all are migrated.
 func planDefinition(p *controllers.Plan, v fsm.View, d *apiextensionsv1.CustomResourceDefinition, wanted bool, now time.Time) {
 	migrating := apihelpers.IsCRDConditionTrue(d, apiextensionsv1.StorageMigrating)
 	version, err := apihelpers.GetCRDStorageVersion(d)
-	if err != nil || !wanted && !migrating {
+	if err != nil || (!wanted && !migrating) {
 		return
 	}
 	next := d.DeepCopy()
@@ -105,7 +105,7 @@ func planDefinition(p *controllers.Plan, v fsm.View, d *apiextensionsv1.CustomRe
 	switch {
 	case !wanted:
 		c.Reason = "MigrationFailed"
-		c.Message = "The migration was stopped before its end"
+		c.Message = "The migration was stopped before it finished"
 	case rewrite(p, v, kinds.CustomObjects+d.Name, d.Spec.Group+"/"+version):
 		c.Status = apiextensionsv1.ConditionTrue
 		c.Reason = "MigrationRunning"
@@ -138,7 +138,7 @@ func rewrite(p *controllers.Plan, v fsm.View, resource, apiVersion string) bool 
 	return found > 0
 }
 
-// report makes the condition of the state true, and ends the condition Running with any other state.
+// report sets the condition for the state to True. Any other state than Running also sets Running to False.
 func report(p *controllers.Plan, v fsm.View, m *migration, state, message string, now time.Time) {
 	if meta.IsStatusConditionTrue(m.Status.Conditions, state) {
 		return

@@ -28,7 +28,7 @@ func (w Writer) Write(ctx context.Context, source string, changes []controllers.
 	}
 	errs := make([]error, len(changes))
 	var passed []controllers.Change
-	var at []int // of passed, in changes
+	var at []int // for each passed change, its index in changes
 	for i, ch := range changes {
 		errs[i] = failures[ch.Resource]
 		if errs[i] != nil {
@@ -38,7 +38,7 @@ func (w Writer) Write(ctx context.Context, source string, changes []controllers.
 			converted := objects[ch.Resource][0]
 			objects[ch.Resource] = objects[ch.Resource][1:]
 			if converted.APIVersion == ch.Object.(*kinds.CustomObject).APIVersion {
-				errs[i] = fsm.ErrConflict // the definition has changed since the plan, or is not served
+				errs[i] = fsm.ErrConflict // the CRD has changed since the plan, or is not served
 				continue
 			}
 			ch.Object = converted

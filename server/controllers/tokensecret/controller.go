@@ -16,13 +16,14 @@ import (
 const (
 	resource = "secrets"
 	accounts = "serviceaccounts"
-	// retry is the pause before a token that could not be made is tried again.
-	retry = 10 * time.Second
-	// patience is how long a new Secret waits for its account, which may be the next object of the same file.
-	patience = 5 * time.Second
+	// retryDelay is how long to wait after a token could not be created.
+	retryDelay = 10 * time.Second
+	// accountTimeout is how long a new Secret waits for its account, which may be the next object of the same file.
+	accountTimeout = 5 * time.Second
 )
 
-// Signer makes the token of an account for a Secret. The same ones must always get the same token while the keys stay.
+// Signer creates the token for a Secret. As long as the keys do not change, the same account and Secret must always get
+// the same token.
 type Signer interface {
 	Legacy(v fsm.View, sa *corev1.ServiceAccount, secret *corev1.Secret) (string, error)
 	// Outdated reports whether a key that is about to be dropped has signed the token.
@@ -46,7 +47,7 @@ func New(signer Signer) controllers.Controller {
 	}
 }
 
-// ofAccount makes the Secrets dirty that name the account.
+// ofAccount returns the keys of the token Secrets of a ServiceAccount.
 func ofAccount(v fsm.View, o *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
 	for s := range v.List(resource, o.Namespace) {
@@ -70,29 +71,33 @@ func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer) controllers.Pla
 	}
 	sa := accountOf(v, secret)
 	if sa == nil {
-		if ends := secret.CreationTimestamp.Add(patience); len(secret.Data[corev1.ServiceAccountTokenKey]) == 0 && now.Before(ends) {
-			p.At(ends)
+		if deadline := secret.CreationTimestamp.Add(accountTimeout); len(secret.Data[corev1.ServiceAccountTokenKey]) == 0 && now.Before(deadline) {
+			p.At(deadline)
 		} else {
 			p.Delete(resource, secret)
 		}
 		return p
 	}
+
 	ca := clusterkeys.Bundle(v, clusterkeys.Key)
 	have := string(secret.Data[corev1.ServiceAccountTokenKey])
-	missing := have == "" || signer.Outdated(v, have)
-	if !missing && bytes.Equal(secret.Data[corev1.ServiceAccountRootCAKey], ca) &&
-		len(secret.Data[corev1.ServiceAccountNamespaceKey]) > 0 && secret.Annotations[corev1.ServiceAccountUIDKey] != "" {
+	needsToken := have == "" || signer.Outdated(v, have)
+	caCurrent := bytes.Equal(secret.Data[corev1.ServiceAccountRootCAKey], ca)
+	hasNamespace := len(secret.Data[corev1.ServiceAccountNamespaceKey]) > 0
+	hasUID := secret.Annotations[corev1.ServiceAccountUIDKey] != ""
+	if !needsToken && caCurrent && hasNamespace && hasUID {
 		return p
 	}
+
 	next := secret.DeepCopy()
 	if next.Data == nil {
 		next.Data = map[string][]byte{}
 	}
-	if missing {
+	if needsToken {
 		token, err := signer.Legacy(v, sa, secret)
 		if err != nil {
 			p.Record(resource, secret, corev1.EventTypeWarning, "FailedToCreateToken", err.Error())
-			p.At(now.Add(retry))
+			p.At(now.Add(retryDelay))
 			return p
 		}
 		next.Data[corev1.ServiceAccountTokenKey] = []byte(token)
@@ -106,7 +111,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time, signer Signer) controllers.Pla
 	return p
 }
 
-// accountOf is the account that the Secret was made for; nil if it is gone.
+// accountOf returns the ServiceAccount that the Secret was created for, or nil if it is gone or was replaced.
 func accountOf(v fsm.View, secret *corev1.Secret) *corev1.ServiceAccount {
 	o, ok := v.Get(fsm.Key{Resource: accounts, Namespace: secret.Namespace, Name: secret.Annotations[corev1.ServiceAccountNameKey]})
 	if !ok {

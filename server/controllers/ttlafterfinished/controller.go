@@ -14,9 +14,9 @@ import (
 
 const (
 	resource = "jobs.batch"
-	// leastAge is the age below which no Job is deleted. In Kubernetes even the shortest Job takes seconds, and clients
+	// minAge is the age below which no Job is deleted. In Kubernetes even the shortest Job takes seconds, and clients
 	// count on that to begin kubectl wait or kubectl logs after they have created it.
-	leastAge = 5 * time.Second
+	minAge = 5 * time.Second
 )
 
 // New returns the controller.
@@ -40,8 +40,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		return p
 	}
 	at := end.LastTransitionTime.Add(time.Duration(*j.Spec.TTLSecondsAfterFinished) * time.Second)
-	if least := j.CreationTimestamp.Add(leastAge); at.Before(least) {
-		at = least
+	if earliest := j.CreationTimestamp.Add(minAge); at.Before(earliest) {
+		at = earliest
 	}
 	if now.Before(at) {
 		p.At(at)

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// concurrentChanges is how many changes of one batch call webhooks side by side.
+// concurrentChanges is how many changes of one batch call webhooks concurrently.
 const concurrentChanges = 32
 
 // requests has the API request that each verb stands for.
@@ -52,12 +52,12 @@ func (w *Writer) MayWait(changes []controllers.Change) bool {
 	})
 }
 
-// writeConcurrently admits a group of changes side by side, proposes it in order, and goes on with the next group.
+// writeConcurrently admits a group of changes concurrently, proposes it in order, and moves on to the next group.
 // Once a webhook has failed for a new object, later objects of that resource and namespace get the same error.
 // Otherwise a large plan would wait for one timeout after the other.
 func (w *Writer) writeConcurrently(ctx context.Context, changes []controllers.Change, errs []error, now metav1.Time) {
 	steps := make([]step, len(changes))
-	broken := map[fsm.Key]error{}
+	webhookErrors := map[fsm.Key]error{}
 	scope := func(ch controllers.Change) fsm.Key {
 		return fsm.Key{Resource: ch.Resource, Namespace: ch.Object.GetNamespace()}
 	}
@@ -65,7 +65,7 @@ func (w *Writer) writeConcurrently(ctx context.Context, changes []controllers.Ch
 		var wg sync.WaitGroup
 		for _, i := range group {
 			ch := changes[i]
-			if err := broken[scope(ch)]; err != nil && ch.Verb == controllers.Create {
+			if err := webhookErrors[scope(ch)]; err != nil && ch.Verb == controllers.Create {
 				errs[i] = err
 				continue
 			}
@@ -75,7 +75,7 @@ func (w *Writer) writeConcurrently(ctx context.Context, changes []controllers.Ch
 		wg.Wait()
 		for _, i := range group {
 			if changes[i].Verb == controllers.Create && (apierrors.IsInternalError(errs[i]) || apierrors.IsTooManyRequests(errs[i])) {
-				broken[scope(changes[i])] = errs[i]
+				webhookErrors[scope(changes[i])] = errs[i]
 			}
 		}
 		w.commit(ctx, group, steps, errs)
@@ -88,7 +88,7 @@ func (w *Writer) admitChange(ctx context.Context, k *kinds.Kind, verb controller
 	if w.dynamic == nil || w.dynamic.Empty() || admission.ExemptForControllers(k) {
 		return false, nil
 	}
-	if custom, ok := old.(*kinds.CustomObject); ok { // which keeps the version that it was written in
+	if custom, ok := old.(*kinds.CustomObject); ok { // it is stored in the version that it was written in
 		k = k.Custom.Versions[custom.APIVersion]
 		if k == nil {
 			return false, nil
@@ -110,7 +110,9 @@ func (w *Writer) admitChange(ctx context.Context, k *kinds.Kind, verb controller
 		case verb == controllers.Update:
 			return writepath.ValidateUpdate(k, a.Object, old)
 		}
-		return writepath.ValidateSubresource(new(k.Subresources[a.Subresource]))(k, a.Object, old)
+		subresource := k.Subresources[a.Subresource]
+		validate := writepath.ValidateSubresource(&subresource)
+		return validate(k, a.Object, old)
 	})
 	return a.Mutated, err
 }

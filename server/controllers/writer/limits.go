@@ -24,7 +24,7 @@ func (w *Writer) limitGrowth(ctx context.Context, k *kinds.Kind, old, obj fsm.Va
 	_, slice := obj.(*discoveryv1.EndpointSlice)
 	//lint:ignore SA1019 Holt still writes them
 	_, endpoints := obj.(*corev1.Endpoints)
-	if w.limits == nil || !slice && !endpoints {
+	if w.limits == nil || (!slice && !endpoints) {
 		return nil, nil
 	}
 	a := &admission.Attributes{User: admission.ControllerManager, Operation: admission.Update, Kind: k,

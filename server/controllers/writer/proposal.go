@@ -7,63 +7,63 @@ import (
 	"github.com/holt-project/holt/server/admission"
 )
 
-// Bounds of one proposal: a client's write waits until the entry before it is applied.
+// A proposal is kept small, because a client's write waits until the log entry before it has been applied.
 const (
-	maxProposal = 1 << 20 // bytes
-	maxOps      = 32
+	maxProposalBytes = 1 << 20
+	maxOps           = 32
 )
 
-// step is one change as the log takes it.
+// step is one change, prepared for the Raft log.
 type step struct {
 	op fsm.Op
-	// attempt, unless nil, is what was admitted, and must learn once what became of the op.
+	// attempt is the admitted request, or nil. It must be told the outcome of the op exactly once.
 	attempt *admission.Attributes
-	// undone says that a mutation has restored the stored object. Writing it would wake the controller forever.
+	// undone is set if a mutating webhook or policy has reverted the change. Writing it would wake the controller forever.
 	undone bool
 }
 
-func (s step) become(o admission.Outcome) {
+func (s step) decide(o admission.Outcome) {
 	if s.attempt != nil {
 		s.attempt.Decide(o)
 	}
 }
 
-// propose sends the steps in proposals of bounded size, and returns one error for each. After a proposal that failed as
-// a whole the rest is not tried: this server leads no more, or cannot be heard.
+// propose sends the steps in proposals of bounded size, and returns one error for each step. Once a whole proposal has
+// failed, the remaining steps are not tried, because this server has lost its leadership or cannot reach the others.
 func (w *Writer) propose(ctx context.Context, steps []step) []error {
 	errs := make([]error, 0, len(steps))
 	var failed error
 	for len(steps) > 0 {
-		n := fitting(steps)
+		n := nextBatchSize(steps)
 		batch := steps[:n]
 		steps = steps[n:]
 		if failed != nil {
-			errs = abandon(errs, batch, failed, admission.Abandoned)
+			errs = failAll(errs, batch, failed, admission.Abandoned)
 			continue
 		}
 		results, err := w.proposer.Propose(ctx, ops(batch))
-		if err != nil { // which may have come into force all the same
-			errs = abandon(errs, batch, err, admission.Unknown)
+		if err != nil { // the proposal may still have been committed
+			errs = failAll(errs, batch, err, admission.Unknown)
 			failed = err
 			continue
 		}
 		for i, r := range results {
 			errs = append(errs, r.Err)
 			if r.Err == nil {
-				batch[i].become(admission.Committed)
+				batch[i].decide(admission.Committed)
 			} else {
-				batch[i].become(admission.Abandoned)
+				batch[i].decide(admission.Abandoned)
 			}
 		}
 	}
 	return errs
 }
 
-// abandon settles all steps with o, and adds err for each.
-func abandon(errs []error, steps []step, err error, o admission.Outcome) []error {
+// failAll reports the outcome o to all steps, and appends err to errs once for each.
+func failAll(errs []error, steps []step, err error, o admission.Outcome) []error {
 	for _, s := range steps {
 		errs = append(errs, err)
-		s.become(o)
+		s.decide(o)
 	}
 	return errs
 }
@@ -76,12 +76,12 @@ func ops(steps []step) []fsm.Op {
 	return out
 }
 
-// fitting is how many of the steps, at least one, go into the next proposal.
-func fitting(steps []step) int {
+// nextBatchSize returns how many of the steps fit into the next proposal. The first step always fits.
+func nextBatchSize(steps []step) int {
 	size := 0
 	for n, s := range steps {
 		size += len(s.op.Raw)
-		if n > 0 && (size > maxProposal || n == maxOps) {
+		if n > 0 && (size > maxProposalBytes || n == maxOps) {
 			return n
 		}
 	}

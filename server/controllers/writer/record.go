@@ -11,8 +11,8 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// record notes the events among the changes, errs being what became of the other changes. Whatever fails here is
-// given up: an event is a hint for people, and its namespace may be going.
+// record writes the Events among the changes. errs has the results of the other changes. Errors are ignored, because an
+// Event is only a hint for people, and its namespace may be terminating.
 func (w *Writer) record(ctx context.Context, source string, changes []controllers.Change, errs []error, now metav1.Time) {
 	k := w.kinds.ByStore("events")
 	if k == nil {
@@ -23,8 +23,11 @@ func (w *Writer) record(ctx context.Context, source string, changes []controller
 	var order []fsm.Key
 	for i, ch := range changes {
 		about := w.kinds.ByStore(ch.Resource)
-		if ch.Verb != controllers.Record || about == nil || (ch.IfDone && i > 0 && errs[i-1] != nil) {
+		if ch.Verb != controllers.Record || about == nil {
 			continue
+		}
+		if ch.IfDone && i > 0 && errs[i-1] != nil {
+			continue // the change that this Event describes has failed
 		}
 		key := eventKey(k, source, ch)
 		e := events[key]

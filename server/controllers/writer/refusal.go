@@ -16,14 +16,15 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// withRefusals adds to the changes a note for the first object that admission has refused to each controller: a quota that is
-// full is for a person to solve, and no plan can tell of it. A note for each would be hundreds whenever it is tried again.
-func (w *Writer) withRefusals(changes []controllers.Change, errs []error) []controllers.Change {
-	noted := slices.Clip(changes)
+// withRejectionEvents returns the changes plus a warning Event for each owner whose objects were rejected by admission. A
+// person has to fix a problem such as a full quota, and a plan cannot see it. Only an owner's first error is reported,
+// because there could be hundreds on every retry.
+func (w *Writer) withRejectionEvents(changes []controllers.Change, errs []error) []controllers.Change {
+	withEvents := slices.Clip(changes)
 	v := w.view()
-	told := map[types.UID]bool{}
+	reported := map[types.UID]bool{}
 	for i, ch := range changes {
-		var refused apierrors.APIStatus
+		var status apierrors.APIStatus
 		reason := "FailedCreate"
 		message := "Error creating: "
 		if _, slice := ch.Object.(*discoveryv1.EndpointSlice); slice && ch.Verb == controllers.Update {
@@ -35,16 +36,16 @@ func (w *Writer) withRefusals(changes []controllers.Change, errs []error) []cont
 		if _, claim := ch.Object.(*resourcev1.ResourceClaim); claim {
 			reason = "FailedResourceClaimCreation"
 		}
-		if !errors.As(errs[i], &refused) {
+		if !errors.As(errs[i], &status) {
 			continue
 		}
-		if owner, ok := w.controllerOf(v, ch.Object); ok && !told[owner.Value.GetUID()] {
-			told[owner.Value.GetUID()] = true
-			noted = append(noted, controllers.Change{Verb: controllers.Record, Resource: owner.Resource, Object: owner.Value,
+		if owner, ok := w.controllerOf(v, ch.Object); ok && !reported[owner.Value.GetUID()] {
+			reported[owner.Value.GetUID()] = true
+			withEvents = append(withEvents, controllers.Change{Verb: controllers.Record, Resource: owner.Resource, Object: owner.Value,
 				Event: controllers.Event{Type: corev1.EventTypeWarning, Reason: reason, Message: message + errs[i].Error()}})
 		}
 	}
-	return noted
+	return withEvents
 }
 
 // controllerOf returns the stored object that controls obj.

@@ -39,8 +39,8 @@ type Writer struct {
 	limits   admission.Step    // may be nil
 }
 
-// Admit has a new object admitted as a client's would be. validate says what is wrong with it after the steps that may
-// change it. The attempt that it returns is not nil, also if err refuses it; the writer decides it.
+// Admit runs admission for a new object, as for a client's request. It calls validate after the mutating steps. It always
+// returns an attempt, even with an error, and the writer must then call Decide on it.
 type Admit func(ctx context.Context, k *kinds.Kind, obj fsm.Value, validate func() error) (*admission.Attributes, error)
 
 // AdmitBy runs the chain for the objects that control loops create.
@@ -55,13 +55,13 @@ func AdmitBy(chain admission.Chain, view func() fsm.View) Admit {
 	}
 }
 
-// New makes a writer.
+// New returns a Writer.
 func New(reg *kinds.Registry, view func() fsm.View, p Proposer, fields *managedfields.Tracker, admit Admit) *Writer {
 	return &Writer{kinds: reg, view: view, proposer: p, admit: admit, fields: fields}
 }
 
-// Write carries out the changes, then notes the events: those that say what a change did only if it did. The changes
-// share proposals as far as these may grow.
+// Write applies the changes in as few proposals as the size limits allow, and then records the Events. An Event that
+// describes a change is recorded only if that change succeeded.
 func (w *Writer) Write(ctx context.Context, source string, changes []controllers.Change) []error {
 	errs := make([]error, len(changes))
 	now := metav1.NewTime(time.Now().Truncate(time.Second))
@@ -75,7 +75,7 @@ func (w *Writer) Write(ctx context.Context, source string, changes []controllers
 		}
 		w.commit(ctx, all, steps, errs)
 	}
-	w.record(ctx, source, w.withRefusals(changes, errs), errs, now)
+	w.record(ctx, source, w.withRejectionEvents(changes, errs), errs, now)
 	return errs
 }
 
@@ -92,7 +92,7 @@ func writes(changes []controllers.Change) (indexes []int) {
 // commit proposes the admitted steps at the indexes, and sets their errors.
 func (w *Writer) commit(ctx context.Context, indexes []int, steps []step, errs []error) {
 	var batch []step
-	var at []int // of batch, in steps
+	var at []int // for each step in batch, its index in steps
 	for _, i := range indexes {
 		if errs[i] == nil && !steps[i].undone {
 			batch = append(batch, steps[i])
@@ -104,6 +104,7 @@ func (w *Writer) commit(ctx context.Context, indexes []int, steps []step, errs [
 	}
 }
 
+// step validates and admits one change, and converts it to an op for the log.
 func (w *Writer) step(ctx context.Context, ch controllers.Change, now metav1.Time) (step, error) {
 	k := w.kinds.ByStore(ch.Resource)
 	if k == nil {
@@ -129,19 +130,21 @@ func (w *Writer) step(ctx context.Context, ch controllers.Change, now metav1.Tim
 		return w.update(ctx, k, stored, ch, now)
 	}
 	op, err := deleteOp(k, stored, ch, now)
-	if err == nil {
-		_, err = w.admitChange(ctx, k, ch.Verb, stored.Value, nil)
+	if err != nil {
+		return step{}, err
 	}
+	_, err = w.admitChange(ctx, k, ch.Verb, stored.Value, nil)
 	return step{op: op}, err
 }
 
 func (w *Writer) create(ctx context.Context, k *kinds.Kind, obj fsm.Value, now metav1.Time) (step, error) {
 	writepath.BeforeCreate(k, obj, types.UID(uuid.NewString()), now.Time, nil)
 	attempt, err := w.admit(ctx, k, obj, func() error { return writepath.ValidateDependent(w.kinds, w.view(), k, obj) })
-	var op fsm.Op
-	if err == nil {
-		op, err = writepath.CreateOp(k, obj)
+	if err != nil {
+		attempt.Decide(admission.Abandoned)
+		return step{}, err
 	}
+	op, err := writepath.CreateOp(k, obj)
 	if err != nil {
 		attempt.Decide(admission.Abandoned)
 		return step{}, err
@@ -151,46 +154,62 @@ func (w *Writer) create(ctx context.Context, k *kinds.Kind, obj fsm.Value, now m
 }
 
 // update updates the object or one of its subresources. Taking the last finalizer off a terminating object removes it.
-func (w *Writer) update(ctx context.Context, k *kinds.Kind, stored *fsm.Object, ch controllers.Change, now metav1.Time) (s step, err error) {
-	obj := ch.Object
+func (w *Writer) update(ctx context.Context, k *kinds.Kind, stored *fsm.Object, ch controllers.Change, now metav1.Time) (step, error) {
 	old := stored.Value
-	switch ch.Verb {
-	case controllers.UpdateStatus:
-		obj, err = w.updateSubresource(k, "status", old, ch.Object)
-	case controllers.Finalize:
-		obj, err = w.updateSubresource(k, "finalize", old, ch.Object)
-	case controllers.Bind:
-		obj = old.DeepCopyObject().(fsm.Value)
-		binding := bindingTo(ch.Object, now)
-		_, err = w.admitChange(ctx, k, ch.Verb, old, binding)
-		if err == nil {
-			err = k.Subresources["binding"].Create(obj, binding)
-		}
-	default:
-		err = writepath.BeforeUpdate(k, obj, old, func() error {
-			w.trackFields(k, "", old, obj)
-			return nil
-		})
-		if err == nil {
-			err = writepath.ValidateMetadata(k, obj, old)
-		}
+	obj, err := w.applyChange(ctx, k, old, ch, now)
+	if err != nil {
+		return step{}, err
 	}
 	mutated := false
-	if err == nil && ch.Verb != controllers.Bind {
+	if ch.Verb != controllers.Bind { // applyChange has admitted the binding
 		mutated, err = w.admitChange(ctx, k, ch.Verb, old, obj)
-	}
-	switch {
-	case err != nil:
-	case writepath.Removable(obj):
-		s.op, err = writepath.DeleteOp(k, stored, nil)
-	default:
-		s.op, err = writepath.UpdateOp(k, stored, obj)
-		s.undone = mutated && bytes.Equal(s.op.Raw, stored.Raw)
-		if err == nil && !s.undone {
-			s.attempt, err = w.limitGrowth(ctx, k, old, obj)
+		if err != nil {
+			return step{}, err
 		}
 	}
-	return s, err
+
+	if writepath.Removable(obj) {
+		op, err := writepath.DeleteOp(k, stored, nil)
+		return step{op: op}, err
+	}
+	op, err := writepath.UpdateOp(k, stored, obj)
+	if err != nil {
+		return step{}, err
+	}
+	if mutated && bytes.Equal(op.Raw, stored.Raw) {
+		return step{op: op, undone: true}, nil
+	}
+	attempt, err := w.limitGrowth(ctx, k, old, obj)
+	return step{op: op, attempt: attempt}, err
+}
+
+// applyChange returns the object that results from an update, a subresource update or a binding.
+func (w *Writer) applyChange(ctx context.Context, k *kinds.Kind, old fsm.Value, ch controllers.Change, now metav1.Time) (fsm.Value, error) {
+	switch ch.Verb {
+	case controllers.UpdateStatus:
+		return w.updateSubresource(k, "status", old, ch.Object)
+	case controllers.Finalize:
+		return w.updateSubresource(k, "finalize", old, ch.Object)
+	case controllers.Bind:
+		obj := old.DeepCopyObject().(fsm.Value)
+		binding := bindingTo(ch.Object, now)
+		if _, err := w.admitChange(ctx, k, ch.Verb, old, binding); err != nil {
+			return nil, err
+		}
+		err := k.Subresources["binding"].Create(obj, binding)
+		return obj, err
+	}
+
+	obj := ch.Object
+	err := writepath.BeforeUpdate(k, obj, old, func() error {
+		w.trackFields(k, "", old, obj)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = writepath.ValidateMetadata(k, obj, old)
+	return obj, err
 }
 
 func (w *Writer) updateSubresource(k *kinds.Kind, name string, old, body fsm.Value) (fsm.Value, error) {
@@ -210,7 +229,8 @@ func (w *Writer) trackFields(k *kinds.Kind, subresource string, old, obj fsm.Val
 	}
 }
 
-// bindingTo is what a scheduler outside would post; its time becomes that of the pod's condition.
+// bindingTo returns the Binding that an external scheduler would post. Its creation time becomes the time of the pod's
+// condition.
 func bindingTo(pod fsm.Value, now metav1.Time) *corev1.Binding {
 	return &corev1.Binding{
 		ObjectMeta: metav1.ObjectMeta{Name: pod.GetName(), Namespace: pod.GetNamespace(), CreationTimestamp: now},
