@@ -24,10 +24,10 @@ const (
 	maxNodeFindings = 6
 )
 
-// Explanation tells why a site does not answer, as far as the translation and the nodes' reports show it.
+// Explanation describes why a site does not answer, as far as the translation and the nodes' reports show it.
 type Explanation struct {
 	whyapi.IngressExplanation
-	// The caller examines the Services, and the htpasswd files, which are by the names of their Secrets.
+	// Backends and UserFiles are left for the caller to examine. UserFiles has the htpasswd files by Secret name.
 	Backends  []routing.EndpointsKey
 	UserFiles map[string][]byte
 }
@@ -40,7 +40,7 @@ func (e *Explanation) add(kind whyapi.IngressFinding, format string, args ...any
 	}
 }
 
-// Examiner explains the Ingresses of one view, which it translates once. One goroutine uses it.
+// Examiner explains the Ingresses of one view, which it translates once. It is not safe for concurrent use.
 type Examiner struct {
 	view       fsm.View
 	classes    ingress.Classes
@@ -52,7 +52,13 @@ type Examiner struct {
 // NewExaminer translates the view's Ingresses.
 func NewExaminer(v fsm.View, others ...HostClaims) *Examiner {
 	var t ingress.Translator
-	x := &Examiner{v, sitefeed.IngressClasses(v), problemsOf(&t, v, others), map[fsm.Key][]external.Target{}, map[uint16]*Explanation{}}
+	x := &Examiner{
+		view:       v,
+		classes:    sitefeed.IngressClasses(v),
+		problems:   problemsOf(&t, v, others),
+		unresolved: map[fsm.Key][]external.Target{},
+		nodes:      map[uint16]*Explanation{},
+	}
 	if unresolved := Unresolved(v); len(unresolved) > 0 {
 		targets := sitefeed.Targets(v, t.Translate(sitefeed.Ingresses(v), sitefeed.Lookup(v)))
 		for _, target := range slices.SortedFunc(maps.Keys(unresolved), external.Target.Compare) {
@@ -86,10 +92,12 @@ func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation 
 		e.add(whyapi.IngressFinding{Topic: "class"}, "%s: set spec.ingressClassName to %s", classProblem(x.classes, ingress.ClassOf(in)), ingress.Class)
 		return e
 	}
-	e.Hosts, e.Port = ingress.Hosts(in), portOf(in)
+
+	e.Hosts = ingress.Hosts(in)
+	e.Port = portOf(in)
 	for _, p := range x.problems[in] {
-		e.add(whyapi.IngressFinding{Topic: whyapi.TopicRoutes,
-			Partial: p.Reason == ingress.AnnotationIgnored || p.Reason == ingress.SecretIgnored}, "%s", p.Message)
+		stillServed := p.Reason == ingress.AnnotationIgnored || p.Reason == ingress.SecretIgnored
+		e.add(whyapi.IngressFinding{Topic: whyapi.TopicRoutes, Partial: stillServed}, "%s", p.Message)
 	}
 	for _, t := range x.unresolved[fsm.Key{Namespace: in.Namespace, Name: in.Name}] {
 		next := "correct the name, or add it to the DNS that the nodes use"
@@ -126,6 +134,7 @@ func alwaysAnswers(s *routing.Snippet) bool {
 	return slices.ContainsFunc(s.Steps, func(step routing.Step) bool { return step.If == nil && step.Answer != nil })
 }
 
+// checkRule collects the Services and the password file that a rule depends on.
 func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule) {
 	var backends []routing.Backend
 	if rule.Filters.Redirect == nil && !slices.ContainsFunc(rule.Snippets, alwaysAnswers) {
