@@ -8,29 +8,29 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// Claim returns the objects of a resource that belong to owner: those that it controls and that match its selector.
-// It plans the adoption of matching orphans and the release of what no longer matches, as Kubernetes does; both
-// count from the next plan on. The resource must have the index kinds.ByOrphan.
+// Claim returns the objects of a resource that owner controls and that match its selector. As in Kubernetes, it also
+// plans to adopt matching orphans and to release objects that have stopped matching. Those changes only show in the
+// result of the next plan. The resource must have the index kinds.ByOrphan.
 func Claim(v fsm.View, p *Plan, resource string, owner fsm.Value, ref metav1.OwnerReference, sel labels.Selector) []*fsm.Object {
 	return ClaimMembers(v, p, resource, owner, ref, sel, func(fsm.Value) bool { return true })
 }
 
-// ClaimMembers is Claim for an owner that wants only some of what it selects.
+// ClaimMembers is like Claim, but an object must also satisfy member to belong to the owner.
 func ClaimMembers(v fsm.View, p *Plan, resource string, owner fsm.Value, ref metav1.OwnerReference, sel labels.Selector,
 	member func(fsm.Value) bool) []*fsm.Object {
-	var mine []*fsm.Object
+	var owned []*fsm.Object
 	for o := range v.ByIndex("", kinds.ByOwner, string(owner.GetUID())) {
 		if o.Resource != resource || !controls(owner, o.Value) {
 			continue
 		}
 		if sel.Matches(labels.Set(o.Value.GetLabels())) && member(o.Value) {
-			mine = append(mine, o)
+			owned = append(owned, o)
 		} else if o.Value.GetDeletionTimestamp() == nil {
 			p.Update(resource, release(o.Value, owner))
 		}
 	}
 	if owner.GetDeletionTimestamp() != nil || sel.Empty() {
-		return mine
+		return owned
 	}
 	for o := range v.ByIndex(resource, kinds.ByOrphan, owner.GetNamespace()) {
 		if o.Value.GetDeletionTimestamp() == nil && sel.Matches(labels.Set(o.Value.GetLabels())) && member(o.Value) {
@@ -39,7 +39,7 @@ func ClaimMembers(v fsm.View, p *Plan, resource string, owner fsm.Value, ref met
 			p.Update(resource, adopted)
 		}
 	}
-	return mine
+	return owned
 }
 
 func controls(owner, obj fsm.Value) bool {
@@ -59,8 +59,8 @@ func release(obj, owner fsm.Value) fsm.Value {
 	return obj
 }
 
-// Selecting makes dirty every object of resource in the changed object's namespace that has no controller yet and
-// that match accepts: a new orphan may be somebody's to adopt.
+// Selecting returns a watch function that finds the possible adopters of an orphan. If the changed object has no
+// controller, the function marks as dirty each object of resource in the same namespace for which match returns true.
 func Selecting(resource string, match func(owner fsm.Value, set labels.Set) bool) func(fsm.View, *fsm.Object) []fsm.Key {
 	return func(v fsm.View, o *fsm.Object) []fsm.Key {
 		if metav1.GetControllerOfNoCopy(o.Value) != nil {
@@ -76,7 +76,7 @@ func Selecting(resource string, match func(owner fsm.Value, set labels.Set) bool
 	}
 }
 
-// Either makes dirty what any of the functions does.
+// Either combines watch functions. The result marks the keys of all of them as dirty.
 func Either(fs ...func(fsm.View, *fsm.Object) []fsm.Key) func(fsm.View, *fsm.Object) []fsm.Key {
 	return func(v fsm.View, o *fsm.Object) []fsm.Key {
 		var keys []fsm.Key

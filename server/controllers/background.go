@@ -6,40 +6,42 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// SlowWriter is a Writer whose changes may wait for webhooks. Run writes such plans in the background, so other keys go on.
+// SlowWriter is a Writer whose changes may wait for webhooks. Run writes such plans in the background, so that they do
+// not hold up other keys.
 type SlowWriter interface {
 	Writer
 	// MayWait reports whether one of the changes may call a webhook.
 	MayWait(changes []Change) bool
 }
 
-// written is the result of one key's plan.
-type written struct {
+// writeResult is the result of writing one key's plan.
+type writeResult struct {
 	key fsm.Key
 	err error
-	// progressed says that at least one change succeeded.
+	// progressed is true if at least one change succeeded.
 	progressed bool
 }
 
-// background tracks the plans that are written beside the loop. A key has at most one such plan, and is not planned
-// again before that plan has ended. So a key's next plan still sees all writes of its last plan.
+// background tracks the plans that are being written outside the loop's goroutine. A key has at most one such plan and is
+// not planned again until it has finished, so each plan still sees all the writes of the previous one.
 type background struct {
-	// busy has the keys being written, and again those that have become dirty since. Only the loop's goroutine uses them.
-	busy  map[fsm.Key]bool
-	again dirtyKeys
-	// ended gets a signal after each new result.
-	ended chan struct{}
-	wg    sync.WaitGroup
+	// busy holds the keys that are being written, and dirtyAgain holds those of them that have become dirty in the
+	// meantime. Only the loop's goroutine uses these two fields.
+	busy       map[fsm.Key]bool
+	dirtyAgain dirtyKeys
+	// finished receives a signal after each new result.
+	finished chan struct{}
+	wg       sync.WaitGroup
 
 	mu      sync.Mutex
-	results []written // guarded by mu
+	results []writeResult // guarded by mu
 }
 
 func newBackground() *background {
-	return &background{busy: map[fsm.Key]bool{}, again: dirtyKeys{}, ended: make(chan struct{}, 1)}
+	return &background{busy: map[fsm.Key]bool{}, dirtyAgain: dirtyKeys{}, finished: make(chan struct{}, 1)}
 }
 
-func (b *background) start(k fsm.Key, write func() written) {
+func (b *background) start(k fsm.Key, write func() writeResult) {
 	b.busy[k] = true
 	b.wg.Go(func() {
 		result := write()
@@ -47,7 +49,7 @@ func (b *background) start(k fsm.Key, write func() written) {
 		defer b.mu.Unlock()
 		b.results = append(b.results, result)
 		select {
-		case b.ended <- struct{}{}:
+		case b.finished <- struct{}{}:
 		default:
 		}
 	})
@@ -57,23 +59,23 @@ func (b *background) start(k fsm.Key, write func() written) {
 func (b *background) postpone(dirty dirtyKeys) {
 	for k, since := range dirty {
 		if b.busy[k] {
-			b.again.add(k, since)
+			b.dirtyAgain.add(k, since)
 			delete(dirty, k)
 		}
 	}
 }
 
-// collect returns the results of the plans that have ended, and frees their keys.
-func (b *background) collect(dirty dirtyKeys) []written {
+// collect returns the results of the finished plans, and allows their keys to be planned again.
+func (b *background) collect(dirty dirtyKeys) []writeResult {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	results := b.results
 	b.results = nil
 	for _, r := range results {
-		if since, ok := b.again[r.key]; ok {
+		if since, ok := b.dirtyAgain[r.key]; ok {
 			dirty[r.key] = since
 		}
-		delete(b.again, r.key)
+		delete(b.dirtyAgain, r.key)
 		delete(b.busy, r.key)
 	}
 	return results

@@ -15,8 +15,9 @@ type Planned struct {
 	Plan
 }
 
-// CarryOut writes the changes of all plans at once, then what follows from those that were refused, on a view of after
-// the changes. It calls failed for each change that failed, and returns all changes.
+// CarryOut writes the changes of all plans in one batch, and calls failed for each change that fails. If the creation of
+// an object is rejected and its plan has a Refused function, CarryOut calls it with a fresh view and carries out the
+// resulting plan too. It returns all the changes that it attempted.
 func CarryOut(ctx context.Context, w Writer, source string, view func() fsm.View, plans []Planned, failed func(fsm.Key, error)) []Change {
 	var changes []Change
 	for _, p := range plans {
@@ -26,28 +27,28 @@ func CarryOut(ctx context.Context, w Writer, source string, view func() fsm.View
 		return nil
 	}
 	errs := w.Write(ctx, source, changes)
-	var following []Planned
+	var followUps []Planned
 	for _, p := range plans {
-		mine := errs[:len(p.Changes)]
+		planErrs := errs[:len(p.Changes)]
 		errs = errs[len(p.Changes):]
-		for _, err := range mine {
+		for _, err := range planErrs {
 			if err != nil {
 				failed(p.Key, err)
 			}
 		}
-		if refusal := p.refusal(mine); refusal != nil && p.Refused != nil {
-			following = append(following, Planned{p.Key, p.Refused(view(), refusal)})
+		if rejection := p.firstRejection(planErrs); rejection != nil && p.Refused != nil {
+			followUps = append(followUps, Planned{p.Key, p.Refused(view(), rejection)})
 		}
 	}
-	return append(changes, CarryOut(ctx, w, source, view, following, failed)...)
+	return append(changes, CarryOut(ctx, w, source, view, followUps, failed)...)
 }
 
-// refusal is the first error by which admission or validation refused an object of the plan, errs being what became of
-// its changes.
-func (p *Plan) refusal(errs []error) error {
+// firstRejection returns the first error with which admission or validation rejected an object that the plan creates.
+// errs holds the result of each of the plan's changes.
+func (p *Plan) firstRejection(errs []error) error {
 	for i, ch := range p.Changes {
-		var refused apierrors.APIStatus
-		if ch.Verb == Create && errors.As(errs[i], &refused) {
+		var status apierrors.APIStatus
+		if ch.Verb == Create && errors.As(errs[i], &status) {
 			return errs[i]
 		}
 	}

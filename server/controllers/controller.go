@@ -8,20 +8,21 @@ import (
 
 // Controller is one control loop.
 type Controller struct {
-	// Name is the loop's, for logs and as the source of its events.
+	// Name identifies the controller in logs, and is the source of its Events.
 	Name string
-	// Watches tells for each resource which keys a changed object makes dirty. An object that changed is given in
-	// its old and its new form; the view is at least as new as the change.
+	// Watches maps each watched resource to a function that returns the keys to plan when an object changes. The function
+	// is called with both the old and the new version of the object, and with a view that is at least as new as the
+	// change.
 	Watches map[string]func(fsm.View, *fsm.Object) []fsm.Key
-	// Begin, unless nil, is called before a sweep, which tells of every object again: what the controller remembers of
-	// earlier events is void.
+	// Begin, if set, is called before each sweep. A sweep passes every object to Watches again, so the controller should
+	// discard what it remembers from earlier events.
 	Begin func()
-	// Plan decides what to change for one key. It must be pure: no clock but now, no randomness.
+	// Plan decides what to change for one key. It must be pure: it reads the time only from now, and uses no randomness.
 	Plan func(v fsm.View, key fsm.Key, now time.Time) Plan
-	// Wake, unless nil, returns a channel that is closed when all keys must be planned again for a reason that the
-	// store does not know, such as gossip.
+	// Wake, if set, returns a channel that is closed when all keys must be planned again because something outside the
+	// store has changed, such as gossip.
 	Wake func() <-chan struct{}
-	// Meter counts what the loop does; nil counts nothing.
+	// Meter records the loop's metrics. It may be nil.
 	Meter Meter
 }
 
@@ -55,19 +56,20 @@ func ControllerOf(kind, resource string) func(fsm.View, *fsm.Object) []fsm.Key {
 // Plan is what a controller wants changed. The zero Plan changes nothing.
 type Plan struct {
 	Changes []Change
-	// Again, unless zero, is when the key must be planned again although nothing changed.
+	// Again, if set, is the time at which to plan the key again even if nothing has changed.
 	Again time.Time
-	// Rest is how long the key's next plan waits at least. The changes of that time then cost one plan. See RestAfter.
+	// Rest is the minimum delay before the key's next plan, so that one plan handles all the changes made in that time.
+	// See RestAfter.
 	Rest time.Duration
 	// Next are other keys that must be planned because of this plan.
 	Next []fsm.Key
-	// Refused, unless nil, plans what follows when an object was refused that this plan creates: by a quota, say. It is
-	// called with a view of after the changes and the first refusal, and must be pure as well.
+	// Refused, if set, returns a follow-up plan when an object that this plan creates is rejected, for example by a
+	// quota. It receives a view that includes this plan's writes, and the first rejection. It must be pure too.
 	Refused func(v fsm.View, err error) Plan
 }
 
-// RestAfter returns the Rest of a plan that has read so many pods. Each pod's change asks for such a plan, so without a rest
-// the cost of a rollout grows with the square of its pods.
+// RestAfter returns the Rest for a plan that has read the given number of pods. Every change to one of those pods
+// triggers another such plan, so without a delay the cost of a rollout would grow with the square of its size.
 func RestAfter(pods int) time.Duration { return min(time.Duration(pods)*20*time.Microsecond, MaxRest) }
 
 // MaxRest bounds the Rest of a plan.
@@ -76,13 +78,13 @@ const MaxRest = time.Second
 // Change is one write.
 type Change struct {
 	Verb Verb
-	// Object is the new object, or for Delete the present one. The controller owns it.
+	// Object is the new object or, for Delete, the current one. The controller owns it.
 	Object fsm.Value
 	// Resource is the object's key in the store, for example "pods".
 	Resource string
-	// Force deletes without a grace period. Finalizers hold the object all the same.
+	// Force deletes without a grace period. Finalizers still apply.
 	Force bool
-	// IfDone, for Record, notes the Event only if the change before this one was carried out.
+	// IfDone, for Record, records the Event only if the preceding change succeeded.
 	IfDone bool
 	// Event, for Record, describes what happened to Object.
 	Event Event
@@ -93,65 +95,65 @@ type Verb int
 
 // The verbs of changes.
 const (
-	// Create makes a new object; its UID and creation time are set.
+	// Create stores a new object, and sets its UID and creation time.
 	Create Verb = iota
-	// Update replaces metadata and specification if the object is still at its resource version.
+	// Update replaces the metadata and spec if the object's resource version has not changed.
 	Update
-	// UpdateStatus replaces the status if the object is still at its resource version.
+	// UpdateStatus replaces the status if the object's resource version has not changed.
 	UpdateStatus
 	// Bind sets a pod's node, from Object's spec.nodeName.
 	Bind
-	// Delete begins the object's deletion, or ends it if nothing holds it.
+	// Delete starts deleting the object, and removes it if there is nothing to wait for.
 	Delete
-	// Finalize replaces the finalizers in a namespace's specification.
+	// Finalize replaces the finalizers in a namespace's spec.
 	Finalize
-	// Record notes an Event about Object. It never fails: a lost Event is no reason to plan again.
+	// Record records an Event about Object. It never fails, because a lost Event is not worth another plan.
 	Record
-	// Rewrite stores another version of the same object, if that is still at its resource version. It passes no admission.
+	// Rewrite stores the same object in another version if its resource version has not changed. It skips admission.
 	Rewrite
 )
 
-// Event is what a user reads about an object.
+// Event is the content of a Kubernetes Event about an object.
 type Event struct {
 	Type, Reason, Message string
 }
 
-// Create adds a creation.
+// Create plans to create obj.
 func (p *Plan) Create(resource string, obj fsm.Value) { p.add(Create, resource, obj) }
 
-// Update adds a change of metadata and specification.
+// Update plans to update the metadata and spec of obj.
 func (p *Plan) Update(resource string, obj fsm.Value) { p.add(Update, resource, obj) }
 
-// UpdateStatus adds a change of the status.
+// UpdateStatus plans to update the status of obj.
 func (p *Plan) UpdateStatus(resource string, obj fsm.Value) { p.add(UpdateStatus, resource, obj) }
 
-// Bind adds the placement of a pod.
+// Bind plans to bind a pod to the node in its spec.
 func (p *Plan) Bind(pod fsm.Value) { p.add(Bind, "pods", pod) }
 
-// Delete adds a deletion.
+// Delete plans to delete obj.
 func (p *Plan) Delete(resource string, obj fsm.Value) { p.add(Delete, resource, obj) }
 
-// ForceDelete adds a deletion that waits for nothing.
+// ForceDelete plans to delete obj without a grace period.
 func (p *Plan) ForceDelete(resource string, obj fsm.Value) {
 	p.Changes = append(p.Changes, Change{Verb: Delete, Resource: resource, Object: obj, Force: true})
 }
 
-// Finalize adds a change of the finalizers in a namespace's specification.
+// Finalize plans to update the finalizers in a namespace's spec.
 func (p *Plan) Finalize(namespace fsm.Value) { p.add(Finalize, "namespaces", namespace) }
 
-// Report adds an event about obj that is noted only if the change that was added before it is carried out.
+// Report plans an Event about obj that is only recorded if the preceding change succeeds.
 func (p *Plan) Report(resource string, obj fsm.Value, eventType, reason, message string) {
 	p.Record(resource, obj, eventType, reason, message)
 	p.Changes[len(p.Changes)-1].IfDone = true
 }
 
-// Record adds an event about obj.
+// Record plans an Event about obj.
 func (p *Plan) Record(resource string, obj fsm.Value, eventType, reason, message string) {
 	p.Changes = append(p.Changes, Change{Verb: Record, Resource: resource, Object: obj,
 		Event: Event{eventType, reason, message}})
 }
 
-// At asks for another plan at t, if that is earlier than what was asked for before.
+// At schedules another plan at t, unless an earlier one is already scheduled.
 func (p *Plan) At(t time.Time) {
 	if p.Again.IsZero() || t.Before(p.Again) {
 		p.Again = t
@@ -167,7 +169,7 @@ func (p *Plan) again(now time.Time) time.Time {
 	return p.Again
 }
 
-// writes counts the changes without the events, which never fail.
+// writes returns the number of changes other than Events, which never fail.
 func (p *Plan) writes() int {
 	n := 0
 	for i := range p.Changes {

@@ -2,17 +2,18 @@ package controllers
 
 import "time"
 
-// Meter counts what a control loop does. The loop's goroutine calls it.
+// Meter records the metrics of a control loop. It is called from the loop's goroutine.
 type Meter interface {
-	// Due is told how many keys are about to be planned.
+	// Due records how many keys are about to be planned.
 	Due(keys int)
-	// Waited is told for each key how long it was due before its plan.
+	// Waited records how long one key was dirty before it was planned.
 	Waited(time.Duration)
-	// Planned is told how many keys were planned, how many of them are tried again because a change failed, and how long it took.
+	// Planned records one step: how many keys were planned, how many will be retried because a change failed, and how
+	// long the step took.
 	Planned(keys, failed int, took time.Duration)
 }
 
-// unmetered counts nothing.
+// unmetered is a Meter that records nothing.
 type unmetered struct{}
 
 func (unmetered) Due(int)                         {}

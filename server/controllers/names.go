@@ -33,5 +33,5 @@ func (e Event) Name(source string, obj fsm.Value) string {
 	if name := ChildName(obj.GetName(), suffix); len(validation.IsDNS1123Subdomain(name)) == 0 {
 		return name
 	}
-	return "event" + suffix // roles and budgets may have names that an event may not
+	return "event" + suffix // Roles and PodDisruptionBudgets allow names that are invalid for an Event
 }

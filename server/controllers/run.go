@@ -18,15 +18,16 @@ const (
 	// conflictsAtOnce is how many conflicts in a row are answered with a new plan at once. A plan that conflicts
 	// with every view contradicts itself, and must not keep the leader busy.
 	conflictsAtOnce = 5
-	// A namespace that has used one of these in a step continues in the next step, so other namespaces get their turn between.
-	mostChanges  = 2000
-	mostPlanning = 100 * time.Millisecond
-	// leastRest is the shortest Rest that is worth a timer.
-	leastRest = time.Millisecond
-	// A loop that watches manyResources pauses for idlePause after changes that concerned no key. It would otherwise wake
-	// for each write, and each wake costs as much as a write.
+	// These limit one namespace's share of a step. Once it reaches either limit, its remaining keys wait for the next
+	// step, so that other namespaces get a turn.
+	maxChangesPerStep  = 2000
+	maxPlanTimePerStep = 100 * time.Millisecond
+	// minRest is the shortest Rest that is worth a timer.
+	minRest = time.Millisecond
+	// A loop that watches at least manyResources sleeps for idleDelay after changes that made no key dirty. Otherwise it
+	// would wake up for every write, and waking up costs as much as the write.
 	manyResources = 20
-	idlePause     = 20 * time.Millisecond
+	idleDelay     = 20 * time.Millisecond
 )
 
 // share is what a namespace has used of a step.
@@ -35,7 +36,7 @@ type share struct {
 	time    time.Duration
 }
 
-// Writer carries out changes, each for itself, in order. It returns one error for each change.
+// Writer applies changes in order. Each change succeeds or fails on its own, and Write returns one error per change.
 type Writer interface {
 	Write(ctx context.Context, source string, changes []Change) []error
 }
@@ -51,19 +52,19 @@ func Run(ctx context.Context, c Controller, store *fsm.Store, w Writer, log *slo
 	l.sweep()
 	for ctx.Err() == nil {
 		l.settleAll(ctx, l.background.collect(l.dirty), time.Now())
-		l.take()
+		l.markChanged()
 		if len(l.dirty) == 0 && len(l.Watches) >= manyResources {
-			sleep.For(ctx, idlePause)
+			sleep.For(ctx, idleDelay)
 		}
 		l.step(ctx)
 		l.wait(ctx)
 	}
 }
 
-// dirtyKeys has the keys that must be planned, each with the time since when.
+// dirtyKeys maps each key that must be planned to the time at which it became dirty.
 type dirtyKeys map[fsm.Key]time.Time
 
-// add keeps the time of a key that is dirty already.
+// add marks a key as dirty. A key that is already dirty keeps its original time.
 func (d dirtyKeys) add(k fsm.Key, since time.Time) {
 	if _, dirty := d[k]; !dirty {
 		d[k] = since
@@ -82,14 +83,14 @@ type loop struct {
 	watches  map[string]*fsm.Watch // nil where the state was replaced during a sweep
 	dirty    dirtyKeys             // to be planned now
 	timers   timers                // to be planned later
-	failures map[fsm.Key]int       // in a row
-	rests    map[fsm.Key]time.Time // until when a key is not planned
+	failures map[fsm.Key]int       // consecutive failures
+	rests    map[fsm.Key]time.Time // the earliest time of a key's next plan
 	failed   int                   // plans that the meter has not counted yet
-	seen     uint64
-	woken    <-chan struct{}
+	seen     uint64                // the revision up to which changes have been marked
+	woken    <-chan struct{}       // the last result of Wake
 }
 
-// sweep marks everything as dirty and watches from there on.
+// sweep marks every key as dirty, and restarts the watches at the current revision.
 func (l *loop) sweep() {
 	v := l.store.View()
 	l.watches = map[string]*fsm.Watch{}
@@ -97,21 +98,21 @@ func (l *loop) sweep() {
 	l.timers = timers{}
 	l.failures = map[fsm.Key]int{}
 	l.rests = map[fsm.Key]time.Time{}
-	l.listen()
+	l.renewWake()
 	if l.Begin != nil {
 		l.Begin()
 	}
 	for resource := range l.Watches {
 		w, err := l.store.Watch(resource, "", v.Revision())
 		if err != nil {
-			l.log.Warn("the state was replaced during a sweep; the next one follows", "error", err)
+			l.log.Warn("the cluster state was replaced while the controller was reading it; starting over", "error", err)
 		}
 		l.watches[resource] = w
 	}
 	l.markAll(v)
 }
 
-func (l *loop) listen() {
+func (l *loop) renewWake() {
 	if l.Wake != nil {
 		l.woken = l.Wake()
 	}
@@ -135,8 +136,8 @@ func (l *loop) mark(keys []fsm.Key) {
 	}
 }
 
-// take marks what has changed since it was called last.
-func (l *loop) take() {
+// markChanged marks the keys affected by the changes since its last call. If a watch has failed, it sweeps instead.
+func (l *loop) markChanged() {
 	l.seen = l.store.View().Revision()
 	for resource, keys := range l.Watches {
 		events, err := l.poll(resource)
@@ -154,7 +155,7 @@ func (l *loop) take() {
 	}
 	select {
 	case <-l.woken:
-		l.listen()
+		l.renewWake()
 		l.markAll(l.store.View())
 	default:
 	}
@@ -179,39 +180,45 @@ func (l *loop) step(ctx context.Context) {
 	planned := l.dirty
 	l.dirty = dirtyKeys{}
 	l.Meter.Due(len(planned))
+
 	slow, _ := l.writer.(SlowWriter)
 	var plans []Planned
 	shares := map[string]share{}
 	postponed := 0
 	for k, since := range planned {
 		used := shares[k.Namespace]
-		if k.Namespace != "" && (used.changes >= mostChanges || used.time >= mostPlanning) {
+		shareUsedUp := used.changes >= maxChangesPerStep || used.time >= maxPlanTimePerStep
+		if k.Namespace != "" && shareUsedUp {
 			l.dirty[k] = since
 			postponed++
 			continue
 		}
+
 		began := time.Now()
 		l.Meter.Waited(began.Sub(since))
 		p := l.Plan(v, k, now)
 		shares[k.Namespace] = share{used.changes + len(p.Changes), used.time + time.Since(began)}
 		l.timers.set(k, p.again(now))
-		if p.Rest >= leastRest {
+		if p.Rest >= minRest {
 			l.rests[k] = now.Add(p.Rest)
 		}
 		l.mark(p.Next)
-		plan := (Planned{k, p})
+
+		plan := Planned{k, p}
 		if slow != nil && slow.MayWait(p.Changes) {
-			l.background.start(k, func() written { return l.write(ctx, []Planned{plan})[0] })
+			l.background.start(k, func() writeResult { return l.write(ctx, []Planned{plan})[0] })
 		} else {
 			plans = append(plans, plan)
 		}
 	}
-	l.settleAll(ctx, l.write(ctx, plans), now)
+
+	results := l.write(ctx, plans)
+	l.settleAll(ctx, results, now)
 	l.Meter.Planned(len(planned)-postponed, l.failed, time.Since(now))
 	l.failed = 0
 }
 
-// postponeResting replaces the dirty keys that rest with timers.
+// postponeResting moves each dirty key whose Rest has not elapsed to a timer.
 func (l *loop) postponeResting(now time.Time) {
 	for k, until := range l.rests {
 		_, dirty := l.dirty[k]
@@ -219,27 +226,27 @@ func (l *loop) postponeResting(now time.Time) {
 			delete(l.rests, k)
 		} else if dirty {
 			delete(l.dirty, k)
-			l.timers.set(k, until) // the plan at that time sets the key's own timer anew
+			l.timers.set(k, until) // this overwrites the key's own timer, but the plan at that time sets it again
 		}
 	}
 }
 
 // write carries out the plans. It uses only the loop's constant fields, so any goroutine may call it.
-func (l *loop) write(ctx context.Context, plans []Planned) []written {
+func (l *loop) write(ctx context.Context, plans []Planned) []writeResult {
 	failed := map[fsm.Key]error{}
 	failures := map[fsm.Key]int{}
 	CarryOut(ctx, l.writer, l.Name, l.store.View, plans, func(k fsm.Key, err error) {
-		failed[k] = graver(failed[k], err)
+		failed[k] = moreSerious(failed[k], err)
 		failures[k]++
 	})
-	results := make([]written, len(plans))
+	results := make([]writeResult, len(plans))
 	for i, p := range plans {
-		results[i] = written{key: p.Key, err: failed[p.Key], progressed: p.writes() > failures[p.Key]}
+		results[i] = writeResult{key: p.Key, err: failed[p.Key], progressed: p.writes() > failures[p.Key]}
 	}
 	return results
 }
 
-func (l *loop) settleAll(ctx context.Context, results []written, now time.Time) {
+func (l *loop) settleAll(ctx context.Context, results []writeResult, now time.Time) {
 	for _, r := range results {
 		if r.progressed {
 			delete(l.failures, r.key)
@@ -253,8 +260,8 @@ func (l *loop) settleAll(ctx context.Context, results []written, now time.Time) 
 	}
 }
 
-// settle counts what became of a key's changes. After a failure the key is planned again: at once if the view was
-// older than an object, later otherwise.
+// settle handles the result of a key's changes. After a failure, the key is planned again: immediately if the plan was
+// based on an outdated view, and otherwise after a delay.
 func (l *loop) settle(k fsm.Key, err error, now time.Time) {
 	if err == nil {
 		delete(l.failures, k)
@@ -273,8 +280,8 @@ func (l *loop) settle(k fsm.Key, err error, now time.Time) {
 	}
 }
 
-// graver returns the error that decides how a key is tried again.
-func graver(a, b error) error {
+// moreSerious returns the error that decides how a key is retried. Any other error outranks an outdated view.
+func moreSerious(a, b error) error {
 	if a == nil || (outdated(a) && b != nil) {
 		return b
 	}
@@ -292,7 +299,7 @@ func (l *loop) wait(ctx context.Context) {
 		return
 	}
 	var listener sync.WaitGroup
-	defer listener.Wait() // after cancel, which ends it
+	defer listener.Wait() // runs after cancel, which stops the listener
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if l.woken != nil || len(l.background.busy) > 0 {
@@ -300,14 +307,14 @@ func (l *loop) wait(ctx context.Context) {
 			select {
 			case <-l.woken:
 				cancel()
-			case <-l.background.ended:
+			case <-l.background.finished:
 				cancel()
 			case <-ctx.Done():
 			}
 		})
 	}
 	until := ctx
-	if at, any := l.timers.next(); any {
+	if at, ok := l.timers.next(); ok {
 		var stop context.CancelFunc
 		until, stop = context.WithDeadline(ctx, at)
 		defer stop()
@@ -316,5 +323,5 @@ func (l *loop) wait(ctx context.Context) {
 	for r := range l.Watches {
 		resources = append(resources, r)
 	}
-	_ = l.store.WaitChange(until, l.seen, resources...) // whatever ended it, the caller looks at everything
+	_ = l.store.WaitChange(until, l.seen, resources...) // the caller checks for every kind of work, whatever ended the wait
 }

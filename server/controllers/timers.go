@@ -7,10 +7,10 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// timers knows when which keys must be planned again. A key has one time at most.
+// timers holds the times at which keys must be planned again. Each key has at most one timer.
 type timers struct {
 	at map[fsm.Key]time.Time
-	// queue is ordered by time. It may hold outdated entries: those whose time is not the one in at.
+	// queue is a heap ordered by time. An entry is stale if its time differs from the one in at, and next drops it.
 	queue timerQueue
 }
 
@@ -19,7 +19,7 @@ type timer struct {
 	at  time.Time
 }
 
-// set gives the key a time in place of the one that it has; the zero time takes that away.
+// set replaces the key's timer. The zero time cancels it.
 func (t *timers) set(k fsm.Key, at time.Time) {
 	have, ok := t.at[k]
 	switch {
@@ -34,15 +34,18 @@ func (t *timers) set(k fsm.Key, at time.Time) {
 	}
 }
 
-// due takes out the keys whose time has come.
+// due removes and returns the keys whose timers have expired.
 func (t *timers) due(now time.Time) []fsm.Key {
 	var keys []fsm.Key
-	for at, any := t.next(); any && !at.After(now); at, any = t.next() {
+	for {
+		at, ok := t.next()
+		if !ok || at.After(now) {
+			return keys
+		}
 		k := heap.Pop(&t.queue).(timer).key
 		delete(t.at, k)
 		keys = append(keys, k)
 	}
-	return keys
 }
 
 // next returns the earliest time.

@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
-// SetCA makes the text the cluster's CA bundle.
+// SetCA sets the cluster's CA bundle.
 func (c *Cluster) SetCA(bundle string) {
 	key := clusterkeys.Key
 	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name},

@@ -25,8 +25,8 @@ type TB interface {
 	Fatalf(format string, args ...any)
 }
 
-// ErrNoNamespace refuses what a terminating or missing namespace does not take.
-var ErrNoNamespace = errors.New("the namespace takes nothing new")
+// ErrNoNamespace is the error for creating an object in a namespace that is terminating or does not exist.
+var ErrNoNamespace = errors.New("the namespace is terminating or does not exist")
 
 // Cluster is a store with everything around it that control loops need.
 type Cluster struct {
@@ -34,18 +34,18 @@ type Cluster struct {
 	Kinds  *kinds.Registry
 	Store  *fsm.Store
 	Writer *writer.Writer
-	// Now is what plans take for the time. Move it, or leave it zero for the clock's, which a bubble makes virtual.
+	// Now is the time that is passed to plans. If it is zero, they get time.Now, which is virtual in a synctest bubble.
 	Now time.Time
-	// Refuse, unless nil, fails proposals.
+	// Refuse, if set, is called for each proposal and can fail it.
 	Refuse func(ops []fsm.Op) error
-	// Reject, unless nil, is asked about what control loops create, as admission is.
+	// Reject, if set, acts as an admission step for the objects that controllers create.
 	Reject func(obj fsm.Value) error
 
 	mu    sync.Mutex // guards index: controllers that run concurrently propose concurrently
 	index uint64
 }
 
-// New makes a cluster with the namespace default.
+// New returns a cluster that contains the namespace default.
 func New(t TB) *Cluster {
 	reg := kinds.Builtin()
 	c := &Cluster{t: t, Kinds: reg, Store: fsm.New(reg.Schema(), 0)}
@@ -88,7 +88,7 @@ func (c *Cluster) admit(_ context.Context, k *kinds.Kind, obj fsm.Value, validat
 	return a, validate()
 }
 
-// Time is the time that plans get.
+// Time returns the time that is passed to plans.
 func (c *Cluster) Time() time.Time {
 	if c.Now.IsZero() {
 		return time.Now()
@@ -106,7 +106,7 @@ func (c *Cluster) kindOf(obj fsm.Value) *kinds.Kind {
 	return c.Kinds.All()[i]
 }
 
-// write carries out one change as a client's and fails the test if that fails.
+// write applies one change as a client would, and fails the test on error.
 func (c *Cluster) write(verb controllers.Verb, obj fsm.Value, force bool) {
 	c.t.Helper()
 	if err := c.Try(verb, obj, force); err != nil {
@@ -114,7 +114,7 @@ func (c *Cluster) write(verb controllers.Verb, obj fsm.Value, force bool) {
 	}
 }
 
-// Try carries out one change and returns what became of it.
+// Try applies one change and returns its error.
 func (c *Cluster) Try(verb controllers.Verb, obj fsm.Value, force bool) error {
 	c.t.Helper()
 	return c.Writer.Write(context.Background(), "test", []controllers.Change{{
@@ -153,7 +153,7 @@ func (c *Cluster) Delete(obj fsm.Value) {
 	c.write(controllers.Delete, obj, false)
 }
 
-// Remove deletes without grace.
+// Remove deletes an object without a grace period.
 func (c *Cluster) Remove(obj fsm.Value) {
 	c.t.Helper()
 	c.write(controllers.Delete, obj, true)
@@ -190,7 +190,7 @@ func List[T fsm.Value](c *Cluster) []T {
 	return all
 }
 
-// Edit changes metadata and specification of an object.
+// Edit changes the metadata and spec of an object.
 func Edit[T fsm.Value](c *Cluster, name string, change func(T)) {
 	c.t.Helper()
 	obj := Get[T](c, name)

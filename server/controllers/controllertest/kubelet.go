@@ -12,14 +12,14 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// Kubelet plays all nodes: bound pods become running and ready, and deleted ones go.
+// Kubelet simulates all nodes: scheduled pods become running and ready, and deleted pods are removed.
 type Kubelet struct {
 	c *Cluster
-	// Place, unless empty, is the node on which the kubelet puts pods that have none: for tests without a scheduler.
+	// Place, if set, is the node that the kubelet binds unscheduled pods to. It is for tests that run no scheduler.
 	Place string
-	// Sick pods run but do not become ready, by the image of their first container.
+	// Sick is a set of images. A pod whose first container uses one of them runs but never becomes ready.
 	Sick map[string]bool
-	// Slow keeps deleted pods as they are.
+	// Slow leaves deleted pods in the terminating state.
 	Slow bool
 	pods int
 }
@@ -29,14 +29,14 @@ func (c *Cluster) Kubelet(place string) *Kubelet {
 	return &Kubelet{c: c, Place: place, Sick: map[string]bool{}}
 }
 
-// Work brings every pod to where its node would.
+// Work advances every pod by one step.
 func (k *Kubelet) Work() {
 	for _, pod := range List[*corev1.Pod](k.c) {
 		k.Turn(pod)
 	}
 }
 
-// Turn does one pod's next step: it is placed, it becomes ready (or not), it goes.
+// Turn advances one pod by one step: it binds the pod, starts it, or stops it.
 func (k *Kubelet) Turn(pod *corev1.Pod) {
 	k.c.t.Helper()
 	ended := podrules.HasEnded(pod)
@@ -49,13 +49,14 @@ func (k *Kubelet) Turn(pod *corev1.Pod) {
 		k.c.write(controllers.Bind, pod, false)
 	case pod.Spec.NodeName != "" && pod.Status.PodIP == "":
 		k.pods++
-		pod.Status.Phase, pod.Status.PodIP = corev1.PodRunning, fmt.Sprintf("10.1.%d.%d", k.pods/250, k.pods%250+1)
+		pod.Status.Phase = corev1.PodRunning
+		pod.Status.PodIP = fmt.Sprintf("10.1.%d.%d", k.pods/250, k.pods%250+1)
 		SetReady(pod, !k.Sick[pod.Spec.Containers[0].Image], k.c.Time())
 		k.c.write(controllers.UpdateStatus, pod, false)
 	}
 }
 
-// stop ends a pod that is being deleted. A pod with finalizers gets the phase Failed, and any other pod is removed at once.
+// stop stops a pod that is being deleted. A pod with finalizers gets the phase Failed, and any other pod is removed at once.
 func (k *Kubelet) stop(pod *corev1.Pod, ended bool) {
 	switch {
 	case k.Slow:
@@ -102,12 +103,12 @@ func SetReady(pod *corev1.Pod, ready bool, now time.Time) {
 		corev1.PodCondition{Type: corev1.PodReady, Status: status, LastTransitionTime: at})
 }
 
-// Pod makes a pod of one container.
+// Pod returns a pod with one container.
 func Pod(name string, labels map[string]string) *corev1.Pod {
 	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels}, Spec: Template(labels, "app").Spec}
 }
 
-// Template makes a pod template with one container of the image.
+// Template returns a pod template with one container that runs the image.
 func Template(labels map[string]string, image string) corev1.PodTemplateSpec {
 	return corev1.PodTemplateSpec{
 		ObjectMeta: metav1.ObjectMeta{Labels: labels},
@@ -115,7 +116,7 @@ func Template(labels map[string]string, image string) corev1.PodTemplateSpec {
 	}
 }
 
-// Node makes a ready node with room for pods pods.
+// Node returns a ready node with capacity for the given number of pods.
 func Node(name string, pods int64, now time.Time) *corev1.Node {
 	return &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name}},

@@ -25,7 +25,7 @@ type Loop struct {
 	Errs []error
 }
 
-// Loop makes the controller ready to step. Everything is dirty at the start.
+// Loop prepares a controller for stepping. All of its keys start out dirty.
 func (c *Cluster) Loop(ctl controllers.Controller) *Loop {
 	l := &Loop{Controller: ctl, c: c, watches: map[string]*fsm.Watch{}, dirty: map[fsm.Key]bool{}, again: map[fsm.Key]time.Time{}}
 	if ctl.Begin != nil {
@@ -45,7 +45,7 @@ func (c *Cluster) Loop(ctl controllers.Controller) *Loop {
 	return l
 }
 
-// Loops is Loop for many.
+// Loops calls Loop for each controller.
 func (c *Cluster) Loops(all ...controllers.Controller) []*Loop {
 	var loops []*Loop
 	for _, ctl := range all {
@@ -73,7 +73,7 @@ func (l *Loop) MarkAll() {
 // Step plans every dirty key once, on one view, writes the changes, and returns them.
 func (l *Loop) Step() []controllers.Change {
 	l.c.t.Helper()
-	l.take()
+	l.markChanged()
 	v := l.c.Store.View()
 	now := l.c.Time()
 	var plans []controllers.Planned
@@ -92,7 +92,7 @@ func (l *Loop) Step() []controllers.Change {
 	})
 }
 
-func (l *Loop) take() {
+func (l *Loop) markChanged() {
 	for resource, keys := range l.Watches {
 		events, err := l.watches[resource].Poll()
 		if err != nil {
@@ -108,7 +108,7 @@ func (l *Loop) take() {
 	}
 }
 
-// due takes the keys to plan, in an order that is the same in each run.
+// due removes and returns the keys to plan, in a deterministic order.
 func (l *Loop) due(now time.Time) []fsm.Key {
 	for k, at := range l.again {
 		if !at.After(now) {
@@ -125,7 +125,7 @@ func (l *Loop) due(now time.Time) []fsm.Key {
 	return keys
 }
 
-// Next is when a key of the loop is to be planned again without an event; zero if none is.
+// Next returns the earliest time at which a key is scheduled to be planned again, or the zero time.
 func (l *Loop) Next() time.Time {
 	var first time.Time
 	for _, at := range l.again {
@@ -136,7 +136,7 @@ func (l *Loop) Next() time.Time {
 	return first
 }
 
-// Settle steps all loops until none changes anything. Between steps the kubelet, unless nil, does what nodes do.
+// Settle steps all loops until nothing changes anymore. If kubelet is not nil, it runs after each round.
 func (c *Cluster) Settle(kubelet *Kubelet, loops ...*Loop) {
 	c.t.Helper()
 	var last []controllers.Change
@@ -148,7 +148,7 @@ func (c *Cluster) Settle(kubelet *Kubelet, loops ...*Loop) {
 				busy = true
 				last = changes
 			}
-			busy = busy || len(l.dirty) > 0 // a plan has named the next keys
+			busy = busy || len(l.dirty) > 0 // a plan has marked more keys as dirty
 		}
 		if kubelet != nil {
 			kubelet.Work()
@@ -173,7 +173,7 @@ func (c *Cluster) Idle(loops ...*Loop) {
 
 func describe(changes []controllers.Change) (text string) {
 	for _, ch := range changes {
-		verb := []string{"create", "update", "status", "bind", "delete", "finalize", "record"}[ch.Verb]
+		verb := []string{"create", "update", "status", "bind", "delete", "finalize", "record", "rewrite"}[ch.Verb]
 		text += "\n" + verb + " " + ch.Resource + " " + ch.Object.GetName() + " " + ch.Event.Reason + " " + ch.Event.Message
 	}
 	return text

@@ -21,11 +21,12 @@ import (
 	"github.com/holt-project/holt/server/objects/bundle"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the embedded definitions from the module's manifests")
+var rewrite = flag.Bool("rewrite", false, "write the embedded CRDs from the module's manifests")
 
 type definition = apiextensionsv1.CustomResourceDefinition
 
-// Check compares each definition with the module's file prefix+plural+".yaml". A new cluster must need no further write.
+// Check compares each CRD in the bundle with the module's file prefix+plural+".yaml". It also checks that the naming
+// controller has nothing to change after a new cluster has stored the bundle.
 func Check(t *testing.T, b bundle.Bundle, module, prefix string) {
 	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module).Output()
 	testkit.Must(t, err)
@@ -47,7 +48,7 @@ func Check(t *testing.T, b bundle.Bundle, module, prefix string) {
 			t.Errorf("%s differs from the module's manifest; run this test with -rewrite", bundle.File(plural))
 		}
 	}
-	if !*rewrite { // or the test binary has the old files
+	if !*rewrite { // after a rewrite, the test binary still embeds the old files
 		c := controllertest.New(t)
 		Create(t, c, b)
 		c.Idle(c.Loop(naming.NewNaming(c.Kinds)))
@@ -65,7 +66,7 @@ func Create(t *testing.T, c *controllertest.Cluster, b bundle.Bundle) {
 	}
 }
 
-// storedForm validates and establishes a definition, and removes what differs between clusters.
+// storedForm validates and establishes a CRD, and removes what differs between clusters.
 func storedForm(t *testing.T, d *definition) []byte {
 	c := controllertest.New(t)
 	c.Now = time.Unix(0, 0)
