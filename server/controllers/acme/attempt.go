@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// attemptTimeout frees the attempt's place for other certificates. The next attempt resumes the order.
+	// attemptTimeout keeps one attempt from occupying its slot indefinitely. The next attempt resumes the order.
 	attemptTimeout = 5 * time.Minute
-	// checkInterval is the time between two requests for the renewal window, unless the CA names another.
+	// checkInterval is the time between two requests for the renewal window, unless the CA asks for another.
 	checkInterval = 6 * time.Hour
 	maxMessage    = 600
 )
@@ -33,7 +33,7 @@ type attempt struct {
 	wanted    *wanted
 	current   certificate
 	record    acmestate.Record
-	// hosts are ordered. Without hosts the attempt asks for the renewal window.
+	// hosts are the hosts to order a certificate for. If it is nil, the attempt only asks for the renewal window.
 	hosts []string
 
 	account acmez.Account
@@ -42,16 +42,16 @@ type attempt struct {
 	failed []string
 }
 
-// run stores the outcome in the record. It returns an error only if that is impossible.
+// run makes the attempt and stores its outcome in the record. It only returns an error if it cannot store the outcome.
 func (a *attempt) run(ctx context.Context) error {
-	bounded, cancel := context.WithTimeout(withReply(ctx, &a.reply), attemptTimeout)
+	attemptCtx, cancel := context.WithTimeout(withReply(ctx, &a.reply), attemptTimeout)
 	defer cancel()
 	var err error
 	if a.hosts == nil {
-		info, _ := a.issuer.client.GetRenewalInfo(bounded, a.current.leaf) // without an answer the schedule stays
+		info, _ := a.issuer.client.GetRenewalInfo(attemptCtx, a.current.leaf) // on failure, schedule keeps the current window
 		a.schedule(a.current.leaf, info, time.Now())
 	} else {
-		err = a.obtain(bounded)
+		err = a.obtain(attemptCtx)
 	}
 	if ctx.Err() != nil {
 		return nil
@@ -59,67 +59,75 @@ func (a *attempt) run(ctx context.Context) error {
 	if err != nil {
 		a.noteFailure(err, time.Now())
 	}
-	stored := a.issuer.secrets.putRecord(ctx, a.record)
+	storeErr := a.issuer.secrets.putRecord(ctx, a.record)
 	if problemOf(err).Type == acmez.ProblemTypeAccountDoesNotExist {
-		return errors.Join(stored, a.issuer.forgetAccount(ctx, a.account.Location))
+		return errors.Join(storeErr, a.issuer.forgetAccount(ctx, a.account.Location))
 	}
-	return stored
+	return storeErr
 }
 
-// schedule takes the CA's window. The chosen time stays while the window does, and leaves a tenth of the lifetime.
+// schedule records the CA's renewal window, and when to ask for it again. The renewal time only changes when the window
+// does, and it always leaves at least a tenth of the certificate's lifetime.
 func (a *attempt) schedule(leaf *x509.Certificate, info acmez.RenewalInfo, now time.Time) {
 	r := &a.record.Renewal
 	window := info.SuggestedWindow
 	if info.HasWindow() && (!window.Start.Equal(r.Start) || !window.End.Equal(r.End)) {
-		r.Start, r.End, r.At = window.Start, window.End, earliest(info.SelectedTime, lastPart(leaf, 10))
+		r.Start = window.Start
+		r.End = window.End
+		r.At = earliest(info.SelectedTime, lastPart(leaf, 10))
 	}
-	pause := checkInterval
+	delay := checkInterval
 	if info.RetryAfter != nil {
-		pause = min(max(info.RetryAfter.Sub(now), time.Minute), 24*time.Hour)
+		delay = min(max(info.RetryAfter.Sub(now), time.Minute), 24*time.Hour)
 	}
-	r.CheckAt, r.Input = now.Add(pause), inputHash(a.wanted, a.issuer.settings)
+	r.CheckAt = now.Add(delay)
+	r.Input = inputHash(a.wanted, a.issuer.settings)
 }
 
-// lostOrder says that the order has failed for good, and why.
+// lostOrder is the error for an order that has failed permanently and cannot be resumed.
 type lostOrder struct{ why obstacle }
 
 func (l lostOrder) Error() string { return l.why.message }
 
-// refused reports whether the CA has judged the request, so that repeating it soon is useless.
-func (a *attempt) refused(err error) bool {
-	return err != nil && a.reply.status >= http.StatusBadRequest && a.reply.status < http.StatusInternalServerError &&
-		!a.limited(err) && problemOf(err).Type != acmez.ProblemTypeBadNonce
+// rejected reports whether the CA has rejected the request itself, in which case retrying soon is pointless.
+func (a *attempt) rejected(err error) bool {
+	clientError := a.reply.status >= http.StatusBadRequest && a.reply.status < http.StatusInternalServerError
+	return err != nil && clientError && !a.rateLimited(err) && problemOf(err).Type != acmez.ProblemTypeBadNonce
 }
 
-func (a *attempt) limited(err error) bool {
-	return a.reply.limited() || problemOf(err).Type == acmez.ProblemTypeRateLimited
+func (a *attempt) rateLimited(err error) bool {
+	return a.reply.rateLimited() || problemOf(err).Type == acmez.ProblemTypeRateLimited
 }
 
+// noteFailure stores a failure in the record, where it sets the condition's message and the backoff.
 func (a *attempt) noteFailure(err error, now time.Time) {
 	f := &a.record.Failure
 	s := a.issuer.settings
 	var why obstacle
 	var lost lostOrder
-	refusal := true
+	countsAsRefusal := true
 	switch {
 	case errors.As(err, &lost):
 		why = lost.why
 		a.record.Order = acmestate.Order{}
 	case errors.As(err, &why):
-		refusal = false
-	case a.limited(err):
-		why = obstacle{"RateLimited", fmt.Sprintf("The CA limits requests: %s.", describe(err))}
-		refusal = a.reply.retryAfter.IsZero()
-	case a.refused(err) && a.account.Location == "":
-		why = obstacle{"AccountRefused", fmt.Sprintf("The CA refuses the account: %s. Check the Secret kube-system/%s.", describe(err), acmestate.SettingsName)}
-	case a.refused(err):
-		why = obstacle{"Refused", fmt.Sprintf("The CA refuses the order: %s.", describe(err))}
+		countsAsRefusal = false
+	case a.rateLimited(err):
+		why = obstacle{"RateLimited", fmt.Sprintf("The CA is rate limiting requests: %s.", describe(err))}
+		countsAsRefusal = a.reply.retryAfter.IsZero()
+	case a.rejected(err) && a.account.Location == "":
+		why = obstacle{"AccountRefused", fmt.Sprintf("The CA rejected the account: %s. Check the Secret kube-system/%s.",
+			describe(err), acmestate.SettingsName)}
+	case a.rejected(err):
+		why = obstacle{"Refused", fmt.Sprintf("The CA rejected the order: %s.", describe(err))}
 	default:
-		why = obstacle{"CAUnavailable", fmt.Sprintf("The CA gives no usable answer: %s. Check that the servers can reach it.", describe(err))}
-		refusal = false
+		why = obstacle{"CAUnavailable", fmt.Sprintf("The request to the CA failed: %s. Check that the servers can reach the CA.",
+			describe(err))}
+		countsAsRefusal = false
 	}
+
 	f.Errors++
-	if refusal {
+	if countsAsRefusal {
 		f.Refusals++
 		f.Errors = 0
 	}
@@ -128,13 +136,15 @@ func (a *attempt) noteFailure(err error, now time.Time) {
 	f.At = now
 	f.RetryAfter = time.Time{}
 	f.Hosts = a.failingHosts(err)
-	f.Input, f.Subject = inputHash(a.wanted, s), subjectHash(s.Directory, a.hosts)
-	if a.limited(err) || errors.Is(err, context.DeadlineExceeded) {
+	f.Input = inputHash(a.wanted, s)
+	f.Subject = subjectHash(s.Directory, a.hosts)
+	if a.rateLimited(err) || errors.Is(err, context.DeadlineExceeded) {
 		f.RetryAfter = a.reply.retryAfter
 	}
 }
 
-// failingHosts returns the hosts at fault. A host stays at fault while orders leave it out.
+// failingHosts returns the hosts that are to blame for a failure. A host that was blamed earlier stays on the list if
+// this order left it out, or if this failure blames no particular host.
 func (a *attempt) failingHosts(err error) []string {
 	blamed := slices.Clone(a.failed)
 	if e, ok := errors.AsType[hostError](err); ok {
@@ -146,7 +156,8 @@ func (a *attempt) failingHosts(err error) []string {
 	before := a.record.Failure.Hosts
 	return slices.DeleteFunc(slices.Clone(a.wanted.hosts), func(host string) bool {
 		untried := len(blamed) == 0 || !slices.Contains(a.hosts, host)
-		return !slices.Contains(blamed, host) && !(untried && slices.Contains(before, host))
+		stillFailing := untried && slices.Contains(before, host)
+		return !slices.Contains(blamed, host) && !stillFailing
 	})
 }
 

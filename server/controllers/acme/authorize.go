@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
-// retryGrace is the time for a CA that reports an error and goes on validating.
+// retryGrace is how long to wait for a CA that has reported an error but is still retrying the validation.
 const retryGrace = 30 * time.Second
 
 // openChallenges are the challenges that the CA was asked to validate.
@@ -22,7 +22,8 @@ type openChallenges struct {
 	types map[string]string // by the URL of the authorization
 }
 
-// answerChallenges gives the order's challenges to the DNS and to all serving nodes, and then asks the CA to validate them.
+// answerChallenges publishes the order's challenges in DNS and on all serving nodes, and then asks the CA to validate
+// them.
 func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open openChallenges, err error) {
 	open.types = map[string]string{}
 	var answers []acmechallenge.Challenge
@@ -40,7 +41,7 @@ func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open
 		c, ok := a.choose(host, authz.Challenges)
 		if !ok || !slices.Contains(a.hosts, host) {
 			a.failed = append(a.failed, host)
-			return open, lostOrder{obstacle{"Refused", fmt.Sprintf("The CA offers no usable challenge for %s.", shorten(host))}}
+			return open, lostOrder{obstacle{"Refused", fmt.Sprintf("The CA did not offer a challenge that Holt can use for %s.", shorten(host))}}
 		}
 		open.types[url] = c.Type
 		if c.Type == acmez.ChallengeTypeDNS01 {
@@ -52,15 +53,19 @@ func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open
 			pending = append(pending, c)
 		}
 	}
+
 	if len(proofs) > 0 {
-		err = a.txt.publish(ctx, a.record, proofs)
+		if err := a.txt.publish(ctx, a.record, proofs); err != nil {
+			return open, err
+		}
 	}
-	if len(answers) > 0 && err == nil {
-		err = a.publisher.publish(ctx, acmestate.RecordKey(a.record.Namespace, a.record.Secret).Name, answers)
+	if len(answers) > 0 {
+		recordName := acmestate.RecordKey(a.record.Namespace, a.record.Secret).Name
+		if err := a.publisher.publish(ctx, recordName, answers); err != nil {
+			return open, err
+		}
 	}
-	if err != nil {
-		return open, err
-	}
+
 	for _, c := range pending {
 		if _, err := a.issuer.client.InitiateChallenge(ctx, a.account, c); err != nil {
 			return open, err
@@ -70,7 +75,8 @@ func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open
 	return open, nil
 }
 
-// checkChallenges fails the order if the CA has an error for a challenge, and leaves it open (RFC 8555, 8.2).
+// checkChallenges returns a lostOrder error if the CA reports an error for a challenge but leaves the order pending,
+// which RFC 8555, section 8.2 allows.
 func (a *attempt) checkChallenges(ctx context.Context, open *openChallenges) (failed error) {
 	for _, url := range slices.Sorted(maps.Keys(open.types)) {
 		authz, err := a.issuer.client.GetAuthorization(ctx, a.account, url)
@@ -90,19 +96,22 @@ func (a *attempt) checkChallenges(ctx context.Context, open *openChallenges) (fa
 	return failed
 }
 
-// validationFailed notes the host, and the challenge, so that the next order prefers another type.
+// validationFailed describes a failed validation. It also remembers the host and the type of the challenge, so that the
+// next order prefers another type.
 func (a *attempt) validationFailed(authz acmez.Authorization, c acmez.Challenge) obstacle {
 	a.failed = append(a.failed, authz.IdentifierValue())
-	advice := "Check that the DNS name points to the site's addresses, and that port 80 or 443 is open to the CA."
+	advice := "Check that the DNS name points to the Ingress or Gateway, and that the CA can reach port 80 or 443."
 	if c.Type == acmez.ChallengeTypeDNS01 {
-		advice = "Check that the CA sees the zone in which Holt writes, and the same CNAME of _acme-challenge."
+		advice = "Check that the CA can see the zone that Holt writes to, and that it sees the same CNAME for _acme-challenge."
 	} else {
 		a.record.FailedChallenge = c.Type
 	}
-	return obstacle{"ValidationFailed", fmt.Sprintf("The CA cannot validate %s: %s. %s", shorten(authz.IdentifierValue()+" by "+c.Type), describe(*c.Error), advice)}
+	subject := shorten(authz.IdentifierValue() + " using " + c.Type)
+	return obstacle{"ValidationFailed", fmt.Sprintf("The CA could not validate %s: %s. %s", subject, describe(*c.Error), advice)}
 }
 
-// choose prefers a challenge that the CA is validating already, and then a type that did not fail last.
+// choose picks one of the offered challenges. It prefers one that the CA is already validating, and then a type other
+// than the one that failed last.
 func (a *attempt) choose(host string, offered []acmez.Challenge) (best acmez.Challenge, ok bool) {
 	kinds := a.wanted.challenges
 	if a.wanted.byDNS[host] {
@@ -122,15 +131,15 @@ func (a *attempt) choose(host string, offered []acmez.Challenge) (best acmez.Cha
 	return best, ok
 }
 
-// explainInvalid finds the host that made the order fail.
+// explainInvalid returns the error for a failed order, and looks for the host that caused the failure.
 func (a *attempt) explainInvalid(ctx context.Context, order acmez.Order) error {
-	why := obstacle{"Refused", fmt.Sprintf("The CA has ended the order with the status %q.", shorten(order.Status))}
+	why := obstacle{"Refused", fmt.Sprintf("The CA closed the order with status %q.", shorten(order.Status))}
 	if order.Error != nil {
-		why.message = fmt.Sprintf("The CA refuses the order: %s.", describe(*order.Error))
+		why.message = fmt.Sprintf("The CA rejected the order: %s.", describe(*order.Error))
 	}
 	for _, url := range order.Authorizations {
 		authz, err := a.issuer.client.GetAuthorization(ctx, a.account, url)
-		if a.refused(err) {
+		if a.rejected(err) {
 			continue
 		}
 		if err != nil {

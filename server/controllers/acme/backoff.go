@@ -60,6 +60,7 @@ func forgetAt(r acmestate.Record) time.Time {
 	return latest(r.Failure.At.Add(historyTTL), r.Failure.RetryAfter, r.Issued.Add(historyTTL), r.RefilledAt)
 }
 
+// noteIssued records that the order has produced a certificate, and clears the order and any failure.
 func noteIssued(r *acmestate.Record, w *wanted, directory string, now time.Time) {
 	subject := subjectHash(directory, r.Order.Hosts)
 	r.Repeats++
@@ -70,7 +71,8 @@ func noteIssued(r *acmestate.Record, w *wanted, directory string, now time.Time)
 		r.RefilledAt = time.Time{}
 	}
 	if directory == acmestate.LetsEncrypt {
-		r.RefilledAt, r.Retry = latest(r.RefilledAt, now).Add(duplicateInterval), acmestate.Hash(w.retry)
+		r.RefilledAt = latest(r.RefilledAt, now).Add(duplicateInterval)
+		r.Retry = acmestate.Hash(w.retry)
 	}
 	r.Issued = now
 	r.IssuedFor = subject
@@ -78,10 +80,12 @@ func noteIssued(r *acmestate.Record, w *wanted, directory string, now time.Time)
 	r.Failure = acmestate.Failure{}
 }
 
+// inputHash changes whenever the user changes something that could fix a failure.
 func inputHash(w *wanted, s acmestate.Settings) string {
 	return acmestate.Hash(fmt.Sprint(s, w.hosts, w.challenges), w.retry)
 }
 
+// subjectHash identifies a set of hosts at one CA.
 func subjectHash(directory string, hosts []string) string {
 	return acmestate.Hash(directory, fmt.Sprint(hosts))
 }

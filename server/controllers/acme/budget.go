@@ -12,18 +12,21 @@ import (
 	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
-// A namespace may place about half the orders that Let's Encrypt allows the shared account: 300, and one more each 36 s.
+// Let's Encrypt allows the shared account 300 orders, plus one more every 36 s. Each namespace may use about half of
+// that.
 const (
 	orderBurst    = 150
 	orderInterval = 72 * time.Second
-	// renewalAge is the age from which a certificate's renewal needs no budget. So short-lived certificates do not expire.
+	// renewalAge is the age after which renewing a certificate does not count against the budget. This keeps short-lived
+	// certificates from expiring.
 	renewalAge = 3 * time.Hour
 )
 
-// orderBudgets has the time at which each namespace's budget is full again. A new leader begins with full budgets.
+// orderBudgets maps each namespace to the time at which its budget is full again. A new leader starts with full budgets.
 type orderBudgets map[string]time.Time
 
-// costsOrder reports whether the attempt counts. An attempt after an error does not, because the error cost no order.
+// costsOrder reports whether an attempt counts against the budget. A retry after an error does not, because the error did
+// not use up an order.
 func costsOrder(d *decision, s acmestate.Settings, now time.Time) bool {
 	r := d.record
 	renewal := r.IssuedFor == subjectHash(s.Directory, d.order) && now.Sub(r.Issued) > renewalAge && r.Failure.Reason == ""
@@ -40,12 +43,13 @@ func (b orderBudgets) take(namespace string, now time.Time) (next time.Time, ok 
 	return now, true
 }
 
-// reportWaiting tells the sites of a certificate why its order waits.
+// reportWaiting plans an Event on each site of a certificate that explains why its order is delayed.
 func reportWaiting(v fsm.View, r acmestate.Record) (p controllers.Plan) {
 	for _, key := range r.Owners {
 		if owner, ok := v.Get(key); ok {
 			p.Record(key.Resource, owner.Value, corev1.EventTypeWarning, "CertificateWaiting", fmt.Sprintf(
-				"Secret %s: The namespace has placed %d orders, and now gets one each %s. Wait, or put several hosts into one Secret.",
+				"Secret %s: The namespace has placed %d certificate orders and is limited to one every %s. "+
+					"Wait, or use one Secret for several hosts.",
 				r.Secret, orderBurst, orderInterval))
 		}
 	}

@@ -48,7 +48,7 @@ func readCertificate(o *fsm.Object) (c certificate, writable bool) {
 		return c, false
 	}
 	if pair, err := routing.KeyPair(chain, key); err == nil {
-		c = certificate{pair.Leaf, string(key), sum, s.Annotations[directoryAnnotation]}
+		c = certificate{leaf: pair.Leaf, key: string(key), fingerprint: sum, directory: s.Annotations[directoryAnnotation]}
 	}
 	return c, true
 }

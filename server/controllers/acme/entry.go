@@ -18,9 +18,9 @@ import (
 type entry struct {
 	wanted         *wanted // nil if only a record is left
 	secret, record *fsm.Object
-	decision       *decision // nil if it must be made
+	decision       *decision // nil if it has to be computed again
 	pausedUntil    time.Time
-	waiting        bool // its sites know that the order waits for the namespace's budget
+	waiting        bool // an Event has reported that the order is waiting for the namespace's budget
 }
 
 // decide brings the decision up to date. If the stored record must change first, it leaves the decision nil and
@@ -31,9 +31,11 @@ func (e *entry) decide(v fsm.View, key fsm.Key, s acmestate.Settings, now time.T
 	if e.wanted != nil {
 		secret, _ = v.Get(e.wanted.secret)
 	}
-	if d := e.decision; d != nil && record == e.record && secret == e.secret && (d.again.IsZero() || d.again.After(now)) {
+	unchanged := record == e.record && secret == e.secret
+	if d := e.decision; d != nil && unchanged && (d.again.IsZero() || d.again.After(now)) {
 		return p, nil
 	}
+
 	old := acmestate.Decode(record)
 	d := plan(e.wanted, secret, old, s, now)
 	e.record = record
@@ -57,7 +59,7 @@ func (e *entry) decide(v fsm.View, key fsm.Key, s acmestate.Settings, now time.T
 	return p, err
 }
 
-// hasData ignores further keys, which a webhook may add to every write.
+// hasData reports whether the Secret contains data. It ignores extra keys, which a webhook may add on every write.
 func hasData(s *corev1.Secret, data map[string][]byte) bool {
 	for key, value := range data {
 		if !bytes.Equal(s.Data[key], value) {
@@ -75,7 +77,8 @@ func reportCondition(p *controllers.Plan, v fsm.View, old, r acmestate.Record) {
 		eventType = corev1.EventTypeNormal
 	}
 	for _, key := range r.Owners {
-		if owner, ok := v.Get(key); ok && (c.Message != old.Condition.Message || !slices.Contains(old.Owners, key)) {
+		isNew := c.Message != old.Condition.Message || !slices.Contains(old.Owners, key)
+		if owner, ok := v.Get(key); ok && isNew {
 			p.Report(key.Resource, owner.Value, eventType, "Certificate"+c.Reason, fmt.Sprintf("Secret %s: %s", r.Secret, c.Message))
 		}
 	}

@@ -73,7 +73,9 @@ func newFixture(t *testing.T, o acmetest.Options) *fixture {
 	secure.StartTLS()
 	t.Cleanup(secure.Close)
 	loopback := netip.MustParseAddr("127.0.0.1")
-	o.Address, o.HTTPPort, o.TLSPort = loopback, plain.Listener.Addr().(*net.TCPAddr).Port, secure.Listener.Addr().(*net.TCPAddr).Port
+	o.Address = loopback
+	o.HTTPPort = plain.Listener.Addr().(*net.TCPAddr).Port
+	o.TLSPort = secure.Listener.Addr().(*net.TCPAddr).Port
 	o.Resolve = func(host string) netip.Addr {
 		if strings.HasPrefix(host, "unknown.") {
 			return netip.Addr{}

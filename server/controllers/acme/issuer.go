@@ -21,8 +21,8 @@ const (
 
 	requestTimeout = 30 * time.Second
 	pollInterval   = 250 * time.Millisecond
-	// registerPause is how long all attempts share one failure of the registration.
-	registerPause = time.Second
+	// registerRetryDelay is how long all attempts reuse a registration error before one of them tries again.
+	registerRetryDelay = time.Second
 )
 
 // issuer is the client of one CA, for one version of the settings.
@@ -31,7 +31,8 @@ type issuer struct {
 	secrets  secrets
 	client   *acmez.Client
 	conns    *http.Transport
-	// creating is held from the request for an order until its URL is stored. So a dying leader loses at most one order.
+	// creating is held from the request for an order until its URL is stored, so a leader that crashes loses at most one
+	// order.
 	creating sync.Mutex
 
 	mu        sync.Mutex // guards the account's Secret and the fields below
@@ -41,21 +42,32 @@ type issuer struct {
 }
 
 func newIssuer(s acmestate.Settings, store secrets, userAgent string) *issuer {
-	conns := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{}, MaxIdleConnsPerHost: maxAttempts,
-		TLSHandshakeTimeout: requestTimeout, IdleConnTimeout: time.Minute, MaxResponseHeaderBytes: 64 << 10}
+	conns := &http.Transport{
+		Proxy:                  http.ProxyFromEnvironment,
+		TLSClientConfig:        &tls.Config{},
+		MaxIdleConnsPerHost:    maxAttempts,
+		TLSHandshakeTimeout:    requestTimeout,
+		IdleConnTimeout:        time.Minute,
+		MaxResponseHeaderBytes: 64 << 10,
+	}
 	if s.CA != "" {
 		conns.TLSClientConfig.RootCAs = x509.NewCertPool()
 		conns.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(s.CA))
 	}
-	return &issuer{settings: s, secrets: store, conns: conns, client: &acmez.Client{Directory: s.Directory, UserAgent: userAgent,
-		PollInterval: time.Second, HTTPClient: &http.Client{Transport: transport{conns}, Timeout: requestTimeout}}}
+	client := &acmez.Client{
+		Directory:    s.Directory,
+		UserAgent:    userAgent,
+		PollInterval: time.Second,
+		HTTPClient:   &http.Client{Transport: transport{conns}, Timeout: requestTimeout},
+	}
+	return &issuer{settings: s, secrets: store, conns: conns, client: client}
 }
 
 func (i *issuer) accountKey() fsm.Key {
 	return acmestate.SystemKey(acmestate.SettingsName + "-account-" + acmestate.Hash(i.settings.Directory, i.settings.KeyID))
 }
 
-// account returns the stored account. It first registers the account or updates its address, if necessary.
+// account returns the stored account. It first registers the account or updates its email address, if necessary.
 func (i *issuer) account(ctx context.Context, last *reply) (acmez.Account, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -65,7 +77,9 @@ func (i *issuer) account(ctx context.Context, last *reply) (acmez.Account, error
 	}
 	account, err := i.register(ctx)
 	if err != nil && ctx.Err() == nil {
-		i.lastErr, i.lastReply, i.retryAt = err, *last, latest(time.Now().Add(registerPause), last.retryAfter)
+		i.lastErr = err
+		i.lastReply = *last
+		i.retryAt = latest(time.Now().Add(registerRetryDelay), last.retryAfter)
 	}
 	return account, err
 }
@@ -94,7 +108,8 @@ func (i *issuer) register(ctx context.Context) (acmez.Account, error) {
 	return account, i.storeAccount(ctx, map[string]string{"key": string(data["key"]), "url": account.Location, "email": i.settings.Email})
 }
 
-// accountData stores a new key before the CA sees it. A repeated registration then returns the same account.
+// accountData returns the data of the account's Secret, and creates the Secret with a new key if it is missing. The key
+// is stored before the CA sees it, so repeating a registration returns the same account.
 func (i *issuer) accountData(ctx context.Context) (map[string][]byte, error) {
 	if o := i.secrets.get(i.accountKey()); o != nil {
 		return o.Value.(*corev1.Secret).Data, nil

@@ -57,11 +57,12 @@ func (a *attempt) obtain(ctx context.Context) (err error) {
 	return err
 }
 
-// openOrder resumes the stored order if it still fits, and creates an order otherwise.
+// openOrder resumes the stored order if it is still usable, and creates an order otherwise.
 func (a *attempt) openOrder(ctx context.Context) (order acmez.Order, err error) {
 	stored := &a.record.Order
-	if stored.URL != "" && stored.Account == a.account.Location && slices.Equal(stored.Hosts, a.hosts) &&
-		(stored.Expires.IsZero() || time.Now().Before(stored.Expires)) {
+	matches := stored.URL != "" && stored.Account == a.account.Location && slices.Equal(stored.Hosts, a.hosts)
+	unexpired := stored.Expires.IsZero() || time.Now().Before(stored.Expires)
+	if matches && unexpired {
 		return a.getOrder(ctx)
 	}
 	*stored = acmestate.Order{Account: a.account.Location, Hosts: a.hosts}
@@ -70,7 +71,8 @@ func (a *attempt) openOrder(ctx context.Context) (order acmez.Order, err error) 
 	}
 	a.issuer.creating.Lock()
 	defer a.issuer.creating.Unlock()
-	// This write fails on a deposed leader, and if admission refuses the record. Neither may create an order.
+	// Store the record before contacting the CA. The write fails on a deposed leader or if admission rejects the record,
+	// and in both cases the order's URL could not be stored either.
 	if err := a.issuer.secrets.putRecord(ctx, a.record); err != nil {
 		return order, err
 	}
@@ -82,7 +84,8 @@ func (a *attempt) openOrder(ctx context.Context) (order acmez.Order, err error) 
 	return order, a.issuer.secrets.putRecord(ctx, a.record)
 }
 
-// newOrder names the certificate that it replaces, which exempts a renewal from the CA's limits.
+// newOrder creates an order at the CA. A renewal identifies the certificate that it replaces, which exempts it from the
+// CA's rate limits.
 func (a *attempt) newOrder(ctx context.Context) (acmez.Order, error) {
 	var request acmez.Order
 	for _, host := range identifiers(a.hosts) {
@@ -93,14 +96,15 @@ func (a *attempt) newOrder(ctx context.Context) (acmez.Order, error) {
 		request.Replaces, _ = acmez.ARIUniqueIdentifier(a.current.leaf) // the field is optional
 	}
 	order, err := a.issuer.client.NewOrder(ctx, a.account, request)
-	if request.Replaces != "" && problemOf(err).Type != "" && !a.limited(err) { // replaced already, or of another account
+	if request.Replaces != "" && problemOf(err).Type != "" && !a.rateLimited(err) {
+		// The certificate may have been replaced already, or may belong to another account.
 		request.Replaces = ""
 		return a.issuer.client.NewOrder(ctx, a.account, request)
 	}
 	return order, err
 }
 
-// identifiers leaves out the hosts that a wildcard among them covers. Let's Encrypt refuses an order with both.
+// identifiers leaves out the hosts that a wildcard among them covers. Let's Encrypt rejects an order with both.
 func identifiers(hosts []string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
 		label, domain, _ := strings.Cut(host, ".")
@@ -110,7 +114,7 @@ func identifiers(hosts []string) []string {
 
 func (a *attempt) getOrder(ctx context.Context) (acmez.Order, error) {
 	order, err := a.issuer.client.GetOrder(ctx, a.account, acmez.Order{Location: a.record.Order.URL})
-	if a.refused(err) { // the CA has forgotten the order
+	if a.rejected(err) { // the CA has forgotten the order
 		a.record.Order = acmestate.Order{}
 	}
 	return order, err
@@ -132,7 +136,8 @@ func (a *attempt) finalize(ctx context.Context, order acmez.Order) (acmez.Order,
 	return order, err
 }
 
-// download checks the certificate and writes the TLS Secret. After a failed write the order stays, with its certificate.
+// download fetches and checks the certificate, and writes the TLS Secret. If that write fails, the order is kept, so the
+// next attempt can download the same certificate.
 func (a *attempt) download(ctx context.Context, order acmez.Order) error {
 	chains, err := a.issuer.client.GetCertificateChain(ctx, a.account, order.Certificate)
 	if err != nil {
@@ -142,12 +147,14 @@ func (a *attempt) download(ctx context.Context, order acmez.Order) error {
 	key := a.record.Order.Key
 	directory := a.issuer.settings.Directory
 	pair, err := tls.X509KeyPair(chain, []byte(key))
-	if err == nil && (len(covered(pair.Leaf, a.hosts)) < len(a.hosts) || time.Now().After(pair.Leaf.NotAfter)) {
-		err = errors.New("it lacks a host, or has expired by the leader's clock")
-	}
 	if err != nil {
-		return lostOrder{obstacle{"Unusable", fmt.Sprintf("The CA's certificate is unusable: %v.", err)}}
+		return unusableCertificate(err.Error())
 	}
+	coversAllHosts := len(covered(pair.Leaf, a.hosts)) == len(a.hosts)
+	if !coversAllHosts || time.Now().After(pair.Leaf.NotAfter) {
+		return unusableCertificate("it does not cover every host, or has expired according to the leader's clock")
+	}
+
 	old := a.issuer.secrets.get(a.wanted.secret)
 	if _, writable := readCertificate(old); !writable {
 		return obstacle{"NotStored", "Another client has written the Secret."}
@@ -161,4 +168,8 @@ func (a *attempt) download(ctx context.Context, order acmez.Order) error {
 		a.schedule(pair.Leaf, *info, time.Now())
 	}
 	return nil
+}
+
+func unusableCertificate(why string) error {
+	return lostOrder{obstacle{"Unusable", fmt.Sprintf("The CA's certificate is unusable: %s.", why)}}
 }

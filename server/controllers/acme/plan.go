@@ -14,17 +14,19 @@ import (
 
 // decision is the plan for one Secret.
 type decision struct {
-	// record is what the store must hold. A record without a Secret's name is deleted.
+	// record is the record as it should be stored. If its Secret field is empty, the record is deleted.
 	record  acmestate.Record
 	current certificate
-	// order lists the hosts to order now. check asks for the CA's renewal window now.
+	// order lists the hosts to order a certificate for now. check is true if it is time to ask the CA for the renewal
+	// window.
 	order []string
 	check bool
-	// again, unless zero, is when the decision ends although no object changed.
+	// again, if set, is when the decision expires even if no object has changed.
 	again time.Time
 }
 
-// due reports whether t has come. Otherwise the decision ends at t.
+// due reports whether t has been reached. If not, it also makes the decision expire at t at the latest, so the order and
+// short-circuiting of calls to due matter.
 func (d *decision) due(t, now time.Time) bool {
 	if t.After(now) && (d.again.IsZero() || t.Before(d.again)) {
 		d.again = t
@@ -32,7 +34,8 @@ func (d *decision) due(t, now time.Time) bool {
 	return !t.After(now)
 }
 
-// plan is pure. w is nil if no site wants the Secret, and secret is nil if it is missing.
+// plan decides what to do for one TLS Secret. It is a pure function. w is nil if no site wants the Secret, and secret is
+// nil if the Secret does not exist.
 func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Settings, now time.Time) decision {
 	c, writable := readCertificate(secret)
 	if w == nil || !writable {
@@ -47,18 +50,22 @@ func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Setting
 	if c.leaf != nil && r.Renewal.Fingerprint != c.fingerprint {
 		r.Renewal = acmestate.Renewal{Fingerprint: c.fingerprint, At: lastPart(c.leaf, 3)}
 	}
+
 	d := decision{current: c}
-	have := covered(c.leaf, w.hosts)
-	renew := len(have) > 0 && (d.due(r.Renewal.At, now) || c.directory != s.Directory)
-	needed := renew || len(have) < len(w.hosts)
+	coveredHosts := covered(c.leaf, w.hosts)
+	renew := len(coveredHosts) > 0 && (d.due(r.Renewal.At, now) || c.directory != s.Directory)
+	needed := renew || len(coveredHosts) < len(w.hosts)
 	hosts := w.hosts
-	if f := r.Failure; renew && (f.Refusals > 0 || len(f.Hosts) > 0) { // a host that fails must not let the other hosts expire
-		hosts = have
-		good := slices.DeleteFunc(slices.Clone(have), func(host string) bool { return slices.Contains(f.Hosts, host) })
-		if len(good) > 0 && d.due(lastPart(c.leaf, 20), now) { // until then the old certificate serves the failing host
-			hosts = good
+	if f := r.Failure; renew && (f.Refusals > 0 || len(f.Hosts) > 0) {
+		// Renew only the hosts that the certificate covers, so that a failing host does not cause the others to expire.
+		hosts = coveredHosts
+		workingHosts := slices.DeleteFunc(slices.Clone(coveredHosts), func(host string) bool { return slices.Contains(f.Hosts, host) })
+		if len(workingHosts) > 0 && d.due(lastPart(c.leaf, 20), now) {
+			// Drop the failing hosts only shortly before expiry, because the old certificate still serves them.
+			hosts = workingHosts
 		}
 	}
+
 	next := nextAttempt(r, hosts, w, s)
 	if c.leaf == nil {
 		next = latest(next, nextDuplicate(r, w, s))
@@ -72,26 +79,32 @@ func plan(w *wanted, secret *fsm.Object, r acmestate.Record, s acmestate.Setting
 	case d.due(next, now):
 		d.order = hosts
 	}
-	if d.order == nil && len(have) > 0 && !renew {
+	if d.order == nil && len(coveredHosts) > 0 && !renew {
 		d.check = d.due(r.Renewal.CheckAt, now) || r.Renewal.Input != inputHash(w, s)
 	}
+
 	switch {
 	case needed && r.Failure.Reason != "":
-		setCondition(&r, metav1.ConditionFalse, r.Failure.Reason, fmt.Sprintf("%s Next attempt: %s.", r.Failure.Message, timestamp(next)), now)
+		setCondition(&r, metav1.ConditionFalse, r.Failure.Reason,
+			fmt.Sprintf("%s Next attempt: %s.", r.Failure.Message, timestamp(next)), now)
 	case w.excluded.reason != "":
 		setCondition(&r, metav1.ConditionFalse, w.excluded.reason, w.excluded.message, now)
-	case len(have) == len(w.hosts) && !d.due(c.leaf.NotAfter, now):
-		setCondition(&r, metav1.ConditionTrue, "Issued", fmt.Sprintf("The certificate is valid until %s.", timestamp(c.leaf.NotAfter)), now)
+	case len(coveredHosts) == len(w.hosts) && !d.due(c.leaf.NotAfter, now):
+		setCondition(&r, metav1.ConditionTrue, "Issued",
+			fmt.Sprintf("The certificate is valid until %s.", timestamp(c.leaf.NotAfter)), now)
 	case d.order == nil:
-		setCondition(&r, metav1.ConditionFalse, acmestate.ReasonOrdering, fmt.Sprintf("A certificate was issued recently. Next order: %s.", timestamp(next)), now)
+		setCondition(&r, metav1.ConditionFalse, acmestate.ReasonOrdering,
+			fmt.Sprintf("A certificate was issued recently. Next order: %s.", timestamp(next)), now)
 	default:
-		setCondition(&r, metav1.ConditionFalse, acmestate.ReasonOrdering, fmt.Sprintf("Holt orders a certificate for %s.", shorten(strings.Join(w.hosts, ", "))), now)
+		setCondition(&r, metav1.ConditionFalse, acmestate.ReasonOrdering,
+			fmt.Sprintf("Ordering a certificate for %s.", shorten(strings.Join(w.hosts, ", "))), now)
 	}
 	d.record = r
 	return d
 }
 
-// retire keeps only the back-off, so that a site that is deleted and created in a loop does not flood the CA.
+// retire is the decision for a Secret that Holt does not manage. It keeps the record's backoff for a while, so that
+// deleting and recreating a site in a loop does not flood the CA.
 func retire(r acmestate.Record, now time.Time) (d decision) {
 	if !d.due(forgetAt(r), now) {
 		r.Owners = nil

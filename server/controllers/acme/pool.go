@@ -10,23 +10,23 @@ import (
 )
 
 const (
-	// maxAttempts is how many certificates are worked on at once. One namespace gets half of these places.
+	// maxAttempts is how many certificates are worked on at once. One namespace may use half of these slots.
 	maxAttempts          = 20
 	maxNamespaceAttempts = maxAttempts / 2
-	// maxSharedPause bounds how long one certificate's Retry-After delays the others. The CA does not say whether a limit
-	// is the account's or a domain's.
+	// maxSharedPause limits how long one certificate's Retry-After delays the others. The CA does not say whether a rate
+	// limit applies to the whole account or to one domain.
 	maxSharedPause = time.Minute
 )
 
-// pool runs attempts beside the loop. Only the loop calls its methods.
+// pool runs attempts in the background. Only the loop calls its methods.
 type pool struct {
 	running     map[fsm.Key]*runningAttempt
 	pausedUntil time.Time
 	wg          sync.WaitGroup
 
-	mu    sync.Mutex // guards the fields below
-	ended map[fsm.Key]error
-	wake  context.CancelFunc
+	mu      sync.Mutex // guards the fields below
+	results map[fsm.Key]error
+	wake    context.CancelFunc
 }
 
 type runningAttempt struct {
@@ -35,67 +35,67 @@ type runningAttempt struct {
 }
 
 func newPool() *pool {
-	return &pool{running: map[fsm.Key]*runningAttempt{}, ended: map[fsm.Key]error{}, wake: func() {}}
+	return &pool{running: map[fsm.Key]*runningAttempt{}, results: map[fsm.Key]error{}, wake: func() {}}
 }
 
 // admits reports whether an order for the hosts may start. Two orders for one host would disturb each other's challenge.
-func (s *pool) admits(namespace string, hosts []string) bool {
-	if len(s.running) >= maxAttempts {
+func (p *pool) admits(namespace string, hosts []string) bool {
+	if len(p.running) >= maxAttempts {
 		return false
 	}
-	own := 0
-	for _, run := range s.running {
+	inNamespace := 0
+	for _, run := range p.running {
 		if run.attempt.wanted.secret.Namespace == namespace {
-			own++
+			inNamespace++
 		}
 		if slices.ContainsFunc(hosts, func(host string) bool { return slices.Contains(run.attempt.hosts, host) }) {
 			return false
 		}
 	}
-	return own < maxNamespaceAttempts
+	return inNamespace < maxNamespaceAttempts
 }
 
-func (s *pool) start(ctx context.Context, key fsm.Key, a *attempt) {
+func (p *pool) start(ctx context.Context, key fsm.Key, a *attempt) {
 	ctx, cancel := context.WithCancel(ctx)
-	s.running[key] = &runningAttempt{a, cancel}
-	s.wg.Go(func() {
+	p.running[key] = &runningAttempt{a, cancel}
+	p.wg.Go(func() {
 		defer cancel()
 		err := a.run(ctx)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.ended[key] = err
-		s.wake()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.results[key] = err
+		p.wake()
 	})
 }
 
-// nextEnd returns a context that ends with the next attempt, or with the next call.
-func (s *pool) nextEnd(ctx context.Context) context.Context {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.wake()
-	ctx, s.wake = context.WithCancel(ctx)
+// untilNextResult returns a context that is canceled when an attempt finishes, or when this method is called again.
+func (p *pool) untilNextResult(ctx context.Context) context.Context {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.wake()
+	ctx, p.wake = context.WithCancel(ctx)
 	return ctx
 }
 
-// collect returns the results of the attempts that have ended, and frees their places.
-func (s *pool) collect(now time.Time) map[fsm.Key]error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	ended := s.ended
-	s.ended = map[fsm.Key]error{}
-	for key := range ended {
-		if last := &s.running[key].attempt.reply; last.limited() {
-			s.pausedUntil = latest(s.pausedUntil, earliest(last.retryAfter, now.Add(maxSharedPause)))
+// collect returns the results of the attempts that have finished, and frees their slots.
+func (p *pool) collect(now time.Time) map[fsm.Key]error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	results := p.results
+	p.results = map[fsm.Key]error{}
+	for key := range results {
+		if last := &p.running[key].attempt.reply; last.rateLimited() {
+			p.pausedUntil = latest(p.pausedUntil, earliest(last.retryAfter, now.Add(maxSharedPause)))
 		}
-		delete(s.running, key)
+		delete(p.running, key)
 	}
-	return ended
+	return results
 }
 
 // stop cancels all attempts and waits for them.
-func (s *pool) stop() {
-	for _, run := range s.running {
+func (p *pool) stop() {
+	for _, run := range p.running {
 		run.cancel()
 	}
-	s.wg.Wait()
+	p.wg.Wait()
 }

@@ -26,11 +26,11 @@ const (
 	// nodeTimeout bounds one request to a node. The list of serving nodes is read again after it.
 	nodeTimeout   = 2 * time.Second
 	parallelNodes = 64
-	// openTimeout lets the nodes open their ports for the cluster's first site.
+	// openTimeout gives the nodes time to open their ports for the cluster's first site.
 	openTimeout = 10 * time.Second
 )
 
-var errNoNode = obstacle{"NoServingNode", "No node serves sites, so no node can answer the CA. Run holt status."}
+var errNoNode = obstacle{"NoServingNode", "No node serves Ingresses or Gateways, so the CA's challenge cannot be answered. Run holt status."}
 
 // ChallengeFeed sends the challenges to the nodes that serve sites.
 func ChallengeFeed() sitefeed.Source {
@@ -39,7 +39,7 @@ func ChallengeFeed() sitefeed.Source {
 	}}
 }
 
-// publisher keeps the Secret from which nodes answer challenges. An entry has the name of its order's record.
+// publisher maintains the Secret that nodes answer challenges from. Each entry is named after its order's record.
 type publisher struct {
 	secrets secrets
 	serving func(fsm.View) []*corev1.Node
@@ -47,7 +47,7 @@ type publisher struct {
 	mu      sync.Mutex // serializes the writes
 }
 
-// publish returns when all serving nodes answer the challenges.
+// publish stores the challenges, and waits until all serving nodes are ready to answer them.
 func (p *publisher) publish(ctx context.Context, name string, challenges []acmechallenge.Challenge) error {
 	entry, err := json.Marshal(challenges)
 	if err != nil {
@@ -67,11 +67,16 @@ func (p *publisher) publish(ctx context.Context, name string, challenges []acmec
 	return p.awaitNodes(ctx, stored.Revision)
 }
 
-// collides reports whether an entry has a TLS-ALPN challenge for one of the hosts. A host can present only one.
+// collides reports whether an entry is damaged, or has a TLS-ALPN challenge for one of the same hosts. A host can only
+// present one such challenge at a time.
 func collides(entry []byte, challenges []acmechallenge.Challenge) bool {
 	var others []acmechallenge.Challenge
-	return json.Unmarshal(entry, &others) != nil || slices.ContainsFunc(others, func(other acmechallenge.Challenge) bool {
-		return other.Type == acmechallenge.ALPN && slices.ContainsFunc(challenges, func(c acmechallenge.Challenge) bool { return c.Host == other.Host })
+	if err := json.Unmarshal(entry, &others); err != nil {
+		return true
+	}
+	return slices.ContainsFunc(others, func(other acmechallenge.Challenge) bool {
+		sameHost := func(c acmechallenge.Challenge) bool { return c.Host == other.Host }
+		return other.Type == acmechallenge.ALPN && slices.ContainsFunc(challenges, sameHost)
 	})
 }
 
@@ -108,7 +113,8 @@ func (p *publisher) awaitAnyNode(ctx context.Context) error {
 	return nil
 }
 
-// awaitNodes waits for the nodes that serve now. A node that dies meanwhile drops out, and a new node is added.
+// awaitNodes waits until every serving node has confirmed the revision. It reads the list of nodes again in each round,
+// so it stops waiting for a node that dies and starts waiting for one that joins.
 func (p *publisher) awaitNodes(ctx context.Context, revision uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
@@ -130,14 +136,18 @@ func (p *publisher) awaitNodes(ctx context.Context, revision uint64) error {
 				ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 				defer cancel()
 				if err := p.confirm(ctx, node, revision); err != nil {
-					return obstacle{"NodeUnreachable", fmt.Sprintf("The node %s does not confirm the challenge: %s. "+
-						"Check that the servers reach its agent's port.", node.Name, describe(err))}
+					return obstacle{"NodeUnreachable", fmt.Sprintf("The node %s did not confirm the challenge: %s. "+
+						"Check that the servers can reach its agent's port.", node.Name, describe(err))}
 				}
 				confirmed.Store(node.Name, true)
 				return nil
 			})
 		}
-		if err := group.Wait(); !asked || err != nil && !sleep.For(ctx, pollInterval) {
+		err := group.Wait()
+		if !asked {
+			return nil // every node has confirmed
+		}
+		if err != nil && !sleep.For(ctx, pollInterval) {
 			return err
 		}
 	}

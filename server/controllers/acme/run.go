@@ -17,11 +17,12 @@ import (
 )
 
 const (
-	// passPause lets one pass handle a burst of changes.
+	// passPause is the delay between two passes, which lets one pass handle a burst of changes.
 	passPause = 50 * time.Millisecond
-	// writePause follows a failed write of a record, which cannot hold that back-off itself.
-	writePause = 5 * time.Second
-	// maxSleep bounds the delay of a renewal after a step of the clock or a suspend.
+	// writeRetryDelay is the delay after a failed write of a record. This backoff is kept in memory, because it cannot be
+	// stored in the record.
+	writeRetryDelay = 5 * time.Second
+	// maxSleep limits how late a renewal can be after the clock jumps or the machine is suspended.
 	maxSleep = 10 * time.Minute
 )
 
@@ -38,7 +39,7 @@ type Config struct {
 	Log       *slog.Logger
 }
 
-// loop is the state of one term. One goroutine uses it.
+// loop is the state of one term as leader. Only one goroutine uses it.
 type loop struct {
 	cfg       Config
 	secrets   secrets
@@ -60,18 +61,26 @@ type loop struct {
 func Run(ctx context.Context, cfg Config) {
 	cfg.Log = cfg.Log.With("controller", component)
 	store := secrets{cfg.Store.View, cfg.Writer}
-	l := &loop{cfg: cfg, secrets: store, publisher: &publisher{secrets: store, serving: cfg.Serving, confirm: cfg.Confirm},
-		txt: &txtRecords{secrets: store}, attempts: newPool(), budgets: orderBudgets{},
-		resources: []string{certManagerCertificates, "namespaces"}, entries: map[fsm.Key]*entry{}}
+	l := &loop{
+		cfg:       cfg,
+		secrets:   store,
+		publisher: &publisher{secrets: store, serving: cfg.Serving, confirm: cfg.Confirm},
+		txt:       &txtRecords{secrets: store},
+		attempts:  newPool(),
+		budgets:   orderBudgets{},
+		resources: []string{certManagerCertificates, "namespaces"},
+		entries:   map[fsm.Key]*entry{},
+	}
 	for _, source := range cfg.Sources {
 		l.resources = append(l.resources, source.Resources...)
 	}
+
 	var cleaning sync.WaitGroup
 	defer cleaning.Wait()
 	cleaning.Go(func() { l.txt.keepClean(ctx, cfg.Store, cfg.Log) })
 	defer l.closeIssuer()
 	for {
-		woken := l.attempts.nextEnd(ctx)
+		woken := l.attempts.untilNextResult(ctx)
 		seen, again := l.pass(ctx)
 		watched := []string{"secrets"}
 		if l.issuer != nil {
@@ -88,16 +97,17 @@ func Run(ctx context.Context, cfg Config) {
 
 // pass plans the changed entries, and starts attempts. It returns the revision that it saw, and the time of the next pass.
 func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
-	seen = l.cfg.Store.View().Revision() // before every read, so that a change during the pass causes another
+	seen = l.cfg.Store.View().Revision() // read first, so that any change during this pass triggers another one
 	l.loadSettings()
 	now := time.Now()
 	for key, err := range l.attempts.collect(now) {
 		l.entries[key].decision = nil
-		l.pauseAfter(ctx, key, err)
+		l.pauseOnError(ctx, key, err)
 	}
 	v := l.cfg.Store.View()
 	l.loadWanted(v)
 	again = now.Add(maxSleep)
+
 	var writes []controllers.Planned
 	var ready []fsm.Key
 	for key, e := range l.entries {
@@ -111,7 +121,7 @@ func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 		changes, err := e.decide(v, key, l.settings, now)
 		switch d := e.decision; {
 		case d == nil: // the pass after the write decides again
-			l.pauseAfter(ctx, key, err)
+			l.pauseOnError(ctx, key, err)
 			writes = append(writes, controllers.Planned{Key: key, Plan: changes})
 			again = now
 		case e.wanted == nil && e.record == nil:
@@ -122,10 +132,12 @@ func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 			again = earliest(again, d.again)
 		}
 	}
-	controllers.CarryOut(ctx, l.cfg.Writer, component, l.cfg.Store.View, writes, func(key fsm.Key, err error) { l.pauseAfter(ctx, key, err) })
+
+	onFailure := func(key fsm.Key, err error) { l.pauseOnError(ctx, key, err) }
+	controllers.CarryOut(ctx, l.cfg.Writer, component, l.cfg.Store.View, writes, onFailure)
 	if err := l.publisher.prune(ctx); err != nil && ctx.Err() == nil {
-		l.cfg.Log.Warn("ended challenges cannot be withdrawn; it is tried again", "error", err)
-		again = earliest(again, now.Add(writePause))
+		l.cfg.Log.Warn("cannot remove the challenges of finished orders; will retry", "error", err)
+		again = earliest(again, now.Add(writeRetryDelay))
 	}
 	if l.attempts.pausedUntil.After(now) {
 		return seen, earliest(again, l.attempts.pausedUntil)
@@ -133,14 +145,16 @@ func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 	return seen, l.start(ctx, ready, now, again)
 }
 
-func (l *loop) pauseAfter(ctx context.Context, key fsm.Key, err error) {
+// pauseOnError logs err, if there is one, and leaves the entry alone for writeRetryDelay.
+func (l *loop) pauseOnError(ctx context.Context, key fsm.Key, err error) {
 	if err != nil && ctx.Err() == nil {
-		l.cfg.Log.Warn("a change failed; it is tried again", "key", key.String(), "in", writePause, "error", err)
-		l.entries[key].pausedUntil = time.Now().Add(writePause)
+		l.cfg.Log.Warn("a change failed; will retry", "key", key.String(), "in", writeRetryDelay, "error", err)
+		l.entries[key].pausedUntil = time.Now().Add(writeRetryDelay)
 	}
 }
 
-// start begins the attempts that have a place and a budget. It returns again, or the earlier time at which a budget has room.
+// start starts the attempts for which there is a free slot and enough budget. It returns the time of the next pass:
+// again, or an earlier time at which a namespace's budget allows another order.
 func (l *loop) start(ctx context.Context, ready []fsm.Key, now, again time.Time) time.Time {
 	slices.SortFunc(ready, func(a, b fsm.Key) int { return rank(l.entries[a].decision) - rank(l.entries[b].decision) })
 	var events []controllers.Planned
@@ -156,13 +170,21 @@ func (l *loop) start(ctx context.Context, ready []fsm.Key, now, again time.Time)
 				if !e.waiting {
 					events = append(events, controllers.Planned{Key: key, Plan: reportWaiting(l.cfg.Store.View(), d.record)})
 				}
-				e.waiting, again = true, earliest(again, next)
+				e.waiting = true
+				again = earliest(again, next)
 				continue
 			}
 		}
 		e.waiting = false
-		l.attempts.start(ctx, key, &attempt{issuer: l.issuer, publisher: l.publisher, txt: l.txt, wanted: e.wanted,
-			current: d.current, record: d.record, hosts: d.order})
+		l.attempts.start(ctx, key, &attempt{
+			issuer:    l.issuer,
+			publisher: l.publisher,
+			txt:       l.txt,
+			wanted:    e.wanted,
+			current:   d.current,
+			record:    d.record,
+			hosts:     d.order,
+		})
 	}
 	controllers.CarryOut(ctx, l.cfg.Writer, component, l.cfg.Store.View, events, func(fsm.Key, error) {}) // Events never fail
 	return again
@@ -190,7 +212,7 @@ func (l *loop) loadSettings() {
 	l.settingsObjects = [...]*fsm.Object{o, dns}
 	settings, on, err := acmestate.LoadSettings(v)
 	if err != nil {
-		l.cfg.Log.Warn("ACME is off until its settings are corrected", "key", o.Key.String(), "error", err)
+		l.cfg.Log.Warn("ACME is off until its settings are fixed", "key", o.Key.String(), "error", err)
 	}
 	if settings == l.settings {
 		return
@@ -215,7 +237,7 @@ func (l *loop) closeIssuer() {
 	}
 }
 
-// loadWanted makes an entry for each record and each wanted Secret. It cancels the attempts whose hosts have changed.
+// loadWanted creates an entry for each record and each wanted Secret. It cancels the attempts whose hosts have changed.
 func (l *loop) loadWanted(v fsm.View) {
 	ensure := func(key fsm.Key) {
 		if l.entries[key] == nil {

@@ -30,7 +30,7 @@ func (s secrets) get(key fsm.Key) *fsm.Object {
 // put fails if the Secret has been changed or created since it was read.
 func (s secrets) put(ctx context.Context, secret *corev1.Secret) error {
 	if err := s.writer.Write(ctx, component, []controllers.Change{upsert(secret)})[0]; err != nil {
-		return obstacle{"NotStored", fmt.Sprintf("The Secret %s/%s cannot be written: %v.", secret.Namespace, secret.Name, err)}
+		return obstacle{"NotStored", fmt.Sprintf("The Secret %s/%s could not be written: %v.", secret.Namespace, secret.Name, err)}
 	}
 	return nil
 }

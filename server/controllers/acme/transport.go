@@ -20,9 +20,12 @@ type reply struct {
 	retryAfter time.Time
 }
 
-// limited reports whether the CA has asked the client to come back later.
-func (r *reply) limited() bool {
-	return r.status == http.StatusTooManyRequests || r.status >= http.StatusBadRequest && r.retryAfter.After(time.Now())
+// rateLimited reports whether the CA has asked the client to come back later.
+func (r *reply) rateLimited() bool {
+	if r.status == http.StatusTooManyRequests {
+		return true
+	}
+	return r.status >= http.StatusBadRequest && r.retryAfter.After(time.Now())
 }
 
 type replyKey struct{}
@@ -31,17 +34,18 @@ func withReply(ctx context.Context, r *reply) context.Context {
 	return context.WithValue(ctx, replyKey{}, r)
 }
 
-// transport bounds responses, fills in the context's reply, and stops the library's retries during a Retry-After.
+// transport limits the size of responses and fills in the reply in the request's context. It also blocks the library's
+// own retries while a Retry-After is in effect.
 type transport struct{ next http.RoundTripper }
 
 func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	last, ok := req.Context().Value(replyKey{}).(*reply)
 	switch {
 	case !ok:
-		return nil, errors.New("the request belongs to no attempt")
+		return nil, errors.New("the request is not part of a certificate attempt")
 	case req.URL.Scheme != "https":
-		return nil, errors.New("the CA names a URL without https")
-	case last.limited():
+		return nil, errors.New("the CA returned a URL that does not use https")
+	case last.rateLimited():
 		return nil, errors.New("the CA is busy")
 	}
 	*last = reply{}

@@ -25,14 +25,16 @@ const (
 	maxCleanPause = time.Minute
 )
 
-// txtRecords keeps the records of DNS-01. Each is listed before it is written, so that any leader can remove it.
+// txtRecords manages the TXT records for DNS-01. Each one is listed before it is written, so that any leader can remove
+// it.
 type txtRecords struct {
 	secrets secrets
 	// mu serializes the writes of the list. It is held during a removal, so that no attempt adds that record meanwhile.
 	mu sync.Mutex
 }
 
-// txtEntry is one record of the list. The record is needed while the order's record in Owner has the same Round.
+// txtEntry is one TXT record in the list. Owner is the name of the order's record, and the TXT record is needed for as
+// long as roundOf returns Round for it.
 type txtEntry struct {
 	dns01.Record
 	Owner string    `json:"owner"`
@@ -56,13 +58,14 @@ type hostError struct {
 
 func (e hostError) Unwrap() error { return e.obstacle }
 
-// publish returns when the authoritative servers have the records.
+// publish writes the TXT records, and waits until the authoritative servers have them.
 func (t *txtRecords) publish(ctx context.Context, owner acmestate.Record, proofs []txtProof) (err error) {
-	settings, _ := acmestate.LoadDNS(t.secrets.view()) // invalid settings end the attempt
+	settings, _ := acmestate.LoadDNS(t.secrets.view()) // invalid settings have no zone, so the attempt fails
 	client := dns01.New(settings)
 	fail := func(host, reason string, err error) error {
-		return hostError{obstacle{reason, fmt.Sprintf("The TXT record for %s is not published: %s. The settings are in the Secret kube-system/%s.",
-			host, describe(err), acmestate.DNSName)}, host}
+		message := fmt.Sprintf("The TXT record for %s could not be published: %s. Check the settings in the Secret kube-system/%s.",
+			host, describe(err), acmestate.DNSName)
+		return hostError{obstacle{reason, message}, host}
 	}
 	records := make([]dns01.Record, len(proofs))
 	hosts := map[dns01.Record]string{}
@@ -72,8 +75,9 @@ func (t *txtRecords) publish(ctx context.Context, owner acmestate.Record, proofs
 		}
 		hosts[records[i]] = p.host
 	}
-	for _, r := range records { // one at a time, so that a provider that refuses leaves one entry in the list
-		if err := t.list(ctx, owner, r); err != nil {
+	// List and add the records one at a time, so that a provider that rejects them leaves only one entry to clean up.
+	for _, r := range records {
+		if err := t.addToList(ctx, owner, r); err != nil {
 			return err
 		}
 		if err := client.Add(ctx, r); err != nil {
@@ -86,8 +90,10 @@ func (t *txtRecords) publish(ctx context.Context, owner acmestate.Record, proofs
 	return nil
 }
 
-func (t *txtRecords) list(ctx context.Context, owner acmestate.Record, r dns01.Record) error {
-	entry, err := json.Marshal(txtEntry{r, acmestate.RecordKey(owner.Namespace, owner.Secret).Name, roundOf(owner), time.Now()})
+// addToList stores a TXT record in the list, together with the order that needs it.
+func (t *txtRecords) addToList(ctx context.Context, owner acmestate.Record, r dns01.Record) error {
+	ownerName := acmestate.RecordKey(owner.Namespace, owner.Secret).Name
+	entry, err := json.Marshal(txtEntry{Record: r, Owner: ownerName, Round: roundOf(owner), Since: time.Now()})
 	if err != nil {
 		return err
 	}
@@ -117,19 +123,24 @@ func (t *txtRecords) keepClean(ctx context.Context, store *fsm.Store, log *slog.
 	}
 }
 
-// clean reports whether all unneeded records are gone. After a failure it leaves the rest of that zone for the next call.
+// clean removes the TXT records that are not needed, and reports whether it removed them all. After a failure, it leaves
+// the rest of that zone for the next call.
 func (t *txtRecords) clean(ctx context.Context, log *slog.Logger) bool {
 	failed := map[string]bool{}
 	for key, data := range t.read().Data {
 		var e txtEntry
 		_ = json.Unmarshal(data, &e) // a damaged entry has no zone and is old, so it is dropped
-		if failed[e.Zone] || roundOf(acmestate.Decode(t.secrets.get(acmestate.SystemKey(e.Owner)))) == e.Round {
+		if failed[e.Zone] {
 			continue
+		}
+		owner := acmestate.Decode(t.secrets.get(acmestate.SystemKey(e.Owner)))
+		if roundOf(owner) == e.Round {
+			continue // the order still needs the record
 		}
 		if err := t.remove(ctx, key, data, e, log); err != nil {
 			failed[e.Zone] = true
 			if ctx.Err() == nil {
-				log.Warn("a TXT record cannot be removed; it is tried again", "name", e.Name, "error", err)
+				log.Warn("cannot remove a TXT record; will retry", "name", e.Name, "error", err)
 			}
 		}
 	}
@@ -148,7 +159,7 @@ func (t *txtRecords) remove(ctx context.Context, key string, data []byte, e txtE
 		if time.Since(e.Since) < abandonAfter || ctx.Err() != nil {
 			return err
 		}
-		log.Warn("a TXT record is given up; remove it by hand", "name", e.Name, "value", e.Value, "error", err)
+		log.Warn("giving up on removing a TXT record; remove it by hand", "name", e.Name, "value", e.Value, "error", err)
 	}
 	delete(s.Data, key)
 	return t.secrets.put(ctx, s)

@@ -113,7 +113,7 @@ func TestFailuresOfDNS01(t *testing.T) {
 	if message := f.awaitReason("a", "DNSUpdateFailed"); !strings.Contains(message, "BADSIG: check key-name") {
 		t.Errorf("the message is %q", message)
 	}
-	if message := f.awaitReason("b", "DNSLookupFailed"); !strings.Contains(message, "_acme-challenge.b.elsewhere.test is in no zone") {
+	if message := f.awaitReason("b", "DNSLookupFailed"); !strings.Contains(message, "_acme-challenge.b.elsewhere.test is not in any configured zone") {
 		t.Errorf("the message is %q", message)
 	}
 	f.c.Delete(site("b"))

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// A new value of retryAnnotation ends the back-off of a site's certificates.
+	// retryAnnotation lets the user end the backoff of a site's certificates by giving it a new value.
 	retryAnnotation = "holt.dev/acme-retry"
 
 	certManagerCertificates = kinds.CustomObjects + "certificates.cert-manager.io"
@@ -26,7 +26,7 @@ const (
 	maxHosts = 100
 )
 
-// wanted sums up the requests for one Secret.
+// wanted combines the requests of all sites for one TLS Secret.
 type wanted struct {
 	secret fsm.Key
 	owners []fsm.Key
@@ -39,12 +39,13 @@ type wanted struct {
 	retry    string
 }
 
-// obstacle is the reason and the message of a false condition.
+// obstacle is an error that explains why there is no certificate. It becomes the reason and message of the condition.
 type obstacle struct{ reason, message string }
 
 func (o obstacle) Error() string { return o.message }
 
-// listWanted returns the Secrets that sites name and no other issuer claims, by the keys of their records.
+// listWanted returns the TLS Secrets that sites refer to and that no other issuer manages, indexed by the keys of their
+// records.
 func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) map[fsm.Key]*wanted {
 	requests := make([][]acmestate.Request, len(sources))
 	claims := make([]claimIndex, len(sources))
@@ -70,7 +71,8 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 				all[key] = &wanted{secret: fsm.Key{Resource: "secrets", Namespace: r.Owner.Namespace, Name: r.Secret},
 					byDNS: map[string]bool{}, challenges: []string{acmechallenge.HTTP, acmechallenge.ALPN}}
 			}
-			all[key].add(r, s, dns.Domains, func(host string) bool { return claimedByOther(claims, arbitrated, r.Owner.Namespace, host) })
+			taken := func(host string) bool { return claimedByOther(claims, arbitrated, r.Owner.Namespace, host) }
+			all[key].add(r, s, dns.Domains, taken)
 		}
 	}
 	for _, key := range skipped {
@@ -79,6 +81,7 @@ func listWanted(v fsm.View, sources []acmestate.Source, s acmestate.Settings) ma
 	return all
 }
 
+// add merges one site's request into w. taken reports whether a host belongs to another namespace.
 func (w *wanted) add(r acmestate.Request, s acmestate.Settings, domains map[string]acmestate.Domain, taken func(host string) bool) {
 	if !slices.Contains(w.owners, r.Owner.Key) {
 		w.owners = append(w.owners, r.Owner.Key)
@@ -93,11 +96,12 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, domains map[stri
 		return
 	}
 	if len(r.Hosts) == 0 {
-		exclude("NoHost", "A certificate needs a host name. Name the host, or create the Secret yourself.")
+		exclude("NoHost", "A certificate needs a host name. Specify a host, or create the Secret yourself.")
 	}
 	portOf := map[string]uint16{acmechallenge.HTTP: ports.HTTP, acmechallenge.ALPN: ports.HTTPS}
 	challenges := slices.DeleteFunc(slices.Clone(w.challenges), func(c string) bool {
-		return !slices.Contains(r.Ports, portOf[c]) || s.Challenge != "" && s.Challenge != c
+		disabled := s.Challenge != "" && s.Challenge != c
+		return !slices.Contains(r.Ports, portOf[c]) || disabled
 	})
 	for _, host := range r.Hosts {
 		domain, byDNS := acmestate.Closest(domains, host)
@@ -106,14 +110,16 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, domains map[stri
 		case !byDNS && strings.HasPrefix(host, "*"):
 			exclude("Wildcard", "%s needs the DNS-01 challenge. Add its domain to the Secret kube-system/%s, or list the hosts by name.", host, acmestate.DNSName)
 		case byDNS && !domains[domain].Allows(w.secret.Namespace, host):
-			exclude("DomainNotAllowed", "This namespace gets no certificate for %s. An administrator can list it for the domain %s in the Secret kube-system/%s.",
+			exclude("DomainNotAllowed", "This namespace is not allowed to get a certificate for %s. "+
+				"An administrator can allow the namespace for the domain %s in the Secret kube-system/%s.",
 				host, domain, acmestate.DNSName)
 		case taken(host):
-			exclude("HostClaimed", "%s belongs to an older site in another namespace. Choose another host, or remove that site.", host)
+			exclude("HostClaimed", "%s belongs to an older Ingress or Gateway in another namespace. "+
+				"Choose another host, or remove that Ingress or Gateway.", host)
 		case !byDNS && len(challenges) == 0:
 			exclude("NoChallengePort", "The CA cannot validate %s. Add a listener: HTTP on port 80 for http-01, or HTTPS on port 443 for tls-alpn-01.", host)
 		case len(w.hosts) == maxHosts:
-			exclude("TooManyHosts", "A certificate holds at most %d hosts. Give %s another Secret.", maxHosts, host)
+			exclude("TooManyHosts", "A certificate can cover at most %d hosts. Use another Secret for %s.", maxHosts, host)
 		case byDNS:
 			w.hosts = slices.Insert(w.hosts, at, host)
 			w.byDNS[host] = true
@@ -124,7 +130,7 @@ func (w *wanted) add(r acmestate.Request, s acmestate.Settings, domains map[stri
 	}
 }
 
-// terminating reports whether the namespace is being deleted. Its Secrets may go before its sites.
+// terminating reports whether the namespace is being deleted. Its Secrets may be deleted before its sites.
 func terminating(v fsm.View, namespace string) bool {
 	o, ok := v.Get(fsm.Key{Resource: "namespaces", Name: namespace})
 	return ok && o.Value.GetDeletionTimestamp() != nil

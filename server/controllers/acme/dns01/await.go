@@ -26,7 +26,8 @@ const (
 
 var errMissing = errors.New("it answers without the record")
 
-// Await returns when the authoritative servers have the records. After an error it returns the record that is late.
+// Await waits until the authoritative servers have the records. On error, it also returns the record that it was waiting
+// for.
 func (c *Client) Await(ctx context.Context, records []Record) (late Record, err error) {
 	start := time.Now()
 	servers := map[string]map[string][]string{}
@@ -59,10 +60,15 @@ func (c *Client) await(ctx context.Context, r Record, waiting map[string][]strin
 			if err := c.has(ctx, waiting[name], r); err == nil {
 				delete(waiting, name)
 			} else if !errors.Is(why, errMissing) {
-				why = fmt.Errorf("the name server %s does not confirm %s: %w", name, r.Name, err)
+				why = fmt.Errorf("the name server %s did not confirm %s: %w", name, r.Name, err)
 			}
 		}
-		if why == nil || !errors.Is(why, errMissing) && len(waiting) < all && time.Since(first) > silenceTimeout {
+		if why == nil {
+			return nil
+		}
+		onlySilentLeft := !errors.Is(why, errMissing)
+		someConfirmed := len(waiting) < all
+		if onlySilentLeft && someConfirmed && time.Since(first) > silenceTimeout {
 			return nil
 		}
 		if time.Since(start) > awaitTimeout || !sleep.For(ctx, pause) {
@@ -71,9 +77,9 @@ func (c *Client) await(ctx context.Context, r Record, waiting map[string][]strin
 	}
 }
 
-// has asks one server, at the first of its addresses that answers.
+// has returns nil if one server has the record. It tries the server's addresses in order until one answers.
 func (c *Client) has(ctx context.Context, addresses []string, r Record) error {
-	err := errors.New("the resolvers know no address of it")
+	err := errors.New("the resolvers returned no address for it")
 	for _, address := range addresses {
 		var reply *dns.Msg
 		if reply, err = c.query(ctx, address, r.Name, dns.TypeTXT, false); err != nil {

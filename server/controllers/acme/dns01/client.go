@@ -25,7 +25,7 @@ type Record struct {
 // Client works with one version of the settings.
 type Client struct {
 	settings acmestate.DNS
-	// exchange and web are the ways to the network.
+	// exchange and web send DNS and HTTP requests. Tests replace them.
 	exchange exchanger
 	web      http.RoundTripper
 }
@@ -48,5 +48,5 @@ func (c *Client) change(ctx context.Context, r Record, add bool) error {
 	case zone.Cloudflare != nil:
 		return c.callCloudflare(ctx, zone.Cloudflare, r, add)
 	}
-	return fmt.Errorf("the settings have no zone %s", r.Zone)
+	return fmt.Errorf("the zone %s is not in the settings", r.Zone)
 }

@@ -1,7 +1,6 @@
 package dns01
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -27,18 +26,24 @@ func (c *Client) callCloudflare(ctx context.Context, s *acmestate.Cloudflare, r 
 	} else {
 		_, err = provider.DeleteRecords(ctx, r.Zone, records)
 	}
-	if err = cmp.Or(err, web.failure); err != nil {
-		return fmt.Errorf("the API of Cloudflare: %s; the token needs Zone:Read and DNS:Edit for %s", strings.ReplaceAll(err.Error(), s.Token, "…"), r.Zone)
+	if err == nil {
+		err = web.failure
+	}
+	if err != nil {
+		redacted := strings.ReplaceAll(err.Error(), s.Token, "…")
+		return fmt.Errorf("the Cloudflare API call failed: %s; the token needs Zone:Read and DNS:Edit for %s", redacted, r.Zone)
 	}
 	return nil
 }
 
-// isDuplicate recognizes Cloudflare's two codes for a record that exists. The library has no types of errors.
+// isDuplicate recognizes Cloudflare's two error codes for a record that already exists. It has to match the text, because
+// the library has no typed errors.
 func isDuplicate(err error) bool {
 	return strings.Contains(err.Error(), "Code:81057 ") || strings.Contains(err.Error(), "Code:81058 ")
 }
 
-// watchedClient bounds responses, and notes a failed request. The library takes a failed search for a missing record.
+// watchedClient limits the size of responses, and remembers a failed request. Without it, a removal could appear to
+// succeed, because the library treats a failed search as a missing record.
 type watchedClient struct {
 	next    http.RoundTripper
 	failure error

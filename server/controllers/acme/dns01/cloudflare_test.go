@@ -28,7 +28,8 @@ type mockCloudflare struct {
 // RoundTrip sends every request to the mock.
 func (m *mockCloudflare) RoundTrip(req *http.Request) (*http.Response, error) {
 	req = req.Clone(req.Context())
-	req.URL.Scheme, req.URL.Host = "http", m.Listener.Addr().String()
+	req.URL.Scheme = "http"
+	req.URL.Host = m.Listener.Addr().String()
 	return m.Client().Transport.RoundTrip(req)
 }
 

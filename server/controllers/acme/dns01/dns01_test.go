@@ -46,10 +46,10 @@ func TestWhereTheRecordGoes(t *testing.T) {
 		"a.test":        "{a.test _acme-challenge.a.test v}",
 		"b.test":        "{sub.a.test b.sub.a.test v}",
 		"wild.a.test":   "{a.test _acme-challenge.wild.a.test v}",
-		"out.a.test":    "c.test is in no zone",
-		"nota.test":     "is in no zone",
+		"out.a.test":    "c.test is not in any configured zone",
+		"nota.test":     "is not in any configured zone",
 		"loop.test":     "a loop of CNAMEs",
-		"broken.a.test": "no resolver answers for CNAME",
+		"broken.a.test": "no resolver answered the query for CNAME",
 	} {
 		if got := fmt.Sprint(c.Locate(t.Context(), host, "v")); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", host, got, want)
@@ -68,9 +68,9 @@ func TestWaitingForTheAuthoritativeServers(t *testing.T) {
 	}{
 		"at once":        {0, 0, 0, "<nil>"},
 		"slow secondary": {0, time.Minute, time.Minute, "<nil>"},
-		"stale":          {0, never, awaitTimeout, "ns2.test does not confirm x.a.test: it answers without the record"},
+		"stale":          {0, never, awaitTimeout, "ns2.test did not confirm x.a.test: it answers without the record"},
 		"one is silent":  {0, silent, silenceTimeout, "<nil>"},
-		"silent, stale":  {silent, never, awaitTimeout, "ns2.test does not confirm"},
+		"silent, stale":  {silent, never, awaitTimeout, "ns2.test did not confirm"},
 		"all are silent": {silent, silent, awaitTimeout, "timeout"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -99,7 +99,7 @@ func TestWaitingForTheAuthoritativeServers(t *testing.T) {
 
 func TestAZoneWithoutNameServers(t *testing.T) {
 	_, err := offline(func(string) (string, error) { return "", nil }).Await(t.Context(), []Record{{"a.test", "x.a.test", "v"}})
-	if !strings.Contains(fmt.Sprint(err), "no NS record of a.test") {
+	if !strings.Contains(fmt.Sprint(err), "no NS record for a.test") {
 		t.Error(err)
 	}
 }

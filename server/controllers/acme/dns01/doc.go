@@ -1,5 +1,5 @@
 // Package dns01 writes and removes the TXT records of ACME's DNS-01 challenge, and waits until a zone's servers have them.
 //
-// It writes only in the zones of its settings, and touches no other value of a name. Add and Remove are safe to repeat.
-// A Client holds no state, and its errors show no credential.
+// It only writes to the zones in its settings, and leaves the other values of a name alone. Add and Remove are safe to
+// repeat. A Client holds no state, and its errors never contain credentials.
 package dns01

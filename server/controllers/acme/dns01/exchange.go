@@ -10,13 +10,14 @@ import (
 
 const (
 	queryTimeout = 3 * time.Second
-	// udpSize passes all networks without fragments.
+	// udpSize is small enough to avoid fragmentation on any network.
 	udpSize = 1232
 )
 
 type exchanger func(ctx context.Context, client *dns.Client, m *dns.Msg, server string) (*dns.Msg, error)
 
-// exchange ends when ctx is cancelled. The library only observes deadlines.
+// exchange sends one message and waits for the reply. It closes the connection when ctx is canceled, because the library
+// only observes deadlines.
 func exchange(ctx context.Context, client *dns.Client, m *dns.Msg, server string) (*dns.Msg, error) {
 	conn, err := client.DialContext(ctx, server)
 	if err != nil {
@@ -28,7 +29,7 @@ func exchange(ctx context.Context, client *dns.Client, m *dns.Msg, server string
 	return reply, err
 }
 
-// query asks by UDP, and by TCP if that gives no whole answer.
+// query sends a query over UDP, and retries over TCP if that fails or the answer is truncated.
 func (c *Client) query(ctx context.Context, server, name string, kind uint16, recursive bool) (*dns.Msg, error) {
 	m := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind).SetEdns0(udpSize, false)
 	m.RecursionDesired = recursive
@@ -37,7 +38,7 @@ func (c *Client) query(ctx context.Context, server, name string, kind uint16, re
 		reply, err = c.exchange(ctx, &dns.Client{Net: "tcp", Timeout: queryTimeout}, m, server)
 	}
 	if err == nil && reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
-		err = fmt.Errorf("%s answers %s", server, dns.RcodeToString[reply.Rcode])
+		err = fmt.Errorf("%s returned %s", server, dns.RcodeToString[reply.Rcode])
 	}
 	return reply, err
 }

@@ -14,7 +14,8 @@ import (
 
 const maxCNAMEs = 8
 
-// Locate returns the record that proves control of a host, at the end of the CNAMEs of _acme-challenge.
+// Locate returns the TXT record that proves control of a host. It follows any CNAMEs from the host's _acme-challenge
+// name.
 func (c *Client) Locate(ctx context.Context, host, value string) (Record, error) {
 	name := "_acme-challenge." + host
 	for range maxCNAMEs + 1 {
@@ -22,7 +23,8 @@ func (c *Client) Locate(ctx context.Context, host, value string) (Record, error)
 		target, err := c.cname(ctx, name)
 		_, parent, _ := strings.Cut(name, ".")
 		if err == nil && target != "" && writable {
-			// A wildcard's CNAME answers for each missing name. The new record takes its place.
+			// A wildcard CNAME answers for every name that does not exist. Do not follow it, because the new record
+			// overrides it.
 			var wildcard string
 			wildcard, err = c.cname(ctx, "*."+parent)
 			if wildcard == target {
@@ -35,7 +37,7 @@ func (c *Client) Locate(ctx context.Context, host, value string) (Record, error)
 		case target != "":
 			name = target
 		case !writable:
-			return Record{}, fmt.Errorf("%s is in no zone of the settings, and has no CNAME that leads into one", name)
+			return Record{}, fmt.Errorf("%s is not in any configured zone, and has no CNAME that points to one", name)
 		default:
 			return Record{zone, name, value}, nil
 		}
@@ -57,9 +59,9 @@ func (c *Client) cname(ctx context.Context, name string) (string, error) {
 // resolve returns the answer of the first resolver that has one.
 func (c *Client) resolve(ctx context.Context, name string, kind uint16) ([]dns.RR, error) {
 	resolvers := c.settings.Resolvers
-	err := errors.New("/etc/resolv.conf names no resolver")
+	err := errors.New("no resolver is listed in /etc/resolv.conf")
 	if len(resolvers) == 0 {
-		if machine, unreadable := dns.ClientConfigFromFile("/etc/resolv.conf"); unreadable == nil {
+		if machine, readErr := dns.ClientConfigFromFile("/etc/resolv.conf"); readErr == nil {
 			for _, server := range machine.Servers {
 				resolvers = append(resolvers, net.JoinHostPort(server, machine.Port))
 			}
@@ -72,7 +74,7 @@ func (c *Client) resolve(ctx context.Context, name string, kind uint16) ([]dns.R
 			return reply.Answer, nil
 		}
 	}
-	return nil, fmt.Errorf("no resolver answers for %s %s: %w", dns.TypeToString[kind], name, err)
+	return nil, fmt.Errorf("no resolver answered the query for %s %s: %w", dns.TypeToString[kind], name, err)
 }
 
 // nameservers returns the addresses of each authoritative server of the zone, by the server's name.
@@ -94,7 +96,7 @@ func (c *Client) nameservers(ctx context.Context, zone string) (map[string][]str
 		}
 	}
 	if len(servers) == 0 {
-		return nil, fmt.Errorf("the resolvers know no NS record of %s: check the zone's name, or set resolvers or nameservers", zone)
+		return nil, fmt.Errorf("the resolvers returned no NS record for %s: check the zone's name, or set resolvers or nameservers", zone)
 	}
 	return servers, nil
 }

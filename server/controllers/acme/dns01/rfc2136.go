@@ -10,10 +10,10 @@ import (
 	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
-// clockSkew is the difference of clocks, in seconds, that RFC 8945 recommends to allow.
+// clockSkew is the clock difference to tolerate, in seconds, as recommended by RFC 8945.
 const clockSkew = 300
 
-// update sends a dynamic update. The server ignores a value that it has already, and the removal of a missing value.
+// update sends a dynamic update. Adding a value that already exists, or removing one that does not, is not an error.
 func (c *Client) update(ctx context.Context, s *acmestate.RFC2136, r Record, add bool) error {
 	m := new(dns.Msg).SetUpdate(dns.Fqdn(r.Zone))
 	txt := []dns.RR{&dns.TXT{Hdr: dns.RR_Header{Name: dns.Fqdn(r.Name), Rrtype: dns.TypeTXT, Ttl: uint32(ttl.Seconds())}, Txt: []string{r.Value}}}
@@ -24,12 +24,13 @@ func (c *Client) update(ctx context.Context, s *acmestate.RFC2136, r Record, add
 	}
 	key := dns.CanonicalName(s.KeyName)
 	m.SetTsig(key, dns.Fqdn(s.Algorithm), clockSkew, time.Now().Unix())
-	reply, err := c.exchange(ctx, &dns.Client{Net: "tcp", Timeout: changeTimeout, TsigSecret: map[string]string{key: s.Secret}}, m, s.Server)
+	client := &dns.Client{Net: "tcp", Timeout: changeTimeout, TsigSecret: map[string]string{key: s.Secret}}
+	reply, err := c.exchange(ctx, client, m, s.Server)
 	if reply == nil || reply.Rcode == dns.RcodeSuccess {
 		return err
 	}
 	code := reply.Rcode
-	advice := "check that it is the primary of the zone, and lets the key update this TXT record"
+	advice := "check that it is the zone's primary server, and that it allows the key to update this TXT record"
 	switch signature := reply.IsTsig(); {
 	case signature == nil || signature.Error == dns.RcodeSuccess:
 	case signature.Error == dns.RcodeBadTime:
@@ -39,5 +40,5 @@ func (c *Client) update(ctx context.Context, s *acmestate.RFC2136, r Record, add
 		code = int(signature.Error)
 		advice = "check key-name, key-algorithm and key-secret"
 	}
-	return fmt.Errorf("%s answers %s: %s", s.Server, dns.RcodeToString[code], advice)
+	return fmt.Errorf("%s returned %s: %s", s.Server, dns.RcodeToString[code], advice)
 }
