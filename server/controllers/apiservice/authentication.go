@@ -15,8 +15,8 @@ import (
 
 var configMap = fsm.Key{Resource: "configmaps", Namespace: metav1.NamespaceSystem, Name: "extension-apiserver-authentication"}
 
-// NewAuthentication returns the controller of the ConfigMap extension-apiserver-authentication. proxyCA names the
-// Secret whose CA verifies the front proxy, and proxyName is the front proxy's common name.
+// NewAuthentication returns the controller that maintains the ConfigMap extension-apiserver-authentication. proxyCA is
+// the Secret with the CA that verifies the front proxy, and proxyName is the front proxy's common name.
 func NewAuthentication(proxyCA fsm.Key, proxyName string) controllers.Controller {
 	relevant := func(_ fsm.View, o *fsm.Object) []fsm.Key {
 		if o.Key != configMap && o.Key != proxyCA && o.Key != clusterkeys.Key {

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// Checks knows whether API servers answer.
+// Checks reports whether aggregated API servers are responding.
 type Checks interface {
 	// Condition returns the Available condition without its time, or false if it is not known yet. It does not block.
 	Condition(*apiregistrationv1.APIService) (apiregistrationv1.APIServiceCondition, bool)
@@ -34,7 +34,8 @@ func NewAvailability(checks Checks) controllers.Controller {
 			s := o.Value.(*apiregistrationv1.APIService)
 			want, known := checks.Condition(s)
 			have := helper.GetAPIServiceConditionByType(s, apiregistrationv1.Available)
-			if !known || have != nil && have.Status == want.Status && have.Reason == want.Reason && have.Message == want.Message {
+			upToDate := have != nil && have.Status == want.Status && have.Reason == want.Reason && have.Message == want.Message
+			if !known || upToDate {
 				return p
 			}
 			s = s.DeepCopy()

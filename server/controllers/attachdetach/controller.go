@@ -33,13 +33,13 @@ func New() controllers.Controller {
 				unused.restart(v, pod, volumes)
 				return keysOf(volumes...)
 			},
-			nodes:              ofNode,
-			volumeutil.Claims:  ofClaim,
+			nodes:              keysForNode,
+			volumeutil.Claims:  keysForClaim,
 			volumeutil.Volumes: func(_ fsm.View, o *fsm.Object) []fsm.Key { return keysOf(o.Value.(*corev1.PersistentVolume)) },
-			volumeutil.Drivers: ofDriver,
+			volumeutil.Drivers: keysForDriver,
 			volumeutil.Attachments: func(v fsm.View, o *fsm.Object) []fsm.Key {
 				unused.forget(v, o)
-				return ofAttachment(o.Value.(*storagev1.VolumeAttachment))
+				return keysForAttachment(o.Value.(*storagev1.VolumeAttachment))
 			},
 		},
 		Plan: func(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
@@ -53,9 +53,10 @@ func New() controllers.Controller {
 	}
 }
 
-// unusedSince has the time at which this leader first saw that no pod needs an attachment.
+// unusedSince maps each attachment to the time at which this leader first saw that no pod needs it.
 type unusedSince map[types.UID]time.Time
 
+// of returns the time since which the attachment has been unused. The first call starts the timer.
 func (u unusedSince) of(a *storagev1.VolumeAttachment, now time.Time) time.Time {
 	if _, known := u[a.UID]; !known {
 		u[a.UID] = now
@@ -71,7 +72,8 @@ func (u unusedSince) forget(v fsm.View, changed *fsm.Object) {
 	}
 }
 
-// restart drops the times of the attachments that a pod needs. The pod may be gone again before the next plan.
+// restart resets the timers of the attachments that a pod needs. This cannot wait for the next plan, because the pod may
+// be gone again by then.
 func (u unusedSince) restart(v fsm.View, pod *corev1.Pod, volumes []*corev1.PersistentVolume) {
 	if len(u) == 0 || podrules.HasEnded(pod) || (user{pod: pod}).leaving() {
 		return
@@ -95,11 +97,11 @@ func keysOf(volumes ...*corev1.PersistentVolume) (keys []fsm.Key) {
 	return keys
 }
 
-func ofClaim(v fsm.View, o *fsm.Object) []fsm.Key {
+func keysForClaim(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keysOf(volumeutil.Volume(v, o.Value.(*corev1.PersistentVolumeClaim).Spec.VolumeName))
 }
 
-func ofDriver(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
+func keysForDriver(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
 	for pv := range volumeutil.All(v) {
 		if pv.Spec.CSI != nil && pv.Spec.CSI.Driver == o.Name {
 			keys = append(keys, keysOf(pv)...)
@@ -108,7 +110,7 @@ func ofDriver(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
 	return keys
 }
 
-func ofAttachment(a *storagev1.VolumeAttachment) []fsm.Key {
+func keysForAttachment(a *storagev1.VolumeAttachment) []fsm.Key {
 	volume := a.Annotations[attachment.VolumeAnnotation]
 	if volume == "" {
 		return nil
@@ -116,12 +118,12 @@ func ofAttachment(a *storagev1.VolumeAttachment) []fsm.Key {
 	return []fsm.Key{volumeKey(volume), {Resource: nodes, Name: a.Spec.NodeName}}
 }
 
-// ofNode returns the node, and the volumes that wait to be detached from it.
-func ofNode(v fsm.View, node *fsm.Object) []fsm.Key {
+// keysForNode returns the node, and the volumes that wait to be detached from it.
+func keysForNode(v fsm.View, node *fsm.Object) []fsm.Key {
 	keys := []fsm.Key{node.Key}
 	for o := range v.ByIndex(volumeutil.Attachments, kinds.ByNode, node.Name) {
 		if o.Value.GetAnnotations()[attachment.DetachingAnnotation] != "" {
-			keys = append(keys, ofAttachment(o.Value.(*storagev1.VolumeAttachment))...)
+			keys = append(keys, keysForAttachment(o.Value.(*storagev1.VolumeAttachment))...)
 		}
 	}
 	return keys

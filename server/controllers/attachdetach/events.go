@@ -17,17 +17,17 @@ import (
 const (
 	// attachTimeout is how long an attacher may stay silent before the pods get an Event, as in Kubernetes.
 	attachTimeout = 2 * time.Minute
-	// mostNames bounds the pods that one Event names.
-	mostNames = 5
+	// maxPodsPerEvent limits how many pods one Event lists by name.
+	maxPodsPerEvent = 5
 )
 
-// reportProgress tells the pods that wait for an attachment what its attacher has answered.
+// reportProgress records the attacher's result as an Event on each pod that is waiting for the attachment.
 func (p *volumePlan) reportProgress(a *storagev1.VolumeAttachment, users []user) {
 	overdue := a.CreationTimestamp.Add(attachTimeout)
 	for _, u := range users {
 		switch {
 		case a.Status.Attached:
-			p.tell(u, corev1.EventTypeNormal, "SuccessfulAttachVolume", "AttachVolume.Attach succeeded", "")
+			p.recordEvent(u, corev1.EventTypeNormal, "SuccessfulAttachVolume", "AttachVolume.Attach succeeded", "")
 		case a.Status.AttachError != nil:
 			p.warn(u, "AttachVolume.Attach failed", ": "+a.Status.AttachError.Message)
 		case p.now.Before(overdue):
@@ -39,7 +39,7 @@ func (p *volumePlan) reportProgress(a *storagev1.VolumeAttachment, users []user)
 	}
 }
 
-// reportWaiting tells the pods that another node has their volume, and which pods use it there.
+// reportWaiting records an Event on each waiting pod that says which pods are using its volume on another node.
 func (p *volumePlan) reportWaiting(waiting, holding []user) {
 	byNamespace := map[string]string{}
 	for _, u := range waiting {
@@ -61,8 +61,8 @@ func usedBy(users []user, namespace string) string {
 	}
 	var parts []string
 	foreign := len(users) - len(names)
-	if len(names) > mostNames {
-		names = append(names[:mostNames], "...")
+	if len(names) > maxPodsPerEvent {
+		names = append(names[:maxPodsPerEvent], "...")
 	}
 	if len(names) > 0 {
 		parts = append(parts, "pod(s) "+strings.Join(names, ", "))
@@ -77,21 +77,22 @@ func usedBy(users []user, namespace string) string {
 }
 
 func (p *volumePlan) warn(u user, what, detail string) {
-	p.tell(u, corev1.EventTypeWarning, "FailedAttachVolume", what, detail)
+	p.recordEvent(u, corev1.EventTypeWarning, "FailedAttachVolume", what, detail)
 }
 
-// tell notes an Event once. A pod that has started gets no Event, or it would get the Event again whenever the old one expires.
-func (p *volumePlan) tell(u user, kind, reason, what, detail string) {
+// recordEvent records an Event once. It skips pods that have started, which would otherwise get the Event again every
+// time it expires.
+func (p *volumePlan) recordEvent(u user, kind, reason, what, detail string) {
 	if u.pod.Status.Phase == corev1.PodPending {
 		volumeevents.Tell(p.view, &p.Plan, name, volumeevents.Note{Resource: "pods", About: u.pod, Event: controllers.Event{
 			Type: kind, Reason: reason, Message: fmt.Sprintf("%s for volume %q %s", what, u.volume.Name, detail)}})
 	}
 }
 
-// reportForced notes on the PersistentVolume that the deletion before it did not wait for the unmount.
+// reportForced records an Event on the PersistentVolume if the preceding change, a forced detach, succeeds.
 func (p *volumePlan) reportForced(a *storagev1.VolumeAttachment, why string) {
 	if pv := volumeutil.Volume(p.view, ptr.Deref(a.Spec.Source.PersistentVolumeName, "")); pv != nil {
 		p.Report(volumeutil.Volumes, pv, corev1.EventTypeWarning, "ForcedDetach",
-			fmt.Sprintf("Detaching the volume from node %s although it may be mounted: %s", a.Spec.NodeName, why))
+			fmt.Sprintf("Detaching the volume from node %s although it may still be mounted: %s", a.Spec.NodeName, why))
 	}
 }

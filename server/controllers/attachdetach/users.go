@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// user is a pod that has a node, has not ended, and uses a volume that must be attached.
+// user is a scheduled pod that has not finished and uses a volume that must be attached.
 type user struct {
 	pod    *corev1.Pod
 	volume *corev1.PersistentVolume
@@ -28,7 +28,9 @@ func usersOf(v fsm.View, name corev1.UniqueVolumeName) (users []user) {
 			continue
 		}
 		claim := volumeutil.BoundClaim(v, pv)
-		if driver := volumeutil.Driver(v, pv.Spec.CSI.Driver); claim == nil || driver != nil && !ptr.Deref(driver.Spec.AttachRequired, true) {
+		driver := volumeutil.Driver(v, pv.Spec.CSI.Driver)
+		attachRequired := driver == nil || ptr.Deref(driver.Spec.AttachRequired, true)
+		if claim == nil || !attachRequired {
 			continue
 		}
 		for o := range v.ByIndex("pods", kinds.ByClaim, claim.Namespace+"/"+claim.Name) {
@@ -43,8 +45,8 @@ func usersOf(v fsm.View, name corev1.UniqueVolumeName) (users []user) {
 
 func (u user) node() string { return u.pod.Spec.NodeName }
 
-// leaving reports whether the pod no longer holds the attachment. A fenced pod holds it until the end of its deletion, so
-// that this controller does not write the attachment at the same moment as package nodelifecycle.
+// leaving reports whether the pod has given up the attachment. A fenced pod keeps it until the pod object is gone, so
+// that this controller and package nodelifecycle do not write the attachment at the same time.
 func (u user) leaving() bool {
 	return podutil.Forced(u.pod) || podutil.Stopped(u.pod) && !fence.Fenced(u.pod)
 }

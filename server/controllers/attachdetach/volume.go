@@ -51,6 +51,7 @@ func (p *volumePlan) reconcile() {
 			p.release(a, len(present[node]) > 0)
 		}
 	}
+
 	var waiting []user
 	for _, u := range staying {
 		switch {
@@ -62,7 +63,8 @@ func (p *volumePlan) reconcile() {
 			p.attach(u)
 		}
 	}
-	p.reportWaiting(waiting, slices.DeleteFunc(staying, func(u user) bool { return !holders[u.node()] }))
+	holding := slices.DeleteFunc(staying, func(u user) bool { return !holders[u.node()] })
+	p.reportWaiting(waiting, holding)
 }
 
 func byNode(users []user) map[string][]user {
@@ -73,21 +75,27 @@ func byNode(users []user) map[string][]user {
 	return groups
 }
 
-// attach creates the attachment for the user's node. It adopts an attachment of that name from a backup of another cluster.
+// attach creates the attachment for the user's node. If one with that name already exists, for example because it was
+// restored from a backup of another cluster, attach adopts it.
 func (p *volumePlan) attach(u user) {
 	if a := volumeutil.Attachment(p.view, u.volume, u.node()); a != nil {
 		p.annotate(a, attachment.VolumeAnnotation, string(p.name))
 		return
 	}
 	p.Create(volumeutil.Attachments, &storagev1.VolumeAttachment{
-		ObjectMeta: metav1.ObjectMeta{Name: attachment.Name(u.volume.Spec.CSI, u.node()),
-			Annotations: map[string]string{attachment.VolumeAnnotation: string(p.name)}},
-		Spec: storagev1.VolumeAttachmentSpec{Attacher: u.volume.Spec.CSI.Driver, NodeName: u.node(),
-			Source: storagev1.VolumeAttachmentSource{PersistentVolumeName: new(u.volume.Name)}},
+		ObjectMeta: metav1.ObjectMeta{
+			Name:        attachment.Name(u.volume.Spec.CSI, u.node()),
+			Annotations: map[string]string{attachment.VolumeAnnotation: string(p.name)},
+		},
+		Spec: storagev1.VolumeAttachmentSpec{
+			Attacher: u.volume.Spec.CSI.Driver,
+			NodeName: u.node(),
+			Source:   storagev1.VolumeAttachmentSource{PersistentVolumeName: new(u.volume.Name)},
+		},
 	})
 }
 
-// keep calls a detachment off, or else tells the users how the attachment is doing.
+// keep cancels a pending detach. If there is none, it reports the attachment's progress to the pods.
 func (p *volumePlan) keep(a *storagev1.VolumeAttachment, users []user) {
 	if a.Annotations[attachment.DetachingAnnotation] == "" {
 		p.reportProgress(a, users)
@@ -98,7 +106,8 @@ func (p *volumePlan) keep(a *storagev1.VolumeAttachment, users []user) {
 	p.Update(volumeutil.Attachments, next)
 }
 
-// release takes the next step to detach a volume that no pod needs. leaving says that the node still has a pod's object.
+// release takes the next step toward detaching a volume that no pod needs. leaving is true if a pod that used the volume
+// on that node still exists.
 func (p *volumePlan) release(a *storagev1.VolumeAttachment, leaving bool) {
 	reason := a.Annotations[attachment.DetachingAnnotation]
 	if reason == "" {
@@ -107,22 +116,24 @@ func (p *volumePlan) release(a *storagev1.VolumeAttachment, leaving bool) {
 	}
 	node := nodeNamed(p.view, a.Spec.NodeName)
 	deadline := p.unused.of(a, p.now).Add(unmountTimeout)
+	nodeWasRecreated := node != nil && a.CreationTimestamp.Before(&node.CreationTimestamp)
 	switch {
 	case !a.Status.Attached:
 		p.Delete(volumeutil.Attachments, a.DeepCopy())
-	case node != nil && a.CreationTimestamp.Before(&node.CreationTimestamp) && p.now.Before(node.CreationTimestamp.Add(reportTimeout)):
+	case nodeWasRecreated && p.now.Before(node.CreationTimestamp.Add(reportTimeout)):
 		p.At(node.CreationTimestamp.Add(reportTimeout))
 	case node != nil && !slices.Contains(node.Status.VolumesInUse, p.name):
 		p.Delete(volumeutil.Attachments, a.DeepCopy())
 	case node != nil && slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeOutOfService }):
 		p.force(a, "the node is out of service")
-	case node != nil && podrules.NodeReady(node): // its agent reports the unmount
+	case node != nil && podrules.NodeReady(node):
+		// Wait for the agent to report the unmount.
 	case reason == attachment.Fenced && !leaving && (node == nil || fence.Lost(node)):
-		p.force(a, "the node is lost, and has ended the volume's pod by itself")
+		p.force(a, "the node is lost and has stopped the volume's pod on its own")
 	case p.now.Before(deadline):
 		p.At(deadline)
 	default:
-		p.force(a, "the node is not ready, and has not unmounted the volume in 6 minutes")
+		p.force(a, "the node is not ready and did not unmount the volume within 6 minutes")
 	}
 }
 

@@ -20,13 +20,14 @@ const resource = "clusterroles." + rbacv1.GroupName
 func New() controllers.Controller {
 	return controllers.Controller{
 		Name:    "clusterrole-aggregation-controller",
-		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{resource: collectors},
+		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{resource: aggregatedRoles},
 		Plan:    plan,
 	}
 }
 
-// collectors are all roles that collect rules: any role may be a part of any of them, by its old labels or its new.
-func collectors(v fsm.View, _ *fsm.Object) []fsm.Key {
+// aggregatedRoles returns all ClusterRoles that have an aggregation rule, because any of them may select the changed role
+// by its old or its new labels.
+func aggregatedRoles(v fsm.View, _ *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
 	for o := range v.ByIndex(resource, kinds.ByAggregation, kinds.Aggregated) {
 		keys = append(keys, o.Key)
@@ -54,11 +55,12 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 	return p
 }
 
-// collect returns the rules of the roles that are selected, each rule once, in the order of selectors and names. Of a role
-// that collects too it takes what that collects, not what is stored: two that select each other would swap that for ever.
+// collect returns the rules of the selected roles without duplicates, ordered by selector and then by role name. If a
+// selected role is itself aggregated, collect follows its selectors instead of using its stored rules. Otherwise, two
+// roles that select each other would pass stale rules back and forth forever.
 func collect(v fsm.View, role *rbacv1.ClusterRole) []rbacv1.PolicyRule {
 	var rules []rbacv1.PolicyRule
-	for _, r := range parts(v, role, map[string]bool{role.Name: true}) {
+	for _, r := range selectedRules(v, role, map[string]bool{role.Name: true}) {
 		if !slices.ContainsFunc(rules, func(have rbacv1.PolicyRule) bool { return equality.Semantic.DeepEqual(have, r) }) {
 			rules = append(rules, *r.DeepCopy())
 		}
@@ -66,13 +68,13 @@ func collect(v fsm.View, role *rbacv1.ClusterRole) []rbacv1.PolicyRule {
 	return rules
 }
 
-// parts returns the rules of all that role selects, through other roles as well. seen are the names of those that were
-// looked at.
-func parts(v fsm.View, role *rbacv1.ClusterRole, seen map[string]bool) []rbacv1.PolicyRule {
+// selectedRules returns the rules of all the roles that role selects, directly or through other aggregated roles. seen
+// holds the names of the aggregated roles that have already been visited.
+func selectedRules(v fsm.View, role *rbacv1.ClusterRole, seen map[string]bool) []rbacv1.PolicyRule {
 	var rules []rbacv1.PolicyRule
 	for i := range role.AggregationRule.ClusterRoleSelectors {
 		selector, err := metav1.LabelSelectorAsSelector(&role.AggregationRule.ClusterRoleSelectors[i])
-		if err != nil { // validation keeps such a selector out
+		if err != nil { // validation rejects invalid selectors
 			continue
 		}
 		for o := range v.List(resource, "") {
@@ -84,7 +86,7 @@ func parts(v fsm.View, role *rbacv1.ClusterRole, seen map[string]bool) []rbacv1.
 				rules = append(rules, other.Rules...)
 			default:
 				seen[other.Name] = true
-				rules = append(rules, parts(v, other, seen)...)
+				rules = append(rules, selectedRules(v, other, seen)...)
 			}
 		}
 	}

@@ -36,13 +36,13 @@ func New() controllers.Controller {
 	}
 }
 
-// turn is one plan for one CronJob.
-type turn struct {
+// planner builds one plan for one CronJob.
+type planner struct {
 	plan *controllers.Plan
 	now  time.Time
-	cron *batchv1.CronJob       // as it is stored
-	next *batchv1.CronJobStatus // what the status is to be
-	jobs []*batchv1.Job         // its own
+	cron *batchv1.CronJob       // as stored
+	next *batchv1.CronJobStatus // the new status
+	jobs []*batchv1.Job         // the Jobs that the CronJob controls
 }
 
 func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
@@ -52,7 +52,7 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		return p
 	}
 	c := stored.Value.(*batchv1.CronJob)
-	t := &turn{plan: &p, now: now, cron: c, next: c.Status.DeepCopy()}
+	t := &planner{plan: &p, now: now, cron: c, next: c.Status.DeepCopy()}
 	for o := range v.ByIndex("", kinds.ByOwner, string(c.UID)) {
 		if j, ok := o.Value.(*batchv1.Job); ok && metav1.IsControlledBy(j, c) {
 			t.jobs = append(t.jobs, j)
@@ -63,17 +63,17 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 		next := c.DeepCopy()
 		next.Status = *t.next
 		p.UpdateStatus(resource, next)
-		return p // what is started and forgotten next hangs on what the status says
+		return p // starting and deleting Jobs depends on the status, so it waits for the next plan
 	}
-	t.forget()
+	t.trimHistory()
 	if c.DeletionTimestamp == nil && !ptr.Deref(c.Spec.Suspend, false) {
-		t.follow(v)
+		t.followSchedule(v)
 	}
 	return p
 }
 
-// follow starts what is due, or asks to be planned again when something will be.
-func (t *turn) follow(v fsm.View) {
+// followSchedule starts the Job that is due, if any, and schedules a plan for the next run.
+func (t *planner) followSchedule(v fsm.View) {
 	cal, err := calendarOf(t.cron, t.now)
 	if err != nil {
 		t.record(corev1.EventTypeWarning, "UnparseableSchedule", "unparseable schedule: %q : %s", t.cron.Spec.Schedule, err)
@@ -85,8 +85,9 @@ func (t *turn) follow(v fsm.View) {
 	from := cal.since
 	deadline := t.cron.Spec.StartingDeadlineSeconds
 	if deadline != nil {
-		if open := t.now.Add(-time.Duration(*deadline) * time.Second); open.After(from) {
-			from = open
+		earliestStart := t.now.Add(-time.Duration(*deadline) * time.Second)
+		if earliestStart.After(from) {
+			from = earliestStart
 		}
 	}
 	due, missed := cal.due(from)
@@ -100,15 +101,15 @@ func (t *turn) follow(v fsm.View) {
 		}
 		return
 	}
-	if _, exists := v.Get(fsm.Key{Resource: jobs, Namespace: t.cron.Namespace, Name: nameAt(t.cron, due)}); !exists {
+	if _, exists := v.Get(fsm.Key{Resource: jobs, Namespace: t.cron.Namespace, Name: jobName(t.cron, due)}); !exists {
 		t.start(due)
 	}
 }
 
-// start creates the Job that is due, as far as those that still run let it.
-func (t *turn) start(due time.Time) {
+// start creates the Job that is due, unless the concurrency policy forbids it.
+func (t *planner) start(due time.Time) {
 	for _, j := range t.jobs {
-		if t.active(j.UID) < 0 {
+		if t.activeIndex(j.UID) < 0 {
 			continue
 		}
 		switch t.cron.Spec.ConcurrencyPolicy {
@@ -120,44 +121,45 @@ func (t *turn) start(due time.Time) {
 			t.remove(j)
 		}
 	}
-	j := jobAt(t.cron, due)
+	j := newJob(t.cron, due)
 	t.plan.Create(jobs, j)
 	t.plan.Report(resource, t.cron, corev1.EventTypeNormal, "SuccessfulCreate", "Created job "+j.Name)
 }
 
-func (t *turn) remove(j *batchv1.Job) {
+func (t *planner) remove(j *batchv1.Job) {
 	t.plan.Delete(jobs, j)
 	t.plan.Report(resource, t.cron, corev1.EventTypeNormal, "SuccessfulDelete", "Deleted job "+j.Name)
 }
 
-func (t *turn) record(eventType, reason, format string, args ...any) {
+func (t *planner) record(eventType, reason, format string, args ...any) {
 	t.plan.Record(resource, t.cron, eventType, reason, fmt.Sprintf(format, args...))
 }
 
-// nameAt is the name of the Job that is due at a time.
-func nameAt(c *batchv1.CronJob, due time.Time) string {
+// jobName returns the name of the Job that is due at the given time.
+func jobName(c *batchv1.CronJob, due time.Time) string {
 	return fmt.Sprintf("%s-%d", c.Name, due.Unix()/60)
 }
 
-func jobAt(c *batchv1.CronJob, due time.Time) *batchv1.Job {
+func newJob(c *batchv1.CronJob, due time.Time) *batchv1.Job {
 	template := c.Spec.JobTemplate.DeepCopy()
-	notes := map[string]string{}
-	maps.Copy(notes, template.Annotations)
-	if zone, err := zoneOf(c); err == nil { // it was read before
+	annotations := map[string]string{}
+	maps.Copy(annotations, template.Annotations)
+	if zone, err := zoneOf(c); err == nil { // calendarOf has already reported an invalid zone
 		due = due.In(zone)
 	}
-	notes[batchv1.CronJobScheduledTimestampAnnotation] = due.Format(time.RFC3339)
+	annotations[batchv1.CronJobScheduledTimestampAnnotation] = due.Format(time.RFC3339)
 	return &batchv1.Job{
 		ObjectMeta: metav1.ObjectMeta{
-			Name: nameAt(c, due), Namespace: c.Namespace, Labels: template.Labels, Annotations: notes,
+			Name: jobName(c, due), Namespace: c.Namespace, Labels: template.Labels, Annotations: annotations,
 			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(c, kind)},
 		},
 		Spec: template.Spec,
 	}
 }
 
-// dueOf is when a Job was due, if it was started for a time of the schedule, and not by somebody else.
-func dueOf(c *batchv1.CronJob, j *batchv1.Job) (time.Time, bool) {
+// scheduledTime returns the time for which a Job was scheduled. It returns false for a Job that this controller did not
+// create.
+func scheduledTime(c *batchv1.CronJob, j *batchv1.Job) (time.Time, bool) {
 	due, err := time.Parse(time.RFC3339, j.Annotations[batchv1.CronJobScheduledTimestampAnnotation])
-	return due, err == nil && strings.HasPrefix(j.Name, c.Name+"-") && j.Name == nameAt(c, due)
+	return due, err == nil && strings.HasPrefix(j.Name, c.Name+"-") && j.Name == jobName(c, due)
 }

@@ -189,7 +189,8 @@ func TestMissedStartsBeforeAPause(t *testing.T) {
 
 func TestHistory(t *testing.T) {
 	inWorld(t, "* * * * *", func(s *batchv1.CronJobSpec) {
-		s.SuccessfulJobsHistoryLimit, s.FailedJobsHistoryLimit = ptr.To[int32](1), ptr.To[int32](0)
+		s.SuccessfulJobsHistoryLimit = ptr.To[int32](1)
+		s.FailedJobsHistoryLimit = ptr.To[int32](0)
 	}, func(w *world) {
 		w.pass(3 * time.Minute)
 		w.end(0, batchv1.JobComplete)

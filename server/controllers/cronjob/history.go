@@ -13,84 +13,85 @@ import (
 	"github.com/holt-project/holt/server/objects/jobutil"
 )
 
-// observe brings the status up to what the Jobs say.
-func (t *turn) observe() {
-	there := map[types.UID]bool{}
+// observe updates the status from the current state of the Jobs.
+func (t *planner) observe() {
+	exists := map[types.UID]bool{}
 	for _, j := range t.jobs {
-		there[j.UID] = true
-		if due, ours := dueOf(t.cron, j); ours && (t.next.LastScheduleTime == nil || due.After(t.next.LastScheduleTime.Time)) {
+		exists[j.UID] = true
+		if due, ours := scheduledTime(t.cron, j); ours && (t.next.LastScheduleTime == nil || due.After(t.next.LastScheduleTime.Time)) {
 			at := metav1.NewTime(due.UTC())
 			t.next.LastScheduleTime = &at
 		}
 		t.observeJob(j)
 	}
 	for _, ref := range slices.Clone(t.next.Active) {
-		if !there[ref.UID] {
-			t.forgetActive(ref.UID)
+		if !exists[ref.UID] {
+			t.removeActive(ref.UID)
 			t.record(corev1.EventTypeNormal, "MissingJob", "Active job went missing: %v", ref.Name)
 		}
 	}
 }
 
-func (t *turn) observeJob(j *batchv1.Job) {
-	end := jobutil.End(&j.Status)
-	listed := t.active(j.UID) >= 0
-	_, ours := dueOf(t.cron, j)
+func (t *planner) observeJob(j *batchv1.Job) {
+	outcome := jobutil.End(&j.Status)
+	listed := t.activeIndex(j.UID) >= 0
+	_, ours := scheduledTime(t.cron, j)
 	switch {
-	case end == nil && j.DeletionTimestamp != nil:
-		t.forgetActive(j.UID)
-	case end == nil && !listed && ours:
+	case outcome == nil && j.DeletionTimestamp != nil:
+		t.removeActive(j.UID)
+	case outcome == nil && !listed && ours:
 		t.next.Active = append(t.next.Active, corev1.ObjectReference{
 			APIVersion: batchv1.SchemeGroupVersion.String(), Kind: "Job",
 			Namespace: j.Namespace, Name: j.Name, UID: j.UID, ResourceVersion: j.ResourceVersion})
-	case end == nil && !listed:
+	case outcome == nil && !listed:
 		t.record(corev1.EventTypeWarning, "UnexpectedJob", "Saw a job that the controller did not create or forgot: %s", j.Name)
-	case end != nil && listed:
-		t.forgetActive(j.UID)
-		t.record(corev1.EventTypeNormal, "SawCompletedJob", "Saw completed job: %s, condition: %v", j.Name, end.Type)
+	case outcome != nil && listed:
+		t.removeActive(j.UID)
+		t.record(corev1.EventTypeNormal, "SawCompletedJob", "Saw completed job: %s, condition: %v", j.Name, outcome.Type)
 	}
-	done := j.Status.CompletionTime
-	if end != nil && end.Type == batchv1.JobComplete && done != nil &&
-		(t.next.LastSuccessfulTime == nil || done.After(t.next.LastSuccessfulTime.Time)) {
-		t.next.LastSuccessfulTime = done.DeepCopy()
+	completedAt := j.Status.CompletionTime
+	succeeded := outcome != nil && outcome.Type == batchv1.JobComplete && completedAt != nil
+	if succeeded && (t.next.LastSuccessfulTime == nil || completedAt.After(t.next.LastSuccessfulTime.Time)) {
+		t.next.LastSuccessfulTime = completedAt.DeepCopy()
 	}
 }
 
-func (t *turn) active(uid types.UID) int {
+// activeIndex returns the Job's position in status.active, or -1.
+func (t *planner) activeIndex(uid types.UID) int {
 	return slices.IndexFunc(t.next.Active, func(ref corev1.ObjectReference) bool { return ref.UID == uid })
 }
 
-func (t *turn) forgetActive(uid types.UID) {
-	if i := t.active(uid); i >= 0 {
+func (t *planner) removeActive(uid types.UID) {
+	if i := t.activeIndex(uid); i >= 0 {
 		t.next.Active = slices.Delete(t.next.Active, i, i+1)
 	}
 }
 
-// forget deletes the oldest Jobs that have ended beyond the limits.
-func (t *turn) forget() {
+// trimHistory deletes the oldest finished Jobs that exceed the history limits.
+func (t *planner) trimHistory() {
 	t.trim(batchv1.JobComplete, t.cron.Spec.SuccessfulJobsHistoryLimit)
 	t.trim(batchv1.JobFailed, t.cron.Spec.FailedJobsHistoryLimit)
 }
 
-func (t *turn) trim(end batchv1.JobConditionType, limit *int32) {
+func (t *planner) trim(outcome batchv1.JobConditionType, limit *int32) {
 	if limit == nil {
 		return
 	}
-	var ended []*batchv1.Job
+	var finished []*batchv1.Job
 	for _, j := range t.jobs {
-		if c := jobutil.End(&j.Status); c != nil && c.Type == end && j.DeletionTimestamp == nil {
-			ended = append(ended, j)
+		if c := jobutil.End(&j.Status); c != nil && c.Type == outcome && j.DeletionTimestamp == nil {
+			finished = append(finished, j)
 		}
 	}
-	slices.SortFunc(ended, func(a, b *batchv1.Job) int {
-		return cmp.Or(started(a).Compare(started(b)), cmp.Compare(a.Name, b.Name))
+	slices.SortFunc(finished, func(a, b *batchv1.Job) int {
+		return cmp.Or(startTime(a).Compare(startTime(b)), cmp.Compare(a.Name, b.Name))
 	})
-	for _, j := range ended[:max(0, len(ended)-int(*limit))] {
+	for _, j := range finished[:max(0, len(finished)-int(*limit))] {
 		t.remove(j)
 	}
 }
 
-func started(j *batchv1.Job) time.Time {
+func startTime(j *batchv1.Job) time.Time {
 	if j.Status.StartTime == nil {
 		return j.CreationTimestamp.Time
 	}

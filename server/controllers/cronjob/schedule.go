@@ -9,10 +9,10 @@ import (
 	"github.com/holt-project/holt/server/kinds/cron"
 )
 
-// manyMissed is how many starts may have been missed before users are warned: it may be the clock.
+// manyMissed is the number of missed runs above which the user is warned, because the clock may be wrong.
 const manyMissed = 100
 
-// calendar is a CronJob's schedule and what is behind it.
+// calendar is a CronJob's schedule, together with the period in which runs may be due.
 type calendar struct {
 	*cron.Schedule
 	zone  *time.Location
@@ -33,7 +33,7 @@ func calendarOf(c *batchv1.CronJob, now time.Time) (*calendar, error) {
 	if c.Status.LastScheduleTime != nil {
 		since = c.Status.LastScheduleTime.Time
 	}
-	return &calendar{s, zone, since, now}, nil
+	return &calendar{Schedule: s, zone: zone, since: since, now: now}, nil
 }
 
 func zoneOf(c *batchv1.CronJob) (*time.Location, error) {
@@ -42,7 +42,8 @@ func zoneOf(c *batchv1.CronJob) (*time.Location, error) {
 
 func (c *calendar) after(t time.Time) time.Time { return c.Next(t.In(c.zone)) }
 
-// due returns the last time after from at which a Job should have started by now, and about how many there were.
+// due returns the latest scheduled time between from and now, and an estimate of the number of scheduled times in that
+// period.
 func (c *calendar) due(from time.Time) (last time.Time, missed int64) {
 	first := c.after(from)
 	if first.IsZero() || first.After(c.now) {
@@ -53,8 +54,8 @@ func (c *calendar) due(from time.Time) (last time.Time, missed int64) {
 		return first, 1
 	}
 	gap := second.Sub(first)
-	// The gap is taken for the usual one to come close to now in one step; from there on each time is looked at. After a
-	// longer pause, such as a weekend, there is none; then it begins further back, until there is one.
+	// Assume that the first gap is typical, jump to just before now, and walk through the scheduled times from there. If
+	// the jump lands in a longer gap, such as a weekend, this finds nothing, so start further back until it does.
 	missed = int64(c.now.Sub(first)/gap) + 1
 	for back := int64(2); last.IsZero(); back *= 2 {
 		begin := first.Add(time.Duration(max(0, missed-back)) * gap)
@@ -65,7 +66,7 @@ func (c *calendar) due(from time.Time) (last time.Time, missed int64) {
 	return last, missed
 }
 
-// next is when a Job is due after all that are due by now; zero if none ever is.
+// next returns the first scheduled time after now, or the zero time if there is none.
 func (c *calendar) next() time.Time {
 	if last, missed := c.due(c.since); missed > 0 {
 		return c.after(last)

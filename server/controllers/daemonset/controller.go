@@ -35,14 +35,14 @@ func New() controllers.Controller {
 			resource:         controllers.Self,
 			"pods":           owned,
 			history.Resource: owned,
-			"nodes":          every,
+			"nodes":          allDaemonSets,
 		},
 		Plan: plan,
 	}
 }
 
-// every makes all DaemonSets dirty: a node that changed may be one for any of them.
-func every(v fsm.View, _ *fsm.Object) []fsm.Key {
+// allDaemonSets marks every DaemonSet as dirty, because a change to a node can affect any of them.
+func allDaemonSets(v fsm.View, _ *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
 	for o := range v.List(resource, "") {
 		keys = append(keys, o.Key)
@@ -50,21 +50,21 @@ func every(v fsm.View, _ *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// set plans for one DaemonSet.
-type set struct {
+// planner builds one plan for one DaemonSet.
+type planner struct {
 	plan    *controllers.Plan
 	view    fsm.View
 	now     time.Time
 	ds      *appsv1.DaemonSet
 	ref     metav1.OwnerReference
 	history history.History
-	// hash is the label of pods of the present template.
+	// hash is the value of hashLabel on pods of the current template.
 	hash string
-	spec corev1.PodSpec // the template's, with the tolerations of daemons
-	// places has all nodes, and the deleted nodes that still have pods, ordered by name.
-	places []*place
-	all    []*corev1.Pod
-	made   int // pods by this plan
+	spec corev1.PodSpec // the template's spec, plus the default DaemonSet tolerations
+	// nodes lists all nodes by name, including deleted nodes that still have pods.
+	nodes          []*nodeState
+	pods           []*corev1.Pod
+	generatedNames int // how many pod names this plan has generated
 }
 
 func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
@@ -78,10 +78,10 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	if err != nil || sel.Empty() {
 		return p // Kubernetes also ignores a DaemonSet that selects all pods
 	}
-	s := &set{plan: &p, view: v, now: now, ds: ds, spec: withTolerations(&ds.Spec.Template.Spec),
+	s := &planner{plan: &p, view: v, now: now, ds: ds, spec: withTolerations(&ds.Spec.Template.Spec),
 		ref: *metav1.NewControllerRef(ds, appsv1.SchemeGroupVersion.WithKind("DaemonSet"))}
 	for _, o := range controllers.Claim(v, &p, "pods", ds, s.ref, sel) {
-		s.all = append(s.all, o.Value.(*corev1.Pod))
+		s.pods = append(s.pods, o.Value.(*corev1.Pod))
 	}
 	if len(p.Changes) > 0 {
 		return p // the next plan sees the adopted and released pods
@@ -101,21 +101,28 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	return p
 }
 
-func (s *set) owner(sel labels.Selector) history.Owner {
-	return history.Owner{Object: s.ds, Ref: s.ref, Resource: resource, Selector: sel, Template: &s.ds.Spec.Template,
-		Label: hashLabel, Collisions: s.ds.Status.CollisionCount,
+func (s *planner) owner(sel labels.Selector) history.Owner {
+	return history.Owner{
+		Object:     s.ds,
+		Ref:        s.ref,
+		Resource:   resource,
+		Selector:   sel,
+		Template:   &s.ds.Spec.Template,
+		Label:      hashLabel,
+		Collisions: s.ds.Status.CollisionCount,
 		WithCollisions: func(n int32) fsm.Value {
 			next := s.ds.DeepCopy()
 			next.Status.CollisionCount = &n
 			return next
-		}}
+		},
+	}
 }
 
-// step plans which pods are missing and which are too many; only when none are, the next step of an update.
-func (s *set) step() {
+// step creates missing pods and deletes surplus ones. If that changes nothing, it advances a rolling update.
+func (s *planner) step() {
 	before := len(s.plan.Changes)
-	for _, at := range s.places {
-		s.manage(at)
+	for _, node := range s.nodes {
+		s.manage(node)
 	}
 	if len(s.plan.Changes) > before || s.ds.Spec.UpdateStrategy.Type != appsv1.RollingUpdateDaemonSetStrategyType {
 		return
@@ -124,43 +131,47 @@ func (s *set) step() {
 }
 
 // live reports whether the revision is the current one, or a pod still has it.
-func (s *set) live(r *appsv1.ControllerRevision) bool {
+func (s *planner) live(r *appsv1.ControllerRevision) bool {
 	return r.Name == s.history.Present.Name ||
-		slices.ContainsFunc(s.all, func(p *corev1.Pod) bool { return p.Labels[hashLabel] == r.Labels[hashLabel] })
+		slices.ContainsFunc(s.pods, func(p *corev1.Pod) bool { return p.Labels[hashLabel] == r.Labels[hashLabel] })
 }
 
-// survey finds out how each node stands.
-func (s *set) survey() {
-	byName := map[string]*place{}
+// survey fills in s.nodes.
+func (s *planner) survey() {
+	byName := map[string]*nodeState{}
 	for o := range s.view.List("nodes", "") {
-		node := o.Value.(*corev1.Node)
-		byName[node.Name] = &place{name: node.Name, exists: true}
-		byName[node.Name].wanted, byName[node.Name].tolerated = s.fits(node)
+		n := o.Value.(*corev1.Node)
+		shouldRun, mayKeepRunning := s.fits(n)
+		byName[n.Name] = &nodeState{name: n.Name, exists: true, shouldRun: shouldRun, mayKeepRunning: mayKeepRunning}
 	}
-	for _, pod := range s.all {
+	for _, pod := range s.pods {
 		if podrules.HasEnded(pod) && pod.DeletionTimestamp != nil {
 			continue // its finalizers will be removed by their controllers
 		}
-		name := target(pod)
+		name := targetNode(pod)
 		if byName[name] == nil {
-			byName[name] = &place{name: name}
+			byName[name] = &nodeState{name: name}
 		}
 		byName[name].pods = append(byName[name].pods, pod)
 	}
-	for _, at := range byName {
-		slices.SortFunc(at.pods, oldestFirst)
-		s.places = append(s.places, at)
+	for _, node := range byName {
+		slices.SortFunc(node.pods, oldestFirst)
+		s.nodes = append(s.nodes, node)
 	}
-	slices.SortFunc(s.places, func(a, b *place) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(s.nodes, func(a, b *nodeState) int { return cmp.Compare(a.name, b.name) })
 }
 
-// oldestFirst orders the pods of a node; bound pods come first.
+// oldestFirst orders the pods of a node. Pods that are already scheduled come before those that are not.
 func oldestFirst(a, b *corev1.Pod) int {
-	waits := func(p *corev1.Pod) int {
+	unscheduled := func(p *corev1.Pod) int {
 		if p.Spec.NodeName == "" {
 			return 1
 		}
 		return 0
 	}
-	return cmp.Or(cmp.Compare(waits(a), waits(b)), a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
+	return cmp.Or(
+		cmp.Compare(unscheduled(a), unscheduled(b)),
+		a.CreationTimestamp.Compare(b.CreationTimestamp.Time),
+		cmp.Compare(a.Name, b.Name),
+	)
 }

@@ -56,7 +56,8 @@ func newWorld(t ct.TB, nodes int, ds *appsv1.DaemonSet) *world {
 		w.node(fmt.Sprint("n", i))
 	}
 	c.Create(ds)
-	w.loop, w.sch = c.Loop(daemonset.New()), c.Loop(scheduler.New())
+	w.loop = c.Loop(daemonset.New())
+	w.sch = c.Loop(scheduler.New())
 	return w
 }
 

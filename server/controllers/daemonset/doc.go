@@ -4,7 +4,7 @@
 // binds it. Daemon pods tolerate the taints of an unhealthy node. A rolling update deletes old pods within
 // maxUnavailable, or with maxSurge creates the new pod first.
 //
-// A failed pod is replaced at the earliest ten seconds after its creation. So a node that rejects the pod causes no busy
+// A failed pod is not replaced until ten seconds after its creation, so a node that rejects the pod does not cause a busy
 // loop.
 //
 // The controller holds no state.

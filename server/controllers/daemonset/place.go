@@ -13,40 +13,41 @@ import (
 	"github.com/holt-project/holt/server/objects/podutil"
 )
 
-// place is a node and the DaemonSet's pods that are on it or are meant for it, the oldest first.
-type place struct {
+// nodeState is a node and the DaemonSet's pods that are on it or pinned to it, oldest first.
+type nodeState struct {
 	name   string
 	exists bool
-	// wanted says that a pod is to run here; tolerated, that one that does already may go on.
-	wanted, tolerated bool
-	pods              []*corev1.Pod
+	// shouldRun is true if the node should have a pod. mayKeepRunning is true if a pod that is already there may stay.
+	shouldRun, mayKeepRunning bool
+	pods                      []*corev1.Pod
 }
 
-// kept are the pods that neither ended nor are about to.
-func (at *place) kept() []*corev1.Pod {
-	return slices.DeleteFunc(slices.Clone(at.pods), func(p *corev1.Pod) bool { return !podutil.Active(p) })
+// activePods returns the pods that have not finished and are not being deleted.
+func (node *nodeState) activePods() []*corev1.Pod {
+	return slices.DeleteFunc(slices.Clone(node.pods), func(p *corev1.Pod) bool { return !podutil.Active(p) })
 }
 
-// fits reports whether a pod is to run on the node, and whether one that does may go on.
-func (s *set) fits(node *corev1.Node) (wanted, tolerated bool) {
+// fits reports whether the node should have a pod, and whether a pod that is already there may stay.
+func (s *planner) fits(node *corev1.Node) (shouldRun, mayKeepRunning bool) {
 	if name := s.spec.NodeName; (name != "" && name != node.Name) || !nodeselector.MatchesPod(node, &s.spec) {
 		return false, false
 	}
-	wanted = true
-	tolerated = true
+	shouldRun = true
+	mayKeepRunning = true
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
 		if taint.Effect == corev1.TaintEffectPreferNoSchedule ||
 			slices.ContainsFunc(s.spec.Tolerations, func(t corev1.Toleration) bool { return nodeselector.Tolerates(&t, taint) }) {
 			continue
 		}
-		wanted = false
-		tolerated = tolerated && taint.Effect != corev1.TaintEffectNoExecute
+		shouldRun = false
+		mayKeepRunning = mayKeepRunning && taint.Effect != corev1.TaintEffectNoExecute
 	}
-	return wanted, tolerated
+	return shouldRun, mayKeepRunning
 }
 
-// withTolerations gives daemons what lets them run on nodes that are not well: they are what makes or mends the node.
+// withTolerations returns a copy of spec that tolerates the taints of unhealthy nodes, because daemons are often what
+// sets up or repairs a node.
 func withTolerations(spec *corev1.PodSpec) corev1.PodSpec {
 	out := *spec.DeepCopy()
 	add := func(key string, effect corev1.TaintEffect) {
@@ -69,8 +70,8 @@ func withTolerations(spec *corev1.PodSpec) corev1.PodSpec {
 
 const nameField = "metadata.name"
 
-// target is the node that a pod is on or is meant for.
-func target(pod *corev1.Pod) string {
+// targetNode returns the name of the node that a pod is on or is pinned to.
+func targetNode(pod *corev1.Pod) string {
 	a := pod.Spec.Affinity
 	if pod.Spec.NodeName != "" || a == nil || a.NodeAffinity == nil || a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution == nil {
 		return pod.Spec.NodeName
@@ -85,14 +86,14 @@ func target(pod *corev1.Pod) string {
 	return ""
 }
 
-// make plans a pod for a node.
-func (s *set) make(at *place) {
-	if s.made == burst {
-		return // the rest comes with the next plan, which this one's pods bring about
+// createPod plans a new pod for a node.
+func (s *planner) createPod(node *nodeState) {
+	if s.generatedNames == burst {
+		return // creating these pods triggers another plan, which creates the rest
 	}
 	pod := controllers.PodFromTemplate(&s.ds.Spec.Template, s.ref, s.ds.Namespace, s.freeName())
 	pod.Spec = *s.spec.DeepCopy()
-	pin(&pod.Spec, at.name)
+	pin(&pod.Spec, node.name)
 	if pod.Labels == nil {
 		pod.Labels = map[string]string{}
 	}
@@ -104,18 +105,18 @@ func (s *set) make(at *place) {
 	s.plan.Report(resource, s.ds, corev1.EventTypeNormal, "SuccessfulCreate", "Created pod: "+pod.Name)
 }
 
-// freeName returns a name that no pod has, another one at each call.
-func (s *set) freeName() string {
+// freeName returns an unused pod name. Each call returns a different one.
+func (s *planner) freeName() string {
 	for {
-		name := controllers.GeneratedName(s.ref, s.view.Revision(), s.made)
-		s.made++
+		name := controllers.GeneratedName(s.ref, s.view.Revision(), s.generatedNames)
+		s.generatedNames++
 		if _, taken := s.view.Get(fsm.Key{Resource: "pods", Namespace: s.ds.Namespace, Name: name}); !taken {
 			return name
 		}
 	}
 }
 
-// pin lets a pod run on one node only. What the template required of nodes is fulfilled there already.
+// pin restricts a pod to one node. It replaces the template's required node affinity, which that node already satisfies.
 func pin(spec *corev1.PodSpec, node string) {
 	if spec.Affinity == nil {
 		spec.Affinity = &corev1.Affinity{}
@@ -123,7 +124,8 @@ func pin(spec *corev1.PodSpec, node string) {
 	if spec.Affinity.NodeAffinity == nil {
 		spec.Affinity.NodeAffinity = &corev1.NodeAffinity{}
 	}
+	byName := corev1.NodeSelectorRequirement{Key: nameField, Operator: corev1.NodeSelectorOpIn, Values: []string{node}}
 	spec.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution = &corev1.NodeSelector{
-		NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchFields: []corev1.NodeSelectorRequirement{
-			{Key: nameField, Operator: corev1.NodeSelectorOpIn, Values: []string{node}}}}}}
+		NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchFields: []corev1.NodeSelectorRequirement{byName}}},
+	}
 }

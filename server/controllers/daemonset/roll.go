@@ -5,8 +5,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
-// surgeOf is how many of desired nodes may have a new pod beside an old one that serves.
-func (s *set) surgeOf(desired int) int {
+// maxSurge returns how many of the desired nodes may run a new pod next to an available old one.
+func (s *planner) maxSurge(desired int) int {
 	r := s.ds.Spec.UpdateStrategy.RollingUpdate
 	if r == nil {
 		return 0
@@ -14,15 +14,15 @@ func (s *set) surgeOf(desired int) int {
 	return scaled(r.MaxSurge, desired)
 }
 
-// unavailableOf is how many of desired nodes may be without a pod that serves.
-func (s *set) unavailableOf(desired int) int {
+// maxUnavailable returns how many of the desired nodes may be without an available pod.
+func (s *planner) maxUnavailable(desired int) int {
 	r := s.ds.Spec.UpdateStrategy.RollingUpdate
 	if r == nil {
 		return 1
 	}
 	n := scaled(r.MaxUnavailable, desired)
-	if n == 0 && s.surgeOf(desired) == 0 {
-		return 1 // or the update would never move
+	if n == 0 && s.maxSurge(desired) == 0 {
+		return 1 // otherwise the update could never make progress
 	}
 	return n
 }
@@ -33,33 +33,33 @@ func scaled(v *intstr.IntOrString, total int) int {
 	}
 	n, err := intstr.GetScaledValueFromIntOrPercent(v, total, true)
 	if err != nil {
-		return 0 // refused by validation
+		return 0 // validation rejects such values
 	}
 	return n
 }
 
-func (s *set) desired() int {
+func (s *planner) desired() int {
 	n := 0
-	for _, at := range s.places {
-		if at.wanted {
+	for _, node := range s.nodes {
+		if node.shouldRun {
 			n++
 		}
 	}
 	return n
 }
 
-// roll takes one step of a rolling update. Each node has one pod of each template at most by now.
-func (s *set) roll() {
-	if s.surgeOf(s.desired()) > 0 {
+// roll takes one step of a rolling update. At this point, each node has at most one old and one new pod.
+func (s *planner) roll() {
+	if s.maxSurge(s.desired()) > 0 {
 		s.rollBySurge()
 		return
 	}
 	s.rollByDeletion()
 }
 
-// pair returns the node's pods of the present and of an old template, as far as they are not going.
-func (s *set) pair(at *place) (newer, older *corev1.Pod) {
-	for _, pod := range at.pods {
+// pair returns the node's pod of the current template and its pod of an old template. It ignores terminating pods.
+func (s *planner) pair(node *nodeState) (newer, older *corev1.Pod) {
+	for _, pod := range node.pods {
 		switch {
 		case pod.DeletionTimestamp != nil:
 		case s.updated(pod):
@@ -71,68 +71,75 @@ func (s *set) pair(at *place) (newer, older *corev1.Pod) {
 	return newer, older
 }
 
-// rollByDeletion deletes old pods: those that do not serve anyway, and of the others as many as may be missing.
-func (s *set) rollByDeletion() {
-	missing := 0
+// rollByDeletion deletes all old pods that are unavailable, and as many available ones as maxUnavailable allows.
+func (s *planner) rollByDeletion() {
+	unavailable := 0
 	var candidates []*corev1.Pod
-	for _, at := range s.places {
-		if !at.wanted && len(at.pods) == 0 {
+	for _, node := range s.nodes {
+		if !node.shouldRun && len(node.pods) == 0 {
 			continue
 		}
-		newer, older := s.pair(at)
+		newer, older := s.pair(node)
 		switch {
 		case older == nil:
 			if newer == nil || !s.available(newer) {
-				missing++
+				unavailable++
 			}
 		case !s.available(older):
-			s.delete(older)
-			missing++
+			s.deletePod(older)
+			unavailable++
 		default:
 			candidates = append(candidates, older)
 		}
 	}
-	for _, pod := range candidates[:max(0, min(s.unavailableOf(s.desired())-missing, len(candidates)))] {
-		s.delete(pod)
+	allowed := s.maxUnavailable(s.desired()) - unavailable
+	for _, pod := range firstN(candidates, allowed) {
+		s.deletePod(pod)
 	}
 }
 
-// rollBySurge makes new pods beside old ones, where these do not serve at once, and elsewhere as many as there may be.
-// Old pods on nodes that are not to have one any more go last, when as many as are wanted serve elsewhere.
-func (s *set) rollBySurge() {
+// rollBySurge creates new pods next to old ones. It does so immediately where the old pod is unavailable, and elsewhere
+// as far as maxSurge allows. An available old pod on a node that should not have a pod is deleted last, once enough pods
+// are available on other nodes.
+func (s *planner) rollBySurge() {
 	surging := 0
-	serving := 0
-	var candidates []*place
+	availableCount := 0
+	var candidates []*nodeState
 	var leaving []*corev1.Pod
-	for _, at := range s.places {
-		newer, older := s.pair(at)
-		if pod := first(older, newer); pod != nil && s.available(pod) {
-			serving++
+	for _, node := range s.nodes {
+		newer, older := s.pair(node)
+		if pod := firstNonNil(older, newer); pod != nil && s.available(pod) {
+			availableCount++
 		}
 		switch {
 		case older == nil:
 		case newer != nil:
-			surging++ // manage deletes the old one as soon as the new one serves
-		case !at.wanted && !s.available(older):
-			s.delete(older)
-		case !at.wanted:
+			surging++ // manage deletes the old one as soon as the new one is available
+		case !node.shouldRun && !s.available(older):
+			s.deletePod(older)
+		case !node.shouldRun:
 			leaving = append(leaving, older)
 		case !s.available(older):
-			s.make(at)
+			s.createPod(node)
 		default:
-			candidates = append(candidates, at)
+			candidates = append(candidates, node)
 		}
 	}
 	desired := s.desired()
-	for _, pod := range leaving[:max(0, min(serving-desired, len(leaving)))] {
-		s.delete(pod)
+	for _, pod := range firstN(leaving, availableCount-desired) {
+		s.deletePod(pod)
 	}
-	for _, at := range candidates[:max(0, min(s.surgeOf(desired)-surging, len(candidates)))] {
-		s.make(at)
+	for _, node := range firstN(candidates, s.maxSurge(desired)-surging) {
+		s.createPod(node)
 	}
 }
 
-func first(a, b *corev1.Pod) *corev1.Pod {
+// firstN returns up to n items from the start of the list. n may be negative.
+func firstN[T any](items []T, n int) []T {
+	return items[:max(0, min(n, len(items)))]
+}
+
+func firstNonNil(a, b *corev1.Pod) *corev1.Pod {
 	if a != nil {
 		return a
 	}

@@ -7,13 +7,13 @@ import (
 	"github.com/holt-project/holt/server/objects/podutil"
 )
 
-func (s *set) writeStatus() {
+func (s *planner) writeStatus() {
 	next := s.ds.DeepCopy()
 	was := &s.ds.Status
 	next.Status = appsv1.DaemonSetStatus{ObservedGeneration: s.ds.Generation, CollisionCount: was.CollisionCount, Conditions: was.Conditions}
-	for _, at := range s.places {
-		if at.exists {
-			s.count(&next.Status, at)
+	for _, node := range s.nodes {
+		if node.exists {
+			s.count(&next.Status, node)
 		}
 	}
 	next.Status.NumberUnavailable = next.Status.DesiredNumberScheduled - next.Status.NumberAvailable
@@ -22,20 +22,20 @@ func (s *set) writeStatus() {
 	}
 }
 
-// count adds a node, by its oldest pod.
-func (s *set) count(status *appsv1.DaemonSetStatus, at *place) {
-	if !at.wanted {
-		if len(at.pods) > 0 {
+// count adds a node to the status. Only the node's oldest pod is considered.
+func (s *planner) count(status *appsv1.DaemonSetStatus, node *nodeState) {
+	if !node.shouldRun {
+		if len(node.pods) > 0 {
 			status.NumberMisscheduled++
 		}
 		return
 	}
 	status.DesiredNumberScheduled++
-	if len(at.pods) == 0 {
+	if len(node.pods) == 0 {
 		return
 	}
 	status.CurrentNumberScheduled++
-	pod := at.pods[0]
+	pod := node.pods[0]
 	if podutil.Ready(pod) {
 		status.NumberReady++
 		if s.available(pod) {

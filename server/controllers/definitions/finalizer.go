@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// batch bounds how many objects one plan deletes.
-	batch = 500
-	// delay is how long the objects outlast their definition's deletionTimestamp, which has whole seconds. kubectl delete -f
-	// of a file that begins with the definition needs that time to find the objects. In Kubernetes it finds the first ones.
-	delay = 2 * time.Second
+	// maxDeletesPerPlan limits how many objects one plan deletes.
+	maxDeletesPerPlan = 500
+	// deletionDelay is how long custom objects remain after their CRD's deletionTimestamp, which is rounded to whole
+	// seconds. When a file starts with the CRD, kubectl delete -f needs that time to find the objects that follow. In
+	// Kubernetes, it finds the first few of them.
+	deletionDelay = 2 * time.Second
 )
 
-// NewFinalizer returns the controller that deletes the objects of deleted definitions.
+// NewFinalizer returns the controller that deletes the objects of deleted CRDs.
 func NewFinalizer() controllers.Controller {
 	return controllers.Controller{
 		Name: "crd-finalizer",
@@ -43,32 +44,32 @@ func finalizing(d *definition) bool {
 
 func planDeletion(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	var p controllers.Plan
-	stored, defined := v.Get(key)
-	if defined && !finalizing(stored.Value.(*definition)) {
+	stored, crdExists := v.Get(key)
+	if crdExists && !finalizing(stored.Value.(*definition)) {
 		return p
 	}
-	var begin time.Time
-	if defined {
-		begin = stored.Value.GetDeletionTimestamp().Add(delay)
+	var deleteAt time.Time
+	if crdExists {
+		deleteAt = stored.Value.GetDeletionTimestamp().Add(deletionDelay)
 	}
 	empty := true
 	for o := range v.List(kinds.CustomObjects+key.Name, "") {
 		empty = false
 		switch {
-		case now.Before(begin):
-			p.At(begin)
+		case now.Before(deleteAt):
+			p.At(deleteAt)
 			return p
-		case len(p.Changes) == batch:
+		case len(p.Changes) == maxDeletesPerPlan:
 			return p
 		case o.Value.GetDeletionTimestamp() == nil:
 			p.Delete(o.Resource, o.Value)
-		case !defined: // no client can reach the object to remove its finalizers
+		case !crdExists: // no client can reach the object to remove its finalizers
 			next := o.Value.DeepCopyObject().(fsm.Value)
 			next.SetFinalizers(nil)
 			p.Update(o.Resource, next)
 		}
 	}
-	if defined && empty {
+	if crdExists && empty {
 		next := stored.Value.(*definition).DeepCopy()
 		apihelpers.CRDRemoveFinalizer(next, apiextensionsv1.CustomResourceCleanupFinalizer)
 		p.Update(kinds.Definitions, next)

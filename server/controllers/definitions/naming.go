@@ -21,7 +21,7 @@ type (
 	condition  = apiextensionsv1.CustomResourceDefinitionCondition
 )
 
-// NewNaming returns the naming controller. Its keys are API groups, so one plan sees all rivals for a name.
+// NewNaming returns the naming controller. Its keys are API groups, so one plan sees all CRDs that compete for a name.
 func NewNaming(reg *kinds.Registry) controllers.Controller {
 	return controllers.Controller{
 		Name: "crd-naming-controller",
@@ -32,7 +32,7 @@ func NewNaming(reg *kinds.Registry) controllers.Controller {
 	}
 }
 
-// holders maps names to the definitions that have them.
+// holders maps names to the CRDs that hold them.
 type holders map[string]string
 
 func (h holders) give(holder string, names ...string) {
@@ -65,7 +65,8 @@ func planGroup(reg *kinds.Registry, v fsm.View, group string, now time.Time) con
 		d := o.Value.(*definition)
 		next := *d
 		next.Status = *d.Status.DeepCopy()
-		setConditions(&next, used.accept(&next), now)
+		namesAccepted := used.accept(&next)
+		setConditions(&next, namesAccepted, now)
 		if !reflect.DeepEqual(&next.Status, &d.Status) {
 			p.UpdateStatus(kinds.Definitions, next.DeepCopy())
 		}
@@ -79,7 +80,9 @@ func (g groupNames) accept(d *definition) condition {
 	take := func(h holders, reason string, names ...string) bool {
 		for _, name := range names {
 			if holder, taken := h[name]; taken && holder != d.Name {
-				c.Status, c.Reason, c.Message = apiextensionsv1.ConditionFalse, reason, fmt.Sprintf("%q is already in use", name)
+				c.Status = apiextensionsv1.ConditionFalse
+				c.Reason = reason
+				c.Message = fmt.Sprintf("%q is already in use", name)
 				return false
 			}
 		}
@@ -107,7 +110,7 @@ func (g groupNames) accept(d *definition) condition {
 	return c
 }
 
-// setConditions keeps an established definition established, even if a new name conflicts.
+// setConditions updates the conditions of a CRD. An established CRD stays established, even if a new name conflicts.
 func setConditions(d *definition, names condition, now time.Time) {
 	set := func(t apiextensionsv1.CustomResourceDefinitionConditionType, status apiextensionsv1.ConditionStatus, reason, message string) {
 		c := condition{Type: t, Status: status, Reason: reason, Message: message, ObservedGeneration: d.Generation,

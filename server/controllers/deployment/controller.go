@@ -39,8 +39,8 @@ func New() controllers.Controller {
 	}
 }
 
-// deploymentOf makes the Deployment of a pod dirty: how far a rollout may go depends on which pods there are and which
-// of them are available.
+// deploymentOf marks a pod's Deployment as dirty, because the next step of a rollout depends on which pods exist and
+// which of them are available.
 func deploymentOf(v fsm.View, o *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
 	for _, rs := range controllers.ControllerOf("ReplicaSet", replicaSets)(v, o) {
@@ -51,15 +51,15 @@ func deploymentOf(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// observed is what is there, and what it allows.
+// observed is the current state of a Deployment and its ReplicaSets.
 type observed struct {
 	view fsm.View
 	now  time.Time
 	d    *appsv1.Deployment
 	all  []*appsv1.ReplicaSet // claimed, oldest first
-	new  *appsv1.ReplicaSet   // of the present template; nil if it is not there yet
+	new  *appsv1.ReplicaSet   // has the current template; nil if it does not exist yet
 	old  []*appsv1.ReplicaSet // all but new, oldest first
-	// counts has the result of count for each ReplicaSet.
+	// counts caches the result of count for each ReplicaSet.
 	counts map[types.UID]podCounts
 }
 
@@ -79,27 +79,29 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	d := stored.Value.(*appsv1.Deployment)
 	sel, err := metav1.LabelSelectorAsSelector(d.Spec.Selector)
 	if err != nil {
-		return p // refused by validation; nothing can be selected
+		return p // validation rejects invalid selectors
 	}
 	ref := *metav1.NewControllerRef(d, appsv1.SchemeGroupVersion.WithKind("Deployment"))
 	state := &observed{view: v, now: now, d: d, counts: map[types.UID]podCounts{}}
 	claimed := controllers.Claim(v, &p, replicaSets, d, ref, sel)
 	if len(p.Changes) > 0 {
-		return p // the next plan counts on what was adopted and released
+		return p // the next plan sees the adopted and released ReplicaSets
 	}
 	for _, o := range claimed {
 		state.all = append(state.all, o.Value.(*appsv1.ReplicaSet))
 	}
 	state.split()
 	if d.DeletionTimestamp == nil {
-		(&rollout{d, state, &p}).step(ref)
+		r := &rollout{d: d, state: state, plan: &p}
+		r.step(ref)
 	}
-	(&report{d, state, &p}).writeStatus()
+	status := &statusPlanner{d: d, state: state, plan: &p}
+	status.writeStatus()
 	p.Rest = controllers.RestAfter(int(d.Status.Replicas))
 	return p
 }
 
-// split finds the ReplicaSet of the present template among all.
+// split sorts the ReplicaSets, and separates the one with the current template from the old ones.
 func (r *observed) split() {
 	slices.SortFunc(r.all, func(a, b *appsv1.ReplicaSet) int {
 		return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
@@ -113,7 +115,7 @@ func (r *observed) split() {
 	}
 }
 
-// step plans the next step towards the specification.
+// step plans the next step toward the Deployment's spec.
 func (r *rollout) step(ref metav1.OwnerReference) {
 	switch {
 	case r.d.Spec.Paused:
@@ -124,8 +126,8 @@ func (r *rollout) step(ref metav1.OwnerReference) {
 			return
 		}
 		r.createNew(ref)
-	case r.keepRevision():
-		// The annotations come first; the next plan goes on from there.
+	case r.syncRevision():
+		// syncRevision has planned an update. The rollout continues in the next plan.
 	case r.d.Spec.Strategy.Type == appsv1.RecreateDeploymentStrategyType:
 		r.recreate()
 		r.cleanUp()
@@ -137,21 +139,21 @@ func (r *rollout) step(ref metav1.OwnerReference) {
 	}
 }
 
-// available counts the pods of a ReplicaSet that are available and stay so when it has come to its present size: those
-// that are not go first. It looks at the pods, because the ReplicaSet's status may be older than they. How long they must
-// have been ready is for the ReplicaSet to say: it may be older than what the Deployment says now.
+// available counts the available pods that a ReplicaSet will still have once it reaches its desired size, given that
+// unavailable pods are deleted first. It reads the pods themselves, because the ReplicaSet's status may be stale. It uses
+// the ReplicaSet's minReadySeconds, which may be an older value than the Deployment's.
 func (r *observed) available(rs *appsv1.ReplicaSet) int32 {
 	return min(r.count(rs).available, *rs.Spec.Replicas)
 }
 
-// held counts the pods that a ReplicaSet has or is about to have, whichever is more.
-func (r *observed) held(rs *appsv1.ReplicaSet) int32 {
+// maxPods returns the number of active pods that a ReplicaSet has or its desired size, whichever is larger.
+func (r *observed) maxPods(rs *appsv1.ReplicaSet) int32 {
 	return max(r.count(rs).active, *rs.Spec.Replicas)
 }
 
 type podCounts struct{ active, available int32 }
 
-// count reads the pods of a ReplicaSet once in a plan.
+// count counts the pods of a ReplicaSet. It reads them only once per plan.
 func (r *observed) count(rs *appsv1.ReplicaSet) podCounts {
 	n, counted := r.counts[rs.UID]
 	if counted {
@@ -170,7 +172,7 @@ func (r *observed) count(rs *appsv1.ReplicaSet) podCounts {
 	return n
 }
 
-// pods returns the pods that a ReplicaSet controls, also those that terminate.
+// pods returns the pods that a ReplicaSet controls, including terminating ones.
 func (r *observed) pods(rs *appsv1.ReplicaSet) []*corev1.Pod {
 	var pods []*corev1.Pod
 	for o := range r.view.ByIndex("", kinds.ByOwner, string(rs.UID)) {

@@ -42,19 +42,19 @@ func sameTemplate(a, b *corev1.PodTemplateSpec) bool {
 	return equality.Semantic.DeepEqual(a, b)
 }
 
-// templateHash names a template; collisions makes another name for the same one.
+// templateHash returns the hash that identifies a template. A different collision count gives a different hash.
 func templateHash(t *corev1.PodTemplateSpec, collisions int32) string {
 	h := fnv.New32a()
 	data, err := json.Marshal(t)
 	if err != nil {
-		data = []byte(t.String()) // a template came out of JSON; this cannot happen
+		data = []byte(t.String()) // unreachable, because the template was decoded from JSON
 	}
 	h.Write(data)
 	fmt.Fprint(h, collisions)
 	return rand.SafeEncodeString(strconv.FormatUint(uint64(h.Sum32()), 10))
 }
 
-// newReplicaSetName is the name that the ReplicaSet of the present template gets.
+// newReplicaSetName returns the name for the ReplicaSet of the current template.
 func newReplicaSetName(d *appsv1.Deployment) string {
 	return controllers.ChildName(d.Name, "-"+templateHash(&d.Spec.Template, ptr.Deref(d.Status.CollisionCount, 0)))
 }
@@ -75,35 +75,38 @@ func (r *observed) nextRevision() int64 {
 	return highest + 1
 }
 
-// createNew makes the ReplicaSet of the present template.
+// createNew creates the ReplicaSet of the current template.
 func (r *rollout) createNew(ref metav1.OwnerReference) {
-	var collisions int32
-	if r.d.Status.CollisionCount != nil {
-		collisions = *r.d.Status.CollisionCount
-	}
+	collisions := ptr.Deref(r.d.Status.CollisionCount, 0)
 	hash := templateHash(&r.d.Spec.Template, collisions)
 	name := newReplicaSetName(r.d)
 	if _, taken := r.state.view.Get(fsm.Key{Resource: replicaSets, Namespace: r.d.Namespace, Name: name}); taken {
-		r.countCollision(collisions) // another template with the same hash, or somebody else's ReplicaSet
+		r.countCollision(collisions) // the name belongs to another template with the same hash, or to another owner
 		return
 	}
 	template := *r.d.Spec.Template.DeepCopy()
-	template.Labels = with(template.Labels, hashLabel, hash)
+	template.Labels = withEntry(template.Labels, hashLabel, hash)
 	selector := r.d.Spec.Selector.DeepCopy()
-	selector.MatchLabels = with(selector.MatchLabels, hashLabel, hash)
+	selector.MatchLabels = withEntry(selector.MatchLabels, hashLabel, hash)
 	replicas := r.state.newReplicas(0)
 	rs := &appsv1.ReplicaSet{
 		ObjectMeta: metav1.ObjectMeta{
-			Name: name, Namespace: r.d.Namespace, Labels: template.Labels,
+			Name:            name,
+			Namespace:       r.d.Namespace,
+			Labels:          template.Labels,
 			Annotations:     r.annotations(nil, r.state.nextRevision()),
 			OwnerReferences: []metav1.OwnerReference{ref},
 		},
 		Spec: appsv1.ReplicaSetSpec{
-			Replicas: &replicas, MinReadySeconds: r.d.Spec.MinReadySeconds, Selector: selector, Template: template,
+			Replicas:        &replicas,
+			MinReadySeconds: r.d.Spec.MinReadySeconds,
+			Selector:        selector,
+			Template:        template,
 		},
 	}
 	r.plan.Create(replicaSets, rs)
-	r.plan.Refused = (&report{r.d, r.state, r.plan}).refused
+	status := &statusPlanner{d: r.d, state: r.state, plan: r.plan}
+	r.plan.Refused = status.createRejected
 	r.recordScale("up", rs.Name, 0, replicas)
 }
 
@@ -114,7 +117,7 @@ func (r *rollout) countCollision(collisions int32) {
 	r.plan.UpdateStatus(resource, d)
 }
 
-func with(m map[string]string, key, value string) map[string]string {
+func withEntry(m map[string]string, key, value string) map[string]string {
 	m = maps.Clone(m)
 	if m == nil {
 		m = map[string]string{}
@@ -123,10 +126,10 @@ func with(m map[string]string, key, value string) map[string]string {
 	return m
 }
 
-// annotations are those of the new ReplicaSet: the Deployment's own, the revision, and the sizes by which a later
-// change of the Deployment's scale is told from a rollout. present are the ReplicaSet's as it is.
-func (r *rollout) annotations(present map[string]string, rev int64) map[string]string {
-	a := maps.Clone(present)
+// annotations returns the annotations for the new ReplicaSet. To its existing ones, it adds those of the Deployment, the
+// revision, and the sizes that later distinguish a scaled Deployment from a rollout.
+func (r *rollout) annotations(existing map[string]string, rev int64) map[string]string {
+	a := maps.Clone(existing)
 	if a == nil {
 		a = map[string]string{}
 	}
@@ -135,16 +138,16 @@ func (r *rollout) annotations(present map[string]string, rev int64) map[string]s
 			a[k] = v
 		}
 	}
-	if was := a[revisionAnnotation]; was != "" && was != strconv.FormatInt(rev, 10) {
-		a[historyAnnotation] = remember(a[historyAnnotation], was)
+	if previous := a[revisionAnnotation]; previous != "" && previous != strconv.FormatInt(rev, 10) {
+		a[historyAnnotation] = appendRevision(a[historyAnnotation], previous)
 	}
 	a[revisionAnnotation] = strconv.FormatInt(rev, 10)
 	r.setSizes(a)
 	return a
 }
 
-// remember adds a revision to those that a ReplicaSet had, and drops the oldest that are too many.
-func remember(history, revision string) string {
+// appendRevision adds a revision to a ReplicaSet's revision history, and drops the oldest ones if it gets too long.
+func appendRevision(history, revision string) string {
 	if slices.Contains(strings.Split(history, ","), revision) {
 		return history
 	}
@@ -160,9 +163,9 @@ func (r *rollout) setSizes(a map[string]string) {
 	a[maxAnnotation] = strconv.Itoa(int(*r.d.Spec.Replicas + r.state.maxSurge()))
 }
 
-// keepRevision brings the annotations of ReplicaSet and Deployment up to date and reports whether it had to. A
-// rollback makes an old ReplicaSet the new one: it gets the next revision.
-func (r *rollout) keepRevision() bool {
+// syncRevision updates the annotations of the Deployment and its new ReplicaSet, and reports whether it planned a change.
+// After a rollback, an old ReplicaSet becomes the new one and gets the next revision number.
+func (r *rollout) syncRevision() bool {
 	rev := max(revision(r.state.new), r.state.nextRevision())
 	changed := false
 	want := r.annotations(r.state.new.Annotations, rev)
@@ -180,22 +183,23 @@ func (r *rollout) keepRevision() bool {
 	}
 	if text := strconv.FormatInt(rev, 10); r.d.Annotations[revisionAnnotation] != text {
 		d := r.d.DeepCopy()
-		d.Annotations = with(d.Annotations, revisionAnnotation, text)
+		d.Annotations = withEntry(d.Annotations, revisionAnnotation, text)
 		r.plan.Update(resource, d)
 		changed = true
 	}
 	return changed
 }
 
-// cleanUp removes the oldest revisions that hold no pods, beyond the limit, once the rollout is done.
+// cleanUp deletes the oldest empty ReplicaSets that exceed revisionHistoryLimit, once the rollout is complete.
 func (r *rollout) cleanUp() {
 	if !r.state.complete() || r.d.Spec.RevisionHistoryLimit == nil {
 		return
 	}
 	var idle []*appsv1.ReplicaSet
 	for _, rs := range r.state.old {
-		if rs.Status.Replicas == 0 && *rs.Spec.Replicas == 0 && rs.Generation <= rs.Status.ObservedGeneration &&
-			rs.DeletionTimestamp == nil {
+		empty := rs.Status.Replicas == 0 && *rs.Spec.Replicas == 0
+		statusIsCurrent := rs.Generation <= rs.Status.ObservedGeneration
+		if empty && statusIsCurrent && rs.DeletionTimestamp == nil {
 			idle = append(idle, rs)
 		}
 	}

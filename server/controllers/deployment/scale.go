@@ -13,7 +13,8 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// maxSurge and maxUnavailable are in pods. Both zero would never move: Kubernetes then takes one unavailable.
+// maxSurge and maxUnavailable return numbers of pods. If both were zero, the rollout could not make progress, so
+// maxUnavailable is 1 in that case, as in Kubernetes.
 func (r *observed) maxSurge() int32 {
 	surge, _ := r.limits()
 	return surge
@@ -37,53 +38,53 @@ func (r *observed) limits() (surge, unavailable int32) {
 	return surge, unavailable
 }
 
-func scaled(v *intstr.IntOrString, total int32, up bool) int32 {
+func scaled(v *intstr.IntOrString, total int32, roundUp bool) int32 {
 	if v == nil {
 		return 0
 	}
-	n, err := intstr.GetScaledValueFromIntOrPercent(v, int(total), up)
+	n, err := intstr.GetScaledValueFromIntOrPercent(v, int(total), roundUp)
 	if err != nil {
-		return 0 // refused by validation
+		return 0 // validation rejects such values
 	}
 	return int32(n)
 }
 
-func specSum(sets []*appsv1.ReplicaSet) (n int32) {
+func desiredTotal(sets []*appsv1.ReplicaSet) (n int32) {
 	for _, rs := range sets {
 		n += *rs.Spec.Replicas
 	}
 	return n
 }
 
-// newReplicas is how large the new ReplicaSet, now of size has, may be at present.
-func (r *observed) newReplicas(has int32) int32 {
+// newReplicas returns how large the new ReplicaSet may be right now, given its current size.
+func (r *observed) newReplicas(current int32) int32 {
 	want := *r.d.Spec.Replicas
 	if r.d.Spec.Strategy.Type != appsv1.RollingUpdateDeploymentStrategyType {
 		return want
 	}
-	return max(has, min(has+r.room(), want))
+	return max(current, min(current+r.room(), want))
 }
 
-// room is how many more pods there may be at present.
+// room returns how many more pods can be created without exceeding maxSurge.
 func (r *observed) room() int32 {
 	room := *r.d.Spec.Replicas + r.maxSurge()
 	for _, rs := range r.all {
-		room -= r.held(rs)
+		room -= r.maxPods(rs)
 	}
 	return max(0, room)
 }
 
-// roll takes one step of a rolling update: up with the new one as far as there is room, else down with the old ones
-// as far as enough pods are available.
+// roll takes one step of a rolling update. It scales up the new ReplicaSet if there is room. Otherwise, it scales down
+// the old ones as far as maxUnavailable allows.
 func (r *rollout) roll() {
-	has := *r.state.new.Spec.Replicas
-	if target := r.state.target(has); target != has {
+	current := *r.state.new.Spec.Replicas
+	if target := r.state.target(current); target != current {
 		r.scaleTo(r.state.new, target)
 		return
 	}
 	minAvailable := *r.d.Spec.Replicas - r.state.maxUnavailable()
-	spare := specSum(r.state.old) + r.state.available(r.state.new) - minAvailable
-	if specSum(r.state.old) == 0 || spare <= 0 {
+	spare := desiredTotal(r.state.old) + r.state.available(r.state.new) - minAvailable
+	if desiredTotal(r.state.old) == 0 || spare <= 0 {
 		return
 	}
 	available := int32(0)
@@ -94,19 +95,19 @@ func (r *rollout) roll() {
 	r.dropOld(min(spare, available-minAvailable))
 }
 
-func (r *observed) target(has int32) int32 {
-	if has > *r.d.Spec.Replicas {
+func (r *observed) target(current int32) int32 {
+	if current > *r.d.Spec.Replicas {
 		return *r.d.Spec.Replicas
 	}
-	return r.newReplicas(has)
+	return r.newReplicas(current)
 }
 
-// dropUnhealthy takes away old pods that are not available anyway, at most limit, and returns how many.
+// dropUnhealthy scales down the old ReplicaSets by up to limit unavailable pods, and returns how many it removed.
 func (r *rollout) dropUnhealthy(limit int32) int32 {
 	var dropped int32
 	for _, rs := range r.state.old {
-		sick := *rs.Spec.Replicas - r.state.available(rs)
-		if n := min(sick, limit-dropped); n > 0 {
+		unavailable := *rs.Spec.Replicas - r.state.available(rs)
+		if n := min(unavailable, limit-dropped); n > 0 {
 			r.scaleTo(rs, *rs.Spec.Replicas-n)
 			dropped += n
 		}
@@ -114,7 +115,7 @@ func (r *rollout) dropUnhealthy(limit int32) int32 {
 	return dropped
 }
 
-// dropOld takes away available old pods, at most limit, from the oldest ReplicaSets first.
+// dropOld scales down the old ReplicaSets by up to limit available pods, starting with the oldest ReplicaSet.
 func (r *rollout) dropOld(limit int32) {
 	for _, rs := range r.state.old {
 		if n := min(*rs.Spec.Replicas, limit); n > 0 && !r.planned(rs) {
@@ -124,7 +125,7 @@ func (r *rollout) dropOld(limit int32) {
 	}
 }
 
-// planned reports whether this plan changes rs already: one object is changed once in a plan.
+// planned reports whether this plan already changes rs. A plan must not change the same object twice.
 func (r *rollout) planned(rs *appsv1.ReplicaSet) bool {
 	for _, ch := range r.plan.Changes {
 		if ch.Resource == replicaSets && ch.Object.GetUID() == rs.UID {
@@ -134,7 +135,7 @@ func (r *rollout) planned(rs *appsv1.ReplicaSet) bool {
 	return false
 }
 
-// recreate brings the old ones to nothing and only then the new one up.
+// recreate scales the old ReplicaSets to zero, and scales up the new one once their pods have stopped.
 func (r *rollout) recreate() {
 	switch {
 	case !r.state.oldIsGone():
@@ -173,15 +174,15 @@ func (r *observed) wasScaled() bool {
 		if *rs.Spec.Replicas == 0 {
 			continue
 		}
-		if was, err := strconv.Atoi(rs.Annotations[desiredAnnotation]); err == nil && int32(was) != *r.d.Spec.Replicas {
+		if previous, err := strconv.Atoi(rs.Annotations[desiredAnnotation]); err == nil && int32(previous) != *r.d.Spec.Replicas {
 			return true
 		}
 	}
 	return false
 }
 
-// scaleProportionally spreads a change of the Deployment's size over the ReplicaSets that have pods, in proportion
-// to their sizes, so that scaling amid a rollout neither stops nor hastens it.
+// scaleProportionally spreads a change in the Deployment's size over the ReplicaSets that have pods, in proportion to
+// their sizes. That way, scaling in the middle of a rollout neither stalls it nor speeds it up.
 func (r *rollout) scaleProportionally() {
 	active := slices.DeleteFunc(slices.Clone(r.state.all), func(rs *appsv1.ReplicaSet) bool { return *rs.Spec.Replicas == 0 })
 	rolling := r.d.Spec.Strategy.Type == appsv1.RollingUpdateDeploymentStrategyType
@@ -200,24 +201,24 @@ func (r *rollout) spread(active []*appsv1.ReplicaSet) {
 	if *r.d.Spec.Replicas > 0 {
 		allowed = *r.d.Spec.Replicas + r.state.maxSurge()
 	}
-	left := min(allowed-specSum(active), r.state.room())
+	remaining := min(allowed-desiredTotal(active), r.state.room())
 	slices.SortStableFunc(active, func(a, b *appsv1.ReplicaSet) int { // largest first, then newest
 		return cmp.Or(cmp.Compare(*b.Spec.Replicas, *a.Spec.Replicas), b.CreationTimestamp.Compare(a.CreationTimestamp.Time))
 	})
 	targets := make([]int32, len(active))
 	for i, rs := range active {
-		share := r.state.share(rs, left, allowed)
+		share := r.state.share(rs, remaining, allowed)
 		targets[i] = *rs.Spec.Replicas + share
-		left = left - share
+		remaining -= share
 	}
-	targets[0] = max(0, targets[0]+left) // the remainder of the rounding
+	targets[0] = max(0, targets[0]+remaining) // the remainder of the rounding
 	for i, rs := range active {
 		r.resize(rs, targets[i])
 	}
 }
 
-// resize is scaleTo for a ReplicaSet that may have its size already. Planning the same again and again must come to
-// an end: a paused Deployment is planned through here each time.
+// resize is like scaleTo, but plans nothing if the ReplicaSet is already up to date. Every plan of a paused Deployment
+// comes through here, so an unconditional write would trigger new plans forever.
 func (r *rollout) resize(rs *appsv1.ReplicaSet, n int32) {
 	n = min(n, *rs.Spec.Replicas+r.state.room())
 	sizes := map[string]string{}
@@ -228,33 +229,34 @@ func (r *rollout) resize(rs *appsv1.ReplicaSet, n int32) {
 	}
 }
 
-// share returns rs's part of the change, bounded by left, the replicas that are still to be distributed.
-func (r *observed) share(rs *appsv1.ReplicaSet, left, allowed int32) int32 {
-	was, err := strconv.Atoi(rs.Annotations[maxAnnotation])
-	if err != nil || was == 0 {
+// share returns rs's part of the change, limited by the replicas that remain to be distributed.
+func (r *observed) share(rs *appsv1.ReplicaSet, remaining, allowed int32) int32 {
+	previousMax, err := strconv.Atoi(rs.Annotations[maxAnnotation])
+	if err != nil || previousMax == 0 {
 		return 0
 	}
 	size := *rs.Spec.Replicas
-	n := int32(float64(size)*float64(allowed)/float64(was)+0.5) - size
-	if left > 0 {
-		return max(0, min(n, left))
+	proportionalSize := int32(float64(size)*float64(allowed)/float64(previousMax) + 0.5)
+	n := proportionalSize - size
+	if remaining > 0 {
+		return max(0, min(n, remaining))
 	}
-	return min(0, max(n, left, -size))
+	return min(0, max(n, remaining, -size))
 }
 
-// scaleTo sets a ReplicaSet's size and notes for which size of the Deployment that was.
+// scaleTo sets a ReplicaSet's size, and records the Deployment's current size in its annotations.
 func (r *rollout) scaleTo(rs *appsv1.ReplicaSet, n int32) {
 	next := rs.DeepCopy()
-	a := with(next.Annotations, desiredAnnotation, "")
+	a := withEntry(next.Annotations, desiredAnnotation, "")
 	r.setSizes(a)
 	next.Annotations = a
 	next.Spec.Replicas = &n
 	r.plan.Update(replicaSets, next)
-	switch was := *rs.Spec.Replicas; {
-	case n > was:
-		r.recordScale("up", rs.Name, was, n)
-	case n < was:
-		r.recordScale("down", rs.Name, was, n)
+	switch previous := *rs.Spec.Replicas; {
+	case n > previous:
+		r.recordScale("up", rs.Name, previous, n)
+	case n < previous:
+		r.recordScale("down", rs.Name, previous, n)
 	}
 }
 

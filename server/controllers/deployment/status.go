@@ -29,20 +29,20 @@ const (
 	reasonResumed     = "DeploymentResumed"
 )
 
-// report plans the Deployment's status.
-type report struct {
+// statusPlanner plans the Deployment's status.
+type statusPlanner struct {
 	d     *appsv1.Deployment
 	state *observed
 	plan  *controllers.Plan
 }
 
-func (r *report) writeStatus() {
-	if r.statusPlanned() {
+func (r *statusPlanner) writeStatus() {
+	if r.deploymentChanged() {
 		return
 	}
 	next := r.d.DeepCopy()
 	s := &next.Status
-	counts(s, r.state.all, r.state.new)
+	setCounts(s, r.state.all, r.state.new)
 	s.ObservedGeneration = r.d.Generation
 	r.setAvailable(s)
 	r.setProgressing(s)
@@ -52,8 +52,8 @@ func (r *report) writeStatus() {
 	}
 }
 
-// statusPlanned reports whether the Deployment itself is changed by this plan; the status follows with the next.
-func (r *report) statusPlanned() bool {
+// deploymentChanged reports whether this plan already changes the Deployment. If so, the status waits for the next plan.
+func (r *statusPlanner) deploymentChanged() bool {
 	for _, ch := range r.plan.Changes {
 		if ch.Resource == resource && ch.Event.Reason == "" {
 			return true
@@ -62,7 +62,8 @@ func (r *report) statusPlanned() bool {
 	return false
 }
 
-func counts(s *appsv1.DeploymentStatus, all []*appsv1.ReplicaSet, present *appsv1.ReplicaSet) {
+// setCounts fills in the replica counts of the status from those of the ReplicaSets.
+func setCounts(s *appsv1.DeploymentStatus, all []*appsv1.ReplicaSet, newSet *appsv1.ReplicaSet) {
 	s.Replicas = 0
 	s.ReadyReplicas = 0
 	s.AvailableReplicas = 0
@@ -76,22 +77,22 @@ func counts(s *appsv1.DeploymentStatus, all []*appsv1.ReplicaSet, present *appsv
 			s.TerminatingReplicas = ptr.To(*n + ptr.Deref(s.TerminatingReplicas, 0))
 		}
 	}
-	if present != nil {
-		s.UpdatedReplicas = present.Status.Replicas
+	if newSet != nil {
+		s.UpdatedReplicas = newSet.Status.Replicas
 	}
-	s.UnavailableReplicas = max(0, specSum(all)-s.AvailableReplicas)
+	s.UnavailableReplicas = max(0, desiredTotal(all)-s.AvailableReplicas)
 }
 
-// complete reports whether all wanted pods are of the present template and available, and no other is left.
+// complete reports whether all desired pods have the current template and are available, and no other pods are left.
 func (r *observed) complete() bool {
 	var s appsv1.DeploymentStatus
-	counts(&s, r.all, r.new)
+	setCounts(&s, r.all, r.new)
 	want := *r.d.Spec.Replicas
 	return s.UpdatedReplicas == want && s.Replicas == want && s.AvailableReplicas == want &&
 		r.d.Status.ObservedGeneration >= r.d.Generation
 }
 
-func (r *report) setAvailable(s *appsv1.DeploymentStatus) {
+func (r *statusPlanner) setAvailable(s *appsv1.DeploymentStatus) {
 	if s.AvailableReplicas >= *r.d.Spec.Replicas-r.state.maxUnavailable() {
 		r.set(s, appsv1.DeploymentAvailable, corev1.ConditionTrue, reasonAvailable, "Deployment has minimum availability.")
 		return
@@ -100,11 +101,11 @@ func (r *report) setAvailable(s *appsv1.DeploymentStatus) {
 		"Deployment does not have minimum availability.")
 }
 
-func (r *report) setProgressing(s *appsv1.DeploymentStatus) {
+func (r *statusPlanner) setProgressing(s *appsv1.DeploymentStatus) {
 	if r.d.Spec.ProgressDeadlineSeconds == nil {
 		return
 	}
-	was := condition(&r.d.Status, appsv1.DeploymentProgressing)
+	previous := condition(&r.d.Status, appsv1.DeploymentProgressing)
 	name := newReplicaSetName(r.d)
 	if r.state.new != nil {
 		name = r.state.new.Name
@@ -112,30 +113,31 @@ func (r *report) setProgressing(s *appsv1.DeploymentStatus) {
 	switch {
 	case r.d.Spec.Paused:
 		r.set(s, appsv1.DeploymentProgressing, corev1.ConditionUnknown, reasonPaused, "Deployment is paused")
-	case was != nil && was.Reason == reasonPaused:
+	case previous != nil && previous.Reason == reasonPaused:
 		r.set(s, appsv1.DeploymentProgressing, corev1.ConditionUnknown, reasonResumed, "Deployment is resumed")
-	case was == nil && r.state.new != nil:
+	case previous == nil && r.state.new != nil:
 		r.set(s, appsv1.DeploymentProgressing, corev1.ConditionTrue, reasonNewFound, fmt.Sprintf("Found new replica set %q", name))
-	case was == nil:
+	case previous == nil:
 		r.set(s, appsv1.DeploymentProgressing, corev1.ConditionTrue, reasonNewCreated,
 			fmt.Sprintf("Created new replica set %q", name))
 	case r.state.complete():
 		r.set(s, appsv1.DeploymentProgressing, corev1.ConditionTrue, reasonNewReady,
 			fmt.Sprintf("ReplicaSet %q has successfully progressed.", name))
-	case was.Reason == reasonNewReady && s.Replicas == s.UpdatedReplicas && r.state.new != nil:
-		// A pod was lost, or others are wanted, after the rollout was done: that is no rollout, and has no deadline.
-	case progressed(&r.d.Status, s) || was.Reason == reasonNewReady:
+	case previous.Reason == reasonNewReady && s.Replicas == s.UpdatedReplicas && r.state.new != nil:
+		// The rollout had finished before a pod was lost or the Deployment was scaled. That is not a new rollout, so it
+		// has no deadline.
+	case progressed(&r.d.Status, s) || previous.Reason == reasonNewReady:
 		r.set(s, appsv1.DeploymentProgressing, corev1.ConditionTrue, reasonUpdated,
 			fmt.Sprintf("ReplicaSet %q is progressing.", name))
 		condition(s, appsv1.DeploymentProgressing).LastUpdateTime = metav1.NewTime(r.state.now.Truncate(time.Second))
 		r.watchDeadline(r.state.now)
-	case was.Reason != reasonDeadline:
-		r.checkDeadline(s, was, name)
+	case previous.Reason != reasonDeadline:
+		r.checkDeadline(s, previous, name)
 	}
 }
 
-// setFailure passes on what a ReplicaSet says about pods that were refused; the new one has the first word.
-func (r *report) setFailure(s *appsv1.DeploymentStatus) {
+// setFailure copies the ReplicaFailure condition from a ReplicaSet whose pods were rejected, preferring the new one.
+func (r *statusPlanner) setFailure(s *appsv1.DeploymentStatus) {
 	all := r.state.all
 	if r.state.new != nil {
 		all = append([]*appsv1.ReplicaSet{r.state.new}, r.state.old...)
@@ -153,8 +155,8 @@ func (r *report) setFailure(s *appsv1.DeploymentStatus) {
 	})
 }
 
-// refused says that the new ReplicaSet itself was refused.
-func (r *report) refused(v fsm.View, err error) controllers.Plan {
+// createRejected plans the condition which reports that the new ReplicaSet itself was rejected.
+func (r *statusPlanner) createRejected(v fsm.View, err error) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(fsm.Key{Resource: resource, Namespace: r.d.Namespace, Name: r.d.Name})
 	if !ok || stored.Value.GetUID() != r.d.UID || r.d.Spec.ProgressDeadlineSeconds == nil {
@@ -170,21 +172,21 @@ func (r *report) refused(v fsm.View, err error) controllers.Plan {
 }
 
 // progressed reports whether more pods are up to date, ready or available than before, or fewer old ones are left.
-func progressed(was, is *appsv1.DeploymentStatus) bool {
-	return is.UpdatedReplicas > was.UpdatedReplicas || is.ReadyReplicas > was.ReadyReplicas ||
-		is.AvailableReplicas > was.AvailableReplicas ||
-		is.Replicas-is.UpdatedReplicas < was.Replicas-was.UpdatedReplicas
+func progressed(previous, current *appsv1.DeploymentStatus) bool {
+	return current.UpdatedReplicas > previous.UpdatedReplicas || current.ReadyReplicas > previous.ReadyReplicas ||
+		current.AvailableReplicas > previous.AvailableReplicas ||
+		current.Replicas-current.UpdatedReplicas < previous.Replicas-previous.UpdatedReplicas
 }
 
 func (r *observed) deadline() time.Duration {
 	return time.Duration(*r.d.Spec.ProgressDeadlineSeconds) * time.Second
 }
 
-func (r *report) watchDeadline(since time.Time) { r.plan.At(since.Add(r.state.deadline())) }
+func (r *statusPlanner) watchDeadline(since time.Time) { r.plan.At(since.Add(r.state.deadline())) }
 
-func (r *report) checkDeadline(s *appsv1.DeploymentStatus, was *appsv1.DeploymentCondition, name string) {
-	if r.state.now.Before(was.LastUpdateTime.Add(r.state.deadline())) {
-		r.watchDeadline(was.LastUpdateTime.Time)
+func (r *statusPlanner) checkDeadline(s *appsv1.DeploymentStatus, previous *appsv1.DeploymentCondition, name string) {
+	if r.state.now.Before(previous.LastUpdateTime.Add(r.state.deadline())) {
+		r.watchDeadline(previous.LastUpdateTime.Time)
 		return
 	}
 	r.set(s, appsv1.DeploymentProgressing, corev1.ConditionFalse, reasonDeadline,
@@ -200,8 +202,8 @@ func condition(s *appsv1.DeploymentStatus, t appsv1.DeploymentConditionType) *ap
 	return nil
 }
 
-// set changes a condition; its times change only if it does.
-func (r *report) set(s *appsv1.DeploymentStatus, t appsv1.DeploymentConditionType, status corev1.ConditionStatus,
+// set updates a condition. Its timestamps only change if the condition does.
+func (r *statusPlanner) set(s *appsv1.DeploymentStatus, t appsv1.DeploymentConditionType, status corev1.ConditionStatus,
 	reason, message string) {
 	now := metav1.NewTime(r.state.now.Truncate(time.Second))
 	c := condition(s, t)

@@ -24,10 +24,11 @@ const (
 	rules          = "devicetaintrules.resource.k8s.io"
 )
 
-// allPods is the key whose plan makes every pod with a device dirty. Many taints at once thus cost one pass over the claims.
+// allPods is a special key whose plan marks every pod with a device as dirty. That way, many taints that arrive together
+// cost only one pass over the ResourceClaims.
 var allPods = fsm.Key{Resource: claims}
 
-// evictor has the UIDs of the evicted pods by the UID of the rule.
+// evictor maps the UID of each DeviceTaintRule to the UIDs of the pods that were evicted because of it.
 type evictor map[types.UID]sets.Set[types.UID]
 
 // New returns the controller. Its keys are pods and rules.
@@ -36,7 +37,10 @@ func New() controllers.Controller {
 	return controllers.Controller{
 		Name: "device-taint-eviction-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
-			pods: ofPod, claims: ofClaim, resourceSlices: ofSlice, rules: e.ofRule,
+			pods:           keysForPod,
+			claims:         keysForClaim,
+			resourceSlices: keysForSlice,
+			rules:          e.keysForRule,
 		},
 		Plan: e.plan,
 	}
@@ -57,13 +61,14 @@ func (e evictor) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Pla
 	return p
 }
 
-// evict deletes the pod when its first toleration ends.
+// evict deletes the pod when the first of its tolerations expires.
 func (e evictor) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, now time.Time) {
-	threats := threatsTo(v, pod)
-	if len(threats) == 0 {
+	evictions := evictionsOf(v, pod)
+	if len(evictions) == 0 {
 		return
 	}
-	if first := slices.MinFunc(threats, func(a, b threat) int { return a.at.Compare(b.at) }); now.Before(first.at) {
+	first := slices.MinFunc(evictions, func(a, b eviction) int { return a.at.Compare(b.at) })
+	if now.Before(first.at) {
 		p.At(first.at)
 		return
 	}
@@ -73,7 +78,7 @@ func (e evictor) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, now tim
 		ObservedGeneration: pod.Generation, LastTransitionTime: metav1.NewTime(now.Truncate(time.Second))})
 	p.Delete(pods, next)
 	p.Report(pods, pod, corev1.EventTypeNormal, "DeviceTaintManagerEviction", "Marking for deletion")
-	for _, t := range threats {
+	for _, t := range evictions {
 		if t.rule == "" {
 			continue
 		}
@@ -84,28 +89,29 @@ func (e evictor) evict(v fsm.View, p *controllers.Plan, pod *corev1.Pod, now tim
 	}
 }
 
-func ofPod(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
+func keysForPod(v fsm.View, o *fsm.Object) (keys []fsm.Key) {
 	for _, claim := range claimsOf(v, o.Value.(*corev1.Pod)) {
-		keys = append(append(keys, o.Key), rulesFor(v, claim)...)
+		keys = append(keys, o.Key)
+		keys = append(keys, rulesFor(v, claim)...)
 	}
 	return keys
 }
 
-func ofClaim(v fsm.View, o *fsm.Object) []fsm.Key {
+func keysForClaim(v fsm.View, o *fsm.Object) []fsm.Key {
 	claim := o.Value.(*resourcev1.ResourceClaim)
 	return append(rulesFor(v, claim), consumers(claim)...)
 }
 
-func ofSlice(_ fsm.View, o *fsm.Object) []fsm.Key {
-	if slices.ContainsFunc(o.Value.(*resourcev1.ResourceSlice).Spec.Devices, func(d resourcev1.Device) bool {
-		return slices.ContainsFunc(d.Taints, evicts)
-	}) {
-		return []fsm.Key{allPods}
+func keysForSlice(_ fsm.View, o *fsm.Object) []fsm.Key {
+	for _, device := range o.Value.(*resourcev1.ResourceSlice).Spec.Devices {
+		if slices.ContainsFunc(device.Taints, evicts) {
+			return []fsm.Key{allPods}
+		}
 	}
 	return nil
 }
 
-func (e evictor) ofRule(v fsm.View, o *fsm.Object) []fsm.Key {
+func (e evictor) keysForRule(v fsm.View, o *fsm.Object) []fsm.Key {
 	if stored, ok := v.Get(o.Key); !ok || stored.Value.GetUID() != o.Value.GetUID() {
 		delete(e, o.Value.GetUID())
 	}
@@ -118,9 +124,11 @@ func rulesFor(v fsm.View, claim *resourcev1.ResourceClaim) (keys []fsm.Key) {
 		return nil
 	}
 	for o := range v.List(rules, "") {
-		if slices.ContainsFunc(claim.Status.Allocation.Devices.Results, func(d resourcev1.DeviceRequestAllocationResult) bool {
-			return selects(o.Value.(*resourcev1.DeviceTaintRule), d.Driver, d.Pool, d.Device)
-		}) {
+		rule := o.Value.(*resourcev1.DeviceTaintRule)
+		selected := func(d resourcev1.DeviceRequestAllocationResult) bool {
+			return selects(rule, d.Driver, d.Pool, d.Device)
+		}
+		if slices.ContainsFunc(claim.Status.Allocation.Devices.Results, selected) {
 			keys = append(keys, o.Key)
 		}
 	}

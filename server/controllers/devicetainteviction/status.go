@@ -42,48 +42,51 @@ func (e evictor) condition(v fsm.View, rule *resourcev1.DeviceTaintRule) metav1.
 	c := metav1.Condition{Type: resourcev1.DeviceTaintConditionEvictionInProgress, Status: metav1.ConditionFalse,
 		ObservedGeneration: rule.Generation}
 	evicted := len(e[rule.UID])
-	switch reach := e.reachOf(v, rule); {
+	switch impact := e.impactOf(v, rule); {
 	case rule.Spec.Taint.Effect == resourcev1.DeviceTaintEffectNone:
-		c.Reason, c.Message = "NoEffect", fmt.Sprintf("%s selected. %s selected. %s would be evicted in %s if the effect was NoExecute. "+
+		c.Reason = "NoEffect"
+		c.Message = fmt.Sprintf("%s selected. %s selected. %s would be evicted in %s if the effect was NoExecute. "+
 			"This information will not be updated again. Recreate the DeviceTaintRule to trigger an update.",
-			count(published(v, rule), "published device", "published devices"), count(reach.devices, "allocated device", "allocated devices"),
-			count(len(reach.pods), "pod", "pods"), reach.where())
+			countNoun(published(v, rule), "published device", "published devices"),
+			countNoun(impact.devices, "allocated device", "allocated devices"),
+			countNoun(len(impact.pods), "pod", "pods"), impact.namespaceCount())
 	case !evicts(rule.Spec.Taint):
 		c.Reason = "OtherEffect"
 		c.Message = "Eviction only happens for the NoExecute effect."
-	case len(reach.pods) > 0:
+	case len(impact.pods) > 0:
 		c.Status = metav1.ConditionTrue
 		c.Reason = "PodsPendingEviction"
-		c.Message = fmt.Sprintf("%s to be evicted in %s.", count(len(reach.pods), "pod needs", "pods need"), reach.where())
+		c.Message = fmt.Sprintf("%s to be evicted in %s.", countNoun(len(impact.pods), "pod needs", "pods need"), impact.namespaceCount())
 	case evicted > 0:
 		c.Reason = "Completed"
 	default:
 		c.Reason = "NotStarted"
 	}
 	if evicted > 0 {
-		c.Message = strings.TrimSpace(c.Message + " " + count(evicted, "pod", "pods") + " evicted since starting the controller.")
+		c.Message = strings.TrimSpace(c.Message + " " + countNoun(evicted, "pod", "pods") + " evicted since starting the controller.")
 	}
 	return c
 }
 
-// reach counts the allocated devices that a rule selects, and the pods that it would still evict with the effect NoExecute.
-type reach struct {
+// impact counts the allocated devices that a rule selects, and the pods that it has yet to evict if its effect is
+// NoExecute.
+type impact struct {
 	devices    int
 	pods       sets.Set[fsm.Key]
 	namespaces sets.Set[string]
 }
 
-func (e evictor) reachOf(v fsm.View, rule *resourcev1.DeviceTaintRule) reach {
-	r := reach{pods: sets.New[fsm.Key](), namespaces: sets.New[string]()}
+func (e evictor) impactOf(v fsm.View, rule *resourcev1.DeviceTaintRule) impact {
+	r := impact{pods: sets.New[fsm.Key](), namespaces: sets.New[string]()}
 	taint := rule.Spec.Taint
 	taint.Effect = resourcev1.DeviceTaintEffectNoExecute
 	for claim := range allocatedClaims(v) {
 		threatened := false
 		for _, device := range claim.Status.Allocation.Devices.Results {
 			if selects(rule, device.Driver, device.Pool, device.Device) {
-				_, ends := toleratedUntil(device.Tolerations, taint)
+				_, willEvict := toleratedUntil(device.Tolerations, taint)
 				r.devices++
-				threatened = threatened || ends
+				threatened = threatened || willEvict
 			}
 		}
 		if !threatened {
@@ -99,7 +102,9 @@ func (e evictor) reachOf(v fsm.View, rule *resourcev1.DeviceTaintRule) reach {
 	return r
 }
 
-func (r reach) where() string { return count(len(r.namespaces), "namespace", "different namespaces") }
+func (r impact) namespaceCount() string {
+	return countNoun(len(r.namespaces), "namespace", "different namespaces")
+}
 
 // published counts the devices in current slices that the rule selects.
 func published(v fsm.View, rule *resourcev1.DeviceTaintRule) (n int) {
@@ -120,7 +125,7 @@ func published(v fsm.View, rule *resourcev1.DeviceTaintRule) (n int) {
 	return n
 }
 
-func count(n int, one, many string) string {
+func countNoun(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}

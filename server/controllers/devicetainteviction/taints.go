@@ -17,25 +17,25 @@ import (
 	"github.com/holt-project/holt/server/objects/podutil"
 )
 
-// mostSeconds is the longest toleration that fits into a time.Duration.
-const mostSeconds = int64(math.MaxInt64 / time.Second)
+// maxTolerationSeconds is the longest toleration that fits into a time.Duration.
+const maxTolerationSeconds = int64(math.MaxInt64 / time.Second)
 
-// threat is a taint that evicts a pod at a time.
-type threat struct {
+// eviction is the time at which one taint evicts a pod.
+type eviction struct {
 	at   time.Time
-	rule types.UID // empty for a taint of a slice
+	rule types.UID // empty if the taint comes from a ResourceSlice
 }
 
-// threatsTo returns the taints that will evict the pod.
-func threatsTo(v fsm.View, pod *corev1.Pod) (threats []threat) {
+// evictionsOf returns an eviction for each taint that will evict the pod.
+func evictionsOf(v fsm.View, pod *corev1.Pod) (evictions []eviction) {
 	for _, claim := range claimsOf(v, pod) {
 		if !holds(pod, claim) {
 			continue
 		}
 		for _, device := range claim.Status.Allocation.Devices.Results {
 			add := func(taint resourcev1.DeviceTaint, rule types.UID) {
-				if at, ends := toleratedUntil(device.Tolerations, taint); ends {
-					threats = append(threats, threat{at, rule})
+				if at, willEvict := toleratedUntil(device.Tolerations, taint); willEvict {
+					evictions = append(evictions, eviction{at, rule})
 				}
 			}
 			for _, taint := range publishedTaints(v, &device) {
@@ -48,7 +48,7 @@ func threatsTo(v fsm.View, pod *corev1.Pod) (threats []threat) {
 			}
 		}
 	}
-	return threats
+	return evictions
 }
 
 // holds reports whether the pod is active on a node, and has a reservation of the allocated claim.
@@ -71,7 +71,7 @@ func toleratedUntil(tolerations []resourcev1.DeviceToleration, taint resourcev1.
 		if t.TolerationSeconds == nil {
 			return time.Time{}, false
 		}
-		seconds = append(seconds, min(max(*t.TolerationSeconds, 0), mostSeconds))
+		seconds = append(seconds, min(max(*t.TolerationSeconds, 0), maxTolerationSeconds))
 	}
 	at := ptr.Deref(taint.TimeAdded, metav1.Time{}).Time
 	if len(seconds) > 0 {

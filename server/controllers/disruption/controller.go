@@ -18,25 +18,25 @@ import (
 
 const pods = "pods"
 
-// counter knows which kinds have a size.
-type counter struct{ kinds *kinds.Registry }
+// controller uses the registry to find the kinds that have a scale subresource.
+type controller struct{ kinds *kinds.Registry }
 
-// New returns the controller over the sizes of all kinds of the registry.
+// New returns the controller. It watches every kind in the registry that has a scale subresource.
 func New(reg *kinds.Registry) controllers.Controller {
-	c := counter{reg}
+	c := controller{reg}
 	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 		pdb.Resource: controllers.Self,
-		pods:         controllers.Either(budgetsOf, marked),
+		pods:         controllers.Either(budgetsOf, markedPod),
 		kinds.CustomObjects: func(v fsm.View, o *fsm.Object) []fsm.Key {
-			if _, sized := reg.ByStore(o.Resource).Subresources["scale"]; !sized {
+			if _, scalable := reg.ByStore(o.Resource).Subresources["scale"]; !scalable {
 				return nil
 			}
-			return budgetsBeside(v, o)
+			return budgetsInNamespace(v, o)
 		},
 	}
 	for _, k := range reg.All() {
-		if _, sized := k.Subresources["scale"]; sized {
-			watches[k.StoredAs()] = budgetsBeside
+		if _, scalable := k.Subresources["scale"]; scalable {
+			watches[k.StoredAs()] = budgetsInNamespace
 		}
 	}
 	return controllers.Controller{Name: "disruption-controller", Watches: watches, Plan: c.plan}
@@ -51,8 +51,8 @@ func budgetsOf(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// budgetsBeside makes all budgets in the namespace of what has a size dirty.
-func budgetsBeside(v fsm.View, o *fsm.Object) []fsm.Key {
+// budgetsInNamespace marks all budgets in the namespace of a scalable object as dirty.
+func budgetsInNamespace(v fsm.View, o *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
 	for b := range v.List(pdb.Resource, o.Namespace) {
 		keys = append(keys, b.Key)
@@ -60,19 +60,19 @@ func budgetsBeside(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-func (c counter) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
+func (c controller) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)
 	if !ok {
 		return p
 	}
 	if pod, isPod := stored.Value.(*corev1.Pod); isPod {
-		unmark(&p, pod, now)
+		resetStaleCondition(&p, pod, now)
 		return p
 	}
 	b := stored.Value.(*policyv1.PodDisruptionBudget)
 	next := b.DeepCopy()
-	k := &count{counter: c, plan: &p, view: v, now: now, budget: next}
+	k := &budgetPlanner{controller: c, plan: &p, view: v, now: now, budget: next}
 	if err := k.recount(); err != nil {
 		next = b.DeepCopy()
 		next.Status.DisruptionsAllowed = 0
@@ -85,16 +85,16 @@ func (c counter) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	return p
 }
 
-// count is the recount of one budget.
-type count struct {
-	counter
+// budgetPlanner computes the status of one budget.
+type budgetPlanner struct {
+	controller
 	plan   *controllers.Plan
 	view   fsm.View
 	now    time.Time
-	budget *policyv1.PodDisruptionBudget // a copy of its own
+	budget *policyv1.PodDisruptionBudget // a copy, which recount modifies
 }
 
-func (k *count) recount() error {
+func (k *budgetPlanner) recount() error {
 	sel, err := metav1.LabelSelectorAsSelector(k.budget.Spec.Selector)
 	if err != nil {
 		return err
@@ -103,51 +103,52 @@ func (k *count) recount() error {
 	for o := range kinds.SelectedPods(k.view, k.budget.Namespace, sel) {
 		all = append(all, o.Value.(*corev1.Pod))
 	}
-	expected, desired, err := k.wanted(all)
+	expected, desired, err := k.desiredCounts(all)
 	if err != nil {
 		return err
 	}
 	s := &k.budget.Status
-	s.DisruptedPods = k.pending(all)
+	s.DisruptedPods = k.pendingEvictions(all)
 	s.CurrentHealthy = k.healthy(all)
 	s.ExpectedPods = expected
 	s.DesiredHealthy = desired
 	s.ObservedGeneration = k.budget.Generation
 	s.DisruptionsAllowed = max(0, s.CurrentHealthy-desired)
 	if expected <= 0 {
-		s.DisruptionsAllowed = 0 // or the first pods would be nobody's while they are counted
+		s.DisruptionsAllowed = 0 // as in Kubernetes, a budget that expects no pods allows no disruptions
 	}
 	pdb.Settle(k.budget, k.now)
 	return nil
 }
 
-// pending are the evictions that were paid for and not seen yet. It asks for another plan when the first expires.
-func (k *count) pending(all []*corev1.Pod) map[string]metav1.Time {
-	var still map[string]metav1.Time
+// pendingEvictions returns the evictions that the budget has allowed, but whose pods are not terminating yet. It
+// schedules another plan for the time at which the first one expires.
+func (k *budgetPlanner) pendingEvictions(all []*corev1.Pod) map[string]metav1.Time {
+	var pending map[string]metav1.Time
 	for _, pod := range all {
-		noted, ok := k.budget.Status.DisruptedPods[pod.Name]
-		if !ok || pod.DeletionTimestamp != nil || noted.Time.Before(pod.CreationTimestamp.Time) {
+		allowedAt, ok := k.budget.Status.DisruptedPods[pod.Name]
+		if !ok || pod.DeletionTimestamp != nil || allowedAt.Time.Before(pod.CreationTimestamp.Time) {
 			continue
 		}
-		at, waits := pdb.Paid(k.budget, pod, k.now)
-		if !waits {
+		at, stillPending := pdb.Paid(k.budget, pod, k.now)
+		if !stillPending {
 			k.plan.Record(pods, pod, corev1.EventTypeWarning, "NotDeleted",
 				fmt.Sprintf("Pod was expected by PDB %s/%s to be deleted but it wasn't", k.budget.Namespace, k.budget.Name))
 			continue
 		}
-		if still == nil {
-			still = map[string]metav1.Time{}
+		if pending == nil {
+			pending = map[string]metav1.Time{}
 		}
-		still[pod.Name] = noted
+		pending[pod.Name] = allowedAt
 		k.plan.At(at.Add(pdb.Patience))
 	}
-	return still
+	return pending
 }
 
-func (k *count) healthy(all []*corev1.Pod) int32 {
+func (k *budgetPlanner) healthy(all []*corev1.Pod) int32 {
 	var n int32
 	for _, pod := range all {
-		if _, going := k.budget.Status.DisruptedPods[pod.Name]; !going && pod.DeletionTimestamp == nil && podutil.Ready(pod) {
+		if _, evicted := k.budget.Status.DisruptedPods[pod.Name]; !evicted && pod.DeletionTimestamp == nil && podutil.Ready(pod) {
 			n++
 		}
 	}

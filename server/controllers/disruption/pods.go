@@ -12,17 +12,17 @@ import (
 	"github.com/holt-project/holt/server/objects/podutil"
 )
 
-// marked makes a pod dirty that somebody said to be about to disrupt.
-func marked(_ fsm.View, o *fsm.Object) []fsm.Key {
-	if target(o.Value.(*corev1.Pod)) == nil {
+// markedPod marks a pod as dirty if it has a DisruptionTarget condition that may become stale.
+func markedPod(_ fsm.View, o *fsm.Object) []fsm.Key {
+	if disruptionTarget(o.Value.(*corev1.Pod)) == nil {
 		return nil
 	}
 	return []fsm.Key{o.Key}
 }
 
-// target is the condition by which a pod that runs on is said to be disrupted. The node's own word stands for as long
-// as it likes.
-func target(pod *corev1.Pod) *corev1.PodCondition {
+// disruptionTarget returns the DisruptionTarget condition of an active pod, if it is true. It ignores a condition set by
+// the kubelet, because that one never expires.
+func disruptionTarget(pod *corev1.Pod) *corev1.PodCondition {
 	c := podutil.Condition(pod, corev1.DisruptionTarget)
 	if c == nil || c.Status != corev1.ConditionTrue || c.Reason == corev1.PodReasonTerminationByKubelet || !podutil.Active(pod) {
 		return nil
@@ -30,9 +30,9 @@ func target(pod *corev1.Pod) *corev1.PodCondition {
 	return c
 }
 
-// unmark takes the condition back when the pod has outlived it.
-func unmark(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
-	c := target(pod)
+// resetStaleCondition sets the DisruptionTarget condition to false if the pod is still active when the condition expires.
+func resetStaleCondition(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
+	c := disruptionTarget(pod)
 	if c == nil {
 		return
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// wanted is how many pods there are to be, and how many of them healthy.
-func (k *count) wanted(all []*corev1.Pod) (expected, healthy int32, err error) {
+// desiredCounts returns how many pods are expected, and how many of them must be healthy.
+func (k *budgetPlanner) desiredCounts(all []*corev1.Pod) (expected, healthy int32, err error) {
 	spec := &k.budget.Spec
 	switch {
 	case spec.MaxUnavailable != nil:
@@ -38,22 +38,22 @@ func (k *count) wanted(all []*corev1.Pod) (expected, healthy int32, err error) {
 	return expected, int32(n), err
 }
 
-// expected adds up the sizes of all that control the pods. Pods that nothing controls do not count, and are warned about.
-func (k *count) expected(all []*corev1.Pod) (int32, error) {
+// expected adds up the scales of the pods' controllers. Pods without a controller are not counted, and cause a warning.
+func (k *budgetPlanner) expected(all []*corev1.Pod) (int32, error) {
 	sizes := map[types.UID]int32{}
-	loose := false
+	hasUnmanagedPods := false
 	for _, pod := range all {
 		if metav1.GetControllerOfNoCopy(pod) == nil {
-			loose = true
+			hasUnmanagedPods = true
 			continue
 		}
-		uid, size, err := k.size(pod)
+		uid, size, err := k.scaleOf(pod)
 		if err != nil {
 			return 0, err
 		}
 		sizes[uid] = size
 	}
-	if loose {
+	if hasUnmanagedPods {
 		k.plan.Record("poddisruptionbudgets.policy", k.budget, corev1.EventTypeWarning, "UnmanagedPods", fmt.Sprintf(
 			"Pods selected by this PodDisruptionBudget (selector: %v) were found to be unmanaged. As a result, the status of "+
 				"the PDB cannot be calculated correctly, which may result in undefined behavior. To account for these pods "+
@@ -66,14 +66,15 @@ func (k *count) expected(all []*corev1.Pod) (int32, error) {
 	return sum, nil
 }
 
-// size finds what gives the pod's siblings their number: its controller, or the Deployment above it.
-func (k *count) size(pod *corev1.Pod) (types.UID, int32, error) {
-	owner, kind := k.controller(pod)
+// scaleOf returns the UID and the desired replicas of the pod's controller, or of the Deployment that controls it in
+// turn.
+func (k *budgetPlanner) scaleOf(pod *corev1.Pod) (types.UID, int32, error) {
+	owner, kind := k.controllerOf(pod)
 	if owner == nil {
 		return "", 0, fmt.Errorf("found no controllers for pod %q", pod.Name)
 	}
-	if above := metav1.GetControllerOfNoCopy(owner); above != nil && above.Kind == "Deployment" {
-		owner, kind = k.controller(owner)
+	if parent := metav1.GetControllerOfNoCopy(owner); parent != nil && parent.Kind == "Deployment" {
+		owner, kind = k.controllerOf(owner)
 		if owner == nil {
 			return "", 0, fmt.Errorf("found no controllers for pod %q", pod.Name)
 		}
@@ -89,8 +90,8 @@ func (k *count) size(pod *corev1.Pod) (types.UID, int32, error) {
 	return owner.GetUID(), body.(*autoscalingv1.Scale).Spec.Replicas, nil
 }
 
-// controller returns what controls obj, or nil.
-func (k *count) controller(obj fsm.Value) (fsm.Value, *kinds.Kind) {
+// controllerOf returns the object that controls obj and its kind, or nil.
+func (k *budgetPlanner) controllerOf(obj fsm.Value) (fsm.Value, *kinds.Kind) {
 	ref := metav1.GetControllerOfNoCopy(obj)
 	if ref == nil {
 		return nil, nil

@@ -17,7 +17,7 @@ import (
 const (
 	resource       = "endpoints"
 	endpointSlices = "endpointslices.discovery.k8s.io"
-	// The label of what this controller has made.
+	// This label marks the Endpoints that this controller created.
 	managedByLabel = "endpoints.kubernetes.io/managed-by"
 	managedBy      = "endpoint-controller"
 )
@@ -28,7 +28,7 @@ func New() controllers.Controller {
 		Name: "endpoint-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			"services":     controllers.Self,
-			endpointSlices: service,
+			endpointSlices: serviceOfSlice,
 			resource: func(_ fsm.View, o *fsm.Object) []fsm.Key {
 				return []fsm.Key{{Resource: "services", Namespace: o.Namespace, Name: o.Name}}
 			},
@@ -37,8 +37,8 @@ func New() controllers.Controller {
 	}
 }
 
-// service makes the Service of a slice dirty.
-func service(_ fsm.View, o *fsm.Object) []fsm.Key {
+// serviceOfSlice marks the Service of an EndpointSlice as dirty.
+func serviceOfSlice(_ fsm.View, o *fsm.Object) []fsm.Key {
 	name := o.Value.GetLabels()[discoveryv1.LabelServiceName]
 	if name == "" {
 		return nil
@@ -59,8 +59,8 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 		}
 		return p
 	}
-	if !derived(stored.Value.(*corev1.Service)) {
-		return p // what it had while it had a selector is its user's now, as in Kubernetes
+	if !isManaged(stored.Value.(*corev1.Service)) {
+		return p // as in Kubernetes, removing the selector leaves the existing Endpoints to the user
 	}
 	want := desired(v, stored.Value.(*corev1.Service))
 	switch {
@@ -80,12 +80,13 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 	return p
 }
 
-// derived reports whether the Service's endpoints are the cluster's to find.
-func derived(s *corev1.Service) bool {
-	return len(s.Spec.Selector) > 0 && s.Spec.Type != corev1.ServiceTypeExternalName || ofAPI(s)
+// isManaged reports whether Holt, rather than the user, maintains the Service's Endpoints.
+func isManaged(s *corev1.Service) bool {
+	selectsPods := len(s.Spec.Selector) > 0 && s.Spec.Type != corev1.ServiceTypeExternalName
+	return selectsPods || isAPIService(s)
 }
 
-// ofAPI reports whether the Service is the API's own, whose endpoints are the servers.
-func ofAPI(s *corev1.Service) bool {
+// isAPIService reports whether s is the Service default/kubernetes, whose endpoints are the servers.
+func isAPIService(s *corev1.Service) bool {
 	return s.Namespace == metav1.NamespaceDefault && s.Name == "kubernetes"
 }

@@ -17,14 +17,15 @@ import (
 )
 
 const (
-	// slicesManagedBy is who makes the slices of Services with a selector.
+	// slicesManagedBy is the managed-by label on the EndpointSlices of Services with a selector.
 	slicesManagedBy = "endpointslice-controller.k8s.io"
-	// capacity is how many addresses an Endpoints object holds, as in Kubernetes; truncated says that there are more.
+	// capacity is how many addresses an Endpoints object holds, as in Kubernetes. truncated is the value of the
+	// annotation which shows that some were left out.
 	capacity  = 1000
 	truncated = "truncated"
 )
 
-// desired is the Endpoints object that says what the slices of the Service say.
+// desired builds a Service's Endpoints object from its EndpointSlices.
 func desired(v fsm.View, s *corev1.Service) *corev1.Endpoints {
 	e := &corev1.Endpoints{ObjectMeta: metav1.ObjectMeta{Name: s.Name, Namespace: s.Namespace, Labels: maps.Clone(s.Labels)}}
 	if e.Labels == nil {
@@ -35,14 +36,14 @@ func desired(v fsm.View, s *corev1.Service) *corev1.Endpoints {
 	if s.Spec.ClusterIP == corev1.ClusterIPNone {
 		e.Labels[corev1.IsHeadlessService] = ""
 	}
-	if ofAPI(s) {
-		e.Labels[discoveryv1.LabelSkipMirror] = "true" // it has its slice
+	if isAPIService(s) {
+		e.Labels[discoveryv1.LabelSkipMirror] = "true" // it already has an EndpointSlice
 	}
 	byPorts := map[string]*corev1.EndpointSubset{}
 	for o := range v.ByIndex(endpointSlices, "service", s.Namespace+"/"+s.Name) {
 		slice := o.Value.(*discoveryv1.EndpointSlice)
 		secondary := slices.Index(s.Spec.IPFamilies, corev1.IPFamily(slice.AddressType)) > 0 // Endpoints have one family
-		if !secondary && (ofAPI(s) || slice.Labels[discoveryv1.LabelManagedBy] == slicesManagedBy) {
+		if !secondary && (isAPIService(s) || slice.Labels[discoveryv1.LabelManagedBy] == slicesManagedBy) {
 			add(byPorts, slice)
 		}
 	}
@@ -64,18 +65,23 @@ func desired(v fsm.View, s *corev1.Service) *corev1.Endpoints {
 	return e
 }
 
-// add puts the endpoints of a slice into the subset of its ports. Those that are ending are in neither list.
+// add adds a slice's endpoints to the subset with the same ports. It skips endpoints that are terminating and not ready.
 func add(byPorts map[string]*corev1.EndpointSubset, slice *discoveryv1.EndpointSlice) {
 	ports := make([]corev1.EndpointPort, 0, len(slice.Ports))
 	for _, p := range slice.Ports {
-		ports = append(ports, corev1.EndpointPort{Name: ptr.Deref(p.Name, ""), Port: ptr.Deref(p.Port, 0), Protocol: ptr.Deref(p.Protocol, ""), AppProtocol: p.AppProtocol})
+		ports = append(ports, corev1.EndpointPort{
+			Name:        ptr.Deref(p.Name, ""),
+			Port:        ptr.Deref(p.Port, 0),
+			Protocol:    ptr.Deref(p.Protocol, ""),
+			AppProtocol: p.AppProtocol,
+		})
 	}
 	slices.SortFunc(ports, func(a, b corev1.EndpointPort) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Port, b.Port))
 	})
 	key, err := json.Marshal(ports)
 	if err != nil {
-		return // numbers and names: cannot fail
+		return // unreachable, because ports contain only numbers and strings
 	}
 	subset := byPorts[string(key)]
 	if subset == nil {
@@ -86,7 +92,8 @@ func add(byPorts map[string]*corev1.EndpointSubset, slice *discoveryv1.EndpointS
 		byPorts[string(key)] = subset
 	}
 	for _, e := range slice.Endpoints {
-		if len(e.Addresses) == 0 || ptr.Deref(e.Conditions.Terminating, false) && !ptr.Deref(e.Conditions.Ready, false) {
+		shuttingDown := ptr.Deref(e.Conditions.Terminating, false) && !ptr.Deref(e.Conditions.Ready, false)
+		if len(e.Addresses) == 0 || shuttingDown {
 			continue
 		}
 		address := corev1.EndpointAddress{IP: e.Addresses[0], Hostname: ptr.Deref(e.Hostname, ""), NodeName: e.NodeName, TargetRef: e.TargetRef}

@@ -26,15 +26,15 @@ func New() controllers.Controller {
 		Name: "endpointslice-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			"services": controllers.Self,
-			resource:   service,
+			resource:   serviceOfSlice,
 			"pods":     selectingServices,
 		},
 		Plan: new(planner).plan,
 	}
 }
 
-// service makes the Service of a slice dirty.
-func service(_ fsm.View, o *fsm.Object) []fsm.Key {
+// serviceOfSlice marks the Service of an EndpointSlice as dirty.
+func serviceOfSlice(_ fsm.View, o *fsm.Object) []fsm.Key {
 	l := o.Value.GetLabels()
 	if l[discoveryv1.LabelManagedBy] != managedBy {
 		return nil
@@ -54,10 +54,10 @@ func selectingServices(v fsm.View, o *fsm.Object) []fsm.Key {
 	return keys
 }
 
-// selects reports whether the Service's pods are ours to find and this is one of them. It is asked for each change
-// of a pod, so it makes no selector.
+// selects reports whether the Service selects a pod with these labels. It runs for every change to a pod, so it compares
+// the labels directly instead of building a selector.
 func selects(s *corev1.Service, set map[string]string) bool {
-	if !finds(s) {
+	if !selectsPods(s) {
 		return false
 	}
 	for k, want := range s.Spec.Selector {
@@ -68,39 +68,39 @@ func selects(s *corev1.Service, set map[string]string) bool {
 	return true
 }
 
-// finds reports whether the Service's pods are ours to find.
-func finds(s *corev1.Service) bool {
+// selectsPods reports whether the Service's endpoints come from a pod selector.
+func selectsPods(s *corev1.Service) bool {
 	return len(s.Spec.Selector) > 0 && s.Spec.Type != corev1.ServiceTypeExternalName
 }
 
 func (c *planner) plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)
-	lives := ok && stored.Value.GetDeletionTimestamp() == nil
-	if lives && !finds(stored.Value.(*corev1.Service)) {
-		return p // what it had while it had a selector is its user's now, as in Kubernetes
+	active := ok && stored.Value.GetDeletionTimestamp() == nil
+	if active && !selectsPods(stored.Value.(*corev1.Service)) {
+		return p // as in Kubernetes, removing the selector leaves the existing slices to the user
 	}
-	present := map[string]*discoveryv1.EndpointSlice{}
+	existing := map[string]*discoveryv1.EndpointSlice{}
 	for o := range v.ByIndex(resource, "service", key.Namespace+"/"+key.Name) {
 		if slice := o.Value.(*discoveryv1.EndpointSlice); slice.Labels[discoveryv1.LabelManagedBy] == managedBy {
-			present[slice.Name] = slice
+			existing[slice.Name] = slice
 		}
 	}
 	endpoints := 0
-	if lives {
-		for _, want := range desired(v, stored.Value.(*corev1.Service), present) {
+	if active {
+		for _, want := range desired(v, stored.Value.(*corev1.Service), existing) {
 			endpoints += len(want.Endpoints)
-			apply(&p, present[want.Name], want)
-			delete(present, want.Name)
+			apply(&p, existing[want.Name], want)
+			delete(existing, want.Name)
 		}
 	}
-	for _, slice := range present {
+	for _, slice := range existing {
 		if slice.DeletionTimestamp == nil {
 			p.Delete(resource, slice)
 		}
 	}
 	p.Rest = controllers.RestAfter(costOfEndpoint * endpoints)
-	if len(p.Changes) > 0 { // each node gets each slice
+	if len(p.Changes) > 0 { // every change is sent to every node
 		p.Rest = controllers.RestAfter(costOfEndpoint*endpoints + costOfNode*c.countNodes(v))
 	}
 	return p
@@ -123,14 +123,15 @@ func (c *planner) countNodes(v fsm.View) int {
 	return c.nodes
 }
 
-// What an endpoint and the sending of a change to a node cost, in pods that a plan reads. So with 2,500 nodes or 5,000 endpoints,
-// a Service's slices change once a second at most. The first change after a quiet time is never delayed.
+// These are the costs of computing one endpoint and of sending a change to one node, relative to reading one pod. With
+// 2,500 nodes or 5,000 endpoints, a Service's slices change at most once per second. The first change after a quiet
+// period is never delayed.
 const (
 	costOfEndpoint = 10
 	costOfNode     = 20
 )
 
-// apply plans the way from a slice, nil if there is none, to the wanted one.
+// apply plans to create or update a slice so that it matches want. have is nil if the slice does not exist.
 func apply(p *controllers.Plan, have, want *discoveryv1.EndpointSlice) {
 	if have == nil {
 		p.Create(resource, want)
@@ -155,7 +156,7 @@ func sameEndpoint(a, b discoveryv1.Endpoint) bool {
 
 func encode(buffer []byte, e *discoveryv1.Endpoint) []byte {
 	buffer = slices.Grow(buffer[:0], e.Size())[:e.Size()]
-	_, _ = e.MarshalToSizedBuffer(buffer) // the buffer has the size
+	_, _ = e.MarshalToSizedBuffer(buffer) // cannot fail, because the buffer has the right size
 	return buffer
 }
 

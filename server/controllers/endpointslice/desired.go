@@ -26,25 +26,25 @@ import (
 // maxEndpoints is how many endpoints one slice holds, as in Kubernetes.
 const maxEndpoints = 100
 
-// group is the addresses of one family of the pods in which the Service's ports come to the same numbers.
+// group holds the endpoints of one IP family whose pods resolve the Service's ports to the same numbers.
 type group struct {
-	family corev1.IPFamily
-	key    string // the ports' JSON
-	ports  []discoveryv1.EndpointPort
-	eps    []discoveryv1.Endpoint
+	family    corev1.IPFamily
+	key       string // the ports' JSON
+	ports     []discoveryv1.EndpointPort
+	endpoints []discoveryv1.Endpoint
 }
 
-// desired returns the slices that the Service should have. An endpoint stays in the slice that it is in, so that a pod
-// that comes or goes changes one slice. A Service without endpoints has one empty slice, which says just that.
-func desired(v fsm.View, s *corev1.Service, present map[string]*discoveryv1.EndpointSlice) []*discoveryv1.EndpointSlice {
+// desired returns the slices that the Service should have. An endpoint stays in its current slice, so adding or removing
+// a pod changes only one slice. A Service without endpoints has one empty slice.
+func desired(v fsm.View, s *corev1.Service, existing map[string]*discoveryv1.EndpointSlice) []*discoveryv1.EndpointSlice {
 	var out []*discoveryv1.EndpointSlice
 	families := s.Spec.IPFamilies
-	if len(families) == 0 { // the Service has not passed the allocator
+	if len(families) == 0 { // the allocator has not assigned families to this Service
 		families = []corev1.IPFamily{corev1.IPv4Protocol}
 	}
 	for _, family := range families {
 		for _, g := range groups(v, s, family) {
-			out = append(out, g.pack(s, present)...)
+			out = append(out, g.pack(s, existing)...)
 		}
 	}
 	return out
@@ -62,7 +62,7 @@ func podIP(pod *corev1.Pod, family corev1.IPFamily) string {
 
 func groups(v fsm.View, s *corev1.Service, family corev1.IPFamily) []*group {
 	byKey := map[string]*group{}
-	var numbers []byte // of the pod's ports, which decide its group
+	var numbers []byte // the pod's port numbers, which decide its group
 	for o := range kinds.SelectedPods(v, s.Namespace, labels.SelectorFromValidatedSet(s.Spec.Selector)) {
 		pod := o.Value.(*corev1.Pod)
 		ip := podIP(pod, family)
@@ -71,17 +71,17 @@ func groups(v fsm.View, s *corev1.Service, family corev1.IPFamily) []*group {
 		}
 		numbers = numbers[:0]
 		for _, p := range s.Spec.Ports {
-			number, _ := target(p, pod)
+			number, _ := targetPort(p, pod)
 			numbers = binary.BigEndian.AppendUint32(numbers, uint32(number))
 		}
 		g, ok := byKey[string(numbers)]
 		if !ok {
-			ports := resolve(s, pod)
-			data, _ := json.Marshal(ports) // numbers and names cannot fail
+			ports := resolvePorts(s, pod)
+			data, _ := json.Marshal(ports) // cannot fail, because ports contain only numbers and strings
 			g = &group{family: family, key: string(data), ports: ports}
 			byKey[string(numbers)] = g
 		}
-		g.eps = append(g.eps, endpoint(v, s, pod, ip))
+		g.endpoints = append(g.endpoints, endpoint(v, s, pod, ip))
 	}
 	if len(byKey) == 0 {
 		return []*group{{family: family}}
@@ -91,22 +91,22 @@ func groups(v fsm.View, s *corev1.Service, family corev1.IPFamily) []*group {
 
 // pack distributes the endpoints over slices. An endpoint stays in its slice. New endpoints fill the existing slices first,
 // and then new slices.
-func (g *group) pack(s *corev1.Service, present map[string]*discoveryv1.EndpointSlice) []*discoveryv1.EndpointSlice {
-	left := make(map[string]discoveryv1.Endpoint, len(g.eps))
-	for _, e := range g.eps {
-		left[string(e.TargetRef.UID)] = e
+func (g *group) pack(s *corev1.Service, existing map[string]*discoveryv1.EndpointSlice) []*discoveryv1.EndpointSlice {
+	unplaced := make(map[string]discoveryv1.Endpoint, len(g.endpoints))
+	for _, e := range g.endpoints {
+		unplaced[string(e.TargetRef.UID)] = e
 	}
 	var out []*discoveryv1.EndpointSlice
-	for n := 0; len(out) <= len(g.eps)/maxEndpoints+len(present); n++ {
+	for n := 0; len(out) <= len(g.endpoints)/maxEndpoints+len(existing); n++ {
 		next := g.newSlice(s, n)
-		if have := present[next.Name]; have != nil {
-			next.Endpoints = g.kept(have, left)
+		if have := existing[next.Name]; have != nil {
+			next.Endpoints = g.kept(have, unplaced)
 		}
 		out = append(out, next)
 	}
-	rest := slices.DeleteFunc(slices.Clone(g.eps), func(e discoveryv1.Endpoint) bool {
-		_, waits := left[string(e.TargetRef.UID)]
-		return !waits
+	rest := slices.DeleteFunc(slices.Clone(g.endpoints), func(e discoveryv1.Endpoint) bool {
+		_, isUnplaced := unplaced[string(e.TargetRef.UID)]
+		return !isUnplaced
 	})
 	for _, slice := range out {
 		n := min(len(rest), maxEndpoints-len(slice.Endpoints))
@@ -120,26 +120,26 @@ func (g *group) pack(s *corev1.Service, present map[string]*discoveryv1.Endpoint
 	return out
 }
 
-// kept are the endpoints that a slice holds and goes on to hold, as they are now. They are taken out of left.
-func (g *group) kept(slice *discoveryv1.EndpointSlice, left map[string]discoveryv1.Endpoint) []discoveryv1.Endpoint {
+// kept returns the current versions of the endpoints that stay in a slice, and removes them from unplaced.
+func (g *group) kept(slice *discoveryv1.EndpointSlice, unplaced map[string]discoveryv1.Endpoint) []discoveryv1.Endpoint {
 	var kept []discoveryv1.Endpoint
 	for _, e := range slice.Endpoints {
 		if e.TargetRef == nil {
 			continue
 		}
-		if now, ok := left[string(e.TargetRef.UID)]; ok {
-			kept = append(kept, now)
-			delete(left, string(e.TargetRef.UID))
+		if current, ok := unplaced[string(e.TargetRef.UID)]; ok {
+			kept = append(kept, current)
+			delete(unplaced, string(e.TargetRef.UID))
 		}
 	}
 	return kept
 }
 
-// resolve turns the Service's ports into the numbers that they have in the pod.
-func resolve(s *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort {
+// resolvePorts turns the Service's ports into the numbers that they have in the pod.
+func resolvePorts(s *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort {
 	var out []discoveryv1.EndpointPort
 	for _, p := range s.Spec.Ports {
-		number, ok := target(p, pod)
+		number, ok := targetPort(p, pod)
 		if !ok {
 			continue
 		}
@@ -150,7 +150,7 @@ func resolve(s *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort {
 	return out
 }
 
-func target(p corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
+func targetPort(p corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
 	if p.TargetPort.Type == intstr.Int {
 		if p.TargetPort.IntVal == 0 {
 			return p.Port, true
@@ -191,7 +191,8 @@ func endpoint(v fsm.View, s *corev1.Service, pod *corev1.Pod, ip string) discove
 	return e
 }
 
-// zoneOf is the zone of the pod's node. As in Kubernetes a node that changes its zone does not change the slices at once.
+// zoneOf returns the zone of the pod's node. As in Kubernetes, changing a node's zone does not update the slices
+// immediately.
 func zoneOf(v fsm.View, pod *corev1.Pod) string {
 	if node, ok := v.Get(fsm.Key{Resource: "nodes", Name: pod.Spec.NodeName}); ok {
 		return node.Value.GetLabels()[corev1.LabelTopologyZone]
@@ -199,7 +200,8 @@ func zoneOf(v fsm.View, pod *corev1.Pod) string {
 	return ""
 }
 
-// hints tell the proxies whose traffic the endpoint is for, if the Service wants its traffic to stay near.
+// hints returns the endpoint's topology hints, if the Service asks for traffic to stay in the same zone or on the same
+// node.
 func hints(s *corev1.Service, e *discoveryv1.Endpoint) *discoveryv1.EndpointHints {
 	if s.Spec.TrafficDistribution == nil {
 		return nil
@@ -217,27 +219,30 @@ func hints(s *corev1.Service, e *discoveryv1.Endpoint) *discoveryv1.EndpointHint
 	return &h
 }
 
-// newSlice makes the n-th slice of the group, without endpoints yet.
+// newSlice returns the group's n-th slice, without any endpoints.
 func (g *group) newSlice(s *corev1.Service, n int) *discoveryv1.EndpointSlice {
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%s %s %d", s.UID, g.key, n)
 	if g.family != corev1.IPv4Protocol { // IPv4 slices have the names that older servers give them
 		fmt.Fprint(h, g.family)
 	}
-	l := maps.Clone(s.Labels)
-	if l == nil {
-		l = map[string]string{}
+	sliceLabels := maps.Clone(s.Labels)
+	if sliceLabels == nil {
+		sliceLabels = map[string]string{}
 	}
-	l[discoveryv1.LabelServiceName] = s.Name
-	l[discoveryv1.LabelManagedBy] = managedBy
-	delete(l, corev1.IsHeadlessService) // the proxy would ignore the slice
+	sliceLabels[discoveryv1.LabelServiceName] = s.Name
+	sliceLabels[discoveryv1.LabelManagedBy] = managedBy
+	delete(sliceLabels, corev1.IsHeadlessService) // the proxy would ignore the slice
 	if s.Spec.ClusterIP == corev1.ClusterIPNone {
-		l[corev1.IsHeadlessService] = ""
+		sliceLabels[corev1.IsHeadlessService] = ""
 	}
 	return &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{
-			Name: fmt.Sprintf("%s-%08x", s.Name, h.Sum32()), GenerateName: s.Name + "-", Namespace: s.Namespace,
-			Labels: l, OwnerReferences: []metav1.OwnerReference{owner(s)},
+			Name:            fmt.Sprintf("%s-%08x", s.Name, h.Sum32()),
+			GenerateName:    s.Name + "-",
+			Namespace:       s.Namespace,
+			Labels:          sliceLabels,
+			OwnerReferences: []metav1.OwnerReference{owner(s)},
 		},
 		AddressType: discoveryv1.AddressType(g.family),
 		Ports:       g.ports,

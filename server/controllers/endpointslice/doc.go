@@ -4,5 +4,5 @@
 // most 100 endpoints. Each of the Service's families has its own slices, and at least an empty one.
 // Slices of users and other controllers are left alone.
 //
-// The controller holds no state.
+// The controller holds no state, apart from a cached count of the nodes.
 package endpointslice

@@ -22,10 +22,10 @@ import (
 const (
 	resource  = "endpointslices.discovery.k8s.io"
 	managedBy = "endpointslicemirroring-controller.k8s.io"
-	// leader is the annotation of Endpoints that are a lock.
-	leader = "control-plane.alpha.kubernetes.io/leader"
-	// most is how many addresses of one subset are mirrored, as in Kubernetes.
-	most = 1000
+	// leaderAnnotation marks Endpoints that serve as a leader election lock.
+	leaderAnnotation = "control-plane.alpha.kubernetes.io/leader"
+	// maxAddresses is how many addresses of one subset are mirrored, as in Kubernetes.
+	maxAddresses = 1000
 )
 
 // New returns the controller.
@@ -34,10 +34,10 @@ func New() controllers.Controller {
 		Name: "endpointslice-mirroring-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
 			"endpoints": controllers.Self,
-			"services":  func(_ fsm.View, o *fsm.Object) []fsm.Key { return endpoints(o.Namespace, o.Name) },
+			"services":  func(_ fsm.View, o *fsm.Object) []fsm.Key { return endpointsKey(o.Namespace, o.Name) },
 			resource: func(_ fsm.View, o *fsm.Object) []fsm.Key {
 				if l := o.Value.GetLabels(); l[discoveryv1.LabelManagedBy] == managedBy {
-					return endpoints(o.Namespace, l[discoveryv1.LabelServiceName])
+					return endpointsKey(o.Namespace, l[discoveryv1.LabelServiceName])
 				}
 				return nil
 			},
@@ -46,22 +46,22 @@ func New() controllers.Controller {
 	}
 }
 
-func endpoints(namespace, name string) []fsm.Key {
+func endpointsKey(namespace, name string) []fsm.Key {
 	return []fsm.Key{{Resource: "endpoints", Namespace: namespace, Name: name}}
 }
 
 func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 	var p controllers.Plan
-	present := map[string]*discoveryv1.EndpointSlice{}
+	existing := map[string]*discoveryv1.EndpointSlice{}
 	for o := range v.ByIndex(resource, "service", key.Namespace+"/"+key.Name) {
 		if slice := o.Value.(*discoveryv1.EndpointSlice); slice.Labels[discoveryv1.LabelManagedBy] == managedBy {
-			present[slice.Name] = slice
+			existing[slice.Name] = slice
 		}
 	}
-	if stored, ok := v.Get(key); ok && mirrored(v, stored.Value.(*corev1.Endpoints)) {
+	if stored, ok := v.Get(key); ok && shouldMirror(v, stored.Value.(*corev1.Endpoints)) {
 		for _, want := range desired(stored.Value.(*corev1.Endpoints)) {
-			have := present[want.Name]
-			delete(present, want.Name)
+			have := existing[want.Name]
+			delete(existing, want.Name)
 			if have == nil {
 				p.Create(resource, want)
 			} else if !equality.Semantic.DeepEqual(have.Endpoints, want.Endpoints) || !equality.Semantic.DeepEqual(have.Labels, want.Labels) {
@@ -72,7 +72,7 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 			}
 		}
 	}
-	for _, slice := range present {
+	for _, slice := range existing {
 		if slice.DeletionTimestamp == nil {
 			p.Delete(resource, slice)
 		}
@@ -80,10 +80,10 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 	return p
 }
 
-// mirrored reports whether slices are to be made of e.
-func mirrored(v fsm.View, e *corev1.Endpoints) bool {
-	_, lock := e.Annotations[leader]
-	if lock || e.Labels[discoveryv1.LabelSkipMirror] == "true" || e.DeletionTimestamp != nil {
+// shouldMirror reports whether e should be mirrored into EndpointSlices.
+func shouldMirror(v fsm.View, e *corev1.Endpoints) bool {
+	_, isLock := e.Annotations[leaderAnnotation]
+	if isLock || e.Labels[discoveryv1.LabelSkipMirror] == "true" || e.DeletionTimestamp != nil {
 		return false
 	}
 	o, ok := v.Get(fsm.Key{Resource: "services", Namespace: e.Namespace, Name: e.Name})
@@ -92,13 +92,13 @@ func mirrored(v fsm.View, e *corev1.Endpoints) bool {
 
 // mirror collects the slices of one Endpoints object.
 type mirror struct {
-	of     *corev1.Endpoints
+	source *corev1.Endpoints
 	slices []*discoveryv1.EndpointSlice
 }
 
-// desired has a slice for each set of ports and family of addresses.
+// desired returns one slice for each combination of ports and IP family.
 func desired(e *corev1.Endpoints) []*discoveryv1.EndpointSlice {
-	m := mirror{of: e}
+	m := mirror{source: e}
 	for _, subset := range e.Subsets {
 		m.add(subset.Ports, subset.Addresses, true)
 		m.add(subset.Ports, subset.NotReadyAddresses, false)
@@ -112,8 +112,8 @@ func (m *mirror) add(ports []corev1.EndpointPort, addresses []corev1.EndpointAdd
 		if strings.Contains(a.IP, ":") {
 			family = discoveryv1.AddressTypeIPv6
 		}
-		slice := m.slice(newSlice(m.of, ports, family))
-		if len(slice.Endpoints) == most {
+		slice := m.findOrAdd(newSlice(m.source, ports, family))
+		if len(slice.Endpoints) == maxAddresses {
 			continue
 		}
 		endpoint := discoveryv1.Endpoint{Addresses: []string{a.IP}, Conditions: discoveryv1.EndpointConditions{Ready: &ready},
@@ -125,8 +125,8 @@ func (m *mirror) add(ports []corev1.EndpointPort, addresses []corev1.EndpointAdd
 	}
 }
 
-// slice is the one of this name that is there, or this.
-func (m *mirror) slice(next *discoveryv1.EndpointSlice) *discoveryv1.EndpointSlice {
+// findOrAdd returns the collected slice that has the same name as next. If there is none, it adds and returns next.
+func (m *mirror) findOrAdd(next *discoveryv1.EndpointSlice) *discoveryv1.EndpointSlice {
 	for _, s := range m.slices {
 		if s.Name == next.Name {
 			return s
@@ -141,7 +141,7 @@ func newSlice(e *corev1.Endpoints, from []corev1.EndpointPort, family discoveryv
 	for _, p := range from {
 		ports = append(ports, discoveryv1.EndpointPort{Name: &p.Name, Port: &p.Port, Protocol: &p.Protocol, AppProtocol: p.AppProtocol})
 	}
-	key, _ := json.Marshal(ports) // numbers and names: cannot fail
+	key, _ := json.Marshal(ports) // cannot fail, because ports contain only numbers and strings
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%s %s %s", e.UID, family, key)
 	l := maps.Clone(e.Labels)
@@ -152,7 +152,10 @@ func newSlice(e *corev1.Endpoints, from []corev1.EndpointPort, family discoveryv
 	l[discoveryv1.LabelManagedBy] = managedBy
 	return &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{
-			Name: fmt.Sprintf("%s-%08x", e.Name, h.Sum32()), GenerateName: e.Name + "-", Namespace: e.Namespace, Labels: l,
+			Name:            fmt.Sprintf("%s-%08x", e.Name, h.Sum32()),
+			GenerateName:    e.Name + "-",
+			Namespace:       e.Namespace,
+			Labels:          l,
 			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(e, corev1.SchemeGroupVersion.WithKind("Endpoints"))},
 		},
 		AddressType: family,

@@ -19,15 +19,15 @@ func New() controllers.Controller {
 	return controllers.Controller{
 		Name: "ephemeral-volume-controller",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
-			"pods":            ofPod,
+			"pods":            podWithEphemeralVolumes,
 			volumeutil.Claims: controllers.ControllerOf("Pod", "pods"),
 		},
 		Plan: plan,
 	}
 }
 
-// ofPod returns a pod that has such volumes.
-func ofPod(_ fsm.View, o *fsm.Object) []fsm.Key {
+// podWithEphemeralVolumes marks a pod as dirty if it has a generic ephemeral volume.
+func podWithEphemeralVolumes(_ fsm.View, o *fsm.Object) []fsm.Key {
 	pod, ok := o.Value.(*corev1.Pod)
 	if !ok {
 		return nil
@@ -67,12 +67,13 @@ func plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 }
 
 func claimFor(pod *corev1.Pod, name string, t *corev1.PersistentVolumeClaimTemplate) *corev1.PersistentVolumeClaim {
-	yes := true
 	return &corev1.PersistentVolumeClaim{
 		ObjectMeta: metav1.ObjectMeta{
-			Namespace: pod.Namespace, Name: name, Labels: maps.Clone(t.Labels), Annotations: maps.Clone(t.Annotations),
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: pod.Name, UID: pod.UID,
-				Controller: &yes, BlockOwnerDeletion: &yes}},
+			Namespace:       pod.Namespace,
+			Name:            name,
+			Labels:          maps.Clone(t.Labels),
+			Annotations:     maps.Clone(t.Annotations),
+			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(pod, corev1.SchemeGroupVersion.WithKind("Pod"))},
 		},
 		Spec: *t.Spec.DeepCopy(),
 	}

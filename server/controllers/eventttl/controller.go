@@ -29,8 +29,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	if !ok {
 		return p
 	}
-	if ends := lastSeen(stored.Value.(*corev1.Event)).Add(lifetime); now.Before(ends) {
-		p.At(ends)
+	if expiresAt := lastSeen(stored.Value.(*corev1.Event)).Add(lifetime); now.Before(expiresAt) {
+		p.At(expiresAt)
 	} else {
 		p.Delete(resource, stored.Value)
 	}

@@ -16,10 +16,10 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-// serversInterval is how often the servers' addresses are read, which are not in the store.
+// serversInterval is how often to poll the servers' addresses. They are not in the store, so they cannot be watched.
 const serversInterval = 5 * time.Second
 
-// Config has the inputs besides the store.
+// Config holds the inputs that do not come from the store.
 type Config struct {
 	// Servers returns the addresses of all members, and the virtual IP.
 	Servers func() []netip.Addr
@@ -41,7 +41,7 @@ func New(cfg Config) controllers.Controller {
 	return controllers.Controller{
 		Name: "external-hosts",
 		Watches: map[string]func(fsm.View, *fsm.Object) []fsm.Key{
-			"namespaces": recordIf(func(*fsm.Object) bool { return true }), // also starts a cluster without a record
+			"namespaces": recordIf(func(*fsm.Object) bool { return true }), // also triggers the first plan when there is no record
 			"configmaps": recordIf(func(o *fsm.Object) bool { return o.Key == sitefeed.RecordKey || o.Key == sitefeed.SettingsKey }),
 			"nodes":      recordIf(func(o *fsm.Object) bool { return len(feed.ReportOf(o.Value.(*corev1.Node)).External.Resolved) > 0 }),
 		},
@@ -51,7 +51,7 @@ func New(cfg Config) controllers.Controller {
 
 func (cfg Config) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Plan) {
 	p.At(now.Add(serversInterval))
-	next := external.Record{Servers: slices.Compact(slices.SortedFunc(slices.Values(cfg.Servers()), netip.Addr.Compare))}
+	next := external.Record{Servers: sortedUnique(cfg.Servers())}
 	o, exists := v.Get(key)
 	if !exists {
 		if !cfg.SitesOff {
@@ -70,7 +70,8 @@ func (cfg Config) plan(v fsm.View, key fsm.Key, now time.Time) (p controllers.Pl
 	return p
 }
 
-// servedTargets returns the targets of all Ingresses as pending. Only nodes can look them up, because their resolvers count.
+// servedTargets returns the targets of all Ingresses, marked as pending. The nodes have to look them up, because it is
+// their resolvers that decide where traffic goes.
 func servedTargets(v fsm.View) map[external.Target][]netip.Addr {
 	targets := sitefeed.Targets(v, new(ingress.Translator).Translate(sitefeed.Ingresses(v), sitefeed.Lookup(v)))
 	kept := map[external.Target][]netip.Addr{}
@@ -80,8 +81,9 @@ func servedTargets(v fsm.View) map[external.Target][]netip.Addr {
 	return kept
 }
 
-// stillKept fixes the addresses of the pending targets that all serving nodes have answered. It leaves out the addresses
-// that the settings list, and the targets of deleted namespaces.
+// stillKept returns the targets that stay in the record. Once all serving nodes have resolved a pending target, its
+// addresses are recorded for good. Addresses that the settings already allow are left out, and so are the targets of
+// deleted namespaces.
 func stillKept(v fsm.View, r *external.Record) map[external.Target][]netip.Addr {
 	if len(r.Kept) == 0 {
 		return nil
@@ -101,7 +103,7 @@ func stillKept(v fsm.View, r *external.Record) map[external.Target][]netip.Addr 
 				continue
 			}
 		}
-		addrs = slices.Compact(slices.SortedFunc(slices.Values(addrs), netip.Addr.Compare))
+		addrs = sortedUnique(addrs)
 		addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return !a.IsValid() || a.Zone() != "" || external.Listed(listed, a) })
 		if len(addrs) > 0 {
 			kept[t] = addrs[:min(len(addrs), external.MaxKeptAddresses)]
@@ -110,14 +112,15 @@ func stillKept(v fsm.View, r *external.Record) map[external.Target][]netip.Addr 
 	return kept
 }
 
-// completeAnswers joins the answers for the targets that every serving node has looked up. An old agent answers nothing.
+// completeAnswers merges the addresses of each target that every serving node has looked up. An older agent reports no
+// lookups.
 func completeAnswers(v fsm.View) map[external.Target][]netip.Addr {
 	nodes := sitefeed.Serving(v)
 	addrs := map[external.Target][]netip.Addr{}
 	answered := map[external.Target]int{}
 	for i, n := range nodes {
 		for _, a := range feed.ReportOf(n).External.Resolved {
-			if answered[a.Target] == i {
+			if answered[a.Target] == i { // every earlier node has answered, and this one has not been counted yet
 				addrs[a.Target] = append(addrs[a.Target], a.Addresses...)
 				answered[a.Target] = i + 1
 			}
@@ -125,4 +128,9 @@ func completeAnswers(v fsm.View) map[external.Target][]netip.Addr {
 	}
 	maps.DeleteFunc(addrs, func(t external.Target, _ []netip.Addr) bool { return answered[t] < len(nodes) })
 	return addrs
+}
+
+// sortedUnique returns a sorted copy of addrs without duplicates.
+func sortedUnique(addrs []netip.Addr) []netip.Addr {
+	return slices.Compact(slices.SortedFunc(slices.Values(addrs), netip.Addr.Compare))
 }

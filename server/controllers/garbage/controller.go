@@ -15,11 +15,11 @@ import (
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// collector knows where owners live.
+// collector is the garbage collector. It uses the registry to look up owners by their kind.
 type collector struct {
 	kinds *kinds.Registry
-	// deleted holds the deleted custom objects that still have dependents. Their definition may go right after them,
-	// and a reference to an unknown kind would keep the dependents for ever.
+	// deleted holds the UIDs of deleted custom objects that still have dependents. Their CRD may be deleted right after
+	// them, and a reference to an unknown kind would otherwise keep the dependents forever.
 	deleted map[string]bool
 }
 
@@ -28,16 +28,17 @@ func New(reg *kinds.Registry) controllers.Controller {
 	c := collector{reg, map[string]bool{}}
 	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{}
 	for _, k := range reg.All() {
-		watches[k.GroupResource().String()] = c.family
+		watches[k.GroupResource().String()] = c.relatedKeys
 	}
-	watches[kinds.CustomObjects] = c.family
-	watches[kinds.Definitions] = c.defined
+	watches[kinds.CustomObjects] = c.relatedKeys
+	watches[kinds.Definitions] = c.keysForCRD
 	return controllers.Controller{Name: "garbage-collector", Watches: watches, Plan: c.plan}
 }
 
-// defined also makes the objects dirty whose owners are of the defined kind, because they can be judged now.
-func (c collector) defined(v fsm.View, o *fsm.Object) []fsm.Key {
-	keys := c.family(v, o)
+// keysForCRD is like relatedKeys, but also returns the objects whose owners are of the CRD's kind, because those owners
+// can be looked up once the CRD exists.
+func (c collector) keysForCRD(v fsm.View, o *fsm.Object) []fsm.Key {
+	keys := c.relatedKeys(v, o)
 	spec := &o.Value.(*apiextensionsv1.CustomResourceDefinition).Spec
 	for d := range v.ByIndex("", kinds.ByOwnerKind, spec.Names.Kind+"."+spec.Group) {
 		keys = append(keys, d.Key)
@@ -52,9 +53,9 @@ func hasDependents(v fsm.View, uid string) bool {
 	return false
 }
 
-// family makes the changed object dirty, the owners that wait for it, and its dependents if it is gone or waits for
-// them.
-func (c collector) family(v fsm.View, o *fsm.Object) []fsm.Key {
+// relatedKeys returns the keys to plan when an object changes: the object itself, its terminating owners, and its
+// dependents if it is gone or is being deleted in the foreground.
+func (c collector) relatedKeys(v fsm.View, o *fsm.Object) []fsm.Key {
 	var keys []fsm.Key
 	if len(o.Value.GetOwnerReferences()) > 0 || o.Value.GetDeletionTimestamp() != nil {
 		keys = append(keys, o.Key)
@@ -67,7 +68,9 @@ func (c collector) family(v fsm.View, o *fsm.Object) []fsm.Key {
 			keys = append(keys, owner.Key)
 		}
 	}
-	if now, exists := v.Get(o.Key); !exists || now.Value.GetUID() != o.Value.GetUID() || foreground(now.Value) {
+	current, exists := v.Get(o.Key)
+	gone := !exists || current.Value.GetUID() != o.Value.GetUID()
+	if gone || deletingInForeground(current.Value) {
 		for d := range v.ByIndex("", kinds.ByOwner, string(o.Value.GetUID())) {
 			if !exists && fsm.Family(o.Resource) == kinds.CustomObjects {
 				c.deleted[string(o.Value.GetUID())] = true
@@ -85,62 +88,65 @@ func (c collector) plan(v fsm.View, key fsm.Key, _ time.Time) controllers.Plan {
 		return p
 	}
 	if o.Value.GetDeletionTimestamp() != nil {
-		finish(v, &p, o)
+		finalize(v, &p, o)
 		return p
 	}
 	c.collect(v, &p, o)
 	return p
 }
 
-// collect deletes an object that no owner wants any more, or makes it forget the owners that do not.
+// collect deletes an object if all of its owners are gone or are waiting for its deletion. If only some are, it removes
+// the references to them.
 func (c collector) collect(v fsm.View, p *controllers.Plan, o *fsm.Object) {
 	refs := o.Value.GetOwnerReferences()
 	if len(refs) == 0 {
 		return
 	}
-	var solid []metav1.OwnerReference
-	awaited := false
+	var liveOwners []metav1.OwnerReference
+	ownerIsWaiting := false
 	for _, ref := range refs {
 		owner, known := c.owner(v, o, ref)
 		switch {
-		case owner != nil && foreground(owner.Value):
-			awaited = true
+		case owner != nil && deletingInForeground(owner.Value):
+			ownerIsWaiting = true
 		case owner != nil || !known:
-			solid = append(solid, ref)
+			liveOwners = append(liveOwners, ref)
 		}
 	}
 	switch {
-	case len(solid) == len(refs):
-	case len(solid) > 0, spared(o.Key):
-		p.Update(o.Resource, withOwners(o.Value, solid))
-	case awaited:
+	case len(liveOwners) == len(refs):
+	case len(liveOwners) > 0, neverCollected(o.Key):
+		p.Update(o.Resource, withOwners(o.Value, liveOwners))
+	case ownerIsWaiting:
 		deleteInForeground(v, p, o)
 	default:
 		p.Delete(o.Resource, o.Value)
 	}
 }
 
-// spared reports whether the object outlives its owners: the cluster's keys and revocations, and the namespaces that the
-// API refuses to delete. Otherwise the right to patch kube-system would be enough to delete the keys.
-func spared(k fsm.Key) bool {
-	return protected.Locked(k) || k.Resource == "namespaces" &&
-		(k.Name == metav1.NamespaceSystem || k.Name == metav1.NamespaceDefault || k.Name == metav1.NamespacePublic)
+// neverCollected reports whether the object outlives its owners. That applies to the cluster's keys and revocations, and
+// to the namespaces that the API does not allow to be deleted. Otherwise, permission to patch kube-system would be enough
+// to delete the keys.
+func neverCollected(k fsm.Key) bool {
+	builtinName := k.Name == metav1.NamespaceSystem || k.Name == metav1.NamespaceDefault || k.Name == metav1.NamespacePublic
+	builtinNamespace := k.Resource == "namespaces" && builtinName
+	return protected.Locked(k) || builtinNamespace
 }
 
-// deleteInForeground deletes an object for which an owner waits; one that has dependents itself waits for them in its
-// turn. Each plan takes one step.
+// deleteInForeground deletes an object that an owner is waiting for. If the object has dependents of its own, it first
+// gets the finalizer that makes it wait for them in turn. Each plan takes one step.
 func deleteInForeground(v fsm.View, p *controllers.Plan, o *fsm.Object) {
 	dependents := 0
-	circle := false
+	mayBeCycle := false
 	for d := range v.ByIndex("", kinds.ByOwner, string(o.Value.GetUID())) {
 		dependents++
-		circle = circle || foreground(d.Value)
+		mayBeCycle = mayBeCycle || deletingInForeground(d.Value)
 	}
 	switch {
 	case dependents == 0 || writepath.HasPropagationFinalizer(o.Value):
 		p.Delete(o.Resource, o.Value)
-	case circle && blocksAny(o.Value):
-		p.Update(o.Resource, unblocked(o.Value)) // it waits for one that would wait for it
+	case mayBeCycle && blocksAny(o.Value):
+		p.Update(o.Resource, unblocked(o.Value)) // break a possible cycle of objects that wait for each other
 	default:
 		next := o.Value.DeepCopyObject().(fsm.Value)
 		next.SetFinalizers(append(next.GetFinalizers(), metav1.FinalizerDeleteDependents))
@@ -148,8 +154,8 @@ func deleteInForeground(v fsm.View, p *controllers.Plan, o *fsm.Object) {
 	}
 }
 
-// owner finds the object that ref means; nil if it does not exist. known is false for a kind that nobody registered,
-// whose objects cannot be judged.
+// owner returns the object that ref points to, or nil if it does not exist. known is false if the reference cannot be
+// resolved, for example because its kind is not registered. Such an owner must be assumed to exist.
 func (c collector) owner(v fsm.View, o *fsm.Object, ref metav1.OwnerReference) (owner *fsm.Object, known bool) {
 	gv, err := schema.ParseGroupVersion(ref.APIVersion)
 	if err != nil {
@@ -162,7 +168,7 @@ func (c collector) owner(v fsm.View, o *fsm.Object, ref metav1.OwnerReference) (
 	if k == nil {
 		return nil, c.deleted[string(ref.UID)]
 	}
-	if k.Namespaced && o.Namespace == "" { // nothing outside can be owned from within a namespace
+	if k.Namespaced && o.Namespace == "" { // a namespaced object cannot own a cluster-scoped one
 		return nil, false
 	}
 	found, ok := v.Get(k.Key(o.Namespace, ref.Name))
@@ -172,16 +178,17 @@ func (c collector) owner(v fsm.View, o *fsm.Object, ref metav1.OwnerReference) (
 	return found, true
 }
 
-func foreground(v fsm.Value) bool {
+func deletingInForeground(v fsm.Value) bool {
 	return v.GetDeletionTimestamp() != nil && slices.Contains(v.GetFinalizers(), metav1.FinalizerDeleteDependents)
 }
 
-// finish carries out what the finalizers of a deleted owner ask for. Its dependents are dirty too: each is deleted by
-// its own plan, which knows of its other owners.
-func finish(v fsm.View, p *controllers.Plan, o *fsm.Object) {
+// finalize handles the orphan and foregroundDeletion finalizers of a terminating owner. It does not delete the dependents
+// itself. They are dirty too, and each one is deleted by its own plan, which also considers its other owners.
+func finalize(v fsm.View, p *controllers.Plan, o *fsm.Object) {
 	switch finalizers := o.Value.GetFinalizers(); {
 	case slices.Contains(finalizers, metav1.FinalizerOrphanDependents):
-		if !orphan(v, p, o) {
+		hadDependents := orphan(v, p, o)
+		if !hadDependents {
 			removeFinalizer(p, o, metav1.FinalizerOrphanDependents)
 		}
 	case slices.Contains(finalizers, metav1.FinalizerDeleteDependents):
@@ -191,13 +198,14 @@ func finish(v fsm.View, p *controllers.Plan, o *fsm.Object) {
 	}
 }
 
-// orphan makes the dependents forget the owner and reports whether there was any.
+// orphan removes the references to owner from its dependents, and reports whether it had any dependents.
 func orphan(v fsm.View, p *controllers.Plan, owner *fsm.Object) bool {
 	found := false
 	for d := range v.ByIndex("", kinds.ByOwner, string(owner.Value.GetUID())) {
 		found = true
-		p.Update(d.Resource, withOwners(d.Value, slices.DeleteFunc(slices.Clone(d.Value.GetOwnerReferences()),
-			func(r metav1.OwnerReference) bool { return r.UID == owner.Value.GetUID() })))
+		refs := slices.Clone(d.Value.GetOwnerReferences())
+		refs = slices.DeleteFunc(refs, func(r metav1.OwnerReference) bool { return r.UID == owner.Value.GetUID() })
+		p.Update(d.Resource, withOwners(d.Value, refs))
 	}
 	return found
 }

@@ -7,5 +7,5 @@
 // The objects of package protected, and the namespaces default, kube-system and kube-public, are never garbage. They only
 // lose their references to deleted owners.
 //
-// The controller holds no state.
+// The controller only remembers which deleted custom objects still have dependents.
 package garbage

@@ -15,15 +15,18 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-// Admission returns the step that refuses an update that would take a host on the nodes' addresses from another
-// namespace. The older object wins a conflict, so an old object could otherwise add any host.
+// Admission returns the admission step that rejects an update if it would take a host on the nodes' addresses away from
+// another namespace. The older object wins a conflict, so without this check an old object could take any host by adding
+// it.
 func Admission(c Config) admission.Step {
 	return func(_ context.Context, a *admission.Attributes) error {
 		group := a.Kind.GVK.Group
-		if a.Operation != admission.Update || group != networkingv1.GroupName && (group != v1.GroupName || a.Subresource != "") {
+		isGatewaySpec := group == v1.GroupName && a.Subresource == ""
+		mayChangeHosts := group == networkingv1.GroupName || isGatewaySpec
+		if a.Operation != admission.Update || !mayChangeHosts {
 			return nil
 		}
-		if _, some := c.Reader.gatewaysOnly(a.View); !some {
+		if _, anyIsHolts := c.Reader.gatewaysOnly(a.View); !anyIsHolts {
 			return nil
 		}
 		look := newLookup(a.View)
@@ -35,23 +38,27 @@ func Admission(c Config) admission.Step {
 			return nil
 		}
 		before.Ingresses = sitefeed.Ingresses(a.View)
-		if err := ingress.CheckTakeover(a.Namespace, wishesOf(before), wishesOf(after)); err != nil {
+		if err := ingress.CheckTakeover(a.Namespace, requestedHosts(before), requestedHosts(after)); err != nil {
 			return apierrors.NewForbidden(a.Kind.GroupResource(), a.Name, err)
 		}
 		return nil
 	}
 }
 
-func wishesOf(in gateway.Input) []ingress.Claim {
+func requestedHosts(in gateway.Input) []ingress.Claim {
 	return append(ingress.Wishes(in.Ingresses), gateway.Translate(in).Claims...)
 }
 
-// updated returns the input after the write, with the Ingresses. It reports false if the write cannot change a claim.
+// updated returns the input as it would be after the write, including the Ingresses. It returns false if the write cannot
+// change which hosts are claimed.
 func updated(in gateway.Input, a *admission.Attributes) (gateway.Input, bool) {
 	if next, ok := a.Object.(*networkingv1.Ingress); ok {
 		classes := sitefeed.IngressClasses(a.View)
 		old := a.Old.(*networkingv1.Ingress)
-		if !classes.Serves(next) || classes.Serves(old) && slices.Equal(ingress.Hosts(old), ingress.Hosts(next)) {
+		if !classes.Serves(next) {
+			return in, false
+		}
+		if classes.Serves(old) && slices.Equal(ingress.Hosts(old), ingress.Hosts(next)) {
 			return in, false
 		}
 		in.Ingresses = replaced(sitefeed.Ingresses(a.View), next)

@@ -23,14 +23,14 @@ import (
 type Config struct {
 	Kinds  *kinds.Registry
 	Reader *Reader
-	// Ranges are those of the flags. With NoLoadBalancers no range counts.
+	// Ranges are the load balancer ranges from the flags. If NoLoadBalancers is set, all ranges are ignored.
 	Ranges          []loadbalancer.Range
 	NoLoadBalancers bool
 	Reserved        portclaim.Reserved
 	ConsolePort     uint16
 }
 
-// controller remembers what its last plan has read, so that other changes cause no plan.
+// controller remembers which objects its last plan read, so that changes to other objects do not trigger a plan.
 type controller struct {
 	Config
 	read    map[fsm.Key]bool
@@ -44,8 +44,12 @@ func New(cfg Config) controllers.Controller {
 	ifRead := func(_ fsm.View, o *fsm.Object) []fsm.Key { return allIf(c.read[o.Key]) }
 	ifShared := func(fsm.View, *fsm.Object) []fsm.Key { return allIf(c.shared) }
 	watches := map[string]func(fsm.View, *fsm.Object) []fsm.Key{
-		secrets: ifRead, configMaps: ifRead, namespaces: ifRead, kinds.Definitions: ifRead,
-		ingress.Resource: ifShared, ingress.ClassResource: ifShared,
+		secrets:               ifRead,
+		configMaps:            ifRead,
+		namespaces:            ifRead,
+		kinds.Definitions:     ifRead,
+		ingress.Resource:      ifShared,
+		ingress.ClassResource: ifShared,
 		services: func(_ fsm.View, o *fsm.Object) []fsm.Key {
 			return allIf(c.read[o.Key] || c.shared && len(loadbalancer.HeldPorts(o.Value.(*corev1.Service))) > 0)
 		},
@@ -65,20 +69,24 @@ func allIf(dirty bool) []fsm.Key {
 	return []fsm.Key{{Resource: gateway.Gateways}}
 }
 
-// nodeChanged tells a change that matters from a heartbeat. One form of a changed node differs from the node in the view.
-// A new node matters only once it reports ports, which is a change.
+// nodeChanged distinguishes a relevant change to a node from a heartbeat. The watch passes in both the old and the new
+// version, so after a relevant change at least one of them differs from the node in the view. A new node only matters
+// once it reports its ports, which is such a change.
 func nodeChanged(v fsm.View, o *fsm.Object) bool {
 	facts := func(o *fsm.Object) string {
 		n := o.Value.(*corev1.Node)
 		return fmt.Sprint(loadbalancer.Usable(n), n.Labels, n.Annotations[feed.ReportAnnotation], n.Spec.Unschedulable, n.Status.Addresses)
 	}
-	now, ok := v.Get(o.Key)
-	return !ok || now != o && facts(now) != facts(o)
+	current, ok := v.Get(o.Key)
+	if !ok {
+		return true
+	}
+	return current != o && facts(current) != facts(o)
 }
 
 func (c *controller) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.Plan) {
 	look := newLookup(v)
-	look.before = c.checked
+	look.lastChecked = c.checked
 	look.checked = map[*corev1.Secret]error{}
 	look.read[portclaim.RangesKey] = true
 	look.read[portclaim.ConsoleKey] = true
@@ -91,7 +99,10 @@ func (c *controller) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.P
 	placer := newPlacer(c.Config, look)
 	in := gateway.Input{Objects: objects, Lookup: look, Place: placer.place}
 	for _, g := range objects.Gateways {
-		c.shared = c.shared || objects.ClassOf(g) != nil && placer.shares(g)
+		if objects.ClassOf(g) != nil && placer.shares(g) {
+			c.shared = true
+			break
+		}
 	}
 	if c.shared {
 		in.Ingresses = sitefeed.Ingresses(v)
@@ -104,7 +115,7 @@ func (c *controller) plan(v fsm.View, _ fsm.Key, now time.Time) (p controllers.P
 	}
 	for _, g := range objects.Gateways {
 		if objects.ClassOf(g) != nil && !placer.shares(g) {
-			keepService(&p, look, g, ports[g])
+			ensureService(&p, look, g, ports[g])
 		} else if s := ownService(look, g); s != nil && s.DeletionTimestamp == nil {
 			p.Delete(services, s.DeepCopy())
 		}

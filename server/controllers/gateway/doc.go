@@ -1,4 +1,4 @@
-// Package gateway writes the statuses of the Gateway API, and keeps a Service for each Gateway with an address of its own.
+// Package gateway writes the statuses of the Gateway API, and maintains a Service for each Gateway with its own address.
 //
 // One plan covers all objects, because Gateways and routes compete for ports and hosts. It writes only the statuses that
 // differ, and leaves the entries of other controllers alone.

@@ -30,9 +30,9 @@ func nameOf(o fsm.Value) types.NamespacedName {
 type lookup struct {
 	view fsm.View
 	read map[fsm.Key]bool
-	// checked holds the result for each TLS Secret, and before holds those of the last plan. If checked is nil, every
-	// Secret counts as valid.
-	checked, before map[*corev1.Secret]error
+	// checked holds the result of validating each TLS Secret, and lastChecked holds the results from the previous plan.
+	// If checked is nil, every Secret counts as valid.
+	checked, lastChecked map[*corev1.Secret]error
 }
 
 func newLookup(v fsm.View) *lookup { return &lookup{view: v, read: map[fsm.Key]bool{}} }
@@ -66,7 +66,7 @@ func (l *lookup) Certificate(name types.NamespacedName) error {
 	case s == nil:
 		return errors.New("it does not exist, or is a credential of the cluster")
 	}
-	err, known := l.before[s]
+	err, known := l.lastChecked[s]
 	if !known {
 		_, err = routing.KeyPair(s.Data[corev1.TLSCertKey], s.Data[corev1.TLSPrivateKeyKey])
 	}

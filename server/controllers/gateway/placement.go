@@ -23,12 +23,16 @@ type placer struct {
 	lookup    *lookup
 	hasRanges bool
 	reserved  portclaim.Reserved
-	addresses map[string][]netip.Addr // of the nodes, by the list of ports
+	addresses map[string][]netip.Addr // caches the result of listening for each list of ports
 }
 
 func newPlacer(c Config, look *lookup) *placer {
-	return &placer{look, !c.NoLoadBalancers && portclaim.HasRanges(look.view, c.Ranges),
-		c.Reserved.WithConsole(look.view, c.ConsolePort), map[string][]netip.Addr{}}
+	return &placer{
+		lookup:    look,
+		hasRanges: !c.NoLoadBalancers && portclaim.HasRanges(look.view, c.Ranges),
+		reserved:  c.Reserved.WithConsole(look.view, c.ConsolePort),
+		addresses: map[string][]netip.Addr{},
+	}
 }
 
 // rangeOf returns the name of the range that the Gateway asks for, or "".
@@ -39,8 +43,8 @@ func rangeOf(g *v1.Gateway) string {
 	return string(g.Spec.Infrastructure.Annotations[loadbalancer.RangeAnnotation])
 }
 
-// shares reports whether the Gateway belongs on the nodes' addresses. A range that comes or goes moves no Gateway,
-// because DNS points to its address.
+// shares reports whether the Gateway listens on the nodes' addresses rather than on its own. Adding or removing a range
+// never moves an existing Gateway, because DNS points to its current address.
 func (p *placer) shares(g *v1.Gateway) bool {
 	if len(gateway.StaticAddresses(g)) > 0 {
 		return false
@@ -49,7 +53,8 @@ func (p *placer) shares(g *v1.Gateway) bool {
 		return name == loadbalancer.NodesRange
 	}
 	s := ownService(p.lookup, g)
-	return gateway.Shared(g) || !p.hasRanges && (s == nil || len(loadbalancer.Announced(s)) == 0)
+	hasOwnAddress := s != nil && len(loadbalancer.Announced(s)) > 0
+	return gateway.Shared(g) || (!p.hasRanges && !hasOwnAddress)
 }
 
 func (p *placer) place(g *v1.Gateway) gateway.Placement {
@@ -59,9 +64,10 @@ func (p *placer) place(g *v1.Gateway) gateway.Placement {
 	name := gateway.ServiceName(g).Name
 	s := ownService(p.lookup, g)
 	if s == nil {
-		return gateway.Placement{Pending: "The Gateway does not own a Service " + name + " yet: see its Events, or delete another Service of that name."}
+		return gateway.Placement{Pending: "The Gateway's Service " + name + " has not been created yet. " +
+			"Check the Gateway's Events, and delete any other Service with that name."}
 	}
-	out := gateway.Placement{Addresses: loadbalancer.Announced(s), Pending: "The Service " + name + " waits for an address."}
+	out := gateway.Placement{Addresses: loadbalancer.Announced(s), Pending: "The Service " + name + " is waiting for an address."}
 	if c := meta.FindStatusCondition(s.Status.Conditions, loadbalancer.Condition); c != nil && c.Status != metav1.ConditionTrue {
 		out.Pending += " " + c.Message
 	}
@@ -82,7 +88,7 @@ func (p *placer) onNodes(g *v1.Gateway) gateway.Placement {
 		case p.reserved.Has(l.Port):
 			out.Refused[l.Port] = fmt.Sprintf("Port %d on the nodes belongs to Holt itself. %s", l.Port, advice)
 		case gateway.SystemPort(l.Port):
-			out.Refused[l.Port] = "On the nodes, the only ports below 1024 for Gateways are 80 and 443. " + advice
+			out.Refused[l.Port] = "On the nodes, Gateways cannot use ports below 1024 other than 80 and 443. " + advice
 		case held:
 			out.Refused[l.Port] = fmt.Sprintf("Port %d on the nodes belongs to %s. %s", l.Port, holder, advice)
 		case len(p.listening(uint16(l.Port))) == 0:
@@ -94,7 +100,7 @@ func (p *placer) onNodes(g *v1.Gateway) gateway.Placement {
 	}
 	if len(open) > 0 {
 		out.Addresses = p.listening(open...)
-		out.Pending = "No node listens on all the ports: see the nodes' annotation " + feed.ReportAnnotation + "."
+		out.Pending = "No node is listening on all of the Gateway's ports. See the annotation " + feed.ReportAnnotation + " on the nodes."
 	}
 	return out
 }
@@ -120,5 +126,5 @@ func (p *placer) whyClosed(port uint16) string {
 			return fmt.Sprintf("Node %s cannot open port %d: %.300s", n.Name, port, why)
 		}
 	}
-	return fmt.Sprintf("No ready node listens on port %d yet.", port)
+	return fmt.Sprintf("No ready node is listening on port %d yet.", port)
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// resources lists the resources of the Gateway API, and more.
+// resources returns the resources of the Gateway API, followed by any given ones.
 func resources(more ...string) []string {
 	return append([]string{gateway.Classes, gateway.Gateways, gateway.HTTPRoutes, gateway.GRPCRoutes, gateway.TLSRoutes,
 		gateway.Grants, gateway.Policies}, more...)
 }
 
-// Reader decodes each version of an object once. The zero value is ready.
+// Reader decodes each version of an object once. The zero value is ready to use.
 type Reader struct {
 	classes    decoded[v1.GatewayClass]
 	gateways   decoded[v1.Gateway]
@@ -37,8 +37,11 @@ func (r *Reader) gatewaysOnly(v fsm.View) (gateway.Objects, bool) {
 
 func (r *Reader) objects(v fsm.View) gateway.Objects {
 	o, _ := r.gatewaysOnly(v)
-	o.HTTPRoutes, o.GRPCRoutes = r.httpRoutes.list(v, gateway.HTTPRoutes), r.grpcRoutes.list(v, gateway.GRPCRoutes)
-	o.TLSRoutes, o.Grants, o.Policies = r.tlsRoutes.list(v, gateway.TLSRoutes), r.grants.list(v, gateway.Grants), r.policies.list(v, gateway.Policies)
+	o.HTTPRoutes = r.httpRoutes.list(v, gateway.HTTPRoutes)
+	o.GRPCRoutes = r.grpcRoutes.list(v, gateway.GRPCRoutes)
+	o.TLSRoutes = r.tlsRoutes.list(v, gateway.TLSRoutes)
+	o.Grants = r.grants.list(v, gateway.Grants)
+	o.Policies = r.policies.list(v, gateway.Policies)
 	return o
 }
 
@@ -50,7 +53,8 @@ type decoded[T any] struct {
 	all     []*T
 }
 
-// list leaves out objects that do not fit the type. Callers must change neither the list nor its objects.
+// list returns the decoded objects, skipping any that do not match the type. Callers must not modify the list or its
+// objects.
 func (d *decoded[T]) list(v fsm.View, resource string) []*T {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -73,11 +77,16 @@ func (d *decoded[T]) list(v fsm.View, resource string) []*T {
 	return d.all
 }
 
+// decode converts a custom object to its Go type. It returns nil if the object does not match the type.
 func decode[T any](o *fsm.Object) *T {
 	lean := *o.Value.(*kinds.CustomObject)
 	lean.ManagedFields = nil
+	data, err := lean.MarshalJSON()
+	if err != nil {
+		return nil
+	}
 	typed := new(T)
-	if data, err := lean.MarshalJSON(); err != nil || json.Unmarshal(data, typed) != nil {
+	if err := json.Unmarshal(data, typed); err != nil {
 		return nil
 	}
 	return typed

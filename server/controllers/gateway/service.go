@@ -33,11 +33,13 @@ func ownService(look *lookup, g *v1.Gateway) *corev1.Service {
 	return nil
 }
 
-// keepService creates or updates the Gateway's Service. Without ports it stays as it is, so a mistake costs no address.
-func keepService(p *controllers.Plan, look *lookup, g *v1.Gateway, ports []int32) {
+// ensureService creates or updates the Gateway's Service. If the Gateway has no valid ports, the Service is left
+// unchanged, so that a mistake in the Gateway does not cost it its address.
+func ensureService(p *controllers.Plan, look *lookup, g *v1.Gateway, ports []int32) {
 	name := gateway.ServiceName(g)
 	old := look.Service(name)
-	if len(ports) == 0 || g.DeletionTimestamp != nil || old != nil && !metav1.IsControlledBy(old, g) {
+	nameIsTaken := old != nil && !metav1.IsControlledBy(old, g)
+	if len(ports) == 0 || g.DeletionTimestamp != nil || nameIsTaken {
 		return
 	}
 	s := old.DeepCopy()
@@ -89,7 +91,8 @@ func setMetadata(s *corev1.Service, g *v1.Gateway, nodeSelector string) {
 	s.Annotations = annotations
 }
 
-// keepOthers adds the old entries whose keys are neither in next nor in the list own.
+// keepOthers copies the entries that someone else added from old to next. own is the comma-separated list of the keys
+// that came from the Gateway.
 func keepOthers(next, old map[string]string, own string) {
 	for key, value := range old {
 		if _, set := next[key]; !set && !slices.Contains(strings.Split(own, ","), key) {

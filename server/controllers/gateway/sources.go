@@ -18,9 +18,9 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-// follow translates as an agent does. It decodes no route unless a Gateway is Holt's.
+// follow translates the Gateways in the same way as an agent. It does not decode any routes unless Holt has a Gateway.
 func (r *Reader) follow(look *lookup, ingresses []*networkingv1.Ingress) (gateway.Objects, *gateway.Result) {
-	if _, some := r.gatewaysOnly(look.view); !some {
+	if _, anyIsHolts := r.gatewaysOnly(look.view); !anyIsHolts {
 		return gateway.Objects{}, &gateway.Result{}
 	}
 	o := r.objects(look.view)
@@ -86,7 +86,8 @@ func (r *Reader) PortClaims() portclaim.Sites {
 		}
 		for _, g := range o.Gateways {
 			since := g.CreationTimestamp.Time
-			if gateway.Shared(g) && o.ClassOf(g) != nil && slices.ContainsFunc(g.Spec.Listeners, wants) && (!found || since.Before(claim.Since)) {
+			usesPort := gateway.Shared(g) && o.ClassOf(g) != nil && slices.ContainsFunc(g.Spec.Listeners, wants)
+			if usesPort && (!found || since.Before(claim.Since)) {
 				claim = portclaim.Claim{Kind: "Gateway", Namespace: g.Namespace, Name: g.Name, Since: since}
 				found = true
 			}
@@ -105,8 +106,11 @@ func (r *Reader) Certificates() acmestate.Source {
 		}
 		challengePorts := map[*v1.Gateway][]uint16{}
 		for g, l := range res.Ports() {
-			plain := l.Protocol == routing.HTTP
-			if (plain && l.Port == ports.HTTP || !plain && l.Port == ports.HTTPS) && !slices.Contains(challengePorts[g], l.Port) {
+			onStandardPort := l.Port == ports.HTTPS
+			if l.Protocol == routing.HTTP {
+				onStandardPort = l.Port == ports.HTTP
+			}
+			if onStandardPort && !slices.Contains(challengePorts[g], l.Port) {
 				challengePorts[g] = append(challengePorts[g], l.Port)
 			}
 		}

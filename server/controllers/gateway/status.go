@@ -18,7 +18,8 @@ import (
 	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
-// The schemas' limits. A controller's writes are not validated, and an invalid status would block other controllers.
+// These are the limits in the CRD schemas. A controller's writes are not validated, so it has to enforce them itself. An
+// invalid status would block the writes of other controllers.
 const (
 	maxParents   = 32
 	maxAncestors = 16
@@ -116,7 +117,8 @@ func (w statusWriter) policy(p *v1.BackendTLSPolicy, own []v1.PolicyAncestorStat
 	w.write(gateway.Policies, p, &p.Status, &v1.PolicyStatus{Ancestors: all})
 }
 
-// parents replaces Holt's entries. It keeps the order, so two controllers do not reorder the list in turns.
+// parents replaces Holt's entries in a list of parent statuses. It preserves the order, so that two controllers do not
+// keep reordering the list.
 func (w statusWriter) parents(old, own []v1.RouteParentStatus, limit int) []v1.RouteParentStatus {
 	out := []v1.RouteParentStatus{}
 	own = slices.Clone(own)
@@ -144,7 +146,8 @@ func (w statusWriter) parents(old, own []v1.RouteParentStatus, limit int) []v1.R
 func (w statusWriter) conditions(old, own []metav1.Condition) []metav1.Condition {
 	out := slices.DeleteFunc(slices.Clone(old), func(c metav1.Condition) bool {
 		domain, _, qualified := strings.Cut(c.Type, "/")
-		return (!qualified || domain == "holt.dev") && meta.FindStatusCondition(own, c.Type) == nil
+		managedByHolt := !qualified || domain == "holt.dev"
+		return managedByHolt && meta.FindStatusCondition(own, c.Type) == nil
 	})
 	for _, c := range own {
 		c.LastTransitionTime = w.now
@@ -153,7 +156,8 @@ func (w statusWriter) conditions(old, own []metav1.Condition) []metav1.Condition
 	return out
 }
 
-// write plans a status. Another version of the definition may prune or default it, so it compares what would be stored.
+// write plans a status update if the status has changed. Another version of the CRD may prune fields or add defaults, so
+// write compares what would actually be stored.
 func (w statusWriter) write(resource string, obj fsm.Value, old, status any) {
 	if equality.Semantic.DeepEqual(old, status) {
 		return

@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// encode makes the patch of the owner that brings the template back, its keys in order.
+// encode returns a patch for the owner that restores the template. Its keys are sorted, so the result is deterministic.
 func encode(t *corev1.PodTemplateSpec) ([]byte, error) {
 	data, err := json.Marshal(t)
 	if err != nil {
@@ -28,7 +28,7 @@ func encode(t *corev1.PodTemplateSpec) ([]byte, error) {
 	return json.Marshal(map[string]any{"spec": map[string]any{"template": template}})
 }
 
-// Template is the template that a revision brings back.
+// Template returns the pod template stored in a revision.
 func Template(r *appsv1.ControllerRevision) (*corev1.PodTemplateSpec, error) {
 	var patch struct {
 		Spec struct {
@@ -39,17 +39,17 @@ func Template(r *appsv1.ControllerRevision) (*corev1.PodTemplateSpec, error) {
 	return &patch.Spec.Template, err
 }
 
-// sameData reports whether a revision is that of the template, whose data is given: an older version may have written
-// the same in another way.
+// sameData reports whether a revision stores the template t, whose encoding is data. Comparing bytes is not enough,
+// because an older version may have encoded the same template differently.
 func sameData(r *appsv1.ControllerRevision, data []byte, t *corev1.PodTemplateSpec) bool {
 	if bytes.Equal(r.Data.Raw, data) {
 		return true
 	}
-	was, err := Template(r)
-	return err == nil && equality.Semantic.DeepEqual(was, t)
+	stored, err := Template(r)
+	return err == nil && equality.Semantic.DeepEqual(stored, t)
 }
 
-// hashOf names data; collisions makes another name for the same.
+// hashOf returns the hash that identifies data. A different collision count gives a different hash.
 func hashOf(data []byte, collisions int32) string {
 	h := fnv.New32()
 	h.Write(data)

@@ -19,30 +19,30 @@ import (
 // Resource is where revisions are stored.
 const Resource = "controllerrevisions.apps"
 
-// Owner is whose templates are kept.
+// Owner describes the StatefulSet or DaemonSet whose templates are stored.
 type Owner struct {
 	Object   fsm.Value
 	Ref      metav1.OwnerReference
 	Resource string
 	Selector labels.Selector
 	Template *corev1.PodTemplateSpec
-	// Label is under which a revision wears its hash.
+	// Label is the key of the label that holds a revision's hash.
 	Label string
-	// Collisions is how many names were found taken; WithCollisions is a copy of Object that has counted so many.
+	// Collisions is the owner's count of name collisions. WithCollisions returns a copy of Object with a new count.
 	Collisions     *int32
 	WithCollisions func(int32) fsm.Value
 }
 
-// History is what an owner has had.
+// History holds the revisions of one owner.
 type History struct {
 	// All are the owner's revisions, the oldest first.
 	All []*appsv1.ControllerRevision
-	// Present is that of the present template; nil until it is stored.
+	// Present is the revision of the current template. It is nil until that revision has been stored.
 	Present *appsv1.ControllerRevision
 }
 
-// Of returns the owner's history. It plans what brings it up to the present template. Then the rest has to wait for the
-// next plan, and it reports false.
+// Of returns the owner's history. If the history is not up to date with the current template, Of plans the necessary
+// changes and returns false. The caller must then leave the rest of its work to the next plan.
 func Of(v fsm.View, p *controllers.Plan, o Owner) (History, bool) {
 	var h History
 	before := len(p.Changes)
@@ -60,11 +60,13 @@ func Of(v fsm.View, p *controllers.Plan, o Owner) (History, bool) {
 		h.Present = h.latest()
 		return h, h.Present != nil
 	}
-	return h, h.present(v, p, o, data)
+	upToDate := h.ensurePresent(v, p, o, data)
+	return h, upToDate
 }
 
-// present finds or plans the revision of data.
-func (h *History) present(v fsm.View, p *controllers.Plan, o Owner, data []byte) bool {
+// ensurePresent sets h.Present and returns true if the latest revision stores data. Otherwise, it plans to renumber an
+// older revision that does, or to create a new one.
+func (h *History) ensurePresent(v fsm.View, p *controllers.Plan, o Owner, data []byte) bool {
 	latest := h.latest()
 	if latest != nil && sameData(latest, data, o.Template) {
 		h.Present = latest
@@ -72,9 +74,9 @@ func (h *History) present(v fsm.View, p *controllers.Plan, o Owner, data []byte)
 	}
 	for _, r := range slices.Backward(h.All) {
 		if bytes.Equal(r.Data.Raw, data) {
-			again := r.DeepCopy()
-			again.Revision = h.next()
-			p.Update(Resource, again)
+			renumbered := r.DeepCopy()
+			renumbered.Revision = h.nextRevision()
+			p.Update(Resource, renumbered)
 			return false
 		}
 	}
@@ -90,16 +92,22 @@ func (h *History) create(v fsm.View, p *controllers.Plan, o Owner, data []byte) 
 	hash := hashOf(data, collisions)
 	name := nameOf(o.Object.GetName(), hash)
 	if _, taken := v.Get(fsm.Key{Resource: Resource, Namespace: o.Object.GetNamespace(), Name: name}); taken {
-		p.UpdateStatus(o.Resource, o.WithCollisions(collisions+1)) // another template, or somebody else's
+		p.UpdateStatus(o.Resource, o.WithCollisions(collisions+1)) // the name belongs to another template or owner
 		return
 	}
-	set := map[string]string{}
-	maps.Copy(set, o.Template.Labels)
-	set[o.Label] = hash
+	revisionLabels := map[string]string{}
+	maps.Copy(revisionLabels, o.Template.Labels)
+	revisionLabels[o.Label] = hash
 	p.Create(Resource, &appsv1.ControllerRevision{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: o.Object.GetNamespace(), Labels: set,
-			Annotations: maps.Clone(o.Object.GetAnnotations()), OwnerReferences: []metav1.OwnerReference{o.Ref}},
-		Data: runtime.RawExtension{Raw: data}, Revision: h.next(),
+		ObjectMeta: metav1.ObjectMeta{
+			Name:            name,
+			Namespace:       o.Object.GetNamespace(),
+			Labels:          revisionLabels,
+			Annotations:     maps.Clone(o.Object.GetAnnotations()),
+			OwnerReferences: []metav1.OwnerReference{o.Ref},
+		},
+		Data:     runtime.RawExtension{Raw: data},
+		Revision: h.nextRevision(),
 	})
 }
 
@@ -110,14 +118,14 @@ func (h *History) latest() *appsv1.ControllerRevision {
 	return h.All[len(h.All)-1]
 }
 
-func (h *History) next() int64 {
+func (h *History) nextRevision() int64 {
 	if latest := h.latest(); latest != nil {
 		return latest.Revision + 1
 	}
 	return 1
 }
 
-// Named returns the revision of the name, or nil.
+// Named returns the revision with the given name, or nil.
 func (h *History) Named(name string) *appsv1.ControllerRevision {
 	for _, r := range h.All {
 		if r.Name == name {
@@ -127,18 +135,18 @@ func (h *History) Named(name string) *appsv1.ControllerRevision {
 	return nil
 }
 
-// Trim plans the end of the oldest revisions that are not live, as far as there are more of them than limit.
+// Trim plans to delete the oldest revisions that are not live, so that at most limit of them remain.
 func (h *History) Trim(p *controllers.Plan, limit *int32, live func(*appsv1.ControllerRevision) bool) {
-	var dead []*appsv1.ControllerRevision
+	var unused []*appsv1.ControllerRevision
 	for _, r := range h.All {
 		if !live(r) && r.DeletionTimestamp == nil {
-			dead = append(dead, r)
+			unused = append(unused, r)
 		}
 	}
-	if limit == nil || len(dead) <= int(*limit) {
+	if limit == nil || len(unused) <= int(*limit) {
 		return
 	}
-	for _, r := range dead[:len(dead)-int(*limit)] {
+	for _, r := range unused[:len(unused)-int(*limit)] {
 		p.Delete(Resource, r)
 	}
 }

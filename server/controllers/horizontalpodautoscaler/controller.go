@@ -21,23 +21,23 @@ import (
 
 const resource = "horizontalpodautoscalers.autoscaling"
 
-// Metrics knows what pods take.
+// Metrics provides the resource usage of pods.
 type Metrics interface {
-	// Known returns what a pod took lately, without asking anybody, or nil.
+	// Known returns a pod's most recent usage from a cache, or nil.
 	Known(pod *corev1.Pod) *metricsv1beta1.PodMetrics
-	// Changed returns a channel that is closed when there is something new.
+	// Changed returns a channel that is closed when new usage data arrives.
 	Changed() <-chan struct{}
 }
 
-// scaler is the controller's memory. One goroutine uses it.
+// scaler holds the state that the controller keeps between plans. Only one goroutine uses it.
 type scaler struct {
 	kinds   *kinds.Registry
 	metrics Metrics
 	fetcher *Fetcher
-	past    map[fsm.Key]*history
+	history map[fsm.Key]*history
 }
 
-// New returns the controller. It scales what r knows to have a scale.
+// New returns the controller. It can scale any kind in r that has a scale subresource.
 func New(r *kinds.Registry, metrics Metrics, fetcher *Fetcher) controllers.Controller {
 	s := &scaler{r, metrics, fetcher, map[fsm.Key]*history{}}
 	return controllers.Controller{
@@ -48,17 +48,17 @@ func New(r *kinds.Registry, metrics Metrics, fetcher *Fetcher) controllers.Contr
 	}
 }
 
-// turn is one plan for one autoscaler.
-type turn struct {
+// planner builds one plan for one autoscaler.
+type planner struct {
 	plan    *controllers.Plan
 	view    fsm.View
 	now     time.Time
 	metrics Metrics
 	client  metricsClient
 	kindOf  func(autoscalingv2.CrossVersionObjectReference) (*kinds.Kind, error)
-	past    *history
-	hpa     *autoscalingv2.HorizontalPodAutoscaler       // as it is stored
-	next    *autoscalingv2.HorizontalPodAutoscalerStatus // what the status is to be
+	history *history
+	hpa     *autoscalingv2.HorizontalPodAutoscaler       // as stored
+	next    *autoscalingv2.HorizontalPodAutoscalerStatus // the new status
 	scale   *autoscalingv1.Scale                         // of the target
 	pods    []*corev1.Pod                                // that the target selects
 }
@@ -67,37 +67,41 @@ func (s *scaler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	var p controllers.Plan
 	stored, ok := v.Get(key)
 	if !ok {
-		delete(s.past, key)
+		delete(s.history, key)
 		return p
 	}
 	hpa := stored.Value.(*autoscalingv2.HorizontalPodAutoscaler)
-	if s.past[key] == nil || s.past[key].uid != hpa.UID {
-		s.past[key] = &history{uid: hpa.UID}
+	if s.history[key] == nil || s.history[key].uid != hpa.UID {
+		s.history[key] = &history{uid: hpa.UID}
 	}
-	t := &turn{plan: &p, view: v, now: now, metrics: s.metrics, past: s.past[key], hpa: hpa, next: hpa.Status.DeepCopy()}
+
+	t := &planner{plan: &p, view: v, now: now, metrics: s.metrics, history: s.history[key], hpa: hpa, next: hpa.Status.DeepCopy()}
 	t.kindOf = s.kindOf
-	t.client = metricsClient{s.fetcher, &t.past.round, hpa.Namespace}
-	t.past.round.begin(now)
+	t.client = metricsClient{s.fetcher, &t.history.round, hpa.Namespace}
+	t.history.round.begin(now)
 	t.next.ObservedGeneration = ptr.To(hpa.Generation)
+
 	target, err := s.target(v, hpa)
 	if err == nil {
 		t.scale, err = target.scale()
 	}
 	if err != nil {
-		t.set(autoscalingv2.AbleToScale, corev1.ConditionFalse, "FailedGetScale",
+		t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionFalse, "FailedGetScale",
 			"the HPA controller was unable to get the target's current scale: %v", err)
 		t.plan.Record(resource, hpa, corev1.EventTypeWarning, "FailedGetScale", err.Error())
 	} else {
-		t.past.begin(t.scale.Spec.Replicas, now)
-		if t.past.rests(now) && ptr.Deref(hpa.Status.ObservedGeneration, 0) == hpa.Generation {
+		t.history.begin(t.scale.Spec.Replicas, now)
+		if t.history.resizedRecently(now) && ptr.Deref(hpa.Status.ObservedGeneration, 0) == hpa.Generation {
 			return p
 		}
-		t.set(autoscalingv2.AbleToScale, corev1.ConditionTrue, "SucceededGetScale",
+		t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionTrue, "SucceededGetScale",
 			"the HPA controller was able to get the target's current scale")
 		t.run(target)
 	}
-	if t.past.round.pending {
-		t.past.round.waited = now
+
+	if t.history.round.pending {
+		// Discard this plan, and try again when the metrics may have arrived.
+		t.history.round.waited = now
 		return controllers.Plan{Again: now.Add(fetchPoll)}
 	}
 	if !equality.Semantic.DeepEqual(&hpa.Status, t.next) {
@@ -108,7 +112,7 @@ func (s *scaler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	return p
 }
 
-// target is what is scaled.
+// target is the object that an autoscaler scales.
 type target struct {
 	kind   *kinds.Kind
 	object fsm.Value
@@ -121,13 +125,13 @@ func (s *scaler) target(v fsm.View, hpa *autoscalingv2.HorizontalPodAutoscaler) 
 		return nil, err
 	}
 	o, ok := v.Get(k.Key(hpa.Namespace, ref.Name))
-	if ok && k.Custom != nil { // scaled in its stored version, so no plan waits for a conversion
+	if ok && k.Custom != nil { // use the stored version, so that the plan never waits for a conversion
 		k = cmp.Or(k.Custom.Versions[o.Value.(*kinds.CustomObject).APIVersion], k)
 	}
 	if sub := k.Subresources["scale"]; sub.Get == nil || sub.Update == nil {
 		return nil, fmt.Errorf("the server could not find the requested resource: %s has no scale in %s", k.GroupResource(), k.GVK.Version)
 	}
-	if !ok || !k.Namespaced { // rights in one namespace must not scale a cluster-scoped object
+	if !ok || !k.Namespaced { // permissions in one namespace must not allow scaling a cluster-scoped object
 		return nil, fmt.Errorf("%s %q not found", k.GroupResource(), ref.Name)
 	}
 	return &target{k, o.Value}, nil
@@ -152,16 +156,18 @@ func (t *target) scale() (*autoscalingv1.Scale, error) {
 	return body.(*autoscalingv1.Scale), nil
 }
 
-// resized is the target with another size.
+// resized returns a copy of the target with the given number of replicas.
 func (t *target) resized(s *autoscalingv1.Scale, replicas int32) (fsm.Value, error) {
 	s = s.DeepCopy()
 	s.Spec.Replicas = replicas
 	obj := t.object.DeepCopyObject().(fsm.Value)
-	return obj, t.kind.Subresources["scale"].Update(obj, s).ToAggregate()
+	errs := t.kind.Subresources["scale"].Update(obj, s)
+	return obj, errs.ToAggregate()
 }
 
-// set changes a condition; its time changes only if its status does.
-func (t *turn) set(condition autoscalingv2.HorizontalPodAutoscalerConditionType, status corev1.ConditionStatus, reason, format string, args ...any) {
+// setCondition updates a condition. Its transition time only changes if its status does.
+func (t *planner) setCondition(condition autoscalingv2.HorizontalPodAutoscalerConditionType, status corev1.ConditionStatus,
+	reason, format string, args ...any) {
 	var c *autoscalingv2.HorizontalPodAutoscalerCondition
 	for i := range t.next.Conditions {
 		if t.next.Conditions[i].Type == condition {
@@ -173,12 +179,14 @@ func (t *turn) set(condition autoscalingv2.HorizontalPodAutoscalerConditionType,
 		c = &t.next.Conditions[len(t.next.Conditions)-1]
 	}
 	if c.Status != status {
-		c.LastTransitionTime = *t.stamp()
+		c.LastTransitionTime = *t.timestamp()
 	}
-	c.Status, c.Reason, c.Message = status, reason, fmt.Sprintf(format, args...)
+	c.Status = status
+	c.Reason = reason
+	c.Message = fmt.Sprintf(format, args...)
 }
 
-func (t *turn) stamp() *metav1.Time {
+func (t *planner) timestamp() *metav1.Time {
 	at := metav1.NewTime(t.now.Truncate(time.Second))
 	return &at
 }

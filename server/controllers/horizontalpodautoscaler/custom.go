@@ -24,7 +24,7 @@ func milli(n int64) *apiresource.Quantity {
 }
 
 // readPods averages a custom metric over the target's pods.
-func readPods(t *turn, source *autoscalingv2.PodsMetricSource) (reading, error) {
+func readPods(t *planner, source *autoscalingv2.PodsMetricSource) (reading, error) {
 	values, err := t.client.custom("pods/*", t.scale.Status.Selector, source.Metric)
 	if err != nil {
 		return reading{}, err
@@ -45,7 +45,7 @@ func readPods(t *turn, source *autoscalingv2.PodsMetricSource) (reading, error) 
 }
 
 // readObject reads a custom metric of one object. A Namespace is always the autoscaler's own.
-func readObject(t *turn, source *autoscalingv2.ObjectMetricSource) (reading, error) {
+func readObject(t *planner, source *autoscalingv2.ObjectMetricSource) (reading, error) {
 	ref := source.DescribedObject
 	object := "metrics"
 	if schema.FromAPIVersionAndKind(ref.APIVersion, ref.Kind).GroupKind() != (schema.GroupKind{Kind: "Namespace"}) {
@@ -66,7 +66,7 @@ func readObject(t *turn, source *autoscalingv2.ObjectMetricSource) (reading, err
 }
 
 // readExternal sums all series of an external metric.
-func readExternal(t *turn, source *autoscalingv2.ExternalMetricSource) (reading, error) {
+func readExternal(t *planner, source *autoscalingv2.ExternalMetricSource) (reading, error) {
 	values, err := t.client.external(source.Metric)
 	if err != nil {
 		return reading{}, err
@@ -78,13 +78,16 @@ func readExternal(t *turn, source *autoscalingv2.ExternalMetricSource) (reading,
 	return readTotal(t, total, source.Target)
 }
 
-// readTotal relates a value for the whole workload, in thousandths, to a target for the total or for each pod.
-func readTotal(t *turn, total int64, target autoscalingv2.MetricTarget) (reading, error) {
+// readTotal computes the replicas from a value for the whole workload, given in thousandths. The target is either for
+// that total or for the average per pod.
+func readTotal(t *planner, total int64, target autoscalingv2.MetricTarget) (reading, error) {
 	current := t.scale.Spec.Replicas
-	if target.Value == nil || target.AverageValue != nil && target.Type == autoscalingv2.AverageValueMetricType {
+	wantsAverage := target.AverageValue != nil && target.Type == autoscalingv2.AverageValueMetricType
+	if target.Value == nil || wantsAverage {
 		pods := float64(t.scale.Status.Replicas)
 		needed := float64(total) / float64(target.AverageValue.MilliValue())
-		r := reading{ceil(needed), autoscalingv2.MetricValueStatus{AverageValue: milli(int64(math.Ceil(float64(total) / max(pods, 1))))}}
+		perPod := int64(math.Ceil(float64(total) / max(pods, 1)))
+		r := reading{ceil(needed), autoscalingv2.MetricValueStatus{AverageValue: milli(perPod)}}
 		if pods > 0 && t.tolerated(needed/pods) {
 			r.replicas = t.scale.Status.Replicas
 		}

@@ -13,7 +13,7 @@ import (
 const (
 	// maxFetches bounds the running requests for metrics, and the queued requests too.
 	maxFetches = 128
-	// fetchPoll is how soon a plan looks again for a pending answer.
+	// fetchPoll is how often a plan checks whether a pending answer has arrived.
 	fetchPoll = 500 * time.Millisecond
 )
 
@@ -69,7 +69,8 @@ func (f *Fetcher) Run(ctx context.Context) {
 	}
 }
 
-// round holds the answers for one autoscaler. They expire together, so a slow answer never outlasts a fast one.
+// round holds the answers of the metrics APIs for one autoscaler. They all expire together, so a fast answer stays valid
+// while the plan waits for a slow one.
 type round struct {
 	fetches map[metricRequest]*fetch
 	// pending says that the current plan lacks an answer.
@@ -81,7 +82,7 @@ type round struct {
 // begin starts a plan. It drops old answers, which include all answers from before the last resize.
 func (r *round) begin(now time.Time) {
 	r.pending = false
-	if now.Sub(r.waited) >= pause {
+	if now.Sub(r.waited) >= minResizeInterval {
 		r.fetches = map[metricRequest]*fetch{}
 	}
 }

@@ -7,19 +7,20 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// longest is the longest time that a window or a policy looks back: what validation allows.
-const longest = time.Hour
+// maxLookback is the longest stabilization window or policy period that validation allows.
+const maxLookback = time.Hour
 
-// pause is how long a new size stands at least: less than the time between two measurements, so that each is answered once.
-const pause = 10 * time.Second
+// minResizeInterval is the minimum time between two resizes. It is shorter than the time between two measurements, so the
+// controller reacts to each measurement once.
+const minResizeInterval = 10 * time.Second
 
-// history is what was recommended and done lately for one autoscaler.
+// history holds the recent recommendations and resizes of one autoscaler.
 type history struct {
 	uid types.UID
-	// wanted are the recommendations, in order of time; of equal ones in a row only the last is kept, which covers them.
-	wanted []recommendation
-	done   []change
-	round  round
+	// recommendations are ordered by time. Of several equal ones in a row only the last is kept, because it expires last.
+	recommendations []recommendation
+	resizes         []change
+	round           round
 }
 
 type recommendation struct {
@@ -27,48 +28,50 @@ type recommendation struct {
 	replicas int32
 }
 
-// change is a resize by so many pods.
+// change is one resize of the target.
 type change struct {
 	at       time.Time
 	from, to int32
 }
 
-// begin takes the present size for a recommendation if there is none, and takes back a change that was not carried out.
-func (h *history) begin(present int32, now time.Time) {
-	if len(h.wanted) == 0 {
-		h.want(present, now)
+// begin prepares the history for a plan. It uses the current size as the first recommendation, forgets the last resize if
+// it did not take effect, and drops old entries.
+func (h *history) begin(current int32, now time.Time) {
+	if len(h.recommendations) == 0 {
+		h.recommend(current, now)
 	}
-	if n := len(h.done); n > 0 && h.done[n-1].from == present && now.Sub(h.done[n-1].at) < time.Minute {
-		h.done = h.done[:n-1]
+	if n := len(h.resizes); n > 0 && h.resizes[n-1].from == current && now.Sub(h.resizes[n-1].at) < time.Minute {
+		h.resizes = h.resizes[:n-1]
 	}
-	old := func(at time.Time) bool { return now.Sub(at) > longest }
-	h.wanted = slices.DeleteFunc(h.wanted, func(r recommendation) bool { return old(r.at) })
-	h.done = slices.DeleteFunc(h.done, func(c change) bool { return old(c.at) })
+	old := func(at time.Time) bool { return now.Sub(at) > maxLookback }
+	h.recommendations = slices.DeleteFunc(h.recommendations, func(r recommendation) bool { return old(r.at) })
+	h.resizes = slices.DeleteFunc(h.resizes, func(c change) bool { return old(c.at) })
 }
 
-func (h *history) want(replicas int32, now time.Time) {
-	if n := len(h.wanted); n > 0 && h.wanted[n-1].replicas == replicas {
-		h.wanted[n-1].at = now
+func (h *history) recommend(replicas int32, now time.Time) {
+	if n := len(h.recommendations); n > 0 && h.recommendations[n-1].replicas == replicas {
+		h.recommendations[n-1].at = now
 		return
 	}
-	h.wanted = append(h.wanted, recommendation{now, replicas})
+	h.recommendations = append(h.recommendations, recommendation{now, replicas})
 }
 
 func (h *history) resized(from, to int32, now time.Time) {
-	h.done = append(h.done, change{now, from, to})
+	h.resizes = append(h.resizes, change{now, from, to})
 }
 
-// rests reports whether the size was changed just now, so that nothing was measured since.
-func (h *history) rests(now time.Time) bool {
-	n := len(h.done)
-	return n > 0 && now.Sub(h.done[n-1].at) < pause
+// resizedRecently reports whether the last resize is too recent for new measurements to exist.
+func (h *history) resizedRecently(now time.Time) bool {
+	n := len(h.resizes)
+	return n > 0 && now.Sub(h.resizes[n-1].at) < minResizeInterval
 }
 
-// bounds returns the lowest recommendation after up and the highest one after down, replicas being the newest.
+// bounds returns the lowest recommendation made after the time up, and the highest one made after the time down. Both
+// include replicas, which is the newest recommendation.
 func (h *history) bounds(replicas int32, up, down time.Time) (low, high int32) {
 	low = replicas
 	high = replicas
-	for _, r := range h.wanted {
+	for _, r := range h.recommendations {
 		if r.at.After(up) {
 			low = min(low, r.replicas)
 		}
@@ -79,12 +82,12 @@ func (h *history) bounds(replicas int32, up, down time.Time) (low, high int32) {
 	return low, high
 }
 
-// before is the size before what was done after since.
-func (h *history) before(present int32, since time.Time) int32 {
-	for _, c := range h.done {
+// sizeAt returns the size that the target had at the time since, by undoing the later resizes.
+func (h *history) sizeAt(current int32, since time.Time) int32 {
+	for _, c := range h.resizes {
 		if c.at.After(since) {
-			present -= c.to - c.from
+			current -= c.to - c.from
 		}
 	}
-	return present
+	return current
 }

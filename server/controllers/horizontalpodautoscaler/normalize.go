@@ -9,101 +9,103 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// window is how long a lower recommendation must have stood unless something else is said: Kubernetes' default.
-const window = 5 * time.Minute
+// defaultDownscaleWindow is Kubernetes' default for how long a lower recommendation must hold before scaling down.
+const defaultDownscaleWindow = 5 * time.Minute
 
-// The limits of growth without a behavior: to twice the size, and to four pods in any case.
+// Without spec.behavior, one resize may double the replicas or raise them to four, whichever is more.
 const (
-	growth   = 2
-	anyCount = 4
+	scaleUpFactor  = 2
+	scaleUpMinimum = 4
 )
 
-// normalize makes of what the metrics ask for what may be done now, and tells what it was limited by.
-func (t *turn) normalize(proposed int32) int32 {
-	steady := t.stabilize(proposed)
-	wanted, reason, message := t.limit(steady)
+// normalize applies stabilization and limits to the replicas that the metrics propose, and sets the ScalingLimited
+// condition.
+func (t *planner) normalize(proposed int32) int32 {
+	stabilized := t.stabilize(proposed)
+	desired, reason, message := t.limit(stabilized)
 	status := corev1.ConditionFalse
-	if wanted != steady {
+	if desired != stabilized {
 		status = corev1.ConditionTrue
 	}
-	t.set(autoscalingv2.ScalingLimited, status, reason, "%s", message)
-	return wanted
+	t.setCondition(autoscalingv2.ScalingLimited, status, reason, "%s", message)
+	return desired
 }
 
-// stabilize keeps to what was recommended all through the windows.
-func (t *turn) stabilize(proposed int32) int32 {
+// stabilize only allows a change that was recommended throughout the stabilization window.
+func (t *planner) stabilize(proposed int32) int32 {
 	current := t.scale.Spec.Replicas
 	up := time.Duration(0)
-	down := window
+	down := defaultDownscaleWindow
 	if b := t.hpa.Spec.Behavior; b != nil {
 		up = windowOf(b.ScaleUp, 0)
-		down = windowOf(b.ScaleDown, window)
+		down = windowOf(b.ScaleDown, defaultDownscaleWindow)
 	}
-	low, high := t.past.bounds(proposed, t.now.Add(-up), t.now.Add(-down))
-	t.past.want(proposed, t.now)
-	steady := min(max(current, low), high)
+	low, high := t.history.bounds(proposed, t.now.Add(-up), t.now.Add(-down))
+	t.history.recommend(proposed, t.now)
+	stabilized := min(max(current, low), high)
 	if t.hpa.Spec.Behavior == nil {
-		steady = high
+		stabilized = high
 	}
 	switch {
-	case steady == proposed:
-		t.set(autoscalingv2.AbleToScale, corev1.ConditionTrue, "ReadyForNewScale", "recommended size matches current size")
+	case stabilized == proposed:
+		t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionTrue, "ReadyForNewScale", "recommended size matches current size")
 	case proposed >= current && t.hpa.Spec.Behavior != nil:
-		t.set(autoscalingv2.AbleToScale, corev1.ConditionTrue, "ScaleUpStabilized",
+		t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionTrue, "ScaleUpStabilized",
 			"recent recommendations were lower than current one, applying the lowest recent recommendation")
 	default:
-		t.set(autoscalingv2.AbleToScale, corev1.ConditionTrue, "ScaleDownStabilized",
+		t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionTrue, "ScaleDownStabilized",
 			"recent recommendations were higher than current one, applying the highest recent recommendation")
 	}
-	return steady
+	return stabilized
 }
 
-func windowOf(r *autoscalingv2.HPAScalingRules, without time.Duration) time.Duration {
+func windowOf(r *autoscalingv2.HPAScalingRules, fallback time.Duration) time.Duration {
 	if r == nil || r.StabilizationWindowSeconds == nil {
-		return without
+		return fallback
 	}
 	return time.Duration(*r.StabilizationWindowSeconds) * time.Second
 }
 
-// limit keeps to the bounds and to the policies.
-func (t *turn) limit(wanted int32) (replicas int32, reason, message string) {
+// limit applies minReplicas, maxReplicas and the scaling policies.
+func (t *planner) limit(desired int32) (replicas int32, reason, message string) {
 	current := t.scale.Spec.Replicas
-	least := ptr.Deref(t.hpa.Spec.MinReplicas, 1)
-	most := t.hpa.Spec.MaxReplicas
-	fastest := t.growthLimit()
-	slowest := t.shrinkLimit()
+	minReplicas := ptr.Deref(t.hpa.Spec.MinReplicas, 1)
+	maxReplicas := t.hpa.Spec.MaxReplicas
+	upperLimit := t.growthLimit()
+	lowerLimit := t.shrinkLimit()
 	switch {
-	case wanted > current && fastest < most && wanted > fastest:
-		return fastest, "ScaleUpLimit", "the desired replica count is increasing faster than the maximum scale rate"
-	case wanted > most:
-		return most, "TooManyReplicas", "the desired replica count is more than the maximum replica count"
-	case wanted < current && slowest > least && wanted < slowest:
-		return slowest, "ScaleDownLimit", "the desired replica count is decreasing faster than the maximum scale rate"
-	case wanted < least:
-		return least, "TooFewReplicas", "the desired replica count is less than the minimum replica count"
+	case desired > current && upperLimit < maxReplicas && desired > upperLimit:
+		return upperLimit, "ScaleUpLimit", "the desired replica count is increasing faster than the maximum scale rate"
+	case desired > maxReplicas:
+		return maxReplicas, "TooManyReplicas", "the desired replica count is more than the maximum replica count"
+	case desired < current && lowerLimit > minReplicas && desired < lowerLimit:
+		return lowerLimit, "ScaleDownLimit", "the desired replica count is decreasing faster than the maximum scale rate"
+	case desired < minReplicas:
+		return minReplicas, "TooFewReplicas", "the desired replica count is less than the minimum replica count"
 	}
-	return wanted, "DesiredWithinRange", "the desired count is within the acceptable range"
+	return desired, "DesiredWithinRange", "the desired count is within the acceptable range"
 }
 
 // growthLimit is the size above which the target may not grow now.
-func (t *turn) growthLimit() int32 {
+func (t *planner) growthLimit() int32 {
 	current := t.scale.Spec.Replicas
 	if t.hpa.Spec.Behavior == nil {
-		return max(growth*current, anyCount)
+		return max(scaleUpFactor*current, scaleUpMinimum)
 	}
-	return max(current, t.byPolicies(t.hpa.Spec.Behavior.ScaleUp, +1))
+	return max(current, t.policyLimit(t.hpa.Spec.Behavior.ScaleUp, +1))
 }
 
 // shrinkLimit is the size below which the target may not shrink now.
-func (t *turn) shrinkLimit() int32 {
+func (t *planner) shrinkLimit() int32 {
 	if t.hpa.Spec.Behavior == nil {
 		return 0
 	}
-	return min(t.scale.Spec.Replicas, t.byPolicies(t.hpa.Spec.Behavior.ScaleDown, -1))
+	return min(t.scale.Spec.Replicas, t.policyLimit(t.hpa.Spec.Behavior.ScaleDown, -1))
 }
 
-// byPolicies is how far the policies let the target go in a direction, from its size at the beginning of their periods.
-func (t *turn) byPolicies(rules *autoscalingv2.HPAScalingRules, direction int32) int32 {
+// policyLimit returns the furthest size that the policies allow in a direction, which is +1 or -1. Each policy counts
+// from the target's size at the start of its period.
+func (t *planner) policyLimit(rules *autoscalingv2.HPAScalingRules, direction int32) int32 {
 	current := t.scale.Spec.Replicas
 	chosen := ptr.Deref(rules.SelectPolicy, autoscalingv2.MaxChangePolicySelect)
 	if chosen == autoscalingv2.DisabledPolicySelect {
@@ -115,14 +117,14 @@ func (t *turn) byPolicies(rules *autoscalingv2.HPAScalingRules, direction int32)
 		limit = math.MinInt32
 	}
 	for _, p := range rules.Policies {
-		start := t.past.before(current, t.now.Add(-time.Duration(p.PeriodSeconds)*time.Second))
+		start := t.history.sizeAt(current, t.now.Add(-time.Duration(p.PeriodSeconds)*time.Second))
 		proposed := start + direction*p.Value
 		if p.Type == autoscalingv2.PercentScalingPolicy {
-			part := float64(start) * (1 + float64(direction*p.Value)/100)
+			scaled := float64(start) * (1 + float64(direction*p.Value)/100)
 			if direction > 0 {
-				part = math.Ceil(part) // or a small target would never grow
+				scaled = math.Ceil(scaled) // otherwise a small target could never grow
 			}
-			proposed = int32(part)
+			proposed = int32(scaled)
 		}
 		if highest {
 			limit = max(limit, proposed)

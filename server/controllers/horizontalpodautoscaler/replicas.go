@@ -16,23 +16,23 @@ import (
 
 // Kubernetes' defaults.
 const (
-	// starting is how long after its start a pod's processors may be busy with that.
-	starting = 5 * time.Minute
-	// firstReady is how soon after its start a pod that ceases to be ready was never ready.
-	firstReady = 30 * time.Second
-	// tolerance is how far the use may be from the target with nothing to be done.
+	// cpuInitializationPeriod is how long after a pod starts its CPU usage may still reflect its startup.
+	cpuInitializationPeriod = 5 * time.Minute
+	// initialReadinessDelay is the period after a pod starts in which becoming unready counts as never having been ready.
+	initialReadinessDelay = 30 * time.Second
+	// tolerance is how far the usage may be from the target without causing a resize.
 	tolerance = 0.1
 )
 
-// sample is the use of one resource, in thousandths, by pod.
+// sample is the usage of one resource by each pod, in thousandths.
 type sample struct {
-	used           map[string]int64 // of the pods that count
-	ready          int              // how many they are
-	missing, young []string         // pods without a metric, and pods that are not ready
+	used             map[string]int64 // of the pods that count
+	ready            int              // the number of those pods
+	missing, unready []string         // pods without a metric, and pods that are not ready
 }
 
 // sample reads the pods' use of a resource. An APIService for metrics.k8s.io replaces the agents as the source.
-func (t *turn) sample(name corev1.ResourceName, container string) (*sample, error) {
+func (t *planner) sample(name corev1.ResourceName, container string) (*sample, error) {
 	metricsOf := t.metrics.Known
 	if _, ok := t.client.version(resourceAPI); ok {
 		byName, err := t.client.usage(t.scale.Status.Selector)
@@ -43,7 +43,7 @@ func (t *turn) sample(name corev1.ResourceName, container string) (*sample, erro
 	}
 	anyKnown := false
 	s, err := newSample(t.pods, func(pod *corev1.Pod) (int64, bool, bool) {
-		used, at, window, ok := use(metricsOf(pod), name, container)
+		used, at, window, ok := usageOf(metricsOf(pod), name, container)
 		anyKnown = anyKnown || ok
 		return used, ok, name != corev1.ResourceCPU || !t.unsettled(pod, at, window)
 	})
@@ -53,7 +53,7 @@ func (t *turn) sample(name corev1.ResourceName, container string) (*sample, erro
 	return s, err
 }
 
-// newSample sorts the pods by whether their value is known, and whether it has settled after their start.
+// newSample groups the pods by whether their value is known, and whether it has settled since they started.
 func newSample(pods []*corev1.Pod, valueOf func(*corev1.Pod) (value int64, known, settled bool)) (*sample, error) {
 	if len(pods) == 0 {
 		return nil, errors.New("no pods returned by selector while calculating replica count")
@@ -64,11 +64,11 @@ func newSample(pods []*corev1.Pod, valueOf func(*corev1.Pod) (value int64, known
 		switch {
 		case pod.DeletionTimestamp != nil || pod.Status.Phase == corev1.PodFailed:
 		case pod.Status.Phase == corev1.PodPending:
-			s.young = append(s.young, pod.Name)
+			s.unready = append(s.unready, pod.Name)
 		case !ok:
 			s.missing = append(s.missing, pod.Name)
 		case !settled:
-			s.young = append(s.young, pod.Name)
+			s.unready = append(s.unready, pod.Name)
 		default:
 			s.used[pod.Name] = used
 		}
@@ -80,7 +80,7 @@ func newSample(pods []*corev1.Pod, valueOf func(*corev1.Pod) (value int64, known
 	return s, nil
 }
 
-func use(m *metricsv1beta1.PodMetrics, name corev1.ResourceName, container string) (used int64, at time.Time, window time.Duration, ok bool) {
+func usageOf(m *metricsv1beta1.PodMetrics, name corev1.ResourceName, container string) (used int64, at time.Time, window time.Duration, ok bool) {
 	if m == nil {
 		return 0, at, 0, false
 	}
@@ -90,7 +90,7 @@ func use(m *metricsv1beta1.PodMetrics, name corev1.ResourceName, container strin
 			if !has {
 				return 0, at, 0, false
 			}
-			used = used + q.MilliValue()
+			used += q.MilliValue()
 			ok = true
 		}
 	}
@@ -98,27 +98,28 @@ func use(m *metricsv1beta1.PodMetrics, name corev1.ResourceName, container strin
 }
 
 // unsettled reports whether a pod is still starting, so that its CPU usage does not show its load.
-func (t *turn) unsettled(pod *corev1.Pod, at time.Time, window time.Duration) bool {
+func (t *planner) unsettled(pod *corev1.Pod, at time.Time, window time.Duration) bool {
 	c := podutil.Condition(pod, corev1.PodReady)
 	if c == nil || pod.Status.StartTime == nil {
 		return true
 	}
 	unready := c.Status == corev1.ConditionFalse
-	if pod.Status.StartTime.Add(starting).After(t.now) {
+	if pod.Status.StartTime.Add(cpuInitializationPeriod).After(t.now) {
 		return unready || at.Before(c.LastTransitionTime.Add(window))
 	}
-	return unready && pod.Status.StartTime.Add(firstReady).After(c.LastTransitionTime.Time)
+	return unready && pod.Status.StartTime.Add(initialReadinessDelay).After(c.LastTransitionTime.Time)
 }
 
-// ratio is the use of pods in relation to the target, and in figures.
+// ratio is the pods' usage relative to the target, together with the figures for the status.
 type ratio struct {
-	of      float64
-	average int64 // in thousandths
-	percent int32 // of the requests
+	toTarget float64
+	average  int64 // in thousandths
+	percent  int32 // of the requests
 }
 
-// measureOf relates usage to a target. assumed returns the usage to assume for a pod without a metric, when scaling down.
-type measureOf interface {
+// usageTarget compares usage with a target. assumed returns the usage to assume for a pod without a metric when scaling
+// down.
+type usageTarget interface {
 	ratio(used map[string]int64) (ratio, error)
 	assumed(pod string) int64
 }
@@ -128,7 +129,7 @@ type average int64
 
 func (a average) ratio(used map[string]int64) (ratio, error) {
 	mean := sum(used) / int64(len(used))
-	return ratio{of: float64(mean) / float64(a), average: mean}, nil
+	return ratio{toTarget: float64(mean) / float64(a), average: mean}, nil
 }
 
 func (a average) assumed(string) int64 { return int64(a) }
@@ -162,55 +163,56 @@ func sum(used map[string]int64) (total int64) {
 	return total
 }
 
-// replicas returns how many pods bring the usage to the target. A pod without a metric is assumed to use nothing when scaling
-// up, and much when scaling down. These assumptions never reverse the direction.
-func (t *turn) replicas(s *sample, goal measureOf) (int32, ratio, error) {
+// replicas returns the number of pods that would bring the usage to the target. A pod without a metric is assumed to use
+// nothing when scaling up, and a lot when scaling down. These assumptions never reverse the direction.
+func (t *planner) replicas(s *sample, goal usageTarget) (int32, ratio, error) {
 	current := t.scale.Spec.Replicas
-	first, err := goal.ratio(s.used)
+	measured, err := goal.ratio(s.used)
 	if err != nil {
 		return 0, ratio{}, err
 	}
-	youngCount := len(s.young) > 0 && first.of > 1
-	if !youngCount && len(s.missing) == 0 {
-		if t.tolerated(first.of) {
-			return current, first, nil
+	includeUnready := len(s.unready) > 0 && measured.toTarget > 1
+	if !includeUnready && len(s.missing) == 0 {
+		if t.tolerated(measured.toTarget) {
+			return current, measured, nil
 		}
-		return ceil(first.of * float64(s.ready)), first, nil
+		return ceil(measured.toTarget * float64(s.ready)), measured, nil
 	}
 	for _, pod := range s.missing {
-		if first.of < 1 {
+		if measured.toTarget < 1 {
 			s.used[pod] = goal.assumed(pod)
-		} else if first.of > 1 {
+		} else if measured.toTarget > 1 {
 			s.used[pod] = 0
 		}
 	}
-	if youngCount {
-		for _, pod := range s.young {
+	if includeUnready {
+		for _, pod := range s.unready {
 			s.used[pod] = 0
 		}
 	}
-	again, err := goal.ratio(s.used)
+	adjusted, err := goal.ratio(s.used)
 	if err != nil {
 		return 0, ratio{}, err
 	}
-	n := ceil(again.of * float64(len(s.used)))
-	if t.tolerated(again.of) || first.of < 1 && again.of > 1 || first.of > 1 && again.of < 1 ||
-		again.of < 1 && n > current || again.of > 1 && n < current {
-		return current, first, nil
+	n := ceil(adjusted.toTarget * float64(len(s.used)))
+	directionReversed := (measured.toTarget < 1 && adjusted.toTarget > 1) || (measured.toTarget > 1 && adjusted.toTarget < 1)
+	contradictsRatio := (adjusted.toTarget < 1 && n > current) || (adjusted.toTarget > 1 && n < current)
+	if t.tolerated(adjusted.toTarget) || directionReversed || contradictsRatio {
+		return current, measured, nil
 	}
-	return n, first, nil
+	return n, measured, nil
 }
 
 func ceil(n float64) int32 { return int32(max(0, min(math.Ceil(n), math.MaxInt32))) }
 
-func (t *turn) tolerated(of float64) bool {
+func (t *planner) tolerated(toTarget float64) bool {
 	up := tolerance
 	down := tolerance
 	if b := t.hpa.Spec.Behavior; b != nil {
 		up = toleranceOf(b.ScaleUp)
 		down = toleranceOf(b.ScaleDown)
 	}
-	return 1-down <= of && of <= 1+up
+	return 1-down <= toTarget && toTarget <= 1+up
 }
 
 func toleranceOf(r *autoscalingv2.HPAScalingRules) float64 {
@@ -224,8 +226,8 @@ func toleranceOf(r *autoscalingv2.HPAScalingRules) float64 {
 func requestsOf(pods []*corev1.Pod, name corev1.ResourceName, container string) (map[string]int64, error) {
 	requests := map[string]int64{}
 	for _, pod := range pods {
-		if whole := pod.Spec.Resources; container == "" && whole != nil && len(whole.Requests) > 0 {
-			q, ok := whole.Requests[name]
+		if podLevel := pod.Spec.Resources; container == "" && podLevel != nil && len(podLevel.Requests) > 0 {
+			q, ok := podLevel.Requests[name]
 			if !ok {
 				return nil, fmt.Errorf("missing pod-level request for %s in Pod %s", name, pod.Name)
 			}
@@ -242,7 +244,7 @@ func requestsOf(pods []*corev1.Pod, name corev1.ResourceName, container string) 
 			if !ok {
 				return nil, fmt.Errorf("missing request for %s in container %s of Pod %s", name, c.Name, pod.Name)
 			}
-			total = total + q.MilliValue()
+			total += q.MilliValue()
 			found = true
 		}
 		if container != "" && !found {

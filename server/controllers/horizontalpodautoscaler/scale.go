@@ -12,18 +12,21 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// run decides on a size and gives it to the target.
-func (t *turn) run(to *target) {
+// run decides on a size for the target, and plans the resize.
+func (t *planner) run(to *target) {
 	current := t.scale.Spec.Replicas
-	least := ptr.Deref(t.hpa.Spec.MinReplicas, 1)
-	most := t.hpa.Spec.MaxReplicas
+	minReplicas := ptr.Deref(t.hpa.Spec.MinReplicas, 1)
+	maxReplicas := t.hpa.Spec.MaxReplicas
 	t.next.CurrentReplicas = current
 	scaledToZero := slices.ContainsFunc(t.next.Conditions, func(c autoscalingv2.HorizontalPodAutoscalerCondition) bool {
 		return c.Type == autoscalingv2.ScaledToZero && c.Status == corev1.ConditionTrue
 	})
 	// The history also counts, because the write of the condition can fail after the resize.
-	if n := len(t.past.done); current == 0 && n > 0 && t.past.done[n-1].to == 0 && t.now.Sub(t.past.done[n-1].at) < time.Minute {
-		scaledToZero = true
+	if n := len(t.history.resizes); current == 0 && n > 0 {
+		last := t.history.resizes[n-1]
+		if last.to == 0 && t.now.Sub(last.at) < time.Minute {
+			scaledToZero = true
+		}
 	}
 	if scaledToZero {
 		t.setScaledToZero(current == 0)
@@ -32,32 +35,32 @@ func (t *turn) run(to *target) {
 	case current == 0 && !scaledToZero: // a user has paused the target
 		t.next.DesiredReplicas = 0
 		t.next.CurrentMetrics = nil
-		t.set(autoscalingv2.ScalingActive, corev1.ConditionFalse, "ScalingDisabled",
+		t.setCondition(autoscalingv2.ScalingActive, corev1.ConditionFalse, "ScalingDisabled",
 			"scaling is disabled since the replica count of the target is zero")
-	case current > most:
-		t.resize(to, most, "Current number of replicas above Spec.MaxReplicas")
-	case current < least:
-		t.resize(to, least, "Current number of replicas below Spec.MinReplicas")
+	case current > maxReplicas:
+		t.resize(to, maxReplicas, "Current number of replicas above Spec.MaxReplicas")
+	case current < minReplicas:
+		t.resize(to, minReplicas, "Current number of replicas below Spec.MinReplicas")
 	default:
-		t.follow(to)
+		t.scaleByMetrics(to)
 	}
 }
 
-func (t *turn) setScaledToZero(zero bool) {
+func (t *planner) setScaledToZero(zero bool) {
 	if zero {
-		t.set(autoscalingv2.ScaledToZero, corev1.ConditionTrue, "ScaledToZero", "the HPA controller scaled the workload to zero")
+		t.setCondition(autoscalingv2.ScaledToZero, corev1.ConditionTrue, "ScaledToZero", "the HPA controller scaled the workload to zero")
 		return
 	}
-	t.set(autoscalingv2.ScaledToZero, corev1.ConditionFalse, "NotScaledToZero", "the HPA controller did not scale the workload to zero")
+	t.setCondition(autoscalingv2.ScaledToZero, corev1.ConditionFalse, "NotScaledToZero", "the HPA controller did not scale the workload to zero")
 }
 
-// follow gives the target the size that the metrics ask for.
-func (t *turn) follow(to *target) {
+// scaleByMetrics resizes the target to the size that the metrics ask for.
+func (t *planner) scaleByMetrics(to *target) {
 	proposed, metric, err := t.propose()
 	if err != nil {
 		t.plan.Record(resource, t.hpa, corev1.EventTypeWarning, "FailedComputeMetricsReplicas", err.Error())
 	}
-	if metric == "" || t.past.round.pending {
+	if metric == "" || t.history.round.pending {
 		return
 	}
 	current := t.scale.Spec.Replicas
@@ -65,49 +68,52 @@ func (t *turn) follow(to *target) {
 	if proposed > current {
 		reason = metric + " above target"
 	}
-	if wanted := t.normalize(proposed); wanted != current {
-		t.resize(to, wanted, reason)
+	desired := t.normalize(proposed)
+	if desired != current {
+		t.resize(to, desired, reason)
 	} else {
 		t.next.DesiredReplicas = current
 	}
 }
 
-func (t *turn) resize(to *target, replicas int32, reason string) {
+func (t *planner) resize(to *target, replicas int32, reason string) {
 	obj, err := to.resized(t.scale, replicas)
 	if err != nil {
-		t.set(autoscalingv2.AbleToScale, corev1.ConditionFalse, "FailedUpdateScale",
+		t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionFalse, "FailedUpdateScale",
 			"the HPA controller was unable to update the target scale: %v", err)
 		return
 	}
 	t.plan.Update(to.kind.StoredAs(), obj)
 	t.plan.Report(resource, t.hpa, corev1.EventTypeNormal, "SuccessfulRescale", fmt.Sprintf("New size: %d; reason: %s", replicas, reason))
-	t.set(autoscalingv2.AbleToScale, corev1.ConditionTrue, "SucceededRescale",
+	t.setCondition(autoscalingv2.AbleToScale, corev1.ConditionTrue, "SucceededRescale",
 		"the HPA controller was able to update the target scale to %d", replicas)
 	t.setScaledToZero(replicas == 0)
-	t.past.resized(t.scale.Spec.Replicas, replicas, t.now)
-	t.next.DesiredReplicas, t.next.LastScaleTime = replicas, t.stamp()
+	t.history.resized(t.scale.Spec.Replicas, replicas, t.now)
+	t.next.DesiredReplicas = replicas
+	t.next.LastScaleTime = t.timestamp()
 }
 
-// propose returns the highest number of replicas that a metric asks for, and which it is; an empty name if none may
-// decide. A metric that cannot be read keeps the others from making less of the target, and is the error.
-func (t *turn) propose() (replicas int32, metric string, err error) {
+// propose returns the highest number of replicas that any metric asks for, and the name of that metric. The name is empty
+// if no decision can be made. If a metric cannot be read, propose returns its error, and the other metrics may scale the
+// target up but not down.
+func (t *planner) propose() (replicas int32, metric string, err error) {
 	selector, err := labels.Parse(t.scale.Status.Selector)
 	if err != nil || t.scale.Status.Selector == "" {
-		t.set(autoscalingv2.ScalingActive, corev1.ConditionFalse, "InvalidSelector", "the HPA target's scale is missing a selector")
+		t.setCondition(autoscalingv2.ScalingActive, corev1.ConditionFalse, "InvalidSelector", "the HPA target's scale is missing a selector")
 		return 0, "", fmt.Errorf("selector is required")
 	}
 	for o := range kinds.SelectedPods(t.view, t.hpa.Namespace, selector) {
 		t.pods = append(t.pods, o.Value.(*corev1.Pod))
 	}
-	var first *unreadable
+	var firstFailure *metricError
 	invalid := 0
 	t.next.CurrentMetrics = nil
 	for i := range t.hpa.Spec.Metrics {
 		n, name, status, failed := t.read(&t.hpa.Spec.Metrics[i])
 		if failed != nil {
 			invalid++
-			if first == nil {
-				first = failed
+			if firstFailure == nil {
+				firstFailure = failed
 			}
 			continue
 		}
@@ -117,17 +123,19 @@ func (t *turn) propose() (replicas int32, metric string, err error) {
 			metric = name
 		}
 	}
-	if first != nil {
-		err = fmt.Errorf("invalid metrics (%d invalid out of %d), first error is: %w", invalid, len(t.hpa.Spec.Metrics), first.err)
+	if firstFailure != nil {
+		err = fmt.Errorf("invalid metrics (%d invalid out of %d), first error is: %w", invalid, len(t.hpa.Spec.Metrics), firstFailure.err)
 	}
-	if metric == "" || first != nil && replicas < t.scale.Spec.Replicas {
-		if first != nil {
-			t.set(autoscalingv2.ScalingActive, corev1.ConditionFalse, first.reason, "the HPA was unable to compute the replica count: %v", first.err)
-			t.plan.Record(resource, t.hpa, corev1.EventTypeWarning, first.reason, first.err.Error())
+	unsafeScaleDown := firstFailure != nil && replicas < t.scale.Spec.Replicas
+	if metric == "" || unsafeScaleDown {
+		if firstFailure != nil {
+			t.setCondition(autoscalingv2.ScalingActive, corev1.ConditionFalse, firstFailure.reason,
+				"the HPA was unable to compute the replica count: %v", firstFailure.err)
+			t.plan.Record(resource, t.hpa, corev1.EventTypeWarning, firstFailure.reason, firstFailure.err.Error())
 		}
 		return 0, "", err
 	}
-	t.set(autoscalingv2.ScalingActive, corev1.ConditionTrue, "ValidMetricFound",
+	t.setCondition(autoscalingv2.ScalingActive, corev1.ConditionTrue, "ValidMetricFound",
 		"the HPA was able to successfully calculate a replica count from %s", metric)
 	return replicas, metric, err
 }
