@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/holt-project/holt/internal/testkit"
+	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/daemonset"
 	"github.com/holt-project/holt/server/objects/podutil"
@@ -305,4 +306,29 @@ func TestProperty(t *testing.T) {
 		w.want(want...)
 		w.Idle(w.loop)
 	})
+}
+
+func TestATakenNameDoesNotLiftTheBurstLimit(t *testing.T) {
+	const burst = 250
+	w := newWorld(t, burst+10, logger())
+	w.loop.Step() // stores the ControllerRevision, and creates no pod yet
+
+	// Take the name that the next plan generates for its last pod. Creating this pod raises the revision by one.
+	ds := ct.Get[*appsv1.DaemonSet](w.Cluster, "log")
+	revision := w.Store.View().Revision() + 1
+	name := controllers.GeneratedName(metav1.OwnerReference{Name: ds.Name, UID: ds.UID}, revision, burst-1)
+	w.Create(ct.Pod(name, nil))
+	if got := w.Store.View().Revision(); got != revision {
+		t.Fatalf("the revision is %d, want %d", got, revision)
+	}
+
+	created := 0
+	for _, change := range w.loop.Step() {
+		if change.Verb == controllers.Create && change.Resource == "pods" {
+			created++
+		}
+	}
+	if created != burst {
+		t.Errorf("one plan created %d pods, want %d", created, burst)
+	}
 }

@@ -88,7 +88,7 @@ func targetNode(pod *corev1.Pod) string {
 
 // createPod plans a new pod for a node.
 func (s *planner) createPod(node *nodeState) {
-	if s.generatedNames == burst {
+	if s.generatedNames >= burst {
 		return // creating these pods triggers another plan, which creates the rest
 	}
 	pod := controllers.PodFromTemplate(&s.ds.Spec.Template, s.ref, s.ds.Namespace, s.freeName())
