@@ -277,7 +277,7 @@ func (l *loop) settle(k fsm.Key, err error, now time.Time) {
 		return
 	}
 	delay := writeBackoff.After(n)
-	l.log.Warn("a change failed; it is tried again", "key", k.String(), "in", delay, "error", err)
+	l.log.Warn("a change failed; will retry", "key", k.String(), "in", delay, "error", err)
 	if at, any := l.timers.at[k]; !any || now.Add(delay).Before(at) {
 		l.timers.set(k, now.Add(delay))
 	}

@@ -168,7 +168,9 @@ func TestRetryEndsOnlyHoltsOwnBackoff(t *testing.T) {
 	w.retry = "1"
 	got = append(got, pause())
 	r.Failure.RetryAfter = epoch.Add(day)
-	if got, want := append(got, pause()), []time.Duration{6 * time.Hour, changedDelay, day}; !slices.Equal(got, want) {
+	got = append(got, pause())
+	want := []time.Duration{6 * time.Hour, changedDelay, day}
+	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
