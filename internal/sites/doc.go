@@ -1,6 +1,8 @@
-// Package sites holds what servers and agents share about sites: the hosts and routes of Ingresses and Gateways.
+// Package sites holds the code that servers and agents share for sites, which are the hosts and routes of Ingresses and
+// Gateways.
 //
-// feed is the stream of objects from a server to an agent. ingress and gateway translate those objects into the table of
-// routing. nginxconf parses the snippets of Ingresses. external describes the hosts outside the cluster that sites dial.
-// acmechallenge carries the answers to ACME challenges. The two sides are server/sites and agent/sites.
+// Package feed defines the stream of objects from a server to an agent, and packages ingress and gateway translate those
+// objects into a routing.Table. Package nginxconf parses the nginx snippets in Ingress annotations, external describes
+// backends outside the cluster, and acmechallenge carries the responses to ACME challenges. They are used by server/sites
+// and agent/sites.
 package sites

@@ -17,8 +17,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// SecretName is the Secret in kube-system whose values are JSON lists of challenges.
-// It does not begin with "holt-", because nodes never get such Secrets.
+// SecretName is the Secret in kube-system whose values are JSON lists of challenges. The name must not begin with "holt-",
+// because such Secrets are never sent to nodes.
 const SecretName = "acme-challenges.holt.dev"
 
 // The types of challenges.
@@ -67,7 +67,7 @@ func (r *Responder) Set(secret *corev1.Secret) {
 				token, _, _ := strings.Cut(c.KeyAuthorization, ".")
 				r.http[[2]string{c.Host, token}] = c.KeyAuthorization
 			case ALPN:
-				r.alpn[c.Host] = sync.OnceValue(c.certificate) // the CA asks few of the nodes
+				r.alpn[c.Host] = sync.OnceValue(c.certificate) // created on demand, because the CA contacts only a few nodes
 			}
 		}
 	}
@@ -91,18 +91,25 @@ func (r *Responder) ALPN(serverName string) *tls.Certificate {
 	return nil
 }
 
-// certificate follows RFC 8737, section 3. It returns nil if no certificate can hold the host.
+// certificate creates the challenge certificate of RFC 8737, section 3. It returns nil if that fails, for example because
+// the host is not valid in a certificate.
 func (c Challenge) certificate() *tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil
 	}
 	sum := sha256.Sum256([]byte(c.KeyAuthorization))
+	acmeIdentifier := pkix.Extension{
+		Id:       asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 31},
+		Critical: true,
+		Value:    append([]byte{asn1.TagOctetString, sha256.Size}, sum[:]...),
+	}
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "ACME challenge"}, DNSNames: []string{c.Host},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		ExtraExtensions: []pkix.Extension{{Id: asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 31}, Critical: true,
-			Value: append([]byte{asn1.TagOctetString, sha256.Size}, sum[:]...)}},
+		Subject:         pkix.Name{CommonName: "ACME challenge"},
+		DNSNames:        []string{c.Host},
+		NotBefore:       time.Now().Add(-time.Hour),
+		NotAfter:        time.Now().Add(24 * time.Hour),
+		ExtraExtensions: []pkix.Extension{acmeIdentifier},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 var (
-	// privateRanges are routed only within a site or a provider. So is all of IPv6 outside globalIPv6.
+	// privateRanges are routed only within a LAN or a provider's network, as is all of IPv6 outside globalIPv6.
 	privateRanges = dualstack.ValidPrefixes("0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.0.0.0/24",
 		"192.168.0.0/16", "198.18.0.0/15", "240.0.0.0/4", "2001::/32", "2001:2::/48")
 	globalIPv6 = netip.MustParsePrefix("2000::/3")
@@ -37,7 +37,7 @@ func Private(addr netip.Addr) bool {
 	return privateRanges.Contains(addr) || addr.Is6() && !globalIPv6.Contains(addr)
 }
 
-// Listed reports whether the ranges have the address, or the IPv4 address in it.
+// Listed reports whether the ranges contain the address, or the IPv4 address that is embedded in it.
 func Listed(ranges dualstack.Prefixes, addr netip.Addr) bool {
 	return ranges.Contains(addr) || ranges.Contains(Embedded(addr))
 }

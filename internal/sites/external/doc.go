@@ -1,5 +1,5 @@
 // Package external describes the hosts outside the cluster that Ingresses reach, by an ExternalName or an auth-url.
 //
-// Agents look these hosts up, and decide about each address before they dial it. This package has what agents and servers
-// share: the kinds of addresses, the nodes' findings, and the leader's record. The reasons are in agent/sites/DESIGN.md.
+// Agents resolve these hosts and check each address before they dial it. This package holds what agents and servers share:
+// the classification of addresses, the nodes' findings and the leader's record. See agent/sites/DESIGN.md for the reasons.
 package external

@@ -20,7 +20,7 @@ func TestTheRecordSurvivesItsStoredForm(t *testing.T) {
 	}}
 	c := want.ConfigMap()
 	c.Data[KeptKey] += "\na ExternalName h:80 192.168.1\na url h:80\na ExternalName h\na\n"
-	if got, err := ParseRecord(c); !reflect.DeepEqual(*got, want) || strings.Count(fmt.Sprint(err), "write ") != 4 {
+	if got, err := ParseRecord(c); !reflect.DeepEqual(*got, want) || strings.Count(fmt.Sprint(err), "must have the form ") != 4 {
 		t.Errorf("%v, %v", got, err)
 	}
 }

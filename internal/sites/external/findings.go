@@ -2,10 +2,10 @@ package external
 
 import "net/netip"
 
-// MaxFindings bounds each list of Findings, which are part of a Node.
+// MaxFindings limits the length of each list in Findings, because the findings are stored in the Node object.
 const MaxFindings = 64
 
-// Findings is what a node has learnt about targets.
+// Findings is what a node has learned about targets.
 type Findings struct {
 	Refused []Refusal `json:"refused,omitempty"`
 	// Resolved answers the pending targets of the Record.
@@ -14,7 +14,7 @@ type Findings struct {
 	Unresolved []Target `json:"unresolved,omitempty"`
 }
 
-// Refusal is a target of which the node may dial no address.
+// Refusal is a target whose addresses are all forbidden on the node.
 type Refusal struct {
 	Target
 	Address netip.Addr `json:"address"`
@@ -22,7 +22,7 @@ type Refusal struct {
 	Private bool `json:"private,omitempty"`
 }
 
-// Answer has the private addresses of a target that are outside the cluster. It may have no address.
+// Answer lists those private addresses of a target that are outside the cluster. The list may be empty.
 type Answer struct {
 	Target
 	Addresses []netip.Addr `json:"addresses,omitempty"`

@@ -29,8 +29,8 @@ const (
 	MaxKeptAddresses = 16
 )
 
-// Record is what the leader tells the nodes about external hosts. A cluster has no Record while its leader has never known
-// this format. Nodes then allow all private addresses, as the older releases do.
+// Record is what the leader tells the nodes about external hosts. A cluster has no Record until it has had a leader that
+// knows this format. Without a Record, nodes allow all private addresses, as older releases do.
 type Record struct {
 	// Servers are the addresses of all servers, and the virtual IP.
 	Servers []netip.Addr
@@ -39,7 +39,8 @@ type Record struct {
 	Kept map[Target][]netip.Addr
 }
 
-// ParseRecord reads the ConfigMap, and returns nil for nil. Beside an error it returns the valid lines.
+// ParseRecord parses the ConfigMap, and returns nil if c is nil. If some lines are invalid, it returns the valid ones
+// together with an error.
 func ParseRecord(c *corev1.ConfigMap) (*Record, error) {
 	if c == nil {
 		return nil, nil
@@ -48,13 +49,14 @@ func ParseRecord(c *corev1.ConfigMap) (*Record, error) {
 	r := &Record{Servers: servers, Kept: map[Target][]netip.Addr{}}
 	for line := range strings.Lines(c.Data[KeptKey]) {
 		if words := strings.Fields(line); len(words) > 0 && !r.keep(words) {
-			errs = errors.Join(errs, fmt.Errorf("%s: write %q as NAMESPACE %s|%s HOST:PORT ADDRESSES",
+			errs = errors.Join(errs, fmt.Errorf("%s: the line %q must have the form NAMESPACE %s|%s HOST:PORT ADDRESSES",
 				KeptKey, strings.TrimSpace(line), Name, AuthURL))
 		}
 	}
 	return r, errs
 }
 
+// keep adds one line of the kept hosts to the Record, and reports whether the line was valid.
 func (r *Record) keep(words []string) bool {
 	if len(words) < 3 {
 		return false

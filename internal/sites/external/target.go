@@ -15,10 +15,11 @@ import (
 // maxHost is the length of the longest name in DNS, with its final dot.
 const maxHost = 254
 
-// Kind says how a site names a host.
+// Kind says how a site refers to a host.
 type Kind string
 
-// The kinds. A visitor gets the whole answer of an ExternalName, but only the status and some headers of an auth-url.
+// The kinds of targets. A client receives the whole response of an ExternalName, but only the status and some headers from
+// an auth-url.
 const (
 	Name    Kind = "ExternalName"
 	AuthURL Kind = "auth-url"
@@ -36,11 +37,12 @@ type Target struct {
 func NewTarget(namespace string, kind Kind, address string) (t Target, ok bool) {
 	host, port, _ := net.SplitHostPort(strings.ToLower(address)) // an error leaves no port
 	number, err := strconv.ParseUint(port, 10, 16)
-	plain := !strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' })
-	return Target{namespace, kind, host, uint16(number)}, err == nil && host != "" && len(host) <= maxHost && plain
+	printable := !strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' })
+	validHost := host != "" && len(host) <= maxHost && printable
+	return Target{namespace, kind, host, uint16(number)}, err == nil && validHost
 }
 
-// OfURL returns the target of a rule's auth-url, unless that names a Service. host is the name of the rule's host.
+// OfURL returns the target of a rule's auth-url, unless the URL points to a Service. host is the name of the rule's host.
 func OfURL(rule *routing.Rule, host string) (t Target, ok bool) {
 	if rule.ExternalAuth == nil || rule.ExternalAuth.Backend != nil {
 		return t, false
@@ -68,7 +70,8 @@ func (t Target) Compare(o Target) int {
 		cmp.Compare(t.Host, o.Host), cmp.Compare(t.Port, o.Port))
 }
 
-// First returns at most n targets. The namespaces take turns, so the targets of one namespace displace no other namespace.
+// First returns at most n targets. It takes them from the namespaces in turn, so that a namespace with many targets cannot
+// crowd out the others.
 func First(n int, targets iter.Seq[Target]) []Target {
 	sorted := slices.SortedFunc(targets, Target.Compare)
 	turn := map[Target]int{}

@@ -9,7 +9,7 @@ const (
 	UsersKey       = "auth" // an htpasswd file
 )
 
-// Use is the set of purposes for which sites name a Secret or a ConfigMap. Nodes get only the keys of these purposes.
+// Use is the set of purposes for which sites refer to a Secret or a ConfigMap. Nodes get only the keys of these purposes.
 type Use uint8
 
 // The purposes.
@@ -19,7 +19,7 @@ const (
 	Users
 	// UserMap is for a Secret with one key for each user. Nodes get the entries that are hashes of passwords.
 	UserMap
-	// Guarded gives an Ingress the annotation that closes it on agents of v0.2.0.
+	// Guarded adds the annotation that makes v0.2.0 agents return 503 for an Ingress. See ingress.GuardedAnnotation.
 	Guarded
 	// Whole is for the cluster's settings, ACME's challenges, and objects of other resources.
 	Whole

@@ -19,7 +19,7 @@ type object struct {
 	value any
 }
 
-// Apply takes a batch in. An object that has not changed keeps its decoded value.
+// Apply applies a batch of changes. An object that has not changed keeps its decoded value.
 func (o *Objects) Apply(b Batch) {
 	old := o.resources
 	if b.Replace || old == nil {

@@ -23,13 +23,13 @@ const (
 // PrivateBackendsKey is the key of Settings.PrivateBackends.
 const PrivateBackendsKey = "private-backends"
 
-// Settings hold for all sites of a cluster.
+// Settings apply to all sites of a cluster.
 type Settings struct {
 	// Nodes selects the nodes that serve sites.
 	Nodes labels.Selector
 	// ProxyProtocol are the peers that send a PROXY header.
 	ProxyProtocol []netip.Prefix
-	// TrustedProxies are the peers whose X-Forwarded headers count.
+	// TrustedProxies are the peers whose X-Forwarded headers are trusted.
 	TrustedProxies []netip.Prefix
 	// PrivateBackends are the private ranges to which an ExternalName or an auth-url may lead.
 	PrivateBackends []netip.Prefix
@@ -40,8 +40,8 @@ type Settings struct {
 	DefaultCertificate types.NamespacedName
 }
 
-// ParseSettings reads the ConfigMap, which may be nil. Beside an error it returns the valid settings. An invalid
-// selector selects no node.
+// ParseSettings parses the ConfigMap, which may be nil. If some settings are invalid, it returns the valid ones together
+// with an error. An invalid node selector selects no node.
 func ParseSettings(c *corev1.ConfigMap) (Settings, error) {
 	s := Settings{Nodes: labels.Everything()}
 	if c == nil {
@@ -49,12 +49,13 @@ func ParseSettings(c *corev1.ConfigMap) (Settings, error) {
 	}
 	var errs error
 	for _, key := range slices.Sorted(maps.Keys(c.Data)) {
-		if err := s.set(key, strings.TrimSpace(strings.TrimPrefix(c.Data[key], "\ufeff"))); err != nil {
+		value := strings.TrimSpace(strings.TrimPrefix(c.Data[key], "\ufeff"))
+		if err := s.set(key, value); err != nil {
 			errs = errors.Join(errs, fmt.Errorf("%s: %w", key, err))
 		}
 	}
 	if len(c.BinaryData) > 0 {
-		errs = errors.Join(errs, errors.New("binaryData is not read: save the files as UTF-8"))
+		errs = errors.Join(errs, errors.New("binaryData is ignored: save the files as UTF-8"))
 	}
 	return s, errs
 }
@@ -87,18 +88,18 @@ func (s *Settings) set(key, value string) (err error) {
 		}
 		s.DefaultCertificate = types.NamespacedName{Namespace: namespace, Name: name}
 	default:
-		return errors.New("the keys are node-selector, proxy-protocol, trusted-proxies, private-backends, " +
+		return errors.New("unknown key; the keys are node-selector, proxy-protocol, trusted-proxies, private-backends, " +
 			"access-log, compress and default-certificate")
 	}
 	return err
 }
 
-// ParseRanges reads ranges and single addresses between commas or white space.
+// ParseRanges parses a list of CIDR ranges and single addresses, separated by commas or white space.
 func ParseRanges(value string) ([]netip.Prefix, error) {
 	var ranges []netip.Prefix
 	for text := range strings.FieldsSeq(strings.ReplaceAll(value, ",", " ")) {
 		p, err := netip.ParsePrefix(text)
-		if addr, e := netip.ParseAddr(text); e == nil {
+		if addr, addrErr := netip.ParseAddr(text); addrErr == nil {
 			p, err = addr.Prefix(addr.BitLen())
 		}
 		if err != nil || p.Addr().Is4In6() {

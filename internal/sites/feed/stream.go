@@ -10,9 +10,11 @@ import (
 const (
 	// Path is where a server streams the objects to a node.
 	Path = "/holt/v1/sites"
-	// DigestParameter names the last Commit that the agent has. The server then does not repeat the same objects.
+	// DigestParameter carries the digest of the agent's last Commit, so that the server can skip objects that the agent
+	// already has.
 	DigestParameter = "digest"
-	// AgentPath is where an agent answers once it serves the revision in the parameter "revision", or a later one.
+	// AgentPath is the agent's endpoint that blocks until the agent serves at least the revision in the parameter
+	// "revision".
 	AgentPath = "/sites"
 
 	maxLine = 16 << 20
@@ -51,7 +53,7 @@ func Read(r io.Reader, apply func(Batch)) error {
 	for lines.Scan() {
 		var l Line
 		if err := json.Unmarshal(lines.Bytes(), &l); err != nil {
-			return fmt.Errorf("a line of the feed: %w", err)
+			return fmt.Errorf("decode a line of the feed: %w", err)
 		}
 		if l.Commit == nil {
 			changes = append(changes, l)

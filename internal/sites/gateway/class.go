@@ -42,20 +42,20 @@ func checkClass(class *v1.GatewayClass) *problem {
 	if class.Spec.ParametersRef == nil {
 		return nil
 	}
-	return problemf(v1.GatewayClassReasonInvalidParameters, "Holt takes no parameters: remove parametersRef from the GatewayClass %s.", class.Name)
+	return problemf(v1.GatewayClassReasonInvalidParameters, "Holt does not support parameters: remove parametersRef from the GatewayClass %s.", class.Name)
 }
 
-// ClassStatus returns the status of a class of Holt. bundle holds the annotations of the definition of HTTPRoutes.
+// ClassStatus returns the status of one of Holt's GatewayClasses. bundle holds the annotations of the HTTPRoute CRD.
 func ClassStatus(class *v1.GatewayClass, bundle map[string]string) v1.GatewayClassStatus {
 	c := conditions{generation: class.Generation}
-	c.unless(accepted, checkClass(class))
-	var other *problem
+	c.addUnless(accepted, checkClass(class))
+	var unsupportedVersion *problem
 	minor := consts.BundleVersion[:strings.LastIndexByte(consts.BundleVersion, '.')+1]
 	if version := bundle[consts.BundleVersionAnnotation]; !strings.HasPrefix(version, minor) {
-		other = problemf(v1.GatewayClassReasonUnsupportedVersion,
-			"The definitions have the version %.40q. Holt serves the fields that %s has.", version, consts.BundleVersion)
+		unsupportedVersion = problemf(v1.GatewayClassReasonUnsupportedVersion,
+			"The Gateway API CRDs are at version %.40q. Holt supports the fields of %s.", version, consts.BundleVersion)
 	}
-	c.unless(string(v1.GatewayClassConditionStatusSupportedVersion), other)
+	c.addUnless(string(v1.GatewayClassConditionStatusSupportedVersion), unsupportedVersion)
 	names := strings.Fields(features)
 	if bundle[consts.ChannelAnnotation] == "experimental" { // the standard channel lacks the field
 		names = append(names, "HTTPRouteRetry")

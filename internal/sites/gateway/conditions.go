@@ -34,8 +34,8 @@ func (c *conditions) add(kind string, holds bool, reason, message string) {
 	c.list = append(c.list, metav1.Condition{Type: kind, Status: status, Reason: reason, Message: message, ObservedGeneration: c.generation})
 }
 
-// unless adds a condition that is true without a problem.
-func (c *conditions) unless(kind string, p *problem) {
+// addUnless adds a condition that is true if p is nil, and otherwise false with the reason and message of p.
+func (c *conditions) addUnless(kind string, p *problem) {
 	if p == nil {
 		c.add(kind, true, kind, "")
 	} else {
@@ -43,8 +43,8 @@ func (c *conditions) unless(kind string, p *problem) {
 	}
 }
 
-// warn adds a true condition if there is a problem.
-func (c *conditions) warn(kind string, p *problem) {
+// addIfProblem adds a true condition with the reason and message of p. It does nothing if p is nil.
+func (c *conditions) addIfProblem(kind string, p *problem) {
 	if p != nil {
 		c.add(kind, true, p.reason, p.message)
 	}

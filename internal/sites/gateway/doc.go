@@ -2,6 +2,7 @@
 //
 // Translate is pure and changes no input. The leader writes its statuses, and the agents serve its listeners.
 //
-// The look-ups that Translate makes depend only on the listed objects, never on the result of another look-up. It looks
-// up no object that a missing ReferenceGrant forbids. So a run with empty answers names exactly what agents may read.
+// The lookups that Translate performs depend only on the listed objects, never on the result of another lookup, and it
+// never looks up an object for which a ReferenceGrant is missing. A run in which every lookup comes back empty therefore
+// reveals exactly which objects agents may read.
 package gateway

@@ -20,20 +20,32 @@ func (b *ruleBuilder) filter(to *routing.Filters, f v1.HTTPRouteFilter) bool {
 		to.ResponseHeaders = headerChanges(f.ResponseHeaderModifier)
 	case f.RequestRedirect != nil:
 		r := f.RequestRedirect
-		to.Redirect = &routing.Redirect{Status: ptr.Deref(r.StatusCode, 0), Scheme: text(r.Scheme), Hostname: text(r.Hostname),
-			Port: uint16(ptr.Deref(r.Port, 0)), Path: pathRewrite(r.Path)}
+		to.Redirect = &routing.Redirect{
+			Status:   ptr.Deref(r.StatusCode, 0),
+			Scheme:   text(r.Scheme),
+			Hostname: text(r.Hostname),
+			Port:     uint16(ptr.Deref(r.Port, 0)),
+			Path:     pathRewrite(r.Path),
+		}
 	case f.URLRewrite != nil:
-		to.RewriteHost, to.RewritePath = text(f.URLRewrite.Hostname), pathRewrite(f.URLRewrite.Path)
+		to.RewriteHost = text(f.URLRewrite.Hostname)
+		to.RewritePath = pathRewrite(f.URLRewrite.Path)
 	case f.RequestMirror != nil:
 		if backend := b.backend(f.RequestMirror.BackendRef); !backend.Invalid {
-			to.Mirrors = append(to.Mirrors, routing.Mirror{Backend: backend, Fraction: mirrored(f.RequestMirror)})
+			to.Mirrors = append(to.Mirrors, routing.Mirror{Backend: backend, Fraction: mirrorFraction(f.RequestMirror)})
 		}
 	case f.CORS != nil:
 		c := f.CORS
-		to.CORS = &routing.CORS{AllowOrigins: texts(c.AllowOrigins), AllowMethods: texts(c.AllowMethods), AllowHeaders: texts(c.AllowHeaders),
-			ExposeHeaders: texts(c.ExposeHeaders), AllowCredentials: ptr.Deref(c.AllowCredentials, false), MaxAge: time.Duration(c.MaxAge) * time.Second}
+		to.CORS = &routing.CORS{
+			AllowOrigins:     texts(c.AllowOrigins),
+			AllowMethods:     texts(c.AllowMethods),
+			AllowHeaders:     texts(c.AllowHeaders),
+			ExposeHeaders:    texts(c.ExposeHeaders),
+			AllowCredentials: ptr.Deref(c.AllowCredentials, false),
+			MaxAge:           time.Duration(c.MaxAge) * time.Second,
+		}
 	default:
-		b.report(problemf(v1.RouteReasonInvalidKind, "The filter %s is not supported in this place, so its requests get 500: remove it.", f.Type))
+		b.report(problemf(v1.RouteReasonInvalidKind, "The filter %s is not supported here, so matching requests return 500: remove it.", f.Type))
 		return false
 	}
 	return true
@@ -41,13 +53,19 @@ func (b *ruleBuilder) filter(to *routing.Filters, f v1.HTTPRouteFilter) bool {
 
 func (b *ruleBuilder) externalAuth(f *v1.HTTPExternalAuthFilter) (*routing.ExternalAuth, bool) {
 	if f.ExternalAuthProtocol != v1.HTTPRouteExternalAuthHTTPProtocol {
-		b.report(problemf(v1.RouteReasonUnsupportedProtocol, "ExternalAuth by %s is not supported, so its requests get 500: use HTTP.", f.ExternalAuthProtocol))
+		b.report(problemf(v1.RouteReasonUnsupportedProtocol, "ExternalAuth over %s is not supported, so matching requests return 500: use HTTP.", f.ExternalAuthProtocol))
 		return nil, false
 	}
 	backend := b.backend(f.BackendRef)
 	c := ptr.Deref(f.HTTPAuthConfig, v1.HTTPAuthConfig{})
-	return &routing.ExternalAuth{Backend: &backend, PathPrefix: c.Path, RequestHeaders: c.AllowedRequestHeaders,
-		ResponseHeaders: c.AllowedResponseHeaders, MaxBodyBytes: int(ptr.Deref(f.ForwardBody, v1.ForwardBodyConfig{}).MaxSize)}, !backend.Invalid
+	auth := &routing.ExternalAuth{
+		Backend:         &backend,
+		PathPrefix:      c.Path,
+		RequestHeaders:  c.AllowedRequestHeaders,
+		ResponseHeaders: c.AllowedResponseHeaders,
+		MaxBodyBytes:    int(ptr.Deref(f.ForwardBody, v1.ForwardBodyConfig{}).MaxSize),
+	}
+	return auth, !backend.Invalid
 }
 
 func headerChanges(f *v1.HTTPHeaderFilter) routing.HeaderChanges {
@@ -74,7 +92,7 @@ func pathRewrite(m *v1.HTTPPathModifier) *routing.PathRewrite {
 	return &routing.PathRewrite{Type: routing.ReplaceFullPath, Value: text(m.ReplaceFullPath)}
 }
 
-func mirrored(m *v1.HTTPRequestMirrorFilter) float64 {
+func mirrorFraction(m *v1.HTTPRequestMirrorFilter) float64 {
 	if f := m.Fraction; f != nil {
 		return float64(f.Numerator) / float64(max(ptr.Deref(f.Denominator, 100), 1))
 	}

@@ -11,18 +11,18 @@ import (
 // maxAddresses is the schema's limit for a status.
 const maxAddresses = 16
 
-// gateway is a Gateway of Holt during a translation.
+// gateway is one of Holt's Gateways during a translation.
 type gateway struct {
 	*v1.Gateway
 	placement         Placement
 	listeners         []*listener
-	clientCertificate string // a key, for backends
-	refused           *problem
+	clientCertificate string // the key of the Secret with the certificate that is presented to backends
+	rejected          *problem
 	unresolved        *problem
 }
 
 func newGateway(obj *v1.Gateway, class *v1.GatewayClass, placement Placement, refs *references) *gateway {
-	g := &gateway{Gateway: obj, placement: placement, refused: cmp.Or(checkClass(class), checkGateway(obj))}
+	g := &gateway{Gateway: obj, placement: placement, rejected: cmp.Or(checkClass(class), checkGateway(obj))}
 	if tls := obj.Spec.TLS; tls != nil && tls.Backend != nil && tls.Backend.ClientCertificateRef != nil {
 		g.clientCertificate, g.unresolved = refs.certificate(g.referrer(), *tls.Backend.ClientCertificateRef,
 			string(v1.GatewayReasonInvalidClientCertificateRef))
@@ -30,7 +30,7 @@ func newGateway(obj *v1.Gateway, class *v1.GatewayClass, placement Placement, re
 	for _, spec := range obj.Spec.Listeners {
 		g.listeners = append(g.listeners, newListener(g, spec, refs))
 	}
-	// Within a Gateway no listener wins a conflict.
+	// If two listeners of the same Gateway conflict, both are rejected.
 	for _, a := range g.listeners {
 		for _, b := range g.listeners {
 			if a != b && a.entry.Protocol != "" && b.entry.Protocol != "" {
@@ -45,18 +45,18 @@ func (g *gateway) referrer() referrer { return referrer{"Gateway", g.Namespace} 
 
 func checkGateway(g *v1.Gateway) *problem {
 	if i := g.Spec.Infrastructure; i != nil && i.ParametersRef != nil {
-		return problemf(v1.GatewayReasonInvalidParameters, "Holt takes no parameters: remove infrastructure.parametersRef.")
+		return problemf(v1.GatewayReasonInvalidParameters, "Holt does not support parameters: remove infrastructure.parametersRef.")
 	}
 	for _, a := range g.Spec.Addresses {
 		if kind := ptr.Deref(a.Type, v1.IPAddressType); kind != v1.IPAddressType {
-			return problemf(v1.GatewayReasonUnsupportedAddress, "Addresses of the type %s are not supported: use IPAddress.", kind)
+			return problemf(v1.GatewayReasonUnsupportedAddress, "Addresses of type %s are not supported: use IPAddress.", kind)
 		}
 	}
 	return nil
 }
 
-// unplaced says why the Gateway has no address.
-func (g *gateway) unplaced() *problem {
+// addressProblem explains why the Gateway has no address. It returns nil if it has one.
+func (g *gateway) addressProblem() *problem {
 	switch {
 	case len(g.placement.Addresses) > 0:
 		return nil
@@ -72,7 +72,7 @@ func (g *gateway) status() v1.GatewayStatus {
 	unresolved := g.unresolved
 	for _, l := range g.listeners {
 		s.Listeners = append(s.Listeners, l.status())
-		if p := l.unaccepted(); p != nil {
+		if p := l.acceptanceProblem(); p != nil {
 			invalid = cmp.Or(invalid, problemf(v1.GatewayReasonListenersNotValid, "Listener %s: %s", l.Name, p.message))
 		}
 		if p := l.unresolved; p != nil {
@@ -83,21 +83,22 @@ func (g *gateway) status() v1.GatewayStatus {
 		}
 	}
 	c := conditions{generation: g.Generation}
-	if g.refused == nil && invalid != nil && slices.ContainsFunc(g.listeners, func(l *listener) bool { return l.unaccepted() == nil }) {
-		c.warn(accepted, invalid)
+	anyAccepted := slices.ContainsFunc(g.listeners, func(l *listener) bool { return l.acceptanceProblem() == nil })
+	if g.rejected == nil && invalid != nil && anyAccepted {
+		c.addIfProblem(accepted, invalid)
 	} else {
-		c.unless(accepted, cmp.Or(g.refused, invalid))
+		c.addUnless(accepted, cmp.Or(g.rejected, invalid))
 	}
 	if slices.ContainsFunc(g.listeners, (*listener).served) {
-		c.unless(programmed, g.unplaced())
+		c.addUnless(programmed, g.addressProblem())
 		for _, a := range g.placement.Addresses[:min(len(g.placement.Addresses), maxAddresses)] {
 			s.Addresses = append(s.Addresses, v1.GatewayStatusAddress{Type: ptr.To(v1.IPAddressType), Value: a.String()})
 		}
 	} else {
-		c.unless(programmed, problemf(v1.GatewayReasonInvalid, "No listener can be served: see the conditions Accepted and ResolvedRefs."))
+		c.addUnless(programmed, problemf(v1.GatewayReasonInvalid, "No listener can be served: see the conditions Accepted and ResolvedRefs."))
 	}
-	c.unless(resolvedRefs, unresolved)
-	c.warn(string(v1.GatewayConditionInsecureFrontendValidationMode), insecure)
+	c.addUnless(resolvedRefs, unresolved)
+	c.addIfProblem(string(v1.GatewayConditionInsecureFrontendValidationMode), insecure)
 	if g.placement.Shared {
 		c.add(sharedCondition, true, "NodeAddresses", "The Gateway shares the nodes' addresses with Ingresses and other Gateways.")
 	} else {

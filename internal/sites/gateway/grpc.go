@@ -12,7 +12,7 @@ import (
 // anyService begins the pattern of a match that names only a method.
 const anyService = "/(?:[^/]+)/"
 
-// grpcRules converts to rules of HTTP. A call is a request for the path /SERVICE/METHOD.
+// grpcRules converts gRPC rules to HTTP rules. A gRPC call is an HTTP request for the path /SERVICE/METHOD.
 func grpcRules(rules []v1.GRPCRouteRule) (out []v1.HTTPRouteRule) {
 	for _, in := range rules {
 		rule := v1.HTTPRouteRule{Filters: grpcFilters(in.Filters), SessionPersistence: in.SessionPersistence}
@@ -48,9 +48,11 @@ func grpcPath(m v1.GRPCMethodMatch) *v1.HTTPPathMatch {
 	return path(v1.PathMatchExact, "/"+service+"/"+method)
 }
 
-// segment makes a pattern part of a path's pattern, where its own anchors would never match.
+// segment turns a regular expression into one segment of a path's regular expression. It strips the anchors, which could
+// never match in the middle of a path.
 func segment(pattern string) string {
-	return "(?:" + cmp.Or(strings.TrimSuffix(strings.TrimPrefix(pattern, "^"), "$"), "[^/]+") + ")"
+	unanchored := strings.TrimSuffix(strings.TrimPrefix(pattern, "^"), "$")
+	return "(?:" + cmp.Or(unanchored, "[^/]+") + ")"
 }
 
 func grpcFilters(filters []v1.GRPCRouteFilter) (out []v1.HTTPRouteFilter) {

@@ -22,13 +22,18 @@ type listener struct {
 	routes  map[*route]bool
 	hosts   map[string][]*routing.Rule // in the order of the routes' ages
 
-	refused, conflict, noAuthority, unresolved *problem
-	hasCertificate                             bool
+	rejected, conflict, noAuthority, unresolved *problem
+	hasCertificate                              bool
 }
 
 func newListener(g *gateway, spec v1.Listener, refs *references) *listener {
-	l := &listener{Listener: spec, gateway: g, routes: map[*route]bool{}, hosts: map[string][]*routing.Rule{},
-		entry: routing.Listener{Port: uint16(spec.Port), Hostname: text(spec.Hostname)}}
+	l := &listener{
+		Listener: spec,
+		gateway:  g,
+		routes:   map[*route]bool{},
+		hosts:    map[string][]*routing.Rule{},
+		entry:    routing.Listener{Port: uint16(spec.Port), Hostname: text(spec.Hostname)},
+	}
 	tls := ptr.Deref(spec.TLS, v1.ListenerTLSConfig{})
 	switch spec.Protocol {
 	case v1.HTTPProtocolType:
@@ -45,16 +50,17 @@ func newListener(g *gateway, spec v1.Listener, refs *references) *listener {
 		}
 		l.allowKinds(tlsKind)
 	default:
-		l.refused = problemf(v1.ListenerReasonUnsupportedProtocol,
-			"The protocol %s is not supported: use HTTP, HTTPS or TLS, or a Service of the type LoadBalancer.", spec.Protocol)
+		l.rejected = problemf(v1.ListenerReasonUnsupportedProtocol,
+			"The protocol %s is not supported: use HTTP, HTTPS or TLS, or a Service of type LoadBalancer.", spec.Protocol)
 	}
 	if l.terminates() {
 		l.resolveCertificates(tls.CertificateRefs, refs)
 	}
 	if why, ok := g.placement.Refused[spec.Port]; ok {
-		l.refused = cmp.Or(l.refused, problemf(v1.ListenerReasonPortUnavailable, "%s", why))
+		l.rejected = cmp.Or(l.rejected, problemf(v1.ListenerReasonPortUnavailable, "%s", why))
 	}
-	if g.placement.Shared && l.refused == nil && (spec.Port == ports.HTTP && !l.plain() || spec.Port == ports.HTTPS && l.plain()) {
+	wrongProtocolForPort := (spec.Port == ports.HTTP && !l.plain()) || (spec.Port == ports.HTTPS && l.plain())
+	if g.placement.Shared && l.rejected == nil && wrongProtocolForPort {
 		l.conflict = problemf(v1.ListenerReasonProtocolConflict, "On the nodes' addresses, port 80 is for HTTP and port 443 for TLS: use another port.")
 	}
 	return l
@@ -66,12 +72,13 @@ func (l *listener) terminates() bool {
 	return l.entry.Protocol == routing.HTTPS || l.entry.Protocol == routing.TLSTerminate
 }
 
-func (l *listener) unaccepted() *problem { return cmp.Or(l.refused, l.conflict, l.noAuthority) }
+func (l *listener) acceptanceProblem() *problem { return cmp.Or(l.rejected, l.conflict, l.noAuthority) }
 
-// holdsPort reports whether the listener has its port and hostname. It keeps them while its certificates are unusable.
-func (l *listener) holdsPort() bool { return cmp.Or(l.gateway.refused, l.refused, l.conflict) == nil }
+// holdsPort reports whether the listener owns its port and hostname. It keeps them even if its certificates are unusable.
+func (l *listener) holdsPort() bool { return cmp.Or(l.gateway.rejected, l.rejected, l.conflict) == nil }
 
-// served reports whether the listener is in the table. It is there while its Secret is missing, to answer ACME's challenges.
+// served reports whether the listener is in the routing table. A listener whose Secret is missing is still served, so that
+// it can answer ACME challenges.
 func (l *listener) served() bool {
 	return l.holdsPort() && l.noAuthority == nil && (!l.terminates() || len(l.entry.Certificates) > 0)
 }
@@ -83,7 +90,7 @@ func (l *listener) allowKinds(supported ...v1.Kind) {
 	}
 	for _, k := range l.AllowedRoutes.Kinds {
 		if ptr.Deref(k.Group, v1.GroupName) != v1.GroupName || !slices.Contains(supported, k.Kind) {
-			l.unresolved = problemf(v1.ListenerReasonInvalidRouteKinds, "The protocol %s takes the kinds %v of %s: remove %s from allowedRoutes.",
+			l.unresolved = problemf(v1.ListenerReasonInvalidRouteKinds, "The protocol %s accepts only the kinds %v of %s: remove %s from allowedRoutes.",
 				l.Protocol, supported, v1.GroupName, k.Kind)
 		} else if !slices.Contains(l.kinds, k.Kind) {
 			l.kinds = append(l.kinds, k.Kind)
@@ -93,7 +100,7 @@ func (l *listener) allowKinds(supported ...v1.Kind) {
 
 func (l *listener) resolveCertificates(secrets []v1.SecretObjectReference, refs *references) {
 	if len(secrets) == 0 {
-		l.unresolved = problemf(v1.ListenerReasonInvalidCertificateRef, "The listener has no certificate: name a Secret in tls.certificateRefs.")
+		l.unresolved = problemf(v1.ListenerReasonInvalidCertificateRef, "The listener has no certificate: add a Secret to tls.certificateRefs.")
 	}
 	for _, ref := range secrets {
 		key, p := refs.certificate(l.gateway.referrer(), ref, string(v1.ListenerReasonInvalidCertificateRef))
@@ -124,11 +131,11 @@ func (l *listener) resolveClientAuth(refs *references) {
 	l.unresolved = cmp.Or(l.unresolved, p)
 	l.entry.ClientAuth = auth
 	if auth.CAs == "" {
-		l.noAuthority = problemf(v1.ListenerReasonNoValidCACertificate, "No CA certificate for clients is usable: see the condition ResolvedRefs.")
+		l.noAuthority = problemf(v1.ListenerReasonNoValidCACertificate, "There is no usable CA certificate for verifying clients: see the condition ResolvedRefs.")
 	}
 }
 
-// conflictWith says why both listeners cannot have the same address.
+// conflictWith explains why the two listeners cannot share an address. It returns nil if they can.
 func (l *listener) conflictWith(other *listener) *problem {
 	switch {
 	case l.Port != other.Port:
@@ -142,7 +149,7 @@ func (l *listener) conflictWith(other *listener) *problem {
 	return nil
 }
 
-// allows reports whether the listener takes routes of that kind and namespace.
+// allows reports whether the listener accepts routes of that kind and namespace.
 func (l *listener) allows(r *route, lookup Lookup) bool {
 	if !slices.Contains(l.kinds, r.kind) {
 		return false
@@ -165,7 +172,8 @@ func (l *listener) overlap() *problem {
 	for _, other := range l.gateway.listeners {
 		a := l.entry.Hostname
 		b := other.entry.Hostname
-		if other != l && other.Port == l.Port && l.terminates() && other.terminates() && (covers(a, b) || covers(b, a)) {
+		sharesTLSPort := other != l && other.Port == l.Port && l.terminates() && other.terminates()
+		if sharesTLSPort && (covers(a, b) || covers(b, a)) {
 			return problemf(v1.ListenerReasonOverlappingHostnames,
 				"The hostname overlaps with the listener %s. A client that uses one connection for both gets 421.", other.Name)
 		}
@@ -175,20 +183,21 @@ func (l *listener) overlap() *problem {
 
 func (l *listener) status() v1.ListenerStatus {
 	c := conditions{generation: l.gateway.Generation}
-	c.unless(accepted, l.unaccepted())
+	c.addUnless(accepted, l.acceptanceProblem())
 	switch {
-	case !l.served() || l.terminates() && !l.hasCertificate:
-		c.unless(programmed, problemf(v1.ListenerReasonInvalid, "%s", cmp.Or(l.gateway.refused, l.unaccepted(), l.unresolved).message))
-	case l.gateway.unplaced() != nil:
-		c.unless(programmed, problemf(v1.ListenerReasonPending, "%s", l.gateway.placement.Pending))
+	case !l.served() || (l.terminates() && !l.hasCertificate):
+		cause := cmp.Or(l.gateway.rejected, l.acceptanceProblem(), l.unresolved)
+		c.addUnless(programmed, problemf(v1.ListenerReasonInvalid, "%s", cause.message))
+	case l.gateway.addressProblem() != nil:
+		c.addUnless(programmed, problemf(v1.ListenerReasonPending, "%s", l.gateway.placement.Pending))
 	case l.gateway.placement.Closed[l.Port] != "":
-		c.unless(programmed, problemf(v1.ListenerReasonPending, "%s", l.gateway.placement.Closed[l.Port]))
+		c.addUnless(programmed, problemf(v1.ListenerReasonPending, "%s", l.gateway.placement.Closed[l.Port]))
 	default:
-		c.unless(programmed, nil)
+		c.addUnless(programmed, nil)
 	}
-	c.unless(resolvedRefs, l.unresolved)
-	c.warn(string(v1.ListenerConditionConflicted), l.conflict)
-	c.warn(string(v1.ListenerConditionOverlappingTLSConfig), l.overlap())
+	c.addUnless(resolvedRefs, l.unresolved)
+	c.addIfProblem(string(v1.ListenerConditionConflicted), l.conflict)
+	c.addIfProblem(string(v1.ListenerConditionOverlappingTLSConfig), l.overlap())
 	s := v1.ListenerStatus{Name: l.Name, AttachedRoutes: int32(len(l.routes)), Conditions: c.list, SupportedKinds: []v1.RouteGroupKind{}}
 	for _, kind := range l.kinds {
 		s.SupportedKinds = append(s.SupportedKinds, v1.RouteGroupKind{Group: ptr.To[v1.Group](v1.GroupName), Kind: kind})

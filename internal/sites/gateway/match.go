@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// matchesOf converts the matches of a rule. A rule without matches takes every request.
+// matchesOf converts the matches of a rule. A rule without matches accepts every request.
 func matchesOf(in []v1.HTTPRouteMatch) ([]routing.Match, error) {
 	if len(in) == 0 {
 		return []routing.Match{{Path: "/"}}, nil
@@ -21,15 +21,19 @@ func matchesOf(in []v1.HTTPRouteMatch) ([]routing.Match, error) {
 	out := make([]routing.Match, len(in))
 	for i, spec := range in {
 		m, err := pathMatch(ptr.Deref(spec.Path, v1.HTTPPathMatch{}))
-		m.Method = text(spec.Method)
-		for _, h := range spec.Headers {
-			err = cmp.Or(err, addValue(&m.Headers, text(h.Type), strings.ToLower(string(h.Name)), h.Value))
-		}
-		for _, q := range spec.QueryParams {
-			err = cmp.Or(err, addValue(&m.Query, text(q.Type), string(q.Name), q.Value))
-		}
 		if err != nil {
 			return nil, err
+		}
+		m.Method = text(spec.Method)
+		for _, h := range spec.Headers {
+			if err := addValue(&m.Headers, text(h.Type), strings.ToLower(string(h.Name)), h.Value); err != nil {
+				return nil, err
+			}
+		}
+		for _, q := range spec.QueryParams {
+			if err := addValue(&m.Query, text(q.Type), string(q.Name), q.Value); err != nil {
+				return nil, err
+			}
 		}
 		out[i] = m
 	}
@@ -49,7 +53,7 @@ func pathMatch(in v1.HTTPPathMatch) (m routing.Match, err error) {
 		m.PathType = routing.PathRegex
 		m.Path, err = anchored(value)
 	default:
-		err = fmt.Errorf("the type of match %s is not supported", kind)
+		err = fmt.Errorf("the match type %s is not supported", kind)
 	}
 	return m, err
 }
@@ -66,7 +70,7 @@ func addValue(list *[]routing.ValueMatch, kind, name, value string) (err error) 
 		m.Regex = true
 		m.Value, err = anchored(value)
 	default:
-		err = fmt.Errorf("the type of match %s is not supported", kind)
+		err = fmt.Errorf("the match type %s is not supported", kind)
 	}
 	*list = append(*list, m)
 	return err
@@ -79,18 +83,28 @@ const (
 
 // anchored makes a pattern match whole values.
 func anchored(pattern string) (string, error) {
+	// Check the pattern by itself first, because one such as "a)|(b" becomes valid once it is wrapped.
+	if _, err := syntax.Parse(pattern, syntax.Perl); err != nil {
+		return "", err
+	}
 	whole := openAnchor + pattern + closeAnchor
-	_, alone := syntax.Parse(pattern, syntax.Perl)
-	_, within := syntax.Parse(whole, syntax.Perl)
-	return whole, cmp.Or(alone, within)
+	if _, err := syntax.Parse(whole, syntax.Perl); err != nil {
+		return "", err
+	}
+	return whole, nil
 }
 
 // byPrecedence orders rules as the specification does. A stable sort leaves ties to the older route and the earlier rule.
 func byPrecedence(x, y *routing.Rule) int {
 	a := &x.Match
 	b := &y.Match
-	return cmp.Or(pathRank(a)-pathRank(b), len(b.Path)-len(a.Path), min(len(b.Method), 1)-min(len(a.Method), 1),
-		len(b.Headers)-len(a.Headers), len(b.Query)-len(a.Query))
+	return cmp.Or(
+		pathRank(a)-pathRank(b),
+		len(b.Path)-len(a.Path),
+		min(len(b.Method), 1)-min(len(a.Method), 1), // a rule with a method comes first
+		len(b.Headers)-len(a.Headers),
+		len(b.Query)-len(a.Query),
+	)
 }
 
 // pathRank puts patterns between exact paths and prefixes. A gRPC method of any service ranks below every named service.

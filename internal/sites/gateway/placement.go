@@ -22,13 +22,13 @@ func Shared(g *v1.Gateway) bool {
 	return meta.IsStatusConditionTrue(g.Status.Conditions, sharedCondition)
 }
 
-// ServiceName names the Service that holds a Gateway's own address. The hash keeps shortened names apart.
+// ServiceName returns the name of the Service that holds a Gateway's own address. The hash keeps truncated names unique.
 func ServiceName(g *v1.Gateway) types.NamespacedName {
 	sum := sha256.Sum256([]byte(g.Name))
 	return types.NamespacedName{Namespace: g.Namespace, Name: fmt.Sprintf("gateway-%.46s-%x", strings.ReplaceAll(g.Name, ".", "-"), sum[:4])}
 }
 
-// StaticAddresses returns the addresses that the Gateway's specification names.
+// StaticAddresses returns the addresses that are listed in the Gateway's spec.
 func StaticAddresses(g *v1.Gateway) (values []string) {
 	for _, a := range g.Spec.Addresses {
 		if a.Value != "" {
@@ -38,11 +38,11 @@ func StaticAddresses(g *v1.Gateway) (values []string) {
 	return values
 }
 
-// SystemPort reports whether a port on the nodes is kept for the machine's programs. A Gateway could otherwise take
+// SystemPort reports whether a port on the nodes is reserved for the machine's programs. A Gateway could otherwise take
 // port 22 while sshd restarts.
 func SystemPort(port int32) bool { return port < 1024 && port != ports.HTTP && port != ports.HTTPS }
 
-// Follow returns an Input.Place that repeats the leader's decisions. A Gateway without a status listens nowhere.
+// Follow returns an Input.Place that follows the leader's decisions. A Gateway without a status does not listen.
 func Follow(lookup Lookup) func(*v1.Gateway) Placement {
 	return func(g *v1.Gateway) Placement {
 		p := Placement{Shared: Shared(g), Refused: map[int32]string{}}
@@ -51,7 +51,7 @@ func Follow(lookup Lookup) func(*v1.Gateway) Placement {
 		}
 		for _, l := range g.Spec.Listeners {
 			if p.Shared && SystemPort(l.Port) { // the status may be older than an edit
-				p.Refused[l.Port] = "The port belongs to the machine."
+				p.Refused[l.Port] = "The port is reserved for the machine's own programs."
 			}
 		}
 		for _, status := range g.Status.Listeners {

@@ -28,9 +28,9 @@ type target struct {
 
 type policy struct {
 	*v1.BackendTLSPolicy
-	tls                 routing.BackendTLS
-	refused, unresolved *problem
-	ancestors           map[*gateway]*problem // nil until the policy is resolved
+	tls                  routing.BackendTLS
+	rejected, unresolved *problem
+	ancestors            map[*gateway]*problem // nil until the policy is resolved
 }
 
 func newPolicies(all []*v1.BackendTLSPolicy, refs *references) *policies {
@@ -91,9 +91,9 @@ func (p *policy) resolve(refs *references) {
 	switch {
 	case p.tls.CAs != "":
 	case p.unresolved != nil:
-		p.refused = problemf(v1.BackendTLSPolicyReasonNoValidCACertificate, "%s", p.unresolved.message)
+		p.rejected = problemf(v1.BackendTLSPolicyReasonNoValidCACertificate, "%s", p.unresolved.message)
 	case ptr.Deref(v.WellKnownCACertificates, "") != v1.WellKnownCACertificatesSystem:
-		p.refused = problemf(v1.PolicyReasonInvalid, "Set wellKnownCACertificates to System, or name caCertificateRefs.")
+		p.rejected = problemf(v1.PolicyReasonInvalid, "Set wellKnownCACertificates to System, or set caCertificateRefs.")
 	}
 	for _, name := range v.SubjectAltNames {
 		if name.Type == v1.URISubjectAltNameType {
@@ -109,8 +109,8 @@ func (ps *policies) statuses() map[types.NamespacedName][]v1.PolicyAncestorStatu
 	for _, p := range ps.used {
 		for _, g := range oldestFirst(slices.Collect(maps.Keys(p.ancestors))) {
 			c := conditions{generation: p.Generation}
-			c.unless(accepted, cmp.Or(p.ancestors[g], p.refused))
-			c.unless(resolvedRefs, p.unresolved)
+			c.addUnless(accepted, cmp.Or(p.ancestors[g], p.rejected))
+			c.addUnless(resolvedRefs, p.unresolved)
 			ref := v1.ParentReference{Group: ptr.To[v1.Group](v1.GroupName), Kind: ptr.To[v1.Kind]("Gateway"),
 				Namespace: ptr.To(v1.Namespace(g.Namespace)), Name: v1.ObjectName(g.Name)}
 			out[nameOf(p)] = append(out[nameOf(p)], v1.PolicyAncestorStatus{AncestorRef: ref, ControllerName: ControllerName, Conditions: c.list})

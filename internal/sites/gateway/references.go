@@ -15,14 +15,15 @@ import (
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 
-// maxJoinedCAs bounds the copy that a list of several ConfigMaps needs. The bundle of a browser fits.
+// maxJoinedCAs limits the size of the copy that joins the CA certificates of several ConfigMaps. A browser's CA bundle
+// fits.
 const maxJoinedCAs = 512 << 10
 
 // references resolves references as far as the ReferenceGrants allow.
 type references struct {
 	lookup Lookup
 	grants map[string][]*v1.ReferenceGrant // by namespace
-	// These make a translation read each ConfigMap once, and join each list of them once.
+	// These caches let a translation read each ConfigMap once, and join each list of ConfigMaps once.
 	pems   map[types.NamespacedName]string
 	joined map[string]string
 }
@@ -54,10 +55,11 @@ func (r *references) target(from referrer, kind v1.Kind, namespace *v1.Namespace
 		kind, to, from.kind, from.namespace)
 }
 
-// certificate returns the table's key of a Secret. A Secret that is missing or unusable has a key and a problem.
+// certificate returns the key under which the routing table refers to a Secret. If the Secret is missing or unusable, it
+// returns both the key and a problem.
 func (r *references) certificate(from referrer, ref v1.SecretObjectReference, invalid string) (string, *problem) {
 	if text(ref.Group) != "" || cmp.Or(text(ref.Kind), "Secret") != "Secret" {
-		return "", problemf(invalid, "The certificate %s must be a Secret of the group \"\".", ref.Name)
+		return "", problemf(invalid, "The certificate %s must be a Secret in the core API group.", ref.Name)
 	}
 	name, p := r.target(from, "Secret", ref.Namespace, ref.Name)
 	if p != nil {
@@ -82,7 +84,9 @@ func (r *references) authorities(from referrer, refs []v1.ObjectReference, wrong
 		}
 		first = cmp.Or(first, p)
 		if p == nil {
-			names, pems, size = append(names, name), append(pems, r.pems[name]), size+len(r.pems[name])
+			names = append(names, name)
+			pems = append(pems, r.pems[name])
+			size += len(r.pems[name])
 		}
 	}
 	key := fmt.Sprint(names)
@@ -92,10 +96,10 @@ func (r *references) authorities(from referrer, refs []v1.ObjectReference, wrong
 	return r.joined[key], first
 }
 
-// authority returns the name under which pems has the certificates of a ConfigMap.
+// authority loads the CA certificates of a ConfigMap into r.pems, and returns their key in that map.
 func (r *references) authority(from referrer, ref v1.ObjectReference, wrongKind string) (name types.NamespacedName, p *problem) {
 	if ref.Group != "" || ref.Kind != "ConfigMap" {
-		return name, problemf(wrongKind, "The CA certificate %s must be a ConfigMap of the group \"\".", ref.Name)
+		return name, problemf(wrongKind, "The CA certificate %s must be a ConfigMap in the core API group.", ref.Name)
 	}
 	name, p = r.target(from, ref.Kind, ref.Namespace, ref.Name)
 	if p != nil {

@@ -55,14 +55,14 @@ func gatewayOf(r *route, ref v1.ParentReference) types.NamespacedName {
 	return types.NamespacedName{Namespace: cmp.Or(text(ref.Namespace), r.Namespace), Name: string(ref.Name)}
 }
 
-// parent is one reference of a route to a Gateway of Holt.
+// parent is one reference of a route to one of Holt's Gateways.
 type parent struct {
 	route    *route
 	ref      v1.ParentReference
 	rules    []*routing.Rule
 	bindings []*binding
 
-	refused, unresolved, dropped *problem
+	rejected, unresolved, dropped *problem
 }
 
 // binding is one hostname of a route at one listener.
@@ -78,21 +78,21 @@ func newParent(r *route, ref v1.ParentReference, g *gateway, refs *references, p
 	p.unresolved = b.unresolved
 	p.dropped = b.dropped
 	if len(p.rules) == 0 && p.dropped != nil {
-		p.refused = p.dropped
+		p.rejected = p.dropped
 	} else {
-		p.refused = p.bind(g, refs.lookup)
+		p.rejected = p.bind(g, refs.lookup)
 	}
 	return p
 }
 
-// bind finds the listeners that take the route, or says why there are none.
+// bind finds the listeners that accept the route, or explains why there are none.
 func (p *parent) bind(g *gateway, lookup Lookup) *problem {
-	var named, allowed bool
+	var selected, allowed bool
 	for _, l := range g.listeners {
 		if ptr.Deref(p.ref.SectionName, l.Name) != l.Name || ptr.Deref(p.ref.Port, l.Port) != l.Port {
 			continue
 		}
-		named = true
+		selected = true
 		if !l.allows(p.route, lookup) {
 			continue
 		}
@@ -102,10 +102,10 @@ func (p *parent) bind(g *gateway, lookup Lookup) *problem {
 		}
 	}
 	switch {
-	case !named:
+	case !selected:
 		return problemf(v1.RouteReasonNoMatchingParent, "No listener has this sectionName and port: compare them with the Gateway.")
 	case !allowed:
-		return problemf(v1.RouteReasonNotAllowedByListeners, "No listener takes the kind %s from the namespace %s: see its protocol and allowedRoutes.",
+		return problemf(v1.RouteReasonNotAllowedByListeners, "No listener accepts the kind %s from the namespace %s: check the listener's protocol and allowedRoutes.",
 			p.route.kind, p.route.Namespace)
 	case len(p.bindings) == 0:
 		return problemf(v1.RouteReasonNoMatchingListenerHostname, "No hostname of the route matches a listener: compare them with the Gateway.")
@@ -113,7 +113,7 @@ func (p *parent) bind(g *gateway, lookup Lookup) *problem {
 	return nil
 }
 
-// attach gives the rules to the listeners. A route is refused if it has lost all its hosts.
+// attach adds the rules to the listeners. The route is rejected if all its hosts belong to other namespaces.
 func (p *parent) attach() {
 	var lost *problem
 	attached := false
@@ -129,16 +129,16 @@ func (p *parent) attach() {
 	if attached {
 		p.dropped = cmp.Or(p.dropped, lost)
 	} else {
-		p.refused = cmp.Or(p.refused, lost)
+		p.rejected = cmp.Or(p.rejected, lost)
 	}
 }
 
 func (p *parent) status() v1.RouteParentStatus {
 	c := conditions{generation: p.route.Generation}
-	c.unless(accepted, p.refused)
-	c.unless(resolvedRefs, p.unresolved)
-	if p.refused == nil {
-		c.warn(string(v1.RouteConditionPartiallyInvalid), p.dropped)
+	c.addUnless(accepted, p.rejected)
+	c.addUnless(resolvedRefs, p.unresolved)
+	if p.rejected == nil {
+		c.addIfProblem(string(v1.RouteConditionPartiallyInvalid), p.dropped)
 	}
 	return v1.RouteParentStatus{ParentRef: p.ref, ControllerName: ControllerName, Conditions: c.list}
 }

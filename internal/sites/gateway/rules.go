@@ -49,7 +49,7 @@ func (b *ruleBuilder) rules() (out []*routing.Rule) {
 	return out
 }
 
-// action converts all of a rule but its matches.
+// action converts everything in a rule except its matches.
 func (b *ruleBuilder) action(index int, spec v1.HTTPRouteRule) routing.Rule {
 	rule := routing.Rule{Source: routing.Source{Kind: string(b.route.kind), Namespace: b.route.Namespace, Name: b.route.Name}}
 	for _, f := range spec.Filters {
@@ -59,7 +59,7 @@ func (b *ruleBuilder) action(index int, spec v1.HTTPRouteRule) routing.Rule {
 		} else {
 			ok = b.filter(&rule.Filters, f)
 		}
-		if !ok { // skipping the filter could skip a check
+		if !ok { // fail closed, because the unsupported filter may restrict access
 			rule.Status = http.StatusInternalServerError
 		}
 	}
@@ -113,7 +113,7 @@ func (b *ruleBuilder) backend(ref v1.BackendObjectReference) routing.Backend {
 		return routing.Backend{Invalid: true}
 	}
 	if text(ref.Group) != "" || ptr.Deref(ref.Kind, "Service") != "Service" {
-		return invalid(problemf(v1.RouteReasonInvalidKind, "The backend %s must be a Service of the group \"\".", ref.Name))
+		return invalid(problemf(v1.RouteReasonInvalidKind, "The backend %s must be a Service in the core API group.", ref.Name))
 	}
 	name, p := b.refs.target(referrer{string(b.route.kind), b.route.Namespace}, "Service", ref.Namespace, ref.Name)
 	if p != nil {
@@ -125,7 +125,7 @@ func (b *ruleBuilder) backend(ref v1.BackendObjectReference) routing.Backend {
 	if service == nil {
 		return invalid(problemf(v1.RouteReasonBackendNotFound, "The Service %s does not exist: create it.", name))
 	}
-	if service.Spec.Type == corev1.ServiceTypeExternalName { // it could name a Service that no ReferenceGrant allows
+	if service.Spec.Type == corev1.ServiceTypeExternalName { // it could point to a Service that no ReferenceGrant allows
 		return invalid(problemf(v1.RouteReasonInvalidKind, "The Service %s has the type ExternalName: use a Service with an EndpointSlice.", name))
 	}
 	i := slices.IndexFunc(service.Spec.Ports, func(p corev1.ServicePort) bool {
@@ -143,7 +143,7 @@ func (b *ruleBuilder) backend(ref v1.BackendObjectReference) routing.Backend {
 		tls := policy.tls
 		tls.ClientCertificate = b.gateway.clientCertificate
 		out.TLS = &tls
-		out.Invalid = policy.refused != nil || policy.unresolved != nil
+		out.Invalid = policy.rejected != nil || policy.unresolved != nil
 	} else if text(port.AppProtocol) == "kubernetes.io/wss" && b.route.kind != tlsKind {
 		return invalid(problemf(v1.RouteReasonUnsupportedProtocol, "Port %d of the Service %s speaks TLS: create a BackendTLSPolicy.", number, name))
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
-// sharePorts refuses each listener on the nodes' addresses that conflicts with a listener of an older Gateway.
+// sharePorts rejects each listener on the nodes' addresses that conflicts with a listener of an older Gateway.
 func sharePorts(gateways []*gateway) {
 	first := map[int32]*listener{}
 	holders := map[portAndName]*listener{}
@@ -30,8 +30,9 @@ func sharePorts(gateways []*gateway) {
 	}
 }
 
-// claimsOf returns the hostnames of listeners and routes, on the nodes' addresses or on own addresses. A route's
-// hostname counts for the Gateway's namespace, whose listeners decide about routes.
+// claimsOf returns the hostnames that listeners and routes claim, either on the nodes' addresses (shared) or on the
+// Gateways' own addresses. A route's hostname is claimed for the Gateway's namespace, because the Gateway's listeners
+// decide which routes may attach.
 func claimsOf(gateways []*gateway, parents []*parent, shared bool) (claims []ingress.Claim) {
 	add := func(l *listener, host string, since time.Time) {
 		g := l.gateway
@@ -56,7 +57,7 @@ func claimsOf(gateways []*gateway, parents []*parent, shared bool) (claims []ing
 	return claims
 }
 
-// shareHosts refuses the listeners and the routes' hostnames on the nodes' addresses that another namespace holds.
+// shareHosts rejects the listeners and the routes' hostnames on the nodes' addresses that another namespace holds.
 func shareHosts(gateways []*gateway, parents []*parent, claims ingress.Claims) {
 	taken := func(g *gateway, namespace, host string) *problem {
 		if first := claims.Conflict(namespace, host); g.placement.Shared && first != nil {

@@ -15,11 +15,11 @@ func (noServices) Service(types.NamespacedName) *corev1.Service { return nil }
 
 func TestAgentsLeaveTheMachinesPortsAlone(t *testing.T) {
 	g := &v1.Gateway{Spec: v1.GatewaySpec{Listeners: []v1.Listener{{Port: 22}, {Port: 80}, {Port: 443}, {Port: 1024}}}}
-	if refused := Follow(noServices{})(g).Refused; len(refused) != 0 {
-		t.Errorf("on its own address: %v", refused)
+	if rejected := Follow(noServices{})(g).Refused; len(rejected) != 0 {
+		t.Errorf("on its own address: %v", rejected)
 	}
 	g.Status.Conditions = []metav1.Condition{{Type: sharedCondition, Status: metav1.ConditionTrue}}
-	if refused := Follow(noServices{})(g).Refused; len(refused) != 1 || refused[22] == "" {
-		t.Errorf("on the nodes: %v", refused)
+	if rejected := Follow(noServices{})(g).Refused; len(rejected) != 1 || rejected[22] == "" {
+		t.Errorf("on the nodes: %v", rejected)
 	}
 }

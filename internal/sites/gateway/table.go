@@ -102,8 +102,8 @@ func countHosts(listeners []routing.Listener) map[hostKey]int {
 	return counts
 }
 
-// merge puts groups of listeners on one address. The proxy tries only the most specific listener, so a wildcard of one
-// group would hide the hosts of another group. Each such host gets a listener of its own name.
+// merge puts several groups of listeners on one address. The proxy tries only the most specific listener, so a wildcard in
+// one group would hide the hosts of another group. To prevent that, each such host gets a listener with its own name.
 func merge(groups [][]routing.Listener) []routing.Listener {
 	all := listenerIndex{}
 	counts := countHosts(slices.Concat(groups...))
@@ -111,7 +111,8 @@ func merge(groups [][]routing.Listener) []routing.Listener {
 		all.add(group)
 	}
 	var added []routing.Listener
-	for known := 0; known < len(all); { // an added wildcard can hide more hosts
+	known := 0
+	for known < len(all) { // repeat, because an added wildcard can hide more hosts
 		known = len(all)
 		added = nil
 		for _, group := range groups {
@@ -142,7 +143,8 @@ func hiddenHosts(l *routing.Listener, own, all listenerIndex, counts map[hostKey
 		leaks := name != l.Hostname && !hosts[name][0].Final && slices.ContainsFunc(covering(name)[1:], func(wider string) bool {
 			return counts[hostKey{portAndName{l.Port, l.Hostname}, wider}] > len(hosts[wider])
 		})
-		if selected := all.find(l.Port, name); selected.Hostname == l.Hostname && compatible(selected, l) && !leaks {
+		selected := all.find(l.Port, name)
+		if selected.Hostname == l.Hostname && compatible(selected, l) && !leaks {
 			continue
 		}
 		narrow := *l

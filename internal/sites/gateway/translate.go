@@ -41,7 +41,7 @@ type Lookup interface {
 	Namespace(name string) *corev1.Namespace
 	Service(types.NamespacedName) *corev1.Service
 	ConfigMap(types.NamespacedName) *corev1.ConfigMap
-	// Certificate says why a Secret has no usable certificate. The answer changes statuses, but no listener.
+	// Certificate returns an error if a Secret has no usable certificate. The result affects statuses, but not listeners.
 	Certificate(types.NamespacedName) error
 }
 
@@ -63,7 +63,7 @@ type Placement struct {
 	Closed    map[int32]string // the ports on which no node listens, with the reason
 }
 
-// Key names a route.
+// Key identifies a route.
 type Key struct{ Resource, Namespace, Name string }
 
 // Result holds Holt's part of the statuses. Its conditions have no transition times.
@@ -85,7 +85,8 @@ func Translate(in Input) *Result {
 	for _, obj := range oldestFirst(in.Gateways) {
 		if class := in.ClassOf(obj); class != nil {
 			g := newGateway(obj, class, in.Place(obj), refs)
-			res.gateways, byName[nameOf(obj)] = append(res.gateways, g), g
+			res.gateways = append(res.gateways, g)
+			byName[nameOf(obj)] = g
 		}
 	}
 	policies := newPolicies(in.Policies, refs)
@@ -98,7 +99,8 @@ func Translate(in Input) *Result {
 		}
 	}
 	sharePorts(res.gateways)
-	res.Claims, res.OwnClaims = claimsOf(res.gateways, parents, true), claimsOf(res.gateways, parents, false)
+	res.Claims = claimsOf(res.gateways, parents, true)
+	res.OwnClaims = claimsOf(res.gateways, parents, false)
 	if len(res.Claims) > 0 {
 		shareHosts(res.gateways, parents, ingress.ClaimsOf(in.Ingresses, res.Claims...))
 	}

@@ -14,7 +14,8 @@ const maxBcryptCost = 14 // about a second
 // Entry is one line of a file.
 type Entry struct{ Name, Hash string }
 
-// Parse returns the usable lines, and an error for the first other line. The error quotes nothing of the file.
+// Parse returns the usable lines, and an error for the first unusable line. The error never quotes the file, which is
+// secret.
 func Parse(file []byte) (entries []Entry, err error) {
 	for i, line := range strings.Split(string(routing.TrimBOM(file)), "\n") {
 		line = strings.TrimSpace(line)
@@ -23,8 +24,9 @@ func Parse(file []byte) (entries []Entry, err error) {
 		}
 		name, rest, _ := strings.Cut(line, ":")
 		hash, _, _ := strings.Cut(rest, ":")
-		cost, notBcrypt := bcrypt.Cost([]byte(hash))
-		if notBcrypt == nil && cost <= maxBcryptCost || strings.HasPrefix(hash, "$apr1$") || strings.HasPrefix(hash, "{SHA}") {
+		cost, costErr := bcrypt.Cost([]byte(hash))
+		usableBcrypt := costErr == nil && cost <= maxBcryptCost
+		if usableBcrypt || strings.HasPrefix(hash, "$apr1$") || strings.HasPrefix(hash, "{SHA}") {
 			entries = append(entries, Entry{name, hash})
 		} else if err == nil {
 			err = fmt.Errorf("line %d has no hash of bcrypt up to cost %d, apr1 or SHA; write it with htpasswd -B", i+1, maxBcryptCost)

@@ -19,19 +19,23 @@ import (
 func (s *site) readAccess(lookup Lookup) {
 	a := &s.notes
 	rule := &s.template
-	rule.AllowSources, rule.DenySources = readRanges(a, "whitelist-source-range"), readRanges(a, "denylist-source-range")
+	rule.AllowSources = readRanges(a, "whitelist-source-range")
+	rule.DenySources = readRanges(a, "denylist-source-range")
 	if ranges := readRanges(a, "allowlist-source-range"); ranges != nil {
 		rule.AllowSources = ranges
 	}
-	rule.BasicAuth, rule.ExternalAuth, s.clientAuth = s.readBasicAuth(), s.readExternalAuth(lookup), s.readClientAuth(lookup.CAs)
+	rule.BasicAuth = s.readBasicAuth()
+	rule.ExternalAuth = s.readExternalAuth(lookup)
+	s.clientAuth = s.readClientAuth(lookup.CAs)
+
 	switch satisfy := cmp.Or(a.text("satisfy"), "all"); {
 	case satisfy == "any" && (rule.BasicAuth == nil || rule.ExternalAuth == nil):
 		rule.SatisfyAny = rule.BasicAuth != nil || rule.ExternalAuth != nil
 	case satisfy != "all":
-		a.ignore("satisfy", `write "any" with source ranges and one kind of authentication`)
+		a.ignore("satisfy", `use "any" only with source ranges and a single kind of authentication`)
 	}
 	if global := a.text("enable-global-auth"); global != "" && global != "false" && rule.ExternalAuth == nil {
-		a.refuse("enable-global-auth", "Holt has no global authentication, so set auth-url, or remove the annotation")
+		a.closeRoutes("enable-global-auth", "Holt has no global authentication, so set auth-url, or remove the annotation")
 	}
 	if rule.BasicAuth != nil { // as in ingress-nginx, the backend does not get the password
 		s.edits.RequestHeaders = append(s.edits.RequestHeaders, routing.HeaderEdit{Name: "Authorization"})
@@ -39,12 +43,12 @@ func (s *site) readAccess(lookup Lookup) {
 	rule.Limits = readLimits(a)
 	s.passthrough = a.boolean("ssl-passthrough", false)
 	if s.passthrough {
-		s.needExactHosts("ssl-passthrough")
+		s.requireExactHosts("ssl-passthrough")
 		if rule.Limits != nil {
 			a.ignore("limit-rps", "Holt cannot count the requests of ssl-passthrough, so limit them in the backend")
 		}
 		if restricts(rule) || s.clientAuth != nil {
-			a.refuse("ssl-passthrough", "it would bypass the other checks, so move these into the backend")
+			a.closeRoutes("ssl-passthrough", "it would bypass the other checks, so move those into the backend")
 		}
 	}
 }
@@ -57,18 +61,22 @@ func readRanges(a *annotations, name string) []netip.Prefix {
 	text := a.text(name)
 	ranges, err := feed.ParseRanges(text)
 	if err != nil {
-		a.refuse(name, err.Error())
+		a.closeRoutes(name, err.Error())
 	} else if text != "" && ranges == nil {
-		a.refuse(name, "name at least one range")
+		a.closeRoutes(name, "list at least one range")
 	}
 	return ranges
 }
 
-// readLimits has the defaults of ingress-nginx.
+// readLimits reads the rate limits, with the defaults of ingress-nginx.
 func readLimits(a *annotations) *routing.Limits {
-	const most = 1_000_000
-	l := &routing.Limits{PerSecond: a.number("limit-rps", 0, 0, most), PerMinute: a.number("limit-rpm", 0, 0, most),
-		InFlight: a.number("limit-connections", 0, 0, most), BurstFactor: cmp.Or(a.number("limit-burst-multiplier", 0, 0, most), 5)}
+	const maxLimit = 1_000_000
+	l := &routing.Limits{
+		PerSecond:   a.number("limit-rps", 0, 0, maxLimit),
+		PerMinute:   a.number("limit-rpm", 0, 0, maxLimit),
+		InFlight:    a.number("limit-connections", 0, 0, maxLimit),
+		BurstFactor: cmp.Or(a.number("limit-burst-multiplier", 0, 0, maxLimit), 5),
+	}
 	for _, name := range []string{"limit-whitelist", "limit-allowlist"} {
 		if ranges, err := feed.ParseRanges(a.text(name)); err != nil {
 			a.ignore(name, err.Error())
@@ -86,16 +94,16 @@ func (s *site) readBasicAuth() *routing.BasicAuth {
 	a := &s.notes
 	kind := a.text("auth-type")
 	realm := a.text("auth-realm")
-	form := a.text("auth-secret-type")
+	secretType := a.text("auth-secret-type")
 	secret := s.secret("auth-secret")
 	switch {
 	case kind == "" && secret == "":
 	case kind != "basic" || secret == "":
-		a.refuse("auth-type", `write "basic", and name a Secret in auth-secret`)
-	case form == "auth-map":
+		a.closeRoutes("auth-type", `use "basic", and set auth-secret to the name of a Secret`)
+	case secretType == "auth-map":
 		return &routing.BasicAuth{Realm: realm, Users: s.ingress.Namespace + "/" + secret + userMapSuffix}
-	case form != "" && form != "auth-file":
-		a.refuse("auth-secret-type", `write "auth-file" or "auth-map"`)
+	case secretType != "" && secretType != "auth-file":
+		a.closeRoutes("auth-secret-type", `use "auth-file" or "auth-map"`)
 	default:
 		return &routing.BasicAuth{Realm: realm, Users: s.ingress.Namespace + "/" + secret}
 	}
@@ -104,36 +112,44 @@ func (s *site) readBasicAuth() *routing.BasicAuth {
 
 func (s *site) readExternalAuth(lookup Lookup) *routing.ExternalAuth {
 	a := &s.notes
-	auth := &routing.ExternalAuth{Method: a.text("auth-method"), SignIn: a.template("auth-signin"),
+	auth := &routing.ExternalAuth{
+		Method:          a.text("auth-method"),
+		SignIn:          a.template("auth-signin"),
 		SignInParameter: url.QueryEscape(a.text("auth-signin-redirect-param")),
-		RequestHeaders:  []string{"*"}, ResponseHeaders: list(a.text("auth-response-headers"))}
+		RequestHeaders:  []string{"*"},
+		ResponseHeaders: list(a.text("auth-response-headers")),
+	}
 	target := string(a.template("auth-url"))
-	back := a.template("auth-request-redirect")
+	requestRedirect := a.template("auth-request-redirect")
 	if target == "" {
 		return nil
 	}
 	if auth.Method != "" && !httpguts.ValidHeaderFieldName(auth.Method) {
-		a.refuse("auth-method", "write one method, such as GET")
+		a.closeRoutes("auth-method", "use a single method, such as GET")
 	}
-	if !httpguts.ValidHeaderFieldValue(target + string(auth.SignIn+back)) {
-		a.refuse("auth-url", "write it, auth-signin and auth-request-redirect on one line each")
+	if !httpguts.ValidHeaderFieldValue(target + string(auth.SignIn+requestRedirect)) {
+		a.closeRoutes("auth-url", "remove the line breaks from auth-url, auth-signin and auth-request-redirect")
 	}
 	if slices.ContainsFunc(auth.ResponseHeaders, func(name string) bool { return !httpguts.ValidHeaderFieldName(name) }) {
-		a.refuse("auth-response-headers", "write names of headers between commas")
+		a.closeRoutes("auth-response-headers", "use a comma-separated list of header names")
 	}
 	auth.URL = routing.Template(target)
-	if back != "" {
-		auth.Edits = []routing.HeaderEdit{{Name: "X-Auth-Request-Redirect", Value: back}}
+	if requestRedirect != "" {
+		auth.Edits = []routing.HeaderEdit{{Name: "X-Auth-Request-Redirect", Value: requestRedirect}}
 	}
 	if strings.HasPrefix(target, "https://$host/") || strings.HasPrefix(target, "http://$host/") {
-		s.needExactHosts("auth-url") // or the client would choose the server that checks it
+		s.requireExactHosts("auth-url") // otherwise the client could choose the server that authenticates it
 		return auth
 	}
 	var err error
-	if auth.Backend, err = backendOf(target, s.ingress.Namespace); err != nil {
-		a.refuse("auth-url", err.Error())
-	} else if s.authRefusal = authRefusal(s.ingress, lookup); s.authRefusal != "" {
-		a.refuse("auth-url", s.authRefusal)
+	auth.Backend, err = backendOf(target, s.ingress.Namespace)
+	if err != nil {
+		a.closeRoutes("auth-url", err.Error())
+		return auth
+	}
+	s.authServiceProblem = authServiceProblem(s.ingress, lookup)
+	if s.authServiceProblem != "" {
+		a.closeRoutes("auth-url", s.authServiceProblem)
 	} else if auth.Backend == nil {
 		s.checkShortName(target, lookup)
 	}
@@ -146,37 +162,38 @@ func (s *site) readClientAuth(cas CAs) *routing.ClientAuth {
 	secret := s.secret(name)
 	mode := a.text("auth-tls-verify-client")
 	if a.text("auth-tls-verify-depth") != "" {
-		a.ignore("auth-tls-verify-depth", "every chain to the Secret's ca.crt is accepted")
+		a.ignore("auth-tls-verify-depth", "Holt accepts a chain of any length that leads to the Secret's ca.crt")
 	}
-	if mode == "off" || mode == "" && secret == "" {
+	if mode == "off" || (mode == "" && secret == "") {
 		return nil
 	}
-	if secret == "" || mode != "" && mode != "on" {
-		a.refuse("auth-tls-verify-client", `write "on" or "off", and name a Secret in `+name)
+	if secret == "" || (mode != "" && mode != "on") {
+		a.closeRoutes("auth-tls-verify-client", `use "on" or "off", and set `+name+" to the name of a Secret")
 		return nil
 	}
-	s.needExactHosts(name)
+	s.requireExactHosts(name)
 	auth := &routing.ClientAuth{CAs: s.authorities(cas, secret)}
 	if auth.CAs == "" {
-		a.refuse(name, "create the Secret "+secret+" with the key ca.crt, and without ca.crl")
+		a.closeRoutes(name, "create the Secret "+secret+" with the key ca.crt, and without ca.crl")
 	}
 	return auth
 }
 
-func (s *site) needExactHosts(annotation string) {
+func (s *site) requireExactHosts(annotation string) {
 	s.exactHosts = true
 	rules := s.ingress.Spec.Rules
 	if len(rules) == 0 || slices.ContainsFunc(rules, func(r networkingv1.IngressRule) bool { return !isExact(r.Host) }) {
-		s.notes.refuse(annotation, "give every rule a host without a wildcard")
+		s.notes.closeRoutes(annotation, "give every rule a host without a wildcard")
 	}
 }
 
-// secret reads an annotation that names a Secret. The function Secrets has to list the annotation.
+// secret reads an annotation that refers to a Secret. The annotation must also be listed in Secrets, or the Secret is never
+// sent to the nodes.
 func (s *site) secret(annotation string) string {
 	text := s.notes.text(annotation)
 	name := secretName(s.ingress, text)
 	if name == "" && text != "" {
-		s.notes.refuse(annotation, "name a Secret of the Ingress's own namespace")
+		s.notes.closeRoutes(annotation, "use a Secret in the same namespace as the Ingress")
 	}
 	return name
 }
@@ -197,20 +214,24 @@ func (s *site) authorities(cas CAs, secret string) string {
 	return s.cas[secret]
 }
 
-// backendOf returns the Service that a URL names, which may be in another namespace. It returns nil for a host outside the
+// backendOf returns the Service that a URL points to, which may be in another namespace. It returns nil for a host outside the
 // cluster, whose addresses the agent checks when it dials.
 func backendOf(target, namespace string) (*routing.Backend, error) {
 	u, err := url.Parse(target)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.Contains(u.Host, "$") {
-		return nil, errors.New("write a URL of the form http://HOST/PATH or https://HOST/PATH")
+	if err != nil || !isPlainHTTPURL(u) {
+		return nil, errors.New("use a URL of the form http://HOST/PATH or https://HOST/PATH")
 	}
 	host := strings.ToLower(strings.TrimSuffix(u.Hostname(), "."))
 	ip, err := netip.ParseAddr(host)
+	isIP := err == nil
 	labels := strings.Split(host, ".")
+	// NAME.NAMESPACE means a Service only in the Ingress's own namespace and over plain HTTP. See checkShortName.
+	isShortDomain := len(labels) == 2 && (labels[1] != namespace || u.Scheme != "http")
+	isLongDomain := len(labels) > 2 && labels[2] != "svc"
 	switch {
-	case host == "localhost", err == nil && !ip.IsGlobalUnicast():
-		return nil, errors.New("loopback and link-local addresses are not allowed, so name a Service")
-	case err == nil, len(labels) == 2 && (labels[1] != namespace || u.Scheme != "http"), len(labels) > 2 && labels[2] != "svc":
+	case host == "localhost", isIP && !ip.IsGlobalUnicast():
+		return nil, errors.New("loopback and link-local addresses are not allowed, so use a Service")
+	case isIP, isShortDomain, isLongDomain:
 		return nil, nil
 	case len(labels) > 2:
 		namespace = labels[1]
@@ -221,4 +242,10 @@ func backendOf(target, namespace string) (*routing.Backend, error) {
 		b.TLS = &routing.BackendTLS{ServerName: host, SkipVerify: true}
 	}
 	return b, nil
+}
+
+// isPlainHTTPURL reports whether u is an HTTP or HTTPS URL with a host, and has neither credentials nor a variable in its host.
+func isPlainHTTPURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Hostname() != "" && u.User == nil && !strings.Contains(u.Host, "$")
 }

@@ -1,7 +1,6 @@
 package ingress
 
 import (
-	"cmp"
 	"strconv"
 	"strings"
 
@@ -16,7 +15,7 @@ const (
 	maxAliases = 100
 )
 
-// aliases maps further names to the host of the first rule.
+// aliases maps each name in the server-alias annotation to the host of the first rule.
 func aliases(in *networkingv1.Ingress) map[string]string {
 	if in.Annotations[aliasAnnotation] == "" || len(in.Spec.Rules) == 0 {
 		return nil
@@ -34,7 +33,8 @@ func aliases(in *networkingv1.Ingress) map[string]string {
 
 // wwwRedirects maps each host's other form, with or without "www.", to the host.
 func wwwRedirects(in *networkingv1.Ingress) map[string]string {
-	if on, _ := strconv.ParseBool(cmp.Or(strings.TrimSpace(in.Annotations[wwwAnnotation]), "false")); !on { // readTraffic reports a bad value
+	enabled, _ := strconv.ParseBool(strings.TrimSpace(in.Annotations[wwwAnnotation])) // readTraffic reports an invalid value
+	if !enabled {
 		return nil
 	}
 	names := map[string]string{}

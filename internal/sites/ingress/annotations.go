@@ -30,17 +30,18 @@ const (
 type Problem struct{ Reason, Message string }
 
 var (
-	// controllerDomains end the prefixes of annotations that are meant for an ingress controller.
+	// controllerDomains are the domains of annotations that are meant for an ingress controller. They match as suffixes.
 	controllerDomains = []string{"ingress.kubernetes.io", "nginx.org", "nginx.com", "haproxy.org", "haproxy-ingress.github.io", "konghq.com", "holt.dev"}
 	// readElsewhere are Holt's annotations that change no rule.
 	readElsewhere = []string{ShareAnnotation, GuardedAnnotation, "holt.dev/acme", "holt.dev/acme-retry", "holt.dev/certificates"}
 	// accessWords occur in the names of annotations that can restrict access.
 	accessWords = []string{"auth", "jwt", "whitelist", "allowlist", "allow-list", "blacklist", "deny", "source-range", "inbound-cidrs",
 		"snippet", "modsecurity", "owasp", "waf", "middlewares", "tls.options", "plugins"}
-	// harmless have such a word, and ignoring them lets nobody in.
-	harmless = []string{"auth-cache-", "auth-keepalive", "auth-always-set-cookie", "auth-tls-error-page", "limit-", "modsecurity-transaction-id"}
-	// needless tune buffers and pools that Holt does not have.
-	needless = []string{"proxy-buffering", "proxy-buffer-size", "proxy-buffers-number", "proxy-busy-buffers-size",
+	// harmlessWords mark annotations that contain one of the accessWords, but that can be ignored without letting anyone
+	// in.
+	harmlessWords = []string{"auth-cache-", "auth-keepalive", "auth-always-set-cookie", "auth-tls-error-page", "limit-", "modsecurity-transaction-id"}
+	// irrelevantAnnotations tune buffers and pools that Holt does not have.
+	irrelevantAnnotations = []string{"proxy-buffering", "proxy-buffer-size", "proxy-buffers-number", "proxy-busy-buffers-size",
 		"proxy-max-temp-file-size", "client-body-buffer-size", "proxy-http-version", "service-upstream", "affinity-mode",
 		"session-cookie-change-on-failure", "proxy-ssl-server-name"}
 )
@@ -87,7 +88,7 @@ func (a *annotations) template(name string) routing.Template {
 	t := routing.Template(a.text(name))
 	if unknown := t.Unknown(a.groups); unknown != "" {
 		a.problems = append(a.problems, Problem{AnnotationIgnored,
-			fmt.Sprintf("the variable %.80s in the annotation %s stays as it is: Holt does not know it, so use another", unknown, fullName(name))})
+			fmt.Sprintf("the variable %.80s in the annotation %s is not expanded: Holt does not support it, so use another variable", unknown, fullName(name))})
 	}
 	return t
 }
@@ -95,20 +96,20 @@ func (a *annotations) template(name string) routing.Template {
 func (a *annotations) boolean(name string, fallback bool) bool {
 	value, err := strconv.ParseBool(cmp.Or(a.text(name), strconv.FormatBool(fallback)))
 	if err != nil {
-		a.ignore(name, `write "true" or "false"`)
+		a.ignore(name, `use "true" or "false"`)
 		return fallback
 	}
 	return value
 }
 
-func (a *annotations) number(name string, fallback, least, most int) int {
+func (a *annotations) number(name string, fallback, minimum, maximum int) int {
 	text := a.text(name)
 	if text == "" {
 		return fallback
 	}
 	value, err := strconv.Atoi(text)
-	if err != nil || value < least || value > most {
-		a.ignore(name, fmt.Sprintf("write a number from %d to %d", least, most))
+	if err != nil || value < minimum || value > maximum {
+		a.ignore(name, fmt.Sprintf("use a number from %d to %d", minimum, maximum))
 		return fallback
 	}
 	return value
@@ -128,35 +129,39 @@ func (a *annotations) size(name string) int64 {
 	}
 	value, err := strconv.ParseUint(text, 10, 63-shift)
 	if err != nil {
-		a.ignore(name, "write a size such as 50m")
+		a.ignore(name, "use a size such as 50m")
 		return 0
 	}
 	return int64(value) << shift
 }
 
+// ignore reports that an annotation has no effect.
 func (a *annotations) ignore(name, advice string) {
 	a.problems = append(a.problems, Problem{AnnotationIgnored, fmt.Sprintf("the annotation %s is ignored: %s", fullName(name), advice)})
 }
 
-// refuse closes the Ingress's routes.
-func (a *annotations) refuse(name, advice string) {
+// closeRoutes makes all of the Ingress's routes return 503, and reports the annotation that caused it.
+func (a *annotations) closeRoutes(name, advice string) {
 	a.closed = true
 	a.problems = append(a.problems, Problem{RoutesClosed,
-		fmt.Sprintf("all paths answer 503, because the annotation %s may restrict access: %s", fullName(name), advice)})
+		fmt.Sprintf("all paths return 503, because the annotation %s may restrict access: %s", fullName(name), advice)})
 }
 
-// reportUnread names the annotations for ingress controllers that nothing has read.
+// reportUnread reports the annotations that are meant for an ingress controller but that nothing has read. If such an
+// annotation might restrict access, it closes the routes.
 func (a *annotations) reportUnread() {
 	for _, key := range slices.Sorted(maps.Keys(a.values)) {
 		domain, name, _ := strings.Cut(key, "/")
 		has := func(word string) bool { return strings.Contains(strings.ToLower(name), word) }
-		switch value := strings.TrimSpace(a.values[key]); {
-		case name == "", slices.Contains(a.read, key), slices.Contains(needless, name), slices.Contains(readElsewhere, key):
+		value := strings.TrimSpace(a.values[key])
+		enabled := value != "" && value != "false"
+		switch {
+		case name == "", slices.Contains(a.read, key), slices.Contains(irrelevantAnnotations, name), slices.Contains(readElsewhere, key):
 		case !slices.ContainsFunc(controllerDomains, func(d string) bool { return strings.HasSuffix(domain, d) }):
-		case value != "" && value != "false" && slices.ContainsFunc(accessWords, has) && !slices.ContainsFunc(harmless, has):
-			a.refuse(key, "Holt does not understand it, so replace or remove it")
+		case enabled && slices.ContainsFunc(accessWords, has) && !slices.ContainsFunc(harmlessWords, has):
+			a.closeRoutes(key, "Holt does not support it, so replace or remove it")
 		default:
-			a.ignore(key, "Holt does not understand it")
+			a.ignore(key, "Holt does not support it")
 		}
 	}
 }

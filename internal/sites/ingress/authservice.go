@@ -11,10 +11,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// AllowAuthAnnotation is on a Service. It lists the other namespaces whose auth-url may name the Service, or is "*" for all.
+// AllowAuthAnnotation is on a Service. It lists the other namespaces whose auth-url may point to the Service, or is "*" for all.
 const AllowAuthAnnotation = "holt.dev/allow-auth-url"
 
-// AuthService returns the Service of another namespace that an Ingress's auth-url names.
+// AuthService returns the Service of another namespace that an Ingress's auth-url points to.
 func AuthService(in *networkingv1.Ingress) (name types.NamespacedName, ok bool) {
 	target := strings.TrimSpace(in.Annotations[nginxPrefix+"auth-url"])
 	if target == "" {
@@ -27,8 +27,8 @@ func AuthService(in *networkingv1.Ingress) (name types.NamespacedName, ok bool) 
 	return types.NamespacedName{Namespace: b.Endpoints.Namespace, Name: b.Endpoints.Service}, true
 }
 
-// authRefusal says why the Ingress's auth-url may not ask a Service of another namespace, or returns "".
-func authRefusal(in *networkingv1.Ingress, lookup Lookup) string {
+// authServiceProblem explains why the Ingress's auth-url may not use a Service in another namespace, or returns "".
+func authServiceProblem(in *networkingv1.Ingress, lookup Lookup) string {
 	name, ok := AuthService(in)
 	if !ok {
 		return ""
@@ -46,8 +46,8 @@ func authRefusal(in *networkingv1.Ingress, lookup Lookup) string {
 	return ""
 }
 
-// checkShortName warns of a URL whose host is the NAME.NAMESPACE of a Service. That form counts as a domain, or else the
-// namespace dev could answer for the hosts below .dev.
+// checkShortName warns if the URL's host looks like the NAME.NAMESPACE of an existing Service. That form is treated as a
+// public domain, because otherwise a namespace called dev could intercept the requests for all hosts under .dev.
 func (s *site) checkShortName(target string, lookup Lookup) {
 	u, _ := url.Parse(target) // backendOf has parsed it
 	if name, namespace, _ := strings.Cut(u.Hostname(), "."); lookup.Service(namespace, name) != nil {

@@ -13,8 +13,13 @@ type canary struct {
 }
 
 func readCanary(a *annotations) *canary {
-	c := &canary{header: a.text("canary-by-header"), value: a.text("canary-by-header-value"), pattern: a.text("canary-by-header-pattern"),
-		cookie: a.text("canary-by-cookie"), total: a.number("canary-weight-total", 100, 1, 1_000_000)}
+	c := &canary{
+		header:  a.text("canary-by-header"),
+		value:   a.text("canary-by-header-value"),
+		pattern: a.text("canary-by-header-pattern"),
+		cookie:  a.text("canary-by-cookie"),
+		total:   a.number("canary-weight-total", 100, 1, 1_000_000),
+	}
 	c.weight = a.number("canary-weight", 0, 0, c.total)
 	if !a.boolean("canary", false) {
 		return nil
@@ -29,9 +34,9 @@ func readCanary(a *annotations) *canary {
 // split returns the rules that replace main: by header, then by cookie, then by weight. All keep main's settings.
 func (c *canary) split(main *routing.Rule, to routing.EndpointsKey) []*routing.Rule {
 	stable := main.Backends[0]
-	trial := main.Backends[0]
-	trial.Endpoints = to
-	trial.Canary = true
+	canaryBackend := main.Backends[0]
+	canaryBackend.Endpoints = to
+	canaryBackend.Canary = true
 	standby := stable
 	standby.Weight = 0
 	var rules []*routing.Rule
@@ -46,19 +51,19 @@ func (c *canary) split(main *routing.Rule, to routing.EndpointsKey) []*routing.R
 	switch {
 	case c.header == "":
 	case c.value != "":
-		add(is(c.header, c.value), nil, standby, trial)
+		add(is(c.header, c.value), nil, standby, canaryBackend)
 	case c.pattern != "":
-		add([]routing.ValueMatch{{Name: c.header, Value: c.pattern, Regex: true}}, nil, standby, trial)
+		add([]routing.ValueMatch{{Name: c.header, Value: c.pattern, Regex: true}}, nil, standby, canaryBackend)
 	default:
-		add(is(c.header, "always"), nil, standby, trial)
+		add(is(c.header, "always"), nil, standby, canaryBackend)
 		add(is(c.header, "never"), nil, stable)
 	}
 	if c.cookie != "" {
-		add(nil, is(c.cookie, "always"), standby, trial)
+		add(nil, is(c.cookie, "always"), standby, canaryBackend)
 		add(nil, is(c.cookie, "never"), stable)
 	}
 	stable.Weight = int32(c.total - c.weight)
-	trial.Weight = int32(c.weight)
-	add(nil, nil, stable, trial)
+	canaryBackend.Weight = int32(c.weight)
+	add(nil, nil, stable, canaryBackend)
 	return rules
 }

@@ -19,7 +19,7 @@ const (
 	classAnnotation = "kubernetes.io/ingress.class"
 )
 
-// ClassOf returns the class that an Ingress names, or "".
+// ClassOf returns the class that an Ingress asks for, or "".
 func ClassOf(in *networkingv1.Ingress) string {
 	if in.Spec.IngressClassName != nil {
 		return *in.Spec.IngressClassName
@@ -35,7 +35,8 @@ func IsDefault(c *networkingv1.IngressClass) bool {
 // Classes are all classes of a cluster.
 type Classes []*networkingv1.IngressClass
 
-// Serves reports whether Holt serves the Ingress. An Ingress without a class is Holt's if the default classes are.
+// Serves reports whether Holt serves the Ingress. Holt serves an Ingress without a class if there is a default class and
+// all default classes belong to Holt.
 func (all Classes) Serves(in *networkingv1.Ingress) bool {
 	name := ClassOf(in)
 	found := false
@@ -50,7 +51,7 @@ func (all Classes) Serves(in *networkingv1.Ingress) bool {
 	return found
 }
 
-// compareAge puts the oldest first. Names decide within one second.
+// compareAge puts the oldest first. Ties within the same second are broken by name.
 func compareAge(a, b *networkingv1.Ingress) int {
 	return cmp.Or(cmp.Compare(a.CreationTimestamp.Unix(), b.CreationTimestamp.Unix()),
 		cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))

@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -25,10 +24,10 @@ const (
 )
 
 var (
-	// successes are the statuses that add_header and expires apply to.
-	successes = []int{200, 201, 204, 206, 301, 302, 303, 304, 307, 308}
-	redirects = []int{301, 302, 303, 307, 308}
-	// transportHeaders are written by the proxy, which also passes WebSockets without being asked.
+	// successStatuses are the statuses that add_header and expires apply to.
+	successStatuses  = []int{200, 201, 204, 206, 301, 302, 303, 304, 307, 308}
+	redirectStatuses = []int{301, 302, 303, 307, 308}
+	// transportHeaders are written by the proxy, which also passes WebSockets through without any configuration.
 	transportHeaders = []string{"connection", "upgrade", "content-length", "transfer-encoding", "keep-alive"}
 	rewrittenParts   = map[string]routing.AnswerPart{
 		"proxy_redirect": routing.RedirectTarget, "proxy_cookie_path": routing.CookiePath, "proxy_cookie_domain": routing.CookieDomain}
@@ -44,13 +43,18 @@ type snippetReader struct {
 }
 
 func (r *snippetReader) fail(format string, args ...any) {
-	r.err = cmp.Or(r.err, fmt.Errorf(format, args...))
+	if r.err == nil {
+		r.err = fmt.Errorf(format, args...)
+	}
 }
 
-// parse also reads what nginx lets other directives use before its definition.
+// parse parses a snippet and checks its limits. It also collects named groups and auth_request_set variables up front,
+// because nginx lets a directive use them before they are defined.
 func (r *snippetReader) parse(text string) []nginxconf.Directive {
 	directives, err := nginxconf.Parse(text)
-	r.err, r.groups, r.authHeaders = err, maps.Clone(r.groups), map[string]string{}
+	r.err = err
+	r.groups = maps.Clone(r.groups)
+	r.authHeaders = map[string]string{}
 	nginxconf.Walk(directives, func(d nginxconf.Directive) {
 		if slices.Contains([]string{"if", "location", "return", "rewrite"}, d.Name) {
 			r.steps++
@@ -60,7 +64,7 @@ func (r *snippetReader) parse(text string) []nginxconf.Directive {
 			if r.size > maxPatternSize {
 				r.fail("its regular expressions are too large")
 			} else if _, err := regexp.Compile(pattern); err != nil {
-				r.fail("%.80q is not in the syntax of RE2", pattern)
+				r.fail("%.80q is not a valid RE2 regular expression", pattern)
 			}
 			addGroups(r.groups, pattern)
 		}
@@ -69,7 +73,7 @@ func (r *snippetReader) parse(text string) []nginxconf.Directive {
 		}
 	})
 	if r.steps > maxSteps {
-		r.fail("it has more than %d conditions, answers and locations", maxSteps)
+		r.fail("it has more than %d if, location, return and rewrite directives", maxSteps)
 	}
 	return directives
 }
@@ -113,18 +117,20 @@ func (r *snippetReader) block(directives []nginxconf.Directive, contentType stri
 }
 
 func (r *snippetReader) unknown(d nginxconf.Directive) {
-	r.fail("Holt does not understand %.80q", strings.Join(append([]string{d.Name}, d.Args...), " "))
+	r.fail("Holt does not support %.80q", strings.Join(append([]string{d.Name}, d.Args...), " "))
 }
 
 func (r *snippetReader) template(text string) routing.Template {
-	t := routing.Template(os.Expand(text, func(name string) string { return "${" + cmp.Or(r.authHeaders[name], name) + "}" }))
+	normalize := func(name string) string { return "${" + cmp.Or(r.authHeaders[name], name) + "}" }
+	t := routing.Template(os.Expand(text, normalize))
 	if name := t.Unknown(r.groups); name != "" {
-		r.fail("Holt does not know the variable %.80s", name)
+		r.fail("Holt does not support the variable %.80s", name)
 	}
 	return t
 }
 
-// line reads the template of a header or a URL. nginx would send a line break on as a folded line, which equals a space.
+// line reads the template of a header or a URL. Line breaks become spaces, because nginx would send them as a folded header
+// line, which means the same.
 func (r *snippetReader) line(text string) routing.Template {
 	if strings.Contains(text, "\n") {
 		text = strings.Join(strings.Fields(text), " ")
@@ -171,10 +177,13 @@ func (r *snippetReader) answer(args []string, contentType string) *routing.Answe
 	}
 	a := &routing.Answer{Status: status, ContentType: cmp.Or(contentType, "text/html")}
 	text := strings.Join(args[1:], "")
-	if slices.Contains(redirects, status) {
+	if slices.Contains(redirectStatuses, status) {
 		a.Location = r.line(text)
-	} else if a.Body = r.template(text); contentType == "" && strings.Contains(text, "$") {
-		a.ContentType = "text/plain" // a client's text must not become a page
+		return a
+	}
+	a.Body = r.template(text)
+	if contentType == "" && strings.Contains(text, "$") {
+		a.ContentType = "text/plain" // variables hold the client's input, which must not be rendered as HTML
 	}
 	return a
 }
@@ -185,7 +194,7 @@ func (r *snippetReader) redirect(args []string) *routing.Answer {
 	a := &routing.Answer{Status: 302, Location: r.line(location), KeepQuery: !dropsQuery}
 	switch flag := strings.Join(args[1:], ""); {
 	case location == "", flag != "permanent" && flag != "redirect" && !isURL(location):
-		r.fail("a rewrite must redirect, so use the annotation rewrite-target")
+		r.fail("only rewrites that redirect are supported, so use the annotation rewrite-target")
 	case flag == "permanent":
 		a.Status = 301
 	}
@@ -193,8 +202,8 @@ func (r *snippetReader) redirect(args []string) *routing.Answer {
 }
 
 func (r *snippetReader) edit(name, value string) routing.HeaderEdit {
-	if !httpguts.ValidHeaderFieldName(name) || strings.Contains(name, "*") && value != "" {
-		r.fail("%.80q is no name of a header", name)
+	if !httpguts.ValidHeaderFieldName(name) || (strings.Contains(name, "*") && value != "") {
+		r.fail("%.80q is not a valid header name", name)
 	}
 	return routing.HeaderEdit{Name: name, Value: r.line(strings.TrimSpace(value))}
 }
@@ -203,7 +212,8 @@ func (r *snippetReader) edit(name, value string) routing.HeaderEdit {
 func (r *snippetReader) moreEdits(d nginxconf.Directive) (edits []routing.HeaderEdit) {
 	var statuses []int
 	args := d.Args
-	for ; len(args) > 2 && args[0] == "-s" && !strings.Contains(d.Name, "input"); args = args[2:] {
+	editsRequest := strings.Contains(d.Name, "input")
+	for len(args) > 2 && args[0] == "-s" && !editsRequest {
 		for _, text := range strings.Fields(args[1]) {
 			status, err := strconv.Atoi(text)
 			statuses = append(statuses, status)
@@ -211,10 +221,11 @@ func (r *snippetReader) moreEdits(d nginxconf.Directive) (edits []routing.Header
 				r.unknown(d)
 			}
 		}
+		args = args[2:]
 	}
 	for _, arg := range args {
 		name, value, _ := strings.Cut(arg, ":")
-		if strings.HasPrefix(name, "-") || strings.Contains(d.Name, "input") && strings.Contains(name, "*") {
+		if strings.HasPrefix(name, "-") || (editsRequest && strings.Contains(name, "*")) {
 			r.unknown(d)
 		} else if strings.HasPrefix(d.Name, "more_clear") {
 			value = ""
@@ -226,7 +237,7 @@ func (r *snippetReader) moreEdits(d nginxconf.Directive) (edits []routing.Header
 	return edits
 }
 
-// editRequests reports whether it knows the directive.
+// editRequests adds a directive that edits request headers to s. It returns false for any other directive.
 func (r *snippetReader) editRequests(s *routing.Snippet, d nginxconf.Directive) bool {
 	switch {
 	case d.Name == "more_set_input_headers", d.Name == "more_clear_input_headers":
@@ -239,7 +250,7 @@ func (r *snippetReader) editRequests(s *routing.Snippet, d nginxconf.Directive) 
 	return true
 }
 
-// editAnswers reports whether it knows the directive.
+// editAnswers adds a directive that edits the response to s. It returns false for any other directive.
 func (r *snippetReader) editAnswers(s *routing.Snippet, d nginxconf.Directive) bool {
 	part, rewrites := rewrittenParts[d.Name]
 	switch args := d.Args; {
@@ -251,20 +262,20 @@ func (r *snippetReader) editAnswers(s *routing.Snippet, d nginxconf.Directive) b
 		e := r.edit(args[0], args[1])
 		e.Append = true
 		if len(args) == 2 {
-			e.Statuses = successes
+			e.Statuses = successStatuses
 		}
 		s.ResponseHeaders = append(s.ResponseHeaders, e)
 	case d.Name == "expires" && len(args) == 1:
 		control, ok := cacheControl(args[0])
 		if control != "" {
-			s.ResponseHeaders = append(s.ResponseHeaders, routing.HeaderEdit{Name: "Expires", Statuses: successes},
-				routing.HeaderEdit{Name: "Cache-Control", Value: routing.Template(control), Statuses: successes})
+			s.ResponseHeaders = append(s.ResponseHeaders, routing.HeaderEdit{Name: "Expires", Statuses: successStatuses},
+				routing.HeaderEdit{Name: "Cache-Control", Value: routing.Template(control), Statuses: successStatuses})
 		}
 		return ok
 	case rewrites && slices.Equal(args, []string{"off"}):
 	case rewrites && len(args) == 2:
 		if strings.HasPrefix(args[0], "~") {
-			r.err = cmp.Or(r.err, errors.New("only plain text can be replaced in redirects and cookies"))
+			r.fail("only plain text can be replaced in redirects and cookies")
 		}
 		s.Rewrites = append(s.Rewrites, routing.AnswerRewrite{Part: part, From: r.line(args[0]), To: r.line(args[1])})
 	default:
@@ -280,7 +291,8 @@ func cacheControl(text string) (value string, ok bool) {
 		return value, true
 	}
 	digits := strings.TrimRight(text, "smhdwMy")
-	unit, known := map[string]int64{"": 1, "s": 1, "m": 60, "h": 3600, "d": day, "w": 7 * day, "M": 30 * day, "y": 365 * day}[text[len(digits):]]
+	secondsPerUnit := map[string]int64{"": 1, "s": 1, "m": 60, "h": 3600, "d": day, "w": 7 * day, "M": 30 * day, "y": 365 * day}
+	unit, known := secondsPerUnit[text[len(digits):]]
 	n, err := strconv.ParseInt(digits, 10, 32)
 	if n < 0 {
 		return "no-cache", known && err == nil

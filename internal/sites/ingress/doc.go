@@ -1,6 +1,7 @@
 // Package ingress translates Ingresses into routes. Agents serve the routes. Servers run the same code to choose the
 // objects that agents get, and to report problems.
 //
-// All functions are pure, and none changes its input. An Ingress reaches only Services and Secrets of its own namespace,
-// and by auth-url a Service that allows it. A rule about access that cannot be followed closes the Ingress's routes.
+// All functions are pure, and none modifies its input. An Ingress can reach only the Services and Secrets in its own
+// namespace, except that its auth-url may point to any Service that allows it. If Holt cannot enforce an access rule, it
+// closes the Ingress's routes, which means that they all return 503.
 package ingress

@@ -12,7 +12,7 @@ import (
 // ShareAnnotation lists the other namespaces that may use an Ingress's hosts, or is "*" for all.
 const ShareAnnotation = "holt.dev/share-hosts"
 
-// Claim is the wish of an Ingress or a Gateway for a host.
+// Claim is an Ingress's or a Gateway's request to serve a host.
 type Claim struct {
 	Host                  string
 	Kind, Namespace, Name string
@@ -39,12 +39,19 @@ func ClaimsOf(ingresses []*networkingv1.Ingress, others ...Claim) Claims {
 
 func appendClaims(all []*Claim, in *networkingv1.Ingress) []*Claim {
 	for _, host := range Hosts(in) {
-		all = append(all, &Claim{host, "Ingress", in.Namespace, in.Name, in.CreationTimestamp.Time, in.Annotations[ShareAnnotation], false})
+		all = append(all, &Claim{
+			Host:      host,
+			Kind:      "Ingress",
+			Namespace: in.Namespace,
+			Name:      in.Name,
+			Since:     in.CreationTimestamp.Time,
+			Shared:    in.Annotations[ShareAnnotation],
+		})
 	}
 	return all
 }
 
-// settle decides among the claims of both lists. It reorders the first list.
+// settle gives each host to the oldest valid claim in either list. It reorders the first list.
 func settle(all []*Claim, others []Claim) Claims {
 	for _, other := range others {
 		all = append(all, &other)
@@ -54,13 +61,14 @@ func settle(all []*Claim, others []Claim) Claims {
 	wildcards := false
 	for _, claim := range all {
 		if c[claim.Host] == nil && (!wildcards || c.Conflict(claim.Namespace, claim.Host) == nil) {
-			c[claim.Host], wildcards = claim, wildcards || !isExact(claim.Host)
+			c[claim.Host] = claim
+			wildcards = wildcards || !isExact(claim.Host)
 		}
 	}
 	return c
 }
 
-// compareClaims puts the oldest first. Names decide within one second.
+// compareClaims puts the oldest first. Ties within the same second are broken by name.
 func compareClaims(a, b *Claim) int {
 	return cmp.Or(cmp.Compare(a.Since.Unix(), b.Since.Unix()), strings.Compare(a.Namespace, b.Namespace),
 		strings.Compare(a.Name, b.Name), strings.Compare(a.Kind, b.Kind), strings.Compare(a.Host, b.Host))

@@ -8,7 +8,8 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// regexMatch anchors a path as ingress-nginx does. RE2 has no lookahead, so a (?!...) after plain text becomes an exception.
+// regexMatch anchors a path as ingress-nginx does. RE2 has no lookahead, so a (?!...) that follows literal text is moved
+// into Match.Except. Any other lookahead is an error.
 func regexMatch(text string) (routing.Match, error) {
 	m := routing.Match{PathType: routing.PathRegex, Path: "(?i)^(?:" + text + ")"}
 	_, err := regexp.Compile(m.Path)
@@ -29,7 +30,8 @@ func regexMatch(text string) (routing.Match, error) {
 	if reached, _ := literalsBefore(marked, marker, &prefix); !reached {
 		return m, err
 	}
-	// The groups of the lookahead capture nothing, but they have their numbers.
+	// Groups inside the lookahead never capture anything, but empty groups take their place so that later groups keep their
+	// numbers.
 	ahead, aheadErr := regexp.Compile(rest[:end])
 	if aheadErr != nil {
 		return m, err

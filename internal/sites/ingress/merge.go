@@ -27,18 +27,19 @@ func (m *mergedHost) problem(s *site, reason, format string, args ...any) {
 	m.problems = append(m.problems, siteProblem{s, Problem{reason, fmt.Sprintf(format, args...)}})
 }
 
+// mergeHost combines the paths of all sites that use a host into its HTTP and HTTPS entries of the routing table.
 func mergeHost(name string, sites []*site) *mergedHost {
 	m := &mergedHost{sites: sites}
 	host := routing.Host{Name: name, SingleLabel: name != "" && !isExact(name), Certificates: m.certificates(name)}
 	host.SpareCertificates = m.spareCertificates(name, host.Certificates)
-	var guard *site // the first site that asks clients for certificates
+	var clientAuthSite *site // the first site that asks clients for certificates
 	tls := false
 	for _, s := range sites {
 		_, routed := s.paths[name]
 		host.Final = host.Final || routed && name != ""
 		tls = tls || s.tls.lists(name)
-		if guard == nil && routed && s.clientAuth != nil && isExact(name) {
-			guard = s
+		if clientAuthSite == nil && routed && s.clientAuth != nil && isExact(name) {
+			clientAuthSite = s
 		}
 	}
 	snippets, locations := m.serverSnippets(name)
@@ -48,9 +49,9 @@ func mergeHost(name string, sites []*site) *mergedHost {
 		rule := p.rule
 		switch {
 		case p.location:
-		case guard != nil && (p.site.passthrough || p.site.clientAuth != nil && *p.site.clientAuth != *guard.clientAuth):
-			m.problem(p.site, RoutesClosed, "%s%s answers 503: use the auth-tls-secret of the Ingress %s, which has the same host",
-				name, p.text, guard.ingress.Name)
+		case clientAuthSite != nil && p.site.conflictsWithClientAuth(clientAuthSite.clientAuth):
+			m.problem(p.site, RoutesClosed, "%s%s returns 503: use the same auth-tls-secret as the Ingress %s, which has the same host",
+				name, p.text, clientAuthSite.ingress.Name)
 			rule = p.site.closed(rule.Match)
 		case p.site.passthrough && len(rule.Backends) > 0 && (passthrough == nil || p.text == "/"):
 			passthrough = rule
@@ -73,14 +74,14 @@ func mergeHost(name string, sites []*site) *mergedHost {
 	}
 	named := routing.Listener{Port: ports.HTTPS, Hostname: name}
 	switch {
-	case guard != nil:
+	case clientAuthSite != nil:
 		named.Protocol = routing.HTTPS
-		named.ClientAuth = guard.clientAuth
+		named.ClientAuth = clientAuthSite.clientAuth
 		named.Hosts = []routing.Host{host}
 		m.named = &named
 		challenges := slices.DeleteFunc(slices.Clone(host.Rules), func(rule *routing.Rule) bool { return !isChallenge(rule) })
-		// The status is for a trusted proxy that claims HTTPS on the plain port.
-		host.Rules = append(challenges, &routing.Rule{Source: guard.template.Source, RedirectToHTTPS: true, Status: http.StatusForbidden})
+		// Plain HTTP is redirected. The 403 applies if a trusted proxy claims that the request came over HTTPS.
+		host.Rules = append(challenges, &routing.Rule{Source: clientAuthSite.template.Source, RedirectToHTTPS: true, Status: http.StatusForbidden})
 	case passthrough != nil:
 		stream := &routing.Rule{Source: passthrough.Source, Backends: []routing.Backend{{Endpoints: passthrough.Backends[0].Endpoints, Weight: 1}}}
 		named.Protocol = routing.TLSPassthrough
@@ -92,6 +93,11 @@ func mergeHost(name string, sites []*site) *mergedHost {
 	host.Certificates = nil
 	m.plain = host
 	return m
+}
+
+// conflictsWithClientAuth reports whether the site cannot be served on a host that verifies client certificates with auth.
+func (s *site) conflictsWithClientAuth(auth *routing.ClientAuth) bool {
+	return s.passthrough || (s.clientAuth != nil && *s.clientAuth != *auth)
 }
 
 // pathKey is the same for two paths that conflict.
@@ -121,12 +127,12 @@ func (p path) rank(hostHasRegex bool) int {
 // A location wins a tie, unless the path is an older one of another namespace.
 func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, canaries map[pathKey]path) {
 	taken := map[pathKey]*site{}
-	var trials []path
+	var canaryPaths []path
 	for _, s := range m.sites {
 		for _, p := range s.paths[host] {
 			switch first := taken[p.key()]; {
 			case s.canary != nil:
-				trials = append(trials, p)
+				canaryPaths = append(canaryPaths, p)
 			case first == nil:
 				taken[p.key()] = s
 				paths = append(paths, p)
@@ -146,9 +152,11 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 		return lost
 	})
 	paths = append(locations, paths...)
-	for _, p := range trials {
-		if main := taken[p.key()]; main == nil || main.ingress.Namespace != p.site.ingress.Namespace || canaries[p.key()].site != nil {
-			m.problem(p.site, PathNotServed, "the canary of %s%s needs an Ingress of this namespace with the same path and no other canary", host, p.text)
+	for _, p := range canaryPaths {
+		main := taken[p.key()]
+		hasMain := main != nil && main.ingress.Namespace == p.site.ingress.Namespace
+		if !hasMain || canaries[p.key()].site != nil {
+			m.problem(p.site, PathNotServed, "the canary of %s%s needs an Ingress in this namespace with the same path and no other canary", host, p.text)
 			continue
 		}
 		if canaries == nil {

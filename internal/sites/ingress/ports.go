@@ -11,11 +11,12 @@ import (
 	"github.com/holt-project/holt/internal/sites/external"
 )
 
-// ServicePort finds a TCP port of a Service by its number or name. "" is the first port. A Service of the type
-// ExternalName has every number.
+// ServicePort finds a TCP port of a Service by its number or name, where "" means the first port. An ExternalName Service
+// accepts any port number.
 func ServicePort(s *corev1.Service, port string) (corev1.ServicePort, bool) {
 	for _, p := range s.Spec.Ports {
-		if (p.Protocol == "" || p.Protocol == corev1.ProtocolTCP) && (port == "" || port == p.Name || port == strconv.Itoa(int(p.Port))) {
+		isTCP := p.Protocol == "" || p.Protocol == corev1.ProtocolTCP
+		if isTCP && (port == "" || port == p.Name || port == strconv.Itoa(int(p.Port))) {
 			return p, true
 		}
 	}
@@ -36,7 +37,9 @@ func ExternalTarget(s *corev1.Service, port string) (t external.Target, ok bool)
 // TargetPort returns the number that a Service's port has in a slice, or 0.
 func TargetPort(slice *discoveryv1.EndpointSlice, port corev1.ServicePort) uint16 {
 	for _, p := range slice.Ports {
-		if number := ptr.Deref(p.Port, 0); ptr.Deref(p.Name, "") == port.Name && number == int32(uint16(number)) {
+		number := ptr.Deref(p.Port, 0)
+		inRange := number == int32(uint16(number))
+		if ptr.Deref(p.Name, "") == port.Name && inRange {
 			return uint16(number)
 		}
 	}

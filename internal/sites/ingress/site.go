@@ -23,20 +23,20 @@ type site struct {
 	// template and backend hold what the annotations say about every rule and every backend.
 	template routing.Rule
 	backend  routing.Backend
-	edits    routing.Snippet // of annotations; it becomes a part of the configuration-snippet
+	edits    routing.Snippet // the edits from other annotations, which readSnippets merges into the configuration-snippet
 	server   *serverSnippet
 
 	regex, redirectTLS, passthrough bool
 	rewrite, appRoot                string
 	clientAuth                      *routing.ClientAuth
 	canary                          *canary
-	exactHosts                      bool // its access rules hold only for hosts without a wildcard
+	exactHosts                      bool // its access rules work only for hosts without a wildcard
 
-	paths       map[string][]path // by host; a host may have no paths
-	fallback    *routing.Rule     // of the default backend
-	claims      []*Claim
-	cas         map[string]string // what it has read, by the Secret's name
-	authRefusal string
+	paths              map[string][]path // by host; a host may have no paths
+	fallback           *routing.Rule     // of the default backend
+	claims             []*Claim
+	cas                map[string]string // the CA certificates that the translation used, by Secret name
+	authServiceProblem string
 }
 
 // path is a rule with the path that the Ingress gave it.
@@ -48,8 +48,14 @@ type path struct {
 }
 
 func newSite(in *networkingv1.Ingress, lookup Lookup) *site {
-	s := &site{ingress: in, claims: appendClaims(nil, in), tls: indexTLS(in), notes: newAnnotations(in), paths: map[string][]path{},
-		template: routing.Rule{Source: routing.Source{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name}}}
+	s := &site{
+		ingress:  in,
+		claims:   appendClaims(nil, in),
+		tls:      indexTLS(in),
+		notes:    newAnnotations(in),
+		paths:    map[string][]path{},
+		template: routing.Rule{Source: routing.Source{Kind: "Ingress", Namespace: in.Namespace, Name: in.Name}},
+	}
 	s.readTraffic()
 	s.readBackend(lookup.CAs)
 	s.readAccess(lookup)
@@ -71,14 +77,14 @@ func newSite(in *networkingv1.Ingress, lookup Lookup) *site {
 	return s
 }
 
-// outdated reports whether the objects that the Ingress names have changed its translation.
+// outdated reports whether the Ingress must be translated again, because an object that it refers to has changed.
 func (s *site) outdated(lookup Lookup) bool {
 	for secret, read := range s.cas {
 		if lookup.CAs(s.ingress.Namespace, secret) != read {
 			return true
 		}
 	}
-	return s.template.ExternalAuth != nil && authRefusal(s.ingress, lookup) != s.authRefusal
+	return s.template.ExternalAuth != nil && authServiceProblem(s.ingress, lookup) != s.authServiceProblem
 }
 
 func (s *site) addRule(rule networkingv1.IngressRule) {
@@ -118,14 +124,10 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 	case regex:
 		var err error
 		if m, err = regexMatch(text); err != nil {
-			// Without a rule, the requests would reach a shorter path that may be less protected.
-			end := strings.IndexAny(text+"(", `\.+*?()|[]{}^$`)
-			if end > 1 && end < len(text) && strings.IndexByte("*?{", text[end]) >= 0 { // the last character is optional
-				_, size := utf8.DecodeLastRuneInString(text[:end])
-				end -= size
-			}
-			literal := text[:end]
-			s.problem("the paths below %s answer 503: write %q in the syntax of RE2 (%v)", literal, text, err)
+			// Return 503 instead of dropping the rule. Otherwise the requests would reach a shorter path that may be
+			// less protected.
+			literal := literalPrefix(text)
+			s.problem("the paths below %s return 503: rewrite %q as a valid RE2 regular expression (%v)", literal, text, err)
 			return path{text: text, rule: s.closed(routing.Match{PathType: routing.PathRegex, Path: "(?i)^" + literal}), site: s}
 		}
 	case kind == networkingv1.PathTypePrefix:
@@ -139,7 +141,7 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 		rule.SatisfyAny = false
 		rule.RedirectToHTTPS = false
 	}
-	if rewrites && isURL(s.rewrite) && rule.Status == 0 { // nginx's rewrite redirects
+	if rewrites && isURL(s.rewrite) && rule.Status == 0 { // in nginx, a rewrite to a URL is a redirect
 		location, dropsQuery := strings.CutSuffix(s.rewrite, "?")
 		answer := &routing.Answer{Status: http.StatusFound, Location: routing.Template(location), KeepQuery: !dropsQuery}
 		rule.Snippets = append(slices.Clip(rule.Snippets), &routing.Snippet{Steps: []routing.Step{{Answer: answer}}})
@@ -149,9 +151,21 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 	return path{text: text, rule: rule, site: s}
 }
 
+// literalPrefix returns the text before the first special character of a regular expression. If that character makes the
+// one before it optional, that one is left out too.
+func literalPrefix(pattern string) string {
+	end := strings.IndexAny(pattern+"(", `\.+*?()|[]{}^$`)
+	lastIsOptional := end > 1 && end < len(pattern) && strings.IndexByte("*?{", pattern[end]) >= 0
+	if lastIsOptional {
+		_, size := utf8.DecodeLastRuneInString(pattern[:end])
+		end -= size
+	}
+	return pattern[:end]
+}
+
 func (s *site) rule(m routing.Match, to networkingv1.IngressBackend) *routing.Rule {
 	if to.Service == nil {
-		s.problem("a backend that is a resource answers 503: name a Service")
+		s.problem("resource backends are not supported and return 503: use a Service")
 	}
 	if to.Service == nil || s.notes.closed {
 		return s.closed(m)
@@ -162,10 +176,13 @@ func (s *site) rule(m routing.Match, to networkingv1.IngressBackend) *routing.Ru
 	if backend.Endpoints.Port == "" {
 		backend.Endpoints.Port = strconv.Itoa(int(to.Service.Port.Number))
 	}
-	rule.Match, rule.Backends, rule.Sticky = m, []routing.Backend{backend}, stickyFor(rule.Sticky, m)
+	rule.Match = m
+	rule.Backends = []routing.Backend{backend}
+	rule.Sticky = stickyFor(rule.Sticky, m)
 	return &rule
 }
 
+// closed returns a rule that responds with 503.
 func (s *site) closed(m routing.Match) *routing.Rule {
 	return &routing.Rule{Source: s.template.Source, Match: m, Status: http.StatusServiceUnavailable}
 }
@@ -184,7 +201,7 @@ func redirected(rule *routing.Rule) *routing.Rule {
 	return &next
 }
 
-// challengePath matches the folder of ACME's challenges, and the path of one token.
+// challengePath matches the directory of ACME challenges, and the path of one token.
 var challengePath = regexp.MustCompile(`^/\.well-known/acme-challenge(/[-\w]*)?$`)
 
 func isChallenge(rule *routing.Rule) bool { return challengePath.MatchString(rule.Match.Path) }

@@ -12,11 +12,12 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// GuardedAnnotation marks the feed's copy of an Ingress that the server-snippet of another Ingress guards. Agents of v0.2.0
-// would serve that Ingress without the guard. They close it instead, because the name has the word snippet.
+// GuardedAnnotation marks the feed's copy of an Ingress that is protected by the server-snippet of another Ingress. A
+// v0.2.0 agent would serve such an Ingress without that protection. Because the annotation's name contains the word
+// "snippet", the agent returns 503 instead.
 const GuardedAnnotation = "holt.dev/guarded-by-server-snippet"
 
-// serverSnippet holds for all paths that its namespace has on its Ingress's hosts.
+// serverSnippet applies to all paths that its namespace has on its Ingress's hosts.
 type serverSnippet struct {
 	text      string
 	block     *routing.Snippet
@@ -26,7 +27,7 @@ type serverSnippet struct {
 // guards reports whether the snippet, which may be nil, can keep a request from its backend.
 func (s *serverSnippet) guards() bool { return s != nil && len(s.block.Steps)+len(s.locations) > 0 }
 
-// readSnippets follows the other annotations, because it adds to their results.
+// readSnippets must run after the other annotations have been read, because it adds to their results.
 func (s *site) readSnippets() {
 	s.readAuthSnippet()
 	s.server = s.readServerSnippet()
@@ -40,9 +41,10 @@ func (s *site) readSnippets() {
 		return
 	}
 	if s.passthrough && (len(own.Steps) > 0 || s.server.guards()) {
-		s.notes.refuse("ssl-passthrough", "it would bypass the snippets, so move these into the backend")
+		s.notes.closeRoutes("ssl-passthrough", "it would bypass the snippets, so move those into the backend")
 	}
-	own.RequestHeaders, own.Rewrites = slices.Concat(s.edits.RequestHeaders, own.RequestHeaders), slices.Concat(own.Rewrites, s.edits.Rewrites)
+	own.RequestHeaders = slices.Concat(s.edits.RequestHeaders, own.RequestHeaders)
+	own.Rewrites = slices.Concat(own.Rewrites, s.edits.Rewrites)
 	if len(own.Steps)+len(own.InputHeaders)+len(own.RequestHeaders)+len(own.ResponseHeaders)+len(own.Rewrites) > 0 {
 		s.template.Snippets = append(s.template.Snippets, own)
 	}
@@ -52,10 +54,11 @@ func (s *site) newReader() *snippetReader {
 	return &snippetReader{groups: s.notes.groups, grpc: s.backend.HTTP2}
 }
 
-// accept closes the routes after an error, because the rest of a snippet may restrict access.
+// accept reports whether a snippet was read without errors. If not, it closes the routes, because the part that Holt does
+// not understand may restrict access.
 func (s *site) accept(annotation string, r *snippetReader) bool {
 	if r.err != nil {
-		s.notes.refuse(annotation, r.err.Error()+"; a snippet may only set and clear headers, or return a fixed answer")
+		s.notes.closeRoutes(annotation, r.err.Error()+"; a snippet may only set and clear headers, or return a fixed response")
 	}
 	return r.err == nil
 }
@@ -75,7 +78,7 @@ func (s *site) readAuthSnippet() {
 	case auth != nil:
 		auth.Edits = append(auth.Edits, edits...)
 	case edits != nil:
-		s.notes.refuse(name, "name the server that gets these headers in auth-url")
+		s.notes.closeRoutes(name, "set auth-url to the server that should receive these headers")
 	}
 }
 
@@ -137,7 +140,9 @@ type serverSnippets map[string]*site
 func (m *mergedHost) serverSnippets(host string) (first serverSnippets, locations []path) {
 	fallback := fallbackOf(host, m.sites)
 	for _, s := range m.sites {
-		if _, routed := s.paths[host]; s.server == nil || s.canary != nil || !routed && s != fallback {
+		_, routed := s.paths[host]
+		servesHost := routed || s == fallback
+		if s.server == nil || s.canary != nil || !servesHost {
 			continue
 		}
 		if first == nil {
@@ -151,10 +156,14 @@ func (m *mergedHost) serverSnippets(host string) (first serverSnippets, location
 	return first, locations
 }
 
-// apply returns a rule of the site with the host's snippet.
+// apply returns a site's rule with the server-snippet that its namespace has on the host.
 func (first serverSnippets) apply(s *site, rule *routing.Rule) *routing.Rule {
 	owner := first[s.ingress.Namespace]
-	if owner == nil || len(rule.Snippets) > 0 && s.server != nil && rule.Snippets[0] == s.server.block && s.server.text == owner.server.text {
+	if owner == nil {
+		return rule
+	}
+	startsWithOwnSnippet := len(rule.Snippets) > 0 && s.server != nil && rule.Snippets[0] == s.server.block
+	if startsWithOwnSnippet && s.server.text == owner.server.text {
 		return rule
 	}
 	rule = new(*rule)
@@ -173,7 +182,11 @@ func Guarded(all []*networkingv1.Ingress) map[*networkingv1.Ingress]bool {
 	hosts := map[[2]string]bool{}
 	guarded := map[*networkingv1.Ingress]bool{}
 	for _, in := range all {
-		if in.Annotations[nginxPrefix+"server-snippet"] != "" && (&site{ingress: in, notes: newAnnotations(in)}).readServerSnippet().guards() {
+		if in.Annotations[nginxPrefix+"server-snippet"] == "" {
+			continue
+		}
+		s := &site{ingress: in, notes: newAnnotations(in)}
+		if s.readServerSnippet().guards() {
 			for _, host := range hostsOf(in) {
 				hosts[[2]string{in.Namespace, host}] = true
 			}

@@ -25,7 +25,7 @@ var closingSnippets = map[string]string{
 	"add_header A b": "semicolon",
 	"add_header A b; } location /x { return 200;":        "braces",
 	"add_header A $ssl_client_s_dn;":                     "$ssl_client_s_dn",
-	`add_header "A B" c;`:                                "no name of a header",
+	`add_header "A B" c;`:                                "not a valid header name",
 	`add_header A "a\rb";`:                               "control character",
 	"add_header A b { deny all; }":                       `"add_header A b"`,
 	"more_set_headers -t text/html 'A: b';":              "-t text/html",

@@ -11,11 +11,12 @@ import (
 // Contests reports whether the hosts of an Ingress overlap those of an Ingress of another namespace.
 func Contests(in *networkingv1.Ingress, all []*networkingv1.Ingress) bool {
 	own := map[string]bool{}
-	above := map[string]bool{}
+	coveringWildcards := map[string]bool{}
 	for _, host := range Hosts(in) {
-		own[host], above[wildcardOf(host)] = true, true
+		own[host] = true
+		coveringWildcards[wildcardOf(host)] = true
 	}
-	overlaps := func(host string) bool { return own[host] || own[wildcardOf(host)] || above[host] }
+	overlaps := func(host string) bool { return own[host] || own[wildcardOf(host)] || coveringWildcards[host] }
 	return slices.ContainsFunc(all, func(other *networkingv1.Ingress) bool {
 		return other.Namespace != in.Namespace && slices.ContainsFunc(Hosts(other), overlaps)
 	})
@@ -31,30 +32,31 @@ func Wishes(ingresses []*networkingv1.Ingress) (all []Claim) {
 	return all
 }
 
-// wish is a claim without its object and its age.
-type wish struct {
+// claimKey is a claim without its object and its age.
+type claimKey struct {
 	host, namespace string
 	anyDepth        bool
 }
 
-func (c *Claim) wish() wish { return wish{c.Host, c.Namespace, c.AnyDepth} }
+func (c *Claim) key() claimKey { return claimKey{c.Host, c.Namespace, c.AnyDepth} }
 
-// CheckTakeover returns an error if a write in a namespace adds a claim that goes before a valid claim of another namespace.
-// The lists have all claims, valid or not. It does not help that the new claim shares its hosts: the next write could end that.
+// CheckTakeover returns an error if a write in the namespace writer adds a claim that outranks a valid claim of another
+// namespace. before and after contain all claims, valid or not. Sharing the host does not make the new claim acceptable,
+// because the next write could stop sharing it.
 func CheckTakeover(writer string, before, after []Claim) error {
 	held := settle(nil, before)
 	gained := Claims{}
-	had := oldestOf(before)
-	kept := oldestOf(after)
+	oldestBefore := oldestOf(before)
+	oldestAfter := oldestOf(after)
 	for host, c := range settle(nil, after) {
-		if old := had[c.wish()]; old == nil || c.Since.Before(old.Since) {
+		if old := oldestBefore[c.key()]; old == nil || c.Since.Before(old.Since) {
 			unshared := *c
 			unshared.Shared = ""
 			gained[host] = &unshared
 		}
 	}
 	takes := func(c, holder *Claim) bool {
-		return c != nil && holder != nil && holder.Namespace != writer && kept[holder.wish()] != nil && compareClaims(c, holder) < 0
+		return c != nil && holder != nil && holder.Namespace != writer && oldestAfter[holder.key()] != nil && compareClaims(c, holder) < 0
 	}
 	const format = "it would take the host %s from the %s: choose another host"
 	for _, host := range slices.Sorted(maps.Keys(gained)) {
@@ -70,11 +72,11 @@ func CheckTakeover(writer string, before, after []Claim) error {
 	return nil
 }
 
-func oldestOf(claims []Claim) map[wish]*Claim {
-	oldest := make(map[wish]*Claim, len(claims))
+func oldestOf(claims []Claim) map[claimKey]*Claim {
+	oldest := make(map[claimKey]*Claim, len(claims))
 	for _, c := range claims {
-		if first := oldest[c.wish()]; first == nil || c.Since.Before(first.Since) {
-			oldest[c.wish()] = &c
+		if first := oldest[c.key()]; first == nil || c.Since.Before(first.Since) {
+			oldest[c.key()] = &c
 		}
 	}
 	return oldest

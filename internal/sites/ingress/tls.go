@@ -9,7 +9,8 @@ import (
 // maxCertificates bounds the Secrets that one host gets.
 const maxCertificates = 64
 
-// tlsEntries holds the Secrets' names under spec.tls. Each list ends one name beyond the limit.
+// tlsEntries holds the names of the Secrets under spec.tls. Each list holds at most maxCertificates+1 names, which is
+// enough to detect that the limit is exceeded.
 type tlsEntries struct {
 	byHost    map[string][]string
 	hostless  []string

@@ -12,17 +12,18 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// Bodies are buffered in memory. usualBuffer is the largest body that ingress-nginx accepts by default.
+// Bodies are buffered in memory. defaultBuffer is the largest body that ingress-nginx accepts by default.
 const (
-	usualBuffer = 1 << 20
-	maxBuffer   = 16 << 20
+	defaultBuffer = 1 << 20
+	maxBuffer     = 16 << 20
 )
 
-// readTraffic reads the annotations that change requests and answers.
+// readTraffic reads the annotations that change requests and responses.
 func (s *site) readTraffic() {
 	a := &s.notes
 	rule := &s.template
-	s.regex, s.redirectTLS = a.boolean("use-regex", false), a.boolean("ssl-redirect", true)
+	s.regex = a.boolean("use-regex", false)
+	s.redirectTLS = a.boolean("ssl-redirect", true)
 	s.appRoot = readPath(a, "app-root")
 	if isURL(a.text("rewrite-target")) && httpguts.ValidHeaderFieldValue(a.text("rewrite-target")) {
 		s.rewrite = string(a.template("rewrite-target"))
@@ -31,22 +32,44 @@ func (s *site) readTraffic() {
 	}
 	rule.HashBy = a.template("upstream-hash-by")
 	if balance := a.text("load-balance"); balance != "" && balance != "round_robin" {
-		a.ignore("load-balance", "requests go round robin, or by upstream-hash-by")
+		a.ignore("load-balance", "Holt balances by round robin, or by upstream-hash-by")
 	}
 	s.readRewrites()
 	rule.RedirectToHTTPS = a.boolean("force-ssl-redirect", false)
 	rule.MaxBodyBytes = a.size("proxy-body-size")
 	if a.text("proxy-request-buffering") != "off" {
-		rule.BufferBodyBytes = min(max(rule.MaxBodyBytes, usualBuffer), maxBuffer)
+		rule.BufferBodyBytes = min(max(rule.MaxBodyBytes, defaultBuffer), maxBuffer)
 	}
-	rule.Timeouts = routing.Timeouts{Connect: a.seconds("proxy-connect-timeout", 0),
-		Read: a.seconds("proxy-read-timeout", 0), Send: a.seconds("proxy-send-timeout", 0)}
-	rule.NoAccessLog, rule.Compress = !a.boolean("enable-access-log", true), a.boolean("holt.dev/compress", false)
-	rule.Sticky, rule.Retry, rule.ErrorPages = readSticky(a), readRetry(a), readErrorPages(a, s.ingress.Namespace)
-	rule.Filters = routing.Filters{Redirect: readRedirect(a), CORS: readCORS(a),
-		RequestHeaders: readHeaders(a, "holt.dev/request-headers"), ResponseHeaders: readHeaders(a, "holt.dev/response-headers")}
-	if host := a.template("upstream-vhost"); !httpguts.ValidHostHeader(strings.NewReplacer("{", "", "}", "").Replace(string(host))) {
-		a.ignore("upstream-vhost", "write a host name")
+	rule.Timeouts = routing.Timeouts{
+		Connect: a.seconds("proxy-connect-timeout", 0),
+		Read:    a.seconds("proxy-read-timeout", 0),
+		Send:    a.seconds("proxy-send-timeout", 0),
+	}
+	rule.NoAccessLog = !a.boolean("enable-access-log", true)
+	rule.Compress = a.boolean("holt.dev/compress", false)
+	rule.Sticky = readSticky(a)
+	rule.Retry = readRetry(a)
+	rule.ErrorPages = readErrorPages(a, s.ingress.Namespace)
+	rule.Filters = routing.Filters{
+		Redirect:        readRedirect(a),
+		CORS:            readCORS(a),
+		RequestHeaders:  readHeaders(a, "holt.dev/request-headers"),
+		ResponseHeaders: readHeaders(a, "holt.dev/response-headers"),
+	}
+	s.readUpstreamHeaders()
+	s.readMirror()
+	checkExtraHosts(a)
+}
+
+// readUpstreamHeaders reads the annotations that set Host and X-Forwarded-Prefix for the backend. A value with variables
+// becomes a snippet edit, because filters hold only literal values.
+func (s *site) readUpstreamHeaders() {
+	a := &s.notes
+	rule := &s.template
+	host := a.template("upstream-vhost")
+	withoutBraces := strings.NewReplacer("{", "", "}", "").Replace(string(host))
+	if !httpguts.ValidHostHeader(withoutBraces) {
+		a.ignore("upstream-vhost", "use a valid host name")
 	} else if strings.ContainsAny(string(host), "${}") {
 		s.edits.RequestHeaders = append(s.edits.RequestHeaders, routing.HeaderEdit{Name: "Host", Value: host})
 	} else {
@@ -57,19 +80,28 @@ func (s *site) readTraffic() {
 	} else if prefix != "" {
 		rule.Filters.RequestHeaders.Set = append(rule.Filters.RequestHeaders.Set, routing.Header{Name: "X-Forwarded-Prefix", Value: prefix})
 	}
-	if target := a.text("mirror-target"); target != "" {
-		backend, _ := backendOf(strings.TrimSuffix(target, "$request_uri"), s.ingress.Namespace)
-		if backend == nil || backend.Endpoints.Namespace != s.ingress.Namespace {
-			a.ignore("mirror-target", "name a Service of this namespace, as http://NAME.NAMESPACE.svc$request_uri")
-		} else {
-			rule.Filters.Mirrors = []routing.Mirror{{Backend: *backend, Fraction: 1}}
-		}
+}
+
+func (s *site) readMirror() {
+	target := s.notes.text("mirror-target")
+	if target == "" {
+		return
 	}
+	backend, _ := backendOf(strings.TrimSuffix(target, "$request_uri"), s.ingress.Namespace) // nil after an error
+	if backend == nil || backend.Endpoints.Namespace != s.ingress.Namespace {
+		s.notes.ignore("mirror-target", "use a Service in this namespace, in the form http://NAME.NAMESPACE.svc$request_uri")
+		return
+	}
+	s.template.Filters.Mirrors = []routing.Mirror{{Backend: *backend, Fraction: 1}}
+}
+
+// checkExtraHosts reports invalid values of the annotations that aliases and wwwRedirects read.
+func checkExtraHosts(a *annotations) {
 	a.boolean(wwwAnnotation, false)
 	if names := list(a.text(aliasAnnotation)); len(names) > maxAliases {
-		a.ignore(aliasAnnotation, "only the first "+strconv.Itoa(maxAliases)+" names count, so give the others rules")
+		a.ignore(aliasAnnotation, "only the first "+strconv.Itoa(maxAliases)+" names are used, so add rules for the others")
 	} else if slices.ContainsFunc(names, func(host string) bool { return !isHostName(host) }) {
-		a.ignore(aliasAnnotation, "only plain host names in lower case count")
+		a.ignore(aliasAnnotation, "only plain, lowercase host names are used")
 	}
 }
 
@@ -78,19 +110,26 @@ func (s *site) readRewrites() {
 	a := &s.notes
 	from := a.text("proxy-redirect-from")
 	to := a.text("proxy-redirect-to")
-	for _, d := range [][2]string{{"proxy-redirect-from", from + " " + to}, {"proxy-cookie-path", a.text("proxy-cookie-path")},
-		{"proxy-cookie-domain", a.text("proxy-cookie-domain")}} {
-		name := d[0]
-		args := strings.TrimSpace(d[1])
-		if first, _, _ := strings.Cut(args, " "); first == "" || first == "off" || first == "default" { // default replaces a name that no pod sees
+	rewrites := []struct{ annotation, directive, args string }{
+		{"proxy-redirect-from", "proxy_redirect", strings.TrimSpace(from + " " + to)},
+		{"proxy-cookie-path", "proxy_cookie_path", a.text("proxy-cookie-path")},
+		{"proxy-cookie-domain", "proxy_cookie_domain", a.text("proxy-cookie-domain")},
+	}
+	for _, rewrite := range rewrites {
+		// "default" has no effect, because it replaces nginx's upstream name, which pods never see.
+		first, _, _ := strings.Cut(rewrite.args, " ")
+		if first == "" || first == "off" || first == "default" {
 			continue
 		}
 		r := s.newReader()
-		directives := r.parse(strings.ReplaceAll(strings.TrimSuffix(name, "-from"), "-", "_") + " " + args + ";")
+		directives := r.parse(rewrite.directive + " " + rewrite.args + ";")
 		if r.err != nil || len(directives) != 1 || len(directives[0].Args) != 2 {
-			a.ignore(name, "give a text and its replacement")
-		} else if block := r.block(directives, ""); r.err != nil {
-			a.ignore(name, r.err.Error())
+			a.ignore(rewrite.annotation, "specify the text to replace and its replacement")
+			continue
+		}
+		block := r.block(directives, "")
+		if r.err != nil {
+			a.ignore(rewrite.annotation, r.err.Error())
 		} else {
 			s.edits.Rewrites = append(s.edits.Rewrites, block.Rewrites...)
 		}
@@ -104,10 +143,11 @@ func (s *site) readBackend(cas CAs) {
 	verify := verifiesBackend(a)
 	tls := &routing.BackendTLS{ServerName: a.text("proxy-ssl-name"), SkipVerify: !verify}
 	if secret := s.secret("proxy-ssl-secret"); secret != "" {
-		tls.ClientCertificate, tls.CAs = s.ingress.Namespace+"/"+secret, s.authorities(cas, secret)
+		tls.ClientCertificate = s.ingress.Namespace + "/" + secret
+		tls.CAs = s.authorities(cas, secret)
 	}
 	if verify && (tls.CAs == "" || tls.ServerName == "") {
-		a.refuse("proxy-ssl-verify", "give proxy-ssl-name, and a proxy-ssl-secret with the key ca.crt")
+		a.closeRoutes("proxy-ssl-verify", "set proxy-ssl-name, and set proxy-ssl-secret to a Secret with the key ca.crt")
 	}
 	switch strings.ToUpper(a.text("backend-protocol")) {
 	case "", "HTTP":
@@ -119,7 +159,7 @@ func (s *site) readBackend(cas CAs) {
 		s.backend.HTTP2 = true
 		s.backend.TLS = tls
 	default:
-		a.ignore("backend-protocol", "write HTTP, HTTPS, GRPC or GRPCS")
+		a.ignore("backend-protocol", "use HTTP, HTTPS, GRPC or GRPCS")
 	}
 }
 
@@ -128,7 +168,7 @@ func verifiesBackend(a *annotations) bool { return cmp.Or(a.text("proxy-ssl-veri
 func readPath(a *annotations, name string) string {
 	value := string(a.template(name))
 	if value != "" && (!strings.ContainsAny(value[:1], "/$") || !httpguts.ValidHeaderFieldValue(value)) {
-		a.ignore(name, "write a path that begins with /")
+		a.ignore(name, "use a path that begins with /")
 		return ""
 	}
 	return value
@@ -138,16 +178,19 @@ func readRedirect(a *annotations) *routing.Redirect {
 	read := func(name string, status int) *routing.Redirect {
 		status = a.number(name+"-code", status, http.StatusMultipleChoices, http.StatusPermanentRedirect)
 		if url := a.template(name); !httpguts.ValidHeaderFieldValue(string(url)) {
-			a.ignore(name, "write the URL on one line")
+			a.ignore(name, "put the URL on one line")
 		} else if url != "" {
 			return &routing.Redirect{Status: status, URL: url}
 		}
 		return nil
 	}
-	return cmp.Or(read("temporal-redirect", http.StatusFound), read("permanent-redirect", http.StatusMovedPermanently))
+	// Read both, so that neither is reported as unsupported.
+	temporal := read("temporal-redirect", http.StatusFound)
+	permanent := read("permanent-redirect", http.StatusMovedPermanently)
+	return cmp.Or(temporal, permanent)
 }
 
-// readCORS has the defaults of ingress-nginx.
+// readCORS reads the CORS annotations, with the defaults of ingress-nginx.
 func readCORS(a *annotations) *routing.CORS {
 	cors := &routing.CORS{
 		AllowOrigins: list(cmp.Or(a.text("cors-allow-origin"), "*")),
@@ -157,7 +200,8 @@ func readCORS(a *annotations) *routing.CORS {
 		ExposeHeaders: list(a.text("cors-expose-headers")),
 		MaxAge:        a.seconds("cors-max-age", 1728000),
 	}
-	// ingress-nginx answers with a literal "*", and browsers then refuse credentials. Every origin must not get them here.
+	// ingress-nginx responds with a literal "*", which makes browsers withhold credentials. Holt echoes the origin instead,
+	// so it must turn credentials off, or every origin would be allowed to use them.
 	cors.AllowCredentials = a.boolean("cors-allow-credentials", true) && !slices.Contains(cors.AllowOrigins, "*")
 	if !a.boolean("enable-cors", false) {
 		return nil
@@ -166,16 +210,22 @@ func readCORS(a *annotations) *routing.CORS {
 }
 
 func readSticky(a *annotations) *routing.Sticky {
-	sticky := &routing.Sticky{Name: cmp.Or(a.text("session-cookie-name"), "INGRESSCOOKIE"),
-		Path: a.text("session-cookie-path"), Domain: a.text("session-cookie-domain"), Secure: a.boolean("session-cookie-secure", false),
+	sticky := &routing.Sticky{
+		Name:             cmp.Or(a.text("session-cookie-name"), "INGRESSCOOKIE"),
+		Path:             a.text("session-cookie-path"),
+		Domain:           a.text("session-cookie-domain"),
+		Secure:           a.boolean("session-cookie-secure", false),
 		SpareOldBrowsers: a.boolean("session-cookie-conditional-samesite-none", false),
-		MaxAge:           cmp.Or(a.seconds("session-cookie-max-age", 0), a.seconds("session-cookie-expires", 0))}
+	}
+	maxAge := a.seconds("session-cookie-max-age", 0)
+	expires := a.seconds("session-cookie-expires", 0)
+	sticky.MaxAge = cmp.Or(maxAge, expires)
 	switch mode := strings.ToLower(a.text("session-cookie-samesite")); mode {
 	case "":
 	case "lax", "strict", "none":
 		sticky.SameSite = strings.ToUpper(mode[:1]) + mode[1:]
 	default:
-		a.ignore("session-cookie-samesite", "write Lax, Strict or None")
+		a.ignore("session-cookie-samesite", "use Lax, Strict or None")
 	}
 	switch a.text("affinity") {
 	case "":
@@ -206,7 +256,7 @@ func stickyFor(sticky *routing.Sticky, m routing.Match) *routing.Sticky {
 	return sticky
 }
 
-// readRetry needs the word non_idempotent, because a routing.Retry repeats every method.
+// readRetry returns nil unless the annotation includes non_idempotent, because a routing.Retry retries every method.
 func readRetry(a *annotations) *routing.Retry {
 	const name = "proxy-next-upstream"
 	words := list(a.text(name))
@@ -220,7 +270,7 @@ func readRetry(a *annotations) *routing.Retry {
 		return retry
 	}
 	if len(retry.Codes) > 0 || slices.Contains(words, "off") {
-		a.ignore(name, "idempotent requests without an answer are always repeated, and a status counts only beside non_idempotent")
+		a.ignore(name, "Holt always retries idempotent requests that get no response, and retries on a status code only with non_idempotent")
 	}
 	return nil
 }
@@ -231,7 +281,7 @@ func readErrorPages(a *annotations, namespace string) *routing.ErrorPages {
 	codes := a.text(name)
 	if service == "" {
 		if codes != "" {
-			a.ignore(name, "name the Service of the pages in the annotation default-backend")
+			a.ignore(name, "set the annotation default-backend to the Service that serves the error pages")
 		}
 		return nil
 	}
@@ -239,7 +289,7 @@ func readErrorPages(a *annotations, namespace string) *routing.ErrorPages {
 	for _, text := range list(cmp.Or(codes, "503")) {
 		code, err := strconv.Atoi(text)
 		if err != nil || code < 300 || code > 599 {
-			a.ignore(name, "write statuses such as 404,503")
+			a.ignore(name, "use a list of status codes such as 404,503")
 			return nil
 		}
 		pages.Codes = append(pages.Codes, code)
@@ -256,7 +306,7 @@ func readHeaders(a *annotations, annotation string) routing.HeaderChanges {
 		switch {
 		case name == "" && !found:
 		case !found || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value):
-			a.ignore(annotation, `write one "Name: value" a line`)
+			a.ignore(annotation, `put one "Name: value" on each line`)
 			return routing.HeaderChanges{}
 		case value == "":
 			changes.Remove = append(changes.Remove, name)

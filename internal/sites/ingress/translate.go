@@ -22,14 +22,14 @@ const UsersKey = feed.UsersKey
 // CAs returns CAsOf a Secret.
 type CAs func(namespace, secret string) string
 
-// Lookup reads the objects that an Ingress names.
+// Lookup reads the objects that an Ingress refers to.
 type Lookup struct {
 	CAs CAs
-	// Service returns nil for a missing Service. Only that of AuthService decides about routes.
+	// Service returns nil for a missing Service. Only the Service that AuthService returns affects the routes.
 	Service func(namespace, name string) *corev1.Service
 }
 
-// userMapSuffix ends the key of a Secret that has one entry for each user.
+// userMapSuffix is appended to the key of a Secret that has one entry for each user.
 const userMapSuffix = "/*"
 
 // Users returns the Secret's name and the htpasswd file of a key of routing.BasicAuth. The file is nil if it is missing.
@@ -50,8 +50,8 @@ func Users(key string, secret func(namespace, name string) *corev1.Secret) (name
 	return name, file
 }
 
-// CAsOf returns the trusted certificates of a Secret, which may be nil. A Secret with a revocation list gives no
-// certificates, because the list would not be checked.
+// CAsOf returns the trusted certificates of a Secret, which may be nil. It returns none if the Secret has a revocation
+// list, because the proxy would not check that list.
 func CAsOf(s *corev1.Secret) string {
 	if s == nil || len(s.Data[feed.RevocationsKey]) > 0 {
 		return ""
@@ -130,8 +130,9 @@ func (r *Result) add(m *mergedHost) {
 	}
 }
 
-// Translator translates again only the Ingresses whose pointer is new, and merges again only their hosts. The other
-// hosts keep their rules' pointers. The zero value is ready, and one goroutine uses it.
+// Translator translates Ingresses incrementally. It parses only the Ingresses whose pointer has changed, and merges only
+// their hosts, so the rules of all other hosts keep their pointers. The zero value is ready to use. It is not safe for
+// concurrent use.
 type Translator struct {
 	sites []*site // sorted by age
 	hosts map[string]*hostState
@@ -175,7 +176,7 @@ func (t *Translator) shared(cas CAs) CAs {
 		if _, read := t.cas[key]; !read {
 			t.cas[key] = cas(namespace, secret)
 			if t.cas[key] == last[key] {
-				t.cas[key] = last[key]
+				t.cas[key] = last[key] // share the memory that unchanged sites already hold
 			}
 		}
 		return t.cas[key]
@@ -214,11 +215,11 @@ func (t *Translator) assignHosts(r *Result, others []Claim) []*hostState {
 			hosts = append(hosts, h)
 		}
 	}
-	wishes := make([]*Claim, 0, len(t.sites))
+	requested := make([]*Claim, 0, len(t.sites))
 	for _, s := range t.sites {
-		wishes = append(wishes, s.claims...)
+		requested = append(requested, s.claims...)
 	}
-	claims := settle(wishes, others)
+	claims := settle(requested, others)
 	for _, s := range t.sites {
 		r.report(s, s.notes.problems...)
 		if _, hostless := s.paths[""]; hostless || s.fallback != nil && (!s.exactHosts || len(s.paths) == 0) {

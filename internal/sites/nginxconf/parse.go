@@ -40,7 +40,7 @@ func (p *parser) block(depth int) ([]Directive, error) {
 		p.rest = strings.TrimLeft(p.rest, spaces)
 		switch {
 		case words != nil && (p.rest == "" || p.rest[0] == '}'):
-			return nil, fmt.Errorf("%.40q lacks its semicolon", words[0])
+			return nil, fmt.Errorf("%.40q is missing a semicolon", words[0])
 		case p.rest == "" && depth == 0:
 			return directives, nil
 		case p.rest == "", p.rest[0] == '}' && depth == 0:
@@ -71,7 +71,7 @@ func (p *parser) finish(words []string, depth int) (d Directive, err error) {
 	end := p.rest[0]
 	p.rest = p.rest[1:]
 	if words == nil {
-		return d, fmt.Errorf("%q follows no directive", end)
+		return d, fmt.Errorf("%q has no directive before it", end)
 	}
 	d.Name = words[0]
 	d.Args = words[1:]
@@ -93,7 +93,7 @@ func (p *parser) finish(words []string, depth int) (d Directive, err error) {
 func withoutParentheses(args []string) ([]string, error) {
 	last := len(args) - 1
 	if last < 0 || !strings.HasPrefix(args[0], "(") || !strings.HasSuffix(args[last], ")") {
-		return nil, errors.New("the condition of an if lacks its parentheses")
+		return nil, errors.New("the condition of an if must be in parentheses")
 	}
 	args[last] = strings.TrimSuffix(args[last], ")")
 	if args[last] == "" {
@@ -110,13 +110,14 @@ var unescape = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t", 
 
 func (p *parser) word() (string, error) {
 	text := p.rest
-	ends := spaces + ";{"
+	terminators := spaces + ";{"
 	quoted := text[0] == '"' || text[0] == '\''
 	if quoted {
-		text, ends = text[1:], text[:1]
+		terminators = text[:1]
+		text = text[1:]
 	}
 	i := 0
-	for ; i < len(text) && strings.IndexByte(ends, text[i]) < 0; i++ {
+	for ; i < len(text) && strings.IndexByte(terminators, text[i]) < 0; i++ {
 		if text[i] == '\\' || strings.HasPrefix(text[i:], "${") {
 			i++
 		}
@@ -125,7 +126,7 @@ func (p *parser) word() (string, error) {
 	p.rest = text[i:]
 	if quoted {
 		if len(p.rest) < 2 || strings.IndexByte(spaces+";{)", p.rest[1]) < 0 {
-			return "", fmt.Errorf("the quotes of %.40q do not end before a space or a semicolon", text[:i])
+			return "", fmt.Errorf("the quoted string %.40q must be closed and followed by a space or a semicolon", text[:i])
 		}
 		p.rest = p.rest[1:]
 	}

@@ -1,12 +1,12 @@
 package routing
 
-// EndpointsKey names the endpoints of one port of a Service.
+// EndpointsKey identifies the endpoints of one port of a Service.
 type EndpointsKey struct {
 	Namespace, Service string
 	Port               string // the Service port's decimal number, or its name
 }
 
-// Backend is a destination of requests. Without endpoints the answer is 503.
+// Backend is a destination of requests. Without endpoints the response is 503.
 type Backend struct {
 	Endpoints EndpointsKey
 	Weight    int32 // in Rule.Backends, a backend of weight zero gets no requests
@@ -24,5 +24,5 @@ type BackendTLS struct {
 	// The backend's certificate must have one of DNSNames and URIs, if any is given.
 	DNSNames, URIs    []string
 	SkipVerify        bool   // the default of ingress-nginx
-	ClientCertificate string // a key
+	ClientCertificate string // the key of the certificate, "namespace/name"
 }

@@ -2,7 +2,7 @@ package routing
 
 import "time"
 
-// Filters change a request and its answer.
+// Filters change a request and its response.
 type Filters struct {
 	RequestHeaders  HeaderChanges
 	ResponseHeaders HeaderChanges
@@ -50,13 +50,13 @@ type Redirect struct {
 	Path     *PathRewrite
 }
 
-// Mirror sends a copy of requests to a backend, and ignores the answers. Bodies above 64 KiB are not mirrored.
+// Mirror sends a copy of requests to a backend, and ignores the responses. Bodies above 64 KiB are not mirrored.
 type Mirror struct {
 	Backend  Backend
 	Fraction float64 // of the requests: 1 is all
 }
 
-// CORS answers preflight requests and adds headers to other answers. Every list may hold "*".
+// CORS answers preflight requests and adds headers to other responses. Every list may hold "*".
 type CORS struct {
 	AllowOrigins     []string // also as "https://*.example.com"
 	AllowMethods     []string
@@ -69,15 +69,16 @@ type CORS struct {
 // BasicAuth requires a name and a password.
 type BasicAuth struct {
 	Realm string
-	Users string // the key of an htpasswd file; while the file is missing, the answer is 503
+	Users string // the key of an htpasswd file; while the file is missing, the response is 503
 }
 
-// ExternalAuth asks another server first. Status 2xx lets the request pass. The client gets answers of 3xx and 4xx from a
-// Backend as they are, but only the status 401 or 403 from a URL. Everything else is 500.
+// ExternalAuth asks another server before it forwards a request. A 2xx status lets the request through. If the server is a
+// Backend, its 3xx and 4xx responses are passed to the client unchanged. If it is a URL, the client gets only the status
+// 401 or 403. Any other result becomes a 500.
 //
 // The server gets X-Original-URL, X-Original-Method and the X-Forwarded headers.
 type ExternalAuth struct {
-	// URL is requested with Method. If Backend is set too, its endpoints are dialled instead of the URL's host.
+	// URL is requested with Method. If Backend is set too, its endpoints are dialed instead of the URL's host.
 	URL    Template
 	Method string // "" is GET
 	// Backend without URL gets the request's method and host, and PathPrefix followed by the request's path.
@@ -85,14 +86,14 @@ type ExternalAuth struct {
 	PathPrefix string
 
 	RequestHeaders  []string     // sent besides Authorization; "*" is all
-	ResponseHeaders []string     // copied from the answer into the request; a client cannot send these itself
+	ResponseHeaders []string     // copied from the response into the request; a client cannot send these itself
 	MaxBodyBytes    int          // if set, the body is sent too, and a larger body gets 413
 	SignIn          Template     // where a client goes after 401; SignInParameter with the request's URL is added if it is missing
 	SignInParameter string       // "" is "rd"
 	Edits           []HeaderEdit // of the request to the server
 }
 
-// ErrorPages replaces answers with a backend's pages. The backend gets "GET /" with the headers X-Code, X-Format,
+// ErrorPages replaces responses with a backend's pages. The backend gets "GET /" with the headers X-Code, X-Format,
 // X-Original-URI, X-Namespace, X-Ingress-Name, X-Service-Name and X-Service-Port. The status stays.
 type ErrorPages struct {
 	Codes   []int

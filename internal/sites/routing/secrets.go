@@ -34,7 +34,7 @@ func KeyPair(certPEM, keyPEM []byte) (tls.Certificate, error) {
 	return tls.X509KeyPair(TrimBOM(certPEM), keyPEM)
 }
 
-// checkKeySize refuses a key that would take crypto/x509 seconds or hours to parse. It leaves other mistakes to that package.
+// checkKeySize rejects a key that would take crypto/x509 seconds or hours to parse. It leaves other mistakes to that package.
 func checkKeySize(der []byte) error {
 	tooLarge := errors.New("the key is too large: use ECDSA, or RSA with at most 16384 bits")
 	if len(der) > maxKeyBytes {
@@ -60,7 +60,7 @@ func checkKeySize(der []byte) error {
 	case bits > maxRSABits:
 		return tooLarge
 	case bits > UsualRSABits && key.Qinv == nil:
-		return errors.New("the RSA key lacks its CRT values: write it again with openssl rsa")
+		return errors.New("the RSA key is missing its CRT values: convert it with openssl rsa")
 	}
 	return nil
 }

@@ -1,6 +1,6 @@
 package routing
 
-// Snippet is a block of nginx's configuration that edits headers or answers by itself.
+// Snippet is a block of nginx configuration that edits headers or responds without a backend.
 //
 // The Steps of a rule's snippets run in their order, before every check of access. The edits of all entered blocks apply,
 // the outermost first. Only the innermost block with an Append edit appends, as with nginx's add_header.
@@ -12,7 +12,7 @@ type Snippet struct {
 	Rewrites        []AnswerRewrite
 }
 
-// Step answers or enters a block, if its condition holds. A block replaces the block of an earlier step.
+// Step sends a response or enters a block if its condition holds. The block replaces one that an earlier step entered.
 type Step struct {
 	If     *Condition // nil always holds
 	Answer *Answer
@@ -30,7 +30,7 @@ type Condition struct {
 // StatusNoAnswer is nginx's status for closing the connection.
 const StatusNoAnswer = 444
 
-// Answer is a fixed answer. An error without a Body gets the proxy's usual text.
+// Answer is a fixed response. An error without a Body gets the proxy's usual text.
 type Answer struct {
 	Status      int
 	Location    Template
@@ -41,13 +41,13 @@ type Answer struct {
 
 // HeaderEdit replaces a header. Edits of Content-Length and hop-by-hop headers are ignored.
 type HeaderEdit struct {
-	Name     string   // with a final "*", it removes all headers of an answer that begin so
+	Name     string   // with a final "*", it removes all headers of a response with that prefix
 	Value    Template // an empty result removes the header
-	Append   bool     // keep the other values of an answer
-	Statuses []int    // of the answers to edit; nil is all
+	Append   bool     // keep the other values of a response
+	Statuses []int    // of the responses to edit; nil is all
 }
 
-// AnswerPart is a part of a backend's answer.
+// AnswerPart is a part of a backend's response.
 type AnswerPart int
 
 // The parts that an AnswerRewrite changes.
@@ -57,7 +57,7 @@ const (
 	CookieDomain                     // the whole attribute, in any case, and with or without a leading dot
 )
 
-// AnswerRewrite replaces a text in a backend's answer. For each part, the first rewrite that matches counts.
+// AnswerRewrite replaces a text in a backend's response. For each part, the first rewrite that matches counts.
 type AnswerRewrite struct {
 	Part     AnswerPart
 	From, To Template

@@ -34,8 +34,8 @@ type Listener struct {
 	Port     uint16
 	Protocol Protocol
 	Hostname string // "example.com", "*.example.com" for any depth of labels, or "" for all names
-	// Certificates are keys. They serve the hosts that have no usable certificate of their own. The first one that fits the
-	// client is sent, or else the first one that exists, or else a self-signed one.
+	// Certificates are the keys of Secrets. They serve the hosts that have no usable certificate of their own. The first
+	// one that fits the client is sent, or else the first one that exists, or else a self-signed one.
 	Certificates []string
 	ClientAuth   *ClientAuth
 	Hosts        []Host
@@ -43,19 +43,19 @@ type Listener struct {
 
 // ClientAuth asks clients for a certificate.
 type ClientAuth struct {
-	CAs      string // PEM; without a valid certificate in it, every client is refused
+	CAs      string // PEM; without a valid certificate in it, every client is rejected
 	Optional bool   // also serve clients without a valid certificate
 }
 
 // Host holds the rules of one name.
 //
 // A request tries the hosts of its exact name, then wildcards from the longest to the shortest, then the name "". Hosts
-// of the same name are tried in their order. The first rule that matches wins; without one the answer is 404.
+// of the same name are tried in their order. The first rule that matches wins; without one the response is 404.
 type Host struct {
 	Name         string   // in lower case, with the forms of Listener.Hostname
 	SingleLabel  bool     // the wildcard stands for exactly one label, as in an Ingress
 	Final        bool     // less specific names are not tried, as in an Ingress
-	Certificates []string // keys; chosen like a listener's
+	Certificates []string // "namespace/name" keys, chosen like a listener's
 	// SpareCertificates are sent only if they fit the client, and only for the host that serves its requests.
 	SpareCertificates []string
 	// Rules are tried in their order, so the translator sorts them by precedence. A TLS listener uses only Source and
@@ -71,12 +71,12 @@ type Host struct {
 type Rule struct {
 	Source Source
 	Match  Match
-	// Status, if set, is the answer. Clients of gRPC get the corresponding gRPC status.
+	// Status, if set, is the status of the response. Clients of gRPC get the corresponding gRPC status.
 	Status  int
 	Filters Filters
 	// Snippets begin with the outermost block. The proxy compiles a pointer once.
 	Snippets []*Snippet
-	// Backends share the requests by weight. Without a backend of positive weight or a redirect, the answer is 500.
+	// Backends share the requests by weight. Without a backend of positive weight or a redirect, the response is 500.
 	Backends []Backend
 
 	AllowSources    []netip.Prefix // if not empty, other clients get 403
@@ -135,10 +135,10 @@ type ValueMatch struct {
 	Regex       bool // Value is RE2; the translator adds anchors
 }
 
-// Limits bound what one client may ask of all rules of a Source, on one node. Further requests get 503.
+// Limits restrict the requests of one client to all rules of a Source, counted per node. Requests over a limit get 503.
 type Limits struct {
 	PerSecond, PerMinute int // requests
-	BurstFactor          int // a client may be ahead of a rate by this multiple of it
+	BurstFactor          int // the size of a burst, as a multiple of the rate
 	InFlight             int
 	Exempt               []netip.Prefix
 }
@@ -146,7 +146,7 @@ type Limits struct {
 // Timeouts end a request with 504.
 type Timeouts struct {
 	Request        time.Duration // the whole request, with its retries
-	BackendRequest time.Duration // one attempt, to the end of its answer
+	BackendRequest time.Duration // one attempt, to the end of its response
 	Connect        time.Duration // one connection to an endpoint; zero is 5 seconds
 	Read           time.Duration // silence of a backend that has the whole request; also silence of a WebSocket
 	Send           time.Duration // one write to a backend of HTTP/1.1; zero is 60 seconds
@@ -154,7 +154,8 @@ type Timeouts struct {
 
 // Retry repeats requests of every method after an error or a listed status, if the body has at most 64 KiB.
 //
-// Without it, the proxy still passes over endpoints that it cannot reach, and repeats idempotent requests that got no answer.
+// Without a Retry, the proxy still skips endpoints that it cannot reach, and retries idempotent requests that got no
+// response.
 type Retry struct {
 	Attempts int // after the first one
 	Codes    []int
