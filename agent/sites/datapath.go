@@ -18,14 +18,14 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// dataPath gives the process of sites a table and everything that the table refers to.
+// dataPath gives the site process a table and everything that the table refers to.
 type dataPath struct {
 	process   *process
 	endpoints *endpoints
 }
 
-// set starts the process for a table with listeners. It loads what the new table needs before the switch, and drops what
-// the old table needed after it.
+// set applies a table, and starts the process if the table has listeners. It adds the new table's endpoints before the
+// switch and removes the old table's endpoints after it, so that no request finds a route without its endpoints.
 func (d *dataPath) set(in *input, table *routing.Table) {
 	if len(table.Listeners) > 0 {
 		d.process.start()
@@ -41,9 +41,15 @@ func (d *dataPath) set(in *input, table *routing.Table) {
 // stateOf takes from the Secrets only the files that the table needs.
 func stateOf(in *input, table *routing.Table, refs references) siteprocess.State {
 	s := siteprocess.State{
-		Table: table, Certificates: make(map[string]siteprocess.KeyPair, len(refs.certificates)), Users: map[string][]byte{},
-		Settings: httpproxy.Settings{ProxyProtocolFrom: in.settings.ProxyProtocol, TrustedProxies: in.settings.TrustedProxies,
-			AccessLogFormat: in.settings.AccessLog, Compress: in.settings.Compress},
+		Table:        table,
+		Certificates: make(map[string]siteprocess.KeyPair, len(refs.certificates)),
+		Users:        map[string][]byte{},
+		Settings: httpproxy.Settings{
+			ProxyProtocolFrom: in.settings.ProxyProtocol,
+			TrustedProxies:    in.settings.TrustedProxies,
+			AccessLogFormat:   in.settings.AccessLog,
+			Compress:          in.settings.Compress,
+		},
 	}
 	for key := range refs.certificates {
 		namespace, name, _ := strings.Cut(key, "/")
@@ -82,14 +88,14 @@ func (p *process) start() {
 	p.running.Go(func() { supervisor.Run(ctx) })
 }
 
-// stop returns while the process still drains, so a new site does not wait for it.
+// stop does not wait for the process to drain, so that a new site can start right away.
 func (p *process) stop() {
 	if p.Swap(nil) != nil {
 		p.cancel()
 	}
 }
 
-// flush reports whether all changes are in force.
+// flush waits for the process, and reports whether it has applied all changes.
 func (p *process) flush(ctx context.Context) bool {
 	supervisor := p.Load()
 	return supervisor == nil || supervisor.Flush(ctx)

@@ -14,7 +14,8 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// endpoints keeps the addresses of the table's backends current. A change of a Service costs only that Service's work.
+// endpoints keeps the addresses of the table's backends up to date. When a Service changes, only that Service is
+// recomputed.
 type endpoints struct {
 	feed      *servicefeed.Feed
 	externals *externals
@@ -41,10 +42,11 @@ func (e *endpoints) add(keys map[routing.EndpointsKey]bool) {
 	}
 }
 
-// awaitExternal gives the ExternalNames of the first table their addresses. Otherwise the requests that have waited for a
-// starting agent would get 503.
+// awaitExternal waits briefly for the ExternalNames of the first table to resolve. Otherwise the requests that queued up
+// while the agent was starting would get 503.
 func (e *endpoints) awaitExternal() {
-	for timeout := time.After(firstAnswersWait); !e.updateExternal(); {
+	timeout := time.After(firstLookupTimeout)
+	for !e.updateExternal() {
 		select {
 		case <-e.externals.changed:
 		case <-timeout:
@@ -79,7 +81,7 @@ func (e *endpoints) update(changed []servicefeed.Entry) {
 	}
 }
 
-// updateExternal sets the addresses of ExternalNames that have changed. It reports whether all names have an answer.
+// updateExternal sets the addresses of ExternalNames that have changed. It reports whether all names are resolved.
 func (e *endpoints) updateExternal() (complete bool) {
 	changed, complete := e.externals.takeChanged()
 	for key, addrs := range changed {

@@ -20,15 +20,15 @@ import (
 )
 
 const (
-	// findingsInterval is the least time between two changes of the findings, because every agent watches the Nodes.
+	// findingsInterval is the minimum time between two changes of the findings, because every agent watches the Nodes.
 	findingsInterval = 5 * time.Second
-	// firstAnswersWait bounds how long the first table waits for the addresses of its ExternalNames.
-	firstAnswersWait = time.Second
-	minReviewPause   = 2 * time.Millisecond
+	// firstLookupTimeout bounds how long the first table waits for the addresses of its ExternalNames.
+	firstLookupTimeout = time.Second
+	minReviewDelay     = 2 * time.Millisecond
 )
 
 // externals follows the hosts of ExternalNames and auth-urls. It keeps their allowed addresses current, and reports the
-// hosts that it refuses. It does nothing until a site names such a host.
+// hosts that it blocks. It does nothing until a site uses such a host.
 type externals struct {
 	cfg      Config
 	reporter *reporter
@@ -47,8 +47,8 @@ type externals struct {
 type externalBackend struct {
 	target external.Target
 	addrs  []netip.AddrPort
-	// judged is set once addrs are the result of an answer, and changed until the proxy has them.
-	judged, changed bool
+	// resolved is set once addrs come from a completed lookup. changed is set until takeChanged has returned them.
+	resolved, changed bool
 }
 
 func newExternals(cfg Config, r *reporter) *externals {
@@ -69,7 +69,7 @@ func signal(c chan<- struct{}) {
 func (x *externals) configure(in *input, t *routing.Table) {
 	record, err := external.ParseRecord(feed.Get[corev1.ConfigMap](in.objects, "configmaps", external.RecordNamespace, external.RecordName))
 	if err != nil {
-		x.cfg.Log.Warn("some kept hosts of sites are ignored", "error", err)
+		x.cfg.Log.Warn("ignoring invalid entries in the ConfigMap of external hosts", "error", err)
 	}
 	x.guard.configure(in.settings.PrivateBackends, record, t)
 	others := map[external.Target]bool{}
@@ -93,7 +93,7 @@ func (x *externals) configure(in *input, t *routing.Table) {
 	x.others = others
 }
 
-// follow makes a key stand for a target, and returns the addresses that are known so far.
+// follow starts resolving a target for an endpoints key, and returns the addresses that are known so far.
 func (x *externals) follow(key routing.EndpointsKey, t external.Target) []netip.AddrPort {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -104,7 +104,7 @@ func (x *externals) follow(key routing.EndpointsKey, t external.Target) []netip.
 	return x.backends[key].addrs
 }
 
-// forget ends follow.
+// forget undoes follow.
 func (x *externals) forget(key routing.EndpointsKey) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -114,7 +114,7 @@ func (x *externals) forget(key routing.EndpointsKey) {
 	}
 }
 
-// takeChanged returns the addresses that have changed since the last call. It also reports whether all keys have an answer.
+// takeChanged returns the addresses that have changed since the last call. It also reports whether all keys are resolved.
 func (x *externals) takeChanged() (changed map[routing.EndpointsKey][]netip.AddrPort, complete bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -125,12 +125,12 @@ func (x *externals) takeChanged() (changed map[routing.EndpointsKey][]netip.Addr
 			changed[key] = b.addrs
 			b.changed = false
 		}
-		complete = complete && b.judged
+		complete = complete && b.resolved
 	}
 	return changed, complete
 }
 
-// run reviews the targets after each change and each lookup, until ctx ends. It takes at most a tenth of a processor.
+// run reviews the targets after each change and each lookup, until ctx is done. It uses at most a tenth of a CPU.
 func (x *externals) run(ctx context.Context) {
 	defer x.lookups.wg.Wait()
 	select {
@@ -149,7 +149,7 @@ func (x *externals) run(ctx context.Context) {
 		} else if x.reporter.setFindings(findings) {
 			nextFindings = time.Now().Add(findingsInterval)
 		}
-		sleep.For(ctx, max(minReviewPause, 9*time.Since(began)))
+		sleep.For(ctx, max(minReviewDelay, 9*time.Since(began))) // nine parts of rest for one part of work
 		select {
 		case <-x.wake:
 		case <-again:
@@ -158,7 +158,7 @@ func (x *externals) run(ctx context.Context) {
 	}
 }
 
-// review starts and stops lookups, and judges their latest answers.
+// review starts and stops lookups, and checks their latest results against the guard.
 func (x *externals) review(ctx context.Context) (f external.Findings) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -171,7 +171,7 @@ func (x *externals) review(ctx context.Context) (f external.Findings) {
 	refused := []external.Target{}
 	resolved := []external.Target{}
 	for t, addrs := range x.lookups.update(ctx, targets) {
-		d := x.guard.decide(t, addrs, x.guard.wantedPort(t.Port))
+		d := x.guard.decide(t, addrs, x.guard.tableHasPort(t.Port))
 		decisions[t] = d
 		if len(d.allowed) == 0 && len(addrs) > 0 {
 			refused = append(refused, t)
@@ -182,9 +182,9 @@ func (x *externals) review(ctx context.Context) (f external.Findings) {
 	}
 	for _, b := range x.backends {
 		d, known := decisions[b.target]
-		if addrs := oneFamily(d.allowed); known && (!b.judged || !slices.Equal(addrs, b.addrs)) {
+		if addrs := oneFamily(d.allowed); known && (!b.resolved || !slices.Equal(addrs, b.addrs)) {
 			b.addrs = addrs
-			b.judged = true
+			b.resolved = true
 			b.changed = true
 			signal(x.changed)
 		}
@@ -200,15 +200,16 @@ func (x *externals) review(ctx context.Context) (f external.Findings) {
 	return f
 }
 
-// oneFamily returns the sorted addresses of the first address's family. The resolver puts a family first that this machine
-// can reach.
+// oneFamily returns, sorted, the addresses that have the same IP family as the first one. The resolver lists a family that
+// this machine can reach first.
 func oneFamily(addrs []netip.AddrPort) []netip.AddrPort {
 	same := slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return a.Addr().Is4() != addrs[0].Addr().Is4() })
 	slices.SortFunc(same, netip.AddrPort.Compare)
 	return same
 }
 
-// dial connects to the host of a namespace's auth-url. It looks the host up itself, and dials only addresses that it has judged.
+// dial connects to the host of a namespace's auth-url. It resolves the host itself, so that it dials exactly the addresses
+// that the guard has allowed.
 func (x *externals) dial(ctx context.Context, namespace, address string) (net.Conn, error) {
 	t, ok := external.NewTarget(namespace, external.AuthURL, address)
 	if !ok {
@@ -221,9 +222,10 @@ func (x *externals) dial(ctx context.Context, namespace, address string) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	d := x.guard.decide(t, addrs, x.guard.wantedPort(t.Port) && x.reporter.awaitPort(ctx, t.Port))
+	servesPort := x.guard.tableHasPort(t.Port) && x.reporter.awaitPort(ctx, t.Port)
+	d := x.guard.decide(t, addrs, servesPort)
 	if len(d.allowed) == 0 {
-		return nil, fmt.Errorf("%s has only addresses that sites may not dial (%v): see holt why for the Ingress", address, addrs)
+		return nil, fmt.Errorf("%s resolves only to addresses that sites may not connect to (%v): run holt why on the Ingress", address, addrs)
 	}
 	var errs error
 	for _, to := range d.allowed {

@@ -54,11 +54,11 @@ func TestDecisionsAboutExternalHosts(t *testing.T) {
 		&routing.Table{Listeners: []routing.Listener{{Port: 443}, {Address: netip.MustParseAddr("192.0.2.51"), Port: 443}}})
 	exposed := &corev1.Service{Spec: corev1.ServiceSpec{ExternalIPs: []string{"203.0.113.9"}}}
 	exposed.Status.LoadBalancer.Ingress = []corev1.LoadBalancerIngress{{IP: "192.0.2.50"}, {IP: "192.0.2.51"}, {IP: "2001:db8:9::1"}}
-	g.noteServices([]servicefeed.Entry{{Name: types.NamespacedName{Name: "lb"}, Service: exposed}})
+	g.updateServices([]servicefeed.Entry{{Name: types.NamespacedName{Name: "lb"}, Service: exposed}})
 	verdict := func(kind external.Kind, address string, port uint16) string {
 		addr := netip.MustParseAddr(address)
 		target := external.Target{Namespace: "shop", Kind: kind, Host: "h", Port: port}
-		switch d := g.decide(target, []netip.Addr{addr}, g.wantedPort(port)); {
+		switch d := g.decide(target, []netip.Addr{addr}, g.tableHasPort(port)); {
 		case len(d.allowed) == 0 && d.refusal.Private:
 			return "private"
 		case len(d.allowed) == 0:
@@ -92,7 +92,7 @@ func TestDecisionsAboutExternalHosts(t *testing.T) {
 	if got := verdict(external.Name, "192.168.7.7", 22); got != "private" {
 		t.Errorf("another port of a kept host: %s", got)
 	}
-	g.noteServices([]servicefeed.Entry{{Name: types.NamespacedName{Name: "lb"}}})
+	g.updateServices([]servicefeed.Entry{{Name: types.NamespacedName{Name: "lb"}}})
 	if got := verdict(external.Name, "203.0.113.9", 443); got != "dialled" {
 		t.Errorf("the address of a deleted Service: %s", got)
 	}
@@ -200,7 +200,7 @@ func TestDeadNamesOfANamespaceDelayNoOtherNamespace(t *testing.T) {
 }
 
 func TestTheFirstTableWaitsForItsExternalNames(t *testing.T) {
-	for delay, want := range map[time.Duration]string{firstAnswersWait / 2: "[198.51.100.1:80]", time.Hour: "[]"} {
+	for delay, want := range map[time.Duration]string{firstLookupTimeout / 2: "[198.51.100.1:80]", time.Hour: "[]"} {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := Config{Guard: testGuard(), Services: servicefeed.New(), Node: func() *corev1.Node { return nil }}
 			cfg.Guard.Lookup = func(ctx context.Context, network, host string) ([]netip.Addr, error) {

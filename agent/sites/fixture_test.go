@@ -247,7 +247,9 @@ func (f *fixture) ask(request string, certificates ...tls.Certificate) string {
 	for _, word := range words[1:] {
 		switch name, value, _ := strings.Cut(word, ":"); name {
 		case "body":
-			req.Method, req.Body, req.ContentLength = "POST", io.NopCloser(strings.NewReader(value)), int64(len(value))
+			req.Method = "POST"
+			req.Body = io.NopCloser(strings.NewReader(value))
+			req.ContentLength = int64(len(value))
 		case "Host":
 			req.Host = value
 		default:

@@ -27,7 +27,9 @@ func withGateways(ingresses source) source {
 				Grants:     feed.List[v1.ReferenceGrant](o, gateway.Grants),
 				Policies:   feed.List[v1.BackendTLSPolicy](o, gateway.Policies),
 			},
-			Lookup: lookup, Place: gateway.Follow(lookup), Ingresses: feed.List[networkingv1.Ingress](o, ingress.Resource),
+			Lookup:    lookup,
+			Place:     gateway.Follow(lookup),
+			Ingresses: feed.List[networkingv1.Ingress](o, ingress.Resource),
 		})
 		in.claims = res.Claims
 		ingresses(in, t)

@@ -22,12 +22,12 @@ func routable(addr netip.Addr) bool {
 	return addr.IsGlobalUnicast() && !slices.Contains([]string{"fd00:ec2::254", "fd20:ce::254", "100.100.100.200", "168.63.129.16"}, addr.String())
 }
 
-// endpoint returns an endpoint's address.
+// endpoint returns an endpoint's address, and reports whether sites may dial it.
 func (g Guard) endpoint(e *discoveryv1.Endpoint) (netip.Addr, bool) {
 	if len(e.Addresses) == 0 {
 		return netip.Addr{}, false
 	}
-	addr, _ := netip.ParseAddr(e.Addresses[0]) // the zero address is refused below
+	addr, _ := netip.ParseAddr(e.Addresses[0]) // the zero address is rejected below
 	addr = addr.Unmap().WithZone("")
 	return addr, routable(addr) && !g.IsService(addr)
 }

@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	// resolveInterval is how often a host is looked up. A namespace with many hosts gets lookupPause for each host instead.
+	// resolveInterval is how often a host is looked up. In a namespace with many hosts, the interval is intervalPerHost
+	// times their number instead.
 	resolveInterval = 10 * time.Second
-	lookupPause     = 50 * time.Millisecond
+	intervalPerHost = 50 * time.Millisecond
 	// parallelLookups bounds the sockets that the hosts of one namespace hold.
 	parallelLookups = 64
 	// maxAddresses bounds the addresses of one host.
@@ -40,7 +41,7 @@ type lookups struct {
 type lookup struct {
 	cancel context.CancelFunc
 	addrs  atomic.Pointer[[]netip.Addr] // nil until the first answer
-	failed atomic.Bool                  // the last lookup
+	failed atomic.Bool                  // the last lookup has failed
 }
 
 // lookupShare paces the lookups of a namespace.
@@ -49,7 +50,7 @@ type lookupShare struct {
 	semaphore chan struct{}
 }
 
-// update resolves these targets from now on. It returns the addresses of the targets that have an answer.
+// update sets the targets to resolve. It returns the addresses of those whose first lookup has completed.
 func (ls *lookups) update(ctx context.Context, targets map[external.Target]bool) map[external.Target][]netip.Addr {
 	if ls.running == nil {
 		ls.running = map[external.Target]*lookup{}
@@ -87,9 +88,10 @@ func (ls *lookups) start(ctx context.Context, t external.Target) {
 	ls.wg.Go(func() { ls.keepResolving(ctx, t.Host, l, share) })
 }
 
-// keepResolving keeps the last addresses while the name server is down.
+// keepResolving looks a host up periodically until ctx is done. It keeps the last addresses while the name server is down.
 func (ls *lookups) keepResolving(ctx context.Context, host string, l *lookup, share *lookupShare) {
-	for failures := 0; ; sleep.For(ctx, max(resolveInterval, time.Duration(share.hosts.Load())*lookupPause)) {
+	failures := 0
+	for {
 		select {
 		case share.semaphore <- struct{}{}:
 		case <-ctx.Done():
@@ -104,21 +106,28 @@ func (ls *lookups) keepResolving(ctx context.Context, host string, l *lookup, sh
 		if err == nil {
 			failures = 0
 		} else if failures == 1 {
-			ls.log.Warn("an external host of a site has no address", "name", host, "error", err)
+			ls.log.Warn("cannot resolve the external host of a site", "name", host, "error", err)
 		}
 		dnsErr, ok := errors.AsType[*net.DNSError](err)
-		if !ok || dnsErr.IsNotFound || failures >= maxFailures && l.addrs.Load() == nil {
+		nameServerFailed := ok && !dnsErr.IsNotFound
+		giveUp := failures >= maxFailures && l.addrs.Load() == nil
+		if !nameServerFailed || giveUp {
 			l.addrs.Store(new(addrs[:min(len(addrs), maxAddresses)]))
 		}
 		l.failed.Store(err != nil)
 		ls.answered()
+
+		interval := max(resolveInterval, time.Duration(share.hosts.Load())*intervalPerHost)
+		sleep.For(ctx, interval)
 	}
 }
 
 // unresolved yields the targets that have no address, because their lookups fail.
 func (ls *lookups) unresolved(yield func(external.Target) bool) {
 	for t, l := range ls.running {
-		if addrs := l.addrs.Load(); l.failed.Load() && (addrs == nil || len(*addrs) == 0) && !yield(t) {
+		addrs := l.addrs.Load()
+		hasAddress := addrs != nil && len(*addrs) > 0
+		if l.failed.Load() && !hasAddress && !yield(t) {
 			return
 		}
 	}

@@ -132,7 +132,8 @@ func exchange(t *testing.T, address, host, request string) string {
 	}
 	if size, chunked := strings.CutPrefix(lines[len(lines)-1], "chunked "); chunked {
 		n, _ := strconv.Atoi(size)
-		lines[len(lines)-1], body = "Transfer-Encoding: chunked", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", n, strings.Repeat("x", n))
+		lines[len(lines)-1] = "Transfer-Encoding: chunked"
+		body = fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", n, strings.Repeat("x", n))
 	}
 	conn, err := net.Dial("tcp", address)
 	testkit.Must(t, err)

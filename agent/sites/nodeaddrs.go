@@ -25,7 +25,7 @@ type nodeAddrSet struct {
 	listed time.Time
 }
 
-// contains answers true if the interfaces cannot be listed, because the caller then refuses the address.
+// contains fails closed: if the interfaces cannot be listed, it returns true, which makes the caller reject the address.
 func (m *nodeAddrSet) contains(addr netip.Addr) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

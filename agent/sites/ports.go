@@ -26,7 +26,7 @@ type portSockets struct {
 	cfg     Config
 	process *process // holds the sockets
 
-	wanted      map[uint16]bool
+	desired     map[uint16]bool
 	intercepted []netip.AddrPort
 	held        map[types.NamespacedName][]loadbalancer.Port // by load balancers
 	open        map[uint16]bool
@@ -39,14 +39,15 @@ func newPorts(cfg Config, process *process) *portSockets {
 
 func storedName(port uint16) string { return "sites-" + strconv.Itoa(int(port)) }
 
+// want sets the ports that the next sync opens, and intercepts the Gateways' own addresses right away.
 func (p *portSockets) want(t *routing.Table) {
-	p.wanted = map[uint16]bool{}
+	p.desired = map[uint16]bool{}
 	var own []netip.AddrPort
 	for _, l := range t.Listeners {
 		if l.Address.IsValid() {
 			own = append(own, netip.AddrPortFrom(l.Address, l.Port))
 		} else {
-			p.wanted[l.Port] = true
+			p.desired[l.Port] = true
 		}
 	}
 	slices.SortFunc(own, netip.AddrPort.Compare)
@@ -57,8 +58,8 @@ func (p *portSockets) want(t *routing.Table) {
 	}
 }
 
-// noteServices reports whether the ports of load balancers have changed.
-func (p *portSockets) noteServices(entries []servicefeed.Entry) (changed bool) {
+// updateServices records the ports that load balancers hold, and reports whether they have changed.
+func (p *portSockets) updateServices(entries []servicefeed.Entry) (changed bool) {
 	for _, e := range entries {
 		var held []loadbalancer.Port
 		if e.Service != nil {
@@ -76,37 +77,38 @@ func (p *portSockets) noteServices(entries []servicefeed.Entry) (changed bool) {
 // sync opens and closes sockets. Connections outlive their socket.
 func (p *portSockets) sync() feed.Report {
 	blocked := map[uint16]string{}
-	for port := range p.wanted {
+	for port := range p.desired {
 		if err := p.ensure(port); err != nil {
 			blocked[port] = err.Error()
 			if blocked[port] != p.blocked[port] {
-				p.cfg.Log.Warn("a port of sites is blocked; it is tried again", "port", port, "error", err)
-				p.cfg.Warn("SitePortBlocked", fmt.Sprintf("Sites are not served at port %d: %v", port, err))
+				p.cfg.Log.Warn("cannot open a port for sites; will retry", "port", port, "error", err)
+				p.cfg.Warn("SitePortBlocked", fmt.Sprintf("Sites are not served on port %d: %v", port, err))
 			}
 		}
 	}
 	for port := range p.open {
-		if !p.wanted[port] || blocked[port] != "" {
+		if !p.desired[port] || blocked[port] != "" {
 			p.process.Load().Close(port)
-			p.note(fdstore.Remove(storedName(port)))
+			p.logError(fdstore.Remove(storedName(port)))
 			delete(p.open, port)
 		}
 	}
 	for name, file := range p.cfg.Inherited {
-		p.note(errors.Join(file.Close(), fdstore.Remove(name)))
+		p.logError(errors.Join(file.Close(), fdstore.Remove(name)))
 	}
 	clear(p.cfg.Inherited)
 	p.blocked = blocked
 	return p.report()
 }
 
-// report takes the node out of the statuses while its process cannot start. The sockets stay open meanwhile.
+// report returns the state of the ports. If the process cannot start, it reports all ports as blocked, which removes the
+// node from the status of Ingresses and Gateways. The sockets stay open in the meantime.
 func (p *portSockets) report() feed.Report {
 	if supervisor := p.process.Load(); supervisor != nil {
 		if err := supervisor.Broken(); err != nil {
 			blocked := maps.Clone(p.blocked)
 			for port := range p.open {
-				blocked[port] = fmt.Sprintf("the process of sites does not start (%v); see the agent's log", err)
+				blocked[port] = fmt.Sprintf("the site process fails to start (%v); see the agent's log", err)
 			}
 			return feed.Report{Blocked: blocked}
 		}
@@ -114,6 +116,7 @@ func (p *portSockets) report() feed.Report {
 	return feed.Report{Ports: slices.Sorted(maps.Keys(p.open)), Blocked: p.blocked, OwnAddresses: len(p.intercepted) > 0}
 }
 
+// ensure opens a port unless it is already open. It fails if a load balancer holds the port, even if the port is open.
 func (p *portSockets) ensure(port uint16) error {
 	for service, held := range p.held {
 		if slices.Contains(held, loadbalancer.Port{Protocol: corev1.ProtocolTCP, Number: int32(port)}) {
@@ -124,13 +127,14 @@ func (p *portSockets) ensure(port uint16) error {
 		return nil
 	}
 	l, err := p.listen(port)
-	if err == nil {
-		err = p.process.Load().Listen(port, l)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		p.open[port] = true
+	if err := p.process.Load().Listen(port, l); err != nil {
+		return err
 	}
-	return err
+	p.open[port] = true
+	return nil
 }
 
 func (p *portSockets) listen(port uint16) (net.Listener, error) {
@@ -138,21 +142,21 @@ func (p *portSockets) listen(port uint16) (net.Listener, error) {
 	if file := p.cfg.Inherited[name]; file != nil {
 		l, err := net.FileListener(file)
 		if err == nil {
-			p.note(file.Close())
+			p.logError(file.Close())
 			delete(p.cfg.Inherited, name)
 		}
 		return l, err
 	}
-	// A host port has no socket, so binding would succeed and take its traffic.
+	// A pod's hostPort has no socket, so binding the port would succeed and steal the pod's traffic.
 	if pod := podWithHostPort(p.cfg.Pods(), port); pod != "" {
-		return nil, fmt.Errorf("the pod %s has the port as a hostPort; remove it, or leave this node out by node-selector", pod)
+		return nil, fmt.Errorf("the pod %s uses the port as a hostPort; remove it, or exclude this node with node-selector", pod)
 	}
 	l, err := p.cfg.Listen(port)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("another program listens on the port; find it with `ss -ltnp sport = %d` and stop it", port)
 	}
 	if socket, ok := l.(syscall.Conn); ok {
-		p.note(fdstore.Put(name, socket))
+		p.logError(fdstore.Put(name, socket))
 	}
 	return l, err
 }
@@ -165,7 +169,9 @@ func podWithHostPort(pods []*corev1.Pod, port uint16) (first string) {
 		}
 		for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
 			for _, p := range c.Ports {
-				if name := pod.Namespace + "/" + pod.Name; p.HostPort == int32(port) && p.Protocol == corev1.ProtocolTCP && (first == "" || name < first) {
+				name := pod.Namespace + "/" + pod.Name
+				usesPort := p.HostPort == int32(port) && p.Protocol == corev1.ProtocolTCP
+				if usesPort && (first == "" || name < first) {
 					first = name
 				}
 			}
@@ -180,12 +186,12 @@ func (p *portSockets) handOver() {
 		p.process.Load().Close(port)
 	}
 	for _, file := range p.cfg.Inherited {
-		p.note(file.Close())
+		p.logError(file.Close())
 	}
 }
 
-func (p *portSockets) note(err error) {
+func (p *portSockets) logError(err error) {
 	if err != nil {
-		p.cfg.Log.Warn("an operation on a socket of sites failed", "error", err)
+		p.cfg.Log.Warn("cannot store or release a listening socket for sites", "error", err)
 	}
 }

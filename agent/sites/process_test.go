@@ -37,7 +37,7 @@ func TestANodeWhoseProcessCannotStartLeavesTheStatus(t *testing.T) {
 	f.apply(ingresstest.New("i", "default a"))
 	f.cannotStart.Store(true)
 	f.child.Load().Kill()
-	f.awaitReport(`<{"blocked":{"443":"the process of sites does not start (no start)`)
+	f.awaitReport(`<{"blocked":{"443":"the site process fails to start (no start)`)
 	answer := make(chan string)
 	go func() { answer <- f.mismatch("h/ -> 200 a") }()
 	f.cannotStart.Store(false)

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// progress is the revision of the table in force.
+// progress is the revision of the table that the proxy serves.
 type progress struct {
 	mu       sync.Mutex
 	revision uint64
@@ -32,14 +32,18 @@ func (p *progress) get() (uint64, <-chan struct{}) {
 	return p.revision, p.changed
 }
 
-// AwaitRevision serves feed.AgentPath.
+// AwaitRevision serves feed.AgentPath. It responds once the node serves at least the requested revision.
 func (s *Sites) AwaitRevision(w http.ResponseWriter, r *http.Request) {
-	wanted, err := strconv.ParseUint(r.URL.Query().Get("revision"), 10, 64)
+	minRevision, err := strconv.ParseUint(r.URL.Query().Get("revision"), 10, 64)
 	if err != nil {
 		http.Error(w, "the parameter revision must be a number", http.StatusBadRequest)
 		return
 	}
-	for revision, changed := s.progress.get(); revision < wanted; revision, changed = s.progress.get() {
+	for {
+		revision, changed := s.progress.get()
+		if revision >= minRevision {
+			return
+		}
 		select {
 		case <-changed:
 		case <-r.Context().Done():

@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	reportTimeout = 10 * time.Second
-	leaveTimeout  = time.Second
-	portPoll      = 5 * time.Millisecond
+	reportTimeout    = 10 * time.Second
+	leaveTimeout     = time.Second
+	portPollInterval = 5 * time.Millisecond
 )
 
-// reporter keeps the node's report in its Node. It has its own goroutine, so a slow server delays no table.
+// reporter keeps the node's report in its Node. It has its own goroutine, so that a slow server does not delay routing changes.
 type reporter struct {
 	api    API
 	name   string
@@ -47,18 +47,22 @@ func (r *reporter) set(report feed.Report) {
 	}
 }
 
-// setFindings reports whether the findings have changed. The next retry of run writes them.
+// setFindings stores the findings, and reports whether they have changed. run writes them at its next periodic check.
 func (r *reporter) setFindings(f external.Findings) bool {
-	return !reflect.DeepEqual(f, ptr.Deref(r.findings.Swap(&f), external.Findings{}))
+	previous := ptr.Deref(r.findings.Swap(&f), external.Findings{})
+	return !reflect.DeepEqual(f, previous)
 }
 
-// awaitPort reports whether sites have a wanted port of this node. It waits until the report names the port, because the
-// requests in the backlog of a starting agent come sooner.
+// awaitPort reports whether sites are served on a port that the table asks for. It waits until the report lists the port as
+// open or blocked, because a starting agent gets the requests in its backlog before it has a report.
 func (r *reporter) awaitPort(ctx context.Context, port uint16) bool {
 	for {
 		report := ptr.Deref(r.report.Load(), feed.Report{})
-		if open := slices.Contains(report.Ports, port); open || report.Blocked[port] != "" || !sleep.For(ctx, portPoll) {
-			return open
+		if slices.Contains(report.Ports, port) {
+			return true
+		}
+		if report.Blocked[port] != "" || !sleep.For(ctx, portPollInterval) {
+			return false
 		}
 	}
 }
@@ -69,10 +73,12 @@ func (r *reporter) text() string {
 	return report.String()
 }
 
-// run also restores the report of a Node that was registered anew.
+// run writes the report whenever it differs from the Node's annotation, so it also restores the report after the Node is
+// registered again.
 func (r *reporter) run(ctx context.Context) {
 	var again <-chan time.Time
-	for written := ""; ; {
+	written := ""
+	for {
 		select {
 		case <-r.wake:
 		case <-again:
@@ -93,7 +99,7 @@ func (r *reporter) run(ctx context.Context) {
 	}
 }
 
-// leave takes the node out of the statuses while it still serves.
+// leave removes the node from the status of Ingresses and Gateways while it is still serving.
 func (r *reporter) leave() {
 	if last := r.report.Load(); last != nil && last.String() != "" {
 		report := *last
@@ -109,9 +115,14 @@ func (r *reporter) write(ctx context.Context, text string, timeout time.Duration
 	if text != "" {
 		annotations[feed.ReportAnnotation] = text
 	}
-	err := r.api.Do(limited, client.Request{Method: http.MethodPatch, Path: client.Path(corev1.SchemeGroupVersion.WithResource("nodes"), "", r.name, ""),
-		ContentType: string(types.MergePatchType), Body: map[string]any{"metadata": map[string]any{"annotations": annotations}}}, nil)
+	patch := client.Request{
+		Method:      http.MethodPatch,
+		Path:        client.Path(corev1.SchemeGroupVersion.WithResource("nodes"), "", r.name, ""),
+		ContentType: string(types.MergePatchType),
+		Body:        map[string]any{"metadata": map[string]any{"annotations": annotations}},
+	}
+	err := r.api.Do(limited, patch, nil)
 	if err != nil && ctx.Err() == nil {
-		r.log.Warn("the ports of sites could not be reported", "error", err)
+		r.log.Warn("cannot report the status of site ports to the servers", "error", err)
 	}
 }

@@ -46,7 +46,8 @@ type Config struct {
 	Inherited map[string]*os.File
 	// Listen opens a port on all addresses.
 	Listen func(port uint16) (net.Listener, error)
-	// Intercept replaces the addresses, which are on no interface, whose connections go to accept.
+	// Intercept replaces the set of addresses whose connections are passed to accept. These addresses are not assigned to
+	// any interface.
 	Intercept func(addrs []netip.AddrPort, accept func(net.Conn))
 	// Launch starts the process that serves the sites.
 	Launch siteprocess.Launch
@@ -56,7 +57,7 @@ type Config struct {
 	Permits func(backend netip.AddrPort) bool
 	// PermitsChanged gets a value when the answers of Permits may have changed.
 	PermitsChanged <-chan struct{}
-	// TuneMemory runs from the first site until its context ends.
+	// TuneMemory runs from the first site until its context is done.
 	TuneMemory func(context.Context)
 	// Warn records an Event about the node.
 	Warn      func(reason, message string)
@@ -71,7 +72,7 @@ type Sites struct {
 	progress  progress
 	reporter  *reporter
 	externals *externals
-	// restarted gets a value when a process has begun to serve, or has ended.
+	// restarted gets a value when a process has started serving or has exited.
 	restarted chan struct{}
 
 	objects  feed.Objects
@@ -83,24 +84,34 @@ type Sites struct {
 	wg       sync.WaitGroup
 }
 
-// New opens nothing yet.
+// New returns the sites of a node. Nothing is opened until Run is called.
 func New(cfg Config) *Sites {
 	s := &Sites{cfg: cfg, reporter: newReporter(cfg), services: make(chan []servicefeed.Entry)}
 	s.externals = newExternals(cfg, s.reporter)
 	s.ready = make(chan struct{})
-	s.sources, s.ports, s.restarted = newSources(), newPorts(cfg, &s.process), make(chan struct{}, 1)
-	s.process.cfg = siteprocess.Config{Launch: cfg.Launch, Permits: cfg.Permits, Warn: cfg.Warn, AccessLog: cfg.AccessLog, Log: cfg.Log,
-		DialExternal: s.externals.dial, Changed: func() { signal(s.restarted) }}
+	s.sources = newSources()
+	s.ports = newPorts(cfg, &s.process)
+	s.restarted = make(chan struct{}, 1)
+	s.process.cfg = siteprocess.Config{
+		Launch:       cfg.Launch,
+		Permits:      cfg.Permits,
+		Warn:         cfg.Warn,
+		AccessLog:    cfg.AccessLog,
+		Log:          cfg.Log,
+		DialExternal: s.externals.dial,
+		Changed:      func() { signal(s.restarted) },
+	}
 	return s
 }
 
-// Ready is closed once the first objects are in force.
+// Ready is closed once the first objects have been applied.
 func (s *Sites) Ready() <-chan struct{} { return s.ready }
 
-// Serves waits for the process of sites, and reports whether it has all changes. It is true on a node without sites.
+// Serves waits for the site process, and reports whether it has applied all changes. It is true on a node without sites.
 func (s *Sites) Serves(ctx context.Context) bool { return s.process.flush(ctx) }
 
-// Run serves until ctx ends. Then it takes the node out of the statuses, stops accepting, and finishes open requests.
+// Run serves until ctx is done. Then it removes the node from the status of Ingresses and Gateways, stops accepting
+// connections, and finishes the requests in flight.
 func (s *Sites) Run(ctx context.Context) {
 	defer s.stop()
 	batches := make(chan feed.Batch, 16)
@@ -113,10 +124,10 @@ func (s *Sites) Run(ctx context.Context) {
 	for {
 		select {
 		case b := <-batches:
-			changed := s.take(b)
+			changed := s.applyBatch(b)
 			for len(batches) > 0 {
 				b = <-batches
-				changed = s.take(b) || changed
+				changed = s.applyBatch(b) || changed
 			}
 			if changed && !s.update(ctx) {
 				continue
@@ -133,7 +144,7 @@ func (s *Sites) Run(ctx context.Context) {
 			}
 		case entries := <-s.services:
 			s.dataPath.endpoints.update(entries)
-			if s.ports.noteServices(entries) {
+			if s.ports.updateServices(entries) {
 				s.reporter.set(s.ports.sync())
 			}
 		case <-s.externals.changed:
@@ -150,23 +161,25 @@ func (s *Sites) Run(ctx context.Context) {
 	}
 }
 
-// confirm tells the leader a revision only if the process has it, and with it the open ACME challenges.
+// confirm publishes a revision once the process has applied it. The leader relies on this to know that the node answers the
+// ACME challenges of that revision.
 func (s *Sites) confirm(ctx context.Context, revision uint64) {
 	if s.process.flush(ctx) {
 		s.progress.set(revision)
 	}
 }
 
-func (s *Sites) take(b feed.Batch) (changed bool) {
+func (s *Sites) applyBatch(b feed.Batch) (changed bool) {
 	s.objects.Apply(b)
 	return b.Replace || len(b.Changes) > 0
 }
 
-// update puts the objects into force, and reports whether it could.
+// update translates the objects and applies the new table. It returns false if ctx is done before the first table can be
+// applied.
 func (s *Sites) update(ctx context.Context) bool {
 	settings, err := feed.ParseSettings(feed.Get[corev1.ConfigMap](&s.objects, "configmaps", feed.SettingsNamespace, feed.SettingsName))
 	if err != nil {
-		s.cfg.Log.Warn("some settings of sites are ignored", "error", err)
+		s.cfg.Log.Warn("ignoring invalid settings in the holt-sites ConfigMap", "error", err)
 	}
 	in := &input{objects: &s.objects, settings: settings}
 	table := &routing.Table{}
@@ -182,7 +195,8 @@ func (s *Sites) update(ctx context.Context) bool {
 	}
 	s.ports.want(table)
 	report := s.ports.sync()
-	s.process.flush(ctx) // an open port must have its routes, and a closed port must be free
+	// Flush before reporting, so that a port reported as open has its routes, and one reported as closed is free.
+	s.process.flush(ctx)
 	s.reporter.set(report)
 	if len(table.Listeners) == 0 {
 		s.process.stop()
@@ -190,8 +204,8 @@ func (s *Sites) update(ctx context.Context) bool {
 	return true
 }
 
-// start makes the data path. It waits for all Services and pods, so that no request fails for lack of endpoints, and no
-// port is taken from its user.
+// start creates the data path. It first waits for all Services and pods, so that no request fails for lack of endpoints and
+// no port is taken from a load balancer or a pod. It returns false if ctx is done.
 func (s *Sites) start(ctx context.Context) bool {
 	s.wg.Go(func() { s.cfg.TuneMemory(ctx) })
 	s.wg.Go(func() {
@@ -199,7 +213,7 @@ func (s *Sites) start(ctx context.Context) bool {
 	})
 	select {
 	case entries := <-s.services:
-		s.ports.noteServices(entries)
+		s.ports.updateServices(entries)
 	case <-ctx.Done():
 	}
 	for _, synced := range s.cfg.Synced {

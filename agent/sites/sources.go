@@ -47,7 +47,8 @@ func ingressSource() source {
 				r.Named[i].Certificates = r.HTTPS.Certificates
 			}
 		}
-		// Among listeners of one name the first decides about client certificates. This order drops no such check.
+		// If several listeners have the same name, the first one decides whether client certificates are required. The
+		// named listeners come first, so that no such check is lost.
 		t.Listeners = slices.Concat(r.Named, t.Listeners, []routing.Listener{r.HTTP, r.HTTPS})
 	}
 }

@@ -12,23 +12,26 @@ import (
 // It has 16 bits, so it also exists on a machine that is a container itself.
 const User = 65521
 
-// Enter confines this process, which must run as root. The process is killed when its parent's thread ends.
+// Enter confines this process, which must run as root. The process is killed when its parent's thread exits.
 func Enter() error {
 	if err := emptyRoot(); err != nil {
-		return fmt.Errorf("change to an empty root folder: %w", err)
+		return fmt.Errorf("change to an empty root directory: %w", err)
 	}
 	if err := changeUser(); err != nil {
 		return fmt.Errorf("change to the user %d: %w", User, err)
 	}
-	// A change of the user resets both settings. A process that is not dumpable cannot be traced by its own user.
-	if err := errors.Join(unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0),
-		unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)); err != nil {
-		return fmt.Errorf("prctl: %w", err)
+	// Changing the user resets both of these settings, so they must come after it. A process that is not dumpable cannot be
+	// traced by its own user.
+	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
+		return fmt.Errorf("make the process non-dumpable: %w", err)
+	}
+	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
+		return fmt.Errorf("set the parent death signal: %w", err)
 	}
 	return FilterCalls()
 }
 
-// emptyRoot uses a file system that is mounted nowhere, so no path leads out of it.
+// emptyRoot changes the root to an empty file system that is not mounted anywhere, so no path leads out of it.
 func emptyRoot() error {
 	tmpfs, err := unix.Fsopen("tmpfs", unix.FSOPEN_CLOEXEC)
 	if err != nil {
@@ -49,10 +52,16 @@ func emptyRoot() error {
 	return unix.Chroot(".")
 }
 
-// changeUser uses the package syscall, which changes all threads. The kernel then clears their capabilities.
+// changeUser switches to User. It uses package syscall, which changes all threads, and the kernel then clears their
+// capabilities.
 func changeUser() error {
-	err := errors.Join(syscall.Setgroups(nil), syscall.Setresgid(User, User, User), syscall.Setresuid(User, User, User))
-	if err != nil {
+	if err := syscall.Setgroups(nil); err != nil {
+		return err
+	}
+	if err := syscall.Setresgid(User, User, User); err != nil {
+		return err
+	}
+	if err := syscall.Setresuid(User, User, User); err != nil {
 		return err
 	}
 	var sets [2]unix.CapUserData
@@ -60,7 +69,7 @@ func changeUser() error {
 		return err
 	}
 	if sets[0].Permitted|sets[1].Permitted != 0 {
-		return errors.New("the capabilities stay; start holt without SecureBits")
+		return errors.New("the process kept its capabilities; start holt without SecureBits")
 	}
 	return nil
 }

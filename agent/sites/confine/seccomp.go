@@ -26,7 +26,8 @@ var allowed = []uint32{
 	unix.SYS_BRK, unix.SYS_RSEQ, unix.SYS_SET_ROBUST_LIST, unix.SYS_CLOCK_NANOSLEEP,
 }
 
-// argument holds if the masked low half of an argument has the value. The kernel ignores the high halves of these arguments.
+// argument is a condition on a system call's argument: its low 32 bits, after masking, must equal value. The kernel ignores
+// the high 32 bits of the arguments that are checked here.
 type argument struct{ index, mask, value uint32 }
 
 func equals(index, value uint32) argument { return argument{index, ^uint32(0), value} }
@@ -58,7 +59,8 @@ func rules() []rule {
 
 var architectures = map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}
 
-// program answers other calls with ENOSYS. Go and the C library then do without a call that a later version of them tries.
+// program returns the seccomp filter. Calls that are not allowed fail with ENOSYS, so that a later version of Go or the C
+// library falls back when it tries a new call.
 func program(arch uint32) []bpf.Instruction {
 	skipUnless := func(value uint32, skip int) bpf.Instruction {
 		return bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipFalse: uint8(skip)}

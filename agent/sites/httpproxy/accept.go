@@ -20,12 +20,13 @@ import (
 
 const acmeProtocol = "acme-tls/1"
 
-// acceptPause follows a failed accept, as when no file descriptor is left.
-const acceptPause = 50 * time.Millisecond
+// acceptRetryDelay is the delay after repeated accept failures, such as when no file descriptor is left.
+const acceptRetryDelay = 50 * time.Millisecond
 
 // Accept passes the connections of l to serve, which must return at once. It returns when l is closed.
 func Accept(l net.Listener, serve func(net.Conn), log *slog.Logger) {
-	for failing := false; ; {
+	failing := false
+	for {
 		conn, err := l.Accept()
 		switch {
 		case err == nil:
@@ -33,9 +34,9 @@ func Accept(l net.Listener, serve func(net.Conn), log *slog.Logger) {
 		case errors.Is(err, net.ErrClosed):
 			return
 		case !failing:
-			log.Warn("a site's connection cannot be accepted; it is tried again", "error", err)
+			log.Warn("cannot accept a client connection; will retry", "error", err)
 		default:
-			time.Sleep(acceptPause)
+			time.Sleep(acceptRetryDelay)
 		}
 		failing = err != nil
 	}
@@ -44,8 +45,10 @@ func Accept(l net.Listener, serve func(net.Conn), log *slog.Logger) {
 // ServeConn takes a connection over and returns at once. local selects the table's listeners.
 func (p *Proxy) ServeConn(conn net.Conn, local netip.AddrPort) {
 	c := &clientConn{
-		Conn: conn, clients: p.clients,
-		local: netip.AddrPortFrom(plainAddr(local.Addr()), local.Port()), peer: plainAddr(addrPort(conn.RemoteAddr()).Addr()),
+		Conn:    conn,
+		clients: p.clients,
+		local:   netip.AddrPortFrom(plainAddr(local.Addr()), local.Port()),
+		peer:    plainAddr(addrPort(conn.RemoteAddr()).Addr()),
 	}
 	if !p.clients.add(c) {
 		conn.Close()
@@ -53,7 +56,7 @@ func (p *Proxy) ServeConn(conn net.Conn, local netip.AddrPort) {
 	}
 	go func() {
 		if err := p.dispatch(c); err != nil {
-			p.config.Log.Debug("a site's connection is refused", "client", c.peer, "error", err)
+			p.config.Log.Debug("rejected a client connection", "client", c.peer, "error", err)
 			c.Close()
 		}
 	}()
@@ -64,7 +67,7 @@ func addrPort(addr net.Addr) netip.AddrPort {
 	return tcp.AddrPort()
 }
 
-// plainAddr returns the form of an address that prefixes can contain.
+// plainAddr strips the IPv4-in-IPv6 mapping and the zone, because netip.Prefix.Contains never matches with either.
 func plainAddr(addr netip.Addr) netip.Addr { return addr.Unmap().WithZone("") }
 
 func inRanges(ranges []netip.Prefix, addr netip.Addr) bool {
@@ -143,7 +146,7 @@ var cipherSuites = []uint16{
 	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 }
 
-// configForClient selects the listener, and notes its settings in the connection.
+// configForClient selects the listener, and records its settings in the connection.
 func (p *Proxy) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if cert := p.challengeCertificate(hello); cert != nil {
 		return &tls.Config{Certificates: []tls.Certificate{*cert}, NextProtos: []string{acmeProtocol}, SessionTicketsDisabled: true}, nil
@@ -151,7 +154,7 @@ func (p *Proxy) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 	c := hello.Conn.(*clientConn)
 	c.serverName = strings.ToLower(hello.ServerName)
 	l := p.table.Load().port(c.local).listener(c.serverName)
-	if l == nil || l.protocol != routing.HTTPS && l.protocol != routing.TLSTerminate {
+	if l == nil || (l.protocol != routing.HTTPS && l.protocol != routing.TLSTerminate) {
 		return &tls.Config{SessionTicketsDisabled: true}, nil // without certificates the alert is "unrecognized name"
 	}
 	cert, err := p.certificates.choose(hello, l, c.serverName)
@@ -165,7 +168,7 @@ func (p *Proxy) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 		config.NextProtos = []string{"h2", "http/1.1", "http/1.0"}
 	}
 	if l.clientAuth != nil {
-		// A ticket of another listener must not replace the check.
+		// Disable session tickets, or a client could skip the check by resuming a session from another listener.
 		config.ClientAuth = tls.RequireAndVerifyClientCert
 		config.ClientCAs = l.clientCAs
 		config.SessionTicketsDisabled = true
@@ -179,12 +182,14 @@ func (p *Proxy) configForClient(hello *tls.ClientHelloInfo) (*tls.Config, error)
 // peekHello returns the ClientHello, or nil, and leaves its bytes to be read again.
 func peekHello(c *clientConn) (hello *tls.ClientHelloInfo) {
 	var seen bytes.Buffer
-	tls.Server(readOnlyConn{c, io.TeeReader(io.LimitReader(c, httpserver.MaxHeaderBytes), &seen)}, &tls.Config{
+	recorder := io.TeeReader(io.LimitReader(c, httpserver.MaxHeaderBytes), &seen)
+	config := &tls.Config{
 		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 			hello = h
-			return nil, io.EOF
+			return nil, io.EOF // abort the handshake
 		},
-	}).Handshake()
+	}
+	tls.Server(readOnlyConn{c, recorder}, config).Handshake()
 	c.unread = append(seen.Bytes(), c.unread...)
 	return hello
 }

@@ -15,7 +15,7 @@ import (
 // maxPendingLog bounds the lines that wait for a slow writer. Further lines are dropped and counted.
 const maxPendingLog = 1 << 20
 
-// logEntry has the names of nginx's variables.
+// logEntry is one line of the access log. Its JSON keys are the names of nginx's variables.
 type logEntry struct {
 	Time         time.Time `json:"time"`
 	Client       string    `json:"remote_addr"`
@@ -40,9 +40,20 @@ type logEntry struct {
 
 func newLogEntry(r *request, end time.Time) *logEntry {
 	e := &logEntry{
-		Time: end, Client: r.origin.text, User: r.user, Host: r.in.Host, Method: r.in.Method, Target: r.in.RequestURI, Protocol: r.in.Proto,
-		Status: r.status, Sent: r.sent, Received: requestSize(r), Seconds: end.Sub(r.start).Seconds(),
-		Referer: r.in.Referer(), UserAgent: r.in.UserAgent(), ID: r.id,
+		Time:      end,
+		Client:    r.origin.text,
+		User:      r.user,
+		Host:      r.in.Host,
+		Method:    r.in.Method,
+		Target:    r.in.RequestURI,
+		Protocol:  r.in.Proto,
+		Status:    r.status,
+		Sent:      r.sent,
+		Received:  requestSize(r),
+		Seconds:   end.Sub(r.start).Seconds(),
+		Referer:   r.in.Referer(),
+		UserAgent: r.in.UserAgent(),
+		ID:        r.id,
 	}
 	if r.route != nil {
 		e.Namespace = r.route.rule.spec.Source.Namespace
@@ -59,7 +70,7 @@ func newLogEntry(r *request, end time.Time) *logEntry {
 	return e
 }
 
-// logFormat returns a line without its end.
+// logFormat returns a line without the newline.
 type logFormat func(*logEntry) []byte
 
 func logFormatNamed(name string) (logFormat, error) {
@@ -73,7 +84,7 @@ func logFormatNamed(name string) (logFormat, error) {
 	case "json":
 		return (*logEntry).json, nil
 	}
-	return nil, fmt.Errorf("the access log has no format %q; use combined, common, ingress-nginx or json", name)
+	return nil, fmt.Errorf("unknown access log format %q; use combined, common, ingress-nginx or json", name)
 }
 
 func (e *logEntry) common() []byte {

@@ -19,11 +19,12 @@ import (
 	"github.com/holt-project/holt/internal/httpserver"
 )
 
-// sideTimeout bounds the requests for authentication, error pages and mirrors.
-const sideTimeout = 30 * time.Second
+// subrequestTimeout bounds the requests for authentication, error pages and mirrors.
+const subrequestTimeout = 30 * time.Second
 
-// decorate applies the rule to the headers of any answer, whose status is r.status.
-func (r *request) decorate(h http.Header) {
+// editResponseHeaders applies the rule's filters, snippets and sticky session to the headers of any response. r.status must
+// be set first.
+func (r *request) editResponseHeaders(h http.Header) {
 	for _, f := range r.filters {
 		if f != nil {
 			f.applyToAnswer(r, h)
@@ -44,18 +45,18 @@ func (r *request) ownHeader() http.Header {
 	return r.header
 }
 
-// Write sends a part of the answer's body.
+// Write sends a part of the response body.
 func (r *request) Write(p []byte) (int, error) {
 	n, err := r.w.Write(p)
 	r.sent += int64(n)
 	return n, err
 }
 
-// writeText sends an answer of the proxy itself.
+// writeText sends a response that the proxy generates itself.
 func (r *request) writeText(status int, text string) {
 	h := r.ownHeader()
 	r.status = status
-	r.decorate(h)
+	r.editResponseHeaders(h)
 	if text != "" {
 		h.Set("Content-Type", "text/plain; charset=utf-8")
 		h.Set("X-Content-Type-Options", "nosniff")
@@ -66,8 +67,9 @@ func (r *request) writeText(status int, text string) {
 	r.w.End(nil)
 }
 
-// refuse sends an error in the form that the client and the rule want. The reason holds no text of the request.
-func (r *request) refuse(status int, reason string) {
+// reject sends an error response: a gRPC status, the rule's error page or plain text. The reason must not contain any text
+// from the request.
+func (r *request) reject(status int, reason string) {
 	if r.isGRPC() {
 		h := r.ownHeader()
 		h.Set("Content-Type", "application/grpc")
@@ -98,7 +100,7 @@ func grpcStatus(status int) string {
 	return "14" // UNAVAILABLE
 }
 
-// serveErrorPage reports whether it has answered with the rule's page for a status.
+// serveErrorPage sends the rule's error page for a status. It returns false if there is none or it cannot be fetched.
 func (r *request) serveErrorPage(status int) bool {
 	if r.route == nil {
 		return false
@@ -115,11 +117,11 @@ func (r *request) serveErrorPage(status int) bool {
 		o.add("X-Service-Name", escapePath(r.backend.spec.Endpoints.Service))
 		o.add("X-Service-Port", escapePath(r.backend.spec.Endpoints.Port))
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, sideTimeout)
+	ctx, cancel := context.WithTimeout(r.ctx, subrequestTimeout)
 	defer cancel()
 	page, _, err := r.proxy.endpoints.send(ctx, rule.errorPages, o, nil)
 	if err != nil {
-		r.proxy.warn("a site's error page is missing", rule.spec.Source, err)
+		r.proxy.warn("cannot fetch a site's error page", rule.spec.Source, err)
 		return false
 	}
 	defer page.Body.Close()
@@ -128,12 +130,12 @@ func (r *request) serveErrorPage(status int) bool {
 	return true
 }
 
-// takeHeaders turns a backend's headers into those for the client, and sets r.status.
-func (r *request) takeHeaders(answer *http.Response) http.Header {
+// responseHeadersFor turns a backend's headers into those for the client, and sets r.status.
+func (r *request) responseHeadersFor(answer *http.Response) http.Header {
 	h := answer.Header
 	removeConnectionOptions(h)
 	for name := range h {
-		if hopByHop(name) {
+		if isHopByHop(name) {
 			delete(h, name)
 		}
 	}
@@ -144,13 +146,14 @@ func (r *request) takeHeaders(answer *http.Response) http.Header {
 	for name, values := range r.header {
 		h[name] = slices.Concat(values, h[name])
 	}
-	r.decorate(h)
+	r.editResponseHeaders(h)
 	return h
 }
 
-// relay streams an answer. It flushes before it waits for the backend, so a short answer takes a single write.
+// relay streams a response to the client. It flushes only when it is about to wait for the backend, so a short response
+// takes a single write.
 func (r *request) relay(answer *http.Response) {
-	h := r.takeHeaders(answer)
+	h := r.responseHeadersFor(answer)
 	if answer.ContentLength < 0 || len(answer.Trailer) > 0 {
 		delete(h, "Content-Length")
 	}
@@ -171,25 +174,28 @@ func (r *request) relay(answer *http.Response) {
 		r.w.End(nil)
 		return
 	}
-	if body, ok := answer.Body.(*http1Body); answer.ContentLength < 0 && (!ok || body.conn.reader.Buffered() == 0) {
+	body, isHTTP1 := answer.Body.(*http1Body)
+	if answer.ContentLength < 0 && (!isHTTP1 || body.conn.reader.Buffered() == 0) {
 		r.w.Flush()
 	}
 	buffer := buffers.Get().(*[bufferSize]byte)
 	defer buffers.Put(buffer)
 	for {
 		n, readErr := answer.Body.Read(buffer[:])
-		var err error
+		var writeErr error
 		if n > 0 {
-			_, err = out.Write(buffer[:n])
+			_, writeErr = out.Write(buffer[:n])
 		}
-		if err == nil && readErr == io.EOF {
+		if writeErr == nil && readErr == io.EOF {
 			break
 		}
 		if compressor != nil {
 			compressor.Flush()
 		}
-		if cmp.Or(err, r.w.Flush(), readErr) != nil {
-			return // without End, so the client sees that the answer broke off
+		// Flush even if the backend has failed, so that the client gets everything that did arrive.
+		flushErr := r.w.Flush()
+		if writeErr != nil || flushErr != nil || readErr != nil {
+			return // without End, so the client sees that the response is incomplete
 		}
 	}
 	if compressor != nil {
@@ -209,9 +215,9 @@ func (r *request) switchProtocols(answer *http.Response) {
 	backend := answer.Body.(*http1Body).conn
 	backend.expectAcks(false)
 	if backend.unwatch != nil {
-		backend.unwatch() // the request's timeout does not hold for the tunnel
+		backend.unwatch() // the request's timeout does not apply to the tunnel
 	}
-	client, fromClient, err := r.w.(httpserver.Upgrader).Upgrade(protocol, r.takeHeaders(answer))
+	client, fromClient, err := r.w.(httpserver.Upgrader).Upgrade(protocol, r.responseHeadersFor(answer))
 	if err == nil {
 		fromBackend := io.MultiReader(io.LimitReader(backend.reader, int64(backend.reader.Buffered())), backend.conn)
 		r.sent = tunnel(r.proxy.clients.server.Closing(), tunnelEnd{client, fromClient}, tunnelEnd{backend.conn, fromBackend}, r.out.timeouts.Read)

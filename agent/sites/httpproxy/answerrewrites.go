@@ -7,7 +7,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// answerRewrite has its variables replaced.
+// answerRewrite is a routing.AnswerRewrite whose variables have been expanded.
 type answerRewrite struct {
 	part     routing.AnswerPart
 	from, to string
@@ -58,7 +58,7 @@ func (all answerRewrites) apply(r *request, part routing.AnswerPart, value strin
 			rewrite.to = value[:len(value)-len(domain)] + strings.TrimPrefix(rewrite.to, ".")
 		}
 		if rewrite.part == part && matches && r.expanded <= maxExpansion {
-			r.expanded += len(rewrite.to) // an answer may have thousands of cookies
+			r.expanded += len(rewrite.to) // a response may have thousands of cookies
 			return rewrite.to + rest
 		}
 	}

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// watchAfter is how long a request waits before it watches its context. Most answers come sooner and save that cost.
-	// It also keeps a client that resets its streams from closing backend connections at its own speed.
+	// watchAfter is how long a request waits before it starts watching its context. Most responses arrive sooner and avoid
+	// that cost. The delay also keeps a client from closing backend connections as fast as it can reset its streams.
 	watchAfter = 250 * time.Millisecond
 	// probeAfter is the idle time after which a connection is checked even for an idempotent request.
 	probeAfter = 20 * time.Millisecond
@@ -33,7 +33,8 @@ const (
 
 var errHeadTooLarge = errors.New("the backend's headers are too large")
 
-// backendConn is a connection of HTTP/1.1. The request's goroutine writes and reads it; only a streamed body needs another.
+// backendConn is an HTTP/1.1 connection to a backend. The request's goroutine writes and reads it; only a streamed body
+// needs a second goroutine.
 type backendConn struct {
 	conn       net.Conn
 	reader     *bufio.Reader
@@ -44,11 +45,11 @@ type backendConn struct {
 
 	// These fields belong to the current request.
 	ctx         context.Context
-	unwatch     func() bool // set while the end of ctx closes the connection
+	unwatch     func() bool // set while canceling ctx closes the connection
 	readTimeout time.Duration
 	received    int64
 	readLimit   int64
-	readErr     error                     // the first one; after a reset, further reads would report a plain end
+	readErr     error                     // the first one; after a reset, further reads would report a plain EOF
 	written     int                       // by the request's first write
 	uploadEnd   atomic.Pointer[uploadEnd] // nil while the body is streamed
 }
@@ -62,13 +63,18 @@ var noUpload uploadEnd
 
 // roundTripHTTP1 sends a request, and replaces a pooled connection that the backend has closed.
 func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) (*http.Response, error) {
-	for c := e.pool.take(b.tlsID); c != nil; c = e.pool.take(b.tlsID) {
+	for {
+		c := e.pool.take(b.tlsID)
+		if c == nil {
+			break
+		}
 		idle := time.Since(c.idleSince)
 		if idle > e.config.freshFor && !(o.idempotent() && o.body.inMemory()) {
 			c.close() // the new connection takes its place in the pool
 			break
 		}
-		if (o.body != nil || !o.idempotent() || idle > probeAfter) && !c.quiet() {
+		needsProbe := o.body != nil || !o.idempotent() || idle > probeAfter
+		if needsProbe && !c.quiet() {
 			c.close()
 			continue
 		}
@@ -76,7 +82,9 @@ func (e *endpoint) roundTripHTTP1(ctx context.Context, b *backend, o *outbound) 
 		if err == nil {
 			return answer, nil
 		}
-		stale := c.received == 0 && !isTimeout(err) && !isDeadHost(err) && (o.idempotent() || c.undelivered())
+		// The request may go to a new connection if this one was merely stale, and sending it again is harmless.
+		closedWithoutResponse := c.received == 0 && !isTimeout(err) && !isDeadHost(err)
+		stale := closedWithoutResponse && (o.idempotent() || c.undelivered())
 		c.release(false)
 		if !stale || ctx.Err() != nil || o.body.broken() || !o.body.replayable() {
 			return nil, err
@@ -102,7 +110,9 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 	c.received = 0
 	c.readLimit = httpserver.MaxHeaderBytes
 	streamed := o.body != nil && (o.body.length < 0 || !o.body.inMemory())
-	if _, limited := ctx.Deadline(); limited || streamed || c.readTimeout > 0 && c.readTimeout < watchAfter {
+	_, hasDeadline := ctx.Deadline()
+	shortReadTimeout := c.readTimeout > 0 && c.readTimeout < watchAfter
+	if hasDeadline || streamed || shortReadTimeout {
 		c.watch()
 	}
 	buffer := buffers.Get().(*[bufferSize]byte)
@@ -129,11 +139,12 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 		return nil, err
 	}
 	c.readLimit = math.MaxInt64
-	// After a refused upgrade the backend may be in any state.
+	// After a rejected upgrade the backend may be in any state.
 	answer.Body = &http1Body{conn: c, body: answer.Body, keep: !answer.Close && o.upgrade == "", ended: answer.Body == http.NoBody}
 	return answer, nil
 }
 
+// expectAcks turns the timeout for TCP acknowledgments on or off. See setAckTimeout.
 func (c *backendConn) expectAcks(expected bool) {
 	var timeout time.Duration
 	if expected {
@@ -150,13 +161,13 @@ func (c *backendConn) readHead(o *outbound) (*http.Response, error) {
 	if o.method == http.MethodHead {
 		asked = &http.Request{Method: http.MethodHead}
 	}
-	for { // readLimit also bounds the answers of 1xx
+	for { // readLimit also bounds the number of 1xx responses
 		answer, err := http.ReadResponse(c.reader, asked)
 		if err != nil {
 			return nil, err
 		}
 		switch status := answer.StatusCode; {
-		case status >= 200 || status == http.StatusSwitchingProtocols && o.upgrade != "":
+		case status >= 200, status == http.StatusSwitchingProtocols && o.upgrade != "":
 			return answer, nil
 		case status < 100 || status == http.StatusSwitchingProtocols:
 			return nil, fmt.Errorf("the backend answered with the unexpected status %d", status)
@@ -169,7 +180,7 @@ func (c *backendConn) write(p []byte, timeout time.Duration) (int, error) {
 	return c.conn.Write(p)
 }
 
-// upload streams a body while the request's goroutine waits for the answer, which may come early.
+// upload streams a body while the request's goroutine waits for the response, which may come early.
 func (c *backendConn) upload(body *requestBody, timeout time.Duration) {
 	const margin = 8 // for a chunk's size before the data, and for the last chunk after it
 	buffer := buffers.Get().(*[bufferSize]byte)
@@ -195,15 +206,19 @@ func (c *backendConn) upload(body *requestBody, timeout time.Duration) {
 	if readErr == io.EOF {
 		readErr = nil
 	}
-	c.uploadEnd.Store(&uploadEnd{time.Now(), cmp.Or(readErr, writeErr)})
-	if readErr != nil || isTimeout(writeErr) { // after other errors an early answer may wait to be read
+	end := &uploadEnd{at: time.Now(), err: readErr}
+	if readErr == nil {
+		end.err = writeErr
+	}
+	c.uploadEnd.Store(end)
+	if readErr != nil || isTimeout(writeErr) { // after other write errors, an early response may still be waiting to be read
 		c.close()
 	}
 }
 
 func (c *backendConn) watch() { c.unwatch = context.AfterFunc(c.ctx, c.close) }
 
-// Read reads the answer within the read timeout, which does not run during an upload.
+// Read reads the response within the read timeout, which does not run during an upload.
 func (c *backendConn) Read(p []byte) (int, error) {
 	if c.readErr != nil {
 		return 0, c.readErr
@@ -211,7 +226,8 @@ func (c *backendConn) Read(p []byte) (int, error) {
 	if c.received >= c.readLimit {
 		return 0, errHeadTooLarge
 	}
-	for since := time.Now(); ; {
+	since := time.Now()
+	for {
 		var deadline time.Time
 		if c.unwatch == nil {
 			deadline = since.Add(watchAfter)
@@ -230,7 +246,7 @@ func (c *backendConn) Read(p []byte) (int, error) {
 			return 0, err
 		case c.unwatch == nil:
 			c.watch()
-		case end == nil:
+		case end == nil: // the upload is still running
 			since = time.Now()
 		case end.at.After(since):
 			since = end.at
@@ -280,7 +296,8 @@ func (c *backendConn) release(reusable bool) {
 
 func (c *backendConn) close() { withoutTLS(c.conn).Close() }
 
-// http1Body is the body of an answer. Its end releases the connection, so the next request finds it in the pool.
+// http1Body is the body of an HTTP/1.1 response. Reaching its end releases the connection, so the next request finds it in
+// the pool.
 type http1Body struct {
 	conn        *backendConn
 	body        io.Reader

@@ -1,7 +1,6 @@
 package httpproxy
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -19,7 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/httpserver"
 )
 
-// pingAfter is the shortest interval that servers of gRPC allow by default.
+// pingAfter is just above the shortest ping interval that gRPC servers allow by default.
 const pingAfter = 5*time.Minute + 10*time.Second
 
 type transportKey struct {
@@ -39,8 +38,12 @@ func (e *endpoint) newTransport(config *tls.Config, timeout time.Duration) *http
 	protocols.SetHTTP2(config != nil)
 	protocols.SetUnencryptedHTTP2(config == nil)
 	return &http.Transport{
-		Protocols: &protocols, DialContext: dial, DialTLSContext: dial,
-		DisableCompression: true, IdleConnTimeout: backendIdleTimeout, MaxResponseHeaderBytes: httpserver.MaxHeaderBytes,
+		Protocols:              &protocols,
+		DialContext:            dial,
+		DialTLSContext:         dial,
+		DisableCompression:     true,
+		IdleConnTimeout:        backendIdleTimeout,
+		MaxResponseHeaderBytes: httpserver.MaxHeaderBytes,
 		HTTP2: &http.HTTP2Config{
 			SendPingTimeout: pingAfter, WriteByteTimeout: httpserver.StallTimeout,
 			MaxReceiveBufferPerStream: 256 << 10, // the most that a slow client makes the proxy hold
@@ -54,7 +57,7 @@ func (e *endpoint) roundTripHTTP2(ctx context.Context, b *backend, o *outbound) 
 		return nil, err
 	}
 	if !strings.HasPrefix(target.RawPath, "//") { // which would be taken for a host
-		target.Opaque = target.RawPath // or a character such as "|" makes Go escape the decoded path anew
+		target.Opaque = target.RawPath // otherwise a character such as "|" makes Go escape the decoded path again
 	}
 	target.Scheme = "http"
 	target.Host = e.address
@@ -74,7 +77,8 @@ func (e *endpoint) roundTripHTTP2(ctx context.Context, b *backend, o *outbound) 
 	stream.ctx, stream.cancel = context.WithCancelCause(ctx)
 	out := (&http.Request{Method: o.method, URL: target, Host: o.host, Header: header}).WithContext(stream.ctx)
 	if body := o.body; body != nil {
-		out.ContentLength, out.Body = body.length, io.NopCloser(&bodyReader{body: body})
+		out.ContentLength = body.length
+		out.Body = io.NopCloser(&bodyReader{body: body})
 		out.GetBody = func() (io.ReadCloser, error) { // for streams that a backend refuses as it shuts down
 			if !body.replayable() {
 				return nil, errBodyGone
@@ -88,11 +92,14 @@ func (e *endpoint) roundTripHTTP2(ctx context.Context, b *backend, o *outbound) 
 	answer, err := transport.RoundTrip(out)
 	stream.stopTimer()
 	if err != nil {
-		err = cmp.Or(context.Cause(stream.ctx), err)
+		if cause := context.Cause(stream.ctx); cause != nil {
+			err = cause
+		}
 		stream.cancel(nil)
 		return nil, err
 	}
-	stream.body, answer.Body = answer.Body, stream
+	stream.body = answer.Body
+	answer.Body = stream
 	if !o.body.complete() {
 		// The transport does not watch the context while it waits for the client's body.
 		context.AfterFunc(stream.ctx, func() { stream.Close() })
@@ -104,7 +111,7 @@ func (e *endpoint) roundTripHTTP2(ctx context.Context, b *backend, o *outbound) 
 	return answer, nil
 }
 
-// http2Body is the body of an answer. It cancels the stream if neither side sends anything within the read timeout.
+// http2Body is the body of a response. It cancels the stream if neither side sends anything within the read timeout.
 type http2Body struct {
 	body      io.ReadCloser
 	ctx       context.Context
@@ -160,7 +167,7 @@ func (b *http2Body) Read(p []byte) (int, error) {
 	return b.body.Read(p)
 }
 
-// Close cancels first, or it would wait for the client to end its body.
+// Close cancels the stream first, because closing the body would otherwise wait for the client to finish its upload.
 func (b *http2Body) Close() error {
 	b.cancel(nil)
 	b.closeOnce.Do(func() { b.body.Close() })

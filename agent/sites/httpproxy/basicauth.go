@@ -41,18 +41,18 @@ func parseUsers(file []byte) (*users, error) {
 	return u, err
 }
 
-// checkPassword returns false if it has answered.
+// checkPassword reports whether the request may proceed. If not, it has sent the response.
 func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) bool {
 	file := r.proxy.users.get(spec.Users)
 	if file == nil {
-		r.refuse(http.StatusServiceUnavailable, "The route's list of users is missing.")
+		r.reject(http.StatusServiceUnavailable, "The route's list of users is missing.")
 		return false
 	}
 	if name, password, ok := r.in.BasicAuth(); ok && file.decoy != nil && len(password) <= maxPassword {
 		known := file.byName[name]
 		correct, err := cmp.Or(known, file.decoy).verify(ctx, password, r.route.rule.share.hashing, r.proxy.hashing)
 		if err != nil {
-			r.refuse(http.StatusServiceUnavailable, "Too many passwords wait to be checked. Try again.")
+			r.reject(http.StatusServiceUnavailable, "Too many passwords wait to be checked. Try again.")
 			return false
 		}
 		if correct && known != nil {
@@ -62,12 +62,12 @@ func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) boo
 	}
 	realm := strings.ReplaceAll(strings.ReplaceAll(spec.Realm, `\`, `\\`), `"`, `\"`)
 	r.ownHeader().Set("Www-Authenticate", `Basic realm="`+realm+`"`)
-	r.refuse(http.StatusUnauthorized, "")
+	r.reject(http.StatusUnauthorized, "")
 	return false
 }
 
-// verify hashes in the node's turn, so wrong passwords cannot take all processors. It takes the namespace's turn first, so a
-// login waits for at most one hash of each other namespace.
+// verify checks a password. The node computes one hash at a time, so wrong passwords cannot use up all CPUs. A request
+// waits for its namespace's turn before the node's, so a login waits for at most one hash from each other namespace.
 func (u *user) verify(ctx context.Context, password string, namespace, node turn) (correct bool, err error) {
 	digest := sha256.Sum256([]byte(u.hash + password))
 	remembered := func() bool {
@@ -77,9 +77,9 @@ func (u *user) verify(ctx context.Context, password string, namespace, node turn
 	if remembered() {
 		return true, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, turnWait) // for both turns together
+	ctx, cancel := context.WithTimeout(ctx, turnTimeout) // for both turns together
 	defer cancel()
-	waited := namespace.run(ctx, func() {
+	waitErr := namespace.run(ctx, func() {
 		err = node.run(ctx, func() {
 			correct = remembered() || hashMatches(u.hash, password)
 			if correct {
@@ -87,7 +87,10 @@ func (u *user) verify(ctx context.Context, password string, namespace, node turn
 			}
 		})
 	})
-	return correct, cmp.Or(waited, err)
+	if waitErr != nil {
+		return false, waitErr
+	}
+	return correct, err
 }
 
 func hashMatches(hash, password string) bool {

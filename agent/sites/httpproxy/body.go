@@ -13,8 +13,8 @@ import (
 const (
 	bufferSize = 32 << 10
 	maxReplay  = 64 << 10 // a body up to this size is kept, so that it can be sent again
-	// timePerByte is the waiting time that a client earns with each byte of a body, up to httpserver.StallTimeout.
-	timePerByte = 10 * time.Millisecond
+	// creditPerByte is the waiting time that a client earns with each byte of a body, up to httpserver.StallTimeout.
+	creditPerByte = 10 * time.Millisecond
 )
 
 var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
@@ -34,11 +34,11 @@ type requestBody struct {
 	source   httpserver.Body
 
 	received atomic.Int64
-	end      atomic.Pointer[error] // io.EOF, or why the body broke off
+	end      atomic.Pointer[error] // io.EOF, or the error that interrupted the body
 
-	readMu   sync.Mutex
-	kept     []byte // constant once end is set
-	patience time.Duration
+	readMu     sync.Mutex
+	kept       []byte        // constant once end is set
+	readCredit time.Duration // how long the next read may wait for the client
 
 	deadlineMu sync.Mutex
 	finished   bool
@@ -72,8 +72,8 @@ func (b *requestBody) preload() {
 	}
 }
 
-// bufferBody reads a body of unknown length, so that the backend gets a Content-Length. A body that exceeds the rule's or
-// the node's room stays chunked. The caller releases the room after the request.
+// bufferBody reads a body of unknown length into memory, so that the backend gets a Content-Length. A body that exceeds the
+// rule's limit or the node's free buffer space stays chunked. The caller must call release after the request.
 func (r *request) bufferBody(rule *rule) (release func()) {
 	b := r.out.body
 	node := &r.proxy.clients.buffered
@@ -82,7 +82,9 @@ func (r *request) bufferBody(rule *rule) (release func()) {
 	io.CopyN(io.Discard, reader, maxReplay)
 	for b.err() == nil && reader.offset <= rule.spec.BufferBodyBytes {
 		more := min(reader.offset, rule.spec.BufferBodyBytes+1-reader.offset)
-		if exceedsNamespaceShare(namespace.Add(more), r.proxy.clients.maxBuffered-node.Add(more)) {
+		heldByNamespace := namespace.Add(more)
+		freeOnNode := r.proxy.clients.maxBuffered - node.Add(more)
+		if exceedsNamespaceShare(heldByNamespace, freeOnNode) {
 			namespace.Add(-more)
 			node.Add(-more)
 			break
@@ -116,7 +118,7 @@ func (b *requestBody) readAt(p []byte, offset int64) (int, error) {
 	n, err := b.receive(p)
 	total := offset + int64(n)
 	if err == nil && total == b.length {
-		// HTTP/2 ends a body separately. The backend gets the last bytes only when it is sure that no more follow.
+		// HTTP/2 signals the end of a body separately. Hold the last bytes back until it is certain that no more follow.
 		_, err = b.receive(make([]byte, 1))
 		if err == nil {
 			err = errBodyTooLarge
@@ -124,7 +126,7 @@ func (b *requestBody) readAt(p []byte, offset int64) (int, error) {
 	}
 	if b.limit > 0 && total > b.limit {
 		err = errBodyTooLarge
-	} else if b.length >= 0 && (total > b.length || err == io.EOF && total < b.length) {
+	} else if b.length >= 0 && (total > b.length || (err == io.EOF && total < b.length)) {
 		err = io.ErrUnexpectedEOF
 	}
 	if err != nil && err != io.EOF {
@@ -143,16 +145,17 @@ func (b *requestBody) readAt(p []byte, offset int64) (int, error) {
 
 func (b *requestBody) receive(p []byte) (int, error) {
 	start := time.Now()
-	if !b.setDeadline(start.Add(b.patience)) {
+	if !b.setDeadline(start.Add(b.readCredit)) {
 		return 0, errBodyGone
 	}
 	n, err := b.source.Read(p)
-	b.patience = min(b.patience-time.Since(start)+time.Duration(n)*timePerByte, httpserver.StallTimeout)
+	earned := time.Duration(n) * creditPerByte
+	b.readCredit = min(b.readCredit-time.Since(start)+earned, httpserver.StallTimeout)
 	b.setDeadline(time.Time{})
 	return n, err
 }
 
-// setDeadline reports whether the body may still be read.
+// setDeadline sets the read deadline, and reports whether the body may still be read.
 func (b *requestBody) setDeadline(t time.Time) bool {
 	b.deadlineMu.Lock()
 	defer b.deadlineMu.Unlock()
@@ -162,7 +165,7 @@ func (b *requestBody) setDeadline(t time.Time) bool {
 	return !b.finished
 }
 
-// finish ends all reading from the client, which must not outlast the handler.
+// finish stops all reading from the client, which must not outlast the handler.
 func (b *requestBody) finish() {
 	if b.complete() {
 		return

@@ -96,7 +96,7 @@ func (c *certificates) pool(pem string) *x509.CertPool {
 	})
 }
 
-// signInTurn keeps the handshakes of an unusually large key on one processor.
+// signInTurn limits the handshakes with an unusually large key to one CPU per namespace.
 func signInTurn(cert *tls.Certificate, s *share) {
 	if key, ok := cert.PrivateKey.(*rsa.PrivateKey); ok && key.N.BitLen() > routing.UsualRSABits {
 		cert.PrivateKey = slowSigner{key, s}
@@ -109,8 +109,11 @@ type slowSigner struct {
 }
 
 func (s slowSigner) Sign(random io.Reader, digest []byte, opts crypto.SignerOpts) (signature []byte, err error) {
-	waited := s.share.signing.run(context.Background(), func() { signature, err = s.Signer.Sign(random, digest, opts) })
-	return signature, cmp.Or(waited, err)
+	waitErr := s.share.signing.run(context.Background(), func() { signature, err = s.Signer.Sign(random, digest, opts) })
+	if waitErr != nil {
+		return nil, waitErr
+	}
+	return signature, err
 }
 
 // backendTLS returns a client's configuration, and an ID that differs whenever the specs differ.
@@ -132,7 +135,7 @@ func backendTLS(spec *routing.BackendTLS, certs *certificates) (*tls.Config, str
 		config.VerifyConnection = func(s tls.ConnectionState) error { return verifyNames(s.PeerCertificates, config.RootCAs, spec) }
 	}
 	rest := *spec
-	rest.CAs = "" // the pool stands for them, and lives as long as a connection that it has verified
+	rest.CAs = "" // identified by the pool's address, which stays unique while a connection that it verified is alive
 	id := sha256.Sum256(fmt.Appendf(nil, "%#v %p", rest, config.RootCAs))
 	return config, string(id[:])
 }

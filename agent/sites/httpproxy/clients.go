@@ -21,9 +21,9 @@ import (
 const (
 	maxConnections = 50_000
 	maxBuffered    = 128 << 20
-	// connectionMemory is the part of Go's memory limit that one connection stands for.
+	// connectionMemory is the part of Go's memory limit that is budgeted for one connection.
 	connectionMemory = 48 << 10
-	// drainGrace is how long idle connections survive a drain. A request that is already on its way gets an answer.
+	// drainGrace is how long idle connections survive a drain. A request that is already on its way still gets a response.
 	drainGrace = time.Second
 )
 
@@ -33,7 +33,7 @@ type clientConn struct {
 	clients    *clients
 	local      netip.AddrPort // selects the listeners
 	peer       netip.Addr     // from the PROXY header, if there is one
-	usage      *usage         // nil for a trusted proxy, which speaks for many clients
+	usage      *usage         // nil for a trusted proxy, which forwards for many clients
 	peerText   string
 	unread     []byte // is read before the socket
 	secure     bool
@@ -58,7 +58,7 @@ func (c *clientConn) Close() error {
 	return c.Conn.Close()
 }
 
-// usage counts what one client holds. A client is an address of IPv4, or a /64 of IPv6.
+// usage counts what one client holds. A client is an IPv4 address or an IPv6 /64.
 type usage struct {
 	client   netip.Prefix
 	conns    int // guarded by clients.mu
@@ -69,8 +69,8 @@ func clientOf(addr netip.Addr) netip.Prefix {
 	return netip.PrefixFrom(addr, min(addr.BitLen(), 64)).Masked()
 }
 
-// exceedsShare reports whether a client holds more than a quarter of what is free. So a lone client, which may be a NAT,
-// gets a fifth of a limit. A new client always gets a free place.
+// exceedsShare reports whether a client holds more than a quarter of what is still free. A single client, which may be a
+// NAT, can therefore use a fifth of a limit, and a new client is admitted as long as anything is free.
 func exceedsShare[N int | int64](held, free N) bool { return held > free/4 }
 
 // clients holds the connections, and limits them and their requests.
@@ -80,7 +80,7 @@ type clients struct {
 	inFlight    atomic.Int64
 	maxBuffered int64 // bytes of bodies, beyond maxReplay of each
 	buffered    atomic.Int64
-	overShare   atomic.Uint64 // connections that assign has refused
+	overShare   atomic.Uint64 // connections that assign has rejected
 	drained     chan struct{} // gets a value when the last connection ends
 
 	mu                sync.Mutex
@@ -99,8 +99,10 @@ func newClients(log *slog.Logger) *clients {
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
 		c.limit = int(min(maxConnections, files.Cur/4)) // backends need descriptors too
 	}
-	c.limit = int(min(int64(c.limit), debug.SetMemoryLimit(-1)/connectionMemory))
-	c.maxRequests, c.maxBuffered = 2*int64(c.limit), min(maxBuffered, debug.SetMemoryLimit(-1)/8)
+	memoryLimit := debug.SetMemoryLimit(-1) // a negative value only reads the limit
+	c.limit = int(min(int64(c.limit), memoryLimit/connectionMemory))
+	c.maxRequests = 2 * int64(c.limit)
+	c.maxBuffered = min(maxBuffered, memoryLimit/8)
 	return c
 }
 
@@ -135,7 +137,7 @@ func (c *clients) assign(conn *clientConn) bool {
 	return true
 }
 
-// beginRequest counts a request until endRequest. It returns the status that refuses the request, or zero.
+// beginRequest counts a request until endRequest. It returns the status with which to reject the request, or zero.
 func (c *clients) beginRequest(conn *clientConn) (status int, reason string) {
 	free := c.maxRequests - c.inFlight.Add(1)
 	held := int64(0)
@@ -182,9 +184,13 @@ func (c *clients) counts() (open int, accepted, handled uint64) {
 	return len(c.conns), c.accepted, c.handled
 }
 
-// wait returns when no connection is open, or ctx ends.
+// wait returns when no connection is open, or ctx is done.
 func (c *clients) wait(ctx context.Context) {
-	for open, _, _ := c.counts(); open > 0 && ctx.Err() == nil; open, _, _ = c.counts() {
+	for {
+		open, _, _ := c.counts()
+		if open == 0 || ctx.Err() != nil {
+			return
+		}
 		select {
 		case <-c.drained:
 		case <-ctx.Done():

@@ -13,7 +13,7 @@ import (
 
 const (
 	minCompressed = 256
-	// maxCompressors bounds memory, since each takes about a megabyte. Further answers go out as they are.
+	// maxCompressors bounds memory, since each takes about a megabyte. Further responses are sent uncompressed.
 	maxCompressors = 64
 )
 
@@ -22,10 +22,15 @@ var (
 	busyCompressors atomic.Int64
 )
 
-// startCompression adjusts the headers and returns the writer for the body, or nil if the answer stays as it is.
+// startCompression adjusts the headers and returns the writer for the body, or nil if the response is not compressed.
 func startCompression(r *request, answer *http.Response, h http.Header) *gzip.Writer {
-	if answer.StatusCode != http.StatusOK && answer.StatusCode < 400 || answer.ContentLength >= 0 && answer.ContentLength < minCompressed ||
-		h["Content-Encoding"] != nil || !compressible(first(h, "Content-Type")) || httpguts.HeaderValuesContainsToken(h["Cache-Control"], "no-transform") {
+	compressibleStatus := answer.StatusCode == http.StatusOK || answer.StatusCode >= 400
+	tooShort := answer.ContentLength >= 0 && answer.ContentLength < minCompressed
+	alreadyEncoded := h["Content-Encoding"] != nil
+	if !compressibleStatus || tooShort || alreadyEncoded {
+		return nil
+	}
+	if !compressible(first(h, "Content-Type")) || httpguts.HeaderValuesContainsToken(h["Cache-Control"], "no-transform") {
 		return nil
 	}
 	addVary(h, "Accept-Encoding")
@@ -33,7 +38,9 @@ func startCompression(r *request, answer *http.Response, h http.Header) *gzip.Wr
 		return nil
 	}
 	share := r.route.rule.share
-	if exceedsNamespaceShare(share.compressors.Add(1)-1, maxCompressors-busyCompressors.Add(1)) {
+	heldByNamespace := share.compressors.Add(1) - 1
+	free := maxCompressors - busyCompressors.Add(1)
+	if exceedsNamespaceShare(heldByNamespace, free) {
 		share.compressors.Add(-1)
 		busyCompressors.Add(-1)
 		return nil

@@ -14,7 +14,8 @@ func isPreflight(in *http.Request) bool {
 	return in.Method == http.MethodOptions && in.Header["Origin"] != nil && in.Header["Access-Control-Request-Method"] != nil
 }
 
-// answerPreflight reports whether it has answered. The headers come from addCORS, as for every answer.
+// answerPreflight responds to a CORS preflight request, and reports whether it did. addCORS adds the headers, as it does
+// for every response.
 func answerPreflight(r *request, spec *routing.CORS) bool {
 	if spec == nil || !isPreflight(r.in) {
 		return false

@@ -6,8 +6,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
-// overloadMatching bounds the work of regular expressions for a request that an overloaded node refuses.
-const overloadMatching = quickMatching / 64
+// overloadMatching bounds the work of regular expressions for a request that an overloaded node rejects.
+const overloadMatching = maxUnqueuedMatching / 64
 
 // Counters yields the requests of each route of the table. Requests that match no route are left out.
 func (p *Proxy) Counters() iter.Seq[nodestats.Counter] {

@@ -18,20 +18,21 @@ const (
 	smallMessage = 16 << 10
 )
 
-// isDeadHost reports whether the kernel has given a connection up. An earlier ICMP error replaces ETIMEDOUT.
+// isDeadHost reports whether the kernel has given up on a connection. If an ICMP error arrived earlier, the kernel reports
+// that instead of ETIMEDOUT.
 func isDeadHost(err error) bool {
 	return errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
-// probeHost makes the kernel notice a machine that dies while it owes an answer.
+// probeHost turns on TCP keepalives, so that the kernel notices if a backend's machine dies before it responds.
 func probeHost(conn net.Conn) {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: ackTimeout / 2, Interval: ackTimeout / 10, Count: 5})
 	}
 }
 
-// setAckTimeout bounds the wait for acknowledgements. Zero lifts the bound. Linux applies it to a full receive buffer
-// too, so it must be lifted while a live backend may pause its reading.
+// setAckTimeout limits how long sent data may go unacknowledged, where zero means no limit. Linux also applies the limit
+// when the peer's receive buffer is full, so it must be off whenever a healthy backend may stop reading for a while.
 func setAckTimeout(conn net.Conn, timeout time.Duration) {
 	control(conn, func(fd int) {
 		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(timeout.Milliseconds()))

@@ -20,9 +20,9 @@ import (
 
 const (
 	connectTimeout = 5 * time.Second
-	avoidFor       = 5 * time.Second // an endpoint that could not be reached is the last choice for this long
+	avoidDuration  = 5 * time.Second // an endpoint that could not be reached is the last choice for this long
 	maxExternals   = 1024            // external names with pooled connections
-	// externalLifetime is how long the connections to an external name are used. Only a new connection is checked.
+	// externalLifetime is how long the connections to an external name are used. The agent checks only new connections.
 	externalLifetime = time.Minute
 )
 
@@ -35,7 +35,7 @@ type endpoints struct {
 	services registry[routing.EndpointsKey, *service]
 	shares   shares
 
-	mu        sync.Mutex // also serialises changes of services
+	mu        sync.Mutex // also serializes changes of services
 	externals map[externalKey]*endpoint
 	retired   map[routing.EndpointsKey]*time.Timer
 }
@@ -74,12 +74,13 @@ func (s *endpoints) set(key routing.EndpointsKey, addrs []netip.AddrPort) {
 	s.setLocked(key, addrs)
 }
 
-// retire removes a key later. A request of an older table may still wait for its authentication or its body.
+// retire removes a key after a delay, because a request that matched an older table may still be waiting for its
+// authentication or its body.
 func (s *endpoints) retire(key routing.EndpointsKey) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if current := s.services.get(key); current != nil && s.retired[key] == nil {
-		s.retired[key] = time.AfterFunc(sideTimeout, func() {
+		s.retired[key] = time.AfterFunc(subrequestTimeout, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.services.get(key) == current {
@@ -161,7 +162,9 @@ func (s *endpoints) external(key externalKey) *endpoint {
 		s.forgetExternals()
 	}
 	e := s.newEndpoint(key.address, netip.AddrPort{}, routing.EndpointsKey{Namespace: key.namespace})
-	e.namespace, e.expires, s.externals[key] = key.namespace, time.Now().Add(externalLifetime), e
+	e.namespace = key.namespace
+	e.expires = time.Now().Add(externalLifetime)
+	s.externals[key] = e
 	return e
 }
 
@@ -235,17 +238,18 @@ func (s *endpoints) byHash(b *routing.Backend, key string) *endpoint {
 	return reachable
 }
 
-func (e *endpoint) avoid() { e.retryAt.Store(time.Now().Add(avoidFor).UnixNano()) }
+func (e *endpoint) avoid() { e.retryAt.Store(time.Now().Add(avoidDuration).UnixNano()) }
 
-// worthTrying lets one request in each period through to an endpoint that could not be reached.
+// worthTrying reports whether a request should go to the endpoint. If the endpoint was unreachable, it lets one request
+// through in each avoidDuration.
 func (e *endpoint) worthTrying() bool {
 	at := e.retryAt.Load()
 	if at == 0 {
 		return true
 	}
 	now := time.Now().UnixNano()
-	clockStepped := at > now+int64(avoidFor)
-	return (now >= at || clockStepped) && e.retryAt.CompareAndSwap(at, now+int64(avoidFor))
+	clockStepped := at > now+int64(avoidDuration)
+	return (now >= at || clockStepped) && e.retryAt.CompareAndSwap(at, now+int64(avoidDuration))
 }
 
 // connectError means that the endpoint got no part of the request.

@@ -18,9 +18,9 @@ import (
 
 var errAuthFailed = errors.New("the external authentication failed")
 
-// checkExternally returns false if it has answered.
+// checkExternally asks the authentication server whether the request may proceed. If not, it has sent the response.
 func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth) bool {
-	ctx, cancel := context.WithTimeout(ctx, sideTimeout)
+	ctx, cancel := context.WithTimeout(ctx, subrequestTimeout)
 	defer cancel()
 	original := r.origin.scheme + "://" + r.in.Host + r.target()
 	answer, err := askAuthServer(ctx, r, spec, original)
@@ -34,21 +34,22 @@ func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth
 	case status < 300:
 		for _, name := range spec.ResponseHeaders {
 			name = http.CanonicalHeaderKey(name)
-			if !framing(name) && name != "Host" {
+			if !isFramingHeader(name) && name != "Host" {
 				r.out.remove(name)
 				for _, value := range answer.Header[name] {
 					r.out.add(name, value)
 				}
 			}
 		}
-		// a renewed session
 		r.authHeader = answer.Header
-		h["Set-Cookie"] = answer.Header["Set-Cookie"]
+		h["Set-Cookie"] = answer.Header["Set-Cookie"] // the server may have renewed the session
 		return true
 	case status == http.StatusUnauthorized && spec.SignIn != "":
 		location := expand(r, spec.SignIn)
 		parameter := cmp.Or(spec.SignInParameter, "rd") + "="
-		if template := string(spec.SignIn); !strings.Contains(template, "?"+parameter) && !strings.Contains(template, "&"+parameter) {
+		template := string(spec.SignIn)
+		hasParameter := strings.Contains(template, "?"+parameter) || strings.Contains(template, "&"+parameter)
+		if !hasParameter {
 			location = withParameters(location, parameter+url.QueryEscape(original))
 		}
 		h["Location"] = []string{location}
@@ -58,9 +59,9 @@ func checkExternally(ctx context.Context, r *request, spec *routing.ExternalAuth
 		r.relay(answer)
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		h["Www-Authenticate"] = answer.Header["Www-Authenticate"]
-		r.refuse(status, "")
+		r.reject(status, "")
 	default:
-		r.fail(fmt.Errorf("%w: its server answered %d", errAuthFailed, status))
+		r.fail(fmt.Errorf("%w: the authentication server returned %d", errAuthFailed, status))
 	}
 	return false
 }
@@ -76,7 +77,9 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 		if err != nil {
 			return nil, err
 		}
-		o.method, o.host, o.target = cmp.Or(spec.Method, http.MethodGet), u.Host, u.RequestURI()
+		o.method = cmp.Or(spec.Method, http.MethodGet)
+		o.host = u.Host
+		o.target = u.RequestURI()
 		if spec.Backend == nil {
 			address := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), strconv.Itoa(int(usualPort(u.Scheme)))))
 			b = &backend{spec: b.spec, external: externalKey{r.route.rule.spec.Source.Namespace, address}}
@@ -98,7 +101,7 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 	o.set("X-Forwarded-Method", r.in.Method)
 	o.set("X-Auth-Request-Redirect", r.target())
 	if !o.edit(r, spec.Edits) {
-		return nil, errors.New("the headers for its server are not valid")
+		return nil, errors.New("the headers for the authentication server are not valid")
 	}
 	if body := r.out.body; body != nil && spec.MaxBodyBytes > 0 {
 		body.preload()
@@ -118,8 +121,8 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 // the exact name of the route's host.
 func authURL(r *request, spec *routing.ExternalAuth) (*url.URL, error) {
 	u, err := url.Parse(expand(r, spec.URL))
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || !validTarget(u.RequestURI()) {
-		return nil, fmt.Errorf("%q is no valid URL of HTTP or HTTPS", spec.URL)
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || !validTarget(u.RequestURI()) {
+		return nil, fmt.Errorf("%q is not a valid HTTP or HTTPS URL", spec.URL)
 	}
 	_, written, _ := strings.Cut(string(spec.URL), "://")
 	if r.route.exact {
@@ -131,7 +134,7 @@ func authURL(r *request, spec *routing.ExternalAuth) (*url.URL, error) {
 		written, _, _ = strings.Cut(written, end)
 	}
 	if name, ok := parseHost(written); !ok || name == "" {
-		return nil, fmt.Errorf("%q has no fixed host; write the name, or give the route a host without a wildcard", spec.URL)
+		return nil, fmt.Errorf("%q has no fixed host; use a literal host name, or give the route a host without a wildcard", spec.URL)
 	}
 	u.Host = written
 	return u, nil

@@ -25,7 +25,7 @@ type headerChanges struct {
 	add    []field
 }
 
-// apply changes the request to the backend. It returns false if it has answered instead.
+// apply changes the request to the backend. It returns false if it has sent a response instead.
 func (f *filters) apply(r *request) bool {
 	if f.spec.Redirect != nil {
 		redirect(r, f.spec.Redirect)
@@ -45,14 +45,14 @@ func (f *filters) apply(r *request) bool {
 	return rewritePath(r, f.spec.RewritePath)
 }
 
-// rewritePath returns false if it has refused the request.
+// rewritePath applies a path rewrite, which may be nil. It returns false if it has rejected the request.
 func rewritePath(r *request, spec *routing.PathRewrite) (ok bool) {
 	if spec == nil {
 		return true
 	}
 	r.out.target, ok = r.path.rewrite(spec, &r.route.rule.matcher, r.query, r.urlVariable)
 	if !ok {
-		r.refuse(http.StatusBadRequest, "The path is not valid after the route's rewrite.")
+		r.reject(http.StatusBadRequest, "The path is not valid after the route's rewrite.")
 	}
 	return ok
 }
@@ -81,11 +81,12 @@ func redirect(r *request, spec *routing.Redirect) {
 		host := cmp.Or(spec.Hostname, r.host)
 		port := r.origin.port
 		if host == "" {
-			r.refuse(http.StatusBadRequest, "The request has no host.")
+			r.reject(http.StatusBadRequest, "The request has no host.")
 			return
 		}
 		if spec.Scheme != "" {
-			scheme, port = spec.Scheme, usualPort(spec.Scheme)
+			scheme = spec.Scheme
+			port = usualPort(spec.Scheme)
 		}
 		port = cmp.Or(spec.Port, port)
 		if port != usualPort(scheme) {
@@ -121,7 +122,7 @@ func mirror(r *request) {
 			go func() {
 				defer func() { <-p.mirrors }()
 				defer share.mirrors.Add(-1)
-				ctx, cancel := context.WithTimeout(p.background, sideTimeout)
+				ctx, cancel := context.WithTimeout(p.background, subrequestTimeout)
 				defer cancel()
 				if answer, _, err := p.endpoints.send(ctx, b, &o, nil); err == nil {
 					discard(answer)

@@ -231,7 +231,8 @@ func TestPostsAvoidTheBackendsIdleTimeout(t *testing.T) {
 			near, far := net.Pipe()
 			go func() {
 				defer far.Close()
-				for idle, reader := time.Now(), bufio.NewReader(far); ; idle = time.Now() {
+				reader := bufio.NewReader(far)
+				for idle := time.Now(); ; idle = time.Now() {
 					if _, err := http.ReadRequest(reader); err != nil || time.Since(idle) >= time.Second {
 						return
 					}

@@ -25,7 +25,7 @@ func originOf(in *http.Request, c *clientConn, trusted []netip.Prefix) origin {
 	if !o.trusted {
 		return o
 	}
-	// Each proxy appends its peer. Entries before the last untrusted address are the client's own words.
+	// Each proxy appends its peer. Entries before the last untrusted address come from the client and may be forged.
 	for _, entry := range slices.Backward(strings.Split(strings.Join(in.Header["X-Forwarded-For"], ","), ",")) {
 		entry = strings.TrimSpace(entry)
 		addr, err := netip.ParseAddr(entry)
@@ -43,7 +43,8 @@ func originOf(in *http.Request, c *clientConn, trusted []netip.Prefix) origin {
 	}
 	o.text = o.addr.String()
 	if scheme := first(in.Header, "X-Forwarded-Proto"); scheme == "http" || scheme == "https" {
-		o.scheme, o.port = scheme, usualPort(scheme)
+		o.scheme = scheme
+		o.port = usualPort(scheme)
 	}
 	if port, err := strconv.ParseUint(first(in.Header, "X-Forwarded-Port"), 10, 16); err == nil {
 		o.port = uint16(port)
@@ -78,7 +79,8 @@ func describesOrigin(name string) bool {
 	return false
 }
 
-// fromProxiesOnly reports whether frameworks take a header for a proxy's word on the scheme, the path or the client's certificate.
+// fromProxiesOnly reports whether web frameworks trust a header to describe the scheme, the path or the client's
+// certificate. Such headers are accepted only from trusted proxies.
 func fromProxiesOnly(name string) bool {
 	switch name {
 	case "X-Forwarded-Scheme", "X-Forwarded-Ssl", "X-Scheme", "X-Forwarded-Prefix", "X-Forwarded-Server", "X-Rewrite-Url":
@@ -92,8 +94,11 @@ func copyRequestHeaders(r *request) {
 	in := r.in.Header
 	out := &r.out
 	for name, values := range in {
-		// CGI turns the header Proxy into the variable HTTP_PROXY.
-		if n := dashed(name); framing(n) || describesOrigin(n) || n == "Host" || n == "Proxy" || !r.origin.trusted && fromProxiesOnly(n) {
+		normalized := cgiName(name)
+		writtenByProxy := isFramingHeader(normalized) || describesOrigin(normalized) || normalized == "Host"
+		forged := !r.origin.trusted && fromProxiesOnly(normalized)
+		// CGI would turn the header Proxy into the environment variable HTTP_PROXY.
+		if writtenByProxy || forged || normalized == "Proxy" {
 			continue
 		}
 		for _, value := range values {

@@ -16,7 +16,7 @@ type limiter struct {
 	mu    sync.Mutex
 	epoch time.Time
 	// When recent is full, it replaces older. So the limiter forgets only clients that have been silent the longest.
-	recent, older map[limitedClient]debts
+	recent, older map[limitedClient]paidOffAt
 	inFlight      map[limitedClient]int // has fewer entries than the node has requests
 }
 
@@ -25,8 +25,9 @@ type limitedClient struct {
 	client [16]byte
 }
 
-// debts are the times since the epoch at which the client's requests are paid off, at the rates for a second and for a minute.
-type debts [2]time.Duration
+// paidOffAt holds the times, measured from the limiter's epoch, at which a client's bucket is empty again: first for the
+// per-second rate, then for the per-minute rate.
+type paidOffAt [2]time.Duration
 
 // admit returns nil if the client exceeds a limit. Otherwise the caller calls done at the end of the request.
 func (l *limiter) admit(spec *routing.Limits, source string, addr netip.Addr) (done func()) {
@@ -38,10 +39,14 @@ func (l *limiter) admit(spec *routing.Limits, source string, addr netip.Addr) (d
 	defer l.mu.Unlock()
 	if l.inFlight == nil {
 		l.epoch = time.Now()
-		l.recent = map[limitedClient]debts{}
+		l.recent = map[limitedClient]paidOffAt{}
 		l.inFlight = map[limitedClient]int{}
 	}
-	if spec.PerSecond+spec.PerMinute > 0 && !l.charge(spec, key) || spec.InFlight > 0 && l.inFlight[key] >= spec.InFlight {
+	limitsRate := spec.PerSecond+spec.PerMinute > 0
+	if limitsRate && !l.charge(spec, key) {
+		return nil
+	}
+	if spec.InFlight > 0 && l.inFlight[key] >= spec.InFlight {
 		return nil
 	}
 	l.inFlight[key]++
@@ -55,14 +60,15 @@ func (l *limiter) admit(spec *routing.Limits, source string, addr netip.Addr) (d
 	}
 }
 
-// charge is nginx's leaky bucket with nodelay. A refused request costs nothing.
+// charge counts a request against the client's rates, and reports whether it is allowed. This is nginx's leaky bucket with
+// nodelay. A rejected request is not counted.
 func (l *limiter) charge(spec *routing.Limits, key limitedClient) bool {
 	owed, known := l.recent[key]
 	if !known {
 		owed = l.older[key]
 		if len(l.recent) >= maxRecentClients {
 			l.older = l.recent
-			l.recent = map[limitedClient]debts{}
+			l.recent = map[limitedClient]paidOffAt{}
 		}
 		l.recent[key] = owed
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// quickMatching is the work that the regular expressions of one request may do outside their namespace's turn: their sizes
-// times the lengths of their inputs.
-const quickMatching = 1 << 20
+// maxUnqueuedMatching is how much regular expression work a request may do before it must wait for its namespace's turn.
+// Work is measured as the size of each expression times the length of its input.
+const maxUnqueuedMatching = 1 << 20
 
 const tooManyMatches = "Too many requests wait for the site's regular expressions. Try again."
 
@@ -32,13 +32,16 @@ type valueMatcher struct {
 
 func compileMatch(spec *routing.Match) matcher {
 	m := matcher{pathType: spec.PathType, path: spec.Path, method: spec.Method}
-	regex := func(wanted bool, text string) *regexp.Regexp {
-		if !wanted {
+	regex := func(isRegex bool, text string) *regexp.Regexp {
+		if !isRegex {
 			return nil
 		}
 		// An encoded line break must not take a path out of a rule that ends with ".*".
 		re, err := regexp.Compile("(?s)" + text)
-		m.never, m.size = m.never || err != nil, m.size+limits.PatternSize(text)
+		if err != nil {
+			m.never = true
+		}
+		m.size += limits.PatternSize(text)
 		return re
 	}
 	values := func(specs []routing.ValueMatch) (out []valueMatcher) {
@@ -47,8 +50,11 @@ func compileMatch(spec *routing.Match) matcher {
 		}
 		return out
 	}
-	m.regex, m.except = regex(spec.PathType == routing.PathRegex, spec.Path), regex(spec.Except != "", spec.Except)
-	m.headers, m.query, m.cookies = values(spec.Headers), values(spec.Query), values(spec.Cookies)
+	m.regex = regex(spec.PathType == routing.PathRegex, spec.Path)
+	m.except = regex(spec.Except != "", spec.Except)
+	m.headers = values(spec.Headers)
+	m.query = values(spec.Query)
+	m.cookies = values(spec.Cookies)
 	for i := range m.headers {
 		m.headers[i].name = http.CanonicalHeaderKey(m.headers[i].name)
 	}
@@ -61,12 +67,13 @@ func compileMatch(spec *routing.Match) matcher {
 	return m
 }
 
-// matchesInTurn returns an error if the namespace's turn did not come.
+// matchesInTurn reports whether the request matches a rule. Expensive matches wait for the namespace's turn, and it returns
+// an error if that wait fails.
 func (r *request) matchesInTurn(candidate *rule) (bool, error) {
 	m := &candidate.matcher
 	if m.size > 0 {
 		r.matching += m.size * m.inputLength(r)
-		if r.matching > quickMatching {
+		if r.matching > maxUnqueuedMatching {
 			var matches bool
 			err := candidate.share.matching.run(r.ctx, func() { matches = m.matches(r) })
 			return matches, err
@@ -90,7 +97,7 @@ func (m *matcher) inputLength(r *request) int {
 }
 
 func (m *matcher) matches(r *request) bool {
-	if m.never || !m.matchesPath(r.path.decoded) || m.method != "" && m.method != r.in.Method {
+	if m.never || !m.matchesPath(r.path.decoded) || (m.method != "" && m.method != r.in.Method) {
 		return false
 	}
 	for _, v := range m.headers {

@@ -90,7 +90,7 @@ func (s *routeStats) observe(r *request, end time.Time) {
 	found.requests++
 	found.received += received
 	found.sent += r.sent
-	if r.status != http.StatusSwitchingProtocols { // the life of a WebSocket is no latency
+	if r.status != http.StatusSwitchingProtocols { // the lifetime of a WebSocket is not a latency
 		found.total.observe(end.Sub(r.start))
 		if r.endpoint != nil {
 			found.atBackend.observe(end.Sub(r.backendStart))
@@ -104,7 +104,8 @@ func (s *routeStats) find(labels seriesLabels) *series {
 			return &s.series[i]
 		}
 	}
-	if coarse := (seriesLabels{method: "OTHER", status: labels.status / 100 * 100}); len(s.series) >= maxSeries && labels != coarse {
+	coarse := seriesLabels{method: "OTHER", status: labels.status / 100 * 100}
+	if len(s.series) >= maxSeries && labels != coarse {
 		return s.find(coarse)
 	}
 	s.series = append(s.series, series{labels: labels})
@@ -123,16 +124,16 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	s.routes(t)
 	s.certificates(t, &p.certificates)
 	open, accepted, handled := p.clients.counts()
-	s.gauge(s.desc("nginx_process_connections", "Open connections of clients.", "state"), float64(open), "active")
-	total := s.desc("nginx_process_connections_total", "Connections of clients; those beyond the limit are not handled.", "state")
+	s.gauge(s.desc("nginx_process_connections", "Open client connections.", "state"), float64(open), "active")
+	total := s.desc("nginx_process_connections_total", "Client connections; those beyond the limit are not handled.", "state")
 	s.counter(total, accepted, "accepted")
 	s.counter(total, handled, "handled")
-	s.counter(s.desc("success", "Routing tables that were put in force."), uint64(t.version))
+	s.counter(s.desc("success", "Routing tables that have been applied."), uint64(t.version))
 	s.gauge(s.desc("config_hash", "Changes with the routing table. Dashboards find the nodes by it."), float64(t.version))
 	s.gauge(s.desc("config_last_reload_successful", "Always 1, because an invalid route fails alone."), 1)
 	s.gauge(s.desc("config_last_reload_successful_timestamp_seconds", "When the routing table changed."), float64(max(t.loaded.Unix(), 0)))
-	s.counter(prometheus.NewDesc("holt_access_log_dropped_lines_total", "Lines that could not be written.", nil, nil), p.accessLog.dropped.Load())
-	s.counter(prometheus.NewDesc("holt_sites_client_connections_refused_total", "Connections beyond one client's share.", nil, nil), p.clients.overShare.Load())
+	s.counter(prometheus.NewDesc("holt_access_log_dropped_lines_total", "Access log lines that could not be written.", nil, nil), p.accessLog.dropped.Load())
+	s.counter(prometheus.NewDesc("holt_sites_client_connections_refused_total", "Connections rejected because one client exceeded its share.", nil, nil), p.clients.overShare.Load())
 }
 
 type scrape struct {
@@ -174,11 +175,11 @@ func (s scrape) histogram(d *prometheus.Desc, h histogram, labels []string) {
 
 func (s scrape) routes(t *table) {
 	names := []string{"kind", "namespace", "ingress", "host", "path", "service", "method", "status"}
-	count := s.desc("requests", "Requests of clients.", names...)
-	total := s.desc("request_duration_seconds", "Time from a request's headers to the end of its answer.", names...)
-	atBackend := s.desc("response_duration_seconds", "Time from asking the backend to the end of the answer.", names...)
+	count := s.desc("requests", "Client requests.", names...)
+	total := s.desc("request_duration_seconds", "Time from a request's headers to the end of its response.", names...)
+	atBackend := s.desc("response_duration_seconds", "Time from contacting the backend to the end of the response.", names...)
 	received := s.desc("request_size", "Bytes of requests, with their headers.", names...)
-	sent := s.desc("response_size", "Bytes of the bodies of answers.", names...)
+	sent := s.desc("response_size", "Bytes of response bodies.", names...)
 	distinct := t.routeStats()
 	distinct[t.unmatched] = true
 	for stats := range distinct {

@@ -9,7 +9,8 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// A backend may lead back to the sites. hopsHeader counts the passes of a request, which ends such loops.
+// A backend may point back to the proxy. hopsHeader counts how often a request has passed through it, which breaks such
+// loops.
 const (
 	hopsHeader = "X-Holt-Hops"
 	maxHops    = 8
@@ -21,7 +22,7 @@ type field struct{ name, value string }
 // outbound is a request to a backend. All its strings are valid in their places.
 type outbound struct {
 	method, host, target string
-	header               []field  // without Host and the headers of framing
+	header               []field  // without Host and the framing headers
 	spellings            []string // of names that the client did not write in the canonical form
 	upgrade              string
 	wantsTrailers        bool
@@ -34,7 +35,7 @@ type outbound struct {
 func (o *outbound) add(name, value string) { o.header = append(o.header, field{name, value}) }
 
 func (o *outbound) remove(name string) {
-	o.header = slices.DeleteFunc(o.header, func(f field) bool { return dashed(f.name) == dashed(name) })
+	o.header = slices.DeleteFunc(o.header, func(f field) bool { return cgiName(f.name) == cgiName(name) })
 }
 
 func (o *outbound) set(name, value string) {
@@ -42,8 +43,8 @@ func (o *outbound) set(name, value string) {
 	o.add(name, value)
 }
 
-// dashed returns the name that CGI and its heirs take a header for: to them X_user is X-User.
-func dashed(name string) string {
+// cgiName returns a header's name as CGI and similar interfaces see it. They cannot tell X_user from X-User.
+func cgiName(name string) string {
 	if strings.IndexByte(name, '_') < 0 {
 		return name
 	}
@@ -60,7 +61,10 @@ func (o *outbound) idempotent() bool {
 
 // appendHead appends the request line and the headers of HTTP/1.1.
 func (o *outbound) appendHead(b []byte) []byte {
-	b = append(append(append(append(b, o.method...), ' '), o.target...), " HTTP/1.1\r\n"...)
+	b = append(b, o.method...)
+	b = append(b, ' ')
+	b = append(b, o.target...)
+	b = append(b, " HTTP/1.1\r\n"...)
 	b = appendField(b, "Host", o.host)
 	for _, f := range o.header {
 		for _, spelling := range o.spellings {
@@ -72,7 +76,8 @@ func (o *outbound) appendHead(b []byte) []byte {
 	}
 	b = appendField(b, hopsHeader, strconv.Itoa(o.hops+1))
 	if o.upgrade != "" {
-		b = appendField(appendField(b, "Connection", "Upgrade"), "Upgrade", o.upgrade)
+		b = appendField(b, "Connection", "Upgrade")
+		b = appendField(b, "Upgrade", o.upgrade)
 	}
 	switch {
 	case o.body == nil:
@@ -88,11 +93,14 @@ func (o *outbound) appendHead(b []byte) []byte {
 }
 
 func appendField(b []byte, name, value string) []byte {
-	return append(append(append(append(b, name...), ": "...), value...), "\r\n"...)
+	b = append(b, name...)
+	b = append(b, ": "...)
+	b = append(b, value...)
+	return append(b, "\r\n"...)
 }
 
-// hopByHop reports whether a header concerns only one connection.
-func hopByHop(name string) bool {
+// isHopByHop reports whether a header concerns only one connection.
+func isHopByHop(name string) bool {
 	switch name {
 	case "Connection", "Keep-Alive", "Proxy-Connection", "Proxy-Authenticate", "Proxy-Authorization",
 		"Te", "Trailer", "Transfer-Encoding", "Upgrade", "Http2-Settings":
@@ -101,12 +109,12 @@ func hopByHop(name string) bool {
 	return false
 }
 
-// framing reports whether only the proxy may write a header.
-func framing(name string) bool {
-	return name == "Content-Length" || name == "Expect" || name == hopsHeader || hopByHop(name)
+// isFramingHeader reports whether only the proxy may write a header.
+func isFramingHeader(name string) bool {
+	return name == "Content-Length" || name == "Expect" || name == hopsHeader || isHopByHop(name)
 }
 
-// removeConnectionOptions removes the headers that the Connection header names.
+// removeConnectionOptions removes the headers that the Connection header lists.
 func removeConnectionOptions(h http.Header) {
 	for _, value := range h["Connection"] {
 		for name := range strings.SplitSeq(value, ",") {

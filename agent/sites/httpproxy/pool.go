@@ -58,8 +58,9 @@ func (p *pool) sweep() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old := 0
-	for ; old < len(p.idle) && time.Since(p.idle[old].idleSince) >= backendIdleTimeout; old++ {
+	for old < len(p.idle) && time.Since(p.idle[old].idleSince) >= backendIdleTimeout {
 		p.idle[old].close()
+		old++
 	}
 	p.setIdle(slices.Delete(p.idle, 0, old))
 	if len(p.idle) == 0 {

@@ -29,8 +29,8 @@ type Config struct {
 
 	// Dial connects to endpoints. The caller of SetEndpoints leaves forbidden addresses out.
 	Dial dialFunc
-	// DialExternal connects to the URLs of a namespace's external authentication. It must refuse forbidden addresses. The
-	// default refuses all.
+	// DialExternal connects to the URLs of a namespace's external authentication. It must reject forbidden addresses. The
+	// default rejects all addresses.
 	DialExternal func(ctx context.Context, namespace, address string) (net.Conn, error)
 
 	// HTTPChallenge answers ACME's HTTP-01. A request for an unknown token is routed as usual.
@@ -46,7 +46,7 @@ type Config struct {
 // Settings may change while the proxy runs.
 type Settings struct {
 	ProxyProtocolFrom []netip.Prefix // these peers must send a PROXY header
-	TrustedProxies    []netip.Prefix // the X-Forwarded headers of these peers are believed
+	TrustedProxies    []netip.Prefix // the X-Forwarded headers of these peers are trusted
 	AccessLog         io.Writer
 	AccessLogFormat   string // "combined", which is the default, "common", "ingress-nginx" or "json"
 	Compress          bool   // for all rules
@@ -56,7 +56,7 @@ type Settings struct {
 type Proxy struct {
 	config   Config
 	settings atomic.Pointer[settings]
-	tableMu  sync.Mutex // serialises SetTable and SetEndpoints
+	tableMu  sync.Mutex // serializes SetTable and SetEndpoints
 	table    atomic.Pointer[table]
 
 	certificates certificates
@@ -66,7 +66,7 @@ type Proxy struct {
 	tlsConfig    *tls.Config
 	accessLog    logBuffer
 
-	background context.Context // ends with Drain
+	background context.Context // canceled by Drain
 	stop       context.CancelFunc
 	mirrors    chan struct{} // a semaphore for mirrored requests
 	hashing    turn          // for password hashes
@@ -107,13 +107,14 @@ func New(config Config) (*Proxy, error) {
 // SetSettings replaces the settings for new connections and requests. After an error the old settings stay.
 func (p *Proxy) SetSettings(s Settings) error {
 	format, err := logFormatNamed(s.AccessLogFormat)
-	if err == nil {
-		p.settings.Store(&settings{s, format})
+	if err != nil {
+		return err
 	}
-	return err
+	p.settings.Store(&settings{s, format})
+	return nil
 }
 
-// SetTable puts a table in force.
+// SetTable replaces the routing table.
 func (p *Proxy) SetTable(t *routing.Table) {
 	p.tableMu.Lock()
 	defer p.tableMu.Unlock()
@@ -140,18 +141,20 @@ func (p *Proxy) SetCertificate(key string, certPEM, keyPEM []byte) error {
 		return nil
 	}
 	cert, err := routing.KeyPair(certPEM, keyPEM)
-	if err == nil {
-		if leaf := cert.Leaf; leaf != nil { // the other fields are never read, and would lengthen every garbage collection
-			cert.Leaf = &x509.Certificate{DNSNames: leaf.DNSNames, IPAddresses: leaf.IPAddresses, NotAfter: leaf.NotAfter}
-		}
-		namespace, _, _ := strings.Cut(key, "/")
-		signInTurn(&cert, p.endpoints.shares.of(namespace))
-		p.certificates.byKey.put(key, &cert)
+	if err != nil {
+		return err
 	}
-	return err
+	if leaf := cert.Leaf; leaf != nil { // the other fields are never read, and would lengthen every garbage collection
+		cert.Leaf = &x509.Certificate{DNSNames: leaf.DNSNames, IPAddresses: leaf.IPAddresses, NotAfter: leaf.NotAfter}
+	}
+	namespace, _, _ := strings.Cut(key, "/")
+	signInTurn(&cert, p.endpoints.shares.of(namespace))
+	p.certificates.byKey.put(key, &cert)
+	return nil
 }
 
-// SetUsers replaces the htpasswd file of a key. Nil removes it. The error names the first bad line; good lines still count.
+// SetUsers replaces the htpasswd file of a key. Nil removes it. The error reports the first invalid line, but the valid
+// lines are still used.
 func (p *Proxy) SetUsers(key string, htpasswd []byte) error {
 	if htpasswd == nil {
 		p.users.remove(key)
@@ -165,8 +168,8 @@ func (p *Proxy) SetUsers(key string, htpasswd []byte) error {
 // Collector returns the metrics, under the names of ingress-nginx.
 func (p *Proxy) Collector() prometheus.Collector { return collector{p} }
 
-// Drain asks clients to leave, and waits for their requests until ctx ends. Then it cuts the remaining connections.
-// The caller stops accepting first. The proxy serves nothing afterwards.
+// Drain asks clients to disconnect, and waits for their requests until ctx is done. Then it closes the remaining
+// connections. The caller must stop accepting connections first. The proxy serves nothing afterwards.
 func (p *Proxy) Drain(ctx context.Context) {
 	p.clients.drain(ctx)
 	p.stop()

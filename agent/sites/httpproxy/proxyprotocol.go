@@ -18,7 +18,7 @@ const (
 var errProxyHeader = errors.New("the peer sent no valid PROXY header; turn the PROXY protocol on in the load balancer")
 
 // readProxyHeader reads a PROXY header of version 1 or 2. It returns the client, and the bytes that it read beyond the
-// header. The client is peer if the header names no address, as in a health check.
+// header. The client is peer if the header contains no address, as in a health check.
 func readProxyHeader(conn io.Reader, peer netip.Addr) (client netip.Addr, rest []byte, err error) {
 	r := bufio.NewReaderSize(conn, maxProxyLine)
 	start, err := r.Peek(len(proxySignature))
@@ -44,7 +44,7 @@ func readProxyLine(r *bufio.Reader, peer netip.Addr) (netip.Addr, bool) {
 	if err != nil || !ended || len(words) < 2 || words[0] != "PROXY" {
 		return peer, false
 	}
-	if len(words) != 6 || words[1] != "TCP4" && words[1] != "TCP6" {
+	if len(words) != 6 || (words[1] != "TCP4" && words[1] != "TCP6") {
 		return peer, words[1] == "UNKNOWN"
 	}
 	source, sourceErr := netip.ParseAddr(words[2])

@@ -20,7 +20,7 @@ import (
 
 const (
 	challengePath = "/.well-known/acme-challenge/"
-	// statusClientClosed is nginx's status for a request whose client left before the answer.
+	// statusClientClosed is nginx's status for a request whose client disconnected before the response.
 	statusClientClosed = 499
 )
 
@@ -29,7 +29,7 @@ type request struct {
 	proxy    *Proxy
 	settings *settings
 	conn     *clientConn
-	ctx      context.Context // ends when the client leaves
+	ctx      context.Context // canceled when the client disconnects
 	w        httpserver.Writer
 	in       *http.Request
 	start    time.Time
@@ -50,10 +50,10 @@ type request struct {
 	session  string // the new value of a sticky session
 
 	snippets   *snippetState // may be nil
-	authHeader http.Header   // of the answer that let the request pass
+	authHeader http.Header   // of the authentication server's response
 	expanded   int           // the bytes of variables so far
 
-	header       http.Header // what the proxy adds to the answer; may be nil
+	header       http.Header // what the proxy adds to the response; may be nil
 	status       int
 	sent         int64
 	backendStart time.Time
@@ -63,26 +63,32 @@ var requests = sync.Pool{New: func() any { return new(request) }}
 
 func (p *Proxy) serveHTTP(ctx context.Context, c *clientConn, w httpserver.Writer, in *http.Request) {
 	if in.Method == http.MethodGet && first(in.Header, "Accept") == "text/event-stream" {
-		// A drain would wait in vain, and the client connects again by itself.
+		// An event stream never finishes, so a drain cancels it instead of waiting. The client reconnects by itself.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel()
 		defer context.AfterFunc(p.clients.server.Closing(), cancel)()
 	}
 	r := requests.Get().(*request)
-	r.proxy, r.settings, r.conn, r.ctx, r.w, r.in, r.start = p, p.settings.Load(), c, ctx, w, in, time.Now()
+	r.proxy = p
+	r.settings = p.settings.Load()
+	r.conn = c
+	r.ctx = ctx
+	r.w = w
+	r.in = in
+	r.start = time.Now()
 	if in.ContentLength != 0 {
-		r.out.body = &requestBody{length: in.ContentLength, source: in.Body.(httpserver.Body), patience: httpserver.StallTimeout}
+		r.out.body = &requestBody{length: in.ContentLength, source: in.Body.(httpserver.Body), readCredit: httpserver.StallTimeout}
 	}
 	t := p.table.Load()
 	stats := t.unmatched
-	refusal, reason := p.clients.beginRequest(c)
+	overloadStatus, reason := p.clients.beginRequest(c)
 	defer p.clients.endRequest(c)
 	if !r.parse() {
-		r.refuse(http.StatusBadRequest, "The method, host or path is not valid.")
-	} else if refusal != 0 {
+		r.reject(http.StatusBadRequest, "The method, host or path is not valid.")
+	} else if overloadStatus != 0 {
 		r.ownHeader().Set("Retry-After", "1")
-		r.refuse(refusal, reason)
+		r.reject(overloadStatus, reason)
 	} else if r.findRoute(t) {
 		stats = r.route.stats
 		r.serveInShare(r.route.rule)
@@ -106,10 +112,13 @@ func (r *request) parse() bool {
 	in := r.in
 	out := &r.out
 	shortBody := in.ContentLength >= 0 && in.ContentLength <= maxReplay // it is sent whole, before a tunnel can begin
-	if in.ProtoMajor == 1 && in.ProtoMinor > 0 && shortBody && httpguts.HeaderValuesContainsToken(in.Header["Connection"], "upgrade") {
-		// A tunnel that carries HTTP would take requests past the rules.
+	isHTTP11 := in.ProtoMajor == 1 && in.ProtoMinor > 0
+	if isHTTP11 && shortBody && httpguts.HeaderValuesContainsToken(in.Header["Connection"], "upgrade") {
+		// Never upgrade to a protocol that carries HTTP, because requests inside the tunnel would bypass the rules.
 		protocol := first(in.Header, "Upgrade")
-		if lower := strings.ToLower(protocol); !strings.Contains(lower, "h2") && !strings.Contains(lower, "http/") && !strings.Contains(lower, "tls/") {
+		lower := strings.ToLower(protocol)
+		carriesHTTP := strings.Contains(lower, "h2") || strings.Contains(lower, "http/") || strings.Contains(lower, "tls/")
+		if !carriesHTTP {
 			out.upgrade = protocol
 		}
 	}
@@ -129,9 +138,13 @@ func (r *request) parse() bool {
 	var hostOK, pathOK bool
 	r.host, hostOK = parseHost(in.Host)
 	r.path, pathOK = parsePath(cmp.Or(in.URL.RawPath, in.URL.EscapedPath(), "/"))
-	out.method, out.host, out.target = in.Method, in.Host, r.target()
-	return hostOK && pathOK && validTarget(r.query) && in.URL.Opaque == "" && in.URL.User == nil &&
-		httpguts.ValidHeaderFieldName(in.Method) && in.Method != http.MethodConnect
+	out.method = in.Method
+	out.host = in.Host
+	out.target = r.target()
+
+	targetOK := pathOK && validTarget(r.query) && in.URL.Opaque == "" && in.URL.User == nil
+	methodOK := httpguts.ValidHeaderFieldName(in.Method) && in.Method != http.MethodConnect
+	return hostOK && targetOK && methodOK
 }
 
 // target returns the path and the query before any rewrite.
@@ -142,7 +155,7 @@ func (r *request) isGRPC() bool {
 	return r.in.ProtoMajor == 2 && (kind == "application/grpc" || strings.HasPrefix(kind, "application/grpc+"))
 }
 
-// findRoute sets r.route, or else answers.
+// findRoute sets r.route and returns true, or sends a response and returns false.
 func (r *request) findRoute(t *table) bool {
 	if token, ok := strings.CutPrefix(r.path.decoded, challengePath); ok && r.proxy.config.HTTPChallenge != nil {
 		if answer, ok := r.proxy.config.HTTPChallenge(r.host, token); ok {
@@ -153,26 +166,27 @@ func (r *request) findRoute(t *table) bool {
 	port := t.port(r.conn.local)
 	if l := port.listener(r.host); l != nil {
 		outdated := l.protocol != r.conn.protocol || !satisfies(r.conn.clientAuth, l.clientAuth)
-		if outdated || r.conn.secure && r.host != r.conn.serverName && l != port.listener(r.conn.serverName) {
+		otherListener := r.conn.secure && r.host != r.conn.serverName && l != port.listener(r.conn.serverName)
+		if outdated || otherListener {
 			if outdated {
 				r.ownHeader().Set("Connection", "close")
 			}
-			r.refuse(http.StatusMisdirectedRequest, "This host needs a connection of its own.")
+			r.reject(http.StatusMisdirectedRequest, "This host needs a connection of its own.")
 			return false
 		}
 		var err error
 		found := l.route(r.host, func(candidate *rule) (matches bool) {
 			matches, err = r.matchesInTurn(candidate)
-			return matches || err != nil // a later rule may be less protected
+			return matches || err != nil // stop after an error, because a later rule may be less protected
 		})
 		if err != nil {
-			r.refuse(http.StatusServiceUnavailable, tooManyMatches)
+			r.reject(http.StatusServiceUnavailable, tooManyMatches)
 			return false
 		}
 		r.route = found
 	}
 	if r.route == nil {
-		r.refuse(http.StatusNotFound, "No route matches this host and path.")
+		r.reject(http.StatusNotFound, "No route matches this host and path.")
 	}
 	return r.route != nil
 }
@@ -185,18 +199,21 @@ func admits(spec *routing.Rule, client netip.Addr) bool {
 func (r *request) serveInShare(rule *rule) {
 	clients := r.proxy.clients
 	defer rule.share.requests.Add(-1)
-	if exceedsNamespaceShare(rule.share.requests.Add(1)-1, max(0, clients.maxRequests-clients.inFlight.Load())) {
+	heldByNamespace := rule.share.requests.Add(1) - 1
+	free := max(0, clients.maxRequests-clients.inFlight.Load())
+	if exceedsNamespaceShare(heldByNamespace, free) {
 		r.ownHeader().Set("Retry-After", "1")
-		r.refuse(http.StatusServiceUnavailable, "The site's namespace has too many open requests. Try again.")
+		r.reject(http.StatusServiceUnavailable, "The site's namespace has too many open requests. Try again.")
 		return
 	}
 	r.serveRule(rule)
 }
 
+// serveRule applies a rule in the order that routing.Rule documents, and stops at the first step that sends a response.
 func (r *request) serveRule(rule *rule) {
 	if rule.invalid != nil {
 		r.proxy.warn("a site's route is invalid", rule.spec.Source, rule.invalid)
-		r.refuse(http.StatusInternalServerError, "The route has an invalid setting.")
+		r.reject(http.StatusInternalServerError, "The route has an invalid setting.")
 		return
 	}
 	spec := rule.spec
@@ -213,42 +230,64 @@ func (r *request) serveRule(rule *rule) {
 		r.out.body.limit = spec.MaxBodyBytes
 	}
 	copyRequestHeaders(r)
-	switch {
-	case r.out.hops >= maxHops:
+
+	if r.out.hops >= maxHops {
 		r.writeText(http.StatusLoopDetected, "A backend of the route leads back to the route.\n")
-	case rule.snippets != nil && runSnippets(r, rule.snippets):
-	case !spec.SatisfyAny && !admits(spec, r.origin.addr):
-		r.refuse(http.StatusForbidden, "This address may not use the site.")
-	case r.origin.scheme != "https" && r.needsHTTPS(spec):
+		return
+	}
+	if rule.snippets != nil && runSnippets(r, rule.snippets) {
+		return
+	}
+	if !spec.SatisfyAny && !admits(spec, r.origin.addr) {
+		r.reject(http.StatusForbidden, "This address may not use the site.")
+		return
+	}
+	if r.origin.scheme != "https" && r.needsHTTPS(spec) {
 		redirect(r, &routing.Redirect{Status: http.StatusPermanentRedirect, Scheme: "https"})
-	case answerPreflight(r, spec.Filters.CORS):
-	case spec.Limits != nil:
+		return
+	}
+	if answerPreflight(r, spec.Filters.CORS) {
+		return
+	}
+	if spec.Limits != nil {
 		done := rule.share.limiter.admit(spec.Limits, spec.Source.Name, r.origin.addr)
 		if done == nil {
 			r.ownHeader().Set("Retry-After", "1")
-			r.refuse(http.StatusServiceUnavailable, "This address exceeds the site's limit of requests. Try again.")
+			r.reject(http.StatusServiceUnavailable, "This address exceeds the site's limit of requests. Try again.")
 			return
 		}
 		defer done()
-		fallthrough
-	default:
-		r.authenticateAndForward(ctx, rule)
 	}
+	r.authenticateAndForward(ctx, rule)
 }
 
+// authenticateAndForward runs the remaining steps of a rule. Each step that returns false has already sent the response.
 func (r *request) authenticateAndForward(ctx context.Context, rule *rule) {
 	spec := rule.spec
-	trusted := spec.SatisfyAny && len(spec.AllowSources) > 0 && admits(spec, r.origin.addr)
-	switch {
-	case spec.MaxBodyBytes > 0 && r.in.ContentLength > spec.MaxBodyBytes:
+	if spec.MaxBodyBytes > 0 && r.in.ContentLength > spec.MaxBodyBytes {
 		r.fail(errBodyTooLarge)
-	case rule.snippets != nil && !editRequest(r, beforeAuth):
-	case spec.BasicAuth != nil && !trusted && !checkPassword(ctx, r, spec.BasicAuth):
-	case spec.ExternalAuth != nil && !trusted && !checkExternally(ctx, r, spec.ExternalAuth):
-	case spec.Status != 0:
-		r.refuse(spec.Status, "")
-	case rule.snippets != nil && !editRequest(r, afterAuth):
-	case rule.filters.apply(r):
+		return
+	}
+	if rule.snippets != nil && !editRequest(r, beforeAuth) {
+		return
+	}
+
+	trusted := spec.SatisfyAny && len(spec.AllowSources) > 0 && admits(spec, r.origin.addr)
+	if spec.BasicAuth != nil && !trusted && !checkPassword(ctx, r, spec.BasicAuth) {
+		return
+	}
+	if spec.ExternalAuth != nil && !trusted && !checkExternally(ctx, r, spec.ExternalAuth) {
+		return
+	}
+
+	if spec.Status != 0 {
+		r.reject(spec.Status, "")
+		return
+	}
+	if rule.snippets != nil && !editRequest(r, afterAuth) {
+		return
+	}
+	if rule.filters.apply(r) {
 		r.forward(ctx, rule)
 	}
 }
@@ -257,6 +296,7 @@ func (r *request) needsHTTPS(spec *routing.Rule) bool {
 	return spec.RedirectToHTTPS || spec.RedirectIfCertified && r.proxy.certificates.certifies(r.route.host.spec.SpareCertificates, r.host)
 }
 
+// forward picks a backend, sends it the request and relays its response.
 func (r *request) forward(ctx context.Context, rule *rule) {
 	b, pinned := findSession(r, rule)
 	if b == nil {
@@ -279,7 +319,8 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 		if body.length >= 0 && body.length <= maxReplay {
 			body.preload()
 		} else if body.length < 0 && rule.spec.BufferBodyBytes > 0 && !b.spec.HTTP2 {
-			defer r.bufferBody(rule)()
+			release := r.bufferBody(rule)
+			defer release()
 		}
 		if body.broken() {
 			r.fail(body.err())
@@ -289,7 +330,7 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 	if r.out.body.complete() {
 		mirror(r)
 	} else {
-		defer mirror(r)
+		defer mirror(r) // the body can be copied only after it has been read
 	}
 	r.backendStart = time.Now()
 	preferred := pinned
@@ -313,25 +354,25 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 	}
 }
 
-// fail answers after an error. The client learns the kind of the error, and the log has the details.
+// fail sends the response for an error. The client learns only the kind of error, and the details go to the log.
 func (r *request) fail(err error) {
 	body := r.out.body
 	switch {
 	case errors.Is(err, errBodyTooLarge) || errors.Is(body.err(), errBodyTooLarge):
-		r.refuse(http.StatusRequestEntityTooLarge, "The body is larger than the route allows.")
+		r.reject(http.StatusRequestEntityTooLarge, "The body is larger than the route allows.")
 	case isTimeout(body.err()):
-		r.refuse(http.StatusRequestTimeout, "The body came too slowly.")
+		r.reject(http.StatusRequestTimeout, "The body came too slowly.")
 	case r.ctx.Err() != nil:
 		r.status = statusClientClosed
 	case body.broken():
-		r.refuse(http.StatusBadRequest, "The body is malformed.")
+		r.reject(http.StatusBadRequest, "The body is malformed.")
 	default:
-		r.proxy.warn("a site's request failed", r.route.rule.spec.Source, err)
-		r.refuse(explain(err))
+		r.proxy.warn("a request to a site failed", r.route.rule.spec.Source, err)
+		r.reject(statusForError(err))
 	}
 }
 
-func explain(err error) (status int, reason string) {
+func statusForError(err error) (status int, reason string) {
 	switch {
 	case errors.Is(err, errAuthFailed):
 		return http.StatusInternalServerError, "The request could not be checked."

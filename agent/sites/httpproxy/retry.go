@@ -11,7 +11,7 @@ import (
 
 const (
 	maxTries       = 8  // endpoints that one request fails to connect to
-	defaultRetries = 2  // of an idempotent request that got no answer
+	defaultRetries = 2  // of an idempotent request that got no response
 	maxRetries     = 10 // whatever a rule asks for
 )
 
@@ -19,7 +19,7 @@ const (
 type verdict int
 
 const (
-	stopTrying verdict = iota // the client gets this attempt's answer or error
+	stopTrying verdict = iota // the client gets this attempt's response or error
 	failOver                  // the endpoint got nothing, so an untried endpoint gets the request
 	retryAfter                // the request is sent again after a backoff, if possible to an untried endpoint
 )
@@ -30,7 +30,7 @@ type retryState struct {
 	idempotent bool
 
 	err        error // of the last attempt
-	status     int   // of the last attempt's answer, if err is nil
+	status     int   // of the last attempt's response, if err is nil
 	repeatable bool  // the client still waits, and the body can be sent again
 	failures   int   // failed attempts, the last one included
 	retries    int   // attempts that followed the verdict retryAfter
@@ -58,7 +58,7 @@ func (s retryState) decide() (verdict, time.Duration) {
 	if _, unsent := errors.AsType[connectError](s.err); unsent && s.untried && s.failures < maxTries {
 		return failOver, 0
 	}
-	if s.policy != nil { // it holds for every method, and may use an endpoint twice
+	if s.policy != nil { // it applies to every method, and may use an endpoint twice
 		if s.retries < min(s.policy.Attempts, maxRetries) {
 			return retryAfter, s.policy.Backoff
 		}

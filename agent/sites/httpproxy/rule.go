@@ -36,7 +36,7 @@ type backend struct {
 	spec     *routing.Backend
 	filters  *filters
 	tls      *tls.Config
-	external externalKey // if set, it is dialled instead of the endpoints
+	external externalKey // if set, it is dialed instead of the endpoints
 	tlsID    string      // equal for backends that may share connections
 }
 
@@ -55,7 +55,7 @@ func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
 		r.backends = append(r.backends, c.backend(&spec.Backends[i]))
 		r.totalWeight += uint64(max(spec.Backends[i].Weight, 0))
 	}
-	c.require(spec.Status == 0 || spec.Status >= 200 && spec.Status <= 599, "status", spec.Status)
+	c.require(spec.Status == 0 || (spec.Status >= 200 && spec.Status <= 599), "status", spec.Status)
 	if a := spec.ExternalAuth; a != nil {
 		r.auth = c.backend(cmp.Or(a.Backend, &routing.Backend{}))
 		c.require(a.Backend != nil || a.URL != "", "URL", a.URL)
@@ -67,7 +67,9 @@ func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
 	for _, block := range spec.Snippets {
 		s := share.snippets.get(block, func() *snippet { return compileSnippet(block) })
 		r.snippets = append(r.snippets, s)
-		c.err = cmp.Or(c.err, s.invalid)
+		if c.err == nil {
+			c.err = s.invalid
+		}
 	}
 	c.require(!spec.SatisfyAny || spec.BasicAuth != nil || spec.ExternalAuth != nil, "setting", "SatisfyAny without authentication")
 	if spec.BasicAuth != nil {
@@ -120,7 +122,7 @@ func (c *ruleCompiler) filters(spec *routing.Filters) *filters {
 	}
 	if r := spec.Redirect; r != nil {
 		c.values(string(r.URL))
-		c.require(r.Status == 0 || r.Status/100 == 3, "status of a redirect", r.Status)
+		c.require(r.Status == 0 || r.Status/100 == 3, "redirect status", r.Status)
 		c.require(r.Scheme == "" || r.Scheme == "http" || r.Scheme == "https", "scheme", r.Scheme)
 		c.require(httpguts.ValidHostHeader(r.Hostname), "host", r.Hostname)
 	}
@@ -134,7 +136,7 @@ func (c *ruleCompiler) filters(spec *routing.Filters) *filters {
 func (c *ruleCompiler) headerChanges(spec routing.HeaderChanges) (out headerChanges) {
 	for _, name := range spec.Remove {
 		name = http.CanonicalHeaderKey(name)
-		if !framing(name) {
+		if !isFramingHeader(name) {
 			out.remove = append(out.remove, name)
 		}
 	}
@@ -143,7 +145,7 @@ func (c *ruleCompiler) headerChanges(spec routing.HeaderChanges) (out headerChan
 		c.values(h.Value)
 		name := http.CanonicalHeaderKey(h.Name)
 		c.require(name != "Host" || httpguts.ValidHostHeader(h.Value), "host", h.Value)
-		if framing(name) {
+		if isFramingHeader(name) {
 			continue
 		}
 		if i < len(spec.Set) {
@@ -154,7 +156,8 @@ func (c *ruleCompiler) headerChanges(spec routing.HeaderChanges) (out headerChan
 	return out
 }
 
-// pickBackend returns a backend by weight, or nil. Steps of the golden ratio keep even short runs close to the weights.
+// pickBackend returns a backend by weight, or nil. It advances through the weights in steps of the golden ratio, which
+// keeps even a short run of requests close to the configured proportions.
 func (r *rule) pickBackend() *backend {
 	var at uint64
 	if len(r.backends) > 1 {

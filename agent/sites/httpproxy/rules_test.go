@@ -197,7 +197,9 @@ func TestCORS(t *testing.T) {
 func TestWeights(t *testing.T) {
 	s := newSite(t, Config{})
 	backends := slices.Concat(to("web"), to("invalid"), to("empty"))
-	backends[0].Weight, backends[1].Invalid, backends[2].Weight = 3, true, 0
+	backends[0].Weight = 3
+	backends[1].Invalid = true
+	backends[2].Weight = 0
 	s.pods("web", echo(""))
 	s.route(&routing.Rule{Backends: backends})
 	counts := map[int]int{}

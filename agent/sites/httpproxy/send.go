@@ -1,7 +1,6 @@
 package httpproxy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -21,7 +20,7 @@ func isTimeout(err error) bool {
 	return ok && netErr.Timeout()
 }
 
-// send returns a backend's answer and the endpoint that was tried last. It begins with e, if that is set.
+// send returns a backend's response and the endpoint that was tried last. It begins with e, if that is set.
 func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoint) (*http.Response, *endpoint, error) {
 	if b.spec.Invalid {
 		return nil, nil, errInvalidBackend
@@ -42,7 +41,7 @@ func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoi
 			state.status = answer.StatusCode
 		}
 		state.repeatable = ctx.Err() == nil && !o.body.broken() && o.body.replayable()
-		if state.final() { // before pick, which takes a turn of the round robin
+		if state.final() { // check before pick, which advances the round robin
 			return answer, e, err
 		}
 		tried = append(tried, e)
@@ -97,7 +96,10 @@ func (e *endpoint) roundTrip(ctx context.Context, b *backend, o *outbound) (answ
 		if isDeadHost(err) && !o.body.broken() {
 			e.avoid()
 		}
-		return nil, cmp.Or(ctx.Err(), err)
+		if ctxErr := ctx.Err(); ctxErr != nil {
+			return nil, ctxErr
+		}
+		return nil, err
 	}
 	if e.retryAt.Load() != 0 {
 		e.retryAt.Store(0)
@@ -115,7 +117,7 @@ func (b cancellingBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// discard reads a short answer to its end, so that the connection can be used again.
+// discard reads a short response to its end, so that the connection can be used again.
 func discard(answer *http.Response) {
 	io.CopyN(io.Discard, answer.Body, maxReplay)
 	answer.Body.Close()

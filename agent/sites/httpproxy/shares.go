@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// turnWait is how long work waits for its turn. Then its request gets 503.
-	turnWait = 10 * time.Second
-	// maxIdleOfNamespace bounds the idle connections of HTTP/1.1 to all endpoints of a namespace.
+	// turnTimeout is how long work waits for its turn. Then its request gets 503.
+	turnTimeout = 10 * time.Second
+	// maxIdleOfNamespace bounds the idle HTTP/1.1 connections to all endpoints of a namespace.
 	maxIdleOfNamespace = 10_000
 )
 
@@ -34,8 +34,8 @@ func (s *shares) of(namespace string) *share {
 	return s.byNamespace.get(namespace, func() *share { return &share{hashing: newTurn(), matching: newTurn(), signing: newTurn()} })
 }
 
-// exceedsNamespaceShare reports whether a namespace holds more than four times what is free. So a lone namespace gets four
-// fifths of a limit. It is true if free is negative.
+// exceedsNamespaceShare reports whether a namespace holds more than four times what is still free, so a single namespace
+// can use four fifths of a limit. It is always true if free is negative.
 func exceedsNamespaceShare(held, free int64) bool { return held > 4*free }
 
 // turn lets one goroutine work at a time, in the order of arrival.
@@ -43,9 +43,10 @@ type turn chan struct{}
 
 func newTurn() turn { return make(turn, 1) }
 
-// run returns an error if it has not called work.
+// run waits for its turn and calls work. If ctx is done or turnTimeout passes first, it returns an error without calling
+// work.
 func (t turn) run(ctx context.Context, work func()) error {
-	ctx, cancel := context.WithTimeout(ctx, turnWait)
+	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
 	defer cancel()
 	select {
 	case t <- struct{}{}:

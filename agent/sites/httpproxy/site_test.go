@@ -49,7 +49,8 @@ func equal[T comparable](t *testing.T, what string, got, want T) {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for tick, end := time.Tick(time.Millisecond), time.Now().Add(patience); !holds(); <-tick {
+	tick := time.Tick(time.Millisecond)
+	for end := time.Now().Add(patience); !holds(); <-tick {
 		if time.Now().After(end) {
 			t.Fatal("waited in vain until", what)
 		}
@@ -139,7 +140,8 @@ func (s *site) endpoints(service string, addrs ...netip.AddrPort) {
 
 func (s *site) start(server *http.Server) netip.AddrPort {
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
-	server.Protocols, server.ErrorLog = protocols(true, true), slog.NewLogLogger(slog.DiscardHandler, 0)
+	server.Protocols = protocols(true, true)
+	server.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
 	if server.TLSConfig != nil {
 		go server.ServeTLS(l, "", "")
 	} else {

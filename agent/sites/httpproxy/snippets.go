@@ -79,7 +79,7 @@ func (c *ruleCompiler) edits(edits []routing.HeaderEdit) {
 	}
 }
 
-// runSnippets reports whether it has answered.
+// runSnippets runs the steps of the snippets, and reports whether one of them has sent a response.
 func runSnippets(r *request, snippets []*snippet) bool {
 	return slices.ContainsFunc(snippets, func(s *snippet) bool { return s.run(r) })
 }
@@ -93,7 +93,7 @@ func (s *snippet) run(r *request) (answered bool) {
 		holds, err := step.holds(r)
 		switch {
 		case err != nil:
-			r.refuse(http.StatusServiceUnavailable, tooManyMatches)
+			r.reject(http.StatusServiceUnavailable, tooManyMatches)
 			return true
 		case !holds:
 		case step.Answer != nil:
@@ -109,7 +109,7 @@ func (s *snippet) run(r *request) (answered bool) {
 	return false
 }
 
-// holds returns an error if the namespace's turn did not come.
+// holds evaluates the step's condition. It returns an error if an expensive match could not get the namespace's turn.
 func (s *step) holds(r *request) (holds bool, err error) {
 	if s.If == nil {
 		return true, nil
@@ -124,7 +124,7 @@ func (s *step) holds(r *request) (holds bool, err error) {
 	}
 	var found groups
 	r.matching += s.size * len(input.decoded)
-	if r.matching > quickMatching {
+	if r.matching > maxUnqueuedMatching {
 		err = r.route.rule.share.matching.run(r.ctx, func() { found = input.groups(s.regex) })
 	} else {
 		found = input.groups(s.regex)
@@ -138,7 +138,7 @@ func (s *step) holds(r *request) (holds bool, err error) {
 func (r *request) writeAnswer(a *routing.Answer) {
 	switch {
 	case a.Status == routing.StatusNoAnswer:
-		r.status = a.Status // the connection or the stream breaks off
+		r.status = a.Status // nothing is written, so the connection or the stream is aborted
 	case a.Location != "":
 		location := expand(r, a.Location)
 		if query := r.in.URL.RawQuery; a.KeepQuery && query != "" {
@@ -147,13 +147,13 @@ func (r *request) writeAnswer(a *routing.Answer) {
 		r.ownHeader().Set("Location", location)
 		r.writeText(a.Status, "")
 	case a.Body == "" && a.Status >= 400:
-		r.refuse(a.Status, "")
+		r.reject(a.Status, "")
 	default:
 		body := r.expandText(a.Body)
 		h := r.ownHeader()
 		h.Set("Content-Type", a.ContentType)
 		r.status = a.Status
-		r.decorate(h)
+		r.editResponseHeaders(h)
 		h.Set("Content-Length", strconv.Itoa(len(body)))
 		r.w.WriteHead(a.Status, h)
 		io.WriteString(r, body)
@@ -171,18 +171,18 @@ func withParameters(url, parameters string) string {
 func beforeAuth(s *routing.Snippet) []routing.HeaderEdit { return s.InputHeaders }
 func afterAuth(s *routing.Snippet) []routing.HeaderEdit  { return s.RequestHeaders }
 
-// editRequest returns false if it has refused the request.
+// editRequest applies the header edits of the entered blocks. It returns false if it has rejected the request.
 func editRequest(r *request, edits func(*routing.Snippet) []routing.HeaderEdit) bool {
 	for _, s := range r.snippets.entered {
 		if !r.out.edit(r, edits(s)) {
-			r.refuse(http.StatusBadRequest, "The headers are not valid after the route's changes.")
+			r.reject(http.StatusBadRequest, "The headers are not valid after the route's changes.")
 			return false
 		}
 	}
 	return true
 }
 
-// edit reports whether the results are complete and valid.
+// edit applies header edits, and reports whether the results are complete and valid.
 func (o *outbound) edit(r *request, edits []routing.HeaderEdit) bool {
 	for _, e := range edits {
 		name := http.CanonicalHeaderKey(e.Name)
@@ -190,7 +190,7 @@ func (o *outbound) edit(r *request, edits []routing.HeaderEdit) bool {
 		switch {
 		case r.expanded > maxExpansion, !httpguts.ValidHeaderFieldValue(value), name == "Host" && !httpguts.ValidHostHeader(value):
 			return false
-		case framing(name), name == "Host" && value == "":
+		case isFramingHeader(name), name == "Host" && value == "":
 		case name == "Host":
 			o.host = value
 		case value == "":
@@ -202,7 +202,7 @@ func (o *outbound) edit(r *request, edits []routing.HeaderEdit) bool {
 	return true
 }
 
-// editAnswer applies the edits of the entered blocks to an answer of the status r.status.
+// editAnswer applies the edits of the entered blocks to a response with the status r.status.
 func editAnswer(r *request, h http.Header) {
 	var appending []routing.HeaderEdit
 	for _, s := range r.snippets.entered {
@@ -223,19 +223,19 @@ func editAnswer(r *request, h http.Header) {
 
 func applyEdit(r *request, h http.Header, e routing.HeaderEdit) {
 	name := http.CanonicalHeaderKey(e.Name)
-	if framing(name) || e.Statuses != nil && !slices.Contains(e.Statuses, r.status) {
+	if isFramingHeader(name) || (e.Statuses != nil && !slices.Contains(e.Statuses, r.status)) {
 		return
 	}
 	if prefix, wildcard := strings.CutSuffix(name, "*"); wildcard {
 		for name := range h {
-			if strings.HasPrefix(name, prefix) && !framing(name) {
+			if strings.HasPrefix(name, prefix) && !isFramingHeader(name) {
 				h[name] = nil
 			}
 		}
 		return
 	}
 	value := r.expandText(e.Value)
-	if !e.Append || name == "Content-Type" && value != "" { // clients take the last of two types
+	if !e.Append || (name == "Content-Type" && value != "") { // clients take the last of two types
 		h[name] = nil
 	}
 	if value != "" {

@@ -37,7 +37,9 @@ func findSession(r *request, rule *rule) (*backend, *endpoint) {
 	}
 	for _, value := range values[:min(len(values), maxValues)] {
 		id, until, _ := strings.Cut(value, ".")
-		if end, err := strconv.ParseInt(until, 10, 64); spec.Lifetime > 0 && (err != nil || end < r.start.Unix()) {
+		end, err := strconv.ParseInt(until, 10, 64)
+		expired := err != nil || end < r.start.Unix()
+		if spec.Lifetime > 0 && expired {
 			continue
 		}
 		for _, b := range rule.backends {
@@ -56,7 +58,7 @@ func sendSession(r *request, h http.Header) {
 			cookie.SameSite = 0
 		}
 		h.Add("Set-Cookie", cookie.String())
-	} else if !framing(http.CanonicalHeaderKey(spec.Name)) {
+	} else if !isFramingHeader(http.CanonicalHeaderKey(spec.Name)) {
 		h.Set(spec.Name, r.session)
 	}
 }

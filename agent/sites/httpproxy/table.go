@@ -60,7 +60,8 @@ func widen(key string) string {
 	return ""
 }
 
-// compileTable takes unchanged hosts over from the old table. Other hosts take over compiled rules and counters.
+// compileTable compiles a table. It reuses the unchanged hosts of the old table, and changed hosts keep their compiled
+// rules and counters where possible.
 func compileTable(spec *routing.Table, old *table, certs *certificates, shares *shares) *table {
 	t := &table{
 		ports: map[netip.AddrPort]*port{}, hosts: make(map[string][]*host, len(old.hosts)),
@@ -92,7 +93,7 @@ type hostCompiler struct {
 	adopted      map[string]bool // the names whose old rules and counters are in the maps
 }
 
-// compile gets the old table's hosts of the same name.
+// compile compiles a host, or reuses it if it is unchanged. old holds the previous table's hosts of the same name.
 func (c *hostCompiler) compile(spec *routing.Host, old []*host) *host {
 	for _, h := range old {
 		if h.spec.SingleLabel == spec.SingleLabel && h.spec.Final == spec.Final &&
@@ -119,7 +120,8 @@ func (c *hostCompiler) compile(spec *routing.Host, old []*host) *host {
 		if c.stats[labels] == nil {
 			c.stats[labels] = &routeStats{labels: labels, id: rand.Uint64()}
 		}
-		h.routes = append(h.routes, route{c.rules[rs], c.stats[labels], h, h.key != "" && h.key[0] != '.'})
+		exact := h.key != "" && h.key[0] != '.'
+		h.routes = append(h.routes, route{rule: c.rules[rs], stats: c.stats[labels], host: h, exact: exact})
 	}
 	return h
 }
@@ -155,7 +157,8 @@ func (t *table) addListener(spec *routing.Listener, certs *certificates) *listen
 		t.ports[addr] = p
 	}
 	l := p.listeners[nameKey(spec.Hostname)]
-	if p.tls != secure || l != nil && (l.protocol != spec.Protocol || !satisfies(l.clientAuth, spec.ClientAuth)) {
+	conflicts := l != nil && (l.protocol != spec.Protocol || !satisfies(l.clientAuth, spec.ClientAuth))
+	if p.tls != secure || conflicts {
 		return nil
 	}
 	if l == nil {
@@ -194,23 +197,27 @@ func (p *port) listener(name string) *listener {
 	}
 }
 
-// findHost visits the hosts of a name, the most specific first, until found returns true. With routes set, it stops
-// after a final host's name.
-func (l *listener) findHost(name string, routes bool, found func(*host) bool) {
-	for key, labels := name, 0; ; key, labels = widen(key), labels+1 {
+// findHost visits the hosts that match a name, the most specific first, until found returns true. If stopAtFinal is set, it
+// does not go on to less specific names after a Final host.
+func (l *listener) findHost(name string, stopAtFinal bool, found func(*host) bool) {
+	key := name
+	for strippedLabels := 0; ; strippedLabels++ {
 		last := key == ""
 		for _, h := range l.hosts[key] {
-			if h.spec.SingleLabel && labels != 1 && strings.HasPrefix(key, ".") {
+			if h.spec.SingleLabel && strippedLabels != 1 && strings.HasPrefix(key, ".") {
 				continue
 			}
 			if found(h) {
 				return
 			}
-			last = last || routes && h.spec.Final
+			if stopAtFinal && h.spec.Final {
+				last = true
+			}
 		}
 		if last {
 			return
 		}
+		key = widen(key)
 	}
 }
 

@@ -28,7 +28,10 @@ func parseHost(authority string) (name string, ok bool) {
 	previous := byte('.')
 	for i := range len(name) {
 		c := name[i]
-		if !('a' <= c && c <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '.' && previous != '.') || authority[i] >= 0x80 {
+		alphanumeric := ('a' <= c && c <= 'z') || ('0' <= c && c <= '9')
+		allowed := alphanumeric || c == '-' || c == '_' || (c == '.' && previous != '.')
+		// Check the original byte too, because ToLower maps some non-ASCII letters to ASCII.
+		if !allowed || authority[i] >= 0x80 {
 			return "", false
 		}
 		previous = c
@@ -42,7 +45,7 @@ type requestPath struct {
 	decoded string // for matches: slashes are merged
 }
 
-// parsePath resolves dot segments. It refuses paths in which only some backends would see a dot segment.
+// parsePath resolves dot segments. It rejects paths in which only some backends would see a dot segment.
 func parsePath(escaped string) (requestPath, bool) {
 	if !strings.HasPrefix(escaped, "/") || strings.Contains(escaped, "?") || !validTarget(escaped) {
 		return requestPath{}, false
@@ -71,7 +74,8 @@ func validTarget(text string) bool {
 	return true
 }
 
-// hasDotSegment also knows the backslashes of Windows and the path parameters of Java.
+// hasDotSegment reports whether a path has a "." or ".." segment. It also finds those that only some backends would see:
+// after a backslash, as on Windows, or before a path parameter, as in Java.
 func hasDotSegment(decoded string) bool {
 	if !strings.Contains(decoded, "/.") && !strings.Contains(decoded, `\.`) {
 		return false
@@ -111,11 +115,15 @@ func (p requestPath) offset(decoded int) (at int) {
 		return strings.HasPrefix(rest, "/") || strings.HasPrefix(rest, "%2F") || strings.HasPrefix(rest, "%2f")
 	}
 	for i := range decoded {
-		for more := true; more; more = p.decoded[i] == '/' && slash() {
+		for {
 			if p.escaped[at] == '%' {
 				at += 2
 			}
 			at++
+			// One slash in the decoded path may stand for several merged slashes.
+			if p.decoded[i] != '/' || !slash() {
+				break
+			}
 		}
 	}
 	return at
@@ -169,7 +177,7 @@ func escapePath(text string) string {
 	_, malformed := url.PathUnescape(text)
 	out := make([]byte, 0, len(text))
 	for _, c := range []byte(text) {
-		if c <= ' ' || c >= 0x7f || c == '#' || c == '?' || c == '%' && malformed != nil {
+		if c <= ' ' || c >= 0x7f || c == '#' || c == '?' || (c == '%' && malformed != nil) {
 			out = fmt.Appendf(out, "%%%02X", c)
 		} else {
 			out = append(out, c)

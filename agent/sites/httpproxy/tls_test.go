@@ -95,7 +95,9 @@ func TestBackendTLS(t *testing.T) {
 		try := func(status int, ca []byte, spec routing.BackendTLS) {
 			t.Helper()
 			backends := slices.Clone(web)
-			spec.CAs, spec.ClientCertificate, backends[0].TLS = string(ca), cmp.Or(spec.ClientCertificate, "client"), &spec
+			spec.CAs = string(ca)
+			spec.ClientCertificate = cmp.Or(spec.ClientCertificate, "client")
+			backends[0].TLS = &spec
 			s.route(&routing.Rule{Backends: backends})
 			s.get("/").want(status)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/httpserver"
 )
 
-// tunnelIdleTimeout ends silent WebSockets and TLS streams of rules without a read timeout.
+// tunnelIdleTimeout closes idle WebSockets and TLS streams of rules without a read timeout.
 const tunnelIdleTimeout = time.Hour
 
 // serveStream connects a client of a TLS listener with a backend. stream is c, or TLS on top of c.
@@ -48,7 +48,7 @@ func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
 		}
 		tried = append(tried, e)
 	}
-	p.warn("a site's connection reaches no backend", spec.Source, err)
+	p.warn("cannot connect a TLS stream to any backend", spec.Source, err)
 	return err
 }
 
@@ -61,13 +61,13 @@ type tunnelEnd struct {
 // tunnel copies in both directions until both have ended, and closes the connections. It returns the bytes sent to the client.
 func tunnel(ctx context.Context, client, backend tunnelEnd, idle time.Duration) (sent int64) {
 	idle = cmp.Or(idle, tunnelIdleTimeout)
-	cut := func() {
+	closeBoth := func() {
 		backend.conn.Close()
 		client.conn.Close()
 	}
-	defer cut()
-	defer context.AfterFunc(ctx, cut)()
-	timer := time.AfterFunc(idle, cut)
+	defer closeBoth()
+	defer context.AfterFunc(ctx, closeBoth)()
+	timer := time.AfterFunc(idle, closeBoth)
 	defer timer.Stop()
 	client.conn.SetDeadline(time.Time{})
 	backend.conn.SetDeadline(time.Time{})
@@ -78,12 +78,13 @@ func tunnel(ctx context.Context, client, backend tunnelEnd, idle time.Duration) 
 			if n > 0 {
 				timer.Reset(idle)
 				total += int64(n)
-				_, writeErr := to.conn.Write(buffer[:n])
-				err = cmp.Or(writeErr, err)
+				if _, writeErr := to.conn.Write(buffer[:n]); writeErr != nil {
+					err = writeErr
+				}
 			}
 			if err != nil {
 				if err != io.EOF || httpserver.CloseWrite(to.conn) != nil {
-					cut()
+					closeBoth()
 				}
 				return total
 			}

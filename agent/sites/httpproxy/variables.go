@@ -15,7 +15,8 @@ import (
 const (
 	// maxExpansion bounds the values of the variables in one URL, and in all other templates of one request together.
 	maxExpansion = 4 * httpserver.MaxHeaderBytes
-	// minValue is the least that a value counts, because the search for a short value may read all headers.
+	// minValue is the minimum that each value counts against maxExpansion, because looking up even a short value may scan
+	// all headers.
 	minValue = 1 << 10
 )
 
@@ -54,7 +55,7 @@ func (g groups) get(name string) (decoded, escaped string, ok bool) {
 	return decoded, g.input.escaped[g.input.offset(from):g.input.offset(to)], true
 }
 
-// expandWithin leaves variables out once their values exceed room.
+// expandWithin expands the variables of a template. Once their values exceed room, the remaining ones expand to nothing.
 func expandWithin(template string, room int, variable func(string) string) string {
 	return os.Expand(template, func(name string) string {
 		if room < 0 {

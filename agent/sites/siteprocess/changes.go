@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// sentState is what one child has got. The zero value is that of a new child.
+// sentState is what has been sent to one child. The zero value is that of a new child.
 type sentState struct {
 	state     State
 	tables    tableEncoder
@@ -39,13 +39,15 @@ func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
 	state := s.state
 	stale := map[routing.EndpointsKey][]netip.AddrPort{}
 	if sent.endpoints == nil {
-		sent.endpoints, stale = map[routing.EndpointsKey][]netip.AddrPort{}, maps.Clone(s.endpoints)
+		sent.endpoints = map[routing.EndpointsKey][]netip.AddrPort{}
+		stale = maps.Clone(s.endpoints) // a new child needs all endpoints
 	}
 	for key := range s.stale {
 		stale[key] = s.endpoints[key]
 	}
 	clear(s.stale)
-	c.version, err = s.version, sent.advanceListeners(s.listeners, &c)
+	c.version = s.version
+	err = sent.advanceListeners(s.listeners, &c)
 	s.mu.Unlock()
 
 	u := &c.update
@@ -63,18 +65,19 @@ func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
 	return c, err
 }
 
-func (sent *sentState) advanceListeners(now map[uint16]*listener, c *changes) (errs error) {
+func (sent *sentState) advanceListeners(current map[uint16]*listener, c *changes) (errs error) {
 	c.listeners = map[uint16]int{}
-	for port, l := range changed(sent.listeners, now, func(a, b *listener) bool { return a == b }) {
+	for port, l := range changed(sent.listeners, current, func(a, b *listener) bool { return a == b }) {
 		if sent.listeners[port] != nil {
 			c.update.ClosedPorts = append(c.update.ClosedPorts, port)
 		}
 		if l != nil {
 			fd, err := copyFD(l.fd)
-			c.listeners[port], errs = fd, errors.Join(errs, err)
+			c.listeners[port] = fd
+			errs = errors.Join(errs, err)
 		}
 	}
-	sent.listeners = maps.Clone(now)
+	sent.listeners = maps.Clone(current)
 	return errs
 }
 
@@ -85,7 +88,11 @@ func (sent *sentState) advanceEndpoints(stale map[routing.EndpointsKey][]netip.A
 		addrs := slices.DeleteFunc(slices.Clone(all), func(addr netip.AddrPort) bool { return !permits(addr) })
 		if slices.Equal(addrs, sent.endpoints[key]) {
 			delete(stale, key)
-		} else if stale[key], sent.endpoints[key] = addrs, addrs; len(addrs) == 0 {
+			continue
+		}
+		stale[key] = addrs
+		sent.endpoints[key] = addrs
+		if len(addrs) == 0 {
 			delete(sent.endpoints, key)
 		}
 	}
@@ -93,15 +100,15 @@ func (sent *sentState) advanceEndpoints(stale map[routing.EndpointsKey][]netip.A
 }
 
 // changed returns the entries that are new or differ, and the zero value for each removed key.
-func changed[K comparable, V any](old, now map[K]V, equal func(a, b V) bool) map[K]V {
+func changed[K comparable, V any](old, current map[K]V, equal func(a, b V) bool) map[K]V {
 	out := map[K]V{}
-	for key, value := range now {
+	for key, value := range current {
 		if before, ok := old[key]; !ok || !equal(before, value) {
 			out[key] = value
 		}
 	}
 	for key := range old {
-		if _, ok := now[key]; !ok {
+		if _, ok := current[key]; !ok {
 			out[key] = *new(V)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/acmechallenge"
 )
 
-// Options are the settings of a child that stay for its life.
+// Options are the settings of a child that do not change while it runs.
 type Options struct {
 	Node     string
 	LogLevel slog.Level
@@ -24,7 +24,7 @@ type Options struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// child is the child's side. The goroutine of obey owns its state.
+// child is the child's side. The goroutine of handleOrders owns its state.
 type child struct {
 	conn       *net.UnixConn
 	accessLog  *os.File
@@ -39,8 +39,8 @@ type child struct {
 	accepting sync.WaitGroup
 }
 
-// Serve is the work of a child, without its confinement. It drains and returns when the agent says so, or ctx ends.
-// Without the agent it cuts all connections. It closes files.Control.
+// Serve runs the child, but does not confine it. It drains and returns when the agent tells it to or ctx is done. If the
+// connection to the agent is lost, it closes all client connections at once. It closes files.Control.
 func Serve(ctx context.Context, files Files, o Options) error {
 	conn, err := connOf(files.Control)
 	if err != nil {
@@ -63,7 +63,7 @@ func Serve(ctx context.Context, files Files, o Options) error {
 	connected, disconnect := context.WithCancelCause(context.Background())
 	go func() {
 		defer drain()
-		disconnect(c.obey(drain))
+		disconnect(c.handleOrders(drain))
 	}()
 	<-ctx.Done()
 	c.stopAccepting()
@@ -76,13 +76,15 @@ func Serve(ctx context.Context, files Files, o Options) error {
 // send is safe for concurrent use, because a message is one write.
 func (c *child) send(r report) error {
 	data, err := frame(r)
-	if err == nil {
-		_, err = c.conn.Write(data)
+	if err != nil {
+		return err
 	}
+	_, err = c.conn.Write(data)
 	return err
 }
 
-func (c *child) obey(drain func()) error {
+// handleOrders carries out the agent's orders until the connection fails or an order cannot be carried out.
+func (c *child) handleOrders(drain func()) error {
 	for {
 		o, file, err := readOrder(c.conn)
 		switch {
@@ -104,12 +106,13 @@ func (c *child) obey(drain func()) error {
 			drain()
 		}
 		if err != nil {
-			return fmt.Errorf("the connection to the agent: %w", err)
+			return fmt.Errorf("handle a message from the agent: %w", err)
 		}
 	}
 }
 
-// apply loads what the new table needs before the switch, and drops what the old table needed after it.
+// apply loads what the new table needs before it switches tables, and drops what the old table needed afterwards, so that
+// no request finds a route without its certificates or endpoints.
 func (c *child) apply(u *update) {
 	for _, port := range u.ClosedPorts {
 		c.closeListener(port)
@@ -120,7 +123,7 @@ func (c *child) apply(u *update) {
 			u.Settings.AccessLog = c.accessLog
 		}
 		if err := c.proxy.SetSettings(u.Settings); err != nil {
-			c.log.Error("the settings of sites are refused", "error", err)
+			c.log.Error("cannot apply the site settings", "error", err)
 		}
 		c.challenges.Set(&corev1.Secret{Data: u.Challenges})
 		c.proxy.SetTable(c.tables.decode(u.Table))
@@ -132,7 +135,7 @@ func (c *child) apply(u *update) {
 func (c *child) load(u *update, withData bool) {
 	check := func(key string, err error) {
 		if err != nil {
-			c.log.Warn("a Secret of a site is not valid", "secret", key, "error", err)
+			c.log.Warn("a site uses an invalid Secret", "secret", key, "error", err)
 		}
 	}
 	for key, pair := range u.Certificates {
@@ -154,7 +157,7 @@ func (c *child) load(u *update, withData bool) {
 
 func (c *child) listen(port uint16, socket *os.File) error {
 	if socket == nil {
-		return fmt.Errorf("no descriptor is left for the port %d", port)
+		return fmt.Errorf("no file descriptor is left for port %d", port)
 	}
 	defer socket.Close()
 	c.mu.Lock()
@@ -163,13 +166,15 @@ func (c *child) listen(port uint16, socket *os.File) error {
 		return nil
 	}
 	l, err := net.FileListener(socket)
-	if err == nil {
-		c.listeners[port] = l
-		c.accepting.Go(func() {
-			httpproxy.Accept(l, func(conn net.Conn) { c.proxy.ServeConn(conn, netip.AddrPortFrom(localAddr(conn).Addr(), port)) }, c.log)
-		})
+	if err != nil {
+		return err
 	}
-	return err
+	c.listeners[port] = l
+	serve := func(conn net.Conn) {
+		c.proxy.ServeConn(conn, netip.AddrPortFrom(localAddr(conn).Addr(), port))
+	}
+	c.accepting.Go(func() { httpproxy.Accept(l, serve, c.log) })
+	return nil
 }
 
 func localAddr(conn net.Conn) netip.AddrPort {
@@ -177,7 +182,8 @@ func localAddr(conn net.Conn) netip.AddrPort {
 	return local.AddrPort()
 }
 
-// take tells the agent before it reads from the client. So the agent can give any other client to the next child.
+// take serves a client connection that the agent has passed on. It tells the agent before it reads from the connection, so
+// the agent can safely give every unconfirmed connection to the next child.
 func (c *child) take(socket *os.File) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -188,7 +194,7 @@ func (c *child) take(socket *os.File) error {
 	conn, connErr := connOf(socket)
 	err := c.send(report{Taken: true})
 	if connErr != nil {
-		c.log.Warn("a site's connection cannot be accepted", "error", connErr)
+		c.log.Warn("cannot accept a client connection", "error", connErr)
 	} else {
 		c.proxy.ServeConn(conn, localAddr(conn))
 	}

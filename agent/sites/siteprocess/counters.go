@@ -12,14 +12,15 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
-// A reading of the counters fails at the first of these bounds. A server waits longer, so it still gets the node's other figures.
+// Reading the counters fails when it exceeds any of these limits. A server waits longer than countersTimeout, so it still
+// gets the node's other statistics.
 const (
 	countersTimeout  = 4 * time.Second
 	maxCounters      = 40_000
 	maxCountersBytes = 6 << 20
 )
 
-// writeCounters runs in the child. A null ends the list, so the agent notices a child that dies in between.
+// writeCounters runs in the child. A null ends the list, so the agent notices if the child dies halfway.
 func (c *child) writeCounters(encoder *cbor.Encoder) {
 	for counter := range c.proxy.Counters() {
 		if encoder.Encode(counter) != nil {
@@ -33,20 +34,20 @@ func (c *child) writeCounters(encoder *cbor.Encoder) {
 func (s *Supervisor) Counters() ([]nodestats.Counter, error) {
 	conn, err := s.ask(order{Counters: true}, countersTimeout)
 	if err != nil {
-		return nil, fmt.Errorf("ask the process of sites: %w", err)
+		return nil, fmt.Errorf("ask the site process: %w", err)
 	}
 	defer conn.Close()
-	decoder := fromChild.NewDecoder(bufio.NewReader(io.LimitReader(conn, maxCountersBytes)))
+	decoder := childDecoding.NewDecoder(bufio.NewReader(io.LimitReader(conn, maxCountersBytes)))
 	var all []nodestats.Counter
 	for len(all) <= maxCounters {
 		var c *nodestats.Counter
 		switch err := decoder.Decode(&c); {
 		case err != nil:
-			return nil, fmt.Errorf("read at most %d MiB of counters from the process of sites: %.200s", maxCountersBytes>>20, err)
+			return nil, fmt.Errorf("read at most %d MiB of counters from the site process: %.200s", maxCountersBytes>>20, err)
 		case c == nil:
 			return all, nil
 		case c.Kind == nodestats.KindService:
-			return nil, errors.New("the process of sites sent the counter of a Service")
+			return nil, errors.New("the site process sent the counter of a Service")
 		}
 		all = append(all, *c)
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// The child spreads its dials over lanes by their address, so a host that does not answer delays few other hosts. A
-	// namespace has only a few lanes, and cannot choose them.
+	// The child spreads its dials over lanes by their address, so that an unresponsive host delays few other hosts. Each
+	// namespace can use only a few lanes, and cannot choose which.
 	dialLanes        = 64
 	dialsPerLane     = 64
 	lanesOfNamespace = 4
@@ -36,9 +36,9 @@ type dialer struct {
 	running sync.WaitGroup
 }
 
-// start reports whether the child keeps to its limit.
+// start dials in the background. It returns false if the child has exceeded its limit of concurrent dials.
 func (d *dialer) start(ctx context.Context, r dialRequest) bool {
-	// A dial may still count here when the child has its answer.
+	// Allow twice the child's limit, because a dial may still be counted here after the child has received its result.
 	if d.open.Add(1) > 2*dialLanes*dialsPerLane {
 		return false
 	}
@@ -88,7 +88,7 @@ func (d *remoteDialer) laneOf(namespace, address string) uint64 {
 
 func (d *remoteDialer) dial(ctx context.Context, namespace, address string) (net.Conn, error) {
 	if max(len(namespace), len(address)) > maxDialText {
-		return nil, errors.New("the host's name is too long")
+		return nil, errors.New("the host name is too long")
 	}
 	lane := d.lanes[d.laneOf(namespace, address)]
 	select {
@@ -107,7 +107,8 @@ func (d *remoteDialer) dial(ctx context.Context, namespace, address string) (net
 	}
 	d.mu.Lock()
 	d.lastID++
-	r.ID, d.pending[d.lastID] = d.lastID, func(conn net.Conn, err error) {
+	r.ID = d.lastID
+	d.pending[r.ID] = func(conn net.Conn, err error) {
 		<-lane
 		select {
 		case answered <- answer{conn, err}:
@@ -129,7 +130,7 @@ func (d *remoteDialer) dial(ctx context.Context, namespace, address string) (net
 	}
 }
 
-// finish takes the agent's answer.
+// finish delivers the agent's result to the dial that waits for it.
 func (d *remoteDialer) finish(r dialResult, socket *os.File) {
 	d.mu.Lock()
 	deliver := d.pending[r.ID]

@@ -24,7 +24,7 @@ func (f Files) Close() error {
 	return errors.Join(f.Control.Close(), f.AccessLog.Close(), f.Log.Close())
 }
 
-// Launch starts a child. It takes the files over, also if it fails.
+// Launch starts a child. It takes ownership of the files, even if it fails.
 type Launch func(Files) (Child, error)
 
 // Child is a started child.
@@ -32,17 +32,18 @@ type Child struct {
 	PID int
 	// Kill may be called at any time.
 	Kill func()
-	// Wait is called once. Its error says why the child has ended.
+	// Wait is called once. Its error says why the child exited.
 	Wait func() error
 }
 
-// sitesShares puts sites before the pods beside them, where the packaged unit puts the agent. It is 50 times the default.
+// sitesShares gives sites priority over pods for CPU time, as the packaged systemd unit does for the agent. It is 50 times
+// the default.
 const sitesShares = 50 << 10
 
 // passedVariables are all that the child gets of the agent's environment.
 var passedVariables = []string{"TZ", "ZONEINFO", "SSL_CERT_FILE", "SSL_CERT_DIR", "GOGC", "GOMAXPROCS", "GODEBUG", "GOTRACEBACK"}
 
-// Launcher starts children from this process's binary, also if the file has been replaced.
+// Launcher starts children from this process's binary, even if the file has been replaced.
 type Launcher struct {
 	// Command has the arguments with which the binary calls Main, from the program's name on.
 	Command []string
@@ -56,7 +57,7 @@ type Launcher struct {
 	children int
 }
 
-// Launch has the type Launch.
+// Launch starts a child and moves it into its cgroup. It is the Launch function that the agent uses.
 func (l *Launcher) Launch(files Files) (Child, error) {
 	defer files.Close()
 	group, err := cgroup.Open(l.Cgroup)
@@ -65,14 +66,14 @@ func (l *Launcher) Launch(files Files) (Child, error) {
 	}
 	cmd := l.command(files)
 	started := make(chan error)
-	ended := make(chan error, 1)
+	exited := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // the child is killed when the thread ends that has started it
+		runtime.LockOSThread() // the child is killed when the thread that started it exits
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
 		started <- err
 		if err == nil {
-			ended <- cmd.Wait()
+			exited <- cmd.Wait()
 		}
 	}()
 	if err := <-started; err != nil {
@@ -80,14 +81,17 @@ func (l *Launcher) Launch(files Files) (Child, error) {
 	}
 	l.join(group, cmd.Process.Pid) // the child has no table and no listener yet
 	killsBefore, _ := group.OOMKills()
-	return Child{PID: cmd.Process.Pid, Kill: func() { _ = cmd.Process.Kill() }, Wait: func() error {
+	wait := func() error {
 		defer l.leave(group)
-		err := <-ended
-		if kills, _ := group.OOMKills(); err != nil && kills > killsBefore { // an unread count only gives a vaguer reason
+		err := <-exited
+		kills, _ := group.OOMKills() // without the count, the error is only less specific
+		if err != nil && kills > killsBefore {
 			return fmt.Errorf("it ran out of memory, with a limit of %d MiB; see --sites-memory-limit", l.MemoryLimit>>20)
 		}
 		return err
-	}}, nil
+	}
+	kill := func() { _ = cmd.Process.Kill() }
+	return Child{PID: cmd.Process.Pid, Kill: kill, Wait: wait}, nil
 }
 
 func (l *Launcher) command(files Files) *exec.Cmd {
@@ -103,14 +107,19 @@ func (l *Launcher) command(files Files) *exec.Cmd {
 		}
 	}
 	return &exec.Cmd{
-		Path: "/proc/self/exe", Args: append(slices.Clone(l.Command), l.Node, level.String()), Env: env,
-		Stdout: files.AccessLog, Stderr: files.Log, ExtraFiles: []*os.File{files.Control},
+		Path:       "/proc/self/exe",
+		Args:       append(slices.Clone(l.Command), l.Node, level.String()),
+		Env:        env,
+		Stdout:     files.AccessLog,
+		Stderr:     files.Log,
+		ExtraFiles: []*os.File{files.Control},
 		// In a session of its own the child gets no signals from the agent's terminal.
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Cloneflags: syscall.CLONE_NEWPID},
 	}
 }
 
-// join only warns, as a node without the memory controller still runs its pods.
+// join moves the child into the cgroup and sets its limits. It tries every step and only warns about failures, because a
+// node without the memory controller must still work.
 func (l *Launcher) join(group *cgroup.Group, pid int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,7 +130,7 @@ func (l *Launcher) join(group *cgroup.Group, pid int) {
 		// The agent is the last choice of the OOM killer. The child must not inherit that.
 		os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte("0"), 0))
 	if err != nil {
-		l.Log.Warn("a limit of the process of sites is not in effect; run holt check", "cgroup", l.Cgroup, "error", err)
+		l.Log.Warn("cannot apply a resource limit to the site process; run holt check", "cgroup", l.Cgroup, "error", err)
 	}
 }
 
@@ -135,6 +144,6 @@ func (l *Launcher) leave(group *cgroup.Group) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if err := group.Remove(ctx); err != nil {
-		l.Log.Warn("the cgroup of sites could not be removed", "cgroup", l.Cgroup, "error", err)
+		l.Log.Warn("cannot remove the cgroup of the site process", "cgroup", l.Cgroup, "error", err)
 	}
 }

@@ -26,9 +26,10 @@ func Main(ctx context.Context, args []string) error {
 	}
 	o.Node = args[0]
 	slog.SetDefault(slog.New(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: o.LogLevel})))
-	// Go reads the roots and the time zone once, and later the process has no files.
+	// Load the root certificates and the time zone now. Go reads them only once, and the confined process cannot open
+	// files.
 	if _, err := x509.SystemCertPool(); err != nil {
-		slog.Warn("the machine's trusted roots cannot be read, so no public certificate is valid", "error", err)
+		slog.Warn("cannot read the machine's root certificates, so publicly signed certificates will not be trusted", "error", err)
 	}
 	_ = time.Local.String()
 	_ = os.WriteFile("/proc/self/comm", []byte("holt-sites"), 0) // ps would show "exe"

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// A scrape of the child ends at the first of these bounds.
+	// A scrape of the child stops when it reaches any of these limits.
 	scrapeTimeout  = 8 * time.Second
 	maxScrapeBytes = 64 << 20
 	maxSamples     = 200_000
@@ -25,7 +25,7 @@ const (
 	droppedLines = "holt_access_log_dropped_lines_total"
 )
 
-// childPrefixes begin the names of the child's metrics. So the child cannot forge a metric of the agent.
+// childPrefixes begin the names of the child's metrics, so that the child cannot forge a metric of the agent.
 var childPrefixes = []string{"nginx_ingress_controller_", "holt_access_log_", "holt_sites_client_"}
 
 // sample is one series. A scrape is a sequence of samples.
@@ -39,17 +39,17 @@ type sample struct {
 	Buckets    map[float64]uint64
 }
 
-// question is an order with the descriptor of the socket for its answer.
-type question struct {
+// query is an order with the descriptor of the socket for its answer.
+type query struct {
 	order order
 	fd    int
 }
 
-// answer runs in the child.
+// answer writes the response to a query. It runs in the child.
 func (c *child) answer(socket *os.File, write func(*cbor.Encoder)) {
 	conn, err := connOf(socket)
 	if err != nil {
-		c.log.Warn("the metrics of sites cannot be sent", "error", err)
+		c.log.Warn("cannot send the site metrics to the agent", "error", err)
 		return
 	}
 	defer conn.Close()
@@ -63,7 +63,7 @@ func (c *child) writeMetrics(encoder *cbor.Encoder) {
 	registry.MustRegister(c.proxy.Collector())
 	families, err := registry.Gather()
 	if err != nil {
-		c.log.Warn("some metrics of sites are left out", "error", err)
+		c.log.Warn("cannot gather some site metrics", "error", err)
 	}
 	for _, f := range families {
 		for _, m := range f.Metric {
@@ -73,14 +73,18 @@ func (c *child) writeMetrics(encoder *cbor.Encoder) {
 			}
 			switch h := m.Histogram; {
 			case h != nil:
-				s.Value, s.Count, s.Buckets = h.GetSampleSum(), h.GetSampleCount(), map[float64]uint64{}
+				s.Value = h.GetSampleSum()
+				s.Count = h.GetSampleCount()
+				s.Buckets = map[float64]uint64{}
 				for _, b := range h.Bucket {
 					s.Buckets[b.GetUpperBound()] = b.GetCumulativeCount()
 				}
 			case m.Counter != nil:
-				s.Type, s.Value = prometheus.CounterValue, m.Counter.GetValue()
+				s.Type = prometheus.CounterValue
+				s.Value = m.Counter.GetValue()
 			default:
-				s.Type, s.Value = prometheus.GaugeValue, m.Gauge.GetValue()
+				s.Type = prometheus.GaugeValue
+				s.Value = m.Gauge.GetValue()
 			}
 			if encoder.Encode(s) != nil {
 				return // the agent has given up, and logs why
@@ -100,7 +104,7 @@ func (s *Supervisor) Collect(out chan<- prometheus.Metric) {
 	process := collectors.ProcessCollectorOpts{Namespace: "holt_sites", PidFn: func() (int, error) { return pid, nil }}
 	collectors.NewProcessCollector(process).Collect(out)
 	if err := s.scrape(out); err != nil {
-		s.cfg.Log.Warn("the metrics of sites are incomplete", "error", err)
+		s.cfg.Log.Warn("the site metrics are incomplete", "error", err)
 	}
 }
 
@@ -121,7 +125,7 @@ func (s *Supervisor) ask(o order, timeout time.Duration) (net.Conn, error) {
 	}
 	_ = conn.SetReadDeadline(time.Now().Add(timeout)) // the socket is open
 	select {
-	case s.questions <- question{o, theirs}:
+	case s.queries <- query{o, theirs}:
 		return conn, nil
 	case <-time.After(timeout):
 		closeFD(theirs)
@@ -129,15 +133,16 @@ func (s *Supervisor) ask(o order, timeout time.Duration) (net.Conn, error) {
 	}
 }
 
-// readSamples adds the lines that the agent could not write to those that the child has dropped.
+// readSamples decodes the child's metrics and sends them to out. It adds unwritten, the number of access log lines that the
+// agent could not write, to the child's count of dropped lines.
 func readSamples(from io.Reader, unwritten uint64, out chan<- prometheus.Metric) error {
 	limited := &io.LimitedReader{R: from, N: maxScrapeBytes}
-	decoder := fromChild.NewDecoder(bufio.NewReader(limited))
+	decoder := childDecoding.NewDecoder(bufio.NewReader(limited))
 	for range maxSamples {
 		var s sample
 		switch err := decoder.Decode(&s); {
 		case err != nil && limited.N == 0:
-			return fmt.Errorf("they have more than %d MiB", maxScrapeBytes>>20)
+			return fmt.Errorf("the site process sent more than %d MiB of metrics", maxScrapeBytes>>20)
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
@@ -151,12 +156,12 @@ func readSamples(from io.Reader, unwritten uint64, out chan<- prometheus.Metric)
 		}
 		out <- m
 	}
-	return fmt.Errorf("they have more than %d series", maxSamples)
+	return fmt.Errorf("the site process sent more than %d series", maxSamples)
 }
 
 func (s sample) metric() (prometheus.Metric, error) {
 	if !slices.ContainsFunc(childPrefixes, func(prefix string) bool { return strings.HasPrefix(s.Name, prefix) }) {
-		return nil, fmt.Errorf("%q is no metric of sites", s.Name)
+		return nil, fmt.Errorf("%q is not a site metric", s.Name)
 	}
 	desc := prometheus.NewDesc(s.Name, s.Help, nil, s.Labels)
 	if s.Type == 0 {

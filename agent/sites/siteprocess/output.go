@@ -23,7 +23,7 @@ const (
 	maxLogLines = 500
 	// maxAccessLine bounds the buffer of the access log. A longer line is written in pieces.
 	maxAccessLine = 512 << 10
-	// outputTimeout is how long the agent waits for a blocked log after the child has ended.
+	// outputTimeout is how long the agent waits for a blocked log after the child has exited.
 	outputTimeout = time.Second
 )
 
@@ -99,7 +99,7 @@ func (o *output) copyLog(from io.Reader) {
 		if count < maxLogLines {
 			logLine(log, line)
 		} else if count == maxLogLines {
-			log.Warn("the process of sites logs too much; its lines are dropped for a second")
+			log.Warn("the site process logs too much; dropping its lines for a second")
 		}
 	}
 }
@@ -108,11 +108,11 @@ func (o *output) copyLog(from io.Reader) {
 func logLine(log *slog.Logger, line []byte) {
 	var record map[string]any
 	var level slog.Level
-	_ = json.Unmarshal(line, &record) // another line has no level
+	_ = json.Unmarshal(line, &record) // a line that is not JSON has no level, which is handled below
 	name, _ := record[slog.LevelKey].(string)
 	message, _ := record[slog.MessageKey].(string)
 	if level.UnmarshalText([]byte(name)) != nil {
-		log.Error("the process of sites wrote", "line", string(line))
+		log.Error("unexpected output from the site process", "line", string(line))
 		return
 	}
 	var attrs []slog.Attr

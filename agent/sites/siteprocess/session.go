@@ -16,15 +16,15 @@ import (
 const (
 	// drainTimeout is how long a stopping child waits for requests. The next agent cannot start before that.
 	drainTimeout = 5 * time.Second
-	// exitTimeout is how long the child may take beyond that, until it is killed.
+	// exitTimeout is how long the child may take beyond that before it is killed.
 	exitTimeout = 2 * time.Second
-	// answerTimeout is how long the child may take for a message, until it is killed.
-	answerTimeout = time.Minute
+	// responseTimeout is how long the child may take for a message before it is killed.
+	responseTimeout = time.Minute
 )
 
 var (
-	errSilent     = fmt.Errorf("it did not answer for %v", answerTimeout)
-	errTerminated = errors.New("it got SIGTERM")
+	errNoResponse = fmt.Errorf("it did not respond for %v", responseTimeout)
+	errTerminated = errors.New("it received SIGTERM")
 )
 
 // session is the agent's side of one child. Only the goroutine of runSession writes to the child.
@@ -38,10 +38,10 @@ type session struct {
 	acks   chan struct{}
 	taken  atomic.Int64
 	dialed chan dialed
-	gone   context.Context // ends when the child's messages end
+	gone   context.Context // done once no more messages can be read from the child
 }
 
-// runSession starts a child, and returns when the child has ended. The error is nil if the child has drained.
+// runSession starts a child, and returns when the child has exited. The error is nil if the child has drained.
 func runSession(ctx context.Context, s *Supervisor) error {
 	conn, theirs, err := socketPair()
 	if err != nil {
@@ -60,9 +60,9 @@ func runSession(ctx context.Context, s *Supervisor) error {
 		return err
 	}
 	gone, markGone := context.WithCancelCause(context.Background())
-	n := &session{Supervisor: s, child: child, conn: conn, acks: make(chan struct{}, 1), dialed: make(chan dialed), gone: gone}
+	ss := &session{Supervisor: s, child: child, conn: conn, acks: make(chan struct{}, 1), dialed: make(chan dialed), gone: gone}
 	var reader sync.WaitGroup
-	reader.Go(func() { n.read(markGone) })
+	reader.Go(func() { ss.read(markGone) })
 	defer context.AfterFunc(ctx, func() {
 		select {
 		case <-time.After(drainTimeout + exitTimeout):
@@ -71,8 +71,8 @@ func runSession(ctx context.Context, s *Supervisor) error {
 		}
 	})()
 
-	err = n.write(ctx)
-	if err == nil { // a child that ends by itself closes its socket first
+	err = ss.write(ctx)
+	if err == nil { // the child has closed its socket, so give it time to exit by itself
 		defer time.AfterFunc(exitTimeout, child.Kill).Stop()
 	}
 	if cause := context.Cause(gone); errors.Is(cause, errBadReport) {
@@ -83,54 +83,56 @@ func runSession(ctx context.Context, s *Supervisor) error {
 	}
 	exit := child.Wait()
 	reader.Wait()
-	n.releaseTaken()
+	ss.releaseTaken()
 	if err != nil {
 		return err
 	}
 	return exit
 }
 
-// read takes the child's messages until they end.
-func (n *session) read(markGone context.CancelCauseFunc) {
-	dials := dialer{dial: n.cfg.DialExternal, results: n.dialed}
+// read handles the child's messages until the socket closes or a message is invalid.
+func (ss *session) read(markGone context.CancelCauseFunc) {
+	dials := dialer{dial: ss.cfg.DialExternal, results: ss.dialed}
 	defer dials.running.Wait()
-	for from := bufio.NewReader(n.conn); ; {
+	from := bufio.NewReader(ss.conn)
+	for {
 		switch r, err := readReport(from); {
 		case err != nil:
 			markGone(err)
-			_ = n.conn.Close() // ends a blocked write
+			_ = ss.conn.Close() // interrupts a blocked write
 			return
 		case r.Applied:
-			raise(n.acks)
+			notify(ss.acks)
 		case r.Taken:
-			n.taken.Add(1)
-			raise(n.wake)
-		case r.Dial == nil || !dials.start(n.gone, *r.Dial):
+			ss.taken.Add(1)
+			notify(ss.wake)
+		case r.Dial == nil || !dials.start(ss.gone, *r.Dial):
 			markGone(errBadReport)
-			_ = n.conn.Close()
+			_ = ss.conn.Close()
 			return
 		}
 	}
 }
 
-// write serves the child until its messages end. After an error the child must be killed.
-func (n *session) write(ctx context.Context) error {
+// write sends orders to the child until it closes its socket. After an error the child must be killed.
+func (ss *session) write(ctx context.Context) error {
 	stop := ctx.Done()
-	err := n.sync()
+	err := ss.sync()
 	for err == nil {
 		select {
-		case <-n.wake:
-			err = n.sync()
-		case q := <-n.questions:
-			err = n.pass(q.order, q.fd)
-		case d := <-n.dialed:
-			err = n.pass(order{Dialed: &d.result}, d.fd)
+		case <-ss.wake:
+			err = ss.sync()
+		case q := <-ss.queries:
+			err = ss.pass(q.order, q.fd)
+		case d := <-ss.dialed:
+			err = ss.pass(order{Dialed: &d.result}, d.fd)
 		case <-stop:
-			stop, err = nil, n.sync()
+			stop = nil
+			err = ss.sync()
 			if err == nil {
-				err = n.send(order{Drain: true}, noFD)
+				err = ss.send(order{Drain: true}, noFD)
 			}
-		case <-n.gone.Done():
+		case <-ss.gone.Done():
 			return nil
 		}
 	}
@@ -143,11 +145,11 @@ func (n *session) write(ctx context.Context) error {
 // errClosed says that the child has closed its socket.
 var errClosed = errors.New("closed")
 
-func (n *session) send(o order, fd int) error {
-	_ = n.conn.SetWriteDeadline(time.Now().Add(answerTimeout)) // the write fails too
-	switch err := writeOrder(n.conn, o, fd); {
+func (ss *session) send(o order, fd int) error {
+	_ = ss.conn.SetWriteDeadline(time.Now().Add(responseTimeout)) // the write fails too
+	switch err := writeOrder(ss.conn, o, fd); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return errSilent
+		return errNoResponse
 	case errors.Is(err, net.ErrClosed), errors.Is(err, syscall.EPIPE), errors.Is(err, syscall.ECONNRESET):
 		return errClosed
 	default:
@@ -155,87 +157,92 @@ func (n *session) send(o order, fd int) error {
 	}
 }
 
-// pass also closes the descriptor.
-func (n *session) pass(o order, fd int) error {
+// pass sends an order with a descriptor, and then closes the descriptor.
+func (ss *session) pass(o order, fd int) error {
 	defer closeFD(fd)
-	return n.send(o, fd)
+	return ss.send(o, fd)
 }
 
-// sync sends the changes, and then the clients that had arrived before them. So a client meets a table with its listener.
-func (n *session) sync() error {
-	n.releaseTaken()
-	n.mu.Lock()
-	clients := n.waiting[n.offered:]
-	current := n.pid != 0 && n.applied == n.version
-	n.mu.Unlock()
+// sync sends the pending changes, and then the clients that were waiting before it began. In the opposite order, a client
+// could reach the child before the table that has its listener.
+func (ss *session) sync() error {
+	ss.releaseTaken()
+	ss.mu.Lock()
+	clients := ss.waiting[ss.offered:]
+	current := ss.pid != 0 && ss.applied == ss.version
+	ss.mu.Unlock()
 	if !current {
-		if err := n.sendChanges(); err != nil {
+		if err := ss.sendChanges(); err != nil {
 			return err
 		}
 	}
 	for _, fd := range clients {
-		if err := n.send(order{Client: true}, fd); err != nil {
+		if err := ss.send(order{Client: true}, fd); err != nil {
 			return err
 		}
-		n.offered++
+		ss.offered++
 	}
 	return nil
 }
 
 // releaseTaken closes the agent's copies of the clients that the child has taken. The other clients wait for the next child.
-func (n *session) releaseTaken() {
-	count := int(min(n.taken.Swap(0), int64(n.offered)))
-	n.offered -= count
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, fd := range n.waiting[:count] {
+func (ss *session) releaseTaken() {
+	count := int(min(ss.taken.Swap(0), int64(ss.offered)))
+	ss.offered -= count
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	for _, fd := range ss.waiting[:count] {
 		closeFD(fd)
 	}
-	n.waiting = n.waiting[count:]
-	if len(n.waiting) == 0 {
-		n.full = false
+	ss.waiting = ss.waiting[count:]
+	if len(ss.waiting) == 0 {
+		ss.full = false
 	}
 }
 
-// sendChanges passes new listeners only when their table is in force.
-func (n *session) sendChanges() error {
-	c, err := n.sent.advance(n.Supervisor)
+// sendChanges brings the child up to date. It passes new listeners only after the child has applied their table, because
+// the child would close connections for which it has no listener in its table.
+func (ss *session) sendChanges() error {
+	c, err := ss.sent.advance(ss.Supervisor)
 	defer c.closeListeners()
-	if err == nil && !c.update.empty() {
-		err = n.apply(&c.update)
-	}
-	for port, fd := range c.listeners {
-		if err == nil {
-			err = n.send(order{Listen: port}, fd)
-		}
-	}
 	if err != nil {
 		return err
 	}
+	if !c.update.empty() {
+		if err := ss.apply(&c.update); err != nil {
+			return err
+		}
+	}
+	for port, fd := range c.listeners {
+		if err := ss.send(order{Listen: port}, fd); err != nil {
+			return err
+		}
+	}
+
 	first := false
-	n.progress(func() {
-		first = n.pid == 0
-		n.applied = c.version
-		n.pid = n.child.PID
-		n.failedStarts = 0
-		n.lastError = nil
+	ss.progress(func() {
+		first = ss.pid == 0
+		ss.applied = c.version
+		ss.pid = ss.child.PID
+		ss.failedStarts = 0
+		ss.lastError = nil
 	})
 	if first {
-		n.cfg.Changed()
+		ss.cfg.Changed()
 	}
 	return nil
 }
 
-func (n *session) apply(u *update) error {
-	if err := n.send(order{Update: u}, noFD); err != nil {
+func (ss *session) apply(u *update) error {
+	if err := ss.send(order{Update: u}, noFD); err != nil {
 		return err
 	}
 	select {
-	case <-n.acks:
+	case <-ss.acks:
 		return nil
-	case <-n.gone.Done():
+	case <-ss.gone.Done():
 		return errClosed
-	case <-time.After(answerTimeout):
-		return errSilent
+	case <-time.After(responseTimeout):
+		return errNoResponse
 	}
 }

@@ -33,7 +33,7 @@ type Config struct {
 	DialExternal func(ctx context.Context, namespace, address string) (net.Conn, error)
 	// Permits reports whether network policies let sites reach a backend. The child gets only such endpoints.
 	Permits func(backend netip.AddrPort) bool
-	// Changed is called when a child has begun to serve, or has ended. It must not block.
+	// Changed is called when a child has started serving or has exited. It must not block.
 	Changed func()
 	// Warn records an Event about the node.
 	Warn      func(reason, message string)
@@ -53,15 +53,15 @@ type State struct {
 // KeyPair has the files of a TLS Secret.
 type KeyPair struct{ Certificate, Key []byte }
 
-// listener is a pointer, because a port and a descriptor's number can both be used again.
+// listener is compared by pointer, because both a port and a descriptor number can be reused.
 type listener struct{ fd int }
 
 // Supervisor holds what the child must serve. Its setters return at once.
 type Supervisor struct {
-	cfg       Config
-	wake      chan struct{}
-	questions chan question
-	output    output
+	cfg     Config
+	wake    chan struct{}
+	queries chan query
+	output  output
 
 	mu        sync.Mutex
 	state     State
@@ -75,15 +75,23 @@ type Supervisor struct {
 	version, applied uint64 // count the changes
 	pid              int    // of the child that serves, or 0
 	failedStarts     int
-	lastError        error         // nil while a child serves, and before the first child has ended
+	lastError        error         // nil while a child serves, and before the first child has exited
 	progressed       chan struct{} // is closed and replaced when the fields above change
 }
 
-// New starts nothing yet.
+// New returns a Supervisor. No child starts until Run is called.
 func New(cfg Config) *Supervisor {
-	return &Supervisor{cfg: cfg, wake: make(chan struct{}, 1), questions: make(chan question), progressed: make(chan struct{}),
-		output: output{log: cfg.Log, accessLog: cfg.AccessLog}, state: State{Table: &routing.Table{}},
-		endpoints: map[routing.EndpointsKey][]netip.AddrPort{}, stale: map[routing.EndpointsKey]bool{}, listeners: map[uint16]*listener{}}
+	return &Supervisor{
+		cfg:        cfg,
+		wake:       make(chan struct{}, 1),
+		queries:    make(chan query),
+		progressed: make(chan struct{}),
+		output:     output{log: cfg.Log, accessLog: cfg.AccessLog},
+		state:      State{Table: &routing.Table{}},
+		endpoints:  map[routing.EndpointsKey][]netip.AddrPort{},
+		stale:      map[routing.EndpointsKey]bool{},
+		listeners:  map[uint16]*listener{},
+	}
 }
 
 // Run keeps a child running until ctx ends. Then the child stops accepting, and finishes its requests.
@@ -94,7 +102,7 @@ func (s *Supervisor) Run(ctx context.Context) {
 		err := runSession(ctx, s)
 		if ctx.Err() != nil {
 			if err != nil {
-				s.cfg.Log.Warn("the process of sites did not stop cleanly", "error", err)
+				s.cfg.Log.Warn("the site process did not stop cleanly", "error", err)
 			}
 			return
 		}
@@ -110,8 +118,8 @@ func (s *Supervisor) noteEnd(err error) {
 	if err == nil {
 		err = errTerminated
 	}
-	s.cfg.Log.Error("the process of sites has ended; it is started again", "error", err)
-	s.cfg.Warn("SiteProcessEnded", fmt.Sprintf("The process of sites has ended, and is started again: %v", err))
+	s.cfg.Log.Error("the site process exited; restarting it", "error", err)
+	s.cfg.Warn("SiteProcessEnded", fmt.Sprintf("The site process exited and is being restarted: %v", err))
 	s.progress(func() {
 		if s.pid == 0 {
 			s.failedStarts++
@@ -138,7 +146,7 @@ func (s *Supervisor) close() {
 	})
 }
 
-// progress makes a change that Flush may wait for.
+// progress runs change under the lock, and wakes the callers of Flush.
 func (s *Supervisor) progress(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,23 +155,24 @@ func (s *Supervisor) progress(change func()) {
 	s.progressed = make(chan struct{})
 }
 
-// change makes a change that the child must get.
+// change runs change under the lock, and wakes the session so that it sends the result to the child.
 func (s *Supervisor) change(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
 	s.version++
-	raise(s.wake)
+	notify(s.wake)
 }
 
-func raise(signal chan<- struct{}) {
+func notify(signal chan<- struct{}) {
 	select {
 	case signal <- struct{}{}:
 	default:
 	}
 }
 
-// Set takes a state with a new table. The caller sets that table's endpoints before, and removes the old ones afterwards.
+// Set replaces the state, which must have a new table. The caller sets the new table's endpoints first, and removes the old
+// ones afterwards.
 func (s *Supervisor) Set(state State) { s.change(func() { s.state = state }) }
 
 // SetEndpoints replaces the endpoints of a key.
@@ -177,7 +186,7 @@ func (s *Supervisor) SetEndpoints(key routing.EndpointsKey, addrs []netip.AddrPo
 	})
 }
 
-// PermitsChanged has Config.Permits asked again for all endpoints.
+// PermitsChanged checks all endpoints against Config.Permits again.
 func (s *Supervisor) PermitsChanged() {
 	s.change(func() {
 		for key := range s.endpoints {
@@ -189,16 +198,17 @@ func (s *Supervisor) PermitsChanged() {
 // Listen takes over the listener of a port that has none. The socket stays open while no child runs.
 func (s *Supervisor) Listen(port uint16, l net.Listener) error {
 	fd, err := detach(l)
-	if err == nil {
-		s.change(func() {
-			if s.stopped {
-				closeFD(fd)
-			} else {
-				s.listeners[port] = &listener{fd}
-			}
-		})
+	if err != nil {
+		return err
 	}
-	return err
+	s.change(func() {
+		if s.stopped {
+			closeFD(fd)
+		} else {
+			s.listeners[port] = &listener{fd}
+		}
+	})
+	return nil
 }
 
 // Close closes a port's listener. The port is free after Flush. Connections outlive their listener.
@@ -218,21 +228,22 @@ func (s *Supervisor) ServeConn(conn net.Conn) {
 	defer s.mu.Unlock()
 	if err == nil && !s.stopped && len(s.waiting) < maxWaiting {
 		s.waiting = append(s.waiting, fd)
-		raise(s.wake)
+		notify(s.wake)
 		return
 	}
 	closeFD(fd)
 	if !s.full && !s.stopped {
-		s.cfg.Log.Warn("connections to the address of a Gateway are closed", "waiting", len(s.waiting), "error", err)
+		s.cfg.Log.Warn("dropping connections to the address of a Gateway", "waiting", len(s.waiting), "error", err)
 	}
 	s.full = true
 }
 
-// Flush waits for the child, and reports whether all changes are in force. It does not wait for a child that must restart.
+// Flush waits for the child, and reports whether it has applied all changes. It does not wait for a child that must restart.
 func (s *Supervisor) Flush(ctx context.Context) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for wanted := s.version; s.applied < wanted; {
+	targetVersion := s.version
+	for s.applied < targetVersion {
 		if s.lastError != nil || s.stopped || ctx.Err() != nil {
 			return false
 		}
@@ -247,7 +258,7 @@ func (s *Supervisor) Flush(ctx context.Context) bool {
 	return true
 }
 
-// Broken returns the last error if several children in a row have ended before they served.
+// Broken returns the last error if several children in a row have exited without serving.
 func (s *Supervisor) Broken() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,8 +12,9 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// A table shares memory: 10,000 rules may have one list of CAs, and the next table has most rules of this table. The codec
-// keeps that sharing, so the child needs no more memory than the agent, and does not compile an unchanged rule again.
+// A table shares a lot of memory: 10,000 rules may point to one list of CAs, and the next table reuses most rules of this
+// one. The codec preserves that sharing, so the child needs no more memory than the agent and does not recompile unchanged
+// rules.
 //
 // A part is a pointer's target, a slice or a long string. A reference to a part is its ID times two, plus one if its
 // content follows. The reference 0 is nil, or a short string that follows. After the table come the IDs to forget.
@@ -25,7 +26,7 @@ func isAddress(t reflect.Type) bool {
 	return t == reflect.TypeFor[netip.Addr]() || t == reflect.TypeFor[netip.Prefix]()
 }
 
-// partKey keeps its memory alive, so no other part gets the address.
+// partKey identifies a part by its address. The pointer keeps the memory alive, so no other part can reuse the address.
 type partKey struct {
 	kind   reflect.Type
 	data   unsafe.Pointer

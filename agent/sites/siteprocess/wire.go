@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
-// order is a message of the agent. It has one field set.
+// order is a message from the agent to the child. It has one field set.
 type order struct {
 	Update   *update     `cbor:",omitempty"`
 	Listen   uint16      `cbor:",omitempty"` // the port of the listener that comes with the message
@@ -46,9 +46,9 @@ type dialResult struct {
 	Error string
 }
 
-// report is a message of the child. It has one field set.
+// report is a message from the child to the agent. It has one field set.
 type report struct {
-	Applied bool         `cbor:",omitempty"` // the last update is in force
+	Applied bool         `cbor:",omitempty"` // the last update has been applied
 	Taken   bool         `cbor:",omitempty"` // the child has the next client, and has read none of its bytes
 	Dial    *dialRequest `cbor:",omitempty"`
 }
@@ -68,14 +68,16 @@ const (
 
 // The options are valid, so there is no error.
 var (
-	fromAgent, _ = cbor.DecOptions{MaxArrayElements: math.MaxInt32, MaxMapPairs: math.MaxInt32, UTF8: cbor.UTF8DecodeInvalid}.DecMode()
-	fromChild, _ = cbor.DecOptions{MaxArrayElements: 16, MaxMapPairs: 16, UTF8: cbor.UTF8DecodeInvalid}.DecMode()
+	agentDecoding, _ = cbor.DecOptions{MaxArrayElements: math.MaxInt32, MaxMapPairs: math.MaxInt32, UTF8: cbor.UTF8DecodeInvalid}.DecMode()
+	childDecoding, _ = cbor.DecOptions{MaxArrayElements: 16, MaxMapPairs: 16, UTF8: cbor.UTF8DecodeInvalid}.DecMode()
 )
 
-// frame puts a message's length before it.
+// frame encodes a message and prefixes it with its length.
 func frame(message any) ([]byte, error) {
 	body, err := cbor.Marshal(message)
-	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(body)), uint32(len(body))), body...), err
+	data := make([]byte, 0, 4+len(body))
+	data = binary.BigEndian.AppendUint32(data, uint32(len(body)))
+	return append(data, body...), err
 }
 
 // writeOrder attaches a copy of fd to the first byte.
@@ -115,7 +117,7 @@ func readOrder(conn *net.UnixConn) (o order, file *os.File, err error) {
 	if _, err := io.ReadFull(conn, body); err != nil {
 		return o, file, err
 	}
-	err = fromAgent.Unmarshal(body, &o)
+	err = agentDecoding.Unmarshal(body, &o)
 	return o, file, err
 }
 
@@ -134,7 +136,7 @@ func readReport(from io.Reader) (r report, err error) {
 	if _, err := io.ReadFull(from, body); err != nil {
 		return r, err
 	}
-	if fromChild.Unmarshal(body, &r) != nil {
+	if childDecoding.Unmarshal(body, &r) != nil {
 		return r, errBadReport
 	}
 	return r, nil
@@ -154,7 +156,7 @@ func socketPair() (*net.UnixConn, int, error) {
 	return conn.(*net.UnixConn), fds[1], nil
 }
 
-// connOf closes the file, which may be nil.
+// connOf turns a file into a connection and closes the file. A nil file means that no descriptor was left to receive it.
 func connOf(file *os.File) (net.Conn, error) {
 	if file == nil {
 		return nil, unix.EMFILE
@@ -163,12 +165,13 @@ func connOf(file *os.File) (net.Conn, error) {
 	return net.FileConn(file)
 }
 
-// detach closes a socket and returns a bare copy. Go's poller would wake the agent for each event of the socket.
+// detach closes a socket and returns a duplicate of its descriptor that Go's poller does not know. Otherwise the poller
+// would wake the agent for every event on the socket.
 func detach(socket io.Closer) (int, error) {
 	defer socket.Close()
 	conn, ok := socket.(syscall.Conn)
 	if !ok {
-		return noFD, fmt.Errorf("%T is no socket", socket)
+		return noFD, fmt.Errorf("%T is not a socket", socket)
 	}
 	raw, err := conn.SyscallConn()
 	if err != nil {
