@@ -12,15 +12,17 @@ import (
 
 // nodeAddress returns the address at which the node's agent gossips, or the zero address.
 func nodeAddress(node *corev1.Node) netip.Addr {
-	if node != nil {
-		if all := dualstack.NodeAddrs(node); len(all) > 0 {
-			return all[0]
-		}
+	if node == nil {
+		return netip.Addr{}
 	}
-	return netip.Addr{}
+	addrs := dualstack.NodeAddrs(node)
+	if len(addrs) == 0 {
+		return netip.Addr{}
+	}
+	return addrs[0]
 }
 
-// gossipPorts returns for each node a TCP port that is open while its agent lives.
+// gossipPorts returns each node's gossip port, which accepts TCP connections for as long as the node's agent runs.
 func gossipPorts(nodes []*corev1.Node) (ports []netip.AddrPort) {
 	for _, node := range nodes {
 		if port, err := strconv.ParseUint(node.Annotations[gossip.PortAnnotation], 10, 16); err == nil {

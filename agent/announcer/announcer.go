@@ -24,7 +24,7 @@ const (
 	// Ticks vary by tickJitter, so that two nodes do not keep acting at the same moment.
 	tickInterval = 150 * time.Millisecond
 	tickJitter   = 20 * time.Millisecond
-	// refreshInterval is the least time between two looks at an address's route and rank.
+	// refreshInterval is the minimum time between two checks of an address's route and rank.
 	refreshInterval = 5 * time.Second
 )
 
@@ -34,9 +34,9 @@ type Config struct {
 	// Own returns this agent's Node or nil, and Nodes returns all Nodes.
 	Own   func() *corev1.Node
 	Nodes func() []*corev1.Node
-	// Check fails unless a server with a leader answers.
+	// Check returns an error unless a server that has a leader responds.
 	Check func(context.Context) error
-	// Restarting reports at the end of Run whether the next agent follows at once.
+	// Restarting reports whether a new agent is about to replace this one. It is called when Run stops.
 	Restarting func() bool
 	// Record queues an event.
 	Record func(about corev1.ObjectReference, kind, reason, message string)
@@ -55,36 +55,44 @@ type Announcer struct {
 	speakers  speakers
 	pacers    map[bool]*pacer // by Link.IPv6; links may be VLANs on one port of a switch
 	patience  patience.Patience
-	// ended reports whether the agent of the node at an address is known to have ended.
-	ended  func(now time.Time, node netip.Addr) bool
-	own    netip.Addr // of the node
-	awake  time.Time
-	placed chan []placement // nil unless place is running
+	// hasExited reports whether the agent of the node at an address is known to have exited.
+	hasExited  func(now time.Time, node netip.Addr) bool
+	nodeIP     netip.Addr
+	lastActive time.Time        // when Run last handled a tick or a message
+	placed     chan []placement // nil unless place is running
 }
 
 // address is one address of a Service, or of several Services that share it.
 type address struct {
-	services   map[types.NamespacedName]servicefeed.Entry
-	candidates candidates
-	refresh    time.Time
-	failure    string       // the last that was reported
-	held       bool         // at the last tick
-	rival      neighbor.MAC // at the last tick
+	services    map[types.NamespacedName]servicefeed.Entry
+	candidates  candidates
+	nextRefresh time.Time    // when to check the route and rank again
+	lastFailure string       // the error that was last reported
+	held        bool         // whether this node held the address at the last tick
+	rival       neighbor.MAC // the other machine that answered for the address, as of the last tick
 
 	election *election // nil while the node cannot announce the address
 	link     neighbor.Link
-	group    io.Closer // nil for IPv4
-	front    []neighbor.MAC
+	group    io.Closer      // membership of the IPv6 multicast group; nil for IPv4
+	front    []neighbor.MAC // the other candidates in the front ranks
 }
 
 // New returns an Announcer without addresses.
 func New(cfg Config, log *slog.Logger) *Announcer {
 	agents := &patience.Processes{Ports: func() []netip.AddrPort { return gossipPorts(cfg.Nodes()) }}
 	opens := time.Now().Add(time.Second)
-	return &Announcer{cfg: cfg, log: log, updates: make(chan []servicefeed.Entry), contact: contact{check: cfg.Check},
-		byService: map[types.NamespacedName][]netip.Addr{}, addresses: map[netip.Addr]*address{},
-		speakers: speakers{}, pacers: map[bool]*pacer{false: {opens: opens}, true: {opens: opens}}, ended: agents.Ended,
-		sockets: sockets{open: map[neighbor.Link]*socket{}, inbox: make(chan received, 64)}}
+	return &Announcer{
+		cfg:       cfg,
+		log:       log,
+		updates:   make(chan []servicefeed.Entry),
+		byService: map[types.NamespacedName][]netip.Addr{},
+		addresses: map[netip.Addr]*address{},
+		sockets:   sockets{open: map[neighbor.Link]*socket{}, inbox: make(chan received, 64)},
+		contact:   contact{check: cfg.Check},
+		speakers:  speakers{},
+		pacers:    map[bool]*pacer{false: {opens: opens}, true: {opens: opens}},
+		hasExited: agents.Ended,
+	}
 }
 
 // Update passes changed Services to Run.
@@ -95,7 +103,8 @@ func (a *Announcer) Update(ctx context.Context, changed []servicefeed.Entry) {
 	}
 }
 
-// Run works until ctx ends, and then hands its addresses to other nodes or to the next agent.
+// Run takes part in the elections until ctx is canceled, and then hands its addresses to other nodes or to the next
+// agent.
 func (a *Announcer) Run(ctx context.Context) {
 	var tick <-chan time.Time
 	for ctx.Err() == nil {
@@ -120,6 +129,7 @@ func (a *Announcer) Run(ctx context.Context) {
 			tick = time.After(tickInterval + rand.N(tickJitter))
 		}
 	}
+
 	restarting := a.cfg.Restarting()
 	for _, ad := range a.addresses {
 		if restarting && ad.election != nil && ad.election.holds {
@@ -134,26 +144,27 @@ func (a *Announcer) Run(ctx context.Context) {
 	}
 }
 
+// update adds and removes the addresses of a changed Service.
 func (a *Announcer) update(entry servicefeed.Entry) {
-	var wanted []netip.Addr
+	var announced []netip.Addr
 	if entry.Service != nil {
-		wanted = loadbalancer.Announced(entry.Service)
+		announced = loadbalancer.Announced(entry.Service)
 	}
 	for _, ip := range a.byService[entry.Name] {
 		ad := a.addresses[ip]
 		delete(ad.services, entry.Name)
 		if len(ad.services) > 0 {
 			ad.merge(ip)
-		} else if !slices.Contains(wanted, ip) {
+		} else if !slices.Contains(announced, ip) {
 			a.leave(ad)
 			delete(a.addresses, ip)
 		}
 	}
-	a.byService[entry.Name] = wanted
-	if len(wanted) == 0 {
+	a.byService[entry.Name] = announced
+	if len(announced) == 0 {
 		delete(a.byService, entry.Name)
 	}
-	for _, ip := range wanted {
+	for _, ip := range announced {
 		if a.addresses[ip] == nil {
 			a.addresses[ip] = &address{services: map[types.NamespacedName]servicefeed.Entry{}}
 		}
@@ -162,10 +173,10 @@ func (a *Announcer) update(entry servicefeed.Entry) {
 	}
 }
 
-// merge follows a change of the address' Services.
+// merge recomputes the candidates after a change of the address's Services, and makes a refresh due.
 func (ad *address) merge(ip netip.Addr) {
 	ad.candidates = candidatesOf(ip, slices.Collect(maps.Values(ad.services))...)
-	ad.refresh = time.Time{}
+	ad.nextRefresh = time.Time{}
 }
 
 // record queues an event for each Service of the address.
@@ -176,27 +187,29 @@ func (a *Announcer) record(ad *address, kind, reason, message string) {
 	}
 }
 
-// noticeStall must precede each message and tick, because another node may have taken over during a stall.
+// noticeStall detects that this agent has not run for a while. Call it before handling any message or tick, because
+// another node may have taken an address over during the stall.
 func (a *Announcer) noticeStall(now time.Time) {
-	if stall := now.Sub(a.awake); stall > (takeAfter-1)*tickInterval {
+	stall := now.Sub(a.lastActive)
+	if stall > (takeAfter-1)*tickInterval {
 		for _, ad := range a.addresses {
 			if ad.election == nil {
 				continue
 			}
-			ad.election.doubts = doubtFor
+			ad.election.doubtTicks = doubtFor
 			a.contact.failed = now // the holder may share this machine's stall
 			if ad.election.holds {
 				a.patience.Stalled(now, stall)
 			}
 		}
 	}
-	a.awake = now
+	a.lastActive = now
 }
 
 func (a *Announcer) receive(r received, now time.Time) {
 	a.noticeStall(now)
 	m := r.message
-	ad := a.addresses[r.message.Target]
+	ad := a.addresses[m.Target]
 	if ad == nil || ad.election == nil || ad.link != r.link {
 		return
 	}
@@ -217,10 +230,11 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 	own := a.cfg.Own()
 	a.noticeStall(now)
 	a.speakers.expire(now)
-	a.own = nodeAddress(own)
+	a.nodeIP = nodeAddress(own)
+
 	families := map[bool][]*election{}
 	extra := a.patience.Extra(now)
-	inFront := false
+	needsServerCheck := false
 	for ip, ad := range a.addresses {
 		e := ad.election
 		if e == nil {
@@ -231,15 +245,19 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 		e.eligible = ad.candidates.include(own)
 		e.speaks = speaks && !e.holds
 		e.extra = 0
-		if extra > 0 && e.speaks && !e.resigned && e.unanswered >= takeAfter/2 && !a.ended(now, holder.node) {
+		holderIsSilent := e.speaks && !e.resigned && e.unanswered >= takeAfter/2
+		if extra > 0 && holderIsSilent && !a.hasExited(now, holder.node) {
 			e.extra = int(extra / tickInterval)
 		}
-		inFront = inFront || e.holds || e.eligible && e.rank < frontRanks
+		if e.holds || (e.eligible && e.rank < frontRanks) {
+			needsServerCheck = true
+		}
 		families[ad.link.IPv6] = append(families[ad.link.IPv6], e)
 	}
-	c := a.contact.poll(ctx, now, inFront, extra)
+
+	connection := a.contact.poll(ctx, now, needsServerCheck, extra)
 	for ipv6, elections := range families {
-		tickAll(elections, c)
+		tickAll(elections, connection)
 		a.pacers[ipv6].flush(now, elections)
 	}
 }
@@ -248,27 +266,31 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 func (a *Announcer) report(ip netip.Addr, ad *address, extra time.Duration) {
 	e := ad.election
 	if e.holds && !ad.held {
-		a.log.Info("this node announces the address of a load balancer", "address", ip)
+		a.log.Info("this node is announcing a load balancer address", "address", ip)
 		a.record(ad, corev1.EventTypeNormal, "Announced", fmt.Sprintf("Node %s announces %s", a.cfg.Node, ip))
 	} else if ad.held && !e.holds {
-		a.log.Info("another machine announces the address of a load balancer", "address", ip, "mac", e.holder.String(), "extraTime", extra)
+		a.log.Info("another machine has taken over a load balancer address", "address", ip, "mac", e.holder.String(), "extraTime", extra)
 	}
 	rival := e.conflict.Rival()
 	if rival != ad.rival && rival != (neighbor.MAC{}) {
-		a.log.Warn("another machine also answers for the address of a load balancer", "address", ip, "mac", rival.String())
-		a.record(ad, corev1.EventTypeWarning, "AddressConflict", fmt.Sprintf("Node %s announces %s, but %s answers for it too. "+
-			"Remove the address from that machine or from the range. If the machine is a node, let the switches pass EtherType 0x88b5.", a.cfg.Node, ip, rival))
+		a.log.Warn("another machine is also answering for a load balancer address", "address", ip, "mac", rival.String())
+		message := fmt.Sprintf("Node %s announces %s, but the machine %s is also answering for it. "+
+			"Remove the address from that machine or from the range. "+
+			"If that machine is a node, allow EtherType 0x88b5 on your switches.", a.cfg.Node, ip, rival)
+		a.record(ad, corev1.EventTypeWarning, "AddressConflict", message)
 	}
 	ad.held = e.holds
 	ad.rival = rival
 }
 
-// placeDue starts to follow changes of the node's interfaces and of the other nodes.
+// placeDue starts a background check of the route and rank of each address that is due, so that the elections follow
+// changes to the node's interfaces and to the other nodes. Only one check runs at a time.
 func (a *Announcer) placeDue(now time.Time) {
 	var due []candidates
 	for _, ad := range a.addresses {
-		if a.placed == nil && now.After(ad.refresh) {
-			due, ad.refresh = append(due, ad.candidates), now.Add(refreshInterval+rand.N(refreshInterval))
+		if a.placed == nil && now.After(ad.nextRefresh) {
+			due = append(due, ad.candidates)
+			ad.nextRefresh = now.Add(refreshInterval + rand.N(refreshInterval))
 		}
 	}
 	if len(due) > 0 {
@@ -278,6 +300,7 @@ func (a *Announcer) placeDue(now time.Time) {
 	}
 }
 
+// refresh applies a result of place. It joins the address's election if necessary, and reports a failure once.
 func (a *Announcer) refresh(p placement) {
 	ip := p.address
 	ad := a.addresses[p.address]
@@ -294,12 +317,12 @@ func (a *Announcer) refresh(p placement) {
 		ad.election.source = p.source
 		ad.election.rank = p.rank
 		ad.front = p.front
-		ad.failure = ""
-	case err.Error() != ad.failure && p.rank < frontRanks:
-		ad.failure = err.Error()
-		a.log.Warn("this node cannot announce the address of a load balancer", "address", ip, "error", err)
+		ad.lastFailure = ""
+	case err.Error() != ad.lastFailure && p.rank < frontRanks:
+		ad.lastFailure = err.Error()
+		a.log.Warn("this node cannot announce a load balancer address", "address", ip, "error", err)
 		a.record(ad, corev1.EventTypeWarning, "CannotAnnounce",
-			fmt.Sprintf("Node %s cannot announce %s: %v. Use a range in an Ethernet network of the nodes.", a.cfg.Node, ip, err))
+			fmt.Sprintf("Node %s cannot announce %s: %v. Use an address range on an Ethernet network that the nodes are attached to.", a.cfg.Node, ip, err))
 	}
 }
 
@@ -315,20 +338,28 @@ func (a *Announcer) enter(ip netip.Addr, ad *address, link neighbor.Link) error 
 			return err
 		}
 	}
-	ad.link, ad.election = link, &election{address: ip, self: link.MAC, send: func(m neighbor.Message) { a.send(conn.Send, ad, m) }}
+	ad.link = link
+	ad.election = &election{
+		address: ip,
+		self:    link.MAC,
+		send:    func(m neighbor.Message) { a.send(conn.Send, ad, m) },
+	}
 	return nil
 }
 
-// send completes a message. A frame for all nodes also goes by unicast to the candidates in the front ranks.
-func (a *Announcer) send(conn func(neighbor.Message, ...neighbor.MAC) error, ad *address, m neighbor.Message) {
+// send fills in the sender's fields and transmits the message. A frame for all nodes is also sent by unicast to the
+// candidates in the front ranks.
+func (a *Announcer) send(transmit func(neighbor.Message, ...neighbor.MAC) error, ad *address, m neighbor.Message) {
 	var also []neighbor.MAC
-	m.Sender, m.Patience = a.own, a.patience.Extra(time.Now())
+	m.Sender = a.nodeIP
+	m.Patience = a.patience.Extra(time.Now())
 	if m.Multicast {
 		also = ad.front
 	}
-	_ = conn(m, also...) // the election tolerates lost packets
+	_ = transmit(m, also...) // the election tolerates lost packets
 }
 
+// leave withdraws from the address's election, and resigns if this node holds the address.
 func (a *Announcer) leave(ad *address) {
 	if ad.election == nil {
 		return

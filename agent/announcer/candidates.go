@@ -43,8 +43,9 @@ func (c *candidates) add(entry servicefeed.Entry) {
 		return
 	}
 	for _, slice := range entry.Slices {
+		sameFamily := string(slice.AddressType) == string(dualstack.Family(c.address))
 		for _, e := range slice.Endpoints {
-			if string(slice.AddressType) == string(dualstack.Family(c.address)) && ptr.Deref(e.Conditions.Ready, true) {
+			if sameFamily && ptr.Deref(e.Conditions.Ready, true) {
 				c.backends[ptr.Deref(e.NodeName, "")] = true
 				if entry.Service.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal {
 					c.others = labels.Everything()
@@ -54,12 +55,13 @@ func (c *candidates) add(entry servicefeed.Entry) {
 	}
 }
 
+// include reports whether the node may hold the address.
 func (c candidates) include(node *corev1.Node) bool {
 	return node != nil && loadbalancer.Usable(node) && (c.backends[node.Name] || c.others.Matches(labels.Set(node.Labels)))
 }
 
-// rank counts the candidates ahead of a node. Nodes with a backend come first by a margin. A hash orders the rest, so
-// that addresses spread over the nodes.
+// rank returns how many candidates are ahead of a node. Nodes with a backend get a head start over all others. Within
+// each group a hash decides the order, so that addresses spread over the nodes.
 func (c candidates) rank(name string, nodes []*corev1.Node) (rank int) {
 	own := c.order(name)
 	for _, node := range nodes {
@@ -85,6 +87,7 @@ func (c candidates) front(nodes []*corev1.Node) []*corev1.Node {
 	return ranked[:min(len(ranked), frontRanks)]
 }
 
+// order returns a node's sort key for this address. Lower keys rank first.
 func (c candidates) order(node string) uint64 {
 	sum := sha256.Sum256(append(c.address.AsSlice(), node...))
 	order := uint64(binary.BigEndian.Uint32(sum[:]))

@@ -8,7 +8,8 @@ import (
 const (
 	checkInterval = 500 * time.Millisecond
 	checkTimeout  = 2 * time.Second
-	// cutOffAfter leaves time for an election, and for the client's move to another server.
+	// cutOffAfter is how long the servers must be unreachable before the node counts as cut off. It leaves time for a
+	// leader election, and for the client to switch to another server.
 	cutOffAfter = 5 * time.Second
 )
 
@@ -17,7 +18,8 @@ type connectivity int
 
 const (
 	cutOff connectivity = iota
-	// unsteady follows a failed check. The fault may be the servers', so the node does not displace a cut-off holder.
+	// unsteady means that a check failed recently. The servers may be at fault, so the node does not displace a cut-off
+	// holder.
 	unsteady
 	steady
 )

@@ -1,8 +1,8 @@
 // Package announcer makes one node answer ARP and neighbor discovery for each address of a load balancer.
 //
-// The address is on no interface, so it exposes no port of the node and ends with the agent. The nodes elect the holder
-// on the same link, without the servers; see DESIGN.md. Without such an address the package has no socket and no
-// timer.
+// The address is not assigned to any interface, so it exposes none of the node's ports and disappears when the agent
+// exits. The nodes on a link elect the holder among themselves, without the servers; see DESIGN.md. While there is no
+// address to announce, the package opens no socket and runs no timer.
 //
 // Run's goroutine owns all state. Update may be called by one other goroutine.
 package announcer

@@ -13,22 +13,22 @@ const (
 	// up to maxDelay.
 	takeAfter = 6
 	maxDelay  = 5
-	// confirmAfter is the same number for a holder that regains its claim, and for the first standby after a resignation.
-	// So many of the questions must go by ARP, unless the holder speaks frames.
+	// confirmAfter replaces takeAfter for a holder that regains its claim, and for the first standby after a resignation.
+	// It is also the number of questions that must be sent by ARP before a takeover, unless the holder speaks frames.
 	confirmAfter = 2
 	// A holder with a claim announces every announceEvery. A holder without a claim looks for another every checkEvery.
 	announceEvery = 32
 	checkEvery    = 6
-	// A standby asks one tick less often for each frontRanks nodes ahead of it, but at least every slowest.
-	frontRanks = 8
-	slowest    = 64
-	// announcements follow a takeover, because one may be lost.
+	// A standby waits one more tick between questions for every frontRanks nodes ahead of it, up to maxIdleTicks.
+	frontRanks   = 8
+	maxIdleTicks = 64
+	// announcements is how many announcements follow a takeover, because any one of them may be lost.
 	announcements = 3
-	// doubtFor gives a holder the time to read the messages that have arrived during its stall.
+	// doubtFor gives a holder time to read the messages that arrived while it was stalled.
 	doubtFor = 3
 	// pauseFor is how long the standbys wait for a holder's next agent.
 	pauseFor = 64
-	// overtakenWithin is the time after a holder's last claim in which another node's claim is a false alarm.
+	// overtakenWithin is how long after this node's last claim a claim by another node counts as a false alarm.
 	overtakenWithin = 20
 )
 
@@ -53,19 +53,20 @@ type election struct {
 	idle          int // ticks since the last question or announcement
 	unannounced   int
 	resigned      bool // the holder wants a successor
-	doubts        int  // ticks for which this node does not announce, and yields to any announcement
+	doubtTicks    int  // ticks for which this node does not announce, and yields to any announcement
 	paused        int  // ticks for which this node waits for the holder's next agent
 	tenure        int  // ticks for which this node has claimed the address since it took it
 	settled       int  // ticks for which another node's claim is a false alarm
 }
 
-// tickAll lets one tick pass.
+// tickAll advances all elections of one IP family by one tick. While a holder keeps answering, a standby asks it about
+// only one of its addresses per tick, taking them in turn. Once an answer is missing, it asks about all of them.
 func tickAll(elections []*election, c connectivity) {
-	next := map[neighbor.MAC]*election{}
-	silent := map[neighbor.MAC]bool{{}: true}
+	next := map[neighbor.MAC]*election{}      // for each holder, the election that has waited longest to ask
+	silent := map[neighbor.MAC]bool{{}: true} // the zero MAC stands for an unknown holder
 	for _, e := range elections {
 		e.idle++
-		e.doubts = max(e.doubts-1, 0)
+		e.doubtTicks = max(e.doubtTicks-1, 0)
 		e.paused = max(e.paused-1, 0)
 		e.settled = max(e.settled-1, 0)
 		if e.holds || !e.eligible || e.paused > 0 {
@@ -74,11 +75,15 @@ func tickAll(elections []*election, c connectivity) {
 		if e.unanswered > 0 {
 			silent[e.holder] = true
 		}
-		if other := next[e.holder]; e.due() && (other == nil || other.idle < e.idle) {
+		other := next[e.holder]
+		if e.due() && (other == nil || other.idle < e.idle) {
 			next[e.holder] = e
 		}
 	}
+
 	for _, e := range elections {
+		holderTimedOut := e.unanswered >= takeAfter+e.delay()+e.extra
+		askedEnough := e.speaks || e.asked >= confirmAfter
 		switch {
 		case e.holds:
 			e.hold(c != cutOff)
@@ -86,28 +91,32 @@ func tickAll(elections []*election, c connectivity) {
 			e.unanswered = 0
 			e.asked = 0
 			e.idle = 0
-		case e.unanswered >= takeAfter+e.delay()+e.extra && (e.speaks || e.asked >= confirmAfter):
+		case holderTimedOut && askedEnough:
 			e.take(c != cutOff)
-		case e.unanswered > 0 || next[e.holder] == e || silent[e.holder] && e.due():
-			e.ask(c == steady || c == unsteady && e.resigned)
+		case e.unanswered > 0, next[e.holder] == e, silent[e.holder] && e.due():
+			mayDisplaceCutOffHolder := c == steady || (c == unsteady && e.resigned)
+			e.ask(mayDisplaceCutOffHolder)
 		}
-		if e.unannounced > 0 && e.doubts == 0 {
+		if e.unannounced > 0 && e.doubtTicks == 0 {
 			e.unannounced--
 			e.idle = 0
-			e.tell(neighbor.Announcement)
+			e.broadcast(neighbor.Announcement)
 		}
 	}
 }
 
-func (e *election) due() bool { return e.idle > min(e.rank/frontRanks, slowest) }
+// due reports whether it is time for a standby's next question.
+func (e *election) due() bool { return e.idle > min(e.rank/frontRanks, maxIdleTicks) }
 
+// delay returns how many more ticks than the first standby this node waits before it takes over.
 func (e *election) delay() int { return min(e.rank, maxDelay) }
 
-// tell sends a frame to all nodes.
-func (e *election) tell(kind neighbor.Kind) {
+// broadcast sends a frame to all nodes.
+func (e *election) broadcast(kind neighbor.Kind) {
 	e.send(neighbor.Message{Kind: kind, Target: e.address, Frame: true, Multicast: true, Peer: e.holder})
 }
 
+// take makes this node the holder, and schedules the announcements.
 func (e *election) take(claims bool) {
 	e.holds = true
 	e.claims = claims
@@ -115,12 +124,13 @@ func (e *election) take(claims bool) {
 	e.unanswered = 0
 	e.asked = 0
 	e.unannounced = announcements
-	e.doubts = 0
+	e.doubtTicks = 0
 	e.tenure = 0
 	e.outbox.urgent = true
 	e.outbox.repeats = announcements - 1
 }
 
+// hold is a holder's work for one tick. A holder without a claim keeps asking whether another machine has the address.
 func (e *election) hold(connected bool) {
 	switch {
 	case !e.eligible || !connected:
@@ -157,13 +167,13 @@ func (e *election) ask(probe bool) {
 		m.Client = e.source
 	}
 	e.send(m)
-	// An unknown holder gets the time to answer a frame first, so that it does not answer many nodes by ARP.
+	// Give an unknown holder time to answer the frame first, so that it does not have to answer many nodes by ARP.
 	if !e.speaks && (e.holds || !unknown || e.unanswered > 1) {
 		m.Frame = false
-		m.Multicast = unknown || e.asked > 0 && m.Multicast
+		m.Multicast = unknown || (e.asked > 0 && m.Multicast)
 		e.outbox.question = m
 	}
-	if e.speaks || unknown || e.unanswered > 0 { // else the question counts once it has left the outbox
+	if e.speaks || unknown || e.unanswered > 0 { // otherwise the pacer counts the question when it sends it
 		e.unanswered++
 		e.idle = 0
 	}
@@ -172,14 +182,15 @@ func (e *election) ask(probe bool) {
 	}
 }
 
-// resign makes the standbys hurry, and makes another holder correct the clients' caches.
+// resign gives up the claim and sends a probe. The probe shortens the standbys' wait, and makes any other holder announce
+// itself again, which corrects the clients' caches.
 func (e *election) resign() {
 	e.claims = false
 	e.unannounced = 0
 	e.settled = 0
 	e.conflict = neighbor.Conflict{}
 	e.outbox = outbox{notice: neighbor.Probe}
-	e.tell(neighbor.Probe)
+	e.broadcast(neighbor.Probe)
 }
 
 // pause makes the standbys wait for this node's next agent.
@@ -189,11 +200,12 @@ func (e *election) pause() {
 	e.unannounced = 0
 	e.outbox = outbox{notice: neighbor.Pause}
 	for range announcements {
-		e.tell(neighbor.Pause)
+		e.broadcast(neighbor.Pause)
 	}
 }
 
-// receivePause takes the holder's pause, or a standby's reminder that this node's last agent has paused.
+// receivePause handles a pause. A multicast pause comes from a holder that is restarting. A unicast pause is a standby's
+// reminder that this node's previous agent held the address, so this agent takes it without waiting.
 func (e *election) receivePause(m neighbor.Message) {
 	switch {
 	case e.holds:
@@ -209,7 +221,14 @@ func (e *election) receivePause(m neighbor.Message) {
 // prevails reports whether this node keeps the address against another machine's reply or announcement. A holder with a
 // claim has no question open, so a reply to it is outdated or belongs to a survey.
 func (e *election) prevails(m neighbor.Message) bool {
-	return e.claims && (m.Kind == neighbor.Reply || e.doubts == 0 && bytes.Compare(e.self[:], m.Peer[:]) < 0)
+	if !e.claims {
+		return false
+	}
+	if m.Kind == neighbor.Reply {
+		return true
+	}
+	hasLowerMAC := bytes.Compare(e.self[:], m.Peer[:]) < 0
+	return e.doubtTicks == 0 && hasLowerMAC
 }
 
 // insist announces the address again, because clients may have learned another machine.
@@ -218,6 +237,7 @@ func (e *election) insist() {
 	e.outbox.urgent = true
 }
 
+// receive handles another machine's message about the address.
 func (e *election) receive(m neighbor.Message) {
 	switch {
 	case m.Kind == neighbor.Pause:

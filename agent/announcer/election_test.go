@@ -52,7 +52,8 @@ func TestElectionSettlesAfterAnyFaults(t *testing.T) {
 			}
 			for range 20 {
 				m := n.machines[rapid.IntRange(0, len(n.machines)-1).Draw(t, "node")]
-				m.Cut, m.stalled = rapid.Bool().Draw(t, "cut"), rapid.Bool().Draw(t, "stalled")
+				m.Cut = rapid.Bool().Draw(t, "cut")
+				m.stalled = rapid.Bool().Draw(t, "stalled")
 				m.serverDown.Store(rapid.Bool().Draw(t, "leaderless"))
 				m.exclude(rapid.Bool().Draw(t, "excluded"))
 				n.run(time.Duration(rapid.IntRange(0, 6000).Draw(t, "ms")) * time.Millisecond)
@@ -115,7 +116,8 @@ func (n *network) restart(i int) {
 func TestAddressWaitsForTheNextAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(neighbortest.Faults{}, 3, 1)
-		n.machines[0].Released, n.machines[1].Released = true, true
+		n.machines[0].Released = true
+		n.machines[1].Released = true
 		for _, released := range []bool{false, false, true, false} { // upgrade, restart, rollback, upgrade
 			n.expect(t, time.Minute, "before the restart", 0)
 			n.restart(0)

@@ -62,7 +62,7 @@ func (n *network) start(i int) {
 			}
 			return nil
 		}}, slog.New(slog.DiscardHandler))
-	a.ended = func(_ time.Time, node netip.Addr) bool { return n.machines[node.As4()[3]].killed }
+	a.hasExited = func(_ time.Time, node netip.Addr) bool { return n.machines[node.As4()[3]].killed }
 	send := func(sent neighbor.Message, also ...neighbor.MAC) error {
 		n.Send(m.Port, sent, also...)
 		return nil
@@ -71,7 +71,7 @@ func (n *network) start(i int) {
 		ip := netip.AddrFrom4([4]byte{192, 0, 2, byte(k + 1)})
 		a.update(entry(ip.String(), ip.String()))
 		ad := a.addresses[ip]
-		ad.refresh = time.Now().Add(24 * time.Hour)
+		ad.nextRefresh = time.Now().Add(24 * time.Hour)
 		ad.election = &election{address: ip, self: m.MAC, rank: i, send: func(sent neighbor.Message) { a.send(send, ad, sent) }}
 		for _, other := range n.machines[:min(len(n.machines), frontRanks)] {
 			ad.front = append(ad.front, other.MAC)
@@ -109,8 +109,10 @@ func (n *network) run(d time.Duration) (holders []int, held int) {
 
 func (n *network) deliver() (delivered bool) {
 	for _, m := range n.machines {
-		for ; !m.stalled && !m.killed && len(m.Inbox) > 0; m.Inbox, delivered = m.Inbox[1:], true {
+		for !m.stalled && !m.killed && len(m.Inbox) > 0 {
 			m.announcer.receive(received{message: m.Inbox[0]}, time.Now())
+			m.Inbox = m.Inbox[1:]
+			delivered = true
 		}
 	}
 	return delivered

@@ -8,17 +8,18 @@ import (
 )
 
 const (
-	// commonShare keeps one packet of the budget for a takeover. Clients and nodes without frames wait for its announcement.
+	// commonShare is the budget for routine packets. It leaves one packet for announcing a takeover, which clients and
+	// nodes without frames are waiting for.
 	commonShare = neighbor.LoadBalancerShare - 1
-	// routineInterval is the least time between two repeats or surveys. It leaves half of the budget to a takeover.
+	// routineInterval is the minimum time between two repeats or surveys. It leaves half of the budget to a takeover.
 	routineInterval = 550 * time.Millisecond
-	// watchInterval is the least time between two questions that no takeover waits for. It spreads them over the second.
+	// watchInterval is the minimum time between two questions that no takeover waits for. It spreads them over the second.
 	watchInterval = 2 * tickInterval
 )
 
 var announcement = neighbor.Message{Kind: neighbor.Announcement, Multicast: true}
 
-// outbox has the ARP or NDP that one election wants to send.
+// outbox holds the ARP or NDP packets that one election is waiting to send.
 type outbox struct {
 	// urgent is an announcement that clients wait for.
 	urgent bool
@@ -42,7 +43,7 @@ func (o *outbox) refresh() {
 // pacer sends the ARP or NDP of all addresses of one family, within the budget.
 type pacer struct {
 	budget           neighbor.Budget
-	opens            time.Time // no packet goes earlier, because the last agent may have used the budget up
+	opens            time.Time // nothing is sent earlier, because the previous agent may have spent the budget
 	sent             int
 	routine, watched time.Time // of the last packet of each kind
 }
@@ -77,7 +78,7 @@ func (p *pacer) flush(now time.Time, elections []*election) {
 	slices.SortFunc(elections, func(a, b *election) int { return a.outbox.turn - b.outbox.turn })
 	silent := map[neighbor.MAC]bool{}
 	for _, e := range elections {
-		if e.outbox.urgent && e.doubts == 0 && p.try(e, announcement, neighbor.LoadBalancerShare) {
+		if e.outbox.urgent && e.doubtTicks == 0 && p.try(e, announcement, neighbor.LoadBalancerShare) {
 			e.outbox.urgent = false
 		}
 		if e.outbox.notice != 0 {
@@ -90,8 +91,12 @@ func (p *pacer) flush(now time.Time, elections []*election) {
 	if len(silent) == 0 {
 		p.repeat(now, elections)
 	}
+
 	// Each rank waits one more round, so the nodes first ask for the addresses that they will take.
-	slices.SortFunc(elections, func(a, b *election) int { return a.outbox.turn - b.outbox.turn + (a.delay()-b.delay())*len(elections) })
+	slices.SortFunc(elections, func(a, b *election) int {
+		rankOffset := (a.delay() - b.delay()) * len(elections)
+		return a.outbox.turn - b.outbox.turn + rankOffset
+	})
 	for _, e := range elections {
 		if silent[e.holder] && e.asked < confirmAfter {
 			p.ask(e, neighbor.LoadBalancerShare)
@@ -109,8 +114,9 @@ func (p *pacer) flush(now time.Time, elections []*election) {
 // repeat sends one further announcement or survey, if it is time for one.
 func (p *pacer) repeat(now time.Time, elections []*election) {
 	for _, e := range elections {
-		switch out := &e.outbox; {
-		case e.doubts > 0 || now.Sub(p.routine) < routineInterval:
+		out := &e.outbox
+		switch {
+		case e.doubtTicks > 0 || now.Sub(p.routine) < routineInterval:
 		case out.repeats > 0 && p.try(e, announcement, commonShare):
 			p.routine = now
 			out.repeats--

@@ -15,10 +15,10 @@ import (
 func route(address netip.Addr) (link neighbor.Link, source netip.Addr, err error) {
 	routes, err := netlink.RouteGet(address.AsSlice())
 	if err != nil {
-		return link, source, fmt.Errorf("finding the route to it: %w", err)
+		return link, source, fmt.Errorf("look up the route to the address: %w", err)
 	}
 	if len(routes) == 0 || routes[0].Src == nil {
-		return link, source, errors.New("the node has no address of its family")
+		return link, source, errors.New("the node has no address of the same IP family")
 	}
 	device, err := netlink.LinkByIndex(routes[0].LinkIndex)
 	if err == nil {
@@ -37,7 +37,8 @@ type placement struct {
 	err             error
 }
 
-// place runs beside the elections, because the kernel may keep a request for a route waiting while it removes links.
+// place finds the link and the rank for each address. It runs in its own goroutine, because a route lookup can block
+// while the kernel removes links, and the elections must not stall.
 func place(all []candidates, node string, nodes []*corev1.Node) (placements []placement) {
 	neighbors := map[int]map[netip.Addr]neighbor.MAC{}
 	for _, c := range all {

@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/neighbor"
 )
 
-// received is a message with the link that it came by.
+// received is a message and the link on which it arrived.
 type received struct {
 	link    neighbor.Link
 	message neighbor.Message
@@ -55,7 +55,7 @@ func (s *sockets) read(ctx context.Context, link neighbor.Link, conn *neighbor.C
 	for ctx.Err() == nil {
 		m, err := conn.Receive(time.Time{})
 		inbox := s.inbox
-		retry := (<-chan time.Time)(nil)
+		var retry <-chan time.Time
 		if err != nil { // the interface went down; the socket works again when it is up
 			inbox = nil
 			retry = time.After(tickInterval)

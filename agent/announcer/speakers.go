@@ -11,7 +11,7 @@ import (
 // forgetAfter is the time without a frame after which a machine must be asked by ARP.
 const forgetAfter = 30 * time.Second
 
-// speakers has the machines that speak frames.
+// speakers holds the machines that speak frames, which means that they send Holt's own Ethernet frames and not only ARP.
 type speakers map[neighbor.MAC]speaker
 
 type speaker struct {
@@ -19,8 +19,9 @@ type speaker struct {
 	heard time.Time
 }
 
-// admit notes the sender of a message, and reports whether the election needs the message. A speaker has said
-// everything by frames already. A reply by ARP in its name may even come from a switch, after the speaker's death.
+// admit records the sender of a message, and reports whether the election should see the message. A speaker's ARP is
+// dropped, because it only repeats the speaker's frames. An ARP reply in its name may even come from a switch after the
+// speaker has died.
 func (s speakers) admit(now time.Time, m neighbor.Message) bool {
 	_, speaks := s[m.Peer]
 	switch {

@@ -12,24 +12,25 @@ import (
 	"github.com/holt-project/holt/internal/contract/dnssettings"
 )
 
-// mostAliases bounds a chain of CNAME records.
-const mostAliases = 8
+// maxAliases bounds a chain of CNAME records.
+const maxAliases = 8
 
 // lookup is the work on one query.
 type lookup struct {
 	query, reply *dns.Msg
 	mayWait      bool
 	deferred     bool      // the reply is incomplete, because the lookup would have had to wait
-	shuffled     bool      // the next reply should have another order
+	shuffled     bool      // the records are in random order, so the packed reply must not be cached
 	expires      time.Time // when the reply's TTLs change; zero means never
 }
 
-// answer sets l.reply.
+// answer sets l.reply to the response to l.query, following CNAME records.
 func (s *Server) answer(ctx context.Context, l *lookup) {
 	q := l.query
 	l.reply = new(dns.Msg).SetReply(q)
 	l.reply.RecursionAvailable = true
-	switch opt := q.IsEdns0(); {
+	opt := q.IsEdns0()
+	switch {
 	case q.Opcode != dns.OpcodeQuery:
 		l.reply.Rcode = dns.RcodeNotImplemented
 	case len(q.Question) != 1:
@@ -40,7 +41,7 @@ func (s *Server) answer(ctx context.Context, l *lookup) {
 		l.reply.Rcode = dns.RcodeRefused
 	default:
 		name := strings.ToLower(q.Question[0].Name)
-		for range mostAliases {
+		for range maxAliases {
 			name = s.resolve(ctx, l, name)
 			if name == "" {
 				return
@@ -55,13 +56,16 @@ func (s *Server) answer(ctx context.Context, l *lookup) {
 func (s *Server) resolve(ctx context.Context, l *lookup, name string) (next string) {
 	labels, inDomain := s.zone.labels(name)
 	addr, isReverse := parseReverse(name)
-	internal := inDomain || isReverse && s.cfg.Internal != nil && s.cfg.Internal(addr)
-	if internal && !s.zone.isSynced() { // clients would cache a denial
+	isInternalAddr := isReverse && s.cfg.Internal != nil && s.cfg.Internal(addr)
+	internal := inDomain || isInternalAddr
+	if internal && !s.zone.isSynced() { // clients would cache an NXDOMAIN
 		l.reply.Rcode = dns.RcodeServerFailure
 		return ""
 	}
+
 	var set recordSet
-	switch service := s.zone.serviceOf(labels); {
+	service := s.zone.serviceOf(labels)
+	switch {
 	case service != nil:
 		l.deferred = !l.mayWait && service.isSlow(labels[3:])
 		if l.deferred {
@@ -73,18 +77,20 @@ func (s *Server) resolve(ctx context.Context, l *lookup, name string) (next stri
 	case isReverse:
 		set = s.zone.findReverse(name, addr)
 	}
+
 	if !internal && !set.exists {
 		l.deferred = !s.awaitSettings(ctx, l.mayWait)
 		if l.deferred {
 			return ""
 		}
 		f := s.forwarder.Load()
-		set = findOwn(f.settings, name, addr)
+		set = findCustom(f.settings, name, addr)
 		if !set.exists {
 			l.forward(ctx, f, name)
 			return ""
 		}
 	}
+
 	next, found := l.add(set)
 	if !found {
 		l.reply.Ns = []dns.RR{s.zone.soa()}
@@ -92,8 +98,8 @@ func (s *Server) resolve(ctx context.Context, l *lookup, name string) (next stri
 	return next
 }
 
-// findOwn looks a name up in the administrator's entries. addr is valid for a reverse name.
-func findOwn(settings *dnssettings.Settings, name string, addr netip.Addr) recordSet {
+// findCustom looks up a name in the administrator's entries. addr is valid only if name is a reverse name.
+func findCustom(settings *dnssettings.Settings, name string, addr netip.Addr) recordSet {
 	if target, ok := settings.Reverse[addr]; ok {
 		return setOf(&dns.PTR{Hdr: header(name, dns.TypePTR), Ptr: target})
 	}
@@ -130,7 +136,12 @@ func (l *lookup) add(set recordSet) (alias string, found bool) {
 // forward completes the reply from the cache or from a resolver.
 func (l *lookup) forward(ctx context.Context, f *forwarder, name string) {
 	opt := l.query.IsEdns0()
-	q := question{name, l.query.Question[0].Qtype, opt != nil && opt.Do(), l.query.CheckingDisabled}
+	q := question{
+		name:             name,
+		qtype:            l.query.Question[0].Qtype,
+		dnssec:           opt != nil && opt.Do(),
+		checkingDisabled: l.query.CheckingDisabled,
+	}
 	r, ok := f.cache.get(q.key())
 	if !ok {
 		l.deferred = !l.mayWait
@@ -139,13 +150,15 @@ func (l *lookup) forward(ctx context.Context, f *forwarder, name string) {
 		}
 		r = f.fetch(ctx, q)
 	}
+
 	age := time.Since(r.received).Truncate(time.Second)
 	l.expires = r.received.Add(min(age+time.Second, r.lifetime))
 	l.reply.Rcode = r.msg.Rcode
 	l.reply.Authoritative = false
 	l.reply.AuthenticatedData = r.msg.AuthenticatedData && len(l.reply.Answer) == 0 && (q.dnssec || l.query.AuthenticatedData)
 	l.reply.Answer = append(l.reply.Answer, aged(r.msg.Answer, age)...)
-	l.reply.Ns, l.reply.Extra = aged(r.msg.Ns, age), aged(r.msg.Extra, age)
+	l.reply.Ns = aged(r.msg.Ns, age)
+	l.reply.Extra = aged(r.msg.Extra, age)
 }
 
 // aged returns copies of the records with the TTLs that they have left.

@@ -1,5 +1,5 @@
-// Package dns answers the names of Services on every node, and asks resolvers for all other names. It also writes the
-// resolv.conf of pods.
+// Package dns is the cluster's DNS server, which runs on every node. It answers queries for Services itself and forwards
+// all other queries to upstream resolvers. It also generates each pod's resolv.conf.
 //
 //	pod --> proxy of the pod's node --> packed answers --> zone: Services and their endpoints
 //	                                                  \--> the administrator's entries
@@ -12,8 +12,8 @@
 // # Invariants
 //
 //   - A question that arrives after Update or Configure has returned sees the change.
-//   - Names inside the cluster's domain, and addresses of pods and Services, are never asked upstream.
-//   - An answer fits what its client can take, or says that it is truncated.
+//   - Names inside the cluster's domain, and addresses of pods and Services, are never forwarded upstream.
+//   - An answer either fits the size that its client accepts, or is marked as truncated.
 //   - Both caches and the questions to resolvers are bounded. The caller bounds its concurrent calls.
 //
 // All methods of Server may be called concurrently.

@@ -17,15 +17,17 @@ import (
 )
 
 const (
-	// Clients wait 5 s by default: two upstreams must fit.
-	forwardTimeout = 2 * time.Second
-	forwardTotal   = 9 * time.Second
-	// The longest times in the cache. A name that did not exist is often about to be created.
-	mostPositive = 5 * time.Minute
-	mostNegative = 30 * time.Second
+	// Clients wait 5 s by default, and that must be enough to try two upstreams.
+	forwardTimeout      = 2 * time.Second
+	forwardTotalTimeout = 9 * time.Second
+	// These limit how long an answer is cached. Negative answers expire sooner, because a missing name is often about to
+	// be created.
+	maxPositiveTTL = 5 * time.Minute
+	maxNegativeTTL = 30 * time.Second
 )
 
-// question is all that a resolver learns of a query, so no client can influence what the cache gives to other clients.
+// question is the only part of a query that is sent upstream, so one client cannot influence the cached answers that
+// others get.
 type question struct {
 	name                     string
 	qtype                    uint16
@@ -51,17 +53,27 @@ type forwarder struct {
 	log       *slog.Logger
 	cache     *cache[response]
 	pending   singleflight.Group
-	places    chan struct{} // one for each question under way
+	slots     chan struct{} // holds a value for each question in flight
 }
 
 func newForwarder(cfg Config, settings *dnssettings.Settings, log *slog.Logger) *forwarder {
-	return &forwarder{settings: settings, upstreams: newUpstreams(cfg), enter: cfg.Enter, log: log,
-		cache: newCache[response](cacheSize), places: make(chan struct{}, mostForwards)}
+	return &forwarder{
+		settings:  settings,
+		upstreams: newUpstreams(cfg),
+		enter:     cfg.Enter,
+		log:       log,
+		cache:     newCache[response](cacheSize),
+		slots:     make(chan struct{}, maxForwards),
+	}
 }
 
-// fetch asks the resolvers and caches the answer. Equal questions share one request, which also ends a forwarding loop.
+// fetch asks the resolvers and caches the answer. Identical questions share one request, which also breaks forwarding
+// loops.
 func (f *forwarder) fetch(ctx context.Context, q question) response {
-	r, _, _ := f.pending.Do(string(q.key()), func() (any, error) { return f.store(q, f.askInTurn(ctx, q)), nil })
+	r, _, _ := f.pending.Do(string(q.key()), func() (any, error) {
+		reply := f.askInTurn(ctx, q)
+		return f.store(q, reply), nil
+	})
 	return r.(response)
 }
 
@@ -70,11 +82,11 @@ func (f *forwarder) store(q question, msg *dns.Msg) response {
 	msg.Extra = slices.DeleteFunc(msg.Extra, func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeOPT })
 	r := response{msg: msg, received: time.Now()}
 	if msg.Rcode == dns.RcodeSuccess && len(msg.Answer) > 0 {
-		r.lifetime = mostPositive
+		r.lifetime = maxPositiveTTL
 	}
 	for _, rr := range msg.Ns {
 		if soa, ok := rr.(*dns.SOA); ok && isFinal(msg) {
-			r.lifetime = mostNegative
+			r.lifetime = maxNegativeTTL
 			soa.Hdr.Ttl = min(soa.Hdr.Ttl, soa.Minttl)
 		}
 	}
@@ -92,30 +104,34 @@ func (f *forwarder) store(q question, msg *dns.Msg) response {
 	return r
 }
 
+// isFinal reports whether an answer settles the question, so that there is no need to try another resolver.
 func isFinal(msg *dns.Msg) bool {
 	return msg.Rcode == dns.RcodeSuccess || msg.Rcode == dns.RcodeNameError
 }
 
-// resolversOf returns the resolvers of the longest stub domain around the name, or else the general ones.
+// resolversOf returns the resolvers of the longest stub domain that contains the name, or the default resolvers if there
+// is none.
 func (f *forwarder) resolversOf(name string) []netip.AddrPort {
-	for ; name != ""; _, name, _ = strings.Cut(name, ".") {
+	for name != "" {
 		if resolvers, ok := f.settings.StubDomains[name]; ok {
 			return f.upstreams.list(resolvers)
 		}
+		_, name, _ = strings.Cut(name, ".")
 	}
 	return f.upstreams.list(f.settings.Upstreams)
 }
 
-// askInTurn returns the first final answer, or else REFUSED or SERVFAIL.
+// askInTurn tries the resolvers one by one, and returns the first final answer. Without one it returns REFUSED or
+// SERVFAIL.
 func (f *forwarder) askInTurn(ctx context.Context, q question) *dns.Msg {
 	failure := &dns.Msg{MsgHdr: dns.MsgHdr{Rcode: dns.RcodeServerFailure}}
 	select {
-	case f.places <- struct{}{}:
-		defer func() { <-f.places }()
+	case f.slots <- struct{}{}:
+		defer func() { <-f.slots }()
 	default:
 		return failure
 	}
-	ctx, cancel := context.WithTimeout(ctx, forwardTotal)
+	ctx, cancel := context.WithTimeout(ctx, forwardTotalTimeout)
 	defer cancel()
 	for _, resolver := range f.resolversOf(q.name) {
 		reply, err := f.ask(ctx, q, resolver)
@@ -134,7 +150,7 @@ func (f *forwarder) askInTurn(ctx context.Context, q question) *dns.Msg {
 
 // ask puts the question to one resolver. It falls back to a query without EDNS, and to TCP for a long answer.
 func (f *forwarder) ask(ctx context.Context, q question, resolver netip.AddrPort) (*dns.Msg, error) {
-	query := new(dns.Msg).SetQuestion(q.name, q.qtype).SetEdns0(udpMost, q.dnssec)
+	query := new(dns.Msg).SetQuestion(q.name, q.qtype).SetEdns0(maxUDPSize, q.dnssec)
 	query.CheckingDisabled = q.checkingDisabled
 	query.AuthenticatedData = true
 	reply, err := f.exchange(ctx, "udp", query, resolver)
@@ -145,14 +161,23 @@ func (f *forwarder) ask(ctx context.Context, q question, resolver netip.AddrPort
 	if reply != nil && reply.Truncated { // a record that was cut in two comes with an error
 		reply, err = f.exchange(ctx, "tcp", query, resolver)
 	}
-	if err == nil && isFinal(reply) && (!reply.Response || len(reply.Question) != 1 || reply.Question[0].Qtype != q.qtype ||
-		!strings.EqualFold(reply.Question[0].Name, q.name)) {
+	if err == nil && isFinal(reply) && !q.isAnsweredBy(reply) {
 		return nil, dns.ErrId
 	}
 	return reply, err
 }
 
-// exchange uses a new socket, so a forger has to guess the port besides the ID.
+// isAnsweredBy reports whether the message is a response to exactly this question.
+func (q question) isAnsweredBy(reply *dns.Msg) bool {
+	if !reply.Response || len(reply.Question) != 1 {
+		return false
+	}
+	echoed := reply.Question[0]
+	return echoed.Qtype == q.qtype && strings.EqualFold(echoed.Name, q.name)
+}
+
+// exchange sends one query and waits for the reply. It uses a new socket each time, so that an attacker who forges
+// replies has to guess the port as well as the ID.
 func (f *forwarder) exchange(ctx context.Context, network string, query *dns.Msg, resolver netip.AddrPort) (*dns.Msg, error) {
 	client := &dns.Client{Net: network, Timeout: forwardTimeout}
 	var conn *dns.Conn
@@ -164,7 +189,8 @@ func (f *forwarder) exchange(ctx context.Context, network string, query *dns.Msg
 		return nil, err
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
 	reply, _, err := client.ExchangeWithConnContext(ctx, query, conn)
 	return reply, err
 }

@@ -41,7 +41,9 @@ func findEntry(s *dnssettings.Settings, name string) recordSet {
 	if len(s.Hosts)+len(s.Aliases) == 0 {
 		return recordSet{}
 	}
-	for key, above := name, name; above != ""; key = "*." + above {
+	key := name
+	parent := name
+	for parent != "" {
 		if target, ok := s.Aliases[key]; ok {
 			return setOf(aliasRecord(name, target))
 		}
@@ -52,12 +54,14 @@ func findEntry(s *dnssettings.Settings, name string) recordSet {
 		if records != nil {
 			return setOf(records...)
 		}
-		_, above, _ = strings.Cut(above, ".")
+		_, parent, _ = strings.Cut(parent, ".")
+		key = "*." + parent
 	}
 	return recordSet{}
 }
 
-// dashed returns an address as one label. A host name must not end with a dash.
+// dashed formats an address as a single label, such as 10-42-0-5. It appends a zero to an IPv6 address that ends in "::",
+// because a host name must not end with a dash.
 func dashed(addr netip.Addr) string {
 	label := strings.ReplaceAll(strings.ReplaceAll(addr.String(), ".", "-"), ":", "-")
 	if strings.HasSuffix(label, "-") {

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// What resolvers of C libraries take, and Kubernetes allows.
-	mostServers     = 3
-	mostSearches    = 32
-	mostSearchChars = 2048
+	// These are the limits that C libraries support and that Kubernetes allows.
+	maxNameservers   = 3
+	maxSearchDomains = 32
+	maxSearchChars   = 2048
 )
 
 // PodConfig is what a pod's resolv.conf is made from.
@@ -24,19 +24,20 @@ type PodConfig struct {
 	Host    string       // the text of the node's own resolv.conf
 }
 
-// resolv is the meaning of a resolv.conf.
+// resolv is a parsed resolv.conf.
 type resolv struct {
 	servers  []netip.Addr
 	searches []string
 	options  []string
 }
 
-// PodResolv is the resolv.conf of a pod by its dnsPolicy and dnsConfig. What is more than resolvers take is
-// cut off at the end. An error says what about the pod is wrong.
+// PodResolv returns a pod's resolv.conf, according to its dnsPolicy and dnsConfig. Lists that exceed the limits of C
+// libraries are truncated. An error means that the pod's settings are invalid.
 func PodResolv(pod *corev1.Pod, cfg PodConfig) (string, error) {
 	host := parseResolv(cfg.Host)
 	var r resolv
-	switch policy := effectivePolicy(pod); policy {
+	policy := effectivePolicy(pod)
+	switch policy {
 	case corev1.DNSClusterFirst:
 		r = resolv{servers: slices.Clone(cfg.Servers), options: []string{"ndots:5"}}
 		r.searches = append([]string{pod.Namespace + ".svc." + cfg.Domain, "svc." + cfg.Domain, cfg.Domain}, host.searches...)
@@ -58,10 +59,11 @@ func PodResolv(pod *corev1.Pod, cfg PodConfig) (string, error) {
 	return r.String(), nil
 }
 
-// effectivePolicy maps the policies to three: a pod in the node's network has the node's names unless it asks
-// for the cluster's.
+// effectivePolicy reduces the pod's dnsPolicy to ClusterFirst, Default or None. A hostNetwork pod uses the node's
+// resolvers unless it asks for ClusterFirstWithHostNet.
 func effectivePolicy(pod *corev1.Pod) corev1.DNSPolicy {
-	switch p := pod.Spec.DNSPolicy; {
+	p := pod.Spec.DNSPolicy
+	switch {
 	case p == corev1.DNSClusterFirstWithHostNet:
 		return corev1.DNSClusterFirst
 	case p == "" || p == corev1.DNSClusterFirst:
@@ -74,8 +76,8 @@ func effectivePolicy(pod *corev1.Pod) corev1.DNSPolicy {
 	}
 }
 
-// reachable are the node's resolvers that a pod can reach. A resolver on the node's loopback or with a zone is not,
-// but the cluster's DNS asks it.
+// reachable returns those of the node's resolvers that a pod can reach, which excludes loopback addresses and addresses
+// with a zone. If that leaves nothing, it returns the cluster's DNS, which forwards to the node's resolvers.
 func reachable(host, cluster []netip.Addr) []netip.Addr {
 	var out []netip.Addr
 	for _, a := range host {
@@ -96,13 +98,13 @@ func (r *resolv) merge(c *corev1.PodDNSConfig) error {
 	for _, text := range c.Nameservers {
 		a, err := netip.ParseAddr(text)
 		if err != nil {
-			return fmt.Errorf("dns: nameserver %q in dnsConfig is no IP address", text)
+			return fmt.Errorf("dns: nameserver %q in dnsConfig is not an IP address", text)
 		}
 		r.servers = append(r.servers, a)
 	}
 	for _, s := range c.Searches {
-		if !oneWord(s) {
-			return fmt.Errorf("dns: search %q in dnsConfig is no domain", s)
+		if !isOneWord(s) {
+			return fmt.Errorf("dns: search %q in dnsConfig is not a valid domain", s)
 		}
 		r.searches = append(r.searches, s)
 	}
@@ -111,8 +113,8 @@ func (r *resolv) merge(c *corev1.PodDNSConfig) error {
 		if o.Value != nil && *o.Value != "" {
 			option += ":" + *o.Value
 		}
-		if !oneWord(option) {
-			return fmt.Errorf("dns: option %q in dnsConfig is not one word", option)
+		if !isOneWord(option) {
+			return fmt.Errorf("dns: option %q in dnsConfig must be a single word", option)
 		}
 		r.options = slices.DeleteFunc(slices.Clone(r.options), func(have string) bool {
 			name, _, _ := strings.Cut(have, ":")
@@ -123,15 +125,15 @@ func (r *resolv) merge(c *corev1.PodDNSConfig) error {
 	return nil
 }
 
-// oneWord keeps a pod from writing lines of its own into the file.
-func oneWord(s string) bool { return s != "" && !strings.ContainsAny(s, " \t\r\n#;") }
+// isOneWord reports whether s is safe to put in resolv.conf. The check keeps a pod from injecting lines into the file.
+func isOneWord(s string) bool { return s != "" && !strings.ContainsAny(s, " \t\r\n#;") }
 
 func (r *resolv) String() string {
 	servers := unique(r.servers)
 	searches := unique(r.searches)
-	servers = servers[:min(len(servers), mostServers)]
-	searches = searches[:min(len(searches), mostSearches)]
-	for len(strings.Join(searches, " ")) > mostSearchChars {
+	servers = servers[:min(len(servers), maxNameservers)]
+	searches = searches[:min(len(searches), maxSearchDomains)]
+	for len(strings.Join(searches, " ")) > maxSearchChars {
 		searches = searches[:len(searches)-1]
 	}
 	var b strings.Builder
@@ -157,8 +159,7 @@ func unique[T comparable](in []T) []T {
 	return out
 }
 
-// parseResolv reads a resolv.conf as C libraries do: unknown lines are passed over, and the last list of
-// searches counts.
+// parseResolv parses a resolv.conf as C libraries do: it skips unknown lines, and the last search list wins.
 func parseResolv(text string) resolv {
 	var r resolv
 	for line := range strings.Lines(text) {

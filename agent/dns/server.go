@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// udpMost is the largest UDP answer that passes every usual path in one piece (the DNS flag day of 2020).
-	udpMost = 1232
-	// Bounds of what clients can make the server hold.
-	mostForwards      = 1024
-	mostTCPQueries    = 128
+	// maxUDPSize is the largest UDP answer that crosses common networks without fragmentation (DNS Flag Day 2020).
+	maxUDPSize = 1232
+	// These limit the resources that clients can tie up.
+	maxForwards       = 1024
+	maxTCPQueries     = 128
 	cacheSize         = 4 << 20
 	firstQueryTimeout = 2 * time.Second
 	idleTimeout       = 8 * time.Second
@@ -37,20 +37,21 @@ type Config struct {
 	Internal func(netip.Addr) bool
 	// ResolvConf is the file with the node's own resolvers. It is read again when it changes.
 	ResolvConf string
-	// SettingsWait is how long after New outside names wait for the first Configure. Without the settings, the names of
-	// a stub domain would go to the wrong resolver.
+	// SettingsWait is how long after New a query for an outside name waits for the first Configure. Without the settings,
+	// queries for a stub domain would go to the wrong resolver.
 	SettingsWait time.Duration
-	// Enter runs f on a thread of the network namespace to serve. Nil means the process' own.
+	// Enter runs f on a thread of the network namespace to serve. Nil means the process's own.
 	Enter func(f func() error) error
 }
 
-// Server answers questions. Make it with New.
+// Server answers questions. Create it with New.
 type Server struct {
 	cfg       Config
 	log       *slog.Logger
 	zone      *zone
 	forwarder atomic.Pointer[forwarder]
-	// packed holds UDP answers by their queries, both without the ID. Each change of the names replaces it.
+	// packed caches encoded UDP answers by their encoded queries, both without the ID. Any change of the names replaces
+	// the cache.
 	packed atomic.Pointer[cache[[]byte]]
 
 	configured    chan struct{} // closed by the first Configure
@@ -58,13 +59,18 @@ type Server struct {
 	settingsDue   time.Time
 }
 
-// New makes a server that answers SERVFAIL for the cluster's names until the first Update.
+// New returns a server that answers SERVFAIL for the cluster's names until the first Update.
 func New(cfg Config, log *slog.Logger) *Server {
 	if cfg.Enter == nil {
 		cfg.Enter = func(f func() error) error { return f() }
 	}
-	s := &Server{cfg: cfg, log: log, zone: newZone(cfg.Domain, cfg.Addr),
-		configured: make(chan struct{}), settingsDue: time.Now().Add(cfg.SettingsWait)}
+	s := &Server{
+		cfg:         cfg,
+		log:         log,
+		zone:        newZone(cfg.Domain, cfg.Addr),
+		configured:  make(chan struct{}),
+		settingsDue: time.Now().Add(cfg.SettingsWait),
+	}
 	s.forwarder.Store(newForwarder(cfg, &dnssettings.Settings{}, log))
 	s.dropPacked()
 	return s
@@ -72,7 +78,7 @@ func New(cfg Config, log *slog.Logger) *Server {
 
 func (s *Server) dropPacked() { s.packed.Store(newCache[[]byte](cacheSize)) }
 
-// Update takes the Services that have changed. The first call must bring all Services.
+// Update applies the Services that have changed. The first call must include all Services.
 func (s *Server) Update(changed []servicefeed.Entry) {
 	s.zone.update(changed)
 	s.dropPacked()
@@ -85,11 +91,15 @@ func (s *Server) Configure(settings *dnssettings.Settings) {
 	s.configureOnce.Do(func() { close(s.configured) })
 }
 
-// awaitSettings reports whether the settings have come or are overdue.
+// awaitSettings waits for the first Configure or for settingsDue, and reports whether the lookup may continue. Unless
+// mayWait is set, it returns at once, and returns false until settingsDue.
 func (s *Server) awaitSettings(ctx context.Context, mayWait bool) bool {
 	left := time.Until(s.settingsDue)
-	if left <= 0 || !mayWait {
-		return left <= 0
+	if left <= 0 {
+		return true
+	}
+	if !mayWait {
+		return false
 	}
 	select {
 	case <-s.configured:
@@ -106,7 +116,8 @@ func (s *Server) AnswerNow(dst, message []byte) (answer []byte, ok bool) {
 	if len(message) <= idSize {
 		return dst, true
 	}
-	packed := s.packed.Load() // before the lookup, so an outdated answer goes into the dropped cache
+	// Load the cache before the lookup. If the names change meanwhile, the outdated answer goes into the discarded cache.
+	packed := s.packed.Load()
 	if body, ok := packed.get(message[idSize:]); ok {
 		return append(append(dst, message[:idSize]...), body...), true
 	}
@@ -123,14 +134,14 @@ func (s *Server) ServeDatagram(ctx context.Context, message []byte) []byte {
 	return s.handle(ctx, &lookup{mayWait: true}, message, true)
 }
 
-// ServeConn answers a TCP client until the client ends or is idle, or until ctx ends. It closes the connection.
+// ServeConn answers a TCP client until it disconnects or goes idle, or until ctx is canceled. It closes the connection.
 func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	framed := &dns.Conn{Conn: conn}
 	_ = conn.SetDeadline(time.Now().Add(firstQueryTimeout)) // fails only on a closed connection
-	for range mostTCPQueries {
+	for range maxTCPQueries {
 		message, err := framed.ReadMsgHeader(nil)
 		if err != nil {
 			return

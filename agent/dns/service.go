@@ -26,17 +26,18 @@ type target struct {
 	ports []discoveryv1.EndpointPort
 }
 
-// isSlow reports whether find has to read so many endpoints that it would hold the proxy's loop up.
+// isSlow reports whether find would have to read so many endpoints that it would stall the proxy's loop.
 func (s *service) isSlow(labels []string) bool {
-	const most = 256
+	const maxEndpoints = 256
 	count := 0
 	for _, slice := range s.slices {
 		count += len(slice.Endpoints)
 	}
-	return count > most && (len(labels) == 1 || s.spec.ClusterIP == corev1.ClusterIPNone)
+	return count > maxEndpoints && (len(labels) == 1 || s.spec.ClusterIP == corev1.ClusterIPNone)
 }
 
-// find returns the records of the Service's name, or of the name with these labels below it, the last one first.
+// find returns the records of the Service's name or of a name below it. labels are the labels in front of the Service's
+// name, in reverse order.
 func (s *service) find(name string, labels []string, qtype uint16) recordSet {
 	switch {
 	case s.spec.Type == corev1.ServiceTypeExternalName:
@@ -82,11 +83,13 @@ func (s *service) endpoints() []target {
 	for _, slice := range s.slices {
 		for i := range slice.Endpoints {
 			e := &slice.Endpoints[i]
-			if len(e.Addresses) == 0 || !ptr.Deref(e.Conditions.Ready, true) && !s.spec.PublishNotReadyAddresses {
+			published := ptr.Deref(e.Conditions.Ready, true) || s.spec.PublishNotReadyAddresses
+			if len(e.Addresses) == 0 || !published {
 				continue
 			}
 			if addr, err := netip.ParseAddr(e.Addresses[0]); err == nil {
-				targets = append(targets, target{cmp.Or(ptr.Deref(e.Hostname, ""), dashed(addr)) + "." + s.name, addr, slice.Ports})
+				hostname := cmp.Or(ptr.Deref(e.Hostname, ""), dashed(addr))
+				targets = append(targets, target{name: hostname + "." + s.name, addr: addr, ports: slice.Ports})
 			}
 		}
 	}
@@ -105,8 +108,9 @@ func addressRecords(name string, targets []target) recordSet {
 	return setOf(records...)
 }
 
-// mostPortRecords is more than fit into a message. Without a bound, one query would cost a Service's ports times its endpoints.
-const mostPortRecords = 4096
+// maxPortRecords is more SRV records than fit in a message. Without a limit, one query could create a record for every
+// combination of a Service's ports and endpoints.
+const maxPortRecords = 4096
 
 // portRecords returns the SRV records of the ports that match the labels: all ports, a protocol's, or one by name.
 func portRecords(name string, targets []target, labels []string) recordSet {
@@ -119,7 +123,7 @@ func portRecords(name string, targets []target, labels []string) recordSet {
 	var records []*dns.SRV
 	seen := map[key]bool{}
 	for _, t := range targets {
-		if len(records) >= mostPortRecords {
+		if len(records) >= maxPortRecords {
 			break
 		}
 		if len(t.ports) == 0 && len(labels) == 0 {
@@ -128,15 +132,20 @@ func portRecords(name string, targets []target, labels []string) recordSet {
 		for _, p := range t.ports {
 			protocol := ptr.Deref(p.Protocol, corev1.ProtocolTCP)
 			port := ptr.Deref(p.Name, "")
-			if len(labels) > 0 && (port == "" || !strings.EqualFold(labels[0], "_"+string(protocol))) || len(labels) > 1 && labels[1] != "_"+port {
+			if len(labels) > 0 && (port == "" || !strings.EqualFold(labels[0], "_"+string(protocol))) {
 				continue
 			}
-			if k := (key{name: t.name, port: ptr.Deref(p.Port, 0)}); !seen[k] {
-				seen[k] = true
-				records = append(records, &dns.SRV{Hdr: header(name, dns.TypeSRV), Port: uint16(k.port), Target: t.name})
+			if len(labels) > 1 && labels[1] != "_"+port {
+				continue
 			}
-			if k := (key{name: t.name, addr: t.addr}); !seen[k] {
-				seen[k] = true
+			portKey := key{name: t.name, port: ptr.Deref(p.Port, 0)}
+			if !seen[portKey] {
+				seen[portKey] = true
+				records = append(records, &dns.SRV{Hdr: header(name, dns.TypeSRV), Port: uint16(portKey.port), Target: t.name})
+			}
+			addrKey := key{name: t.name, addr: t.addr}
+			if !seen[addrKey] {
+				seen[addrKey] = true
 				set.extra = append(set.extra, addressRecord(t.name, t.addr))
 			}
 		}

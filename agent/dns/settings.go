@@ -20,7 +20,7 @@ func (s *Server) FollowSettings(ctx context.Context, api *client.Client) {
 			}
 			settings, problems := dnssettings.Parse(data)
 			for _, problem := range problems {
-				s.log.Warn("a DNS setting is ignored", "configmap", dnssettings.Name, "error", problem)
+				s.log.Warn("ignoring an invalid DNS setting", "configmap", dnssettings.Name, "error", problem)
 			}
 			s.Configure(settings)
 		}, s.log)

@@ -12,23 +12,23 @@ import (
 )
 
 const (
-	// reread is how old the list of upstreams may be before the file is looked at.
-	reread = time.Second
-	// shunned is how long an upstream that failed is asked after all others.
-	shunned = 10 * time.Second
+	// rereadInterval is the minimum time between two checks of the node's resolv.conf.
+	rereadInterval = time.Second
+	// failurePenalty is how long an upstream that failed is tried only after all others.
+	failurePenalty = 10 * time.Second
 )
 
 // upstreams knows the node's own resolvers, and which resolvers have failed. Its methods may be called concurrently.
 type upstreams struct {
 	path string
-	own  netip.Addr // asking it would send a question round for ever
+	own  netip.Addr // this server's address; forwarding to it would loop forever
 
-	mu      sync.Mutex
-	looked  time.Time                    // guarded by mu; when the file was looked at
-	changed time.Time                    // guarded by mu; the file's time of change then
-	size    int64                        // guarded by mu; the file's size then
-	servers []netip.AddrPort             // guarded by mu; never changed in place
-	failed  map[netip.AddrPort]time.Time // guarded by mu
+	mu        sync.Mutex
+	lastCheck time.Time                    // guarded by mu; when the file was last checked
+	modTime   time.Time                    // guarded by mu; the file's modification time when it was read
+	size      int64                        // guarded by mu; the file's size when it was read
+	servers   []netip.AddrPort             // guarded by mu; never changed in place
+	failed    map[netip.AddrPort]time.Time // guarded by mu
 }
 
 func newUpstreams(cfg Config) *upstreams {
@@ -40,8 +40,8 @@ func (u *upstreams) list(configured []netip.AddrPort) []netip.AddrPort {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	now := time.Now()
-	if now.Sub(u.looked) >= reread {
-		u.looked = now
+	if now.Sub(u.lastCheck) >= rereadInterval {
+		u.lastCheck = now
 		u.read()
 	}
 	if len(configured) == 0 {
@@ -49,7 +49,7 @@ func (u *upstreams) list(configured []netip.AddrPort) []netip.AddrPort {
 	}
 	out := slices.DeleteFunc(slices.Clone(configured), func(a netip.AddrPort) bool { return a.Addr() == u.own })
 	rank := func(a netip.AddrPort) int {
-		if at, ok := u.failed[a]; ok && now.Sub(at) < shunned {
+		if at, ok := u.failed[a]; ok && now.Sub(at) < failurePenalty {
 			return 1
 		}
 		return 0
@@ -58,18 +58,22 @@ func (u *upstreams) list(configured []netip.AddrPort) []netip.AddrPort {
 	return out
 }
 
-// read takes the file's resolvers if it has changed. A file that cannot be read leaves the last ones in place.
+// read loads the file's resolvers if it has changed. A file that cannot be read leaves the last ones in place.
 // The caller holds u.mu.
 func (u *upstreams) read() {
 	info, err := os.Stat(u.path)
-	if err != nil || info.ModTime().Equal(u.changed) && info.Size() == u.size {
+	if err != nil {
+		return
+	}
+	if info.ModTime().Equal(u.modTime) && info.Size() == u.size {
 		return
 	}
 	raw, err := os.ReadFile(u.path)
 	if err != nil {
 		return
 	}
-	u.changed, u.size = info.ModTime(), info.Size()
+	u.modTime = info.ModTime()
+	u.size = info.Size()
 	u.servers = nil
 	u.failed = map[netip.AddrPort]time.Time{}
 	for _, a := range parseResolv(string(raw)).servers {
@@ -77,6 +81,7 @@ func (u *upstreams) read() {
 	}
 }
 
+// report records whether a resolver answered.
 func (u *upstreams) report(a netip.AddrPort, ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 
 const (
 	specVersion = "1.1.0"
-	// ttl is short, because a Service's endpoints change; asking costs no network.
+	// ttl is short because endpoints change often. Repeating a query is cheap, since it never leaves the node.
 	ttl = 5
 )
 
@@ -32,8 +32,13 @@ type zone struct {
 }
 
 func newZone(domain string, server netip.Addr) *zone {
-	return &zone{domain: strings.ToLower(dns.Fqdn(domain)), server: server, services: map[types.NamespacedName]*service{},
-		namespaces: map[string]int{}, reverse: map[netip.Addr][]string{}}
+	return &zone{
+		domain:     strings.ToLower(dns.Fqdn(domain)),
+		server:     server,
+		services:   map[types.NamespacedName]*service{},
+		namespaces: map[string]int{},
+		reverse:    map[netip.Addr][]string{},
+	}
 }
 
 func (z *zone) update(changed []servicefeed.Entry) {
@@ -80,7 +85,7 @@ func (z *zone) isSynced() bool {
 	return z.synced
 }
 
-// labels returns the labels in front of the domain, the last one first. It returns false for a name outside the domain.
+// labels returns the labels in front of the domain, in reverse order. It returns false for a name outside the domain.
 func (z *zone) labels(name string) ([]string, bool) {
 	front, ok := strings.CutSuffix(name, "."+z.domain)
 	if !ok {
@@ -135,7 +140,7 @@ func (z *zone) findReverse(name string, addr netip.Addr) recordSet {
 	return setOf(records...)
 }
 
-// soa goes with every negative answer and says for how long it may be believed (RFC 2308).
+// soa returns the record that accompanies every negative answer and tells clients how long to cache it (RFC 2308).
 func (z *zone) soa() dns.RR {
 	return &dns.SOA{
 		Hdr: header(z.domain, dns.TypeSOA), Ns: "ns.dns." + z.domain, Mbox: "hostmaster." + z.domain,

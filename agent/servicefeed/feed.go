@@ -12,8 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// pause follows each call of a follower, so a single change passes at once and a burst passes in batches.
-const pause = 5 * time.Millisecond
+// batchDelay is the wait after each call to a follower. A single change is delivered at once, and a burst is delivered in
+// batches.
+const batchDelay = 5 * time.Millisecond
 
 // Entry is a Service with its endpoints.
 type Entry struct {
@@ -24,7 +25,7 @@ type Entry struct {
 	Slices []*discoveryv1.EndpointSlice
 }
 
-// Feed holds all entries. Make it with New.
+// Feed holds all entries. Create it with New.
 type Feed struct {
 	synced []<-chan struct{}
 
@@ -90,6 +91,7 @@ func (f *Feed) get(name types.NamespacedName) Entry {
 	return e
 }
 
+// put stores an entry and wakes the followers. The caller holds f.mu.
 func (f *Feed) put(e Entry) {
 	if e.Service == nil && len(e.Slices) == 0 {
 		delete(f.entries, e.Name)
@@ -105,8 +107,8 @@ func (f *Feed) put(e Entry) {
 	}
 }
 
-// Follow calls update until ctx ends. The first call has all entries, even if there are none. Later calls have the
-// changed entries.
+// Follow calls update until ctx is canceled. The first call delivers all entries, and happens even if the feed is empty.
+// Later calls deliver only the entries that have changed.
 func (f *Feed) Follow(ctx context.Context, update func(changed []Entry)) {
 	for _, synced := range f.synced {
 		if !receive(ctx, synced) {
@@ -125,14 +127,16 @@ func (f *Feed) Follow(ctx context.Context, update func(changed []Entry)) {
 		defer f.mu.Unlock()
 		delete(f.followers, w)
 	}()
+
 	update(f.take(w))
-	for receive(ctx, time.After(pause)) && receive(ctx, w.wake) {
+	for receive(ctx, time.After(batchDelay)) && receive(ctx, w.wake) {
 		if changed := f.take(w); len(changed) > 0 {
 			update(changed)
 		}
 	}
 }
 
+// take returns the entries that have changed since the follower's last call.
 func (f *Feed) take(w *follower) []Entry {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -144,7 +148,7 @@ func (f *Feed) take(w *follower) []Entry {
 	return changed
 }
 
-// receive waits for c, and returns false if ctx ends first.
+// receive waits for c, and returns false if ctx is canceled first.
 func receive[T any](ctx context.Context, c <-chan T) bool {
 	select {
 	case <-c:
