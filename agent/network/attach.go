@@ -10,10 +10,10 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// Attach gives the pod in the namespace at netnsPath its link, addresses and routes, and returns the addresses.
-// Repeated, it repairs what is missing and returns the same addresses, also after a restart of the agent. After
-// an error the addresses stay taken until Detach. ErrNoAddress says that the subnet is full.
-// Calls for different pods run side by side. All calls must have returned before Close.
+// Attach creates the link, addresses and routes of the pod whose network namespace is at netnsPath, and returns the
+// addresses. Calling it again repairs whatever is missing and returns the same addresses, even after the agent has
+// restarted. If it fails, the addresses stay allocated until Detach. It returns ErrNoAddress if the subnet is full. Calls
+// for different pods run concurrently, and all of them must return before Close.
 func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (dualstack.Addrs, error) {
 	if uid == "" {
 		return nil, errors.New("network: attach: the pod has no UID")
@@ -28,7 +28,7 @@ func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (dualstack.
 	}
 	defer pod.Close()
 	if pod.Equal(n.node.ns) {
-		return nil, fmt.Errorf("network: %s is the node's own namespace: a pod in the host's network has no link", netnsPath)
+		return nil, fmt.Errorf("network: %s is the node's own network namespace; a hostNetwork pod cannot be attached", netnsPath)
 	}
 	addrs, err := n.beginAttach(uid)
 	if err != nil {
@@ -41,7 +41,7 @@ func (n *Network) Attach(ctx context.Context, uid, netnsPath string) (dualstack.
 	return addrs, nil
 }
 
-// beginAttach takes the pod's addresses. Until endAttach, a repair leaves the pod's link alone.
+// beginAttach allocates the pod's addresses, and keeps repairs away from the pod's link until endAttach.
 func (n *Network) beginAttach(uid string) (addrs dualstack.Addrs, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -68,8 +68,8 @@ func (n *Network) linkMTU() (int, error) {
 	return n.links.mtu()
 }
 
-// Detach removes the pod's link and gives its addresses back. Detaching a pod without a link is not an error.
-// Calls for different pods run side by side. All calls must have returned before Close.
+// Detach removes the pod's link and releases its addresses. Detaching a pod without a link is not an error. Calls for
+// different pods run concurrently, and all of them must return before Close.
 func (n *Network) Detach(ctx context.Context, uid string) error {
 	defer n.cfg.AddressesChanged()
 	if err := ctx.Err(); err != nil {
@@ -90,12 +90,13 @@ func (n *Network) Addresses() map[string]dualstack.Addrs {
 	return addressesOf(n.leases)
 }
 
-// Sweep removes links and addresses of all pods but those whose UIDs are in keep: what a crash left behind.
+// Sweep cleans up after a crash. It removes the links and addresses of all pods whose UIDs are not in keep.
 func (n *Network) Sweep(keep []string) error {
 	uids := make(map[string]bool, len(keep))
 	names := make(map[string]bool, len(keep))
 	for _, uid := range keep {
-		uids[uid], names[LinkName(uid)] = true, true
+		uids[uid] = true
+		names[LinkName(uid)] = true
 	}
 	defer n.cfg.AddressesChanged()
 	n.mu.Lock()

@@ -23,7 +23,7 @@ const (
 	OverlayAuto Overlay = "auto"
 	// OverlayAlways uses it for every peer that can receive it.
 	OverlayAlways Overlay = "always"
-	// OverlayNever refuses peers that only VXLAN would reach.
+	// OverlayNever reports an error for peers that are reachable only over VXLAN.
 	OverlayNever Overlay = "never"
 )
 
@@ -36,15 +36,15 @@ func (o Overlay) Validate() error {
 	return fmt.Errorf("--overlay must be auto, always or never, not %q", o)
 }
 
-// Config describes the node. Its four lists have the same one or two families, the primary one first. Only ClusterCIDRs may
-// have several ranges of a family.
+// Config describes the node. Its four lists cover the same one or two IP families, with the primary family first. Only
+// ClusterCIDRs may contain several ranges of one family.
 type Config struct {
 	Node         string
 	NodeIPs      dualstack.Addrs    // addresses of this machine; peers route to them
 	PodCIDRs     dualstack.Prefixes // this node's parts of ClusterCIDRs
 	ClusterCIDRs dualstack.Prefixes // all pods of the cluster, until SetPodRanges
 	ServiceCIDRs dualstack.Prefixes
-	StateDir     string // made when it does not exist
+	StateDir     string // created if it does not exist
 	Overlay      Overlay
 	// Inherit keeps the earlier agent's table and service ranges until TakeOver, so traffic still reaches its listeners.
 	Inherit bool
@@ -52,7 +52,7 @@ type Config struct {
 	WireGuardKey wireguard.Key
 	// AddressesChanged is called when the result of Addresses may have changed. It must not block, and may be nil.
 	AddressesChanged func()
-	// Warn reports a fault that needs an administrator, for an event of the Node. It may be nil.
+	// Warn records an Event on the Node about a problem that an administrator has to fix. It may be nil.
 	Warn func(reason, message string)
 }
 
@@ -73,9 +73,10 @@ func (c Config) stacks() []stack {
 }
 
 func (c Config) validate() error {
-	if n := len(c.NodeIPs); n == 0 || n > 2 || n == 2 && c.NodeIPs[0].Is4() == c.NodeIPs[1].Is4() ||
-		slices.ContainsFunc(c.ClusterCIDRs, func(r netip.Prefix) bool { return !c.NodeIPs.For(r.Addr()).IsValid() }) {
-		return fmt.Errorf("network: the node needs one address in each family of %q, and has %q", c.ClusterCIDRs, c.NodeIPs)
+	onePerFamily := len(c.NodeIPs) == 1 || (len(c.NodeIPs) == 2 && c.NodeIPs[0].Is4() != c.NodeIPs[1].Is4())
+	lacksNodeIP := func(r netip.Prefix) bool { return !c.NodeIPs.For(r.Addr()).IsValid() }
+	if !onePerFamily || slices.ContainsFunc(c.ClusterCIDRs, lacksNodeIP) {
+		return fmt.Errorf("network: the node needs one address in each IP family of %q, but it has %q", c.ClusterCIDRs, c.NodeIPs)
 	}
 	for _, s := range c.stacks() {
 		if err := s.validate(c.ClusterCIDRs); err != nil {
@@ -83,14 +84,14 @@ func (c Config) validate() error {
 		}
 	}
 	if c.StateDir == "" {
-		return errors.New("network: no state folder given")
+		return errors.New("network: no state directory is configured")
 	}
 	return c.Overlay.Validate()
 }
 
 func (s stack) validate(pods dualstack.Prefixes) error {
 	if !s.subnet.IsValid() {
-		return fmt.Errorf("the Node has no %s subnet in spec.podCIDRs: delete the Node, and start the agent again", dualstack.Family(s.nodeIP))
+		return fmt.Errorf("the Node has no %s subnet in spec.podCIDRs; delete the Node and restart the agent", dualstack.Family(s.nodeIP))
 	}
 	for name, p := range map[string]netip.Prefix{"pod subnet": s.subnet, "pod range": pods.For(s.nodeIP), "service range": s.services} {
 		if !p.IsValid() || p != p.Masked() {
@@ -103,7 +104,7 @@ func (s stack) validate(pods dualstack.Prefixes) error {
 	case slices.ContainsFunc(pods, s.services.Overlaps):
 		return fmt.Errorf("the service range %s overlaps the pod ranges %s", s.services, pods)
 	case s.services.Contains(s.nodeIP) || pods.Contains(s.nodeIP):
-		return fmt.Errorf("the node's address %s is in a range of pods or services; choose other ranges", s.nodeIP)
+		return fmt.Errorf("the node's address %s is inside a pod or service range; choose different ranges", s.nodeIP)
 	}
 	return nil
 }
@@ -124,7 +125,7 @@ func nameFor(name string, like netip.Addr) string {
 	return name
 }
 
-// outermost returns the ranges that no other range contains, masked and sorted.
+// outermost returns the ranges that are not contained in another range, masked and sorted.
 func outermost(ranges []netip.Prefix) []netip.Prefix {
 	var out []netip.Prefix
 	for _, p := range slices.SortedFunc(slices.Values(ranges), netip.Prefix.Compare) {

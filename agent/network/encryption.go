@@ -16,21 +16,22 @@ type encryption struct {
 	cfg    Config
 	node   *node
 	device *wireguard.Device // nil without WireGuard
-	// warned has the peers whose lack of WireGuard was reported.
+	// warned holds the peers that have been reported as lacking WireGuard.
 	warned map[string]bool
 }
 
-// covers reports whether the traffic to a peer must be encrypted.
+// covers reports whether traffic to a peer must be encrypted. If only this node has WireGuard, it warns once about the
+// peer.
 func (e *encryption) covers(p *Peer) bool {
-	const mostWarnings = 10
-	if e.device != nil && p.WireGuard == "" && !e.warned[p.Node] && len(e.warned) < mostWarnings {
+	const maxWarnings = 10
+	if e.device != nil && p.WireGuard == "" && !e.warned[p.Node] && len(e.warned) < maxWarnings {
 		e.warned[p.Node] = true
 		e.cfg.Warn("PeerNotEncrypted", fmt.Sprintf("Pod traffic to node %s is not encrypted. Start its agent with --wireguard.", p.Node))
 	}
 	return e.device != nil && p.WireGuard != ""
 }
 
-// headers is the room that a pod's link leaves for WireGuard's headers.
+// headers returns how many bytes of a pod's MTU to reserve for WireGuard.
 func (e *encryption) headers() int {
 	if e.device == nil {
 		return 0
@@ -38,7 +39,7 @@ func (e *encryption) headers() int {
 	return wireguard.Overhead
 }
 
-// ensure makes the link, or removes that of an earlier configuration and returns nil.
+// ensure creates the WireGuard link. If encryption is off, it removes any leftover link and returns nil.
 func (e *encryption) ensure() (netlink.Link, error) {
 	if e.device == nil {
 		return nil, e.remove()
@@ -47,15 +48,16 @@ func (e *encryption) ensure() (netlink.Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	const leastForIPv6 = 1280
-	link, err := e.device.Ensure(max(up.Attrs().MTU-wireguard.Overhead, leastForIPv6))
+	const minMTUForIPv6 = 1280
+	link, err := e.device.Ensure(max(up.Attrs().MTU-wireguard.Overhead, minMTUForIPv6))
 	if err != nil {
 		return nil, err
 	}
 	return link, addressTunnel(e.node, link, e.cfg.stacks())
 }
 
-// routes makes the device reach the subnets, and returns the routes through it. They are valid beside an error.
+// routes configures the device's peers for the subnets, and returns the routes through the device. The caller should
+// install these routes even if there is an error, which may concern only some peers.
 func (e *encryption) routes(subnets []remoteSubnet, isBehindRouter func(netip.Addr) (bool, error)) (wanted []netlink.Route, _ error) {
 	link, err := e.ensure()
 	if link == nil || err != nil {
@@ -66,7 +68,8 @@ func (e *encryption) routes(subnets []remoteSubnet, isBehindRouter func(netip.Ad
 	owners := map[wireguard.Key]string{e.device.PrivateKey.PublicKey(): e.cfg.Node}
 	for _, s := range subnets { // a peer's subnets are adjacent
 		id, err := wireguard.ParseIdentity(s.peer.WireGuard)
-		switch owner := owners[id.PublicKey]; {
+		owner := owners[id.PublicKey]
+		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("node %s: annotation %s: %w", s.peer.Node, wireguard.Annotation, err))
 			continue
@@ -75,17 +78,20 @@ func (e *encryption) routes(subnets []remoteSubnet, isBehindRouter func(netip.Ad
 			owners[id.PublicKey] = s.peer.Node
 			peers = append(peers, wireguard.Peer{Identity: id, Keepalive: routed})
 		case owner != s.peer.Node:
-			errs = append(errs, fmt.Errorf("node %s has the WireGuard key of node %s: remove its file network/wireguard.key and restart its agent",
+			errs = append(errs, fmt.Errorf("node %s has the WireGuard key of node %s; delete its network/wireguard.key file and restart its agent",
 				s.peer.Node, owner))
 			continue
 		}
 		peer := &peers[len(peers)-1]
-		peer.Subnets, wanted = append(peer.Subnets, s.prefix), append(wanted, encryptedRoute(link, s))
+		peer.Subnets = append(peer.Subnets, s.prefix)
+		wanted = append(wanted, encryptedRoute(link, s))
 	}
-	return wanted, errors.Join(append(errs, e.device.SetPeers(peers))...)
+	errs = append(errs, e.device.SetPeers(peers))
+	return wanted, errors.Join(errs...)
 }
 
-// encryptedRoute has a gateway only because isToPeer looks for one. WireGuard chooses the peer by the destination.
+// encryptedRoute returns the route to a subnet through WireGuard. The gateway is a placeholder that lets isToPeer
+// recognize the route. WireGuard itself chooses the peer by the destination address.
 func encryptedRoute(link netlink.Link, s remoteSubnet) netlink.Route {
 	gateway := netip.MustParseAddr("169.254.1.2")
 	if s.prefix.Addr().Is6() {

@@ -45,7 +45,8 @@ func routedNodes(t *testing.T, ipv6 bool) (a, b *node, router *nstest.NS) {
 		gateway := netip.MustParsePrefix(fmt.Sprintf(format, i, 1))
 		n := newNode(t, i, own.Addr().String())
 		if ipv6 {
-			n.cfg.PodCIDRs, n.cfg.ClusterCIDRs = prefixes(fmt.Sprintf("fd42:0:0:%d::/64", i)), prefixes("fd42::/48")
+			n.cfg.PodCIDRs = prefixes(fmt.Sprintf("fd42:0:0:%d::/64", i))
+			n.cfg.ClusterCIDRs = prefixes("fd42::/48")
 			n.cfg.ServiceCIDRs = prefixes("fd43::/112")
 		}
 		nstest.Join(t, n.NS, "up0", own, router, fmt.Sprint("to", i), gateway)

@@ -54,8 +54,8 @@ func matchTransparent(value byte) []expr.Any {
 	return []expr.Any{&expr.Socket{Key: expr.SocketKeyTransparent, Register: 1}, compare(is, value)}
 }
 
-// matchNoNodePort matches destination ports outside the range of NodePorts. Any user may bind a port in that range, and
-// must not get a Service's traffic by that.
+// matchNoNodePort matches destination ports outside the NodePort range. Any user can bind a port inside that range, and
+// doing so must not capture a Service's traffic.
 func matchNoNodePort() []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offsetPort, Len: 2},
@@ -74,7 +74,7 @@ func matchICMPv6(kind byte) []expr.Any {
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Len: 1}, compare(is, kind))
 }
 
-// matchSet looks a packet of like's family up in one of the table's sets.
+// matchSet looks up a packet in one of the table's sets. like is any address of the IP family to match.
 func matchSet(op expr.CmpOp, name string, like netip.Addr) []expr.Any {
 	exprs := []expr.Any{firewall.LoadDestination(like, 1)}
 	next := uint32(unix.NFT_REG32_00 + like.BitLen()/32)
@@ -87,7 +87,8 @@ func matchSet(op expr.CmpOp, name string, like netip.Addr) []expr.Any {
 		exprs[2] = &expr.Payload{DestRegister: next + 1, Base: expr.PayloadBaseTransportHeader, Len: 2}
 	}
 	if name == allowedSet {
-		// nft 1.0 cannot load a saved rule that has meta l4proto in an interval. So a packet with extension headers is not allowed.
+		// Read the protocol from the IP header, because nft 1.0 cannot load a saved rule that uses meta l4proto with an
+		// interval set. As a result, packets with IPv6 extension headers never match.
 		offsetProtocol := map[int]uint32{unix.AF_INET: 9, unix.AF_INET6: 6}[familyOf(like)]
 		exprs[1] = &expr.Payload{DestRegister: next, Base: expr.PayloadBaseNetworkHeader, Offset: offsetProtocol, Len: 1}
 		exprs = append(exprs, firewall.LoadSource(like, next+2))

@@ -17,7 +17,8 @@ import (
 // filter is the node's nftables table. It has its own lock, so Services do not wait for pods' links.
 type filter struct {
 	tables *tables
-	// inherited says that the kernel has the earlier agent's table. Changes are only remembered meanwhile.
+	// inherited is set while the kernel still has the previous agent's table. Until it is cleared, changes are kept in
+	// memory only.
 	inherited atomic.Bool
 
 	mu      sync.Mutex // guards what follows
@@ -27,9 +28,17 @@ type filter struct {
 }
 
 func newFilter(cfg Config, t *tables) *filter {
-	return &filter{tables: t, sets: newSets(cfg.NodeIPs), allowed: map[element][]element{},
-		layout: layout{stacks: cfg.stacks(), podRanges: cfg.ClusterCIDRs, serviceRanges: cfg.ServiceCIDRs,
-			listeners: map[int][2]netip.AddrPort{}}}
+	return &filter{
+		tables:  t,
+		sets:    newSets(cfg.NodeIPs),
+		allowed: map[element][]element{},
+		layout: layout{
+			stacks:        cfg.stacks(),
+			podRanges:     cfg.ClusterCIDRs,
+			serviceRanges: cfg.ServiceCIDRs,
+			listeners:     map[int][2]netip.AddrPort{},
+		},
+	}
 }
 
 func (f *filter) commit(build func(*nftables.Conn) error) error {
@@ -42,6 +51,7 @@ func (f *filter) commit(build func(*nftables.Conn) error) error {
 	return nil
 }
 
+// setLayout runs change under f.mu, and then reinstalls the whole table.
 func (f *filter) setLayout(change func(*layout)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -56,7 +66,11 @@ func (f *filter) install() error {
 		c.DelTable(table)
 		c.AddTable(table)
 		for _, s := range f.sets {
-			if err := errors.Join(c.AddSet(s.header, nil), s.queue(c.SetAddElements, slices.Collect(maps.Keys(s.elements)))); err != nil {
+			if err := c.AddSet(s.header, nil); err != nil {
+				return err
+			}
+			elements := slices.Collect(maps.Keys(s.elements))
+			if err := s.queue(c.SetAddElements, elements); err != nil {
 				return err
 			}
 		}
@@ -75,7 +89,8 @@ func (f *filter) install() error {
 	return err
 }
 
-// update runs change under f.mu, and sends the elements that differ afterwards. external asks for the rules of that name.
+// update runs change under f.mu, and sends the changed set elements to the kernel. If external is true, it also installs
+// the rules for external addresses, unless the table has them already.
 func (f *filter) update(external bool, change func()) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,12 +121,13 @@ func (f *filter) intact(c *nftables.Conn) bool {
 	if !isActive(c) {
 		return false
 	}
+	sameComment := func(have *nftables.Rule, want rule) bool {
+		comment, _ := userdata.GetString(have.UserData, userdata.TypeComment)
+		return comment == want.comment
+	}
 	for _, ch := range f.layout.chains() {
 		have, err := c.GetRules(table, ch.header)
-		if err != nil || !slices.EqualFunc(have, ch.rules, func(h *nftables.Rule, w rule) bool {
-			comment, _ := userdata.GetString(h.UserData, userdata.TypeComment)
-			return comment == w.comment
-		}) {
+		if err != nil || !slices.EqualFunc(have, ch.rules, sameComment) {
 			return false
 		}
 	}

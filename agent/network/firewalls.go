@@ -27,24 +27,26 @@ func newFirewalls(s stack, warn func(reason, message string), log *slog.Logger) 
 	}}
 }
 
-// check runs in the node's namespace.
+// check opens the other firewalls for pod traffic where it can, and warns where it cannot. It must run in the node's
+// namespace.
 func (f *firewalls) check(pods dualstack.Prefixes) {
 	pods = pods.AllFor(f.traffic.Local.Addr())
 	f.traffic.Sources = pods[0]
 	f.traffic.FurtherSources = pods[1:]
 	report, err := firewall.Allow(f.traffic)
 	if err != nil && err.Error() != f.failure {
-		f.log.Warn("the machine's firewall cannot be checked or opened for pods", "error", err)
+		f.log.Warn("cannot check the machine's firewall or open it for pods", "error", err)
 	}
 	if len(report.Opened) > 0 {
-		f.log.Info("a firewall drops by default; added rules for pods, but not for the node's ports (see docs/operate/ports.md)",
+		f.log.Info("a firewall drops traffic by default; added rules for pods, but not for the node's ports (see docs/operate/ports.md)",
 			"chains", strings.Join(report.Opened, ", "))
 	}
 	for _, b := range report.Blocked {
 		if !slices.Contains(f.blocked, b) {
-			f.log.Warn("a firewall seems to drop the traffic of pods; the command allows it", "chain", b.Chain, "command", b.Command)
-			f.warn("FirewallBlocksPods", fmt.Sprintf("The chain %q seems to drop the traffic of pods. To allow it, run: %s", b.Chain, b.Command))
+			f.log.Warn("a firewall seems to be dropping pod traffic; run this command to allow it", "chain", b.Chain, "command", b.Command)
+			f.warn("FirewallBlocksPods", fmt.Sprintf("The chain %q seems to be dropping pod traffic. To allow it, run: %s", b.Chain, b.Command))
 		}
 	}
-	f.blocked, f.failure = report.Blocked, fmt.Sprint(err)
+	f.blocked = report.Blocked
+	f.failure = fmt.Sprint(err)
 }

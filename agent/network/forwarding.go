@@ -18,28 +18,29 @@ const (
 	sysctlsIPv6 = "/proc/sys/net/ipv6/conf/"
 )
 
-// sysctl returns a value, or the empty text if the kernel lacks it.
+// sysctl returns the value in a sysctl file, or an empty string if it cannot be read.
 func sysctl(file string) string {
 	value, _ := os.ReadFile(file)
 	return strings.TrimSpace(string(value))
 }
 
-// checkIPv6 fails if the node needs IPv6, and the loopback or new links would not get it.
+// checkIPv6 returns an error if the node needs IPv6, but it is disabled for the loopback or for new links.
 func checkIPv6(ips []netip.Addr) error {
 	for _, link := range []string{"lo", "default"} {
 		if slices.ContainsFunc(ips, netip.Addr.Is6) && sysctl(sysctlsIPv6+link+"/disable_ipv6") != "0" {
-			return fmt.Errorf("the cluster uses IPv6, which is off here: set net.ipv6.conf.%s.disable_ipv6=0, and boot without ipv6.disable=1", link)
+			return fmt.Errorf("the cluster uses IPv6, but it is disabled on this machine; "+
+				"set net.ipv6.conf.%s.disable_ipv6=0 and boot without ipv6.disable=1", link)
 		}
 	}
 	return nil
 }
 
-// forwarding keeps the machine a router.
+// forwarding keeps IP forwarding turned on.
 type forwarding struct {
 	advertised []string // the links that accepted router advertisements before forwarding began
 }
 
-// ensure turns forwarding on. uplinks has the name of the link of each of the node's addresses.
+// ensure turns on forwarding. uplinks maps each of the node's addresses to the name of its link.
 func (f *forwarding) ensure(uplinks map[netip.Addr]string) (changed bool, err error) {
 	for ip, uplink := range uplinks {
 		files := []string{sysctlsIPv4 + "ip_forward", sysctlsIPv4 + "conf/" + uplink + "/forwarding"}
@@ -62,8 +63,8 @@ func (f *forwarding) ensure(uplinks map[netip.Addr]string) (changed bool, err er
 	return changed, nil
 }
 
-// keepAdvertisements raises accept_ra from 1 to 2. With 1, the start of forwarding deletes a link's advertised routes,
-// and its addresses expire later.
+// keepAdvertisements raises accept_ra from 1 to 2. With a value of 1, turning on forwarding would delete the routes that
+// a link has learned from router advertisements, and its addresses would expire later.
 func (f *forwarding) keepAdvertisements() error {
 	if sysctl(sysctlsIPv6+"all/forwarding") == "0" {
 		entries, err := os.ReadDir(sysctlsIPv6)
@@ -72,17 +73,22 @@ func (f *forwarding) keepAdvertisements() error {
 		}
 		f.advertised = nil
 		for _, e := range entries {
-			if link := e.Name(); !slices.Contains([]string{"all", "default", "lo", overlayLink, wireguard.Link}, link) && !isPodLink(link) &&
-				sysctl(sysctlsIPv6+link+"/forwarding") == "0" {
+			link := e.Name()
+			if slices.Contains([]string{"all", "default", "lo", overlayLink, wireguard.Link}, link) || isPodLink(link) {
+				continue
+			}
+			if sysctl(sysctlsIPv6+link+"/forwarding") == "0" {
 				f.advertised = append(f.advertised, link)
 			}
 		}
 	}
 	for _, link := range f.advertised {
-		if file := sysctlsIPv6 + link + "/accept_ra"; sysctl(file) == "1" {
-			if err := os.WriteFile(file, []byte("2"), 0o644); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
+		file := sysctlsIPv6 + link + "/accept_ra"
+		if sysctl(file) != "1" {
+			continue
+		}
+		if err := os.WriteFile(file, []byte("2"), 0o644); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
 	return nil

@@ -3,7 +3,6 @@ package network
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -12,7 +11,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/firewall"
 )
 
-// SetHoldGroup names the netfilter log group that gets the held packets. It changes nothing if the kernel cannot log.
+// SetHoldGroup sets the netfilter log group that receives the held packets. It first tries a log rule in a throwaway
+// table, so that nothing changes if the kernel does not support logging.
 func (n *Network) SetHoldGroup(group uint16) error {
 	err := n.tables.transact(func(c *nftables.Conn) error {
 		trial := c.AddTable(&nftables.Table{Family: table.Family, Name: tableName + "-trial"})
@@ -21,22 +21,26 @@ func (n *Network) SetHoldGroup(group uint16) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("write an nftables rule that logs: %w", err)
+		return fmt.Errorf("write an nftables log rule: %w", err)
 	}
 	return n.filter.setLayout(func(l *layout) { l.holdGroup = group })
 }
 
-// Hold adds and removes TCP destinations whose clients get no SYN-ACK from the listeners. The packet goes to the group of
-// SetHoldGroup instead. After an error, Run completes the change.
+// Hold adds and removes TCP destinations whose SYN-ACKs are held back. Instead of reaching the client, such a packet goes
+// to the log group that SetHoldGroup has set. If Hold fails, Run completes the change later.
 func (n *Network) Hold(add, remove []netip.AddrPort) error {
 	return n.filter.update(false, func() {
-		for i, to := range slices.Concat(remove, add) {
-			n.filter.sets.put(heldSet, to.Addr(), i >= len(remove), destinationElement(unix.IPPROTO_TCP, to))
+		for _, to := range remove {
+			n.filter.sets.put(heldSet, to.Addr(), false, destinationElement(unix.IPPROTO_TCP, to))
+		}
+		for _, to := range add {
+			n.filter.sets.put(heldSet, to.Addr(), true, destinationElement(unix.IPPROTO_TCP, to))
 		}
 	})
 }
 
-// addHold adds its rules to a chain before connection tracking, which then sees only the packets that the client gets.
+// addHold adds the rules that hold back SYN-ACKs. out must run before connection tracking, so that only the packets that
+// reach the client are tracked.
 func (l *layout) addHold(out *chain) {
 	if l.holdGroup == 0 {
 		return

@@ -6,19 +6,23 @@ import (
 	"github.com/google/nftables"
 )
 
-// TakeOver replaces the earlier agent's table, if Config.Inherit has kept it. After an error, Run completes the change.
+// TakeOver replaces the previous agent's table, if Config.Inherit has kept it. If it fails, Run completes the change
+// later.
 func (n *Network) TakeOver() error {
 	if !n.filter.inherited.Load() {
 		return nil
 	}
-	err := n.filter.setLayout(func(*layout) { n.filter.inherited.Store(false) })
-	return errors.Join(err, n.node.enter(func() error {
+	tableErr := n.filter.setLayout(func(*layout) { n.filter.inherited.Store(false) })
+	// The routes were inherited along with the table. Write them even if the table failed.
+	routingErr := n.node.enter(func() error {
 		_, err := n.ensureRouting()
 		return err
-	}))
+	})
+	return errors.Join(tableErr, routingErr)
 }
 
-// ensureFixed leaves the earlier agent's routes alone while its table serves, because the two belong together.
+// ensureFixed installs fixedRoutes. While the previous agent's table is in use it leaves that agent's routes alone,
+// because the two belong together.
 func ensureFixed(n *Network, rs routes) (changed bool, err error) {
 	if n.filter.inherited.Load() {
 		return false, nil
@@ -26,7 +30,7 @@ func ensureFixed(n *Network, rs routes) (changed bool, err error) {
 	return rs.reconcile(isFixed, fixedRoutes(n.cfg, n.ServiceRanges(), n.PodRanges()))
 }
 
-// keepsInherited reports whether the earlier agent's table still serves. Another program may have deleted it.
+// keepsInherited reports whether the previous agent's table is still in use. Another program may have deleted it.
 func (f *filter) keepsInherited(read *nftables.Conn) bool {
 	if f.inherited.Load() && !isActive(read) {
 		f.inherited.Store(false)

@@ -167,7 +167,7 @@ func TestSourceRanges(t *testing.T) {
 		stop := n.run(t)
 		passRun(t, n.node)
 		stop()
-		if got := n.log.count("it is restored"); got != 2 || n.log.count("nftables table") > 0 {
+		if got := n.log.count("the configuration was restored"); got != 2 || n.log.count("nftables table") > 0 {
 			t.Errorf("%d repairs, want only the two of the route", got)
 		}
 		n.Shell(t, `saved=$(nft list ruleset); nft flush ruleset; echo "$saved" | nft -f -`)

@@ -16,34 +16,35 @@ import (
 // ErrNoAddress says that the node's pod subnet has no free address.
 var ErrNoAddress = errors.New("network: no free pod address on this node")
 
-// leases is the durable record of which pod has which address of one family. Its user serialises all calls.
+// leases is the durable record of which pod has which address of one family. The caller must serialize all calls.
 type leases struct {
 	path   string
 	prefix netip.Prefix
 	state  leaseFile
 }
 
-// leaseFile is the record of addresses on the disk.
+// leaseFile is the on-disk form of leases.
 type leaseFile struct {
-	// Last is the address given out last; the search for the next begins behind it.
+	// Last is the most recently allocated address. The search for a free address starts after it.
 	Last netip.Addr            `json:"last"`
 	Pods map[string]netip.Addr `json:"pods"` // by pod UID
 }
 
-// openLeases reads the record. A power cut can tear the record, but it also ends all pods. So a damaged record counts as
-// empty unless pods are attached.
+// openLeases reads the lease file. A power cut can damage the file, but it also stops all pods, so a damaged file counts
+// as empty unless pods are attached.
 func openLeases(dir string, prefix netip.Prefix, podsAttached bool) (*leases, error) {
 	l := &leases{path: filepath.Join(dir, nameFor("addresses", prefix.Addr())+".json"), prefix: prefix}
 	raw, err := os.ReadFile(l.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return nil, fmt.Errorf("network: read the record of addresses: %w", err)
+		return nil, fmt.Errorf("network: read the pod address file: %w", err)
 	default:
-		if err := json.Unmarshal(raw, &l.state); err != nil && !podsAttached {
+		if err := json.Unmarshal(raw, &l.state); err != nil {
+			if podsAttached {
+				return nil, fmt.Errorf("network: the pod address file %s is damaged; stop this node's pods and delete the file: %w", l.path, err)
+			}
 			l.state = leaseFile{}
-		} else if err != nil {
-			return nil, fmt.Errorf("network: the record of addresses %s is damaged; stop this node's pods and remove it: %w", l.path, err)
 		}
 	}
 	if l.state.Pods == nil {
@@ -83,8 +84,8 @@ func (l *leases) take(uid string) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("%w: %s is full", ErrNoAddress, l.prefix)
 }
 
-// usable reports whether a pod may have the address. The subnet's first address is the node's, and some hosts take the
-// last one for a broadcast.
+// usable reports whether a pod may have the address. The subnet's first address belongs to the node, and some hosts treat
+// the last one as the broadcast address.
 func (l *leases) usable(a netip.Addr) bool {
 	return l.prefix.Contains(a.Prev()) && l.prefix.Contains(a.Next())
 }
@@ -106,7 +107,7 @@ func releaseAll(families []*leases, drop func(uid string) bool) (err error) {
 	return err
 }
 
-// release gives back the addresses of the pods that drop names.
+// release frees the addresses of the pods for which drop returns true. If saving fails, they stay allocated.
 func (l *leases) release(drop func(uid string) bool) error {
 	gone := map[string]netip.Addr{}
 	for uid, a := range l.state.Pods {
@@ -127,15 +128,15 @@ func (l *leases) release(drop func(uid string) bool) error {
 	return nil
 }
 
-// save replaces the file as a whole: a crash leaves the old one or the new one. It does not wait for the disk, since no
-// pod outlives a power cut with its address.
+// save replaces the file atomically, so a crash leaves either the old or the new version. It does not sync to disk,
+// because no pod keeps its address through a power cut.
 func (l *leases) save() error {
 	raw, err := json.Marshal(l.state)
 	if err != nil {
-		return fmt.Errorf("network: encode the record of addresses: %w", err)
+		return fmt.Errorf("network: encode the pod address file: %w", err)
 	}
 	if err := datadir.Put(l.path, raw); err != nil {
-		return fmt.Errorf("network: write the record of addresses: %w", err)
+		return fmt.Errorf("network: write the pod address file: %w", err)
 	}
 	return nil
 }

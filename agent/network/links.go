@@ -27,11 +27,11 @@ const (
 	linkDigits = unix.IFNAMSIZ - 1 - len(linkPrefix)
 )
 
-// gatewayMAC is the MAC of the node's end of every link. udev replaces a MAC that the kernel chose, and a pod that
-// had learned the first one would be cut off until its ARP entry expired.
+// gatewayMAC is the MAC address of the node's end of every link. It is fixed because udev replaces one that the kernel
+// chose, and a pod that had learned the first one would be cut off until its ARP entry expired.
 var gatewayMAC = net.HardwareAddr{0x02, 0x48, 169, 254, 1, 1}
 
-// LinkName is the node's end of a pod's link.
+// LinkName returns the name of the node's end of a pod's link.
 func LinkName(uid string) string {
 	sum := sha256.Sum256([]byte(uid))
 	return linkPrefix + hex.EncodeToString(sum[:])[:linkDigits]
@@ -45,7 +45,8 @@ type links struct {
 	attaching  map[string]bool // by UID
 }
 
-// attach needs no lock, because it waits for the kernel. mtu is called for a new link.
+// attach creates and configures a pod's link. It runs without Network.mu, because it waits for the kernel. It calls mtu
+// only if it has to create the link.
 func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addrs []netip.Addr, mtu func() (int, error)) error {
 	pod, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
 	if err != nil {
@@ -56,16 +57,18 @@ func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addr
 	if err != nil {
 		return err
 	}
+
 	end, err := pod.LinkByName(podLink)
 	if err == nil {
-		err = errors.Join(raiseLoopback(pod), pod.LinkSetUp(end), l.node.nl.LinkSetUp(link))
+		err = errors.Join(setLoopbackUp(pod), pod.LinkSetUp(end), l.node.nl.LinkSetUp(link))
 	}
 	if err != nil {
-		return fmt.Errorf("raise the link: %w", err)
+		return fmt.Errorf("bring up the link: %w", err)
 	}
 	if err := errors.Join(awaitCarrier(ctx, l.node.nl, name), awaitCarrier(ctx, pod, podLink)); err != nil {
 		return err
 	}
+
 	for _, addr := range addrs {
 		if err := configurePod(ctx, pod, end, addr); err != nil {
 			return fmt.Errorf("configure the pod's end: %w", err)
@@ -80,9 +83,9 @@ func (l *links) attach(ctx context.Context, name string, ns netns.NsHandle, addr
 	return nil
 }
 
-// awaitCarrier waits until a raised link can send. Both ends of a pair are up at once, but the end that was raised first drops
-// packets for a moment. The pod's first answer would be lost, and its peer would retry after a second. In newer kernels,
-// querying the link ends that moment.
+// awaitCarrier waits until a link that is up can actually send. The end of a veth pair that was brought up first drops
+// packets for a moment, so the pod's first reply would be lost and its peer would retry a second later. On newer kernels,
+// querying the link ends that delay.
 func awaitCarrier(ctx context.Context, h *netlink.Handle, name string) error {
 	return poll(ctx, name, func() (bool, error) {
 		link, err := h.LinkByName(name)
@@ -93,10 +96,10 @@ func awaitCarrier(ctx context.Context, h *netlink.Handle, name string) error {
 // poll waits for work that the kernel does in the background.
 func poll(ctx context.Context, what string, done func() (bool, error)) error {
 	const (
-		limit = 5 * time.Second
-		pause = time.Millisecond
+		timeout  = 5 * time.Second
+		interval = time.Millisecond
 	)
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		ok, err := done()
@@ -104,9 +107,9 @@ func poll(ctx context.Context, what string, done func() (bool, error)) error {
 			return nil
 		}
 		if err = errors.Join(err, ctx.Err()); err != nil {
-			return fmt.Errorf("%s does not come up: %w", what, err)
+			return fmt.Errorf("%s did not come up: %w", what, err)
 		}
-		sleep.For(ctx, pause)
+		sleep.For(ctx, interval)
 	}
 }
 
@@ -117,7 +120,7 @@ func (l *links) ensure(name string, ns netns.NsHandle, pod *netlink.Handle, newM
 		if paired(old, pod) {
 			return old, nil
 		}
-		// The pod's sandbox was made anew, and the old pair leads to the old sandbox.
+		// The pod's sandbox was recreated, and the old pair leads to the old sandbox.
 		err = l.node.nl.LinkDel(old)
 	}
 	if err := ignore(err); err != nil {
@@ -133,7 +136,7 @@ func (l *links) ensure(name string, ns netns.NsHandle, pod *netlink.Handle, newM
 	attrs.HardwareAddr = gatewayMAC
 	veth := &netlink.Veth{LinkAttrs: attrs, PeerName: podLink, PeerNamespace: netlink.NsFd(ns), PeerMTU: uint32(mtu)}
 	if err := l.node.nl.LinkAdd(veth); err != nil {
-		return nil, fmt.Errorf("make the pair %s and %s: %w", name, podLink, err)
+		return nil, fmt.Errorf("create the veth pair %s and %s: %w", name, podLink, err)
 	}
 	return l.node.nl.LinkByName(name)
 }
@@ -159,8 +162,8 @@ func (l *links) mtu() (int, error) {
 	return up.Attrs().MTU - headers, nil
 }
 
-// remove removes a pod's link, if there is one. It needs no lock and opens its own socket, because the kernel answers
-// only after an RCU grace period. A socket carries one request at a time.
+// remove deletes a pod's link, if it exists. The kernel replies only after an RCU grace period, and a netlink socket
+// carries one request at a time, so remove opens its own socket and runs without Network.mu.
 func (l *links) remove(name string) error {
 	nl, err := netlink.NewHandleAt(l.node.ns, unix.NETLINK_ROUTE)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// Network is a node's part of the pod network. Make it with Setup.
+// Network is a node's part of the pod network. Create it with Setup.
 type Network struct {
 	cfg       Config
 	log       *slog.Logger
@@ -40,9 +40,9 @@ type Network struct {
 	unreadRoutes int
 }
 
-// Setup prepares the network namespace of the calling thread: forwarding, the service range, the way back
-// for transparent sockets, masquerading of pods that talk to the world. It may be repeated, and running pods
-// do not notice. The caller owns the result and ends it with Close, which leaves all of it in place.
+// Setup prepares the calling thread's network namespace. It turns on forwarding, routes the service range and the replies
+// to transparent sockets, and masquerades traffic from pods to the outside. Calling it again does not disturb running
+// pods. The caller must call Close, which leaves the kernel's configuration in place.
 func Setup(ctx context.Context, cfg Config, log *slog.Logger) (*Network, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -51,8 +51,9 @@ func Setup(ctx context.Context, cfg Config, log *slog.Logger) (*Network, error) 
 		return nil, err
 	}
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
-		return nil, fmt.Errorf("network: make the state folder: %w", err)
+		return nil, fmt.Errorf("network: create the state directory: %w", err)
 	}
+
 	// The thread is locked, so that the namespace that is opened is also the namespace that is prepared.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -60,11 +61,13 @@ func Setup(ctx context.Context, cfg Config, log *slog.Logger) (*Network, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	n := newNetwork(cfg, node, log)
 	attached, err := n.links.list()
 	for _, s := range cfg.stacks() {
 		l, openErr := openLeases(cfg.StateDir, s.subnet, len(attached) > 0)
-		n.leases, err = append(n.leases, l), errors.Join(err, openErr)
+		n.leases = append(n.leases, l)
+		err = errors.Join(err, openErr)
 	}
 	if err != nil {
 		n.Close()
@@ -93,10 +96,22 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 	wakeups := &wakeups{signal: make(chan struct{}, 1)}
 	tables := &tables{node: node, wake: wakeups.forTables}
 	n := &Network{
-		cfg: cfg, log: log, node: node, overlay: overlay, wakeups: wakeups, tables: tables, filter: newFilter(cfg, tables),
-		links: &links{node: node, overlay: overlay, encryption: encryption, attaching: map[string]bool{}},
-		peering: &peering{cfg: cfg, node: node, overlay: overlay, encryption: encryption, probers: map[int]*prober{},
-			routed: map[netip.Addr]bool{}},
+		cfg:     cfg,
+		log:     log,
+		node:    node,
+		overlay: overlay,
+		wakeups: wakeups,
+		tables:  tables,
+		filter:  newFilter(cfg, tables),
+		links:   &links{node: node, overlay: overlay, encryption: encryption, attaching: map[string]bool{}},
+		peering: &peering{
+			cfg:        cfg,
+			node:       node,
+			overlay:    overlay,
+			encryption: encryption,
+			probers:    map[int]*prober{},
+			routed:     map[netip.Addr]bool{},
+		},
 	}
 	for _, s := range cfg.stacks() {
 		n.firewalls = append(n.firewalls, newFirewalls(s, cfg.Warn, log))
@@ -110,7 +125,7 @@ func newNetwork(cfg Config, node *node, log *slog.Logger) *Network {
 
 // setup runs in the node's namespace. It also removes the rules and routes of an earlier configuration or release.
 func (n *Network) setup() error {
-	if err := errors.Join(checkIPv6(n.cfg.NodeIPs), checkTableIsFree(n.node), raiseLoopback(n.node.nl)); err != nil {
+	if err := errors.Join(checkIPv6(n.cfg.NodeIPs), checkTableIsFree(n.node), setLoopbackUp(n.node.nl)); err != nil {
 		return err
 	}
 	for _, ip := range n.node.ips {
@@ -132,7 +147,7 @@ func (n *Network) setup() error {
 	return n.filter.setLayout(func(*layout) {})
 }
 
-// Close gives back descriptors and changes nothing in the kernel: pods keep their network.
+// Close releases the file descriptors. It changes nothing in the kernel, so pods keep their network.
 func (n *Network) Close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
-// node is the node's network namespace, and the descriptors to change it by.
+// node is the node's network namespace and the handles that are used to configure it.
 type node struct {
 	ips       dualstack.Addrs  // the node's addresses
 	ns        netns.NsHandle   // owned
@@ -66,7 +66,7 @@ func (n *node) enter(f func() error) error {
 			return
 		}
 		err = f()
-		if netns.Set(home) == nil { // otherwise the thread ends with this goroutine
+		if netns.Set(home) == nil { // otherwise the thread stays locked, and Go discards it
 			runtime.UnlockOSThread()
 		}
 		result <- err
@@ -74,13 +74,13 @@ func (n *node) enter(f func() error) error {
 	return <-result
 }
 
-func raiseLoopback(h *netlink.Handle) error {
+func setLoopbackUp(h *netlink.Handle) error {
 	link, err := h.LinkByIndex(loopbackIndex)
 	if err == nil {
 		err = h.LinkSetUp(link)
 	}
 	if err != nil {
-		return fmt.Errorf("raise the loopback: %w", err)
+		return fmt.Errorf("bring up the loopback interface: %w", err)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (n *node) linksWith(addr netip.Addr) ([]int, error) {
 	return indexes, nil
 }
 
-// uplink is the link that carries an address of the node.
+// uplink returns the link that has one of the node's addresses.
 func (n *node) uplink(ip netip.Addr) (netlink.Link, error) {
 	indexes, err := n.linksWith(ip)
 	if err != nil {
@@ -118,7 +118,7 @@ func (n *node) uplink(ip netip.Addr) (netlink.Link, error) {
 	if len(indexes) > 0 {
 		return n.nl.LinkByIndex(indexes[0])
 	}
-	return nil, fmt.Errorf("no link of this machine has the node's address %s: set the node's address to one that it has", ip)
+	return nil, fmt.Errorf("no network interface has the node's address %s; set the node's address to one that this machine has", ip)
 }
 
 func ipnet(p netip.Prefix) *net.IPNet {
@@ -134,10 +134,10 @@ func everything(like netip.Addr) netip.Prefix {
 	return netip.PrefixFrom(dualstack.Unspecified(like), 0)
 }
 
-// ignore returns nil for a missing link and for the given errors, which say that the wanted state holds already.
-func ignore(err error, wanted ...error) error {
-	for _, w := range wanted {
-		if errors.Is(err, w) {
+// ignore returns nil if err is a missing link or one of the harmless errors, which mean that there was nothing to do.
+func ignore(err error, harmless ...error) error {
+	for _, target := range harmless {
+		if errors.Is(err, target) {
 			return nil
 		}
 	}

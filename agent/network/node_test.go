@@ -104,7 +104,9 @@ func (l *lines) count(text string) int {
 
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for tick, deadline := time.Tick(50*time.Millisecond), time.Now().Add(time.Minute); !holds(); <-tick {
+	tick := time.Tick(50 * time.Millisecond)
+	deadline := time.Now().Add(time.Minute)
+	for ; !holds(); <-tick {
 		if time.Now().After(deadline) {
 			t.Fatalf("waited in vain until %s", what)
 		}

@@ -23,7 +23,7 @@ const (
 	// The outer IP header, UDP, VXLAN and the inner Ethernet header.
 	overheadIPv4 = 50
 	overheadIPv6 = 70
-	leastMTUIPv6 = 1280 // RFC 8200
+	minMTUIPv6   = 1280 // RFC 8200
 )
 
 // overlay is the VXLAN device to the peers that plain routes do not reach. It exists only while there are such peers.
@@ -32,11 +32,12 @@ type overlay struct {
 	node   *node
 	use    Overlay
 	stacks []stack
-	// neighbours are the device's permanent entries by family, as setNeighbours has left them. nil if they are unknown.
-	neighbours map[int][]netlink.Neigh
+	// neighbors caches the device's permanent entries by family, as setNeighbors left them. It is nil if they are
+	// unknown.
+	neighbors map[int][]netlink.Neigh
 }
 
-// overlayMAC follows from a node's address, so that nodes need not tell each other.
+// overlayMAC derives a node's MAC address on the overlay from its IP address, so that nodes do not have to exchange it.
 func overlayMAC(node netip.Addr) net.HardwareAddr {
 	if node.Is6() {
 		sum := sha256.Sum256(node.AsSlice())
@@ -46,8 +47,8 @@ func overlayMAC(node netip.Addr) net.HardwareAddr {
 	return net.HardwareAddr{0x02, 0x48, ip[0], ip[1], ip[2], ip[3]}
 }
 
-// overlayGateway returns the next hop to a subnet. It only selects the peer's MAC. The kernel refuses an IPv6 gateway that
-// another link has a route to, unless the gateway is link-local.
+// overlayGateway returns the next hop to a subnet, which serves only to select the peer's MAC address. For IPv6 it is
+// link-local, because the kernel rejects any other gateway that is routed through a different link.
 func overlayGateway(s remoteSubnet) netip.Addr {
 	if s.prefix.Addr().Is4() {
 		return s.prefix.Addr()
@@ -64,7 +65,8 @@ func (o *overlay) overhead() int {
 	return overheadIPv4
 }
 
-// routes makes the device reach the subnets, and returns the routes through it. They are valid beside an error.
+// routes configures the device for the subnets, and returns the routes through it. The caller should install these routes
+// even if there is an error.
 func (o *overlay) routes(subnets []remoteSubnet) ([]netlink.Route, error) {
 	if len(subnets) == 0 {
 		return nil, nil
@@ -77,10 +79,10 @@ func (o *overlay) routes(subnets []remoteSubnet) ([]netlink.Route, error) {
 	for _, s := range subnets {
 		wanted = append(wanted, tunnelRoute(vx, s, overlayGateway(s)))
 	}
-	return wanted, o.setNeighbours(vx, subnets)
+	return wanted, o.setNeighbors(vx, subnets)
 }
 
-// headers is the room that a pod's link leaves for VXLAN's headers.
+// headers returns how many bytes of a pod's MTU to reserve for VXLAN.
 func (o *overlay) headers() int {
 	if o.use == OverlayAlways {
 		return o.overhead()
@@ -91,7 +93,7 @@ func (o *overlay) headers() int {
 	return 0
 }
 
-// ensure makes the VXLAN device, or makes it anew when it was made for another uplink or address.
+// ensure creates the VXLAN device, or recreates it if the node's uplink or address has changed.
 func (o *overlay) ensure() (netlink.Link, error) {
 	up, err := o.node.uplink(o.node.ips[0])
 	if err != nil {
@@ -103,11 +105,11 @@ func (o *overlay) ensure() (netlink.Link, error) {
 	}
 	vx, ok := link.(*netlink.Vxlan)
 	if !ok || vx.VtepDevIndex != up.Attrs().Index || !vx.SrcAddr.Equal(o.node.ips[0].AsSlice()) {
-		if link, err = o.make(up); err != nil {
-			return nil, fmt.Errorf("make the overlay: %w", err)
+		if link, err = o.create(up); err != nil {
+			return nil, fmt.Errorf("create the overlay: %w", err)
 		}
 	}
-	// Every write causes a notification, and so another pass of Run.
+	// Write only what differs, because every write causes a notification and therefore another pass of Run.
 	if link.Attrs().Flags&net.FlagUp == 0 {
 		err = o.node.nl.LinkSetUp(link)
 	}
@@ -120,14 +122,16 @@ func (o *overlay) ensure() (netlink.Link, error) {
 	return link, nil
 }
 
-func (o *overlay) make(up netlink.Link) (netlink.Link, error) {
+func (o *overlay) create(up netlink.Link) (netlink.Link, error) {
 	if err := o.remove(); err != nil {
 		return nil, err
 	}
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = overlayLink, up.Attrs().MTU-o.overhead(), overlayMAC(o.node.ips[0])
-	if attrs.MTU < leastMTUIPv6 && slices.ContainsFunc(o.node.ips, netip.Addr.Is6) {
-		return nil, fmt.Errorf("IPv6 over VXLAN needs an MTU of %d: raise that of %s", leastMTUIPv6+o.overhead(), up.Attrs().Name)
+	attrs.Name = overlayLink
+	attrs.MTU = up.Attrs().MTU - o.overhead()
+	attrs.HardwareAddr = overlayMAC(o.node.ips[0])
+	if attrs.MTU < minMTUIPv6 && slices.ContainsFunc(o.node.ips, netip.Addr.Is6) {
+		return nil, fmt.Errorf("IPv6 over VXLAN needs an MTU of at least %d; raise the MTU of %s", minMTUIPv6+o.overhead(), up.Attrs().Name)
 	}
 	vx := &netlink.Vxlan{
 		LinkAttrs: attrs, VxlanId: overlayID, VtepDevIndex: up.Attrs().Index,
@@ -140,17 +144,18 @@ func (o *overlay) make(up netlink.Link) (netlink.Link, error) {
 }
 
 func (o *overlay) remove() error {
-	o.neighbours = nil
+	o.neighbors = nil
 	return removeLink(o.node, overlayLink)
 }
 
-// setNeighbours tells the overlay where each peer is: its overlay address has a MAC, and the MAC a node.
-func (o *overlay) setNeighbours(vx netlink.Link, subnets []remoteSubnet) error {
+// setNeighbors tells the overlay where each peer is. Neighbor entries map a gateway to a MAC address, and forwarding
+// entries (AF_BRIDGE) map that MAC address to the peer's node address.
+func (o *overlay) setNeighbors(vx netlink.Link, subnets []remoteSubnet) error {
 	index := vx.Attrs().Index
 	key := func(n netlink.Neigh) string { return string(n.IP.To16()) + string(n.HardwareAddr) }
 	var errs []error
-	before := o.neighbours
-	o.neighbours = map[int][]netlink.Neigh{}
+	before := o.neighbors
+	o.neighbors = map[int][]netlink.Neigh{}
 	for _, family := range append(o.node.families(), unix.AF_BRIDGE) {
 		missing := make(map[string]netlink.Neigh, len(subnets))
 		for _, s := range subnets {
@@ -164,7 +169,8 @@ func (o *overlay) setNeighbours(vx netlink.Link, subnets []remoteSubnet) error {
 			}
 			missing[key(n)] = n
 		}
-		o.neighbours[family] = slices.Collect(maps.Values(missing))
+		o.neighbors[family] = slices.Collect(maps.Values(missing))
+
 		have, known := before[family]
 		if !known {
 			var err error
@@ -185,7 +191,7 @@ func (o *overlay) setNeighbours(vx netlink.Link, subnets []remoteSubnet) error {
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("set the overlay's neighbours: %w", err)
+		return fmt.Errorf("set the overlay's neighbors: %w", err)
 	}
 	return nil
 }

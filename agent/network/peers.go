@@ -33,8 +33,8 @@ type remoteSubnet struct {
 	local  stack
 }
 
-// SetPeers makes the routes to other nodes' pods match peers, and touches only what differs. This node itself is
-// skipped. A peer with an impossible subnet or address causes an error, and does not stop the others.
+// SetPeers updates the routes to other nodes' pods, and writes only what differs. It skips this node itself. A peer with
+// an invalid subnet or address is reported in the error, and the other peers still get their routes.
 func (n *Network) SetPeers(peers []Peer) error {
 	var errs []error
 	var valid []remoteSubnet
@@ -46,7 +46,7 @@ func (n *Network) SetPeers(peers []Peer) error {
 			continue
 		}
 		for _, local := range stacks {
-			s := remoteSubnet{&p, p.PodCIDRs.For(local.nodeIP), p.NodeIPs.For(local.nodeIP), local}
+			s := remoteSubnet{peer: &p, prefix: p.PodCIDRs.For(local.nodeIP), nodeIP: p.NodeIPs.For(local.nodeIP), local: local}
 			if err := s.validate(stacks[0], pods, taken); err != nil {
 				errs = append(errs, fmt.Errorf("network: node %s: %w", p.Node, err))
 				break
@@ -63,21 +63,22 @@ func (n *Network) SetPeers(peers []Peer) error {
 	return errors.Join(errs...)
 }
 
-// validate refuses a peer that would attract the traffic of others.
+// validate rejects a subnet whose route could divert traffic that is meant for another node, pod or Service.
 func (s remoteSubnet) validate(primary stack, pods dualstack.Prefixes, taken map[netip.Prefix]string) error {
-	switch own := s.local; {
+	own := s.local
+	switch {
 	case !s.prefix.IsValid() || !pods.Covers(s.prefix) || s.prefix != s.prefix.Masked():
-		return fmt.Errorf("its pod subnet %q is not in the cluster's %s", s.prefix, pods)
+		return fmt.Errorf("its pod subnet %q is not in the cluster's pod ranges %s", s.prefix, pods)
 	case s.prefix.Overlaps(own.subnet):
-		return fmt.Errorf("its pod subnet %s overlaps this node's", s.prefix)
+		return fmt.Errorf("its pod subnet %s overlaps this node's subnet", s.prefix)
 	case !s.nodeIP.IsValid():
-		return fmt.Errorf("it has no %s address: upgrade its agent", dualstack.Family(own.nodeIP))
+		return fmt.Errorf("it has no %s address; upgrade its agent", dualstack.Family(own.nodeIP))
 	case s.peer.NodeIPs[0].Is4() != primary.nodeIP.Is4():
 		return fmt.Errorf("its first address is not %s", dualstack.Family(primary.nodeIP))
 	case !dualstack.IsHost(s.nodeIP) || s.nodeIP == own.nodeIP || pods.Contains(s.nodeIP) || own.services.Contains(s.nodeIP):
-		return fmt.Errorf("its address %q cannot be another node's", s.nodeIP)
+		return fmt.Errorf("its address %q is not a valid address for another node", s.nodeIP)
 	case taken[s.prefix] != "":
-		return fmt.Errorf("its pod subnet %s is node %s's", s.prefix, taken[s.prefix])
+		return fmt.Errorf("its pod subnet %s already belongs to node %s", s.prefix, taken[s.prefix])
 	}
 	return nil
 }
@@ -103,7 +104,8 @@ type peering struct {
 	subnets []remoteSubnet
 	known   bool // until the peers are known, the routes of the previous agent stay
 
-	// A change of one peer costs no dump and no lookup for the other peers. Run reads the kernel again when it has changed.
+	// These caches let one peer change without a route dump, and without lookups for all other peers. Run refreshes them
+	// when the kernel's state changes.
 	routes routes              // as the last ensure has left them; zero after a failure
 	routed map[netip.Addr]bool // the results of isBehindRouter
 }
@@ -115,9 +117,11 @@ func (pg *peering) set(subnets []remoteSubnet) (err error) {
 		rs, err = pg.read()
 	}
 	if !pg.known {
-		// The previous agent's routes hold the results of its probes.
+		// Recover the previous agent's probe results: a route through the overlay means that the direct path was
+		// filtered.
 		for _, s := range subnets {
-			if rs.have[routeKey{unix.RT_TABLE_MAIN, s.prefix}].Gw.Equal(overlayGateway(s).AsSlice()) {
+			route := rs.have[routeKey{unix.RT_TABLE_MAIN, s.prefix}]
+			if route.Gw.Equal(overlayGateway(s).AsSlice()) {
 				pg.probers[familyOf(s.nodeIP)].assumeFiltered(s)
 			}
 		}
@@ -127,19 +131,19 @@ func (pg *peering) set(subnets []remoteSubnet) (err error) {
 		_, err = pg.ensure(rs)
 	}
 	if err != nil {
-		return fmt.Errorf("network: routes to other nodes: %w", err)
+		return fmt.Errorf("network: update the routes to other nodes: %w", err)
 	}
 	return nil
 }
 
-// read lists the kernel's routes, and makes the next ensure list the overlay's neighbours.
+// read lists the kernel's routes, and makes the next ensure list the overlay's neighbors.
 func (pg *peering) read() (routes, error) {
 	pg.routes = routes{}
-	pg.overlay.neighbours = nil
+	pg.overlay.neighbors = nil
 	return listRoutes(pg.node)
 }
 
-// ensure routes to each remote subnet.
+// ensure chooses a path for each remote subnet and installs its route.
 func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	if !pg.known {
 		return false, nil
@@ -160,7 +164,7 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	}
 	changed, err = pg.setRoutes(rs, byPath)
 	for family, prober := range pg.probers {
-		prober.setPeers(probed[family]) // after the routes: a peer's probe needs the route back
+		prober.setPeers(probed[family]) // only after setRoutes, because a peer's probe needs the return route
 	}
 	pg.routes = rs
 	if err != nil {
@@ -178,7 +182,7 @@ func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
 	settings := []Overlay{pg.cfg.Overlay, s.peer.Overlay}
 	routed, err := pg.isBehindRouter(s.nodeIP)
 	if err != nil && s.nodeIP != s.peer.NodeIPs[0] {
-		// Sites that only the primary family connects get the other family through the overlay.
+		// If two networks are connected only by the primary family, the overlay carries the other family.
 		routed, _ = pg.isBehindRouter(s.peer.NodeIPs[0])
 		if routed {
 			err = nil
@@ -189,7 +193,7 @@ func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
 	case err != nil:
 		return noPath, probe, fmt.Errorf("no route to its address %s: %w", s.nodeIP, err)
 	case routed && slices.Contains(settings, OverlayNever):
-		return noPath, probe, fmt.Errorf("its address %s is behind a router: remove --overlay=never from both nodes", s.nodeIP)
+		return noPath, probe, fmt.Errorf("its address %s is behind a router; remove --overlay=never from both nodes", s.nodeIP)
 	case !routed && (s.peer.Overlay == "" || slices.Contains(settings, OverlayNever)):
 		return directPath, probe, nil
 	case routed, slices.Contains(settings, OverlayAlways), pg.probers[familyOf(s.nodeIP)].isFiltered(s):
@@ -202,20 +206,27 @@ func (pg *peering) isBehindRouter(a netip.Addr) (bool, error) {
 	if routed, ok := pg.routed[a]; ok {
 		return routed, nil
 	}
-	// FIBMatch ignores a router's redirect, which only one end of a pair may have got.
+	// FIBMatch ignores a router's redirect, which only one of the two nodes may have received.
 	way, err := pg.node.nl.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{FIBMatch: a.Is6()})
 	if err != nil {
 		return false, err
 	}
-	pg.routed[a] = len(way) > 0 && (way[0].Gw != nil && !way[0].Gw.IsUnspecified() || way[0].Via != nil || len(way[0].MultiPath) > 0)
-	return pg.routed[a], nil
+	routed := false
+	if len(way) > 0 {
+		route := way[0]
+		hasGateway := route.Gw != nil && !route.Gw.IsUnspecified()
+		routed = hasGateway || route.Via != nil || len(route.MultiPath) > 0
+	}
+	pg.routed[a] = routed
+	return routed, nil
 }
 
 func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed bool, err error) {
 	wanted, overlayErr := pg.overlay.routes(byPath[overlayPath])
-	stale := isToPeer
+	removable := isToPeer
 	if overlayErr != nil && len(wanted) == 0 {
-		stale = func(netlink.Route) bool { return false } // the direct peers get their routes all the same
+		// The overlay's routes are unknown, so delete nothing. The other peers still get their routes.
+		removable = func(netlink.Route) bool { return false }
 	}
 	for _, s := range byPath[directPath] {
 		wanted = append(wanted, netlink.Route{
@@ -223,7 +234,7 @@ func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed
 		})
 	}
 	encrypted, encryptionErr := pg.encryption.routes(byPath[encryptedPath], pg.isBehindRouter)
-	changed, err = rs.reconcile(stale, append(wanted, encrypted...))
+	changed, err = rs.reconcile(removable, append(wanted, encrypted...))
 	if len(byPath[overlayPath]) == 0 {
 		overlayErr = pg.overlay.remove()
 	}

@@ -28,7 +28,8 @@ func singleAddress(a netip.Addr, scope netlink.Scope) *netlink.Addr {
 	return addr
 }
 
-// awaitAddress waits until an address receives. The kernel completes an IPv6 address in the background.
+// awaitAddress waits until an address can receive packets. The kernel finishes setting up an IPv6 address in the
+// background.
 func awaitAddress(ctx context.Context, h *netlink.Handle, link netlink.Link, a netip.Addr) error {
 	if a.Is4() {
 		return nil
@@ -42,37 +43,37 @@ func awaitAddress(ctx context.Context, h *netlink.Handle, link netlink.Link, a n
 func configurePod(ctx context.Context, pod *netlink.Handle, link netlink.Link, addr netip.Addr) error {
 	err := pod.AddrReplace(link, singleAddress(addr, netlink.SCOPE_UNIVERSE))
 	if addr.Is6() && errors.Is(err, unix.EACCES) {
-		return fmt.Errorf("address %s: IPv6 is off in the pod: remove its sysctl disable_ipv6: %w", addr, err)
+		return fmt.Errorf("add address %s: IPv6 is disabled in the pod; remove its disable_ipv6 sysctl: %w", addr, err)
 	}
 	if err != nil {
-		return fmt.Errorf("address %s: %w", addr, err)
+		return fmt.Errorf("add address %s: %w", addr, err)
 	}
 	route := &netlink.Route{
 		LinkIndex: link.Attrs().Index, Dst: ipnet(everything(addr)), Gw: gatewayFor(addr).AsSlice(), Flags: int(netlink.FLAG_ONLINK),
 	}
 	if err := pod.RouteReplace(route); err != nil {
-		return fmt.Errorf("route: %w", err)
+		return fmt.Errorf("add the default route: %w", err)
 	}
 	return awaitAddress(ctx, pod, link, addr)
 }
 
-// configureNode needs a raised link.
+// configureNode adds the gateway address and the route to the pod on the node's end of the link, which must be up.
 func (l *links) configureNode(link netlink.Link, addr netip.Addr) error {
 	if err := l.node.nl.AddrReplace(link, singleAddress(gatewayFor(addr), netlink.SCOPE_LINK)); err != nil {
-		return fmt.Errorf("address %s: %w", gatewayFor(addr), err)
+		return fmt.Errorf("add address %s: %w", gatewayFor(addr), err)
 	}
 	route := &netlink.Route{
 		LinkIndex: link.Attrs().Index, Dst: host(addr), Src: l.node.ips.For(addr).AsSlice(),
 		Scope: netlink.SCOPE_LINK, Protocol: routeProtocol,
 	}
 	if err := l.node.nl.RouteReplace(route); err != nil {
-		return fmt.Errorf("route to %s: %w", addr, err)
+		return fmt.Errorf("add the route to %s: %w", addr, err)
 	}
 	return nil
 }
 
-// restore configures the node's end of each pod's link again if its address or route is missing. An IPv6 route loses
-// only its source when the node's address goes away.
+// restore reconfigures the node's end of each pod's link if its address or route is missing. It checks the route's
+// source, because an IPv6 route survives the removal of the node's address and only loses its source.
 func (l *links) restore(rs routes, families []*leases) (changed bool, err error) {
 	for _, family := range families {
 		addressed, listErr := l.node.linksWith(gatewayFor(family.prefix.Addr()))
@@ -81,7 +82,8 @@ func (l *links) restore(rs routes, families []*leases) (changed bool, err error)
 		}
 		for uid, addr := range family.state.Pods {
 			r := rs.have[routeKey{unix.RT_TABLE_MAIN, single(addr)}]
-			if l.attaching[uid] || r.Src != nil && slices.Contains(addressed, r.LinkIndex) {
+			intact := r.Src != nil && slices.Contains(addressed, r.LinkIndex)
+			if l.attaching[uid] || intact {
 				continue
 			}
 			link, linkErr := l.node.nl.LinkByName(LinkName(uid))
@@ -89,8 +91,8 @@ func (l *links) restore(rs routes, families []*leases) (changed bool, err error)
 				linkErr = errors.Join(l.node.nl.LinkSetUp(link), l.configureNode(link, addr))
 			}
 			changed = changed || linkErr == nil
-			if ignore(linkErr, unix.ENODEV) != nil { // a link ends with its pod's namespace
-				err = errors.Join(err, fmt.Errorf("link of pod %s: %w", uid, linkErr))
+			if ignore(linkErr, unix.ENODEV) != nil { // a link disappears with its pod's namespace
+				err = errors.Join(err, fmt.Errorf("restore the link of pod %s: %w", uid, linkErr))
 			}
 		}
 	}

@@ -10,8 +10,8 @@ import (
 // PodRanges returns the ranges of all pods of the cluster. It does not wait. The caller must not change them.
 func (n *Network) PodRanges() dualstack.Prefixes { return *n.podRanges.Load() }
 
-// SetPodRanges replaces Config.ClusterCIDRs, and reports whether the ranges have changed. SetPeers must follow a change.
-// Ranges that Setup would refuse change nothing. After any other error, Run completes the change.
+// SetPodRanges replaces Config.ClusterCIDRs, and reports whether the ranges have changed. If they have, the caller must
+// call SetPeers. Ranges that Setup would reject change nothing. After any other error, Run completes the change later.
 func (n *Network) SetPodRanges(ranges dualstack.Prefixes) (changed bool, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -30,5 +30,6 @@ func (n *Network) SetPodRanges(ranges dualstack.Prefixes) (changed bool, err err
 	}
 	n.wakeups.firewalls.Store(true)
 	n.wakeups.forRouting()
-	return true, errors.Join(err, n.filter.setLayout(func(l *layout) { l.podRanges = ranges }))
+	tableErr := n.filter.setLayout(func(l *layout) { l.podRanges = ranges })
+	return true, errors.Join(err, tableErr)
 }

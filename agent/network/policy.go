@@ -19,9 +19,9 @@ const (
 	bothMarks  = LocalMark | loopMark
 	localTable = 7200
 
-	// usualPriority is the priority of the first policy rule, unless another program's rule would come before the last.
-	usualPriority = 96
-	ruleCount     = 4
+	// defaultPriority is the priority of the first policy rule, unless another program's rule would come before the last.
+	defaultPriority = 96
+	ruleCount       = 4
 )
 
 // policyRules returns the rules that deliver marked packets to the node:
@@ -86,7 +86,7 @@ func ensureRulesOf(n *node, family int) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	first := usualPriority
+	first := defaultPriority
 	for _, r := range have {
 		if !isOurRule(r) && r.Priority > ruleCount {
 			first = min(first, r.Priority-ruleCount)

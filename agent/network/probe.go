@@ -29,8 +29,9 @@ const (
 	probeAnswer probeKind = 4
 )
 
-// prober finds the peers to which the network does not carry pod addresses of one family. A probe fails if the peer's agent
-// answers and the test gets no reply. Silence changes nothing. Its methods may be called concurrently.
+// prober detects the peers for which the network drops packets with pod addresses of one family. A probe fails only if
+// the peer's agent answers while the test gets no reply. A peer that is completely silent keeps its last result. Its
+// methods may be called concurrently.
 type prober struct {
 	mu    sync.Mutex
 	peers map[netip.Addr]*probeState // guarded by mu
@@ -105,7 +106,7 @@ func (pr *prober) sendDue(send func(netip.Addr, probeKind), now time.Time) {
 	}
 }
 
-// handle takes one message of a peer, and returns the peer's new state.
+// handle processes one message from a peer. It returns the peer's new state, and whether the result has flipped.
 func (pr *prober) handle(send func(netip.Addr, probeKind), from netip.Addr, kind probeKind, now time.Time) (_ probeState, flipped bool) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
@@ -127,7 +128,8 @@ func (pr *prober) handle(send func(netip.Addr, probeKind), from netip.Addr, kind
 		}
 	case kind == probeAskDirect || kind == probeAskOverlay:
 		send(from, probeAnswer)
-		if s.pending || s.filtered != (kind == probeAskOverlay) {
+		peerUsesOverlay := kind == probeAskOverlay
+		if s.pending || s.filtered != peerUsesOverlay {
 			s.due = now
 		}
 	}

@@ -66,7 +66,7 @@ func openProbeSocket(n *node, podAddr netip.Addr) (*probeSocket, error) {
 func (s *probeSocket) send(to netip.Addr, kind probeKind) {
 	message := append(append(make([]byte, echoHeader), probePayload...), byte(kind))
 	message[0] = s.icmp.request
-	if to.Is4() { // the kernel sums ICMPv6
+	if to.Is4() { // the kernel computes the checksum for ICMPv6
 		binary.BigEndian.PutUint16(message[2:], rawip.Checksum(message))
 	}
 	from := s.node.ips.For(to)
@@ -96,7 +96,8 @@ func (s *probeSocket) receive(deadline time.Time) iter.Seq2[netip.Addr, probeKin
 			if kind == probeTest {
 				wanted = message[0] == s.icmp.reply && s.cameDirectly(control[:controlSize])
 			}
-			if from, _ := netip.AddrFromSlice(sender.IP); wanted && !yield(from.Unmap(), kind) {
+			from, _ := netip.AddrFromSlice(sender.IP)
+			if wanted && !yield(from.Unmap(), kind) {
 				return
 			}
 		}
@@ -108,6 +109,7 @@ func (s *probeSocket) cameDirectly(control []byte) bool {
 	if len(control) < unix.CmsgLen(s.icmp.linkOffset+4) {
 		return false
 	}
-	link, err := s.node.nl.LinkByIndex(int(binary.NativeEndian.Uint32(control[unix.CmsgLen(s.icmp.linkOffset):])))
+	index := binary.NativeEndian.Uint32(control[unix.CmsgLen(s.icmp.linkOffset):])
+	link, err := s.node.nl.LinkByIndex(int(index))
 	return err == nil && link.Attrs().Name != overlayLink
 }

@@ -20,12 +20,14 @@ import (
 )
 
 const (
-	// repairDelay gathers the notifications of one change. repairPause bounds the work on a busy node.
-	repairDelay = 10 * time.Millisecond
-	repairPause = 300 * time.Millisecond
-	// resyncInterval retries failed repairs, and finds changes that send no notification, as iptables-legacy's.
+	// repairDelay lets all notifications about one change arrive. minRepairInterval limits the work on a busy node.
+	repairDelay       = 10 * time.Millisecond
+	minRepairInterval = 300 * time.Millisecond
+	// resyncInterval is the time between full passes, which retry failed repairs and find changes that send no
+	// notification, such as those of iptables-legacy.
 	resyncInterval = 10 * time.Second
-	// routesPerResync spreads the cost of reading all routes without a notification: with more peers, fewer passes do it.
+	// routesPerResync limits the average cost of full passes. The more subnets the peers have, the fewer passes read all
+	// routes.
 	routesPerResync = 100
 )
 
@@ -34,8 +36,9 @@ var routingGroups = map[int][]int{
 	unix.AF_INET6: {unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV6_RULE, unix.RTNLGRP_IPV6_NETCONF},
 }
 
-// Run keeps the node's network working until ctx ends. It restores the configuration if other programs remove it, opens other
-// firewalls and probes the peers. It fails only at its start, and must have returned before Close.
+// Run keeps the node's network working until ctx is canceled. It restores whatever other programs remove, opens other
+// firewalls for pods, and probes the peers. It returns an error only if it cannot start, and must return before Close is
+// called.
 func (n *Network) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -46,15 +49,17 @@ func (n *Network) Run(ctx context.Context) error {
 	}
 	resync := time.NewTicker(resyncInterval)
 	defer resync.Stop()
+
 	var failure string
-	for full := true; ctx.Err() == nil; {
+	full := true
+	for ctx.Err() == nil {
 		err := n.node.enter(func() error { return n.repair(full) })
 		if err != nil && err.Error() != failure {
-			n.log.Error("the node's network cannot be restored yet; trying again", "error", err)
+			n.log.Error("cannot restore the node's network configuration; retrying", "error", err)
 		}
 		failure = fmt.Sprint(err)
 		n.failure.Store(&err)
-		sleep.For(ctx, repairPause)
+		sleep.For(ctx, minRepairInterval)
 		select {
 		case <-n.wakeups.signal:
 			full = false
@@ -67,7 +72,8 @@ func (n *Network) Run(ctx context.Context) error {
 	return nil
 }
 
-// Failure returns the error of Run's last pass: the kernel lacks a table, a rule or a route. A failed change causes a pass.
+// Failure returns the error of Run's last pass, which means that a table, rule or route is missing from the kernel. A
+// change that fails triggers a pass, so it shows up here too.
 func (n *Network) Failure() error {
 	if err := n.failure.Load(); err != nil {
 		return *err
@@ -85,13 +91,14 @@ func (n *Network) startWatchers(ctx context.Context, tasks *sync.WaitGroup) erro
 	for _, family := range n.node.families() {
 		routing = append(routing, routingGroups[family]...)
 	}
-	for protocol, w := range map[int]struct {
+	subscriptions := map[int]struct {
 		groups []int
 		wake   func(notification []byte)
 	}{
 		unix.NETLINK_ROUTE:     {routing, n.wakeups.forNotification},
 		unix.NETLINK_NETFILTER: {[]int{unix.NFNLGRP_NFTABLES}, func([]byte) { n.wakeups.forTables() }},
-	} {
+	}
+	for protocol, w := range subscriptions {
 		socket, err := subscribe(protocol, w.groups)
 		if err != nil {
 			return fmt.Errorf("subscribe to netlink notifications: %w", err)
@@ -108,6 +115,7 @@ func (n *Network) startWatchers(ctx context.Context, tasks *sync.WaitGroup) erro
 			}
 		})
 	}
+
 	if n.cfg.Overlay != OverlayAuto {
 		return nil
 	}
@@ -138,7 +146,8 @@ func subscribe(protocol int, groups []int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "netlink"), nil
 }
 
-// wakeups make Run look at the kernel's state soon. A change of a Service must not cost a pass over all routes.
+// wakeups asks Run for a pass, and records what that pass has to check, so that a change to a Service does not cost a
+// pass over all routes.
 type wakeups struct {
 	signal    chan struct{}
 	routing   atomic.Bool
@@ -146,7 +155,7 @@ type wakeups struct {
 	paths     atomic.Bool // the way to a peer's address may have changed
 }
 
-// forNotification takes the headers of a notification of rtnetlink.
+// forNotification decides from the headers of an rtnetlink notification what the next pass has to check.
 func (w *wakeups) forNotification(headers []byte) {
 	const protocolAt = unix.SizeofNlMsghdr + 5 // rtm_protocol
 	kind := binary.NativeEndian.Uint16(headers[4:])
@@ -154,7 +163,8 @@ func (w *wakeups) forNotification(headers []byte) {
 	switch {
 	case kind == unix.RTM_NEWROUTE && own:
 		return
-	case kind == unix.RTM_DELROUTE && own, kind == unix.RTM_NEWLINK, kind == unix.RTM_DELLINK: // as for each pod
+	case kind == unix.RTM_DELROUTE && own, kind == unix.RTM_NEWLINK, kind == unix.RTM_DELLINK:
+		// These happen whenever a pod starts or stops, and do not justify looking up all peers again.
 	default:
 		w.paths.Store(true)
 	}
@@ -176,9 +186,9 @@ func (w *wakeups) forTables() {
 // reroute applies a new result of the probe.
 func (n *Network) reroute(family netip.Addr, node string, filtered bool) {
 	if filtered {
-		n.log.Info("the network drops pod addresses; using the overlay", "peer", node, "family", dualstack.Family(family))
+		n.log.Info("the network drops packets with pod addresses; using the overlay", "peer", node, "family", dualstack.Family(family))
 	} else {
-		n.log.Info("the network carries pod addresses; leaving the overlay", "peer", node, "family", dualstack.Family(family))
+		n.log.Info("the network delivers packets with pod addresses; leaving the overlay", "peer", node, "family", dualstack.Family(family))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -203,9 +213,10 @@ func (n *Network) repair(full bool) error {
 		}
 	}
 	if len(restored) > 0 {
-		n.log.Warn("another program changed the node's network; it is restored", "restored", strings.Join(restored, ", "))
+		n.log.Warn("another program changed the node's network; the configuration was restored", "restored", strings.Join(restored, ", "))
 	}
-	if n.wakeups.firewalls.Swap(false) || full || foreign {
+	podRangesChanged := n.wakeups.firewalls.Swap(false)
+	if podRangesChanged || full || foreign {
 		for _, f := range n.firewalls {
 			f.check(n.PodRanges())
 		}
@@ -225,7 +236,8 @@ func (n *Network) routesAreDue() bool {
 	return true
 }
 
-// ensureRouting writes the missing sysctls, rules and routes, and names them. It runs in the node's namespace.
+// ensureRouting writes any missing sysctls, rules and routes, and returns the names of the steps that changed something.
+// A step that fails does not stop the later ones. It must run in the node's namespace.
 func (n *Network) ensureRouting() (written []string, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -248,7 +260,8 @@ func (n *Network) ensureRouting() (written []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, step := range []struct {
+
+	steps := []struct {
 		name   string
 		ensure func() (changed bool, err error)
 	}{
@@ -257,7 +270,8 @@ func (n *Network) ensureRouting() (written []string, err error) {
 		{"policy rules", func() (bool, error) { return ensureRules(n.node) }},
 		{"routes to pods", func() (bool, error) { return n.links.restore(rs, n.leases) }},
 		{"routes to other nodes", func() (bool, error) { return n.peering.ensure(rs) }},
-	} {
+	}
+	for _, step := range steps {
 		changed, err := step.ensure()
 		if changed {
 			written = append(written, step.name)

@@ -57,10 +57,10 @@ func TestWhatOthersRemoveIsRestored(t *testing.T) {
 	}
 	for i, fault := range single {
 		restored(fault)
-		await(t, "the repair is logged", func() bool { return n.log.count("it is restored") > i })
+		await(t, "the repair is logged", func() bool { return n.log.count("the configuration was restored") > i })
 	}
 	stop()
-	got := n.log.count("it is restored")
+	got := n.log.count("the configuration was restored")
 	tables := n.log.count("nftables table")
 	if got != len(single) || tables != 4 {
 		t.Errorf("%d repairs are logged, %d of the table; want %d and 4", got, tables, len(single))

@@ -16,13 +16,13 @@ const (
 	loopbackIndex = 1 // in every namespace
 )
 
-// routeKey tells one of our routes from another.
+// routeKey identifies one of the agent's routes.
 type routeKey struct {
 	table int
 	dst   netip.Prefix
 }
 
-// keyOf relies on the library, which gives a default route a destination too.
+// keyOf returns a route's key. r.Dst is never nil, because the netlink library fills it in even for a default route.
 func keyOf(r netlink.Route) routeKey {
 	a, _ := netip.AddrFromSlice(r.Dst.IP)
 	bits, _ := r.Dst.Mask.Size()
@@ -93,13 +93,16 @@ func listRoutes(n *node) (routes, error) {
 	return rs, nil
 }
 
-// reconcile makes wanted the only routes of one kind, and reports whether it wrote a route.
-func (rs routes) reconcile(kind func(netlink.Route) bool, wanted []netlink.Route) (changed bool, err error) {
+// reconcile installs the wanted routes, and deletes all other routes for which removable returns true. It reports whether
+// it added or replaced a route.
+func (rs routes) reconcile(removable func(netlink.Route) bool, wanted []netlink.Route) (changed bool, err error) {
 	var errs []error
 	keep := make(map[routeKey]bool, len(wanted))
 	for _, w := range wanted {
 		keep[keyOf(w)] = true
-		if r, ok := rs.have[keyOf(w)]; ok && r.Gw.Equal(w.Gw) && r.Src.Equal(w.Src) && (w.LinkIndex == 0 || w.LinkIndex == r.LinkIndex) {
+		r, exists := rs.have[keyOf(w)]
+		sameLink := w.LinkIndex == 0 || w.LinkIndex == r.LinkIndex
+		if exists && sameLink && r.Gw.Equal(w.Gw) && r.Src.Equal(w.Src) {
 			continue
 		}
 		w.Protocol = routeProtocol
@@ -111,7 +114,7 @@ func (rs routes) reconcile(kind func(netlink.Route) bool, wanted []netlink.Route
 		changed = true
 	}
 	for key, r := range rs.have {
-		if keep[key] || !kind(r) {
+		if keep[key] || !removable(r) {
 			continue
 		}
 		if err := ignore(rs.node.nl.RouteDel(&r), unix.ESRCH, unix.ENODEV); err != nil {
@@ -131,7 +134,7 @@ func checkTableIsFree(n *node) error {
 	}
 	for _, r := range list {
 		if r.Protocol != routeProtocol {
-			return fmt.Errorf("routing table %d has another program's route to %s: move that route to another table", localTable, keyOf(r).dst)
+			return fmt.Errorf("routing table %d has another program's route to %s; move that route to another table", localTable, keyOf(r).dst)
 		}
 	}
 	return nil

@@ -21,7 +21,7 @@ type chain struct {
 	rules  []rule
 }
 
-// rule is one nftables rule. The comment also identifies it when the kernel's table is checked.
+// rule is one nftables rule. filter.intact recognizes it in the kernel's table by its comment.
 type rule struct {
 	comment string
 	exprs   []expr.Any
@@ -32,9 +32,10 @@ type layout struct {
 	stacks        []stack
 	podRanges     []netip.Prefix
 	serviceRanges []netip.Prefix
-	listeners     map[int][2]netip.AddrPort // TCP and UDP by family; absent while there is no proxy
+	listeners     map[int][2]netip.AddrPort // the TCP and the UDP listener of each family; absent while there is no proxy
 	holdGroup     uint16                    // zero while no proxy reads held packets
-	// external adds the rules for exposed and reserved addresses. Until the first of these, no packet pays for them.
+	// external enables the rules for exposed and reserved addresses. They are left out until the first such address
+	// appears, so that packets do not pay for rules that cannot match.
 	external bool
 }
 
@@ -104,7 +105,8 @@ func (l *layout) addRaw(rs *ruleset) {
 	fromPod := firewall.MatchInterface(expr.MetaKeyIIFNAME, linkPrefix+"*")
 	in.add("IPv6 of pods", firewall.MatchFamily(netip.IPv6Unspecified()), fromPod, ipv6.jump())
 	in.add("forged sources", fromPod, dropWithoutReversePath())
-	// A service range is local, so Docker's NAT would send its port 443 to a container that publishes 443. SCTP Services need NAT.
+	// A service range is local, so Docker's NAT would send its port 443 to any container that publishes 443. Untracked
+	// packets skip NAT. SCTP stays tracked, because SCTP Services rely on NAT.
 	notrack := append(matchProtocol(isNot, unix.IPPROTO_SCTP), &expr.Notrack{})
 	for _, r := range l.serviceRanges {
 		in.add("no NAT to "+r.String(), matchTo(r), notrack)
@@ -120,8 +122,9 @@ func (l *layout) addInterception(rs *ruleset) {
 	for _, s := range l.stacks {
 		rules = append(rules, l.interceptFamily(rs, s.nodeIP)...)
 	}
-	// After NAT, or an answer to a masqueraded pod could be taken for traffic to a host port.
-	rs.base("prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+10).rules = rules
+	// This chain must run after NAT. Otherwise a reply to a masqueraded pod could be mistaken for traffic to a host port.
+	prerouting := rs.base("prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+10)
+	prerouting.rules = rules
 }
 
 // interceptFamily adds the chains of one family, and returns its rules for the prerouting chain.

@@ -46,10 +46,15 @@ func newSets(families []netip.Addr) (all sets) {
 			address = nftables.TypeIP6Addr
 		}
 		add := func(name string, key nftables.SetDatatype) {
-			all = append(all, &set{name: name, family: familyOf(like), elements: map[element]bool{}, header: &nftables.Set{
-				Table: table, Name: nameFor(name, like), ID: uint32(len(all) + 1), KeyType: key,
-				Interval: name == allowedSet, Concatenation: name == allowedSet,
-			}})
+			header := &nftables.Set{
+				Table:         table,
+				Name:          nameFor(name, like),
+				ID:            uint32(len(all) + 1),
+				KeyType:       key,
+				Interval:      name == allowedSet,
+				Concatenation: name == allowedSet,
+			}
+			all = append(all, &set{name: name, family: familyOf(like), header: header, elements: map[element]bool{}})
 		}
 		for _, name := range []string{proxiedSet, exposedSet, restrictedSet, heldSet} {
 			add(name, nftables.MustConcatSetType(address, nftables.TypeInetProto, nftables.TypeInetService))
@@ -102,11 +107,17 @@ func (all sets) forgetChanges() {
 
 func (all sets) queueChanges(c *nftables.Conn) (err error) {
 	for _, s := range all {
-		lists := map[bool][]element{}
+		var added, deleted []element
 		for e, present := range s.changes {
-			lists[present] = append(lists[present], e)
+			if present {
+				added = append(added, e)
+			} else {
+				deleted = append(deleted, e)
+			}
 		}
-		err = errors.Join(err, s.queue(c.SetDeleteElements, lists[false]), s.queue(c.SetAddElements, lists[true]))
+		deleteErr := s.queue(c.SetDeleteElements, deleted)
+		addErr := s.queue(c.SetAddElements, added)
+		err = errors.Join(err, deleteErr, addErr)
 	}
 	return err
 }
@@ -127,7 +138,13 @@ func (s *set) queue(message func(*nftables.Set, []nftables.SetElement) error, el
 
 func (s *set) intact(c *nftables.Conn) bool {
 	have, err := c.GetSetElements(s.header)
-	return err == nil && len(have) == len(s.elements) && !slices.ContainsFunc(have, func(e nftables.SetElement) bool {
-		return !s.elements[element{string(e.Key), string(e.KeyEnd)}]
-	})
+	if err != nil || len(have) != len(s.elements) {
+		return false
+	}
+	for _, e := range have {
+		if !s.elements[element{key: string(e.Key), end: string(e.KeyEnd)}] {
+			return false
+		}
+	}
+	return true
 }

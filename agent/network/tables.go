@@ -25,22 +25,23 @@ const (
 // agent's own, so it causes no comparison of any table unless it fails.
 func (n *Network) Transact(build func(*nftables.Conn) error) error { return n.tables.transact(build) }
 
-// KeepTable puts an nftables table under Run's repair. Run calls ensure after another program's transaction, after a failed
-// Transact, and again after an error. No lock is held. ensure compares the table, and rewrites it by Transact if it differs.
+// KeepTable registers an nftables table for Run to repair. ensure must compare the table with the kernel's, and rewrite
+// it with Transact if it differs. Run calls it without holding a lock: after another program's transaction, after a
+// failed Transact, and again after ensure itself has failed.
 func (n *Network) KeepTable(name string, ensure func(read *nftables.Conn) (restored bool, err error)) {
 	n.tables.mu.Lock()
 	defer n.tables.mu.Unlock()
 	n.tables.kept = append(n.tables.kept, &keptTable{name: name, ensure: ensure})
 }
 
-// tables tells the agent's nftables transactions from those of other programs.
+// tables runs the agent's nftables transactions, and detects those of other programs.
 type tables struct {
 	node *node
 	wake func()
 
 	mu         sync.Mutex // one transaction at a time; guards what follows
 	kept       []*keptTable
-	generation uint32 // the kernel's count of transactions at the last look, or zero
+	generation uint32 // the kernel's count of transactions at the last check, or zero
 	passes     int    // how many passes of Run have yet to compare the tables
 	failing    bool   // the last transaction failed
 }
@@ -70,9 +71,9 @@ func (t *tables) transact(build func(*nftables.Conn) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err == nil {
-		t.look(0)
+		t.checkGeneration(0)
 		err = c.Flush()
-		t.look(1) // a transaction without effect does not raise the generation
+		t.checkGeneration(1) // a transaction without effect does not raise the generation
 	}
 	if err != nil {
 		t.passes = max(t.passes, 1)
@@ -84,23 +85,26 @@ func (t *tables) transact(build func(*nftables.Conn) error) error {
 	return err
 }
 
-// look asks for comparisons if the generation has risen by more than own, or cannot be read. The caller holds t.mu.
-func (t *tables) look(own uint32) {
+// checkGeneration schedules a comparison of the tables if the kernel has counted more transactions than the agent's own
+// since the last check, or if the count cannot be read. The caller holds t.mu.
+func (t *tables) checkGeneration(own uint32) {
 	now, err := kernelGeneration(t.node.netfilter)
-	if err != nil || t.generation != 0 && now-t.generation > own {
+	changedByOthers := t.generation != 0 && now-t.generation > own
+	if err != nil || changedByOthers {
 		t.passes = passesAfterChange
 	}
 	t.generation = now
 }
 
-// ensure restores the kept tables and names those that differed. foreign reports that another program may have changed some table.
+// ensure restores the registered tables, and returns the names of those that differed. foreign reports that another
+// program may have changed a table.
 func (t *tables) ensure() (restored []string, foreign bool, err error) {
 	read, err := t.conn()
 	if err != nil {
 		return nil, false, err
 	}
 	t.mu.Lock()
-	t.look(0)
+	t.checkGeneration(0)
 	kept := t.kept
 	foreign = t.passes > 0
 	t.passes = max(t.passes-1, 0)
@@ -113,7 +117,8 @@ func (t *tables) ensure() (restored []string, foreign bool, err error) {
 		if written && tableErr == nil {
 			restored = append(restored, "nftables table "+k.name)
 		}
-		k.failed, err = tableErr != nil, errors.Join(err, tableErr)
+		k.failed = tableErr != nil
+		err = errors.Join(err, tableErr)
 	}
 	return restored, foreign, err
 }
@@ -126,7 +131,7 @@ func kernelGeneration(conn *netlink.Conn) (uint32, error) {
 		Data:   make([]byte, header),
 	})
 	if err != nil {
-		return 0, fmt.Errorf("read the generation of nftables: %w", err)
+		return 0, fmt.Errorf("read the nftables generation: %w", err)
 	}
 	for _, m := range answers {
 		attributes, _ := netlink.UnmarshalAttributes(m.Data[min(header, len(m.Data)):]) // reported below
@@ -136,5 +141,5 @@ func kernelGeneration(conn *netlink.Conn) (uint32, error) {
 			}
 		}
 	}
-	return 0, errors.New("the kernel's answer has no generation of nftables")
+	return 0, errors.New("the kernel's reply contains no nftables generation")
 }

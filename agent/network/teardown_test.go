@@ -46,7 +46,7 @@ func (f *filter) remove() error {
 func (l *leases) destroy() error {
 	l.state = leaseFile{Pods: map[string]netip.Addr{}}
 	if err := os.Remove(l.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("network: remove the record of addresses: %w", err)
+		return fmt.Errorf("network: remove the pod address file: %w", err)
 	}
 	return nil
 }

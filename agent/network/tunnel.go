@@ -15,11 +15,16 @@ import (
 func addressTunnel(n *node, link netlink.Link, stacks []stack) error {
 	for _, s := range stacks {
 		addressed, err := n.linksWith(s.subnet.Addr())
-		if err == nil && !slices.Contains(addressed, link.Attrs().Index) {
-			err = errors.Join(n.nl.AddrReplace(link, singleAddress(s.subnet.Addr(), netlink.SCOPE_LINK)),
-				awaitAddress(context.Background(), n.nl, link, s.subnet.Addr())) // a route's source must be complete
-		}
 		if err != nil {
+			return err
+		}
+		if slices.Contains(addressed, link.Attrs().Index) {
+			continue
+		}
+		addErr := n.nl.AddrReplace(link, singleAddress(s.subnet.Addr(), netlink.SCOPE_LINK))
+		// The address must be usable before a route can have it as its source.
+		waitErr := awaitAddress(context.Background(), n.nl, link, s.subnet.Addr())
+		if err := errors.Join(addErr, waitErr); err != nil {
 			return err
 		}
 	}
@@ -29,7 +34,7 @@ func addressTunnel(n *node, link netlink.Link, stacks []stack) error {
 func tunnelRoute(link netlink.Link, s remoteSubnet, gateway netip.Addr) netlink.Route {
 	return netlink.Route{
 		Table: unix.RT_TABLE_MAIN, LinkIndex: link.Attrs().Index, Dst: ipnet(s.prefix), Gw: gateway.AsSlice(),
-		// Answers to the tunnel's own address come back through it, which a strict reverse-path check wants.
+		// Answers to the tunnel's own address come back through it, which a strict reverse-path check requires.
 		Flags: int(netlink.FLAG_ONLINK), Src: s.local.subnet.Addr().AsSlice(),
 	}
 }

@@ -22,7 +22,7 @@ const (
 	// Overhead is the size of the headers over IPv6. A peer's endpoint may be of either family.
 	Overhead = 80
 
-	// keepalive is shorter than the 30 s for which a NAT remembers a UDP flow at least.
+	// keepalive is shorter than 30 s, the minimum time for which a NAT remembers a UDP flow.
 	keepalive = 25 * time.Second
 )
 
@@ -31,7 +31,7 @@ type Peer struct {
 	Identity
 	// Subnets are the only addresses that the peer may send from.
 	Subnets []netip.Prefix
-	// Keepalive holds the way through a NAT open.
+	// Keepalive keeps a NAT mapping open.
 	Keepalive bool
 }
 
@@ -54,11 +54,11 @@ type Device struct {
 	backend backend
 	index   int
 	peers   map[Key]Peer
-	// connected has the peers whose working endpoint an earlier process has left.
+	// connected holds the peers that a previous process left with a working endpoint, which SetPeers must not overwrite.
 	connected map[Key]bool
 }
 
-// Ensure makes the link, or makes it again if it is gone. SetPeers must follow.
+// Ensure creates the link, or recreates it if it is gone. The caller must call SetPeers afterward.
 func (d *Device) Ensure(mtu int) (netlink.Link, error) {
 	link, err := d.Links.LinkByName(Link)
 	if err != nil || d.backend == nil || link.Attrs().Index != d.index {
@@ -73,7 +73,7 @@ func (d *Device) Ensure(mtu int) (netlink.Link, error) {
 	}
 	if err != nil {
 		d.Close()
-		return nil, fmt.Errorf("start WireGuard, which needs UDP port %d, and the kernel module wireguard or tun: %w", ports.WireGuard, err)
+		return nil, fmt.Errorf("start WireGuard (it needs UDP port %d and the wireguard or tun kernel module): %w", ports.WireGuard, err)
 	}
 	return link, nil
 }
@@ -82,16 +82,19 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = Link
 	attrs.MTU = mtu
-	if err := d.Links.LinkAdd(&netlink.Wireguard{LinkAttrs: attrs}); err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.EOPNOTSUPP) {
+	// EOPNOTSUPP means that the kernel has no WireGuard, in which case the userspace implementation takes over.
+	err := d.Links.LinkAdd(&netlink.Wireguard{LinkAttrs: attrs})
+	if err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.EOPNOTSUPP) {
 		return nil, err
 	}
 	link, _ := d.Links.LinkByName(Link)
 	_, inKernel := link.(*netlink.Wireguard)
-	err := d.Enter(func() (err error) {
+	err = d.Enter(func() (err error) {
 		if inKernel {
 			d.backend, err = openKernel()
 		} else {
-			d.backend, err = openUserspace(mtu, link != nil || d.index != 0, d.Log)
+			restarted := link != nil || d.index != 0
+			d.backend, err = openUserspace(mtu, restarted, d.Log)
 		}
 		if err != nil {
 			return err
@@ -107,13 +110,13 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 	d.index = link.Attrs().Index
 	d.peers = map[Key]Peer{}
 	d.connected = map[Key]bool{}
-	left, err := d.backend.peers()
-	for _, p := range left {
+	existing, err := d.backend.peers()
+	for _, p := range existing {
 		const sessionLifetime = 3 * time.Minute
 		d.peers[p.PublicKey] = Peer{}
 		d.connected[p.PublicKey] = time.Since(p.LastHandshakeTime) < sessionLifetime
 	}
-	d.Log.Info("WireGuard encrypts pod traffic", "inKernel", inKernel, "port", ports.WireGuard)
+	d.Log.Info("encrypting pod traffic with WireGuard", "inKernel", inKernel, "port", ports.WireGuard)
 	return link, err
 }
 
@@ -123,7 +126,8 @@ func (d *Device) SetPeers(peers []Peer) error {
 	wanted := make(map[Key]Peer, len(peers))
 	for _, p := range peers {
 		wanted[p.PublicKey] = p
-		if old := d.peers[p.PublicKey]; old.Identity != p.Identity || old.Keepalive != p.Keepalive || !slices.Equal(old.Subnets, p.Subnets) {
+		old := d.peers[p.PublicKey]
+		if old.Identity != p.Identity || old.Keepalive != p.Keepalive || !slices.Equal(old.Subnets, p.Subnets) {
 			changes = append(changes, p.config(d.connected[p.PublicKey]))
 		}
 	}
@@ -157,7 +161,7 @@ func (p Peer) config(keepEndpoint bool) wgtypes.PeerConfig {
 	return c
 }
 
-// Close leaves the link and its routes in place.
+// Close releases the backend. The link and its routes stay in place.
 func (d *Device) Close() {
 	if d.backend != nil {
 		d.backend.close()

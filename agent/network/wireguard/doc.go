@@ -1,4 +1,5 @@
-// Package wireguard keeps the node's WireGuard link, in the kernel if that has WireGuard and in this process otherwise.
+// Package wireguard manages the node's WireGuard link. It uses the kernel's WireGuard if available, and otherwise runs
+// wireguard-go in this process.
 //
 // Invariants:
 //   - The link outlives the process, and so do its routes. Without the agent a userspace link drops packets. They never
@@ -6,5 +7,5 @@
 //   - A peer's endpoint is written only when the peer changes. WireGuard learns a better one from a peer behind NAT.
 //   - The private key never leaves its file and the device.
 //
-// One goroutine at a time uses a Device.
+// A Device is not safe for concurrent use.
 package wireguard

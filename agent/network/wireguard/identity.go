@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Annotation of a Node holds its Identity.
+// Annotation is the Node annotation that holds the node's Identity.
 const Annotation = "holt.dev/wireguard"
 
 // Key is a private or a public key.
@@ -55,7 +55,7 @@ func ParseEndpoint(text string) (netip.AddrPort, error) {
 		endpoint = netip.AddrPortFrom(addr, ports.WireGuard)
 	}
 	if !endpoint.Addr().IsGlobalUnicast() || endpoint.Addr().Zone() != "" || endpoint.Port() == 0 {
-		return netip.AddrPort{}, fmt.Errorf("%.60q is no WireGuard endpoint: give an IP address, or one with a port such as 203.0.113.7:%d",
+		return netip.AddrPort{}, fmt.Errorf("%.60q is not a valid WireGuard endpoint; use an IP address with an optional port, such as 203.0.113.7:%d",
 			text, ports.WireGuard)
 	}
 	return netip.AddrPortFrom(endpoint.Addr().Unmap(), endpoint.Port()), nil
@@ -72,18 +72,21 @@ func LoadKey(path string) (Key, error) {
 	}
 	key, err := wgtypes.ParseKey(strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff")))
 	if err != nil {
-		return Key{}, fmt.Errorf("%s holds no WireGuard key: remove the file to get a new key", path)
+		return Key{}, fmt.Errorf("%s does not contain a WireGuard key; delete the file to generate a new key", path)
 	}
 	return key, nil
 }
 
 func createKey(path string) (Key, error) {
 	key, err := wgtypes.GeneratePrivateKey()
-	if err == nil {
-		err = os.MkdirAll(filepath.Dir(path), 0o700)
+	if err != nil {
+		return Key{}, err
 	}
-	if err == nil {
-		err = datadir.WriteFile(path, []byte(key.String()+"\n"))
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return Key{}, err
 	}
-	return key, err
+	if err := datadir.WriteFile(path, []byte(key.String()+"\n")); err != nil {
+		return Key{}, err
+	}
+	return key, nil
 }

@@ -5,7 +5,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// kernel is Linux's WireGuard, which works on while the agent is down.
+// kernel is Linux's WireGuard, which keeps working while the agent is down.
 type kernel struct{ client *wgctrl.Client }
 
 func openKernel() (backend, error) {

@@ -15,11 +15,12 @@ import (
 // userspace is wireguard-go on a persistent TUN link.
 type userspace struct {
 	device *device.Device
-	// restarted says that peers may have sessions with an earlier process. They would use these for another 15 s.
+	// restarted is set if peers may still have sessions with a previous process. Without a new handshake they would keep
+	// using those for another 15 s.
 	restarted bool
 }
 
-// sizedTUN knows its MTU before the link has it.
+// sizedTUN reports a fixed MTU, even before it has been set on the link.
 type sizedTUN struct {
 	tun.Device
 	mtu int
@@ -27,7 +28,8 @@ type sizedTUN struct {
 
 func (t sizedTUN) MTU() (int, error) { return t.mtu, nil }
 
-// openUserspace does not monitor the link. So sockets open only on the caller's thread, in its network namespace.
+// openUserspace starts wireguard-go. It turns off link monitoring, so that sockets are opened only on the caller's
+// thread, and therefore in its network namespace.
 func openUserspace(mtu int, restarted bool, log *slog.Logger) (backend, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -47,7 +49,7 @@ func openUserspace(mtu int, restarted bool, log *slog.Logger) (backend, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Most errors concern one packet to a peer that is away.
+	// Most errors concern one packet to a peer that is unreachable.
 	failed := func(format string, args ...any) { log.Debug("WireGuard failed", "error", fmt.Sprintf(format, args...)) }
 	logger := &device.Logger{Verbosef: device.DiscardLogf, Errorf: failed}
 	return &userspace{device.NewDevice(sizedTUN{link, mtu}, conn.NewDefaultBind(), logger), restarted}, nil
