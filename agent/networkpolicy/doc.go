@@ -8,7 +8,7 @@
 // # Invariants
 //
 //   - Without a policy in the cluster there is no table, and no watch of pods or namespaces.
-//   - The table changes only from complete lists, and in one transaction. It stays when the agent ends.
+//   - The table changes only once all lists are complete, and in one transaction. It stays when the agent exits.
 //   - After a successful Sync, the table and Permits agree with every change that was queued before.
 //   - The table has no rule of a namespace that exceeds a limit on this node. It drops the packets of that namespace's
 //     isolated pods, and Failure says so. Permits still follows the policies.

@@ -27,30 +27,31 @@ type Config struct {
 	NodeIPs  dualstack.Addrs
 	PodCIDRs []netip.Prefix
 	DNS      netip.Addr
-	// ProxyMark is the bit of the mark that the packets to the proxy have.
+	// ProxyMark is the packet mark bit that identifies packets on their way to the proxy.
 	ProxyMark uint32
 	// Transact runs one transaction of nftables.
 	Transact func(build func(*nftables.Conn) error) error
 	// LocalPods returns the node's pods by the name of their link.
 	LocalPods func() map[string]LocalPod
-	// WatchPeers is called for the first policy. It starts to call SetNamespace, SetPeer and PeersListed. These calls
-	// must have ended when stop returns.
+	// WatchPeers is called when the first policy appears. It starts a watch that calls SetNamespace, SetPeer and
+	// PeersListed. None of these calls may happen after stop returns.
 	WatchPeers func(*Enforcer) (stop func())
-	// Enter runs f on a thread of the node's network namespace. Nil means the process' own.
+	// Enter runs f on a thread of the node's network namespace. Nil means the process's own.
 	Enter func(f func() error) error
 }
 
-// ErrIncomplete says that the lists of the API have not arrived. The kernel keeps the rules that it has.
+// ErrIncomplete means that the initial lists have not arrived from the API yet. The kernel keeps its current rules
+// meanwhile.
 var ErrIncomplete = errors.New("the node has not yet read the cluster's NetworkPolicies")
 
 // The modes of an Enforcer.
 const (
 	idle      int32 = iota // there is no table
-	inherited              // the table is the last agent's, so the proxies permit only the local pods that it leaves open
+	inherited              // the previous agent's table is in use, so the proxies permit only local pods that it does not isolate
 	enforcing
 )
 
-// Enforcer keeps one node's rules. Make it with New.
+// Enforcer keeps one node's rules. Create it with New.
 type Enforcer struct {
 	cfg   Config
 	log   *slog.Logger
@@ -67,7 +68,8 @@ type Enforcer struct {
 	queueMu sync.Mutex
 	queue   []func()
 
-	// tableMu comes before mu, and guards the ruleset's table. A transaction holds only tableMu, so the model can change meanwhile.
+	// tableMu guards the ruleset's table, and must be locked before mu. A transaction holds only tableMu, so the model
+	// can change while it runs.
 	tableMu sync.Mutex
 
 	// A writer of the model holds mu and modelMu, and a reader holds either.
@@ -89,33 +91,44 @@ func New(cfg Config, log *slog.Logger) (*Enforcer, error) {
 	if cfg.Enter == nil {
 		cfg.Enter = func(f func() error) error { return f() }
 	}
-	e := &Enforcer{cfg: cfg, log: log, wake: make(chan struct{}, 1), ready: make(chan struct{}),
-		model: netpolicy.NewModel(cfg.PodCIDRs), destinations: map[destination][]netip.AddrPort{}}
-	e.changed = make(chan struct{}, 1)
+	e := &Enforcer{
+		cfg:          cfg,
+		log:          log,
+		wake:         make(chan struct{}, 1),
+		ready:        make(chan struct{}),
+		changed:      make(chan struct{}, 1),
+		model:        netpolicy.NewModel(cfg.PodCIDRs),
+		destinations: map[destination][]netip.AddrPort{},
+	}
 	e.failure.Store(new(error))
 	e.model.SetDNS(cfg.DNS)
+
 	var exists bool
-	if err := cfg.Enter(func() (err error) {
+	err := cfg.Enter(func() (err error) {
 		exists, err = tableExists(&nftables.Conn{})
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		return nil, fmt.Errorf("look for the nftables table %s: %w", TableName, err)
 	}
-	if exists {
-		e.mode.Store(inherited)
-		if err := cfg.Enter(func() (err error) {
-			e.isolated, err = readIsolatedLinks(&nftables.Conn{})
-			return err
-		}); err != nil {
-			log.Warn("host ports are refused until a server gives the NetworkPolicies", "error", err)
-		}
-	} else {
+	if !exists {
 		close(e.ready)
+		return e, nil
+	}
+
+	e.mode.Store(inherited)
+	err = cfg.Enter(func() (err error) {
+		e.isolated, err = readIsolatedLinks(&nftables.Conn{})
+		return err
+	})
+	if err != nil {
+		log.Warn("host ports will refuse connections until the NetworkPolicies have been loaded from a server", "error", err)
 	}
 	return e, nil
 }
 
-// Ready is closed once Permits no longer depends on the last agent's table, which tells nothing of other nodes' pods.
+// Ready is closed once Permits stops relying on the previous agent's table, which has no information about other nodes'
+// pods.
 func (e *Enforcer) Ready() <-chan struct{} { return e.ready }
 
 func (e *Enforcer) setMode(mode int32) {
@@ -155,7 +168,9 @@ func (e *Enforcer) permits(client netip.Addr, protocol uint8, backend netip.Addr
 	e.modelMu.RLock()
 	defer e.modelMu.RUnlock()
 	if mode == inherited {
-		return e.open[backend.Addr()][netpolicy.Ingress] && (!e.model.IsLocal(client) || e.open[client][netpolicy.Egress])
+		backendIsOpen := e.open[backend.Addr()][netpolicy.Ingress]
+		clientIsOpen := !e.model.IsLocal(client) || e.open[client][netpolicy.Egress]
+		return backendIsOpen && clientIsOpen
 	}
 	return e.model.Permits(client, protocol, backend, site)
 }
@@ -163,8 +178,8 @@ func (e *Enforcer) permits(client netip.Addr, protocol uint8, backend netip.Addr
 // Run applies the changes until ctx ends.
 func (e *Enforcer) Run(ctx context.Context) {
 	const (
-		batch = 5 * time.Millisecond
-		retry = time.Second
+		batchDelay = 5 * time.Millisecond
+		retryDelay = time.Second
 	)
 	var sweep <-chan time.Time
 	for {
@@ -177,16 +192,16 @@ func (e *Enforcer) Run(ctx context.Context) {
 			continue
 		case <-e.wake:
 		}
-		pause := batch
+		delay := batchDelay
 		if err := e.Sync(); err != nil && !errors.Is(err, ErrIncomplete) {
-			e.log.Error("a change of NetworkPolicies is delayed", "error", err)
-			pause = retry
+			e.log.Error("cannot apply a NetworkPolicy change; retrying", "error", err)
+			delay = retryDelay
 			e.PodsChanged()
 		}
 		if sweep == nil && e.mode.Load() == enforcing {
 			sweep = time.After(time.Second)
 		}
-		sleep.For(ctx, pause)
+		sleep.For(ctx, delay)
 	}
 }
 
@@ -202,7 +217,7 @@ func (e *Enforcer) Sync() error {
 	if e.ruleset != nil {
 		err = e.ruleset.table.commit(e.cfg.Transact)
 		excess = e.ruleset.excess()
-		e.forget(e.ruleset.staleLocal) // also after an error, because pods without policies start then
+		e.forget(e.ruleset.staleLocal) // even after an error, because pods without policies still start
 	}
 	if err != nil {
 		err = fmt.Errorf("write the nftables table %s: %w", TableName, err)
@@ -211,10 +226,11 @@ func (e *Enforcer) Sync() error {
 	return err
 }
 
-// Failure says which policies the kernel lacks after the last Sync, or is nil.
+// Failure returns an error if the last Sync left some policies out of the kernel, and nil otherwise.
 func (e *Enforcer) Failure() error { return *e.failure.Load() }
 
-// updateRuleset leaves no ruleset without a policy. The caller holds tableMu.
+// updateRuleset applies the queued changes to the model and the ruleset. If no policy is left, it removes the ruleset and
+// the table. The caller holds tableMu.
 func (e *Enforcer) updateRuleset() error {
 	defer e.noteChange()
 	e.mu.Lock()
@@ -241,7 +257,8 @@ func (e *Enforcer) syncModel() error {
 	return e.updateModel()
 }
 
-// updateModel fails only with ErrIncomplete. The caller holds mu.
+// updateModel applies the queued changes to the model. The only error that it returns is ErrIncomplete. The caller holds
+// mu.
 func (e *Enforcer) updateModel() error {
 	e.queueMu.Lock()
 	queue := e.queue
@@ -252,10 +269,12 @@ func (e *Enforcer) updateModel() error {
 		change()
 		e.modelMu.Unlock()
 	}
+
 	if e.model.HasPolicies() && e.stopPeers == nil {
 		e.stopPeers = e.cfg.WatchPeers(e)
 	}
-	if !e.policiesListed || e.model.HasPolicies() && !e.peersListed {
+	waitingForPeers := e.model.HasPolicies() && !e.peersListed
+	if !e.policiesListed || waitingForPeers {
 		e.followInheritedTable()
 		return ErrIncomplete
 	}
@@ -281,6 +300,7 @@ func (e *Enforcer) followInheritedTable() {
 	e.open = open
 }
 
+// stop deletes the table and stops watching peers, once the last policy is gone.
 func (e *Enforcer) stop() error {
 	e.ruleset = nil
 	if e.mode.Load() != idle {
@@ -295,7 +315,7 @@ func (e *Enforcer) stop() error {
 	if e.stopPeers != nil {
 		e.stopPeers()
 		e.stopPeers = nil
-		e.enqueue(func() { // behind the last changes of the watch
+		e.enqueue(func() { // queued, so that it runs after the watch's last changes
 			e.peersListed = false
 			e.model.ForgetPeers()
 		})
@@ -303,7 +323,8 @@ func (e *Enforcer) stop() error {
 	return nil
 }
 
-// forgetRemotePods runs apart from Sync, because it reads all tracked connections of the node.
+// forgetRemotePods deletes the tracked connections of other nodes' former pods. It is separate from Sync because it is
+// slow: it reads all of the node's tracked connections.
 func (e *Enforcer) forgetRemotePods() {
 	var stale addrSet
 	e.mu.Lock()
@@ -317,7 +338,7 @@ func (e *Enforcer) forgetRemotePods() {
 
 func (e *Enforcer) forget(stale addrSet) {
 	if err := e.cfg.Enter(stale.forgetConnections); err != nil {
-		e.log.Warn("connections of former pods stay tracked; check that the kernel has nf_conntrack_netlink", "error", err)
+		e.log.Warn("cannot delete the tracked connections of former pods; check that the kernel has nf_conntrack_netlink", "error", err)
 	}
 	clear(stale)
 }
@@ -344,7 +365,10 @@ func (e *Enforcer) selects(pod *corev1.Pod) bool {
 func (e *Enforcer) Repair(read *nftables.Conn) (restored bool, err error) {
 	e.tableMu.Lock()
 	defer e.tableMu.Unlock()
-	if e.ruleset == nil || e.ruleset.table.installed && e.ruleset.table.intact(read) {
+	if e.ruleset == nil {
+		return false, nil
+	}
+	if e.ruleset.table.installed && e.ruleset.table.intact(read) {
 		return false, nil
 	}
 	e.ruleset.table.installed = false

@@ -17,13 +17,14 @@ import (
 // loopback is the link by which the node's own programs reach the proxy.
 const loopback = "lo"
 
-// The gate's work is the product of pods, destinations, backends and rules, which no namespace's limit bounds. A destination
-// beyond these bounds is unchecked: all clients reach the proxy, which resets the clients that Permits refuses.
+// The gate's work grows with the product of pods, destinations, backends and rules, and no per-namespace limit caps that.
+// A destination that would exceed these limits is left unchecked: all its clients reach the proxy, which resets the
+// connections that Permits denies.
 const (
-	mostGateSteps   = 10_000_000 // terms in one update
-	mostGateSize    = 200_000    // elements
+	maxGateSteps    = 10_000_000 // terms in one update
+	maxGateSize     = 200_000    // elements
 	elementsPerRule = 50
-	recheckPause    = time.Minute
+	recheckInterval = time.Minute
 )
 
 // destination is what the proxy intercepts. An unspecified address means all addresses of the node.
@@ -63,6 +64,7 @@ type gate struct {
 	size       int   // in elements
 }
 
+// frontend is the gate's state for one destination.
 type frontend struct {
 	destination
 	backends  []netip.AddrPort
@@ -71,7 +73,7 @@ type frontend struct {
 	chain     blocksChain     // zero unless other clients are admitted by blocks
 }
 
-// blocksChain describes the chain that admits other clients by the blocks of some rules.
+// blocksChain describes the chain that admits the remaining clients according to the ipBlocks of some rules.
 type blocksChain struct {
 	name string
 	size int // in elements
@@ -88,12 +90,21 @@ func blocksChainOf(f *family, rules map[string]*netpolicy.Rule) (c blocksChain) 
 }
 
 func newGate(cfg Config, m *netpolicy.Model, t *table) *gate {
-	return &gate{cfg: cfg, model: m, table: t,
-		restricted: t.set("restricted", inputLink), hairpins: t.set("hairpins", inputLink, outputLink),
-		clients:   map[string]*netpolicy.Endpoint{loopback: {Addrs: cfg.NodeIPs}},
-		frontends: map[destination]*frontend{}, byBackend: map[netip.Addr]map[*frontend]bool{},
-		changedClients: map[string]bool{}, changedFrontends: map[*frontend]bool{},
-		unchecked: map[*frontend]bool{}, rechecked: time.Now(), chainUsers: map[blocksChain]int{}}
+	return &gate{
+		cfg:              cfg,
+		model:            m,
+		table:            t,
+		restricted:       t.set("restricted", inputLink),
+		hairpins:         t.set("hairpins", inputLink, outputLink),
+		clients:          map[string]*netpolicy.Endpoint{loopback: {Addrs: cfg.NodeIPs}},
+		frontends:        map[destination]*frontend{},
+		byBackend:        map[netip.Addr]map[*frontend]bool{},
+		changedClients:   map[string]bool{},
+		changedFrontends: map[*frontend]bool{},
+		unchecked:        map[*frontend]bool{},
+		rechecked:        time.Now(),
+		chainUsers:       map[blocksChain]int{},
+	}
 }
 
 // sets returns the permitted pairs of link and destination, the map from a destination to its chain for all other
@@ -108,8 +119,8 @@ func (g *gate) sets(f *family, wildcard bool) (permitted, others *object, fields
 	return g.table.set(name+"_permitted", append([]field{inputLink}, fields...)...), g.table.verdictMap(name, fields...), fields
 }
 
-// chain gets the packets that go to the proxy. It returns for a destination without backends, such as cluster DNS. The
-// pod's egress rules then decide by the address.
+// chain returns the chain for packets on their way to the proxy. For a destination without backends, such as cluster DNS,
+// the chain reaches no verdict, and the pod's egress rules decide by the destination address.
 func (g *gate) chain() *object {
 	return g.table.chain("proxied", func(c *object) {
 		const syn = 0x02
@@ -131,7 +142,7 @@ func (g *gate) chain() *object {
 	})
 }
 
-// othersChain decides about the clients that have no element.
+// othersChain returns the chain for the clients that have no element in the permitted set.
 func (g *gate) othersChain(f *family, rules map[string]*netpolicy.Rule, open bool) *object {
 	counted := exprs{&expr.Counter{}}
 	if open {
@@ -155,7 +166,7 @@ func (g *gate) othersChain(f *family, rules map[string]*netpolicy.Rule, open boo
 	})
 }
 
-// setClient takes nil for a pod that has gone.
+// setClient records the pod behind a link. e is nil if the pod is gone.
 func (g *gate) setClient(link string, e *netpolicy.Endpoint) {
 	g.clients[link] = e
 	if e == nil {
@@ -184,7 +195,8 @@ func (g *gate) setDestination(d destination, backends []netip.AddrPort) {
 		}
 		g.byBackend[b.Addr()][f] = true
 	}
-	f.backends, g.changedFrontends[f] = backends, true
+	f.backends = backends
+	g.changedFrontends[f] = true
 }
 
 // update decides again about each pair whose client or backends have changed.
@@ -193,7 +205,7 @@ func (g *gate) update() {
 	for addr := range g.model.Touched() {
 		maps.Copy(g.changedFrontends, g.byBackend[addr])
 	}
-	if len(g.unchecked) > 0 && time.Since(g.rechecked) > recheckPause {
+	if len(g.unchecked) > 0 && time.Since(g.rechecked) > recheckInterval {
 		g.rechecked = time.Now()
 		maps.Copy(g.changedFrontends, g.unchecked)
 	}
@@ -201,7 +213,13 @@ func (g *gate) update() {
 		for _, f := range g.frontends {
 			if g.clients[link] == nil {
 				g.permit(link, f, false)
-			} else if !g.changedFrontends[f] && !g.unchecked[f] && !g.decide(link, f) {
+				continue
+			}
+			if g.changedFrontends[f] || g.unchecked[f] {
+				continue
+			}
+			withinLimits := g.decide(link, f)
+			if !withinLimits {
 				g.changedFrontends[f] = true
 			}
 		}
@@ -235,7 +253,8 @@ func (g *gate) updateFrontend(f *frontend) {
 	g.table.put(others, f.key(), g.table.chain("unchecked", func(c *object) { c.rule(accept) }))
 }
 
-// check decides about all clients of the frontend, and returns the chain for the other clients. It returns nil beyond a bound.
+// check decides about all clients of the frontend, and returns the chain for the other clients. It returns nil if
+// that would exceed a limit.
 func (g *gate) check(f *frontend) *object {
 	for _, b := range f.backends {
 		if !g.spend(g.model.At(b.Addr()).Terms(netpolicy.Ingress)) {
@@ -245,7 +264,7 @@ func (g *gate) check(f *frontend) *object {
 	var rules map[string]*netpolicy.Rule
 	rules, f.open = g.model.OutsideClients(f.protocol, f.backends)
 	g.setChain(f, blocksChainOf(familyOf(f.addr.Addr()), rules))
-	if g.size > mostGateSize {
+	if g.size > maxGateSize {
 		return nil
 	}
 	for link := range g.clients {
@@ -274,26 +293,35 @@ func (g *gate) setChain(f *frontend, now blocksChain) {
 	}
 }
 
-// spend counts a decision about so many terms, and reports whether this update may make it.
+// spend charges a decision about this many terms to the current update, and reports whether the update is still within
+// its limit.
 func (g *gate) spend(terms int64) bool {
 	g.steps += 1 + terms
-	return g.steps <= mostGateSteps
+	return g.steps <= maxGateSteps
 }
 
-// decide returns false beyond a bound.
+// decide adds or removes the element that lets the client behind a link reach the frontend. It returns false, and changes
+// no element, if that would exceed one of the gate's limits.
 func (g *gate) decide(link string, f *frontend) bool {
 	want := false
-	if client := g.clients[link]; !f.open || client.Isolated(netpolicy.Egress) {
+	client := g.clients[link]
+	if !f.open || client.Isolated(netpolicy.Egress) {
 		from := client.Addrs.For(f.addr.Addr())
-		for i := 0; i < len(f.backends) && !want; i++ {
-			b := f.backends[i]
-			if g.steps > mostGateSteps || !g.spend(client.Terms(netpolicy.Egress)+g.model.At(b.Addr()).Terms(netpolicy.Ingress)) {
+		for _, b := range f.backends {
+			if g.steps > maxGateSteps {
 				return false
 			}
-			want = g.model.Permits(from, f.protocol, b, false)
+			terms := client.Terms(netpolicy.Egress) + g.model.At(b.Addr()).Terms(netpolicy.Ingress)
+			if !g.spend(terms) {
+				return false
+			}
+			if g.model.Permits(from, f.protocol, b, false) {
+				want = true
+				break
+			}
 		}
 	}
-	if want && !f.permitted[link] && g.size >= mostGateSize {
+	if want && !f.permitted[link] && g.size >= maxGateSize {
 		return false
 	}
 	g.permit(link, f, want)

@@ -13,7 +13,7 @@ import (
 // podsMap names the map from the link of an isolated pod to its chain.
 func podsMap(d netpolicy.Direction) string { return d.String() + "_pods" }
 
-// isolatedLinks has the keys of the links that the last agent's table isolates.
+// isolatedLinks has the keys of the links that the previous agent's table isolates.
 type isolatedLinks [netpolicy.Directions]map[string]bool
 
 func readIsolatedLinks(c *nftables.Conn) (*isolatedLinks, error) {
@@ -31,7 +31,7 @@ func readIsolatedLinks(c *nftables.Conn) (*isolatedLinks, error) {
 	return &links, nil
 }
 
-// openPods says for the address of each local pod in which directions the last agent's table does not isolate the pod.
+// openPods says for the address of each local pod in which directions the previous agent's table does not isolate the pod.
 type openPods map[netip.Addr][netpolicy.Directions]bool
 
 func (l *isolatedLinks) openPods(pods map[string]LocalPod) openPods {

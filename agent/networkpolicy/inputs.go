@@ -34,7 +34,8 @@ func (e *Enforcer) enqueue(change func()) {
 	}
 }
 
-// SetPolicy takes a change as a client.Cache reports it. So do SetNamespace, SetPeer and SetNode.
+// SetPolicy queues a change as client.Cache reports it: old is nil for a new object, and now is nil for a deleted one.
+// SetNamespace, SetPeer and SetNode work the same way.
 func (e *Enforcer) SetPolicy(old, now *networkingv1.NetworkPolicy) {
 	var p *netpolicy.Policy
 	if now != nil {
@@ -44,19 +45,19 @@ func (e *Enforcer) SetPolicy(old, now *networkingv1.NetworkPolicy) {
 	e.enqueue(func() { e.model.SetPolicy(np.Namespace, np.Name, p) })
 }
 
-// SetNamespace takes a namespace's labels and limits.
+// SetNamespace records a namespace's labels and limits.
 func (e *Enforcer) SetNamespace(old, now *corev1.Namespace) {
 	ns := cmp.Or(now, old)
 	e.enqueue(func() { e.model.SetNamespace(ns.Name, now != nil, ns.Labels, ns.Annotations) })
 }
 
-// SetPeer takes a pod of any node.
+// SetPeer records a pod of any node.
 func (e *Enforcer) SetPeer(old, now *podpeer.Peer) {
 	p := cmp.Or(now, old)
 	e.enqueue(func() { e.model.SetPeer(p.Namespace, p.Name, now) })
 }
 
-// SetNode takes the addresses from which a node reaches pods.
+// SetNode records the addresses from which a node reaches pods.
 func (e *Enforcer) SetNode(old, now *corev1.Node) {
 	for _, like := range e.cfg.NodeIPs {
 		addrs := sourcesOf(now, like)
@@ -81,7 +82,7 @@ func sourcesOf(n *corev1.Node, like netip.Addr) []netip.Addr {
 	return []netip.Addr{addr, subnet.Addr()}
 }
 
-// SetDestination takes the backends of an address that the proxy intercepts. It has no backends once it is gone.
+// SetDestination records the backends of an address that the proxy intercepts. An empty list removes the destination.
 func (e *Enforcer) SetDestination(protocol uint8, addr netip.AddrPort, backends []netip.AddrPort) {
 	d := destination{protocol, addr}
 	backends = slices.Clone(backends)
@@ -96,7 +97,7 @@ func (e *Enforcer) SetDestination(protocol uint8, addr netip.AddrPort, backends 
 	})
 }
 
-// PodsChanged says that Config.LocalPods has another result.
+// PodsChanged tells the enforcer that the result of Config.LocalPods has changed.
 func (e *Enforcer) PodsChanged() { e.enqueue(func() { e.podsCurrent = false }) }
 
 // PoliciesListed says that all policies, nodes and local pods are known.

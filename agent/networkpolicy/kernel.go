@@ -37,12 +37,14 @@ func (l elementLists) send(queue func(*nftables.Set, []nftables.SetElement) erro
 	return err
 }
 
-// commit writes the changes in one transaction. It replaces the whole table at first, and after an error.
+// commit writes the changes in one transaction. The first commit, and the first one after an error, replace the whole table.
 func (t *table) commit(transact func(func(*nftables.Conn) error) error) error {
 	garbage := t.collect()
 	created := slices.Collect(maps.Keys(t.added))
 	if !t.installed {
-		garbage, created, t.before = nil, slices.Collect(maps.Values(t.objects)), nil
+		garbage = nil
+		created = slices.Collect(maps.Values(t.objects))
+		t.before = nil
 	}
 	deleted, added := t.changedElements(created)
 	t.added = map[*object]bool{}
@@ -55,7 +57,9 @@ func (t *table) commit(transact func(func(*nftables.Conn) error) error) error {
 			deleteTable(c)
 			c.AddTable(tableHeader)
 		}
-		err := errors.Join(create(c, created), deleted.send(c.SetDeleteElements), added.send(c.SetAddElements))
+		createErr := create(c, created)
+		deleteErr := deleted.send(c.SetDeleteElements)
+		addErr := added.send(c.SetAddElements)
 		for _, o := range garbage {
 			if o.set != nil {
 				c.DelSet(o.set)
@@ -64,7 +68,7 @@ func (t *table) commit(transact func(func(*nftables.Conn) error) error) error {
 				c.DelChain(o.chain)
 			}
 		}
-		return err
+		return errors.Join(createErr, deleteErr, addErr)
 	})
 	t.installed = err == nil
 	return err

@@ -14,7 +14,8 @@ import (
 	"github.com/holt-project/holt/internal/netpolicy"
 )
 
-// Admission cannot know which pods the selectors match. So a node also counts what the policies become, and converts it.
+// Admission cannot know which pods the selectors will match. So each node also counts the jumps and set members that the
+// policies expand to, and converts them to the units of the limits with these factors.
 const (
 	jumpsPerTerm    = 4 // from the pods' chains to the policies' chains
 	membersPerRange = 3 // of the sets that follow endpoints
@@ -42,24 +43,26 @@ func (r *ruleset) weigh(name string, pods []*netpolicy.Endpoint, before load) lo
 				combination += maphash.Comparable(combinationSeed, p)
 				if !policies[p] {
 					policies[p] = true
-					terms = terms + p.Terms
-					ranges = ranges + p.Ranges
+					terms += p.Terms
+					ranges += p.Ranges
 				}
 			}
 			if !combinations[combination] { // pods with the same policies share a chain
 				combinations[combination] = true
-				jumps = jumps + int64(len(e.Policies[d]))
+				jumps += int64(len(e.Policies[d]))
 			}
 		}
 	}
-	mostTerms, mostRanges := r.model.Limits(name)
+
+	maxTerms, maxRanges := r.model.Limits(name)
 	now := load{members: map[string]int{}}
 	terms = max(terms, jumps/jumpsPerTerm)
-	if terms > mostTerms {
-		return load{excess: limits.PolicyTerms.Exceeded(name, terms, mostTerms)}
+	if terms > maxTerms {
+		return load{excess: limits.PolicyTerms.Exceeded(name, terms, maxTerms)}
 	}
+
 	count := func(id string, of memberFunc) {
-		if _, shared := now.members[id]; shared || members/membersPerRange > mostRanges {
+		if _, shared := now.members[id]; shared || members/membersPerRange > maxRanges {
 			return
 		}
 		n, known := before.members[id]
@@ -68,7 +71,8 @@ func (r *ruleset) weigh(name string, pods []*netpolicy.Endpoint, before load) lo
 				n += len(of(addr, r.model.At(addr)))
 			}
 		}
-		now.members[id], members = n, members+int64(n)
+		now.members[id] = n
+		members += int64(n)
 	}
 	for p := range policies {
 		for d := range netpolicy.Directions {
@@ -83,8 +87,8 @@ func (r *ruleset) weigh(name string, pods []*netpolicy.Endpoint, before load) lo
 		}
 	}
 	ranges = max(ranges, members/membersPerRange)
-	if ranges > mostRanges {
-		now.excess = limits.PolicyRanges.Exceeded(name, ranges, mostRanges)
+	if ranges > maxRanges {
+		now.excess = limits.PolicyRanges.Exceeded(name, ranges, maxRanges)
 	}
 	return now
 }
@@ -117,7 +121,7 @@ func (r *ruleset) reweigh() {
 	}
 }
 
-// excess names the namespaces whose policies the table lacks, or returns nil.
+// excess returns an error for each namespace whose policies were left out of the table, or nil.
 func (r *ruleset) excess() error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(r.loads)) {

@@ -38,7 +38,8 @@ func (c *cluster) restart(t *testing.T, n *node) {
 
 func (c *cluster) setLimit(namespace string, l *limits.Limit, value string) {
 	ns := c.namespaces[namespace].DeepCopy()
-	ns.Annotations, c.namespaces[namespace] = map[string]string{limits.Prefix + l.Name: value}, ns
+	ns.Annotations = map[string]string{limits.Prefix + l.Name: value}
+	c.namespaces[namespace] = ns
 	for _, n := range c.nodes {
 		n.enforcer.SetNamespace(nil, ns)
 	}

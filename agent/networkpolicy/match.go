@@ -75,7 +75,7 @@ func familyOf(addr netip.Addr) *family {
 	return ipv6
 }
 
-// match must precede each use of the family's fields.
+// match matches packets of the family. It must come before any use of the family's fields in a rule.
 func (f *family) match() exprs { return meta(nftables.TypeNFProto, expr.MetaKeyNFPROTO).is(f.number) }
 
 func (f field) is(value ...byte) exprs {

@@ -12,19 +12,20 @@ import (
 	"github.com/holt-project/holt/internal/client"
 )
 
-// A pod that has waited this long for its policies gets an event and tries again. A static pod starts without them.
+// These limit how long a starting pod waits for its policies. After that, a regular pod gets an Event and is retried, and
+// a static pod starts without them.
 const (
-	policyWait       = 10 * time.Second
-	staticPolicyWait = 3 * time.Second
+	policyTimeout       = 10 * time.Second
+	staticPolicyTimeout = 3 * time.Second
 )
 
 // AwaitPodStart is AwaitPolicies with the time limit for a pod that starts.
 func AwaitPodStart(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod, static bool) error {
-	limit := policyWait
+	timeout := policyTimeout
 	if static {
-		limit = staticPolicyWait
+		timeout = staticPolicyTimeout
 	}
-	bounded, cancel := context.WithTimeout(ctx, limit)
+	bounded, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := AwaitPolicies(bounded, c, e, pod, static)
 	if static && errors.Is(err, ErrIncomplete) {

@@ -115,7 +115,9 @@ func (c *cluster) randomProbe(r *rand.Rand) *probe {
 	servers := []*host{f.to}
 	direct := true
 	if s := r.IntN(18); len(c.backends[s]) > 0 && f.protocol != sctp {
-		servers, direct, p.to = c.backends[s], false, netip.AddrPortFrom(clusterIPs(s)[f.family], 1000+f.port)
+		servers = c.backends[s]
+		direct = false
+		p.to = netip.AddrPortFrom(clusterIPs(s)[f.family], 1000+f.port)
 		if f.from == c.outside || f.from.node != c.nodes[1] && r.IntN(3) == 0 {
 			p.to = netip.AddrPortFrom(first.addrs[f.family], nodePort(s, f.port))
 		}

@@ -45,13 +45,22 @@ type group struct {
 
 func newRuleset(cfg Config, m *netpolicy.Model, destinations map[destination][]netip.AddrPort) *ruleset {
 	t := newTable()
-	r := &ruleset{model: m, table: t, links: map[string]bool{}, groups: map[*object]*group{}, owners: map[netip.Addr]types.UID{},
-		loads: map[string]load{}, staleLocal: addrSet{}, staleRemote: addrSet{}}
+	r := &ruleset{
+		model:       m,
+		table:       t,
+		links:       map[string]bool{},
+		groups:      map[*object]*group{},
+		owners:      map[netip.Addr]types.UID{},
+		loads:       map[string]load{},
+		staleLocal:  addrSet{},
+		staleRemote: addrSet{},
+	}
 	t.removed = func(o *object) { delete(r.groups, o) }
 	for _, subnet := range cfg.PodCIDRs {
 		r.families = append(r.families, familyOf(subnet.Addr()))
 	}
 	r.gate = newGate(cfg, m, t)
+
 	established := connState.masked(expr.CmpOpNeq, word(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)...)
 	overlay := r.overlayChain(cfg.PodCIDRs)
 	toOverlay := slices.Concat(l4Protocol.is(unix.IPPROTO_UDP), serverPort.is(portBytes(ports.VXLAN)...))
@@ -76,6 +85,7 @@ func newRuleset(cfg Config, m *netpolicy.Model, destinations map[destination][]n
 		c.rule(toOverlay, jump(c.use(overlay)))
 		c.rule(lookUp(c.use(r.pods[netpolicy.Egress]), inputLink))
 	})
+
 	for d, backends := range destinations {
 		r.gate.setDestination(d, backends)
 	}
@@ -89,7 +99,7 @@ func newRuleset(cfg Config, m *netpolicy.Model, destinations map[destination][]n
 	return r
 }
 
-// overlayChain drops VXLAN from local pods to nodes. The inner packet could name any pod as its source.
+// overlayChain drops VXLAN from local pods to nodes. Otherwise a pod could forge the source of the inner packet.
 func (r *ruleset) overlayChain(subnets []netip.Prefix) *object {
 	return r.table.chain("overlay", func(c *object) {
 		for _, subnet := range subnets {
@@ -106,7 +116,7 @@ func (r *ruleset) overlayChain(subnets []netip.Prefix) *object {
 	})
 }
 
-// update brings the table up to the model's touched addresses.
+// update applies the changes of the model's touched addresses to the table.
 func (r *ruleset) update() {
 	for addr := range r.model.Touched() {
 		if e := r.model.At(addr); e != nil && e.Link != "" {
@@ -142,7 +152,7 @@ func (r *ruleset) update() {
 	r.gate.update()
 }
 
-// ownerOf tells the successive owners of an address apart.
+// ownerOf identifies the current owner of an address, so that update can detect when the address passes to another pod.
 func ownerOf(e *netpolicy.Endpoint) types.UID {
 	switch {
 	case e == nil:
@@ -153,7 +163,7 @@ func ownerOf(e *netpolicy.Endpoint) types.UID {
 	return e.Pod.UID
 }
 
-// setPod takes nil for a pod that has gone.
+// setPod points a link at the chains of its pod's policies. e is nil if the pod is gone.
 func (r *ruleset) setPod(link string, e *netpolicy.Endpoint) {
 	r.gate.setClient(link, e)
 	for d := range netpolicy.Directions {
@@ -168,7 +178,7 @@ func (r *ruleset) setPod(link string, e *netpolicy.Endpoint) {
 	}
 }
 
-// podChain is shared by the pods that have these policies.
+// podChain returns the chain that all pods with exactly these policies share. It drops whatever no policy accepts.
 func (r *ruleset) podChain(d netpolicy.Direction, policies []*netpolicy.Policy) *object {
 	policies = slices.SortedFunc(slices.Values(policies), func(a, b *netpolicy.Policy) int { return strings.Compare(a.ID, b.ID) })
 	ids := make([]string, len(policies))
@@ -183,7 +193,8 @@ func (r *ruleset) podChain(d netpolicy.Direction, policies []*netpolicy.Policy) 
 	})
 }
 
-// policyChain matches the peers, and further chains match the ports. So the rules grow with the sum of both.
+// policyChain returns the chain that matches a policy's peers. Separate chains match the ports, so the number of rules
+// grows with the sum of peers and ports instead of their product.
 func (r *ruleset) policyChain(d netpolicy.Direction, p *netpolicy.Policy) *object {
 	return r.table.chain(fmt.Sprint(d, "/", p.ID), func(c *object) {
 		for i, rule := range p.Rules[d] {
@@ -211,14 +222,14 @@ func ruleName(p *netpolicy.Policy, d netpolicy.Direction, i int) string {
 	return fmt.Sprint(d, "/", p.ID, "/", i)
 }
 
-// mostPortRules is the longest list of a protocol's ports that gets rules instead of a set. The kernel finds a set in a
-// linked list, so its time grows with the square of the sets.
-const mostPortRules = 4
+// maxPortRules is the longest list of port ranges that becomes individual rules instead of a set. Sets are expensive: the
+// kernel finds them in a linked list, so a transaction's time grows with the square of their number.
+const maxPortRules = 4
 
 func (r *ruleset) portsChain(name string, d netpolicy.Direction, p *netpolicy.Policy, rule *netpolicy.Rule) *object {
 	return r.table.chain(name, func(c *object) {
 		for i, all := range rule.Ports.Numbered {
-			if len(all) > mostPortRules {
+			if len(all) > maxPortRules {
 				c.rule(l4Protocol.is(netpolicy.Protocols[i]), lookUp(c.use(r.table.portIntervals(all)), serverPort), accept)
 				continue
 			}
@@ -231,11 +242,13 @@ func (r *ruleset) portsChain(name string, d netpolicy.Direction, p *netpolicy.Po
 		}
 		for _, f := range r.families {
 			fields := []field{f.destination, l4Protocol, serverPort}
-			c.rule(f.match(), lookUp(c.use(r.group(name+"/named"+f.suffix, f, namedPorts(p, d, rule), fields...)), fields...), accept)
+			named := r.group(name+"/named"+f.suffix, f, namedPorts(p, d, rule), fields...)
+			c.rule(f.match(), lookUp(c.use(named), fields...), accept)
 		}
 	})
 }
 
+// group returns a set whose elements follow the endpoints. It fills the set when it creates it.
 func (r *ruleset) group(name string, f *family, elements memberFunc, fields ...field) *object {
 	set := r.table.set(name, fields...)
 	if r.groups[set] == nil {
@@ -265,7 +278,7 @@ func (r *ruleset) updateMember(set *object, g *group, addr netip.Addr) {
 	}
 }
 
-// selectedPeers returns the memberFunc of the peers that the rule's blocks lack.
+// selectedPeers returns a memberFunc for the peers that the rule selects and that its ipBlocks do not already cover.
 func selectedPeers(r *netpolicy.Rule) memberFunc {
 	return func(addr netip.Addr, e *netpolicy.Endpoint) []string {
 		if !r.Blocks.Contains(addr) && r.Selects(e, true) {
@@ -275,10 +288,13 @@ func selectedPeers(r *netpolicy.Rule) memberFunc {
 	}
 }
 
-// namedPorts returns the memberFunc of the servers' ports that a rule of the policy names.
+// namedPorts returns a memberFunc that resolves a rule's named ports for each pod that can be the server.
 func namedPorts(p *netpolicy.Policy, d netpolicy.Direction, r *netpolicy.Rule) memberFunc {
 	return func(addr netip.Addr, e *netpolicy.Endpoint) (elements []string) {
-		if d == netpolicy.Ingress && (e.Link == "" || !p.Selects(e)) || d == netpolicy.Egress && !r.MatchesPeer(addr, e, false) {
+		if d == netpolicy.Ingress && (e.Link == "" || !p.Selects(e)) {
+			return nil
+		}
+		if d == netpolicy.Egress && !r.MatchesPeer(addr, e, false) {
 			return nil
 		}
 		for _, port := range r.Ports.Named {

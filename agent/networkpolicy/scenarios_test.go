@@ -168,7 +168,8 @@ func TestConnectionsStayWithTheirPod(t *testing.T) {
 	await := func(want bool) {
 		t.Helper()
 		for _, p := range flows {
-			for start, got := time.Now(), !want; got != want; _, got = p.result() {
+			start := time.Now()
+			for got := !want; got != want; _, got = p.result() {
 				if time.Since(start) > time.Minute {
 					t.Fatalf("%s: answered is still %v", p, got)
 				}
@@ -189,7 +190,9 @@ func TestConnectionsStayWithTheirPod(t *testing.T) {
 		await(true)
 	}
 	// The API still shows the former pod with the address.
-	xc.pod.UID, xc.pod.Name, xc.pod.CreationTimestamp = "stranger", "stranger", metav1.Now()
+	xc.pod.UID = "stranger"
+	xc.pod.Name = "stranger"
+	xc.pod.CreationTimestamp = metav1.Now()
 	c.label(xc, nil)
 	c.sync(t)
 	connects(t, xc, c.pods[0].addrs, 80)

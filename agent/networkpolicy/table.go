@@ -42,12 +42,12 @@ func (o *object) use(other *object) *object {
 	return other
 }
 
-// table is the wanted content of the nftables table, and its difference from the kernel's.
+// table is the desired content of the nftables table, and its difference from the kernel's.
 type table struct {
 	objects map[string]*object
 	removed func(*object)
 
-	installed bool // the kernel has the table, apart from what follows
+	installed bool // the kernel has the table, except for the pending changes below
 	added     map[*object]bool
 	released  []*object
 	before    map[elementID]elementState
@@ -88,12 +88,15 @@ func (t *table) chain(name string, build func(*object)) *object {
 
 func (t *table) baseChain(name string, hook *nftables.ChainHook, build func(*object)) {
 	c := t.chain(name, build).chain
-	c.Type, c.Hooknum, c.Priority = nftables.ChainTypeFilter, hook, nftables.ChainPriorityRef(*nftables.ChainPriorityFilter-5)
+	c.Type = nftables.ChainTypeFilter
+	c.Hooknum = hook
+	c.Priority = nftables.ChainPriorityRef(*nftables.ChainPriorityFilter - 5)
 }
 
 func (t *table) set(name string, fields ...field) *object {
 	return t.object(name, func(o *object) {
-		// The kernel finds the set by its name. Without an ID the library would count in a variable that has no lock.
+		// The ID is arbitrary, because the kernel finds the set by name. Without one, the library would allocate an ID
+		// from a global counter that has no lock.
 		o.set = &nftables.Set{Table: tableHeader, Name: name, ID: 1, KeyType: fields[0].kind}
 		o.elements = map[string]*object{}
 		var kinds []nftables.SetDatatype
@@ -181,7 +184,8 @@ func (t *table) change(id elementID, now elementState) {
 	}
 }
 
-// collect removes the unused objects. It returns those of the kernel, each before the objects that it uses.
+// collect removes the objects that nothing refers to. It returns the ones that exist in the kernel, in an order that is
+// safe for deletion: each comes before the objects that it uses.
 func (t *table) collect() (garbage []*object) {
 	for i := 0; i < len(t.released); i++ {
 		o := t.released[i]

@@ -22,30 +22,34 @@ import (
 
 var policiesGVR = networkingv1.SchemeGroupVersion.WithResource("networkpolicies")
 
-// WatchPolicies passes the policies to the enforcer until ctx ends. The channels say that nodes and local pods are known.
+// WatchPolicies passes the policies to the enforcer until ctx is canceled. The known channels must be closed once the
+// nodes and the local pods have been listed.
 func WatchPolicies(ctx context.Context, c *client.Client, e *Enforcer, known ...<-chan struct{}) {
 	const (
-		retry      = 500 * time.Millisecond
-		olderRetry = 5 * time.Second
+		retryDelay          = 500 * time.Millisecond
+		forbiddenRetryDelay = 5 * time.Second
 	)
-	for older := false; ctx.Err() == nil; {
+	// Servers of an older release do not let nodes read policies.
+	warned := false
+	for ctx.Err() == nil {
 		_, err := listPolicies(ctx, c, "", "limit=1")
 		if err == nil {
 			break
 		}
 		if !apierrors.IsForbidden(err) { // the agent's other watches log the cause
-			sleep.For(ctx, retry)
+			sleep.For(ctx, retryDelay)
 			continue
 		}
 		if e.mode.Load() == inherited { // policies exist, so this answer must not lift them
-			e.log.Error("Services wait, because the server gives no NetworkPolicies: upgrade all servers, or delete the table and restart the agent",
+			e.log.Error("Services are on hold because the server does not let this node read NetworkPolicies; "+
+				"upgrade all servers, or delete the nftables table and restart the agent",
 				"table", "inet "+TableName, "error", err)
-		} else if !older && client.AwaitAll(ctx, known...) {
-			older = true
-			e.log.Warn("this node enforces no NetworkPolicy until the servers are upgraded", "error", err)
+		} else if !warned && client.AwaitAll(ctx, known...) {
+			warned = true
+			e.log.Warn("this node will not enforce NetworkPolicies until the servers are upgraded", "error", err)
 			e.PoliciesListed()
 		}
-		sleep.For(ctx, olderRetry)
+		sleep.For(ctx, forbiddenRetryDelay)
 	}
 	policies := client.NewCache[networkingv1.NetworkPolicy](c, policiesGVR, "", func() {}, e.log)
 	policies.Observe(e.SetPolicy)
@@ -80,8 +84,9 @@ func WatchPeers(ctx context.Context, c *client.Client) func(*Enforcer) (stop fun
 	}
 }
 
-// AwaitPolicies waits until the node enforces the policies that are older than the pod. The watch of policies may lag
-// behind the watch of pods, so it asks a server. A static pod, and a pod that has run before, cause no request.
+// AwaitPolicies waits until the node enforces all policies that were created before the pod. The watch of policies may
+// lag behind the watch of pods, so it compares the model with a server's list. It skips that request for a static pod,
+// and for a pod that has run before.
 func AwaitPolicies(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod, static bool) error {
 	retry := backoff.Policy{First: 2 * time.Millisecond, Max: 250 * time.Millisecond}
 	for delay := retry.First; ; delay = retry.Next(delay) {
@@ -101,14 +106,14 @@ func AwaitPolicies(ctx context.Context, c *client.Client, e *Enforcer, pod *core
 	}
 }
 
-// awaitTable lets a pod that no policy selects start also if the table is slow or fails. Other namespaces can cause that, and
-// the pod needs no rule of its own. Run logs the error.
+// awaitTable waits until the table is up to date for the pod. A pod that no policy selects needs no rule of its own, so
+// it starts even if the update is slow or fails, which other namespaces can cause. Run logs the error in that case.
 func awaitTable(ctx context.Context, e *Enforcer, pod *corev1.Pod) error {
-	const patience = time.Second
+	const unselectedPodTimeout = time.Second
 	if e.selects(pod) {
 		return e.Sync()
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, unselectedPodTimeout)
 	defer cancel()
 	go func() {
 		defer cancel()

@@ -47,7 +47,7 @@ type namespace struct {
 	policies  map[string]*Policy
 	endpoints map[key]*Endpoint
 
-	mostTerms, mostRanges int64 // the limits of its policies
+	maxTerms, maxRanges int64 // the limits of its policies
 }
 
 // Model holds policies and endpoints, and decides about connections.
@@ -64,16 +64,22 @@ type Model struct {
 
 // NewModel returns an empty model for the node that has these pod subnets.
 func NewModel(subnets []netip.Prefix) *Model {
-	return &Model{subnets: subnets, namespaces: map[string]*namespace{}, endpoints: map[key]*Endpoint{},
-		claims: map[netip.Addr][]*Endpoint{}, touched: map[netip.Addr]bool{}}
+	return &Model{
+		subnets:    subnets,
+		namespaces: map[string]*namespace{},
+		endpoints:  map[key]*Endpoint{},
+		claims:     map[netip.Addr][]*Endpoint{},
+		touched:    map[netip.Addr]bool{},
+	}
 }
 
-// change calls f with a namespace, which lives while anything refers to it.
+// change calls f with a namespace, which it creates if necessary. Afterward it deletes the namespace if nothing refers to
+// it.
 func (m *Model) change(name string, f func(*namespace)) {
 	ns := m.namespaces[name]
 	if ns == nil {
 		ns = &namespace{policies: map[string]*Policy{}, endpoints: map[key]*Endpoint{},
-			mostTerms: limits.PolicyTerms.Default, mostRanges: limits.PolicyRanges.Default}
+			maxTerms: limits.PolicyTerms.Default, maxRanges: limits.PolicyRanges.Default}
 		m.namespaces[name] = ns
 	}
 	f(ns)
@@ -110,7 +116,7 @@ func (m *Model) Selects(pod *corev1.Pod) bool {
 // Limits returns how many terms and ranges the policies of a namespace may have. The namespace must have a pod in the model.
 func (m *Model) Limits(namespace string) (terms, ranges int64) {
 	ns := m.namespaces[namespace]
-	return ns.mostTerms, ns.mostRanges
+	return ns.maxTerms, ns.maxRanges
 }
 
 // Touched returns the addresses whose endpoint, labels or policies have changed since ClearTouched. The caller must not
@@ -132,11 +138,11 @@ func (m *Model) SetNamespace(name string, known bool, set labels.Set, annotation
 	terms := limits.PolicyTerms.In(annotations)
 	ranges := limits.PolicyRanges.In(annotations)
 	m.change(name, func(ns *namespace) {
-		if ns.known != known || !maps.Equal(ns.labels, set) || ns.mostTerms != terms || ns.mostRanges != ranges {
+		if ns.known != known || !maps.Equal(ns.labels, set) || ns.maxTerms != terms || ns.maxRanges != ranges {
 			ns.known = known
 			ns.labels = set
-			ns.mostTerms = terms
-			ns.mostRanges = ranges
+			ns.maxTerms = terms
+			ns.maxRanges = ranges
 			for _, e := range ns.endpoints {
 				m.Touch(e)
 			}
@@ -222,10 +228,11 @@ func (m *Model) setEndpoint(k key, e *Endpoint) {
 	}
 }
 
-// compareClaims puts a lease first, then the youngest pod, then nodes. The API may show a pod's former address.
+// compareClaims orders the endpoints that claim one address: a local pod first, then other pods from newest to oldest,
+// then nodes. Several claims can exist because the API may still show a pod with an address that it has given up.
 func compareClaims(a, b *Endpoint) int {
 	switch {
-	case a.Link != "" || b.Link == "" && b.Pod == nil:
+	case a.Link != "", b.Link == "" && b.Pod == nil:
 		return -1
 	case b.Link != "" || a.Pod == nil:
 		return 1
@@ -264,7 +271,11 @@ func (m *Model) At(addr netip.Addr) *Endpoint {
 // Isolated reports whether policies restrict the endpoint, which may be nil. It is also true for a link whose pod is
 // unknown, as after a forced deletion while the agent was down.
 func (e *Endpoint) Isolated(d Direction) bool {
-	return e != nil && (len(e.Policies[d]) > 0 || e.Link != "" && e.Pod == nil)
+	if e == nil {
+		return false
+	}
+	podIsUnknown := e.Link != "" && e.Pod == nil
+	return len(e.Policies[d]) > 0 || podIsUnknown
 }
 
 // Terms estimates the work of a decision about the endpoint's traffic.
@@ -282,7 +293,9 @@ func (e *Endpoint) Terms(d Direction) (n int64) {
 func (m *Model) Permits(from netip.Addr, protocol uint8, to netip.AddrPort, site bool) bool {
 	client := m.At(from)
 	server := m.At(to.Addr())
-	if client == nil && m.IsLocal(from) || server == nil && m.IsLocal(to.Addr()) { // a pod that has no rules yet
+	unknownLocalClient := client == nil && m.IsLocal(from)
+	unknownLocalServer := server == nil && m.IsLocal(to.Addr())
+	if unknownLocalClient || unknownLocalServer { // a pod that has no rules yet
 		return false
 	}
 	allows := func(subject *Endpoint, d Direction, addr netip.Addr, peer *Endpoint) bool {
@@ -292,10 +305,14 @@ func (m *Model) Permits(from netip.Addr, protocol uint8, to netip.AddrPort, site
 			})
 		})
 	}
-	return from == to.Addr() || allows(client, Egress, to.Addr(), server) && allows(server, Ingress, from, client)
+	if from == to.Addr() {
+		return true
+	}
+	return allows(client, Egress, to.Addr(), server) && allows(server, Ingress, from, client)
 }
 
-// OutsideClients returns the rules by whose blocks some backend admits clients. open says that some backend admits every client.
+// OutsideClients returns the ingress rules whose ipBlocks admit clients to at least one of the backends. If a backend
+// admits every client, it returns open instead.
 func (m *Model) OutsideClients(protocol uint8, backends []netip.AddrPort) (rules map[string]*Rule, open bool) {
 	rules = map[string]*Rule{}
 	for _, backend := range backends {

@@ -91,7 +91,9 @@ func compileRule(namespace string, d Direction, peers []networkingv1.NetworkPoli
 			r.Blocks = append(r.Blocks, rangesOf(peer.IPBlock)...)
 		case peer.NamespaceSelector != nil:
 			r.selectors = append(r.selectors, selector{namespaces: compileSelector(peer.NamespaceSelector), pods: compileSelector(peer.PodSelector)})
-			r.sites = r.sites || d == Ingress && peer.PodSelector == nil && peer.NamespaceSelector.MatchLabels[sitesLabel] == "true"
+			if d == Ingress && peer.PodSelector == nil && peer.NamespaceSelector.MatchLabels[sitesLabel] == "true" {
+				r.sites = true
+			}
 		case peer.PodSelector != nil:
 			r.selectors = append(r.selectors, selector{namespace: namespace, pods: compileSelector(peer.PodSelector)})
 			scope = namespace
@@ -107,7 +109,7 @@ func compileSelector(s *metav1.LabelSelector) labels.Selector {
 		return labels.Everything()
 	}
 	compiled, err := metav1.LabelSelectorAsSelector(s)
-	if err != nil { // the API refuses such a selector
+	if err != nil { // the API rejects such a selector
 		return labels.Nothing()
 	}
 	return compiled
@@ -124,7 +126,8 @@ func (s selector) matches(e *Endpoint) bool {
 	if e == nil || e.namespace == nil {
 		return false
 	}
-	inScope := e.Pod.Namespace == s.namespace || s.namespaces != nil && e.namespace.known && s.namespaces.Matches(e.namespace.labels)
+	inScope := e.Pod.Namespace == s.namespace ||
+		(s.namespaces != nil && e.namespace.known && s.namespaces.Matches(e.namespace.labels))
 	return inScope && s.pods.Matches(labels.Set(e.Pod.Labels))
 }
 
@@ -135,7 +138,7 @@ func (p *Policy) Selects(e *Endpoint) bool { return p.subjects.matches(e) }
 // address also covers the node's address on the overlay. site says that the node connects for an Ingress or Gateway.
 func (r *Rule) Selects(e *Endpoint, site bool) bool {
 	if e != nil && e.Node.IsValid() {
-		return site && r.sites || r.Blocks.Contains(e.Node)
+		return (site && r.sites) || r.Blocks.Contains(e.Node)
 	}
 	return slices.ContainsFunc(r.selectors, func(s selector) bool { return s.matches(e) })
 }

@@ -65,10 +65,11 @@ func compilePorts(ports []networkingv1.NetworkPolicyPort) *PortSet {
 func mergePorts(all []PortRange) (out []PortRange) {
 	slices.SortFunc(all, func(a, b PortRange) int { return cmp.Compare(a.First, b.First) })
 	for _, r := range all {
-		if n := len(out) - 1; n < 0 || int(out[n].Last)+1 < int(r.First) {
+		last := len(out) - 1
+		if last < 0 || int(out[last].Last)+1 < int(r.First) {
 			out = append(out, r)
 		} else {
-			out[n].Last = max(out[n].Last, r.Last)
+			out[last].Last = max(out[last].Last, r.Last)
 		}
 	}
 	return out
@@ -84,7 +85,7 @@ func protocolNumber(p corev1.Protocol) uint8 {
 	return protocolTCP
 }
 
-// matches is true for a nil set.
+// matches reports whether the set includes a port of the server. A nil set includes every port.
 func (s *PortSet) matches(protocol uint8, number uint16, server *Endpoint) bool {
 	if s == nil {
 		return true

@@ -55,7 +55,9 @@ func merge(all []AddrRange) AddrRanges {
 	slices.SortFunc(all, func(a, b AddrRange) int { return a.First.Compare(b.First) })
 	var out AddrRanges
 	for _, r := range all {
-		if n := len(out) - 1; n < 0 || out[n].Last.Less(r.First) && out[n].Last.Next() != r.First {
+		n := len(out) - 1
+		startsNewRange := n < 0 || (out[n].Last.Less(r.First) && out[n].Last.Next() != r.First)
+		if startsNewRange {
 			out = append(out, r)
 		} else if out[n].Last.Less(r.Last) {
 			out[n].Last = r.Last
