@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// affinityMost bounds the clients that one frontend remembers.
-const affinityMost = 1 << 16
+// maxAffinityClients bounds the clients that one frontend remembers.
+const maxAffinityClients = 1 << 16
 
 // affinity remembers which backend a client had last. Its methods may be called concurrently.
 type affinity struct {
@@ -28,22 +28,22 @@ func (a *affinity) get(client netip.Addr, ttl time.Duration) (netip.AddrPort, bo
 	return c.Backend, ok && time.Since(c.Used) < ttl
 }
 
-// put notes the client's backend. When there are too many clients it forgets the expired and, if these are few, others: an
-// eighth at once, since each time costs a look at all.
+// put records the client's backend. When the map is full, it deletes the expired clients, and then arbitrary ones until
+// an eighth of the map is free. It frees that much at once because every cleanup scans the whole map.
 func (a *affinity) put(client netip.Addr, backend netip.AddrPort, ttl time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.clients == nil {
 		a.clients = map[netip.Addr]choice{}
 	}
-	if _, known := a.clients[client]; !known && len(a.clients) >= affinityMost {
+	if _, known := a.clients[client]; !known && len(a.clients) >= maxAffinityClients {
 		for addr, c := range a.clients {
 			if time.Since(c.Used) >= ttl {
 				delete(a.clients, addr)
 			}
 		}
 		for addr := range a.clients {
-			if len(a.clients) <= affinityMost*7/8 {
+			if len(a.clients) <= maxAffinityClients*7/8 {
 				break
 			}
 			delete(a.clients, addr)

@@ -33,7 +33,7 @@ func newBalancer(port portKey) *balancer {
 
 // failures remembers the backends that could not be reached a moment ago.
 type failures struct {
-	last atomic.Int64 // the greatest value in until, which spares the lock in good times
+	last atomic.Int64 // the greatest value in until, so that has needs no lock while nothing is failing
 
 	mu     sync.Mutex
 	until  map[destination]time.Duration
@@ -60,14 +60,14 @@ func (f *failures) has(backend destination, now time.Duration) bool {
 	return now < f.until[backend]
 }
 
-// picker yields each permitted backend once: first the client's own by affinity, then round robin, and last the
-// backends that failed a moment ago.
+// picker yields each permitted backend once. The client's session affinity comes first, then the other backends
+// round-robin, and finally those that failed recently.
 type picker struct {
 	route     *route
 	client    netip.Addr
 	backends  []netip.AddrPort
 	start, at int
-	sticky    bool // backends[start] is the client's own
+	sticky    bool // backends[start] was chosen by session affinity
 	postponed []netip.AddrPort
 }
 
@@ -90,15 +90,17 @@ func newPicker(cfg *Config, r *route, client netip.Addr) picker {
 	return k
 }
 
+// next returns the next backend to try, or false if none is left.
 func (k *picker) next(cfg *Config, failed *failures, now time.Duration) (backend netip.AddrPort, ok bool) {
 	proto := k.route.to.protocol
 	for ; !ok && k.at < len(k.backends); k.at++ {
 		if k.at > 0 {
-			k.route.balancer.turn.Add(1) // or the successor of a skipped backend would get two shares
+			k.route.balancer.turn.Add(1) // otherwise the backend after a skipped one would get twice its share
 		}
 		backend = k.backends[(k.start+k.at)%len(k.backends)]
 		ok = cfg.Permits(k.client, uint8(proto), backend)
-		if ok && (k.at > 0 || !k.sticky) && failed.has(destination{proto, backend}, now) {
+		chosenByAffinity := k.sticky && k.at == 0
+		if ok && !chosenByAffinity && failed.has(destination{proto, backend}, now) {
 			k.postponed = append(k.postponed, backend)
 			ok = false
 		}
@@ -119,13 +121,14 @@ func (d *dataPath) noteFailure(s *stats, backend destination) {
 	s.failures[dialFailed].Add(1)
 }
 
-// noteRefusal counts a client that has got no backend.
-func (d *dataPath) noteRefusal(k *picker, dialled bool) {
+// noteRejection counts a client that got no backend. If there were backends but none was dialed, policies denied them
+// all.
+func (d *dataPath) noteRejection(k *picker, dialed bool) {
 	s := k.route.stats
-	if !dialled && len(k.backends) > 0 {
+	if !dialed && len(k.backends) > 0 {
 		s.failures[denied].Add(1)
 		return
 	}
 	s.failures[noBackend].Add(1)
-	d.warnings.warn("no backend of a Service can be reached", "service", &s.name, "backends", len(k.backends))
+	d.warnings.warn("cannot reach any backend of a Service", "service", &s.name, "backends", len(k.backends))
 }

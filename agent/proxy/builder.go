@@ -29,7 +29,10 @@ func (b *builder) build() {
 	b.service.reserved = slices.DeleteFunc(loadbalancer.Announced(s), func(ip netip.Addr) bool { return !b.isFree(ip) })
 	for _, text := range slices.Compact(append([]string{s.Spec.ClusterIP}, s.Spec.ClusterIPs...)) {
 		clusterIP, ok := b.cfg.parseAddr(text)
-		if !ok || !b.cfg.isClusterIP(clusterIP) && !b.isFree(clusterIP) {
+		if !ok {
+			continue
+		}
+		if !b.cfg.isClusterIP(clusterIP) && !b.isFree(clusterIP) {
 			continue
 		}
 		localReady := map[netip.Addr]bool{}
@@ -58,7 +61,13 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 	s := b.service.Service
 	nodeIP := b.cfg.NodeIPs.For(clusterIP)
 	cluster := choose(all, false)
-	r := route{to: destination{protocol: key.protocol}, backends: cluster, inside: cluster, balancer: b.balancer(key), affinity: affinityOf(s)}
+	r := route{
+		to:       destination{protocol: key.protocol},
+		backends: cluster,
+		inside:   cluster,
+		balancer: b.balancer(key),
+		affinity: affinityOf(s),
+	}
 	if key.protocol == udp {
 		r.serving = addrsOf(filter(all, func(c candidate) bool { return c.serving }))
 	}
@@ -74,8 +83,10 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 		external.backends = choose(all, true)
 	}
 	if len(external.backends) == 0 && len(cluster) > 0 {
-		// The kernel must keep other machines out. A load balancer would take an accepted connection for health.
-		external.exposed, external.sources = true, []netip.Prefix{b.cfg.PodCIDRs.For(nodeIP), netip.PrefixFrom(nodeIP, nodeIP.BitLen())}
+		// Only this node and its pods can be served. The kernel must keep other machines out, because an external load
+		// balancer would treat an accepted connection as a sign of health.
+		external.exposed = true
+		external.sources = []netip.Prefix{b.cfg.PodCIDRs.For(nodeIP), netip.PrefixFrom(nodeIP, nodeIP.BitLen())}
 	}
 	b.add(external, allocatedRoute, nodeIP, port.NodePort)
 	if key.protocol != sctpNAT {
@@ -85,17 +96,19 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 		b.expose(external, externalIPRoute, text, port.Port)
 	}
 	for _, ingress := range s.Status.LoadBalancer.Ingress {
-		if s.Spec.Type != corev1.ServiceTypeLoadBalancer || value(ingress.IPMode) == corev1.LoadBalancerIPModeProxy || !grants(ingress, port.Port, key.protocol) {
+		isProxied := value(ingress.IPMode) == corev1.LoadBalancerIPModeProxy
+		if s.Spec.Type != corev1.ServiceTypeLoadBalancer || isProxied || !grants(ingress, port.Port, key.protocol) {
 			continue
 		}
 		balanced := external
-		if ip, _ := netip.ParseAddr(ingress.IP); slices.Contains(b.service.reserved, ip) {
+		ip, _ := netip.ParseAddr(ingress.IP)
+		if slices.Contains(b.service.reserved, ip) {
 			balanced = r // the node that announces the address is the load balancer, and spreads over all nodes
 		}
 		if ranges := loadbalancer.SourceRanges(s); len(ranges) > 0 {
 			balanced.sources = narrow(balanced.sources, ranges)
 			if len(balanced.sources) == 0 {
-				// No sources would allow all. No client has the unspecified address.
+				// An empty list would allow everyone, so allow only the unspecified address, which no client has.
 				balanced.sources = []netip.Prefix{netip.PrefixFrom(netip.IPv6Unspecified(), 128)}
 			}
 		}
@@ -105,7 +118,11 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 
 // expose adds a route at an address that a user or a controller has chosen.
 func (b *builder) expose(r route, kind routeKind, addr string, port int32) {
-	if ip, ok := b.cfg.parseAddr(addr); ok && ip.Is6() == r.balancer.port.ipv6 && (slices.Contains(b.cfg.NodeIPs, ip) || b.isFree(ip)) {
+	ip, ok := b.cfg.parseAddr(addr)
+	if !ok || ip.Is6() != r.balancer.port.ipv6 {
+		return
+	}
+	if slices.Contains(b.cfg.NodeIPs, ip) || b.isFree(ip) {
 		r.exposed = true
 		b.add(r, kind, ip, port)
 	}
@@ -121,9 +138,10 @@ func (b *builder) add(r route, kind routeKind, ip netip.Addr, port int32) {
 	}
 }
 
-// isFree reports whether a Service may capture an address. Capturing a server's address would cut the agent off for good.
+// isFree reports whether a Service may capture an address. Capturing a server's address would cut the agent off
+// permanently. It also marks the Service for a rebuild whenever the addresses of nodes or servers change.
 func (b *builder) isFree(ip netip.Addr) bool {
-	b.service.namesHosts = true
+	b.service.dependsOnHosts = true
 	return !b.topology.nodes[ip] && !b.topology.servers[ip] && !b.cfg.PodRanges().Contains(ip) && !b.cfg.isClusterIP(ip)
 }
 

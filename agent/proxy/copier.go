@@ -12,7 +12,8 @@ const (
 	bufferSize = 16 << 10
 	minSplice  = 4 << 10
 	pipeSize   = 256 << 10
-	// A loop has at most maxPipes, and copies while slow receivers hold all of them.
+	// A loop has at most maxPipes pipes. While slow receivers hold all of them, it falls back to copying through the
+	// buffer.
 	maxPipes     = 64
 	maxIdlePipes = 4
 	// readsPerTurn keeps a bulk connection from delaying the loop's other connections.
@@ -26,15 +27,17 @@ type socket struct {
 	pending []byte
 	pipe    *pipe
 
-	generation         int32 // tells events from those of an earlier socket with the same descriptor
+	generation         int32 // distinguishes its events from those of an earlier socket with the same descriptor
 	readable, writable bool
-	// readAll says that a short read does not prove the socket empty: an end, an error or urgent data follows.
+	// readAll is set if a short read does not prove that the socket is empty, because EOF, an error or urgent data is
+	// waiting.
 	readAll bool
-	bulk    bool
-	ended   bool // its orderly end has been passed on
+	bulk    bool // reads use splice
+	ended   bool // its EOF has been passed on to the other side
 	broken  bool
 }
 
+// note records the readiness that epoll has reported.
 func (s *socket) note(events uint32) {
 	const unusual = unix.EPOLLRDHUP | unix.EPOLLHUP | unix.EPOLLERR | unix.EPOLLPRI
 	s.readAll = s.readAll || events&unusual != 0
@@ -53,7 +56,8 @@ type copier struct {
 	pipes  int
 }
 
-// copy moves bytes until a socket would block. It returns true if the turn was over before that.
+// copy moves bytes until either socket would block. It returns true if it used up its turn first, and must be called
+// again.
 func (c *copier) copy(from, to *socket, count *atomic.Uint64) (more bool) {
 	for reads := 0; c.flush(from, to) && from.readable && !from.ended; reads++ {
 		if reads == readsPerTurn {
@@ -63,10 +67,11 @@ func (c *copier) copy(from, to *socket, count *atomic.Uint64) (more bool) {
 			count.Add(uint64(c.fillPipe(from)))
 			continue
 		}
-		switch n, err := recv(from.fd, c.buffer[:]); {
+		n, err := recv(from.fd, c.buffer[:])
+		switch {
 		case err == unix.EAGAIN:
 			from.readable = false
-		case err != nil, n == 0 && from.broken: // a failed write has taken the error
+		case err != nil, n == 0 && from.broken: // a failed write has already consumed the socket's error
 			from.readable = false
 			from.broken = true
 		case n == 0:
@@ -78,15 +83,16 @@ func (c *copier) copy(from, to *socket, count *atomic.Uint64) (more bool) {
 			count.Add(uint64(n))
 			from.bulk = n == bufferSize
 			from.readable = from.bulk || from.readAll
-			if rest := c.buffer[to.wrote(send(to.fd, c.buffer[:n])):n]; len(rest) > 0 {
-				from.pending = slices.Clone(rest)
+			written := to.wrote(send(to.fd, c.buffer[:n]))
+			if written < n {
+				from.pending = slices.Clone(c.buffer[written:n])
 			}
 		}
 	}
 	return false
 }
 
-// wrote notes the result of a write, and returns its size.
+// wrote updates the socket's state from the result of a write, and returns the number of bytes written.
 func (s *socket) wrote(n int, err error) int {
 	if err == unix.EAGAIN {
 		s.writable = false
@@ -99,9 +105,11 @@ func (s *socket) wrote(n int, err error) int {
 // flush writes the bytes that from holds, and reports whether to can take more.
 func (c *copier) flush(from, to *socket) bool {
 	for to.writable && !to.broken {
-		switch p := from.pipe; {
+		p := from.pipe
+		switch {
 		case from.pending != nil:
-			from.pending = from.pending[to.wrote(send(to.fd, from.pending)):]
+			written := to.wrote(send(to.fd, from.pending))
+			from.pending = from.pending[written:]
 			if len(from.pending) == 0 {
 				from.pending = nil
 			}
@@ -117,7 +125,8 @@ func (c *copier) flush(from, to *socket) bool {
 	return false
 }
 
-// fillPipe reads without copying. It leaves the end of the stream and urgent data to an ordinary read.
+// fillPipe splices from the socket into a pipe, and returns the number of bytes. It leaves EOF and urgent data to an
+// ordinary read.
 func (c *copier) fillPipe(from *socket) int {
 	from.pipe = c.takePipe()
 	if from.pipe == nil {
@@ -141,14 +150,18 @@ func (c *copier) fillPipe(from *socket) int {
 	return n
 }
 
+// takePipe returns an empty pipe, or nil if none is available.
 func (c *copier) takePipe() *pipe {
 	if last := len(c.idle) - 1; last >= 0 {
 		p := c.idle[last]
 		c.idle = c.idle[:last]
 		return p
 	}
+	if c.pipes == maxPipes {
+		return nil
+	}
 	var ends [2]int
-	if c.pipes == maxPipes || unix.Pipe2(ends[:], unix.O_CLOEXEC|unix.O_NONBLOCK) != nil {
+	if err := unix.Pipe2(ends[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 		return nil
 	}
 	_, _ = unix.FcntlInt(uintptr(ends[0]), unix.F_SETPIPE_SZ, pipeSize) // a smaller pipe works too
@@ -158,7 +171,8 @@ func (c *copier) takePipe() *pipe {
 
 // discard takes a socket's pipe back. Only an empty pipe is used again.
 func (c *copier) discard(s *socket) {
-	switch p := s.pipe; {
+	p := s.pipe
+	switch {
 	case p == nil:
 	case p.size == 0 && len(c.idle) < maxIdlePipes:
 		c.idle = append(c.idle, p)

@@ -17,7 +17,7 @@ import (
 const (
 	// socketBuffer is the size of the socket buffers that all UDP Services and DNS share.
 	socketBuffer = 4 << 20
-	// batchSize is the most datagrams of one system call.
+	// batchSize is the maximum number of datagrams per system call.
 	batchSize = 32
 	// maxDatagram exceeds the largest payload of UDP.
 	maxDatagram   = 1 << 16
@@ -39,14 +39,15 @@ func newPollable(fd int) pollable {
 	return pollable{file, raw}
 }
 
-// interrupt ends the reads that wait, and all later reads.
+// interrupt makes pending and future reads fail.
 func (p pollable) interrupt() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
 
 // datagramSocket is the proxy's side towards the UDP clients of one IP family.
 type datagramSocket struct {
 	addr     netip.AddrPort
 	listener pollable
-	// replies is a raw socket. A UDP socket cannot bind a Service's address beside a wildcard listener.
+	// replies is a raw socket, because a UDP socket cannot bind a Service's address while another program listens on the
+	// same port of the wildcard address.
 	replies pollable
 
 	// Only the goroutine that receives uses the rest.
@@ -91,16 +92,17 @@ func openDatagramListener(cfg *Config, ip netip.Addr) (int, netip.AddrPort, erro
 		rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_RCVBUFFORCE, Value: socketBuffer})
 }
 
-// newDatagramSocket takes the listener over.
+// newDatagramSocket takes ownership of the listener, and closes it on failure.
 func newDatagramSocket(cfg *Config, listener int, addr netip.AddrPort) (*datagramSocket, error) {
-	// A raw socket gets a copy of every UDP packet to its address, and nothing reads these.
+	// A raw socket gets a copy of every UDP packet to its address. Nothing reads them, so its receive buffer is minimal.
 	replies, _, err := openBound(cfg, netip.AddrPortFrom(addr.Addr(), 0), unix.SOCK_RAW, udp,
 		rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_RCVBUF}, rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_SNDBUFFORCE, Value: socketBuffer})
 	if err != nil {
 		closeFD(listener)
 		return nil, err
 	}
-	// A blocking descriptor stays out of Go's poller, which each sent packet would wake. Sends have MSG_DONTWAIT.
+	// A blocking descriptor stays out of Go's poller, which would otherwise wake up for every sent packet. Sends still
+	// never block, because they use MSG_DONTWAIT.
 	_ = unix.SetNonblock(replies, false)
 	s := &datagramSocket{addr: addr, listener: newPollable(listener), replies: newPollable(replies)}
 	if s.buffers, err = unix.Mmap(-1, 0, batchSize*maxDatagram, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON); err != nil {
@@ -139,7 +141,7 @@ func (s *datagramSocket) receive(handle func(sessionKey, []byte), flush func()) 
 			*h = e.header(len(e.control))
 		}
 		flush()
-		return n == batchSize || err != nil && err != unix.EAGAIN
+		return n == batchSize || (err != nil && err != unix.EAGAIN)
 	}
 	for s.listener.raw.Read(batch) == nil {
 	}
@@ -163,13 +165,14 @@ func (e *envelope) reply(key sessionKey, payload []byte) mmsghdr {
 		size = unix.SizeofInet4Pktinfo
 		offset = 4
 	}
+
 	*e = envelope{peer: sockaddrOf(netip.AddrPortFrom(key.client.Addr(), 0)), vectors: [2]unix.Iovec{vector(e.udp[:]), vector(payload)}}
 	copy(controlMessage(e.control[:], level, kind, size)[offset:], source)
 
 	binary.BigEndian.PutUint16(e.udp[0:], key.to.Port())
 	binary.BigEndian.PutUint16(e.udp[2:], key.client.Port())
 	binary.BigEndian.PutUint16(e.udp[4:], uint16(udpHeaderSize+len(payload)))
-	// The pseudo headers of both families add up alike. Zero would mean no checksum.
+	// The IPv4 and IPv6 pseudo-headers sum the same way. A sum of zero is sent as 0xffff, because zero means no checksum.
 	sum := rawip.Checksum(source, client, []byte{0, unix.IPPROTO_UDP}, e.udp[4:6], e.udp[:], payload)
 	binary.BigEndian.PutUint16(e.udp[6:], cmp.Or(sum, 0xffff))
 	return e.header(unix.CmsgSpace(size))

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// The kernel of a pod takes its own source ports from 32768 up. The proxy speaks with the pod's address from
-	// below, so that the two never choose the same port for the same peer.
+	// A pod's kernel picks source ports from 32768 up. When the proxy dials from a pod's address it stays below that, so
+	// that the two never pick the same port for the same peer.
 	firstPort = 1024
 	lastPort  = 32767
 	portTries = 64
 )
 
-// gateway returns the first address of the node's pod subnet in an address' family. It belongs to the node.
+// gateway returns the first address of the node's pod subnet in an address's family. It belongs to the node.
 func (c *Config) gateway(like netip.Addr) netip.Addr { return c.PodCIDRs.For(like).Addr() }
 
 // subnetOf returns the pod subnet that an address of the cluster's range lies in. All nodes' subnets have one size.
@@ -32,8 +32,8 @@ func (c *Config) isInside(client netip.Addr) bool {
 	return c.PodCIDRs.Contains(client) || slices.Contains(c.NodeIPs, client)
 }
 
-// clientOf returns the client's address. The node's programs get the node's address, whichever source they have used.
-// It returns false for the proxy's own dial, which would otherwise go round for ever.
+// clientOf returns the client's address. For programs on the node it returns the node's address, whichever source they
+// used. It returns false for a connection from the proxy itself, which would otherwise loop forever.
 func (c *Config) clientOf(from, to netip.AddrPort) (netip.Addr, bool) {
 	ip := from.Addr()
 	switch {
@@ -45,7 +45,7 @@ func (c *Config) clientOf(from, to netip.AddrPort) (netip.Addr, bool) {
 	return ip, true
 }
 
-// keepsClient reports whether the backend can be dialled from the client's own address. The answers must then pass
+// keepsClient reports whether the backend can be dialed from the client's own address. The answers must then pass
 // this node.
 //
 //	client               backend               answers
@@ -69,16 +69,17 @@ func (c *Config) keepsClient(client, backend netip.Addr) bool {
 type dialer struct {
 	cfg   *Config
 	table *table
-	port  atomic.Uint32 // goes round, so that a source port is used again as late as possible
+	port  atomic.Uint32 // cycles, so that a source port is reused as late as possible
 }
 
 // dial connects to a backend, from the client's own address where that can be kept.
 func (d *dialer) dial(client netip.Addr, backend destination) (fd int, err error) {
-	switch ip := backend.addr.Addr(); {
+	ip := backend.addr.Addr()
+	switch {
 	case d.cfg.keepsClient(client, ip):
 		fd, _, err = d.dialFrom(client, backend)
 	case d.table.intercepts(backend):
-		// A pod in the host's network may listen there. If it does not, clientOf recognises this source.
+		// A pod in the host's network may listen there. If it does not, clientOf recognizes this source and breaks the loop.
 		fd, _, err = d.dialFrom(d.cfg.gateway(ip), backend)
 	default:
 		fd, err = d.open(netip.AddrPort{}, backend)
@@ -86,6 +87,7 @@ func (d *dialer) dial(client netip.Addr, backend destination) (fd int, err error
 	return fd, err
 }
 
+// dialFrom connects from the given source address. It tries further source ports while they are in use.
 func (d *dialer) dialFrom(source netip.Addr, to destination) (fd int, from netip.AddrPort, err error) {
 	for range portTries {
 		from = netip.AddrPortFrom(source, uint16(firstPort+d.port.Add(1)%(lastPort-firstPort+1)))
@@ -97,9 +99,10 @@ func (d *dialer) dialFrom(source netip.Addr, to destination) (fd int, from netip
 	return fd, from, err
 }
 
-// open lets the kernel choose the source if from is zero.
+// open creates a socket and starts to connect it. If from is zero, the kernel chooses the source.
 func (d *dialer) open(from netip.AddrPort, to destination) (fd int, err error) {
-	switch ip := to.addr.Addr(); {
+	ip := to.addr.Addr()
+	switch {
 	case to.protocol == tcp && from.IsValid():
 		// Connections to different backends may share a source port. UDP sockets would take each other's datagrams.
 		fd, err = openSocket(d.cfg, ip, unix.SOCK_STREAM, tcp, noDelay, holdAck, transparent(ip), reuseAddr)

@@ -5,21 +5,26 @@ import (
 	"slices"
 )
 
-// resolve answers a DNS query. A query above the limit is dropped, and its client asks again.
+// resolve answers a DNS query as part of the current batch if it can do so without waiting, and in the background
+// otherwise.
 func (u *udpRelay) resolve(key sessionKey, query []byte) {
 	i := len(u.answers)
 	if answer, ok := u.cfg.DNS.AnswerNow(u.texts[i][:0], query); ok {
 		if len(answer) > 0 {
-			u.texts[i], u.answers = answer, append(u.answers, u.envelopes[i].reply(key, answer))
+			u.texts[i] = answer
+			u.answers = append(u.answers, u.envelopes[i].reply(key, answer))
 		}
 		return
 	}
-	u.resolveSlowly(handedQuery{key.client, key.to, slices.Clone(query)})
+	u.resolveInBackground(handedQuery{key.client, key.to, slices.Clone(query)})
 }
 
-func (u *udpRelay) resolveSlowly(q handedQuery) {
+// resolveInBackground answers a query in its own goroutine. If too many are in flight, it drops the query and the client
+// retries. If the proxy stops first, the query is kept for the next proxy.
+func (u *udpRelay) resolveInBackground(q handedQuery) {
 	u.queries.start(func(ctx context.Context) {
-		switch answer := u.cfg.DNS.ServeDatagram(ctx, q.Message); {
+		answer := u.cfg.DNS.ServeDatagram(ctx, q.Message)
+		switch {
 		case ctx.Err() != nil:
 			u.mu.Lock()
 			defer u.mu.Unlock()

@@ -1,5 +1,5 @@
 // Package proxy carries the traffic of Services and host ports. It relays each connection to a backend in user
-// space, without NAT and without a rule or a socket for each Service. DESIGN.md has the reasons.
+// space, without NAT and without a rule or a socket for each Service. See DESIGN.md for the reasoning.
 //
 //	Services, nodes, pods --builder--> routes --table--> Interceptor (package network)
 //	client --tproxy--> loop (TCP) or udpRelay --picker--> dialer or tunnel --> backend
@@ -8,12 +8,12 @@
 //
 //   - Only destinations with a usable backend are intercepted, so the kernel refuses other clients at once.
 //   - While no backend of a route is known to listen, a client's handshake waits for the backend's.
-//   - A route is immutable. A connection keeps its backend until either side ends it.
+//   - A route is immutable. A connection keeps its backend until either side closes it.
 //   - Hints of endpoints (trafficDistribution) keep traffic on the node or in its zone, by kube-proxy's rules.
 //   - A client's bytes reach at most one backend. Other backends are tried only before a connection is made.
-//   - Config.Permits is asked with the real client before each dial, on both nodes of a tunnel.
-//   - An orderly end is passed on for each direction. Any other end becomes a reset, so a cut answer never looks complete.
-//   - Loopback, link-local, multicast and service addresses are never dialled (CVE-2021-25737).
+//   - Config.Permits is called with the real client before each dial, on both nodes of a tunnel.
+//   - EOF is passed on in each direction. Any failure becomes a reset, so a truncated response never looks complete.
+//   - Loopback, link-local, multicast and service addresses are never dialed (CVE-2021-25737).
 //   - No Service captures the address of a pod, a server or another node.
 //   - A UDP client keeps its backend until a minute passes without a datagram, or the backend stops serving.
 //

@@ -59,8 +59,9 @@ func (b *builder) candidates() map[portKey][]candidate {
 				continue
 			}
 			c := candidate{
-				ready: e.Conditions.Ready == nil || *e.Conditions.Ready, terminating: value(e.Conditions.Terminating),
-				local: value(e.NodeName) == b.cfg.Node,
+				ready:       e.Conditions.Ready == nil || *e.Conditions.Ready,
+				terminating: value(e.Conditions.Terminating),
+				local:       value(e.NodeName) == b.cfg.Node,
 			}
 			c.serving = c.ready || value(e.Conditions.Serving)
 			c.node, c.zone = hints(e, b.cfg.Node, b.topology.zone)
@@ -91,13 +92,14 @@ func (b *builder) target(e *discoveryv1.Endpoint) (netip.Addr, bool) {
 	return ip, true
 }
 
-// parseAddr accepts addresses of the node's IP families. It refuses loopback, link-local, multicast, broadcast and
-// unspecified addresses, and the spellings that would pass later comparisons.
+// parseAddr parses an address of one of the node's IP families. It rejects loopback, link-local, multicast, broadcast and
+// unspecified addresses. It also rejects IPv4-mapped and zoned forms, which would slip past later comparisons.
 func (c *Config) parseAddr(text string) (netip.Addr, bool) {
 	ip, err := netip.ParseAddr(text)
 	return ip, err == nil && ip.IsGlobalUnicast() && !ip.Is4In6() && ip.Zone() == "" && c.NodeIPs.For(ip).IsValid()
 }
 
+// value returns *p, or the zero value if p is nil.
 func value[T any](p *T) T {
 	if p == nil {
 		var zero T

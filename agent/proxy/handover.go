@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/fdstore"
 )
 
-// handoverFormat must rise if an older proxy would misread a Handover. Added fields need no new format.
+// handoverFormat must be incremented if an older proxy would misread a Handover. Added fields need no new format.
 const handoverFormat = 1
 
 // Handover holds the sockets of a stopped proxy for the next proxy. Its JSON passes between releases.
@@ -30,7 +30,7 @@ type handedListener struct {
 	Addr     netip.AddrPort `json:"addr"`
 }
 
-// descriptors points to all descriptors. In JSON they are indexes into the bundle.
+// descriptors returns a pointer to each descriptor field. In the JSON form, these fields hold indexes into the bundle.
 func (h *Handover) descriptors() (all []*int) {
 	for i := range h.Listeners {
 		all = append(all, &h.Listeners[i].FD)
@@ -58,27 +58,29 @@ func (h *Handover) Close() {
 	*h = Handover{}
 }
 
-// ParseHandover takes over a bundle of HandOver, also if it fails.
+// ParseHandover decodes a bundle that HandOver has created. It takes ownership of the descriptors, and closes them on
+// failure.
 func ParseHandover(b fdstore.Bundle) (*Handover, error) {
 	h := &Handover{}
 	if err := json.Unmarshal(b.Data, h); err != nil || h.Format != handoverFormat {
 		b.Close()
-		return nil, fmt.Errorf("proxy: the handed sockets are not in the format %d", handoverFormat)
+		return nil, fmt.Errorf("proxy: the previous agent's sockets are not in handover format %d", handoverFormat)
 	}
 	rest := fdstore.Bundle{FDs: slices.Clone(b.FDs)}
 	for _, fd := range h.descriptors() {
 		i := *fd
 		if i < 0 || i >= len(rest.FDs) || rest.FDs[i] < 0 {
 			b.Close()
-			return nil, fmt.Errorf("proxy: the handed socket %d is missing", i)
+			return nil, fmt.Errorf("proxy: socket %d is missing from the handover", i)
 		}
-		*fd, rest.FDs[i] = rest.FDs[i], -1
+		*fd = rest.FDs[i]
+		rest.FDs[i] = -1
 	}
 	rest.Close() // a later release may hand over more
 	return h, nil
 }
 
-// HandOver ends the proxy like Close, but returns its sockets. The kernel queues their traffic until the next proxy has
+// HandOver stops the proxy like Close, but returns its sockets. The kernel queues their traffic until the next proxy has
 // them. If the bundle reaches no proxy, its connections are reset.
 func (p *Proxy) HandOver() fdstore.Bundle {
 	h := p.stop()
@@ -91,10 +93,11 @@ func (p *Proxy) HandOver() fdstore.Bundle {
 	return b
 }
 
-// HoldLocal keeps new clients of UpdateLocal's addresses for the next proxy.
+// HoldLocal makes new clients of UpdateLocal's addresses wait for the next proxy instead of being served.
 func (p *Proxy) HoldLocal() { p.holdsLocal.Store(true) }
 
-// Resume lets in the clients that have waited since Config.Inherited was made. Call it once all routes are known.
+// Resume starts to serve the clients that have been waiting since the previous proxy stopped. Call it once all routes are
+// known.
 func (p *Proxy) Resume() {
 	p.updating.Lock()
 	defer p.updating.Unlock()
@@ -104,7 +107,7 @@ func (p *Proxy) Resume() {
 	p.resume()
 }
 
-// stop ends the goroutines, and collects the sockets. A second call finds no sockets.
+// stop shuts down the goroutines, and collects the sockets. A second call finds no sockets.
 func (p *Proxy) stop() *Handover {
 	p.stopHolding()
 	p.cancel()

@@ -15,7 +15,7 @@ type handedAffinity struct {
 	Clients  map[netip.Addr]choice `json:"clients"`
 }
 
-// releaseAffinities empties the affinities of a proxy that has ended.
+// releaseAffinities removes and returns the session affinities of a stopped proxy.
 func releaseAffinities(services map[types.NamespacedName]*service) (all []handedAffinity) {
 	for name, s := range services {
 		for _, r := range s.routes {
@@ -28,7 +28,8 @@ func releaseAffinities(services map[types.NamespacedName]*service) (all []handed
 	return all
 }
 
-// adoptAffinities must precede the first client.
+// adoptAffinities restores the previous proxy's session affinities. It must run before the first client is served,
+// because it overwrites what the balancers have recorded.
 func adoptAffinities(services map[types.NamespacedName]*service, all []handedAffinity) {
 	for _, a := range all {
 		for _, r := range value(services[a.Service]).routes {

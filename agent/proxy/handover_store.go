@@ -10,12 +10,12 @@ import (
 // bundleName is the name of the proxy's sockets in the file descriptor store. It passes between releases.
 const bundleName = "proxy"
 
-// CloseAndStore ends the proxy, and stores its sockets for the next agent. Without a next agent they are reset.
+// CloseAndStore stops the proxy, and stores its sockets for the next agent. Without a next agent they are reset.
 func (p *Proxy) CloseAndStore() {
 	bundle := p.HandOver()
 	defer bundle.Close()
 	if err := fdstore.PutBundle(bundleName, bundle); err != nil {
-		p.log.Warn("connections to Services cannot be kept for the next agent", "error", err)
+		p.log.Warn("cannot hand Service connections over to the next agent", "error", err)
 	}
 }
 
@@ -32,9 +32,9 @@ func TakeStored(files map[string]*os.File, log *slog.Logger) (h *Handover) {
 		h, err = ParseHandover(bundle)
 	}
 	if err != nil {
-		log.Warn("the earlier agent's connections to Services are reset", "error", err)
+		log.Warn("cannot take over the previous agent's Service connections, so they were reset", "error", err)
 		return nil
 	}
-	log.Info("connections to Services are taken over", "tcp", len(h.Conns), "udp", len(h.Sessions))
+	log.Info("took over the previous agent's Service connections", "tcp", len(h.Conns), "udp", len(h.Sessions))
 	return h
 }

@@ -25,7 +25,7 @@ type handedClient struct {
 	From netip.AddrPort `json:"from"`
 }
 
-// releaseLoop moves the sockets of a loop that has ended to h, and closes the loop.
+// releaseLoop moves the sockets of a stopped loop to h, and closes the loop.
 func releaseLoop(l *loop, h *Handover) {
 	if l.holding {
 		l.releaseHandshakes()
@@ -43,7 +43,9 @@ func releaseLoop(l *loop, h *Handover) {
 	}
 	for _, s := range l.sockets {
 		if s != nil && s == &s.conn.client {
-			h.Conns = append(h.Conns, handedConn{s.conn.stats.name, releaseSocket(l, s), releaseSocket(l, &s.conn.backend)})
+			client := releaseSocket(l, s)
+			backend := releaseSocket(l, &s.conn.backend)
+			h.Conns = append(h.Conns, handedConn{Service: s.conn.stats.name, Client: client, Backend: backend})
 		}
 	}
 	for _, fd := range l.listeners {
@@ -54,6 +56,7 @@ func releaseLoop(l *loop, h *Handover) {
 	l.close()
 }
 
+// releaseSocket prepares one side of a connection for the handover, and moves the bytes in its pipe into memory.
 func releaseSocket(l *loop, s *socket) handedSocket {
 	resetOnClose(s.fd)
 	if p := s.pipe; p != nil {
@@ -69,14 +72,15 @@ func releaseSocket(l *loop, s *socket) handedSocket {
 	return handedSocket{FD: s.fd, Pending: s.pending, Ended: s.ended, Broken: s.broken}
 }
 
-// adoptConn adds a connection to a loop that does not run yet. The first events tell the state of its sockets.
+// adoptConn adds a connection to a loop that does not run yet. The first epoll events report the state of its sockets.
 func adoptConn(l *loop, handed handedConn, counted *stats) {
 	c := &conn{stats: counted, state: relaying}
 	adopt := func(s handedSocket) socket {
 		finishOnClose(s.FD)
 		return socket{conn: c, fd: s.FD, pending: s.Pending, ended: s.Ended, broken: s.Broken}
 	}
-	c.client, c.backend = adopt(handed.Client), adopt(handed.Backend)
+	c.client = adopt(handed.Client)
+	c.backend = adopt(handed.Backend)
 	l.limiter.add(counted)
 	l.timed[c] = struct{}{} // its keep-alive may not be set yet
 	if l.watch(&c.client) != nil || l.watch(&c.backend) != nil {

@@ -25,12 +25,20 @@ type handedQuery struct {
 	Message []byte         `json:"message"`
 }
 
-// releaseRelay moves the sockets of a relay that has ended to h, and closes the relay.
+// releaseRelay moves the sockets of a stopped relay to h, and closes the relay.
 func releaseRelay(u *udpRelay, h *Handover) {
 	for _, s := range u.sessions {
 		if fd, ok := s.conn.release(); ok {
-			h.Sessions = append(h.Sessions, handedSession{FD: fd, Service: s.stats.name, From: s.key.client, To: s.key.to,
-				Client: s.client, Backend: s.backend.addr, ClientHeader: s.clientHeader, BackendHeader: s.backendHeader})
+			h.Sessions = append(h.Sessions, handedSession{
+				FD:            fd,
+				Service:       s.stats.name,
+				From:          s.key.client,
+				To:            s.key.to,
+				Client:        s.client,
+				Backend:       s.backend.addr,
+				ClientHeader:  s.clientHeader,
+				BackendHeader: s.backendHeader,
+			})
 		}
 	}
 	if fd, ok := u.socket.listener.release(); ok {
@@ -40,7 +48,7 @@ func releaseRelay(u *udpRelay, h *Handover) {
 	u.socket.close()
 }
 
-// release closes the file, and returns a descriptor of its socket.
+// release closes the file, and returns a duplicate of its descriptor.
 func (p pollable) release() (fd int, ok bool) {
 	defer p.file.Close()
 	var dupErr error
@@ -52,11 +60,18 @@ func (p pollable) release() (fd int, ok bool) {
 func adoptSession(u *udpRelay, h handedSession, counted *stats) {
 	key := sessionKey{h.From, h.To}
 	u.limiter.add(counted)
-	u.sessions[key] = &session{key: key, client: h.Client, backend: destination{udp, h.Backend}, stats: counted,
-		conn: newPollable(h.FD), clientHeader: h.ClientHeader, backendHeader: h.BackendHeader}
+	u.sessions[key] = &session{
+		key:           key,
+		client:        h.Client,
+		backend:       destination{udp, h.Backend},
+		stats:         counted,
+		conn:          newPollable(h.FD),
+		clientHeader:  h.ClientHeader,
+		backendHeader: h.BackendHeader,
+	}
 }
 
-// resumeRelay goes on with the inherited sessions and queries.
+// resumeRelay continues the inherited sessions and queries.
 func resumeRelay(u *udpRelay) {
 	for _, s := range u.allSessions() {
 		if s.backendHeader != nil {
@@ -70,6 +85,6 @@ func resumeRelay(u *udpRelay) {
 	queries := u.unanswered
 	u.unanswered = nil
 	for _, q := range queries {
-		u.resolveSlowly(q)
+		u.resolveInBackground(q)
 	}
 }

@@ -13,13 +13,14 @@ import (
 
 const (
 	holdGroup = 7200
-	// maxHandshakes bounds the dials for clients that have not proved their address. Further clients are accepted at once.
+	// maxHandshakes limits the dials on behalf of clients whose source address may still be forged. Beyond it, handshakes
+	// complete without waiting for a backend.
 	maxHandshakes = 1024
-	// clientTimeout bounds how long a backend's connection waits for its client. It bridges two lost packets.
+	// clientTimeout bounds how long a backend's connection waits for its client. It allows for two lost packets.
 	clientTimeout = 4 * time.Second
 )
 
-// flow names a client's connection.
+// flow identifies a client's connection.
 type flow struct{ from, to netip.AddrPort }
 
 // handshakes are the connections whose SYN-ACK the kernel has held back. One loop owns them, and dials their backends.
@@ -29,13 +30,13 @@ type handshakes struct {
 	sockets segmentSockets
 	dialing map[flow]*conn
 
-	count atomic.Int32 // the length of dialed, which spares other connections the lock
+	count atomic.Int32 // the length of dialed, so that take needs no lock while it is empty
 	mu    sync.Mutex
 	// dialed has the connections that wait for the client's last packet. No loop polls their sockets.
 	dialed map[flow]*conn
 }
 
-// open leaves nothing open after an error.
+// open creates the sockets and tells the kernel where to send held packets. If it fails, it leaves nothing open.
 func (h *handshakes) open(cfg *Config) error {
 	h.sockets = segmentSockets{}
 	h.dialing = map[flow]*conn{}
@@ -86,7 +87,7 @@ func (h *handshakes) awaits(client flow) bool {
 	return h.dialed[client] != nil
 }
 
-// readHandshakes takes a batch of held packets.
+// readHandshakes reads a batch of held SYN-ACKs.
 func (l *loop) readHandshakes() {
 	for range batchSize {
 		packet := l.handshakes.log.Receive()
@@ -99,6 +100,8 @@ func (l *loop) readHandshakes() {
 	}
 }
 
+// beginHandshake dials a backend for the client of a held SYN-ACK. If there is no reason or no room to hold the packet,
+// it sends it on at once.
 func (l *loop) beginHandshake(synAck segment) {
 	h := &l.handshakes
 	f := flow{synAck.to, synAck.from}
@@ -123,13 +126,13 @@ func (l *loop) beginHandshake(synAck segment) {
 	l.dialNext(c)
 }
 
-// refuseHandshake follows a search that has found no backend.
+// refuseHandshake resets both ends of a held handshake after no backend has accepted.
 func (l *loop) refuseHandshake(c *conn) {
 	delete(l.handshakes.dialing, c.attempt.flow)
 	l.handshakes.sockets.send(c.attempt.synAck.resets())
 }
 
-// completeHandshake lets the client connect, and gives the connection up.
+// completeHandshake sends the held SYN-ACK, and parks the backend's connection for whichever loop accepts the client.
 func (l *loop) completeHandshake(c *conn) {
 	h := &l.handshakes
 	a := c.attempt
@@ -146,7 +149,7 @@ func (l *loop) completeHandshake(c *conn) {
 	h.sockets.send(*a.synAck)
 }
 
-// expireHandshakes ends the connections whose clients have not come by this time.
+// expireHandshakes closes the backend connections whose clients have not arrived by now.
 func (l *loop) expireHandshakes(now time.Duration) {
 	h := &l.handshakes
 	h.mu.Lock()

@@ -12,8 +12,8 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// holdPause bounds the transactions that clients can cause.
-const holdPause = 100 * time.Millisecond
+// holdUpdateInterval limits the rate of nftables transactions that clients can trigger.
+const holdUpdateInterval = 100 * time.Millisecond
 
 // holds keeps the kernel's set of held destinations in step with the unconfirmed routes.
 type holds struct {
@@ -29,7 +29,8 @@ func (r *route) unconfirmed() bool {
 	return r != nil && r.listening != nil && r.listening.Load() == nil
 }
 
-// inheritListening prepares a route that is not in the table yet. old may be nil.
+// inheritListening carries the confirmed backend over from the old route, if r still has that backend. r must not be in
+// the table yet, and old may be nil.
 func (r *route) inheritListening(old *route) {
 	if r.to.protocol != tcp || len(r.backends)+len(r.inside) == 0 {
 		return
@@ -45,7 +46,13 @@ func (r *route) inheritListening(old *route) {
 
 // noteListening records a backend that has accepted a connection, or nil after all backends have failed.
 func (h *holds) noteListening(r *route, backend *netip.AddrPort) {
-	if r.listening == nil || (r.listening.Swap(backend) == nil) == (backend == nil) {
+	if r.listening == nil {
+		return
+	}
+	previous := r.listening.Swap(backend)
+	wasConfirmed := previous != nil
+	isConfirmed := backend != nil
+	if wasConfirmed == isConfirmed {
 		return
 	}
 	h.mu.Lock()
@@ -57,7 +64,8 @@ func (h *holds) noteListening(r *route, backend *netip.AddrPort) {
 	}
 }
 
-// updateHolds tells the kernel about these destinations. A port on all addresses is held only on the node's InternalIP.
+// updateHolds adds these destinations to the kernel's held set or removes them, depending on whether their routes are
+// confirmed. A port on all addresses is held only on the node's InternalIP.
 func (t *table) updateHolds(addrs []netip.AddrPort) error {
 	held := t.holds.held
 	if held == nil {
@@ -68,11 +76,12 @@ func (t *table) updateHolds(addrs []netip.AddrPort) error {
 		if addr.Addr().IsUnspecified() {
 			addr = netip.AddrPortFrom(t.cfg.NodeIPs.For(addr.Addr()), addr.Port())
 		}
-		switch wanted := t.find(destination{tcp, addr}).unconfirmed(); {
-		case wanted && !held[addr]:
+		shouldHold := t.find(destination{tcp, addr}).unconfirmed()
+		switch {
+		case shouldHold && !held[addr]:
 			held[addr] = true
 			add = append(add, addr)
-		case !wanted && held[addr]:
+		case !shouldHold && held[addr]:
 			delete(held, addr)
 			remove = append(remove, addr)
 		}
@@ -80,7 +89,7 @@ func (t *table) updateHolds(addrs []netip.AddrPort) error {
 	return t.cfg.Holder.Hold(add, remove)
 }
 
-// followListening passes on what the loops have learned.
+// followListening updates the kernel's held set in the background as the loops confirm backends or see them fail.
 func (p *Proxy) followListening(ctx context.Context) {
 	h := &p.table.holds
 	for {
@@ -96,7 +105,7 @@ func (p *Proxy) followListening(ctx context.Context) {
 		p.updating.Lock()
 		p.report(p.table.updateHolds(stale))
 		p.updating.Unlock()
-		sleep.For(ctx, holdPause)
+		sleep.For(ctx, holdUpdateInterval)
 	}
 }
 

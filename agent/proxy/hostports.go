@@ -44,8 +44,15 @@ func (p *Proxy) UpdateHostPorts(pods []*corev1.Pod, addrs map[string]dualstack.A
 				kind = hostIPRoute
 			}
 			backend := []netip.AddrPort{netip.AddrPortFrom(addr, port.container)}
-			routes = append(routes, &route{to: port.host, kind: kind, created: pod.CreationTimestamp.Time, stats: counted[name],
-				backends: backend, inside: backend, serving: backend})
+			routes = append(routes, &route{
+				to:       port.host,
+				kind:     kind,
+				created:  pod.CreationTimestamp.Time,
+				stats:    counted[name],
+				backends: backend,
+				inside:   backend,
+				serving:  backend,
+			})
 		}
 	}
 	p.report(p.table.replace(p.hostPorts, routes))
@@ -65,8 +72,8 @@ func (c *Config) hostPorts(pod *corev1.Pod) []hostPort {
 		return nil
 	}
 	var ports []corev1.ContainerPort
-	for c := range podrules.ContainersAndSidecars(&pod.Spec) {
-		ports = append(ports, c.Ports...)
+	for container := range podrules.ContainersAndSidecars(&pod.Spec) {
+		ports = append(ports, container.Ports...)
 	}
 	var out []hostPort
 	for _, port := range ports {
@@ -86,7 +93,8 @@ func (c *Config) hostPorts(pod *corev1.Pod) []hostPort {
 	return out
 }
 
-// Admit refuses a pod that asks for a host port on which the node itself listens. Both results are empty otherwise.
+// Admit returns a reason and a message to reject a pod that asks for a host port on which the node itself listens. Both
+// results are empty if the pod is admitted.
 func (p *Proxy) Admit(pod *corev1.Pod) (reason, message string) {
 	ports := p.cfg.hostPorts(pod)
 	if len(ports) == 0 {
@@ -97,8 +105,8 @@ func (p *Proxy) Admit(pod *corev1.Pod) (reason, message string) {
 		listeners, err = nodeListeners()
 		return err
 	}); err != nil {
-		// The pod can do no harm: the node's sockets get their traffic in any case.
-		p.log.Warn("the node's listeners cannot be read", "error", err)
+		// Admitting the pod is harmless, because the node's own sockets get their traffic in any case.
+		p.log.Warn("cannot list the node's listening sockets", "error", err)
 	}
 	for _, l := range listeners {
 		at := l.addr.Addr()
@@ -107,8 +115,10 @@ func (p *Proxy) Admit(pod *corev1.Pod) (reason, message string) {
 		}
 		for _, port := range ports {
 			want := port.host.addr
-			if port.host.protocol == l.protocol && want.Port() == l.addr.Port() &&
-				(at == netip.IPv6Unspecified() || at == want.Addr() || at == dualstack.Unspecified(want.Addr()) || want.Addr() == dualstack.Unspecified(at)) {
+			samePort := port.host.protocol == l.protocol && want.Port() == l.addr.Port()
+			listensOnAll := at == netip.IPv6Unspecified() || at == dualstack.Unspecified(want.Addr())
+			wantsAll := want.Addr() == dualstack.Unspecified(at)
+			if samePort && (at == want.Addr() || listensOnAll || wantsAll) {
 				return "HostPortInUse", fmt.Sprintf("host port %d/%s is in use: the node itself listens on %s; choose another hostPort or hostIP",
 					want.Port(), l.protocol, l.addr)
 			}
@@ -120,10 +130,15 @@ func (p *Proxy) Admit(pod *corev1.Pod) (reason, message string) {
 // nodeListeners returns the TCP listeners and unconnected UDP sockets of the calling thread's namespace.
 func nodeListeners() ([]destination, error) {
 	var all []destination
-	for _, table := range []struct {
+	const (
+		listening   = "0A" // TCP_LISTEN
+		unconnected = "07" // TCP_CLOSE
+	)
+	tables := []struct {
 		name, state string
 		protocol    protocol
-	}{{"tcp", "0A", tcp}, {"tcp6", "0A", tcp}, {"udp", "07", udp}, {"udp6", "07", udp}} {
+	}{{"tcp", listening, tcp}, {"tcp6", listening, tcp}, {"udp", unconnected, udp}, {"udp6", unconnected, udp}}
+	for _, table := range tables {
 		file, err := os.Open("/proc/thread-self/net/" + table.name)
 		if errors.Is(err, fs.ErrNotExist) { // no IPv6
 			continue

@@ -47,7 +47,7 @@ func serveText(t *testing.T, ns *nstest.NS, addr, text string) net.Listener {
 	return l
 }
 
-// exchange sends a datagram from a connected socket, which takes an answer only from the address that it dialled.
+// exchange sends a datagram from a connected socket, which takes an answer only from the address that it dialed.
 func exchange(t *testing.T, from *nstest.NS, addr string, message []byte) ([]byte, error) {
 	t.Helper()
 	c, err := from.Dial(t.Context(), "udp", addr)
@@ -181,7 +181,10 @@ func (c *countingInterceptor) Intercept(protocol uint8, add, remove []netip.Addr
 
 func TestManyServicesCostNoSockets(t *testing.T) {
 	var counter countingInterceptor
-	h, _ := oneHost(t, func(c *proxy.Config) { counter.Interceptor, c.Interceptor = c.Interceptor, &counter })
+	h, _ := oneHost(t, func(c *proxy.Config) {
+		counter.Interceptor = c.Interceptor
+		c.Interceptor = &counter
+	})
 	client := h.pod(t, "client")
 	server := h.pod(t, "server")
 	server.serveNames(t)
@@ -189,8 +192,11 @@ func TestManyServicesCostNoSockets(t *testing.T) {
 	var entries []servicefeed.Entry
 	for i := range count {
 		s := service(nil)
-		s.Name, s.Spec.ClusterIP, s.Spec.ClusterIPs = fmt.Sprint("web", i), fmt.Sprintf("10.43.%d.%d", 1+i/250, i%250), nil
-		s.Spec.Ports, s.Spec.Ports[0].NodePort = s.Spec.Ports[:1], 0
+		s.Name = fmt.Sprint("web", i)
+		s.Spec.ClusterIP = fmt.Sprintf("10.43.%d.%d", 1+i/250, i%250)
+		s.Spec.ClusterIPs = nil
+		s.Spec.Ports = s.Spec.Ports[:1]
+		s.Spec.Ports[0].NodePort = 0
 		entries = append(entries, entry(s, slice(ready(server))))
 	}
 	before := openSockets(t)

@@ -32,26 +32,32 @@ func listen(ctx context.Context, p *Proxy, h *Handover) error {
 		if err != nil {
 			return fmt.Errorf("listen for UDP: %w", err)
 		}
-		relay.queries, p.relays = queries, append(p.relays, relay)
+		relay.queries = queries
+		p.relays = append(p.relays, relay)
 		p.listeners = append(p.listeners, destination{tcp, addr}, destination{udp, relay.socket.addr})
 		if err := p.cfg.Interceptor.SetListeners(addr, relay.socket.addr); err != nil {
 			return err
 		}
 	}
+
 	if err := p.handshakes.open(&p.cfg); err != nil {
-		p.log.Warn("Services accept connections even if no backend listens; the kernel needs the modules nft_log and nfnetlink_log", "error", err)
-	} else if err := p.loops[0].addHandshakes(); err != nil {
-		return err
+		p.log.Warn("Services will accept connections even when no backend is listening; "+
+			"load the kernel modules nft_log and nfnetlink_log", "error", err)
 	} else {
+		if err := p.loops[0].addHandshakes(); err != nil {
+			return err
+		}
 		p.table.holds.held = map[netip.AddrPort]bool{}
 	}
 	p.tasks.Go(func() { p.followListening(ctx) })
+
 	for i, c := range h.Conns {
 		adoptConn(p.loops[i%len(p.loops)], c, p.statsFor(c.Service))
 	}
 	p.loops[0].waiting = h.Clients
 	h.Clients = nil
 	h.Conns = nil
+
 	for _, l := range p.loops {
 		p.tasks.Go(func() { l.run(ctx) })
 	}
@@ -70,7 +76,8 @@ func (h *Handover) takeListener(proto protocol, ip netip.Addr) (l handedListener
 	return l, i >= 0
 }
 
-// listenTCP gives each loop at least one listener at a common port. The earlier proxy may have had more loops.
+// listenTCP gives each loop at least one listener, all on the same port. If the previous proxy had more loops, its extra
+// listeners are spread over this proxy's loops.
 func listenTCP(p *Proxy, ip netip.Addr, h *Handover) (addr netip.AddrPort, err error) {
 	addr = netip.AddrPortFrom(ip, 0)
 	for i := 0; ; i++ {
@@ -85,7 +92,10 @@ func listenTCP(p *Proxy, ip netip.Addr, h *Handover) (addr netip.AddrPort, err e
 				return addr, err
 			}
 		}
-		if err := errors.Join(unix.Listen(l.FD, math.MaxUint16), p.loops[i%len(p.loops)].addListener(l.FD)); err != nil {
+		listenErr := unix.Listen(l.FD, math.MaxUint16)
+		// Add the socket even if Listen failed, because only a loop's sockets are closed when the proxy stops.
+		addErr := p.loops[i%len(p.loops)].addListener(l.FD)
+		if err := errors.Join(listenErr, addErr); err != nil {
 			return addr, err
 		}
 		addr = l.Addr
@@ -103,7 +113,8 @@ func listenUDP(p *Proxy, ip netip.Addr, h *Handover) (u *udpRelay, err error) {
 	if u.socket, err = newDatagramSocket(&p.cfg, l.FD, l.Addr); err != nil {
 		return nil, err
 	}
-	for _, s := range take(&h.Sessions, func(s handedSession) bool { return s.To.Addr().Is4() == ip.Is4() }) {
+	sessions := take(&h.Sessions, func(s handedSession) bool { return s.To.Addr().Is4() == ip.Is4() })
+	for _, s := range sessions {
 		adoptSession(u, s, p.statsFor(s.Service))
 	}
 	u.unanswered = take(&h.Queries, func(q handedQuery) bool { return q.To == p.cfg.DNSAddr && q.To.Addr().Is4() == ip.Is4() })

@@ -17,7 +17,7 @@ import (
 )
 
 // UpdateLocal sets the TCP addresses that the agent serves itself. They come before load balancers' addresses.
-// accept owns each connection and must not block. The connection's LocalAddr is the address that the client dialled.
+// accept owns each connection and must not block. The connection's LocalAddr is the address that the client dialed.
 func (p *Proxy) UpdateLocal(addrs []netip.AddrPort, accept func(net.Conn)) {
 	p.updating.Lock()
 	defer p.updating.Unlock()
@@ -38,7 +38,7 @@ type handlers struct {
 	slots chan struct{}
 }
 
-// start runs f in a goroutine if there is room.
+// start runs f in a goroutine. It returns false, without running f, if the limit has been reached.
 func (h *handlers) start(f func(context.Context)) bool {
 	select {
 	case h.slots <- struct{}{}:
@@ -52,7 +52,7 @@ func (h *handlers) start(f func(context.Context)) bool {
 	return true
 }
 
-// of makes a route's serve function. handle must close its connection.
+// of returns a serve function for a route, which runs handle in a goroutine. handle must close its connection.
 func (h *handlers) of(handle func(context.Context, net.Conn)) func(net.Conn) {
 	return func(conn net.Conn) {
 		if !h.start(func(ctx context.Context) { handle(ctx, conn) }) {

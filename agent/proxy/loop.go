@@ -15,7 +15,8 @@ import (
 const (
 	// tick is the precision of deadlines. A loop without deadlines sleeps until an event.
 	tick = 100 * time.Millisecond
-	// yieldEvery stays below the 10 ms after which Go's runtime preempts a goroutine, and then polls for a while.
+	// yieldEvery makes the loop yield before Go's runtime would preempt it after 10 ms, because the runtime polls for a
+	// while after each preemption.
 	yieldEvery = 8 * time.Millisecond
 	// maxWaiting bounds the clients that a loop holds after HoldLocal.
 	maxWaiting = 4096
@@ -54,7 +55,7 @@ func newLoop(d *dataPath) (_ *loop, err error) {
 	return l, nil
 }
 
-// addListener takes a listener over. It is polled once the proxy has resumed.
+// addListener takes ownership of a listener. It is polled once the proxy has resumed.
 func (l *loop) addListener(fd int) error {
 	l.listeners = append(l.listeners, fd)
 	return unix.EpollCtl(l.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Fd: int32(fd)})
@@ -82,7 +83,7 @@ func (l *loop) run(ctx context.Context) {
 	var nextTick, nextYield time.Duration
 	for ctx.Err() == nil {
 		n, err := unix.EpollWait(l.epoll, events, l.timeout())
-		if err != nil { // a signal
+		if err != nil { // interrupted by a signal
 			continue
 		}
 		l.now = uptime()
@@ -111,21 +112,23 @@ func (l *loop) run(ctx context.Context) {
 	}
 }
 
+// timeout returns the timeout for epoll_wait. -1 means that it waits for the next event.
 func (l *loop) timeout() (milliseconds int) {
 	switch {
 	case len(l.unfinished) > 0:
 		return 0
-	case len(l.timed) > 0 || l.paused || l.holding && l.handshakes.count.Load() > 0:
+	case len(l.timed) > 0, l.paused, l.holding && l.handshakes.count.Load() > 0:
 		return int(tick.Milliseconds())
 	}
 	return -1
 }
 
-// handle takes one event of a batch.
+// handle processes one epoll event. batch is the number of events that arrived with it.
 func (l *loop) handle(e unix.EpollEvent, batch int) {
 	fd := int(e.Fd)
 	if slices.Contains(l.listeners, fd) {
-		// An accept in vain costs more than a poll, so a quiet loop accepts once. A busy loop must keep up.
+		// An accept that finds nothing costs more than a poll, so a quiet loop accepts only once. A busy loop accepts
+		// more, to keep up.
 		l.accept(fd, 1+batch/4)
 		return
 	}
@@ -138,7 +141,8 @@ func (l *loop) handle(e unix.EpollEvent, batch int) {
 	}
 	s := l.sockets[fd]
 	s.note(e.Events)
-	switch c := s.conn; {
+	c := s.conn
+	switch {
 	case c.state == relaying:
 		l.relay(c)
 	case c.state == awaitingHeader:
@@ -148,13 +152,14 @@ func (l *loop) handle(e unix.EpollEvent, batch int) {
 	}
 }
 
-func (l *loop) accept(listener, most int) {
-	for range most {
-		switch fd, from, err := accept(listener); err {
+func (l *loop) accept(listener, limit int) {
+	for range limit {
+		fd, from, err := accept(listener)
+		switch err {
 		case nil:
 			l.admit(fd, from)
 		case unix.EMFILE, unix.ENFILE, unix.ENOMEM, unix.ENOBUFS:
-			l.warnings.warn("connections to Services wait, because the agent lacks files or memory", "error", err)
+			l.warnings.warn("cannot accept Service connections because the agent is out of file descriptors or memory", "error", err)
 			l.pause(true)
 			return
 		default:
@@ -163,6 +168,7 @@ func (l *loop) accept(listener, most int) {
 	}
 }
 
+// pause stops or resumes polling for new clients.
 func (l *loop) pause(paused bool) {
 	l.paused = paused
 	sources := slices.Clip(l.listeners)

@@ -65,21 +65,23 @@ type limiter struct {
 	log    *throttledLog
 }
 
-// acquire admits a connection unless its Service has four times as many as there is room left. One Service
-// therefore gets 80 % of the limit, a second one 80 % of the rest, and so on.
+// acquire admits a connection unless its Service already has four times as many connections as the node has free slots.
+// One Service can therefore use 80% of the limit, a second one 80% of the rest, and so on.
 func (l *limiter) acquire(s *stats) bool {
 	const share = 4
-	if all, own := l.add(s); own <= share*(l.limit-(all-1)) {
+	all, own := l.add(s)
+	free := l.limit - (all - 1)
+	if own <= share*free {
 		return true
 	}
 	l.release(s)
 	s.failures[overLimit].Add(1)
-	l.log.warn("a Service has too many connections, and new ones are refused; raise the agent's limit of open files, or add nodes",
+	l.log.warn("rejecting new connections to a Service that has too many; raise the agent's open file limit, or add nodes",
 		"service", &s.name, "connections", s.active.Load(), "nodeLimit", l.limit)
 	return false
 }
 
-// add counts a connection, and returns the numbers of the node and of its Service.
+// add counts a connection, and returns the new totals for the node and for its Service.
 func (l *limiter) add(s *stats) (all, own int64) {
 	s.total.Add(1)
 	return l.active.Add(1), s.active.Add(1)
@@ -104,7 +106,7 @@ func (l *throttledLog) warn(message string, args ...any) {
 	}
 }
 
-// Describe describes nothing, because the series come and go with the Services.
+// Describe implements prometheus.Collector. It sends no descriptors, because the series come and go with the Services.
 func (p *Proxy) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector. A Service has series once it has had a client on this node.

@@ -6,7 +6,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 )
 
-// hint is what an endpoint says about whose traffic it is for.
+// hint classifies an endpoint's topology hint from this node's point of view.
 type hint int
 
 const (
@@ -15,7 +15,7 @@ const (
 	forUs
 )
 
-// hints are those of the endpoint for this node, and for its zone.
+// hints classifies an endpoint's node hint and its zone hint.
 func hints(e *discoveryv1.Endpoint, ourNode, ourZone string) (node, zone hint) {
 	if e.Hints == nil {
 		return unhinted, unhinted
@@ -34,8 +34,9 @@ func hintOf[T any](names []T, ours func(T) bool) hint {
 	return forOthers
 }
 
-// nearest takes, of endpoints that are ready, those for this node, or else those for its zone. As in Kubernetes a hint
-// counts only if all have one and there is somebody for us: otherwise it is all of them.
+// nearest narrows the ready endpoints to those that are hinted for this node, or failing that for its zone. As in
+// kube-proxy, a kind of hint applies only if every endpoint has one and at least one points here. Otherwise all endpoints
+// are returned.
 func nearest(all []candidate) []candidate {
 	for _, of := range []func(candidate) hint{
 		func(c candidate) hint { return c.node },

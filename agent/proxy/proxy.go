@@ -21,7 +21,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// These bounds are apart from MaxConns, so DNS and health checks work on a full proxy.
+// These limits are separate from MaxConns, so DNS and health checks keep working when the proxy is full.
 const (
 	maxQueries      = 4096
 	maxDNSConns     = 1024
@@ -30,7 +30,7 @@ const (
 )
 
 // Interceptor makes the kernel steer destinations to the proxy. *network.Network implements and documents it.
-// After an error it completes the change by itself.
+// If a call fails, it completes the change later by itself.
 type Interceptor interface {
 	SetListeners(tcp, udp netip.AddrPort) error
 	Intercept(protocol uint8, add, remove []netip.AddrPort) error
@@ -81,14 +81,14 @@ type Config struct {
 	// Changed gets the new backends of a destination before clients do. An unspecified address means all addresses
 	// of the node. Calls do not overlap, and must not modify the list or call the proxy. It may be nil.
 	Changed func(protocol uint8, destination netip.AddrPort, backends []netip.AddrPort)
-	// Inherited has the sockets of the earlier proxy, or is nil. Start takes it over. Its TCP connections go on at once,
-	// and all other traffic waits for Resume.
+	// Inherited holds the previous proxy's sockets, or is nil. Start takes ownership of it. Its TCP connections continue
+	// at once, and all other traffic waits for Resume.
 	Inherited *Handover
 	// MaxConns bounds the TCP connections and UDP sessions. Zero derives it from the limit of open files.
 	MaxConns int
 	// Loops is the number of event loops for TCP. Zero means DefaultLoops.
 	Loops int
-	// Enter runs f on a thread of the network namespace to serve. Nil means the process' own.
+	// Enter runs f on a thread of the network namespace to serve. Nil means the process's own.
 	Enter func(f func() error) error
 }
 
@@ -134,7 +134,7 @@ type dataPath struct {
 	holdsLocal atomic.Bool
 }
 
-// Proxy relays the connections of Services and host ports. Make it with Start.
+// Proxy relays the connections of Services and host ports. Create it with Start.
 type Proxy struct {
 	dataPath
 	log          *slog.Logger
@@ -156,7 +156,7 @@ type Proxy struct {
 	relays              []*udpRelay
 }
 
-// Start opens the listeners. The caller ends the proxy with Close or HandOver.
+// Start opens the listeners. The caller stops the proxy with Close or HandOver.
 func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 	cfg.setDefaults()
 	defer cfg.Inherited.Close()
@@ -181,6 +181,7 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 	p.dialer.port.Store(rand.Uint32())
 	p.healthChecks = p.newHandlers(ctx, maxHealthChecks)
 	p.UpdateTopology()
+
 	if err := listen(ctx, p, cmp.Or(cfg.Inherited, &Handover{})); err != nil {
 		p.Close()
 		return nil, fmt.Errorf("proxy: %w", err)
@@ -196,6 +197,7 @@ func (p *Proxy) newHandlers(ctx context.Context, limit int) *handlers {
 	return &handlers{ctx: ctx, tasks: &p.tasks, slots: make(chan struct{}, limit)}
 }
 
+// fixedRoutes returns the routes that belong to no Service or pod: those of DNS and of the tunnel exits.
 func (p *Proxy) fixedRoutes(ctx context.Context) []*route {
 	var routes []*route
 	if p.cfg.DNS != nil {
@@ -214,7 +216,7 @@ func (p *Proxy) fixedRoutes(ctx context.Context) []*route {
 	return routes
 }
 
-// Close stops listening, resets all relayed connections and waits for the goroutines. It may be repeated.
+// Close stops listening, resets all relayed connections and waits for the goroutines. It is idempotent.
 func (p *Proxy) Close() {
 	h := p.stop()
 	for _, l := range h.Listeners {

@@ -71,8 +71,8 @@ type route struct {
 	// serve takes the TCP connections of a route that the agent answers itself. It must not block.
 	serve func(net.Conn)
 
-	// The lists are sorted. backends serve clients on other machines, and inside serves this node and its pods.
-	// A UDP session keeps its backend while that is in serving.
+	// These lists are sorted. Clients on other machines use backends, and this node and its pods use inside. A UDP
+	// session keeps its backend for as long as the backend is in serving.
 	backends, inside, serving []netip.AddrPort
 	balancer                  *balancer
 	affinity                  time.Duration

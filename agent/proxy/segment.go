@@ -26,7 +26,7 @@ type segment struct {
 	ip, tcp  []byte // the headers
 }
 
-// parseSegment refuses a packet with a payload or with IPv6 extension headers.
+// parseSegment splits a packet into its headers. It rejects a packet with a payload or with IPv6 extension headers.
 func parseSegment(packet []byte) (s segment, ok bool) {
 	var size int
 	var addresses []byte
@@ -38,18 +38,23 @@ func parseSegment(packet []byte) (s segment, ok bool) {
 		size = ipv6HeaderSize
 		addresses = packet[8:40]
 	}
-	if size == 0 || len(packet) < size+tcpHeaderSize || len(packet) != size+int(packet[size+12]>>4)*4 {
+	if size == 0 || len(packet) < size+tcpHeaderSize {
+		return s, false
+	}
+	tcpSize := int(packet[size+12]>>4) * 4 // the data offset
+	if len(packet) != size+tcpSize {
 		return s, false
 	}
 	s.ip = packet[:size]
 	s.tcp = packet[size:]
 	from, _ := netip.AddrFromSlice(addresses[:len(addresses)/2])
 	to, _ := netip.AddrFromSlice(addresses[len(addresses)/2:])
-	s.from, s.to = netip.AddrPortFrom(from, binary.BigEndian.Uint16(s.tcp)), netip.AddrPortFrom(to, binary.BigEndian.Uint16(s.tcp[2:]))
+	s.from = netip.AddrPortFrom(from, binary.BigEndian.Uint16(s.tcp))
+	s.to = netip.AddrPortFrom(to, binary.BigEndian.Uint16(s.tcp[2:]))
 	return s, true
 }
 
-// resets returns the packets that end the handshake of a SYN-ACK at its two ends.
+// resets returns the two RST packets that abort a SYN-ACK's handshake, one for the client and one for the listener.
 func (s segment) resets() (toClient, toListener segment) {
 	sequence := binary.BigEndian.Uint32(s.tcp[4:]) + 1
 	acknowledged := binary.BigEndian.Uint32(s.tcp[8:])
@@ -61,10 +66,13 @@ func (s segment) resets() (toClient, toListener segment) {
 		h[13] = rstFlag | ackFlag
 		return h
 	}
-	return segment{s.from, s.to, s.ip, header(sequence, acknowledged)}, segment{s.to, s.from, s.ip, header(acknowledged, sequence)}
+	toClient = segment{from: s.from, to: s.to, ip: s.ip, tcp: header(sequence, acknowledged)}
+	toListener = segment{from: s.to, to: s.from, ip: s.ip, tcp: header(acknowledged, sequence)}
+	return toClient, toListener
 }
 
-// packet writes addresses, ports, lengths and the checksum. The kernel completes the header of IPv4.
+// packet encodes the segment with its addresses, ports, length and checksum. For IPv4, the kernel fills in the rest of
+// the IP header.
 func (s segment) packet() []byte {
 	packet := slices.Concat(s.ip, s.tcp)
 	header := packet[len(s.ip):]
@@ -100,7 +108,7 @@ func (all segmentSockets) open(cfg *Config) error {
 	return nil
 }
 
-// send treats a failure as a lost packet, which TCP repeats.
+// send transmits the segments. It ignores errors, because TCP recovers from them as from any lost packet.
 func (all segmentSockets) send(segments ...segment) {
 	for _, s := range segments {
 		if fd, ok := all[familyOf(s.to.Addr())]; ok {

@@ -22,8 +22,8 @@ type service struct {
 	stats    *stats
 	routes   []*route
 	reserved []netip.Addr // for Interceptor.Reserve
-	// namesHosts says that the routes depend on the addresses of nodes and servers.
-	namesHosts bool
+	// dependsOnHosts is set if the routes depend on the addresses of nodes and servers.
+	dependsOnHosts bool
 }
 
 // topology holds the facts about machines that routes depend on.
@@ -33,7 +33,7 @@ type topology struct {
 	ranges         dualstack.Prefixes // of pods and Services
 }
 
-// Update takes the Services that have changed.
+// Update applies the Services that have changed.
 func (p *Proxy) Update(changed []servicefeed.Entry) {
 	p.updating.Lock()
 	defer p.updating.Unlock()
@@ -70,7 +70,8 @@ func (p *Proxy) UpdateTopology() {
 	defer p.updating.Unlock()
 	old := p.topology
 	nodes := p.cfg.Nodes()
-	p.topology.nodes, p.topology.ranges = map[netip.Addr]bool{}, slices.Concat(p.cfg.PodRanges(), p.cfg.ServiceRanges())
+	p.topology.nodes = map[netip.Addr]bool{}
+	p.topology.ranges = slices.Concat(p.cfg.PodRanges(), p.cfg.ServiceRanges())
 	for _, ip := range p.cfg.NodeIPs {
 		p.topology.nodes[ip] = true
 	}
@@ -89,11 +90,11 @@ func (p *Proxy) UpdateTopology() {
 	}
 }
 
-// entries returns all Services, or only the Services that name hosts.
+// entries returns all Services, or only those that depend on the addresses of nodes and servers.
 func (p *Proxy) entries(all bool) []servicefeed.Entry {
 	var entries []servicefeed.Entry
 	for _, s := range p.services {
-		if all || s.namesHosts {
+		if all || s.dependsOnHosts {
 			entries = append(entries, s.Entry)
 		}
 	}
@@ -111,7 +112,8 @@ func (p *Proxy) rebuild(entries []servicefeed.Entry) {
 		}
 		after := &service{Entry: e, stats: before.stats}
 		if e.Service != nil && serviceproxy.Serves(e.Service) {
-			(&builder{cfg: &p.cfg, topology: &p.topology, health: p.healthChecks, service: after, previous: before.routes}).build()
+			b := &builder{cfg: &p.cfg, topology: &p.topology, health: p.healthChecks, service: after, previous: before.routes}
+			b.build()
 			p.services[e.Name] = after
 		} else {
 			delete(p.services, e.Name)
@@ -129,7 +131,8 @@ func (p *Proxy) rebuild(entries []servicefeed.Entry) {
 	p.report(p.reserve(reserved))
 }
 
-// reserve adds to the numbers of Services that have each address.
+// reserve adjusts the count of Services that use each address. It reserves an address for its first Service, and releases
+// it after its last.
 func (p *Proxy) reserve(differences map[netip.Addr]int) error {
 	var add, remove []netip.Addr
 	for ip, difference := range differences {
@@ -147,6 +150,6 @@ func (p *Proxy) reserve(differences map[netip.Addr]int) error {
 
 func (p *Proxy) report(err error) {
 	if err != nil {
-		p.log.Warn("a change of Services or host ports is delayed", "error", err)
+		p.log.Warn("cannot apply a change to Services or host ports yet; retrying", "error", err)
 	}
 }

@@ -27,7 +27,9 @@ const (
 // loadBalancer is a Service of another provider.
 func loadBalancer(ingress ...corev1.LoadBalancerIngress) *corev1.Service {
 	return service(func(s *corev1.Service) {
-		s.Spec.Type, s.Spec.LoadBalancerClass, s.Status.LoadBalancer.Ingress = corev1.ServiceTypeLoadBalancer, ptr("example.com/other"), ingress
+		s.Spec.Type = corev1.ServiceTypeLoadBalancer
+		s.Spec.LoadBalancerClass = ptr("example.com/other")
+		s.Status.LoadBalancer.Ingress = ingress
 	})
 }
 
@@ -100,7 +102,9 @@ func TestClaimsToOneAddress(t *testing.T) {
 	for i, p := range []*pod{second, first} {
 		p.serveNames(t)
 		services = append(services, service(func(s *corev1.Service) {
-			s.Name, s.CreationTimestamp, s.Spec.ExternalIPs = fmt.Sprint("web", i), metav1.Unix(int64(9-i), 0), []string{balancerIP}
+			s.Name = fmt.Sprint("web", i)
+			s.CreationTimestamp = metav1.Unix(int64(9-i), 0)
+			s.Spec.ExternalIPs = []string{balancerIP}
 		}))
 		a.update(services[i], p)
 	}
@@ -165,7 +169,8 @@ func TestExternalTrafficPolicyLocal(t *testing.T) {
 	wantAnswer(t, client.NS, balancerAddr, far.saw(client.addr))
 	wantAnswer(t, a.NS, nodePortAddr, far.saw(a.ip))
 
-	s.Spec.LoadBalancerClass, s.Status.Conditions = nil, []metav1.Condition{
+	s.Spec.LoadBalancerClass = nil
+	s.Status.Conditions = []metav1.Condition{
 		{Type: loadbalancer.Condition, Message: loadbalancer.Message("", s.Status.LoadBalancer.Ingress)},
 	}
 	a.update(s, far) // the node itself is the load balancer

@@ -5,15 +5,17 @@ import "net/netip"
 const (
 	// shedAbove is the backlog at which floods are dropped. The kernel doubles socketBuffer, so three quarters stay free.
 	shedAbove = socketBuffer / 2
-	// halfLife is the work after which earlier work counts half. A datagram is one unit, and one more for each KiB.
+	// halfLife is the amount of work after which all counts are halved. A datagram counts as one unit, plus one for each
+	// KiB.
 	halfLife = 4096
 )
 
-// shedder keeps room in the queue that all UDP Services share. It drops the datagrams of the busiest flows, which costs a
-// small part of relaying them. Without a backlog it does nothing.
+// shedder keeps a flood from filling the receive queue that all UDP Services share. It drops the datagrams of the busiest
+// flows, which is much cheaper than relaying them. It does nothing while there is no backlog.
 type shedder struct {
-	work        map[netip.AddrPort]int
-	most, total int
+	work    map[netip.AddrPort]int
+	busiest int // the largest value in work
+	total   int // the work since the last halving
 }
 
 // drops counts a datagram, and reports whether to drop it. backlog is the bytes in the queue behind it.
@@ -32,13 +34,13 @@ func (s *shedder) drops(flow netip.AddrPort, size, backlog int) bool {
 	}
 	own := s.work[flow] + units
 	s.work[flow] = own
-	s.most = max(s.most, own)
-	return backlog > shedAbove && own > max(s.most/2, batchSize)
+	s.busiest = max(s.busiest, own)
+	return backlog > shedAbove && own > max(s.busiest/2, batchSize)
 }
 
 func (s *shedder) halve() {
 	s.total = 0
-	s.most = s.most / 2
+	s.busiest /= 2
 	for flow, units := range s.work {
 		s.work[flow] = units / 2
 		if units < 2 {
@@ -56,9 +58,14 @@ func (u *udpRelay) shed(key sessionKey, size int) bool {
 	if !u.shedder.drops(flow, size, u.socket.backlog) {
 		return false
 	}
-	if r := u.table.find(destination{udp, key.to}); r != nil && r.stats.failures[overLimit].Add(1)%halfLife == 1 {
-		u.warnings.warn("more datagrams come than the node can relay, and the busiest destination loses some; spread its clients over more nodes",
-			"destination", key.to, "client", key.client.Addr())
+	r := u.table.find(destination{udp, key.to})
+	if r == nil {
+		return true
+	}
+	dropped := r.stats.failures[overLimit].Add(1)
+	if dropped%halfLife == 1 {
+		u.warnings.warn("UDP traffic exceeds what the node can relay, so datagrams to the busiest destination are being dropped; "+
+			"spread its clients over more nodes", "destination", key.to, "client", key.client.Addr())
 	}
 	return true
 }

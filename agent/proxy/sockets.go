@@ -17,7 +17,7 @@ var (
 	noDelay   = rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_NODELAY, Value: 1}
 	reuseAddr = rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_REUSEADDR, Value: 1}
 	reusePort = rawip.Option{Level: unix.SOL_SOCKET, Name: unix.SO_REUSEPORT, Value: 1}
-	// holdAck keeps back the last packet of a handshake until data or releaseAck sends it.
+	// holdAck delays the final ACK of a handshake until there is data to send with it, or until releaseAck is set.
 	holdAck    = rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_QUICKACK}
 	releaseAck = rawip.Option{Level: unix.SOL_TCP, Name: unix.TCP_QUICKACK, Value: 1}
 	// keepAlive finds a lost peer within a minute and a half.
@@ -29,7 +29,7 @@ var (
 	}
 )
 
-// transparent lets a socket of the address' family receive for, and send from, addresses that the node does not have.
+// transparent lets a socket of the address's family receive for, and send from, addresses that the node does not have.
 func transparent(like netip.Addr) rawip.Option {
 	if like.Is4() {
 		return rawip.Option{Level: unix.SOL_IP, Name: unix.IP_TRANSPARENT, Value: 1}
@@ -37,7 +37,7 @@ func transparent(like netip.Addr) rawip.Option {
 	return rawip.Option{Level: unix.SOL_IPV6, Name: unix.IPV6_TRANSPARENT, Value: 1}
 }
 
-// openSocket returns a non-blocking socket of the address' family, in the namespace that the proxy serves.
+// openSocket returns a non-blocking socket of the address's family, in the namespace that the proxy serves.
 func openSocket(cfg *Config, like netip.Addr, kind int, proto protocol, options ...rawip.Option) (int, error) {
 	fd := -1
 	err := cfg.Enter(func() (err error) {

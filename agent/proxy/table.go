@@ -25,9 +25,18 @@ func (t *table) find(to destination) *route {
 	defer t.mu.RUnlock()
 	addr := to.addr.Addr()
 	r := first(t.routes[to])
-	if r == nil && !t.cfg.isClusterIP(addr) || r != nil && r.kind > hostPortRoute && slices.Contains(t.cfg.NodeIPs, addr) {
-		if all := t.routes[destination{to.protocol, netip.AddrPortFrom(dualstack.Unspecified(addr), to.addr.Port())}]; all != nil {
-			return all[0]
+	// A host port on all addresses applies if no route has the exact address, unless that is a ClusterIP. On the node's own
+	// addresses it also wins over routes of a lower priority.
+	var tryWildcard bool
+	if r == nil {
+		tryWildcard = !t.cfg.isClusterIP(addr)
+	} else {
+		tryWildcard = r.kind > hostPortRoute && slices.Contains(t.cfg.NodeIPs, addr)
+	}
+	if tryWildcard {
+		wildcard := destination{to.protocol, netip.AddrPortFrom(dualstack.Unspecified(addr), to.addr.Port())}
+		if routes := t.routes[wildcard]; routes != nil {
+			return routes[0]
 		}
 	}
 	return r
@@ -73,6 +82,7 @@ func (t *table) replace(old, now []*route) error {
 		r.inheritListening(first(t.routes[r.to]))
 		next[r.to] = append(next[r.to], r)
 	}
+
 	changes := map[protocol]*kernelChange{tcp: {}, udp: {}}
 	for to, routes := range next {
 		slices.SortStableFunc(routes, compareRoutes)
@@ -81,14 +91,20 @@ func (t *table) replace(old, now []*route) error {
 			continue
 		}
 		changes[to.protocol].add(to.addr, t.routes[to], routes)
-		if backends := first(routes).reachable(); t.cfg.Changed != nil && !slices.Equal(backends, first(t.routes[to]).reachable()) {
+		backends := first(routes).reachable()
+		if t.cfg.Changed != nil && !slices.Equal(backends, first(t.routes[to]).reachable()) {
 			t.cfg.Changed(uint8(to.protocol), to.addr, backends)
 		}
 	}
-	// The kernel sends no packet that the table has no route for, and no packet from a forbidden source.
+
+	// The order matters. Stop intercepting and restrict the sources first, then update the table, and start intercepting
+	// last. Otherwise the proxy could get a packet that has no route, or one from a forbidden source. A failed step does
+	// not stop the rest, because the Interceptor completes it later.
 	var err error
 	for proto, c := range changes {
-		err = errors.Join(err, t.cfg.Interceptor.Intercept(uint8(proto), nil, c.release), t.cfg.Interceptor.Expose(uint8(proto), c.expose, c.hide))
+		releaseErr := t.cfg.Interceptor.Intercept(uint8(proto), nil, c.release)
+		exposeErr := t.cfg.Interceptor.Expose(uint8(proto), c.expose, c.hide)
+		err = errors.Join(err, releaseErr, exposeErr)
 	}
 	var changedTCP []netip.AddrPort
 	for to, routes := range next {
@@ -116,20 +132,24 @@ type kernelChange struct {
 }
 
 func (c *kernelChange) add(addr netip.AddrPort, old, now []*route) {
-	switch was, is := first(old).intercepted(), first(now).intercepted(); {
-	case is && !was:
+	wasIntercepted := first(old).intercepted()
+	isIntercepted := first(now).intercepted()
+	switch {
+	case isIntercepted && !wasIntercepted:
 		c.intercept = append(c.intercept, addr)
-	case was && !is:
+	case wasIntercepted && !isIntercepted:
 		c.release = append(c.release, addr)
 	}
-	was, oldSources := exposure(old)
-	switch is, sources := exposure(now); {
-	case is && (!was || !slices.Equal(sources, oldSources)):
+
+	wasExposed, oldSources := exposure(old)
+	isExposed, sources := exposure(now)
+	switch {
+	case isExposed && (!wasExposed || !slices.Equal(sources, oldSources)):
 		if c.expose == nil {
 			c.expose = map[netip.AddrPort][]netip.Prefix{}
 		}
 		c.expose[addr] = sources
-	case was && !is:
+	case wasExposed && !isExposed:
 		c.hide = append(c.hide, addr)
 	}
 }

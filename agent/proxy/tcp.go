@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// The first round of dials is short, because another backend may be well. The second bridges two lost packets.
-	firstDial  = time.Second
-	secondDial = 4 * time.Second
-	// dialTotal bounds how long a client waits for any backend.
-	dialTotal = 15 * time.Second
+	// Dials time out quickly in the first round, because another backend may be healthy. The second round allows for two
+	// lost packets.
+	firstDialTimeout  = time.Second
+	secondDialTimeout = 4 * time.Second
+	// totalDialTimeout bounds how long a client waits for any backend.
+	totalDialTimeout = 15 * time.Second
 	// tunnelTimeout bounds the wait for a tunnel's header, and for the exit's answer. The exit dials one round.
 	tunnelTimeout = 5 * time.Second
-	// keepAliveAfter spares short connections the system calls for the backend's keep-alive.
+	// keepAliveAfter delays turning on the backend's keepalive, so that short connections avoid those system calls.
 	keepAliveAfter = time.Second
 )
 
@@ -56,11 +57,13 @@ type attempt struct {
 	timedOut    bool
 }
 
-// admit takes an accepted socket. Its local address is the address that the client dialled.
+// admit handles a newly accepted socket, whose local address is the address that the client dialed.
 func (l *loop) admit(fd int, from netip.AddrPort) {
 	to, err := localAddr(fd)
 	if c := l.handshakes.take(flow{from, to}); c != nil {
-		c.client.fd, l.timed[c] = fd, struct{}{}
+		// The handshake was held, so the backend is already connected.
+		c.client.fd = fd
+		l.timed[c] = struct{}{}
 		if l.watch(&c.backend) != nil {
 			l.finish(c, true)
 			return
@@ -68,15 +71,23 @@ func (l *loop) admit(fd int, from netip.AddrPort) {
 		l.beginRelay(c)
 		return
 	}
+
 	r := l.table.find(destination{tcp, to})
 	client, ok := l.cfg.clientOf(from, to)
-	ok = ok && err == nil && r != nil && (r.kind != tunnelRoute || l.tunnels.isEntry(from.Addr()))
-	if ok && r.kind == localRoute && l.holdsLocal.Load() && len(l.waiting) < maxWaiting {
+	if !ok || err != nil || r == nil {
+		reject(fd)
+		return
+	}
+	if r.kind == tunnelRoute && !l.tunnels.isEntry(from.Addr()) {
+		reject(fd)
+		return
+	}
+	if r.kind == localRoute && l.holdsLocal.Load() && len(l.waiting) < maxWaiting {
 		resetOnClose(fd)
 		l.waiting = append(l.waiting, handedClient{fd, from})
 		return
 	}
-	if ok && r.serve != nil {
+	if r.serve != nil {
 		file := os.NewFile(uintptr(fd), "client")
 		defer file.Close()
 		if c, err := net.FileConn(file); err == nil {
@@ -84,11 +95,11 @@ func (l *loop) admit(fd int, from netip.AddrPort) {
 		}
 		return
 	}
-	if !ok || !l.limiter.acquire(r.stats) {
-		resetOnClose(fd)
-		closeFD(fd)
+	if !l.limiter.acquire(r.stats) {
+		reject(fd)
 		return
 	}
+
 	c := l.newConn(r, fd, flow{from, to})
 	if r.kind != tunnelRoute {
 		c.attempt.picker = newPicker(&l.cfg, r, client)
@@ -98,9 +109,16 @@ func (l *loop) admit(fd int, from netip.AddrPort) {
 	}
 }
 
+// reject closes a client's socket with a reset.
+func reject(fd int) {
+	resetOnClose(fd)
+	closeFD(fd)
+}
+
 func (l *loop) newConn(r *route, client int, f flow) *conn {
 	c := &conn{stats: r.stats, attempt: &attempt{flow: f, began: l.now}, deadline: l.now + tunnelTimeout}
-	c.client, c.backend = socket{conn: c, fd: client, readable: true, writable: true}, socket{conn: c, fd: -1}
+	c.client = socket{conn: c, fd: client, readable: true, writable: true}
+	c.backend = socket{conn: c, fd: -1}
 	l.timed[c] = struct{}{}
 	return c
 }
@@ -111,10 +129,12 @@ func (l *loop) readHeader(c *conn) {
 	var buf [headerSize]byte
 	n, err := recv(c.client.fd, buf[len(a.header):])
 	a.header = append(a.header, buf[len(a.header):][:n]...)
-	if err == unix.EAGAIN || n > 0 && len(a.header) < headerSize {
+	incomplete := n > 0 && len(a.header) < headerSize
+	if err == unix.EAGAIN || incomplete {
 		return
 	}
-	switch client, r := l.tunnels.verify(tcp, a.from, a.header); {
+	client, r := l.tunnels.verify(tcp, a.from, a.header)
+	switch {
 	case r == nil:
 		c.stats.failures[denied].Add(1)
 		l.finish(c, true)
@@ -127,27 +147,36 @@ func (l *loop) readHeader(c *conn) {
 	}
 }
 
-// dialNext dials the next backend, or refuses the client.
+// dialNext dials the next backend. If none is left or time has run out, it rejects the client.
 func (l *loop) dialNext(c *conn) {
 	a := c.attempt
-	for l.now-a.began < dialTotal {
+	for l.now-a.began < totalDialTimeout {
 		if addr, ok := a.picker.next(&l.cfg, &l.failures, l.now); ok {
 			a.backend = destination{tcp, addr}
-			if e := l.tunnels.exitFor(a.picker.client, a.backend); e != nil && l.dial(c, e) || l.dial(c, nil) {
+			tunnelExit := l.tunnels.exitFor(a.picker.client, a.backend)
+			if tunnelExit != nil && l.dial(c, tunnelExit) {
+				return
+			}
+			if l.dial(c, nil) {
 				return
 			}
 			l.noteFailure(c.stats, a.backend)
 			continue
 		}
-		// A second round is for slow backends, and for backends that have come meanwhile.
+		// All backends have been tried. A second round helps if one of them was merely slow, or if the route has changed.
 		r := l.table.find(destination{tcp, a.to})
-		if a.secondRound || r == nil || r.stats != c.stats || r.kind == tunnelRoute || r == a.picker.route && !a.timedOut {
+		sameService := r != nil && r.stats == c.stats
+		if a.secondRound || !sameService || r.kind == tunnelRoute {
+			break
+		}
+		if r == a.picker.route && !a.timedOut {
 			break
 		}
 		a.picker = newPicker(&l.cfg, r, a.picker.client)
 		a.secondRound = true
 	}
-	l.noteRefusal(&a.picker, a.backend.addr.IsValid())
+
+	l.noteRejection(&a.picker, a.backend.addr.IsValid())
 	if a.backend.addr.IsValid() {
 		l.table.holds.noteListening(a.picker.route, nil)
 	}
@@ -161,7 +190,8 @@ func (l *loop) dialNext(c *conn) {
 	l.finish(c, !isExit)
 }
 
-// dial begins a connection to the attempt's backend, through the exit unless that is nil.
+// dial starts to connect to the attempt's backend, through the exit unless that is nil. It reports whether the dial is
+// under way.
 func (l *loop) dial(c *conn, e *exit) bool {
 	a := c.attempt
 	var err error
@@ -176,31 +206,32 @@ func (l *loop) dial(c *conn, e *exit) bool {
 		return false
 	}
 	c.state = connecting
-	c.deadline = l.now + firstDial
+	c.deadline = l.now + firstDialTimeout
 	if a.secondRound {
-		c.deadline = l.now + secondDial
+		c.deadline = l.now + secondDialTimeout
 	}
 	return true
 }
 
-// continueDial takes an event of the backend's socket before the connection is relayed.
+// continueDial handles an event on the backend's socket before the connection is relayed.
 func (l *loop) continueDial(c *conn) {
 	a := c.attempt
 	s := &c.backend
 	switch {
 	case c.state == awaitingExit:
 		var answer [1]byte
-		switch n, err := recv(s.fd, answer[:]); {
+		n, err := recv(s.fd, answer[:])
+		switch {
 		case err == unix.EAGAIN:
 		case n == 0:
 			l.redial(c)
 		case answer[0] == backendAccepted:
 			l.establish(c)
 		default:
-			a.exit = nil // the tunnel is well
+			a.exit = nil // the backend failed, not the tunnel
 			l.redial(c)
 		}
-	case s.broken && (a.exit != nil || !hasInput(s.fd)): // a backend may say why it resets
+	case s.broken && (a.exit != nil || !hasInput(s.fd)): // relay what a backend sent before it reset, such as an error message
 		l.redial(c)
 	case a.exit == nil:
 		l.establish(c)
@@ -218,7 +249,8 @@ func hasInput(fd int) bool {
 	return err == nil && n > 0
 }
 
-// redial follows a failed dial. If a tunnel has failed, the same backend is dialled directly.
+// redial continues after a failed dial. If a tunnel failed, it dials the same backend directly. Otherwise it tries the
+// next one.
 func (l *loop) redial(c *conn) {
 	l.closeSocket(&c.backend, true)
 	if e := c.attempt.exit; e != nil {
@@ -231,9 +263,11 @@ func (l *loop) redial(c *conn) {
 	l.dialNext(c)
 }
 
+// establish continues once a backend has accepted the connection.
 func (l *loop) establish(c *conn) {
 	a := c.attempt
-	switch r := a.picker.route; {
+	r := a.picker.route
+	switch {
 	case r.kind == tunnelRoute:
 		c.backend.pending = []byte{backendAccepted}
 	case r.unconfirmed():
@@ -262,6 +296,7 @@ func (l *loop) beginRelay(c *conn) {
 	}
 }
 
+// expire handles a connection whose deadline has passed. For a relayed connection, that only means turning on keepalive.
 func (l *loop) expire(c *conn) {
 	switch c.state {
 	case relaying:
@@ -279,12 +314,13 @@ func (l *loop) expire(c *conn) {
 func (l *loop) relay(c *conn) {
 	client := &c.client
 	backend := &c.backend
-	up := l.copier.copy(client, backend, &c.stats.toBackend)
-	down := l.copier.copy(backend, client, &c.stats.toClient)
+	moreToBackend := l.copier.copy(client, backend, &c.stats.toBackend)
+	moreToClient := l.copier.copy(backend, client, &c.stats.toClient)
 	switch {
-	case up || down:
+	case moreToBackend || moreToClient:
 		if !c.queued {
-			c.queued, l.unfinished = true, append(l.unfinished, c)
+			c.queued = true
+			l.unfinished = append(l.unfinished, c)
 		}
 	case client.ended && backend.ended:
 		l.finish(c, false)

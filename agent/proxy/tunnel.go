@@ -25,8 +25,8 @@ const (
 	// tunnelPort is privileged, so no user's program can take it while the agent is down.
 	tunnelPort = 72
 
-	// A header holds the client's address, the backend's address and port, and a MAC. A probe names no backend.
-	// It begins a TCP connection, and each datagram in both directions.
+	// A header holds the client's address, the backend's address and port, and a MAC. A probe's header has no backend.
+	// The header is sent at the start of a TCP connection, and in front of every datagram in both directions.
 	signedSize = 16 + 16 + 2
 	headerSize = signedSize + 16
 
@@ -34,11 +34,11 @@ const (
 	backendRefused  = 0
 	backendAccepted = 1
 
-	// A tunnel is probed only while clients want it.
-	probeTimeout   = time.Second
-	probeTries     = 3
-	probeWhileUp   = 10 * time.Second
-	probeWhileDown = time.Second
+	// A tunnel is probed only while clients need it.
+	probeTimeout      = time.Second
+	probeTries        = 3
+	probeIntervalUp   = 10 * time.Second
+	probeIntervalDown = time.Second
 )
 
 func sign(key, message []byte) []byte {
@@ -58,8 +58,8 @@ func (p *Proxy) SetSecrets(secrets [][]byte) {
 	p.tunnels.keys.Store(&keys)
 }
 
-// TunnelID does not reveal the secret. Proxies of release v0.2.0 use only the exits with their own ID. Later proxies use
-// all exits, because the secret changes in a rotation.
+// TunnelID returns an identifier of the secret that does not reveal it. Proxies of release v0.2.0 use only the exits
+// whose ID equals their own. Later proxies use all exits, because the secret changes during a rotation.
 func TunnelID(secret []byte) string { return hex.EncodeToString(sign(tunnelKey(secret), nil)[:8]) }
 
 // tunnelEnd returns where the node with this pod subnet accepts tunnels.
@@ -86,7 +86,7 @@ type exit struct {
 	lastProbe atomic.Int64 // uptime
 }
 
-// setNodes must not be called concurrently.
+// setNodes updates the list of exits, and keeps the state of those that remain. It must not be called concurrently.
 func (t *tunnels) setNodes(nodes []*corev1.Node) {
 	old := value(t.exits.Load())
 	exits := map[destination]*exit{}
@@ -121,12 +121,13 @@ func (t *tunnels) exitFor(client netip.Addr, backend destination) *exit {
 // isUp returns the last known state, and starts a probe if one is due.
 func (t *tunnels) isUp(e *exit) bool {
 	down := e.down.Load()
-	interval := probeWhileUp
+	interval := probeIntervalUp
 	if down {
-		interval = probeWhileDown
+		interval = probeIntervalDown
 	}
 	last := time.Duration(e.lastProbe.Load())
-	if (last == 0 || uptime()-last > interval) && e.probing.CompareAndSwap(false, true) {
+	probeIsDue := last == 0 || uptime()-last > interval
+	if probeIsDue && e.probing.CompareAndSwap(false, true) {
 		if !t.probes.start(func(ctx context.Context) { t.probe(ctx, e) }) {
 			e.probing.Store(false)
 		}
@@ -164,12 +165,15 @@ func (t *tunnels) answers(ctx context.Context, e *exit) bool {
 	return err == nil
 }
 
+// setUp records whether an exit is up, and logs a change.
 func (t *tunnels) setUp(e *exit, up bool) {
-	switch wasDown := e.down.Swap(!up); {
+	wasDown := e.down.Swap(!up)
+	switch {
 	case up && wasDown:
-		t.log.Info("another node's proxy answers again", "address", e.to.addr, "protocol", e.to.protocol)
+		t.log.Info("another node's proxy is responding again", "address", e.to.addr, "protocol", e.to.protocol)
 	case !up && !wasDown:
-		t.log.Warn("another node's proxy does not answer, so its pods see this node's address instead of the client's; check its agent and firewall",
+		t.log.Warn("another node's proxy is not responding, so its pods see this node's address instead of the client's; "+
+			"check its agent and firewall",
 			"address", e.to.addr, "protocol", e.to.protocol)
 	}
 }
@@ -179,12 +183,17 @@ func (t *tunnels) dial(e *exit, client netip.Addr, backend netip.AddrPort) (int,
 	fd, from, err := t.dialer.dialFrom(t.cfg.gateway(e.to.addr.Addr()), e.to)
 	clientIP := client.As16()
 	backendIP := backend.Addr().As16()
-	header := append(append(make([]byte, 0, headerSize), clientIP[:]...), backendIP[:]...)
+	header := make([]byte, 0, headerSize)
+	header = append(header, clientIP[:]...)
+	header = append(header, backendIP[:]...)
 	header = binary.BigEndian.AppendUint16(header, backend.Port())
-	return fd, append(header, mac((*t.keys.Load())[0], e.to.protocol, from, header)...), err
+	signingKey := (*t.keys.Load())[0]
+	header = append(header, mac(signingKey, e.to.protocol, from, header)...)
+	return fd, header, err
 }
 
-// mac covers the entry's socket too, so a recorded header is useless from another address.
+// mac authenticates a header. It covers the entry's address and port too, so a recorded header cannot be replayed from
+// elsewhere.
 func mac(key []byte, proto protocol, entry netip.AddrPort, signed []byte) []byte {
 	return sign(key, entry.AppendTo(append([]byte{byte(proto)}, signed...)))[:headerSize-signedSize]
 }
@@ -194,8 +203,8 @@ func (t *tunnels) isEntry(ip netip.Addr) bool {
 	return t.cfg.PodRanges().Contains(ip) && ip == t.cfg.subnetOf(ip).Addr()
 }
 
-// verify returns a header's client, and a route to its backend. The route has no backend unless that is a pod
-// of this node. The route is nil if no proxy of the cluster has written the header.
+// verify checks a header, and returns its client and a route to its backend. The route is nil if the header does not come
+// from one of the cluster's proxies. It has no backend unless the header asks for a pod of this node.
 func (t *tunnels) verify(proto protocol, entry netip.AddrPort, header []byte) (netip.Addr, *route) {
 	signed := func(key []byte) bool {
 		return hmac.Equal(header[signedSize:headerSize], mac(key, proto, entry, header[:signedSize]))

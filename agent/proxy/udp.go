@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// sessionIdle is how long a UDP client keeps its backend without a datagram in either direction.
-	sessionIdle = time.Minute
-	// maxQuery is where a DNS query is cut off. Real queries are far shorter.
-	maxQuery = 1232
+	// sessionIdleTimeout is how long a UDP client keeps its backend without a datagram in either direction.
+	sessionIdleTimeout = time.Minute
+	// maxQuerySize is where a DNS query is cut off. Real queries are far shorter.
+	maxQuerySize = 1232
 )
 
 // udpRelay passes the datagrams of one IP family to backends and to DNS.
@@ -88,7 +88,7 @@ func (u *udpRelay) handle(key sessionKey, payload []byte) {
 		return
 	}
 	if u.cfg.DNS != nil && key.to == u.cfg.DNSAddr {
-		u.resolve(key, payload[:min(len(payload), maxQuery)])
+		u.resolve(key, payload[:min(len(payload), maxQuerySize)])
 		return
 	}
 	u.mu.Lock()
@@ -106,11 +106,18 @@ func (u *udpRelay) handle(key sessionKey, payload []byte) {
 	}
 }
 
-// isValid is asked for each datagram, so a session follows endpoints and policies without a search at their change.
+// isValid reports whether the session's backend still serves and is still permitted. It runs for every datagram, so that
+// a change of endpoints or policies does not require a search through all sessions.
 func (u *udpRelay) isValid(s *session) bool {
 	r := u.table.find(destination{udp, s.key.to})
-	return r != nil && (r.kind == tunnelRoute || contains(r.serving, s.backend.addr)) &&
-		u.cfg.Permits(s.client, uint8(udp), s.backend.addr) && (s.exit == nil || u.tunnels.isUp(s.exit))
+	if r == nil {
+		return false
+	}
+	serving := r.kind == tunnelRoute || contains(r.serving, s.backend.addr)
+	if !serving || !u.cfg.Permits(s.client, uint8(udp), s.backend.addr) {
+		return false
+	}
+	return s.exit == nil || u.tunnels.isUp(s.exit)
 }
 
 // forward sends a datagram to the backend, and returns false if the session is broken.
@@ -121,11 +128,15 @@ func (u *udpRelay) forward(s *session, payload []byte) bool {
 	if s.exit != nil {
 		payload = slices.Concat(s.backendHeader, payload)
 	}
-	var err error
-	return s.conn.raw.Control(func(fd uintptr) { _, err = send(int(fd), payload) }) == nil && u.survives(s, err)
+	var sendErr error
+	if err := s.conn.raw.Control(func(fd uintptr) { _, sendErr = send(int(fd), payload) }); err != nil {
+		return false
+	}
+	return u.survives(s, sendErr)
 }
 
-// survives reports whether a session goes on after the result of a system call.
+// survives reports whether a session can continue after a system call has returned err. If not, it records the failure of
+// the tunnel or backend.
 func (u *udpRelay) survives(s *session, err error) bool {
 	switch {
 	case err == nil, err == unix.EAGAIN, err == unix.ENOBUFS, err == unix.EMSGSIZE:
@@ -183,11 +194,13 @@ func (u *udpRelay) startAnswering(s *session) {
 	})
 }
 
+// dial connects the session to the first backend that works, and reports whether it found one.
 func (u *udpRelay) dial(s *session, r *route) bool {
-	for k := newPicker(&u.cfg, r, s.client); ; {
+	k := newPicker(&u.cfg, r, s.client)
+	for {
 		addr, ok := k.next(&u.cfg, &u.failures, uptime())
 		if !ok {
-			u.noteRefusal(&k, s.backend.addr.IsValid())
+			u.noteRejection(&k, s.backend.addr.IsValid())
 			return false
 		}
 		s.backend = destination{udp, addr}
@@ -207,7 +220,7 @@ func (u *udpRelay) dial(s *session, r *route) bool {
 	}
 }
 
-// end may be repeated.
+// end removes a session and closes its socket. It is idempotent.
 func (u *udpRelay) end(s *session) {
 	u.mu.Lock()
 	if u.sessions[s.key] == s {
@@ -237,7 +250,7 @@ func (u *udpRelay) answer(s *session) {
 			return false
 		}
 		alive = u.survives(s, err) && u.isValid(s)
-		// Another header belongs to an earlier session with the same port.
+		// A datagram with a different header belongs to an earlier session that used the same port.
 		if payload, ok := bytes.CutPrefix(buf.data[:prefix+n], s.backendHeader); ok && alive && err == nil {
 			s.used.Store(int64(uptime()))
 			s.stats.toClient.Add(uint64(len(payload) - prefix))
@@ -245,13 +258,29 @@ func (u *udpRelay) answer(s *session) {
 		}
 		return true
 	}
-	for err := os.ErrDeadlineExceeded; alive; err = s.conn.raw.Read(pass) {
-		if err == nil {
-			continue
+
+	// The read deadline is renewed only when it expires, not for every datagram. Start as if it just had, to set the first one.
+	err := os.ErrDeadlineExceeded
+	for alive {
+		if err != nil {
+			if !errors.Is(err, os.ErrDeadlineExceeded) || !u.renewDeadline(s) {
+				return
+			}
 		}
-		left := time.Duration(s.used.Load()) + sessionIdle - uptime()
-		if !errors.Is(err, os.ErrDeadlineExceeded) || left <= 0 || s.conn.file.SetReadDeadline(time.Now().Add(left)) != nil || u.stopped.Load() {
-			return
-		}
+		err = s.conn.raw.Read(pass)
 	}
+}
+
+// renewDeadline sets the read deadline to the time at which the session becomes idle. It returns false if the session is
+// already idle or closed, or if the relay has stopped.
+func (u *udpRelay) renewDeadline(s *session) bool {
+	left := time.Duration(s.used.Load()) + sessionIdleTimeout - uptime()
+	if left <= 0 {
+		return false
+	}
+	if err := s.conn.file.SetReadDeadline(time.Now().Add(left)); err != nil {
+		return false
+	}
+	// Check this last. Otherwise the new deadline could overwrite the interrupt of a stopping relay unnoticed.
+	return !u.stopped.Load()
 }

@@ -82,8 +82,9 @@ func TestAFloodOfDatagramsHarmsNoOtherService(t *testing.T) {
 	h, outside := oneHost(t, func(c *proxy.Config) {
 		withDNS(c)
 		c.Permits = func(client netip.Addr, _ uint8, _ netip.AddrPort) bool {
-			for i, c := 0, flood.Load(); i < 20 && c != nil && !client.IsPrivate(); i++ {
-				_, _ = (*c).Write(make([]byte, 1000))
+			conn := flood.Load()
+			for i := 0; i < 20 && conn != nil && !client.IsPrivate(); i++ {
+				_, _ = (*conn).Write(make([]byte, 1000))
 				sent.Add(1)
 			}
 			return true

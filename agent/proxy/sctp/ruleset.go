@@ -65,7 +65,8 @@ func ruleset(routes []Route, subnets dualstack.Prefixes) (chains []*chain) {
 		natChain("postrouting", nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, masquerade))
 }
 
-// balance translates to one of the backends. Without a backend it drops, so that no association is tracked untranslated.
+// balance returns a chain that applies DNAT to one of the backends. Without a backend it drops the packet, so that
+// conntrack does not record an untranslated association.
 func balance(name string, backends []netip.AddrPort, sticky bool) *chain {
 	c := newChain(name)
 	for i, b := range backends {
@@ -113,7 +114,7 @@ func (c *chain) addRoute(r Route, subnet netip.Prefix, outside, inside *chain) {
 	c.add(match, drop())
 }
 
-// addMasquerade hides the client where the backend's answers would bypass this node.
+// addMasquerade masquerades the client in the cases where the backend's replies would otherwise bypass this node.
 func (c *chain) addMasquerade(backend netip.AddrPort, subnet netip.Prefix) {
 	const translated = 0x20 // IPS_DST_NAT
 	hide := []expr.Any{&expr.Ct{Register: 1, Key: expr.CtKeySTATUS},

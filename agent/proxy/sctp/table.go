@@ -38,7 +38,7 @@ type Table struct {
 	mu     sync.Mutex
 	routes *[]Route // nil until the first Set
 	chains []*chain
-	failed bool // the last write
+	failed bool // whether the last write failed
 }
 
 // New returns a Table that has not touched the kernel yet.
@@ -51,7 +51,8 @@ func (t *Table) Set(routes []Route) error {
 	if reflect.DeepEqual(t.routes, &routes) {
 		return nil
 	}
-	t.routes, t.chains = &routes, ruleset(routes, t.cfg.PodCIDRs)
+	t.routes = &routes
+	t.chains = ruleset(routes, t.cfg.PodCIDRs)
 	return t.write()
 }
 
@@ -59,10 +60,11 @@ func (t *Table) Set(routes []Route) error {
 func (t *Table) Ensure(read *nftables.Conn) (restored bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.failed && !slices.ContainsFunc(t.chains, func(c *chain) bool {
+	differs := func(c *chain) bool {
 		rules, err := read.GetRules(table, c.header)
 		return err != nil || len(rules) != len(c.rules)
-	}) {
+	}
+	if !t.failed && !slices.ContainsFunc(t.chains, differs) {
 		return false, nil
 	}
 	err = t.write()
