@@ -1,0 +1,15 @@
+// Package problem lets the code that finds a problem tell holt why what kind of problem it is, whatever the message says.
+//
+// A producer attaches a Reason to its error with Wrap or Errorf, and Of reads it back from anywhere in the error's chain.
+// Formatting an error with %v or %s drops the Reason, so use %w until the error is reported. It reaches the servers in one
+// of two ways:
+//
+//   - An Event has it in the annotation holt.dev/problem.
+//   - A container's waiting state has no field for it, so Tag appends it to the message. Unlike an Event, the status never
+//     expires, is not rate limited, and is visible to everyone who can read the pod. Only Holt's own messages get a tag.
+//
+// Messages that Kubernetes defines must stay word for word, so they need no Reason. Where a server produces such a message,
+// it shares a constant in this package with holt why.
+//
+// The values of Reason are on the wire, so they never change. Readers ignore values that they do not know.
+package problem

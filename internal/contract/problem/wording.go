@@ -1,0 +1,14 @@
+package problem
+
+// Parts of messages whose wording Kubernetes defines. Admission and the scheduler build their messages from these
+// constants, and holt why looks for them.
+const (
+	TextWebhookFailed = "failed calling webhook"
+	TextWebhookDenied = "denied the request"
+	TextPolicyDenied  = "denied request"
+	TextQuotaExceeded = "exceeded quota"
+	TextQuotaFailed   = "failed quota"
+	TextPodSecurity   = "violates PodSecurity"
+	TextInsufficient  = "Insufficient "
+	TextTooManyPods   = "Too many pods"
+)
