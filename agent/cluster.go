@@ -22,6 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/contract/localvolume"
 	"github.com/holt-project/holt/internal/contract/nodepeer"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -183,9 +184,9 @@ func (c *cluster) Finish(ctx context.Context, pod *corev1.Pod) error {
 }
 
 // Record queues an event about a pod. If too many events wait, the newest are dropped.
-func (c *cluster) Record(pod *corev1.Pod, kind, reason, message string) {
-	c.events.Record(corev1.ObjectReference{APIVersion: "v1", Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name,
-		UID: pod.UID, ResourceVersion: pod.ResourceVersion}, kind, reason, message)
+func (c *cluster) Record(pod *corev1.Pod, kind, reason, message string, cause problem.Reason) {
+	c.events.RecordProblem(corev1.ObjectReference{APIVersion: "v1", Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name,
+		UID: pod.UID, ResourceVersion: pod.ResourceVersion}, kind, reason, message, cause)
 }
 
 // recordNode queues an event about the Node. kubectl looks for these events with the node's name as UID.

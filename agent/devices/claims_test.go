@@ -179,10 +179,10 @@ func TestPodOfAnOlderReleaseGetsNoDevices(t *testing.T) {
 
 func TestClaimsThatAPodMayNotUse(t *testing.T) {
 	for want, spoil := range map[string]func(claimAPI, *corev1.Pod){
-		"fetch ResourceClaim gpu":  func(api claimAPI, _ *corev1.Pod) { clear(api) },
-		"is not allowed to use":    func(api claimAPI, _ *corev1.Pod) { api["gpu"].Status.ReservedFor[0].UID = "other" },
-		"not reserved":             func(api claimAPI, _ *corev1.Pod) { api["gpu"].Status.Allocation = nil },
-		"driver absent.com is not": func(api claimAPI, pod *corev1.Pod) { api.claim("more", []string{"absent.com"}, pod) },
+		"fetch ResourceClaim gpu":                             func(api claimAPI, _ *corev1.Pod) { clear(api) },
+		"is not allowed to use":                               func(api claimAPI, _ *corev1.Pod) { api["gpu"].Status.ReservedFor[0].UID = "other" },
+		"not reserved for the pod (ResourceClaimNotReserved)": func(api claimAPI, _ *corev1.Pod) { api["gpu"].Status.Allocation = nil },
+		"driver absent.com is not":                            func(api claimAPI, pod *corev1.Pod) { api.claim("more", []string{"absent.com"}, pod) },
 		"Pod is not owner": func(_ claimAPI, pod *corev1.Pod) {
 			pod.Spec.ResourceClaims[0] = corev1.PodResourceClaim{Name: "my-gpu", ResourceClaimTemplateName: new("template")}
 			pod.Status.ResourceClaimStatuses = []corev1.PodResourceClaimStatus{{Name: "my-gpu", ResourceClaimName: new("gpu")}}

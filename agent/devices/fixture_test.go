@@ -109,7 +109,7 @@ func (n *node) release(pod *corev1.Pod) {
 // want checks that an error has the text. An empty text wants no error.
 func (n *node) want(err *pods.DeviceError, text string) {
 	n.Helper()
-	if (err == nil) != (text == "") || err != nil && !strings.Contains(err.Reason+": "+err.Message, text) {
+	if (err == nil) != (text == "") || err != nil && !strings.Contains(err.Reason+": "+err.Message+" ("+string(err.Problem)+")", text) {
 		n.Fatalf("got %+v, want %q", err, text)
 	}
 }

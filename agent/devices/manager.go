@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/pods"
 	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // Config describes the node.
@@ -66,10 +67,12 @@ func (m *Manager) Holders() []types.UID { return append(m.Plugins.Holders(), m.C
 // Prepare implements pods.Devices.
 func (m *Manager) Prepare(ctx context.Context, pod *corev1.Pod) *pods.DeviceError {
 	if err := m.Plugins.Allocate(ctx, pod); err != nil {
-		return &pods.DeviceError{Reason: "FailedAllocateDevices", Message: "Failed to allocate devices: " + err.Error()}
+		return &pods.DeviceError{Reason: "FailedAllocateDevices", Message: "Failed to allocate devices: " + err.Error(),
+			Problem: problem.Of(err)}
 	}
 	if err := m.Claims.Prepare(ctx, pod); err != nil {
-		return &pods.DeviceError{Reason: "FailedPrepareDynamicResources", Message: "Failed to prepare dynamic resources: " + err.Error()}
+		return &pods.DeviceError{Reason: "FailedPrepareDynamicResources", Message: "Failed to prepare dynamic resources: " + err.Error(),
+			Problem: problem.Of(err)}
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ var (
 	// answer so for images that do not exist.
 	ErrUnauthorized = errors.New("not authorized to pull the image")
 	// ErrNoServer means that the cluster's servers cannot give a pushed image now.
-	ErrNoServer = errors.New("no server gives the image")
+	ErrNoServer = errors.New("no server can provide the image")
 	// ErrInvalidName means that the reference cannot be parsed: Kubernetes' reason InvalidImageName.
 	ErrInvalidName = errors.New("invalid image name")
 	// ErrTooLarge means that the image exceeds Options.MaxUnpacked or Options.MaxEntries.

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // Servers is the way to the images that the cluster's servers keep. The zero value has no server.
@@ -132,18 +133,18 @@ type unserved struct{ error }
 
 func (u unserved) Unwrap() error { return u.error }
 
-// verdict sums up the servers' failures, and names the next step. The diagnosis of holt why looks for these phrases.
+// verdict sums up the servers' failures, and names the next step.
 func verdict(failures []error) error {
 	some := func(target error) bool {
 		return slices.ContainsFunc(failures, func(err error) bool { return errors.Is(typed(err), target) })
 	}
 	switch {
 	case some(ErrNotFound):
-		return fmt.Errorf("%w on the servers: send it with holt push, or correct its name", ErrNotFound)
+		return problem.Errorf(problem.ImageNotPushed, "%w in the cluster's registry; upload it with holt push, or check its name", ErrNotFound)
 	case some(ErrUnauthorized):
-		return fmt.Errorf("%w: the servers refuse this node", ErrUnauthorized)
+		return problem.Errorf(problem.RegistryDeniedNode, "%w: the servers denied this node access", ErrUnauthorized)
 	case some(errOldServer):
-		return fmt.Errorf("%w: upgrade all servers, and then use holt push", ErrNoServer)
+		return problem.Errorf(problem.RegistryUnsupported, "%w: upgrade every server, then run holt push", ErrNoServer)
 	}
-	return fmt.Errorf("%w; see holt status", ErrNoServer)
+	return problem.Errorf(problem.RegistryUnavailable, "%w; see holt status", ErrNoServer)
 }

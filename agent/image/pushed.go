@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"github.com/holt-project/holt/internal/contract/images"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // Namespace is the namespace of a pod. The UID tells it from an earlier namespace of the same name.
@@ -36,16 +37,18 @@ func (n Namespace) confine(p *plan, ref name.Reference) {
 func (n Namespace) mayPull(full string) error {
 	switch pushed, ok := images.Parse(full); {
 	case !ok:
-		return fmt.Errorf("%w: it is not imported on this node; use holt image import, or holt push and the name %s/NAMESPACE/NAME",
+		return problem.Errorf(problem.ImageNotImported,
+			"%w on this node; load it with holt image import, or upload it with holt push and use the name %s/NAMESPACE/NAME",
 			ErrNotFound, images.Host)
 	case n.Name == "":
 		return fmt.Errorf("%w: a node pulls a pushed image only for its pods; start a pod with it in the namespace %s",
 			ErrUnauthorized, pushed.Namespace)
 	case n.Name != pushed.Namespace:
-		return fmt.Errorf("%w: a pushed image is only for pods of its namespace; use holt push -n %s, and the name that it prints",
+		return problem.Errorf(problem.ImageInOtherNamespace,
+			"%w: it was pushed to a different namespace; run holt push -n %s and use the name that it prints",
 			ErrUnauthorized, n.Name)
 	case n.UID == "":
-		return fmt.Errorf("%w; see holt status", ErrNoServer)
+		return problem.Errorf(problem.RegistryUnavailable, "%w; see holt status", ErrNoServer)
 	}
 	return nil
 }

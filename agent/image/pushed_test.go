@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -138,18 +139,23 @@ func TestAFailedPullOfAPushedImageNamesTheNextStep(t *testing.T) {
 		server http.HandlerFunc
 		want   error
 		text   string
+		reason problem.Reason
 	}{
-		{shopApp, shop, answering(http.StatusNotFound), image.ErrNotFound, "app:1: image not found on the servers: send it with holt push"},
-		{shopApp, shop, answering(http.StatusForbidden), image.ErrUnauthorized, "the servers refuse this node"},
-		{shopApp, shop, answering(http.StatusServiceUnavailable), image.ErrNoServer, "holt status"},
-		{shopApp, shop, oldServer, image.ErrNoServer, "upgrade all servers"},
-		{shopApp, podOf("shop", ""), unasked, image.ErrNoServer, "holt status"},
-		{shopApp, blog, unasked, image.ErrUnauthorized, "holt push -n blog"},
-		{shopApp, image.Auth{}, unasked, image.ErrUnauthorized, "start a pod with it in the namespace shop"},
-		{"holt.local/app:1", shop, unasked, image.ErrNotFound, "holt image import"},
+		{shopApp, shop, answering(http.StatusNotFound), image.ErrNotFound, "app:1: image not found in the cluster's registry; upload it with holt push", problem.ImageNotPushed},
+		{shopApp, shop, answering(http.StatusForbidden), image.ErrUnauthorized, "the servers denied this node access", problem.RegistryDeniedNode},
+		{shopApp, shop, answering(http.StatusServiceUnavailable), image.ErrNoServer, "holt status", problem.RegistryUnavailable},
+		{shopApp, shop, oldServer, image.ErrNoServer, "upgrade every server", problem.RegistryUnsupported},
+		{shopApp, podOf("shop", ""), unasked, image.ErrNoServer, "holt status", problem.RegistryUnavailable},
+		{shopApp, blog, unasked, image.ErrUnauthorized, "holt push -n blog", problem.ImageInOtherNamespace},
+		{shopApp, image.Auth{}, unasked, image.ErrUnauthorized, "start a pod with it in the namespace shop", ""},
+		{"holt.local/app:1", shop, unasked, image.ErrNotFound, "holt image import", problem.ImageNotImported},
 	} {
 		s := openStore(t, t.TempDir(), withServers(t, answering(http.StatusServiceUnavailable), c.server))
-		if _, err := s.Pull(t.Context(), c.ref, c.auth); !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.text) {
+		_, err := s.Pull(t.Context(), c.ref, c.auth)
+		if got := problem.Of(err); got != c.reason {
+			t.Errorf("%v has the reason %q, want %q", err, got, c.reason)
+		}
+		if !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.text) {
 			t.Errorf("got %v, want %v with %q", err, c.want, c.text)
 		}
 	}

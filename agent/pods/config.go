@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/csi"
 	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
@@ -26,8 +27,8 @@ type Cluster interface {
 	// Finish deletes the object with grace period 0 and its UID as precondition. For a static pod it needs no server,
 	// and may be called repeatedly.
 	Finish(ctx context.Context, pod *corev1.Pod) error
-	// Record makes an Event about the pod; kind is Normal or Warning. It must not block.
-	Record(pod *corev1.Pod, kind, reason, message string)
+	// Record makes an Event about the pod; kind is Normal or Warning. It must not block. cause may be empty.
+	Record(pod *corev1.Pod, kind, reason, message string, cause problem.Reason)
 }
 
 // Sources is what is desired, and what pods refer to. Objects are not changed by either side.

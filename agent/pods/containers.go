@@ -15,6 +15,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/oci"
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -306,7 +307,7 @@ func (s *starter) postpone(c *corev1.Container, f *status.Container, reason stri
 	if errors.Is(err, context.Canceled) {
 		return 0, err
 	}
-	f.Waiting = waitFor(reason, err.Error())
+	f.Waiting = waitFor(reason, problem.Tag(err))
 	s.state.event(c.Name, corev1.EventTypeWarning, "Failed", "Error: "+err.Error())
 	s.retryAt[c.Name] = time.Now().Add(s.m.cfg.Timing.Pull)
 	return s.m.cfg.Timing.Pull, nil

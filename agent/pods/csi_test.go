@@ -164,6 +164,7 @@ func TestADriverThatIsGoneAtTheUnmount(t *testing.T) {
 	n.api.delete("db", 5)
 	n.waitPhase("db", corev1.PodSucceeded)
 	n.awaitEvent("not found in the list of registered CSI drivers")
+	n.awaitEvent("holt.dev/problem=CSIDriverNotRegistered")
 	driver.Start()
 	n.runsOtherPods()
 	n.waitGone("db")

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -26,7 +27,10 @@ type Devices interface {
 }
 
 // DeviceError is a failure of Devices, as the pod's Event has it.
-type DeviceError struct{ Reason, Message string }
+type DeviceError struct {
+	Reason, Message string
+	Problem         problem.Reason
+}
 
 func (e *DeviceError) Error() string { return e.Message }
 
@@ -108,6 +112,6 @@ func (p *podState) devicesFailed(ctx context.Context, err *DeviceError) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	p.event("devices", corev1.EventTypeWarning, err.Reason, err.Message)
+	p.problemEvent("devices", corev1.EventTypeWarning, err.Reason, err.Message, err.Problem)
 	return err
 }

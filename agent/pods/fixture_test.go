@@ -32,6 +32,7 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/sized"
 	"github.com/holt-project/holt/internal/contract/podlogs"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/dualstack"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/internal/testkit/ociarchive"
@@ -475,7 +476,10 @@ func (a *api) Finish(_ context.Context, pod *corev1.Pod) error {
 	return nil
 }
 
-func (a *api) Record(pod *corev1.Pod, kind, reason, message string) {
+func (a *api) Record(pod *corev1.Pod, kind, reason, message string, cause problem.Reason) {
+	if cause != "" {
+		message += " " + problem.Annotation + "=" + string(cause)
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.events = append(a.events, fmt.Sprintf("%s %s %s: %s", pod.Name, kind, reason, message))

@@ -105,7 +105,7 @@ func (p *probes) start(ctx context.Context, pod *corev1.Pod, c *corev1.Container
 			p.mu.Unlock()
 			p.state.wakeUp()
 		},
-		Event: func(reason, message string) { p.cluster.Record(pod, corev1.EventTypeWarning, reason, message) },
+		Event: func(reason, message string) { p.cluster.Record(pod, corev1.EventTypeWarning, reason, message, "") },
 	}
 	if kind == probe.Readiness && f.Ready {
 		task.Before = probe.Passed

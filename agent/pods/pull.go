@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/podrules"
 )
 
@@ -168,7 +169,7 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 		if state.failure == "" {
 			state.showErrorUntil = time.Now().Add(min(p.timing.Pull/2, showPullError))
 		}
-		state.failure = done.err.Error()
+		state.failure = problem.Tag(done.err)
 		p.event(c.Name, corev1.EventTypeWarning, "Failed", fmt.Sprintf("Failed to pull image %q: %s", c.Image, done.err))
 	}
 }

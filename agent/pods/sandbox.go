@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/shim/protocol"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -272,7 +273,7 @@ func (box *sandbox) failed(err error) error {
 		return err
 	}
 	message := fmt.Sprintf("Failed to create pod sandbox: %s", err)
-	box.state.event("", corev1.EventTypeWarning, "FailedCreatePodSandBox", message)
+	box.state.problemEvent("", corev1.EventTypeWarning, "FailedCreatePodSandBox", message, problem.Of(err))
 	return fmt.Errorf("sandbox: %w", err)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/protocol"
 	"github.com/holt-project/holt/agent/shim/record"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // podState holds the desired and the observed state of one pod. All parts of the pod's worker point to it.
@@ -82,15 +83,21 @@ type lastEvent struct {
 
 // event records an Event. Every step of the worker reports a lasting state, so a direct repetition counts once a minute.
 func (p *podState) event(about, kind, reason, message string) {
+	p.problemEvent(about, kind, reason, message, "")
+}
+
+// problemEvent is like event, and also tells holt why what kind of problem the Event reports.
+func (p *podState) problemEvent(about, kind, reason, message string, cause problem.Reason) {
 	pod, _ := p.desired()
 	if pod == nil && p.rec != nil && p.rec.Name != "" { // it was deleted while no agent ran
 		pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: p.rec.Namespace, Name: p.rec.Name, UID: p.uid}}
 	}
-	if last := p.lastEvents[about]; pod == nil || last.text == reason+message && time.Since(last.at) < time.Minute {
+	text := reason + message + string(cause)
+	if last := p.lastEvents[about]; pod == nil || last.text == text && time.Since(last.at) < time.Minute {
 		return
 	}
-	p.lastEvents[about] = lastEvent{reason + message, time.Now()}
-	p.cluster.Record(pod, kind, reason, message)
+	p.lastEvents[about] = lastEvent{text, time.Now()}
+	p.cluster.Record(pod, kind, reason, message, cause)
 }
 
 // fact returns the facts of a container, and adds them if they are missing.

@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/volume"
 	"github.com/holt-project/holt/agent/volume/csi"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // unsupported says what a pod asks for that this node cannot do, or nothing.
@@ -116,7 +117,8 @@ func (k *volumeKeeper) make(ctx context.Context, pod *corev1.Pod) error {
 			return err
 		}
 	case err != nil && (!k.state.rec.Volumes || made.Empty):
-		k.state.event("volumes", corev1.EventTypeWarning, "FailedMount", "Unable to attach or mount volumes: "+err.Error())
+		message := "Unable to attach or mount volumes: " + err.Error()
+		k.state.problemEvent("volumes", corev1.EventTypeWarning, "FailedMount", message, problem.Of(err))
 		return err
 	case err != nil && ctx.Err() != nil:
 		return ctx.Err()

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/image"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // noImages has no image and fails every pull.
@@ -19,7 +20,7 @@ type noImages struct{ Images }
 func (noImages) LookupFor(string, image.Auth) (image.Image, bool) { return image.Image{}, false }
 
 func (noImages) Pull(context.Context, string, image.Auth) (image.Image, error) {
-	return image.Image{}, image.ErrNotFound
+	return image.Image{}, problem.Wrap(problem.ImageNotImported, image.ErrNotFound)
 }
 
 func TestAFailedPullShowsItsErrorBeforeItsBackOff(t *testing.T) {
@@ -35,6 +36,9 @@ func TestAFailedPullShowsItsErrorBeforeItsBackOff(t *testing.T) {
 			_, waiting, wait := p.need(t.Context(), pod, c)
 			if waiting == nil || waiting.Reason != want || !strings.Contains(waiting.Message, image.ErrNotFound.Error()) {
 				t.Fatalf("waiting %v, want %s", waiting, want)
+			}
+			if _, reason := problem.CutTag(waiting.Message); reason != problem.ImageNotImported {
+				t.Errorf("%q has the problem reason %q", waiting.Message, reason)
 			}
 			time.Sleep(wait)
 		}

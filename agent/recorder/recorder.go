@@ -18,6 +18,7 @@ import (
 	"k8s.io/utils/lru"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 const (
@@ -75,6 +76,11 @@ func New(api API, node string, log *slog.Logger) *Recorder {
 
 // Record counts one occurrence of an event.
 func (r *Recorder) Record(about corev1.ObjectReference, kind, reason, message string) {
+	r.RecordProblem(about, kind, reason, message, "")
+}
+
+// RecordProblem is like Record, and also annotates the Event with the kind of problem that its latest occurrence reports.
+func (r *Recorder) RecordProblem(about corev1.ObjectReference, kind, reason, message string, cause problem.Reason) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := metav1.Now()
@@ -102,6 +108,7 @@ func (r *Recorder) Record(about corev1.ObjectReference, kind, reason, message st
 		s.pause = 0
 	}
 	s.event.Message = message
+	problem.Annotate(&s.event, cause)
 	s.event.LastTimestamp = now
 	s.event.Count++
 	r.schedule(s)
@@ -156,6 +163,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		case s := <-r.queue:
 			r.mu.Lock()
 			e := s.event
+			e.Annotations = maps.Clone(e.Annotations)
 			s.pending = false
 			r.mu.Unlock()
 			// AlreadyExists means that an earlier try has succeeded without an answer.
@@ -191,11 +199,25 @@ func (r *Recorder) write(ctx context.Context, e *corev1.Event) error {
 	if e.Count > 1 {
 		err := r.api.Do(ctx, client.Request{
 			Method: http.MethodPatch, Path: client.Path(events, e.Namespace, e.Name, ""), ContentType: string(types.MergePatchType),
-			Body: map[string]any{"count": e.Count, "lastTimestamp": e.LastTimestamp, "message": e.Message},
+			Body: repetitionPatch(e),
 		}, nil)
 		if !apierrors.IsNotFound(err) {
 			return err
 		}
 	}
 	return r.api.Do(ctx, client.Request{Method: http.MethodPost, Path: client.Path(events, e.Namespace, "", ""), Body: e}, nil)
+}
+
+// repetitionPatch returns the merge patch for an Event that has occurred again.
+func repetitionPatch(e *corev1.Event) map[string]any {
+	patch := map[string]any{"count": e.Count, "lastTimestamp": e.LastTimestamp, "message": e.Message}
+	if e.Annotations == nil { // no occurrence has had a problem reason
+		return patch
+	}
+	var value any // null removes the reason of an earlier occurrence
+	if cause := problem.OfEvent(e); cause != "" {
+		value = cause
+	}
+	patch["metadata"] = map[string]any{"annotations": map[string]any{problem.Annotation: value}}
+	return patch
 }

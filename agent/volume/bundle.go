@@ -11,6 +11,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // mostBytes bounds the files of all volumes of a pod. A pod can name one Secret of 1 MiB any number of times, and the agent
@@ -90,7 +92,7 @@ func (b *bundle) keys(data map[string][]byte, items []corev1.KeyToPath, mode *in
 			continue
 		}
 		if !ok {
-			return fmt.Errorf("there is no key %q", item.Key)
+			return problem.Errorf(problem.VolumeKeyMissing, "there is no key %q", item.Key)
 		}
 		if err := b.add(item.Path, content, item.Mode, mode); err != nil {
 			return err

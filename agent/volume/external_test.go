@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/linux/mounts/mountstest"
 	"github.com/holt-project/holt/internal/testkit"
@@ -24,6 +25,7 @@ func fakeNFS(t *testing.T) (export string) {
 echo "$1 $3 $4" >`+export+`/args
 case $1 in
 down:*) echo 'mount.nfs: Connection refused' >&2; exit 32;;
+denied:*) echo 'mount.nfs: access denied by server' >&2; exit 32;;
 silent:*) exec sleep 600;;
 esac
 mount --bind `+export+` "$2"
@@ -45,7 +47,9 @@ func TestNFS(t *testing.T) {
 	pv.Spec.NFS = &corev1.NFSVolumeSource{Server: "down", Path: "/srv", ReadOnly: true}
 	pv.Spec.MountOptions = []string{"vers=4.1", "bg"}
 	f.volumes = map[string]*corev1.PersistentVolume{"c": pv}
-	f.fails("cannot mount down:/srv: mount.nfs: Connection refused")
+	f.failsWith(problem.NFSMountFailed, "failed to mount down:/srv: mount.nfs: Connection refused")
+	pv.Spec.NFS.Server = "denied"
+	f.failsWith(problem.NFSAccessDenied, "failed to mount denied:/srv")
 	pv.Spec.NFS.Server = "fd00::1"
 	place := f.make().Places["v0"]
 	if args := text(place + "/args"); place != f.inKubelet("volumes/kubernetes.io~nfs/v") || args != "[fd00::1]:/srv -o retry=0,vers=4.1,bg,fg,ro" {
@@ -155,5 +159,13 @@ func TestVolumesFollowTheKubeletFolder(t *testing.T) {
 	f.restart()
 	if place := f.make().Places["v0"]; place != f.inKubelet("volumes/kubernetes.io~configmap/v0") || text(f.dir+"/v0/a") != "x" {
 		t.Errorf("after a change of --kubelet-dir, the volume is at %s", place)
+	}
+}
+
+// failsWith is like fails, and also checks the error's reason.
+func (f *fixture) failsWith(reason problem.Reason, want string) {
+	f.Helper()
+	if _, err := f.try(); problem.Of(err) != reason || !strings.Contains(err.Error(), want) {
+		f.Errorf("got %v with the reason %q, want %s with %q", err, problem.Of(err), want, reason)
 	}
 }

@@ -3,8 +3,6 @@ package volume
 import (
 	"bytes"
 	"context"
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
@@ -15,6 +13,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
@@ -43,7 +42,7 @@ func mountNFS(ctx context.Context, source *corev1.NFSVolumeSource, at string, re
 	program, err := exec.LookPath("mount.nfs")
 	if err != nil {
 		if program, err = exec.LookPath("/sbin/mount.nfs"); err != nil {
-			return errors.New("the node has no program mount.nfs; install the package nfs-common or nfs-utils there")
+			return problem.Errorf(problem.NFSClientMissing, "mount.nfs is not installed on the node; install nfs-common or nfs-utils")
 		}
 	}
 	if err := os.MkdirAll(at, 0o750); err != nil {
@@ -70,7 +69,12 @@ func mountNFS(ctx context.Context, source *corev1.NFSVolumeSource, at string, re
 	case mounts.At(at):
 		return nil
 	case attempt.Err() != nil:
-		return fmt.Errorf("cannot mount %s: the server has not answered within %s; see that the node reaches it", export, nfsTimeout)
+		return problem.Errorf(problem.NFSMountFailed, "mounting %s timed out after %s; check that the node can reach the NFS server",
+			export, nfsTimeout)
 	}
-	return fmt.Errorf("cannot mount %s: %s (%v)", export, bytes.TrimSpace(output), err)
+	reason := problem.NFSMountFailed
+	if bytes.Contains(output, []byte("access denied by server")) { // mount.nfs has no exit code for this
+		reason = problem.NFSAccessDenied
+	}
+	return problem.Errorf(reason, "failed to mount %s: %s (%v)", export, bytes.TrimSpace(output), err)
 }

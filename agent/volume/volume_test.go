@@ -22,6 +22,7 @@ import (
 
 	"github.com/holt-project/holt/agent/nodepaths"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/testkit"
 )
 
@@ -320,7 +321,7 @@ func TestItems(t *testing.T) {
 		t.Errorf("%v, %v", info, err)
 	}
 	f.pod.Spec.Volumes[0].ConfigMap.Optional = nil
-	f.fails(`there is no key "b"`)
+	f.failsWith(problem.VolumeKeyMissing, `there is no key "b"`)
 	f.want(map[string]string{"deep/er/a": "1"})
 	for _, path := range []string{"../x", "/x", "a/../../x", "..data", "..x/y", ".", ""} {
 		f.pod.Spec.Volumes[0].ConfigMap.Items = []corev1.KeyToPath{{Key: "a", Path: path}}

@@ -2,9 +2,9 @@ package check
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/linux/loop"
 )
 
@@ -29,8 +29,8 @@ func optional(check func() error) func(*checker) {
 	}
 }
 
-// splitRemedy splits an error of the form "cause; next step".
+// splitRemedy returns an error's cause and its next step.
 func splitRemedy(err error) (cause, remedy string) {
-	cause, remedy, _ = strings.Cut(err.Error(), "; ")
+	cause, remedy = problem.SplitNextStep(err)
 	return cause, cmp.Or(remedy, "run holt check as root")
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // Controller is one control loop.
@@ -114,6 +115,8 @@ const (
 // Event is what a user reads about an object.
 type Event struct {
 	Type, Reason, Message string
+	// Problem, if set, tells holt why what kind of problem the Event reports.
+	Problem problem.Reason
 }
 
 // Create adds a creation.
@@ -148,7 +151,7 @@ func (p *Plan) Report(resource string, obj fsm.Value, eventType, reason, message
 // Record adds an event about obj.
 func (p *Plan) Record(resource string, obj fsm.Value, eventType, reason, message string) {
 	p.Changes = append(p.Changes, Change{Verb: Record, Resource: resource, Object: obj,
-		Event: Event{eventType, reason, message}})
+		Event: Event{Type: eventType, Reason: reason, Message: message}})
 }
 
 // At asks for another plan at t, if that is earlier than what was asked for before.

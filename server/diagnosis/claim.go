@@ -10,10 +10,9 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
+// claimAdvice matches messages whose wording Kubernetes defines.
 var claimAdvice = []advice{
 	{"not found", "create the StorageClass, or create the claim again with a class that kubectl get storageclass lists"},
-	{"access modes", "create the claim again with ReadWriteOnce, which the pods of one node can share, or with the class of a CSI driver, or provide an NFS volume"},
-	{"no node can take", "remove the cause on one node, or on two for a replicated volume; holt check there says what to install"},
 	{"no-provisioner", "create a PersistentVolume of that class, with the claim's size and access modes"},
 	{"no storage class is set", "create a PersistentVolume that fits, or create the claim again with a storageClassName"},
 	{"already bound", "name another volume in a new claim, or remove the volume's claimRef if its data may be reused"},
@@ -52,7 +51,7 @@ func (v visit) claim(c *corev1.PersistentVolumeClaim) {
 	case "ExternalProvisioning":
 		v.provisioning(c, e.Message)
 	default:
-		v.fail(e.Message, adviceFor(claimAdvice, e.Message), "")
+		v.fail(e.Message, adviceForProblem(e.Problem, e.Message, claimAdvice), "")
 	}
 }
 

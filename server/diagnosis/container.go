@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
@@ -18,22 +19,16 @@ const (
 	recentEnd    = 2 * time.Minute
 )
 
+// waitingAdvice matches Kubernetes' reasons and messages, and the errors of registries and of Go's network packages.
 var waitingAdvice = []advice{
 	{"InvalidImageName", "correct the image's name"},
 	{"ErrImageNeverPull", "correct the image's name, import the image on the node with holt image import, or change imagePullPolicy"},
-	{"not imported on this node", "correct the image's name, send the image with holt push, or import it on the node with holt image import"},
-	{"only for pods of its namespace", "send the image to the pod's namespace with holt push, and use the name that it prints"},
-	{"not found on the servers", "send the image with holt push, or correct the image's name and tag"},
-	{"upgrade all servers", "upgrade all servers, and then send the image with holt push"},
-	{"the servers refuse this node", "for a static pod, use holt image import; otherwise wait for the agent's next attempt"},
-	{"no server gives the image", "let the node reach the servers; if holt status names the image as missing, send it again with holt push"},
-	{"://holt.local/v2/", "correct the image's name, or use holt image import; for an image of holt push, upgrade the node's agent"},
 	{"x509", "set ca_file for the registry in the node's registries.yaml"},
 	{"Too Many Requests", "add imagePullSecrets, or use a mirror"},
 	{"dial tcp", "correct the image's name; if the name is right, let the node reach the registry, or use a mirror or holt image import"},
 	{"ImagePull", "correct the image's name and tag; for a private image, add imagePullSecrets"},
 	{"runAsNonRoot", "set runAsUser to a number other than 0, or remove runAsNonRoot"},
-	{"find key", "add the key to that object, or correct the key in the container's env"},
+	{"find key", reasonAdvice[problem.EnvKeyMissing]},
 	{"not found", "create the missing object in the pod's namespace, correct its name, or mark it optional"},
 	{"", "correct the container's specification; the agent tries again by itself"},
 }
@@ -63,8 +58,10 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 	case waiting != nil && last != nil && (waiting.Reason == "CrashLoopBackOff" || waiting.Reason == "RunContainerError"):
 		v.fail(ending(c, "keeps ending", last), endingAdvice(c, last), logs(pod, c, last, " --previous"))
 	case apps.CannotStart(s):
-		cause := joined(waiting.Reason, waiting.Message)
-		v.fail(joined("container "+c.Name, cause), adviceFor(waitingAdvice, cause), v.kubectl("describe"))
+		message, reason := problem.CutTag(waiting.Message)
+		cause := joined(waiting.Reason, message)
+		next := adviceForProblem(reason, cause, legacyWaitingAdvice, waitingAdvice)
+		v.fail(joined("container "+c.Name, cause), next, v.kubectl("describe"))
 	case end != nil && end.ExitCode != 0:
 		v.fail(ending(c, "has ended", end), endingAdvice(c, end), logs(pod, c, end, ""))
 	case end != nil, last == nil:
@@ -91,7 +88,7 @@ func endingAdvice(c *corev1.Container, end *corev1.ContainerStateTerminated) str
 		return "examine the pod's node, which has lost contact with the cluster, has rebooted or has killed the pod's shim"
 	case end.Reason == "StartError":
 		return "correct the container's command, or use an image that has it"
-	case strings.Contains(end.Message, " probe"):
+	case strings.Contains(end.Message, " probe"): // the kubelet's wording
 		return "correct the probe's port and path, or give the program more time with a startupProbe"
 	case end.ExitCode == 0:
 		return "make the program run in the foreground, or use a Job for a program that ends"

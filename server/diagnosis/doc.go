@@ -14,6 +14,17 @@
 //	policies        the model that agents enforce
 //	target ports    a connection from the pod's node
 //
+// # Choosing the next step
+//
+// The code that finds a problem attaches a problem.Reason to its error, so its message can be reworded freely. The reason
+// arrives in an Event's annotation, in a tag at the end of a container's waiting message, or directly from a controller's
+// plan. reasonAdvice maps it to the next step. To cover a new problem, add a reason to internal/contract/problem and an entry
+// to that map.
+//
+// Without a known reason, the message is matched against phrases. The tables in legacy.go cover agents and leaders of v0.3.0
+// and older. All other tables match only text that Holt does not choose: Kubernetes' reasons and messages, and errors from
+// the kernel, registries and drivers.
+//
 // # Invariants
 //
 //   - A Diagnosis quotes an object only if Examiner.May allows it, and names what it has left out. The scheduler's verdicts

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/sites/htpasswd"
 	sites "github.com/holt-project/holt/internal/sites/ingress"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -66,7 +67,7 @@ func (v visit) users(file []byte) {
 	}
 	v.checked("the password file")
 	if _, err := htpasswd.Parse(file); err != nil {
-		cause, next, _ := strings.Cut(err.Error(), "; ")
+		cause, next := problem.SplitNextStep(err)
 		v.fail(cause+", so that user cannot log in", next+", and update the Secret", "")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/server/diagnosis/apps"
 	"github.com/holt-project/holt/server/objects/podutil"
@@ -93,8 +94,8 @@ func (v visit) failedPod(pod *corev1.Pod) {
 
 // placementAdvice is for a survey, which has only the scheduler's message.
 var placementAdvice = []advice{
-	{"Insufficient", "lower the pod's requests, or add a node"},
-	{"Too many pods", "remove pods, or add a node"},
+	{problem.TextInsufficient, "lower the pod's requests, or add a node"},
+	{problem.TextTooManyPods, "remove pods, or add a node"},
 	{"unschedulable", "uncordon a node, or add a node"},
 	{"affinity", "correct the pod's selector or affinity, or label a node"},
 	{"taint", "give the pod a toleration, or remove the taint's cause"},
@@ -223,7 +224,7 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	case ready.Reason == "ReadinessGatesNotReady":
 		v.warn(joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
 	case last.Type == corev1.EventTypeWarning && setupAdvice[last.Reason] != nil:
-		v.fail(joined(last.Reason, last.Message), adviceFor(setupAdvice[last.Reason], last.Message), describe)
+		v.fail(joined(last.Reason, last.Message), adviceForSetup(&last), describe)
 	case probe != nil:
 		v.add(errorIf(v.Now.Sub(ready.LastTransitionTime.Time) > slowStart), joined(cause, probe.Message),
 			"correct the probe's port and path, or read in the log why the program does not answer", logsOfAll(pod))

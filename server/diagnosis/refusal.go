@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/controllers"
 )
 
@@ -17,12 +18,12 @@ const failedCreate = "FailedCreate"
 var (
 	quotaName     = regexp.MustCompile(`(?:exceeded|failed) quota: ([a-z0-9.-]+)`)
 	refusalAdvice = []advice{
-		{"failed calling webhook", "start the webhook's server, or ask an administrator to remove the webhook; holt status names its configuration"},
-		{"denied the request", "change the template as the webhook demands"},
-		{"denied request", "change the template as the admission policy demands"},
-		{"exceeded quota", "raise the quota, request less, or delete other objects that it counts"},
-		{"failed quota", "set these requests and limits in the template, or add a LimitRange with defaults"},
-		{"violates PodSecurity", "change the template's securityContext as the message says, or change the namespace's label pod-security.kubernetes.io/enforce"},
+		{problem.TextWebhookFailed, "start the webhook's server, or ask an administrator to remove the webhook; holt status names its configuration"},
+		{problem.TextWebhookDenied, "change the template as the webhook demands"},
+		{problem.TextPolicyDenied, "change the template as the admission policy demands"},
+		{problem.TextQuotaExceeded, "raise the quota, request less, or delete other objects that it counts"},
+		{problem.TextQuotaFailed, "set these requests and limits in the template, or add a LimitRange with defaults"},
+		{problem.TextPodSecurity, "change the template's securityContext as the message says, or change the namespace's label pod-security.kubernetes.io/enforce"},
 		{"service account", "create the ServiceAccount, or correct serviceAccountName"},
 		{"PriorityClass", "create the PriorityClass, or correct priorityClassName"},
 		{"RuntimeClass", "create the RuntimeClass, or remove runtimeClassName"},

@@ -11,14 +11,10 @@ const (
 	nextRetry       = "remove that cause; the agent tries again by itself"
 )
 
+// mountAdvice matches the errors of CSI drivers, the Kubernetes API and the kernel.
 var mountAdvice = []advice{
-	{"registered CSI drivers", nextRegister},
-	{"no program mount.nfs", "install the package nfs-common or nfs-utils on the node"},
-	{"access denied by server", "export the path to the node's address on the NFS server"},
-	{"cannot mount ", "start the NFS server, let the node reach its port 2049, or correct the volume's server, path and mountOptions"},
 	{"rpc error", "read the log of the CSI driver's pod on that node; the agent tries again by itself"},
 	{"not found", "create the missing object in the pod's namespace, correct its name in the volume, or mark the volume optional"},
-	{"non-existent", "add the key to the object, or correct the volume's items"},
 	{"no such file", "create the path on the node, or change the volume's path or type"},
 	{"", nextRetry},
 }
@@ -28,16 +24,12 @@ var setupAdvice = map[string][]advice{
 	"FailedMount":            mountAdvice,
 	"FailedCreatePodSandBox": mountAdvice,
 	"FailedAttachVolume": {
-		{"Waiting for detach", "delete the pod that uses the volume on the other node; if that node is switched off, give it the out-of-service taint"},
-		{"timed out waiting for external-attacher", nextAttacher},
 		{"", nextAttachError},
 	},
 	"FailedAllocateDevices": {
-		{"healthy and free", "read in the device plug-in's log why devices are unhealthy, or delete the pod so that its replacement gets another node"},
 		{"", "start the device plug-in on that node, or read its log; the agent tries again by itself"},
 	},
 	"FailedPrepareDynamicResources": {
-		{"not reserved for the pod", "create the pod again without nodeName: only the scheduler allocates devices"},
 		{"", "start the DRA driver on that node, or read its log; the agent tries again by itself"},
 	},
 }

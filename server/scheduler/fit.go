@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
@@ -139,16 +140,16 @@ func insufficient(cache *clusterCache, slot int, need *amounts) []string {
 	var short []string
 	r := &cache.rooms[slot]
 	if r.pods <= 0 {
-		short = append(short, "Too many pods")
+		short = append(short, problem.TextTooManyPods)
 	}
 	for i, n := range need.basic {
 		if n > 0 && n > r.free[i] {
-			short = append(short, "Insufficient "+string(basicNames[i]))
+			short = append(short, problem.TextInsufficient+string(basicNames[i]))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(need.more)) {
 		if n := need.more[name]; n > 0 && n > cache.slots[slot].more[name] && !cache.devices.Provides(name, cache.slots[slot].obj) {
-			short = append(short, "Insufficient "+string(name))
+			short = append(short, problem.TextInsufficient+string(name))
 		}
 	}
 	return short

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -150,7 +151,8 @@ func (p *plugin) choose(ctx context.Context, needs []need, earlier map[string]al
 	for _, n := range needs {
 		ids := sets.List(reusable)[:min(n.count, reusable.Len())]
 		if missing := n.count - len(ids); missing > free.Len() {
-			return nil, fmt.Errorf("container %s needs %d of %s, and %d are healthy and free", n.container, n.count, p.resource, len(ids)+free.Len())
+			return nil, problem.Errorf(problem.NotEnoughDevices, "container %s needs %d of %s, but the node has %d available",
+				n.container, n.count, p.resource, len(ids)+free.Len())
 		} else if missing > 0 {
 			candidates, err := p.rank(ctx, sets.List(free), ids, n.count)
 			if err != nil {

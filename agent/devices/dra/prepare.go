@@ -15,6 +15,7 @@ import (
 	"k8s.io/dynamic-resource-allocation/resourceclaim"
 
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
@@ -78,7 +79,8 @@ func (m *Manager) read(ctx context.Context, pod *corev1.Pod, reference *corev1.P
 		return nil, err
 	}
 	if !resourceclaim.IsReservedForPod(pod, object, false) || object.Status.Allocation == nil {
-		return nil, fmt.Errorf("pod %s (%s) is not allowed to use ResourceClaim %s (%s): it is not reserved for the pod", pod.Name, pod.UID, *name, object.UID)
+		return nil, problem.Errorf(problem.ResourceClaimNotReserved,
+			"pod %s (%s) is not allowed to use ResourceClaim %s (%s): it is not reserved for the pod", pod.Name, pod.UID, *name, object.UID)
 	}
 	c := &claim{ID: claimID{pod.Namespace, object.UID, *name}, Drivers: map[string][]Device{}}
 	for _, result := range object.Status.Allocation.Devices.Results {

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // maxEnvFile bounds the file that a variable is read from: a container may have written it.
@@ -34,7 +35,7 @@ func fileKey(ref *corev1.FileKeySelector, volumes map[string]string) (value stri
 		return "", false, fmt.Errorf("file %q of volume %q: %w", ref.Path, ref.VolumeName, err)
 	}
 	if value == "" && !optional {
-		return "", false, fmt.Errorf("couldn't find key %s in file %q of volume %q", ref.Key, ref.Path, ref.VolumeName)
+		return "", false, problem.Errorf(problem.EnvKeyMissing, "file %q in volume %q does not set %s", ref.Path, ref.VolumeName, ref.Key)
 	}
 	return value, value != "", nil
 }

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/agent/pods/oci"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // volumeFile is a folder that stands for a volume, with one file.
@@ -63,6 +64,9 @@ func TestAFileThatGivesNoVariable(t *testing.T) {
 		ref := corev1.FileKeySelector{VolumeName: "v", Path: "env", Key: "KEY"}
 		if _, _, err := fromFile(t, volumeFile(t, content), ref); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: %v, want %s", content, err, want)
+		}
+		if _, _, err := fromFile(t, volumeFile(t, content), ref); (problem.Of(err) == problem.EnvKeyMissing) != (want == "") {
+			t.Errorf("%.20q: %v has the reason %q", content, err, problem.Of(err))
 		}
 		ref.Optional = &yes
 		if _, ok, err := fromFile(t, volumeFile(t, content), ref); ok || (err != nil) != (want != "") {

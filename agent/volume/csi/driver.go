@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/agent/plugins"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/grpc"
 	"github.com/holt-project/holt/internal/sleep"
 )
@@ -162,7 +163,8 @@ func (n *Node) driver(ctx context.Context, name string) (*driver, error) {
 		select {
 		case <-registered:
 		case <-timeout:
-			return nil, fmt.Errorf("driver name %s not found in the list of registered CSI drivers; see that its pod runs on the node %s",
+			return nil, problem.Errorf(problem.CSIDriverNotRegistered,
+				"driver name %s not found in the list of registered CSI drivers; check that its pod is running on node %s",
 				name, n.cfg.Name)
 		case <-ctx.Done():
 			return nil, ctx.Err()

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // The types of file systems.
@@ -28,7 +30,7 @@ func Check(fsType string) error {
 	case XFS:
 		return need("xfsprogs", "mkfs.xfs", "xfs_growfs")
 	}
-	return fmt.Errorf("the file system %q is unknown; use ext4 or xfs", fsType)
+	return problem.WithNextStep(fmt.Errorf("the file system %q is unknown", fsType), "use ext4 or xfs")
 }
 
 // Format makes a file system that fills an image or a device.

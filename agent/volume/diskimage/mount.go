@@ -30,7 +30,7 @@ func Mount(device, dir, fsType string, options []string) error {
 	}
 	config, err := unix.Fsopen(fsType, unix.FSOPEN_CLOEXEC)
 	if err != nil {
-		return fmt.Errorf("the kernel cannot mount %s: %w; run modprobe %s", fsType, err, fsType)
+		return fmt.Errorf("the kernel does not support %s: %w; run modprobe %s", fsType, err, fsType)
 	}
 	defer unix.Close(config)
 	own := "noinit_itable" // the unused parts of an image are zeros already

@@ -9,12 +9,14 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 func need(pkg string, programs ...string) error {
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
-			return fmt.Errorf("%s is missing; install the package %s", name, pkg)
+			return problem.WithNextStep(fmt.Errorf("%s is missing", name), "install the package "+pkg)
 		}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 const (
@@ -26,21 +27,24 @@ const (
 // Check returns an error, with the next step, unless this machine can run DRBD for Holt. It changes nothing.
 func Check() error {
 	if _, err := os.Stat(firstNamespaceOnly); err != nil {
-		return errors.New("DRBD works only in a machine's first network namespace, not in a container or with holt up; use real or virtual machines")
+		return problem.WithNextStep(errors.New("DRBD works only in a machine's first network namespace, not in a container or with holt up"),
+			"use real or virtual machines")
 	}
 	if _, err := exec.LookPath("drbdsetup"); err != nil {
-		return errors.New("drbdsetup is missing; install the package drbd-utils")
+		return problem.WithNextStep(errors.New("drbdsetup is missing"), "install the package drbd-utils")
 	}
 	version, err := os.ReadFile("/sys/module/drbd/version")
 	if err != nil {
 		text, err := diskimage.Output("modinfo", "-F", "version", "drbd")
 		if err != nil {
-			return errors.New("the kernel has no module drbd; install linux-modules-extra on Ubuntu, or kmod-drbd84 from ELRepo on RHEL")
+			return problem.WithNextStep(errors.New("the kernel has no module drbd"),
+				"install linux-modules-extra on Ubuntu, or kmod-drbd84 from ELRepo on RHEL")
 		}
 		version = []byte(text)
 	}
 	if !bytes.HasPrefix(version, []byte("8.4.")) {
-		return fmt.Errorf("the module drbd has the version %q, and Holt is tested only with 8.4; use the kernel's own module", bytes.TrimSpace(version))
+		return problem.WithNextStep(fmt.Errorf("the module drbd has the version %q, and Holt is tested only with 8.4", bytes.TrimSpace(version)),
+			"use the kernel's own module")
 	}
 	return checkOtherUsers()
 }
@@ -49,12 +53,12 @@ func checkOtherUsers() error {
 	const next = "Holt cannot share DRBD with LINSTOR or Pacemaker; use other machines"
 	handler, _ := os.ReadFile(handlerSetting)
 	if name := filepath.Base(strings.TrimSpace(string(handler))); len(handler) > 0 && name != "drbdadm" && name != HandlerName {
-		return fmt.Errorf("another program has set %s; %s", handlerSetting, next)
+		return problem.WithNextStep(fmt.Errorf("another program has set %s", handlerSetting), next)
 	}
 	devices, err := new(Engine).Status()
 	for minor := range devices {
 		if !isHolts(minor) {
-			return fmt.Errorf("another program uses DRBD devices; %s", next)
+			return problem.WithNextStep(errors.New("another program uses DRBD devices"), next)
 		}
 	}
 	return err
@@ -68,7 +72,8 @@ func (e *Engine) install() error {
 		return nil
 	}
 	if len(e.Handler) > 79 {
-		return fmt.Errorf("DRBD cannot run %s, a path of more than 79 bytes; use a shorter --data-dir", e.Handler)
+		return problem.WithNextStep(fmt.Errorf("DRBD cannot run %s, a path of more than 79 bytes", e.Handler),
+			"use a shorter --data-dir")
 	}
 	if err := Check(); err != nil {
 		return err

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 const (
@@ -26,10 +28,10 @@ const (
 func Check() error {
 	f, err := os.OpenFile(control, os.O_RDWR, 0)
 	if err != nil {
-		return fmt.Errorf("%w; run modprobe loop", err)
+		return problem.WithNextStep(err, "run modprobe loop")
 	}
 	if err := unix.Access(sysBlock, unix.W_OK); err != nil {
-		return errors.Join(fmt.Errorf("%s: %w; loop devices need a writable /sys", sysBlock, err), f.Close())
+		return errors.Join(problem.WithNextStep(fmt.Errorf("%s: %w", sysBlock, err), "loop devices need a writable /sys"), f.Close())
 	}
 	return f.Close()
 }

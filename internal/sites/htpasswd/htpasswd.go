@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -27,7 +28,8 @@ func Parse(file []byte) (entries []Entry, err error) {
 		if notBcrypt == nil && cost <= maxBcryptCost || strings.HasPrefix(hash, "$apr1$") || strings.HasPrefix(hash, "{SHA}") {
 			entries = append(entries, Entry{name, hash})
 		} else if err == nil {
-			err = fmt.Errorf("line %d has no hash of bcrypt up to cost %d, apr1 or SHA; write it with htpasswd -B", i+1, maxBcryptCost)
+			err = problem.WithNextStep(fmt.Errorf("line %d has no hash of bcrypt up to cost %d, apr1 or SHA", i+1, maxBcryptCost),
+				"write it with htpasswd -B")
 		}
 	}
 	return entries, err

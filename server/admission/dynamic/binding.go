@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/protected"
@@ -123,7 +124,7 @@ func (in invocation) String() string {
 }
 
 func (in invocation) deny(a *admission.Attributes, message string, reason metav1.StatusReason) error {
-	message = fmt.Sprintf("%s denied request: %s", in, shorten(message, maxDenial))
+	message = fmt.Sprintf("%s %s: %s", in, problem.TextPolicyDenied, shorten(message, maxDenial))
 	err := apierrors.NewForbidden(a.Kind.GroupResource(), a.Name, errors.New(message))
 	err.ErrStatus.Reason = reason
 	err.ErrStatus.Code = reasonCodes[reason]

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/kinds/expression"
@@ -148,7 +149,8 @@ func (c *call) result(ctx context.Context, t *attempt) error {
 	if text := cmp.Or(status.Message, string(status.Reason)); text != "" {
 		explanation = ": " + shorten(text, maxDenial)
 	}
-	status.Status, status.Message = metav1.StatusFailure, fmt.Sprintf("admission webhook %q denied the request%s", c.hook.spec.Name, explanation)
+	status.Status, status.Message = metav1.StatusFailure, fmt.Sprintf("admission webhook %q %s%s",
+		c.hook.spec.Name, problem.TextWebhookDenied, explanation)
 	return &apierrors.StatusError{ErrStatus: status}
 }
 
@@ -159,7 +161,7 @@ func (c *call) failure(ctx context.Context, t *attempt, err error) error {
 	case errors.Is(err, fairness.ErrBusy):
 		return apierrors.NewTooManyRequests(fmt.Sprintf("too many requests wait for admission webhook %q: try again later", name), 1)
 	case !c.hook.failsOpen() || ctx.Err() != nil:
-		return apierrors.NewInternalError(fmt.Errorf("failed calling webhook %q: %w", name, err))
+		return apierrors.NewInternalError(fmt.Errorf("%s %q: %w", problem.TextWebhookFailed, name, err))
 	}
 	t.cfg.Log.Warn("a webhook failed and is ignored", "webhook", name, "error", err)
 	prefix := "failed-open.validating.webhook.admission.k8s.io/"

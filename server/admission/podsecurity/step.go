@@ -10,6 +10,7 @@ import (
 	"k8s.io/pod-security-admission/policy"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/admission"
 )
 
@@ -59,7 +60,7 @@ func (e *Evaluator) pod(a *admission.Attributes, pod *corev1.Pod) error {
 	}
 	v := e.evaluate(a, p)
 	if r := v.of(p.Enforce, &pod.ObjectMeta, &pod.Spec); !r.Allowed {
-		return a.Forbid(fmt.Errorf("violates PodSecurity %q: %s", p.Enforce.String(), r.ForbiddenDetail()))
+		return a.Forbid(fmt.Errorf("%s %q: %s", problem.TextPodSecurity, p.Enforce.String(), r.ForbiddenDetail()))
 	}
 	v.warn(&pod.ObjectMeta, &pod.Spec)
 	return nil

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/objects/protected"
 	"github.com/holt-project/holt/server/objects/quota"
@@ -106,7 +107,7 @@ func (ac *account) admit(c *reservation) error {
 				continue
 			}
 			if err := quota.Unnamed(pod, limits); err != nil {
-				return fmt.Errorf("failed quota: %s: %w", name, err)
+				return fmt.Errorf("%s: %s: %w", problem.TextQuotaFailed, name, err)
 			}
 		}
 	}
@@ -146,7 +147,7 @@ func (t *usage) admit(name string, c *reservation) error {
 		for _, n := range exceeded {
 			used[n] = t.total(n)
 		}
-		return fmt.Errorf("exceeded quota: %s, requested: %s, used: %s, limited: %s", name,
+		return fmt.Errorf("%s: %s, requested: %s, used: %s, limited: %s", problem.TextQuotaExceeded, name,
 			quota.Show(more, exceeded), quota.Show(used, exceeded), quota.Show(t.spec.Hard, exceeded))
 	}
 	t.reserve(c, more)

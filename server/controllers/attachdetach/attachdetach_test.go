@@ -11,6 +11,7 @@ import (
 
 	"github.com/holt-project/holt/internal/contract/attachment"
 	"github.com/holt-project/holt/internal/contract/fence"
+	"github.com/holt-project/holt/internal/contract/problem"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/nodelifecycle"
 	"github.com/holt-project/holt/server/controllers/podgc"
@@ -36,6 +37,7 @@ func TestAVolumeFollowsItsPod(t *testing.T) {
 
 	w.start("b", "n2")
 	w.wantEvent("b", "FailedAttachVolume", `Waiting for detach for volume "pv-data" Volume is already used by pod(s) a`)
+	w.wantProblem("b", problem.VolumeAttachedElsewhere)
 	ct.EditStatus(w.Cluster, "a", func(p *corev1.Pod) { p.Status.Phase = corev1.PodSucceeded })
 	w.after(time.Hour)
 	w.want("n1") // a ready node keeps a volume until it has unmounted it
@@ -98,6 +100,7 @@ func TestPodsLearnWhyTheirVolumeIsNotAttached(t *testing.T) {
 	w.start("a", "n1")
 	w.after(3 * time.Minute)
 	w.wantEvent("a", "FailedAttachVolume", "timed out waiting for external-attacher of "+driver)
+	w.wantProblem("a", problem.AttacherTimedOut)
 	ct.EditStatus(w.Cluster, attachment.Name(source, "n1"), func(a *storagev1.VolumeAttachment) {
 		a.Status.AttachError = &storagev1.VolumeError{Message: "no free slot"}
 	})

@@ -9,6 +9,7 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/controllers/volumeevents"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -27,14 +28,14 @@ func (p *volumePlan) reportProgress(a *storagev1.VolumeAttachment, users []user)
 	for _, u := range users {
 		switch {
 		case a.Status.Attached:
-			p.tell(u, corev1.EventTypeNormal, "SuccessfulAttachVolume", "AttachVolume.Attach succeeded", "")
+			p.tell(u, corev1.EventTypeNormal, "SuccessfulAttachVolume", "AttachVolume.Attach succeeded", "", "")
 		case a.Status.AttachError != nil:
-			p.warn(u, "AttachVolume.Attach failed", ": "+a.Status.AttachError.Message)
+			p.warn(u, "AttachVolume.Attach failed", ": "+a.Status.AttachError.Message, "")
 		case p.now.Before(overdue):
 			p.At(overdue)
 		default:
 			p.warn(u, "AttachVolume.Attach failed", fmt.Sprintf(": timed out waiting for external-attacher of %s CSI driver to attach volume %s",
-				a.Spec.Attacher, u.volume.Spec.CSI.VolumeHandle))
+				a.Spec.Attacher, u.volume.Spec.CSI.VolumeHandle), problem.AttacherTimedOut)
 		}
 	}
 }
@@ -47,7 +48,7 @@ func (p *volumePlan) reportWaiting(waiting, holding []user) {
 		if byNamespace[namespace] == "" {
 			byNamespace[namespace] = usedBy(holding, namespace)
 		}
-		p.warn(u, "Waiting for detach", byNamespace[namespace])
+		p.warn(u, "Waiting for detach", byNamespace[namespace], problem.VolumeAttachedElsewhere)
 	}
 }
 
@@ -76,15 +77,15 @@ func usedBy(users []user, namespace string) string {
 	return "Volume is already used by " + strings.Join(parts, " and ")
 }
 
-func (p *volumePlan) warn(u user, what, detail string) {
-	p.tell(u, corev1.EventTypeWarning, "FailedAttachVolume", what, detail)
+func (p *volumePlan) warn(u user, what, detail string, cause problem.Reason) {
+	p.tell(u, corev1.EventTypeWarning, "FailedAttachVolume", what, detail, cause)
 }
 
 // tell notes an Event once. A pod that has started gets no Event, or it would get the Event again whenever the old one expires.
-func (p *volumePlan) tell(u user, kind, reason, what, detail string) {
+func (p *volumePlan) tell(u user, kind, reason, what, detail string, cause problem.Reason) {
 	if u.pod.Status.Phase == corev1.PodPending {
 		volumeevents.Tell(p.view, &p.Plan, name, volumeevents.Note{Resource: "pods", About: u.pod, Event: controllers.Event{
-			Type: kind, Reason: reason, Message: fmt.Sprintf("%s for volume %q %s", what, u.volume.Name, detail)}})
+			Type: kind, Reason: reason, Message: fmt.Sprintf("%s for volume %q %s", what, u.volume.Name, detail), Problem: cause}})
 	}
 }
 

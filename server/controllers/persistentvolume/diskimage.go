@@ -47,7 +47,7 @@ func (p provisioner) order(room *volumeutil.Room, c *corev1.PersistentVolumeClai
 		}
 	}
 	if err != nil {
-		p.refuse(c, err.Error())
+		p.reportFailure(c, err)
 		p.plan.At(p.now.Add(nodePause)) // no watch covers offers and data sources
 		return nil, ""
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/controllers"
 	ct "github.com/holt-project/holt/server/controllers/controllertest"
 	"github.com/holt-project/holt/server/controllers/persistentvolume"
@@ -406,5 +407,28 @@ func TestTheCostOfAClaimAmongManyNodes(t *testing.T) {
 	many := planCost(t, 20, later, "")
 	if many > 2*few {
 		t.Errorf("a claim that waits for its pod reads all nodes: %v allocations instead of %v", many, few)
+	}
+}
+
+func TestObstaclesHaveAProblemReason(t *testing.T) {
+	shared := func(c *claim) { c.Spec.AccessModes[0] = corev1.ReadWriteMany }
+	for _, test := range []struct {
+		want   problem.Reason
+		class  *storagev1.StorageClass
+		change func(*claim)
+	}{
+		{problem.AccessModeUnsupported, localClass("k"), shared},
+		{problem.AccessModeUnsupported, imageClass("k"), shared},
+		{problem.NoNodeForVolume, imageClass("k", "copies", "2"), func(*claim) {}},
+	} {
+		f := imageFixture(t, "a")
+		f.Create(test.class, newClaim("c", "1Gi", ofClass("k"), test.change))
+		c := ct.Get[*claim](f.Cluster, "c").DeepCopy()
+		if test.want == problem.AccessModeUnsupported {
+			selected("a")(c)
+		}
+		if e := persistentvolume.Obstacle(f.Store.View(), c, f.Now); e.Problem != test.want {
+			t.Errorf("got %+v, want the problem %s", e, test.want)
+		}
 	}
 }

@@ -101,7 +101,7 @@ func TestAFolderGrows(t *testing.T) {
 func TestWhatAFolderCannotBe(t *testing.T) {
 	block := corev1.PersistentVolumeBlock
 	for want, change := range map[string]func(*claim){
-		"a folder of one node cannot be shared by several": func(c *claim) {
+		"a local volume is a directory on one node and cannot be shared": func(c *claim) {
 			c.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany}
 		},
 		"a folder is no block device":        func(c *claim) { c.Spec.VolumeMode = &block },

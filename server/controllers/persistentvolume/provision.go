@@ -1,6 +1,7 @@
 package persistentvolume
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
@@ -73,8 +75,8 @@ func (p provisioner) askProvisioner(c *corev1.PersistentVolumeClaim, driver stri
 
 // provisionFolder makes the volume whose folder the selected node will make.
 func (p provisioner) provisionFolder(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) {
-	if why := unservable(c, class); why != "" {
-		p.refuse(c, why)
+	if err := unservable(c, class); err != nil {
+		p.reportFailure(c, err)
 		return
 	}
 	selected := c.Annotations[volumeutil.SelectedNode]
@@ -111,25 +113,27 @@ func (p provisioner) reselect(c *corev1.PersistentVolumeClaim, why string) {
 		fmt.Sprintf("node %q %s; another one is selected", c.Annotations[volumeutil.SelectedNode], why))
 }
 
-// unservable says what the claim or its class asks for that a folder is not, or nothing.
-func unservable(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) string {
+// unservable says what the claim or its class asks for that a directory cannot provide, or returns nil.
+func unservable(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) error {
 	switch {
 	case c.Annotations[volumeutil.SelectedNode] == "":
-		return fmt.Sprintf("class %q binds at once, before a node is known to make the folder on: make one with volumeBindingMode WaitForFirstConsumer", class.Name)
+		return fmt.Errorf("class %q binds at once, before a node is known to make the folder on: make one with volumeBindingMode WaitForFirstConsumer", class.Name)
 	case !volumeutil.SingleWriter(c):
-		return "a folder of one node cannot be shared by several: of the access modes only ReadWriteOnce and ReadWriteOncePod are possible"
+		return problem.Errorf(problem.AccessModeUnsupported,
+			"a local volume is a directory on one node and cannot be shared, so it supports only ReadWriteOnce and ReadWriteOncePod")
 	case c.Spec.VolumeMode != nil && *c.Spec.VolumeMode == corev1.PersistentVolumeBlock:
-		return "a folder is no block device: volumeMode Block is not possible"
+		return errors.New("a folder is no block device: volumeMode Block is not possible")
 	case c.Spec.Selector != nil:
-		return "claim Selector is not supported"
+		return errors.New("claim Selector is not supported")
 	case c.Spec.DataSource != nil || c.Spec.DataSourceRef != nil:
-		return "a folder begins empty: a data source is not supported"
+		return errors.New("a folder begins empty: a data source is not supported")
 	case len(class.Parameters) > 0:
-		return fmt.Sprintf("class %q has parameters, and provisioner %s knows none", class.Name, localvolume.Provisioner)
+		return fmt.Errorf("class %q has parameters, and provisioner %s knows none", class.Name, localvolume.Provisioner)
 	case len(class.MountOptions) > 0:
-		return fmt.Sprintf("Mount options are not supported by the provisioner but StorageClass %q has mount options %v", class.Name, class.MountOptions)
+		//lint:ignore ST1005 Kubernetes defines this message.
+		return fmt.Errorf("Mount options are not supported by the provisioner but StorageClass %q has mount options %v", class.Name, class.MountOptions)
 	}
-	return ""
+	return nil
 }
 
 // folderFor is the volume for the claim on the node.

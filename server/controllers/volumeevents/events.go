@@ -22,6 +22,7 @@ func Tell(v fsm.View, p *controllers.Plan, source string, n Note) {
 		namespace = metav1.NamespaceDefault
 	}
 	if _, told := v.Get(fsm.Key{Resource: "events", Namespace: namespace, Name: n.Name(source, n.About)}); !told {
-		p.Record(n.Resource, n.About, n.Type, n.Reason, n.Message)
+		change := controllers.Change{Verb: controllers.Record, Resource: n.Resource, Object: n.About, Event: n.Event}
+		p.Changes = append(p.Changes, change)
 	}
 }

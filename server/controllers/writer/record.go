@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/kinds"
 )
@@ -37,6 +38,7 @@ func (w *Writer) record(ctx context.Context, source string, changes []controller
 			events[key] = e
 			order = append(order, key)
 		}
+		problem.Annotate(e, ch.Event.Problem)
 		e.Count++
 		e.LastTimestamp = now
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 const (
@@ -38,7 +39,8 @@ type Order struct {
 func OrderOf(v fsm.View, c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (o *Order, err error) {
 	switch {
 	case !SingleWriter(c):
-		return nil, errors.New("a disk image is open on one node at a time: of the access modes only ReadWriteOnce and ReadWriteOncePod are possible")
+		return nil, problem.Errorf(problem.AccessModeUnsupported,
+			"a disk image is open on one node at a time, so it supports only ReadWriteOnce and ReadWriteOncePod")
 	case c.Spec.Selector != nil:
 		return nil, errors.New("claim Selector is not supported")
 	case ptr.Deref(c.Spec.VolumeAttributesClassName, "") != "":
@@ -179,7 +181,7 @@ func (o *Order) Roomiest(r *Room) (best *corev1.Node, err error) {
 	for _, why := range slices.Sorted(maps.Keys(refusing))[:min(len(refusing), maxReasons)] {
 		text += fmt.Sprintf(". Node %s %s", refusing[why], why)
 	}
-	return nil, errors.New(text)
+	return nil, problem.Wrap(problem.NoNodeForVolume, errors.New(text))
 }
 
 // maxReasons bounds the length of an Event.
