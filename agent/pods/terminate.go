@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 	"github.com/holt-project/holt/agent/shim/client"
 	"github.com/holt-project/holt/agent/volume"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
@@ -409,7 +410,8 @@ func (t *terminator) unpublish(ctx context.Context) error {
 	err := t.volumes.Unpublish(ctx)
 	t.unpublished = err == nil
 	if err != nil && ctx.Err() == nil {
-		t.state.event("volumes", corev1.EventTypeWarning, "FailedUnmount", "The pod stays until its volumes are unmounted: "+err.Error())
+		message := "The pod stays until its volumes are unmounted: " + err.Error()
+		t.state.problemEvent("volumes", corev1.EventTypeWarning, "FailedUnmount", message, problem.Of(err))
 	}
 	return err
 }
