@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // Controller is one control loop.
@@ -116,6 +117,8 @@ const (
 // Event is the content of a Kubernetes Event about an object.
 type Event struct {
 	Type, Reason, Message string
+	// Problem, if set, tells holt why what kind of problem the Event reports.
+	Problem problem.Reason
 }
 
 // Create plans to create obj.
@@ -150,7 +153,7 @@ func (p *Plan) Report(resource string, obj fsm.Value, eventType, reason, message
 // Record plans an Event about obj.
 func (p *Plan) Record(resource string, obj fsm.Value, eventType, reason, message string) {
 	p.Changes = append(p.Changes, Change{Verb: Record, Resource: resource, Object: obj,
-		Event: Event{eventType, reason, message}})
+		Event: Event{Type: eventType, Reason: reason, Message: message}})
 }
 
 // At schedules another plan at t, unless an earlier one is already scheduled.

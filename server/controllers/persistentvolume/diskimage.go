@@ -50,7 +50,7 @@ func (p provisioner) order(room *volumeutil.Room, c *corev1.PersistentVolumeClai
 		}
 	}
 	if err != nil {
-		p.reportFailure(c, err.Error())
+		p.reportFailure(c, err)
 		p.plan.At(p.now.Add(retryInterval)) // no watch covers offers and data sources
 		return nil, ""
 	}

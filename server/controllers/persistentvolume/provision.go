@@ -1,6 +1,7 @@
 package persistentvolume
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/copies"
 	"github.com/holt-project/holt/internal/contract/localvolume"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/contract/selectednode"
 	"github.com/holt-project/holt/server/controllers"
 	"github.com/holt-project/holt/server/objects/volumeutil"
@@ -40,13 +42,13 @@ func (p provisioner) provision(c *corev1.PersistentVolumeClaim, className string
 	switch {
 	case c.DeletionTimestamp != nil:
 	case class == nil:
-		p.reportFailure(c, fmt.Sprintf("storageclass.storage.k8s.io %q not found", className))
+		p.reportFailure(c, fmt.Errorf("storageclass.storage.k8s.io %q not found", className))
 	case class.Provisioner == localvolume.Provisioner:
 		p.provisionDirectory(c, class)
 	case class.Provisioner == copies.Driver:
 		p.provisionImage(c, class)
 	case strings.HasPrefix(class.Provisioner, "kubernetes.io/"):
-		p.reportFailure(c, "no volume plugin matched name: "+class.Provisioner)
+		p.reportFailure(c, fmt.Errorf("no volume plugin matched name: %s", class.Provisioner))
 	case p.askProvisioner(c, class.Provisioner):
 		return true
 	default:
@@ -55,10 +57,6 @@ func (p provisioner) provision(c *corev1.PersistentVolumeClaim, className string
 			"is running and correctly registered.", class.Provisioner))
 	}
 	return false
-}
-
-func (p provisioner) reportFailure(c *corev1.PersistentVolumeClaim, why string) {
-	p.events.recordOnClaim(c, corev1.EventTypeWarning, "ProvisioningFailed", why)
 }
 
 // askProvisioner annotates the claim with its external provisioner, and reports whether the annotation was missing.
@@ -75,8 +73,8 @@ func (p provisioner) askProvisioner(c *corev1.PersistentVolumeClaim, driver stri
 
 // provisionDirectory creates a local volume. The selected node creates the directory itself.
 func (p provisioner) provisionDirectory(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) {
-	if why := unsupported(c, class); why != "" {
-		p.reportFailure(c, why)
+	if err := unsupported(c, class); err != nil {
+		p.reportFailure(c, err)
 		return
 	}
 	selected := c.Annotations[selectednode.Annotation]
@@ -87,7 +85,7 @@ func (p provisioner) provisionDirectory(c *corev1.PersistentVolumeClaim, class *
 	}
 	node, ok := o.Value.(*corev1.Node)
 	if !ok || node.Annotations[localvolume.PathAnnotation] == "" {
-		p.reportFailure(c, fmt.Sprintf("node %q has not reported its directory for local volumes: the annotation %s is missing", selected, localvolume.PathAnnotation))
+		p.reportFailure(c, fmt.Errorf("node %q has not reported its directory for local volumes: the annotation %s is missing", selected, localvolume.PathAnnotation))
 		p.plan.At(p.now.Add(retryInterval))
 		return
 	}
@@ -96,7 +94,7 @@ func (p provisioner) provisionDirectory(c *corev1.PersistentVolumeClaim, class *
 
 func (p provisioner) create(c *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) {
 	if volumeutil.Volume(p.view, pv.Name) != nil {
-		p.reportFailure(c, fmt.Sprintf("volume %q already exists and does not match the claim", pv.Name))
+		p.reportFailure(c, fmt.Errorf("volume %q already exists and does not match the claim", pv.Name))
 		return
 	}
 	p.plan.Create(volumeutil.Volumes, pv)
@@ -113,25 +111,27 @@ func (p provisioner) reselect(c *corev1.PersistentVolumeClaim, why string) {
 		fmt.Sprintf("node %q %s; the scheduler will choose another node", c.Annotations[selectednode.Annotation], why))
 }
 
-// unsupported explains why a local directory cannot satisfy the claim or its class, or returns "".
-func unsupported(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) string {
+// unsupported explains why a local directory cannot satisfy the claim or its class, or returns nil.
+func unsupported(c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) error {
 	switch {
 	case c.Annotations[selectednode.Annotation] == "":
-		return fmt.Sprintf("class %q binds immediately, but a local directory needs a node first: use a class with volumeBindingMode WaitForFirstConsumer", class.Name)
+		return fmt.Errorf("class %q binds immediately, but a local directory needs a node first: use a class with volumeBindingMode WaitForFirstConsumer", class.Name)
 	case !volumeutil.SingleWriter(c):
-		return "a folder of one node cannot be shared by several: of the access modes only ReadWriteOnce and ReadWriteOncePod are possible"
+		return problem.Errorf(problem.AccessModeUnsupported,
+			"a local volume is a directory on one node and cannot be shared, so it supports only ReadWriteOnce and ReadWriteOncePod")
 	case c.Spec.VolumeMode != nil && *c.Spec.VolumeMode == corev1.PersistentVolumeBlock:
-		return "a local directory is not a block device: volumeMode Block is not supported"
+		return errors.New("a local directory is not a block device: volumeMode Block is not supported")
 	case c.Spec.Selector != nil:
-		return "claim Selector is not supported"
+		return errors.New("claim Selector is not supported")
 	case c.Spec.DataSource != nil || c.Spec.DataSourceRef != nil:
-		return "a local directory always starts empty: a data source is not supported"
+		return errors.New("a local directory always starts empty: a data source is not supported")
 	case len(class.Parameters) > 0:
-		return fmt.Sprintf("class %q has parameters, but provisioner %s does not support any", class.Name, localvolume.Provisioner)
+		return fmt.Errorf("class %q has parameters, but provisioner %s does not support any", class.Name, localvolume.Provisioner)
 	case len(class.MountOptions) > 0:
-		return fmt.Sprintf("Mount options are not supported by the provisioner but StorageClass %q has mount options %v", class.Name, class.MountOptions)
+		//lint:ignore ST1005 Kubernetes defines this message.
+		return fmt.Errorf("Mount options are not supported by the provisioner but StorageClass %q has mount options %v", class.Name, class.MountOptions)
 	}
-	return ""
+	return nil
 }
 
 // localVolumeFor returns the local volume for the claim on the node.

@@ -79,7 +79,7 @@ func (p provisioner) createRecord(room *volumeutil.Room, free *mirrorPorts, c *c
 	if spec.Mirror != nil {
 		spec.Mirror.Port = free.take()
 		if spec.Mirror.Port > ports.LastMirror {
-			p.reportFailure(c, fmt.Sprintf("all ports from %d to %d are in use by replicated volumes; delete one of those volumes", ports.FirstMirror, ports.LastMirror))
+			p.reportFailure(c, fmt.Errorf("all ports from %d to %d are in use by replicated volumes; delete one of those volumes", ports.FirstMirror, ports.LastMirror))
 			p.plan.At(p.now.Add(retryInterval))
 			return
 		}
