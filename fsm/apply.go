@@ -8,11 +8,11 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// Apply carries out the command in data, which is the log entry at index. It returns one Result for each op, or a single
-// Result for a command of a restore. An error means that the entry cannot be read: the log is corrupt, and the process must
-// end.
+// Apply executes the command in data, which is the log entry at index. It returns one Result for each op, or a single
+// Result for a Stage or a Replace. An error means that the entry cannot be decoded: the log is corrupt, and the process
+// must exit.
 func (s *Store) Apply(index uint64, data []byte) ([]Result, error) {
-	if restores(data) {
+	if isRestoreCommand(data) {
 		return s.applyRestore(index, data)
 	}
 	c, err := DecodeCommand(data)
@@ -22,6 +22,7 @@ func (s *Store) Apply(index uint64, data []byte) ([]Result, error) {
 	if seededbugs.On(seededbugs.MapOrder) {
 		c.Ops = shuffled(c.Ops)
 	}
+
 	t := s.state.Load().txn(s.schema, s.cache, index)
 	t.known = s.known
 	results := make([]Result, len(c.Ops))
@@ -38,19 +39,20 @@ func (s *Store) Apply(index uint64, data []byte) ([]Result, error) {
 	} else if n > 1 && seededbugs.On(seededbugs.DuplicateEvent) {
 		events = append(events, events[n-1])
 	}
+
 	next, forgotten := t.commit()
 	s.publish(next, events, t.recorded, forgotten)
 	for i, r := range results {
 		if r.Earlier != nil {
-			results[i].Object = s.recall(*r.Earlier)
+			results[i].Object = s.objectAfter(*r.Earlier)
 		}
 	}
 	return results, nil
 }
 
-// apply carries out one op, unless its request is decided already. The event is nil if nothing changed.
+// apply executes one op, unless its request already has an outcome. The event is nil if nothing changed.
 func (t *txn) apply(op Op) (Result, *Event) {
-	if r, decided := t.earlier(op); decided {
+	if r, decided := t.earlierResult(op); decided {
 		return r, nil
 	}
 	r, ev := t.change(op)
@@ -58,21 +60,23 @@ func (t *txn) apply(op Op) (Result, *Event) {
 	return r, ev
 }
 
+// change checks the op's preconditions and, if they hold, changes the object.
 func (t *txn) change(op Op) (Result, *Event) {
 	old, exists := t.objects.Get(op.Key())
-	if r, failed := precondition(op, old, exists); failed {
+	if r, failed := checkPreconditions(op, old, exists); failed {
 		return r, nil
 	}
 	switch op.Verb {
 	case Create, Update:
 		if exists && bytes.Equal(old.Raw, op.Raw) {
-			return Result{Object: old}, nil // like Kubernetes: an update that changes nothing is no change
+			return Result{Object: old}, nil // as in Kubernetes, an update that changes nothing keeps its revision
 		}
 		o, err := t.object(op.Key(), op.Raw, t.revision+1)
 		if err != nil {
 			return Result{Err: err}, nil
 		}
-		if grown := o.footprint() - old.footprint(); grown > 0 && !t.schema.fits(t.size+grown, o) {
+		growth := o.footprint() - old.footprint()
+		if growth > 0 && !t.schema.fits(t.size+growth, o) {
 			return Result{Err: ErrFull}, nil
 		}
 		if seededbugs.On(seededbugs.DoubleApply) && op.Verb == Update && op.IfRevision == 0 {
@@ -80,11 +84,11 @@ func (t *txn) change(op Op) (Result, *Event) {
 		}
 		t.revision++
 		t.put(old, o)
-		return Result{Object: o}, changed(old, o)
+		return Result{Object: o}, changeEvent(old, o)
 	case Delete:
 		return t.delete(op, old)
 	default:
-		return Result{}, nil // Void: that it is recorded is all
+		return Result{}, nil // a Void op has no effect besides its recorded outcome
 	}
 }
 
@@ -102,15 +106,15 @@ func (t *txn) delete(op Op, old *Object) (Result, *Event) {
 	return Result{Object: last}, &Event{Type: Deleted, Object: last, Prev: old}
 }
 
-func changed(old, o *Object) *Event {
+func changeEvent(old, o *Object) *Event {
 	if old == nil {
 		return &Event{Type: Added, Object: o}
 	}
 	return &Event{Type: Modified, Object: o, Prev: old}
 }
 
-// precondition returns the failed Result and true if the op cannot be applied to the stored object.
-func precondition(op Op, old *Object, exists bool) (Result, bool) {
+// checkPreconditions returns the failed Result and true if the op cannot be applied to the stored object.
+func checkPreconditions(op Op, old *Object, exists bool) (Result, bool) {
 	switch {
 	case op.Verb == Void && op.Request.ID != (RequestID{}):
 		return Result{}, false
@@ -129,7 +133,7 @@ func precondition(op Op, old *Object, exists bool) (Result, bool) {
 	return Result{}, false
 }
 
-// shuffled returns ops in the order of a map, which is seededbugs.MapOrder.
+// shuffled returns ops in a map's random iteration order. It implements the seeded bug MapOrder.
 func shuffled(ops []Op) []Op {
 	set := map[int]Op{}
 	for i, op := range ops {

@@ -8,7 +8,7 @@ import (
 // Contents summarizes a snapshot.
 type Contents struct {
 	Revision uint64 `json:"revision"`
-	// Index is the position in the log up to which the state had applied.
+	// Index is the last log entry that had been applied to the state.
 	Index   uint64 `json:"index"`
 	Objects int    `json:"objects"`
 	Digest  string `json:"digest"`
@@ -25,7 +25,7 @@ type Usage struct {
 
 func (c *Contents) count(resource string, raw []byte) {
 	u := c.Usage[resource]
-	c.Usage[resource] = Usage{u.Objects + 1, u.Bytes + int64(len(raw))}
+	c.Usage[resource] = Usage{Objects: u.Objects + 1, Bytes: u.Bytes + int64(len(raw))}
 }
 
 // ReadContents reads a whole snapshot and verifies it, without knowing its kinds. It keeps one object at a time in
@@ -34,7 +34,7 @@ func ReadContents(r io.Reader) (Contents, error) {
 	return readContents(r, func(uint64, snapshotRecord) error { return nil })
 }
 
-// readContents passes each object to visit, with the snapshot's revision.
+// readContents is like ReadContents, but also passes each object to visit, along with the snapshot's revision.
 func readContents(r io.Reader, visit func(uint64, snapshotRecord) error) (Contents, error) {
 	c := Contents{Usage: map[string]Usage{}}
 	s, err := scanSnapshot(r, func(items *itemReader, h snapshotHeader) (*state, error) {
@@ -47,7 +47,7 @@ func readContents(r io.Reader, visit func(uint64, snapshotRecord) error) (Conten
 			if err := items.next(&rec, "object"); err != nil {
 				return nil, err
 			}
-			s.sum.toggleObject(&Object{Key: Key{rec.Resource, rec.Namespace, rec.Name}, Revision: rec.Revision, Raw: rec.Raw})
+			s.sum.toggleObject(&Object{Key: rec.key(), Revision: rec.Revision, Raw: rec.Raw})
 			c.count(rec.Resource, rec.Raw)
 			if err := visit(h.Revision, rec); err != nil {
 				return nil, err
@@ -61,7 +61,7 @@ func readContents(r io.Reader, visit func(uint64, snapshotRecord) error) (Conten
 			s.sum.toggleOutcome(o.outcome())
 		}
 		if h.Staged != nil {
-			return nil, fmt.Errorf("%w: another one is staged in it", ErrBadSnapshot)
+			return nil, fmt.Errorf("%w: it contains a staged restore", ErrBadSnapshot)
 		}
 		return s, nil
 	})
@@ -72,8 +72,8 @@ func readContents(r io.Reader, visit func(uint64, snapshotRecord) error) (Conten
 	return c, nil
 }
 
-// StagedContents reads the staged snapshot. Of staged objects it returns no Index and no Digest. It fails with
-// ErrNotStaged if nothing is staged.
+// StagedContents summarizes the staged snapshot. If the snapshot is staged as objects, Index and Digest are left empty. It
+// fails with ErrNotStaged if nothing is staged.
 func (v View) StagedContents() (Contents, error) {
 	if v.s.staged == nil {
 		return Contents{}, ErrNotStaged

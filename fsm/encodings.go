@@ -5,16 +5,16 @@ import (
 	"sync/atomic"
 )
 
-// DefaultEncodingBytes bounds the cached encodings of a store that is not given another bound.
+// DefaultEncodingBytes is the default limit on the memory of a store's cached encodings.
 const DefaultEncodingBytes = 128 << 20
 
 // encoded is the cached encoding of one object, if it has one.
 type encoded struct {
-	cache *encodingCache // nil: nothing is kept (an object that no store shows)
-	kept  atomic.Pointer[encoding]
+	cache  *encodingCache // nil for an object that belongs to no store; nothing is cached then
+	cached atomic.Pointer[encoding]
 }
 
-// encoding is bytes that many readers share.
+// encoding holds the encoded bytes of one object, which many readers share.
 type encoding struct {
 	owner *encoded
 
@@ -22,20 +22,20 @@ type encoding struct {
 	data []byte // set by once, as is err
 	err  error
 
-	used atomic.Bool // since the cache last looked
-	slot int         // the place in the cache's ring; guarded by the cache's mu
+	used atomic.Bool // whether it was read since the cache last checked
+	slot int         // the position in the cache's ring; guarded by the cache's mu
 }
 
-// of returns encode(v), from the cache if possible. A cache hit takes no lock.
-func (c *encoded) of(v Value, encode func(Value) ([]byte, error)) ([]byte, error) {
+// get returns encode(v), from the cache if possible. A cache hit takes no lock.
+func (c *encoded) get(v Value, encode func(Value) ([]byte, error)) ([]byte, error) {
 	if c.cache == nil {
 		return encode(v)
 	}
-	e := c.kept.Load()
+	e := c.cached.Load()
 	if e == nil {
-		c.kept.CompareAndSwap(nil, &encoding{owner: c})
-		e = c.kept.Load()
-		if e == nil { // dropped at once
+		c.cached.CompareAndSwap(nil, &encoding{owner: c})
+		e = c.cached.Load()
+		if e == nil { // the cache has already dropped it
 			return encode(v)
 		}
 	}
@@ -43,7 +43,7 @@ func (c *encoded) of(v Value, encode func(Value) ([]byte, error)) ([]byte, error
 		e.data, e.err = encode(v)
 		c.cache.add(e)
 	})
-	if !e.used.Load() { // many readers share the line: it is written only to change it
+	if !e.used.Load() { // avoid a needless write to a cache line that many readers share
 		e.used.Store(true)
 	}
 	return e.data, e.err
@@ -65,20 +65,22 @@ type encodingCache struct {
 	size int64
 }
 
-// add counts a new encoding, unless it was forgotten already, and drops others until there is room for it.
+// add accounts for a new encoding, unless it was already forgotten, and drops others until the cache is within its limit.
 func (c *encodingCache) add(e *encoding) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e.owner.kept.Load() != e {
+	if e.owner.cached.Load() != e {
 		return
 	}
 	e.slot = len(c.ring)
 	c.ring = append(c.ring, e)
 	c.size += e.size()
-	e.used.Store(true) // not to be the first that goes
+	e.used.Store(true) // so that it is not the first to be dropped
 	for c.size > c.max && len(c.ring) > 0 {
 		c.hand %= len(c.ring)
-		if old := c.ring[c.hand]; old.used.CompareAndSwap(true, false) {
+		old := c.ring[c.hand]
+		wasUsed := old.used.CompareAndSwap(true, false)
+		if wasUsed {
 			c.hand++
 		} else {
 			c.drop(old)
@@ -86,19 +88,21 @@ func (c *encodingCache) add(e *encoding) {
 	}
 }
 
-// drop takes e out of the ring and away from its object. The caller holds mu.
+// drop removes e from the ring and from its object. The ring's last entry takes over its slot. The caller holds mu.
 func (c *encodingCache) drop(e *encoding) {
 	end := len(c.ring) - 1
-	c.ring[e.slot], c.ring[end].slot = c.ring[end], e.slot
+	moved := c.ring[end]
+	moved.slot = e.slot
+	c.ring[e.slot] = moved
 	c.ring[end] = nil
 	c.ring = c.ring[:end]
 	c.size -= e.size()
-	e.owner.kept.Store(nil)
+	e.owner.cached.Store(nil)
 }
 
 // forget drops the encoding of an object that new readers can no longer get from the store.
 func (c *encodingCache) forget(o *Object) {
-	e := o.encoded.kept.Load()
+	e := o.encoded.cached.Load()
 	if e == nil || o.encoded.cache != c { // a fork shares objects whose encodings are in its origin's cache
 		return
 	}
@@ -107,22 +111,24 @@ func (c *encodingCache) forget(o *Object) {
 	if e.slot < len(c.ring) && c.ring[e.slot] == e {
 		c.drop(e)
 	} else {
-		o.encoded.kept.CompareAndSwap(e, nil) // it is being made: add finds it gone
+		o.encoded.cached.CompareAndSwap(e, nil) // it is still being encoded, and add will see that it is gone
 	}
 }
 
-// dropUnused drops the encodings without a use since the cache last looked.
+// dropUnused drops the encodings that have not been read since the cache last checked.
 func (c *encodingCache) dropUnused() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := len(c.ring) - 1; i >= 0; i-- {
-		if e := c.ring[i]; !e.used.Swap(false) {
+		e := c.ring[i]
+		wasUsed := e.used.Swap(false)
+		if !wasUsed {
 			c.drop(e)
 		}
 	}
 }
 
-// reset drops everything, when a snapshot takes the place of all objects.
+// reset drops all encodings. It is called when a snapshot replaces all objects.
 func (c *encodingCache) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

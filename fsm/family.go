@@ -22,10 +22,11 @@ func isFamily(resource string) bool {
 	return resource != "" && resource[len(resource)-1] == familySeparator
 }
 
-// listFamily yields the objects of one member after the other.
+// listFamily yields the objects of all resources in a family, one resource after another.
 func (v View) listFamily(family, namespace string) iter.Seq[*Object] {
 	return func(yield func(*Object) bool) {
-		for from := family; ; {
+		from := family
+		for {
 			first, ok := firstOf(v.s.objects.From([]byte(from)))
 			if !ok || Family(first.Resource) != family {
 				return
@@ -35,7 +36,7 @@ func (v View) listFamily(family, namespace string) iter.Seq[*Object] {
 					return
 				}
 			}
-			from = first.Resource + "\x01" // above all keys of this member
+			from = first.Resource + "\x01" // sorts after all keys of this resource
 		}
 	}
 }

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// indexPrefix holds the value's length, because a value may contain any byte. scope is the resource, or empty for a
-// shared index.
+// indexPrefix returns the common prefix of the index entries for one value. It includes the value's length, because a value
+// may contain any byte. scope is the resource, or empty for a shared index.
 func indexPrefix(scope, index, value string) string {
 	var length [4]byte
 	binary.BigEndian.PutUint32(length[:], uint32(len(value)))
 	return scope + "\x00" + index + "\x00" + string(length[:]) + value
 }
 
-// reindex replaces the entries of old with those of o. Either may be nil.
+// reindex replaces the index entries of old with those of o. Either may be nil.
 func (t *txn) reindex(old, o *Object) {
 	keys := t.schema.indexKeys(o)
 	for _, key := range t.schema.indexKeys(old) {
@@ -26,7 +26,7 @@ func (t *txn) reindex(old, o *Object) {
 	}
 }
 
-// indexKeys returns the sorted keys of an object's entries, or none for nil.
+// indexKeys returns the sorted keys of an object's index entries, or nothing if o is nil.
 func (s *Schema) indexKeys(o *Object) (keys []string) {
 	if o == nil {
 		return nil

@@ -55,9 +55,9 @@ func (o *Object) footprint() int64 {
 	return objectOverhead + footprintFactor*int64(len(o.Raw))
 }
 
-// Encoded returns the result of encode for the object; every call must pass the same function. encode is called once for each
-// revision while the store caches the bytes. A full cache drops the encodings without a recent use. The bytes serve every get,
-// list and watch and must not be changed.
+// Encoded returns the result of encode for the object. Every call must pass the same function, because the store caches the
+// bytes and calls encode only on a cache miss. A full cache drops the encodings that have not been used recently. Every
+// get, list and watch shares the bytes, so they must not be modified.
 func (o *Object) Encoded(encode func(Value) ([]byte, error)) ([]byte, error) {
-	return o.encoded.of(o.Value, encode)
+	return o.encoded.get(o.Value, encode)
 }

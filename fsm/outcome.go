@@ -10,22 +10,22 @@ import (
 // MaxOutcomes is how many requests a store remembers. It is a constant because all servers must forget the same ones.
 const MaxOutcomes = 16384
 
-// RequestID names one request of a client, however often it is sent from server to server. It is random.
+// RequestID is a random ID for one client request. It stays the same however often the request is forwarded or retried.
 type RequestID [16]byte
 
 // requestIDHead is the CBOR head of a byte string of 16 bytes.
 const requestIDHead = 0x50
 
-// UnmarshalCBOR takes exactly 16 bytes: the library would fill up or cut off others.
+// UnmarshalCBOR accepts exactly 16 bytes. The library would pad or truncate a string of any other length.
 func (id *RequestID) UnmarshalCBOR(data []byte) error {
 	if len(data) != 1+len(id) || data[0] != requestIDHead {
-		return errors.New("a request ID is a string of 16 bytes")
+		return errors.New("a request ID must be a string of 16 bytes")
 	}
 	copy(id[:], data[1:])
 	return nil
 }
 
-// Request identifies the client's request that an op carries out.
+// Request identifies the client's request that an op belongs to.
 type Request struct {
 	ID RequestID `cbor:"1,keyasint"`
 	// Since is a log index from before the request was first proposed. If outcomes after this index have been forgotten, the
@@ -46,43 +46,45 @@ type Outcome struct {
 
 // outcomes holds the outcomes of the latest requests, for one immutable version of the state.
 type outcomes struct {
-	recent    []Outcome // in order of Index; append-only storage that versions share
-	forgotten uint64    // Index of the newest that is no longer in recent
+	recent    []Outcome // ordered by Index; the array is append-only and shared between versions
+	forgotten uint64    // the Index of the newest outcome that was dropped from recent
 }
 
 // add returns a new version with more appended, and the oldest outcomes that it dropped to stay within MaxOutcomes.
-func (o outcomes) add(more []Outcome) (next outcomes, gone []Outcome) {
+func (o outcomes) add(more []Outcome) (next outcomes, dropped []Outcome) {
 	next = o
 	next.recent = append(next.recent, more...)
 	if n := len(next.recent) - MaxOutcomes; n > 0 {
-		gone = next.recent[:n]
-		next.forgotten = gone[n-1].Index
+		dropped = next.recent[:n]
+		next.forgotten = dropped[n-1].Index
 		next.recent = next.recent[n:]
 	}
-	return next, gone
+	return next, dropped
 }
 
 func (c *checksum) toggleOutcome(o Outcome) {
-	numbers := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, o.Revision), o.Index)
+	numbers := binary.BigEndian.AppendUint64(nil, o.Revision)
+	numbers = binary.BigEndian.AppendUint64(numbers, o.Index)
 	c.toggle([]byte("outcome\x00"), o.ID[:], []byte{byte(o.Verb)}, numbers, objectKey(o.Key))
 }
 
-// earlier returns the op's result and true if its request was decided before, or may have been forgotten.
-func (t *txn) earlier(op Op) (Result, bool) {
+// earlierResult returns the op's result and true if the op must not be applied, because its request already has an outcome
+// or is so old that the outcome may have been forgotten.
+func (t *txn) earlierResult(op Op) (Result, bool) {
 	id := op.Request.ID
 	if id == (RequestID{}) {
 		return Result{}, false
 	}
-	was, ok := t.done[id]
-	if !ok {
-		was, ok = t.known[id]
+	outcome, found := t.done[id]
+	if !found {
+		outcome, found = t.known[id]
 	}
 	switch {
-	case ok && was.Verb != Void:
-		return Result{Earlier: &was}, true
-	case ok && op.Verb != Void:
+	case found && outcome.Verb != Void: // the request was applied
+		return Result{Earlier: &outcome}, true
+	case found && op.Verb != Void: // the request was canceled
 		return Result{Err: ErrVoid}, true
-	case ok:
+	case found: // the request is being canceled a second time
 		return Result{}, true
 	case op.Request.Since < t.outcomes.forgotten:
 		return Result{Err: ErrForgotten}, true
@@ -122,10 +124,11 @@ func (v View) Outcome(id RequestID) (Outcome, bool) {
 	return Outcome{}, false
 }
 
-// recall returns the object that an outcome speaks of, or nil if it is known no longer.
-func (s *Store) recall(o Outcome) *Object {
-	if now, ok := s.View().Get(o.Key); ok && now.Revision == o.Revision {
-		return now
+// objectAfter returns the object as the outcome's op left it, or nil if neither the state nor the event log still has that
+// revision.
+func (s *Store) objectAfter(o Outcome) *Object {
+	if current, ok := s.View().Get(o.Key); ok && current.Revision == o.Revision {
+		return current
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

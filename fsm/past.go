@@ -6,29 +6,29 @@ import (
 	"slices"
 )
 
-// ErrFuture says that a revision was asked for that the state has not reached.
+// ErrFuture means that the state has not reached the requested revision yet.
 var ErrFuture = errors.New("the requested revision has not been reached")
 
-// Past is one resource as it was at a revision, the present one included. Like a View it is a value, never changes,
-// and may be read by any number of goroutines.
+// Past is one resource as it was at a revision, which may be the current one. Like a View, it is an immutable value that
+// any number of goroutines may read.
 type Past struct {
 	resource string
 	revision uint64
 	objects  objectTree
 }
 
-// At returns the resource as it was at revision: the present state with the resource's later events undone, newest
-// first. It costs one insertion for each of them, and holds on every server alike. It fails with ErrCompacted if not all
-// of them are kept, and with ErrFuture.
+// At returns the resource as it was at revision. It takes the current state and undoes the resource's later events, newest
+// first, which costs one tree operation for each event. Every server gives the same answer. It fails with ErrCompacted if
+// some of these events have been dropped, and with ErrFuture if the revision has not been reached.
 func (s *Store) At(resource string, revision uint64) (Past, error) {
-	now, later, err := s.since(resource, revision)
+	current, later, err := s.since(resource, revision)
 	switch {
 	case err != nil:
 		return Past{}, err
-	case revision > now.revision:
+	case revision > current.revision:
 		return Past{}, ErrFuture
 	}
-	t := now.objects.Txn()
+	t := current.objects.Txn()
 	for _, e := range slices.Backward(later) {
 		if e.Prev == nil {
 			t.Delete(e.Object.Key)
@@ -39,7 +39,7 @@ func (s *Store) At(resource string, revision uint64) (Past, error) {
 	return Past{resource, revision, t.Commit()}, nil
 }
 
-// since returns the present state, and the resource's events from revision up to exactly that.
+// since returns the current state, and exactly those events of the resource that lie between revision and that state.
 func (s *Store) since(resource string, revision uint64) (*state, []Event, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,7 +58,7 @@ func (p Past) Get(k Key) (*Object, bool) {
 	return p.objects.Get(k)
 }
 
-// ListFrom is View.ListFrom. Other resources are empty.
+// ListFrom is like View.ListFrom. It yields nothing for other resources.
 func (p Past) ListFrom(resource, namespace string, from Key) iter.Seq[*Object] {
 	if resource != p.resource {
 		return func(func(*Object) bool) {}

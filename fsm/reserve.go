@@ -1,59 +1,63 @@
 package fsm
 
-// Essential tells whether a write may use the reserve of a full state. v is the new object.
+// Essential reports whether a write may use the reserve of a full state. v is the new object.
 type Essential func(op Op, v Value) bool
 
-// Reserving returns the schema with a rule for the reserve. Apply does not use the rule, so servers may differ in it.
+// Reserving returns a copy of the schema with a rule for who may use the reserve. Apply does not use the rule, so it may
+// differ between servers.
 func (s *Schema) Reserving(essential Essential) *Schema {
 	reserving := *s
 	reserving.essential = essential
 	return &reserving
 }
 
-// essentialPart is the part of the bound that only essential writes may use. It lies below the part for deletions.
-const essentialPart = 32
+// essentialReserveDivisor sets aside 1/32 of the size limit for essential writes, in addition to the reserve for deletions.
+const essentialReserveDivisor = 32
 
 // ordinaryLimit bounds the state for writes that are not essential.
 func (s *Schema) ordinaryLimit() int64 {
-	limit := s.maxState - s.maxState/reserved
+	limit := s.maxState - s.maxState/deletionReserveDivisor
 	if s.essential != nil {
-		limit -= s.maxState / essentialPart
+		limit -= s.maxState / essentialReserveDivisor
 	}
 	return limit
 }
 
-// Refuses returns ErrFull, by position, for each op that would take the reserve without being essential. The map is nil if no
-// op is refused. The leader asks before it proposes the ops, so all servers apply the same log, whatever their version. The
-// reserve is larger than all proposals that can be in flight.
-func Refuses(s *Store, ops []Op) (refused map[int]error) {
-	now := s.state.Load()
+// Refuses returns ErrFull, keyed by position in ops, for each op that would use the reserve without being essential. The map
+// is nil if no op is rejected. The leader calls Refuses before it proposes the ops, so all servers apply the same log, whatever
+// their version. The reserve is larger than all proposals that can be in flight.
+func Refuses(s *Store, ops []Op) (rejected map[int]error) {
+	current := s.state.Load()
 	limit := s.schema.ordinaryLimit()
-	size := now.size
+	size := current.size
 	for i, op := range ops {
-		if s.schema.essential == nil || op.Verb != Create && op.Verb != Update {
+		storesObject := op.Verb == Create || op.Verb == Update
+		if s.schema.essential == nil || !storesObject {
 			continue
 		}
-		grown := (&Object{Raw: op.Raw}).footprint()
-		if size+grown > limit {
-			old, exists := now.objects.Get(op.Key())
-			if _, failed := precondition(op, old, exists); failed {
-				continue // Apply gives the better reason
+		// Assume at first that the object is new. The old object is looked up only if that would exceed the limit.
+		growth := (&Object{Raw: op.Raw}).footprint()
+		if size+growth > limit {
+			old, exists := current.objects.Get(op.Key())
+			if _, failed := checkPreconditions(op, old, exists); failed {
+				continue // Apply will report the failed precondition, which is the more useful error
 			}
-			grown -= old.footprint()
-			if grown > 0 && size+grown > limit && !s.schema.mayUseReserve(op) {
-				if refused == nil {
-					refused = map[int]error{}
+			growth -= old.footprint()
+			if growth > 0 && size+growth > limit && !s.schema.mayUseReserve(op) {
+				if rejected == nil {
+					rejected = map[int]error{}
 				}
-				refused[i] = ErrFull
+				rejected[i] = ErrFull
 				continue
 			}
 		}
-		size += max(grown, 0)
+		size += max(growth, 0)
 	}
-	return refused
+	return rejected
 }
 
-// mayUseReserve is also true for an op that cannot be decoded, because Apply refuses it with the better reason.
+// mayUseReserve reports whether the op is essential or its object is being deleted. It is also true for an op that cannot
+// be decoded, because Apply rejects that op with a more useful error.
 func (s *Schema) mayUseReserve(op Op) bool {
 	r, ok := s.resources[Family(op.Resource)]
 	if !ok {

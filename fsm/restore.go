@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The first bytes of the commands that are not ops. They are in the log and in no case change.
+// The first byte of a Stage and of a Replace. These values are stored in the log and must never change.
 const (
 	commandStage   = 'S'
 	commandReplace = 'R'
@@ -20,21 +20,23 @@ type Encoder interface {
 	Encode() ([]byte, error)
 }
 
-// Stage is a command: one piece of a snapshot that is to replace the state. The pieces are part of the state, and of
-// its snapshots, until Replace has used them or another staging begins. Its one Result has Err alone.
+// Stage is a command that delivers one piece of a snapshot that will replace the state. The pieces are part of the state,
+// and of its snapshots, until Replace has used them or another restore begins. Stage has one Result, in which only Err is
+// set.
 //
-// All pieces of a restore have Data, or all have Objects. Data is bounded by MaxStaged, and Replace decodes it all at once.
-// Objects is bounded like the state, and each Stage decodes its own. Release v0.2.0 cannot read a Stage with Objects.
+// Either all pieces of a restore have Data, or all have Objects. Data is limited to MaxStaged in total, and Replace decodes
+// it all at once. Objects has the same limit as the state, and each Stage decodes its own. Release v0.2.0 cannot read a
+// Stage with Objects.
 type Stage struct {
-	// ID names the restore that the piece belongs to.
+	// ID identifies the restore that the piece belongs to.
 	ID string `cbor:"1,keyasint"`
 	// Offset is the size of all earlier pieces, in bytes of Data or in objects. The piece at 0 drops any staged snapshot.
 	Offset uint64 `cbor:"2,keyasint"`
 	Data   []byte `cbor:"3,keyasint,omitempty"`
 	// Drop cancels the restore and discards its staged pieces. The rest of the command is ignored.
 	Drop bool `cbor:"4,keyasint,omitempty"`
-	// Objects come from SplitSnapshot. Their revisions begin RevisionJump above the state's and above Revision, which is
-	// the snapshot's.
+	// Objects comes from SplitSnapshot, and Revision is the snapshot's revision. The objects' new revisions begin
+	// RevisionJump above Revision or the state's revision, whichever is higher.
 	Objects  []byte `cbor:"5,keyasint,omitempty"`
 	Revision uint64 `cbor:"6,keyasint,omitempty"`
 }
@@ -70,7 +72,7 @@ func (s Selection) selects(k Key) bool {
 	if k.Resource != s.Resource || k.Namespace != s.Namespace {
 		return false
 	}
-	return k.Name == s.Name || s.Prefix && strings.HasPrefix(k.Name, s.Name)
+	return k.Name == s.Name || (s.Prefix && strings.HasPrefix(k.Name, s.Name))
 }
 
 func (c Replace) keeps(k Key) bool {
@@ -98,15 +100,15 @@ func encodeCommand(kind byte, c any) ([]byte, error) {
 	return append([]byte{kind}, data...), nil
 }
 
-// restores reports whether an entry of the log is a Stage or a Replace.
-func restores(data []byte) bool {
+// isRestoreCommand reports whether a log entry is a Stage or a Replace.
+func isRestoreCommand(data []byte) bool {
 	return len(data) > 0 && (data[0] == commandStage || data[0] == commandReplace)
 }
 
-// CheckCommand fails if an entry of the log is no command that Apply can read.
+// CheckCommand returns an error if a log entry is not a command that Apply can decode.
 func CheckCommand(data []byte) error {
 	var err error
-	if restores(data) {
+	if isRestoreCommand(data) {
 		_, err = decodeRestore(data)
 	} else {
 		_, err = DecodeCommand(data)
@@ -126,7 +128,7 @@ func decodeRestore(data []byte) (any, error) {
 	return c, nil
 }
 
-// applyRestore carries out a Stage or a Replace.
+// applyRestore executes a Stage or a Replace.
 func (s *Store) applyRestore(index uint64, data []byte) ([]Result, error) {
 	c, err := decodeRestore(data)
 	if err != nil {
@@ -138,6 +140,7 @@ func (s *Store) applyRestore(index uint64, data []byte) ([]Result, error) {
 	return []Result{s.replace(index, *c.(*Replace))}, nil
 }
 
+// stage executes a Stage. The state's index advances even if the command fails.
 func (s *Store) stage(index uint64, c Stage) Result {
 	next := *s.state.Load()
 	var err error
@@ -151,55 +154,61 @@ func (s *Store) stage(index uint64, c Stage) Result {
 	return Result{Err: err}
 }
 
+// replace executes a Replace. If it fails, the objects stay as they are and the state's index still advances.
 func (s *Store) replace(index uint64, c Replace) Result {
-	now := s.state.Load()
-	next, done, err := s.replaced(now, index, c)
+	current := s.state.Load()
+	next, summary, err := s.stateAfterReplace(current, index, c)
 	if err == nil {
 		s.reset(next)
-		return Result{Replaced: done}
+		return Result{Replaced: summary}
 	}
-	same := *now
-	same.index = index
+	unchanged := *current
+	unchanged.index = index
 	if !errors.Is(err, ErrNotStaged) { // with ErrNotStaged, any staged pieces belong to another restore
-		same.staged = nil
+		unchanged.staged = nil
 	}
-	s.publish(&same, nil, nil, nil)
+	s.publish(&unchanged, nil, nil, nil)
 	return Result{Err: err}
 }
 
-// replaced returns the state after c.
-func (s *Store) replaced(now *state, index uint64, c Replace) (*state, *Replaced, error) {
-	if !now.staged.is(c.ID, c.Size) {
+// stateAfterReplace computes the state after c, without publishing it.
+func (s *Store) stateAfterReplace(current *state, index uint64, c Replace) (*state, *Replaced, error) {
+	if !current.staged.matches(c.ID, c.Size) {
 		return nil, nil, ErrNotStaged
 	}
-	if now.staged.objects != nil {
-		return replacedByObjects(s, now, index, c)
+	if current.staged.objects != nil {
+		return replacedByObjects(s, current, index, c)
 	}
-	from, err := s.readSnapshot(now.staged.reader())
+	backup, err := s.readSnapshot(current.staged.reader())
 	if err != nil {
 		return nil, nil, err
 	}
-	done := &Replaced{Before: now.revision, Snapshot: from.revision}
-	t := now.txn(s.schema, s.cache, index)
+
+	summary := &Replaced{Before: current.revision, Snapshot: backup.revision}
+	t := current.txn(s.schema, s.cache, index)
 	t.staged = nil
-	for o := range now.objects.WithPrefix(nil) {
+	for o := range current.objects.WithPrefix(nil) {
 		if c.keeps(o.Key) {
-			done.Kept++
+			summary.Kept++
 		} else {
 			t.remove(o)
 		}
 	}
-	t.revision = max(now.revision, from.revision)
-	for o := range from.objects.WithPrefix(nil) {
+
+	t.revision = max(current.revision, backup.revision)
+	for o := range backup.objects.WithPrefix(nil) {
 		if c.keeps(o.Key) {
 			continue
 		}
 		t.revision++
-		done.Objects++
-		if raw, err := s.schema.fromBackup(o.Key, o.Raw); err != nil {
+		summary.Objects++
+		raw, err := s.schema.fromBackup(o.Key, o.Raw)
+		if err != nil {
 			return nil, nil, err
-		} else if !bytes.Equal(raw, o.Raw) {
-			if o, err = t.object(o.Key, raw, 0); err != nil {
+		}
+		if !bytes.Equal(raw, o.Raw) {
+			o, err = t.object(o.Key, raw, 0)
+			if err != nil {
 				return nil, nil, err
 			}
 		}
@@ -208,15 +217,15 @@ func (s *Store) replaced(now *state, index uint64, c Replace) (*state, *Replaced
 		o.Value.SetResourceVersion(strconv.FormatUint(t.revision, 10))
 		t.put(nil, o)
 	}
-	if done.Objects == 0 {
+	if summary.Objects == 0 {
 		t.revision++ // removing the objects is a change too
 	}
-	done.After = t.revision
+	summary.After = t.revision
 	next, _ := t.commit()
-	return next, done, nil
+	return next, summary, nil
 }
 
-// fromBackup returns the bytes that an object of a backup gets.
+// fromBackup applies the resource's FromBackup function, if it has one, to an object from a backup.
 func (s *Schema) fromBackup(k Key, raw []byte) ([]byte, error) {
 	rewrite := s.resources[k.Resource].FromBackup
 	if rewrite == nil {
@@ -229,12 +238,12 @@ func (s *Schema) fromBackup(k Key, raw []byte) ([]byte, error) {
 	return raw, nil
 }
 
-// TreatAsBackup rewrites the objects as a restore does, for a state that may lack committed entries. The change is in no log
-// entry, so only the last server of a cluster may make it, before it writes a snapshot.
+// TreatAsBackup rewrites the objects as a restore does. It is meant for a state that may lack committed entries. The change
+// is not in any log entry, so only the last remaining server of a cluster may make it, just before it writes a snapshot.
 func (s *Store) TreatAsBackup() error {
-	now := s.state.Load()
-	t := now.txn(s.schema, s.cache, now.index)
-	for old := range now.objects.WithPrefix(nil) {
+	current := s.state.Load()
+	t := current.txn(s.schema, s.cache, current.index)
+	for old := range current.objects.WithPrefix(nil) {
 		raw, err := s.schema.fromBackup(old.Key, old.Raw)
 		if err != nil {
 			return err

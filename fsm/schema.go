@@ -5,15 +5,15 @@ import "fmt"
 // IndexFunc returns the values under which an object is found in an index. It must be a pure function.
 type IndexFunc func(Value) []string
 
-// Resource describes one kind of object to the store. It is made from the kind's registration.
+// Resource describes one kind of object to the store. It is built from the kind's registration.
 type Resource struct {
 	// Name is the group resource, for example "pods" or "deployments.apps", or the name of a Family.
 	Name string
 	// Decode turns the bytes of a command into an object. It must be a pure function.
 	Decode func(raw []byte) (Value, error)
-	// Share, unless nil, lets a newly decoded object use the memory of a similar one. It must not change what v holds.
+	// Share, unless nil, lets a newly decoded object share memory with a similar one. It must not change the content of v.
 	Share func(v, like Value)
-	// Indexes are kept for this resource alone, by name.
+	// Indexes are the indexes of this resource, by name.
 	Indexes map[string]IndexFunc
 	// FromBackup, unless nil, rewrites the bytes of an object that comes from a backup, before any reader sees the object.
 	// It must be a pure function, and the same in all builds that know the resource.
@@ -29,11 +29,11 @@ type Schema struct {
 	amounts   Amounts   // may be nil
 }
 
-// MaxState is the bound of a schema's state that is not given another: about 2 GiB of encoded objects.
+// MaxState is the default limit on the estimated memory of all objects. It corresponds to about 2 GiB of encoded objects.
 const MaxState = 8 << 30
 
-// NewSchema makes a schema of resources, and of indexes that span all of them (objects by owner).
-// It panics on a duplicate or incomplete resource, because that is a mistake in a registration.
+// NewSchema creates a schema from resources and from shared indexes, which span all resources (objects by owner, for
+// example). It panics on a duplicate or incomplete resource, because that is a programming error in a registration.
 func NewSchema(shared map[string]IndexFunc, resources ...Resource) *Schema {
 	s := &Schema{resources: make(map[string]Resource, len(resources)), shared: shared, maxState: MaxState}
 	for _, r := range resources {
@@ -53,14 +53,14 @@ func (s *Schema) Bounded(bytes int64) *Schema {
 	return &bounded
 }
 
-// reserved is the part of the bound that only objects on their way out may use: to mark one for deletion makes it
-// larger, and must not fail because the state is full.
-const reserved = 16
+// deletionReserveDivisor sets aside 1/16 of the size limit for objects that are being deleted. Marking an object for
+// deletion makes it larger, and that must not fail because the state is full.
+const deletionReserveDivisor = 16
 
-// fits reports whether a state may grow to size by o.
+// fits reports whether a write of o may grow the state to size.
 func (s *Schema) fits(size int64, o *Object) bool {
 	if o.Value.GetDeletionTimestamp() != nil {
 		return size <= s.maxState
 	}
-	return size <= s.maxState-s.maxState/reserved
+	return size <= s.maxState-s.maxState/deletionReserveDivisor
 }

@@ -5,8 +5,8 @@ import (
 	"hash/maphash"
 )
 
-// topic is a set of objects whose changes somebody waits for: those of a resource that have a value in a field or an index.
-// Without by, it is the whole resource.
+// topic is a set of objects whose changes a caller waits for: the objects of a resource that have value in the field or
+// index named by. If by is empty, the topic is the whole resource.
 type topic struct{ resource, by, value string }
 
 // These fields narrow a topic like an index does. No index has such a name.
@@ -30,24 +30,26 @@ func (t topic) mask() topicMask {
 	return 1<<(h%64) | 1<<(h>>6%64) | 1<<(h>>12%64)
 }
 
-// wakeAtOnce is how many sleepers of a topic a change wakes. The others wake each other in a row. If thousands became runnable
-// together, each step of every request would wait for all of them.
+// wakeAtOnce is how many sleepers of a topic a change wakes directly. The others form a chain in which each wakes the next.
+// If thousands became runnable together, each step of every request would have to wait for all of them.
 const wakeAtOnce = 256
 
 // sleeper is one wait for a change in any of its topics.
 type sleeper struct {
 	topics []topic
 	woken  chan struct{}
-	// quiet is the revision up to which no change was in a topic. It is valid once awake is set. Both are guarded by Store.mu.
+	// quiet is the revision up to which none of the topics changed. It is valid once awake is set. Both are guarded by
+	// Store.mu.
 	quiet uint64
 	awake bool
-	next  *sleeper // is woken when this wait ends; guarded by Store.mu
+	next  *sleeper // the sleeper to wake when this wait ends; guarded by Store.mu
 }
 
-// sleepers finds the waits that a change concerns, at a cost that does not depend on the others. It is guarded by Store.mu.
+// sleepers finds the waits that a change affects, at a cost that does not depend on the number of other waits. It is
+// guarded by Store.mu.
 type sleepers struct {
 	all map[topic]map[*sleeper]struct{}
-	// indexes has each index by which a topic was ever narrowed, by resource and name.
+	// indexes holds every index that has ever narrowed a topic, by resource and index name.
 	indexes map[string]map[string]IndexFunc
 }
 
@@ -56,26 +58,27 @@ func newSleepers() sleepers {
 }
 
 func (s sleepers) add(topics ...topic) *sleeper {
-	z := &sleeper{topics: topics, woken: make(chan struct{})}
+	waiter := &sleeper{topics: topics, woken: make(chan struct{})}
 	for _, t := range topics {
 		if s.all[t] == nil {
 			s.all[t] = map[*sleeper]struct{}{}
 		}
-		s.all[t][z] = struct{}{}
+		s.all[t][waiter] = struct{}{}
 	}
-	return z
+	return waiter
 }
 
-func (s sleepers) remove(z *sleeper) {
-	for _, t := range z.topics {
-		delete(s.all[t], z)
+func (s sleepers) remove(waiter *sleeper) {
+	for _, t := range waiter.topics {
+		delete(s.all[t], waiter)
 		if len(s.all[t]) == 0 {
 			delete(s.all, t)
 		}
 	}
 }
 
-// wakeFor wakes the sleepers that an event in a resource's log concerns, and returns its topics. Events must come in their order.
+// wakeFor wakes the sleepers that an event in a resource's log affects, and returns the event's topics. It must be called
+// for the events in order.
 func (s sleepers) wakeFor(resource string, e Event) (topics topicMask) {
 	wake := func(by, value string) {
 		t := topic{resource, by, value}
@@ -97,49 +100,50 @@ func (s sleepers) wakeFor(resource string, e Event) (topics topicMask) {
 	return topics
 }
 
-// wakeAll is for changes that have no events.
+// wakeAll wakes every sleeper. It is for changes that produce no events, such as a restore.
 func (s sleepers) wakeAll() {
 	for t := range s.all {
 		s.wake(t, 0)
 	}
 }
 
+// wake wakes the sleepers of one topic, and records that the topic did not change up to the revision quiet.
 func (s sleepers) wake(t topic, quiet uint64) {
 	var last *sleeper
 	woken := 0
-	for z := range s.all[t] {
-		if z.awake {
+	for waiter := range s.all[t] {
+		if waiter.awake {
 			continue
 		}
-		z.awake = true
-		z.quiet = quiet
+		waiter.awake = true
+		waiter.quiet = quiet
 		woken++
 		if woken <= wakeAtOnce {
-			close(z.woken)
+			close(waiter.woken)
 		} else {
-			last.next = z
+			last.next = waiter
 		}
-		last = z
+		last = waiter
 	}
 	delete(s.all, t)
 }
 
-// sleep waits until z is woken or ctx ends, and returns the revision up to which no change concerned z. Each sleeper
-// must be passed to it at once.
-func (s *Store) sleep(ctx context.Context, z *sleeper) (quiet uint64, err error) {
+// sleep waits until the sleeper is woken or ctx ends, and returns the revision up to which no change affected it. Call it
+// right after adding a sleeper, because other sleepers may depend on this one to wake them.
+func (s *Store) sleep(ctx context.Context, waiter *sleeper) (quiet uint64, err error) {
 	select {
-	case <-z.woken:
+	case <-waiter.woken:
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if z.next != nil {
-		close(z.next.woken)
+	if waiter.next != nil {
+		close(waiter.next.woken)
 	}
-	s.sleepers.remove(z)
-	if z.awake {
-		return z.quiet, err
+	s.sleepers.remove(waiter)
+	if waiter.awake {
+		return waiter.quiet, err
 	}
 	return s.state.Load().revision, err
 }

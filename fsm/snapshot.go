@@ -12,14 +12,15 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// snapshotMagic begins every snapshot, and the version of the format follows: outcomes of requests are in the second.
+// Every snapshot begins with snapshotMagic, followed by one byte for the format's version. Version 2 adds the outcomes of
+// requests.
 const (
 	snapshotMagic   = "holt-snapshot"
 	snapshotOldest  = 1
 	snapshotVersion = 2
 )
 
-// Bounds on the memory that a damaged stream can ask for before it is found out.
+// Limits on the memory that a damaged stream can make the reader allocate before the damage is detected.
 const (
 	// maxWindow is the encoder's default.
 	maxWindow = 8 << 20
@@ -27,8 +28,8 @@ const (
 	maxItem = 8 << 20
 )
 
-// ErrBadSnapshot says that a snapshot is damaged, cut short or of an unknown version.
-var ErrBadSnapshot = errors.New("the snapshot is damaged or of an unknown version")
+// ErrBadSnapshot means that a snapshot is damaged, is truncated or has an unknown version.
+var ErrBadSnapshot = errors.New("the snapshot is damaged or has an unknown format version")
 
 // A snapshot is the magic, followed by a zstd stream of CBOR items: a header, the objects in key order, the outcomes in log
 // order, and a trailer. The header has the counts. The trailer has the digest of the whole state, so a damaged snapshot is
@@ -68,11 +69,13 @@ func (o *Object) record() snapshotRecord {
 	return snapshotRecord{o.Resource, o.Namespace, o.Name, o.Revision, o.Raw}
 }
 
+func (r snapshotRecord) key() Key { return Key{r.Resource, r.Namespace, r.Name} }
+
 func (o snapshotOutcome) outcome() Outcome {
 	return Outcome{o.ID, o.Verb, Key{o.Resource, o.Namespace, o.Name}, o.Revision, o.Index}
 }
 
-// WriteTo streams the view as a snapshot. Writes to the store go on meanwhile.
+// WriteTo streams the view as a snapshot. Writes to the store continue in the meantime.
 func (v View) WriteTo(w io.Writer) (int64, error) {
 	counted := &countingWriter{w: w}
 	if _, err := counted.Write(append([]byte(snapshotMagic), snapshotVersion)); err != nil {
@@ -86,18 +89,26 @@ func (v View) WriteTo(w io.Writer) (int64, error) {
 		_ = z.Close() // the first error is the one to report
 		return counted.n, fmt.Errorf("write snapshot: %w", err)
 	}
-	return counted.n, z.Close()
+	err = z.Close() // flushes the last bytes, so the count is complete only afterwards
+	return counted.n, err
 }
 
 func (v View) encode(enc *cbor.Encoder) error {
-	done := v.s.outcomes
+	outcomes := v.s.outcomes
 	count := v.Len()
 	skipped := 0
 	if count > 0 && seededbugs.On(seededbugs.SnapshotLeavesOut) {
 		count--
 		skipped = 1
 	}
-	h := snapshotHeader{v.Revision(), v.Index(), count, len(done.recent), done.forgotten, v.s.staged.header()}
+	h := snapshotHeader{
+		Revision:  v.Revision(),
+		Index:     v.Index(),
+		Count:     count,
+		Outcomes:  len(outcomes.recent),
+		Forgotten: outcomes.forgotten,
+		Staged:    v.s.staged.header(),
+	}
 	if err := enc.Encode(h); err != nil {
 		return err
 	}
@@ -110,7 +121,7 @@ func (v View) encode(enc *cbor.Encoder) error {
 			return err
 		}
 	}
-	for _, o := range done.recent {
+	for _, o := range outcomes.recent {
 		if err := enc.Encode(snapshotOutcome{o.ID, o.Verb, o.Resource, o.Namespace, o.Name, o.Revision, o.Index}); err != nil {
 			return err
 		}
@@ -121,7 +132,7 @@ func (v View) encode(enc *cbor.Encoder) error {
 	return enc.Encode(snapshotTrailer{v.Digest()})
 }
 
-// Restore replaces the state with a snapshot's and cuts every watch. On error the state is unchanged.
+// Restore replaces the state with a snapshot's and ends every watch. On error the state is unchanged.
 func (s *Store) Restore(r io.Reader) error {
 	next, err := s.readSnapshot(r)
 	if err != nil {
@@ -161,9 +172,12 @@ func scanSnapshot(r io.Reader, load func(*itemReader, snapshotHeader) (*state, e
 	if _, err := io.ReadFull(r, magic); err != nil {
 		return nil, ErrBadSnapshot
 	}
-	if v := magic[len(snapshotMagic)]; string(magic[:len(snapshotMagic)]) != snapshotMagic || v < snapshotOldest || v > snapshotVersion {
+	prefix := string(magic[:len(snapshotMagic)])
+	version := magic[len(snapshotMagic)]
+	if prefix != snapshotMagic || version < snapshotOldest || version > snapshotVersion {
 		return nil, ErrBadSnapshot
 	}
+
 	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 	if err != nil {
 		return nil, err
@@ -191,22 +205,23 @@ func scanSnapshot(r io.Reader, load func(*itemReader, snapshotHeader) (*state, e
 // load reads the objects and outcomes that the header counts.
 func (t *txn) load(items *itemReader, h snapshotHeader) error {
 	if h.Outcomes < 0 || h.Outcomes > MaxOutcomes {
-		return fmt.Errorf("%w: %d outcomes", ErrBadSnapshot, h.Outcomes)
+		return fmt.Errorf("%w: invalid number of outcomes: %d", ErrBadSnapshot, h.Outcomes)
 	}
 	if err := t.loadObjects(items, h.Count); err != nil {
 		return err
 	}
 	t.done = make(map[RequestID]Outcome, h.Outcomes)
-	at := h.Forgotten
+	previousIndex := h.Forgotten
 	for range h.Outcomes {
 		var o snapshotOutcome
 		if err := items.next(&o, "outcome"); err != nil {
 			return err
 		}
-		if _, twice := t.done[o.ID]; twice || o.Index < at || o.Index > h.Index {
-			return fmt.Errorf("%w: outcome of entry %d out of order", ErrBadSnapshot, o.Index)
+		_, duplicate := t.done[o.ID]
+		if duplicate || o.Index < previousIndex || o.Index > h.Index {
+			return fmt.Errorf("%w: the outcome of entry %d is out of order", ErrBadSnapshot, o.Index)
 		}
-		at = o.Index
+		previousIndex = o.Index
 		t.remember(o.outcome())
 	}
 	return nil
@@ -220,7 +235,7 @@ func (t *txn) loadObjects(items *itemReader, count int) error {
 		if err := items.next(&rec, "object"); err != nil {
 			return err
 		}
-		key := objectKey(Key{rec.Resource, rec.Namespace, rec.Name})
+		key := objectKey(rec.key())
 		if bytes.Compare(key, last) <= 0 {
 			return fmt.Errorf("%w: %q is out of order", ErrBadSnapshot, key)
 		}
@@ -232,14 +247,16 @@ func (t *txn) loadObjects(items *itemReader, count int) error {
 	return nil
 }
 
-// loadRecord adds an object. An object that this binary cannot decode stops the restore: to drop it would be to diverge.
+// loadRecord adds an object. An object that this binary cannot decode fails the restore, because dropping it would make
+// this server's state diverge from the others.
 func (t *txn) loadRecord(rec snapshotRecord) error {
-	o, err := t.object(Key{rec.Resource, rec.Namespace, rec.Name}, rec.Raw, rec.Revision)
+	o, err := t.object(rec.key(), rec.Raw, rec.Revision)
 	if err != nil {
 		return err
 	}
-	if _, twice := t.objects.Get(o.Key); twice || t.size+o.footprint() > t.schema.maxState {
-		return fmt.Errorf("%w: %s is there twice, or beyond what a state can hold", ErrBadSnapshot, o.Key)
+	_, duplicate := t.objects.Get(o.Key)
+	if duplicate || t.size+o.footprint() > t.schema.maxState {
+		return fmt.Errorf("%w: %s appears twice or exceeds the state's size limit", ErrBadSnapshot, o.Key)
 	}
 	t.put(nil, o)
 	return nil
@@ -264,8 +281,8 @@ func (r *itemReader) next(into any, what string) error {
 	return nil
 }
 
-// end checks that nothing follows. The stream's own checksum is at its end, and covers the header, which the digest
-// does not.
+// end checks that nothing follows the trailer. Reading to the end also verifies the zstd stream's own checksum, which
+// covers the header. The digest does not.
 func (r *itemReader) end() error {
 	r.from.N = maxItem
 	var none any

@@ -11,14 +11,14 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// RevisionJump is how far the revisions of staged objects lie ahead. The state goes on changing while they are staged,
-// and must not reach them. All servers must use the same number.
+// RevisionJump is how far the revisions of staged objects lie ahead of the state's revision. The state keeps changing while
+// they are staged, and must not reach their revisions. All servers must use the same number.
 const RevisionJump = 1_000_000_000
 
 var errOvertaken = errors.New("the cluster has made too many changes during the restore: try again")
 
-// stagedObjects is the state that a restore builds beside the present state. It is immutable. Its objects are decoded,
-// indexed and have their final revisions, so a Replace has next to nothing left to do.
+// stagedObjects is the state that a restore builds alongside the current state. It is immutable. Its objects are decoded
+// and indexed and have their final revisions, so Replace has very little left to do.
 type stagedObjects struct {
 	state *state
 	// snapshot is the revision of the backup. The objects have the revisions that follow base.
@@ -26,13 +26,19 @@ type stagedObjects struct {
 }
 
 func (o stagedObjects) staging(id string) *staging {
-	return &staging{id: id, objects: &o, size: uint64(o.state.objects.Len()),
-		sum: sha256.Sum256(fmt.Appendf(nil, "%q %d %d %s", id, o.snapshot, o.base, o.state.digest()))}
+	description := fmt.Appendf(nil, "%q %d %d %s", id, o.snapshot, o.base, o.state.digest())
+	return &staging{
+		id:      id,
+		objects: &o,
+		size:    uint64(o.state.objects.Len()),
+		sum:     sha256.Sum256(description),
+	}
 }
 
 // SplitSnapshot reads a snapshot, and calls stage with its objects in pieces of about size bytes before compression.
-// resources names the resources in the piece. The snapshot is verified only when SplitSnapshot returns the count of its
-// objects without an error. It keeps one piece in memory. It fails with ErrBadSnapshot, or with the error of stage.
+// resources lists the resources in the piece. It returns the number of objects. The snapshot is verified at its end, so the
+// pieces can be trusted only once SplitSnapshot has returned without an error. It keeps one piece in memory at a time. It
+// fails with ErrBadSnapshot, or with the error of stage.
 func SplitSnapshot(r io.Reader, id string, size int, stage func(piece Stage, resources []string) error) (uint64, error) {
 	z, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
 	if err != nil {
@@ -55,21 +61,25 @@ func SplitSnapshot(r io.Reader, id string, size int, stage func(piece Stage, res
 		filled = 0
 		return err
 	}
-	contents, err := readContents(r, func(revision uint64, rec snapshotRecord) (err error) {
+
+	contents, err := readContents(r, func(revision uint64, rec snapshotRecord) error {
 		cost := len(rec.Raw) + objectOverhead // tiny objects take time to apply too
 		next.Revision = revision
 		if filled > 0 && filled+cost > size {
-			err = flush()
+			if err := flush(); err != nil {
+				return err
+			}
 		}
 		records = append(records, rec)
 		resources = append(resources, rec.Resource)
-		filled = filled + cost
-		return err
+		filled += cost
+		return nil
 	})
-	if err == nil {
-		next.Revision = contents.Revision
-		err = flush()
+	if err != nil {
+		return next.Offset, err
 	}
+	next.Revision = contents.Revision
+	err = flush()
 	return next.Offset, err
 }
 
@@ -89,62 +99,73 @@ func decodePiece(piece []byte) (records []snapshotRecord, err error) {
 	return records, nil
 }
 
-// withObjects returns the staging after c. After an error it returns the staging of now.
-func withObjects(s *Store, now *state, c Stage) (*staging, error) {
+// withObjects returns the staging after c, which carries Objects. After an error it returns the current staging.
+func withObjects(s *Store, current *state, c Stage) (*staging, error) {
 	var next stagedObjects
 	switch {
 	case c.ID != "" && c.Offset == 0:
-		next = stagedObjects{state: emptyState(), snapshot: c.Revision, base: max(now.revision, c.Revision) + RevisionJump}
-	case now.staged.is(c.ID, c.Offset) && now.staged.objects != nil:
-		next = *now.staged.objects
+		next = stagedObjects{state: emptyState(), snapshot: c.Revision, base: max(current.revision, c.Revision) + RevisionJump}
+	case current.staged.matches(c.ID, c.Offset) && current.staged.objects != nil:
+		next = *current.staged.objects
 	default:
-		return now.staged, ErrNotStaged
+		return current.staged, ErrNotStaged
 	}
 	records, err := decodePiece(c.Objects)
 	if err != nil {
-		return now.staged, err
+		return current.staged, err
 	}
 	t := next.state.txn(s.schema, s.cache, 0)
 	t.revision = next.base + c.Offset
 	for _, rec := range records {
 		t.revision++
 		rec.Revision = t.revision
-		if rec.Raw, err = s.schema.fromBackup(Key{rec.Resource, rec.Namespace, rec.Name}, rec.Raw); err != nil {
-			return now.staged, err
+		rec.Raw, err = s.schema.fromBackup(rec.key(), rec.Raw)
+		if err != nil {
+			return current.staged, err
 		}
 		if err := t.loadRecord(rec); err != nil {
-			return now.staged, err
+			return current.staged, err
 		}
 	}
 	next.state, _ = t.commit()
 	return next.staging(c.ID), nil
 }
 
-// replacedByObjects returns the state after c. It touches only the objects that c keeps, however large the states are.
-func replacedByObjects(s *Store, now *state, index uint64, c Replace) (*state, *Replaced, error) {
-	from := now.staged.objects
-	if now.revision >= from.base {
+// replacedByObjects computes the state after c from staged objects. It touches only the objects that c keeps, however large
+// the two states are.
+func replacedByObjects(s *Store, current *state, index uint64, c Replace) (*state, *Replaced, error) {
+	backup := current.staged.objects
+	if current.revision >= backup.base {
 		return nil, nil, errOvertaken
 	}
-	done := &Replaced{Before: now.revision, Snapshot: from.snapshot, After: from.state.revision, Objects: from.state.objects.Len()}
-	t := from.state.txn(s.schema, s.cache, index)
-	for o := range c.kept(from.state) {
-		t.remove(o)
-		done.Objects--
+	summary := &Replaced{
+		Before:   current.revision,
+		Snapshot: backup.snapshot,
+		After:    backup.state.revision,
+		Objects:  backup.state.objects.Len(),
 	}
-	for o := range c.kept(now) {
+
+	// Start from the backup's state, and swap the objects that c keeps for their current versions.
+	t := backup.state.txn(s.schema, s.cache, index)
+	for o := range c.kept(backup.state) {
+		t.remove(o)
+		summary.Objects--
+	}
+	for o := range c.kept(current) {
 		t.put(nil, o)
-		done.Kept++
+		summary.Kept++
 	}
 	if t.size > s.schema.maxState {
 		return nil, nil, ErrFull
 	}
-	t.outcomes = now.outcomes
-	for _, o := range now.outcomes.recent {
+
+	// Carry the outcomes over, so that a request from before the restore is still applied at most once.
+	t.outcomes = current.outcomes
+	for _, o := range current.outcomes.recent {
 		t.sum.toggleOutcome(o)
 	}
 	next, _ := t.commit()
-	return next, done, nil
+	return next, summary, nil
 }
 
 // kept yields each object of s that c keeps, once.
@@ -152,8 +173,12 @@ func (c Replace) kept(s *state) iter.Seq[*Object] {
 	return func(yield func(*Object) bool) {
 		for i, selection := range c.Keep {
 			earlier := Replace{Keep: c.Keep[:i]}
-			for o := range s.objects.WithPrefix(objectKey(Key{selection.Resource, selection.Namespace, selection.Name})) {
-				if selection.selects(o.Key) && !earlier.keeps(o.Key) && !yield(o) {
+			prefix := objectKey(Key{selection.Resource, selection.Namespace, selection.Name})
+			for o := range s.objects.WithPrefix(prefix) {
+				if !selection.selects(o.Key) || earlier.keeps(o.Key) {
+					continue
+				}
+				if !yield(o) {
 					return
 				}
 			}
@@ -173,17 +198,22 @@ func loadStagedObjects(s *Store, h *snapshotStaging, items *itemReader) (*stagin
 }
 
 // MayNeedObjectStaging reports whether a build without Stage.Objects may fail on a log with these entries, or on the
-// snapshot before them. The entries come in the order of the log.
+// snapshot before them. The entries must come in log order.
 func MayNeedObjectStaging(entries iter.Seq[[]byte]) bool {
-	begun := false // a restore that began before the log is in the snapshot, in an unknown form
+	// A restore that began before the log's first entry is in the snapshot, where it may be staged as objects. So a restore
+	// command is known to be safe only after the first piece of a restore that uses Data.
+	dataRestoreBegan := false
 	for data := range entries {
-		if !restores(data) {
+		if !isRestoreCommand(data) {
 			continue
 		}
 		c, _ := decodeRestore(data) // an unreadable command begins nothing
-		stage, ok := c.(*Stage)
-		begun = begun || ok && stage.Offset == 0 && len(stage.Data) > 0
-		if !begun || ok && len(stage.Objects) > 0 {
+		stage, isStage := c.(*Stage)
+		if isStage && stage.Offset == 0 && len(stage.Data) > 0 {
+			dataRestoreBegan = true
+		}
+		hasObjects := isStage && len(stage.Objects) > 0
+		if !dataRestoreBegan || hasObjects {
 			return true
 		}
 	}

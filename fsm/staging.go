@@ -9,9 +9,10 @@ import (
 	"slices"
 )
 
-// Bounds of a snapshot that is staged as Stage.Data, in bytes. All servers must draw them at the same place.
+// Limits on a snapshot that is staged as Stage.Data, in bytes. They decide what Apply does, so they must be the same on all
+// servers.
 const (
-	// MaxStaged bounds the whole of it, as it is compressed: every server keeps it in memory.
+	// MaxStaged limits the whole compressed snapshot, because every server keeps it in memory.
 	MaxStaged = 256 << 20
 	// MaxPiece bounds the size of one Stage's piece.
 	MaxPiece = 1 << 20
@@ -19,42 +20,46 @@ const (
 
 // The errors of a Stage or a Replace, in Result.Err.
 var (
-	// ErrNotStaged says that the pieces before this one are not there: another restore has begun, or this one was
-	// dropped.
-	ErrNotStaged = errors.New("another restore has begun, or this one was given up")
-	// ErrStagedTooLarge says that the snapshot is beyond MaxStaged.
-	ErrStagedTooLarge = fmt.Errorf("the snapshot is larger than %d MiB, or one piece of it than %d", MaxStaged>>20, MaxPiece>>20)
+	// ErrNotStaged means that the earlier pieces of this restore are missing, because another restore has begun or this one
+	// was canceled.
+	ErrNotStaged = errors.New("another restore has begun, or this one was canceled")
+	// ErrStagedTooLarge means that the snapshot exceeds MaxStaged, or that a piece exceeds MaxPiece.
+	ErrStagedTooLarge = fmt.Errorf("the snapshot is larger than %d MiB, or has a piece larger than %d MiB", MaxStaged>>20, MaxPiece>>20)
 )
 
 // staging is a snapshot on its way into the state, piece by piece. It is immutable. nil means that nothing is staged.
 type staging struct {
 	id     string
-	pieces [][]byte // append-only storage that versions share
-	// objects is set instead of pieces if the snapshot comes as Stage.Objects. size counts objects then, and not bytes.
+	pieces [][]byte // the array is append-only and shared between versions
+	// objects is set instead of pieces if the snapshot comes as Stage.Objects. In that case size counts objects, not bytes.
 	objects *stagedObjects
 	size    uint64
-	// sum chains the pieces, so that a digest covers them.
+	// sum is a hash chain over the pieces, which becomes part of the state's digest.
 	sum [sha256.Size]byte
 }
 
-// newStaging makes one without a piece.
+// newStaging returns a staging with no pieces.
 func newStaging(id string) *staging { return &staging{id: id, sum: sha256.Sum256([]byte(id))} }
 
-// is reports whether this is the staging of the restore, with exactly the pieces up to size.
-func (s *staging) is(id string, size uint64) bool { return s != nil && s.id == id && s.size == size }
+// matches reports whether s belongs to the restore with this ID and holds exactly size bytes or objects.
+func (s *staging) matches(id string, size uint64) bool {
+	return s != nil && s.id == id && s.size == size
+}
 
-// with returns the staging after c.
+// with returns the staging after c, which either carries Data or drops a restore.
 func (s *staging) with(c Stage) (*staging, error) {
+	isFirstPiece := c.Offset == 0
+	isNextPiece := s.matches(c.ID, c.Offset) && s.objects == nil
 	switch {
 	case c.Drop && s != nil && s.id == c.ID:
 		return nil, nil
 	case c.Drop:
 		return s, nil
-	case c.ID == "" || len(c.Data) == 0 || c.Offset > 0 && (!s.is(c.ID, c.Offset) || s.objects != nil):
+	case c.ID == "" || len(c.Data) == 0 || (!isFirstPiece && !isNextPiece):
 		return s, ErrNotStaged
 	case len(c.Data) > MaxPiece, c.Offset+uint64(len(c.Data)) > MaxStaged:
 		return s, ErrStagedTooLarge
-	case c.Offset == 0:
+	case isFirstPiece:
 		s = newStaging(c.ID)
 	}
 	return s.append(c.Data), nil
@@ -62,8 +67,10 @@ func (s *staging) with(c Stage) (*staging, error) {
 
 func (s *staging) append(piece []byte) *staging {
 	return &staging{
-		id: s.id, pieces: append(s.pieces, piece), size: s.size + uint64(len(piece)),
-		sum: sha256.Sum256(slices.Concat(s.sum[:], piece)),
+		id:     s.id,
+		pieces: append(s.pieces, piece),
+		size:   s.size + uint64(len(piece)),
+		sum:    sha256.Sum256(slices.Concat(s.sum[:], piece)),
 	}
 }
 
@@ -76,8 +83,8 @@ func (s *staging) reader() io.Reader {
 	return io.MultiReader(readers...)
 }
 
-// cover adds the checksum of the staged pieces to sum.
-func (s *staging) cover(sum *checksum) {
+// addToChecksum adds the checksum of the staged pieces to sum.
+func (s *staging) addToChecksum(sum *checksum) {
 	if s == nil {
 		return
 	}
@@ -86,8 +93,8 @@ func (s *staging) cover(sum *checksum) {
 	}
 }
 
-// snapshotStaging stands in the header of a snapshot that was taken while another was staged; the pieces or the staged
-// objects follow the outcomes.
+// snapshotStaging is in the header of a snapshot that was taken during a restore. The staged pieces or objects follow the
+// outcomes.
 type snapshotStaging struct {
 	ID     string `cbor:"1,keyasint"`
 	Pieces int    `cbor:"2,keyasint"`
@@ -142,7 +149,7 @@ func loadStaging(s *Store, h *snapshotStaging, items *itemReader) (*staging, err
 			return nil, err
 		}
 		if len(piece) == 0 || len(piece) > MaxPiece || staged.size+uint64(len(piece)) > MaxStaged {
-			return nil, fmt.Errorf("%w: staged snapshot", ErrBadSnapshot)
+			return nil, fmt.Errorf("%w: a staged piece has an invalid size", ErrBadSnapshot)
 		}
 		staged = staged.append(piece)
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// state is one immutable version of everything.
+// state is one immutable version of the whole state machine.
 type state struct {
 	objects  objectTree
 	indexes  indexTree
@@ -43,46 +43,56 @@ func (c *checksum) toggle(parts ...[]byte) {
 	}
 }
 
-// digest names the state: equal on two servers exactly if revision, all objects and all outcomes are equal.
+// digest identifies the state. Two servers have the same digest exactly if their revisions, objects, outcomes and staged
+// restores are equal.
 func (s *state) digest() string {
 	sum := s.sum
 	if s.outcomes.forgotten > 0 {
 		sum.toggle([]byte("forgotten\x00"), binary.BigEndian.AppendUint64(nil, s.outcomes.forgotten))
 	}
-	s.staged.cover(&sum)
+	s.staged.addToChecksum(&sum)
 	return fmt.Sprintf("%d-%s", s.revision, hex.EncodeToString(sum[:]))
 }
 
 func objectKey(k Key) []byte { return []byte(k.Resource + "\x00" + k.Namespace + "\x00" + k.Name) }
 
-// txn builds the next state out of one.
+// txn builds the next state from an existing one, which it leaves unchanged.
 type txn struct {
 	schema   *Schema
 	cache    *encodingCache
 	objects  objectTxn
 	indexes  indexTree
 	sums     sumTree
-	counted  map[sumKey]int64 // the changes that sums lacks; nil if none
+	counted  map[sumKey]int64 // changes that are not in sums yet; nil if there are none
 	revision uint64
-	index    uint64 // of the entry that is applied
+	index    uint64 // of the entry that is being applied
 	size     int64
 	sum      checksum
 	staged   *staging
 
 	outcomes outcomes
-	known    map[RequestID]Outcome // the store's; read only
-	done     map[RequestID]Outcome // by this entry so far; nil if none
-	recorded []Outcome             // the same, in order
+	known    map[RequestID]Outcome // the outcomes from earlier entries; belongs to the store and is read-only
+	done     map[RequestID]Outcome // the outcomes of this entry so far; nil if there are none
+	recorded []Outcome             // the outcomes in done, in order
 }
 
 func (s *state) txn(schema *Schema, cache *encodingCache, index uint64) *txn {
 	return &txn{
-		schema: schema, cache: cache, objects: s.objects.Txn(), indexes: s.indexes.Clone(), revision: s.revision, index: index,
-		sums: s.sums, size: s.size, sum: s.sum, outcomes: s.outcomes, staged: s.staged,
+		schema:   schema,
+		cache:    cache,
+		objects:  s.objects.Txn(),
+		indexes:  s.indexes.Clone(),
+		sums:     s.sums,
+		revision: s.revision,
+		index:    index,
+		size:     s.size,
+		sum:      s.sum,
+		staged:   s.staged,
+		outcomes: s.outcomes,
 	}
 }
 
-// commit returns the next state, and the outcomes that it no longer knows.
+// commit returns the next state, and the outcomes that it dropped to stay within MaxOutcomes.
 func (t *txn) commit() (next *state, forgotten []Outcome) {
 	outcomes, forgotten := t.outcomes.add(t.recorded)
 	for _, o := range t.recorded {
@@ -92,10 +102,18 @@ func (t *txn) commit() (next *state, forgotten []Outcome) {
 		t.sum.toggleOutcome(o)
 	}
 	t.commitSums()
-	return &state{
-		objects: t.objects.Commit(), indexes: t.indexes, revision: t.revision, index: t.index, size: t.size,
-		sums: t.sums, outcomes: outcomes, sum: t.sum, staged: t.staged,
-	}, forgotten
+	next = &state{
+		objects:  t.objects.Commit(),
+		indexes:  t.indexes,
+		sums:     t.sums,
+		revision: t.revision,
+		index:    t.index,
+		size:     t.size,
+		outcomes: outcomes,
+		sum:      t.sum,
+		staged:   t.staged,
+	}
+	return next, forgotten
 }
 
 // put stores o in place of old, which is nil for a new object.
@@ -120,13 +138,15 @@ func (t *txn) remove(old *Object) {
 	t.objects.Delete(old.Key)
 }
 
-// object decodes raw into the object that revision makes.
+// object decodes raw into an Object with the given key and revision. It does not store the object.
 func (t *txn) object(k Key, raw []byte, revision uint64) (*Object, error) {
 	r, ok := t.schema.resources[Family(k.Resource)]
 	if !ok || isFamily(k.Resource) {
 		return nil, fmt.Errorf("%w: %s", ErrUnknownResource, k.Resource)
 	}
-	if k.Name == "" || strings.Contains(k.Resource, "\x00") || strings.Contains(k.Namespace+k.Name, "\x00") { // \x00 separates the parts of keys
+	// objectKey separates the parts of a key with \x00, so no part may contain that byte.
+	hasSeparator := strings.Contains(k.Resource, "\x00") || strings.Contains(k.Namespace+k.Name, "\x00")
+	if k.Name == "" || hasSeparator {
 		return nil, fmt.Errorf("%w: %q", ErrBadName, k.Namespace+"/"+k.Name)
 	}
 	v, err := r.Decode(raw)
@@ -142,7 +162,8 @@ func (t *txn) object(k Key, raw []byte, revision uint64) (*Object, error) {
 	return &Object{Key: k, Revision: revision, Raw: raw, Value: v, encoded: encoded{cache: t.cache}}, nil
 }
 
-// similar returns the object of k, or else the first whose name differs only after the last dash, like the pods of a workload.
+// similar returns the object with key k or, failing that, the first object whose name differs only after the last dash, as
+// the names of a workload's pods do.
 func (t *txn) similar(k Key) (*Object, bool) {
 	if o, ok := t.objects.Get(k); ok {
 		return o, true

@@ -1,6 +1,6 @@
 package fsm
 
-// Stats says how much a store holds at one moment.
+// Stats describes how much a store holds at one moment.
 type Stats struct {
 	Revision, Index uint64
 	// Objects is the number of objects, and ObjectBytes their estimated memory.
@@ -19,19 +19,25 @@ type Stats struct {
 // Stats returns the store's counts and sizes. It holds the store's locks only to read a few numbers.
 func (s *Store) Stats() Stats {
 	v := s.state.Load()
-	st := Stats{Revision: v.revision, Index: v.index, Objects: v.objects.Len(), ObjectBytes: v.size, LimitBytes: s.schema.ordinaryLimit()}
+	st := Stats{
+		Revision:    v.revision,
+		Index:       v.index,
+		Objects:     v.objects.Len(),
+		ObjectBytes: v.size,
+		LimitBytes:  s.schema.ordinaryLimit(),
+	}
 	st.Encodings, st.EncodingBytes = s.cache.stats()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st.EventBytes = s.kept
+	st.EventBytes = s.usedEventBytes
 	for _, l := range s.logs {
 		st.Events += len(l.events)
 	}
 	return st
 }
 
-// EncodedBytes estimates the view's snapshot before compression. The estimate leaves out a restore that is staged as
-// compressed pieces, and complete is false then.
+// EncodedBytes estimates the size of the view's snapshot before compression. The estimate leaves out a restore that is
+// staged as compressed pieces, in which case complete is false.
 func (v View) EncodedBytes() (n int64, complete bool) {
 	if staged := v.s.staged; staged != nil && staged.objects != nil {
 		return (v.s.size + staged.objects.state.size) / footprintFactor, true

@@ -17,40 +17,46 @@ const (
 
 // Store is the state machine of one server.
 type Store struct {
-	schema     *Schema
-	eventCap   int
-	eventBytes int64
-	cache      *encodingCache
-	state      atomic.Pointer[state]
+	schema        *Schema
+	eventCap      int
+	maxEventBytes int64
+	cache         *encodingCache
+	state         atomic.Pointer[state]
 
-	mu       sync.Mutex
-	logs     map[string]*eventLog // by resource; guarded by mu
-	kept     int64                // the memory of the events in logs, in bytes; guarded by mu
-	floor    uint64               // events up to this revision were never in logs; guarded by mu
-	changed  chan struct{}        // closed and replaced at each publication; guarded by mu
-	sleepers sleepers             // guarded by mu
+	mu             sync.Mutex
+	logs           map[string]*eventLog // by resource; guarded by mu
+	usedEventBytes int64                // the memory of the events in logs, in bytes; guarded by mu
+	floor          uint64               // events up to this revision were never in logs; guarded by mu
+	changed        chan struct{}        // closed and replaced at each publication; guarded by mu
+	sleepers       sleepers             // guarded by mu
 
-	known map[RequestID]Outcome // the outcomes of state; only of the consensus loop
+	known map[RequestID]Outcome // the state's outcomes by request ID; used only by the consensus loop
 }
 
 // Option bounds a cache of the store. It does not affect the replicated state, so servers may use different options.
 type Option func(*Store)
 
-// EventBytes bounds the memory that the events of all resources take together; the default is DefaultEventBytes. The
-// oldest of the resource that has most are dropped.
-func EventBytes(n int64) Option { return func(s *Store) { s.eventBytes = n } }
+// EventBytes limits the memory that the events of all resources take together; the default is DefaultEventBytes. Above the
+// limit, the store drops the oldest events of the resource whose events take the most memory.
+func EventBytes(n int64) Option { return func(s *Store) { s.maxEventBytes = n } }
 
 // EncodingBytes bounds the memory of cached encodings; the default is DefaultEncodingBytes.
 func EncodingBytes(n int64) Option { return func(s *Store) { s.cache.max = n } }
 
-// New makes an empty store. eventCap bounds the events kept for each resource; zero means DefaultEventLog.
+// New creates an empty store. eventCap bounds the events kept for each resource; zero means DefaultEventLog.
 func New(schema *Schema, eventCap int, options ...Option) *Store {
 	if eventCap <= 0 {
 		eventCap = DefaultEventLog
 	}
 	s := &Store{
-		schema: schema, eventCap: eventCap, eventBytes: DefaultEventBytes, cache: &encodingCache{max: DefaultEncodingBytes},
-		logs: map[string]*eventLog{}, changed: make(chan struct{}), sleepers: newSleepers(), known: map[RequestID]Outcome{},
+		schema:        schema,
+		eventCap:      eventCap,
+		maxEventBytes: DefaultEventBytes,
+		cache:         &encodingCache{max: DefaultEncodingBytes},
+		logs:          map[string]*eventLog{},
+		changed:       make(chan struct{}),
+		sleepers:      newSleepers(),
+		known:         map[RequestID]Outcome{},
 	}
 	for _, o := range options {
 		o(s)
@@ -59,11 +65,11 @@ func New(schema *Schema, eventCap int, options ...Option) *Store {
 	return s
 }
 
-// View returns the present state. It never changes and needs no release.
+// View returns the current state. A View never changes and does not need to be released.
 func (s *Store) View() View { return View{s.state.Load()} }
 
-// publish makes next the present state and tells the watchers. They see the events only after mu is released, so
-// that a read is never older than an event seen.
+// publish makes next the current state and notifies the watchers. They see the events only after mu is released, so a read
+// is never older than an event that a watcher has seen.
 func (s *Store) publish(next *state, events []Event, recorded, forgotten []Outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,18 +83,21 @@ func (s *Store) publish(next *state, events []Event, recorded, forgotten []Outco
 	for _, e := range events {
 		s.record(e.Object.Resource, e)
 		if family := Family(e.Object.Resource); family != e.Object.Resource {
-			s.record(family, e) // it counts twice, because either log may be the last to keep it
+			s.record(family, e) // its memory counts twice, because either log may be the last to hold it
 		}
 	}
-	s.bound()
+	s.trimEvents()
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
 
 // record adds an event to a log. The caller holds mu.
 func (s *Store) record(resource string, e Event) {
-	s.kept += e.keeps()
-	s.discard(s.log(resource).append(e, s.sleepers.wakeFor(resource, e)))
+	s.usedEventBytes += e.retainedBytes()
+	log := s.log(resource)
+	topics := s.sleepers.wakeFor(resource, e)
+	evicted := log.append(e, topics)
+	s.discard(evicted)
 }
 
 // Forget drops the events up to a revision, and the encodings that nobody has used since the last call.
@@ -103,9 +112,9 @@ func (s *Store) Forget(revision uint64) {
 	}
 }
 
-// bound drops events until they fit. The caller holds mu.
-func (s *Store) bound() {
-	for s.kept > s.eventBytes {
+// trimEvents drops events until their memory is within the limit. The caller holds mu.
+func (s *Store) trimEvents() {
+	for s.usedEventBytes > s.maxEventBytes {
 		var largest *eventLog
 		for _, l := range s.logs {
 			if largest == nil || l.bytes > largest.bytes {
@@ -119,7 +128,7 @@ func (s *Store) bound() {
 // discard releases the memory and cached encodings of events that no watcher can get any more. The caller holds mu.
 func (s *Store) discard(events []Event) {
 	for _, e := range events {
-		s.kept -= e.keeps()
+		s.usedEventBytes -= e.retainedBytes()
 		if e.Prev != nil {
 			s.cache.forget(e.Prev)
 		}
@@ -129,7 +138,7 @@ func (s *Store) discard(events []Event) {
 	}
 }
 
-// reset makes next the present state and cuts every watch, because the events between are not known.
+// reset makes next the current state and ends every watch, because the events between the two states are unknown.
 func (s *Store) reset(next *state) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,17 +149,17 @@ func (s *Store) reset(next *state) {
 		s.known[o.ID] = o
 	}
 	if !seededbugs.On(seededbugs.UncutWatch) {
-		s.cut(next.revision)
+		s.dropAllEvents(next.revision)
 	}
 	s.sleepers.wakeAll()
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
 
-// cut forgets all events. The caller holds mu.
-func (s *Store) cut(revision uint64) {
+// dropAllEvents forgets all events, so that a watch from before revision gets ErrCompacted. The caller holds mu.
+func (s *Store) dropAllEvents(revision uint64) {
 	s.floor = revision
-	s.kept = 0
+	s.usedEventBytes = 0
 	for _, l := range s.logs {
 		l.reset(revision)
 	}
@@ -180,18 +189,19 @@ func (s *Store) WaitRevision(ctx context.Context, revision uint64) error {
 // Control loops use it: it carries no events, so a slow loop misses nothing.
 func (s *Store) WaitChange(ctx context.Context, revision uint64, resources ...string) error {
 	for {
-		z := s.unlessChanged(revision, resources)
-		if z == nil {
+		waiter := s.sleeperUnlessChanged(revision, resources)
+		if waiter == nil {
 			return nil
 		}
-		if _, err := s.sleep(ctx, z); err != nil {
+		if _, err := s.sleep(ctx, waiter); err != nil {
 			return err
 		}
 	}
 }
 
-// unlessChanged returns a sleeper for the resources, or nil if one has changed after revision.
-func (s *Store) unlessChanged(revision uint64, resources []string) *sleeper {
+// sleeperUnlessChanged adds and returns a sleeper for the resources. It returns nil if one of them has already changed
+// after revision.
+func (s *Store) sleeperUnlessChanged(revision uint64, resources []string) *sleeper {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	topics := make([]topic, len(resources))
@@ -206,7 +216,7 @@ func (s *Store) unlessChanged(revision uint64, resources []string) *sleeper {
 
 func (s *Store) waitUntil(ctx context.Context, done func() bool) error {
 	for {
-		next := s.next()
+		next := s.nextPublication()
 		if done() {
 			return nil
 		}
@@ -218,8 +228,8 @@ func (s *Store) waitUntil(ctx context.Context, done func() bool) error {
 	}
 }
 
-// next is closed at the next publication.
-func (s *Store) next() <-chan struct{} {
+// nextPublication returns a channel that is closed when the next state is published.
+func (s *Store) nextPublication() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.changed

@@ -4,8 +4,8 @@ package fsm
 // object's encoding. It must be a pure function.
 type Amounts func(resource string, v any, size int, add func(sum string, amount int64))
 
-// Summing returns the schema with sums for each namespace. Like the indexes, the sums are derived from the objects. They do
-// not affect Apply, the digest or the snapshots, so servers may differ in them.
+// Summing returns a copy of the schema that keeps sums for each namespace. Like the indexes, the sums are derived from the
+// objects. They do not affect Apply, the digest or the snapshots, so they may differ between servers.
 func (s *Schema) Summing(amounts Amounts) *Schema {
 	summing := *s
 	summing.amounts = amounts
@@ -21,7 +21,7 @@ type sumKey struct{ namespace, sum string }
 
 func (k sumKey) bytes() []byte { return []byte(k.namespace + "\x00" + k.sum) }
 
-// count adds the object's amounts with the sign, which is 1 or -1.
+// count adds the object's amounts to the sums if sign is 1, and subtracts them if sign is -1.
 func (t *txn) count(o *Object, sign int64) {
 	if t.schema.amounts == nil || o.Namespace == "" {
 		return

@@ -24,7 +24,7 @@ type Event struct {
 	Prev *Object
 }
 
-// ErrCompacted says that events a watcher has not seen are gone: it must list again.
+// ErrCompacted means that events that a watcher has not seen were dropped, so it must list again.
 var ErrCompacted = errors.New("the requested history is no longer available")
 
 // Watch follows the changes of one resource. It holds no goroutine and needs no closing. It is used by one
@@ -33,17 +33,17 @@ type Watch struct {
 	s         *Store
 	namespace string
 	topic     topic
-	at        uint64
+	revision  uint64
 }
 
-// Watch starts after revision. It fails with ErrCompacted if events after it are gone already.
+// Watch starts a watch after revision. It fails with ErrCompacted if some of the later events have already been dropped.
 func (s *Store) Watch(resource, namespace string, revision uint64) (*Watch, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, err := s.log(resource).after(revision); err != nil {
 		return nil, err
 	}
-	w := &Watch{s, namespace, topic{resource: resource}, revision}
+	w := &Watch{s: s, namespace: namespace, topic: topic{resource: resource}, revision: revision}
 	if namespace != "" {
 		w.topic.by = byNamespace
 		w.topic.value = namespace
@@ -74,23 +74,23 @@ func (w *Watch) OnlyIndexed(index, value string) {
 	}
 	if w.s.sleepers.indexes[resource][index] == nil {
 		w.s.sleepers.indexes[resource][index] = values
-		logged := w.s.log(resource).topics // they lack this index
+		logged := w.s.log(resource).topics // these masks were computed without this index
 		for i := range logged {
 			logged[i] = allTopics
 		}
 	}
 }
 
-// Next returns the next events, at least one, waiting for them if need be. It fails with ErrCompacted when the
-// watcher was too slow, and with ctx's error. While it waits, the changes that it may skip cost it nothing.
+// Next waits until there is at least one event, and returns the pending events. It fails with ErrCompacted if the watcher
+// was too slow, or with ctx's error. While it waits, the changes that it may skip cost it nothing.
 func (w *Watch) Next(ctx context.Context) ([]Event, error) {
 	for {
-		events, z, err := w.poll(true)
-		if z == nil {
+		events, waiter, err := w.poll(true)
+		if waiter == nil {
 			return events, err
 		}
-		quiet, err := w.s.sleep(ctx, z)
-		w.at = max(w.at, quiet)
+		quiet, err := w.s.sleep(ctx, waiter)
+		w.revision = max(w.revision, quiet)
 		if err != nil {
 			return nil, err
 		}
@@ -103,38 +103,44 @@ func (w *Watch) Poll() ([]Event, error) {
 	return events, err
 }
 
-// Revision is the revision up to which everything was returned by Next: a bookmark.
-func (w *Watch) Revision() uint64 { return w.at }
+// Revision returns the revision up to which the watch has returned all events. It can be used as a bookmark.
+func (w *Watch) Revision() uint64 { return w.revision }
 
 // poll returns the pending events without blocking, or a sleeper if there are none and the caller waits. State and log change
 // together under mu, so the watch can then advance to the state's revision. This keeps the watcher of a quiet resource from
 // falling behind in a busy cluster.
-func (w *Watch) poll(waits bool) ([]Event, *sleeper, error) {
+func (w *Watch) poll(willWait bool) ([]Event, *sleeper, error) {
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
 	log := w.s.log(w.topic.resource)
-	all, err := log.after(w.at)
+	all, err := log.after(w.revision)
 	if err != nil {
 		return nil, nil, err
 	}
-	w.at = max(w.at, w.s.state.Load().revision)
-	if mine := w.mine(all, log.topics[len(log.topics)-len(all):]); len(mine) > 0 || !waits {
-		return mine, nil, nil
+	w.revision = max(w.revision, w.s.state.Load().revision)
+	topics := log.topics[len(log.topics)-len(all):]
+	matching := w.filter(all, topics)
+	if len(matching) > 0 || !willWait {
+		return matching, nil, nil
 	}
 	return nil, w.s.sleepers.add(w.topic), nil
 }
 
-// mine reads only the masks of most other events. In a burst, each node's watch passes over the events of all nodes.
-func (w *Watch) mine(all []Event, topics []topicMask) []Event {
+// filter returns the events that may belong to the watch's topic. It skips most other events by their masks alone, which
+// matters in a burst, when each node's watch passes over the events of all nodes.
+func (w *Watch) filter(all []Event, topics []topicMask) []Event {
 	mask := w.topic.mask()
 	if mask == 0 {
 		return all
 	}
-	var mine []Event
-	for i, has := range topics {
-		if has&mask == mask && (w.namespace == "" || all[i].Object.Namespace == w.namespace) {
-			mine = append(mine, all[i])
+	var matching []Event
+	for i, eventMask := range topics {
+		if eventMask&mask != mask {
+			continue
+		}
+		if w.namespace == "" || all[i].Object.Namespace == w.namespace {
+			matching = append(matching, all[i])
 		}
 	}
-	return mine
+	return matching
 }
