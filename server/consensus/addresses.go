@@ -10,18 +10,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// addressBook has the members that were found at another address than the configuration's. It lets servers that have
-// moved elect the leader that they need to change the configuration. A wrong entry costs no safety, because connections
-// and answers name the server's ID. Any goroutine may use it, and its zero value is empty.
+// addressBook records the members that were found at a different address than the one in the Raft configuration. It lets
+// servers that have moved elect a leader, which they need in order to change the configuration. A wrong entry cannot harm
+// safety, because connections and answers carry the server's ID. Any goroutine may use an addressBook, and its zero value
+// is empty.
 type addressBook struct {
 	mu    sync.Mutex
 	moves map[raft.ServerID]move // guarded by mu
 }
 
-// move holds while the configuration has the address from, or a vacated address.
+// move records that a member has moved. It applies as long as the configuration has the address from, or a vacated address.
 type move struct{ from, to raft.ServerAddress }
 
-// note records that the member, as the configuration has it, is at address.
+// note records that a member of the configuration is actually at address.
 func (b *addressBook) note(configured raft.Server, address string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -35,18 +36,19 @@ func (b *addressBook) note(configured raft.Server, address string) {
 func (b *addressBook) resolve(id, configured string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if m, ok := b.moves[raft.ServerID(id)]; ok && m.holds(raft.ServerAddress(configured)) {
+	if m, ok := b.moves[raft.ServerID(id)]; ok && m.appliesTo(raft.ServerAddress(configured)) {
 		return string(m.to)
 	}
 	return configured
 }
 
-// correct gives the members their present addresses, in place. It drops the moves that the configuration has overtaken.
+// correct replaces the members' addresses with their current ones, in place. It drops the moves that a later change of the
+// configuration has made obsolete.
 func (b *addressBook) correct(servers []raft.Server) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i, s := range servers {
-		if m, ok := b.moves[s.ID]; ok && m.holds(s.Address) {
+		if m, ok := b.moves[s.ID]; ok && m.appliesTo(s.Address) {
 			servers[i].Address = m.to
 		} else {
 			delete(b.moves, s.ID)
@@ -54,23 +56,26 @@ func (b *addressBook) correct(servers []raft.Server) {
 	}
 }
 
-func (m move) holds(configured raft.ServerAddress) bool {
-	_, port, _ := net.SplitHostPort(string(configured)) // a malformed address is not dialled either
-	return configured == m.from || strings.Trim(port, "0") == ""
+// appliesTo reports whether the move is still valid for a member with the given configured address.
+func (m move) appliesTo(configured raft.ServerAddress) bool {
+	_, port, _ := net.SplitHostPort(string(configured)) // a malformed address is not dialed either
+	isVacated := strings.Trim(port, "0") == ""
+	return configured == m.from || isVacated
 }
 
-// vacated returns the address with the port 0, spelled unlike the address of every server. The library refuses two
-// members at one address, so a member has this address after another member has taken its own.
+// vacated returns a placeholder for a member whose address another member has taken. It is needed because the library
+// rejects two members at one address. The placeholder has port 0, with extra zeros if needed to make it unique among
+// servers.
 func vacated(address string, servers []raft.Server) raft.ServerAddress {
-	host, _, _ := net.SplitHostPort(address) // a server has answered there
-	spelled := raft.ServerAddress(net.JoinHostPort(host, "0"))
-	for slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Address == spelled }) {
-		spelled += "0"
+	host, _, _ := net.SplitHostPort(address) // the address is valid, because a server has answered there
+	placeholder := raft.ServerAddress(net.JoinHostPort(host, "0"))
+	for slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Address == placeholder }) {
+		placeholder += "0"
 	}
-	return spelled
+	return placeholder
 }
 
-// Moved reports whether the configuration has this server at another address than its own. Join corrects that.
+// Moved reports whether the Raft configuration has an outdated address for this server. Join corrects that.
 func (s *Server) Moved() bool {
 	me, ok := withID(s.members.configured(), s.self.id)
 	return ok && string(me.Address) != s.cfg.Address
@@ -84,11 +89,16 @@ func (s *Server) Locate(ctx context.Context, id, address string) {
 	if !ok || known.ID == s.self.id || string(known.Address) == address {
 		return
 	}
-	if !m.answers(ctx, raft.Server{ID: known.ID, Address: raft.ServerAddress(address)}) || m.answers(ctx, known) || ctx.Err() != nil {
+	moved := raft.Server{ID: known.ID, Address: raft.ServerAddress(address)}
+	if !m.answers(ctx, moved) {
+		return
+	}
+	// If ctx has ended, the silence at the old address proves nothing.
+	if m.answers(ctx, known) || ctx.Err() != nil {
 		return
 	}
 	if configured, ok := withID(m.configured(), known.ID); ok {
-		s.cfg.Log.Info("a server was found at another address", "server", nameOf(known.ID), "address", address, "before", known.Address)
+		s.cfg.Log.Info("found a server at a new address", "server", nameOf(known.ID), "address", address, "before", known.Address)
 		m.peers.mux.book.note(configured, address)
 	}
 }
@@ -101,20 +111,25 @@ func (m *membership) answers(ctx context.Context, s raft.Server) bool {
 	return err == nil && a.ID == string(s.ID)
 }
 
-// place gives the server of that ID the address in the configuration. A new server becomes a non-voter, and no member's
-// vote changes. The caller holds m.changing.
-func (m *membership) place(ctx context.Context, id raft.ServerID, address string) error {
+// setAddress sets the address of the server with this ID in the Raft configuration. A new server is added as a non-voter,
+// and existing members keep their right to vote. If another member has the address, that member gets a vacated address
+// first. The caller holds m.changing.
+func (m *membership) setAddress(ctx context.Context, id raft.ServerID, address string) error {
 	set := func(id raft.ServerID, to raft.ServerAddress) error {
-		lock := &m.trans.pulse(id).address
-		defer lock.end(to)
-		if _, member := withID(m.configured(), id); member && !lock.change(ctx, to) {
-			return noQuorum(ctx, nil)
+		lock := &m.trans.follower(id).address
+		defer lock.endChange(to)
+		if _, isMember := withID(m.configured(), id); isMember {
+			if !lock.beginChange(ctx, to) {
+				return noQuorum(ctx, nil)
+			}
 		}
-		return m.change(ctx, func() raft.Future { return m.raft.AddNonvoter(id, to, 0, m.life.request) }) // a voter stays one
+		// For an existing member, AddNonvoter changes only the address. It does not demote a voter.
+		return m.change(ctx, func() raft.Future { return m.raft.AddNonvoter(id, to, 0, m.life.request) })
 	}
+
 	servers := m.configured()
 	if configured, ok := withID(servers, id); ok {
-		m.peers.mux.book.note(configured, address) // the changes below may need its acknowledgement
+		m.peers.mux.book.note(configured, address) // the changes below may need its acknowledgment
 	}
 	for _, s := range servers {
 		if string(s.Address) != address {

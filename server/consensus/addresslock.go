@@ -7,9 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// addressLock keeps the library from changing a follower's address while it reads that address without its own lock.
-// The follower's replication goroutine reads it after each answer, and is done when it sends again. Any goroutine may
-// use an addressLock, and its zero value is free.
+// addressLock works around a data race in the library, which reads a follower's address without holding its own lock. The
+// follower's replication goroutine reads the address after each response, and has finished with it by the time it sends
+// again. addressLock keeps the address from changing in between. Any goroutine may use it, and its zero value is unlocked.
 type addressLock struct {
 	changed signal
 
@@ -21,7 +21,8 @@ type addressLock struct {
 // sending notes that the replication goroutine has called the transport.
 func (l *addressLock) sending() { l.update(func() { l.reading = false }) }
 
-// answered holds an answer back from the replication goroutine during a change, or until stop is closed.
+// answered is called before a response is returned to the replication goroutine. During an address change it blocks until
+// the change has ended or stop is closed.
 func (l *addressLock) answered(stop <-chan struct{}) {
 	l.await(stop, func() bool {
 		l.reading = l.next == ""
@@ -29,16 +30,16 @@ func (l *addressLock) answered(stop <-chan struct{}) {
 	})
 }
 
-// change waits until the library may change the address to next. It returns false if ctx ends first. The caller must
-// call end(next) in both cases.
-func (l *addressLock) change(ctx context.Context, next raft.ServerAddress) bool {
+// beginChange waits until the library may change the address to next. It returns false if ctx ends first. The caller must
+// call endChange(next) in both cases.
+func (l *addressLock) beginChange(ctx context.Context, next raft.ServerAddress) bool {
 	l.update(func() { l.next = next })
 	return l.await(ctx.Done(), func() bool { return !l.reading })
 }
 
-// end ends the change to that address, if there is one. A heartbeat to the new address ends it too, because the change
-// may need the answer that is held back.
-func (l *addressLock) end(address raft.ServerAddress) {
+// endChange ends the change to that address, if there is one. A heartbeat to the new address also calls it, because the
+// change may need the blocked response in order to commit.
+func (l *addressLock) endChange(address raft.ServerAddress) {
 	l.update(func() {
 		if l.next == address {
 			l.next = ""

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// announcer tells followers of a commit that no further entry will tell them of. The library would wait for its
-// CommitTimeout. An announcement is an AppendEntries without entries, so every release understands it. A lost
-// announcement is not repeated, because the library's timer still runs.
+// announcer notifies followers of a commit when no further entry is about to carry the commit index to them. The library
+// would wait for its CommitTimeout. An announcement is an AppendEntries without entries, so every release understands it. A
+// lost announcement is not repeated, because the library's timer still runs.
 type announcer struct {
 	// committed returns the commit index if this server leads in term, and zero otherwise.
 	committed func(term uint64) uint64
@@ -16,15 +16,16 @@ type announcer struct {
 	wg        sync.WaitGroup
 
 	mu        sync.Mutex
-	followers map[raft.ServerID]*uninformed // guarded by mu, like the rest; a follower leaves once it knows all
-	proposing int                           // the callers of postpone
+	followers map[raft.ServerID]*uninformed // guarded by mu, like the rest; a follower is removed once it is up to date
+	proposing int                           // the number of postpone calls that have not resumed yet
 	closed    bool
 }
 
 // uninformed is a follower that has entries and does not know yet that they are committed.
 type uninformed struct {
 	address raft.ServerAddress
-	// known names the follower's last entry as the previous one, and has the commit index that the follower was sent.
+	// known is the template for an announcement. Its previous entry is the follower's last entry, and its commit index is
+	// the last one that the follower was sent.
 	known   raft.AppendEntriesRequest
 	sending bool
 }
@@ -64,8 +65,8 @@ func (a *announcer) postpone() (resume func()) {
 	}
 }
 
-// announce sends the commit index if it is news to the follower. One announcement to a follower is in flight at a time.
-// The caller holds mu.
+// announce sends the commit index if the follower does not know it yet. At most one announcement to a follower is in flight
+// at a time. The caller holds mu.
 func (a *announcer) announce(id raft.ServerID, f *uninformed) {
 	if a.closed || a.proposing > 0 || f.sending {
 		return
@@ -91,7 +92,7 @@ func (a *announcer) announce(id raft.ServerID, f *uninformed) {
 	})
 }
 
-// close waits for the announcements in flight, and lets no other begin.
+// close prevents new announcements, and waits for the ones in flight.
 func (a *announcer) close() {
 	a.mu.Lock()
 	a.closed = true
@@ -99,8 +100,8 @@ func (a *announcer) close() {
 	a.wg.Wait()
 }
 
-// committed implements announcer.committed. It reads the index before the term: a later leader's commit index may
-// cover other entries than those that the follower has accepted.
+// committed implements announcer.committed. It must read the commit index before it checks the term. In the other order,
+// the index could come from a later leader, and cover different entries than the follower has accepted.
 func (t *transport) committed(term uint64) uint64 {
 	r := t.in.raft.Load()
 	if r == nil {
@@ -113,7 +114,8 @@ func (t *transport) committed(term uint64) uint64 {
 	return 0
 }
 
-// announce implements announcer.send. The library's own messages meet the same failure or newer term, and handle it.
+// announce implements announcer.send. It ignores the response, because the library's own messages will run into the same
+// failure or newer term, and handle it.
 func (t *transport) announce(id raft.ServerID, to raft.ServerAddress, m *raft.AppendEntriesRequest) {
 	_ = t.inner.AppendEntries(id, destination(id, to), m, &raft.AppendEntriesResponse{})
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// answerer answers what other servers ask this one.
+// answerer answers the questions of other servers. See ask.go for the questions.
 type answerer struct {
 	cfg      Config
 	self     *serverID
@@ -26,7 +26,10 @@ func (a *answerer) serve(conn net.Conn) {
 			return
 		}
 		reply := a.answer(question[0])
-		if conn.SetWriteDeadline(time.Now().Add(messageTimeout)) != nil || enc.Encode(reply) != nil {
+		if err := conn.SetWriteDeadline(time.Now().Add(messageTimeout)); err != nil {
+			return
+		}
+		if err := enc.Encode(reply); err != nil {
 			return
 		}
 	}
@@ -34,18 +37,25 @@ func (a *answerer) serve(conn net.Conn) {
 
 func (a *answerer) answer(question byte) answer {
 	// The term is persisted before a vote is given in it, so it is never older than this server's last vote.
-	reply := answer{ID: string(a.self.id), Address: a.cfg.Address, Cluster: a.cfg.Cluster, Lineage: a.self.history(),
-		Term: a.reads.raft.CurrentTerm(), Last: a.reads.raft.LastIndex()}
+	reply := answer{
+		ID:      string(a.self.id),
+		Address: a.cfg.Address,
+		Cluster: a.cfg.Cluster,
+		Lineage: a.self.currentLineage(),
+		Term:    a.reads.raft.CurrentTerm(),
+		Last:    a.reads.raft.LastIndex(),
+	}
 	switch question {
-	case askState:
+	case askState: // the common fields are the whole answer
 	case askDigest:
 		view := a.reads.store.View()
-		reply.Index, reply.Digest = view.Index(), view.Digest()
+		reply.Index = view.Index()
+		reply.Digest = view.Digest()
 	case askHealth:
 		h := a.reads.members.ownHealth(a.reads.store)
 		reply.Health = &h
 	case askLost:
-		reply.Lost = string(a.detector.lost())
+		reply.Lost = string(a.detector.lostLeader())
 	case askTimers:
 		reply.Timers = new(a.exchange.report())
 	case askIndex:

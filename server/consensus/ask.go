@@ -12,17 +12,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The questions that servers ask each other, one byte each. They are on the wire and in no case change.
+// The questions that servers ask each other, one byte each. They are on the wire and must never change.
 const (
 	askState  = 's' // what are your ID and your term?
 	askIndex  = 'i' // you lead: which entry must I have applied to serve a read?
 	askDigest = 'd' // what is your state, and after which entry?
 	askHealth = 'h' // how far are you, and which formats and kinds do you know?
-	askLost   = 'l' // has the leader's process ended?
+	askLost   = 'l' // has the leader's process exited?
 	askTimers = 't' // how far have your timeouts grown?
 )
 
-// answer is what comes back, as one line of JSON.
+// answer is the response to a question. It is sent as one line of JSON.
 type answer struct {
 	ID      string `json:"id"` // name/diskID
 	Address string `json:"address"`
@@ -31,11 +31,12 @@ type answer struct {
 	Term    uint64 `json:"term"`
 	// Last is the last entry of the log, committed or not.
 	Last uint64 `json:"last"`
-	// Index is that of the digest, or with Commit and CommitTerm that of a confirmation; only for those questions.
+	// For askDigest, Index is the entry that Digest belongs to. For askIndex, Index, Commit and CommitTerm are the fields
+	// of a confirmation.
 	Index      uint64 `json:"index,omitempty"`
 	Commit     uint64 `json:"commit,omitempty"`
 	CommitTerm uint64 `json:"commitTerm,omitempty"`
-	// Digest is the state's after the entry at Index; only for askDigest.
+	// Digest is the state's digest after the entry at Index; only for askDigest.
 	Digest string `json:"digest,omitempty"`
 	// Health is only for askHealth.
 	Health *Health `json:"health,omitempty"`
@@ -43,11 +44,11 @@ type answer struct {
 	Lost string `json:"lost,omitempty"`
 	// Timers is only for askTimers, which release v0.2.0 answers with an error.
 	Timers *timersReport `json:"timers,omitempty"`
-	// Error, unless empty, says why there is no answer.
+	// Error, unless empty, explains why the question could not be answered.
 	Error string `json:"error,omitempty"`
 }
 
-// peers asks the other servers.
+// peers sends questions to the other servers.
 type peers struct {
 	life  *lifetime
 	mux   *mux
@@ -56,11 +57,11 @@ type peers struct {
 	self  *serverID
 
 	mu    sync.Mutex
-	lines map[peerKey]*shared[answer] // guarded by mu
+	calls map[peerKey]*sharedCall[answer] // guarded by mu
 }
 
 func newPeers(life *lifetime, mux *mux, trans *transport, raft *raft.Raft, self *serverID) *peers {
-	return &peers{life: life, mux: mux, trans: trans, raft: raft, self: self, lines: map[peerKey]*shared[answer]{}}
+	return &peers{life: life, mux: mux, trans: trans, raft: raft, self: self, calls: map[peerKey]*sharedCall[answer]{}}
 }
 
 type peerKey struct {
@@ -72,24 +73,25 @@ type peerKey struct {
 func (p *peers) ask(ctx context.Context, address string, question byte) (answer, error) {
 	key := peerKey{address, question}
 	p.mu.Lock()
-	peer, ok := p.lines[key]
+	call, ok := p.calls[key]
 	if !ok {
-		peer = &shared[answer]{call: (&line{peers: p, key: key}).ask, spawn: p.life.spawn}
-		p.lines[key] = peer
+		conn := &questionConn{peers: p, key: key}
+		call = &sharedCall[answer]{call: conn.ask, spawn: p.life.spawn}
+		p.calls[key] = call
 	}
 	p.mu.Unlock()
-	return peer.do(ctx)
+	return call.do(ctx)
 }
 
-// reply is one server's answer, or the error instead.
+// reply is one server's answer, or the error from asking it.
 type reply struct {
 	answer
 	server raft.Server
 	err    error
 }
 
-// askAll asks the servers besides this one, and yields one reply of each in the order of arrival. The reply of another
-// server at the same address has the error ErrUnreachable.
+// askAll asks all the given servers except this one, and yields one reply for each in the order of arrival. If a server
+// with a different ID answers at the address, the reply has the error ErrUnreachable.
 func (p *peers) askAll(ctx context.Context, servers []raft.Server, question byte) iter.Seq[reply] {
 	return func(yield func(reply) bool) {
 		replies := make(chan reply, len(servers))
@@ -99,13 +101,14 @@ func (p *peers) askAll(ctx context.Context, servers []raft.Server, question byte
 				continue
 			}
 			asked++
-			if !p.life.spawn(func() {
+			started := p.life.spawn(func() {
 				a, err := p.ask(ctx, string(s.Address), question)
 				if err == nil && a.ID != string(s.ID) {
 					err = ErrUnreachable
 				}
 				replies <- reply{a, s, err}
-			}) {
+			})
+			if !started {
 				replies <- reply{server: s, err: ErrClosed}
 			}
 		}
@@ -117,60 +120,82 @@ func (p *peers) askAll(ctx context.Context, servers []raft.Server, question byte
 	}
 }
 
-// line is a connection for one question to one server. It is used by one goroutine at a time.
-type line struct {
+// questionConn is a connection for asking one server one question repeatedly. It is used by one goroutine at a time.
+type questionConn struct {
 	peers *peers
 	key   peerKey
 	conn  net.Conn // nil if there is none
 	dec   *json.Decoder
 }
 
-func (l *line) ask() (answer, error) {
-	kept := l.conn != nil
-	a, err := l.try()
-	var timeout net.Error
-	if err != nil && kept && !(errors.As(err, &timeout) && timeout.Timeout()) {
-		a, err = l.try() // the connection had died since the last question
-	}
-	if err == nil && a.Error != "" {
-		err = errors.New(a.Error)
-	}
-	if err == nil && l.key.question == askIndex {
-		if a.Lineage != l.peers.self.history() {
-			return answer{}, ErrLeftBehind // its indexes are not ours
-		}
-		l.peers.learn(a)
-	}
-	return a, err
-}
-
-func (l *line) try() (a answer, err error) {
-	if l.conn == nil {
-		if l.conn, err = l.peers.mux.dial(l.key.address, []byte{protocolQuestion}, messageTimeout); err != nil {
-			l.conn = nil
-			return a, err
-		}
-		l.dec = json.NewDecoder(l.conn)
-	}
-	err = l.conn.SetDeadline(time.Now().Add(messageTimeout))
-	conn := l.conn
-	defer context.AfterFunc(l.peers.life.ctx, func() { _ = conn.Close() })() // the server closes: nobody waits any more
-	if err == nil {
-		_, err = l.conn.Write([]byte{l.key.question})
-	}
-	if err == nil {
-		err = l.dec.Decode(&a)
+// ask asks the question. If a reused connection turns out to be dead, it tries once more on a new one.
+func (q *questionConn) ask() (answer, error) {
+	reused := q.conn != nil
+	a, err := q.roundTrip()
+	if err != nil && reused && !isTimeout(err) {
+		a, err = q.roundTrip()
 	}
 	if err != nil {
-		_ = l.conn.Close() // the first error is the one to report
-		l.conn = nil
+		return a, err
+	}
+	if a.Error != "" {
+		return a, errors.New(a.Error)
+	}
+	if q.key.question == askIndex {
+		if a.Lineage != q.peers.self.currentLineage() {
+			return answer{}, ErrLeftBehind // an index from another lineage means nothing in this server's log
+		}
+		q.peers.learnCommit(a)
+	}
+	return a, nil
+}
+
+func isTimeout(err error) bool {
+	var netErr net.Error
+	return errors.As(err, &netErr) && netErr.Timeout()
+}
+
+// roundTrip connects if necessary, sends the question and reads the answer. After an error it closes the connection, so
+// the next call dials again.
+func (q *questionConn) roundTrip() (answer, error) {
+	if q.conn == nil {
+		conn, err := q.peers.mux.dial(q.key.address, []byte{protocolQuestion}, messageTimeout)
+		if err != nil {
+			return answer{}, err
+		}
+		q.conn = conn
+		q.dec = json.NewDecoder(conn)
+	}
+
+	// Interrupt the exchange if this server closes, because Close waits for this goroutine.
+	conn := q.conn
+	stop := context.AfterFunc(q.peers.life.ctx, func() { _ = conn.Close() })
+	defer stop()
+
+	a, err := q.exchange()
+	if err != nil {
+		_ = conn.Close() // the first error is the one to report
+		q.conn = nil
 	}
 	return a, err
 }
 
-// learn tells raft what the leader has just confirmed, so that a read need not wait for the leader's next message.
-// It is a message that the leader could have sent: of its term, about an entry of its log that is committed.
-func (p *peers) learn(a answer) {
+func (q *questionConn) exchange() (answer, error) {
+	if err := q.conn.SetDeadline(time.Now().Add(messageTimeout)); err != nil {
+		return answer{}, err
+	}
+	if _, err := q.conn.Write([]byte{q.key.question}); err != nil {
+		return answer{}, err
+	}
+	var a answer
+	err := q.dec.Decode(&a)
+	return a, err
+}
+
+// learnCommit passes the commit index that the leader has just confirmed to raft, so that a read need not wait for the
+// leader's next message. This is safe because the leader could have sent the same message: it has the leader's term, and
+// refers to a committed entry in the leader's log.
+func (p *peers) learnCommit(a answer) {
 	if a.CommitTerm == 0 || a.Commit <= p.raft.CommitIndex() || a.Commit > p.raft.LastIndex() {
 		return
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// keptDigests is how many of the latest entries a server remembers the digest of: enough for a peer that lags a little.
+// keptDigests is the number of recent entries whose digest a server remembers. That is enough for a peer that lags a
+// little.
 const keptDigests = 4096
 
 // digests remembers which digest the state had after each of the latest entries.
@@ -44,8 +45,8 @@ func (d *digests) at(index uint64) (digest string, ok bool) {
 	return seen.digest, seen.digest != "" && seen.index == index
 }
 
-// auditor compares this server's state with the other servers' states, and stops this server if it is the odd one out.
-// Different states from equal logs mean a fault in memory, disk or program (LiteFS has the idea).
+// auditor compares this server's state with the other servers' states, and stops this server if it is the odd one out. If
+// equal logs produce different states, there is a fault in the memory, the disk or the program. The idea comes from LiteFS.
 type auditor struct {
 	cfg     Config
 	life    *lifetime
@@ -64,7 +65,7 @@ func (a *auditor) loop() {
 	}
 }
 
-// round asks each voter for its digest, and decides.
+// round asks each voter for its digest, and quarantines this server if it is the one that has diverged.
 func (a *auditor) round() {
 	voters := a.members.voters()
 	verdict := verdict{voters: len(voters)}
@@ -74,22 +75,22 @@ func (a *auditor) round() {
 		if v.ID == a.members.leadership.self.id {
 			continue
 		}
-		differs, err := a.compare(v)
-		if err != nil || differs == "" {
-			continue // it is down, or too far away to compare: the next round will tell
+		difference, err := a.compare(v)
+		if err != nil || difference == "" {
+			continue // it agrees, is down, or is too far ahead or behind to compare in this round
 		}
 		verdict.differ++
 		verdict.fromLeader = verdict.fromLeader || nameOf(v.ID) == leader
-		a.cfg.Log.Error("the state of two servers differs", "peer", string(v.ID), "difference", differs)
-		if verdict.mine() {
-			a.quarantine(fmt.Errorf("%w: %s", ErrDiverged, differs))
+		a.cfg.Log.Error("this server's state differs from another server's", "peer", string(v.ID), "difference", difference)
+		if verdict.selfHasDiverged() {
+			a.quarantine(fmt.Errorf("%w: %s", ErrDiverged, difference))
 			return
 		}
 	}
 }
 
-// compare tells how the state of v differs from this server's at the same entry; empty if it does not, or if no entry is
-// known to both.
+// compare describes how the state of v differs from this server's at the same entry. The result is empty if the states are
+// equal, or if this server does not remember its digest for that entry.
 func (a *auditor) compare(v raft.Server) (difference string, err error) {
 	ctx, cancel := a.life.bounded(context.Background())
 	defer cancel()
@@ -110,15 +111,16 @@ func (a *auditor) compare(v raft.Server) (difference string, err error) {
 // verdict sums up the answers of one round.
 type verdict struct {
 	voters int
-	// differ is how many of them have another state; fromLeader says that the leader is among these.
+	// differ is the number of voters with a different state, and fromLeader is true if the leader is one of them. leads is
+	// true if this server is the leader.
 	differ     int
 	leads      bool
 	fromLeader bool
 }
 
-// mine reports whether it is this server that went wrong: a majority says so, or the leader says so and no majority
-// can be made with this server's state.
-func (v verdict) mine() bool {
+// selfHasDiverged reports whether this server is the one that went wrong. That is the case if a majority has a different
+// state, or if the leader has a different state and too few voters are left to form a majority with this server's state.
+func (v verdict) selfHasDiverged() bool {
 	majority := v.voters/2 + 1
 	if v.differ >= majority {
 		return true
@@ -126,17 +128,18 @@ func (v verdict) mine() bool {
 	return v.fromLeader && !v.leads && v.voters-v.differ < majority
 }
 
-// divergedFile marks a folder whose server has diverged. It holds the reason.
+// divergedFile marks the data directory of a server that has diverged. It contains the reason.
 const divergedFile = "diverged"
 
-// quarantine ends the process, and keeps the next one from serving the same state.
+// quarantine exits the process, after leaving a marker that keeps the next process from serving the same state.
 func (a *auditor) quarantine(reason error) {
 	path := filepath.Join(a.cfg.DataDir, divergedFile)
-	a.cfg.Fatal(errors.Join(reason, datadir.WriteFile(path, []byte(reason.Error()+"\n"))))
+	writeErr := datadir.WriteFile(path, []byte(reason.Error()+"\n"))
+	a.cfg.Fatal(errors.Join(reason, writeErr)) // the server must stop even if the marker could not be written
 }
 
-// inQuarantine fails with ErrDiverged if the server of this folder was stopped for that.
-func inQuarantine(dir string) error {
+// checkQuarantine fails with ErrDiverged if the server of this data directory was stopped because it had diverged.
+func checkQuarantine(dir string) error {
 	reason, err := os.ReadFile(filepath.Join(dir, divergedFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -144,5 +147,5 @@ func inQuarantine(dir string) error {
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: it was stopped because %s", ErrDiverged, reason)
+	return fmt.Errorf("%w: it was stopped with this error: %s", ErrDiverged, reason)
 }

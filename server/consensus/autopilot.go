@@ -19,12 +19,13 @@ const (
 	autopilotTick = time.Second
 )
 
-// promote makes the member of that ID a voter.
+// promote makes the member with this ID a voter.
 func (m *membership) promote(ctx context.Context, id raft.ServerID) error {
 	ctx, cancel := m.life.bounded(ctx)
 	defer cancel()
-	defer m.changing.take()()
-	for _, s := range m.configured() { // only place changes an address
+	unlock := m.changing.lock()
+	defer unlock()
+	for _, s := range m.configured() { // keep the configured address, which only setAddress may change
 		if s.ID == id && s.Suffrage != raft.Voter {
 			return m.change(ctx, func() raft.Future { return m.raft.AddVoter(id, s.Address, 0, m.life.request) })
 		}
@@ -39,7 +40,7 @@ type promoter struct {
 	since   map[raft.ServerID]time.Time // since when each non-voter has reached every goal
 }
 
-// caughtUp asks the non-voters for their progress, and returns which have kept up for promotionStable.
+// caughtUp asks the non-voters for their progress, and returns the ones that have kept up for promotionStable.
 func (p *promoter) caughtUp(ctx context.Context) map[raft.ServerID]bool {
 	commit := p.members.raft.CommitIndex()
 	term := p.members.raft.CurrentTerm()
@@ -58,7 +59,8 @@ func (p *promoter) caughtUp(ctx context.Context) map[raft.ServerID]bool {
 		now := time.Now()
 		since, ok := p.since[server.ID]
 		if !ok {
-			since, p.since[server.ID] = now, now
+			since = now
+			p.since[server.ID] = now
 		}
 		ready[server.ID] = now.Sub(since) >= promotionStable
 	}
@@ -67,7 +69,7 @@ func (p *promoter) caughtUp(ctx context.Context) map[raft.ServerID]bool {
 
 // ask asks a non-voter for its health, unless it does not even answer heartbeats.
 func (p *promoter) ask(ctx context.Context, server raft.Server) (answer, error) {
-	if !p.members.hears(server.ID) {
+	if !p.members.inContact(server.ID) {
 		return answer{}, ErrUnreachable
 	}
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout(p.members.leadership))
@@ -82,22 +84,24 @@ type autopilot struct {
 	promoter promoter
 	log      *slog.Logger
 
-	// heard is when each member was heard of last: not before this leader saw it first.
-	heard map[raft.ServerID]time.Time
+	// lastHeard is when each member was last known to be alive. It is never earlier than when this leader first saw the
+	// member.
+	lastHeard map[raft.ServerID]time.Time
 }
 
 func (a *autopilot) run(ctx context.Context) {
 	for {
 		changed := a.members.changed.wait()
 		servers := a.members.servers()
-		d := decide(a.policy, string(a.members.leadership.self.id), a.states(ctx, servers), time.Now())
+		states := a.states(ctx, servers)
+		d := decide(a.policy, string(a.members.leadership.self.id), states, time.Now())
 		err := a.act(ctx, d)
 		if err != nil && ctx.Err() == nil {
-			a.log.Warn("the members could not be changed; it is tried again", "promote", d.promote, "remove", d.remove, "error", err)
+			a.log.Warn("failed to change the cluster's members; retrying", "promote", d.promote, "remove", d.remove, "error", err)
 		}
 		wait := autopilotTick
 		if err == nil && len(servers) > len(a.members.voters()) {
-			wait = promotionTick
+			wait = promotionTick // a non-voter is waiting for its promotion
 		}
 		if !sleep.OrWake(ctx, wait, changed) {
 			return
@@ -105,28 +109,32 @@ func (a *autopilot) run(ctx context.Context) {
 	}
 }
 
+// states returns the leader's view of each server, and updates a.lastHeard.
 func (a *autopilot) states(ctx context.Context, servers []raft.Server) []serverState {
 	caughtUp := a.promoter.caughtUp(ctx)
 	now := time.Now()
-	var seen []serverState
-	heard := map[raft.ServerID]time.Time{}
+	var states []serverState
+	lastHeard := map[raft.ServerID]time.Time{}
 	for _, s := range servers {
-		answered := a.members.trans.heard(s.ID)
-		last, known := a.heard[s.ID]
+		answered := a.members.trans.lastContact(s.ID)
+		last, known := a.lastHeard[s.ID]
 		switch {
 		case !known, a.policy.Alive != nil && a.policy.Alive(nameOf(s.ID)):
 			last = now
 		case answered.After(last):
 			last = answered
 		}
-		heard[s.ID] = last
-		seen = append(seen, serverState{
-			id: string(s.ID), voter: s.Suffrage == raft.Voter, live: a.members.hears(s.ID), silent: last,
-			caughtUp: caughtUp[s.ID],
+		lastHeard[s.ID] = last
+		states = append(states, serverState{
+			id:        string(s.ID),
+			voter:     s.Suffrage == raft.Voter,
+			live:      a.members.inContact(s.ID),
+			lastHeard: last,
+			caughtUp:  caughtUp[s.ID],
 		})
 	}
-	a.heard = heard
-	return seen
+	a.lastHeard = lastHeard
+	return states
 }
 
 func (a *autopilot) act(ctx context.Context, d decision) error {
@@ -135,20 +143,21 @@ func (a *autopilot) act(ctx context.Context, d decision) error {
 		if err := a.members.promote(ctx, raft.ServerID(d.promote)); err != nil {
 			return err
 		}
-		a.log.Info("a server has caught up, and votes", "server", d.promote)
+		a.log.Info("promoted a server to voter after it caught up", "server", d.promote)
 	case d.remove != "":
 		if err := a.members.removeDead(ctx, raft.ServerID(d.remove)); err != nil {
 			return err
 		}
-		a.log.Info("a server was removed: nobody has heard of it", "server", d.remove, "for", a.policy.DeadAfter)
+		a.log.Info("removed a server that has been unreachable", "server", d.remove, "for", a.policy.DeadAfter)
 	}
 	return nil
 }
 
-// removeDead takes out the server of that ID.
+// removeDead removes the server with this ID from the configuration.
 func (m *membership) removeDead(ctx context.Context, id raft.ServerID) error {
 	ctx, cancel := m.life.bounded(ctx)
 	defer cancel()
-	defer m.changing.take()()
-	return m.take(ctx, id)
+	unlock := m.changing.lock()
+	defer unlock()
+	return m.removeServer(ctx, id)
 }

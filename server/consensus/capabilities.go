@@ -22,7 +22,7 @@ func CapabilitiesOf(store *fsm.Store) *Capabilities {
 	return &Capabilities{Log: fsm.LogFormat(), Snapshot: fsm.SnapshotFormat(), Resources: store.Resources(), Features: features}
 }
 
-// capabilities returns the server's reported capabilities, or those of the release that reports nothing.
+// capabilities returns the server's reported capabilities. If it has reported none, they are those of release v0.1.0.
 func (h *Health) capabilities() *Capabilities {
 	if h == nil || h.Capabilities == nil {
 		return &released
@@ -40,13 +40,13 @@ func (c *Capabilities) lacks(other *Capabilities) []string {
 	return slices.DeleteFunc(slices.Clone(other.Resources), c.knows)
 }
 
-// reads fails with ErrIncompatible if c cannot read the formats that leader writes.
-func (c *Capabilities) reads(leader *Capabilities) error {
+// canRead fails with ErrIncompatible if c cannot read the formats that leader writes.
+func (c *Capabilities) canRead(leader *Capabilities) error {
 	switch {
 	case !c.Log.Reads(leader.Log.Newest):
-		return fmt.Errorf("%w: it does not read log format %d", ErrIncompatible, leader.Log.Newest)
+		return fmt.Errorf("%w: it cannot read log format %d", ErrIncompatible, leader.Log.Newest)
 	case !c.Snapshot.Reads(leader.Snapshot.Newest):
-		return fmt.Errorf("%w: it does not read snapshot format %d", ErrIncompatible, leader.Snapshot.Newest)
+		return fmt.Errorf("%w: it cannot read snapshot format %d", ErrIncompatible, leader.Snapshot.Newest)
 	}
 	return nil
 }
@@ -54,8 +54,8 @@ func (c *Capabilities) reads(leader *Capabilities) error {
 // readBy fails with ErrIncompatible unless all members read the formats that c writes.
 func (c *Capabilities) readBy(members []Observed) error {
 	for _, m := range members {
-		if m.Health.capabilities().reads(c) != nil {
-			return fmt.Errorf("%w: it writes log format %d and snapshot format %d, and server %s is not known to read both",
+		if m.Health.capabilities().canRead(c) != nil {
+			return fmt.Errorf("%w: it writes log format %d and snapshot format %d, which server %s may be unable to read",
 				ErrIncompatible, c.Log.Newest, c.Snapshot.Newest, m.Name)
 		}
 	}

@@ -20,7 +20,7 @@ func TestThisBuildRunsBesideTheRelease(t *testing.T) {
 	if lacking := this.lacks(&released); len(lacking) > 0 {
 		t.Errorf("this build lacks the released resources %v", lacking)
 	}
-	if err := errors.Join(this.reads(&released), released.reads(this)); err != nil {
+	if err := errors.Join(this.canRead(&released), released.canRead(this)); err != nil {
 		t.Error(err)
 	}
 }
@@ -36,7 +36,7 @@ func TestSilentServerIsTheRelease(t *testing.T) {
 	}
 	next := fsm.Format{Oldest: 1, Newest: 3}
 	for _, leader := range []Capabilities{{Log: next, Snapshot: c.Snapshot}, {Log: c.Log, Snapshot: next}} {
-		if err := c.reads(&leader); !errors.Is(err, ErrIncompatible) {
+		if err := c.canRead(&leader); !errors.Is(err, ErrIncompatible) {
 			t.Errorf("with a leader of %+v: %v", leader, err)
 		}
 	}

@@ -18,7 +18,8 @@ import (
 
 // Bytes bounds the log and the messages, in bytes. Zero values stand for the defaults.
 type Bytes struct {
-	// Snapshot is how much log makes a snapshot worthwhile. A large state waits for half of its own size. Default 16 MiB.
+	// Snapshot is how much new log triggers a snapshot. For a large state the threshold is half of the state's size
+	// instead. Default 16 MiB.
 	Snapshot int64
 	// Trailing bounds the entries that stay in the log before the newest snapshot. Default 20 MiB.
 	Trailing int64
@@ -27,23 +28,27 @@ type Bytes struct {
 }
 
 func (b Bytes) withDefaults() Bytes {
-	return Bytes{Snapshot: cmp.Or(b.Snapshot, 16<<20), Trailing: cmp.Or(b.Trailing, 20<<20), Message: cmp.Or(b.Message, 512<<10)}
+	return Bytes{
+		Snapshot: cmp.Or(b.Snapshot, 16<<20),
+		Trailing: cmp.Or(b.Trailing, 20<<20),
+		Message:  cmp.Or(b.Message, 512<<10),
+	}
 }
 
-// cutStep bounds the bytes that one write removes from the log, so that the write ends within the disk's deadline.
+// cutStep limits the bytes that one write removes from the log, so that the write finishes within the disk's deadline.
 const cutStep = 64 << 20
 
-// compactor bounds the data folder in bytes. It takes snapshots, cuts the log, and shrinks the log's file. The library
-// also takes snapshots, by the number of entries, but it never cuts the log.
+// compactor limits the size of the data directory. It takes snapshots, deletes old entries from the log ("cuts" it), and
+// shrinks the log's file. The library also takes snapshots, based on the number of entries, but it never cuts the log.
 type compactor struct {
-	cfg     Config
-	store   *fsm.Store
-	storage disk.Storage
-	log     *sizedLog
-	trans   *transport
-	raft    *raft.Raft
-	grown   <-chan struct{} // from the machine
-	found   uint64          // the log's last index at the start
+	cfg              Config
+	store            *fsm.Store
+	storage          disk.Storage
+	log              *sizedLog
+	trans            *transport
+	raft             *raft.Raft
+	grown            <-chan struct{} // signaled by the machine when the applied log has grown
+	lastIndexAtStart uint64
 }
 
 // loop compacts at once, whenever the applied log has grown, and every SnapshotInterval. After a failure it waits for
@@ -54,7 +59,7 @@ func (c *compactor) loop(ctx context.Context) {
 	for {
 		grown := c.grown
 		if err := c.round(ctx); err != nil && ctx.Err() == nil {
-			c.cfg.Log.Warn("cannot compact the log; check the free space of the data folder", "folder", c.cfg.DataDir, "error", err)
+			c.cfg.Log.Warn("cannot compact the log; check the free space in the data directory", "directory", c.cfg.DataDir, "error", err)
 			grown = nil
 		}
 		select {
@@ -66,9 +71,10 @@ func (c *compactor) loop(ctx context.Context) {
 	}
 }
 
-// round cuts and shrinks also if the snapshot fails, since that may free the space for the next attempt.
+// round takes a snapshot if one is due, cuts the log and shrinks its file. Each step runs even if an earlier one failed,
+// because cutting and shrinking may free the space that the next attempt needs.
 func (c *compactor) round(ctx context.Context) error {
-	due, err := c.due()
+	due, err := c.snapshotDue()
 	if due {
 		err = c.raft.Snapshot().Error()
 		if errors.Is(err, raft.ErrNothingNewToSnapshot) {
@@ -82,26 +88,31 @@ func (c *compactor) round(ctx context.Context) error {
 	return err
 }
 
-// due tells whether a snapshot would free enough space: of the log, or of older snapshots of a much larger state.
-func (c *compactor) due() (bool, error) {
+// snapshotDue reports whether a snapshot would free enough space, either in the log or by replacing older snapshots of a
+// much larger state.
+func (c *compactor) snapshotDue() (bool, error) {
 	view := c.store.View()
-	if view.Index() == 0 || c.replays(view) || seededbugs.On(seededbugs.SnapshotByCountOnly) {
+	if view.Index() == 0 || c.isReplaying(view) || seededbugs.On(seededbugs.SnapshotByCountOnly) {
 		return false, nil
 	}
 	newest, largest, err := c.snapshotSizes()
 	if err != nil {
 		return false, err
 	}
-	state, complete := view.EncodedBytes()
-	if complete && largest > c.cfg.Bytes.Snapshot+2*state {
+	stateSize, complete := view.EncodedBytes()
+	stateHasShrunk := complete && largest > c.cfg.Bytes.Snapshot+2*stateSize
+	if stateHasShrunk {
 		return true, nil
 	}
-	return c.log.bytes(c.snapshotIndex(), view.Index()) >= max(c.cfg.Bytes.Snapshot, state/2, newest/2), nil
+	sinceSnapshot := c.log.bytes(c.snapshotIndex(), view.Index())
+	threshold := max(c.cfg.Bytes.Snapshot, stateSize/2, newest/2)
+	return sinceSnapshot >= threshold, nil
 }
 
-// replays tells whether the log of an earlier process is still being applied. One snapshot at its end is enough.
-func (c *compactor) replays(view fsm.View) bool {
-	return view.Index() < c.found && c.log.bytes(view.Index(), c.found) > c.cfg.Bytes.Snapshot
+// isReplaying reports whether much of the log that an earlier process wrote has yet to be applied. One snapshot at the end
+// of the replay is enough.
+func (c *compactor) isReplaying(view fsm.View) bool {
+	return view.Index() < c.lastIndexAtStart && c.log.bytes(view.Index(), c.lastIndexAtStart) > c.cfg.Bytes.Snapshot
 }
 
 func (c *compactor) snapshotSizes() (newest, largest int64, err error) {
@@ -127,41 +138,50 @@ func (c *compactor) snapshotIndex() uint64 {
 // cut removes the entries that the newest snapshot holds and that no follower is about to need.
 func (c *compactor) cut(ctx context.Context) error {
 	keep, err := c.oldestKept()
-	for err == nil && ctx.Err() == nil {
-		var first uint64
-		first, err = c.log.FirstIndex()
-		if err != nil || first == 0 || first >= keep {
-			break
+	if err != nil {
+		return fmt.Errorf("find the oldest log entry to keep: %w", err)
+	}
+	for ctx.Err() == nil {
+		first, err := c.log.FirstIndex()
+		if err != nil {
+			return fmt.Errorf("read the log's first index: %w", err)
+		}
+		if first == 0 || first >= keep {
+			return nil
 		}
 		end := search(first+1, keep, func(i uint64) bool { return c.log.bytes(first, i) > cutStep })
-		err = c.log.DeleteRange(first, end-1)
-	}
-	if err != nil {
-		return fmt.Errorf("cut the log: %w", err)
+		if err := c.log.DeleteRange(first, end-1); err != nil {
+			return fmt.Errorf("delete old log entries: %w", err)
+		}
 	}
 	return nil
 }
 
 // oldestKept returns the index at which the log must begin. The snapshot's last entry always stays.
 //
-// The entries for a follower that is catching up stay too, or the follower would need one snapshot after the other.
-// A follower that needs more than twice the state's size is slower than the writes, and loses that protection.
+// The entries for a follower that is catching up stay too, or the follower would need one snapshot after another. A follower
+// loses that protection if it is so far behind that it must be slower than the cluster's writes.
 func (c *compactor) oldestKept() (uint64, error) {
 	snapshot := c.snapshotIndex()
 	byCount := snapshot - min(snapshot, c.cfg.SnapshotTrailing-1)
 	keep := search(byCount, snapshot, func(i uint64) bool { return c.log.bytes(i, snapshot) <= c.cfg.Bytes.Trailing })
-	needed := c.trans.needed(c.raft.State() == raft.Leader)
+	needed := c.trans.neededIndexes(c.raft.State() == raft.Leader)
 	if len(needed) == 0 {
 		return keep, nil
 	}
-	newest, _, err := c.snapshotSizes()
-	state, _ := c.store.View().EncodedBytes()
+
+	snapshotSize, _, err := c.snapshotSizes()
+	if err != nil {
+		return 0, err
+	}
+	stateSize, _ := c.store.View().EncodedBytes()
+	maxBacklog := 4*c.cfg.Bytes.Trailing + 2*max(stateSize, snapshotSize)
 	for _, index := range needed {
-		if c.log.bytes(index, snapshot) <= 4*c.cfg.Bytes.Trailing+2*max(state, newest) {
+		if c.log.bytes(index, snapshot) <= maxBacklog {
 			keep = min(keep, index)
 		}
 	}
-	return keep, err
+	return keep, nil
 }
 
 // search returns the first index from low on for which found is true, or high.

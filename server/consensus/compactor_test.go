@@ -98,7 +98,7 @@ func TestCaughtUpOnce(t *testing.T) {
 	c.start(first)
 	now, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := first.CaughtUp(now); !errors.Is(err, consensus.ErrCatchingUp) || !strings.Contains(err.Error(), "waits for a leader") {
+	if err := first.CaughtUp(now); !errors.Is(err, consensus.ErrCatchingUp) || !strings.Contains(err.Error(), "is waiting for a leader") {
 		t.Errorf("without a majority since the start: %v", err)
 	}
 	c.start(second)

@@ -22,74 +22,74 @@ type Transport interface {
 	Accept() (net.Conn, error)
 	// Dial opens a stream to the server at address.
 	Dial(address string, timeout time.Duration) (net.Conn, error)
-	// Close ends Accept.
+	// Close makes Accept fail.
 	Close() error
 }
 
-// Timing holds the durations that matter to a cluster. Zero values stand for the defaults. Heartbeat, Election, Lease,
-// SlowDisk and Disk are lower bounds: they grow after a false alarm, and shrink while the cluster is calm.
+// Timing holds the cluster's timeouts. Zero values stand for the defaults. Heartbeat, Election, Lease, SlowDisk and Disk
+// are lower bounds. They grow after a false alarm, in which a live leader seemed dead, and shrink again while the cluster
+// is calm.
 type Timing struct {
-	// Heartbeat is how long a follower goes without word from the leader before it stands for election.
-	// Default 400 ms.
+	// Heartbeat is how long a follower goes without hearing from the leader before it starts an election. Default 400 ms.
 	Heartbeat time.Duration
 	// MaxHeartbeat is how far Heartbeat grows. No timeout grows unless it exceeds Heartbeat. Default 5 s.
 	MaxHeartbeat time.Duration
 	// Election is how long a candidate waits for votes; at least Heartbeat, which is the default.
 	Election time.Duration
-	// Lease is how long a leader goes without word from a majority before it steps down; at most Heartbeat.
-	// Default Heartbeat.
+	// Lease is how long a leader goes without hearing from a majority before it steps down; at most Heartbeat, which is the
+	// default.
 	Lease time.Duration
 	// Request bounds every wait whose context has no deadline. Default 10 s.
 	Request time.Duration
-	// Commit is how often an idle leader repeats its commit index, at most twice as long. A follower waits for it only
-	// after a lost announcement or a change of members. Default 20 ms.
+	// Commit is how often an idle leader repeats its commit index; the library randomizes it up to twice this value. A
+	// follower waits for it only after a lost announcement or a membership change. Default 20 ms.
 	Commit time.Duration
 	// Audit is how often this server compares its state with the others'. Default 10 s.
 	Audit time.Duration
 	// SlowDisk is how long one write may take before a leader lets another server lead. Default 2 s.
 	SlowDisk time.Duration
-	// Disk is how long one write may take before the process ends, so that another server can lead.
-	// Default 10 s.
+	// Disk is how long one write may take before the process exits, so that another server can lead. Default 10 s.
 	Disk time.Duration
 }
 
 // Config describes one server to Open.
 type Config struct {
-	// Name identifies the server for as long as its data folder lives.
+	// Name identifies the server for as long as its data directory exists.
 	Name string
 	// Address is the host and port at which the other servers reach the Transport.
 	Address string
-	// Cluster identifies the cluster, for example the fingerprint of its CA. A data folder of another is refused.
+	// Cluster identifies the cluster, for example by the fingerprint of its CA. Open rejects a data directory of another
+	// cluster.
 	Cluster string
-	// DataDir is made if it does not exist. It belongs to this package.
+	// DataDir is created if it does not exist. It belongs to this package.
 	DataDir string
 	// Transport is owned by Open and the Server from the call on, even if Open fails.
 	Transport Transport
-	// Bootstrap makes a new cluster of this server alone, if the data folder is empty. Without it, an empty
-	// server waits to be joined by the leader.
+	// Bootstrap creates a new cluster with this server as its only member, if the data directory is empty. Without it, an
+	// empty server waits for the leader to add it.
 	Bootstrap bool
 	// Needs returns the features without which a server cannot work with this state. It may be nil.
 	Needs  func(fsm.View) []Feature
 	Timing Timing
-	// SnapshotThreshold is how many entries make a snapshot worthwhile, SnapshotInterval how often that is
-	// looked at, and SnapshotTrailing how many entries stay in the log for slow followers.
-	// Defaults 8192, 30 s and 10240.
+	// SnapshotThreshold is how many new entries trigger a snapshot, SnapshotInterval is how often that is checked, and
+	// SnapshotTrailing is how many entries stay in the log for slow followers. Defaults 8192, 30 s and 10240.
 	SnapshotThreshold uint64
 	SnapshotInterval  time.Duration
 	SnapshotTrailing  uint64
-	// Bytes bounds the same in bytes. The bound that is reached first applies.
+	// Bytes sets the same limits in bytes. The limit that is reached first applies.
 	Bytes Bytes
-	// Storage opens what is kept in DataDir. Nil stands for disk.OpenFiles; a simulation brings its own.
+	// Storage opens the stores in DataDir. Nil stands for disk.OpenFiles; a simulation brings its own.
 	Storage func(dir string, log hclog.Logger) (disk.Storage, error)
-	// Keys encrypt what is kept in DataDir; another ring may be swapped in. Nil keeps everything in plain text, for tests.
+	// Keys encrypt the data in DataDir, and their key ring may be replaced at any time. Nil keeps everything in plain text,
+	// for tests.
 	Keys *encryption.Holder
-	// Log may be nil: slog.Default then.
+	// Log defaults to slog.Default.
 	Log *slog.Logger
-	// Fatal is called when the server cannot go on without risk to the data. If it returns, the server applies
-	// nothing more. By default it logs and ends the process.
+	// Fatal is called when the server cannot continue without risk to the data. If it returns, the server applies nothing
+	// more. By default it logs the error and exits the process.
 	Fatal func(error)
 
-	timers *timers // the present values of Timing; set by withDefaults
+	timers *timers // the current values of Timing; set by withDefaults
 }
 
 func (c Config) withDefaults() Config {
@@ -106,24 +106,24 @@ func (c Config) withDefaults() Config {
 	if c.Storage == nil {
 		c.Storage = disk.OpenFiles
 	}
-	fill(&c.Timing.Heartbeat, 400*time.Millisecond)
-	fill(&c.Timing.MaxHeartbeat, messageTimeout) // no heartbeat is awaited for longer
-	fill(&c.Timing.Election, c.Timing.Heartbeat)
-	fill(&c.Timing.Lease, c.Timing.Heartbeat)
-	fill(&c.Timing.Commit, 20*time.Millisecond)
-	fill(&c.Timing.Audit, 10*time.Second)
-	fill(&c.Timing.Request, 10*time.Second)
-	fill(&c.Timing.SlowDisk, 2*time.Second)
-	fill(&c.Timing.Disk, 10*time.Second)
-	fill(&c.SnapshotThreshold, 8192)
-	fill(&c.SnapshotInterval, 30*time.Second)
-	fill(&c.SnapshotTrailing, 10240)
+	setDefault(&c.Timing.Heartbeat, 400*time.Millisecond)
+	setDefault(&c.Timing.MaxHeartbeat, messageTimeout) // a heartbeat times out after this long anyway
+	setDefault(&c.Timing.Election, c.Timing.Heartbeat)
+	setDefault(&c.Timing.Lease, c.Timing.Heartbeat)
+	setDefault(&c.Timing.Commit, 20*time.Millisecond)
+	setDefault(&c.Timing.Audit, 10*time.Second)
+	setDefault(&c.Timing.Request, 10*time.Second)
+	setDefault(&c.Timing.SlowDisk, 2*time.Second)
+	setDefault(&c.Timing.Disk, 10*time.Second)
+	setDefault(&c.SnapshotThreshold, 8192)
+	setDefault(&c.SnapshotInterval, 30*time.Second)
+	setDefault(&c.SnapshotTrailing, 10240)
 	c.Bytes = c.Bytes.withDefaults()
 	c.timers = newTimers(c.Timing, c.Log)
 	return c
 }
 
-func fill[T comparable](field *T, value T) {
+func setDefault[T comparable](field *T, value T) {
 	var zero T
 	if *field == zero {
 		*field = value

@@ -13,17 +13,17 @@ const (
 	maxBuffered = 4 << 20
 	// writeStep is how many bytes are written under one deadline.
 	writeStep = 64 << 10
-	// messageStall is how long a message may pause in its middle before the receiver gives it up.
+	// messageStall is how long a partly received message may stall before the receiver gives up on it.
 	messageStall = 30 * time.Second
 )
 
-// sendingConn extends the deadline of a large message while its bytes move. The library gives all entries the same
-// time, whatever their size. It also gives a snapshot hours, even if the connection has stalled.
-// One goroutine uses a sendingConn at a time.
+// sendingConn extends the deadline of a large message as long as its bytes keep moving. The library gives all entries the
+// same time, whatever their size. It also gives a snapshot hours, even if the connection has stalled. One goroutine uses a
+// sendingConn at a time.
 type sendingConn struct {
 	net.Conn
-	deadline time.Time // the library's, for the present message
-	written  int       // of the present message
+	deadline time.Time // the library's deadline for the current message
+	written  int       // bytes of the current message
 }
 
 // SetDeadline implements net.Conn. The library calls it before each message.
@@ -35,14 +35,14 @@ func (c *sendingConn) SetDeadline(t time.Time) error {
 
 // Write implements net.Conn.
 func (c *sendingConn) Write(p []byte) (n int, err error) {
-	for step := range slices.Chunk(p, writeStep) {
-		c.written += len(step)
+	for chunk := range slices.Chunk(p, writeStep) {
+		c.written += len(chunk)
 		if c.written > slowestLink {
 			if err := c.extend(); err != nil {
 				return n, err
 			}
 		}
-		m, err := c.Conn.Write(step)
+		m, err := c.Conn.Write(chunk)
 		n += m
 		if err != nil {
 			return n, err
@@ -51,17 +51,19 @@ func (c *sendingConn) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// extend allows the time in which the slowest link carries the buffered bytes. The answer keeps the library's deadline
-// if that is later, because a follower loads a snapshot before it answers.
+// extend moves the deadline far enough for the slowest link to carry the buffered bytes. The response keeps the library's
+// deadline if that is later, because a follower loads a snapshot before it responds.
 func (c *sendingConn) extend() error {
-	drained := time.Now().Add(messageTimeout + time.Duration(min(c.written, maxBuffered))*time.Second/slowestLink)
+	buffered := min(c.written, maxBuffered)
+	transferTime := time.Duration(buffered) * time.Second / slowestLink
+	drained := time.Now().Add(messageTimeout + transferTime)
 	if drained.After(c.deadline) {
 		return c.Conn.SetDeadline(drained)
 	}
 	return c.Conn.SetWriteDeadline(drained)
 }
 
-// receivingConn gives up a message that stalls in its middle. Raft reads a snapshot in its main loop, so a follower
+// receivingConn times out on a message that stalls partway. Raft reads a snapshot in its main loop, so a follower
 // could neither vote nor follow another leader while the sender hangs. One goroutine uses a receivingConn at a time.
 type receivingConn struct {
 	net.Conn

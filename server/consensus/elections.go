@@ -22,32 +22,33 @@ type electionMeter struct {
 	timers  *timers
 
 	mu  sync.Mutex
-	won []time.Time // guarded by mu; when this server saw each new leader first
+	won []time.Time // guarded by mu; when this server first saw each new leader
 }
 
 // loop runs until the server closes.
 func (m *electionMeter) loop() {
 	l := m.members.leadership
-	var led uint64      // the last term in which this server saw a leader
-	var stuck time.Time // since when a majority answers and has no leader
+	var lastLeaderTerm uint64 // the last term in which this server saw a leader
+	var stuckSince time.Time  // since when a majority answers and has no leader
 	for {
 		changed := l.changed.wait()
 		wait := exchangeInterval
-		switch term := l.raft.CurrentTerm(); {
+		term := l.raft.CurrentTerm()
+		switch {
 		case !l.leaderless():
-			if led != 0 && term != led {
+			if lastLeaderTerm != 0 && term != lastLeaderTerm {
 				m.count(time.Now())
 			}
-			led = term
-			stuck = time.Time{}
+			lastLeaderTerm = term
+			stuckSince = time.Time{}
 			wait = time.Hour
 		case !m.majorityIsLeaderless():
-			stuck = time.Time{}
-		case stuck.IsZero():
-			stuck = time.Now()
-		case time.Since(stuck) > stuckElections*m.timers.now().Election:
-			stuck = time.Time{}
-			m.timers.raise(m.timers.level()+1, "elections fail although a majority answers")
+			stuckSince = time.Time{}
+		case stuckSince.IsZero():
+			stuckSince = time.Now()
+		case time.Since(stuckSince) > stuckElections*m.timers.current().Election:
+			stuckSince = time.Time{}
+			m.timers.raise(m.timers.level()+1, "elections keep failing although a majority is reachable")
 		}
 		if !sleep.OrWake(l.life.ctx, wait, changed) {
 			return
@@ -55,10 +56,11 @@ func (m *electionMeter) loop() {
 	}
 }
 
+// majorityIsLeaderless reports whether this server is a voter, and a majority of the voters responds but has no leader.
 func (m *electionMeter) majorityIsLeaderless() bool {
 	ctx, cancel := context.WithTimeout(m.members.life.ctx, messageTimeout)
 	defer cancel()
-	return m.members.votes(m.members.leadership.self.id) &&
+	return m.members.isVoter(m.members.leadership.self.id) &&
 		m.members.peers.majorityReports(ctx, m.members.voters(), func(r timersReport) bool { return r.Leaderless })
 }
 
@@ -66,6 +68,7 @@ func (m *electionMeter) majorityIsLeaderless() bool {
 func (m *electionMeter) count(won ...time.Time) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.won = slices.DeleteFunc(append(m.won, won...), func(at time.Time) bool { return time.Since(at) > ElectionWindow })
+	m.won = append(m.won, won...)
+	m.won = slices.DeleteFunc(m.won, func(at time.Time) bool { return time.Since(at) > ElectionWindow })
 	return len(m.won)
 }

@@ -22,7 +22,7 @@ type engine struct {
 
 	startup    startup
 	compactor  *compactor
-	compacting sync.WaitGroup // not part of the lifetime: a snapshot may wait until raft shuts down
+	compacting sync.WaitGroup // separate from the lifetime, because a snapshot may block until raft shuts down
 }
 
 // protect wraps the storage in the write watchdog and the encryption.
@@ -41,24 +41,35 @@ func (e *engine) verify() (*sizedLog, error) {
 	logs := &sizedLog{LogStore: e.storage.Log}
 	first, _ := logs.FirstIndex() // Verify reports a failure
 	last, _ := logs.LastIndex()
-	now := &step{does: "verifies the log", unit: "entries", total: last + 1 - first}
-	defer e.startup.begin(now)()
-	return logs, disk.Verify(verifiedLog{logs, now})
+	progress := &step{activity: "is verifying the log", unit: "entries", total: last + 1 - first}
+	endStep := e.startup.begin(progress)
+	defer endStep()
+	return logs, disk.Verify(verifiedLog{logs, progress})
 }
 
-// compact runs the compactor until ctx ends.
+// compact starts the compactor, which runs until ctx ends.
 func (e *engine) compact(ctx context.Context, m *machine, logs *sizedLog) {
-	e.compactor = &compactor{cfg: e.cfg, store: m.store, storage: e.storage, log: logs, trans: e.trans, raft: e.raft,
-		grown: m.growth.grown, found: e.raft.LastIndex()}
+	e.compactor = &compactor{
+		cfg:              e.cfg,
+		store:            m.store,
+		storage:          e.storage,
+		log:              logs,
+		trans:            e.trans,
+		raft:             e.raft,
+		grown:            m.growth.grown,
+		lastIndexAtStart: e.raft.LastIndex(),
+	}
 	e.compacting.Go(func() { e.compactor.loop(ctx) })
 }
 
+// start starts the library. If the storage is empty and Config.Bootstrap is set, it first creates a cluster of this server
+// alone.
 func (e *engine) start(self *serverID, conf *raft.Config, machine raft.FSM, logs raft.LogStore, existing bool) (err error) {
 	stable := e.storage.Stable
 	snapshots := e.storage.Snapshots
 	defer disk.RecoverDamage(&err) // the library panics if entries are missing between snapshot and log
 	if !existing && e.cfg.Bootstrap {
-		if err := self.begin(); err != nil {
+		if err := self.beginLineage(); err != nil {
 			return err
 		}
 		first := raft.Server{ID: conf.LocalID, Address: e.trans.LocalAddr()}
@@ -67,13 +78,16 @@ func (e *engine) start(self *serverID, conf *raft.Config, machine raft.FSM, logs
 			return fmt.Errorf("bootstrap: %w", err)
 		}
 	}
-	defer e.startup.begin(&step{does: "looks for the members in the log"})()
+
+	endStep := e.startup.begin(&step{activity: "is reading the list of members from the log"})
+	defer endStep()
 	e.raft, err = raft.NewRaft(conf, machine, logs, stable, snapshots, e.trans)
 	if err == nil {
-		e.trans.in.running(e.raft)
+		e.trans.in.attach(e.raft)
 	}
 	if e.sealed != nil && e.sealed.Missing() != nil {
-		return e.sealed.Missing() // also if an older snapshot could be read: the keys are to be mended first
+		// Fail even if the library fell back to an older snapshot, because the key ring must be fixed first.
+		return e.sealed.Missing()
 	}
 	if err != nil && existing {
 		return fmt.Errorf("%w: %v", ErrDamaged, err)
@@ -81,23 +95,24 @@ func (e *engine) start(self *serverID, conf *raft.Config, machine raft.FSM, logs
 	return err
 }
 
-// close closes what Open has opened so far.
+// close closes whatever Open has opened so far. Every step runs even if an earlier one failed. It waits for raft's shutdown
+// only after it has interrupted the network, because raft's goroutines may be blocked on it.
 func (e *engine) close() error {
 	var errs []error
-	var done raft.Future
+	var shutdown raft.Future
 	if e.raft != nil {
-		done = e.raft.Shutdown()
+		shutdown = e.raft.Shutdown()
 	}
 	if e.trans != nil {
 		e.trans.interrupt()
 	}
 	if e.mux != nil {
-		errs = append(errs, e.mux.Close()) // ends the messages that raft's goroutines wait for
+		errs = append(errs, e.mux.Close()) // interrupts the messages that raft's goroutines are waiting for
 	} else if e.cfg.Transport != nil {
 		errs = append(errs, e.cfg.Transport.Close())
 	}
-	if done != nil {
-		errs = append(errs, done.Error())
+	if shutdown != nil {
+		errs = append(errs, shutdown.Error())
 	}
 	if e.trans != nil {
 		errs = append(errs, e.trans.Close())

@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// leaderFailureDetector notices that the leader's process has ended: its machine refuses connections long before the
-// heartbeat timeout. Once a majority of the voters has been refused, the server with the longest log stands for
-// election. The detector keeps the pace of Config.Timing while the timeouts are grown. A leader that is slow or cut off
-// is left to the timeouts.
+// leaderFailureDetector notices that the leader's process has exited, because its machine refuses connections long before
+// the heartbeat timeout. Once a majority of the voters has seen that, the server with the longest log starts an election.
+// The detector keeps the pace of Config.Timing even while the timeouts are raised. A leader that is slow or partitioned is
+// left to the timeouts.
 type leaderFailureDetector struct {
 	life       *lifetime
 	leadership *leadership
@@ -26,58 +26,69 @@ type leaderFailureDetector struct {
 // leader is silent.
 const checksPerTimeout = 10
 
-// loop checks until the server closes.
+// loop checks on the leader until the server closes.
 func (d *leaderFailureDetector) loop() {
-	every := d.leadership.cfg.Timing.Heartbeat / checksPerTimeout
-	tick := time.NewTicker(every)
+	interval := d.leadership.cfg.Timing.Heartbeat / checksPerTimeout
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	var stood uint64 // the term that this server has ended last
-	for tries := 0; ; {
+	var endedTerm uint64 // the last term that this server ended by starting an election
+	checksWithoutLeader := 0
+	for {
 		select {
 		case <-tick.C:
 		case <-d.life.ctx.Done():
 			return
 		}
 		term := d.members.raft.CurrentTerm()
-		lost := d.lost()
-		if lost == "" || term == stood || !d.members.votes(d.leadership.self.id) {
-			tries = 0
+		lost := d.lostLeader()
+		if lost == "" || term == endedTerm || !d.members.isVoter(d.leadership.self.id) {
+			checksWithoutLeader = 0
 			continue
 		}
-		// Each server ahead of this one gets half an election timeout. On a slow machine, the election may have begun meanwhile.
-		if place, agreed := d.place(lost); agreed && tries >= place*checksPerTimeout/2 && d.members.raft.CurrentTerm() == term {
-			stood = term
-			d.leadership.cfg.Log.Info("the leader has gone: this server stands for election", "leader", nameOf(lost))
-			d.handover.stand()
+
+		// Each server that ranks ahead of this one gets half a heartbeat timeout to start the election first.
+		rank, majorityAgrees := d.rank(lost)
+		isMyTurn := checksWithoutLeader >= rank*checksPerTimeout/2
+		// Check the term again, because on a slow machine an election may have begun in the meantime.
+		if majorityAgrees && isMyTurn && d.members.raft.CurrentTerm() == term {
+			endedTerm = term
+			d.leadership.cfg.Log.Info("the leader is gone; starting an election", "leader", nameOf(lost))
+			d.handover.startElection()
 		}
-		tries++
+		checksWithoutLeader++
 	}
 }
 
-// lost is the leader that no longer leads, as far as this server can tell. It is empty otherwise.
-func (d *leaderFailureDetector) lost() raft.ServerID {
+// lostLeader returns the ID of the leader if, as far as this server can tell, it has stopped leading. Otherwise it returns
+// "".
+func (d *leaderFailureDetector) lostLeader() raft.ServerID {
 	cfg := d.leadership.cfg
 	address, id := d.members.raft.LeaderWithID()
-	if id == "" || id == d.leadership.self.id || !d.leadership.doubted(cfg.Timing) {
+	if id == "" || id == d.leadership.self.id || !d.leadership.leaderIsSilent(cfg.Timing) {
 		return ""
 	}
-	// Raft waits for up to three heartbeat timeouts. That is too long once they are grown, and the lease is over after one.
-	if grown := cfg.timers.now().Heartbeat; grown > cfg.Timing.Heartbeat && time.Since(d.members.raft.LastContact()) > grown {
+
+	// Raft waits for up to three heartbeat timeouts. That is too long once the timeouts are raised, and the leader's lease has
+	// expired after one.
+	timeout := cfg.timers.current().Heartbeat
+	isRaised := timeout > cfg.Timing.Heartbeat
+	if isRaised && time.Since(d.members.raft.LastContact()) > timeout {
 		return id
 	}
+
 	ctx, cancel := context.WithTimeout(d.life.ctx, cfg.Timing.Election)
 	defer cancel()
 	a, err := d.members.peers.ask(ctx, string(address), askTimers)
-	resigned := err == nil && a.Timers != nil && a.Timers.Leaderless // it has stepped down, or has been restarted at once
+	resigned := err == nil && a.Timers != nil && a.Timers.Leaderless // it has stepped down, or has already restarted
 	if !resigned && !errors.Is(err, syscall.ECONNREFUSED) {
 		return ""
 	}
 	return id
 }
 
-// place counts the servers that stand for election before this one, ordered by log length and then by ID. agreed says
-// whether a majority of the voters has lost the leader.
-func (d *leaderFailureDetector) place(lost raft.ServerID) (place int, agreed bool) {
+// rank returns the number of servers that should start an election before this one. The servers that have lost the leader
+// are ordered by log length, and then by ID. majorityAgrees reports whether they are a majority of the voters.
+func (d *leaderFailureDetector) rank(lost raft.ServerID) (rank int, majorityAgrees bool) {
 	type witness struct {
 		id   raft.ServerID
 		last uint64

@@ -12,20 +12,21 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// silenceMeter finds false alarms. It measures for how long this server, as the leader, is out of touch with a majority.
-// That covers its own stalls, its followers' stalls and the network. A leader that dies measures nothing, and a single
-// slow follower does not count. It is used by one goroutine.
+// silenceMeter detects false alarms, in which a live leader seemed dead. It measures how long this server, as the leader,
+// is out of touch with a majority. That covers its own stalls, its followers' stalls and the network. A leader that dies
+// measures nothing, and a single slow follower does not count. It is used by one goroutine.
 type silenceMeter struct {
 	members *membership
 	timers  *timers
 
-	// contact is when a majority had answered last. It is zero while this server follows another.
+	// contact is when a majority last answered. It is zero while this server follows another.
 	contact time.Time
-	term    uint64 // at contact
+	term    uint64 // this server's term at the time of contact
 	answers map[raft.ServerID]lastAnswer
 }
 
-// lastAnswer dates a server's last answer by the monotonic clock, so that a step of the wall clock is no silence.
+// lastAnswer is the time of a server's last answer. wall comes from the transport, and is only used to detect a new answer.
+// noticed comes from the monotonic clock, so a jump of the wall clock is not mistaken for silence.
 type lastAnswer struct{ wall, noticed time.Time }
 
 // loop measures until the server closes.
@@ -35,11 +36,16 @@ func (m *silenceMeter) loop() {
 		changed := l.changed.wait()
 		wait := time.Hour
 		if l.leads() {
-			m.asLeader(time.Now())
+			m.measureAsLeader(time.Now())
 			wait = m.timers.floor.Heartbeat / checksPerTimeout
-		} else if _, leader := l.raft.LeaderWithID(); leader != "" && leader != l.self.id && !m.contact.IsZero() {
-			m.ended(time.Now())
-			m.contact = time.Time{}
+		} else {
+			_, leader := l.raft.LeaderWithID()
+			followsAnother := leader != "" && leader != l.self.id
+			wasLeader := !m.contact.IsZero()
+			if followsAnother && wasLeader {
+				m.silenceEnded(time.Now())
+				m.contact = time.Time{}
+			}
 		}
 		if !sleep.OrWake(l.life.ctx, wait, changed) {
 			return
@@ -47,36 +53,47 @@ func (m *silenceMeter) loop() {
 	}
 }
 
-func (m *silenceMeter) asLeader(now time.Time) {
+// measureAsLeader checks whether a majority has answered since m.contact, which ends the current silence.
+func (m *silenceMeter) measureAsLeader(now time.Time) {
 	voters := m.members.voters()
 	if m.contact.IsZero() || len(voters) < 2 {
-		m.contact, m.term, m.answers = now, m.members.raft.CurrentTerm(), map[raft.ServerID]lastAnswer{}
+		m.contact = now
+		m.term = m.members.raft.CurrentTerm()
+		m.answers = map[raft.ServerID]lastAnswer{}
 		return
 	}
+
 	var noticed []time.Time
 	for _, v := range voters {
 		last := m.answers[v.ID]
-		if wall := m.members.trans.heard(v.ID); v.ID == m.members.leadership.self.id || !wall.Equal(last.wall) {
-			last = lastAnswer{wall, now}
+		wall := m.members.trans.lastContact(v.ID)
+		isSelf := v.ID == m.members.leadership.self.id
+		if isSelf || !wall.Equal(last.wall) {
+			last = lastAnswer{wall: wall, noticed: now}
 			m.answers[v.ID] = last
 		}
 		noticed = append(noticed, last.noticed)
 	}
+
+	// Find the latest time since which a majority has answered.
 	slices.SortFunc(noticed, time.Time.Compare)
-	if contact := noticed[len(voters)-quorum(len(voters))]; contact.After(m.contact) {
-		m.ended(contact)
-		m.contact, m.term = contact, m.members.raft.CurrentTerm()
+	contact := noticed[len(voters)-quorum(len(voters))]
+	if contact.After(m.contact) {
+		m.silenceEnded(contact)
+		m.contact = contact
+		m.term = m.members.raft.CurrentTerm()
 	}
 }
 
-// ended raises the timeouts above a silence, unless the death of other servers has caused it. They leave their floor
-// only if the silence has cost this server its leadership.
-func (m *silenceMeter) ended(end time.Time) {
+// silenceEnded raises the timeouts so that they would outlast the silence from m.contact to end, unless the silence was
+// caused by other servers being down. Timeouts that are at their floor rise only if the silence has cost this server its
+// leadership.
+func (m *silenceMeter) silenceEnded(end time.Time) {
 	began := m.contact
 	term := m.term
 	l := m.members.leadership
 	silence := end.Sub(began)
-	level := m.timers.needed(silence, func(t Timing) time.Duration { return t.Lease })
+	level := m.timers.levelFor(silence, func(t Timing) time.Duration { return t.Lease })
 	if level == 0 {
 		return
 	}
@@ -93,7 +110,7 @@ func (m *silenceMeter) ended(end time.Time) {
 			return r.Uptime > time.Since(began) || seededbugs.On(seededbugs.DeathIsFalseAlarm)
 		}
 		if m.members.peers.majorityReports(ctx, m.members.voters(), ranThroughout) {
-			m.timers.raise(level, fmt.Sprintf("the leader heard no majority for %s", silence.Round(time.Millisecond)))
+			m.timers.raise(level, fmt.Sprintf("the leader did not hear from a majority for %s", silence.Round(time.Millisecond)))
 		}
 	})
 }

@@ -9,16 +9,16 @@ import (
 // Feature names a rule that takes effect only when all servers know it. The names are on the wire and never change.
 type Feature string
 
-// FencingWitnesses is the rule that a leader takes only fenced pods for dead, and asks their node's witnesses first.
+// FencingWitnesses is the rule that a leader considers only fenced pods dead, and asks their node's witnesses first.
 const FencingWitnesses Feature = "fencing-witnesses"
 
-// KeyRotation says that a server follows a rotation of the CA, and keeps its cluster's ID afterwards.
+// KeyRotation means that a server follows a rotation of the CA, and keeps its cluster's ID afterwards.
 const KeyRotation Feature = "key-rotation"
 
-// DiskImages says that a server provisions and schedules the volumes of the classes sized and replicated.
+// DiskImages means that a server provisions and schedules the volumes of the classes sized and replicated.
 const DiskImages Feature = "disk-images"
 
-// PodRanges says that a server assigns subnets of added pod ranges, and keeps other addresses out of these ranges.
+// PodRanges means that a server assigns subnets of added pod ranges, and keeps other addresses out of these ranges.
 const PodRanges Feature = "pod-ranges"
 
 // features are the features of this build.
@@ -34,10 +34,10 @@ func (s *Server) AllKnow(ctx context.Context, feature Feature) error {
 	for _, m := range s.members.observe(ctx, s.store) {
 		switch {
 		case m.Health == nil:
-			return fmt.Errorf("%w: server %s does not answer and may not know %s: start it, or remove it with holt member remove",
+			return fmt.Errorf("%w: server %s does not answer and may not support %s: start it, or remove it with holt member remove",
 				ErrIncompatible, m.Name, feature)
 		case !m.Health.Knows(feature):
-			return fmt.Errorf("%w: server %s does not know %s: upgrade it first", ErrIncompatible, m.Name, feature)
+			return fmt.Errorf("%w: server %s does not support %s: upgrade it first", ErrIncompatible, m.Name, feature)
 		}
 	}
 	return nil

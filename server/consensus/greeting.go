@@ -14,19 +14,24 @@ import (
 // maxGreeting bounds a greeting on the wire, in bytes. Names have at most 253.
 const maxGreeting = 1024
 
-// greeting is what follows the first byte of a raft connection: a length of two bytes, and this as JSON.
+// greeting follows the first byte of a raft connection. It is encoded as a two-byte length and then JSON.
 type greeting struct {
-	// To is the ID of the server that the connection is for, Lineage the history of the one that opened it.
+	// To is the ID of the server that the connection is meant for. Lineage is the Raft lineage of the server that opened
+	// it.
 	To      string `json:"to"`
 	Lineage string `json:"lineage"`
 }
 
 func (g greeting) encode() ([]byte, error) {
 	text, err := json.Marshal(g)
-	if err == nil && len(text) > maxGreeting {
-		err = fmt.Errorf("a greeting of %d bytes", len(text))
+	if err != nil {
+		return nil, err
 	}
-	return append(binary.BigEndian.AppendUint16(nil, uint16(len(text))), text...), err
+	if len(text) > maxGreeting {
+		return nil, fmt.Errorf("the greeting is too long: %d bytes", len(text))
+	}
+	size := binary.BigEndian.AppendUint16(nil, uint16(len(text)))
+	return append(size, text...), nil
 }
 
 func readGreeting(from io.Reader) (g greeting, err error) {
@@ -36,16 +41,18 @@ func readGreeting(from io.Reader) (g greeting, err error) {
 	}
 	n := binary.BigEndian.Uint16(size[:])
 	if n > maxGreeting {
-		return g, fmt.Errorf("a greeting of %d bytes", n)
+		return g, fmt.Errorf("the greeting is too long: %d bytes", n)
 	}
 	text := make([]byte, n)
 	if _, err := io.ReadFull(from, text); err != nil {
 		return g, err
 	}
-	return g, json.Unmarshal(text, &g)
+	err = json.Unmarshal(text, &g)
+	return g, err
 }
 
-// destination is the address that the library dials and pools connections under: with the receiver's ID.
+// destination returns ID@address, which the library dials and uses as the key of its connection pool. That is how mux.Dial
+// learns the receiver's ID.
 func destination(id raft.ServerID, address raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(string(id) + "@" + string(address))
 }
@@ -53,7 +60,7 @@ func destination(id raft.ServerID, address raft.ServerAddress) raft.ServerAddres
 func parseDestination(to raft.ServerAddress) (id, address string, err error) {
 	at := strings.LastIndexByte(string(to), '@')
 	if at < 0 {
-		return "", "", &net.AddrError{Err: "names no server", Addr: string(to)}
+		return "", "", &net.AddrError{Err: "missing server ID in address", Addr: string(to)}
 	}
 	return string(to[:at]), string(to[at+1:]), nil
 }

@@ -23,7 +23,7 @@ type Group struct {
 
 // Group returns the members as this server sees them.
 func (s *Server) Group() *Group {
-	return &Group{s.cfg, s.store, s.members, s.handover, s.proposer.gate}
+	return &Group{cfg: s.cfg, store: s.store, members: s.members, handover: s.handover, gate: s.proposer.gate}
 }
 
 // Members is Server.Members.
@@ -36,35 +36,38 @@ func (g *Group) Leader() (name, address string, self bool) { return g.members.le
 // knows.
 func (g *Group) Observe(ctx context.Context) []Observed { return g.members.observe(ctx, g.store) }
 
-// Removable checks whether a server can be removed. It fails with ErrNotMember, with ErrLastVoter, or with ErrQuorumAtRisk if
-// the other voters that answer are no majority. Only the leader can tell.
+// Removable checks whether a server can be removed. It fails with ErrNotMember, with ErrLastVoter, or with ErrQuorumAtRisk
+// if too few of the other voters answer to form a majority. It works only on the leader.
 func (g *Group) Removable(ctx context.Context, name string) error {
 	return g.members.removable(ctx, name)
 }
 
 // CheckReplacement fails with ErrIncompatible unless a build with these capabilities can take this server's place, and
-// every member reads the formats that it writes. An upgrade may leave members out, and this server may have to go back.
+// every member can read the formats that it writes. The second check is needed because an upgrade may skip some members,
+// and this server may have to roll back.
 func (g *Group) CheckReplacement(c *Capabilities) error {
 	members := g.Observe(g.members.life.ctx)
-	defer g.members.changing.take()()
+	unlock := g.members.changing.lock()
+	defer unlock()
 	return errors.Join(g.gate.admit(c), c.readBy(members))
 }
 
-// Remove takes the server out of the cluster, even if that costs the majority: see Removable. Only the leader can do
-// it. It may be repeated.
+// Remove removes the server from the cluster, even if the cluster then loses its quorum; call Removable first to check. It
+// works only on the leader, and is idempotent.
 func (g *Group) Remove(ctx context.Context, name string) error { return g.members.remove(ctx, name) }
 
-// Transfer hands leadership to the named server, or to the voter with the newest log if name is empty. Only the leader can do
-// it. It returns when the new leader is known, or an election time later. It fails with ErrNotMember, or with
-// ErrNoTransferTarget if no target votes, answers and wins.
+// Transfer hands leadership to the named server, or to the voter with the newest log if name is empty. It works only on the
+// leader. It returns when the new leader is known, or one election timeout after this server has stepped down. It fails
+// with ErrNotMember, or with ErrNoTransferTarget if the target is not a voter, does not answer or does not win the
+// election.
 func (g *Group) Transfer(ctx context.Context, name string) error {
 	ctx, cancel := g.members.life.bounded(ctx)
 	defer cancel()
-	return g.handover.give(ctx, name)
+	return g.handover.transfer(ctx, name)
 }
 
-// Promote makes the non-voter of that name a voter once it has caught up; it waits for that. Only the leader can do
-// it. It may be repeated.
+// Promote waits until the named non-voter has caught up, and then makes it a voter. It works only on the leader, and is
+// idempotent.
 func (g *Group) Promote(ctx context.Context, name string) error {
 	p := promoter{members: g.members, since: map[raft.ServerID]time.Time{}}
 	for {
@@ -75,7 +78,8 @@ func (g *Group) Promote(ctx context.Context, name string) error {
 		if err != nil || server.Suffrage == raft.Voter {
 			return err
 		}
-		if p.caughtUp(ctx)[server.ID] {
+		caughtUp := p.caughtUp(ctx)
+		if caughtUp[server.ID] {
 			return g.members.promote(ctx, server.ID)
 		}
 		if !sleep.For(ctx, promotionTick) {
@@ -84,11 +88,13 @@ func (g *Group) Promote(ctx context.Context, name string) error {
 	}
 }
 
-// RunAutopilot promotes non-voters that have caught up and removes dead servers as p says, until ctx ends. It makes one
-// change at a time. It is a service of the leader.
+// RunAutopilot promotes non-voters that have caught up and removes dead servers according to p, until ctx ends. It makes
+// one change at a time. The leader runs it as one of its services.
 func (g *Group) RunAutopilot(ctx context.Context, p Policy) {
 	a := &autopilot{
-		policy: p, members: g.members, log: g.cfg.Log.With("service", "members"),
+		policy:   p,
+		members:  g.members,
+		log:      g.cfg.Log.With("service", "members"),
 		promoter: promoter{members: g.members, since: map[raft.ServerID]time.Time{}},
 	}
 	a.run(ctx)

@@ -252,7 +252,8 @@ func (c *cluster) start(s *server) {
 
 func (c *cluster) tryStart(s *server) error {
 	e := c.net.listen(c.t, s.address)
-	s.address, s.store = e.address(), newStore(s.extraKinds...)
+	s.address = e.address()
+	s.store = newStore(s.extraKinds...)
 	cfg := consensus.Config{
 		Name: s.name, Address: s.address, Cluster: "test", DataDir: s.dir, Transport: e,
 		Bootstrap: s == c.servers[0] && len(c.servers) == 1, Log: testLog(c.t, s.name),

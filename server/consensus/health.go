@@ -10,24 +10,24 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// healthTimeout bounds the wait for one server's health: one that is slower is of no use to the others.
+// healthTimeout limits the wait for one server's health. A server that takes longer is of no use to the others.
 func healthTimeout(l *leadership) time.Duration {
-	return max(2*time.Second, l.cfg.timers.now().Heartbeat)
+	return max(2*time.Second, l.cfg.timers.current().Heartbeat)
 }
 
-// Health is how far a server is, in its own words.
+// Health is a server's own report of its progress.
 type Health struct {
-	// Last is the index of the last entry in its log, Applied that of the last that it has applied.
+	// Last is the index of the last entry in its log, and Applied is the index of the last entry that it has applied.
 	Last    uint64 `json:"last"`
 	Applied uint64 `json:"applied"`
-	// Revision and Digest are its store's.
+	// Revision and Digest describe its store.
 	Revision uint64 `json:"revision"`
 	Digest   string `json:"digest"`
 	// Capabilities is nil for a server of release v0.1.0. It must not be changed.
 	Capabilities *Capabilities `json:"capabilities,omitempty"`
 }
 
-// Observed is a member with its health; nil if it does not answer under its own ID.
+// Observed is a member with its health. Health is nil if the member does not answer under its own ID.
 type Observed struct {
 	Member
 	Health *Health
@@ -35,10 +35,16 @@ type Observed struct {
 
 func (m *membership) ownHealth(store *fsm.Store) Health {
 	v := store.View()
-	return Health{Last: m.raft.LastIndex(), Applied: m.raft.AppliedIndex(), Revision: v.Revision(), Digest: v.Digest(),
-		Capabilities: m.capabilities}
+	return Health{
+		Last:         m.raft.LastIndex(),
+		Applied:      m.raft.AppliedIndex(),
+		Revision:     v.Revision(),
+		Digest:       v.Digest(),
+		Capabilities: m.capabilities,
+	}
 }
 
+// observe asks all members for their health in parallel.
 func (m *membership) observe(ctx context.Context, store *fsm.Store) []Observed {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout(m.leadership))
 	defer cancel()
@@ -69,7 +75,7 @@ func (m *membership) observe(ctx context.Context, store *fsm.Store) []Observed {
 	return observed
 }
 
-// health asks the server of that ID, and no other that may be at its address.
+// health asks a server for its health. It fails with ErrUnreachable if a server with a different ID answers at the address.
 func (m *membership) health(ctx context.Context, s raft.Server) (answer, error) {
 	a, err := m.peers.ask(ctx, string(s.Address), askHealth)
 	if err == nil && (a.ID != string(s.ID) || a.Health == nil) {
@@ -78,16 +84,16 @@ func (m *membership) health(ctx context.Context, s raft.Server) (answer, error) 
 	return a, err
 }
 
-// liveBeats is how many heartbeat timeouts a live server may be silent.
-const liveBeats = 2
+// maxSilentTimeouts is how many heartbeat timeouts a server may be silent and still count as live.
+const maxSilentTimeouts = 2
 
-// hears tells whether the server of that ID has answered this one, the leader, just now.
-func (m *membership) hears(id raft.ServerID) bool {
-	return time.Since(m.trans.heard(id)) < liveBeats*m.leadership.cfg.timers.now().Heartbeat
+// inContact reports whether the server with this ID has recently answered this server, which must be the leader.
+func (m *membership) inContact(id raft.ServerID) bool {
+	return time.Since(m.trans.lastContact(id)) < maxSilentTimeouts*m.leadership.cfg.timers.current().Heartbeat
 }
 
-// answering counts the servers that answer under their own ID.
-func (m *membership) answering(ctx context.Context, servers []raft.Server) int {
+// countAnswering counts the servers that answer under their own ID, including this one if it is in the list.
+func (m *membership) countAnswering(ctx context.Context, servers []raft.Server) int {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout(m.leadership))
 	defer cancel()
 	live := 0

@@ -12,17 +12,18 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// identityFile is the file in a data folder that says whose it is.
+// identityFile records which server and cluster a data directory belongs to.
 const identityFile = "identity.json"
 
-// identity says whose a data folder is.
+// identity is the content of identityFile.
 type identity struct {
 	Cluster string `json:"cluster"`
 	Server  string `json:"server"`
 }
 
-// claim makes the folder mine, or fails with ErrForeign if it is somebody else's. The caller holds the store's lock.
-func claim(dir string, mine identity) error {
+// claimDataDir records the identity in a data directory that has none. It fails with ErrForeign if the directory has a
+// different one. The caller holds the store's lock.
+func claimDataDir(dir string, mine identity) error {
 	path := filepath.Join(dir, identityFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,7 +39,7 @@ func claim(dir string, mine identity) error {
 		return fmt.Errorf("%w: %s: %v", ErrDamaged, path, err)
 	}
 	if theirs != mine {
-		return fmt.Errorf("%w: %s is of server %q of cluster %q, this is server %q of cluster %q",
+		return fmt.Errorf("%w: %s belongs to server %q of cluster %q, but this is server %q of cluster %q",
 			ErrForeign, dir, theirs.Server, theirs.Cluster, mine.Server, mine.Cluster)
 	}
 	return nil

@@ -10,9 +10,10 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// incoming is the way of other servers' messages to raft. Raft gets them one by one, from one goroutine.
+// incoming passes the messages of other servers to raft, and corrects them on the way. Raft gets them one at a time, from
+// one goroutine.
 type incoming struct {
-	messages <-chan raft.RPC           // as they come in
+	messages <-chan raft.RPC           // from the network
 	injected chan raft.RPC             // from elsewhere in this package
 	consumer chan raft.RPC             // to raft
 	logs     raft.LogStore             // raft's
@@ -29,10 +30,10 @@ func newIncoming(messages <-chan raft.RPC, logs raft.LogStore, stop <-chan struc
 	return in
 }
 
-// running tells of the raft that takes the messages.
-func (in *incoming) running(r *raft.Raft) { in.raft.Store(r) }
+// attach records the running raft instance that consumes the messages.
+func (in *incoming) attach(r *raft.Raft) { in.raft.Store(r) }
 
-// pump hands the messages from other servers on to raft. Nothing else does, so it knows what raft has seen.
+// pump passes messages on to raft. No other goroutine does that, so pump knows which messages raft has seen.
 func (in *incoming) pump() {
 	for {
 		select {
@@ -46,34 +47,36 @@ func (in *incoming) pump() {
 	}
 }
 
+// deliver applies the workarounds for the message's type, and forwards the message unless it has been answered already.
 func (in *incoming) deliver(rpc raft.RPC) {
 	switch message := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		if !seededbugs.On(seededbugs.NoCommitClamp) {
 			clampCommit(message)
 		}
-		in.verified(message)
+		in.trimAppliedEntries(message)
 	case *raft.InstallSnapshotRequest:
-		if in.have(message) && !seededbugs.On(seededbugs.OldSnapshotInstalled) {
-			in.skip(rpc, message)
+		if in.alreadyApplied(message) && !seededbugs.On(seededbugs.OldSnapshotInstalled) {
+			in.acknowledgeSnapshot(rpc, message)
 		} else {
 			in.install(rpc, message)
 		}
 		return
 	case *raft.RequestVoteRequest:
 		if !seededbugs.On(seededbugs.StrangersRefused) {
-			in.vote(message)
+			in.allowUnknownCandidate(message)
 		}
 	case *raft.RequestPreVoteRequest:
-		if !seededbugs.On(seededbugs.StrangersRefused) && in.preVote(rpc, message) {
+		if !seededbugs.On(seededbugs.StrangersRefused) && in.shouldGrantPreVote(message) {
+			rpc.Respond(nil, errOldServer) // the candidate counts this error as a granted pre-vote
 			return
 		}
 	}
-	in.hand(rpc)
+	in.forward(rpc)
 }
 
-// hand gives raft a message. It is false if the transport is closed.
-func (in *incoming) hand(rpc raft.RPC) bool {
+// forward gives raft a message. It returns false if the transport is closed.
+func (in *incoming) forward(rpc raft.RPC) bool {
 	select {
 	case in.consumer <- rpc:
 		return true
@@ -85,7 +88,7 @@ func (in *incoming) hand(rpc raft.RPC) bool {
 // exchange gives raft a message and returns its answer.
 func (in *incoming) exchange(message any, rest io.Reader) (any, error) {
 	answer := make(chan raft.RPCResponse, 1)
-	if !in.hand(raft.RPC{Command: message, Reader: rest, RespChan: answer}) {
+	if !in.forward(raft.RPC{Command: message, Reader: rest, RespChan: answer}) {
 		return nil, raft.ErrRaftShutdown
 	}
 	select {
@@ -96,8 +99,9 @@ func (in *incoming) exchange(message any, rest io.Reader) (any, error) {
 	}
 }
 
-// clampCommit lowers the leader's commit index to the last entry that the message speaks of (Raft, figure 2). What
-// this server has behind that entry may be of an old leader, and in conflict with what was committed.
+// clampCommit lowers the leader's commit index to the last entry that the message covers (Raft paper, figure 2). Entries
+// that this server has beyond that point may come from an old leader and conflict with the committed ones, so they must not
+// be applied.
 func clampCommit(a *raft.AppendEntriesRequest) {
 	last := a.PrevLogEntry
 	if n := len(a.Entries); n > 0 {
@@ -106,7 +110,7 @@ func clampCommit(a *raft.AppendEntriesRequest) {
 	a.LeaderCommitIndex = min(a.LeaderCommitIndex, last)
 }
 
-// inject gives raft a message that reached this server on another way than the library's. Nobody waits for the answer.
+// inject gives raft a message that did not arrive through the library's transport. The response is discarded.
 func (in *incoming) inject(message any) {
 	select {
 	case in.injected <- raft.RPC{Command: message, RespChan: make(chan raft.RPCResponse, 1)}:

@@ -9,29 +9,33 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// install has raft install the leader's snapshot, puts the log in order behind it, and then lets the leader know. Raft
-// gets no other message before that, so that nothing is written to the log meanwhile.
+// install lets raft install the leader's snapshot, repairs the log, and only then responds to the leader. Raft gets no
+// other message in the meantime, so nothing else writes to the log.
 //
-// The library leaves an old log as it was (hashicorp/raft#697). If an entry of it conflicts with the snapshot's last
-// one, everything that the leader sends afterwards is refused, and the snapshot is sent again for ever; what comes
-// before the conflict would be sent to others, if this server led one day. If the log ends before the snapshot, what
-// follows leaves a gap in it, which the next start would take for damage. Raft's rule is to discard such a log
-// (figure 13, point 7). What is behind the snapshot's last entry goes when the leader sends others; see verified.
+// The library leaves the old log as it is (hashicorp/raft#697), which causes two problems. If the log conflicts with the
+// snapshot's last entry, the follower rejects everything that the leader sends next, and gets the snapshot again forever.
+// It would also send the entries before the conflict to others if it became the leader. If the log ends before the
+// snapshot, the next entries leave a gap, which the next start would report as damage. Raft's rule is to discard such a log
+// (Raft paper, figure 13, point 7). Entries after the snapshot's last one are replaced when the leader sends new ones; see
+// trimAppliedEntries.
 func (in *incoming) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
-	agrees, err := in.agrees(req) // afterwards the entry may be gone
+	logMatches, err := in.logMatchesSnapshot(req) // check first, because the entry may be gone after the installation
 	if err != nil {
 		rpc.Respond(nil, err)
 		return
 	}
 	answer, err := in.exchange(rpc.Command, rpc.Reader)
-	if r, ok := answer.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success && !agrees && !seededbugs.On(seededbugs.OldLogKept) {
-		err = cut(in.logs, req.LastLogIndex)
+	response, ok := answer.(*raft.InstallSnapshotResponse)
+	installed := ok && err == nil && response.Success
+	if installed && !logMatches && !seededbugs.On(seededbugs.OldLogKept) {
+		err = deleteUpTo(in.logs, req.LastLogIndex)
 	}
 	rpc.Respond(answer, err)
 }
 
-// agrees tells whether the log has the snapshot's last entry, and so everything before it and nothing in conflict.
-func (in *incoming) agrees(req *raft.InstallSnapshotRequest) (bool, error) {
+// logMatchesSnapshot reports whether the log has the snapshot's last entry. If it does, all entries before that one match
+// too.
+func (in *incoming) logMatchesSnapshot(req *raft.InstallSnapshotRequest) (bool, error) {
 	var entry raft.Log
 	err := in.logs.GetLog(req.LastLogIndex, &entry)
 	if errors.Is(err, raft.ErrLogNotFound) {
@@ -40,8 +44,8 @@ func (in *incoming) agrees(req *raft.InstallSnapshotRequest) (bool, error) {
 	return err == nil && entry.Term == req.LastLogTerm, err
 }
 
-// cut removes the log's entries up to one of them.
-func cut(logs raft.LogStore, upTo uint64) error {
+// deleteUpTo removes the log's entries up to and including the index upTo.
+func deleteUpTo(logs raft.LogStore, upTo uint64) error {
 	first, err := logs.FirstIndex()
 	if err != nil {
 		return err
@@ -53,9 +57,9 @@ func cut(logs raft.LogStore, upTo uint64) error {
 	return logs.DeleteRange(first, min(last, upTo))
 }
 
-// mendStart does at the start what a crash right after the installation of a snapshot has left undone: a log that does
-// not reach the newest snapshot, or that conflicts with it, is emptied.
-func mendStart(logs raft.LogStore, snapshots raft.SnapshotStore) error {
+// repairLog finishes, at startup, the work of an install that a crash has interrupted. It empties a log that does not reach
+// the newest snapshot or that conflicts with it.
+func repairLog(logs raft.LogStore, snapshots raft.SnapshotStore) error {
 	if seededbugs.On(seededbugs.OldLogKept) {
 		return nil
 	}
@@ -68,14 +72,18 @@ func mendStart(logs raft.LogStore, snapshots raft.SnapshotStore) error {
 		return err
 	}
 	newest := kept[0]
-	var end, same raft.Log
-	endErr := logs.GetLog(last, &end)
-	sameErr := logs.GetLog(newest.Index, &same)
-	switch {
-	case last < newest.Index,
-		endErr == nil && end.Term < newest.Term, // a leader that knew the snapshot's last entry wrote none of the later ones
-		sameErr == nil && same.Term != newest.Term:
-		return cut(logs, last)
+
+	// An entry that cannot be read is ignored here, because disk.Verify reports it later.
+	var lastEntry, entryAtSnapshot raft.Log
+	lastErr := logs.GetLog(last, &lastEntry)
+	atSnapshotErr := logs.GetLog(newest.Index, &entryAtSnapshot)
+
+	endsBeforeSnapshot := last < newest.Index
+	// Terms never decrease within a log, so entries from an older term cannot follow the snapshot.
+	endsInOlderTerm := lastErr == nil && lastEntry.Term < newest.Term
+	conflicts := atSnapshotErr == nil && entryAtSnapshot.Term != newest.Term
+	if endsBeforeSnapshot || endsInOlderTerm || conflicts {
+		return deleteUpTo(logs, last)
 	}
-	return nil // what cannot be read is the business of the verification
+	return nil
 }

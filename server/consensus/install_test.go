@@ -73,7 +73,8 @@ func follow(t *testing.T, store *raft.InmemStore, shim bool) *follower {
 		trans = newTransport(inner, store, maxEntry)
 	}
 	conf := raft.DefaultConfig()
-	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()
+	conf.LocalID = "f"
+	conf.Logger = hclog.NewNullLogger()
 	conf.HeartbeatTimeout = time.Hour
 	conf.ElectionTimeout = time.Hour
 	machine := restorer{&recorder{more: make(chan struct{}, 10)}}
@@ -82,7 +83,7 @@ func follow(t *testing.T, store *raft.InmemStore, shim bool) *follower {
 		t.Fatal(err)
 	}
 	if shimmed, ok := trans.(*transport); ok {
-		shimmed.in.running(r)
+		shimmed.in.attach(r)
 	}
 	leaderAddress, leader := raft.NewInmemTransport("")
 	leader.Connect(address, inner)
@@ -145,7 +146,7 @@ func TestStartAfterACrashDuringAnInstall(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := mendStart(logs, snapshots); err != nil {
+			if err := repairLog(logs, snapshots); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := logs.LastIndex(); err != nil {

@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// KeysNeeded returns the IDs of the keys without which this server's data folder cannot be read, sorted; perhaps more,
-// never fewer. A ring that Config.Keys gets must hold them.
+// KeysNeeded returns the sorted IDs of the keys that are needed to read this server's data directory. The list may have
+// extra keys, but never lacks one. Any ring that is stored in Config.Keys must contain them.
 func (s *Server) KeysNeeded() ([]string, error) {
 	if s.engine.sealed == nil {
 		return nil, nil
@@ -14,18 +14,21 @@ func (s *Server) KeysNeeded() ([]string, error) {
 	return s.engine.sealed.Needed()
 }
 
-// Reseal encrypts with the present primary key what this server keeps under others, while it goes on to serve. An error
-// leaves everything readable; it may be called again, but by one goroutine at a time. What turns out to be damaged
-// ends the process.
+// Reseal re-encrypts, with the current primary key, all data that this server keeps under other keys. The server keeps
+// serving in the meantime. After an error all data is still readable, and Reseal may be called again. Only one call may run
+// at a time. If it finds damaged data, the process exits.
 func (s *Server) Reseal(ctx context.Context) error {
 	if s.engine.sealed == nil {
 		return nil
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(s.life.ctx, func() { cancel(ErrClosed) })()
+	stop := context.AfterFunc(s.life.ctx, func() { cancel(ErrClosed) })
+	defer stop()
+
 	done := make(chan error, 1)
-	if !s.life.spawn(func() { done <- s.engine.sealed.Reseal(ctx, s.engine.trans) }) {
+	started := s.life.spawn(func() { done <- s.engine.sealed.Reseal(ctx, s.engine.trans) })
+	if !started {
 		return ErrClosed
 	}
 	err := <-done

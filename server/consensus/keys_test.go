@@ -151,7 +151,8 @@ func TestSnapshotGoesToAnotherRing(t *testing.T) {
 	if err := leader.Snapshot(c.ctx()); err != nil {
 		t.Fatal(err)
 	}
-	s.dir, r.held[s.name] = t.TempDir(), encryption.NewHolder(r.must(encryption.NewRing(time.Now())))
+	s.dir = t.TempDir()
+	r.held[s.name] = encryption.NewHolder(r.must(encryption.NewRing(time.Now())))
 	c.start(s)
 	if err := leader.Join(c.ctx(), s.name, s.address); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 )
 
 // kindGate keeps one invariant on the leader: every member knows every resource in the state and in the log. A server
-// fails an op on an unknown resource and goes on, so its state would silently differ from the others'.
+// fails an op on an unknown resource and continues, so its state would silently differ from the others'.
 //
 // The first write of a resource needs the agreement of all members, and a joining server must know the resources in use.
 // So a resource that has objects needs no check, and can be written while a member is down.
@@ -27,9 +27,9 @@ type kindGate struct {
 	agreed map[string]uint64
 }
 
-// check returns an error for each refused op, by index. It sets IfTerm of the ops that depend on
-// an agreement, because another leader may admit other members.
-func (g *kindGate) check(ctx context.Context, ops []fsm.Op) (refused map[int]error) {
+// check returns an error for each rejected op, keyed by its position in ops. It sets IfTerm on the ops that depend on an
+// agreement, because a later leader may admit other members.
+func (g *kindGate) check(ctx context.Context, ops []fsm.Op) (rejected map[int]error) {
 	var checked map[string]error
 	term := g.members.raft.CurrentTerm()
 	for i := range ops {
@@ -40,7 +40,7 @@ func (g *kindGate) check(ctx context.Context, ops []fsm.Op) (refused map[int]err
 		}
 		if checked == nil {
 			checked = map[string]error{}
-			refused = map[int]error{}
+			rejected = map[int]error{}
 		}
 		err, done := checked[resource]
 		if !done {
@@ -48,12 +48,12 @@ func (g *kindGate) check(ctx context.Context, ops []fsm.Op) (refused map[int]err
 			checked[resource] = err
 		}
 		if err != nil {
-			refused[i] = err
+			rejected[i] = err
 		} else if op.IfTerm == 0 {
 			op.IfTerm = term
 		}
 	}
-	return refused
+	return rejected
 }
 
 // checkRestore requires that all members know the resources in the staged backup.
@@ -78,15 +78,15 @@ func (g *kindGate) checkResource(ctx context.Context, stored string) error {
 	return g.agree(ctx, resource, g.members.raft.CurrentTerm())
 }
 
-// Every build that stores definitions stores custom objects too.
+// Every build that stores CRDs also stores custom objects.
 const (
-	definitions   = "customresourcedefinitions.apiextensions.k8s.io"
+	crdResource   = "customresourcedefinitions.apiextensions.k8s.io"
 	customObjects = "custom:"
 )
 
 // inUse reports whether the state proves that all members know the resource.
 func (g *kindGate) inUse(resource string) bool {
-	return g.hasObjects(resource) || resource == customObjects && g.hasObjects(definitions)
+	return g.hasObjects(resource) || (resource == customObjects && g.hasObjects(crdResource))
 }
 
 func (g *kindGate) hasObjects(resource string) bool {
@@ -99,24 +99,28 @@ func (g *kindGate) hasObjects(resource string) bool {
 // agree fails with ErrUnsupportedResource unless every member knows the resource.
 func (g *kindGate) agree(ctx context.Context, resource string, term uint64) error {
 	var knowing []raft.ServerID
-	for !g.record(resource, term, knowing) { // a second round is for a server that has joined meanwhile
+	for { // another round is needed only if a server has joined in the meantime
+		agreed := g.record(resource, term, knowing)
+		if agreed {
+			return nil
+		}
 		for _, m := range g.members.observe(ctx, g.store) {
 			switch {
 			case m.Health == nil:
-				return fmt.Errorf("%w: server %s does not answer and may not know %s: start it, or remove it with holt member remove",
+				return fmt.Errorf("%w: server %s does not answer and may not support %s: start it, or remove it with holt member remove",
 					ErrUnsupportedResource, m.Name, resource)
 			case !m.Health.capabilities().knows(resource):
-				return fmt.Errorf("%w: server %s does not know %s: upgrade it first", ErrUnsupportedResource, m.Name, resource)
+				return fmt.Errorf("%w: server %s does not support %s: upgrade it first", ErrUnsupportedResource, m.Name, resource)
 			}
 			knowing = append(knowing, raft.ServerID(m.ID))
 		}
 	}
-	return nil
 }
 
 // record notes the agreement if knowing covers all members. It reports whether there is an agreement in this term.
 func (g *kindGate) record(resource string, term uint64, knowing []raft.ServerID) bool {
-	defer g.members.changing.take()()
+	unlock := g.members.changing.lock()
+	defer unlock()
 	unasked := func(s raft.Server) bool { return !slices.Contains(knowing, s.ID) }
 	if !slices.ContainsFunc(g.members.servers(), unasked) {
 		g.agreed[resource] = max(g.agreed[resource], term)
@@ -127,7 +131,7 @@ func (g *kindGate) record(resource string, term uint64, knowing []raft.ServerID)
 // admit fails with ErrIncompatible if a joining server could not reach the cluster's state. The caller holds
 // members.changing.
 func (g *kindGate) admit(joiner *Capabilities) error {
-	if err := joiner.reads(g.members.capabilities); err != nil {
+	if err := joiner.canRead(g.members.capabilities); err != nil {
 		return err
 	}
 	if err := g.admitAfterRestore(joiner); err != nil {
@@ -136,7 +140,7 @@ func (g *kindGate) admit(joiner *Capabilities) error {
 	if g.needs != nil {
 		for _, feature := range g.needs(g.store.View()) {
 			if !slices.Contains(joiner.Features, feature) {
-				return fmt.Errorf("%w: it does not know %s, which the cluster has used", ErrIncompatible, feature)
+				return fmt.Errorf("%w: it does not support %s, which the cluster has used", ErrIncompatible, feature)
 			}
 		}
 	}
@@ -146,7 +150,7 @@ func (g *kindGate) admit(joiner *Capabilities) error {
 	}
 	for _, resource := range lacking {
 		if g.inUse(resource) || g.agreed[resource] == g.members.raft.CurrentTerm() {
-			return fmt.Errorf("%w: it does not know %s, which the cluster uses", ErrIncompatible, resource)
+			return fmt.Errorf("%w: it does not support %s, which the cluster uses", ErrIncompatible, resource)
 		}
 	}
 	return g.checkLog(lacking)
@@ -161,7 +165,8 @@ func (g *kindGate) checkLog(lacking []string) error {
 	}
 	for i := g.members.raft.LastIndex(); i >= max(first, 1); i-- {
 		var entry raft.Log
-		switch err := g.logs.GetLog(i, &entry); {
+		err := g.logs.GetLog(i, &entry)
+		switch {
 		case errors.Is(err, raft.ErrLogNotFound):
 			return nil // compacted meanwhile
 		case err != nil:
@@ -171,11 +176,11 @@ func (g *kindGate) checkLog(lacking []string) error {
 		}
 		c, err := fsm.DecodeCommand(entry.Data)
 		if err != nil { // all other commands belong to restores
-			return fmt.Errorf("%w: it does not know %s, which a restored backup in the log may hold", ErrIncompatible, lacking[0])
+			return fmt.Errorf("%w: it does not support %s, which a restored backup in the cluster's log may contain", ErrIncompatible, lacking[0])
 		}
 		for _, op := range c.Ops {
 			if slices.Contains(lacking, fsm.Family(op.Resource)) {
-				return fmt.Errorf("%w: it does not know %s, which the cluster's log holds", ErrIncompatible, op.Resource)
+				return fmt.Errorf("%w: it does not support %s, which is still in the cluster's log", ErrIncompatible, op.Resource)
 			}
 		}
 	}

@@ -64,7 +64,7 @@ func TestNewKindWaitsForAllMembers(t *testing.T) {
 		t.Fatalf("an old server, while the kind is unused: %v", err)
 	}
 	results := c.write(create(t, "a", "x"), createWidget(t, "w"), create(t, "b", "x"))
-	wantError(t, results[1].Err, consensus.ErrUnsupportedResource, "server old does not know "+widgets)
+	wantError(t, results[1].Err, consensus.ErrUnsupportedResource, "server old does not support "+widgets)
 	if results[0].Object.Name != "a" || results[2].Object.Name != "b" {
 		t.Errorf("the other ops: %+v", results)
 	}
@@ -106,7 +106,7 @@ func TestServerWithoutAKindInUseCannotJoin(t *testing.T) {
 	wantError(t, err, consensus.ErrIncompatible, widgets+", which the cluster uses")
 
 	c.write(fsm.Op{Verb: fsm.Delete, Resource: widgets, Namespace: "default", Name: "w"})
-	wantError(t, first.Join(c.ctx(), old.name, old.address), consensus.ErrIncompatible, "the cluster's log holds")
+	wantError(t, first.Join(c.ctx(), old.name, old.address), consensus.ErrIncompatible, "which is still in the cluster's log")
 	if members := first.Members(); len(members) != 1 {
 		t.Errorf("members: %+v", members)
 	}
@@ -135,7 +135,7 @@ func TestCustomObjectsWaitForAllMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, result := range c.write(definition, object) {
-		wantError(t, result.Err, consensus.ErrUnsupportedResource, "server old does not know")
+		wantError(t, result.Err, consensus.ErrUnsupportedResource, "server old does not support")
 	}
 	upgrade(old)
 	if err := c.write(definition)[0].Err; err != nil {
@@ -162,5 +162,5 @@ func TestReplacementMustReadTheState(t *testing.T) {
 	next.Log.Newest++
 	wantError(t, check(next), consensus.ErrIncompatible, "it writes log format")
 	next.Log.Oldest = next.Log.Newest
-	wantError(t, check(next), consensus.ErrIncompatible, "it does not read log format")
+	wantError(t, check(next), consensus.ErrIncompatible, "it cannot read log format")
 }

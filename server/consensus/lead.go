@@ -6,10 +6,10 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// Lead calls services each time that this server has become the leader and has applied everything committed
-// before. The context that services gets ends when leadership does, and Lead waits for services to return before it
-// can be called again. If services returns earlier, it is called again with the next leadership only.
-// Lead returns when ctx or the server ends. One Lead may run at a time.
+// Lead calls services each time this server has become the leader and has applied all earlier committed entries. The
+// context passed to services is canceled when leadership ends, and Lead waits for services to return before it calls it
+// again. If services returns early, it is not called again until this server wins another election. Lead returns when ctx
+// ends or the server closes. Only one Lead may run at a time.
 func (s *Server) Lead(ctx context.Context, services func(context.Context)) {
 	s.leadership.lead(ctx, services)
 }
@@ -17,25 +17,29 @@ func (s *Server) Lead(ctx context.Context, services func(context.Context)) {
 func (l *leadership) lead(ctx context.Context, services func(context.Context)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(l.life.ctx, cancel)()
+	stop := context.AfterFunc(l.life.ctx, cancel)
+	defer stop()
+
 	done := make(chan struct{})
 	loop := func() {
 		defer close(done)
 		for {
-			term, ok := l.elected(ctx)
+			term, ok := l.awaitLeadership(ctx)
 			if !ok {
 				return
 			}
 			l.leadTerm(ctx, term, services)
 		}
 	}
-	if l.life.spawn(loop) { // so that Close waits for the services
+	started := l.life.spawn(loop) // so that Close waits for the services
+	if started {
 		<-done
 	}
 }
 
-// elected waits until this server leads and has applied everything. It is false when ctx has ended.
-func (l *leadership) elected(ctx context.Context) (term uint64, ok bool) {
+// awaitLeadership waits until this server is the leader and has applied all committed entries. ok is false if ctx ends
+// first.
+func (l *leadership) awaitLeadership(ctx context.Context) (term uint64, ok bool) {
 	for ctx.Err() == nil {
 		changed := l.changed.wait()
 		if !l.leads() {
@@ -51,14 +55,14 @@ func (l *leadership) elected(ctx context.Context) (term uint64, ok bool) {
 		if err == nil {
 			return term, true
 		}
-		sleep.OrWake(ctx, retryPause, changed)
+		sleep.OrWake(ctx, retryDelay, changed)
 	}
 	return 0, false
 }
 
 // leadTerm runs services for as long as this server leads in term.
 func (l *leadership) leadTerm(ctx context.Context, term uint64, services func(context.Context)) {
-	l.cfg.Log.Info("this server leads", "term", term)
+	l.cfg.Log.Info("this server became the leader", "term", term)
 	leading, cancel := context.WithCancel(ctx)
 	returned := make(chan struct{})
 	go func() {
@@ -77,5 +81,5 @@ func (l *leadership) leadTerm(ctx context.Context, term uint64, services func(co
 	}
 	cancel()
 	<-returned
-	l.cfg.Log.Info("this server no longer leads", "term", term)
+	l.cfg.Log.Info("this server stopped being the leader", "term", term)
 }

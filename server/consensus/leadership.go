@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// leadership knows who leads, and what this server needs to do so itself.
+// leadership tracks which server is the leader, and prepares this server to act as one.
 type leadership struct {
 	cfg  Config
 	life *lifetime
@@ -28,8 +28,8 @@ func newLeadership(cfg Config, life *lifetime, raft *raft.Raft, self *serverID) 
 	return l
 }
 
-// observe raises l.changed whenever raft's role or leader changes. An event that finds the channel full is not lost:
-// the one in the channel wakes everybody after it.
+// observe raises l.changed whenever raft's role or leader changes. The library drops an event if the channel is full, but
+// no change is missed, because the event that is still in the channel wakes all waiters afterwards.
 func (l *leadership) observe() {
 	events := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(events, false, func(o *raft.Observation) bool {
@@ -54,10 +54,11 @@ func (l *leadership) observe() {
 	})
 }
 
-// silence is how many heartbeat intervals, which are a tenth of the timeout, a leader may miss before it is doubted.
-const silence = 4
+// missedHeartbeats is how many heartbeats a leader may miss before this server stops relying on it. The leader sends ten
+// heartbeats in one heartbeat timeout.
+const missedHeartbeats = 4
 
-// leader answers Server.Leader.
+// leader implements Server.Leader.
 func (l *leadership) leader() (name, address string, self bool) {
 	if l.leads() {
 		return l.cfg.Name, l.cfg.Address, true
@@ -66,18 +67,18 @@ func (l *leadership) leader() (name, address string, self bool) {
 	if id == l.self.id {
 		return "", "", false // it has stepped down, and raft has not cleared the field yet
 	}
-	if l.doubted(l.cfg.timers.now()) {
+	if l.leaderIsSilent(l.cfg.timers.current()) {
 		return "", "", false
 	}
 	return nameOf(id), string(a), false
 }
 
-// doubted tells whether the leader, another server, has been silent for too long to be relied on.
-func (l *leadership) doubted(t Timing) bool {
-	return time.Since(l.raft.LastContact()) > silence*t.Heartbeat/10
+// leaderIsSilent reports whether the leader, which is another server, has been silent for too long to be relied on.
+func (l *leadership) leaderIsSilent(t Timing) bool {
+	return time.Since(l.raft.LastContact()) > missedHeartbeats*t.Heartbeat/10
 }
 
-// leaderless tells whether raft neither leads nor follows a leader.
+// leaderless reports whether raft neither leads nor follows a leader.
 func (l *leadership) leaderless() bool {
 	_, id := l.raft.LeaderWithID()
 	return id == ""
@@ -90,8 +91,8 @@ func (l *leadership) notLeader() error {
 	return &NotLeaderError{Leader: name, Address: address}
 }
 
-// settle makes sure that this server, as the leader, has committed an entry of its own term and applied everything
-// before it; until then its commit index may be behind (Raft, section 8). It returns the term.
+// settle makes sure that this server, as the leader, has committed an entry of its own term and applied everything before
+// it. Until then its commit index may be behind (Raft paper, section 8). It returns the term.
 func (l *leadership) settle(ctx context.Context) (uint64, error) {
 	term := l.raft.CurrentTerm()
 	if !l.leads() {

@@ -11,9 +11,10 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// libraryConfig changes the timeouts of a running raft. ReloadConfig leaves out the leader's lease, so a leader would
-// step down after each stall, however patient its followers are. The library reads the lease anew for each check. This
-// type stores the configuration as ReloadConfig does, through two unexported fields.
+// libraryConfig changes the timeouts of a running raft. ReloadConfig cannot change the leader's lease, so a leader would
+// step down after each stall, however long its followers are willing to wait. The library does read the lease from its
+// configuration for each check. So this type stores the configuration the way ReloadConfig does, through two unexported
+// fields.
 type libraryConfig struct {
 	reload *sync.Mutex
 	value  *atomic.Value // holds a raft.Config

@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lifetime is how long a server runs. It owns the server's goroutines, and every wait of the server ends with it.
+// lifetime spans the time that a server runs. It owns the server's goroutines, and closing it interrupts all of the
+// server's waits.
 type lifetime struct {
 	request time.Duration // Timing.Request: bounds every wait that has no other deadline
 
@@ -19,7 +20,7 @@ type lifetime struct {
 	wg  sync.WaitGroup // everything that spawn started
 
 	mu     sync.Mutex
-	closed bool // guarded by mu; spawn refuses then
+	closed bool // guarded by mu; once it is set, spawn starts nothing
 }
 
 func newLifetime(request time.Duration) *lifetime {
@@ -28,7 +29,7 @@ func newLifetime(request time.Duration) *lifetime {
 	return l
 }
 
-// close ends the waits, and lets nothing new begin. It is false if it was called before.
+// close interrupts the waits and prevents new goroutines. It returns false if it was called before.
 func (l *lifetime) close() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -43,7 +44,7 @@ func (l *lifetime) close() bool {
 // join waits for the goroutines. It is called after close.
 func (l *lifetime) join() { l.wg.Wait() }
 
-// spawn starts a goroutine that Close joins. It refuses once Close has begun.
+// spawn starts a goroutine that Close waits for. Once Close has begun, it starts nothing and returns false.
 func (l *lifetime) spawn(do func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,7 +55,8 @@ func (l *lifetime) spawn(do func()) bool {
 	return true
 }
 
-// bounded ends with ctx, with Close, and at the latest after Timing.Request if ctx has no deadline.
+// bounded returns a context that ends with ctx or when the server closes. If ctx has no deadline, it also times out after
+// Timing.Request.
 func (l *lifetime) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	cancel := context.CancelFunc(func() {})
 	if _, ok := ctx.Deadline(); !ok {
@@ -67,7 +69,7 @@ func (l *lifetime) bounded(ctx context.Context) (context.Context, context.Cancel
 	}
 }
 
-// untilClosed ends with ctx and with Close.
+// untilClosed returns a context that ends with ctx, or with the cause ErrClosed when the server closes.
 func (l *lifetime) untilClosed(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	ctx, end := context.WithCancelCause(ctx)
 	detach := context.AfterFunc(l.ctx, func() { end(ErrClosed) })
@@ -77,10 +79,12 @@ func (l *lifetime) untilClosed(ctx context.Context) (context.Context, context.Ca
 	}
 }
 
-// await waits for a future of the library, which may never come, or for ctx.
+// await calls start and waits for the future that it returns. The library may never complete a future, so await also
+// returns when ctx ends.
 func (l *lifetime) await(ctx context.Context, start func() raft.Future) error {
 	done := make(chan error, 1)
-	if !l.spawn(func() { done <- start().Error() }) {
+	started := l.spawn(func() { done <- start().Error() })
+	if !started {
 		return ErrClosed
 	}
 	select {
@@ -91,7 +95,8 @@ func (l *lifetime) await(ctx context.Context, start func() raft.Future) error {
 	}
 }
 
-// noQuorum is the error of a wait that ctx has ended; last is what went wrong before, or nil.
+// noQuorum returns the error for a wait that ended because ctx did. last is the most recent failure during the wait, or
+// nil.
 func noQuorum(ctx context.Context, last error) error {
 	if errors.Is(context.Cause(ctx), ErrClosed) {
 		return ErrClosed

@@ -24,7 +24,8 @@ func newHCLog(running context.Context, log *slog.Logger) hclog.Logger {
 }
 
 // peerFailures are the messages that the library logs as errors at each attempt to reach a server. Their first attribute
-// names the server. A server that is down is routine, so each message is a warning, once in repeatAfter for each server.
+// identifies the server. A server being down is routine, so each message is logged as a warning, at most once per
+// repeatAfter for each server.
 var peerFailures = []string{
 	"failed to heartbeat to", "failed to appendEntries to", "failed to send snapshot to", "failed to install snapshot",
 	"failed to make requestVote RPC",
@@ -52,24 +53,25 @@ func (s *slogSink) due(key string) bool {
 	return true
 }
 
-// Accept implements hclog.SinkAdapter. What the library calls info is about its inner life: debug for us.
+// Accept implements hclog.SinkAdapter. The library's info messages are about its internals, so they are logged at debug
+// level. So are the messages of the empty cases below.
 func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
-	to := slog.LevelDebug
+	slogLevel := slog.LevelDebug
 	switch {
 	case s.running.Err() != nil:
 	case slices.Contains(peerFailures, msg) && len(args) > 1 && (args[0] == "peer" || args[0] == "target"):
 		if s.due(fmt.Sprint(msg, args[1])) {
-			to = slog.LevelWarn
+			slogLevel = slog.LevelWarn
 		}
-	case msg == "found temporary snapshot": // it is being written: package disk removes older ones
-	case msg == "target does not support pre-vote RPC, treating as granted": // that is how incoming.preVote grants one
-	case slices.ContainsFunc(args, isClosedHere): // such as the streams of a dropped CA
+	case msg == "found temporary snapshot": // it is still being written, because package disk removes older ones
+	case msg == "target does not support pre-vote RPC, treating as granted": // see errOldServer
+	case slices.ContainsFunc(args, isClosedLocally): // for example, the connections that used a dropped CA
 	case level >= hclog.Error:
-		to = slog.LevelError
+		slogLevel = slog.LevelError
 	case level == hclog.Warn:
-		to = slog.LevelWarn
+		slogLevel = slog.LevelWarn
 	}
-	if !s.log.Enabled(context.Background(), to) {
+	if !s.log.Enabled(context.Background(), slogLevel) {
 		return
 	}
 	for i, a := range args {
@@ -77,10 +79,10 @@ func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) 
 			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}
 	}
-	s.log.Log(context.Background(), to, "raft: "+msg, args...)
+	s.log.Log(context.Background(), slogLevel, "raft: "+msg, args...)
 }
 
-func isClosedHere(arg any) bool {
+func isClosedLocally(arg any) bool {
 	err, _ := arg.(error)
 	return errors.Is(err, net.ErrClosed)
 }

@@ -14,25 +14,26 @@ import (
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
-// machine is the fsm.Store as raft sees it. Raft calls all of it from one goroutine.
+// machine adapts an fsm.Store to raft.FSM. Raft calls all its methods from one goroutine.
 type machine struct {
 	store   *fsm.Store
 	fatal   func(error)
 	stop    <-chan struct{} // closed when the server closes
 	digests *digests
-	running atomic.Bool // false until the start has restored what is on disk
-	failed  bool        // only if Fatal returned
+	running atomic.Bool // false until startup has restored the state from disk
+	failed  bool        // set by fail; it matters only if Fatal returns
 
 	// The rest is nil in a recovery.
-	closing context.Context // ends a snapshot that is being written
+	closing context.Context // interrupts a snapshot that is being written
 	startup *startup
 	growth  *growth
 }
 
-// growth wakes the compactor whenever some more bytes of the log are applied.
+// growth wakes the compactor each time a certain number of bytes of the log has been applied.
 type growth struct {
-	every, since int64
-	grown        chan struct{} // has room for one
+	every int64         // bytes between two wake-ups
+	since int64         // bytes applied since the last wake-up
+	grown chan struct{} // has a buffer of one
 }
 
 func newGrowth(every int64) *growth { return &growth{every: every, grown: make(chan struct{}, 1)} }
@@ -46,7 +47,7 @@ func (g *growth) add(l *raft.Log) {
 		g.since = 0
 		select {
 		case g.grown <- struct{}{}:
-		default: // the compactor knows already
+		default: // a wake-up is already pending
 		}
 	}
 }
@@ -68,8 +69,8 @@ func (m *machine) Apply(l *raft.Log) any {
 	return results
 }
 
-// fail ends the process. If Fatal returns, as in a test, nothing more is applied: a server that leaves an entry out
-// has diverged.
+// fail exits the process through Config.Fatal. If Fatal returns, as in a test, nothing more is applied, because a server
+// that skips an entry has diverged.
 func (m *machine) fail(err error) any {
 	m.failed = true
 	m.fatal(err)
@@ -77,8 +78,9 @@ func (m *machine) fail(err error) any {
 	return nil
 }
 
-// StoreConfiguration implements raft.ConfigurationStore. The library keeps the configuration itself; it only counts
-// such entries as applied, and so can take a snapshot right after one, if this method exists.
+// StoreConfiguration implements raft.ConfigurationStore. It has nothing to do, because the library keeps the configuration
+// itself. But only if this method exists does the library count configuration entries as applied, which it must do to take
+// a snapshot right after one.
 func (m *machine) StoreConfiguration(uint64, raft.Configuration) {}
 
 // Snapshot implements raft.FSM.
@@ -89,20 +91,22 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	return snapshot{m.store.View(), cmp.Or(m.closing, context.Background())}, nil
 }
 
-// Restore implements raft.FSM. At the start the library tries an older snapshot after a failure. Later, it would get
-// the same one from the leader again and again.
+// Restore implements raft.FSM. At startup, the library falls back to an older snapshot after a failure. On a running server
+// a failure is fatal, because the leader would keep sending the same snapshot.
 func (m *machine) Restore(from io.ReadCloser) error {
 	defer from.Close()
-	now := &step{does: "loads a snapshot", unit: "bytes"}
-	defer m.startup.begin(now)()
-	err := m.store.Restore(io.TeeReader(from, now))
-	if err != nil && m.running.Load() {
-		m.fail(fmt.Errorf("the leader's snapshot: %w", err))
+	progress := &step{activity: "is loading a snapshot", unit: "bytes"}
+	endStep := m.startup.begin(progress)
+	defer endStep()
+
+	if err := m.store.Restore(io.TeeReader(from, progress)); err != nil {
+		if m.running.Load() {
+			m.fail(fmt.Errorf("load the leader's snapshot: %w", err))
+		}
+		return err
 	}
-	if err == nil {
-		m.digests.add(m.store.View())
-	}
-	return err
+	m.digests.add(m.store.View())
+	return nil
 }
 
 // snapshot is one view on its way to disk.

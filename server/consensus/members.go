@@ -12,7 +12,7 @@ import (
 // Member is one server of the cluster.
 type Member struct {
 	Name string
-	// ID tells the server from another one of its name that came before or after it.
+	// ID distinguishes the server from earlier and later servers with the same name.
 	ID      string
 	Address string
 	// Voter is false for a server that only receives the log.
@@ -23,18 +23,21 @@ type Member struct {
 // Members returns the servers of the newest configuration that this one knows.
 func (s *Server) Members() []Member { return s.members.list() }
 
-// Join makes the server at address, which must be running, a member. Only the leader can do it. It may be repeated.
-// A new one does not vote until it is promoted: see Group.
+// Join adds the server at address, which must be running, to the cluster. It works only on the leader, and is idempotent. A
+// new member does not vote until it is promoted; see Group.
 //
-// What came before the server is taken out first: one of its name with another disk, unless that still answers at
-// another address (ErrNameTaken), and one at a new server's address under another name. A member that has moved gets
-// its new address, and displaces no other member. It fails with ErrUnreachable if the server does not answer, and with ErrLeftBehind if its data is of
-// another history. It fails with ErrIncompatible if the server lacks a format or a kind that is in use.
+// Join first removes the members that the server replaces: a member with the same name but another disk and, if the server
+// is new, a member with another name at the same address. A member that has moved gets its new address, and displaces no
+// other member.
+//
+// Join fails with ErrNameTaken if a member with the same name still answers at another address, with ErrUnreachable if the
+// server does not answer, with ErrLeftBehind if its data belongs to another Raft lineage, and with ErrIncompatible if it
+// lacks a format or a kind that is in use.
 func (s *Server) Join(ctx context.Context, name, address string) error {
 	return s.members.join(ctx, name, address, s.proposer.gate.admit)
 }
 
-// membership is the configuration of the Raft group.
+// membership reads and changes the Raft configuration, which is the list of members.
 type membership struct {
 	cluster      string
 	life         *lifetime
@@ -44,8 +47,8 @@ type membership struct {
 	raft         *raft.Raft
 	capabilities *Capabilities // of this server
 
-	changing turn   // taken from a look at the configuration to its change
-	changed  signal // raised after this server has changed the configuration
+	changing chanMutex // held from reading the configuration until it has been changed
+	changed  signal    // raised after this server has changed the configuration
 }
 
 func (m *membership) list() []Member {
@@ -90,8 +93,8 @@ func (m *membership) voters() []raft.Server {
 	return voters
 }
 
-// votes tells whether the server of that ID is a voter.
-func (m *membership) votes(id raft.ServerID) bool {
+// isVoter reports whether the server with this ID is a voter.
+func (m *membership) isVoter(id raft.ServerID) bool {
 	return slices.ContainsFunc(m.voters(), func(s raft.Server) bool { return s.ID == id })
 }
 
@@ -105,54 +108,59 @@ func (m *membership) find(name string) (raft.Server, error) {
 	return raft.Server{}, fmt.Errorf("%w: %s", ErrNotMember, name)
 }
 
-// join calls admit with m.changing held, before it changes anything.
+// join implements Server.Join. It calls admit with m.changing held, before it changes anything.
 func (m *membership) join(ctx context.Context, name, address string, admit func(*Capabilities) error) error {
 	if !m.leadership.leads() {
 		return m.leadership.notLeader()
 	}
 	ctx, cancel := m.life.bounded(ctx)
 	defer cancel()
-	a, err := m.greet(ctx, name, address)
+	a, err := m.checkJoiner(ctx, name, address)
 	if err != nil {
 		return err
 	}
-	defer m.changing.take()()
+	unlock := m.changing.lock()
+	defer unlock()
 	if err := admit(a.Health.capabilities()); err != nil {
 		return err
 	}
 	id := raft.ServerID(a.ID)
-	former, err := m.before(ctx, id, address)
+	replaced, err := m.membersToReplace(ctx, id, address)
 	if err != nil {
 		return err
 	}
-	for _, old := range former {
-		m.leadership.cfg.Log.Info("a server takes the place of another", "server", id, "of", old)
-		if err := m.take(ctx, old); err != nil {
+	for _, old := range replaced {
+		m.leadership.cfg.Log.Info("a joining server replaces an old member", "server", id, "replaces", old)
+		if err := m.removeServer(ctx, old); err != nil {
 			return err
 		}
 	}
-	return m.place(ctx, id, address)
+	return m.setAddress(ctx, id, address)
 }
 
-// before lists the members that have to go before the server of that ID can be one at address.
-func (m *membership) before(ctx context.Context, id raft.ServerID, address string) (former []raft.ServerID, err error) {
+// membersToReplace lists the members that must be removed before the server with this ID can join at address.
+func (m *membership) membersToReplace(ctx context.Context, id raft.ServerID, address string) ([]raft.ServerID, error) {
 	servers := m.servers()
-	_, member := withID(servers, id)
+	_, isMember := withID(servers, id)
+	var replaced []raft.ServerID
 	for _, s := range servers {
-		here := string(s.Address) == address
-		namesake := nameOf(s.ID) == nameOf(id)
-		if namesake && !here && m.answers(ctx, s) {
+		sameAddress := string(s.Address) == address
+		sameName := nameOf(s.ID) == nameOf(id)
+		if sameName && !sameAddress && m.answers(ctx, s) {
 			return nil, fmt.Errorf("%w: %s answers at %s", ErrNameTaken, s.ID, s.Address)
 		}
-		if s.ID != id && (namesake || here && !member) {
-			former = append(former, s.ID)
+		losesAddress := sameAddress && !isMember
+		if s.ID != id && (sameName || losesAddress) {
+			replaced = append(replaced, s.ID)
 		}
 	}
-	return former, context.Cause(ctx) // a question that was given up has shown nothing
+	// If ctx has ended, a member that did not answer may still be alive, so the list must not be used.
+	return replaced, context.Cause(ctx)
 }
 
-// greet checks that the named server answers at address and fits the lineage. It returns the answer.
-func (m *membership) greet(ctx context.Context, name, address string) (answer, error) {
+// checkJoiner checks that the named server answers at address, and that it belongs to this cluster and its Raft lineage or
+// has no lineage yet. It returns the server's answer.
+func (m *membership) checkJoiner(ctx context.Context, name, address string) (answer, error) {
 	a, err := m.peers.ask(ctx, address, askHealth)
 	id := raft.ServerID(a.ID)
 	switch {
@@ -160,8 +168,8 @@ func (m *membership) greet(ctx context.Context, name, address string) (answer, e
 		return a, fmt.Errorf("%w: %s at %s: %w", ErrUnreachable, name, address, err)
 	case nameOf(id) != name || a.Cluster != m.cluster:
 		return a, fmt.Errorf("%w: %s: server %q of cluster %q answers there", ErrUnreachable, address, nameOf(id), a.Cluster)
-	case a.Lineage != "" && a.Lineage != m.leadership.self.history():
-		return a, fmt.Errorf("%w: it has %s, the cluster %s", ErrLeftBehind, a.Lineage, m.leadership.self.history())
+	case a.Lineage != "" && a.Lineage != m.leadership.self.currentLineage():
+		return a, fmt.Errorf("%w: its lineage is %s, and the cluster's is %s", ErrLeftBehind, a.Lineage, m.leadership.self.currentLineage())
 	}
 	return a, nil
 }
@@ -172,16 +180,17 @@ func (m *membership) remove(ctx context.Context, name string) error {
 	}
 	ctx, cancel := m.life.bounded(ctx)
 	defer cancel()
-	defer m.changing.take()()
+	unlock := m.changing.lock()
+	defer unlock()
 	s, err := m.find(name)
 	if err != nil {
-		return nil
+		return nil // it has been removed already
 	}
-	return m.take(ctx, s.ID)
+	return m.removeServer(ctx, s.ID)
 }
 
-// take takes a server out. The caller holds m.changing.
-func (m *membership) take(ctx context.Context, id raft.ServerID) error {
+// removeServer removes a server from the configuration. The caller holds m.changing.
+func (m *membership) removeServer(ctx context.Context, id raft.ServerID) error {
 	return m.change(ctx, func() raft.Future { return m.raft.RemoveServer(id, 0, m.life.request) })
 }
 
@@ -204,8 +213,9 @@ func (m *membership) removable(ctx context.Context, name string) error {
 	if len(others) == 0 {
 		return fmt.Errorf("%w: %s", ErrLastVoter, name)
 	}
-	if live := m.answering(ctx, others); live < quorum(len(others)) {
-		return fmt.Errorf("%w: of the %d voters without %s only %d answer", ErrQuorumAtRisk, len(others), name, live)
+	live := m.countAnswering(ctx, others)
+	if live < quorum(len(others)) {
+		return fmt.Errorf("%w: without %s, only %d of %d voters answer", ErrQuorumAtRisk, name, live, len(others))
 	}
 	return nil
 }
@@ -213,7 +223,7 @@ func (m *membership) removable(ctx context.Context, name string) error {
 // quorum is the smallest majority of that many voters.
 func quorum(voters int) int { return voters/2 + 1 }
 
-// change has raft change the configuration. The caller holds m.changing.
+// change calls start, which asks raft to change the configuration, and waits for the result. The caller holds m.changing.
 func (m *membership) change(ctx context.Context, start func() raft.Future) error {
 	resume := m.trans.commits.postpone() // a follower may accept the entry before it is committed
 	err := m.life.await(ctx, start)
@@ -221,7 +231,7 @@ func (m *membership) change(ctx context.Context, start func() raft.Future) error
 	defer m.changed.raise()
 	switch {
 	case err == nil:
-		m.trans.forget(m.present())
+		m.trans.forget(m.currentMembers())
 		return nil
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return m.leadership.notLeader()
@@ -232,11 +242,11 @@ func (m *membership) change(ctx context.Context, start func() raft.Future) error
 	}
 }
 
-// present tells which IDs are in the configuration.
-func (m *membership) present() func(raft.ServerID) bool {
-	here := map[raft.ServerID]bool{}
+// currentMembers returns a function that reports whether an ID is in the configuration as of this call.
+func (m *membership) currentMembers() func(raft.ServerID) bool {
+	isMember := map[raft.ServerID]bool{}
 	for _, s := range m.servers() {
-		here[s.ID] = true
+		isMember[s.ID] = true
 	}
-	return func(id raft.ServerID) bool { return here[id] }
+	return func(id raft.ServerID) bool { return isMember[id] }
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The first byte of every connection tells its protocol. They are on the wire and in no case change.
+// The first byte of every connection selects its protocol. These values are on the wire and must never change.
 const (
 	protocolRaft     = 'R'
 	protocolQuestion = 'Q'
-	protocolRefused  = '!' // never on the wire: the connection was for somebody else
+	protocolRejected = '!' // never on the wire; readProtocol returns it for a greeting that it rejects
 )
 
-// firstByte bounds the wait for a new connection's first byte.
-const firstByte = 10 * time.Second
+// firstByteTimeout limits the wait for a new connection's first byte.
+const firstByteTimeout = 10 * time.Second
 
-// mux shares one Transport between the protocols, and knows every open connection so that close ends them all.
-// It is raft's StreamLayer.
+// mux shares one Transport between the protocols, and tracks every open connection so that Close can close them all. It
+// implements raft.StreamLayer.
 type mux struct {
 	inner   Transport
 	address addr
@@ -46,15 +46,22 @@ func (a addr) String() string { return string(a) }
 
 func newMux(inner Transport, address string, self *serverID, answer func(net.Conn), log *slog.Logger) *mux {
 	m := &mux{
-		inner: inner, address: addr(address), self: self, answer: answer, log: log,
-		raft: make(chan net.Conn), stop: make(chan struct{}), conns: map[net.Conn]struct{}{},
+		inner:   inner,
+		address: addr(address),
+		self:    self,
+		answer:  answer,
+		log:     log,
+		raft:    make(chan net.Conn),
+		stop:    make(chan struct{}),
+		conns:   map[net.Conn]struct{}{},
 	}
 	m.wg.Go(m.accept)
 	return m
 }
 
 func (m *mux) accept() {
-	for failures := 0; ; {
+	failures := 0
+	for {
 		conn, err := m.inner.Accept()
 		if err == nil {
 			failures = 0
@@ -62,15 +69,16 @@ func (m *mux) accept() {
 			continue
 		}
 		failures++
-		if !m.pause(min(time.Duration(failures)*10*time.Millisecond, time.Second)) {
+		delay := min(time.Duration(failures)*10*time.Millisecond, time.Second)
+		if !m.sleep(delay) {
 			return
 		}
 		m.log.Warn("cannot accept a connection from another server", "error", err)
 	}
 }
 
-// pause waits for d, and tells whether the mux is still open.
-func (m *mux) pause(d time.Duration) bool {
+// sleep waits for d. It returns false if the mux is closed first.
+func (m *mux) sleep(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -87,27 +95,29 @@ func (m *mux) serve(conn net.Conn) {
 		return
 	}
 	m.wg.Go(func() {
-		switch protocol := m.readProtocol(tracked); protocol {
+		protocol := m.readProtocol(tracked)
+		switch protocol {
 		case protocolRaft:
 			select {
 			case m.raft <- tracked: // raft closes it
 				return
 			case <-m.stop:
 			}
-		case protocolRefused:
+		case protocolRejected:
 		case protocolQuestion:
 			m.answer(tracked)
 		default:
-			m.log.Debug("connection of an unknown protocol", "remote", conn.RemoteAddr(), "protocol", protocol)
+			m.log.Debug("received a connection with an unknown protocol", "remote", conn.RemoteAddr(), "protocol", protocol)
 		}
-		_ = tracked.Close() // nothing more to say on it
+		_ = tracked.Close() // the connection is finished, so the error does not matter
 	})
 }
 
-// readProtocol reads what a connection begins with.
+// readProtocol reads a connection's first byte and, for a raft connection, checks its greeting. It returns 0 if the byte
+// cannot be read.
 func (m *mux) readProtocol(conn net.Conn) byte {
 	var b [1]byte
-	_ = conn.SetReadDeadline(time.Now().Add(firstByte)) // a failure shows in the read
+	_ = conn.SetReadDeadline(time.Now().Add(firstByteTimeout)) // a failure shows in the read
 	if _, err := io.ReadFull(conn, b[:]); err != nil {
 		return 0
 	}
@@ -117,8 +127,8 @@ func (m *mux) readProtocol(conn net.Conn) byte {
 			err = m.self.admit(g)
 		}
 		if err != nil {
-			m.log.Debug("a connection of another server was refused", "remote", conn.RemoteAddr(), "error", err)
-			return protocolRefused
+			m.log.Debug("rejected a connection from another server", "remote", conn.RemoteAddr(), "error", err)
+			return protocolRejected
 		}
 	}
 	_ = conn.SetReadDeadline(time.Time{}) // a failure shows in the next read
@@ -142,7 +152,7 @@ func (m *mux) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn,
 		return nil, err
 	}
 	host = m.book.resolve(id, host)
-	hello, err := greeting{To: id, Lineage: m.self.history()}.encode()
+	hello, err := greeting{To: id, Lineage: m.self.currentLineage()}.encode()
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +163,7 @@ func (m *mux) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn,
 	return &sendingConn{Conn: conn}, nil
 }
 
-// dial opens a connection that begins with first.
+// dial opens a connection and writes first to it.
 func (m *mux) dial(address string, first []byte, timeout time.Duration) (net.Conn, error) {
 	conn, err := m.inner.Dial(address, timeout)
 	if err != nil {
@@ -172,10 +182,10 @@ func (m *mux) dial(address string, first []byte, timeout time.Duration) (net.Con
 	return tracked, tracked.SetWriteDeadline(time.Time{})
 }
 
-// Addr implements raft.StreamLayer: the address that the others know.
+// Addr implements raft.StreamLayer. It returns the address at which the other servers reach this one.
 func (m *mux) Addr() net.Addr { return m.address }
 
-// Close ends every connection and waits for the goroutines that serve them. It may be called twice, because raft
+// Close closes every connection and waits for the goroutines that serve them. It may be called twice, because raft
 // closes its StreamLayer too.
 func (m *mux) Close() error {
 	m.mu.Lock()
@@ -189,7 +199,7 @@ func (m *mux) Close() error {
 	m.conns = map[net.Conn]struct{}{}
 	m.mu.Unlock()
 	for conn := range conns {
-		_ = conn.Close() // the peer may have been first
+		_ = conn.Close() // it may be closed already
 	}
 	m.wg.Wait()
 	return err
@@ -207,7 +217,7 @@ func (m *mux) track(conn net.Conn) (net.Conn, error) {
 	return t, nil
 }
 
-// trackedConn leaves the mux when it is closed.
+// trackedConn removes itself from the mux when it is closed.
 type trackedConn struct {
 	net.Conn
 	mux *mux

@@ -25,15 +25,17 @@ func Open(cfg Config, store *fsm.Store) (*Server, error) {
 	s := &Server{cfg: cfg, store: store, engine: engine{cfg: cfg}, life: newLifetime(cfg.Timing.Request)}
 	s.life.spawn(func() { logProgress(s) })
 	if err := s.open(); err != nil {
-		return nil, fmt.Errorf("open %s: %w", cfg.DataDir, errors.Join(err, s.stop()))
+		stopErr := s.stop()
+		return nil, fmt.Errorf("open %s: %w", cfg.DataDir, errors.Join(err, stopErr))
 	}
 	s.life.spawn(s.proposer.loop)
 	s.life.spawn(s.auditor.loop)
 	s.life.spawn(s.detector.loop)
-	s.handover.alone()
+	s.handover.electIfOnlyVoter()
 	return s, nil
 }
 
+// open opens and checks the data directory, and then starts raft. After an error the caller must call s.stop.
 func (s *Server) open() error {
 	if err := s.cfg.validate(); err != nil {
 		return err
@@ -43,20 +45,20 @@ func (s *Server) open() error {
 	}
 	var err error
 	log := newHCLog(s.life.ctx, s.cfg.Log)
-	end := s.engine.startup.begin(&step{does: "checks the file of the log"})
+	endStep := s.engine.startup.begin(&step{activity: "is checking the log file"})
 	s.engine.storage, err = s.cfg.Storage(s.cfg.DataDir, log)
-	end()
+	endStep()
 	if err != nil {
 		return err
 	}
-	if err := claim(s.cfg.DataDir, identity{Cluster: s.cfg.Cluster, Server: s.cfg.Name}); err != nil {
+	if err := claimDataDir(s.cfg.DataDir, identity{Cluster: s.cfg.Cluster, Server: s.cfg.Name}); err != nil {
 		return err
 	}
 	s.engine.protect(diskWatch(s))
-	if err := inQuarantine(s.cfg.DataDir); err != nil {
+	if err := checkQuarantine(s.cfg.DataDir); err != nil {
 		return err
 	}
-	if err := mendStart(s.engine.storage.Log, s.engine.storage.Snapshots); err != nil {
+	if err := repairLog(s.engine.storage.Log, s.engine.storage.Snapshots); err != nil {
 		return err
 	}
 	logs, err := s.engine.verify()
@@ -71,11 +73,20 @@ func (s *Server) openRaft(logs *sizedLog, log hclog.Logger) error {
 	if err != nil {
 		return err
 	}
-	if s.self, err = loadServerID(s.cfg.Name, s.engine.storage.Stable, existing); err != nil {
+	s.self, err = loadServerID(s.cfg.Name, s.engine.storage.Stable, existing)
+	if err != nil {
 		return err
 	}
-	machine := &machine{store: s.store, fatal: s.cfg.Fatal, stop: s.life.ctx.Done(), digests: &digests{},
-		closing: s.life.ctx, startup: &s.engine.startup, growth: newGrowth(s.cfg.Bytes.Snapshot / 4)}
+	machine := &machine{
+		store:   s.store,
+		fatal:   s.cfg.Fatal,
+		stop:    s.life.ctx.Done(),
+		digests: &digests{},
+		closing: s.life.ctx,
+		startup: &s.engine.startup,
+		growth:  newGrowth(s.cfg.Bytes.Snapshot / 4),
+	}
+
 	var questions *answerer
 	ready := make(chan struct{}) // questions wait until raft runs
 	answer := func(c net.Conn) {
@@ -86,10 +97,15 @@ func (s *Server) openRaft(logs *sizedLog, log hclog.Logger) error {
 		}
 	}
 	s.engine.mux = newMux(s.cfg.Transport, s.cfg.Address, s.self, answer, s.cfg.Log)
-	s.engine.trans = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: s.engine.mux, MaxPool: connPool, Timeout: messageTimeout, Logger: log,
-		MaxRPCsInFlight: 1, // no pipeline: see DESIGN.md
-	}), logs, s.cfg.Bytes.Message)
+	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream:          s.engine.mux,
+		MaxPool:         connPool,
+		Timeout:         messageTimeout,
+		Logger:          log,
+		MaxRPCsInFlight: 1, // disables pipelining; see DESIGN.md
+	})
+	s.engine.trans = newTransport(network, logs, s.cfg.Bytes.Message)
+
 	if err := s.engine.start(s.self, s.cfg.raft(s.self.id, log), machine, logs, existing); err != nil {
 		return err
 	}
@@ -105,7 +121,7 @@ func (s *Server) openRaft(logs *sizedLog, log hclog.Logger) error {
 	return nil
 }
 
-// hasState tells whether there is anything of raft's in the stores.
+// hasState reports whether the stores contain any Raft state.
 func hasState(s disk.Storage) (_ bool, err error) {
 	defer disk.RecoverDamage(&err)
 	existing, err := raft.HasExistingState(s.Log, s.Stable, s.Snapshots)
@@ -115,19 +131,36 @@ func hasState(s disk.Storage) (_ bool, err error) {
 	return existing, nil
 }
 
-// assemble makes the parts around the running raft, and returns the one that the other servers talk to.
+// assemble creates the parts that need a running raft, and returns the part that answers the other servers' questions.
 func (s *Server) assemble(logs raft.LogStore) *answerer {
 	s.leadership = newLeadership(s.cfg, s.life, s.engine.raft, s.self)
 	s.outages = &outageMeter{leadership: s.leadership, timers: s.cfg.timers}
 	s.life.spawn(s.outages.loop)
+
 	peers := newPeers(s.life, s.engine.mux, s.engine.trans, s.engine.raft, s.self)
-	s.members = &membership{changing: newTurn(), cluster: s.cfg.Cluster, life: s.life, leadership: s.leadership, peers: peers,
-		trans: s.engine.trans, raft: s.engine.raft, capabilities: CapabilitiesOf(s.store)}
+	s.members = &membership{
+		cluster:      s.cfg.Cluster,
+		life:         s.life,
+		leadership:   s.leadership,
+		peers:        peers,
+		trans:        s.engine.trans,
+		raft:         s.engine.raft,
+		capabilities: CapabilitiesOf(s.store),
+		changing:     newChanMutex(),
+	}
 	s.reads = newReads(s.members, s.store, logs)
-	s.proposer = newProposer(s.leadership, &kindGate{members: s.members, store: s.store, logs: logs, needs: s.cfg.Needs,
-		agreed: map[string]uint64{}}, s.engine.trans.commits)
-	s.handover = &handover{life: s.life, leadership: s.leadership, members: s.members, peers: peers,
-		proposer: s.proposer, trans: s.engine.trans, raft: s.engine.raft}
+
+	gate := &kindGate{members: s.members, store: s.store, logs: logs, needs: s.cfg.Needs, agreed: map[string]uint64{}}
+	s.proposer = newProposer(s.leadership, gate, s.engine.trans.commits)
+	s.handover = &handover{
+		life:       s.life,
+		leadership: s.leadership,
+		members:    s.members,
+		peers:      peers,
+		proposer:   s.proposer,
+		trans:      s.engine.trans,
+		raft:       s.engine.raft,
+	}
 	s.detector = &leaderFailureDetector{life: s.life, leadership: s.leadership, members: s.members, handover: s.handover}
 	return &answerer{cfg: s.cfg, self: s.self, reads: s.reads, detector: s.detector}
 }
@@ -142,7 +175,7 @@ func (c Config) raft(id raft.ServerID, log hclog.Logger) *raft.Config {
 	conf.SnapshotThreshold = c.SnapshotThreshold
 	conf.SnapshotInterval = c.SnapshotInterval
 	conf.TrailingLogs = math.MaxUint64 // the compactor cuts the log
-	conf.ShutdownOnRemove = false      // a removed server says so; it does not vanish
+	conf.ShutdownOnRemove = false      // a removed server keeps running, so that it can report its removal
 	conf.NoLegacyTelemetry = true
 	conf.Logger = log
 	return conf

@@ -20,12 +20,12 @@ const (
 	outagePoll = 250 * time.Millisecond
 )
 
-// OutageError says that this server has had no leader for longer than any election takes. Nothing was applied.
+// OutageError means that this server has had no leader for longer than any election takes. Nothing was applied.
 type OutageError struct{ Duration time.Duration }
 
 func (e *OutageError) Error() string {
 	return fmt.Sprintf("this server has had no leader for %s, so it probably cannot reach a quorum of the servers; "+
-		"holt status shows an administrator which of them are down", e.Duration.Round(time.Second))
+		"an administrator can run holt status to see which of them are down", e.Duration.Round(time.Second))
 }
 
 // Is makes errors.Is(err, ErrNoQuorum) true.
@@ -67,7 +67,7 @@ func (s *Server) LinearizeForClient(ctx context.Context) error {
 	return err
 }
 
-// outageMeter tells an outage from an election.
+// outageMeter distinguishes an outage from an election.
 type outageMeter struct {
 	leadership *leadership
 	timers     *timers
@@ -95,9 +95,9 @@ func (m *outageMeter) loop() {
 	}
 }
 
-// longestElection follows the timeouts when they grow.
+// longestElection returns how long an election can take. It grows with the timeouts.
 func (m *outageMeter) longestElection() time.Duration {
-	timing := m.timers.now()
+	timing := m.timers.current()
 	return max(timing.Request, timeoutsPerElection*timing.Election)
 }
 

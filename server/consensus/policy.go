@@ -2,13 +2,14 @@ package consensus
 
 import "time"
 
-// Policy says what RunAutopilot may do by itself. The zero value promotes, and removes nobody.
+// Policy controls what RunAutopilot may do. With the zero value it promotes non-voters and removes no server.
 type Policy struct {
-	// DeadAfter is how long nobody must have heard of a server until it is taken for dead. Zero removes nobody.
+	// DeadAfter is how long a server must be unreachable before it is considered dead. Zero turns removal off.
 	DeadAfter time.Duration
 	// MinVoters is how many live voters must remain when a dead one is removed.
 	MinVoters int
-	// Alive is a second opinion about the server of that name, beside the leader's own contact. It may be nil.
+	// Alive gives a second opinion on whether the named server is alive, in addition to the leader's own contact with it.
+	// It may be nil.
 	Alive func(name string) bool
 }
 
@@ -16,11 +17,11 @@ type Policy struct {
 type serverState struct {
 	id    string
 	voter bool
-	// live says that it has answered the leader just now.
+	// live is true if it has answered the leader recently.
 	live bool
-	// silent is since when nobody has heard of it; not before this leader began to lead.
-	silent time.Time
-	// caughtUp says that a non-voter has had everything for a while.
+	// lastHeard is when it was last known to be alive. It is never earlier than the start of this leader's term.
+	lastHeard time.Time
+	// caughtUp is true for a non-voter that has kept up with the log for a while.
 	caughtUp bool
 }
 
@@ -54,9 +55,17 @@ func decide(p Policy, self string, servers []serverState, now time.Time) decisio
 			}
 		}
 	}
-	enough := live >= max(p.MinVoters, quorum(voters))
+	enoughLiveVoters := live >= max(p.MinVoters, quorum(voters))
+
 	for _, s := range servers {
-		if s.id == self || s.live || now.Sub(s.silent) < p.DeadAfter || s.voter && !enough || together(p, self, servers, s) {
+		isDead := s.id != self && !s.live && now.Sub(s.lastHeard) >= p.DeadAfter
+		if !isDead {
+			continue
+		}
+		if s.voter && !enoughLiveVoters {
+			continue
+		}
+		if wentSilentTogether(p, self, servers, s) {
 			continue
 		}
 		return decision{remove: s.id}
@@ -64,10 +73,13 @@ func decide(p Policy, self string, servers []serverState, now time.Time) decisio
 	return decision{}
 }
 
-// together tells whether another server went silent at about the same time.
-func together(p Policy, self string, servers []serverState, dead serverState) bool {
+// wentSilentTogether reports whether another server went silent at about the same time as dead.
+func wentSilentTogether(p Policy, self string, servers []serverState, dead serverState) bool {
 	for _, s := range servers {
-		if s.id != dead.id && s.id != self && !s.live && s.silent.Sub(dead.silent).Abs() < p.DeadAfter {
+		if s.id == dead.id || s.id == self || s.live {
+			continue
+		}
+		if s.lastHeard.Sub(dead.lastHeard).Abs() < p.DeadAfter {
 			return true
 		}
 	}

@@ -12,7 +12,7 @@ var autopilotNow = time.Unix(1e9, 0)
 
 // ago makes a server that has been silent for so long; 0 is alive.
 func ago(id string, voter bool, silent time.Duration) serverState {
-	return serverState{id: id, voter: voter, live: silent == 0, silent: autopilotNow.Add(-silent)}
+	return serverState{id: id, voter: voter, live: silent == 0, lastHeard: autopilotNow.Add(-silent)}
 }
 
 func TestDecide(t *testing.T) {
@@ -84,7 +84,7 @@ func TestDecideKeepsTheMajority(t *testing.T) {
 			return
 		}
 		gone := before[d.remove]
-		if d.promote != "" || gone.id == "s0" || gone.live || autopilotNow.Sub(gone.silent) < p.DeadAfter {
+		if d.promote != "" || gone.id == "s0" || gone.live || autopilotNow.Sub(gone.lastHeard) < p.DeadAfter {
 			t.Fatalf("%+v removes %+v", d, gone)
 		}
 		voters := 0
@@ -96,7 +96,7 @@ func TestDecideKeepsTheMajority(t *testing.T) {
 					live++
 				}
 			}
-			if s.id != gone.id && !s.live && s.silent.Equal(gone.silent) {
+			if s.id != gone.id && !s.live && s.lastHeard.Equal(gone.lastHeard) {
 				t.Fatalf("%s died together with %s", s.id, gone.id)
 			}
 		}

@@ -15,21 +15,22 @@ import (
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
-// Propose has ops applied on all servers, in order and in one entry, and returns one result for each. A failed
-// precondition, fsm.ErrFull or ErrUnsupportedResource fails only its own op. Only the leader can do it.
+// Propose replicates ops in one log entry, applies them in order on all servers, and returns one result for each. A failed
+// precondition, fsm.ErrFull or ErrUnsupportedResource fails only the op that caused it. Propose works only on the leader.
 //
-// The caller must not change ops until Propose returns. See doc.go for what each error promises.
+// The caller must not change ops until Propose returns. See doc.go for what each error guarantees.
 func (s *Server) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	return s.proposer.propose(ctx, ops)
 }
 
-// ProposeCommand has a command that has one result applied on all servers, in an entry of its own that waits for no
-// other. Only the leader can do it. Its errors promise what those of Propose do.
+// ProposeCommand replicates and applies a command that has exactly one result, such as fsm.Stage. The command gets a log
+// entry of its own, and bypasses the queue. It works only on the leader, and its errors give the same guarantees as those
+// of Propose.
 func (s *Server) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result, error) {
 	return s.proposer.command(ctx, c)
 }
 
-// proposer turns proposals into entries of the log, and their results into answers.
+// proposer turns proposals into log entries, and hands the results back to the callers.
 type proposer struct {
 	life       *lifetime
 	leadership *leadership
@@ -38,15 +39,22 @@ type proposer struct {
 	gate       *kindGate
 	commits    *announcer
 
-	sending turn // taken while an entry is on its way, or kept back
+	sending chanMutex // held while a batch is in flight, and during a leadership transfer
 }
 
-// hold waits for the entry that is on its way, and keeps the next one back until release.
-func (p *proposer) hold() (release func()) { return p.sending.take() }
+// hold waits for the batch in flight, and holds the next one back until release is called.
+func (p *proposer) hold() (release func()) { return p.sending.lock() }
 
 func newProposer(l *leadership, gate *kindGate, commits *announcer) *proposer {
-	return &proposer{life: l.life, leadership: l, raft: l.raft, queue: newQueue(), gate: gate, commits: commits,
-		sending: newTurn()}
+	return &proposer{
+		life:       l.life,
+		leadership: l,
+		raft:       l.raft,
+		queue:      newQueue(),
+		gate:       gate,
+		commits:    commits,
+		sending:    newChanMutex(),
+	}
 }
 
 func (p *proposer) propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
@@ -54,24 +62,24 @@ func (p *proposer) propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, err
 		return nil, p.leadership.notLeader()
 	}
 	ops = slices.Clone(ops) // the entry may be encoded after the caller has given up
-	refused := fsm.Refuses(p.gate.store, ops)
-	unknown := p.gate.check(ctx, ops)
-	if refused == nil {
-		refused = unknown
+	rejected := fsm.Refuses(p.gate.store, ops)
+	unsupported := p.gate.check(ctx, ops)
+	if rejected == nil {
+		rejected = unsupported
 	} else {
-		maps.Copy(refused, unknown)
+		maps.Copy(rejected, unsupported)
 	}
-	if len(refused) > 0 {
-		return p.submitRest(ctx, ops, refused)
+	if len(rejected) > 0 {
+		return p.submitRest(ctx, ops, rejected)
 	}
 	return p.submit(ctx, ops)
 }
 
-// submitRest submits the ops that are not refused, and returns the results of all ops.
-func (p *proposer) submitRest(ctx context.Context, ops []fsm.Op, refused map[int]error) (results []fsm.Result, err error) {
+// submitRest submits the ops that were not rejected, and returns the results of all ops.
+func (p *proposer) submitRest(ctx context.Context, ops []fsm.Op, rejected map[int]error) (results []fsm.Result, err error) {
 	var rest []fsm.Op
 	for i, op := range ops {
-		if refused[i] == nil {
+		if rejected[i] == nil {
 			rest = append(rest, op)
 		}
 	}
@@ -81,7 +89,7 @@ func (p *proposer) submitRest(ctx context.Context, ops []fsm.Op, refused map[int
 		}
 	}
 	for i := range ops {
-		if err := refused[i]; err != nil {
+		if err := rejected[i]; err != nil {
 			results = slices.Insert(results, i, fsm.Result{Err: err})
 		}
 	}
@@ -90,32 +98,35 @@ func (p *proposer) submitRest(ctx context.Context, ops []fsm.Op, refused map[int
 
 // submit queues ops for the next entry and waits for their results.
 func (p *proposer) submit(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
-	mine := newProposal(ops)
-	if mine.size > MaxProposal {
-		return nil, fmt.Errorf("%w: %d bytes, at most %d are possible", ErrTooLarge, mine.size, MaxProposal)
+	pending := newProposal(ops)
+	if pending.size > MaxProposal {
+		return nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrTooLarge, pending.size, MaxProposal)
 	}
 	ctx, cancel := p.life.bounded(ctx)
 	defer cancel()
-	if err := p.queue.put(mine); err != nil {
+	if err := p.queue.put(pending); err != nil {
 		return nil, err
 	}
 	select {
-	case r := <-mine.done:
+	case r := <-pending.done:
 		return r.value, r.err
 	case <-ctx.Done():
 	}
-	if p.queue.remove(mine) || seededbugs.On(seededbugs.RefusedButSent) {
+
+	// The wait has ended without a result. Only a proposal that is still in the queue is certain never to be applied.
+	withdrawn := p.queue.remove(pending)
+	if withdrawn || seededbugs.On(seededbugs.RefusedButSent) {
 		return nil, noQuorum(ctx, nil)
 	}
 	select {
-	case r := <-mine.done:
+	case r := <-pending.done:
 		return r.value, r.err
 	default:
 		return nil, fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
 	}
 }
 
-// loop sends one entry after the other; what arrives meanwhile travels in the next.
+// loop sends one entry at a time. Proposals that arrive in the meantime are batched into the next entry.
 func (p *proposer) loop() {
 	for {
 		select {
@@ -124,51 +135,58 @@ func (p *proposer) loop() {
 			return
 		}
 		resume := p.commits.postpone()
-		for batch := p.gather(); len(batch) > 0; batch = p.gather() {
+		for {
+			batch := p.gather()
+			if len(batch) == 0 {
+				break
+			}
 			p.send(batch)
 		}
 		resume()
 	}
 }
 
-// gather takes the next batch, after the goroutines that are ready have run. An entry costs more than an op, so a busy
-// server gains from the larger batch. An idle server does not wait.
+// gather takes the next batch, after yielding so that runnable goroutines can add their proposals. An entry costs more than
+// an op, so a busy server gains from the larger batch. An idle server does not wait.
 func (p *proposer) gather() []*proposal {
 	runtime.Gosched()
-	return p.queue.take()
+	return p.queue.takeBatch()
 }
 
+// send commits a batch as one entry, and gives each proposal its share of the results.
 func (p *proposer) send(batch []*proposal) {
-	defer p.hold()()
-	batch = p.timely(batch)
+	release := p.hold()
+	defer release()
+	batch = p.rejectStale(batch)
 	if len(batch) == 0 {
 		return
 	}
 	var ops []fsm.Op
-	for _, one := range batch {
-		ops = append(ops, one.ops...)
+	for _, pending := range batch {
+		ops = append(ops, pending.ops...)
 	}
 	results, err := p.commit(ops)
-	for _, one := range batch {
+	for _, pending := range batch {
 		if err != nil {
-			one.answer(nil, err)
+			pending.answer(nil, err)
 			continue
 		}
-		one.answer(results[:len(one.ops):len(one.ops)], nil)
-		results = results[len(one.ops):]
+		n := len(pending.ops)
+		pending.answer(results[:n:n], nil) // with its capacity limited, an append cannot overwrite the next proposal's results
+		results = results[n:]
 	}
 }
 
-// timely refuses the proposals that were decided on in an earlier term, and returns the others: what they were decided on
-// may have changed under another leader. While this server leads, its term does not change.
-func (p *proposer) timely(batch []*proposal) []*proposal {
+// rejectStale rejects the proposals that were decided on in an earlier term, and returns the others. The state that those
+// decisions were based on may have changed under another leader. While this server leads, its term does not change.
+func (p *proposer) rejectStale(batch []*proposal) []*proposal {
 	term := p.raft.CurrentTerm()
-	late := func(op fsm.Op) bool { return op.IfTerm != 0 && op.IfTerm != term }
-	return slices.DeleteFunc(batch, func(one *proposal) bool {
-		if !slices.ContainsFunc(one.ops, late) {
+	isStale := func(op fsm.Op) bool { return op.IfTerm != 0 && op.IfTerm != term }
+	return slices.DeleteFunc(batch, func(pending *proposal) bool {
+		if !slices.ContainsFunc(pending.ops, isStale) {
 			return false
 		}
-		one.answer(nil, p.leadership.notLeader())
+		pending.answer(nil, p.leadership.notLeader())
 		return true
 	})
 }
@@ -187,16 +205,17 @@ func (p *proposer) command(ctx context.Context, c fsm.Encoder) (fsm.Result, erro
 	case err != nil:
 		return fsm.Result{}, err
 	case len(data) > MaxProposal:
-		return fsm.Result{}, fmt.Errorf("%w: %d bytes, at most %d are possible", ErrTooLarge, len(data), MaxProposal)
+		return fsm.Result{}, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrTooLarge, len(data), MaxProposal)
 	case !p.leadership.leads():
 		return fsm.Result{}, p.leadership.notLeader()
 	}
-	if _, restores := c.(fsm.Replace); restores {
+	if _, isReplace := c.(fsm.Replace); isReplace {
 		if err := p.gate.checkRestore(ctx); err != nil {
 			return fsm.Result{}, err
 		}
 	}
-	defer p.commits.postpone()()
+	resume := p.commits.postpone()
+	defer resume()
 	results, err := p.apply(ctx, data, 1)
 	if err != nil {
 		return fsm.Result{}, err
@@ -204,7 +223,7 @@ func (p *proposer) command(ctx context.Context, c fsm.Encoder) (fsm.Result, erro
 	return results[0], nil
 }
 
-// apply commits an entry and returns what it came to, which must be as many results as want says.
+// apply commits an entry and returns its results. want is the number of results that the entry must have.
 func (p *proposer) apply(ctx context.Context, data []byte, want int) ([]fsm.Result, error) {
 	ctx, cancel := p.life.bounded(ctx)
 	defer cancel()
@@ -214,17 +233,17 @@ func (p *proposer) apply(ctx context.Context, data []byte, want int) ([]fsm.Resu
 		return applied
 	})
 	if err != nil {
-		return nil, p.outcome(err)
+		return nil, p.translateError(err)
 	}
 	results, ok := applied.Response().([]fsm.Result)
 	if !ok || len(results) != want {
-		return nil, ErrUnknownOutcome // the machine has failed, and the process is about to end
+		return nil, ErrUnknownOutcome // the machine has failed, and the process is about to exit
 	}
 	return results, nil
 }
 
-// outcome says what the library's error means for a command.
-func (p *proposer) outcome(err error) error {
+// translateError converts the library's error for an entry into an error that says whether the entry may have been applied.
+func (p *proposer) translateError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return p.leadership.notLeader()

@@ -14,7 +14,7 @@ const (
 	maxEntry = 1 << 20
 	// maxOps bounds the number of ops of an entry, and so the time that applying it takes.
 	maxOps = 4096
-	// maxQueued bounds what waits for the next entry, in bytes.
+	// maxQueued bounds the total size of the waiting proposals, in bytes.
 	maxQueued = 32 << 20
 	// opOverhead is what an op costs beyond its object and names.
 	opOverhead = 64
@@ -24,7 +24,7 @@ const (
 type proposal struct {
 	ops  []fsm.Op
 	size int
-	done chan result[[]fsm.Result] // has room for the answer
+	done chan result[[]fsm.Result] // buffered, so that answer never blocks
 }
 
 func newProposal(ops []fsm.Op) *proposal {
@@ -41,7 +41,7 @@ func (p *proposal) answer(results []fsm.Result, err error) {
 
 // queue holds the proposals that wait for the next entry.
 type queue struct {
-	wake chan struct{} // has room for one
+	wake chan struct{} // has a buffer of one
 
 	mu      sync.Mutex
 	waiting []*proposal // guarded by mu, like the rest
@@ -64,13 +64,13 @@ func (q *queue) put(p *proposal) error {
 	q.size += p.size
 	select {
 	case q.wake <- struct{}{}:
-	default: // the loop knows already
+	default: // a wake-up is already pending
 	}
 	return nil
 }
 
-// take removes as many proposals as fit into one entry, at least one if there is one.
-func (q *queue) take() []*proposal {
+// takeBatch removes and returns as many proposals as fit into one entry, and at least one unless the queue is empty.
+func (q *queue) takeBatch() []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	count := 0
@@ -81,8 +81,8 @@ func (q *queue) take() []*proposal {
 			break
 		}
 		count++
-		size = size + p.size
-		ops = ops + len(p.ops)
+		size += p.size
+		ops += len(p.ops)
 	}
 	taken := slices.Clone(q.waiting[:count])
 	q.waiting = slices.Delete(q.waiting, 0, count)
@@ -90,7 +90,7 @@ func (q *queue) take() []*proposal {
 	return taken
 }
 
-// remove takes p back, and reports whether it was still in the queue: not sent, and never to be.
+// remove withdraws p, and reports whether it was still in the queue. If it was, it has not been sent and never will be.
 func (q *queue) remove(p *proposal) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

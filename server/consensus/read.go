@@ -14,16 +14,16 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// retryPause is how long a read waits before it asks again, unless the leader changes before.
-const retryPause = 50 * time.Millisecond
+// retryDelay is how long a read waits before it asks again, unless the leader changes sooner.
+const retryDelay = 50 * time.Millisecond
 
 // confirmation is the position of a leader that a majority has just confirmed.
 type confirmation struct {
-	// Index is the last committed command when the confirmation began: a store that has applied it shows
-	// everything that was acknowledged by then.
+	// Index is the last committed command at the time the confirmation began. A store that has applied it shows every write
+	// that was acknowledged by then.
 	Index uint64
-	// Term is the leader's. Commit is its last committed entry and CommitTerm that one's term; zero if the entry
-	// is only in a snapshot.
+	// Term is the leader's term, and Commit is its last committed entry. CommitTerm is the term of that entry, or zero if
+	// the entry is only in a snapshot.
 	Term, Commit, CommitTerm uint64
 }
 
@@ -40,8 +40,8 @@ type reads struct {
 	raft       *raft.Raft
 	store      *fsm.Store
 	entries    commandIndex
-	confirm    *shared[confirmation] // asked as the leader
-	caughtUp   atomic.Bool           // linearize has succeeded once
+	confirm    *sharedCall[confirmation] // used only while this server is the leader
+	caughtUp   atomic.Bool               // linearize has succeeded once
 }
 
 func newReads(members *membership, store *fsm.Store, logs raft.LogStore) *reads {
@@ -49,7 +49,7 @@ func newReads(members *membership, store *fsm.Store, logs raft.LogStore) *reads 
 		life: members.life, leadership: members.leadership, members: members, peers: members.peers, raft: members.raft,
 		store: store, entries: commandIndex{logs: logs},
 	}
-	r.confirm = &shared[confirmation]{call: r.confirmLeader, spawn: r.life.spawn}
+	r.confirm = &sharedCall[confirmation]{call: r.confirmLeader, spawn: r.life.spawn}
 	return r
 }
 
@@ -71,12 +71,13 @@ func (r *reads) catchUp(ctx context.Context) error {
 			r.caughtUp.Store(true)
 			return nil
 		}
-		if !sleep.OrWake(ctx, retryPause, changed) {
+		if !sleep.OrWake(ctx, retryDelay, changed) {
 			return noQuorum(ctx, err)
 		}
 	}
 }
 
+// readIndex returns the index that the local store must reach for a linearizable read. A follower asks the leader for it.
 func (r *reads) readIndex(ctx context.Context) (uint64, error) {
 	_, address, self := r.leadership.leader()
 	switch {
@@ -90,8 +91,9 @@ func (r *reads) readIndex(ctx context.Context) (uint64, error) {
 	return a.Index, err
 }
 
-// confirmLeader checks that this server still leads. It reads the commit index before it asks the majority. The index covers
-// every write acknowledged so far, because the answers show that no newer leader existed.
+// confirmLeader checks that this server is still the leader. It must read the commit index before it asks the majority.
+// Their answers then prove that no newer leader existed when the index was read, so the index covers every write that had
+// been acknowledged by then.
 func (r *reads) confirmLeader() (confirmation, error) {
 	ctx, cancel := r.life.bounded(context.Background())
 	defer cancel()
@@ -100,22 +102,24 @@ func (r *reads) confirmLeader() (confirmation, error) {
 		return confirmation{}, err
 	}
 	c := confirmation{Term: term, Commit: r.raft.CommitIndex()}
-	if err := r.majorityIsIn(ctx, term); err != nil {
+	if err := r.confirmTerm(ctx, term); err != nil {
 		return confirmation{}, err
 	}
 	if !r.leadership.leads() || r.raft.CurrentTerm() != term {
 		return confirmation{}, r.leadership.notLeader()
 	}
-	if c.Index, err = r.entries.upTo(c.Commit, r.store); err != nil {
+	c.Index, err = r.entries.upTo(c.Commit, r.store)
+	if err != nil {
 		return confirmation{}, err
 	}
 	c.CommitTerm, err = r.entries.term(c.Commit)
 	return c, err
 }
 
-// majorityIsIn asks the voters for their terms. A majority that is still in term shows that no newer leader had been elected
-// when it answered. The library's VerifyLeader does not show that, because it counts answers to older messages.
-func (r *reads) majorityIsIn(ctx context.Context, term uint64) error {
+// confirmTerm asks the voters for their terms, and fails unless a majority is still in term. Such a majority proves that no
+// newer leader had been elected when it answered. The library's VerifyLeader does not prove that, because it counts
+// responses to older messages.
+func (r *reads) confirmTerm(ctx context.Context, term uint64) error {
 	if seededbugs.On(seededbugs.StaleRead) {
 		return nil
 	}
@@ -136,35 +140,35 @@ func (r *reads) majorityIsIn(ctx context.Context, term uint64) error {
 			return ErrClosed
 		}
 	}
-	yes := 0
+	confirmed := 0
 	for range voters {
 		select {
 		case vote := <-votes:
 			if vote {
-				yes++
+				confirmed++
 			}
 		case <-ctx.Done():
 			return noQuorum(ctx, nil)
 		}
-		if yes > len(voters)/2 {
+		if confirmed > len(voters)/2 {
 			return nil
 		}
 	}
 	return ErrNoQuorum
 }
 
-// commandIndex finds the last command among committed entries: stores apply commands only, so waiting for any other
-// entry would be waiting for ever.
+// commandIndex finds the last command among the committed entries. A store applies only commands, so a wait for any other
+// type of entry could last forever.
 type commandIndex struct {
 	logs raft.LogStore
 
 	mu   sync.Mutex
-	seen uint64 // guarded by mu; entries up to here are looked at
+	seen uint64 // guarded by mu; the entries up to this index have been examined
 	last uint64 // guarded by mu; the last command among them
 }
 
-// upTo returns the last command up to the committed entry at commit, or a later committed one. Entries that are no
-// longer in the log are in a snapshot, and so in store.
+// upTo returns the index of the last command at or before the committed entry commit, or that of a later committed command.
+// Entries that have been compacted out of the log are in a snapshot, so store has already applied them.
 func (c *commandIndex) upTo(commit uint64, store *fsm.Store) (uint64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
-// ReadState fills the empty store from the data folder of a server that is not running, until enough accepts the state
-// or the log ends. The last entries may never have been committed. cfg and the errors are those of OpenSurvivor.
+// ReadState fills the empty store from the data directory of a stopped server, until enough returns true or the log ends.
+// The last entries may never have been committed. It uses cfg and fails like OpenSurvivor.
 func ReadState(cfg Config, store *fsm.Store, enough func(fsm.View) bool) error {
 	s, err := openStopped(cfg)
 	if err != nil {
@@ -27,9 +27,10 @@ func ReadState(cfg Config, store *fsm.Store, enough func(fsm.View) bool) error {
 	return errors.Join(err, s.Close())
 }
 
+// replay restores a snapshot into store, and applies the entries after it until enough returns true.
 func (s *Survivor) replay(store *fsm.Store, enough func(fsm.View) bool) (failed error) {
 	defer disk.RecoverDamage(&failed)
-	m := &machine{store: store, digests: &digests{}, fatal: func(err error) { failed = err }, stop: closedChannel()}
+	m := newOfflineMachine(store, func(err error) { failed = err })
 	restored, err := s.restoreSnapshot(m)
 	if err != nil {
 		return err
@@ -44,13 +45,13 @@ func (s *Survivor) replay(store *fsm.Store, enough func(fsm.View) bool) (failed 
 			return fmt.Errorf("entry %d: %w", i, err)
 		}
 		if l.Type == raft.LogCommand {
-			m.Apply(&l)
+			m.Apply(&l) // sets failed if the entry cannot be applied
 		}
 	}
 	return failed
 }
 
-// restoreSnapshot restores the newest snapshot that can be read, as a start does, and returns its index.
+// restoreSnapshot restores the newest snapshot that can be read, as Open does, and returns its index.
 func (s *Survivor) restoreSnapshot(m *machine) (index uint64, errs error) {
 	snapshots, errs := s.storage.Snapshots.List()
 	for _, meta := range snapshots {

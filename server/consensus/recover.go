@@ -14,26 +14,27 @@ import (
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
-// ErrNotAServer says that a folder holds nothing of a server.
-var ErrNotAServer = errors.New("the folder is not a server's")
+// ErrNotAServer means that a directory contains no data of a server.
+var ErrNotAServer = errors.New("the directory is not a server's data directory")
 
-// Survivor is a server that is not running, as its data folder shows it.
+// Survivor is a stopped server, as read from its data directory.
 type Survivor struct {
 	cfg     Config
 	storage disk.Storage
 	sealed  *disk.Sealed // nil without Config.Keys
 	self    *serverID
 
-	// Members are those of the last configuration in the log, this server among them.
+	// Members is the last configuration in the log, which includes this server.
 	Members []Member
-	// Index and Term are those of the last entry. Of several survivors, the one with the highest term, and of these
-	// the one with the highest index, has every write that was acknowledged, if any of them has.
+	// Index and Term identify the last entry. Among several survivors, prefer the highest term, and then the highest index.
+	// If any survivor has every acknowledged write, that one does.
 	Index, Term uint64
 }
 
-// OpenSurvivor opens the data folder of a server that is not running, to recover its cluster. Of cfg it needs Name,
-// Cluster, DataDir, Keys, Storage and Log. It fails with ErrNotAServer, ErrInUse, ErrForeign, ErrDiverged, ErrMissingKey
-// or ErrDamaged, and with ErrNotMember if the server is in no configuration. The caller closes the Survivor.
+// OpenSurvivor opens the data directory of a stopped server in order to recover its cluster. It uses the fields Name,
+// Cluster, DataDir, Keys, Storage and Log of cfg. It fails with ErrNotAServer, ErrInUse, ErrForeign, ErrDiverged,
+// ErrMissingKey or ErrDamaged, and with ErrNotMember if the server is not in the last configuration. The caller must close
+// the Survivor.
 func OpenSurvivor(cfg Config) (*Survivor, error) {
 	s, err := openStopped(cfg)
 	if err != nil {
@@ -52,7 +53,8 @@ func openStopped(cfg Config) (_ *Survivor, err error) {
 		return nil, fmt.Errorf("%w: there is no %s in %s", ErrNotAServer, identityFile, cfg.DataDir)
 	}
 	s := &Survivor{cfg: cfg}
-	if s.storage, err = cfg.Storage(cfg.DataDir, newHCLog(context.Background(), cfg.Log)); err != nil {
+	s.storage, err = cfg.Storage(cfg.DataDir, newHCLog(context.Background(), cfg.Log))
+	if err != nil {
 		return nil, err
 	}
 	if err := s.open(); err != nil {
@@ -61,21 +63,21 @@ func openStopped(cfg Config) (_ *Survivor, err error) {
 	return s, nil
 }
 
-// Close releases the folder.
+// Close releases the data directory.
 func (s *Survivor) Close() error { return s.storage.Close() }
 
 func (s *Survivor) open() error {
-	if err := claim(s.cfg.DataDir, identity{Cluster: s.cfg.Cluster, Server: s.cfg.Name}); err != nil {
+	if err := claimDataDir(s.cfg.DataDir, identity{Cluster: s.cfg.Cluster, Server: s.cfg.Name}); err != nil {
 		return err
 	}
 	if s.cfg.Keys != nil {
 		s.sealed = disk.Seal(s.storage, s.cfg.Keys, s.cfg.Cluster)
 		s.storage = s.sealed.Storage
 	}
-	if err := inQuarantine(s.cfg.DataDir); err != nil {
+	if err := checkQuarantine(s.cfg.DataDir); err != nil {
 		return err
 	}
-	if err := mendStart(s.storage.Log, s.storage.Snapshots); err != nil {
+	if err := repairLog(s.storage.Log, s.storage.Snapshots); err != nil {
 		return err
 	}
 	if err := disk.Verify(s.storage.Log); err != nil {
@@ -95,13 +97,13 @@ func (s *Survivor) open() error {
 // read finds the last configuration and the last entry.
 func (s *Survivor) read() (err error) {
 	defer disk.RecoverDamage(&err) // the library panics on a configuration that it cannot decode
-	var last raft.Configuration
+	var configuration raft.Configuration
 	snapshots, err := s.storage.Snapshots.List()
 	if err != nil {
 		return fmt.Errorf("%w: %v", ErrDamaged, err)
 	}
 	if len(snapshots) > 0 { // the newest comes first
-		last = snapshots[0].Configuration
+		configuration = snapshots[0].Configuration
 		s.Index = snapshots[0].Index
 		s.Term = snapshots[0].Term
 	}
@@ -121,18 +123,23 @@ func (s *Survivor) read() (err error) {
 		s.Index = l.Index
 		s.Term = l.Term
 		if l.Type == raft.LogConfiguration {
-			last = raft.DecodeConfiguration(l.Data)
+			configuration = raft.DecodeConfiguration(l.Data)
 		}
 	}
-	for _, m := range last.Servers {
-		s.Members = append(s.Members, Member{Name: nameOf(m.ID), ID: string(m.ID), Address: string(m.Address),
-			Voter: m.Suffrage == raft.Voter})
+	for _, m := range configuration.Servers {
+		s.Members = append(s.Members, Member{
+			Name:    nameOf(m.ID),
+			ID:      string(m.ID),
+			Address: string(m.Address),
+			Voter:   m.Suffrage == raft.Voter,
+		})
 	}
 	_, err = s.member()
 	return err
 }
 
-// member is this server in the last configuration. Its ID may be the one of a recovery that was cut short.
+// member finds this server in the last configuration. It searches by name, because an interrupted recovery may have left a
+// different ID there.
 func (s *Survivor) member() (Member, error) {
 	for _, m := range s.Members {
 		if m.Name == s.cfg.Name {
@@ -142,72 +149,80 @@ func (s *Survivor) member() (Member, error) {
 	return Member{}, fmt.Errorf("%w: %s was removed before it was stopped", ErrNotMember, s.cfg.Name)
 }
 
-// Recover makes this server the only one of its cluster. It may be repeated, also after it was cut short.
+// Recover makes this server the only member of its cluster. It may be repeated, even after it was interrupted.
 //
-// Every entry of the log is kept, though nobody can say any more which of the last ones were committed: dropping one
-// could lose a write that was acknowledged, keeping one can at most carry out a write whose outcome was never told.
-// What a majority had acknowledged and this server had not received yet is lost. So the objects count as those of a backup.
+// It keeps every entry of the log, although it cannot know which of the last ones were committed. Dropping one could lose
+// an acknowledged write, while keeping one can at worst apply a write whose outcome the client never learned. Writes that a
+// majority had acknowledged but this server had not received are lost, so the objects are treated like those of a backup.
 //
-// The server gets a new ID and begins a new lineage. So the others, and all that were ever removed, can
-// neither vote with it nor send it entries, and are refused when they want to join with their old data: an index and a
-// term would not name the same entry on both sides.
+// The server gets a new ID and begins a new Raft lineage, because the same index and term could now mean different entries
+// here and on the old members. Those servers, including any that were removed earlier, can neither vote with it nor send it
+// entries, and are rejected if they try to join with their old data.
 func (s *Survivor) Recover(store *fsm.Store) (err error) {
 	defer disk.RecoverDamage(&err)
 	me, err := s.member()
 	if err != nil {
 		return err
 	}
-	next := &serverID{id: raftID(s.cfg.Name, randomNumber()), stable: s.storage.Stable, adopting: newTurn()}
+	next := &serverID{id: raftID(s.cfg.Name, randomID()), stable: s.storage.Stable, lineageMu: newChanMutex()}
 	alone := raft.Configuration{Servers: []raft.Server{{ID: next.id, Address: raft.ServerAddress(me.Address)}}}
-	var failed error
-	var m raft.FSM = &machine{store: store, digests: &digests{}, fatal: func(err error) { failed = err }, stop: closedChannel()}
-	if len(s.Members) > 1 {
-		m = lagging{m, store}
+
+	var applyErr error
+	var m raft.FSM = newOfflineMachine(store, func(err error) { applyErr = err })
+	if len(s.Members) > 1 { // a server that was the only member cannot have missed a committed entry
+		m = laggingFSM{m, store}
 	}
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(me.Address))
 	defer func() { err = errors.Join(err, trans.Close()) }()
 	conf := s.cfg.raft(next.id, newHCLog(context.Background(), s.cfg.Log))
-	err = raft.RecoverCluster(conf, m, s.storage.Log, s.storage.Stable, newest{s.storage.Snapshots}, trans, alone)
+	err = raft.RecoverCluster(conf, m, s.storage.Log, s.storage.Stable, newestSnapshotOnly{s.storage.Snapshots}, trans, alone)
 	if s.sealed != nil && s.sealed.Missing() != nil {
 		return s.sealed.Missing()
 	}
-	if err = errors.Join(err, failed); err != nil {
+	err = errors.Join(err, applyErr)
+	if err != nil {
 		return fmt.Errorf("%w: %v", ErrDamaged, err)
 	}
-	// The configuration is on disk with the new ID. If the process ends here, the server starts as nobody's member,
-	// and the recovery can be repeated.
+
+	// The configuration on disk now has the new ID. If the process exits here, the server still has its old ID and so is
+	// not a member of any cluster, and the recovery can be repeated.
 	if err := s.storage.Stable.Set(keyDiskID, []byte(next.diskID())); err != nil {
-		return err
+		return fmt.Errorf("store the new server ID: %w", err)
 	}
-	return s.storage.Stable.Set(keyLineage, []byte(randomNumber()))
+	if err := s.storage.Stable.Set(keyLineage, []byte(randomID())); err != nil {
+		return fmt.Errorf("store the new Raft lineage: %w", err)
+	}
+	return nil
 }
 
-// lagging is the state of a server whose log may lack committed entries.
-type lagging struct {
+// laggingFSM is the state machine of a server whose log may lack committed entries. It treats the objects as a backup's.
+type laggingFSM struct {
 	raft.FSM
 	store *fsm.Store
 }
 
 // Snapshot implements raft.FSM. A recovery calls it once, after the last entry.
-func (l lagging) Snapshot() (raft.FSMSnapshot, error) {
+func (l laggingFSM) Snapshot() (raft.FSMSnapshot, error) {
 	if err := l.store.TreatAsBackup(); err != nil {
 		return nil, err
 	}
 	return l.FSM.Snapshot()
 }
 
-// newest shows the newest snapshot only: where that cannot be read, the library would take an older one, and lose what
-// came in between.
-type newest struct{ raft.SnapshotStore }
+// newestSnapshotOnly hides all snapshots but the newest. If that one cannot be read, the library would otherwise fall back
+// to an older one and lose the writes in between.
+type newestSnapshotOnly struct{ raft.SnapshotStore }
 
 // List implements raft.SnapshotStore.
-func (n newest) List() ([]*raft.SnapshotMeta, error) {
+func (n newestSnapshotOnly) List() ([]*raft.SnapshotMeta, error) {
 	all, err := n.SnapshotStore.List()
 	return all[:min(1, len(all))], err
 }
 
-func closedChannel() <-chan struct{} {
-	c := make(chan struct{})
-	close(c)
-	return c
+// newOfflineMachine returns a machine for replaying the log of a stopped server. If an entry cannot be applied, the machine
+// calls onFailure and skips all later entries, without blocking as the machine of a running server does.
+func newOfflineMachine(store *fsm.Store, onFailure func(error)) *machine {
+	stopped := make(chan struct{})
+	close(stopped)
+	return &machine{store: store, digests: &digests{}, fatal: onFailure, stop: stopped}
 }

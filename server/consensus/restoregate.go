@@ -11,10 +11,10 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// ObjectStaging is the rule that fsm.Stage may carry Objects, by which a backup of any size is restored.
+// ObjectStaging is the rule that fsm.Stage may carry Objects, which lets a backup of any size be restored.
 const ObjectStaging Feature = "object-staging"
 
-// AllStore fails with ErrUnsupportedResource unless every member knows the resource. Only the leader can tell.
+// AllStore fails with ErrUnsupportedResource unless every member knows the resource. It works only on the leader.
 func (g *Group) AllStore(ctx context.Context, resource string) error {
 	return g.gate.checkResource(ctx, resource)
 }
@@ -28,14 +28,20 @@ func (g *kindGate) admitAfterRestore(joiner *Capabilities) error {
 	if err != nil {
 		return err
 	}
+
+	var readErr error
 	commands := func(yield func([]byte) bool) {
-		for i := max(first, 1); i <= g.members.raft.LastIndex() && err == nil; i++ {
+		for i := max(first, 1); i <= g.members.raft.LastIndex(); i++ {
 			var entry raft.Log
-			err = g.logs.GetLog(i, &entry)
-			switch {
-			case errors.Is(err, raft.ErrLogNotFound): // compacted meanwhile
-				err = nil
-			case err == nil && entry.Type == raft.LogCommand && !yield(entry.Data):
+			err := g.logs.GetLog(i, &entry)
+			if errors.Is(err, raft.ErrLogNotFound) {
+				continue // compacted in the meantime
+			}
+			if err != nil {
+				readErr = err
+				return
+			}
+			if entry.Type == raft.LogCommand && !yield(entry.Data) {
 				return
 			}
 		}
@@ -43,5 +49,5 @@ func (g *kindGate) admitAfterRestore(joiner *Capabilities) error {
 	if g.store.View().Staged() != "" || fsm.MayNeedObjectStaging(commands) {
 		return fmt.Errorf("%w: it cannot read a restore that is still in the cluster's log: use the cluster's version", ErrIncompatible)
 	}
-	return err
+	return readErr
 }

@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 
 	"github.com/hashicorp/raft"
@@ -11,10 +12,12 @@ import (
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
-// Seed fills the empty folder cfg.DataDir, so that Open starts the only server of a cluster with the state of view. Of cfg
-// it needs Name, Address, Cluster, DataDir, Keys, Storage and Log. After an error the caller removes the folder.
+// Seed fills the empty directory cfg.DataDir, so that Open starts a one-server cluster with the state of view. It uses the
+// fields Name, Address, Cluster, DataDir, Keys, Storage and Log of cfg. After an error the caller must remove the
+// directory.
 //
-// The server begins a new lineage. So servers with older data of the same cluster can neither vote with it nor join it.
+// The server begins a new Raft lineage, so servers with older data of the same cluster can neither vote with it nor join
+// it.
 func Seed(cfg Config, view fsm.View) (err error) {
 	cfg = cfg.withDefaults()
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
@@ -26,7 +29,7 @@ func Seed(cfg Config, view fsm.View) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
-	if err := claim(cfg.DataDir, identity{Cluster: cfg.Cluster, Server: cfg.Name}); err != nil {
+	if err := claimDataDir(cfg.DataDir, identity{Cluster: cfg.Cluster, Server: cfg.Name}); err != nil {
 		return err
 	}
 	storage := disk.Seal(files, cfg.Keys, cfg.Cluster).Storage
@@ -34,15 +37,18 @@ func Seed(cfg Config, view fsm.View) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := self.begin(); err != nil {
+	if err := self.beginLineage(); err != nil {
 		return err
 	}
+
 	alone := raft.Configuration{Servers: []raft.Server{{ID: self.id, Address: raft.ServerAddress(cfg.Address)}}}
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(cfg.Address))
 	defer func() { err = errors.Join(err, trans.Close()) }()
-	if err := raft.BootstrapCluster(cfg.raft(self.id, log), storage.Log, storage.Stable, storage.Snapshots, trans, alone); err != nil {
-		return err
+	conf := cfg.raft(self.id, log)
+	if err := raft.BootstrapCluster(conf, storage.Log, storage.Stable, storage.Snapshots, trans, alone); err != nil {
+		return fmt.Errorf("bootstrap: %w", err)
 	}
+
 	const first = 1 // the term and the index of the entry that BootstrapCluster writes
 	sink, err := storage.Snapshots.Create(raft.SnapshotVersionMax, view.Index(), first, alone, first, trans)
 	if err != nil {
@@ -54,5 +60,5 @@ func Seed(cfg Config, view fsm.View) (err error) {
 	if err := sink.Close(); err != nil {
 		return err
 	}
-	return cut(storage.Log, view.Index())
+	return deleteUpTo(storage.Log, view.Index())
 }

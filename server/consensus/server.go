@@ -12,17 +12,18 @@ import (
 	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
-// Server is one running server of the Raft group. What its methods do is in the parts that it holds.
+// Server is one running member of the Raft cluster. Its methods delegate to the parts that doc.go lists.
 type Server struct {
 	cfg   Config
 	store *fsm.Store
 	life  *lifetime
-	self  *serverID // set by Open, before anything that others can reach
+	self  *serverID // set by Open before other servers can connect
 
 	engine engine
-	syncs  slowness.Waits // of the log
+	syncs  slowness.Waits // the durations of small writes to the log
 
-	// The parts that need a running raft; nil if Open has failed before. They are complete once assembled is true.
+	// These parts need a running raft, and are nil if Open failed before it started. They are complete once assembled is
+	// true.
 	assembled  atomic.Bool
 	leadership *leadership
 	members    *membership
@@ -43,25 +44,25 @@ type Status struct {
 	Voter  bool
 	Leader string // the leader's name; empty if none is known
 	Term   uint64
-	// CommitIndex is the last entry that this server knows to be committed, AppliedIndex the last command that
-	// its store has applied; they differ by entries that are no commands.
+	// CommitIndex is the last entry that this server knows to be committed, and AppliedIndex is the last command that its
+	// store has applied. They can differ even when the store is up to date, because not every entry is a command.
 	CommitIndex, AppliedIndex uint64
 	// Revision and Digest are the store's at AppliedIndex.
 	Revision uint64
 	Digest   string
-	// Store tells how full the store is.
+	// Store shows how full the store is.
 	Store fsm.Stats
-	// HeartbeatTimeout is the present one. Elections counts the new leaders that this server has seen within
-	// ElectionWindow, and Syncs sums up the recent small writes to its log.
+	// HeartbeatTimeout is the current timeout. Elections counts the new leaders that this server has seen within
+	// ElectionWindow, and Syncs summarizes the recent small writes to its log.
 	HeartbeatTimeout time.Duration
 	Elections        int
 	Syncs            slowness.Summary
 }
 
-// HeartbeatTimeout returns the present heartbeat timeout: Timing.Heartbeat, or more after a false alarm on any server.
-func (s *Server) HeartbeatTimeout() time.Duration { return s.cfg.timers.now().Heartbeat }
+// HeartbeatTimeout returns the current heartbeat timeout: Timing.Heartbeat, or more after a false alarm on any server.
+func (s *Server) HeartbeatTimeout() time.Duration { return s.cfg.timers.current().Heartbeat }
 
-// Status returns the present state.
+// Status returns the server's current status.
 func (s *Server) Status() Status {
 	view := s.store.View()
 	leader, _, _ := s.Leader()
@@ -69,7 +70,7 @@ func (s *Server) Status() Status {
 		Name:         s.cfg.Name,
 		ID:           string(s.self.id),
 		Role:         role(s.engine.raft.State()),
-		Voter:        s.members.votes(s.self.id),
+		Voter:        s.members.isVoter(s.self.id),
 		Leader:       leader,
 		Term:         s.engine.raft.CurrentTerm(),
 		CommitIndex:  s.engine.raft.CommitIndex(),
@@ -95,16 +96,16 @@ func role(s raft.RaftState) string {
 	}
 }
 
-// Leader returns the leader's name and address as far as this server knows, and whether it is this server itself. A
-// leader that has been silent for several heartbeats is not named: what is sent to it may be lost without anybody
-// knowing, and an election is near.
+// Leader returns the leader's name and address as far as this server knows, and whether the leader is this server. It does
+// not return a leader that has been silent for several heartbeats, because a request sent to it could be lost with an
+// unknown outcome, and an election is about to begin.
 func (s *Server) Leader() (name, address string, self bool) { return s.leadership.leader() }
 
-// LeaderChanged returns a channel that is closed at the next change of the leader or of this server's role.
-// To miss none, call it before Leader.
+// LeaderChanged returns a channel that is closed at the next change of the leader or of this server's role. Call it before
+// Leader, or a change between the two calls would be missed.
 func (s *Server) LeaderChanged() <-chan struct{} { return s.leadership.changed.wait() }
 
-// Snapshot writes the present state to disk and cuts the log behind it.
+// Snapshot writes the current state to disk and compacts the log.
 func (s *Server) Snapshot(ctx context.Context) error {
 	ctx, cancel := s.life.bounded(ctx)
 	defer cancel()
@@ -126,28 +127,31 @@ func (s *Server) TransferLeadership(ctx context.Context) error {
 	if !s.leadership.leads() || len(s.members.voters()) < 2 {
 		return nil
 	}
-	if err := s.handover.anybody(ctx); err != nil {
+	if err := s.handover.transferToAny(ctx); err != nil {
 		return err
 	}
 	return s.handover.awaitSuccessor(ctx)
 }
 
-// Close hands leadership to another server if it can, and stops. It joins every goroutine; ctx bounds how long it
-// tries to do so gracefully.
+// Close hands leadership to another server if it can, stops the server, and waits for all its goroutines. ctx limits only
+// the attempt to hand leadership over.
 func (s *Server) Close(ctx context.Context) error {
 	if err := s.TransferLeadership(ctx); err != nil {
-		s.cfg.Log.Warn("leadership was not handed over", "error", err)
+		s.cfg.Log.Warn("failed to hand over leadership", "error", err)
 	}
 	return s.stop()
 }
 
 func (s *Server) stop() error {
-	if !s.life.close() {
+	wasOpen := s.life.close()
+	if !wasOpen {
 		return nil
 	}
 	if s.proposer != nil {
 		s.proposer.queue.close()
 	}
-	s.life.join() // raft still runs, so that no future stays unanswered
+	// Wait for the goroutines while raft still runs. After its shutdown, a future that one of them waits for might never
+	// complete.
+	s.life.join()
 	return s.engine.close()
 }

@@ -10,50 +10,51 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The stable store holds these keys beside raft's term and vote. They share a file with the vote and the log on
+// The stable store holds these keys alongside raft's term and vote. They share a file with the vote and the log on
 // purpose: a disk that loses its votes also loses its ID.
 var (
 	keyDiskID  = []byte("HoltIncarnation")
 	keyLineage = []byte("HoltLineage")
 )
 
-// serverID identifies a server to raft as name/diskID. The disk ID is a random number made with the data folder. A
-// server that returns with an empty disk has forgotten its votes and entries, so raft must see a new server.
+// serverID identifies a server to raft as name/diskID. The disk ID is a random number that is generated along with the data
+// directory. A server that returns with an empty disk has forgotten its votes and entries, so raft must see it as a new
+// server.
 //
-// The lineage names the history that the log belongs to. A new lineage begins with a new cluster and with each
-// recovery. Servers of different lineages exchange no Raft messages, because an index and a term may name different
-// entries.
+// The Raft lineage identifies the history that the log belongs to. A new lineage begins with a new cluster and with each
+// recovery. Servers of different lineages exchange no Raft messages, because the same index and term may mean different
+// entries to them.
 //
-// Every Raft connection begins with the receiver's ID and the sender's lineage (see greeting). A server with another ID
-// refuses the connection. So votes and acknowledgements come only from the disk that the configuration names. This also
-// holds for messages under way when a server is replaced, because their connection ends with the old process.
+// Every Raft connection begins with the receiver's ID and the sender's lineage (see greeting), and a server with another ID
+// rejects the connection. So votes and acknowledgments come only from the disk whose ID is in the configuration. This also
+// holds for messages that are in flight when a server is replaced, because their connection closes with the old process.
 type serverID struct {
 	id     raft.ServerID
 	stable raft.StableStore
 
-	adopting turn   // taken to read or write the lineage
-	lineage  string // empty until the server belongs to a history
+	lineageMu chanMutex
+	lineage   string // guarded by lineageMu; empty until the server belongs to a lineage
 }
 
-// raftID is the ID that raft gets.
-func raftID(name, number string) raft.ServerID { return raft.ServerID(name + "/" + number) }
+// raftID builds the server ID that raft uses.
+func raftID(name, diskID string) raft.ServerID { return raft.ServerID(name + "/" + diskID) }
 
 // diskID distinguishes the server from earlier and later servers of the same name.
 func (i *serverID) diskID() string {
-	_, number, _ := strings.Cut(string(i.id), "/")
-	return number
+	_, diskID, _ := strings.Cut(string(i.id), "/")
+	return diskID
 }
 
-// nameOf is what people call the server of an ID.
+// nameOf returns the server's name, which is the part of its ID that users see.
 func nameOf(id raft.ServerID) string {
 	name, _, _ := strings.Cut(string(id), "/")
 	return name
 }
 
-// loadServerID reads the ID from the stable store, or creates one for an empty store. existing tells whether raft has
+// loadServerID reads the ID from the stable store, or creates one for an empty store. existing says whether raft has
 // any state.
 func loadServerID(name string, stable raft.StableStore, existing bool) (*serverID, error) {
-	number, err := stableText(stable, keyDiskID)
+	diskID, err := stableText(stable, keyDiskID)
 	if err != nil {
 		return nil, err
 	}
@@ -61,18 +62,19 @@ func loadServerID(name string, stable raft.StableStore, existing bool) (*serverI
 	if err != nil {
 		return nil, err
 	}
-	if existing && (number == "" || lineage == "") {
-		return nil, fmt.Errorf("%w: there is state, but not whose it is: the log has been lost or replaced", ErrDamaged)
+	if existing && (diskID == "" || lineage == "") {
+		return nil, fmt.Errorf("%w: it has Raft state but no server ID, so the log file was lost or replaced", ErrDamaged)
 	}
-	if number == "" {
-		number = randomNumber()
-		if err := stable.Set(keyDiskID, []byte(number)); err != nil {
-			return nil, err
+	if diskID == "" {
+		diskID = randomID()
+		if err := stable.Set(keyDiskID, []byte(diskID)); err != nil {
+			return nil, fmt.Errorf("store the server ID: %w", err)
 		}
 	}
-	return &serverID{id: raftID(name, number), stable: stable, adopting: newTurn(), lineage: lineage}, nil
+	return &serverID{id: raftID(name, diskID), stable: stable, lineageMu: newChanMutex(), lineage: lineage}, nil
 }
 
+// stableText returns the value of a key in the stable store, or "" if the key is missing.
 func stableText(stable raft.StableStore, key []byte) (string, error) {
 	text, err := stable.Get(key)
 	if err != nil && err.Error() != "not found" { // the library's convention for stable stores
@@ -81,38 +83,41 @@ func stableText(stable raft.StableStore, key []byte) (string, error) {
 	return string(text), nil
 }
 
-// randomNumber is 64 random bits. The source never fails.
-func randomNumber() string {
+// randomID returns 64 random bits in hexadecimal. crypto/rand never fails.
+func randomID() string {
 	var b [8]byte
 	_, _ = rand.Read(b[:])
 	return hex.EncodeToString(b[:])
 }
 
-// begin starts a lineage, unless there is one already from a start that was cut short.
-func (i *serverID) begin() error {
-	if i.history() != "" {
+// beginLineage starts a new lineage, unless an interrupted start has already stored one.
+func (i *serverID) beginLineage() error {
+	if i.currentLineage() != "" {
 		return nil
 	}
-	return i.adopt(randomNumber())
+	return i.adopt(randomID())
 }
 
-// history is the lineage.
-func (i *serverID) history() string {
-	defer i.adopting.take()()
+// currentLineage returns the server's Raft lineage, or "" if it has none yet.
+func (i *serverID) currentLineage() string {
+	unlock := i.lineageMu.lock()
+	defer unlock()
 	return i.lineage
 }
 
-// adopt makes lineage this server's, on disk first.
+// adopt makes lineage this server's lineage, writing it to disk first. It fails with ErrLeftBehind if the server already
+// has a different one.
 func (i *serverID) adopt(lineage string) error {
-	defer i.adopting.take()()
+	unlock := i.lineageMu.lock()
+	defer unlock()
 	if i.lineage == lineage {
 		return nil
 	}
 	if i.lineage != "" {
-		return fmt.Errorf("%w: %s, this one's is %s", ErrLeftBehind, lineage, i.lineage)
+		return fmt.Errorf("%w: the other server's lineage is %s, and this server's is %s", ErrLeftBehind, lineage, i.lineage)
 	}
 	if lineage == "" {
-		return errors.New("the other server has no history")
+		return errors.New("the other server has no Raft lineage")
 	}
 	if err := i.stable.Set(keyLineage, []byte(lineage)); err != nil {
 		return err
@@ -121,11 +126,11 @@ func (i *serverID) adopt(lineage string) error {
 	return nil
 }
 
-// admit tells whether a raft connection is for this very server. An empty server becomes a part of the history of
-// the first that has it in its configuration.
+// admit fails unless a raft connection is meant for this server and comes from the same lineage. An empty server adopts the
+// lineage of the first server that connects to it under its ID.
 func (i *serverID) admit(g greeting) error {
 	if g.To != string(i.id) {
-		return fmt.Errorf("it is for %s, this is %s", g.To, i.id)
+		return fmt.Errorf("the connection is for server %s, but this is %s", g.To, i.id)
 	}
 	return i.adopt(g.Lineage)
 }

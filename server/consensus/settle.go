@@ -7,11 +7,12 @@ import (
 )
 
 // Settle returns the term in which this server leads, once the local store shows everything that leaders of earlier terms
-// have committed: no more will come of what was proposed before. It waits for that once in a term, and costs nothing
-// afterwards. It fails with ErrNotLeader, ErrNoQuorum or ErrClosed.
+// have committed. From then on, no proposal from an earlier term can still take effect. It waits once per term, and costs
+// nothing afterwards. It fails with ErrNotLeader, ErrNoQuorum or ErrClosed.
 func (s *Server) Settle(ctx context.Context) (term uint64, err error) {
-	if term := s.leadership.raft.CurrentTerm(); s.leadership.leads() && s.leadership.settled.Load() == term {
-		return term, nil // without the cost of a context
+	term = s.leadership.raft.CurrentTerm()
+	if s.leadership.leads() && s.leadership.settled.Load() == term {
+		return term, nil // the fast path avoids creating a context
 	}
 	ctx, cancel := s.leadership.life.bounded(ctx)
 	defer cancel()

@@ -5,15 +5,15 @@ import (
 	"sync"
 )
 
-// shared lets many callers share one answer. A caller's answer comes from a call that began after the caller came,
-// so an answer is never older than its question.
-type shared[T any] struct {
+// sharedCall lets many callers share the result of one call. Unlike with singleflight, a caller only gets the result of a
+// call that began after the caller arrived, so an answer is never older than its question.
+type sharedCall[T any] struct {
 	call  func() (T, error) // has its own deadline
-	spawn func(func()) bool // starts a goroutine that the owner joins, or refuses
+	spawn func(func()) bool // starts a goroutine that the owner waits for, or returns false
 
 	mu      sync.Mutex
 	running bool             // guarded by mu
-	waiting []chan result[T] // guarded by mu; each has room for its answer
+	waiting []chan result[T] // guarded by mu; each channel has a buffer of one
 }
 
 type result[T any] struct {
@@ -21,27 +21,32 @@ type result[T any] struct {
 	err   error
 }
 
-// do returns the answer, or ctx's error.
-func (s *shared[T]) do(ctx context.Context) (T, error) {
-	var none T
-	mine := make(chan result[T], 1)
+// do returns the result of the next call, or ctx's error.
+func (s *sharedCall[T]) do(ctx context.Context) (T, error) {
+	var zero T
+	done := make(chan result[T], 1)
 	s.mu.Lock()
-	s.waiting = append(s.waiting, mine)
-	start := !s.running
+	s.waiting = append(s.waiting, done)
+	wasRunning := s.running
 	s.running = true
 	s.mu.Unlock()
-	if start && !s.spawn(s.run) {
-		return none, ErrClosed
+
+	if !wasRunning {
+		started := s.spawn(s.run)
+		if !started {
+			return zero, ErrClosed
+		}
 	}
 	select {
-	case r := <-mine:
+	case r := <-done:
 		return r.value, r.err
 	case <-ctx.Done():
-		return none, ctx.Err()
+		return zero, ctx.Err()
 	}
 }
 
-func (s *shared[T]) run() {
+// run makes one call for all waiting callers, and repeats that until no caller is left.
+func (s *sharedCall[T]) run() {
 	for {
 		s.mu.Lock()
 		waiting := s.waiting
@@ -64,7 +69,7 @@ type signal struct {
 	next chan struct{} // guarded by mu; nil if nobody waits
 }
 
-// wait is closed at the next raise.
+// wait returns a channel that the next raise closes. Call it before checking a condition, so that no change is missed.
 func (s *signal) wait() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,14 +88,14 @@ func (s *signal) raise() {
 	}
 }
 
-// turn is a mutex whose holder may wait for others. While a goroutine waits for a sync.Mutex, virtual time stands still,
-// and so would a test whose holder waits for a clock or for the network.
-type turn chan struct{}
+// chanMutex is a mutex whose holder may block on the clock or the network. In a test with virtual time, time stands still
+// while any goroutine waits for a sync.Mutex, so such a holder would never wake up. Waiting on a channel lets time advance.
+type chanMutex chan struct{}
 
-func newTurn() turn { return make(turn, 1) }
+func newChanMutex() chanMutex { return make(chanMutex, 1) }
 
-// take waits until it is the caller's turn, and returns what ends it.
-func (t turn) take() (end func()) {
-	t <- struct{}{}
-	return func() { <-t }
+// lock acquires the mutex, and returns the function that releases it.
+func (m chanMutex) lock() (unlock func()) {
+	m <- struct{}{}
+	return func() { <-m }
 }

@@ -17,7 +17,7 @@ type timersReport struct {
 	// CalmIn is how long the cluster must stay calm until the server's timeouts are at their floor.
 	CalmIn time.Duration `json:"calmIn"`
 	Uptime time.Duration `json:"uptime"`
-	// Leaderless says that the server neither leads nor follows.
+	// Leaderless is true if the server neither leads nor follows a leader.
 	Leaderless bool `json:"leaderless"`
 }
 
@@ -28,7 +28,7 @@ type timersExchange struct {
 	started time.Time
 }
 
-// adaptTimers makes and starts the parts that adapt the timeouts. It is called before the first question is answered.
+// adaptTimers creates and starts the parts that adapt the timeouts. It is called before the first question is answered.
 func adaptTimers(s *Server, questions *answerer) error {
 	if err := s.cfg.timers.attach(s.engine.raft); err != nil {
 		return err
@@ -37,7 +37,8 @@ func adaptTimers(s *Server, questions *answerer) error {
 	s.elections = &electionMeter{members: s.members, timers: s.cfg.timers}
 	s.life.spawn(questions.exchange.loop)
 	s.life.spawn(s.elections.loop)
-	s.life.spawn((&silenceMeter{members: s.members, timers: s.cfg.timers}).loop)
+	silences := &silenceMeter{members: s.members, timers: s.cfg.timers}
+	s.life.spawn(silences.loop)
 	return nil
 }
 
@@ -45,7 +46,7 @@ func (e *timersExchange) report() timersReport {
 	return timersReport{CalmIn: e.timers.calmIn(), Uptime: time.Since(e.started), Leaderless: e.members.leadership.leaderless()}
 }
 
-// loop runs until the server closes. Rounds overlap, so a dead member delays no news.
+// loop runs until the server closes. Rounds overlap, so a dead member does not delay the others' reports.
 func (e *timersExchange) loop() {
 	life := e.members.life
 	for {
@@ -59,8 +60,8 @@ func (e *timersExchange) loop() {
 	}
 }
 
-// learn adopts the highest timeouts of the members. It counts their time from the question, because counting from the
-// answer would let two servers prolong each other's timeouts for ever.
+// learn adopts the highest timeouts among the members. It counts their remaining time from when it asked. Counting from the
+// answer would add the round trip each time, so two servers could prolong each other's timeouts forever.
 func (e *timersExchange) learn(servers []raft.Server) {
 	ctx, cancel := context.WithTimeout(e.members.life.ctx, messageTimeout)
 	defer cancel()
@@ -72,7 +73,7 @@ func (e *timersExchange) learn(servers []raft.Server) {
 	}
 }
 
-// majorityReports tells whether this server and the voters whose reports match are a majority of the voters.
+// majorityReports reports whether this server and the voters whose reports match are a majority of the voters.
 func (p *peers) majorityReports(ctx context.Context, voters []raft.Server, matches func(timersReport) bool) bool {
 	count := 1
 	for r := range p.askAll(ctx, voters, askTimers) {

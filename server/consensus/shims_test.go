@@ -58,7 +58,8 @@ func followTwoLeaders(t *testing.T, shim bool) string {
 		trans = newTransport(inner, store, maxEntry)
 	}
 	conf := raft.DefaultConfig()
-	conf.LocalID, conf.Logger = "f", hclog.NewNullLogger()
+	conf.LocalID = "f"
+	conf.Logger = hclog.NewNullLogger()
 	conf.HeartbeatTimeout = time.Hour
 	conf.ElectionTimeout = time.Hour
 	machine := &recorder{more: make(chan struct{}, 10)}
@@ -210,7 +211,7 @@ func TestSharedAnswersAreNotOlderThanTheQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := 0
 		proceed := make(chan struct{})
-		s := &shared[int]{
+		s := &sharedCall[int]{
 			call: func() (int, error) {
 				calls++
 				mine := calls

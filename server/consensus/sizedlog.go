@@ -17,7 +17,7 @@ const (
 
 func entrySize(l *raft.Log) int64 { return entryOverhead + int64(len(l.Data)) }
 
-// sizedLog is raft's log. It knows the size of each entry, and keeps the latest entries in memory.
+// sizedLog wraps raft's log store. It knows the size of each entry, and keeps the latest entries in memory.
 type sizedLog struct {
 	raft.LogStore
 
@@ -27,7 +27,7 @@ type sizedLog struct {
 	cache []*raft.Log // the last entries of sizes
 }
 
-// span is the place of an entry among all bytes that were appended.
+// span is an entry's byte range within all the bytes that have been appended.
 type span struct{ from, to int64 }
 
 // GetLog implements raft.LogStore.
@@ -67,7 +67,8 @@ func (s *sizedLog) note(l *raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.keep(s.first, l.Index)
-	if l.Index != s.first+uint64(len(s.sizes)) { // the log goes on behind a snapshot
+	nextIndex := s.first + uint64(len(s.sizes))
+	if l.Index != nextIndex { // the log continues after a snapshot
 		s.first = l.Index
 		s.sizes = nil
 		s.cache = nil
@@ -75,12 +76,18 @@ func (s *sizedLog) note(l *raft.Log) {
 	from := s.offset(l.Index)
 	s.sizes = append(s.sizes, span{from, from + entrySize(l)})
 	s.cache = append(s.cache, l)
-	for len(s.cache) > cachedEntries || len(s.cache) > 1 && s.offset(l.Index+1)-s.offset(s.cache[0].Index) > cachedBytes {
+
+	// Trim the cache, but always keep the new entry.
+	for len(s.cache) > 1 {
+		size := s.offset(l.Index+1) - s.offset(s.cache[0].Index)
+		if len(s.cache) <= cachedEntries && size <= cachedBytes {
+			break
+		}
 		s.cache = slices.Delete(s.cache, 0, 1)
 	}
 }
 
-// DeleteRange implements raft.LogStore. The range is the log's beginning or its end.
+// DeleteRange implements raft.LogStore. The range must be a prefix or a suffix of the log.
 func (s *sizedLog) DeleteRange(from, to uint64) error {
 	s.mu.Lock()
 	if from <= s.first {
@@ -99,19 +106,23 @@ func (s *sizedLog) keep(from, end uint64) {
 	if high-low == len(s.sizes) {
 		return
 	}
-	s.first = s.first + uint64(low)
+	s.first += uint64(low)
 	s.sizes = s.sizes[low:max(low, high)]
 	s.cache = slices.DeleteFunc(s.cache, func(l *raft.Log) bool { return l.Index < from || l.Index >= end })
 }
 
 // position counts the entries before index. The caller holds mu.
 func (s *sizedLog) position(index uint64) int {
-	return int(min(max(index, s.first)-s.first, uint64(len(s.sizes))))
+	if index < s.first {
+		return 0
+	}
+	return int(min(index-s.first, uint64(len(s.sizes))))
 }
 
 // offset is where the entry at index begins. The caller holds mu.
 func (s *sizedLog) offset(index uint64) int64 {
-	switch at := s.position(index); {
+	at := s.position(index)
+	switch {
 	case at < len(s.sizes):
 		return s.sizes[at].from
 	case at > 0:
@@ -120,7 +131,7 @@ func (s *sizedLog) offset(index uint64) int64 {
 	return 0
 }
 
-// bytes is the size of the entries behind the index after, up to and including last.
+// bytes returns the total size of the entries from after+1 up to and including last.
 func (s *sizedLog) bytes(after, last uint64) int64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -8,39 +8,44 @@ import (
 	"github.com/holt-project/holt/server/consensus/disk"
 )
 
-// diskWatch says how a server reacts to its disk.
+// diskWatch returns the server's reactions to slow and failed disk writes.
 func diskWatch(s *Server) disk.Watch {
 	limits := func() (slow, dead time.Duration) {
-		t := s.cfg.timers.now()
+		t := s.cfg.timers.current()
 		return t.SlowDisk, t.Disk
 	}
-	return disk.Watch{Limits: limits, Fatal: s.cfg.Fatal, OnSlow: func() { evadeDisk(s) },
-		Wrote: func(took time.Duration, small bool) { noteWrite(s, took, small) }}
+	return disk.Watch{
+		Limits: limits,
+		Fatal:  s.cfg.Fatal,
+		OnSlow: func() { onSlowWrite(s) },
+		Wrote:  func(took time.Duration, small bool) { noteWrite(s, took, small) },
+	}
 }
 
-// evadeDisk gives leadership away while a write of this server hangs: the others need not wait until it is given up.
-func evadeDisk(s *Server) {
-	s.cfg.Log.Warn("the disk is slow", "a write takes longer than", s.cfg.timers.now().SlowDisk)
+// onSlowWrite gives leadership away while one of this server's writes hangs, so that the cluster need not wait for the
+// write to time out.
+func onSlowWrite(s *Server) {
+	s.cfg.Log.Warn("the disk is slow", "a write takes longer than", s.cfg.timers.current().SlowDisk)
 	if !s.assembled.Load() || !s.leadership.leads() {
 		return
 	}
 	s.life.spawn(func() {
 		ctx, cancel := s.life.bounded(context.Background())
 		defer cancel()
-		if err := s.handover.evade(ctx); err != nil {
-			s.cfg.Log.Warn("no other server can lead instead", "error", err)
+		if err := s.handover.forceElection(ctx); err != nil {
+			s.cfg.Log.Warn("failed to hand leadership to another server", "error", err)
 		}
 	})
 }
 
-// noteWrite takes note of a write that has ended. A leader's slow write was a false alarm: where all disks are alike,
-// leadership would only go round.
+// noteWrite records a finished write. A slow write on the leader counts as a false alarm and raises the timeouts, because
+// if all disks are equally slow, leadership would only move from one server to the next.
 func noteWrite(s *Server, took time.Duration, small bool) {
 	if small {
 		s.syncs.Note(took)
 	}
-	level := s.cfg.timers.needed(took, func(t Timing) time.Duration { return t.SlowDisk })
+	level := s.cfg.timers.levelFor(took, func(t Timing) time.Duration { return t.SlowDisk })
 	if level > 0 && s.assembled.Load() && s.leadership.leads() && len(s.members.voters()) > 1 {
-		s.cfg.timers.raise(level, fmt.Sprintf("a write of the leader took %s", took.Round(time.Millisecond)))
+		s.cfg.timers.raise(level, fmt.Sprintf("a disk write on the leader took %s", took.Round(time.Millisecond)))
 	}
 }

@@ -12,17 +12,22 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// progressInterval is how often a starting server logs how far it is.
+// progressInterval is how often a starting server logs its progress.
 const progressInterval = 2 * time.Second
 
-// ErrCatchingUp says that a server has not yet reached the cluster's state since its start.
+// ErrCatchingUp means that a server has not yet reached the cluster's state since its start.
 var ErrCatchingUp = errors.New("this server is starting and has not caught up yet")
 
-// CaughtUp fails with ErrCatchingUp, and says what the server is doing, until the local store has once shown every
-// committed write. It waits for that until ctx ends. After the first success it always succeeds at once.
+// CaughtUp waits until the local store has caught up with every committed write. If ctx ends first, it fails with
+// ErrCatchingUp and a description of what the server is doing. After the first success it always succeeds at once.
 func (s *Server) CaughtUp(ctx context.Context) error {
-	if s.reads.caughtUp.Load() || ctx.Err() == nil && s.reads.linearize(ctx) == nil {
+	if s.reads.caughtUp.Load() {
 		return nil
+	}
+	if ctx.Err() == nil {
+		if err := s.reads.linearize(ctx); err == nil {
+			return nil
+		}
 	}
 	if outage := s.Outage(); outage != nil {
 		return fmt.Errorf("%w: %w", ErrCatchingUp, outage)
@@ -30,7 +35,8 @@ func (s *Server) CaughtUp(ctx context.Context) error {
 	return fmt.Errorf("%w: it %s", ErrCatchingUp, s.engine.startup.activity(s.reads))
 }
 
-// activity says why a server with a running raft has not caught up yet.
+// activity explains why a server with a running raft has not caught up yet. The text completes a sentence that begins with
+// "it".
 func (s *startup) activity(r *reads) string {
 	if step := s.describe(); step != "" {
 		return step
@@ -39,12 +45,12 @@ func (s *startup) activity(r *reads) string {
 	commit := r.raft.CommitIndex()
 	commands := commandIndex{logs: r.entries.logs}
 	if last, err := commands.upTo(commit, r.store); err == nil && applied < last {
-		return fmt.Sprintf("replays the log, at entry %d of %d", applied, commit)
+		return fmt.Sprintf("is replaying the log, at entry %d of %d", applied, commit)
 	}
 	if name, _, _ := r.leadership.leader(); name != "" {
-		return fmt.Sprintf("waits for entries from the leader %s, and has %d", name, r.raft.LastIndex())
+		return fmt.Sprintf("is waiting for entries from the leader %s, and has %d so far", name, r.raft.LastIndex())
 	}
-	return "waits for a leader, which needs a majority of the servers; holt member list shows them"
+	return "is waiting for a leader, which needs a majority of the servers; run holt member list to see them"
 }
 
 // startup tracks the long steps in which a server reads its state: the log's file, the entries, and a snapshot.
@@ -52,33 +58,35 @@ type startup struct {
 	step atomic.Pointer[step] // nil between steps
 }
 
-// step is one long piece of work. Total is 0 if it is not known.
+// step is one long piece of work.
 type step struct {
-	does, unit string
-	total      uint64
-	done       atomic.Uint64
+	activity string // completes a sentence that begins with "it"
+	unit     string // of total and done; empty if the step has no measurable progress
+	total    uint64 // 0 if it is unknown
+	done     atomic.Uint64
 }
 
 // begin starts a step, and returns the function that ends it. Steps may nest. A nil startup tracks nothing.
-func (s *startup) begin(now *step) (end func()) {
+func (s *startup) begin(current *step) (end func()) {
 	if s == nil {
 		return func() {}
 	}
-	before := s.step.Swap(now)
+	before := s.step.Swap(current)
 	return func() { s.step.Store(before) }
 }
 
-// describe returns the present step with its progress, or "".
+// describe returns the current step with its progress, or "".
 func (s *startup) describe() string {
-	switch now := s.step.Load(); {
-	case now == nil:
+	current := s.step.Load()
+	switch {
+	case current == nil:
 		return ""
-	case now.unit == "":
-		return now.does
-	case now.total == 0:
-		return fmt.Sprintf("%s, at %d %s", now.does, now.done.Load(), now.unit)
+	case current.unit == "":
+		return current.activity
+	case current.total == 0:
+		return fmt.Sprintf("%s, at %d %s", current.activity, current.done.Load(), current.unit)
 	default:
-		return fmt.Sprintf("%s, at %d of %d %s", now.does, now.done.Load(), now.total, now.unit)
+		return fmt.Sprintf("%s, at %d of %d %s", current.activity, current.done.Load(), current.total, current.unit)
 	}
 }
 
@@ -107,7 +115,8 @@ func (s *step) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// verifiedLog is the log as disk.Verify reads it: once, and in order. It tells the sizedLog of each entry.
+// verifiedLog wraps the log while disk.Verify reads it. Verify reads each entry once and in order, so verifiedLog can fill
+// the sizedLog and count the progress along the way.
 type verifiedLog struct {
 	*sizedLog
 	step *step

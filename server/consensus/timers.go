@@ -17,13 +17,13 @@ const (
 	maxRise = 2
 	// longestFalseAlarm separates a stall from an outage.
 	longestFalseAlarm = 10 * time.Second
-	// minExtension is the least time by which a wait must delay the shrinking to be worth a round of questions.
+	// minExtension is the shortest extension of the raised timeouts that is worth asking the other servers about.
 	minExtension = calmStep / 10
 )
 
-// timers holds the present timeouts. Level 0 is Config.Timing, and each level doubles the heartbeat timeout. The whole
-// state is the moment at which level 0 is reached again, so servers agree by taking the latest such moment.
-// Any goroutine may use it.
+// timers holds the current timeouts. Level 0, the floor, is Config.Timing, and each level doubles the heartbeat timeout.
+// The level drops by one after each calmStep. So the only state is the time at which level 0 will be reached again, and
+// servers agree on a level by taking the latest such time. Any goroutine may use it.
 type timers struct {
 	floor Timing
 	top   int // the highest level
@@ -55,11 +55,12 @@ func (t *timers) at(level int) Timing {
 	return timing
 }
 
-// now returns the present timeouts.
-func (t *timers) now() Timing { return t.at(t.level()) }
+// now returns the current timeouts.
+func (t *timers) current() Timing { return t.at(t.level()) }
 
 func (t *timers) level() int { return levelOf(t.calmIn()) }
 
+// levelOf returns the number of calmSteps in calmIn, rounded up.
 func levelOf(calmIn time.Duration) int { return int((calmIn + calmStep - 1) / calmStep) }
 
 // calmIn is how long the cluster must stay calm until the timeouts are at their floor.
@@ -69,14 +70,22 @@ func (t *timers) calmIn() time.Duration {
 	return max(0, time.Until(t.calmAt))
 }
 
-// needed returns the level at which a timeout outlasts such a wait, or 0 if the wait changes nothing. At the floor only
-// a wait beyond the timeout counts. Grown timeouts also react to near misses, so they stay while the machines are slow.
-func (t *timers) needed(wait time.Duration, timeout func(Timing) time.Duration) (level int) {
+// levelFor returns the level at which a timeout would outlast the given wait, or 0 if the wait changes nothing. timeout
+// selects the timeout from a Timing. At the floor, only a wait that exceeded the timeout counts. Raised timeouts also react to
+// near misses, so they stay raised while the machines are slow.
+func (t *timers) levelFor(wait time.Duration, timeout func(Timing) time.Duration) int {
 	calmIn := t.calmIn()
-	if calmIn == 0 && wait <= timeout(t.floor) || wait > longestFalseAlarm {
+	atFloor := calmIn == 0
+	if atFloor && wait <= timeout(t.floor) {
 		return 0
 	}
-	for level < min(t.top, levelOf(calmIn)+maxRise) && timeout(t.at(level)) < headroom*wait {
+	if wait > longestFalseAlarm {
+		return 0
+	}
+
+	maxLevel := min(t.top, levelOf(calmIn)+maxRise)
+	level := 0
+	for level < maxLevel && timeout(t.at(level)) < headroom*wait {
 		level++
 	}
 	if time.Duration(level)*calmStep < calmIn+minExtension {
@@ -112,7 +121,7 @@ func (t *timers) attach(r *raft.Raft) (err error) {
 	return err
 }
 
-// shrink gives the library the timeouts that the passing of time has lowered.
+// shrink passes the current timeouts to the library, because they drop as time passes.
 func (t *timers) shrink() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

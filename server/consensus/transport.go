@@ -1,10 +1,8 @@
 package consensus
 
 import (
-	"errors"
 	"io"
 	"maps"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,23 +12,23 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// transport stands between raft and the library's network transport, and corrects what goes in. See DESIGN.md.
+// transport sits between raft and the library's network transport, and works around the library's bugs. See DESIGN.md.
 type transport struct {
 	inner libraryTransport
 	in    *incoming
-	limit int64 // of a message of several entries, in bytes
+	limit int64 // the size limit of a message with several entries, in bytes
 	stop  chan struct{}
 	once  sync.Once
 
 	commits *announcer
 
-	mu     sync.Mutex
-	pulses map[raft.ServerID]*pulse // guarded by mu
-	// transfers are the snapshots on their way; guarded by mu.
+	mu        sync.Mutex
+	followers map[raft.ServerID]*followerState // guarded by mu
+	// transfers holds the snapshots that are being sent; guarded by mu.
 	transfers map[*raft.InstallSnapshotRequest]bool
 }
 
-// libraryTransport is what raft.NetworkTransport does for us.
+// libraryTransport is the part of raft.NetworkTransport that transport uses.
 type libraryTransport interface {
 	raft.Transport
 	raft.WithPreVote
@@ -38,8 +36,13 @@ type libraryTransport interface {
 }
 
 func newTransport(inner libraryTransport, logs raft.LogStore, limit int64) *transport {
-	t := &transport{inner: inner, limit: limit, stop: make(chan struct{}), pulses: map[raft.ServerID]*pulse{},
-		transfers: map[*raft.InstallSnapshotRequest]bool{}}
+	t := &transport{
+		inner:     inner,
+		limit:     limit,
+		stop:      make(chan struct{}),
+		followers: map[raft.ServerID]*followerState{},
+		transfers: map[*raft.InstallSnapshotRequest]bool{},
+	}
 	t.in = newIncoming(inner.Consumer(), logs, t.stop)
 	t.commits = &announcer{committed: t.committed, send: t.announce, followers: map[raft.ServerID]*uninformed{}}
 	return t
@@ -48,8 +51,8 @@ func newTransport(inner libraryTransport, logs raft.LogStore, limit int64) *tran
 // Consumer implements raft.Transport.
 func (t *transport) Consumer() <-chan raft.RPC { return t.in.consumer }
 
-// SetHeartbeatHandler implements raft.Transport. It ignores the handler: heartbeats take the same way as everything
-// else, because the fast one changes raft's state behind its main loop's back.
+// SetHeartbeatHandler implements raft.Transport. It ignores the handler, so heartbeats take the same path as all other
+// messages. The fast path would race with raft's main loop.
 func (t *transport) SetHeartbeatHandler(handler func(raft.RPC)) {
 	if seededbugs.On(seededbugs.HeartbeatFastPath) {
 		t.inner.SetHeartbeatHandler(handler)
@@ -64,57 +67,62 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddres
 	return t.inner.AppendEntriesPipeline(id, destination(id, to))
 }
 
-// outage bounds how long entries wait for a server that does not answer heartbeats.
-const outage = time.Minute
+// maxHeartbeatWait limits how long entries wait for a server that does not answer heartbeats.
+const maxHeartbeatWait = time.Minute
 
 // AppendEntries implements raft.Transport. It may shorten args.Entries to the delivered ones.
 func (t *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
-	pulse := t.pulse(id)
+	follower := t.follower(id)
 	send := func(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 		err := t.inner.AppendEntries(id, destination(id, to), args, resp)
 		if err == nil {
-			pulse.last.Store(time.Now().UnixNano())
+			follower.lastContact.Store(time.Now().UnixNano())
 		}
 		return err
 	}
-	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; heartbeat {
-		pulse.address.end(to)
+
+	isHeartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0
+	if isHeartbeat {
+		follower.address.endChange(to)
 		err := send(args, resp)
 		if err == nil {
-			pulse.beats.raise()
+			follower.heartbeats.raise()
 		}
 		return err
 	}
-	pulse.address.sending()
-	err := t.afterOutage(pulse, func() error {
-		return sendInParts(args, resp, t.limit, func(part *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-			err := send(part, resp)
-			if err == nil && resp.Success {
-				pulse.received(part)
-			}
-			return err
-		})
-	})
-	if err == nil && resp.Success {
+
+	sendPart := func(part *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+		err := send(part, resp)
+		if err == nil && resp.Success {
+			follower.received(part)
+		}
+		return err
+	}
+	follower.address.sending()
+	err := t.retryAfterHeartbeat(follower, func() error { return sendInParts(args, resp, t.limit, sendPart) })
+	if err != nil {
+		return err
+	}
+	if resp.Success {
 		t.commits.accepted(id, to, args)
 	}
-	if err == nil && (resp.Success || resp.Term > args.Term) {
-		pulse.address.answered(t.stop)
+	if resp.Success || resp.Term > args.Term {
+		follower.address.answered(t.stop)
 	}
-	return err
+	return nil
 }
 
-// afterOutage calls send. If that fails, it waits until the server answers heartbeats again, and calls send once more.
-// If the library saw each failure, it would back off for up to 10 seconds, and a server that is back would have to wait
-// as long for what it missed.
-func (t *transport) afterOutage(pulse *pulse, send func() error) error {
-	next := pulse.beats.wait()
+// retryAfterHeartbeat calls send. If that fails, it waits until the server answers a heartbeat again, and calls send once
+// more. If the library saw each failure, it would back off for up to 10 seconds, and a server that has come back would wait
+// that long for the entries that it missed.
+func (t *transport) retryAfterHeartbeat(follower *followerState, send func() error) error {
+	next := follower.heartbeats.wait()
 	err := send()
 	if err == nil {
 		return nil
 	}
-	timer := time.NewTimer(outage)
+	timer := time.NewTimer(maxHeartbeatWait)
 	defer timer.Stop()
 	select {
 	case <-next:
@@ -123,32 +131,32 @@ func (t *transport) afterOutage(pulse *pulse, send func() error) error {
 	case <-t.stop:
 	}
 	if err != nil {
-		pulse.needs.Store(0)
+		follower.catchUpIndex.Store(0)
 	}
 	return err
 }
 
-// pulse is what this server, as the leader, knows of another's life.
-type pulse struct {
-	beats signal       // raised when the server has answered a heartbeat
-	last  atomic.Int64 // when it answered anything last, in Unix nanoseconds; zero if it never did
-	// needs is the last entry that the server has. It is zero unless the server is catching up.
-	needs   atomic.Uint64
-	address addressLock
+// followerState is what this server, as the leader, knows about another server.
+type followerState struct {
+	heartbeats  signal       // raised when the server has answered a heartbeat
+	lastContact atomic.Int64 // when it last answered any message, in Unix nanoseconds; zero if it never did
+	// catchUpIndex is the last entry that the server has while it is catching up, and zero otherwise.
+	catchUpIndex atomic.Uint64
+	address      addressLock
 }
 
 // received notes a message that the server has accepted.
-func (p *pulse) received(m *raft.AppendEntriesRequest) {
+func (f *followerState) received(m *raft.AppendEntriesRequest) {
 	if last := m.PrevLogEntry + uint64(len(m.Entries)); last < m.LeaderCommitIndex {
-		p.needs.Store(last)
+		f.catchUpIndex.Store(last)
 	} else {
-		p.needs.Store(0)
+		f.catchUpIndex.Store(0)
 	}
 }
 
-// needed returns the index from which the log is needed: for each snapshot on its way, and, if this server leads, for
-// each server that is catching up.
-func (t *transport) needed(leads bool) (indexes []uint64) {
+// neededIndexes returns the indexes after which the log is still needed: one for each snapshot that is being sent and, if
+// this server leads, one for each follower that is catching up.
+func (t *transport) neededIndexes(leads bool) (indexes []uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for snapshot := range t.transfers {
@@ -156,67 +164,67 @@ func (t *transport) needed(leads bool) (indexes []uint64) {
 			indexes = append(indexes, snapshot.LastLogIndex)
 		}
 	}
-	for _, p := range t.pulses {
-		if index := p.needs.Load(); index != 0 && leads {
+	for _, f := range t.followers {
+		if index := f.catchUpIndex.Load(); index != 0 && leads {
 			indexes = append(indexes, index)
 		}
 	}
 	return indexes
 }
 
-func (t *transport) pulse(id raft.ServerID) *pulse {
+func (t *transport) follower(id raft.ServerID) *followerState {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p, ok := t.pulses[id]
+	f, ok := t.followers[id]
 	if !ok {
-		p = &pulse{}
-		t.pulses[id] = p
+		f = &followerState{}
+		t.followers[id] = f
 	}
-	return p
+	return f
 }
 
-// heard is when the server of that ID answered this one last; zero if it never did.
-func (t *transport) heard(id raft.ServerID) time.Time {
-	if last := t.pulse(id).last.Load(); last != 0 {
+// lastContact returns when the server with this ID last answered this one, or the zero time if it never did.
+func (t *transport) lastContact(id raft.ServerID) time.Time {
+	if last := t.follower(id).lastContact.Load(); last != 0 {
 		return time.Unix(0, last)
 	}
 	return time.Time{}
 }
 
-// forget drops what is known of servers that are in no configuration any more.
-func (t *transport) forget(present func(raft.ServerID) bool) {
+// forget drops the state of servers that have left the configuration.
+func (t *transport) forget(isMember func(raft.ServerID) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.pulses, func(id raft.ServerID, _ *pulse) bool { return !present(id) })
+	maps.DeleteFunc(t.followers, func(id raft.ServerID, _ *followerState) bool { return !isMember(id) })
 }
 
-// interrupt ends the waits of AppendEntries, and with them raft's own goroutines.
+// interrupt unblocks the waits in AppendEntries, so that raft's goroutines can exit.
 func (t *transport) interrupt() { t.once.Do(func() { close(t.stop) }) }
 
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest,
 	resp *raft.RequestVoteResponse) error {
-	return retry(func() error { return t.inner.RequestVote(id, destination(id, to), args, resp) })
+	return retryOnStaleConn(func() error { return t.inner.RequestVote(id, destination(id, to), args, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) error {
-	return retry(func() error { return t.inner.RequestPreVote(id, destination(id, to), args, resp) })
+	return retryOnStaleConn(func() error { return t.inner.RequestPreVote(id, destination(id, to), args, resp) })
 }
 
 // InstallSnapshot implements raft.Transport.
 func (t *transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	t.pulse(id).address.sending()
+	t.follower(id).address.sending()
 	t.mu.Lock()
 	t.transfers[args] = true
 	t.mu.Unlock()
 	err := t.inner.InstallSnapshot(id, destination(id, to), args, resp, data)
 	if err == nil && resp.Success {
-		t.pulse(id).needs.Store(args.LastLogIndex)
+		t.follower(id).catchUpIndex.Store(args.LastLogIndex)
 	} else {
-		t.pulse(id).needs.Store(0)
+		t.follower(id).catchUpIndex.Store(0)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -235,7 +243,7 @@ func (t *transport) DecodePeer(b []byte) raft.ServerAddress { return t.inner.Dec
 // TimeoutNow implements raft.Transport.
 func (t *transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest,
 	resp *raft.TimeoutNowResponse) error {
-	return retry(func() error { return t.inner.TimeoutNow(id, destination(id, to), args, resp) })
+	return retryOnStaleConn(func() error { return t.inner.TimeoutNow(id, destination(id, to), args, resp) })
 }
 
 // Close implements raft.WithClose.
@@ -250,14 +258,14 @@ func (t *transport) Close() error {
 // connPool is how many idle connections the library keeps to each server.
 const connPool = 3
 
-// retry repeats a message until it cannot have met a connection that died in the pool: connections between two
-// followers rest from one election to the next, and an election must not wait for a round because of that. The
-// messages that use it may arrive twice. A timeout is no sign of a dead connection.
-func retry(send func() error) error {
+// retryOnStaleConn repeats a failed send often enough to get past every dead connection in the library's pool. Connections
+// between two followers sit idle from one election to the next, and an election must not lose a round because they have died.
+// Use it only for messages that may safely arrive twice. A timeout is not retried, because it does not indicate a stale
+// connection.
+func retryOnStaleConn(send func() error) error {
 	err := send()
 	for range connPool {
-		var timeout net.Error
-		if err == nil || errors.As(err, &timeout) && timeout.Timeout() {
+		if err == nil || isTimeout(err) {
 			return err
 		}
 		err = send()

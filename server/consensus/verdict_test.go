@@ -19,7 +19,7 @@ func TestVerdict(t *testing.T) {
 		"four: a tie with the leader elsewhere": {verdict{voters: 4, differ: 2, fromLeader: true}, true},
 		"four: a tie with the leader here":      {verdict{voters: 4, differ: 2}, false},
 	} {
-		if got := c.v.mine(); got != c.mine {
+		if got := c.v.selfHasDiverged(); got != c.mine {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

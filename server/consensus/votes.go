@@ -7,45 +7,56 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A server may vote for a candidate that is no voter in its configuration, because the newest configuration that it
-// knows may be one that was never committed (Ongaro's dissertation, section 4.2.3). The library refuses. Two changes of
-// members by two leaders, neither committed, can then leave two servers of which each lacks the other, or knows it from
-// before it was promoted, and no leader ever: the two methods below let such a candidate in where the library's other conditions do.
+// A server may vote for a candidate that is not a voter in its configuration, because the newest configuration that it
+// knows may never have been committed (Ongaro's dissertation, section 4.2.3). The library rejects such a candidate. That
+// can leave the cluster without a leader forever: after two uncommitted membership changes by two leaders, each of two
+// servers may lack the other in its configuration, or know it only as a non-voter. allowUnknownCandidate and
+// shouldGrantPreVote accept such a candidate if it meets the library's other conditions.
 
-// vote lets a request for a vote pass the library's look at its configuration. It has none for requests without an ID,
-// as they once were; everything that makes a vote safe comes after that.
-func (in *incoming) vote(m *raft.RequestVoteRequest) {
-	if in.stranger(m.ID) {
+// allowUnknownCandidate lets a vote request bypass the library's check against its configuration. The library skips that
+// check for a request without an ID, which is what its older versions sent. All the checks that make a vote safe still
+// apply.
+func (in *incoming) allowUnknownCandidate(m *raft.RequestVoteRequest) {
+	if in.isUnknownCandidate(m.ID) {
 		m.ID = nil
 	}
 }
 
-// errOldServer is what a server answers that is too old to know of pre-votes. The candidate goes on as if it were granted.
+// errOldServer is the response of a library version that does not support pre-votes. The candidate counts it as a granted
+// pre-vote. The library recognizes the error by its text, so the text must not change.
 var errOldServer = errors.New("unexpected command")
 
-// preVote grants a candidate that could win a pre-vote where the library refuses it without a good reason: it is a
-// stranger, or the leader has been silent for as long as an election takes to come, and only this server's own timer, a
-// random time longer, has yet to run out (Ongaro's dissertation, section 4.2.3). A candidate of the term that this server
-// stood in may pass: it loses that election, and then stands in the next term; refused, it would ask for the same for ever.
-// It is false if raft has to answer.
-func (in *incoming) preVote(rpc raft.RPC, m *raft.RequestPreVoteRequest) bool {
+// shouldGrantPreVote reports whether to grant a pre-vote that the library would reject without a good reason. If it returns
+// false, raft decides. There are two such cases (Ongaro's dissertation, section 4.2.3):
+//
+//   - The leader has been silent for a whole heartbeat timeout, and only this server's own timer, which is longer by a random
+//     amount, has yet to expire.
+//   - There is no leader, and the candidate is not a voter in this server's configuration.
+//
+// In both cases the candidate's term and log must be recent enough. A candidate for the very term in which this server was a
+// candidate is accepted too. It loses that election and moves on to the next term, whereas after a rejection it would ask for
+// the same term forever.
+func (in *incoming) shouldGrantPreVote(m *raft.RequestPreVoteRequest) bool {
 	r := in.raft.Load()
 	if r == nil || r.State() == raft.Leader {
 		return false
 	}
 	_, leader := r.LeaderWithID()
-	silent := time.Since(r.LastContact()) >= r.ReloadableConfig().HeartbeatTimeout
-	known := leader != ""
-	stranger := in.stranger(m.ID)
-	if known && !silent || !known && !stranger || m.Term < r.CurrentTerm() || in.behind(r, m) {
+	hasLeader := leader != ""
+	leaderIsSilent := time.Since(r.LastContact()) >= r.ReloadableConfig().HeartbeatTimeout
+	unknownCandidate := in.isUnknownCandidate(m.ID)
+
+	if hasLeader && !leaderIsSilent {
 		return false
 	}
-	rpc.Respond(nil, errOldServer)
-	return true
+	if !hasLeader && !unknownCandidate {
+		return false
+	}
+	return m.Term >= r.CurrentTerm() && !in.candidateIsBehind(r, m)
 }
 
-// stranger tells whether a candidate is not among the voters that this server knows.
-func (in *incoming) stranger(id []byte) bool {
+// isUnknownCandidate reports whether this server has a configuration in which the candidate is not a voter.
+func (in *incoming) isUnknownCandidate(id []byte) bool {
 	r := in.raft.Load()
 	if r == nil || len(id) == 0 {
 		return false
@@ -59,11 +70,14 @@ func (in *incoming) stranger(id []byte) bool {
 	return len(servers) > 0
 }
 
-// behind tells whether the candidate's log lacks something that this server's has.
-func (in *incoming) behind(r *raft.Raft, m *raft.RequestPreVoteRequest) bool {
+// candidateIsBehind reports whether the candidate's log is less up to date than this server's.
+func (in *incoming) candidateIsBehind(r *raft.Raft, m *raft.RequestPreVoteRequest) bool {
 	var last raft.Log
-	if in.logs.GetLog(r.LastIndex(), &last) != nil {
+	if err := in.logs.GetLog(r.LastIndex(), &last); err != nil {
 		return m.LastLogIndex < r.LastIndex() // the last entry is in a snapshot
 	}
-	return m.LastLogTerm < last.Term || m.LastLogTerm == last.Term && m.LastLogIndex < last.Index
+	if m.LastLogTerm != last.Term {
+		return m.LastLogTerm < last.Term
+	}
+	return m.LastLogIndex < last.Index
 }

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// patience bounds waits that must end; nothing says how fast.
-	patience = time.Minute
-	// steady is long enough that servers which share a busy machine with other tests keep their leader.
-	steady = 2 * time.Second
+	// waitTimeout limits every wait. It is generous, because these tests do not measure speed.
+	waitTimeout = time.Minute
+	// raftTimeout is long enough that servers keep their leader on a machine that is busy with other tests.
+	raftTimeout = 2 * time.Second
 )
 
 // Server is one server of a cluster.
@@ -26,7 +26,7 @@ type Server struct {
 	Store *fsm.Store
 }
 
-// Cluster is servers that have joined each other.
+// Cluster is a set of servers that form one Raft cluster.
 type Cluster struct {
 	t       testing.TB
 	servers []*Server
@@ -52,10 +52,15 @@ func (c *Cluster) start(name string, store *fsm.Store) {
 	first := len(c.servers) == 0
 	address := listener.Addr().String()
 	member, err := consensus.Open(consensus.Config{
-		Name: name, Address: address, Cluster: "test", DataDir: c.t.TempDir(), Transport: loopback{listener}, Bootstrap: first,
-		Timing: consensus.Timing{Heartbeat: steady, Election: steady, Lease: steady},
-		Log:    slog.New(slog.DiscardHandler),
-		Fatal:  func(err error) { c.t.Errorf("%s: fatal: %v", name, err) },
+		Name:      name,
+		Address:   address,
+		Cluster:   "test",
+		DataDir:   c.t.TempDir(),
+		Transport: loopback{listener},
+		Bootstrap: first,
+		Timing:    consensus.Timing{Heartbeat: raftTimeout, Election: raftTimeout, Lease: raftTimeout},
+		Log:       slog.New(slog.DiscardHandler),
+		Fatal:     func(err error) { c.t.Errorf("%s: fatal: %v", name, err) },
 	}, store)
 	if err != nil {
 		c.t.Fatal(err)
@@ -64,7 +69,7 @@ func (c *Cluster) start(name string, store *fsm.Store) {
 	if first {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := c.Leader().Join(ctx, name, address); err != nil {
 		c.t.Fatalf("join %s: %v", name, err)
@@ -75,10 +80,10 @@ func (c *Cluster) start(name string, store *fsm.Store) {
 }
 
 func (c *Cluster) close() {
-	ended, cancel := context.WithCancel(context.Background())
-	cancel() // a handover would be of no use to anybody
+	canceled, cancel := context.WithCancel(context.Background())
+	cancel() // skip the leadership transfer, because all servers are stopping
 	for _, s := range c.servers {
-		if err := s.Close(ended); err != nil {
+		if err := s.Close(canceled); err != nil {
 			c.t.Errorf("close %s: %v", s.Name, err)
 		}
 	}
@@ -87,13 +92,13 @@ func (c *Cluster) close() {
 // Leader waits until a server leads, and returns it.
 func (c *Cluster) Leader() *Server {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	any := c.servers[0]
+	observer := c.servers[0]
 	for ctx.Err() == nil {
-		changed := any.LeaderChanged()
-		if err := any.Linearize(ctx); err == nil {
-			name, _, _ := any.Leader()
+		changed := observer.LeaderChanged()
+		if err := observer.Linearize(ctx); err == nil {
+			name, _, _ := observer.Leader()
 			for _, s := range c.servers {
 				if s.Name == name {
 					return s
@@ -102,7 +107,7 @@ func (c *Cluster) Leader() *Server {
 		}
 		select {
 		case <-changed:
-		case <-time.After(steady / 10): // a leader that was silent for a moment is named again without a change
+		case <-time.After(raftTimeout / 10): // a leader that was briefly silent comes back without a change event
 		case <-ctx.Done():
 		}
 	}
@@ -110,10 +115,10 @@ func (c *Cluster) Leader() *Server {
 	return nil
 }
 
-// Followers returns the servers that do not lead, all of which show what was written so far.
+// Followers returns the servers that are not the leader, once each of them has applied all writes so far.
 func (c *Cluster) Followers() []*Server {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	leader := c.Leader()
 	var others []*Server

@@ -17,25 +17,25 @@ func checksum(data []byte) []byte {
 	return binary.BigEndian.AppendUint32(nil, crc32.Checksum(data, castagnoli))
 }
 
-// Entry makes the entry of a command, with the checksum that goes with it from the leader on.
+// Entry creates the log entry for a command. The leader adds the checksum here, and it is replicated with the entry.
 func Entry(command []byte) raft.Log { return raft.Log{Data: command, Extensions: checksum(command)} }
 
-// Check tells whether an entry is what its leader made.
+// Check verifies that an entry is unchanged since the leader created it.
 func Check(l *raft.Log) error {
 	if l.Type != raft.LogCommand {
 		if len(l.Extensions) > 0 {
-			return fmt.Errorf("entry %d has a command's checksum, but says that it is a %v", l.Index, l.Type)
+			return fmt.Errorf("entry %d has a command's checksum, but its type is %v", l.Index, l.Type)
 		}
 		return nil
 	}
 	if string(l.Extensions) != string(checksum(l.Data)) {
-		return fmt.Errorf("entry %d does not have its checksum", l.Index)
+		return fmt.Errorf("entry %d does not match its checksum", l.Index)
 	}
 	return nil
 }
 
-// Verify reads the whole log: every entry must be there, in order, readable, and what its leader made. It fails with
-// ErrDamaged or ErrMissingKey.
+// Verify reads the whole log, and checks that every entry is present, in order, decodable and matches its checksum. It
+// fails with ErrDamaged or ErrMissingKey.
 func Verify(log raft.LogStore) (err error) {
 	defer RecoverDamage(&err)
 	first, err := log.FirstIndex()
@@ -49,13 +49,15 @@ func Verify(log raft.LogStore) (err error) {
 	var term uint64
 	for i := first; i <= last && last > 0; i++ {
 		var l raft.Log
-		if err := log.GetLog(i, &l); errors.Is(err, ErrMissingKey) || errors.Is(err, ErrDamaged) {
+		err := log.GetLog(i, &l)
+		if errors.Is(err, ErrMissingKey) || errors.Is(err, ErrDamaged) {
 			return err
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("%w: entry %d: %v", ErrDamaged, i, err)
 		}
 		if l.Index != i || l.Term < term {
-			return fmt.Errorf("%w: entry %d says that it is %d of term %d", ErrDamaged, i, l.Index, l.Term)
+			return fmt.Errorf("%w: entry %d is out of sequence: it has index %d and term %d", ErrDamaged, i, l.Index, l.Term)
 		}
 		term = l.Term
 		if err := Check(&l); err != nil {

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -10,14 +11,17 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// Guard watches the writes of a Storage. It is raft's log and stable store.
+// ErrWriteTimeout is passed to Watch.Fatal when a write hangs.
+var ErrWriteTimeout = errors.New("the disk has not answered")
+
+// Guard watches the writes of a Storage. It implements raft's log and stable store.
 type Guard struct {
 	raft.LogStore
 	raft.StableStore
 	watch Watch
 }
 
-// Watch tells what to do about writes that take too long, or fail.
+// Watch configures what a Guard does about writes that fail or take too long.
 type Watch struct {
 	// Limits returns how long a write may take before OnSlow is called, and before Fatal is.
 	Limits func() (slow, dead time.Duration)
@@ -25,7 +29,7 @@ type Watch struct {
 	OnSlow func()
 	// Wrote is called after each successful write. A small write shows the disk's latency. It may be nil.
 	Wrote func(took time.Duration, small bool)
-	// Fatal is also called for a write that fails.
+	// Fatal is called for a write that hangs or fails.
 	Fatal func(error)
 }
 
@@ -34,24 +38,25 @@ func NewGuard(s Storage, w Watch) *Guard {
 	return &Guard{LogStore: s.Log, StableStore: s.Stable, watch: w}
 }
 
-// lastChance is the part of a limit, at its end, that is timed for itself: a process that was stopped for long, with its timers,
-// finds the first one over when it goes on, and its disk may have been well.
-const lastChance = 10
+// graceDivisor sets aside the last tenth of a time limit as a grace period with its own timer. A process that was suspended
+// for a long time finds its first timer expired when it resumes, although its disk may be healthy.
+const graceDivisor = 10
 
-// smallWrite is the most bytes of a write whose time depends on the sync and not on the throughput.
+// smallWrite is the size in bytes up to which a write's duration depends on the sync rather than on the throughput.
 const smallWrite = 256 << 10
 
-// after calls late unless it is stopped within limit. If the first timer is overdue, the process has stood still, and
-// the last chance grows by that time, up to the whole limit.
-func after(limit time.Duration, late func()) (stop func()) {
+// startWatchdog calls onTimeout unless stop is called within limit. If the first timer fires late, the process was suspended,
+// and the grace period grows by that delay, up to the whole limit.
+func startWatchdog(limit time.Duration, onTimeout func()) (stop func()) {
 	done := make(chan struct{})
-	end := time.Now().Add(limit)
-	timer := time.AfterFunc(limit-limit/lastChance, func() {
-		overdue := time.Since(end) + limit/lastChance
+	deadline := time.Now().Add(limit)
+	grace := limit / graceDivisor
+	timer := time.AfterFunc(limit-grace, func() {
+		firedLateBy := time.Since(deadline) + grace
 		select {
 		case <-done:
-		case <-time.After(min(limit/lastChance+overdue, limit)):
-			late()
+		case <-time.After(min(grace+firedLateBy, limit)):
+			onTimeout()
 		}
 	})
 	return func() {
@@ -60,15 +65,19 @@ func after(limit time.Duration, late func()) (stop func()) {
 	}
 }
 
+// write runs do under the watchdogs. what describes the operation for error messages.
 func (g *Guard) write(what string, small bool, do func() error) error {
 	if seededbugs.On(seededbugs.VoteNotPersisted) && strings.Contains(what, "LastVote") {
 		return nil
 	}
 	slow, dead := g.watch.Limits()
-	defer after(dead, func() { g.watch.Fatal(fmt.Errorf("%s: the disk has not answered for %v", what, dead)) })()
+	stopFatal := startWatchdog(dead, func() { g.watch.Fatal(fmt.Errorf("%s: %w for %v", what, ErrWriteTimeout, dead)) })
+	defer stopFatal()
 	if g.watch.OnSlow != nil {
-		defer after(slow, g.watch.OnSlow)()
+		stopSlow := startWatchdog(slow, g.watch.OnSlow)
+		defer stopSlow()
 	}
+
 	began := time.Now()
 	err := do()
 	if err != nil {
@@ -93,7 +102,7 @@ func (g *Guard) StoreLogs(logs []*raft.Log) error {
 
 // DeleteRange implements raft.LogStore.
 func (g *Guard) DeleteRange(from, to uint64) error {
-	return g.write("cut the log", false, func() error { return g.LogStore.DeleteRange(from, to) })
+	return g.write("delete from the log", false, func() error { return g.LogStore.DeleteRange(from, to) })
 }
 
 // Set implements raft.StableStore.

@@ -11,15 +11,16 @@ import (
 type logFile struct {
 	path string
 
-	// writes is held over every write, and over the end of a shrink.
+	// writes is held during every write, and during the last phase of a shrink.
 	writes   sync.Mutex
-	keys     map[string]bool // of the stable store, which cannot list them; guarded by writes
+	keys     map[string]bool // the keys of the stable store, which cannot list them; guarded by writes
 	appended uint64          // the highest index that was stored; guarded by writes
 	rewrites int             // counts the writes that changed or removed entries; guarded by writes
-	broken   error           // fails every write; guarded by writes
+	broken   error           // once set, every write fails with it; guarded by writes
 
+	// swap is held for reading during every read, and for writing while shrink replaces bolt.
 	swap sync.RWMutex
-	bolt *raftboltdb.BoltStore // changed under both locks
+	bolt *raftboltdb.BoltStore // changed only while both writes and swap are held
 }
 
 func read[T any](f *logFile, do func(*raftboltdb.BoltStore) (T, error)) (T, error) {

@@ -14,7 +14,8 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// sealedLog is a log whose entries are sealed, each for its own place: data and checksum, of every type.
+// sealedLog is a log that encrypts the data and checksum of every entry, whatever its type. Each entry is bound to its
+// position, so it cannot be moved.
 type sealedLog struct {
 	raft.LogStore // of sealed entries
 	keys          *encryption.Holder
@@ -23,11 +24,11 @@ type sealedLog struct {
 	// writes is held during every write, so resealing never overwrites an entry that raft has replaced meanwhile. Entries are
 	// sealed with the current ring while it is held.
 	writes sync.Mutex
-	used   usage
+	used   keyUsage
 }
 
 func newSealedLog(log raft.LogStore, keys *encryption.Holder, cluster string) *sealedLog {
-	return &sealedLog{LogStore: log, keys: keys, cluster: cluster, used: usage{last: map[string]uint64{}}}
+	return &sealedLog{LogStore: log, keys: keys, cluster: cluster, used: keyUsage{last: map[string]uint64{}}}
 }
 
 // GetLog implements raft.LogStore. It fails with ErrMissingKey or ErrDamaged.
@@ -40,7 +41,7 @@ func (s *sealedLog) GetLog(index uint64, l *raft.Log) error {
 		}
 		err := s.open(ring, &sealed, l)
 		if errors.Is(err, ErrMissingKey) && !ring.Equal(s.keys.Ring()) {
-			continue // it was sealed anew in between
+			continue // the ring was replaced in the meantime, and the entry may use a key of the new ring
 		}
 		return err
 	}
@@ -60,10 +61,11 @@ func (s *sealedLog) StoreLogs(logs []*raft.Log) error {
 func (s *sealedLog) store(ring encryption.Ring, logs []*raft.Log) error {
 	sealed := make([]*raft.Log, len(logs))
 	for i, l := range logs {
-		var err error
-		if sealed[i], err = s.seal(ring, l); err != nil {
+		entry, err := s.seal(ring, l)
+		if err != nil {
 			return err
 		}
+		sealed[i] = entry
 		s.used.note(ring.Primary(), l.Index)
 	}
 	return s.LogStore.StoreLogs(sealed)
@@ -77,10 +79,11 @@ func (s *sealedLog) DeleteRange(from, to uint64) error {
 		return err
 	}
 	first, last, err := s.bounds()
-	if err == nil {
-		s.used.cut(first, last)
+	if err != nil {
+		return err
 	}
-	return err
+	s.used.trim(first, last)
+	return nil
 }
 
 // bounds returns the first and the last index; last is less than first if the log is empty.
@@ -94,23 +97,24 @@ func (s *sealedLog) bounds() (first, last uint64, err error) {
 	return max(first, 1), last, nil
 }
 
-// place encodes an entry's type, index, term and cluster. The only field of variable length comes last, so the encoding is
-// unambiguous.
-func (s *sealedLog) place(l *raft.Log) []byte {
-	place := append([]byte("holt log entry"), byte(l.Type))
-	place = binary.BigEndian.AppendUint64(place, l.Index)
-	place = binary.BigEndian.AppendUint64(place, l.Term)
-	return append(place, s.cluster...)
+// associatedData encodes an entry's type, index, term and cluster, which the encryption authenticates. The only field of
+// variable length comes last, so the encoding is unambiguous.
+func (s *sealedLog) associatedData(l *raft.Log) []byte {
+	data := append([]byte("holt log entry"), byte(l.Type))
+	data = binary.BigEndian.AppendUint64(data, l.Index)
+	data = binary.BigEndian.AppendUint64(data, l.Term)
+	return append(data, s.cluster...)
 }
 
-// seal leaves l as it is: raft goes on to use it.
+// seal returns an encrypted copy of l. It must not modify l, because raft keeps using it.
 func (s *sealedLog) seal(ring encryption.Ring, l *raft.Log) (*raft.Log, error) {
 	plain := make([]byte, 0, binary.MaxVarintLen32+len(l.Extensions)+len(l.Data))
 	plain = binary.AppendUvarint(plain, uint64(len(l.Extensions)))
-	plain = append(append(plain, l.Extensions...), l.Data...)
-	data, err := ring.Seal(plain, s.place(l))
+	plain = append(plain, l.Extensions...)
+	plain = append(plain, l.Data...)
+	data, err := ring.Seal(plain, s.associatedData(l))
 	if err != nil {
-		return nil, fmt.Errorf("seal entry %d: %w", l.Index, err)
+		return nil, fmt.Errorf("encrypt entry %d: %w", l.Index, err)
 	}
 	out := *l
 	out.Data = data
@@ -120,17 +124,18 @@ func (s *sealedLog) seal(ring encryption.Ring, l *raft.Log) (*raft.Log, error) {
 
 // open is the reverse of seal.
 func (s *sealedLog) open(ring encryption.Ring, sealed, l *raft.Log) error {
-	plain, err := ring.Open(sealed.Data, s.place(sealed))
+	plain, err := ring.Open(sealed.Data, s.associatedData(sealed))
 	if err != nil {
-		return fmt.Errorf("entry %d: %w", sealed.Index, asDamage(err))
+		return fmt.Errorf("entry %d: %w", sealed.Index, storageError(err))
 	}
 	size, n := binary.Uvarint(plain)
 	if n <= 0 || size > uint64(len(plain)-n) {
-		return fmt.Errorf("entry %d: %w: its parts cannot be told apart", sealed.Index, ErrDamaged)
+		return fmt.Errorf("entry %d: %w: the length of its checksum is invalid", sealed.Index, ErrDamaged)
 	}
 	*l = *sealed
-	l.Extensions = plain[n : n+int(size) : n+int(size)]
-	l.Data = plain[n+int(size):]
+	dataStart := n + int(size)
+	l.Extensions = plain[n:dataStart:dataStart]
+	l.Data = plain[dataStart:]
 	if id, err := encryption.KeyID(sealed.Data); err == nil && id != ring.Primary() {
 		s.used.note(id, l.Index)
 	}
@@ -143,8 +148,8 @@ const (
 	resealBytes   = 256 << 10
 )
 
-// reseal seals every entry with the primary key that is not. A crash in between leaves entries of both keys. After each
-// batch it pauses for as long as that took, so that raft's writes come first.
+// reseal re-encrypts every entry that does not use the primary key. A crash partway through leaves entries with both keys.
+// After each batch it sleeps for as long as the batch took, so that raft's writes get their turn.
 func (s *sealedLog) reseal(ctx context.Context) error {
 	primary := s.keys.Ring().Primary()
 	next := uint64(0)
@@ -161,13 +166,14 @@ func (s *sealedLog) reseal(ctx context.Context) error {
 	}
 }
 
-// resealBatch goes on at an index and returns the next one; 0 at the end. It begins anew if the primary key has changed.
+// resealBatch re-encrypts one batch of entries, starting at the index from. It returns the index at which to continue, or 0
+// at the end of the log. It fails with errResealAgain if the primary key has changed.
 func (s *sealedLog) resealBatch(primary string, from uint64) (uint64, error) {
 	s.writes.Lock()
 	defer s.writes.Unlock()
 	ring := s.keys.Ring()
 	if ring.Primary() != primary {
-		return 0, errAgain
+		return 0, errResealAgain
 	}
 	first, last, err := s.bounds()
 	if err != nil {
@@ -175,7 +181,8 @@ func (s *sealedLog) resealBatch(primary string, from uint64) (uint64, error) {
 	}
 	var batch []*raft.Log
 	from = max(from, first)
-	for size := 0; from <= last && len(batch) < resealEntries && size < resealBytes; from++ {
+	size := 0
+	for ; from <= last && len(batch) < resealEntries && size < resealBytes; from++ {
 		var sealed, l raft.Log
 		if err := s.LogStore.GetLog(from, &sealed); err != nil {
 			return 0, err
@@ -187,7 +194,7 @@ func (s *sealedLog) resealBatch(primary string, from uint64) (uint64, error) {
 			return 0, err
 		}
 		batch = append(batch, &l)
-		size = size + len(l.Data)
+		size += len(l.Data)
 	}
 	if len(batch) > 0 {
 		if err := s.store(ring, batch); err != nil {
@@ -197,28 +204,28 @@ func (s *sealedLog) resealBatch(primary string, from uint64) (uint64, error) {
 	if from <= last {
 		return from, nil
 	}
-	s.used.only(primary) // nothing has been written with another since this began
+	s.used.keepOnly(primary) // no entry has been written with another key since the reseal began
 	return 0, nil
 }
 
-// errAgain says that a reseal has to begin anew: the primary key has changed, or raft was quicker.
-var errAgain = errors.New("the keys or the snapshots have changed meanwhile")
+// errResealAgain means that a reseal has to start over, because the primary key or the snapshots changed while it ran.
+var errResealAgain = errors.New("the keys or the snapshots changed in the meantime")
 
-// usage has an upper bound for the last log index that uses each key. It covers the entries that Verify has read, and all
-// writes.
-type usage struct {
+// keyUsage holds, for each key, an upper bound on the last log index that uses it. It covers the entries that Verify has
+// read, and all writes.
+type keyUsage struct {
 	mu   sync.Mutex
 	last map[string]uint64 // by key ID; guarded by mu
 }
 
-func (u *usage) note(id string, index uint64) {
+func (u *keyUsage) note(id string, index uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.last[id] = max(u.last[id], index)
 }
 
-// cut says that only the entries from first to last are left.
-func (u *usage) cut(first, last uint64) {
+// trim records that only the entries from first to last are left in the log.
+func (u *keyUsage) trim(first, last uint64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for id, index := range u.last {
@@ -229,7 +236,8 @@ func (u *usage) cut(first, last uint64) {
 	}
 }
 
-func (u *usage) only(id string) {
+// keepOnly forgets all keys except the given one.
+func (u *keyUsage) keepOnly(id string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for other := range u.last {
@@ -239,7 +247,7 @@ func (u *usage) only(id string) {
 	}
 }
 
-func (u *usage) ids() []string {
+func (u *keyUsage) ids() []string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	ids := make([]string, 0, len(u.last))

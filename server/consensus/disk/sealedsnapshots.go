@@ -16,19 +16,19 @@ import (
 	"github.com/holt-project/holt/internal/encryption"
 )
 
-// sealedSnapshots are snapshots whose content is sealed, each for its own place. What raft keeps beside it, the index,
-// the term and the servers' addresses, is readable, but cannot be changed.
+// sealedSnapshots is a snapshot store that encrypts the content of each snapshot. Raft's metadata, which is the index, the
+// term and the servers' addresses, stays readable. The content is bound to it, so it cannot be changed.
 type sealedSnapshots struct {
 	store   raft.SnapshotStore
 	keys    *encryption.Holder
 	cluster string
 
 	mu      sync.Mutex
-	keyOf   map[string]string    // key ID by the ID of a snapshot that is kept; guarded by mu
-	sinks   map[*sealedSink]bool // those not finished; guarded by mu
-	changes uint64               // how many sinks have been finished, and one; guarded by mu
-	listed  uint64               // changes when keyOf was of all that are kept; guarded by mu
-	missing error                // the first ErrMissingKey; guarded by mu
+	keyOf   map[string]string    // the key ID of each stored snapshot, by snapshot ID; guarded by mu
+	sinks   map[*sealedSink]bool // the snapshots that are being written; guarded by mu
+	changes uint64               // one more than the number of finished sinks; guarded by mu
+	listed  uint64               // the value of changes when keyOf last covered all stored snapshots; guarded by mu
+	missing error                // the latest ErrMissingKey from Open; guarded by mu
 }
 
 func newSealedSnapshots(store raft.SnapshotStore, keys *encryption.Holder, cluster string) *sealedSnapshots {
@@ -36,13 +36,15 @@ func newSealedSnapshots(store raft.SnapshotStore, keys *encryption.Holder, clust
 		keyOf: map[string]string{}, sinks: map[*sealedSink]bool{}, changes: 1}
 }
 
-// place is where a snapshot belongs. What is variable comes last, so two places never look the same.
-func (s *sealedSnapshots) place(m *raft.SnapshotMeta) []byte {
-	place := binary.BigEndian.AppendUint64([]byte("holt snapshot"), m.Index)
-	place = binary.BigEndian.AppendUint64(place, m.Term)
-	place = binary.BigEndian.AppendUint64(place, m.ConfigurationIndex)
+// associatedData encodes the snapshot's metadata and the cluster, which the encryption authenticates. The only field of
+// variable length comes last, so the encoding is unambiguous.
+func (s *sealedSnapshots) associatedData(m *raft.SnapshotMeta) []byte {
+	data := binary.BigEndian.AppendUint64([]byte("holt snapshot"), m.Index)
+	data = binary.BigEndian.AppendUint64(data, m.Term)
+	data = binary.BigEndian.AppendUint64(data, m.ConfigurationIndex)
 	servers := sha256.Sum256(raft.EncodeConfiguration(m.Configuration))
-	return append(append(place, servers[:]...), s.cluster...)
+	data = append(data, servers[:]...)
+	return append(data, s.cluster...)
 }
 
 // Create implements raft.SnapshotStore.
@@ -55,13 +57,15 @@ func (s *sealedSnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	meta := &raft.SnapshotMeta{Index: index, Term: term, Configuration: servers, ConfigurationIndex: serversIndex}
 	sink := &sealedSink{to: to, snapshots: s}
 	ring := s.register(sink)
-	if sink.stream, err = ring.NewWriter(to, s.place(meta)); err != nil {
+	sink.stream, err = ring.NewWriter(to, s.associatedData(meta))
+	if err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
 	return sink, nil
 }
 
-// register notes a sink with the ring that it is to use. A key that is not noted here is not used later.
+// register records a sink with its key, and returns the ring that the sink must use. It does both under the lock, so a
+// snapshot is never written with a key that needed does not know about.
 func (s *sealedSnapshots) register(sink *sealedSink) encryption.Ring {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,7 +84,8 @@ func (s *sealedSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return metas, err
 }
 
-// plainMeta tells the size of what is sealed: the leader announces it to a follower. One of a damaged file stays wrong.
+// plainMeta returns m with the size of the decrypted content, which is what the leader announces to a follower. If the
+// file's size is invalid, it is left as it is.
 func plainMeta(m *raft.SnapshotMeta) *raft.SnapshotMeta {
 	out := *m
 	if size, err := encryption.PlainSize(m.Size); err == nil {
@@ -97,11 +102,11 @@ func (s *sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 		if err != nil {
 			return nil, nil, err
 		}
-		plain, err := ring.NewReader(from, s.place(meta))
+		plain, err := ring.NewReader(from, s.associatedData(meta))
 		if err == nil {
-			return plainMeta(meta), opened{plain, from}, nil
+			return plainMeta(meta), snapshotReader{plain, from}, nil
 		}
-		err = errors.Join(fmt.Errorf("snapshot %s: %w", id, asDamage(err)), from.Close())
+		err = errors.Join(fmt.Errorf("snapshot %s: %w", id, storageError(err)), from.Close())
 		if !errors.Is(err, ErrMissingKey) {
 			return nil, nil, err
 		}
@@ -111,34 +116,35 @@ func (s *sealedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 			s.missing = err
 			return nil, nil, err
 		}
+		// The ring was replaced in the meantime, so try again with the new one.
 	}
 }
 
-// opened is a snapshot that is read.
-type opened struct {
+// snapshotReader decrypts an open snapshot.
+type snapshotReader struct {
 	plain  io.Reader
 	sealed io.Closer
 }
 
-func (o opened) Read(p []byte) (int, error) {
-	n, err := o.plain.Read(p)
+func (r snapshotReader) Read(p []byte) (int, error) {
+	n, err := r.plain.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = asDamage(err)
+		err = storageError(err)
 	}
 	return n, err
 }
 
-func (o opened) Close() error { return o.sealed.Close() }
+func (r snapshotReader) Close() error { return r.sealed.Close() }
 
-// reseal replaces the snapshots of other keys than the primary one: the newest is copied until they are too old to be
-// kept. ErrMissingKey does not come from here: no key goes while it is needed.
+// reseal gets rid of the snapshots that do not use the primary key. It copies the newest snapshot until the store has
+// dropped the old ones. It does not fail with ErrMissingKey, because no key is dropped while it is needed.
 func (s *sealedSnapshots) reseal(ctx context.Context, trans raft.Transport) error {
 	for range snapshotsKept + 1 {
 		metas, err := s.store.List()
 		if err != nil || len(metas) == 0 {
 			return err
 		}
-		stale, err := s.stale(metas)
+		stale, err := s.usesOldKey(metas)
 		if err != nil || !stale {
 			return err
 		}
@@ -146,15 +152,19 @@ func (s *sealedSnapshots) reseal(ctx context.Context, trans raft.Transport) erro
 			return err
 		}
 	}
-	return errAgain
+	return errResealAgain
 }
 
-// stale tells whether any of the snapshots is sealed with another key than the primary one.
-func (s *sealedSnapshots) stale(metas []*raft.SnapshotMeta) (bool, error) {
+// usesOldKey reports whether any of the snapshots is encrypted with a key other than the primary one.
+func (s *sealedSnapshots) usesOldKey(metas []*raft.SnapshotMeta) (bool, error) {
 	primary := s.keys.Ring().Primary()
 	for _, m := range metas {
-		if id, err := s.key(m.ID); err != nil || id != primary {
-			return err == nil, err
+		id, err := s.key(m.ID)
+		if err != nil {
+			return false, err
+		}
+		if id != primary {
+			return true, nil
 		}
 	}
 	return false, nil
@@ -170,29 +180,31 @@ func (s *sealedSnapshots) copy(ctx context.Context, id string, trans raft.Transp
 	if err != nil {
 		return err
 	}
-	if _, err := io.Copy(sink, until{ctx, from}); err != nil {
+	if _, err := io.Copy(sink, contextReader{ctx, from}); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
 }
 
-// until is a reader that ends with its context.
-type until struct {
+// contextReader is a reader that fails once its context has ended.
+type contextReader struct {
 	ctx  context.Context
 	from io.Reader
 }
 
-func (u until) Read(p []byte) (int, error) {
-	if u.ctx.Err() != nil {
-		return 0, context.Cause(u.ctx)
+func (r contextReader) Read(p []byte) (int, error) {
+	if r.ctx.Err() != nil {
+		return 0, context.Cause(r.ctx)
 	}
-	return u.from.Read(p)
+	return r.from.Read(p)
 }
 
-// needed returns the IDs of the keys of all snapshots, also of those that are being written.
+// needed returns the key IDs of all snapshots, including those that are being written.
 func (s *sealedSnapshots) needed() ([]string, error) {
-	ids, changes, all := s.known() // first: a snapshot that is finished in between is listed
-	if all {
+	// Look at the unfinished snapshots before listing the finished ones. In the other order, a snapshot that finishes between
+	// the two steps would be missed.
+	ids, changes, complete := s.known()
+	if complete {
 		return ids, nil
 	}
 	metas, err := s.store.List()
@@ -201,10 +213,12 @@ func (s *sealedSnapshots) needed() ([]string, error) {
 	}
 	kept := map[string]string{}
 	for _, m := range metas {
-		if kept[m.ID], err = s.key(m.ID); err != nil {
+		id, err := s.key(m.ID)
+		if err != nil {
 			return nil, err
 		}
-		ids = append(ids, kept[m.ID])
+		kept[m.ID] = id
+		ids = append(ids, id)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,9 +227,10 @@ func (s *sealedSnapshots) needed() ([]string, error) {
 	return ids, nil
 }
 
-// known returns the keys of all snapshots that are being written, and of those that are kept; all is false if they have
-// changed since they were listed.
-func (s *sealedSnapshots) known() (ids []string, changes uint64, all bool) {
+// known returns the key IDs that are known without reading the disk. They always include the snapshots that are being
+// written. They include the stored snapshots only if these are unchanged since they were last listed, and complete reports
+// that.
+func (s *sealedSnapshots) known() (ids []string, changes uint64, complete bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for sink := range s.sinks {
@@ -227,7 +242,7 @@ func (s *sealedSnapshots) known() (ids []string, changes uint64, all bool) {
 	return ids, s.changes, s.listed == s.changes
 }
 
-// key returns the ID of a snapshot's key. It is read once: the store reads the whole file to open it.
+// key returns the ID of a snapshot's key. The result is cached, because the store reads the whole file in order to open it.
 func (s *sealedSnapshots) key(snapshot string) (string, error) {
 	s.mu.Lock()
 	id, ok := s.keyOf[snapshot]
@@ -245,7 +260,7 @@ func (s *sealedSnapshots) key(snapshot string) (string, error) {
 		return "", fmt.Errorf("snapshot %s: %w", snapshot, err)
 	}
 	if id, err = encryption.KeyID(header); err != nil {
-		return "", fmt.Errorf("snapshot %s: %w", snapshot, asDamage(err))
+		return "", fmt.Errorf("snapshot %s: %w", snapshot, storageError(err))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,7 +268,7 @@ func (s *sealedSnapshots) key(snapshot string) (string, error) {
 	return id, nil
 }
 
-// sealedSink is one snapshot on its way to disk. Like the library's, it may be closed or cancelled again.
+// sealedSink is a snapshot that is being written. Like the library's sink, it may be closed or canceled more than once.
 type sealedSink struct {
 	to        raft.SnapshotSink
 	stream    io.WriteCloser // nil until it has begun

@@ -14,92 +14,112 @@ import (
 )
 
 const (
-	// shrinkSlack is how many more bytes than the used ones may be free in the log's file.
+	// shrinkSlack is how far the free bytes in the log's file may exceed the used bytes before the file is shrunk.
 	shrinkSlack = 32 << 20
 	// copyStep bounds one write of the copy, in bytes.
 	copyStep = 4 << 20
-	// copyPasses bounds how often the copy follows the appended entries before writes have to wait for it.
+	// copyPasses limits how often the copy tries to catch up with new entries before it blocks writes to finish.
 	copyPasses = 8
-	// copySuffix makes the name of the copy.
+	// copySuffix is appended to the file's name to form the name of the copy.
 	copySuffix = ".new"
 )
 
-// shrink replaces a mostly free file by a copy of its content, because bbolt never gives space back. Writes wait only
-// while the entries of the last moment are copied. The copy gets the file's name when it is complete and synced, so a
-// crash or a full disk leaves the old file. If entries are rewritten meanwhile, the next call tries again.
+// shrink replaces a mostly empty file with a copy of its content, because bbolt never gives space back. Writes are blocked
+// only while the newest entries are copied. The copy is renamed over the file once it is complete and synced, so a crash or
+// a full disk leaves the old file in place. If entries are changed or deleted during the copy, shrink gives up without an
+// error, and the next call tries again.
 func (f *logFile) shrink(ctx context.Context) error {
 	info, err := os.Stat(f.path)
 	if err != nil {
 		return err
 	}
 	free, _ := read(f, func(b *raftboltdb.BoltStore) (int64, error) { return int64(b.Stats().FreeAlloc), nil })
-	if used := info.Size() - free; free <= used+shrinkSlack {
+	used := info.Size() - free
+	if free <= used+shrinkSlack {
 		return nil
 	}
-	unused, err := f.replace(ctx)
+
+	unused, replaceErr := f.replace(ctx)
+	// Clean up whether or not the file was replaced.
+	var closeErr error
 	if unused != nil {
-		err = errors.Join(err, unused.Close())
+		closeErr = unused.Close()
 	}
-	if err = errors.Join(err, os.RemoveAll(f.path+copySuffix)); err != nil {
+	removeErr := os.RemoveAll(f.path + copySuffix)
+	if err := errors.Join(replaceErr, closeErr, removeErr); err != nil {
 		return fmt.Errorf("shrink %s: %w", f.path, err)
 	}
 	return nil
 }
 
-// replace returns the store that is left over: the old one, or else the copy.
+// replace copies the file and switches to the copy. It returns the store that the caller must close: the old store if the
+// switch happened, the copy if it did not, or nil if the copy could not be created.
 func (f *logFile) replace(ctx context.Context) (unused *raftboltdb.BoltStore, err error) {
-	if err := os.RemoveAll(f.path + copySuffix); err != nil { // an earlier copy would pass for the beginning of this one
+	// A copy left over from an earlier attempt would be mistaken for the beginning of this one.
+	if err := os.RemoveAll(f.path + copySuffix); err != nil {
 		return nil, err
 	}
-	if unused, err = newBolt(f.path + copySuffix); err != nil {
+	replacement, err := newBolt(f.path + copySuffix)
+	if err != nil {
 		return nil, err
 	}
-	var rewrites int
-	if err := f.write(func() (err error) {
-		rewrites = f.rewrites
+
+	var rewritesAtStart int
+	err = f.write(func() (err error) {
+		rewritesAtStart = f.rewrites
 		f.appended, err = f.bolt.LastIndex()
 		return err
-	}); err != nil {
-		return unused, err
+	})
+	if err != nil {
+		return replacement, err
 	}
+
+	// Copy most entries while writes continue.
+	var copyErr error
 	for range copyPasses {
 		var copied int
-		copied, err = f.copyEntries(ctx, unused)
-		if err != nil || copied < copyStep {
+		copied, copyErr = f.copyEntries(ctx, replacement)
+		if copyErr != nil || copied < copyStep {
 			break
 		}
 	}
-	failed := err
+
+	// Block writes, copy the rest, and switch.
+	unused = replacement
 	err = f.write(func() error {
-		if f.rewrites != rewrites {
+		// If entries were changed or deleted, the copy is outdated. That may also have caused copyErr, so it is not reported.
+		if f.rewrites != rewritesAtStart {
 			return nil
 		}
-		if failed != nil {
-			return failed
+		if copyErr != nil {
+			return copyErr
 		}
-		if err := f.finish(ctx, unused); err != nil {
+		if err := f.finish(ctx, replacement); err != nil {
 			return err
 		}
 		f.swap.Lock()
-		f.bolt, unused = unused, f.bolt
+		unused = f.bolt
+		f.bolt = replacement
 		f.swap.Unlock()
-		f.broken = datadir.Sync(filepath.Dir(f.path)) // else a power cut could bring the old file back, without later writes
+		// Until the rename is synced, a power cut could bring back the old file, without any later writes. So if the sync
+		// fails, all later writes must fail too.
+		f.broken = datadir.Sync(filepath.Dir(f.path))
 		return f.broken
 	})
 	return unused, err
 }
 
-// finish completes the copy and gives it the file's name. The caller holds writes.
+// finish copies the remaining entries and the stable store, and renames the copy over the file. The caller holds writes.
 func (f *logFile) finish(ctx context.Context, to *raftboltdb.BoltStore) error {
 	if _, err := f.copyEntries(ctx, to); err != nil {
 		return err
 	}
 	for key := range f.keys {
 		value, err := f.Get([]byte(key))
-		if err == nil {
-			err = to.Set([]byte(key), value)
-		}
 		if err != nil {
+			return fmt.Errorf("read %s: %w", key, err)
+		}
+		if err := to.Set([]byte(key), value); err != nil {
 			return fmt.Errorf("copy %s: %w", key, err)
 		}
 	}
@@ -108,28 +128,40 @@ func (f *logFile) finish(ctx context.Context, to *raftboltdb.BoltStore) error {
 
 // copyEntries copies the entries that the copy lacks, and returns their size.
 func (f *logFile) copyEntries(ctx context.Context, to *raftboltdb.BoltStore) (copied int, err error) {
-	first, errFirst := f.FirstIndex()
-	last, errLast := f.LastIndex()
-	have, errHave := to.LastIndex()
-	if err := errors.Join(errFirst, errLast, errHave); err != nil {
+	first, err := f.FirstIndex()
+	if err != nil {
 		return 0, err
 	}
+	last, err := f.LastIndex()
+	if err != nil {
+		return 0, err
+	}
+	lastCopied, err := to.LastIndex()
+	if err != nil {
+		return 0, err
+	}
+
 	var batch []*raft.Log
-	for index, stored := max(first, have+1), 0; index <= last; index++ {
+	batchSize := 0
+	for index := max(first, lastCopied+1); index <= last; index++ {
+		if err := ctx.Err(); err != nil {
+			return copied, fmt.Errorf("copy entry %d: %w", index, err)
+		}
 		l := &raft.Log{}
-		if err := errors.Join(ctx.Err(), f.GetLog(index, l)); err != nil {
+		if err := f.GetLog(index, l); err != nil {
 			return copied, fmt.Errorf("copy entry %d: %w", index, err)
 		}
 		batch = append(batch, l)
-		copied = copied + len(l.Data)
-		if copied-stored < copyStep && index < last {
+		batchSize += len(l.Data)
+		copied += len(l.Data)
+		if batchSize < copyStep && index < last {
 			continue
 		}
 		if err := to.StoreLogs(batch); err != nil {
 			return copied, err
 		}
 		batch = nil
-		stored = copied
+		batchSize = 0
 	}
 	return copied, nil
 }

@@ -38,7 +38,8 @@ func reopen(t *testing.T, s *disk.Storage, dir string) {
 
 // mostlyFree returns a storage whose file has 64 MiB of pages, of which 8 are in use. An earlier process has voted.
 func mostlyFree(t *testing.T) (s *disk.Storage, dir string) {
-	s, dir = &disk.Storage{}, t.TempDir()
+	s = &disk.Storage{}
+	dir = t.TempDir()
 	reopen(t, s, dir)
 	t.Cleanup(func() { testkit.Must(t, s.Close()) })
 	var logs []*raft.Log

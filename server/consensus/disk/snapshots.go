@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// snapshots adds what the library's store lacks: a checksum over what it says about a snapshot. It has one over the
-// state alone, and a wrong index there would skip entries, a wrong member would make a majority of the wrong servers.
+// snapshots adds a checksum over each snapshot's metadata. The library's store has one only over the state. A wrong index
+// in the metadata would skip entries, and a wrong member would let the wrong servers form a majority.
 type snapshots struct {
 	raft.SnapshotStore
 	dir string
@@ -33,7 +33,7 @@ func openSnapshots(dir string, log hclog.Logger) (*snapshots, error) {
 	return s, s.removeUnfinished()
 }
 
-// removeUnfinished removes the snapshots that an earlier process was writing when it ended. The library keeps them.
+// removeUnfinished removes the snapshots that an earlier process was writing when it exited. The library keeps them.
 func (s *snapshots) removeUnfinished() error {
 	entries, err := os.ReadDir(s.dir)
 	for _, e := range entries {
@@ -44,8 +44,8 @@ func (s *snapshots) removeUnfinished() error {
 	return err
 }
 
-func (s *snapshots) meta(id string) string { return filepath.Join(s.dir, id, "meta.json") }
-func (s *snapshots) sum(id string) string  { return filepath.Join(s.dir, id, "meta.sum") }
+func (s *snapshots) metaPath(id string) string { return filepath.Join(s.dir, id, "meta.json") }
+func (s *snapshots) sumPath(id string) string  { return filepath.Join(s.dir, id, "meta.sum") }
 
 // Create implements raft.SnapshotStore.
 func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
@@ -70,14 +70,14 @@ func (s *summedSink) Close() error {
 	if err := s.SnapshotSink.Close(); err != nil {
 		return err
 	}
-	meta, err := os.ReadFile(s.store.meta(s.ID()))
+	meta, err := os.ReadFile(s.store.metaPath(s.ID()))
 	if errors.Is(err, fs.ErrNotExist) { // newer snapshots were finished meanwhile, so the library has removed this one
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return datadir.WriteFile(s.store.sum(s.ID()), []byte(hex.EncodeToString(checksum(meta))+"\n"))
+	return datadir.WriteFile(s.store.sumPath(s.ID()), []byte(hex.EncodeToString(checksum(meta))+"\n"))
 }
 
 // List implements raft.SnapshotStore. It fails with ErrDamaged.
@@ -88,29 +88,30 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, one := range list {
-		if err := s.check(one.ID); err != nil {
+	for _, meta := range list {
+		if err := s.check(meta.ID); err != nil {
 			return nil, err
 		}
 	}
 	return list, nil
 }
 
-// check lets a snapshot pass that has no checksum: its writer was interrupted just before that, with all else synced.
+// check verifies the checksum of a snapshot's metadata. A snapshot without a checksum passes, because its writer was
+// interrupted just before writing the checksum, when everything else had been synced.
 func (s *snapshots) check(id string) error {
-	sum, err := os.ReadFile(s.sum(id))
+	sum, err := os.ReadFile(s.sumPath(id))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	meta, err := os.ReadFile(s.meta(id))
+	meta, err := os.ReadFile(s.metaPath(id))
 	if err != nil {
 		return fmt.Errorf("%w: %v", ErrDamaged, err)
 	}
 	if string(sum) != hex.EncodeToString(checksum(meta))+"\n" {
-		return fmt.Errorf("%w: %s does not have its checksum", ErrDamaged, s.meta(id))
+		return fmt.Errorf("%w: %s does not match its checksum", ErrDamaged, s.metaPath(id))
 	}
 	return nil
 }

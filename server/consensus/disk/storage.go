@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	// lockWait is how long OpenFiles waits for a process that is about to end.
-	lockWait = time.Second
-	// snapshotsKept is how many snapshots stay on disk: the newest, and one in case that it cannot be read.
+	// lockTimeout is how long OpenFiles waits for the file lock, in case its holder is about to exit.
+	lockTimeout = time.Second
+	// snapshotsKept is how many snapshots stay on disk: the newest, and an older one in case the newest cannot be read.
 	snapshotsKept = 2
 )
 
 var (
-	// ErrInUse says that another process holds the folder.
-	ErrInUse = errors.New("the data folder is in use by another process")
-	// ErrDamaged says that the folder cannot be read.
-	ErrDamaged = errors.New("the data folder is damaged")
+	// ErrInUse means that another process has locked the data directory.
+	ErrInUse = errors.New("the data directory is in use by another process")
+	// ErrDamaged means that the data directory cannot be read.
+	ErrDamaged = errors.New("the data directory is damaged")
 )
 
 // Storage is the three stores that raft needs.
@@ -36,8 +36,8 @@ type Storage struct {
 	Log       raft.LogStore
 	Stable    raft.StableStore
 	Snapshots raft.SnapshotStore
-	// Shrink gives the free space of the log back to the disk, if that is worthwhile. A failure loses nothing. One call may
-	// run at a time, beside raft. It may be nil.
+	// Shrink returns the log's free space to the file system, if there is enough of it. A failure loses no data. It may run
+	// concurrently with raft, but only one call at a time. It may be nil.
 	Shrink func(context.Context) error
 	// Close releases what the stores hold.
 	Close func() error
@@ -59,21 +59,15 @@ func OpenFiles(dir string, log hclog.Logger) (_ Storage, err error) {
 
 func newBolt(path string) (*raftboltdb.BoltStore, error) {
 	return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{
-		Timeout:        lockWait,
-		NoFreelistSync: true, // else the file's whole free list is written on every commit
+		Timeout:        lockTimeout,
+		NoFreelistSync: true, // otherwise every commit writes the file's whole free list
 		FreelistType:   bbolt.FreelistMapType,
 	}})
 }
 
 func openLogFile(dir, path string) (*logFile, error) {
 	file := &logFile{path: path, keys: map[string]bool{}}
-	fresh, err := isNew(dir, path)
-	if err == nil && !fresh {
-		err = checkPages(path, file.keys)
-	}
-	if err == nil {
-		file.bolt, err = newBolt(path)
-	}
+	err := file.checkAndOpen(dir)
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
 		return nil, fmt.Errorf("%w: %s", ErrInUse, path)
@@ -83,14 +77,32 @@ func openLogFile(dir, path string) (*logFile, error) {
 	case err != nil:
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	// An earlier process may have ended in a shrink: before the rename, or before the rename was synced.
-	if err := errors.Join(os.RemoveAll(path+copySuffix), datadir.Sync(dir)); err != nil {
+
+	// An earlier process may have exited during a shrink, either before the rename or before the rename was synced.
+	removeErr := os.RemoveAll(path + copySuffix)
+	syncErr := datadir.Sync(dir)
+	if err := errors.Join(removeErr, syncErr); err != nil {
 		return nil, errors.Join(err, file.close())
 	}
 	return file, nil
 }
 
-// RecoverDamage turns a panic over unreadable data into ErrDamaged. It is deferred.
+// checkAndOpen opens the file, or creates it in an empty directory. It checks an existing file before bbolt uses it.
+func (f *logFile) checkAndOpen(dir string) error {
+	fresh, err := isNew(dir, f.path)
+	if err != nil {
+		return err
+	}
+	if !fresh {
+		if err := checkPages(f.path, f.keys); err != nil {
+			return err
+		}
+	}
+	f.bolt, err = newBolt(f.path)
+	return err
+}
+
+// RecoverDamage turns a panic over unreadable data into ErrDamaged. Call it with defer.
 func RecoverDamage(err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("%w: %v", ErrDamaged, p)

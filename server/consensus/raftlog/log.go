@@ -18,8 +18,8 @@ type Log struct{ Raft *consensus.Server }
 func (l Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	results, err := l.Raft.Propose(ctx, ops)
 	for i := range results {
-		if refused := results[i].Err; errors.Is(refused, consensus.ErrUnsupportedResource) {
-			results[i].Err = apierrors.NewServiceUnavailable(refused.Error())
+		if opErr := results[i].Err; errors.Is(opErr, consensus.ErrUnsupportedResource) {
+			results[i].Err = apierrors.NewServiceUnavailable(opErr.Error())
 		}
 	}
 	return results, wrapConsensusError(err)
@@ -50,7 +50,7 @@ func (t Timed) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) 
 	return results, err
 }
 
-// consensusError gives an error of consensus the methods that the API looks for.
+// consensusError wraps an error of package consensus, and adds the methods by which the API recognizes it.
 type consensusError struct{ error }
 
 func (e consensusError) Unwrap() error { return e.error }

@@ -7,7 +7,7 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
-// Restore is the Raft log as the restore of a backup needs it.
+// Restore is the view of the Raft log that restoring a backup needs.
 type Restore struct{ Raft *consensus.Server }
 
 // ProposeCommand proposes one step of a restore.

@@ -7,7 +7,7 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
-// State is the local store, with the way to bring it up to date.
+// State is the local store, together with a way to bring it up to date.
 type State struct {
 	Store *fsm.Store
 	Raft  *consensus.Server
