@@ -7,8 +7,8 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
-// bounds are so small that the clients' entries reach them: a snapshot follows about 30 entries, and a message holds
-// about 3.
+// bounds are small enough for the clients' entries to reach them. A snapshot is taken after about 30 entries, and a message
+// holds about 3.
 var bounds = consensus.Bytes{Snapshot: 8 << 10, Trailing: 3 << 10, Message: 700}
 
 const (
@@ -17,7 +17,7 @@ const (
 	entryOverhead = 128
 )
 
-// bytesAfter is the size of the entries behind index.
+// bytesAfter is the size of the entries after index.
 func (i *image) bytesAfter(index uint64) (n int64) {
 	at, _ := i.find(index + 1)
 	for _, l := range i.entries[at:] {
@@ -26,13 +26,13 @@ func (i *image) bytesAfter(index uint64) (n int64) {
 	return n
 }
 
-// checkLogSizes holds the logs of a calm cluster to their bounds.
+// checkLogSizes checks that the logs of a calm cluster are within their limits.
 func (c *cluster) checkLogSizes() {
 	time.Sleep(2 * snapshotInterval)
 	for _, s := range c.servers {
 		var size int64
 		s.platter.fault(func(p *platter) { size = p.now.bytesAfter(p.now.first()) })
-		if most := bounds.Snapshot + bounds.Trailing + 4*entryOverhead; size > most { // the last entries may be no commands
+		if most := bounds.Snapshot + bounds.Trailing + 4*entryOverhead; size > most { // the last entries may not be commands
 			c.history.violation("%s keeps %d bytes of log, and may keep %d", s.name, size, most)
 		}
 	}
@@ -63,8 +63,8 @@ func (r *reading) Close() error {
 	return nil
 }
 
-// cutsTransfer returns the index of a snapshot on its way to another server, if a cut of the log's beginning up to the
-// index to takes entries that the receiver needs next. A receiver that is too far behind does not count.
+// cutsTransfer reports whether deleting this prefix of the log removes entries that the receiver of a snapshot needs next,
+// and returns that snapshot's index. A receiver that is too far behind does not count.
 func (m *mount) cutsTransfer(from, to uint64) (index uint64, cuts bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -13,10 +13,10 @@ import (
 
 const (
 	keysPerResource = 6
-	thinkTime       = 500 * time.Millisecond // at most, between two operations of a client
+	thinkTime       = 500 * time.Millisecond // the longest pause between two operations of a client
 )
 
-// client talks to one server, which passes writes on to the leader as a release does.
+// client talks to one server, which forwards writes to the leader as a real server does.
 type client struct {
 	server *server
 	rng    *rand.Rand
@@ -24,7 +24,7 @@ type client struct {
 	name   string
 }
 
-// run works until ctx ends.
+// run reads and writes until ctx ends.
 func (c *client) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(c.rng.Int64N(int64(thinkTime))))
@@ -46,7 +46,7 @@ func (c *client) key() fsm.Key {
 	}
 }
 
-// batch makes the ops of one proposal.
+// batch generates the ops of one proposal.
 func (c *client) batch(p *process) []fsm.Op {
 	n := 1
 	if c.rng.IntN(3) == 0 {
@@ -60,7 +60,7 @@ func (c *client) batch(p *process) []fsm.Op {
 	return ops
 }
 
-// op makes one op; view, which may be old, is where its preconditions come from.
+// op generates one op. Its preconditions come from view, which may be stale.
 func (c *client) op(view fsm.View) fsm.Op {
 	key := c.key()
 	old, exists := view.Get(key)
@@ -85,7 +85,7 @@ func (c *client) op(view fsm.View) fsm.Op {
 	return op
 }
 
-// require gives an op preconditions, now and then wrong ones.
+// require adds random preconditions to an op, and occasionally wrong ones.
 func (c *client) require(op *fsm.Op, old *fsm.Object, uid string) {
 	if c.rng.IntN(2) == 0 {
 		op.IfRevision = old.Revision
@@ -154,16 +154,16 @@ func (c *client) write(p *process, ops []fsm.Op) {
 }
 
 func (c *client) propose(to *process, ops []fsm.Op) ([]fsm.Result, error) {
-	patience := 5 * time.Second
+	timeout := 5 * time.Second
 	if c.rng.IntN(5) == 0 {
-		patience = time.Duration(c.rng.Int64N(int64(300 * time.Millisecond)))
+		timeout = time.Duration(c.rng.Int64N(int64(300 * time.Millisecond)))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	return to.member.Propose(ctx, ops)
 }
 
-// isRefusal tells whether an error promises that nothing was applied.
+// isRefusal reports whether an error guarantees that nothing was applied.
 func isRefusal(err error) bool {
 	for _, promise := range []error{consensus.ErrNotLeader, consensus.ErrOverloaded, consensus.ErrNoQuorum,
 		consensus.ErrTooLarge, consensus.ErrClosed} {
@@ -174,7 +174,7 @@ func isRefusal(err error) bool {
 	return false
 }
 
-// travel takes as long as a message from one process to another; it is false if the message is lost.
+// travel sleeps for as long as a message takes from one process to another. It returns false if the message is lost.
 func (c *client) travel(from, to *process) bool {
 	delay, ok := c.server.cluster.net.reach(from.server.address, to.server.address)
 	if !ok {

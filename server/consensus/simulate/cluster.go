@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
-// cluster is servers, the network between them, and what happens to both.
+// cluster holds the servers, the network between them, and the faults that are injected into both.
 type cluster struct {
 	net     *network
 	history *history
@@ -31,7 +31,7 @@ type cluster struct {
 	replacing bool           // guarded by mu: one server at a time leaves and joins again
 }
 
-// source makes a generator of its own for each part, so that one part's numbers do not hang on another's.
+// source returns a separate generator for each part, so that one part's random numbers do not depend on another's.
 func source(seed uint64, part int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(part))) }
 
 func newCluster(o Options) *cluster {
@@ -46,7 +46,7 @@ func newCluster(o Options) *cluster {
 
 func (c *cluster) spawn(do func()) { c.wg.Go(do) }
 
-// happened writes a fault down.
+// happened records a fault.
 func (c *cluster) happened(kind, what string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,7 +79,7 @@ func (c *cluster) downtime() time.Duration {
 	return c.between(time.Millisecond, 800*time.Millisecond)
 }
 
-// pause waits, but not longer than faults last. It is false if they have ended.
+// pause sleeps for d. It returns false early if the period of faults ends.
 func (c *cluster) pause(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -110,9 +110,9 @@ func (c *cluster) server(name string) *server {
 	return c.servers[i]
 }
 
-// asLeader tries do on the current leader until it succeeds or patience ends.
-func (c *cluster) asLeader(patience time.Duration, do func(context.Context, *consensus.Server) error) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// asLeader tries do on the current leader until it succeeds or the timeout expires.
+func (c *cluster) asLeader(timeout time.Duration, do func(context.Context, *consensus.Server) error) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for ctx.Err() == nil {
 		if p := c.leader(); p != nil && do(ctx, p.member) == nil && !p.isDead() {
@@ -124,8 +124,8 @@ func (c *cluster) asLeader(patience time.Duration, do func(context.Context, *con
 }
 
 // join makes a server a voter: it joins, and the leader promotes it when it has caught up.
-func (c *cluster) join(s *server, patience time.Duration) bool {
-	return c.asLeader(patience, func(ctx context.Context, n *consensus.Server) error {
+func (c *cluster) join(s *server, timeout time.Duration) bool {
+	return c.asLeader(timeout, func(ctx context.Context, n *consensus.Server) error {
 		if err := n.Join(ctx, s.name, s.address); err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (c *cluster) join(s *server, patience time.Duration) bool {
 	})
 }
 
-// voters counts those that vote, as a server sees it.
+// voters counts the voters in a server's configuration.
 func voters(p *process) (n int) {
 	for _, m := range p.member.Members() {
 		if m.Voter {
@@ -143,8 +143,8 @@ func voters(p *process) (n int) {
 	return n
 }
 
-// replace takes a server out, gives it an empty disk, and lets it join again. As an operator would, it does so while no
-// other server is out.
+// replace removes a server, gives it an empty disk, and lets it join again. Like a careful operator, it does so only while
+// all other servers are members.
 func (c *cluster) replace(s *server) {
 	if !c.mayReplace(true) {
 		return

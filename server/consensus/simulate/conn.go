@@ -16,22 +16,22 @@ type conn struct {
 	local, remote string
 	peer          *conn
 	dialled       bool
-	opening       []byte // what was written first
-	requests      bool   // what is written now are requests of raft, one each time
+	opening       []byte // the bytes that opened the connection
+	requests      bool   // each further Write is one raft request
 
 	inbox    []packet
 	broken   bool // by a reset
 	closed   bool // by this end
 	deadline time.Time
-	timer    *time.Timer // when to look at inbox again
+	timer    *time.Timer // wakes Read to check inbox again
 }
 
 // packet is what one Write has sent.
 type packet struct {
-	data   []byte        // empty: the end of the stream
+	data   []byte        // empty for the end of the stream
 	sent   bool          // it is on its way, and arrives at due
-	due    time.Time     // unless sent: when it is sent again
-	resend time.Duration // the pause before the next time
+	due    time.Time     // the time of arrival if sent is true, and otherwise of the next retransmission
+	resend time.Duration // the delay before the next retransmission
 }
 
 // pair connects two hosts. The caller holds n.mu.
@@ -88,7 +88,7 @@ func (c *conn) take(p []byte) (int, error) {
 	return n, nil
 }
 
-// arrived tells whether a packet is there, and sends it again if it is time to.
+// arrived reports whether a packet has arrived. It retransmits a lost packet when that is due.
 func (c *conn) arrived(p *packet, now time.Time) bool {
 	if !p.sent && !now.Before(p.due) {
 		if delay, ok := c.net.passes(link{c.remote, c.local}); ok {
@@ -113,10 +113,10 @@ func (c *conn) arm(now time.Time) {
 	}
 }
 
-// wake makes Read look again.
+// wake makes Read check again.
 func (c *conn) wake() { c.timer.Reset(0) }
 
-// Write implements net.Conn. It never blocks: the buffers of the machines between are large enough for all we send.
+// Write implements net.Conn. It never blocks, because the simulated buffers are unlimited.
 func (c *conn) Write(p []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -147,10 +147,10 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// isInstall tells whether a request is that of a snapshot, which is followed by the snapshot.
+// isInstall reports whether a request is an InstallSnapshot, which the snapshot's bytes follow.
 func isInstall(p []byte) bool { return p[0] == 2 }
 
-// push sends data to this end. Nothing overtakes on one stream.
+// push queues data for this end. The packets of a stream stay in order.
 func (c *conn) push(data []byte) {
 	if c.closed {
 		return
@@ -167,7 +167,7 @@ func (c *conn) push(data []byte) {
 	}
 }
 
-// repeat has a request arrive a second time, on a connection of its own on which nobody waits for the answer.
+// repeat delivers a request a second time, on a separate connection on which nobody waits for the response.
 func (c *conn) repeat(request []byte) {
 	w := c.net.links[link{c.local, c.remote}]
 	if w.echo == 0 || isInstall(request) || c.net.rng.Float64() >= w.echo {
@@ -196,7 +196,7 @@ func (c *conn) reset() {
 	c.wake()
 }
 
-// Close implements net.Conn. What was written arrives still.
+// Close implements net.Conn. Data that was already written is still delivered.
 func (c *conn) Close() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()

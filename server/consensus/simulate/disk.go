@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit/seededbugs"
 )
 
-// The kinds of writes, at each of which a schedule can have a server crash.
+// The kinds of writes. A schedule can crash a server during any of them.
 const (
 	writeEntries  = "append"
 	writeCut      = "cut"
@@ -23,19 +23,19 @@ const (
 
 // platter is a server's disk. It outlives the processes that mount it, one at a time.
 type platter struct {
-	stored    func(logs []*raft.Log, before *raft.Log) // told of every entry that is written
+	stored    func(logs []*raft.Log, before *raft.Log) // called for every entry that is written
 	violation func(string)
 
 	mu        sync.Mutex
 	rng       *rand.Rand // guarded by mu, like the rest
 	now       *image     // what a process reads
-	synced    *image     // what a power cut leaves in any case
-	unsynced  []change   // from synced to now
+	synced    *image     // what is certain to survive a power cut
+	unsynced  []change   // the changes that lead from synced to now
 	snapshots []*snapshot
-	slow      time.Duration // at most, beyond what a healthy disk takes to sync
-	stalled   time.Time     // nothing is synced before
+	slow      time.Duration // the maximum extra time that a sync takes
+	stalled   time.Time     // no sync completes before this time
 	failing   bool          // the next write of entries or of a vote fails
-	trap      string        // a kind of write
+	trap      string        // the kind of write that triggers sprung
 	sprung    func()        // called once when a write of that kind begins
 }
 
@@ -62,8 +62,8 @@ func (p *platter) wipe() {
 	})
 }
 
-// settle ends what a dead process has begun. The kernel writes what the process has written; a power cut leaves a
-// beginning of it, and a transaction that is torn has a wrong checksum and is not there.
+// settle decides what becomes of a dead process's unsynced writes. After a plain crash the kernel writes all of them. After
+// a power cut only a prefix survives, and a torn transaction is lost as a whole because its checksum is wrong.
 func (p *platter) settle(powerCut bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,8 +84,8 @@ func (p *platter) settle(powerCut bool) {
 	p.failing = false
 }
 
-// mount is the disk as one process sees it. Once the process is dead, it goes on with an image of its own until its last
-// goroutine has ended, and nobody else sees what it writes.
+// mount is the disk as one process sees it. Once the process is dead, its remaining goroutines keep running until they
+// exit, but what they write does not reach the platter.
 type mount struct {
 	*platter
 	view     *image // guarded by mu; platter.now while the process lives
@@ -113,7 +113,7 @@ func (m *mount) isDead() bool {
 
 var errDisk = errors.New("input/output error")
 
-// write carries out a transaction and returns when it is synced.
+// write executes a transaction and returns when it is synced.
 func (m *mount) write(kind string, do change) error {
 	<-m.writer
 	defer func() { m.writer <- struct{}{} }()
@@ -148,7 +148,7 @@ func (m *mount) begin(kind string, do change) (time.Duration, error) {
 	return m.syncTime(), nil
 }
 
-// spring lets the trap for a kind of write close.
+// spring triggers the trap if it is set for this kind of write.
 func (m *mount) spring(kind string) {
 	if m.trap == kind {
 		m.trap = ""
@@ -173,7 +173,7 @@ func (m *mount) sync(wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.isDead() {
-		return // settle has decided
+		return // settle has already dealt with the unsynced writes
 	}
 	for _, do := range m.unsynced {
 		do(m.synced)

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// fault is one kind of what can happen to a cluster.
+// fault is one kind of failure that can happen to a cluster.
 type fault struct {
 	name   string
 	weight int
 	do     func(c *cluster, s step, victim *server) (what string)
 }
 
-// faults are all kinds. Those that last undo themselves after step.lasts.
+// faults lists all kinds. A lasting fault undoes itself after step.lasts.
 var faults = []fault{
 	{"partition", 3, partition},
 	{"one-way partition", 3, oneWay},
@@ -74,7 +74,7 @@ var faults = []fault{
 	}},
 }
 
-// run carries out a schedule.
+// run executes a schedule.
 func (c *cluster) run(steps []step) {
 	for _, s := range steps {
 		if !c.pause(s.after) {
@@ -86,7 +86,7 @@ func (c *cluster) run(steps []step) {
 	}
 }
 
-// look sees who leads.
+// look records in the history which servers claim to lead.
 func (c *cluster) look() {
 	for _, s := range c.servers {
 		if p := s.up(); p != nil {
@@ -95,7 +95,7 @@ func (c *cluster) look() {
 	}
 }
 
-// on is the first server of a fault.
+// on returns the server that the step's fault hits.
 func (s step) on(c *cluster) *server {
 	if s.victim != leaderVictim {
 		return c.servers[s.victim]
@@ -106,7 +106,7 @@ func (s step) on(c *cluster) *server {
 	return c.servers[s.other]
 }
 
-// with is the second server of a fault.
+// with returns a second server for a fault that needs two.
 func (s step) with(c *cluster, victim *server) *server {
 	if other := c.servers[s.other]; other != victim {
 		return other
@@ -176,7 +176,7 @@ func oneWay(c *cluster, s step, victim *server) string {
 	return fmt.Sprintf("%s%s, for %v", what, victim.name, s.lasts)
 }
 
-// bridge leaves the victim as the only one that reaches everybody.
+// bridge splits the other servers into two groups, so that only the victim can reach all servers.
 func bridge(c *cluster, s step, victim *server) string {
 	var others []*server
 	for _, o := range c.servers {

@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// history is all that was seen of a cluster from outside, and says what of it cannot be.
+// history records everything that was observed about a cluster from outside, and checks it against the invariants.
 type history struct {
 	began time.Time
 
@@ -24,9 +24,9 @@ type history struct {
 	committed  []uint64              // the terms of the committed entries, by index; the first is not used
 	voters     int                   // in the last committed configuration
 	model      *model
-	refused    map[string]error // ops of which a client was told that they will not be applied
+	refused    map[string]error // ops whose clients got an error that guarantees that they are never applied
 	waiting    map[string]told  // results of entries that no server has applied yet
-	floor      uint64           // a revision that some client knows to be there
+	floor      uint64           // the highest revision that any client has seen
 	operations map[string]int
 	violations []string
 }
@@ -37,20 +37,20 @@ type termLeader struct {
 	floor  uint64
 }
 
-// entryName is what two servers may have in common only if it is the same entry.
+// entryName identifies a log entry. Two servers may have the same index and term only for the same entry.
 type entryName struct{ index, term uint64 }
 
-// entry is what was written on a disk under a name.
+// entry is what was written to a disk under an entryName.
 type entry struct {
 	kind     raft.LogType
 	data     []byte
 	sum      uint32
 	holders  []string // the servers that have written it
-	made     int64    // when the leader has made it
+	made     int64    // when the leader created it
 	previous uint64   // the term of the entry before; zero if that was never seen
 }
 
-// told is the result that a client has got.
+// told is the result that a client received.
 type told struct {
 	server   string
 	revision uint64
@@ -66,7 +66,7 @@ func newHistory() *history {
 	}
 }
 
-// violate writes down what cannot be. The caller holds mu.
+// violate records a violated invariant. The caller holds mu.
 func (h *history) violate(format string, args ...any) {
 	if len(h.violations) < violationsKept {
 		h.violations = append(h.violations, h.stamp()+" "+fmt.Sprintf(format, args...))
@@ -89,7 +89,7 @@ func (h *history) count(operation string) {
 	h.operations[operation]++
 }
 
-// wrote sees entries on their way to a server's disk; before is the one in front of them, or nil.
+// wrote records entries that are being written to a server's disk. before is the entry that precedes them, or nil.
 func (h *history) wrote(server string, logs []*raft.Log, before *raft.Log) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -109,7 +109,7 @@ func (h *history) see(server string, l, before *raft.Log) {
 	if !known {
 		e.holders = []string{server}
 		h.entries[name] = &e
-		if l.Type == raft.LogNoop { // only a leader makes one, at its start, and it is on its own disk first
+		if l.Type == raft.LogNoop { // only a new leader creates one, and writes it to its own disk first
 			h.led(server, l.Term)
 		}
 		return
@@ -127,7 +127,7 @@ func (h *history) see(server string, l, before *raft.Log) {
 	}
 }
 
-// leads sees a server that says it leads.
+// leads records that a server claims to lead in a term.
 func (h *history) leads(server string, term uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -144,7 +144,7 @@ func (h *history) led(server string, term uint64) {
 	}
 }
 
-// serves sees the view with which a leader's services start.
+// serves checks the view with which a leader's services start.
 func (h *history) serves(server string, term uint64, view fsm.View) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -154,7 +154,7 @@ func (h *history) serves(server string, term uint64, view fsm.View) {
 	}
 }
 
-// commit takes the entry, and all before it, for committed: a server has applied it.
+// commit marks the entry and all earlier ones as committed, because a server has applied it.
 func (h *history) commit(server string, at entryName) {
 	if known := uint64(len(h.committed)) - 1; at.index <= known {
 		if term := h.committed[at.index]; term != at.term {
@@ -195,7 +195,7 @@ func (h *history) checkHolders(name entryName, e *entry) {
 	}
 }
 
-// learn carries out a committed entry in the model.
+// learn applies a committed entry to the model.
 func (h *history) learn(name entryName, e *entry) {
 	if e.kind != raft.LogCommand {
 		return
@@ -219,7 +219,7 @@ func (h *history) learn(name entryName, e *entry) {
 	}
 }
 
-// compare holds what a client was told to what the model says.
+// compare checks the result that a client received against the model.
 func (h *history) compare(id string, t told) {
 	want := h.model.results[id]
 	if t.revision != want.revision || !errors.Is(t.err, want.err) {
@@ -228,7 +228,7 @@ func (h *history) compare(id string, t told) {
 	}
 }
 
-// acknowledge sees the results of a proposal as its client got them.
+// acknowledge records the results that a client received for a proposal.
 func (h *history) acknowledge(server string, ops []fsm.Op, results []fsm.Result) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -247,7 +247,7 @@ func (h *history) acknowledge(server string, ops []fsm.Op, results []fsm.Result)
 	}
 }
 
-// refuse sees a proposal of which its client was told that it will not be applied.
+// refuse records a proposal that failed with an error that guarantees that it is never applied.
 func (h *history) refuse(ops []fsm.Op, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -267,7 +267,7 @@ func (h *history) known() uint64 {
 	return h.floor
 }
 
-// read sees a linearizable read of key that began when floor was known.
+// read checks a linearizable read of key. floor is the result of known when the read began.
 func (h *history) read(server string, view fsm.View, key fsm.Key, floor uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -285,7 +285,7 @@ func (h *history) read(server string, view fsm.View, key fsm.Key, floor uint64) 
 	}
 }
 
-// applied sees a server's state, whose last entry is applied; at is a committed entry that is not before that.
+// applied checks a server's state against the model. at is a committed entry at or after the view's index.
 func (h *history) applied(server string, view fsm.View, at entryName) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

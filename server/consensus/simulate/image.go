@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// image is what is in the database of a server at one moment: log and votes. Its zero value is an empty one.
+// image is the content of a server's database, which is its log and votes, at one moment. The zero value is empty.
 type image struct {
-	entries []*raft.Log // by index; none is ever changed
+	entries []*raft.Log // ordered by index; an entry is never modified
 	values  map[string][]byte
 	numbers map[string]uint64
 }
@@ -86,5 +86,5 @@ func (i *image) clone() *image {
 	return c
 }
 
-// errNotFound is what the library compares with by its text.
+// errNotFound must have exactly this text, because the library recognizes it by its text.
 var errNotFound = errors.New("not found")

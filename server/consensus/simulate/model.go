@@ -10,8 +10,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// model is what the store has to be, written down as simply as possible: one entry after the other, nothing shared,
-// nothing removed. Everything that servers show is compared with it.
+// model is the simplest possible implementation of the store. It applies one entry after another, shares nothing and
+// forgets nothing. Everything that the servers show is compared with it.
 type model struct {
 	objects  map[fsm.Key]stored
 	revision uint64
@@ -31,7 +31,7 @@ type stored struct {
 // result is what an op did.
 type result struct {
 	index    uint64
-	revision uint64 // of the object that the result has; zero if none
+	revision uint64 // the revision of the result's object; zero if there is none
 	err      error
 }
 
@@ -53,7 +53,7 @@ func newModel() *model {
 	}
 }
 
-// apply carries out one command.
+// apply executes one command.
 func (m *model) apply(index uint64, c fsm.Command) error {
 	for _, op := range c.Ops {
 		_, id := decode(op.Raw)

@@ -20,12 +20,12 @@ type network struct {
 // link is one direction between two addresses.
 type link struct{ from, to string }
 
-// weather is what happens to what is sent on a link. The zero value is a healthy network.
+// weather describes the faults of a link. The zero value is a healthy link.
 type weather struct {
 	down  bool          // nothing arrives
-	loss  float64       // of each packet; it is sent again after a timeout, as TCP does
-	delay time.Duration // at most, beyond what a healthy network takes
-	echo  float64       // of each request of raft: it arrives a second time, up to echoDelay later
+	loss  float64       // the probability of losing a packet, which is then retransmitted as in TCP
+	delay time.Duration // the maximum extra delay
+	echo  float64       // the probability that a raft request arrives a second time, up to echoDelay later
 }
 
 const (
@@ -56,7 +56,7 @@ func (n *network) heal() {
 	clear(n.links)
 }
 
-// passes tells whether a packet that is sent now arrives, and after how long.
+// passes reports whether a packet that is sent now arrives, and after how long.
 func (n *network) passes(l link) (time.Duration, bool) {
 	w := n.links[l]
 	if w.down || w.loss > 0 && n.rng.Float64() < w.loss {
@@ -65,14 +65,14 @@ func (n *network) passes(l link) (time.Duration, bool) {
 	return healthyDelay/10 + time.Duration(n.rng.Int64N(int64(healthyDelay+w.delay))), true
 }
 
-// reach says how long a packet from one host to another takes now, if it arrives.
+// reach returns how long a packet from one host to another takes now, and whether it arrives.
 func (n *network) reach(from, to string) (time.Duration, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.passes(link{from, to})
 }
 
-// reset breaks every connection between two hosts, as a router on the way does that has lost its memory.
+// reset breaks every connection between two hosts, like a router that has lost its connection table.
 func (n *network) reset(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -96,7 +96,7 @@ type host struct {
 	conns   map[*conn]struct{}
 	closed  bool
 	dead    bool // nothing that it sends arrives any more
-	powered bool // dead hosts: the machine answers for it, and refuses
+	powered bool // for a dead host: its machine is still up, and refuses connections
 }
 
 // listen starts a process on address.
@@ -111,8 +111,8 @@ func (n *network) listen(address string) *host {
 	return h
 }
 
-// die ends the process for everybody else. The kernel of a machine that goes on closes its connections; a machine without
-// power says nothing.
+// die makes the process disappear from the network. If the machine stays up, its kernel closes the connections. After a
+// power cut the connections just go silent.
 func (h *host) die(powerCut bool) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -169,7 +169,7 @@ func (h *host) Dial(address string, timeout time.Duration) (net.Conn, error) {
 	}
 }
 
-// try opens a connection if the packets to do so arrive now; otherwise all it returns are zero values.
+// try opens a connection if the handshake's packets get through now. Otherwise it returns zero values.
 func (h *host) try(address string) (time.Duration, *conn, error) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// object is the kind of object that clients write. On the log it is its UID and the id of the op that wrote it, which
-// no two ops share.
+// object is the kind of object that clients write. Its encoding in the log is its UID and the unique ID of the op that
+// wrote it.
 type object struct {
 	metav1.TypeMeta
 	metav1.ObjectMeta
@@ -30,8 +30,8 @@ func decode(raw []byte) (uid, id string) {
 	return uid, id
 }
 
-// resources are the kinds that the clusters know: two, so that a watch of one sees the other's silence.
-// They have released names, so writes do not wait for members that are down.
+// resources are the kinds that the clusters know. There are two, so that a watch on one is tested while the other changes.
+// They use the names of released kinds, so writes do not wait for members that are down.
 var resources = []string{"pods", "secrets"}
 
 // eventsKept is small, so that slow watchers fall behind.

@@ -4,23 +4,23 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/server/consensus"
+	"github.com/holt-project/holt/server/consensus/disk"
 )
 
-// process is one life of a server.
+// process is one run of a server, from its start to its exit.
 type process struct {
 	server *server
 	host   *host
 	store  *fsm.Store
-	dead   chan struct{} // closed by kill: nothing that it does counts any more
+	dead   chan struct{} // closed by kill; whatever the process does afterwards is ignored
 	opened chan struct{} // closed when member is set, or will never be
 
-	stopping atomic.Bool // an orderly end has begun
+	stopping atomic.Bool // a graceful shutdown has begun
 
 	ctx    context.Context // ends when the process does
 	end    context.CancelFunc
@@ -69,19 +69,19 @@ func (p *process) isDead() bool {
 	}
 }
 
-// fatal is consensus.Config.Fatal: the process ends. Only its disk may be a reason.
+// fatal implements consensus.Config.Fatal by crashing the process. Any reason other than a disk fault is a violation.
 func (p *process) fatal(err error) {
 	if p.isDead() {
 		return
 	}
-	if !errors.Is(err, errDisk) && !strings.Contains(err.Error(), "the disk has not answered") {
+	if !errors.Is(err, errDisk) && !errors.Is(err, disk.ErrWriteTimeout) {
 		p.history().violation("%s ends its process: %v", p.server.name, err)
 	}
 	p.server.cluster.happened("end of a process", p.server.name+": "+err.Error())
 	p.server.crash(p, false)
 }
 
-// kill ends the process at this moment.
+// kill stops the process at once.
 func (p *process) kill(powerCut bool) {
 	close(p.dead)
 	p.host.die(powerCut)
@@ -89,7 +89,7 @@ func (p *process) kill(powerCut bool) {
 	p.end()
 }
 
-// close ends what is left of a process. If it was not killed, it hands leadership over.
+// close stops the process's remaining goroutines. If it was not killed, it hands leadership over first.
 func (p *process) close(ctx context.Context) {
 	<-p.opened
 	p.end()
@@ -99,16 +99,20 @@ func (p *process) close(ctx context.Context) {
 	p.wg.Wait()
 }
 
-// follow looks at the state after each change.
+// follow checks the state after each change.
 func (p *process) follow() {
-	for index := uint64(0); p.store.WaitApplied(p.ctx, index+1) == nil; {
+	var index uint64
+	for {
+		if err := p.store.WaitApplied(p.ctx, index+1); err != nil {
+			return
+		}
 		view := p.store.View()
 		index = max(index, view.Index())
 		p.observe(view)
 	}
 }
 
-// observe holds the state that the server shows to what it should be.
+// observe checks the state that the server shows against the model.
 func (p *process) observe(view fsm.View) {
 	if view.Index() == 0 {
 		return
@@ -119,7 +123,7 @@ func (p *process) observe(view fsm.View) {
 	}
 }
 
-// committed names the entry at index, which was applied, or a later one in a snapshot.
+// committed returns the name of the applied entry at index or, if a snapshot covers it, of the snapshot's last entry.
 func (p *platter) committed(index uint64) (entryName, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -143,7 +147,7 @@ func (p *process) lead(ctx context.Context) {
 	p.member.Group().RunAutopilot(ctx, consensus.Policy{})
 }
 
-// status looks who leads.
+// status returns the server's status, and records in the history if it leads.
 func (p *process) status() (s consensus.Status) {
 	before := p.member.Status()
 	s = p.member.Status()

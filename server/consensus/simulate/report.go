@@ -15,7 +15,7 @@ type Report struct {
 	Faults     map[string]int
 	Operations map[string]int
 	Violations []string
-	// Schedule says what happened when; of several runs, that of the first one with a violation.
+	// Schedule lists the faults with their times. For several runs, it is the schedule of the first run with a violation.
 	Schedule []string
 }
 
@@ -34,7 +34,7 @@ func (r *Report) violated(format string, args ...any) {
 	r.Violations = append(r.Violations, fmt.Sprintf(format, args...))
 }
 
-// Add counts another report in.
+// Add merges another report into r.
 func (r *Report) Add(o Report) {
 	if len(r.Violations) == 0 && len(o.Violations) > 0 {
 		r.Schedule = o.Schedule
@@ -42,7 +42,8 @@ func (r *Report) Add(o Report) {
 	r.Runs += o.Runs
 	r.Simulated += o.Simulated
 	r.Violations = append(r.Violations, o.Violations...)
-	r.Faults, r.Operations = sum(r.Faults, o.Faults), sum(r.Operations, o.Operations)
+	r.Faults = sum(r.Faults, o.Faults)
+	r.Operations = sum(r.Operations, o.Operations)
 }
 
 func sum(a, b map[string]int) map[string]int {

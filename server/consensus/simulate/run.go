@@ -20,9 +20,9 @@ type Options struct {
 	Servers int
 	// Length is how long faults happen, in simulated time.
 	Length time.Duration
-	// Dir is an empty folder.
+	// Dir is an empty directory.
 	Dir string
-	// Trace is told of each fault when it happens; nil tells nobody.
+	// Trace, unless nil, is called for each fault when it happens.
 	Trace func(string)
 }
 
@@ -33,8 +33,8 @@ const (
 	equalWithin = 90 * time.Second // entries for a server that was down may wait for a minute
 )
 
-// Run simulates a cluster and returns what was found. What t sees of it is only what makes a bubble fail: a goroutine
-// that is left behind.
+// Run simulates a cluster and returns what it found. It reports nothing to t, except that a leaked goroutine fails the
+// synctest bubble.
 func Run(t *testing.T, o Options) (r Report) {
 	defer func() {
 		if p := recover(); p != nil { // of the bubble, not of a goroutine in it
@@ -50,7 +50,7 @@ func Run(t *testing.T, o Options) (r Report) {
 	return r
 }
 
-// leftBehind returns the stacks of goroutines that will never go on.
+// leftBehind returns the stacks of goroutines that are blocked forever.
 func leftBehind() (stacks []string) {
 	all := make([]byte, 1<<20)
 	for _, stack := range strings.Split(string(all[:runtime.Stack(all, true)]), "\n\n") {
@@ -61,7 +61,7 @@ func leftBehind() (stacks []string) {
 	return stacks
 }
 
-// live is the life of a cluster.
+// live runs a cluster from its creation, through the faults, to its shutdown.
 func (c *cluster) live(o Options) {
 	busy, rest := context.WithCancel(context.Background())
 	if c.found() {
@@ -105,9 +105,9 @@ func (c *cluster) heal() {
 	}
 }
 
-// converge waits until the cluster works again as it should.
+// converge waits until the cluster has recovered, and records a violation if it does not.
 func (c *cluster) converge() {
-	time.Sleep(time.Second) // what ended in the last moment begins again
+	time.Sleep(time.Second) // let the servers that crashed at the last moment restart
 	if !c.probe() {
 		c.history.violation("no write is accepted within %v after the last fault: %s", writeWithin, c.describe())
 		return
@@ -142,7 +142,7 @@ func (c *cluster) probe() bool {
 	})
 }
 
-// equal tells whether all servers run and show the same.
+// equal reports whether all servers are running and have the same state.
 func (c *cluster) equal() bool {
 	var first *process
 	for _, s := range c.servers {
@@ -163,7 +163,7 @@ func (c *cluster) equal() bool {
 	return true
 }
 
-// describe says where each server is.
+// describe summarizes the status of each server.
 func (c *cluster) describe() string {
 	var b strings.Builder
 	for _, s := range c.servers {
@@ -176,7 +176,7 @@ func (c *cluster) describe() string {
 	return b.String()
 }
 
-// close ends all processes in an orderly way.
+// close shuts all processes down gracefully.
 func (c *cluster) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -184,5 +184,5 @@ func (c *cluster) close() {
 		c.spawn(func() { s.close(ctx) })
 	}
 	c.wg.Wait()
-	time.Sleep(time.Minute) // the library's goroutines that nobody joins end with their timeouts; what stays then is a leak
+	time.Sleep(time.Minute) // the library's unjoined goroutines exit when they time out; any that remain are a leak
 }

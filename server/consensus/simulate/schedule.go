@@ -20,8 +20,8 @@ const (
 	shortest     = 50 * time.Millisecond
 )
 
-// plan makes the schedule of a run: every seed has its own mixture of faults, because two faults that seldom meet in an
-// even mixture meet often in an uneven one.
+// plan generates the schedule of a run. Each seed gets its own mix of faults, because two faults that rarely coincide in an
+// even mix often do in an uneven one.
 func plan(rng *rand.Rand, servers int, length time.Duration) []step {
 	weights := make([]int, len(faults))
 	total := 0

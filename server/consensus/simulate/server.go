@@ -17,9 +17,9 @@ type server struct {
 	name    string
 	address string
 	platter *platter
-	dir     string // where the identity of the disk's owner is; the simulated disk has everything else
-	first   bool   // it makes the cluster
-	counts  bool   // its log reaches the bounds in entries before those in bytes
+	dir     string // holds the identity file; everything else is on the simulated disk
+	first   bool   // it bootstraps the cluster
+	counts  bool   // its log reaches the limits in entries before the limits in bytes
 
 	mu      sync.Mutex
 	process *process // guarded by mu; nil while the server is down
@@ -55,7 +55,7 @@ func (s *server) up() *process {
 	return p
 }
 
-// start begins a process, unless there is one, or the cluster is being closed.
+// start starts a process, unless one exists or the cluster is being closed.
 func (s *server) start() {
 	s.mu.Lock()
 	if s.process != nil || s.closed {
@@ -76,7 +76,7 @@ func (s *server) start() {
 	p.open()
 }
 
-// take makes p no longer the server's process. It is false if it was not.
+// take detaches p from the server. It returns false if p is not the server's current process.
 func (s *server) take(p *process) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,7 +87,7 @@ func (s *server) take(p *process) bool {
 	return true
 }
 
-// close ends the server for good, in an orderly way.
+// close shuts the server down gracefully and permanently.
 func (s *server) close(ctx context.Context) {
 	s.mu.Lock()
 	s.closed = true
@@ -105,14 +105,14 @@ func (s *server) current() *process {
 	return s.process
 }
 
-// crash ends a process without any warning, and starts another one after a while.
+// crash kills a process without warning, and starts another one after a while.
 func (s *server) crash(p *process, powerCut bool) {
 	if s.end(p, powerCut) {
 		s.cluster.spawn(s.comeBack)
 	}
 }
 
-// end is crash without coming back.
+// end is like crash, but does not restart the server. It returns false if p is not the current process.
 func (s *server) end(p *process, powerCut bool) bool {
 	if !s.take(p) {
 		return false
@@ -124,7 +124,7 @@ func (s *server) end(p *process, powerCut bool) bool {
 	return true
 }
 
-// stop ends the process in an orderly way, and starts another one after a while. It may crash on the way.
+// stop shuts the process down gracefully, and starts another one after a while. It may crash during the shutdown.
 func (s *server) stop() {
 	p := s.up()
 	if p == nil || p.stopping.Swap(true) {
@@ -143,12 +143,12 @@ func (s *server) comeBack() {
 	s.start()
 }
 
-// wipe gives the server another disk, an empty one. It is down.
+// wipe gives the server a new, empty disk. The server must be down.
 func (s *server) wipe() {
 	s.platter.wipe()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_ = os.RemoveAll(s.dir) // the whole folder goes at the end
+	_ = os.RemoveAll(s.dir) // the parent directory is removed at the end anyway
 	s.dir = ""
 	s.first = false
 }

@@ -64,7 +64,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return nil, nil, errors.New("there is no snapshot " + id)
 }
 
-// sink is a snapshot that is being written. A power cut leaves nothing of it before it is renamed to its name.
+// sink is a snapshot that is being written. A power cut before its final rename leaves nothing of it.
 type sink struct {
 	*mount
 	meta raft.SnapshotMeta
@@ -110,7 +110,7 @@ func (s *sink) Close() error {
 	return nil
 }
 
-// place gives the snapshot its name, and returns how long the disk takes to sync that.
+// place renames the snapshot into place, and returns how long the disk takes to sync that.
 func (s *sink) place(one *snapshot) (time.Duration, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// watcher follows one resource, and goes on at another server when its own is gone.
+// watcher follows one resource, and resumes on another server when its own is gone.
 type watcher struct {
 	cluster  *cluster
 	rng      *rand.Rand
@@ -48,7 +48,7 @@ func (w *watcher) watch(ctx context.Context, p *process) {
 	}
 }
 
-// relist takes a new list instead of the events that are gone, as clients do after 410.
+// relist lists the resource again because events were dropped, as a client does after a 410.
 func (w *watcher) relist(p *process) {
 	view := p.store.View()
 	p.observe(view)
@@ -56,14 +56,14 @@ func (w *watcher) relist(p *process) {
 	p.history().count("watches compacted")
 }
 
-// check holds events, and the bookmark behind them, to the model.
+// check compares events, and the bookmark after them, with the model.
 func (w *watcher) check(p *process, events []fsm.Event, bookmark uint64) {
 	p.observe(p.store.View())
 	p.history().watched(p.server.name, w.resource, w.at, events, bookmark)
 	w.at = max(w.at, bookmark)
 }
 
-// watched sees what a watch that has seen everything up to from shows next.
+// watched checks the next events of a watch that has seen everything up to the revision from.
 func (h *history) watched(server, resource string, from uint64, events []fsm.Event, bookmark uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
