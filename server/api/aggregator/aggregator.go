@@ -44,7 +44,7 @@ func groupVersion(s *apiregistrationv1.APIService) schema.GroupVersion {
 	return schema.GroupVersion{Group: s.Spec.Group, Version: s.Spec.Version}
 }
 
-// reportedAvailable reads the leader's verdict.
+// reportedAvailable reads the Available condition, which reflects the leader's check.
 func reportedAvailable(s *apiregistrationv1.APIService) bool {
 	return helper.IsAPIServiceConditionTrue(s, apiregistrationv1.Available)
 }
@@ -84,7 +84,7 @@ func (a *Aggregator) usable(gv schema.GroupVersion) (*apiregistrationv1.APIServi
 		return nil, fmt.Errorf("no APIService serves %s", gv)
 	}
 	if !reportedAvailable(s) && !a.results.get(s.UID).remote.Available {
-		return nil, fmt.Errorf("the API server of %s is not available; see: kubectl describe apiservice %s", gv, s.Name)
+		return nil, fmt.Errorf("the API server for %s is not available; run kubectl describe apiservice %s", gv, s.Name)
 	}
 	return s, nil
 }
@@ -92,7 +92,7 @@ func (a *Aggregator) usable(gv schema.GroupVersion) (*apiregistrationv1.APIServi
 // Serves reports whether another API server is registered for a group version.
 func (a *Aggregator) Serves(gv schema.GroupVersion) bool { return a.find(gv) != nil }
 
-// Target returns the way to the API server of a group version.
+// Target returns the URL and transport of a group version's API server.
 func (a *Aggregator) Target(gv schema.GroupVersion) (relay.Target, error) {
 	s, err := a.usable(gv)
 	if err != nil {
@@ -116,7 +116,8 @@ func (a *Aggregator) Get(ctx context.Context, gv schema.GroupVersion, path, quer
 func (a *Aggregator) APIs(ctx context.Context, v fsm.View) []*catalog.API {
 	var all []*catalog.API
 	for _, s := range a.remotes(v) {
-		r := a.results.await(ctx, s.UID, func(r result) bool { return r.remote.Available || r.expected || !reportedAvailable(s) })
+		upToDate := func(r result) bool { return r.remote.Available || r.wasAvailable || !reportedAvailable(s) }
+		r := a.results.await(ctx, s.UID, upToDate)
 		all = append(all, &catalog.API{GroupVersion: groupVersion(s), Remote: &r.remote,
 			GroupPriority: s.Spec.GroupPriorityMinimum, VersionPriority: s.Spec.VersionPriority})
 	}
@@ -133,5 +134,5 @@ func (a *Aggregator) Condition(s *apiregistrationv1.APIService) (apiregistration
 	return r.condition(), r.generation == s.Generation
 }
 
-// Changed returns a channel that the next result of a check closes.
+// Changed returns a channel that is closed when the next check has a result.
 func (a *Aggregator) Changed() <-chan struct{} { return a.results.next() }

@@ -48,7 +48,7 @@ func (c *client) target(s *apiregistrationv1.APIService) (relay.Target, error) {
 	return relay.Target{URL: base, Transport: shared.Transport}, nil
 }
 
-// do sends a request in the name of the cluster, and returns JSON with its ETag. The body is nil if etag is still current.
+// do sends a request on behalf of the cluster, and returns JSON with its ETag. The body is nil if etag is still current.
 func (c *client) do(ctx context.Context, method string, s *apiregistrationv1.APIService, location url.URL, etag string) ([]byte, string, error) {
 	to, err := c.target(s)
 	if err != nil {
@@ -79,10 +79,10 @@ func (c *client) do(ctx context.Context, method string, s *apiregistrationv1.API
 		return nil, etag, nil
 	case response.StatusCode != http.StatusOK && response.StatusCode != http.StatusAccepted:
 		status := metav1.Status{Message: http.StatusText(response.StatusCode)}
-		_ = json.Unmarshal(body, &status) // another body leaves the default message
-		return nil, "", fmt.Errorf("%s answered %d: %.300s", location.Path, response.StatusCode, status.Message)
+		_ = json.Unmarshal(body, &status) // if the body is not a Status, the default message stays
+		return nil, "", fmt.Errorf("%s returned %d: %.300s", location.Path, response.StatusCode, status.Message)
 	case len(body) > maxResponse:
-		return nil, "", fmt.Errorf("%s answered more than %d MiB", location.Path, maxResponse>>20)
+		return nil, "", fmt.Errorf("%s returned more than %d MiB", location.Path, maxResponse>>20)
 	}
 	return body, response.Header.Get("ETag"), nil
 }

@@ -66,11 +66,11 @@ func (p *proxyIdentity) current(v fsm.View) (*tls.Certificate, error) {
 	}
 	pair, err := ca.Issue(pki.Subject{User: ProxyName}, time.Now())
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("issue the front proxy's certificate: %w", err)
 	}
 	certificate, err := tls.X509KeyPair(pair.CertPEM, pair.KeyPEM)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("load the front proxy's certificate: %w", err)
 	}
 	p.revision = o.Revision
 	p.issued = time.Now()

@@ -20,7 +20,7 @@ func (a *Aggregator) Describe(out chan<- *prometheus.Desc) {
 	out <- outages
 }
 
-// Collect implements prometheus.Collector. The series of an APIService end with it.
+// Collect implements prometheus.Collector. The series of an APIService disappear when it is deleted.
 func (a *Aggregator) Collect(out chan<- prometheus.Metric) {
 	for _, s := range a.remotes(a.store.View()) {
 		down := 0.0
@@ -34,7 +34,7 @@ func (a *Aggregator) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// countOutage counts a failed check that follows a passed one, or is the first. The caller holds mu.
+// countOutage counts a failed check, unless the previous check failed too. The caller holds mu.
 func (rs *results) countOutage(uid types.UID, next result) {
 	if next.err == nil || rs.byUID[uid].err != nil {
 		return

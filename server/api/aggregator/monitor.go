@@ -71,7 +71,7 @@ func (m *monitor) run(ctx context.Context, updates <-chan *apiregistrationv1.API
 
 // check publishes the availability first, because OpenAPI may be slow or missing.
 func (m *monitor) check(ctx context.Context) (available bool) {
-	r := result{generation: m.service.Generation, expected: reportedAvailable(m.service)}
+	r := result{generation: m.service.Generation, wasAvailable: reportedAvailable(m.service)}
 	for range checkAttempts {
 		r.err = m.fetchResources(ctx)
 		if r.err == nil {
@@ -107,13 +107,15 @@ func (m *monitor) fetchResources(ctx context.Context) error {
 	}
 	var list metav1.APIResourceList
 	if err := json.Unmarshal(body, &list); err != nil {
-		return fmt.Errorf("%s answered no APIResourceList: %w", path, err)
+		return fmt.Errorf("%s did not return an APIResourceList: %w", path, err)
 	}
-	m.remote.Resources, m.remote.Discovery = list.APIResources, document.New("application/json", body)
+	m.remote.Resources = list.APIResources
+	m.remote.Discovery = document.New("application/json", body)
 	return nil
 }
 
-// fetchOpenAPI returns the document that extract makes of a new body. It returns last if there is no valid new body.
+// fetchOpenAPI fetches path and returns the document that extract builds from the body. If the body is unchanged, missing
+// or invalid, it returns last.
 func (m *monitor) fetchOpenAPI(ctx context.Context, path string, last *document.Document, extract func([]byte) ([]byte, error)) *document.Document {
 	body, etag, err := m.client.do(ctx, http.MethodGet, m.service, url.URL{Path: path}, m.etags[path])
 	if err != nil {
@@ -123,16 +125,16 @@ func (m *monitor) fetchOpenAPI(ctx context.Context, path string, last *document.
 		return last
 	}
 	m.etags[path] = etag
-	if body, err = recovering(extract, body); err != nil {
-		m.log.Warn("an API server's OpenAPI document is invalid and is left out", "apiservice", m.service.Name, "path", path,
+	if body, err = parseWithRecover(extract, body); err != nil {
+		m.log.Warn("ignoring an API server's invalid OpenAPI document", "apiservice", m.service.Name, "path", path,
 			"error", fmt.Sprintf("%.1000v", err))
 		return last
 	}
 	return document.New("application/json", body)
 }
 
-// recovering turns a parser's panic into an error, because no HTTP handler guards this goroutine.
-func recovering(parse func([]byte) ([]byte, error), body []byte) (_ []byte, err error) {
+// parseWithRecover turns a parser's panic into an error, because no HTTP handler guards this goroutine.
+func parseWithRecover(parse func([]byte) ([]byte, error), body []byte) (_ []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("the parser failed: %v", p)

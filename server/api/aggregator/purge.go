@@ -22,14 +22,14 @@ import (
 
 const (
 	purgeWorkers = 4
-	// purgeMemory is how long the result for a namespace is kept without a question about it.
-	purgeMemory = time.Minute
+	// purgeRetention is how long the result for a namespace is kept after the last call of Purge for it.
+	purgeRetention = time.Minute
 )
 
 var errPurging = errors.New("other API servers are deleting their objects")
 
 // Purger deletes the objects that other API servers have in terminating namespaces. It skips servers that are not
-// available: their pods may have gone with the namespace, which would then stay for ever.
+// available: their pods may have gone with the namespace, which would then never finish terminating.
 type Purger struct {
 	servers *Aggregator
 	queue   chan *purge
@@ -39,18 +39,18 @@ type Purger struct {
 }
 
 type purge struct {
-	namespace string
-	asked     time.Time
-	queued    bool
-	err       error
+	namespace     string
+	lastRequested time.Time
+	queued        bool
+	err           error
 }
 
-// NewPurger returns a Purger, which works while it runs.
+// NewPurger returns a Purger. It deletes nothing until Run is called.
 func NewPurger(a *Aggregator) *Purger {
 	return &Purger{servers: a, queue: make(chan *purge, 256), purges: map[types.UID]*purge{}}
 }
 
-// Purge returns nil if the namespace is empty. Otherwise it starts another attempt and returns the last obstacle.
+// Purge returns nil if the namespace is empty. Otherwise it starts another attempt and returns the error of the last one.
 func (p *Purger) Purge(v fsm.View, ns *corev1.Namespace) error {
 	if !slices.ContainsFunc(p.servers.remotes(v), reportedAvailable) {
 		return nil
@@ -60,14 +60,14 @@ func (p *Purger) Purge(v fsm.View, ns *corev1.Namespace) error {
 	state := p.purges[ns.UID]
 	if state == nil {
 		for uid, old := range p.purges {
-			if time.Since(old.asked) > purgeMemory {
+			if time.Since(old.lastRequested) > purgeRetention {
 				delete(p.purges, uid)
 			}
 		}
 		state = &purge{namespace: ns.Name, err: errPurging}
 		p.purges[ns.UID] = state
 	}
-	state.asked = time.Now()
+	state.lastRequested = time.Now()
 	if state.err != nil && !state.queued {
 		select {
 		case p.queue <- state:
@@ -89,7 +89,7 @@ func (p *Purger) Run(ctx context.Context) {
 				case <-ctx.Done():
 					return
 				case state := <-p.queue:
-					err := p.empty(ctx, state.namespace)
+					err := p.emptyNamespace(ctx, state.namespace)
 					p.mu.Lock()
 					state.queued = false
 					state.err = err
@@ -100,13 +100,14 @@ func (p *Purger) Run(ctx context.Context) {
 	}
 }
 
-// terminating guards each deletion, because the name may belong to a new namespace by now.
+// terminating reports whether the namespace is being deleted. It is checked before each deletion,
+// because the name may belong to a new namespace by now.
 func (p *Purger) terminating(namespace string) bool {
 	o, ok := p.servers.store.View().Get(fsm.Key{Resource: "namespaces", Name: namespace})
 	return ok && o.Value.GetDeletionTimestamp() != nil
 }
 
-func (p *Purger) empty(ctx context.Context, namespace string) error {
+func (p *Purger) emptyNamespace(ctx context.Context, namespace string) error {
 	var errs []error
 	for _, s := range p.servers.remotes(p.servers.store.View()) {
 		if !reportedAvailable(s) {
@@ -118,31 +119,37 @@ func (p *Purger) empty(ctx context.Context, namespace string) error {
 			continue
 		}
 		for _, r := range remote.Resources {
-			if r.Namespaced && !strings.Contains(r.Name, "/") && slices.Contains(r.Verbs, "list") && slices.Contains(r.Verbs, "delete") {
-				errs = append(errs, p.deleteAll(ctx, s, namespace, r.Name))
+			isSubresource := strings.Contains(r.Name, "/")
+			deletable := slices.Contains(r.Verbs, "list") && slices.Contains(r.Verbs, "delete")
+			if r.Namespaced && !isSubresource && deletable {
+				errs = append(errs, p.deletePage(ctx, s, namespace, r.Name))
 			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// deleteAll deletes one page of a resource, and returns nil if that page was empty.
-func (p *Purger) deleteAll(ctx context.Context, s *apiregistrationv1.APIService, namespace, resource string) error {
+// deletePage deletes one page of a resource, and returns nil if that page was empty.
+func (p *Purger) deletePage(ctx context.Context, s *apiregistrationv1.APIService, namespace, resource string) error {
 	path := "/apis/" + groupVersion(s).String() + "/namespaces/" + namespace + "/" + resource
-	var list metav1.PartialObjectMetadataList
 	body, _, err := p.servers.client.do(ctx, http.MethodGet, s, url.URL{Path: path, RawQuery: "limit=200"}, "")
-	if err == nil {
-		err = json.Unmarshal(body, &list)
+	if err != nil {
+		return fmt.Errorf("APIService %s: %w", s.Name, err)
 	}
+	var list metav1.PartialObjectMetadataList
+	if err := json.Unmarshal(body, &list); err != nil {
+		return fmt.Errorf("APIService %s: decode the list of %s: %w", s.Name, resource, err)
+	}
+
 	for _, item := range list.Items {
-		if err == nil && item.DeletionTimestamp == nil && p.terminating(namespace) {
-			_, _, err = p.servers.client.do(ctx, http.MethodDelete, s, url.URL{Path: path + "/" + item.Name}, "")
+		if item.DeletionTimestamp != nil || !p.terminating(namespace) {
+			continue
+		}
+		if _, _, err := p.servers.client.do(ctx, http.MethodDelete, s, url.URL{Path: path + "/" + item.Name}, ""); err != nil {
+			return fmt.Errorf("APIService %s: %w", s.Name, err)
 		}
 	}
-	switch {
-	case err != nil:
-		return fmt.Errorf("APIService %s: %w", s.Name, err)
-	case len(list.Items) > 0:
+	if len(list.Items) > 0 {
 		return fmt.Errorf("%s.%s has objects left, such as %s", resource, s.Spec.Group, list.Items[0].Name)
 	}
 	return nil

@@ -16,13 +16,13 @@ import (
 // result is the outcome of the last check of one APIService. It is zero before the first check.
 type result struct {
 	generation int64
-	// expected says that the APIService was Available when the check began.
-	expected bool
-	err      error
-	remote   catalog.Remote
+	// wasAvailable says that the APIService was Available when the check began.
+	wasAvailable bool
+	err          error
+	remote       catalog.Remote
 }
 
-// condition uses Kubernetes' reasons.
+// condition returns the Available condition for the result, with Kubernetes' reasons.
 func (r result) condition() apiregistrationv1.APIServiceCondition {
 	c := apiregistrationv1.APIServiceCondition{Type: apiregistrationv1.Available, Status: apiregistrationv1.ConditionFalse,
 		Message: fmt.Sprintf("%.1000v", r.err)}

@@ -49,13 +49,15 @@ func (a *Aggregator) reconcile(ctx context.Context, v fsm.View, old map[types.UI
 		if m == nil {
 			m = a.start(ctx, s)
 		} else if m.inputs != inputs {
+			// Drop an update that the monitor has not read, so that the send cannot block.
 			select {
 			case <-m.updates:
 			default:
 			}
 			m.updates <- s
 		}
-		m.inputs, next[s.UID] = inputs, m
+		m.inputs = inputs
+		next[s.UID] = m
 	}
 	for uid, m := range old {
 		if next[uid] == nil {

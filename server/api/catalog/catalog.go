@@ -25,7 +25,7 @@ const (
 // Source returns the current catalog.
 type Source func(context.Context) Catalog
 
-// Catalog has each group version once. Equal states give the same order.
+// Catalog lists each group version once. The same state always gives the same order.
 type Catalog []*API
 
 // API is one group version. Either Definitions or Remote is set.
@@ -33,7 +33,7 @@ type API struct {
 	GroupVersion schema.GroupVersion
 	// A higher priority comes first in discovery.
 	GroupPriority, VersionPriority int32
-	// Definitions are the stored definitions that serve this version.
+	// Definitions are the stored CRDs that serve this version.
 	Definitions []*apiextensionsv1.CustomResourceDefinition
 	Remote      *Remote
 }
@@ -47,7 +47,7 @@ type Remote struct {
 	Discovery, OpenAPIV2, OpenAPIV3 *document.Document
 }
 
-// Of lists the remote APIs and the established definitions. A remote API hides the definitions of its group version.
+// Of lists the remote APIs and the established CRDs. A remote API hides the CRDs of its group version.
 func Of(v fsm.View, remote ...*API) Catalog {
 	c := append(Catalog(nil), remote...)
 	index := map[schema.GroupVersion]*API{}
@@ -76,7 +76,7 @@ func Of(v fsm.View, remote ...*API) Catalog {
 	return c
 }
 
-// Version returns a definition's entry for this API.
+// Version returns a CRD's entry for this API.
 func (a *API) Version(d *apiextensionsv1.CustomResourceDefinitionSpec) apiextensionsv1.CustomResourceDefinitionVersion {
 	for _, v := range d.Versions {
 		if v.Name == a.GroupVersion.Version {

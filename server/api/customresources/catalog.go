@@ -26,16 +26,16 @@ type Catalog struct {
 	current atomic.Pointer[stamped]
 
 	mu        sync.Mutex
-	resources map[string]*resource // by the definition's name; guarded by mu
+	resources map[string]*resource // by the CRD's name; guarded by mu
 }
 
-// stamped is a registry with the state of the definitions that it was built from.
+// stamped is a registry with the stamp of the CRDs that it was built from.
 type stamped struct {
 	stamp    fsm.Stamp
 	registry *kinds.Registry
 }
 
-// NewCatalog returns a catalog of the store's definitions.
+// NewCatalog returns a catalog of the store's CRDs.
 func NewCatalog(store *fsm.Store, clients Clients) *Catalog {
 	return &Catalog{store: store, clients: clients}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // conforms reports whether Kubernetes' validator accepts a value. That validator allocates kilobytes for each field, so
-// the common keywords are checked here. Other nodes go to the validator, which also words all errors.
+// the common keywords are checked here. Other nodes go to the validator, which also produces all error messages.
 func conforms(value any, s *spec.Schema) bool {
 	if len(s.AllOf)+len(s.AnyOf)+len(s.OneOf) > 0 || s.Not != nil {
 		return accepted(value, *s)
@@ -18,21 +18,28 @@ func conforms(value any, s *spec.Schema) bool {
 	plain := len(s.Enum) == 0 && s.Format == ""
 	switch v := value.(type) {
 	case map[string]any:
-		if plain && s.Type.Contains("object") && (s.AdditionalProperties == nil || s.AdditionalProperties.Allows) {
+		allowsExtraFields := s.AdditionalProperties == nil || s.AdditionalProperties.Allows
+		if plain && s.Type.Contains("object") && allowsExtraFields {
 			return objectConforms(v, s)
 		}
 	case []any:
 		if plain && s.Type.Contains("array") && s.Items != nil && s.Items.Schema != nil {
 			items := s.Items.Schema
-			return within(len(v), s.MinItems, s.MaxItems) && !slices.ContainsFunc(v, func(item any) bool { return !conforms(item, items) })
+			invalid := func(item any) bool { return !conforms(item, items) }
+			return within(len(v), s.MinItems, s.MaxItems) && !slices.ContainsFunc(v, invalid)
 		}
 	case string:
 		if s.Format == "" && s.Type.Contains("string") && (plain || slices.Contains(s.Enum, value)) {
-			return within(utf8.RuneCountInString(v), s.MinLength, s.MaxLength) && (s.Pattern == "" || validate.Pattern("", "", v, s.Pattern) == nil)
+			if !within(utf8.RuneCountInString(v), s.MinLength, s.MaxLength) {
+				return false
+			}
+			return s.Pattern == "" || validate.Pattern("", "", v, s.Pattern) == nil
 		}
 	case int64:
 		unbounded := len(s.Enum) == 0 && s.MultipleOf == nil && s.Minimum == nil && s.Maximum == nil
-		if unbounded && s.Type.Contains("integer") && v == int64(int32(v)) && (s.Format == "" || s.Format == "int32" || s.Format == "int64") {
+		fitsInt32 := v == int64(int32(v))
+		integerFormat := s.Format == "" || s.Format == "int32" || s.Format == "int64"
+		if unbounded && s.Type.Contains("integer") && fitsInt32 && integerFormat {
 			return true
 		}
 	case bool:
@@ -68,7 +75,7 @@ func within(n int, least, most *int64) bool {
 	return (least == nil || int64(n) >= *least) && (most == nil || int64(n) <= *most)
 }
 
-// accepted takes a copy of the schema, so the callers' schemas stay on the stack.
+// accepted runs Kubernetes' validator. It takes a copy of the schema, so the callers' schemas stay on the stack.
 func accepted(value any, s spec.Schema) bool {
 	return schemavalidation.NewSchemaValidatorFromOpenAPI(&s).Validate(value).IsValid()
 }

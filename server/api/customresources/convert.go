@@ -81,7 +81,7 @@ func (v *version) remember(original, result *kinds.CustomObject) (*kinds.CustomO
 }
 
 func (v *version) convertInPlace(ctx context.Context, objects []*kinds.CustomObject) error {
-	var foreign []*kinds.CustomObject
+	var inOtherVersion []*kinds.CustomObject
 	for _, o := range objects {
 		if from := v.resource.versions[o.APIVersion]; from != nil && !o.Edited() {
 			if err := from.normalize(o); err != nil {
@@ -89,16 +89,16 @@ func (v *version) convertInPlace(ctx context.Context, objects []*kinds.CustomObj
 			}
 		}
 		if o.APIVersion != v.apiVersion {
-			foreign = append(foreign, o)
+			inOtherVersion = append(inOtherVersion, o)
 		}
 	}
-	if hook := v.resource.webhook; hook != nil && len(foreign) > 0 {
-		from := foreign[0].GroupVersionKind()
-		if err := hook.convert(ctx, foreign, v.apiVersion); err != nil {
+	if hook := v.resource.webhook; hook != nil && len(inOtherVersion) > 0 {
+		from := inOtherVersion[0].GroupVersionKind()
+		if err := hook.convert(ctx, inOtherVersion, v.apiVersion); err != nil {
 			return fmt.Errorf("conversion webhook for %s failed: %w", from, err)
 		}
 	}
-	for _, o := range foreign {
+	for _, o := range inOtherVersion {
 		o.APIVersion = v.apiVersion
 		if _, err := v.prune(o); err != nil {
 			return err

@@ -22,9 +22,9 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// resource is one revision of a definition's specification.
+// resource is one revision of a CRD's spec.
 type resource struct {
-	// definition is the newest stored object with that specification, so older ones are not kept in memory.
+	// definition is the newest stored object with that spec, so older ones are not kept in memory.
 	definition atomic.Pointer[apiextensionsv1.CustomResourceDefinition]
 	kinds      []*kinds.Kind
 	versions   map[string]*version // by apiVersion
@@ -43,7 +43,7 @@ type version struct {
 	validator  func() (*validator, error)
 }
 
-// versionIDs numbers the versions. A number in an object's cache does not keep an outdated schema in memory.
+// versionIDs numbers the versions. Objects cache the number, because a pointer would keep an outdated schema in memory.
 var versionIDs atomic.Uint64
 
 func established(d *apiextensionsv1.CustomResourceDefinition) bool {
@@ -53,12 +53,18 @@ func established(d *apiextensionsv1.CustomResourceDefinition) bool {
 // adopt reports whether d defines the same kinds, and keeps it if so.
 func (r *resource) adopt(d *apiextensionsv1.CustomResourceDefinition) bool {
 	old := r.definition.Load()
-	same := old == d || old.UID == d.UID && established(old) == established(d) &&
-		reflect.DeepEqual(&old.Spec, &d.Spec) && reflect.DeepEqual(&old.Status.AcceptedNames, &d.Status.AcceptedNames)
-	if same {
-		r.definition.Store(d)
+	if old != d && !sameKinds(old, d) {
+		return false
 	}
-	return same
+	r.definition.Store(d)
+	return true
+}
+
+func sameKinds(a, b *apiextensionsv1.CustomResourceDefinition) bool {
+	return a.UID == b.UID &&
+		established(a) == established(b) &&
+		reflect.DeepEqual(&a.Spec, &b.Spec) &&
+		reflect.DeepEqual(&a.Status.AcceptedNames, &b.Status.AcceptedNames)
 }
 
 func newResource(d *apiextensionsv1.CustomResourceDefinition, c *Catalog) *resource {
@@ -83,7 +89,7 @@ func newResource(d *apiextensionsv1.CustomResourceDefinition, c *Catalog) *resou
 		}
 	}
 	current := func() bool {
-		c.Kinds()
+		c.Kinds() // cancels the lifetime if the CRD has changed
 		return lifetime.Err() == nil
 	}
 	for _, k := range r.kinds {
@@ -118,10 +124,15 @@ func (v *version) kind(d *apiextensionsv1.CustomResourceDefinition, spec *apiext
 	k.Columns, k.Row = table(spec.AdditionalPrinterColumns)
 	subresources := ptr.Deref(spec.Subresources, apiextensionsv1.CustomResourceSubresources{})
 	if subresources.Status != nil {
-		v.hasStatus, k.Subresources["status"] = true, v.statusSubresource(k.GVK)
+		v.hasStatus = true
+		k.Subresources["status"] = v.statusSubresource(k.GVK)
 	}
 	if s := subresources.Scale; s != nil {
-		v.scale = &scalePaths{splitPath(s.SpecReplicasPath), splitPath(s.StatusReplicasPath), splitPath(ptr.Deref(s.LabelSelectorPath, ""))}
+		v.scale = &scalePaths{
+			spec:     splitPath(s.SpecReplicasPath),
+			status:   splitPath(s.StatusReplicasPath),
+			selector: splitPath(ptr.Deref(s.LabelSelectorPath, "")),
+		}
 		k.Subresources["scale"] = v.scaleSubresource()
 		k.Custom.ReplicasPath = v.scale.spec
 	}
@@ -133,7 +144,8 @@ func (v *version) of(o *kinds.CustomObject) *version {
 	return cmp.Or(v.resource.versions[o.APIVersion], v)
 }
 
-// deprecation names the newest served version that is not deprecated, if that is newer.
+// deprecation returns the warning for a deprecated version, or "". The default text recommends the newest served version
+// that is not deprecated, if that one is newer.
 func deprecation(d *apiextensionsv1.CustomResourceDefinition, spec *apiextensionsv1.CustomResourceDefinitionVersion) string {
 	if !spec.Deprecated || spec.DeprecationWarning != nil {
 		return ptr.Deref(spec.DeprecationWarning, "")

@@ -66,21 +66,21 @@ func (v *version) scaleSubresource() kinds.Subresource {
 	}
 }
 
-// read takes a missing field as zero.
+// read returns the object's Scale. A missing field counts as zero.
 func (p *scalePaths) read(o *kinds.CustomObject) (*autoscalingv1.Scale, error) {
 	content := o.Content()
 	if errs := p.validate(content, false); len(errs) > 0 {
 		return nil, apierrors.NewInternalError(errs.ToAggregate())
 	}
-	want, _, _ := unstructured.NestedInt64(content, p.spec...)
-	have, _, _ := unstructured.NestedInt64(content, p.status...)
+	desired, _, _ := unstructured.NestedInt64(content, p.spec...)
+	current, _, _ := unstructured.NestedInt64(content, p.status...)
 	selector, _, _ := unstructured.NestedString(content, p.selector...)
 	return &autoscalingv1.Scale{
 		TypeMeta: metav1.TypeMeta{APIVersion: "autoscaling/v1", Kind: "Scale"},
 		ObjectMeta: metav1.ObjectMeta{Name: o.Name, Namespace: o.Namespace, UID: o.UID, ResourceVersion: o.ResourceVersion,
 			CreationTimestamp: o.CreationTimestamp},
-		Spec:   autoscalingv1.ScaleSpec{Replicas: int32(want)},
-		Status: autoscalingv1.ScaleStatus{Replicas: int32(have), Selector: selector},
+		Spec:   autoscalingv1.ScaleSpec{Replicas: int32(desired)},
+		Status: autoscalingv1.ScaleStatus{Replicas: int32(current), Selector: selector},
 	}, nil
 }
 
@@ -89,24 +89,25 @@ func (p *scalePaths) validate(content map[string]any, statusOnly bool) (errs fie
 	if p == nil {
 		return nil
 	}
-	refuse := func(path []string, value any, reason string) {
+	addError := func(path []string, value any, reason string) {
 		if !statusOnly || path[0] == "status" {
 			errs = append(errs, field.Invalid(field.NewPath("."+strings.Join(path, ".")), value, reason))
 		}
 	}
 	for _, path := range [][]string{p.spec, p.status} {
-		switch n, _, err := unstructured.NestedInt64(content, path...); {
+		n, _, err := unstructured.NestedInt64(content, path...)
+		switch {
 		case err != nil:
-			refuse(path, n, err.Error())
+			addError(path, n, err.Error())
 		case n < 0:
-			refuse(path, n, "should be a non-negative integer")
+			addError(path, n, "should be a non-negative integer")
 		case n > math.MaxInt32:
-			refuse(path, n, fmt.Sprint("should be less than or equal to ", math.MaxInt32))
+			addError(path, n, fmt.Sprint("should be less than or equal to ", math.MaxInt32))
 		}
 	}
 	if len(p.selector) > 0 {
 		if selector, _, err := unstructured.NestedString(content, p.selector...); err != nil {
-			refuse(p.selector, selector, err.Error())
+			addError(p.selector, selector, err.Error())
 		}
 	}
 	return errs

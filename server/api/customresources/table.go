@@ -67,7 +67,8 @@ func cell(c apiextensionsv1.CustomResourceColumnDefinition, object map[string]an
 		return nil
 	}
 	value := reflect.ValueOf(found[0][0].Interface())
-	switch numeric := value.CanInt() || value.CanFloat(); {
+	numeric := value.CanInt() || value.CanFloat()
+	switch {
 	case c.Type == "string":
 		var text strings.Builder
 		if path.PrintResults(&text, []reflect.Value{value}) == nil {

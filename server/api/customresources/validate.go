@@ -28,11 +28,11 @@ import (
 // managedFields, so a client can always send a stored object back.
 const maxDepth = 128
 
-// rulesTime is the processor time for the rules of one object. Some operations are slower than their cost says.
+// rulesCPULimit returns the CPU time limit for the CEL rules of one object. Some operations are slower than their cost says.
 //
-// The definitions of Kubernetes' own groups are written for its cost limits alone, and users cannot simplify them. Their
+// The CRDs of Kubernetes' own groups are written for Kubernetes' cost limits alone, and users cannot simplify them. Their
 // largest valid objects, such as a Gateway with 64 listeners, must pass on a slow processor too.
-func rulesTime(group string) time.Duration {
+func rulesCPULimit(group string) time.Duration {
 	if apihelpers.IsProtectedCommunityGroup(group) {
 		return 10 * time.Second
 	}
@@ -46,7 +46,7 @@ type validator struct {
 	whole, status schemavalidation.SchemaValidator // status is nil if the schema has no such field
 	patterns      *crdspec.Patterns
 	rules         *cel.Validator // nil without rules
-	rulesTime     time.Duration
+	rulesCPULimit time.Duration
 }
 
 func newValidator(v *version, index int) (*validator, error) {
@@ -63,7 +63,7 @@ func newValidator(v *version, index int) (*validator, error) {
 		return nil, err
 	}
 	c := &validator{schema: s, openAPI: openAPI, whole: whole, patterns: crdspec.NewPatterns(props),
-		rulesTime: rulesTime(v.resource.definition.Load().Spec.Group)}
+		rulesCPULimit: rulesCPULimit(v.resource.definition.Load().Spec.Group)}
 	if c.rules, err = crdspec.NewRules(s); err != nil {
 		return nil, err
 	}
@@ -85,9 +85,9 @@ func (v *version) validate(obj, before fsm.Value, statusOnly bool) field.ErrorLi
 	next := o.Map()
 	switch {
 	case deeperThan(next, maxDepth):
-		return field.ErrorList{field.Forbidden(nil, fmt.Sprintf("the object is nested more than %d levels deep: flatten it", maxDepth))}
+		return field.ErrorList{field.Forbidden(nil, fmt.Sprintf("the object is nested more than %d levels deep; flatten it", maxDepth))}
 	case !c.patterns.Affordable(next):
-		return field.ErrorList{field.Forbidden(nil, "matching the object against the schema's patterns would take too long: "+
+		return field.ErrorList{field.Forbidden(nil, "matching the object against the schema's patterns would take too long; "+
 			"shorten its strings, or simplify the patterns")}
 	}
 	errs := v.scale.validate(next, statusOnly)
@@ -110,7 +110,8 @@ func (c *validator) create(errs field.ErrorList, next map[string]any) field.Erro
 
 func (c *validator) update(errs field.ErrorList, next, old map[string]any, statusOnly bool) field.ErrorList {
 	pair := common.NewCorrelatedObject(next, old, &model.Structural{Structural: c.schema})
-	switch status, hasStatus := next["status"]; {
+	status, hasStatus := next["status"]
+	switch {
 	case conforms(next, c.openAPI):
 	case !statusOnly:
 		errs = append(errs, schemavalidation.ValidateCustomResourceUpdate(nil, next, old, c.whole, schemavalidation.WithRatcheting(pair))...)
@@ -134,11 +135,11 @@ func (c *validator) evaluate(errs field.ErrorList, next, old any, options ...cel
 		return append(errs, field.Invalid(nil, nil,
 			"some validation rules were not checked because the object was invalid; correct the existing errors to complete validation"))
 	}
-	ctx, end := celguard.WithCPULimit(context.Background(), c.rulesTime, nil)
+	ctx, end := celguard.WithCPULimit(context.Background(), c.rulesCPULimit, nil)
 	defer end()
 	failed, _ := c.rules.Validate(ctx, nil, c.schema, next, old, celconfig.RuntimeCELCostBudget, options...)
 	if ctx.Err() != nil && len(failed) > 0 {
-		return append(errs, field.Forbidden(nil, "the validation rules take too long: shorten the object's lists, or simplify the rules"))
+		return append(errs, field.Forbidden(nil, "the validation rules take too long; shorten the object's lists, or simplify the rules"))
 	}
 	return append(errs, failed...)
 }

@@ -29,12 +29,12 @@ import (
 const (
 	// webhookTimeout is Kubernetes' limit for one call. The request's own deadline may be shorter.
 	webhookTimeout = 30 * time.Second
-	// A response may have responseGrowth times the size of the request, and responseSlack bytes more.
+	// A response may be responseGrowth times as large as the request, plus responseSlack bytes.
 	responseGrowth = 4
 	responseSlack  = 3 << 20
 )
 
-// webhook is a definition's conversion webhook.
+// webhook is a CRD's conversion webhook.
 type webhook struct {
 	clients Clients
 	target  serviceclient.Target
@@ -67,7 +67,8 @@ func (w *webhook) convert(ctx context.Context, objects []*kinds.CustomObject, ap
 		return err
 	}
 	strict := w.review.APIVersion == apiextensionsv1.SchemeGroupVersion.String() // v1beta1 need not repeat type and UID
-	switch res := review.Response; {
+	res := review.Response
+	switch {
 	case strict && review.TypeMeta != w.review:
 		return fmt.Errorf("expected webhook response of %s, got %s", w.review.GroupVersionKind(), review.GroupVersionKind())
 	case res == nil:
@@ -116,29 +117,30 @@ func (w *webhook) call(ctx context.Context, request *apiextensionsv1.ConversionR
 	case err != nil:
 		return nil, err
 	case res.StatusCode/100 != 2:
-		return nil, fmt.Errorf("it answered %s: %.200q", res.Status, data)
+		return nil, fmt.Errorf("the webhook returned %s: %.200q", res.Status, data)
 	case len(data) > limit:
-		return nil, fmt.Errorf("its response is larger than %d bytes", limit)
+		return nil, fmt.Errorf("the response is larger than %d bytes", limit)
 	}
 	review := &apiextensionsv1.ConversionReview{}
 	if err := json.Unmarshal(data, review); err != nil {
-		return nil, fmt.Errorf("its response is not a ConversionReview: %w", err)
+		return nil, fmt.Errorf("the response is not a ConversionReview: %w", err)
 	}
 	return review, nil
 }
 
-// takeConverted replaces o with the webhook's object. Of the metadata, a webhook may change only labels and annotations.
+// takeConverted replaces o with the webhook's object. The only metadata that a webhook may change is labels and annotations.
 func takeConverted(o *kinds.CustomObject, data []byte, apiVersion string) error {
 	var got kinds.CustomObject
-	switch err := got.UnmarshalJSON(data); {
-	case err != nil:
+	if err := got.UnmarshalJSON(data); err != nil {
 		return err
+	}
+	switch {
 	case got.APIVersion != apiVersion || got.Kind != o.Kind:
 		return fmt.Errorf("expected %s %s, received %s %s", apiVersion, o.Kind, got.APIVersion, got.Kind)
 	case got.Name != o.Name || got.Namespace != o.Namespace || got.UID != o.UID:
 		return errors.New("must have the same name, namespace and UID")
 	case deeperThan(got.Content(), maxDepth):
-		return fmt.Errorf("it is nested more than %d levels deep", maxDepth)
+		return fmt.Errorf("the object is nested more than %d levels deep", maxDepth)
 	}
 	errs := append(metav1validation.ValidateLabels(got.Labels, field.NewPath("metadata", "labels")),
 		apivalidation.ValidateAnnotations(got.Annotations, field.NewPath("metadata", "annotations"))...)

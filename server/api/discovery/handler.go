@@ -49,7 +49,8 @@ func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	hash := ""
 	if strings.HasPrefix(path, rootGroups) {
 		c := d.catalog(r.Context())
-		gvs, hash = merge(d.named, c), c.Hash()
+		gvs = merge(d.named, c)
+		hash = c.Hash()
 	}
 	content := legacyAt(path, gvs)
 	if content == nil {
@@ -66,13 +67,13 @@ func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	doc, err := d.cache.Get(path+" "+mediaType, hash, func() (*document.Document, error) { return document.JSON(mediaType, content()) })
 	if err != nil {
-		document.Refuse(w, apierrors.NewInternalError(err))
+		document.WriteError(w, apierrors.NewInternalError(err))
 		return
 	}
 	doc.ServeHTTP(w, r)
 }
 
-// legacyAt returns the function that makes the legacy document of a path, or nil for an unknown path.
+// legacyAt returns the function that builds the legacy document of a path, or nil for an unknown path.
 func legacyAt(path string, gvs []groupVersion) func() any {
 	switch path {
 	case rootCore:
@@ -96,11 +97,14 @@ func legacyAt(path string, gvs []groupVersion) func() any {
 	return nil
 }
 
-// negotiate returns the media type of the answer, or "". Only the roots have the aggregated form.
+// negotiate returns the media type of the response, or "" if none is acceptable. Only the roots have the aggregated form.
 func negotiate(r *http.Request, root bool) string {
 	for _, accepted := range document.Accepted(r) {
-		switch p := accepted.Params; {
-		case accepted.Name != typeJSON && accepted.Name != "application/*" && accepted.Name != "*/*":
+		if accepted.Name != typeJSON && accepted.Name != "application/*" && accepted.Name != "*/*" {
+			continue
+		}
+		p := accepted.Params
+		switch {
 		case p["as"] == "":
 			return typeJSON
 		case root && p["as"] == "APIGroupDiscoveryList" && p["g"] == "apidiscovery.k8s.io" && p["v"] == "v2":

@@ -10,7 +10,7 @@ import (
 
 func typeMeta(kind string) metav1.TypeMeta { return metav1.TypeMeta{Kind: kind, APIVersion: "v1"} }
 
-// apiVersions is the legacy form of the core group. It names no address, so clients keep the address that they used.
+// apiVersions is the legacy form of the core group. It lists no address, so clients keep the address that they used.
 func apiVersions(gvs []groupVersion) *metav1.APIVersions {
 	list := &metav1.APIVersions{TypeMeta: typeMeta("APIVersions"), Versions: []string{},
 		ServerAddressByClientCIDRs: []metav1.ServerAddressByClientCIDR{}}

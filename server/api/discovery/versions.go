@@ -64,7 +64,7 @@ func merge(builtin []groupVersion, c catalog.Catalog) []groupVersion {
 	return all
 }
 
-// stale reports whether another API server serves the version and does not answer.
+// stale reports whether another API server serves the version and is not responding.
 func (gv groupVersion) stale() bool {
 	return gv.added != nil && gv.added.Remote != nil && !gv.added.Remote.Available
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A Cache keeps a document for idleLifetime after the last request for it has ended, and longer by buildFactor times the
-// duration of its build. Otherwise a user of a slow server would wait for a build after each short pause.
+// After the last request for a document has finished, a Cache keeps the document for idleLifetime plus buildFactor times
+// the duration of its build. Otherwise a user of a slow server would have to wait for a new build after each short pause.
 const (
 	idleLifetime = time.Minute
 	buildFactor  = 10
@@ -24,13 +24,13 @@ type entry struct {
 	users  int
 	expiry *time.Timer
 
-	turn    chan struct{} // full during a build, so that a name has one build at a time; guards what follows
-	version string
-	doc     *Document
-	took    time.Duration // the build of doc; the last user reads it without the turn
+	turn      chan struct{} // full during a build, so that a name has one build at a time; guards what follows
+	version   string
+	doc       *Document
+	buildTime time.Duration // how long doc took to build; the last user reads it without holding turn
 }
 
-// Get returns the document with this name and version, and builds it if necessary. Errors are not kept.
+// Get returns the document with this name and version, and builds it if necessary. Errors are not cached.
 func (c *Cache) Get(name, version string, build func() (*Document, error)) (*Document, error) {
 	e := c.use(name)
 	defer c.release(name, e)
@@ -45,7 +45,7 @@ func (c *Cache) Get(name, version string, build func() (*Document, error)) (*Doc
 		}
 		e.doc = doc
 		e.version = version
-		e.took = time.Since(began)
+		e.buildTime = time.Since(began)
 	}
 	return e.doc, nil
 }
@@ -77,7 +77,7 @@ func (c *Cache) release(name string, e *entry) {
 		return
 	}
 	var expiry *time.Timer
-	expiry = time.AfterFunc(min(idleLifetime+buildFactor*e.took, maxLifetime), func() {
+	expiry = time.AfterFunc(min(idleLifetime+buildFactor*e.buildTime, maxLifetime), func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if e.expiry == expiry { // a user may have come while this function waited for the lock

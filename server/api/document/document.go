@@ -24,10 +24,10 @@ type Document struct {
 	zipped      func() []byte // body, compressed at the first use; nil for a small body
 }
 
-// gzipThreshold is the size in bytes from which compressing pays, as in Kubernetes.
+// gzipThreshold is the size in bytes above which compression is worthwhile, as in Kubernetes.
 const gzipThreshold = 128 << 10
 
-// New makes a document of the bytes, which must not change from then on.
+// New creates a document. The caller must not change body afterward.
 func New(contentType string, body []byte) *Document {
 	sum := sha256.Sum256(body)
 	d := &Document{contentType: contentType, body: body, hash: strings.ToUpper(hex.EncodeToString(sum[:]))}
@@ -40,12 +40,12 @@ func New(contentType string, body []byte) *Document {
 func compressed(body []byte) []byte {
 	var out bytes.Buffer
 	z := gzip.NewWriter(&out)
-	_, _ = z.Write(body) // a buffer takes everything
+	_, _ = z.Write(body) // writes to a buffer cannot fail
 	_ = z.Close()
 	return out.Bytes()
 }
 
-// JSON makes a document of a value.
+// JSON encodes a value as a document.
 func JSON(contentType string, value any) (*Document, error) {
 	body, err := json.Marshal(value)
 	if err != nil {
@@ -54,7 +54,7 @@ func JSON(contentType string, value any) (*Document, error) {
 	return New(contentType, body), nil
 }
 
-// Hash differs between documents with different bytes. It is fit for a URL.
+// Hash differs between documents with different bytes. It is safe to use in a URL.
 func (d *Document) Hash() string { return d.hash }
 
 // Body returns the bytes; the caller must not change them.
@@ -63,7 +63,7 @@ func (d *Document) Body() []byte { return d.body }
 // ServeHTTP answers GET and HEAD.
 func (d *Document) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		Refuse(w, apierrors.NewMethodNotSupported(metav1.Unversioned.WithResource(r.URL.Path).GroupResource(), strings.ToLower(r.Method)))
+		WriteError(w, apierrors.NewMethodNotSupported(metav1.Unversioned.WithResource(r.URL.Path).GroupResource(), strings.ToLower(r.Method)))
 		return
 	}
 	tag := `"` + d.hash + `"`
@@ -84,12 +84,12 @@ func (d *Document) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	if r.Method == http.MethodGet {
-		// A failed write means that the client has gone; nobody is left to tell.
+		// A failed write means that the client has gone, so there is nobody to report it to.
 		_, _ = w.Write(body)
 	}
 }
 
-// matches compares weakly, as RFC 9110 13.1.2 asks.
+// matches reports whether If-None-Match matches the ETag. It uses weak comparison, as RFC 9110 13.1.2 requires.
 func matches(headers []string, tag string) bool {
 	for _, candidate := range strings.Split(strings.Join(headers, ","), ",") {
 		candidate = strings.TrimPrefix(strings.TrimSpace(candidate), "W/")
@@ -100,8 +100,8 @@ func matches(headers []string, tag string) bool {
 	return false
 }
 
-// Refuse answers with the status of an error of the API.
-func Refuse(w http.ResponseWriter, err *apierrors.StatusError) {
+// WriteError responds with the Status of an API error.
+func WriteError(w http.ResponseWriter, err *apierrors.StatusError) {
 	status := err.Status()
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
 	body, encodeErr := json.Marshal(status)
@@ -114,24 +114,24 @@ func Refuse(w http.ResponseWriter, err *apierrors.StatusError) {
 	_, _ = w.Write(body)
 }
 
-// NotFound answers that nothing is at the request's path.
+// NotFound responds with 404.
 func NotFound(w http.ResponseWriter, r *http.Request) {
 	err := apierrors.NewGenericServerResponse(http.StatusNotFound, strings.ToLower(r.Method),
 		metav1.Unversioned.WithResource("").GroupResource(), "", "", 0, false)
 	err.ErrStatus.Message = "the server could not find the requested resource"
-	Refuse(w, err)
+	WriteError(w, err)
 }
 
-// MediaType is one that a client accepts.
+// MediaType is a media type that a client accepts.
 type MediaType struct {
-	// Name is "application/json"; Params are what follows it, without the weight.
+	// Name is the type itself, such as "application/json". Params are its parameters, without the weight.
 	Name   string
 	Params map[string]string
 }
 
-// Accepted lists the media types of a request in its order, those that it refuses (q=0) left out; weights do not
-// reorder, because Kubernetes' clients list what they prefer first. A request without any accepts all. Names are not
-// checked: that of OpenAPI's protobuf has a character that no media type may have.
+// Accepted lists the media types of the Accept header in order, leaving out those with q=0. Other weights are ignored,
+// because Kubernetes' clients list their preferred type first. A request without the header accepts everything. Names are
+// not validated, because the name of OpenAPI's protobuf type has a character that media types must not contain.
 func Accepted(r *http.Request) []MediaType {
 	header := strings.Join(r.Header.Values("Accept"), ",")
 	if strings.TrimSpace(header) == "" {
@@ -154,10 +154,10 @@ func Accepted(r *http.Request) []MediaType {
 	return accepted
 }
 
-// NotAcceptable answers that no media type of the request can be served.
+// NotAcceptable responds with 406 and lists the media types that are offered.
 func NotAcceptable(w http.ResponseWriter, offered ...string) {
 	err := apierrors.NewGenericServerResponse(http.StatusNotAcceptable, "get",
 		metav1.Unversioned.WithResource("").GroupResource(), "", "", 0, false)
 	err.ErrStatus.Message = "only the following media types are accepted: " + strings.Join(offered, ", ")
-	Refuse(w, err)
+	WriteError(w, err)
 }

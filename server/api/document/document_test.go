@@ -74,7 +74,7 @@ func TestNotFoundIsAStatus(t *testing.T) {
 
 func TestRefuseKeepsTheCode(t *testing.T) {
 	w := httptest.NewRecorder()
-	document.Refuse(w, apierrors.NewUnauthorized("who?"))
+	document.WriteError(w, apierrors.NewUnauthorized("who?"))
 	if w.Code != http.StatusUnauthorized {
 		t.Error(w.Code)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// types maps each Go type of the registry to what it is on the wire.
+// types maps each Go type of the registry to the kinds that it represents on the wire.
 func types(reg *kinds.Registry) (map[reflect.Type][]schema.GroupVersionKind, error) {
 	all := map[reflect.Type][]schema.GroupVersionKind{
 		reflect.TypeFor[metav1.Status](): {{Version: "v1", Kind: "Status"}},
@@ -60,7 +60,7 @@ type group struct {
 	kinds []*kinds.Kind
 }
 
-// pathOf is a group version's place in URLs, without the leading slash: "api/v1", "apis/apps/v1".
+// pathOf returns a group version's URL path, without the leading slash: "api/v1", "apis/apps/v1".
 func pathOf(gv schema.GroupVersion) string {
 	if gv.Group == "" {
 		return "api/" + gv.Version
@@ -82,7 +82,7 @@ func groups(reg *kinds.Registry) []group {
 	return all
 }
 
-// described is one group in the form of version 2, which that of version 3 is made from.
+// described is one group in OpenAPI v2 form. The v3 document is converted from it.
 type described struct {
 	schemas *schemas
 	paths   map[string]spec.PathItem
@@ -142,7 +142,15 @@ func (d *described) resource(k *kinds.Kind, one endpoint, list spec.Schema) (str
 	removed.answer = d.schemas.of(reflect.TypeFor[metav1.Status]())
 	removedAll.answer = removed.answer
 	removedAll.suffix = "Collection" + one.suffix
-	all := map[string]endpoint{"list": many, "create": one, "deletecollection": removedAll, "get": one, "update": one, "patch": one, "delete": removed}
+	all := map[string]endpoint{
+		"list":             many,
+		"create":           one,
+		"deletecollection": removedAll,
+		"get":              one,
+		"update":           one,
+		"patch":            one,
+		"delete":           removed,
+	}
 	onCollection := map[string]endpoint{}
 	onItem := map[string]endpoint{}
 	for _, verb := range k.Verbs() {
@@ -169,7 +177,9 @@ func (d *described) subresources(item string, k *kinds.Kind, of endpoint) error 
 			return err
 		}
 		e := of
-		e.gvk, e.suffix, e.stream = sub.GVK, of.suffix+title(name), sub.Streams()
+		e.gvk = sub.GVK
+		e.suffix = of.suffix + title(name)
+		e.stream = sub.Streams()
 		if !e.stream {
 			e.object = d.schemas.of(object)
 			e.answer = e.object
@@ -213,7 +223,7 @@ func (d *described) add(path string, k *kinds.Kind, endpoints map[string]endpoin
 	d.paths[path] = item
 }
 
-// merged makes a document of version 2 of the groups together.
+// merged combines groups into one OpenAPI v2 document.
 func merged(all ...*described) *spec.Swagger {
 	doc := &spec.Swagger{SwaggerProps: spec.SwaggerProps{
 		Swagger:     "2.0",
@@ -228,13 +238,13 @@ func merged(all ...*described) *spec.Swagger {
 	return doc
 }
 
-// document3 makes the document of version 3 of one group.
+// document3 builds the OpenAPI v3 document of one group.
 func document3(d *described) *spec3.OpenAPI {
 	doc := openapiconv.ConvertV2ToV3(merged(d))
-	for name, several := range d.schemas.oneOf {
+	for name, typeNames := range d.schemas.oneOf {
 		s := doc.Components.Schemas[name]
 		s.Type = nil
-		for _, kind := range several {
+		for _, kind := range typeNames {
 			s.OneOf = append(s.OneOf, typed(kind, ""))
 		}
 	}

@@ -27,7 +27,7 @@ const (
 	dialectV3
 )
 
-// custom adds the paths and schemas of a stored definition, unless a built-in kind has its resource.
+// custom adds the paths and schemas of a stored CRD, unless a built-in kind has its resource.
 func (d *described) custom(api *catalog.API, stored *apiextensionsv1.CustomResourceDefinition, to dialect) error {
 	gv := api.GroupVersion
 	names := &stored.Status.AcceptedNames
@@ -56,7 +56,10 @@ func (d *described) custom(api *catalog.API, stored *apiextensionsv1.CustomResou
 	item, one := d.resource(k, endpoint{object: object, custom: true}, list)
 	subresource := func(name string, gvk schema.GroupVersionKind, body spec.Schema) {
 		e := one
-		e.gvk, e.object, e.answer, e.suffix = gvk, body, body, one.suffix+title(name)
+		e.gvk = gvk
+		e.object = body
+		e.answer = body
+		e.suffix = one.suffix + title(name)
 		d.add(item+"/"+name, k, map[string]endpoint{"get": e, "patch": e, "update": e})
 	}
 	if subs := version.Subresources; subs != nil && subs.Status != nil {
@@ -94,11 +97,11 @@ func (s *schemas) customObject(v *apiextensionsv1.CustomResourceValidation, to d
 	}
 	root = root.Unfold()
 	if to == dialectV2 {
-		if root.XPreserveUnknownFields { // kubectl refuses unknown fields as soon as a schema has properties
+		if root.XPreserveUnknownFields { // kubectl rejects unknown fields as soon as a schema has properties
 			return typed("object", ""), nil
 		}
 		root = structuralv2.ToStructuralOpenAPIV2(root)
-		dropDefaults := structural.Visitor{Structural: func(s *structural.Structural) bool { // kubectl fails on some
+		dropDefaults := structural.Visitor{Structural: func(s *structural.Structural) bool { // some defaults make kubectl fail
 			s.Default = structural.JSON{}
 			return true
 		}}
@@ -123,7 +126,8 @@ func (s *schemas) completeEmbedded(in *spec.Schema, to dialect) {
 		s.completeEmbedded(in.AdditionalProperties.Schema, to)
 	}
 	embedded, _ := in.Extensions.GetBool("x-kubernetes-embedded-resource")
-	if !embedded || to == dialectV2 && len(in.Type) == 0 { // version 2 leaves open and nullable objects without a type
+	untyped := to == dialectV2 && len(in.Type) == 0 // version 2 leaves open and nullable objects without a type
+	if !embedded || untyped {
 		return
 	}
 	s.fields(reflect.TypeFor[metav1.PartialObjectMetadata](), in)

@@ -17,7 +17,7 @@ var descriptions = map[string]map[string]string{
 		"preserveUnknownFields": "Deprecated: set x-kubernetes-preserve-unknown-fields in the schema instead.",
 	},
 	"APIService": {
-		"":         "APIService has another API server serve a group version. Its name must be <spec.version>.<spec.group>.",
+		"":         "APIService delegates a group version to another API server. Its name must be <spec.version>.<spec.group>.",
 		"metadata": "Standard object's metadata.",
 		"spec":     "Where the server is, and how it is verified.",
 		"status":   "Whether the server is available.",
@@ -26,7 +26,7 @@ var descriptions = map[string]map[string]string{
 		"service":               "The Service of the API server. Without it, the cluster serves the group version itself.",
 		"group":                 "The API group.",
 		"version":               "The API version, such as v1.",
-		"caBundle":              "The PEM certificates that verify the server. Without them, the system's roots do.",
+		"caBundle":              "The PEM certificates that verify the server. If unset, the system's root certificates are used.",
 		"insecureSkipTLSVerify": "Turns off the verification of the server's certificate. Prefer caBundle.",
 		"groupPriorityMinimum":  "The lowest priority of the group in discovery. Clients prefer higher priorities.",
 		"versionPriority":       "The priority of the version in its group. Clients prefer higher priorities.",

@@ -5,7 +5,7 @@
 // resources and the documents of other API servers.
 //
 // Only a request builds a document. Built-in documents are kept; documents that depend on the catalog are dropped when
-// idle. The index of version 3 reads no custom schema, and version 2 expands one definition at a time.
+// idle. The index of version 3 reads no custom schema, and version 2 expands one CRD at a time.
 //
 // Any goroutine may use Docs.
 package openapi

@@ -19,7 +19,8 @@ const (
 	pathV3 = "/openapi/v3"
 
 	typeJSON = "application/json"
-	// typeProtobuf is what is sent. Clients ask for it by an older name too, which is not a valid media type.
+	// typeProtobuf is the Content-Type of responses. Clients ask for it by an older name too, which is not a valid media
+	// type.
 	typeProtobuf    = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 	typeOldProtobuf = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 )
@@ -47,7 +48,8 @@ func New(builtin *kinds.Registry, source catalog.Source) (*Docs, error) {
 		return nil, err
 	}
 	d := &Docs{groups: groups(builtin), gvks: gvks, v3: map[string]builder{}, catalog: source, builds: make(chan struct{}, maxBuilds)}
-	d.v2, d.v2pb = sync.OnceValues(d.buildV2), sync.OnceValues(d.buildProtobuf)
+	d.v2 = sync.OnceValues(d.buildV2)
+	d.v2pb = sync.OnceValues(d.buildProtobuf)
 	for _, g := range d.groups {
 		d.v3[pathOf(g.gv)] = sync.OnceValues(func() (*document.Document, error) { return d.buildV3(g, &catalog.API{}) })
 	}
@@ -96,7 +98,7 @@ func (d *Docs) serveV2(w http.ResponseWriter, r *http.Request, c catalog.Catalog
 func serve(w http.ResponseWriter, r *http.Request, build builder) {
 	doc, err := build()
 	if err != nil {
-		document.Refuse(w, apierrors.NewInternalError(err))
+		document.WriteError(w, apierrors.NewInternalError(err))
 		return
 	}
 	doc.ServeHTTP(w, r)

@@ -37,7 +37,7 @@ func (f *fragment) sections() []section {
 	return []section{f.Paths, f.Definitions, f.Parameters, f.Responses}
 }
 
-// ExtractV2 reduces another API server's document of version 2 to the paths of one group version. It refuses a document
+// ExtractV2 reduces another API server's document of version 2 to the paths of one group version. It rejects a document
 // that kubectl cannot read, because that would break the merged document for all groups.
 func ExtractV2(gv schema.GroupVersion, body []byte) ([]byte, error) {
 	f, err := parseFragment(body)
@@ -56,8 +56,8 @@ func ExtractV2(gv schema.GroupVersion, body []byte) ([]byte, error) {
 	return body, err
 }
 
-// mergeV2 passes each definition and each remote API to add, without the entries that all has already. So the first
-// entry of a name wins. all starts as the built-in document, and add extends it.
+// mergeV2 calls add with the part of each CRD and each remote API. It first removes the entries that all already has, so
+// the first entry with a name wins. all starts as the built-in document, and add extends it.
 func (d *Docs) mergeV2(c catalog.Catalog, add func(all, part *fragment)) (*fragment, error) {
 	builtin, err := d.v2()
 	if err != nil {
@@ -88,7 +88,7 @@ func (d *Docs) mergeV2(c catalog.Catalog, add func(all, part *fragment)) (*fragm
 	return all, nil
 }
 
-// partsV2 returns a function for each definition and each remote API, which encodes its document.
+// partsV2 returns a function for each CRD and each remote API, which encodes its document.
 func (d *Docs) partsV2(c catalog.Catalog) []func() ([]byte, error) {
 	var custom, remote []func() ([]byte, error)
 	for _, api := range c {
@@ -129,11 +129,14 @@ func (d *Docs) mergedProtobuf(c catalog.Catalog) (*document.Document, error) {
 	}
 	parts := [][]byte{builtin.Body()}
 	_, err = d.mergeV2(c, func(all, part *fragment) {
-		body, err := json.Marshal(part)
-		if err == nil {
-			body, err = toProtobuf(body)
+		// Skip a part that cannot be converted, so that the others stay usable. The parser rejects some valid JSON, such
+		// as very long keys.
+		encoded, err := json.Marshal(part)
+		if err != nil {
+			return
 		}
-		if err != nil { // the parser refuses some valid JSON, such as very long keys; the other parts stay usable
+		body, err := toProtobuf(encoded)
+		if err != nil {
 			return
 		}
 		parts = append(parts, body)

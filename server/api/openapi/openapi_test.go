@@ -310,11 +310,13 @@ func TestProtobufIsTheSameDocument(t *testing.T) {
 	}
 	var doc spec.Swagger
 	decode(t, get(t, d, "/openapi/v2", "Accept", "application/json"), &doc)
-	if got, want := len(parsed.GetDefinitions().GetAdditionalProperties()), len(doc.Definitions); got != want || got == 0 {
+	got := len(parsed.GetDefinitions().GetAdditionalProperties())
+	want := len(doc.Definitions)
+	if got != want || got == 0 {
 		t.Errorf("%d definitions in protobuf, %d in JSON", got, want)
 	}
-	got := len(parsed.GetPaths().GetPath())
-	want := len(doc.Paths.Paths)
+	got = len(parsed.GetPaths().GetPath())
+	want = len(doc.Paths.Paths)
 	if got != want {
 		t.Errorf("%d paths in protobuf, %d in JSON", got, want)
 	}

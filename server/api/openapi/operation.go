@@ -20,17 +20,18 @@ var (
 		"application/strategic-merge-patch+json", "application/apply-patch+yaml"}
 )
 
-// action is how one verb of the API is done over HTTP.
+// action describes how one API verb maps to HTTP.
 type action struct {
 	method string
-	// id begins the operation's name, and words its description. name is the value of x-kubernetes-action.
+	// id is the start of the operation's name, and words the start of its description. name is the value of
+	// x-kubernetes-action.
 	id, words, name string
 	// options are the types whose fields are query parameters.
 	options            []any
 	consumes, produces []string
-	// body is what is sent: nothing, the object, a patch or options of deletion.
+	// body is what the request carries: nothing, the object, a patch or DeleteOptions.
 	body body
-	// codes are the successful answers.
+	// codes are the status codes of success.
 	codes []int
 }
 
@@ -62,9 +63,9 @@ var actions = map[string]action{
 		body:    deleteBody, consumes: bodyTypes, produces: plainTypes, codes: []int{200}},
 }
 
-// endpoint is what an operation is about.
+// endpoint describes the resource or subresource that an operation acts on.
 type endpoint struct {
-	// gv is where it is served, gvk the type on the wire, object and answer the schemas sent and received.
+	// gv is where it is served, and gvk is its type on the wire. object and answer are the schemas of request and response.
 	gv             schema.GroupVersion
 	gvk            schema.GroupVersionKind
 	object, answer spec.Schema
@@ -72,7 +73,7 @@ type endpoint struct {
 	suffix string
 	// options, unless nil, is a further type of query parameters.
 	options any
-	// stream marks what is not answered with an object: the answer is text.
+	// stream is set if the response is text instead of an object.
 	stream bool
 	// connect marks a connection that any method opens.
 	connect bool
@@ -84,7 +85,8 @@ func (s *schemas) operation(a action, e endpoint) *spec.Operation {
 	op := &spec.Operation{}
 	op.ID = a.id + groupTitle(e.gv) + e.suffix
 	if e.custom { // the first labels of custom groups are not unique
-		a, op.ID = a.forCustom(), a.id
+		op.ID = a.id
+		a = a.forCustom()
 		for _, word := range strings.FieldsFunc(e.gv.String(), func(r rune) bool { return strings.ContainsRune(".-/", r) }) {
 			op.ID += title(word)
 		}
@@ -140,8 +142,8 @@ func (s *schemas) body(kind body, sent spec.Schema) []spec.Parameter {
 	}}}
 }
 
-// parameters are the fields of types of options as query parameters, each name once, sorted. Structured fields can
-// only be sent in a body.
+// parameters returns the fields of the option types as query parameters, sorted and without duplicates. It skips struct
+// fields, which can only be sent in a body.
 func parameters(options ...any) []spec.Parameter {
 	byName := map[string]spec.Parameter{}
 	for _, o := range options {
@@ -150,7 +152,7 @@ func parameters(options ...any) []spec.Parameter {
 		for i := range t.NumField() {
 			name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
 			kind := dereference(t.Field(i).Type)
-			if repeated := kind.Kind() == reflect.Slice; name != "" && (repeated || kind.Kind() != reflect.Struct) {
+			if name != "" && kind.Kind() != reflect.Struct {
 				byName[name] = query(name, doc[name], kind)
 			}
 		}
@@ -163,7 +165,7 @@ func parameters(options ...any) []spec.Parameter {
 	return all
 }
 
-// query describes a list as one text: it is a parameter that may be repeated.
+// query returns a query parameter. A slice gets the type of its elements, because the parameter is simply repeated.
 func query(name, description string, t reflect.Type) spec.Parameter {
 	if t.Kind() == reflect.Slice {
 		t = t.Elem()
@@ -180,7 +182,7 @@ func parameter(in, name, description, kind, format string) spec.Parameter {
 	}
 }
 
-// pathParameters are those that all operations of a path have.
+// pathParameters returns the parameters that all operations of a path share.
 func pathParameters(path, kind string) []spec.Parameter {
 	var all []spec.Parameter
 	if strings.Contains(path, "{name}") {

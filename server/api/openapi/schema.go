@@ -73,15 +73,15 @@ func typed(name, format string) spec.Schema {
 func (s *schemas) reference(t reflect.Type) spec.Schema {
 	name := modelName(t)
 	if _, known := s.definitions[name]; !known {
-		// The name is taken before the fields are followed: types refer to themselves.
+		// Reserve the name before following the fields, because types can refer to themselves.
 		s.definitions[name] = spec.Schema{}
 		s.definitions[name] = s.define(t, name)
 	}
 	return *spec.RefSchema(definitionPrefix + name)
 }
 
-// modelName is the name that the type's package gives it, or one made of the package's path in the same way:
-// io.k8s.api.core.v1.Pod.
+// modelName returns the type's OpenAPIModelName. If the type has none, it derives a name of the same form from the package
+// path, such as io.k8s.api.core.v1.Pod.
 func modelName(t reflect.Type) string {
 	if named, ok := reflect.Zero(t).Interface().(interface{ OpenAPIModelName() string }); ok {
 		return named.OpenAPIModelName()
@@ -92,13 +92,17 @@ func modelName(t reflect.Type) string {
 	return strings.Join(append(append(parts, strings.Split(path, "/")...), t.Name()), ".")
 }
 
+// selfDescribing is a type that declares its own schema, such as a Quantity or a Time.
+type selfDescribing interface {
+	OpenAPISchemaType() []string
+	OpenAPISchemaFormat() string
+}
+
 func (s *schemas) define(t reflect.Type, name string) spec.Schema {
 	var defined spec.Schema
-	if custom, ok := reflect.Zero(t).Interface().(interface {
-		OpenAPISchemaType() []string
-		OpenAPISchemaFormat() string
-	}); ok {
-		defined.Type, defined.Format = custom.OpenAPISchemaType(), custom.OpenAPISchemaFormat()
+	if custom, ok := reflect.Zero(t).Interface().(selfDescribing); ok {
+		defined.Type = custom.OpenAPISchemaType()
+		defined.Format = custom.OpenAPISchemaFormat()
 		if several, ok := custom.(interface{ OpenAPIV3OneOfTypes() []string }); ok {
 			s.oneOf[name] = several.OpenAPIV3OneOfTypes()
 		}
@@ -125,7 +129,8 @@ func gvkValue(gvk schema.GroupVersionKind) map[string]any {
 	return map[string]any{"group": gvk.Group, "version": gvk.Version, "kind": gvk.Kind}
 }
 
-// describe returns the documentation of a type's fields by their names on the wire, and its own by the empty name.
+// describe returns the documentation of a type's fields by their JSON names. The empty name has the type's own
+// documentation.
 func describe(t reflect.Type) map[string]string {
 	if documented, ok := reflect.Zero(t).Interface().(interface{ SwaggerDoc() map[string]string }); ok {
 		return documented.SwaggerDoc()
@@ -133,7 +138,7 @@ func describe(t reflect.Type) map[string]string {
 	return descriptions[t.Name()]
 }
 
-// fields adds the fields of a struct; those of an embedded one without a name of its own become the outer one's.
+// fields adds the fields of a struct to a schema. Embedded structs without a JSON name are flattened.
 func (s *schemas) fields(t reflect.Type, into *spec.Schema) {
 	doc := describe(t)
 	for i := range t.NumField() {
@@ -158,7 +163,7 @@ func (s *schemas) fields(t reflect.Type, into *spec.Schema) {
 			property.AddExtension("x-kubernetes-patch-merge-key", key)
 		}
 		into.SetProperty(name, property)
-		// The fields of a definition's status are optional, although they lack omitempty.
+		// The fields of a CRD's status are optional, although they lack omitempty.
 		if !strings.Contains(options, "omitempty") && t != reflect.TypeFor[apiextensionsv1.CustomResourceDefinitionStatus]() {
 			into.Required = append(into.Required, name)
 		}

@@ -49,7 +49,7 @@ func (d *Docs) publishedV3(c catalog.Catalog) map[string]published {
 	return all
 }
 
-// customV3 publishes a group version with definitions. Its hash also covers the built-in part, which an upgrade changes.
+// customV3 publishes a group version with CRDs. Its hash also covers the built-in part, which an upgrade changes.
 func (d *Docs) customV3(api *catalog.API) published {
 	g := group{gv: api.GroupVersion}
 	builtin := d.groups[0]
@@ -99,23 +99,24 @@ func buildIndex(all map[string]published) (*document.Document, error) {
 	return document.JSON(typeJSON, map[string]any{"paths": paths})
 }
 
-// ServeHTTP lets a client cache a URL with the current hash for good. It redirects a URL with an old hash.
+// ServeHTTP lets a client cache a URL with the current hash forever. It redirects a URL with an old hash.
 func (p published) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	hash, err := p.hash()
-	wanted := r.URL.Query().Get("hash")
-	if err == nil && wanted != "" && wanted != hash {
+	if err != nil {
+		document.WriteError(w, apierrors.NewInternalError(err))
+		return
+	}
+	requestedHash := r.URL.Query().Get("hash")
+	if requestedHash != "" && requestedHash != hash {
 		http.Redirect(w, r, r.URL.Path+"?hash="+hash, http.StatusMovedPermanently)
 		return
 	}
-	var doc *document.Document
-	if err == nil {
-		doc, err = p.build()
-	}
+	doc, err := p.build()
 	if err != nil {
-		document.Refuse(w, apierrors.NewInternalError(err))
+		document.WriteError(w, apierrors.NewInternalError(err))
 		return
 	}
-	if wanted != "" {
+	if requestedHash != "" {
 		const year = 365 * 24 * time.Hour
 		w.Header().Set("Cache-Control", fmt.Sprintf("public, immutable, max-age=%d", int(year.Seconds())))
 	}

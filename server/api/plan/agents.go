@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// agents stands in for the agents of all nodes. A pod that the plan places becomes ready, and a deleted pod goes.
+// agents stands in for the agents of all nodes. A pod that the plan places becomes ready, and a deleted pod disappears.
 // Other pods keep their status, so a broken pod stays broken.
 type agents struct {
 	before     fsm.View
@@ -58,7 +58,7 @@ func withStatus(pod *corev1.Pod, phase corev1.PodPhase, ready corev1.ConditionSt
 	return pod
 }
 
-// samePod returns the pod as another view has it, or nil. A replacement with the same name is another pod.
+// samePod returns the pod as it is in another view, or nil. A replacement with the same name does not count.
 func samePod(v fsm.View, pod *fsm.Object) *corev1.Pod {
 	if o, ok := v.Get(pod.Key); ok && o.Value.GetUID() == pod.Value.GetUID() {
 		return o.Value.(*corev1.Pod)

@@ -50,7 +50,10 @@ func (u fixedUser) Authenticate(*http.Request) (auth.User, error) { return auth.
 func newApplier(p Parts, log *Log, user auth.User, req planapi.Request) (*applier, error) {
 	handler, err := api.New(api.Config{Kinds: p.Kinds, Store: storage.New(log.store, log, 0), Leadership: log, Auth: fixedUser(user),
 		Authz: p.Authz, Admission: p.Admission, Fields: p.Fields})
-	return &applier{handler, p.Kinds, req, log.spend}, err
+	if err != nil {
+		return nil, err
+	}
+	return &applier{api: handler, kinds: p.Kinds, request: req, spend: log.spend}, nil
 }
 
 // results applies the request's objects one by one, and then its edit.
@@ -73,18 +76,18 @@ type writeFunc func(context.Context, *kinds.Kind, *unstructured.Unstructured, *p
 func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planapi.Object {
 	var u unstructured.Unstructured
 	if len(raw) > maxManifest || u.UnmarshalJSON(raw) != nil {
-		return planapi.Object{Action: planapi.Refused, Reason: "a manifest must have an apiVersion and a kind, and at most 3 MiB"}
+		return planapi.Object{Action: planapi.Refused, Reason: "a manifest must have an apiVersion and a kind, and must not exceed 3 MiB"}
 	}
 	o := planapi.Object{Kind: u.GetKind(), Name: u.GetName(), Action: planapi.Refused}
 	k := a.kinds.ByKind(u.GroupVersionKind())
 	if k == nil {
-		o.Reason = fmt.Sprintf("the cluster does not store this kind in %s: put its CustomResourceDefinition first", u.GetAPIVersion())
+		o.Reason = fmt.Sprintf("the cluster does not store this kind in %s; put its CustomResourceDefinition first", u.GetAPIVersion())
 		return o
 	}
 	if k.Namespaced {
 		o.Namespace = cmp.Or(u.GetNamespace(), a.request.Namespace, metav1.NamespaceDefault)
 		if a.request.EnforceNamespace && o.Namespace != a.request.Namespace {
-			o.Reason = "its namespace differs from --namespace: leave the flag out"
+			o.Reason = "the object's namespace differs from --namespace; omit the flag"
 			return o
 		}
 	}
@@ -118,8 +121,8 @@ func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planap
 // write is the writeFunc of kubectl apply.
 func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *planapi.Object) (before, after []byte, err error) {
 	collection := client.Path(k.GVR(), o.Namespace, "", "")
-	at := url.URL{Path: collection + "/" + o.Name}
-	before, err = a.send(ctx, http.MethodGet, at, "", nil, o)
+	location := url.URL{Path: collection + "/" + o.Name}
+	before, err = a.send(ctx, http.MethodGet, location, "", nil, o)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return nil, nil, err
 	}
@@ -130,7 +133,7 @@ func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unst
 	switch {
 	case a.request.ServerSide:
 		manager := cmp.Or(a.request.FieldManager, "kubectl")
-		if before, err = a.prepare(ctx, at, query, before, manager); err != nil {
+		if before, err = a.prepare(ctx, location, query, before, manager); err != nil {
 			return nil, nil, err
 		}
 		query.Set("fieldManager", manager)
@@ -139,7 +142,7 @@ func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unst
 	case before == nil:
 		method = http.MethodPost
 		contentType = "application/json"
-		at.Path = collection
+		location.Path = collection
 		u.SetResourceVersion("")
 		body, err = withLastApplied(u)
 	default:
@@ -148,17 +151,18 @@ func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unst
 	if err != nil || string(body) == "{}" { // kubectl sends no empty patch
 		return before, before, err
 	}
-	at.RawQuery = query.Encode()
-	after, err = a.send(ctx, method, at, string(contentType), body, o)
+	location.RawQuery = query.Encode()
+	after, err = a.send(ctx, method, location, string(contentType), body, o)
 	return before, after, err
 }
 
-// writeOptions keeps a webhook configuration out of the fork, and says so in o.
+// writeOptions returns the query of a write. A webhook configuration is written as a dry run, which keeps it out of the
+// fork, and o gets a warning about that.
 func writeOptions(k *kinds.Kind, manager string, o *planapi.Object) url.Values {
 	query := url.Values{"fieldManager": {manager}, "fieldValidation": {metav1.FieldValidationStrict}}
 	if k.GVK.Group == registrationv1.GroupName && strings.HasSuffix(k.Resource, "webhookconfigurations") {
 		query.Set("dryRun", metav1.DryRunAll)
-		o.Warnings = append(o.Warnings, "the plan calls webhooks only as the cluster has them now")
+		o.Warnings = append(o.Warnings, "the plan only calls the webhooks that are already configured in the cluster")
 	}
 	return query
 }
@@ -184,9 +188,12 @@ func withLastApplied(u *unstructured.Unstructured) ([]byte, error) {
 
 // threeWayPatch sets the manifest's fields, and removes the fields that only the last applied manifest had.
 func threeWayPatch(k *kinds.Kind, u *unstructured.Unstructured, current []byte) (types.PatchType, []byte, error) {
-	var stored metav1.PartialObjectMetadata
 	modified, err := withLastApplied(u)
-	if err := errors.Join(err, json.Unmarshal(current, &stored)); err != nil {
+	if err != nil {
+		return "", nil, err
+	}
+	var stored metav1.PartialObjectMetadata
+	if err := json.Unmarshal(current, &stored); err != nil {
 		return "", nil, err
 	}
 	return patchOf(k, []byte(stored.Annotations[corev1.LastAppliedConfigAnnotation]), modified, current)
@@ -207,8 +214,8 @@ func patchOf(k *kinds.Kind, original, modified, current []byte) (types.PatchType
 }
 
 // send returns the body of a successful response. It adds the warnings of a write to o.
-func (a *applier) send(ctx context.Context, method string, at url.URL, contentType string, body []byte, o *planapi.Object) ([]byte, error) {
-	r, err := http.NewRequestWithContext(ctx, method, at.String(), bytes.NewReader(body))
+func (a *applier) send(ctx context.Context, method string, location url.URL, contentType string, body []byte, o *planapi.Object) ([]byte, error) {
+	r, err := http.NewRequestWithContext(ctx, method, location.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

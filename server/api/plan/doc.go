@@ -4,7 +4,7 @@
 //
 // A fork has its own log, quota reservations and Service addresses, so a plan changes nothing in the cluster. Webhooks
 // see every request as a dry run. Webhook configurations among the manifests are not stored, so they are never called.
-// Rights come from the real cluster: a role binding among the manifests opens nothing.
+// Permissions come from the real cluster, so a role binding among the manifests grants nothing.
 //
 // Controllers plan only the keys that the manifests make dirty. Their clock jumps to the next timer when all are idle.
 //

@@ -23,16 +23,16 @@ func (a *applier) edit(ctx context.Context, e planapi.Edit) planapi.Object {
 		return planapi.Object{Action: planapi.Refused, Reason: err.Error()}
 	}
 	return a.apply(ctx, original, func(ctx context.Context, k *kinds.Kind, _ *unstructured.Unstructured, o *planapi.Object) (before, after []byte, err error) {
-		at := url.URL{Path: client.Path(k.GVR(), o.Namespace, "", "") + "/" + o.Name}
-		if before, err = a.send(ctx, http.MethodGet, at, "", nil, o); err != nil {
+		location := url.URL{Path: client.Path(k.GVR(), o.Namespace, "", "") + "/" + o.Name}
+		if before, err = a.send(ctx, http.MethodGet, location, "", nil, o); err != nil {
 			return nil, nil, err
 		}
 		contentType, body, err := patchOf(k, original, modified, original)
 		if err != nil {
 			return nil, nil, err
 		}
-		at.RawQuery = writeOptions(k, "holt-console", o).Encode()
-		after, err = a.send(ctx, http.MethodPatch, at, string(contentType), body, o)
+		location.RawQuery = writeOptions(k, "holt-console", o).Encode()
+		after, err = a.send(ctx, http.MethodPatch, location, string(contentType), body, o)
 		if err == nil {
 			o.Patch = &planapi.Patch{Type: contentType, Body: string(body)}
 		}
@@ -43,7 +43,7 @@ func (a *applier) edit(ctx context.Context, e planapi.Edit) planapi.Object {
 // decodeEdit returns both versions as JSON.
 func decodeEdit(e planapi.Edit) (original, modified []byte, err error) {
 	if max(len(e.Before), len(e.After)) > maxManifest {
-		return nil, nil, errors.New("an edited object may have at most 3 MiB")
+		return nil, nil, errors.New("an edited object must not exceed 3 MiB")
 	}
 	if err := yamlfile.Unmarshal([]byte(e.After), new(any)); err != nil { // finds repeated keys and further documents
 		return nil, nil, err
@@ -54,15 +54,16 @@ func decodeEdit(e planapi.Edit) (original, modified []byte, err error) {
 		return nil, nil, yamlfile.Explain(err)
 	}
 	if identity(original) != identity(modified) {
-		return nil, nil, errors.New("an edit must keep apiVersion, kind, metadata.name and metadata.namespace: create another object instead")
+		return nil, nil, errors.New("an edit must keep apiVersion, kind, metadata.name and metadata.namespace; create a new object instead")
 	}
 	return original, modified, nil
 }
 
+// identity returns the fields that an edit must not change.
 func identity(object []byte) (id struct {
 	metav1.TypeMeta
 	Metadata struct{ Namespace, Name string }
 }) {
-	_ = json.Unmarshal(object, &id) // a text that is no object has no identity
+	_ = json.Unmarshal(object, &id) // anything but an object has an empty identity
 	return id
 }

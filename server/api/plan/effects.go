@@ -23,20 +23,20 @@ type effects struct {
 	endReasons    map[types.UID]string
 }
 
-func (e effects) addTo(ctx context.Context, r *planapi.Report, refusals map[fsm.Key]error) {
+func (e effects) addTo(ctx context.Context, r *planapi.Report, rejections map[fsm.Key]error) {
 	for _, p := range e.pods() {
 		if e.mayList(ctx, "pods", p.Namespace) {
 			r.Pods = append(r.Pods, p)
 		}
 	}
-	for _, key := range sortedKeys(refusals) {
+	for _, key := range sortedKeys(rejections) {
 		// After a real apply the user would read the reason in an Event.
 		if k := e.parts.Kinds.ByStore(key.Resource); k != nil && e.mayList(ctx, "events", key.Namespace) {
 			r.Blocked = append(r.Blocked, planapi.Object{Kind: k.GVK.Kind, Namespace: key.Namespace, Name: key.Name,
-				Action: planapi.Refused, Reason: refusals[key].Error()})
+				Action: planapi.Refused, Reason: rejections[key].Error()})
 		}
 	}
-	// The note depends only on rights, so it does not reveal whether anything is left out.
+	// The note depends only on permissions, so it does not reveal whether anything is left out.
 	if !e.mayList(ctx, "pods", "") || !e.mayList(ctx, "events", "") {
 		r.Notes = append(r.Notes, "pods are shown only where you may list pods, and blocked workloads only where you may list events")
 	}
@@ -82,7 +82,7 @@ func newPod(pod *corev1.Pod) planapi.Pod {
 	}
 	if p.Node == "" {
 		p.Action = planapi.Wait
-		p.Reason = "the scheduler " + pod.Spec.SchedulerName + " has not bound it in the plan"
+		p.Reason = "scheduler " + pod.Spec.SchedulerName + " did not assign it to a node in the plan"
 		if c := podutil.Condition(pod, corev1.PodScheduled); c != nil {
 			p.Reason = c.Message
 		}

@@ -21,11 +21,11 @@ type Parts struct {
 	Fields      *managedfields.Tracker
 	Admission   admission.Chain
 	Controllers []controllers.Controller
-	// Authz decides by the real cluster's state.
+	// Authz uses the real cluster's state.
 	Authz admission.Authorizer
 }
 
-// Log takes the place of Raft for a fork. It stops the plan at its bounds.
+// Log takes the place of Raft for a fork. It stops the plan when the plan exceeds its limits.
 type Log struct {
 	store *fsm.Store
 	stop  context.CancelCauseFunc
@@ -92,7 +92,7 @@ func (w withoutEvents) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result,
 	return w.next.Propose(ctx, ops)
 }
 
-// newWriter makes the writer of the fork's controllers.
+// newWriter creates the writer of the fork's controllers.
 func newWriter(p Parts, log *Log) *writer.Writer {
 	admit := writer.AdmitBy(p.Admission, log.store.View)
 	bounded := func(ctx context.Context, k *kinds.Kind, obj fsm.Value, validate func() error) (*admission.Attributes, error) {
@@ -111,12 +111,14 @@ func newWriter(p Parts, log *Log) *writer.Writer {
 type dryRun struct{ admission.Dynamic }
 
 func (d dryRun) Mutate(ctx context.Context, a *admission.Attributes, builtin []admission.Step) error {
-	defer markDry(a)()
+	restore := markDry(a)
+	defer restore()
 	return d.Dynamic.Mutate(ctx, a, builtin)
 }
 
 func (d dryRun) Validate(ctx context.Context, a *admission.Attributes) error {
-	defer markDry(a)()
+	restore := markDry(a)
+	defer restore()
 	return d.Dynamic.Validate(ctx, a)
 }
 

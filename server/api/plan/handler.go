@@ -25,30 +25,30 @@ const (
 )
 
 var (
-	errTooLarge = fmt.Errorf("the plan stopped at %d writes or %d MiB: plan fewer objects or replicas", maxWrites, maxBytes>>20)
-	errTooSlow  = fmt.Errorf("the plan stopped after %s: plan fewer objects or replicas, and look for slow webhooks", timeLimit)
+	errTooLarge = fmt.Errorf("the plan stopped at %d writes or %d MiB; plan fewer objects or replicas", maxWrites, maxBytes>>20)
+	errTooSlow  = fmt.Errorf("the plan stopped after %s; plan fewer objects or replicas, and look for slow webhooks", timeLimit)
 )
 
 // Handler serves plans. Any server can answer.
 type Handler struct {
 	Store     *fsm.Store
 	Linearize func(context.Context) error
-	// Wire makes the parts of a server anew for a fork.
+	// Wire creates a separate set of a server's parts for a fork.
 	Wire func(*fsm.Store, *Log) (Parts, error)
 
 	mu    sync.Mutex
-	users []string // with a plan under way; guarded by mu
+	users []string // with a plan in progress; guarded by mu
 }
 
 // Serve answers the request of an authenticated user.
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
 	if r.Method != http.MethodPost {
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only POST is possible here")
+		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only POST is allowed here")
 		return
 	}
 	if !h.enter(user.Name) {
 		w.Header().Set("Retry-After", "1")
-		admin.WriteStatus(w, http.StatusTooManyRequests, "other plans are under way: try again in a moment")
+		admin.WriteStatus(w, http.StatusTooManyRequests, "other plans are in progress; try again in a moment")
 		return
 	}
 	defer h.leave(user.Name)
@@ -60,7 +60,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	_ = control.SetWriteDeadline(time.Now().Add(2 * timeLimit))
 	req, err := readRequest(w, r)
 	if err != nil {
-		admin.WriteStatus(w, http.StatusBadRequest, "the request cannot be read: "+err.Error())
+		admin.WriteStatus(w, http.StatusBadRequest, "cannot read the request: "+err.Error())
 		return
 	}
 	report, err := h.plan(ctx, req, user)
@@ -84,7 +84,7 @@ func readRequest(w http.ResponseWriter, r *http.Request) (planapi.Request, error
 		}
 	}
 	if max(len(req.Objects), len(req.Replace), len(req.Adopt)) > maxObjects {
-		err = fmt.Errorf("it has more than %d objects: plan them in parts", maxObjects)
+		err = fmt.Errorf("it has more than %d objects; split them into several plans", maxObjects)
 	}
 	return req, err
 }
@@ -127,6 +127,7 @@ func (h *Handler) plan(ctx context.Context, req planapi.Request, user auth.User)
 	if err != nil {
 		return nil, err
 	}
+
 	report := &planapi.Report{Revision: before.Revision(), Objects: []planapi.Object{}, Pods: []planapi.Pod{}}
 	for o := range client.results(ctx) {
 		if ctx.Err() != nil {
@@ -139,6 +140,7 @@ func (h *Handler) plan(ctx context.Context, req planapi.Request, user auth.User)
 	if ctx.Err() != nil {
 		report.Incomplete = context.Cause(ctx).Error()
 	}
-	effects{parts, user, before, store.View(), sim.agents.endReasons}.addTo(context.WithoutCancel(ctx), report, sim.refusals())
+	changes := effects{parts: parts, user: user, before: before, after: store.View(), endReasons: sim.agents.endReasons}
+	changes.addTo(context.WithoutCancel(ctx), report, sim.rejections())
 	return report, nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // prepare carries out the request's Replace and Adopt for one stored object. It returns nil if no object is left.
-func (a *applier) prepare(ctx context.Context, at url.URL, options url.Values, stored []byte, manager string) ([]byte, error) {
+func (a *applier) prepare(ctx context.Context, location url.URL, options url.Values, stored []byte, manager string) ([]byte, error) {
 	if stored == nil {
 		return nil, nil
 	}
@@ -24,15 +24,15 @@ func (a *applier) prepare(ctx context.Context, at url.URL, options url.Values, s
 	if err := json.Unmarshal(stored, &head); err != nil {
 		return nil, err
 	}
-	at.RawQuery = options.Encode()
+	location.RawQuery = options.Encode()
 	if slices.Contains(a.request.Replace, head.UID) {
-		at.RawQuery += "&propagationPolicy=Background" // a fork has no garbage collector that would remove a finalizer
-		_, err := a.send(ctx, http.MethodDelete, at, "", nil, &planapi.Object{})
+		location.RawQuery += "&propagationPolicy=Background" // a fork has no garbage collector that would remove a finalizer
+		_, err := a.send(ctx, http.MethodDelete, location, "", nil, &planapi.Object{})
 		return nil, err
 	}
 	patch, err := csaupgrade.UpgradeManagedFieldsPatch(&head, sets.New(a.request.Adopt...), manager)
 	if patch == nil {
 		return stored, err
 	}
-	return a.send(ctx, http.MethodPatch, at, string(types.JSONPatchType), patch, &planapi.Object{})
+	return a.send(ctx, http.MethodPatch, location, string(types.JSONPatchType), patch, &planapi.Object{})
 }

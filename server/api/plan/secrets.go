@@ -7,16 +7,17 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// withoutValues words the refusal of a Secret. The messages of decoders and patches may quote the whole object.
+// withoutValues describes why a Secret was rejected without revealing its data. The errors of decoders and patches may
+// quote the whole object.
 func withoutValues(err error) string {
 	if apierrors.IsForbidden(err) || apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return err.Error()
 	}
-	text := "the Secret is invalid, or admission refuses it"
+	text := "the Secret is invalid, or admission rejected it"
 	if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.ErrStatus.Details != nil {
 		for _, cause := range status.ErrStatus.Details.Causes {
 			text += fmt.Sprintf(" (%s: %s)", cause.Field, cause.Type)
 		}
 	}
-	return text + ": kubectl apply --dry-run=server shows the message, which may quote values"
+	return text + "; run kubectl apply --dry-run=server to see the full message, which may quote secret values"
 }

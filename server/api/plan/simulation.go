@@ -31,7 +31,7 @@ type loop struct {
 	writer     controllers.Writer
 	watches    map[string]*fsm.Watch
 	due        map[fsm.Key]time.Time // the zero time means at once
-	refused    map[fsm.Key]error
+	rejected   map[fsm.Key]error
 }
 
 func newSimulation(p Parts, log *Log) (*simulation, error) {
@@ -39,7 +39,13 @@ func newSimulation(p Parts, log *Log) (*simulation, error) {
 	s := &simulation{log: log, now: time.Now(), agents: newAgents(v)}
 	w := newWriter(p, log)
 	for _, c := range append(p.Controllers, s.agents.controller()) {
-		l := &loop{c, w, map[string]*fsm.Watch{}, map[fsm.Key]time.Time{}, map[fsm.Key]error{}}
+		l := &loop{
+			controller: c,
+			writer:     w,
+			watches:    map[string]*fsm.Watch{},
+			due:        map[fsm.Key]time.Time{},
+			rejected:   map[fsm.Key]error{},
+		}
 		for resource := range c.Watches {
 			var err error
 			if l.watches[resource], err = log.store.Watch(resource, "", v.Revision()); err != nil {
@@ -48,7 +54,7 @@ func newSimulation(p Parts, log *Log) (*simulation, error) {
 		}
 		s.loops = append(s.loops, l)
 	}
-	// Agents create nothing, and their assumed reports are not for webhooks.
+	// Agents create nothing, and webhooks must not see their simulated reports.
 	s.loops[len(s.loops)-1].writer = writer.New(p.Kinds, log.store.View, log, p.Fields, nil)
 	return s, nil
 }
@@ -62,7 +68,7 @@ func (s *simulation) applied(ctx context.Context, o planapi.Object) {
 	switch o.Kind {
 	case "Namespace":
 		s.sweep(s.loops, o.Name)
-	case "ResourceQuota", "LimitRange", "ServiceAccount": // the real controllers retry the pods that these have refused
+	case "ResourceQuota", "LimitRange", "ServiceAccount": // the real controllers retry the pods that these have rejected
 		s.sweep(s.loops, o.Namespace)
 	default: // a rollout may wait for a pod that is terminating already
 		s.sweep(s.loops[last:], o.Namespace)
@@ -95,7 +101,7 @@ func (s *simulation) finish(ctx context.Context) {
 			progress = p
 			end = s.now.Add(horizon)
 			for _, l := range s.loops {
-				l.mark(slices.Collect(maps.Keys(l.refused))...)
+				l.mark(slices.Collect(maps.Keys(l.rejected))...)
 			}
 			continue
 		}
@@ -115,22 +121,25 @@ func (s *simulation) finish(ctx context.Context) {
 
 // settle steps the loops until no key is due.
 func (s *simulation) settle(ctx context.Context, loops []*loop) {
-	for busy := true; busy && ctx.Err() == nil; {
+	busy := true
+	for busy && ctx.Err() == nil {
 		busy = false
 		for _, l := range loops {
 			if err := l.poll(s.log.store.View()); err != nil { // the events have outgrown their bound
 				s.log.stop(errTooLarge)
 			}
-			busy = l.step(ctx, s.log.store.View, s.now) || busy
+			if l.step(ctx, s.log.store.View, s.now) {
+				busy = true
+			}
 		}
 	}
 }
 
-// refusals returns the keys whose last plan was refused.
-func (s *simulation) refusals() map[fsm.Key]error {
+// rejections returns the keys whose last plan was rejected.
+func (s *simulation) rejections() map[fsm.Key]error {
 	all := map[fsm.Key]error{}
 	for _, l := range s.loops {
-		maps.Copy(all, l.refused)
+		maps.Copy(all, l.rejected)
 	}
 	return all
 }
@@ -165,7 +174,7 @@ func (l *loop) step(ctx context.Context, view func() fsm.View, now time.Time) (b
 		}
 		busy = true
 		delete(l.due, k)
-		delete(l.refused, k)
+		delete(l.rejected, k)
 		p := l.controller.Plan(view(), k, now)
 		switch {
 		case p.Again.IsZero(), k.Resource == "jobs.batch": // pods never finish here, so every Job would miss its deadline
@@ -178,8 +187,8 @@ func (l *loop) step(ctx context.Context, view func() fsm.View, now time.Time) (b
 		controllers.CarryOut(ctx, l.writer, l.controller.Name, view, []controllers.Planned{{Key: k, Plan: p}}, func(k fsm.Key, err error) {
 			if errors.Is(err, fsm.ErrConflict) || errors.Is(err, fsm.ErrNotFound) {
 				l.due[k] = now.Add(time.Second)
-			} else if l.refused[k] == nil && ctx.Err() == nil {
-				l.refused[k] = err
+			} else if l.rejected[k] == nil && ctx.Err() == nil {
+				l.rejected[k] = err
 			}
 		})
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// ErrRedefined ends a watch of a custom resource whose definition has changed or is gone. The client watches again.
-var ErrRedefined = errors.New("the definition of the resource has changed")
+// ErrRedefined ends a watch of a custom resource whose CRD has changed or is gone. The client then starts a new watch.
+var ErrRedefined = errors.New("the resource's CRD has changed")
 
 // ErrConversion ends a watch whose objects cannot be converted. It is joined with the reason.
 var ErrConversion = errors.New("an object of the watch cannot be converted")
@@ -47,13 +47,14 @@ func (w *Watcher) nextCustom(ctx context.Context) ([]Event, error) {
 	return events, err
 }
 
-// pullCustom waits for changes while the kind is current. If the definition is gone, it returns the remaining changes
-// first. If the definition has changed, it leaves them to the next watch, because the old schema would prune new fields.
+// pullCustom waits for changes while the kind is current. If the CRD is gone, it returns the remaining changes first. If
+// the CRD has changed, it leaves them to the next watch, because the old schema would prune new fields.
 func (w *Watcher) pullCustom(ctx context.Context) ([]fsm.Event, error) {
 	custom := w.sel.Kind.Custom
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(custom.Lifetime, cancel)()
+	stop := context.AfterFunc(custom.Lifetime, cancel)
+	defer stop()
 	changes, err := w.source.Next(ctx)
 	if custom.Current() {
 		return changes, err

@@ -1,9 +1,9 @@
-// Package storage implements the read and watch semantics of the Kubernetes API over fsm and consensus. It knows no
-// HTTP: server/api puts it on the wire.
+// Package storage implements the read and watch semantics of the Kubernetes API over fsm and consensus. It knows
+// nothing about HTTP, which is the job of server/api.
 //
-//	Get    resourceVersion: "" the newest, "0" what is here, N not older than N
+//	Get    resourceVersion: "" the newest, "0" this server's state, N not older than N
 //	List   the same; Exact N, or N with a limit: as it was at N; continue: the page's own revision
-//	Watch  after N; "" or "0": the objects that are there, then every change
+//	Watch  after N; "" or "0": the existing objects, then every change
 //
 // Invariants:
 //

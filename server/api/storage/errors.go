@@ -7,8 +7,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// ErrBadOptions is wrapped by errors about an option that cannot be understood: a resource version that is no number, a
-// continue token that no server made, a field that the kind does not offer.
+// ErrBadOptions matches errors about an invalid option, such as a resource version that is not a number, a continue token
+// that no server issued, or a field selector that the kind does not support.
 var ErrBadOptions = errors.New("bad options")
 
 // badOptions is an ErrBadOptions with a message of its own.
@@ -22,21 +22,21 @@ func errBadOptions(format string, args ...any) error {
 	return &badOptions{fmt.Sprintf(format, args...)}
 }
 
-// InvalidError says that options contradict each other.
+// InvalidError means that options contradict each other.
 type InvalidError struct{ Errs field.ErrorList }
 
 func (e *InvalidError) Error() string { return e.Errs.ToAggregate().Error() }
 
-// ExpiredError says that the history which was asked for is no longer kept: the client must list again.
+// ExpiredError means that the requested history has been compacted, so the client must list again.
 type ExpiredError struct {
-	// Continue, if set, goes on with the list where it stopped, but at the newest revision.
+	// Continue, if set, resumes the list where it stopped, but at the newest revision.
 	Continue string
 	message  string
 }
 
 func (e *ExpiredError) Error() string { return e.message }
 
-// TooLargeError says that this server has not reached the revision which was asked for. It may soon.
+// TooLargeError means that this server has not reached the requested revision yet.
 type TooLargeError struct{ Want, Have uint64 }
 
 func (e *TooLargeError) Error() string {

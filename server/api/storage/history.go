@@ -8,11 +8,12 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// historyMinutes is how long a change stays in the history of watches at least, unless newer changes need its room.
+// historyMinutes is the minimum time that a change stays in the watch history, unless newer changes push it out.
 // Kubernetes compacts etcd at the same age.
 const historyMinutes = 5
 
-// ExpireHistory drops old changes from the history of watches until ctx ends. So a server's memory shrinks after a burst of work.
+// ExpireHistory drops old changes from the history of watches until ctx ends, so that a server's memory use shrinks
+// after a burst of work.
 func ExpireHistory(ctx context.Context, store *fsm.Store) {
 	var revisions [historyMinutes]uint64
 	for minute := 0; sleep.For(ctx, time.Minute); minute = (minute + 1) % historyMinutes {

@@ -19,11 +19,12 @@ type ListOptions = internalversion.ListOptions
 type Page struct {
 	// Objects are ordered by namespace and name. They are shared and must not be changed.
 	Objects []*fsm.Object
-	// Revision is that of the state which the whole list shows.
+	// Revision is the revision of the whole list.
 	Revision uint64
 	// Continue asks for the next page; empty on the last one.
 	Continue string
-	// Remaining counts the objects behind this page. nil on the last page, and if selectors were given, as in Kubernetes.
+	// Remaining counts the objects after this page. It is nil on the last page, and if selectors were given, as in
+	// Kubernetes.
 	Remaining *int64
 }
 
@@ -37,7 +38,7 @@ func (s *Store) List(ctx context.Context, scope Scope, o ListOptions) (Page, err
 	if err != nil {
 		return Page{}, err
 	}
-	at, from, err := s.listed(ctx, sel.resource, o)
+	at, from, err := s.listSnapshot(ctx, sel.resource, o)
 	if err != nil {
 		return Page{}, err
 	}
@@ -45,28 +46,28 @@ func (s *Store) List(ctx context.Context, scope Scope, o ListOptions) (Page, err
 	return page, sel.err
 }
 
-// listed returns the state that a list shows, and the lowest key that can be on the page.
-func (s *Store) listed(ctx context.Context, resource string, o ListOptions) (snapshot, fsm.Key, error) {
+// listSnapshot returns the state that a list shows, and the lowest key that can be on the page.
+func (s *Store) listSnapshot(ctx context.Context, resource string, o ListOptions) (snapshot, fsm.Key, error) {
 	if o.Continue != "" {
-		return s.continued(ctx, resource, o)
+		return s.continuedSnapshot(ctx, resource, o)
 	}
 	revision, err := parseRevision(o.ResourceVersion)
 	if err != nil {
 		return nil, fsm.Key{}, err
 	}
-	// Without a match, Kubernetes takes a revision as the exact one if there is a limit, and as the least if not.
+	// Without a match, Kubernetes treats the revision as exact if there is a limit, and otherwise as a minimum.
 	legacy := o.ResourceVersionMatch == "" && o.Limit > 0 && revision > 0
 	if legacy || o.ResourceVersionMatch == metav1.ResourceVersionMatchExact {
 		at, err := s.past(ctx, resource, revision)
 		return at, fsm.Key{}, err
 	}
-	v, err := s.present(ctx, o.ResourceVersion)
+	v, err := s.currentView(ctx, o.ResourceVersion)
 	return v, fsm.Key{}, err
 }
 
 // past returns the resource as it was at revision. It waits until this server has reached that.
 func (s *Store) past(ctx context.Context, resource string, revision uint64) (snapshot, error) {
-	if err := s.reach(ctx, revision); err != nil {
+	if err := s.waitForRevision(ctx, revision); err != nil {
 		return nil, err
 	}
 	if v := s.state.View(); v.Revision() == revision {
@@ -76,15 +77,15 @@ func (s *Store) past(ctx context.Context, resource string, revision uint64) (sna
 	switch {
 	case errors.Is(err, fsm.ErrCompacted):
 		return nil, &ExpiredError{message: "The resourceVersion for the provided list is too old."}
-	case errors.Is(err, fsm.ErrFuture): // a snapshot has taken the state back
+	case errors.Is(err, fsm.ErrFuture): // restoring a snapshot has moved the state back
 		return nil, &TooLargeError{Want: revision, Have: s.state.View().Revision()}
 	}
 	return past, err
 }
 
-// continued returns the state that the list's earlier pages show. When that is gone or too old, the error offers to
-// go on at the newest one.
-func (s *Store) continued(ctx context.Context, resource string, o ListOptions) (snapshot, fsm.Key, error) {
+// continuedSnapshot returns the state that the list's earlier pages show. If that state is gone or too old, the error
+// carries a token that continues the list at the newest state.
+func (s *Store) continuedSnapshot(ctx context.Context, resource string, o ListOptions) (snapshot, fsm.Key, error) {
 	token, from, err := decodeToken(o.Continue)
 	switch {
 	case err != nil:
@@ -92,28 +93,28 @@ func (s *Store) continued(ctx context.Context, resource string, o ListOptions) (
 	case o.ResourceVersion != "" && o.ResourceVersion != "0":
 		return nil, from, errBadOptions("specifying resource version is not allowed when using continue")
 	case token.Revision == newest:
-		v, err := s.present(ctx, "")
+		v, err := s.currentView(ctx, "")
 		return v, from, err
 	}
 	at, err := s.past(ctx, resource, uint64(token.Revision))
-	if err == nil && token.aged() && at.Revision() < s.state.View().Revision() {
+	if err == nil && token.expired() && at.Revision() < s.state.View().Revision() {
 		err = &ExpiredError{}
 	}
 	var expired *ExpiredError
 	if errors.As(err, &expired) {
 		expired.Continue = encodeToken(newest, from)
 		expired.message = "The provided continue parameter is too old to display a consistent list result. " +
-			"Start a new list without it, or go on with the one in this answer: the rest of the list is then newer than " +
-			"what came before, and what was created, modified or deleted meanwhile may show up in it."
+			"Start a new list without it, or use the continue token in this response to get the remaining results. " +
+			"Those will be newer than the earlier pages, so they may reflect objects that were created, modified or deleted since."
 	}
 	return at, from, err
 }
 
-// page takes up to limit objects, all if limit is zero.
+// page returns up to limit objects, or all of them if limit is zero.
 func (s *selector) page(ctx context.Context, at snapshot, from fsm.Key, limit int) Page {
 	p := Page{Revision: at.Revision()}
 	more := false
-	for o := range s.in(ctx, at, from) {
+	for o := range s.selected(ctx, at, from) {
 		more = limit > 0 && len(p.Objects) == limit
 		if more {
 			break
@@ -123,9 +124,9 @@ func (s *selector) page(ctx context.Context, at snapshot, from fsm.Key, limit in
 	if !more {
 		return p
 	}
-	next := behind(p.Objects[len(p.Objects)-1].Key)
+	next := keyAfter(p.Objects[len(p.Objects)-1].Key)
 	p.Continue = encodeToken(int64(p.Revision), next)
-	if s.all() {
+	if s.matchesAll() {
 		rest := int64(0)
 		for o := range at.ListFrom(s.resource, s.Namespace, next) {
 			if !s.omits(o.Key) {

@@ -15,11 +15,11 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// Scope is what a list or watch is about: the objects of one kind, in one namespace unless that is empty.
+// Scope is what a list or watch covers: the objects of one kind, in one namespace unless that is empty.
 type Scope struct {
 	Kind      *kinds.Kind
 	Namespace string
-	// Omit, unless nil, selects objects that the caller does not get. They are in no page, count, event or continue token.
+	// Omit, unless nil, selects objects that the caller does not get. They never appear in a page, count, event or token.
 	Omit func(fsm.Key) bool
 }
 
@@ -33,26 +33,26 @@ const (
 // fieldIndexes names the indexes that hold each object under the values of a field.
 var fieldIndexes = map[string]string{"spec.nodeName": kinds.ByNode, copies.NodeField: kinds.ByCopy, localvolume.NodeField: kinds.ByFolder}
 
-// selector is the objects of a scope that the selectors of a list or watch let through.
+// selector matches the objects of a scope against the label and field selectors of a list or watch.
 type selector struct {
 	Scope
 	resource string
-	labels   labels.Selector // nil lets everything through
-	// cheap are requirements on fields that are read without asking the kind for all of its fields; others are not.
+	labels   labels.Selector // nil matches everything
+	// cheap holds the requirements on fields that can be read directly. others need the kind's full set of fields.
 	cheap  []requirement
 	others fields.Requirements
 	// err is the first failed conversion. It fails the list or watch.
 	err error
 }
 
-// requirement is one on a field that has tests for a value.
+// requirement is a field requirement with a function that tests the field directly.
 type requirement struct {
 	fields.Requirement
 	has func(v fsm.Value, value string) bool
 }
 
-// selector joins the scope with the options' selectors. A field that the kind does not offer is an error, because to
-// ignore it would select too much.
+// selector joins the scope with the options' selectors. A field that the kind does not support is an error, because
+// ignoring it would select too much.
 func (sc Scope) selector(o ListOptions) (*selector, error) {
 	s := &selector{Scope: sc, resource: sc.Kind.StoredAs()}
 	if o.LabelSelector != nil && !o.LabelSelector.Empty() {
@@ -66,7 +66,7 @@ func (sc Scope) selector(o ListOptions) (*selector, error) {
 		switch {
 		case has != nil:
 			s.cheap = append(s.cheap, requirement{r, has})
-		case sc.offers(r.Field):
+		case sc.supportsField(r.Field):
 			s.others = append(s.others, r)
 		default:
 			return nil, errBadOptions("field label not supported: %s", r.Field)
@@ -89,15 +89,17 @@ func (sc Scope) tester(field string) func(fsm.Value, string) bool {
 	return nil
 }
 
-func (sc Scope) offers(field string) bool {
+func (sc Scope) supportsField(field string) bool {
 	return sc.Kind.Fields != nil && sc.Kind.Fields(sc.Kind.New()).Has(field)
 }
 
-// all reports whether the selectors let everything through.
-func (s *selector) all() bool { return s.labels == nil && len(s.cheap) == 0 && len(s.others) == 0 }
+// matchesAll reports whether the selectors match everything.
+func (s *selector) matchesAll() bool {
+	return s.labels == nil && len(s.cheap) == 0 && len(s.others) == 0
+}
 
-// matches reports whether the selectors let v through. The kind's fields are made into a set last: it is the one step
-// that costs.
+// matches reports whether the selectors match v. It builds the full set of fields last, because that is the only expensive
+// step.
 func (s *selector) matches(ctx context.Context, v fsm.Value) bool {
 	for _, r := range s.cheap {
 		if !meets(r.Requirement, r.has(v, r.Value)) {
@@ -124,8 +126,8 @@ func meets(r fields.Requirement, equal bool) bool {
 	return equal == (r.Operator != selection.NotEquals)
 }
 
-// exactly returns the value that the selectors demand of a field.
-func (s *selector) exactly(field string) (value string, ok bool) {
+// requiredValue returns the value that the selectors require a field to have.
+func (s *selector) requiredValue(field string) (value string, ok bool) {
 	for _, r := range s.cheap {
 		if r.Field == field && r.Operator != selection.NotEquals {
 			return r.Value, true
@@ -137,14 +139,14 @@ func (s *selector) exactly(field string) (value string, ok bool) {
 // index returns an index in which all selected objects have one value.
 func (s *selector) index() (index, value string, ok bool) {
 	for field, index := range fieldIndexes {
-		if value, ok := s.exactly(field); ok && s.Kind.Indexes[index] != nil {
+		if value, ok := s.requiredValue(field); ok && s.Kind.Indexes[index] != nil {
 			return index, value, true
 		}
 	}
 	return "", "", false
 }
 
-// snapshot is the state that a list is of: fsm.View or fsm.Past.
+// snapshot is the state that a list reads: fsm.View or fsm.Past.
 type snapshot interface {
 	Revision() uint64
 	Get(key fsm.Key) (*fsm.Object, bool)
@@ -156,8 +158,8 @@ type indexed interface {
 	ByIndex(resource, index, value string) iter.Seq[*fsm.Object]
 }
 
-// in yields the selected objects of a snapshot that are not below from, in order.
-func (s *selector) in(ctx context.Context, at snapshot, from fsm.Key) iter.Seq[*fsm.Object] {
+// selected yields the selected objects of a snapshot in order, starting at the key from.
+func (s *selector) selected(ctx context.Context, at snapshot, from fsm.Key) iter.Seq[*fsm.Object] {
 	return func(yield func(*fsm.Object) bool) {
 		s.prefetch(ctx, at, from)
 		for o := range s.candidates(at, from) {
@@ -168,9 +170,9 @@ func (s *selector) in(ctx context.Context, at snapshot, from fsm.Key) iter.Seq[*
 	}
 }
 
-// candidates yields a superset of what in does, found the shortest way.
+// candidates yields a superset of the selected objects. It uses a name or an index if it can, and otherwise scans.
 func (s *selector) candidates(at snapshot, from fsm.Key) iter.Seq[*fsm.Object] {
-	if name, ok := s.exactly(fieldName); ok && (s.Namespace != "" || !s.Kind.Namespaced) {
+	if name, ok := s.requiredValue(fieldName); ok && (s.Namespace != "" || !s.Kind.Namespaced) {
 		return s.one(at, s.Kind.Key(s.Namespace, name), from)
 	}
 	if by, ok := at.(indexed); ok {
@@ -193,7 +195,8 @@ func (s *selector) one(at snapshot, key, from fsm.Key) iter.Seq[*fsm.Object] {
 func (s *selector) ordered(found iter.Seq[*fsm.Object], from fsm.Key) iter.Seq[*fsm.Object] {
 	return func(yield func(*fsm.Object) bool) {
 		for o := range found {
-			if (s.Namespace == "" || o.Namespace == s.Namespace) && compare(o.Key, from) >= 0 && !yield(o) {
+			inNamespace := s.Namespace == "" || o.Namespace == s.Namespace
+			if inNamespace && compare(o.Key, from) >= 0 && !yield(o) {
 				return
 			}
 		}

@@ -42,7 +42,7 @@ type Store struct {
 	bookmarkEvery time.Duration
 }
 
-// New makes a store. bookmarkEvery is the time between the bookmarks of a watch; zero stands for one minute.
+// New creates a store. bookmarkEvery is the time between the bookmarks of a watch, and defaults to one minute.
 func New(state State, log Log, bookmarkEvery time.Duration) *Store {
 	if bookmarkEvery <= 0 {
 		bookmarkEvery = defaultBookmarkEvery
@@ -50,10 +50,10 @@ func New(state State, log Log, bookmarkEvery time.Duration) *Store {
 	return &Store{state: state, log: log, bookmarkEvery: bookmarkEvery}
 }
 
-// View is this server's present state, which may lag behind. A write that is based on it needs a precondition.
+// View returns this server's current state, which may lag behind. A write that is based on it needs a precondition.
 func (s *Store) View() fsm.View { return s.state.View() }
 
-// Linearize makes View show every write that was answered before the call.
+// Linearize makes View show every write that was acknowledged before the call.
 func (s *Store) Linearize(ctx context.Context) error { return s.log.Linearize(ctx) }
 
 // Propose carries out writes, as Log does.
@@ -63,7 +63,7 @@ func (s *Store) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error)
 
 // Get returns one object, or fsm.ErrNotFound, from a state that satisfies resourceVersion.
 func (s *Store) Get(ctx context.Context, key fsm.Key, resourceVersion string) (*fsm.Object, error) {
-	v, err := s.present(ctx, resourceVersion)
+	v, err := s.currentView(ctx, resourceVersion)
 	if err != nil {
 		return nil, err
 	}
@@ -74,22 +74,22 @@ func (s *Store) Get(ctx context.Context, key fsm.Key, resourceVersion string) (*
 	return o, nil
 }
 
-// present returns a state for a read: without a resource version the newest, for "0" the one that is here, and for N
-// one that is not older.
-func (s *Store) present(ctx context.Context, resourceVersion string) (fsm.View, error) {
+// currentView returns the state for a read. Without a resource version, that is the cluster's newest state. For "0" it is
+// this server's state, and for N a state that is not older than N.
+func (s *Store) currentView(ctx context.Context, resourceVersion string) (fsm.View, error) {
 	revision, err := parseRevision(resourceVersion)
 	switch {
 	case err != nil:
 	case resourceVersion == "":
 		err = s.log.Linearize(ctx)
 	default:
-		err = s.reach(ctx, revision)
+		err = s.waitForRevision(ctx, revision)
 	}
 	return s.state.View(), err
 }
 
-// reach waits until this server has reached revision.
-func (s *Store) reach(ctx context.Context, revision uint64) error {
+// waitForRevision waits until this server has reached revision.
+func (s *Store) waitForRevision(ctx context.Context, revision uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, revisionWait)
 	defer cancel()
 	if err := s.state.WaitRevision(ctx, revision); err != nil {

@@ -9,12 +9,13 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// continueToken says where the next page of a list begins. It has Kubernetes' form, and is checked when it comes back.
+// continueToken says where the next page of a list begins. It has Kubernetes' form, and is validated when a client sends
+// it back.
 type continueToken struct {
 	Version string `json:"v"`
-	// Revision is that of all the list's pages; newest stands for whatever is newest when the page is taken.
+	// Revision is the revision of all the list's pages, or the constant newest.
 	Revision int64 `json:"rv"`
-	// Start is the lowest key that can be on the page: the namespace, a slash, and a name or what comes behind one.
+	// Start is the lowest key that can be on the page: the namespace, a slash, and a name or the successor of one.
 	Start string `json:"start"`
 	// Issued is in Unix seconds. The tokens of older servers lack it.
 	Issued int64 `json:"issued,omitempty"`
@@ -22,14 +23,14 @@ type continueToken struct {
 
 const (
 	tokenVersion = "meta.k8s.io/v1"
-	// newest goes on with a list whose own revision is gone. The list is then not of one revision.
+	// newest continues a list whose own revision is gone, at the newest revision. The list is then not consistent.
 	newest = -1
 	// tokenLifetime is how long a client may pause between two pages, as in Kubernetes.
 	tokenLifetime = 5 * time.Minute
 )
 
-// behind is the lowest key behind an object's.
-func behind(k fsm.Key) fsm.Key {
+// keyAfter returns the lowest key that sorts after k.
+func keyAfter(k fsm.Key) fsm.Key {
 	k.Name += "\x00"
 	return k
 }
@@ -51,13 +52,13 @@ func decodeToken(token string) (t continueToken, start fsm.Key, err error) {
 	case err != nil || !ok || name == "":
 		return t, start, errBadOptions("invalid continue token: continue key is not valid")
 	case t.Version != tokenVersion:
-		return t, start, errBadOptions("invalid continue token: the version %q is not known", t.Version)
+		return t, start, errBadOptions("invalid continue token: unknown version %q", t.Version)
 	case t.Revision == 0 || t.Revision < newest:
 		return t, start, errBadOptions("invalid continue token: it has no resource version")
 	}
 	return t, fsm.Key{Namespace: namespace, Name: name}, nil
 }
 
-func (t continueToken) aged() bool {
+func (t continueToken) expired() bool {
 	return t.Issued != 0 && time.Since(time.Unix(t.Issued, 0)) > tokenLifetime
 }

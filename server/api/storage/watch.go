@@ -13,24 +13,24 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// Bookmark is the type of an event that promises that all up to its revision was sent.
+// Bookmark is the type of an event that promises that everything up to its revision has been sent.
 const Bookmark fsm.EventType = "BOOKMARK"
 
 // Event is one step of a watch.
 type Event struct {
-	// Type is what the change means to someone who sees only what the selectors let through.
+	// Type is relative to the selectors, so an object that starts or stops matching is Added or Deleted.
 	Type fsm.EventType
 	// Object is shared and must not be changed. nil for a Bookmark.
 	Object *fsm.Object
 	// Prev is the stored object before the change, or nil.
 	Prev *fsm.Object
-	// Revision is the change's, or the bookmark's: a watch that starts there misses nothing.
+	// Revision is that of the change or the bookmark. A watch that starts there misses nothing.
 	Revision uint64
-	// InitialEnd marks the bookmark behind the objects that were there at the start (KEP-3157).
+	// InitialEnd marks the bookmark that follows the initial objects (KEP-3157).
 	InitialEnd bool
 }
 
-// initialBatch is how many of the objects that were there at the start Next returns at once.
+// initialBatch is how many of the initial objects Next returns at once.
 const initialBatch = 500
 
 // Watcher follows the changes of a scope. It holds no goroutine and needs no closing.
@@ -38,21 +38,21 @@ type Watcher struct {
 	sel    *selector
 	source *fsm.Watch
 	now    func() fsm.View
-	// start is the state whose objects, from the key on, come first; nil once they were returned.
+	// start holds the initial objects, and from is the key of the next one. start is nil once all have been returned.
 	start *fsm.View
 	from  fsm.Key
-	// marked ends them with a bookmark.
-	marked bool
-	// bookmarks says that the client wants to know how far it is, every so often; due is when it is told next.
-	bookmarks bool
-	every     time.Duration
-	due       time.Time
+	// markInitialEnd is set if a bookmark follows the initial objects.
+	markInitialEnd bool
+	// bookmarks is set if the client wants periodic bookmarks.
+	bookmarks        bool
+	bookmarkInterval time.Duration
+	nextBookmark     time.Time
 	// sent is the newest revision that the client knows of.
 	sent uint64
 }
 
-// Watch starts to follow the scope: after o.ResourceVersion, or with the objects that are there. ctx bounds the start
-// only. It fails with ExpiredError if changes after the start are gone already.
+// Watch starts following the scope, either after o.ResourceVersion or with the existing objects. ctx applies only to the
+// start. Watch fails with ExpiredError if the changes after the starting point have been compacted.
 func (s *Store) Watch(ctx context.Context, scope Scope, o ListOptions) (*Watcher, error) {
 	o.Watch = true
 	internalversion.SetListOptionsDefaults(&o, true)
@@ -68,25 +68,25 @@ func (s *Store) Watch(ctx context.Context, scope Scope, o ListOptions) (*Watcher
 		return nil, err
 	}
 	w := &Watcher{
-		sel: sel, now: s.state.View, bookmarks: o.AllowWatchBookmarks, every: s.bookmarkEvery, due: time.Now().Add(s.bookmarkEvery),
+		sel: sel, now: s.state.View, bookmarks: o.AllowWatchBookmarks, bookmarkInterval: s.bookmarkEvery, nextBookmark: time.Now().Add(s.bookmarkEvery),
 	}
 	initial := o.SendInitialEvents != nil && *o.SendInitialEvents
 	if initial || revision == 0 {
-		v, err := s.present(ctx, o.ResourceVersion)
+		v, err := s.currentView(ctx, o.ResourceVersion)
 		if err != nil {
 			return nil, err
 		}
 		revision = v.Revision()
 		if initial {
 			w.start = &v
-			w.marked = o.AllowWatchBookmarks
+			w.markInitialEnd = o.AllowWatchBookmarks
 		}
 	}
 	w.sent = revision
 	if w.source, err = s.state.Watch(sel.resource, scope.Namespace, revision); err != nil {
 		return nil, w.failed(err)
 	}
-	if name, ok := sel.exactly(fieldName); ok {
+	if name, ok := sel.requiredValue(fieldName); ok {
 		w.source.OnlyName(name)
 	} else if index, value, ok := sel.index(); ok {
 		w.source.OnlyIndexed(index, value)
@@ -94,7 +94,7 @@ func (s *Store) Watch(ctx context.Context, scope Scope, o ListOptions) (*Watcher
 	return w, nil
 }
 
-// failed words what ended the watch.
+// failed translates a compaction error into an ExpiredError. It returns other errors unchanged.
 func (w *Watcher) failed(err error) error {
 	if !errors.Is(err, fsm.ErrCompacted) {
 		return err
@@ -129,17 +129,17 @@ func (w *Watcher) next(ctx context.Context) ([]Event, error) {
 		if events := w.translate(ctx, changes); len(events) > 0 || w.sel.err != nil {
 			return events, nil
 		}
-		if w.bookmarks && !time.Now().Before(w.due) {
-			w.due = time.Now().Add(w.every)
-			if mark, ok := w.Progress(); ok {
-				return []Event{mark}, nil
+		if w.bookmarks && !time.Now().Before(w.nextBookmark) {
+			w.nextBookmark = time.Now().Add(w.bookmarkInterval)
+			if bookmark, ok := w.Progress(); ok {
+				return []Event{bookmark}, nil
 			}
 		}
 	}
 }
 
-// Progress returns a bookmark if the client wants such and does not know yet how far the watch has come. At the end of
-// a watch it spares the client a long way back when it comes again.
+// Progress returns a bookmark if the client wants bookmarks and the watch has advanced since the last event. At the end of
+// a watch, it lets the client resume from a recent revision.
 func (w *Watcher) Progress() (Event, bool) {
 	at := w.source.Revision()
 	if w.start != nil || !w.bookmarks || at <= w.sent {
@@ -149,17 +149,17 @@ func (w *Watcher) Progress() (Event, bool) {
 	return Event{Type: Bookmark, Revision: at}, true
 }
 
-// initial returns the next of the objects that were there at the start, and behind the last one the bookmark.
+// initial returns the next batch of initial objects. The last batch ends with the bookmark, if the client wants one.
 func (w *Watcher) initial(ctx context.Context) []Event {
 	var events []Event
-	for o := range w.sel.in(ctx, *w.start, w.from) {
+	for o := range w.sel.selected(ctx, *w.start, w.from) {
 		if len(events) == initialBatch {
 			w.from = o.Key
 			return events
 		}
 		events = append(events, Event{Type: fsm.Added, Object: o, Revision: o.Revision})
 	}
-	if w.marked {
+	if w.markInitialEnd {
 		events = append(events, Event{Type: Bookmark, Revision: w.start.Revision(), InitialEnd: true})
 	}
 	w.start = nil
@@ -169,7 +169,7 @@ func (w *Watcher) initial(ctx context.Context) []Event {
 // pull waits for changes, but not beyond the time of the next bookmark.
 func (w *Watcher) pull(ctx context.Context) ([]fsm.Event, error) {
 	if w.bookmarks {
-		bounded, cancel := context.WithDeadline(ctx, w.due)
+		bounded, cancel := context.WithDeadline(ctx, w.nextBookmark)
 		defer cancel()
 		ctx = bounded
 	}
@@ -179,10 +179,10 @@ func (w *Watcher) pull(ctx context.Context) ([]fsm.Event, error) {
 	return w.source.Next(ctx)
 }
 
-// translate leaves out what the selectors do not let through.
+// translate converts changes to events, and leaves out those that do not match the selectors.
 func (w *Watcher) translate(ctx context.Context, changes []fsm.Event) []Event {
 	var events []Event
-	if w.sel.all() {
+	if w.sel.matchesAll() {
 		events = make([]Event, 0, len(changes))
 	}
 	for _, c := range changes {
@@ -194,28 +194,28 @@ func (w *Watcher) translate(ctx context.Context, changes []fsm.Event) []Event {
 	return events
 }
 
-// event is what a change means to someone who sees only what the selectors let through. Its type is empty if that is
-// nothing.
+// event returns the event for a change, relative to the selectors. Its type is empty if the client should see nothing.
 func (s *selector) event(ctx context.Context, c fsm.Event) Event {
 	if s.omits(c.Object.Key) {
 		return Event{}
 	}
-	is := c.Type != fsm.Deleted && s.matches(ctx, c.Object.Value)
-	was := c.Prev != nil && s.matches(ctx, c.Prev.Value)
+	matchesNow := c.Type != fsm.Deleted && s.matches(ctx, c.Object.Value)
+	matchedBefore := c.Prev != nil && s.matches(ctx, c.Prev.Value)
 	e := Event{Object: c.Object, Prev: c.Prev, Revision: c.Object.Revision}
 	switch {
-	case is && was:
+	case matchesNow && matchedBefore:
 		e.Type = fsm.Modified
-	case is:
+	case matchesNow:
 		e.Type = fsm.Added
-	case was:
-		e.Type, e.Object = fsm.Deleted, lastSeen(c)
+	case matchedBefore:
+		e.Type = fsm.Deleted
+		e.Object = lastSeen(c)
 	}
 	return e
 }
 
-// lastSeen is the object of a DELETED event, at the revision of the change that took it away. One that left the
-// selection is shown as it was while it was in it.
+// lastSeen returns the object of a DELETED event, with the revision of the change that removed it. An object that stopped
+// matching the selectors is shown in its last matching state.
 func lastSeen(c fsm.Event) *fsm.Object {
 	if c.Type == fsm.Deleted {
 		return c.Object

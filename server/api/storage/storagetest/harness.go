@@ -20,26 +20,26 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// What the stores under test are made with.
+// The settings for the stores under test.
 const (
-	// EventLog is how many events of each resource they keep: more than a test writes, unless it wants them gone.
+	// EventLog is how many events of each resource they keep. Only the tests of compaction write more.
 	EventLog = 512
 	// BookmarkEvery is short, so that tests need not wait.
 	BookmarkEvery = 5 * time.Millisecond
 )
 
-// patience bounds waits that must end; nothing says how fast.
-const patience = time.Minute
+// testTimeout bounds each test. It is generous, because the contract promises nothing about speed.
+const testTimeout = time.Minute
 
 var registry = kinds.Builtin()
 
-// NewState makes the state of one server.
+// NewState creates the state of one server.
 func NewState() *fsm.Store { return fsm.New(registry.Schema(), EventLog) }
 
 // Harness is a store under test.
 type Harness struct {
-	// Write takes the writes, Read is what is held to the contract. Other is another server of the same cluster, or Read
-	// once more if there is none.
+	// Write receives the writes, and Read is the store whose behavior is checked. Other is another server of the same
+	// cluster, or Read again if there is none.
 	Write, Read, Other *storage.Store
 }
 
@@ -47,7 +47,7 @@ type Harness struct {
 func Run(t *testing.T, h Harness) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			test.run(&room{T: t, Harness: h, ctx: ctx, namespace: strings.ReplaceAll(t.Name(), "/", ".")})
 		})

@@ -236,7 +236,7 @@ func testListVersions(r *room) {
 	check(storage.ListOptions{Continue: page.Continue, ResourceVersion: "0", Limit: 1}, history[2].at, true, "b=1")
 }
 
-// A revision that no server has reached is waited for; here the client's patience is at its end.
+// A revision that no server has reached is waited for until the client's timeout expires.
 func testFuture(r *room) {
 	ended, cancel := context.WithCancel(r.ctx)
 	cancel()

@@ -154,7 +154,7 @@ func testStarts(r *room) {
 	}
 }
 
-// A bookmark tells how far the watch is, though nothing in its scope changed; who starts there misses nothing.
+// A bookmark reports progress even if nothing in the watch's scope changed. A watch that starts there misses nothing.
 func testBookmarks(r *room) {
 	start := r.newest()
 	w := r.watch(r.Read, storage.ListOptions{ResourceVersion: rv(start), AllowWatchBookmarks: true})
