@@ -22,7 +22,7 @@ type admitter struct {
 // validator validates an object after the mutating steps. old is nil for a new object.
 type validator func(k *kinds.Kind, obj, old fsm.Value) error
 
-// admit has the attempt admitted and the object validated, by validate unless that is nil.
+// admit runs the mutating steps, validate (unless it is nil) and the validating steps on one attempt at a write.
 func (ad admitter) admit(ctx context.Context, r *request, a *admission.Attributes, validate validator) error {
 	defer r.caller.collect(a)
 	chain := ad.chain
@@ -46,7 +46,8 @@ func (ad admitter) admit(ctx context.Context, r *request, a *admission.Attribute
 	return nil
 }
 
-// warningsOf returns all warnings of a new generation. A kind without generations gets the warnings that an update adds.
+// warningsOf returns all warnings about a new object or a new generation. If the kind has no generations, it returns only
+// the warnings that the update adds.
 func warningsOf(a *admission.Attributes) []string {
 	switch {
 	case a.Old == nil || a.Old.GetGeneration() != a.Object.GetGeneration():
@@ -54,10 +55,12 @@ func warningsOf(a *admission.Attributes) []string {
 	case a.Object.GetGeneration() != 0:
 		return nil
 	}
-	return slices.DeleteFunc(a.Kind.Warnings(a.Object), func(w string) bool { return slices.Contains(a.Kind.Warnings(a.Old), w) })
+	alreadyPresent := func(text string) bool { return slices.Contains(a.Kind.Warnings(a.Old), text) }
+	return slices.DeleteFunc(a.Kind.Warnings(a.Object), alreadyPresent)
 }
 
-// admitBody shows a body that is not stored to webhooks and policies, and reports whether they changed it.
+// admitBody runs webhooks and policies on a body that is not stored, such as an Eviction, and reports whether they changed
+// it.
 func (ad admitter) admitBody(ctx context.Context, r *request, op admission.Operation, body runtime.Object, dry bool) (mutated bool, err error) {
 	if ad.chain.Dynamic == nil {
 		return false, nil
@@ -75,7 +78,7 @@ func (ad admitter) admitBody(ctx context.Context, r *request, op admission.Opera
 
 // runPhase runs a phase of admission, and counts it.
 func (ad admitter) runPhase(ctx context.Context, phase string, run admission.Step, a *admission.Attributes) error {
-	began := time.Now() // the clock of metrics, not the API's
+	began := time.Now() // metrics use the real clock, not Config.Now
 	err := run(ctx, a)
 	ad.meter.Admitted(phase, string(a.Operation), err != nil, time.Since(began))
 	return err
@@ -88,6 +91,7 @@ func (r *request) attributes(op admission.Operation, key fsm.Key, v fsm.View, dr
 	}
 }
 
+// outcomeOf translates the result of a proposal for the admission steps, which may hold reservations for the write.
 func outcomeOf(res fsm.Result, err error) admission.Outcome {
 	switch {
 	case isUnknown(err):

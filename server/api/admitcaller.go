@@ -24,7 +24,7 @@ type caller struct {
 	request   *request
 	w         *responseWriter
 	forwarded bool
-	// deletion has the options of a delete.
+	// deletion holds the options of a delete request.
 	deletion *metav1.DeleteOptions
 
 	mu          sync.Mutex // guards the rest, the request's warnings and w's header
@@ -37,9 +37,13 @@ func (c *caller) ReadOptions(into runtime.Object) {
 	q := c.request.query
 	switch o := into.(type) {
 	case *metav1.CreateOptions:
-		o.DryRun, o.FieldManager, o.FieldValidation = q["dryRun"], q.Get("fieldManager"), q.Get("fieldValidation")
+		o.DryRun = q["dryRun"]
+		o.FieldManager = q.Get("fieldManager")
+		o.FieldValidation = q.Get("fieldValidation")
 	case *metav1.UpdateOptions:
-		o.DryRun, o.FieldManager, o.FieldValidation = q["dryRun"], q.Get("fieldManager"), q.Get("fieldValidation")
+		o.DryRun = q["dryRun"]
+		o.FieldManager = q.Get("fieldManager")
+		o.FieldValidation = q.Get("fieldValidation")
 	case *metav1.DeleteOptions:
 		c.deletion.DeepCopyInto(o)
 		if len(o.DryRun) == 0 {
@@ -48,7 +52,8 @@ func (c *caller) ReadOptions(into runtime.Object) {
 	}
 }
 
-// Waiting implements admission.Caller. The seat of a forwarded request is on the other server, which gets an interim response.
+// Waiting implements admission.Caller. It frees the request's seat while admission waits for a webhook. The seat of a
+// forwarded request is on the forwarding server, so that server gets an interim response and frees the seat itself.
 func (c *caller) Waiting() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,7 +73,7 @@ func (c *caller) collect(a *admission.Attributes) {
 	defer c.mu.Unlock()
 	r := c.request
 	for _, text := range a.Warnings {
-		if len(r.warnings) < maxWarnings && !slices.Contains(r.warnings, text) { // by an earlier attempt
+		if len(r.warnings) < maxWarnings && !slices.Contains(r.warnings, text) { // an earlier attempt may have added it
 			r.warnings = append(r.warnings, text)
 		}
 	}
@@ -77,10 +82,10 @@ func (c *caller) collect(a *admission.Attributes) {
 	}
 }
 
-// report passes the audit annotations on, before the response begins. It also sends the warnings if asked to,
-// because only responder.send does that itself.
-func (c *caller) report(warnings bool) {
-	if warnings {
+// report passes the audit annotations on, and must be called before the response begins. If sendWarnings is set, it also
+// sends the warnings, which is necessary for every response that does not go through responder.send.
+func (c *caller) report(sendWarnings bool) {
+	if sendWarnings {
 		for _, text := range c.request.warnings {
 			c.w.Header().Add("Warning", warning(text))
 		}
@@ -88,7 +93,9 @@ func (c *caller) report(warnings bool) {
 	values := c.annotations.Values
 	if !c.forwarded || len(values) == 0 {
 		c.w.audit.admitted(values)
-	} else if data, err := json.Marshal(values); err == nil {
+		return
+	}
+	if data, err := json.Marshal(values); err == nil {
 		c.w.Header().Set(headerAnnotations, base64.StdEncoding.EncodeToString(data))
 	}
 }

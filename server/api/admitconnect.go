@@ -11,7 +11,8 @@ import (
 	"github.com/holt-project/holt/server/admission"
 )
 
-// admitConnection shows exec, attach, port-forward and proxy requests to webhooks and policies. Reading a log is not admitted.
+// admitConnection runs webhooks and policies on exec, attach, port-forward and proxy requests. Requests for logs skip
+// admission.
 func (ad admitter) admitConnection(r *request, timeout requestTimeout) error {
 	if r.info.Subresource == "log" || r.sub.Options == nil {
 		return nil
@@ -48,10 +49,11 @@ func connectParameters(options runtime.Object) (parameters map[string]any, path 
 	return nil, nil
 }
 
+// readConnectOptions fills options from the request's query and path.
 func readConnectOptions(r *request, options runtime.Object) {
 	parameters, path := connectParameters(options)
 	if path != nil {
-		*path = r.info.beneath()
+		*path = r.info.proxyPath()
 	}
 	for name, field := range parameters {
 		switch f := field.(type) {
@@ -63,7 +65,7 @@ func readConnectOptions(r *request, options runtime.Object) {
 			*f = r.query[name]
 		case *[]int32:
 			for text := range strings.SplitSeq(strings.Join(r.query[name], ","), ",") {
-				if port, err := strconv.ParseInt(text, 10, 32); err == nil { // the agent refuses other texts
+				if port, err := strconv.ParseInt(text, 10, 32); err == nil { // the agent rejects invalid ports
 					*f = append(*f, int32(port))
 				}
 			}
@@ -71,10 +73,11 @@ func readConnectOptions(r *request, options runtime.Object) {
 	}
 }
 
+// writeConnectOptions copies options back into the request, after a webhook or policy has changed them.
 func writeConnectOptions(r *request, options runtime.Object) {
 	parameters, path := connectParameters(options)
 	if path != nil {
-		r.info.Path = strings.TrimSuffix(r.info.Path, r.info.beneath()) + "/" + strings.TrimPrefix(*path, "/")
+		r.info.Path = strings.TrimSuffix(r.info.Path, r.info.proxyPath()) + "/" + strings.TrimPrefix(*path, "/")
 	}
 	for name, field := range parameters {
 		r.query.Del(name)

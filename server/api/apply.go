@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"mime"
 	"net/http"
 
 	"github.com/google/uuid"
@@ -30,33 +29,29 @@ type configuration struct {
 	force   bool
 }
 
-// applies reports whether a patch is a server-side apply.
-func applies(r *request) bool {
-	media, _, err := mime.ParseMediaType(r.http.Header.Get("Content-Type"))
-	return err == nil && types.PatchType(media) == types.ApplyYAMLPatchType
-}
-
-// apply merges a configuration into the object, or into the part that a subresource stands for. It creates a missing object.
+// apply merges a configuration into the object or its subresource. If the object does not exist, apply creates it.
 func (wr *writer) apply(ctx context.Context, r *request, dry bool) (response, error) {
-	want, err := readConfiguration(r)
+	config, err := readConfiguration(r)
 	if err != nil {
 		return response{}, err
 	}
 	for range maxAttempts {
 		done, err := wr.modify(ctx, r, r.key(), dry, func(old *fsm.Object) (change, error) {
-			body, err := wr.merged(r, old, want)
+			body, err := wr.merged(r, old, config)
 			if err != nil {
 				return change{}, err
 			}
-			return replaced(r, old, body, applied)
+			return planReplacement(r, old, body, applied)
 		})
 		if err == nil {
 			return r.answer(http.StatusOK, done.object)
 		}
-		if _, exists := wr.store.View().Get(r.key()); !apierrors.IsNotFound(err) || exists || r.sub != nil {
+		_, exists := wr.store.View().Get(r.key())
+		needsCreate := apierrors.IsNotFound(err) && !exists && r.sub == nil
+		if !needsCreate {
 			return response{}, err
 		}
-		res, err := wr.applyNew(ctx, r, want, dry)
+		res, err := wr.applyNew(ctx, r, config, dry)
 		if !apierrors.IsAlreadyExists(err) {
 			return res, err
 		}
@@ -75,28 +70,21 @@ func readConfiguration(r *request) (configuration, error) {
 		return configuration{}, err
 	}
 	c := configuration{manager: options.FieldManager, force: options.Force != nil && *options.Force}
-	if json.Valid(r.body) { // as kubectl and client-go send it; reading it as YAML takes ten times as long
+	if json.Valid(r.body) { // kubectl and client-go send JSON, and parsing it as YAML would take ten times as long
 		if err := checkNesting(r.kind, r.body); err != nil {
 			return c, err
 		}
-		if strict, err := kjson.UnmarshalStrict(r.body, &c.content); err == nil && len(strict) == 0 && c.content != nil {
+		strict, err := kjson.UnmarshalStrict(r.body, &c.content)
+		if err == nil && len(strict) == 0 && c.content != nil {
 			return c, nil
 		}
-		c.content = nil // the YAML reader words the error
+		c.content = nil // the YAML parser below produces the error message
 	}
-	data, err := yaml.YAMLToJSON(r.body)
-	if err != nil {
-		err = fmt.Errorf("error converting YAML to JSON: %w", err)
-	} else if err = checkNesting(r.kind, data); err == nil {
-		err = kjson.UnmarshalCaseSensitivePreserveInts(data, &c.content)
-	}
-	if err == nil && c.content == nil {
-		err = errors.New("it is no object")
-	}
+	c.content, err = decodeYAMLObject(r)
 	if err != nil {
 		return c, badRequest("error decoding patch: %v", err)
 	}
-	if strict := yaml.UnmarshalStrict(r.body, &map[string]any{}); strict != nil { // unknown fields are refused in any case
+	if strict := yaml.UnmarshalStrict(r.body, &map[string]any{}); strict != nil { // unknown fields are always rejected, later
 		if directive == metav1.FieldValidationStrict {
 			return c, badRequest("error strict decoding patch: %v", strict)
 		}
@@ -105,11 +93,30 @@ func readConfiguration(r *request) (configuration, error) {
 	return c, nil
 }
 
+// decodeYAMLObject decodes the request's body, which must be a YAML object.
+func decodeYAMLObject(r *request) (map[string]any, error) {
+	data, err := yaml.YAMLToJSON(r.body)
+	if err != nil {
+		return nil, fmt.Errorf("error converting YAML to JSON: %w", err)
+	}
+	if err := checkNesting(r.kind, data); err != nil {
+		return nil, err
+	}
+	var content map[string]any
+	if err := kjson.UnmarshalCaseSensitivePreserveInts(data, &content); err != nil {
+		return nil, err
+	}
+	if content == nil {
+		return nil, errors.New("the patch is not an object")
+	}
+	return content, nil
+}
+
 // merged returns the body that a PUT of the merged object would have. The body has the managedFields of the whole object.
-func (wr *writer) merged(r *request, old *fsm.Object, want configuration) (runtime.Object, error) {
-	u := &unstructured.Unstructured{Object: runtime.DeepCopyJSON(want.content)}
+func (wr *writer) merged(r *request, old *fsm.Object, config configuration) (runtime.Object, error) {
+	u := &unstructured.Unstructured{Object: runtime.DeepCopyJSON(config.content)}
 	if r.sub == nil || r.sub.GVK == r.kind.GVK {
-		obj, err := wr.fields.Apply(r.kind, r.info.Subresource, old.Value, u, want.manager, want.force)
+		obj, err := wr.fields.Apply(r.kind, r.info.Subresource, old.Value, u, config.manager, config.force)
 		return obj, mergeError(err)
 	}
 	before, err := r.sub.Get(old.Value)
@@ -120,7 +127,7 @@ func (wr *writer) merged(r *request, old *fsm.Object, want configuration) (runti
 	if !ok {
 		return nil, errMethod(r.resource(), "apply")
 	}
-	scale, entries, err := wr.fields.ApplyScale(r.kind, old.Value, live, u, want.manager, want.force)
+	scale, entries, err := wr.fields.ApplyScale(r.kind, old.Value, live, u, config.manager, config.force)
 	if err != nil {
 		return nil, mergeError(err)
 	}
@@ -128,7 +135,8 @@ func (wr *writer) merged(r *request, old *fsm.Object, want configuration) (runti
 	return scale, nil
 }
 
-// mergeError keeps an error that has a Status. Any other is about the configuration; Kubernetes answers it with 500.
+// mergeError passes on an error that has a Status. Any other error is about the configuration, and becomes a 500 as in
+// Kubernetes.
 func mergeError(err error) error {
 	var status apierrors.APIStatus
 	if err == nil || errors.As(err, &status) {
@@ -138,12 +146,12 @@ func mergeError(err error) error {
 }
 
 // applyNew creates the object that a configuration describes.
-func (wr *writer) applyNew(ctx context.Context, r *request, want configuration, dry bool) (response, error) {
+func (wr *writer) applyNew(ctx context.Context, r *request, config configuration, dry bool) (response, error) {
 	if err := mayCreate(ctx, wr.authz, r); err != nil {
 		return response{}, err
 	}
-	u := &unstructured.Unstructured{Object: runtime.DeepCopyJSON(want.content)}
-	obj, err := wr.fields.Apply(r.kind, "", nil, u, want.manager, want.force)
+	u := &unstructured.Unstructured{Object: runtime.DeepCopyJSON(config.content)}
+	obj, err := wr.fields.Apply(r.kind, "", nil, u, config.manager, config.force)
 	if err != nil {
 		return response{}, mergeError(err)
 	}
@@ -151,7 +159,7 @@ func (wr *writer) applyNew(ctx context.Context, r *request, want configuration, 
 		return response{}, apierrors.NewConflict(r.resource(), r.info.Name, fmt.Errorf(
 			"uid mismatch: the provided object specified uid %s, and no existing object was found", uid))
 	}
-	if err := nameApplied(r, obj); err != nil {
+	if err := checkNameMatchesURL(r, obj); err != nil {
 		return response{}, err
 	}
 	if err := r.matchNamespace(obj); err != nil {
@@ -161,7 +169,7 @@ func (wr *writer) applyNew(ctx context.Context, r *request, want configuration, 
 	return wr.createOne(ctx, r, obj, dry)
 }
 
-// mayCreate requires the right to create from a client whose apply or update creates the object.
+// mayCreate checks that the client has permission to create, when its apply or update would create the object.
 func mayCreate(ctx context.Context, authz Authorizer, r *request) error {
 	creates := r.info
 	creates.Verb = "create"
@@ -171,8 +179,8 @@ func mayCreate(ctx context.Context, authz Authorizer, r *request) error {
 	return nil
 }
 
-// nameApplied checks that a new object names itself as its URL does: no name is generated for it.
-func nameApplied(r *request, obj fsm.Value) error {
+// checkNameMatchesURL checks that a new object has the name in the URL. An apply or update never generates a name.
+func checkNameMatchesURL(r *request, obj fsm.Value) error {
 	switch name := obj.GetName(); name {
 	case r.info.Name:
 		return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// sentJSON is the body of the request as JSON, or nil if it is nothing that can be read.
+// sentJSON returns the body of the request as JSON, or nil if it cannot be decoded.
 func sentJSON(r *request) json.RawMessage {
 	return asJSON(r.http.Header.Get("Content-Type"), r.body, func(t metav1.TypeMeta) any {
 		switch {
@@ -29,8 +29,8 @@ func sentJSON(r *request) json.RawMessage {
 	})
 }
 
-// answerJSON is an answer as JSON. r may be nil.
-func answerJSON(r *request, h http.Header, body []byte) json.RawMessage {
+// responseJSON returns the body of a response as JSON, or nil if it cannot be decoded. r may be nil.
+func responseJSON(r *request, h http.Header, body []byte) json.RawMessage {
 	if h.Get("Content-Encoding") == "gzip" {
 		z, err := gzip.NewReader(bytes.NewReader(body))
 		if err != nil {
@@ -53,11 +53,11 @@ func answerJSON(r *request, h http.Header, body []byte) json.RawMessage {
 		case t.Kind == string(shapePartialList):
 			return &metav1.PartialObjectMetadataList{}
 		}
-		return empty(r.kind, t.Kind)
+		return emptyObjectOrList(r.kind, t.Kind)
 	})
 }
 
-func empty(k *kinds.Kind, kind string) any {
+func emptyObjectOrList(k *kinds.Kind, kind string) any {
 	switch kind {
 	case k.GVK.Kind:
 		return k.New()
@@ -67,8 +67,8 @@ func empty(k *kinds.Kind, kind string) any {
 	return nil
 }
 
-// asJSON turns a body into JSON. of makes an empty object of a type that stands in a protobuf body.
-func asJSON(media string, body []byte, of func(metav1.TypeMeta) any) json.RawMessage {
+// asJSON converts a body to JSON. For a protobuf body, newObject must return an empty object of the given type.
+func asJSON(media string, body []byte, newObject func(metav1.TypeMeta) any) json.RawMessage {
 	if parsed, _, err := mime.ParseMediaType(media); err == nil {
 		media = parsed
 	}
@@ -80,7 +80,7 @@ func asJSON(media string, body []byte, of func(metav1.TypeMeta) any) json.RawMes
 		}
 		return data
 	case typeProtobuf:
-		return protobufAsJSON(body, of)
+		return protobufAsJSON(body, newObject)
 	}
 	if len(body) == 0 || !json.Valid(body) {
 		return nil
@@ -88,14 +88,14 @@ func asJSON(media string, body []byte, of func(metav1.TypeMeta) any) json.RawMes
 	return body
 }
 
-func protobufAsJSON(body []byte, of func(metav1.TypeMeta) any) json.RawMessage {
+func protobufAsJSON(body []byte, newObject func(metav1.TypeMeta) any) json.RawMessage {
 	raw, ok := bytes.CutPrefix(body, []byte(protobufMagic))
 	var u runtime.Unknown
 	if !ok || u.Unmarshal(raw) != nil {
 		return nil
 	}
 	t := metav1.TypeMeta{Kind: u.Kind, APIVersion: u.APIVersion}
-	obj := of(t)
+	obj := newObject(t)
 	m, ok := obj.(protoMessage)
 	if !ok || m.Unmarshal(u.Raw) != nil {
 		return nil
@@ -110,17 +110,17 @@ func protobufAsJSON(body []byte, of func(metav1.TypeMeta) any) json.RawMessage {
 	return data
 }
 
-// withoutManagedFields takes them out of an object, or out of the items of a list.
+// withoutManagedFields removes managedFields from an object, or from the items of a list.
 func withoutManagedFields(object json.RawMessage) json.RawMessage {
 	var m map[string]any
 	if json.Unmarshal(object, &m) != nil {
 		return object
 	}
-	strip(m)
+	deleteManagedFields(m)
 	items, _ := m["items"].([]any)
 	for _, item := range items {
 		if o, ok := item.(map[string]any); ok {
-			strip(o)
+			deleteManagedFields(o)
 		}
 	}
 	data, err := json.Marshal(m)
@@ -130,7 +130,7 @@ func withoutManagedFields(object json.RawMessage) json.RawMessage {
 	return data
 }
 
-func strip(object map[string]any) {
+func deleteManagedFields(object map[string]any) {
 	if meta, ok := object["metadata"].(map[string]any); ok {
 		delete(meta, "managedFields")
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"strings"
@@ -18,18 +19,18 @@ import (
 	"github.com/holt-project/holt/server/objects/protected"
 )
 
-// Auditor keeps the audit log. Its methods are called by any goroutine.
+// Auditor keeps the audit log. It must be safe for concurrent use.
 type Auditor interface {
 	// Decide says how a request is recorded.
 	Decide(a auth.Attributes) audit.Decision
-	// Write records an event, which it may change. It may wait for room.
+	// Write records an event, and may modify it. It may block while its queue is full.
 	Write(e *audit.Event)
 }
 
 const (
-	// maxAgent bounds the user agents in the audit log, in bytes, as in Kubernetes.
-	maxAgent = 1024
-	// maxRecorded bounds the answers in the audit log, in bytes; larger ones are left out.
+	// maxUserAgent bounds the user agents in the audit log, in bytes, as in Kubernetes.
+	maxUserAgent = 1024
+	// maxRecorded bounds the responses in the audit log, in bytes; larger ones are left out.
 	maxRecorded = 4 << 20
 	// annotationTruncated marks an event that lacks an object, as in Kubernetes.
 	annotationTruncated = "audit.k8s.io/truncated"
@@ -38,23 +39,23 @@ const (
 // auditRecord collects the audit event of one request. It belongs to the request's goroutine. A nil auditRecord records
 // nothing.
 type auditRecord struct {
-	log      Auditor
-	now      func() time.Time
-	decision audit.Decision
-	event    audit.Event
-	failed   bool // no user was found: the event is of a response that began, as in Kubernetes
-	stream   bool
-	keys     bool // the bodies may hold the cluster's keys
-	over     bool // the last event is written
+	log             Auditor
+	now             func() time.Time
+	decision        audit.Decision
+	event           audit.Event
+	unauthenticated bool // authentication failed, so the last stage recorded is ResponseStarted, as in Kubernetes
+	stream          bool
+	mayHoldKeys     bool // the bodies may hold the cluster's keys
+	finished        bool // the last event has been written
 	// request is set once the URL's resource is located. It stays nil for other paths.
-	request *request
-	answer  bytes.Buffer
-	cut     bool // answer is not all of it
+	request   *request
+	response  bytes.Buffer
+	truncated bool // the response was too large to keep
 }
 
-// audited starts the request's audit record if the policy wants one. A forwarded request is recorded by the forwarding
+// startAudit starts the request's audit record if the policy wants one. A forwarded request is recorded by the forwarding
 // server.
-func (s *Server) audited(x *responseWriter, r *http.Request, a auth.Attributes, forwarded bool) {
+func (s *Server) startAudit(x *responseWriter, r *http.Request, a auth.Attributes, forwarded bool) {
 	if s.cfg.Audit == nil || forwarded {
 		return
 	}
@@ -62,14 +63,27 @@ func (s *Server) audited(x *responseWriter, r *http.Request, a auth.Attributes, 
 	if !d.Level.Includes(audit.Metadata) {
 		return
 	}
-	keys := mayCarryKeys(a)
-	if keys {
+	mayHoldKeys := mayCarryKeys(a)
+	if mayHoldKeys {
 		d.Level = audit.Metadata
 	}
-	x.audit = &auditRecord{log: s.cfg.Audit, now: s.cfg.Now, decision: d, stream: a.Verb == "watch", keys: keys, event: audit.Event{
-		Level: d.Level, AuditID: types.UID(x.id), RequestURI: r.RequestURI, Verb: a.Verb, User: userInfo(a.User),
-		UserAgent: shortened(r.UserAgent()), ObjectRef: reference(a), RequestReceivedTimestamp: metav1.NewMicroTime(s.cfg.Now()),
-	}}
+	x.audit = &auditRecord{
+		log:         s.cfg.Audit,
+		now:         s.cfg.Now,
+		decision:    d,
+		stream:      a.Verb == "watch",
+		mayHoldKeys: mayHoldKeys,
+		event: audit.Event{
+			Level:                    d.Level,
+			AuditID:                  types.UID(x.id),
+			RequestURI:               r.RequestURI,
+			Verb:                     a.Verb,
+			User:                     userInfo(a.User),
+			UserAgent:                truncateUserAgent(r.UserAgent()),
+			ObjectRef:                objectReference(a),
+			RequestReceivedTimestamp: metav1.NewMicroTime(s.cfg.Now()),
+		},
+	}
 	for _, ip := range utilnet.SourceIPs(r) {
 		x.audit.event.SourceIPs = append(x.audit.event.SourceIPs, ip.String())
 	}
@@ -78,8 +92,10 @@ func (s *Server) audited(x *responseWriter, r *http.Request, a auth.Attributes, 
 
 // mayCarryKeys reports whether the body of a request or its response can hold a hidden object. A request without a name can.
 func mayCarryKeys(a auth.Attributes) bool {
-	return a.ResourceRequest && a.Group == "" && protected.MayHide(a.Resource, a.Namespace) &&
-		(a.Name == "" || protected.Hidden(fsm.Key{Resource: a.Resource, Namespace: protected.Namespace, Name: a.Name}))
+	if !a.ResourceRequest || a.Group != "" || !protected.MayHide(a.Resource, a.Namespace) {
+		return false
+	}
+	return a.Name == "" || protected.Hidden(fsm.Key{Resource: a.Resource, Namespace: protected.Namespace, Name: a.Name})
 }
 
 func userInfo(u auth.User) authenticationv1.UserInfo {
@@ -93,14 +109,14 @@ func userInfo(u auth.User) authenticationv1.UserInfo {
 	return info
 }
 
-func shortened(agent string) string {
-	if len(agent) <= maxAgent {
+func truncateUserAgent(agent string) string {
+	if len(agent) <= maxUserAgent {
 		return agent
 	}
-	return agent[:maxAgent] + "...TRUNCATED"
+	return agent[:maxUserAgent] + "...TRUNCATED"
 }
 
-func reference(a auth.Attributes) *audit.ObjectReference {
+func objectReference(a auth.Attributes) *audit.ObjectReference {
 	if !a.ResourceRequest {
 		return nil
 	}
@@ -108,153 +124,159 @@ func reference(a auth.Attributes) *audit.ObjectReference {
 		APIVersion: a.Version, Subresource: a.Subresource}
 }
 
-// record writes the event of a stage, if there is one.
-func (t *auditRecord) record(s audit.Stage) {
-	if !t.decision.Records(s) {
+// record writes the event of a stage, unless the policy omits that stage.
+func (rec *auditRecord) record(s audit.Stage) {
+	if !rec.decision.Records(s) {
 		return
 	}
-	e := t.event
-	e.Stage, e.StageTimestamp = s, metav1.NewMicroTime(t.now())
-	t.log.Write(&e)
+	e := rec.event
+	e.Stage = s
+	e.StageTimestamp = metav1.NewMicroTime(rec.now())
+	rec.log.Write(&e)
 }
 
-// unknown notes that authentication failed.
-func (t *auditRecord) unknown() {
-	if t != nil {
-		t.failed = true
+// authenticationFailed notes that authentication failed.
+func (rec *auditRecord) authenticationFailed() {
+	if rec != nil {
+		rec.unauthenticated = true
 	}
 }
 
 // impersonated notes on whose behalf the request is made.
-func (t *auditRecord) impersonated(u auth.User) {
-	if t != nil {
+func (rec *auditRecord) impersonated(u auth.User) {
+	if rec != nil {
 		info := userInfo(u)
-		t.event.ImpersonatedUser = &info
+		rec.event.ImpersonatedUser = &info
 	}
 }
 
 // authorized notes the authorizer's decision.
-func (t *auditRecord) authorized(allowed bool, reason string) {
-	if t == nil {
+func (rec *auditRecord) authorized(allowed bool, reason string) {
+	if rec == nil {
 		return
 	}
 	decision := "forbid"
 	if allowed {
 		decision = "allow"
 	}
-	t.event.Annotations = map[string]string{audit.AnnotationDecision: decision, audit.AnnotationReason: reason}
+	rec.event.Annotations = map[string]string{audit.AnnotationDecision: decision, audit.AnnotationReason: reason}
 }
 
 // admitted adds the annotations of admission. They never replace an annotation that the event has.
-func (t *auditRecord) admitted(annotations map[string]string) {
-	if t == nil {
+func (rec *auditRecord) admitted(annotations map[string]string) {
+	if rec == nil {
 		return
 	}
 	for key, value := range annotations {
-		_, has := t.event.Annotations[key]
-		if !has && (t.decision.Level.Includes(audit.Request) || !strings.HasPrefix(key, audit.AnnotationPatchPrefix)) {
-			t.annotate(key, value)
+		_, has := rec.event.Annotations[key]
+		allowedAtLevel := rec.decision.Level.Includes(audit.Request) || !strings.HasPrefix(key, audit.AnnotationPatchPrefix)
+		if !has && allowedAtLevel {
+			rec.annotate(key, value)
 		}
 	}
 }
 
-func (t *auditRecord) annotate(key, value string) {
-	if t.event.Annotations == nil {
-		t.event.Annotations = map[string]string{}
+func (rec *auditRecord) annotate(key, value string) {
+	if rec.event.Annotations == nil {
+		rec.event.Annotations = map[string]string{}
 	}
-	t.event.Annotations[key] = value
+	rec.event.Annotations[key] = value
 }
 
 // located notes the request. Its body and kind are needed to record the objects.
-func (t *auditRecord) located(r *request) {
-	if t == nil {
+func (rec *auditRecord) located(r *request) {
+	if rec == nil {
 		return
 	}
-	t.request = r
-	t.stream = t.stream || streams(r)
+	rec.request = r
+	rec.stream = rec.stream || streams(r)
 }
 
-// started is called when the answer begins.
-func (t *auditRecord) started(x *responseWriter) {
-	if t == nil || !t.stream && !t.failed {
+// started is called when the response begins.
+func (rec *auditRecord) started(x *responseWriter) {
+	if rec == nil || (!rec.stream && !rec.unauthenticated) {
 		return
 	}
-	t.event.ResponseStatus = &metav1.Status{Code: int32(x.code)}
-	t.record(audit.ResponseStarted)
+	rec.event.ResponseStatus = &metav1.Status{Code: int32(x.code)}
+	rec.record(audit.ResponseStarted)
 }
 
-// answered keeps a piece of the answer if the event has it: its object, or why the request failed.
-func (t *auditRecord) answered(code int, p []byte) {
-	if t == nil || t.stream || t.cut || !t.decision.Level.Includes(audit.RequestResponse) && code < http.StatusBadRequest {
+// answered keeps a piece of the response body if the event needs it, either for the response object or for the reason why
+// the request failed.
+func (rec *auditRecord) answered(code int, p []byte) {
+	if rec == nil || rec.stream || rec.truncated {
 		return
 	}
-	if t.answer.Len()+len(p) > maxRecorded {
-		t.cut = true
-		t.answer.Reset()
+	if !rec.decision.Level.Includes(audit.RequestResponse) && code < http.StatusBadRequest {
 		return
 	}
-	t.answer.Write(p)
+	if rec.response.Len()+len(p) > maxRecorded {
+		rec.truncated = true
+		rec.response.Reset()
+		return
+	}
+	rec.response.Write(p)
 }
 
 // complete records the end of the request.
-func (t *auditRecord) complete(x *responseWriter) {
-	if t == nil || t.failed || t.over {
+func (rec *auditRecord) complete(x *responseWriter) {
+	if rec == nil || rec.unauthenticated || rec.finished {
 		return
 	}
-	t.conclude(x)
-	t.record(audit.ResponseComplete)
+	rec.conclude(x)
+	rec.record(audit.ResponseComplete)
 }
 
-// panicked records a request that has brought its handler down.
-func (t *auditRecord) panicked() {
-	if t == nil {
+// panicked records a request whose handler panicked.
+func (rec *auditRecord) panicked() {
+	if rec == nil {
 		return
 	}
-	t.event.ResponseStatus = &metav1.Status{Status: metav1.StatusFailure, Code: http.StatusInternalServerError,
+	rec.event.ResponseStatus = &metav1.Status{Status: metav1.StatusFailure, Code: http.StatusInternalServerError,
 		Reason: metav1.StatusReasonInternalError, Message: "APIServer panic'd"}
-	t.record(audit.Panic)
-	t.over = true
+	rec.record(audit.Panic)
+	rec.finished = true
 }
 
 // conclude adds the request object, the response object and the status to the event.
-func (t *auditRecord) conclude(x *responseWriter) {
-	d := t.decision
-	e := &t.event
+func (rec *auditRecord) conclude(x *responseWriter) {
+	d := rec.decision
+	e := &rec.event
 	var sent json.RawMessage
-	if t.request != nil && (d.Level.Includes(audit.Request) || t.request.info.Verb == "create") {
-		sent = sentJSON(t.request)
+	if rec.request != nil && (d.Level.Includes(audit.Request) || rec.request.info.Verb == "create") {
+		sent = sentJSON(rec.request)
 		completeReference(e.ObjectRef, sent)
 	}
 	if d.Level.Includes(audit.Request) {
-		e.RequestObject = t.shown(sent)
+		e.RequestObject = rec.shown(sent)
 	}
 	e.ResponseStatus = &metav1.Status{Code: int32(x.status())}
-	if t.cut {
-		t.annotate(annotationTruncated, "true")
+	if rec.truncated {
+		rec.annotate(annotationTruncated, "true")
 		return
 	}
-	if t.request == nil && x.status() < http.StatusBadRequest { // successful answers of non-resource paths are not kept
+	if rec.request == nil && x.status() < http.StatusBadRequest { // successful responses of non-resource paths are not kept
 		return
 	}
-	answer := answerJSON(t.request, x.Header(), t.answer.Bytes())
+	response := responseJSON(rec.request, x.Header(), rec.response.Bytes())
 	var failure metav1.Status
-	if x.status() >= http.StatusBadRequest && json.Unmarshal(answer, &failure) == nil {
+	if x.status() >= http.StatusBadRequest && json.Unmarshal(response, &failure) == nil {
 		failure.TypeMeta = metav1.TypeMeta{}
 		failure.Code = int32(x.status())
-		if t.keys && failure.Code != http.StatusForbidden { // an error can quote the body of the request
+		if rec.mayHoldKeys && failure.Code != http.StatusForbidden { // an error can quote the body of the request
 			failure.Message = ""
 			failure.Details = nil
 		}
 		e.ResponseStatus = &failure
 	}
 	if d.Level.Includes(audit.RequestResponse) {
-		e.ResponseObject = t.shown(answer)
+		e.ResponseObject = rec.shown(response)
 	}
 }
 
-// shown is an object as the policy wants it.
-func (t *auditRecord) shown(object json.RawMessage) json.RawMessage {
-	if !t.decision.OmitManagedFields {
+// shown returns the object for the audit log, without managedFields if the policy omits them.
+func (rec *auditRecord) shown(object json.RawMessage) json.RawMessage {
+	if !rec.decision.OmitManagedFields {
 		return object
 	}
 	return withoutManagedFields(object)
@@ -266,13 +288,8 @@ func completeReference(ref *audit.ObjectReference, object json.RawMessage) {
 	if ref == nil || len(object) == 0 || json.Unmarshal(object, &partial) != nil {
 		return
 	}
-	for _, f := range []struct {
-		to   *string
-		from string
-	}{{&ref.Name, partial.Name}, {&ref.Namespace, partial.Namespace}, {(*string)(&ref.UID), string(partial.UID)},
-		{&ref.ResourceVersion, partial.ResourceVersion}} {
-		if *f.to == "" {
-			*f.to = f.from
-		}
-	}
+	ref.Name = cmp.Or(ref.Name, partial.Name)
+	ref.Namespace = cmp.Or(ref.Namespace, partial.Namespace)
+	ref.UID = cmp.Or(ref.UID, partial.UID)
+	ref.ResourceVersion = cmp.Or(ref.ResourceVersion, partial.ResourceVersion)
 }

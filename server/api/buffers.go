@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// bufferSize is how much is collected before it is written: a response of many small pieces would otherwise be as many
-// frames of the connection.
+// bufferSize is how many bytes are collected before a write. Without a buffer, each small piece of a response would become
+// its own frame on the connection.
 const bufferSize = 64 << 10
 
 // buffers is the pool of unused response buffers.

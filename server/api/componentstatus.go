@@ -11,20 +11,20 @@ import (
 	"github.com/holt-project/holt/server/api/storage"
 )
 
-// componentWait is how long a ComponentStatus waits for the leader.
-const componentWait = 3 * time.Second
+// componentTimeout is how long a ComponentStatus waits for the leader.
+const componentTimeout = 3 * time.Second
 
-// components is the Measure of ComponentStatuses. The scheduler and the controllers are parts of the leader, so they count as
-// healthy while a leader with a quorum answers.
-func components(store *storage.Store) Measure {
+// measureComponents is the Measure of ComponentStatuses. The scheduler and the controllers are parts of the leader, so
+// they count as healthy while a leader with a quorum responds.
+func measureComponents(store *storage.Store) Measure {
 	return func(ctx context.Context, _ fsm.View, _, name string) (all []fsm.Value) {
-		ctx, cancel := context.WithTimeout(ctx, componentWait)
+		ctx, cancel := context.WithTimeout(ctx, componentTimeout)
 		defer cancel()
 		health := corev1.ComponentCondition{Type: corev1.ComponentHealthy, Status: corev1.ConditionTrue, Message: "ok"}
 		if store.Linearize(ctx) != nil {
 			health.Status = corev1.ConditionFalse
 			health.Message = ""
-			health.Error = "no leader answers; run holt status"
+			health.Error = "the leader is not responding; run holt status"
 		}
 		for _, component := range []string{"controller-manager", "scheduler"} {
 			if name == "" || name == component {

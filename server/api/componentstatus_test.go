@@ -17,5 +17,5 @@ func TestComponentStatusesFollowTheLeader(t *testing.T) {
 	c.must("GET", path+"/etcd-0", "", 404)
 	c.must("DELETE", path+"/scheduler", "", 405)
 	c.log.set(func(l *log) { l.linearize = func(context.Context) error { return notLeaderError{} } })
-	mentions(t, string(c.must("GET", path+"/scheduler", "", 200, "Accept", table).body), `["scheduler","Unhealthy","","no leader answers`)
+	mentions(t, string(c.must("GET", path+"/scheduler", "", 200, "Accept", table).body), `["scheduler","Unhealthy","","the leader is not responding`)
 }

@@ -40,7 +40,7 @@ func (m *computed) serve(w http.ResponseWriter, r *request) {
 func (m *computed) read(ctx context.Context, r *request) (response, error) {
 	measure := m.measures[r.kind.GVK]
 	if measure == nil {
-		return response{}, apierrors.NewServiceUnavailable("this server cannot measure " + r.resource().String())
+		return response{}, apierrors.NewServiceUnavailable("this server cannot compute " + r.resource().String())
 	}
 	o, err := listOptions(r.query)
 	if err != nil {
@@ -53,7 +53,7 @@ func (m *computed) read(ctx context.Context, r *request) (response, error) {
 			items = append(items, &fsm.Object{Key: r.kind.Key(v.GetNamespace(), v.GetName()), Value: v})
 		}
 	}
-	slices.SortFunc(items, inOrder)
+	slices.SortFunc(items, compareObjects)
 	switch {
 	case r.info.Verb == "list":
 		return response{code: http.StatusOK, list: &listing{items: items}}, nil

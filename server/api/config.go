@@ -29,7 +29,7 @@ type Leadership interface {
 	LeaderOverdue(began time.Time) error
 }
 
-// Authenticator identifies the user of a request. An error refuses the request with 401. For a request without credentials it
+// Authenticator identifies the user of a request. An error rejects the request with 401. For a request without credentials it
 // may return auth.Anonymous or an error.
 type Authenticator interface {
 	Authenticate(r *http.Request) (auth.User, error)
@@ -40,7 +40,7 @@ type Authorizer interface {
 	Authorize(ctx context.Context, a auth.Attributes) (allowed bool, reason string)
 }
 
-// AgentDialer tells how to reach the agent of a node: its base URL and the transport that authenticates both sides.
+// AgentDialer returns the base URL of a node's agent, and a transport that authenticates both sides.
 type AgentDialer interface {
 	Agent(node *corev1.Node) (*url.URL, http.RoundTripper, error)
 }
@@ -48,8 +48,8 @@ type AgentDialer interface {
 // Config holds the inputs of a Server. Kinds, Store, Leadership, Auth and Authz are required.
 type Config struct {
 	Kinds *kinds.Registry
-	// Store is this server's. The errors of its log tell their nature by the methods that errors.go looks for; an error
-	// of Propose that has none of them counts as an unknown outcome.
+	// Store is this server's store. The errors of its log are classified by the interfaces in errors.go. An error from
+	// Propose that implements none of them counts as an unknown outcome.
 	Store      *storage.Store
 	Leadership Leadership
 	Auth       Authenticator
@@ -59,17 +59,18 @@ type Config struct {
 	CutOff *CutOff
 	// NeedsCredentials reports whether an anonymous request for the path gets 401. It may be nil.
 	NeedsCredentials func(path string) bool
-	// Discovery serves /api and /apis down to the group versions; OpenAPI serves /openapi/. nil answers 404.
+	// Discovery serves /api and /apis down to the group versions; OpenAPI serves /openapi/. If one is nil, its paths get 404.
 	Discovery, OpenAPI http.Handler
 	// Aggregator finds the other API servers. It may be nil.
 	Aggregator Aggregator
-	// Extra are handlers by path prefix ("/holt/v1/"). They run after authentication, and after authorization of
-	// their path as a non-resource URL, and bound the bodies that they read.
+	// Extra holds handlers by path prefix, such as "/holt/v1/". They run after authentication, and after their path has
+	// been authorized as a non-resource URL. Each must limit the size of the bodies that it reads.
 	Extra map[string]http.Handler
-	// Streams are like Extra, for answers without an end. They count as watches of the user.
+	// Streams are like Extra, but for responses that never end. They count as watches of the user.
 	// A path that ends with a slash is a prefix, and no other path may begin with it.
 	Streams map[string]func(http.ResponseWriter, *http.Request, auth.User)
-	// Finite lists the paths of Streams whose answers do end. CutOff leaves them alone, so they wait for a leader as other requests do.
+	// Finite lists the paths of Streams whose responses do end. CutOff leaves them alone, so they wait for a leader as
+	// other requests do.
 	Finite []string
 	// Answers serve the ReviewOnly kinds and subresources, by the type of the body.
 	Answers map[schema.GroupVersionKind]Answer
@@ -77,25 +78,25 @@ type Config struct {
 	Measures map[schema.GroupVersionKind]Measure
 	// Admission is the chain of admission steps. They run on the leader.
 	Admission admission.Chain
-	// Fields maintains managedFields. If it is nil, the Server makes its own Tracker.
+	// Fields maintains managedFields. If it is nil, the Server creates its own Tracker.
 	Fields *managedfields.Tracker
-	// Agents reaches the agents for pod logs; nil refuses them.
+	// Agents reaches the agents for logs, exec and other streams. If it is nil, those requests fail.
 	Agents AgentDialer
-	// Forward reaches other servers, with this server's certificate. nil refuses writes on a follower.
+	// Forward reaches other servers, with this server's certificate. If it is nil, writes fail on a follower.
 	Forward http.RoundTripper
 	// Meter counts requests; nil counts nothing.
 	Meter Meter
 	// Audit keeps the audit log; nil keeps none.
 	Audit Auditor
-	// Version is the answer of /version; the zero value stands for DefaultVersion.
+	// Version is served at /version. It defaults to DefaultVersion.
 	Version version.Info
 	Log     *slog.Logger
 
-	// RequestTimeout bounds every request but watches and logs; 0 stands for a minute, as in Kubernetes.
+	// RequestTimeout bounds every request except watches and logs. It defaults to a minute, as in Kubernetes.
 	RequestTimeout time.Duration
 	// Limits bound the memory that clients can make this server use.
 	Limits Limits
-	// Now is the clock; nil stands for time.Now.
+	// Now is the clock. It defaults to time.Now.
 	Now func() time.Time
 }
 

@@ -20,12 +20,12 @@ import (
 // server can reach every agent.
 type connects struct {
 	store    *storage.Store
-	agents   AgentDialer // nil refuses
+	agents   AgentDialer // if nil, every request fails
 	authz    Authorizer
 	admitter admitter
 	logs     *podLogs
 	out      *responder
-	timeout  requestTimeout // of the way to the node; the stream itself may take any time
+	timeout  requestTimeout // for finding the node; the stream itself has no timeout
 }
 
 // serve answers a request for a subresource that streams.
@@ -42,16 +42,16 @@ func (c *connects) serve(w http.ResponseWriter, r *request) {
 		c.out.fail(w, r.http, errNoRoute())
 		return
 	}
-	err := c.admitter.admitConnection(r, c.timeout)
-	if err == nil {
-		err = serve(w, r)
+	if err := c.admitter.admitConnection(r, c.timeout); err != nil {
+		c.out.fail(w, r.http, err)
+		return
 	}
-	if err != nil {
+	if err := serve(w, r); err != nil {
 		c.out.fail(w, r.http, err)
 	}
 }
 
-// mayCreate requires the right to create from a client that opens a stream by GET, as WebSockets do.
+// mayCreate checks that a client which opens a stream with GET, as WebSockets do, also has permission to create.
 func (c *connects) mayCreate(r *request) error {
 	if r.info.Verb == "create" {
 		return nil
@@ -64,7 +64,7 @@ func (c *connects) mayCreate(r *request) error {
 	return nil
 }
 
-// command passes on exec and attach.
+// command relays exec and attach to the pod's agent.
 func (c *connects) command(w http.ResponseWriter, r *request) error {
 	if err := c.mayCreate(r); err != nil {
 		return err
@@ -86,9 +86,9 @@ func (c *connects) command(w http.ResponseWriter, r *request) error {
 // commandQuery translates the options of exec and attach into the kubelet's query parameters, which agents understand.
 func commandQuery(r *request) url.Values {
 	out := url.Values{}
-	for option, word := range map[string]string{"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"} {
+	for option, parameter := range map[string]string{"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"} {
 		if isTrue(r.query, option) {
-			out.Set(word, "1")
+			out.Set(parameter, "1")
 		}
 	}
 	if out.Has("tty") {
@@ -100,7 +100,7 @@ func commandQuery(r *request) url.Values {
 	return out
 }
 
-// forward passes on port-forward.
+// forward relays port-forward to the pod's agent.
 func (c *connects) forward(w http.ResponseWriter, r *request) error {
 	if err := c.mayCreate(r); err != nil {
 		return err
@@ -119,8 +119,8 @@ func (c *connects) forward(w http.ResponseWriter, r *request) error {
 	return nil
 }
 
-// fresh is the state as of now.
-func (c *connects) fresh(r *request) (fsm.View, error) {
+// freshView returns a view that includes every write committed before the call.
+func (c *connects) freshView(r *request) (fsm.View, error) {
 	ctx, cancel := context.WithTimeout(r.http.Context(), time.Duration(c.timeout))
 	defer cancel()
 	if err := c.store.Linearize(ctx); err != nil {
@@ -131,7 +131,7 @@ func (c *connects) fresh(r *request) (fsm.View, error) {
 
 // podAndAgent finds a pod of the request's namespace, and the agent of its node.
 func (c *connects) podAndAgent(r *request, name string) (*corev1.Pod, relay.Target, error) {
-	v, err := c.fresh(r)
+	v, err := c.freshView(r)
 	if err != nil {
 		return nil, relay.Target{}, err
 	}
@@ -143,7 +143,7 @@ func (c *connects) podAndAgent(r *request, name string) (*corev1.Pod, relay.Targ
 	return pod, agent, err
 }
 
-// agentOf reaches the agent of a pod's node.
+// agentOf returns the agent of a pod's node.
 func (c *connects) agentOf(v fsm.View, pod *corev1.Pod) (relay.Target, error) {
 	if pod.Spec.NodeName == "" {
 		return relay.Target{}, badRequest("pod %s does not have a host assigned", pod.Name)
@@ -166,7 +166,7 @@ func (c *connects) agent(node *corev1.Node) (relay.Target, error) {
 	return relay.Target{URL: base, Transport: transport}, nil
 }
 
-// stored gives an object of a known type.
+// stored returns the object at key as a T, or a NotFound error.
 func stored[T fsm.Value](v fsm.View, key fsm.Key) (T, error) {
 	var none T
 	o, ok := v.Get(key)

@@ -37,7 +37,7 @@ func (c *connects) proxyPod(w http.ResponseWriter, r *request) error {
 	return c.proxyTo(w, r, agent, pod, scheme, port)
 }
 
-// firstPort is the first that a container of the pod declares, or empty.
+// firstPort returns the first port that the pod's containers declare, or "" if there is none.
 func firstPort(pod *corev1.Pod) string {
 	for _, container := range pod.Spec.Containers {
 		if len(container.Ports) > 0 {
@@ -47,7 +47,7 @@ func firstPort(pod *corev1.Pod) string {
 	return ""
 }
 
-// proxyTo passes a request on to a port of a pod; without one, to the scheme's own.
+// proxyTo passes a request on to a port of a pod. An empty port means the scheme's default port.
 func (c *connects) proxyTo(w http.ResponseWriter, r *request, agent relay.Target, pod *corev1.Pod, scheme, port string) error {
 	ip, err := netip.ParseAddr(pod.Status.PodIP)
 	if err != nil || !ip.IsGlobalUnicast() {
@@ -60,7 +60,7 @@ func (c *connects) proxyTo(w http.ResponseWriter, r *request, agent relay.Target
 	if port != "" {
 		host = net.JoinHostPort(ip.String(), port)
 	}
-	to := relay.Target{URL: &url.URL{Scheme: scheme, Host: host, Path: r.info.beneath()},
+	to := relay.Target{URL: &url.URL{Scheme: scheme, Host: host, Path: r.info.proxyPath()},
 		Transport: relay.Through(agent, pod.Namespace, pod.Name)}
 	if to.URL.Scheme == "" {
 		to.URL.Scheme = "http"
@@ -75,7 +75,7 @@ func (c *connects) proxyService(w http.ResponseWriter, r *request) error {
 	if !ok {
 		return badRequest("invalid service request %q", r.info.Name)
 	}
-	v, err := c.fresh(r)
+	v, err := c.freshView(r)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (c *connects) proxyService(w http.ResponseWriter, r *request) error {
 	return c.proxyTo(w, r, agent, chosen.pod, scheme, strconv.Itoa(int(chosen.port)))
 }
 
-// portName turns the number of a service's port into its name, by which endpoints know it.
+// portName translates a Service's port number to the port's name, because EndpointSlices identify ports by name.
 func portName(v fsm.View, namespace, name, port string) (string, error) {
 	number, err := strconv.ParseInt(port, 10, 32)
 	if err != nil {
@@ -129,7 +129,8 @@ type endpoint struct {
 func endpoints(v fsm.View, slice *discoveryv1.EndpointSlice, port string) []endpoint {
 	var out []endpoint
 	for _, p := range slice.Ports {
-		if p.Port == nil || port != "" && (p.Name == nil || *p.Name != port) {
+		nameMatches := port == "" || (p.Name != nil && *p.Name == port)
+		if p.Port == nil || !nameMatches {
 			continue
 		}
 		for i := range slice.Endpoints {
@@ -141,10 +142,12 @@ func endpoints(v fsm.View, slice *discoveryv1.EndpointSlice, port string) []endp
 	return out
 }
 
-// readyPod is the pod behind an endpoint, if it is ready and has the address; nil otherwise.
+// readyPod returns the pod behind an endpoint if the endpoint is ready and its address is the pod's. Otherwise it returns
+// nil.
 func readyPod(v fsm.View, namespace string, e *discoveryv1.Endpoint) *corev1.Pod {
 	ref := e.TargetRef
-	if e.Conditions.Ready != nil && !*e.Conditions.Ready || ref == nil || ref.Kind != "Pod" || ref.Namespace != namespace {
+	ready := e.Conditions.Ready == nil || *e.Conditions.Ready
+	if !ready || ref == nil || ref.Kind != "Pod" || ref.Namespace != namespace {
 		return nil
 	}
 	pod, err := stored[*corev1.Pod](v, fsm.Key{Resource: "pods", Namespace: namespace, Name: ref.Name})
@@ -160,7 +163,7 @@ func (c *connects) proxyNode(w http.ResponseWriter, r *request) error {
 	if !ok {
 		return badRequest("invalid node request %q", r.info.Name)
 	}
-	v, err := c.fresh(r)
+	v, err := c.freshView(r)
 	if err != nil {
 		return err
 	}
@@ -172,18 +175,18 @@ func (c *connects) proxyNode(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	if port != "" && port != to.URL.Port() || scheme == "http" && port != "" {
-		return badRequest("node %s serves no other port than its agent's, %s", name, to.URL.Port())
+	if port != "" && (port != to.URL.Port() || scheme == "http") {
+		return badRequest("node %s can only be proxied on its agent's HTTPS port, %s", name, to.URL.Port())
 	}
-	to.URL = to.URL.JoinPath(r.info.beneath())
+	to.URL = to.URL.JoinPath(r.info.proxyPath())
 	// The request goes out with this server's certificate, and a Node's status can name a server's port. That server must
 	// not run a client's request with a server's rights.
 	relay.Proxy(w, r.http, to, http.Header{headerUser: {auth.Anonymous}}, c.out.fail)
 	return nil
 }
 
-// beneath returns the path for the proxy's target. It is empty or begins with a slash.
-func (i RequestInfo) beneath() string {
+// proxyPath returns the path for the proxy's target. It is empty or begins with a slash.
+func (i RequestInfo) proxyPath() string {
 	_, rest, _ := strings.Cut(i.Path, "/"+i.Resource+"/"+i.Name+"/"+i.Subresource)
 	return rest
 }

@@ -20,11 +20,11 @@ import (
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// Generated names: Kubernetes' suffix of five letters and digits, on a base that leaves room for it.
+// As in Kubernetes, a generated name ends in five letters and digits. The base is truncated to leave room for them.
 const (
-	suffixLength   = 5
-	maxGenerated   = 63 - suffixLength
-	generatedTries = 8
+	suffixLength     = 5
+	maxGeneratedBase = 63 - suffixLength
+	maxNameAttempts  = 8
 )
 
 // create stores a new object.
@@ -52,16 +52,16 @@ func (wr *writer) createSent(ctx context.Context, r *request, sent fsm.Value, ma
 	uid := types.UID(uuid.NewString())
 	version := sent.GetResourceVersion()
 	generated := sent.GetName() == "" && sent.GetGenerateName() != ""
-	for try := range generatedTries {
+	for try := range maxNameAttempts {
 		obj := sent
 		if generated { // if the name is taken, the next attempt needs the original body
 			obj = sent.DeepCopyObject().(fsm.Value)
 			base := obj.GetGenerateName()
-			obj.SetName(base[:min(len(base), maxGenerated)] + suffix(uid, try))
+			obj.SetName(base[:min(len(base), maxGeneratedBase)] + suffix(uid, try))
 		}
 		writepath.BeforeCreate(r.kind, obj, uid, wr.now(), func() { wr.fields.Update(r.kind, "", nil, obj, manager) })
 		if version != "0" {
-			obj.SetResourceVersion(version) // createOne refuses it
+			obj.SetResourceVersion(version) // createOne rejects a resource version
 		}
 		res, err := wr.createOne(ctx, r, obj, dry)
 		if generated && apierrors.IsAlreadyExists(err) {
@@ -72,14 +72,14 @@ func (wr *writer) createSent(ctx context.Context, r *request, sent fsm.Value, ma
 	return response{}, apierrors.NewGenerateNameConflict(r.resource(), sent.GetGenerateName(), retrySeconds)
 }
 
-// suffix completes a generated name. It hangs on the UID, which is random.
+// suffix returns the end of a generated name. It is derived from the UID, which is random.
 func suffix(uid types.UID, try int) string {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%s %d", uid, try)
 	return rand.SafeEncodeString(strconv.FormatUint(h.Sum64(), 36))[:suffixLength]
 }
 
-// matchNamespace sets the object's namespace to the URL's. It refuses an object that names another namespace.
+// matchNamespace sets the object's namespace to the URL's. It rejects an object from another namespace.
 func (r *request) matchNamespace(obj fsm.Value) error {
 	want := r.info.Namespace
 	if !r.kind.Namespaced {
@@ -104,16 +104,17 @@ func (wr *writer) createOne(ctx context.Context, r *request, obj fsm.Value, dry 
 	if err := checkDefined(view, r.kind); err != nil {
 		return response{}, err
 	}
+
 	a := r.attributes(admission.Create, key, view, dry)
 	a.Object = obj
-	versioned := obj.GetResourceVersion() != "" // a mutation resets it
+	hasResourceVersion := obj.GetResourceVersion() != "" // a mutation resets it
 	result := admission.Abandoned
 	defer func() { a.Decide(result) }()
 	validate := func(k *kinds.Kind, obj, _ fsm.Value) error { return writepath.ValidateCreate(k, obj) }
 	if err := wr.admitter.admit(ctx, r, a, validate); err != nil {
 		return response{}, err
 	}
-	if versioned { // a refusal by admission comes first, as in Kubernetes
+	if hasResourceVersion { // checked late because admission errors come first, as in Kubernetes
 		return response{}, badRequest("resourceVersion should not be set on objects to be created")
 	}
 	key.Name = obj.GetName() // a webhook may have changed it
@@ -123,6 +124,7 @@ func (wr *writer) createOne(ctx context.Context, r *request, obj fsm.Value, dry 
 		}
 		return response{code: http.StatusCreated, object: preview(nil, obj)}, nil
 	}
+
 	obj, err := r.kind.ForStorage(ctx, obj)
 	if err != nil {
 		return response{}, err

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,11 +16,12 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// locateCurrent is locate for a server whose definitions may lag behind. Before it refuses a URL that a definition
-// could explain, it catches up with the leader.
+// locateCurrent is like locate, but allows for this server's CRDs lagging behind. Before it rejects a URL that a new CRD
+// could serve, it catches up with the leader and looks again.
 func (s *Server) locateCurrent(w http.ResponseWriter, r *request) error {
 	err := s.locate(r)
-	if err != nil && strings.Contains(r.info.gvr().Group, ".") && (r.kind == nil || r.kind.Custom != nil) {
+	notBuiltin := r.kind == nil || r.kind.Custom != nil
+	if err != nil && notBuiltin && strings.Contains(r.info.Group, ".") { // the group of a CRD always has a dot
 		ctx, cancel := context.WithTimeout(r.http.Context(), s.timeout.of(r.query))
 		defer cancel()
 		err = s.cfg.Store.Linearize(ctx)
@@ -64,7 +64,7 @@ func warnDeprecated(w http.ResponseWriter, k *kinds.Kind) {
 	}
 }
 
-// refreshKind looks a custom kind up again after a read, which may have waited for a newer definition.
+// refreshKind looks a custom kind up again after a read, which may have waited for a newer CRD.
 func refreshKind(reg *kinds.Registry, r *request) error {
 	if r.kind.Custom == nil {
 		return nil
@@ -77,7 +77,7 @@ func refreshKind(reg *kinds.Registry, r *request) error {
 	return nil
 }
 
-// checkDefined refuses a new custom object whose definition is terminating or gone.
+// checkDefined rejects a new custom object whose CRD is terminating or gone.
 func checkDefined(v fsm.View, k *kinds.Kind) error {
 	if k.Custom == nil {
 		return nil
@@ -92,7 +92,7 @@ func checkDefined(v fsm.View, k *kinds.Kind) error {
 	return nil
 }
 
-// maxUnknownFields bounds the unknown fields that one response names, as the decoder of built-in kinds does.
+// maxUnknownFields bounds the unknown fields that one response reports, as the decoder of built-in kinds does.
 const maxUnknownFields = 100
 
 // decodeCustom is decodeJSON for a custom object. It prunes the fields that the schema does not have.
@@ -102,7 +102,10 @@ func decodeCustom(data []byte, o *kinds.CustomObject, k *kinds.Kind) (strict []e
 		return nil, err
 	}
 	unknown, err := o.SetMap(m)
-	if err = cmp.Or(err, sameType(o.TypeMeta, k.GVK)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := sameType(o.TypeMeta, k.GVK); err != nil {
 		return nil, err
 	}
 	pruned, err := k.Custom.Prune(o)

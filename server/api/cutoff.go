@@ -17,11 +17,11 @@ const (
 	cutOffInterval = time.Second
 )
 
-// CutOff sends agents away from a server that has no leader. Such a server learns of no change, so its watches would be silent.
-// It ends the watches of agents, and answers new watches with 503, at which an agent tries its next server.
-// The zero value sends no agent away.
+// CutOff sends agents away from a server that has no leader. Such a server sees no changes, so its watches would stay
+// silent. CutOff closes the agents' watches and rejects new ones with 503, which makes an agent try its next server. The
+// zero value never sends an agent away.
 type CutOff struct {
-	connected atomic.Pointer[context.Context] // ends when the server is cut off
+	connected atomic.Pointer[context.Context] // canceled when the server is cut off
 }
 
 // Run follows the leadership until ctx ends.
@@ -29,14 +29,18 @@ func (c *CutOff) Run(ctx context.Context, leadership Leadership) {
 	for ctx.Err() == nil {
 		connected, cutOff := context.WithCancel(context.Background())
 		c.connected.Store(&connected)
-		for missed := 0; missed < cutOffChecks && sleep.For(ctx, cutOffInterval); {
+		missed := 0
+		for missed < cutOffChecks && sleep.For(ctx, cutOffInterval) {
 			missed++
 			if hasLeader(leadership) {
 				missed = 0
 			}
 		}
 		cutOff()
-		for !hasLeader(leadership) && sleep.For(ctx, cutOffInterval/10) {
+		for !hasLeader(leadership) {
+			if !sleep.For(ctx, cutOffInterval/10) {
+				break
+			}
 		}
 	}
 }
@@ -46,15 +50,16 @@ func hasLeader(l Leadership) bool {
 	return self || name != ""
 }
 
-var errCutOff = &apierrors.StatusError{ErrStatus: unavailable("this server has no leader: use another server")}
+var errCutOff = &apierrors.StatusError{ErrStatus: unavailable("this server has no leader; use another server")}
 
-// watching is like streaming, for a watch or a feed, and returns before it begins. A server holds tens of thousands, and
-// without the callers' frames each needs half the stack.
-func (s *Server) watching(w *responseWriter, r *request, serve func()) {
+// deferWatch arranges for ServeHTTP to serve a watch or a feed after the routing functions have returned. A server holds
+// tens of thousands of watches, and without those functions' frames each needs only half the stack.
+func (s *Server) deferWatch(w *responseWriter, r *request, serve func()) {
 	w.watch = func() { s.watchWhileConnected(w, r, serve) }
 }
 
-// watchWhileConnected may replace r.http.
+// watchWhileConnected serves a watch. For an agent, it replaces r.http with a request that is canceled when the server is
+// cut off.
 func (s *Server) watchWhileConnected(w http.ResponseWriter, r *request, serve func()) {
 	connected := s.cfg.CutOff.connected.Load()
 	if _, agent := r.user.NodeName(); agent && connected != nil {
@@ -64,8 +69,9 @@ func (s *Server) watchWhileConnected(w http.ResponseWriter, r *request, serve fu
 		}
 		ctx, cancel := context.WithCancel(r.http.Context())
 		defer cancel()
-		defer context.AfterFunc(*connected, cancel)()
+		stop := context.AfterFunc(*connected, cancel)
+		defer stop()
 		r.http = r.http.WithContext(ctx)
 	}
-	s.streaming(w, r, serve)
+	s.serveCountedStream(w, r, serve)
 }

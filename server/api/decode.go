@@ -17,8 +17,8 @@ import (
 // protoMessage is implemented by the generated types that can be decoded from protobuf.
 type protoMessage interface{ Unmarshal([]byte) error }
 
-// decodeBody reads the request's body into obj, which must be of type gvk. Unknown and duplicate fields are refused,
-// warned of or ignored as the request asks.
+// decodeBody reads the request's body into obj, which must be of type gvk. Unknown and duplicate fields are rejected,
+// reported as warnings or ignored, depending on the fieldValidation parameter.
 func (r *request) decodeBody(obj runtime.Object, gvk schema.GroupVersionKind) error {
 	media := r.http.Header.Get("Content-Type")
 	if media != "" {
@@ -85,21 +85,21 @@ func decodeJSON(k *kinds.Kind, data []byte, obj runtime.Object, gvk schema.Group
 	if t, ok := obj.GetObjectKind().(*metav1.TypeMeta); ok && err == nil {
 		return strict, sameType(*t, gvk)
 	}
-	if other := checkType(data, gvk); other != nil { // why it does not fit
-		return nil, other
+	if typeErr := checkType(data, gvk); typeErr != nil { // a wrong type explains the failure better
+		return nil, typeErr
 	}
 	return strict, err
 }
 
 func decodeYAML(k *kinds.Kind, data []byte, obj runtime.Object, gvk schema.GroupVersionKind) (strict []error, err error) {
-	j, err := yaml.YAMLToJSON(data)
+	converted, err := yaml.YAMLToJSON(data)
 	if err != nil {
 		return nil, err
 	}
-	if strict, err = decodeJSON(k, j, obj, gvk); err != nil {
+	if strict, err = decodeJSON(k, converted, obj, gvk); err != nil {
 		return nil, err
 	}
-	if _, err := yaml.YAMLToJSONStrict(data); err != nil { // keys that stand twice are lost in j
+	if _, err := yaml.YAMLToJSONStrict(data); err != nil { // finds duplicate keys, which the JSON has lost
 		strict = append([]error{err}, strict...)
 	}
 	return strict, nil
@@ -112,7 +112,7 @@ func decodeProtobuf(data []byte, obj any, gvk schema.GroupVersionKind) error {
 	}
 	raw, ok := bytes.CutPrefix(data, []byte(protobufMagic))
 	if !ok {
-		return badRequest("the body does not begin with the bytes of a Kubernetes protobuf message")
+		return badRequest("the body does not start with the Kubernetes protobuf prefix")
 	}
 	var u runtime.Unknown
 	if err := u.Unmarshal(raw); err != nil {

@@ -31,10 +31,11 @@ func (wr *writer) delete(ctx context.Context, r *request) (response, error) {
 	return r.deleted(done), nil
 }
 
-// deleted answers a delete: with the object, unless it is of a kind that always goes at once.
+// deleted returns the response to a delete. That is a Status if the object is gone and its kind has no grace period, and
+// otherwise the object.
 func (r *request) deleted(done outcome) response {
 	if done.removed && r.kind.GracePeriod == nil {
-		return response{code: http.StatusOK, value: success(r, string(done.object.Value.GetUID()))}
+		return response{code: http.StatusOK, value: successStatus(r, string(done.object.Value.GetUID()))}
 	}
 	return response{code: http.StatusOK, object: done.object}
 }
@@ -59,12 +60,13 @@ func (r *request) deleteOptions() (*metav1.DeleteOptions, bool, error) {
 	if errs := metav1validation.ValidateDeleteOptions(opts); len(errs) > 0 {
 		return nil, false, apierrors.NewInvalid(schema.GroupKind{Group: metav1.GroupName, Kind: "DeleteOptions"}, "", errs)
 	}
-	modernise(opts)
+	translateOrphanDependents(opts)
 	dry, err := dryRun(append(slices.Clone(opts.DryRun), r.query["dryRun"]...))
 	return opts, dry, err
 }
 
-// decodeDeleteOptions reads the body. Clients name the group of meta, of the kind, or v1: all mean the same.
+// decodeDeleteOptions decodes the body. Clients set its apiVersion to v1, to meta.k8s.io/v1 or to that of the kind, and
+// all three mean the same.
 func (r *request) decodeDeleteOptions(opts *metav1.DeleteOptions) error {
 	var err error
 	for _, gv := range []schema.GroupVersion{{Version: "v1"}, {Group: metav1.GroupName, Version: "v1"}, r.kind.GVK.GroupVersion()} {
@@ -95,9 +97,9 @@ func queryDeleteOptions(r *request, opts *metav1.DeleteOptions) error {
 	return nil
 }
 
-// modernise translates the deprecated orphanDependents into a propagation policy.
-func modernise(opts *metav1.DeleteOptions) {
-	//lint:ignore SA1019 the field is deprecated, and on the wire
+// translateOrphanDependents translates the deprecated orphanDependents into a propagation policy.
+func translateOrphanDependents(opts *metav1.DeleteOptions) {
+	//lint:ignore SA1019 the field is deprecated, but clients still send it
 	if orphan := opts.OrphanDependents; orphan != nil {
 		opts.PropagationPolicy = ptr.To(policyOf(*orphan))
 	}

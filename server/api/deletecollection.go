@@ -13,10 +13,10 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// collectionWorkers delete at once: proposals that meet travel in one log entry.
+// collectionWorkers is how many objects are deleted concurrently. Concurrent proposals share one log entry.
 const collectionWorkers = 32
 
-// deleteCollection deletes every object that the selectors match, and answers with them.
+// deleteCollection deletes every object that the selectors match, and responds with the list of them.
 func (wr *writer) deleteCollection(ctx context.Context, r *request) (response, error) {
 	opts, dry, err := r.deleteOptions()
 	if err != nil {
@@ -37,9 +37,9 @@ func (wr *writer) deleteCollection(ctx context.Context, r *request) (response, e
 	var mu sync.Mutex // guards the list of items
 	for _, o := range page.Objects {
 		g.Go(func() error {
-			done, err := wr.deleteOne(gctx, r, o.Key, forOne(opts, o), dry)
+			done, err := wr.deleteOne(gctx, r, o.Key, withUIDPrecondition(opts, o), dry)
 			if err != nil {
-				return gone(err)
+				return ignoreGone(err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -50,12 +50,13 @@ func (wr *writer) deleteCollection(ctx context.Context, r *request) (response, e
 	if err := g.Wait(); err != nil {
 		return response{}, err
 	}
-	slices.SortFunc(l.items, inOrder)
+	slices.SortFunc(l.items, compareObjects)
 	return response{code: http.StatusOK, list: l}, nil
 }
 
-// forOne adds the UID, so that an object which has taken the place of the selected one is spared.
-func forOne(opts *metav1.DeleteOptions, o *fsm.Object) *metav1.DeleteOptions {
+// withUIDPrecondition returns the options with a precondition on o's UID, so that a new object with the same name is not
+// deleted.
+func withUIDPrecondition(opts *metav1.DeleteOptions, o *fsm.Object) *metav1.DeleteOptions {
 	own := opts.DeepCopy()
 	if own.Preconditions == nil {
 		own.Preconditions = &metav1.Preconditions{}
@@ -67,8 +68,8 @@ func forOne(opts *metav1.DeleteOptions, o *fsm.Object) *metav1.DeleteOptions {
 	return own
 }
 
-// gone ignores the errors that mean that another client deleted or replaced the object first.
-func gone(err error) error {
+// ignoreGone ignores the errors that mean that another client deleted or replaced the object first.
+func ignoreGone(err error) error {
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return nil
 	}

@@ -1,24 +1,24 @@
 // Package api serves the Kubernetes API over HTTP. It turns requests into reads of the store and proposals to Raft.
 // DESIGN.md gives the reasons.
 //
-//	number, count -> recover -> open paths -> authenticate -> audit -> impersonate -> authorize -> wait for a seat -> dispatch
+//	ID, metrics -> recover -> open paths -> authenticate -> audit -> impersonate -> authorize -> wait for a seat -> dispatch
 //	  read  -> options -> storage -> encode
 //	  watch -> options -> storage -> frames
 //	  write -> leader: writepath, admission, proposal
 //	           else:   forward to the leader with the caller's identity
 //
 // Server runs the pipeline up to the dispatch. It then calls reader, watches, connects, reviews, computed or forwarder.
-// The forwarder sends a write to the leader, or on the leader to the writer. All parts answer through the responder.
+// The forwarder sends a write to the leader, or on the leader to the writer. All parts respond through the responder.
 //
 // Invariants:
 //
 //   - No client is served before the server has caught up once since its start: see Start.
 //   - Every request except health and version is authenticated and authorized once. The same RequestInfo selects the
 //     handler.
-//   - A write is a read-modify-write under a revision precondition. A conflict or a change of leader repeats it. A
-//     refusal that may come from a stale view is checked once more after Linearize.
+//   - A write is a read-modify-write under a revision precondition. A conflict or a change of leader repeats it. An
+//     error that may come from a stale view is checked once more after Linearize.
 //   - A write that may have been applied is repeated under its ID, which fsm applies once (repeat.go). The client gets
-//     504 only if no leader can tell the outcome in time. It has no Retry-After, because a repetition could apply twice.
+//     504 only if no leader can report the outcome in time. It has no Retry-After, because a repetition could apply twice.
 //   - Limits bounds what clients can make a server hold. A request over a limit gets 429 with Retry-After.
 //   - Meter counts every request once. The server that received a request records it in the audit log.
 //   - Package storage defines resource versions, limits and selectors. This package only parses them.
@@ -28,8 +28,8 @@
 //     have no manager.
 //   - A kind has code here only where Kubernetes' protocol treats it specially: logs, streams, proxies and eviction.
 //     The Leases of nodes and componentstatuses are computed here, because Holt lacks the processes that they describe.
-//   - Only a Trusted user reaches the objects of package protected. The authorizer refuses their names, createOne refuses
-//     new objects, and request.scope leaves them out of collections. The audit log never has their bodies.
+//   - Only a Trusted user reaches the objects of package protected. The authorizer denies their names, createOne rejects
+//     new objects, and request.scope leaves them out of collections. The audit log never records their bodies.
 //   - Identity headers are trusted only from a TLS peer that is a server of the cluster.
 //
 // A Server is safe for concurrent use. No goroutine outlives its request.

@@ -20,7 +20,7 @@ type message interface{ Marshal() ([]byte, error) }
 // protobufMagic begins every protobuf body of Kubernetes; a runtime.Unknown follows.
 const protobufMagic = "k8s\x00"
 
-// errNoProtobuf is 406: the client must ask for JSON.
+// errNoProtobuf returns a 406, after which the client must ask for JSON.
 func errNoProtobuf(v any) error {
 	return statusError(406, metav1.StatusReasonNotAcceptable, "object %T does not implement the protobuf marshalling interface "+
 		"and cannot be encoded to a protobuf message", v)
@@ -28,7 +28,7 @@ func errNoProtobuf(v any) error {
 
 // itemBytes returns a stored object's bytes: the JSON text, which is cached, or the bare protobuf message.
 func itemBytes(o *fsm.Object, f format) ([]byte, error) {
-	if kinds.Compressed(o.Value) { // not cached: the encoding has many times the size of the stored definition
+	if kinds.Compressed(o.Value) { // not cached: the encoding is many times larger than the stored CRD
 		whole, err := kinds.WholeDefinition(o.Value)
 		if err != nil {
 			return nil, err
@@ -56,7 +56,7 @@ func marshal(v any) ([]byte, error) {
 	return m.Marshal()
 }
 
-// The protobuf numbers of runtime.Unknown.
+// The protobuf tags of runtime.Unknown.
 const (
 	tagUnknownType  = 1<<3 | 2
 	tagUnknownRaw   = 2<<3 | 2
@@ -64,15 +64,15 @@ const (
 	tagUnknownMedia = 4<<3 | 2
 )
 
-// enveloped wraps a bare protobuf message for the wire, as a runtime.Unknown. The message comes and goes in segments,
-// which are not copied.
+// enveloped wraps a bare protobuf message for the wire, as a runtime.Unknown. Both the message and the result
+// are lists of segments, so nothing is copied.
 func enveloped(gvk schema.GroupVersionKind, raw [][]byte) [][]byte {
 	var t runtime.TypeMeta
 	t.APIVersion, t.Kind = gvk.ToAPIVersionAndKind()
 	meta, _ := t.Marshal() // two strings: cannot fail
-	head := append([]byte(protobufMagic), header(tagUnknownType, len(meta))...)
+	head := append([]byte(protobufMagic), fieldHeader(tagUnknownType, len(meta))...)
 	head = append(head, meta...)
-	head = append(head, header(tagUnknownRaw, length(raw))...)
+	head = append(head, fieldHeader(tagUnknownRaw, length(raw))...)
 	segments := append(make([][]byte, 0, len(raw)+2), head)
 	segments = append(segments, raw...)
 	return append(segments, []byte{tagUnknownCode, 0, tagUnknownMedia, 0})
@@ -84,7 +84,7 @@ func encodeItem(o *fsm.Object, f format) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return finish(data, o.Value.GetObjectKind().GroupVersionKind(), f)
+	return completeBody(data, o.Value.GetObjectKind().GroupVersionKind(), f)
 }
 
 // encodeValue returns the complete body of any object; its kind and version must be set.
@@ -99,10 +99,11 @@ func encodeValue(v runtime.Object, f format) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return finish(data, v.GetObjectKind().GroupVersionKind(), f)
+	return completeBody(data, v.GetObjectKind().GroupVersionKind(), f)
 }
 
-func finish(data []byte, gvk schema.GroupVersionKind, f format) ([]byte, error) {
+// completeBody turns JSON, or a bare protobuf message, into a complete body in format f.
+func completeBody(data []byte, gvk schema.GroupVersionKind, f format) ([]byte, error) {
 	switch f {
 	case formatProtobuf:
 		return join(enveloped(gvk, [][]byte{data})), nil
@@ -112,7 +113,7 @@ func finish(data []byte, gvk schema.GroupVersionKind, f format) ([]byte, error) 
 	return data, nil
 }
 
-// encodeList joins the bytes of a list's items. They are the list's segments in order: JSON is not copied.
+// encodeList returns a list's body as a sequence of segments, so that the cached JSON of its items is not copied.
 func encodeList(gvk schema.GroupVersionKind, meta metav1.ListMeta, items []*fsm.Object, f format) ([][]byte, error) {
 	if f == formatProtobuf {
 		return protobufList(gvk, meta, items)
@@ -141,7 +142,7 @@ var (
 	jsonListEnd = []byte("]}")
 )
 
-// appendJSONItems appends items of a list. first says that the list begins with them.
+// appendJSONItems appends items of a list. If first is set, they are the first items, so no comma precedes them.
 func appendJSONItems(segments [][]byte, items []*fsm.Object, first bool) ([][]byte, error) {
 	for i, o := range items {
 		data, err := itemBytes(o, formatJSON)
@@ -156,7 +157,7 @@ func appendJSONItems(segments [][]byte, items []*fsm.Object, first bool) ([][]by
 	return segments, nil
 }
 
-// The protobuf numbers that all lists and runtime.Unknown share; a test over the registry holds them.
+// These protobuf tags are the same in all lists. A test checks that for every registered kind.
 const (
 	tagListMeta  = 1<<3 | 2
 	tagListItems = 2<<3 | 2
@@ -168,10 +169,10 @@ func protobufList(gvk schema.GroupVersionKind, meta metav1.ListMeta, items []*fs
 		return nil, err
 	}
 	segments := make([][]byte, 0, 5*len(items)+2)
-	segments = append(segments, header(tagListMeta, len(m)), m)
+	segments = append(segments, fieldHeader(tagListMeta, len(m)), m)
 	for _, o := range items {
 		if parts, ok := protobufSegments(o); ok {
-			segments = append(segments, header(tagListItems, length(parts[:])))
+			segments = append(segments, fieldHeader(tagListItems, length(parts[:])))
 			segments = append(segments, parts[:]...)
 			continue
 		}
@@ -179,13 +180,13 @@ func protobufList(gvk schema.GroupVersionKind, meta metav1.ListMeta, items []*fs
 		if err != nil {
 			return nil, err
 		}
-		segments = append(segments, header(tagListItems, len(data)), data)
+		segments = append(segments, fieldHeader(tagListItems, len(data)), data)
 	}
 	return enveloped(gvk, segments), nil
 }
 
-// header is a protobuf field's tag and length.
-func header(tag byte, n int) []byte { return binary.AppendUvarint([]byte{tag}, uint64(n)) }
+// fieldHeader returns a protobuf field's tag and length.
+func fieldHeader(tag byte, n int) []byte { return binary.AppendUvarint([]byte{tag}, uint64(n)) }
 
 // length returns the total size of the segments, in bytes.
 func length(segments [][]byte) int {

@@ -19,7 +19,7 @@ import (
 // These interfaces classify the errors of the Raft log. An error that matches one of the first five guarantees that the write
 // was not applied. After any other error the write may have been applied.
 type (
-	notLeader      interface{ NotLeader() bool }      // certainly not applied: this server does not lead
+	notLeader      interface{ NotLeader() bool }      // certainly not applied: this server is not the leader
 	noQuorum       interface{ NoQuorum() bool }       // certainly not applied, or not readable: too few servers
 	outage         interface{ Outage() bool }         // certainly not applied: there has been no leader for a long time
 	tooLarge       interface{ TooLarge() bool }       // certainly not applied: over the log's limit
@@ -57,14 +57,14 @@ func isUnknown(err error) bool {
 	return errors.As(err, &e) && e.UnknownOutcome()
 }
 
-// unknownError wraps an error of Propose whose outcome is open.
+// unknownError wraps an error of Propose after which the write may or may not have been applied.
 type unknownError struct{ err error }
 
 func (e unknownError) Error() string        { return "the outcome of the write is unknown: " + e.err.Error() }
 func (e unknownError) Unwrap() error        { return e.err }
 func (e unknownError) UnknownOutcome() bool { return true }
 
-// retrySeconds is the Retry-After of errors that pass by themselves.
+// retrySeconds is the Retry-After of temporary errors.
 const retrySeconds = 1
 
 // fullRetrySeconds is the Retry-After when the state is full, and objects must be deleted first.
@@ -85,7 +85,7 @@ func statusOf(err error) metav1.Status {
 	case isOutage(err):
 		return outageStatus(err)
 	case isNotLeader(err):
-		return unavailable("this server has no leader at present")
+		return unavailable("this server has no leader right now")
 	case isNoQuorum(err):
 		return unavailable("too few servers of the cluster are reachable: " + err.Error())
 	case isOverloaded(err):
@@ -150,7 +150,7 @@ func errNoRoute() error {
 	return &apierrors.StatusError{ErrStatus: metav1.Status{
 		Status: metav1.StatusFailure, Code: http.StatusNotFound, Reason: metav1.StatusReasonNotFound,
 		Message: "the server could not find the requested resource",
-		Details: &metav1.StatusDetails{}, // kubectl debug fails without
+		Details: &metav1.StatusDetails{}, // kubectl debug fails if this is nil
 	}}
 }
 
@@ -168,11 +168,11 @@ func errNotAcceptable() error {
 		"only the following media types are accepted: %s", acceptedTypes)
 }
 
-// errForbidden words a refusal as Kubernetes does.
+// errForbidden returns a 403 with Kubernetes' wording.
 func errForbidden(a auth.Attributes, reason string) error {
 	if !a.ResourceRequest {
 		return statusError(http.StatusForbidden, metav1.StatusReasonForbidden, "forbidden: %s",
-			because(fmt.Sprintf("User %q cannot %s path %q", a.User.Name, a.Verb, a.Path), reason))
+			withReason(fmt.Sprintf("User %q cannot %s path %q", a.User.Name, a.Verb, a.Path), reason))
 	}
 	resource := a.Resource
 	if a.Subresource != "" {
@@ -184,10 +184,10 @@ func errForbidden(a auth.Attributes, reason string) error {
 	}
 	msg := fmt.Sprintf("User %q cannot %s resource %q in API group %q %s", a.User.Name, a.Verb, resource, a.Group, where)
 	return apierrors.NewForbidden(schema.GroupResource{Group: a.Group, Resource: a.Resource}, a.Name,
-		errors.New(because(msg, reason)))
+		errors.New(withReason(msg, reason)))
 }
 
-func because(message, reason string) string {
+func withReason(message, reason string) string {
 	if reason == "" {
 		return message
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// eviction is the deletion of one pod as far as its disruption budget allows.
+// eviction deletes one pod if its PodDisruptionBudget allows that.
 type eviction struct {
 	store    *storage.Store
 	proposer proposer
@@ -33,8 +33,8 @@ type eviction struct {
 	r        *request
 	opts     *metav1.DeleteOptions
 	dry      bool
-	// paid is the pod whose disruption was taken from its budget; nil before.
-	paid *corev1.Pod
+	// charged is the pod that has been charged to its budget, so a retry does not charge it twice. It starts as nil.
+	charged *corev1.Pod
 }
 
 // evict deletes the pod that r names. It first charges the budget and then deletes the pod, each under a precondition on its
@@ -44,14 +44,15 @@ func evict(ctx context.Context, wr *writer, r *request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	if err := wr.store.Linearize(ctx); err != nil { // the budget of a pod that is free is not written
+	// If the eviction costs the budget nothing, the budget is not written, so no precondition would catch a stale view.
+	if err := wr.store.Linearize(ctx); err != nil {
 		return response{}, err
 	}
 	_, err = wr.modify(ctx, r, r.key(), e.dry, func(old *fsm.Object) (change, error) { return e.plan(ctx, old) })
 	if err != nil {
 		return response{}, err
 	}
-	return response{code: http.StatusCreated, value: success(r, "")}, nil
+	return response{code: http.StatusCreated, value: successStatus(r, "")}, nil
 }
 
 func newEviction(ctx context.Context, wr *writer, r *request) (*eviction, error) {
@@ -65,7 +66,7 @@ func newEviction(ctx context.Context, wr *writer, r *request) (*eviction, error)
 	if body.Namespace != "" && body.Namespace != r.info.Namespace {
 		return nil, badRequest("the namespace of the provided object does not match the namespace sent on the request")
 	}
-	dry := r.query.Has("dryRun") || body.DeleteOptions != nil && len(body.DeleteOptions.DryRun) > 0
+	dry := r.query.Has("dryRun") || (body.DeleteOptions != nil && len(body.DeleteOptions.DryRun) > 0)
 	if _, err := wr.admitter.admitBody(ctx, r, admission.Create, body, dry); err != nil {
 		return nil, err
 	}
@@ -76,10 +77,20 @@ func newEviction(ctx context.Context, wr *writer, r *request) (*eviction, error)
 	if errs := metav1validation.ValidateDeleteOptions(opts); len(errs) > 0 {
 		return nil, apierrors.NewInvalid(schema.GroupKind{Group: metav1.GroupName, Kind: "DeleteOptions"}, "", errs)
 	}
-	modernise(opts)
+	translateOrphanDependents(opts)
 	dry, err := dryRun(append(opts.DryRun, r.query["dryRun"]...))
-	return &eviction{store: wr.store, proposer: wr.proposer, budgets: wr.kinds.ByStore(pdb.Resource), now: wr.now,
-		r: r, opts: opts, dry: dry}, err
+	if err != nil {
+		return nil, err
+	}
+	return &eviction{
+		store:    wr.store,
+		proposer: wr.proposer,
+		budgets:  wr.kinds.ByStore(pdb.Resource),
+		now:      wr.now,
+		r:        r,
+		opts:     opts,
+		dry:      dry,
+	}, nil
 }
 
 // plan charges the pod's budget and returns the pod's deletion.
@@ -94,63 +105,66 @@ func (e *eviction) plan(ctx context.Context, old *fsm.Object) (change, error) {
 	if err != nil {
 		return change{}, err
 	}
-	if pdb.Guarded(pod) && (e.paid == nil || e.paid.UID != pod.UID) {
+	alreadyCharged := e.charged != nil && e.charged.UID == pod.UID
+	if pdb.Guarded(pod) && !alreadyCharged {
 		if err := keepVolumesAvailable(e.store.View(), pod); err != nil {
 			return change{}, err
 		}
-		if err := e.pay(ctx, pod); err != nil {
+		if err := e.chargeBudget(ctx, pod); err != nil {
 			return change{}, err
 		}
 	}
 	return change{object: d.Object, remove: d.Remove, operation: admission.Delete}, nil
 }
 
-// keepVolumesAvailable refuses to evict a pod from a cordoned node, if the pod could use its replicated volumes nowhere else.
-// kubectl drain tries again after 429, so it waits for a resync.
+// keepVolumesAvailable rejects the eviction of a pod from a cordoned node if the pod could not use its replicated volumes
+// on any other node. kubectl drain retries after a 429, so it waits for the resync.
 func keepVolumesAvailable(v fsm.View, pod *corev1.Pod) error {
-	if node := volumeutil.Node(v, pod.Spec.NodeName); node == nil || !node.Spec.Unschedulable || !podrules.NodeReady(node) {
+	node := volumeutil.Node(v, pod.Spec.NodeName)
+	if node == nil || !node.Spec.Unschedulable || !podrules.NodeReady(node) {
 		return nil
 	}
 	if err := volumeutil.CanLeave(v, pod); err != nil {
-		return apierrors.NewTooManyRequests("Cannot evict pod: "+err.Error()+". Wait, or delete the pod if it may stop.", 0)
+		return apierrors.NewTooManyRequests("Cannot evict pod: "+err.Error()+". Wait, or delete the pod if downtime is acceptable.", 0)
 	}
 	return nil
 }
 
-// pay spends the pod's budget. It returns nil as well if the pod has none or is free.
-func (e *eviction) pay(ctx context.Context, pod *corev1.Pod) error {
+// chargeBudget takes one disruption from the pod's budget. It also succeeds if the pod has no budget or its eviction costs
+// nothing.
+func (e *eviction) chargeBudget(ctx context.Context, pod *corev1.Pod) error {
 	for range maxAttempts {
-		all := pdb.Of(e.store.View(), pod)
-		if len(all) > 1 {
+		budgets := pdb.Of(e.store.View(), pod)
+		if len(budgets) > 1 {
 			return statusError(http.StatusInternalServerError, metav1.StatusReasonInternalError,
 				"This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.")
 		}
 		now := e.now()
-		if len(all) == 0 || !pdb.Costs(all[0].Value.(*policyv1.PodDisruptionBudget), pod, now) {
+		if len(budgets) == 0 || !pdb.Costs(budgets[0].Value.(*policyv1.PodDisruptionBudget), pod, now) {
 			return nil
 		}
-		b := all[0].Value.DeepCopyObject().(*policyv1.PodDisruptionBudget)
+		b := budgets[0].Value.DeepCopyObject().(*policyv1.PodDisruptionBudget)
 		if err := pdb.Spend(b, pod, now); err != nil {
 			return err
 		}
 		if e.dry {
 			return nil
 		}
-		again, err := e.spend(ctx, all[0], b)
+		retry, err := e.writeBudget(ctx, budgets[0], b)
 		if err != nil {
 			return err
 		}
-		if !again {
-			e.paid = pod
+		if !retry {
+			e.charged = pod
 			return nil
 		}
 	}
 	return apierrors.NewTimeoutError("couldn't update PodDisruptionBudget due to conflicts", retrySeconds)
 }
 
-// spend writes the budget if it is still as it was. It reports again if it is not.
-func (e *eviction) spend(ctx context.Context, was *fsm.Object, b *policyv1.PodDisruptionBudget) (again bool, err error) {
-	op, err := writepath.UpdateOp(e.budgets, was, b)
+// writeBudget stores the budget b, unless it has changed since it was read as old. In that case it asks for a retry.
+func (e *eviction) writeBudget(ctx context.Context, old *fsm.Object, b *policyv1.PodDisruptionBudget) (retry bool, err error) {
+	op, err := writepath.UpdateOp(e.budgets, old, b)
 	if err != nil {
 		return false, err
 	}

@@ -25,10 +25,11 @@ type trackFields func(old, obj fsm.Value, body runtime.Object) error
 // updates assigns the fields that an update or patch changes to the manager.
 func (wr *writer) updates(r *request, manager string) trackFields {
 	return func(old, obj fsm.Value, body runtime.Object) error {
-		switch scale, scales := body.(*autoscalingv1.Scale); {
+		scale, isScale := body.(*autoscalingv1.Scale)
+		switch {
 		case r.sub == nil, r.sub.GVK == r.kind.GVK:
 			wr.fields.Update(r.kind, r.info.Subresource, old, obj, manager)
-		case scales:
+		case isScale:
 			return wr.updatesScale(r, old, obj, scale, manager)
 		}
 		return nil
@@ -47,7 +48,7 @@ func (wr *writer) updatesScale(r *request, old, obj fsm.Value, scale *autoscalin
 	return nil // on an error the old managedFields stay, as with any other update
 }
 
-// applied takes the managedFields that an apply has put into the body.
+// applied is the trackFields of a server-side apply, which has already put the managedFields into the body.
 func applied(_, obj fsm.Value, body runtime.Object) error {
 	obj.SetManagedFields(body.(metav1.Object).GetManagedFields())
 	return nil
@@ -122,21 +123,21 @@ func keepTimes(k *kinds.Kind, op *fsm.Op, old *fsm.Object, obj fsm.Value) error 
 	return nil
 }
 
-// differOnlyInTimes reports whether two lists differ in times, and in nothing else.
+// differOnlyInTimes reports whether two lists differ in their timestamps and in nothing else.
 func differOnlyInTimes(a, b []metav1.ManagedFieldsEntry) bool {
 	if len(a) != len(b) {
 		return false
 	}
-	times := false
+	timesDiffer := false
 	for i, x := range a {
 		y := b[i]
 		if x.Manager != y.Manager || x.Operation != y.Operation || x.APIVersion != y.APIVersion ||
 			x.Subresource != y.Subresource || x.FieldsType != y.FieldsType || !sameFields(x.FieldsV1, y.FieldsV1) {
 			return false
 		}
-		times = times || !x.Time.Equal(y.Time)
+		timesDiffer = timesDiffer || !x.Time.Equal(y.Time)
 	}
-	return times
+	return timesDiffer
 }
 
 func sameFields(a, b *metav1.FieldsV1) bool {

@@ -25,7 +25,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// The headers between servers. Identity is believed only from a server's certificate (fromServer).
+// The headers between servers. The identity headers are trusted only if the peer has a server's certificate (fromServer).
 const (
 	headerUser   = "X-Remote-User"
 	headerUID    = "X-Remote-Uid"
@@ -34,13 +34,13 @@ const (
 	headerPrefix = "X-Remote-"
 	// headerTrusted is the user's field Trusted, as "true" or "false".
 	headerTrusted = "X-Holt-Trusted"
-	// headerUndone marks a response that is not for the client: the forwarding server tries again. Its values follow.
+	// headerUndone marks a response that is not for the client, because the forwarding server must retry. Its values follow.
 	headerUndone = "X-Holt-Undone"
 
-	undoneNotLeader = "not-leader" // certainly not applied by this attempt: the server does not lead
+	undoneNotLeader = "not-leader" // certainly not applied by this attempt: the server is not the leader
 	undoneLost      = "lost"       // it may have been applied
 	undoneForgotten = "forgotten"  // not applied by this attempt: its ID is too old
-	undoneVoid      = "void"       // not applied by any attempt: one has spent its ID to say so, and was lost itself
+	undoneVoid      = "void"       // not applied by any attempt: an attempt voided the ID, and its response was lost
 )
 
 // forwardBackoff spaces the attempts to reach the leader. Its delays are short enough that a write succeeds soon after an
@@ -54,7 +54,8 @@ func fromServer(r *http.Request, u auth.User) bool {
 
 func remoteUser(h http.Header) auth.User {
 	u := auth.User{Name: h.Get(headerUser), UID: h.Get(headerUID), Groups: h.Values(headerGroup)}
-	// Releases up to v0.2.0 lack the header. Their administrators must keep working, and these servers show the keys themselves.
+	// Releases up to v0.2.0 do not send the header. Their administrators must keep working, and those servers do not hide
+	// the cluster's keys anyway.
 	u.Trusted = u.Privileged() && h.Get(headerTrusted) != "false"
 	for k, values := range h {
 		if name, ok := strings.CutPrefix(k, headerExtra); ok {
@@ -91,18 +92,19 @@ func setRemoteUser(h http.Header, u auth.User) {
 	}
 }
 
-// forwarder has writes carried out by the leader: by the writer when that is this server.
+// forwarder sends writes to the leader. If this server is the leader, it passes them to the writer.
 type forwarder struct {
 	leadership Leadership
 	writer     *writer
-	transport  http.RoundTripper // to the other servers; nil refuses
+	transport  http.RoundTripper // to the other servers; if nil, writes fail on a follower
 	bodies     *quota
 	out        *responder
 	timeout    requestTimeout
 	log        *slog.Logger
 }
 
-// serve carries out a write on the leader, wherever that is, and follows it when it changes.
+// serve carries out a write on the leader. If the leader changes or cannot be reached, it retries until the request times
+// out or the leader is overdue. forwarded is set if the request came from another server.
 func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 	body, release, err := f.body(w, r, forwarded)
 	if err != nil {
@@ -111,10 +113,11 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 	}
 	defer release()
 	r.body = body
-	if r.attempt, err = f.first(r, forwarded); err != nil {
+	if r.attempt, err = f.firstAttempt(r, forwarded); err != nil {
 		f.out.fail(w, r.http, err)
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(r.http.Context(), f.timeout.of(r.query))
 	defer cancel()
 	var firstFailure time.Time
@@ -123,17 +126,18 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 		switch {
 		case done:
 			return
-		case forwarded: // the server that took the write in looks for the leader, not this one
-			w.Header().Set(headerUndone, undone(err))
+		case forwarded: // the forwarding server does the retrying
+			w.Header().Set(headerUndone, encodeUndone(err))
 			f.out.fail(w, r.http, err)
 			return
-		case r.attempt.never(err):
-			r.attempt = f.begin(r)
+		case r.attempt.mayStartOver(err):
+			r.attempt = f.startAttempt(r)
 			err = errNoLeader{}
 		case r.attempt.repeated || errors.Is(err, errLost):
 			r.attempt.repeated = true
 			err = unknownError{err}
 		}
+
 		if firstFailure.IsZero() {
 			firstFailure = time.Now()
 		}
@@ -141,51 +145,56 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 		if isOutage(overdue) && !isUnknown(err) {
 			err = overdue
 		}
-		if errors.Is(err, fsm.ErrForgotten) || overdue != nil || !sleep.For(ctx, backoff.Jitter(delay)) {
+		mayRetry := overdue == nil && !errors.Is(err, fsm.ErrForgotten)
+		if !mayRetry || !sleep.For(ctx, backoff.Jitter(delay)) {
 			f.out.fail(w, r.http, err)
 			return
 		}
 	}
 }
 
-// body takes the body of a write, for which the client has as long as for the whole request.
+// body reads the body of a write, within the request's timeout. The caller must call release when it is done with the
+// body.
 func (f *forwarder) body(w http.ResponseWriter, r *request, forwarded bool) (body []byte, release func(), err error) {
 	bodies := f.bodies
-	if forwarded { // counted by the server that took it in
+	if forwarded { // the forwarding server has counted the body already
 		bodies = newQuota(maxBody+bodyStep, maxBody+bodyStep)
 	}
 	control := http.NewResponseController(w)
-	deadline := time.Now().Add(f.timeout.of(r.query)) // the network's clock, not the API's
+	deadline := time.Now().Add(f.timeout.of(r.query)) // deadlines use the real clock, not Config.Now
 	if err := control.SetReadDeadline(deadline); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return nil, nil, err
 	}
 	body, release, err = bodies.readBody(r.http, r.user.Name)
 	if err == nil {
-		_ = control.SetReadDeadline(time.Time{}) // fails as it did above
+		_ = control.SetReadDeadline(time.Time{}) // can only fail in the way that was ignored above
 	}
 	return body, release, err
 }
 
-// first is the attempt that the server which took the write in is at, or a new one if that is this server.
-func (f *forwarder) first(r *request, forwarded bool) (attempt, error) {
+// firstAttempt returns the attempt that the forwarding server sent. For a request that came straight from a client, it
+// starts a new one.
+func (f *forwarder) firstAttempt(r *request, forwarded bool) (attempt, error) {
 	if h := r.http.Header.Get(headerAttempt); forwarded && h != "" {
 		return parseAttempt(h)
 	}
-	return f.begin(r), nil
+	return f.startAttempt(r), nil
 }
 
-func (f *forwarder) begin(r *request) attempt {
+// startAttempt starts a write under a new ID. A deletecollection gets no ID; repeat.go explains why.
+func (f *forwarder) startAttempt(r *request) attempt {
 	if r.info.Verb == "deletecollection" {
 		return attempt{}
 	}
 	return newAttempt(f.writer.store.View().Index())
 }
 
-// errLost says that an attempt got no answer: it may have been applied.
-var errLost = errors.New("the leader was lost before it answered")
+// errLost means that an attempt got no response, so it may have been applied.
+var errLost = errors.New("lost contact with the leader before it responded")
 
-// undone returns the mark by which an answer passes err to the forwarding server. There, asError turns it back into an error.
-func undone(err error) string {
+// encodeUndone returns the value of headerUndone that passes err to the forwarding server. There, decodeUndone turns it
+// back into an error.
+func encodeUndone(err error) string {
 	switch {
 	case errors.Is(err, errLost):
 		return undoneLost
@@ -197,7 +206,7 @@ func undone(err error) string {
 	return undoneNotLeader
 }
 
-func asError(undone string) error {
+func decodeUndone(undone string) error {
 	switch undone {
 	case undoneNotLeader:
 		return errNoLeader{}
@@ -209,13 +218,13 @@ func asError(undone string) error {
 	return errLost
 }
 
-// errNoLeader says that no server is known to lead.
+// errNoLeader means that no leader is known.
 type errNoLeader struct{}
 
-func (errNoLeader) Error() string   { return "no server leads the cluster" }
+func (errNoLeader) Error() string   { return "the cluster has no leader" }
 func (errNoLeader) NotLeader() bool { return true }
 
-// try makes one attempt. It reports false, and why, when there is no answer for the client yet.
+// try makes one attempt. It returns true if it has responded to the client. Otherwise the error says why it could not.
 func (f *forwarder) try(ctx context.Context, w http.ResponseWriter, r *request, forwarded bool) (done bool, err error) {
 	_, address, self := f.leadership.Leader()
 	switch {
@@ -241,7 +250,7 @@ func (f *forwarder) try(ctx context.Context, w http.ResponseWriter, r *request, 
 	return f.forward(ctx, w, r, address)
 }
 
-// forward sends the write to the leader and passes its answer on.
+// forward sends the write to the leader and relays the response. Its results are those of try.
 func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *request, address string) (done bool, err error) {
 	var sent atomic.Bool
 	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}
@@ -251,18 +260,21 @@ func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *reque
 	}
 	ctx, cancel := context.WithCancel(httptrace.WithClientTrace(ctx, trace))
 	defer cancel()
-	out, err := f.forwarded(ctx, r, address)
+	out, err := f.newLeaderRequest(ctx, r, address)
 	if err != nil {
 		f.out.fail(w, r.http, err)
 		return true, nil
 	}
+
+	// Most responses arrive before the timer fires, so they need no goroutine that watches the leader.
 	answered := make(chan struct{})
-	watching := time.AfterFunc(leaderPoll, func() { f.giveUp(cancel, answered, address) }) // most answers come before
+	timer := time.AfterFunc(leaderPollInterval, func() { f.cancelOnLeaderChange(cancel, answered, address) })
 	stopWatching := sync.OnceFunc(func() {
-		watching.Stop()
+		timer.Stop()
 		close(answered)
 	})
 	defer stopWatching()
+
 	res, err := f.transport.RoundTrip(out)
 	switch {
 	case err != nil && !sent.Load():
@@ -273,9 +285,10 @@ func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *reque
 	}
 	defer res.Body.Close()
 	if mark := res.Header.Get(headerUndone); mark != "" {
-		return false, asError(mark)
+		return false, decodeUndone(mark)
 	}
-	// The client gets no byte before the body has arrived, so a response that breaks off can be fetched again.
+
+	// Send the client nothing until the body has arrived, so that the write can be retried if the response is cut short.
 	head := newBuffer()
 	defer releaseBuffer(head)
 	if _, err := head.ReadFrom(io.LimitReader(res.Body, maxBufferedResponse)); err != nil {
@@ -291,15 +304,16 @@ func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *reque
 // deletecollection can be much larger, and the rest is streamed.
 const maxBufferedResponse = maxBody + 1<<20
 
-// leaderPoll is how often a write under way looks whether its leader still is one.
-const leaderPoll = 50 * time.Millisecond
+// leaderPollInterval is how often a forwarded write checks that the leader has not changed.
+const leaderPollInterval = 50 * time.Millisecond
 
-// giveUp cancels a forwarded write, until it is answered, as soon as its leader is in doubt: it is repeated then.
-func (f *forwarder) giveUp(cancel context.CancelFunc, answered <-chan struct{}, address string) {
-	t := time.NewTicker(leaderPoll)
+// cancelOnLeaderChange cancels a forwarded write as soon as the server at address stops being the known leader, so that
+// the write is retried. It returns when answered is closed.
+func (f *forwarder) cancelOnLeaderChange(cancel context.CancelFunc, answered <-chan struct{}, address string) {
+	t := time.NewTicker(leaderPollInterval)
 	defer t.Stop()
 	for {
-		if _, now, self := f.leadership.Leader(); self || now != address {
+		if _, current, self := f.leadership.Leader(); self || current != address {
 			cancel()
 			return
 		}
@@ -311,7 +325,7 @@ func (f *forwarder) giveUp(cancel context.CancelFunc, answered <-chan struct{}, 
 	}
 }
 
-func (f *forwarder) forwarded(ctx context.Context, r *request, address string) (*http.Request, error) {
+func (f *forwarder) newLeaderRequest(ctx context.Context, r *request, address string) (*http.Request, error) {
 	u := url.URL{Scheme: "https", Host: address, Path: r.http.URL.Path, RawPath: r.http.URL.RawPath, RawQuery: r.http.URL.RawQuery}
 	out, err := http.NewRequestWithContext(ctx, r.http.Method, u.String(), bytes.NewReader(r.body))
 	if err != nil {
@@ -325,7 +339,7 @@ func (f *forwarder) forwarded(ctx context.Context, r *request, address string) (
 	out.Header.Set(headerAuditID, r.id)
 	setRemoteUser(out.Header, r.user)
 	out.Header.Set(headerTrusted, strconv.FormatBool(r.user.Trusted))
-	if r.attempt.named() {
+	if r.attempt.hasID() {
 		out.Header.Set(headerAttempt, r.attempt.header())
 	}
 	return out, nil
@@ -345,7 +359,7 @@ func (f *forwarder) relay(w http.ResponseWriter, r *request, res *http.Response,
 		_, err = io.Copy(w, res.Body)
 	}
 	if err != nil {
-		f.log.Debug("the leader's answer broke off", "path", r.info.Path, "error", err)
+		f.log.Debug("failed to relay the leader's response", "path", r.info.Path, "error", err)
 		panic(http.ErrAbortHandler)
 	}
 }

@@ -31,7 +31,9 @@ func pair(t *testing.T, wrap func(http.Handler) http.Handler) (leader, follower 
 	transport.TLSClientConfig.Certificates = s.TLS.Certificates // any certificate: byHeader takes its holder for a server
 	t.Cleanup(transport.CloseIdleConnections)
 	follower = newClusterOf(t, leader.store, func(cfg *api.Config) { cfg.Forward = transport })
-	follower.log.name, follower.log.address, follower.log.self = "a", s.Listener.Addr().String(), false
+	follower.log.name = "a"
+	follower.log.address = s.Listener.Addr().String()
+	follower.log.self = false
 	follower.url = serve(t, newHTTP(follower.handler()))
 	return leader, follower
 }

@@ -19,16 +19,16 @@ import (
 // bytes, big endian). Events are buffered until flush, because one write to the connection costs as much for one event as for
 // many.
 type frameWriter struct {
-	out     *responder
-	w       http.ResponseWriter
-	control *http.ResponseController
-	r       *request
-	a       accepted
-	// columns says that a table with its column definitions was sent: later ones carry none.
-	columns bool
-	gzip    bool          // of JSON
-	pending *bytes.Buffer // from the pool buffers; nil while no event is buffered
-	timer   *writeTimer
+	out      *responder
+	w        http.ResponseWriter
+	control  *http.ResponseController
+	r        *request
+	accepted accepted
+	// sentColumns is set once a table has been sent. Only the first table carries the column definitions.
+	sentColumns bool
+	gzip        bool          // compress the events, which must be JSON
+	pending     *bytes.Buffer // from the pool buffers; nil while no event is buffered
+	timer       *writeTimer
 	// socket, unless nil, takes each event as one message. Then w, control and timer are nil.
 	socket *webSocket
 }
@@ -38,13 +38,14 @@ const eventError fsm.EventType = "ERROR"
 
 // respond begins a plain HTTP response.
 func (f *frameWriter) respond(w http.ResponseWriter) {
-	w.Header().Set("Content-Type", f.a.contentType(true))
+	w.Header().Set("Content-Type", f.accepted.contentType(true))
 	w.Header().Set("Cache-Control", "no-cache, private")
 	if f.gzip {
 		w.Header().Set("Content-Encoding", "gzip")
 	}
 	w.WriteHeader(http.StatusOK)
-	f.w, f.control = w, http.NewResponseController(w)
+	f.w = w
+	f.control = http.NewResponseController(w)
 	f.timer = newWriteTimer(f.control)
 }
 
@@ -80,7 +81,7 @@ func (f *frameWriter) sendMessage() error {
 		return nil
 	}
 	defer f.release()
-	if f.a.format == formatProtobuf {
+	if f.accepted.format == formatProtobuf {
 		return f.socket.send(websocket.BinaryMessage, f.pending.Bytes()[4:])
 	}
 	return f.socket.send(websocket.TextMessage, f.pending.Bytes())
@@ -112,25 +113,25 @@ func (f *frameWriter) object(t fsm.EventType, o *fsm.Object) error {
 
 func (f *frameWriter) encode(o *fsm.Object) ([]byte, error) {
 	o = f.r.kind.Shown(o)
-	switch f.a.shape {
+	switch f.accepted.shape {
 	case shapeTable:
 		t, err := f.out.table(f.r.kind, []*fsm.Object{o}, metav1.ListMeta{ResourceVersion: o.Value.GetResourceVersion()},
-			f.a.version, f.r.query.Get("includeObject"))
+			f.accepted.version, f.r.query.Get("includeObject"))
 		if err != nil {
 			return nil, err
 		}
-		if f.columns {
+		if f.sentColumns {
 			t.ColumnDefinitions = nil
 		}
-		f.columns = true
-		return encodeValue(t, f.a.format)
+		f.sentColumns = true
+		return encodeValue(t, f.accepted.format)
 	case shapePartial:
-		return encodeValue(partial(o.Value, f.a.version), f.a.format)
+		return encodeValue(partial(o.Value, f.accepted.version), f.accepted.format)
 	}
-	return encodeItem(o, f.a.format)
+	return encodeItem(o, f.accepted.format)
 }
 
-// bookmark promises that everything up to revision was sent; initial marks the end of the initial events.
+// bookmark tells the client that everything up to revision has been sent. initial marks the end of the initial events.
 func (f *frameWriter) bookmark(revision uint64, initial bool) error {
 	v := f.r.kind.New()
 	v.GetObjectKind().SetGroupVersionKind(f.r.kind.GVK)
@@ -141,20 +142,24 @@ func (f *frameWriter) bookmark(revision uint64, initial bool) error {
 	return f.object(storage.Bookmark, &fsm.Object{Key: f.r.kind.Key("", ""), Revision: revision, Value: v})
 }
 
-// end tells the client why the watch cannot go on.
-func (f *frameWriter) end(err error) {
-	status := statusOf(err)
+// end tells the client why the watch cannot continue.
+func (f *frameWriter) end(cause error) {
+	if err := f.sendError(cause); err != nil {
+		f.out.log.Debug("failed to send the error that ended a watch", "path", f.r.info.Path, "error", err)
+	}
+}
+
+func (f *frameWriter) sendError(cause error) error {
+	status := statusOf(cause)
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
-	data, err := encodeValue(&status, f.a.format)
-	if err == nil {
-		err = f.frame(eventError, data)
-	}
-	if err == nil {
-		err = f.flush()
-	}
+	data, err := encodeValue(&status, f.accepted.format)
 	if err != nil {
-		f.out.log.Debug("watch ended without a word", "path", f.r.info.Path, "error", err)
+		return err
 	}
+	if err := f.frame(eventError, data); err != nil {
+		return err
+	}
+	return f.flush()
 }
 
 // frame writes one event whose object is encoded already.
@@ -162,7 +167,7 @@ func (f *frameWriter) frame(t fsm.EventType, object []byte) error {
 	switch {
 	case f.gzip:
 		f.buffer().Write(gzipFrame(t, object))
-	case f.a.format == formatProtobuf:
+	case f.accepted.format == formatProtobuf:
 		if err := protobufFrame(f.buffer(), t, object); err != nil {
 			return err
 		}
@@ -179,7 +184,7 @@ func (f *frameWriter) buffer() *bytes.Buffer {
 	return f.pending
 }
 
-// added counts an event that is in the buffer, and sends a full buffer.
+// added counts an event that was just buffered. It flushes if the buffer is full, or if the client uses a WebSocket.
 func (f *frameWriter) added(object []byte) error {
 	f.r.series.Sent(len(object))
 	if f.socket == nil && f.pending.Len() < bufferSize {
@@ -188,7 +193,7 @@ func (f *frameWriter) added(object []byte) error {
 	return f.flush()
 }
 
-// jsonFrame appends an event. Its type is a plain word.
+// jsonFrame appends an event. Event types need no escaping.
 func jsonFrame(to *bytes.Buffer, t fsm.EventType, object []byte) {
 	to.WriteString(`{"type":"`)
 	to.WriteString(string(t))

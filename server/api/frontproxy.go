@@ -18,11 +18,11 @@ import (
 type Aggregator interface {
 	// Serves reports whether another API server is registered for a group version.
 	Serves(schema.GroupVersion) bool
-	// Target returns the way to that server. It fails if the server is not available.
+	// Target returns that server's URL and transport. It fails if the server is not available.
 	Target(schema.GroupVersion) (relay.Target, error)
 }
 
-// frontProxy passes authorized requests on to other API servers. Any server does, because they write nothing to Raft.
+// frontProxy passes authorized requests on to other API servers. Any server can do so, because they write nothing to Raft.
 type frontProxy struct {
 	servers Aggregator // nil if there are none
 	body    func(w http.ResponseWriter, r *request, forwarded bool) ([]byte, func(), error)
@@ -30,8 +30,8 @@ type frontProxy struct {
 	timeout requestTimeout
 }
 
-// takes reports whether another API server answers the request.
-func (p *frontProxy) takes(i RequestInfo) bool {
+// handles reports whether another API server answers the request.
+func (p *frontProxy) handles(i RequestInfo) bool {
 	gv := i.groupVersion()
 	return gv.Group != "" && p.servers != nil && p.servers.Serves(gv)
 }
@@ -49,7 +49,7 @@ func (i RequestInfo) groupVersion() schema.GroupVersion {
 func (p *frontProxy) serve(w *responseWriter, r *request) {
 	unavailable := func(w http.ResponseWriter, _ *http.Request, err error) {
 		if errors.Is(err, context.DeadlineExceeded) {
-			p.out.fail(w, r.http, apierrors.NewTimeoutError("the API server of "+r.info.groupVersion().String()+" did not answer in time", 0))
+			p.out.fail(w, r.http, apierrors.NewTimeoutError("timed out waiting for the API server for "+r.info.groupVersion().String(), 0))
 			return
 		}
 		p.out.fail(w, r.http, apierrors.NewServiceUnavailable("error trying to reach service: "+err.Error()))
@@ -65,7 +65,7 @@ func (p *frontProxy) serve(w *responseWriter, r *request) {
 		defer cancel()
 		out = out.WithContext(ctx)
 	}
-	if !longRunning(r) && out.ContentLength != 0 { // the body is buffered, so that the next endpoint can get it
+	if !longRunning(r) && out.ContentLength != 0 { // the body is buffered, so that it can be sent again to the next endpoint
 		r.http.Body = http.MaxBytesReader(w.ResponseWriter, r.http.Body, maxBody)
 		body, release, err := p.body(w, r, false)
 		if err != nil {

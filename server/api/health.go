@@ -14,7 +14,7 @@ import (
 
 // openPaths serves the paths that need no authentication: the version and the health checks.
 type openPaths struct {
-	leadership Leadership // nil while the server opens its data folder
+	leadership Leadership // nil while the server opens its data directory
 	start      Start
 	release    version.Info
 	out        *responder
@@ -35,7 +35,7 @@ func (p *openPaths) checks(root string) []check {
 	return []check{ping}
 }
 
-// handler returns the handler of path, or nil if it is not an open one.
+// handler returns the handler of path, or nil if the path is not one of them.
 func (p *openPaths) handler(path string) http.HandlerFunc {
 	if path == "/version" || path == "/version/" {
 		return p.version
@@ -50,19 +50,19 @@ func (p *openPaths) handler(path string) http.HandlerFunc {
 		}
 		for _, c := range p.checks(root) {
 			if c.name == name {
-				return func(w http.ResponseWriter, r *http.Request) { p.single(w, r, c) }
+				return func(w http.ResponseWriter, r *http.Request) { p.singleCheck(w, r, c) }
 			}
 		}
 	}
 	return nil
 }
 
-func (p *openPaths) caughtUp() bool { return p.start.behind(ended, 0) == nil }
+func (p *openPaths) caughtUp() bool { return p.start.checkCaughtUp(canceledContext, 0) == nil }
 
 func (p *openPaths) hasLeader() bool { return p.leadership != nil && hasLeader(p.leadership) }
 
 func (p *openPaths) version(w http.ResponseWriter, r *http.Request) {
-	if !p.reads(w, r) {
+	if !p.requireGet(w, r) {
 		return
 	}
 	data, err := json.MarshalIndent(p.release, "", "  ")
@@ -74,9 +74,9 @@ func (p *openPaths) version(w http.ResponseWriter, r *http.Request) {
 	write(w, r, http.StatusOK, [][]byte{data})
 }
 
-// health answers "ok", or 500 and the checks that failed. Anybody may ask, so it does not say why.
+// health responds with "ok", or with 500 and the checks that failed. It withholds the reasons, because anyone may ask.
 func (p *openPaths) health(w http.ResponseWriter, r *http.Request, checks []check) {
-	if !p.reads(w, r) {
+	if !p.requireGet(w, r) {
 		return
 	}
 	query := r.URL.Query()
@@ -105,23 +105,24 @@ func (p *openPaths) health(w http.ResponseWriter, r *http.Request, checks []chec
 	switch {
 	case !ok:
 		fmt.Fprintf(report, "%s check failed\n", name)
-		plain(w, r, http.StatusInternalServerError, report.String())
+		writeText(w, r, http.StatusInternalServerError, report.String())
 	case query.Has("verbose"):
 		fmt.Fprintf(report, "%s check passed\n", name)
-		plain(w, r, http.StatusOK, report.String())
+		writeText(w, r, http.StatusOK, report.String())
 	default:
-		plain(w, r, http.StatusOK, "ok")
+		writeText(w, r, http.StatusOK, "ok")
 	}
 }
 
-// single answers for one check.
-func (p *openPaths) single(w http.ResponseWriter, r *http.Request, c check) {
-	switch {
-	case !p.reads(w, r):
-	case c.passes():
-		plain(w, r, http.StatusOK, "ok")
-	default:
-		plain(w, r, http.StatusInternalServerError, "internal server error: "+c.name+" failed\n")
+// singleCheck serves the result of one check.
+func (p *openPaths) singleCheck(w http.ResponseWriter, r *http.Request, c check) {
+	if !p.requireGet(w, r) {
+		return
+	}
+	if c.passes() {
+		writeText(w, r, http.StatusOK, "ok")
+	} else {
+		writeText(w, r, http.StatusInternalServerError, "internal server error: "+c.name+" failed\n")
 	}
 }
 
@@ -133,14 +134,14 @@ func quoted(names map[string]bool) string {
 	return strings.Join(all, ",")
 }
 
-func plain(w http.ResponseWriter, r *http.Request, code int, text string) {
+func writeText(w http.ResponseWriter, r *http.Request, code int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	write(w, r, code, [][]byte{[]byte(text)})
 }
 
-// reads reports whether the method is GET or HEAD. It answers other methods with 405.
-func (p *openPaths) reads(w http.ResponseWriter, r *http.Request) bool {
+// requireGet reports whether the method is GET or HEAD. It answers other methods with 405.
+func (p *openPaths) requireGet(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return true
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/server/objects/protected"
 )
 
-// scope returns the objects that a request for a collection is about. Protected objects are left out and not refused, so
+// scope returns the objects that a request for a collection is about. Protected objects are silently left out, so
 // that add-ons can list and watch all Secrets.
 func (r *request) scope() storage.Scope {
 	key := r.key()
@@ -33,7 +33,7 @@ func (r *request) scope() storage.Scope {
 	return scope
 }
 
-// selectName narrows a watch to the object that its path names, if any: it was allowed for that one alone.
+// selectName narrows a watch to the object that its path names, if any, because it was authorized only for that object.
 func selectName(o *storage.ListOptions, object string) {
 	if object == "" {
 		return
@@ -54,14 +54,17 @@ func listOptions(q url.Values) (storage.ListOptions, error) {
 	return o, nil
 }
 
-// list answers with the objects that match, all of one revision.
+// list returns the matching objects, all at the same revision.
 func (rd *reader) list(ctx context.Context, r *request) (response, error) {
 	o, err := listOptions(r.query)
 	if err != nil {
 		return response{}, err
 	}
 	page, err := rd.store.List(ctx, r.scope(), o)
-	if err := cmp.Or(err, refreshKind(rd.kinds, r)); err != nil {
+	if err != nil {
+		return response{}, err
+	}
+	if err := refreshKind(rd.kinds, r); err != nil {
 		return response{}, err
 	}
 	return response{code: http.StatusOK, list: &listing{meta: listMeta(page), items: page.Objects}}, nil
@@ -73,7 +76,7 @@ func listMeta(p storage.Page) metav1.ListMeta {
 	}
 }
 
-// inOrder compares objects as lists order them.
-func inOrder(a, b *fsm.Object) int {
+// compareObjects compares objects by namespace and name, which is the order of lists.
+func compareObjects(a, b *fsm.Object) int {
 	return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
 }

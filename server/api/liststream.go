@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// streamFrom is the stored size of a list's items from which its JSON is sent while it is encoded.
-	streamFrom = 1 << 20
+	// streamThreshold is the stored size, in bytes, above which a JSON list is sent while it is still being encoded.
+	streamThreshold = 1 << 20
 	// streamBatch is how many items are encoded for one write.
 	streamBatch = 32
 )
@@ -17,7 +17,7 @@ func (l *listing) large() bool {
 	size := 0
 	for _, o := range l.items {
 		size += len(o.Raw)
-		if size >= streamFrom {
+		if size >= streamThreshold {
 			return true
 		}
 	}
@@ -32,8 +32,8 @@ func (o *responder) streamList(w http.ResponseWriter, r *request, l *listing) {
 	for batch := range slices.Chunk(l.items, streamBatch) {
 		var err error
 		if segments, err = appendJSONItems(segments, batch, first); err != nil {
-			o.log.Error("a list was cut off", "path", r.info.Path, "error", err)
-			panic(http.ErrAbortHandler) // the client must not take it for a whole list
+			o.log.Error("failed to encode a list; aborting the response", "path", r.info.Path, "error", err)
+			panic(http.ErrAbortHandler) // the client must not mistake it for a complete list
 		}
 		if writeAll(out, segments) != nil {
 			return // the client is gone

@@ -11,7 +11,8 @@ import (
 )
 
 // mergePatch applies a JSON merge patch (RFC 7386) to an object from json.Marshal. The result is that of Kubernetes'
-// library, which decodes and encodes the whole object at each level that the patch reaches. This copies untouched members.
+// library, which decodes and encodes the whole object at each level that the patch reaches. This function only copies
+// the members that the patch does not touch.
 func mergePatch(object, patch []byte) ([]byte, error) {
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, patch); err != nil || compact.Bytes()[0] != '{' {
@@ -44,16 +45,18 @@ func appendMerged(out, value, patch []byte) []byte {
 	out = append(out, '{')
 	var old []byte // the object's value for the name
 	for i, m := range members {
-		if !m.patches {
+		if !m.fromPatch {
 			old = m.value
 		}
-		if i+1 < len(members) && members[i+1].name == m.name { // the last of a name counts
+		if i+1 < len(members) && members[i+1].name == m.name { // the last member with a name wins
 			continue
 		}
-		if !m.patches {
-			out = append(append(appendComma(out), m.key...), m.value...)
+		if !m.fromPatch {
+			out = append(appendComma(out), m.key...)
+			out = append(out, m.value...)
 		} else if string(m.value) != "null" {
-			out = appendMerged(append(appendComma(out), m.key...), old, m.value)
+			out = append(appendComma(out), m.key...)
+			out = appendMerged(out, old, m.value)
 		}
 		old = nil
 	}
@@ -71,13 +74,13 @@ func appendComma(out []byte) []byte {
 type member struct {
 	name       string
 	key, value []byte
-	patches    bool
+	fromPatch  bool
 }
 
-func appendMembers(members []member, object []byte, patches bool) []member {
+func appendMembers(members []member, object []byte, fromPatch bool) []member {
 	for rest := object[1:]; rest[0] != '}'; {
 		n := stringLength(rest)
-		m := member{name: string(rest[1 : n-1]), key: rest[:n+1], patches: patches}
+		m := member{name: string(rest[1 : n-1]), key: rest[:n+1], fromPatch: fromPatch}
 		if strings.Contains(m.name, `\`) || !utf8.ValidString(m.name) {
 			var name string
 			_ = json.Unmarshal(rest[:n], &name) // it is valid
@@ -91,7 +94,8 @@ func appendMembers(members []member, object []byte, patches bool) []member {
 
 // cutValue returns the first value in the rest of an object or a list, and what follows its comma.
 func cutValue(data []byte) (value, rest []byte) {
-	for i, depth := 0, 0; ; i++ {
+	depth := 0
+	for i := 0; ; i++ {
 		switch data[i] {
 		case '"':
 			i += stringLength(data[i:]) - 1

@@ -20,7 +20,7 @@ func FuzzMergePatchAgreesWithLibrary(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, object, patch []byte) {
 		object, err := json.Marshal(json.RawMessage(object))
-		if err != nil || object[0] != '{' || json.Valid(patch) && isObject(patch) != nil {
+		if err != nil || object[0] != '{' || json.Valid(patch) && checkIsObject(patch) != nil {
 			return
 		}
 		got, err := mergePatch(object, patch)

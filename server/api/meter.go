@@ -22,13 +22,13 @@ type Traffic struct {
 	Subresource string
 	// Scope is resource, namespace or cluster. It is empty for a non-resource request.
 	Scope string
-	// DryRun says that a write was to have no effect.
+	// DryRun is set for a write that is a dry run.
 	DryRun bool
-	// LongRunning says that the request is a stream, which ends when the client likes.
+	// LongRunning is set for a stream, which stays open as long as the client wants.
 	LongRunning bool
 }
 
-// Meter counts requests. Its methods are called by any goroutine, and cost next to nothing.
+// Meter counts requests. Its methods must be cheap and safe for concurrent use.
 type Meter interface {
 	// Series returns the counters for requests with these labels.
 	Series(Traffic) Series
@@ -76,10 +76,14 @@ func traffic(r *http.Request, i RequestInfo, k *kinds.Kind) Traffic {
 	case k == nil:
 		return t
 	}
-	t.Group, t.Version, t.Resource, t.Scope = k.GVK.Group, k.GVK.Version, k.Resource, scopeOf(i)
+	t.Group = k.GVK.Group
+	t.Version = k.GVK.Version
+	t.Resource = k.Resource
+	t.Scope = scopeOf(i)
 	t.LongRunning = i.Verb == "watch"
 	if sub, ok := k.Subresources[i.Subresource]; ok {
-		t.Subresource, t.LongRunning = i.Subresource, sub.Streams()
+		t.Subresource = i.Subresource
+		t.LongRunning = sub.Streams()
 		if sub.Streams() {
 			t.Verb = "CONNECT"
 		}
@@ -91,6 +95,7 @@ func traffic(r *http.Request, i RequestInfo, k *kinds.Kind) Traffic {
 	return t
 }
 
+// isApply reports whether a patch is a server-side apply.
 func isApply(r *http.Request) bool {
 	media, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return err == nil && types.PatchType(media) == types.ApplyYAMLPatchType

@@ -42,7 +42,7 @@ const (
 	shapePartialList shape = "PartialObjectMetadataList"
 )
 
-// accepted is the answer's form that was agreed on.
+// accepted is the negotiated form of a response.
 type accepted struct {
 	format format
 	shape  shape
@@ -51,7 +51,7 @@ type accepted struct {
 }
 
 // negotiate picks the first form of the Accept header, by quality and order, that can be served. list says whether the
-// answer is a list; a stream can have no YAML.
+// response is a list, and stream whether it is a watch, which cannot be YAML.
 func negotiate(header string, list, stream bool) (accepted, error) {
 	return pick(header, func(media string, params map[string]string) (accepted, bool) {
 		return acceptable(media, params, list, stream)
@@ -66,7 +66,7 @@ func negotiateAnswer(header string) (accepted, error) {
 	})
 }
 
-// pick returns the first form of the Accept header, by quality and order, that acceptable takes.
+// pick returns the first form of the Accept header, by quality and order, that acceptable allows.
 func pick(header string, acceptable func(media string, params map[string]string) (accepted, bool)) (accepted, error) {
 	if strings.TrimSpace(header) == "" {
 		return accepted{format: formatJSON}, nil
@@ -127,7 +127,7 @@ func acceptable(media string, params map[string]string, list, stream bool) (acce
 	return a, params["g"] == "meta.k8s.io" && (a.version == "v1" || a.version == "v1beta1")
 }
 
-// contentType is the answer's header.
+// contentType returns the response's Content-Type.
 func (a accepted) contentType(stream bool) string {
 	t := contentTypes[a.format]
 	if stream && a.format == formatProtobuf {

@@ -7,7 +7,7 @@ import (
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// maxNesting bounds the depth of custom objects and definitions. Their types are recursive, and parts of decoding,
+// maxNesting bounds the depth of custom objects and CRDs. Their types are recursive, and parts of decoding,
 // merging and validation take time or stack in proportion to the depth.
 const maxNesting = writepath.MaxNesting
 
@@ -16,10 +16,10 @@ func recursive(k *kinds.Kind) bool {
 }
 
 func errNesting() error {
-	return badRequest("the body is nested more than %d levels deep: flatten it", maxNesting)
+	return badRequest("the body is nested more than %d levels deep; flatten it", maxNesting)
 }
 
-// checkNesting refuses JSON that is too deep for the kind. The decoder reports other mistakes.
+// checkNesting rejects JSON that is too deep for the kind. The decoder reports other mistakes.
 func checkNesting(k *kinds.Kind, data []byte) error {
 	if recursive(k) && writepath.TooDeep(data) {
 		return errNesting()
@@ -27,11 +27,12 @@ func checkNesting(k *kinds.Kind, data []byte) error {
 	return nil
 }
 
-// protobufDeeper reports whether messages nest more than levels deep. It takes every field with a length for a message.
+// protobufDeeper reports whether messages nest more than levels deep. It treats every length-delimited field as a message.
 // It is as lenient as the generated decoders, which have no limit and would overflow the stack.
 func protobufDeeper(data []byte, levels int) bool {
-	varint := func() (v uint64) {
-		for shift, more := 0, true; more && len(data) > 0; shift += 7 {
+	readVarint := func() (v uint64) {
+		more := true
+		for shift := 0; more && len(data) > 0; shift += 7 {
 			v |= uint64(data[0]&0x7f) << shift
 			more = data[0] >= 0x80
 			data = data[1:]
@@ -39,15 +40,15 @@ func protobufDeeper(data []byte, levels int) bool {
 		return v
 	}
 	for len(data) > 0 {
-		switch wireType := varint() & 7; wireType {
-		case 0:
-			varint()
-		case 1:
+		switch wireType := readVarint() & 7; wireType {
+		case 0: // varint
+			readVarint()
+		case 1: // 64 bits
 			data = data[min(8, len(data)):]
-		case 5:
+		case 5: // 32 bits
 			data = data[min(4, len(data)):]
-		case 2:
-			size := varint()
+		case 2: // length-delimited
+			size := readVarint()
 			if size > uint64(len(data)) {
 				return false
 			}

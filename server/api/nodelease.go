@@ -16,12 +16,13 @@ import (
 // nodeLeaseSeconds is the duration of a kubelet's Lease.
 const nodeLeaseSeconds = 40
 
-// renewed returns a node's Lease as if the agent had renewed it: now, or last when the leader gave the node up. The stored
-// Lease has no renewal, because an idle cluster writes nothing. Other objects, and Leases that a client renews, stay as they are.
+// withRenewedLease returns a node's Lease as if the agent had renewed it. The renewal time is now or, for a lost node, the
+// time when the leader declared it lost. The stored Lease has no renewal time, because an idle cluster writes nothing.
+// Other objects, and Leases that a client renews, are returned unchanged.
 //
 // Only a linearizable get shows the renewal. A stale view may have missed the loss of the node. A list fills caches, in which
 // no event would follow, so the Lease would seem to expire.
-func renewed(v fsm.View, o *fsm.Object, now time.Time) *fsm.Object {
+func withRenewedLease(v fsm.View, o *fsm.Object, now time.Time) *fsm.Object {
 	lease, ok := o.Value.(*coordinationv1.Lease)
 	if !ok || o.Namespace != corev1.NamespaceNodeLease || lease.Spec.RenewTime != nil || lease.Spec.LeaseDurationSeconds != nil {
 		return o
@@ -34,6 +35,7 @@ func renewed(v fsm.View, o *fsm.Object, now time.Time) *fsm.Object {
 		now = podrules.NodeReadyCondition(node).LastTransitionTime.Time
 	}
 	lease = lease.DeepCopy()
-	lease.Spec.RenewTime, lease.Spec.LeaseDurationSeconds = ptr.To(metav1.NewMicroTime(now)), ptr.To[int32](nodeLeaseSeconds)
+	lease.Spec.RenewTime = ptr.To(metav1.NewMicroTime(now))
+	lease.Spec.LeaseDurationSeconds = ptr.To[int32](nodeLeaseSeconds)
 	return &fsm.Object{Key: o.Key, Revision: o.Revision, Value: lease}
 }

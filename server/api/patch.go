@@ -27,16 +27,16 @@ func init() {
 	jsonpatch.AccumulatedCopySizeLimit = maxBody
 }
 
-// patcher computes a patched document. sample tells the types of fields (lists' merge keys).
+// patcher computes a patched document. sample is an object of the same type, which supplies the merge keys of lists.
 type patcher func(original []byte, sample runtime.Object) ([]byte, error)
 
-// patch changes an object, or the part that a subresource stands for, as a patch says.
+// patch applies a patch to an object or its subresource.
 func (wr *writer) patch(ctx context.Context, r *request) (response, error) {
 	dry, err := dryRun(r.query["dryRun"])
 	if err != nil {
 		return response{}, err
 	}
-	if applies(r) {
+	if isApply(r.http) {
 		return wr.apply(ctx, r, dry)
 	}
 	apply, err := r.patcher()
@@ -56,7 +56,7 @@ func (wr *writer) patch(ctx context.Context, r *request) (response, error) {
 		if err != nil {
 			return change{}, err
 		}
-		return replaced(r, old, body, wr.updates(r, managerOf(r, options.FieldManager)))
+		return planReplacement(r, old, body, wr.updates(r, managerOf(r, options.FieldManager)))
 	})
 	if err != nil {
 		return response{}, err
@@ -79,13 +79,19 @@ func (r *request) patcher() (patcher, error) {
 	case types.JSONPatchType:
 		return jsonPatcher(r.body)
 	case types.MergePatchType:
+		if err := checkIsObject(r.body); err != nil {
+			return nil, err
+		}
 		return func(original []byte, _ runtime.Object) ([]byte, error) {
-			return refusedPatch(mergePatch(original, r.body))
-		}, isObject(r.body)
+			return orBadRequest(mergePatch(original, r.body))
+		}, nil
 	case types.StrategicMergePatchType:
+		if err := checkIsObject(r.body); err != nil {
+			return nil, err
+		}
 		return func(original []byte, sample runtime.Object) ([]byte, error) {
-			return refusedPatch(strategicpatch.StrategicMergePatch(original, r.body, sample))
-		}, isObject(r.body)
+			return orBadRequest(strategicpatch.StrategicMergePatch(original, r.body, sample))
+		}, nil
 	}
 	return nil, errMediaType(patchTypes)
 }
@@ -106,11 +112,11 @@ func jsonPatcher(body []byte) (patcher, error) {
 			"The allowed maximum operations in a JSON patch is 10000: split the patch")
 	}
 	return func(original []byte, _ runtime.Object) ([]byte, error) {
-		return unprocessable(patch.Apply(original))
+		return orUnprocessable(patch.Apply(original))
 	}, nil
 }
 
-func isObject(body []byte) error {
+func checkIsObject(body []byte) error {
 	var m map[string]json.RawMessage
 	if err := json.Unmarshal(body, &m); err != nil {
 		return badRequest("error decoding patch: %v", err)
@@ -118,29 +124,31 @@ func isObject(body []byte) error {
 	return nil
 }
 
-func refusedPatch(data []byte, err error) ([]byte, error) {
+// orBadRequest turns the error of a merging patch into a 400.
+func orBadRequest(data []byte, err error) ([]byte, error) {
 	if err != nil {
 		return nil, badRequest("error applying patch: %v", err)
 	}
 	return data, nil
 }
 
-// unprocessable is the answer to a JSON patch that does not fit the object.
-func unprocessable(data []byte, err error) ([]byte, error) {
+// orUnprocessable turns the error of a JSON patch that does not fit the object into a 422.
+func orUnprocessable(data []byte, err error) ([]byte, error) {
 	if err != nil {
 		return nil, statusError(http.StatusUnprocessableEntity, metav1.StatusReasonInvalid, "the patch cannot be applied: %v", err)
 	}
 	return data, nil
 }
 
-// jsonPatches reports whether a patch is a JSON patch, which can read any part of the object.
-func jsonPatches(r *request) bool {
+// isJSONPatch reports whether a patch is a JSON patch, which can read any part of the object.
+func isJSONPatch(r *request) bool {
 	media, _, err := mime.ParseMediaType(r.http.Header.Get("Content-Type"))
 	return err == nil && types.PatchType(media) == types.JSONPatchType
 }
 
-// withoutManagedEntries returns obj, or a shallow copy without its managedFields. The merging patches replace managedFields as
-// a whole, so the old entries do not affect the result. Leaving them out saves much encoding and decoding.
+// withoutManagedEntries returns obj, or a shallow copy without its managedFields. The merging patches replace
+// managedFields as a whole, so the old entries do not affect the result. Leaving them out saves much encoding and
+// decoding.
 func withoutManagedEntries(obj runtime.Object) runtime.Object {
 	m, ok := obj.(metav1.Object)
 	if !ok || len(m.GetManagedFields()) == 0 {
@@ -166,7 +174,7 @@ func (r *request) patched(old *fsm.Object, apply patcher, directive string) (run
 			return nil, err
 		}
 	}
-	if !jsonPatches(r) {
+	if !isJSONPatch(r) {
 		from = withoutManagedEntries(from)
 	}
 	original, err := json.Marshal(from)
@@ -193,7 +201,7 @@ func (r *request) patched(old *fsm.Object, apply patcher, directive string) (run
 		return nil, apierrors.NewInvalid(schema.GroupKind{}, "",
 			field.ErrorList{field.Invalid(field.NewPath("patch"), string(r.body), err.Error())})
 	}
-	r.warnings = nil // an earlier attempt's
+	r.warnings = nil // drop those of an earlier attempt
 	r.warn(directive, strict)
 	body.GetObjectKind().SetGroupVersionKind(gvk)
 	return body, nil

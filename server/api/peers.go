@@ -41,16 +41,17 @@ var slicePeers = &view{
 
 // serveAgents serves the requests that only agents make. It reports false for any other request.
 func (s *Server) serveAgents(w *responseWriter, r *request) bool {
-	all := r.http.Method == http.MethodGet && r.info.collectionVerb() && r.info.Name == "" && r.info.Namespace == ""
-	narrow := all && r.query.Get(nodepeer.Parameter) == nodepeer.View && !r.query.Has("fieldSelector") && !r.query.Has("labelSelector")
+	wholeCollection := r.http.Method == http.MethodGet && r.info.collectionVerb() && r.info.Name == "" && r.info.Namespace == ""
+	wantsView := wholeCollection && r.query.Get(nodepeer.Parameter) == nodepeer.View &&
+		!r.query.Has("fieldSelector") && !r.query.Has("labelSelector")
 	switch gvr := r.info.gvr(); {
-	case gvr == podpeer.Resource && all:
+	case gvr == podpeer.Resource && wholeCollection:
 		s.serveView(w, r, podPeers)
 	case gvr == podpeer.Resource:
 		s.out.fail(w, r.http, errMethod(gvr.GroupResource(), r.info.Verb))
-	case gvr == nodePeers.resource && narrow:
+	case gvr == nodePeers.resource && wantsView:
 		s.serveView(w, r, nodePeers)
-	case gvr == slicePeers.resource && narrow:
+	case gvr == slicePeers.resource && wantsView:
 		s.serveView(w, r, slicePeers)
 	default:
 		return false

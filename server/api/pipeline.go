@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -16,7 +15,7 @@ import (
 	"github.com/holt-project/holt/server/auth/impersonation"
 )
 
-// ServeHTTP answers every request of the API.
+// ServeHTTP serves every request of the API.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet {
 		growStack()
@@ -25,53 +24,64 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer x.end(s.cfg.Meter)
 	defer s.recovered(x, r)
 	if open := s.open.handler(r.URL.Path); open != nil && !s.cfg.needsCredentials(r.URL.Path) {
-		s.unguarded(x, r, open)
-	} else if !s.holdsBack(x, r) {
-		s.guarded(x, r)
+		s.serveOpen(x, r, open)
+	} else if !s.rejectIfStarting(x, r) {
+		s.serveProtected(x, r)
 	}
 	if x.watch != nil {
 		x.watch()
 	}
 }
 
-// unguarded serves a path that needs no credentials.
-func (s *Server) unguarded(x *responseWriter, r *http.Request, open http.HandlerFunc) {
+// serveOpen serves a path that needs no credentials.
+func (s *Server) serveOpen(x *responseWriter, r *http.Request, open http.HandlerFunc) {
 	info := RequestInfo{Path: r.URL.Path, Verb: strings.ToLower(r.Method)}
-	x.is(s.cfg.Meter.Series(traffic(r, info, nil)))
-	s.audited(x, r, info.attributes(auth.User{Name: auth.Anonymous}), false)
+	x.countIn(s.cfg.Meter.Series(traffic(r, info, nil)))
+	s.startAudit(x, r, info.attributes(auth.User{Name: auth.Anonymous}), false)
 	if s.validTimeout(x, r, r.URL.Query()) {
 		open(x, r)
 	}
 }
 
-// guarded authenticates and authorizes a request, and then serves it.
-func (s *Server) guarded(x *responseWriter, r *http.Request) {
+// serveProtected authenticates and authorizes a request, and then serves it.
+func (s *Server) serveProtected(x *responseWriter, r *http.Request) {
 	info := ParseRequest(r.Method, r.URL)
-	behind := s.cfg.Start.behind(r.Context(), 0) // an old state may lack the user's account or role
+	// Until the server has caught up, it may lack the user's account or role. A 401 or 403 could then be wrong, so the
+	// client gets notCaughtUp instead.
+	notCaughtUp := s.cfg.Start.checkCaughtUp(r.Context(), 0)
+
 	user, forwarded, err := s.identify(r)
 	if err != nil {
-		s.audited(x, r, info.attributes(auth.User{}), false)
-		x.audit.unknown()
-		s.out.fail(x, r, cmp.Or(behind, err))
+		s.startAudit(x, r, info.attributes(auth.User{}), false)
+		x.audit.authenticationFailed()
+		if notCaughtUp != nil {
+			err = notCaughtUp
+		}
+		s.out.fail(x, r, err)
 		return
 	}
+
 	t := traffic(r, info, s.cfg.Kinds.ByResource(info.gvr()))
-	stream := s.stream(info)
+	stream := s.streamHandler(info)
 	t.LongRunning = t.LongRunning || stream != nil
-	x.is(s.cfg.Meter.Series(t))
+	x.countIn(s.cfg.Meter.Series(t))
 	attributes := info.attributes(user)
-	s.audited(x, r, attributes, forwarded)
-	user, err = s.permitted(x, r, attributes, forwarded)
+	s.startAudit(x, r, attributes, forwarded)
+	user, err = s.authorize(x, r, attributes, forwarded)
 	if err != nil {
-		s.out.fail(x, r, cmp.Or(behind, err))
+		if notCaughtUp != nil {
+			err = notCaughtUp
+		}
+		s.out.fail(x, r, err)
 		return
 	}
+
 	s.log.Debug("request", "id", x.id, "user", user.Name, "verb", info.Verb, "path", info.Path)
 	if open := s.open.handler(r.URL.Path); open != nil {
 		open(x, r)
 		return
 	}
-	if s.front.takes(info) {
+	if s.front.handles(info) {
 		s.proxy(x, &request{http: r, info: info, user: user, query: r.URL.Query(), id: x.id})
 		return
 	}
@@ -79,21 +89,21 @@ func (s *Server) guarded(x *responseWriter, r *http.Request) {
 		feed := &request{http: r, user: user}
 		serve := func() { stream(x, feed.http, user) }
 		if slices.Contains(s.cfg.Finite, info.Path) {
-			s.streaming(x, feed, serve)
+			s.serveCountedStream(x, feed, serve)
 		} else {
-			s.watching(x, feed, serve)
+			s.deferWatch(x, feed, serve)
 		}
 		return
 	}
 	if !info.ResourceRequest {
-		s.within(s.bounds.reads, x, r, user, info, func() { s.nonResource(x, r) })
+		s.withSeat(s.bounds.reads, x, r, user, info, func() { s.serveNonResource(x, r) })
 		return
 	}
-	s.resource(x, &request{http: r, info: info, user: user, query: r.URL.Query(), series: x.series, id: x.id}, forwarded)
+	s.serveResource(x, &request{http: r, info: info, user: user, query: r.URL.Query(), series: x.series, id: x.id}, forwarded)
 }
 
-// permitted returns the user that a request is made for, if that may make it.
-func (s *Server) permitted(x *responseWriter, r *http.Request, a auth.Attributes, forwarded bool) (auth.User, error) {
+// authorize applies any impersonation and authorizes the request. It returns the user that the request runs as.
+func (s *Server) authorize(x *responseWriter, r *http.Request, a auth.Attributes, forwarded bool) (auth.User, error) {
 	if !forwarded { // the forwarding server has already applied any impersonation
 		var err error
 		if a.User, err = s.actingAs(x, r, a); err != nil {
@@ -113,18 +123,18 @@ func (s *Server) recovered(x *responseWriter, r *http.Request) {
 	p := recover()
 	switch {
 	case p == nil:
-	case p == http.ErrAbortHandler: // the way to break off a stream
+	case p == http.ErrAbortHandler: // net/http's way to abort a response
 		panic(http.ErrAbortHandler)
 	default:
 		s.log.Error("request panicked", "id", x.id, "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
 		x.audit.panicked()
 		s.out.fail(x, r, statusError(http.StatusInternalServerError, "InternalError",
-			"this request caused an error on the server; its log has the details under %s", x.id))
+			"this request caused an error on the server; search the server's log for %s", x.id))
 	}
 }
 
-// nonResource serves discovery, OpenAPI and the extra handlers.
-func (s *Server) nonResource(w http.ResponseWriter, r *http.Request) {
+// serveNonResource serves discovery, OpenAPI and the extra handlers.
+func (s *Server) serveNonResource(w http.ResponseWriter, r *http.Request) {
 	if !s.validTimeout(w, r, r.URL.Query()) {
 		return
 	}
@@ -153,13 +163,14 @@ func (s *Server) extra(path string) http.Handler {
 	return s.cfg.Extra[longest]
 }
 
-// stream returns the request's handler among the Streams, or nil.
-func (s *Server) stream(info RequestInfo) func(http.ResponseWriter, *http.Request, auth.User) {
+// streamHandler returns the request's handler among the Streams, or nil.
+func (s *Server) streamHandler(info RequestInfo) func(http.ResponseWriter, *http.Request, auth.User) {
 	if info.ResourceRequest {
 		return nil
 	}
 	for path, serve := range s.cfg.Streams {
-		if path == info.Path || strings.HasSuffix(path, "/") && strings.HasPrefix(info.Path, path) {
+		isPrefix := strings.HasSuffix(path, "/") && strings.HasPrefix(info.Path, path)
+		if path == info.Path || isPrefix {
 			return serve
 		}
 	}
@@ -168,13 +179,13 @@ func (s *Server) stream(info RequestInfo) func(http.ResponseWriter, *http.Reques
 
 func under(path, root string) bool { return path == root || strings.HasPrefix(path, root+"/") }
 
-// resource finds the kind and subresource of a request and serves it.
-func (s *Server) resource(w *responseWriter, r *request, forwarded bool) {
+// serveResource finds the kind and subresource of a request and serves it.
+func (s *Server) serveResource(w *responseWriter, r *request, forwarded bool) {
 	if s.serveAgents(w, r) {
 		return
 	}
 	err := s.locateCurrent(w, r)
-	if err != nil && s.front.takes(r.info) { // this server has only now learned of the APIService
+	if err != nil && s.front.handles(r.info) { // this server has only now learned of the APIService
 		s.proxy(w, r)
 		return
 	}
@@ -197,28 +208,28 @@ func (s *Server) resource(w *responseWriter, r *request, forwarded bool) {
 	}
 	switch {
 	case streams(r):
-		s.streaming(w, r, func() { s.connects.serve(w, r) })
+		s.serveCountedStream(w, r, func() { s.connects.serve(w, r) })
 	case r.info.Verb == "watch":
-		s.watching(w, r, func() { s.watches.serve(w, r) })
+		s.deferWatch(w, r, func() { s.watches.serve(w, r) })
 	case r.kind.Computed:
-		s.within(s.bounds.reads, w, r.http, r.user, r.info, func() { s.computed.serve(w, r) })
+		s.withSeat(s.bounds.reads, w, r.http, r.user, r.info, func() { s.computed.serve(w, r) })
 	case r.isReview():
-		s.within(s.bounds.reads, w, r.http, r.user, r.info, func() { s.reviews.serve(w, r) })
+		s.withSeat(s.bounds.reads, w, r.http, r.user, r.info, func() { s.reviews.serve(w, r) })
 	case r.info.write() && forwarded:
 		s.bounds.reports.wait(r)
 		s.forwarder.serve(w, r, true)
 	case r.info.write():
-		s.bounds.reports.wait(r) // without a seat, which a Lease may need
-		s.within(s.bounds.writes, w, r.http, r.user, r.info, func() { s.forwarder.serve(w, r, false) })
+		s.bounds.reports.wait(r) // wait before taking a seat, because a Lease may need it
+		s.withSeat(s.bounds.writes, w, r.http, r.user, r.info, func() { s.forwarder.serve(w, r, false) })
 	default:
-		s.within(s.bounds.reads, w, r.http, r.user, r.info, func() { s.read(w, r) })
+		s.withSeat(s.bounds.reads, w, r.http, r.user, r.info, func() { s.read(w, r) })
 	}
 }
 
 // proxy passes a request on to another API server. It takes no seat, so a hanging server holds up only its own requests.
 func (s *Server) proxy(w *responseWriter, r *request) {
 	if longRunning(r) || s.validTimeout(w, r.http, r.query) {
-		s.streaming(w, r, func() { s.front.serve(w, r) })
+		s.serveCountedStream(w, r, func() { s.front.serve(w, r) })
 	}
 }
 
@@ -231,7 +242,7 @@ func (s *Server) validTimeout(w http.ResponseWriter, r *http.Request, q url.Valu
 	return err == nil
 }
 
-// endless reports whether the answer may go on for as long as the client wants.
+// endless reports whether the response may go on for as long as the client wants.
 func endless(r *request) bool { return streams(r) || r.info.Verb == "watch" }
 
 // read serves a get or a list.
@@ -254,46 +265,69 @@ func (s *Server) read(w http.ResponseWriter, r *request) {
 func (s *Server) locate(r *request) error {
 	i := r.info
 	r.kind = s.cfg.Kinds.ByResource(i.gvr())
-	if r.kind == nil || i.extra && !r.kind.Subresources[i.Subresource].Beneath || i.Verb == "proxy" {
+	if r.kind == nil || i.Verb == "proxy" {
 		return errNoRoute()
 	}
+	if i.extra && !r.kind.Subresources[i.Subresource].Beneath {
+		return errNoRoute()
+	}
+
 	named := i.Name != "" && !i.collectionVerb()
-	// A Namespace object belongs to itself and to no other namespace. Rights in one namespace must not reach another Namespace
-	// through the path.
+	// A Namespace object belongs to itself and to no other namespace. Rights in one namespace must not reach another
+	// Namespace through the path.
 	self := r.kind.Resource == "namespaces" && r.kind.GVK.Group == "" && i.Namespace == i.Name
+	unexpectedNamespace := !r.kind.Namespaced && !self && i.Namespace != ""
+	missingNamespace := r.kind.Namespaced && i.Namespace == "" && named
 	switch {
-	case !r.kind.Namespaced && !self && i.Namespace != "", r.kind.Namespaced && i.Namespace == "" && named:
+	case unexpectedNamespace, missingNamespace:
 		return errNoRoute()
 	case i.Verb == "" && (r.http.Method != http.MethodOptions || !r.kind.Subresources[i.Subresource].Beneath):
 		// OPTIONS has no verb, and only proxies take it. As in Kubernetes, only a rule for all verbs authorizes it.
 		return errMethod(r.resource(), strings.ToLower(r.http.Method))
 	}
+
 	if i.Subresource != "" {
 		sub, ok := r.kind.Subresources[i.Subresource]
 		if !ok {
 			return errNoRoute()
 		}
 		r.sub = &sub
-		if !subVerb(r, named) {
+		if !subresourceSupportsVerb(r, named) {
 			return errMethod(r.resource(), i.Verb)
 		}
 		return nil
 	}
-	if r.kind.ReviewOnly && i.Verb != "create" || r.kind.Computed && i.Verb != "get" && i.Verb != "list" {
-		return errMethod(r.resource(), i.Verb)
-	}
-	ok := map[string]bool{
-		"get": named, "update": named, "patch": named, "delete": named,
-		"create": !named && (!r.kind.Namespaced || i.Namespace != ""),
-		"list":   true, "watch": true, "deletecollection": !r.kind.Namespaced || i.Namespace != "",
-	}
-	if !ok[i.Verb] {
+	if !kindSupportsVerb(r, named) {
 		return errMethod(r.resource(), i.Verb)
 	}
 	return nil
 }
 
-func subVerb(r *request, named bool) bool {
+// kindSupportsVerb reports whether the request's kind supports its verb. named says whether the path names an object.
+func kindSupportsVerb(r *request, named bool) bool {
+	verb := r.info.Verb
+	if r.kind.ReviewOnly && verb != "create" {
+		return false
+	}
+	if r.kind.Computed && verb != "get" && verb != "list" {
+		return false
+	}
+	acrossNamespaces := r.kind.Namespaced && r.info.Namespace == ""
+	switch verb {
+	case "get", "update", "patch", "delete":
+		return named
+	case "create":
+		return !named && !acrossNamespaces
+	case "deletecollection":
+		return !acrossNamespaces
+	case "list", "watch":
+		return true
+	}
+	return false
+}
+
+// subresourceSupportsVerb is like kindSupportsVerb, for a subresource.
+func subresourceSupportsVerb(r *request, named bool) bool {
 	switch {
 	case !named:
 		return false
@@ -336,19 +370,20 @@ func (s *Server) identify(r *http.Request) (user auth.User, forwarded bool, err 
 	return user, true, nil
 }
 
-// actingAs is the user that a request of a, which tells its sender, is made for.
+// actingAs returns the user that the request runs as. That is its sender, a.User, unless the sender impersonates another
+// user.
 func (s *Server) actingAs(x *responseWriter, r *http.Request, a auth.Attributes) (auth.User, error) {
-	wanted, err := impersonation.Wanted(r.Header)
+	target, err := impersonation.Wanted(r.Header)
 	switch {
 	case err != nil:
 		return auth.User{}, badRequest("%v", err)
-	case wanted == nil:
+	case target == nil:
 		return a.User, nil
 	}
-	user, err := impersonation.New(s.cfg.Authz).As(r.Context(), a, *wanted)
-	var refusal *impersonation.Refusal
-	if errors.As(err, &refusal) {
-		return auth.User{}, errForbidden(refusal.Attributes, refusal.Reason)
+	user, err := impersonation.New(s.cfg.Authz).As(r.Context(), a, *target)
+	var denied *impersonation.Refusal
+	if errors.As(err, &denied) {
+		return auth.User{}, errForbidden(denied.Attributes, denied.Reason)
 	}
 	if err != nil {
 		return auth.User{}, err

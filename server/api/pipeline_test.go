@@ -81,7 +81,8 @@ func TestMountedHandlers(t *testing.T) {
 	}
 	boom := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("boom") })
 	c := newCluster(t, func(cfg *api.Config) {
-		cfg.Discovery, cfg.OpenAPI = say("discovery"), say("openapi")
+		cfg.Discovery = say("discovery")
+		cfg.OpenAPI = say("openapi")
 		cfg.Extra = map[string]http.Handler{"/holt/v1/": say("holt"), "/boom": boom}
 	})
 	for path, want := range map[string]string{"/api": "discovery", "/apis": "discovery", "/api/v1": "discovery", "/apis/apps": "discovery",

@@ -31,8 +31,8 @@ var (
 // podLogs passes on the logs of containers from the agents of their nodes.
 type podLogs struct {
 	store   *storage.Store
-	agents  AgentDialer    // nil refuses
-	timeout requestTimeout // of the way to the pod and its node; the log itself may take any time
+	agents  AgentDialer    // if nil, every request fails
+	timeout requestTimeout // for finding the pod and its node; the log itself has no timeout
 }
 
 // pass copies the log from the node's agent to the client. An error means that nothing was sent to the client yet.
@@ -46,7 +46,7 @@ func (l *podLogs) pass(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := hasStarted(pod, container, previous); err != nil {
+	if err := checkStarted(pod, container, previous); err != nil {
 		return err
 	}
 	if l.agents == nil {
@@ -126,25 +126,23 @@ func agentQuery(q url.Values, pod *corev1.Pod) string {
 
 // logContainer picks the container: the named one, the only one, or the pod's default one.
 func logContainer(pod *corev1.Pod, name string) (string, error) {
-	mine := containerNames(pod.Spec.Containers)
-	initial := containerNames(pod.Spec.InitContainers)
+	regular := containerNames(pod.Spec.Containers)
+	initNames := containerNames(pod.Spec.InitContainers)
 	if name == "" {
 		name = pod.Annotations[defaultContainerAnnotation]
 	}
 	if name == "" {
-		if len(mine) == 1 {
-			return mine[0], nil
+		if len(regular) == 1 {
+			return regular[0], nil
 		}
-		msg := fmt.Sprintf("a container name must be specified for pod %s, choose one of: %s", pod.Name, mine)
-		if len(initial) > 0 {
-			msg += fmt.Sprintf(" or one of the init containers: %s", initial)
+		msg := fmt.Sprintf("a container name must be specified for pod %s, choose one of: %s", pod.Name, regular)
+		if len(initNames) > 0 {
+			msg += fmt.Sprintf(" or one of the init containers: %s", initNames)
 		}
 		return "", badRequest("%s", msg)
 	}
-	for _, n := range append(mine, initial...) {
-		if n == name {
-			return name, nil
-		}
+	if slices.Contains(regular, name) || slices.Contains(initNames, name) {
+		return name, nil
 	}
 	for i := range pod.Spec.EphemeralContainers {
 		if pod.Spec.EphemeralContainers[i].Name == name {
@@ -162,8 +160,8 @@ func containerNames(containers []corev1.Container) []string {
 	return names
 }
 
-// hasStarted refuses, in Kubernetes' words, the logs of a container that has not written any.
-func hasStarted(pod *corev1.Pod, container string, previous bool) error {
+// checkStarted returns an error, in Kubernetes' wording, if the container cannot have written a log yet.
+func checkStarted(pod *corev1.Pod, container string, previous bool) error {
 	statuses := slices.Concat(pod.Status.ContainerStatuses, pod.Status.InitContainerStatuses, pod.Status.EphemeralContainerStatuses)
 	for _, st := range statuses {
 		if st.Name != container {
@@ -175,14 +173,14 @@ func hasStarted(pod *corev1.Pod, container string, previous bool) error {
 		case previous, st.State.Running != nil, st.State.Terminated != nil, st.LastTerminationState.Terminated != nil:
 			return nil
 		case st.State.Waiting != nil:
-			return waiting(pod, container, st.State.Waiting.Reason)
+			return errWaiting(pod, container, st.State.Waiting.Reason)
 		}
-		return waiting(pod, container, "")
+		return errWaiting(pod, container, "")
 	}
-	return waiting(pod, container, "ContainerCreating")
+	return errWaiting(pod, container, "ContainerCreating")
 }
 
-func waiting(pod *corev1.Pod, container, reason string) error {
+func errWaiting(pod *corev1.Pod, container, reason string) error {
 	switch reason {
 	case "ErrImagePull":
 		reason = "image can't be pulled"
@@ -204,13 +202,14 @@ func agentError(res *http.Response, node string) error {
 	case http.StatusNotFound:
 		return statusError(http.StatusNotFound, "NotFound", "%s", msg)
 	}
-	return apierrors.NewInternalError(fmt.Errorf("node %s answered %s: %s", node, res.Status, msg))
+	return apierrors.NewInternalError(fmt.Errorf("node %s returned %s: %s", node, res.Status, msg))
 }
 
-// record is the largest HTTP/2 payload whose frame fits into one TLS record. One more byte would need a second record.
-const record = 16<<10 - 9
+// maxRecordPayload is the largest HTTP/2 payload whose frame fits into one TLS record. One more byte would need a second
+// record.
+const maxRecordPayload = 16<<10 - 9
 
-// stream copies until either side ends, and flushes at every read.
+// stream copies a log to the client until either side closes, and flushes after every read.
 func stream(w http.ResponseWriter, from io.Reader) {
 	w.Header().Set("Content-Type", "text/plain")
 	w.Header().Set("Cache-Control", "no-cache, private")
@@ -219,10 +218,10 @@ func stream(w http.ResponseWriter, from io.Reader) {
 	if control.Flush() != nil {
 		return
 	}
-	buf := make([]byte, 16*record) // large, because each read sends the agent a window update
+	buf := make([]byte, 16*maxRecordPayload) // large, because each read sends the agent a window update
 	for {
 		n, err := from.Read(buf)
-		for part := range slices.Chunk(buf[:n], record) {
+		for part := range slices.Chunk(buf[:n], maxRecordPayload) {
 			if _, err := w.Write(part); err != nil {
 				return
 			}
@@ -232,7 +231,7 @@ func stream(w http.ResponseWriter, from io.Reader) {
 		}
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
-				panic(http.ErrAbortHandler) // the client must not take a cut log for a whole one
+				panic(http.ErrAbortHandler) // the client must not mistake a truncated log for a complete one
 			}
 			return
 		}

@@ -13,8 +13,8 @@ type proposer struct {
 	store *storage.Store
 }
 
-// propose proposes one op of r's request. Its error is a leader's refusal, an unknown outcome, or the outcome of an
-// earlier attempt; a failed precondition is in the result.
+// propose proposes one op under the request's ID. It returns an error if the leader rejects the op, if the outcome is
+// unknown, or if an earlier attempt has decided the request. A failed precondition is reported in the result instead.
 func (p proposer) propose(ctx context.Context, r *request, op fsm.Op) (fsm.Result, error) {
 	op.Request = r.attempt.request
 	res, err := p.proposeOp(ctx, op)
@@ -45,7 +45,7 @@ func (a *attempt) result(res fsm.Result) (fsm.Result, error) {
 		return res, &decidedError{res}
 	case errors.Is(res.Err, fsm.ErrForgotten), errors.Is(res.Err, fsm.ErrVoid):
 		return res, res.Err
-	case res.Err == nil && a.named():
+	case res.Err == nil && a.hasID():
 		a.spent = true
 	}
 	return res, nil
@@ -53,14 +53,14 @@ func (a *attempt) result(res fsm.Result) (fsm.Result, error) {
 
 // recall fails with a decidedError if an earlier attempt was applied.
 func (p proposer) recall(ctx context.Context, r *request) error {
-	if !r.attempt.repeated || !r.attempt.named() {
+	if !r.attempt.repeated || !r.attempt.hasID() {
 		return nil
 	}
 	if err := p.store.Linearize(ctx); err != nil {
-		return uncertain(err)
+		return asUnknownOutcome(err)
 	}
 	if _, ok := p.store.View().Outcome(r.attempt.request.ID); ok {
-		return p.spend(ctx, r) // the log's answer shows the object as it was then
+		return p.spend(ctx, r) // the log's result has the object as that attempt wrote it
 	}
 	return nil
 }
@@ -72,5 +72,5 @@ func (p proposer) spend(ctx context.Context, r *request) error {
 	if err == nil {
 		err = res.Err
 	}
-	return uncertain(err)
+	return asUnknownOutcome(err)
 }

@@ -14,7 +14,7 @@ const (
 	tagResourceVersion = 6<<3 | 2
 )
 
-// maxHeads is more than the made segments of an object take: two lengths and a revision.
+// maxHeads is enough bytes for the generated segments of an object, which hold two lengths and a revision.
 const maxHeads = 48
 
 // protobufSegments returns the stored bytes of an object with the resource version spliced in. Copying the segments is

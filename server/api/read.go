@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -14,24 +13,28 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// reader answers gets and lists from this server's store.
+// reader serves gets and lists from this server's store.
 type reader struct {
 	store *storage.Store
 	kinds *kinds.Registry
 	now   func() time.Time
 }
 
-// get answers with one object or a part of it.
+// get returns one object or its subresource.
 func (rd *reader) get(ctx context.Context, r *request) (response, error) {
 	version := r.query.Get("resourceVersion")
 	o, err := rd.store.Get(ctx, r.key(), version)
-	switch err := cmp.Or(refreshKind(rd.kinds, r), err); {
+	// Check the kind even if the read failed. If its CRD is gone, the client must learn that, not that one object is missing.
+	if kindErr := refreshKind(rd.kinds, r); kindErr != nil {
+		return response{}, kindErr
+	}
+	switch {
 	case errors.Is(err, fsm.ErrNotFound):
 		return response{}, apierrors.NewNotFound(r.resource(), r.info.Name)
 	case err != nil:
 		return response{}, err
 	case version == "":
-		o = renewed(rd.store.View(), o, rd.now())
+		o = withRenewedLease(rd.store.View(), o, rd.now())
 	}
 	return r.answer(http.StatusOK, o)
 }

@@ -13,29 +13,32 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// A write may be tried at several leaders, because one dies before it answers, and is applied once. Its ID, made by the
-// server that took it in, travels with every attempt and stands in the op; fsm applies no ID twice. Why that is enough:
+// If a leader dies before it responds, a write is retried at the next leader, but it must be applied only once. So the
+// server that received the write gives it an ID. The ID is sent with every attempt and stored in the op, and fsm never
+// applies an ID twice. That is enough, for these reasons:
 //
-//   - An entry of an old leader is either before the new leader's first one, or never committed. The second attempt
-//     looks after Linearize, and so sees the outcome of everything that old leaders can have committed.
-//   - The first attempt's handler may live on: on the same leader, if only the connection broke, or on one that lost
-//     and regained its leadership meanwhile. Its proposal has the same ID. So whichever proposal comes first in the
-//     log wins, and the other gets its outcome.
-//   - It could still propose a write that the second attempt refused (a precondition failed) or found done without a proposal.
-//     So a repeated write spends its ID before it is answered: an op that is void takes its place in the log.
-//   - An ID that is so old that fsm may have forgotten it is not applied; fsm tells by the position in the log from
-//     before the first attempt.
+//   - An old leader's entry either precedes the new leader's first entry or is never committed. The second attempt calls
+//     Linearize before it looks for the ID, so it sees everything that old leaders can have committed.
+//   - The first attempt's handler may still be running, either because only the connection broke or because its server
+//     lost and regained the leadership. Its proposal has the same ID, so whichever proposal comes first in the log wins,
+//     and the other one gets the same outcome.
+//   - That handler could also propose the write after the second attempt has finished without a proposal, because a
+//     precondition failed or nothing needed to change. So a repeated write spends its ID before it responds, by putting a
+//     Void op into the log.
+//   - fsm rejects an ID that is so old that it may have been forgotten. It knows the age from the log index that was
+//     recorded before the first attempt.
 //
-// A deletecollection is many writes and has no ID. To repeat it deletes nothing that a single one would not: each delete
-// names the UID of an object that matched while the request was under way. Its answer lists the last attempt's deletions.
+// A deletecollection consists of many writes and has no ID. Repeating it deletes nothing that a single attempt could not
+// have deleted, because each delete has the UID of an object that matched during the request. The response lists only
+// the deletions of the last attempt.
 
-// headerAttempt carries an attempt from the server that took the write in to the leader.
+// headerAttempt carries an attempt from the server that received the write to the leader.
 const headerAttempt = "X-Holt-Attempt"
 
 // attempt is one try of a write. The zero value is a write without an ID.
 type attempt struct {
 	request fsm.Request
-	// repeated says that an earlier attempt was lost: it may have been applied, or may be yet.
+	// repeated means that an earlier attempt was lost. That attempt may have been applied, or may still be.
 	repeated bool
 	// spent means that the log has an op with the ID, so no later attempt can be applied.
 	spent bool
@@ -58,46 +61,50 @@ func parseAttempt(header string) (attempt, error) {
 	if len(fields) != 3 {
 		return a, badRequest("%s %q does not have three fields", headerAttempt, header)
 	}
+	invalid := func(err error) error { return badRequest("%s %q: %v", headerAttempt, header, err) }
+
 	id, err := hex.DecodeString(fields[0])
-	if err == nil && len(id) != len(a.request.ID) {
-		err = hex.ErrLength
-	}
-	if err == nil {
-		copy(a.request.ID[:], id)
-		a.request.Since, err = strconv.ParseUint(fields[1], 10, 64)
-	}
-	if err == nil {
-		a.repeated, err = strconv.ParseBool(fields[2])
-	}
 	if err != nil {
-		return attempt{}, badRequest("%s %q: %v", headerAttempt, header, err)
+		return attempt{}, invalid(err)
+	}
+	if len(id) != len(a.request.ID) {
+		return attempt{}, invalid(hex.ErrLength)
+	}
+	copy(a.request.ID[:], id)
+	if a.request.Since, err = strconv.ParseUint(fields[1], 10, 64); err != nil {
+		return attempt{}, invalid(err)
+	}
+	if a.repeated, err = strconv.ParseBool(fields[2]); err != nil {
+		return attempt{}, invalid(err)
 	}
 	return a, nil
 }
 
-func (a attempt) named() bool { return a.request.ID != fsm.RequestID{} }
+func (a attempt) hasID() bool { return a.request.ID != fsm.RequestID{} }
 
-// never reports whether err says that the request was not, and by this ID never will be, carried out: it may be begun
-// anew. Of an ID that is too old that is certain only if there was no other attempt.
-func (a attempt) never(err error) bool {
+// mayStartOver reports whether err proves that the request was not applied and never will be under this ID, so that it can
+// start over with a new ID. If the ID was too old, that is certain only if there was no other attempt.
+func (a attempt) mayStartOver(err error) bool {
 	return errors.Is(err, fsm.ErrVoid) || (errors.Is(err, fsm.ErrForgotten) && !a.repeated)
 }
 
-// decidedError ends an attempt whose request an earlier one has carried out.
+// decidedError stops an attempt because an earlier attempt has already applied the request.
 type decidedError struct{ fsm.Result }
 
-func (e *decidedError) Error() string { return "the request was carried out before" }
+func (e *decidedError) Error() string { return "an earlier attempt has already applied the request" }
 
-// write carries out the write that r asks for, once, however often it is tried.
+// write makes one attempt at the write that r asks for. However many attempts there are, the write is applied at most once.
 func (wr *writer) write(ctx context.Context, r *request) (response, error) {
 	var res response
 	err := wr.proposer.recall(ctx, r)
 	if err == nil {
 		res, err = wr.carryOutVerb(ctx, r)
 	}
-	if r.attempt.repeated && r.attempt.named() && !r.attempt.spent && definite(err) {
-		if e := wr.proposer.spend(ctx, r); e != nil {
-			err = e
+	// Whether this attempt succeeded or failed, a lost attempt must not be able to change the outcome afterward.
+	earlierMayApply := r.attempt.repeated && r.attempt.hasID() && !r.attempt.spent
+	if earlierMayApply && isFinal(err) {
+		if spendErr := wr.proposer.spend(ctx, r); spendErr != nil {
+			err = spendErr
 		}
 	}
 	var done *decidedError
@@ -107,8 +114,9 @@ func (wr *writer) write(ctx context.Context, r *request) (response, error) {
 	return res, err
 }
 
-// uncertain is err for a repeated write, about which no failure of this attempt says anything.
-func uncertain(err error) error {
+// asUnknownOutcome marks an error of a repeated write as an unknown outcome, because the failure of this attempt says nothing
+// about earlier ones. Errors that the callers already handle are returned unchanged.
+func asUnknownOutcome(err error) error {
 	var done *decidedError
 	if err == nil || errors.As(err, &done) || errors.Is(err, fsm.ErrForgotten) || isNotLeader(err) || isUnknown(err) {
 		return err
@@ -116,23 +124,23 @@ func uncertain(err error) error {
 	return unknownError{err}
 }
 
-// definite reports whether err, or its absence, is an answer for the client.
-func definite(err error) bool {
+// isFinal reports whether err, which may be nil, is this attempt's own final outcome for the client.
+func isFinal(err error) bool {
 	var done *decidedError
 	return !errors.As(err, &done) && !isNotLeader(err) && !isUnknown(err) &&
 		!errors.Is(err, fsm.ErrForgotten) && !errors.Is(err, fsm.ErrVoid)
 }
 
-// decided returns the answer of the attempt that was applied. If the store no longer has that revision of the object, the
-// answer is a Status of success.
+// decided returns the response of the attempt that was applied. If the store does not have that revision of the object any
+// more, the response is a success Status.
 func (r *request) decided(res fsm.Result) (response, error) {
 	code := http.StatusOK
-	if r.info.Verb == "create" || res.Earlier.Verb == fsm.Create { // an apply may have created
+	if r.info.Verb == "create" || res.Earlier.Verb == fsm.Create { // an apply may have created the object
 		code = http.StatusCreated
 	}
 	switch {
 	case res.Object == nil, r.info.Verb == "create" && r.sub != nil:
-		return response{code: code, value: success(r, "")}, nil
+		return response{code: code, value: successStatus(r, "")}, nil
 	case r.info.Verb == "delete":
 		return r.deleted(outcome{object: res.Object, removed: res.Earlier.Verb == fsm.Delete}), nil
 	}

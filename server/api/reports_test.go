@@ -21,7 +21,7 @@ func TestReportsGiveWayOnABusyServer(t *testing.T) {
 		"idle server":       {agent, "pods", 100, 0, 0},
 		"pod":               {agent, "pods", 3, busy, 4 * busy},
 		"event":             {agent, "events", 3, busy, 4 * busy},
-		"overloaded server": {agent, "pods", 3, time.Second, maxPace},
+		"overloaded server": {agent, "pods", 3, time.Second, maxReportDelay},
 		"node":              {agent, "nodes", 3, busy, 0},
 		"user":              {auth.User{Name: "ann"}, "pods", 3, busy, 0},
 	} {

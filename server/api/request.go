@@ -22,7 +22,7 @@ type request struct {
 	user  auth.User
 	kind  *kinds.Kind
 	query url.Values
-	// id is the request's number. series counts the request in the metrics.
+	// id is the request's Audit-Id. series counts the request in the metrics.
 	id     string
 	series Series
 	// sub is the subresource's registration, or nil.
@@ -31,7 +31,7 @@ type request struct {
 	body []byte
 	// warnings are sent to the client as Warning headers.
 	warnings []string
-	// attempt is which try of a write this is.
+	// attempt is the current attempt at a write.
 	attempt attempt
 	// caller is nil for reads.
 	caller *caller
@@ -49,13 +49,13 @@ func (r *request) bodyGVK() schema.GroupVersionKind {
 	return r.kind.GVK
 }
 
-// streams reports whether a request is for a connection.
+// streams reports whether a request is for a streaming subresource, such as log or exec.
 func streams(r *request) bool { return r.sub != nil && r.sub.Streams() }
 
 // proxies reports whether a request is for the proxy of a pod, a service or a node.
 func proxies(r *request) bool { return r.sub != nil && r.sub.Beneath }
 
-// dryRun reads the option that asks for everything but the effect.
+// dryRun validates the values of the dryRun option, and reports whether the request is a dry run.
 func dryRun(values []string) (bool, error) {
 	for _, v := range values {
 		if v != metav1.DryRunAll {
@@ -83,7 +83,7 @@ func (r *request) fieldValidation() (string, error) {
 // requestTimeout bounds the requests that do not say how long they may take.
 type requestTimeout time.Duration
 
-// checkTimeout refuses a timeout parameter that is not a duration.
+// checkTimeout rejects a timeout parameter that is not a duration.
 func checkTimeout(q url.Values) error {
 	v := q.Get("timeout")
 	if v == "" {
@@ -95,7 +95,7 @@ func checkTimeout(q url.Values) error {
 	return nil
 }
 
-// of is how long the request with these parameters may take.
+// of returns how long the request with these parameters may take.
 func (t requestTimeout) of(q url.Values) time.Duration {
 	d, err := time.ParseDuration(q.Get("timeout"))
 	if err != nil || d <= 0 {

@@ -13,8 +13,8 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// RequestInfo is a request's method and URL, parsed as by the RequestInfo of Kubernetes' apiserver. Authorization and dispatch
-// both use it.
+// RequestInfo is a request's method and URL, parsed as by the RequestInfo of Kubernetes' apiserver. Authorization and
+// dispatch both use it.
 type RequestInfo struct {
 	Path string
 	// Verb is the API verb of a resource request; else the method in lower case.
@@ -27,11 +27,11 @@ type RequestInfo struct {
 	Name string
 	// Fields is the field selector of a list or watch, as it was written.
 	Fields string
-	// extra says that the path goes on behind the subresource.
+	// extra is set if the path continues after the subresource.
 	extra bool
 }
 
-// namespaceSubresources are the parts of a Namespace; any other word after a namespace's name is a resource in it.
+// namespaceSubresources are the subresources of a Namespace. Any other word after a namespace's name is a resource in it.
 var namespaceSubresources = map[string]bool{"status": true, "finalize": true}
 
 var methodVerbs = map[string]string{
@@ -39,8 +39,8 @@ var methodVerbs = map[string]string{
 	http.MethodPatch: "patch", http.MethodDelete: "delete",
 }
 
-// ParseRequest reads the method, path and query of a request. A path that begins like a resource and names none is no
-// resource request.
+// ParseRequest reads the method, path and query of a request. A path under /api or /apis that names no resource is
+// a non-resource request.
 func ParseRequest(method string, u *url.URL) RequestInfo {
 	info := RequestInfo{Path: u.Path, Verb: strings.ToLower(method)}
 	parts := splitPath(u.Path)
@@ -69,8 +69,8 @@ func ParseRequest(method string, u *url.URL) RequestInfo {
 	info.ResourceRequest = true
 	info.Version = version
 	info.Verb = verb
-	info.place(parts)
-	info.collection(u)
+	info.parseResource(parts)
+	info.parseCollection(u)
 	return info
 }
 
@@ -82,8 +82,8 @@ func splitPath(p string) []string {
 	return strings.Split(p, "/")
 }
 
-// place reads namespace, resource, name and subresource.
-func (i *RequestInfo) place(parts []string) {
+// parseResource reads namespace, resource, name and subresource.
+func (i *RequestInfo) parseResource(parts []string) {
 	if parts[0] == "namespaces" && len(parts) > 1 {
 		i.Namespace = parts[1]
 		if len(parts) > 2 && !namespaceSubresources[parts[2]] {
@@ -100,8 +100,8 @@ func (i *RequestInfo) place(parts []string) {
 	i.extra = len(parts) > 3
 }
 
-// collection corrects the verb of a request that names no object.
-func (i *RequestInfo) collection(u *url.URL) {
+// parseCollection corrects the verb of a request that names no object.
+func (i *RequestInfo) parseCollection(u *url.URL) {
 	if i.Name != "" {
 		return
 	}
@@ -133,7 +133,7 @@ func selectedName(selector string) string {
 	return name
 }
 
-// isTrue reads a boolean of a query as Kubernetes' conversion does: it is true once it is there, but for false and 0.
+// isTrue reads a boolean query parameter as Kubernetes does: if it is present, any value except "false" and "0" is true.
 func isTrue(q url.Values, name string) bool {
 	v := q.Get(name)
 	return q.Has(name) && v != "0" && !strings.EqualFold(v, "false")
@@ -157,8 +157,8 @@ func (i RequestInfo) gvr() schema.GroupVersionResource {
 	return schema.GroupVersionResource{Group: i.Group, Version: i.Version, Resource: i.Resource}
 }
 
-// asksWhy returns the object that the request is about, if its path has the prefix.
-func (i RequestInfo) asksWhy(prefix string) (namespace, name string, ok bool) {
+// whyTarget returns the object that a request of holt why is about, if the request's path has the prefix.
+func (i RequestInfo) whyTarget(prefix string) (namespace, name string, ok bool) {
 	rest, ok := strings.CutPrefix(i.Path, prefix)
 	parts := strings.Split(rest, "/")
 	if !ok || i.Verb != "get" || len(parts) != 2 || parts[0] == "" || parts[1] == "" {
@@ -167,13 +167,13 @@ func (i RequestInfo) asksWhy(prefix string) (namespace, name string, ok bool) {
 	return parts[0], parts[1], true
 }
 
-// attributes is the question that the authorizer answers.
+// attributes returns the input of the authorizer. Asking why a pod or an Ingress fails is authorized as a get of that object.
 func (i RequestInfo) attributes(u auth.User) auth.Attributes {
-	if namespace, name, ok := i.asksWhy(whyapi.PathWhyIngress); ok {
+	if namespace, name, ok := i.whyTarget(whyapi.PathWhyIngress); ok {
 		return auth.Attributes{User: u, Verb: i.Verb, Path: i.Path, ResourceRequest: true, Group: "networking.k8s.io", Version: "v1",
 			Resource: "ingresses", Namespace: namespace, Name: name}
 	}
-	if namespace, name, ok := i.asksWhy(whyapi.PathWhy); ok {
+	if namespace, name, ok := i.whyTarget(whyapi.PathWhy); ok {
 		return auth.Attributes{User: u, Verb: i.Verb, Path: i.Path, ResourceRequest: true, Version: "v1", Resource: "pods",
 			Namespace: namespace, Name: name}
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// response is a handler's answer before it is encoded: exactly one of object, list and value is set.
+// response is a handler's result before it is encoded: exactly one of object, list and value is set.
 type response struct {
 	code int
 	// object is an object of the request's kind, whose encodings are cached.
@@ -37,7 +37,7 @@ type listing struct {
 	items []*fsm.Object
 }
 
-// gzipThreshold is the size in bytes from which compressing pays, as in Kubernetes.
+// gzipThreshold is the size in bytes above which compression is worthwhile, as in Kubernetes.
 const gzipThreshold = 128 << 10
 
 // listGVK is the type of the list of a kind.
@@ -48,7 +48,7 @@ func listGVK(k *kinds.Kind) schema.GroupVersionKind {
 	return k.GVK.GroupVersion().WithKind(k.GVK.Kind + "List")
 }
 
-// responder puts answers and errors on the wire, in the form that the client asked for.
+// responder sends results and errors in the form that the client asked for.
 type responder struct {
 	log     *slog.Logger
 	now     func() time.Time
@@ -62,17 +62,24 @@ func (o *responder) send(w http.ResponseWriter, r *request, res response) {
 		o.fail(w, r.http, err)
 		return
 	}
-	res, err = o.shown(r, res)
-	indent := a.format == formatJSON && pretty(r.http)
-	stream := err == nil && res.list != nil && a.format == formatJSON && a.shape == shapeObject && !indent && res.list.large()
-	var segments [][]byte
-	if err == nil && !stream {
-		segments, err = o.encode(r, res, a)
-	}
+	res, err = o.convert(r, res)
 	if err != nil {
 		o.fail(w, r.http, err)
 		return
 	}
+
+	indent := a.format == formatJSON && pretty(r.http)
+	plainJSON := a.format == formatJSON && a.shape == shapeObject && !indent
+	stream := plainJSON && res.list != nil && res.list.large()
+	var segments [][]byte
+	if !stream {
+		segments, err = o.encode(r, res, a)
+		if err != nil {
+			o.fail(w, r.http, err)
+			return
+		}
+	}
+
 	warnDeprecated(w, r.kind)
 	for _, text := range r.warnings {
 		w.Header().Add("Warning", warning(text))
@@ -121,9 +128,10 @@ func (o *responder) encode(r *request, res response, a accepted) (_ [][]byte, er
 	return [][]byte{data}, err
 }
 
-// shown converts an answer's objects to the version of the URL.
-func (o *responder) shown(r *request, res response) (response, error) {
-	if r.kind.Version == nil && r.kind.Custom == nil || res.value != nil {
+// convert converts a response's objects to the version of the URL.
+func (o *responder) convert(r *request, res response) (response, error) {
+	convertible := r.kind.Version != nil || r.kind.Custom != nil
+	if !convertible || res.value != nil {
 		return res, nil
 	}
 	ctx, cancel := context.WithTimeout(r.http.Context(), o.timeout.of(r.query))
@@ -202,7 +210,7 @@ func writeAll(out io.Writer, segments [][]byte) error {
 	return err
 }
 
-// fail answers with the error's Status, in a form that the client reads.
+// fail responds with the error's Status, in a format that the client accepts.
 func (o *responder) fail(w http.ResponseWriter, r *http.Request, err error) {
 	status := statusOf(err)
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
@@ -212,12 +220,12 @@ func (o *responder) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if d := status.Details; d != nil && d.RetryAfterSeconds > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(int(d.RetryAfterSeconds)))
 	}
-	a, nerr := negotiate(r.Header.Get("Accept"), false, false)
-	if nerr != nil {
+	a, negotiateErr := negotiate(r.Header.Get("Accept"), false, false)
+	if negotiateErr != nil {
 		a = accepted{format: formatJSON}
 	}
-	data, eerr := encodeValue(&status, a.format)
-	if eerr != nil {
+	data, encodeErr := encodeValue(&status, a.format)
+	if encodeErr != nil {
 		http.Error(w, status.Message, int(status.Code))
 		return
 	}
@@ -228,12 +236,13 @@ func (o *responder) fail(w http.ResponseWriter, r *http.Request, err error) {
 	write(w, r, int(status.Code), [][]byte{data})
 }
 
-// pretty reports whether a person reads the answer, as Kubernetes tells.
+// pretty reports whether JSON should be indented. Like Kubernetes, it goes by the pretty parameter, or else by the user
+// agent.
 func pretty(r *http.Request) bool {
 	if strings.Contains(r.URL.RawQuery, "pretty") {
 		if v := r.URL.Query().Get("pretty"); v != "" {
-			wanted, err := strconv.ParseBool(v)
-			return err == nil && wanted
+			enabled, err := strconv.ParseBool(v)
+			return err == nil && enabled
 		}
 	}
 	agent := r.UserAgent()
@@ -248,7 +257,7 @@ func indented(data []byte) []byte {
 	return b.Bytes()
 }
 
-// warning words a Warning header (RFC 7234, 5.5), as Kubernetes sends it.
+// warning formats a Warning header (RFC 7234, 5.5), as Kubernetes sends it.
 func warning(text string) string {
 	text = strings.Map(func(c rune) rune {
 		if c < ' ' || c == 0x7f {

@@ -12,14 +12,14 @@ import (
 	"github.com/holt-project/holt/server/transport/fairness"
 )
 
-// headerAuditID numbers a request, in Kubernetes' way: in the answer, the request log and the audit log. A client may
-// choose it; a server that forwards a request does.
+// headerAuditID carries a request's ID, as in Kubernetes. The ID appears in the response, the request log and the audit
+// log. A client may choose it, and a server that forwards a request always passes it on.
 const headerAuditID = "Audit-Id"
 
-// maxID bounds the numbers that clients choose, in bytes, as in Kubernetes.
+// maxID bounds the IDs that clients choose, in bytes, as in Kubernetes.
 const maxID = 64
 
-// requestID is the number of a request.
+// requestID returns the ID that the client chose, or a new one.
 func requestID(r *http.Request) string {
 	if id := r.Header.Get(headerAuditID); id != "" && len(id) <= maxID {
 		return id
@@ -34,7 +34,7 @@ type responseWriter struct {
 	began time.Time
 	// series counts the request. It is nil until the request's labels are known.
 	series Series
-	// code is the answer's status, or 0 before the header is written. bytes is the size of the body.
+	// code is the response's status, or 0 before the header is written. bytes is the size of the body.
 	code  int
 	bytes int64
 	// audit is nil if the audit policy does not record the request.
@@ -46,23 +46,23 @@ type responseWriter struct {
 	watch func()
 }
 
-// begin numbers a request and starts its clock.
+// begin gives a request its ID and starts its clock.
 func begin(w http.ResponseWriter, r *http.Request) *responseWriter {
-	x := &responseWriter{ResponseWriter: w, id: requestID(r), began: time.Now()} // the clock of metrics, not the API's
+	x := &responseWriter{ResponseWriter: w, id: requestID(r), began: time.Now()} // metrics use the real clock
 	w.Header().Set(headerAuditID, x.id)
 	return x
 }
 
-// is starts to count the request in the series s.
-func (x *responseWriter) is(s Series) {
+// countIn starts to count the request in the series s.
+func (x *responseWriter) countIn(s Series) {
 	x.series = s
 	s.Began()
 }
 
-// end counts the request. A panic that goes on to net/http has broken the answer off.
+// end records the request in the metrics and the audit log. It also runs if a panic aborts the response.
 func (x *responseWriter) end(m Meter) {
 	if x.series == nil {
-		x.is(m.Series(Traffic{Verb: verbOther}))
+		x.countIn(m.Series(Traffic{Verb: verbOther}))
 	}
 	x.series.Ended(x.status(), x.bytes, time.Since(x.began))
 	x.audit.complete(x)
@@ -76,16 +76,17 @@ func (x *responseWriter) status() int {
 	return x.code
 }
 
-// WriteHeader notes the code of the answer.
+// WriteHeader records the status code.
 func (x *responseWriter) WriteHeader(code int) {
-	if x.code == 0 && code >= http.StatusOK || code == http.StatusSwitchingProtocols {
+	firstFinalStatus := x.code == 0 && code >= http.StatusOK
+	if firstFinalStatus || code == http.StatusSwitchingProtocols {
 		x.code = code
 		x.audit.started(x)
 	}
 	x.ResponseWriter.WriteHeader(code)
 }
 
-// Write notes the length of the answer, and keeps it if the audit log wants it.
+// Write counts the bytes of the response, and keeps them if the audit log needs them.
 func (x *responseWriter) Write(p []byte) (int, error) {
 	if x.code == 0 {
 		x.WriteHeader(http.StatusOK)

@@ -18,7 +18,7 @@ import (
 type Review struct {
 	User      auth.User
 	Namespace string
-	// Object is the object whose subresource was posted to, as it is now; nil for a kind of its own. It is shared and
+	// Object is the object whose subresource was posted to, or nil if the review is a kind of its own. It is shared and
 	// must not be changed.
 	Object fsm.Value
 	// View is at least as new as the request if there is an Object. Otherwise it is this server's current view.
@@ -27,18 +27,18 @@ type Review struct {
 	Body runtime.Object
 }
 
-// Answer writes the result of a review into its Body. An error with a Status refuses the review.
-type Answer func(ctx context.Context, q Review) error
+// Answer writes the result of a review into its Body. An error with a Status rejects the review.
+type Answer func(ctx context.Context, review Review) error
 
 // reviews serves the ReviewOnly kinds and subresources. A review stores nothing, so any server answers it.
 type reviews struct {
 	cfg      *Config
 	store    *storage.Store
 	admitter admitter
-	// take reads the body of a request within the bounds of writes.
-	take    func(w http.ResponseWriter, r *request, forwarded bool) (body []byte, release func(), err error)
-	out     *responder
-	timeout requestTimeout
+	// readBody reads the body of a request, with the same limits as for a write.
+	readBody func(w http.ResponseWriter, r *request, forwarded bool) (body []byte, release func(), err error)
+	out      *responder
+	timeout  requestTimeout
 }
 
 func (rv *reviews) serve(w http.ResponseWriter, r *request) {
@@ -46,7 +46,7 @@ func (rv *reviews) serve(w http.ResponseWriter, r *request) {
 		rv.out.fail(w, r.http, err)
 		return
 	}
-	body, release, err := rv.take(w, r, false)
+	body, release, err := rv.readBody(w, r, false)
 	if err != nil {
 		rv.out.fail(w, r.http, err)
 		return
@@ -74,28 +74,27 @@ func (rv *reviews) answer(ctx context.Context, r *request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	q := Review{User: r.user, Namespace: r.info.Namespace, Body: r.newBody()}
-	if err := r.decodeBody(q.Body, gvk); err != nil {
+	review := Review{User: r.user, Namespace: r.info.Namespace, Body: r.newBody()}
+	if err := r.decodeBody(review.Body, gvk); err != nil {
 		return response{}, err
 	}
 	if r.sub != nil {
-		err = rv.about(ctx, r, &q, dry)
+		if err := rv.loadAndAdmit(ctx, r, &review, dry); err != nil {
+			return response{}, err
+		}
 	} else {
-		q.View = rv.store.View()
+		review.View = rv.store.View()
 	}
-	if err == nil {
-		err = answer(ctx, q)
-	}
-	if err != nil {
+	if err := answer(ctx, review); err != nil {
 		return response{}, err
 	}
-	q.Body.GetObjectKind().SetGroupVersionKind(gvk)
-	return response{code: http.StatusCreated, value: q.Body}, nil
+	review.Body.GetObjectKind().SetGroupVersionKind(gvk)
+	return response{code: http.StatusCreated, value: review.Body}, nil
 }
 
-// about finds the object whose subresource the client posted to, and runs admission.
-func (rv *reviews) about(ctx context.Context, r *request, q *Review, dry bool) error {
-	if _, err := rv.admitter.admitBody(ctx, r, admission.Create, q.Body, dry); err != nil {
+// loadAndAdmit finds the object whose subresource the client posted to, and runs admission.
+func (rv *reviews) loadAndAdmit(ctx context.Context, r *request, review *Review, dry bool) error {
+	if _, err := rv.admitter.admitBody(ctx, r, admission.Create, review.Body, dry); err != nil {
 		return err
 	}
 	o, err := rv.store.Get(ctx, r.key(), "")
@@ -105,12 +104,13 @@ func (rv *reviews) about(ctx context.Context, r *request, q *Review, dry bool) e
 	case err != nil:
 		return err
 	}
-	q.Object, q.View = o.Value, rv.store.View()
-	body, ok := q.Body.(fsm.Value)
+	review.Object = o.Value
+	review.View = rv.store.View()
+	body, ok := review.Body.(fsm.Value)
 	if !ok {
 		return nil
 	}
-	a := r.attributes(admission.Create, o.Key, q.View, dry)
+	a := r.attributes(admission.Create, o.Key, review.View, dry)
 	a.Object = body
 	defer a.Decide(admission.Abandoned)
 	return admission.Run(ctx, rv.admitter.chain.Subresource, a)
@@ -118,5 +118,11 @@ func (rv *reviews) about(ctx context.Context, r *request, q *Review, dry bool) e
 
 // isReview reports whether the request posts to a ReviewOnly kind or subresource.
 func (r *request) isReview() bool {
-	return r.info.Verb == "create" && (r.sub != nil && r.sub.ReviewOnly || r.sub == nil && r.kind.ReviewOnly)
+	if r.info.Verb != "create" {
+		return false
+	}
+	if r.sub != nil {
+		return r.sub.ReviewOnly
+	}
+	return r.kind.ReviewOnly
 }

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// Server is the API as an http.Handler. It takes requests in, and hands them to the part that answers them.
+// Server is the API as an http.Handler. It checks each request and routes it to the part that serves it.
 type Server struct {
 	cfg     Config
 	log     *slog.Logger
@@ -27,7 +27,7 @@ type Server struct {
 	front     *frontProxy
 }
 
-// New makes a Server. It fails if a required part is missing.
+// New creates a Server. It fails if a required part is missing.
 func New(cfg Config) (*Server, error) {
 	if cfg.Kinds == nil || cfg.Store == nil || cfg.Leadership == nil || cfg.Auth == nil || cfg.Authz == nil {
 		return nil, errors.New("api: Kinds, Store, Leadership, Auth and Authz must be set")
@@ -53,10 +53,10 @@ func New(cfg Config) (*Server, error) {
 			timeout: timeout, log: cfg.Log,
 		},
 	}
-	measures := map[schema.GroupVersionKind]Measure{corev1.SchemeGroupVersion.WithKind("ComponentStatus"): components(cfg.Store)}
+	measures := map[schema.GroupVersionKind]Measure{corev1.SchemeGroupVersion.WithKind("ComponentStatus"): measureComponents(cfg.Store)}
 	maps.Copy(measures, cfg.Measures)
 	s.computed = &computed{measures: measures, store: cfg.Store, out: out, timeout: timeout}
 	s.front = &frontProxy{servers: cfg.Aggregator, body: s.forwarder.body, out: out, timeout: timeout}
-	s.reviews = &reviews{cfg: &s.cfg, store: cfg.Store, admitter: admitter, take: s.forwarder.body, out: out, timeout: timeout}
+	s.reviews = &reviews{cfg: &s.cfg, store: cfg.Store, admitter: admitter, readBody: s.forwarder.body, out: out, timeout: timeout}
 	return s, nil
 }

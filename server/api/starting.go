@@ -18,19 +18,19 @@ const catchUpWait = 500 * time.Millisecond
 // Start keeps clients away from a server that has not caught up since its start. Such a server would list, watch,
 // authenticate and authorize from an old or empty state. The zero value keeps no client away.
 type Start struct {
-	// CaughtUp fails with the reason until the server has caught up once. It may wait until ctx ends.
+	// CaughtUp returns an error with the reason until the server has caught up once. It may wait until ctx ends.
 	CaughtUp func(ctx context.Context) error
 	// Early lists the paths, with all paths below them, that are served before that. Other servers may use all of
 	// Config.Extra.
 	Early []string
 }
 
-// behind returns the answer for a client if the server has not caught up within wait, and otherwise nil.
-func (s Start) behind(ctx context.Context, wait time.Duration) error {
+// checkCaughtUp waits up to wait for the server to catch up. If it has not, it returns the error for the client.
+func (s Start) checkCaughtUp(ctx context.Context, wait time.Duration) error {
 	if s.CaughtUp == nil {
 		return nil
 	}
-	err := s.CaughtUp(ended)
+	err := s.CaughtUp(canceledContext)
 	if err != nil && wait > 0 {
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
@@ -45,35 +45,45 @@ func (s Start) behind(ctx context.Context, wait time.Duration) error {
 	return nil
 }
 
-// ended is a context that allows no wait.
-var ended = func() context.Context {
+// canceledContext is a context that is already canceled, for asking without waiting.
+var canceledContext = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
-// holdsBack answers r, and returns true, if r has to wait until the server has caught up.
-func (s *Server) holdsBack(w http.ResponseWriter, r *http.Request) bool {
-	if s.cfg.Start.behind(r.Context(), 0) == nil || s.early(r) {
+// rejectIfStarting rejects r and returns true if the server has not caught up, even after a short wait, and r cannot be
+// served before that.
+func (s *Server) rejectIfStarting(w http.ResponseWriter, r *http.Request) bool {
+	if s.cfg.Start.checkCaughtUp(r.Context(), 0) == nil || s.servedEarly(r) {
 		return false
 	}
-	err := s.cfg.Start.behind(r.Context(), catchUpWait)
+	err := s.cfg.Start.checkCaughtUp(r.Context(), catchUpWait)
 	if err != nil {
-		refuseEarly(s.out, w, r, err)
+		rejectEarly(s.out, w, r, err)
 	}
 	return err != nil
 }
 
-// early tells whether r is served before the server has caught up. The request must still pass authorization.
-func (s *Server) early(r *http.Request) bool {
+// servedEarly reports whether r is served before the server has caught up. The request must still pass authorization.
+func (s *Server) servedEarly(r *http.Request) bool {
 	path := r.URL.Path
-	return s.open.handler(path) != nil || slices.ContainsFunc(s.cfg.Start.Early, func(root string) bool { return under(path, root) }) ||
-		s.extra(path) != nil && r.TLS != nil && len(r.TLS.PeerCertificates) > 0 &&
-			fromServer(r, auth.FromCertificate(r.TLS.PeerCertificates[0]))
+	if s.open.handler(path) != nil {
+		return true
+	}
+	if slices.ContainsFunc(s.cfg.Start.Early, func(root string) bool { return under(path, root) }) {
+		return true
+	}
+	// Other servers may use all the extra handlers.
+	if s.extra(path) == nil || r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
+		return false
+	}
+	return fromServer(r, auth.FromCertificate(r.TLS.PeerCertificates[0]))
 }
 
-// refuseEarly marks the answer to a forwarded write, because a plain 503 would promise that no earlier attempt was applied.
-func refuseEarly(out *responder, w http.ResponseWriter, r *http.Request, err error) {
+// rejectEarly rejects a request that came before the server caught up. It sets headerUndone for a forwarded write, because
+// a plain 503 would promise that no earlier attempt was applied.
+func rejectEarly(out *responder, w http.ResponseWriter, r *http.Request, err error) {
 	if r.Header.Get(headerUser) != "" {
 		w.Header().Set(headerUndone, undoneNotLeader)
 	}
@@ -83,8 +93,9 @@ func refuseEarly(out *responder, w http.ResponseWriter, r *http.Request, err err
 	out.fail(w, r, err)
 }
 
-// Opening answers for a server that has no state yet: it is alive and not ready, and all else gets 503 with the reason
-// of cfg.Start. Of cfg it needs Start, and uses NeedsCredentials, Version and Log.
+// Opening returns the handler for a server that has no state yet. It reports the server as alive but not ready, and
+// responds to all other requests with 503 and the reason from cfg.Start. It requires cfg.Start, and also uses
+// NeedsCredentials, Version and Log.
 func Opening(cfg Config) http.Handler {
 	cfg = cfg.withDefaults()
 	out := &responder{log: cfg.Log, now: cfg.Now, timeout: requestTimeout(cfg.RequestTimeout)}
@@ -94,6 +105,6 @@ func Opening(cfg Config) http.Handler {
 			serve(w, r)
 			return
 		}
-		refuseEarly(out, w, r, cfg.Start.behind(r.Context(), 0))
+		rejectEarly(out, w, r, cfg.Start.checkCaughtUp(r.Context(), 0))
 	})
 }

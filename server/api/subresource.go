@@ -37,26 +37,26 @@ func (wr *writer) createSub(ctx context.Context, r *request) (response, error) {
 		}
 		obj := old.Value.DeepCopyObject().(fsm.Value)
 		if err := r.sub.Create(obj, body); err != nil {
-			return change{}, postRefused(r, err)
+			return change{}, asConflict(r, err)
 		}
 		return change{object: obj, operation: admission.Update, validate: writepath.ValidateMetadata}, nil
 	})
 	if err != nil {
 		return response{}, err
 	}
-	return response{code: http.StatusCreated, value: success(r, "")}, nil
+	return response{code: http.StatusCreated, value: successStatus(r, "")}, nil
 }
 
-// postRefused keeps an error that has a Status, and takes any other for a conflict with the object's state.
-func postRefused(r *request, err error) error {
+// asConflict passes on an error that has a Status, and reports any other error as a conflict with the object's state.
+func asConflict(r *request, err error) error {
 	if _, ok := err.(apierrors.APIStatus); ok {
 		return err
 	}
 	return apierrors.NewConflict(r.resource(), r.info.Name+"/"+r.info.Subresource, err)
 }
 
-// success is the Status of a write that has no object to show.
-func success(r *request, uid string) *metav1.Status {
+// successStatus returns the Status of a write that has no object to show.
+func successStatus(r *request, uid string) *metav1.Status {
 	st := &metav1.Status{Status: metav1.StatusSuccess}
 	st.SetGroupVersionKind(metav1.SchemeGroupVersion.WithKind("Status"))
 	st.APIVersion = "v1"

@@ -47,7 +47,7 @@ func partialList(items []*fsm.Object, meta metav1.ListMeta, version string) runt
 	for i, o := range items {
 		all[i] = *(partial(o.Value, version).(*metav1.PartialObjectMetadata))
 	}
-	if version == "v1beta1" { // its list has other protobuf numbers
+	if version == "v1beta1" { // its list uses different protobuf field numbers
 		l := &metav1beta1.PartialObjectMetadataList{ListMeta: meta, Items: all}
 		l.SetGroupVersionKind(metaGVK(version, "PartialObjectMetadataList"))
 		return l

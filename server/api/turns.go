@@ -17,13 +17,14 @@ const (
 	maxTurn = 20 * time.Millisecond
 )
 
-// turns lets a few agents' watches of each resource send at a time. One change may wake thousands of them. If they all ran at
-// once, each step of every other request would wait for all of them. Other users take no turns, so their slow watches delay nobody.
+// turns lets a few agents' watches of each resource send at a time. One change may wake thousands of them. If they all ran
+// at once, each step of every other request would wait for all of them. Other users take no turns, so their slow watches
+// delay nobody.
 type turns struct {
 	senders sync.Map // chan struct{} by resource; it holds a value for each watch that sends
 }
 
-// take runs send in the caller's turn, unless ctx ends before.
+// take runs send in the caller's turn, unless ctx is canceled first.
 func (t *turns) take(ctx context.Context, user auth.User, resource string, send func() error) error {
 	if _, agent := user.NodeName(); !agent {
 		return send()
@@ -38,11 +39,11 @@ func (t *turns) take(ctx context.Context, user auth.User, resource string, send 
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	end := func() { <-senders }
-	overdue := time.AfterFunc(maxTurn, end)
+	endTurn := func() { <-senders }
+	overdue := time.AfterFunc(maxTurn, endTurn)
 	defer func() {
 		if overdue.Stop() {
-			end()
+			endTurn()
 		}
 	}()
 	err := send()

@@ -15,10 +15,10 @@ import (
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// secondPrecision is how exact times are on the wire.
+// secondPrecision is the precision of timestamps on the wire.
 const secondPrecision = time.Second
 
-// update replaces an object, or the part of it that a subresource stands for.
+// update replaces an object or its subresource.
 func (wr *writer) update(ctx context.Context, r *request) (response, error) {
 	dry, err := dryRun(r.query["dryRun"])
 	if err != nil {
@@ -33,13 +33,15 @@ func (wr *writer) update(ctx context.Context, r *request) (response, error) {
 		return response{}, err
 	}
 	done, err := wr.modify(ctx, r, r.key(), dry, func(old *fsm.Object) (change, error) {
-		if err := conditional(r, body); err != nil {
+		if err := requireResourceVersion(r, body); err != nil {
 			return change{}, err
 		}
-		return replaced(r, old, body.DeepCopyObject(), wr.updates(r, manager))
+		return planReplacement(r, old, body.DeepCopyObject(), wr.updates(r, manager))
 	})
-	if sent, ok := body.(fsm.Value); ok && apierrors.IsNotFound(err) && r.kind.CreateOnUpdate && r.sub == nil && sent.GetResourceVersion() == "" {
-		return put(ctx, wr, r, sent, manager, dry)
+	if r.kind.CreateOnUpdate && r.sub == nil && apierrors.IsNotFound(err) {
+		if sent, ok := body.(fsm.Value); ok && sent.GetResourceVersion() == "" {
+			return createOnUpdate(ctx, wr, r, sent, manager, dry)
+		}
 	}
 	if err != nil {
 		return response{}, err
@@ -47,20 +49,20 @@ func (wr *writer) update(ctx context.Context, r *request) (response, error) {
 	return r.answer(http.StatusOK, done.object)
 }
 
-// put creates the object that an update has not found.
-func put(ctx context.Context, wr *writer, r *request, sent fsm.Value, manager string, dry bool) (response, error) {
+// createOnUpdate creates the object that an update has not found.
+func createOnUpdate(ctx context.Context, wr *writer, r *request, sent fsm.Value, manager string, dry bool) (response, error) {
 	if err := mayCreate(ctx, wr.authz, r); err != nil {
 		return response{}, err
 	}
-	if err := nameApplied(r, sent); err != nil {
+	if err := checkNameMatchesURL(r, sent); err != nil {
 		return response{}, err
 	}
 	return wr.createSent(ctx, r, sent, manager, dry)
 }
 
-// conditional refuses a PUT without a resourceVersion for a kind that requires one. A patch needs none, because it applies to
-// the current object.
-func conditional(r *request, body runtime.Object) error {
+// requireResourceVersion rejects a PUT without a resourceVersion for a kind that requires one. A patch needs none, because
+// it applies to the current object.
+func requireResourceVersion(r *request, body runtime.Object) error {
 	m, ok := body.(metav1.Object)
 	if !ok || !r.kind.RequiresResourceVersion || r.bodyGVK() != r.kind.GVK || m.GetResourceVersion() != "" {
 		return nil
@@ -69,7 +71,7 @@ func conditional(r *request, body runtime.Object) error {
 		field.Invalid(field.NewPath("metadata", "resourceVersion"), 0, "must be specified for an update")})
 }
 
-// newBody is an empty object of the type that the body has.
+// newBody returns an empty object of the type that the body has.
 func (r *request) newBody() runtime.Object {
 	if r.sub != nil {
 		return r.sub.New()
@@ -77,17 +79,17 @@ func (r *request) newBody() runtime.Object {
 	return r.kind.New()
 }
 
-// replaced plans the change from old to body. It may change body.
-func replaced(r *request, old *fsm.Object, body runtime.Object, track trackFields) (change, error) {
+// planReplacement plans the change from old to body. It may change body.
+func planReplacement(r *request, old *fsm.Object, body runtime.Object, track trackFields) (change, error) {
 	m, ok := body.(metav1.Object)
 	if !ok {
-		return change{}, badRequest("a body of type %T cannot be put", body)
+		return change{}, badRequest("a body of type %T cannot be used for an update", body)
 	}
 	if err := r.matches(m, old); err != nil {
 		return change{}, err
 	}
 	if r.sub != nil {
-		return replacedSub(r, old, body, track)
+		return planSubresourceUpdate(r, old, body, track)
 	}
 	obj := body.(fsm.Value)
 	if err := r.matchNamespace(obj); err != nil {
@@ -99,8 +101,8 @@ func replaced(r *request, old *fsm.Object, body runtime.Object, track trackField
 	return change{object: obj, remove: writepath.Removable(obj), operation: admission.Update, validate: writepath.ValidateUpdate}, nil
 }
 
-// replacedSub lets the subresource change a copy of the stored object. The subresource validates its own changes.
-func replacedSub(r *request, old *fsm.Object, body runtime.Object, track trackFields) (change, error) {
+// planSubresourceUpdate lets the subresource change a copy of the stored object. The subresource validates its own changes.
+func planSubresourceUpdate(r *request, old *fsm.Object, body runtime.Object, track trackFields) (change, error) {
 	obj := old.Value.DeepCopyObject().(fsm.Value)
 	if m, ok := body.(metav1.Object); ok && r.sub.Meta != nil {
 		r.sub.Meta(obj, m)

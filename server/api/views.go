@@ -20,11 +20,11 @@ import (
 // once, however many agents watch.
 type view struct {
 	resource schema.GroupVersionResource
-	// of returns the narrow form, and whether the view has the object at all.
+	// of returns the narrow form, and whether the view includes the object at all.
 	of func(fsm.Value) (narrow any, shown bool)
 	// changed reports whether watchers must learn of a change.
 	changed func(old, now fsm.Value) bool
-	// gzip compresses the events of watches, which pays for large objects.
+	// gzip compresses the events of watches, which is worthwhile for large objects.
 	gzip bool
 
 	items sync.Map // *viewItem by weak.Pointer[fsm.Object]; an item is removed when its object is collected
@@ -76,14 +76,14 @@ func (v *view) event(e storage.Event) (fsm.EventType, *viewItem) {
 		return e.Type, nil
 	}
 	now := v.item(e.Object)
-	was := e.Prev != nil && v.item(e.Prev).shown
-	is := now.shown && e.Type != fsm.Deleted
+	wasShown := e.Prev != nil && v.item(e.Prev).shown
+	isShown := now.shown && e.Type != fsm.Deleted
 	switch {
-	case is && !was:
+	case isShown && !wasShown:
 		return fsm.Added, now
-	case was && !is:
+	case wasShown && !isShown:
 		return fsm.Deleted, now
-	case is:
+	case isShown:
 		now.compare.Do(func() { now.changed = v.changed(e.Prev.Value, e.Object.Value) })
 		if now.changed {
 			return fsm.Modified, now
@@ -95,13 +95,13 @@ func (v *view) event(e storage.Event) (fsm.EventType, *viewItem) {
 func (s *Server) serveView(w *responseWriter, r *request, v *view) {
 	r.kind = s.cfg.Kinds.ByResource(v.resource)
 	if r.info.Verb == "watch" {
-		s.watching(w, r, func() { s.watches.watchView(w, r, v) })
+		s.deferWatch(w, r, func() { s.watches.watchView(w, r, v) })
 	} else {
-		s.within(s.bounds.reads, w, r.http, r.user, r.info, func() { s.watches.listView(w, r, v) })
+		s.withSeat(s.bounds.reads, w, r.http, r.user, r.info, func() { s.watches.listView(w, r, v) })
 	}
 }
 
-// listView is linearizable, as the witnesses of the fence need it.
+// listView lists a view. The list is linearizable, because the agents that act as witnesses for fencing depend on that.
 func (ws *watches) listView(w http.ResponseWriter, r *request, v *view) {
 	ctx, cancel := context.WithTimeout(r.http.Context(), time.Duration(ws.timeout))
 	defer cancel()
@@ -113,7 +113,8 @@ func (ws *watches) listView(w http.ResponseWriter, r *request, v *view) {
 	segments := [][]byte{fmt.Appendf(nil, `{"metadata":{"resourceVersion":%q},"items":[`, listMeta(page).ResourceVersion)}
 	comma := []byte(",")
 	for _, o := range page.Objects {
-		switch item := v.item(o); {
+		item := v.item(o)
+		switch {
 		case item.err != nil:
 			ws.out.fail(w, r.http, item.err)
 			return
@@ -135,7 +136,7 @@ func (ws *watches) watchView(w http.ResponseWriter, r *request, v *view) {
 		ws.out.fail(w, r.http, err)
 		return
 	}
-	frames := &frameWriter{out: ws.out, r: r, a: accepted{format: formatJSON}, gzip: v.gzip && acceptsGzip(r.http)}
+	frames := &frameWriter{out: ws.out, r: r, accepted: accepted{format: formatJSON}, gzip: v.gzip && acceptsGzip(r.http)}
 	frames.respond(w)
 	defer frames.close()
 	if err := ws.stream(ctx, watcher, frames, v.writer(frames)); inStream(err) {
@@ -145,12 +146,12 @@ func (ws *watches) watchView(w http.ResponseWriter, r *request, v *view) {
 
 // writer returns the function that adds an event to frames. A change that the view does not show costs no write.
 func (v *view) writer(frames *frameWriter) func(storage.Event) error {
-	const mostSkipped = 100 // then a bookmark keeps the client's revision within the history
+	const maxSkipped = 100 // after that many, a bookmark keeps the client's revision within the history
 	skipped := 0
 	return func(e storage.Event) error {
 		kind, item := v.event(e)
 		skipped++
-		if item == nil && e.Type != storage.Bookmark && skipped < mostSkipped {
+		if item == nil && e.Type != storage.Bookmark && skipped < maxSkipped {
 			return nil
 		}
 		skipped = 0

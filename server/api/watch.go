@@ -15,19 +15,19 @@ import (
 
 // Kubernetes ends watches after half an hour to an hour, spread so that clients do not all come back at once.
 const (
-	minWatch      = 30 * time.Minute
-	maxWatchParam = 24 * time.Hour
+	minWatchTimeout = 30 * time.Minute
+	maxWatchTimeout = 24 * time.Hour
 )
 
 // watches serves watch requests.
 type watches struct {
 	store   *storage.Store
 	out     *responder
-	timeout requestTimeout // of the wait for the first state
+	timeout requestTimeout // for starting the watch
 	turns   turns
 }
 
-// serve streams changes until the client leaves, time is up, or the watch fell too far behind.
+// serve streams changes until the client leaves, time is up, or the watch falls too far behind.
 func (ws *watches) serve(w http.ResponseWriter, r *request) {
 	o, frames, err := ws.parse(r)
 	if err != nil {
@@ -41,10 +41,13 @@ func (ws *watches) serve(w http.ResponseWriter, r *request) {
 		ws.out.fail(w, r.http, err)
 		return
 	}
-	if !websocket.IsWebSocketUpgrade(r.http) {
+	if websocket.IsWebSocketUpgrade(r.http) {
+		frames.socket = acceptWebSocket(w, r.http, websocket.Subprotocols(r.http), cancel)
+		if frames.socket == nil {
+			return
+		}
+	} else {
 		frames.respond(w)
-	} else if frames.socket = acceptWebSocket(w, r.http, websocket.Subprotocols(r.http), cancel); frames.socket == nil {
-		return
 	}
 	defer frames.close()
 	if err == nil {
@@ -63,14 +66,16 @@ func (ws *watches) parse(r *request) (*storage.ListOptions, *frameWriter, error)
 	}
 	selectName(&o, r.info.Name)
 	a, err := negotiate(r.http.Header.Get("Accept"), false, true)
-	return &o, &frameWriter{out: ws.out, r: r, a: a}, err
+	return &o, &frameWriter{out: ws.out, r: r, accepted: a}, err
 }
 
 func watchTimeout(seconds *int64) time.Duration {
 	if seconds == nil || *seconds <= 0 {
-		return minWatch + rand.N(minWatch)
+		return minWatchTimeout + rand.N(minWatchTimeout)
 	}
-	return min(time.Duration(min(*seconds, int64(maxWatchParam/time.Second)))*time.Second, maxWatchParam)
+	// Cap the seconds before converting them, because the conversion could overflow.
+	capped := min(*seconds, int64(maxWatchTimeout/time.Second))
+	return time.Duration(capped) * time.Second
 }
 
 func (ws *watches) start(ctx context.Context, r *request, o *storage.ListOptions) (*storage.Watcher, error) {
@@ -88,7 +93,7 @@ func inStream(err error) bool {
 
 // stream sends a watch's events until an error occurs or ctx ends. write adds one event to frames, or nothing.
 func (ws *watches) stream(ctx context.Context, watcher *storage.Watcher, frames *frameWriter, write func(storage.Event) error) error {
-	if err := frames.flush(); err != nil { // the headers tell the client that it watches
+	if err := frames.flush(); err != nil { // the headers tell the client that the watch has started
 		return err
 	}
 	send := func(events ...storage.Event) error {
@@ -105,8 +110,8 @@ func (ws *watches) stream(ctx context.Context, watcher *storage.Watcher, frames 
 	for {
 		events, err := watcher.Next(ctx)
 		if ctx.Err() != nil && err != nil {
-			if mark, ok := watcher.Progress(); ok {
-				return send(mark)
+			if bookmark, ok := watcher.Progress(); ok {
+				return send(bookmark)
 			}
 		}
 		if err != nil {
@@ -115,10 +120,10 @@ func (ws *watches) stream(ctx context.Context, watcher *storage.Watcher, frames 
 		if err := ws.turns.take(ctx, frames.r.user, frames.r.info.Resource, func() error { return send(events...) }); err != nil {
 			return err
 		}
-		sleep.For(ctx, breath)
+		sleep.For(ctx, minSendInterval)
 	}
 }
 
-// breath is the least time between two writes of one watch. A single event is sent at once. In a burst, events are batched,
-// because sending one costs about as much as sending ten.
-const breath = 5 * time.Millisecond
+// minSendInterval is the minimum time between two writes of one watch. A single event is sent at once. In a burst, events
+// are batched, because sending one costs about as much as sending ten.
+const minSendInterval = 5 * time.Millisecond

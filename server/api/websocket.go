@@ -27,7 +27,7 @@ type webSocket struct {
 }
 
 // acceptWebSocket upgrades the connection, and calls cancel when the client leaves. After a failed handshake it
-// returns nil, and the client has its answer.
+// returns nil, and the error response has already been sent.
 func acceptWebSocket(w http.ResponseWriter, r *http.Request, protocols []string, cancel func()) *webSocket {
 	// Kubernetes checks no origin either, and its clients send arbitrary origins.
 	upgrader := websocket.Upgrader{Subprotocols: protocols, HandshakeTimeout: writeTimeout, CheckOrigin: func(*http.Request) bool { return true }}
@@ -71,7 +71,7 @@ func (s *webSocket) sendLog(log io.Reader) {
 		_, err = io.Copy(s, log)
 	}
 	if err != nil {
-		s.close(websocket.CloseInternalServerErr) // the client must not take a cut log for a whole one
+		s.close(websocket.CloseInternalServerErr) // the client must not mistake a truncated log for a complete one
 		return
 	}
 	s.close(websocket.CloseNormalClosure)
@@ -84,6 +84,6 @@ func (s *webSocket) close(code int) {
 		case <-time.After(closeTimeout):
 		}
 	}
-	_ = s.conn.Close() // ends the reading goroutine
+	_ = s.conn.Close() // stops the reading goroutine
 	<-s.gone
 }

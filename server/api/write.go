@@ -20,7 +20,7 @@ import (
 // maxAttempts bounds how often one write is tried against concurrent ones before the client gets a conflict.
 const maxAttempts = 16
 
-// writer carries out writes on the server that leads.
+// writer carries out writes on the leader.
 type writer struct {
 	kinds    *kinds.Registry
 	store    *storage.Store
@@ -53,9 +53,9 @@ func (wr *writer) carryOutVerb(ctx context.Context, r *request) (response, error
 
 // change is one object's next state, computed from the stored one.
 type change struct {
-	// object is the next state, a copy of its own; nil leaves the stored object as it is.
+	// object is the next state, which must not be shared. If it is nil, the stored object stays as it is.
 	object fsm.Value
-	// old is the stored object in the version of the URL. planned sets it.
+	// old is the stored object in the version of the URL. planChange sets it.
 	old fsm.Value
 	// remove deletes the object; object, if set, is the last state that watchers see.
 	remove bool
@@ -72,31 +72,33 @@ type outcome struct {
 }
 
 // modify reads the object, lets plan compute its next state, and proposes that state under a precondition on the revision.
-// After a conflict it starts over. If a stale view may have caused plan's refusal, modify calls Linearize and tries once more.
+// After a conflict it starts over. If a stale view may have caused plan's error, modify calls Linearize and tries once more.
 func (wr *writer) modify(ctx context.Context, r *request, key fsm.Key, dry bool, plan func(old *fsm.Object) (change, error)) (outcome, error) {
-	fresh := false
+	linearized := false
 	for range maxAttempts {
 		view := wr.store.View()
-		c, old, err := planned(ctx, view, r, key, plan)
-		if stale(err) && !fresh {
+		c, old, err := planChange(ctx, view, r, key, plan)
+		if mayBeStale(err) && !linearized {
 			if err := wr.store.Linearize(ctx); err != nil {
 				return outcome{}, err
 			}
-			fresh = true
+			linearized = true
 			continue
 		}
 		if err != nil {
 			return outcome{}, err
 		}
-		done, again, err := wr.carryOut(ctx, r, view, old, c, dry)
-		if err != nil || !again {
+		done, retry, err := wr.carryOut(ctx, r, view, old, c, dry)
+		if err != nil || !retry {
 			return done, err
 		}
 	}
 	return outcome{}, writepath.Modified(r.kind, key.Name)
 }
 
-func planned(ctx context.Context, v fsm.View, r *request, key fsm.Key, plan func(*fsm.Object) (change, error)) (change, *fsm.Object, error) {
+// planChange reads the object from v and passes it to plan, in the version of the URL. It also returns the object as it is
+// stored.
+func planChange(ctx context.Context, v fsm.View, r *request, key fsm.Key, plan func(*fsm.Object) (change, error)) (change, *fsm.Object, error) {
 	old, ok := v.Get(key)
 	if !ok {
 		return change{}, nil, apierrors.NewNotFound(r.resource(), key.Name)
@@ -110,16 +112,18 @@ func planned(ctx context.Context, v fsm.View, r *request, key fsm.Key, plan func
 	return c, old, err
 }
 
-// stale reports whether a refusal may come from a view that lags behind.
-func stale(err error) bool {
+// mayBeStale reports whether an error may come from a view that lags behind.
+func mayBeStale(err error) bool {
 	return err != nil && (apierrors.IsNotFound(err) || apierrors.IsConflict(err))
 }
 
-// carryOut admits, validates and proposes one planned change. It reports again when the object has changed meanwhile.
-func (wr *writer) carryOut(ctx context.Context, r *request, v fsm.View, old *fsm.Object, c change, dry bool) (done outcome, again bool, err error) {
+// carryOut admits, validates and proposes one planned change. It asks for a retry if the object has changed since it was
+// read.
+func (wr *writer) carryOut(ctx context.Context, r *request, v fsm.View, old *fsm.Object, c change, dry bool) (done outcome, retry bool, err error) {
 	if c.object == nil && !c.remove {
 		return outcome{object: old}, false, nil
 	}
+
 	a := r.attributes(c.operation, old.Key, v, dry)
 	a.Object = c.object
 	a.Old = c.old
@@ -137,19 +141,21 @@ func (wr *writer) carryOut(ctx context.Context, r *request, v fsm.View, old *fsm
 	if dry {
 		return outcome{object: preview(old, c.object), removed: c.remove}, false, nil
 	}
+
 	if c.object, err = r.kind.ForStorage(ctx, c.object); err != nil {
 		return outcome{}, false, err
 	}
-	op, err := operation(r, old, c)
-	if err == nil {
-		err = keepTimes(r.kind, &op, old, c.object)
-	}
+	op, err := opOf(r, old, c)
 	if err != nil {
+		return outcome{}, false, err
+	}
+	if err := keepTimes(r.kind, &op, old, c.object); err != nil {
 		return outcome{}, false, err
 	}
 	if op.Verb == fsm.Update && bytes.Equal(op.Raw, old.Raw) {
 		return wr.unchanged(ctx, old)
 	}
+
 	op.IfTerm = a.Term
 	res, err := wr.proposer.propose(ctx, r, op)
 	result = outcomeOf(res, err)
@@ -165,8 +171,9 @@ func (wr *writer) carryOut(ctx context.Context, r *request, v fsm.View, old *fsm
 	return outcome{object: res.Object, removed: c.remove}, false, nil
 }
 
-// unchanged answers a write that changes nothing without writing to the log, if old is still the newest.
-func (wr *writer) unchanged(ctx context.Context, old *fsm.Object) (done outcome, again bool, err error) {
+// unchanged completes a write that changes nothing, without writing to the log. It asks for a retry unless old is still
+// the newest revision.
+func (wr *writer) unchanged(ctx context.Context, old *fsm.Object) (done outcome, retry bool, err error) {
 	if err := wr.store.Linearize(ctx); err != nil {
 		return outcome{}, false, err
 	}
@@ -177,8 +184,8 @@ func (wr *writer) unchanged(ctx context.Context, old *fsm.Object) (done outcome,
 	return outcome{object: now}, false, nil
 }
 
-// operation is the log's form of a change.
-func operation(r *request, old *fsm.Object, c change) (fsm.Op, error) {
+// opOf converts a change to an op for the log.
+func opOf(r *request, old *fsm.Object, c change) (fsm.Op, error) {
 	if c.remove {
 		return writepath.DeleteOp(r.kind, old, c.object)
 	}

@@ -20,7 +20,7 @@ type writeTimer struct {
 
 func newWriteTimer(control *http.ResponseController) *writeTimer {
 	s := &writeTimer{control: control}
-	s.timer = time.AfterFunc(writeTimeout, s.cut)
+	s.timer = time.AfterFunc(writeTimeout, s.interrupt)
 	s.timer.Stop()
 	return s
 }
@@ -30,16 +30,16 @@ func (s *writeTimer) start() { s.timer.Reset(writeTimeout) }
 
 func (s *writeTimer) stop() { s.timer.Stop() }
 
-// cut makes the write under way fail. A writer without deadlines, as in a test, goes on.
-func (s *writeTimer) cut() {
+// interrupt makes the current write fail. It has no effect on a writer without deadlines, such as one in a test.
+func (s *writeTimer) interrupt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.control != nil {
-		_ = s.control.SetWriteDeadline(time.Now()) // if it cannot be cut off, it is stuck as it was
+		_ = s.control.SetWriteDeadline(time.Now()) // if this fails, there is no other way to interrupt the write
 	}
 }
 
-// close is called before the response is over.
+// close must be called before the handler returns, because the ResponseController must not be used after that.
 func (s *writeTimer) close() {
 	s.timer.Stop()
 	s.mu.Lock()
