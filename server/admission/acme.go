@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/server/objects/acmestate"
 )
 
-// ACMESettings returns the step that refuses invalid settings for ACME, which would stop all renewals.
+// ACMESettings returns the step that rejects invalid settings for ACME, which would stop all renewals.
 func ACMESettings() Step {
 	return func(_ context.Context, a *Attributes) error {
 		s, ok := a.Object.(*corev1.Secret)

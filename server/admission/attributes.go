@@ -29,15 +29,15 @@ type Outcome int
 
 // The outcomes.
 const (
-	// Abandoned: never proposed, or refused for certain.
+	// Abandoned means that the write was never proposed, or has definitely been rejected.
 	Abandoned Outcome = iota
-	// Committed: the store's present view shows it.
+	// Committed means that the store's current view includes the write.
 	Committed
-	// Unknown: proposed, and it may still come into force.
+	// Unknown means that the write was proposed and may still be committed.
 	Unknown
 )
 
-// Step is one admission step. A non-nil error refuses the write.
+// Step is one admission step. A non-nil error rejects the write.
 type Step func(ctx context.Context, a *Attributes) error
 
 // Attributes describe one attempt to write one object.
@@ -49,11 +49,11 @@ type Attributes struct {
 	Name        string
 	Subresource string
 	DryRun      bool
-	// Verb is that of the client's request, such as "patch". It is empty for control loops.
+	// Verb is the verb of the client's request, such as "patch". It is empty for control loops.
 	Verb string
-	// Object is the object to be; nil for a deletion. A step may change it.
+	// Object is the object to be stored, or nil for a deletion. A step may change it.
 	Object fsm.Value
-	// Old is the object as stored; nil for a creation. Shared: never changed.
+	// Old is the stored object, or nil for a creation. It is shared, so a step must never change it.
 	Old fsm.Value
 	// Body replaces Object and Old in a request that posts another type, such as an Eviction or the options of exec.
 	// Only webhooks and policies see such an attempt.
@@ -62,10 +62,10 @@ type Attributes struct {
 	Caller Caller
 	// View is the state that the attempt started from.
 	View fsm.View
-	// Term is the leader's in which the attempt is decided on, once a step has asked. What is proposed in another one is
-	// refused.
+	// Term is the Raft term in which the attempt was admitted, if a step has asked for it. The log rejects the write if it
+	// is proposed in a different term.
 	Term uint64
-	// Warnings go to the client beside the response.
+	// Warnings are sent to the client along with the response.
 	Warnings    []string
 	Annotations Annotations
 	// Mutated says that a webhook or policy has changed the object. CalledWebhook says that a webhook was called.
@@ -82,12 +82,12 @@ type Caller interface {
 	Waiting()
 }
 
-// Forbid is the refusal of an attempt for a reason.
+// Forbid returns a Forbidden error for the attempt's object, with the given reason.
 func (a *Attributes) Forbid(reason error) error {
 	return apierrors.NewForbidden(a.Kind.GroupResource(), name(a), reason)
 }
 
-// Warn tells the client something, once.
+// Warn adds a warning for the client, unless the same text has been added already.
 func (a *Attributes) Warn(text string) {
 	if !slices.Contains(a.Warnings, text) {
 		a.Warnings = append(a.Warnings, text)
@@ -97,7 +97,7 @@ func (a *Attributes) Warn(text string) {
 // OnDecided registers f to be called once the attempt's outcome is known, or known to stay unknown.
 func (a *Attributes) OnDecided(f func(Outcome)) { a.decided = append(a.decided, f) }
 
-// Decide calls what OnDecided registered, last first, and forgets it. The API calls it.
+// Decide calls the functions registered with OnDecided in reverse order, and then forgets them. The API calls it.
 func (a *Attributes) Decide(o Outcome) {
 	for i := len(a.decided) - 1; i >= 0; i-- {
 		a.decided[i](o)
@@ -105,7 +105,7 @@ func (a *Attributes) Decide(o Outcome) {
 	a.decided = nil
 }
 
-// Run carries out the steps in order until one refuses.
+// Run runs the steps in order, and stops at the first error.
 func Run(ctx context.Context, steps []Step, a *Attributes) error {
 	for _, step := range steps {
 		if err := step(ctx, a); err != nil {

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 
@@ -14,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// LoadBalancerRanges refuses mistakes in the ConfigMap of the ranges.
+// LoadBalancerRanges returns the step that validates the ConfigMap of load balancer address ranges.
 func LoadBalancerRanges(pods []netip.Prefix) Step {
 	return func(_ context.Context, a *Attributes) error {
 		m, ok := a.Object.(*corev1.ConfigMap)
@@ -25,8 +24,10 @@ func LoadBalancerRanges(pods []netip.Prefix) Step {
 			return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), m.Name, errs)
 		}
 		ranges, err := loadbalancer.ParseRanges(m.Data)
-		internal := kinds.ServiceRanges(a.View, kinds.PodRanges(a.View, pods))
-		err = cmp.Or(err, loadbalancer.CheckOverlap(ranges, internal))
+		if err == nil {
+			internal := kinds.ServiceRanges(a.View, kinds.PodRanges(a.View, pods))
+			err = loadbalancer.CheckOverlap(ranges, internal)
+		}
 		if err == nil {
 			return nil
 		}

@@ -22,9 +22,9 @@ type Authorizer interface {
 	Authorize(ctx context.Context, a auth.Attributes) (allowed bool, reason string)
 }
 
-// Certificates returns the step that writes into a new CertificateSigningRequest who asks, and lets only those approve and
-// sign, or vouch for a ClusterTrustBundle, who may do that for the signer: these are verbs on the resource "signers".
-// It is what Kubernetes has in three admission plugins and in the kind itself.
+// Certificates returns the step that records the requesting user in a new CertificateSigningRequest. It also checks that a
+// user who approves or signs a request, or attests a ClusterTrustBundle, has that verb on the resource "signers" for the
+// signer. Kubernetes spreads this over three admission plugins and the kind itself.
 func Certificates(authz Authorizer, now func() time.Time) Step {
 	c := certificates{authz, now}
 	return func(ctx context.Context, a *Attributes) error {
@@ -53,24 +53,26 @@ func (c certificates) request(ctx context.Context, a *Attributes, r *certificate
 	old, _ := a.Old.(*certificatesv1.CertificateSigningRequest)
 	switch {
 	case old == nil:
-		nameRequester(r, a.User)
-		return refusePrivileged(r)
+		setRequester(r, a.User)
+		return rejectPrivilegedGroups(r)
 	case a.Subresource == "approval":
-		stamp(r, old, c.now())
-		if !c.may(ctx, a.User, "approve", old.Spec.SignerName) {
+		defaultConditionTimes(r, old, c.now())
+		if !c.mayUseSigner(ctx, a.User, "approve", old.Spec.SignerName) {
 			return fmt.Errorf("user not permitted to approve requests with signerName %q", old.Spec.SignerName)
 		}
 	case a.Subresource == "status" && !equality.Semantic.DeepEqual(r.Status, old.Status):
-		stamp(r, old, c.now())
-		if !c.may(ctx, a.User, "sign", old.Spec.SignerName) {
+		defaultConditionTimes(r, old, c.now())
+		if !c.mayUseSigner(ctx, a.User, "sign", old.Spec.SignerName) {
 			return fmt.Errorf("user not permitted to sign requests with signerName %q", old.Spec.SignerName)
 		}
 	}
 	return nil
 }
 
-func nameRequester(r *certificatesv1.CertificateSigningRequest, u auth.User) {
-	r.Spec.Username, r.Spec.UID, r.Spec.Groups = u.Name, u.UID, slices.Clone(u.Groups)
+func setRequester(r *certificatesv1.CertificateSigningRequest, u auth.User) {
+	r.Spec.Username = u.Name
+	r.Spec.UID = u.UID
+	r.Spec.Groups = slices.Clone(u.Groups)
 	for key, values := range u.Extra {
 		if r.Spec.Extra == nil {
 			r.Spec.Extra = map[string]certificatesv1.ExtraValue{}
@@ -79,25 +81,25 @@ func nameRequester(r *certificatesv1.CertificateSigningRequest, u auth.User) {
 	}
 }
 
-// refusePrivileged refuses certificates for the groups that may do everything: none is had by asking.
-func refusePrivileged(r *certificatesv1.CertificateSigningRequest) error {
+// rejectPrivilegedGroups rejects a request for a client certificate in one of the groups that may do everything.
+func rejectPrivilegedGroups(r *certificatesv1.CertificateSigningRequest) error {
 	if r.Spec.SignerName != certificatesv1.KubeAPIServerClientSignerName {
 		return nil
 	}
-	asked, err := kinds.ParseSigningRequest(r.Spec.Request)
+	csr, err := kinds.ParseSigningRequest(r.Spec.Request)
 	if err != nil {
 		return fmt.Errorf("failed to parse CSR: %w", err)
 	}
 	for _, group := range []string{auth.AdminGroup, auth.ServersGroup} {
-		if slices.Contains(asked.Subject.Organization, group) {
+		if slices.Contains(csr.Subject.Organization, group) {
 			return fmt.Errorf("use of %s signer with %s group is not allowed", r.Spec.SignerName, group)
 		}
 	}
 	return nil
 }
 
-// stamp gives conditions their times where the client left them out.
-func stamp(r, old *certificatesv1.CertificateSigningRequest, at time.Time) {
+// defaultConditionTimes fills in the timestamps that the client left out of the conditions.
+func defaultConditionTimes(r, old *certificatesv1.CertificateSigningRequest, at time.Time) {
 	now := metav1.NewTime(at.Truncate(time.Second))
 	for i := range r.Status.Conditions {
 		c := &r.Status.Conditions[i]
@@ -120,18 +122,26 @@ func (c certificates) bundle(ctx context.Context, a *Attributes, b *certificates
 	if old, ok := a.Old.(*certificatesv1.ClusterTrustBundle); ok && equality.Semantic.DeepEqual(old.Spec, b.Spec) {
 		return nil
 	}
-	if signer != "" && !c.may(ctx, a.User, "attest", signer) {
+	if signer != "" && !c.mayUseSigner(ctx, a.User, "attest", signer) {
 		return errors.New("user not permitted to attest for signerName " + `"` + signer + `"`)
 	}
 	return nil
 }
 
-// may asks for the signer itself, and then for all of its domain.
-func (c certificates) may(ctx context.Context, u auth.User, verb, signer string) bool {
+// mayUseSigner reports whether the user has the verb on the signer, or on all signers of its domain.
+func (c certificates) mayUseSigner(ctx context.Context, u auth.User, verb, signer string) bool {
 	domain, _, _ := strings.Cut(signer, "/")
 	for _, name := range []string{signer, domain + "/*"} {
-		if ok, _ := c.authz.Authorize(ctx, auth.Attributes{User: u, Verb: verb, Group: certificatesv1.GroupName, Version: "*",
-			Resource: "signers", Name: name, ResourceRequest: true}); ok {
+		request := auth.Attributes{
+			User:            u,
+			Verb:            verb,
+			Group:           certificatesv1.GroupName,
+			Version:         "*",
+			Resource:        "signers",
+			Name:            name,
+			ResourceRequest: true,
+		}
+		if allowed, _ := c.authz.Authorize(ctx, request); allowed {
 			return true
 		}
 	}

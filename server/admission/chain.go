@@ -18,13 +18,13 @@ type Dynamic interface {
 	Validate(ctx context.Context, a *Attributes) error
 }
 
-// Chain is all of admission.
+// Chain holds all admission steps, grouped by when they run.
 type Chain struct {
 	// Mutating steps run first. They run again after a webhook or policy has changed the object.
 	Mutating []Step
 	// Completing steps run once, after all other changes and before validation.
 	Completing []Step
-	// Validating steps run after validation and only refuse.
+	// Validating steps run after validation and may reject the write, but not change it.
 	Validating []Step
 	// Limits runs before Final, unless it is nil. Control loops also run it for some updates, which pass no other step.
 	Limits Step
@@ -45,44 +45,50 @@ func (c Chain) Builtin() Chain {
 
 // Mutate runs the part of the chain before validation.
 func (c Chain) Mutate(ctx context.Context, a *Attributes) error {
-	err := Run(ctx, c.Mutating, a)
-	if err == nil && c.Dynamic != nil {
-		err = c.Dynamic.Mutate(ctx, a, c.Mutating)
-	}
-	if err != nil {
+	if err := Run(ctx, c.Mutating, a); err != nil {
 		return err
+	}
+	if c.Dynamic != nil {
+		if err := c.Dynamic.Mutate(ctx, a, c.Mutating); err != nil {
+			return err
+		}
 	}
 	return Run(ctx, c.Completing, a)
 }
 
 // Validate runs the part of the chain after validation.
 func (c Chain) Validate(ctx context.Context, a *Attributes) error {
-	err := Run(ctx, c.Validating, a)
-	if err == nil && c.Dynamic != nil {
-		err = c.Dynamic.Validate(ctx, a)
-	}
-	if err == nil && c.Limits != nil {
-		err = c.Limits(ctx, a)
-	}
-	if err != nil {
+	if err := Run(ctx, c.Validating, a); err != nil {
 		return err
+	}
+	if c.Dynamic != nil {
+		if err := c.Dynamic.Validate(ctx, a); err != nil {
+			return err
+		}
+	}
+	if c.Limits != nil {
+		if err := c.Limits(ctx, a); err != nil {
+			return err
+		}
 	}
 	return Run(ctx, c.Final, a)
 }
 
 // Run runs the whole chain around validate, which may be nil.
 func (c Chain) Run(ctx context.Context, a *Attributes, validate func() error) error {
-	err := c.Mutate(ctx, a)
-	if err == nil && validate != nil {
-		err = validate()
-	}
-	if err != nil {
+	if err := c.Mutate(ctx, a); err != nil {
 		return err
+	}
+	if validate != nil {
+		if err := validate(); err != nil {
+			return err
+		}
 	}
 	return c.Validate(ctx, a)
 }
 
-// AfterWebhooks returns a step that repeats check on the present state if a webhook was called, which can take long.
+// AfterWebhooks returns a step that repeats check on the current state if a webhook was called, because the state may have
+// changed during a slow call.
 func AfterWebhooks(store Viewer, check Step) Step {
 	return func(ctx context.Context, a *Attributes) error {
 		if !a.CalledWebhook {

@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// The numbers of two addresses in a configured range that are never handed out unasked.
+// The indexes of two addresses in a configured range that are never allocated automatically.
 const (
 	kubernetesAddress = 0
 	dnsAddress        = 9
@@ -76,7 +76,8 @@ func (t *allocation) requestedAddress(a netip.Addr, ranges []addressRange, isAPI
 		}
 		return fmt.Errorf("the provided IP (%s) is not in the valid range. The range of valid IPs is %s", a, strings.Join(valid, ", "))
 	}
-	if a == ranges[0].at(kubernetesAddress) && !isAPI || !t.takeAddress(a) {
+	reservedForAPI := a == ranges[0].at(kubernetesAddress) && !isAPI
+	if reservedForAPI || !t.takeAddress(a) {
 		return errors.New("provided IP is already allocated")
 	}
 	return nil
@@ -85,12 +86,18 @@ func (t *allocation) requestedAddress(a netip.Addr, ranges []addressRange, isAPI
 // anyAddress takes an address of the first range with room. It samples each range first, so that a full range is not
 // searched for every Service. The static bands come last.
 func (t *allocation) anyAddress(ranges []addressRange) (a netip.Addr, ok bool) {
-	for _, search := range []func(addressRange, func(uint64) bool) bool{addressRange.sample, addressRange.scanDynamic, addressRange.scanStatic} {
+	tryTake := func(candidate netip.Addr) bool {
+		reserved := candidate == ranges[0].at(kubernetesAddress) || candidate == ranges[0].at(dnsAddress)
+		return !reserved && t.takeAddress(candidate)
+	}
+	searches := []func(addressRange, func(uint64) bool) bool{addressRange.sample, addressRange.scanDynamic, addressRange.scanStatic}
+	for _, search := range searches {
 		for _, r := range ranges {
-			if search(r, func(i uint64) bool {
+			found := search(r, func(i uint64) bool {
 				a = r.at(i)
-				return a != ranges[0].at(kubernetesAddress) && a != ranges[0].at(dnsAddress) && t.takeAddress(a)
-			}) {
+				return tryTake(a)
+			})
+			if found {
 				return a, true
 			}
 		}
@@ -98,8 +105,12 @@ func (t *allocation) anyAddress(ranges []addressRange) (a netip.Addr, ok bool) {
 	return netip.Addr{}, false
 }
 
-// takeAddress also respects the IPAddress objects of users. The cluster's own objects only mirror the Services.
+// takeAddress reserves the address if it is free. An IPAddress object that a user has created also counts as a use. The
+// cluster's own IPAddress objects do not, because they only mirror the Services.
 func (t *allocation) takeAddress(a netip.Addr) bool {
 	o, exists := t.view.Get(fsm.Key{Resource: kinds.IPAddresses, Name: a.String()})
-	return (!exists || o.Value.GetLabels()[networkingv1.LabelManagedBy] == kinds.IPAllocator) && t.take(a.String())
+	if exists && o.Value.GetLabels()[networkingv1.LabelManagedBy] != kinds.IPAllocator {
+		return false
+	}
+	return t.take(a.String())
 }

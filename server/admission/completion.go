@@ -44,12 +44,15 @@ func VolumePhaseTime(now func() time.Time) Step {
 	}
 }
 
-// DeviceTaintTime returns the step that records when a DeviceTaintRule has got another effect. Tolerations count from then.
+// DeviceTaintTime returns the step that records when a DeviceTaintRule changes its effect. Tolerations count from then.
 func DeviceTaintTime(now func() time.Time) Step {
 	return func(_ context.Context, a *Attributes) error {
 		rule, ok := a.Object.(*resourcev1.DeviceTaintRule)
 		old, updated := a.Old.(*resourcev1.DeviceTaintRule)
-		if ok && updated && rule.Spec.Taint.Effect != old.Spec.Taint.Effect && rule.Spec.Taint.TimeAdded.Equal(old.Spec.Taint.TimeAdded) {
+		if !ok || !updated || rule.Spec.Taint.Effect == old.Spec.Taint.Effect {
+			return nil
+		}
+		if rule.Spec.Taint.TimeAdded.Equal(old.Spec.Taint.TimeAdded) {
 			rule.Spec.Taint.TimeAdded = new(metav1.NewTime(now().Truncate(time.Second)))
 		}
 		return nil

@@ -6,26 +6,27 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// Settler makes sure that the store shows all that was committed by earlier leaders, and returns this one's term. It
-// costs nothing once that is so.
+// Settler waits until the store shows everything that earlier leaders committed, and returns the current leader's term.
+// Once the store has caught up, the call returns immediately.
 type Settler interface {
 	Settle(ctx context.Context) (term uint64, err error)
 }
 
-// Current returns the step that has the following ones decide on a state that lacks nothing: a server that has just
-// become the leader may lag behind what its cluster has committed, a rule among it.
+// Current returns the step that gives the later steps an up-to-date view. Without it, a server that has just become the
+// leader could admit a write without seeing a rule that the cluster has already committed.
 func Current(store Viewer, s Settler) Step {
 	return func(ctx context.Context, a *Attributes) error {
 		term, err := s.Settle(ctx)
 		if err != nil {
 			return err
 		}
-		a.Term, a.View = term, store.View()
+		a.Term = term
+		a.View = store.View()
 		return nil
 	}
 }
 
-// find returns an object of the type of T, or false.
+// find returns the object with the key, or false if it does not exist or is not a T.
 func find[T fsm.Value](a *Attributes, key fsm.Key) (T, bool) {
 	o, ok := a.View.Get(key)
 	if !ok {
@@ -36,12 +37,12 @@ func find[T fsm.Value](a *Attributes, key fsm.Key) (T, bool) {
 	return obj, ok
 }
 
-// newest returns the object of the resource that was made last among those that have the annotation with the value
-// "true"; of several the first by name. That is how clusters mark a default.
-func newest[T fsm.Value](a *Attributes, resource string, annotations ...string) (best T, ok bool) {
+// newestDefault returns the most recently created object of the resource that has one of the annotations set to "true",
+// which is how a default class is marked. If several are equally new, it returns the first by name.
+func newestDefault[T fsm.Value](a *Attributes, resource string, annotations ...string) (best T, ok bool) {
 	for o := range a.View.List(resource, "") {
 		obj, is := o.Value.(T)
-		if !is || !marked(obj, annotations) {
+		if !is || !markedAsDefault(obj, annotations) {
 			continue
 		}
 		if !ok || obj.GetCreationTimestamp().After(best.GetCreationTimestamp().Time) {
@@ -52,7 +53,7 @@ func newest[T fsm.Value](a *Attributes, resource string, annotations ...string) 
 	return best, ok
 }
 
-func marked(obj fsm.Value, annotations []string) bool {
+func markedAsDefault(obj fsm.Value, annotations []string) bool {
 	for _, key := range annotations {
 		if obj.GetAnnotations()[key] == "true" {
 			return true

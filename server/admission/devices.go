@@ -11,14 +11,14 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// adminAccessLabel marks the namespaces whose claims may look into devices that others use.
+// adminAccessLabel marks the namespaces whose claims may access devices that are in use by others.
 const adminAccessLabel = "resource.kubernetes.io/admin-access"
 
-// DeviceAdministration returns the step that lets claims ask for the access of an administrator, and get it, only in
-// namespaces that are marked for that. It is part of Kubernetes' claims themselves.
+// DeviceAdministration returns the step that allows ResourceClaims to request or be granted admin access only in namespaces
+// with adminAccessLabel. In Kubernetes, this check is part of the kind itself.
 func DeviceAdministration() Step {
 	return func(_ context.Context, a *Attributes) error {
-		path := adminAccess(a)
+		path := newAdminAccess(a)
 		if path == nil {
 			return nil
 		}
@@ -31,26 +31,27 @@ func DeviceAdministration() Step {
 	}
 }
 
-// adminAccess returns where such access is asked for, or given, that was not before; nil if nowhere. Requests never change.
-func adminAccess(a *Attributes) *field.Path {
+// newAdminAccess returns the field in which the write newly requests or grants admin access, or nil. It checks requests
+// only on creation, because they are immutable.
+func newAdminAccess(a *Attributes) *field.Path {
 	switch next := a.Object.(type) {
 	case *resourcev1.ResourceClaimTemplate:
 		if a.Old == nil {
-			return requested(&next.Spec.Spec)
+			return requestedAdminAccess(&next.Spec.Spec)
 		}
 	case *resourcev1.ResourceClaim:
 		old, ok := a.Old.(*resourcev1.ResourceClaim)
 		if !ok {
-			return requested(&next.Spec)
+			return requestedAdminAccess(&next.Spec)
 		}
-		if granted(&old.Status) == nil {
-			return granted(&next.Status)
+		if grantedAdminAccess(&old.Status) == nil {
+			return grantedAdminAccess(&next.Status)
 		}
 	}
 	return nil
 }
 
-func requested(spec *resourcev1.ResourceClaimSpec) *field.Path {
+func requestedAdminAccess(spec *resourcev1.ResourceClaimSpec) *field.Path {
 	for i, r := range spec.Devices.Requests {
 		if r.Exactly != nil && r.Exactly.AdminAccess != nil && *r.Exactly.AdminAccess {
 			return field.NewPath("spec", "devices", "requests").Index(i).Child("adminAccess")
@@ -59,7 +60,7 @@ func requested(spec *resourcev1.ResourceClaimSpec) *field.Path {
 	return nil
 }
 
-func granted(status *resourcev1.ResourceClaimStatus) *field.Path {
+func grantedAdminAccess(status *resourcev1.ResourceClaimStatus) *field.Path {
 	if status.Allocation == nil {
 		return nil
 	}

@@ -14,12 +14,14 @@ import (
 // completeFamilies sets ipFamilyPolicy and ipFamilies by Kubernetes' rules. cluster has the families of the cluster, the
 // primary one first. old is empty for a new Service. An update that changes none of these fields leaves them as they are.
 func completeFamilies(spec, old *corev1.ServiceSpec, cluster []corev1.IPFamily) field.ErrorList {
-	if spec.Type == corev1.ServiceTypeExternalName || len(old.IPFamilies) > 0 && sameFamilies(spec, old) {
+	unchanged := len(old.IPFamilies) > 0 && sameFamilies(spec, old)
+	if spec.Type == corev1.ServiceTypeExternalName || unchanged {
 		return nil
 	}
 	policy := corev1.IPFamilyPolicySingleStack
 	if spec.ClusterIP == corev1.ClusterIPNone && len(spec.Selector) == 0 { // the user writes endpoints of any family
-		policy, cluster = corev1.IPFamilyPolicyRequireDualStack, []corev1.IPFamily{cluster[0], otherFamily(cluster[0])}
+		policy = corev1.IPFamilyPolicyRequireDualStack
+		cluster = []corev1.IPFamily{cluster[0], otherFamily(cluster[0])}
 	}
 	policy = ptr.Deref(spec.IPFamilyPolicy, policy)
 	spec.IPFamilyPolicy = &policy
@@ -53,19 +55,19 @@ func completeFamilies(spec, old *corev1.ServiceSpec, cluster []corev1.IPFamily) 
 // checkPolicy compares ipFamilyPolicy with the numbers of addresses and families.
 func checkPolicy(spec, old *corev1.ServiceSpec, clusterFamilies int) (errs field.ErrorList) {
 	policy := *spec.IPFamilyPolicy
-	refuseIf := func(wrong bool, why string) {
+	rejectIf := func(wrong bool, why string) {
 		if wrong {
 			errs = append(errs, field.Invalid(field.NewPath("spec", "ipFamilyPolicy"), policy, why))
 		}
 	}
 	if policy == corev1.IPFamilyPolicySingleStack {
-		refuseIf(len(spec.ClusterIPs) > 1, "must be 'RequireDualStack' or 'PreferDualStack' when multiple cluster IPs are specified")
-		refuseIf(len(spec.IPFamilies) > 1, "must be 'RequireDualStack' or 'PreferDualStack' when multiple IP families are specified")
+		rejectIf(len(spec.ClusterIPs) > 1, "must be 'RequireDualStack' or 'PreferDualStack' when multiple cluster IPs are specified")
+		rejectIf(len(spec.IPFamilies) > 1, "must be 'RequireDualStack' or 'PreferDualStack' when multiple IP families are specified")
 		return errs
 	}
-	refuseIf(len(spec.ClusterIPs) < len(old.ClusterIPs), "must be 'SingleStack' to release the secondary cluster IP")
-	refuseIf(len(spec.IPFamilies) < len(old.IPFamilies), "must be 'SingleStack' to release the secondary IP family")
-	refuseIf(policy == corev1.IPFamilyPolicyRequireDualStack && clusterFamilies < 2, "this cluster is not configured for dual-stack services")
+	rejectIf(len(spec.ClusterIPs) < len(old.ClusterIPs), "must be 'SingleStack' to release the secondary cluster IP")
+	rejectIf(len(spec.IPFamilies) < len(old.IPFamilies), "must be 'SingleStack' to release the secondary IP family")
+	rejectIf(policy == corev1.IPFamilyPolicyRequireDualStack && clusterFamilies < 2, "this cluster is not configured for dual-stack services")
 	return errs
 }
 

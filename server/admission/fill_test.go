@@ -182,7 +182,10 @@ func TestRuntimeClass(t *testing.T) {
 		want string
 	}{
 		{inVM(func(spec *corev1.PodSpec) { spec.RuntimeClassName = ptr.To("none") }), `pod rejected: RuntimeClass "none" not found`},
-		{inVM(func(spec *corev1.PodSpec) { spec.RuntimeClassName, spec.Overhead = nil, list("cpu=1") }),
+		{inVM(func(spec *corev1.PodSpec) {
+			spec.RuntimeClassName = nil
+			spec.Overhead = list("cpu=1")
+		}),
 			"pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"},
 		{inVM(func(spec *corev1.PodSpec) { spec.Overhead = list("cpu=1") }), "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"},
 		{inVM(func(spec *corev1.PodSpec) { spec.NodeSelector = map[string]string{"vm": "no"} }),

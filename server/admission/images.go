@@ -13,8 +13,8 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// PushedImages is the step that keeps tags from naming missing blobs. Only servers write the specs, because only they
-// check the blobs. A manifest stays while a tag or an index names it.
+// PushedImages is the step that keeps image tags from referring to missing blobs. Only servers may write the specs, because
+// only they check the blobs. A manifest cannot be deleted while a tag or an index refers to it.
 func PushedImages(_ context.Context, a *Attributes) error {
 	switch {
 	case a.Kind.GVK.Group != images.Group || a.Caller == nil:
@@ -22,7 +22,7 @@ func PushedImages(_ context.Context, a *Attributes) error {
 	case a.Operation == Delete:
 		return manifestInUse(a)
 	case !a.User.In(auth.ServersGroup) && !equality.Semantic.DeepEqual(imageSpec(a.Object), imageSpec(a.Old)):
-		return a.Forbid(errors.New("only a push writes its spec: use holt push"))
+		return a.Forbid(errors.New("its spec can only be changed by pushing an image; use holt push"))
 	}
 	return nil
 }
@@ -44,7 +44,7 @@ func manifestInUse(a *Attributes) error {
 	}
 	for _, resource := range []string{images.TagStore, images.ManifestStore} {
 		for o := range a.View.ByIndex(resource, kinds.ByManifest, kinds.ManifestID(m.Namespace, m.Spec.Repository, m.Spec.Digest)) {
-			return a.Forbid(fmt.Errorf("%s names it; first run: kubectl delete %s %[1]s -n %[3]s", o.Name, resource, o.Namespace))
+			return a.Forbid(fmt.Errorf("%s still refers to it; first run: kubectl delete %s %[1]s -n %[3]s", o.Name, resource, o.Namespace))
 		}
 	}
 	return nil

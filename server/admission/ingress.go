@@ -11,12 +11,12 @@ import (
 
 const (
 	ingressClasses = "ingressclasses.networking.k8s.io"
-	// ingressClassAnnotation is how Ingresses named their class before they had a field for it.
+	// ingressClassAnnotation is the legacy way to select a class, which predates spec.ingressClassName.
 	ingressClassAnnotation = "kubernetes.io/ingress.class"
 )
 
-// DefaultIngressClass returns the step that gives a new Ingress which names no class the cluster's default one, if there
-// is any: of several the newest. The built-in class yields to every other default.
+// DefaultIngressClass returns the step that assigns the cluster's default class, if there is one, to a new Ingress without
+// a class. If there are several defaults, the newest wins, but any other default takes precedence over the built-in class.
 func DefaultIngressClass() Step {
 	return func(_ context.Context, a *Attributes) error {
 		in, ok := a.Object.(*networkingv1.Ingress)
@@ -26,11 +26,13 @@ func DefaultIngressClass() Step {
 		if _, named := in.Annotations[ingressClassAnnotation]; named {
 			return nil
 		}
-		class, ok := newest[*networkingv1.IngressClass](a, ingressClasses, networkingv1.AnnotationIsDefaultIngressClass)
+		class, ok := newestDefault[*networkingv1.IngressClass](a, ingressClasses, networkingv1.AnnotationIsDefaultIngressClass)
 		if ok && class.Name == ingress.Class {
 			for _, other := range sitefeed.IngressClasses(a.View) {
-				if ingress.IsDefault(other) && other.Name != ingress.Class &&
-					(class.Name == ingress.Class || other.CreationTimestamp.After(class.CreationTimestamp.Time)) {
+				if !ingress.IsDefault(other) || other.Name == ingress.Class {
+					continue
+				}
+				if class.Name == ingress.Class || other.CreationTimestamp.After(class.CreationTimestamp.Time) {
 					class = other
 				}
 			}

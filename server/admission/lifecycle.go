@@ -16,8 +16,8 @@ import (
 // namespaces is the group resource of Namespace objects.
 var namespaces = corev1.Resource("namespaces")
 
-// immortal are the namespaces that the cluster cannot do without.
-var immortal = map[string]bool{
+// undeletableNamespaces are the namespaces that the cluster cannot do without.
+var undeletableNamespaces = map[string]bool{
 	metav1.NamespaceDefault: true, metav1.NamespaceSystem: true, metav1.NamespacePublic: true,
 }
 
@@ -26,7 +26,7 @@ type Linearizer interface {
 	Linearize(ctx context.Context) error
 }
 
-// Viewer shows the store's present state.
+// Viewer returns the store's current state.
 type Viewer interface {
 	View() fsm.View
 }
@@ -36,13 +36,13 @@ type Viewer interface {
 func NamespaceLifecycle(store Viewer, lin Linearizer) Step {
 	return func(ctx context.Context, a *Attributes) error {
 		switch {
-		case a.Operation == Delete && a.Kind.GroupResource() == namespaces && a.Subresource == "" && immortal[a.Name]:
+		case a.Operation == Delete && a.Kind.GroupResource() == namespaces && a.Subresource == "" && undeletableNamespaces[a.Name]:
 			return apierrors.NewForbidden(namespaces, a.Name, errors.New("this namespace may not be deleted"))
 		case a.Operation != Create || !a.Kind.Namespaced || a.Subresource != "":
 			return nil
 		}
 		ns, ok := namespace(a.View, a.Namespace)
-		if !ok { // a new leader may lag behind what it has committed: look again before refusing
+		if !ok { // a new leader's store may be behind, so catch up and look again
 			if err := lin.Linearize(ctx); err != nil {
 				return err
 			}
@@ -52,7 +52,7 @@ func NamespaceLifecycle(store Viewer, lin Linearizer) Step {
 			}
 		}
 		if ns.GetDeletionTimestamp() != nil {
-			return terminating(a.Kind, a.Name, a.Namespace)
+			return terminatingError(a.Kind, a.Name, a.Namespace)
 		}
 		return nil
 	}
@@ -66,8 +66,8 @@ func namespace(v fsm.View, name string) (fsm.Value, bool) {
 	return o.Value, true
 }
 
-// terminating is Kubernetes' refusal; clients recognise its cause.
-func terminating(k *kinds.Kind, name, namespace string) error {
+// terminatingError returns Kubernetes' error for a namespace that is being deleted. Clients recognize it by its cause.
+func terminatingError(k *kinds.Kind, name, namespace string) error {
 	err := apierrors.NewForbidden(k.GroupResource(), name,
 		fmt.Errorf("unable to create new content in namespace %s because it is being terminated", namespace))
 	err.ErrStatus.Details.Causes = append(err.ErrStatus.Details.Causes, metav1.StatusCause{

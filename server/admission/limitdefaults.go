@@ -35,12 +35,14 @@ func LimitRangeDefaults() Step {
 // limited reports whether limit ranges apply to the attempt. They apply to claims, new pods and resizes, because no other
 // write changes a container's resources.
 func limited(a *Attributes) bool {
-	if a.Old != nil && a.Old.GetDeletionTimestamp() != nil || a.Operation == Delete {
+	terminating := a.Old != nil && a.Old.GetDeletionTimestamp() != nil
+	if terminating || a.Operation == Delete {
 		return false
 	}
 	switch a.Object.(type) {
 	case *corev1.Pod:
-		return a.Operation == Create && a.Subresource == "" || a.Subresource == "resize"
+		isNew := a.Operation == Create && a.Subresource == ""
+		return isNew || a.Subresource == "resize"
 	case *corev1.PersistentVolumeClaim:
 		return a.Subresource == ""
 	}
@@ -60,11 +62,11 @@ func limitRanges(a *Attributes) []*corev1.LimitRange {
 
 // fillPod sets a limit range's defaults in the pod's containers, and lists them in limitAnnotation.
 func fillPod(pod *corev1.Pod, r *corev1.LimitRange) {
-	var usual corev1.ResourceRequirements
+	var defaults corev1.ResourceRequirements
 	for i := range r.Spec.Limits {
 		if item := &r.Spec.Limits[i]; item.Type == corev1.LimitTypeContainer {
-			usual.Requests = item.DefaultRequest
-			usual.Limits = item.Default
+			defaults.Requests = item.DefaultRequest
+			defaults.Limits = item.Default
 		}
 	}
 	var notes []string
@@ -74,8 +76,8 @@ func fillPod(pod *corev1.Pod, r *corev1.LimitRange) {
 	}{{"container", pod.Spec.Containers}, {"init container", pod.Spec.InitContainers}} {
 		for i := range group.containers {
 			c := &group.containers[i]
-			notes = append(notes, fillList(&c.Resources.Requests, usual.Requests, "request", group.name, c.Name)...)
-			notes = append(notes, fillList(&c.Resources.Limits, usual.Limits, "limit", group.name, c.Name)...)
+			notes = append(notes, fillList(&c.Resources.Requests, defaults.Requests, "request", group.name, c.Name)...)
+			notes = append(notes, fillList(&c.Resources.Limits, defaults.Limits, "limit", group.name, c.Name)...)
 		}
 	}
 	if len(notes) == 0 {
@@ -88,9 +90,9 @@ func fillPod(pod *corev1.Pod, r *corev1.LimitRange) {
 }
 
 // fillList adds the missing defaults to list. If it added any, it returns a note that names them.
-func fillList(list *corev1.ResourceList, usual corev1.ResourceList, what, kind, container string) []string {
+func fillList(list *corev1.ResourceList, defaults corev1.ResourceList, what, kind, container string) []string {
 	var names []string
-	for name, amount := range usual {
+	for name, amount := range defaults {
 		if _, has := (*list)[name]; has {
 			continue
 		}

@@ -13,7 +13,8 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// LimitRanges returns the step that holds pods, their containers, and claims to the limit ranges of their namespace.
+// LimitRanges returns the step that checks pods, their containers and PersistentVolumeClaims against the LimitRanges of
+// their namespace.
 func LimitRanges() Step {
 	return func(_ context.Context, a *Attributes) error {
 		if !limited(a) {
@@ -75,9 +76,9 @@ func (d demand) outside() []error {
 			}
 		}
 	}
-	each(d.item.Min, d.tooLittle)
-	each(d.item.Max, d.tooMuch)
-	each(d.item.MaxLimitRequestRatio, d.tooWide)
+	each(d.item.Min, d.belowMinimum)
+	each(d.item.Max, d.aboveMaximum)
+	each(d.item.MaxLimitRequestRatio, d.ratioTooHigh)
 	return errs
 }
 
@@ -85,7 +86,7 @@ func (d demand) outside() []error {
 func (d demand) claimOutside() []error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(d.item.Min)) {
-		if err := d.tooLittle(name, d.item.Min[name]); err != nil {
+		if err := d.belowMinimum(name, d.item.Min[name]); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -105,7 +106,7 @@ func (d demand) bound(which string, name corev1.ResourceName, amount resource.Qu
 	return fmt.Errorf("%s %s usage per %s is %s%s", which, name, d.item.Type, amount.String(), but)
 }
 
-func (d demand) tooLittle(name corev1.ResourceName, least resource.Quantity) error {
+func (d demand) belowMinimum(name corev1.ResourceName, least resource.Quantity) error {
 	request, requested := d.requests[name]
 	limit, limited := d.limits[name]
 	switch {
@@ -119,7 +120,7 @@ func (d demand) tooLittle(name corev1.ResourceName, least resource.Quantity) err
 	return nil
 }
 
-func (d demand) tooMuch(name corev1.ResourceName, most resource.Quantity) error {
+func (d demand) aboveMaximum(name corev1.ResourceName, most resource.Quantity) error {
 	request, requested := d.requests[name]
 	limit, limited := d.limits[name]
 	switch {
@@ -133,8 +134,8 @@ func (d demand) tooMuch(name corev1.ResourceName, most resource.Quantity) error 
 	return nil
 }
 
-// tooWide compares how far a limit may be above its request.
-func (d demand) tooWide(name corev1.ResourceName, most resource.Quantity) error {
+// ratioTooHigh checks the ratio of a limit to its request.
+func (d demand) ratioTooHigh(name corev1.ResourceName, most resource.Quantity) error {
 	refuse := func(but string) error {
 		return fmt.Errorf("%s max limit to request ratio per %s is %s, but %s", name, d.item.Type, most.String(), but)
 	}

@@ -94,7 +94,10 @@ func (s *state) update(old, obj fsm.Value, steps ...admission.Step) error {
 }
 
 func (s *state) run(a *admission.Attributes, steps ...admission.Step) error {
-	a.Kind, a.Namespace, a.Name, a.View = s.kinds.Of(a.Object), a.Object.GetNamespace(), a.Object.GetName(), s.store.View()
+	a.Kind = s.kinds.Of(a.Object)
+	a.Namespace = a.Object.GetNamespace()
+	a.Name = a.Object.GetName()
+	a.View = s.store.View()
 	return admission.Run(context.Background(), steps, a)
 }
 

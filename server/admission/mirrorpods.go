@@ -31,7 +31,7 @@ func restrictedMirror(node string, a *Attributes) string {
 	return ""
 }
 
-// restrictedOwner says what is wrong with the owner of a mirror pod, which is its node and nothing else.
+// restrictedOwner checks that a mirror pod's only owner is its Node.
 func restrictedOwner(node string, a *Attributes, pod *corev1.Pod) string {
 	if len(pod.OwnerReferences) != 1 {
 		return "can only create pods with a single owner reference set to itself"
@@ -47,12 +47,16 @@ func restrictedOwner(node string, a *Attributes, pod *corev1.Pod) string {
 	}
 	o, ok := a.View.Get(fsm.Key{Resource: "nodes", Name: node})
 	if !ok || o.Value.GetUID() != owner.UID {
-		return "can only create pods that are owned by its present Node: the UID differs"
+		return "can only create pods that are owned by its current Node, but the owner reference has a different UID"
 	}
 	return ""
 }
 
-// apiReference names the kind of the first object that a pod needs from the API, or nothing.
+func projectsCredential(s corev1.VolumeProjection) bool {
+	return s.ServiceAccountToken != nil || s.ClusterTrustBundle != nil || s.PodCertificate != nil
+}
+
+// apiReference returns the resource of the first API object that the pod refers to, or "" if there is none.
 func apiReference(pod *corev1.Pod) string {
 	switch {
 	case pod.Spec.ServiceAccountName != "":
@@ -71,9 +75,7 @@ func apiReference(pod *corev1.Pod) string {
 			return "persistentvolumeclaims"
 		case v.CSI != nil:
 			return "csidrivers (via CSI volumes)"
-		case v.Projected != nil && slices.ContainsFunc(v.Projected.Sources, func(s corev1.VolumeProjection) bool {
-			return s.ServiceAccountToken != nil || s.ClusterTrustBundle != nil || s.PodCertificate != nil
-		}):
+		case v.Projected != nil && slices.ContainsFunc(v.Projected.Sources, projectsCredential):
 			return "serviceaccounts (via projected volumes)"
 		}
 	}

@@ -14,14 +14,14 @@ import (
 const limitSecrets = "kubernetes.io/enforce-mountable-secrets"
 
 func limitsSecrets(sa *corev1.ServiceAccount) bool {
-	limits, _ := strconv.ParseBool(sa.Annotations[limitSecrets]) // anything else is no
+	limits, _ := strconv.ParseBool(sa.Annotations[limitSecrets]) // an invalid value counts as false
 	return limits
 }
 
 // secretsOf lists the Secrets that the pod refers to.
 func secretsOf(pod *corev1.Pod) []string { return podrules.References(pod, "secrets") }
 
-// mountable says which Secret the pod may not use, because its account does not list it.
+// mountable returns an error for the first Secret that the pod uses and its ServiceAccount does not list.
 func mountable(sa *corev1.ServiceAccount, pod *corev1.Pod) error {
 	for _, v := range pod.Spec.Volumes {
 		if v.Secret != nil && !lists(sa, v.Secret.SecretName) {

@@ -12,11 +12,11 @@ import (
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// NamespaceLimits returns the step that refuses a write which raises an amount beyond the namespace's limit. It also checks
+// NamespaceLimits returns the step that rejects a write that raises an amount beyond the namespace's limit. It also checks
 // the annotations that change the limits. It is Chain.Limits.
 //
 // A write's growth is reserved until the write is decided, so concurrent writes never exceed a limit together. A write
-// counts twice between its commit and its Decide, so a concurrent write near the limit may be refused too early. A write of
+// counts twice between its commit and its Decide, so a concurrent write near the limit may be rejected too early. A write of
 // unknown outcome loses its reservation, and may exceed a limit by its own amount.
 func NamespaceLimits(store Viewer) Step {
 	return (&namespaceLimits{store: store, reserved: map[namespaceSum]int64{}}).step
@@ -36,8 +36,8 @@ type namespaceSum struct {
 
 // growth is what a write adds to one amount. before is the old object's amount.
 type growth struct {
-	limit        *limits.Limit
-	before, more int64
+	limit         *limits.Limit
+	before, added int64
 }
 
 func (n *namespaceLimits) step(_ context.Context, a *Attributes) error {
@@ -50,7 +50,7 @@ func (n *namespaceLimits) step(_ context.Context, a *Attributes) error {
 	if protected.Locked(a.Kind.Key(a.Namespace, name(a))) { // a full kube-system must not prevent a revocation
 		return nil
 	}
-	if _, pod := a.Object.(*corev1.Pod); pod && a.Subresource == "status" { // a node tells what has happened
+	if _, pod := a.Object.(*corev1.Pod); pod && a.Subresource == "status" { // a node only reports what has already happened
 		return nil
 	}
 	grown, err := growthOf(a)
@@ -74,22 +74,22 @@ func (n *namespaceLimits) step(_ context.Context, a *Attributes) error {
 // growthOf returns the amounts that the write raises.
 func growthOf(a *Attributes) (grown []growth, err error) {
 	resource := a.Kind.StoredAs()
-	note := func(l *limits.Limit, count func(fsm.Value) int64) {
+	record := func(l *limits.Limit, count func(fsm.Value) int64) {
 		var before int64
 		if a.Old != nil {
 			before = count(a.Old)
 		}
-		if more := count(a.Object) - before; more > 0 {
-			grown = append(grown, growth{l, before, more})
+		if added := count(a.Object) - before; added > 0 {
+			grown = append(grown, growth{l, before, added})
 		}
 	}
 	for _, l := range limits.Counting(resource) {
-		note(l, func(v fsm.Value) int64 { return l.Count(v) })
+		record(l, func(v fsm.Value) int64 { return l.Count(v) })
 	}
-	if a.Subresource != "" { // a full namespace still gets statuses, and can scale down
+	if a.Subresource != "" { // a full namespace must still accept status updates and scaling down
 		return grown, nil
 	}
-	note(limits.BytesOf(resource), func(v fsm.Value) int64 {
+	record(limits.BytesOf(resource), func(v fsm.Value) int64 {
 		size, sizeErr := a.Kind.EncodedSize(v)
 		if sizeErr != nil {
 			err = sizeErr
@@ -107,29 +107,30 @@ func (n *namespaceLimits) check(name string, grown []growth) error {
 		annotations = ns.GetAnnotations()
 	}
 	for _, g := range grown {
-		total := g.before + g.more
+		total := g.before + g.added
 		if !g.limit.PerObject {
-			total = v.Sum(name, g.limit.Name) + n.reserved[namespaceSum{name, g.limit}] + g.more
+			total = v.Sum(name, g.limit.Name) + n.reserved[namespaceSum{name, g.limit}] + g.added
 		}
-		if most := g.limit.In(annotations); total > most {
-			return g.limit.Exceeded(name, total, most)
+		if maximum := g.limit.In(annotations); total > maximum {
+			return g.limit.Exceeded(name, total, maximum)
 		}
 	}
 	return nil
 }
 
-// reserve takes the sign -1 to release. The caller holds mu.
+// reserve adds the growth to the reservations if sign is 1, and releases it if sign is -1. The caller holds mu.
 func (n *namespaceLimits) reserve(name string, grown []growth, sign int64) {
 	for _, g := range grown {
 		key := namespaceSum{name, g.limit}
-		n.reserved[key] += sign * g.more
+		n.reserved[key] += sign * g.added
 		if n.reserved[key] == 0 {
 			delete(n.reserved, key)
 		}
 	}
 }
 
-// checkLimitAnnotations lets stored annotations stay, such as those of a newer release after a rollback.
+// checkLimitAnnotations validates new and changed annotations. Stored ones may stay, because a newer release may have
+// written them before a rollback.
 func checkLimitAnnotations(a *Attributes, ns *corev1.Namespace) error {
 	var stored map[string]string
 	if a.Old != nil {

@@ -16,15 +16,16 @@ func restrictedInventory(node, described string, a *Attributes) string {
 	if a.Object == nil || equality.Semantic.DeepEqual(a.Object.GetOwnerReferences(), owners(a.Old)) {
 		return ""
 	}
-	if slices.ContainsFunc(a.Object.GetOwnerReferences(), func(owner metav1.OwnerReference) bool {
+	isOtherOwner := func(owner metav1.OwnerReference) bool {
 		return owner.APIVersion != "v1" || owner.Kind != "Node" || owner.Name != node
-	}) {
+	}
+	if slices.ContainsFunc(a.Object.GetOwnerReferences(), isOtherOwner) {
 		return "may only set an owner reference to itself"
 	}
 	return ""
 }
 
-// nodeOfSlice returns the node of the stored slice, or of a new slice. Validation refuses a change of the node.
+// nodeOfSlice returns the node of the stored slice, or of a new slice. Validation rejects a change of the node.
 func nodeOfSlice(a *Attributes) string {
 	slice, ok := a.Old.(*resourcev1.ResourceSlice)
 	if !ok {

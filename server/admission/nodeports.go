@@ -13,8 +13,11 @@ import (
 )
 
 func lacksPort(spec *corev1.ServiceSpec) bool {
-	return kinds.HealthChecked(spec) && spec.HealthCheckNodePort == 0 ||
-		kinds.AllocatesNodePorts(spec) && slices.ContainsFunc(spec.Ports, func(p corev1.ServicePort) bool { return p.NodePort == 0 })
+	if kinds.HealthChecked(spec) && spec.HealthCheckNodePort == 0 {
+		return true
+	}
+	unassigned := func(p corev1.ServicePort) bool { return p.NodePort == 0 }
+	return kinds.AllocatesNodePorts(spec) && slices.ContainsFunc(spec.Ports, unassigned)
 }
 
 // nodePorts reserves the requested node ports, and then chooses the missing ones.
@@ -23,9 +26,8 @@ func (t *allocation) nodePorts(spec *corev1.ServiceSpec, r PortRange) (err error
 		return nil
 	}
 	path := field.NewPath("spec")
-	// one port has the same node port in all protocols
 	used := map[int32]bool{}
-	byPort := map[int32]int32{}
+	byPort := map[int32]int32{} // a port gets the same node port for all protocols
 	for i, p := range spec.Ports {
 		if p.NodePort == 0 {
 			continue
@@ -35,6 +37,7 @@ func (t *allocation) nodePorts(spec *corev1.ServiceSpec, r PortRange) (err error
 		}
 		byPort[p.Port] = p.NodePort
 	}
+
 	port := spec.HealthCheckNodePort
 	at := path.Child("healthCheckNodePort")
 	switch {
@@ -46,16 +49,23 @@ func (t *allocation) nodePorts(spec *corev1.ServiceSpec, r PortRange) (err error
 	default:
 		err = t.requestedPort(port, r, used, at)
 	}
-	for i := 0; i < len(spec.Ports) && err == nil && kinds.AllocatesNodePorts(spec); i++ {
+	if err != nil || !kinds.AllocatesNodePorts(spec) {
+		return err
+	}
+
+	for i := range spec.Ports {
 		p := &spec.Ports[i]
 		if byPort[p.Port] == 0 {
 			byPort[p.Port], err = t.anyPort(r, used)
+			if err != nil {
+				return err
+			}
 		}
 		if p.NodePort == 0 {
 			p.NodePort = byPort[p.Port]
 		}
 	}
-	return err
+	return nil
 }
 
 const portAllocated = "provided port is already allocated"
@@ -73,11 +83,11 @@ func (t *allocation) requestedPort(port int32, r PortRange, used map[int32]bool,
 }
 
 func (t *allocation) anyPort(r PortRange, used map[int32]bool) (port int32, err error) {
-	free := func(i uint64) bool {
+	tryTake := func(i uint64) bool {
 		port = r.First + int32(i)
 		return !used[port] && t.take(strconv.Itoa(int(port)))
 	}
-	if b := r.bands(); !b.scanDynamic(free) && !b.scanStatic(free) {
+	if b := r.bands(); !b.scanDynamic(tryTake) && !b.scanStatic(tryTake) {
 		return 0, errors.New("failed to allocate a nodePort: range is full")
 	}
 	used[port] = true

@@ -15,7 +15,8 @@ import (
 // maxNamedVolumes bounds the warnings of one deletion.
 const maxNamedVolumes = 20
 
-// NodeRemoval is the step that warns of the volumes and volume snapshots that a deleted node has. It refuses nothing.
+// NodeRemoval is the step that warns about the volumes and volume snapshots on a node that is being deleted. It never
+// rejects the deletion.
 func NodeRemoval(_ context.Context, a *Attributes) error {
 	node, ok := a.Old.(*corev1.Node)
 	if !ok || a.Operation != Delete {

@@ -15,17 +15,18 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 )
 
-// nodeLabels are the labels below Kubernetes' own domains that a node may give itself; prefixes end with a slash.
+// nodeLabels are the labels in Kubernetes' own domains that a node may set on itself. Prefixes end with a slash.
 var nodeLabels = []string{
 	corev1.LabelHostname, corev1.LabelOSStable, corev1.LabelArchStable, corev1.LabelInstanceTypeStable,
 	corev1.LabelTopologyRegion, corev1.LabelTopologyZone, corev1.LabelFailureDomainBetaRegion, corev1.LabelFailureDomainBetaZone,
 	"kubelet.kubernetes.io/", "node.kubernetes.io/",
 }
 
-// NodeRestriction returns the step that holds an agent to what is its own, whatever the authorizer could not see in the
-// URL: its own Node, without taints or scheduling of its own choice, the status of pods that are bound to it, and its own
-// Lease, CSINode and ResourceSlices. Only its own Node may be an owner, and never of a Node (CVE-2025-5187: a node that is
-// deleted through its owner comes back with labels of its choice). It is Kubernetes' admission plugin of that name.
+// NodeRestriction returns the step that limits an agent to its own objects, using what the authorizer cannot see in the
+// URL. An agent may write its own Node (but not its taints or schedulability), the status of its pods, and its own Lease,
+// CSINode and ResourceSlices. The only owner that it may set is its own Node, and never on a Node (CVE-2025-5187: a node
+// that is deleted through its owner can register again with labels of its choice). The step corresponds to Kubernetes'
+// admission plugin of the same name.
 func NodeRestriction() Step {
 	return func(_ context.Context, a *Attributes) error {
 		node, ok := a.User.NodeName()
@@ -39,7 +40,8 @@ func NodeRestriction() Step {
 	}
 }
 
-// restricted says why the node may not do it; empty if it may.
+// restricted returns the reason why the node may not make the write, or "" if it may. So do the other functions whose names
+// begin with "restricted".
 func restricted(node string, a *Attributes) string {
 	resource := a.Kind.GroupResource().String()
 	switch { // these may have an owner
@@ -86,7 +88,7 @@ func owners(old fsm.Value) []metav1.OwnerReference {
 	return old.GetOwnerReferences()
 }
 
-// name is the object's: a creation has it in the body alone.
+// name returns the name of the attempt's object. When an object is created, only the body has the name.
 func name(a *Attributes) string {
 	if a.Object != nil {
 		return a.Object.GetName()
@@ -97,7 +99,7 @@ func name(a *Attributes) string {
 func restrictedNode(node string, a *Attributes) string {
 	switch {
 	case name(a) != node:
-		return "may not touch node '" + name(a) + "'"
+		return "is not allowed to modify node '" + name(a) + "'"
 	case a.Operation == Delete:
 		return "may not delete nodes"
 	}
@@ -135,15 +137,16 @@ func changedLabels(old, next map[string]string) []string {
 	return keys
 }
 
-// nodeMayLabel reports whether a node may set, change or remove the label on itself: those of other domains than
-// Kubernetes', and those of nodeLabels.
+// nodeMayLabel reports whether a node may set, change or remove the label on itself. It may if the label is in nodeLabels,
+// or outside the domains of Kubernetes and Holt.
 func nodeMayLabel(key string) bool {
 	domain, _, prefixed := strings.Cut(key, "/")
 	if !prefixed {
 		return true
 	}
 	for _, allowed := range nodeLabels {
-		if key == allowed || prefixed && strings.HasSuffix("."+domain+"/", "."+allowed) {
+		inAllowedDomain := strings.HasSuffix("."+domain+"/", "."+allowed) // also matches subdomains
+		if key == allowed || inAllowedDomain {
 			return true
 		}
 	}
@@ -156,14 +159,14 @@ func nodeMayLabel(key string) bool {
 }
 
 func restrictedPod(node string, a *Attributes) string {
-	reporting := a.Operation == Update && a.Subresource == "status"
-	finishing := a.Operation == Delete && a.Subresource == ""
-	if !reporting && !finishing {
-		return "may only report the status of pods, and delete those that have ended"
+	updatesStatus := a.Operation == Update && a.Subresource == "status"
+	deletes := a.Operation == Delete && a.Subresource == ""
+	if !updatesStatus && !deletes {
+		return "may only update the status of pods and delete pods that have terminated"
 	}
 	old, ok := a.Old.(*corev1.Pod)
 	if !ok || old.Spec.NodeName != node {
-		return "may only touch pods that are bound to it"
+		return "may only modify pods that are bound to it"
 	}
 	switch next, ok := a.Object.(*corev1.Pod); {
 	case !ok:

@@ -108,7 +108,8 @@ func TestNodeRestriction(t *testing.T) {
 		a := &admission.Attributes{Operation: c.op, Kind: kinds.Builtin().ByStore(c.resource), Subresource: c.sub, Object: c.object, Old: c.old}
 		for _, o := range []fsm.Value{c.old, c.object} {
 			if o != nil {
-				a.Namespace, a.Name = o.GetNamespace(), o.GetName()
+				a.Namespace = o.GetNamespace()
+				a.Name = o.GetName()
 			}
 		}
 		if c.op == create {

@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// TaintNewNodes returns the step that keeps pods from a new node until it is known to be ready: what watches the nodes
-// would taint it too, but perhaps after the scheduler has seen it. (Kubernetes' TaintNodesByCondition.)
+// TaintNewNodes returns the step that keeps pods off a new node until it is known to be ready. A controller would add the
+// taint too, but the scheduler might see the node first. The step corresponds to Kubernetes' TaintNodesByCondition.
 func TaintNewNodes() Step {
 	taint := corev1.Taint{Key: corev1.TaintNodeNotReady, Effect: corev1.TaintEffectNoSchedule}
 	return func(_ context.Context, a *Attributes) error {

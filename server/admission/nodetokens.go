@@ -11,28 +11,28 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// restrictedToken lets an agent ask for a token only on behalf of a pod that is bound to its node, to which the token is
-// bound, and for an audience that the pod or one of its CSI drivers asks for.
+// restrictedToken lets an agent request a token only if the token is bound to a pod on its node, and only for an audience
+// that the pod or one of its CSI drivers asks for.
 func restrictedToken(node string, a *Attributes) string {
 	req, ok := a.Object.(*authenticationv1.TokenRequest)
 	if !ok || a.Operation != Create || a.Subresource != "token" {
 		return "may not write service accounts"
 	}
-	to := req.Spec.BoundObjectRef
+	boundTo := req.Spec.BoundObjectRef
 	switch {
-	case to == nil || to.APIVersion != "v1" || to.Kind != "Pod" || to.Name == "":
+	case boundTo == nil || boundTo.APIVersion != "v1" || boundTo.Kind != "Pod" || boundTo.Name == "":
 		return "requested token not bound to a pod"
-	case to.UID == "":
+	case boundTo.UID == "":
 		return "requested token with a pod binding without a uid"
 	}
-	o, ok := a.View.Get(fsm.Key{Resource: "pods", Namespace: a.Namespace, Name: to.Name})
+	o, ok := a.View.Get(fsm.Key{Resource: "pods", Namespace: a.Namespace, Name: boundTo.Name})
 	if !ok {
 		return "requested token bound to a pod that does not exist"
 	}
 	pod := o.Value.(*corev1.Pod)
 	switch {
-	case pod.UID != to.UID:
-		return "requested token bound to a pod of another UID: it might have been deleted and then recreated"
+	case pod.UID != boundTo.UID:
+		return "requested token bound to a pod with a different UID: the pod might have been deleted and then recreated"
 	case pod.Spec.NodeName != node:
 		return "requested token bound to a pod scheduled on a different node"
 	case len(req.Spec.Audiences) > 1:
@@ -48,7 +48,7 @@ func restrictedToken(node string, a *Attributes) string {
 	return ""
 }
 
-// wantsAudience reports whether a volume of the pod holds a token for the audience; none is the API's.
+// wantsAudience reports whether a volume of the pod holds a token for the audience. "" means the API's audience.
 func wantsAudience(pod *corev1.Pod, audience string) bool {
 	for _, v := range pod.Spec.Volumes {
 		if v.Projected == nil {

@@ -10,18 +10,19 @@ import (
 	"github.com/holt-project/holt/internal/contract/localvolume"
 )
 
-// restrictedVolume lets a node say of a volume that is its folder that it was made, or that it has done with it.
-// The node may also begin and cancel a move of that folder.
+// restrictedVolume limits what a node may change in a PersistentVolume whose directory it holds. The node may mark the
+// directory as created, begin or cancel a move, and remove its finalizer once the volume is being deleted.
 func restrictedVolume(node string, a *Attributes) string {
-	old, had := a.Old.(*corev1.PersistentVolume)
-	next, has := a.Object.(*corev1.PersistentVolume)
-	if !had || !has || a.Operation != Update || a.Subresource != "" || localvolume.NodeOf(old) != node {
-		return "may only update volumes that are its folders"
+	old, hasOld := a.Old.(*corev1.PersistentVolume)
+	next, hasNew := a.Object.(*corev1.PersistentVolume)
+	if !hasOld || !hasNew || a.Operation != Update || a.Subresource != "" || localvolume.NodeOf(old) != node {
+		return "may only update its own local volumes"
 	}
+
+	// Undo the allowed changes in a copy. Any difference that remains is forbidden.
 	masked := next.DeepCopy()
-	// a conflict is for the store to find
 	masked.ManagedFields = old.ManagedFields
-	masked.ResourceVersion = old.ResourceVersion
+	masked.ResourceVersion = old.ResourceVersion // the store detects conflicts
 	if masked.Annotations != nil && old.Annotations[localvolume.MadeAnnotation] == "" {
 		delete(masked.Annotations, localvolume.MadeAnnotation)
 	}
@@ -32,21 +33,21 @@ func restrictedVolume(node string, a *Attributes) string {
 			delete(masked.Annotations, localvolume.MoveAnnotation)
 		}
 	}
-	if done := slices.DeleteFunc(slices.Clone(old.Finalizers), func(f string) bool { return f == localvolume.Finalizer }); old.DeletionTimestamp != nil &&
-		slices.Equal(done, next.Finalizers) {
+	otherFinalizers := slices.DeleteFunc(slices.Clone(old.Finalizers), func(f string) bool { return f == localvolume.Finalizer })
+	if old.DeletionTimestamp != nil && slices.Equal(otherFinalizers, next.Finalizers) {
 		masked.Finalizers = old.Finalizers
 	}
 	if !equality.Semantic.DeepEqual(masked.ObjectMeta, old.ObjectMeta) || !equality.Semantic.DeepEqual(masked.Spec, old.Spec) {
-		return "may only say of a volume that its folder was made, or that it is done with"
+		return "may only mark a volume's directory as created, or remove its own finalizer from a deleted volume"
 	}
 	return ""
 }
 
-// restrictedRecord holds a node to the changes of a VolumeCopies that belong to its agent.
+// restrictedRecord lets a node make only the changes to a VolumeCopies object that its agent is responsible for.
 func restrictedRecord(node string, a *Attributes) string {
-	old, had := a.Old.(*copies.VolumeCopies)
-	next, has := a.Object.(*copies.VolumeCopies)
-	if !had || !has {
+	old, hasOld := a.Old.(*copies.VolumeCopies)
+	next, hasNew := a.Object.(*copies.VolumeCopies)
+	if !hasOld || !hasNew {
 		return "may only update " + a.Kind.Resource
 	}
 	meta := next.ObjectMeta
@@ -62,9 +63,9 @@ func restrictedRecord(node string, a *Attributes) string {
 
 // restrictedClaim lets a node report the progress of a claim's expansion, and nothing else.
 func restrictedClaim(a *Attributes) string {
-	old, had := a.Old.(*corev1.PersistentVolumeClaim)
-	next, has := a.Object.(*corev1.PersistentVolumeClaim)
-	if !had || !has || a.Subresource != "status" {
+	old, hasOld := a.Old.(*corev1.PersistentVolumeClaim)
+	next, hasNew := a.Object.(*corev1.PersistentVolumeClaim)
+	if !hasOld || !hasNew || a.Subresource != "status" {
 		return "may only update the status of claims"
 	}
 	masked := next.DeepCopy()

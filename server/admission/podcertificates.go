@@ -16,12 +16,13 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// podRequest requires the right to sign for a change of the status, and a certificate that is valid from about now.
+// podRequest checks a change to the status of a PodCertificateRequest. The user must be allowed to sign, and the
+// certificate's validity must begin at about the current time.
 func (c certificates) podRequest(ctx context.Context, a *Attributes, r *certificatesv1.PodCertificateRequest) error {
 	old, _ := a.Old.(*certificatesv1.PodCertificateRequest)
 	switch {
 	case old == nil || equality.Semantic.DeepEqual(r.Status, old.Status):
-	case !c.may(ctx, a.User, "sign", old.Spec.SignerName):
+	case !c.mayUseSigner(ctx, a.User, "sign", old.Spec.SignerName):
 		return fmt.Errorf("user not permitted to sign requests with signerName %q", old.Spec.SignerName)
 	case r.Status.NotBefore != nil && c.now().Sub(r.Status.NotBefore.Time).Abs() >= 5*time.Minute:
 		return errors.New("status.notBefore must be within 5 minutes of the server's current time")
@@ -46,18 +47,20 @@ func restrictedCertificateRequest(node string, a *Attributes) string {
 	pod, _ := find("pods", a.Namespace, s.PodName, s.PodUID).(*corev1.Pod)
 	switch {
 	case find("nodes", "", node, s.NodeUID) == nil:
-		return "must name the UID of its present Node"
+		return "must specify the UID of its current Node"
 	case pod == nil || pod.Spec.NodeName != node || metav1.HasAnnotation(pod.ObjectMeta, corev1.MirrorPodAnnotationKey):
 		return "may only request certificates for pods that are bound to it, and not for mirror pods"
 	case pod.Spec.ServiceAccountName != s.ServiceAccountName || find("serviceaccounts", a.Namespace, s.ServiceAccountName, s.ServiceAccountUID) == nil:
 		return "must name the pod's service account and its UID"
 	}
+	usesSigner := func(source corev1.VolumeProjection) bool {
+		return source.PodCertificate != nil && source.PodCertificate.SignerName == s.SignerName
+	}
 	for i := range pod.Spec.Volumes {
-		if p := pod.Spec.Volumes[i].Projected; p != nil && slices.ContainsFunc(p.Sources, func(source corev1.VolumeProjection) bool {
-			return source.PodCertificate != nil && source.PodCertificate.SignerName == s.SignerName
-		}) {
+		projected := pod.Spec.Volumes[i].Projected
+		if projected != nil && slices.ContainsFunc(projected.Sources, usesSigner) {
 			return ""
 		}
 	}
-	return "may only ask a signer that a podCertificate volume of the pod names"
+	return "may only request certificates from a signer that one of the pod's podCertificate volumes specifies"
 }

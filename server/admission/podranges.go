@@ -19,15 +19,15 @@ import (
 
 // PodRanges guards the ConfigMap of the added pod ranges.
 type PodRanges struct {
-	// First and Services are the ranges with which the cluster began.
+	// First and Services are the pod and Service ranges that the cluster was created with.
 	First, Services dualstack.Prefixes
 	Balancers       func(fsm.View) []loadbalancer.Range
 	Servers         []netip.Addr
-	// AllKnow fails unless all servers know added ranges.
+	// AllKnow fails unless all servers support added ranges.
 	AllKnow func(context.Context) error
 }
 
-// Step refuses a new range whose addresses have another use, and the removal of a range that has a node's subnet.
+// Step rejects a new range whose addresses are already in use, and the removal of a range that contains a node's subnet.
 func (p PodRanges) Step(ctx context.Context, a *Attributes) error {
 	m, _ := a.Object.(*corev1.ConfigMap)
 	if a.Operation == Delete {
@@ -61,7 +61,7 @@ func (p PodRanges) Step(ctx context.Context, a *Attributes) error {
 	return nil
 }
 
-// checkChange compares the wanted ranges with the present ranges.
+// checkChange compares the desired ranges with the current ones.
 func (p PodRanges) checkChange(v fsm.View, added dualstack.Prefixes) error {
 	before := kinds.PodRanges(v, p.First)
 	after := slices.Concat(p.First, added)
@@ -75,10 +75,10 @@ func (p PodRanges) checkChange(v fsm.View, added dualstack.Prefixes) error {
 			return fmt.Errorf("%s overlaps the Service range %s", r, services[i])
 		}
 		if i := slices.IndexFunc(machines, r.Contains); i >= 0 {
-			return fmt.Errorf("%s has the address %s of a node or server", r, machines[i])
+			return fmt.Errorf("%s contains the address %s of a node or server", r, machines[i])
 		}
 		if loadbalancer.CheckOverlap(p.Balancers(v), []netip.Prefix{r}) != nil {
-			return fmt.Errorf("%s overlaps a range of load balancers", r)
+			return fmt.Errorf("%s overlaps an address range for load balancers", r)
 		}
 	}
 	for o := range v.List("nodes", "") {

@@ -10,9 +10,10 @@ import (
 	"github.com/holt-project/holt/server/objects/failover"
 )
 
-// DefaultTolerations returns the step that bounds how long a new pod stays on a lost node, unless the pod has its own
-// tolerations for that. A replica of one of Holt's controllers gets seconds, and other pods get 300 s at least.
-// An update that leaves these tolerations out keeps the stored ones, whatever the default was when the pod was created.
+// DefaultTolerations returns the step that limits how long a new pod stays on a lost node, unless the pod has its own
+// tolerations for that. A replica of one of Holt's controllers gets the given number of seconds, and other pods get at
+// least 300. An update that omits these tolerations keeps the stored ones, whatever the default was when the pod was
+// created.
 func DefaultTolerations(seconds int64) Step {
 	return func(_ context.Context, a *Attributes) error {
 		pod, ok := a.Object.(*corev1.Pod)
@@ -48,8 +49,9 @@ func keepDefaultTolerations(pod, old *corev1.Pod) {
 	for _, t := range old.Spec.Tolerations {
 		lostNode := failover.HealthTaint(t.Key) && t.Effect == corev1.TaintEffectNoExecute
 		pressure := t.Key == corev1.TaintNodeMemoryPressure && t.Effect == corev1.TaintEffectNoSchedule
-		if (lostNode || pressure) && t.Operator == corev1.TolerationOpExists &&
-			!slices.ContainsFunc(pod.Spec.Tolerations, func(own corev1.Toleration) bool { return own.MatchToleration(&t) }) {
+		isDefault := (lostNode || pressure) && t.Operator == corev1.TolerationOpExists
+		matches := func(own corev1.Toleration) bool { return own.MatchToleration(&t) }
+		if isDefault && !slices.ContainsFunc(pod.Spec.Tolerations, matches) {
 			pod.Spec.Tolerations = append(pod.Spec.Tolerations, *t.DeepCopy())
 		}
 	}

@@ -12,17 +12,17 @@ import (
 
 const priorityClasses = "priorityclasses.scheduling.k8s.io"
 
-// Priority returns the step that gives a new pod the priority and preemption policy of its class, or of the default one.
-// A pod may name neither by itself, or exactly those. (Kubernetes' Priority.)
+// Priority returns the step that gives a new pod the priority and preemption policy of its class, or of the default class.
+// If the pod sets these fields itself, they must match. The step corresponds to Kubernetes' Priority plugin.
 func Priority() Step {
 	return func(_ context.Context, a *Attributes) error {
 		pod, ok := a.Object.(*corev1.Pod)
 		if !ok || a.Subresource != "" {
 			return nil
 		}
-		if old, ok := a.Old.(*corev1.Pod); ok { // what a client left out stays
-			keep(&pod.Spec.Priority, old.Spec.Priority)
-			keep(&pod.Spec.PreemptionPolicy, old.Spec.PreemptionPolicy)
+		if old, ok := a.Old.(*corev1.Pod); ok { // keep the values that the client left out
+			keepIfUnset(&pod.Spec.Priority, old.Spec.Priority)
+			keepIfUnset(&pod.Spec.PreemptionPolicy, old.Spec.PreemptionPolicy)
 			return nil
 		}
 		class, err := priorityClass(a, pod.Spec.PriorityClassName)
@@ -33,13 +33,14 @@ func Priority() Step {
 	}
 }
 
-func keep[T any](field **T, old *T) {
+func keepIfUnset[T any](field **T, old *T) {
 	if *field == nil {
 		*field = old
 	}
 }
 
-// priorityClass returns the class of that name, or for none the default one: if there is none either, all is zero.
+// priorityClass returns the class with the name. For an empty name it returns the default class, or a zero class if the
+// cluster has no default.
 func priorityClass(a *Attributes, name string) (*schedulingv1.PriorityClass, error) {
 	if name == "" {
 		if class := defaultPriority(a); class != nil {
@@ -54,7 +55,7 @@ func priorityClass(a *Attributes, name string) (*schedulingv1.PriorityClass, err
 	return class, nil
 }
 
-// defaultPriority returns the default class, or nil. Should there be several, the lowest counts.
+// defaultPriority returns the default class, or nil. If there are several, the one with the lowest value wins.
 func defaultPriority(a *Attributes) *schedulingv1.PriorityClass {
 	var lowest *schedulingv1.PriorityClass
 	for o := range a.View.List(priorityClasses, "") {
@@ -86,7 +87,7 @@ func prioritize(a *Attributes, pod *corev1.Pod, class *schedulingv1.PriorityClas
 	return nil
 }
 
-// OneDefaultPriority returns the step that refuses a second default class.
+// OneDefaultPriority returns the step that rejects a second default class.
 func OneDefaultPriority() Step {
 	return func(_ context.Context, a *Attributes) error {
 		class, ok := a.Object.(*schedulingv1.PriorityClass)

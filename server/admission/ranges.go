@@ -25,14 +25,14 @@ func newAddressRange(p netip.Prefix) addressRange {
 	if bits < 20 {
 		size = 1 << bits
 	}
-	lost := uint64(1)
+	unusable := uint64(1)
 	if p.Addr().Is4() {
-		lost = 2
+		unusable = 2
 	}
-	if size <= lost {
+	if size <= unusable {
 		return addressRange{prefix: p}
 	}
-	return addressRange{p, bands{size - lost, staticBand(size, 16, 256)}}
+	return addressRange{p, bands{size - unusable, staticBand(size, 16, 256)}}
 }
 
 // at returns address number i: the network's address plus i plus one.
@@ -47,7 +47,7 @@ func (r addressRange) at(i uint64) netip.Addr {
 	return a
 }
 
-// contains reports whether a may be asked for.
+// contains reports whether a Service may request the address.
 func (r addressRange) contains(a netip.Addr) bool {
 	return r.prefix.Contains(a) && a != r.prefix.Addr() && (!a.Is4() || r.prefix.Contains(a.Next()))
 }
@@ -65,47 +65,47 @@ func (r PortRange) bands() bands {
 	return bands{size, staticBand(size, 32, 128)}
 }
 
-// bands divides the numbers below size. Those below static are handed out last, so that manifests can ask for them.
+// bands divides the numbers below size. The ones below static are allocated last, so that manifests can request them.
 type bands struct{ size, static uint64 }
 
 // staticBand returns the size of the static band by Kubernetes' formula.
-func staticBand(size, divisor, most uint64) uint64 {
-	const least = 16
-	if size <= least {
+func staticBand(size, divisor, maxSize uint64) uint64 {
+	const minSize = 16
+	if size <= minSize {
 		return 0
 	}
-	return min(max(least, size/divisor), most)
+	return min(max(minSize, size/divisor), maxSize)
 }
 
 // sample tries a few random numbers of the dynamic band, or all numbers of a small band.
-func (b bands) sample(free func(i uint64) bool) bool {
+func (b bands) sample(tryTake func(i uint64) bool) bool {
 	const tries = 32
 	if b.size-b.static <= tries {
-		return b.scanDynamic(free)
+		return b.scanDynamic(tryTake)
 	}
 	for range tries {
-		if free(b.static + rand.Uint64N(b.size-b.static)) {
+		if tryTake(b.static + rand.Uint64N(b.size-b.static)) {
 			return true
 		}
 	}
 	return false
 }
 
-func (b bands) scanDynamic(free func(i uint64) bool) bool {
-	return scan(b.size-b.static, func(i uint64) bool { return free(b.static + i) })
+func (b bands) scanDynamic(tryTake func(i uint64) bool) bool {
+	return scan(b.size-b.static, func(i uint64) bool { return tryTake(b.static + i) })
 }
 
-func (b bands) scanStatic(free func(i uint64) bool) bool { return scan(b.static, free) }
+func (b bands) scanStatic(tryTake func(i uint64) bool) bool { return scan(b.static, tryTake) }
 
-// scan calls free with the numbers below n, each once, from a random start, until it returns true. The start is random
-// so that an address which was just given up is not handed to the next Service at once.
-func scan(n uint64, free func(i uint64) bool) bool {
+// scan calls tryTake once for each number below n, until it returns true. It starts at a random number, so that an address
+// that was just released does not go straight to the next Service.
+func scan(n uint64, tryTake func(i uint64) bool) bool {
 	if n == 0 {
 		return false
 	}
 	start := rand.Uint64N(n)
 	for i := range n {
-		if free((start + i) % n) {
+		if tryTake((start + i) % n) {
 			return true
 		}
 	}

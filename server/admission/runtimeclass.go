@@ -16,8 +16,8 @@ import (
 
 const runtimeClasses = "runtimeclasses.node.k8s.io"
 
-// RuntimeClass returns the step that gives a new pod the overhead and the constraints on its place of the runtime class
-// that it names. A pod may not name an overhead of its own.
+// RuntimeClass returns the step that copies the overhead and the scheduling constraints of a new pod's runtime class into
+// the pod. A pod may not set a different overhead.
 func RuntimeClass() Step {
 	return func(_ context.Context, a *Attributes) error {
 		pod, ok := a.Object.(*corev1.Pod)
@@ -35,7 +35,7 @@ func RuntimeClass() Step {
 			return a.Forbid(err)
 		}
 		if class.Scheduling != nil {
-			if err := setPlace(pod, class.Scheduling); err != nil {
+			if err := setScheduling(pod, class.Scheduling); err != nil {
 				return a.Forbid(err)
 			}
 		}
@@ -56,11 +56,11 @@ func setOverhead(pod *corev1.Pod, overhead *nodev1.Overhead) error {
 	return nil
 }
 
-func setPlace(pod *corev1.Pod, place *nodev1.Scheduling) error {
+func setScheduling(pod *corev1.Pod, scheduling *nodev1.Scheduling) error {
 	selector := map[string]string{}
 	maps.Copy(selector, pod.Spec.NodeSelector)
-	for _, key := range slices.Sorted(maps.Keys(place.NodeSelector)) {
-		value := place.NodeSelector[key]
+	for _, key := range slices.Sorted(maps.Keys(scheduling.NodeSelector)) {
+		value := scheduling.NodeSelector[key]
 		if own, ok := selector[key]; ok && own != value {
 			return fmt.Errorf("conflict: runtimeClass.scheduling.nodeSelector[%s] = %s; pod.spec.nodeSelector[%s] = %s",
 				key, value, key, own)
@@ -70,7 +70,7 @@ func setPlace(pod *corev1.Pod, place *nodev1.Scheduling) error {
 	if len(selector) > 0 {
 		pod.Spec.NodeSelector = selector
 	}
-	for _, t := range place.Tolerations {
+	for _, t := range scheduling.Tolerations {
 		if !slices.ContainsFunc(pod.Spec.Tolerations, func(own corev1.Toleration) bool { return covers(own, t) }) {
 			pod.Spec.Tolerations = slices.DeleteFunc(pod.Spec.Tolerations, func(own corev1.Toleration) bool { return covers(t, own) })
 			pod.Spec.Tolerations = append(pod.Spec.Tolerations, t)
@@ -79,20 +79,22 @@ func setPlace(pod *corev1.Pod, place *nodev1.Scheduling) error {
 	return nil
 }
 
-// covers reports whether wide tolerates all that narrow does, for as long.
+// covers reports whether wide tolerates everything that narrow does, and for at least as long.
 func covers(wide, narrow corev1.Toleration) bool {
 	if equality.Semantic.DeepEqual(wide, narrow) {
 		return true
 	}
-	switch {
-	case wide.Key != narrow.Key && (wide.Key != "" || wide.Operator != corev1.TolerationOpExists),
-		wide.Effect != "" && wide.Effect != narrow.Effect:
+	anyKey := wide.Key == "" && wide.Operator == corev1.TolerationOpExists
+	if wide.Key != narrow.Key && !anyKey {
+		return false
+	}
+	if wide.Effect != "" && wide.Effect != narrow.Effect {
 		return false
 	}
 	if wide.Effect == corev1.TaintEffectNoExecute {
-		w := wide.TolerationSeconds
-		n := narrow.TolerationSeconds
-		if w != nil && (n == nil || *w < *n) {
+		wideSeconds := wide.TolerationSeconds
+		narrowSeconds := narrow.TolerationSeconds
+		if wideSeconds != nil && (narrowSeconds == nil || *wideSeconds < *narrowSeconds) {
 			return false
 		}
 	}

@@ -28,14 +28,14 @@ const (
 	volumeNameChars = 5
 )
 
-// A new namespace gets its default account a moment after it was made.
+// A new namespace gets its default account a moment after it is created.
 const (
 	accountWait = time.Second
 	accountPoll = 10 * time.Millisecond
 )
 
-// ServiceAccount returns the step that gives a new pod its account, the token of that and its pull secrets, and refuses a
-// pod whose account does not exist. (Kubernetes' ServiceAccount.)
+// ServiceAccount returns the step that gives a new pod its ServiceAccount, along with the account's token and pull secrets.
+// It rejects a pod whose account does not exist. The step corresponds to Kubernetes' ServiceAccount plugin.
 func ServiceAccount(store Viewer, lin Linearizer) Step {
 	f := &accountFinder{store, lin}
 	return func(ctx context.Context, a *Attributes) error {
@@ -88,7 +88,7 @@ func (f *accountFinder) admitEphemeral(ctx context.Context, a *Attributes, pod *
 	return refuse(a, mountableEphemeral(sa, pod))
 }
 
-// refuse makes a reason the API's refusal; none refuses nothing.
+// refuse turns reason into a Forbidden error. It returns nil if reason is nil.
 func refuse(a *Attributes, reason error) error {
 	if reason == nil {
 		return nil
@@ -96,14 +96,15 @@ func refuse(a *Attributes, reason error) error {
 	return apierrors.NewForbidden(a.Kind.GroupResource(), name(a), reason)
 }
 
-// accountFinder finds the accounts that pods name.
+// accountFinder finds the ServiceAccounts that pods refer to.
 type accountFinder struct {
 	store Viewer
 	lin   Linearizer
 }
 
-// find looks the account up, and believes that it is not there only when nothing newer says otherwise. A client waits for
-// the default account of a namespace that was made just now; a control loop does not: it comes again.
+// find looks up the account. If it is missing, find catches up with the log and looks again. A client's request also waits
+// briefly for the default account, because the namespace may be brand new. A control loop does not wait, because it
+// retries.
 func (f *accountFinder) find(ctx context.Context, a *Attributes, account string) (*corev1.ServiceAccount, error) {
 	key := fsm.Key{Resource: "serviceaccounts", Namespace: a.Namespace, Name: account}
 	if o, ok := a.View.Get(key); ok {
@@ -139,17 +140,18 @@ func (f *accountFinder) await(ctx context.Context, key fsm.Key) (*fsm.Object, bo
 	}
 }
 
-// automount: the pod's own wish goes before the account's.
+// automount reports whether the pod gets a token. The pod's setting takes precedence over the account's.
 func automount(sa *corev1.ServiceAccount, pod *corev1.Pod) bool {
-	for _, wish := range []*bool{pod.Spec.AutomountServiceAccountToken, sa.AutomountServiceAccountToken} {
-		if wish != nil {
-			return *wish
+	for _, setting := range []*bool{pod.Spec.AutomountServiceAccountToken, sa.AutomountServiceAccountToken} {
+		if setting != nil {
+			return *setting
 		}
 	}
 	return true
 }
 
-// mountToken mounts the token's volume in every container that has nothing else at its place, and adds it if one has.
+// mountToken mounts the token volume in every container that has nothing else at tokenPath. It adds the volume to the pod
+// if any container needs it.
 func mountToken(pod *corev1.Pod) {
 	i := slices.IndexFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return strings.HasPrefix(v.Name, tokenVolume) })
 	name := tokenVolume + volumeSuffix(pod)
@@ -172,7 +174,8 @@ func mountToken(pod *corev1.Pod) {
 	}
 }
 
-// volumeSuffix completes the volume's name. It hangs on the UID, so an attempt that is repeated gets the same.
+// volumeSuffix returns the suffix of the token volume's name. It is derived from the pod's UID, so a retry gets the same
+// name.
 func volumeSuffix(pod *corev1.Pod) string {
 	h := fnv.New64a()
 	h.Write([]byte(pod.UID)) // never fails
@@ -195,7 +198,8 @@ func tokenSource() *corev1.ProjectedVolumeSource {
 	}
 }
 
-// mirrorPod says what a mirror pod must not refer to: the node made it from a file, and the API has no say in it.
+// mirrorPod rejects a mirror pod that refers to credentials. The node runs such a pod from a file, which the API does not
+// control.
 func mirrorPod(pod *corev1.Pod) error {
 	if pod.Spec.ServiceAccountName != "" {
 		return errors.New("a mirror pod may not reference service accounts")

@@ -144,7 +144,8 @@ func TestWhoWantsNoToken(t *testing.T) {
 			p.Spec.AutomountServiceAccountToken = &yes
 		}, 1},
 		"all have their own": {func(p *corev1.Pod) {
-			p.Spec.Containers[0].VolumeMounts, p.Spec.InitContainers[0].VolumeMounts = own, own
+			p.Spec.Containers[0].VolumeMounts = own
+			p.Spec.InitContainers[0].VolumeMounts = own
 		}, 0},
 		"one has its own": {func(p *corev1.Pod) { p.Spec.Containers[0].VolumeMounts = own }, 1},
 	} {
@@ -176,7 +177,8 @@ func TestPodsThatAreRefused(t *testing.T) {
 			p.Spec.Containers[0].Env = env("good")
 		},
 		`container c with envVar V referencing secret.secretName="bad"`: func(p *corev1.Pod) {
-			p.Spec.ServiceAccountName, p.Spec.Containers[0].Env = "limited", env("bad")
+			p.Spec.ServiceAccountName = "limited"
+			p.Spec.Containers[0].Env = env("bad")
 		},
 		`init container i with envFrom referencing secret.secretName="bad"`: func(p *corev1.Pod) {
 			p.Spec.ServiceAccountName = "limited"
@@ -187,7 +189,8 @@ func TestPodsThatAreRefused(t *testing.T) {
 			p.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: "bad"}}}}
 		},
 		`imagePullSecrets[0].name="bad"`: func(p *corev1.Pod) {
-			p.Spec.ServiceAccountName, p.Spec.ImagePullSecrets = "limited", []corev1.LocalObjectReference{ref("bad")}
+			p.Spec.ServiceAccountName = "limited"
+			p.Spec.ImagePullSecrets = []corev1.LocalObjectReference{ref("bad")}
 		},
 	} {
 		if err := h.admit(podNamed("p", change)); !apierrors.IsForbidden(err) || !strings.Contains(err.Error(), want) {
@@ -201,7 +204,10 @@ func TestPodsThatAreRefused(t *testing.T) {
 	if err := h.run(debug, admission.Update, "ephemeralcontainers"); !apierrors.IsForbidden(err) {
 		t.Errorf("an ephemeral container: %v", err)
 	}
-	fine := podNamed("p", func(p *corev1.Pod) { p.Spec.ServiceAccountName, p.Spec.Containers[0].Env = "limited", env("good") })
+	fine := podNamed("p", func(p *corev1.Pod) {
+		p.Spec.ServiceAccountName = "limited"
+		p.Spec.Containers[0].Env = env("good")
+	})
 	if err := h.admit(fine); err != nil {
 		t.Error(err)
 	}

@@ -14,19 +14,25 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// ServiceCIDRs refuses a new range that has addresses of pods, machines or load balancers. Every node takes in all
-// traffic to the range, so these addresses would become unreachable. Nodes do not serve a range of special addresses.
+// ServiceCIDRs returns the step that rejects a new range that contains addresses of pods, machines or load balancers. Every
+// node intercepts all traffic to the range, so those addresses would become unreachable. The range must also be global
+// unicast, because nodes do not serve special addresses.
 func ServiceCIDRs(pods []netip.Prefix, balancers func(fsm.View) []loadbalancer.Range, servers ...netip.Addr) Step {
 	return func(_ context.Context, a *Attributes) error {
 		cidr, ok := a.Object.(*networkingv1.ServiceCIDR)
 		old, _ := a.Old.(*networkingv1.ServiceCIDR)
-		if !ok || a.Operation == Delete || old != nil && slices.Equal(old.Spec.CIDRs, cidr.Spec.CIDRs) {
+		if !ok || a.Operation == Delete {
+			return nil
+		}
+		if old != nil && slices.Equal(old.Spec.CIDRs, cidr.Spec.CIDRs) {
 			return nil
 		}
 		machines := append(kinds.MachineAddrs(a.View), servers...)
 		for i, p := range kinds.PrefixesOf(cidr) {
-			if slices.ContainsFunc(kinds.PodRanges(a.View, pods), p.Overlaps) || slices.ContainsFunc(machines, p.Contains) ||
-				!p.Addr().IsGlobalUnicast() || loadbalancer.CheckOverlap(balancers(a.View), []netip.Prefix{p}) != nil {
+			overlapsPods := slices.ContainsFunc(kinds.PodRanges(a.View, pods), p.Overlaps)
+			containsMachine := slices.ContainsFunc(machines, p.Contains)
+			overlapsBalancers := loadbalancer.CheckOverlap(balancers(a.View), []netip.Prefix{p}) != nil
+			if overlapsPods || containsMachine || overlapsBalancers || !p.Addr().IsGlobalUnicast() {
 				return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), cidr.Name, field.ErrorList{field.Invalid(
 					field.NewPath("spec", "cidrs").Index(i), p.String(),
 					"must be a unicast range without addresses of pods, nodes, servers or load balancers")})

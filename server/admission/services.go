@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -58,9 +57,11 @@ func (s *ServiceAllocator) Step(ctx context.Context, a *Attributes) error {
 	if len(errs) > 0 {
 		return apierrors.NewInvalid(serviceKind, svc.Name, errs)
 	}
-	if !lacksAddress(&svc.Spec) && !lacksPort(&svc.Spec) && slices.Equal(kinds.Allocated(svc), kinds.Allocated(old)) {
+	complete := !lacksAddress(&svc.Spec) && !lacksPort(&svc.Spec)
+	if complete && slices.Equal(kinds.Allocated(svc), kinds.Allocated(old)) {
 		return nil
 	}
+
 	if err := s.lin.Linearize(ctx); err != nil {
 		return err
 	}
@@ -72,11 +73,16 @@ func (s *ServiceAllocator) Step(ctx context.Context, a *Attributes) error {
 			t.own[value] = true
 		}
 	}
-	a.OnDecided(func(o Outcome) { s.res.settle(t.attempt, t.values, o) }) // the API calls it for refused attempts too
-	return allocationError(svc.Name, t.addresses(svc, s.cidrs), t.nodePorts(&svc.Spec, s.ports))
+	a.OnDecided(func(o Outcome) { s.res.settle(t.attempt, t.values, o) }) // the API calls it for rejected attempts too
+
+	// Check the ports even if the addresses fail, so that the client sees the invalid fields of both at once.
+	addressErr := t.addresses(svc, s.cidrs)
+	portErr := t.nodePorts(&svc.Spec, s.ports)
+	return allocationError(svc.Name, addressErr, portErr)
 }
 
-// allocation is one Service's turn; the reservations' lock is held throughout. Its values are those of kinds.ByAllocated.
+// allocation is one attempt to allocate addresses and ports for a Service. The lock of the reservations is held throughout.
+// Its values have the format of the index kinds.ByAllocated.
 type allocation struct {
 	res     *reservations
 	attempt uint64
@@ -109,8 +115,10 @@ func allocationError(name string, errs ...error) error {
 	if len(list) > 0 {
 		return apierrors.NewInvalid(serviceKind, name, list)
 	}
-	if err := cmp.Or(errs...); err != nil {
-		return apierrors.NewInternalError(err)
+	for _, err := range errs {
+		if err != nil {
+			return apierrors.NewInternalError(err)
+		}
 	}
 	return nil
 }

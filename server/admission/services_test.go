@@ -31,8 +31,11 @@ func (w *world) write(t *testing.T, name, spec string, old *corev1.Service) (s *
 	if old == nil {
 		writepath.BeforeCreate(w.kind, s, "uid", time.Now(), nil)
 		err = w.create(s, admission.Committed)
-	} else if err = writepath.BeforeUpdate(w.kind, s, old, nil); err == nil {
-		err = w.update(s, old)
+	} else {
+		err = writepath.BeforeUpdate(w.kind, s, old, nil)
+		if err == nil {
+			err = w.update(s, old)
+		}
 		if err == nil {
 			err = w.kind.ValidateUpdate(s, old).ToAggregate()
 		}

@@ -7,8 +7,9 @@ import (
 	"github.com/holt-project/holt/internal/contract/limits"
 )
 
-// SiteSizes is the step that refuses an object of a site which exceeds a limit of its namespace by itself. It comes before
-// the steps that translate sites, whose work these limits bound. NamespaceLimits checks the sums later.
+// SiteSizes is the step that rejects an object of a site (an Ingress or Gateway) if it exceeds a limit of its namespace all
+// by itself. It runs before the steps that translate sites, because these limits bound their work. NamespaceLimits checks
+// the totals later.
 func SiteSizes(_ context.Context, a *Attributes) error {
 	for _, l := range limits.Counting(a.Kind.StoredAs()) {
 		if a.Object == nil || !slices.Contains(limits.Sites, l) {
@@ -19,9 +20,9 @@ func SiteSizes(_ context.Context, a *Attributes) error {
 			annotations = ns.GetAnnotations()
 		}
 		amount := l.Count(a.Object)
-		most := l.In(annotations)
-		if amount > most && (a.Old == nil || amount > l.Count(a.Old)) {
-			return a.Forbid(l.Exceeded(a.Namespace, amount, most))
+		maximum := l.In(annotations)
+		if amount > maximum && (a.Old == nil || amount > l.Count(a.Old)) {
+			return a.Forbid(l.Exceeded(a.Namespace, amount, maximum))
 		}
 	}
 	return nil

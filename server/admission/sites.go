@@ -37,15 +37,15 @@ func checkSiteSettings(a *Attributes, c *corev1.ConfigMap) error {
 	requirements, _ := s.Nodes.Requirements()
 	for _, r := range requirements {
 		if nodeMayLabel(r.Key()) {
-			a.Warn("node-selector: a node can set its own label " + r.Key() + ", and then gets the sites' private keys: " +
+			a.Warn("node-selector: a node can set its own label " + r.Key() + ", and would then receive the private keys of all sites; " +
 				"select by a label such as node-role.kubernetes.io/edge")
 		}
 	}
 	return err
 }
 
-// checkIngress warns of an Ingress's problems. It refuses a write that would take a host from another namespace, as an
-// old Ingress could do by adding the host.
+// checkIngress warns about an Ingress's problems. It rejects a write that would take a host away from another namespace,
+// which an older Ingress could do by adding that host.
 func checkIngress(a *Attributes, in *networkingv1.Ingress) error {
 	classes := sitefeed.IngressClasses(a.View)
 	if !classes.Serves(in) {
@@ -56,7 +56,8 @@ func checkIngress(a *Attributes, in *networkingv1.Ingress) error {
 			a.Warn(p.Message)
 		}
 	}
-	if old, ok := a.Old.(*networkingv1.Ingress); ok && classes.Serves(old) && slices.Equal(ingress.Hosts(old), ingress.Hosts(in)) {
+	old, isUpdate := a.Old.(*networkingv1.Ingress)
+	if isUpdate && classes.Serves(old) && slices.Equal(ingress.Hosts(old), ingress.Hosts(in)) {
 		return nil
 	}
 	all := sitefeed.Ingresses(a.View)
@@ -65,5 +66,6 @@ func checkIngress(a *Attributes, in *networkingv1.Ingress) error {
 	}
 	before := ingress.Wishes(all)
 	others := slices.DeleteFunc(all, func(o *networkingv1.Ingress) bool { return o.Namespace == in.Namespace && o.Name == in.Name })
-	return ingress.CheckTakeover(in.Namespace, before, ingress.Wishes(append(others, in)))
+	after := ingress.Wishes(append(others, in))
+	return ingress.CheckTakeover(in.Namespace, before, after)
 }

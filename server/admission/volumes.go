@@ -17,7 +17,7 @@ import (
 
 const (
 	storageClasses = "storageclasses.storage.k8s.io"
-	// The annotations that mark the default class: today's, and the one of old.
+	// The annotations that mark the default class: the current one and its beta predecessor.
 	defaultStorageClass     = "storageclass.kubernetes.io/is-default-class"
 	betaDefaultStorageClass = "storageclass.beta.kubernetes.io/is-default-class"
 )
@@ -29,8 +29,9 @@ const (
 	AttributesProtection = "kubernetes.io/vac-protection"
 )
 
-// DefaultStorageClass returns the step that gives a new claim which names no class the cluster's default one, if there is
-// any: of several the newest. A claim of the class "" asks for none.
+// DefaultStorageClass returns the step that assigns the cluster's default class, if there is one, to a new
+// PersistentVolumeClaim without a class. If there are several defaults, the newest wins. The class "" explicitly asks for
+// no class.
 func DefaultStorageClass() Step {
 	return func(_ context.Context, a *Attributes) error {
 		c, ok := a.Object.(*corev1.PersistentVolumeClaim)
@@ -40,7 +41,7 @@ func DefaultStorageClass() Step {
 		if _, named := c.Annotations[corev1.BetaStorageClassAnnotation]; named {
 			return nil
 		}
-		if class, ok := newest[*storagev1.StorageClass](a, storageClasses, defaultStorageClass, betaDefaultStorageClass); ok {
+		if class, ok := newestDefault[*storagev1.StorageClass](a, storageClasses, defaultStorageClass, betaDefaultStorageClass); ok {
 			name := class.Name
 			c.Spec.StorageClassName = &name
 		}
@@ -57,29 +58,32 @@ func StorageInUseProtection() Step {
 		}
 		switch a.Object.(type) {
 		case *corev1.PersistentVolume:
-			protect(a.Object, VolumeProtection)
+			addFinalizer(a.Object, VolumeProtection)
 		case *corev1.PersistentVolumeClaim:
-			protect(a.Object, ClaimProtection)
+			addFinalizer(a.Object, ClaimProtection)
 		case *storagev1.VolumeAttributesClass:
-			protect(a.Object, AttributesProtection)
+			addFinalizer(a.Object, AttributesProtection)
 		}
 		return nil
 	}
 }
 
-func protect(obj fsm.Value, finalizer string) {
+func addFinalizer(obj fsm.Value, finalizer string) {
 	if have := obj.GetFinalizers(); !slices.Contains(have, finalizer) {
 		obj.SetFinalizers(append(slices.Clone(have), finalizer))
 	}
 }
 
-// ClaimResize returns the step that lets a claim grow only once it is bound, and only if its class says that its volumes
-// can.
+// ClaimResize returns the step that lets a claim grow only if it is bound and its class allows volume expansion.
 func ClaimResize() Step {
 	return func(_ context.Context, a *Attributes) error {
 		c, ok := a.Object.(*corev1.PersistentVolumeClaim)
 		old, updated := a.Old.(*corev1.PersistentVolumeClaim)
-		if !ok || !updated || a.Subresource != "" || c.Spec.Resources.Requests.Storage().Cmp(*old.Spec.Resources.Requests.Storage()) <= 0 {
+		if !ok || !updated || a.Subresource != "" {
+			return nil
+		}
+		grows := c.Spec.Resources.Requests.Storage().Cmp(*old.Spec.Resources.Requests.Storage()) > 0
+		if !grows {
 			return nil
 		}
 		if old.Status.Phase != corev1.ClaimBound {
@@ -91,7 +95,8 @@ func ClaimResize() Step {
 		if !found {
 			class = localvolume.ImplicitClass(name)
 		}
-		if name == "" || name != classOf(old) || class == nil || class.AllowVolumeExpansion == nil || !*class.AllowVolumeExpansion {
+		expandable := class != nil && class.AllowVolumeExpansion != nil && *class.AllowVolumeExpansion
+		if name == "" || name != classOf(old) || !expandable {
 			return a.Forbid(errors.New("only dynamically provisioned pvc can be resized and " +
 				"the storageclass that provisions the pvc must support resize"))
 		}
@@ -109,18 +114,18 @@ func classOf(c *corev1.PersistentVolumeClaim) string {
 	return ""
 }
 
-// RecordInUse is the step that refuses to delete the VolumeCopies of a PersistentVolume, or of a source that is being copied.
-// The agents would remove the data.
+// RecordInUse is the step that rejects deleting a VolumeCopies object while its PersistentVolume exists, or while it is the
+// source of a copy in progress, because the agents would remove the data.
 func RecordInUse(_ context.Context, a *Attributes) error {
 	record, ok := a.Old.(*copies.VolumeCopies)
 	if !ok || a.Operation != Delete || record.DeletionTimestamp != nil {
 		return nil
 	}
 	if _, used := a.View.Get(fsm.Key{Resource: "persistentvolumes", Name: record.Name}); used {
-		return a.Forbid(fmt.Errorf("it has the data of %s; delete the claim and the PersistentVolume first", volumeTitle(a, record.Name)))
+		return a.Forbid(fmt.Errorf("it holds the data of %s; delete the claim and the PersistentVolume first", volumeTitle(a, record.Name)))
 	}
 	for o := range a.View.ByIndex(copies.Store, kinds.BySource, record.Name) {
-		return a.Forbid(fmt.Errorf("%s is being copied from it; wait for that", o.Name))
+		return a.Forbid(fmt.Errorf("%s is being copied from it; wait for the copy to finish", o.Name))
 	}
 	return nil
 }

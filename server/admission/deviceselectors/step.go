@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/server/kinds/celguard"
 )
 
-// maxTotal bounds the distinct new expressions of one object, in bytes, and with them the time to compile.
-const maxTotal = resourcev1.DeviceSelectorsMaxSize * resourcev1.CELSelectorExpressionMaxLength
+// maxTotalBytes bounds the distinct new expressions of one object, in bytes, and with them the time to compile.
+const maxTotalBytes = resourcev1.DeviceSelectorsMaxSize * resourcev1.CELSelectorExpressionMaxLength
 
 // Step is the validating step.
 func Step(ctx context.Context, a *admission.Attributes) error {
@@ -53,8 +53,8 @@ type selector struct {
 
 // check compiles the selector. total is the size of the object's expressions up to this one.
 func (s selector) check(total int) *field.Error {
-	if total > maxTotal {
-		return field.Forbidden(s.path, fmt.Sprintf("the selectors have more than %d bytes together; move some into a DeviceClass", maxTotal))
+	if total > maxTotalBytes {
+		return field.Forbidden(s.path, fmt.Sprintf("the selectors exceed %d bytes in total; move some of them into a DeviceClass", maxTotalBytes))
 	}
 	if _, err := celguard.Environment(); err != nil {
 		return field.InternalError(s.path, err)

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/transport/serviceclient"
 )
 
-// Config has the parts of an Admitter. All are required.
+// Config holds the dependencies of an Admitter. All are required.
 type Config struct {
 	Kinds   *kinds.Registry
 	View    func() fsm.View
@@ -74,14 +74,25 @@ func (d *Admitter) MayCall(k *kinds.Kind, op admission.Operation, subresource st
 	return slices.ContainsFunc(d.mutating.webhooks.load(v), covers) || slices.ContainsFunc(d.validating.webhooks.load(v), covers)
 }
 
-// begin returns nil if the phase has nothing to do with the attempt.
+// begin prepares one phase of a write. It returns nil if the phase has no webhooks or policies, or if the object is exempt.
 func (d *Admitter) begin(p *phase, a *admission.Attributes) *attempt {
 	v := d.cfg.View()
-	if p.empty(v) || a.Kind.GVK.Group == registrationv1.GroupName || protected.Locked(a.Kind.Key(a.Namespace, a.Name)) {
+	if p.empty(v) {
 		return nil
 	}
-	t := &attempt{cfg: &d.cfg, a: a, view: v, policies: p.policies.load(v), bindings: p.bindings.load(v),
-		versions: map[*kinds.Kind]*version{}, reinvoke: map[any]int{}}
+	exempt := a.Kind.GVK.Group == registrationv1.GroupName || protected.Locked(a.Kind.Key(a.Namespace, a.Name))
+	if exempt {
+		return nil
+	}
+	t := &attempt{
+		cfg:      &d.cfg,
+		a:        a,
+		view:     v,
+		policies: p.policies.load(v),
+		bindings: p.bindings.load(v),
+		versions: map[*kinds.Kind]*version{},
+		reinvoke: map[any]int{},
+	}
 	if !reportsNodeHealth(a) {
 		t.webhooks = p.webhooks.load(v)
 	}
@@ -95,7 +106,8 @@ func reportsNodeHealth(a *admission.Attributes) bool {
 		return false
 	}
 	resource := a.Kind.StoredAs()
-	return resource == "nodes" && a.Subresource == "status" || resource == "leases.coordination.k8s.io" || resource == copies.Store
+	nodeStatus := resource == "nodes" && a.Subresource == "status"
+	return nodeStatus || resource == "leases.coordination.k8s.io" || resource == copies.Store
 }
 
 // Mutate applies the mutating policies and webhooks. After a change it runs the built-in steps again.
@@ -109,10 +121,13 @@ func (d *Admitter) Mutate(ctx context.Context, a *admission.Attributes, builtin 
 		if err := t.mutateByPolicies(ctx); err != nil {
 			return err
 		}
-		if err := t.mutateByWebhooks(ctx); err != nil || t.changes == before {
+		if err := t.mutateByWebhooks(ctx); err != nil {
 			return err
 		}
-		if err := t.change(func() error { return admission.Run(ctx, builtin, a) }); err != nil {
+		if t.changes == before {
+			return nil
+		}
+		if err := t.trackChange(func() error { return admission.Run(ctx, builtin, a) }); err != nil {
 			return err
 		}
 	}

@@ -27,7 +27,8 @@ type attempt struct {
 
 	// round is 1 during reinvocation. changes counts the changes of the object.
 	round, changes int
-	// reinvoke has the webhooks and policies that ask for reinvocation, each with the changes that it has seen.
+	// reinvoke holds the webhooks and policies that ask for reinvocation, each with the value of changes after its last
+	// run.
 	reinvoke map[any]int
 }
 
@@ -42,14 +43,15 @@ type version struct {
 	inputs map[string]any
 }
 
-// due reports whether this round invokes the webhook or policy.
-func (t *attempt) due(key any) bool {
+// shouldInvoke reports whether this round invokes the webhook or policy.
+func (t *attempt) shouldInvoke(key any) bool {
 	seen, asks := t.reinvoke[key]
-	return t.round == 0 || asks && seen != t.changes
+	changedSinceLastRun := asks && seen != t.changes
+	return t.round == 0 || changedSinceLastRun
 }
 
-// as returns the request in the version of k.
-func (t *attempt) as(ctx context.Context, k *kinds.Kind) (*version, error) {
+// inVersion returns the request in the version of k.
+func (t *attempt) inVersion(ctx context.Context, k *kinds.Kind) (*version, error) {
 	if v := t.versions[k]; v != nil {
 		return v, nil
 	}
@@ -61,8 +63,11 @@ func (t *attempt) as(ctx context.Context, k *kinds.Kind) (*version, error) {
 	var err error
 	if a.Body != nil {
 		a.Body.GetObjectKind().SetGroupVersionKind(bodyKind(k, a.Subresource))
-	} else if v.object, err = bodyOf(ctx, a, a.Object, k); err == nil {
-		v.old, err = bodyOf(ctx, a, a.Old, k)
+	} else {
+		v.object, err = bodyOf(ctx, a, a.Object, k)
+		if err == nil {
+			v.old, err = bodyOf(ctx, a, a.Old, k)
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("convert the object to %s: %w", k.GVK.GroupVersion(), err)
@@ -105,13 +110,22 @@ func convert(ctx context.Context, obj fsm.Value, from, to *kinds.Kind) (fsm.Valu
 
 func newRequest(a *admission.Attributes, k *kinds.Kind) admissionv1.AdmissionRequest {
 	r := admissionv1.AdmissionRequest{
-		Kind: metav1.GroupVersionKind(bodyKind(k, a.Subresource)), Resource: metav1.GroupVersionResource(k.GVR()),
-		RequestKind:     new(metav1.GroupVersionKind(bodyKind(a.Kind, a.Subresource))),
-		RequestResource: new(metav1.GroupVersionResource(a.Kind.GVR())),
-		SubResource:     a.Subresource, RequestSubResource: a.Subresource,
-		Name: a.Name, Namespace: a.Namespace, Operation: admissionv1.Operation(a.Operation), DryRun: new(a.DryRun),
-		UserInfo: authenticationv1.UserInfo{Username: a.User.Name, UID: a.User.UID, Groups: a.User.Groups,
-			Extra: map[string]authenticationv1.ExtraValue{}},
+		Kind:               metav1.GroupVersionKind(bodyKind(k, a.Subresource)),
+		Resource:           metav1.GroupVersionResource(k.GVR()),
+		RequestKind:        new(metav1.GroupVersionKind(bodyKind(a.Kind, a.Subresource))),
+		RequestResource:    new(metav1.GroupVersionResource(a.Kind.GVR())),
+		SubResource:        a.Subresource,
+		RequestSubResource: a.Subresource,
+		Name:               a.Name,
+		Namespace:          a.Namespace,
+		Operation:          admissionv1.Operation(a.Operation),
+		DryRun:             new(a.DryRun),
+		UserInfo: authenticationv1.UserInfo{
+			Username: a.User.Name,
+			UID:      a.User.UID,
+			Groups:   a.User.Groups,
+			Extra:    map[string]authenticationv1.ExtraValue{},
+		},
 		Options: runtime.RawExtension{Object: options(a)},
 	}
 	for key, values := range a.User.Extra {

@@ -38,7 +38,7 @@ func parseBinding(obj fsm.Value) []*binding {
 type invocation struct {
 	policy  *policy
 	binding *binding
-	kind    *kinds.Kind // the version that the policy names
+	kind    *kinds.Kind // the version that the policy's rules match
 	params  fsm.Value   // may be nil
 }
 
@@ -59,7 +59,8 @@ func (t *attempt) invocations(ctx context.Context) ([]invocation, error) {
 			if err != nil && !p.failsOpen {
 				return nil, in.deny(t.a, "failed to configure binding: "+err.Error(), metav1.StatusReasonInvalid)
 			}
-			for _, in.params = range params {
+			for _, param := range params {
+				in.params = param
 				all = append(all, in)
 			}
 		}
@@ -85,7 +86,7 @@ func (t *attempt) params(ctx context.Context, kind *registrationv1.ParamKind, re
 		return nil, errors.New("cannot use namespaced paramRef in policy binding that matches cluster-scoped resources")
 	}
 	found := findParams(t.view, k.Key(cmp.Or(ref.Namespace, t.a.Namespace), ref.Name), ref.Selector)
-	if len(found) == 0 && is(ref.ParameterNotFoundAction, registrationv1.DenyAction) {
+	if len(found) == 0 && pointsTo(ref.ParameterNotFoundAction, registrationv1.DenyAction) {
 		return nil, errors.New("no params found for policy binding with `Deny` parameterNotFoundAction")
 	}
 	for i, obj := range found {
@@ -105,9 +106,9 @@ func findParams(v fsm.View, key fsm.Key, s *metav1.LabelSelector) (found []fsm.V
 		}
 		return found
 	}
-	wanted := selector(s)
+	labelSelector := selector(s)
 	for o := range v.List(key.Resource, key.Namespace) {
-		if !protected.Hidden(o.Key) && wanted.Matches(labels.Set(o.Value.GetLabels())) {
+		if !protected.Hidden(o.Key) && labelSelector.Matches(labels.Set(o.Value.GetLabels())) {
 			found = append(found, o.Value)
 		}
 	}
@@ -115,8 +116,10 @@ func findParams(v fsm.View, key fsm.Key, s *metav1.LabelSelector) (found []fsm.V
 }
 
 var reasonCodes = map[metav1.StatusReason]int32{
-	metav1.StatusReasonInvalid: http.StatusUnprocessableEntity, metav1.StatusReasonForbidden: http.StatusForbidden,
-	metav1.StatusReasonUnauthorized: http.StatusUnauthorized, metav1.StatusReasonRequestEntityTooLarge: http.StatusRequestEntityTooLarge,
+	metav1.StatusReasonInvalid:               http.StatusUnprocessableEntity,
+	metav1.StatusReasonForbidden:             http.StatusForbidden,
+	metav1.StatusReasonUnauthorized:          http.StatusUnauthorized,
+	metav1.StatusReasonRequestEntityTooLarge: http.StatusRequestEntityTooLarge,
 }
 
 func (in invocation) String() string {

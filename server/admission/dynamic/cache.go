@@ -25,17 +25,17 @@ type parsed[T any] struct {
 // load returns the items of the view's objects, ordered by the objects' names.
 func (c *cache[T]) load(v fsm.View) []T {
 	last := c.last.Load()
-	n := 0
 	if last == nil {
 		return c.rebuild(v)
 	}
+	count := 0
 	for o := range v.List(c.resource, "") {
 		if _, ok := last.byObject[o]; !ok {
 			return c.rebuild(v)
 		}
-		n++
+		count++
 	}
-	if n != len(last.byObject) {
+	if count != len(last.byObject) {
 		return c.rebuild(v)
 	}
 	return last.all

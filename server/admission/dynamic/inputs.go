@@ -94,10 +94,18 @@ func celAuthorizer(authz admission.Authorizer) authorizer.AuthorizerFunc {
 		}
 		u := a.GetUser()
 		allowed, reason := authz.Authorize(ctx, auth.Attributes{
-			User: auth.User{Name: u.GetName(), UID: u.GetUID(), Groups: u.GetGroups(), Extra: u.GetExtra()},
-			Verb: a.GetVerb(), Namespace: a.GetNamespace(), Group: a.GetAPIGroup(), Version: a.GetAPIVersion(),
-			Resource: a.GetResource(), Subresource: a.GetSubresource(), Name: a.GetName(), Fields: equal.AsSelector().String(),
-			Path: a.GetPath(), ResourceRequest: a.IsResourceRequest()})
+			User:            auth.User{Name: u.GetName(), UID: u.GetUID(), Groups: u.GetGroups(), Extra: u.GetExtra()},
+			Verb:            a.GetVerb(),
+			Namespace:       a.GetNamespace(),
+			Group:           a.GetAPIGroup(),
+			Version:         a.GetAPIVersion(),
+			Resource:        a.GetResource(),
+			Subresource:     a.GetSubresource(),
+			Name:            a.GetName(),
+			Fields:          equal.AsSelector().String(),
+			Path:            a.GetPath(),
+			ResourceRequest: a.IsResourceRequest(),
+		})
 		if allowed {
 			return authorizer.DecisionAllow, reason, nil
 		}

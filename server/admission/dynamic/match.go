@@ -29,15 +29,20 @@ func newMatcher(m *registrationv1.MatchResources) matcher {
 	if m == nil {
 		m = &registrationv1.MatchResources{}
 	}
-	return matcher{rules: m.ResourceRules, excluded: m.ExcludeResourceRules, exact: is(m.MatchPolicy, registrationv1.Exact),
-		namespaces: selector(m.NamespaceSelector), objects: selector(m.ObjectSelector)}
+	return matcher{
+		rules:      m.ResourceRules,
+		excluded:   m.ExcludeResourceRules,
+		exact:      pointsTo(m.MatchPolicy, registrationv1.Exact),
+		namespaces: selector(m.NamespaceSelector),
+		objects:    selector(m.ObjectSelector),
+	}
 }
 
-func is[T comparable](p *T, value T) bool { return p != nil && *p == value }
+func pointsTo[T comparable](p *T, value T) bool { return p != nil && *p == value }
 
 func selector(s *metav1.LabelSelector) labels.Selector {
 	parsed, err := metav1.LabelSelectorAsSelector(s)
-	if s == nil || err != nil { // validation has refused invalid selectors
+	if s == nil || err != nil { // validation has rejected invalid selectors
 		return labels.Everything()
 	}
 	return parsed
@@ -52,19 +57,20 @@ func (m *matcher) selects(t *attempt) *kinds.Kind {
 	return k
 }
 
-// kind is selects without the selectors.
+// kind is like selects, but ignores the namespace and object selectors.
 func (m *matcher) kind(registry *kinds.Registry, a *admission.Attributes) *kinds.Kind {
 	switch {
-	case m.named(m.excluded, registry, a) != nil:
+	case m.matchRules(m.excluded, registry, a) != nil:
 		return nil
 	case m.anyResource:
 		return a.Kind
 	}
-	return m.named(m.rules, registry, a)
+	return m.matchRules(m.rules, registry, a)
 }
 
-// named prefers the request's own version to an equivalent version.
-func (m *matcher) named(rules []rule, registry *kinds.Registry, a *admission.Attributes) *kinds.Kind {
+// matchRules returns the version of the kind that the rules match, or nil. It prefers the request's own version to an
+// equivalent one.
+func (m *matcher) matchRules(rules []rule, registry *kinds.Registry, a *admission.Attributes) *kinds.Kind {
 	var equivalent *kinds.Kind
 	for i := range rules {
 		switch r := &rules[i]; {
@@ -87,12 +93,12 @@ func equivalentKind(r *rule, registry *kinds.Registry, a *admission.Attributes) 
 	return nil
 }
 
-func lists[T ~string](list []T, value string) bool {
+func listsOrWildcard[T ~string](list []T, value string) bool {
 	return slices.Contains(list, "*") || slices.Contains(list, T(value))
 }
 
 func coversVersion(r *rule, k *kinds.Kind) bool {
-	return lists(r.APIGroups, k.GVK.Group) && lists(r.APIVersions, k.GVK.Version)
+	return listsOrWildcard(r.APIGroups, k.GVK.Group) && listsOrWildcard(r.APIVersions, k.GVK.Version)
 }
 
 // coversRequest checks all of a rule but the group and the version.
@@ -101,12 +107,16 @@ func coversRequest(r *rule, a *admission.Attributes) bool {
 	if a.Kind.Namespaced {
 		otherScope = registrationv1.ClusterScope
 	}
-	return lists(r.Operations, string(a.Operation)) && !is(r.Scope, otherScope) &&
-		(len(r.ResourceNames) == 0 || slices.Contains(r.ResourceNames, a.Name)) &&
-		slices.ContainsFunc(r.Resources, func(entry string) bool {
-			resource, sub, _ := strings.Cut(entry, "/")
-			return (resource == "*" || resource == a.Kind.Resource) && (sub == "*" || sub == a.Subresource)
-		})
+	if !listsOrWildcard(r.Operations, string(a.Operation)) || pointsTo(r.Scope, otherScope) {
+		return false
+	}
+	if len(r.ResourceNames) > 0 && !slices.Contains(r.ResourceNames, a.Name) {
+		return false
+	}
+	return slices.ContainsFunc(r.Resources, func(entry string) bool {
+		resource, sub, _ := strings.Cut(entry, "/")
+		return (resource == "*" || resource == a.Kind.Resource) && (sub == "*" || sub == a.Subresource)
+	})
 }
 
 // selectsNamespace matches a Namespace by its own labels. Other objects without a namespace always match.

@@ -38,10 +38,10 @@ func (in invocation) mutate(ctx context.Context, t *attempt) error {
 	if in.params != nil {
 		key += "/" + in.params.GetName()
 	}
-	if !t.due(key) {
+	if !t.shouldInvoke(key) {
 		return nil
 	}
-	v, err := t.as(ctx, in.kind)
+	v, err := t.inVersion(ctx, in.kind)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (in invocation) mutate(ctx context.Context, t *attempt) error {
 }
 
 func (in invocation) apply(ctx context.Context, t *attempt, mutation *expression.Program) error {
-	v, err := t.as(ctx, in.kind)
+	v, err := t.inVersion(ctx, in.kind)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (in invocation) apply(ctx context.Context, t *attempt, mutation *expression
 	if err != nil {
 		return err
 	}
-	data, err := t.mutated(v, result)
+	data, err := t.mutatedJSON(v, result)
 	if err != nil {
 		return err
 	}
@@ -87,8 +87,8 @@ func (p *programs) evalMutation(ctx context.Context, mutation *expression.Progra
 	return expression.Unstructured(value)
 }
 
-// mutated returns the JSON of v's object after an apply configuration or a JSON patch.
-func (t *attempt) mutated(v *version, mutation any) ([]byte, error) {
+// mutatedJSON returns the JSON of v's object after an apply configuration or a JSON patch.
+func (t *attempt) mutatedJSON(v *version, mutation any) ([]byte, error) {
 	if configuration, ok := mutation.(map[string]any); ok {
 		merged, err := t.cfg.Fields.Merge(v.kind, v.object, configuration)
 		if err != nil {

@@ -34,7 +34,7 @@ func decodePatch(data []byte) (jsonpatch.Patch, error) {
 	if writepath.TooDeep(data) {
 		return nil, errTooDeep
 	}
-	var operations []struct{} // counts them without their memory
+	var operations []struct{} // empty elements count the operations without allocating them
 	if err := json.Unmarshal(data, &operations); err != nil {
 		return nil, err
 	}
@@ -65,13 +65,13 @@ func target(a *admission.Attributes) runtime.Object {
 	return a.Object
 }
 
-// change runs f, and counts a change if f has changed the object.
-func (t *attempt) change(f func() error) error {
+// trackChange runs f, and counts a change if f has changed the object.
+func (t *attempt) trackChange(f func() error) error {
 	before, err := json.Marshal(target(t.a))
-	if err == nil {
-		err = f()
-	}
 	if err != nil {
+		return err
+	}
+	if err := f(); err != nil {
 		return err
 	}
 	after, err := json.Marshal(target(t.a))
@@ -87,16 +87,22 @@ func (t *attempt) change(f func() error) error {
 func (t *attempt) replace(ctx context.Context, v *version, data []byte, strict bool) error {
 	a := t.a
 	body, err := decodeBody(v, a.Subresource, data, strict)
-	if err == nil && bodyKind(v.kind, a.Subresource) == v.kind.GVK {
-		body, err = convert(ctx, body.(fsm.Value), v.kind, a.Kind)
-	}
-	if err == nil && a.Body == nil {
-		body, err = prepare(ctx, a, body)
-	}
 	if err != nil {
 		return err
 	}
-	return t.change(func() error {
+	if bodyKind(v.kind, a.Subresource) == v.kind.GVK {
+		body, err = convert(ctx, body.(fsm.Value), v.kind, a.Kind)
+		if err != nil {
+			return err
+		}
+	}
+	if a.Body == nil {
+		body, err = prepare(ctx, a, body)
+		if err != nil {
+			return err
+		}
+	}
+	return t.trackChange(func() error {
 		reflect.ValueOf(target(a)).Elem().Set(reflect.ValueOf(body).Elem()) // the caller keeps its pointer
 		if a.Body == nil {
 			a.Name = a.Object.GetName()
@@ -107,7 +113,7 @@ func (t *attempt) replace(ctx context.Context, v *version, data []byte, strict b
 
 func decodeBody(v *version, subresource string, data []byte, strict bool) (runtime.Object, error) {
 	if len(data) > maxObject {
-		return nil, fmt.Errorf("the mutated object has more than %d bytes", maxObject)
+		return nil, fmt.Errorf("the mutated object is larger than %d bytes", maxObject)
 	}
 	if writepath.TooDeep(data) {
 		return nil, errTooDeep
@@ -137,7 +143,8 @@ func prepare(ctx context.Context, a *admission.Attributes, body runtime.Object) 
 	if m.GetNamespace() == "" || !a.Kind.Namespaced {
 		m.SetNamespace(a.Namespace)
 	}
-	if m.GetNamespace() != a.Namespace || a.Old != nil && m.GetName() != a.Name {
+	renamed := a.Old != nil && m.GetName() != a.Name
+	if m.GetNamespace() != a.Namespace || renamed {
 		return nil, errors.New("a mutation may not change the namespace, or the name of a stored object")
 	}
 	if protected.Locked(a.Kind.Key(a.Namespace, m.GetName())) {

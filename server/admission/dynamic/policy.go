@@ -42,13 +42,25 @@ type annotation struct {
 func parsePolicy(obj fsm.Value) []*policy {
 	if p, ok := obj.(*registrationv1.MutatingAdmissionPolicy); ok {
 		s := &p.Spec
-		return []*policy{{kind: "MutatingAdmissionPolicy", name: p.Name, match: newMatcher(s.MatchConstraints), paramKind: s.ParamKind,
-			failsOpen: is(s.FailurePolicy, registrationv1.Ignore), reinvoke: s.ReinvocationPolicy == registrationv1.IfNeededReinvocationPolicy,
-			programs: sync.OnceValue(func() *programs { return compileMutating(s) })}}
+		return []*policy{{
+			kind:      "MutatingAdmissionPolicy",
+			name:      p.Name,
+			match:     newMatcher(s.MatchConstraints),
+			paramKind: s.ParamKind,
+			failsOpen: pointsTo(s.FailurePolicy, registrationv1.Ignore),
+			reinvoke:  s.ReinvocationPolicy == registrationv1.IfNeededReinvocationPolicy,
+			programs:  sync.OnceValue(func() *programs { return compileMutating(s) }),
+		}}
 	}
 	s := &obj.(*registrationv1.ValidatingAdmissionPolicy).Spec
-	return []*policy{{kind: "ValidatingAdmissionPolicy", name: obj.GetName(), match: newMatcher(s.MatchConstraints), paramKind: s.ParamKind,
-		failsOpen: is(s.FailurePolicy, registrationv1.Ignore), programs: sync.OnceValue(func() *programs { return compileValidating(s) })}}
+	return []*policy{{
+		kind:      "ValidatingAdmissionPolicy",
+		name:      obj.GetName(),
+		match:     newMatcher(s.MatchConstraints),
+		paramKind: s.ParamKind,
+		failsOpen: pointsTo(s.FailurePolicy, registrationv1.Ignore),
+		programs:  sync.OnceValue(func() *programs { return compileValidating(s) }),
+	}}
 }
 
 func compile(scope expression.Scope, conditions []registrationv1.MatchCondition, variables []registrationv1.Variable) *programs {

@@ -33,7 +33,7 @@ const (
 // callLimits bound the calls to one webhook, and share them between users.
 var callLimits = fairness.Limits{Seats: 256, Share: 128, Queue: 4096, QueueShare: 2048, Wait: 15 * time.Second}
 
-// send makes the calls side by side, and returns when all have ended.
+// send makes the calls concurrently, and returns when all have finished.
 func (t *attempt) send(ctx context.Context, calls ...*call) {
 	if len(calls) == 0 {
 		return
@@ -91,14 +91,14 @@ func (h *webhook) verify(sent, got *admissionv1.AdmissionReview) error {
 	switch r := got.Response; {
 	case r == nil:
 		return errors.New("webhook response was absent")
-	case sent.GroupVersionKind().Version == "v1beta1": // which demands no more
+	case sent.GroupVersionKind().Version == "v1beta1": // v1beta1 requires none of the checks below
 	case r.UID != sent.Request.UID:
 		return fmt.Errorf("expected response.uid=%q, got %q", sent.Request.UID, r.UID)
 	case got.TypeMeta != sent.TypeMeta:
 		return fmt.Errorf("expected webhook response of %v, got %v", sent.GroupVersionKind(), got.GroupVersionKind())
 	case !h.mutating && (len(r.Patch) > 0 || r.PatchType != nil):
 		return errors.New("validating webhook may not return response.patch or response.patchType")
-	case len(r.Patch) > 0 && !is(r.PatchType, admissionv1.PatchTypeJSONPatch):
+	case len(r.Patch) > 0 && !pointsTo(r.PatchType, admissionv1.PatchTypeJSONPatch):
 		return errors.New("webhook returned response.patch but not the response.patchType JSONPatch")
 	case len(r.Patch) == 0 && r.PatchType != nil:
 		return errors.New("webhook returned response.patchType but not response.patch")
@@ -139,11 +139,11 @@ func (h *webhook) post(ctx context.Context, clients *serviceclient.Pool, body []
 	data, err := io.ReadAll(io.LimitReader(res.Body, maxResponse+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("read the response of %s: %w", u, err)
+		return nil, fmt.Errorf("read the response from %s: %w", u, err)
 	case res.StatusCode/100 != 2:
-		return nil, fmt.Errorf("%s answered with status %d: %q", u, res.StatusCode, data[:min(len(data), maxQuoted)])
+		return nil, fmt.Errorf("%s responded with status %d: %q", u, res.StatusCode, data[:min(len(data), maxQuoted)])
 	case len(data) > maxResponse:
-		return nil, fmt.Errorf("the response of %s has more than %d bytes", u, maxResponse)
+		return nil, fmt.Errorf("the response from %s has more than %d bytes", u, maxResponse)
 	}
 	return data, nil
 }

@@ -27,7 +27,7 @@ type findings struct {
 	annotations map[string][]string
 }
 
-// validateByPolicies goes on after a denial, so the warnings and the audit event are complete.
+// validateByPolicies continues after a denial, so that the warnings and the audit event are complete.
 func (t *attempt) validateByPolicies(ctx context.Context) error {
 	all, err := t.invocations(ctx)
 	if err != nil {
@@ -35,7 +35,7 @@ func (t *attempt) validateByPolicies(ctx context.Context) error {
 	}
 	f := findings{a: t.a, annotations: map[string][]string{}}
 	for _, in := range all {
-		if v, err := t.as(ctx, in.kind); err != nil {
+		if v, err := t.inVersion(ctx, in.kind); err != nil {
 			f.addError(in, 0, err)
 		} else {
 			f.evaluate(ctx, in, t.inputs(v, in.params))
@@ -70,8 +70,9 @@ func (f *findings) evaluate(ctx context.Context, in invocation, inputs expressio
 	}
 	for _, a := range p.annotations {
 		value, err := evalString(e, a.value)
-		if err != nil && !in.policy.failsOpen { // under all actions, as in Kubernetes
-			f.denial = cmp.Or(f.denial, in.deny(f.a, err.Error(), metav1.StatusReasonInvalid))
+		// As in Kubernetes, this error denies the request whatever the binding's actions are.
+		if err != nil && !in.policy.failsOpen && f.denial == nil {
+			f.denial = in.deny(f.a, err.Error(), metav1.StatusReasonInvalid)
 		}
 		key := in.policy.name + "/" + a.key
 		value = plaintext.Truncate(value, maxAnnotation)
@@ -87,10 +88,13 @@ func evalString(e *expression.Evaluation, p *expression.Program) (string, error)
 	return strings.TrimSpace(string(text)), err
 }
 
-// explain falls back to the fixed message if the message expression gives no short line.
+// explain returns the message for a failed validation. It falls back to the fixed message unless the message expression
+// yields a single short line.
 func (v validation) explain(e *expression.Evaluation) string {
 	if v.message != nil {
-		if text, err := evalString(e, v.message); err == nil && text != "" && len(text) <= maxMessage && !strings.Contains(text, "\n") {
+		text, err := evalString(e, v.message)
+		isShortLine := text != "" && len(text) <= maxMessage && !strings.Contains(text, "\n")
+		if err == nil && isShortLine {
 			return text
 		}
 	}
@@ -114,8 +118,13 @@ func (f *findings) add(in invocation, index int, message string, reason metav1.S
 		case action == registrationv1.Warn:
 			warn(f.a, "Validation failed for "+in.String()+": "+message)
 		case action == registrationv1.Audit && len(f.audited) < maxAudited:
-			f.audited = append(f.audited, map[string]any{"message": plaintext.Truncate(message, maxMessage), "policy": in.policy.name,
-				"binding": in.binding.name, "expressionIndex": index, "validationActions": actions})
+			f.audited = append(f.audited, map[string]any{
+				"message":           plaintext.Truncate(message, maxMessage),
+				"policy":            in.policy.name,
+				"binding":           in.binding.name,
+				"expressionIndex":   index,
+				"validationActions": actions,
+			})
 		}
 	}
 }

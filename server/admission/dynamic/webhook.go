@@ -40,14 +40,19 @@ func parseWebhooks(configuration fsm.Value) []*webhook {
 		for _, r := range s.Rules {
 			m.ResourceRules = append(m.ResourceRules, rule{RuleWithOperations: r})
 		}
-		hooks = append(hooks, &webhook{spec: s, configuration: configuration.GetName(), mutating: mutating, match: newMatcher(&m),
-			gate:     fairness.New(callLimits),
-			programs: sync.OnceValue(func() *programs { return compile(expression.Scope{}, s.MatchConditions, nil) })})
+		hooks = append(hooks, &webhook{
+			spec:          s,
+			configuration: configuration.GetName(),
+			mutating:      mutating,
+			match:         newMatcher(&m),
+			gate:          fairness.New(callLimits),
+			programs:      sync.OnceValue(func() *programs { return compile(expression.Scope{}, s.MatchConditions, nil) }),
+		})
 	}
 	return hooks
 }
 
-func (h *webhook) failsOpen() bool { return is(h.spec.FailurePolicy, registrationv1.Ignore) }
+func (h *webhook) failsOpen() bool { return pointsTo(h.spec.FailurePolicy, registrationv1.Ignore) }
 
 // call is one call of a webhook.
 type call struct {
@@ -63,10 +68,10 @@ type call struct {
 func (t *attempt) newCall(ctx context.Context, index int) (*call, error) {
 	h := t.webhooks[index]
 	k := h.match.selects(t)
-	if k == nil || !t.due(h) {
+	if k == nil || !t.shouldInvoke(h) {
 		return nil, nil
 	}
-	v, err := t.as(ctx, k)
+	v, err := t.inVersion(ctx, k)
 	if err != nil {
 		return nil, apierrors.NewInternalError(err)
 	}
@@ -101,7 +106,7 @@ func (t *attempt) mutateByWebhooks(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if is(h.spec.ReinvocationPolicy, registrationv1.IfNeededReinvocationPolicy) {
+		if pointsTo(h.spec.ReinvocationPolicy, registrationv1.IfNeededReinvocationPolicy) {
 			t.reinvoke[h] = t.changes
 		}
 	}
@@ -120,14 +125,19 @@ func (t *attempt) validateByWebhooks(ctx context.Context) error {
 		}
 	}
 	t.send(ctx, calls...)
-	var first error
+
+	// Process every response, even after a denial, so that the warnings and audit annotations are complete.
+	var firstErr error
 	for _, c := range calls {
-		first = cmp.Or(first, c.result(ctx, t))
+		err := c.result(ctx, t)
+		if firstErr == nil {
+			firstErr = err
+		}
 	}
-	return first
+	return firstErr
 }
 
-// result takes the response's warnings and annotations, and returns its refusal.
+// result records the response's warnings and annotations, and returns an error if the webhook rejects the write.
 func (c *call) result(ctx context.Context, t *attempt) error {
 	if c.err != nil {
 		return c.failure(ctx, t, c.err)
@@ -162,7 +172,7 @@ func (c *call) failure(ctx context.Context, t *attempt, err error) error {
 	case !c.hook.failsOpen() || ctx.Err() != nil:
 		return apierrors.NewInternalError(fmt.Errorf("failed calling webhook %q: %w", name, err))
 	}
-	t.cfg.Log.Warn("a webhook failed and is ignored", "webhook", name, "error", err)
+	t.cfg.Log.Warn("ignoring a failed webhook because its failure policy is Ignore", "webhook", name, "error", err)
 	prefix := "failed-open.validating.webhook.admission.k8s.io/"
 	if c.hook.mutating {
 		prefix = "failed-open.mutation.webhook.admission.k8s.io/"
@@ -171,7 +181,8 @@ func (c *call) failure(ctx context.Context, t *attempt, err error) error {
 	return nil
 }
 
-// patch applies the response's patch. As in Kubernetes, a patch that does not fit refuses under either failure policy.
+// patch applies the response's patch. As in Kubernetes, a patch that cannot be applied rejects the write under either
+// failure policy.
 func (c *call) patch(ctx context.Context, t *attempt) error {
 	if len(c.response.Patch) == 0 {
 		return nil
@@ -191,7 +202,7 @@ func (c *call) patch(ctx context.Context, t *attempt) error {
 		err = t.replace(ctx, c.version, data, false)
 	}
 	if err != nil {
-		return apierrors.NewInternalError(fmt.Errorf("the patch of admission webhook %q does not fit the object: %w", name, err))
+		return apierrors.NewInternalError(fmt.Errorf("the patch from admission webhook %q cannot be applied to the object: %w", name, err))
 	}
 	c.annotate(t, audit.AnnotationPatchPrefix, map[string]any{"patch": json.RawMessage(c.response.Patch), "patchType": admissionv1.PatchTypeJSONPatch})
 	return nil

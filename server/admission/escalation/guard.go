@@ -18,17 +18,17 @@ import (
 // all matches every verb, group, version, resource or URL.
 const all = "*"
 
-// asker is who Guard asks whether a user may escalate or bind: the authorizer of all requests.
-type asker interface {
+// authorizer decides whether a user may escalate or bind. It is the same authorizer that decides all requests.
+type authorizer interface {
 	Authorize(ctx context.Context, a auth.Attributes) (allowed bool, reason string)
 }
 
-// Guard keeps users from granting what they do not have: neither by a role that says more than their own rules, unless
-// they may "escalate" it, nor by a binding to such a role, unless they may "bind" it.
-func Guard(authz asker) admission.Step {
+// Guard returns the step that keeps users from granting permissions that they do not hold. Writing a role that exceeds the
+// user's own rules requires the verb "escalate", and binding such a role requires the verb "bind".
+func Guard(authz authorizer) admission.Step {
 	g := guard{authz}
 	return func(ctx context.Context, a *admission.Attributes) error {
-		if a.Operation == admission.Delete || a.Subresource != "" || a.User.Privileged() || onlyCollectable(a) {
+		if a.Operation == admission.Delete || a.Subresource != "" || a.User.Privileged() || changesOnlyGCFields(a) {
 			return nil
 		}
 		switch obj := a.Object.(type) {
@@ -45,11 +45,11 @@ func Guard(authz asker) admission.Step {
 	}
 }
 
-type guard struct{ authz asker }
+type guard struct{ authz authorizer }
 
-// onlyCollectable reports whether an update changes nothing but what the garbage collector goes by. It may delete what
-// it could not grant.
-func onlyCollectable(a *admission.Attributes) bool {
+// changesOnlyGCFields reports whether an update changes only the fields that garbage collection uses, such as owner
+// references and finalizers. The garbage collector must be able to delete roles that it could not grant.
+func changesOnlyGCFields(a *admission.Attributes) bool {
 	if a.Old == nil {
 		return false
 	}
@@ -66,35 +66,37 @@ func (g guard) role(ctx context.Context, a *admission.Attributes, rules []rbacv1
 	if g.mayEscalate(ctx, a) {
 		return nil
 	}
-	return refused(a, held(a, rules))
+	return forbidOnError(a, checkHeld(a, rules))
 }
 
-// fullAuthority is every rule there can be.
+// fullAuthority holds the rules that allow everything.
 var fullAuthority = []rbacv1.PolicyRule{
 	{Verbs: []string{all}, APIGroups: []string{all}, Resources: []string{all}},
 	{Verbs: []string{all}, NonResourceURLs: []string{all}},
 }
 
-// clusterRole also refuses a role that collects others' rules, or did: it may come to say anything.
+// clusterRole is like role, but also requires full authority if the role is or was aggregated, because an aggregated role
+// can end up with any rule.
 func (g guard) clusterRole(ctx context.Context, a *admission.Attributes, role *rbacv1.ClusterRole) error {
 	if g.mayEscalate(ctx, a) {
 		return nil
 	}
-	if err := held(a, role.Rules); err != nil {
-		return refused(a, err)
+	if err := checkHeld(a, role.Rules); err != nil {
+		return forbidOnError(a, err)
 	}
 	old, _ := a.Old.(*rbacv1.ClusterRole)
-	if (collects(role) || collects(old)) && held(a, fullAuthority) != nil {
-		return refused(a, errors.New("must have cluster-admin privileges to use the aggregationRule"))
+	if (isAggregated(role) || isAggregated(old)) && checkHeld(a, fullAuthority) != nil {
+		return forbidOnError(a, errors.New("must have cluster-admin privileges to use the aggregationRule"))
 	}
 	return nil
 }
 
-func collects(role *rbacv1.ClusterRole) bool {
+func isAggregated(role *rbacv1.ClusterRole) bool {
 	return role != nil && role.AggregationRule != nil && len(role.AggregationRule.ClusterRoleSelectors) > 0
 }
 
-// mayEscalate asks about the role by its name, which one that is created does not have yet.
+// mayEscalate reports whether the user has the verb "escalate" on the role. A role that is being created is checked without
+// a name.
 func (g guard) mayEscalate(ctx context.Context, a *admission.Attributes) bool {
 	name := a.Name
 	if a.Operation == admission.Create {
@@ -111,23 +113,24 @@ func (g guard) binding(ctx context.Context, a *admission.Attributes, ref rbacv1.
 	resources := map[string]string{"Role": "roles", "ClusterRole": "clusterroles"}
 	resource, known := resources[ref.Kind]
 	if !known {
-		return nil // validation refuses it
+		return nil // validation rejects it
 	}
-	if ok, _ := g.authz.Authorize(ctx, auth.Attributes{
+	mayBind, _ := g.authz.Authorize(ctx, auth.Attributes{
 		User: a.User, Verb: "bind", Group: ref.APIGroup, Version: all, Resource: resource,
 		Namespace: a.Namespace, Name: ref.Name, ResourceRequest: true,
-	}); ok {
+	})
+	if mayBind {
 		return nil
 	}
 	rules, found := rbac.RoleRules(a.View, ref, a.Namespace)
 	if !found {
 		return apierrors.NewNotFound(rbacv1.Resource(resource), ref.Name)
 	}
-	return refused(a, held(a, rules))
+	return forbidOnError(a, checkHeld(a, rules))
 }
 
-// held returns what the user of a lacks of some rules, in Kubernetes' words; nil is nothing.
-func held(a *admission.Attributes, rules []rbacv1.PolicyRule) error {
+// checkHeld returns nil if the user holds all of the rules. Otherwise it lists the missing ones, in Kubernetes' words.
+func checkHeld(a *admission.Attributes, rules []rbacv1.PolicyRule) error {
 	own, err := rbac.RulesIn(a.View, a.User, a.Namespace)
 	missing := rbac.Missing(own, rules)
 	if len(missing) == 0 {
@@ -141,7 +144,7 @@ func held(a *admission.Attributes, rules []rbacv1.PolicyRule) error {
 	return errors.New(text)
 }
 
-func refused(a *admission.Attributes, err error) error {
+func forbidOnError(a *admission.Attributes, err error) error {
 	if err == nil {
 		return nil
 	}

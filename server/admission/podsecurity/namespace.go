@@ -19,42 +19,42 @@ import (
 	"github.com/holt-project/holt/server/admission"
 )
 
-// Bounds of looking at the pods that are there when a namespace's standard changes. They are Kubernetes'.
+// Limits for checking the existing pods when a namespace's standard changes. They are the same as in Kubernetes.
 const (
 	maxPodsChecked = 3000
 	maxCheckTime   = time.Second
 )
 
-// namespace checks the labels, and tells which pods are below a standard that is to be enforced from now on.
+// namespace validates the labels, and warns about existing pods that violate a newly enforced standard.
 func (e *Evaluator) namespace(ctx context.Context, a *admission.Attributes, ns *corev1.Namespace) error {
 	if a.Subresource != "" {
 		return nil
 	}
 	next, errs := api.PolicyToEvaluate(ns.Labels, defaults())
 	old, updated := a.Old.(*corev1.Namespace)
-	var was api.Policy
-	var had field.ErrorList
+	var oldPolicy api.Policy
+	var oldErrs field.ErrorList
 	if updated {
-		was, had = api.PolicyToEvaluate(old.Labels, defaults())
+		oldPolicy, oldErrs = api.PolicyToEvaluate(old.Labels, defaults())
 	}
-	if len(errs) > 0 && !reflect.DeepEqual(errs, had) { // what was wrong before may stay
+	if len(errs) > 0 && !reflect.DeepEqual(errs, oldErrs) { // labels that were already invalid may stay
 		return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), ns.Name, errs)
 	}
-	relaxed := next.Enforce.Version == was.Enforce.Version && api.CompareLevels(next.Enforce.Level, was.Enforce.Level) <= 0
+	relaxed := next.Enforce.Version == oldPolicy.Enforce.Version && api.CompareLevels(next.Enforce.Level, oldPolicy.Enforce.Level) <= 0
 	if !updated || next.Enforce.Level == api.LevelPrivileged || relaxed {
 		return nil
 	}
-	for _, text := range e.existing(ctx, a, next.Enforce) {
+	for _, text := range e.checkExistingPods(ctx, a, next.Enforce) {
 		a.Warn(text)
 	}
 	return nil
 }
 
-// existing returns what is wrong with the namespace's pods by the standard, one line for each kind of violation.
-func (e *Evaluator) existing(ctx context.Context, a *admission.Attributes, standard api.LevelVersion) []string {
+// checkExistingPods returns a warning for each way in which the namespace's pods violate the standard.
+func (e *Evaluator) checkExistingPods(ctx context.Context, a *admission.Attributes, standard api.LevelVersion) []string {
 	ctx, cancel := context.WithTimeout(ctx, maxCheckTime)
 	defer cancel()
-	pods := differentFirst(a)
+	pods := podsInCheckOrder(a)
 	total := len(pods)
 	checked := 0
 	violations := map[string]violation{}
@@ -81,8 +81,8 @@ func (e *Evaluator) existing(ctx context.Context, a *admission.Attributes, stand
 	return out
 }
 
-// differentFirst returns the namespace's pods, one of each controller before the others.
-func differentFirst(a *admission.Attributes) []*corev1.Pod {
+// podsInCheckOrder returns the namespace's pods, with one pod of each controller ahead of its other replicas.
+func podsInCheckOrder(a *admission.Attributes) []*corev1.Pod {
 	var first, others []*corev1.Pod
 	seen := map[types.UID]bool{}
 	for o := range a.View.List("pods", a.Name) {
@@ -90,10 +90,11 @@ func differentFirst(a *admission.Attributes) []*corev1.Pod {
 		if !ok {
 			continue
 		}
-		if ref := metav1.GetControllerOfNoCopy(pod); ref != nil && seen[ref.UID] {
-			others = append(others, pod)
-			continue
-		} else if ref != nil {
+		if ref := metav1.GetControllerOfNoCopy(pod); ref != nil {
+			if seen[ref.UID] {
+				others = append(others, pod)
+				continue
+			}
 			seen[ref.UID] = true
 		}
 		first = append(first, pod)
@@ -101,7 +102,7 @@ func differentFirst(a *admission.Attributes) []*corev1.Pod {
 	return append(first, others...)
 }
 
-// violation is who violates a standard in one way.
+// violation counts the pods that violate a standard for the same reason.
 type violation struct {
 	pod   string // the first by name
 	count int

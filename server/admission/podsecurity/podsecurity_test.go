@@ -65,7 +65,10 @@ func run(t *testing.T, a *admission.Attributes, objs ...fsm.Value) ([]string, er
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.Kind, a.Namespace, a.Name, a.View = reg.Of(a.Object), a.Object.GetNamespace(), a.Object.GetName(), store.View()
+	a.Kind = reg.Of(a.Object)
+	a.Namespace = a.Object.GetNamespace()
+	a.Name = a.Object.GetName()
+	a.View = store.View()
 	err = e.Step(context.Background(), a)
 	return a.Warnings, err
 }

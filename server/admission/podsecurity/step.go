@@ -18,7 +18,7 @@ type Evaluator struct {
 	checks policy.Evaluator
 }
 
-// New makes an evaluator. It fails if the library's checks contradict each other.
+// New returns an evaluator. It fails if the library's checks contradict each other.
 func New() (*Evaluator, error) {
 	checks, err := policy.NewEvaluator(policy.DefaultChecks(), nil)
 	if err != nil {
@@ -27,7 +27,7 @@ func New() (*Evaluator, error) {
 	return &Evaluator{checks}, nil
 }
 
-// Step is the admission step. It looks at what is valid, and changes nothing.
+// Step is the admission step. It runs after validation, and does not change the object.
 func (e *Evaluator) Step(ctx context.Context, a *admission.Attributes) error {
 	if a.Object == nil {
 		return nil
@@ -44,13 +44,16 @@ func (e *Evaluator) Step(ctx context.Context, a *admission.Attributes) error {
 	return nil
 }
 
-// unseen are the parts of a pod that cannot change what its containers may do.
-var unseen = map[string]bool{"exec": true, "attach": true, "binding": true, "eviction": true, "log": true, "portforward": true,
+// ignoredSubresources are the subresources of a pod that cannot change what its containers may do.
+var ignoredSubresources = map[string]bool{"exec": true, "attach": true, "binding": true, "eviction": true, "log": true, "portforward": true,
 	"proxy": true, "status": true}
 
 func (e *Evaluator) pod(a *admission.Attributes, pod *corev1.Pod) error {
 	old, updated := a.Old.(*corev1.Pod)
-	if unseen[a.Subresource] || updated && !significant(pod, old) {
+	if ignoredSubresources[a.Subresource] {
+		return nil
+	}
+	if updated && !significant(pod, old) {
 		return nil
 	}
 	p := policyOf(a)
@@ -65,8 +68,8 @@ func (e *Evaluator) pod(a *admission.Attributes, pod *corev1.Pod) error {
 	return nil
 }
 
-// policyOf is what the labels of the attempt's namespace ask for. Of labels that cannot be read the strictest is assumed
-// for what is enforced.
+// policyOf returns the policy that the labels of the attempt's namespace select. If the enforce labels are invalid, the
+// strictest level is enforced.
 func policyOf(a *admission.Attributes) api.Policy {
 	o, ok := a.View.Get(fsm.Key{Resource: "namespaces", Name: a.Namespace})
 	if !ok {
@@ -81,12 +84,12 @@ func defaults() api.Policy {
 	return api.Policy{Enforce: privileged, Audit: privileged, Warn: privileged}
 }
 
-// verdicts are those on one object, each made once.
+// verdicts caches the results for one object, so that each level is evaluated only once.
 type verdicts struct {
 	checks  policy.Evaluator
 	attempt *admission.Attributes
 	policy  api.Policy
-	made    map[api.LevelVersion]policy.AggregateCheckResult
+	results map[api.LevelVersion]policy.AggregateCheckResult
 }
 
 func (e *Evaluator) evaluate(a *admission.Attributes, p api.Policy) verdicts {
@@ -94,23 +97,23 @@ func (e *Evaluator) evaluate(a *admission.Attributes, p api.Policy) verdicts {
 }
 
 func (v verdicts) of(level api.LevelVersion, meta *metav1.ObjectMeta, spec *corev1.PodSpec) policy.AggregateCheckResult {
-	r, ok := v.made[level]
+	r, ok := v.results[level]
 	if !ok {
 		r = policy.AggregateCheckResults(v.checks.EvaluatePod(level, meta, spec))
-		v.made[level] = r
+		v.results[level] = r
 	}
 	return r
 }
 
-// warn tells the client what is not up to the standard that the namespace wants warnings of.
+// warn sends the client a warning if the pod violates the namespace's warn level.
 func (v verdicts) warn(meta *metav1.ObjectMeta, spec *corev1.PodSpec) {
 	if r := v.of(v.policy.Warn, meta, spec); !r.Allowed {
 		v.attempt.Warn(fmt.Sprintf("would violate PodSecurity %q: %s", v.policy.Warn.String(), r.ForbiddenDetail()))
 	}
 }
 
-// significant reports whether an update changes what the standards are about: of a pod that is there already, only images
-// and ephemeral containers can change.
+// significant reports whether an update changes anything that the standards cover. In an existing pod, only images and
+// ephemeral containers can change.
 func significant(pod, old *corev1.Pod) bool {
 	if len(pod.Spec.Containers) != len(old.Spec.Containers) || len(pod.Spec.InitContainers) != len(old.Spec.InitContainers) {
 		return true
@@ -130,7 +133,7 @@ func significant(pod, old *corev1.Pod) bool {
 		images[c.Name] = c.Image
 	}
 	for _, c := range pod.Spec.EphemeralContainers {
-		if image, there := images[c.Name]; !there || image != c.Image {
+		if image, existed := images[c.Name]; !existed || image != c.Image {
 			return true
 		}
 	}

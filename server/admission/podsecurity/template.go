@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// template returns that of the pods that an object makes, or nil.
+// template returns the metadata and spec of an object's pod template, or nil if it has none.
 func template(obj fsm.Value) (*metav1.ObjectMeta, *corev1.PodSpec) {
 	var t *corev1.PodTemplateSpec
 	switch obj := obj.(type) {

@@ -2,7 +2,7 @@
 // quota, on any number of servers.
 //
 // All writes pass the leader, which keeps the usage of each quota. The usage has two parts: the stored objects, and the
-// reservations of admitted writes whose outcome is open.
+// reservations of admitted writes whose outcome is not known yet.
 //
 //	event of the store -> usage.used            (and the object's reservation is released)
 //	admitted           -> usage.reserved        (used + reserved + requested <= hard, under one lock)
@@ -14,7 +14,7 @@
 //   - A reservation is released when the event of its object arrives, so each object is counted exactly once.
 //   - A reservation of unknown outcome counts until its object is stored, a new term begins, or a later entry is
 //     committed.
-//   - The log refuses a write outside the term that admitted it, because another leader may have admitted more.
+//   - The log rejects a write outside the term that admitted it, because another leader may have admitted more.
 //   - The quota's status may lag, so it has no part in the decision.
 //   - Resources that a write frees are available once the store shows the write.
 //

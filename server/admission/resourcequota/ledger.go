@@ -12,36 +12,36 @@ import (
 	"github.com/holt-project/holt/server/admission"
 )
 
-// Store is this server's.
+// Store is this server's copy of the cluster's state.
 type Store interface {
 	View() fsm.View
 	Watch(resource, namespace string, revision uint64) (*fsm.Watch, error)
 }
 
-// Log is the cluster's, as the leader sees it.
+// Log is the cluster's Raft log, as the leader sees it.
 type Log interface {
 	// Settle returns the term in which this server leads, once the store shows all that was committed in earlier ones.
 	Settle(ctx context.Context) (term uint64, err error)
-	// Propose commits ops, perhaps none, behind everything that was proposed before.
+	// Propose commits ops, which may be empty, after everything that was proposed before.
 	Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error)
 }
 
-// Ledger knows what counts against each quota of the namespaces that something was written to.
+// Ledger tracks the usage of each quota in the namespaces that have received a write.
 type Ledger struct {
 	store Store
 	log   Log
 	now   func() time.Time
 
 	mu       sync.Mutex
-	accounts map[string]*account // by namespace; guarded by mu, with all below
+	accounts map[string]*account // by namespace; mu also guards everything that the accounts refer to
 }
 
-// New makes an empty ledger. It fills by itself.
+// New returns an empty ledger, which loads each namespace on first use.
 func New(store Store, log Log, now func() time.Time) *Ledger {
 	return &Ledger{store: store, log: log, now: now, accounts: map[string]*account{}}
 }
 
-// account is one namespace's.
+// account holds the usages and reservations of one namespace.
 type account struct {
 	usages       map[string]*usage // by the quota's name
 	reservations map[*reservation]bool
@@ -51,10 +51,10 @@ type account struct {
 type reservation struct {
 	account *account
 	key     fsm.Key
-	// object is what the write makes of it; old, nil for a creation, is what it was.
+	// object is the object after the write. old is the object before it, or nil for a creation.
 	object, old fsm.Value
 	term        uint64
-	// unsure is set when nobody will tell the outcome any more.
+	// unsure is set when the write has finished with an unknown outcome, so that no further Decide will follow.
 	unsure bool
 	// charges are the usages that count the reservation.
 	charges map[*usage]corev1.ResourceList
@@ -67,22 +67,22 @@ func (l *Ledger) account(namespace string, term uint64) (*account, error) {
 	if ac == nil {
 		ac = &account{usages: map[string]*usage{}, reservations: map[*reservation]bool{}}
 	}
-	gone := make(map[string]*usage, len(ac.usages))
-	for name, t := range ac.usages {
-		gone[name] = t
+	deleted := make(map[string]*usage, len(ac.usages))
+	for name, quotaUsage := range ac.usages {
+		deleted[name] = quotaUsage
 	}
 	for o := range v.List("resourcequotas", namespace) {
 		q, ok := o.Value.(*corev1.ResourceQuota)
 		if !ok {
 			continue
 		}
-		delete(gone, q.Name)
+		delete(deleted, q.Name)
 		if err := l.refresh(ac, q); err != nil {
 			return nil, err
 		}
 	}
-	for name, t := range gone {
-		ac.close(name, t)
+	for name, quotaUsage := range deleted {
+		ac.close(name, quotaUsage)
 	}
 	if len(ac.usages) == 0 {
 		delete(l.accounts, namespace)
@@ -92,9 +92,9 @@ func (l *Ledger) account(namespace string, term uint64) (*account, error) {
 		l.sweep(v)
 		l.accounts[namespace] = ac
 	}
-	for c := range ac.reservations {
-		if c.unsure && c.term < term {
-			ac.drop(c)
+	for res := range ac.reservations {
+		if res.unsure && res.term < term {
+			ac.drop(res)
 		}
 	}
 	return ac, nil
@@ -102,21 +102,24 @@ func (l *Ledger) account(namespace string, term uint64) (*account, error) {
 
 // refresh updates the quota's usage from events. If events were lost, it counts again.
 func (l *Ledger) refresh(ac *account, q *corev1.ResourceQuota) error {
-	t := ac.usages[q.Name]
-	if t != nil && t.uid == q.UID && equality.Semantic.DeepEqual(t.spec, q.Spec) && !t.reclassified() && t.catchUp(l.now()) == nil {
-		return nil
+	quotaUsage := ac.usages[q.Name]
+	if quotaUsage != nil {
+		sameQuota := quotaUsage.uid == q.UID && equality.Semantic.DeepEqual(quotaUsage.spec, q.Spec)
+		if sameQuota && !quotaUsage.reclassified() {
+			if err := quotaUsage.catchUp(l.now()); err == nil {
+				return nil
+			}
+		}
+		ac.close(q.Name, quotaUsage)
 	}
-	if t != nil {
-		ac.close(q.Name, t)
-	}
-	t, v, err := open(l.store, q, l.now())
+	quotaUsage, v, err := open(l.store, q, l.now())
 	if err != nil {
 		return err
 	}
-	ac.usages[q.Name] = t
-	for c := range ac.reservations {
-		if !c.decided(v) {
-			t.reserve(c, t.more(c))
+	ac.usages[q.Name] = quotaUsage
+	for res := range ac.reservations {
+		if !res.decided(v) {
+			quotaUsage.reserve(res, quotaUsage.more(res))
 		}
 	}
 	return nil
@@ -131,59 +134,59 @@ func (l *Ledger) sweep(v fsm.View) {
 	}
 }
 
-// decide ends a reservation whose outcome is known.
-func (l *Ledger) decide(c *reservation, o admission.Outcome) {
+// decide releases a reservation, or marks it as unsure if its outcome is unknown.
+func (l *Ledger) decide(res *reservation, o admission.Outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if o == admission.Unknown {
-		c.unsure = true
+		res.unsure = true
 		return
 	}
 	if o == admission.Committed {
-		for t := range c.charges {
+		for quotaUsage := range res.charges {
 			// The object's event moves the amount from reserved to used. A usage that lost events is rebuilt at its next
 			// use.
-			_ = t.catchUp(l.now())
+			_ = quotaUsage.catchUp(l.now())
 		}
 	}
-	c.account.drop(c)
+	res.account.drop(res)
 }
 
 // forget releases reservations whose writes are stored, or never will be.
 func (l *Ledger) forget(reservations []*reservation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, c := range reservations {
-		for t := range c.charges {
-			_ = t.catchUp(l.now())
+	for _, res := range reservations {
+		for quotaUsage := range res.charges {
+			_ = quotaUsage.catchUp(l.now())
 		}
-		c.account.drop(c)
+		res.account.drop(res)
 	}
 }
 
-// unsure returns the reservations whose outcome nobody will tell.
+// unsure returns the reservations whose writes have finished with an unknown outcome.
 func (ac *account) unsure() []*reservation {
 	var out []*reservation
-	for c := range ac.reservations {
-		if c.unsure {
-			out = append(out, c)
+	for res := range ac.reservations {
+		if res.unsure {
+			out = append(out, res)
 		}
 	}
 	return out
 }
 
-// drop ends a reservation.
-func (ac *account) drop(c *reservation) {
-	for t := range c.charges {
-		t.release(c)
+// drop releases a reservation from all usages.
+func (ac *account) drop(res *reservation) {
+	for quotaUsage := range res.charges {
+		quotaUsage.release(res)
 	}
-	delete(ac.reservations, c)
+	delete(ac.reservations, res)
 }
 
-// close ends the usage of a quota that is gone or is another now.
-func (ac *account) close(name string, t *usage) {
-	for c := range ac.reservations {
-		t.release(c)
+// close discards the usage of a quota that was deleted or must be counted again.
+func (ac *account) close(name string, quotaUsage *usage) {
+	for res := range ac.reservations {
+		quotaUsage.release(res)
 	}
 	delete(ac.usages, name)
 }

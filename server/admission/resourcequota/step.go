@@ -16,9 +16,9 @@ import (
 	"github.com/holt-project/holt/server/objects/quota"
 )
 
-// Step is the admission step. It must be the last: what it lets through is reserved until the write is decided.
+// Step is the admission step. It must run last, because what it admits stays reserved until the write is decided.
 func (l *Ledger) Step(ctx context.Context, a *admission.Attributes) error {
-	if !concerned(a) {
+	if !mayIncreaseUsage(a) {
 		return nil
 	}
 	for {
@@ -31,7 +31,8 @@ func (l *Ledger) Step(ctx context.Context, a *admission.Attributes) error {
 		if err == nil || len(unsure) == 0 {
 			return err
 		}
-		// Writes that may never come into force stand in the way. An entry behind them decides them.
+		// Writes with an unknown outcome may be using up the quota. Once an empty entry is committed after them, each of
+		// them is either stored or lost for good.
 		if _, err := l.log.Propose(ctx, nil); err != nil {
 			return err
 		}
@@ -39,9 +40,9 @@ func (l *Ledger) Step(ctx context.Context, a *admission.Attributes) error {
 	}
 }
 
-// concerned reports whether the attempt can take more than there was before. What a status says is believed: it tells
-// what has happened.
-func concerned(a *admission.Attributes) bool {
+// mayIncreaseUsage reports whether the write can increase a quota's usage. Status updates are always accepted, because they
+// report what has already happened.
+func mayIncreaseUsage(a *admission.Attributes) bool {
 	if !a.Kind.Namespaced || a.Object == nil {
 		return false
 	}
@@ -56,17 +57,23 @@ func concerned(a *admission.Attributes) bool {
 	}
 	switch obj := a.Object.(type) {
 	case *corev1.Pod:
+		if a.Subresource == "resize" {
+			return true
+		}
 		old, ok := a.Old.(*corev1.Pod)
-		return a.Subresource == "resize" || a.Subresource == "" && ok &&
-			(obj.Spec.ActiveDeadlineSeconds == nil) != (old.Spec.ActiveDeadlineSeconds == nil)
+		if !ok || a.Subresource != "" {
+			return false
+		}
+		// Adding or removing the deadline moves the pod between the scopes Terminating and NotTerminating.
+		return (obj.Spec.ActiveDeadlineSeconds == nil) != (old.Spec.ActiveDeadlineSeconds == nil)
 	case *corev1.Service, *corev1.PersistentVolumeClaim:
 		return a.Subresource == ""
 	}
 	return false
 }
 
-// try admits the attempt and reserves what it takes, or refuses it. With a refusal it returns the reservations of unknown
-// outcome that may be the cause.
+// try admits the write and reserves what it needs. If it rejects the write instead, it also returns the reservations with
+// an unknown outcome, which may be the cause.
 func (l *Ledger) try(a *admission.Attributes, term uint64) (unsure []*reservation, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,7 +94,7 @@ func (l *Ledger) try(a *admission.Attributes, term uint64) (unsure []*reservatio
 	return nil, nil
 }
 
-// name is the object's: that of a creation may be generated.
+// name returns the object's name, which may have been generated for a creation.
 func name(a *admission.Attributes) string {
 	if n := a.Object.GetName(); n != "" {
 		return n
@@ -95,7 +102,7 @@ func name(a *admission.Attributes) string {
 	return a.Name
 }
 
-// admit charges the reservation to every quota that counts it, or to none and says why.
+// admit charges the reservation to every quota that counts it, or to none of them if it returns an error.
 func (ac *account) admit(c *reservation) error {
 	names := slices.Sorted(maps.Keys(ac.usages))
 	if pod, ok := c.object.(*corev1.Pod); ok {
@@ -153,12 +160,13 @@ func (t *usage) admit(name string, c *reservation) error {
 	return nil
 }
 
-// more is what the reservation adds to what its object takes already.
+// more returns how much the reservation adds to what its object already uses.
 func (t *usage) more(c *reservation) corev1.ResourceList {
 	return quota.Grown(t.charge(c.key.Resource, c.object, t.at), t.charge(c.key.Resource, c.old, t.at))
 }
 
-// decided reports whether the view shows what became of the reservation: the object is there, or is another than before.
+// decided reports whether the view shows the outcome of the reservation: a new object exists, or an existing one has
+// changed or is gone.
 func (c *reservation) decided(v fsm.View) bool {
 	o, ok := v.Get(c.key)
 	if c.old == nil {

@@ -101,7 +101,10 @@ func (w *world) get(kind, name string) fsm.Value {
 
 // try has the write admitted and, if it is, decided as outcome says.
 func (w *world) try(a *admission.Attributes, outcome admission.Outcome) error {
-	a.Kind, a.Namespace, a.Name, a.View = w.kinds.Of(a.Object), a.Object.GetNamespace(), a.Object.GetName(), w.store.View()
+	a.Kind = w.kinds.Of(a.Object)
+	a.Namespace = a.Object.GetNamespace()
+	a.Name = a.Object.GetName()
+	a.View = w.store.View()
 	verb := fsm.Create
 	if a.Operation == admission.Update {
 		verb = fsm.Update
@@ -295,7 +298,8 @@ func TestPodsOfLostNodesExpire(t *testing.T) {
 	w := newWorld(t, newQuota("pods=1", "count/pods=2"))
 	admitted(t, w.create(newPod("a")))
 	dying := newPod("a")
-	dying.DeletionTimestamp, dying.DeletionGracePeriodSeconds = &metav1.Time{Time: w.now}, ptr.To[int64](30)
+	dying.DeletionTimestamp = &metav1.Time{Time: w.now}
+	dying.DeletionGracePeriodSeconds = ptr.To[int64](30)
 	admitted(t, w.put(fsm.Update, dying))
 	refused(t, w.create(newPod("b")), "exceeded quota: q, requested: pods=1, used: pods=1, limited: pods=1")
 	w.now = w.now.Add(32 * time.Second)

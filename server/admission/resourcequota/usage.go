@@ -17,7 +17,7 @@ type usage struct {
 	store Store
 	uid   types.UID
 	spec  corev1.ResourceQuotaSpec
-	// at is when the usage was brought up to date last.
+	// at is when the usage was last updated.
 	at time.Time
 	// watches follow the kinds of objects that count.
 	watches map[string]*fsm.Watch
@@ -27,15 +27,15 @@ type usage struct {
 	classes *fsm.Watch
 	// claims has the share of each ResourceClaim in used. It depends on other objects, so it cannot be computed again.
 	claims map[fsm.Key]corev1.ResourceList
-	// ending are the pods that are being deleted: they expire by the clock, and no event tells.
-	ending map[fsm.Key]*ending
+	// terminating holds the pods that are being deleted. They stop counting at a certain time, without any event.
+	terminating map[fsm.Key]*terminatingPod
 	// pending are the reservations that are not in used yet; reserved is their sum.
 	pending  map[fsm.Key]map[*reservation]bool
 	reserved corev1.ResourceList
 }
 
-// ending is a pod whose share of used, but for its place among the objects, ends at a time.
-type ending struct {
+// terminatingPod is a pod whose share of used expires at a certain time. After that it only counts as an object.
+type terminatingPod struct {
 	at      time.Time
 	share   corev1.ResourceList
 	expired bool // the share is no longer in used
@@ -44,16 +44,24 @@ type ending struct {
 // open counts the objects that the quota limits, and returns the view in which it counted them.
 func open(store Store, q *corev1.ResourceQuota, now time.Time) (*usage, fsm.View, error) {
 	v := store.View()
-	t := &usage{store: store, claims: map[fsm.Key]corev1.ResourceList{},
-		uid: q.UID, spec: *q.Spec.DeepCopy(), watches: map[string]*fsm.Watch{}, ending: map[fsm.Key]*ending{},
-		used: corev1.ResourceList{}, reserved: corev1.ResourceList{}, pending: map[fsm.Key]map[*reservation]bool{}}
+	t := &usage{
+		store:       store,
+		uid:         q.UID,
+		spec:        *q.Spec.DeepCopy(),
+		watches:     map[string]*fsm.Watch{},
+		used:        corev1.ResourceList{},
+		claims:      map[fsm.Key]corev1.ResourceList{},
+		terminating: map[fsm.Key]*terminatingPod{},
+		pending:     map[fsm.Key]map[*reservation]bool{},
+		reserved:    corev1.ResourceList{},
+	}
 	for name, hard := range q.Spec.Hard {
 		t.used[name] = resource.Quantity{Format: hard.Format}
 	}
 	for _, kind := range quota.Resources(&t.spec) {
 		w, err := store.Watch(kind, q.Namespace, v.Revision())
-		if err != nil { // the state was replaced this very moment
-			return nil, v, fmt.Errorf("count what quota %s limits: %w", q.Name, err)
+		if err != nil { // the state has just been replaced
+			return nil, v, fmt.Errorf("watch the objects that quota %s limits: %w", q.Name, err)
 		}
 		t.watches[kind] = w
 		for o := range v.List(kind, q.Namespace) {
@@ -63,14 +71,14 @@ func open(store Store, q *corev1.ResourceQuota, now time.Time) (*usage, fsm.View
 	if t.watches[quota.ResourceClaims] != nil {
 		var err error
 		if t.classes, err = store.Watch(quota.DeviceClasses, "", v.Revision()); err != nil {
-			return nil, v, fmt.Errorf("follow the device classes for quota %s: %w", q.Name, err)
+			return nil, v, fmt.Errorf("watch the device classes for quota %s: %w", q.Name, err)
 		}
 	}
 	t.expire(now)
 	return t, v, nil
 }
 
-// reclassified reports whether a DeviceClass may have changed since the last call. The usage must then be made anew.
+// reclassified reports whether a DeviceClass may have changed since the last call. The usage must then be rebuilt.
 func (t *usage) reclassified() bool {
 	if t.classes == nil {
 		return false
@@ -84,7 +92,7 @@ func (t *usage) charge(kind string, obj fsm.Value, at time.Time) corev1.Resource
 	return quota.Charge(t.store.View(), &t.spec, kind, obj, at)
 }
 
-// catchUp takes the events that have come since. After an error the usage must be made anew.
+// catchUp applies the events since the last call. After an error the usage must be rebuilt.
 func (t *usage) catchUp(now time.Time) error {
 	for _, w := range t.watches {
 		events, err := w.Poll()
@@ -117,7 +125,7 @@ func (t *usage) add(o *fsm.Object) {
 	if at, expires := quota.Expires(o.Value); expires {
 		share := charge.DeepCopy()
 		quota.Sub(share, t.charge(o.Resource, o.Value, at.Add(1)))
-		t.ending[o.Key] = &ending{at: at, share: share}
+		t.terminating[o.Key] = &terminatingPod{at: at, share: share}
 	}
 }
 
@@ -129,18 +137,18 @@ func (t *usage) remove(o *fsm.Object) {
 		return
 	}
 	quota.Sub(t.used, t.charge(o.Resource, o.Value, time.Time{}))
-	if e := t.ending[o.Key]; e != nil {
+	if e := t.terminating[o.Key]; e != nil {
 		if e.expired {
 			quota.Add(t.used, e.share)
 		}
-		delete(t.ending, o.Key)
+		delete(t.terminating, o.Key)
 	}
 }
 
-// expire gives back the shares of pods whose time is over.
+// expire releases the shares of terminating pods whose time has passed.
 func (t *usage) expire(now time.Time) {
 	t.at = now
-	for _, e := range t.ending {
+	for _, e := range t.terminating {
 		if !e.expired && now.After(e.at) {
 			quota.Sub(t.used, e.share)
 			e.expired = true
@@ -155,7 +163,7 @@ func (t *usage) total(name corev1.ResourceName) resource.Quantity {
 	return sum
 }
 
-// reserve counts the reservation as if it had come into force.
+// reserve counts the reservation as if its write had been committed.
 func (t *usage) reserve(c *reservation, more corev1.ResourceList) {
 	if len(more) == 0 {
 		return
