@@ -276,7 +276,7 @@ func TestReasons(t *testing.T) {
 	for want, a := range map[string]auth.Attributes{
 		"by no rule": {User: somebody, Verb: "get", Path: "/metrics"},
 		"by a rule":  {User: somebody, Verb: "get", Path: "/apis"},
-		"a node may not touch deployments\nby no rule": {User: agent, Verb: "list", Group: "apps", Resource: "deployments", ResourceRequest: true},
+		"a node may not access deployments\nby no rule": {User: agent, Verb: "list", Group: "apps", Resource: "deployments", ResourceRequest: true},
 		"": {User: nobody, Verb: "get", Path: "/metrics"},
 	} {
 		if _, got := z.Authorize(context.Background(), a); got != want {

@@ -11,31 +11,32 @@ import (
 	"github.com/holt-project/holt/server/objects/protected"
 )
 
-// Rules decide about everything that the Authorizer has no opinion of its own about.
+// Rules decides the requests that the Authorizer's built-in checks leave open.
 type Rules interface {
 	// Authorize reports whether the request is allowed, and why.
 	Authorize(ctx context.Context, a Attributes) (allowed bool, reason string)
 }
 
-// Authorizer decides by the groups of the user, by what a node needs, and then by rules. A request is allowed if one
-// of them allows it. Only a Trusted user gets protected objects and Holt's own paths.
+// Authorizer checks the user's groups, then the permissions of nodes, and then the rules. A request is allowed if any of
+// them allows it. Only a Trusted user can access protected objects and Holt's administrative paths.
 type Authorizer struct {
 	view  func() fsm.View
 	rules Rules
 }
 
-// NewAuthorizer makes an authorizer that reads the state through view, and asks rules last.
+// NewAuthorizer returns an authorizer that reads the state through view, and asks rules last.
 func NewAuthorizer(view func() fsm.View, rules Rules) *Authorizer { return &Authorizer{view, rules} }
 
-// Authorize reports whether the request is allowed.
+// Authorize reports whether the request is allowed. The first matching case decides, so the denials for protected objects and
+// Holt's own paths must come before the case for privileged users, whose groups can be impersonated.
 func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool, reason string) {
 	switch {
-	case a.User.Trusted, !a.ResourceRequest && public(a.Verb, a.Path):
+	case a.User.Trusted, !a.ResourceRequest && isPublic(a.Verb, a.Path):
 		return true, ""
 	case a.ResourceRequest && asksForProtected(a):
 		return false, protected.Refusal
 	case leaderMustProtect(a) && IsFromConsole(ctx):
-		return false, "the console changes Secrets and ConfigMaps of kube-system only by name: apply or delete each object, or use kubectl"
+		return false, "the console can change Secrets and ConfigMaps in kube-system only by name; apply or delete each object, or use kubectl"
 	case !a.ResourceRequest && a.Path == "/holt/v1/renew" && a.Verb == "post" && a.User.In(NodesGroup):
 		return true, ""
 	case !a.ResourceRequest && a.Path == "/holt/v1/nodekeys" && a.Verb == "get" && a.User.In(NodesGroup):
@@ -47,26 +48,27 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 	case !a.ResourceRequest && a.Path == "/holt/v1/overview" && a.Verb == "get": // the report quotes objects of many kinds
 		allowed, _ = z.Authorize(ctx, Attributes{User: a.User, ResourceRequest: true, Verb: "list", Group: "*", Resource: "*"})
 		if !allowed {
-			reason = "holt status needs the right to list all resources, as in the role cluster-admin"
+			reason = "holt status requires permission to list all resources, which the cluster-admin role grants"
 		}
 		return allowed, reason
-	case !a.ResourceRequest && strings.HasPrefix(a.Path, ownPaths):
-		return false, "only administrators and servers may: use a server's admin.kubeconfig, without --as"
+	case !a.ResourceRequest && strings.HasPrefix(a.Path, holtPathPrefix):
+		return false, "only administrators and servers have access; use a server's admin.kubeconfig, without --as"
 	case a.User.Privileged():
 		return true, ""
-	case a.User.Name == Anonymous, a.User.In(UnauthenticatedGroup): // no rule opens anything to who has no identity
+	case a.User.Name == Anonymous, a.User.In(UnauthenticatedGroup): // rules never apply to unauthenticated users
 		return false, ""
 	}
-	var refused string
+
+	var nodeReason string
 	if node, ok := a.User.NodeName(); ok && a.ResourceRequest {
-		allowed, refused = z.node(node, a)
+		allowed, nodeReason = z.node(node, a)
 		if allowed {
 			return true, ""
 		}
 	}
 	allowed, reason = z.rules.Authorize(ctx, a)
-	if !allowed && refused != "" {
-		reason = strings.TrimSuffix(refused+"\n"+reason, "\n")
+	if !allowed && nodeReason != "" {
+		reason = strings.TrimSuffix(nodeReason+"\n"+reason, "\n")
 	}
 	return allowed, reason
 }
@@ -78,24 +80,34 @@ func asksForProtected(a Attributes) bool {
 	switch {
 	case a.Group != "" || a.Namespace != protected.Namespace:
 		return false
-	case !slices.Contains(reads, a.Verb):
+	case !slices.Contains(readVerbs, a.Verb):
 		return protected.Locked(key)
 	}
-	return protected.Hidden(key) || a.Resource == "secrets" && asksFor(a.Fields, "type", "holt.dev/join-token")
+	selectsJoinTokens := a.Resource == "secrets" && selectsOnly(a.Fields, "type", "holt.dev/join-token")
+	return protected.Hidden(key) || selectsJoinTokens
 }
 
-// ownPaths begin what Holt serves beside Kubernetes' API: keys, snapshots, members. A rule for all URLs, which monitoring
-// often has, does not open them.
-const ownPaths = "/holt/"
+// holtPathPrefix is the prefix of the paths that Holt serves in addition to the Kubernetes API, such as those for keys,
+// snapshots and members. A rule for all URLs, which monitoring tools often have, does not grant access to them.
+const holtPathPrefix = "/holt/"
 
-// authorizesItself reports whether the path's handler authorizes each object, or shows none. Such a path is open to every known user.
+// authorizesItself reports whether the path's handler authorizes each object itself, or shows no objects. Every
+// authenticated user may call such a path.
 func authorizesItself(verb, path string) bool {
-	return path == "/holt/v1/plan" && verb == "post" || strings.HasPrefix(path, "/holt/v1/console/") || strings.HasPrefix(path, images.Path) ||
-		verb == "get" && (path == "/holt/v1/diagnosis" || path == "/holt/v1/leader" || strings.HasPrefix(path, "/holt/v1/history/"))
+	switch {
+	case path == "/holt/v1/plan":
+		return verb == "post"
+	case strings.HasPrefix(path, "/holt/v1/console/"), strings.HasPrefix(path, images.Path):
+		return true
+	case path == "/holt/v1/diagnosis", path == "/holt/v1/leader", strings.HasPrefix(path, "/holt/v1/history/"):
+		return verb == "get"
+	}
+	return false
 }
 
-// public paths are open to everybody, with or without a certificate: joining is guarded by its token.
-func public(verb, path string) bool {
+// isPublic reports whether anyone may make the request, even without credentials. The join handler checks the join token
+// itself.
+func isPublic(verb, path string) bool {
 	if path == "/holt/v1/join" {
 		return verb == "post"
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/internal/bearer"
 )
 
-// Tokens tells whose a bearer token is. An error refuses it.
+// Tokens returns the user of a bearer token, or an error if the token is invalid.
 type Tokens interface {
 	User(ctx context.Context, token string) (User, error)
 }
@@ -17,13 +17,14 @@ type Tokens interface {
 type Requests struct {
 	Certificates Certificates
 	Tokens       Tokens
-	// View, unless nil, has the revoked names and the Nodes. See Refusal.
+	// View returns the state in which revoked names and Nodes are looked up (see Refusal). If it is nil, that check is
+	// skipped.
 	View      func() fsm.View
 	ClusterID string
 }
 
-// Authenticate returns the user, the anonymous one for a request that carries neither, or an error for a bad token or a
-// revoked certificate.
+// Authenticate returns the request's user, which is anonymous if the request has neither a certificate nor a token. It
+// returns an error for an invalid token or a revoked certificate.
 func (a Requests) Authenticate(r *http.Request) (User, error) {
 	if checked, ok := r.Context().Value(consoleKey{}).(consoleResult); ok {
 		return checked.user, checked.err

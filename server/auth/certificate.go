@@ -18,8 +18,8 @@ const (
 	// AuthenticatedGroup holds everybody who has an identity, UnauthenticatedGroup everybody else.
 	AuthenticatedGroup   = "system:authenticated"
 	UnauthenticatedGroup = "system:unauthenticated"
-	// ServiceAccountPrefix begins the user names of service accounts; the namespace, a colon and the name follow. All
-	// are in ServiceAccountsGroup, and in one that adds a colon and the namespace to it.
+	// ServiceAccountPrefix is the prefix of a service account's user name, and is followed by NAMESPACE:NAME. Every service
+	// account is in ServiceAccountsGroup, and in the group ServiceAccountsGroup:NAMESPACE.
 	ServiceAccountPrefix = "system:serviceaccount:"
 	ServiceAccountsGroup = "system:serviceaccounts"
 )
@@ -27,19 +27,19 @@ const (
 // Certificates authenticates by the client certificate, which TLS has verified.
 type Certificates struct{}
 
-// Authenticate returns the certificate's user, or the anonymous one if there is no certificate, or none with a name.
+// Authenticate returns the certificate's user, or the anonymous one if there is no certificate, or it has no name.
 func (Certificates) Authenticate(r *http.Request) (User, error) {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return User{Name: Anonymous, Groups: []string{UnauthenticatedGroup}}, nil
 	}
 	user := FromCertificate(r.TLS.VerifiedChains[0][0])
-	if user.Name == "" { // servers tell each other by the name whether they act for somebody
+	if user.Name == "" { // between servers, an empty name means that a request is not made on a user's behalf
 		return User{Name: Anonymous, Groups: []string{UnauthenticatedGroup}}, nil
 	}
 	return user, nil
 }
 
-// FromCertificate is the user that a verified certificate stands for.
+// FromCertificate returns the user that a verified certificate stands for.
 func FromCertificate(cert *x509.Certificate) User {
 	groups := append([]string{AuthenticatedGroup}, cert.Subject.Organization...)
 	return User{Name: cert.Subject.CommonName, Groups: groups}

@@ -1,4 +1,4 @@
-// Package auth authenticates and authorizes requests. DESIGN.md gives the reasons.
+// Package auth authenticates and authorizes requests. See DESIGN.md for the reasons.
 //
 // An identity is a client certificate of the cluster's CA, or a bearer token (server/auth/tokens). A certificate's
 // common name is the user, and its organizations are the groups.
@@ -10,5 +10,5 @@
 //   - Roles decide for other users (server/auth/rbac).
 //   - Anonymous callers get health, version and the routes for joining, whatever the roles say.
 //
-// An Authorizer reads the present state at every decision and may be used by any goroutine.
+// An Authorizer reads the current state for every decision and may be used by any goroutine.
 package auth

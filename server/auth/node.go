@@ -12,9 +12,10 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-var reads = []string{"get", "list", "watch"}
+var readVerbs = []string{"get", "list", "watch"}
 
-// node is the node authorizer: what the agent of the named node may do.
+// node is the node authorizer, which decides what the agent of the named node may do. The reason applies only if the
+// request is denied.
 func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason string) {
 	if followsNetwork(a) {
 		return true, ""
@@ -26,27 +27,30 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 		return z.ownPod(node, a)
 	case "/services", "/namespaces", "discovery.k8s.io/endpointslices", "node.k8s.io/runtimeclasses",
 		"certificates.k8s.io/clustertrustbundles", "networking.k8s.io/servicecidrs", "storage.k8s.io/csidrivers":
-		return slices.Contains(reads, a.Verb) && a.Subresource == "", "a node may only read " + a.Resource
+		return slices.Contains(readVerbs, a.Verb) && a.Subresource == "", "a node may only read " + a.Resource
 	case "/events", "events.k8s.io/events":
 		return slices.Contains([]string{"create", "update", "patch"}, a.Verb) && a.Subresource == "", "a node may only write events"
 	case "/configmaps", "/secrets":
-		return a.Verb == "get" && a.Subresource == "" && z.refers(node, a),
+		return a.Verb == "get" && a.Subresource == "" && z.podRefersTo(node, a),
 			"no pod on node '" + node + "' refers to the object"
 	case "/persistentvolumeclaims":
-		return (a.Verb == "get" && a.Subresource == "" || changes(a) && a.Subresource == "status") && z.claims(node, a.Namespace, a.Name),
+		reading := a.Verb == "get" && a.Subresource == ""
+		updatingStatus := isUpdateOrPatch(a) && a.Subresource == "status"
+		return (reading || updatingStatus) && z.podUsesClaim(node, a.Namespace, a.Name),
 			"no pod on node '" + node + "' uses the claim"
 	case "/persistentvolumes":
 		return z.ownVolume(node, a)
 	case copies.Resource.Group + "/" + copies.Resource.Resource:
-		return z.ownRecord(node, a), "a node may only read and update the records with a copy on it, and select them by " + copies.NodeField + "=" + node
+		return z.ownRecord(node, a),
+			"a node may only read and update the VolumeCopies that have a copy on it, and must select them by " + copies.NodeField + "=" + node
 	case "storage.k8s.io/volumeattachments":
 		return z.ownAttachment(node, a), "a node may only read its own attachments, by name"
 	case "storage.k8s.io/csinodes":
-		return ownCSINode(node, a), "a node may only use the CSINode of its name"
+		return ownCSINode(node, a), "a node may only access the CSINode with its own name"
 	case "resource.k8s.io/resourceclaims":
 		return a.Verb == "get" && a.Subresource == "" && z.usesDevices(node, a), "no pod on node '" + node + "' uses the claim"
 	case "resource.k8s.io/resourceslices":
-		return z.ownSlice(node, a), "a node may only use its own slices, and select them by spec.nodeName=" + node
+		return z.ownSlice(node, a), "a node may only use its own slices, and must select them by spec.nodeName=" + node
 	case "/serviceaccounts":
 		return (a.Verb == "create" && a.Subresource == "token" || a.Verb == "get" && a.Subresource == "") && z.runsAs(node, a),
 			"no pod on node '" + node + "' runs as the service account"
@@ -57,10 +61,10 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 	case "coordination.k8s.io/leases":
 		return ownLease(node, a), "a node may only use its own lease"
 	}
-	return false, "a node may not touch " + a.Resource
+	return false, "a node may not access " + a.Resource
 }
 
-func changes(a Attributes) bool { return a.Verb == "update" || a.Verb == "patch" }
+func isUpdateOrPatch(a Attributes) bool { return a.Verb == "update" || a.Verb == "patch" }
 
 // ownCertificateRequest lets a node create and read its PodCertificateRequests. Admission checks a new request's content.
 func (z *Authorizer) ownCertificateRequest(node string, a Attributes) bool {
@@ -69,12 +73,12 @@ func (z *Authorizer) ownCertificateRequest(node string, a Attributes) bool {
 		o, found := z.view().Get(fsm.Key{Resource: a.Resource + "." + a.Group, Namespace: a.Namespace, Name: a.Name})
 		return !found || string(o.Value.(*certificatesv1.PodCertificateRequest).Spec.NodeName) == node
 	case "list", "watch":
-		return asksFor(a.Fields, "spec.nodeName", node)
+		return selectsOnly(a.Fields, "spec.nodeName", node)
 	}
 	return a.Verb == "create"
 }
 
-// ownLease lets a node keep the Lease of its name. The name of one to be created is for admission to check.
+// ownLease lets a node maintain the Lease with its own name. Admission checks the name of a new Lease.
 func ownLease(node string, a Attributes) bool {
 	if a.Namespace != corev1.NamespaceNodeLease || a.Subresource != "" {
 		return false
@@ -85,38 +89,40 @@ func ownLease(node string, a Attributes) bool {
 	return a.Name == node && slices.Contains([]string{"get", "update", "patch"}, a.Verb)
 }
 
-// ownNode lets a node read all nodes, whose addresses it routes to, and write its own. The name of one to be created is
-// for admission to check.
+// ownNode lets a node read all Nodes, because it routes to their addresses, and write its own. Admission checks the name of
+// a new Node.
 func ownNode(node string, a Attributes) (bool, string) {
 	own := a.Name == node
 	switch a.Verb {
 	case "get", "list", "watch":
-		return a.Subresource == "" || own && a.Subresource == "status", "a node may only touch itself"
+		ownStatus := own && a.Subresource == "status"
+		return a.Subresource == "" || ownStatus, "a node may only access its own Node"
 	case "create":
-		return a.Subresource == "", "a node may only touch itself"
+		return a.Subresource == "", "a node may only access its own Node"
 	case "update", "patch":
-		return own && (a.Subresource == "" || a.Subresource == "status"), "node '" + node + "' cannot touch node '" + a.Name + "'"
+		return own && (a.Subresource == "" || a.Subresource == "status"), "node '" + node + "' cannot modify node '" + a.Name + "'"
 	}
 	return false, "a node may not delete nodes"
 }
 
-// ownPod lets a node read, report on and finish the pods that are bound to it (KEP-4601: a list must ask for them).
+// ownPod lets a node read and delete the pods that are bound to it, and update their status. As in KEP-4601, a list or
+// watch must select the node's own pods.
 func (z *Authorizer) ownPod(node string, a Attributes) (bool, string) {
 	if (a.Verb == "list" || a.Verb == "watch") && a.Subresource == "" {
-		return asksFor(a.Fields, "spec.nodeName", node), "a node may only list pods with the field selector spec.nodeName=" + node
+		return selectsOnly(a.Fields, "spec.nodeName", node), "a node may only list pods with the field selector spec.nodeName=" + node
 	}
 	reading := a.Verb == "get" && (a.Subresource == "" || a.Subresource == "status")
-	finishing := a.Verb == "delete" && a.Subresource == ""
-	reporting := changes(a) && a.Subresource == "status"
+	deleting := a.Verb == "delete" && a.Subresource == ""
+	reportingStatus := isUpdateOrPatch(a) && a.Subresource == "status"
 	if a.Verb == "create" && a.Subresource == "" {
-		return true, "" // mirrors of the pods that it runs from files: admission sees what it is
+		return true, "" // for the mirror pods of its static pods; admission rejects any other pod
 	}
-	if !reading && !finishing && !reporting {
-		return false, "a node may only report the status of pods, and delete those that have ended"
+	if !reading && !deleting && !reportingStatus {
+		return false, "a node may only update the status of pods and delete pods that have terminated"
 	}
 	o, ok := z.view().Get(fsm.Key{Resource: "pods", Namespace: a.Namespace, Name: a.Name})
 	if !ok {
-		return true, "" // let the API say that it is not there
+		return true, "" // let the API respond with 404
 	}
 	return o.Value.(*corev1.Pod).Spec.NodeName == node, "the pod is not bound to node '" + node + "'"
 }
@@ -131,8 +137,8 @@ func (z *Authorizer) runsAs(node string, a Attributes) bool {
 	return false
 }
 
-// refers reports whether a pod on the node refers to the ConfigMap or Secret.
-func (z *Authorizer) refers(node string, a Attributes) bool {
+// podRefersTo reports whether a pod on the node refers to the ConfigMap or Secret.
+func (z *Authorizer) podRefersTo(node string, a Attributes) bool {
 	for o := range z.view().ByIndex("pods", "node", node) {
 		if o.Namespace == a.Namespace && slices.Contains(podrules.References(o.Value.(*corev1.Pod), a.Resource), a.Name) {
 			return true
@@ -141,8 +147,8 @@ func (z *Authorizer) refers(node string, a Attributes) bool {
 	return a.Resource == "secrets" && z.mountsWith(node, corev1.SecretReference{Namespace: a.Namespace, Name: a.Name})
 }
 
-// asksFor reports whether a selector leaves only objects whose field has the wanted value.
-func asksFor(selector, field, wanted string) bool {
+// selectsOnly reports whether a field selector matches only objects whose field has the wanted value.
+func selectsOnly(selector, field, wanted string) bool {
 	s, err := fields.ParseSelector(selector)
 	if err != nil {
 		return false

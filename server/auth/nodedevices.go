@@ -20,14 +20,14 @@ func (z *Authorizer) usesDevices(node string, a Attributes) bool {
 	return false
 }
 
-// ownSlice lets a node keep the ResourceSlices that name it. Admission checks the node of a new slice.
+// ownSlice lets a node maintain its own ResourceSlices. Admission checks the node of a new slice.
 func (z *Authorizer) ownSlice(node string, a Attributes) bool {
 	if a.Subresource != "" {
 		return false
 	}
 	switch a.Verb {
 	case "list", "watch", "deletecollection":
-		return asksFor(a.Fields, resourcev1.ResourceSliceSelectorNodeName, node)
+		return selectsOnly(a.Fields, resourcev1.ResourceSliceSelectorNodeName, node)
 	case "get", "update", "patch", "delete":
 		o, ok := z.view().Get(fsm.Key{Resource: a.Resource + "." + a.Group, Name: a.Name})
 		if !ok {

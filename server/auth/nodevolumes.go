@@ -13,25 +13,28 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// ownVolume lets a node follow the volumes that are its folders, say what has become of them (admission checks what), and
-// read those whose claims its pods use.
+// ownVolume lets a node list, watch and update its own local volumes. Admission checks the content of an update. The node
+// may also get a volume that is moving to or from it, or whose claim one of its pods uses.
 func (z *Authorizer) ownVolume(node string, a Attributes) (bool, string) {
 	if (a.Verb == "list" || a.Verb == "watch") && a.Subresource == "" {
-		return asksFor(a.Fields, localvolume.NodeField, node), "a node may only list volumes with the field selector " + localvolume.NodeField + "=" + node
+		return selectsOnly(a.Fields, localvolume.NodeField, node), "a node may only list volumes with the field selector " + localvolume.NodeField + "=" + node
 	}
-	if a.Subresource != "" || a.Verb != "get" && a.Verb != "update" {
-		return false, "a node may only read volumes, and update those that are its folders"
+	getsOrUpdates := a.Verb == "get" || a.Verb == "update"
+	if a.Subresource != "" || !getsOrUpdates {
+		return false, "a node may only read volumes and update its own local volumes"
 	}
 	o, ok := z.view().Get(fsm.Key{Resource: "persistentvolumes", Name: a.Name})
 	if !ok {
-		return true, "" // let the API say that it is not there
+		return true, "" // let the API respond with 404
 	}
 	pv := o.Value.(*corev1.PersistentVolume)
-	if m := localvolume.MoveOf(pv); localvolume.NodeOf(pv) == node || a.Verb == "get" && (m.From == node || m.To == node) {
+	move := localvolume.MoveOf(pv)
+	readsMovingVolume := a.Verb == "get" && (move.From == node || move.To == node)
+	if localvolume.NodeOf(pv) == node || readsMovingVolume {
 		return true, ""
 	}
 	ref := pv.Spec.ClaimRef
-	return a.Verb == "get" && ref != nil && z.claims(node, ref.Namespace, ref.Name), "no pod on node '" + node + "' uses the volume"
+	return a.Verb == "get" && ref != nil && z.podUsesClaim(node, ref.Namespace, ref.Name), "no pod on node '" + node + "' uses the volume"
 }
 
 // ownRecord lets a node read and update the VolumeCopies with a copy on it. Other records hold the secrets of other nodes.
@@ -42,7 +45,7 @@ func (z *Authorizer) ownRecord(node string, a Attributes) bool {
 	}
 	switch a.Verb {
 	case "list", "watch":
-		return asksFor(a.Fields, copies.NodeField, node)
+		return selectsOnly(a.Fields, copies.NodeField, node)
 	case "get", "update":
 		o, found := z.view().Get(fsm.Key{Resource: copies.Store, Name: a.Name})
 		return !found || o.Value.(*copies.VolumeCopies).Spec.On(node) != nil
@@ -50,8 +53,8 @@ func (z *Authorizer) ownRecord(node string, a Attributes) bool {
 	return false
 }
 
-// claims reports whether a pod on the node uses the claim.
-func (z *Authorizer) claims(node, namespace, claim string) bool {
+// podUsesClaim reports whether a pod on the node uses the claim.
+func (z *Authorizer) podUsesClaim(node, namespace, claim string) bool {
 	for o := range z.view().ByIndex("pods", "node", node) {
 		if o.Namespace == namespace && slices.Contains(podrules.VolumeClaims(o.Value.(*corev1.Pod)), claim) {
 			return true
@@ -86,15 +89,15 @@ func (z *Authorizer) usesCSIVolume(node string, match func(*corev1.CSIPersistent
 
 // mountsWith reports whether the node needs the Secret for a volume. The Secrets of a driver's controller are not for nodes.
 func (z *Authorizer) mountsWith(node string, secret corev1.SecretReference) bool {
-	is := func(ref *corev1.SecretReference) bool { return ref != nil && *ref == secret }
+	isSecret := func(ref *corev1.SecretReference) bool { return ref != nil && *ref == secret }
 	return z.usesCSIVolume(node, func(s *corev1.CSIPersistentVolumeSource) bool {
-		return is(s.NodeStageSecretRef) || is(s.NodePublishSecretRef) || is(s.NodeExpandSecretRef)
+		return isSecret(s.NodeStageSecretRef) || isSecret(s.NodePublishSecretRef) || isSecret(s.NodeExpandSecretRef)
 	})
 }
 
 // ownAttachment lets a node read its VolumeAttachments by name, and watch for an attachment that one of its pods needs.
 func (z *Authorizer) ownAttachment(node string, a Attributes) bool {
-	if !slices.Contains(reads, a.Verb) || a.Subresource != "" || a.Name == "" {
+	if !slices.Contains(readVerbs, a.Verb) || a.Subresource != "" || a.Name == "" {
 		return false
 	}
 	if o, ok := z.view().Get(fsm.Key{Resource: a.Resource + "." + a.Group, Name: a.Name}); ok {
@@ -105,7 +108,16 @@ func (z *Authorizer) ownAttachment(node string, a Attributes) bool {
 	})
 }
 
-// ownCSINode lets a node keep the CSINode of its name. Admission checks the name of a new CSINode.
+// ownCSINode lets a node maintain the CSINode with its own name. Admission checks the name of a new CSINode.
 func ownCSINode(node string, a Attributes) bool {
-	return a.Subresource == "" && (a.Verb == "create" || a.Name == node && (changes(a) || a.Verb == "get" || a.Verb == "delete"))
+	if a.Subresource != "" {
+		return false
+	}
+	switch a.Verb {
+	case "create":
+		return true
+	case "get", "update", "patch", "delete":
+		return a.Name == node
+	}
+	return false
 }

@@ -26,14 +26,14 @@ func Revoked(v fsm.View, user string) bool {
 	return found
 }
 
-// NameTaken is the text of the refusal for a machine that wants the name of another machine's Node.
+// NameTaken returns the error message for a machine that tries to use the name of another machine's Node.
 func NameTaken(node string) string {
 	return fmt.Sprintf("the name %s belongs to another machine: choose another with --name, or if that machine is gone for "+
 		"good, run: kubectl delete node %[1]s", node)
 }
 
-// Refusal returns why a verified certificate counts no more, or nil. Servers and administrators cannot be revoked, because
-// they have the CA's key.
+// Refusal returns the reason why a verified certificate is not accepted, or nil if it is. Servers and administrators cannot
+// be revoked, because they have the CA's key.
 func Refusal(v fsm.View, clusterID string, cert *x509.Certificate) error {
 	user := FromCertificate(cert)
 	if !user.Privileged() && Revoked(v, user.Name) {
@@ -43,10 +43,13 @@ func Refusal(v fsm.View, clusterID string, cert *x509.Certificate) error {
 	if !ok {
 		return nil
 	}
-	if node, ok := v.Get(fsm.Key{Resource: "nodes", Name: name}); ok {
-		if holder := node.Value.GetAnnotations()[pki.MachineAnnotation]; pki.OfCluster(holder, clusterID) && holder != pki.MachineID(cert) {
-			return apierrors.NewUnauthorized(NameTaken(name))
-		}
+	node, ok := v.Get(fsm.Key{Resource: "nodes", Name: name})
+	if !ok {
+		return nil
+	}
+	holder := node.Value.GetAnnotations()[pki.MachineAnnotation]
+	if pki.OfCluster(holder, clusterID) && holder != pki.MachineID(cert) {
+		return apierrors.NewUnauthorized(NameTaken(name))
 	}
 	return nil
 }

@@ -2,15 +2,16 @@ package auth
 
 import "github.com/holt-project/holt/internal/pki"
 
-// User is who made a request, as the authenticator found out. It is a value that is not changed afterwards.
+// User is the authenticated identity behind a request. It is not changed after authentication.
 type User struct {
 	Name   string
 	UID    string
 	Groups []string
-	// Extra is what the authenticator knows besides, by key.
+	// Extra holds additional information from the authenticator.
 	Extra map[string][]string
-	// Trusted says that the client itself has shown the certificate of an administrator or a server. Only such a user reaches
-	// the cluster's own keys. Privileged is not enough, because a role can allow impersonating its groups.
+	// Trusted means that the client itself presented the certificate of an administrator or a server. Only such a user can
+	// access the cluster's own keys. Privileged is not enough, because a role can allow impersonating the privileged
+	// groups.
 	Trusted bool
 }
 
@@ -40,7 +41,7 @@ const (
 // Attributes are what an authorization decision may depend on, as Kubernetes' RequestInfo names them.
 type Attributes struct {
 	User User
-	// Verb is the API verb ("list", "deletecollection") or, for a path that is no resource, the lower-case method.
+	// Verb is the API verb ("list", "deletecollection") or, for a non-resource path, the lowercase HTTP method.
 	Verb        string
 	Namespace   string
 	Group       string
@@ -50,7 +51,7 @@ type Attributes struct {
 	Name        string
 	// Fields is the field selector of a list or watch, as the client wrote it.
 	Fields string
-	// Path is the request's path; decisive only when ResourceRequest is false.
+	// Path is the request's path. It is used only when ResourceRequest is false.
 	Path            string
 	ResourceRequest bool
 }

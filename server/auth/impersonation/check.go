@@ -15,26 +15,27 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// many is from how many questions of one kind on a constrained mode first asks for all of them at once.
-const many = 4
+// wildcardThreshold is the number of groups or extra values at which a constrained mode first tries to authorize all of
+// them with a single wildcard check.
+const wildcardThreshold = 4
 
-// check asks everything that one mode wants to know.
+// check runs all authorization checks of one mode.
 type check struct {
 	authz Authorizer
 	mode  mode
 }
 
-// user returns the user that a request is made for, or a Refusal.
+// user returns the impersonated user if the mode allows the impersonation, and a Refusal otherwise.
 func (c check) user(ctx context.Context, request auth.Attributes, wanted auth.User) (auth.User, error) {
 	sender := request.User
 	if c.mode.name == "associated-node" {
 		sender = withoutNode(sender)
 	}
 	if c.mode.constrained() {
-		on := request
-		on.User = sender
-		on.Verb = "impersonate-on:" + c.mode.name + ":" + request.Verb
-		if err := c.ask(ctx, on); err != nil {
+		onRequest := request
+		onRequest.User = sender
+		onRequest.Verb = "impersonate-on:" + c.mode.name + ":" + request.Verb
+		if err := c.authorize(ctx, onRequest); err != nil {
 			return auth.User{}, err
 		}
 	}
@@ -44,7 +45,7 @@ func (c check) user(ctx context.Context, request auth.Attributes, wanted auth.Us
 		return auth.User{}, err
 	}
 	if wanted.UID != "" {
-		if err := c.ask(ctx, c.about(sender, "uids", wanted.UID)); err != nil {
+		if err := c.authorize(ctx, c.attributesFor(sender, "uids", wanted.UID)); err != nil {
 			return auth.User{}, err
 		}
 	}
@@ -54,18 +55,18 @@ func (c check) user(ctx context.Context, request auth.Attributes, wanted auth.Us
 	if err := c.extra(ctx, sender, wanted.Extra); err != nil {
 		return auth.User{}, err
 	}
-	return identified(u), nil
+	return withAuthenticationGroup(u), nil
 }
 
-// withoutNode is the sender whom a rule for all nodes of a service account's pods is about: only the names of what is
-// known of it besides remain.
+// withoutNode replaces the user's extra fields with a list of their keys, so that one rule can cover a service account's
+// pods on all nodes.
 func withoutNode(u auth.User) auth.User {
 	u.Extra = map[string][]string{"authentication.kubernetes.io/associated-node-keys": slices.Sorted(maps.Keys(u.Extra))}
 	return u
 }
 
-// identified adds the group that authentication gives to everybody with an identity, or to everybody without.
-func identified(u auth.User) auth.User {
+// withAuthenticationGroup adds system:authenticated or system:unauthenticated, as authentication would.
+func withAuthenticationGroup(u auth.User) auth.User {
 	group := auth.AuthenticatedGroup
 	switch {
 	case u.Name == auth.Anonymous:
@@ -79,15 +80,16 @@ func identified(u auth.User) auth.User {
 	return u
 }
 
-func (c check) ask(ctx context.Context, a auth.Attributes) error {
+func (c check) authorize(ctx context.Context, a auth.Attributes) error {
 	if ok, reason := c.authz.Authorize(ctx, a); !ok {
 		return &Refusal{a, reason}
 	}
 	return nil
 }
 
-// about is the question for one thing that is wanted. The old mode finds names and groups in the core group.
-func (c check) about(sender auth.User, resource, name string) auth.Attributes {
+// attributesFor returns the authorization check for one part of the wanted identity. In the legacy mode, users, groups and
+// service accounts belong to the core API group.
+func (c check) attributesFor(sender auth.User, resource, name string) auth.Attributes {
 	a := auth.Attributes{User: sender, Verb: c.mode.verb(), Version: "v1", Resource: resource, Name: name, ResourceRequest: true}
 	if c.mode.constrained() || resource == "uids" || resource == "userextras" {
 		a.Group = authenticationv1.GroupName
@@ -95,9 +97,9 @@ func (c check) about(sender auth.User, resource, name string) auth.Attributes {
 	return a
 }
 
-// name asks for the user name, and gives nodes and service accounts the groups that they have.
+// name authorizes the user name, and adds the implicit groups of nodes and service accounts to u.
 func (c check) name(ctx context.Context, sender auth.User, u *auth.User) error {
-	a := c.about(sender, "users", u.Name)
+	a := c.attributesFor(sender, "users", u.Name)
 	if node, ok := nodeName(u.Name); ok && c.mode.constrained() {
 		a.Resource = "nodes"
 		a.Name = node
@@ -114,25 +116,25 @@ func (c check) name(ctx context.Context, sender auth.User, u *auth.User) error {
 			u.Groups = []string{auth.ServiceAccountsGroup, auth.ServiceAccountsGroup + ":" + namespace}
 		}
 	}
-	return c.ask(ctx, a)
+	return c.authorize(ctx, a)
 }
 
 func (c check) groups(ctx context.Context, sender auth.User, groups []string) error {
 	if c.mode.constrained() {
 		if slices.Contains(groups, "") {
-			return &Refusal{c.about(sender, "groups", ""), "impersonating the empty string group is not allowed"}
+			return &Refusal{c.attributesFor(sender, "groups", ""), "impersonating the empty string group is not allowed"}
 		}
-		for _, all := range []string{auth.AdminGroup, auth.ServersGroup} { // no constraint would hold for these
-			if slices.Contains(groups, all) {
-				return &Refusal{c.about(sender, "groups", all), "impersonating the " + all + " group is not allowed"}
+		for _, privileged := range []string{auth.AdminGroup, auth.ServersGroup} { // these groups would bypass every constraint
+			if slices.Contains(groups, privileged) {
+				return &Refusal{c.attributesFor(sender, "groups", privileged), "impersonating the " + privileged + " group is not allowed"}
 			}
 		}
-		if len(groups) >= many && c.ask(ctx, c.about(sender, "groups", "*")) == nil {
+		if len(groups) >= wildcardThreshold && c.authorize(ctx, c.attributesFor(sender, "groups", "*")) == nil {
 			return nil
 		}
 	}
 	for _, g := range groups {
-		if err := c.ask(ctx, c.about(sender, "groups", g)); err != nil {
+		if err := c.authorize(ctx, c.attributesFor(sender, "groups", g)); err != nil {
 			return err
 		}
 	}
@@ -141,24 +143,24 @@ func (c check) groups(ctx context.Context, sender auth.User, groups []string) er
 
 func (c check) extra(ctx context.Context, sender auth.User, extra map[string][]string) error {
 	values := 0
-	for _, of := range extra {
-		values += len(of)
+	for _, keyValues := range extra {
+		values += len(keyValues)
 	}
 	if c.mode.constrained() && values > 0 {
 		if err := validExtra(extra); err != nil {
-			return &Refusal{c.about(sender, "userextras", ""), err.Error()}
+			return &Refusal{c.attributesFor(sender, "userextras", ""), err.Error()}
 		}
-		everything := c.about(sender, "userextras", "*")
+		everything := c.attributesFor(sender, "userextras", "*")
 		everything.Subresource = "*"
-		if values >= many && c.ask(ctx, everything) == nil {
+		if values >= wildcardThreshold && c.authorize(ctx, everything) == nil {
 			return nil
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(extra)) {
 		for _, value := range extra[key] {
-			a := c.about(sender, "userextras", value)
+			a := c.attributesFor(sender, "userextras", value)
 			a.Subresource = key
-			if err := c.ask(ctx, a); err != nil {
+			if err := c.authorize(ctx, a); err != nil {
 				return err
 			}
 		}

@@ -11,10 +11,10 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// ErrNoUser says that groups or other things are wanted without a user that has them.
+// ErrNoUser means that a request impersonates groups, a UID or extra fields, but no user name.
 var ErrNoUser = errors.New("requested groups, a UID or extra fields without impersonating a user name")
 
-// Wanted reads whom a request asks to be made for; nil for nobody else. Its error is ErrNoUser.
+// Wanted returns the user that the headers ask to impersonate, or nil if there is none. The only error is ErrNoUser.
 func Wanted(h http.Header) (*auth.User, error) {
 	u := &auth.User{
 		Name:   h.Get(authenticationv1.ImpersonateUserHeader),
@@ -41,7 +41,7 @@ func Wanted(h http.Header) (*auth.User, error) {
 	return nil, nil
 }
 
-// unescape keeps a key that is badly written, as Kubernetes does: it is refused or allowed as it stands.
+// unescape decodes a percent-encoded key. As in Kubernetes, a malformed key is kept and authorized as it is.
 func unescape(key string) string {
 	if plain, err := url.PathUnescape(key); err == nil {
 		return plain

@@ -11,7 +11,7 @@ type Authorizer interface {
 	Authorize(ctx context.Context, a auth.Attributes) (allowed bool, reason string)
 }
 
-// Refusal is an impersonation that is not allowed: what was asked of the authorizer, and its reason.
+// Refusal is the error for a denied impersonation. It holds the check that failed, and the authorizer's reason.
 type Refusal struct {
 	Attributes auth.Attributes
 	Reason     string
@@ -24,24 +24,24 @@ func (r *Refusal) Error() string {
 // Impersonator decides who may act as whom.
 type Impersonator struct{ authz Authorizer }
 
-// New makes an Impersonator.
+// New returns an Impersonator.
 func New(authz Authorizer) *Impersonator { return &Impersonator{authz} }
 
-// As returns the user that a request is made for, when its sender, who is in request, wants to act as wanted. Its error
-// is a Refusal: that of the first mode that could have allowed it.
+// As returns the impersonated user if request.User may act as wanted. Otherwise it returns the Refusal from the first mode
+// that applies.
 func (i *Impersonator) As(ctx context.Context, request auth.Attributes, wanted auth.User) (auth.User, error) {
-	var first error
+	var firstErr error
 	for _, m := range modes {
-		if m.fits != nil && !m.fits(wanted, request.User) {
+		if m.applies != nil && !m.applies(wanted, request.User) {
 			continue
 		}
 		u, err := check{i.authz, m}.user(ctx, request, wanted)
 		if err == nil {
 			return u, nil
 		}
-		if first == nil {
-			first = err
+		if firstErr == nil {
+			firstErr = err
 		}
 	}
-	return auth.User{}, first
+	return auth.User{}, firstErr
 }

@@ -10,38 +10,38 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// mode is one way to act as another.
+// mode is one way to authorize an impersonation.
 type mode struct {
 	name string
-	// fits reports whether the way is open for wanted at all; nil marks the old mode, which is open for all.
-	fits func(wanted, sender auth.User) bool
+	// applies reports whether the mode can be used for wanted at all. It is nil for the legacy mode, which always applies.
+	applies func(wanted, sender auth.User) bool
 }
 
 // modes are tried in this order, the narrowest first.
 var modes = []mode{
 	{"associated-node", func(wanted, sender auth.User) bool {
 		node, ok := nodeName(wanted.Name)
-		return ok && nameAlone(wanted) && runsOn(sender, node)
+		return ok && hasOnlyName(wanted) && runsOn(sender, node)
 	}},
 	{"arbitrary-node", func(wanted, _ auth.User) bool {
 		_, ok := nodeName(wanted.Name)
-		return ok && nameAlone(wanted)
+		return ok && hasOnlyName(wanted)
 	}},
 	{"serviceaccount", func(wanted, _ auth.User) bool {
 		_, _, ok := serviceAccount(wanted.Name)
-		return ok && nameAlone(wanted)
+		return ok && hasOnlyName(wanted)
 	}},
 	{"user-info", func(wanted, _ auth.User) bool {
 		_, node := nodeName(wanted.Name)
 		_, _, account := serviceAccount(wanted.Name)
 		return !node && !account
 	}},
-	{},
+	{}, // the legacy mode
 }
 
-func (m mode) constrained() bool { return m.fits != nil }
+func (m mode) constrained() bool { return m.applies != nil }
 
-// verb asks for one thing that is wanted.
+// verb returns the verb that the mode requires for each part of the wanted identity.
 func (m mode) verb() string {
 	if !m.constrained() {
 		return "impersonate"
@@ -49,7 +49,7 @@ func (m mode) verb() string {
 	return "impersonate:" + m.name
 }
 
-func nameAlone(u auth.User) bool { return u.UID == "" && len(u.Groups) == 0 && len(u.Extra) == 0 }
+func hasOnlyName(u auth.User) bool { return u.UID == "" && len(u.Groups) == 0 && len(u.Extra) == 0 }
 
 // nodeName returns the name of the node that a user name stands for.
 func nodeName(user string) (string, bool) {
@@ -68,7 +68,7 @@ func serviceAccount(user string) (namespace, name string, ok bool) {
 	return namespace, name, ok
 }
 
-// nodeNameExtra is where a service account's token says on which node the pod runs that it was made for.
+// nodeNameExtra is the extra field in which a service account token records the node of its pod.
 const nodeNameExtra = "authentication.kubernetes.io/node-name"
 
 // runsOn reports whether the user is a service account whose pod is on the node.

@@ -49,15 +49,15 @@ func (c claims) issuer() string {
 
 // validate checks the audience and the times.
 func (c claims) validate(audiences []string, now time.Time) error {
-	named, _ := stringList(c["aud"])
+	tokenAudiences, _ := stringList(c["aud"])
 	expires, _ := c["exp"].(float64)
-	begins, isTime := c["nbf"].(float64)
+	notBefore, isTime := c["nbf"].(float64)
 	switch {
-	case !slices.ContainsFunc(named, func(name string) bool { return slices.Contains(audiences, name) }):
+	case !slices.ContainsFunc(tokenAudiences, func(name string) bool { return slices.Contains(audiences, name) }):
 		return fmt.Errorf("the token's audience is not among %q", audiences)
 	case expires <= float64(now.Unix()):
 		return errors.New("the token has expired, or has no exp claim")
-	case c["nbf"] != nil && !isTime, begins > float64(now.Add(clockSkew).Unix()):
+	case c["nbf"] != nil && !isTime, notBefore > float64(now.Add(clockSkew).Unix()):
 		return errors.New("the token is not valid yet")
 	}
 	return nil

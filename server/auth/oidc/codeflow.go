@@ -35,9 +35,12 @@ func (c Client) secret() (string, error) {
 		return "", nil
 	}
 	content, err := readFile(c.SecretFile)
+	if err != nil {
+		return "", fmt.Errorf("--console-oidc-client-secret-file: %w", err)
+	}
 	secret := strings.TrimSpace(string(onlyASCII(content)))
-	if err != nil || secret == "" {
-		return "", fmt.Errorf("--console-oidc-client-secret-file: %w", cmp.Or(err, errors.New("the file is empty")))
+	if secret == "" {
+		return "", errors.New("--console-oidc-client-secret-file: the file is empty")
 	}
 	return secret, nil
 }
@@ -72,31 +75,38 @@ func (f *CodeFlow) issuer() *issuer {
 	return nil
 }
 
-// config uses the discovery document that came with the keys, so that strangers cause no further requests to the issuer.
+// config returns the OAuth 2.0 configuration for a login. It uses the discovery document that was fetched with the keys, so
+// that unauthenticated visitors cannot cause additional requests to the issuer.
 func (f *CodeFlow) config(ctx context.Context, a Attempt) (*oauth2.Config, keySource, error) {
-	from := f.issuer()
-	if from == nil {
+	tokenIssuer := f.issuer()
+	if tokenIssuer == nil {
 		return nil, keySource{}, errors.New("this server has no OIDC issuer for the console: use holt console --link")
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.issuers.timing.wait)
 	defer cancel()
-	latest := from.keys.latest.Load()
-	for ; latest.discovery.Issuer == ""; latest = from.keys.latest.Load() {
-		if err := from.keys.refetch(ctx, latest); err != nil {
+	latest := tokenIssuer.keys.latest.Load()
+	for latest.discovery.Issuer == "" {
+		if err := tokenIssuer.keys.refetch(ctx, latest); err != nil {
 			return nil, keySource{}, fmt.Errorf("the issuer cannot be reached: %w", err)
 		}
+		latest = tokenIssuer.keys.latest.Load()
 	}
 	d := latest.discovery
-	scopes := f.client.Scopes
 	if !strings.HasPrefix(d.Authorization, "https://") || !strings.HasPrefix(d.Token, "https://") {
 		return nil, keySource{}, errors.New("the issuer must publish an authorization_endpoint and a token_endpoint with https")
 	}
+	scopes := f.client.Scopes
 	supported, _ := stringList(d.Scopes)
 	if len(scopes) == 0 {
 		scopes = slices.DeleteFunc([]string{"email", "profile", "groups"}, func(s string) bool { return !slices.Contains(supported, s) })
 	}
-	return &oauth2.Config{ClientID: cmp.Or(f.client.ID, from.audiences[0]), RedirectURL: a.Redirect, Scopes: append([]string{"openid"}, scopes...),
-		Endpoint: oauth2.Endpoint{AuthURL: d.Authorization, TokenURL: d.Token}}, from.keys.source, nil
+	config := &oauth2.Config{
+		ClientID:    cmp.Or(f.client.ID, tokenIssuer.audiences[0]),
+		RedirectURL: a.Redirect,
+		Scopes:      append([]string{"openid"}, scopes...),
+		Endpoint:    oauth2.Endpoint{AuthURL: d.Authorization, TokenURL: d.Token},
+	}
+	return config, tokenIssuer.keys.source, nil
 }
 
 // URL returns the issuer's page at which the user logs in.
@@ -112,12 +122,13 @@ func (f *CodeFlow) URL(ctx context.Context, a Attempt, state string) (string, er
 func (f *CodeFlow) Exchange(ctx context.Context, a Attempt, code string) (user auth.User, token string, err error) {
 	defer f.exchanges.Add(-1)
 	if f.exchanges.Add(1) > maxWaiting {
-		return user, "", errors.New("too many logins wait for the issuer: try again")
+		return user, "", errors.New("too many logins are waiting for the issuer; try again")
 	}
 	config, source, err := f.config(ctx, a)
-	if err == nil {
-		config.ClientSecret, err = f.client.secret()
+	if err != nil {
+		return user, "", err
 	}
+	config.ClientSecret, err = f.client.secret()
 	if err != nil {
 		return user, "", err
 	}
@@ -134,16 +145,17 @@ func (f *CodeFlow) Exchange(ctx context.Context, a Attempt, code string) (user a
 	token, _ = answer.Extra("id_token").(string)
 	user, known, err := f.issuers.User(ctx, token)
 	if c := unverifiedClaims(token); !known || c.issuer() != source.url || c["nonce"] != a.Nonce {
-		return auth.User{}, "", errors.New("the issuer has sent no ID token for this login: log in again")
+		return auth.User{}, "", errors.New("the issuer did not send an ID token for this login; log in again")
 	}
 	return user, token, err
 }
 
-// exchangeError omits the issuer's answer, which strangers would see and which may quote the client's secret.
+// exchangeError omits the issuer's response, because unauthenticated visitors would see it and it may quote the client
+// secret.
 func exchangeError(err error) error {
-	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		return fmt.Errorf("the issuer refuses the code (%d %.40s): log in again, or check the servers' --console-oidc flags",
-			refusal.Response.StatusCode, refusal.ErrorCode)
+	if rejection, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		return fmt.Errorf("the issuer rejected the authorization code (%d %.40s); log in again, or check the servers' --console-oidc flags",
+			rejection.Response.StatusCode, rejection.ErrorCode)
 	}
-	return fmt.Errorf("the issuer gives no token: %w", err)
+	return fmt.Errorf("cannot get a token from the issuer: %w", err)
 }

@@ -61,7 +61,7 @@ func (a *Authenticator) Run(ctx context.Context) {
 	}
 }
 
-// awaitChange returns when it has applied another configuration, or when ctx ends. Two readings in a row must agree,
+// awaitChange returns when it has applied another configuration, or when ctx ends. Two consecutive reads must agree,
 // because a half-written file may be valid and lack its rules.
 func (a *Authenticator) awaitChange(ctx context.Context) {
 	var tick <-chan time.Time
@@ -69,7 +69,7 @@ func (a *Authenticator) awaitChange(ctx context.Context) {
 		tick = time.Tick(a.timing.reload)
 	}
 	var previous *apiserver.AuthenticationConfiguration
-	var logged string
+	var lastError string
 	for {
 		select {
 		case <-ctx.Done():
@@ -77,17 +77,18 @@ func (a *Authenticator) awaitChange(ctx context.Context) {
 		case <-tick:
 		}
 		config, err := a.options.read()
-		if err == nil && reflect.DeepEqual(config, previous) && !reflect.DeepEqual(config, a.current.Load().source) {
+		stable := err == nil && reflect.DeepEqual(config, previous)
+		if stable && !reflect.DeepEqual(config, a.current.Load().source) {
 			err = a.apply(config)
 			if err == nil {
-				a.log.Info("the authentication configuration is reloaded", "issuers", len(config.JWT))
+				a.log.Info("reloaded the authentication configuration", "issuers", len(config.JWT))
 				return
 			}
 		}
-		if err != nil && err.Error() != logged {
-			a.log.Error("the authentication configuration is invalid; the previous one stays", "source", a.options.source(), "error", err)
+		if err != nil && err.Error() != lastError {
+			a.log.Error("the authentication configuration is invalid; keeping the previous one", "source", a.options.source(), "error", err)
 		}
 		previous = config
-		logged = fmt.Sprint(err)
+		lastError = fmt.Sprint(err)
 	}
 }

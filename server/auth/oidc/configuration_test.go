@@ -48,14 +48,14 @@ func TestReload(t *testing.T) {
 func TestInvalidOptions(t *testing.T) {
 	i := oidctest.Start(t)
 	for want, o := range map[string]Options{
-		"give both":          {ClientID: "a"},
-		"excludes":           {ConfigFile: "a", GroupsClaim: "b"},
+		"both --oidc-issuer-url and --oidc-client-id are required": {ClientID: "a"},
+		"cannot be combined": {ConfigFile: "a", GroupsClaim: "b"},
 		"choose from":        {SigningAlgorithms: []string{"HS256"}},
 		"must be https":      {IssuerURL: "http://a.invalid", ClientID: "a"},
 		"disallowed":         {IssuerURL: ownIssuer, ClientID: "a"},
 		"is empty":           {IssuerURL: i.URL, ClientID: "a", CAFile: file(t, "")},
 		"not a regular file": {ConfigFile: t.TempDir()},
-		"needs the kind":     {ConfigFile: file(t, "")},
+		"must have kind":     {ConfigFile: file(t, "")},
 		"unknown field":      configured(t, entry(i)+bySubject+"  claimRules: []"),
 		"Duplicate":          configured(t, strings.Repeat(entry(i)+bySubject, 2)),
 		"compilation failed": configured(t, entry(i)+"  claimMappings: {username: {expression: '('}}"),

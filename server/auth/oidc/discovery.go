@@ -15,10 +15,10 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// maxKeys bounds the work for a token that names no key.
+// maxKeys bounds the work for a token without a key ID.
 const maxKeys = 100
 
-// keySource tells where an issuer's keys are. Without authorityPEM the machine's CAs count.
+// keySource is the location of an issuer's keys. If authorityPEM is empty, the system's CAs are used.
 type keySource struct{ url, discoveryURL, authorityPEM string }
 
 // discovery is an issuer's discovery document.
@@ -27,7 +27,7 @@ type discovery struct {
 	Keys          string `json:"jwks_uri"`
 	Authorization string `json:"authorization_endpoint"`
 	Token         string `json:"token_endpoint"`
-	Scopes        any    `json:"scopes_supported"` // a wrong type must not cost the keys
+	Scopes        any    `json:"scopes_supported"` // any, so that a wrong type does not prevent fetching the keys
 }
 
 func (s keySource) transport(timeout time.Duration) *http.Transport {
@@ -51,7 +51,7 @@ func (s keySource) fetch(ctx context.Context, timeout time.Duration, discovery *
 		return nil, err
 	}
 	if discovery.Issuer != s.url {
-		return nil, fmt.Errorf("%s names the issuer %.200q: the configured URL must be exactly the same", url, discovery.Issuer)
+		return nil, fmt.Errorf("%s reports the issuer %.200q: the configured URL must be exactly the same", url, discovery.Issuer)
 	}
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -83,7 +83,7 @@ func getJSON(ctx context.Context, client *http.Client, url string, out any) erro
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers with status %d", url, response.StatusCode)
+		return fmt.Errorf("%s responded with status %d", url, response.StatusCode)
 	}
 	data, err := readDocument(response.Body)
 	if err == nil {
@@ -95,12 +95,12 @@ func getJSON(ctx context.Context, client *http.Client, url string, out any) erro
 	return nil
 }
 
-// onlyHTTPS refuses plain HTTP, also after a redirect.
+// onlyHTTPS rejects plain HTTP, even after a redirect.
 type onlyHTTPS struct{ next http.RoundTripper }
 
 func (o onlyHTTPS) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Scheme != "https" {
-		return nil, errors.New("keys must come over HTTPS")
+		return nil, errors.New("keys must be fetched over HTTPS")
 	}
 	return o.next.RoundTrip(r)
 }

@@ -67,7 +67,7 @@ func allTrue(results []authenticationcel.EvaluationResult, err error) error {
 	return err
 }
 
-// native returns null, a string or a list of strings as encoding/json would. Other values stay CEL's.
+// native returns null, a string or a list of strings as encoding/json would. Other values are returned unchanged.
 func native(value ref.Val) any {
 	switch v := value.(type) {
 	case types.Null:
@@ -88,7 +88,7 @@ func native(value ref.Val) any {
 	return value
 }
 
-// object gives a map to CEL.
+// object converts a map to a CEL value.
 func object(fields any) traits.Mapper { return escapedKeys{types.NewDynamicMap(adapter{}, fields)} }
 
 // escapedKeys finds keys also by Kubernetes' escaped names, such as a__dash__b for a-b.

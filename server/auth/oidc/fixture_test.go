@@ -39,7 +39,7 @@ func start(t *testing.T, o Options, adjust ...func(*Authenticator)) *Authenticat
 	t.Helper()
 	a, err := New(o, ownIssuer, quiet)
 	testkit.Must(t, err)
-	a.timing = timing{reload: 20 * time.Millisecond, pause: 5 * time.Millisecond, refresh: time.Hour, fetch: time.Hour, wait: time.Hour}
+	a.timing = timing{reload: 20 * time.Millisecond, minInterval: 5 * time.Millisecond, refresh: time.Hour, fetch: time.Hour, wait: time.Hour}
 	for _, f := range adjust {
 		f(a)
 	}

@@ -21,10 +21,10 @@ var errSignature = errors.New("no key of the issuer verifies the token's signatu
 
 // keySet holds the keys of one issuer.
 type keySet struct {
-	source  keySource
-	latest  atomic.Pointer[fetchResult]
-	wanted  chan struct{} // asks for a fetch
-	waiting atomic.Int32
+	source         keySource
+	latest         atomic.Pointer[fetchResult]
+	fetchRequested chan struct{} // asks for a fetch
+	waiting        atomic.Int32
 }
 
 // fetchResult is immutable. After an error it has the keys and the discovery document of the last success.
@@ -37,24 +37,26 @@ type fetchResult struct {
 }
 
 func newKeySet(source keySource) *keySet {
-	k := &keySet{source: source, wanted: make(chan struct{}, 1)}
+	k := &keySet{source: source, fetchRequested: make(chan struct{}, 1)}
 	k.latest.Store(&fetchResult{replaced: make(chan struct{})})
 	return k
 }
 
-// verify checks the signature. If no key fits, it waits for a fresh fetch, because the issuer may have a new key.
+// verify checks the signature. If no known key verifies it, it waits for a fresh fetch, because the issuer may have a new
+// key.
 func (k *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) error {
-	fits := func(key jose.JSONWebKey) bool {
+	verifies := func(key jose.JSONWebKey) bool {
 		if id := token.Signatures[0].Header.KeyID; id != "" && id != key.KeyID {
 			return false
 		}
 		_, err := token.Verify(key.Key)
 		return err == nil
 	}
-	for arrived := time.Now(); ; {
+	arrived := time.Now()
+	for {
 		latest := k.latest.Load()
 		switch {
-		case slices.ContainsFunc(latest.keys, fits):
+		case slices.ContainsFunc(latest.keys, verifies):
 			return nil
 		case latest.err == nil && latest.started.After(arrived):
 			return errSignature
@@ -65,10 +67,11 @@ func (k *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) error
 	}
 }
 
-// refetch asks for the result after latest. It does not wait for an issuer that has failed.
+// refetch requests a new fetch, and waits until its result replaces latest. If the latest fetch failed, it returns that
+// error without waiting.
 func (k *keySet) refetch(ctx context.Context, latest *fetchResult) error {
 	select {
-	case k.wanted <- struct{}{}:
+	case k.fetchRequested <- struct{}{}:
 	default:
 	}
 	if latest.err != nil {
@@ -76,7 +79,7 @@ func (k *keySet) refetch(ctx context.Context, latest *fetchResult) error {
 	}
 	defer k.waiting.Add(-1)
 	if k.waiting.Add(1) > maxWaiting {
-		return errors.New("too many requests wait for them")
+		return errors.New("too many requests are waiting for the issuer's keys")
 	}
 	select {
 	case <-latest.replaced:
@@ -86,7 +89,7 @@ func (k *keySet) refetch(ctx context.Context, latest *fetchResult) error {
 	}
 }
 
-// run fetches the keys until ctx ends: at once, when a request asks, and now and then to forget withdrawn keys.
+// run fetches the keys until ctx is canceled: at startup, when a request asks, and periodically to drop withdrawn keys.
 func (k *keySet) run(ctx context.Context, t timing, log *slog.Logger) {
 	for {
 		old := k.latest.Load()
@@ -96,19 +99,19 @@ func (k *keySet) run(ctx context.Context, t timing, log *slog.Logger) {
 		case ctx.Err() != nil:
 			return
 		case next.err != nil && old.err == nil:
-			log.Warn("the keys of an OIDC issuer cannot be fetched; known keys stay valid", "issuer", k.source.url, "error", next.err)
+			log.Warn("cannot fetch the keys of an OIDC issuer; the known keys remain valid", "issuer", k.source.url, "error", next.err)
 		case next.err == nil && old.err != nil:
-			log.Info("an OIDC issuer answers again", "issuer", k.source.url)
+			log.Info("an OIDC issuer is reachable again", "issuer", k.source.url)
 		}
-		again := t.refresh
+		nextFetch := t.refresh
 		if next.err != nil {
 			next.keys = old.keys
 			next.discovery = old.discovery
-			again = 10 * t.pause
+			nextFetch = 10 * t.minInterval
 		}
 		k.latest.Store(next)
 		close(old.replaced)
-		if !sleep.For(ctx, t.pause) || !sleep.OrWake(ctx, again-t.pause, k.wanted) {
+		if !sleep.For(ctx, t.minInterval) || !sleep.OrWake(ctx, nextFetch-t.minInterval, k.fetchRequested) {
 			return
 		}
 	}

@@ -35,7 +35,7 @@ func (m *mapping) user(c claims) (auth.User, error) {
 	defer end()
 	user, err := m.evaluate(ctx, c)
 	if ctx.Err() != nil {
-		return user, errors.New("the expressions take too long")
+		return user, errors.New("evaluating the expressions took too long")
 	}
 	if err != nil {
 		return user, err
@@ -73,7 +73,8 @@ func (m *mapping) evaluate(ctx context.Context, c claims) (user auth.User, err e
 		return user, fmt.Errorf("extra: %w", err)
 	}
 	if rules := m.expressions.UserValidationRules; rules != nil {
-		err = allTrue(rules.EvalUser(ctx, object(map[string]any{"username": user.Name, "uid": user.UID, "groups": user.Groups, "extra": user.Extra})))
+		fields := map[string]any{"username": user.Name, "uid": user.UID, "groups": user.Groups, "extra": user.Extra}
+		err = allTrue(rules.EvalUser(ctx, object(fields)))
 	}
 	return user, err
 }
@@ -96,7 +97,7 @@ func (m *mapping) checkClaims(ctx context.Context, c claims) error {
 func (m *mapping) groups(ctx context.Context, c claims) ([]string, error) {
 	name := m.claims.Groups.Claim
 	if distributed, _ := c["_claim_names"].(map[string]any); distributed[name] != nil && c[name] == nil {
-		return nil, errors.New("distributed claims are not supported: let the issuer put the groups into the token")
+		return nil, errors.New("distributed claims are not supported: configure the issuer to include the groups in the token")
 	}
 	value, err := mapped(ctx, c, name, m.expressions.Groups)
 	if err != nil {

@@ -22,7 +22,7 @@ const maxDocument = 1 << 20
 
 // Options are kube-apiserver's flags. The zero value configures no issuer.
 type Options struct {
-	// ConfigFile holds an AuthenticationConfiguration. It excludes the other fields.
+	// ConfigFile holds an AuthenticationConfiguration. If it is set, the other fields must be empty.
 	ConfigFile string
 
 	IssuerURL, ClientID, CAFile   string
@@ -53,7 +53,7 @@ func (o Options) algorithms() ([]jose.SignatureAlgorithm, error) {
 	return chosen, nil
 }
 
-// source names the origin of the configuration, for errors.
+// source describes the origin of the configuration, for errors.
 func (o Options) source() string {
 	if o.ConfigFile != "" {
 		return "--authentication-config " + o.ConfigFile
@@ -63,11 +63,11 @@ func (o Options) source() string {
 
 // read returns the configuration, which is not validated yet.
 func (o Options) read() (*apiserver.AuthenticationConfiguration, error) {
-	flags := !reflect.DeepEqual(o, Options{ConfigFile: o.ConfigFile})
+	hasFlags := !reflect.DeepEqual(o, Options{ConfigFile: o.ConfigFile})
 	switch {
-	case flags && o.ConfigFile != "":
-		return nil, errors.New("it excludes the --oidc flags: move their values into the file")
-	case flags:
+	case hasFlags && o.ConfigFile != "":
+		return nil, errors.New("this flag cannot be combined with the --oidc flags; move their values into the file")
+	case hasFlags:
 		return o.fromFlags()
 	case o.ConfigFile != "":
 		return fromFile(o.ConfigFile)
@@ -77,7 +77,7 @@ func (o Options) read() (*apiserver.AuthenticationConfiguration, error) {
 
 func (o Options) fromFlags() (*apiserver.AuthenticationConfiguration, error) {
 	if o.IssuerURL == "" || o.ClientID == "" {
-		return nil, errors.New("give both --oidc-issuer-url and --oidc-client-id")
+		return nil, errors.New("both --oidc-issuer-url and --oidc-client-id are required")
 	}
 	jwt := apiserver.JWTAuthenticator{Issuer: apiserver.Issuer{URL: o.IssuerURL, Audiences: []string{o.ClientID}}}
 	claim := cmp.Or(o.UsernameClaim, "sub")
@@ -125,14 +125,14 @@ func fromFile(path string) (*apiserver.AuthenticationConfiguration, error) {
 	}
 	const v1 = "apiserver.config.k8s.io/v1" // the earlier versions have the same fields
 	if file.Kind != "AuthenticationConfiguration" || !slices.Contains([]string{v1, v1 + "beta1", v1 + "alpha1"}, file.APIVersion) {
-		return nil, errors.New("it needs the kind AuthenticationConfiguration and the apiVersion " + v1)
+		return nil, errors.New("the file must have kind AuthenticationConfiguration and apiVersion " + v1)
 	}
 	config := &apiserver.AuthenticationConfiguration{}
 	return config, apiserverv1.Convert_v1_AuthenticationConfiguration_To_apiserver_AuthenticationConfiguration(&file, config, nil)
 }
 
 func readFile(path string) ([]byte, error) {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // a pipe would block the next reading
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // a pipe would block the next read
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
 	f, err := os.Open(path)

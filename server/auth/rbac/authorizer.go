@@ -26,11 +26,11 @@ const (
 // Authorizer decides by roles and bindings.
 type Authorizer struct{ view func() fsm.View }
 
-// New makes an Authorizer that reads the state through view.
+// New returns an Authorizer that reads the state through view.
 func New(view func() fsm.View) *Authorizer { return &Authorizer{view} }
 
-// Authorize reports whether a rule of the user's allows the request. The reason names the binding that does, or why
-// bindings of the user could not be used.
+// Authorize reports whether one of the user's rules allows the request. The reason identifies the binding that allows it,
+// or explains why some of the user's bindings could not be used.
 func (z *Authorizer) Authorize(_ context.Context, a auth.Attributes) (allowed bool, reason string) {
 	var errs []error
 	for g, err := range grants(z.view(), a.User, a.Namespace) {
@@ -56,6 +56,7 @@ func (z *Authorizer) RulesFor(u auth.User, namespace string) ([]rbacv1.PolicyRul
 	return RulesIn(z.view(), u, namespace)
 }
 
+// RulesIn is like RulesFor, but reads the given view.
 func RulesIn(v fsm.View, u auth.User, namespace string) ([]rbacv1.PolicyRule, error) {
 	var rules []rbacv1.PolicyRule
 	var errs []error
@@ -70,11 +71,12 @@ func RulesIn(v fsm.View, u auth.User, namespace string) ([]rbacv1.PolicyRule, er
 
 // grant is one binding by which a user has rules.
 type grant struct {
-	// binding is "ClusterRoleBinding" or "RoleBinding", name its name, with "/" and its namespace if it has one.
+	// binding is "ClusterRoleBinding" or "RoleBinding". name is the binding's name, followed by "/" and its namespace if it
+	// has one.
 	binding, name string
 	role          rbacv1.RoleRef
 	subject       rbacv1.Subject
-	// rules are those of the role. They are the store's own.
+	// rules are the role's rules. They belong to the store, and must not be changed.
 	rules []rbacv1.PolicyRule
 }
 
@@ -87,14 +89,16 @@ func (g grant) String() string {
 	return fmt.Sprintf("%s %q of %s %q to %s %q", g.binding, g.name, g.role.Kind, g.role.Name, g.subject.Kind, whom)
 }
 
-// grants yields the bindings that mean the user: those of the cluster, and those of the namespace unless that is empty.
-// A binding that means the user in several ways is yielded once for each.
+// grants yields the bindings that apply to the user: first the cluster-wide ones, then those of the namespace unless it is
+// empty. It does so for the user name and for each group, so a binding that matches in several ways is yielded several
+// times.
 func grants(v fsm.View, u auth.User, namespace string) iter.Seq2[grant, error] {
 	return func(yield func(grant, error) bool) {
 		for key := range keysOf(u) {
 			for o := range v.ByIndex(clusterBindingsResource, kinds.BySubject, key) {
 				b := o.Value.(*rbacv1.ClusterRoleBinding)
-				if !yield(granted(v, grant{binding: "ClusterRoleBinding", name: o.Name, role: b.RoleRef}, b.Subjects, "", key)) {
+				g := grant{binding: "ClusterRoleBinding", name: o.Name, role: b.RoleRef}
+				if !yield(resolveGrant(v, g, b.Subjects, "", key)) {
 					return
 				}
 			}
@@ -104,7 +108,7 @@ func grants(v fsm.View, u auth.User, namespace string) iter.Seq2[grant, error] {
 			for o := range v.ByIndex(bindingsResource, kinds.BySubject, kinds.SubjectInNamespace(namespace, key)) {
 				b := o.Value.(*rbacv1.RoleBinding)
 				g := grant{binding: "RoleBinding", name: o.Name + "/" + o.Namespace, role: b.RoleRef}
-				if !yield(granted(v, g, b.Subjects, namespace, key)) {
+				if !yield(resolveGrant(v, g, b.Subjects, namespace, key)) {
 					return
 				}
 			}
@@ -112,7 +116,7 @@ func grants(v fsm.View, u auth.User, namespace string) iter.Seq2[grant, error] {
 	}
 }
 
-// keysOf yields the keys of all subjects that the user is.
+// keysOf yields the index keys of the user's name and groups.
 func keysOf(u auth.User) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if !yield(kinds.UserKey(u.Name)) {
@@ -126,8 +130,8 @@ func keysOf(u auth.User) iter.Seq[string] {
 	}
 }
 
-// granted completes g with the subject that has the key, and the rules of the role.
-func granted(v fsm.View, g grant, subjects []rbacv1.Subject, namespace, key string) (grant, error) {
+// resolveGrant completes g with the subject that has the key, and the rules of the role.
+func resolveGrant(v fsm.View, g grant, subjects []rbacv1.Subject, namespace, key string) (grant, error) {
 	for _, s := range subjects {
 		if kinds.SubjectKey(s, namespace) == key {
 			g.subject = s
@@ -149,7 +153,7 @@ func granted(v fsm.View, g grant, subjects []rbacv1.Subject, namespace, key stri
 	return g, nil
 }
 
-// RoleRules returns the rules of the role that a binding in the namespace names, and whether there is such a role.
+// RoleRules returns the rules of the role that a binding in the namespace refers to, and whether the role exists.
 func RoleRules(v fsm.View, ref rbacv1.RoleRef, namespace string) ([]rbacv1.PolicyRule, bool) {
 	if ref.Kind == "Role" {
 		if o, ok := v.Get(fsm.Key{Resource: rolesResource, Namespace: namespace, Name: ref.Name}); ok && namespace != "" {

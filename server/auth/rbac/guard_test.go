@@ -84,7 +84,8 @@ func TestGuard(t *testing.T) {
 			a := &admission.Attributes{User: c.user, Operation: admission.Create, Kind: k, Namespace: obj.GetNamespace(),
 				Name: obj.GetName(), Object: obj, View: s.store.View()}
 			if c.old != "" {
-				a.Operation, a.Old = admission.Update, manifests(t, c.old)[0]
+				a.Operation = admission.Update
+				a.Old = manifests(t, c.old)[0]
 				if k.Default != nil {
 					k.Default(a.Old)
 				}

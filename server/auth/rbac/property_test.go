@@ -39,7 +39,8 @@ var rule = rapid.Custom(func(t *rapid.T) rbacv1.PolicyRule {
 		r.NonResourceURLs = some(urls).Draw(t, "urls")
 		return r
 	}
-	r.APIGroups, r.Resources = some(groups).Draw(t, "groups"), some(resources).Draw(t, "resources")
+	r.APIGroups = some(groups).Draw(t, "groups")
+	r.Resources = some(resources).Draw(t, "resources")
 	if rapid.Bool().Draw(t, "named") {
 		r.ResourceNames = some(names).Draw(t, "names")
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// all is what a rule says for everything: every verb, group, resource or path.
+// all is the wildcard that matches every verb, group, resource or path.
 const all = "*"
 
 // allows reports whether a rule allows a request.
@@ -33,7 +33,7 @@ func matches(list []string, value string) bool {
 	return slices.Contains(list, all) || slices.Contains(list, value)
 }
 
-// matchesResource knows "pods", "pods/log" and, for one subresource of everything, "*/scale".
+// matchesResource supports the forms "pods" and "pods/log", and "*/scale" for one subresource of all resources.
 func matchesResource(list []string, resource string) bool {
 	if matches(list, resource) {
 		return true
@@ -44,17 +44,19 @@ func matchesResource(list []string, resource string) bool {
 
 // coversURL reports whether a path of a rule, which may end in a star, covers another path or such a pattern.
 func coversURL(rule, url string) bool {
-	return rule == url || rule == all ||
-		strings.HasSuffix(rule, all) && strings.HasPrefix(url, strings.TrimRight(rule, all))
+	if rule == url || rule == all {
+		return true
+	}
+	return strings.HasSuffix(rule, all) && strings.HasPrefix(url, strings.TrimRight(rule, all))
 }
 
-// Missing returns what of wanted the rules in held do not allow, as rules for one verb of one thing each.
+// Missing returns the parts of wanted that held does not allow. Each returned rule has a single verb and a single target.
 func Missing(held, wanted []rbacv1.PolicyRule) []rbacv1.PolicyRule {
 	var missing []rbacv1.PolicyRule
 	for _, rule := range wanted {
-		for _, one := range atoms(rule) {
-			if !slices.ContainsFunc(held, func(h rbacv1.PolicyRule) bool { return covers(&h, &one) }) {
-				missing = append(missing, one)
+		for _, atom := range atoms(rule) {
+			if !slices.ContainsFunc(held, func(h rbacv1.PolicyRule) bool { return covers(&h, &atom) }) {
+				missing = append(missing, atom)
 			}
 		}
 	}
@@ -67,12 +69,12 @@ func atoms(rule rbacv1.PolicyRule) []rbacv1.PolicyRule {
 	for _, group := range rule.APIGroups {
 		for _, resource := range rule.Resources {
 			for _, verb := range rule.Verbs {
-				one := rbacv1.PolicyRule{APIGroups: []string{group}, Resources: []string{resource}, Verbs: []string{verb}}
+				atom := rbacv1.PolicyRule{APIGroups: []string{group}, Resources: []string{resource}, Verbs: []string{verb}}
 				if len(rule.ResourceNames) == 0 {
-					out = append(out, one)
+					out = append(out, atom)
 				}
 				for _, name := range rule.ResourceNames {
-					named := one
+					named := atom
 					named.ResourceNames = []string{name}
 					out = append(out, named)
 				}
@@ -87,44 +89,51 @@ func atoms(rule rbacv1.PolicyRule) []rbacv1.PolicyRule {
 	return out
 }
 
-// covers reports whether a rule allows all that one does, which comes from atoms. A star is covered by a star alone.
-func covers(rule, one *rbacv1.PolicyRule) bool {
-	if !matches(rule.Verbs, one.Verbs[0]) {
+// covers reports whether rule allows everything that atom does, where atom is a result of atoms. Only a wildcard covers a
+// wildcard.
+func covers(rule, atom *rbacv1.PolicyRule) bool {
+	if !matches(rule.Verbs, atom.Verbs[0]) {
 		return false
 	}
-	if len(one.NonResourceURLs) > 0 {
-		return slices.ContainsFunc(rule.NonResourceURLs, func(url string) bool { return coversURL(url, one.NonResourceURLs[0]) })
+	if len(atom.NonResourceURLs) > 0 {
+		return slices.ContainsFunc(rule.NonResourceURLs, func(url string) bool { return coversURL(url, atom.NonResourceURLs[0]) })
 	}
-	return matches(rule.APIGroups, one.APIGroups[0]) && matchesResource(rule.Resources, one.Resources[0]) &&
-		(len(rule.ResourceNames) == 0 || len(one.ResourceNames) == 1 && slices.Contains(rule.ResourceNames, one.ResourceNames[0]))
+	if !matches(rule.APIGroups, atom.APIGroups[0]) || !matchesResource(rule.Resources, atom.Resources[0]) {
+		return false
+	}
+	if len(rule.ResourceNames) == 0 {
+		return true
+	}
+	return len(atom.ResourceNames) == 1 && slices.Contains(rule.ResourceNames, atom.ResourceNames[0])
 }
 
-// Describe words rules that come from Missing for an error message, one in a line: what differs in verbs alone is one.
+// Describe formats the result of Missing for an error message, with one rule per line. It merges rules that differ only in
+// their verbs.
 func Describe(rules []rbacv1.PolicyRule) string {
 	verbs := map[string][]string{}
 	for _, r := range rules {
-		thing := ""
+		target := ""
 		for _, part := range []struct {
 			name   string
 			values []string
 		}{{"APIGroups", r.APIGroups}, {"Resources", r.Resources}, {"NonResourceURLs", r.NonResourceURLs}, {"ResourceNames", r.ResourceNames}} {
 			if len(part.values) > 0 {
-				thing += fmt.Sprintf("%s:%q, ", part.name, part.values)
+				target += fmt.Sprintf("%s:%q, ", part.name, part.values)
 			}
 		}
-		if len(r.NonResourceURLs) > 0 { // Kubernetes joins the verbs of resources alone
-			thing += fmt.Sprintf("Verbs:%q", r.Verbs)
-			verbs[thing] = nil
+		if len(r.NonResourceURLs) > 0 { // Kubernetes merges verbs only for resources
+			target += fmt.Sprintf("Verbs:%q", r.Verbs)
+			verbs[target] = nil
 			continue
 		}
-		verbs[thing] = append(verbs[thing], r.Verbs...)
+		verbs[target] = append(verbs[target], r.Verbs...)
 	}
 	var lines []string
-	for thing, of := range verbs {
-		if of != nil {
-			thing += fmt.Sprintf("Verbs:%q", of)
+	for target, targetVerbs := range verbs {
+		if targetVerbs != nil {
+			target += fmt.Sprintf("Verbs:%q", targetVerbs)
 		}
-		lines = append(lines, "{"+thing+"}")
+		lines = append(lines, "{"+target+"}")
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")

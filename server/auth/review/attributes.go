@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// decide asks the authorizer. Of resource and path one is set.
+// decide asks the authorizer. Exactly one of resource and path is set.
 func (d *Handler) decide(ctx context.Context, u auth.User, resource *authorizationv1.ResourceAttributes,
 	path *authorizationv1.NonResourceAttributes) authorizationv1.SubjectAccessReviewStatus {
 	a := auth.Attributes{User: u}
@@ -50,8 +50,8 @@ func userOf(spec *authorizationv1.SubjectAccessReviewSpec) auth.User {
 	return u
 }
 
-// selected is the field selector that is asked about, as text, and what of the selectors was ignored: less of a selector
-// only asks for more.
+// selected returns the review's field selector as text, and reports the parts of the selectors that were ignored. Ignoring
+// a part is safe, because it only widens the request that is checked.
 func selected(a *authorizationv1.ResourceAttributes) (selector string, problems []string) {
 	if f := a.FieldSelector; f != nil {
 		kept, all := fieldSelector(f)
@@ -75,7 +75,7 @@ func ignored(name string, all, some bool) []string {
 	return []string{"spec.resourceAttributes." + name + " ignored due to parse error"}
 }
 
-// fieldSelector returns what could be read of f, and whether that is all.
+// fieldSelector returns the part of f that could be parsed, and whether that is all of it.
 func fieldSelector(f *authorizationv1.FieldSelectorAttributes) (kept fields.Selector, all bool) {
 	if f.RawSelector != "" {
 		s, err := fields.ParseSelector(f.RawSelector)
@@ -97,7 +97,7 @@ func fieldSelector(f *authorizationv1.FieldSelectorAttributes) (kept fields.Sele
 	return fields.AndSelectors(terms...), len(terms) == len(f.Requirements)
 }
 
-// labelSelector reports whether some of l, and whether all of it, can be read. No decision hangs on labels.
+// labelSelector reports whether some of l, and whether all of it, can be parsed. No decision depends on labels.
 func labelSelector(l *authorizationv1.LabelSelectorAttributes) (some, all bool) {
 	if l.RawSelector != "" {
 		_, err := labels.Parse(l.RawSelector)
@@ -113,14 +113,14 @@ func labelSelector(l *authorizationv1.LabelSelectorAttributes) (some, all bool) 
 	return read > 0, read == len(l.Requirements)
 }
 
-// everything is what a privileged user may do.
-func everything() []rbacv1.PolicyRule {
+// allowEverything returns the rules that describe a privileged user.
+func allowEverything() []rbacv1.PolicyRule {
 	all := []string{"*"}
 	return []rbacv1.PolicyRule{{Verbs: all, APIGroups: all, Resources: all}, {Verbs: all, NonResourceURLs: all}}
 }
 
-// listed is the answer that shows rules.
-func listed(rules []rbacv1.PolicyRule) authorizationv1.SubjectRulesReviewStatus {
+// rulesStatus converts rules to the status of a SelfSubjectRulesReview.
+func rulesStatus(rules []rbacv1.PolicyRule) authorizationv1.SubjectRulesReviewStatus {
 	s := authorizationv1.SubjectRulesReviewStatus{
 		ResourceRules: []authorizationv1.ResourceRule{}, NonResourceRules: []authorizationv1.NonResourceRule{},
 	}

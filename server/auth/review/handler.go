@@ -14,12 +14,12 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// Authorizer is who decides about requests.
+// Authorizer authorizes requests.
 type Authorizer interface {
 	Authorize(ctx context.Context, a auth.Attributes) (allowed bool, reason string)
 }
 
-// Rules tells the rules that a user has in a namespace, and what could not be found out.
+// Rules returns a user's rules in a namespace. An error means that the list is incomplete.
 type Rules interface {
 	RulesFor(u auth.User, namespace string) ([]rbacv1.PolicyRule, error)
 }
@@ -31,7 +31,7 @@ type Handler struct {
 	now   func() time.Time
 }
 
-// NewHandler makes a Handler. now is the clock.
+// NewHandler returns a Handler. now is the clock.
 func NewHandler(authz Authorizer, rules Rules, now func() time.Time) *Handler {
 	return &Handler{authz, rules, now}
 }
@@ -46,7 +46,7 @@ func (d *Handler) Access(ctx context.Context, r *authorizationv1.SubjectAccessRe
 	return nil
 }
 
-// LocalAccess is Access for one namespace, the one of the URL: who may ask only there may ask this.
+// LocalAccess is like Access, but limited to the namespace in the URL, so it can be granted for a single namespace.
 func (d *Handler) LocalAccess(ctx context.Context, namespace string, r *authorizationv1.LocalSubjectAccessReview) error {
 	if r.Namespace == "" {
 		r.Namespace = namespace
@@ -61,7 +61,7 @@ func (d *Handler) LocalAccess(ctx context.Context, namespace string, r *authoriz
 	return nil
 }
 
-// OwnAccess answers whether who asks may do something.
+// OwnAccess answers whether the caller may do something.
 func (d *Handler) OwnAccess(ctx context.Context, u auth.User, r *authorizationv1.SelfSubjectAccessReview) error {
 	errs := append(validateAttributes(r.Spec.ResourceAttributes, r.Spec.NonResourceAttributes), validateMeta(r.ObjectMeta, "must be empty")...)
 	if err := invalid("SelfSubjectAccessReview", errs); err != nil {
@@ -71,22 +71,22 @@ func (d *Handler) OwnAccess(ctx context.Context, u auth.User, r *authorizationv1
 	return nil
 }
 
-// OwnRules lists what who asks may do in a namespace, as far as rules say it.
+// OwnRules lists what the caller may do in a namespace, as far as rules can express it.
 func (d *Handler) OwnRules(u auth.User, r *authorizationv1.SelfSubjectRulesReview) error {
 	namespace := r.Spec.Namespace
 	if namespace == "" {
 		return apierrors.NewBadRequest("no namespace on request")
 	}
 	rules, err := d.rules.RulesFor(u, namespace)
-	if u.Privileged() { // by their group, whatever the rules say
-		rules = append(everything(), rules...)
+	if u.Privileged() { // privileged users need no rules
+		rules = append(allowEverything(), rules...)
 	}
-	status := listed(rules)
+	status := rulesStatus(rules)
 	var failed []string
 	if err != nil {
 		failed = append(failed, err.Error())
 	}
-	if _, isNode := u.NodeName(); isNode { // what a node may do hangs on its pods
+	if _, isNode := u.NodeName(); isNode { // what a node may do depends on its pods
 		status.Incomplete = true
 		failed = append(failed, "node authorizer does not support user rule resolution")
 	}
@@ -95,7 +95,7 @@ func (d *Handler) OwnRules(u auth.User, r *authorizationv1.SelfSubjectRulesRevie
 	return nil
 }
 
-// Self answers who asks.
+// Self reports the caller's identity.
 func (d *Handler) Self(u auth.User, r *authenticationv1.SelfSubjectReview) {
 	info := authenticationv1.UserInfo{Username: u.Name, UID: u.UID, Groups: u.Groups}
 	for k, values := range u.Extra {

@@ -20,7 +20,7 @@ func invalid(kind string, errs field.ErrorList) error {
 	return apierrors.NewInvalid(authorizationv1.SchemeGroupVersion.WithKind(kind).GroupKind(), "", errs)
 }
 
-// validateMeta checks that a question has no metadata, but for its managers: it is no object.
+// validateMeta checks that a review has no metadata other than managedFields, because it is not a stored object.
 func validateMeta(meta metav1.ObjectMeta, message string) field.ErrorList {
 	meta.ManagedFields = nil
 	if equality.Semantic.DeepEqual(meta, metav1.ObjectMeta{}) {

@@ -32,8 +32,17 @@ func Of(ctx context.Context, authz auth.Rules, user auth.User) May {
 		if !asked {
 			resource, subresource, _ := strings.Cut(strings.TrimPrefix(key.Resource, kinds.CustomObjects), "/")
 			r := schema.ParseGroupResource(resource)
-			allowed, _ = authz.Authorize(ctx, auth.Attributes{User: user, ResourceRequest: true, Verb: verb, Group: r.Group, Version: "v1",
-				Resource: r.Resource, Subresource: subresource, Namespace: key.Namespace, Name: key.Name})
+			allowed, _ = authz.Authorize(ctx, auth.Attributes{
+				User:            user,
+				ResourceRequest: true,
+				Verb:            verb,
+				Group:           r.Group,
+				Version:         "v1",
+				Resource:        r.Resource,
+				Subresource:     subresource,
+				Namespace:       key.Namespace,
+				Name:            key.Name,
+			})
 			answers[question{verb, key}] = allowed
 		}
 		return allowed

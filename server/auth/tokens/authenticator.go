@@ -13,10 +13,10 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// maxToken bounds what is looked at, in bytes; tokens that name many audiences have a few thousand.
+// maxToken is the maximum size of a token in bytes. A token with many audiences has a few thousand.
 const maxToken = 16 << 10
 
-// Why a token is refused. The texts of what is said about valid signatures are Kubernetes' own.
+// Errors for invalid tokens. The errors for tokens with a valid signature, further below, use Kubernetes' wording.
 var (
 	errMalformed = errors.New("invalid bearer token")
 	errSignature = errors.New("invalid bearer token: it has no valid signature of this cluster")
@@ -29,10 +29,10 @@ type State interface {
 	Linearize(ctx context.Context) error
 }
 
-// Identity is whose a token is.
+// Identity is the result of authenticating a token.
 type Identity struct {
 	User auth.User
-	// Audiences are those that were asked for and that the token is meant for.
+	// Audiences are the requested audiences that the token is valid for.
 	Audiences []string
 }
 
@@ -41,7 +41,7 @@ type External interface {
 	User(ctx context.Context, token string) (user auth.User, known bool, err error)
 }
 
-// Authenticator tells whose a bearer token is.
+// Authenticator finds the user of a bearer token.
 type Authenticator struct {
 	// External may be set before the first use. Its tokens are valid for the API's audiences only.
 	External External
@@ -51,20 +51,20 @@ type Authenticator struct {
 	verified  *verified
 }
 
-// NewAuthenticator makes an authenticator of the tokens that the authority makes.
+// NewAuthenticator returns an authenticator for the tokens that the authority issues.
 func NewAuthenticator(authority *Authority, state State) *Authenticator {
 	return &Authenticator{authority: authority, state: state, verified: newVerified()}
 }
 
-// Authenticate returns the identity of the token, which must be meant for one of the audiences; none stands for those of
-// the API. An error says why the token is invalid, and may be shown to the client.
+// Authenticate returns the token's identity. The token must be valid for one of the audiences, which default to the API's.
+// An error explains why the token is invalid, and may be shown to the client.
 func (a *Authenticator) Authenticate(ctx context.Context, token string, audiences []string) (Identity, error) {
 	if len(audiences) == 0 {
 		audiences = a.authority.Audiences()
 	}
-	if meant := intersection(a.authority.Audiences(), audiences); a.External != nil && len(meant) > 0 {
+	if matched := intersection(a.authority.Audiences(), audiences); a.External != nil && len(matched) > 0 {
 		if user, known, err := a.External.User(ctx, token); known {
-			return Identity{user, meant}, err
+			return Identity{user, matched}, err
 		}
 	}
 	check := a.bootstrap
@@ -79,13 +79,14 @@ func (a *Authenticator) Authenticate(ctx context.Context, token string, audience
 	if !errors.As(err, &s) {
 		return id, err
 	}
+	// The token may be newer than this server's view, so catch up and check it again.
 	if err := a.state.Linearize(ctx); err != nil {
 		return Identity{}, fmt.Errorf("the token cannot be checked now: %w", err)
 	}
 	return check(a.state.View(), token, audiences)
 }
 
-// staleError is a refusal that an old view may have caused.
+// staleError is a rejection that may be due to a stale view.
 type staleError string
 
 func (e staleError) Error() string { return string(e) }
@@ -100,20 +101,19 @@ func (a *Authenticator) account(v fsm.View, token string, audiences []string) (I
 	if err != nil {
 		return Identity{}, err
 	}
-	named := c.Audience
+	tokenAudiences := c.Audience
 	legacy := c.Issuer == legacyIssuer
-	switch {
-	case !legacy && (c.Issuer != a.authority.issuer || c.Kubernetes == nil || c.Expiry == nil):
+	if legacy {
+		tokenAudiences = a.authority.Audiences()
+	} else if c.Issuer != a.authority.issuer || c.Kubernetes == nil || c.Expiry == nil {
 		return Identity{}, errMalformed
-	case legacy:
-		named = a.authority.Audiences()
 	}
-	meant := intersection(named, audiences)
-	if len(meant) == 0 {
-		return Identity{}, fmt.Errorf("token audiences %q is invalid for the target audiences %q", named, audiences)
+	matched := intersection(tokenAudiences, audiences)
+	if len(matched) == 0 {
+		return Identity{}, fmt.Errorf("token audiences %q is invalid for the target audiences %q", tokenAudiences, audiences)
 	}
 	now := a.authority.now()
-	if err := inTime(c, now); err != nil {
+	if err := checkValidity(c, now); err != nil {
 		return Identity{}, err
 	}
 	var user auth.User
@@ -125,11 +125,11 @@ func (a *Authenticator) account(v fsm.View, token string, audiences []string) (I
 	if err != nil {
 		return Identity{}, err
 	}
-	return Identity{user, meant}, nil
+	return Identity{user, matched}, nil
 }
 
-// inTime allows for clocks that differ by a minute, as Kubernetes does.
-func inTime(c *claims, now time.Time) error {
+// checkValidity checks the token's validity period. It allows for a minute of clock skew, as Kubernetes does.
+func checkValidity(c *claims, now time.Time) error {
 	switch err := c.Validate(jwt.Expected{Time: now}); {
 	case errors.Is(err, jwt.ErrExpired):
 		return errors.New("service account token has expired")
@@ -142,10 +142,10 @@ func inTime(c *claims, now time.Time) error {
 	}
 }
 
-// intersection are the wanted audiences that are named, in the order of the named ones.
-func intersection(named, wanted []string) []string {
+// intersection returns the audiences that are in both lists, in the order of the first.
+func intersection(tokenAudiences, wanted []string) []string {
 	var both []string
-	for _, name := range named {
+	for _, name := range tokenAudiences {
 		if slices.Contains(wanted, name) {
 			both = append(both, name)
 		}

@@ -21,32 +21,32 @@ const (
 	defaultLifetime = 60 * 60
 	minLifetime     = 10 * 60
 	maxLifetime     = 1 << 32
-	// podLifetime is what admission asks for in the volume of every pod. Clients that do not read the file again get
-	// extendedLifetime, with a note of when they should have.
+	// podLifetime is the lifetime that admission requests in every pod's token volume. For the sake of clients that never
+	// reload the file, such a token is valid for extendedLifetime, and its claim "warnafter" records the requested expiry.
 	podLifetime      = 60*60 + 7
 	extendedLifetime = 365 * 24 * 60 * 60
 )
 
 var requestKind = authenticationv1.SchemeGroupVersion.WithKind("TokenRequest")
 
-// Authority makes tokens with the keys that the state has. The zero value is of no use: see NewAuthority.
+// Authority issues tokens with the keys in the cluster's state. Use NewAuthority to create one.
 type Authority struct {
 	issuer string
 	keys   Keys
 	now    func() time.Time
 }
 
-// NewAuthority makes an authority with the name of the issuer, an https URL, which is also the audience of the API
-// itself. now is the clock.
+// NewAuthority returns an Authority. issuer is an https URL, which is also the audience of the API itself. now is the
+// clock.
 func NewAuthority(issuer string, now func() time.Time) *Authority {
 	return &Authority{issuer: issuer, now: now}
 }
 
-// Audiences are those of the API: who presents a token for one of them is let in.
+// Audiences returns the audiences for which the API accepts tokens.
 func (a *Authority) Audiences() []string { return []string{a.issuer} }
 
-// Issue answers req, a request for a token of the account sa, with the token in its status. What is bound is looked up in
-// v, which must be as new as the request. Errors are the API's own.
+// Issue creates a token for sa and stores it in the status of req. It looks up the bound object in v, which must be at
+// least as recent as the request. All errors are Kubernetes status errors.
 func (a *Authority) Issue(v fsm.View, sa *corev1.ServiceAccount, req *authenticationv1.TokenRequest) error {
 	if err := a.complete(sa, req); err != nil {
 		return err
@@ -58,7 +58,8 @@ func (a *Authority) Issue(v fsm.View, sa *corev1.ServiceAccount, req *authentica
 		return err
 	}
 	lifetime := *req.Spec.ExpirationSeconds
-	if bound.Pod != nil && lifetime == podLifetime && len(req.Spec.Audiences) == 1 && req.Spec.Audiences[0] == a.issuer {
+	onlyForAPI := len(req.Spec.Audiences) == 1 && req.Spec.Audiences[0] == a.issuer
+	if bound.Pod != nil && lifetime == podLifetime && onlyForAPI {
 		bound.WarnAfter = jwt.NewNumericDate(after(now, lifetime))
 		lifetime = extendedLifetime
 	}
@@ -68,10 +69,15 @@ func (a *Authority) Issue(v fsm.View, sa *corev1.ServiceAccount, req *authentica
 	}
 	token, err := keys.ring.sign(claims{
 		Claims: jwt.Claims{
-			Issuer: a.issuer, Subject: UserName(sa.Namespace, sa.Name), ID: uuid.NewString(),
-			IssuedAt: jwt.NewNumericDate(now), NotBefore: jwt.NewNumericDate(now), Expiry: jwt.NewNumericDate(after(now, lifetime)),
+			Issuer:    a.issuer,
+			Subject:   UserName(sa.Namespace, sa.Name),
+			ID:        uuid.NewString(),
+			IssuedAt:  jwt.NewNumericDate(now),
+			NotBefore: jwt.NewNumericDate(now),
+			Expiry:    jwt.NewNumericDate(after(now, lifetime)),
 		},
-		Audience: req.Spec.Audiences, Kubernetes: bound,
+		Audience:   req.Spec.Audiences,
+		Kubernetes: bound,
 	})
 	if err != nil {
 		return apierrors.NewInternalError(fmt.Errorf("failed to generate token: %w", err))
@@ -84,7 +90,7 @@ func (a *Authority) Issue(v fsm.View, sa *corev1.ServiceAccount, req *authentica
 
 func after(t time.Time, seconds int64) time.Time { return t.Add(time.Duration(seconds) * time.Second) }
 
-// complete fills in what the request leaves out, and refuses one that cannot be.
+// complete sets the request's defaults and validates it.
 func (a *Authority) complete(sa *corev1.ServiceAccount, req *authenticationv1.TokenRequest) error {
 	mismatch := func(name, value, what string) error {
 		return apierrors.NewInvalid(requestKind.GroupKind(), sa.Name, field.ErrorList{field.Invalid(field.NewPath("metadata", name),
@@ -127,8 +133,8 @@ func validate(req *authenticationv1.TokenRequest) field.ErrorList {
 	return errs
 }
 
-// Legacy makes the token of a Secret of the type kubernetes.io/service-account-token. The same account and Secret always
-// get the same token while the keys stay.
+// Legacy returns the token for a Secret of type kubernetes.io/service-account-token. As long as the keys do not change, the
+// same account and Secret always get the same token.
 func (a *Authority) Legacy(v fsm.View, sa *corev1.ServiceAccount, secret *corev1.Secret) (string, error) {
 	keys, err := a.keys.of(v)
 	if err != nil {

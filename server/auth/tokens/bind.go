@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/server/objects/protected"
 )
 
-// bind returns what a token of the account says about itself when it is bound to an object, which may be nil.
+// bind returns the Kubernetes claims for a token of sa. to is the object that the token is bound to, or nil.
 func bind(v fsm.View, sa *corev1.ServiceAccount, to *authenticationv1.BoundObjectReference) (*scope, error) {
 	s := &scope{Namespace: sa.Namespace, Account: refTo(sa)}
 	if to == nil {
@@ -29,7 +29,7 @@ func bind(v fsm.View, sa *corev1.ServiceAccount, to *authenticationv1.BoundObjec
 		bound = s.Pod
 	case gvk.Group == "" && gvk.Kind == "Secret":
 		key := fsm.Key{Resource: "secrets", Namespace: sa.Namespace, Name: to.Name}
-		if protected.Hidden(key) { // the answer would tell whether it exists
+		if protected.Hidden(key) { // the response would reveal whether it exists
 			return nil, apierrors.NewBadRequest("cannot bind a token to one of the cluster's own keys")
 		}
 		s.Secret, err = lookUp(v, key)
@@ -67,7 +67,7 @@ func (s *scope) bindPod(v fsm.View, sa *corev1.ServiceAccount, name string) erro
 	if pod.Spec.NodeName == "" {
 		return nil
 	}
-	s.Node = &ref{Name: pod.Spec.NodeName} // its name is told even if there is no such Node
+	s.Node = &ref{Name: pod.Spec.NodeName} // the token has the name even if the Node does not exist
 	if node, err := lookUp(v, fsm.Key{Resource: "nodes", Name: pod.Spec.NodeName}); err == nil {
 		s.Node = node
 	}

@@ -34,31 +34,34 @@ var (
 	})
 )
 
-// bootstrap checks a bootstrap token, which is meant for the API alone. Why one is refused is not told.
+// bootstrap checks a bootstrap token, which is valid only for the API. Its error never reveals why the token was rejected.
 func (a *Authenticator) bootstrap(v fsm.View, token string, audiences []string) (Identity, error) {
 	parts := bootstrapPattern.FindStringSubmatch(token)
-	meant := intersection(a.authority.Audiences(), audiences)
-	if parts == nil || len(meant) == 0 {
+	matched := intersection(a.authority.Audiences(), audiences)
+	if parts == nil || len(matched) == 0 {
 		return Identity{}, errMalformed
 	}
-	o, ok := v.Get(fsm.Key{Resource: "secrets", Namespace: namespace, Name: bootstrapSecretPrefix + parts[1]})
+	tokenID := parts[1]
+	tokenSecret := parts[2]
+	o, ok := v.Get(fsm.Key{Resource: "secrets", Namespace: namespace, Name: bootstrapSecretPrefix + tokenID})
 	if !ok {
 		return Identity{}, errMalformed
 	}
 	secret := o.Value.(*corev1.Secret)
-	groups, ok := bootstrapGroups(string(secret.Data[bootstrapExtra]))
+	groups, validGroups := bootstrapGroups(string(secret.Data[bootstrapExtra]))
 	switch {
 	case secret.Type != corev1.SecretTypeBootstrapToken, secret.DeletionTimestamp != nil,
-		subtle.ConstantTimeCompare(secret.Data[bootstrapSecret], []byte(parts[2])) != 1,
-		string(secret.Data[bootstrapID]) != parts[1],
+		subtle.ConstantTimeCompare(secret.Data[bootstrapSecret], []byte(tokenSecret)) != 1,
+		string(secret.Data[bootstrapID]) != tokenID,
 		expired(string(secret.Data[bootstrapExpiration]), a.authority.now()),
-		string(secret.Data[bootstrapUsage]) != "true", !ok:
+		string(secret.Data[bootstrapUsage]) != "true",
+		!validGroups:
 		return Identity{}, errMalformed
 	}
-	return Identity{auth.User{Name: bootstrapUserPrefix + parts[1], Groups: groups}, meant}, nil
+	return Identity{auth.User{Name: bootstrapUserPrefix + tokenID, Groups: groups}, matched}, nil
 }
 
-// expired reports whether a time has passed; one that cannot be read has.
+// expired reports whether a time has passed. An invalid time counts as expired, and an empty one never expires.
 func expired(text string, now time.Time) bool {
 	if text == "" {
 		return false
@@ -67,7 +70,8 @@ func expired(text string, now time.Time) bool {
 	return err != nil || !now.Before(at)
 }
 
-// bootstrapGroups are the groups of a token that asks for more than the usual ones; ok is false if one may not be given.
+// bootstrapGroups returns the groups of a token with the given comma-separated extra groups. ok is false if one of them is
+// not allowed.
 func bootstrapGroups(extra string) (groups []string, ok bool) {
 	groups = []string{bootstrapGroup}
 	for group := range strings.SplitSeq(extra, ",") {

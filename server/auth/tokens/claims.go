@@ -8,30 +8,30 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// legacyIssuer is what tokens in Secrets name as their issuer.
+// legacyIssuer is the issuer of the tokens that are stored in Secrets.
 const legacyIssuer = "kubernetes/serviceaccount"
 
 // userPrefix begins the user name of every service account.
 const userPrefix = "system:serviceaccount:"
 
-// UserName is the user that a service account is.
+// UserName returns the user name of a service account.
 func UserName(namespace, name string) string { return userPrefix + namespace + ":" + name }
 
-// claims is all that a token says, in Kubernetes' form.
+// claims is a token's payload, in Kubernetes' format.
 type claims struct {
 	jwt.Claims
-	// Audience is always a list on the wire, as in Kubernetes: that of jwt.Claims is a string when there is one.
+	// Audience is always encoded as a list, as in Kubernetes. jwt.Claims would encode a single audience as a string.
 	Audience   []string `json:"aud,omitempty"`
 	Kubernetes *scope   `json:"kubernetes.io,omitempty"`
 
-	// What tokens in Secrets say instead.
+	// Tokens in Secrets have these claims instead.
 	LegacyNamespace string `json:"kubernetes.io/serviceaccount/namespace,omitempty"`
 	LegacySecret    string `json:"kubernetes.io/serviceaccount/secret.name,omitempty"`
 	LegacyAccount   string `json:"kubernetes.io/serviceaccount/service-account.name,omitempty"`
 	LegacyUID       string `json:"kubernetes.io/serviceaccount/service-account.uid,omitempty"`
 }
 
-// scope says whose the token is, and what it ends with.
+// scope identifies the token's account, and the objects that the token is bound to.
 type scope struct {
 	Namespace string           `json:"namespace,omitempty"`
 	Account   ref              `json:"serviceaccount"`
@@ -41,13 +41,13 @@ type scope struct {
 	WarnAfter *jwt.NumericDate `json:"warnafter,omitempty"`
 }
 
-// ref is one object in one of its lives.
+// ref identifies an object. The UID distinguishes it from an earlier or later object with the same name.
 type ref struct {
 	Name string `json:"name,omitempty"`
 	UID  string `json:"uid,omitempty"`
 }
 
-// sign makes the token of the claims with the ring's first key.
+// sign returns a token with the claims, signed by the ring's first key.
 func (r Ring) sign(c claims) (string, error) {
 	if len(r) == 0 {
 		return "", ErrNoKeys
@@ -59,7 +59,7 @@ func (r Ring) sign(c claims) (string, error) {
 	return jwt.Signed(signer).Claims(c).Serialize()
 }
 
-// verify returns what a token says if one of the keys has signed it.
+// verify returns a token's claims if one of the keys has signed it.
 func (r Ring) verify(token string) (*claims, error) {
 	t, err := jwt.ParseSigned(token, []jose.SignatureAlgorithm{algorithm})
 	if err != nil {
@@ -79,7 +79,7 @@ func (r Ring) verify(token string) (*claims, error) {
 // isJWT tells JWTs from other tokens by their form.
 func isJWT(token string) bool { return strings.Count(token, ".") == 2 }
 
-// legacyClaims are those of the token in a Secret. They name no time, so the token lives as long as its Secret.
+// legacyClaims returns the claims of the token in a Secret. They have no expiry, so the token lasts as long as its Secret.
 func legacyClaims(sa *corev1.ServiceAccount, secret *corev1.Secret) claims {
 	return claims{
 		Claims:          jwt.Claims{Issuer: legacyIssuer, Subject: UserName(sa.Namespace, sa.Name)},

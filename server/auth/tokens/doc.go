@@ -14,7 +14,7 @@
 //     and all keys verify.
 //   - Every use of a token reads the state. Only signature checks are cached, for a bounded number of tokens, until the
 //     keys change.
-//   - A refusal that a stale view may have caused is checked again after Linearize.
+//   - A rejection that may be due to a stale view is checked again after Linearize.
 //
 // Concurrency: everything here may be used by any number of goroutines.
 package tokens

@@ -7,7 +7,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// Where others learn how to verify the tokens without asking the API about each (OpenID Connect Discovery).
+// The paths of OpenID Connect Discovery, which lets other systems verify tokens without calling the API for each one.
 const (
 	PathConfiguration = "/.well-known/openid-configuration"
 	PathKeys          = "/openid/v1/jwks"
@@ -16,10 +16,10 @@ const (
 // keysType is the media type of a set of keys.
 const keysType = "application/jwk-set+json"
 
-// cacheable says how long the documents may be kept, in seconds: as long as in Kubernetes.
-const cacheable = "public, max-age=3600"
+// cacheControl lets clients cache the documents for as long as Kubernetes does.
+const cacheControl = "public, max-age=3600"
 
-// configuration is the document about the issuer.
+// configuration is the issuer's discovery document.
 type configuration struct {
 	Issuer        string   `json:"issuer"`
 	Keys          string   `json:"jwks_uri"`
@@ -28,7 +28,7 @@ type configuration struct {
 	Algorithms    []string `json:"id_token_signing_alg_values_supported"`
 }
 
-// Documents are the handlers by path. view shows the present state.
+// Documents returns the handlers of the discovery documents, by path. view returns the current state.
 func (a *Authority) Documents(view func() fsm.View) map[string]http.Handler {
 	return map[string]http.Handler{
 		PathConfiguration: document(PathConfiguration, "application/json", func() (any, error) {
@@ -45,7 +45,7 @@ func (a *Authority) Documents(view func() fsm.View) map[string]http.Handler {
 	}
 }
 
-// document answers gets of exactly that path.
+// document returns a handler for GET and HEAD requests to exactly that path.
 func document(path, contentType string, content func() (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -68,7 +68,7 @@ func document(path, contentType string, content func() (any, error)) http.Handle
 			return
 		}
 		w.Header().Set("Content-Type", contentType)
-		w.Header().Set("Cache-Control", cacheable)
-		_, _ = w.Write(data) // an error is that the client is gone
+		w.Header().Set("Cache-Control", cacheControl)
+		_, _ = w.Write(data) // fails only if the client has disconnected
 	})
 }

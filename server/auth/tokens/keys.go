@@ -20,13 +20,13 @@ const (
 	typeKeys corev1.SecretType = "holt.dev/service-account-keys"
 )
 
-// SecretKey names that Secret.
+// SecretKey is the store key of the Secret that holds the signing keys.
 var SecretKey = fsm.Key{Resource: "secrets", Namespace: namespace, Name: name}
 
-// ErrNoKeys says that the keys are not in the state yet: the cluster is being made.
+// ErrNoKeys means that the keys are not in the state yet, because the cluster is still being created.
 var ErrNoKeys = errors.New("the cluster has no keys for tokens yet")
 
-// Secret is the object that holds the keys.
+// Secret returns the object that holds the keys.
 func (r Ring) Secret() (*corev1.Secret, error) {
 	data, err := r.PEM()
 	return &corev1.Secret{
@@ -42,7 +42,7 @@ func Stored(v fsm.View) bool {
 	return ok
 }
 
-// Keys reads the keys from the state, and parses them anew only when they have changed.
+// Keys reads the keys from the state, and parses them again only when they have changed.
 type Keys struct{ last atomic.Pointer[parsed] }
 
 // parsed is the keys of one revision of their Secret.

@@ -7,8 +7,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// Review answers the question of a TokenReview in its status. The error is the API's own: what is wrong with the token is
-// part of the answer.
+// Review fills in the status of a TokenReview. An invalid token is reported in the status, so the error is only for a bad
+// request.
 func (a *Authenticator) Review(ctx context.Context, r *authenticationv1.TokenReview) error {
 	if r.Spec.Token == "" {
 		return apierrors.NewBadRequest("token is required for TokenReview in authentication")

@@ -22,8 +22,8 @@ import (
 const (
 	algorithm = jose.ES256
 	pemType   = "EC PRIVATE KEY"
-	// half is the length of each of the two numbers of a signature, in bytes.
-	half = 32
+	// scalarSize is the length of each of the two numbers of a signature, in bytes.
+	scalarSize = 32
 )
 
 // Key signs tokens, and verifies what it has signed. Its ID is the hash of its public part.
@@ -32,7 +32,7 @@ type Key struct {
 	private *ecdsa.PrivateKey
 }
 
-// NewKey makes a random key.
+// NewKey generates a random key.
 func NewKey() (Key, error) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -53,12 +53,12 @@ func keyOf(private *ecdsa.PrivateKey) (Key, error) {
 	return Key{base64.RawURLEncoding.EncodeToString(sum[:]), private}, nil
 }
 
-// Public is the key as others may know it.
+// Public returns the public key.
 func (k Key) Public() *jose.JSONWebKey {
 	return &jose.JSONWebKey{Key: k.private.Public(), KeyID: k.ID, Algorithm: string(algorithm), Use: "sig"}
 }
 
-// Algs is the one algorithm that the key is for.
+// Algs returns the only algorithm that the key supports.
 func (k Key) Algs() []jose.SignatureAlgorithm { return []jose.SignatureAlgorithm{algorithm} }
 
 // SignPayload signs. The same payload always gets the same signature (RFC 6979), so that a control loop which fills in a
@@ -76,14 +76,16 @@ func (k Key) SignPayload(payload []byte, alg jose.SignatureAlgorithm) ([]byte, e
 	if _, err := asn1.Unmarshal(der, &signature); err != nil {
 		return nil, err
 	}
-	return slices.Concat(signature.R.FillBytes(make([]byte, half)), signature.S.FillBytes(make([]byte, half))), nil
+	r := signature.R.FillBytes(make([]byte, scalarSize))
+	s := signature.S.FillBytes(make([]byte, scalarSize))
+	return slices.Concat(r, s), nil
 }
 
-// Ring is the cluster's keys: the first one signs, all verify. A key is replaced by putting a new one first, and taking
-// the old one away once the tokens that it has signed have expired.
+// Ring holds the cluster's keys. The first key signs, and all keys verify. To replace a key, put a new one first, and
+// remove the old one once the tokens that it signed have expired.
 type Ring []Key
 
-// ParseRing reads PEM-encoded keys, of which there must be one at least.
+// ParseRing reads PEM-encoded keys, and fails unless there is at least one.
 func ParseRing(data []byte) (Ring, error) {
 	var r Ring
 	for {
@@ -106,7 +108,7 @@ func ParseRing(data []byte) (Ring, error) {
 		r = append(r, key)
 	}
 	if len(bytes.TrimSpace(data)) > 0 || len(r) == 0 {
-		return nil, errors.New("not PEM-encoded keys")
+		return nil, errors.New("expected one or more PEM-encoded keys, and nothing else")
 	}
 	return r, nil
 }
@@ -134,7 +136,7 @@ func (r Ring) find(id string) (Key, bool) {
 	return Key{}, false
 }
 
-// public is the set of keys as others may know it.
+// public returns the public keys.
 func (r Ring) public() jose.JSONWebKeySet {
 	set := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{}}
 	for _, k := range r {

@@ -6,7 +6,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// dataNext exists while the last key of the ring waits to sign.
+// dataNext is set in the Secret while the ring's last key is new and does not sign yet.
 const dataNext = "next"
 
 // AddKey appends a key that verifies and does not sign yet. data is the content of the Secret. AddKey, UseNewKey and
@@ -23,7 +23,7 @@ func AddKey(data map[string][]byte) error {
 	return changeRing(data, func(r Ring) Ring { return append(r, key) })
 }
 
-// UseNewKey makes the key of AddKey sign.
+// UseNewKey makes the key from AddKey the signing key.
 func UseNewKey(data map[string][]byte) error {
 	if data[dataNext] == nil {
 		return nil
@@ -39,17 +39,19 @@ func DropOldKeys(data map[string][]byte) error {
 
 func changeRing(data map[string][]byte, change func(Ring) Ring) error {
 	ring, err := ParseRing(data[dataKeys])
-	if err == nil {
-		data[dataKeys], err = change(ring).PEM()
+	if err != nil {
+		return err
 	}
+	data[dataKeys], err = change(ring).PEM()
 	return err
 }
 
-// Outdated reports whether the token's key still verifies, but signs no more.
+// Outdated reports whether the token's key is still in the ring, but is not the signing key.
 func (a *Authority) Outdated(v fsm.View, token string) bool {
 	keys, err := a.keys.of(v)
-	if err == nil {
-		_, err = keys.ring[1:].verify(token)
+	if err != nil {
+		return false
 	}
+	_, err = keys.ring[1:].verify(token)
 	return err == nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// What is known of a service account's user besides its name, as in Kubernetes.
+// The extra fields and groups of a service account's user, as in Kubernetes.
 const (
 	extraPodName    = "authentication.kubernetes.io/pod-name"
 	extraPodUID     = "authentication.kubernetes.io/pod-uid"
@@ -26,7 +26,7 @@ const (
 
 var errInvalidated = staleError("service account token has been invalidated")
 
-// accountUser is the user of an account.
+// accountUser returns the user of an account.
 func accountUser(namespace string, account ref) auth.User {
 	return auth.User{
 		Name: UserName(namespace, account.Name), UID: account.UID,
@@ -34,17 +34,17 @@ func accountUser(namespace string, account ref) auth.User {
 	}
 }
 
-// boundUser is the user of a token, if all that it stands for is there.
+// boundUser returns the user of a token, provided that its account and the object that it is bound to still exist.
 func boundUser(v fsm.View, c *claims, now time.Time) (auth.User, error) {
 	s := c.Kubernetes
 	if c.Subject != UserName(s.Namespace, s.Account.Name) {
 		return auth.User{}, errMalformed
 	}
-	if err := present(v, fsm.Key{Resource: "serviceaccounts", Namespace: s.Namespace, Name: s.Account.Name}, s.Account, now); err != nil {
+	if err := checkObject(v, fsm.Key{Resource: "serviceaccounts", Namespace: s.Namespace, Name: s.Account.Name}, s.Account, now); err != nil {
 		return auth.User{}, err
 	}
 	if s.Secret != nil {
-		if err := present(v, fsm.Key{Resource: "secrets", Namespace: s.Namespace, Name: s.Secret.Name}, *s.Secret, now); err != nil {
+		if err := checkObject(v, fsm.Key{Resource: "secrets", Namespace: s.Namespace, Name: s.Secret.Name}, *s.Secret, now); err != nil {
 			return auth.User{}, err
 		}
 	}
@@ -54,7 +54,7 @@ func boundUser(v fsm.View, c *claims, now time.Time) (auth.User, error) {
 		u.Extra[extraCredential] = []string{"JTI=" + c.ID}
 	}
 	if s.Pod != nil {
-		if err := present(v, fsm.Key{Resource: "pods", Namespace: s.Namespace, Name: s.Pod.Name}, *s.Pod, now); err != nil {
+		if err := checkObject(v, fsm.Key{Resource: "pods", Namespace: s.Namespace, Name: s.Pod.Name}, *s.Pod, now); err != nil {
 			return auth.User{}, err
 		}
 		u.Extra[extraPodName] = []string{s.Pod.Name}
@@ -63,8 +63,8 @@ func boundUser(v fsm.View, c *claims, now time.Time) (auth.User, error) {
 	if s.Node == nil {
 		return u, nil
 	}
-	if s.Pod == nil { // of a pod's token it is only a note
-		if err := present(v, fsm.Key{Resource: "nodes", Name: s.Node.Name}, *s.Node, now); err != nil {
+	if s.Pod == nil { // in a pod's token, the node is only informational
+		if err := checkObject(v, fsm.Key{Resource: "nodes", Name: s.Node.Name}, *s.Node, now); err != nil {
 			return auth.User{}, err
 		}
 	}
@@ -75,8 +75,8 @@ func boundUser(v fsm.View, c *claims, now time.Time) (auth.User, error) {
 	return u, nil
 }
 
-// present reports why an object is no longer the one that a token was made for, or nothing.
-func present(v fsm.View, key fsm.Key, want ref, now time.Time) error {
+// checkObject returns an error if the object that a token was issued for has been deleted or replaced.
+func checkObject(v fsm.View, key fsm.Key, want ref, now time.Time) error {
 	o, ok := v.Get(key)
 	if !ok {
 		return errInvalidated
@@ -90,13 +90,13 @@ func present(v fsm.View, key fsm.Key, want ref, now time.Time) error {
 	return nil
 }
 
-// legacyUser is the user of a token in a Secret, if the Secret still holds it.
+// legacyUser returns the user of a token in a Secret, if the Secret still holds it.
 func legacyUser(v fsm.View, c *claims, token string, now time.Time) (auth.User, error) {
 	if c.Subject != UserName(c.LegacyNamespace, c.LegacyAccount) || c.LegacySecret == "" || c.LegacyUID == "" {
 		return auth.User{}, errMalformed
 	}
 	account := ref{c.LegacyAccount, c.LegacyUID}
-	if err := present(v, fsm.Key{Resource: "serviceaccounts", Namespace: c.LegacyNamespace, Name: account.Name}, account, now); err != nil {
+	if err := checkObject(v, fsm.Key{Resource: "serviceaccounts", Namespace: c.LegacyNamespace, Name: account.Name}, account, now); err != nil {
 		return auth.User{}, err
 	}
 	o, ok := v.Get(fsm.Key{Resource: "secrets", Namespace: c.LegacyNamespace, Name: c.LegacySecret})

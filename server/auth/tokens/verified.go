@@ -5,18 +5,18 @@ import (
 	"sync"
 )
 
-// generation is how many tokens fill one of the two generations that are remembered.
-const generation = 2048
+// generationSize is the number of tokens in each of the cache's two generations.
+const generationSize = 2048
 
-// verified remembers which tokens have a valid signature, because checking one costs a hundred times what the rest of a
-// request costs. It forgets those that were not seen for longest, a generation at a time.
+// verified caches the tokens that have a valid signature, because checking a signature costs a hundred times as much as the
+// rest of a request. It evicts the least recently used tokens, a whole generation at a time.
 type verified struct {
 	mu sync.Mutex
-	// young takes what is seen; old is what was young before. Guarded by mu.
+	// young holds the recently used tokens. When it is full, it replaces old. Both are guarded by mu.
 	young, old map[[sha256.Size]byte]entry
 }
 
-// entry is what a token says, verified with the keys.
+// entry holds a token's claims, and the keys that verified it.
 type entry struct {
 	keys   *parsed
 	claims *claims
@@ -26,7 +26,7 @@ func newVerified() *verified {
 	return &verified{young: map[[sha256.Size]byte]entry{}}
 }
 
-// claims returns what the token says if one of the keys has signed it. The result is shared and must not be changed.
+// claims returns the token's claims if one of the keys has signed it. The result is shared and must not be changed.
 func (m *verified) claims(keys *parsed, token string) (*claims, error) {
 	sum := sha256.Sum256([]byte(token))
 	if e, ok := m.get(sum); ok && e.keys == keys {
@@ -59,11 +59,11 @@ func (m *verified) put(sum [sha256.Size]byte, e entry) {
 	m.keep(sum, e)
 }
 
-// keep notes an entry as seen now. The caller holds mu.
+// keep marks an entry as recently used. The caller holds mu.
 func (m *verified) keep(sum [sha256.Size]byte, e entry) {
-	if len(m.young) >= generation {
+	if len(m.young) >= generationSize {
 		m.old = m.young
-		m.young = make(map[[sha256.Size]byte]entry, generation)
+		m.young = make(map[[sha256.Size]byte]entry, generationSize)
 	}
 	m.young[sum] = e
 }

@@ -16,22 +16,24 @@ const Secret = "client-secret"
 
 func (i *Issuer) authorize(w http.ResponseWriter, r *http.Request) {
 	code := rand.Text()
-	asked := r.URL.Query()
-	i.codes.Store(code, asked)
-	http.Redirect(w, r, asked.Get("redirect_uri")+"?"+url.Values{"code": {code}, "state": asked["state"]}.Encode(), http.StatusFound)
+	authRequest := r.URL.Query()
+	i.codes.Store(code, authRequest)
+	http.Redirect(w, r, authRequest.Get("redirect_uri")+"?"+url.Values{"code": {code}, "state": authRequest["state"]}.Encode(), http.StatusFound)
 }
 
 func (i *Issuer) exchange(w http.ResponseWriter, r *http.Request) {
 	stored, _ := i.codes.LoadAndDelete(r.PostFormValue("code"))
-	asked, _ := stored.(url.Values)
+	authRequest, _ := stored.(url.Values)
 	client, secret, _ := r.BasicAuth()
 	client = cmp.Or(client, r.PostFormValue("client_id"))
-	if asked.Get("code_challenge") != oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier")) ||
-		asked.Get("redirect_uri") != r.PostFormValue("redirect_uri") || asked.Get("client_id") != client || client != "holt" && secret != Secret {
+	validVerifier := authRequest.Get("code_challenge") == oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier"))
+	sameRequest := authRequest.Get("redirect_uri") == r.PostFormValue("redirect_uri") && authRequest.Get("client_id") == client
+	validSecret := client == "holt" || secret == Secret
+	if !validVerifier || !sameRequest || !validSecret {
 		http.Error(w, "error=invalid_grant", http.StatusBadRequest)
 		return
 	}
-	claims := map[string]any{"nonce": asked.Get("nonce"), "aud": client}
+	claims := map[string]any{"nonce": authRequest.Get("nonce"), "aud": client}
 	if more := i.Claims.Load(); more != nil {
 		maps.Copy(claims, *more)
 	}

@@ -37,7 +37,8 @@ func Start(t testing.TB) *Issuer {
 	i.Rotate(t)
 	s := httptest.NewTLSServer(http.HandlerFunc(i.serve))
 	t.Cleanup(s.Close)
-	i.URL, i.AuthorityPEM = s.URL, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
+	i.URL = s.URL
+	i.AuthorityPEM = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
 	return i
 }
 
@@ -76,8 +77,8 @@ func (i *Issuer) Token(t testing.TB, claims map[string]any) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	usual := map[string]any{"iss": i.URL, "sub": "ann", "aud": "holt", "exp": time.Now().Add(time.Hour).Unix()}
-	token, err := jwt.Signed(signer).Claims(usual).Claims(claims).Serialize()
+	defaults := map[string]any{"iss": i.URL, "sub": "ann", "aud": "holt", "exp": time.Now().Add(time.Hour).Unix()}
+	token, err := jwt.Signed(signer).Claims(defaults).Claims(claims).Serialize()
 	if err != nil {
 		t.Fatal(err)
 	}

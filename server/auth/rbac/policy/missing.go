@@ -14,11 +14,11 @@ import (
 
 // Change is what one object of the default policy needs.
 type Change struct {
-	// Object is what is to be: a new object, or a changed copy of Old.
+	// Object is the object to store: a new object, or a changed copy of Old.
 	Object fsm.Value
 	// Old is the stored object; nil if there is none.
 	Old *fsm.Object
-	// Again says that Old must go, and Object be made anew, because what differs cannot be changed.
+	// Again means that Old must be deleted and Object created in its place, because they differ in an immutable field.
 	Again bool
 }
 
@@ -34,7 +34,7 @@ func Missing(v fsm.View, key func(fsm.Value) fsm.Key) []Change {
 		if old.Value.GetAnnotations()[rbacv1.AutoUpdateAnnotationKey] == "false" {
 			continue
 		}
-		if isOther(old.Value, want) {
+		if bindsOtherRole(old.Value, want) {
 			changes = append(changes, Change{Object: want, Old: old, Again: true})
 			continue
 		}
@@ -47,13 +47,13 @@ func Missing(v fsm.View, key func(fsm.Value) fsm.Key) []Change {
 	return changes
 }
 
-// isOther reports whether a binding is one of another role.
-func isOther(have, want fsm.Value) bool {
+// bindsOtherRole reports whether have is a ClusterRoleBinding that refers to a different role than want.
+func bindsOtherRole(have, want fsm.Value) bool {
 	b, ok := have.(*rbacv1.ClusterRoleBinding)
 	return ok && b.RoleRef != want.(*rbacv1.ClusterRoleBinding).RoleRef
 }
 
-// complete adds to have what it lacks of want.
+// complete adds the labels, annotations, rules and subjects of want that have is missing.
 func complete(have, want fsm.Value) {
 	have.SetLabels(union(want.GetLabels(), have.GetLabels()))
 	have.SetAnnotations(union(want.GetAnnotations(), have.GetAnnotations()))
@@ -73,7 +73,7 @@ func complete(have, want fsm.Value) {
 	}
 }
 
-// aggregation is have with the selectors of want; a role that is to collect nothing does not.
+// aggregation adds the selectors of want to have. If want is nil, the role must not be aggregated, so it returns nil.
 func aggregation(have, want *rbacv1.AggregationRule) *rbacv1.AggregationRule {
 	if want == nil || have == nil {
 		return want
@@ -87,7 +87,7 @@ func aggregation(have, want *rbacv1.AggregationRule) *rbacv1.AggregationRule {
 	return have
 }
 
-// union has what is in one of the maps; what is in both is the second's.
+// union merges two maps. If a key is in both, b's value wins.
 func union(a, b map[string]string) map[string]string {
 	all := maps.Clone(a)
 	if all == nil {

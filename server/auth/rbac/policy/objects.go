@@ -39,13 +39,14 @@ func clusterRole(name string, rules ...rbacv1.PolicyRule) *rbacv1.ClusterRole {
 	return &rbacv1.ClusterRole{ObjectMeta: metav1.ObjectMeta{Name: name}, Rules: rules}
 }
 
-// aggregateTo is the label by which a role becomes a part of another.
+// aggregateTo returns the label that adds a role's rules to the given aggregated role.
 func aggregateTo(role string) map[string]string {
 	return map[string]string{rbacv1.GroupName + "/aggregate-to-" + role: "true"}
 }
 
-// collected is a role that has the rules of all roles that are labelled for it. It may be a part of another itself.
-func collected(name, partOf string) *rbacv1.ClusterRole {
+// aggregatedRole returns a role that gets the rules of all roles labeled for it. If partOf is set, it is aggregated into
+// that role in turn.
+func aggregatedRole(name, partOf string) *rbacv1.ClusterRole {
 	r := clusterRole(name)
 	r.AggregationRule = &rbacv1.AggregationRule{ClusterRoleSelectors: []metav1.LabelSelector{{MatchLabels: aggregateTo(name)}}}
 	if partOf != "" {
@@ -54,7 +55,7 @@ func collected(name, partOf string) *rbacv1.ClusterRole {
 	return r
 }
 
-func part(of string, rules ...rbacv1.PolicyRule) *rbacv1.ClusterRole {
+func aggregatedInto(of string, rules ...rbacv1.PolicyRule) *rbacv1.ClusterRole {
 	r := clusterRole("system:aggregate-to-"+of, rules...)
 	r.Labels = aggregateTo(of)
 	return r
@@ -64,17 +65,17 @@ func part(of string, rules ...rbacv1.PolicyRule) *rbacv1.ClusterRole {
 func userRoles() []*rbacv1.ClusterRole {
 	return []*rbacv1.ClusterRole{
 		clusterRole("cluster-admin", allow(anyVerb, anyGroup, "*"), paths(anyVerb, "*")),
-		collected("admin", ""),
-		collected("edit", "admin"),
-		collected("view", "edit"),
-		part("admin", allow(create, authorization, "localsubjectaccessreviews"), allow(readWrite, rbac, "roles", "rolebindings"),
+		aggregatedRole("admin", ""),
+		aggregatedRole("edit", "admin"),
+		aggregatedRole("view", "edit"),
+		aggregatedInto("admin", allow(create, authorization, "localsubjectaccessreviews"), allow(readWrite, rbac, "roles", "rolebindings"),
 			allow(write, gatewayAPI, "gateways", "referencegrants")),
-		part("edit", editing()...),
-		part("view", viewing()...),
+		aggregatedInto("edit", editing()...),
+		aggregatedInto("view", viewing()...),
 	}
 }
 
-// bindings give every user the roles that all need.
+// bindings returns the default ClusterRoleBindings.
 func bindings() []*rbacv1.ClusterRoleBinding {
 	bind := func(role string, groups ...string) *rbacv1.ClusterRoleBinding {
 		b := &rbacv1.ClusterRoleBinding{ObjectMeta: metav1.ObjectMeta{Name: role},
@@ -90,7 +91,7 @@ func bindings() []*rbacv1.ClusterRoleBinding {
 		bind("system:discovery", auth.AuthenticatedGroup),
 		bind("system:basic-user", auth.AuthenticatedGroup),
 		bind("system:public-info-viewer", auth.AuthenticatedGroup, auth.UnauthenticatedGroup),
-		bind("system:node"), // nobody: the node authorizer knows each node, and this role knows all as one
+		bind("system:node"), // no subjects: unlike the node authorizer, this role cannot tell nodes apart
 		bind("system:service-account-issuer-discovery", auth.ServiceAccountsGroup),
 		bind("system:cluster-trust-bundle-discovery", auth.ServiceAccountsGroup),
 	}

@@ -64,7 +64,7 @@ func recordEvents() rbacv1.PolicyRule {
 	return allow([]string{"create", "patch", "update"}, events, "events")
 }
 
-// viewing is what a viewer of a namespace may do.
+// viewing returns what a viewer of a namespace may do.
 func viewing() []rbacv1.PolicyRule {
 	return []rbacv1.PolicyRule{
 		allow(read, core, "pods", "replicationcontrollers", "replicationcontrollers/scale", "serviceaccounts", "services",
@@ -91,8 +91,8 @@ func viewing() []rbacv1.PolicyRule {
 	}
 }
 
-// editing is what an editor of a namespace may do beyond viewing: all but to give rights, and to change what bounds the
-// namespace.
+// editing returns what an editor of a namespace may do in addition to viewing: everything except granting permissions and
+// changing the namespace's limits.
 func editing() []rbacv1.PolicyRule {
 	return []rbacv1.PolicyRule{
 		allow(read, core, "pods/attach", "pods/proxy", "pods/exec", "pods/portforward", "secrets", "services/proxy"),

@@ -10,17 +10,17 @@ var healthPaths = []string{"/livez", "/readyz", "/healthz"}
 
 // systemRoles are those whose names begin with "system:".
 func systemRoles() []*rbacv1.ClusterRole {
-	described := append([]string{"/version", "/version/", "/openapi", "/openapi/*", "/api", "/api/*", "/apis", "/apis/*"}, healthPaths...)
+	discoveryPaths := append([]string{"/version", "/version/", "/openapi", "/openapi/*", "/api", "/api/*", "/apis", "/apis/*"}, healthPaths...)
 	monitored := append([]string{"/metrics", "/metrics/slis", "/livez/*", "/readyz/*", "/healthz/*"}, healthPaths...)
 	public := append([]string{"/version", "/version/"}, healthPaths...)
 	return []*rbacv1.ClusterRole{
-		clusterRole("system:discovery", paths(get, described...)),
+		clusterRole("system:discovery", paths(get, discoveryPaths...)),
 		clusterRole("system:monitoring", paths(get, monitored...), allow(get, core, "nodes/metrics")),
 		clusterRole("system:public-info-viewer", paths(get, public...)),
 		clusterRole("system:basic-user",
 			allow(create, authorization, "selfsubjectaccessreviews", "selfsubjectrulesreviews"),
 			allow(create, authentication, "selfsubjectreviews")),
-		clusterRole("system:auth-delegator", asking()...),
+		clusterRole("system:auth-delegator", delegationRules()...),
 		clusterRole("system:service-account-issuer-discovery", paths(get, "/.well-known/openid-configuration",
 			"/.well-known/openid-configuration/", "/openid/v1/jwks", "/openid/v1/jwks/")),
 		clusterRole("system:node", nodeRules()...),
@@ -53,14 +53,14 @@ func approver(name, signer string) *rbacv1.ClusterRole {
 	return clusterRole("system:certificates.k8s.io:"+name, named(allow([]string{"approve"}, certificates, "signers"), signer))
 }
 
-// asking is what a server needs that lets the cluster decide about its own users.
-func asking() []rbacv1.PolicyRule {
+// delegationRules returns the rules for a server that delegates authentication and authorization to the cluster.
+func delegationRules() []rbacv1.PolicyRule {
 	return []rbacv1.PolicyRule{
 		allow(create, authentication, "tokenreviews"), allow(create, authorization, "subjectaccessreviews"),
 	}
 }
 
-// nodeRules are what a node needs, of all nodes' objects alike.
+// nodeRules returns what a node needs, without limiting it to its own objects.
 func nodeRules() []rbacv1.PolicyRule {
 	return []rbacv1.PolicyRule{
 		allow(create, authentication, "tokenreviews"),
@@ -92,7 +92,7 @@ func nodeRules() []rbacv1.PolicyRule {
 	}
 }
 
-// schedulerRules are what a scheduler of the users' own needs.
+// schedulerRules returns what a custom scheduler needs.
 func schedulerRules() []rbacv1.PolicyRule {
 	rules := []rbacv1.PolicyRule{
 		recordEvents(),
@@ -121,5 +121,5 @@ func schedulerRules() []rbacv1.PolicyRule {
 		allow(read, dynamic, "devicetaintrules"),
 		allow(change, dynamic, "resourceclaims/binding"),
 	}
-	return append(rules, asking()...)
+	return append(rules, delegationRules()...)
 }
