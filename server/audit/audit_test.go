@@ -91,7 +91,7 @@ func TestDecide(t *testing.T) {
 func TestParseRefuses(t *testing.T) {
 	head := "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules:\n"
 	for text, want := range map[string]string{
-		"kind: Policy\napiVersion: audit.k8s.io/v1beta1":                 "must be a Policy of audit.k8s.io/v1",
+		"kind: Policy\napiVersion: audit.k8s.io/v1beta1":                 "expected kind Policy with apiVersion audit.k8s.io/v1",
 		head + "- level: All":                                            `rules[0].level: Unsupported value: "All"`,
 		head + "- levl: None":                                            "unknown field",
 		head + "- {level: None, nonResourceURLs: [api]}":                 "must begin with a '/'",

@@ -8,7 +8,7 @@
 //
 // Invariants:
 //
-//   - The server that receives a request records it, with the client's answer. The leader does not record forwarded
+//   - The server that receives a request records it, with the response that it sent. The leader does not record forwarded
 //     writes. So each stage of a request has one event in one log.
 //   - The queue is bounded in events and in bytes. Requests wait while it is full, so a slow disk loses no events.
 //     After a second the event is dropped and counted, so a hung disk cannot stop the API.

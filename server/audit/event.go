@@ -28,10 +28,10 @@ const (
 
 var order = map[Level]int{None: 0, Metadata: 1, Request: 2, RequestResponse: 3}
 
-// Includes reports whether what other asks for is recorded.
+// Includes reports whether l records everything that other does.
 func (l Level) Includes(other Level) bool { return order[l] >= order[other] }
 
-// Stage is where in its life a request is.
+// Stage is a point in the handling of a request.
 type Stage string
 
 // The stages. A stream has a ResponseStarted before its ResponseComplete.
@@ -70,7 +70,8 @@ type Event struct {
 
 	ObjectRef      *ObjectReference `json:"objectRef,omitempty"`
 	ResponseStatus *metav1.Status   `json:"responseStatus,omitempty"`
-	// RequestObject is what the client sent, and ResponseObject what it got, as JSON; nil below the levels that have them.
+	// RequestObject is what the client sent and ResponseObject is what it received, both as JSON. They are nil at the
+	// levels that do not record them.
 	RequestObject  json.RawMessage `json:"requestObject,omitempty"`
 	ResponseObject json.RawMessage `json:"responseObject,omitempty"`
 
@@ -79,7 +80,7 @@ type Event struct {
 	Annotations              map[string]string `json:"annotations,omitempty"`
 }
 
-// ObjectReference names what a request is about.
+// ObjectReference identifies the target of a request.
 type ObjectReference struct {
 	Resource        string    `json:"resource,omitempty"`
 	Namespace       string    `json:"namespace,omitempty"`

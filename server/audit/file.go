@@ -13,9 +13,9 @@ import (
 
 // File says where the log is and how much of it is kept.
 type File struct {
-	// Path is the file, "-" stands for the standard output.
+	// Path is the log file, or "-" for standard output.
 	Path string
-	// MaxSize is the size in MiB at which a file is put aside; 0 stands for DefaultMaxSize.
+	// MaxSize is the size in MiB at which the file is rotated. 0 means DefaultMaxSize.
 	MaxSize int
 	// MaxBackup is how many old files are kept, and MaxAge for how many days; 0 keeps all.
 	MaxBackup, MaxAge int
@@ -23,12 +23,12 @@ type File struct {
 	Now func() time.Time
 }
 
-// DefaultMaxSize is the size in MiB at which a file is put aside.
+// DefaultMaxSize is the size in MiB at which the file is rotated by default.
 const DefaultMaxSize = 100
 
 const (
 	bufferSize = 64 << 10
-	// backupTime is how the name of an old file tells when it was put aside.
+	// backupTime is the format of the rotation time in the name of a rotated file.
 	backupTime = "2006-01-02T15-04-05.000"
 )
 
@@ -36,7 +36,7 @@ const (
 type file struct {
 	File
 	limit int64
-	out   *os.File // nil after a rotation that failed; never the standard output's only reference
+	out   *os.File // nil for standard output, and after a rotation or an error until the file is reopened
 	buf   *bufio.Writer
 	size  int64
 }
@@ -56,7 +56,7 @@ func (cfg File) open() (*file, error) {
 	return f, f.reopen()
 }
 
-// reopen opens the file to append to it. Others than its owner must not read what is asked of the API.
+// reopen opens the file for appending. Only the owner may read it, because it reveals the requests to the API.
 func (f *file) reopen() error {
 	if err := os.MkdirAll(filepath.Dir(f.Path), 0o700); err != nil {
 		return fmt.Errorf("audit log: %w", err)
@@ -69,7 +69,9 @@ func (f *file) reopen() error {
 	if err != nil {
 		return errors.Join(err, out.Close())
 	}
-	f.out, f.size, f.buf = out, info.Size(), bufio.NewWriterSize(out, bufferSize)
+	f.out = out
+	f.size = info.Size()
+	f.buf = bufio.NewWriterSize(out, bufferSize)
 	return nil
 }
 
@@ -89,11 +91,12 @@ func (f *file) write(line []byte) error {
 	}
 	n, err := f.buf.Write(line)
 	f.size += int64(n)
-	return f.failed(err)
+	return f.resetOnError(err)
 }
 
-// failed gives up a file that cannot be written; the next line tries anew.
-func (f *file) failed(err error) error {
+// resetOnError closes the file after a write error, so that the next line reopens it. For standard output, it resets the
+// buffer.
+func (f *file) resetOnError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -106,9 +109,9 @@ func (f *file) failed(err error) error {
 	return err
 }
 
-func (f *file) flush() error { return f.failed(f.buf.Flush()) }
+func (f *file) flush() error { return f.resetOnError(f.buf.Flush()) }
 
-// rotate puts the file aside and removes those that are too many or too old.
+// rotate renames the file with a timestamp, and removes the rotated files that exceed MaxBackup or MaxAge.
 func (f *file) rotate() error {
 	err := f.close()
 	f.out = nil
@@ -116,8 +119,8 @@ func (f *file) rotate() error {
 		return err
 	}
 	ext := filepath.Ext(f.Path)
-	aside := strings.TrimSuffix(f.Path, ext) + "-" + f.Now().UTC().Format(backupTime) + ext
-	if err := os.Rename(f.Path, aside); err != nil {
+	rotatedPath := strings.TrimSuffix(f.Path, ext) + "-" + f.Now().UTC().Format(backupTime) + ext
+	if err := os.Rename(f.Path, rotatedPath); err != nil {
 		return err
 	}
 	return f.prune()
@@ -131,7 +134,7 @@ func (f *file) prune() error {
 	slices.Reverse(old) // the newest first
 	for i, name := range old {
 		tooMany := f.MaxBackup > 0 && i >= f.MaxBackup
-		at, _ := f.putAside(name)
+		at, _ := f.rotatedAt(name)
 		tooOld := f.MaxAge > 0 && f.Now().Sub(at) > time.Duration(f.MaxAge)*24*time.Hour
 		if tooMany || tooOld {
 			err = errors.Join(err, os.Remove(filepath.Join(filepath.Dir(f.Path), name)))
@@ -140,7 +143,7 @@ func (f *file) prune() error {
 	return err
 }
 
-// backups are the names of the old files, the oldest first.
+// backups returns the names of the rotated files, oldest first.
 func (f *file) backups() ([]string, error) {
 	entries, err := os.ReadDir(filepath.Dir(f.Path))
 	if err != nil {
@@ -148,7 +151,7 @@ func (f *file) backups() ([]string, error) {
 	}
 	var names []string
 	for _, e := range entries {
-		if _, ok := f.putAside(e.Name()); ok {
+		if _, ok := f.rotatedAt(e.Name()); ok {
 			names = append(names, e.Name())
 		}
 	}
@@ -156,8 +159,8 @@ func (f *file) backups() ([]string, error) {
 	return names, nil
 }
 
-// putAside tells when the file of that name was put aside, if it is an old one of this log.
-func (f *file) putAside(name string) (time.Time, bool) {
+// rotatedAt returns the rotation time in a file's name, or false if the file is not a rotated file of this log.
+func (f *file) rotatedAt(name string) (time.Time, bool) {
 	ext := filepath.Ext(f.Path)
 	name, isLog := strings.CutSuffix(name, ext)
 	stamp, isOurs := strings.CutPrefix(name, strings.TrimSuffix(filepath.Base(f.Path), ext)+"-")

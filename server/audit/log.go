@@ -24,9 +24,9 @@ const (
 
 // Stats counts what a Log has done.
 type Stats struct {
-	// Events were made; Lost of them are not in the file.
+	// Events counts all events, and Lost counts those that did not reach the file.
 	Events, Lost uint64
-	// Levels counts the decisions about requests.
+	// Levels counts the requests by the level that the policy chose.
 	Levels map[Level]uint64
 }
 
@@ -38,7 +38,7 @@ type Log struct {
 
 	lines  chan []byte
 	room   *semaphore.Weighted // the bytes of what is in lines
-	joined sync.WaitGroup
+	writer sync.WaitGroup
 
 	closing sync.RWMutex // held for reading to send to lines, for writing to close it
 	closed  bool         // guarded by closing
@@ -47,14 +47,14 @@ type Log struct {
 	levels       [4]atomic.Uint64 // by order
 }
 
-// Open begins or continues the log that cfg describes. What cannot be written is told to log.
+// Open creates the log that cfg describes, or appends to it. Write errors are reported to log.
 func Open(policy *Policy, cfg File, log *slog.Logger) (*Log, error) {
 	f, err := cfg.open()
 	if err != nil {
 		return nil, err
 	}
 	l := &Log{policy: policy, file: f, log: log, lines: make(chan []byte, maxQueued), room: semaphore.NewWeighted(maxQueuedBytes)}
-	l.joined.Go(l.run)
+	l.writer.Go(l.run)
 	return l, nil
 }
 
@@ -65,13 +65,13 @@ func (l *Log) Decide(a auth.Attributes) Decision {
 	return d
 }
 
-// Write records e, which it completes. It waits for room when the disk is slow, and gives the event up after a second.
+// Write sets the type of e and queues it. If the queue is full, it waits for up to a second and then drops the event.
 func (l *Log) Write(e *Event) {
 	l.events.Add(1)
 	e.TypeMeta = metav1.TypeMeta{Kind: kindEvent, APIVersion: apiVersion}
 	line, err := json.Marshal(e)
 	if err != nil {
-		l.lose("an event cannot be encoded", err)
+		l.drop("it could not be encoded", err)
 		return
 	}
 	l.closing.RLock()
@@ -84,26 +84,26 @@ func (l *Log) Write(e *Event) {
 	defer cancel()
 	line = append(line, '\n')
 	if err := l.room.Acquire(ctx, weight(line)); err != nil {
-		l.lose("the disk is too slow", err)
+		l.drop("the disk is too slow", err)
 		return
 	}
 	select {
 	case l.lines <- line:
 	case <-ctx.Done():
 		l.room.Release(weight(line))
-		l.lose("the disk is too slow", ctx.Err())
+		l.drop("the disk is too slow", ctx.Err())
 	}
 }
 
-// weight is what a line counts for; one that is larger than all of the queue has it for itself.
+// weight returns the room that a line takes in the queue. A line that is larger than the queue takes all of it.
 func weight(line []byte) int64 { return min(int64(len(line)), maxQueuedBytes) }
 
-func (l *Log) lose(what string, err error) {
+func (l *Log) drop(what string, err error) {
 	l.lost.Add(1)
-	l.log.Error("an audit event is lost: "+what, "error", err)
+	l.log.Error("dropped an audit event: "+what, "error", err)
 }
 
-// run writes lines until there will be no more.
+// run writes lines until the queue is closed.
 func (l *Log) run() {
 	for line := range l.lines {
 		err := l.file.write(line)
@@ -112,7 +112,7 @@ func (l *Log) run() {
 		}
 		l.room.Release(weight(line))
 		if err != nil {
-			l.lose("it cannot be written", err)
+			l.drop("it could not be written", err)
 		}
 	}
 }
@@ -126,7 +126,7 @@ func (l *Log) Stats() Stats {
 	return s
 }
 
-// Close writes what waits, and ends. Events that come later are lost.
+// Close writes the queued events and closes the file. Later events are dropped.
 func (l *Log) Close() error {
 	l.closing.Lock()
 	if !l.closed {
@@ -134,6 +134,6 @@ func (l *Log) Close() error {
 		close(l.lines)
 	}
 	l.closing.Unlock()
-	l.joined.Wait()
+	l.writer.Wait()
 	return l.file.close()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/holt-project/holt/server/auth"
 )
 
-// Policy says what is recorded (audit.k8s.io/v1). The first rule that matches a request decides; without one it is not
-// recorded.
+// Policy says what is recorded (audit.k8s.io/v1). The first rule that matches a request applies. A request that matches
+// no rule is not recorded.
 type Policy struct {
 	metav1.TypeMeta   `json:",inline"`
 	Metadata          metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -35,7 +35,7 @@ type Rule struct {
 	OmitManagedFields *bool            `json:"omitManagedFields,omitempty"`
 }
 
-// GroupResources are resources of one group: "pods", "pods/log", "pods/*", "*/scale" or "*". None stands for all.
+// GroupResources are resources of one group: "pods", "pods/log", "pods/*", "*/scale" or "*". An empty list matches all.
 type GroupResources struct {
 	Group         string   `json:"group,omitempty"`
 	Resources     []string `json:"resources,omitempty"`
@@ -47,7 +47,7 @@ type Decision struct {
 	Level Level
 	// Omit are the stages that have no event.
 	Omit []Stage
-	// OmitManagedFields leaves these out of the objects.
+	// OmitManagedFields removes managedFields from the recorded objects.
 	OmitManagedFields bool
 }
 
@@ -81,7 +81,7 @@ func Parse(data []byte) (*Policy, error) {
 		return nil, err
 	}
 	if p.APIVersion != apiVersion || p.Kind != kindPolicy {
-		return nil, fmt.Errorf("it is a %q of %q, and must be a %s of %s", p.Kind, p.APIVersion, kindPolicy, apiVersion)
+		return nil, fmt.Errorf("found kind %q with apiVersion %q; expected kind %s with apiVersion %s", p.Kind, p.APIVersion, kindPolicy, apiVersion)
 	}
 	return &p, p.validate()
 }
@@ -119,14 +119,17 @@ func (r Rule) matches(a auth.Attributes) bool {
 }
 
 func (r Rule) matchesResource(a auth.Attributes) bool {
-	if len(r.Namespaces) > 0 && !slices.Contains(r.Namespaces, a.Namespace) { // that of a cluster-wide request is ""
+	if len(r.Namespaces) > 0 && !slices.Contains(r.Namespaces, a.Namespace) { // a cluster-wide request has the namespace ""
 		return false
 	}
 	return len(r.Resources) == 0 || slices.ContainsFunc(r.Resources, func(g GroupResources) bool { return g.matches(a) })
 }
 
 func (g GroupResources) matches(a auth.Attributes) bool {
-	if g.Group != a.Group || len(g.ResourceNames) > 0 && !slices.Contains(g.ResourceNames, a.Name) {
+	if g.Group != a.Group {
+		return false
+	}
+	if len(g.ResourceNames) > 0 && !slices.Contains(g.ResourceNames, a.Name) {
 		return false
 	}
 	return len(g.Resources) == 0 || slices.ContainsFunc(g.Resources, func(r string) bool { return matchesResource(r, a) })
@@ -141,10 +144,14 @@ func matchesResource(pattern string, a auth.Attributes) bool {
 		return true
 	}
 	resource, sub, _ := strings.Cut(pattern, "/")
-	return sub == "*" && resource == a.Resource || resource == "*" && sub != "" && sub == a.Subresource
+	anySubresource := sub == "*" && resource == a.Resource
+	anyResource := resource == "*" && sub != "" && sub == a.Subresource
+	return anySubresource || anyResource
 }
 
 func matchesURL(pattern, path string) bool {
-	prefix, open := strings.CutSuffix(pattern, "*")
-	return open && strings.HasPrefix(path, prefix) || pattern == path
+	if prefix, wildcard := strings.CutSuffix(pattern, "*"); wildcard {
+		return strings.HasPrefix(path, prefix)
+	}
+	return pattern == path
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // maxBuffered is how much of a body is kept for another attempt. It exceeds the flow control window of an HTTP/2 server,
-// so a server that refuses a long body without reading it does not use the body up.
+// so a server that rejects a long body without reading it does not use the body up.
 const maxBuffered = 2 << 20
 
 // The states of a tail.

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// retryPause is the pause between two attempts.
-	retryPause = 100 * time.Millisecond
+	// retryDelay is the delay between two attempts.
+	retryDelay = 100 * time.Millisecond
 	// maxResponse bounds the leader's response, in bytes.
 	maxResponse = 1 << 20
 	// headerForwarded marks a forwarded request. The value forwardedRetries says that the sender repeats it after a 421.
@@ -29,7 +29,7 @@ const (
 // request repeated on the next leader. An Action that takes a body must read it to its end before it takes effect.
 type Action func(ctx context.Context, body io.Reader) (any, error)
 
-// Forwarder has requests carried out by the leader.
+// Forwarder runs requests on the leader.
 type Forwarder struct {
 	// Leader returns the leader's host:port, which is empty during an election, and whether this server leads.
 	Leader func() (name, address string, self bool)
@@ -63,7 +63,7 @@ func (f Forwarder) OnLeader(w http.ResponseWriter, r *http.Request, content io.R
 			WriteStatus(w, http.StatusServiceUnavailable, "the leader was lost during the upload, so nothing has changed and it is safe to try again")
 			return
 		}
-		if f.LeaderOverdue(began) != nil || !sleep.For(r.Context(), retryPause) {
+		if f.LeaderOverdue(began) != nil || !sleep.For(r.Context(), retryDelay) {
 			WriteStatus(w, http.StatusServiceUnavailable, noLeaderMessage(err))
 			return
 		}
@@ -138,7 +138,7 @@ func (f Forwarder) forward(w http.ResponseWriter, r *http.Request, b *body, addr
 	}
 	w.Header().Set("Content-Type", resp.Header.Get("Content-Type"))
 	w.WriteHeader(resp.StatusCode)
-	_, _ = w.Write(response) // a client that went away needs no answer
+	_, _ = w.Write(response) // a client that went away needs no response
 	return nil
 }
 

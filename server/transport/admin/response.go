@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
-// Errors maps the errors of a handler to responses. The first match counts.
+// Errors maps the errors of a handler to responses. The first match wins.
 type Errors []struct {
 	Err  error
 	Code int

@@ -7,11 +7,11 @@ import (
 	"github.com/holt-project/holt/server/transport/fairness"
 )
 
-// SeatOfGet takes a seat for a user's GET. Otherwise it answers the request; busy is the message of a full gate.
-// leave may be called again.
+// SeatOfGet takes a seat in the gate for a user's GET request. If the method is wrong or the gate is full, it writes an
+// error response and returns false. busy is the message for a full gate. It is safe to call leave more than once.
 func SeatOfGet(w http.ResponseWriter, r *http.Request, gate *fairness.Gate, user, busy string) (leave func(), ok bool) {
 	if r.Method != http.MethodGet {
-		WriteStatus(w, http.StatusMethodNotAllowed, "only GET is possible here")
+		WriteStatus(w, http.StatusMethodNotAllowed, "only GET is allowed on this path")
 		return nil, false
 	}
 	seat, err := gate.Enter(r.Context(), user)

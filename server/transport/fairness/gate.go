@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// ErrBusy refuses a request because too many others wait, or because it has waited for too long.
+// ErrBusy means that too many other requests are waiting, or that this one has waited too long.
 var ErrBusy = errors.New("too many requests")
 
-// Limits are those of a Gate.
+// Limits configures a Gate.
 type Limits struct {
 	// Seats is how many requests are let in at once, and Share how many of one flow.
 	Seats, Share int
@@ -22,34 +22,34 @@ type Limits struct {
 	Wait time.Duration
 }
 
-// Gate lets requests in.
+// Gate limits the number of concurrent requests, and shares them fairly among flows.
 type Gate struct {
 	limits Limits
 
 	mu     sync.Mutex
 	busy   int              // seats that are taken; guarded by mu, as is the rest
 	queued int              // requests in all queues
-	flows  map[string]*flow // those that have a seat or a queue
-	next   flowHeap         // those that wait for a seat and may have one
+	flows  map[string]*flow // the flows that have a seat or a queue
+	next   flowHeap         // the waiting flows that are below their share
 	clock  uint64           // counts the seats that were given
 }
 
 // flow is one user of the gate. The gate's mu guards it.
 type flow struct {
-	name  string
-	busy  int
-	queue []*ticket
-	last  uint64 // the gate's clock when it got a seat last
-	place int    // in the gate's next, or -1
+	name      string
+	busy      int
+	queue     []*ticket
+	last      uint64 // the gate's clock when the flow last got a seat
+	heapIndex int    // the index in the gate's next, or -1
 }
 
 // ticket is a request that waits.
-type ticket struct{ in chan struct{} }
+type ticket struct{ admitted chan struct{} }
 
-// New makes a gate.
+// New returns an empty gate.
 func New(l Limits) *Gate { return &Gate{limits: l, flows: map[string]*flow{}} }
 
-// Seat is a request that is let in.
+// Seat is held by a request that has been admitted.
 type Seat struct {
 	gate *Gate
 	flow *flow
@@ -60,34 +60,34 @@ func (g *Gate) Enter(ctx context.Context, name string) (Seat, error) {
 	g.mu.Lock()
 	f := g.flows[name]
 	if f == nil {
-		f = &flow{name: name, place: -1}
+		f = &flow{name: name, heapIndex: -1}
 		g.flows[name] = f
 	}
 	if len(f.queue) == 0 && g.busy < g.limits.Seats && f.busy < g.limits.Share {
-		g.seat(f)
+		g.giveSeat(f)
 		g.mu.Unlock()
 		return Seat{g, f}, nil
 	}
 	if g.queued >= g.limits.Queue || len(f.queue) >= g.limits.QueueShare {
-		g.tidy(f)
+		g.forgetIfIdle(f)
 		g.mu.Unlock()
 		return Seat{}, ErrBusy
 	}
 	t := &ticket{make(chan struct{})}
 	f.queue = append(f.queue, t)
 	g.queued++
-	g.line(f)
+	g.updateHeap(f)
 	g.mu.Unlock()
 	return g.wait(ctx, f, t)
 }
 
-// wait returns once t is let in, or gives it up.
+// wait blocks until t is admitted. After a timeout or cancellation, it removes t from the queue.
 func (g *Gate) wait(ctx context.Context, f *flow, t *ticket) (Seat, error) {
 	timer := time.NewTimer(g.limits.Wait)
 	defer timer.Stop()
 	var err error
 	select {
-	case <-t.in:
+	case <-t.admitted:
 		return Seat{g, f}, nil
 	case <-timer.C:
 		err = ErrBusy
@@ -102,8 +102,8 @@ func (g *Gate) wait(ctx context.Context, f *flow, t *ticket) (Seat, error) {
 	}
 	f.queue = slices.Delete(f.queue, i, i+1)
 	g.queued--
-	g.line(f)
-	g.tidy(f)
+	g.updateHeap(f)
+	g.forgetIfIdle(f)
 	return Seat{}, err
 }
 
@@ -114,49 +114,50 @@ func (s Seat) Leave() {
 	defer g.mu.Unlock()
 	g.busy--
 	s.flow.busy--
-	g.line(s.flow)
+	g.updateHeap(s.flow)
 	for g.busy < g.limits.Seats && len(g.next) > 0 {
 		f := g.next[0]
 		t := f.queue[0]
 		f.queue[0] = nil
 		f.queue = f.queue[1:]
 		g.queued--
-		g.seat(f)
-		g.line(f)
-		close(t.in)
+		g.giveSeat(f)
+		g.updateHeap(f)
+		close(t.admitted)
 	}
-	g.tidy(s.flow)
+	g.forgetIfIdle(s.flow)
 }
 
-// seat gives f a seat. The caller holds mu.
-func (g *Gate) seat(f *flow) {
+// giveSeat gives f a seat. The caller holds mu.
+func (g *Gate) giveSeat(f *flow) {
 	g.clock++
 	g.busy++
 	f.busy++
 	f.last = g.clock
 }
 
-// line puts f where it belongs among those that wait and may have a seat, or takes it out. The caller holds mu.
-func (g *Gate) line(f *flow) {
-	may := len(f.queue) > 0 && f.busy < g.limits.Share
+// updateHeap adds f to next, moves it or removes it, depending on whether it is waiting and below its share. The caller
+// holds mu.
+func (g *Gate) updateHeap(f *flow) {
+	eligible := len(f.queue) > 0 && f.busy < g.limits.Share
 	switch {
-	case may && f.place < 0:
+	case eligible && f.heapIndex < 0:
 		heap.Push(&g.next, f)
-	case may:
-		heap.Fix(&g.next, f.place)
-	case f.place >= 0:
-		heap.Remove(&g.next, f.place)
+	case eligible:
+		heap.Fix(&g.next, f.heapIndex)
+	case f.heapIndex >= 0:
+		heap.Remove(&g.next, f.heapIndex)
 	}
 }
 
-// tidy forgets f if it has nothing. The caller holds mu.
-func (g *Gate) tidy(f *flow) {
+// forgetIfIdle removes f if it has no seats and no waiting requests. The caller holds mu.
+func (g *Gate) forgetIfIdle(f *flow) {
 	if f.busy == 0 && len(f.queue) == 0 {
 		delete(g.flows, f.name)
 	}
 }
 
-// Load is how many requests are in, and how many wait.
+// Load returns the numbers of admitted and of waiting requests.
 func (g *Gate) Load() (in, waiting int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -166,7 +167,7 @@ func (g *Gate) Load() (in, waiting int) {
 // flowHeap orders flows: the one that has the fewest seats first, and among those the one that has waited longest.
 type flowHeap []*flow
 
-// Len, Less, Swap, Push and Pop are container/heap's.
+// Len, Less, Swap, Push and Pop implement heap.Interface.
 func (h flowHeap) Len() int { return len(h) }
 
 func (h flowHeap) Less(i, j int) bool {
@@ -178,12 +179,13 @@ func (h flowHeap) Less(i, j int) bool {
 
 func (h flowHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].place, h[j].place = i, j
+	h[i].heapIndex = i
+	h[j].heapIndex = j
 }
 
 func (h *flowHeap) Push(x any) {
 	f := x.(*flow)
-	f.place = len(*h)
+	f.heapIndex = len(*h)
 	*h = append(*h, f)
 }
 
@@ -192,6 +194,6 @@ func (h *flowHeap) Pop() any {
 	f := (*h)[end]
 	(*h)[end] = nil
 	*h = (*h)[:end]
-	f.place = -1
+	f.heapIndex = -1
 	return f
 }

@@ -19,7 +19,7 @@ const writeTimeout = 30 * time.Second
 type Send func(message []byte) error
 
 // Serve answers the request with the messages that run sends. run's context ends when the client leaves.
-// A WebSocket from a page of another origin is refused.
+// A WebSocket from a page of another origin is rejected.
 func Serve(w http.ResponseWriter, r *http.Request, run func(context.Context, Send)) {
 	if websocket.IsWebSocketUpgrade(r) {
 		serveWebSocket(w, r, run)
@@ -29,7 +29,9 @@ func Serve(w http.ResponseWriter, r *http.Request, run func(context.Context, Sen
 	control := http.NewResponseController(w)
 	run(r.Context(), func(message []byte) error {
 		_ = control.SetWriteDeadline(time.Now().Add(writeTimeout)) // fails only on a closed connection
-		_, err := w.Write(append(message[:len(message):len(message)], '\n'))
+		// The limited capacity makes append copy the message instead of writing into the caller's array.
+		line := append(message[:len(message):len(message)], '\n')
+		_, err := w.Write(line)
 		err = errors.Join(err, control.Flush())
 		_ = control.SetWriteDeadline(time.Time{}) // in HTTP/2, a deadline also ends a stream that does not write
 		return err
@@ -40,7 +42,7 @@ func serveWebSocket(w http.ResponseWriter, r *http.Request, run func(context.Con
 	upgrader := websocket.Upgrader{Subprotocols: []string{Protocol}, HandshakeTimeout: writeTimeout}
 	conn, err := upgrader.Upgrade(w, r, nil)
 	if err != nil {
-		return // the client has its answer
+		return // Upgrade has already sent an error response
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -50,7 +52,9 @@ func serveWebSocket(w http.ResponseWriter, r *http.Request, run func(context.Con
 		_, _, _ = conn.NextReader() // answers pings, and returns at the end; a client sends no messages
 	}()
 	run(ctx, func(message []byte) error {
-		return errors.Join(conn.SetWriteDeadline(time.Now().Add(writeTimeout)), conn.WriteMessage(websocket.TextMessage, message))
+		deadlineErr := conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+		writeErr := conn.WriteMessage(websocket.TextMessage, message)
+		return errors.Join(deadlineErr, writeErr)
 	})
 	_ = conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), time.Now().Add(time.Second))
 }

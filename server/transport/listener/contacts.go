@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Contacts knows when named clients last sent anything, HTTP/2 pings included. It asks the kernel, so it costs a request
-// nothing and is right while this process is starved. Any goroutine may use it.
+// Contacts tracks when each named client last sent any data, including HTTP/2 pings. It asks the kernel, so it adds no cost
+// to requests and stays accurate when this process is starved of CPU. It is safe for concurrent use.
 type Contacts struct {
 	nameOf func(*x509.Certificate) (string, bool)
 
@@ -45,7 +45,10 @@ func (c *Contacts) Track(conn net.Conn, state http.ConnState) {
 	defer c.mu.Unlock()
 	if state == http.StateNew {
 		c.conns[name] = append(c.conns[name], secure)
-	} else if c.conns[name] = slices.DeleteFunc(c.conns[name], func(o *tls.Conn) bool { return o == secure }); len(c.conns[name]) == 0 {
+		return
+	}
+	c.conns[name] = slices.DeleteFunc(c.conns[name], func(o *tls.Conn) bool { return o == secure })
+	if len(c.conns[name]) == 0 {
 		delete(c.conns, name)
 	}
 }
@@ -57,14 +60,23 @@ func (c *Contacts) Heard(name string, d time.Duration) bool {
 	return slices.ContainsFunc(c.conns[name], func(conn *tls.Conn) bool { return receivedWithin(conn.NetConn(), d) })
 }
 
-func receivedWithin(conn net.Conn, d time.Duration) (yes bool) {
+func receivedWithin(conn net.Conn, d time.Duration) bool {
 	socket, ok := conn.(syscall.Conn)
 	if !ok {
 		return false
 	}
 	raw, err := socket.SyscallConn()
-	return err == nil && raw.Control(func(fd uintptr) {
-		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-		yes = err == nil && info.State == unix.BPF_TCP_ESTABLISHED && time.Duration(info.Last_data_recv)*time.Millisecond < d
-	}) == nil && yes
+	if err != nil {
+		return false
+	}
+	var info *unix.TCPInfo
+	var infoErr error
+	err = raw.Control(func(fd uintptr) {
+		info, infoErr = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	})
+	if err != nil || infoErr != nil {
+		return false
+	}
+	silence := time.Duration(info.Last_data_recv) * time.Millisecond
+	return info.State == unix.BPF_TCP_ESTABLISHED && silence < d
 }

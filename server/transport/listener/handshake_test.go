@@ -13,7 +13,7 @@ import (
 // kubectl allows a handshake 10 s. A starved machine needs them.
 func TestAHandshakeOutwaitsItsClientAndThenEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &Listener{server: &tls.Config{}, log: slog.New(slog.DiscardHandler), life: t.Context()}
+		l := &Listener{server: &tls.Config{}, log: slog.New(slog.DiscardHandler), lifetime: t.Context()}
 		client, server := net.Pipe()
 		go l.handshake(server)
 		began := time.Now()

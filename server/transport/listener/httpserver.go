@@ -32,23 +32,27 @@ type HTTPServer struct {
 	CancelRequests context.CancelFunc
 }
 
-// NewHTTPServer makes the API's HTTP server. Only Shutdown and CancelRequests end its requests.
+// NewHTTPServer returns the API's HTTP server. Only Shutdown and CancelRequests end its requests.
 func NewHTTPServer(handler http.Handler, c *tls.Config, log *slog.Logger) *HTTPServer {
 	requests, cancel := context.WithCancel(context.Background())
 	w := &HTTPServer{writes: &drain{next: handler}, CancelRequests: cancel}
 	w.HTTP = http.Server{
-		Handler: w.writes, TLSConfig: c, BaseContext: func(net.Listener) context.Context { return requests },
-		ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
-		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		Handler:           w.writes,
+		TLSConfig:         c,
+		BaseContext:       func(net.Listener) context.Context { return requests },
+		ReadHeaderTimeout: readHeaderTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	httpserver.ConfigureServer(requests, &w.HTTP, log)
 	return w
 }
 
-// CloseAfterAnswers closes each connection after its next answer.
+// CloseAfterAnswers closes each connection after its next response.
 func (w *HTTPServer) CloseAfterAnswers() { w.writes.leaving.Store(true) }
 
-// SendClientsAway asks active clients to use another server. The port must be closed before.
+// SendClientsAway asks active clients to use another server. Close the port first.
 func (w *HTTPServer) SendClientsAway() {
 	w.CloseAfterAnswers()
 	time.Sleep(goAwayPeriod)

@@ -26,11 +26,11 @@ const (
 	// before the server has finished. If the server gave up first, the client could not tell whether its write was applied.
 	handshakeTimeout = 32 * time.Second
 	maxHandshakes    = 4096 // some 10 KB each
-	// maxFromOne bounds the handshakes of one address, so that one stranger cannot take all. A hundred commands of one
-	// machine at once are no flood, nor are the users behind one router.
-	maxFromOne = 512
-	// acceptPause lets connections be closed when the process is out of descriptors.
-	acceptPause = 50 * time.Millisecond
+	// maxHandshakesPerAddress keeps a single address from using up all handshakes. It leaves room for a hundred concurrent
+	// commands on one machine, or for many users behind one router.
+	maxHandshakesPerAddress = 512
+	// acceptRetryDelay gives other connections time to close when the process has run out of file descriptors.
+	acceptRetryDelay = 50 * time.Millisecond
 	// handshakePoll is how often AwaitHandshakes checks.
 	handshakePoll = 10 * time.Millisecond
 )
@@ -46,14 +46,14 @@ type Listener struct {
 	wg             sync.WaitGroup
 	closePort      func() error     // closes the port at the server's own address, once
 	virtual        *net.TCPListener // nil without a virtual IP
-	// life ends with Close, and handshakes with it.
-	life context.Context
-	end  context.CancelFunc
+	// lifetime is canceled by Close, which aborts the handshakes in progress.
+	lifetime       context.Context
+	cancelLifetime context.CancelFunc
 
 	mu sync.Mutex
-	// shaking counts the handshakes under way by address, total all of them; guarded by mu.
-	shaking map[netip.Addr]int
-	total   int
+	// handshakesByAddress and total count the handshakes in progress. Both are guarded by mu.
+	handshakesByAddress map[netip.Addr]int
+	total               int
 }
 
 // Open listens on address. server and client are the TLS configurations of this server; trusted reports whether a
@@ -62,14 +62,19 @@ func Open(address string, server *tls.Config, client func() *tls.Config, trusted
 	log *slog.Logger) (*Listener, error) {
 	tcp, err := net.Listen("tcp", address)
 	if err != nil {
-		return nil, fmt.Errorf("%w; choose another address or port, or stop the process that has it", err)
+		return nil, fmt.Errorf("%w; choose another address or port, or stop the process that is using it", err)
 	}
 	l := &Listener{
-		server: server, client: client, trusted: trusted, log: log,
-		api: newQueue(tcp.Addr()), consensus: newQueue(tcp.Addr()),
-		shaking: map[netip.Addr]int{}, closePort: sync.OnceValue(tcp.Close),
+		server:              server,
+		client:              client,
+		trusted:             trusted,
+		log:                 log,
+		api:                 newQueue(tcp.Addr()),
+		consensus:           newQueue(tcp.Addr()),
+		handshakesByAddress: map[netip.Addr]int{},
+		closePort:           sync.OnceValue(tcp.Close),
 	}
-	l.life, l.end = context.WithCancel(context.Background())
+	l.lifetime, l.cancelLifetime = context.WithCancel(context.Background())
 	l.wg.Go(func() { l.accept(tcp) })
 	return l, nil
 }
@@ -77,16 +82,16 @@ func Open(address string, server *tls.Config, client func() *tls.Config, trusted
 // AlsoOn accepts connections at a virtual IP too, which the machine need not have yet. Call it at most once, and before Refuse.
 func (l *Listener) AlsoOn(address netip.AddrPort) error {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
-		closed := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_FREEBIND, 1) })
-		return errors.Join(closed, err)
+		controlErr := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_FREEBIND, 1) })
+		return errors.Join(controlErr, err)
 	}}
 	config.SetMultipathTCP(false) // sockets of Multipath TCP, which is Go's default, cannot take the filter that Refuse attaches
-	tcp, err := config.Listen(l.life, "tcp", address.String())
+	tcp, err := config.Listen(l.lifetime, "tcp", address.String())
 	if err != nil {
 		return err
 	}
 	l.virtual = tcp.(*net.TCPListener)
-	context.AfterFunc(l.life, func() { _ = tcp.Close() })
+	context.AfterFunc(l.lifetime, func() { _ = tcp.Close() })
 	l.wg.Go(func() { l.accept(tcp) })
 	return nil
 }
@@ -120,9 +125,12 @@ func (l *Listener) Refuse() error {
 // AwaitHandshakes waits until no TLS handshake is under way, or until the timeout has passed. A client sends its first request
 // right after its part of the handshake, so if the server stopped in between, the outcome of that request would be unknown.
 func (l *Listener) AwaitHandshakes(timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(l.life, timeout)
+	ctx, cancel := context.WithTimeout(l.lifetime, timeout)
 	defer cancel()
-	for l.handshakes() > 0 && sleep.For(ctx, handshakePoll) {
+	for l.handshakes() > 0 {
+		if !sleep.For(ctx, handshakePoll) {
+			return
+		}
 	}
 }
 
@@ -132,9 +140,9 @@ func (l *Listener) handshakes() int {
 	return l.total
 }
 
-// Close ends the port and both sides.
+// Close closes the port, and the listeners of both the API and consensus.
 func (l *Listener) Close() error {
-	l.end()
+	l.cancelLifetime()
 	err := errors.Join(l.closePort(), l.api.Close(), l.consensus.Close())
 	l.wg.Wait()
 	return err
@@ -149,18 +157,18 @@ func (l *Listener) accept(tcp net.Listener) {
 		if err != nil {
 			l.log.Warn("accepting a connection failed", "error", err)
 			select {
-			case <-time.After(acceptPause):
-			case <-l.life.Done():
+			case <-time.After(acceptRetryDelay):
+			case <-l.lifetime.Done():
 			}
 			continue
 		}
 		from := remote(conn)
-		if !l.begin(from) {
-			_ = conn.Close() // a flood
+		if !l.beginHandshake(from) {
+			_ = conn.Close() // too many handshakes are in progress
 			continue
 		}
 		l.wg.Go(func() {
-			defer l.done(from)
+			defer l.finishHandshake(from)
 			l.handshake(conn)
 		})
 	}
@@ -173,30 +181,30 @@ func remote(conn net.Conn) netip.Addr {
 	return netip.Addr{}
 }
 
-func (l *Listener) begin(from netip.Addr) bool {
+func (l *Listener) beginHandshake(from netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.total == maxHandshakes || l.shaking[from] == maxFromOne {
+	if l.total == maxHandshakes || l.handshakesByAddress[from] == maxHandshakesPerAddress {
 		return false
 	}
 	l.total++
-	l.shaking[from]++
+	l.handshakesByAddress[from]++
 	return true
 }
 
-func (l *Listener) done(from netip.Addr) {
+func (l *Listener) finishHandshake(from netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.total--
-	l.shaking[from]--
-	if l.shaking[from] == 0 {
-		delete(l.shaking, from)
+	l.handshakesByAddress[from]--
+	if l.handshakesByAddress[from] == 0 {
+		delete(l.handshakesByAddress, from)
 	}
 }
 
 func (l *Listener) handshake(raw net.Conn) {
 	conn := tls.Server(raw, l.server)
-	ctx, cancel := context.WithTimeout(l.life, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(l.lifetime, handshakeTimeout)
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		l.log.Debug("a handshake failed", "from", raw.RemoteAddr(), "error", err)
@@ -206,8 +214,8 @@ func (l *Listener) handshake(raw net.Conn) {
 	to := l.api
 	if conn.ConnectionState().NegotiatedProtocol == Protocol {
 		if !l.trusted(conn.ConnectionState()) {
-			l.log.Warn("a stream of consensus was refused: the peer is no server of this cluster", "from", raw.RemoteAddr())
-			_ = raw.Close() // told by the end of the stream
+			l.log.Warn("rejected a Raft connection: the peer is not a server of this cluster", "from", raw.RemoteAddr())
+			_ = raw.Close() // the peer only sees the connection close
 			return
 		}
 		to = l.consensus

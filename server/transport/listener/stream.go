@@ -21,7 +21,7 @@ func (s *Streams) Accept() (net.Conn, error) { return s.l.consensus.Accept() }
 // Close ends Accept.
 func (s *Streams) Close() error { return s.l.consensus.Close() }
 
-// Dial opens a stream to the server at address and makes sure that it is one.
+// Dial opens a stream to the server at address and verifies that it is a server of this cluster.
 func (s *Streams) Dial(address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -34,7 +34,7 @@ func (s *Streams) Dial(address string, timeout time.Duration) (net.Conn, error) 
 	state := conn.(*tls.Conn).ConnectionState()
 	if state.NegotiatedProtocol != Protocol || !s.l.trusted(state) {
 		_ = conn.Close() // not ours to talk to
-		return nil, errors.New("the peer at " + address + " is no server of this cluster")
+		return nil, errors.New("the peer at " + address + " is not a server of this cluster")
 	}
 	return conn, nil
 }

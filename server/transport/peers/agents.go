@@ -18,8 +18,8 @@ import (
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 
-// Transport reaches other nodes with this server's current certificate. A peer that does not answer pings is given up, and
-// the timeouts grow for a slow one.
+// Transport reaches other nodes with this server's current certificate. It drops the connection to a peer that does not
+// answer pings, and extends the timeouts for a slow one.
 func Transport(config func() *tls.Config) *client.Following {
 	return client.Follow(config, func(c *tls.Config) *http.Transport {
 		t := client.NewTransport(c, 2*time.Second)

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// heardWithin is how long a packet of an agent shows that it lives. An idle agent pings its server every second.
-	// Gossip takes longer than this to give a node up, so a dead node is not noticed later.
+	// heardWithin is how long a packet from an agent counts as proof that it is alive. An idle agent pings its server every
+	// second. Gossip takes longer than this to declare a node dead, so this check does not delay the detection.
 	heardWithin = 2400 * time.Millisecond
 	// heardTimeout is how long the leader waits for other servers: as long as for the ping that it sends meanwhile.
 	heardTimeout = 250 * time.Millisecond
@@ -41,7 +41,8 @@ type AgentPool struct {
 	raft     *consensus.Server
 }
 
-// NewAgentPool makes the pool. From now on this server tells the leader which agents it has heard.
+// NewAgentPool returns the pool. From then on, this server answers the leader's questions about which agents it has heard
+// from.
 func NewAgentPool(pool *gossip.Pool, raft *consensus.Server) AgentPool {
 	contacts := listener.NewContacts(func(c *x509.Certificate) (string, bool) { return auth.FromCertificate(c).NodeName() })
 	pool.Answer(func(claim string) bool {

@@ -26,5 +26,5 @@ func Front(w http.ResponseWriter, r *http.Request, to Target, identify func(http
 			return nil
 		},
 	}
-	proxy.ServeHTTP(&bound{ResponseWriter: w, ctx: r.Context()}, stripped(r))
+	proxy.ServeHTTP(&closingWriter{ResponseWriter: w, ctx: r.Context()}, withoutIdentity(r))
 }

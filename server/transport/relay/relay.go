@@ -12,29 +12,29 @@ import (
 	"k8s.io/apimachinery/pkg/util/proxy"
 )
 
-// Target is where a client is to be connected with.
+// Target is the destination of a relay.
 type Target struct {
 	URL *url.URL
-	// Transport reaches it: a *http.Transport, or what wraps one, as a dialer is taken from it.
+	// Transport must be a *http.Transport or wrap one, because the relay uses its dialer.
 	Transport http.RoundTripper
 }
 
-// Fail answers a client whose relay cannot be made.
+// Fail writes the error response when a relay cannot be set up.
 type Fail func(http.ResponseWriter, *http.Request, error)
 
-// Error makes it what apimachinery's proxy asks for.
+// Error implements the ErrorResponder of apimachinery's proxy.
 func (f Fail) Error(w http.ResponseWriter, r *http.Request, err error) { f(w, r, err) }
 
-// Upgrade passes on a request that upgrades its connection, and then the connection. Any other is a bad request.
+// Upgrade passes on a request that upgrades its connection, and then the connection. Any other request gets a 400.
 func Upgrade(w http.ResponseWriter, r *http.Request, to Target, fail Fail) {
 	h := proxy.NewUpgradeAwareHandler(to.URL, to.Transport, false, true, fail)
-	h.ServeHTTP(&bound{ResponseWriter: w, ctx: r.Context()}, stripped(r))
+	h.ServeHTTP(&closingWriter{ResponseWriter: w, ctx: r.Context()}, withoutIdentity(r))
 }
 
-// Proxy passes on any request, and rewrites links and redirects in the answer so that they lead here again. It adds the
-// headers of own, which may be nil.
+// Proxy passes on any request, and rewrites the links and redirects in the response so that they lead back through this
+// server. It adds the headers in own, which may be nil.
 func Proxy(w http.ResponseWriter, r *http.Request, to Target, own http.Header, fail Fail) {
-	out := stripped(r)
+	out := withoutIdentity(r)
 	if len(own) > 0 {
 		out.Header.Del("Connection") // the proxy would remove each header that the client lists there
 		if out.Header.Get("Upgrade") != "" {
@@ -43,11 +43,11 @@ func Proxy(w http.ResponseWriter, r *http.Request, to Target, own http.Header, f
 		maps.Copy(out.Header, own)
 	}
 	h := proxy.NewUpgradeAwareHandler(to.URL, to.Transport, true, false, fail)
-	h.ServeHTTP(&bound{ResponseWriter: w, ctx: r.Context()}, out)
+	h.ServeHTTP(&closingWriter{ResponseWriter: w, ctx: r.Context()}, out)
 }
 
-// stripped is the request without what says who makes it.
-func stripped(r *http.Request) *http.Request {
+// withoutIdentity returns a copy of the request without the headers that identify its user.
+func withoutIdentity(r *http.Request) *http.Request {
 	out := r.Clone(r.Context())
 	for name := range out.Header {
 		if name == "Authorization" || strings.HasPrefix(name, "Impersonate-") || strings.HasPrefix(name, "X-Remote-") {
@@ -57,20 +57,20 @@ func stripped(r *http.Request) *http.Request {
 	return out
 }
 
-// bound closes the connection that was taken over when the request's context ends, which net/http does not.
-type bound struct {
+// closingWriter closes a hijacked connection when the request's context is done, which net/http does not do.
+type closingWriter struct {
 	http.ResponseWriter
 	ctx context.Context
 }
 
 // Unwrap is for http.ResponseController.
-func (b *bound) Unwrap() http.ResponseWriter { return b.ResponseWriter }
+func (b *closingWriter) Unwrap() http.ResponseWriter { return b.ResponseWriter }
 
-// Flush sends what was written; an answer may be a stream.
-func (b *bound) Flush() { _ = http.NewResponseController(b.ResponseWriter).Flush() }
+// Flush sends what was written; a response may be a stream.
+func (b *closingWriter) Flush() { _ = http.NewResponseController(b.ResponseWriter).Flush() }
 
 // Hijack takes over the connection.
-func (b *bound) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (b *closingWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(b.ResponseWriter).Hijack()
 	if err == nil {
 		context.AfterFunc(b.ctx, func() { conn.Close() })

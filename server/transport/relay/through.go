@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// tunnelProtocol is what agents upgrade a connection to that carries the bytes of one to a pod.
+	// tunnelProtocol is the Upgrade protocol with which an agent tunnels a TCP connection to a pod.
 	tunnelProtocol = "holt-tcp"
-	// answerTimeout bounds how long an agent may take to reach a pod.
-	answerTimeout = 15 * time.Second
-	// maxRefusal bounds what is read of an agent's refusal, in bytes.
-	maxRefusal = 64 << 10
+	// dialTimeout bounds how long an agent may take to reach a pod.
+	dialTimeout = 15 * time.Second
+	// maxErrorBody limits how many bytes of an agent's error response are read.
+	maxErrorBody = 64 << 10
 )
 
-// Through makes a transport to the pod with this name, whatever host it is asked for: a server need not be able to
-// reach pods, so its connections go through the agent of the pod's node. Connections are not kept: the transport needs no closing.
-// Certificates of pods are not verified, as nobody knows who signs them; Kubernetes does not either.
+// Through returns a transport that connects to the named pod, whatever host a request is for. Its connections go through
+// the agent on the pod's node, because a server may not be able to reach pods. They are not reused, so the transport need
+// not be closed. As in Kubernetes, the pod's certificate is not verified, because its CA is unknown.
 func Through(agent Target, namespace, pod string) *http.Transport {
 	return &http.Transport{
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
@@ -38,12 +38,13 @@ func Through(agent Target, namespace, pod string) *http.Transport {
 			return DialPod(ctx, agent, namespace, pod, port)
 		},
 		TLSClientConfig:     &tls.Config{InsecureSkipVerify: true},
-		TLSHandshakeTimeout: answerTimeout,
+		TLSHandshakeTimeout: dialTimeout,
 		DisableKeepAlives:   true,
 	}
 }
 
-// DialPod connects to a port of a pod through the agent of its node. A refusal of the agent is an APIStatus.
+// DialPod connects to a port of a pod through the agent of its node. An error response from the agent is returned as an
+// APIStatus.
 func DialPod(ctx context.Context, agent Target, namespace, pod, port string) (_ net.Conn, err error) {
 	to := Target{URL: agent.URL.JoinPath("dial", namespace, pod, port), Transport: agent.Transport}
 	conn, err := proxy.DialURL(ctx, to.URL, to.Transport)
@@ -57,7 +58,7 @@ func DialPod(ctx context.Context, agent Target, namespace, pod, port string) (_ 
 	}()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
-	if err := conn.SetDeadline(time.Now().Add(answerTimeout)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(dialTimeout)); err != nil {
 		return nil, err
 	}
 	request, err := http.NewRequest(http.MethodGet, to.URL.String(), nil)
@@ -76,25 +77,25 @@ func DialPod(ctx context.Context, agent Target, namespace, pod, port string) (_ 
 	}
 	if response.StatusCode != http.StatusSwitchingProtocols {
 		defer response.Body.Close()
-		return nil, refusal(response)
+		return nil, agentError(response)
 	}
 	return &tunnel{Conn: conn, in: in}, conn.SetDeadline(time.Time{})
 }
 
-// refusal is the error that an agent answered with.
-func refusal(response *http.Response) error {
-	data, err := io.ReadAll(io.LimitReader(response.Body, maxRefusal))
+// agentError converts an agent's error response to an error.
+func agentError(response *http.Response) error {
+	data, err := io.ReadAll(io.LimitReader(response.Body, maxErrorBody))
 	if err != nil {
 		return err
 	}
 	var status metav1.Status
 	if err := json.Unmarshal(data, &status); err != nil || status.Kind != "Status" {
-		return fmt.Errorf("the node answered %s", response.Status)
+		return fmt.Errorf("the node responded with %s", response.Status)
 	}
 	return &apierrors.StatusError{ErrStatus: status}
 }
 
-// tunnel is a connection behind the answer that opened it.
+// tunnel is an upgraded connection. It reads through in, which may have buffered data beyond the agent's response.
 type tunnel struct {
 	net.Conn
 	in *bufio.Reader

@@ -62,8 +62,12 @@ func newTransport(config *tls.Config, protocols ...string) *http.Transport {
 		DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return ctx.Value(attemptKey{}).(attempt).connect(ctx, config)
 		},
-		ForceAttemptHTTP2: true, DisableCompression: true, MaxResponseHeaderBytes: 1 << 20,
-		MaxIdleConns: maxIdle, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: 90 * time.Second,
+		ForceAttemptHTTP2:      true,
+		DisableCompression:     true,
+		MaxResponseHeaderBytes: 1 << 20,
+		MaxIdleConns:           maxIdle,
+		MaxIdleConnsPerHost:    maxIdle,
+		IdleConnTimeout:        90 * time.Second,
 		// Pings find a dead node before a webhook's default timeout of 10 s ends.
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: 5 * time.Second},
 	}
@@ -97,19 +101,25 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body != nil && r.Body != http.NoBody && r.GetBody == nil {
 		endpoints = endpoints[:1]
 	}
-	for body, quick := r.Body, len(endpoints); ; quick-- {
+
+	body := r.Body
+	quickAttempts := len(endpoints) // only the first attempt at each endpoint may use the short timeout
+	for {
 		a := attempt{endpoints[0], failoverTimeout}
 		endpoints = endpoints[1:]
-		if len(endpoints) == 0 || quick <= 0 {
+		if len(endpoints) == 0 || quickAttempts <= 0 {
 			a.timeout = connectTimeout
 		}
+		quickAttempts--
+
 		began := time.Now()
 		response, err := b.send(r, body, a)
 		if err == nil || errors.Is(r.Context().Err(), context.Canceled) {
 			return response, err
 		}
 		b.markFailed(a.endpoint)
-		if a.timeout == failoverTimeout && time.Since(began) >= a.timeout && errors.As(err, &connectError{}) {
+		hitShortTimeout := a.timeout == failoverTimeout && time.Since(began) >= a.timeout
+		if hitShortTimeout && errors.As(err, &connectError{}) {
 			endpoints = append(endpoints, a.endpoint) // it may only be slow, so it gets the full time after the others
 		}
 		if len(endpoints) == 0 || r.Context().Err() != nil || !repeatable(r, err) {
@@ -127,7 +137,9 @@ func (b *balancer) send(r *http.Request, body io.ReadCloser, a attempt) (*http.R
 	out := r.WithContext(context.WithValue(r.Context(), attemptKey{}, a))
 	u := *r.URL
 	u.Host = a.endpoint.address
-	out.URL, out.Host, out.Body = &u, r.URL.Host, body
+	out.URL = &u
+	out.Host = r.URL.Host
+	out.Body = body
 	if r.Header.Get("Upgrade") != "" {
 		return b.upgrades.RoundTrip(out)
 	}

@@ -39,7 +39,7 @@ type Service struct {
 type Target struct {
 	URL     string
 	Service *Service
-	// CABundle verifies the server. If it is empty, the machine's roots do.
+	// CABundle verifies the server. If it is empty, the system's root CAs are used.
 	CABundle           []byte
 	InsecureSkipVerify bool
 	// Certificate is the optional client certificate. Targets share connections only if the pointer is the same.
@@ -59,7 +59,7 @@ type clientKey struct {
 type Pool struct {
 	resolver resolver
 
-	mu      sync.Mutex // makes a look-up and its insertion one step
+	mu      sync.Mutex // makes a lookup and the insertion after it atomic
 	clients *lru.Cache
 }
 

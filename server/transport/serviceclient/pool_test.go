@@ -90,7 +90,8 @@ func newFixture(t *testing.T, pods ...string) *fixture {
 	f.agent = &agent{backend: backend.Listener.Addr().String()}
 	node := httptest.NewServer(f.agent)
 	t.Cleanup(node.Close)
-	f.agent.url, f.pool = node.URL, serviceclient.New(c.Store.View, f.agent)
+	f.agent.url = node.URL
+	f.pool = serviceclient.New(c.Store.View, f.agent)
 	t.Cleanup(f.pool.Close)
 
 	meta := metav1.ObjectMeta{Name: "hook", Labels: map[string]string{discoveryv1.LabelServiceName: "hook"}}

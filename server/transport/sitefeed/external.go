@@ -46,8 +46,8 @@ func Targets(v fsm.View, r *ingress.Result) map[external.Target]map[string]bool 
 	return targets
 }
 
-// Refusals describes the external hosts that nodes refuse, by the keys of the Ingresses. It calls translate only if a node
-// refuses a host.
+// Refusals describes the external hosts that nodes reject, keyed by the Ingresses that use them. It calls translate only if
+// a node rejects a host.
 func Refusals(v fsm.View, translate func() *ingress.Result) map[fsm.Key][]ingress.Problem {
 	refused := map[external.Target]external.Refusal{}
 	for _, n := range slices.Backward(Selected(v)) {
@@ -75,6 +75,6 @@ func describe(r external.Refusal) string {
 		return fmt.Sprintf("%s, because %s is a private address: an administrator can list it under %s in the ConfigMap %s/%s",
 			subject, r.Address, feed.PrivateBackendsKey, feed.SettingsNamespace, feed.SettingsName)
 	}
-	return fmt.Sprintf("%s, because %s belongs to the cluster or to a node's link, which %s cannot allow: name a Service of this namespace",
+	return fmt.Sprintf("%s, because %s belongs to the cluster or to a node's link, which %s cannot allow; use a Service in this namespace instead",
 		subject, r.Address, feed.PrivateBackendsKey)
 }

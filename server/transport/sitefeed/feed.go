@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// minPause is the least time between two updates, so that a burst of changes becomes few batches.
-const minPause = 2 * time.Millisecond
+// minUpdateInterval is the least time between two updates, so that a burst of changes becomes few batches.
+const minUpdateInterval = 2 * time.Millisecond
 
 // Source chooses objects for the nodes that serve sites.
 type Source struct {
@@ -50,7 +50,7 @@ type Feed struct {
 	stamps  map[string]fsm.Stamp // of each resource that the current state depends on
 }
 
-// New makes a feed. linearize returns once the store has all committed writes.
+// New returns a feed. linearize returns once the store has all committed writes.
 func New(store *fsm.Store, linearize func(context.Context) error, sources []Source, log *slog.Logger) *Feed {
 	f := &Feed{store: store, linearize: linearize, log: log, sources: sources, keys: make([]selection, len(sources)),
 		refresh: make(chan chan struct{})}
@@ -58,25 +58,26 @@ func New(store *fsm.Store, linearize func(context.Context) error, sources []Sour
 	return f
 }
 
-// Run keeps the feed current while it has streams, until ctx ends. It takes at most half a processor.
+// Run keeps the feed current while it has streams, until ctx ends. It sleeps for as long as each update took, so it
+// uses at most half a CPU.
 func (f *Feed) Run(ctx context.Context) {
-	var asked chan struct{}
+	var refreshed chan struct{}
 	for ctx.Err() == nil {
 		began := time.Now()
 		v := f.store.View()
-		worked := f.update(v)
-		if asked != nil {
-			close(asked)
+		updated := f.update(v)
+		if refreshed != nil {
+			close(refreshed)
 		}
-		if worked {
-			sleep.For(ctx, max(minPause, time.Since(began)))
+		if updated {
+			sleep.For(ctx, max(minUpdateInterval, time.Since(began)))
 		}
-		asked = f.wait(ctx, v.Revision())
+		refreshed = f.wait(ctx, v.Revision())
 	}
 }
 
 // wait returns after a change, or with the channel of a stream that asks for an update.
-func (f *Feed) wait(ctx context.Context, revision uint64) (asked chan struct{}) {
+func (f *Feed) wait(ctx context.Context, revision uint64) (refreshed chan struct{}) {
 	ctx, cancel := context.WithCancel(ctx)
 	changed := make(chan struct{})
 	go func() {
@@ -88,12 +89,12 @@ func (f *Feed) wait(ctx context.Context, revision uint64) (asked chan struct{}) 
 		}
 	}()
 	select {
-	case asked = <-f.refresh:
+	case refreshed = <-f.refresh:
 	case <-changed:
 	}
 	cancel()
 	<-changed
-	return asked
+	return refreshed
 }
 
 // update publishes the state of v. It reports false if no resource of the feed has changed.
@@ -106,17 +107,19 @@ func (f *Feed) update(v fsm.View) bool {
 		return false
 	}
 	clear(stamps)
-	changed := func(resources ...string) (some bool) {
+	// changed also records the resources in stamps, which makes the feed follow them, so call it even if the result is
+	// not needed.
+	changed := func(resources ...string) (anyChanged bool) {
 		for _, resource := range resources {
 			if _, ok := stamps[resource]; !ok {
 				stamps[resource] = v.Stamp(resource)
 			}
-			some = some || stamps[resource] != f.stamps[resource]
+			anyChanged = anyChanged || stamps[resource] != f.stamps[resource]
 		}
-		return some
+		return anyChanged
 	}
 	keys := make(selection, len(f.current.Load().objects.entries))
-	ingresses := false
+	hasIngresses := false
 	for i, s := range f.sources {
 		if changed(s.Resources...) || f.stamps == nil {
 			f.keys[i] = make(selection, len(f.keys[i]))
@@ -124,7 +127,7 @@ func (f *Feed) update(v fsm.View) bool {
 		}
 		for k, use := range f.keys[i] {
 			keys.add(k, use)
-			ingresses = ingresses || k.Resource == ingress.Resource
+			hasIngresses = hasIngresses || k.Resource == ingress.Resource
 		}
 	}
 	old := f.current.Load()
@@ -133,11 +136,11 @@ func (f *Feed) update(v fsm.View) bool {
 		settings := Settings(v)
 		keys.add(SettingsKey, feed.Whole)
 		keys.add(RecordKey, feed.Whole)
-		if c := settings.DefaultCertificate; c.Name != "" && ingresses {
+		if c := settings.DefaultCertificate; c.Name != "" && hasIngresses {
 			keys.add(fsm.Key{Resource: "secrets", Namespace: c.Namespace, Name: c.Name}, feed.Certificate)
 		}
 		if !settings.Nodes.Empty() {
-			changed("nodes")
+			changed("nodes") // follow the nodes' labels
 			next.nodes = matchingNodes(v, settings.Nodes)
 		}
 	}
@@ -164,7 +167,7 @@ func matchingNodes(v fsm.View, selector labels.Selector) map[string]bool {
 type state struct {
 	revision uint64
 	objects  *objectSet
-	nodes    map[string]bool // that serve; nil for all
+	nodes    map[string]bool // the nodes that serve sites, or nil if all do
 	replaced chan struct{}   // closed when a newer state exists
 }
 

@@ -62,8 +62,9 @@ func Addresses(v fsm.View, ports ...uint16) []string {
 		report := feed.ReportOf(n)
 		open := report.Ports
 		_, excluded := n.Labels[corev1.LabelNodeExcludeBalancers]
+		missesPort := slices.ContainsFunc(ports, func(p uint16) bool { return !slices.Contains(open, p) })
 		switch {
-		case excluded, len(open) == 0, slices.ContainsFunc(ports, func(p uint16) bool { return !slices.Contains(open, p) }):
+		case excluded, len(open) == 0, missesPort:
 		case report.Leaving, n.Spec.Unschedulable, n.DeletionTimestamp != nil:
 			lastResort = append(lastResort, NodeAddresses(n)...)
 		default:

@@ -23,7 +23,7 @@ type digest = [sha256.Size]byte
 type objectSet struct {
 	entries map[fsm.Key]*entry
 	digest  digest
-	// changes are the lines that lead here from the set whose digest is previous.
+	// changes are the lines that turn the set with the digest previous into this set.
 	changes  [][]byte
 	previous digest
 }
@@ -31,7 +31,8 @@ type objectSet struct {
 type entry struct {
 	line []byte
 	sum  digest
-	// stored and use are the last that gave this line. They are the only fields that change, and only Run uses them.
+	// stored and use are the latest inputs that produced this line. They are the only fields that change, and only Run uses
+	// them.
 	stored *fsm.Object
 	use    feed.Use
 }
@@ -40,7 +41,7 @@ type entry struct {
 func (s *objectSet) next(v fsm.View, keys selection, changed func(resource string) bool, log *slog.Logger) *objectSet {
 	next := &objectSet{entries: make(map[fsm.Key]*entry, len(keys))}
 	sums := make([][]byte, 0, len(keys))
-	remaining := 0 // keys of s
+	remaining := 0 // how many keys of s are also in next
 	for k, use := range keys {
 		old := s.entries[k]
 		e := old
@@ -71,7 +72,8 @@ func (s *objectSet) next(v fsm.View, keys selection, changed func(resource strin
 		return s
 	}
 	slices.SortFunc(sums, bytes.Compare)
-	next.previous, next.digest = s.digest, sha256.Sum256(slices.Concat(sums...))
+	next.previous = s.digest
+	next.digest = sha256.Sum256(slices.Concat(sums...))
 	return next
 }
 

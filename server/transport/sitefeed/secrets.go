@@ -14,14 +14,21 @@ import (
 
 // Reserved reports whether the key is that of a Secret of Holt itself. No site may read or write such a Secret.
 func Reserved(k fsm.Key) bool {
-	return protected.Hidden(k) || k.Resource == "secrets" && k.Namespace == metav1.NamespaceSystem && strings.HasPrefix(k.Name, "holt-")
+	holtSecret := k.Resource == "secrets" && k.Namespace == metav1.NamespaceSystem && strings.HasPrefix(k.Name, "holt-")
+	return protected.Hidden(k) || holtSecret
 }
 
 // withheld reports whether the object is a credential of the cluster.
 func withheld(o *fsm.Object) bool {
+	if Reserved(o.Key) {
+		return true
+	}
 	s, ok := o.Value.(*corev1.Secret)
-	return Reserved(o.Key) || ok && (strings.HasPrefix(string(s.Type), "holt.dev/") ||
-		s.Type == corev1.SecretTypeServiceAccountToken || s.Type == corev1.SecretTypeBootstrapToken)
+	if !ok {
+		return false
+	}
+	isToken := s.Type == corev1.SecretTypeServiceAccountToken || s.Type == corev1.SecretTypeBootstrapToken
+	return isToken || strings.HasPrefix(string(s.Type), "holt.dev/")
 }
 
 // Secret returns a Secret that a site may use, or nil.
@@ -36,7 +43,8 @@ func Secret(v fsm.View, namespace, name string) *corev1.Secret {
 func usedKeys[V string | []byte](data map[string]V, use feed.Use) map[string]V {
 	used := map[string]V{}
 	for key, value := range data {
-		if use.Reads(key) || use&feed.UserMap != 0 && limits.IsPasswordHash([]byte(value)) {
+		isUserEntry := use&feed.UserMap != 0 && limits.IsPasswordHash([]byte(value))
+		if use.Reads(key) || isUserEntry {
 			used[key] = value
 		}
 	}

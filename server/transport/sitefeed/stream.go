@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// minAge is the least age at which a stream ends. The node then authenticates again, and leaves a server that has
-	// lost the majority.
+	// minAge is the minimum time after which the server closes a stream. The node then authenticates again, and leaves a
+	// server that has lost the majority.
 	minAge       = 2 * time.Minute
 	startTimeout = 5 * time.Second
 	writeTimeout = time.Minute
@@ -37,11 +37,15 @@ func (f *Feed) Serve(w http.ResponseWriter, r *http.Request, node string) {
 		var lines [][]byte
 		if sent != nil {
 			lines = objects.since(sent)
-		} else if commit.Replace = commit.Digest != r.URL.Query().Get(feed.DigestParameter); commit.Replace {
+		} else if commit.Digest != r.URL.Query().Get(feed.DigestParameter) {
+			// The node has different objects, so the first batch replaces all of them.
+			commit.Replace = true
 			lines = objects.diff(&objectSet{})
 		}
-		if (sent == nil || len(lines) > 0) && send(w, lines, commit) != nil {
-			return
+		if sent == nil || len(lines) > 0 {
+			if err := send(w, lines, commit); err != nil {
+				return
+			}
 		}
 		sent = objects
 		select {
