@@ -18,65 +18,59 @@ import (
 )
 
 const (
-	// restoreAttempts lets the timeouts of Raft and of the client grow to their limits, by one false alarm at a time.
+	// restoreAttempts is high enough for the timeouts of Raft and of the client to reach their limits. Each false alarm
+	// raises them by one step, and may cost an attempt.
 	restoreAttempts = 10
-	// restorePause is the wait for a server that cannot be reached, or that still cleans up after the previous attempt.
-	restorePause = 2 * time.Second
-	// busyWait lets a slow leader stage what it has buffered of a broken upload, wait for the rest, and then drop the pieces.
-	busyWait = 2 * stall
+	// restoreRetryDelay is the wait for a server that is unreachable, or that is still cleaning up after the previous attempt.
+	restoreRetryDelay = 2 * time.Second
+	// busyTimeout gives a slow leader time to stage the buffered part of a broken upload, wait for the rest, and then drop
+	// the pieces.
+	busyTimeout = 2 * stallTimeout
 )
 
-// checkRestore is the next step after a restore whose answer was lost.
-const checkRestore = "The cluster now has either all of the backup or none of it, so look at an object that has changed since the backup. " +
-	"Running the restore again is safe, but it also undoes any change made in between."
+// checkRestore tells the user what to do when the answer to a restore was lost. The leader may still be committing that
+// restore, so an immediate check could show the old state.
+const checkRestore = "The cluster will end up with either all of the backup or none of it, but the restore may still be in progress. " +
+	"Wait a minute, then check an object that has changed since the backup. " +
+	"If you run the restore a second time, it undoes any changes made in between."
 
-// send uploads a backup and returns the answer. It repeats an attempt only if that has certainly changed nothing.
+// send uploads a backup and returns the server's answer. It only retries an attempt that has certainly changed nothing.
 func (c *Client) send(ctx context.Context, open func() (io.ReadCloser, error)) (io.ReadCloser, error) {
-	var answer io.ReadCloser
-	var last *trackedBody // of the last server that was asked; earlier servers have done nothing
-	body := func() (io.ReadCloser, error) {
-		file, err := open()
-		last = &trackedBody{Closer: file, r: bufio.NewReader(file)}
-		return last, err
-	}
-	upload := func() (err error) {
-		last = &trackedBody{}
-		answer, err = c.client.Stream(ctx, client.Request{Method: http.MethodPost, Path: snapshotapi.PathRestore, Body: body,
-			ContentType: "application/octet-stream"})
-		return err
-	}
-
-	err := upload()
-	for attempt := 1; err != nil && ctx.Err() == nil && attempt < restoreAttempts; attempt++ {
-		pause, again := last.repeatable(err, attempt > 1)
-		if !again {
+	upload := &restoreUpload{api: c.client, open: open}
+	err := upload.attempt(ctx)
+	for attempts := 1; attempts < restoreAttempts; attempts++ {
+		if err == nil || ctx.Err() != nil {
 			break
 		}
-		c.reportRepeat(client.WithoutOutcomeAdvice(err))
-		if !sleep.For(ctx, pause) {
-			return nil, errors.Join(ctx.Err(), client.WithoutOutcomeAdvice(err))
+		wasRetry := attempts > 1
+		delay, retry := upload.shouldRetry(err, wasRetry)
+		if !retry {
+			break
 		}
-		err = c.retryWhileBusy(ctx, upload)
+
+		cause := client.WithoutOutcomeAdvice(err)
+		c.reportRepeat(cause)
+		if !sleep.For(ctx, delay) {
+			return nil, errors.Join(ctx.Err(), cause)
+		}
+		err = c.retryWhileBusy(ctx, func() error { return upload.attempt(ctx) })
 	}
-	if _, unanswered := errors.AsType[*client.UnknownOutcomeError](err); !unanswered {
-		return answer, err
+	if err != nil {
+		return nil, upload.explainFailure(err)
 	}
-	if !last.ended.Load() { // no server has the whole backup, so nothing was restored
-		return nil, client.WithoutOutcomeAdvice(err)
-	}
-	return nil, fmt.Errorf("%w\n%s", err, checkRestore)
+	return upload.answer, nil
 }
 
-// retryWhileBusy repeats an upload that the leader rejects with a conflict. If a server lost power while it was forwarding the
-// previous attempt, the leader takes that attempt for a running restore until it has been silent for a while.
+// retryWhileBusy retries an upload that the leader rejects with a conflict. If a server lost power while it was forwarding
+// the previous attempt, the leader treats that attempt as a running restore until it times out.
 func (c *Client) retryWhileBusy(ctx context.Context, upload func() error) error {
-	deadline := time.Now().Add(busyWait)
+	deadline := time.Now().Add(busyTimeout)
 	err := upload()
 	if apierrors.IsConflict(err) {
 		c.reportRepeat(err)
 	}
 	for apierrors.IsConflict(err) && time.Now().Before(deadline) {
-		if !sleep.For(ctx, restorePause) {
+		if !sleep.For(ctx, restoreRetryDelay) {
 			return errors.Join(ctx.Err(), err)
 		}
 		err = upload()
@@ -90,7 +84,70 @@ func (c *Client) reportRepeat(cause error) {
 	}
 }
 
-// trackedBody notes how much of a backup a transport has taken. No server restores a backup without its last byte.
+// restoreUpload sends one backup to the cluster, and remembers how far the latest attempt got.
+type restoreUpload struct {
+	api *client.Client
+	// open returns the backup from its beginning.
+	open func() (io.ReadCloser, error)
+
+	// lastBody is the request body for the last server that the attempt tried. Earlier servers have changed nothing.
+	lastBody *trackedBody
+	// answer is the response body of a successful attempt.
+	answer io.ReadCloser
+}
+
+// attempt sends the restore request once. The API client may try several servers for it.
+func (u *restoreUpload) attempt(ctx context.Context) error {
+	u.lastBody = &trackedBody{} // counts as unsent if the request fails before it opens a body
+	answer, err := u.api.Stream(ctx, client.Request{
+		Method:      http.MethodPost,
+		Path:        snapshotapi.PathRestore,
+		Body:        u.openBody,
+		ContentType: "application/octet-stream",
+	})
+	u.answer = answer
+	return err
+}
+
+// openBody is called by the API client for each server that it tries.
+func (u *restoreUpload) openBody() (io.ReadCloser, error) {
+	file, err := u.open()
+	u.lastBody = &trackedBody{Closer: file, r: bufio.NewReader(file)}
+	return u.lastBody, err
+}
+
+// shouldRetry reports whether to retry after the latest attempt failed with err, and how long to wait first. wasRetry is
+// false if that was the first attempt.
+func (u *restoreUpload) shouldRetry(err error, wasRetry bool) (delay time.Duration, retry bool) {
+	if unknown, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
+		err = unknown // leave out the answers of earlier servers, which say nothing about the last one
+	}
+	var status apierrors.APIStatus
+	switch {
+	case apierrors.IsServiceUnavailable(err):
+		return 0, true // no delay, because the server itself waits for a leader
+	case errors.As(err, &status):
+		return 0, false // any other answer is final
+	case u.lastBody.begun.Load():
+		return 0, !u.lastBody.ended.Load() // a server that got the whole backup may have restored it
+	}
+	// Nothing was sent. Fail at once if the cluster was unreachable from the start, and otherwise wait for it to come back.
+	return restoreRetryDelay, wasRetry
+}
+
+// explainFailure returns the error of the final attempt, with advice that fits what may have happened to the cluster.
+func (u *restoreUpload) explainFailure(err error) error {
+	if _, unanswered := errors.AsType[*client.UnknownOutcomeError](err); !unanswered {
+		return err
+	}
+	if !u.lastBody.ended.Load() { // no server has the whole backup, so nothing was restored
+		return client.WithoutOutcomeAdvice(err)
+	}
+	return fmt.Errorf("%w\n%s", err, checkRestore)
+}
+
+// trackedBody records whether the transport has read the first and the last byte of a backup. A server never restores a
+// backup without its last byte.
 type trackedBody struct {
 	io.Closer
 	r            *bufio.Reader
@@ -101,29 +158,12 @@ func (b *trackedBody) Read(p []byte) (int, error) {
 	b.begun.Store(true)
 	n, err := b.r.Read(p)
 	if err == nil {
-		_, err = b.r.Peek(1)
+		_, err = b.r.Peek(1) // find out whether these bytes are the last before the transport sends them
 	}
 	if errors.Is(err, io.EOF) {
 		b.ended.Store(true)
 	} else if err != nil {
-		return 0, err // the bytes may be the last
+		return 0, err // hold the bytes back, because they may be the last
 	}
 	return n, err
-}
-
-// repeatable reports whether the request with this body is repeated after err, and after which pause.
-func (b *trackedBody) repeatable(err error, repeated bool) (pause time.Duration, again bool) {
-	if unknown, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
-		err = unknown // what earlier servers have answered says nothing about this one
-	}
-	var answer apierrors.APIStatus
-	switch {
-	case apierrors.IsServiceUnavailable(err):
-		return 0, true // the server waits for a leader by itself
-	case errors.As(err, &answer):
-		return 0, false
-	case b.begun.Load():
-		return 0, !b.ended.Load()
-	}
-	return restorePause, repeated
 }

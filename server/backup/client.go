@@ -22,19 +22,19 @@ import (
 type Client struct {
 	// Progress may be nil.
 	Progress Progress
-	// Repeating is told why a save or a restore begins again. It may be nil.
+	// Repeating is called with the cause whenever a save or a restore starts over. It may be nil.
 	Repeating func(cause error)
 	client    *client.Client
 }
 
-// NewClient makes a Client that uses c.
+// NewClient creates a Client that uses c.
 func NewClient(c *client.Client) *Client { return &Client{client: c} }
 
-// Save writes a file of the cluster's state, which only its owner may read, and returns its header. The file is there
-// once it is whole and checked, and not before. Unless force is true it must not be there yet.
+// Save writes a backup of the cluster to a file that only its owner can read, and returns its header. The file appears only
+// once it is complete and verified. Save does not overwrite an existing file unless force is true.
 func (c *Client) Save(ctx context.Context, path string, plain, force bool) (Header, error) {
 	if _, err := os.Lstat(path); err == nil && !force {
-		return Header{}, fmt.Errorf("%s is there already: choose another name, or replace it with --force", path)
+		return Header{}, fmt.Errorf("%s already exists: choose another name, or replace it with --force", path)
 	} else if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return Header{}, err
 	}
@@ -51,7 +51,7 @@ func (c *Client) Save(ctx context.Context, path string, plain, force bool) (Head
 	return header, err
 }
 
-// receive writes a backup to path, if it arrives whole.
+// receive writes a backup to path, but only if it arrives complete and intact.
 func receive(body io.Reader, path string) (header Header, err error) {
 	err = datadir.Replace(path, func(w io.Writer) error {
 		f, err := Open(io.TeeReader(body, w))
@@ -64,9 +64,9 @@ func receive(body io.Reader, path string) (header Header, err error) {
 	return header, err
 }
 
-// Restore sends a file to the cluster, and returns what it has done with it. With a ring, which need not be the
-// cluster's own, the file is opened here and sent plain. It begins again after an interruption that has
-// changed nothing, because a long restore may meet an election or a stalled server.
+// Restore uploads a backup to the cluster, and returns the cluster's summary of the restore. If ring has keys, which need
+// not be the cluster's own, the file is decrypted on this machine before it is sent. A long restore may run into an
+// election or a stalled server, so Restore starts over after any interruption that has changed nothing.
 func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring) (snapshotapi.Answer, error) {
 	var done snapshotapi.Answer
 	if err := c.checkSize(ctx, path); err != nil {
@@ -75,20 +75,20 @@ func (c *Client) Restore(ctx context.Context, path string, ring encryption.Ring)
 	if err := check(path, ring, c.Progress); err != nil {
 		return done, err
 	}
-	answer, err := c.send(ctx, func() (io.ReadCloser, error) { return opened(path, ring, c.Progress) })
+	answer, err := c.send(ctx, func() (io.ReadCloser, error) { return openForUpload(path, ring, c.Progress) })
 	if err != nil {
 		return done, err
 	}
 	defer answer.Close()
 	if err := json.NewDecoder(answer).Decode(&done); err != nil {
-		return done, fmt.Errorf("the answer is not what was asked for: %w", err)
+		return done, fmt.Errorf("decode the server's response to the restore: %w", err)
 	}
 	return done, nil
 }
 
 // checkSize fails if the file is too large for the cluster as it is now.
 func (c *Client) checkSize(ctx context.Context, path string) error {
-	const framing = fsm.MaxStaged / 2048 // more than frames, seals and header add to a body
+	const framing = fsm.MaxStaged / 2048 // an upper bound on the overhead of frames, encryption and the header
 	if info, err := os.Stat(path); err != nil || info.Size() <= fsm.MaxStaged+framing {
 		return err
 	}
@@ -102,10 +102,11 @@ func (c *Client) checkSize(ctx context.Context, path string) error {
 // List returns the scheduled files of the server that answers.
 func (c *Client) List(ctx context.Context) ([]Entry, error) {
 	var entries []Entry
-	return entries, c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: snapshotapi.PathList}, &entries)
+	err := c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: snapshotapi.PathList}, &entries)
+	return entries, err
 }
 
-// check reads the whole file before anything is sent.
+// check reads and verifies a whole file, so that a damaged one is never sent.
 func check(path string, ring encryption.Ring, progress Progress) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -118,8 +119,8 @@ func check(path string, ring encryption.Ring, progress Progress) error {
 	return nil
 }
 
-// opened returns the file as it is to be sent.
-func opened(path string, ring encryption.Ring, progress Progress) (io.ReadCloser, error) {
+// openForUpload opens a backup for sending. If the ring has keys, the reader yields a decrypted copy.
+func openForUpload(path string, ring encryption.Ring, progress Progress) (io.ReadCloser, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -141,17 +142,17 @@ func opened(path string, ring encryption.Ring, progress Progress) (io.ReadCloser
 		defer close(ended)
 		_ = w.CloseWithError(file.Reopen(w, ring)) // never fails
 	}()
-	return &reopened{r, f, ended}, nil
+	return &decryptingReader{r, f, ended}, nil
 }
 
-// reopened is a file that is opened as it is read. Close joins the goroutine that does it.
-type reopened struct {
+// decryptingReader is a file that is decrypted as it is read. Close waits for the goroutine that decrypts it.
+type decryptingReader struct {
 	*io.PipeReader
 	file  *os.File
 	ended chan struct{}
 }
 
-func (r *reopened) Close() error {
+func (r *decryptingReader) Close() error {
 	err := r.PipeReader.Close()
 	<-r.ended
 	return errors.Join(err, r.file.Close())

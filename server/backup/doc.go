@@ -2,15 +2,15 @@
 // into a running cluster or an empty store.
 //
 //	magic, version | header length 4 | header (JSON) | frames of the body | 0 | SHA-256 of all before
-//	body: the state machine's own snapshot, sealed with the cluster's key ring or plain
+//	body: the state machine's own snapshot, encrypted with the cluster's key ring or unencrypted
 //
 // Reading the header and verifying the checksum need no key. An encrypted body is bound to its header, so neither can be
 // exchanged. The revision, object count and digest of the body must match the header.
 //
 //	save:     Linearize -> view -> file, streamed; writes go on meanwhile
-//	restore:  file, checked as it is read -> pieces -> the log (fsm.Stage) -> all there and sound -> fsm.Replace
+//	restore:  file, checked as it is read -> pieces -> the log (fsm.Stage) -> complete and verified -> fsm.Replace
 //
-// A large backup is staged as objects, which the servers decode as they come. So no server holds the file.
+// A large backup is staged as objects, which the servers decode as they arrive, so no server holds the whole file.
 //
 // A restore replaces all objects except the running cluster's identity (see NewRestorer). The replacement is one log
 // entry, so after a failure all servers have the old state or all have the new one.

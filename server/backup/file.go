@@ -23,27 +23,27 @@ const (
 	maxHeader = 64 << 10
 )
 
-// What reading a file fails with; compare with errors.Is.
+// Errors from reading a backup file. Compare them with errors.Is.
 var (
-	// ErrNotBackup says that the file is something else.
-	ErrNotBackup = errors.New("it is not a snapshot that holt snapshot save has written")
-	// ErrVersion says that the file is of a version that this binary does not know.
-	ErrVersion = errors.New("the snapshot was written by a newer Holt: use that one")
-	// ErrDamaged says that the file is not what was written.
-	ErrDamaged = errors.New("the snapshot is damaged or cut short")
-	// ErrSealed says that the file cannot be opened without another key ring; the error names the key.
-	ErrSealed = errors.New("the snapshot is sealed with a key that is not in the key ring")
+	// ErrNotBackup means that the file is not a backup.
+	ErrNotBackup = errors.New("the file is not a snapshot from holt snapshot save")
+	// ErrVersion means that this binary does not know the file's format version.
+	ErrVersion = errors.New("the snapshot was written by a newer version of Holt: use that version")
+	// ErrDamaged means that the file is corrupt or truncated.
+	ErrDamaged = errors.New("the snapshot is damaged or truncated")
+	// ErrSealed means that the key ring lacks the key that decrypts the file. The error includes the key's ID.
+	ErrSealed = errors.New("the snapshot is encrypted with a key that is not in the key ring")
 )
 
-// broken is what an error of the underlying reader means for the file.
-func broken(err error) error {
+// damagedIfTruncated turns an early end of the file into ErrDamaged, and returns other errors unchanged.
+func damagedIfTruncated(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return ErrDamaged
 	}
 	return err
 }
 
-// Header says what a file holds. It is not secret.
+// Header describes a backup. It is never encrypted.
 type Header struct {
 	Created time.Time `json:"created"`
 	// Cluster is the fingerprint of the cluster's CA, Server the name of the server that wrote the file.
@@ -55,12 +55,12 @@ type Header struct {
 	// ClusterCIDR and ServiceCIDR are the ranges that addresses in the state come from.
 	ClusterCIDR string `json:"clusterCIDR"`
 	ServiceCIDR string `json:"serviceCIDR"`
-	// Revision, Index, Objects and Digest are the state's.
+	// Revision, Index, Objects and Digest describe the saved state.
 	Revision uint64 `json:"revision"`
 	Index    uint64 `json:"index"`
 	Objects  int    `json:"objects"`
 	Digest   string `json:"digest"`
-	// Key is the ID of the key that sealed the body; empty if it is plain.
+	// Key is the ID of the key that encrypted the body. It is empty for an unencrypted file.
 	Key string `json:"key,omitempty"`
 }
 
@@ -71,13 +71,14 @@ func (h Header) encode() ([]byte, error) {
 		return nil, err
 	}
 	if len(data) > maxHeader {
-		return nil, fmt.Errorf("the header of the snapshot has %d bytes", len(data))
+		return nil, fmt.Errorf("the snapshot's header is too large (%d bytes)", len(data))
 	}
 	head := append([]byte(magic), formatVersion)
 	return append(binary.BigEndian.AppendUint32(head, uint32(len(data))), data...), nil
 }
 
-// Write writes a file of the state that body writes, sealed with the ring's primary key, or plain if it has none.
+// Write writes a backup file with the given header and body. It encrypts the body with the ring's primary key, unless the
+// ring is empty.
 func Write(w io.Writer, h Header, ring encryption.Ring, body io.WriterTo) error {
 	h.Key = ring.Primary()
 	head, err := h.encode()
@@ -110,25 +111,25 @@ func writeBody(w io.Writer, head []byte, ring encryption.Ring, body io.WriterTo)
 		return err
 	}
 	if _, err := body.WriteTo(sealed); err != nil {
-		return err // never closed, and so never whole
+		return err // without Close, readers reject the stream as incomplete
 	}
 	return sealed.Close()
 }
 
-// File is a file that is being read, from the front to the end.
+// File reads a backup file once, from beginning to end.
 type File struct {
 	Header
 	head []byte
-	r    io.Reader // all but the head
+	r    io.Reader // the rest of the file after head
 	sum  hash.Hash // of what was read so far, up to the checksum
 	body *frameReader
 }
 
-// Open reads the header. Nothing of it is certain before the body was read to its end.
+// Open reads the header. The checksum is at the end of the file, so the header is unverified until the whole body is read.
 func Open(from io.Reader) (*File, error) {
 	r := bufio.NewReaderSize(from, maxFrame)
 	head := make([]byte, len(magic)+1+4)
-	if _, err := io.ReadFull(r, head); err != nil && !errors.Is(broken(err), ErrDamaged) {
+	if _, err := io.ReadFull(r, head); err != nil && !errors.Is(damagedIfTruncated(err), ErrDamaged) {
 		return nil, err
 	}
 	if string(head[:len(magic)]) != magic {
@@ -143,7 +144,7 @@ func Open(from io.Reader) (*File, error) {
 	}
 	data := make([]byte, size)
 	if _, err := io.ReadFull(r, data); err != nil {
-		return nil, broken(err)
+		return nil, damagedIfTruncated(err)
 	}
 	f := &File{head: append(head, data...), r: r, sum: sha256.New()}
 	if err := json.Unmarshal(data, &f.Header); err != nil {
@@ -154,12 +155,12 @@ func Open(from io.Reader) (*File, error) {
 	return f, nil
 }
 
-// checksum reads the end of the file.
+// checksum reads the checksum at the end of the file, and compares it with the data that was read.
 func (f *File) checksum() error {
 	want := f.sum.Sum(nil)
-	got := make([]byte, len(want)+1)
+	got := make([]byte, len(want)+1) // the extra byte detects trailing data
 	n, err := io.ReadFull(f.r, got)
-	if err != nil && !errors.Is(broken(err), ErrDamaged) {
+	if err != nil && !errors.Is(damagedIfTruncated(err), ErrDamaged) {
 		return err
 	}
 	if !bytes.Equal(got[:n], want) {
@@ -174,8 +175,8 @@ func (f *File) Verify() error {
 	return err
 }
 
-// Body returns the state machine's snapshot. It returns io.EOF only if the whole file, and if it is sealed every byte of
-// it, is what was written. It fails with ErrSealed.
+// Body returns the state machine's snapshot, decrypted. The reader returns io.EOF only after it has verified the whole
+// file. Body fails with ErrSealed if the ring lacks the file's key.
 func (f *File) Body(ring encryption.Ring) (io.Reader, error) {
 	if f.Key == "" {
 		return f.body, nil
@@ -187,13 +188,13 @@ func (f *File) Body(ring encryption.Ring) (io.Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	return genuine{opened}, nil
+	return tamperReader{opened}, nil
 }
 
-// genuine names what seal says of a damaged body.
-type genuine struct{ r io.Reader }
+// tamperReader reports a failed decryption as ErrDamaged.
+type tamperReader struct{ r io.Reader }
 
-func (g genuine) Read(p []byte) (int, error) {
+func (g tamperReader) Read(p []byte) (int, error) {
 	n, err := g.r.Read(p)
 	if errors.Is(err, encryption.ErrTampered) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -201,16 +202,16 @@ func (g genuine) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Reopen writes the file plain, as one that any cluster can read: its body is opened with the ring.
+// Reopen decrypts the file with the ring, and writes an unencrypted copy that any cluster can read.
 func (f *File) Reopen(w io.Writer, ring encryption.Ring) error {
 	body, err := f.Body(ring)
 	if err != nil {
 		return err
 	}
-	return Write(w, f.Header, encryption.Ring{}, copying{body})
+	return Write(w, f.Header, encryption.Ring{}, writerTo{body})
 }
 
-// copying makes an io.WriterTo of a reader.
-type copying struct{ r io.Reader }
+// writerTo adapts a reader to io.WriterTo.
+type writerTo struct{ r io.Reader }
 
-func (c copying) WriteTo(w io.Writer) (int64, error) { return io.Copy(w, c.r) }
+func (c writerTo) WriteTo(w io.Writer) (int64, error) { return io.Copy(w, c.r) }

@@ -28,9 +28,13 @@ func TestFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			want := here
-			want.Created, want.Key = report.Created, r.Primary()
+			want.Created = report.Created
+			want.Key = r.Primary()
 			v := c.View()
-			want.Revision, want.Index, want.Objects, want.Digest = v.Revision(), v.Index(), v.Len(), v.Digest()
+			want.Revision = v.Revision()
+			want.Index = v.Index()
+			want.Objects = v.Len()
+			want.Digest = v.Digest()
 			if diff := cmp.Diff(want, report.Header); diff != "" || report.Created.IsZero() {
 				t.Error(diff)
 			}

@@ -5,11 +5,11 @@ import (
 	"io"
 )
 
-// maxFrame bounds a frame, and so the memory that a damaged length can ask for, in bytes.
+// maxFrame is the largest frame, in bytes. It also limits how much a corrupt length field can make a reader expect.
 const maxFrame = 64 << 10
 
-// frameWriter cuts a stream of unknown length into frames: four bytes of length, and as many of data. One of length 0 is
-// the end.
+// frameWriter splits a stream of unknown length into frames. Each frame is a 4-byte length followed by that much data. An
+// empty frame marks the end of the stream.
 type frameWriter struct {
 	w   io.Writer
 	buf []byte // 4 bytes for the length, and the data of the next frame
@@ -24,7 +24,7 @@ func (f *frameWriter) Write(p []byte) (n int, err error) {
 		part := p[:min(len(p), cap(f.buf)-len(f.buf))]
 		f.buf = append(f.buf, part...)
 		p = p[len(part):]
-		n = n + len(part)
+		n += len(part)
 		if len(f.buf) == cap(f.buf) {
 			if err := f.flush(); err != nil {
 				return n, err
@@ -42,7 +42,7 @@ func (f *frameWriter) flush() error {
 	return err
 }
 
-// end writes what is left, and the end.
+// end flushes the remaining data, and writes the empty frame that marks the end.
 func (f *frameWriter) end() error {
 	if len(f.buf) > 4 {
 		if err := f.flush(); err != nil {
@@ -52,12 +52,13 @@ func (f *frameWriter) end() error {
 	return f.flush()
 }
 
-// frameReader is the inverse of frameWriter. It returns io.EOF only if done, which checks what follows the end, agrees.
+// frameReader reads what frameWriter wrote. After the last frame it calls done to verify the rest of the file, and returns
+// io.EOF only if that succeeds.
 type frameReader struct {
 	r    io.Reader
 	done func() error
-	left uint32 // of the present frame
-	err  error  // for ever
+	left uint32 // unread bytes of the current frame
+	err  error  // once set, every Read returns it
 }
 
 func (f *frameReader) Read(p []byte) (int, error) {
@@ -70,16 +71,16 @@ func (f *frameReader) Read(p []byte) (int, error) {
 	n, err := f.r.Read(p[:min(len(p), int(f.left))])
 	f.left -= uint32(n)
 	if err != nil {
-		f.err = broken(err)
+		f.err = damagedIfTruncated(err)
 	}
 	return n, f.err
 }
 
-// next begins the next frame.
+// next reads the length of the next frame.
 func (f *frameReader) next() error {
 	var length [4]byte
 	if _, err := io.ReadFull(f.r, length[:]); err != nil {
-		return broken(err)
+		return damagedIfTruncated(err)
 	}
 	f.left = binary.BigEndian.Uint32(length[:])
 	switch {

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// stall is how long a client may take for a part of a stream.
-	stall = time.Minute
+	// stallTimeout is how long a client may go without sending or receiving any part of a stream.
+	stallTimeout = time.Minute
 	// maxFile bounds what a client or a store may send: twice the encoded objects of the largest state.
 	maxFile = fsm.MaxState / 2
 )
 
-// Handler serves files over HTTP. All of its fields are set; Schedule may be nil.
+// Handler serves the backup routes. All fields are required, except for Schedule.
 type Handler struct {
 	Saver    *Saver
 	Restorer *Restorer
@@ -34,7 +34,7 @@ type Handler struct {
 	Log   *slog.Logger
 }
 
-// Save answers with a file.
+// Save responds with a backup of the current state.
 func (h *Handler) Save(w http.ResponseWriter, r *http.Request) {
 	if !h.admit(w, r, http.MethodGet) {
 		return
@@ -45,26 +45,26 @@ func (h *Handler) Save(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	// A file that breaks off has no checksum at its end: the client notices.
+	// It is too late for an error status, but a truncated file lacks its checksum, so the client notices.
 	if err := saved.Write(&deadlineWriter{w, http.NewResponseController(w)}); err != nil {
-		h.Log.Warn("a snapshot was not sent to its end", "to", r.RemoteAddr, "error", err)
+		h.Log.Warn("could not finish sending a snapshot", "to", r.RemoteAddr, "error", err)
 	}
 }
 
-// deadlineWriter gives a client time for each part, and not for the whole.
+// deadlineWriter renews the deadline for each write, so a transfer may take as long as it keeps making progress.
 type deadlineWriter struct {
 	w    io.Writer
 	ctrl *http.ResponseController
 }
 
 func (d *deadlineWriter) Write(b []byte) (int, error) {
-	if err := d.ctrl.SetWriteDeadline(time.Now().Add(stall)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+	if err := d.ctrl.SetWriteDeadline(time.Now().Add(stallTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return 0, err
 	}
 	return d.w.Write(b)
 }
 
-// Restore takes a file and restores it, if this server leads; otherwise the leader does.
+// Restore restores the uploaded backup, or forwards it to the leader. A GET asks whether large backups are supported.
 func (h *Handler) Restore(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet {
 		h.takesLarge(w, r)
@@ -76,10 +76,10 @@ func (h *Handler) Restore(w http.ResponseWriter, r *http.Request) {
 	body := &deadlineReader{r: http.MaxBytesReader(w, r.Body, maxFile), ctrl: http.NewResponseController(w)}
 	defer body.detach()
 	h.Forwarder.OnLeader(w, r, body, handlerErrors, func(ctx context.Context, file io.Reader) (any, error) {
-		h.Log.Warn("a snapshot is being restored", "from", r.RemoteAddr)
+		h.Log.Warn("restoring a snapshot", "from", r.RemoteAddr)
 		done, err := h.Restorer.Restore(ctx, file)
 		if err != nil {
-			h.Log.Error("the snapshot was not restored", "error", err)
+			h.Log.Error("could not restore the snapshot", "error", err)
 			return nil, err
 		}
 		h.Log.Warn("a snapshot was restored", "objects", done.Objects, "before", done.Before, "snapshot", done.Snapshot, "after", done.After)
@@ -98,7 +98,7 @@ func (h *Handler) takesLarge(w http.ResponseWriter, r *http.Request) {
 	admin.WriteJSON(w, http.StatusOK, struct{}{})
 }
 
-// deadlineReader gives a client time for each part, as deadlineWriter does.
+// deadlineReader renews the deadline for each read, like deadlineWriter.
 type deadlineReader struct {
 	r io.Reader
 
@@ -107,10 +107,11 @@ type deadlineReader struct {
 }
 
 func (d *deadlineReader) Read(b []byte) (int, error) {
-	if err := d.setDeadline(time.Now().Add(stall)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+	if err := d.setDeadline(time.Now().Add(stallTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return 0, err
 	}
-	// HTTP/2 breaks the body at the deadline even if nobody reads, and a slow server may stage for minutes between two reads.
+	// Clear the deadline after the read. HTTP/2 fails the body at the deadline even if no read is pending, and a slow
+	// server may spend minutes on staging between two reads.
 	defer func() { _ = d.setDeadline(time.Time{}) }() // a failure shows in the next read
 	return d.r.Read(b)
 }
@@ -124,7 +125,8 @@ func (d *deadlineReader) setDeadline(at time.Time) error {
 	return d.ctrl.SetReadDeadline(at)
 }
 
-// detach is called before the handler returns. The transport to the leader may read later, when ctrl would panic.
+// detach must be called before the handler returns. The transport that forwards the body to the leader may still read it
+// after that, and using ctrl then would panic.
 func (d *deadlineReader) detach() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -147,13 +149,13 @@ func (h *Handler) List(w http.ResponseWriter, r *http.Request) {
 	admin.WriteJSON(w, http.StatusOK, entries)
 }
 
-// admit refuses all but the method and administrators.
+// admit responds with an error and returns false, unless the request uses the method and comes from an administrator.
 func (h *Handler) admit(w http.ResponseWriter, r *http.Request, method string) bool {
 	switch {
 	case r.Method != method:
-		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only "+method+" is possible here")
+		admin.WriteStatus(w, http.StatusMethodNotAllowed, "only "+method+" is allowed here")
 	case !h.Allow(r):
-		admin.WriteStatus(w, http.StatusForbidden, "only administrators (system:masters) save and restore snapshots")
+		admin.WriteStatus(w, http.StatusForbidden, "only administrators (system:masters) can save and restore snapshots")
 	default:
 		return true
 	}
@@ -162,7 +164,7 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, method string) b
 
 var handlerErrors = admin.Errors{
 	{Err: ErrTooLarge, Code: http.StatusRequestEntityTooLarge},
-	{Err: ErrInterrupted, Code: http.StatusServiceUnavailable, Advice: "check the servers with holt status if this repeats"},
+	{Err: ErrInterrupted, Code: http.StatusServiceUnavailable, Advice: "if this happens again, check the servers with holt status"},
 	{Err: ErrBusy, Code: http.StatusConflict},
 	{Err: fsm.ErrNotStaged, Code: http.StatusConflict},
 	{Err: ErrNotBackup, Code: http.StatusUnprocessableEntity},

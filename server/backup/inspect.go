@@ -9,17 +9,17 @@ import (
 	"github.com/holt-project/holt/internal/encryption"
 )
 
-// Report is what a look at a file has found.
+// Report is the result of Inspect.
 type Report struct {
 	Header
-	// Opened says that the ring opened the file, and that Usage was counted.
+	// Opened is true if the body was readable, because it is unencrypted or the ring has its key. Only then is Usage set.
 	Opened bool `json:"opened"`
-	// Usage is what each resource takes.
+	// Usage is the space that each resource takes up.
 	Usage map[string]fsm.Usage `json:"usage,omitempty"`
 }
 
-// Inspect reads a whole file. It always checks the checksum; if the body is plain or the ring can open it, it checks
-// everything in it too. It needs memory for one object at a time.
+// Inspect reads a whole file and verifies its checksum. If the body is unencrypted or the ring can decrypt it, Inspect also
+// checks the objects in it. It holds only one object in memory at a time.
 func Inspect(r io.Reader, ring encryption.Ring) (Report, error) {
 	f, err := Open(r)
 	if err != nil {
@@ -35,7 +35,7 @@ func Inspect(r io.Reader, ring encryption.Ring) (Report, error) {
 	}
 	found, err := fsm.ReadContents(body)
 	if err == nil {
-		_, err = io.Copy(io.Discard, body) // to the checksum
+		_, err = io.Copy(io.Discard, body) // reading to the end verifies the checksum
 	}
 	if errors.Is(err, fsm.ErrBadSnapshot) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -44,7 +44,7 @@ func Inspect(r io.Reader, ring encryption.Ring) (Report, error) {
 		return report, err
 	}
 	if found.Revision != f.Revision || found.Index != f.Index || found.Objects != f.Objects || found.Digest != f.Digest {
-		return report, fmt.Errorf("%w: its header speaks of another state than it holds", ErrDamaged)
+		return report, fmt.Errorf("%w: its header does not match its contents", ErrDamaged)
 	}
 	report.Opened = true
 	report.Usage = found.Usage

@@ -20,9 +20,10 @@ func (f *File) Load(ctx context.Context, store *fsm.Store, ring encryption.Ring,
 	const id = "load"
 	log := localLog{store, floor}
 	count, err := stageObjects(ctx, log, id, body)
-	if err == nil {
-		_, err = propose(ctx, log, fsm.Replace{ID: id, Size: count, Keep: leaveOut})
+	if err != nil {
+		return err
 	}
+	_, err = propose(ctx, log, fsm.Replace{ID: id, Size: count, Keep: leaveOut})
 	return err
 }
 

@@ -5,8 +5,8 @@ import "github.com/prometheus/client_golang/prometheus"
 // Collectors returns the metrics of the schedule, for the targets disk and s3.
 func (s *Schedule) Collectors() []prometheus.Collector {
 	all := gauges("disk", func() *Status { return new(s.Status()) })
-	all = append(all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "holt_backup_interval_seconds", Help: "Time between two scheduled backups."},
-		s.Interval.Seconds))
+	interval := prometheus.GaugeOpts{Name: "holt_backup_interval_seconds", Help: "Time between two scheduled backups."}
+	all = append(all, prometheus.NewGaugeFunc(interval, s.Interval.Seconds))
 	if s.Uploader != nil {
 		all = append(all, gauges("s3", s.Uploader.report)...)
 	}

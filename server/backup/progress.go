@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// Progress is told how many bytes a step has done, from any goroutine. total is zero if it is unknown. A nil Progress is
-// told nothing.
+// Progress is called with the number of bytes that a step has processed, from any goroutine. total is zero if it is
+// unknown. A nil Progress reports nothing.
 type Progress func(step string, done, total int64)
 
 // Reader reports what is read from r.

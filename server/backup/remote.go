@@ -19,15 +19,18 @@ func (c *Client) SaveTo(ctx context.Context, store s3.Config, target string, pla
 	if !strings.HasPrefix(target, s3.Scheme) {
 		return c.Save(ctx, target, plain, force)
 	}
-	err = staged(store, target, func(bucket *s3.Bucket, key, file string) error {
+	err = withTempFile(store, target, func(bucket *s3.Bucket, key, file string) error {
 		if !force { // not every store has conditional writes
-			if objects, err := bucket.List(ctx, key); err != nil {
+			objects, err := bucket.List(ctx, key)
+			if err != nil {
 				return err
-			} else if slices.ContainsFunc(objects, func(o s3.Object) bool { return o.Key == key }) {
-				return fmt.Errorf("%s is there already: choose another name, or replace it with --force", target)
+			}
+			if slices.ContainsFunc(objects, func(o s3.Object) bool { return o.Key == key }) {
+				return fmt.Errorf("%s already exists: choose another name, or replace it with --force", target)
 			}
 		}
-		if h, err = c.Save(ctx, file, plain, false); err != nil {
+		h, err = c.Save(ctx, file, plain, false)
+		if err != nil {
 			return err
 		}
 		return upload(ctx, bucket, key, file, c.Progress)
@@ -40,7 +43,7 @@ func Fetch(ctx context.Context, store s3.Config, source string, progress Progres
 	if !strings.HasPrefix(source, s3.Scheme) {
 		return use(source)
 	}
-	return staged(store, source, func(bucket *s3.Bucket, key, file string) error {
+	return withTempFile(store, source, func(bucket *s3.Bucket, key, file string) error {
 		body, size, err := bucket.Get(ctx, key)
 		if err != nil {
 			return err
@@ -49,9 +52,9 @@ func Fetch(ctx context.Context, store s3.Config, source string, progress Progres
 		limited := &io.LimitedReader{R: progress.Reader("downloading", body, size), N: maxFile}
 		_, err = receive(limited, file)
 		if limited.N == 0 {
-			err = fmt.Errorf("%w: it is larger than any state", ErrNotBackup)
+			err = fmt.Errorf("%w: it is larger than any backup can be", ErrNotBackup)
 		} else if errors.Is(err, syscall.ENOSPC) {
-			err = fmt.Errorf("%w: set TMPDIR to a folder with room for the backup", err)
+			err = fmt.Errorf("%w: set TMPDIR to a directory with room for the backup", err)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", source, err)
@@ -60,14 +63,14 @@ func Fetch(ctx context.Context, store s3.Config, source string, progress Progres
 	})
 }
 
-// staged calls do with an object's place in the store, and with a path in a private temporary folder.
-func staged(store s3.Config, address string, do func(bucket *s3.Bucket, key, file string) error) error {
+// withTempFile calls do with the bucket and key of an address, and with a path in a private temporary directory.
+func withTempFile(store s3.Config, address string, do func(bucket *s3.Bucket, key, file string) error) error {
 	bucket, key, err := store.Open(address)
 	if err != nil {
 		return err
 	}
 	if key == "" || strings.HasSuffix(key, "/") {
-		return fmt.Errorf("%s is a folder: name a file; holt snapshot list %[1]s shows the files", address)
+		return fmt.Errorf("%s is a directory, not a file; to see its files, run: holt snapshot list %[1]s", address)
 	}
 	dir, err := os.MkdirTemp("", "holt-s3-")
 	if err != nil {

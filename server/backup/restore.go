@@ -17,24 +17,26 @@ import (
 )
 
 const (
-	// replaceTimeout bounds the wait for the entry that may decode a whole backup, dropTimeout that for giving up.
+	// replaceTimeout bounds the wait for the final log entry, which may have to decode a whole backup. dropTimeout bounds
+	// the cleanup after a failed restore.
 	replaceTimeout = 5 * time.Minute
 	dropTimeout    = 5 * time.Second
 )
 
-// What a restore is refused for; compare with errors.Is.
+// Errors from a restore. Compare them with errors.Is.
 var (
-	// ErrBusy says that another restore is under way.
+	// ErrBusy means that another restore is under way.
 	ErrBusy = errors.New("the leader is still busy with an earlier restore; if that one has lost its connection, it is dropped after about a minute")
-	// ErrOtherRanges says that the addresses in the snapshot would not be this cluster's.
-	ErrOtherRanges = errors.New("the snapshot is of a cluster with other address ranges")
-	// ErrNewer says that the snapshot may hold what this version would lose.
-	ErrNewer = errors.New("the snapshot is of a newer version of Kubernetes' API than this cluster serves: upgrade it first")
-	// ErrUnsuitable says that the state machine refused the snapshot, and why.
+	// ErrOtherRanges means that the snapshot's pod or Service addresses come from different ranges than this cluster's.
+	ErrOtherRanges = errors.New("the snapshot is from a cluster with different address ranges")
+	// ErrNewer means that the snapshot may contain data that this version would drop.
+	ErrNewer = errors.New("the snapshot is from a newer Kubernetes API version than this cluster serves: upgrade the cluster first")
+	// ErrUnsuitable means that the state machine rejected the snapshot. The error includes the reason.
 	ErrUnsuitable = errors.New("the snapshot cannot be restored here")
-	// ErrTooLarge says that not all servers are known to take a backup of this size. The error names the next step.
-	ErrTooLarge = fmt.Errorf("a backup above %d MiB is restored only while all servers answer and have a version that can", fsm.MaxStaged>>20)
-	// ErrInterrupted says that a piece of the backup was not committed in time.
+	// ErrTooLarge means that some server may not support a backup of this size. The error includes the next step.
+	ErrTooLarge = fmt.Errorf("a backup above %d MiB can only be restored while all servers are reachable and run a version that supports it",
+		fsm.MaxStaged>>20)
+	// ErrInterrupted means that a piece of the backup was not committed in time.
 	ErrInterrupted = errors.New("the servers did not confirm a piece of the backup in time, so nothing was restored")
 )
 
@@ -47,7 +49,7 @@ type Log interface {
 	Stores(ctx context.Context, resource string) error
 }
 
-// Restorer brings files back into the running cluster. It works on the leader alone.
+// Restorer restores backups into the running cluster. It only works on the leader.
 type Restorer struct {
 	log  Log
 	ring func() encryption.Ring
@@ -57,14 +59,15 @@ type Restorer struct {
 	current atomic.Pointer[string] // the ID of the one restore that is under way
 }
 
-// NewRestorer makes a restorer. here is the header that this cluster's own files have; keep selects what stays as it is,
-// because it is what makes the running cluster this one.
+// NewRestorer creates a Restorer. here is the header of this cluster's own backups. keep selects the objects that a restore
+// leaves untouched, because they make up the running cluster's identity.
 func NewRestorer(log Log, ring func() encryption.Ring, here Header, keep []fsm.Selection) *Restorer {
 	return &Restorer{log: log, ring: ring, here: here, keep: keep}
 }
 
-// Restore replaces the cluster's state by that of the file. After an error the state is as before, except after
-// consensus.ErrUnknownOutcome of the last step: then it is the old one or the new one, whole.
+// Restore replaces the cluster's state with the state in the file. After an error the state is unchanged, with one
+// exception: if the last step fails with consensus.ErrUnknownOutcome, the cluster has either all of the old state or all of
+// the new.
 func (r *Restorer) Restore(ctx context.Context, file io.Reader) (fsm.Replaced, error) {
 	id := uuid.NewString()
 	if !r.current.CompareAndSwap(nil, &id) {
@@ -75,7 +78,7 @@ func (r *Restorer) Restore(ctx context.Context, file io.Reader) (fsm.Replaced, e
 	if err != nil {
 		return fsm.Replaced{}, err
 	}
-	if err := r.suits(f.Header); err != nil {
+	if err := r.checkCompatible(f.Header); err != nil {
 		return fsm.Replaced{}, err
 	}
 	body, err := f.Body(r.ring())
@@ -95,27 +98,30 @@ func (r *Restorer) Restore(ctx context.Context, file io.Reader) (fsm.Replaced, e
 	return done, err
 }
 
-// suits refuses what would come back as something else than it was.
-func (r *Restorer) suits(h Header) error {
+// checkCompatible rejects a backup that this cluster could not restore faithfully.
+func (r *Restorer) checkCompatible(h Header) error {
 	if h.ClusterCIDR != r.here.ClusterCIDR || h.ServiceCIDR != r.here.ServiceCIDR {
-		return fmt.Errorf("%w: pods %s and Services %s, not %s and %s: begin a cluster with --cluster-cidr and --service-cidr of the snapshot",
+		return fmt.Errorf("%w: it uses %s for pods and %s for Services, but this cluster uses %s and %s; "+
+			"create a cluster with the snapshot's --cluster-cidr and --service-cidr",
 			ErrOtherRanges, h.ClusterCIDR, h.ServiceCIDR, r.here.ClusterCIDR, r.here.ServiceCIDR)
 	}
 	return h.checkVersion(r.here.Kubernetes)
 }
 
-// checkVersion refuses a backup of a newer API than kubernetes.
+// checkVersion rejects a backup from a newer API version than kubernetes.
 func (h Header) checkVersion(kubernetes string) error {
 	theirs, err := version.ParseGeneric(h.Kubernetes)
 	if err != nil {
-		return fmt.Errorf("%w: its version of Kubernetes is %q", ErrDamaged, h.Kubernetes)
+		return fmt.Errorf("%w: its Kubernetes version %q is invalid", ErrDamaged, h.Kubernetes)
 	}
 	ours, err := version.ParseGeneric(kubernetes)
 	if err != nil {
 		return err
 	}
-	if theirs.Major() > ours.Major() || theirs.Major() == ours.Major() && theirs.Minor() > ours.Minor() {
-		return fmt.Errorf("%w: %s, and not %s", ErrNewer, h.Kubernetes, kubernetes)
+	newerMajor := theirs.Major() > ours.Major()
+	newerMinor := theirs.Major() == ours.Major() && theirs.Minor() > ours.Minor()
+	if newerMajor || newerMinor {
+		return fmt.Errorf("%w (the snapshot has %s, the cluster %s)", ErrNewer, h.Kubernetes, kubernetes)
 	}
 	return nil
 }
@@ -130,9 +136,11 @@ func (r *Restorer) replace(ctx context.Context, c fsm.Replace) (fsm.Replaced, er
 	return *res.Replaced, nil
 }
 
-// DropAbandoned discards what is staged in the view, unless its restore is under way here.
+// DropAbandoned discards the staged pieces in the view, unless this server is still running their restore.
 func (r *Restorer) DropAbandoned(ctx context.Context, v fsm.View) error {
-	if current := r.current.Load(); v.Staged() == "" || current != nil && *current == v.Staged() {
+	current := r.current.Load()
+	inProgress := current != nil && *current == v.Staged()
+	if v.Staged() == "" || inProgress {
 		return nil
 	}
 	return r.drop(ctx, v.Staged())

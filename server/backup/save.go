@@ -23,13 +23,13 @@ type Saver struct {
 	here  Header
 }
 
-// NewSaver makes a saver. here is what the headers of all its files have in common.
+// NewSaver creates a Saver. here has the header fields that all its backups share.
 func NewSaver(state State, ring func() encryption.Ring, here Header) *Saver {
 	return &Saver{state, ring, here}
 }
 
-// Begin returns a file of the present state, ready to be written: everything that was acknowledged before the call is in
-// it. It is sealed with the cluster's key ring, if there is one, unless plain is true.
+// Begin captures the current state for a backup, including every write that was acknowledged before the call. Unless plain
+// is true, the backup is encrypted with the cluster's key ring, if there is one.
 func (s *Saver) Begin(ctx context.Context, plain bool) (*Saved, error) {
 	if err := s.state.Linearize(ctx); err != nil {
 		return nil, err
@@ -39,17 +39,19 @@ func (s *Saver) Begin(ctx context.Context, plain bool) (*Saved, error) {
 		saved.ring = s.ring()
 	}
 	saved.Created = time.Now().UTC().Truncate(time.Second)
-	saved.Revision, saved.Index = saved.view.Revision(), saved.view.Index()
-	saved.Objects, saved.Digest = saved.view.Len(), saved.view.Digest()
+	saved.Revision = saved.view.Revision()
+	saved.Index = saved.view.Index()
+	saved.Objects = saved.view.Len()
+	saved.Digest = saved.view.Digest()
 	return saved, nil
 }
 
-// Saved is a file that is about to be written. It holds the state as it was.
+// Saved is a backup that is ready to be written. It holds the state as of Begin.
 type Saved struct {
 	Header
 	view fsm.View
 	ring encryption.Ring
 }
 
-// Write writes the file. It needs little memory, and stops no writes.
+// Write writes the file. It needs little memory, and does not block writes to the cluster.
 func (s *Saved) Write(w io.Writer) error { return Write(w, s.Header, s.ring, s.view) }

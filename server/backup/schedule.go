@@ -17,34 +17,34 @@ import (
 )
 
 const (
-	// retryPause is the pause after a failure, unless the interval is shorter.
-	retryPause = time.Minute
-	// spare is the disk space that a scheduled backup leaves free, in bytes. The Raft log is often on the same disk, and a
-	// server ends if it cannot write its log.
-	spare = 256 << 20
-	// spareEvery is how many bytes are written between two checks of the free space.
-	spareEvery = 4 << 20
+	// retryDelay is the delay after a failure, unless the interval is shorter.
+	retryDelay = time.Minute
+	// diskReserve is the disk space that a scheduled backup leaves free, in bytes. The Raft log is often on the same disk,
+	// and a server exits if it cannot write its log.
+	diskReserve = 256 << 20
+	// spaceCheckBytes is how many bytes are written between two checks of the free space.
+	spaceCheckBytes = 4 << 20
 )
 
-// ErrDiskFull says that a file was not written because it would have filled the disk.
+// ErrDiskFull means that a file was not written because it would have filled the disk.
 var ErrDiskFull = errors.New("too little space is left on the disk")
 
-// Schedule writes a file at regular intervals, and removes the oldest beyond a number.
+// Schedule writes a backup at regular intervals, and keeps only the newest ones.
 type Schedule struct {
-	// Dir is the folder of the files; Run makes it. Files with other names in it are left alone.
+	// Dir is the directory of the files; Run creates it. Files with other names in it are left alone.
 	Dir string
-	// Interval is the time between two files, and Keep how many there are. Both are positive.
+	// Interval is the time between two files, and Keep is how many files to keep. Both are positive.
 	Interval time.Duration
 	Keep     int
 	Saver    *Saver
 	// Uploader, unless nil, copies the files to an S3 store.
 	Uploader *Uploader
-	// Free returns how many bytes the file system of a folder has left. Nil asks the kernel.
+	// Free returns how many bytes the file system of a directory has left. Nil asks the kernel.
 	Free func(dir string) (uint64, error)
 	Log  *slog.Logger
 
-	mu     sync.Mutex
-	failed string // why the last attempt failed; empty if it did not; guarded by mu
+	mu        sync.Mutex
+	lastError string // why the last attempt failed; empty if it did not; guarded by mu
 }
 
 // Entry is one scheduled file.
@@ -53,18 +53,18 @@ type Entry struct {
 	// Bytes is the size of the file.
 	Bytes int64 `json:"bytes"`
 	Header
-	// Error says that the file cannot be read, and why; Header is empty then.
+	// Error explains why the file cannot be read. If it is set, Header is empty.
 	Error string `json:"error,omitempty"`
 }
 
-// Status tells how the schedule is.
+// Status describes the state of a schedule.
 type Status struct {
 	Dir string `json:"dir"`
 	// Newest is when the newest file was made; zero if there is none.
 	Newest time.Time `json:"newest,omitzero"`
 	// Error is why the last attempt failed; empty if it did not.
 	Error string `json:"error,omitempty"`
-	// S3 tells the same of the copies in an S3 store. It is nil without a store.
+	// S3 is the status of the copies in an S3 store. It is nil without a store.
 	S3 *Status `json:"s3,omitempty"`
 }
 
@@ -72,10 +72,10 @@ type Status struct {
 func (s *Schedule) Run(ctx context.Context) {
 	err := os.MkdirAll(s.Dir, 0o700)
 	if err == nil {
-		err = s.removeHalves()
+		err = s.removePartialFiles()
 	}
 	if err != nil {
-		s.Log.Error("the folder of the scheduled snapshots cannot be used", "error", err)
+		s.Log.Error("cannot use the directory for scheduled snapshots", "error", err)
 	}
 	if s.Uploader != nil {
 		var wg sync.WaitGroup
@@ -87,36 +87,36 @@ func (s *Schedule) Run(ctx context.Context) {
 		if !sleep.For(ctx, wait) {
 			return
 		}
-		err := s.once(ctx)
+		err := s.backUp(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		wait = s.Interval
 		if err != nil {
-			s.Log.Error("the scheduled snapshot failed; it is tried again", "error", err)
-			wait = min(s.Interval, retryPause)
+			s.Log.Error("the scheduled snapshot failed; retrying", "error", err)
+			wait = min(s.Interval, retryDelay)
 		}
-		s.note(err)
+		s.recordResult(err)
 		if s.Uploader != nil {
 			s.Uploader.wake()
 		}
 	}
 }
 
-// removeHalves removes the scheduled files that a crash has left half-written.
-func (s *Schedule) removeHalves() error {
+// removePartialFiles removes the scheduled files that a crash has left half-written.
+func (s *Schedule) removePartialFiles() error {
 	entries, err := os.ReadDir(s.Dir)
 	for _, e := range entries {
-		name, half := strings.CutSuffix(e.Name(), datadir.HalfSuffix)
-		if _, scheduled := timeOf(name); half && scheduled {
+		name, partial := strings.CutSuffix(e.Name(), datadir.HalfSuffix)
+		if _, scheduled := timeOf(name); partial && scheduled {
 			err = errors.Join(err, os.Remove(filepath.Join(s.Dir, e.Name())))
 		}
 	}
 	return err
 }
 
-// once writes a backup, and then removes the surplus old ones. It removes none if the write failed.
-func (s *Schedule) once(ctx context.Context) error {
+// backUp writes a backup, and then removes the surplus old ones. It removes none if the write failed.
+func (s *Schedule) backUp(ctx context.Context) error {
 	saved, err := s.Saver.Begin(ctx, false)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (s *Schedule) once(ctx context.Context) error {
 	}
 	name := nameAt(saved.Created)
 	err = datadir.Replace(filepath.Join(s.Dir, name), func(w io.Writer) error {
-		return saved.Write(&sparing{ctx: ctx, w: w, free: s.free})
+		return saved.Write(&spaceCheckingWriter{ctx: ctx, w: w, checkSpace: s.checkFreeSpace})
 	})
 	if err != nil {
 		return err
@@ -169,15 +169,18 @@ func (s *Schedule) newest() time.Time {
 	return t
 }
 
-func (s *Schedule) free() error {
+// checkFreeSpace fails with ErrDiskFull if less than diskReserve is available.
+func (s *Schedule) checkFreeSpace() error {
 	free := s.Free
 	if free == nil {
 		free = freeBytes
 	}
-	if n, err := free(s.Dir); err != nil {
+	available, err := free(s.Dir)
+	if err != nil {
 		return err
-	} else if n < spare {
-		return fmt.Errorf("%w: %d MiB, and %d must stay free", ErrDiskFull, n>>20, spare>>20)
+	}
+	if available < diskReserve {
+		return fmt.Errorf("%w: %d MiB are available, and %d MiB must stay free", ErrDiskFull, available>>20, diskReserve>>20)
 	}
 	return nil
 }
@@ -187,42 +190,42 @@ func freeBytes(dir string) (uint64, error) {
 	return free, err
 }
 
-// sparing stops writing when the disk fills up, or ctx ends.
-type sparing struct {
-	ctx  context.Context
-	w    io.Writer
-	free func() error
-	next int64 // bytes until the next look
+// spaceCheckingWriter stops writing when the disk fills up, or ctx ends.
+type spaceCheckingWriter struct {
+	ctx        context.Context
+	w          io.Writer
+	checkSpace func() error
+	untilCheck int64 // bytes until the next call of checkSpace
 }
 
-func (s *sparing) Write(p []byte) (int, error) {
+func (s *spaceCheckingWriter) Write(p []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
 		return 0, err
 	}
-	s.next -= int64(len(p))
-	if s.next < 0 {
-		if err := s.free(); err != nil {
+	s.untilCheck -= int64(len(p))
+	if s.untilCheck < 0 {
+		if err := s.checkSpace(); err != nil {
 			return 0, err
 		}
-		s.next = spareEvery
+		s.untilCheck = spaceCheckBytes
 	}
 	return s.w.Write(p)
 }
 
-func (s *Schedule) note(err error) {
+func (s *Schedule) recordResult(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failed = ""
+	s.lastError = ""
 	if err != nil {
-		s.failed = err.Error()
+		s.lastError = err.Error()
 	}
 }
 
-// Status tells how the schedule is.
+// Status returns the current state of the schedule.
 func (s *Schedule) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := Status{Dir: s.Dir, Newest: s.newest(), Error: s.failed}
+	st := Status{Dir: s.Dir, Newest: s.newest(), Error: s.lastError}
 	if s.Uploader != nil {
 		st.S3 = s.Uploader.report()
 	}

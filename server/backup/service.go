@@ -13,11 +13,10 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
-// abandonedCheck is how often a server looks for the staged objects of a restore that has ended.
-const abandonedCheck = 10 * time.Second
+// abandonedCheckInterval is how often a server looks for the staged objects of an abandoned restore.
+const abandonedCheckInterval = 10 * time.Second
 
-// Service is all that a running server does about backups: the routes, the schedule, and the cleanup after a restore
-// that has failed.
+// Service bundles a server's work on backups: the routes, the schedule, and the cleanup after a failed restore.
 type Service struct {
 	Store *fsm.Store
 	// Handler has the Restorer and the Schedule. Its Schedule may be nil.
@@ -40,7 +39,7 @@ func (s Service) Run(ctx context.Context) {
 	if s.Handler.Schedule != nil {
 		wg.Go(func() { s.Handler.Schedule.Run(ctx) })
 	}
-	for sleep.For(ctx, abandonedCheck) {
+	for sleep.For(ctx, abandonedCheckInterval) {
 		s.DropStaged(ctx)
 	}
 }
@@ -63,6 +62,6 @@ func (s Service) Uploads() bool {
 func (s Service) DropStaged(ctx context.Context) {
 	err := s.Handler.Restorer.DropAbandoned(ctx, s.Store.View())
 	if err != nil && !errors.Is(err, consensus.ErrNotLeader) && ctx.Err() == nil {
-		s.Handler.Log.Warn("an unfinished restore could not be dropped; it is tried again", "error", err)
+		s.Handler.Log.Warn("could not clean up after an unfinished restore; retrying", "error", err)
 	}
 }

@@ -15,8 +15,8 @@ import (
 const (
 	// pieceSize is how many bytes of a backup one log entry carries. It is small enough not to hold up a slow follower.
 	pieceSize = 512 << 10
-	// A small backup has less than smallBody bytes, and its objects have less than smallState. One entry decodes it in
-	// about a second.
+	// A backup is small if its body is below smallBody bytes, and its decoded objects are below smallState bytes. A single
+	// log entry can decode that in about a second.
 	smallBody  = 8 << 20
 	smallState = 32 << 20
 	// slowPiece is how long a piece may take before the restore slows down. It is a quarter of the default heartbeat timeout.
@@ -25,10 +25,12 @@ const (
 	pieceTimeout = time.Minute
 )
 
-// stage brings the body into the log, and returns the size for fsm.Replace. When it returns without an error, all of the
-// file has been read and found to be sound.
+// stage writes the body to the Raft log in pieces, and returns the size for fsm.Replace. If it succeeds, it has read and
+// verified the whole file.
 //
-// A small backup goes as bytes, which older releases can read in the log. So a rollback stays possible after its restore.
+// A small backup is staged as plain bytes, a format that older releases can read, so the format does not prevent a
+// rollback. The restore itself may: while any restore is in the log, package consensus rejects a binary that lacks any
+// of this build's kinds, whether or not the backup contains that kind (see kindGate.checkLog).
 func (r *Restorer) stage(ctx context.Context, id string, body io.Reader) (uint64, error) {
 	head, err := io.ReadAll(io.LimitReader(body, smallBody))
 	if err != nil {
@@ -39,19 +41,20 @@ func (r *Restorer) stage(ctx context.Context, id string, body io.Reader) (uint64
 	if isSmall(head) {
 		return stageBytes(ctx, log, id, body)
 	}
-	older := r.log.TakesLarge(ctx)
-	if older == nil {
+	unsupported := r.log.TakesLarge(ctx)
+	if unsupported == nil {
 		return stageObjects(ctx, log, id, body)
 	}
+	// Some server may be too old for staged objects. Plain bytes still work, up to fsm.MaxStaged.
 	size, err := stageBytes(ctx, log, id, body)
 	if errors.Is(err, fsm.ErrStagedTooLarge) {
-		err = fmt.Errorf("%w: %w", ErrTooLarge, older)
+		err = fmt.Errorf("%w: %w", ErrTooLarge, unsupported)
 	}
 	return size, err
 }
 
-// pacedLog rests after a slow piece for as long as the piece took. Heartbeats share the processors, disks and links with the
-// pieces, and need their turn on a slow machine.
+// pacedLog sleeps after a slow piece for as long as the piece took. Raft's heartbeats share CPUs, disks and network links
+// with the pieces, and would otherwise starve on a slow machine.
 type pacedLog struct{ Log }
 
 func (l pacedLog) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result, error) {
@@ -59,7 +62,8 @@ func (l pacedLog) ProposeCommand(ctx context.Context, c fsm.Encoder) (fsm.Result
 	bounded, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
 	res, err := l.Log.ProposeCommand(bounded, c)
-	if took := time.Since(began); err == nil && took > slowPiece {
+	took := time.Since(began)
+	if err == nil && took > slowPiece {
 		sleep.For(ctx, took) // if ctx ends, the next command fails
 	}
 	return res, err
@@ -90,7 +94,7 @@ func stageBytes(ctx context.Context, log Log, id string, body io.Reader) (uint64
 			size += uint64(n)
 		}
 		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // ReadFull's: the body ends in this piece
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // from ReadFull: this was the last piece
 			return size, nil
 		case err != nil:
 			return size, err
@@ -112,13 +116,14 @@ func stageObjects(ctx context.Context, log Log, id string, body io.Reader) (uint
 	if errors.Is(err, fsm.ErrBadSnapshot) && !errors.Is(err, ErrUnsuitable) {
 		return 0, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if err == nil {
-		_, err = io.Copy(io.Discard, body) // to the checksum
+	if err != nil {
+		return count, err
 	}
+	_, err = io.Copy(io.Discard, body) // reading to the end verifies the checksum
 	return count, err
 }
 
-// propose commits one command of a restore. It fails with ErrUnsuitable if the state machine refuses the content.
+// propose commits one command of a restore. It fails with ErrUnsuitable if the state machine rejects the content.
 func propose(ctx context.Context, log Log, c fsm.Encoder) (fsm.Result, error) {
 	res, err := log.ProposeCommand(ctx, c)
 	switch {

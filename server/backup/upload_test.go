@@ -31,7 +31,10 @@ func TestTheClientRepeatsOnlyARestoreThatChangedNothing(t *testing.T) {
 	if err := os.WriteFile(path, save(t, heavy(t, 3, rand.NewChaCha8([32]byte{})), encryption.Ring{}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const brokenDuring, brokenAfter = 0, 1 // the request ends without an answer, during the upload or after it
+	const (
+		brokenDuring = 0 // the request ends without an answer during the upload
+		brokenAfter  = 1 // the request ends without an answer after the upload
+	)
 	for _, answers := range [][]int{{503, 503, 503, 200}, {504}, {409}, {503, brokenAfter}, {brokenDuring, 409, 200}, slices.Repeat([]int{503}, 10)} {
 		var asked, told atomic.Int32
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -66,6 +69,11 @@ func TestTheClientRepeatsOnlyARestoreThatChangedNothing(t *testing.T) {
 		saysHowToCheck := err != nil && strings.Contains(err.Error(), "either all of the backup or none")
 		if saysHowToCheck != slices.Contains(answers, brokenAfter) {
 			t.Errorf("with the answers %v, only a lost answer needs a check, but the error is %v", answers, err)
+		}
+		for _, advice := range []string{"Wait a minute", "undoes any changes made in between"} {
+			if saysHowToCheck && !strings.Contains(err.Error(), advice) {
+				t.Errorf("the error after a lost answer does not say %q: %v", advice, err)
+			}
 		}
 		api.Close()
 		server.Close()

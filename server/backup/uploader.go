@@ -19,7 +19,7 @@ import (
 // Uploader copies the files of a Schedule to an S3 store, and removes the oldest there. The schedule never waits for it.
 type Uploader struct {
 	bucket  *s3.Bucket
-	folder  string
+	dir     string
 	keep    int
 	written chan struct{}
 
@@ -27,11 +27,17 @@ type Uploader struct {
 	status Status // guarded by mu
 }
 
-// NewUploader makes an uploader that keeps keep files in prefix/CLUSTER/SERVER/. It touches no other folder, so
+// NewUploader creates an uploader that keeps keep files in prefix/CLUSTER/SERVER/. It touches no other directory, so
 // clusters can share a prefix, and a server with a wrong clock cannot remove another server's files.
 func NewUploader(bucket *s3.Bucket, prefix string, here Header, keep int) *Uploader {
-	folder := path.Join("/", prefix, fmt.Sprintf("%.16s", here.Cluster), here.Server)[1:] + "/"
-	return &Uploader{bucket: bucket, folder: folder, keep: keep, written: make(chan struct{}, 1), status: Status{Dir: bucket.Address(folder)}}
+	dir := path.Join("/", prefix, fmt.Sprintf("%.16s", here.Cluster), here.Server)[1:] + "/"
+	return &Uploader{
+		bucket:  bucket,
+		dir:     dir,
+		keep:    keep,
+		written: make(chan struct{}, 1),
+		status:  Status{Dir: bucket.Address(dir)},
+	}
 }
 
 func (u *Uploader) wake() {
@@ -50,8 +56,8 @@ func (u *Uploader) run(ctx context.Context, s *Schedule) {
 		var retry <-chan time.Time
 		failure := ""
 		if err != nil {
-			s.Log.Error("the backups in S3 are not up to date; it is tried again", "error", err)
-			retry = time.After(retryPause)
+			s.Log.Error("could not update the backups in S3; retrying", "error", err)
+			retry = time.After(retryDelay)
 			failure = err.Error()
 		}
 		u.mu.Lock()
@@ -79,19 +85,22 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 	}
 	var current []string // the local files that the store has
 	var damaged error
-	for _, name := range slices.Backward(local[max(0, len(local)-u.keep):]) {
+	newest := local[max(0, len(local)-u.keep):]
+	for _, name := range slices.Backward(newest) {
 		if !slices.Contains(stored, name) {
 			file := filepath.Join(s.Dir, name)
 			err := check(file, encryption.Ring{}, nil)
-			if err == nil {
-				err = upload(ctx, u.bucket, u.folder+name, file, nil)
-			} else if !errors.Is(err, os.ErrNotExist) {
-				damaged = fmt.Errorf("%w: move that file out of the folder, and check the disk", err)
+			if err != nil && !errors.Is(err, os.ErrNotExist) {
+				damaged = fmt.Errorf("%w: move that file out of the directory, and check the disk", err)
 				continue
 			}
-			if _, gone := os.Stat(file); err != nil && errors.Is(gone, os.ErrNotExist) {
-				return nil // the schedule has replaced the file, and wakes the uploader
-			} else if err != nil {
+			if err == nil {
+				err = upload(ctx, u.bucket, u.dir+name, file, nil)
+			}
+			if err != nil {
+				if _, statErr := os.Stat(file); errors.Is(statErr, os.ErrNotExist) {
+					return nil // the schedule has replaced the file with a newer one, and will wake the uploader again
+				}
 				return err
 			}
 		}
@@ -100,20 +109,22 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 			u.noteNewest(name)
 		}
 	}
+
 	older := slices.DeleteFunc(stored, func(name string) bool { return slices.Contains(current, name) })
-	for _, name := range older[:max(0, len(older)+len(current)-u.keep)] {
-		if err := u.bucket.Delete(ctx, u.folder+name); err != nil {
+	surplus := max(0, len(older)+len(current)-u.keep)
+	for _, name := range older[:surplus] {
+		if err := u.bucket.Delete(ctx, u.dir+name); err != nil {
 			return err
 		}
 	}
 	return damaged
 }
 
-// names returns the scheduled files in the folder, the oldest first.
+// names returns the scheduled files in the directory, the oldest first.
 func (u *Uploader) names(ctx context.Context) (names []string, err error) {
-	objects, err := u.bucket.List(ctx, u.folder)
+	objects, err := u.bucket.List(ctx, u.dir)
 	for _, o := range objects {
-		name, inside := strings.CutPrefix(o.Key, u.folder)
+		name, inside := strings.CutPrefix(o.Key, u.dir)
 		if _, scheduled := timeOf(name); inside && scheduled {
 			names = append(names, name)
 		}

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The bounds of a list.
+// Limits on the result of List.
 const (
 	maxPages  = 10_000
 	maxListed = 100_000
@@ -44,13 +44,13 @@ func (b *Bucket) Put(ctx context.Context, key string, content io.ReaderAt) error
 	return b.do(ctx, request{method: http.MethodPut, key: key, body: body}, func(resp *http.Response) error {
 		_, err := readDocument(resp)
 		if err == nil && resp.Header.Get("ETag") == "" { // a web server may answer everything with 200
-			return errors.New("the answer has no ETag, so the object may not be stored: check --s3-endpoint")
+			return errors.New("the response has no ETag, so the object may not have been stored: check --s3-endpoint")
 		}
 		return err
 	})
 }
 
-// Get opens an object. size is zero if the store does not tell it.
+// Get opens an object. size is zero if the store does not report it.
 func (b *Bucket) Get(ctx context.Context, key string) (content io.ReadCloser, size int64, err error) {
 	err = b.do(ctx, request{method: http.MethodGet, key: key}, func(resp *http.Response) error {
 		content = resp.Body
@@ -86,7 +86,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 		}
 		query.Set("continuation-token", p.NextContinuationToken)
 	}
-	return nil, fmt.Errorf("the list of %s does not end: name a folder with fewer objects", b.Address(prefix))
+	return nil, fmt.Errorf("the listing of %s is too long or does not advance: use a directory with fewer objects", b.Address(prefix))
 }
 
 // page is an answer of ListObjectsV2.
@@ -104,14 +104,25 @@ func (p *page) read(resp *http.Response) error {
 	}
 	*p = page{}
 	err = xml.Unmarshal(document, p)
-	for i := 0; err == nil && p.EncodingType == "url" && i < len(p.Contents); i++ {
-		p.Contents[i].Key, err = url.QueryUnescape(p.Contents[i].Key)
+	if err == nil && p.EncodingType == "url" {
+		err = p.unescapeKeys()
 	}
 	if errors.As(err, new(*xml.SyntaxError)) { // S3 may cut a page short after the status 200
 		err = transient{err}
 	}
 	if err != nil {
-		return fmt.Errorf("the list cannot be read (%w): check --s3-endpoint", err)
+		return fmt.Errorf("cannot parse the bucket listing (%w): check --s3-endpoint", err)
+	}
+	return nil
+}
+
+func (p *page) unescapeKeys() error {
+	for i, object := range p.Contents {
+		key, err := url.QueryUnescape(object.Key)
+		if err != nil {
+			return err
+		}
+		p.Contents[i].Key = key
 	}
 	return nil
 }

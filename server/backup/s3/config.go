@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// Scheme begins the address of an object or folder: s3://BUCKET/KEY.
+	// Scheme begins the address of an object or directory: s3://BUCKET/KEY.
 	Scheme = "s3://"
-	// stall is how long a connection may be silent. requestTimeout bounds a whole transfer: 2 GiB at 500 kbit/s.
-	stall          = time.Minute
+	// stallTimeout is how long a connection may be silent. requestTimeout bounds a whole transfer: 2 GiB at 500 kbit/s.
+	stallTimeout   = time.Minute
 	requestTimeout = 10 * time.Hour
 )
 
@@ -42,24 +42,31 @@ func (c Config) Open(address string) (b *Bucket, key string, err error) {
 	rest, ok := strings.CutPrefix(address, Scheme)
 	name, key, _ := strings.Cut(rest, "/")
 	if !ok || s3utils.CheckValidBucketName(name) != nil {
-		return nil, "", errors.New("an address in S3 is s3://BUCKET/NAME, with a valid name of a bucket")
+		return nil, "", errors.New("an S3 address must have the form s3://BUCKET/NAME, with a valid bucket name")
 	}
-	if path := "/" + key + "/"; strings.Contains(path, "/../") || strings.Contains(path, "/./") { // proxies and some stores resolve them
-		return nil, "", errors.New("an address in S3 must not have the parts . and ..: name the folder directly")
+	segments := "/" + key + "/"
+	if strings.Contains(segments, "/../") || strings.Contains(segments, "/./") { // proxies and some stores resolve them
+		return nil, "", errors.New("an S3 address must not contain . or .. segments: use the full path")
 	}
+
 	base, err := url.Parse(cmp.Or(c.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")))
-	if err != nil || base.Scheme != "https" && base.Scheme != "http" || base.Host == "" || base.User != nil || base.RawQuery != "" {
-		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must name the store as https://HOST[:PORT][/PATH]")
+	if err != nil || !isEndpoint(base) {
+		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must be a URL of the form https://HOST[:PORT][/PATH]")
 	}
 	root := strings.TrimSuffix(path.Clean("/"+base.Path), "/") + "/"
-	if root == "/"+name+"/" { // some consoles show this URL, with which the bucket's name would become a folder
+	if root == "/"+name+"/" { // some consoles show this URL, with which the bucket's name would become a directory
 		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must not end with the bucket's name: remove it there")
 	}
 	// A proxy may drop the default port from the host, which is signed.
-	base.Host = strings.TrimSuffix(base.Host, map[string]string{"http": ":80", "https": ":443"}[base.Scheme])
-	b = &Bucket{name: name, credentialsFile: c.CredentialsFile,
-		region: cmp.Or(c.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*base), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
-		base:   url.URL{Scheme: base.Scheme, Host: base.Host, Path: root + name + "/"}}
+	defaultPorts := map[string]string{"http": ":80", "https": ":443"}
+	base.Host = strings.TrimSuffix(base.Host, defaultPorts[base.Scheme])
+
+	b = &Bucket{
+		name:            name,
+		credentialsFile: c.CredentialsFile,
+		region:          cmp.Or(c.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*base), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
+		base:            url.URL{Scheme: base.Scheme, Host: base.Host, Path: root + name + "/"},
+	}
 	if c.VirtualHost {
 		b.base.Host = name + "." + base.Host
 		b.base.Path = root
@@ -68,9 +75,19 @@ func (c Config) Open(address string) (b *Bucket, key string, err error) {
 	return b, key, err
 }
 
+func isEndpoint(u *url.URL) bool {
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	return isHTTP && u.Host != "" && u.User == nil && u.RawQuery == ""
+}
+
 func newClient(caFile string) (*http.Client, error) {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial, DisableKeepAlives: true, DisableCompression: true,
-		ExpectContinueTimeout: time.Second}
+	transport := &http.Transport{
+		Proxy:                 http.ProxyFromEnvironment,
+		DialContext:           dial,
+		DisableKeepAlives:     true,
+		DisableCompression:    true,
+		ExpectContinueTimeout: time.Second,
+	}
 	if caFile != "" {
 		text, err := readText(caFile)
 		if err != nil {
@@ -78,7 +95,7 @@ func newClient(caFile string) (*http.Client, error) {
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("--s3-ca-file: %s has no certificate in PEM", caFile)
+			return nil, fmt.Errorf("--s3-ca-file: %s contains no PEM certificate", caFile)
 		}
 	}
 	return &http.Client{Transport: transport, Timeout: requestTimeout,
@@ -86,7 +103,7 @@ func newClient(caFile string) (*http.Client, error) {
 }
 
 func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: stall}).DialContext(ctx, network, address)
+	conn, err := (&net.Dialer{Timeout: stallTimeout}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
@@ -97,12 +114,12 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 type stallConn struct{ net.Conn }
 
 func (c stallConn) Read(p []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stall)) // Read reports a closed connection
+	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // Read reports a closed connection
 	return c.Conn.Read(p)
 }
 
 func (c stallConn) Write(p []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stall)) // Write reports a closed connection
+	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // Write reports a closed connection
 	return c.Conn.Write(p)
 }
 
@@ -116,7 +133,7 @@ func readText(path string) ([]byte, error) {
 	return io.ReadAll(transform.NewReader(io.LimitReader(f, 4<<20), unicode.BOMOverride(transform.Nop)))
 }
 
-// credentials reads the environment, or else a file of NAME=VALUE lines. Of a file with profiles it reads [default].
+// credentials reads the environment, or else a file of NAME=VALUE lines. If the file has profiles, it uses [default].
 func credentials(path string) (id, secret, token string, err error) {
 	lookUp := os.Getenv
 	source := "the environment, or in the file of --s3-credentials-file"

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	attempts = 4
+	maxAttempts = 4
 	// MaxObject is S3's limit on one upload, in bytes.
 	MaxObject = 5 << 30
 )
@@ -44,17 +44,16 @@ type payload struct {
 }
 
 func newPayload(content io.ReaderAt) (payload, error) {
-	// buckets with Object Lock require the checksum
 	signed := sha256.New()
-	checksum := md5.New()
+	checksum := md5.New() // buckets with Object Lock require it
 	size, err := io.Copy(io.MultiWriter(signed, checksum), io.NewSectionReader(content, 0, MaxObject+1))
 	if size > MaxObject {
-		err = errors.New("the file is larger than the 5 GiB of one upload: copy it with your store's own tool")
+		err = errors.New("the file exceeds the 5 GiB limit for a single upload: copy it with your store's own tool")
 	}
 	return payload{content, size, signed.Sum(nil), checksum.Sum(nil)}, err
 }
 
-// transient is an error that another attempt may not have.
+// transient marks an error that is worth retrying.
 type transient struct{ error }
 
 func (t transient) Unwrap() error { return t.error }
@@ -69,7 +68,7 @@ func (b *Bucket) do(ctx context.Context, r request, read func(*http.Response) er
 		if err == nil {
 			return nil
 		}
-		if attempt == attempts || !errors.As(err, &transient{}) {
+		if attempt == maxAttempts || !errors.As(err, &transient{}) {
 			return fmt.Errorf("%s %s: %w", r.method, b.Address(r.key), err)
 		}
 		delay := retryBackoff.After(attempt)
@@ -87,11 +86,11 @@ func (b *Bucket) send(ctx context.Context, r request) (*http.Response, error) {
 	resp, err := b.client.Do(req)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return nil, fmt.Errorf("%w: name the store's CA with --s3-ca-file", err)
+		return nil, fmt.Errorf("%w: pass the store's CA certificate with --s3-ca-file", err)
 	case err != nil:
 		return nil, transient{fmt.Errorf("%w: check --s3-endpoint and the network", err)}
 	case resp.StatusCode >= http.StatusMultipleChoices:
-		return nil, readRefusal(resp, b.region)
+		return nil, readError(resp, b.region)
 	}
 	return resp, nil
 }
@@ -101,21 +100,26 @@ func (b *Bucket) sign(ctx context.Context, r request) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := b.base
-	at.Path += r.key
-	at.RawPath, at.RawQuery = s3utils.EncodePath(at.Path), s3utils.QueryEncode(r.query)
-	req, err := http.NewRequestWithContext(ctx, r.method, at.String(), nil)
+	target := b.base
+	target.Path += r.key
+	target.RawPath = s3utils.EncodePath(target.Path)
+	target.RawQuery = s3utils.QueryEncode(r.query)
+	req, err := http.NewRequestWithContext(ctx, r.method, target.String(), nil)
 	if err != nil {
 		return nil, err
 	}
 	hash := sha256.New().Sum(nil)
 	if p := r.body; p.size > 0 {
-		hash, req.ContentLength, req.Body = p.sha256, p.size, io.NopCloser(io.NewSectionReader(p.content, 0, p.size))
+		hash = p.sha256
+		req.ContentLength = p.size
+		req.Body = io.NopCloser(io.NewSectionReader(p.content, 0, p.size))
 		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(p.md5))
 	}
 	req.Header.Set("X-Amz-Content-Sha256", fmt.Sprintf("%x", hash))
 	req = signer.SignV4(*req, id, secret, token, b.region)
-	if req.Body != nil { // so that a refusal arrives instead of a broken pipe; unsigned, because proxies remove it
+	if req.Body != nil {
+		// With this header, a rejected upload fails with the store's error instead of a broken pipe. It is added after
+		// signing, because proxies remove it.
 		req.Header.Set("Expect", "100-continue")
 	}
 	return req, nil

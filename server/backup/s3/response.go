@@ -11,8 +11,8 @@ import (
 // maxDocument bounds an XML document, in bytes.
 const maxDocument = 8 << 20
 
-// refusal is S3's error document.
-type refusal struct {
+// errorDocument is S3's error document.
+type errorDocument struct {
 	XMLName               xml.Name `xml:"Error"`
 	Code, Message, Region string
 }
@@ -24,34 +24,36 @@ func readDocument(resp *http.Response) ([]byte, error) {
 	if err != nil {
 		return nil, transient{err}
 	}
-	if r := (refusal{}); xml.Unmarshal(document, &r) == nil {
+	var r errorDocument
+	if xml.Unmarshal(document, &r) == nil {
 		return nil, r.explain(resp.StatusCode)
 	}
 	return document, nil
 }
 
-// readRefusal reads and closes a failed response to a request that was signed for region.
-func readRefusal(resp *http.Response, region string) error {
+// readError reads and closes a failed response to a request that was signed for region.
+func readError(resp *http.Response, region string) error {
 	defer resp.Body.Close()
-	var r refusal
-	_ = xml.NewDecoder(io.LimitReader(resp.Body, maxDocument)).Decode(&r) // without it the status has to do
-	if actual := cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), r.Region, region); actual != region && resp.StatusCode <= http.StatusBadRequest {
-		return fmt.Errorf("the bucket is in the region %.40q: give that as --s3-region, with the region's --s3-endpoint", actual)
+	var r errorDocument
+	_ = xml.NewDecoder(io.LimitReader(resp.Body, maxDocument)).Decode(&r) // without a document, the status is all there is to report
+	actual := cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), r.Region, region)
+	if actual != region && resp.StatusCode <= http.StatusBadRequest {
+		return fmt.Errorf("the bucket is in the region %.40q: set --s3-region to that region, and --s3-endpoint to its endpoint", actual)
 	}
 	return r.explain(resp.StatusCode)
 }
 
-func (r refusal) explain(status int) error {
+func (r errorDocument) explain(status int) error {
 	advise := func(advice string) error {
-		return fmt.Errorf("the store answers %d %.300q: %s", status, cmp.Or(r.Message, r.Code, http.StatusText(status)), advice)
+		return fmt.Errorf("the store returned %d %.300q: %s", status, cmp.Or(r.Message, r.Code, http.StatusText(status)), advice)
 	}
 	switch {
 	case r.Code == "ExpiredToken", r.Code == "InvalidToken":
 		return advise("renew AWS_SESSION_TOKEN and its keys")
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return advise("check the credentials, their rights and this machine's clock")
+		return advise("check the credentials, their permissions and this machine's clock")
 	case status == http.StatusNotFound:
-		return advise("check the bucket and the name")
+		return advise("check the bucket and the object name")
 	case status >= http.StatusInternalServerError, status == http.StatusOK, status == http.StatusTooManyRequests,
 		status == http.StatusRequestTimeout, r.Code == "RequestTimeout", r.Code == "OperationAborted":
 		return transient{advise("try again later")}

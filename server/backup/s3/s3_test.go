@@ -77,12 +77,12 @@ func TestWrongEndpoints(t *testing.T) {
 		return web.URL
 	}
 	for want, endpoint := range map[string]string{
-		"must name the store": "",
-		"the bucket's name":   c.Endpoint + "/bucket",
-		"--s3-ca-file":        c.Endpoint,
-		"answers 307":         answering(http.StatusTemporaryRedirect, ""),
-		"cannot be read":      answering(http.StatusOK, "<html></html>"),
-		"does not end":        answering(http.StatusOK, "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"),
+		"must be a URL of the form":       "",
+		"the bucket's name":               c.Endpoint + "/bucket",
+		"--s3-ca-file":                    c.Endpoint,
+		"returned 307":                    answering(http.StatusTemporaryRedirect, ""),
+		"cannot parse the bucket listing": answering(http.StatusOK, "<html></html>"),
+		"does not advance":                answering(http.StatusOK, "<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"),
 	} {
 		if err := list(t, s3.Config{Endpoint: endpoint, CredentialsFile: c.CredentialsFile}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %s", err, want)

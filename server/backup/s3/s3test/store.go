@@ -60,7 +60,8 @@ func (s *Store) serve(w http.ResponseWriter, r *http.Request) {
 	refuse := func(status int, code string) { http.Error(w, "<Error><Code>"+code+"</Code></Error>", status) }
 	body, err := io.ReadAll(r.Body)
 	key, inBucket := strings.CutPrefix(r.URL.Path, "/bucket/")
-	switch content, exists := s.objects.Load(key); {
+	content, exists := s.objects.Load(key)
+	switch {
 	case s.Down.Load():
 		refuse(http.StatusServiceUnavailable, "ServiceUnavailable")
 	case err != nil || !signed(r, body):
