@@ -1,11 +1,11 @@
-// Package sites lists the kinds that make sites, Ingresses and Gateways, for each part of a server that deals with sites:
-// the feed, ACME, and the claims on hosts and ports. A new kind of site gets a line in each list.
+// Package sites lists the kinds that define sites, which are Ingresses and Gateways, for each part of a server that deals with
+// them: the feed, ACME, and the claims on hosts and ports. To add a kind of site, add a line to each list.
 //
 //	sitefeed     streams the objects of sites to the nodes that serve them
 //	acmestate    the settings and the records of ACME, as objects
-//	gatewayapi   the definitions of the Gateway API
+//	gatewayapi   the Gateway API CRDs
 //
-// Their controllers are ingress, gateway and acme in server/controllers. The reasons are in agent/sites/DESIGN.md.
+// Their controllers are ingress, gateway and acme in server/controllers. See agent/sites/DESIGN.md for the reasons.
 //
 // Any goroutine may use a Sites.
 package sites

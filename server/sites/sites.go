@@ -19,7 +19,7 @@ type Sites struct {
 	Gateways gateway.Config
 }
 
-// FeedSources choose the objects that the nodes of sites get.
+// FeedSources selects the objects that are streamed to the nodes that serve sites.
 func (s Sites) FeedSources() []sitefeed.Source {
 	if s.Off {
 		return nil
@@ -31,7 +31,7 @@ func (s Sites) FeedSources() []sitefeed.Source {
 	}
 }
 
-// CertificateSources list the certificates that sites want.
+// CertificateSources lists the certificates that sites need.
 func (s Sites) CertificateSources() []acmestate.Source {
 	if s.Off {
 		return nil
@@ -61,7 +61,7 @@ func Stream(f *sitefeed.Feed) func(http.ResponseWriter, *http.Request, auth.User
 		if node, ok := user.NodeName(); ok {
 			f.Serve(w, r, node)
 		} else {
-			http.Error(w, "only nodes get the objects of sites", http.StatusForbidden)
+			http.Error(w, "only nodes can read the site feed", http.StatusForbidden)
 		}
 	}
 }

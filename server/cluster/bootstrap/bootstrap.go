@@ -38,8 +38,8 @@ import (
 // apiService is the Service by which pods find the API.
 const apiService = "kubernetes"
 
-// retry is the pause before the cluster's first objects are tried again.
-const retry = 200 * time.Millisecond
+// retryDelay is how long Run waits after a failure.
+const retryDelay = 200 * time.Millisecond
 
 // Config describes the cluster whose objects a Bootstrapper writes.
 type Config struct {
@@ -51,7 +51,7 @@ type Config struct {
 	SecretsFile string
 	// Console opens the console's port in a new cluster.
 	Console bool
-	// Sites adds the IngressClass and the definitions of the Gateway API to a new cluster.
+	// Sites adds the IngressClass and the Gateway API CRDs to a new cluster.
 	Sites        bool
 	ServiceCIDRs dualstack.Prefixes
 	// NoHistory tells the nodes to keep no logs of deleted pods.
@@ -69,7 +69,7 @@ type Bootstrapper struct {
 	secrets atomic.Pointer[Secrets]
 }
 
-// New makes a Bootstrapper. secrets is nil unless this server creates the cluster.
+// New creates a Bootstrapper. secrets is nil unless this server creates the cluster.
 func New(c Config, secrets *Secrets) *Bootstrapper {
 	b := &Bootstrapper{cfg: c, objects: systemObjects{c.Kinds, c.Store.View, c.Raft.Propose}}
 	b.secrets.Store(secrets)
@@ -92,15 +92,15 @@ func (b *Bootstrapper) Run(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		b.cfg.Log.Warn("the cluster's first objects could not be made; it is tried again", "error", err)
-		sleep.For(ctx, retry)
+		b.cfg.Log.Warn("could not create the cluster's system objects; retrying", "error", err)
+		sleep.For(ctx, retryDelay)
 	}
 }
 
 // ensure creates the missing objects in one proposal.
 func (b *Bootstrapper) ensure(ctx context.Context) error {
 	view := b.objects.view()
-	objs, err := b.wanted(view)
+	objs, err := b.desiredObjects(view)
 	if err != nil {
 		return err
 	}
@@ -116,11 +116,11 @@ func (b *Bootstrapper) ensure(ctx context.Context) error {
 		ops = append(ops, op)
 	}
 	for _, api := range b.bundles() {
-		definitions, err := api.CreateOps(b.objects.kinds, time.Now())
+		crdOps, err := api.CreateOps(b.objects.kinds, time.Now())
 		if err != nil {
 			return err
 		}
-		ops = append(ops, definitions...)
+		ops = append(ops, crdOps...)
 	}
 	if len(ops) > 0 {
 		_, err = b.objects.propose(ctx, ops) // an object that exists by now fails only its own op
@@ -128,7 +128,8 @@ func (b *Bootstrapper) ensure(ctx context.Context) error {
 	return err
 }
 
-// bundles returns the APIs of a new cluster. An existing cluster gets them only on request, because they end its rollback to v0.1.0.
+// bundles returns the CRD bundles for a new cluster. An existing cluster only gets them on request, because they prevent a
+// rollback to v0.1.0.
 func (b *Bootstrapper) bundles() []bundle.Bundle {
 	switch {
 	case b.Secrets() == nil:
@@ -139,7 +140,7 @@ func (b *Bootstrapper) bundles() []bundle.Bundle {
 	return []bundle.Bundle{volumesnapshotapi.Bundle()}
 }
 
-func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
+func (b *Bootstrapper) desiredObjects(view fsm.View) ([]fsm.Value, error) {
 	objs := []fsm.Value{servicecidr.Default(b.cfg.ServiceCIDRs)}
 	objs = append(objs, kinds.Initial()...)
 	namespaces := []string{metav1.NamespaceDefault, metav1.NamespaceSystem, metav1.NamespacePublic, corev1.NamespaceNodeLease}
@@ -165,24 +166,37 @@ func (b *Bootstrapper) wanted(view fsm.View) ([]fsm.Value, error) {
 		}
 		objs = append(objs, proxyCA)
 	}
-	if f := b.Secrets(); f != nil {
-		authority, err := pki.LoadAuthority(f.CACert, f.CAKey)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", b.cfg.SecretsFile, err)
-		}
-		objs = append(objs, clusterkeys.Secret(authority, f.GossipKey))
-		objs = append(objs, kinds.NewClusterDefaults()...)
-		objs = append(objs, external.Record{}.ConfigMap()) // before any Ingress, whose hosts would be kept
-		if b.cfg.Sites {                                   // before any Ingress, which would look like another controller's
-			objs = append(objs, ingress.NewClass(true))
-		}
+	secrets := b.Secrets()
+	if secrets == nil {
+		return objs, nil
+	}
+	initial, err := b.newClusterObjects(secrets)
+	if err != nil {
+		return nil, err
+	}
+	return append(objs, initial...), nil
+}
+
+// newClusterObjects returns the objects that are only created along with a new cluster.
+func (b *Bootstrapper) newClusterObjects(secrets *Secrets) ([]fsm.Value, error) {
+	authority, err := pki.LoadAuthority(secrets.CACert, secrets.CAKey)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", b.cfg.SecretsFile, err)
+	}
+	objs := []fsm.Value{clusterkeys.Secret(authority, secrets.GossipKey)}
+	objs = append(objs, kinds.NewClusterDefaults()...)
+	// The record must exist before any Ingress, or that Ingress's hosts would be kept.
+	objs = append(objs, external.Record{}.ConfigMap())
+	if b.cfg.Sites {
+		// The class must exist before any Ingress, or that Ingress would seem to belong to another controller.
+		objs = append(objs, ingress.NewClass(true))
+	}
+	if b.cfg.Console {
 		open := protected.ConsoleOpen
-		if b.cfg.Console {
-			objs = append(objs, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: open.Namespace, Name: open.Name}})
-		}
-		for _, t := range f.Tokens {
-			objs = append(objs, jointoken.Secret(t, time.Time{}))
-		}
+		objs = append(objs, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: open.Namespace, Name: open.Name}})
+	}
+	for _, t := range secrets.Tokens {
+		objs = append(objs, jointoken.Secret(t, time.Time{}))
 	}
 	return objs, nil
 }
@@ -204,8 +218,11 @@ func (b *Bootstrapper) service() *corev1.Service {
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceDefault, Name: apiService,
 			Labels: map[string]string{"component": "apiserver", "provider": "kubernetes"}},
 		Spec: corev1.ServiceSpec{
-			ClusterIP: ip, ClusterIPs: []string{ip}, Type: corev1.ServiceTypeClusterIP,
-			IPFamilies: []corev1.IPFamily{dualstack.Family(b.cfg.ServiceIP)}, IPFamilyPolicy: new(corev1.IPFamilyPolicySingleStack),
+			ClusterIP:      ip,
+			ClusterIPs:     []string{ip},
+			Type:           corev1.ServiceTypeClusterIP,
+			IPFamilies:     []corev1.IPFamily{dualstack.Family(b.cfg.ServiceIP)},
+			IPFamilyPolicy: new(corev1.IPFamilyPolicySingleStack),
 			Ports: []corev1.ServicePort{{Name: "https", Protocol: corev1.ProtocolTCP, Port: 443,
 				TargetPort: intstr.FromInt32(b.cfg.Port)}},
 		},

@@ -14,8 +14,8 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
-// classesPause is the time between two questions to the servers during an upgrade.
-const classesPause = 2 * time.Second
+// classesRetryDelay is how often the servers are asked during an upgrade whether they all support the classes.
+const classesRetryDelay = 2 * time.Second
 
 // AddStorageClasses creates the classes sized and replicated as soon as all servers know them. It does so once in
 // a cluster's life, so users may replace or delete the classes. It returns when that is done, or when ctx ends.
@@ -26,21 +26,21 @@ func (b *Bootstrapper) AddStorageClasses(ctx context.Context) {
 			return
 		}
 		b.cfg.Log.Debug("the storage classes sized and replicated are not created yet", "error", err)
-		sleep.For(ctx, classesPause)
+		sleep.For(ctx, classesRetryDelay)
 	}
 }
 
 func addStorageClasses(ctx context.Context, o systemObjects, allKnow func(context.Context, consensus.Feature) error) error {
-	mark := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "holt-storage-classes"},
+	marker := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "holt-storage-classes"},
 		Data: map[string]string{"note": "Holt has created the storage classes sized and replicated. Without this ConfigMap, the next leader creates them again."}}
-	if _, done := o.view().Get(o.key(mark)); done {
+	if _, done := o.view().Get(o.key(marker)); done {
 		return nil
 	}
 	if err := allKnow(ctx, consensus.DiskImages); err != nil {
 		return err
 	}
 	var ops []fsm.Op
-	for _, obj := range []fsm.Value{diskImageClass(copies.SizedClass, "1"), diskImageClass(copies.ReplicatedClass, "2"), mark} {
+	for _, obj := range []fsm.Value{diskImageClass(copies.SizedClass, "1"), diskImageClass(copies.ReplicatedClass, "2"), marker} {
 		if _, exists := o.view().Get(o.key(obj)); exists {
 			continue
 		}
@@ -54,6 +54,11 @@ func addStorageClasses(ctx context.Context, o systemObjects, allKnow func(contex
 }
 
 func diskImageClass(name, count string) *storagev1.StorageClass {
-	return &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: name}, Provisioner: copies.Driver, Parameters: map[string]string{"copies": count},
-		VolumeBindingMode: new(storagev1.VolumeBindingWaitForFirstConsumer), AllowVolumeExpansion: new(true)}
+	return &storagev1.StorageClass{
+		ObjectMeta:           metav1.ObjectMeta{Name: name},
+		Provisioner:          copies.Driver,
+		Parameters:           map[string]string{"copies": count},
+		VolumeBindingMode:    new(storagev1.VolumeBindingWaitForFirstConsumer),
+		AllowVolumeExpansion: new(true),
+	}
 }

@@ -31,12 +31,21 @@ var EndpointsKey = fsm.Key{Resource: "endpointslices.discovery.k8s.io", Namespac
 // such as the API's Service. self is this server's name.
 func (b *Bootstrapper) KeepEndpoints(ctx context.Context, self string, pool *gossip.Pool) {
 	alive := peers.ServerAlive(pool)
-	e := apiEndpoints{objects: b.objects, family: dualstack.Family(b.cfg.ServiceIP), port: b.cfg.Port, members: b.cfg.Raft.Members,
-		alive: func(name string) bool { return name == self || alive(name) }, noHistory: b.cfg.NoHistory}
+	e := apiEndpoints{
+		objects:   b.objects,
+		family:    dualstack.Family(b.cfg.ServiceIP),
+		port:      b.cfg.Port,
+		members:   b.cfg.Raft.Members,
+		alive:     func(name string) bool { return name == self || alive(name) },
+		noHistory: b.cfg.NoHistory,
+	}
 	for ctx.Err() == nil {
 		changed := pool.Changed()
-		if err := errors.Join(b.ensure(ctx), e.write(ctx)); err != nil && ctx.Err() == nil {
-			b.cfg.Log.Warn("the endpoints of the API could not be written", "error", err)
+		// The endpoints are written even if another object could not be restored.
+		ensureErr := b.ensure(ctx)
+		writeErr := e.write(ctx)
+		if err := errors.Join(ensureErr, writeErr); err != nil && ctx.Err() == nil {
+			b.cfg.Log.Warn("could not update the API's endpoints", "error", err)
 		}
 		select {
 		case <-changed:
@@ -57,28 +66,30 @@ type apiEndpoints struct {
 }
 
 func (e apiEndpoints) write(ctx context.Context) error {
-	want := e.wanted()
-	old, exists := e.objects.view().Get(e.objects.key(want))
+	desired := e.desiredSlice()
+	old, exists := e.objects.view().Get(e.objects.key(desired))
 	if exists {
 		next := old.Value.DeepCopyObject().(*discoveryv1.EndpointSlice)
-		if equality.Semantic.DeepEqual(next.Endpoints, want.Endpoints) && equality.Semantic.DeepEqual(next.Ports, want.Ports) &&
-			next.Labels[podlogs.OffLabel] == want.Labels[podlogs.OffLabel] {
+		sameEndpoints := equality.Semantic.DeepEqual(next.Endpoints, desired.Endpoints)
+		samePorts := equality.Semantic.DeepEqual(next.Ports, desired.Ports)
+		sameLabel := next.Labels[podlogs.OffLabel] == desired.Labels[podlogs.OffLabel]
+		if sameEndpoints && samePorts && sameLabel {
 			return nil
 		}
-		next.Endpoints = want.Endpoints
-		next.Ports = want.Ports
+		next.Endpoints = desired.Endpoints
+		next.Ports = desired.Ports
 		delete(next.Labels, podlogs.OffLabel)
-		next.Labels = labels.Merge(next.Labels, want.Labels)
-		want = next
+		next.Labels = labels.Merge(next.Labels, desired.Labels)
+		desired = next
 	}
-	op, err := e.objects.putOp(old, want)
+	op, err := e.objects.putOp(old, desired)
 	if err != nil {
 		return err
 	}
 	return e.objects.write(ctx, op)
 }
 
-func (e apiEndpoints) wanted() *discoveryv1.EndpointSlice {
+func (e apiEndpoints) desiredSlice() *discoveryv1.EndpointSlice {
 	name := "https"
 	port := e.port
 	protocol := corev1.ProtocolTCP

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// CreateOp returns the op that creates an object of the servers. Only the object's metadata is validated.
+// CreateOp returns the op that creates a system object. Only the object's metadata is validated.
 func CreateOp(reg *kinds.Registry, obj fsm.Value) (fsm.Op, error) {
 	k := reg.Of(obj)
 	writepath.BeforeCreate(k, obj, types.UID(uuid.NewString()), time.Now(), nil)
@@ -55,10 +55,13 @@ func (o systemObjects) write(ctx context.Context, ops ...fsm.Op) error {
 		return nil
 	}
 	results, err := o.propose(ctx, ops)
+	if err != nil {
+		return err
+	}
 	for _, r := range results {
-		if err == nil {
-			err = r.Err
+		if r.Err != nil {
+			return r.Err
 		}
 	}
-	return err
+	return nil
 }

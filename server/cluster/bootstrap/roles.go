@@ -8,13 +8,13 @@ import (
 	"github.com/holt-project/holt/server/objects/writepath"
 )
 
-// ensureRoles completes the roles and bindings that every cluster has. It runs once in each term, so a rule that an
+// ensureRoles restores what is missing from the default roles and bindings. It runs once in each term, so a rule that an
 // administrator removes stays away until the next term.
 func ensureRoles(ctx context.Context, objects systemObjects) error {
 	var ops []fsm.Op
 	for _, c := range policy.Missing(objects.view(), objects.key) {
 		old := c.Old
-		if old != nil && c.Again { // an immutable field differs
+		if old != nil && c.Again { // an immutable field differs, so delete and recreate the object
 			op, err := writepath.DeleteOp(objects.kinds.Of(c.Object), old, nil)
 			if err != nil {
 				return err

@@ -12,36 +12,37 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// File is the name of the ring file in a server's data folder, unless it is kept elsewhere.
+// File is the name of the ring file in a server's data directory, unless it is kept elsewhere.
 const File = "keyring.json"
 
-// ErrNoFile says that there is no ring file, though something is sealed with its keys.
-var ErrNoFile = errors.New("the key ring is not there")
+// ErrNoFile means that the ring file does not exist.
+var ErrNoFile = errors.New("the key ring is missing")
 
-// Load reads the ring file. It fails with ErrNoFile.
+// Load reads the ring file. It fails with ErrNoFile if the file does not exist.
 func Load(path string) (encryption.Ring, error) {
 	var ring encryption.Ring
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return ring, fmt.Errorf("%w: %s: without it the data folder cannot be read. %s", ErrNoFile, path, Advice(path))
+		return ring, fmt.Errorf("%w: %s: the data directory cannot be decrypted without it. %s", ErrNoFile, path, Advice(path))
 	}
 	if err == nil {
 		err = json.Unmarshal(data, &ring)
 	}
 	if err != nil {
-		return encryption.Ring{}, fmt.Errorf("the key ring %s: %w", path, err)
+		return encryption.Ring{}, fmt.Errorf("read the key ring %s: %w", path, err)
 	}
 	return ring, nil
 }
 
-// Advice is what to do about a key that is missing.
+// Advice tells the user how to recover from a missing key.
 func Advice(path string) string {
-	return "Put a ring that has the key there: a copy of the file " + path + ", or what `holt keys export` printed when the " +
-		"key was in use; or, only if other servers have the state, move the data folder aside and start with --join and a token"
+	return "Restore " + path + " from a copy that has the key, or from what `holt keys export` printed while the key was in use. " +
+		"Alternatively, but only if other servers have the cluster's state, move the data directory aside and start with --join and a token"
 }
 
-// Found returns the ring of a server that begins or joins a cluster, and keeps it in the file: what is there already, so
-// that a ring can be brought from elsewhere, with the keys of granted, those first; a new one if both are empty.
+// Found returns the ring for a server that creates or joins a cluster, and saves it. The ring has the keys of granted
+// first, followed by any keys that are already in the file, so users can supply their own ring. If there are no keys at
+// all, Found creates one.
 func Found(path string, granted encryption.Ring, now time.Time) (encryption.Ring, error) {
 	own, err := Load(path)
 	if err != nil && !errors.Is(err, ErrNoFile) {
@@ -64,7 +65,7 @@ func save(path string, ring encryption.Ring) error {
 		err = datadir.WriteFile(path, append(data, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("keep the key ring: %w", err)
+		return fmt.Errorf("save the key ring: %w", err)
 	}
 	return nil
 }

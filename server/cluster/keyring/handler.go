@@ -19,7 +19,7 @@ const changeTimeout = 20 * time.Second
 func (m *Manager) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+keysapi.PathKeys, func(w http.ResponseWriter, r *http.Request) {
-		_ = m.Cluster.Linearize(r.Context()) // without a quorum, what this server knows is worth telling
+		_ = m.Cluster.Linearize(r.Context()) // without a quorum, this server's own view is still useful
 		admin.WriteJSON(w, http.StatusOK, m.Report(r.Context()))
 	})
 	mux.HandleFunc("GET "+keysapi.PathRing, func(w http.ResponseWriter, _ *http.Request) {
@@ -50,7 +50,7 @@ func (m *Manager) onLeader(do func(context.Context, *http.Request) (any, error))
 }
 
 var changeErrors = admin.Errors{
-	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "look at holt keys list before you repeat it"},
+	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "check holt keys list before you try again"},
 	{Err: ErrNeeded, Code: http.StatusConflict},
 	{Err: ErrUnknown, Code: http.StatusNotFound},
 	{Err: ErrUnavailable, Code: http.StatusServiceUnavailable},

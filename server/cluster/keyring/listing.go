@@ -55,7 +55,7 @@ type listed struct {
 	revision uint64
 }
 
-// load reads the listing from the state. What nobody can read is an empty one.
+// load reads the listing from the state. A listing that cannot be decoded counts as empty.
 func load(v fsm.View) listed {
 	o, ok := v.Get(secretKey)
 	if !ok {
@@ -68,10 +68,10 @@ func load(v fsm.View) listed {
 	return l
 }
 
-// op makes the update that replaces the listing, unless it has changed meanwhile.
+// op returns the update that replaces the listing, unless it has changed meanwhile.
 func (l listed) op(next keysapi.Listing, encode func(fsm.Value) ([]byte, error)) (fsm.Op, error) {
 	if l.secret == nil {
-		return fsm.Op{}, fmt.Errorf("%w: the Secret %s/%s is not there yet", ErrUnavailable, namespace, name)
+		return fsm.Op{}, fmt.Errorf("%w: the Secret %s/%s does not exist yet", ErrUnavailable, namespace, name)
 	}
 	fresh, err := Secret(next)
 	if err != nil {

@@ -22,11 +22,11 @@ var stepBackoff = backoff.Policy{First: 200 * time.Millisecond, Max: 5 * time.Se
 
 // Errors of Rotate and Drop; compare with errors.Is.
 var (
-	// ErrUnavailable says that the change could not be made now. Nothing was changed, unless consensus says otherwise.
+	// ErrUnavailable means that the change could not be made now. Nothing was changed, unless consensus says otherwise.
 	ErrUnavailable = errors.New("the key ring cannot be changed now")
-	// ErrNeeded says that a key cannot be dropped, because it is in use or may be.
+	// ErrNeeded means that a key cannot be dropped, because it is in use or may be.
 	ErrNeeded = errors.New("the key is still needed")
-	// ErrUnknown says that the cluster has no such key.
+	// ErrUnknown means that the cluster has no such key.
 	ErrUnknown = errors.New("the cluster has no such key")
 )
 
@@ -44,21 +44,21 @@ type Cluster interface {
 	Leader() (name, address string, self bool)
 }
 
-// Disk is what this server keeps, sealed with the ring.
+// Disk is this server's stored data, which is encrypted with the ring.
 type Disk interface {
 	// KeysNeeded returns the keys without which the disk cannot be read; perhaps more, never fewer.
 	KeysNeeded() ([]string, error)
-	// Reseal seals with the primary key what is sealed with others.
+	// Reseal re-encrypts with the primary key any data that uses another key.
 	Reseal(ctx context.Context) error
 }
 
-// Config is what a Manager works with.
+// Config holds the dependencies of a Manager.
 type Config struct {
-	// Name is this server's.
+	// Name is this server's name.
 	Name string
 	// Path is the ring file.
 	Path string
-	// Keys is the ring that the disk is sealed with. Only the Manager swaps it.
+	// Keys is the ring that the disk is encrypted with. Only the Manager swaps it.
 	Keys    *encryption.Holder
 	Store   Store
 	Cluster Cluster
@@ -72,23 +72,23 @@ type Config struct {
 	Log       *slog.Logger
 }
 
-// Manager keeps a server's key ring as the cluster lists it.
+// Manager keeps a server's key ring in sync with the cluster's listing.
 type Manager struct {
 	Config
 	peers peers
 
 	// changes is held while the ring is changed: in the file first, then in Keys.
-	changes sync.Mutex
-	settled uint64 // the listing's revision that this server has followed to the end; Run's own
+	changes         sync.Mutex
+	appliedRevision uint64 // the listing's revision that this server has fully applied; only Run uses it
 }
 
-// New makes a Manager. Run makes it work.
+// New creates a Manager. It does nothing until Run is called.
 func New(c Config) *Manager {
 	return &Manager{Config: c, peers: peers{client: &http.Client{Transport: c.Transport, Timeout: peerTimeout}}}
 }
 
-// Run follows the listing until ctx ends. It begins when this server has caught up with the others: an old listing,
-// replayed, must not bring back an old key.
+// Run follows the listing until ctx ends. It first waits for this server to catch up, because replaying an old listing
+// could bring back an old key.
 func (m *Manager) Run(ctx context.Context) {
 	defer m.peers.client.CloseIdleConnections()
 	m.retry(ctx, m.Cluster.Linearize)
@@ -114,27 +114,27 @@ func (m *Manager) retry(ctx context.Context, step func(context.Context) error) {
 	}
 }
 
-// report warns of what does not end by itself.
+// report logs a failed step. It only warns once the backoff has reached its maximum, because most failures are brief.
 func (m *Manager) report(ctx context.Context, err error, delay time.Duration) {
 	level := slog.LevelDebug
 	if delay == stepBackoff.Max {
 		level = slog.LevelWarn
 	}
-	m.Log.Log(ctx, level, "the key ring is not as the cluster lists it yet; it is tried again", "error", err)
+	m.Log.Log(ctx, level, "the key ring does not match the cluster's list of keys yet; retrying", "error", err)
 }
 
-// follow makes this server's ring and disk what the listing says.
+// follow brings this server's ring and disk in line with the listing.
 func (m *Manager) follow(ctx context.Context) error {
 	l := load(m.Store.View())
-	if l.secret == nil || l.revision == m.settled {
+	if l.secret == nil || l.revision == m.appliedRevision {
 		return nil
 	}
-	all, err := m.adopt(ctx, l)
+	allAnswered, err := m.adopt(ctx, l)
 	if err != nil {
 		return err
 	}
 	if len(l.Listing) == 0 || !m.Keys.Ring().Has(l.Listing[0].ID) {
-		return m.relist(ctx, l, all)
+		return m.relist(ctx, l, allAnswered)
 	}
 	needed, err := m.reseal(ctx)
 	if err != nil {
@@ -144,35 +144,36 @@ func (m *Manager) follow(ctx context.Context) error {
 		return err
 	}
 	if len(needed) > 1 {
-		return fmt.Errorf("something is still sealed with one of the keys %v", needed)
+		return fmt.Errorf("the data on disk still needs more than one key: %v", needed)
 	}
-	m.settled = l.revision
+	m.appliedRevision = l.revision
 	return nil
 }
 
-// adopt takes the listed keys into the ring, in their order. all is false if a server could not be asked for one.
-func (m *Manager) adopt(ctx context.Context, l listed) (all bool, err error) {
-	wanted := slices.DeleteFunc(l.IDs(), m.Keys.Ring().Has)
-	fetched, all := m.peers.rings(ctx, m.others(), wanted)
-	return all, m.change(func(ring encryption.Ring) (encryption.Ring, error) {
+// adopt adds the listed keys to the ring, in the listed order. allAnswered is false if a server could not be asked for a
+// key.
+func (m *Manager) adopt(ctx context.Context, l listed) (allAnswered bool, err error) {
+	missing := slices.DeleteFunc(l.IDs(), m.Keys.Ring().Has)
+	fetched, allAnswered := m.peers.rings(ctx, m.others(), missing)
+	return allAnswered, m.change(func(ring encryption.Ring) (encryption.Ring, error) {
 		ring, err := ring.With(fetched)
 		return ring.First(l.IDs()...), err
 	})
 }
 
-// relist makes the leader list its own ring when no server has the listed primary key: that is lost, or the state was
-// restored from a backup of another time. Nothing is sealed with a key that no server has.
-func (m *Manager) relist(ctx context.Context, l listed, all bool) error {
+// relist makes the leader list its own ring when no server has the listed primary key. That happens if the key was lost, or
+// if the state was restored from an older backup. It is safe, because no data is encrypted with a key that no server has.
+func (m *Manager) relist(ctx context.Context, l listed, allAnswered bool) error {
 	_, _, self := m.Cluster.Leader()
-	if !all || !self {
-		return fmt.Errorf("no server that answers has the listed primary key; listed are %v", l.IDs())
+	if !allAnswered || !self {
+		return fmt.Errorf("no reachable server has the primary key; the listed keys are %v", l.IDs())
 	}
 	own := ListingOf(m.Keys.Ring())
-	m.Log.Warn("no server has the listed primary key; this server's keys are listed instead", "listed", l.IDs(), "own", own.IDs())
+	m.Log.Warn("no server has the listed primary key; listing this server's keys instead", "listed", l.IDs(), "own", own.IDs())
 	return m.propose(ctx, l, own)
 }
 
-// reseal seals anew what is sealed with another key than the primary one, and returns the keys that are needed then.
+// reseal re-encrypts any data that does not use the primary key, and returns the keys that the disk needs afterwards.
 func (m *Manager) reseal(ctx context.Context) ([]string, error) {
 	needed, err := m.Disk.KeysNeeded()
 	if err != nil || len(needed) <= 1 {
@@ -182,12 +183,12 @@ func (m *Manager) reseal(ctx context.Context) ([]string, error) {
 	if err := m.Disk.Reseal(ctx); err != nil {
 		return nil, err
 	}
-	m.Log.Info("what this server keeps is sealed anew", "key", m.Keys.Ring().Primary(), "took", time.Since(began))
+	m.Log.Info("re-encrypted this server's data", "key", m.Keys.Ring().Primary(), "took", time.Since(began))
 	return m.Disk.KeysNeeded()
 }
 
-// prune takes out of the ring what is neither listed nor needed. A key that is newer than the listed ones may be about
-// to be listed.
+// prune removes the keys that are neither listed nor needed. It keeps a key that is newer than the primary key, because a
+// rotation may be about to list it.
 func (m *Manager) prune(l listed, needed []string) error {
 	return m.change(func(ring encryption.Ring) (encryption.Ring, error) {
 		var keep []string
@@ -200,7 +201,8 @@ func (m *Manager) prune(l listed, needed []string) error {
 	})
 }
 
-// change makes next of the ring: in the file first, so that nothing is sealed with a key that could be lost.
+// change replaces the ring with the result of next. It writes the file first, so that no data is ever encrypted with a key
+// that a crash could lose.
 func (m *Manager) change(next func(encryption.Ring) (encryption.Ring, error)) error {
 	m.changes.Lock()
 	defer m.changes.Unlock()
@@ -208,9 +210,9 @@ func (m *Manager) change(next func(encryption.Ring) (encryption.Ring, error)) er
 }
 
 func (m *Manager) changeLocked(next func(encryption.Ring) (encryption.Ring, error)) error {
-	present := m.Keys.Ring()
-	ring, err := next(present)
-	if err != nil || ring.Equal(present) {
+	current := m.Keys.Ring()
+	ring, err := next(current)
+	if err != nil || ring.Equal(current) {
 		return err
 	}
 	if err := save(m.Path, ring); err != nil {

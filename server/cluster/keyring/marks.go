@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
 )
 
-// Mark records the marks and returns the listing. It is done on the leader.
+// Mark records the marks and returns the listing. It only works on the leader.
 func (m *Manager) Mark(ctx context.Context, marks keysapi.Marks) (keysapi.Listing, error) {
 	if err := m.lead(ctx); err != nil {
 		return nil, err

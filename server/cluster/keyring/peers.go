@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// peerTimeout bounds one question to another server.
+	// peerTimeout bounds one request to another server.
 	peerTimeout = 5 * time.Second
 	// maxAnswer bounds its answer, in bytes.
 	maxAnswer = 1 << 20
@@ -25,26 +25,27 @@ const (
 // peers asks other servers.
 type peers struct{ client *http.Client }
 
-// rings collects the wanted keys from others, until it has all of them. all is true if every server was asked in vain for
-// the rest.
-func (p peers) rings(ctx context.Context, others []consensus.Member, wanted []string) (found encryption.Ring, all bool) {
-	all = true
+// rings asks the other servers for the wanted keys, until it has all of them. allAnswered is false if it failed to get the
+// keys of a server that it asked.
+func (p peers) rings(ctx context.Context, others []consensus.Member, wanted []string) (found encryption.Ring, allAnswered bool) {
+	allAnswered = true
 	for _, m := range others {
 		if len(found.Keys()) == len(wanted) {
 			break
 		}
-		var ring encryption.Ring
-		err := p.get(ctx, m, keysapi.PathRing, &ring)
-		if err == nil {
-			ring, err = found.With(ring.Only(wanted...))
+		var theirs encryption.Ring
+		if err := p.get(ctx, m, keysapi.PathRing, &theirs); err != nil {
+			allAnswered = false
+			continue
 		}
-		if err == nil {
-			found = ring
-		} else {
-			all = false
+		merged, err := found.With(theirs.Only(wanted...))
+		if err != nil {
+			allAnswered = false
+			continue
 		}
+		found = merged
 	}
-	return found, all
+	return found, allAnswered
 }
 
 // use asks a server which keys it uses.
@@ -56,7 +57,7 @@ func (p peers) use(ctx context.Context, m consensus.Member) (keysapi.Use, error)
 		return keysapi.Use{}, err
 	}
 	if answer.Keys == nil {
-		return keysapi.Use{}, errors.New("it does not tell which keys it uses")
+		return keysapi.Use{}, errors.New("it does not report which keys it uses")
 	}
 	return *answer.Keys, nil
 }

@@ -9,18 +9,18 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/keysapi"
 )
 
-// Use tells which keys this server uses.
+// Use reports which keys this server uses.
 func (m *Manager) Use() (keysapi.Use, error) {
 	needed, err := m.Disk.KeysNeeded()
 	return keysapi.Use{Primary: m.Keys.Ring().Primary(), Needed: needed}, err
 }
 
-// Report asks all servers.
+// Report returns the listing, and the keys that each server uses.
 func (m *Manager) Report(ctx context.Context) keysapi.Report {
 	return keysapi.Report{Keys: load(m.Store.View()).Listing, Servers: m.servers(ctx)}
 }
 
-// servers asks every member at once, this one included. They are in the order of their names, whenever they joined.
+// servers asks every member at once, this one included. The result is sorted by name.
 func (m *Manager) servers(ctx context.Context) []keysapi.Server {
 	members := m.Cluster.Members()
 	out := make([]keysapi.Server, len(members))

@@ -14,19 +14,19 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
-// Rotate makes a new key the primary one of the cluster, and returns its ID. It is done on the leader. The servers take it
-// over one after the other; Report shows how far they are.
+// Rotate creates a key, makes it the cluster's primary key, and returns its ID. It only works on the leader. Each server
+// switches to the key on its own, and Report shows their progress.
 func (m *Manager) Rotate(ctx context.Context, now time.Time) (string, error) {
 	if err := m.lead(ctx); err != nil {
 		return "", err
 	}
-	m.changes.Lock() // until the key is listed, so that it is not pruned before
+	m.changes.Lock() // held until the key is listed, or prune could remove it
 	defer m.changes.Unlock()
 	var id string
 	err := m.changeLocked(func(ring encryption.Ring) (encryption.Ring, error) {
 		next, err := ring.Add(now)
 		id = next.Primary()
-		return next.First(ring.IDs()...), err // the others can fetch it; nothing is sealed with it yet
+		return next.First(ring.IDs()...), err // the new key goes last: peers can fetch it, but it encrypts nothing yet
 	})
 	if err != nil {
 		return "", err
@@ -35,7 +35,7 @@ func (m *Manager) Rotate(ctx context.Context, now time.Time) (string, error) {
 	return id, m.propose(ctx, l, slices.Concat(ListingOf(m.Keys.Ring().Only(id)), l.Listing))
 }
 
-// Drop takes a key out of the cluster's ring. It is done on the leader. It fails with ErrNeeded if the key is the primary
+// Drop takes a key out of the cluster's ring. It only works on the leader. It fails with ErrNeeded if the key is the primary
 // one, or if any server needs it or cannot be asked.
 func (m *Manager) Drop(ctx context.Context, id string) error {
 	if err := m.lead(ctx); err != nil {
@@ -47,17 +47,17 @@ func (m *Manager) Drop(ctx context.Context, id string) error {
 	case at < 0:
 		return fmt.Errorf("%w: %s", ErrUnknown, id)
 	case at == 0:
-		return fmt.Errorf("%w: %s is the primary key: make a new one with `holt keys rotate` first", ErrNeeded, id)
+		return fmt.Errorf("%w: %s is the primary key: create a new one with `holt keys rotate` first", ErrNeeded, id)
 	}
 	var reasons []string
 	for _, s := range m.servers(ctx) {
 		switch {
 		case s.Error != "":
-			reasons = append(reasons, fmt.Sprintf("server %s cannot be asked (%s): start it, or remove it from the cluster", s.Name, s.Error))
+			reasons = append(reasons, fmt.Sprintf("server %s is unreachable or cannot report its keys (%s): start it, or remove it from the cluster", s.Name, s.Error))
 		case slices.Contains(s.Needed, id):
-			reasons = append(reasons, fmt.Sprintf("server %s still has something that is sealed with it; it is being sealed anew", s.Name))
+			reasons = append(reasons, fmt.Sprintf("server %s is still re-encrypting data that uses it", s.Name))
 		case s.Primary != l.Listing[0].ID:
-			reasons = append(reasons, fmt.Sprintf("server %s has not taken the primary key over yet", s.Name))
+			reasons = append(reasons, fmt.Sprintf("server %s has not switched to the primary key yet", s.Name))
 		}
 	}
 	if len(reasons) > 0 {

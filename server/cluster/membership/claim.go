@@ -22,22 +22,23 @@ func (h *Handler) claim(v fsm.View, trust pki.Trust, req join.Request, from neti
 	address, _ := netip.ParseAddr(req.Address) // subject has checked it
 	machine, proven := earlierMachine(v, trust, req)
 	if !proven && isTaken(v, req.Name, trust.ClusterID()) {
-		return "", refusal{http.StatusConflict, auth.NameTaken(req.Name)}
+		return "", rejection{http.StatusConflict, auth.NameTaken(req.Name)}
 	}
 	for _, server := range h.servers() {
 		if server.Name == req.Name && peers.Host(server.Address) != address.String() && !proven {
-			return "", refusal{http.StatusConflict, fmt.Sprintf("%s is the name of the server at %s, and only an agent at that "+
-				"address gets it: choose another with --name", req.Name, peers.Host(server.Address))}
+			return "", rejection{http.StatusConflict, fmt.Sprintf("%s is the name of the server at %s, and only an agent at that "+
+				"address can use it: choose another with --name", req.Name, peers.Host(server.Address))}
 		}
 	}
 	if h.local { // all requests come from 127.0.0.1
 		from = address
 	}
 	if err := h.checkAPIAddress(address, from); err != nil {
-		return "", refusal{http.StatusForbidden, err.Error()}
+		return "", rejection{http.StatusForbidden, err.Error()}
 	}
-	if other := nodesAt(v, address, req.Name); len(other) > 0 && from != address {
-		return "", refusal{http.StatusConflict, fmt.Sprintf("%s is the address of the node %s, and the request came from %s: "+
+	other := nodesAt(v, address, req.Name)
+	if len(other) > 0 && from != address {
+		return "", rejection{http.StatusConflict, fmt.Sprintf("%s is the address of the node %s, and the request came from %s: "+
 			"if that machine is gone for good, run: kubectl delete node %[2]s", address, other[0], from)}
 	}
 	if machine == "" {
@@ -52,14 +53,17 @@ func earlierMachine(v fsm.View, trust pki.Trust, req join.Request) (machine stri
 		return "", false
 	}
 	cert, err := req.Proof.Verify(trust, req.CSR)
-	if err != nil || !isAgent(cert) || cert.Subject.CommonName != usernames.NodePrefix+req.Name ||
-		auth.Refusal(v, trust.ClusterID(), cert) != nil {
+	if err != nil || !isAgent(cert) {
+		return "", false
+	}
+	sameName := cert.Subject.CommonName == usernames.NodePrefix+req.Name
+	if !sameName || auth.Refusal(v, trust.ClusterID(), cert) != nil {
 		return "", false
 	}
 	return pki.MachineID(cert), true
 }
 
-// isTaken reports whether an agent of this cluster has registered the Node. A Node that an administrator has made is free,
+// isTaken reports whether an agent of this cluster has registered the Node. A Node that an administrator created is free,
 // and so is a Node from another cluster's backup.
 func isTaken(v fsm.View, name, clusterID string) bool {
 	o, ok := v.Get(fsm.Key{Resource: "nodes", Name: name})
@@ -73,7 +77,7 @@ func isTaken(v fsm.View, name, clusterID string) bool {
 	return node.Status.NodeInfo.KubeletVersion != ""
 }
 
-// nodesAt returns the names of the Nodes that have the address, except for one.
+// nodesAt returns the names of the Nodes that have the address, other than the Node called except.
 func nodesAt(v fsm.View, address netip.Addr, except string) (names []string) {
 	for o := range v.List("nodes", "") {
 		if o.Name != except && slices.Contains(dualstack.NodeAddrs(o.Value.(*corev1.Node)), address) {

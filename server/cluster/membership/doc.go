@@ -2,8 +2,8 @@
 //
 // The cluster's CA, its gossip key and the join tokens are Secrets in kube-system, so every server can admit a node.
 // Only a hash of a token's secret is stored. A valid token yields a certificate for the token's role and the requested
-// name. A name or an address of another machine is refused (claim.go). Renew gives an agent a new certificate, also
-// for another address. Package jointoken has the form of a token's Secret.
+// name. A name or an address that belongs to another machine is rejected (claim.go). Renew gives an agent a new
+// certificate, optionally for a new address. See package jointoken for the format of a token's Secret.
 //
 // Members adds servers to the Raft group. Group lets administrators list and remove servers and transfer leadership. A
 // ConfigMap records each server that an administrator has removed.

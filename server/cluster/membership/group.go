@@ -26,7 +26,7 @@ const (
 	electionPoll = 100 * time.Millisecond
 )
 
-// Observer tells how the members are.
+// Observer reports the state of the members.
 type Observer interface {
 	Members() []consensus.Member
 	Observe(ctx context.Context) []consensus.Observed
@@ -51,7 +51,7 @@ type Group struct {
 
 	observe Observer
 	change  Changer
-	// remember keeps that a member was removed on purpose.
+	// remember records that a member was removed on purpose.
 	remember func(context.Context, consensus.Member) error
 	// allow authorizes a request.
 	allow     func(*http.Request) bool
@@ -59,14 +59,14 @@ type Group struct {
 	log       *slog.Logger
 }
 
-// NewGroup makes a Group. remember records that an administrator has removed a member. allow accepts administrators and
+// NewGroup creates a Group. remember records that an administrator has removed a member. allow accepts administrators and
 // forwarding servers.
 func NewGroup(o Observer, c Changer, remember func(context.Context, consensus.Member) error, allow func(*http.Request) bool,
 	forwarder admin.Forwarder, log *slog.Logger) *Group {
-	return &Group{nil, o, c, remember, allow, forwarder, log}
+	return &Group{observe: o, change: c, remember: remember, allow: allow, forwarder: forwarder, log: log}
 }
 
-// Handler serves all of it, and join at the place where servers ask to become members.
+// Handler serves the membership routes. It passes the requests of servers that want to become members to admit.
 func (g *Group) Handler(admit http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST "+join.PathMembers, admit)
@@ -129,7 +129,7 @@ func listedCapabilities(c *consensus.Capabilities) *memberapi.Capabilities {
 	return listed
 }
 
-// awaitLeader names the leader. During an election it waits for its end, if that comes soon.
+// awaitLeader returns the leader's name. During an election it waits up to electionWait, and then returns "".
 func (g *Group) awaitLeader(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, electionWait)
 	defer cancel()
@@ -169,7 +169,7 @@ func (g *Group) transfer(w http.ResponseWriter, r *http.Request) {
 func (g *Group) remove(ctx context.Context, name string, force bool) error {
 	err := g.change.Removable(ctx, name)
 	if force && errors.Is(err, consensus.ErrQuorumAtRisk) {
-		g.log.Warn("a server is removed by force", "server", name, "error", err)
+		g.log.Warn("removing a server by force", "server", name, "error", err)
 		err = nil
 	}
 	if err != nil {
@@ -209,11 +209,12 @@ func (g *Group) onLeader(w http.ResponseWriter, r *http.Request, body []byte, do
 }
 
 var groupErrors = admin.Errors{
-	{Err: consensus.ErrNotMember, Code: http.StatusNotFound, Advice: "holt member list shows them"},
+	{Err: consensus.ErrNotMember, Code: http.StatusNotFound, Advice: "see holt member list"},
 	{Err: consensus.ErrLastVoter, Code: http.StatusConflict, Advice: "let another server join first"},
 	{Err: consensus.ErrQuorumAtRisk, Code: http.StatusConflict,
-		Advice: "start the servers that do not answer, or remove those first; --force removes it all the same"},
-	{Err: errNeeded, Code: http.StatusConflict, Advice: "wait until holt status names no server that lacks images; --force removes it all the same"},
-	{Err: consensus.ErrNoTransferTarget, Code: http.StatusConflict, Advice: "holt member list shows which servers vote and live"},
-	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "look at holt member list before you repeat it"},
+		Advice: "start the servers that do not answer, or remove those first; --force removes it anyway"},
+	{Err: errNeeded, Code: http.StatusConflict,
+		Advice: "wait until holt status shows that no server is missing images; --force removes it anyway"},
+	{Err: consensus.ErrNoTransferTarget, Code: http.StatusConflict, Advice: "holt member list shows which servers are voters and alive"},
+	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "check holt member list before you try again"},
 }

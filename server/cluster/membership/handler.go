@@ -42,31 +42,39 @@ type State interface {
 
 // Handler answers the requests of nodes that want to join.
 type Handler struct {
-	// VirtualIP and TLSSANs lead clients to the API. kubectl trusts any certificate of the CA for them, so an agent gets
-	// neither the virtual IP nor the DNS names.
+	// VirtualIP and TLSSANs are the addresses and names at which clients reach the API. kubectl would trust any certificate
+	// from the CA that lists them, so an agent's certificate never gets the virtual IP or the DNS names.
 	VirtualIP netip.Addr
 	TLSSANs   []string
 
 	state State
-	// alive reports whether a node of the role and name lives already. It may ask that node.
+	// alive reports whether a node with this role and name is already running. It may contact that node.
 	alive func(ctx context.Context, role, name string) bool
 	// servers lists all servers.
 	servers func() []consensus.Member
 	// serverNames are the names under which every server serves, besides its own address.
 	serverNames pki.Subject
 	cluster     join.Cluster
-	// ring returns the keys with which servers encrypt what they keep.
+	// ring returns the keys with which servers encrypt their data.
 	ring func() encryption.Ring
 	// local says that the servers are at loopback addresses, so that all nodes are on one machine.
 	local bool
 	log   *slog.Logger
 }
 
-// NewHandler makes a handler of the server at address self. serviceIP is the address of the Service default/kubernetes.
+// NewHandler creates the Handler for the server at address self. serviceIP is the address of the Service default/kubernetes.
 func NewHandler(state State, alive func(ctx context.Context, role, name string) bool, servers func() []consensus.Member,
 	self, serviceIP netip.Addr, cluster join.Cluster, ring func() encryption.Ring, log *slog.Logger) *Handler {
-	return &Handler{state: state, alive: alive, servers: servers, serverNames: ServerSubject("", netip.Addr{}, serviceIP), cluster: cluster,
-		ring: ring, local: self.IsLoopback(), log: log}
+	return &Handler{
+		state:       state,
+		alive:       alive,
+		servers:     servers,
+		serverNames: ServerSubject("", netip.Addr{}, serviceIP),
+		cluster:     cluster,
+		ring:        ring,
+		local:       self.IsLoopback(),
+		log:         log,
+	}
 }
 
 // ServerSubject is the subject of a server's certificate.
@@ -109,36 +117,37 @@ func (h *Handler) CA(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) Join(w http.ResponseWriter, r *http.Request) {
 	var req join.Request
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(&req); err != nil {
-		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "the request to join cannot be read: " + err.Error()})
+		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "cannot read the join request: " + err.Error()})
 		return
 	}
 	grant, err := h.grant(r.Context(), req, source(r))
-	var refused refusal
+	var rejected rejection
 	switch {
 	case err == nil:
-		h.log.Info("a node joins", "role", req.Role, "name", req.Name, "address", req.Address)
+		h.log.Info("a node is joining", "role", req.Role, "name", req.Name, "address", req.Address)
 		admin.WriteJSON(w, http.StatusOK, grant)
-	case errors.As(err, &refused):
-		h.log.Warn("a node was refused", "role", req.Role, "name", req.Name, "from", r.RemoteAddr, "reason", refused.text)
-		fallthrough
+	case errors.As(err, &rejected):
+		h.log.Warn("a node was rejected", "role", req.Role, "name", req.Name, "from", r.RemoteAddr, "reason", rejected.text)
+		writeFailure(w, err)
 	default:
 		writeFailure(w, err)
 	}
 }
 
-// writeFailure answers with a refusal's status, and with 503 for any other error, which may pass.
+// writeFailure responds with the status of a rejection. Any other error may be temporary, so it gets a 503.
 func writeFailure(w http.ResponseWriter, err error) {
-	answer := refusal{http.StatusServiceUnavailable, err.Error()}
-	errors.As(err, &answer)
+	answer := rejection{http.StatusServiceUnavailable, err.Error()}
+	errors.As(err, &answer) // replaces the default if err is a rejection
 	admin.WriteJSON(w, answer.code, join.Refusal{Error: answer.text})
 }
 
-type refusal struct {
+// rejection is an error that retrying will not fix, with its HTTP status.
+type rejection struct {
 	code int
 	text string
 }
 
-func (r refusal) Error() string { return r.text }
+func (r rejection) Error() string { return r.text }
 
 func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) (join.Grant, error) {
 	var g join.Grant
@@ -155,14 +164,15 @@ func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) 
 		return g, err
 	}
 	if auth.Revoked(v, subject.User) {
-		return g, refusal{http.StatusForbidden, fmt.Sprintf("the name %s is revoked: choose another with --name", req.Name)}
+		return g, rejection{http.StatusForbidden, fmt.Sprintf("the name %s is revoked: choose another with --name", req.Name)}
 	}
 	cluster, err := clusterkeys.Load(v)
 	if err != nil {
 		return g, err
 	}
-	if !req.Rotates && (cluster.Rotating || req.Role == pki.RoleServer && cluster.NeedsRotation()) {
-		return g, refusal{http.StatusConflict, "this release cannot follow the cluster's rotation of keys: install the version that " +
+	serverNeedsRotation := req.Role == pki.RoleServer && cluster.NeedsRotation()
+	if !req.Rotates && (cluster.Rotating || serverNeedsRotation) {
+		return g, rejection{http.StatusConflict, "this release does not support the cluster's key rotation: install the version that " +
 			"the servers run"}
 	}
 	if req.Role == pki.RoleAgent {
@@ -174,10 +184,16 @@ func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) 
 	}
 	cert, err := cluster.Authority.Sign(req.CSR, subject, now)
 	if err != nil {
-		return g, refusal{http.StatusBadRequest, err.Error()}
+		return g, rejection{http.StatusBadRequest, err.Error()}
 	}
-	g = join.Grant{Certificate: cert, GossipKey: cluster.Gossip[0], OtherGossipKeys: cluster.Gossip[1:], Trust: &cluster.Trust,
-		Servers: peers.ServerURLs(h.servers()), Cluster: h.cluster}
+	g = join.Grant{
+		Certificate:     cert,
+		GossipKey:       cluster.Gossip[0],
+		OtherGossipKeys: cluster.Gossip[1:],
+		Trust:           &cluster.Trust,
+		Servers:         peers.ServerURLs(h.servers()),
+		Cluster:         h.cluster,
+	}
 	if req.Role == pki.RoleServer {
 		ring := h.ring()
 		g.KeyRing = &ring
@@ -187,7 +203,8 @@ func (h *Handler) grant(ctx context.Context, req join.Request, from netip.Addr) 
 
 // checkToken gives the same answer for an unknown token as for a wrong secret.
 func checkToken(v fsm.View, req join.Request, now time.Time) error {
-	wrong := refusal{http.StatusUnauthorized, "the token is not valid here: print a new one with: holt token create --role " + pki.RoleServer + "|" + pki.RoleAgent}
+	wrong := rejection{http.StatusUnauthorized,
+		"the token is not valid here: create a new one with: holt token create --role " + pki.RoleServer + "|" + pki.RoleAgent}
 	o, ok := v.Get(fsm.Key{Resource: "secrets", Namespace: jointoken.Namespace, Name: jointoken.NamePrefix + req.TokenID})
 	if !ok {
 		return wrong
@@ -198,28 +215,28 @@ func checkToken(v fsm.View, req join.Request, now time.Time) error {
 		return wrong
 	}
 	if jointoken.Expired(s, now) {
-		return refusal{http.StatusUnauthorized, "the token has expired: print a new one with: holt token create --role " + req.Role}
+		return rejection{http.StatusUnauthorized, "the token has expired: create a new one with: holt token create --role " + req.Role}
 	}
 	if role := string(s.Data[jointoken.KeyRole]); role != req.Role {
-		return refusal{http.StatusForbidden, fmt.Sprintf("the token is for a node of the role %s, not %s", role, req.Role)}
+		return rejection{http.StatusForbidden, fmt.Sprintf("the token is for the role %s, not %s", role, req.Role)}
 	}
 	return nil
 }
 
 func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, error) {
 	if errs := validation.IsDNS1123Subdomain(req.Name); len(errs) > 0 {
-		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q cannot be a node's name: %s", req.Name, errs[0])}
+		return pki.Subject{}, rejection{http.StatusBadRequest, fmt.Sprintf("%q is not a valid node name: %s", req.Name, errs[0])}
 	}
 	if slices.Contains(h.serverNames.DNS, req.Name) {
-		return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is a name of the API: choose another with --name", req.Name)}
+		return pki.Subject{}, rejection{http.StatusBadRequest, fmt.Sprintf("%q is reserved for the API server: choose another with --name", req.Name)}
 	}
 	address, err := h.nodeAddress(req.Address)
 	if err != nil {
 		return pki.Subject{}, err
 	}
 	if h.alive(ctx, req.Role, req.Name) {
-		return pki.Subject{}, refusal{http.StatusConflict,
-			fmt.Sprintf("a living %s has the name %s already: choose another with --name", req.Role, req.Name)}
+		return pki.Subject{}, rejection{http.StatusConflict,
+			fmt.Sprintf("a running %s already has the name %s: choose another with --name", req.Role, req.Name)}
 	}
 	switch req.Role {
 	case pki.RoleServer:
@@ -235,28 +252,30 @@ func (h *Handler) subject(ctx context.Context, req join.Request) (pki.Subject, e
 		}
 		return s, nil
 	}
-	return pki.Subject{}, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not a role", req.Role)}
+	return pki.Subject{}, rejection{http.StatusBadRequest, fmt.Sprintf("%q is not a role", req.Role)}
 }
 
-// nodeAddress parses the address that a server or an agent asks for, and refuses one that no machine can have.
+// nodeAddress parses the address that a server or an agent asks for, and rejects one that no machine can have.
 func (h *Handler) nodeAddress(text string) (netip.Addr, error) {
 	address, err := netip.ParseAddr(text)
 	if err != nil || !h.reachable(address) {
-		return address, refusal{http.StatusBadRequest, fmt.Sprintf("%q is not an address that other nodes can reach", text)}
+		return address, rejection{http.StatusBadRequest, fmt.Sprintf("%q is not an address that other nodes can reach", text)}
 	}
 	if address == h.VirtualIP {
-		return address, refusal{http.StatusBadRequest, fmt.Sprintf("%s is the virtual IP: give the machine's own address in --node-ip or --bind", address)}
+		return address, rejection{http.StatusBadRequest, fmt.Sprintf("%s is the virtual IP: pass the machine's own address to --node-ip or --bind", address)}
 	}
-	if primary := dualstack.Family(h.cluster.ClusterCIDR.Addr()); dualstack.Family(address) != primary {
-		return address, refusal{http.StatusBadRequest,
-			fmt.Sprintf("the cluster's nodes reach each other by %s: give such an address first in --node-ip or --bind, not %s", primary, address)}
+	primary := dualstack.Family(h.cluster.ClusterCIDR.Addr())
+	if dualstack.Family(address) != primary {
+		return address, rejection{http.StatusBadRequest,
+			fmt.Sprintf("the cluster's nodes reach each other by %s: put an %[1]s address first in --node-ip or --bind, instead of %[2]s", primary, address)}
 	}
 	return address, nil
 }
 
-// reachable reports whether a node can have the address: pods and Services have theirs in ranges of their own.
+// reachable reports whether a node can have the address. Addresses in the pod and Service ranges are ruled out.
 func (h *Handler) reachable(a netip.Addr) bool {
-	if !dualstack.IsHost(a) || a.IsLoopback() && !h.local {
+	unusableLoopback := a.IsLoopback() && !h.local
+	if !dualstack.IsHost(a) || unusableLoopback {
 		return false
 	}
 	return !kinds.PodRanges(h.state.View(), h.cluster.ClusterCIDRs()).Contains(a) && !h.cluster.ServiceCIDR.Contains(a)

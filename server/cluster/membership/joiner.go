@@ -27,8 +27,8 @@ const (
 	maxAnswer  = 64 << 10
 )
 
-// stepRetry is the longest pause before a failed step of becomeReady is repeated.
-const stepRetry = 200 * time.Millisecond
+// stepRetryDelay is the longest delay before a failed step of becomeReady is retried.
+const stepRetryDelay = 200 * time.Millisecond
 
 // votingWait is how long a server waits for its promotion before it reports ready as a non-voter. A non-voter serves
 // clients like any other server.
@@ -55,7 +55,7 @@ type Joiner struct {
 func (j *Joiner) url() string { return "https://" + j.Address }
 
 // Run makes the server ready, then runs the services and keeps the server a member until ctx ends. It fails if the
-// cluster refuses the server.
+// cluster rejects the server.
 func (j *Joiner) Run(ctx context.Context, services ...func(context.Context)) error {
 	if err := j.becomeReady(ctx); err != nil || ctx.Err() != nil {
 		return err
@@ -72,18 +72,19 @@ func (j *Joiner) Run(ctx context.Context, services ...func(context.Context)) err
 
 // becomeReady joins the group, catches up, writes the administrator's files and reports ready.
 func (j *Joiner) becomeReady(ctx context.Context) error {
-	var votesBy time.Time
-	for _, step := range []struct {
+	var voteDeadline time.Time
+	steps := []struct {
 		what string
 		do   func(context.Context) error
 	}{
 		{"becoming a member", j.ensureMember},
 		{"catching up", j.catchUp},
-		{"giving the cluster its address", j.ensureMember},
-		{"becoming a voter", func(context.Context) error { return j.awaitVote(&votesBy) }},
+		{"reporting its address to the cluster", j.ensureMember},
+		{"becoming a voter", func(context.Context) error { return j.awaitVote(&voteDeadline) }},
 		{"updating the certificate", j.UpdateCertificate},
 		{"writing the administrator's files", func(context.Context) error { return j.WriteFiles() }},
-	} {
+	}
+	for _, step := range steps {
 		for failures := 0; ; failures++ {
 			err := step.do(ctx)
 			if err == nil {
@@ -92,7 +93,7 @@ func (j *Joiner) becomeReady(ctx context.Context) error {
 			if errors.Is(err, join.ErrRefused) {
 				return err
 			}
-			if failures%50 == 25 {
+			if failures%50 == 25 { // a few failures are normal during startup
 				j.Log.Warn("the server is not ready yet", "while", step.what, "error", err)
 			}
 			if !awaitChange(ctx, j.Store) {
@@ -116,23 +117,24 @@ func (j *Joiner) catchUp(ctx context.Context) error {
 	return j.Raft.Linearize(ctx)
 }
 
-// awaitChange waits for a change of the state, at most stepRetry. It returns false when ctx has ended.
+// awaitChange waits for a change of the state, at most stepRetryDelay. It returns false when ctx has ended.
 func awaitChange(ctx context.Context, store *fsm.Store) bool {
-	bounded, cancel := context.WithTimeout(ctx, stepRetry)
+	bounded, cancel := context.WithTimeout(ctx, stepRetryDelay)
 	defer cancel()
 	_ = store.WaitRevision(bounded, store.View().Revision()+1) // an error means that nothing happened
 	return ctx.Err() == nil
 }
 
-// awaitVote fails until this server is a voter, or until the deadline by. The first call sets by to votingWait from now.
-func (j *Joiner) awaitVote(by *time.Time) error {
+// awaitVote fails until this server is a voter, or until the deadline passes. The first call sets the deadline to
+// votingWait from now.
+func (j *Joiner) awaitVote(deadline *time.Time) error {
 	if j.Raft.Status().Voter {
 		return nil
 	}
-	if by.IsZero() {
-		*by = time.Now().Add(votingWait)
+	if deadline.IsZero() {
+		*deadline = time.Now().Add(votingWait)
 	}
-	if time.Now().Before(*by) {
+	if time.Now().Before(*deadline) {
 		return errors.New("the leader has not made it a voter yet")
 	}
 	j.Log.Warn("the server is ready, but does not vote yet; the leader makes it a voter once it has caught up")
@@ -140,16 +142,16 @@ func (j *Joiner) awaitVote(by *time.Time) error {
 }
 
 const (
-	// leaderCheck is how often a server checks that it has a leader. After rejoinAfter without a leader it asks to be a
+	// leaderCheckInterval is how often a server checks that it has a leader. After rejoinAfter without a leader it asks to be a
 	// member again.
-	leaderCheck = time.Second
-	rejoinAfter = 3 * time.Second
+	leaderCheckInterval = time.Second
+	rejoinAfter         = 3 * time.Second
 )
 
-// stayMember joins again whenever no leader has spoken for a while, because the server may have been removed as dead.
+// stayMember rejoins whenever the server has had no leader for a while, because the server may have been removed as dead.
 // It fails if an administrator removed the server.
 func (j *Joiner) stayMember(ctx context.Context) error {
-	tick := time.NewTicker(leaderCheck)
+	tick := time.NewTicker(leaderCheckInterval)
 	defer tick.Stop()
 	heard := time.Now()
 	for {
@@ -170,8 +172,8 @@ func (j *Joiner) stayMember(ctx context.Context) error {
 	}
 }
 
-// ensureMember asks the leader to add this server, or to record its new address. Otherwise it does nothing if the server
-// has a leader, since a leader speaks only to members, or if it is the only member.
+// ensureMember asks the leader to add this server, or to record its new address. It does nothing if the server has a leader
+// and has not moved, because a leader only contacts members. It also does nothing if the server is the only member.
 func (j *Joiner) ensureMember(ctx context.Context) error {
 	_, leader, self := j.Raft.Leader()
 	if leader != "" && !j.Raft.Moved() {
@@ -184,19 +186,26 @@ func (j *Joiner) ensureMember(ctx context.Context) error {
 	if len(members) == 1 && members[0].ID == j.Raft.Status().ID {
 		return nil
 	}
-	web := &http.Client{Transport: peers.Transport(j.TLS)}
-	defer web.CloseIdleConnections()
+	httpClient := &http.Client{Transport: peers.Transport(j.TLS)}
+	defer httpClient.CloseIdleConnections()
 	known := slices.Concat(j.Join, peers.ServerURLs(j.Raft.Members()))
 	targets := slices.DeleteFunc(known, func(url string) bool { return url == j.url() })
 	if leader != "" {
 		targets = []string{"https://" + leader}
 	}
 	if len(targets) == 0 {
-		return errors.New("the server is in no cluster, though it has the certificate of one: name a server of it with --join")
+		return errors.New("this server has a cluster's certificate, but is not a member: pass one of that cluster's servers with --join")
 	}
+	return j.askInTurn(ctx, httpClient, targets)
+}
+
+// askInTurn asks one server after another to add this server, until one of them accepts or rejects it. If a server points
+// to the leader, the leader replaces the remaining targets.
+func (j *Joiner) askInTurn(ctx context.Context, httpClient *http.Client, targets []string) error {
 	var errs error
-	for i, most := 0, 2*len(targets)+1; i < len(targets) && i < most; i++ {
-		leader, err := j.ask(ctx, web, targets[i])
+	maxRequests := 2*len(targets) + 1 // servers may point to each other in a circle
+	for i := 0; i < len(targets) && i < maxRequests; i++ {
+		leader, err := j.ask(ctx, httpClient, targets[i])
 		if err == nil || errors.Is(err, join.ErrRefused) {
 			return err
 		}
@@ -206,14 +215,14 @@ func (j *Joiner) ensureMember(ctx context.Context) error {
 		errs = errors.Join(errs, err)
 	}
 	if client.IsUnknownAuthority(errs) {
-		return fmt.Errorf("%w; if the cluster has replaced its CA without this server, move the data folder %s aside, and start with "+
-			"--join and a token of: holt token create --role server", errs, j.DataDir)
+		return fmt.Errorf("%w; if the cluster replaced its CA while this server was away, move the data directory %s aside, "+
+			"and start with --join and a token from: holt token create --role server", errs, j.DataDir)
 	}
-	return fmt.Errorf("%w; if the other servers have new addresses, name one of them with --join", errs)
+	return fmt.Errorf("%w; if the other servers have new addresses, pass one of them with --join", errs)
 }
 
 // ask sends the request to one server. A server that does not lead returns the address of the leader.
-func (j *Joiner) ask(ctx context.Context, web *http.Client, server string) (leader string, err error) {
+func (j *Joiner) ask(ctx context.Context, httpClient *http.Client, server string) (leader string, err error) {
 	body, err := json.Marshal(Member{Name: j.Name, ID: j.Raft.Status().ID, Address: j.Address})
 	if err != nil {
 		return "", err
@@ -224,7 +233,7 @@ func (j *Joiner) ask(ctx context.Context, web *http.Client, server string) (lead
 	if err != nil {
 		return "", err
 	}
-	resp, err := web.Do(req)
+	resp, err := httpClient.Do(req)
 	if err != nil {
 		return "", err
 	}
@@ -240,7 +249,7 @@ func (j *Joiner) ask(ctx context.Context, web *http.Client, server string) (lead
 	case http.StatusOK:
 		return "", nil
 	case http.StatusForbidden:
-		return "", fmt.Errorf("%w: %s (its data folder is %s)", join.ErrRefused, answer.Error, j.DataDir)
+		return "", fmt.Errorf("%w: %s (its data directory is %s)", join.ErrRefused, answer.Error, j.DataDir)
 	}
 	var wg sync.WaitGroup
 	for _, m := range answer.Members {

@@ -33,11 +33,13 @@ type Member struct {
 // Redirect is the answer of a server that does not lead.
 type Redirect struct {
 	Leader string `json:"leader"` // host:port; empty if there is none
-	// Members are where the server knows them to be. Without a leader, servers that have moved find each other by them.
+	// Members has the addresses that the responding server knows. Servers that have moved use them to find each other while
+	// there is no leader.
 	Members []Member `json:"members,omitempty"`
 }
 
-// redirect names the leader. Without a leader it locates the asking server, whose vote may be missing for one.
+// redirect points to the leader. If there is none, it looks for the asking server at the address that it gave, because an
+// election may need that server's vote.
 func redirect(ctx context.Context, m Membership, leader string, asking Member) Redirect {
 	answer := Redirect{Leader: leader}
 	if leader == "" {
@@ -80,11 +82,11 @@ func Members(m Membership, removed func(ctx context.Context, id string) (reason 
 		case err == nil:
 			admin.WriteJSON(w, http.StatusOK, struct{}{})
 		case errors.Is(err, consensus.ErrLeftBehind):
-			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "the cluster was recovered from another server, and this one's data is " +
-				"of before: move its data folder aside, and start it with --join and a token; keep that folder, which may have writes " +
-				"that the cluster lacks"})
+			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "the cluster was recovered from another server, and this " +
+				"server's data predates the recovery: move its data directory aside, and start it with --join and a token; keep the " +
+				"old directory, because it may contain writes that the cluster lacks"})
 		case errors.Is(err, consensus.ErrNameTaken):
-			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": stop one of the two for good"})
+			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": stop one of the two permanently"})
 		case errors.Is(err, consensus.ErrIncompatible):
 			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": install the version that the other servers run"})
 		default:
@@ -99,7 +101,7 @@ func isServer(r *http.Request, name string) bool {
 	return ok && peer == usernames.ServerPrefix+name
 }
 
-// Status returns the handler that tells how this server is.
+// Status returns the handler that reports this server's status.
 func Status[T any](status func() T) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { admin.WriteJSON(w, http.StatusOK, status()) }
 }

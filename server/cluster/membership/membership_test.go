@@ -179,12 +179,12 @@ func TestRefused(t *testing.T) {
 		"unknown token":        {unknown, "n1", "192.0.2.9", "the token is not valid here"},
 		"the cluster's ID":     {changed(func(t *pki.Token) { t.ID = "\x00../" }), "n1", "192.0.2.9", "the token is not valid here"},
 		"expired":              {w.token(t, pki.RoleAgent, time.Now().Add(-time.Second)), "n1", "192.0.2.9", "expired"},
-		"another role":         {changed(func(t *pki.Token) { t.Role = pki.RoleServer }), "n1", "192.0.2.9", "of the role agent"},
-		"no role":              {changed(func(t *pki.Token) { t.Role = "" }), "n1", "192.0.2.9", "of the role agent"},
-		"invalid name":         {w.agent, "N 1", "192.0.2.9", "cannot be a node's name"},
-		"no name":              {w.agent, "", "192.0.2.9", "cannot be a node's name"},
-		"a name of the API":    {w.agent, "kubernetes.default.svc", "192.0.2.9", "a name of the API"},
-		"localhost":            {w.agent, "localhost", "192.0.2.9", "a name of the API"},
+		"another role":         {changed(func(t *pki.Token) { t.Role = pki.RoleServer }), "n1", "192.0.2.9", "for the role agent"},
+		"no role":              {changed(func(t *pki.Token) { t.Role = "" }), "n1", "192.0.2.9", "for the role agent"},
+		"invalid name":         {w.agent, "N 1", "192.0.2.9", "is not a valid node name"},
+		"no name":              {w.agent, "", "192.0.2.9", "is not a valid node name"},
+		"a name of the API":    {w.agent, "kubernetes.default.svc", "192.0.2.9", "reserved for the API server"},
+		"localhost":            {w.agent, "localhost", "192.0.2.9", "reserved for the API server"},
 		"alive":                {w.agent, "alive", "192.0.2.9", "choose another with --name"},
 		"a server's name":      {w.agent, "s1", "192.0.2.9", "the name of the server at 192.0.2.1"},
 		"a server's address":   {w.agent, "s1", "192.0.2.1", "a server's address"},
@@ -216,7 +216,8 @@ func TestNotReadyIsNoRefusal(t *testing.T) {
 	if _, _, err := w.join(w.agent, "n1", "192.0.2.9"); err == nil || errors.Is(err, join.ErrRefused) {
 		t.Errorf("without a leader: %v", err)
 	}
-	w.err, w.store = nil, fsm.New(kinds.Builtin().Schema(), 0)
+	w.err = nil
+	w.store = fsm.New(kinds.Builtin().Schema(), 0)
 	if _, _, err := w.join(w.agent, "n1", "192.0.2.9"); err == nil || errors.Is(err, join.ErrRefused) {
 		t.Errorf("before the cluster's secrets are stored: %v", err)
 	}
@@ -417,7 +418,7 @@ func TestMembers(t *testing.T) {
 		t.Errorf("a server that lacks a kind: %d %s", code, body)
 	}
 	g.err = consensus.ErrLeftBehind
-	if code, body := ask(&s2, "s2"); code != http.StatusForbidden || !strings.Contains(body, "move its data folder aside") {
+	if code, body := ask(&s2, "s2"); code != http.StatusForbidden || !strings.Contains(body, "move its data directory aside") {
 		t.Errorf("one of another history: %d %s", code, body)
 	}
 	g.err = errors.New("no majority")

@@ -12,9 +12,10 @@ import (
 	"github.com/holt-project/holt/server/transport/peers"
 )
 
-// movedAddress returns the address that the named agent asks for, if it may have it. It may not while an agent of its name
-// lives, or another agent at that address. An address that a Node or a server has must also be the request's source.
-// These errors are no refusals, because they pass when gossip gives the other agent up.
+// movedAddress validates the new address that the named agent asks for. The request fails while an agent with the same name
+// is alive, or while another agent is alive at that address. If a Node or a server already has the address, the request
+// must also come from it. These are plain errors, which the agent retries, because they clear once gossip declares the
+// other agent dead.
 func (h *Handler) movedAddress(r *http.Request, name string) (netip.Addr, error) {
 	ctx := r.Context()
 	address, err := h.nodeAddress(r.URL.Query().Get(join.RenewAddress))
@@ -25,14 +26,14 @@ func (h *Handler) movedAddress(r *http.Request, name string) (netip.Addr, error)
 		return address, err
 	}
 	if h.alive(ctx, pki.RoleAgent, name) {
-		return address, fmt.Errorf("an agent %s still lives at another address: if this data folder is a copy, move it aside and "+
+		return address, fmt.Errorf("an agent named %s is still running at another address: if this data directory is a copy, move it aside and "+
 			"join with another --name", name)
 	}
 	from := source(r)
 	for _, node := range nodesAt(h.state.View(), address, name) {
 		switch {
 		case h.alive(ctx, pki.RoleAgent, node):
-			return address, fmt.Errorf("%s is the address of the live node %s: give each machine its own", address, node)
+			return address, fmt.Errorf("%s is the address of the live node %s: give each machine its own address", address, node)
 		case from != address:
 			return address, fmt.Errorf("%s is the address of the node %s, and the request came from %s: start that node at its "+
 				"new address first", address, node, from)
@@ -43,17 +44,17 @@ func (h *Handler) movedAddress(r *http.Request, name string) (netip.Addr, error)
 
 // checkAPIAddress gives a server's address only to the agent on its machine, and no other address of the API to any agent.
 func (h *Handler) checkAPIAddress(address, from netip.Addr) error {
-	ofServer := slices.ContainsFunc(h.servers(), func(m consensus.Member) bool { return peers.Host(m.Address) == address.String() })
-	ofClients := slices.ContainsFunc(h.TLSSANs, func(name string) bool {
+	isServerAddress := slices.ContainsFunc(h.servers(), func(m consensus.Member) bool { return peers.Host(m.Address) == address.String() })
+	isTLSSAN := slices.ContainsFunc(h.TLSSANs, func(name string) bool {
 		at, _ := netip.ParseAddr(name)
 		return at == address
 	})
 	switch {
-	case ofServer && from != address:
-		return fmt.Errorf("%s is a server's address, and the request came from %s: only an agent on that server's machine gets it, "+
-			"with that address first in --join", address, from)
-	case ofClients && !ofServer:
-		return refusal{http.StatusBadRequest, fmt.Sprintf("%s is an address of the API in --tls-san: give the machine another", address)}
+	case isServerAddress && from != address:
+		return fmt.Errorf("%s is a server's address, and the request came from %s: only an agent on that server's machine can use it, "+
+			"and it must list that address first in --join", address, from)
+	case isTLSSAN && !isServerAddress:
+		return rejection{http.StatusBadRequest, fmt.Sprintf("%s is an address of the API in --tls-san: give the machine a different address", address)}
 	}
 	return nil
 }

@@ -24,16 +24,17 @@ func (r Removals) Reason(ctx context.Context, id string) (string, error) {
 	return Removed(r.Store.View(), id), nil
 }
 
-// Add records a removal. It may be repeated.
+// Add records a removal. It is idempotent.
 func (r Removals) Add(ctx context.Context, m consensus.Member) error {
 	op, err := r.CreateOp(RemovedServer(m, time.Now()))
 	if err != nil {
 		return err
 	}
 	results, err := r.Raft.Propose(ctx, []fsm.Op{op})
-	if err == nil {
-		err = results[0].Err
+	if err != nil {
+		return err
 	}
+	err = results[0].Err
 	if errors.Is(err, fsm.ErrExists) {
 		return nil
 	}

@@ -12,14 +12,14 @@ import (
 	"github.com/holt-project/holt/server/consensus"
 )
 
-// removedPrefix begins the names of the ConfigMaps that remember which servers were removed on purpose. They are
-// objects like all else, so that every server knows and no snapshot forgets. To delete one lets the server come back.
+// removedPrefix begins the names of the ConfigMaps that record which servers were removed on purpose. They are ordinary
+// objects, so they reach every server and survive snapshots. Deleting one lets its server rejoin.
 const removedPrefix = "holt-removed-"
 
 const (
 	keyServer  = "server"
 	keyAddress = "address"
-	keyRemoved = "removed" // when
+	keyRemoved = "removed" // the time of the removal
 )
 
 func removedName(id string) string {
@@ -35,7 +35,7 @@ func RemovedServer(m consensus.Member, when time.Time) *corev1.ConfigMap {
 	}
 }
 
-// Removed says why the server of that ID must stay out, or nothing.
+// Removed explains why the server with this ID may not join. It returns "" if the server was not removed.
 func Removed(v fsm.View, id string) string {
 	o, ok := v.Get(fsm.Key{Resource: "configmaps", Namespace: Namespace, Name: removedName(id)})
 	if !ok {
@@ -46,6 +46,6 @@ func Removed(v fsm.View, id string) string {
 		return ""
 	}
 	name, _, _ := strings.Cut(id, "/")
-	return fmt.Sprintf("the server %s was removed from the cluster at %s: move its data folder aside, and start it with --join and a "+
-		"token of: holt token create --role server", name, data[keyRemoved])
+	return fmt.Sprintf("the server %s was removed from the cluster at %s: move its data directory aside, and start it with --join and a "+
+		"token from: holt token create --role server", name, data[keyRemoved])
 }

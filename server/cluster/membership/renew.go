@@ -16,14 +16,16 @@ import (
 	"github.com/holt-project/holt/server/transport/admin"
 )
 
-// isAgent reports whether a join has yielded the certificate. A node's certificate from a CertificateSigningRequest has no
-// address, and a role can approve that request.
+// isAgent reports whether the certificate was issued to a joining agent. A node certificate from a
+// CertificateSigningRequest does not count, because any user with the right RBAC role can approve one. Such a certificate
+// has no IP address.
 func isAgent(cert *x509.Certificate) bool {
 	return auth.FromCertificate(cert).In(auth.NodesGroup) && len(cert.IPAddresses) > 0 &&
 		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 }
 
-// fromAgent looks at the connection, because a role can impersonate a node.
+// fromAgent checks the connection's certificate instead of the request's user, because RBAC can let a user impersonate a
+// node.
 func fromAgent(r *http.Request) bool {
 	return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 && isAgent(r.TLS.PeerCertificates[0])
 }
@@ -31,10 +33,10 @@ func fromAgent(r *http.Request) bool {
 // Keys gives an agent the cluster's current CAs and gossip keys.
 func (h *Handler) Keys(w http.ResponseWriter, r *http.Request) {
 	if !fromAgent(r) {
-		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent that shows its certificate gets the keys"})
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent that presents its certificate can fetch the keys"})
 		return
 	}
-	if err := h.state.Linearize(r.Context()); err != nil { // older keys would take the agent back by a phase
+	if err := h.state.Linearize(r.Context()); err != nil { // older keys would set the agent back by one phase of a rotation
 		writeFailure(w, err)
 		return
 	}
@@ -46,10 +48,10 @@ func (h *Handler) Keys(w http.ResponseWriter, r *http.Request) {
 	admin.WriteJSON(w, http.StatusOK, cluster.Keys)
 }
 
-// Renew signs a new certificate for the agent that shows a valid one. Only its address can change: see movedAddress.
+// Renew signs a new certificate for the agent that presents a valid one. Only its address can change: see movedAddress.
 func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
 	if !fromAgent(r) {
-		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent that shows its certificate can renew it"})
+		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "only an agent that presents its certificate can renew it"})
 		return
 	}
 	old := *r.TLS.PeerCertificates[0] // a copy: the connection's other requests share it
@@ -64,7 +66,7 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) {
 	h.renew(w, r, &old)
 }
 
-// RenewAdmin signs a new certificate for the administrator that shows a valid one.
+// RenewAdmin signs a new certificate for the administrator that presents a valid one.
 func (h *Handler) RenewAdmin(w http.ResponseWriter, r *http.Request) {
 	if user, _ := (auth.Certificates{}).Authenticate(r); !user.In(auth.AdminGroup) {
 		admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: "this needs an administrator's certificate: use a server's admin.kubeconfig"})
@@ -77,7 +79,7 @@ func (h *Handler) RenewAdmin(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) renew(w http.ResponseWriter, r *http.Request, old *x509.Certificate) {
 	csr, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequest))
 	if err != nil {
-		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "the signing request cannot be read: " + err.Error()})
+		admin.WriteJSON(w, http.StatusBadRequest, join.Refusal{Error: "cannot read the certificate signing request: " + err.Error()})
 		return
 	}
 	cluster, err := clusterkeys.Load(h.state.View())

@@ -73,7 +73,7 @@ func TestRenewForAnotherAddress(t *testing.T) {
 			t.Errorf("%s while %s lives: %v, want %q", address, alive, err, want)
 		}
 	}
-	refused("n1", "192.0.2.20", "still lives at another address")
+	refused("n1", "192.0.2.20", "is still running at another address")
 	for address, want := range map[string]string{
 		"192.0.2.1": "a server's address", "192.0.2.100": "virtual IP", "192.0.2.101": "--tls-san",
 		"192.0.2.10": "the live node live", "192.0.2.11": "the node down, and the request came from 127.0.0.1",

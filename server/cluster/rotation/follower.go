@@ -17,19 +17,19 @@ import (
 )
 
 const (
-	// followPause limits how often a busy cluster makes the Follower look at all connections.
-	followPause = 250 * time.Millisecond
-	followRetry = 10 * time.Second
+	// minFollowInterval limits how often a busy cluster makes the Follower look at all connections.
+	minFollowInterval = 250 * time.Millisecond
+	followRetryDelay  = 10 * time.Second
 )
 
-// Follower makes a server use the keys of its state, and ends the connections of refused certificates.
+// Follower makes a server use the keys of its state, and closes connections whose certificates are rejected.
 type Follower struct {
 	Store     *fsm.Store
 	Linearize func(context.Context) error
-	// Use saves the keys in the data folder, and uses them. It may be repeated.
+	// Use saves the keys in the data directory, and uses them. It is idempotent.
 	Use func(context.Context, join.Keys) error
-	// Disconnect is that of pki.Holder.
-	Disconnect func(refused func(*x509.Certificate) bool)
+	// Disconnect is pki.Holder.Disconnect.
+	Disconnect func(rejected func(*x509.Certificate) bool)
 	ClusterID  string
 	Log        *slog.Logger
 
@@ -44,9 +44,11 @@ func (f *Follower) Run(ctx context.Context) {
 		f.Disconnect(func(cert *x509.Certificate) bool { return auth.Refusal(v, f.ClusterID, cert) != nil })
 		seen := v.Revision()
 		if err := f.follow(ctx); err != nil {
-			f.Log.Error("the server cannot use the cluster's keys; it is tried again", "error", err)
-			sleep.For(ctx, followRetry)
-		} else if sleep.For(ctx, followPause) {
+			f.Log.Error("cannot switch to the cluster's current keys; retrying", "error", err)
+			sleep.For(ctx, followRetryDelay)
+			continue
+		}
+		if sleep.For(ctx, minFollowInterval) {
 			_ = f.Store.WaitChange(ctx, seen, "secrets", "nodes") // it fails only when ctx ends
 		}
 	}
@@ -60,13 +62,14 @@ func (f *Follower) follow(ctx context.Context) error {
 		return nil
 	}
 	cluster, err := clusterkeys.Load(v)
-	if err == nil {
-		err = f.Use(ctx, cluster.Keys)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		f.revision = cluster.Revision
+	if err := f.Use(ctx, cluster.Keys); err != nil {
+		return err
 	}
-	return err
+	f.revision = cluster.Revision
+	return nil
 }
 
 // ServeHTTP serves join.PathProgress. It needs no revision, because it reads the newest state.

@@ -67,9 +67,8 @@ func (h *Handler) post(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = json.Unmarshal(body, &step)
 	}
-	unknown := func(key string) bool { return !slices.Contains(rotateapi.Keys, key) }
-	if err == nil && step.From == rotateapi.None && (len(step.Keys) == 0 || slices.ContainsFunc(step.Keys, unknown)) {
-		err = fmt.Errorf("the keys must be some of %q", rotateapi.Keys)
+	if err == nil && step.From == rotateapi.None {
+		err = checkKeys(step.Keys)
 	}
 	if err != nil {
 		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
@@ -81,7 +80,17 @@ func (h *Handler) post(w http.ResponseWriter, r *http.Request) {
 	h.Forwarder.OnLeader(w, r, bytes.NewReader(body), nil, func(ctx context.Context, _ io.Reader) (any, error) { return h.step(ctx, &step) })
 }
 
-// survivesDrop answers r, and returns false, unless the caller has a certificate of the CA that stays.
+// checkKeys validates the keys with which a rotation is to begin.
+func checkKeys(keys []string) error {
+	unknown := func(key string) bool { return !slices.Contains(rotateapi.Keys, key) }
+	if len(keys) == 0 || slices.ContainsFunc(keys, unknown) {
+		return fmt.Errorf("the keys must be one or more of %q", rotateapi.Keys)
+	}
+	return nil
+}
+
+// survivesDrop reports whether the caller's certificate is from the new CA, so that dropping the old CA will not lock the
+// caller out. If it returns false, it has responded with an error.
 func (h *Handler) survivesDrop(w http.ResponseWriter, r *http.Request) bool {
 	var cluster clusterkeys.Cluster
 	err := h.Linearize(r.Context())
@@ -92,7 +101,8 @@ func (h *Handler) survivesDrop(w http.ResponseWriter, r *http.Request) bool {
 	case err != nil:
 		admin.WriteStatus(w, http.StatusServiceUnavailable, err.Error())
 	case !cluster.Trust.IsCurrent(r.TLS.PeerCertificates[0]):
-		admin.WriteStatus(w, http.StatusForbidden, "the old CA has signed your certificate: drop it with the kubeconfig that holt rotate writes")
+		admin.WriteStatus(w, http.StatusForbidden,
+			"your certificate was signed by the old CA: to drop that CA, use the kubeconfig that holt rotate writes")
 	default:
 		return true
 	}
@@ -106,13 +116,20 @@ func (h *Handler) step(ctx context.Context, step *rotateapi.Step) (rotateapi.Sta
 	}
 	v := h.Store.View()
 	state, err := Load(v)
-	if err != nil || step == nil && state.Phase == rotateapi.None || step != nil && step.From != state.Phase {
+	if err != nil {
 		return rotateapi.Status{State: state}, err
 	}
+	idle := step == nil && state.Phase == rotateapi.None
+	staleStep := step != nil && step.From != state.Phase
+	if idle || staleStep {
+		return rotateapi.Status{State: state}, nil
+	}
+
 	waits := h.waits(ctx, v, state)
-	if step == nil || len(waits) > 0 && (!step.Force || !waits[0].Optional) {
+	if step == nil || blocks(waits, step.Force) {
 		return rotateapi.Status{State: state, Waits: waits[:min(len(waits), maxWaits)], Waiting: len(waits)}, nil
 	}
+
 	next := rotateapi.State{Phase: state.Phase.Next(), Keys: state.Keys}
 	if state.Phase == rotateapi.None {
 		next.Keys = slices.Compact(slices.Sorted(slices.Values(step.Keys)))
@@ -120,12 +137,20 @@ func (h *Handler) step(ctx context.Context, step *rotateapi.Step) (rotateapi.Sta
 	if err := h.begin(ctx, v, next); err != nil {
 		return rotateapi.Status{}, err
 	}
-	h.Log.Warn("a rotation of keys enters its next phase", "keys", next.Keys, "phase", next.Phase, "skipped", len(waits))
+	h.Log.Warn("the key rotation is entering its next phase", "keys", next.Keys, "phase", next.Phase, "skipped", len(waits))
 	state, err = Load(h.Store.View())
 	return rotateapi.Status{State: state}, err
 }
 
-var errChanged = errors.New("the keys have changed meanwhile: run holt rotate again")
+// blocks reports whether the waits hold up the next phase. Force skips optional waits. Required waits are sorted first.
+func blocks(waits []rotateapi.Wait, force bool) bool {
+	if len(waits) == 0 {
+		return false
+	}
+	return !force || !waits[0].Optional
+}
+
+var errChanged = errors.New("the keys have changed in the meantime: run holt rotate again")
 
 // begin writes the phase, if the keys are still those of the view that was checked.
 func (h *Handler) begin(ctx context.Context, checked fsm.View, next rotateapi.State) error {
@@ -139,7 +164,7 @@ func (h *Handler) begin(ctx context.Context, checked fsm.View, next rotateapi.St
 	for _, e := range edits(next) {
 		old, ok := v.Get(e.secret)
 		if !ok {
-			return fmt.Errorf("%s is missing: the leader makes it within 10 s", e.secret)
+			return fmt.Errorf("%s is missing: the leader creates it within 10 seconds", e.secret)
 		}
 		secret := old.Value.DeepCopyObject().(*corev1.Secret)
 		if err := e.change(secret.Data); err != nil {
@@ -160,7 +185,7 @@ func (h *Handler) begin(ctx context.Context, checked fsm.View, next rotateapi.St
 	return nil
 }
 
-// joinTokenDeletions revokes all join tokens. They name the old CA, and a thief of its key could have made any of them.
+// joinTokenDeletions revokes all join tokens. They pin the old CA, and anyone who stole its key could have created them.
 func joinTokenDeletions(v fsm.View) (ops []fsm.Op) {
 	for o := range v.List("secrets", jointoken.Namespace) {
 		if jointoken.IsToken(o.Value.(*corev1.Secret)) {

@@ -33,7 +33,7 @@ func Load(v fsm.View) (s rotateapi.State, err error) {
 	return s, nil
 }
 
-// edit changes the data of one Secret. It may be repeated.
+// edit changes the data of one Secret. It is safe to repeat.
 type edit struct {
 	secret fsm.Key
 	change func(data map[string][]byte) error
@@ -42,25 +42,30 @@ type edit struct {
 // edits returns the changes that begin the phase of s. The last edit records the phase, so an interrupted step is repeated.
 func edits(s rotateapi.State) (all []edit) {
 	if s.Has(rotateapi.Token) && s.Phase != rotateapi.None {
-		change := map[rotateapi.Phase]func(map[string][]byte) error{rotateapi.Add: tokens.AddKey, rotateapi.Use: tokens.UseNewKey,
-			rotateapi.Drop: tokens.DropOldKeys}
+		change := map[rotateapi.Phase]func(map[string][]byte) error{
+			rotateapi.Add:  tokens.AddKey,
+			rotateapi.Use:  tokens.UseNewKey,
+			rotateapi.Drop: tokens.DropOldKeys,
+		}
 		all = append(all, edit{tokens.SecretKey, change[s.Phase]})
 	}
 	if s.Has(rotateapi.CA) && s.Phase != rotateapi.None {
-		all = append(all, edit{aggregator.AuthorityKey, func(data map[string][]byte) error { return turn(s.Phase, data, addCA) }})
+		all = append(all, edit{aggregator.AuthorityKey, func(data map[string][]byte) error { return advanceFields(s.Phase, data, addCA) }})
 	}
 	return append(all, edit{clusterkeys.Key, func(data map[string][]byte) error { return changeCluster(s, data) }})
 }
 
-func changeCluster(s rotateapi.State, data map[string][]byte) (err error) {
+func changeCluster(s rotateapi.State, data map[string][]byte) error {
 	if s.Phase == rotateapi.None {
 		delete(data, clusterkeys.Rotation)
 		return nil
 	}
-	if data[clusterkeys.Rotation], err = json.Marshal(s); err != nil {
+	encoded, err := json.Marshal(s)
+	if err != nil {
 		return err
 	}
-	return turn(s.Phase, data, func(data map[string][]byte) error {
+	data[clusterkeys.Rotation] = encoded
+	return advanceFields(s.Phase, data, func(data map[string][]byte) error {
 		if s.Has(rotateapi.Gossip) {
 			data[clusterkeys.Next+clusterkeys.Gossip] = gossip.NewKey()
 		}
@@ -74,14 +79,17 @@ func changeCluster(s rotateapi.State, data map[string][]byte) (err error) {
 	})
 }
 
-// turn changes a Secret with the fields of package clusterkeys. add puts the next values into it.
-func turn(p rotateapi.Phase, data map[string][]byte, add func(map[string][]byte) error) error {
+// advanceFields moves the fields of a Secret to phase p. In Add, it calls add to create the next keys. In Use, the next
+// keys become current and the current ones become old. In Drop, it deletes the old keys.
+func advanceFields(p rotateapi.Phase, data map[string][]byte, add func(map[string][]byte) error) error {
 	if p == rotateapi.Add {
 		return add(data)
 	}
 	for _, field := range slices.Collect(maps.Keys(data)) {
-		if name, next := strings.CutPrefix(field, clusterkeys.Next); next && p == rotateapi.Use {
-			data[clusterkeys.Old+name], data[name] = data[name], data[field]
+		name, isNext := strings.CutPrefix(field, clusterkeys.Next)
+		if isNext && p == rotateapi.Use {
+			data[clusterkeys.Old+name] = data[name]
+			data[name] = data[field]
 			delete(data, field)
 		} else if p == rotateapi.Drop && strings.HasPrefix(field, clusterkeys.Old) {
 			delete(data, field)
@@ -92,13 +100,15 @@ func turn(p rotateapi.Phase, data map[string][]byte, add func(map[string][]byte)
 
 func addCA(data map[string][]byte) error {
 	next, err := pki.NewAuthority(time.Now())
-	if err == nil {
-		data[clusterkeys.Next+clusterkeys.CACert] = next.CertPEM
-		data[clusterkeys.Next+clusterkeys.CAKey] = next.KeyPEM
+	if err != nil {
+		return err
 	}
-	return err
+	data[clusterkeys.Next+clusterkeys.CACert] = next.CertPEM
+	data[clusterkeys.Next+clusterkeys.CAKey] = next.KeyPEM
+	return nil
 }
 
+// crossSign has the current CA sign the next one, and appends the current CA and that cross certificate to the CA lineage.
 func crossSign(data map[string][]byte) error {
 	current, err := pki.LoadAuthority(data[clusterkeys.CACert], data[clusterkeys.CAKey])
 	if err != nil {

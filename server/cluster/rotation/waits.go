@@ -2,7 +2,6 @@ package rotation
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,7 +25,7 @@ import (
 )
 
 const (
-	// askTimeout bounds the question to one machine, and roundTimeout the questions to all nodes.
+	// askTimeout bounds the request to one machine, and roundTimeout the requests to all nodes.
 	askTimeout   = 5 * time.Second
 	roundTimeout = 20 * time.Second
 	// maxAsks is how many nodes are asked at once.
@@ -35,7 +34,7 @@ const (
 	maxBody = 1 << 20
 )
 
-var errTooOld = errors.New("its release cannot rotate keys: upgrade it with holt upgrade")
+var errTooOld = errors.New("its version does not support key rotation: upgrade it with holt upgrade")
 
 // answers remembers each node's last answer in a phase, because one round may be too short for a large cluster.
 type answers struct {
@@ -69,12 +68,14 @@ func (a *answers) set(revision uint64, node types.UID, last answer) {
 	a.nodes[node] = last
 }
 
-// waits asks all machines to take the keys of v, and lists what is behind. What Step.Force waits for comes first.
+// waits asks all machines to switch to the keys of v, and lists everything that is lagging. The required waits, which
+// Step.Force cannot skip, come first.
 func (h *Handler) waits(ctx context.Context, v fsm.View, s rotateapi.State) []rotateapi.Wait {
 	secret, _ := v.Get(clusterkeys.Key) // s was read from it
 	all := h.controllerWaits(v, secret)
 	published := len(all) == 0 // before that, pods would read the old bundle again
-	req := join.ProgressRequest{Revision: secret.Revision, Pods: published && (s.Has(rotateapi.CA) || s.Has(rotateapi.Token))}
+	affectsPods := s.Has(rotateapi.CA) || s.Has(rotateapi.Token)
+	req := join.ProgressRequest{Revision: secret.Revision, Pods: published && affectsPods}
 
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
@@ -89,7 +90,13 @@ func (h *Handler) waits(ctx context.Context, v fsm.View, s rotateapi.State) []ro
 	wg.Wait()
 	all = slices.Concat(all, slices.Concat(ofServers...), ofNodes)
 	slices.SortFunc(all, func(a, b rotateapi.Wait) int {
-		return cmp.Or(strings.Compare(fmt.Sprint(a.Optional), fmt.Sprint(b.Optional)), strings.Compare(a.For, b.For))
+		switch {
+		case a.Optional == b.Optional:
+			return strings.Compare(a.For, b.For)
+		case b.Optional:
+			return -1
+		}
+		return 1
 	})
 	return all
 }
@@ -105,7 +112,7 @@ func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressReq
 			asks.Go(func() error {
 				waits := h.nodeWaits(ctx, o.Value.(*corev1.Node), req)
 				if ctx.Err() == nil {
-					h.answers.set(req.Revision, o.Value.GetUID(), answer{time.Now(), waits, final && len(waits) == 0})
+					h.answers.set(req.Revision, o.Value.GetUID(), answer{asked: time.Now(), waits: waits, final: final && len(waits) == 0})
 				}
 				return nil
 			})
@@ -122,14 +129,14 @@ func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressReq
 	return all
 }
 
-// controllerWaits lists the objects that a controller has not yet changed after the change of the secret.
+// controllerWaits lists the objects that a controller has yet to update since the Secret changed.
 func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []rotateapi.Wait) {
 	for _, c := range h.Controllers {
 		for _, key := range c.Watches[secret.Resource](v, secret) {
 			for _, change := range c.Plan(v, key, time.Now()).Changes {
 				name := change.Resource + "/" + change.Object.GetNamespace() + "/" + change.Object.GetName()
 				all = append(all, rotateapi.Wait{For: name,
-					Why: "it has an old CA bundle or token; if that lasts, see whether a webhook refuses the change", Optional: true})
+					Why: "it has an old CA bundle or token; if this persists, check whether a webhook is rejecting the update", Optional: true})
 			}
 		}
 	}
@@ -142,7 +149,7 @@ func (h *Handler) serverWaits(ctx context.Context, name, address string, req joi
 	if errors.Is(err, errTooOld) {
 		why = err.Error()
 	} else if err != nil {
-		why = fmt.Sprintf("it does not answer (%v): start it or wait for it; only if it is gone for good, run: holt member remove %s", err, name)
+		why = fmt.Sprintf("it is not responding (%v): start it or wait for it; only if it is gone for good, run: holt member remove %s", err, name)
 	}
 	if why == "" {
 		return nil
@@ -162,7 +169,7 @@ func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.Pro
 	case errors.Is(err, errTooOld):
 		return []rotateapi.Wait{{For: name, Why: err.Error()}}
 	case err != nil:
-		return []rotateapi.Wait{{For: name, Why: fmt.Sprintf("it does not answer (%s): start it, or run: kubectl delete node %s",
+		return []rotateapi.Wait{{For: name, Why: fmt.Sprintf("it is not responding (%s): start it, or run: kubectl delete node %s",
 			printable(err.Error()), node.Name), Optional: true}}
 	case progress.Behind != "":
 		return []rotateapi.Wait{{For: name,
@@ -170,7 +177,7 @@ func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.Pro
 	}
 	for _, pod := range progress.Pods {
 		all = append(all, rotateapi.Wait{For: "pod/" + printable(pod),
-			Why: "its volumes may have an old CA bundle or token; if that lasts, see the log of " + name, Optional: true})
+			Why: "its volumes may have an old CA bundle or token; if this persists, check the log of " + name, Optional: true})
 	}
 	return all
 }

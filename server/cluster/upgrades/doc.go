@@ -1,7 +1,8 @@
 // Package upgrades serves the routes of holt upgrade on a server. It checks a binary that is to replace this server, and
 // forwards the requests for any other server or node. Package internal/upgrade replaces the binary.
 //
-// Before a binary is staged or run, the server asks all servers for their public keys. So one server's keys hold for every machine.
+// Before a binary is staged or run, the server asks all servers for their public keys, so a key that is configured on
+// one server applies to every machine.
 //
 // Only an administrator with a certificate may use the routes. Any goroutine may use the handler.
 package upgrades

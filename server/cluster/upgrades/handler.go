@@ -48,7 +48,7 @@ type Config struct {
 
 // Handler serves the upgrade of this server, and forwards the requests for any named server or node.
 func Handler(cfg Config) http.Handler {
-	// Uploads have their own connections, on which a ping may wait behind much data.
+	// Uploads have their own connections, because a ping may have to wait behind a lot of data.
 	transport := client.Follow(cfg.TLS, func(c *tls.Config) *http.Transport {
 		t := client.NewTransport(c, peerTimeout)
 		t.IdleConnTimeout = peerTimeout
@@ -62,7 +62,7 @@ func Handler(cfg Config) http.Handler {
 				return err
 			}
 			if err := cfg.Raft.Group().CheckReplacement(&c); err != nil {
-				return fmt.Errorf("holt %s cannot replace %s: %w; choose a neighbouring release", d.Version, cfg.Version, err)
+				return fmt.Errorf("holt %s cannot replace %s: %w; choose an adjacent release", d.Version, cfg.Version, err)
 			}
 			return nil
 		})
@@ -94,10 +94,10 @@ func Handler(cfg Config) http.Handler {
 			admin.WriteStatus(w, http.StatusForbidden, "only an administrator with a certificate may upgrade the cluster")
 			return
 		}
-		if r.Method != http.MethodGet { // also without an audit log
+		if r.Method != http.MethodGet { // leave a trace even if there is no audit log
 			query := r.URL.Query()
-			query.Del("signature") // it is long, and the sum names the binary
-			cfg.Log.Info("a step of an upgrade is requested", "user", auth.FromCertificate(r.TLS.VerifiedChains[0][0]).Name,
+			query.Del("signature") // it is long, and the checksum identifies the binary
+			cfg.Log.Info("an upgrade step was requested", "user", auth.FromCertificate(r.TLS.VerifiedChains[0][0]).Name,
 				"method", r.Method, "url", (&url.URL{Path: r.URL.Path, RawQuery: query.Encode()}).String())
 		}
 		mux.ServeHTTP(w, r)
@@ -112,7 +112,7 @@ func (cfg Config) address(role, name string) (string, error) {
 	}
 	node, ok := cfg.Store.View().Get(fsm.Key{Resource: "nodes", Name: name})
 	if !ok || role != "nodes" {
-		return "", fmt.Errorf("%s is not among the %s", name, role)
+		return "", fmt.Errorf("%s is not one of the cluster's %s", name, role)
 	}
 	agent, _, err := cfg.Agents.Agent(node.Value.(*corev1.Node))
 	if err != nil {
@@ -149,7 +149,7 @@ func forward(w http.ResponseWriter, r *http.Request, transport http.RoundTripper
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusNotFound {
-		admin.WriteStatus(w, http.StatusNotImplemented, address+" takes no binary over its connections")
+		admin.WriteStatus(w, http.StatusNotImplemented, address+" does not accept upgrades over the network")
 		return nil
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -18,18 +18,18 @@ import (
 )
 
 // keysTimeout bounds the wait for a live server, which hashes its binary before its first answer. The transport notices a dead
-// server by itself. holt upgrade waits longer, so it gets the server's name.
+// server by itself. holt upgrade waits longer, so it can report which server timed out.
 const keysTimeout = 45 * time.Second
 
 // requireKeys asks all servers for their keys if the request stages or runs a binary, and puts the keys into the request's
-// header. It responds with an error if a server does not tell its keys, because that server may be the only one with keys.
+// header. It responds with an error if a server does not report its keys, because that server may be the only one with keys.
 func requireKeys(w http.ResponseWriter, r *http.Request, transport http.RoundTripper, servers []consensus.Member) (upgrade.Required, bool) {
 	required := upgrade.Required{}
 	if r.Method == http.MethodPut || r.Method == http.MethodPost {
 		answers := askForKeys(r.Context(), transport, servers)
 		for i, s := range servers {
 			if err := answers[i].err; err != nil {
-				admin.WriteStatus(w, http.StatusBadGateway, fmt.Sprintf("server %s must say which signature it requires: %v", s.Name, err))
+				admin.WriteStatus(w, http.StatusBadGateway, fmt.Sprintf("cannot find out which signature server %s requires: %v", s.Name, err))
 				return nil, false
 			}
 			required.Add("server "+s.Name, answers[i].keys)
@@ -77,7 +77,7 @@ func keysOf(ctx context.Context, transport http.RoundTripper, address string) (u
 		return nil, withAdvice(err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusNotFound { // v0.1.0
+	if resp.StatusCode == http.StatusNotFound { // v0.1.0 has no such route, and no keys
 		return nil, nil
 	}
 	var answer struct {

@@ -18,10 +18,10 @@ import (
 const (
 	tickInterval  = 50 * time.Millisecond
 	renewInterval = time.Second
-	reopenPause   = time.Second
+	reopenDelay   = time.Second
 )
 
-// Cluster gives an Address its facts about the servers.
+// Cluster provides what an Address needs to know about the servers.
 type Cluster struct {
 	KnowsLeader func() bool
 	// Members returns each server's own address, with a TCP port that is open while its process lives.
@@ -47,69 +47,78 @@ func Open(ip, own netip.Addr, log *slog.Logger) (*Address, error) {
 
 // Run competes for the address until ctx ends. The address then stays until Close, so that requests under way can finish.
 func (a *Address) Run(ctx context.Context, cluster Cluster) {
-	for last := ""; ; {
-		if err := a.compete(ctx, cluster); err != nil && err.Error() != last {
-			last = err.Error()
-			a.log.Warn("this server cannot hold the virtual IP; it keeps trying", "error", err)
+	lastLogged := ""
+	for {
+		err := a.compete(ctx, cluster)
+		if err != nil && err.Error() != lastLogged {
+			lastLogged = err.Error()
+			a.log.Warn("this server cannot hold the virtual IP; retrying", "error", err)
 		}
 		a.rival.Store(nil)
-		if !sleep.For(ctx, reopenPause) {
+		if !sleep.For(ctx, reopenDelay) {
 			return
 		}
-		if l, err := openLink(a.ip, a.own); err == nil { // the interface may have been made anew
+		if l, err := openLink(a.ip, a.own); err == nil { // the interface may have been recreated
 			_ = a.Close() // an address that cannot be removed expires
 			a.link = l
 		}
 	}
 }
 
+// compete takes part in the election until ctx ends or the link fails.
 func (a *Address) compete(ctx context.Context, cluster Cluster) (err error) {
 	others := servers{}
 	processes := patience.Processes{Ports: cluster.Members}
-	c := contender{election: election{self: a.link.ethernet.MAC, delay: rand.N(maxDelay), ended: processes.Ended}, ip: a.ip, own: a.own,
-		send: func(m neighbor.Message) error { return a.link.conn.Send(m, others.receivers()...) }}
-	var renewed, ticked time.Time
+	c := contender{
+		election: election{self: a.link.ethernet.MAC, delay: rand.N(maxDelay), ended: processes.Ended},
+		ip:       a.ip,
+		own:      a.own,
+		send:     func(m neighbor.Message) error { return a.link.conn.Send(m, others.receivers()...) },
+	}
+	var lastRenewal, lastTick time.Time
 	for ctx.Err() == nil && err == nil {
-		held := c.holds
-		m, failure := a.link.conn.Receive(ticked.Add(tickInterval))
+		wasHolder := c.holds
+		m, receiveErr := a.link.conn.Receive(lastTick.Add(tickInterval))
 		now := time.Now()
-		if failure == nil {
+		if receiveErr == nil {
 			others.learn(m.Sender, m.Peer)
 			c.hear(now, m)
-		} else if !errors.Is(failure, os.ErrDeadlineExceeded) {
-			return failure
+		} else if !errors.Is(receiveErr, os.ErrDeadlineExceeded) {
+			return receiveErr
 		}
-		if failure != nil || now.Sub(ticked) > heartbeatInterval { // waiting messages come first, unless they never end
-			ticked = now
+		// Drain queued messages before the next tick, but do not let a flood of them delay it forever.
+		if receiveErr != nil || now.Sub(lastTick) > heartbeatInterval {
+			lastTick = now
 			c.tick(now, cluster.KnowsLeader())
 		}
-		if c.holds != held || now.Sub(renewed) >= renewInterval {
-			renewed = now
-			err = a.follow(&c, held)
+		if c.holds != wasHolder || now.Sub(lastRenewal) >= renewInterval {
+			lastRenewal = now
+			err = a.follow(&c, wasHolder)
 			others.update(cluster.Members(), a.own, a.link.ethernet)
 		}
 		if err == nil {
 			err = c.speak(now)
 		}
 	}
-	_ = c.heartbeat(time.Now(), standingBy) // spares the others their extra time, as the end of the process does
+	// Tell the others that this server is stepping back, so that they take over without waiting their extra time.
+	_ = c.heartbeat(time.Now(), standingBy)
 	return err
 }
 
 // follow makes the interface and Rival agree with the election.
-func (a *Address) follow(c *contender, held bool) error {
+func (a *Address) follow(c *contender, wasHolder bool) error {
 	if rival := c.conflict.Rival(); rival == (neighbor.MAC{}) {
 		a.rival.Store(nil)
 	} else if a.rival.Swap(&rival) == nil {
 		a.log.Warn("another machine also answers for the virtual IP; remove the address from it", "mac", rival.String())
 	}
 	switch {
-	case held && !c.holds:
+	case wasHolder && !c.holds:
 		a.log.Info("another server holds the virtual IP", "mac", c.holder.String(), "extraTime", c.patience.Extra(time.Now()))
 		return a.link.release()
 	case !c.holds:
 		return nil
-	case !held:
+	case !wasHolder:
 		a.log.Info("this server holds the virtual IP")
 	}
 	return a.link.renew()

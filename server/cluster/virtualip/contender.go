@@ -11,7 +11,8 @@ const (
 	// announceInterval allows three announcements a second, so the budget always has room for a survey. It is well below the
 	// silence after which a server without frames takes over.
 	announceInterval = 370 * time.Millisecond
-	// surveyInterval is the time between the holder's requests for its own address.
+	// surveyInterval is the time between the holder's requests for the virtual IP, which reveal other
+	// machines that answer for it.
 	surveyInterval = 5 * time.Second
 )
 
@@ -22,13 +23,13 @@ type contender struct {
 	// send sends a frame to all servers too.
 	send func(neighbor.Message) error
 
-	budget                    neighbor.Budget
-	conflict                  neighbor.Conflict
-	told                      neighbor.Kind // the state in the last heartbeat
-	beat, announced, surveyed time.Time
+	budget                                      neighbor.Budget
+	conflict                                    neighbor.Conflict
+	lastState                                   neighbor.Kind // the state in the last heartbeat
+	lastHeartbeat, lastAnnouncement, lastSurvey time.Time
 }
 
-// hear takes any message of the link.
+// hear handles a message from the link, and ignores those about other addresses.
 func (c *contender) hear(now time.Time, m neighbor.Message) {
 	if m.Target != c.ip {
 		return
@@ -42,34 +43,60 @@ func (c *contender) hear(now time.Time, m neighbor.Message) {
 // speak sends the messages that are due.
 func (c *contender) speak(now time.Time) (err error) {
 	state := c.state()
-	if state != c.told || due(now, c.beat, heartbeatInterval) {
-		c.told, c.beat, err = state, now, c.heartbeat(now, state)
+	if state != c.lastState || due(now, c.lastHeartbeat, heartbeatInterval) {
+		err = c.heartbeat(now, state)
+		c.lastState = state
+		c.lastHeartbeat = now
 	}
 	if !c.holds {
 		c.conflict = neighbor.Conflict{}
-		c.announced = time.Time{}
-		c.surveyed = now
+		c.lastAnnouncement = time.Time{}
+		c.lastSurvey = now
 	}
-	spend := func(m neighbor.Message) bool {
-		m.Target = c.ip
-		m.Multicast = true
-		return err == nil && c.budget.Spend(neighbor.VirtualIPShare, func() { err = c.send(m) })
+	if err != nil || state != claiming {
+		return err
 	}
-	if state == claiming && due(now, c.announced, announceInterval) && spend(neighbor.Message{Kind: neighbor.Announcement}) {
-		c.announced = now
+
+	if due(now, c.lastAnnouncement, announceInterval) {
+		spent, err := c.multicast(neighbor.Message{Kind: neighbor.Announcement})
+		if spent {
+			c.lastAnnouncement = now
+		}
+		if err != nil {
+			return err
+		}
 	}
-	if state == claiming && due(now, c.surveyed, surveyInterval) && spend(neighbor.Message{Kind: neighbor.Request, Client: c.own}) {
-		c.surveyed = now
-		c.conflict.Asked()
+	if due(now, c.lastSurvey, surveyInterval) {
+		spent, err := c.multicast(neighbor.Message{Kind: neighbor.Request, Client: c.own})
+		if spent {
+			c.lastSurvey = now
+			c.conflict.Asked()
+		}
+		return err
 	}
-	return err
+	return nil
 }
 
-// due rounds to the nearest tick.
+// multicast sends a message about the address to the whole link, if the budget allows it. spent reports whether it did.
+func (c *contender) multicast(m neighbor.Message) (spent bool, err error) {
+	m.Target = c.ip
+	m.Multicast = true
+	spent = c.budget.Spend(neighbor.VirtualIPShare, func() { err = c.send(m) })
+	return spent, err
+}
+
+// due reports whether the interval has passed since last, rounded to the nearest tick.
 func due(now, last time.Time, interval time.Duration) bool {
 	return now.Sub(last) > interval-tickInterval/2
 }
 
 func (c *contender) heartbeat(now time.Time, state neighbor.Kind) error {
-	return c.send(neighbor.Message{Kind: state, Target: c.ip, Frame: true, Multicast: c.holds, Sender: c.own, Patience: c.patience.Extra(now)})
+	return c.send(neighbor.Message{
+		Kind:      state,
+		Target:    c.ip,
+		Frame:     true,
+		Multicast: c.holds,
+		Sender:    c.own,
+		Patience:  c.patience.Extra(now),
+	})
 }

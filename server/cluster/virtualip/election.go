@@ -17,8 +17,8 @@ const (
 	maxDelay = 150 * time.Millisecond
 	// leaderless is how long a server may know no leader and still claim the address. An election fits into it.
 	leaderless = 3 * time.Second
-	// doubtFor is the number of ticks in which a holder reads the messages that have arrived during its stall.
-	doubtFor = 3
+	// doubtTicks is the number of ticks in which a holder reads the messages that have arrived during its stall.
+	doubtTicks = 3
 )
 
 // The kind of a heartbeat is the sender's state.
@@ -33,7 +33,7 @@ const (
 type election struct {
 	self  neighbor.MAC
 	delay time.Duration
-	// ended reports whether the process of the server at an address is known to have ended.
+	// ended reports whether the process of the server at an address is known to have exited.
 	ended func(now time.Time, server netip.Addr) bool
 
 	// holds says that the address is on this server's interface, and claims that the server announces it too. A server
@@ -45,7 +45,11 @@ type election struct {
 	awaited  netip.Addr   // the holder's own address, if it gets the extra time
 	patience patience.Patience
 
-	heard, awake, sawLeader, sawNoLeader, took, claimed time.Time
+	heard                  time.Time // when the wait for the holder's next heartbeat began
+	awake                  time.Time // when this process last handled a tick or a message
+	sawLeader, sawNoLeader time.Time // the last ticks with and without a Raft leader
+	took                   time.Time // when this server last took the address over
+	claimed                time.Time // the last tick at which this server claimed the address
 }
 
 func (e *election) state() neighbor.Kind {
@@ -60,11 +64,13 @@ func (e *election) state() neighbor.Kind {
 	return claiming
 }
 
-// noticeStall makes a process that is new, or did not run, listen first.
+// noticeStall detects that the process has just started or was suspended. It then has to listen before it acts, because
+// another server may have taken the address in the meantime.
 func (e *election) noticeStall(now time.Time) {
-	if stall := now.Sub(e.awake); stall > silence-heartbeatInterval {
+	stall := now.Sub(e.awake)
+	if stall > silence-heartbeatInterval {
 		e.heard = now
-		e.doubts = doubtFor
+		e.doubts = doubtTicks
 		if e.holds {
 			e.patience.Stalled(now, stall)
 		}
@@ -86,11 +92,12 @@ func (e *election) tick(now time.Time, knowsLeader bool) {
 	case now.Sub(e.sawLeader) > leaderless+extra:
 		e.claims = false
 		e.heard = now
-	case silent <= silence/2:
+	case silent <= silence/2: // too early to act
 	case e.holds:
 		e.claims = true
 	default:
-		if !e.awaited.IsValid() || extra > 0 && e.ended(now, e.awaited) {
+		holderExited := e.awaited.IsValid() && extra > 0 && e.ended(now, e.awaited)
+		if !e.awaited.IsValid() || holderExited {
 			extra = 0
 		}
 		if silent > silence+e.delay+extra {
@@ -110,7 +117,7 @@ func (e *election) receive(now time.Time, m neighbor.Message) {
 	switch {
 	case m.Kind == claiming:
 		e.receiveClaim(now, m)
-	case !m.Frame:
+	case !m.Frame: // other ARP or NDP traffic says nothing about the election
 	case m.Kind == doubting:
 		e.heard = now
 	case m.Kind == standingBy && m.Peer == e.holder:

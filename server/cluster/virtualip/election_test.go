@@ -135,9 +135,11 @@ func testElection(t *testing.T, n *network) {
 	n.expect(t, time.Second, "the holder freezes", 1)
 	n.peers[0].frozen = false
 	n.expect(t, 5*time.Minute, "it wakes up", 1)
-	n.peers[0].frozen, n.peers[1].Cut = true, true
+	n.peers[0].frozen = true
+	n.peers[1].Cut = true
 	n.expect(t, time.Minute, "the holder is cut off", 1, 2)
-	n.peers[0].frozen, n.peers[1].Cut = false, false
+	n.peers[0].frozen = false
+	n.peers[1].Cut = false
 	n.expect(t, time.Second, "it is back", 2)
 	n.loseLeader(true)
 	n.expect(t, time.Minute, "there is no leader", 2)
@@ -154,8 +156,8 @@ func TestSurveyDelaysNoAnnouncement(t *testing.T) {
 	inNetwork(t, neighbortest.Faults{}, func(t *testing.T, n *network) {
 		for range time.Minute / tickInterval {
 			n.run(tickInterval)
-			if time.Since(n.peers[0].announced) >= silence-heartbeatInterval {
-				t.Fatalf("the last announcement is %s old", time.Since(n.peers[0].announced))
+			if time.Since(n.peers[0].lastAnnouncement) >= silence-heartbeatInterval {
+				t.Fatalf("the last announcement is %s old", time.Since(n.peers[0].lastAnnouncement))
 			}
 		}
 	})
@@ -219,7 +221,8 @@ func TestStarvedServersDoNotPassTheAddressAround(t *testing.T) {
 		for i := range 400 { // ten minutes
 			for j := range n.peers {
 				p := &n.peers[j]
-				p.frozen, p.leaderless = !p.frozen && random.IntN(2) == 0, i%10 < 5 || random.IntN(4) == 0
+				p.frozen = !p.frozen && random.IntN(2) == 0
+				p.leaderless = i%10 < 5 || random.IntN(4) == 0
 			}
 			n.run(500*time.Millisecond + time.Duration(random.IntN(2000))*time.Millisecond)
 		}

@@ -32,7 +32,7 @@ func openLink(ip, own netip.Addr) (*link, error) {
 	var home *netlink.Addr
 	for _, a := range addresses {
 		if a.IP.Equal(ip.AsSlice()) && a.ValidLft > lifetime {
-			return nil, errors.New("this machine has that address already: choose an unused one")
+			return nil, errors.New("this machine already has that address: choose an unused one")
 		}
 		if a.IP.Equal(own.AsSlice()) {
 			home = &a
@@ -41,7 +41,9 @@ func openLink(ip, own netip.Addr) (*link, error) {
 	if home == nil {
 		return nil, fmt.Errorf("no interface has this server's address %s", own)
 	}
-	if !home.Contains(ip.AsSlice()) || home.Broadcast.Equal(ip.AsSlice()) || home.IP.Mask(home.Mask).Equal(ip.AsSlice()) {
+	isBroadcast := home.Broadcast.Equal(ip.AsSlice())
+	isNetworkAddress := home.IP.Mask(home.Mask).Equal(ip.AsSlice())
+	if !home.Contains(ip.AsSlice()) || isBroadcast || isNetworkAddress {
 		return nil, fmt.Errorf("it must be an unused host address in this server's network, %s", home.IPNet)
 	}
 	device, err := netlink.LinkByIndex(home.LinkIndex)
@@ -52,7 +54,7 @@ func openLink(ip, own netip.Addr) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: use a DNS name or a load balancer with --tls-san instead", err)
 	}
-	routes, _ := netlink.RouteList(device, netlink.FAMILY_ALL) // a part of the list only weakens this check
+	routes, _ := netlink.RouteList(device, netlink.FAMILY_ALL) // an incomplete list only weakens this check
 	if slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Gw.Equal(ip.AsSlice()) }) {
 		return nil, errors.New("it is the address of a gateway: choose an unused one")
 	}

@@ -17,7 +17,7 @@ func TestAddressesThatCannotWork(t *testing.T) {
 	nstest.Join(t, ns, "eth0", netip.MustParsePrefix("192.0.2.1/24"), nstest.New(t), "eth0", netip.MustParsePrefix("192.0.2.2/24"))
 	ns.Shell(t, "ip route add default via 192.0.2.2")
 	for _, c := range []struct{ ip, own, want string }{
-		{"192.0.2.1", "192.0.2.1", "has that address already"},
+		{"192.0.2.1", "192.0.2.1", "already has that address"},
 		{"192.0.2.2", "192.0.2.1", "gateway"},
 		{"192.0.3.9", "192.0.2.1", "192.0.2.1/24"},
 		{"192.0.2.0", "192.0.2.1", "host address"},

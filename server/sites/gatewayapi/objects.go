@@ -16,7 +16,7 @@ import (
 //go:embed definitions/*.bin
 var files embed.FS
 
-// Bundle returns the definitions and the class.
+// Bundle returns the CRDs and the GatewayClass.
 func Bundle() bundle.Bundle {
 	return bundle.Bundle{Files: files, Class: class, ClassStatus: classStatus,
 		Plurals: []string{"gatewayclasses", "gateways", "httproutes", "grpcroutes", "tlsroutes", "referencegrants", "backendtlspolicies"}}
@@ -31,9 +31,10 @@ func class() *kinds.CustomObject {
 	return o
 }
 
-// classStatus spares the class a write, which would read its schema.
-func classStatus(of *apiextensionsv1.CustomResourceDefinition, created metav1.Time) (map[string]any, error) {
-	status := gateway.ClassStatus(&v1.GatewayClass{ObjectMeta: metav1.ObjectMeta{Generation: 1}}, of.Annotations)
+// classStatus returns the initial status of the class. That saves a later write, which would have to load the class's
+// schema.
+func classStatus(crd *apiextensionsv1.CustomResourceDefinition, created metav1.Time) (map[string]any, error) {
+	status := gateway.ClassStatus(&v1.GatewayClass{ObjectMeta: metav1.ObjectMeta{Generation: 1}}, crd.Annotations)
 	for i := range status.Conditions {
 		status.Conditions[i].LastTransitionTime = created
 	}
