@@ -13,48 +13,63 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// admit authorizes the call by a view that has every committed write, and finds its namespace.
+// admit authorizes the call against a view that has every committed write, and looks up its namespace.
 func (g *Registry) admit(ctx context.Context, c *call) error {
 	if err := g.Replica.Linearize(ctx); err != nil {
 		return err
 	}
 	c.view = g.Replica.Store.View()
 	namespace := c.ref.Namespace
-	if node, isNode := c.user.NodeName(); isNode {
-		if c.verb != "get" || !nodeNeeds(c.view, node, c.ref) {
-			return refuse(http.StatusForbidden, "DENIED", "node %s may only pull the images of its pods, and none of its pods in namespace %s names %s",
-				node, namespace, c.ref)
-		}
-	} else if !rights.Of(ctx, g.Authz, c.user)(c.verb, fsm.Key{Resource: images.TagStore, Namespace: namespace}) {
-		return refuse(http.StatusForbidden, "DENIED", "user %q cannot %s %s in namespace %s: ask for the role edit there",
-			c.user.Name, c.verb, images.TagStore, namespace)
+	if err := g.authorize(ctx, c); err != nil {
+		return err
 	}
 	ns, found := c.view.Get(fsm.Key{Resource: "namespaces", Name: namespace})
 	switch {
 	case !found:
-		return refuse(http.StatusNotFound, "NAME_UNKNOWN", "namespace %s does not exist: kubectl create namespace %[1]s", namespace)
+		return newError(http.StatusNotFound, "NAME_UNKNOWN", "namespace %s does not exist; run: kubectl create namespace %[1]s", namespace)
 	case c.verb == "create" && ns.Value.GetDeletionTimestamp() != nil:
-		return refuse(http.StatusForbidden, "DENIED", "namespace %s is being deleted: wait, and create it again", namespace)
+		return newError(http.StatusForbidden, "DENIED", "namespace %s is being deleted: wait, and create it again", namespace)
 	}
 	c.space = string(ns.Value.GetUID())
 	return nil
 }
 
+// authorize lets a node pull the images of its own pods, and applies RBAC to all other users.
+func (g *Registry) authorize(ctx context.Context, c *call) error {
+	namespace := c.ref.Namespace
+	if node, isNode := c.user.NodeName(); isNode {
+		if c.verb == "get" && nodeNeeds(c.view, node, c.ref) {
+			return nil
+		}
+		return newError(http.StatusForbidden, "DENIED", "node %s may only pull the images of its pods, and none of its pods in namespace %s uses %s",
+			node, namespace, c.ref)
+	}
+	may := rights.Of(ctx, g.Authz, c.user)
+	if !may(c.verb, fsm.Key{Resource: images.TagStore, Namespace: namespace}) {
+		return newError(http.StatusForbidden, "DENIED", "user %q cannot %s %s in namespace %s: ask for the edit role in that namespace",
+			c.user.Name, c.verb, images.TagStore, namespace)
+	}
+	return nil
+}
+
 // nodeNeeds reports whether the tag, manifest or blob belongs to an image of one of the node's pods.
-// Mirror pods do not count, because a node can make them in any namespace.
-func nodeNeeds(v fsm.View, node string, wanted images.Reference) bool {
+// Mirror pods do not count, because a node can create them in any namespace.
+func nodeNeeds(v fsm.View, node string, requested images.Reference) bool {
 	seen := map[string]bool{}
 	for o := range v.ByIndex("pods", kinds.ByNode, node) {
 		pod := o.Value.(*corev1.Pod)
-		if _, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]; mirror || pod.Namespace != wanted.Namespace {
+		if _, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]; mirror || pod.Namespace != requested.Namespace {
 			continue
 		}
 		for _, image := range imagesOf(&pod.Spec) {
-			named, ok := images.Parse(image)
-			if named.Digest != "" {
-				named.Tag = ""
+			podImage, ok := images.Parse(image)
+			if podImage.Digest != "" {
+				podImage.Tag = ""
 			}
-			if ok && named.Repository() == wanted.Repository() && (named == wanted || contains(v, named, wanted.Digest, seen)) {
+			if !ok || podImage.Repository() != requested.Repository() {
+				continue
+			}
+			if podImage == requested || contains(v, podImage, requested.Digest, seen) {
 				return true
 			}
 		}

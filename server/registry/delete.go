@@ -18,21 +18,21 @@ func (g *Registry) deleteManifest(c *call) error {
 		return err
 	}
 	id := kinds.ManifestID(m.Namespace, m.Spec.Repository, m.Spec.Digest)
-	whole := c.ref.Tag == ""
+	byDigest := c.ref.Tag == ""
 	for index := range c.view.ByIndex(images.ManifestStore, kinds.ByManifest, id) {
-		if whole {
-			return refuse(http.StatusConflict, "DENIED", "the index %s contains the manifest: delete the index first", index.Name)
+		if byDigest {
+			return newError(http.StatusConflict, "DENIED", "the index %s contains the manifest: delete the index first", index.Name)
 		}
 	}
 	for tag := range c.view.ByIndex(images.TagStore, kinds.ByManifest, id) {
-		if whole || tag.Key == tagKey(c.ref) {
-			if err := g.Writer.Delete(c.Context(), images.Tags, m.Namespace, tag.Name, ifUnchanged(tag.Value)); failed(err) {
+		if byDigest || tag.Key == tagKey(c.ref) {
+			if err := g.Writer.Delete(c.Context(), images.Tags, m.Namespace, tag.Name, ifUnchanged(tag.Value)); deleteFailed(err) {
 				return err
 			}
 		}
 	}
-	if whole {
-		if err := g.Writer.Delete(c.Context(), images.Manifests, m.Namespace, m.Name, metav1.DeleteOptions{}); failed(err) {
+	if byDigest {
+		if err := g.Writer.Delete(c.Context(), images.Manifests, m.Namespace, m.Name, metav1.DeleteOptions{}); deleteFailed(err) {
 			return err
 		}
 	}
@@ -44,4 +44,5 @@ func ifUnchanged(obj fsm.Value) metav1.DeleteOptions {
 	return *metav1.NewRVDeletionPrecondition(obj.GetResourceVersion())
 }
 
-func failed(deletion error) bool { return deletion != nil && !apierrors.IsNotFound(deletion) }
+// deleteFailed treats an object that is already gone as deleted.
+func deleteFailed(err error) bool { return err != nil && !apierrors.IsNotFound(err) }

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// listPlatforms is for users who push, and who may not list the nodes.
+// listPlatforms reports the platforms of the nodes, for users who push images but may not list nodes.
 func (g *Registry) listPlatforms(c *call) error {
 	if err := g.Replica.Linearize(c.Context()); err != nil {
 		return err
@@ -34,7 +34,7 @@ func (g *Registry) listTags(c *call) error {
 	query := c.URL.Query()
 	limit, err := strconv.ParseUint(cmp.Or(query.Get("n"), "10000"), 10, 31)
 	if err != nil {
-		return refuse(http.StatusBadRequest, "UNSUPPORTED", "the parameter n must be a number of tags")
+		return newError(http.StatusBadRequest, "UNSUPPORTED", "the parameter n must be a number of tags")
 	}
 	tags := []string{}
 	after := c.ref
@@ -67,20 +67,20 @@ type referrer struct {
 	Annotations  json.RawMessage `json:"annotations,omitempty"`
 }
 
-// listReferrers ends a page once it has read the bytes of one largest manifest.
+// listReferrers lists the manifests that refer to a digest. It reads at most maxManifest bytes of manifests for one page.
 func (g *Registry) listReferrers(c *call) error {
 	query := c.URL.Query()
-	wanted := query.Get("artifactType")
+	artifactType := query.Get("artifactType")
 	last := query.Get("last")
 	list := []referrer{}
-	read := int64(0)
+	bytesRead := int64(0)
 	for o := range c.view.ByIndex(images.ManifestStore, kinds.ByReferred, kinds.ManifestID(c.ref.Namespace, c.ref.Name, c.ref.Digest)) {
 		spec := o.Value.(*images.Manifest).Spec
 		if spec.Digest <= last {
 			continue
 		}
-		read += spec.Blobs[0].Size
-		if read > maxManifest {
+		bytesRead += spec.Blobs[0].Size
+		if bytesRead > maxManifest {
 			c.linkNext(query, last)
 			break
 		}
@@ -89,11 +89,11 @@ func (g *Registry) listReferrers(c *call) error {
 			return err
 		}
 		last = spec.Digest
-		if wanted == "" || wanted == r.ArtifactType {
+		if artifactType == "" || artifactType == r.ArtifactType {
 			list = append(list, r)
 		}
 	}
-	if wanted != "" {
+	if artifactType != "" {
 		c.w.Header().Set("Oci-Filters-Applied", "artifactType")
 	}
 	return c.json(http.StatusOK, string(types.OCIImageIndex), map[string]any{"schemaVersion": 2, "mediaType": types.OCIImageIndex, "manifests": list})

@@ -1,4 +1,4 @@
-// Package registry serves the OCI distribution API for the images that the servers keep. DESIGN.md gives the reasons.
+// Package registry serves the OCI distribution API for the images that the servers keep. See DESIGN.md for the reasons.
 //
 //	upload -> blobs (this disk) -> replica (a majority of the servers) -> ImageManifest -> ImageTag
 //

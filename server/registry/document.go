@@ -19,7 +19,8 @@ const (
 	maxParts = 1000
 )
 
-// document is a manifest or an index. Its lists are arrays, because the decoder skips what an array has no room for.
+// document is a manifest or an index. Its lists are arrays instead of slices, so that the JSON decoder skips excess
+// elements and a huge list cannot exhaust memory.
 type document struct {
 	SchemaVersion     int
 	MediaType         types.MediaType
@@ -54,19 +55,21 @@ func (g *Registry) parse(r io.Reader) (*document, error) {
 	return d, json.Unmarshal(data, d)
 }
 
-// spec validates the document, whose own blob is self. contentType counts only if the document names no media type.
+// spec validates the document, whose own blob is self. contentType counts only if the document has no media type.
 func (d *document) spec(self images.Blob, contentType string) (images.ManifestSpec, error) {
 	kind := cmp.Or(d.MediaType, types.MediaType(contentType))
 	s := images.ManifestSpec{Digest: self.Digest, MediaType: string(kind), Blobs: []images.Blob{self}}
 	content := present(append(d.Layers[:], slot{d.Config})...)
 	members := present(d.Manifests[:]...)
+	supported := kind.IsImage() || kind.IsIndex()
 	switch {
-	case d.SchemaVersion != 2 || !kind.IsImage() && !kind.IsIndex():
-		return s, fmt.Errorf("it has schema %d and the media type %.100q: push an image or index of OCI, or of Docker's schema 2", d.SchemaVersion, kind)
+	case d.SchemaVersion != 2 || !supported:
+		return s, fmt.Errorf("schema version %d with media type %.100q is not supported: push an OCI or Docker schema 2 image or index",
+			d.SchemaVersion, kind)
 	case d.Layers[maxParts].descriptor != nil || d.Manifests[maxParts].descriptor != nil:
 		return s, fmt.Errorf("it has more than %d layers or manifests", maxParts)
 	case kind.IsImage() && (d.Config == nil || len(members) > 0), kind.IsIndex() && len(content) > 0:
-		return s, errors.New("an image has a config and layers, and an index has only manifests")
+		return s, errors.New("an image must have a config and no manifests, and an index must have only manifests")
 	}
 	for _, p := range slices.Concat(content, members, present(slot{d.Subject})) {
 		if !images.IsDigest(p.Digest) || p.Size < 0 {
@@ -74,7 +77,8 @@ func (d *document) spec(self images.Blob, contentType string) (images.ManifestSp
 		}
 	}
 	for _, p := range content {
-		if foreign := !p.MediaType.IsDistributable() && p.URLs[0] != ""; !foreign && !slices.Contains(s.Blobs, p.Blob) {
+		foreign := !p.MediaType.IsDistributable() && p.URLs[0] != ""
+		if !foreign && !slices.Contains(s.Blobs, p.Blob) {
 			s.Blobs = append(s.Blobs, p.Blob)
 		}
 	}
@@ -89,6 +93,7 @@ func (d *document) spec(self images.Blob, contentType string) (images.ManifestSp
 	return s, nil
 }
 
+// present returns the slots that are not empty.
 func present(all ...slot) []slot {
 	return slices.DeleteFunc(slices.Clone(all), func(s slot) bool { return s.descriptor == nil })
 }

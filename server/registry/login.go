@@ -24,9 +24,10 @@ func takeLogin(w http.ResponseWriter, r *http.Request) bool {
 	if _, token, ok := r.BasicAuth(); ok {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	if r.Header.Get("Authorization") != "" || r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+	hasCertificate := r.TLS != nil && len(r.TLS.PeerCertificates) > 0
+	if r.Header.Get("Authorization") != "" || hasCertificate {
 		return true
 	}
-	(&call{w: w}).fail(refuse(http.StatusUnauthorized, "UNAUTHORIZED", "log in with any name, and a token of the cluster as the password"))
+	(&call{w: w}).fail(newError(http.StatusUnauthorized, "UNAUTHORIZED", "log in with any user name, and a cluster token as the password"))
 	return false
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// at names another manifest of the same repository.
+// at returns a reference to another manifest in the same repository.
 func at(ref images.Reference, digest string) images.Reference {
 	return images.Reference{Namespace: ref.Namespace, Name: ref.Name, Digest: digest}
 }
@@ -35,7 +35,7 @@ func resolve(v fsm.View, ref images.Reference) *images.Manifest {
 	return get[*images.Manifest](v, kinds.ManifestKey(ref.Namespace, ref.Name, ref.Digest))
 }
 
-// writeManifest creates the manifest, or saves it from collection.
+// writeManifest creates the manifest, or marks an existing one as used so that it is not garbage collected.
 func (g *Registry) writeManifest(ctx context.Context, v fsm.View, namespace string, spec images.ManifestSpec) error {
 	key := kinds.ManifestKey(namespace, spec.Repository, spec.Digest)
 	spec.UnusedSince = metav1.Time{}
@@ -55,7 +55,8 @@ func (g *Registry) writeManifest(ctx context.Context, v fsm.View, namespace stri
 func (g *Registry) writeTag(ctx context.Context, v fsm.View, ref images.Reference) error {
 	key := tagKey(ref)
 	spec := images.TagSpec{Repository: ref.Name, Tag: ref.Tag, Digest: ref.Digest}
-	switch old := get[*images.Tag](v, key); {
+	old := get[*images.Tag](v, key)
+	switch {
 	case old == nil:
 		return g.Writer.Create(ctx, images.Tags, &images.Tag{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}, Spec: spec})
 	case old.Spec != spec:

@@ -7,7 +7,7 @@ import (
 )
 
 func (g *Registry) getBlob(c *call) error {
-	if c.Method == http.MethodHead { // a push will skip the blob
+	if c.Method == http.MethodHead { // a client that finds the blob skips its upload, so keep it until the manifest arrives
 		g.Replica.Blobs.Hold(c.key(c.ref.Digest))
 	}
 	return g.send(c, c.ref.Digest, "application/octet-stream", "BLOB_UNKNOWN")
@@ -18,8 +18,9 @@ func (g *Registry) getManifest(c *call) error {
 	if err != nil {
 		return err
 	}
-	// A pusher that finds the manifest sends nothing. So an image that has lost a blob must look absent.
-	if _, node := c.user.NodeName(); c.Method == http.MethodHead && !node {
+	// A client that finds the manifest pushes nothing, so an image that has lost a blob must look absent.
+	_, isNode := c.user.NodeName()
+	if c.Method == http.MethodHead && !isNode {
 		if _, err := g.closure(c.Context(), c, m.Spec); err != nil {
 			return orUnknown(err, http.StatusNotFound, "MANIFEST_UNKNOWN")
 		}
@@ -31,7 +32,7 @@ func (c *call) manifest() (*images.Manifest, error) {
 	if m := resolve(c.view, c.ref); m != nil {
 		return m, nil
 	}
-	return nil, refuse(http.StatusNotFound, "MANIFEST_UNKNOWN", "the servers have no image %.400q: send it with holt push", c.ref)
+	return nil, newError(http.StatusNotFound, "MANIFEST_UNKNOWN", "the servers have no image %.400q: send it with holt push", c.ref)
 }
 
 func (g *Registry) send(c *call, digest, mediaType, unknown string) error {

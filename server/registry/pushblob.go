@@ -8,17 +8,18 @@ import (
 	"github.com/holt-project/holt/internal/contract/images"
 )
 
-// newUpload refuses before the first byte if the image's objects could not be written afterwards.
+// newUpload begins an upload. It fails before the first byte if the image's objects could not be written afterwards.
 func (g *Registry) newUpload(c *call) (*upload, error) {
 	for _, resource := range []string{images.ManifestStore, images.TagStore} {
 		if err := g.AllStore(c.Context(), resource); err != nil {
-			return nil, refuse(http.StatusConflict, "UNSUPPORTED", "the cluster's first image needs all servers: %v", err)
+			return nil, newError(http.StatusConflict, "UNSUPPORTED", "all servers must be available for the cluster's first push: %v", err)
 		}
 	}
 	return g.uploads.begin(c.space, g.Replica.Create)
 }
 
-// beginUpload ignores the source of a mount: the repositories of a namespace share their blobs, and other namespaces are closed.
+// beginUpload starts a blob upload, or mounts an existing blob. It ignores the source repository of a mount, because all
+// repositories of a namespace share their blobs, and other namespaces are off limits.
 func (g *Registry) beginUpload(c *call) error {
 	if digest := c.URL.Query().Get("mount"); images.IsDigest(digest) {
 		if _, err := g.Replica.Size(c.Context(), c.key(digest)); err == nil {
@@ -41,7 +42,7 @@ func (g *Registry) continueUpload(c *call) error {
 	u := g.uploads.take(uploadKey{c.space, c.upload})
 	switch {
 	case u == nil:
-		return refuse(http.StatusNotFound, "BLOB_UPLOAD_UNKNOWN", "the upload has ended, is busy, or was begun at another server: push again")
+		return newError(http.StatusNotFound, "BLOB_UPLOAD_UNKNOWN", "the upload has expired or finished, is in use, or was started on another server: push again")
 	case c.Method == http.MethodGet:
 		g.park(c, u)
 		c.w.WriteHeader(http.StatusNoContent)
@@ -50,7 +51,7 @@ func (g *Registry) continueUpload(c *call) error {
 		c.w.WriteHeader(http.StatusNoContent)
 	case !continuesAt(c.Request, u.Size()):
 		defer g.park(c, u)
-		return refuse(http.StatusRequestedRangeNotSatisfiable, "BLOB_UPLOAD_INVALID",
+		return newError(http.StatusRequestedRangeNotSatisfiable, "BLOB_UPLOAD_INVALID",
 			"the Content-Range must begin at byte %d, and match the length of the body", u.Size())
 	case c.Method == http.MethodPut:
 		return g.finishUpload(c, u)
@@ -65,11 +66,18 @@ func (g *Registry) continueUpload(c *call) error {
 	return nil
 }
 
+// continuesAt reports whether the request's Content-Range, if it has one, begins at size and matches the body's length.
 func continuesAt(r *http.Request, size int64) bool {
-	var first, last int64
 	text := r.Header.Get("Content-Range")
-	_, err := fmt.Sscanf(text, "%d-%d", &first, &last)
-	return text == "" || err == nil && first == size && (r.ContentLength < 0 || r.ContentLength == last-first+1)
+	if text == "" {
+		return true
+	}
+	var first, last int64
+	if _, err := fmt.Sscanf(text, "%d-%d", &first, &last); err != nil {
+		return false
+	}
+	lengthMatches := r.ContentLength < 0 || r.ContentLength == last-first+1
+	return first == size && lengthMatches
 }
 
 // park keeps the upload for the next request, and tells the client where to continue.

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// publishTimeout ends a push long before the leases of its blobs.
+	// publishTimeout stops a push long before the leases of its blobs expire.
 	publishTimeout = blobs.Lease / 3
 	// maxAttempts bounds the writes of a push that competes with other pushes.
 	maxAttempts = 20
@@ -53,7 +53,7 @@ func (g *Registry) putManifest(c *call) error {
 
 // receiveManifest validates the body, and stores it as a blob of this server.
 func (g *Registry) receiveManifest(c *call) (spec images.ManifestSpec, err error) {
-	tooLarge := refuse(http.StatusRequestEntityTooLarge, "MANIFEST_INVALID", "a manifest may have at most %d MiB", maxManifest>>20)
+	tooLarge := newError(http.StatusRequestEntityTooLarge, "MANIFEST_INVALID", "a manifest may have at most %d MiB", maxManifest>>20)
 	if c.ContentLength > maxManifest {
 		return spec, tooLarge
 	}
@@ -70,11 +70,11 @@ func (g *Registry) receiveManifest(c *call) (spec images.ManifestSpec, err error
 	}
 	doc, err := g.parse(u.Content())
 	if err == nil {
-		contentType, _, _ := mime.ParseMediaType(c.Header.Get("Content-Type")) // spec refuses the empty type
+		contentType, _, _ := mime.ParseMediaType(c.Header.Get("Content-Type")) // spec rejects the empty type
 		spec, err = doc.spec(images.Blob{Digest: cmp.Or(c.ref.Digest, u.Digest()), Size: u.Size()}, contentType)
 	}
 	if err != nil {
-		return spec, refuse(http.StatusBadRequest, "MANIFEST_INVALID", "the manifest is invalid: %.300v", err)
+		return spec, newError(http.StatusBadRequest, "MANIFEST_INVALID", "the manifest is invalid: %.300v", err)
 	}
 	spec.Repository = c.ref.Name
 	return spec, u.Commit(c.key(spec.Digest))
@@ -86,15 +86,17 @@ func (g *Registry) closure(ctx context.Context, c *call, top images.ManifestSpec
 	seen := map[string]bool{}
 	for i := 0; i < len(all); i++ {
 		if i > maxParts {
-			return nil, refuse(http.StatusBadRequest, "MANIFEST_INVALID", "the index contains more than %d manifests", maxParts)
+			return nil, newError(http.StatusBadRequest, "MANIFEST_INVALID", "the index contains more than %d manifests", maxParts)
 		}
 		if err := g.checkBlobs(ctx, c, all[i].Blobs); err != nil {
 			return nil, err
 		}
 		for _, digest := range all[i].Manifests {
-			if member := resolve(c.view, at(c.ref, digest)); member == nil {
+			member := resolve(c.view, at(c.ref, digest))
+			if member == nil {
 				return nil, fmt.Errorf("%w %s as a manifest of %s", replica.ErrUnknown, digest, c.ref.Repository())
-			} else if !seen[digest] {
+			}
+			if !seen[digest] {
 				all = append(all, member.Spec)
 				seen[digest] = true
 			}
@@ -105,9 +107,11 @@ func (g *Registry) closure(ctx context.Context, c *call, top images.ManifestSpec
 
 func (g *Registry) checkBlobs(ctx context.Context, c *call, list []images.Blob) error {
 	for _, b := range list {
-		if size, err := g.Replica.Size(ctx, c.key(b.Digest)); err != nil {
+		size, err := g.Replica.Size(ctx, c.key(b.Digest))
+		if err != nil {
 			return err
-		} else if size != b.Size {
+		}
+		if size != b.Size {
 			return fmt.Errorf("%w %s with %d bytes; it has %d", replica.ErrUnknown, b.Digest, b.Size, size)
 		}
 	}
@@ -122,7 +126,7 @@ func (g *Registry) publish(ctx context.Context, c *call, all []images.ManifestSp
 		return err
 	}
 	if c.space != space {
-		return refuse(http.StatusConflict, "NAME_UNKNOWN", "namespace %s was deleted during the push: push again", tag.Namespace)
+		return newError(http.StatusConflict, "NAME_UNKNOWN", "namespace %s was deleted during the push: push again", tag.Namespace)
 	}
 	for _, spec := range slices.Backward(all) {
 		if err := g.writeManifest(ctx, c.view, tag.Namespace, spec); err != nil {

@@ -47,7 +47,7 @@ type call struct {
 	target
 	w    http.ResponseWriter
 	user auth.User
-	// view has authorized the request. space holds the blobs of its namespace.
+	// view is the state against which the request was authorized. space is the UID of its namespace, which owns its blobs.
 	view  fsm.View
 	space string
 }
@@ -68,7 +68,8 @@ func (g *Registry) serve(c *call) (err error) {
 	case images.PathPlatforms:
 		return g.listPlatforms(c)
 	}
-	if c.target, err = parseTarget(c.Method, c.URL.Path); err != nil {
+	c.target, err = parseTarget(c.Method, c.URL.Path)
+	if err != nil {
 		return err
 	}
 	if err := g.admit(c.Context(), c); err != nil {

@@ -71,7 +71,7 @@ func TestAbandonedUploadsExpire(t *testing.T) {
 		if a != maxUploads || b != maxUploads {
 			t.Errorf("two namespaces have begun %d and %d uploads", a, b)
 		}
-		time.Sleep(uploadIdle + time.Second)
+		time.Sleep(uploadIdleTimeout + time.Second)
 		used := store.Used()
 		again := abandon("a")
 		if used != 0 || again != maxUploads {

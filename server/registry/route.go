@@ -8,7 +8,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/images"
 )
 
-// paths splits a path into repository, endpoint and last part. The repository is greedy, so it may contain an endpoint's word.
+// paths splits a path into repository, endpoint and last part. The repository is greedy, so it may contain a word
+// such as "blobs".
 var paths = regexp.MustCompile(`^/v2/(.+)/(blobs/uploads|blobs|manifests|tags|referrers)/([^/]*)$`)
 
 // route is a handler, and the verb that its user needs on imagetags.
@@ -43,18 +44,18 @@ type target struct {
 
 func parseTarget(method, path string) (t target, err error) {
 	m := paths.FindStringSubmatch(path)
-	if m == nil || m[2] == "tags" && m[3] != "list" {
-		return t, refuse(http.StatusNotFound, "UNSUPPORTED", "the registry has no such path; kubectl get imagetags -A lists the images")
+	if m == nil || (m[2] == "tags" && m[3] != "list") {
+		return t, newError(http.StatusNotFound, "UNSUPPORTED", "the registry has no such path; kubectl get imagetags -A lists the images")
 	}
 	endpoint := m[2]
 	last := m[3]
 	t.route = routes[method+" "+endpoint]
 	if t.serve == nil {
-		return t, refuse(http.StatusMethodNotAllowed, "UNSUPPORTED", "the registry does not support %s on %s", method, endpoint)
+		return t, newError(http.StatusMethodNotAllowed, "UNSUPPORTED", "the registry does not support %s on %s", method, endpoint)
 	}
 	t.ref.Namespace, t.ref.Name, _ = strings.Cut(m[1], "/")
 	if err := t.ref.Validate(); err != nil {
-		return t, refuse(http.StatusBadRequest, "NAME_INVALID", "a repository is NAMESPACE/NAME, and %v", err)
+		return t, newError(http.StatusBadRequest, "NAME_INVALID", "a repository must have the form NAMESPACE/NAME: %v", err)
 	}
 	switch {
 	case endpoint == "blobs/uploads":
@@ -62,17 +63,18 @@ func parseTarget(method, path string) (t target, err error) {
 	case endpoint == "manifests" && last != "" && !strings.Contains(last, ":"):
 		t.ref.Tag = last
 		if err := t.ref.Validate(); err != nil && method == http.MethodPut { // other methods do not find such a tag
-			return t, refuse(http.StatusBadRequest, "MANIFEST_INVALID", "%v", err)
+			return t, newError(http.StatusBadRequest, "MANIFEST_INVALID", "%v", err)
 		}
 	case endpoint != "tags":
-		t.ref.Digest, err = last, checkDigest(last)
+		t.ref.Digest = last
+		err = checkDigest(last)
 	}
 	return t, err
 }
 
 func checkDigest(digest string) error {
 	if !images.IsDigest(digest) {
-		return refuse(http.StatusBadRequest, "DIGEST_INVALID", "%.80q is not a valid digest: write sha256: and 64 hexadecimal digits", digest)
+		return newError(http.StatusBadRequest, "DIGEST_INVALID", "%.80q is not a valid digest: expected sha256: followed by 64 hexadecimal digits", digest)
 	}
 	return nil
 }

@@ -12,8 +12,8 @@ import (
 const (
 	// maxUploads bounds the unfinished uploads of one namespace, each of which has an open file.
 	maxUploads = 128
-	// uploadIdle is how long an upload waits for its next request.
-	uploadIdle = 5 * time.Minute
+	// uploadIdleTimeout is how long an upload waits for its next request.
+	uploadIdleTimeout = 5 * time.Minute
 )
 
 // upload is a blob or manifest that a client is sending. It belongs to one request, or it is parked.
@@ -45,8 +45,8 @@ func (s *uploads) begin(space string, create func() (*blobs.Writer, error)) (*up
 	}
 	if s.open[space] >= maxUploads {
 		w.Close()
-		return nil, refuse(http.StatusTooManyRequests, "TOOMANYREQUESTS", "the namespace has %d unfinished uploads: try again in %.0f minutes",
-			maxUploads, uploadIdle.Minutes())
+		return nil, newError(http.StatusTooManyRequests, "TOOMANYREQUESTS", "the namespace has %d unfinished uploads: try again in %.0f minutes",
+			maxUploads, uploadIdleTimeout.Minutes())
 	}
 	s.open[space]++
 	return &upload{Writer: w, uploadKey: uploadKey{space, rand.Text()}}, nil
@@ -56,7 +56,7 @@ func (s *uploads) park(u *upload) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.parked[u.uploadKey] = u
-	u.expiry = time.AfterFunc(uploadIdle, func() {
+	u.expiry = time.AfterFunc(uploadIdleTimeout, func() {
 		if s.take(u.uploadKey) != nil {
 			s.end(u)
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// checkEvery is how long a check of a blob's content holds, so that a rollout on many nodes hashes the blob only once.
-const checkEvery = time.Minute
+// checkInterval is how long a verified blob is trusted, so that a rollout on many nodes hashes the blob only once.
+const checkInterval = time.Minute
 
 // Reader reads a blob. It checks the content if it reads from the start.
 type Reader struct {
@@ -20,7 +20,7 @@ type Reader struct {
 	key   Key
 	entry *entry
 	file  *os.File
-	// check is nil if no check is due. It has got the first checkedTo bytes.
+	// check is nil if no check is due. It has hashed the first checkedTo bytes.
 	check             digest.Verifier
 	offset, checkedTo int64
 	failure           error
@@ -32,7 +32,7 @@ func (s *Store) Read(k Key) (r *Reader, err error) {
 	err = fs.ErrNotExist
 	s.find(k, func(e *entry) {
 		r.entry = e
-		if time.Since(e.checked) >= checkEvery {
+		if time.Since(e.checked) >= checkInterval {
 			r.check = digest.Digest(k.Digest).Verifier()
 		}
 		r.file, err = os.Open(s.path(k))
@@ -47,9 +47,9 @@ func (r *Reader) Read(p []byte) (int, error) {
 		_, _ = r.check.Write(p[:n]) // a hash does not fail
 		r.checkedTo += int64(n)
 		if r.checkedTo == r.entry.size {
-			if wrong := r.conclude(); wrong != nil {
+			if checkErr := r.finishCheck(); checkErr != nil {
 				n = 0
-				err = wrong
+				err = checkErr
 			}
 		}
 	}
@@ -60,7 +60,8 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (r *Reader) conclude() error {
+// finishCheck compares the hash with the digest, and removes the blob if they differ.
+func (r *Reader) finishCheck() error {
 	s := r.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,7 +70,7 @@ func (r *Reader) conclude() error {
 		r.check = nil
 		return nil
 	}
-	err := fmt.Errorf("%s: %w, so it is removed: check the disk", r.file.Name(), ErrDigest)
+	err := fmt.Errorf("%s: %w, so it was removed: check the disk", r.file.Name(), ErrDigest)
 	if s.entries[r.key] == r.entry {
 		err = errors.Join(err, s.remove(r.key))
 	}
@@ -87,7 +88,8 @@ func (r *Reader) Seek(offset int64, whence int) (_ int64, err error) {
 
 // Close returns the last error of Read. It finishes a check that has begun, because a client stops reading at the first damaged byte.
 func (r *Reader) Close() error {
-	if r.check != nil && r.failure == nil && r.checkedTo > 0 && r.offset == r.checkedTo {
+	checkInProgress := r.check != nil && r.checkedTo > 0 && r.offset == r.checkedTo
+	if checkInProgress && r.failure == nil {
 		_, _ = io.Copy(io.Discard, r) // Read notes the failure
 	}
 	return errors.Join(r.failure, r.file.Close())

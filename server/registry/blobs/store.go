@@ -15,12 +15,13 @@ import (
 const (
 	// Lease is how long a push may rely on a blob that no manifest names yet.
 	Lease = 15 * time.Minute
-	// fileCost is what each file counts in addition to its size. So the quota also bounds the inodes, and the memory.
+	// fileCost is charged for each file on top of its size, so that the quota also bounds inodes and memory.
 	fileCost = 64 << 10
 	uploads  = "uploads"
 )
 
-// ErrNoRoom says that the quota or the reserve refuses a write.
+// ErrNoRoom means that a write would exceed the quota or eat into the reserve. Do not reword it: servers of all versions
+// strip this text from each other's responses (see package replica).
 var ErrNoRoom = errors.New("no room for images")
 
 // Key names a blob. The caller has validated both fields.
@@ -31,11 +32,11 @@ type Config struct {
 	Dir string
 	// Quota and Reserve are bytes.
 	Quota, Reserve int64
-	// Space returns the bytes of the file system of a folder.
+	// Space returns the free and total bytes of the file system that holds a directory.
 	Space func(dir string) (free, size uint64, err error)
 }
 
-// Store is the folder of the blobs.
+// Store is the directory of the blobs.
 type Store struct {
 	cfg Config
 
@@ -50,7 +51,7 @@ type entry struct {
 	held, needed, checked time.Time
 }
 
-// Open reads the folder. It makes no file before the first upload.
+// Open reads the directory. It creates no file before the first upload.
 func Open(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, entries: map[Key]*entry{}}
 	if err := os.RemoveAll(filepath.Join(cfg.Dir, uploads)); err != nil {
@@ -86,7 +87,8 @@ func (s *Store) Hold(k Key) (size int64, ok bool) {
 	return s.find(k, func(e *entry) { e.held = time.Now() })
 }
 
-// find also notices a file that was deleted or cut by hand.
+// find calls found with the blob's entry while it holds mu, and returns the size.
+// It also notices a file that was deleted or truncated by hand.
 func (s *Store) find(k Key, found func(*entry)) (size int64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,9 +126,9 @@ func (s *Store) fits(more int64) error {
 func (s *Store) take(more int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := s.fits(more)
-	if err == nil {
-		s.used += more
+	if err := s.fits(more); err != nil {
+		return err
 	}
-	return err
+	s.used += more
+	return nil
 }

@@ -21,11 +21,14 @@ type unusedBlob struct {
 // more bytes. If even all of them would not make that room, they stay. needed must know every manifest that was committed before asOf.
 func (s *Store) Sweep(needed map[Key]bool, asOf time.Time, more int64) (err error) {
 	unused, bytes := s.unused(needed, asOf)
-	helps := more == 0 || s.Fits(more-bytes) == nil
+	canMakeRoom := more == 0 || s.Fits(more-bytes) == nil
 	slices.SortFunc(unused, func(a, b unusedBlob) int { return a.since.Compare(b.since) })
 	for _, b := range unused {
-		if asOf.Sub(b.since) < keepUnused && !(helps && errors.Is(s.Fits(more), ErrNoRoom)) {
-			break
+		if asOf.Sub(b.since) < keepUnused {
+			needsRoom := canMakeRoom && errors.Is(s.Fits(more), ErrNoRoom)
+			if !needsRoom {
+				break
+			}
 		}
 		s.mu.Lock()
 		if e := s.entries[b.Key]; e != nil && asOf.Sub(e.held) >= Lease {
@@ -50,17 +53,17 @@ func (s *Store) unused(needed map[Key]bool, asOf time.Time) (list []unusedBlob, 
 	return list, bytes
 }
 
-// remove needs mu.
+// remove deletes a blob. The caller holds mu.
 func (s *Store) remove(k Key) error {
 	if err := os.Remove(s.path(k)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	s.forget(k)
-	_ = os.Remove(filepath.Dir(s.path(k))) // fails unless the folder is empty
+	_ = os.Remove(filepath.Dir(s.path(k))) // fails unless the directory is empty
 	return nil
 }
 
-// forget needs mu.
+// forget drops a blob's entry. The caller holds mu.
 func (s *Store) forget(k Key) {
 	if e := s.entries[k]; e != nil {
 		s.used -= e.size + fileCost

@@ -22,7 +22,7 @@ const (
 	syncEvery = 8 << 20
 )
 
-// ErrDigest says that content has another digest than its name.
+// ErrDigest means that a blob's content does not match the digest that it was given.
 var ErrDigest = errors.New("the content does not match its digest")
 
 // Writer is an unfinished blob. After an error, only Close may be called.
@@ -40,28 +40,34 @@ type Writer struct {
 func (s *Store) Create(reclaim func(bytes int64)) (*Writer, error) {
 	w := &Writer{store: s, reclaim: reclaim, sum: digest.SHA256.Digester(), synced: make(chan error, 1)}
 	w.synced <- nil
-	dir := filepath.Join(s.cfg.Dir, uploads)
-	err := os.MkdirAll(dir, 0o700)
-	if err == nil {
-		err = w.take(fileCost)
-	}
-	if err == nil {
-		w.file, err = os.CreateTemp(dir, "")
-	}
-	if err != nil {
+	if err := w.createFile(); err != nil {
 		w.Close()
-		return nil, withRoom(err)
+		return nil, noRoomIfDiskFull(err)
 	}
 	return w, nil
 }
 
-func withRoom(err error) error {
+func (w *Writer) createFile() (err error) {
+	dir := filepath.Join(w.store.cfg.Dir, uploads)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := w.take(fileCost); err != nil {
+		return err
+	}
+	w.file, err = os.CreateTemp(dir, "")
+	return err
+}
+
+// noRoomIfDiskFull turns the kernel's errors for a full disk into ErrNoRoom.
+func noRoomIfDiskFull(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: the disk is full", ErrNoRoom)
 	}
 	return err
 }
 
+// reclaiming calls try. If there is no room, it reclaims space and tries once more.
 func (w *Writer) reclaiming(try func(int64) error, bytes int64) error {
 	if err := try(bytes); !errors.Is(err, ErrNoRoom) {
 		return err
@@ -84,11 +90,13 @@ func (w *Writer) Append(r io.Reader, announced int64) error {
 	buffer := make([]byte, bufferSize)
 	for err == nil {
 		filled := 0
-		for n := 0; filled < len(buffer) && err == nil; filled += n { // io.ReadFull would hide a body that ends too early
+		for filled < len(buffer) && err == nil { // io.ReadFull would hide a body that ends too early
+			var n int
 			n, err = r.Read(buffer[filled:])
+			filled += n
 		}
 		if err := w.write(buffer[:filled]); err != nil {
-			return withRoom(err)
+			return noRoomIfDiskFull(err)
 		}
 	}
 	if err == io.EOF {
@@ -127,25 +135,19 @@ func (w *Writer) Content() io.Reader { return io.NewSectionReader(w.file, 0, w.s
 func (w *Writer) Commit(k Key) (err error) {
 	got := w.sum.Digest()
 	if algorithm := digest.Digest(k.Digest).Algorithm(); algorithm != digest.SHA256 {
-		if got, err = algorithm.FromReader(w.Content()); err != nil {
+		got, err = algorithm.FromReader(w.Content())
+		if err != nil {
 			return err
 		}
 	}
 	if got.String() != k.Digest {
-		return fmt.Errorf("%w: its %d bytes have %s, not %s", ErrDigest, w.size, got, k.Digest)
+		return fmt.Errorf("%w: the digest of its %d bytes is %s, not %s", ErrDigest, w.size, got, k.Digest)
 	}
+	if err := w.persist(k); err != nil {
+		return noRoomIfDiskFull(err)
+	}
+
 	s := w.store
-	dir := filepath.Dir(w.store.path(k))
-	err = errors.Join(<-w.synced, w.file.Sync())
-	if err == nil {
-		err = s.rename(w.file.Name(), k)
-	}
-	if err == nil {
-		err = errors.Join(datadir.Sync(dir), datadir.Sync(s.cfg.Dir), datadir.Sync(filepath.Dir(s.cfg.Dir)))
-	}
-	if err != nil {
-		return withRoom(err)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.forget(k)
@@ -154,7 +156,22 @@ func (w *Writer) Commit(k Key) (err error) {
 	return nil
 }
 
-// rename replaces an earlier entry by a held copy, so that no Sweep and no Reader of the old file removes the new file.
+// persist syncs the file, renames it to the blob's path, and syncs the directories that lead to it.
+func (w *Writer) persist(k Key) error {
+	s := w.store
+	backgroundErr := <-w.synced
+	if err := errors.Join(backgroundErr, w.file.Sync()); err != nil {
+		return err
+	}
+	if err := s.rename(w.file.Name(), k); err != nil {
+		return err
+	}
+	dir := filepath.Dir(s.path(k))
+	return errors.Join(datadir.Sync(dir), datadir.Sync(s.cfg.Dir), datadir.Sync(filepath.Dir(s.cfg.Dir)))
+}
+
+// rename moves file to the blob's path. If the blob already has an entry, it replaces that with a freshly leased copy.
+// Otherwise a Sweep, or a Reader that finds the old file corrupt, could remove the new file.
 func (s *Store) rename(file string, k Key) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -15,13 +15,13 @@ import (
 	"github.com/holt-project/holt/server/backup/s3"
 )
 
-// namedFailures bounds the images in an error.
-const namedFailures = 10
+// maxListedFailures is the most images that one error lists.
+const maxListedFailures = 10
 
-// Client copies blobs between a cluster and a folder.
+// Client copies blobs between a cluster and a directory.
 type Client struct {
 	api      *client.Client
-	folder   folder
+	storage  blobStorage
 	files    map[string]int64
 	progress backup.Progress
 }
@@ -32,9 +32,9 @@ type Result struct {
 	Bytes            int64
 }
 
-// NewClient lists the folder at address, which is a path or begins with s3://.
+// NewClient lists the directory at address, which is a path or begins with s3://.
 func NewClient(ctx context.Context, api *client.Client, store s3.Config, address string, progress backup.Progress) (*Client, error) {
-	f, err := openFolder(store, address)
+	f, err := openStorage(store, address)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func Manifests(ctx context.Context, api *client.Client) ([]images.Manifest, erro
 	return list.Items, err
 }
 
-// Save copies the blobs that the folder lacks.
+// Save copies the blobs that the directory lacks.
 func (c *Client) Save(ctx context.Context) (Result, error) {
 	return c.forEach(ctx, func(path string, b images.Blob) (bool, error) {
 		name := images.FileName(b.Digest)
@@ -60,7 +60,7 @@ func (c *Client) Save(ctx context.Context) (Result, error) {
 			return false, nil
 		}
 		store := func(content io.Reader) error {
-			return c.folder.put(ctx, b, c.progress.Reader(name[:19], content, b.Size))
+			return c.storage.put(ctx, b, c.progress.Reader(name[:19], content, b.Size))
 		}
 		if err := c.api.Download(ctx, client.Download{Path: path + b.Digest, Receive: store}); err != nil {
 			return false, err
@@ -78,10 +78,10 @@ func (c *Client) Restore(ctx context.Context) (Result, error) {
 		}
 		name := images.FileName(b.Digest)
 		if _, ok := c.files[name]; !ok {
-			return false, fmt.Errorf("the folder has no file %s: name another folder, or push the image again", name)
+			return false, fmt.Errorf("the directory has no file %s: use another directory, or push the image again", name)
 		}
 		open := func() (io.ReadCloser, error) {
-			content, err := c.folder.get(ctx, name)
+			content, err := c.storage.get(ctx, name)
 			return struct {
 				io.Reader
 				io.Closer
@@ -106,17 +106,19 @@ func (c *Client) forEach(ctx context.Context, transfer func(path string, b image
 			copied, err := transfer(images.Path+ref.Repository()+"/blobs/", b)
 			if ctx.Err() != nil {
 				return r, ctx.Err()
-			} else if err != nil {
+			}
+			if err != nil {
 				failures = append(failures, fmt.Errorf("%s: %w", ref, err))
 				break
-			} else if copied {
+			}
+			if copied {
 				r.Blobs++
-				r.Bytes = r.Bytes + b.Size
+				r.Bytes += b.Size
 			}
 		}
 	}
 	if n := len(failures); n > 0 {
-		err = fmt.Errorf("%d of %d images were not copied:\n%w", n, r.Manifests, errors.Join(failures[:min(n, namedFailures)]...))
+		err = fmt.Errorf("%d of %d images were not copied:\n%w", n, r.Manifests, errors.Join(failures[:min(n, maxListedFailures)]...))
 	}
 	return r, err
 }

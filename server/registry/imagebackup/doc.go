@@ -1,11 +1,12 @@
-// Package imagebackup copies the blobs of pushed images to a folder or to S3, and back. A backup's file has only their objects.
+// Package imagebackup copies the blobs of pushed images to a directory or to S3, and back. A backup file only
+// contains their API objects.
 //
-//	FOLDER/sha256-HEX   a blob, unencrypted; all backups that use the folder share it
-//	FOLDER/used-TIME    only of an Uploader: the blobs that were in use during the interval that began then
+//	DIR/sha256-HEX   a blob, unencrypted; all backups that use the directory share it
+//	DIR/used-TIME    only of an Uploader: the blobs that were in use during the interval that began then
 //
 // Invariants:
 //
-//   - A blob gets its name in the folder only if its content matches its digest.
+//   - A blob gets its name in the directory only if its content matches its digest.
 //   - A restore gives a namespace only the blobs that its own manifests name.
 //   - An Uploader lists a blob before it uploads the blob, and deletes only blobs that no kept list names.
 //

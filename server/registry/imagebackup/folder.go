@@ -17,15 +17,15 @@ import (
 	"github.com/holt-project/holt/server/backup/s3"
 )
 
-// folder holds blobs by their file names.
-type folder interface {
-	// sizes lists the files. A folder that does not exist is empty.
+// blobStorage is a local directory or a prefix in S3. It holds blobs by their file names.
+type blobStorage interface {
+	// sizes lists the files. A directory that does not exist is empty.
 	sizes(ctx context.Context) (map[string]int64, error)
 	put(ctx context.Context, b images.Blob, content io.Reader) error
 	get(ctx context.Context, name string) (io.ReadCloser, error)
 }
 
-func openFolder(store s3.Config, address string) (folder, error) {
+func openStorage(store s3.Config, address string) (blobStorage, error) {
 	if !strings.HasPrefix(address, s3.Scheme) {
 		return directory(address), nil
 	}

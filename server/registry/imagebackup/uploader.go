@@ -1,7 +1,6 @@
 package imagebackup
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -23,11 +22,11 @@ import (
 const (
 	listLayout = "used-20060102T150405Z"
 	maxList    = 64 << 20
-	// pause is the least time between two rounds, unless the interval is shorter.
-	pause = time.Minute
+	// minRoundInterval is the shortest time between two rounds, unless the interval is shorter.
+	minRoundInterval = time.Minute
 )
 
-// Uploader keeps the blobs for the scheduled backups of all servers in one folder of S3.
+// Uploader keeps the blobs for the scheduled backups of all servers in one directory of S3.
 type Uploader struct {
 	replica *replica.Replica
 	bucket  bucket
@@ -37,7 +36,7 @@ type Uploader struct {
 	failure  atomic.Value // a string
 }
 
-// NewUploader makes an uploader for the folder at address.
+// NewUploader creates an uploader for the directory at address.
 func NewUploader(r *replica.Replica, store s3.Config, address string, interval time.Duration, keep int) (*Uploader, error) {
 	b, err := openBucket(store, address)
 	return &Uploader{replica: r, bucket: b, interval: interval, keep: keep}, err
@@ -57,19 +56,29 @@ func (u *Uploader) Run(ctx context.Context) {
 		return
 	}
 	defer u.failure.Store("")
-	for again := true; again; again = sleep.For(ctx, min(pause, u.interval)) {
-		v := u.replica.Store.View()
-		began := time.Now().Truncate(u.interval)
-		if err := u.sync(ctx, v, began.UTC().Format(listLayout)); err != nil && ctx.Err() == nil {
-			u.replica.Log.Error("the images in S3 are not up to date; it is tried again", "error", err)
-			u.failure.Store(err.Error())
-			continue
+	for {
+		u.round(ctx)
+		if !sleep.For(ctx, min(minRoundInterval, u.interval)) {
+			return
 		}
-		u.failure.Store("")
-		waiting, cancel := context.WithDeadline(ctx, began.Add(u.interval))
-		_ = u.replica.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // the next interval begins a round too
-		cancel()
 	}
+}
+
+// round brings S3 up to date. If that succeeds, it waits until the manifests change or the next interval begins.
+func (u *Uploader) round(ctx context.Context) {
+	v := u.replica.Store.View()
+	began := time.Now().Truncate(u.interval)
+	err := u.sync(ctx, v, began.UTC().Format(listLayout))
+	if err != nil && ctx.Err() == nil {
+		u.replica.Log.Error("could not update the images in S3; retrying", "error", err)
+		u.failure.Store(err.Error())
+		return
+	}
+	u.failure.Store("")
+
+	waiting, cancel := context.WithDeadline(ctx, began.Add(u.interval))
+	defer cancel()
+	_ = u.replica.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // reaching the deadline is not a failure
 }
 
 func (u *Uploader) sync(ctx context.Context, v fsm.View, list string) error {
@@ -87,11 +96,15 @@ func (u *Uploader) sync(ctx context.Context, v fsm.View, list string) error {
 	for k := range replica.Needed(v) {
 		used.Insert(k.Digest)
 	}
-	if err := u.bucket.Put(ctx, u.bucket.prefix+list, strings.NewReader(strings.Join(sets.List(used), "\n")+"\n")); err != nil {
+	content := strings.Join(sets.List(used), "\n") + "\n"
+	if err := u.bucket.Put(ctx, u.bucket.prefix+list, strings.NewReader(content)); err != nil {
 		return err
 	}
-	if err := u.upload(ctx, v, files); err != nil || listed {
+	if err := u.upload(ctx, v, files); err != nil {
 		return err
+	}
+	if listed {
+		return nil // only the first round of an interval prunes
 	}
 	return u.prune(ctx, files, used)
 }
@@ -110,7 +123,8 @@ func (u *Uploader) readList(ctx context.Context, name string, into sets.Set[stri
 	return err
 }
 
-// upload goes on after a blob that the servers have lost, or that S3 does not take.
+// upload copies the blobs that S3 lacks. It skips a blob that the servers have lost or that is too large for S3, and
+// reports that at the end. Any other failure stops it.
 func (u *Uploader) upload(ctx context.Context, v fsm.View, files map[string]int64) (lost error) {
 	for space, m := range replica.Manifests(v) {
 		for _, b := range m.Spec.Blobs {
@@ -123,11 +137,18 @@ func (u *Uploader) upload(ctx context.Context, v fsm.View, files map[string]int6
 			}
 			content, err := u.replica.Open(ctx, space, b)
 			if err != nil {
-				lost = cmp.Or(lost, err)
+				if lost == nil {
+					lost = err
+				}
 				continue
 			}
-			if err := cmp.Or(u.bucket.put(ctx, b, content), content.Close()); err != nil {
-				return err
+			putErr := u.bucket.put(ctx, b, content)
+			closeErr := content.Close() // also after a failed upload, so that the file does not leak
+			if putErr != nil {
+				return putErr
+			}
+			if closeErr != nil {
+				return closeErr
 			}
 			files[images.FileName(b.Digest)] = b.Size
 		}
@@ -140,12 +161,13 @@ func (u *Uploader) prune(ctx context.Context, files map[string]int64, used sets.
 	lists := 0
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(files))) { // the lists come before the blobs
 		digest, isBlob := images.DigestOf(name)
-		_, notList := time.Parse(listLayout, name)
+		_, parseErr := time.Parse(listLayout, name)
+		isList := parseErr == nil
 		switch {
-		case notList == nil && lists <= u.keep:
+		case isList && lists <= u.keep:
 			lists++
 			err = u.readList(ctx, name, used)
-		case notList == nil, isBlob && !used.Has(digest):
+		case isList, isBlob && !used.Has(digest):
 			err = u.bucket.Delete(ctx, u.bucket.prefix+name)
 		}
 		if err != nil {

@@ -9,7 +9,7 @@
 // Invariants:
 //
 //   - Spread succeeds only if a majority of the voters has held all its blobs since the call began.
-//   - A server removes a blob only by a linearized view. Without a quorum it removes nothing.
+//   - A server removes a blob only based on a linearized view. Without a quorum it removes nothing.
 //   - A blob is fetched only once at a time, and the fetch outlives the request that began it.
 //
 // Any goroutine may use a Replica.

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,17 +15,17 @@ import (
 )
 
 const (
-	// A server has askTimeout to say whether it has a blob. It has less if gossip has given it up.
+	// A server has askTimeout to say whether it has a blob. It only has askDeadTimeout if gossip considers it dead.
 	askTimeout     = 10 * time.Second
 	askDeadTimeout = 500 * time.Millisecond
-	// StallTimeout ends a transfer without progress.
+	// StallTimeout aborts a transfer that makes no progress.
 	StallTimeout = time.Minute
 )
 
-// ErrUnknown says that a blob was not found.
+// ErrUnknown means that a blob was not found.
 var ErrUnknown = errors.New("no server that answers has the blob")
 
-var errSilent = errors.New("does not answer")
+var errNoAnswer = errors.New("does not answer")
 
 func (r *Replica) request(ctx context.Context, method string, s Server, k blobs.Key, byteRange string, body []byte) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, s.URL+Path+k.Space+"/"+k.Digest, bytes.NewReader(body))
@@ -39,14 +38,15 @@ func (r *Replica) request(ctx context.Context, method string, s Server, k blobs.
 	return r.Transport.RoundTrip(req)
 }
 
-// holder is a server's answer about a blob. err is ErrUnknown if the server lacks the blob, or errSilent.
+// holder is a server's answer about a blob. err is ErrUnknown if the server lacks the blob, or errNoAnswer.
 type holder struct {
 	Server
 	size int64
 	err  error
 }
 
-// locate returns the first other server that has the blob. Its error wraps ErrUnknown, and errSilent if a server has not answered.
+// locate returns the first other server that has the blob. Its error wraps ErrUnknown, and errNoAnswer if a server has
+// not answered.
 func (r *Replica) locate(ctx context.Context, k blobs.Key, except ...string) (holder, error) {
 	others := slices.DeleteFunc(r.Servers(), func(s Server) bool { return s.Name == r.Name || slices.Contains(except, s.Name) })
 	answers := make(chan holder, len(others))
@@ -55,14 +55,18 @@ func (r *Replica) locate(ctx context.Context, k blobs.Key, except ...string) (ho
 	}
 	failure := fmt.Errorf("%w %s", ErrUnknown, k.Digest)
 	for range others {
-		switch h := <-answers; h.err {
+		h := <-answers
+		switch h.err {
 		case nil:
 			return h, nil
-		case errSilent:
-			failure = fmt.Errorf("%w; server %s %w", failure, h.Name, errSilent)
+		case errNoAnswer:
+			failure = fmt.Errorf("%w; server %s %w", failure, h.Name, errNoAnswer)
 		}
 	}
-	return holder{}, cmp.Or(ctx.Err(), failure)
+	if err := ctx.Err(); err != nil {
+		return holder{}, err
+	}
+	return holder{}, failure
 }
 
 func (r *Replica) ask(ctx context.Context, s Server, k blobs.Key) holder {
@@ -81,7 +85,7 @@ func (r *Replica) ask(ctx context.Context, s Server, k blobs.Key) holder {
 			return holder{s, 0, ErrUnknown}
 		}
 	}
-	return holder{s, 0, errSilent}
+	return holder{s, 0, errNoAnswer}
 }
 
 // Size returns the size of a blob that any server has.
@@ -93,16 +97,20 @@ func (r *Replica) Size(ctx context.Context, k blobs.Key) (int64, error) {
 	return h.size, err
 }
 
-// obtain fetches the blobs for which has does not report the right size. It goes on after a failure.
+// obtain fetches the blobs for which has does not report the right size. It continues after a failure, and returns the
+// first error.
 func (r *Replica) obtain(ctx context.Context, space string, list []images.Blob, has func(blobs.Key) (int64, bool)) (failure error) {
 	for _, b := range list {
 		k := blobs.Key{Space: space, Digest: b.Digest}
 		if size, ok := has(k); ok && size == b.Size {
 			continue
 		}
+		result := r.fetches.DoChan(space+b.Digest, func() (any, error) { return nil, r.fetch(k) })
 		select {
-		case done := <-r.fetches.DoChan(space+b.Digest, func() (any, error) { return nil, r.fetch(k) }):
-			failure = cmp.Or(failure, done.Err)
+		case done := <-result:
+			if failure == nil {
+				failure = done.Err
+			}
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -116,10 +124,14 @@ func (r *Replica) fetch(k blobs.Key) (failure error) {
 		return err
 	}
 	defer r.slots.Release(1)
-	for tried := []string{}; ; {
+	var tried []string
+	for {
 		h, err := r.locate(r.life, k, tried...)
 		if err != nil {
-			return cmp.Or(failure, err)
+			if failure != nil {
+				return failure // a failed download says more than that no other server has the blob
+			}
+			return err
 		}
 		err = r.download(h, k)
 		if err == nil || errors.Is(err, blobs.ErrNoRoom) {
@@ -149,7 +161,10 @@ func (r *Replica) download(from holder, k blobs.Key) error {
 		return errors.New(resp.Status)
 	}
 	if err := w.Append(BeforeRead{resp.Body, func() { stall.Reset(StallTimeout) }}, from.size); err != nil {
-		return cmp.Or(context.Cause(ctx), err)
+		if cause := context.Cause(ctx); cause != nil {
+			return cause
+		}
+		return err
 	}
 	return w.Commit(k)
 }

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// Without a change of the manifests, a round begins after idlePause. It begins after retryPause while images are missing.
-	idlePause  = time.Minute
-	retryPause = 5 * time.Second
-	// leastPause lets a burst of pushes share a round.
-	leastPause = time.Second
+	// A round begins when the manifests change, or else after idleInterval, or after retryDelay while images are missing.
+	idleInterval = time.Minute
+	retryDelay   = 5 * time.Second
+	// minInterval lets a burst of pushes share a round.
+	minInterval = time.Second
 )
 
-// ErrFetching is the cause of a Missing that the server has not tried yet.
+// ErrFetching is the cause of a missing image that the server has not tried to fetch yet.
 var ErrFetching = errors.New("it is fetching them from the other servers")
 
 // Missing is an image of which this server lacks a blob.
@@ -36,16 +36,16 @@ func (r *Replica) Missing() []Missing { return *r.missing.Load() }
 func (r *Replica) Run(ctx context.Context) {
 	for {
 		v := r.Store.View()
-		pause := idlePause
+		timeout := idleInterval
 		r.repair(ctx, v)
 		if len(r.Missing()) > 0 {
-			pause = retryPause
+			timeout = retryDelay
 		}
 		r.sweep(ctx, 0)
-		waiting, cancel := context.WithTimeout(ctx, pause)
+		waiting, cancel := context.WithTimeout(ctx, timeout)
 		_ = r.Store.WaitChange(waiting, v.Revision(), images.ManifestStore) // the timeout begins a round too
 		cancel()
-		if !sleep.For(ctx, leastPause) {
+		if !sleep.For(ctx, minInterval) {
 			break
 		}
 	}
@@ -58,7 +58,8 @@ func (r *Replica) repair(ctx context.Context, v fsm.View) {
 	var pending, failed []Missing
 	for space, m := range Manifests(v) {
 		if !r.complete(space, m) {
-			incomplete[m], pending = space, append(pending, Missing{nameOf(v, m), ErrFetching})
+			incomplete[m] = space
+			pending = append(pending, Missing{nameOf(v, m), ErrFetching})
 		}
 	}
 	if len(r.Missing()) == 0 { // known causes stay until the round ends
@@ -95,6 +96,6 @@ func (r *Replica) sweep(ctx context.Context, room int64) {
 		return
 	}
 	if err := r.Blobs.Sweep(Needed(r.Store.View()), asOf, room); err != nil {
-		r.Log.Error("unused blobs of images cannot be removed", "error", err)
+		r.Log.Error("could not remove unused image blobs", "error", err)
 	}
 }

@@ -21,7 +21,7 @@ const maxFetches = 4
 // Server is a member of the Raft group.
 type Server struct {
 	Name, URL string
-	// Alive is gossip's opinion.
+	// Alive is true unless gossip considers the server dead.
 	Voter, Alive bool
 }
 
@@ -40,7 +40,7 @@ type Config struct {
 // Replica is one server's part of the pushed images.
 type Replica struct {
 	Config
-	// life ends with Run. Each fetch holds one of the slots.
+	// life is canceled when Run returns. Each fetch holds one of the slots.
 	life    context.Context
 	end     context.CancelFunc
 	fetches singleflight.Group
@@ -48,7 +48,7 @@ type Replica struct {
 	missing atomic.Pointer[[]Missing]
 }
 
-// New makes a Replica.
+// New creates a Replica.
 func New(cfg Config) *Replica {
 	r := &Replica{Config: cfg, slots: semaphore.NewWeighted(maxFetches)}
 	r.life, r.end = context.WithCancel(context.Background())

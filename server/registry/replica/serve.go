@@ -37,12 +37,15 @@ func (r *Replica) ServePeer(w http.ResponseWriter, req *http.Request, _ auth.Use
 
 func (r *Replica) serveHold(w http.ResponseWriter, req *http.Request, space string) {
 	var list []images.Blob
-	if json.NewDecoder(io.LimitReader(req.Body, maxList)).Decode(&list) != nil || len(validation.IsDNS1123Label(space)) > 0 ||
-		slices.ContainsFunc(list, func(b images.Blob) bool { return !images.IsDigest(b.Digest) }) {
+	err := json.NewDecoder(io.LimitReader(req.Body, maxList)).Decode(&list)
+	validSpace := len(validation.IsDNS1123Label(space)) == 0
+	invalidDigest := func(b images.Blob) bool { return !images.IsDigest(b.Digest) }
+	if err != nil || !validSpace || slices.ContainsFunc(list, invalidDigest) {
 		http.Error(w, "this route takes the UID of a namespace, and a list of digests and sizes", http.StatusBadRequest)
 		return
 	}
-	switch err := r.obtain(req.Context(), space, list, r.Blobs.Hold); {
+	err = r.obtain(req.Context(), space, list, r.Blobs.Hold)
+	switch {
 	case errors.Is(err, blobs.ErrNoRoom):
 		http.Error(w, err.Error(), http.StatusInsufficientStorage)
 	case err != nil:
@@ -52,7 +55,7 @@ func (r *Replica) serveHold(w http.ResponseWriter, req *http.Request, space stri
 	}
 }
 
-// serveOwn reports false if it has written nothing, because this server cannot open the blob.
+// serveOwn serves this server's copy of a blob. If it cannot open the blob, it writes nothing and returns false.
 func (r *Replica) serveOwn(w http.ResponseWriter, req *http.Request, k blobs.Key) bool {
 	content, err := r.Blobs.Read(k)
 	if err != nil {
@@ -60,7 +63,7 @@ func (r *Replica) serveOwn(w http.ResponseWriter, req *http.Request, k blobs.Key
 	}
 	http.ServeContent(w, req, "", time.Time{}, content)
 	if err := content.Close(); err != nil {
-		r.Log.Error("a blob of an image cannot be read", "error", err) // the client sees that the body is short
+		r.Log.Error("could not read an image blob", "error", err) // the client sees that the body is short
 	}
 	return true
 }
@@ -72,7 +75,9 @@ func (r *Replica) Serve(w http.ResponseWriter, req *http.Request, k blobs.Key) e
 		return nil
 	}
 	h, err := r.locate(req.Context(), k)
-	if errors.Is(err, errSilent) && req.Method == http.MethodGet { // a pull should wait, but a push should send the blob again
+	if errors.Is(err, errNoAnswer) && req.Method == http.MethodGet {
+		// The unreachable server may have the blob. Drop ErrUnknown from the chain, so that a pull retries instead of getting
+		// a 404. A HEAD keeps it, so that a push uploads the blob again.
 		return errors.New(err.Error())
 	}
 	if err != nil {

@@ -30,11 +30,16 @@ func (r *Replica) Spread(ctx context.Context, space string, list ...images.Blob)
 	}
 	majority := len(voters)/2 + 1
 	failure := fmt.Errorf("%d of the %d servers must store an image", majority, len(voters))
-	for held, possible := 0, len(voters); possible >= majority; {
+	held := 0
+	possible := len(voters) // the servers that have not failed
+	for possible >= majority {
 		if err := <-results; err != nil {
 			possible--
 			failure = fmt.Errorf("%w; %w", failure, err)
-		} else if held++; held == majority {
+			continue
+		}
+		held++
+		if held == majority {
 			return nil
 		}
 	}
@@ -52,25 +57,34 @@ func (r *Replica) holdOn(ctx context.Context, s Server, space string, list []ima
 	}
 	defer resp.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the status decides
-	switch reason := strings.TrimSpace(string(text)); resp.StatusCode {
+	reason := strings.TrimSpace(string(text))
+	switch resp.StatusCode {
 	case http.StatusNoContent:
 		return nil
 	case http.StatusInsufficientStorage:
+		// The peer's text already begins with that of ErrNoRoom, so do not repeat it.
 		return fmt.Errorf("%w%s", blobs.ErrNoRoom, strings.TrimPrefix(reason, blobs.ErrNoRoom.Error()))
 	default:
 		return errors.New(resp.Status + ": " + reason)
 	}
 }
 
-// CheckRemoval fails if only the named server has a blob of some image. A server that gossip has given up may be removed.
+// CheckRemoval fails if only the named server has a blob of some image. A server that gossip considers dead may
+// always be removed.
 func (r *Replica) CheckRemoval(ctx context.Context, name string) error {
 	servers := r.Servers()
 	i := slices.IndexFunc(servers, func(s Server) bool { return s.Name == name && s.Alive })
 	for k := range Needed(r.Store.View()) {
-		if _, here := r.Blobs.Stat(k); i < 0 || here && name != r.Name {
+		_, here := r.Blobs.Stat(k)
+		copyStaysHere := here && name != r.Name
+		if i < 0 || copyStaysHere {
 			continue
 		}
-		if _, err := r.locate(ctx, k, name); err != nil && r.ask(ctx, servers[i], k).err != ErrUnknown {
+		if _, err := r.locate(ctx, k, name); err == nil {
+			continue
+		}
+		// No other server has the blob. The removal only loses nothing if the named server lacks it too.
+		if r.ask(ctx, servers[i], k).err != ErrUnknown {
 			return fmt.Errorf("only %s has some of the pushed images", name)
 		}
 	}
