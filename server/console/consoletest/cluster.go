@@ -53,10 +53,11 @@ type Cluster struct {
 	t testing.TB
 }
 
-// New makes a cluster.
+// New creates a cluster.
 func New(t testing.TB) *Cluster {
 	c := &Cluster{Cluster: controllertest.New(t), t: t}
-	c.Authz, c.Agent = auth.NewAuthorizer(c.Store.View, rbac.New(c.Store.View)), c.Kubelet("n1")
+	c.Authz = auth.NewAuthorizer(c.Store.View, rbac.New(c.Store.View))
+	c.Agent = c.Kubelet("n1")
 	c.Sites.Gateways = gateway.Config{Kinds: c.Kinds, Reader: new(gateway.Reader)}
 	c.Controllers = c.Loops(deployment.New(), replicaset.New(), statefulset.New(), endpointslice.New())
 	c.Add("namespaces", "/foreign", "")
@@ -71,7 +72,7 @@ func (c *Cluster) AddNode(name string) {
 		addresses: [{type: InternalIP, address: 192.0.2.1}], allocatable: {cpu: 64, memory: 64Gi, pods: 250}, conditions: [{type: Ready, status: "True"}]}`))
 }
 
-// AddGatewayAPI adds the definitions and their controller.
+// AddGatewayAPI adds the Gateway API CRDs and their controller.
 func (c *Cluster) AddGatewayAPI() {
 	c.Kinds.Extend(customresources.NewCatalog(c.Store, nil).Kinds)
 	ops, err := gatewayapi.Bundle().CreateOps(c.Kinds, time.Now())

@@ -109,7 +109,11 @@ func (a *access) listsAny(resources []string, namespace string) bool {
 
 // visible returns the JSON that the user gets of an item, or nil. The item may be nil.
 func (a *access) visible(it *item) []byte {
-	if it == nil || a.scope != "" && it.namespace != "" && it.namespace != a.scope {
+	if it == nil {
+		return nil
+	}
+	outOfScope := a.scope != "" && it.namespace != "" && it.namespace != a.scope
+	if outOfScope {
 		return nil
 	}
 	return it.variants.pick(a.may)

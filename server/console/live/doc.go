@@ -12,7 +12,7 @@
 //   - Only polls use the network. Sources read their last results, and need no leader.
 //   - An item has a variant for each tier of rights, with the collections that its computation has read. A viewer gets the
 //     first variant whose collections its user may all list. So the work does not grow with the users.
-//   - A viewer learns of a removal only if it has got the item. After a change of its rights it gets a reset.
+//   - A viewer learns of a removal only if it has received the item. After a change of its rights it gets a reset.
 //   - The sources are independent, so a pod may arrive before its app. A costly source delays no other source.
 //
 // Rejected: an examination with the rights of each viewer. It is exact for every role, but its cost grows with the viewers.

@@ -71,14 +71,14 @@ type Hub struct {
 	run     *run // nil without viewers
 }
 
-// New starts nothing.
+// New creates a Hub. It does no work until the first viewer connects.
 func New(cfg Config) *Hub { return &Hub{cfg: cfg, gate: fairness.New(limits)} }
 
 // Serve answers the request of an authenticated user.
 func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
 	namespace := r.URL.Query().Get("namespace")
 	if namespace != "" && len(validation.IsDNS1123Label(namespace)) > 0 {
-		admin.WriteStatus(w, http.StatusBadRequest, "the parameter namespace is invalid: name one namespace, or leave it out")
+		admin.WriteStatus(w, http.StatusBadRequest, "the namespace parameter is invalid: specify one namespace, or leave it out")
 		return
 	}
 	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many consoles are open on this server: close some, or use another server")
@@ -111,7 +111,8 @@ func (h *Hub) join() *run {
 	return h.run
 }
 
-// leave lets the last viewer wait for the run's end, so that no goroutine outlives the server's requests.
+// leave unregisters a viewer. The last viewer stops the run and waits for it, after releasing mu, so that no goroutine
+// outlives the server's requests.
 func (h *Hub) leave() {
 	h.mu.Lock()
 	h.viewers--

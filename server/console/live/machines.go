@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/server/diagnosis/summary"
 )
 
-// machines computes the machines by the keys of their nodes, and the state of the cluster by the key everything.
+// machines computes the machines, under the keys of their nodes, and the state of the cluster, under the key everything.
 type machines struct {
 	*run
 	members []Member
@@ -37,7 +37,11 @@ func (r *run) machineSource() *source {
 		if measured() || p.complete {
 			p.markAll(p.View.List(nodes, ""))
 		}
-		if members := r.Members(); cmp.Or(p.complete, asked(), reported(), !slices.Equal(members, m.members)) {
+		members := r.Members()
+		// Call both on every pass, because each call consumes the change that it reports.
+		newAnswers := asked()
+		newReport := reported()
+		if p.complete || newAnswers || newReport || !slices.Equal(members, m.members) {
 			m.setMembers(p, members)
 		}
 		for _, e := range p.events {
@@ -50,7 +54,8 @@ func (r *run) machineSource() *source {
 	}}
 }
 
-// changesLoad misses a resize, which shows with the next measurement.
+// changesLoad reports whether a pod update changes the load of a node. It ignores a resize, which shows up with the next
+// measurement.
 func changesLoad(before, after *corev1.Pod) bool {
 	return before.Spec.NodeName != after.Spec.NodeName || podrules.HasEnded(before) != podrules.HasEnded(after)
 }
@@ -67,7 +72,9 @@ func (m *machines) setMembers(p *pass, members []Member) {
 			lostAt[s.Name] = p.Now.UTC()
 		}
 	}
-	m.members, m.servers, m.lostAt = members, m.answers.get().describe(members), lostAt
+	m.members = members
+	m.servers = m.answers.get().describe(members)
+	m.lostAt = lostAt
 }
 
 func (m *machines) compute(p *pass, key fsm.Key) (again time.Time) {
@@ -93,15 +100,19 @@ func (m *machines) compute(p *pass, key fsm.Key) (again time.Time) {
 	return again
 }
 
+// nodeProblems adds one problem for each finding about the node.
 func nodeProblems(p *pass, node *fsm.Object) {
 	found := p.examine(node)
-	for i, more := 0, true; more; i++ {
-		more = p.addProblem(fmt.Sprint("#", i), byTier(node.Key, func(may rights.May) *summary.Problem {
+	for i := 0; ; i++ {
+		problem := byTier(node.Key, func(may rights.May) *summary.Problem {
 			if d := found.pick(may); d != nil && i < len(d.Findings) {
 				return summary.ProblemOf(d, d.Findings[i], "")
 			}
 			return nil
-		}))
+		})
+		if !p.addProblem(fmt.Sprint("#", i), problem) {
+			return
+		}
 	}
 }
 

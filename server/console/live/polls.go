@@ -23,7 +23,7 @@ const (
 	// pollInterval is how often agents measure.
 	pollInterval   = 10 * time.Second
 	serverInterval = 2 * time.Second
-	// pollFactor is the pause of a slow poll, as a multiple of its duration.
+	// pollFactor is the delay after a slow poll, as a multiple of its duration.
 	pollFactor = 10
 )
 
@@ -53,15 +53,19 @@ func (r *run) measure(ctx context.Context) {
 	r.usage.Store(&usage)
 }
 
-// answers has what the servers have answered, and the members as they were before the question.
+// answers has what the servers have answered, and the members as they were before the request.
 type answers struct {
 	members []Member
 	servers []statusapi.Server
 }
 
-func (r *run) askServers(ctx context.Context) { r.answers.Store(&answers{r.Members(), r.Servers(ctx)}) }
+func (r *run) askServers(ctx context.Context) {
+	members := r.Members() // read first, so that describe notices a change during the request
+	servers := r.Servers(ctx)
+	r.answers.Store(&answers{members, servers})
+}
 
-// describe returns a server for each member. Gossip overrules an answer if it has changed its verdict since the question.
+// describe returns a server for each member. Gossip overrules an answer if it has changed its verdict since the request.
 func (a answers) describe(members []Member) []statusapi.Server {
 	all := make([]statusapi.Server, len(members))
 	for i, m := range members {
@@ -91,8 +95,16 @@ func (r *run) buildReport(ctx context.Context) {
 		refused[podPort{pod.UID, port}] = err == nil && !listens && podutil.Available(pod, int32(pollInterval.Seconds()), time.Now())
 		return listens, err
 	}
-	report := overview.Build(ctx, overview.Input{Server: r.Cluster.Server, Leader: leaderOf(members), Servers: r.answers.get().describe(members),
-		View: r.Store.View(), Sites: r.Sites, Diagnoses: cfg, Webhooks: r.Webhooks, Now: time.Now()})
+	report := overview.Build(ctx, overview.Input{
+		Server:    r.Cluster.Server,
+		Leader:    leaderOf(members),
+		Servers:   r.answers.get().describe(members),
+		View:      r.Store.View(),
+		Sites:     r.Sites,
+		Diagnoses: cfg,
+		Webhooks:  r.Webhooks,
+		Now:       time.Now(),
+	})
 	r.refused.Store(&refused)
 	r.report.Store(report)
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/holt-project/holt/server/diagnosis/summary"
 )
 
-// acceptance is how long controllers and nodes may take to serve a new site. Its errors are warnings until then.
-const acceptance = 2 * time.Second
+// newSiteGrace is how long controllers and nodes may take to serve a new site. Its errors are warnings until then.
+const newSiteGrace = 2 * time.Second
 
 // appHost is a host that leads to an app, by an Ingress or a route.
 type appHost struct {
@@ -55,7 +55,7 @@ func (r *run) siteSource() *source {
 	reported := r.report.changes()
 	resources := append([]string{summary.EndpointSlices, "services", "secrets", nodes, "networkpolicies.networking.k8s.io",
 		ingress.ClassResource, gateway.Classes, gateway.Gateways, gateway.Grants}, summary.RouteResources...)
-	return &source{resources: resources, patience: time.Second, compute: t.compute, mark: func(p *pass) {
+	return &source{resources: resources, maxDelay: time.Second, compute: t.compute, mark: func(p *pass) {
 		t.selector = summary.NewSelector(p.View)
 		all := reported() || p.complete // each report brings new probes, and covers the resources that are not watched
 		for _, e := range p.events {
@@ -98,7 +98,8 @@ func (t *siteTable) translate(p *pass) {
 	in := overview.Input{View: p.View, Sites: t.Sites, Now: p.Now}
 	for _, key := range overview.CertificateSecrets(in) {
 		n := t.namespace(p, key.Namespace)
-		n.secrets, t.certificates[key] = append(n.secrets, key), overview.CheckCertificate(in, key)
+		n.secrets = append(n.secrets, key)
+		t.certificates[key] = overview.CheckCertificate(in, key)
 	}
 }
 
@@ -148,7 +149,8 @@ func (t *siteTable) compute(p *pass, key fsm.Key) (again time.Time) {
 	unserved := func(path summary.Path) bool { return path.Endpoints(p.View) == 0 }
 	for _, key := range n.objects {
 		o, exists := p.View.Get(key)
-		if !exists || n.clean[key] && !slices.ContainsFunc(n.paths[key], unserved) {
+		stillClean := exists && n.clean[key] && !slices.ContainsFunc(n.paths[key], unserved)
+		if !exists || stillClean {
 			continue
 		}
 		found[key] = p.examine(o)
@@ -190,8 +192,11 @@ func (t *siteTable) problem(p *pass, o *fsm.Object, found variants[*whyapi.Diagn
 	for _, f := range found[0].value.Findings {
 		key := t.appOf(o.Key, f)
 		if app, known := p.View.Get(key); known {
-			if listed[appCause{key, f.Cause}] || f.OfPods && apps.StatusOf(p.View, app, p.Now).Health.Faulty() {
+			if listed[appCause{key, f.Cause}] {
 				continue
+			}
+			if f.OfPods && apps.StatusOf(p.View, app, p.Now).Health.Faulty() {
+				continue // the app reports the problem of its pods itself
 			}
 			listed[appCause{key, f.Cause}] = true
 		}
@@ -202,7 +207,7 @@ func (t *siteTable) problem(p *pass, o *fsm.Object, found variants[*whyapi.Diagn
 			}
 			same := slices.IndexFunc(d.Findings, func(visible whyapi.Finding) bool { return visible.Reason() == f.Reason() })
 			problem := summary.ProblemOf(d, d.Findings[max(same, 0)], summary.VisibleID(key, may))
-			if f.OfPods || p.Now.Sub(o.Value.GetCreationTimestamp().Time) < acceptance {
+			if f.OfPods || p.Now.Sub(o.Value.GetCreationTimestamp().Time) < newSiteGrace {
 				problem.Severity = whyapi.Warning
 			}
 			return problem
@@ -236,7 +241,9 @@ func (t *siteTable) site(v fsm.View, h *summary.Host, found diagnoses, may right
 		route := summary.Route{Object: diagnosis.Label(path.Object), Path: path.Text}
 		// The route itself names its Service, and any visitor sees whether that has endpoints.
 		if path.Service.Name != "" && (path.Service.Namespace == h.Namespace || may("get", path.Service)) {
-			route.Service, route.Endpoints, route.App = path.Service.Name, path.Endpoints(v), summary.VisibleID(t.selector.App(path.Service), may)
+			route.Service = path.Service.Name
+			route.Endpoints = path.Endpoints(v)
+			route.App = summary.VisibleID(t.selector.App(path.Service), may)
 		}
 		out.Routes = append(out.Routes, route)
 		out.Problem = cmp.Or(out.Problem, summary.FirstError(found[path.Object].pick(may), path.Concerns))

@@ -20,13 +20,13 @@ import (
 )
 
 const (
-	// tick is how soon a source notices a change that has no event, such as a lost server.
-	tick = 100 * time.Millisecond
-	// gather is the shortest pause between two passes.
-	gather = 40 * time.Millisecond
+	// tickInterval is how soon a source notices a change that has no event, such as a lost server.
+	tickInterval = 100 * time.Millisecond
+	// minPassDelay is the shortest delay between two passes, during which events accumulate.
+	minPassDelay = 40 * time.Millisecond
 	// maxRechecks bounds the problems that a source examines again in a second.
 	maxRechecks = 100
-	// A source aims at one part in restFactor of a core. It may save up for the time of burst.
+	// A source aims to use 1/restFactor of a core. Idle time earns it credit, up to burst.
 	restFactor = 80
 	burst      = 5 * time.Second
 )
@@ -35,8 +35,8 @@ const (
 type source struct {
 	// resources are watched.
 	resources []string
-	// patience bounds the pause after a pass, unless the source would then take more than a fifth of a core.
-	patience time.Duration
+	// maxDelay bounds the delay after a pass, unless the source would then take more than a fifth of a core.
+	maxDelay time.Duration
 	// mark finds the dirty keys. If the pass is complete, it must mark all keys.
 	mark func(*pass)
 	// compute adds the items of a key. It returns when to compute them again without an event, or zero.
@@ -69,7 +69,8 @@ func (p *pass) markAll(objects iter.Seq[*fsm.Object]) {
 	}
 }
 
-// markLater gathers the changes of a key for a time that grows with the keys that wait.
+// markLater schedules a key instead of marking it at once, so that its changes are batched. The more keys are waiting, the
+// longer the delay.
 func (p *pass) markLater(key fsm.Key) {
 	p.due[key] = apps.Earlier(p.due[key], p.Now.Add(time.Duration(1+len(p.due))*minGap))
 }
@@ -112,26 +113,33 @@ func (p *pass) addProblem(suffix string, all variants[*summary.Problem]) bool {
 	return len(all) > 0
 }
 
-// follow makes passes until ctx ends. The pauses grow with their cost.
+// follow runs passes until ctx ends. The more a pass costs, the longer the delay before the next one.
 func (s *source) follow(ctx context.Context, r *run) {
-	var debt time.Duration
-	for pause, last := gather, time.Now(); sleep.For(ctx, pause); {
-		waiting, cancel := context.WithTimeout(ctx, tick-gather)
+	var debt time.Duration // the rest that earlier passes still call for; negative if the source has credit
+	delay := minPassDelay
+	lastStart := time.Now()
+	for sleep.For(ctx, delay) {
+		waiting, cancel := context.WithTimeout(ctx, tickInterval-minPassDelay)
 		_ = r.Store.WaitChange(waiting, s.revision, s.resources...) // the timeout is the tick
 		cancel()
+
 		start := time.Now()
 		busy := s.step(ctx, r)
 		cost := time.Since(start)
-		debt = min(max(debt-start.Sub(last), -burst)+restFactor*cost, max(s.patience, 4*cost))
-		last = start
-		pause = max(gather, debt)
+
+		debt = max(debt-start.Sub(lastStart), -burst)
+		debt += restFactor * cost
+		debt = min(debt, max(s.maxDelay, 4*cost))
+		lastStart = start
+
+		delay = max(minPassDelay, debt)
 		if busy {
-			pause = max(pause, min(s.patience, minGap)) // viewers take no more
+			delay = max(delay, min(s.maxDelay, minGap)) // viewers do not send Updates more often than this
 		}
 	}
 }
 
-// step makes one pass, and reports whether it has had events.
+// step runs one pass, and reports whether there were any events.
 func (s *source) step(ctx context.Context, r *run) bool {
 	p := &pass{ctx: ctx, log: r.Log, due: s.due, dirty: map[fsm.Key]bool{}}
 	p.events, p.complete = s.poll(r.Store)

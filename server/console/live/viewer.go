@@ -38,23 +38,26 @@ type viewer struct {
 	described        summary.Viewer
 }
 
+// stream sends Updates until ctx ends or the client goes away. If nothing changes, it sends an empty Update every maxGap.
 func (v *viewer) stream(ctx context.Context, send jsonstream.Send) {
-	for sent := (time.Time{}); ctx.Err() == nil; sleep.OrWake(ctx, maxGap-time.Since(sent), v.next.filled) {
+	var lastSent time.Time
+	for ctx.Err() == nil {
 		now := time.Now()
 		m := v.update(now)
-		if m.empty() && now.Sub(sent) < maxGap {
-			continue
+		if !m.empty() || now.Sub(lastSent) >= maxGap {
+			lastSent = now
+			if send(m.encode()) != nil {
+				return
+			}
+			sleep.For(ctx, minGap-time.Since(lastSent))
 		}
-		sent = now
-		if send(m.encode()) != nil {
-			return
-		}
-		sleep.For(ctx, minGap-time.Since(sent))
+		sleep.OrWake(ctx, maxGap-time.Since(lastSent), v.next.filled)
 	}
 }
 
 func (v *viewer) update(now time.Time) *message {
-	m := &message{head: summary.Update{Time: now.UTC(), Reset: v.refresh(now)}, sections: map[section][]entry{}}
+	rightsChanged := v.refresh(now)
+	m := &message{head: summary.Update{Time: now.UTC(), Reset: rightsChanged}, sections: map[section][]entry{}}
 	var changes []change
 	if !m.head.Reset {
 		changes, v.next = v.next.drain()
@@ -69,17 +72,23 @@ func (v *viewer) update(now time.Time) *message {
 		v.countPods(changes)
 	}
 	v.addChanges(m, changes)
-	described := summary.Viewer{User: v.user.Name, Namespaces: v.namespaces, Forbidden: v.forbidden, ProblemsOmitted: len(v.problems) - len(v.listed)}
+	described := summary.Viewer{
+		User:            v.user.Name,
+		Namespaces:      v.namespaces,
+		Forbidden:       v.forbidden,
+		ProblemsOmitted: len(v.problems) - len(v.listed),
+	}
 	if v.omitsPods {
 		described.PodsOmitted = v.minorPods
 	}
 	if m.head.Reset || !reflect.DeepEqual(described, v.described) {
-		v.described, m.head.Viewer = described, &described
+		v.described = described
+		m.head.Viewer = &described
 	}
 	return m
 }
 
-// countPods reports whether the stream begins or ceases to omit pods.
+// countPods updates the pod counts, and reports whether the stream starts or stops omitting pods.
 func (v *viewer) countPods(changes []change) bool {
 	count := func(it *item, n int) {
 		if it != nil && it.section == ofPods && v.visible(it) != nil {
@@ -94,14 +103,16 @@ func (v *viewer) countPods(changes []change) bool {
 		count(c.after, 1)
 	}
 	before := v.omitsPods
-	v.omitsPods = v.pods > maxPods || before && v.pods > fewPods
+	keepOmitting := before && v.pods > fewPods
+	v.omitsPods = v.pods > maxPods || keepOmitting
 	return v.omitsPods != before
 }
 
 func (v *viewer) addChanges(m *message, changes []change) {
 	relist := false
 	for _, c := range changes {
-		switch it := cmp.Or(c.after, c.before); {
+		it := cmp.Or(c.after, c.before)
+		switch {
 		case it == nil: // the item has come and gone
 		case it.section != ofProblems:
 			v.addChange(m, c)

@@ -20,7 +20,7 @@ import (
 func (r *run) volumeSource() *source {
 	measured := r.usage.changes()
 	resources := []string{volumeutil.Claims, volumeutil.Volumes, copies.Store, nodes, pods}
-	return &source{resources: resources, patience: time.Second, compute: r.volume, mark: func(p *pass) {
+	return &source{resources: resources, maxDelay: time.Second, compute: r.volume, mark: func(p *pass) {
 		all := measured() || p.complete
 		for _, e := range p.events {
 			switch obj := e.Object.Value.(type) {
@@ -41,7 +41,7 @@ func (r *run) volumeSource() *source {
 	}}
 }
 
-// volume takes a claim, or a volume without a claim.
+// volume computes the items of a PersistentVolumeClaim (PVC), or of a PersistentVolume without a PVC.
 func (r *run) volume(p *pass, key fsm.Key) time.Time {
 	o, exists := p.View.Get(key)
 	if !exists {

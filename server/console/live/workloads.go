@@ -63,16 +63,20 @@ func (r *run) pod(p *pass, key fsm.Key) time.Time {
 		return time.Time{}
 	}
 	s := apps.PodStatusOf(p.View, o.Value.(*corev1.Pod), p.Now)
-	add(p, itemID{ofPods, key.Namespace + "/" + key.Name}, key.Namespace, s.State == apps.Ready || s.State == apps.Done,
-		only(key, new(summary.PodOf(p.View, r.Kinds, o, s.State))))
+	minor := s.State == apps.Ready || s.State == apps.Done
+	pod := summary.PodOf(p.View, r.Kinds, o, s.State)
+	add(p, itemID{ofPods, key.Namespace + "/" + key.Name}, key.Namespace, minor, only(key, &pod))
 	return s.Recheck
 }
 
 func (r *run) appSource() *source {
 	measured := r.usage.changes()
 	routed := r.hosts.changes()
-	return &source{resources: append(appResources(), nodes), patience: 2 * time.Second, compute: r.app, mark: func(p *pass) {
-		if cmp.Or(p.complete, measured(), routed()) {
+	return &source{resources: append(appResources(), nodes), maxDelay: 2 * time.Second, compute: r.app, mark: func(p *pass) {
+		// Call both on every pass, because each call consumes the change that it reports.
+		newUsage := measured()
+		newHosts := routed()
+		if p.complete || newUsage || newHosts {
 			for _, k := range appid.Kinds {
 				for o := range p.View.List(k.Resource, "") {
 					if apps.Is(o) {

@@ -15,14 +15,15 @@ func (l *Logins) Collect(ctx context.Context, leads func() bool, log *slog.Logge
 	for sleep.For(ctx, time.Second) {
 		v := l.Store.View()
 		round, cancel := context.WithTimeout(ctx, time.Minute)
-		for _, o := range stored(v) {
-			notes := o.Value.GetAnnotations()
-			expires, _ := time.Parse(time.RFC3339, notes[annotationExpires]) // a bad time has passed
-			if time.Now().Before(expires) && !auth.Revoked(v, notes[annotationUser]) || !leads() {
+		for _, o := range loginSecrets(v) {
+			annotations := o.Value.GetAnnotations()
+			expires, _ := time.Parse(time.RFC3339, annotations[annotationExpires]) // an invalid time counts as expired
+			valid := time.Now().Before(expires) && !auth.Revoked(v, annotations[annotationUser])
+			if valid || !leads() {
 				continue
 			}
 			if err := l.remove(round, o.Key, o.Revision); err != nil {
-				log.Warn("an ended login of the console was not deleted; it is tried again", "error", err)
+				log.Warn("could not delete an expired or revoked console login; retrying", "error", err)
 				break
 			}
 		}

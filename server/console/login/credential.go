@@ -30,15 +30,15 @@ type Credential struct {
 func CredentialOf(r *http.Request, user auth.User) (Credential, error) {
 	sender, _ := auth.Certificates{}.Authenticate(r) // never fails
 	hasCertificate := sender.Name != auth.Anonymous
-	wanted, err := impersonation.Wanted(r.Header)
+	impersonated, err := impersonation.Wanted(r.Header)
 	switch {
 	case auth.IsFromConsole(r.Context()):
-		return Credential{}, gate.Errorf(http.StatusForbidden, "a login cannot make links: run holt console --link")
-	case err != nil, wanted != nil, hasCertificate && sender.Name != user.Name:
-		return Credential{}, gate.Errorf(http.StatusForbidden, "impersonation gets no link: run holt console without --link")
+		return Credential{}, gate.Errorf(http.StatusForbidden, "a console login cannot create links: run holt console --link")
+	case err != nil, impersonated != nil, hasCertificate && sender.Name != user.Name:
+		return Credential{}, gate.Errorf(http.StatusForbidden, "links are not available with impersonation: run holt console without --link")
 	case strings.HasPrefix(user.Name, "system:"): // otherwise every pod could write Secrets
 		return Credential{}, gate.Errorf(http.StatusForbidden,
-			"service accounts and machines get no link: paste the token into the console, or run holt console without --link")
+			"links are not available to service accounts or machines: paste the token into the console, or run holt console without --link")
 	case hasCertificate:
 		return Credential{Name: sender.Name, Groups: sender.Groups, Expires: r.TLS.VerifiedChains[0][0].NotAfter}, nil
 	}

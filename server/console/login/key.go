@@ -27,7 +27,9 @@ func KeyOf(v fsm.View) (Key, error) {
 	if !ok || len(data(o)[clusterkeys.CAKey]) == 0 {
 		return Key{}, clusterkeys.ErrNoCluster
 	}
-	return Key(sha256.Sum256(slices.Concat(data(o)[clusterkeys.CAKey], data(o)[clusterkeys.Old+clusterkeys.CAKey]))).For("holt console"), nil
+	caKeys := slices.Concat(data(o)[clusterkeys.CAKey], data(o)[clusterkeys.Old+clusterkeys.CAKey])
+	root := Key(sha256.Sum256(caKeys))
+	return root.For("holt console"), nil
 }
 
 func data(secret *fsm.Object) map[string][]byte { return secret.Value.(*corev1.Secret).Data }

@@ -17,16 +17,16 @@ import (
 
 const (
 	lifetime = 12 * time.Hour
-	// tokenPrefix tells a login from a pasted token.
+	// tokenPrefix distinguishes a login's token from a pasted token.
 	tokenPrefix = "holt-login."
 )
 
 var (
 	errLoggedOut = gate.Errorf(http.StatusUnauthorized, "the login has ended, or the token is wrong: log in again")
-	errUsed      = gate.Errorf(http.StatusUnauthorized, "the link is used or expired: get a new link with holt console --link")
+	errUsed      = gate.Errorf(http.StatusUnauthorized, "the link has expired or was already used: get a new link with holt console --link")
 )
 
-// Logins makes, checks and ends logins.
+// Logins creates, checks and ends logins.
 type Logins struct {
 	Store     *fsm.Store
 	Linearize func(context.Context) error
@@ -45,13 +45,13 @@ func (l *Logins) CatchUp(ctx context.Context) error {
 
 // NewCode returns a one-time code. With a challenge, the code needs that challenge's verifier.
 func (l *Logins) NewCode(ctx context.Context, c Credential, challenge string) (code string, err error) {
-	for range maxOfUser {
+	for range maxLoginsPerUser {
 		code, err = l.tryNewCode(ctx, record{c, c.expiry(gate.CodeLifetime), challenge})
 		if !lostRace(err) {
 			return code, err
 		}
 	}
-	return "", gate.Errorf(http.StatusTooManyRequests, "too many logins of this user begin at once: try again")
+	return "", gate.Errorf(http.StatusTooManyRequests, "this user is starting too many logins at once: try again")
 }
 
 func (l *Logins) tryNewCode(ctx context.Context, r record) (string, error) {
@@ -77,13 +77,13 @@ func (l *Logins) tryNewCode(ctx context.Context, r record) (string, error) {
 
 // Redeem exchanges a code for a token. Of concurrent calls on any servers, one succeeds.
 func (l *Logins) Redeem(ctx context.Context, asked gate.Redemption) (gate.Grant, error) {
-	key, err := KeyOf(l.Store.View()) // first, so that a code of an old key buys no token of the next key
+	key, err := KeyOf(l.Store.View()) // before read, or a code from an old key could yield a token under the next key
 	if err != nil {
 		return gate.Grant{}, err
 	}
 	t, r, err := l.read(ctx, asCode, asked.Code)
 	switch {
-	case errors.Is(err, errEnded):
+	case errors.Is(err, errInvalidTicket):
 		return gate.Grant{}, errUsed
 	case err != nil:
 		return gate.Grant{}, err
@@ -109,7 +109,7 @@ func (l *Logins) User(ctx context.Context, token string) (auth.User, error) {
 		return user, nil
 	}
 	_, r, err := l.read(ctx, asToken, text)
-	if errors.Is(err, errEnded) {
+	if errors.Is(err, errInvalidTicket) {
 		err = errLoggedOut
 	}
 	if err != nil {
@@ -121,14 +121,14 @@ func (l *Logins) User(ctx context.Context, token string) (auth.User, error) {
 // Logout ends a login. An ended login is not an error, and a pasted token stays valid.
 func (l *Logins) Logout(ctx context.Context, token string) error {
 	t, _, err := l.read(ctx, asToken, strings.TrimPrefix(token, tokenPrefix))
-	if errors.Is(err, errEnded) {
+	if errors.Is(err, errInvalidTicket) {
 		return nil
-	}
-	if err == nil {
-		err = l.remove(ctx, t.key(), t.Revision)
 	}
 	if err != nil {
 		return err
 	}
-	return l.Linearize(ctx) // this server then refuses the token at once
+	if err := l.remove(ctx, t.key(), t.Revision); err != nil {
+		return err
+	}
+	return l.Linearize(ctx) // this server then rejects the token at once
 }

@@ -27,7 +27,7 @@ type state struct {
 	Expires   int64        `json:"expires"`
 }
 
-// OIDC serves gate.PathOIDC and gate.PathCallback. Every answer is a redirect, because a whole tab asks.
+// OIDC serves gate.PathOIDC and gate.PathCallback. Every answer is a redirect, because the browser navigates to these paths.
 func (l *Logins) OIDC(flow *oidc.CodeFlow) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		step := begin
@@ -50,10 +50,11 @@ func (l *Logins) OIDC(flow *oidc.CodeFlow) http.Handler {
 func begin(r *http.Request, flow *oidc.CodeFlow, key Key) (string, error) {
 	challenge := r.URL.Query().Get("challenge")
 	if sum, err := base64.RawURLEncoding.DecodeString(challenge); err != nil || len(sum) != sha256.Size {
-		return "", errors.New("the challenge must be a SHA-256 in base64url without padding: begin the login on the console's page")
+		return "", errors.New("the challenge must be a SHA-256 in base64url without padding: start the login from the console's page")
 	}
 	attempt := oidc.Attempt{Redirect: gate.Origin(r) + gate.PathCallback, Verifier: oauth2.GenerateVerifier(), Nonce: rand.Text()}
-	return flow.URL(r.Context(), attempt, key.seal(state{attempt, challenge, time.Now().Add(flowLifetime).Unix()}))
+	s := state{Attempt: attempt, Challenge: challenge, Expires: time.Now().Add(flowLifetime).Unix()}
+	return flow.URL(r.Context(), attempt, key.seal(s))
 }
 
 func (l *Logins) finish(r *http.Request, flow *oidc.CodeFlow, key Key) (string, error) {
@@ -63,7 +64,7 @@ func (l *Logins) finish(r *http.Request, flow *oidc.CodeFlow, key Key) (string, 
 	case !key.open(query.Get("state"), &s), time.Now().Unix() > s.Expires, s.Attempt.Redirect != gate.Origin(r)+gate.PathCallback:
 		return "", errors.New("the login took too long, or did not begin here: log in again")
 	case query.Has("error"):
-		return "", fmt.Errorf("the issuer refuses the login: %s %s", query.Get("error"), query.Get("error_description"))
+		return "", fmt.Errorf("the issuer rejected the login: %s %s", query.Get("error"), query.Get("error_description"))
 	}
 	user, token, err := flow.Exchange(r.Context(), s.Attempt, query.Get("code"))
 	if err != nil {

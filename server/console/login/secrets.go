@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	// maxOfUser bounds the logins and links of one user. maxOfAll bounds those of all users except administrators.
-	maxOfUser = 16
-	maxOfAll  = 2048
+	// maxLoginsPerUser bounds the logins and links of one user. maxLogins bounds those of all users except administrators.
+	maxLoginsPerUser = 16
+	maxLogins        = 2048
 
 	secretType = "holt.dev/login"
 	// The annotations are for administrators and for Collect. They grant nothing.
@@ -43,7 +43,7 @@ type Writer interface {
 	Delete(ctx context.Context, r schema.GroupVersionResource, namespace, name string, opts metav1.DeleteOptions) error
 }
 
-// The kinds of tickets have different keys, so a code is no token.
+// The kinds of tickets have different keys, so a code cannot be used as a token.
 const (
 	asCode  = "code"
 	asToken = "token"
@@ -68,16 +68,16 @@ type record struct {
 	Challenge string `json:"challenge,omitempty"`
 }
 
-var errEnded = errors.New("the ticket is not valid")
+var errInvalidTicket = errors.New("the ticket is not valid")
 
-// read returns a valid ticket's record, or errEnded. Another error means that this server cannot tell now.
+// read returns a valid ticket's record, or errInvalidTicket. Another error means that this server cannot tell now.
 func (l *Logins) read(ctx context.Context, kind, text string) (t ticket, r record, err error) {
 	key, err := KeyOf(l.Store.View())
 	if err != nil {
 		return t, r, err
 	}
 	if !key.For(kind).open(text, &t) {
-		return t, r, errEnded
+		return t, r, errInvalidTicket
 	}
 	if t.Revision > l.Store.View().Revision() {
 		if err := l.Linearize(ctx); err != nil {
@@ -86,9 +86,16 @@ func (l *Logins) read(ctx context.Context, kind, text string) (t ticket, r recor
 	}
 	v := l.Store.View()
 	o, ok := v.Get(t.key())
-	if !ok || o.Revision != t.Revision || !key.For(t.Random).open(string(data(o)[fieldRecord]), &r) ||
-		!time.Now().Before(r.Expires) || auth.Revoked(v, r.Credential.Name) {
-		return t, r, errEnded
+	if !ok || o.Revision != t.Revision {
+		return t, r, errInvalidTicket
+	}
+	sealed := string(data(o)[fieldRecord])
+	if !key.For(t.Random).open(sealed, &r) {
+		return t, r, errInvalidTicket
+	}
+	expired := !time.Now().Before(r.Expires)
+	if expired || auth.Revoked(v, r.Credential.Name) {
+		return t, r, errInvalidTicket
 	}
 	return t, r, nil
 }
@@ -96,9 +103,15 @@ func (l *Logins) read(ctx context.Context, kind, text string) (t ticket, r recor
 // write stores the record if the slot is still at the ticket's revision, and returns the next ticket.
 func (l *Logins) write(ctx context.Context, key Key, kind string, t ticket, r record) (text string, err error) {
 	t.Random = rand.Text()
-	s := &corev1.Secret{Type: secretType, Data: map[string][]byte{fieldRecord: []byte(key.For(t.Random).seal(r))},
-		ObjectMeta: metav1.ObjectMeta{Namespace: protected.Namespace, Name: t.key().Name,
-			Annotations: map[string]string{annotationUser: r.Credential.Name, annotationExpires: r.Expires.Format(time.RFC3339)}}}
+	s := &corev1.Secret{
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace:   protected.Namespace,
+			Name:        t.key().Name,
+			Annotations: map[string]string{annotationUser: r.Credential.Name, annotationExpires: r.Expires.Format(time.RFC3339)},
+		},
+		Type: secretType,
+		Data: map[string][]byte{fieldRecord: []byte(key.For(t.Random).seal(r))},
+	}
 	if t.Revision == 0 {
 		err = l.Writer.Create(ctx, secrets, s)
 	} else {
@@ -128,10 +141,11 @@ func lostRace(err error) bool {
 // chooseSlot returns a free slot of the user, or else its oldest slot. The names depend on the key, so nobody can occupy
 // them in advance.
 func chooseSlot(v fsm.View, key Key, user auth.User) (oldest ticket, err error) {
-	hasRoom := user.Privileged() || len(stored(v)) < maxOfAll
-	for i := range maxOfUser {
+	hasRoom := user.Privileged() || len(loginSecrets(v)) < maxLogins
+	for i := range maxLoginsPerUser {
 		t := ticket{Slot: fmt.Sprintf("%.8x-%x", key.For("slots").For(user.Name), i)}
-		switch o, taken := v.Get(t.key()); {
+		o, taken := v.Get(t.key())
+		switch {
 		case !taken && hasRoom:
 			return t, nil
 		case taken && (oldest.Revision == 0 || o.Revision < oldest.Revision):
@@ -139,12 +153,12 @@ func chooseSlot(v fsm.View, key Key, user auth.User) (oldest ticket, err error) 
 		}
 	}
 	if oldest.Revision == 0 {
-		err = gate.Errorf(http.StatusTooManyRequests, "the cluster has %d logins: try again later, or run holt console without --link", maxOfAll)
+		err = gate.Errorf(http.StatusTooManyRequests, "the cluster has reached its limit of %d logins: try again later, or run holt console without --link", maxLogins)
 	}
 	return oldest, err
 }
 
-func stored(v fsm.View) (all []*fsm.Object) {
+func loginSecrets(v fsm.View) (all []*fsm.Object) {
 	first := ticket{}.key()
 	for o := range v.ListFrom(first.Resource, first.Namespace, first) {
 		if !strings.HasPrefix(o.Name, first.Name) {

@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-// certificates keeps the port's certificate until its sources change.
+// certificates caches the port's certificate until its sources change.
 type certificates struct {
 	secret fsm.Key // has no name without --console-tls-secret
 
@@ -42,7 +42,7 @@ func (c certificate) warning(host string) string {
 	case time.Now().After(c.Leaf.NotAfter):
 		return "the certificate of --console-tls-secret has expired"
 	case c.Leaf.VerifyHostname(host) != nil:
-		return fmt.Sprintf("the certificate is not for %s; give the servers its name with --console-host", host)
+		return fmt.Sprintf("the certificate is not for %s; set --console-host on the servers to the certificate's name", host)
 	}
 	return ""
 }
@@ -68,7 +68,8 @@ func (c *certificates) current(v fsm.View) (certificate, error) {
 }
 
 func (c *certificates) load(key login.Key, secret *corev1.Secret) (loaded certificate, err error) {
-	switch name := c.secret.Namespace + "/" + c.secret.Name; {
+	name := c.secret.Namespace + "/" + c.secret.Name
+	switch {
 	case c.secret.Name == "":
 		loaded.whySelfSigned = "the server has no --console-tls-secret"
 	case secret == nil:
@@ -85,7 +86,7 @@ func (c *certificates) load(key login.Key, secret *corev1.Secret) (loaded certif
 }
 
 // selfSigned makes the same certificate on every server, so a browser's exception survives a move of the virtual IP.
-// The certificate is no CA and names no real host, so trusting it endangers no website.
+// The certificate is not a CA and is not valid for any real host, so trusting it puts no website at risk.
 func selfSigned(key login.Key) (tls.Certificate, error) {
 	scalar := key.For("certificate key")
 	serial := key.For("certificate serial")
@@ -94,11 +95,17 @@ func selfSigned(key login.Key) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	template := &x509.Certificate{SerialNumber: new(big.Int).SetBytes(serial[:16]), Subject: pkix.Name{CommonName: "Holt console"},
-		DNSNames: []string{"holt-console.invalid"}, BasicConstraintsValid: true,
-		NotBefore: time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC), NotAfter: time.Date(2125, 1, 1, 0, 0, 0, 0, time.UTC),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
-	der, err := x509.CreateCertificate(nil, template, template, private.Public(), private) // nil signs by RFC 6979
+	template := &x509.Certificate{
+		SerialNumber:          new(big.Int).SetBytes(serial[:16]),
+		Subject:               pkix.Name{CommonName: "Holt console"},
+		DNSNames:              []string{"holt-console.invalid"},
+		BasicConstraintsValid: true,
+		NotBefore:             time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC),
+		NotAfter:              time.Date(2125, 1, 1, 0, 0, 0, 0, time.UTC),
+		KeyUsage:              x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+	der, err := x509.CreateCertificate(nil, template, template, private.Public(), private) // without randomness, RFC 6979 makes the signature deterministic
 	if err != nil {
 		return tls.Certificate{}, err
 	}

@@ -1,7 +1,7 @@
 // Package port serves the console on a port of each server.
 //
-// The port is open only while the ConfigMap protected.ConsoleOpen exists. A port that cannot be opened is tried again, and
-// never stops the server. The port asks for no client certificate, because a browser would show it for any page.
+// The port is open only while the ConfigMap protected.ConsoleOpen exists. A port that cannot be opened is retried, and
+// never stops the server. The port asks for no client certificate, because a browser would present it on behalf of any page.
 //
 // Requests go through the server's own API handler, so RBAC, limits and the audit log apply. An open request checks its
 // token each second, and ends with its login.

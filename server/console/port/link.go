@@ -29,7 +29,7 @@ func (p *Port) ServeLink(w http.ResponseWriter, r *http.Request, user auth.User)
 
 func (p *Port) newLink(r *http.Request, user auth.User) (link gate.Invitation, err error) {
 	if r.Method != http.MethodPost {
-		return link, gate.Errorf(http.StatusMethodNotAllowed, "only POST makes a link")
+		return link, gate.Errorf(http.StatusMethodNotAllowed, "use POST to create a link")
 	}
 	credential, err := login.CredentialOf(r, user)
 	if err != nil {
@@ -44,17 +44,21 @@ func (p *Port) newLink(r *http.Request, user auth.User) (link gate.Invitation, e
 	}
 	host := cmp.Or(p.cfg.Host, (&url.URL{Host: r.Host}).Hostname())
 	code, err := p.cfg.Logins.NewCode(r.Context(), credential, "")
-	return gate.Invitation{URL: gate.Link("https://"+net.JoinHostPort(host, strconv.Itoa(int(p.cfg.Port))), code),
-		Fingerprint: strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(certificate.Leaf.Raw)), " ", ":"),
-		Warning:     certificate.warning(host)}, err
+	origin := "https://" + net.JoinHostPort(host, strconv.Itoa(int(p.cfg.Port)))
+	fingerprint := fmt.Sprintf("% X", sha256.Sum256(certificate.Leaf.Raw))
+	return gate.Invitation{
+		URL:         gate.Link(origin, code),
+		Fingerprint: strings.ReplaceAll(fingerprint, " ", ":"),
+		Warning:     certificate.warning(host),
+	}, err
 }
 
-// checkOpen sees a ConfigMap that was just created. An error of this server alone has the status 503, at which the client
-// asks the next server.
+// checkOpen fails unless the port is open. It catches up first, so that it sees a ConfigMap that was just created. An error
+// that only concerns this server gets status 503, which makes the client try the next server.
 func (p *Port) checkOpen(ctx context.Context) error {
 	select {
 	case <-p.started:
-	case <-time.After(retry):
+	case <-time.After(retryDelay):
 		return errors.New("this server is starting: try again")
 	}
 	if err := p.cfg.Logins.CatchUp(ctx); err != nil {

@@ -26,10 +26,14 @@ type Options struct {
 // Validate returns all mistakes at once.
 func (o Options) Validate() (errs error) {
 	isName := func(s string) bool { return len(validation.IsDNS1123Subdomain(s)) == 0 }
-	if _, err := netip.ParseAddr(o.Host); err != nil && o.Host != "" && !isName(o.Host) {
-		errs = fmt.Errorf("--console-host %q: it must be an IP address or a DNS name in lower case, without scheme and port", o.Host)
+	_, parseErr := netip.ParseAddr(o.Host)
+	isIP := parseErr == nil
+	if o.Host != "" && !isIP && !isName(o.Host) {
+		errs = fmt.Errorf("--console-host %q: it must be an IP address or a lowercase DNS name, without a scheme or port", o.Host)
 	}
-	if k := o.tlsSecret(); o.TLSSecret != "" && (!isName(k.Namespace) || !isName(k.Name) || sitefeed.Reserved(k)) {
+	secret := o.tlsSecret()
+	validSecret := isName(secret.Namespace) && isName(secret.Name) && !sitefeed.Reserved(secret)
+	if o.TLSSecret != "" && !validSecret {
 		errs = errors.Join(errs, fmt.Errorf("--console-tls-secret %q: it must be NAMESPACE/NAME, and not begin with kube-system/holt-", o.TLSSecret))
 	}
 	return errors.Join(errs, o.OIDC.Validate())

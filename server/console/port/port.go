@@ -20,11 +20,11 @@ import (
 	"github.com/holt-project/holt/server/transport/listener"
 )
 
-// retry is the pause before a busy port is tried again.
-const retry = 5 * time.Second
+// retryDelay is the delay before another attempt to open a busy port.
+const retryDelay = 5 * time.Second
 
-// pause keeps writes of other ConfigMaps from waking the port each time.
-const pause = 250 * time.Millisecond
+// minReconcileInterval keeps frequent writes to other ConfigMaps from causing a reconcile each.
+const minReconcileInterval = 250 * time.Millisecond
 
 var (
 	errOff    = errors.New("this server runs with --console-port=0: remove that flag, or run holt console without --link")
@@ -54,7 +54,7 @@ type Port struct {
 	stop    func()       // nil while the port is closed
 }
 
-// New opens nothing yet.
+// New creates a Port. It does not listen until Run is called.
 func New(c Config) *Port {
 	return &Port{cfg: c, certificates: certificates{secret: c.tlsSecret()}, started: make(chan struct{})}
 }
@@ -64,20 +64,22 @@ func (p *Port) Run(ctx context.Context, api http.Handler) {
 	p.setHandler(newGate(p.cfg, api))
 	defer p.setHandler(nil)
 	close(p.started)
-	for logged := ""; ctx.Err() == nil; sleep.For(ctx, pause) {
+	logged := ""
+	for ctx.Err() == nil {
 		revision := p.cfg.Store.View().Revision()
 		wait := time.Hour
 		err := p.reconcile()
 		if err != nil && !errors.Is(err, errClosed) && !errors.Is(err, errOff) {
-			wait = retry
+			wait = retryDelay
 			if err.Error() != logged {
-				p.cfg.Log.Warn("the console's port cannot be opened; it is tried again", "error", err)
+				p.cfg.Log.Warn("cannot open the console's port; retrying", "error", err)
 			}
 		}
 		logged = fmt.Sprint(err)
 		waiting, cancel := context.WithTimeout(ctx, wait)
 		_ = p.cfg.Store.WaitChange(waiting, revision, protected.ConsoleOpen.Resource) // a timeout begins the next round too
 		cancel()
+		sleep.For(ctx, minReconcileInterval)
 	}
 }
 
@@ -92,15 +94,17 @@ func (p *Port) setHandler(h http.Handler) {
 func (p *Port) reconcile() (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch _, wanted := p.cfg.Store.View().Get(protected.ConsoleOpen); {
+	_, enabled := p.cfg.Store.View().Get(protected.ConsoleOpen)
+	switch {
 	case p.cfg.Port == 0:
 		err = errOff
-	case !wanted:
+	case !enabled:
 		err = errClosed
 	case p.handler == nil:
 		err = errors.New("this server is stopping: try again")
 	case p.stop == nil:
-		if p.stop, err = p.listen(); err != nil {
+		p.stop, err = p.listen()
+		if err != nil {
 			err = fmt.Errorf("--console-port %d: %w", p.cfg.Port, err)
 		}
 	}

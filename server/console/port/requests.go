@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/server/console/login"
 )
 
-// recheck is how long a stream may outlast its login.
-const recheck = time.Second
+// tokenCheckInterval is how long a stream may outlast its login.
+const tokenCheckInterval = time.Second
 
 // connKey finds the connection of HTTP/1.1 in a request's context.
 type connKey struct{}
@@ -25,10 +25,16 @@ type connKey struct{}
 func newGate(c Config, api http.Handler) *gate.Gate {
 	flow := c.Issuers.CodeFlow(c.OIDC)
 	if c.OIDC.ID != "" && !flow.Possible() {
-		c.Log.Warn("the console offers no login by OIDC: add --console-oidc-client-id to the audiences of an issuer")
+		c.Log.Warn("OIDC login to the console is unavailable: add --console-oidc-client-id to the audiences of an issuer")
 	}
-	return &gate.Gate{Options: func() gate.Options { return gate.Options{OIDC: flow.Possible()} },
-		Redeem: c.Logins.Redeem, Logout: c.Logins.Logout, OIDC: c.Logins.OIDC(flow), API: requests{c.Logins, api}.serve, Page: console.Page()}
+	return &gate.Gate{
+		Options: func() gate.Options { return gate.Options{OIDC: flow.Possible()} },
+		Redeem:  c.Logins.Redeem,
+		Logout:  c.Logins.Logout,
+		OIDC:    c.Logins.OIDC(flow),
+		API:     requests{c.Logins, api}.serve,
+		Page:    console.Page(),
+	}
 }
 
 // requests passes the requests of browsers to the API.
@@ -37,21 +43,25 @@ type requests struct {
 	api    http.Handler
 }
 
-// serve lets the API refuse a bad token, so that the audit log has the attempt. The API checks no token for /version.
+// serve passes a request to the API, and cancels it when its login ends. It leaves rejecting a bad token to the API, so
+// that the attempt appears in the audit log. The exception is /version, for which the API checks no token.
 func (q requests) serve(w http.ResponseWriter, r *http.Request, token string) {
 	user, err := q.logins.User(r.Context(), token)
-	if err != nil && (!apierrors.IsUnauthorized(err) || strings.HasPrefix(r.URL.Path, "/version")) {
+	apiWillReject := apierrors.IsUnauthorized(err) && !strings.HasPrefix(r.URL.Path, "/version")
+	if err != nil && !apiWillReject {
 		gate.Fail(w, err)
 		return
 	}
 	ctx, cancel := context.WithCancel(auth.FromConsole(r.Context(), user, err))
 	defer cancel()
 	if conn, ok := ctx.Value(connKey{}).(net.Conn); ok && r.Header.Get("Upgrade") != "" {
-		defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // the relay of a shell ignores its context
+		// The relay of a shell ignores its context, so close the connection to stop it.
+		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+		defer stop()
 	}
 	go func() {
 		defer cancel()
-		for sleep.For(ctx, recheck) {
+		for sleep.For(ctx, tokenCheckInterval) {
 			if _, err := q.logins.User(ctx, token); err != nil {
 				return
 			}
