@@ -1,6 +1,7 @@
-// Package httpserver speaks HTTP/1.1 and HTTP/2 to the clients of sites, and HTTP/2 to those of the API. The parsers are
-// those of net/http and golang.org/x/net/http2. The package adds the state of connections, the limits, and the writing of answers.
+// Package httpserver serves HTTP/1.1 and HTTP/2 to the clients of Ingresses and Gateways, and HTTP/2 to the clients of the
+// API. It uses the parsers of net/http and golang.org/x/net/http2, and adds connection state, limits, and the code that
+// writes responses.
 //
-// A connection serves a further request only if the previous one ended exactly where its framing said. The methods of
+// A connection serves another request only if the previous one ended exactly where its framing said. The methods of
 // Server may be called concurrently. A Writer belongs to its handler's goroutine.
 package httpserver

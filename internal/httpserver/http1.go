@@ -17,10 +17,11 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// watchAfter is how long a request runs before a goroutine watches for the client's leaving. Most requests end sooner.
+// watchAfter is how long a request runs before a goroutine starts to watch for a client disconnect. Most requests finish
+// sooner, and never pay for that goroutine.
 const watchAfter = 250 * time.Millisecond
 
-// maxSpellings bounds the work for each header that is sent on.
+// maxSpellings limits how many header names keep their original spelling, which bounds the work for each forwarded header.
 const maxSpellings = 32
 
 var errHeadTooLarge = errors.New("the request's headers are too large")
@@ -29,12 +30,12 @@ type http1Conn struct {
 	server *Server
 	conn   net.Conn
 	reader *bufio.Reader
-	leave  context.CancelFunc
+	cancel context.CancelFunc // cancels the handler's context when the client disconnects
 
-	inHead  bool
-	head    []byte // what the parser got while inHead was set
-	headDue time.Time
-	headErr error
+	inHead       bool
+	head         []byte // what the parser got while inHead was set
+	headDeadline time.Time
+	headErr      error
 
 	spellings []string // of the current request
 
@@ -51,7 +52,7 @@ type http1Conn struct {
 func serveHTTP1(s *Server, conn net.Conn, mayBeHTTP2 bool, handler Handler) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	c := &http1Conn{server: s, conn: conn, leave: cancel}
+	c := &http1Conn{server: s, conn: conn, cancel: cancel}
 	c.reader = bufio.NewReader(c)
 	c.watchTimer = time.AfterFunc(time.Hour, c.watch)
 	c.watchTimer.Stop()
@@ -64,37 +65,40 @@ func serveHTTP1(s *Server, conn net.Conn, mayBeHTTP2 bool, handler Handler) {
 		return
 	}
 	w := new(http1Writer)
-	for more := true; more; more = ctx.Err() == nil && c.awaitRequest(idleTimeout) {
+	for {
 		r, status := c.readRequest()
 		if r == nil {
-			*w = http1Writer{conn: c, closes: true}
+			*w = http1Writer{conn: c, closeAfter: true}
 			w.WriteHead(status, http.Header{"Content-Type": {"text/plain"}})
 			fmt.Fprintln(w, status, http.StatusText(status))
 			w.End(nil)
 			c.linger()
 			return
 		}
-		*w = http1Writer{conn: c, method: r.Method, modern: r.ProtoMinor > 0, closes: r.Close}
+		*w = http1Writer{conn: c, method: r.Method, isHTTP11: r.ProtoMinor > 0, closeAfter: r.Close}
 		c.bodyEnded.Store(false)
 		if r.ContentLength == 0 {
 			c.endBody()
 		} else {
-			c.owesContinue = w.modern && expectsContinue(r.Header)
+			c.owesContinue = w.isHTTP11 && expectsContinue(r.Header)
 			conn.SetReadDeadline(time.Time{})
 			r.Body = &http1Body{conn: c, body: r.Body}
 		}
 		handler(ctx, w, r)
 		c.stopWatching()
-		if !w.ended || w.closes {
+		if !w.ended || w.closeAfter {
 			if w.ended && (!r.Close || !c.bodyEnded.Load()) {
 				c.linger()
 			}
 			return
 		}
+		if ctx.Err() != nil || !c.awaitRequest(idleTimeout) {
+			return
+		}
 	}
 }
 
-// awaitRequest reports whether the first byte of a request has come.
+// awaitRequest waits for the first byte of the next request, and reports whether it arrived.
 func (c *http1Conn) awaitRequest(timeout time.Duration) bool {
 	now := time.Now()
 	c.conn.SetReadDeadline(now.Add(timeout))
@@ -105,8 +109,11 @@ func (c *http1Conn) awaitRequest(timeout time.Duration) bool {
 	}
 	for range 5 { // old clients send an empty line after a body
 		next, err := c.reader.Peek(1)
-		if err != nil || next[0] != '\r' && next[0] != '\n' {
-			return err == nil
+		if err != nil {
+			return false
+		}
+		if next[0] != '\r' && next[0] != '\n' {
+			return true
 		}
 		c.reader.Discard(1)
 	}
@@ -119,6 +126,7 @@ func (c *http1Conn) setIdle(since time.Time) {
 	c.idleSince = since
 }
 
+// interruptIdle shortens the wait of an idle connection to requestGrace, because the server is closing.
 func (c *http1Conn) interruptIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,14 +135,15 @@ func (c *http1Conn) interruptIdle() {
 	}
 }
 
-// Read bounds and records a request's head.
+// Read reads from the connection. While a request's head is being parsed, it also enforces the head's size limit and
+// timeout, and keeps the raw bytes for reviewHead.
 func (c *http1Conn) Read(p []byte) (n int, err error) {
 	if !c.inHead {
 		return c.conn.Read(p)
 	}
-	if c.headDue.IsZero() {
-		c.headDue = time.Now().Add(HeaderTimeout)
-		c.conn.SetReadDeadline(c.headDue)
+	if c.headDeadline.IsZero() {
+		c.headDeadline = time.Now().Add(HeaderTimeout)
+		c.conn.SetReadDeadline(c.headDeadline)
 	}
 	err = errHeadTooLarge
 	if len(c.head) < MaxHeaderBytes {
@@ -145,12 +154,12 @@ func (c *http1Conn) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// readRequest returns a request, or the status that refuses it.
+// readRequest returns the next request, or nil and the status with which to reject it.
 func (c *http1Conn) readRequest() (*http.Request, int) {
 	buffered, _ := c.reader.Peek(c.reader.Buffered())
 	c.inHead = true
 	c.head = append(c.head[:0], buffered...)
-	c.headDue = time.Time{}
+	c.headDeadline = time.Time{}
 	r, err := http.ReadRequest(c.reader)
 	head := c.head[:len(c.head)-c.reader.Buffered()]
 	c.inHead = false
@@ -170,13 +179,15 @@ func (c *http1Conn) readRequest() (*http.Request, int) {
 	return r, 0
 }
 
-// reviewHead refuses what net/http repairs, because a load balancer in front may have repaired it differently: bare line
-// feeds, folded lines, spaces in names, and two statements of the body's length. In the same pass it undoes what net/http
-// changes: the spelling of names, and the Cache-Control that it adds to "Pragma: no-cache".
+// reviewHead rejects requests that net/http would silently repair, because a load balancer in front may have repaired them
+// differently. These are requests with bare line feeds, folded lines, spaces in header names, or more than one header that
+// gives the body's length. In the same pass it undoes two changes that net/http makes: it records the original spelling of
+// header names, and removes the Cache-Control header that net/http adds for "Pragma: no-cache".
 func (c *http1Conn) reviewHead(head []byte, r *http.Request) (unambiguous bool) {
 	var lengths, encodings, cacheControls int
 	c.spellings = nil
-	for start, rest := true, head; len(rest) > 0; start = false {
+	rest := head
+	for isRequestLine := true; len(rest) > 0; isRequestLine = false {
 		end := bytes.IndexByte(rest, '\n')
 		if end < 1 || rest[end-1] != '\r' || rest[0] == ' ' || rest[0] == '\t' {
 			return false
@@ -185,7 +196,7 @@ func (c *http1Conn) reviewHead(head []byte, r *http.Request) (unambiguous bool) 
 		is := func(other string) bool { return len(name) == len(other) && bytes.EqualFold(name, []byte(other)) }
 		rest = rest[end+1:]
 		switch {
-		case start:
+		case isRequestLine:
 		case is("content-length"):
 			lengths++
 		case is("transfer-encoding"):
@@ -199,7 +210,8 @@ func (c *http1Conn) reviewHead(head []byte, r *http.Request) (unambiguous bool) 
 	for name := range r.Header {
 		if !httpguts.ValidHeaderFieldName(name) {
 			return false
-		} else if name == "Cache-Control" && cacheControls == 0 {
+		}
+		if name == "Cache-Control" && cacheControls == 0 {
 			delete(r.Header, name)
 		}
 	}
@@ -218,7 +230,7 @@ func hasInnerCapital(name []byte) bool {
 	return false
 }
 
-// endBody notes that the request is read, so the watcher may use the reader.
+// endBody records that the whole request has been read, so the watcher may use the reader.
 func (c *http1Conn) endBody() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -228,6 +240,7 @@ func (c *http1Conn) endBody() {
 	c.bodyEnded.Store(true)
 }
 
+// watch cancels the handler's context if the client disconnects. It blocks until input arrives or stopWatching interrupts it.
 func (c *http1Conn) watch() {
 	defer c.watcher.Done()
 	c.mu.Lock()
@@ -236,11 +249,12 @@ func (c *http1Conn) watch() {
 	c.mu.Unlock()
 	if wanted {
 		if _, err := c.reader.Peek(1); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-			c.leave()
+			c.cancel()
 		}
 	}
 }
 
+// stopWatching stops the watcher and waits for it, so that the caller has the reader to itself.
 func (c *http1Conn) stopWatching() {
 	c.mu.Lock()
 	if c.watchTimer.Stop() {
@@ -267,6 +281,7 @@ func (c *http1Conn) settleContinue(wanted bool) {
 	c.owesContinue = false
 }
 
+// linger stops sending and discards input for a while. See lingerTimeout.
 func (c *http1Conn) linger() {
 	CloseWrite(c.conn)
 	c.conn.SetReadDeadline(time.Now().Add(lingerTimeout))
@@ -276,7 +291,7 @@ func (c *http1Conn) linger() {
 type http1Body struct {
 	conn *http1Conn
 	body io.Reader
-	err  error // is final: after a broken body net/http would report a plain end
+	err  error // sticky, because net/http would report a clean EOF after a broken body
 }
 
 func (b *http1Body) Read(p []byte) (n int, err error) {

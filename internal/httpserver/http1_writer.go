@@ -12,15 +12,15 @@ import (
 const flushAt = 64 << 10
 
 type http1Writer struct {
-	conn   *http1Conn
-	method string
-	modern bool // the client speaks HTTP/1.1, not HTTP/1.0
+	conn     *http1Conn
+	method   string
+	isHTTP11 bool // the client speaks HTTP/1.1, not HTTP/1.0
 
 	out              output
 	hasBody, chunked bool
 	remaining        int64 // -1 without a length
-	closes           bool
-	ended            bool // the whole answer is sent
+	closeAfter       bool
+	ended            bool // the whole response was sent
 	err              error
 }
 
@@ -54,15 +54,19 @@ func (w *http1Writer) WriteHead(status int, header http.Header) {
 		}
 	}
 	unknownLength := w.hasBody && w.remaining < 0
-	w.chunked = unknownLength && w.modern
+	w.chunked = unknownLength && w.isHTTP11
 	if w.chunked {
 		w.line("Transfer-Encoding: chunked")
 	}
-	// The rest of an unread body must never be taken for a request.
-	w.closes = w.closes || !w.conn.bodyEnded.Load() || unknownLength && !w.modern || asksToClose(header) || w.conn.server.draining.Err() != nil
-	if w.closes {
+
+	// The rest of an unread request body must never be parsed as the next request.
+	bodyUnread := !w.conn.bodyEnded.Load()
+	// HTTP/1.0 has no chunks, so only closing the connection can mark the end of such a response.
+	endsByClosing := unknownLength && !w.isHTTP11
+	w.closeAfter = w.closeAfter || bodyUnread || endsByClosing || asksToClose(header) || w.conn.server.draining.Err() != nil
+	if w.closeAfter {
 		w.line("Connection: close")
-	} else if !w.modern {
+	} else if !w.isHTTP11 {
 		w.line("Connection: keep-alive")
 	}
 	w.line()

@@ -20,13 +20,14 @@ const (
 	maxStreams = 128
 	// handlersPerStream leaves room for the handlers of streams that the client has reset. Further streams wait for a handler.
 	handlersPerStream = 2
-	// Compression lets few bytes stand for a large head. A head is inflated if it exceeds twice its frames by inflatedBy,
-	// which takes repeated fields. Only maxInflated handlers of a connection have such a head.
+	// Header compression lets a few bytes expand into a large head. A head counts as inflated if its decoded size exceeds
+	// twice the size of its frames by more than inflatedBy, which is only possible with repeated fields. A connection runs
+	// at most maxInflated handlers with such a head.
 	inflatedBy    = 16 << 10
 	maxInflated   = 32
 	frameSize     = 16 << 10
 	maxFrameBytes = 2 * MaxHeaderBytes // of a frame with its CONTINUATION frames
-	uploadGrace   = time.Second        // after an early answer
+	uploadGrace   = time.Second        // how long a client may keep uploading after an early response
 	// minLinger lets the client of a long idle connection read GOAWAY. A sleeping client never closes its side.
 	minLinger = 250 * time.Millisecond
 
@@ -64,27 +65,35 @@ type http2Conn struct {
 	idleTimer *time.Timer
 	credit    credit
 
-	sendWindow, newSendWindow int64 // of the connection, and of a new stream
-	dataSent                  int64
-	unrefunded, wideStreams   int
-	goingAway                 bool // new streams are refused
-	closed                    bool // nothing more is put into out
+	sendWindow, initialSendWindow int64 // of the connection, and of a new stream
+	dataSent                      int64
+	unrefunded, wideStreams       int
+	goingAway                     bool // new streams are refused
+	closed                        bool // nothing more is put into out
 }
 
 func serveHTTP2(ctx context.Context, s *Server, conn net.Conn, reader *bufio.Reader, handler Handler) {
 	c := &http2Conn{
 		server: s, ctx: ctx, conn: conn, handler: handler, wake: make(chan struct{}, 1), streams: map[uint32]*stream{},
-		idleSince: time.Now(), finalID: maxStreamID, sendWindow: initialWindow, newSendWindow: initialWindow,
+		idleSince: time.Now(), finalID: maxStreamID, sendWindow: initialWindow, initialSendWindow: initialWindow,
 	}
-	c.room.L, c.framer, c.encoder = &c.mu, http2.NewFramer(&c.out, nil), hpack.NewEncoder(&c.block)
+	c.room.L = &c.mu
+	c.framer = http2.NewFramer(&c.out, nil)
+	c.encoder = hpack.NewEncoder(&c.block)
 	c.locked(func() {
 		c.framer.WriteSettings(http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: uint32(s.limits.streams)},
 			http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: MaxHeaderBytes})
 		c.framer.WriteWindowUpdate(0, connWindow-initialWindow)
 		c.idleTimer = time.AfterFunc(s.limits.idle, func() { c.locked(c.checkIdle) })
 	})
-	defer context.AfterFunc(s.draining, func() { c.locked(func() { c.sendGoAway(maxStreamID, http2.ErrCodeNo) }) })()
-	defer context.AfterFunc(s.closing, func() { c.locked(c.goAway) })()
+
+	stopOnDrain := context.AfterFunc(s.draining, func() {
+		c.locked(func() { c.sendGoAway(maxStreamID, http2.ErrCodeNo) })
+	})
+	defer stopOnDrain()
+	stopOnClose := context.AfterFunc(s.closing, func() { c.locked(c.goAway) })
+	defer stopOnClose()
+
 	done := make(chan struct{})
 	defer close(done)
 	defer c.locked(c.close)
@@ -111,6 +120,7 @@ func (c *http2Conn) locked(f func()) {
 	c.flush()
 }
 
+// flush wakes writeLoop if there is something to send, or if the connection is closed. The caller must hold the lock.
 func (c *http2Conn) flush() {
 	if c.out.len() > 0 || c.closed {
 		select {
@@ -125,12 +135,12 @@ func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 	var seen, lastUse time.Time // lastUse is when the end of the last stream was written
 	var out output              // it escapes, so a variable of the loop would be allocated for each write
 	send := (*output).sendTo
-	if c.server.limits.patient {
+	if c.server.limits.allowStalls {
 		send = (*output).writeTo
 	}
 	for closed := false; !closed; {
 		<-c.wake
-		runtime.Gosched() // handlers that are ready add their frames
+		runtime.Gosched() // let runnable handlers add their frames to this write
 		c.mu.Lock()
 		idleSince := c.idleSince
 		out = c.out
@@ -171,7 +181,7 @@ func (c *http2Conn) readLoop(reader *bufio.Reader) error {
 	framer.SetMaxReadFrameSize(frameSize)
 	framer.SetReuseFrames()
 	for first := true; ; first = false {
-		limited.N = maxFrameBytes // ends a row of empty CONTINUATION frames
+		limited.N = maxFrameBytes // cuts off an endless run of empty CONTINUATION frames
 		head, err := framer.ReadFrameHeader()
 		if err != nil {
 			return err
@@ -179,7 +189,9 @@ func (c *http2Conn) readLoop(reader *bufio.Reader) error {
 		if first && head.Type != http2.FrameSettings {
 			return errProtocol
 		}
-		mayWait := head.Type == http2.FrameHeaders && (!head.Flags.Has(http2.FlagHeadersEndHeaders) || int(head.Length) > reader.Buffered())
+		// A header block that has not fully arrived yet must do so within HeaderTimeout.
+		mayWait := head.Type == http2.FrameHeaders &&
+			(!head.Flags.Has(http2.FlagHeadersEndHeaders) || int(head.Length) > reader.Buffered())
 		if mayWait {
 			c.conn.SetReadDeadline(time.Now().Add(HeaderTimeout))
 		}
@@ -195,7 +207,8 @@ func (c *http2Conn) readLoop(reader *bufio.Reader) error {
 }
 
 func (c *http2Conn) checkIdle() {
-	switch left := c.server.limits.idle - time.Since(c.idleSince); {
+	left := c.server.limits.idle - time.Since(c.idleSince)
+	switch {
 	case c.closed:
 	case len(c.streams) > 0:
 		c.idleTimer.Reset(c.server.limits.idle)
@@ -213,7 +226,7 @@ func (c *http2Conn) sendGoAway(lastID uint32, code http2.ErrCode) {
 	}
 }
 
-// goAway closes the connection after its open streams.
+// goAway stops accepting streams, and closes the connection once its open streams have finished.
 func (c *http2Conn) goAway() {
 	if !c.goingAway {
 		c.goingAway = true
@@ -225,7 +238,7 @@ func (c *http2Conn) goAway() {
 }
 
 func (c *http2Conn) close() {
-	if c.server.limits.patient && !c.closed {
+	if c.server.limits.allowStalls && !c.closed {
 		c.conn.SetWriteDeadline(time.Now().Add(StallTimeout))
 	}
 	c.closed = true

@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// Only the windows of streams limit the bodies that a connection holds. The connection's window is refunded on arrival,
-// so a handler that does not read blocks no other stream.
+// Only the stream windows limit how much request data a connection buffers. The connection's window is refunded as soon as
+// data arrives, so a handler that does not read its body blocks no other stream.
 const (
 	connWindow = 16 << 20
-	// A stream starts with initialWindow. The first maxWideStreams whose handlers read on get wideWindow, for distant clients.
+	// A stream starts with initialWindow. Up to maxWideStreams streams whose handlers keep reading get wideWindow instead,
+	// which speeds up uploads from distant clients.
 	wideWindow     = 256 << 10
 	maxWideStreams = 8
 	refundAt       = 32 << 10
@@ -41,7 +42,7 @@ func (s *stream) consumed(n int) {
 		s.unrefunded += c.server.limits.uploadWindow - initialWindow
 	}
 	c.framer.WriteWindowUpdate(s.id, uint32(s.unrefunded))
-	s.receiveWindow = s.receiveWindow + s.unrefunded
+	s.receiveWindow += s.unrefunded
 	s.unrefunded = 0
 	c.credit.earn(creditPerFrame)
 }
@@ -92,7 +93,7 @@ func (s *stream) SetReadDeadline(t time.Time) error {
 
 func (s *stream) Close() error { return nil }
 
-// queue holds bytes in pooled chunks. It takes less than two chunks more than its size, and none while it is empty.
+// queue buffers bytes in pooled chunks. It wastes less than two chunks, and holds no memory while it is empty.
 type queue struct {
 	chunks      []*[frameSize]byte
 	start, size int // start is an offset in the first chunk
@@ -108,16 +109,16 @@ func (q *queue) write(p []byte) {
 		}
 		n := copy(q.chunks[end/frameSize][end%frameSize:], p)
 		p = p[n:]
-		q.size = q.size + n
+		q.size += n
 	}
 }
 
 func (q *queue) read(p []byte) (total int) {
 	for total < len(p) && q.size > 0 {
 		n := copy(p[total:], q.chunks[0][q.start:min(q.start+q.size, frameSize)])
-		total = total + n
-		q.start = q.start + n
-		q.size = q.size - n
+		total += n
+		q.start += n
+		q.size -= n
 		if q.start == frameSize || q.size == 0 {
 			chunks.Put(q.chunks[0])
 			q.chunks = slices.Delete(q.chunks, 0, 1)

@@ -20,14 +20,15 @@ const (
 	tinyFrameInterval = time.Millisecond
 )
 
-// credit limits the frames that cause work and bring no request forward, such as resets and pings. Time pays the debt
-// off. Progress does so too, and can be saved, because a client may react to an answer long after it was sent.
+// credit limits frames that cause work without advancing a request, such as resets and pings. Each adds to the debt, and too
+// much debt closes the connection. The debt shrinks with time and with progress on requests. Progress can also be saved up
+// as negative debt, because a client may react to a response long after it was sent.
 type credit struct {
 	debt float64
 	at   time.Time
 	// unreturned is the window that the client may still give back for the DATA sent, on streams and on the connection.
 	unreturned int64
-	tinyFrame  time.Time // the turn of the latest tiny frame
+	tinyFrame  time.Time // when the latest tiny frame may be sent
 }
 
 func (c *credit) earn(frames float64) { c.debt = max(c.debt-frames, -maxSavings) }
@@ -55,7 +56,8 @@ func (c *credit) spendUpdate(increment uint32) error {
 	return c.spend()
 }
 
-// tinyFrameDelay returns how long a frame must wait that a tiny window has cut short. A second's frames may go at once.
+// tinyFrameDelay returns how long to delay a frame that a tiny window has cut short. It allows a burst of one second's worth
+// of frames.
 func (c *credit) tinyFrameDelay() time.Duration {
 	now := time.Now()
 	if earliest := now.Add(-time.Second); c.tinyFrame.Before(earliest) {

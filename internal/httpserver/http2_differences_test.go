@@ -142,7 +142,8 @@ func (s *step) explain() (d difference, allowed bool) {
 		return d, false
 	}
 	if s.ours.has("away") || s.library.has("away") { // handlers learn of the end sooner or later
-		s.ours, s.library = s.ours.without("broken", "canceled"), s.library.without("broken", "canceled")
+		s.ours = s.ours.without("broken", "canceled")
+		s.library = s.library.without("broken", "canceled")
 	}
 	if slices.Equal(s.ours, s.library) {
 		return d, true

@@ -65,7 +65,9 @@ func TestHTTP2ClientMayReadFinishedAnswersLate(t *testing.T) {
 			bodies = append(bodies, answer.Body)
 		}
 		time.Sleep(time.Second)
-		for part, all := make([]byte, 4096), io.MultiReader(bodies...); ; {
+		part := make([]byte, 4096)
+		all := io.MultiReader(bodies...)
+		for {
 			if _, err := all.Read(part); err == io.EOF {
 				break
 			} else if err != nil {
@@ -197,7 +199,8 @@ func TestHTTP2UploadsPayForPings(t *testing.T) {
 		body, upload := io.Pipe()
 		go func() {
 			var err error
-			for part, i := make([]byte, frameSize), 0; i < 2*maxDebt && err == nil; i++ {
+			part := make([]byte, frameSize)
+			for i := 0; i < 2*maxDebt && err == nil; i++ {
 				upload.Write(part)
 				err = c.conn.Ping(t.Context())
 			}
@@ -273,7 +276,7 @@ func TestHTTP2SlowReaderGetsItsAnswer(t *testing.T) {
 func TestAPatientServerWaitsForItsClient(t *testing.T) {
 	request := record(func(f *http2.Framer) { open(f, 1, "/large", true) })
 	connect(t, func(t *testing.T, p *peer) {
-		p.server.limits.patient = true
+		p.server.limits.allowStalls = true
 		p.conn.Write(request)
 		time.Sleep(10 * StallTimeout)
 		f := http2.NewFramer(p.conn, nil)
@@ -292,7 +295,7 @@ func TestAPatientServerWaitsForItsClient(t *testing.T) {
 
 func TestAPatientServerClosesAnIdleClientThatDoesNotRead(t *testing.T) {
 	connect(t, func(t *testing.T, p *peer) {
-		p.server.limits.patient = true
+		p.server.limits.allowStalls = true
 		p.conn.Write(record(func(*http2.Framer) {}))
 		select {
 		case <-p.ended:

@@ -20,8 +20,8 @@ const (
 	errFlowControl = http2.ConnectionError(http2.ErrCodeFlowControl)
 )
 
-// receive handles a frame, or the parser's error for it. size includes the CONTINUATION frames. An error that receive
-// returns ends the connection.
+// receive handles a frame, or the parser's error for it. size includes the CONTINUATION frames. If receive returns an error,
+// the connection is closed.
 func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int, err error) error {
 	for c.out.len() > 4*flushAt && !c.closed { // a client that does not read gets no more replies
 		c.flush()
@@ -47,7 +47,8 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 		opens = id > c.lastID
 		c.lastID = max(id, c.lastID)
 	case http2.FrameData, http2.FrameRSTStream, http2.FrameWindowUpdate:
-		if id > c.lastID || id != 0 && id%2 == 0 {
+		serverInitiated := id != 0 && id%2 == 0 // this server never opens a stream
+		if id > c.lastID || serverInitiated {
 			return errProtocol
 		}
 	}
@@ -98,7 +99,7 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 	return c.credit.spend()
 }
 
-// refuse resets a stream for a client's fault. It costs as much as the client's own reset.
+// refuse resets a stream because of a client's error. It costs as much credit as a reset by the client.
 func (c *http2Conn) refuse(id uint32, code http2.ErrCode) error {
 	c.sendReset(id, code)
 	if s := c.streams[id]; s != nil {
@@ -112,7 +113,7 @@ func (c *http2Conn) sendReset(id uint32, code http2.ErrCode) {
 	c.framer.WriteRSTStream(id, code)
 }
 
-// receiveTrailers checks headers that open no stream, and drops them. s is nil if the stream is closed.
+// receiveTrailers validates and drops a HEADERS frame that does not open a stream. s is nil if the stream is closed.
 func (c *http2Conn) receiveTrailers(s *stream, f *http2.MetaHeadersFrame) error {
 	switch id := f.StreamID; {
 	case s == nil && id <= c.resetID: // the frame may have crossed the reset
@@ -182,13 +183,13 @@ func (c *http2Conn) applySetting(setting http2.Setting) error {
 		c.encoder.SetMaxDynamicTableSize(setting.Val)
 	case http2.SettingInitialWindowSize:
 		for _, s := range c.streams {
-			s.sendWindow += int64(setting.Val) - c.newSendWindow
+			s.sendWindow += int64(setting.Val) - c.initialSendWindow
 			if s.sendWindow > maxWindow {
 				return errFlowControl
 			}
 			s.changed.Broadcast()
 		}
-		c.newSendWindow = int64(setting.Val)
+		c.initialSendWindow = int64(setting.Val)
 	}
 	return c.credit.spend()
 }
@@ -200,15 +201,24 @@ func (c *http2Conn) open(f *http2.MetaHeadersFrame, size int) error {
 	}
 	inflated := decoded > 2*size+inflatedBy
 	mustWait := c.handlers >= handlersPerStream*c.server.limits.streams
-	if c.goingAway || len(c.streams) >= c.server.limits.streams || inflated && (mustWait || c.inflated >= maxInflated) {
+	tooManyStreams := len(c.streams) >= c.server.limits.streams
+	noRoomForInflated := inflated && (mustWait || c.inflated >= maxInflated)
+	if c.goingAway || tooManyStreams || noRoomForInflated {
 		return c.refuse(f.StreamID, http2.ErrCodeRefusedStream)
 	}
 	s := &stream{
-		conn: c, id: f.StreamID, handler: c.handler, opened: time.Now(), inflated: inflated,
-		sendWindow: c.newSendWindow, receiveWindow: initialWindow, bodyEnded: f.StreamEnded(), expected: -1,
+		conn:          c,
+		id:            f.StreamID,
+		handler:       c.handler,
+		opened:        time.Now(),
+		inflated:      inflated,
+		sendWindow:    c.initialSendWindow,
+		receiveWindow: initialWindow,
+		bodyEnded:     f.StreamEnded(),
+		expected:      -1,
 	}
 	if f.Truncated {
-		s.handler = refuseLargeHead
+		s.handler = rejectLargeHead
 	} else if f.Priority.StreamDep == s.id || !s.parseRequest(f) {
 		return c.refuse(s.id, http2.ErrCodeProtocol)
 	}
@@ -227,7 +237,7 @@ func (c *http2Conn) open(f *http2.MetaHeadersFrame, size int) error {
 	return nil
 }
 
-// endHandler gives the place of a handler that has returned to the stream that has waited longest.
+// endHandler passes the slot of a handler that has returned to the stream that has waited longest.
 func (c *http2Conn) endHandler(s *stream) {
 	if s.inflated {
 		c.inflated--
@@ -240,7 +250,7 @@ func (c *http2Conn) endHandler(s *stream) {
 	c.waiting = slices.Delete(c.waiting, 0, 1)
 }
 
-func refuseLargeHead(_ context.Context, w Writer, _ *http.Request) {
+func rejectLargeHead(_ context.Context, w Writer, _ *http.Request) {
 	w.WriteHead(http.StatusRequestHeaderFieldsTooLarge, nil)
 	w.End(nil)
 }
@@ -273,7 +283,9 @@ func (s *stream) parseRequest(f *http2.MetaHeadersFrame) bool {
 	r.ProtoMajor = 2
 	r.Header = h
 	r.Body = s
-	r.Method, r.Host, r.RequestURI = f.PseudoValue("method"), f.PseudoValue("authority"), f.PseudoValue("path")
+	r.Method = f.PseudoValue("method")
+	r.Host = f.PseudoValue("authority")
+	r.RequestURI = f.PseudoValue("path")
 	if hosts := h["Host"]; hosts != nil {
 		if len(hosts) > 1 || r.Host != "" && !strings.EqualFold(r.Host, hosts[0]) {
 			return false
@@ -289,7 +301,8 @@ func (s *stream) parseRequest(f *http2.MetaHeadersFrame) bool {
 		s.expected = int64(length)
 	}
 	if !s.bodyEnded {
-		r.ContentLength, s.owesContinue = s.expected, expectsContinue(h)
+		r.ContentLength = s.expected
+		s.owesContinue = expectsContinue(h)
 	}
 	scheme := f.PseudoValue("scheme")
 	if r.Method == "" || r.Host == "" || !httpguts.ValidHostHeader(r.Host) || f.PseudoValue("protocol") != "" {

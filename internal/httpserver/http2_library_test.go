@@ -279,7 +279,8 @@ func compare(t *testing.T, frames []byte, seen map[string]bool) {
 				time.Sleep(uploadGrace) // the library resets a stream at once after an early answer
 				synctest.Wait()
 			}
-			s.ours, s.library = ours.take(), library.take()
+			s.ours = ours.take()
+			s.library = library.take()
 			fmt.Fprintf(&history, "%v %.300s %v\n\tHolt:    %.600s\n\tlibrary: %.600s\n",
 				s.head, fmt.Sprint(s.fields()), s.err, s.ours, s.library)
 			d, allowed := s.explain()

@@ -32,7 +32,8 @@ func mostly[T any](c *randomClient, usual T, others ...T) T {
 func randomFrames(seed uint64) []byte {
 	var out bytes.Buffer
 	c := &randomClient{Rand: rand.New(rand.NewPCG(seed, 0)), framer: http2.NewFramer(&out, nil)}
-	c.framer.AllowIllegalWrites, c.encoder = true, hpack.NewEncoder(&c.block)
+	c.framer.AllowIllegalWrites = true
+	c.encoder = hpack.NewEncoder(&c.block)
 	c.request()
 	for range 40 {
 		pick(c, c.request, c.request, c.request, c.data, c.data, c.data, c.window, c.control, mostly(c, c.data, c.trailers, c.noise))()

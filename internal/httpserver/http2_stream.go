@@ -15,12 +15,13 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// minProgress is how much of an answer a client must take within StallTimeout. Go's client refunds its window in such steps.
+// minProgress is how much of a response a client must read within StallTimeout. Go's client refunds its window in steps of
+// this size.
 const minProgress = 4 << 10
 
 var errStreamClosed = errors.New("the client's stream is closed")
 
-// stream is the Body and the Writer of one request of HTTP/2. Its unexported methods, except run, need the connection's lock.
+// stream is the Body and the Writer of one HTTP/2 request. Its unexported methods, except run, need the connection's lock.
 type stream struct {
 	conn     *http2Conn
 	id       uint32
@@ -44,7 +45,7 @@ type stream struct {
 
 	status     int
 	header     http.Header
-	answered   bool // the answer has ended before the request
+	answered   bool // the response finished before the request body did
 	headSent   bool
 	sendWindow int64
 }
@@ -62,9 +63,11 @@ func (s *stream) run() {
 	}
 }
 
-// discardBody lets the client end its upload after an early answer. Some clients drop an answer that a reset follows at once.
+// discardBody lets the client finish its upload after an early response, because some clients discard a response that is
+// immediately followed by a reset.
 func (s *stream) discardBody() {
-	for deadline := time.Now().Add(uploadGrace); !s.closed; {
+	deadline := time.Now().Add(uploadGrace)
+	for !s.closed {
 		s.consumed(s.body.drop())
 		switch {
 		case s.bodyEnded:
@@ -101,7 +104,7 @@ func (s *stream) close() {
 	}
 }
 
-// receive takes a part of the body.
+// receive buffers a part of the request body.
 func (s *stream) receive(data []byte, last bool) error {
 	if s.bodyEnded {
 		return s.conn.refuse(s.id, http2.ErrCodeStreamClosed)
@@ -121,13 +124,15 @@ func (s *stream) receive(data []byte, last bool) error {
 // waitUntil waits for a signal or the deadline, if there is one.
 func (c *http2Conn) waitUntil(signal *sync.Cond, deadline time.Time) {
 	if !deadline.IsZero() {
-		defer time.AfterFunc(time.Until(deadline), func() { c.locked(signal.Broadcast) }).Stop()
+		timer := time.AfterFunc(time.Until(deadline), func() { c.locked(signal.Broadcast) })
+		defer timer.Stop()
 	}
 	c.flush()
 	signal.Wait()
 }
 
-// WriteHead only keeps the head. An answer without a body then fits one frame, as gRPC requires of its errors.
+// WriteHead stores the head without sending it, so that a response without a body fits in one frame. gRPC requires that of
+// its errors.
 func (s *stream) WriteHead(status int, header http.Header) {
 	s.status = status
 	s.header = header
@@ -169,7 +174,7 @@ func (s *stream) writeFields(status int, h http.Header, last bool) {
 // awaitRoom waits for room in the output. It fails if the stream is closed.
 func (s *stream) awaitRoom() error {
 	for !s.closed && s.conn.out.len() >= flushAt {
-		s.conn.waitUntil(&s.conn.room, time.Time{}) // the connection's write has a deadline, or the server is patient
+		s.conn.waitUntil(&s.conn.room, time.Time{}) // no deadline: the connection's write has one, unless the server allows stalls
 	}
 	if s.closed {
 		return errStreamClosed
@@ -202,7 +207,8 @@ func (s *stream) Write(p []byte) (written int, err error) {
 	var deadline time.Time
 	var sentBefore int64
 	var writtenBefore int
-	for paced := false; written < len(p); {
+	paced := false // whether the next tiny frame has already waited for its turn
+	for written < len(p) {
 		if err := s.sendHead(false); err != nil {
 			return written, err
 		}
@@ -214,7 +220,9 @@ func (s *stream) Write(p []byte) (written int, err error) {
 				continue
 			}
 			c.framer.WriteData(s.id, false, p[written:][:n])
-			s.sendWindow, c.sendWindow, c.dataSent = s.sendWindow-n, c.sendWindow-n, c.dataSent+n
+			s.sendWindow -= n
+			c.sendWindow -= n
+			c.dataSent += n
 			c.credit.unreturned += 2 * n
 			written += int(n)
 			if !tiny {
@@ -222,12 +230,14 @@ func (s *stream) Write(p []byte) (written int, err error) {
 			}
 			continue
 		}
-		if c.server.limits.patient {
+		if c.server.limits.allowStalls {
 			c.waitUntil(&s.changed, time.Time{})
 			continue
 		}
+		streamProgressed := written-writtenBefore >= minProgress
 		// A stream is not stalled while it only waits for other streams of the connection.
-		if deadline.IsZero() || written-writtenBefore >= minProgress || s.sendWindow > 0 && c.dataSent-sentBefore >= minProgress {
+		othersProgressed := s.sendWindow > 0 && c.dataSent-sentBefore >= minProgress
+		if deadline.IsZero() || streamProgressed || othersProgressed {
 			deadline = time.Now().Add(StallTimeout)
 			sentBefore = c.dataSent
 			writtenBefore = written
@@ -241,7 +251,7 @@ func (s *stream) Write(p []byte) (written int, err error) {
 	return written, nil
 }
 
-// pause releases the lock for a while.
+// pause sleeps for d without holding the lock.
 func (c *http2Conn) pause(d time.Duration) {
 	if d > 0 {
 		c.flush()
@@ -268,9 +278,8 @@ func (s *stream) End(trailer http.Header) {
 		if s.bodyEnded {
 			s.close()
 		} else {
-			// the client may cut its upload short
 			s.answered = true
-			s.expected = -1
+			s.expected = -1 // the client may cut its upload short
 			s.cancel()
 			s.changed.Broadcast()
 		}

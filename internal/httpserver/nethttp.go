@@ -12,16 +12,16 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// ConfigureServer has a server of net/http speak HTTP/2 through this package, with the limits of net/http and the server's
-// Handler and IdleTimeout, which must be set. Cancelling ctx cancels all requests. The server's Shutdown closes idle connections.
+// ConfigureServer makes a net/http server use this package for HTTP/2, with the limits of net/http. The server's Handler and
+// IdleTimeout must be set. Canceling ctx cancels all requests, and the server's Shutdown closes idle connections.
 //
-// Handlers see two differences: an answer gets no Content-Length by itself, and a request's trailers are dropped.
+// Handlers see two differences: a response gets no automatic Content-Length, and a request's trailers are dropped.
 func ConfigureServer(ctx context.Context, server *http.Server, log *slog.Logger) {
 	s := New(log)
-	s.limits = limits{streams: 250, uploadWindow: 1 << 20, idle: server.IdleTimeout, patient: true}
+	s.limits = limits{streams: 250, uploadWindow: 1 << 20, idle: server.IdleTimeout, allowStalls: true}
 	server.RegisterOnShutdown(s.CloseIdle)
 	context.AfterFunc(ctx, s.CloseIdle)
-	ctx = context.WithValue(ctx, http.ServerContextKey, server) // ReverseProxy aborts a broken answer only if it finds this
+	ctx = context.WithValue(ctx, http.ServerContextKey, server) // ReverseProxy only aborts a broken response if this is set
 	server.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){
 		http2.NextProtoTLS: func(_ *http.Server, conn *tls.Conn, _ http.Handler) {
 			ctx, cancel := context.WithCancel(context.WithValue(ctx, http.LocalAddrContextKey, conn.LocalAddr()))
@@ -113,7 +113,7 @@ func (w *responseWriter) SetWriteDeadline(t time.Time) error {
 
 func (w *responseWriter) EnableFullDuplex() error { return nil }
 
-// end completes the answer with the trailers that the head has declared, and those with http.TrailerPrefix.
+// end completes the response. It sends the trailers that the head declared, and the headers that have http.TrailerPrefix.
 func (w *responseWriter) end() {
 	w.WriteHeader(http.StatusOK)
 	trailer := http.Header{}

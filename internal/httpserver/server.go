@@ -18,7 +18,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// What a client may take. docs/network/http.md lists these limits.
+// The limits for clients. docs/network/http.md lists them.
 const (
 	HeaderTimeout  = 10 * time.Second // from a request's first byte to the end of its headers
 	StallTimeout   = 60 * time.Second // for one write
@@ -28,13 +28,13 @@ const (
 	// lingerTimeout is how long input is discarded before a close. Unread input would reset the connection, and the
 	// client could lose the answer.
 	lingerTimeout = 5 * time.Second
-	// requestGrace is how long a closing server expects a request after a handshake or an answer of HTTP/1.1.
+	// requestGrace is how long a closing server still waits for an HTTP/1.1 request after a handshake or a response.
 	requestGrace   = time.Second
 	maxIdleWorkers = 256
 )
 
-// Handler answers a request. ctx ends when the client leaves. If r.ContentLength is not zero, r.Body is a Body.
-// If the handler returns without calling End, the client sees that the answer broke off.
+// Handler responds to a request. ctx is canceled when the client disconnects. If r.ContentLength is not zero, r.Body is a
+// Body. If the handler returns without calling End, the client sees an aborted response.
 type Handler func(ctx context.Context, w Writer, r *http.Request)
 
 // Body may be read by any one goroutine, until the handler returns. A deadline in the past interrupts a read.
@@ -43,9 +43,9 @@ type Body interface {
 	SetReadDeadline(time.Time) error
 }
 
-// Writer takes an answer. Data may wait in a buffer until Flush or End.
+// Writer writes a response. Data may wait in a buffer until Flush or End.
 type Writer interface {
-	// WriteHead comes first, with a status of three digits. "Connection: close" ends the connection gracefully.
+	// WriteHead must be called first, with a three-digit status. "Connection: close" closes the connection gracefully.
 	WriteHead(status int, header http.Header)
 	io.Writer
 	Flush() error
@@ -69,7 +69,7 @@ type limits struct {
 	streams      int
 	uploadWindow int // of a wide stream
 	idle         time.Duration
-	patient      bool // a client may stop reading for longer than StallTimeout
+	allowStalls  bool // a client may stop reading for longer than StallTimeout
 }
 
 // Server holds what connections share.
@@ -93,15 +93,16 @@ func New(log *slog.Logger) *Server {
 		content-encoding content-length content-type cookie date etag grpc-status if-none-match last-modified location origin
 		priority referer sec-fetch-dest sec-fetch-mode sec-fetch-site server set-cookie strict-transport-security te user-agent vary`) {
 		canonical := http.CanonicalHeaderKey(name)
-		s.canonical[name], s.lowercase[canonical] = canonical, name
+		s.canonical[name] = canonical
+		s.lowercase[canonical] = name
 	}
 	return s
 }
 
-// Drain asks clients to leave, and still answers all their requests.
+// Drain asks clients to disconnect, but still serves all their requests.
 func (s *Server) Drain() { s.drain() }
 
-// CloseIdle closes every connection as soon as it has no request, and expects no request.
+// CloseIdle closes each connection as soon as no request is running or about to arrive on it.
 func (s *Server) CloseIdle() { s.close() }
 
 // Closing returns a context that ends with CloseIdle.
@@ -110,7 +111,7 @@ func (s *Server) Closing() context.Context { return s.closing }
 // Serve serves a connection and closes it. A TLS connection must have finished its handshake.
 func (s *Server) Serve(conn net.Conn, handler Handler) {
 	defer conn.Close()
-	defer s.survive()
+	defer s.recoverPanic()
 	secure, isTLS := conn.(*tls.Conn)
 	if isTLS && secure.ConnectionState().NegotiatedProtocol == "h2" {
 		serveHTTP2(context.Background(), s, conn, bufio.NewReader(conn), handler)
@@ -119,8 +120,9 @@ func (s *Server) Serve(conn net.Conn, handler Handler) {
 	}
 }
 
-// survive keeps a bug in one request from ending the process. A handler may abort its answer with http.ErrAbortHandler.
-func (s *Server) survive() {
+// recoverPanic keeps a bug in one request from crashing the process. A handler may panic with http.ErrAbortHandler to abort
+// its response, which is not logged.
+func (s *Server) recoverPanic() {
 	if value := recover(); value != nil && value != http.ErrAbortHandler {
 		s.log.Error("a request hit a bug; please report it", "error", value, "stack", string(debug.Stack()))
 	}
@@ -136,7 +138,7 @@ func (s *Server) start(st *stream) {
 }
 
 func (s *Server) runWorker(st *stream) {
-	defer s.survive()
+	defer s.recoverPanic()
 	for st != nil {
 		st.run()
 		st = nil
@@ -188,7 +190,7 @@ func (o *output) writeTo(conn net.Conn) error {
 	return err
 }
 
-// CloseWrite ends the sending direction of a connection, or the whole connection if it has no such call.
+// CloseWrite closes the sending direction of a connection, or the whole connection if it does not support that.
 func CloseWrite(conn net.Conn) error {
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -201,7 +203,7 @@ func connectionSpecific(name string) bool {
 	return name == "Connection" || name == "Keep-Alive" || name == "Proxy-Connection" || name == "Transfer-Encoding" || name == "Upgrade"
 }
 
-// eachField passes the fields on that a handler may send.
+// eachField calls send for each header field, skipping invalid and connection-specific fields.
 func eachField(h http.Header, send func(name, value string)) {
 	for name, values := range h {
 		for _, value := range values {
@@ -220,7 +222,7 @@ func expectsContinue(h http.Header) bool {
 	return httpguts.HeaderValuesContainsToken(h["Expect"], "100-continue")
 }
 
-// HasBody reports whether an answer may have a body.
+// HasBody reports whether a response may have a body.
 func HasBody(method string, status int) bool {
 	return method != http.MethodHead && status != http.StatusNoContent && status != http.StatusNotModified
 }
