@@ -27,8 +27,8 @@ import (
 // watchBackoff sets the delay before a broken watch is resumed.
 var watchBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 3 * time.Second}
 
-// absentRetry is the delay before an optional resource is asked for again.
-const absentRetry = 10 * time.Second
+// absentRetryDelay is how long the cache waits before it asks again for an optional resource that the server lacks.
+const absentRetryDelay = 10 * time.Second
 
 // pointer is the pointer type of an API type.
 type pointer[T any] interface {
@@ -40,7 +40,7 @@ type pointer[T any] interface {
 type Cache[T any, P pointer[T]] struct {
 	// Optional says that older servers lack the resource. The cache then waits for it quietly. It must be set before Run.
 	Optional bool
-	// Query has further parameters of the list and the watch. It must be set before Run.
+	// Query holds extra parameters for the list and watch requests. It must be set before Run.
 	Query url.Values
 
 	client   *Client
@@ -55,12 +55,12 @@ type Cache[T any, P pointer[T]] struct {
 
 	mu       sync.RWMutex
 	items    map[types.NamespacedName]P
-	revision string // up to which items is current; empty to list again; only Run uses it
+	revision string // the revision to resume the watch from, or empty to list again; only Run uses it
 	newest   uint64 // the newest revision that was seen; only Run uses it
 }
 
-// NewCache makes a cache of the resource's objects that match the field selector (empty for all). changed is called
-// after every change, from the goroutine of Run; it must not block.
+// NewCache creates a cache of the objects that match the field selector, or of all objects if it is empty. The goroutine of
+// Run calls changed after every change, so changed must not block.
 func NewCache[T any, P pointer[T]](c *Client, r schema.GroupVersionResource, fieldSelector string, changed func(),
 	log *slog.Logger) *Cache[T, P] {
 	return &Cache[T, P]{client: c, resource: r, field: fieldSelector, changed: changed, log: log,
@@ -80,7 +80,7 @@ func (c *Cache[T, P]) notify(old, now P) {
 	}
 }
 
-// replace takes a new list, and tells the observers the difference.
+// replace swaps in the items of a new list, and notifies the observers of every object that differs.
 func (c *Cache[T, P]) replace(items map[types.NamespacedName]P) {
 	before := c.items
 	for name, now := range items {
@@ -103,7 +103,7 @@ func (c *Cache[T, P]) replace(items map[types.NamespacedName]P) {
 	}
 }
 
-// Synced is closed once the cache holds a whole list.
+// Synced returns a channel that is closed once the first list has been loaded.
 func (c *Cache[T, P]) Synced() <-chan struct{} { return c.synced }
 
 // List returns the objects in no particular order.
@@ -124,7 +124,7 @@ func (c *Cache[T, P]) Get(namespace, name string) P {
 	return c.items[types.NamespacedName{Namespace: namespace, Name: name}]
 }
 
-// Run keeps the cache until ctx ends.
+// Run keeps the cache up to date until ctx is done.
 func (c *Cache[T, P]) Run(ctx context.Context) {
 	delay := watchBackoff.First
 	for ctx.Err() == nil {
@@ -140,19 +140,20 @@ func (c *Cache[T, P]) Run(ctx context.Context) {
 		}
 		level := slog.LevelWarn
 		if errors.Is(err, io.EOF) || errors.Is(err, context.Canceled) {
-			level = slog.LevelDebug // servers end watches that are old, and Return moves them
+			level = slog.LevelDebug // routine: servers close old watches, and Return cancels watches to move them
 		}
 		if c.Optional && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
 			level = slog.LevelDebug
-			delay = absentRetry
+			delay = absentRetryDelay
 		}
-		c.log.Log(ctx, level, "watch ended; it is resumed", "resource", c.resource.Resource, "error", err)
+		c.log.Log(ctx, level, "watch stopped; reconnecting", "resource", c.resource.Resource, "error", err)
 		sleep.For(ctx, backoff.Jitter(delay))
 		delay = watchBackoff.Next(delay)
 	}
 }
 
-// follow lists if necessary, and watches until the watch ends, which is an error. progress reports whether any event arrived.
+// follow lists the objects if necessary, and then watches them. It always returns the error that stopped it. progress
+// reports whether any event arrived.
 func (c *Cache[T, P]) follow(ctx context.Context) (progress bool, err error) {
 	if c.revision == "" {
 		if err := c.list(ctx); err != nil {
@@ -169,8 +170,9 @@ func (c *Cache[T, P]) follow(ctx context.Context) (progress bool, err error) {
 	}
 	defer body.Close()
 	in := &bounded{r: body}
-	for dec := json.NewDecoder(in); ; progress = true {
-		in.left = maxEvent
+	dec := json.NewDecoder(in)
+	for {
+		in.left = maxEventBytes
 		var e struct {
 			Type   string
 			Object json.RawMessage
@@ -181,6 +183,7 @@ func (c *Cache[T, P]) follow(ctx context.Context) (progress bool, err error) {
 		if err := c.apply(e.Type, e.Object); err != nil {
 			return progress, err
 		}
+		progress = true
 	}
 }
 
@@ -204,20 +207,21 @@ func (c *Cache[T, P]) list(ctx context.Context) error {
 	}
 	revision, err := strconv.ParseUint(l.ResourceVersion, 10, 64)
 	if err != nil {
-		return fmt.Errorf("list %s: the answer is no list", c.resource.Resource)
+		return fmt.Errorf("list %s: the response has no valid resourceVersion", c.resource.Resource)
 	}
 	if revision < c.newest {
-		return fmt.Errorf("list %s: the server is at revision %d, behind %d", c.resource.Resource, revision, c.newest)
+		return fmt.Errorf("list %s: the server is at revision %d, but this cache has already seen %d", c.resource.Resource, revision, c.newest)
 	}
 	items := make(map[types.NamespacedName]P, len(l.Items))
 	for _, o := range l.Items {
 		if o == nil {
-			return fmt.Errorf("list %s: an item is missing", c.resource.Resource)
+			return fmt.Errorf("list %s: the response contains a null item", c.resource.Resource)
 		}
 		items[nameOf(o)] = o
 	}
 	c.replace(items)
-	c.revision, c.newest = l.ResourceVersion, revision
+	c.revision = l.ResourceVersion
+	c.newest = revision
 	select {
 	case <-c.synced:
 	default:
@@ -231,7 +235,7 @@ func (c *Cache[T, P]) apply(kind string, raw json.RawMessage) error {
 	if kind == "ERROR" {
 		var s metav1.Status
 		if err := json.Unmarshal(raw, &s); err != nil {
-			return errors.New("watch: the server reports an error that cannot be read")
+			return errors.New("watch: the server sent an error that cannot be parsed")
 		}
 		return apierrors.FromObject(&s)
 	}
@@ -240,10 +244,12 @@ func (c *Cache[T, P]) apply(kind string, raw json.RawMessage) error {
 		return fmt.Errorf("watch: %w", err)
 	}
 	revision, err := strconv.ParseUint(o.GetResourceVersion(), 10, 64)
-	if err != nil || kind != "BOOKMARK" && o.GetName() == "" || !slices.Contains(kindsOfEvents, kind) {
-		return errors.New("watch: the server sends what is no event")
+	lacksName := kind != "BOOKMARK" && o.GetName() == ""
+	if err != nil || lacksName || !slices.Contains(objectEventTypes, kind) {
+		return errors.New("watch: the server sent an invalid event")
 	}
-	c.revision, c.newest = o.GetResourceVersion(), max(c.newest, revision)
+	c.revision = o.GetResourceVersion()
+	c.newest = max(c.newest, revision)
 	if kind == "BOOKMARK" {
 		return nil
 	}
@@ -261,11 +267,11 @@ func (c *Cache[T, P]) apply(kind string, raw json.RawMessage) error {
 	return nil
 }
 
-// kindsOfEvents are the event types that carry an object.
-var kindsOfEvents = []string{"ADDED", "MODIFIED", "DELETED", "BOOKMARK"}
+// objectEventTypes are the event types that carry an object.
+var objectEventTypes = []string{"ADDED", "MODIFIED", "DELETED", "BOOKMARK"}
 
-// maxEvent bounds one event of a watch, in bytes.
-const maxEvent = 16 << 20
+// maxEventBytes bounds one event of a watch, in bytes.
+const maxEventBytes = 16 << 20
 
 // bounded reads no more than left bytes.
 type bounded struct {
@@ -275,7 +281,7 @@ type bounded struct {
 
 func (b *bounded) Read(p []byte) (int, error) {
 	if b.left <= 0 {
-		return 0, fmt.Errorf("an event is longer than %d bytes", maxEvent)
+		return 0, fmt.Errorf("an event is longer than %d bytes", maxEventBytes)
 	}
 	n, err := b.r.Read(p[:min(len(p), b.left)])
 	b.left -= n
@@ -286,7 +292,7 @@ func nameOf(o Object) types.NamespacedName {
 	return types.NamespacedName{Namespace: o.GetNamespace(), Name: o.GetName()}
 }
 
-// AwaitAll returns false if ctx ends before all channels are closed, such as those of Synced.
+// AwaitAll waits until all channels, such as those of Synced, are closed. It returns false if ctx is done first.
 func AwaitAll(ctx context.Context, channels ...<-chan struct{}) bool {
 	for _, c := range channels {
 		select {

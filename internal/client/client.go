@@ -19,14 +19,15 @@ const CommandPatience = 10 * time.Second
 type Client struct {
 	// Login may be nil. It must be set before the first request.
 	Login Login
-	// Observe, unless nil, is told of each request to a server, with the time until the answer's header. code is 0 without an
-	// answer. It must be set before the first request.
+	// Observe, if set, is called after each request with the time that the response header took. code is 0 if there was no
+	// response. Observe must be set before the first request.
 	Observe func(method, host string, code int, took time.Duration)
 
 	mu      sync.RWMutex
 	servers []string // base URLs; guarded by mu, replaced and never changed
 	current string   // the server that is asked first: one of servers; guarded by mu
-	// stay ends when Return changes the server, and the watches of caches end with it. Both are guarded by mu.
+	// stay is canceled, by calling leave, when Return changes the server. That stops the watches of all caches. Both fields
+	// are guarded by mu.
 	stay  context.Context
 	leave context.CancelFunc
 
@@ -35,7 +36,7 @@ type Client struct {
 	upgrades *http.Client
 	tls      *tls.Config // nil in a client of NewFollowing
 	agent    string
-	patience time.Duration // see NewPatient; 0 in other clients
+	timeout  time.Duration // see NewPatient; 0 in other clients
 	// reached says that the client has had a connection to a server.
 	reached atomic.Bool
 }
@@ -44,39 +45,41 @@ type Client struct {
 type Login interface {
 	// Header returns a new header with the credentials.
 	Header(ctx context.Context) (http.Header, error)
-	// Refused is called after the answer 401.
+	// Refused is called when a server responds with 401 Unauthorized.
 	Refused()
 }
 
-// New makes a client of servers, given as base URLs such as https://192.0.2.1:6443.
+// New creates a client for the servers, given as base URLs such as https://192.0.2.1:6443.
 func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
 	return NewPatient(servers, tls, userAgent, 0)
 }
 
-// NewPatient is like New, for callers that do not retry. A read leaves a silent server quickly, while a write that was sent
-// waits for its server until patience has passed. Requests that are safe to repeat keep trying all servers for that long.
-func NewPatient(servers []string, tls *tls.Config, userAgent string, patience time.Duration) (*Client, error) {
+// NewPatient is like New, for callers that do not retry. A read moves on quickly from a silent server, but a write that has
+// been sent waits for its server until the timeout. Requests that are safe to repeat keep trying all servers for that long.
+func NewPatient(servers []string, tls *tls.Config, userAgent string, timeout time.Duration) (*Client, error) {
 	least := minTimeout
 	if len(servers) == 1 { // giving up early helps only if there is another server to ask
-		least = max(least, patience)
+		least = max(least, timeout)
 	}
 	c, err := newClient(servers, NewTransport(tls, least), userAgent)
-	if err == nil {
-		c.tls = tls
-		c.patience = patience
-		c.upgrades = &http.Client{Transport: newUpgradeTransport(tls, least), CheckRedirect: noRedirect}
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	c.tls = tls
+	c.timeout = timeout
+	c.upgrades = &http.Client{Transport: newUpgradeTransport(tls, least), CheckRedirect: noRedirect}
+	return c, nil
 }
 
 // NewFollowing is like New, for a TLS configuration that changes. See Follow.
 func NewFollowing(servers []string, config func() *tls.Config, userAgent string) (*Client, error) {
-	return newClient(servers, Follow(config, func(c *tls.Config) *http.Transport { return NewTransport(c, minTimeout) }), userAgent)
+	transport := Follow(config, func(c *tls.Config) *http.Transport { return NewTransport(c, minTimeout) })
+	return newClient(servers, transport, userAgent)
 }
 
 func newClient(servers []string, transport http.RoundTripper, userAgent string) (*Client, error) {
 	if len(servers) == 0 {
-		return nil, errors.New("no server is named")
+		return nil, errors.New("no server address was given")
 	}
 	c := &Client{agent: userAgent, http: &http.Client{Transport: transport, CheckRedirect: noRedirect}}
 	c.stay, c.leave = context.WithCancel(context.Background())
@@ -84,11 +87,11 @@ func newClient(servers []string, transport http.RoundTripper, userAgent string) 
 	return c, nil
 }
 
-// noRedirect keeps what is sent from going anywhere else.
+// noRedirect disables redirects, so that credentials and request bodies only go to the intended server.
 func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
-// SetServers replaces the servers, when the cluster's have changed. An empty list changes nothing, and the server that
-// answered last stays the one that is asked first, if it is among them.
+// SetServers replaces the list of servers, and ignores an empty list. If the current server is in the new list, the client
+// keeps trying it first.
 func (c *Client) SetServers(servers []string) {
 	if len(servers) == 0 {
 		return
@@ -113,7 +116,7 @@ func (c *Client) order() []string {
 	return slices.Concat(c.servers[at:], c.servers[:at])
 }
 
-// failed makes next the current server, unless somebody else has left the failed one already.
+// failed makes next the current server, unless another request has already moved away from the failed one.
 func (c *Client) failed(server, next string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,7 +137,7 @@ func (c *Client) Return(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	_ = resp.Body.Close() // the status is the answer
+	_ = resp.Body.Close() // only the status matters
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.servers[0] == first {
@@ -163,5 +166,5 @@ func (c *Client) Servers() []string {
 	return slices.Clone(c.servers)
 }
 
-// Close ends idle connections.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }

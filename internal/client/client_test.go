@@ -198,7 +198,7 @@ func TestErrors(t *testing.T) {
 		"/conflict": apierrors.IsConflict,
 		"/plain":    func(err error) bool { return strings.Contains(err.Error(), "plain words") },
 		"/moved":    func(err error) bool { return err != nil },
-		"/garbage":  func(err error) bool { return strings.Contains(err.Error(), "not what was asked for") },
+		"/garbage":  func(err error) bool { return strings.Contains(err.Error(), "cannot decode the response") },
 	} {
 		if err := cl.Do(t.Context(), client.Request{Method: http.MethodGet, Path: path}, &struct{}{}); err == nil || !want(err) {
 			t.Errorf("%s: %v", path, err)

@@ -29,7 +29,7 @@ const (
 	keepAliveProbes = 60
 )
 
-// NewTransport makes a transport whose timeouts adapt to the speed of each server. The shortest timeout is least.
+// NewTransport creates a transport whose timeouts adapt to the speed of each server. The shortest timeout is least.
 func NewTransport(config *tls.Config, least time.Duration) *http.Transport {
 	return &http.Transport{
 		TLSClientConfig:   config.Clone(), // for proxies that dial by themselves
@@ -81,8 +81,11 @@ func (d *dialer) peer(address string) *peer {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.peers[address] == nil {
-		d.peers[address] = &peer{connect: adaptiveTimeout{least: d.least, limit: maxConnect},
-			reply: adaptiveTimeout{least: d.least, limit: maxReply}, handshaking: make(chan struct{}, 1)}
+		d.peers[address] = &peer{
+			connect:     adaptiveTimeout{least: d.least, limit: maxConnect},
+			reply:       adaptiveTimeout{least: d.least, limit: maxReply},
+			handshaking: make(chan struct{}, 1),
+		}
 	}
 	return d.peers[address]
 }
@@ -100,7 +103,7 @@ func (p *peer) handshake(ctx context.Context, conn *tls.Conn) error {
 	if last := p.lastTimeout.Load(); last != before {
 		return *last
 	}
-	err := within(ctx, &p.reply, conn.HandshakeContext)
+	err := runWithTimeout(ctx, &p.reply, conn.HandshakeContext)
 	if isTimeout(err) {
 		p.lastTimeout.Store(&err)
 	}
@@ -121,7 +124,7 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		config.ServerName, _, _ = net.SplitHostPort(address) // a malformed address fails to connect
 	}
 	raw := &watchedConn{}
-	err := within(ctx, &p.connect, func(ctx context.Context) (err error) {
+	err := runWithTimeout(ctx, &p.connect, func(ctx context.Context) (err error) {
 		raw.Conn, err = d.connectInAttempts(ctx, network, address)
 		return err
 	})
@@ -155,8 +158,8 @@ func (d *dialer) connectInAttempts(ctx context.Context, network, address string)
 	}
 }
 
-// within runs step with the current timeout, and adapts the timeout to the result.
-func within(ctx context.Context, t *adaptiveTimeout, step func(context.Context) error) error {
+// runWithTimeout runs step with the current timeout, and adapts the timeout to the result.
+func runWithTimeout(ctx context.Context, t *adaptiveTimeout, step func(context.Context) error) error {
 	timeout := t.get()
 	ctx, cancel := context.WithCancel(ctx)
 	waited := make(chan time.Duration)
@@ -167,7 +170,8 @@ func within(ctx context.Context, t *adaptiveTimeout, step func(context.Context) 
 	}()
 	err := step(ctx)
 	cancel()
-	switch took := <-waited; {
+	took := <-waited
+	switch {
 	case err == nil:
 		t.succeeded(took)
 	case took >= timeout.Truncate(replySteps):
@@ -177,7 +181,8 @@ func within(ctx context.Context, t *adaptiveTimeout, step func(context.Context) 
 	return err
 }
 
-// waitInSteps waits for replySteps steps, or until ctx ends. It returns the time waited without this process's stalls.
+// waitInSteps waits for replySteps steps, or until ctx is done. It returns the time waited, counting each step as at most
+// its nominal length, so that a stall of this process does not count against the server.
 func waitInSteps(ctx context.Context, step time.Duration) (waited time.Duration) {
 	for range replySteps {
 		began := time.Now()
@@ -213,8 +218,8 @@ func isBrokenConnection(err error) bool {
 // TLS 1.3 that alert arrives after the client has sent its request. It compares text for the same reason as IsUnknownAuthority.
 func rejectedByTLS(err error) bool { return strings.Contains(err.Error(), "remote error: tls:") }
 
-// IsUnknownAuthority reports whether a server has refused the client's certificate, because it does not trust its CA. It
-// compares text, because crypto/tls exports no type for the alert of a peer.
+// IsUnknownAuthority reports whether a server rejected the client's certificate because it does not trust the CA. It
+// compares text, because crypto/tls exports no type for an alert from the peer.
 func IsUnknownAuthority(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "remote error: tls: unknown certificate authority")
 }

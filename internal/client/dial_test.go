@@ -102,7 +102,7 @@ func TestOwnStallDoesNotCountAgainstTheServer(t *testing.T) {
 
 func TestOwnStallDoesNotEndAHandshake(t *testing.T) {
 	reply := &adaptiveTimeout{least: 2 * time.Second, limit: maxReply}
-	err := within(t.Context(), reply, func(ctx context.Context) error {
+	err := runWithTimeout(t.Context(), reply, func(ctx context.Context) error {
 		if err := exec.Command("sh", "-c", "kill -STOP $PPID; sleep 2.1; kill -CONT $PPID; sleep 0.05").Run(); err != nil {
 			return err
 		}

@@ -7,19 +7,19 @@ import (
 	"net/http"
 )
 
-// downloadAttempts bounds how often a download begins, so that a path that always breaks ends in an error.
+// downloadAttempts limits the attempts, so that a download over a connection that always breaks eventually fails.
 const downloadAttempts = 5
 
-// Download is a large GET that begins again if its connection breaks, for example because the virtual IP has moved.
+// Download is a large GET that starts over if its connection breaks, for example because the virtual IP has moved.
 type Download struct {
 	Path, Query string
 	// Receive is called once for each attempt. If it fails, it must discard what it has read.
 	Receive func(io.Reader) error
-	// Restarting is told why the download begins again. It may be nil.
+	// Restarting, if set, is called with the cause before the download starts over.
 	Restarting func(cause error)
 }
 
-// Download carries out d. An error of Receive is final, unless the connection has caused it.
+// Download runs d. It does not retry after an error from Receive, unless a broken connection caused that error.
 func (c *Client) Download(ctx context.Context, d Download) error {
 	for attempt := 1; ; attempt++ {
 		stream, err := c.Stream(ctx, Request{Method: http.MethodGet, Path: d.Path, Query: d.Query})
@@ -33,7 +33,7 @@ func (c *Client) Download(ctx context.Context, d Download) error {
 			return err
 		}
 		if attempt == downloadAttempts {
-			return fmt.Errorf("the download broke off %d times; check the network, and the servers with holt status: %w", attempt, body.failure)
+			return fmt.Errorf("the download was interrupted %d times; check the network and run holt status: %w", attempt, body.failure)
 		}
 		if d.Restarting != nil {
 			d.Restarting(body.failure)

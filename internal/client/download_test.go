@@ -21,7 +21,7 @@ func TestABrokenDownloadBeginsAgain(t *testing.T) {
 		wantError    string
 	}{
 		"a moved virtual IP":        {breaks: 1, wantRestarts: 1, wantError: "<nil>"},
-		"a path that always breaks": {breaks: 100, wantRestarts: 4, wantError: "the download broke off 5 times"},
+		"a path that always breaks": {breaks: 100, wantRestarts: 4, wantError: "the download was interrupted 5 times"},
 		"a full disk":               {diskError: errors.New("no space"), wantError: "no space"},
 	} {
 		t.Run(name, func(t *testing.T) {

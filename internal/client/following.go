@@ -6,21 +6,21 @@ import (
 	"sync"
 )
 
-// Following is a transport whose TLS configuration can change. After a change, new requests use new connections. Requests
-// under way end on their old connections, so a new certificate fails no write.
+// Following is a transport whose TLS configuration can change. After a change, new requests use new connections. Requests in
+// flight finish on their old connections, so renewing a certificate never fails a write.
 type Following struct {
 	config func() *tls.Config
 	open   func(*tls.Config) *http.Transport
 
-	mu      sync.Mutex
-	of      *tls.Config // guarded by mu, like current
-	current *http.Transport
+	mu            sync.Mutex
+	currentConfig *tls.Config // guarded by mu, like current
+	current       *http.Transport
 }
 
-// Follow makes a Following. config returns the same pointer until the configuration changes.
+// Follow creates a Following. config must return the same pointer until the configuration changes.
 func Follow(config func() *tls.Config, open func(*tls.Config) *http.Transport) *Following {
 	first := config()
-	return &Following{config: config, open: open, of: first, current: open(first)}
+	return &Following{config: config, open: open, currentConfig: first, current: open(first)}
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -37,9 +37,10 @@ func (f *Following) CloseIdleConnections() { f.transport().CloseIdleConnections(
 func (f *Following) transport() *http.Transport {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if config := f.config(); config != f.of {
+	if config := f.config(); config != f.currentConfig {
 		go f.current.CloseIdleConnections() // a TLS connection may wait for its peer when it closes
-		f.of, f.current = config, f.open(config)
+		f.current = f.open(config)
+		f.currentConfig = config
 	}
 	return f.current
 }

@@ -11,17 +11,19 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// PathLeader answers a GET of any known user once the server has reached its leader. It waits as long as any other request does, and
-// then answers 503 without Retry-After.
+// PathLeader responds to a GET from any authenticated user once the server has reached its leader. It waits for a leader as
+// long as any other request does, and then responds with 503 and no Retry-After.
 const PathLeader = "/holt/v1/leader"
 
-// startingWait is long enough for a server that has just started to either find a leader or report an outage.
-const startingWait = 12 * time.Second
+// startupTimeout is long enough for a server that has just started to either find a leader or report an outage.
+const startupTimeout = 12 * time.Second
 
-// RequireLeader fails if the servers have no leader or stay silent. It is for the start of a command that would otherwise keep trying
-// through an outage. It leaves all other errors to the command, among them that of an older server, which lacks the route.
+// RequireLeader fails if the servers have no leader or do not respond. A command calls it first if it would otherwise keep
+// retrying through an outage. All other errors are ignored and left for the command to find, including the error from an
+// older server that lacks the route.
 func (c *Client) RequireLeader(ctx context.Context) error {
-	for began := time.Now(); ; {
+	began := time.Now()
+	for {
 		err := c.Do(ctx, Request{Method: http.MethodGet, Path: PathLeader}, nil)
 		if errors.Is(err, ErrNoAnswer) && errors.Is(err, context.DeadlineExceeded) {
 			return err
@@ -32,7 +34,7 @@ func (c *Client) RequireLeader(ctx context.Context) error {
 		if _, starting := apierrors.SuggestsClientDelay(err); !starting {
 			return err
 		}
-		if time.Since(began) > startingWait || !sleep.For(ctx, roundPause) {
+		if time.Since(began) > startupTimeout || !sleep.For(ctx, roundDelay) {
 			return ctx.Err()
 		}
 	}

@@ -18,7 +18,7 @@ type Object interface {
 	metav1.Object
 }
 
-// Path is where a resource lives: a collection if name is empty. Empty parts are left out.
+// Path returns the URL path of an object, or of the collection if name is empty. Empty parts are left out.
 func Path(r schema.GroupVersionResource, namespace, name, subresource string) string {
 	parts := []string{"", "apis", r.Group, r.Version}
 	if r.Group == "" {
@@ -33,7 +33,7 @@ func Path(r schema.GroupVersionResource, namespace, name, subresource string) st
 			parts = append(parts, url.PathEscape(part))
 		}
 	}
-	return strings.Join(parts, "/") // never cleaned: a name of two dots must not lead elsewhere
+	return strings.Join(parts, "/") // not path.Join, which would resolve a name of ".." to another resource
 }
 
 // Get reads one object into out.
@@ -41,12 +41,12 @@ func (c *Client) Get(ctx context.Context, r schema.GroupVersionResource, namespa
 	return c.Do(ctx, Request{Method: http.MethodGet, Path: Path(r, namespace, name, "")}, out)
 }
 
-// Create creates obj, which then holds what the server made of it.
+// Create creates obj, and decodes the server's response into it.
 func (c *Client) Create(ctx context.Context, r schema.GroupVersionResource, obj Object) error {
 	return c.Do(ctx, Request{Method: http.MethodPost, Path: Path(r, obj.GetNamespace(), "", ""), Body: obj}, obj)
 }
 
-// Update replaces obj or its subresource, which then holds what the server made of it.
+// Update replaces obj or its subresource, and decodes the server's response into obj.
 func (c *Client) Update(ctx context.Context, r schema.GroupVersionResource, obj Object, subresource string) error {
 	p := Path(r, obj.GetNamespace(), obj.GetName(), subresource)
 	return c.Do(ctx, Request{Method: http.MethodPut, Path: p, Body: obj}, obj)

@@ -19,8 +19,8 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// roundPause separates two rounds through all servers.
-const roundPause = 200 * time.Millisecond
+// roundDelay is the delay between two rounds of trying all servers.
+const roundDelay = 200 * time.Millisecond
 
 // ErrNoAnswer matches the error of a request that no server has answered, because they were unreachable or silent.
 var ErrNoAnswer = errors.New("no server has answered")
@@ -47,7 +47,7 @@ func WithoutOutcomeAdvice(err error) error {
 	return err
 }
 
-// call is a request with all that is needed to send it more than once.
+// call is a request with everything that is needed to send it more than once.
 type call struct {
 	Request
 	login    http.Header
@@ -67,7 +67,7 @@ const (
 	disconnected
 )
 
-// send tries all servers in rounds, until one answers or the client's patience has passed.
+// send tries all servers in rounds, until one responds or the client's timeout has passed.
 func (c *Client) send(ctx context.Context, r Request, consume func(io.Reader) error) (*http.Response, error) {
 	openBody, err := encode(r.Body)
 	if err != nil {
@@ -81,16 +81,16 @@ func (c *Client) send(ctx context.Context, r Request, consume func(io.Reader) er
 		}
 	}
 
-	deadline := time.Now().Add(c.patience)
+	deadline := time.Now().Add(c.timeout)
 	extended := false
 	for {
 		resp, outlook, err := c.sendToEach(ctx, call)
 		if outlook == disconnected && !extended {
-			// The request may have run normally for a long time before its connection broke, so the patience begins now.
-			deadline = time.Now().Add(c.patience)
+			// The request may have run normally for a long time before its connection broke, so restart the timeout.
+			deadline = time.Now().Add(c.timeout)
 			extended = true
 		}
-		if outlook == hopeless || !time.Now().Before(deadline) || !sleep.For(ctx, roundPause) {
+		if outlook == hopeless || !time.Now().Before(deadline) || !sleep.For(ctx, roundDelay) {
 			return resp, err
 		}
 	}
@@ -106,8 +106,8 @@ func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, pro
 		if err == nil {
 			return resp, hopeless, nil
 		}
-		if refusal := c.refusedLogin(err); refusal != nil {
-			return nil, hopeless, refusal
+		if loginErr := c.explainLoginFailure(err); loginErr != nil {
+			return nil, hopeless, loginErr
 		}
 		var status apierrors.APIStatus
 		answered := errors.As(err, &status)
@@ -119,14 +119,16 @@ func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, pro
 			err = &UnknownOutcomeError{err}
 		}
 		if answered {
-			answers = errors.Join(answers, c.saidBy(server, err))
+			answers = errors.Join(answers, c.withServerName(server, err))
 		} else {
 			failures = errors.Join(failures, err)
-			outlook = max(outlook, c.prospectAfter(err, sent))
+			outlook = max(outlook, c.classifyFailure(err, sent))
 		}
-		// A server that has used up the caller's deadline without a connection is left too, because the timeout of
-		// the dial may have grown beyond that deadline.
-		if ctx.Err() == nil || !sent && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		// Move on to the next server, unless the caller gave up. But do move on if the caller's deadline passed before there
+		// was a connection, because the dial timeout may have grown beyond that deadline.
+		callerErr := ctx.Err()
+		expiredWhileDialing := !sent && errors.Is(callerErr, context.DeadlineExceeded)
+		if callerErr == nil || expiredWhileDialing {
 			c.failed(server, servers[(i+1)%len(servers)])
 		}
 		if ctx.Err() != nil || outcomeUnknown {
@@ -142,16 +144,17 @@ func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, pro
 	return nil, outlook, failures
 }
 
-// saidBy names the server of an answer, if the client has several. The errors of a connection name it already.
-func (c *Client) saidBy(server string, answer error) error {
+// withServerName adds the server's URL to an error response if the client has several servers. Connection errors already
+// include it.
+func (c *Client) withServerName(server string, answer error) error {
 	if len(c.Servers()) == 1 {
 		return answer
 	}
 	return fmt.Errorf("%s: %w", server, answer)
 }
 
-// prospectAfter judges an attempt that got no complete answer.
-func (c *Client) prospectAfter(err error, sent bool) prospect {
+// classifyFailure decides whether an attempt that got no complete response is worth repeating.
+func (c *Client) classifyFailure(err error, sent bool) prospect {
 	timedOut := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 	switch {
 	case timedOut && !sent: // after a timeout on an open connection, a new one may reach the next holder of the virtual IP
@@ -166,8 +169,8 @@ func (c *Client) prospectAfter(err error, sent bool) prospect {
 	return hopeless
 }
 
-// refusedLogin adds the next step to err if a server has refused the Login. Otherwise it returns nil.
-func (c *Client) refusedLogin(err error) error {
+// explainLoginFailure adds the next step to err if a server rejected the credentials. Otherwise it returns nil.
+func (c *Client) explainLoginFailure(err error) error {
 	if c.Login != nil && apierrors.IsUnauthorized(err) {
 		c.Login.Refused()
 		return fmt.Errorf("%w: the kubeconfig's credentials are expired, revoked or wrong; log in again", err)
@@ -178,16 +181,16 @@ func (c *Client) refusedLogin(err error) error {
 	return nil
 }
 
-// unavailable is the answer of a server that did nothing.
+// unavailable reports whether the status is 503, which means that the server did not act on the request.
 func unavailable(s apierrors.APIStatus) bool { return s.Status().Code == http.StatusServiceUnavailable }
 
-// sendTo asks one server. sent is false if it certainly has not been reached: there was no connection to it.
+// sendTo sends the request to one server. sent is false only if the server certainly did not get it.
 func (c *Client) sendTo(ctx context.Context, server string, call call) (resp *http.Response, sent bool, err error) {
 	var conn net.Conn
 	release := func() {}
 	defer func() { release() }()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		// The transport looks for another connection only if the server has told that it did nothing with the request.
+		// The transport asks for another connection only if the server reported that it did not process the request.
 		GetConn: func(string) { sent = false },
 		GotConn: func(info httptrace.GotConnInfo) {
 			sent = true
@@ -197,7 +200,7 @@ func (c *Client) sendTo(ctx context.Context, server string, call call) (resp *ht
 			// could still carry it out after the caller's next write.
 			if call.Method != http.MethodGet {
 				release()
-				release = hold(conn, c.patience)
+				release = hold(conn, c.timeout)
 			}
 		},
 	})
@@ -219,14 +222,15 @@ func (c *Client) sendTo(ctx context.Context, server string, call call) (resp *ht
 		if err := call.consume(resp.Body); err != nil {
 			return nil, true, fmt.Errorf("%s %s: read the answer: %w", call.Method, call.Path, err)
 		}
-	case c.patience > 0 && !call.Resumable && !c.asksUpgrade(req):
+	case c.timeout > 0 && !call.Resumable && !c.asksUpgrade(req):
 		// The caller will have used part of the body, so no other server can take over from here on.
-		resp.Body = heldBody{resp.Body, sync.OnceFunc(hold(conn, c.patience))}
+		releaseBody := sync.OnceFunc(hold(conn, c.timeout))
+		resp.Body = heldBody{resp.Body, releaseBody}
 	}
 	return resp, true, nil
 }
 
-// heldBody lets its server be silent for the client's patience, until it is closed.
+// heldBody is a response body whose server may be silent for the client's timeout. Closing it releases that hold.
 type heldBody struct {
 	io.ReadCloser
 	release func()

@@ -92,7 +92,11 @@ func (c stallingConn) Write(p []byte) (int, error) {
 
 func (c *cluster) serveStalling(t *testing.T, h http.HandlerFunc) (*httptest.Server, *stalling) {
 	listener := &stalling{}
-	return c.serve(t, h, func(s *httptest.Server) { listener.Listener, s.Listener = s.Listener, listener }), listener
+	server := c.serve(t, h, func(s *httptest.Server) {
+		listener.Listener = s.Listener
+		s.Listener = listener
+	})
+	return server, listener
 }
 
 func (c *cluster) patientClient(t *testing.T, patience time.Duration, urls ...string) *client.Client {

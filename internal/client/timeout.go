@@ -33,10 +33,10 @@ func (t *adaptiveTimeout) current() time.Duration {
 	return max(t.least, t.raised>>(time.Since(t.at)/halfLife))
 }
 
-// succeeded takes note of a wait that ended in time.
+// succeeded records a wait that finished in time.
 func (t *adaptiveTimeout) succeeded(took time.Duration) { t.raise(headroom * took) }
 
-// expired doubles the timeout that a wait has used up. Waits that expire together double it only once.
+// expired doubles the timeout after a wait has run out. Waits that expire together double it only once.
 func (t *adaptiveTimeout) expired(used time.Duration) { t.raise(2 * used) }
 
 func (t *adaptiveTimeout) raise(to time.Duration) {

@@ -13,13 +13,14 @@ import (
 )
 
 const (
-	// uploadPatience is long, because pings and handshakes queue behind the uploads on a slow uplink.
-	uploadPatience = 10 * time.Second
-	// largeBody is the size from which a body gets a connection of HTTP/1.1. There it delays no ping, and no window limits it.
+	// uploadTimeout is long, because pings and handshakes queue behind the uploads on a slow uplink.
+	uploadTimeout = 10 * time.Second
+	// largeBody is the size from which a body gets its own HTTP/1.1 connection, where it cannot delay pings and is not
+	// limited by a flow control window.
 	largeBody = 128 << 10
 )
 
-// ErrLogin means that an Uploader has no credentials, or that the server refuses them.
+// ErrLogin means that an Uploader has no credentials, or that the server rejects them.
 var ErrLogin = errors.New("not logged in")
 
 // Uploader is a transport to one server with the client's credentials, for libraries that make their own requests.
@@ -36,17 +37,22 @@ type Uploader struct {
 func (c *Client) Uploaders() []*Uploader {
 	var all []*Uploader
 	for _, server := range c.order() {
-		all = append(all, &Uploader{server, c, NewTransport(c.tls, uploadPatience), newUpgradeTransport(c.tls, uploadPatience)})
+		all = append(all, &Uploader{
+			Server: server,
+			client: c,
+			small:  NewTransport(c.tls, uploadTimeout),
+			large:  newUpgradeTransport(c.tls, uploadTimeout),
+		})
 	}
 	return all
 }
 
 // RoundTrip implements http.RoundTripper.
 func (u *Uploader) RoundTrip(req *http.Request) (*http.Response, error) {
-	out, err := u.address(req)
+	out, err := u.prepare(req)
 	if err != nil {
 		if req.Body != nil {
-			_ = req.Body.Close() // it was only read
+			_ = req.Body.Close() // a RoundTripper must always close the body
 		}
 		return nil, err
 	}
@@ -56,19 +62,22 @@ func (u *Uploader) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	resp, err := via.RoundTrip(out)
 	if err == nil && resp.StatusCode == http.StatusUnauthorized {
-		_ = resp.Body.Close() // the status is the answer
-		resp, err = nil, apierrors.NewUnauthorized(resp.Status)
+		_ = resp.Body.Close() // only the status matters
+		err = apierrors.NewUnauthorized(resp.Status)
+		resp = nil
 	}
-	if refusal := u.client.refusedLogin(err); refusal != nil {
-		err = fmt.Errorf("%w: %w", ErrLogin, refusal)
+	if loginErr := u.client.explainLoginFailure(err); loginErr != nil {
+		err = fmt.Errorf("%w: %w", ErrLogin, loginErr)
 	}
 	return resp, err
 }
 
-// address returns a copy of req with the server and the credentials.
-func (u *Uploader) address(req *http.Request) (out *http.Request, err error) {
+// prepare returns a copy of req that points to the server and carries the credentials.
+func (u *Uploader) prepare(req *http.Request) (out *http.Request, err error) {
 	out = req.Clone(req.Context())
-	if out.URL, err = url.Parse(u.Server + "/" + strings.TrimPrefix(req.URL.RequestURI(), "/")); err != nil {
+	target := u.Server + "/" + strings.TrimPrefix(req.URL.RequestURI(), "/")
+	out.URL, err = url.Parse(target)
+	if err != nil {
 		return nil, err
 	}
 	out.Host = ""
