@@ -15,7 +15,7 @@ func IsExtendedResource(name corev1.ResourceName) bool {
 		!strings.HasPrefix(s, corev1.DefaultResourceRequestsPrefix) && len(content.IsLabelKey(corev1.DefaultResourceRequestsPrefix+s)) == 0
 }
 
-// ClaimProvides reports whether the scheduler has made a ResourceClaim for an extended resource of a container.
+// ClaimProvides reports whether the scheduler has created a ResourceClaim for an extended resource of a container.
 func ClaimProvides(pod *corev1.Pod, container string, name corev1.ResourceName) bool {
 	status := pod.Status.ExtendedResourceClaimStatus
 	return status != nil && slices.ContainsFunc(status.RequestMappings, func(m corev1.ContainerExtendedResourceRequest) bool {

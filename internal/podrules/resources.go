@@ -108,8 +108,10 @@ func statusDiffers(containers []corev1.Container, statuses []corev1.ContainerSta
 			return true
 		}
 		spec := &containers[i].Resources
-		if differs(s.AllocatedResources, spec.Requests) ||
-			s.Resources != nil && (differs(s.Resources.Requests, spec.Requests) || differs(s.Resources.Limits, spec.Limits)) {
+		if differs(s.AllocatedResources, spec.Requests) {
+			return true
+		}
+		if s.Resources != nil && (differs(s.Resources.Requests, spec.Requests) || differs(s.Resources.Limits, spec.Limits)) {
 			return true
 		}
 	}

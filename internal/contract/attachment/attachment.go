@@ -20,7 +20,7 @@ const (
 const (
 	// Unused says that no pod needs the volume on the node. A deleted pod may still run there.
 	Unused = "Unused"
-	// Fenced says that the volume's last pod on the node has passed its fence, and so has ended.
+	// Fenced says that the fencing deadline of the volume's last pod on the node has passed, so that pod has stopped.
 	Fenced = "Fenced"
 )
 

@@ -6,12 +6,19 @@ import (
 	"slices"
 )
 
-// Removable reports whether the agent of a node is to remove its copy.
+// Removable reports whether the node's agent should remove its copy. That is the case if the volume is being deleted, or if
+// the copy is Retired and every remaining copy is known to be good.
 func (v *VolumeCopies) Removable(node string) bool {
 	own := v.Spec.On(node)
+	if own == nil {
+		return false
+	}
+	if v.DeletionTimestamp != nil {
+		return true
+	}
 	unsettled := func(c Copy) bool { return c.State != Retired && (c.State != Current || c.Failed) }
 	restored := v.Spec.Mirror != nil && v.Spec.Mirror.Restored
-	return own != nil && (v.DeletionTimestamp != nil || own.State == Retired && !restored && !slices.ContainsFunc(v.Spec.Copies, unsettled))
+	return own.State == Retired && !restored && !slices.ContainsFunc(v.Spec.Copies, unsettled)
 }
 
 // CheckAgentWrite returns an error unless the agent of a node may change the record old to the Spec next.
@@ -20,7 +27,8 @@ func CheckAgentWrite(old *VolumeCopies, next *Spec, node string) error {
 	if old.Spec.On(node) == nil {
 		return errors.New("the node has no copy of the volume")
 	}
-	changes := []func(*Spec, string) bool{func(*Spec, string) bool { return true }, (*Spec).CancelMove}
+	noChange := func(*Spec, string) bool { return true }
+	changes := []func(*Spec, string) bool{noChange, (*Spec).CancelMove}
 	if old.Spec.Mirror != nil {
 		changes = append(changes, (*Spec).FencePeer, (*Spec).ConfirmPeer, (*Spec).Join)
 	}
@@ -44,12 +52,12 @@ func CheckAgentWrite(old *VolumeCopies, next *Spec, node string) error {
 // takeReport copies the fields that the node's agent owns.
 func takeReport(to, from *Spec, node string) {
 	own := to.On(node)
-	said := from.On(node)
-	own.Size = said.Size
-	own.Problem = said.Problem
-	own.Failed = said.Failed
-	own.Waiting = said.Waiting
-	own.Address = said.Address
+	reported := from.On(node)
+	own.Size = reported.Size
+	own.Problem = reported.Problem
+	own.Failed = reported.Failed
+	own.Waiting = reported.Waiting
+	own.Address = reported.Address
 	if own.State == Current {
 		to.Capacity = max(to.Capacity, from.Capacity)
 	}

@@ -1,5 +1,5 @@
 package copies
 
-// Folder is below an agent's data folder, and has a folder for each copy, by the record's name.
-// Below the agent's run folder, it has the mount points of the volumes in use.
+// Folder is the name of a directory in the agent's data directory. It has one subdirectory for each copy, named after the
+// record. The directory of the same name in the agent's run directory holds the mount points of the volumes in use.
 const Folder = "diskimages"

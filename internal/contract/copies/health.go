@@ -28,13 +28,13 @@ type Verdict struct {
 	Reason string
 	// Next is the next step. It is empty only if Reason is empty.
 	Next string
-	// Promote is the node for holt volume promote, if only a person can end the wait.
+	// Promote is the node to pass to holt volume promote. It is set if the volume may need an administrator's decision.
 	Promote string
 }
 
 const (
 	followProblem = "do what the node reports, or read the log of its agent"
-	checkPorts    = "let the nodes reach each other's TCP ports 17000 to 19999"
+	checkPorts    = "make sure that the nodes can reach each other on TCP ports 17000 to 19999"
 	restoreBackup = "restore a backup into a new claim"
 )
 
@@ -47,7 +47,7 @@ func (s *Spec) Usable(node string, ready func(node string) bool) bool {
 func (s *Spec) Health(ready func(node string) bool) Verdict {
 	var reasons []string
 	if s.Mirror != nil && s.Mirror.Restored {
-		reasons = append(reasons, "its record was restored from a backup, and the copies have not met since")
+		reasons = append(reasons, "its record was restored from a backup, and the copies have not reconnected since")
 	}
 	for _, c := range s.Copies {
 		if text := c.describe(ready(c.Node)); text != "" {
@@ -61,7 +61,7 @@ func (s *Spec) Health(ready func(node string) bool) Verdict {
 	v := judge(ready)
 	v.Reason = strings.Join(reasons, "; ")
 	if v.Reason == "" && v.Health != Healthy {
-		v.Reason = "its record lacks a copy"
+		v.Reason = "a copy is missing from its record"
 	} else if v.Reason != "" && v.Next == "" {
 		v.Next = followProblem
 	}
@@ -75,7 +75,7 @@ func (c Copy) describe(ready bool) string {
 	case c.State == Retired && c.Problem == "":
 		return ""
 	case c.State == Stale && c.Size == 0:
-		facts = append(facts, "is not filled yet")
+		facts = append(facts, "has not been synced yet")
 	case c.State != Current:
 		facts = append(facts, "is "+string(c.State))
 	}
@@ -83,10 +83,10 @@ func (c Copy) describe(ready bool) string {
 		facts = append(facts, "has failed")
 	}
 	if c.Waiting {
-		facts = append(facts, "waits for its peer")
+		facts = append(facts, "is waiting for its peer")
 	}
 	if c.MoveTo != "" {
-		facts = append(facts, "moves to node "+c.MoveTo)
+		facts = append(facts, "is moving to node "+c.MoveTo)
 	}
 	if c.Problem != "" {
 		facts = append(facts, "reports: "+c.Problem)
@@ -113,7 +113,7 @@ func (s *Spec) judgeSingle(ready func(string) bool) Verdict {
 	case own.Problem != "" && s.Capacity == 0:
 		return Verdict{Health: Unavailable}
 	case s.Arriving() != nil:
-		return Verdict{Health: Healthy, Next: "pods wait for the end of holt volume move; if that command was interrupted, run it again"}
+		return Verdict{Health: Healthy, Next: "pods cannot start until holt volume move finishes; if that command was interrupted, run it again"}
 	}
 	return Verdict{Health: Healthy}
 }
@@ -127,16 +127,19 @@ func (s *Spec) judgeMirror(ready func(string) bool) Verdict {
 	usable := func(c Copy) bool { return s.Usable(c.Node, ready) }
 	best := pair[0]
 	other := pair[1]
-	if !usable(best) && works(other) && (usable(other) || !works(best) || other.State == Current) {
-		best, other = other, best
+	if !usable(best) && works(other) {
+		otherIsBetter := usable(other) || !works(best) || other.State == Current
+		if otherIsBetter {
+			best, other = other, best
+		}
 	}
 	switch {
 	case s.Mirror.Restored, !usable(best):
 		return s.awaiting(best, other, ready)
 	case s.Capacity == 0 && best.Problem != "":
 		return Verdict{Health: Unavailable}
-	case usable(other) && best.MoveTo+other.MoveTo != "":
-		return Verdict{Health: Healthy, Next: "wait; if the move does not begin, read the claim's Events"}
+	case usable(other) && (best.MoveTo != "" || other.MoveTo != ""):
+		return Verdict{Health: Healthy, Next: "wait; if the move does not start, check the claim's Events"}
 	case usable(other):
 		return Verdict{Health: Healthy}
 	}
@@ -149,18 +152,19 @@ func (c Copy) repair(ready bool) string {
 	case !ready:
 		return "start node " + c.Node + "; after 10 minutes the copy is replaced, if a third node has room"
 	case c.Failed:
-		return "check the disk of node " + c.Node + "; the copy is replaced on a third node, or else made again on the same node"
+		return "check the disk of node " + c.Node + "; the copy is replaced on a third node, or else recreated on the same node"
 	case c.Problem != "":
 		return followProblem
 	}
-	return "wait for the resync; if it does not begin, " + checkPorts
+	return "wait for the resync; if it does not start, " + checkPorts
 }
 
 // awaiting judges a replicated volume whose best copy cannot be used without the other copy.
 func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
 	var steps []string
 	for _, c := range []Copy{best, other} {
-		switch needed := c.State == Current || s.Mirror.Restored || best.Waiting; {
+		needed := c.State == Current || s.Mirror.Restored || best.Waiting
+		switch {
 		case needed && !ready(c.Node):
 			steps = append(steps, "start node "+c.Node)
 		case needed && c.Failed:
@@ -168,7 +172,7 @@ func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
 		}
 	}
 	if steps == nil {
-		steps = []string{"wait until the copies have met, and " + checkPorts}
+		steps = []string{"wait until the copies have reconnected, and " + checkPorts}
 	}
 	v := Verdict{Health: Unavailable, Next: strings.Join(steps, ", and ") + "; if that is impossible, "}
 	if !ready(best.Node) || best.Failed || best.Size == 0 {
@@ -178,7 +182,7 @@ func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
 	v.Promote = best.Node
 	v.Next += "holt volume promote --accept-loss uses the copy on node " + best.Node + ", and loses each write that only node " + other.Node + " has"
 	if best.State == Joining {
-		v.Next += "; that copy is half resynced and may be a broken file system, so prefer a backup"
+		v.Next += "; that copy is only partly resynced and may hold a broken file system, so prefer a backup"
 	}
 	return v
 }

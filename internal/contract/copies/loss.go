@@ -5,7 +5,9 @@ func (s *Spec) Loss(node string) string {
 	own := s.On(node)
 	peer := s.PeerOf(node)
 	switch {
-	case own == nil || own.State == Retired || s.Mirror == nil && own.State == Joining:
+	case own == nil || own.State == Retired:
+		return ""
+	case s.Mirror == nil && own.State == Joining: // the target of an unfinished move
 		return ""
 	case s.Mirror == nil:
 		return "loses its data"

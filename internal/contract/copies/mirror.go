@@ -1,7 +1,7 @@
 package copies
 
-// The methods in this file are all changes of a replicated volume's states. Each reports whether the change is allowed,
-// and changes nothing otherwise. agent/volume/replicated/DESIGN.md has the rules that they keep.
+// The methods in this file are the state transitions of a replicated volume. Each reports whether the transition is allowed,
+// and changes nothing if it is not. See agent/volume/replicated/DESIGN.md for the rules that they follow.
 
 // Leads reports whether the node is the primary and has a Current copy.
 func (s *Spec) Leads(node string) bool {
@@ -9,7 +9,8 @@ func (s *Spec) Leads(node string) bool {
 	return s.Mirror.Primary == node && own != nil && own.State == Current
 }
 
-// NamePrimary is the leader's change. It is safe at any moment, but ends the pods of a primary that is InUse.
+// NamePrimary makes the node the primary. The leader calls it. It is safe at any moment, but it kills the pods of an old
+// primary that is InUse.
 func (s *Spec) NamePrimary(node string) bool {
 	if c := s.On(node); c == nil || c.State != Current || s.Mirror.Primary == node {
 		return false
@@ -20,11 +21,12 @@ func (s *Spec) NamePrimary(node string) bool {
 	return true
 }
 
-// Replace is the leader's change. It retires a Stale copy, and adds a Stale copy on a node that has no copy.
-// If both nodes are the same, the copy begins anew there.
+// Replace retires a Stale copy, and adds a Stale copy on a node that has none yet. If node and to are the same, the copy is
+// recreated in place. The leader calls it.
 func (s *Spec) Replace(node, to, secret string) bool {
 	old := s.On(node)
-	if old == nil || old.State != Stale || s.Mirror.Restored || to != node && s.On(to) != nil {
+	targetIsTaken := to != node && s.On(to) != nil
+	if old == nil || old.State != Stale || s.Mirror.Restored || targetIsTaken {
 		return false
 	}
 	next := Copy{Node: to, ID: s.NextID(), State: Stale}
@@ -48,7 +50,7 @@ func (s *Spec) NextID() int64 {
 	return id + 1
 }
 
-// FencePeer is the primary's change: from now on, only its own copy gets the writes.
+// FencePeer marks the peer Stale, so that later writes only need to reach the primary's copy. The primary calls it.
 func (s *Spec) FencePeer(node string) bool {
 	peer := s.PeerOf(node)
 	if !s.Leads(node) || peer == nil || s.Mirror.Restored {
@@ -59,8 +61,8 @@ func (s *Spec) FencePeer(node string) bool {
 	return true
 }
 
-// ConfirmPeer is the primary's change: both copies are equal, and both get each write.
-// After a restore, either copy may say so.
+// ConfirmPeer records that both copies are identical and receive every write. The primary calls it, but after a restore
+// either node may.
 func (s *Spec) ConfirmPeer(node string) bool {
 	own, peer := s.active(node)
 	if own == nil || !s.Leads(node) && !s.Mirror.Restored {
@@ -72,7 +74,8 @@ func (s *Spec) ConfirmPeer(node string) bool {
 	return true
 }
 
-// Join is the change of a copy that is about to be overwritten by its peer. The peer must be Current, unless the record is restored.
+// Join records that the node's copy is about to be overwritten by its peer. That node calls it. The peer must be Current,
+// unless the record was restored from a backup.
 func (s *Spec) Join(node string) bool {
 	own, peer := s.active(node)
 	if own == nil || peer.State != Current && !s.Mirror.Restored {
@@ -85,18 +88,21 @@ func (s *Spec) Join(node string) bool {
 	return true
 }
 
-// AcceptLoss is a person's change: the copy on the node becomes the volume, and the other copy begins anew.
+// AcceptLoss makes the copy on the node the authoritative one, and replaces the other copy with an empty one. Only an
+// administrator asks for this, because writes that only the other copy has are lost.
 func (s *Spec) AcceptLoss(node, secret string) bool {
 	own, peer := s.active(node)
 	if own == nil || own.Size == 0 {
 		return false
 	}
-	own.State, own.MoveTo, *peer = Current, "", Copy{Node: peer.Node, ID: s.NextID(), State: Stale}
+	own.State = Current
+	own.MoveTo = ""
+	*peer = Copy{Node: peer.Node, ID: s.NextID(), State: Stale}
 	*s.Mirror = Mirror{Primary: node, Counter: s.Mirror.Counter + 1, Port: s.Mirror.Port, Secret: secret, LossAccepted: true}
 	return true
 }
 
-// active returns the node's copy and its peer, or nil twice unless both are there and not Retired.
+// active returns the node's copy and its peer. Both results are nil unless both copies exist and neither is Retired.
 func (s *Spec) active(node string) (own, peer *Copy) {
 	own = s.On(node)
 	peer = s.PeerOf(node)

@@ -7,7 +7,7 @@ func (s *Spec) Arriving() *Copy {
 	return s.find(func(c Copy) bool { return s.Mirror == nil && c.State == Joining })
 }
 
-// BeginMove is a person's change. It adds a Joining copy to a volume that has one copy.
+// BeginMove adds a Joining copy to a volume that has one copy. It runs on a user's request.
 func (s *Spec) BeginMove(to string) bool {
 	if s.Mirror != nil || len(s.Copies) != 1 || s.Copies[0].State != Current || s.On(to) != nil {
 		return false
@@ -17,7 +17,8 @@ func (s *Spec) BeginMove(to string) bool {
 	return true
 }
 
-// FinishMove is a person's change, after the Joining copy with this ID was verified. It retires the source.
+// FinishMove retires the source and makes the target Current. It runs on a user's request, after the Joining copy with this
+// ID has been verified.
 func (s *Spec) FinishMove(id int64) bool {
 	target := s.Arriving()
 	if target == nil || target.ID != id || target.Failed {
@@ -32,7 +33,7 @@ func (s *Spec) FinishMove(id int64) bool {
 	return true
 }
 
-// CancelMove is the change of the source's agent. It retires the Joining copy.
+// CancelMove retires the Joining copy. The agent of the source calls it.
 func (s *Spec) CancelMove(node string) bool {
 	own := s.On(node)
 	target := s.Arriving()

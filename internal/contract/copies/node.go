@@ -11,7 +11,7 @@ import (
 // OfferAnnotation of a Node holds its Offer as JSON.
 const OfferAnnotation = "volumes.holt.dev/offer"
 
-// Offer is what a node can do for images.
+// Offer describes a node's capacity and support for disk images.
 type Offer struct {
 	// Bytes is the room for all images of the node, including the images that exist.
 	Bytes int64 `json:"bytes"`
@@ -30,7 +30,8 @@ func OfferOf(node *corev1.Node) Offer {
 	return offer
 }
 
-// Refusal says why a node with the free Bytes cannot get a new copy of the volume, or nothing. The text follows the words "node NAME".
+// Refusal explains why the node cannot take a new copy of the volume, given that Bytes is its free space. It is empty if the
+// node can. The text is meant to follow the words "node NAME".
 func (o Offer) Refusal(spec *Spec) string {
 	switch {
 	case o.NoSized != "":

@@ -39,11 +39,11 @@ func (Spec) SwaggerDoc() map[string]string {
 		"request":  "The size of the disk image that the claim needs, in bytes.",
 		"capacity": "The size that the file system fills, in bytes. It is zero until the volume is formatted or copied.",
 		"fsType":   "ext4 or xfs. It is empty for volumeMode Block.",
-		"source":   "The record whose content the volume begins with.",
-		"mayPause": "Whether the writes to the source may wait while it is copied.",
+		"source":   "The record that the volume's initial content is copied from.",
+		"mayPause": "Whether writes to the source may be paused while it is copied.",
 		"snapshot": "Whether this is a volume snapshot.",
 		"copies":   "The disk images, at most one on each node.",
-		"lastMove": "The ID of the copy that the last move has made.",
+		"lastMove": "The ID of the copy that the last move created.",
 		"mirror":   "The state of a replicated volume.",
 	}
 }
@@ -54,11 +54,11 @@ func (Copy) SwaggerDoc() map[string]string {
 		"node":    "The node that has the disk image.",
 		"id":      "A number that is higher than that of every earlier copy of the volume.",
 		"state":   "Current has every acknowledged write, Stale may lack writes, Joining is being filled, and Retired was replaced.",
-		"size":    "The reserved bytes. It is zero until the disk image is made.",
+		"size":    "The reserved bytes. It is zero until the disk image is created.",
 		"problem": "Why the node cannot do its part, and the next step.",
 		"failed":  "Whether the disk image is missing, or its disk has failed.",
 		"address": "The IP address at which a replicated volume's copy listens.",
-		"moveTo":  "The node that is to get a replicated volume's copy instead.",
+		"moveTo":  "The node that this copy of a replicated volume should move to.",
 	}
 }
 
@@ -70,7 +70,7 @@ func (Mirror) SwaggerDoc() map[string]string {
 		"counter":      "How often the primary has declared its peer Stale.",
 		"port":         "The TCP port on both nodes.",
 		"secret":       "Authenticates the two copies to each other. The server replaces an empty secret by a random one.",
-		"restored":     "Whether the record comes from a backup, and the copies have not met since.",
-		"lossAccepted": "Whether a person has let the primary open a copy that may lack writes.",
+		"restored":     "Whether the record comes from a backup, and the copies have not reconnected since.",
+		"lossAccepted": "Whether an administrator has allowed the primary to open a copy that may lack writes.",
 	}
 }

@@ -74,13 +74,13 @@ type Copy struct {
 	// ID counts from 1. A new copy gets a higher ID than every earlier copy of the volume.
 	ID    int64 `json:"id"`
 	State State `json:"state"`
-	// Size is the number of bytes that the image has reserved. It is zero until the image is made.
+	// Size is the number of bytes that the image has reserved. It is zero until the image is created.
 	Size int64 `json:"size,omitempty"`
 	// Problem says why the agent cannot do its part, and the next step. It is for people.
 	Problem string `json:"problem,omitempty"`
 	// Failed says that the image is missing, or that its disk has failed. No pod is placed on such a copy.
 	Failed bool `json:"failed,omitempty"`
-	// Waiting says that a Current copy cannot be opened until it has met its peer, as after a reboot of both nodes.
+	// Waiting says that a Current copy cannot be opened until it has connected to its peer, as after a reboot of both nodes.
 	Waiting bool `json:"waiting,omitempty"`
 	// Address is the IP address at which a replicated volume's copy listens.
 	Address string `json:"address,omitempty"`
@@ -94,13 +94,14 @@ type Mirror struct {
 	Primary string `json:"primary"`
 	// InUse is set by the primary's agent before it opens the volume, and cleared after it has closed the volume.
 	InUse bool `json:"inUse,omitempty"`
-	// Counter grows with each write that the kernel waits for, so that a repeated one changes the revision too.
+	// Counter is incremented by each update that the kernel waits for, so that repeating an update still changes the
+	// revision.
 	Counter int64 `json:"counter,omitempty"`
 	// Port is the TCP port on both nodes, and the minor number of the DRBD device. It is unique in the cluster.
 	Port int32 `json:"port"`
 	// Secret authenticates the two copies to each other. It changes whenever a copy is replaced.
 	Secret string `json:"secret"`
-	// Restored says that the record comes from a backup, and may be wrong. It is cleared when the copies have met.
+	// Restored says that the record comes from a backup, and may be wrong. It is cleared once the copies have reconnected.
 	Restored bool `json:"restored,omitempty"`
 	// LossAccepted lets the primary open its copy once, whatever the kernel knows about it.
 	LossAccepted bool `json:"lossAccepted,omitempty"`

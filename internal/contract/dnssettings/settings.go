@@ -19,7 +19,7 @@ const (
 	Name      = "holt-dns"
 )
 
-const mostProblems = 10
+const maxProblems = 10
 
 // Settings holds names in lower case with a final dot. A key of Hosts or Aliases may begin with "*.".
 type Settings struct {
@@ -47,14 +47,16 @@ func Parse(data map[string]string) (s *Settings, problems []string) {
 		}
 		for i, line := range strings.Split(strings.TrimPrefix(data[key], "\ufeff"), "\n") {
 			line, _, _ = strings.Cut(line, "#")
-			if words := strings.Fields(line); len(words) > 0 {
-				if err := read(words); err != nil && len(problems) < mostProblems {
-					problems = append(problems, fmt.Sprintf("%s, line %d: %v", key, i+1, err))
-				}
+			words := strings.Fields(line)
+			if len(words) == 0 {
+				continue
+			}
+			if err := read(words); err != nil && len(problems) < maxProblems {
+				problems = append(problems, fmt.Sprintf("%s, line %d: %v", key, i+1, err))
 			}
 		}
 	}
-	return s, problems[:min(len(problems), mostProblems)]
+	return s, problems[:min(len(problems), maxProblems)]
 }
 
 func (s *Settings) addHost(words []string) error {
@@ -80,10 +82,11 @@ func (s *Settings) addAlias(words []string) error {
 		return errors.New("write a name and then its target")
 	}
 	names, err := parseNames(words)
-	if err == nil {
-		s.Aliases[names[0]] = names[1]
+	if err != nil {
+		return err
 	}
-	return err
+	s.Aliases[names[0]] = names[1]
+	return nil
 }
 
 func (s *Settings) addStubDomain(words []string) error {
@@ -95,10 +98,11 @@ func (s *Settings) addStubDomain(words []string) error {
 		return err
 	}
 	resolvers, err := parseResolvers(words[1:])
-	if err == nil {
-		s.StubDomains[names[0]] = append(s.StubDomains[names[0]], resolvers...)
+	if err != nil {
+		return err
 	}
-	return err
+	s.StubDomains[names[0]] = append(s.StubDomains[names[0]], resolvers...)
+	return nil
 }
 
 func (s *Settings) addUpstreams(words []string) error {
@@ -114,7 +118,8 @@ func parseNames(words []string) ([]string, error) {
 	for _, word := range words {
 		name := strings.ToLower(strings.TrimSuffix(word, "."))
 		for label := range strings.SplitSeq(strings.TrimPrefix(name, "*."), ".") {
-			if len(name) > validation.DNS1123SubdomainMaxLength || len(validation.IsDNS1123Label(strings.ReplaceAll(label, "_", "x"))) > 0 {
+			label = strings.ReplaceAll(label, "_", "x") // underscores are allowed here, unlike in RFC 1123
+			if len(name) > validation.DNS1123SubdomainMaxLength || len(validation.IsDNS1123Label(label)) > 0 {
 				return nil, fmt.Errorf("%.80q is not a domain name", word)
 			}
 		}

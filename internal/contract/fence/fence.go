@@ -17,12 +17,12 @@ const Annotation = "holt.dev/fences-pods"
 const Version = "2"
 
 const (
-	// least is the shortest term: a change of leader, a restart of a server and a busy machine fit into it.
-	least = 10 * time.Second
-	// forever is the term of a pod that tolerates its node's silence without an end.
+	// minTerm is the shortest term. It is long enough for a change of leader, a server restart or a busy machine.
+	minTerm = 10 * time.Second
+	// forever is the term of a pod that tolerates its node's silence indefinitely.
 	forever = math.MaxInt64 / 4
-	// dying is how long the kernel may take to end processes that it has killed.
-	dying = time.Second
+	// killTimeout is how long the kernel may take to stop a process after killing it.
+	killTimeout = time.Second
 	// The rates of two machines' clocks may differ by one part in drift. That is a hundred times the usual difference.
 	drift = 100
 )
@@ -38,25 +38,25 @@ func Exclusive(pod *corev1.Pod) bool {
 	return false
 }
 
-// Lost reports whether the cluster has given up the node: its Ready condition is Unknown.
+// Lost reports whether the cluster considers the node lost, which means that its Ready condition is Unknown.
 func Lost(node *corev1.Node) bool {
 	c := podrules.NodeReadyCondition(node)
 	return c != nil && c.Status == corev1.ConditionUnknown
 }
 
-// Term is how long the pod's containers may run after the agent began to ask whether they may: as long as the pod
-// tolerates that its node is unreachable, and 10 s at least.
+// Term returns how long the pod's containers may run, counted from when the agent started asking for permission. It is as
+// long as the pod tolerates an unreachable node, but at least 10 seconds.
 func Term(pod *corev1.Pod) time.Duration {
 	shortest, _ := tolerated(pod)
-	return max(least, shortest)
+	return max(minTerm, shortest)
 }
 
-// Dead is how long after its node was given up no process of the pod is left. The agent may not know of a change
-// of the tolerations, so validation refuses a change that shortens this time.
+// Dead returns how long after a node is declared lost the pod's processes are certain to be gone. A cut-off agent would not
+// learn of new tolerations, so validation rejects any change that shortens this time.
 func Dead(pod *corev1.Pod) time.Duration {
 	_, longest := tolerated(pod)
-	term := max(least, longest)
-	return term + term/drift + dying
+	term := max(minTerm, longest)
+	return term + term/drift + killTimeout
 }
 
 // tolerated returns the shortest and the longest time that the pod's tolerations have for an unreachable node.
@@ -64,12 +64,15 @@ func tolerated(pod *corev1.Pod) (shortest, longest time.Duration) {
 	shortest = forever
 	for i := range pod.Spec.Tolerations {
 		t := &pod.Spec.Tolerations[i]
-		if t.Key != "" && t.Key != corev1.TaintNodeUnreachable || t.Effect != "" && t.Effect != corev1.TaintEffectNoExecute {
+		matchesKey := t.Key == "" || t.Key == corev1.TaintNodeUnreachable
+		matchesEffect := t.Effect == "" || t.Effect == corev1.TaintEffectNoExecute
+		if !matchesKey || !matchesEffect {
 			continue
 		}
 		d := time.Duration(forever)
 		if t.TolerationSeconds != nil {
-			d = time.Duration(min(max(0, *t.TolerationSeconds), forever/int64(time.Second))) * time.Second
+			seconds := min(max(0, *t.TolerationSeconds), forever/int64(time.Second))
+			d = time.Duration(seconds) * time.Second
 		}
 		shortest = min(shortest, d)
 		longest = max(longest, d)

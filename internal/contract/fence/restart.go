@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// RestartAnnotation of a Node announces a restart of its agent. A leader does not give the node up for the announced
-// time, counted from when it sees the value. So the pods may run for that time, counted from before the write. Only the
-// leader removes the annotation.
+// RestartAnnotation of a Node announces a restart of its agent. A leader does not declare the node lost during the announced
+// time, counted from when it sees the value. The pods may therefore run for that time, counted from before the agent's
+// write. Only the leader removes the annotation.
 const RestartAnnotation = "holt.dev/restarting"
 
 // MaxDowntime bounds the time that an agent may announce.
 const MaxDowntime = 15 * time.Minute
 
-// Restart returns a value of RestartAnnotation. The date only tells one restart from the next.
+// Restart returns a value of RestartAnnotation. The timestamp only makes each restart's value unique.
 func Restart(downtime time.Duration, now time.Time) string {
 	return downtime.String() + " from " + now.UTC().Format(time.RFC3339Nano)
 }

@@ -6,15 +6,15 @@ import (
 )
 
 const (
-	// UnfencedAnnotation of an exclusive pod says why its node need not end it. No leader takes such a pod for dead. A pod
-	// never loses the annotation, because a node that is cut off would not learn of that.
+	// UnfencedAnnotation of an exclusive pod says why its node does not have to stop it. No leader assumes that such a pod
+	// is dead. The annotation is never removed, because a node that is cut off would not learn of that.
 	UnfencedAnnotation = "holt.dev/unfenced"
 	// AgreedAnnotation of a Node says that all servers know Version. Without it, the agent fences every exclusive pod and
 	// has no witnesses, as an older leader expects.
 	AgreedAnnotation = "holt.dev/fencing-agreed"
 )
 
-// Fenced reports whether the pod's node ends the pod when the node is cut off.
+// Fenced reports whether the pod's node stops the pod when the node is cut off.
 func Fenced(pod *corev1.Pod) bool { return Exclusive(pod) && pod.Annotations[UnfencedAnnotation] == "" }
 
 // Agreed reports whether the node has AgreedAnnotation. The node may be nil.

@@ -27,7 +27,7 @@ const maxWitnesses = 6
 // succeed without a witness in common, and a witness that has confirmed a loss does not vouch.
 type Witnesses []string
 
-// Confirm asks the agent of a node whether the claim is true. It reports false if ctx ends before a yes.
+// Confirm asks a witness's agent whether the claim is true. It reports false if ctx is done before the agent says yes.
 type Confirm func(ctx context.Context, witness, claim string) bool
 
 // ChooseWitnesses returns the witnesses for a node. It prefers nodes that are not lost, and changes little when nodes come
@@ -67,7 +67,8 @@ func (w Witnesses) Value(now time.Time) string {
 func WitnessesOf(node *corev1.Node) (Witnesses, bool) {
 	value, ok := node.Annotations[WitnessesAnnotation]
 	names, _, _ := strings.Cut(value, " ")
-	return strings.FieldsFunc(names, func(r rune) bool { return r == ',' }), ok && node.Annotations[Annotation] == Version
+	witnesses := strings.FieldsFunc(names, func(r rune) bool { return r == ',' })
+	return witnesses, ok && node.Annotations[Annotation] == Version
 }
 
 // Vouch reports whether enough witnesses have not seen the node lost. Its pods may then run for Term from before the call.
@@ -94,14 +95,14 @@ func (w Witnesses) count(ctx context.Context, confirm Confirm, claim string, nee
 	if need == 0 {
 		return true
 	}
-	ctx, enough := context.WithCancel(ctx)
-	defer enough()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var yes atomic.Int64
 	var wg sync.WaitGroup
 	for _, witness := range w {
 		wg.Go(func() {
 			if confirm(ctx, witness, claim) && yes.Add(1) >= int64(need) {
-				enough()
+				cancel()
 			}
 		})
 	}
@@ -121,7 +122,7 @@ func Testify(claim string, cached func(name string) *corev1.Node) bool {
 	case verb == "present":
 		return !Lost(node) || seededbugs.On(seededbugs.VouchForLost)
 	}
-	wanted, err := strconv.ParseUint(revision, 10, 64)
+	minRevision, err := strconv.ParseUint(revision, 10, 64)
 	seen, _ := strconv.ParseUint(node.ResourceVersion, 10, 64)
-	return verb == "lost" && err == nil && Lost(node) && (seen >= wanted || seededbugs.On(seededbugs.OldLossConfirmed))
+	return verb == "lost" && err == nil && Lost(node) && (seen >= minRevision || seededbugs.On(seededbugs.OldLossConfirmed))
 }

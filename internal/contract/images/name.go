@@ -31,7 +31,7 @@ var (
 	digestPattern = regexp.MustCompile(`^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$`)
 )
 
-// Reference names a pushed image. If it has a tag and a digest, the digest counts.
+// Reference names a pushed image. If it has a tag and a digest, the digest takes precedence.
 type Reference struct {
 	Namespace, Name string
 	Tag, Digest     string
@@ -59,7 +59,7 @@ func (r Reference) Validate() error {
 	case len(validation.IsDNS1123Label(r.Namespace)) > 0:
 		return fmt.Errorf("%.80q is not a valid namespace: use lower-case letters, digits and dashes", r.Namespace)
 	case len(r.Name) > MaxName || !namePattern.MatchString(r.Name):
-		return fmt.Errorf("%.80q is not a valid name of an image: use up to %d lower-case letters and digits, with . _ - or / between them",
+		return fmt.Errorf("%.80q is not a valid name for an image: use up to %d lower-case letters and digits, with . _ - or / between them",
 			r.Name, MaxName)
 	case r.Tag != "" && !tagPattern.MatchString(r.Tag):
 		return fmt.Errorf("%.80q is not a valid tag: use up to 128 letters, digits and . _ -, and do not begin with . or -", r.Tag)

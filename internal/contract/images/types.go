@@ -71,7 +71,8 @@ type ManifestSpec struct {
 }
 
 func (s ManifestSpec) clone() ManifestSpec {
-	s.Blobs, s.Manifests = slices.Clone(s.Blobs), slices.Clone(s.Manifests)
+	s.Blobs = slices.Clone(s.Blobs)
+	s.Manifests = slices.Clone(s.Manifests)
 	return s
 }
 
@@ -91,7 +92,7 @@ func (ManifestSpec) SwaggerDoc() map[string]string {
 		"blobs":       "The manifest itself, and then its layers and its configuration.",
 		"manifests":   "The digests of the manifests that an index names.",
 		"subject":     "The digest of the manifest that a signature or an attestation is about.",
-		"unusedSince": "Since when no tag, pod or template has named the image. It is deleted an hour later.",
+		"unusedSince": "The time since which no tag, pod or template has referred to the image. It is deleted an hour later.",
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// Where the join tokens are.
+// The location and format of the Secrets that hold join tokens.
 const (
 	Namespace  = metav1.NamespaceSystem
 	NamePrefix = "holt-token-"
@@ -27,7 +27,7 @@ func IsToken(s *corev1.Secret) bool {
 	return s.Type == SecretType && strings.HasPrefix(s.Name, NamePrefix)
 }
 
-// Secret is the object that keeps a join token. A zero expiry means never.
+// Secret returns the Secret that stores a join token. With a zero expiry, the token never expires.
 func Secret(t pki.Token, expires time.Time) *corev1.Secret {
 	data := map[string][]byte{KeyRole: []byte(t.Role), KeyHash: []byte(t.SecretHash())}
 	if !expires.IsZero() {
@@ -40,7 +40,7 @@ func Secret(t pki.Token, expires time.Time) *corev1.Secret {
 	}
 }
 
-// Expired is also true for an expiry that cannot be read.
+// Expired reports whether the token has expired. An expiry that cannot be parsed counts as expired.
 func Expired(token *corev1.Secret, now time.Time) bool {
 	text := string(token.Data[KeyExpires])
 	t, err := time.Parse(time.RFC3339, text)

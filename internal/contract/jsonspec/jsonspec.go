@@ -15,10 +15,14 @@ const (
 
 // Marshal returns the protobuf form of an object.
 func Marshal(meta *metav1.ObjectMeta, spec any) ([]byte, error) {
-	first, metaErr := meta.Marshal()
-	second, specErr := json.Marshal(spec)
-	data := protowire.AppendBytes(protowire.AppendTag(nil, metadataField, protowire.BytesType), first)
-	return protowire.AppendBytes(protowire.AppendTag(data, specField, protowire.BytesType), second), errors.Join(metaErr, specErr)
+	metaData, metaErr := meta.Marshal()
+	specData, specErr := json.Marshal(spec)
+
+	data := protowire.AppendTag(nil, metadataField, protowire.BytesType)
+	data = protowire.AppendBytes(data, metaData)
+	data = protowire.AppendTag(data, specField, protowire.BytesType)
+	data = protowire.AppendBytes(data, specData)
+	return data, errors.Join(metaErr, specErr)
 }
 
 // Size returns the length of the protobuf form.
@@ -40,7 +44,7 @@ func UnmarshalList[T any](data []byte, meta *metav1.ListMeta, items *[]T, unmars
 	})
 }
 
-func readFields(data []byte, first, second func([]byte) error) (err error) {
+func readFields(data []byte, readMetadata, readSpec func([]byte) error) (err error) {
 	for len(data) > 0 && err == nil {
 		number, kind, n := protowire.ConsumeField(data)
 		if n < 0 {
@@ -48,11 +52,12 @@ func readFields(data []byte, first, second func([]byte) error) (err error) {
 		}
 		if kind == protowire.BytesType {
 			_, _, tag := protowire.ConsumeTag(data)
-			switch value, _ := protowire.ConsumeBytes(data[tag:]); number {
+			value, _ := protowire.ConsumeBytes(data[tag:])
+			switch number {
 			case metadataField:
-				err = first(value)
+				err = readMetadata(value)
 			case specField:
-				err = second(value)
+				err = readSpec(value)
 			}
 		}
 		data = data[n:]

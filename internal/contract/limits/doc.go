@@ -1,7 +1,7 @@
 // Package limits has the limits of a namespace: what each limit counts, its default, and how an operator changes it.
 // docs/reference/limits.md is the page for users.
 //
-// The store keeps each namespace's sums (Amounts), and admission refuses a write that would raise a sum beyond its limit.
+// The store keeps each namespace's sums (Amounts), and admission rejects a write that would raise a sum beyond its limit.
 // Agents check the limits of NetworkPolicies again, because older servers stored any number of them.
 //
 // To add a limit, add a row to the table in table.go, and its row to the page. All functions are pure.

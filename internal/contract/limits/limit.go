@@ -25,7 +25,8 @@ type Limit struct {
 	Count     func(obj any) int64
 }
 
-// In returns the limit of the Namespace with these annotations. Admission refuses an invalid annotation.
+// In returns the limit for a Namespace with these annotations. It ignores an invalid annotation, which admission rejects
+// anyway.
 func (l *Limit) In(annotations map[string]string) int64 {
 	if n, ok := parse(annotations[Prefix+l.Name]); ok {
 		return n
@@ -44,7 +45,7 @@ func parse(text string) (int64, bool) {
 
 // Exceeded describes an amount beyond the limit, and what to do about it.
 func (l *Limit) Exceeded(namespace string, amount, limit int64) error {
-	return fmt.Errorf("exceeded the limit %s of the namespace %s (%d of %d): %s, or ask the cluster's operator for "+
+	return fmt.Errorf("exceeded the limit %s of the namespace %s (%d of %d): %s, or ask the cluster's operator to run "+
 		"`kubectl annotate --overwrite namespace %[2]s %[6]s%[1]s=NUMBER`", l.Name, namespace, amount, limit, l.Advice, Prefix)
 }
 
@@ -59,10 +60,10 @@ func CheckAnnotation(key, value string) error {
 		for _, l := range All {
 			names = append(names, l.Name)
 		}
-		return fmt.Errorf("the annotation %s names no limit: choose one of %s", key, strings.Join(names, ", "))
+		return fmt.Errorf("the annotation %s does not match any limit: choose one of %s", key, strings.Join(names, ", "))
 	}
 	if _, ok := parse(value); !ok {
-		return fmt.Errorf("the annotation %s has the value %q: give a whole number, such as 20000 or 512Mi", key, value)
+		return fmt.Errorf("the annotation %s has the value %q: use a whole number, such as 20000 or 512Mi", key, value)
 	}
 	return nil
 }

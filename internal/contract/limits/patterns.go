@@ -19,9 +19,8 @@ const (
 // PatternSize bounds the instructions of a regular expression, to which its memory and its time for each byte are proportional.
 // It does not parse the expression, because that can take seconds itself.
 func PatternSize(pattern string) int {
-	// weight is in quarters
 	size := 0
-	weight := 4
+	weight := 4 // in quarters
 	wide := 0
 	for i := range len(pattern) {
 		size += 2
@@ -42,10 +41,11 @@ func PatternSize(pattern string) int {
 			size += 2 * repeats(rest)
 		}
 	}
-	return int(min(float64(size)*float64(weight)/4+float64(wide*wideRangeSize), maxPatternSize))
+	estimate := float64(size)*float64(weight)/4 + float64(wide*wideRangeSize)
+	return int(min(estimate, maxPatternSize))
 }
 
-// repeats returns the greatest count of a text that begins with {N}, {N,} or {N,M}, and else 1.
+// repeats returns the largest count if text begins with {N}, {N,} or {N,M}. Otherwise it returns 1.
 func repeats(text string) int {
 	counts, _, _ := strings.Cut(text[1:min(len(text), len("{1000,1000}"))], "}")
 	least, most, _ := strings.Cut(counts, ",")

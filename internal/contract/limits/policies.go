@@ -22,7 +22,9 @@ func policyTerms(p *networkingv1.NetworkPolicy) int {
 	const shortList = 4
 	return selectorTerms(&p.Spec.PodSelector) + overRules(p, func(peers []peer, ports []port) int {
 		selectors := sum(peers, func(p *peer) int { return selectorTerms(p.PodSelector) + selectorTerms(p.NamespaceSelector) })
-		return 1 + selectors + sum(ports, named) + min(sum(ports, numbered), shortList) + min(sum(peers, blocks), shortList)
+		numberedPorts := min(sum(ports, numbered), shortList)
+		ipBlocks := min(sum(peers, blocks), shortList)
+		return 1 + selectors + sum(ports, named) + numberedPorts + ipBlocks
 	})
 }
 

@@ -44,9 +44,9 @@ var Sites = []*Limit{
 		Advice: "delete or shrink the Secrets and ConfigMaps that have the keys " + strings.Join(siteKeys, ", ")},
 	{Name: "gateway-listeners", Default: 1000, Resources: []string{gateways},
 		Count:  either(nil, func(spec any) int { return len(items(spec, "listeners")) }),
-		Advice: "merge listeners by a wildcard"},
+		Advice: "merge listeners by using a wildcard hostname"},
 	{Name: "gateway-ports", Default: 100, Resources: []string{gateways}, Count: either(nil, gatewayPorts),
-		Advice: "let the Gateways use the ports 80 and 443"},
+		Advice: "use ports 80 and 443 for the Gateways"},
 	{Name: "gateway-ca-lists", Default: 256, Resources: []string{gateways, tlsPolicies}, Count: either(nil, authorityLists),
 		Advice: "give one BackendTLSPolicy several targetRefs, or use fewer listeners that ask clients for certificates"},
 }
@@ -73,7 +73,8 @@ func paths(r *networkingv1.IngressRule) []networkingv1.HTTPIngressPath {
 func ingressRoutes(in *networkingv1.Ingress) int {
 	settings := 0
 	for key, value := range in.Annotations {
-		if strings.HasPrefix(key, nginxPrefix) || strings.HasPrefix(key, "holt.dev/") && strings.HasSuffix(key, "-headers") {
+		setsHeaders := strings.HasPrefix(key, "holt.dev/") && strings.HasSuffix(key, "-headers")
+		if strings.HasPrefix(key, nginxPrefix) || setsHeaders {
 			settings += len(value) + valueBytes*strings.Count(value, "\n")
 		}
 	}
@@ -95,22 +96,27 @@ func ingressRoutes(in *networkingv1.Ingress) int {
 			hosts[host] = true
 		}
 	}
-	return max(1, routes+len(hosts)-routed+(len(hosts)+aliases)*(min(len(in.Spec.TLS), 64)/8))
+	tlsOnlyHosts := len(hosts) - routed
+	secretCostPerHost := min(len(in.Spec.TLS), 64) / 8
+	return max(1, routes+tlsOnlyHosts+(len(hosts)+aliases)*secretCostPerHost)
 }
 
 func ingressPatterns(in *networkingv1.Ingress) int {
 	regex := in.Annotations[nginxPrefix+"use-regex"]
-	patterns := regex != "" && regex != "false" || in.Annotations[nginxPrefix+"rewrite-target"] != ""
+	usesRegex := regex != "" && regex != "false"
+	patterns := usesRegex || in.Annotations[nginxPrefix+"rewrite-target"] != ""
 	canary := PatternSize(in.Annotations[nginxPrefix+"canary-by-header-pattern"])
 	own, _ := snippetSize(in, "configuration-snippet")
 	server, _ := snippetSize(in, "server-snippet")
-	return own + server*hostCount(in) + max(canary, sum(in.Spec.Rules, func(r *networkingv1.IngressRule) int {
+	inPaths := sum(in.Spec.Rules, func(r *networkingv1.IngressRule) int {
 		return sum(paths(r), func(p *networkingv1.HTTPIngressPath) int { return canary + oneIf(patterns)*PatternSize(p.Path) })
-	}))
+	})
+	return own + server*hostCount(in) + max(canary, inPaths)
 }
 
 func aliasCount(in *networkingv1.Ingress) int {
-	return min(len(strings.Fields(strings.ReplaceAll(in.Annotations[nginxPrefix+"server-alias"], ",", " "))), 100)
+	aliases := strings.ReplaceAll(in.Annotations[nginxPrefix+"server-alias"], ",", " ")
+	return min(len(strings.Fields(aliases)), 100)
 }
 
 // hostCount bounds the hosts that get the locations of an Ingress's server-snippet.
@@ -119,10 +125,14 @@ func hostCount(in *networkingv1.Ingress) int {
 	for _, r := range in.Spec.Rules {
 		hosts[r.Host] = true
 	}
-	return (len(hosts)+aliasCount(in))<<oneIf(in.Annotations[nginxPrefix+"from-to-www-redirect"] != "") + oneIf(in.Spec.DefaultBackend != nil)
+	count := len(hosts) + aliasCount(in)
+	if in.Annotations[nginxPrefix+"from-to-www-redirect"] != "" {
+		count *= 2
+	}
+	return count + oneIf(in.Spec.DefaultBackend != nil)
 }
 
-// snippetSize counts nothing for a snippet that cannot be parsed, because its routes are closed.
+// snippetSize counts nothing for a snippet that cannot be parsed, because nodes do not serve its routes.
 func snippetSize(in *networkingv1.Ingress, annotation string) (patterns, locations int) {
 	directives, _ := nginxconf.Parse(strings.TrimSpace(in.Annotations[nginxPrefix+annotation]))
 	nginxconf.Walk(directives, func(d nginxconf.Directive) {
@@ -180,8 +190,10 @@ func bytesIn(v any) (n int) {
 // gatewayRoutes counts each match of a route once for each hostname and parent. A ReferenceGrant counts as one route.
 func gatewayRoutes(spec any) int {
 	matches := sumOver(items(spec, "rules"), func(rule any) int {
-		own := sumOver(items(rule, "matches"), bytesIn)
-		return max(1, len(items(rule, "matches")))*(1+(bytesIn(rule)-own)/routeBytes) + own/routeBytes
+		matchCount := max(1, len(items(rule, "matches")))
+		matchBytes := sumOver(items(rule, "matches"), bytesIn)
+		sharedBytes := bytesIn(rule) - matchBytes
+		return matchCount*(1+sharedBytes/routeBytes) + matchBytes/routeBytes
 	})
 	parents := sumOver(items(spec, "parentRefs"), func(ref any) int {
 		if field(ref, "sectionName") == nil {

@@ -6,10 +6,10 @@ var (
 	policies = []string{"networkpolicies.networking.k8s.io"}
 )
 
-// The limits of bytes are a third of the state together.
+// Together, the byte limits allow a namespace a third of the cluster's state.
 var (
 	otherBytes = &Limit{Name: "bytes", Default: 256 << 20, Advice: "delete or shrink objects, such as ConfigMaps and Secrets"}
-	podBytes   = &Limit{Name: "pod-bytes", Default: 256 << 20, Advice: "delete pods that have ended, or make the pods smaller"}
+	podBytes   = &Limit{Name: "pod-bytes", Default: 256 << 20, Advice: "delete finished pods, or make the pods smaller"}
 	eventBytes = &Limit{Name: "event-bytes", Default: 128 << 20, Advice: "delete Events"}
 )
 
@@ -47,7 +47,7 @@ var All = append([]*Limit{
 	{Name: "volumes-per-pod", Default: 500, PerObject: true, Resources: pods, Count: of(volumes),
 		Advice: "merge volumes and the sources of projected volumes"},
 	{Name: "mounts-per-pod", Default: 2000, PerObject: true, Resources: pods, Count: of(mounts),
-		Advice: "mount folders instead of single files"},
+		Advice: "mount directories instead of single files"},
 	{Name: "ports-per-pod", Default: 2000, PerObject: true, Resources: pods, Count: of(containerPorts),
 		Advice: "leave out the ports that have no name and no hostPort"},
 	{Name: "sctp-ports-per-pod", Default: 16, PerObject: true, Resources: pods, Count: of(sctpHostPorts),

@@ -45,16 +45,18 @@ func ParseRange(text string) (Range, error) {
 		return Range{}, fmt.Errorf("%q: the name must consist of letters, digits, '-', '_' or '.', and not be %q", text, NodesRange)
 	}
 	r := Range{Name: name}
-	if p, err := netip.ParsePrefix(addresses); err != nil {
+	p, err := netip.ParsePrefix(addresses)
+	switch {
+	case err != nil:
 		first, last, two := strings.Cut(addresses, "-")
 		if !two {
 			last = first
 		}
-		r.First, _ = netip.ParseAddr(first) // the zero address is refused below
+		r.First, _ = netip.ParseAddr(first) // the zero address is rejected below
 		r.Last, _ = netip.ParseAddr(last)
-	} else if p != p.Masked() {
+	case p != p.Masked():
 		return Range{}, fmt.Errorf("%q: the address is not the start of the prefix; write %s or FIRST-LAST", text, p.Masked())
-	} else {
+	default:
 		r.First, r.Last = hosts(p)
 	}
 	if !unicast(r.First) || !unicast(r.Last) || r.First.Is4() != r.Last.Is4() || r.Last.Less(r.First) {
@@ -65,7 +67,7 @@ func ParseRange(text string) (Range, error) {
 
 func unicast(a netip.Addr) bool { return a.IsGlobalUnicast() && !a.Is4In6() && a.Zone() == "" }
 
-// hosts returns the ends of a prefix, without an end that is usually the address of the network or its broadcast.
+// hosts returns the first and last address of a prefix. It skips an address that looks like a network or broadcast address.
 func hosts(p netip.Prefix) (first, last netip.Addr) {
 	first = p.Addr()
 	last = dualstack.Last(p)
@@ -78,7 +80,7 @@ func hosts(p netip.Prefix) (first, last netip.Addr) {
 	return first, last
 }
 
-// ParseRanges reads the data of the RangesConfigMap. Beside an error it returns the valid ranges.
+// ParseRanges reads the data of the RangesConfigMap. It returns the valid ranges even if there is an error.
 func ParseRanges(data map[string]string) (ranges []Range, errs error) {
 	for _, name := range slices.Sorted(maps.Keys(data)) {
 		for _, addresses := range SplitList(data[name]) {
@@ -92,7 +94,7 @@ func ParseRanges(data map[string]string) (ranges []Range, errs error) {
 	return ranges, errs
 }
 
-// CheckOverlap refuses ranges that overlap the given addresses of pods and Services.
+// CheckOverlap returns an error if a range overlaps the given ranges of pods and Services.
 func CheckOverlap(ranges []Range, internal []netip.Prefix) error {
 	for _, r := range ranges {
 		for _, p := range internal {

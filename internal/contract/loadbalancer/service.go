@@ -60,7 +60,7 @@ func Owned(svc *corev1.Service) bool {
 }
 
 // RenewClaim marks an edit by which a Service asks for something new. Otherwise the claim would be as old as the Service
-// or its last refusal, and could take a port from a site. svc must have its own copy of old's status.
+// or its last rejection, and could take a port from a site. svc must have its own copy of old's status.
 func RenewClaim(svc, old *corev1.Service) {
 	if svc.Spec.Type != old.Spec.Type {
 		meta.RemoveStatusCondition(&svc.Status.Conditions, Condition)
@@ -68,7 +68,10 @@ func RenewClaim(svc, old *corev1.Service) {
 			svc.Status.Conditions = append(svc.Status.Conditions,
 				metav1.Condition{Type: Condition, Status: metav1.ConditionFalse, Reason: Edited, LastTransitionTime: old.CreationTimestamp})
 		}
-	} else if c := meta.FindStatusCondition(svc.Status.Conditions, Condition); c != nil && c.Status == metav1.ConditionFalse && !sameClaim(svc, old) {
+		return
+	}
+	c := meta.FindStatusCondition(svc.Status.Conditions, Condition)
+	if c != nil && c.Status == metav1.ConditionFalse && !sameClaim(svc, old) {
 		c.Reason = Edited
 	}
 }

@@ -10,7 +10,7 @@ import (
 // MoveAnnotation of a volume holds its last Move as JSON. It stays after the move, so that both nodes can read the outcome.
 const MoveAnnotation = "holt.dev/local-move"
 
-// Move is one attempt to move a folder to another node.
+// Move is one attempt to move a directory to another node.
 type Move struct {
 	ID   string `json:"id"`
 	From string `json:"from"`
@@ -21,7 +21,11 @@ type Move struct {
 
 // MoveOf returns the volume's last move, or the zero Move.
 func MoveOf(v *corev1.PersistentVolume) (m Move) {
-	if text := v.Annotations[MoveAnnotation]; text == "" || NodeOf(v) == "" || json.Unmarshal([]byte(text), &m) != nil {
+	text := v.Annotations[MoveAnnotation]
+	if text == "" || NodeOf(v) == "" {
+		return Move{}
+	}
+	if err := json.Unmarshal([]byte(text), &m); err != nil {
 		return Move{}
 	}
 	return m
@@ -40,11 +44,13 @@ func Moved(v *corev1.PersistentVolume, dir string) *corev1.PersistentVolume {
 	m := MoveOf(v)
 	m.Active = false
 	next := WithMove(v, m)
-	next.Annotations[NodeAnnotation], next.Spec.Local.Path, next.Spec.NodeAffinity = m.To, path.Join(dir, v.Name), Affinity(m.To)
+	next.Annotations[NodeAnnotation] = m.To
+	next.Spec.Local.Path = path.Join(dir, v.Name)
+	next.Spec.NodeAffinity = Affinity(m.To)
 	return next
 }
 
-// Affinity returns the node affinity of a folder of the node.
+// Affinity returns the node affinity for a directory on the node.
 func Affinity(node string) *corev1.VolumeNodeAffinity {
 	return &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{
 		MatchFields: []corev1.NodeSelectorRequirement{{Key: "metadata.name", Operator: corev1.NodeSelectorOpIn, Values: []string{node}}}}}}}

@@ -5,23 +5,23 @@ import (
 )
 
 const (
-	// Provisioner is the one that storage classes name for folders of a node.
+	// Provisioner is the provisioner of storage classes whose volumes are directories on a node.
 	Provisioner = "holt.dev/local"
 	// Class is the storage class that a new cluster has.
 	Class = "local"
-	// Finalizer keeps a volume until its node has done with the folder.
+	// Finalizer keeps a volume until its node has finished with the directory.
 	Finalizer = "holt.dev/local-folder"
-	// PathAnnotation of a Node is the folder below which its volumes are: absolute and clean.
+	// PathAnnotation of a Node is the directory that holds its volumes, as a clean absolute path.
 	PathAnnotation = "holt.dev/local-volumes"
-	// NodeAnnotation of a volume is the node whose folder it is.
+	// NodeAnnotation of a volume is the node that has its directory.
 	NodeAnnotation = "holt.dev/node"
-	// MadeAnnotation of a volume says that its folder was made. If it is missing later, its data is lost.
+	// MadeAnnotation of a volume says that its directory was created. If the directory is missing later, the data is lost.
 	MadeAnnotation = "holt.dev/local-folder-made"
 	// NodeField is the field by which a node selects its volumes.
 	NodeField = "spec.local.node"
 )
 
-// NodeOf is the node whose folder the volume is, or nothing if it was not provisioned here.
+// NodeOf returns the node that has the volume's directory. It is empty for a volume of another provisioner.
 func NodeOf(v *corev1.PersistentVolume) string {
 	if v.Spec.Local == nil || v.Annotations[ProvisionedBy] != Provisioner {
 		return ""

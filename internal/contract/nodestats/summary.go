@@ -5,7 +5,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Summary is the whole answer.
+// Summary holds all measurements of a node and its pods.
 type Summary struct {
 	Node Node  `json:"node"`
 	Pods []Pod `json:"pods"`
@@ -23,7 +23,7 @@ type Node struct {
 	PIDs    *PIDs    `json:"rlimit,omitempty"`
 }
 
-// Runtime is what the images are on.
+// Runtime describes the file system that holds the images.
 type Runtime struct {
 	ImageFS *FS `json:"imageFs,omitempty"`
 }
@@ -31,7 +31,7 @@ type Runtime struct {
 // PIDs are the process IDs of the node.
 type PIDs struct {
 	Time metav1.Time `json:"time"`
-	// Most is how many there can be at a time; Used counts threads, which have one each.
+	// Most is the limit on process IDs. Used counts threads, because each thread takes one ID.
 	Most *int64 `json:"maxpid,omitempty"`
 	Used *int64 `json:"curproc,omitempty"`
 }
@@ -47,12 +47,12 @@ type Pod struct {
 	Network *Network `json:"network,omitempty"`
 	// Volumes are the emptyDirs on the disk, and the claims.
 	Volumes []Volume `json:"volume,omitempty"`
-	// Disk is what the pod takes of FS: what its containers have written, their logs, and its emptyDirs.
+	// Disk is the pod's usage of the node's FS: the files that its containers wrote, their logs, and its emptyDirs.
 	Disk      *FS        `json:"ephemeral-storage,omitempty"`
 	Processes *Processes `json:"process_stats,omitempty"`
 }
 
-// Volume is what a volume takes.
+// Volume is the disk usage of one volume.
 type Volume struct {
 	FS    `json:",inline"`
 	Name  string    `json:"name"`
@@ -94,7 +94,7 @@ type Interface struct {
 	TxErrors uint64 `json:"txErrors"`
 }
 
-// Processes counts those of a pod.
+// Processes counts the processes of a pod.
 type Processes struct {
 	Count *uint64 `json:"process_count,omitempty"`
 }
@@ -117,7 +117,7 @@ type Container struct {
 	Logs   *FS `json:"logs,omitempty"`
 }
 
-// FS is a file system, or what something takes of one, in bytes and inodes.
+// FS describes a file system, or the part of it that something uses, in bytes and inodes.
 type FS struct {
 	Time           metav1.Time `json:"time"`
 	AvailableBytes *uint64     `json:"availableBytes,omitempty"`
@@ -128,7 +128,7 @@ type FS struct {
 	InodesUsed     *uint64     `json:"inodesUsed,omitempty"`
 }
 
-// CPU is the processor time that was taken.
+// CPU is a measurement of processor usage.
 type CPU struct {
 	// Time is when it was measured.
 	Time metav1.Time `json:"time"`
@@ -141,10 +141,10 @@ type CPU struct {
 // Memory is in bytes.
 type Memory struct {
 	Time metav1.Time `json:"time"`
-	// AvailableBytes is what the node has left; for pods it is not said.
+	// AvailableBytes is the memory that the node has left. It is not set for pods.
 	AvailableBytes *uint64 `json:"availableBytes,omitempty"`
 	UsageBytes     *uint64 `json:"usageBytes,omitempty"`
-	// WorkingSetBytes is UsageBytes without what of files was not used for a while: what cannot be had back at once.
+	// WorkingSetBytes is UsageBytes minus the inactive file cache, so it is the memory that cannot be reclaimed at once.
 	WorkingSetBytes *uint64 `json:"workingSetBytes,omitempty"`
 	RSSBytes        *uint64 `json:"rssBytes,omitempty"`
 }

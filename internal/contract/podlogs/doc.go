@@ -1,4 +1,4 @@
-// Package podlogs is how a server reads the logs of living and deleted pods from a node, and how it turns their history off.
+// Package podlogs is how a server reads the logs of existing and deleted pods from a node, and how it turns their history off.
 //
 // A request is a POST of JSON. An answer is a sequence of JSON values, so that the server can bound each value. The node keeps
 // no state between requests. Agents of v0.2.0 and earlier answer 404.

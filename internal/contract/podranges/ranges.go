@@ -27,8 +27,8 @@ const (
 	Advice = "add a range to the ConfigMap kube-system/" + ConfigMap + " (see docs/network/pod-ranges.md)"
 )
 
-// mostRanges bounds the rules that each packet to another network passes.
-const mostRanges = 32
+// maxRanges bounds the rules that each packet to another network passes.
+const maxRanges = 32
 
 // special has the ranges that no pod can use.
 var special = dualstack.ValidPrefixes("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3", "::/8", "fe80::/10", "ff00::/8")
@@ -41,8 +41,8 @@ func SubnetBits(like netip.Addr) int {
 	return 24
 }
 
-// Parse reads the data of the ConfigMap. first are the ranges with which the cluster began. Beside an error, Parse returns
-// the valid ranges.
+// Parse reads the data of the ConfigMap. first holds the ranges that the cluster was created with. Parse returns the valid
+// ranges even if there is an error.
 func Parse(data map[string]string, first dualstack.Prefixes) (added dualstack.Prefixes, errs error) {
 	for _, key := range slices.Sorted(maps.Keys(data)) {
 		if key != Key {
@@ -50,9 +50,9 @@ func Parse(data map[string]string, first dualstack.Prefixes) (added dualstack.Pr
 		}
 	}
 	texts := loadbalancer.SplitList(data[Key])
-	if len(texts) > mostRanges {
-		texts = texts[:mostRanges]
-		errs = errors.Join(errs, fmt.Errorf("there are more than %d ranges: use larger ranges", mostRanges))
+	if len(texts) > maxRanges {
+		texts = texts[:maxRanges]
+		errs = errors.Join(errs, fmt.Errorf("there are more than %d ranges: use larger ranges", maxRanges))
 	}
 	for _, text := range texts {
 		if r, err := parseRange(text, slices.Concat(first, added)); err != nil {
@@ -66,19 +66,20 @@ func Parse(data map[string]string, first dualstack.Prefixes) (added dualstack.Pr
 
 func parseRange(text string, others dualstack.Prefixes) (netip.Prefix, error) {
 	r, err := netip.ParsePrefix(text)
-	switch i := slices.IndexFunc(others, r.Overlaps); {
+	overlapping := slices.IndexFunc(others, r.Overlaps)
+	switch {
 	case err != nil:
 		return r, fmt.Errorf("%.80q is not a range such as 10.48.0.0/12", text)
 	case r != r.Masked():
 		return r, fmt.Errorf("%s does not begin with its first address: write %s", r, r.Masked())
 	case slices.ContainsFunc(special, r.Overlaps):
-		return r, fmt.Errorf("%s has special addresses: choose a private range", r)
+		return r, fmt.Errorf("%s contains reserved addresses: choose a private range", r)
 	case !others.For(r.Addr()).IsValid():
 		return r, fmt.Errorf("%s is %s, which the cluster does not use", r, dualstack.Family(r.Addr()))
 	case r.Bits() > SubnetBits(r.Addr()):
 		return r, fmt.Errorf("%s is smaller than one node's subnet, a /%d", r, SubnetBits(r.Addr()))
-	case i >= 0:
-		return r, fmt.Errorf("%s overlaps the pod range %s", r, others[i])
+	case overlapping >= 0:
+		return r, fmt.Errorf("%s overlaps the pod range %s", r, others[overlapping])
 	}
 	return r, nil
 }
@@ -93,5 +94,7 @@ func Of(n *corev1.Node, first dualstack.Prefixes) dualstack.Prefixes {
 func Unsupported(n *corev1.Node) bool {
 	version, ok := n.Annotations[SupportAnnotation]
 	running := n.Status.NodeInfo.ContainerRuntimeVersion // empty until the node has a subnet
-	return n.Annotations[localvolume.PathAnnotation] != "" && (!ok || running != "" && running != "holt://"+version)
+	hasAgent := n.Annotations[localvolume.PathAnnotation] != ""
+	rolledBack := running != "" && running != "holt://"+version
+	return hasAgent && (!ok || rolledBack)
 }

@@ -20,8 +20,8 @@ func TestParseKeepsTheValidRanges(t *testing.T) {
 		"10.44.0.0/25":           "smaller than one node's subnet",
 		"10.0.0.0/8":             "overlaps the pod range 10.42.0.0/16",
 		"10.49.0.0/16":           "overlaps the pod range 10.48.0.0/12",
-		"126.0.0.0/7":            "special addresses",
-		"::ffff:10.44.0.0/112":   "special addresses",
+		"126.0.0.0/7":            "reserved addresses",
+		"::ffff:10.44.0.0/112":   "reserved addresses",
 		"fd00:44::/48":           "IPv6, which the cluster does not use",
 		strings.Repeat("x,", 32): "more than 32 ranges",
 	} {

@@ -20,6 +20,6 @@ const IncompleteAnnotation = "volumes.holt.dev/incomplete"
 type Info struct {
 	// Bytes estimates the size of the archive. Zero is unknown.
 	Bytes int64 `json:"bytes,omitempty"`
-	// Move is the ID of a folder's move.
+	// Move is the ID of the move, for a volume of the class local.
 	Move string `json:"move,omitempty"`
 }

@@ -25,7 +25,8 @@ type Sender struct{ w http.ResponseWriter }
 func NewSender(w http.ResponseWriter, info Info) (Sender, error) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	text, _ := json.Marshal(info) // a number and a string cannot fail
-	return Sender{w}, Sender{w}.frame(infoFrame, text)
+	s := Sender{w}
+	return s, s.frame(infoFrame, text)
 }
 
 // Write sends a part of the archive.
@@ -36,7 +37,7 @@ func (s Sender) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// End ends the archive. The receiver gets the cause as its error, unless that is nil.
+// End marks the end of the archive. If cause is not nil, the receiver gets it as its error.
 func (s Sender) End(cause error) error {
 	var text []byte
 	if cause != nil {
@@ -46,7 +47,8 @@ func (s Sender) End(cause error) error {
 }
 
 func (s Sender) frame(kind byte, body []byte) error {
-	if _, err := s.w.Write(binary.BigEndian.AppendUint32([]byte{kind}, uint32(len(body)))); err != nil {
+	head := binary.BigEndian.AppendUint32([]byte{kind}, uint32(len(body)))
+	if _, err := s.w.Write(head); err != nil {
 		return err
 	}
 	if _, err := s.w.Write(body); err != nil {
@@ -71,7 +73,7 @@ func NewReceiver(in io.Reader) (*Receiver, error) {
 		return nil, err
 	}
 	if kind != infoFrame || json.Unmarshal(text, &r.Info) != nil {
-		return nil, errors.New("the node's answer is no stream of a volume")
+		return nil, errors.New("the node's response is not a volume stream")
 	}
 	return r, nil
 }
@@ -118,7 +120,7 @@ func (r *Receiver) frame() (kind byte, text []byte, err error) {
 	return head[0], text, nil
 }
 
-// broken does not wrap the cause, which may be io.EOF.
+// broken describes a lost connection. It does not wrap the cause, because callers would take io.EOF for a complete archive.
 func broken(cause error) error {
 	return fmt.Errorf("the connection broke, either to the server or from there to the node: %v", cause)
 }

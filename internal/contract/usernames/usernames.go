@@ -20,8 +20,8 @@ const (
 // RevokedPrefix begins the names of the Secrets in kube-system that revoke certificates.
 const RevokedPrefix = "holt-revoked-"
 
-// RevocationSecret names the Secret whose existence revokes all certificates of a user name. It counts by name, because an
-// agent can get further serial numbers by renewing.
+// RevocationSecret returns the name of the Secret whose existence revokes all certificates of a user. Revocation goes by
+// user name rather than by serial number, because an agent can get a new serial number by renewing.
 func RevocationSecret(user string) types.NamespacedName {
 	sum := sha256.Sum256([]byte(user))
 	return types.NamespacedName{Namespace: metav1.NamespaceSystem, Name: RevokedPrefix + hex.EncodeToString(sum[:16])}

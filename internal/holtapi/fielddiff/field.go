@@ -38,7 +38,8 @@ func Printable(text string) string {
 // fragment is a part of a value's JSON.
 type fragment string
 
-// Shortened replaces each value above limit bytes with a text: its part around the first difference. Ellipses mark the cuts.
+// Shortened replaces each value that is longer than limit bytes with an excerpt around the first difference. Ellipses mark
+// the cuts.
 func (f Field) Shortened(limit int) (short Field, cut bool) {
 	from := Plain(f.From)
 	to := Plain(f.To)
@@ -47,7 +48,8 @@ func (f Field) Shortened(limit int) (short Field, cut bool) {
 		same++
 	}
 	start := max(0, same-limit/4)
-	return Field{f.Path, excerpt(f.From, from, start, limit), excerpt(f.To, to, start, limit)}, max(len(from), len(to)) > limit
+	short = Field{Path: f.Path, From: excerpt(f.From, from, start, limit), To: excerpt(f.To, to, start, limit)}
+	return short, max(len(from), len(to)) > limit
 }
 
 // Plain is Text, but returns a string without quotes.

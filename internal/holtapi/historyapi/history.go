@@ -50,7 +50,7 @@ type Change struct {
 // Type says what happened.
 type Type string
 
-// The types. Restart is the unexpected end of a container, and Pod any other transition of a pod.
+// The types. Restart is the unexpected exit of a container, and Pod any other transition of a pod.
 const (
 	Created   Type = "created"
 	Edited    Type = "edited"

@@ -1,6 +1,6 @@
 package keysapi
 
-// The paths of the key ring on every server. Administrators and servers may use them; the API has made sure of that.
+// The routes of the key ring on every server. The API lets only administrators and servers use them.
 const (
 	// PathKeys answers GET with a Report and POST, which rotates, with a Rotation. DELETE of PathKeys/ID drops a key.
 	PathKeys = "/holt/v1/keys"
@@ -22,18 +22,18 @@ type Report struct {
 	Servers []Server `json:"servers"`
 }
 
-// Server is how the keys are used on a server.
+// Server describes the use of the keys on one server.
 type Server struct {
 	Name string `json:"name"`
 	Use
-	// Error says why it could not be asked; empty if it answered.
+	// Error says why the server could not be asked. It is empty if the server responded.
 	Error string `json:"error,omitempty"`
 }
 
-// Use is which keys a server uses. It is part of what /holt/v1/status tells.
+// Use lists the keys that a server uses. It is also part of the response of /holt/v1/status.
 type Use struct {
 	// Primary is the key that it seals with.
 	Primary string `json:"primary"`
-	// Needed are the keys without which its disk cannot be read: one, unless keys are changing.
+	// Needed lists the keys that are needed to read the server's disk. There is only one, except while keys are changing.
 	Needed []string `json:"needed"`
 }

@@ -15,8 +15,8 @@ type MemberStatus struct {
 	Role    string `json:"role"` // leader, voter or non-voter
 	// Alive means that the member answers the asked server. Otherwise the following fields are zero.
 	Alive bool `json:"alive"`
-	// LastIndex is its last entry, AppliedIndex the last that it has applied, and Lag how many more the most advanced
-	// server has.
+	// LastIndex is the member's last log entry, and AppliedIndex the last entry that it has applied. Lag is how many entries
+	// it is behind the most advanced server.
 	LastIndex    uint64 `json:"lastIndex"`
 	AppliedIndex uint64 `json:"appliedIndex"`
 	Lag          uint64 `json:"lag"`

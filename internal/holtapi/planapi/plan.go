@@ -12,7 +12,7 @@ import (
 // Path takes a Request by POST, and answers with a Report.
 const Path = "/holt/v1/plan"
 
-// MaxRequest is the size of a Request, in bytes.
+// MaxRequest is the maximum size of a Request, in bytes.
 const MaxRequest = 16 << 20
 
 // Request asks for a plan.
@@ -20,7 +20,7 @@ type Request struct {
 	// Objects are applied in order. Namespace is for objects that name no namespace.
 	Objects   []json.RawMessage `json:"objects"`
 	Namespace string            `json:"namespace"`
-	// EnforceNamespace refuses objects of other namespaces, as kubectl does after --namespace.
+	// EnforceNamespace rejects objects of other namespaces, as kubectl does after --namespace.
 	EnforceNamespace bool `json:"enforceNamespace,omitempty"`
 	// ServerSide and ForceConflicts are the flags of kubectl apply.
 	ServerSide     bool `json:"serverSide,omitempty"`
@@ -61,15 +61,15 @@ const (
 	Wait      Action = "wait"
 )
 
-// Report tells what an apply would do to the cluster at Revision.
+// Report describes what an apply would do to the cluster at Revision.
 type Report struct {
 	Revision uint64   `json:"revision"`
 	Objects  []Object `json:"objects"`
 	Pods     []Pod    `json:"pods"`
-	// Blocked are the objects for which admission would refuse a controller's write.
+	// Blocked are the objects for which admission would reject a controller's write.
 	Blocked []Object `json:"blocked,omitempty"`
 	Notes   []string `json:"notes,omitempty"`
-	// Incomplete names the bound at which the plan stopped.
+	// Incomplete describes the limit at which the plan stopped.
 	Incomplete string `json:"incomplete,omitempty"`
 }
 

@@ -8,7 +8,7 @@ const Path = "/holt/v1/rotation"
 // Status is a rotation with what it waits for.
 type Status struct {
 	State
-	// Waits are the first of Waiting things.
+	// Waiting counts everything that the rotation is waiting for, and Waits lists the first of these.
 	Waits   []Wait `json:"waits,omitempty"`
 	Waiting int    `json:"waiting,omitempty"`
 }

@@ -11,13 +11,14 @@ const (
 	PathList = "/holt/v1/snapshots"
 )
 
-// Answer is what a restore has done.
+// Answer is the result of a restore.
 type Answer struct {
-	// Before is the cluster's revision before, Snapshot that of the file, and After the cluster's now.
+	// Before and After are the cluster's revisions before and after the restore. Snapshot is the revision of the file.
 	Before   uint64 `json:"before"`
 	Snapshot uint64 `json:"snapshot"`
 	After    uint64 `json:"after"`
-	// Objects counts what was restored, Kept what stayed because it makes the cluster this one.
+	// Objects counts the restored objects. Kept counts the objects that were left alone because they make up this cluster's
+	// identity.
 	Objects int `json:"objects"`
 	Kept    int `json:"kept"`
 }

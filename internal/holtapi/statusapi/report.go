@@ -33,7 +33,7 @@ type Report struct {
 	Extensions Count `json:"extensions"`
 	// Requested is the percentage of the ready nodes' cpu, memory and pods that pods request.
 	Requested map[string]int `json:"requested"`
-	// NextExpiry is the earliest end of a valid certificate.
+	// NextExpiry is the earliest expiry of a valid certificate.
 	NextExpiry time.Time `json:"nextExpiry,omitzero"`
 	LastBackup time.Time `json:"lastBackup,omitzero"`
 	// NodeVersions counts the nodes by their version.
@@ -60,7 +60,7 @@ type Problem struct {
 	Object    string          `json:"object"` // kind/name
 	Namespace string          `json:"namespace,omitempty"`
 	Reason    string          `json:"reason"`
-	// Command helps to understand or to mend the problem.
+	// Command helps to understand or fix the problem.
 	Command string `json:"command"`
 }
 

@@ -17,18 +17,18 @@ type Server struct {
 	Alive bool   `json:"alive"`
 	// Lag counts the entries that the most advanced server has, and this server has not applied.
 	Lag uint64 `json:"lag"`
-	// Version is empty if the server does not tell it.
+	// Version is empty if the server does not report it.
 	Version string `json:"version,omitempty"`
 	// LastBackup and BackupError describe the server's scheduled backups.
 	LastBackup  time.Time `json:"lastBackup,omitzero"`
 	BackupError string    `json:"backupError,omitempty"`
-	// BackupSeconds is their interval. It is zero without a schedule, and if the server does not tell it.
+	// BackupSeconds is their interval. It is zero without a schedule, and if the server does not report it.
 	BackupSeconds int64 `json:"backupSeconds,omitempty"`
 	// S3Folder, LastS3Backup and S3Error describe their copies in an S3 store.
 	S3Folder     string    `json:"s3Folder,omitempty"`
 	LastS3Backup time.Time `json:"lastS3Backup,omitzero"`
 	S3Error      string    `json:"s3Error,omitempty"`
-	// Elections is zero if the server does not tell it.
+	// Elections is zero if the server does not report it.
 	Elections Elections `json:"elections,omitzero"`
 	// Problems are what the server reports about itself. A Report lists them as server/NAME, with all other problems.
 	Problems []OwnProblem `json:"-"`

@@ -70,18 +70,21 @@ func (f Finding) Transient() bool { return f.Severity == Warning && strings.HasP
 // Reason returns the chain and the cause as one line.
 func (f Finding) Reason() string { return Joined(append(slices.Clone(f.Chain), f.Cause)...) }
 
-// Add adds a finding once, behind the findings that are as severe.
+// Add inserts a finding after the others of its severity. It ignores duplicates, and findings beyond MaxEntries of one
+// severity.
 func (d *Diagnosis) Add(f Finding) {
-	f.Cause, f.Next = plaintext.ShortLine(f.Cause, MaxText), plaintext.ShortLine(f.Next, MaxText)
-	equals := 0
+	f.Cause = plaintext.ShortLine(f.Cause, MaxText)
+	f.Next = plaintext.ShortLine(f.Next, MaxText)
+	sameSeverity := 0
 	for _, have := range d.Findings {
 		if have.Reason() == f.Reason() {
 			return
-		} else if have.Severity == f.Severity {
-			equals++
+		}
+		if have.Severity == f.Severity {
+			sameSeverity++
 		}
 	}
-	if equals < MaxEntries {
+	if sameSeverity < MaxEntries {
 		d.Findings = append(d.Findings, f)
 		slices.SortStableFunc(d.Findings, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
 	}

@@ -42,11 +42,14 @@ var Kinds = []Kind{
 	{"persistentvolume", "pv", "persistentvolumes"},
 }
 
-// KindNamed takes the spellings that kubectl takes and prints.
+// KindNamed looks up a kind by any of the spellings that kubectl accepts or prints.
 func KindNamed(word string) (Kind, bool) {
 	word, group, qualified := strings.Cut(strings.ToLower(word), ".")
 	for _, k := range Kinds {
-		if r := GroupResource(k.Resource); word != "" && slices.Contains([]string{k.Name, k.Short, r.Resource}, word) && (!qualified || group == r.Group) {
+		r := GroupResource(k.Resource)
+		nameMatches := word != "" && slices.Contains([]string{k.Name, k.Short, r.Resource}, word)
+		groupMatches := !qualified || group == r.Group
+		if nameMatches && groupMatches {
 			return k, true
 		}
 	}

@@ -29,7 +29,8 @@ type IngressFinding struct {
 	OfSecret bool `json:"-"`
 }
 
-// Split returns the two parts of the message. The translation may quote text in its advice, and other topics in their causes.
+// Split splits the message at a colon into the cause and the next step. For TopicRoutes it uses the first colon, because the
+// advice may quote text with colons. For other topics it uses the last, because there the cause may.
 func (f IngressFinding) Split() (cause, next string) {
 	at := strings.LastIndex(f.Message, ": ")
 	if f.Topic == TopicRoutes {

@@ -4,9 +4,9 @@ package whyapi
 type Explanation struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
-	// Status says in one sentence how things are.
+	// Status summarizes the pod's situation in one sentence.
 	Status string `json:"status"`
-	// Nodes has a verdict for each, by name. It is empty for a pod that the scheduler does not look at.
+	// Nodes has a verdict for each node, sorted by name. It is empty for a pod that the scheduler does not consider.
 	Nodes []Verdict `json:"nodes,omitempty"`
 	// Nearest is the node that comes closest to admitting the pod. Help lists the changes that would make it fit.
 	Nearest string   `json:"nearest,omitempty"`

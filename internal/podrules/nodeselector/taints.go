@@ -22,8 +22,8 @@ func Tolerates(t *corev1.Toleration, taint *corev1.Taint) bool {
 	return false
 }
 
-// compares reports whether the taint's value is less or greater, as op says, than the toleration's: whole numbers in
-// their plain form, as the API has checked of a toleration but not of a taint (KEP-5471).
+// compares reports whether the taint's value is less than (Lt) or greater than (Gt) the toleration's. Both must be integers
+// in canonical form. The API validates that for tolerations, but not for taints (KEP-5471).
 func compares(op corev1.TolerationOperator, taint, toleration string) bool {
 	have, err1 := strconv.ParseInt(taint, 10, 64)
 	bound, err2 := strconv.ParseInt(toleration, 10, 64)

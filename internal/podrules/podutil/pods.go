@@ -37,14 +37,14 @@ func SetCondition(p *corev1.Pod, c corev1.PodCondition) {
 	*was = c
 }
 
-// Ready pods serve.
+// Ready reports whether the pod's Ready condition is True.
 func Ready(p *corev1.Pod) bool {
 	c := Condition(p, corev1.PodReady)
 	return c != nil && c.Status == corev1.ConditionTrue
 }
 
-// AvailableAt returns since when the pod counts as available, having been ready for minReady seconds. It reports
-// false for a pod that is not ready.
+// AvailableAt returns the time at which the pod becomes available, which is minReady seconds after it became ready. It
+// reports false for a pod that is not ready.
 func AvailableAt(p *corev1.Pod, minReady int32) (time.Time, bool) {
 	c := Condition(p, corev1.PodReady)
 	if c == nil || c.Status != corev1.ConditionTrue {
@@ -67,6 +67,11 @@ func Forced(p *corev1.Pod) bool {
 // Stopped reports whether the pod has ended, or is being deleted and its status shows no running container.
 func Stopped(p *corev1.Pod) bool {
 	running := func(s corev1.ContainerStatus) bool { return s.State.Running != nil }
-	return podrules.HasEnded(p) || p.DeletionTimestamp != nil && !slices.ContainsFunc(p.Status.InitContainerStatuses, running) &&
-		!slices.ContainsFunc(p.Status.ContainerStatuses, running) && !slices.ContainsFunc(p.Status.EphemeralContainerStatuses, running)
+	if podrules.HasEnded(p) {
+		return true
+	}
+	return p.DeletionTimestamp != nil &&
+		!slices.ContainsFunc(p.Status.InitContainerStatuses, running) &&
+		!slices.ContainsFunc(p.Status.ContainerStatuses, running) &&
+		!slices.ContainsFunc(p.Status.EphemeralContainerStatuses, running)
 }
