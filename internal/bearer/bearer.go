@@ -30,9 +30,12 @@ func takeWebSocketToken(h http.Header) (token string) {
 	}
 	var others []string
 	for protocol := range strings.SplitSeq(offered, ",") {
-		if text, found := strings.CutPrefix(strings.TrimSpace(protocol), prefix); !found {
+		text, isToken := strings.CutPrefix(strings.TrimSpace(protocol), prefix)
+		if !isToken {
 			others = append(others, text)
-		} else if decoded, err := base64.RawURLEncoding.DecodeString(text); err == nil {
+			continue
+		}
+		if decoded, err := base64.RawURLEncoding.DecodeString(text); err == nil {
 			token = string(decoded)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package encryption encrypts and authenticates data on disk, with a ring of keys that can be rotated. It knows no
-// files and no servers.
+// Package encryption encrypts and authenticates data on disk, with a ring of keys that can be rotated. It does not deal with
+// files or servers itself.
 //
 //	message  format 1 | key ID 8 | nonce 24 | AES-256-GCM of the whole | tag 16
 //	stream   format 2 | key ID 8 | salt 32  | chunks of 64 KiB, each AES-256-GCM with a tag of 16

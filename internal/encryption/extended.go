@@ -9,7 +9,8 @@ import (
 // extendedNonce is the size of the nonces of XAES-256-GCM. They are random.
 const extendedNonce = 24
 
-// extended is XAES-256-GCM (c2sp.org/XAES-256-GCM): AES-256-GCM under a key that CMAC makes of half of the nonce.
+// extended implements XAES-256-GCM (c2sp.org/XAES-256-GCM), which is AES-256-GCM with a key that CMAC derives from the first
+// half of the nonce.
 type extended struct {
 	block cipher.Block
 	k1    [aes.BlockSize]byte // CMAC's first subkey

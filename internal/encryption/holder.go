@@ -2,18 +2,18 @@ package encryption
 
 import "sync/atomic"
 
-// Holder holds the ring that a process uses at present.
+// Holder holds the ring that a process currently uses.
 type Holder struct{ ring atomic.Pointer[Ring] }
 
-// NewHolder makes a holder of r.
+// NewHolder returns a Holder that starts with r.
 func NewHolder(r Ring) *Holder {
 	h := new(Holder)
 	h.Swap(r)
 	return h
 }
 
-// Ring returns the present ring.
+// Ring returns the current ring.
 func (h *Holder) Ring() Ring { return *h.ring.Load() }
 
-// Swap makes r the present ring.
+// Swap makes r the current ring.
 func (h *Holder) Swap(r Ring) { h.ring.Store(&r) }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ringJSON is a ring as it is kept.
+// ringJSON is the stored form of a ring.
 type ringJSON struct {
 	Keys []keyJSON `json:"keys"`
 }
@@ -29,8 +29,9 @@ func (r Ring) MarshalJSON() ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// UnmarshalJSON implements json.Unmarshaler. It fails with ErrInvalid, and leaves r as it was then, unless it reads what
-// MarshalJSON wrote of a ring with keys: an ID that does not fit its secret is a damaged secret.
+// UnmarshalJSON implements json.Unmarshaler. It only accepts what MarshalJSON writes for a ring with at least one key.
+// Anything else fails with ErrInvalid and leaves r unchanged. That includes a key whose ID does not match its secret,
+// because the secret is then damaged.
 func (r *Ring) UnmarshalJSON(data []byte) error {
 	var in ringJSON
 	dec := json.NewDecoder(bytes.NewReader(data))
@@ -39,22 +40,23 @@ func (r *Ring) UnmarshalJSON(data []byte) error {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: something follows it", ErrInvalid)
+		return fmt.Errorf("%w: unexpected data after the JSON object", ErrInvalid)
 	}
 	keys, err := in.keys()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	read, err := ringOf(keys)
-	if err == nil {
-		*r = read
+	if err != nil {
+		return err
 	}
-	return err
+	*r = read
+	return nil
 }
 
 func (in ringJSON) keys() ([]Key, error) {
 	if len(in.Keys) == 0 {
-		return nil, errors.New("it has no key")
+		return nil, errors.New("it has no keys")
 	}
 	seen := map[string]bool{}
 	var keys []Key
@@ -67,11 +69,11 @@ func (in ringJSON) keys() ([]Key, error) {
 		case err != nil:
 			return nil, err
 		case key.ID != k.ID:
-			return nil, fmt.Errorf("the secret of key %q is that of another key: it is damaged", k.ID)
+			return nil, fmt.Errorf("key %q is damaged: its secret does not match its ID", k.ID)
 		case k.Created.IsZero():
-			return nil, fmt.Errorf("key %s does not say when it was made", k.ID)
+			return nil, fmt.Errorf("key %s has no creation time", k.ID)
 		case seen[k.ID]:
-			return nil, fmt.Errorf("key %s is there twice", k.ID)
+			return nil, fmt.Errorf("key %s appears twice", k.ID)
 		}
 		seen[k.ID] = true
 		keys = append(keys, key)

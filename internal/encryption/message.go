@@ -14,11 +14,11 @@ const (
 	HeaderSize = 1 + idSize
 	tagSize    = 16
 
-	// Overhead is how much longer a message is when it is sealed.
+	// Overhead is the number of bytes that Seal adds to a message.
 	Overhead = HeaderSize + extendedNonce + tagSize
 )
 
-// Seal encrypts a message for a context, which is needed again to open it.
+// Seal encrypts a message. Open needs the same context to decrypt it.
 func (r Ring) Seal(plain, context []byte) ([]byte, error) {
 	m, err := r.primary()
 	if err != nil {
@@ -34,13 +34,13 @@ func (r Ring) Seal(plain, context []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return aead.Seal(out, nonce, plain, bound(out[:HeaderSize], context)), nil
+	return aead.Seal(out, nonce, plain, additionalData(out[:HeaderSize], context)), nil
 }
 
 // Open returns the message that was sealed for this context. It fails with ErrUnknownKey or ErrTampered.
 func (r Ring) Open(sealed, context []byte) ([]byte, error) {
 	if len(sealed) < Overhead || sealed[0] != formatMessage {
-		return nil, fmt.Errorf("%w: no sealed message begins so", ErrTampered)
+		return nil, fmt.Errorf("%w: invalid message header", ErrTampered)
 	}
 	m, err := r.find(sealed[1:HeaderSize])
 	if err != nil {
@@ -51,18 +51,18 @@ func (r Ring) Open(sealed, context []byte) ([]byte, error) {
 		return nil, err
 	}
 	text := sealed[HeaderSize+extendedNonce:]
-	plain, err := aead.Open(make([]byte, 0, len(text)-tagSize), nonce, text, bound(sealed[:HeaderSize], context))
+	plain, err := aead.Open(make([]byte, 0, len(text)-tagSize), nonce, text, additionalData(sealed[:HeaderSize], context))
 	if err != nil {
-		return nil, fmt.Errorf("%w: a message", ErrTampered)
+		return nil, fmt.Errorf("%w: the message failed authentication", ErrTampered)
 	}
 	return plain, nil
 }
 
-// KeyID returns the ID of the key with which a message, or a stream of which this is the beginning, was sealed. It is not
-// known to be true before that is opened. It fails with ErrTampered.
+// KeyID returns the ID of the key that sealed a message or a stream, given at least its first HeaderSize bytes. The ID is
+// not authenticated until the data is opened. KeyID fails with ErrTampered if the header is invalid.
 func KeyID(sealed []byte) (string, error) {
 	if len(sealed) < HeaderSize || sealed[0] != formatMessage && sealed[0] != formatStream {
-		return "", fmt.Errorf("%w: nothing sealed begins so", ErrTampered)
+		return "", fmt.Errorf("%w: invalid header", ErrTampered)
 	}
 	return hex.EncodeToString(sealed[1:HeaderSize]), nil
 }
@@ -71,7 +71,10 @@ func (m *member) appendHeader(to []byte, format byte) []byte {
 	return append(append(to, format), m.header[:]...)
 }
 
-// bound is what is authenticated besides the text. The header has a fixed size, so the two cannot be confused.
-func bound(header, context []byte) []byte {
-	return append(append(make([]byte, 0, len(header)+len(context)), header...), context...)
+// additionalData returns what is authenticated along with the ciphertext. The header has a fixed size, so the boundary
+// between header and context is unambiguous.
+func additionalData(header, context []byte) []byte {
+	data := make([]byte, 0, len(header)+len(context))
+	data = append(data, header...)
+	return append(data, context...)
 }

@@ -14,22 +14,22 @@ import (
 const (
 	secretSize = 32
 	idSize     = 8
-	// maxKeys bounds what a damaged or hostile ring can make us do. Rotation leaves two keys, for a while.
+	// maxKeys limits the work that a damaged or malicious ring can cause. A rotation only needs two keys at a time.
 	maxKeys = 64
 )
 
 var (
-	// ErrUnknownKey says that the ring lacks the key with which something was sealed; the error names its ID.
-	ErrUnknownKey = errors.New("the key ring lacks the key")
-	// ErrTampered says that what was to be opened is not what was sealed, or not for this context.
-	ErrTampered = errors.New("it is not what was sealed here")
-	// ErrInvalid says that a ring cannot be read, or cannot become what was asked for.
+	// ErrUnknownKey means that the data was sealed with a key that is not in the ring. The error includes the key's ID.
+	ErrUnknownKey = errors.New("the key ring does not contain the key")
+	// ErrTampered means that the data was changed after it was sealed, or was sealed for another context.
+	ErrTampered = errors.New("the encrypted data is damaged or belongs elsewhere")
+	// ErrInvalid means that a ring cannot be parsed, or that a change would make it invalid.
 	ErrInvalid = errors.New("the key ring is not valid")
 )
 
 // Key is one key of a ring.
 type Key struct {
-	// ID names the key. It is made of the secret and does not tell it.
+	// ID identifies the key. It is derived from the secret, but does not reveal it.
 	ID      string
 	Secret  [secretSize]byte
 	Created time.Time
@@ -41,7 +41,7 @@ func (k Key) String() string { return "key " + k.ID }
 // GoString implements fmt.GoStringer, for the same reason.
 func (k Key) GoString() string { return k.String() }
 
-// newKey completes a key of the given secret.
+// newKey returns the key with the given secret, and derives its ID.
 func newKey(secret [secretSize]byte, created time.Time) (Key, error) {
 	id, err := hkdf.Key(sha256.New, secret[:], nil, "holt seal: key id", idSize)
 	return Key{ID: hex.EncodeToString(id), Secret: secret, Created: created.UTC().Truncate(time.Second)}, err
@@ -50,7 +50,7 @@ func newKey(secret [secretSize]byte, created time.Time) (Key, error) {
 // member is a key of a ring, ready for use.
 type member struct {
 	Key
-	header   [idSize]byte // the ID, as it stands before what is sealed
+	header   [idSize]byte // the ID as it appears in the header of sealed data
 	messages *extended
 }
 
@@ -67,14 +67,15 @@ func newMember(k Key) (member, error) {
 	return m, err
 }
 
-// Ring is some keys. The first seals, all of them open. A Ring never changes; the zero Ring has no key.
+// Ring is an ordered set of keys. The first key, called the primary key, encrypts, and every key can decrypt. A Ring is
+// immutable. The zero Ring has no keys.
 type Ring struct{ members []member }
 
-// NewRing makes a ring of one new key.
+// NewRing creates a ring with one new key.
 func NewRing(now time.Time) (Ring, error) { return Ring{}.Add(now) }
 
-// Add returns the ring with a new key, which becomes the primary one. It says that it was made after all others, whatever
-// the clock says.
+// Add returns the ring with a new primary key. The key's creation time is later than that of every other key, even if the
+// clock has gone back.
 func (r Ring) Add(now time.Time) (Ring, error) {
 	for _, k := range r.Keys() {
 		if next := k.Created.Add(time.Second); now.Before(next) {
@@ -92,7 +93,8 @@ func (r Ring) Add(now time.Time) (Ring, error) {
 	return ringOf(append([]Key{k}, r.Keys()...))
 }
 
-// Drop returns the ring without a key. What was sealed with it is lost then. The primary key cannot be dropped.
+// Drop returns the ring without a key. Data that was sealed with that key can then no longer be opened. The primary key
+// cannot be dropped.
 func (r Ring) Drop(id string) (Ring, error) {
 	switch {
 	case !r.Has(id):
@@ -104,7 +106,7 @@ func (r Ring) Drop(id string) (Ring, error) {
 	return Ring{slices.DeleteFunc(rest, func(m member) bool { return m.ID == id })}, nil
 }
 
-// With returns the ring with those keys of other that it lacks; they come last.
+// With returns the ring with the missing keys of other appended.
 func (r Ring) With(other Ring) (Ring, error) {
 	keys := r.Keys()
 	for _, k := range other.Keys() {
@@ -115,7 +117,7 @@ func (r Ring) With(other Ring) (Ring, error) {
 	return ringOf(keys)
 }
 
-// First returns the ring with the keys of these IDs first, in this order. IDs that it lacks count for nothing.
+// First returns the ring with the given keys moved to the front, in that order. It ignores unknown IDs.
 func (r Ring) First(ids ...string) Ring {
 	at := func(m member) int {
 		if i := slices.Index(ids, m.ID); i >= 0 {
@@ -128,16 +130,16 @@ func (r Ring) First(ids ...string) Ring {
 	return Ring{out}
 }
 
-// Only returns the ring with those of its keys that have one of these IDs, in its own order.
+// Only returns the ring reduced to the given keys. Their order does not change.
 func (r Ring) Only(ids ...string) Ring {
 	others := func(m member) bool { return !slices.Contains(ids, m.ID) }
 	return Ring{slices.DeleteFunc(slices.Clone(r.members), others)}
 }
 
-// ringOf makes a ring of keys, the primary one first.
+// ringOf builds a ring from keys. The first becomes the primary key.
 func ringOf(keys []Key) (Ring, error) {
 	if len(keys) > maxKeys {
-		return Ring{}, fmt.Errorf("%w: %d keys are more than %d; drop some", ErrInvalid, len(keys), maxKeys)
+		return Ring{}, fmt.Errorf("%w: it has %d keys, and the limit is %d; drop some keys", ErrInvalid, len(keys), maxKeys)
 	}
 	var r Ring
 	for _, k := range keys {
@@ -150,7 +152,7 @@ func ringOf(keys []Key) (Ring, error) {
 	return r, nil
 }
 
-// Primary returns the ID of the key that seals; empty for the zero Ring.
+// Primary returns the ID of the primary key. It is empty for the zero Ring.
 func (r Ring) Primary() string {
 	if len(r.members) == 0 {
 		return ""
@@ -158,7 +160,7 @@ func (r Ring) Primary() string {
 	return r.members[0].ID
 }
 
-// Has tells whether the key of that ID is in the ring.
+// Has reports whether the ring contains the key with this ID.
 func (r Ring) Has(id string) bool {
 	return slices.ContainsFunc(r.members, func(m member) bool { return m.ID == id })
 }
@@ -181,7 +183,7 @@ func (r Ring) IDs() []string {
 	return ids
 }
 
-// Equal tells whether two rings have the same keys in the same order.
+// Equal reports whether two rings have the same keys in the same order.
 func (r Ring) Equal(other Ring) bool { return slices.Equal(r.Keys(), other.Keys()) }
 
 // String keeps the secrets out of logs.
@@ -193,12 +195,12 @@ func (r Ring) GoString() string { return r.String() }
 // primary returns the key that seals.
 func (r Ring) primary() (*member, error) {
 	if len(r.members) == 0 {
-		return nil, fmt.Errorf("%w: it has no key", ErrInvalid)
+		return nil, fmt.Errorf("%w: it has no keys", ErrInvalid)
 	}
 	return &r.members[0], nil
 }
 
-// find returns the key whose ID stands in a header.
+// find returns the key with an ID that was read from a header.
 func (r Ring) find(id []byte) (*member, error) {
 	for i := range r.members {
 		if string(r.members[i].header[:]) == string(id) {

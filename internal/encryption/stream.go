@@ -22,9 +22,9 @@ var errClosed = errors.New("write to a closed stream")
 
 // chunks seals or opens the chunks of one stream, in order.
 type chunks struct {
-	aead  cipher.AEAD
-	bound []byte // the stream's header and context
-	next  uint64
+	aead           cipher.AEAD
+	additionalData []byte // the stream's header and context
+	next           uint64
 }
 
 func (m *member) chunks(header, context []byte) (chunks, error) {
@@ -37,10 +37,11 @@ func (m *member) chunks(header, context []byte) (chunks, error) {
 		return chunks{}, err
 	}
 	aead, err := cipher.NewGCM(block)
-	return chunks{aead: aead, bound: bound(header, context)}, err
+	return chunks{aead: aead, additionalData: additionalData(header, context)}, err
 }
 
-// nonce returns that of the next chunk: its number, and whether it is the last.
+// nonce returns the nonce of the next chunk and advances the counter. The nonce holds the chunk's number, and a flag for the
+// last chunk.
 func (c *chunks) nonce(last bool) []byte {
 	nonce := make([]byte, 12)
 	binary.BigEndian.PutUint64(nonce[3:], c.next)
@@ -55,12 +56,12 @@ func (c *chunks) nonce(last bool) []byte {
 type writer struct {
 	to io.Writer
 	chunks
-	buf []byte // of the next chunk, not sealed yet; with room for its tag
-	err error  // after which nothing more is written
+	buf []byte // the plaintext of the next chunk, with spare capacity for its tag
+	err error  // once set, nothing more is written
 }
 
-// NewWriter begins a sealed stream on w, for a context that is needed again to open it. The stream is whole once Close
-// has returned nil; Close does not close w. It needs memory for one chunk.
+// NewWriter starts a sealed stream on w. NewReader needs the same context to decrypt it. The stream is complete only after
+// Close has returned nil, and Close does not close w. The writer buffers one chunk.
 func (r Ring) NewWriter(w io.Writer, context []byte) (io.WriteCloser, error) {
 	m, err := r.primary()
 	if err != nil {
@@ -83,14 +84,14 @@ func (r Ring) NewWriter(w io.Writer, context []byte) (io.WriteCloser, error) {
 // Write implements io.Writer.
 func (w *writer) Write(p []byte) (n int, err error) {
 	for len(p) > 0 && w.err == nil {
-		if len(w.buf) == chunkSize { // only now is it known not to be the last
+		if len(w.buf) == chunkSize { // more data follows, so this chunk is not the last
 			w.flush(false)
 			continue
 		}
 		part := p[:min(len(p), chunkSize-len(w.buf))]
 		w.buf = append(w.buf, part...)
 		p = p[len(part):]
-		n = n + len(part)
+		n += len(part)
 	}
 	return n, w.err
 }
@@ -107,7 +108,9 @@ func (w *writer) Close() error {
 }
 
 func (w *writer) flush(last bool) {
-	_, w.err = w.to.Write(w.aead.Seal(w.buf[:0], w.nonce(last), w.buf, w.bound))
+	nonce := w.nonce(last)
+	sealed := w.aead.Seal(w.buf[:0], nonce, w.buf, w.additionalData)
+	_, w.err = w.to.Write(sealed)
 	w.buf = w.buf[:0]
 }
 
@@ -117,22 +120,22 @@ type reader struct {
 	chunks
 	buf  []byte // room for a chunk and the first byte after it
 	peek []byte // the first byte of the next chunk, if it has been read
-	rest []byte // of the present chunk, opened, in buf
+	rest []byte // the unread plaintext of the current chunk; a slice of buf
 	err  error  // what to return once rest is empty
 }
 
-// NewReader opens a stream that was sealed for this context. It and the reader fail with ErrUnknownKey, with ErrTampered
-// if the stream was changed, cut or continued, or with the error of from. What was read before an error is genuine, but
-// only io.EOF says that it was all. It needs memory for one chunk.
+// NewReader opens a stream that was sealed for this context. NewReader and the reader fail with ErrUnknownKey, with an error
+// of from, or with ErrTampered if the stream was modified, truncated or extended. Data that was read before an error is
+// authentic, but only io.EOF means that it was complete. The reader buffers one chunk.
 func (r Ring) NewReader(from io.Reader, context []byte) (io.Reader, error) {
 	header := make([]byte, streamHeader)
 	if _, err := io.ReadFull(from, header); isEnd(err) {
-		return nil, fmt.Errorf("%w: a stream that ends in its header", ErrTampered)
+		return nil, fmt.Errorf("%w: the stream header is truncated", ErrTampered)
 	} else if err != nil {
 		return nil, err
 	}
 	if header[0] != formatStream {
-		return nil, fmt.Errorf("%w: no sealed stream begins so", ErrTampered)
+		return nil, fmt.Errorf("%w: invalid stream header", ErrTampered)
 	}
 	m, err := r.find(header[1:HeaderSize])
 	if err != nil {
@@ -160,7 +163,7 @@ func (r *reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// fill opens the next chunk. A byte after it says that it is not the last.
+// fill decrypts the next chunk. It reads one byte ahead to find out whether that chunk is the last.
 func (r *reader) fill() {
 	held := copy(r.buf, r.peek)
 	n, err := io.ReadFull(r.from, r.buf[held:])
@@ -175,26 +178,34 @@ func (r *reader) fill() {
 		text = text[:chunkSize+tagSize]
 		r.peek = append(r.peek[:0], r.buf[len(text)])
 	}
-	r.rest, err = r.aead.Open(text[:0], r.nonce(last), text, r.bound)
+	nonce := r.nonce(last)
+	r.rest, err = r.aead.Open(text[:0], nonce, text, r.additionalData)
+	strayEmptyChunk := last && len(r.rest) == 0 && number > 0 // only an empty stream has an empty chunk
 	switch {
-	case err != nil, last && len(r.rest) == 0 && number > 0: // an empty chunk is only ever the first
-		r.rest, r.err = nil, fmt.Errorf("%w: chunk %d of a stream", ErrTampered, number)
+	case err != nil || strayEmptyChunk:
+		r.rest = nil
+		r.err = fmt.Errorf("%w: chunk %d of the stream is invalid", ErrTampered, number)
 	case last:
 		r.err = io.EOF
 	}
 }
 
-// PlainSize returns the length of what was sealed as a stream of the given length. It fails with ErrTampered.
+// PlainSize returns the plaintext length of a sealed stream of the given length. It fails with ErrTampered if no stream can
+// have that length.
 func PlainSize(sealed int64) (int64, error) {
 	const chunk = chunkSize + tagSize
 	body := sealed - streamHeader
-	whole := body / chunk
-	part := body % chunk
-	if part > tagSize || body >= chunk && part == 0 || body == tagSize {
-		if part != 0 {
-			whole++
-		}
-		return body - whole*tagSize, nil
+	count := body / chunk
+	remainder := body % chunk
+
+	endsInPartialChunk := remainder > tagSize
+	endsInFullChunk := body >= chunk && remainder == 0
+	isEmpty := body == tagSize
+	if !endsInPartialChunk && !endsInFullChunk && !isEmpty {
+		return 0, fmt.Errorf("%w: %d bytes is not a valid stream length", ErrTampered, sealed)
 	}
-	return 0, fmt.Errorf("%w: no stream has %d bytes", ErrTampered, sealed)
+	if remainder != 0 {
+		count++
+	}
+	return body - count*tagSize, nil
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// resendInterval is how often a question is sent until it is answered.
+// resendInterval is how often a question is sent again until it is answered.
 const resendInterval = 100 * time.Millisecond
 
-// datagram is a question, or without a claim the yes to the question of that ID. Members of the releases v0.1.0 and
-// v0.2.0 ignore both.
+// datagram is a question if it has a claim. Otherwise it is the answer "yes" to the question with that ID. Members running
+// v0.1.0 or v0.2.0 ignore both.
 type datagram struct {
 	ID    uint64 `json:"id"`
 	To    string `json:"to,omitempty"`    // the member's name, because another machine may have its address now
@@ -29,8 +29,9 @@ func (p *Pool) holds(claim string) bool {
 	return isTrue != nil && (*isTrue)(claim)
 }
 
-// Confirm reports whether the member found the claim true at some moment during the call. A member does not answer a
-// false claim, so Confirm asks until ctx ends. It asks a member that the pool has given up at the member's last address.
+// Confirm reports whether the member found the claim true at some moment during the call. A member stays silent about a
+// false claim, so Confirm keeps asking until ctx is done. If the pool considers the member dead, Confirm uses its last known
+// address.
 func (p *Pool) Confirm(ctx context.Context, name, claim string) bool {
 	question := datagram{ID: rand.Uint64(), To: name, From: p.address, Claim: claim}
 	yes := make(chan struct{})
@@ -67,8 +68,10 @@ type datagrams Pool
 func (m *datagrams) NotifyMsg(data []byte) {
 	p := (*Pool)(m)
 	var d datagram
+	if err := json.Unmarshal(data, &d); err != nil {
+		return
+	}
 	switch {
-	case json.Unmarshal(data, &d) != nil:
 	case d.Claim == "":
 		if yes, ok := p.questions.LoadAndDelete(d.ID); ok {
 			close(yes.(chan struct{}))

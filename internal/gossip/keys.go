@@ -11,7 +11,7 @@ import (
 // KeySize is the size of a key in bytes: AES-256.
 const KeySize = 32
 
-// NewKey makes a random key.
+// NewKey generates a random key.
 func NewKey() []byte {
 	key := make([]byte, KeySize)
 	rand.Read(key)
@@ -20,8 +20,8 @@ func NewKey() []byte {
 
 // SetKeys replaces Config.Keys. It must not be called concurrently.
 func (p *Pool) SetKeys(keys [][]byte) error {
-	if len(keys) == 0 { // the library would talk in the clear
-		return errors.New("gossip: there is no key")
+	if len(keys) == 0 { // memberlist would send plaintext
+		return errors.New("gossip: at least one key is required")
 	}
 	for _, key := range keys {
 		if len(key) != KeySize {

@@ -22,7 +22,7 @@ import (
 // PortAnnotation of a Node is the port on which its agent gossips. Without it, the agent has the port of the servers.
 const PortAnnotation = "holt.dev/gossip-port"
 
-// Probing suits a LAN: a dead member is noticed within about a second and given up after about three.
+// Probing suits a LAN: a dead member is noticed within about a second and declared dead after about three.
 const (
 	probeInterval    = 500 * time.Millisecond
 	probeTimeout     = 250 * time.Millisecond
@@ -41,7 +41,7 @@ const (
 
 // Config describes this member.
 type Config struct {
-	// Name is unique in the cluster: the role and the node's name, for example "agent/worker-1".
+	// Name is unique in the cluster. It consists of the role and the node's name, for example "agent/worker-1".
 	Name string
 	// Address is where other members reach this member; Port is ports.Gossip if zero.
 	Address string
@@ -60,7 +60,7 @@ type Pool struct {
 	list *memberlist.Memberlist
 	keys *memberlist.Keyring
 	log  *slog.Logger
-	port string // of members whose address has none
+	port string // the default for addresses without a port
 
 	name, address string // of this member
 	isTrue        atomic.Pointer[func(claim string) bool]
@@ -68,15 +68,21 @@ type Pool struct {
 
 	mu      sync.Mutex
 	alive   map[string]string // addresses by name; a copy, because the library changes its own list while it is read
-	at      map[string]int    // how many live members have each address
+	liveAt  map[string]int    // how many live members have each address
 	last    map[string]string // the last address of every member that has been alive
 	changed chan struct{}     // closed and replaced at every change
 }
 
-// Start opens the sockets and begins a pool of one. Run makes it find the others.
+// Start opens the sockets and starts a pool with this member alone. Call Run to find the other members.
 func Start(c Config, log *slog.Logger) (*Pool, error) {
-	p := &Pool{log: log, keys: &memberlist.Keyring{}, alive: map[string]string{}, last: map[string]string{},
-		at: map[string]int{}, changed: make(chan struct{})}
+	p := &Pool{
+		log:     log,
+		keys:    &memberlist.Keyring{},
+		alive:   map[string]string{},
+		last:    map[string]string{},
+		liveAt:  map[string]int{},
+		changed: make(chan struct{}),
+	}
 	if err := p.SetKeys(c.Keys); err != nil {
 		return nil, err
 	}
@@ -90,7 +96,8 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 	m.BindPort = c.Port
 	m.AdvertisePort = c.Port
 	p.port = strconv.Itoa(c.Port)
-	p.name, p.address = c.Name, net.JoinHostPort(c.Address, p.port)
+	p.name = c.Name
+	p.address = net.JoinHostPort(c.Address, p.port)
 	m.Keyring = p.keys
 	m.Transport = c.transport
 	m.TCPTimeout = joinTimeout
@@ -99,7 +106,7 @@ func Start(c Config, log *slog.Logger) (*Pool, error) {
 	m.SuspicionMult = suspicionMult
 	m.GossipInterval = gossipInterval
 	m.PushPullInterval = pushPullInterval
-	m.EnableCompression = false // of a few bytes each time: it takes longer than to send them
+	m.EnableCompression = false // messages are so small that compressing takes longer than sending
 	m.DeadNodeReclaimTime = reclaimAfter
 	m.Events = (*events)(p)
 	m.Delegate = (*datagrams)(p)
@@ -146,7 +153,7 @@ func (p *Pool) join(ctx context.Context, addresses []string) {
 				return
 			}
 			if _, err := p.list.Join([]string{address}); err != nil {
-				p.log.Debug("gossip: a member could not be joined", "address", address, "error", err)
+				p.log.Debug("gossip: cannot join a member", "address", address, "error", err)
 			}
 		})
 	}
@@ -171,7 +178,7 @@ func (p *Pool) missing(known []string) []string {
 func (p *Pool) hasMemberAt(address string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.at[address] > 0
+	return p.liveAt[address] > 0
 }
 
 // Size returns the number of live members, this member included.
@@ -184,7 +191,7 @@ func (p *Pool) Size() int {
 // Port returns the port on which this member listens.
 func (p *Pool) Port() string { return p.port }
 
-// Alive reports whether the member of that name lives as far as the pool knows.
+// Alive reports whether the pool considers the member alive.
 func (p *Pool) Alive(name string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -192,9 +199,8 @@ func (p *Pool) Alive(name string) bool {
 	return ok
 }
 
-// Answers reports whether the member of that name lives, and asks its machine where the pool may not know yet: a process
-// that has just ended is alive to the pool for some seconds, but connections to it are refused. It takes answerTimeout at
-// most.
+// Answers is like Alive, but also dials the member. After a process exits, the pool considers it alive for a few more
+// seconds, while its machine already refuses connections. Answers takes at most answerTimeout.
 func (p *Pool) Answers(ctx context.Context, name string) bool {
 	p.mu.Lock()
 	address, ok := p.alive[name]
@@ -206,7 +212,7 @@ func (p *Pool) Answers(ctx context.Context, name string) bool {
 	defer cancel()
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err == nil {
-		_ = conn.Close() // nothing was said
+		_ = conn.Close() // only the connect matters
 	}
 	return !errors.Is(err, syscall.ECONNREFUSED)
 }
@@ -225,13 +231,14 @@ func (p *Pool) Names(role string) []string {
 	return names
 }
 
-// Ping reports whether the member's process answers one datagram within probeTimeout. It asks a member that the pool has
-// given up at the member's last address.
+// Ping reports whether the member's process answers one datagram within probeTimeout. If the pool considers the member dead,
+// Ping uses its last known address.
 func (p *Pool) Ping(name string) bool {
 	address, err := netip.ParseAddrPort(p.lastAddress(name))
-	if err == nil {
-		_, err = p.list.Ping(name, net.UDPAddrFromAddrPort(address))
+	if err != nil {
+		return false
 	}
+	_, err = p.list.Ping(name, net.UDPAddrFromAddrPort(address))
 	return err == nil
 }
 
@@ -241,31 +248,32 @@ func (p *Pool) lastAddress(name string) string {
 	return p.last[name]
 }
 
-// Changed is closed when a member comes or goes.
+// Changed returns a channel that is closed when a member joins, leaves or changes.
 func (p *Pool) Changed() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.changed
 }
 
-// Close leaves without a farewell, as in a crash: a process that restarts is not to be missed.
+// Close shuts down without telling the other members, as in a crash, so that a quick restart goes unnoticed.
 func (p *Pool) Close() error { return p.list.Shutdown() }
 
-// Leave tells the others that this member does not come back, so that its name is free at once. Close is still needed.
+// Leave tells the other members that this member is leaving for good, which frees its name at once. The caller must still
+// call Close.
 func (p *Pool) Leave() error { return p.list.Leave(joinTimeout) }
 
-// set notes that the member lives at the address, or died if that is empty.
+// set records that the member is alive at the address, or dead if the address is empty.
 func (p *Pool) set(name, address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if before, ok := p.alive[name]; ok {
-		p.at[before]--
-		if p.at[before] == 0 {
-			delete(p.at, before)
+		p.liveAt[before]--
+		if p.liveAt[before] == 0 {
+			delete(p.liveAt, before)
 		}
 	}
 	if address != "" {
-		p.at[address]++
+		p.liveAt[address]++
 		p.alive[name] = address
 		p.last[name] = address
 	} else {
@@ -275,14 +283,14 @@ func (p *Pool) set(name, address string) {
 	p.changed = make(chan struct{})
 }
 
-// events receives memberlist's callbacks, which hold its lock over the node.
+// events receives memberlist's callbacks. memberlist holds its node lock while it calls them.
 type events Pool
 
 func (e *events) NotifyJoin(n *memberlist.Node)   { (*Pool)(e).set(n.Name, n.Address()) }
 func (e *events) NotifyLeave(n *memberlist.Node)  { (*Pool)(e).set(n.Name, "") }
 func (e *events) NotifyUpdate(n *memberlist.Node) { (*Pool)(e).set(n.Name, n.Address()) }
 
-// logWriter takes memberlist's lines, which matter only for debugging.
+// logWriter logs memberlist's output at debug level.
 type logWriter struct{ log *slog.Logger }
 
 func (w logWriter) Write(line []byte) (int, error) {

@@ -34,8 +34,8 @@ func Address(id pki.Identity) netip.Addr {
 	return address.Unmap()
 }
 
-// CheckOriginal fails if a process answers at the other address under the name of id. Then dataDir, or the data folder
-// of that process, is a copy.
+// CheckOriginal fails if a process at the other address presents a certificate with the same name as id. In that case,
+// either dataDir or the data directory of that process is a copy.
 func CheckOriginal(ctx context.Context, id pki.Identity, dataDir string, other netip.AddrPort) error {
 	own, err := pki.ParseCertificate(id.CertPEM)
 	if err != nil {
@@ -49,12 +49,14 @@ func CheckOriginal(ctx context.Context, id pki.Identity, dataDir string, other n
 	defer cancel()
 	conn, err := (&tls.Dialer{Config: config}).DialContext(bounded, "tcp", other.String())
 	if err != nil {
-		return ctx.Err()
+		return ctx.Err() // a failed dial counts as no original, so this is nil unless the caller gave up
 	}
 	defer conn.Close()
-	if name := own.Subject.CommonName; conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Subject.CommonName == name {
-		return fmt.Errorf("%s still runs at %s, so one of the two data folders is a copy: stop that machine for good, "+
-			"or move %s aside and join with another --name", name, other.Addr(), dataDir)
+	name := own.Subject.CommonName
+	peer := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+	if peer.Subject.CommonName == name {
+		return fmt.Errorf("%s still runs at %s, so one of the two data directories is a copy: shut that machine down permanently, "+
+			"or move %s aside and join with a different --name", name, other.Addr(), dataDir)
 	}
 	return nil
 }

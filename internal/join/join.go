@@ -24,7 +24,7 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// The paths of joining on every server.
+// The routes that every server has for joining.
 const (
 	PathCA      = "/holt/v1/ca"
 	PathJoin    = "/holt/v1/join"
@@ -38,8 +38,8 @@ const (
 	maxAnswer      = 1 << 20
 )
 
-// ErrRefused says that a server understood the request to join and refused it: asking again will not help.
-var ErrRefused = errors.New("the cluster refused the node")
+// ErrRefused means that a server understood the join request and rejected it, so retrying will not help.
+var ErrRefused = errors.New("the cluster rejected the node")
 
 // Request asks for a certificate. The secret admits the node.
 type Request struct {
@@ -109,7 +109,7 @@ func URL(address string) (string, error) {
 		address = "https://" + address
 	}
 	u, err := url.Parse(address)
-	if err != nil || strings.Count(u.Host, ":") > 1 && u.Host[0] != '[' || u.Scheme != "https" || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" {
+	if err != nil || !isServerURL(u) {
 		return "", fmt.Errorf("%q is not a server's address: write https://HOST:%d, with an IPv6 address in brackets", address, ports.API)
 	}
 	port := u.Port()
@@ -123,6 +123,12 @@ func URL(address string) (string, error) {
 	return "https://" + net.JoinHostPort(host, port), nil
 }
 
+// isServerURL reports whether u uses HTTPS and has a host, but no path.
+func isServerURL(u *url.URL) bool {
+	unbracketedIPv6 := strings.Count(u.Host, ":") > 1 && u.Host[0] != '['
+	return u.Scheme == "https" && u.Hostname() != "" && !unbracketedIPv6 && strings.Trim(u.Path, "/") == ""
+}
+
 // Applicant is a machine that wants to join.
 type Applicant struct {
 	Token         pki.Token
@@ -131,8 +137,8 @@ type Applicant struct {
 	Earlier *pki.Pair
 }
 
-// Join gets an identity from the first of the servers that grants one. It does not retry; an error that is
-// ErrRefused need not be.
+// Join gets an identity from the first server that grants one. It tries each server once, and stops at an error that matches
+// ErrRefused. The caller may retry after any other error.
 func Join(ctx context.Context, servers []string, a Applicant) (pki.Identity, Grant, error) {
 	var errs error
 	for _, s := range servers {
@@ -156,11 +162,19 @@ func joinAt(ctx context.Context, server string, a Applicant) (id pki.Identity, g
 	}
 	pool := x509.NewCertPool()
 	pool.AddCert(authority)
-	req := Request{TokenID: a.Token.ID, Secret: a.Token.Secret, Role: a.Token.Role, Name: a.Name, Address: a.Address, CSR: csr,
-		Rotates: true}
+	req := Request{
+		TokenID: a.Token.ID,
+		Secret:  a.Token.Secret,
+		Role:    a.Token.Role,
+		Name:    a.Name,
+		Address: a.Address,
+		CSR:     csr,
+		Rotates: true,
+	}
 	if a.Earlier != nil {
-		if req.Proof, err = a.Earlier.Prove(csr); err != nil {
-			return id, g, err
+		req.Proof, err = a.Earlier.Prove(csr)
+		if err != nil {
+			return id, g, fmt.Errorf("sign the request with the previous key: %w", err)
 		}
 	}
 	body, err := json.Marshal(req)
@@ -174,13 +188,12 @@ func joinAt(ctx context.Context, server string, a Applicant) (id pki.Identity, g
 		return id, g, err
 	}
 	if err := json.Unmarshal(answer, &g); err != nil {
-		return id, g, fmt.Errorf("the server's answer cannot be read: %w", err)
+		return id, g, fmt.Errorf("cannot decode the server's response: %w", err)
 	}
 	trust := pki.Trust{AuthorityPEM: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority.Raw})}
 	if g.Trust != nil {
-		// only the identity keeps it
 		trust = *g.Trust
-		g.Trust = nil
+		g.Trust = nil // only the identity stores the CAs
 	}
 	id = pki.NewIdentity(pki.Pair{CertPEM: g.Certificate, KeyPEM: key}, trust)
 	if _, err := id.ClientTLS(); err != nil {
@@ -202,8 +215,8 @@ func fetchAuthority(ctx context.Context, server, fingerprint string) (*x509.Cert
 		return nil, fmt.Errorf("the server's CA: %w", err)
 	}
 	if got != fingerprint {
-		return nil, fmt.Errorf("%w: the server's CA is not the one that the token names: the token is of another cluster, "+
-			"or somebody is in between", ErrRefused)
+		return nil, fmt.Errorf("%w: the server's CA does not match the token: either the token belongs to another cluster, "+
+			"or someone is intercepting the connection", ErrRefused)
 	}
 	return pki.ParseCertificate(data)
 }
@@ -218,7 +231,7 @@ func call(ctx context.Context, c *tls.Config, method, url string, body []byte) (
 		return nil, err
 	}
 	client := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error {
-		return http.ErrUseLastResponse // the secret goes where it was meant to and nowhere else
+		return http.ErrUseLastResponse // a redirect could send the secret elsewhere
 	}}
 	resp, err := client.Do(req)
 	if err != nil {
@@ -230,15 +243,16 @@ func call(ctx context.Context, c *tls.Config, method, url string, body []byte) (
 		return nil, err
 	}
 	if len(data) > maxAnswer {
-		return nil, fmt.Errorf("the server's answer is longer than %d bytes", maxAnswer)
+		return nil, fmt.Errorf("the server's response is longer than %d bytes", maxAnswer)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return data, nil
 	}
-	return nil, refusal(resp, data)
+	return nil, responseError(resp, data)
 }
 
-func refusal(resp *http.Response, data []byte) error {
+// responseError converts an error response. A 4xx status other than 429 is final, so it matches ErrRefused.
+func responseError(resp *http.Response, data []byte) error {
 	var r Refusal
 	if json.Unmarshal(data, &r) != nil || r.Error == "" {
 		r.Error = resp.Status

@@ -29,7 +29,7 @@ type ProgressRequest struct {
 	Pods bool `json:"pods,omitempty"`
 }
 
-// Progress tells what a machine has not done yet. The zero value means that it has done all.
+// Progress reports what a machine still has to do. The zero value means that it is done.
 type Progress struct {
 	// Behind says why the machine does not use the keys.
 	Behind string `json:"behind,omitempty"`

@@ -12,20 +12,20 @@ import (
 
 // Member is a node that has joined, as its flags describe it.
 type Member struct {
-	// Role is what a node of its kind is called; Prefix and Name are its certificate's user.
+	// Role is "server" or "agent". Prefix followed by Name is the user name in the node's certificate.
 	Role, Prefix, Name string
 }
 
-// Owns refuses to go on with the data folder of another node, or with a token of another cluster:
-// the others would refuse the node, or it would serve a cluster that is not meant. A node that has joined needs no
-// token; a malformed token is ignored here, and reported when it is used.
+// Owns fails if the data directory belongs to another node, or if the token belongs to another cluster. Otherwise the other
+// nodes would reject this one, or it would serve the wrong cluster. A node that has joined needs no token, so a malformed
+// token is ignored here and only reported when it is used.
 func (m Member) Owns(id pki.Identity, dataDir, token string) error {
 	cert, err := pki.ParseCertificate(id.CertPEM)
 	if err != nil {
 		return fmt.Errorf("the %s's certificate: %w", m.Role, err)
 	}
 	if name := strings.TrimPrefix(cert.Subject.CommonName, m.Prefix); name != m.Name {
-		return fmt.Errorf("the data folder %s is of the %s %s, not %s: start it with --name %s, or choose another with --data-dir",
+		return fmt.Errorf("the data directory %s belongs to the %s %s, not %s: start it with --name %s, or choose another directory with --data-dir",
 			dataDir, m.Role, name, m.Name, name)
 	}
 	return sameCluster(id, dataDir, token)
@@ -37,8 +37,8 @@ var ErrOtherCluster = errors.New("belongs to another cluster than the token")
 // sameCluster accepts a token of a replaced CA, because configuration files keep their token.
 func sameCluster(id pki.Identity, dataDir, token string) error {
 	if t, err := pki.ParseToken(token); err == nil && id.Trust().Find(t.Fingerprint) == nil {
-		return fmt.Errorf("the data folder %s %w: choose another folder with "+
-			"--data-dir, or start without the token to stay in the folder's cluster", dataDir, ErrOtherCluster)
+		return fmt.Errorf("the data directory %s %w: choose another directory with "+
+			"--data-dir, or start without the token to stay in the current cluster", dataDir, ErrOtherCluster)
 	}
 	return nil
 }

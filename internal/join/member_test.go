@@ -46,7 +46,7 @@ func TestDataFolderIsOfThisNode(t *testing.T) {
 		{w1, "", ""},
 		{w1, "nonsense", ""},
 		{w1, foreign, "/data belongs to another cluster"},
-		{renamed, token, "/data is of the agent w1, not w2: start it with --name w1"},
+		{renamed, token, "/data belongs to the agent w1, not w2: start it with --name w1"},
 	} {
 		err := c.member.Owns(id, "/data", c.token)
 		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {

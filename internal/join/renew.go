@@ -16,7 +16,7 @@ type Renewal struct {
 	Certificate []byte `json:"certificate"`
 }
 
-// Renew returns a certificate for the signing request, with the names of the certificate that c shows.
+// Renew returns a certificate for the signing request. It has the same names as the client certificate of c.
 func Renew(ctx context.Context, c *client.Client, csr []byte, query url.Values) ([]byte, error) {
 	return renew(ctx, c, PathRenew, csr, query)
 }

@@ -15,26 +15,26 @@ import (
 	"time"
 )
 
-// Lifetimes of what is signed. A certificate is valid an hour into the past, for clocks that differ.
+// The lifetimes of certificates. Each is backdated by clockSkew, in case another machine's clock is behind.
 const (
 	authorityLifetime = 10 * 365 * 24 * time.Hour
 	leafLifetime      = 365 * 24 * time.Hour
 	clockSkew         = time.Hour
 )
 
-// ServersGroup is the group of the servers' certificates: who has it speaks for the cluster.
+// ServersGroup is the group in the certificates of servers. A member of this group can act for the whole cluster.
 const ServersGroup = "system:holt:servers"
 
 // Authority signs certificates.
 type Authority struct {
-	// CertPEM is the authority's certificate, which everybody trusts. KeyPEM is its secret.
+	// CertPEM is the CA certificate, which all nodes trust. KeyPEM is its private key.
 	CertPEM, KeyPEM []byte
 
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// NewAuthority makes the authority of a new cluster.
+// NewAuthority creates the authority of a new cluster.
 func NewAuthority(now time.Time) (*Authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -64,14 +64,14 @@ func NewAuthority(now time.Time) (*Authority, error) {
 	return LoadAuthority(encodeCert(der), keyPEM)
 }
 
-// LoadAuthority reads an authority back.
+// LoadAuthority parses a CA's certificate and key, and checks that they belong together.
 func LoadAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	cert, err := ParseCertificate(certPEM)
 	if err != nil {
 		return nil, fmt.Errorf("certificate authority: %w", err)
 	}
 	if !cert.IsCA {
-		return nil, errors.New("certificate authority: the certificate is not one of an authority")
+		return nil, errors.New("certificate authority: the certificate is not a CA certificate")
 	}
 	key, err := parseKey(keyPEM)
 	if err != nil {
@@ -88,7 +88,7 @@ type Subject struct {
 	// User and Groups are the identity in Kubernetes' form.
 	User   string
 	Groups []string
-	// DNS and IPs are the names under which the holder serves; without any it can only be a client.
+	// DNS and IPs are the names under which the holder serves. Without any, the certificate is only valid for a client.
 	DNS []string
 	IPs []net.IP
 }
@@ -96,7 +96,7 @@ type Subject struct {
 // Pair is a certificate with its key, PEM-encoded.
 type Pair struct{ CertPEM, KeyPEM []byte }
 
-// Issue makes a key and signs a certificate for it.
+// Issue generates a key and signs a certificate for it.
 func (a *Authority) Issue(s Subject, now time.Time) (Pair, error) {
 	csr, keyPEM, err := NewRequest()
 	if err != nil {
@@ -106,7 +106,7 @@ func (a *Authority) Issue(s Subject, now time.Time) (Pair, error) {
 	return Pair{certPEM, keyPEM}, err
 }
 
-// NewRequest makes a key and a signing request for it. The request carries no names: the signer decides on them.
+// NewRequest generates a key and a signing request for it. The request carries no names: the signer decides on them.
 func NewRequest() (csrPEM, keyPEM []byte, err error) { return NewNamedRequest(pkix.Name{}) }
 
 // NewNamedRequest is NewRequest for a signer that takes the subject from the request.
@@ -154,13 +154,14 @@ func (a *Authority) Sign(csrPEM []byte, s Subject, now time.Time) ([]byte, error
 	return encodeCert(der), nil
 }
 
-// Renew signs the request's public key for whom old is: the same names, for a whole life more.
+// Renew signs a new certificate for the request's public key. It has the same subject and names as old, and a full lifetime.
 func (a *Authority) Renew(old *x509.Certificate, csrPEM []byte, now time.Time) ([]byte, error) {
-	return a.Sign(csrPEM, Subject{User: old.Subject.CommonName, Groups: old.Subject.Organization, DNS: old.DNSNames, IPs: old.IPAddresses}, now)
+	subject := Subject{User: old.Subject.CommonName, Groups: old.Subject.Organization, DNS: old.DNSNames, IPs: old.IPAddresses}
+	return a.Sign(csrPEM, subject, now)
 }
 
-// SignTemplate signs what the template says for a public key of any kind. The caller decides on all of it but its end,
-// which is the authority's own at the latest.
+// SignTemplate signs the template for a public key of any kind. The caller controls every field, except that the certificate
+// never expires later than the CA.
 func (a *Authority) SignTemplate(template *x509.Certificate, public any) ([]byte, error) {
 	limited := *template
 	limited.NotAfter = earlier(template.NotAfter, a.cert.NotAfter)
@@ -171,7 +172,7 @@ func (a *Authority) SignTemplate(template *x509.Certificate, public any) ([]byte
 	return encodeCert(der), nil
 }
 
-// requestedKey returns the public key of a request whose sender has shown to hold the private one.
+// requestedKey returns the public key of a signing request, after checking that the sender holds the private key.
 func requestedKey(csrPEM []byte) (*ecdsa.PublicKey, error) {
 	block, _ := pem.Decode(csrPEM)
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {
@@ -198,7 +199,7 @@ func earlier(a, b time.Time) time.Time {
 	return b
 }
 
-// Fingerprint is the SHA-256 of a PEM certificate's DER form, in hexadecimal: what a join token pins.
+// Fingerprint returns the SHA-256 of a PEM certificate's DER form, in hexadecimal. A join token pins this value.
 func Fingerprint(certPEM []byte) (string, error) {
 	cert, err := ParseCertificate(certPEM)
 	if err != nil {
@@ -207,8 +208,8 @@ func Fingerprint(certPEM []byte) (string, error) {
 	return fingerprint(cert), nil
 }
 
-// ParseCertificate reads exactly one PEM certificate. Text around it is refused, because a second certificate could hide
-// there: readers of certificate pools take all that they find.
+// ParseCertificate parses exactly one PEM certificate. It rejects any text around it, because a second certificate could
+// hide there, and a certificate pool would trust that one too.
 func ParseCertificate(certPEM []byte) (*x509.Certificate, error) {
 	const begin = "-----BEGIN CERTIFICATE-----"
 	block, rest := pem.Decode(certPEM)

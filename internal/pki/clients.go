@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// minSweep is the number of connections below which closed connections are not looked for.
+// minSweep is the fewest connections at which add looks for closed ones to forget.
 const minSweep = 64
 
 // clients remembers the certificates of accepted connections, because TLS checks a certificate only in the handshake.
@@ -28,12 +28,12 @@ func (c *clients) add(conn net.Conn, cert *x509.Certificate) {
 	c.conns[conn] = cert
 }
 
-func (c *clients) disconnect(refused func(*x509.Certificate) bool) {
+func (c *clients) disconnect(rejected func(*x509.Certificate) bool) {
 	c.mu.Lock()
-	conns := maps.Clone(c.conns) // handshakes must not wait for refused
+	conns := maps.Clone(c.conns) // handshakes must not wait for rejected
 	c.mu.Unlock()
 	for conn, cert := range conns {
-		if refused(cert) {
+		if rejected(cert) {
 			_ = conn.Close() // it may be closed already
 		}
 	}

@@ -4,5 +4,5 @@
 // state, so every server can sign. A certificate's common name is the user and its organizations are the groups, as in
 // Kubernetes. Keys are ECDSA P-256. Files are replaced atomically.
 //
-// Only a Holder changes after it is made. Any goroutine may use all values.
+// Only a Holder changes after it is created. All values are safe for concurrent use.
 package pki

@@ -3,7 +3,6 @@ package pki
 import (
 	"bytes"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,20 +10,24 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// identityFile holds a whole identity in a folder: the key, its certificate, the trusted CAs, and the lineage if there is
-// one. It is one file, so that a crash never leaves a key beside the certificate of another. The releases v0.1.0 and v0.2.0
-// read only its first three blocks.
+// identityFile holds a whole identity: the key, its certificate, the trusted CAs, and the lineage if there is one. Using a
+// single file means that a crash never leaves a key next to the wrong certificate. The releases v0.1.0 and v0.2.0 read only
+// its first three blocks.
 const identityFile = "identity.pem"
 
 // lineageBlock is the PEM type of the lineage.
 const lineageBlock = "HOLT CA LINEAGE"
 
-// Save writes the identity into dir, which only its owner may enter. After a crash there is the old one or the new.
+// Save writes the identity into dir, and makes dir accessible only to its owner. The write is atomic, so a crash leaves
+// either the old identity or the new one.
 func (id Identity) Save(dir string) error {
 	if _, err := id.config(); err != nil {
 		return fmt.Errorf("save certificates: %w", err)
 	}
-	if err := errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o700)); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("save certificates: %w", err)
+	}
+	if err := os.Chmod(dir, 0o700); err != nil {
 		return fmt.Errorf("save certificates: %w", err)
 	}
 	bundle := bytes.Join([][]byte{id.KeyPEM, id.CertPEM, id.AuthorityPEM}, nil)
@@ -50,13 +53,13 @@ func LoadIdentity(dir string) (Identity, error) {
 		var block *pem.Block
 		block, data = pem.Decode(data)
 		if block == nil {
-			return Identity{}, fmt.Errorf("%s: it is cut short", path)
+			return Identity{}, fmt.Errorf("%s: the file is truncated", path)
 		}
 		parts[i] = pem.EncodeToMemory(block)
 	}
 	id := Identity{Pair: Pair{KeyPEM: parts[0], CertPEM: parts[1]}, AuthorityPEM: parts[2]}
 	if _, err := ParseCertificate(id.AuthorityPEM); err != nil {
-		return Identity{}, fmt.Errorf("%s: the authority: %w", path, err)
+		return Identity{}, fmt.Errorf("%s: parse the CA certificate: %w", path, err)
 	}
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == lineageBlock {

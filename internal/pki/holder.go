@@ -19,10 +19,10 @@ import (
 // A certificate is renewed after about two thirds of its life. That leaves months for a cluster that is switched off, or for
 // an operator to notice a fault. Nodes that joined together do not renew together.
 const (
-	renewalPart   = 2.0 / 3
-	renewalSpread = 1.0 / 10
-	renewalTick   = time.Hour
-	renewalRetry  = 10 * time.Minute
+	renewalFraction      = 2.0 / 3
+	renewalSpread        = 1.0 / 10
+	renewalCheckInterval = time.Hour
+	renewalRetryDelay    = 10 * time.Minute
 )
 
 // Signer returns a certificate for a signing request.
@@ -44,7 +44,7 @@ type held struct {
 	server, client, peer *tls.Config
 }
 
-// NewHolder makes a holder of id.
+// NewHolder returns a Holder that starts with id. It fails if id cannot be used for TLS.
 func NewHolder(id Identity) (*Holder, error) {
 	h := &Holder{clients: clients{conns: map[net.Conn]*x509.Certificate{}}}
 	return h, h.replace(id, func(Identity) error { return nil })
@@ -56,7 +56,7 @@ func (h *Holder) Identity() Identity { return h.current.Load().Identity }
 // Certificate returns the node's current certificate.
 func (h *Holder) Certificate() *x509.Certificate { return h.current.Load().leaf }
 
-// replace checks id, saves it, and then uses it.
+// replace validates id, saves it, and only then starts using it.
 func (h *Holder) replace(id Identity, save func(Identity) error) error {
 	peer, err := id.PeerTLS()
 	if err != nil {
@@ -99,11 +99,12 @@ func (h *Holder) ServerTLS(protocols ...string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: protocols, GetConfigForClient: forClient}
 }
 
-// Disconnect closes the connections that ServerTLS has accepted with a refused certificate. That ends their watches and streams.
-func (h *Holder) Disconnect(refused func(*x509.Certificate) bool) { h.clients.disconnect(refused) }
+// Disconnect closes the connections that ServerTLS accepted with a certificate for which rejected returns true. That also
+// stops their watches and streams.
+func (h *Holder) Disconnect(rejected func(*x509.Certificate) bool) { h.clients.disconnect(rejected) }
 
-// Follow makes t the trusted CAs, and renews the certificate if another CA signs now. It closes the accepted connections
-// of a dropped CA.
+// Follow switches to the trusted CAs in t, and renews the certificate if the signing CA has changed. It then closes the
+// accepted connections whose CA is not trusted any more.
 func (h *Holder) Follow(ctx context.Context, t Trust, sign Signer, save func(Identity) error) (err error) {
 	h.changing.Lock()
 	defer h.changing.Unlock()
@@ -121,7 +122,7 @@ func (h *Holder) Follow(ctx context.Context, t Trust, sign Signer, save func(Ide
 	trusted := t.trusted()
 	h.Disconnect(func(cert *x509.Certificate) bool { return !signedBy(trusted, cert) })
 	if !t.IsCurrent(h.Certificate()) {
-		return errors.New("another CA has signed the new certificate: the server that signed it is behind")
+		return errors.New("the new certificate was not signed by the current CA: the server that signed it has not caught up yet")
 	}
 	return nil
 }
@@ -129,16 +130,17 @@ func (h *Holder) Follow(ctx context.Context, t Trust, sign Signer, save func(Ide
 // Keep renews the certificate whenever it is due, until ctx ends. save stores the new identity before it is used.
 // A failed renewal is tried again every ten minutes.
 func (h *Holder) Keep(ctx context.Context, sign Signer, save func(Identity) error, log *slog.Logger) {
-	for due := h.due(); ; {
-		wait := renewalTick
+	due := h.renewalTime()
+	for {
+		wait := renewalCheckInterval
 		if !time.Now().Before(due) {
 			if err := h.Renew(ctx, sign, save); err != nil {
-				log.Warn("the certificate could not be renewed; it is tried again", "ends", h.ends(), "error", err)
+				log.Warn("cannot renew the certificate; will retry", "expires", h.expiry(), "error", err)
 				h.failures.Add(1)
-				wait = renewalRetry
+				wait = renewalRetryDelay
 			} else {
-				due = h.due()
-				log.Info("the certificate was renewed", "ends", h.ends())
+				due = h.renewalTime()
+				log.Info("the certificate was renewed", "expires", h.expiry())
 			}
 		}
 		if !sleep.For(ctx, wait) {
@@ -150,13 +152,14 @@ func (h *Holder) Keep(ctx context.Context, sign Signer, save func(Identity) erro
 // RenewalFailures counts the attempts of Keep that have failed.
 func (h *Holder) RenewalFailures() uint64 { return h.failures.Load() }
 
-func (h *Holder) ends() time.Time { return h.Certificate().NotAfter }
+func (h *Holder) expiry() time.Time { return h.Certificate().NotAfter }
 
-// due is when the certificate is to be renewed.
-func (h *Holder) due() time.Time {
+// renewalTime picks the time at which to renew the certificate. It is randomized, so each call gives another result.
+func (h *Holder) renewalTime() time.Time {
 	cert := h.Certificate()
 	life := cert.NotAfter.Sub(cert.NotBefore)
-	return cert.NotBefore.Add(time.Duration((renewalPart - renewalSpread*rand.Float64()) * float64(life)))
+	fraction := renewalFraction - renewalSpread*rand.Float64()
+	return cert.NotBefore.Add(time.Duration(fraction * float64(life)))
 }
 
 // Renew replaces the certificate now.

@@ -8,7 +8,7 @@ import (
 
 // Kubeconfig returns the text of a kubeconfig for the identity at the server's URL.
 func (id Identity) Kubeconfig(server, user string) []byte {
-	// as YAML reads them
+	// Quote both values, so that YAML reads them as strings whatever they contain.
 	server = strconv.Quote(server)
 	user = strconv.Quote(user)
 	b64 := base64.StdEncoding.EncodeToString

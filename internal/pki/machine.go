@@ -18,12 +18,12 @@ const (
 	MachinePrefix = "system:holt:machine:"
 )
 
-// NewMachineID makes the ID of a machine that joins the cluster.
+// NewMachineID generates the ID of a machine that joins the cluster.
 func NewMachineID(clusterID string) string {
 	return clusterPart(clusterID) + strings.ToLower(rand.Text())
 }
 
-// OfCluster reports whether this cluster has made the machine ID. A restored Node may have the ID of another cluster.
+// OfCluster reports whether this cluster generated the machine ID. A restored Node may have the ID of another cluster.
 func OfCluster(machineID, clusterID string) bool {
 	return strings.HasPrefix(machineID, clusterPart(clusterID))
 }
@@ -64,7 +64,7 @@ func (p *Proof) Verify(t Trust, csrPEM []byte) (*x509.Certificate, error) {
 	}
 	key, ok := cert.PublicKey.(*ecdsa.PublicKey)
 	if !ok || !t.EverTrusted(cert) || !ecdsa.VerifyASN1(key, proofDigest(csrPEM), p.Signature) {
-		return nil, errors.New("the earlier certificate is not this cluster's, or its key has not signed the request")
+		return nil, errors.New("the previous certificate is not from this cluster, or its key did not sign the request")
 	}
 	return cert, nil
 }

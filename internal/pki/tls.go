@@ -8,27 +8,27 @@ import (
 	"time"
 )
 
-// Identity is a certificate, its key and the authority that peers must have: all that a TLS connection needs.
+// Identity is everything that a TLS connection needs: a certificate, its key, and the CAs to verify peers with.
 type Identity struct {
 	Pair
 	// AuthorityPEM and Lineage are the fields of Trust.
 	AuthorityPEM, Lineage []byte
 }
 
-// NewIdentity makes an identity of a certificate that t trusts.
+// NewIdentity combines a certificate and its key with the trusted CAs.
 func NewIdentity(p Pair, t Trust) Identity { return Identity{p, t.AuthorityPEM, t.Lineage} }
 
 // Trust returns the CAs that the identity knows.
 func (id Identity) Trust() Trust { return Trust{id.AuthorityPEM, id.Lineage} }
 
-// Ended reports whether the certificate's time is over: no peer accepts it any more.
+// Ended reports whether the certificate has expired.
 func (id Identity) Ended(now time.Time) (bool, error) {
 	cert, err := ParseCertificate(id.CertPEM)
 	return err == nil && now.After(cert.NotAfter), err
 }
 
-// ServerTLS accepts TLS 1.3 connections. A client certificate is verified if there is one; who has none is
-// anonymous, and the caller decides what that may do.
+// ServerTLS returns a configuration that accepts TLS 1.3 connections. It verifies a client certificate if there is one. A
+// client without one is anonymous, and the caller decides what it may do.
 func (id Identity) ServerTLS() (*tls.Config, error) {
 	c, err := id.config()
 	if err != nil {
@@ -38,8 +38,8 @@ func (id Identity) ServerTLS() (*tls.Config, error) {
 	return c, nil
 }
 
-// ClientTLS dials servers of the cluster and shows them the certificate. A peer that is not a server is refused, even
-// if the authority vouches for its address: agents have certificates of the same authority.
+// ClientTLS returns a configuration for dialing the cluster's servers with this certificate. It rejects a peer that is not a
+// server, even if its certificate is valid for the address, because the same CA signs the certificates of agents.
 func (id Identity) ClientTLS() (*tls.Config, error) {
 	c, err := id.config()
 	if err != nil {
@@ -49,14 +49,14 @@ func (id Identity) ClientTLS() (*tls.Config, error) {
 	return c, nil
 }
 
-// PeerTLS dials any node of the cluster and shows it the certificate.
+// PeerTLS is like ClientTLS, but accepts any node of the cluster.
 func (id Identity) PeerTLS() (*tls.Config, error) { return id.config() }
 
-// OnlyServers is a tls.Config's VerifyConnection that refuses peers other than servers. It adds to the verification of
-// the chain and replaces none of it.
+// OnlyServers is a VerifyConnection function that rejects every peer but a server. It runs in addition to the normal
+// verification of the chain.
 func OnlyServers(c tls.ConnectionState) error {
 	if len(c.PeerCertificates) == 0 || !slices.Contains(c.PeerCertificates[0].Subject.Organization, ServersGroup) {
-		return errors.New("the peer is no server of the cluster")
+		return errors.New("the peer is not one of the cluster's servers")
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (id Identity) config() (*tls.Config, error) {
 	cert.Certificate = append(cert.Certificate, chain...)
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(id.AuthorityPEM) {
-		return nil, errors.New("the authority's certificate is not PEM")
+		return nil, errors.New("the CA certificate is not valid PEM")
 	}
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,

@@ -61,7 +61,7 @@ func signedBy(authorities []*x509.Certificate, cert *x509.Certificate) bool {
 	return slices.ContainsFunc(authorities, func(ca *x509.Certificate) bool { return cert.CheckSignatureFrom(ca) == nil })
 }
 
-// trusted skips what is no certificate, as a certificate pool does.
+// trusted parses the trusted CAs. Like a certificate pool, it skips blocks that are not certificates.
 func (t Trust) trusted() (all []*x509.Certificate) {
 	for block, rest := pem.Decode(t.AuthorityPEM); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
@@ -86,9 +86,10 @@ const maxChain = 8
 func (t Trust) chain(leaf *x509.Certificate) (chain [][]byte, err error) {
 	lineage, err := x509.ParseCertificates(t.Lineage)
 	if err != nil {
-		return nil, fmt.Errorf("the replaced CAs: %w", err)
+		return nil, fmt.Errorf("parse the replaced CAs: %w", err)
 	}
-	for at, issuer := len(lineage)-1, leaf.RawIssuer; at > 0 && len(chain) < maxChain; at -= 2 {
+	issuer := leaf.RawIssuer
+	for at := len(lineage) - 1; at > 0 && len(chain) < maxChain; at -= 2 {
 		if cross := lineage[at]; bytes.Equal(cross.RawSubject, issuer) {
 			chain = append(chain, cross.Raw)
 			issuer = cross.RawIssuer
@@ -100,10 +101,11 @@ func (t Trust) chain(leaf *x509.Certificate) (chain [][]byte, err error) {
 // CrossSign returns the part of a Lineage that says that next replaces a.
 func (a *Authority) CrossSign(next *Authority) ([]byte, error) {
 	template := *next.cert
-	var err error
-	if template.SerialNumber, err = newSerial(); err != nil {
+	serial, err := newSerial()
+	if err != nil {
 		return nil, err
 	}
+	template.SerialNumber = serial
 	cross, err := x509.CreateCertificate(rand.Reader, &template, a.cert, next.key.Public(), a.key)
 	return slices.Concat(a.cert.Raw, cross), err
 }
