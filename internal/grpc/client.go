@@ -25,10 +25,14 @@ type Client struct {
 
 // Dial returns a client of a unix socket. It connects at the first call, and again after a connection has ended.
 func Dial(socket string) *Client {
-	return &Client{URL: "http://localhost", UserAgent: "holt", MaxAnswer: maxMessage, Transport: &http.Transport{
-		Protocols: cleartextHTTP2(), IdleConnTimeout: 30 * time.Second, DisableCompression: true, MaxResponseHeaderBytes: 1 << 20,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dialSocket(ctx, socket) },
-	}}
+	transport := &http.Transport{
+		Protocols:              cleartextHTTP2(),
+		IdleConnTimeout:        30 * time.Second,
+		DisableCompression:     true,
+		MaxResponseHeaderBytes: 1 << 20,
+		DialContext:            func(ctx context.Context, _, _ string) (net.Conn, error) { return dialSocket(ctx, socket) },
+	}
+	return &Client{Transport: transport, URL: "http://localhost", UserAgent: "holt", MaxAnswer: maxMessage}
 }
 
 func cleartextHTTP2() *http.Protocols {
@@ -71,7 +75,7 @@ func Stream[Answer any](ctx context.Context, c *Client, method string, request a
 	})
 }
 
-// call repeats read until it fails. io.EOF is the regular end.
+// call sends the message, and then calls read on the response body until it fails. io.EOF marks the normal end.
 func (c *Client) call(ctx context.Context, method string, message any, read func(io.Reader) error) error {
 	body, err := frame(message)
 	if err != nil {
@@ -83,7 +87,9 @@ func (c *Client) call(ctx context.Context, method string, message any, read func
 	}
 	request.Header = http.Header{"Content-Type": {contentType}, "Te": {"trailers"}, "User-Agent": {c.UserAgent}}
 	if deadline, ok := ctx.Deadline(); ok { // rounded up, so that the server does not give up first; at most 8 digits
-		request.Header.Set("Grpc-Timeout", fmt.Sprintf("%dm", min(max(time.Until(deadline).Milliseconds()+1, 1), 99_999_999)))
+		millis := time.Until(deadline).Milliseconds() + 1
+		millis = min(max(millis, 1), 99_999_999)
+		request.Header.Set("Grpc-Timeout", fmt.Sprintf("%dm", millis))
 	}
 	response, err := c.Transport.RoundTrip(request)
 	if err != nil {

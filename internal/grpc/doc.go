@@ -1,5 +1,5 @@
 // Package grpc calls and serves gRPC on net/http's HTTP/2: single requests, and streams from the server. Probes, CSI drivers
-// and device plug-ins need no more. The gRPC library would add 5 MB to the binary, and its tables to each process.
+// and device plugins need no more. The gRPC library would add 5 MB to the binary, and its tables to each process.
 //
 // A message is a struct whose fields have their protobuf numbers as tags:
 //

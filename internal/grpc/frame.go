@@ -20,7 +20,8 @@ func frame(message any) ([]byte, error) {
 	if err != nil {
 		return nil, Errorf(Internal, "cannot encode the message: %v", err)
 	}
-	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(body))), body...), nil
+	head := binary.BigEndian.AppendUint32([]byte{0}, uint32(len(body)))
+	return append(head, body...), nil
 }
 
 // readFrame decodes the next message. It returns io.EOF if the stream ends before a message.
@@ -33,7 +34,7 @@ func readFrame(r io.Reader, limit uint32, message any) error {
 	}
 	size := binary.BigEndian.Uint32(head[1:])
 	if head[0] != 0 {
-		return Errorf(Internal, "the message is compressed, or no gRPC message")
+		return Errorf(Internal, "the message is compressed or is not a gRPC message")
 	}
 	if size > limit {
 		return Errorf(ResourceExhausted, "the message has %d bytes, and the limit is %d", size, limit)

@@ -199,13 +199,13 @@ var errNotText = errors.New("a string is not valid UTF-8")
 // fieldNumbers returns the number of each field of a struct.
 func fieldNumbers(t reflect.Type) ([]protowire.Number, error) {
 	if t.Kind() != reflect.Struct {
-		return nil, fmt.Errorf("%s is no message", t)
+		return nil, fmt.Errorf("%s is not a message struct", t)
 	}
 	numbers := make([]protowire.Number, t.NumField())
 	for i := range numbers {
 		n, err := strconv.Atoi(t.Field(i).Tag.Get("proto"))
 		if err != nil || !t.Field(i).IsExported() {
-			return nil, fmt.Errorf("the field %s of %s must be exported and have a tag proto", t.Field(i).Name, t)
+			return nil, fmt.Errorf("the field %s of %s must be exported and have a proto tag", t.Field(i).Name, t)
 		}
 		numbers[i] = protowire.Number(n)
 	}

@@ -11,10 +11,10 @@ import (
 // Methods are the handlers of a server, by /package.Service/Method.
 type Methods map[string]Handler
 
-// Handler serves one call. Unary and Streaming make it.
+// Handler serves one call. Unary and Streaming create handlers.
 type Handler func(ctx context.Context, request io.Reader, send func(answer any) error) error
 
-// Unary makes the handler of a method with one answer.
+// Unary returns the handler of a method with one answer.
 func Unary[Request, Answer any](serve func(context.Context, *Request) (Answer, error)) Handler {
 	return Streaming(func(ctx context.Context, request *Request, send func(Answer) error) error {
 		answer, err := serve(ctx, request)
@@ -25,7 +25,7 @@ func Unary[Request, Answer any](serve func(context.Context, *Request) (Answer, e
 	})
 }
 
-// Streaming makes the handler of a method with a stream of answers.
+// Streaming returns the handler of a method with a stream of answers.
 func Streaming[Request, Answer any](serve func(ctx context.Context, request *Request, send func(Answer) error) error) Handler {
 	return func(ctx context.Context, body io.Reader, send func(any) error) error {
 		var request Request
@@ -43,7 +43,8 @@ func Serve(ctx context.Context, listener net.Listener, methods Methods) error {
 	server := &http.Server{Handler: methods, Protocols: cleartextHTTP2(), ErrorLog: log.New(io.Discard, "", 0),
 		BaseContext: func(net.Listener) context.Context { return ctx }}
 	defer server.Close()
-	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
+	defer stop()
 	err := server.Serve(listener)
 	if ctx.Err() == nil {
 		return err
@@ -60,7 +61,7 @@ func (m Methods) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeStatus(w, Errorf(Unimplemented, "unknown method %s", r.URL.Path))
 		return
 	}
-	writeStatus(w, handle(r.Context(), r.Body, func(answer any) error {
+	send := func(answer any) error {
 		data, err := frame(answer)
 		if err != nil {
 			return err
@@ -69,5 +70,7 @@ func (m Methods) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return err
 		}
 		return flush()
-	}))
+	}
+	err := handle(r.Context(), r.Body, send)
+	writeStatus(w, err)
 }

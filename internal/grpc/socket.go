@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Listen makes a unix socket in place of an old one. Closing the listener leaves the file.
+// Listen creates a unix socket, replacing any old one. Closing the listener does not remove the file.
 func Listen(socket string) (net.Listener, error) {
 	if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -41,7 +41,9 @@ func withShortPath[T any](socket string, use func(path string) (T, error)) (out 
 		return out, err
 	}
 	defer dir.Close()
-	if out, err = use(fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(socket))); err != nil {
+	shortPath := fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(socket))
+	out, err = use(shortPath)
+	if err != nil {
 		err = fmt.Errorf("%s: %w", socket, err)
 	}
 	return out, err

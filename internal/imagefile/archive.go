@@ -19,11 +19,11 @@ var (
 	ErrTooLarge = errors.New("image too large")
 	// ErrCorrupt means that content does not match its digest or its size, or cannot be parsed.
 	ErrCorrupt = errors.New("corrupt image")
-	// ErrNoFile comes with ErrCorrupt if a file is absent.
+	// ErrNoFile is wrapped together with ErrCorrupt if a file is missing.
 	ErrNoFile = errors.New("no file")
 )
 
-// Archive is a tar file or a folder with images.
+// Archive is a tar file or a directory with images.
 type Archive struct {
 	files interface {
 		open(name string) (*io.SectionReader, error)
@@ -46,16 +46,16 @@ func OpenFolder(dir string) (*Archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Archive{&folder{root: root}}, nil
+	return &Archive{&directory{root: root}}, nil
 }
 
-// Close ends all readers, and removes the unpacked copy.
+// Close invalidates all readers, and removes the unpacked copy.
 func (a *Archive) Close() error { return a.files.close() }
 
-// File gives a member's content.
+// File returns a reader for a file in the archive.
 func (a *Archive) File(name string) (*io.SectionReader, error) { return a.files.open(name) }
 
-// Read gives a member of bounded size.
+// Read returns the content of a file in the archive. It fails if the file is larger than MaxMetadata.
 func (a *Archive) Read(name string) ([]byte, error) {
 	r, err := a.File(name)
 	if err != nil {
@@ -67,10 +67,10 @@ func (a *Archive) Read(name string) ([]byte, error) {
 	return io.ReadAll(r)
 }
 
-// BlobPath is the place of a blob in an OCI layout. The digest must be valid.
+// BlobPath returns the path of a blob in an OCI layout. The digest must be valid.
 func BlobPath(d digest.Digest) string { return "blobs/" + d.Algorithm().String() + "/" + d.Encoded() }
 
-// ReadBlob gives a small blob of an OCI layout, verified.
+// ReadBlob returns a small blob of an OCI layout, after verifying its digest.
 func (a *Archive) ReadBlob(d ociv1.Descriptor) ([]byte, error) {
 	if err := CheckDigest(d.Digest); err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	ociv1 "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// maxZstdWindow bounds the decoder's memory; zstd's own command needs a flag to make or read more.
+// maxZstdWindow limits the decoder's memory. The zstd command itself needs a flag to write or read a larger window.
 const maxZstdWindow = 128 << 20
 
 // Decompress detects gzip and zstd by their first bytes, not by what a manifest or a file name says. The

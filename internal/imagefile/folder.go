@@ -9,25 +9,25 @@ import (
 	"sync"
 )
 
-// folder gives access to the files below a root. They stay open until close.
-type folder struct {
+// directory gives access to the files below a root. They stay open until close.
+type directory struct {
 	root *os.Root
 
 	mu     sync.Mutex
 	opened []*os.File // guarded by mu
 }
 
-func (f *folder) open(name string) (*io.SectionReader, error) {
+func (f *directory) open(name string) (*io.SectionReader, error) {
 	info, err := f.root.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%w: the folder has %w %.200q", ErrCorrupt, ErrNoFile, name)
-	}
-	var file *os.File
-	if err == nil {
-		file, err = f.root.Open(name)
+		return nil, fmt.Errorf("%w: the directory has %w %.200q", ErrCorrupt, ErrNoFile, name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open %.200q: %w", name, errors.Unwrap(err)) // the PathError has the name without quotes
+		return nil, openError(name, err)
+	}
+	file, err := f.root.Open(name)
+	if err != nil {
+		return nil, openError(name, err)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -35,7 +35,12 @@ func (f *folder) open(name string) (*io.SectionReader, error) {
 	return io.NewSectionReader(file, 0, info.Size()), nil
 }
 
-func (f *folder) close() error {
+// openError replaces a PathError, which would print the untrusted name without quotes.
+func openError(name string, pathErr error) error {
+	return fmt.Errorf("open %.200q: %w", name, errors.Unwrap(pathErr))
+}
+
+func (f *directory) close() error {
 	err := f.root.Close()
 	for _, file := range f.opened {
 		err = errors.Join(err, file.Close())

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// MaxMetadata bounds manifests, indexes and configurations; it is what registries accept.
+	// MaxMetadata limits the size of manifests, indexes and configurations. Registries have the same limit.
 	MaxMetadata = 4 << 20
 
 	dockerManifest = "application/vnd.docker.distribution.manifest.v2+json"
@@ -19,7 +19,7 @@ const (
 	dockerConfig   = "application/vnd.docker.container.image.v1+json"
 )
 
-// Manifest is an image manifest or an index, of OCI or docker: their forms agree.
+// Manifest is an image manifest or an index. OCI and Docker use the same fields for them.
 type Manifest struct {
 	MediaType string             `json:"mediaType"`
 	Config    ociv1.Descriptor   `json:"config"`
@@ -27,8 +27,8 @@ type Manifest struct {
 	Manifests []ociv1.Descriptor `json:"manifests"`
 }
 
-// ParseManifest reads a document whose type the outside (a descriptor, a response header) gives. A document that
-// could be read as either kind is refused: which image it names must not depend on the reader (CVE-2021-41190).
+// ParseManifest parses a manifest or an index. mediaType comes from a descriptor or a response header. A document that could
+// be read as either kind is rejected, because different tools would otherwise see different images in it (CVE-2021-41190).
 func ParseManifest(data []byte, mediaType string) (m Manifest, isIndex bool, err error) {
 	if err := json.Unmarshal(data, &m); err != nil {
 		return m, false, fmt.Errorf("%w: manifest: %w", ErrCorrupt, err)
@@ -41,9 +41,11 @@ func ParseManifest(data []byte, mediaType string) (m Manifest, isIndex bool, err
 		return m, false, fmt.Errorf("%w: manifest of unsupported type %q", ErrCorrupt, mediaType)
 	}
 	if m.MediaType != "" && m.MediaType != mediaType {
-		return m, false, fmt.Errorf("%w: manifest says %q, its descriptor %q", ErrCorrupt, m.MediaType, mediaType)
+		return m, false, fmt.Errorf("%w: the manifest has the media type %q, but its descriptor has %q", ErrCorrupt, m.MediaType, mediaType)
 	}
-	if isIndex && (len(m.Layers) > 0 || m.Config.Digest != "") || !isIndex && len(m.Manifests) > 0 {
+	hasImageFields := len(m.Layers) > 0 || m.Config.Digest != ""
+	hasIndexFields := len(m.Manifests) > 0
+	if (isIndex && hasImageFields) || (!isIndex && hasIndexFields) {
 		return m, false, fmt.Errorf("%w: manifest and index in one document", ErrCorrupt)
 	}
 	if !isIndex {
@@ -72,14 +74,14 @@ func checkManifest(m Manifest) error {
 	return nil
 }
 
-// CheckDigest admits SHA-256 only: digests become names of files, and a second algorithm would give one layer
-// two of them.
+// CheckDigest accepts only valid SHA-256 digests. Digests become file names, so a second algorithm would give one layer two
+// names.
 func CheckDigest(d digest.Digest) error {
 	if err := d.Validate(); err != nil {
 		return fmt.Errorf("%w: digest %q: %w", ErrCorrupt, d, err)
 	}
 	if d.Algorithm() != digest.SHA256 {
-		return fmt.Errorf("%w: digest %q is not a sha256 one", ErrCorrupt, d)
+		return fmt.Errorf("%w: digest %q does not use sha256", ErrCorrupt, d)
 	}
 	return nil
 }
@@ -94,7 +96,7 @@ func Name(d ociv1.Descriptor) string {
 	if full := d.Annotations["io.containerd.image.name"]; full != "" {
 		return full
 	}
-	// By its definition this is a tag, but podman and others write full names.
+	// The specification defines this as a tag, but Podman and others write full names.
 	if n := d.Annotations[ociv1.AnnotationRefName]; strings.ContainsAny(n, "/:") {
 		return n
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// maxMembers bounds the files in an archive of images: a few per layer.
+// maxMembers limits the number of files in an archive. A real archive has only a few per layer.
 const maxMembers = 100_000
 
 // tarFile gives random access to the members of an archive, which may be compressed.
@@ -23,7 +23,7 @@ type tarFile struct {
 
 type member struct {
 	offset, size int64
-	link         string // the member that this one stands for
+	link         string // the target, if the member is a link
 }
 
 // openTar lists an archive. A compressed one is unpacked below tmp first, up to limit bytes.
@@ -33,11 +33,10 @@ func openTar(ctx context.Context, file, tmp string, limit int64) (*tarFile, erro
 		return nil, err
 	}
 	t := &tarFile{file: f, members: map[string]member{}}
-	err = t.inflate(ctx, tmp, limit)
-	if err == nil {
-		err = t.index()
+	if err := t.inflate(ctx, tmp, limit); err != nil {
+		return nil, errors.Join(err, t.close())
 	}
-	if err != nil {
+	if err := t.index(); err != nil {
 		return nil, errors.Join(err, t.close())
 	}
 	return t, nil
@@ -80,7 +79,8 @@ func (t *tarFile) inflate(ctx context.Context, tmp string, limit int64) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		err = fmt.Errorf("%w: it is truncated: %w", ErrCorrupt, err)
 	}
-	if err := errors.Join(err, compressed.Close()); err != nil {
+	closeErr := compressed.Close()
+	if err := errors.Join(err, closeErr); err != nil {
 		return err
 	}
 	_, err = out.Seek(0, io.SeekStart)
@@ -89,7 +89,8 @@ func (t *tarFile) inflate(ctx context.Context, tmp string, limit int64) error {
 
 // Copy copies until ctx ends, and fails after more than limit bytes.
 func Copy(ctx context.Context, to io.Writer, from io.Reader, limit int64) error {
-	for left := limit; ctx.Err() == nil; {
+	left := limit
+	for ctx.Err() == nil {
 		n, err := io.CopyN(to, from, min(left, 4<<20)+1)
 		left -= n
 		switch {
@@ -137,7 +138,8 @@ func (t *tarFile) index() error {
 	}
 }
 
-// isSparse finds files whose content in the archive is not what they hold; offsets into it would mean nothing.
+// isSparse reports whether a member is a sparse file. Its bytes in the archive differ from its content, so it cannot be read
+// by offset.
 func isSparse(hdr *tar.Header) bool {
 	for key := range hdr.PAXRecords {
 		if strings.HasPrefix(key, "GNU.sparse.") {
@@ -147,7 +149,7 @@ func isSparse(hdr *tar.Header) bool {
 	return false
 }
 
-// open gives a member's content. Links are followed among the members, never in the file system.
+// open returns a member's content. Links are followed among the members, never in the file system.
 func (t *tarFile) open(name string) (*io.SectionReader, error) {
 	at := path.Clean(name)
 	m, ok := t.members[at]

@@ -13,7 +13,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// These bound what aliases can make of a small file. A node counts nodeSize bytes beside its text and its path.
+// These limits keep aliases from expanding a small file into a huge value. Each node counts as nodeSize bytes plus the
+// length of its text and its path.
 const (
 	maxSize  = 64 << 20
 	nodeSize = 64
@@ -22,7 +23,9 @@ const (
 
 var anyType = reflect.TypeFor[any]()
 
-// converter turns nodes into the values of JSON that a Go type needs.
+var standardTags = []string{"!!str", "!!int", "!!float", "!!bool", "!!null", "!!map", "!!seq"}
+
+// converter turns YAML nodes into JSON values that fit a Go type.
 type converter struct {
 	lenient bool
 	// native reads values without a type as Kubernetes does. It is set below a type that parses its own JSON.
@@ -30,7 +33,7 @@ type converter struct {
 	size, depth int
 }
 
-func mistake(n *yaml.Node, path, format string, args ...any) error {
+func errorAt(n *yaml.Node, path, format string, args ...any) error {
 	return fmt.Errorf("line %d: %s: %s", n.Line, cmp.Or(path, "the file"), fmt.Sprintf(format, args...))
 }
 
@@ -41,12 +44,15 @@ func (c *converter) enter(n *yaml.Node, path string) (*yaml.Node, error) {
 	n = cmp.Or(n.Alias, n)
 	c.depth++
 	c.size += nodeSize + len(n.Value) + len(path)
+
+	// An unquoted value such as !secret or &secret is parsed as a tag or an anchor, and would silently become empty.
+	hasCustomTag := n.Style&yaml.TaggedStyle != 0 && !slices.Contains(standardTags, n.Tag)
+	isBareAnchor := n.Anchor != "" && isNull(n) && n.Value == ""
 	switch {
 	case c.size > maxSize || c.depth > maxDepth:
-		return nil, mistake(n, "", "it is too large or too deep with its aliases expanded")
-	case n.Style&yaml.TaggedStyle != 0 && !slices.Contains([]string{"!!str", "!!int", "!!float", "!!bool", "!!null", "!!map", "!!seq"}, n.Tag),
-		n.Anchor != "" && isNull(n) && n.Value == "":
-		return nil, mistake(n, path, "put a value that begins with ! or & in quotes")
+		return nil, errorAt(n, "", "it is too large or too deep once its aliases are expanded")
+	case hasCustomTag || isBareAnchor:
+		return nil, errorAt(n, path, "put a value that begins with ! or & in quotes")
 	}
 	return n, nil
 }
@@ -69,19 +75,26 @@ func (c *converter) convert(n *yaml.Node, t reflect.Type, path string) (any, err
 	case n.Kind == yaml.SequenceNode && (kind == reflect.Slice || t == anyType):
 		return c.sequence(n, t, path)
 	case n.Kind == yaml.ScalarNode:
-		if value := c.scalar(n, t); assign(value, reflect.New(t).Interface()) == nil {
+		value := c.scalar(n, t)
+		if fits(value, t) {
 			return value, nil
 		}
 	}
-	return nil, mistake(n, path, "it must be %s", describe(t))
+	return nil, errorAt(n, path, "it must be %s", describe(t))
 }
 
+// fits reports whether the value can be decoded into the type.
+func fits(value any, t reflect.Type) bool {
+	return assign(value, reflect.New(t).Interface()) == nil
+}
+
+// custom converts a node for a type that parses its own JSON, such as a Quantity.
 func (c *converter) custom(n *yaml.Node, t reflect.Type, path string) (any, error) {
 	c.native = true
 	value, err := c.convert(n, anyType, path)
 	c.native = false
-	if err == nil && assign(value, reflect.New(t).Interface()) != nil {
-		err = mistake(n, path, "it must be %s", describe(t))
+	if err == nil && !fits(value, t) {
+		err = errorAt(n, path, "it must be %s", describe(t))
 	}
 	return value, err
 }
@@ -94,7 +107,11 @@ func (c *converter) scalar(n *yaml.Node, t reflect.Type) any {
 		return n.Value
 	case isBool && (t.Kind() == reflect.Bool || n.Style == 0):
 		value = truth
-	case tag != "!!int" && tag != "!!float" || n.Decode(&value) != nil:
+	case tag == "!!int" || tag == "!!float":
+		if err := n.Decode(&value); err != nil {
+			return n.Value
+		}
+	default:
 		return n.Value
 	}
 	if t == anyType && !c.native && !printsAs(value, n.Value) {
@@ -103,7 +120,7 @@ func (c *converter) scalar(n *yaml.Node, t reflect.Type) any {
 	return value
 }
 
-// printsAs reports whether the value is still the text after its way through JSON, whose numbers are floats.
+// printsAs reports whether the value still prints as text after a round trip through JSON, whose numbers are floats.
 func printsAs(value any, text string) bool {
 	var back any
 	err := assign(value, &back)
@@ -119,7 +136,8 @@ func (c *converter) sequence(n *yaml.Node, t reflect.Type, path string) (_ any, 
 	}
 	items := make([]any, len(n.Content))
 	for i, item := range n.Content {
-		if items[i], err = c.convert(item, t, fmt.Sprintf("%s[%d]", path, i)); err != nil {
+		items[i], err = c.convert(item, t, fmt.Sprintf("%s[%d]", path, i))
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -133,7 +151,7 @@ func (c *converter) mapping(n *yaml.Node, t reflect.Type, path string) (map[stri
 	for pair := range slices.Chunk(n.Content, 2) {
 		key := cmp.Or(pair[0].Alias, pair[0])
 		if key.Kind != yaml.ScalarNode {
-			return nil, mistake(key, path, "a key must be a text: put a value that begins with { or [ in quotes")
+			return nil, errorAt(key, path, "a key must be a string: put a value that begins with { or [ in quotes")
 		}
 		if key.ShortTag() == "!!merge" {
 			if err := c.merge(merged, pair[1], t, path); err != nil {
@@ -146,9 +164,10 @@ func (c *converter) mapping(n *yaml.Node, t reflect.Type, path string) (map[stri
 		switch {
 		case element == nil && c.lenient:
 		case element == nil:
-			err = mistake(key, path, "unknown field %q: the fields here are %s", key.Value, strings.Join(slices.Sorted(maps.Keys(fields(t))), ", "))
+			known := slices.Sorted(maps.Keys(fields(t)))
+			err = errorAt(key, path, "unknown field %q: the fields here are %s", key.Value, strings.Join(known, ", "))
 		case lines[name] != 0 && !c.lenient:
-			err = mistake(key, path, "the key %q is in line %d already: keep one of them", key.Value, lines[name])
+			err = errorAt(key, path, "the key %q already appears on line %d: remove one of them", key.Value, lines[name])
 		default:
 			lines[name] = key.Line
 			values[name], err = c.convert(pair[1], element, strings.TrimPrefix(path+"."+name, "."))
@@ -174,14 +193,14 @@ func (c *converter) merge(into map[string]any, n *yaml.Node, t reflect.Type, pat
 		}
 		values, ok := value.(map[string]any)
 		if !ok {
-			return mistake(source, path, "<< must name keys with values")
+			return errorAt(source, path, "<< must refer to a mapping")
 		}
 		maps.Copy(into, values)
 	}
 	return nil
 }
 
-// member returns the name and the type of a key's value, or no type for an unknown field. Fields match in any case.
+// member returns the name and the type of a key's value, or no type for an unknown field. Field names are not case-sensitive.
 func member(t reflect.Type, key string) (string, reflect.Type) {
 	switch t.Kind() {
 	case reflect.Interface:
@@ -221,7 +240,7 @@ func describe(t reflect.Type) string {
 	case t.Name() == "Time":
 		return "a time, such as 2026-01-02T15:04:05Z"
 	case kind == reflect.String:
-		return "a text: put a value that begins with { or [ in quotes"
+		return "a string: put a value that begins with { or [ in quotes"
 	case kind == reflect.Bool:
 		return "true or false"
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
@@ -229,7 +248,7 @@ func describe(t reflect.Type) string {
 	case kind == reflect.Slice:
 		return "a list, such as [a, b]"
 	case kind == reflect.Struct || kind == reflect.Map:
-		return "keys with values, each as key: value"
+		return "a mapping, with entries written as key: value"
 	case kind >= reflect.Int && kind <= reflect.Uint64:
 		return fmt.Sprintf("a whole number of at most %d bits, without quotes", t.Bits())
 	}

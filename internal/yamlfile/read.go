@@ -27,7 +27,8 @@ func UnmarshalShared(data []byte, into any) error {
 
 func unmarshal(data []byte, into any, c *converter) error {
 	found := false
-	for documents := yaml.NewDecoder(bytes.NewReader(data)); ; {
+	documents := yaml.NewDecoder(bytes.NewReader(data))
+	for {
 		var document yaml.Node
 		if err := documents.Decode(&document); errors.Is(err, io.EOF) {
 			return nil
@@ -43,15 +44,19 @@ func unmarshal(data []byte, into any, c *converter) error {
 		}
 		found = true
 		value, err := c.convert(root, reflect.TypeOf(into), "")
-		if err == nil {
-			err = assign(value, into)
-		}
-		if err != nil || c.lenient {
+		if err != nil {
 			return err
+		}
+		if err := assign(value, into); err != nil {
+			return err
+		}
+		if c.lenient {
+			return nil
 		}
 	}
 }
 
+// assign stores value in into, by a round trip through JSON.
 func assign(value, into any) error {
 	data, err := json.Marshal(value)
 	if err != nil {
@@ -80,7 +85,7 @@ var advice = []struct{ phrase, text string }{
 	{"mapping values are not allowed", "check the indentation and the space after each key's colon, and put a value with a colon in quotes"},
 	{"expected key", "check the indentation and the quotes, from this line on"},
 	{"expected '-' indicator", "check the indentation of the list, from this line on"},
-	{"expected ':'", "a key lacks its colon, or the space after it"},
+	{"expected ':'", "a key is missing its colon, or the space after the colon"},
 	{"unknown escape", `a backslash between double quotes begins an escape: use single quotes`},
 	{"unexpected end of stream", "a quote is not closed"},
 	{"UTF-8", "the file is not in UTF-8: save it as UTF-8"},

@@ -50,7 +50,7 @@ func TestWaysToSaveAFile(t *testing.T) {
 func TestMistakesAreNamedWithoutTheValue(t *testing.T) {
 	for text, want := range map[string]string{
 		"port: 1\nhosts: hunter2":         "line 2: hosts: it must be a list",
-		"hosts: [a, {hunter2: b}]":        "line 1: hosts[1]: it must be a text",
+		"hosts: [a, {hunter2: b}]":        "line 1: hosts[1]: it must be a string",
 		"password: [hunter2]":             "begins with { or [ in quotes",
 		"password: !hunter2":              "password: put a value that begins with ! or & in quotes",
 		"password: &hunter2":              "password: put a value that begins with ! or & in quotes",
@@ -60,9 +60,9 @@ func TestMistakesAreNamedWithoutTheValue(t *testing.T) {
 		"labels:\n\ta: hunter2":           "line 2: indent with spaces",
 		"password: \"hunter2\\d\"":        "use single quotes",
 		"password: hunter2\xe4":           "save it as UTF-8",
-		"password:hunter2":                "the file: it must be keys with values",
+		"password:hunter2":                "the file: it must be a mapping, with entries written as key: value",
 		"pasword: hunter2":                `unknown field "pasword": the fields here are hosts, labels, other, password, port, verify`,
-		"password: a\nPassword: hunter2":  `line 2: the file: the key "Password" is in line 1 already`,
+		"password: a\nPassword: hunter2":  `line 2: the file: the key "Password" already appears on line 1`,
 		"verify: hunter2":                 "true or false",
 		"port: 4294967296":                "a whole number of at most 32 bits",
 		"port: 1\n---\npassword: hunter2": "line 2: a second document",

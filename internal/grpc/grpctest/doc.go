@@ -1,4 +1,4 @@
 // Package grpctest serves gRPC on a unix socket for the length of a test.
 //
-// Tests play drivers and plug-ins with it.
+// Tests use it to fake drivers and plugins.
 package grpctest
