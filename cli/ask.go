@@ -13,6 +13,10 @@ import (
 	"github.com/holt-project/holt/internal/terminal"
 )
 
+func yesFlag(cmd *cobra.Command, yes *bool, usage string) {
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, usage)
+}
+
 // askYes fails unless a person at the terminal types yes.
 func askYes(cmd *cobra.Command, question string) error {
 	if !terminal.Interactive() {

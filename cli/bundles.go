@@ -12,34 +12,40 @@ import (
 )
 
 func newGateway() *cobra.Command {
-	cmd := &cobra.Command{Use: "gateway", Short: "Set up the Gateway API", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(newBundleInstall("install", "the Gateway API and the GatewayClass holt", gatewayapi.Bundle))
+	cmd := &cobra.Command{
+		Use:     "gateway",
+		Short:   "Set up the Gateway API",
+		Example: "  holt gateway install",
+		Args:    arguments(),
+		RunE:    showHelp,
+	}
+	cmd.AddCommand(newBundleInstall("gateway", "install", "the Gateway API CRDs and the GatewayClass holt", gatewayapi.Bundle))
 	return cmd
 }
 
 func newVolumeInstallSnapshots() *cobra.Command {
-	return newBundleInstall("install-snapshots", "volume snapshots and the VolumeSnapshotClass holt", volumesnapshotapi.Bundle)
+	return newBundleInstall("volume", "install-snapshots", "the volume snapshot CRDs and the VolumeSnapshotClass holt", volumesnapshotapi.Bundle)
 }
 
 // newBundleInstall returns a command that installs a bundle.
-func newBundleInstall(use, content string, api func() bundle.Bundle) *cobra.Command {
-	var kubeconfig string
-	short := "Add the definitions of " + content + " to a cluster that lacks them"
+func newBundleInstall(parent, use, content string, api func() bundle.Bundle) *cobra.Command {
+	var cluster clusterFlags
+	short := "Install " + content
 	cmd := &cobra.Command{
 		Use:   use,
 		Short: short,
 		Long: short + `.
 
-A new cluster has them already. Objects that exist stay as they are. Afterwards the servers cannot return to a release
-without custom resources.`,
-		Args: cobra.NoArgs,
+You only need this for a cluster that lacks them, because a new cluster already has them. Existing objects are
+left unchanged. Afterwards, you cannot roll the servers back to a release that has no custom resources.`,
+		Example: "  holt " + parent + " " + use,
+		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				return api().Install(ctx, c, cmd.OutOrStdout())
 			})
 		},
 	}
-	kubeconfigFlag(cmd, &kubeconfig)
+	cluster.add(cmd)
 	return cmd
 }

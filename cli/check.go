@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -14,20 +13,20 @@ import (
 )
 
 func newCheck() *cobra.Command {
-	var output string
+	var output outputFlag
 	var roles []string
 	var folders machine.Folders
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Check this machine, before or after the install",
-		Long: `Check this machine, before or after the install.
+		Short: "Check whether this machine can run Holt, before or after installing it",
+		Long: `Check whether this machine can run Holt, before or after installing it.
 
-Each problem has its remedy. The command changes nothing and sends no packet. It fails only for what would stop Holt.`,
-		Args: cobra.NoArgs,
+Each problem comes with a suggested fix. The command changes nothing and sends no network traffic, and it
+fails only for problems that would keep Holt from running.`,
+		Example: `  sudo holt check
+  sudo holt check --role agent -o json`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output != "" && output != "json" {
-				return fmt.Errorf("-o %s is not known; use -o json, or leave it out for text", output)
-			}
 			for _, role := range roles {
 				if role != machine.Server && role != machine.Agent {
 					return fmt.Errorf("--role %q: it is server, agent, or both with a comma", role)
@@ -38,10 +37,8 @@ Each problem has its remedy. The command changes nothing and sends no packet. It
 				return err
 			}
 			report := check.Run(m, roles)
-			if output == "json" {
-				enc := json.NewEncoder(cmd.OutOrStdout())
-				enc.SetIndent("", "  ")
-				err = enc.Encode(report)
+			if output.isJSON() {
+				err = printJSON(cmd, report)
 			} else {
 				report.Print(cmd.OutOrStdout())
 			}
@@ -51,8 +48,10 @@ Each problem has its remedy. The command changes nothing and sends no packet. It
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "", "json, or text if left out")
-	cmd.Flags().StringSliceVar(&roles, "role", nil, "server, agent, or both with a comma (default: what is installed, or both)")
+	output.add(cmd)
+	cmd.Flags().StringSliceVar(&roles, "role", nil,
+		"roles to check for: server, agent or server,agent (default: the installed roles, or both)")
+	completeFlag(cmd, "role", oneOf(machine.Server, machine.Agent))
 	folderFlags(cmd, &folders)
 	return cmd
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,12 +16,8 @@ import (
 
 // holt runs a command and returns what it printed.
 func holt(args ...string) (string, error) {
-	root := newRoot()
 	var out bytes.Buffer
-	root.SetOut(&out)
-	root.SetErr(&out)
-	root.SetArgs(args)
-	err := root.Execute()
+	err := execute(context.Background(), args, &out, &out)
 	return out.String(), err
 }
 
@@ -60,20 +57,20 @@ func TestMistakes(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"nonsense", "unknown command"},
 		{"token nonsense", "unknown command"},
-		{"push", "1 and 2 arg(s)"},
+		{"push", "missing argument SOURCE"},
 		{"push shop.tar Shop", "not a valid name"},
 		{"push shop --engine rkt", "choose docker, podman or buildah"},
 		{"volume nonsense", "unknown command"},
-		{"volume list -o yaml", "only format is json"},
-		{"volume move data", "--to"},
-		{"volume move --all --to b", "--from"},
+		{"volume list -o yaml", `unsupported output format "yaml"; use json`},
+		{"volume move data", "missing flag --to"},
+		{"volume move --all --to b", "missing flag --from"},
 		{"volume move data --all --from a --to b", "one claim"},
-		{"volume export data", "2 arg(s)"},
+		{"volume export data", "missing argument FILE"},
 		{"deploy", "say --yes"},
 		{"deploy --print --dry-run", "exclude each other"},
 		{"deploy --yes --timeout 0", "must be positive"},
-		{"status x", "unknown command"},
-		{"status -o yaml", "use -o json"},
+		{"status x", `unexpected argument "x"`},
+		{"status -o yaml", `unsupported output format "yaml"; use json`},
 		{"upgrade", "--to FILE"},
 		{"upgrade --to /proc/self/exe", "not a holt binary"},
 		{"upgrade --to " + file("holt.tar.gz", "an archive"), "unpack the archive"},
@@ -82,7 +79,9 @@ func TestMistakes(t *testing.T) {
 		{"upgrade --to holt --timeout 1h", "--timeout must be"},
 		{"upgrade describe -- agent --config " + file("retired.yaml", "retired: true"), "is not a setting"},
 		{"upgrade describe -- server --token-file " + dir + "/gone", "--token-file"},
-		{"version x", "unknown command"},
+		{"upgrade describe -- nonsense", "unknown command"},
+		{"up --context test", "--context needs --kubeconfig"},
+		{"version x", `unexpected argument "x"`},
 		{"agent sites", "only an agent can start"},
 		{"server --nonsense", "unknown flag"},
 		{"server x", "unknown command"},
@@ -120,7 +119,7 @@ func TestMistakes(t *testing.T) {
 		{"agent --node-ip 192.0.2.1 --registries " + file("registries", "mirrors: {a.b: {endpont: []}}\n"), "endpont"},
 		{"agent --node-ip 192.0.2.1 --image-gc-low-threshold 90", "--image-gc-high-threshold 85"},
 		{"image nonsense", "unknown command"},
-		{"image pull", "at least one IMAGE"},
+		{"image pull", "missing argument IMAGE"},
 		{"image import --run-dir " + dir + " a.tar", "no agent runs with the run folder " + dir},
 		{"image ls --name no-such-cluster", "no-such-cluster"},
 		{"revoke server/s1", "is not node/NAME or user/NAME"},
@@ -137,7 +136,7 @@ func TestMistakes(t *testing.T) {
 		{"kubeconfig --user a --role clusterrole/edit", "name a ClusterRole"},
 		{"kubeconfig --user a --role edit --namespace=", "--namespace is empty"},
 		{"kubeconfig --user a -n Shop", "not a valid name"},
-		{"token list -o yaml", "it is json"},
+		{"token list -o yaml", `unsupported output format "yaml"; use json`},
 		{"token create --role admin", "server or agent"},
 		{"token create --ttl -1h", "must not be negative"},
 		{"token create --kubeconfig /no/such/file", "kubeconfig"},

@@ -23,22 +23,27 @@ const consoleTimeout = 30 * time.Second
 
 func newConsole() *cobra.Command {
 	var (
-		kubeconfig      string
+		cluster         clusterFlags
 		port            uint16
 		noBrowser, link bool
 	)
 	cmd := &cobra.Command{
 		Use:   "console",
-		Short: "Open the console in a browser",
-		Long: `Open the console in a browser.
+		Short: "Open the web console in a browser",
+		Long: `Open the web console in a browser.
 
-The command serves the console on 127.0.0.1 with the rights of your kubeconfig, until you stop it.
-It prints a link that works once, within 2 minutes. Press Enter for another link.
+The command serves the console on 127.0.0.1 with the permissions of your kubeconfig until you stop it. It
+prints a login link that works once and expires after 2 minutes. Press Enter to get another link.
 
-With --link it prints such a link to port 6444 of the servers, and exits. Use that for a browser on another machine.`,
-		Args: cobra.NoArgs,
+If your browser is on another machine, use --link. The command then prints a login link to port 6444 of the
+servers and exits.`,
+		Example: `  holt console
+
+  # On a server, get a link to open on your laptop.
+  sudo holt console --link`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, _, err := connectAll(cmd.Context(), kubeconfig)
+			c, _, err := cluster.connectAll(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -54,10 +59,10 @@ With --link it prints such a link to port 6444 of the servers, and exits. Use th
 			return runRelay(cmd, c, port, !noBrowser)
 		},
 	}
-	kubeconfigFlag(cmd, &kubeconfig)
-	cmd.Flags().Uint16Var(&port, "port", 0, "port on 127.0.0.1 (default: a free port)")
-	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the link, and open no browser")
-	cmd.Flags().BoolVar(&link, "link", false, "print a one-time link to the console's port on the servers, and exit")
+	cluster.add(cmd)
+	cmd.Flags().Uint16Var(&port, "port", 0, "port to listen on at 127.0.0.1 (default: any free port)")
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "print the link without opening a browser")
+	cmd.Flags().BoolVar(&link, "link", false, "print a one-time link to the console's port on the servers, then exit")
 	cmd.MarkFlagsMutuallyExclusive("link", "port")
 	return cmd
 }

@@ -18,14 +18,17 @@ func newDebug() *cobra.Command {
 	var folders machine.Folders
 	cmd := &cobra.Command{
 		Use:   "debug [FILE]",
-		Short: "Write a bundle about this machine and its cluster, without secrets",
-		Long: `Write a bundle about this machine and its cluster, without secrets.
+		Short: "Collect a support bundle about this machine and its cluster, without secrets",
+		Long: `Collect a support bundle about this machine and its cluster, without secrets.
 
-FILE is a new tar.gz file, by default holt-debug-TIME.tar.gz. It has names, addresses, images, states and numbers.
-Of messages it has only Holt's own phrases. It is written also while the cluster is down.
+The bundle is written to a new tar.gz file, which is holt-debug-TIME.tar.gz unless you give FILE. It contains
+names, addresses, images, states and numbers. From messages, it keeps only the phrases that Holt itself wrote.
+The command also works while the cluster is down.
 
-To debug a pod, use kubectl debug.`,
-		Args: cobra.MaximumNArgs(1),
+To debug a pod, use kubectl debug instead.`,
+		Example: `  sudo holt debug
+  sudo holt debug bundle.tar.gz --log server.log`,
+		Args: arguments("[FILE]"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			file := "holt-debug-" + time.Now().UTC().Format("20060102T150405Z") + ".tar.gz"
 			if len(args) > 0 {
@@ -46,8 +49,10 @@ To debug a pod, use kubectl debug.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&o.Kubeconfig, "kubeconfig", os.Getenv("KUBECONFIG"), "kubeconfig of an administrator, instead of the credentials of this machine")
-	cmd.Flags().StringArrayVar(&o.Logs, "log", nil, "file with the output of a server or an agent, besides the journal")
+	cmd.Flags().StringVar(&o.Kubeconfig, "kubeconfig", os.Getenv("KUBECONFIG"),
+		"an administrator's kubeconfig file, to use instead of this machine's credentials")
+	contextFlag(cmd, cmd.Flags(), &o.Context)
+	cmd.Flags().StringArrayVar(&o.Logs, "log", nil, "log file of a server or an agent to include, in addition to the journal")
 	folderFlags(cmd, &folders)
 	return cmd
 }

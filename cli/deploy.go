@@ -16,7 +16,7 @@ import (
 type deployOptions struct {
 	deploy.Options
 	source     deploy.Source
-	kubeconfig string
+	cluster    clusterFlags
 	yes, print bool
 }
 
@@ -24,31 +24,49 @@ func newDeploy() *cobra.Command {
 	var o deployOptions
 	cmd := &cobra.Command{
 		Use:   "deploy [PATH]",
-		Short: "Build, push and run a compose.yaml or a folder of manifests",
-		Long: `Build, push and run a compose.yaml or a folder of manifests.
+		Short: "Build, push and run a compose.yaml or a directory of manifests",
+		Long: `Build, push and run a compose.yaml or a directory of manifests.
 
-PATH is a folder or a file; the default is the current folder. The command builds with your Docker, Podman or Buildah,
-shows the plan, and asks. Then it pushes, applies, waits, and prints the URLs. After a failure it prints the reason and the logs.
-It prunes the objects that have left the files, but never a claim, a volume, a Namespace or a CustomResourceDefinition.`,
-		Args: cobra.MaximumNArgs(1),
+PATH is a directory or a file, and defaults to the current directory. The command builds your images with
+Docker, Podman or Buildah, shows the plan and asks for confirmation. It then pushes the images, applies the
+objects, waits until they are ready and prints their URLs. If something fails, it prints the reason and the
+logs.
+
+Objects that you have removed from the files are deleted from the cluster, except for PersistentVolumeClaims,
+volumes, Namespaces and CustomResourceDefinitions.`,
+		Example: `  # Deploy the current directory.
+  holt deploy
+
+  # See what would change.
+  holt deploy ./shop --dry-run
+
+  # Deploy from CI, without a prompt.
+  holt deploy ./shop -n staging --yes`,
+		Args: arguments("[PATH]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.source.Path = strings.Join(args, "")
 			return o.run(cmd)
 		},
 	}
-	kubeconfigFlag(cmd, &o.kubeconfig)
+	o.cluster.add(cmd)
 	f := cmd.Flags()
-	f.StringVar(&o.source.Name, "name", "", "name of the project (default: that of the Compose file, or of the folder)")
-	f.StringVarP(&o.source.Namespace, "namespace", "n", "", "namespace of the objects (default: the project's name for Compose, else that of the context)")
-	f.StringArrayVarP(&o.source.Files, "file", "f", nil, "Compose file, instead of PATH; further files override it")
-	f.StringArrayVar(&o.source.EnvFiles, "env-file", nil, "file with the variables of a Compose file (default: .env)")
-	f.StringSliceVar(&o.source.Profiles, "profile", nil, "Compose profiles to turn on")
-	f.StringVar(&o.Engine, "engine", "", "docker, podman or buildah (default: the first that works)")
-	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
-	f.BoolVar(&o.print, "print", false, "only print the objects, with the values of Secrets; needs no cluster")
-	f.BoolVar(&o.DryRun, "dry-run", false, "build nothing, and stop after the plan")
-	f.DurationVar(&o.Timeout, "timeout", 10*time.Minute, "longest wait for one stage")
-	f.DurationVar(&o.Patience, "patience", 30*time.Second, "how long a fault, such as a crashing container, may last before the deploy fails")
+	f.StringVar(&o.source.Name, "name", "", "project name (default: the name in the Compose file, or the directory's name)")
+	namespaceFlag(cmd, &o.source.Namespace,
+		"namespace to deploy to (default: the project name for Compose, otherwise the context's namespace)")
+	f.StringArrayVarP(&o.source.Files, "file", "f", nil,
+		"Compose file to use instead of PATH; if repeated, later files override earlier ones")
+	f.StringArrayVar(&o.source.EnvFiles, "env-file", nil, "file with variables for the Compose file (default: .env)")
+	f.StringSliceVar(&o.source.Profiles, "profile", nil, "Compose profiles to enable")
+	f.StringVar(&o.Engine, "engine", "",
+		"container engine to build with: docker, podman or buildah (default: the first that works)")
+	completeFlag(cmd, "engine", engineNames)
+	yesFlag(cmd, &o.yes, "deploy without asking for confirmation")
+	f.BoolVar(&o.print, "print", false,
+		"print the objects, including the values of Secrets, instead of deploying them; needs no cluster")
+	f.BoolVar(&o.DryRun, "dry-run", false, "show the plan without building or changing anything")
+	durationFlag(f, &o.Timeout, "timeout", 10*time.Minute, "how long to wait for each stage")
+	durationFlag(f, &o.Patience, "patience", 30*time.Second,
+		"how long a problem, such as a crashing container, may last before the deploy fails")
 	return cmd
 }
 
@@ -77,9 +95,9 @@ func (o deployOptions) run(cmd *cobra.Command) error {
 		fmt.Fprintln(o.Progress, "Note:", note)
 	}
 	if o.print {
-		return project.Print(o.Out)
+		return project.Print(rawOutput(cmd))
 	}
-	if o.API, o.Namespace, err = connectAll(cmd.Context(), o.kubeconfig); err != nil {
+	if o.API, o.Namespace, err = o.cluster.connectAll(cmd.Context()); err != nil {
 		return err
 	}
 	defer o.API.Close()
@@ -89,8 +107,9 @@ func (o deployOptions) run(cmd *cobra.Command) error {
 	o.Namespace = cmp.Or(o.Namespace, "default")
 	o.Diagnose = fetchDiagnosis
 	if cmd.Flags().Changed("kubeconfig") {
-		o.Kubeconfig = o.kubeconfig
+		o.Kubeconfig = o.cluster.kubeconfig
 	}
+	o.Context = o.cluster.context
 	if !o.yes {
 		o.Confirm = func() error { return askYes(cmd, "Type yes to deploy: ") }
 	}

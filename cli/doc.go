@@ -7,6 +7,10 @@
 // A command talks to a cluster through the Kubernetes API and the routes of internal/holtapi. It imports server code only
 // to configure and run a server, to work on backup files, or to install the built-in CRDs.
 //
+// All commands share the same habits, and habits_test.go checks them. Use clusterFlags, namespaceFlag, outputFlag, yesFlag,
+// durationFlag and arguments instead of their counterparts in cobra. A command's output is filtered for the terminal, so
+// data that must arrive unchanged goes to rawOutput.
+//
 // Main may be called once per process.
 //
 // The package compiles for macOS and Windows too. A command that needs Linux has a build constraint, and a line in system_other.go.

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -16,8 +17,10 @@ func newDown() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "down",
-		Short: "Remove a local cluster, with all its data",
-		Args:  cobra.NoArgs,
+		Short: "Remove a local cluster and all its data",
+		Example: `  sudo holt down
+  sudo holt down --name test`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			names := []string{name}
 			if all {
@@ -46,7 +49,7 @@ func newDown() *cobra.Command {
 		},
 	}
 	nameFlag(cmd, &name)
-	cmd.Flags().BoolVar(&all, "all", false, "remove every local cluster of this machine")
+	cmd.Flags().BoolVar(&all, "all", false, "remove all local clusters on this machine")
 	cmd.MarkFlagsMutuallyExclusive("name", "all")
 	return cmd
 }
@@ -54,4 +57,7 @@ func newDown() *cobra.Command {
 // nameFlag adds the flag that all commands about a local cluster share.
 func nameFlag(cmd *cobra.Command, name *string) {
 	cmd.Flags().StringVar(name, "name", localcluster.DefaultName, "name of the local cluster")
+	completeFlag(cmd, "name", localClusterNames)
 }
+
+func localClusterNames(context.Context, *cobra.Command) ([]string, error) { return localcluster.List() }

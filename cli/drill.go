@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -18,21 +17,22 @@ import (
 func addDrill(snapshot *cobra.Command) { snapshot.AddCommand(newSnapshotDrill(), newDrillChild()) }
 
 func newSnapshotDrill() *cobra.Command {
-	var keyring, output string
+	var output outputFlag
+	var keyring string
 	var servers int
 	var store s3.Config
 	cmd := &cobra.Command{
 		Use:   "drill FILE",
-		Short: "Restore a snapshot into a temporary cluster, read every object, and remove the cluster",
-		Long: `Restore a snapshot into a temporary cluster, read every object, and remove the cluster.
+		Short: "Test a snapshot by restoring it into a temporary cluster",
+		Long: `Test a snapshot by restoring it into a temporary cluster.
 
-The cluster has only servers, in a network namespace without a way out. It runs no controllers and no agents,
-so nothing of production runs twice. Its data is in memory, and goes with the command however that ends.`,
-		Args: oneFile,
+The command restores the snapshot, reads every object and then removes the cluster. The temporary cluster
+consists only of servers, in a network namespace with no route to the outside. It runs no controllers and no
+agents, so none of your production workloads run twice. Its data stays in memory and disappears when the
+command exits, even if it crashes.`,
+		Example: "  sudo holt snapshot drill state.holt --keyring keyring.json",
+		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if output != "" && output != "json" {
-				return fmt.Errorf("-o %q: it is json, or nothing", output)
-			}
 			if servers < 1 || servers > 5 {
 				return fmt.Errorf("--servers %d: it must be from 1 to 5", servers)
 			}
@@ -48,8 +48,8 @@ so nothing of production runs twice. Its data is in memory, and goes with the co
 				switch {
 				case err != nil:
 					return fmt.Errorf("%s: %w", args[0], err)
-				case output == "json":
-					err = json.NewEncoder(cmd.OutOrStdout()).Encode(report)
+				case output.isJSON():
+					err = printJSONLine(cmd, report)
 				default:
 					err = report.Print(cmd.OutOrStdout())
 				}
@@ -60,17 +60,17 @@ so nothing of production runs twice. Its data is in memory, and goes with the co
 			})
 		},
 	}
-	cmd.Flags().StringVar(&keyring, "keyring", "", "file of the key ring, as holt keys export prints it")
-	cmd.Flags().IntVar(&servers, "servers", 3, "how many servers the cluster has; each holds the whole state in memory")
-	cmd.Flags().StringVarP(&output, "output", "o", "", "json")
+	cmd.Flags().StringVar(&keyring, "keyring", "", "key ring file, as printed by holt keys export")
+	cmd.Flags().IntVar(&servers, "servers", 3, "number of servers in the temporary cluster; each holds the whole state in memory")
+	output.add(cmd)
 	s3Flags(cmd, &store)
 	return cmd
 }
 
 // newDrillChild is the process that holt snapshot drill starts in its namespaces.
 func newDrillChild() *cobra.Command {
-	return &cobra.Command{Use: drill.ChildCommand, Short: "Run the servers of a drill", Hidden: true, Args: cobra.NoArgs,
+	return &cobra.Command{Use: drill.ChildCommand, Short: "Run the servers of a drill", Hidden: true, Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return drill.Child(cmd.Context(), cmd.InOrStdin(), cmd.OutOrStdout())
+			return drill.Child(cmd.Context(), cmd.InOrStdin(), rawOutput(cmd))
 		}}
 }

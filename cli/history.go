@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -18,13 +17,16 @@ import (
 	"github.com/holt-project/holt/cli/display"
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi/historyapi"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
 type historyFlags struct {
-	kubeconfig, namespace, since, until, output string
-	types                                       []string
-	allNamespaces                               bool
-	limit                                       int
+	cluster                 clusterFlags
+	output                  outputFlag
+	namespace, since, until string
+	types                   []string
+	allNamespaces           bool
+	limit                   int
 }
 
 func newHistory() *cobra.Command {
@@ -34,9 +36,15 @@ func newHistory() *cobra.Command {
 		Short: "Show what changed in the last seven days, with diffs, restarts and Events",
 		Long: `Show what changed in the last seven days, with diffs, restarts and Events.
 
-The object may be of any kind, and may be deleted. For a workload, the command also shows the restarts and Events of its pods.
-Without a name it shows the namespace's writes, restarts and changes of health. It shows only objects that you may read.`,
-		Args: cobra.MaximumNArgs(2),
+You can ask about an object of any kind, even a deleted one. For a workload, the command also shows the
+restarts and Events of its pods. Without a name, it shows the writes, restarts and health changes in the whole
+namespace. You only see objects that you are allowed to read.`,
+		Example: `  holt history deployment/web -n shop
+
+  # Show all restarts of the last day.
+  holt history -A --since 1d --type restart`,
+		Args:              arguments("[KIND]", "[NAME]"),
+		ValidArgsFunction: completeObject(whyapi.Kinds),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query, err := h.query(args)
 			if err != nil {
@@ -46,31 +54,28 @@ Without a name it shows the namespace's writes, restarts and changes of health. 
 			if err != nil {
 				return err
 			}
-			if h.output == "" {
+			if !h.output.isJSON() {
 				return display.History(cmd.OutOrStdout(), page, h.allNamespaces)
 			}
-			enc := json.NewEncoder(cmd.OutOrStdout())
-			enc.SetIndent("", "  ")
-			return enc.Encode(page)
+			return printJSON(cmd, page)
 		},
 	}
-	kubeconfigFlag(cmd, &h.kubeconfig)
+	h.cluster.add(cmd)
 	f := cmd.Flags()
-	f.StringVarP(&h.namespace, "namespace", "n", "", "the namespace (default: that of the context)")
-	f.BoolVarP(&h.allNamespaces, "all-namespaces", "A", false, "show all namespaces, and the objects without a namespace")
-	f.StringVar(&h.since, "since", "", "leave out older changes: an age such as 90m or 2d, or a time in RFC 3339")
-	f.StringVar(&h.until, "until", "", "leave out newer changes, in the form of --since")
-	f.StringSliceVar(&h.types, "type", nil, "some of created, edited, deleted, rollout, scaled, restart, unhealthy, healthy, pod and event")
-	f.IntVar(&h.limit, "limit", 200, fmt.Sprintf("show this many of the newest changes, at most %d", historyapi.MaxLimit))
-	f.StringVarP(&h.output, "output", "o", "", "json")
+	namespaceFlag(cmd, &h.namespace, "namespace to show (default: the context's namespace)")
+	f.BoolVarP(&h.allNamespaces, "all-namespaces", "A", false, "show all namespaces, as well as cluster-scoped objects")
+	f.StringVar(&h.since, "since", "", "only show changes after this point: an age such as 90m or 2d, or an RFC 3339 time")
+	f.StringVar(&h.until, "until", "", "only show changes before this point, in the same format as --since")
+	f.StringSliceVar(&h.types, "type", nil,
+		"types of change to show: created, edited, deleted, rollout, scaled, restart, unhealthy, healthy, pod or event")
+	f.IntVar(&h.limit, "limit", 200,
+		fmt.Sprintf("number of changes to show, counting from the newest; at most %d", historyapi.MaxLimit))
+	h.output.add(cmd)
 	cmd.MarkFlagsMutuallyExclusive("namespace", "all-namespaces")
 	return cmd
 }
 
 func (h historyFlags) query(args []string) (url.Values, error) {
-	if h.output != "" && h.output != "json" {
-		return nil, fmt.Errorf("-o %q: it is json, or nothing", h.output)
-	}
 	kind, name, named := strings.Cut(strings.Join(args, "/"), "/")
 	if len(args) > 0 && kind == "" || named && name == "" || strings.Contains(name, "/") {
 		return nil, fmt.Errorf("%q is not KIND/NAME, such as deployment/shop; give the namespace with -n", strings.Join(args, " "))
@@ -94,12 +99,7 @@ func historyTime(flag, value string) (string, error) {
 	if _, err := time.Parse(time.RFC3339, value); err == nil || value == "" {
 		return value, nil
 	}
-	age, err := time.ParseDuration(value)
-	if number, ok := strings.CutSuffix(value, "d"); ok {
-		var days uint64
-		days, err = strconv.ParseUint(number, 10, 16)
-		age = time.Duration(days) * 24 * time.Hour
-	}
+	age, err := parseDuration(value)
 	if err != nil || age < 0 {
 		return "", fmt.Errorf("%s %q: give an age such as 90m or 2d, or a time such as 2026-01-02T15:04:05Z", flag, value)
 	}
@@ -107,7 +107,7 @@ func historyTime(flag, value string) (string, error) {
 }
 
 func (h historyFlags) fetch(ctx context.Context, query url.Values) (page historyapi.Page, err error) {
-	c, ofContext, err := connectAll(ctx, h.kubeconfig)
+	c, ofContext, err := h.cluster.connectAll(ctx)
 	if err != nil {
 		return page, err
 	}

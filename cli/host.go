@@ -14,28 +14,30 @@ import (
 func newHost() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "host",
-		Short: "Inject or heal a fault on one host of a local cluster",
-		// With both of these cobra refuses an unknown verb; it would print the help and succeed.
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Short: "Simulate or repair a failure on one host of a local cluster",
+		Example: `  sudo holt host kill server-1
+  sudo holt host start server-1`,
+		Args: arguments(),
+		RunE: showHelp,
 	}
 	var process bool
-	kill := newHostVerb("kill", "killed", "Cut its power: every process is killed at once, memory is lost, disks stay",
+	kill := newHostVerb("kill", "killed", "Simulate a power failure: kill all of a host's processes at once, but keep its disks",
 		func(s *localcluster.Cluster, ctx context.Context, host string) error {
 			if process {
 				return s.KillProcess(ctx, host)
 			}
 			return s.Kill(ctx, host)
 		})
-	kill.Flags().BoolVar(&process, "process", false, "kill -9 the holt process alone; pods keep running")
+	kill.Flags().BoolVar(&process, "process", false, "only kill the holt process, as kill -9 does; pods keep running")
 	cmd.AddCommand(
+		newHostList("list", "holt host list"),
 		kill,
-		newHostVerb("stop", "stopped", "End its holt process and wait for that; pods keep running", (*localcluster.Cluster).Stop),
-		newHostVerb("start", "started", "Start it after stop or kill", (*localcluster.Cluster).Start),
-		newHostVerb("pause", "paused", "Freeze all its processes", (*localcluster.Cluster).Pause),
-		newHostVerb("resume", "resumed", "Let it go on after pause", (*localcluster.Cluster).Resume),
-		newHostVerb("cut", "cut off", "Drop all its packets, in both directions and in silence", (*localcluster.Cluster).Cut),
-		newHostVerb("heal", "healed", "Let its packets through again after cut", (*localcluster.Cluster).Heal),
+		newHostVerb("stop", "stopped", "Stop a host's holt process and wait for it to exit; pods keep running", (*localcluster.Cluster).Stop),
+		newHostVerb("start", "started", "Start a host that was stopped or killed", (*localcluster.Cluster).Start),
+		newHostVerb("pause", "paused", "Freeze all of a host's processes", (*localcluster.Cluster).Pause),
+		newHostVerb("resume", "resumed", "Resume a paused host", (*localcluster.Cluster).Resume),
+		newHostVerb("cut", "cut off", "Silently drop all packets to and from a host", (*localcluster.Cluster).Cut),
+		newHostVerb("heal", "healed", "Reconnect a host that was cut off", (*localcluster.Cluster).Heal),
 	)
 	return cmd
 }
@@ -43,14 +45,20 @@ func newHost() *cobra.Command {
 func newHostVerb(verb, done, short string, do func(*localcluster.Cluster, context.Context, string) error) *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
-		Use:   verb + " HOST",
-		Short: short,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return fmt.Errorf("holt host %s needs the name of one host; holt hosts lists them", verb)
+		Use:     verb + " HOST",
+		Short:   short,
+		Example: "  holt host " + verb + " server-1",
+		Args: func(cmd *cobra.Command, args []string) error {
+			const hint = "; this command needs the name of one host from holt hosts"
+			switch {
+			case len(args) == 0:
+				return usageError(cmd, "missing argument HOST"+hint)
+			case len(args) > 1:
+				return usageError(cmd, fmt.Sprintf("unexpected argument %q%s", args[1], hint))
 			}
 			return nil
 		},
+		ValidArgsFunction: completeArgument(hostNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := localcluster.Load(name)
 			if err != nil {
@@ -65,4 +73,20 @@ func newHostVerb(verb, done, short string, do func(*localcluster.Cluster, contex
 	}
 	nameFlag(cmd, &name)
 	return cmd
+}
+
+func hostNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
+	cluster, err := localcluster.Load(flagValue(cmd, "name"))
+	if err != nil {
+		return nil, err
+	}
+	hosts, err := cluster.Hosts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, host := range hosts {
+		names = append(names, host.Name)
+	}
+	return names, nil
 }

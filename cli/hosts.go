@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"text/tabwriter"
@@ -13,16 +12,18 @@ import (
 	"github.com/holt-project/holt/internal/localcluster"
 )
 
-func newHosts() *cobra.Command {
-	var name, output string
+func newHosts() *cobra.Command { return newHostList("hosts", "holt hosts") }
+
+// newHostList returns holt hosts, or the same command as holt host list.
+func newHostList(use, commandPath string) *cobra.Command {
+	var output outputFlag
+	var name string
 	cmd := &cobra.Command{
-		Use:   "hosts",
-		Short: "List the hosts of a local cluster",
-		Args:  cobra.NoArgs,
+		Use:     use,
+		Short:   "List the hosts of a local cluster",
+		Example: "  " + commandPath + "\n  " + commandPath + " --name test -o json",
+		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output != "" && output != "json" {
-				return fmt.Errorf("-o %s is not known; use -o json, or leave it out for a table", output)
-			}
 			s, err := localcluster.Load(name)
 			if err != nil {
 				return err
@@ -31,16 +32,14 @@ func newHosts() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if output == "json" {
-				enc := json.NewEncoder(cmd.OutOrStdout())
-				enc.SetIndent("", "  ")
-				return enc.Encode(hosts)
+			if output.isJSON() {
+				return printJSON(cmd, hosts)
 			}
 			return printHosts(cmd.OutOrStdout(), hosts)
 		},
 	}
 	nameFlag(cmd, &name)
-	cmd.Flags().StringVarP(&output, "output", "o", "", "json, or a table if left out")
+	output.add(cmd)
 	return cmd
 }
 

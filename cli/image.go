@@ -31,24 +31,67 @@ func newImage() *cobra.Command {
 	var t imageTargets
 	cmd := &cobra.Command{
 		Use:   "image",
-		Short: "List, pull, import and remove images of the agent on this machine",
-		Long: `List, pull, import and remove images of the agent on this machine.
+		Short: "List, pull, import and remove the images of this machine's agent",
+		Long: `List, pull, import and remove the images of this machine's agent.
 
-With --name, the command does the same to every agent of a cluster that holt up started. Mirrors and credentials are
-those of the agent's registries.yaml. Imported images stay until they are removed by hand; pulled ones go when no pod
-uses them and the disk is full.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+With --name, the command acts on every agent of a local cluster that holt up started. Pulls use the mirrors
+and credentials in the agent's registries.yaml. Imported images stay until you remove them, while pulled
+images are removed when the disk is full and no pod uses them.`,
+		Example: `  sudo holt image list
+  sudo holt image import shop.tar --name test`,
+		Args: arguments(),
+		RunE: showHelp,
 	}
 	f := cmd.PersistentFlags()
 	f.StringVar(&t.runDir, "run-dir", agent.DefaultRunDir, "the agent's --run-dir")
-	f.StringVar(&t.cluster, "name", "", "local cluster on whose agents the command acts")
-	ls := &cobra.Command{Use: "ls", Short: "List images", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return t.list(cmd) }}
-	cmd.AddCommand(ls,
-		newImageVerb(&t, "pull", "IMAGE", "Fetch images from their registries", func(ctx context.Context, a imageAgent, ref string) error {
+	f.StringVar(&t.cluster, "name", "", "act on all agents of this local cluster")
+	completeFlag(cmd, "name", localClusterNames)
+	cmd.AddCommand(newImageList(&t), newImagePull(&t), newImageImport(&t), newImageRemove(&t))
+	return cmd
+}
+
+func newImageList(t *imageTargets) *cobra.Command {
+	var output outputFlag
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List images",
+		Example: "  sudo holt image list",
+		Args:    arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			images, err := t.list(cmd.Context(), cmd)
+			if err != nil && len(images) == 0 {
+				return err
+			}
+			if output.isJSON() {
+				return errors.Join(err, printJSON(cmd, images))
+			}
+			return errors.Join(err, printImages(cmd.OutOrStdout(), images, t.cluster != ""))
+		},
+	}
+	output.add(cmd)
+	return cmd
+}
+
+func newImagePull(t *imageTargets) *cobra.Command {
+	return &cobra.Command{
+		Use:               "pull IMAGE...",
+		Short:             "Pull images from their registries",
+		Example:           "  sudo holt image pull nginx:1.27 ghcr.io/example/shop:2",
+		Args:              arguments("IMAGE..."),
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: t.forEachArgument(func(ctx context.Context, a imageAgent, ref string) error {
 			return a.pull(ctx, ref)
 		}),
-		newImageVerb(&t, "import", "FILE", "Import archives: OCI layouts or docker save's, also compressed", func(ctx context.Context, a imageAgent, file string) error {
+	}
+}
+
+func newImageImport(t *imageTargets) *cobra.Command {
+	return &cobra.Command{
+		Use:     "import FILE...",
+		Short:   "Import OCI archives or the output of docker save, compressed or not",
+		Example: "  sudo holt image import shop.tar.gz",
+		Args:    arguments("FILE..."),
+		RunE: t.forEachArgument(func(ctx context.Context, a imageAgent, file string) error {
 			path, err := filepath.Abs(file)
 			if err != nil {
 				return err
@@ -56,34 +99,38 @@ uses them and the disk is full.`,
 			images, err := a.Import(ctx, path)
 			return a.brought(images, err)
 		}),
-		newImageVerb(&t, "rm", "IMAGE", "Remove images, or one name of an image that has others", func(ctx context.Context, a imageAgent, ref string) error {
+	}
+}
+
+func newImageRemove(t *imageTargets) *cobra.Command {
+	return &cobra.Command{
+		Use:     "rm IMAGE...",
+		Aliases: []string{"remove"},
+		Short:   "Remove images; an image that has several names only loses the given name",
+		Example: "  sudo holt image rm nginx:1.27",
+		Args:    arguments("IMAGE..."),
+		ValidArgsFunction: func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+			return nameSource(t.imageNames).matching(cmd, typed), cobra.ShellCompDirectiveNoFileComp
+		},
+		RunE: t.forEachArgument(func(ctx context.Context, a imageAgent, ref string) error {
 			if err := a.Remove(ctx, ref); err != nil {
 				return err
 			}
 			return a.say("%s is removed\n", ref)
-		}))
-	return cmd
+		}),
+	}
 }
 
-func newImageVerb(t *imageTargets, verb, what, short string, do func(context.Context, imageAgent, string) error) *cobra.Command {
-	return &cobra.Command{
-		Use:   verb + " " + what + "...",
-		Short: short,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return fmt.Errorf("holt image %s needs at least one %s", verb, what)
+// forEachArgument returns a RunE that calls do for each argument on each agent, and continues after errors.
+func (t *imageTargets) forEachArgument(do func(context.Context, imageAgent, string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return t.each(cmd.Context(), cmd, func(ctx context.Context, a imageAgent) error {
+			var errs []error
+			for _, arg := range args {
+				errs = append(errs, do(ctx, a, arg))
 			}
-			return nil
-		},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.each(cmd, func(ctx context.Context, a imageAgent) error {
-				var errs []error
-				for _, arg := range args {
-					errs = append(errs, do(ctx, a, arg))
-				}
-				return errors.Join(errs...)
-			})
-		},
+			return errors.Join(errs...)
+		})
 	}
 }
 
@@ -114,16 +161,16 @@ func (a imageAgent) say(format string, args ...any) error {
 }
 
 // each does something to all agents at once. The error has a line for each that failed.
-func (t *imageTargets) each(cmd *cobra.Command, do func(context.Context, imageAgent) error) error {
+func (t *imageTargets) each(ctx context.Context, cmd *cobra.Command, do func(context.Context, imageAgent) error) error {
 	out := &sharedWriter{out: cmd.OutOrStdout()}
 	if t.cluster == "" {
-		return do(cmd.Context(), imageAgent{Client: control.New(t.runDir), out: out})
+		return do(ctx, imageAgent{Client: control.New(t.runDir), out: out})
 	}
 	s, err := localcluster.Load(t.cluster)
 	if err != nil {
 		return err
 	}
-	hosts, err := s.Hosts(cmd.Context())
+	hosts, err := s.Hosts(ctx)
 	if err != nil {
 		return err
 	}
@@ -134,7 +181,7 @@ func (t *imageTargets) each(cmd *cobra.Command, do func(context.Context, imageAg
 			continue
 		}
 		group.Go(func() error {
-			if err := do(cmd.Context(), imageAgent{Client: control.New(s.RunDir(h.Name)), host: h.Name, out: out}); err != nil {
+			if err := do(ctx, imageAgent{Client: control.New(s.RunDir(h.Name)), host: h.Name, out: out}); err != nil {
 				errs[i] = fmt.Errorf("%s: %w", h.Name, err)
 			}
 			return nil
@@ -160,46 +207,74 @@ func (a imageAgent) brought(images []image.Image, err error) error {
 		return err
 	}
 	for _, img := range images {
-		if err := a.say("%s is there: %s, %s\n", cmp.Or(strings.Join(tags(img), ", "), "an image without a name"), shortID(img), megabytes(img.Size)); err != nil {
+		if err := a.say("%s is there: %s, %s\n", cmp.Or(strings.Join(tags(img), ", "), "an image without a name"), shortID(img.ID), megabytes(img.Size)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (t *imageTargets) list(cmd *cobra.Command) error {
+// listedImage is an item in the JSON of holt image list.
+type listedImage struct {
+	// Host is empty for the agent of this machine.
+	Host  string   `json:"host,omitempty"`
+	ID    string   `json:"id"`
+	Tags  []string `json:"tags,omitempty"`
+	Bytes int64    `json:"bytes"`
+}
+
+// list returns the images of the agents that answered, along with the errors of the others.
+func (t *imageTargets) list(ctx context.Context, cmd *cobra.Command) ([]listedImage, error) {
 	var mu sync.Mutex
-	var lines []string
-	err := t.each(cmd, func(ctx context.Context, a imageAgent) error {
+	listed := []listedImage{}
+	err := t.each(ctx, cmd, func(ctx context.Context, a imageAgent) error {
 		images, err := a.List(ctx)
 		mu.Lock()
 		defer mu.Unlock()
 		for _, img := range images {
-			names := tags(img)
-			if len(names) == 0 {
-				names = []string{"<none>"}
-			}
-			for _, name := range names {
-				line := name + "\t" + shortID(img) + "\t" + megabytes(img.Size)
-				if a.host != "" {
-					line = a.host + "\t" + line
-				}
-				lines = append(lines, line)
-			}
+			listed = append(listed, listedImage{Host: a.host, ID: img.ID, Tags: tags(img), Bytes: img.Size})
 		}
 		return err
 	})
-	if err != nil && len(lines) == 0 {
-		return err
+	slices.SortFunc(listed, func(a, b listedImage) int {
+		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID))
+	})
+	return listed, err
+}
+
+func (t *imageTargets) imageNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
+	images, err := t.list(ctx, cmd)
+	var names []string
+	for _, img := range images {
+		names = append(names, img.Tags...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+func printImages(out io.Writer, images []listedImage, withHosts bool) error {
+	var lines []string
+	for _, img := range images {
+		names := img.Tags
+		if len(names) == 0 {
+			names = []string{"<none>"}
+		}
+		for _, name := range names {
+			line := name + "\t" + shortID(img.ID) + "\t" + megabytes(img.Bytes)
+			if withHosts {
+				line = img.Host + "\t" + line
+			}
+			lines = append(lines, line)
+		}
 	}
 	slices.Sort(lines)
 	head := "NAME\tIMAGE ID\tSIZE"
-	if t.cluster != "" {
+	if withHosts {
 		head = "HOST\t" + head
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 3, ' ', 0)
+	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	_, _ = fmt.Fprintln(w, strings.Join(append([]string{head}, lines...), "\n"))
-	return errors.Join(err, w.Flush()) // returns the first error of any write
+	return w.Flush() // returns the first error of any write
 }
 
 // tags are the names that people use.
@@ -207,7 +282,7 @@ func tags(img image.Image) []string {
 	return slices.DeleteFunc(slices.Clone(img.Names), func(n string) bool { return strings.Contains(n, "@") })
 }
 
-func shortID(img image.Image) string {
-	id := strings.TrimPrefix(img.ID, "sha256:")
+func shortID(digest string) string {
+	id := strings.TrimPrefix(digest, "sha256:")
 	return id[:min(len(id), 12)]
 }

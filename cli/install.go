@@ -29,16 +29,24 @@ func newInstall() *cobra.Command {
 	i := install.Installer{Program: "/proc/self/exe", Settings: map[string]any{}}
 	cmd := &cobra.Command{
 		Use:   "install",
-		Short: "Install or upgrade Holt on this machine, as a systemd service",
-		Long: `Install or upgrade Holt on this machine, as a systemd service.
+		Short: "Install or upgrade Holt on this machine as a systemd service",
+		Long: `Install or upgrade Holt on this machine as a systemd service.
 
-Without --join a fresh machine starts a cluster and runs pods. With --join the token decides whether the machine
-becomes a server with an agent, or only an agent. An installed machine keeps its configuration and its containers.
+Without --join, a new machine starts a cluster and also runs pods. With --join, the token decides whether the
+machine becomes a server with an agent, or only an agent. If Holt is already installed, the machine keeps its
+configuration and its containers.
 
---apply checks manifests before the installation, and applies them once when the server is ready. It is not saved.
+The manifests that you pass with --apply are checked before the installation, and applied once when the server
+is ready. That flag is not saved.
 
-All other flags of holt server or holt agent are accepted too, and saved in /etc/holt. Give them absolute paths.`,
-		Args: cobra.NoArgs,
+You can also pass any other flag of holt server or holt agent. These flags are saved in /etc/holt, so use
+absolute paths in them.`,
+		Example: `  # Start a new cluster.
+  sudo holt install
+
+  # Join an existing cluster.
+  sudo holt install --join https://10.0.0.10:6443 --token-file agent-token`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cmd.Flags().Changed("apply-timeout") && (len(i.Apply) == 0 || i.ApplyTimeout < 0) {
 				return errors.New("--apply-timeout needs --apply, and a time such as 10m")
@@ -67,11 +75,14 @@ All other flags of holt server or holt agent are accepted too, and saved in /etc
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&tokenFile, "token-file", "", "file that holds the join token (default: the variable HOLT_TOKEN)")
+	cmd.Flags().StringVar(&tokenFile, "token-file", "", "file that contains the join token (default: $HOLT_TOKEN)")
 	cmd.Flags().BoolVar(&skipCheck, "skip-check", false, "install without running holt check")
-	cmd.Flags().StringArrayVar(&i.Apply, "apply", nil, "`folder` or file with manifests to apply once, on a server; may be repeated")
-	cmd.Flags().DurationVar(&i.ApplyTimeout, "apply-timeout", 5*time.Minute, "how long the objects of --apply may wait for their kinds and webhooks")
-	cmd.Flags().Func("upgrade-key", "`file` with a public key of minisign, whose signature holt upgrade then needs; may be repeated",
+	cmd.Flags().StringArrayVar(&i.Apply, "apply", nil,
+		"`directory` or file with manifests to apply once, on a server; can be repeated")
+	durationFlag(cmd.Flags(), &i.ApplyTimeout, "apply-timeout", 5*time.Minute,
+		"how long --apply waits for the kinds and webhooks that its objects need")
+	cmd.Flags().Func("upgrade-key",
+		"`file` with a minisign public key; holt upgrade then requires a binary signed with it; can be repeated",
 		func(file string) error {
 			keys, err := upgrade.ReadKeys(file)
 			i.UpgradeKeys = append(i.UpgradeKeys, keys...)
@@ -96,6 +107,9 @@ func addSettings(flags *pflag.FlagSet, settings map[string]any) {
 			settings[f.Name] = value
 			if kind == "bool" {
 				settings[f.Name] = f.Value.String() == "true"
+			}
+			if kind == "duration" && strings.Contains(value, "d") {
+				settings[f.Name] = f.Value.String() // in hours, which an older release can read after a rollback
 			}
 			return err
 		})
@@ -152,9 +166,8 @@ func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bo
 	if skipMachine {
 		return nil
 	}
-	check := newRoot()
-	check.SetArgs([]string{"check", "--role", strings.Join(roles, ",")})
-	if err := check.ExecuteContext(cmd.Context()); err != nil {
+	check := []string{"check", "--role", strings.Join(roles, ",")}
+	if err := execute(cmd.Context(), check, cmd.OutOrStdout(), cmd.ErrOrStderr()); err != nil {
 		return fmt.Errorf("%w; nothing was installed, and --skip-check installs anyway", err)
 	}
 	return nil

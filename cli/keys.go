@@ -23,44 +23,61 @@ import (
 
 func newKeys() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "keys", Short: "Manage the keys with which the servers encrypt what they keep",
-		Long: `Manage the keys with which the servers encrypt what they keep.
+		Use:   "keys",
+		Short: "Manage the keys that encrypt the servers' data",
+		Long: `Manage the keys that encrypt the servers' data.
 
-Every server seals its log and its snapshots, and with them every Secret, with the first key of the cluster's ring.
-To change it: rotate, wait until list shows that no server needs the old key any more, then drop the old one.
-Backups that were sealed with a key, and copies of disks, need it for ever: export the ring and keep it with them.`,
-		// With both of these cobra refuses an unknown verb; it would print the help and succeed.
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+Every server encrypts its log and its snapshots, which include all Secrets, with the first key in the
+cluster's key ring. To replace that key, run rotate, wait until list shows that no server needs the old key,
+and then drop the old key.
+
+Backups and disk copies will always need the key that they were encrypted with, so export the key ring and
+keep it for as long as you keep them.`,
+		Example: `  holt keys rotate
+  holt keys list
+  holt keys export > keyring.json`,
+		Args: arguments(),
+		RunE: showHelp,
 	}
-	cmd.AddCommand(
-		keysCommand("list", "Show the keys, their age, and which server uses which", listKeys),
-		keysCommand("rotate", "Make a new key that seals from now on; the servers seal anew what they have", rotateKeys),
-		keysCommand("drop ID", "Take an old key out of the ring, once no server needs it", dropKey),
-		keysCommand("export", "Print the ring with its secrets, to be kept with the backups", exportKeys),
-	)
+	cmd.AddCommand(newKeysList(), newKeysRotate(), newKeysDrop(), newKeysExport())
 	return cmd
 }
 
-// keysCommand makes a command with an administrator's client. It takes an argument if use names one.
-func keysCommand(use, short string, run func(*cobra.Command, *client.Client, []string) error) *cobra.Command {
-	var kubeconfig string
+// keysCommand completes a command that runs with an administrator's client.
+func keysCommand(cmd *cobra.Command, run func(*cobra.Command, *client.Client, []string) error) *cobra.Command {
+	var cluster clusterFlags
+	cluster.addForAdmin(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error { return run(cmd, c, args) })
+	}
+	return cmd
+}
+
+func newKeysList() *cobra.Command {
+	var output outputFlag
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: cobra.ExactArgs(strings.Count(use, " ")),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error { return run(cmd, c, args) })
-		},
+		Use:     "list",
+		Short:   "List the keys, their age, and the servers that use them",
+		Example: "  holt keys list",
+		Args:    arguments(),
 	}
-	cmd.Flags().StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
-	return cmd
+	output.add(cmd)
+	return keysCommand(cmd, func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		report, err := fetchKeys(cmd.Context(), c)
+		if err != nil {
+			return err
+		}
+		if output.isJSON() {
+			return printJSON(cmd, report)
+		}
+		return printKeys(cmd.OutOrStdout(), report, time.Now())
+	})
 }
 
-func listKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
-	var r keysapi.Report
-	if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &r); err != nil {
-		return err
-	}
-	return printKeys(cmd.OutOrStdout(), r, time.Now())
+func fetchKeys(ctx context.Context, c *client.Client) (keysapi.Report, error) {
+	var report keysapi.Report
+	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: keysapi.PathKeys}, &report)
+	return report, err
 }
 
 func printKeys(to io.Writer, r keysapi.Report, now time.Time) error {
@@ -95,13 +112,50 @@ func printKeys(to io.Writer, r keysapi.Report, now time.Time) error {
 
 func names(list []string) string { return cmp.Or(strings.Join(list, ","), "<none>") }
 
-func rotateKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
-	var r keysapi.Rotation
-	if err := c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathKeys}, &r); err != nil {
-		return err
+func newKeysRotate() *cobra.Command {
+	var output outputFlag
+	cmd := &cobra.Command{
+		Use:     "rotate",
+		Short:   "Create a new primary key, and have the servers encrypt their data with it",
+		Example: "  holt keys rotate",
+		Args:    arguments(),
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "key %s is the primary one now; the servers take it over (holt keys list)\n", r.Primary)
-	return err
+	output.add(cmd)
+	return keysCommand(cmd, func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		var r keysapi.Rotation
+		if err := c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: keysapi.PathKeys}, &r); err != nil {
+			return err
+		}
+		if output.isJSON() {
+			return printJSON(cmd, r)
+		}
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "key %s is the primary one now; the servers take it over (holt keys list)\n", r.Primary)
+		return err
+	})
+}
+
+func newKeysDrop() *cobra.Command {
+	return keysCommand(&cobra.Command{
+		Use:               "drop ID",
+		Short:             "Remove an old key from the key ring once no server needs it",
+		Example:           "  # Use an ID that holt keys list shows.\n  holt keys drop 3f9a1c2e5b7d8064",
+		Args:              arguments("ID"),
+		ValidArgsFunction: completeArgument(fromCluster(keyIDs)),
+	}, dropKey)
+}
+
+func keyIDs(ctx context.Context, c *client.Client, _ string) ([]string, error) {
+	report, err := fetchKeys(ctx, c)
+	return report.Keys.IDs(), err
+}
+
+func newKeysExport() *cobra.Command {
+	return keysCommand(&cobra.Command{
+		Use:     "export",
+		Short:   "Print the key ring, including its secrets, so that you can restore backups later",
+		Example: "  holt keys export > keyring.json",
+		Args:    arguments(),
+	}, exportKeys)
 }
 
 func dropKey(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -123,7 +177,7 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "This key ring opens the servers' disks, and the backups that are sealed with it.\n"+
 		"Keep it with the backups, but not beside them; a server that has lost its ring starts with this as its --keyring file.")
-	if _, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n", strings.TrimSpace(string(ring))); err != nil {
+	if _, err = fmt.Fprintf(rawOutput(cmd), "%s\n", strings.TrimSpace(string(ring))); err != nil {
 		return err
 	}
 	var printed encryption.Ring

@@ -36,8 +36,8 @@ server s3 does not answer: connection refused
 func TestKeysMistakes(t *testing.T) {
 	for args, want := range map[string]string{
 		"keys nonsense":                     "unknown command",
-		"keys list x":                       "accepts 0 arg",
-		"keys drop":                         "accepts 1 arg",
+		"keys list x":                       `unexpected argument "x"`,
+		"keys drop":                         "missing argument ID",
 		"keys rotate --kubeconfig /no/such": "/no/such",
 	} {
 		if _, err := holt(strings.Fields(args)...); err == nil || !strings.Contains(err.Error(), want) {

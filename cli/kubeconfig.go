@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/holt-project/holt/cli/credentials"
 	"github.com/holt-project/holt/internal/join"
@@ -19,23 +20,31 @@ import (
 
 // kubeconfigOptions are the flags of holt kubeconfig.
 type kubeconfigOptions struct {
-	user                kubeconfig.User
-	grant               kubeconfig.Grant
-	admin, server, file string
-	hosts               []string
+	user         kubeconfig.User
+	grant        kubeconfig.Grant
+	admin        clusterFlags
+	server, file string
+	hosts        []string
 }
 
 func newKubeconfig() *cobra.Command {
 	var o kubeconfigOptions
 	cmd := &cobra.Command{
 		Use:   "kubeconfig --user NAME",
-		Short: "Make a kubeconfig for a user",
-		Long: `Make a kubeconfig for a user. The key is made on this machine, and the cluster signs its certificate.
+		Short: "Create a kubeconfig for a user",
+		Long: `Create a kubeconfig for a user.
 
-The user has the rights that roles give to the name and the groups; --role adds one. holt revoke invalidates all
-certificates of a name. The file names all servers of --kubeconfig, unless you give --address or --server.`,
-		Example: "  ssh root@SERVER holt kubeconfig --user ann --role cluster-admin --address SERVER > ann.kubeconfig",
-		Args:    cobra.NoArgs,
+The private key is generated on this machine, and the cluster signs its certificate. The user gets the
+permissions of the roles that are bound to their name and groups, and --role binds one more. To invalidate all
+of a user's certificates, use holt revoke.
+
+The new kubeconfig points to the same servers as yours, unless you pass --address or --server.`,
+		Example: `  # Let ann edit the namespace shop for 90 days.
+  holt kubeconfig --user ann --role edit -n shop --ttl 90d --file ann.kubeconfig
+
+  # Get a kubeconfig for your laptop from a server.
+  ssh root@SERVER holt kubeconfig --user ann --role cluster-admin --address SERVER > ann.kubeconfig`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.validate(cmd); err != nil {
 				return err
@@ -44,19 +53,22 @@ certificates of a name. The file names all servers of --kubeconfig, unless you g
 			if err != nil {
 				return err
 			}
-			return o.write(cmd.OutOrStdout(), content)
+			return o.write(rawOutput(cmd), content)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.user.Name, "user", "", "name of the user")
-	f.StringSliceVar(&o.user.Groups, "group", nil, "groups of the user")
-	f.DurationVar(&o.user.Lifetime, "ttl", 30*24*time.Hour, "how long the certificate is valid, from 10m to 8760h")
-	f.StringVar(&o.grant.Role, "role", "", "ClusterRole to give to the user, such as cluster-admin, admin, edit or view")
-	f.StringVarP(&o.grant.Namespace, "namespace", "n", "", "the file's default namespace; --role then holds only there")
-	f.StringSliceVar(&o.hosts, "address", nil, "each HOST[:PORT] at which the user reaches a server; it need not be in the server's certificate")
-	f.StringVar(&o.server, "server", "", "the only URL at which the user reaches the API; its host must be in the servers' certificates")
-	f.StringVar(&o.file, "file", "", "new file to write, with mode 0600 (default: the standard output)")
-	f.StringVar(&o.admin, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
+	f.StringSliceVar(&o.user.Groups, "group", nil, "groups that the user belongs to")
+	durationFlag(f, &o.user.Lifetime, "ttl", 30*24*time.Hour, "how long the certificate is valid, from 10m to 365d")
+	f.StringVar(&o.grant.Role, "role", "", "ClusterRole to grant to the user, such as cluster-admin, admin, edit or view")
+	namespaceFlag(cmd, &o.grant.Namespace, "default namespace of the new kubeconfig; also limits --role to that namespace")
+	f.StringSliceVar(&o.hosts, "address", nil,
+		"HOST[:PORT] of each server as the user reaches it; the host does not have to be in the server's certificate")
+	f.StringVar(&o.server, "server", "",
+		"single URL at which the user reaches the API; its host must be in the servers' certificates")
+	f.StringVar(&o.file, "file", "", "write the kubeconfig to this new file, with mode 0600 (default: standard output)")
+	o.admin.addForAdmin(cmd)
+	completeFlag(cmd, "role", objectNames(rbacv1.SchemeGroupVersion.WithResource("clusterroles"), false))
 	cmd.MarkFlagsMutuallyExclusive("address", "server")
 	return cmd
 }
@@ -100,7 +112,7 @@ func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	admin, err := kubeconfig.Load(o.admin)
+	admin, err := o.admin.load()
 	if err != nil {
 		return nil, err
 	}

@@ -14,8 +14,37 @@ import (
 const kubectlVerbs = "annotate apply cordon cp create delete describe diff drain edit events exec explain get label logs " +
 	"patch port-forward rollout run scale top uncordon wait"
 
+// kubectlExamples has the arguments of the example in each help page.
+var kubectlExamples = map[string]string{
+	"annotate":     "deployment/web owner=ann",
+	"apply":        "-f web.yaml",
+	"cordon":       "agent-1",
+	"cp":           "web-0:/etc/hosts hosts",
+	"create":       "namespace shop",
+	"delete":       "deployment/web",
+	"describe":     "pod/web-0",
+	"diff":         "-f web.yaml",
+	"drain":        "agent-1 --ignore-daemonsets",
+	"edit":         "deployment/web",
+	"events":       "-n shop",
+	"exec":         "-it web-0 -- sh",
+	"explain":      "deployment.spec",
+	"get":          "pods -A",
+	"kubectl":      "config get-contexts",
+	"label":        "node/agent-1 disk=ssd",
+	"logs":         "web-0 -f",
+	"patch":        "deployment/web --patch-file patch.yaml",
+	"port-forward": "service/web 8080:80",
+	"rollout":      "restart deployment/web",
+	"run":          "web --image nginx",
+	"scale":        "deployment/web --replicas 3",
+	"top":          "nodes",
+	"uncordon":     "agent-1",
+	"wait":         "deployment/web --for condition=Available",
+}
+
 func newKubectlCommands() []*cobra.Command {
-	commands := []*cobra.Command{newKubectl("kubectl", "Run kubectl or its plug-ins; on a server, by default with its admin.kubeconfig")}
+	commands := []*cobra.Command{newKubectl("kubectl", "Run kubectl or its plugins; on a server, it uses admin.kubeconfig by default")}
 	for verb := range strings.FieldsSeq(kubectlVerbs) {
 		commands = append(commands, newKubectl(verb, "Run kubectl "+verb, verb))
 	}
@@ -24,7 +53,11 @@ func newKubectlCommands() []*cobra.Command {
 
 func newKubectl(name, short string, prefix ...string) *cobra.Command {
 	return &cobra.Command{
-		Use: name, Short: short, Long: short + ". Its own help is: holt " + name + " --help", DisableFlagParsing: true,
+		Use:                name,
+		Short:              short,
+		Long:               short + ".\n\nTo see kubectl's own help, run holt " + name + " --help.",
+		Example:            "  holt " + name + " " + kubectlExamples[name],
+		DisableFlagParsing: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			return kubectl.Exec(slices.Concat(prefix, args), adminKubeconfig)
 		},

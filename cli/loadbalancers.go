@@ -19,9 +19,10 @@ type balancerFlags struct {
 
 func (b *balancerFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&b.on, "load-balancers", true, "give addresses to Services of the type LoadBalancer; the same on all servers")
+	f.BoolVar(&b.on, "load-balancers", true, "assign addresses to LoadBalancer Services; must be the same on all servers")
 	f.StringSliceVar(&b.ranges, "load-balancer-range", nil,
-		"unused addresses for Services of the type LoadBalancer, as [NAME=]FIRST-LAST or [NAME=]PREFIX; the same on all servers (default: the nodes' addresses)")
+		"unused addresses for LoadBalancer Services, as [NAME=]FIRST-LAST or [NAME=]PREFIX; must be the same on "+
+			"all servers (default: the nodes' addresses)")
 }
 
 func (b *balancerFlags) apply(c *server.Config) error {

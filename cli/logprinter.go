@@ -17,6 +17,7 @@ type logPrinter struct {
 	out        *bufio.Writer
 	notes      io.Writer
 	timestamps bool
+	asJSON     bool // one logsapi.Line on each line
 	previous   logsapi.Line
 }
 
@@ -30,7 +31,11 @@ func (p *logPrinter) copy(body io.Reader) error {
 			return errors.New(terminal.Plain(strings.Join(batch.Notes, "; ")))
 		}
 		for _, line := range batch.Lines {
-			p.print(line, batch.Several)
+			if !p.asJSON {
+				p.print(line, batch.Several)
+			} else if err := json.NewEncoder(p.out).Encode(line); err != nil {
+				return err
+			}
 		}
 		if err := p.out.Flush(); err != nil || batch.Last {
 			return err

@@ -14,7 +14,7 @@ import (
 
 // folderFlags adds the flags for a server or agent that is stopped and has no file in /etc/holt.
 func folderFlags(cmd *cobra.Command, folders *machine.Folders) {
-	const when = ", if neither its process nor /etc/holt tells it"
+	const when = ", if it is not running and not configured in /etc/holt"
 	f := cmd.Flags()
 	f.StringVar(&folders.ServerData, "server-data-dir", "", "the server's --data-dir"+when)
 	f.StringVar(&folders.AgentData, "agent-data-dir", "", "the agent's --data-dir"+when)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -16,34 +15,37 @@ import (
 )
 
 func newMember() *cobra.Command {
-	var kubeconfig string
+	var cluster clusterFlags
 	cmd := &cobra.Command{
-		Use: "member", Short: "List, remove and move leadership among the cluster's servers",
-		// With both of these cobra refuses an unknown verb; it would print the help and succeed.
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Use:   "member",
+		Short: "List or remove the cluster's servers, or transfer leadership",
+		Example: `  holt member list
+  holt member remove server-3`,
+		Args: arguments(),
+		RunE: showHelp,
 	}
-	cmd.PersistentFlags().StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
-	cmd.AddCommand(newMemberList(&kubeconfig), newMemberRemove(&kubeconfig), newMemberTransfer(&kubeconfig))
+	cluster.addTo(cmd, cmd.PersistentFlags(), adminKubeconfigUsage)
+	cmd.AddCommand(newMemberList(&cluster), newMemberRemove(&cluster), newMemberTransfer(&cluster))
 	return cmd
 }
 
-func newMemberList(kubeconfig *string) *cobra.Command {
-	var output string
+func newMemberList(cluster *clusterFlags) *cobra.Command {
+	var output outputFlag
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the servers, and how far each is",
-		Long: `List the servers, and how far each is.
+		Short: "List the servers and how up to date each one is",
+		Long: `List the servers and how up to date each one is.
 
-LAST is a server's last log entry, LAG how many entries it has not applied that another one has, STATE the
-revision and digest of what it holds: servers at the same revision must have the same digest. Any server can
-be asked, also while there is no leader; then the list is what that server knows.`,
-		Args: cobra.NoArgs,
+LAST is the index of a server's last log entry. LAG is the number of entries that another server has applied
+but this one has not. STATE is the revision and digest of its data; servers at the same revision must have the
+same digest.
+
+Any server can answer, even when there is no leader. In that case, the list shows only what that server knows.`,
+		Example: `  holt member list
+  holt member list -o json`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output != "" && output != "json" {
-				return fmt.Errorf("-o %s is not known; use -o json, or leave it out for a table", output)
-			}
-			c, _, err := connectAll(cmd.Context(), *kubeconfig) // during an outage, no server may hold the virtual IP
+			c, _, err := cluster.connectAll(cmd.Context()) // during an outage, no server may hold the virtual IP
 			if err != nil {
 				return err
 			}
@@ -52,10 +54,8 @@ be asked, also while there is no leader; then the list is what that server knows
 			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: join.PathMembers}, &l); err != nil {
 				return err
 			}
-			if output == "json" {
-				enc := json.NewEncoder(cmd.OutOrStdout())
-				enc.SetIndent("", "  ")
-				return enc.Encode(l)
+			if output.isJSON() {
+				return printJSON(cmd, l)
 			}
 			if l.Leader == "" {
 				_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "The server that answered has no leader, so the list shows only what it can reach.")
@@ -63,7 +63,7 @@ be asked, also while there is no leader; then the list is what that server knows
 			return printMembers(cmd.OutOrStdout(), l)
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "", "json, or a table if left out")
+	output.add(cmd)
 	return cmd
 }
 
@@ -86,51 +86,57 @@ func printMembers(out io.Writer, l memberapi.MemberList) error {
 	return w.Flush() // returns the first error of any write
 }
 
-func newMemberRemove(kubeconfig *string) *cobra.Command {
+func newMemberRemove(cluster *clusterFlags) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "Remove a server from the cluster for good",
-		Long: `Remove a server from the cluster for good.
+		Short: "Permanently remove a server from the cluster",
+		Long: `Permanently remove a server from the cluster.
 
-Its process ends, and its data folder is refused from then on: move that folder aside to join anew with
---join and a token. If it leads, it hands leadership over first. Nothing is removed if the servers that answer
-would be no majority afterwards; with --force it is, and the cluster stands still until enough servers are back.`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return fmt.Errorf("holt member remove needs the name of one server; holt member list shows them")
-			}
-			return nil
-		},
+The server's process exits, and its data directory is rejected from then on. To join the machine again, move
+that directory aside and start the server with --join and a token. If the server is the leader, it hands over
+leadership first.
+
+The command removes nothing if the servers that still respond would not form a majority afterwards. With
+--force it removes the server anyway, and the cluster is unavailable until enough servers are back.`,
+		Example:           "  holt member remove server-3",
+		Aliases:           []string{"rm"},
+		Args:              arguments("NAME"),
+		ValidArgsFunction: completeArgument(fromCluster(memberNames)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := client.Request{Method: http.MethodDelete, Path: join.PathMembers + "/" + args[0]}
 			if force {
 				r.Query = "force=true"
 			}
-			err := withClient(cmd.Context(), *kubeconfig, func(ctx context.Context, c *client.Client) error { return c.Do(ctx, r, nil) })
+			err := cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return c.Do(ctx, r, nil) })
 			if err == nil {
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is removed\n", args[0])
 			}
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "remove it even if the cluster loses its majority")
+	cmd.Flags().BoolVar(&force, "force", false, "remove the server even if the cluster loses its majority")
 	return cmd
 }
 
-func newMemberTransfer(kubeconfig *string) *cobra.Command {
+func newMemberTransfer(cluster *clusterFlags) *cobra.Command {
+	var output outputFlag
 	var req memberapi.TransferRequest
 	cmd := &cobra.Command{
-		Use:   "transfer",
-		Short: "Transfer leadership to another server",
-		Args:  cobra.NoArgs,
+		Use:     "transfer",
+		Short:   "Transfer leadership to another server",
+		Example: "  holt member transfer --to server-2",
+		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var done memberapi.Transferred
-			err := withClient(cmd.Context(), *kubeconfig, func(ctx context.Context, c *client.Client) error {
+			err := cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				return c.Do(ctx, client.Request{Method: http.MethodPost, Path: join.PathMembers + "/transfer", Body: req}, &done)
 			})
 			if err != nil {
 				return err
+			}
+			if output.isJSON() {
+				return printJSON(cmd, done)
 			}
 			if done.Leader == "" {
 				done.Leader = "another server"
@@ -139,6 +145,21 @@ func newMemberTransfer(kubeconfig *string) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&req.To, "to", "", "name of the server that shall lead (default: the leader chooses)")
+	cmd.Flags().StringVar(&req.To, "to", "",
+		"name of the server that should become the leader (default: the current leader chooses)")
+	completeFlag(cmd, "to", fromCluster(memberNames))
+	output.add(cmd)
 	return cmd
+}
+
+func memberNames(ctx context.Context, c *client.Client, _ string) ([]string, error) {
+	var list memberapi.MemberList
+	if err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathMembers}, &list); err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, member := range list.Members {
+		names = append(names, member.Name)
+	}
+	return names, nil
 }

@@ -76,7 +76,7 @@ func setFlag(f *pflag.Flag, given string) error {
 			given = strconv.FormatBool(value)
 		}
 	case kind == "duration":
-		want = "a duration with its unit, such as 90s or 1h30m"
+		want = "a duration with its unit, such as 90s, 1h30m or 2d"
 	case strings.HasPrefix(kind, "int"), strings.HasPrefix(kind, "uint"):
 		want = "a whole number in the range of this setting"
 		if number, err := strconv.ParseFloat(given, 64); err == nil { // so 010 is ten, and 1e3 a thousand

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,30 +17,32 @@ import (
 )
 
 func newPlan() *cobra.Command {
-	var kubeconfig, output string
+	var cluster clusterFlags
+	var output outputFlag
 	var files []string
 	var recursive bool
 	var req planapi.Request
 	cmd := &cobra.Command{
 		Use:   "plan -f FILE",
-		Short: "Show what an apply would do: changed fields, pods and their nodes, refusals",
-		Long: `Show what an apply would do: changed fields, pods and their nodes, refusals.
+		Short: "Preview an apply: changed fields, where pods would run, and what would be rejected",
+		Long: `Preview an apply: changed fields, where pods would run, and what would be rejected.
 
-A server runs admission, the controllers and the scheduler on a private copy of the state. New pods are assumed
-to become ready. Nothing is changed or reserved. The command needs the rights that the apply needs.
-It fails if something would be refused, or a new pod would get no node.`,
-		Args: cobra.NoArgs,
+A server runs admission, the controllers and the scheduler on a private copy of the cluster's state, assuming
+that new pods become ready. Nothing is changed or reserved. You need the same permissions as for the apply
+itself.
+
+The command fails if an object would be rejected, or if no node could run a new pod.`,
+		Example: `  holt plan -f web.yaml
+  holt plan -f manifests -R -n shop`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if output != "" && output != "json" {
-				return fmt.Errorf("-o %q: it is json, or nothing", output)
-			}
 			if req.ForceConflicts && !req.ServerSide {
 				return errors.New("--force-conflicts needs --server-side")
 			}
 			if req.Objects, err = manifests.Read(files, recursive, cmd.InOrStdin(), planapi.MaxRequest); err != nil {
 				return err
 			}
-			c, ofContext, err := connectAll(cmd.Context(), kubeconfig)
+			c, ofContext, err := cluster.connectAll(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -54,10 +55,8 @@ It fails if something would be refused, or a new pod would get no node.`,
 				return errors.New("the server is too old for holt plan: upgrade it, or use kubectl diff")
 			case err != nil:
 				return err
-			case output == "json":
-				enc := json.NewEncoder(cmd.OutOrStdout())
-				enc.SetIndent("", "  ")
-				err = enc.Encode(report)
+			case output.isJSON():
+				err = printJSON(cmd, report)
 			default:
 				err = printPlan(cmd.OutOrStdout(), &report)
 			}
@@ -68,13 +67,13 @@ It fails if something would be refused, or a new pod would get no node.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of the user that would apply")
-	f.StringSliceVarP(&files, "filename", "f", nil, "file or folder of manifests, or - for the standard input")
-	f.BoolVarP(&recursive, "recursive", "R", false, "read the folders in a folder too")
-	f.StringVarP(&req.Namespace, "namespace", "n", "", "namespace of the objects that name no namespace (default: that of the context)")
+	cluster.addTo(cmd, f, "kubeconfig file of the user who would apply the manifests")
+	f.StringSliceVarP(&files, "filename", "f", nil, "file or directory with manifests, or - for standard input")
+	f.BoolVarP(&recursive, "recursive", "R", false, "read subdirectories too")
+	namespaceFlag(cmd, &req.Namespace, "namespace for objects that do not specify one (default: the context's namespace)")
 	f.BoolVar(&req.ServerSide, "server-side", false, "plan a server-side apply")
-	f.BoolVar(&req.ForceConflicts, "force-conflicts", false, "take fields from other managers, with --server-side")
-	f.StringVarP(&output, "output", "o", "", "json")
+	f.BoolVar(&req.ForceConflicts, "force-conflicts", false, "take over fields from other field managers; requires --server-side")
+	output.add(cmd)
 	return cmd
 }
 

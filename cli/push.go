@@ -15,21 +15,38 @@ import (
 	"github.com/holt-project/holt/cli/push"
 )
 
-type pushOptions struct{ kubeconfig, namespace, engine string }
+type pushOptions struct {
+	cluster           clusterFlags
+	output            outputFlag
+	namespace, engine string
+}
+
+// pushedImage is the JSON of holt push.
+type pushedImage struct {
+	Reference  string `json:"reference"`
+	Layers     int    `json:"layers"`
+	SentLayers int    `json:"sentLayers"`
+	SentBytes  int64  `json:"sentBytes"`
+}
+
+var engineNames = oneOf("docker", "podman", "buildah")
 
 func newPush() *cobra.Command {
 	var o pushOptions
 	cmd := &cobra.Command{
 		Use:   "push SOURCE [NAME[:TAG]]",
-		Short: "Send an image to the cluster's servers, without a registry",
-		Long: `Send an image to the cluster's servers, without a registry.
+		Short: "Push an image to the cluster's servers, without a registry",
+		Long: `Push an image to the cluster's servers, without a registry.
 
-SOURCE is an image in your Docker, Podman or Buildah, an archive, the folder of an OCI layout, or - for an archive on stdin.
-NAME and TAG default to the last part of the image's own name. Only the layers that the namespace lacks are sent.
-The command prints the name for a pod: holt.local/NAMESPACE/NAME:TAG@DIGEST. Only pods of that namespace can use the image.`,
+SOURCE is an image in your Docker, Podman or Buildah, an archive, an OCI layout directory, or - to read an
+archive from standard input. NAME and TAG default to the last part of the image's own name. Only the layers
+that the namespace does not have yet are sent.
+
+The command prints the image name to use in a pod: holt.local/NAMESPACE/NAME:TAG@DIGEST. Only pods in that
+namespace can use the image.`,
 		Example: `  holt push shop:1
   holt push ./shop.tar shop:2 -n staging`,
-		Args: cobra.RangeArgs(1, 2),
+		Args: arguments("SOURCE", "[NAME[:TAG]]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := o.run(cmd, args[0], cmp.Or(args[1:]...))
 			if err != nil && cmd.Context().Err() != nil {
@@ -38,9 +55,12 @@ The command prints the name for a pod: holt.local/NAMESPACE/NAME:TAG@DIGEST. Onl
 			return err
 		},
 	}
-	kubeconfigFlag(cmd, &o.kubeconfig)
-	cmd.Flags().StringVarP(&o.namespace, "namespace", "n", "", "the image's namespace (default: that of the kubeconfig's context)")
-	cmd.Flags().StringVar(&o.engine, "engine", "", "docker, podman or buildah (default: the first that has the image)")
+	o.cluster.add(cmd)
+	namespaceFlag(cmd, &o.namespace, "namespace to push to (default: the context's namespace)")
+	cmd.Flags().StringVar(&o.engine, "engine", "",
+		"container engine to read the image from: docker, podman or buildah (default: the first that has the image)")
+	completeFlag(cmd, "engine", engineNames)
+	o.output.add(cmd)
 	return cmd
 }
 
@@ -59,7 +79,7 @@ func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 	if _, err := push.Target(name, o.namespace, ""); name != "" && err != nil {
 		return err
 	}
-	c, contextNamespace, err := connectAll(ctx, o.kubeconfig)
+	c, contextNamespace, err := o.cluster.connectAll(ctx)
 	if err != nil {
 		return err
 	}
@@ -90,6 +110,11 @@ func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 		return err
 	}
 	fmt.Fprintf(stderr, "Sent %d of %d layers, %.1f MiB\n", result.SentLayers, result.Layers, float64(result.SentBytes)/(1<<20))
+	if o.output.isJSON() {
+		return printJSON(cmd, pushedImage{
+			Reference: result.Reference.String(), Layers: result.Layers, SentLayers: result.SentLayers, SentBytes: result.SentBytes,
+		})
+	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), result.Reference)
 	return err
 }

@@ -17,21 +17,27 @@ func newServerRecover() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Recover from a lasting loss of quorum: make a stopped server the only one",
-		Long: `Recover from a lasting loss of quorum: make a stopped server the only one.
+		Short: "Recover from a permanent loss of quorum by making a stopped server the cluster's only one",
+		Long: `Recover from a permanent loss of quorum by making a stopped server the cluster's only one.
 
-Use it when the disks of most servers are lost; if they can be started again, start them instead. Run it on
-the one server that goes on. It keeps everything that this server has, also the last entries of its log, of
-which nobody can say any more whether they were committed. What the lost majority had acknowledged and this
-server had not received yet is lost: if several servers are left, take the one with the highest term, and of
-these the one with the highest entry; the command prints both before it asks.
+Use this command when most servers have lost their disks. If those servers can be started again, start them
+instead. Run it on the one server that you want to keep. That server keeps all its data, including the last
+entries of its log, even though nobody can tell any more whether they were committed.
 
-The other servers are refused afterwards, also with their old data: move their data folders aside, and let
-them join anew. Do not start them before: two of them could still be a majority of the old cluster. Keep those
-folders until you have checked the cluster: they may have writes and backups that this server lacks.
+Writes that the lost majority had acknowledged but this server had not yet received are lost. So if several
+servers are left, choose the one with the highest term, and among those the one with the highest entry. The
+command prints both numbers before it asks for confirmation.
 
-Servers that only have new addresses need no recovery: start them with --join and one of the new addresses.`,
-		Args: cobra.NoArgs,
+Afterwards the other servers are rejected, even with their old data, so move their data directories aside and
+join them again. Do not start them before you have done that, because two of them could still form a majority
+of the old cluster. Keep the old directories until you have checked the cluster, since they may contain writes
+and backups that this server lacks.
+
+Servers whose addresses have merely changed need no recovery. Start them with --join and one of the new
+addresses.`,
+		Example: `  sudo systemctl stop holt@server
+  sudo holt server recover`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c := server.Config{DataDir: dataDir, Keyring: keyring, Log: slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
 			return server.Recover(cmd.Context(), c, func(s server.Survivor) error { return confirmRecovery(cmd, s, yes) },
@@ -39,9 +45,9 @@ Servers that only have new addresses need no recovery: start them with --join an
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dataDir, "data-dir", server.DefaultDataDir, "folder of everything that the server keeps")
-	f.StringVar(&keyring, "keyring", "", "file of the keys with which data-dir is encrypted (default: keyring.json in data-dir)")
-	f.BoolVar(&yes, "yes", false, "do it without asking")
+	f.StringVar(&dataDir, "data-dir", server.DefaultDataDir, "directory for all of the server's data")
+	f.StringVar(&keyring, "keyring", "", "file with the keys that encrypt data-dir (default: keyring.json in data-dir)")
+	yesFlag(cmd, &yes, "recover without asking for confirmation")
 	return cmd
 }
 

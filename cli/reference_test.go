@@ -112,6 +112,9 @@ func flagTable(heading, prefix string, sets ...*pflag.FlagSet) string {
 				name += ", `-" + f.Shorthand + "`"
 			}
 			value := strings.Trim(f.DefValue, "[]")
+			if f.Value.Type() == "duration" {
+				value = f.Value.String() // with its unit, even if it is zero
+			}
 			if value != "" {
 				value = "`" + value + "`"
 			}

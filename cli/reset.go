@@ -17,13 +17,19 @@ func newReset() *cobra.Command {
 	var folders machine.Folders
 	cmd := &cobra.Command{
 		Use:   "reset",
-		Short: "Uninstall Holt from this machine, with its pods and their volumes",
-		Long: `Uninstall Holt from this machine, with its pods and their volumes.
+		Short: "Uninstall Holt from this machine, including its pods and their volumes",
+		Long: `Uninstall Holt from this machine, including its pods and their volumes.
 
-It lists what goes, and asks. Then it drains the node and leaves the cluster. It refuses if the cluster would lose its
-majority or the last copy of its state. Files that Holt has not made stay, and so does a copy of the keys of backups,
-unless other servers go on with them. An interrupted reset can be repeated.`,
-		Args: cobra.NoArgs,
+The command lists what it will remove and asks for confirmation. It then drains the node and leaves the
+cluster. It stops with an error if the cluster would lose its majority or the last copy of its state. If a
+reset is interrupted, you can run it again.
+
+Files that Holt did not create are kept. So is a copy of the keys for your backups, unless other servers still
+have them.`,
+		Example: `  sudo holt reset --dry-run
+  sudo holt reset`,
+		SuggestFor: []string{"uninstall"},
+		Args:       arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.DrainTimeout <= 0 {
 				return fmt.Errorf("--drain-timeout %s: it must be positive", o.DrainTimeout)
@@ -37,11 +43,14 @@ unless other servers go on with them. An interrupted reset can be repeated.`,
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVarP(&o.Yes, "yes", "y", false, "do not ask")
-	f.BoolVar(&o.Force, "force", false, "go on if the majority or the last copy of the state is lost, or the drain fails")
-	f.BoolVar(&o.DryRun, "dry-run", false, "list what would go, and change nothing")
-	f.DurationVar(&o.DrainTimeout, "drain-timeout", 5*time.Minute, "how long the drain waits for pods and their disruption budgets")
-	f.StringVar(&o.Kubeconfig, "kubeconfig", "", "kubeconfig of an administrator (default: the credentials of this machine)")
+	yesFlag(cmd, &o.Yes, "reset without asking for confirmation")
+	f.BoolVar(&o.Force, "force", false,
+		"continue even if the drain fails, or the cluster loses its majority or the last copy of its state")
+	f.BoolVar(&o.DryRun, "dry-run", false, "list what would be removed, without changing anything")
+	durationFlag(f, &o.DrainTimeout, "drain-timeout", 5*time.Minute, "how long the drain waits for pods and their disruption budgets")
+	f.StringVar(&o.Kubeconfig, "kubeconfig", "",
+		"kubeconfig file with an administrator's credentials (default: this machine's credentials)")
+	contextFlag(cmd, f, &o.Context)
 	folderFlags(cmd, &folders)
 	return cmd
 }

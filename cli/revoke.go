@@ -15,15 +15,21 @@ import (
 )
 
 func newRevoke() *cobra.Command {
-	var kubeconfig string
+	var cluster clusterFlags
 	cmd := &cobra.Command{
 		Use:   "revoke node/NAME | user/NAME",
-		Short: "Refuse all certificates of a node or a user",
-		Long: `Refuse all certificates of a node or a user.
+		Short: "Revoke all certificates of a node or a user",
+		Long: `Revoke all certificates of a node or a user.
 
-Later certificates with the name are refused too, so the next machine or kubeconfig needs another name.
-Its watches, streams and console logins end. Servers of release v0.1.0 ignore a revocation. For a join token, use holt token revoke.`,
-		Args: cobra.ExactArgs(1),
+Certificates that are issued later for the same name are rejected too, so a replacement machine or kubeconfig
+needs a different name. Open watches, streams and console sessions of that name are closed. Servers that run
+release v0.1.0 ignore revocations.
+
+To revoke a join token, use holt token revoke.`,
+		Example: `  holt revoke user/ann
+  holt revoke node/agent-1`,
+		Args:              arguments("node/NAME or user/NAME"),
+		ValidArgsFunction: completeRevoked,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, user, _ := strings.Cut(args[0], "/")
 			note := ""
@@ -38,7 +44,7 @@ Its watches, streams and console logins end. Servers of release v0.1.0 ignore a 
 			case user == usernames.AdminUser:
 				note = "A server's admin.kubeconfig stays valid until you run: holt rotate all\n"
 			}
-			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := credentials.RevokeCertificates(ctx, c, user); err != nil {
 					return err
 				}
@@ -49,6 +55,17 @@ Its watches, streams and console logins end. Servers of release v0.1.0 ignore a 
 			})
 		},
 	}
-	kubeconfigFlag(cmd, &kubeconfig)
+	cluster.add(cmd)
 	return cmd
+}
+
+// completeRevoked completes the names of nodes. The cluster has no list of its users.
+func completeRevoked(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	if prefix, ok := strings.CutPrefix(typed, "node/"); ok {
+		return prepend("node/", nodeNames.matching(cmd, prefix)), cobra.ShellCompDirectiveNoFileComp
+	}
+	return withPrefix([]string{"node/", "user/"}, typed), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 }

@@ -17,14 +17,25 @@ func newRotate() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "rotate [all | ca | gossip | token]...",
-		Short: "Replace the cluster's CA, gossip key and token key",
-		Long: `Replace the cluster's CA, its gossip key, and the key that signs the tokens of service accounts.
+		Short: "Replace the cluster's CA, gossip key and service account token key",
+		Long: `Replace the cluster's CA, gossip key and service account token key.
 
-The cluster goes on working. All machines learn the new keys, then use them, and drop the old keys when you confirm it.
-The command says what it waits for. You may interrupt it: holt rotate without an argument goes on.
-For the keys that encrypt the servers' disks, use holt keys rotate.`,
+The cluster keeps working during a rotation. All machines first learn the new keys, then start using them, and
+finally drop the old keys once you confirm. The command shows what it is waiting for. If you interrupt it, run
+holt rotate without arguments to continue.
+
+To replace the keys that encrypt the servers' disks, use holt keys rotate.`,
+		Example: `  holt rotate all
+
+  # Continue an interrupted rotation.
+  holt rotate`,
 		ValidArgs: append([]string{"all"}, rotateapi.Keys...),
-		Args:      cobra.OnlyValidArgs,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if err := cobra.OnlyValidArgs(cmd, args); err != nil {
+				return usageError(cmd, err.Error())
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.Keys = slices.Compact(slices.Sorted(slices.Values(args)))
 			if slices.Contains(args, "all") {
@@ -37,10 +48,14 @@ For the keys that encrypt the servers' disks, use holt keys rotate.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
-	f.StringVar(&o.NewKubeconfig, "new-kubeconfig", "", "file for your kubeconfig of the new CA (default: --kubeconfig with the suffix .new)")
-	f.BoolVar(&yes, "yes", false, "drop the old keys without asking")
-	f.BoolVar(&o.Force, "force", false, "wait only 10 s for pods and for nodes that do not answer; such a node may need a new join token")
-	f.DurationVar(&o.TokenGrace, "token-grace", 70*time.Second, "time for programs to read their new token; client-go reads it every minute")
+	f.StringVar(&o.Kubeconfig, "kubeconfig", defaultKubeconfig(), adminKubeconfigUsage)
+	contextFlag(cmd, f, &o.Context)
+	f.StringVar(&o.NewKubeconfig, "new-kubeconfig", "",
+		"file to write your kubeconfig for the new CA to (default: the path of --kubeconfig plus .new)")
+	yesFlag(cmd, &yes, "drop the old keys without asking for confirmation")
+	f.BoolVar(&o.Force, "force", false,
+		"wait only 10 seconds for pods and unresponsive nodes; such a node may need a new join token afterwards")
+	durationFlag(f, &o.TokenGrace, "token-grace", 70*time.Second,
+		"time that programs get to read their new token; client-go reads it once a minute")
 	return cmd
 }

@@ -13,14 +13,24 @@ import (
 // s3Flags adds the flags that say how to reach an S3 store.
 func s3Flags(cmd *cobra.Command, c *s3.Config) {
 	f := cmd.Flags()
-	f.StringVar(&c.Endpoint, "s3-endpoint", "", "store of s3:// addresses, as https://HOST[:PORT] (default: $AWS_ENDPOINT_URL)")
-	f.StringVar(&c.Region, "s3-region", "", "region of the bucket (default: $AWS_REGION, that of an AWS endpoint, or us-east-1)")
+	f.StringVar(&c.Endpoint, "s3-endpoint", "",
+		"S3 endpoint for s3:// addresses, as https://HOST[:PORT] (default: $AWS_ENDPOINT_URL)")
+	f.StringVar(&c.Region, "s3-region", "",
+		"region of the bucket (default: $AWS_REGION, the region of an AWS endpoint, or us-east-1)")
 	f.StringVar(&c.CredentialsFile, "s3-credentials-file", "", "file that sets AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (default: the environment)")
-	f.StringVar(&c.CAFile, "s3-ca-file", "", "CA of the store, in PEM (default: $AWS_CA_BUNDLE, or this machine's CAs)")
+	f.StringVar(&c.CAFile, "s3-ca-file", "",
+		"PEM file with the CA of the S3 endpoint (default: $AWS_CA_BUNDLE, or this machine's CAs)")
 	f.BoolVar(&c.VirtualHost, "s3-virtual-host", false, "address the bucket as BUCKET.HOST instead of HOST/BUCKET")
 }
 
-func printBucket(cmd *cobra.Command, store s3.Config, address string) error {
+// bucketFile is an item in the JSON of holt snapshot list, for an S3 bucket.
+type bucketFile struct {
+	Name     string    `json:"name"`
+	Uploaded time.Time `json:"uploaded"`
+	Bytes    int64     `json:"bytes"`
+}
+
+func printBucket(cmd *cobra.Command, store s3.Config, address string, output outputFlag) error {
 	bucket, prefix, err := store.Open(address)
 	if err != nil {
 		return err
@@ -29,10 +39,17 @@ func printBucket(cmd *cobra.Command, store s3.Config, address string) error {
 	if err != nil {
 		return err
 	}
+	files := []bucketFile{}
+	for _, object := range objects {
+		files = append(files, bucketFile{Name: bucket.Address(object.Key), Uploaded: object.LastModified, Bytes: object.Size})
+	}
+	if output.isJSON() {
+		return printJSON(cmd, files)
+	}
 	t := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NAME\tUPLOADED\tBYTES")
-	for _, o := range objects {
-		fmt.Fprintf(t, "%s\t%s\t%d\n", bucket.Address(o.Key), o.LastModified.Format(time.RFC3339), o.Size)
+	for _, file := range files {
+		fmt.Fprintf(t, "%s\t%s\t%d\n", file.Name, file.Uploaded.Format(time.RFC3339), file.Bytes)
 	}
 	return t.Flush()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/terminal"
 	"github.com/holt-project/holt/server"
 	"github.com/holt-project/holt/server/audit"
 	"github.com/holt-project/holt/server/console/port"
@@ -26,14 +27,19 @@ func newServer() *cobra.Command {
 	var withAgent, sites, history bool
 	cmd := &cobra.Command{
 		Use:   "server",
-		Short: "Run a server: a member of the cluster's Raft group that serves the API",
-		Long: `Run a server: a member of the cluster's Raft group that serves the API.
+		Short: "Run a server, which serves the API as a member of the cluster's Raft group",
+		Long: `Run a server, which serves the API as a member of the cluster's Raft group.
 
-Without --join a server with an empty data folder begins a new cluster. It leaves in its data folder
-admin.kubeconfig, server-token and agent-token; with them other servers and agents join.
+Without --join, a server with an empty data directory starts a new cluster. It writes admin.kubeconfig to that
+directory, along with server-token and agent-token, which other servers and agents use to join.
 
-With --agent the machine runs pods too. Three such machines are a highly available cluster.`,
-		Args: cobra.NoArgs,
+With --agent, the machine also runs pods. Three such machines make a highly available cluster.`,
+		Example: `  # Start a new cluster.
+  sudo holt server --agent
+
+  # Add a server to it.
+  sudo holt server --agent --join https://10.0.0.11:6443 --token-file server-token`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := n.load(cmd); err != nil {
 				return err
@@ -74,32 +80,38 @@ With --agent the machine runs pods too. Three such machines are a highly availab
 	cmd.AddCommand(newServerRecover(), newServerRestore())
 	n.add(cmd, "bind", "address at which clients and other nodes reach this server")
 	f := cmd.Flags()
-	f.BoolVar(&withAgent, "agent", false, "run an agent too, with the server's name and address")
-	f.BoolVar(&history, "history", true, "keep a week of changes, a day of metrics, and a day of deleted pods' logs")
-	f.BoolVar(&sites, "sites", true, "serve Ingresses and Gateways on the nodes; the same on all servers")
-	f.StringVar(&agentConfig, "agent-config", "", "YAML file whose keys are flags of holt agent, for the agent of --agent")
-	f.TextVar(&c.VirtualIP, "virtual-ip", netip.Addr{}, "unused `address` in the servers' network at which a live server always answers")
-	f.StringSliceVar(&c.TLSSANs, "tls-san", nil, "further DNS names or addresses under which clients reach the API")
-	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "folder of everything that the server keeps")
-	f.StringVar(&c.Keyring, "keyring", "", "file of the keys with which data-dir is encrypted (default: keyring.json in data-dir)")
-	f.Uint16Var(&c.Port, "port", server.DefaultPort, "port of the API and of the traffic between servers")
-	f.String("cluster-cidr", server.DefaultClusterCIDR, "range of pod addresses, or one of each IP family with a comma; read only when the cluster is created")
-	f.String("service-cidr", server.DefaultServiceCIDR, "range of Service addresses, or one of each IP family with a comma; read only when the cluster is created")
-	f.DurationVar(&c.HeartbeatTimeout, "heartbeat-timeout", server.DefaultHeartbeatTimeout,
-		"how long a follower waits for a silent leader before an election; the same on all servers")
-	f.DurationVar(&c.ElectionTimeout, "election-timeout", server.DefaultElectionTimeout,
-		"how long an election waits for votes, at least --heartbeat-timeout; the same on all servers")
-	f.DurationVar(&c.DeadServerAfter, "dead-server-after", server.DefaultDeadServerAfter,
-		"how long a server may be silent before the leader removes it; 0 for never")
+	f.BoolVar(&withAgent, "agent", false, "also run an agent, with the server's name and address")
+	f.BoolVar(&history, "history", true, "keep changes for a week, and keep metrics and the logs of deleted pods for a day")
+	f.BoolVar(&sites, "sites", true, "serve Ingresses and Gateways on the nodes; must be the same on all servers")
+	f.StringVar(&agentConfig, "agent-config", "",
+		"YAML file that configures the agent started by --agent; its keys are the flags of holt agent")
+	f.TextVar(&c.VirtualIP, "virtual-ip", netip.Addr{},
+		"unused `address` in the servers' network at which a healthy server always answers")
+	f.StringSliceVar(&c.TLSSANs, "tls-san", nil, "additional DNS names or addresses at which clients reach the API")
+	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "directory for all of the server's data")
+	f.StringVar(&c.Keyring, "keyring", "", "file with the keys that encrypt data-dir (default: keyring.json in data-dir)")
+	f.Uint16Var(&c.Port, "port", server.DefaultPort, "port for the API and for traffic between servers")
+	f.String("cluster-cidr", server.DefaultClusterCIDR,
+		"address range for pods; for dual-stack, one of each IP family, separated by a comma; only used when the cluster is created")
+	f.String("service-cidr", server.DefaultServiceCIDR,
+		"address range for Services; for dual-stack, one of each IP family, separated by a comma; only used when "+
+			"the cluster is created")
+	durationFlag(f, &c.HeartbeatTimeout, "heartbeat-timeout", server.DefaultHeartbeatTimeout,
+		"how long a follower waits for an unresponsive leader before it starts an election; must be the same on all servers")
+	durationFlag(f, &c.ElectionTimeout, "election-timeout", server.DefaultElectionTimeout,
+		"how long an election waits for votes; must be at least --heartbeat-timeout, and the same on all servers")
+	durationFlag(f, &c.DeadServerAfter, "dead-server-after", server.DefaultDeadServerAfter,
+		"how long a server may be unresponsive before the leader removes it; 0 means never")
 	f.IntVar(&c.MinVoters, "min-voters", server.DefaultMinVoters,
-		"how many live voters must remain when the leader removes a dead one")
+		"number of live voters that must remain for the leader to remove a dead server")
 	f.Int64Var(&c.UnreachableSeconds, "unreachable-seconds", server.DefaultUnreachableSeconds,
-		"how long replicas that can run elsewhere stay on a lost node by default; other pods stay for 300 s")
-	f.DurationVar(&c.SnapshotInterval, "snapshot-interval", server.DefaultSnapshotInterval, "time between scheduled backups on this server's disk; 0 for none")
-	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "how many scheduled backups are kept on disk")
-	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "folder of the scheduled backups (default: snapshots in data-dir)")
-	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/FOLDER that gets a copy of the scheduled backups")
-	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "how many of this server's backups are kept in S3")
+		"default time that a replica stays on an unreachable node if it can run elsewhere; other pods stay for 300 seconds")
+	durationFlag(f, &c.SnapshotInterval, "snapshot-interval", server.DefaultSnapshotInterval,
+		"time between scheduled backups to this server's disk; 0 turns them off")
+	f.IntVar(&c.SnapshotKeep, "snapshot-keep", server.DefaultSnapshotKeep, "number of scheduled backups to keep on disk")
+	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "directory for scheduled backups (default: snapshots in data-dir)")
+	f.StringVar(&c.SnapshotS3, "snapshot-s3", "", "s3://BUCKET/PREFIX to copy scheduled backups to")
+	f.IntVar(&c.SnapshotS3Keep, "snapshot-s3-keep", server.DefaultSnapshotS3Keep, "number of this server's backups to keep in S3")
 	s3Flags(cmd, &c.S3)
 	addImages(cmd, &c)
 	balancers.add(cmd)
@@ -114,31 +126,38 @@ func addImages(cmd *cobra.Command, c *server.Config) {
 	f := cmd.Flags()
 	c.ImageQuota = server.DefaultImageQuota
 	c.ImageReserve = server.DefaultImageReserve
-	f.Var((*sizeFlag)(&c.ImageQuota), "image-quota", "disk space that pushed images may take on this server; 0 refuses pushes")
-	f.Var((*sizeFlag)(&c.ImageReserve), "image-reserve", "disk space that pushed images leave free for the cluster's state")
-	f.BoolVar(&c.SnapshotS3Images, "snapshot-s3-images", false, "copy the pushed images to --snapshot-s3 too, unencrypted; the same on all servers")
+	f.Var((*sizeFlag)(&c.ImageQuota), "image-quota", "disk space that pushed images may use on this server; 0 rejects all pushes")
+	f.Var((*sizeFlag)(&c.ImageReserve), "image-reserve", "disk space that pushed images must leave free for the cluster's state")
+	f.BoolVar(&c.SnapshotS3Images, "snapshot-s3-images", false,
+		"also copy pushed images to --snapshot-s3, unencrypted; must be the same on all servers")
 }
 
 // addConsole adds the flags of the console's port.
 func addConsole(cmd *cobra.Command, o *port.Options) {
 	f := cmd.Flags()
-	f.Uint16Var(&o.Port, "console-port", ports.Console, "port of the console, if the cluster has opened it; 0 for none")
-	f.StringVar(&o.Host, "console-host", "", "DNS name in the console's links (default: the server's host in the user's kubeconfig)")
+	f.Uint16Var(&o.Port, "console-port", ports.Console,
+		"port for the console, once it has been opened for the cluster; 0 turns it off")
+	f.StringVar(&o.Host, "console-host", "",
+		"DNS name to use in console links (default: the server's host in the user's kubeconfig)")
 	f.StringVar(&o.TLSSecret, "console-tls-secret", "", "`NAMESPACE/NAME` of the console's TLS Secret (default: a self-signed certificate)")
-	f.StringVar(&o.OIDC.ID, "console-oidc-client-id", "", "the console's client at an OIDC issuer (default: the first issuer's first audience)")
-	f.StringVar(&o.OIDC.SecretFile, "console-oidc-client-secret-file", "", "file with the secret of the console's OIDC client (default: a public client)")
-	f.StringSliceVar(&o.OIDC.Scopes, "console-oidc-scopes", nil, "the console's scopes besides openid (default: email, profile and groups, if supported)")
+	f.StringVar(&o.OIDC.ID, "console-oidc-client-id", "",
+		"the console's OIDC client ID (default: the first audience of the first issuer)")
+	f.StringVar(&o.OIDC.SecretFile, "console-oidc-client-secret-file", "",
+		"file with the console's OIDC client secret (default: none, for a public client)")
+	f.StringSliceVar(&o.OIDC.Scopes, "console-oidc-scopes", nil,
+		"scopes that the console requests in addition to openid (default: email, profile and groups, if supported)")
 }
 
 // addAudit adds the flags of the audit log, which are those of Kubernetes.
 func addAudit(cmd *cobra.Command, c *server.Config) {
 	f := cmd.Flags()
-	f.StringVar(&c.AuditLog.Path, "audit-log-path", "", "file in which requests are recorded, - for the standard output (default: none)")
+	f.StringVar(&c.AuditLog.Path, "audit-log-path", "",
+		"file to write the audit log to, or - for standard output (default: no audit log)")
 	f.StringVar(&c.AuditPolicyFile, "audit-policy-file", "",
-		"audit.k8s.io/v1 Policy that says what is recorded (default: every request once, without content)")
+		"file with an audit.k8s.io/v1 Policy that defines what is logged (default: every request once, without its body)")
 	f.IntVar(&c.AuditLog.MaxSize, "audit-log-maxsize", audit.DefaultMaxSize, "size in MiB at which the audit log is rotated")
-	f.IntVar(&c.AuditLog.MaxBackup, "audit-log-maxbackup", 0, "how many rotated audit logs are kept; 0 for all")
-	f.IntVar(&c.AuditLog.MaxAge, "audit-log-maxage", 0, "how many days rotated audit logs are kept; 0 for ever")
+	f.IntVar(&c.AuditLog.MaxBackup, "audit-log-maxbackup", 0, "number of rotated audit logs to keep; 0 keeps all")
+	f.IntVar(&c.AuditLog.MaxAge, "audit-log-maxage", 0, "number of days to keep rotated audit logs; 0 keeps them forever")
 }
 
 // nodeFlags are what servers and agents have in common.
@@ -152,15 +171,16 @@ type nodeFlags struct {
 
 func (n *nodeFlags) add(cmd *cobra.Command, addressFlag, addressHelp string) {
 	f := cmd.Flags()
-	f.StringVar(&n.name, "name", "", "name of this node (default: the machine's host name)")
-	f.StringVar(&n.address, addressFlag, "", addressHelp+" (default: that of the default route)")
+	f.StringVar(&n.name, "name", "", "name of this node (default: the machine's hostname)")
+	f.StringVar(&n.address, addressFlag, "", addressHelp+" (default: the address of the default route)")
 	f.StringSliceVar(&n.join, "join", nil, "servers of the cluster to join, as https://HOST:6443")
-	f.StringVar(&n.token, "token", "", "join token; needed until the node has joined")
-	f.StringVar(&n.tokenFile, "token-file", "", "file that holds the join token")
-	f.Uint16Var(&n.gossipPort, "gossip-port", ports.Gossip, "port of the gossip, TCP and UDP; the same on all machines. An agent beside a server listens on the next one")
-	f.StringVar(&n.config, "config", "", "YAML file whose keys are the names of these flags; a flag wins over its key")
-	f.BoolVar(&n.remoteUpgrade, "remote-upgrade", true, "let holt upgrade replace the binary on this machine")
-	f.StringVar(&n.logLevel, "log-level", "info", "debug, info, warn or error")
+	f.StringVar(&n.token, "token", "", "join token, which is only needed until the node has joined")
+	f.StringVar(&n.tokenFile, "token-file", "", "file that contains the join token")
+	f.Uint16Var(&n.gossipPort, "gossip-port", ports.Gossip,
+		"TCP and UDP port for gossip; must be the same on all machines; an agent on a server's machine uses the next port")
+	f.StringVar(&n.config, "config", "", "YAML file whose keys are the names of these flags; a flag overrides its key")
+	f.BoolVar(&n.remoteUpgrade, "remote-upgrade", true, "allow holt upgrade to replace the binary on this machine")
+	f.StringVar(&n.logLevel, "log-level", "info", "log level: debug, info, warn or error")
 }
 
 func (n *nodeFlags) logger(cmd *cobra.Command) *slog.Logger {
@@ -168,7 +188,8 @@ func (n *nodeFlags) logger(cmd *cobra.Command) *slog.Logger {
 	if err := level.UnmarshalText([]byte(strings.ToUpper(n.logLevel))); err != nil {
 		level = slog.LevelInfo // load has refused anything else
 	}
-	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: level}))
+	stderr := terminal.Unfiltered(cmd.ErrOrStderr()) // the handler escapes control characters itself
+	log := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: level}))
 	slog.SetDefault(log)
 	return log
 }

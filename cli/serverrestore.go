@@ -26,16 +26,18 @@ func newServerRestore() *cobra.Command {
 	var exported string
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Fill an empty data folder from a backup, when all servers of a cluster are gone",
-		Long: `Fill an empty data folder from a backup, when all servers of a cluster are gone.
+		Short: "Restore a backup into an empty data directory, after all of a cluster's servers are lost",
+		Long: `Restore a backup into an empty data directory, after all of a cluster's servers are lost.
 
-The cluster comes back with its own CA, tokens and address ranges, so its agents and kubeconfigs go on working.
-Afterwards start holt server with the same --name, --bind, --port and --data-dir, and without --join.
-FILE may be s3://BUCKET/NAME.
+The cluster comes back with its original CA, tokens and address ranges, so existing agents and kubeconfigs
+keep working. Afterwards, start holt server with the same --name, --bind, --port and --data-dir, and without
+--join. FILE can also be s3://BUCKET/NAME.
 
-The command refuses a folder that has state, and refuses while an old server answers. It can be repeated after an
-interruption. If the disk of a server has survived, holt server recover loses less.`,
-		Args: oneFile,
+The command fails if the directory already has data, or if one of the old servers still responds. If it is
+interrupted, you can run it again. If a server's disk has survived, use holt server recover instead, because
+it loses less data.`,
+		Example: "  sudo holt server restore state.holt --keyring keyring.json",
+		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			keys, err := readRing(exported)
 			if err != nil {
@@ -63,12 +65,14 @@ interruption. If the disk of a server has survived, holt server recover loses le
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&exported, "keyring", "", "file of the key ring, as holt keys export prints it")
-	f.StringVar(&c.Keyring, "keyring-to", "", "file in which the server keeps its keys, its own --keyring (default: keyring.json in data-dir)")
-	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "folder of everything that the server keeps")
-	f.StringVar(&n.name, "name", "", "name of the server (default: the machine's host name)")
-	f.StringVar(&n.address, "bind", "", "address at which clients and other nodes reach the server (default: that of the default route)")
-	f.Uint16Var(&c.Port, "port", server.DefaultPort, "port of the API and of the traffic between servers")
+	f.StringVar(&exported, "keyring", "", "key ring file, as printed by holt keys export")
+	f.StringVar(&c.Keyring, "keyring-to", "",
+		"file in which the server will keep its keys, which you then pass as its --keyring (default: keyring.json in data-dir)")
+	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "directory for all of the server's data")
+	f.StringVar(&n.name, "name", "", "name of the server (default: the machine's hostname)")
+	f.StringVar(&n.address, "bind", "",
+		"address at which clients and other nodes reach the server (default: the address of the default route)")
+	f.Uint16Var(&c.Port, "port", server.DefaultPort, "port for the API and for traffic between servers")
 	s3Flags(cmd, &store)
 	return cmd
 }

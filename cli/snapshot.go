@@ -27,23 +27,19 @@ import (
 
 func newSnapshot() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "snapshot", Short: "Back up the cluster's state to a file, inspect a backup, and restore it",
-		Long: "Back up the cluster's state to a file, inspect a backup, and restore it.\n\nEach FILE may be s3://BUCKET/NAME.",
-		// With both of these cobra refuses an unknown verb; it would print the help and succeed.
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Use:   "snapshot",
+		Short: "Back up the cluster's state, and inspect or restore a backup",
+		Long: `Back up the cluster's state, and inspect or restore a backup.
+
+Wherever these commands take a FILE, you can also give s3://BUCKET/NAME.`,
+		Example: `  holt snapshot save state.holt
+  holt snapshot inspect state.holt`,
+		Args: arguments(),
+		RunE: showHelp,
 	}
 	cmd.AddCommand(newSnapshotSave(), newSnapshotInspect(), newSnapshotRestore(), newSnapshotRestoreImages(), newSnapshotList())
 	addDrill(cmd)
 	return cmd
-}
-
-// oneFile is the argument of most of its commands.
-func oneFile(cmd *cobra.Command, args []string) error {
-	if len(args) != 1 {
-		return fmt.Errorf("%s needs the name of one file", cmd.CommandPath())
-	}
-	return nil
 }
 
 // backupClient makes a client that shows the progress of an operation, "backup" or "restore", in bar.
@@ -69,20 +65,26 @@ func readBackup(cmd *cobra.Command, store s3.Config, source, step string, read f
 }
 
 func newSnapshotSave() *cobra.Command {
+	var output outputFlag
 	var store s3.Config
-	var kubeconfig, images string
+	var cluster clusterFlags
+	var images string
 	var plain, force bool
 	cmd := &cobra.Command{
 		Use:   "save FILE",
-		Short: "Write the cluster's present state to a file, while the cluster goes on",
-		Long: `Write the cluster's present state to a file, while the cluster goes on.
+		Short: "Save the cluster's current state to a file while the cluster keeps running",
+		Long: `Save the cluster's current state to a file while the cluster keeps running.
 
-The file holds everything that was written before the command began, at one revision. It is sealed with the
-cluster's key ring; keep the ring too (holt keys export), elsewhere, or the file is lost with the cluster.
-With --plain it is not sealed: the file shows all Secrets.`,
-		Args: oneFile,
+The file contains everything that was written before the command started, at a single revision. It is
+encrypted with the cluster's key ring, so run holt keys export too and store the key ring somewhere else.
+Otherwise, losing the cluster makes the backup unreadable.
+
+With --plain the file is not encrypted, and anyone who has it can read all Secrets.`,
+		Example: `  holt snapshot save state.holt
+  holt snapshot save s3://backups/state.holt --images s3://backups/images`,
+		Args: arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
+			return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error {
 				bar := progress.New(cmd.ErrOrStderr())
 				h, err := backupClient(c, bar, "backup").SaveTo(cmd.Context(), store, args[0], plain, force)
 				bar.End()
@@ -92,15 +94,21 @@ With --plain it is not sealed: the file shows all Secrets.`,
 				if h.Key != "" {
 					markSaved(cmd, c, h.Key)
 				}
+				if output.isJSON() {
+					err = printJSON(cmd, h)
+					return errors.Join(err, saveImages(cmd, cmd.ErrOrStderr(), c, store, images))
+				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %d objects at revision %d, %s\n", args[0], h.Objects, h.Revision, sealedBy(h))
-				return errors.Join(err, saveImages(cmd, c, store, images))
+				return errors.Join(err, saveImages(cmd, cmd.OutOrStdout(), c, store, images))
 			})
 		},
 	}
-	kubeconfigFlag(cmd, &kubeconfig)
-	cmd.Flags().StringVar(&images, "images", "", "`folder` or s3://BUCKET/FOLDER that gets the files of pushed images, unencrypted; backups can share it")
-	cmd.Flags().BoolVar(&plain, "plain", false, "do not seal the file")
-	cmd.Flags().BoolVar(&force, "force", false, "replace a file that is there")
+	cluster.add(cmd)
+	output.add(cmd)
+	cmd.Flags().StringVar(&images, "images", "",
+		"also copy pushed images to this `directory` or s3://BUCKET/PREFIX, unencrypted; several backups can share it")
+	cmd.Flags().BoolVar(&plain, "plain", false, "do not encrypt the file")
+	cmd.Flags().BoolVar(&force, "force", false, "overwrite the file if it exists")
 	s3Flags(cmd, &store)
 	return cmd
 }
@@ -114,18 +122,18 @@ func sealedBy(h backup.Header) string {
 
 func newSnapshotInspect() *cobra.Command {
 	var store s3.Config
-	var keyring, output string
+	var output outputFlag
+	var keyring string
 	cmd := &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Check a snapshot and tell what it holds, without a cluster",
-		Long: `Check a snapshot and tell what it holds, without a cluster.
+		Short: "Verify a snapshot and show what it contains, without a cluster",
+		Long: `Verify a snapshot and show what it contains, without a cluster.
 
-The checksum is always checked. What is in a sealed snapshot is only told and checked with the key ring.`,
-		Args: oneFile,
+The checksum is always verified. To show and verify the contents of an encrypted snapshot, the command needs
+the key ring.`,
+		Example: "  holt snapshot inspect state.holt --keyring keyring.json",
+		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if output != "" && output != "json" {
-				return fmt.Errorf("-o %q: it is json, or nothing", output)
-			}
 			ring, err := readRing(keyring)
 			if err != nil {
 				return err
@@ -139,16 +147,14 @@ The checksum is always checked. What is in a sealed snapshot is only told and ch
 			}); err != nil {
 				return err
 			}
-			if output == "json" {
-				enc := json.NewEncoder(cmd.OutOrStdout())
-				enc.SetIndent("", "  ")
-				return enc.Encode(report)
+			if output.isJSON() {
+				return printJSON(cmd, report)
 			}
 			return printReport(cmd.OutOrStdout(), report)
 		},
 	}
-	cmd.Flags().StringVar(&keyring, "keyring", "", "file of the key ring, as holt keys export prints it")
-	cmd.Flags().StringVarP(&output, "output", "o", "", "json")
+	cmd.Flags().StringVar(&keyring, "keyring", "", "key ring file, as printed by holt keys export")
+	output.add(cmd)
 	s3Flags(cmd, &store)
 	return cmd
 }
@@ -193,22 +199,28 @@ func printReport(w io.Writer, r backup.Report) error {
 }
 
 func newSnapshotRestore() *cobra.Command {
+	var output outputFlag
 	var store s3.Config
-	var kubeconfig, keyring string
+	var cluster clusterFlags
+	var keyring string
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Replace the cluster's state by a snapshot's, while the cluster runs",
-		Long: `Replace the cluster's state by a snapshot's, while the cluster runs.
+		Short: "Replace the state of a running cluster with a snapshot",
+		Long: `Replace the state of a running cluster with a snapshot.
 
-What was made since the snapshot is gone afterwards, and what was deleted is back; pods follow. Only what makes
-the cluster this one stays: its CA, keys, tokens and servers. Revisions go up, never down, and clients
-read everything anew. If the command fails, the state is the old one; if it says that the outcome is unknown,
-it is the old one or the new one, on all servers alike.
+Objects that were created after the snapshot disappear, deleted objects come back, and pods start or stop to
+match. The cluster keeps only its identity: its CA, keys, tokens and servers. Revisions never go backwards,
+and clients read everything again.
 
-A snapshot that another cluster has sealed needs that cluster's key ring: --keyring. It is opened here and sent
-to the server over TLS; the ring itself is not sent. If all servers are gone, see holt server restore --help.`,
-		Args: oneFile,
+If the command fails, the cluster keeps its old state. If it reports that the outcome is unknown, the cluster
+has either the old or the new state, and all servers agree on which.
+
+If another cluster encrypted the snapshot, pass that cluster's key ring with --keyring. The snapshot is then
+decrypted on this machine and sent to the server over TLS; the key ring itself is never sent. If all servers
+are lost, see holt server restore --help.`,
+		Example: "  holt snapshot restore state.holt --yes",
+		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !yes {
 				return errors.New("everything in the cluster is replaced: say --yes if that is meant")
@@ -217,7 +229,7 @@ to the server over TLS; the ring itself is not sent. If all servers are gone, se
 			if err != nil {
 				return err
 			}
-			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := c.RequireLeader(ctx); err != nil {
 					return err
 				}
@@ -231,45 +243,60 @@ to the server over TLS; the ring itself is not sent. If all servers are gone, se
 				if err != nil {
 					return err
 				}
+				if output.isJSON() {
+					return printJSON(cmd, a)
+				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "restored %d objects of revision %d, kept %d; the cluster's revision was %d and is %d\n",
 					a.Objects, a.Snapshot, a.Kept, a.Before, a.After)
 				return err
 			})
 		},
 	}
-	kubeconfigFlag(cmd, &kubeconfig)
-	cmd.Flags().StringVar(&keyring, "keyring", "", "file of the key ring of the cluster that sealed the snapshot, if it was another one")
-	cmd.Flags().BoolVar(&yes, "yes", false, "confirm that the state is to be replaced")
+	cluster.add(cmd)
+	output.add(cmd)
+	cmd.Flags().StringVar(&keyring, "keyring", "",
+		"key ring file of the cluster that encrypted the snapshot, if that was a different cluster")
+	yesFlag(cmd, &yes, "confirm that you want to replace the cluster's state")
 	s3Flags(cmd, &store)
 	return cmd
 }
 
 func newSnapshotList() *cobra.Command {
+	var output outputFlag
 	var store s3.Config
-	var kubeconfig string
+	var cluster clusterFlags
 	cmd := &cobra.Command{
-		Use:   "list [s3://BUCKET/FOLDER]",
-		Short: "List the scheduled snapshots on the disk of the server that the kubeconfig names, or the files in an S3 store",
-		Args:  cobra.MaximumNArgs(1),
+		Use:   "list [s3://BUCKET/PREFIX]",
+		Short: "List the scheduled snapshots on a server, or the files in an S3 bucket",
+		Long: `List the scheduled snapshots on a server, or the files in an S3 bucket.
+
+Without an argument, the command lists the snapshots on the disk of the server that the context points to.`,
+		Example: `  holt snapshot list
+  holt snapshot list s3://backups/holt`,
+		Args: arguments("[s3://BUCKET/PREFIX]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				return printBucket(cmd, store, args[0])
+				return printBucket(cmd, store, args[0], output)
 			}
-			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
-				return printEntries(cmd.Context(), cmd.OutOrStdout(), backup.NewClient(c))
+			return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error {
+				entries, err := backup.NewClient(c).List(cmd.Context())
+				if err != nil {
+					return err
+				}
+				if output.isJSON() {
+					return printJSON(cmd, append([]backup.Entry{}, entries...)) // an empty list is [], not null
+				}
+				return printEntries(cmd.OutOrStdout(), entries)
 			})
 		},
 	}
-	kubeconfigFlag(cmd, &kubeconfig)
+	cluster.add(cmd)
+	output.add(cmd)
 	s3Flags(cmd, &store)
 	return cmd
 }
 
-func printEntries(ctx context.Context, w io.Writer, v *backup.Client) error {
-	entries, err := v.List(ctx)
-	if err != nil {
-		return err
-	}
+func printEntries(w io.Writer, entries []backup.Entry) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NAME\tSERVER\tCREATED\tREVISION\tOBJECTS\tBYTES\tKEY")
 	for _, e := range entries {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -14,27 +15,29 @@ import (
 
 func newSnapshotRestoreImages() *cobra.Command {
 	var store s3.Config
-	var kubeconfig string
+	var cluster clusterFlags
 	cmd := &cobra.Command{
-		Use:   "restore-images FOLDER",
-		Short: "Upload the files of pushed images that the cluster lacks, after a restore",
-		Long: `Upload the files of pushed images that the cluster lacks, after a restore.
+		Use:   "restore-images DIRECTORY",
+		Short: "Upload the pushed images that the cluster is missing after a restore",
+		Long: `Upload the pushed images that the cluster is missing after a restore.
 
-FOLDER comes from holt snapshot save --images, or from --snapshot-s3-images. The command changes no object, and can be repeated.`,
-		Args: cobra.ExactArgs(1),
+DIRECTORY is where holt snapshot save --images or --snapshot-s3-images copied the images to. The command
+changes no objects, so it is safe to run again.`,
+		Example: "  holt snapshot restore-images s3://backups/images",
+		Args:    arguments("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withClient(cmd.Context(), kubeconfig, func(_ context.Context, c *client.Client) error {
-				return copyImages(cmd, c, store, args[0], (*imagebackup.Client).Restore, "the cluster")
+			return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error {
+				return copyImages(cmd, cmd.OutOrStdout(), c, store, args[0], (*imagebackup.Client).Restore, "the cluster")
 			})
 		},
 	}
-	kubeconfigFlag(cmd, &kubeconfig)
+	cluster.add(cmd)
 	s3Flags(cmd, &store)
 	return cmd
 }
 
 // saveImages copies the pushed images to the folder. Without a folder it says that the backup lacks them.
-func saveImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder string) error {
+func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, folder string) error {
 	if folder == "" {
 		manifests, _ := imagebackup.Manifests(cmd.Context(), c) // a failed hint must not fail a backup
 		if len(manifests) > 0 {
@@ -42,13 +45,13 @@ func saveImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder st
 		}
 		return nil
 	}
-	if err := copyImages(cmd, c, store, folder, (*imagebackup.Client).Save, folder); err != nil {
+	if err := copyImages(cmd, out, c, store, folder, (*imagebackup.Client).Save, folder); err != nil {
 		return fmt.Errorf("%w\nThe backup is saved, but not all of its images. Run the command again with --force; it copies only the missing files", err)
 	}
 	return nil
 }
 
-func copyImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder string,
+func copyImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, folder string,
 	transfer func(*imagebackup.Client, context.Context) (imagebackup.Result, error), target string) error {
 	bar := progress.New(cmd.ErrOrStderr())
 	copier, err := imagebackup.NewClient(cmd.Context(), c, store, folder, bar.Show)
@@ -60,7 +63,7 @@ func copyImages(cmd *cobra.Command, c *client.Client, store s3.Config, folder st
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds all %d pushed images; %d files with %s were copied\n", target, r.Manifests, r.Blobs, megabytes(r.Bytes))
+	_, err = fmt.Fprintf(out, "%s holds all %d pushed images; %d files with %s were copied\n", target, r.Manifests, r.Blobs, megabytes(r.Bytes))
 	return err
 }
 

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -12,21 +11,22 @@ import (
 )
 
 func newStatus() *cobra.Command {
-	var file, output string
+	var output outputFlag
+	var cluster clusterFlags
 	var d clusterstatus.Display
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the cluster on one screen, with its problems first",
-		Long: `Show the cluster on one screen, with its problems first.
+		Short: "Show the cluster's health on one screen, starting with its problems",
+		Long: `Show the cluster's health on one screen, starting with its problems.
 
-Each problem has its reason and a command that helps. Any server of the kubeconfig can answer, also without a leader.`,
-		Args: cobra.NoArgs,
+Each problem comes with its reason and a command to run next. Any server in the kubeconfig can answer, even
+when there is no leader.`,
+		Example: `  holt status
+  holt status --watch --context production`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output != "" && output != "json" {
-				return fmt.Errorf("-o %s is not known; use -o json, or leave it out for text", output)
-			}
-			d.Out, d.Err, d.JSON, d.Terminal = cmd.OutOrStdout(), cmd.ErrOrStderr(), output == "json", terminal.CanRedraw(cmd.OutOrStdout())
-			c, _, err := connectAll(cmd.Context(), file)
+			d.Out, d.Err, d.JSON, d.Terminal = cmd.OutOrStdout(), cmd.ErrOrStderr(), output.isJSON(), terminal.CanRedraw(cmd.OutOrStdout())
+			c, _, err := cluster.connectAll(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -34,9 +34,9 @@ Each problem has its reason and a command that helps. Any server of the kubeconf
 			return d.Run(cmd.Context(), func(ctx context.Context) (*statusapi.Report, error) { return clusterstatus.Fetch(ctx, c) })
 		},
 	}
-	kubeconfigFlag(cmd, &file)
-	cmd.Flags().StringVarP(&output, "output", "o", "", "json, or text if left out")
-	cmd.Flags().BoolVarP(&d.Watch, "watch", "w", false, "repeat every 2 seconds")
-	cmd.Flags().BoolVar(&d.All, "all", false, "list more problems than fit on a screen, with their whole reasons")
+	cluster.add(cmd)
+	output.add(cmd)
+	cmd.Flags().BoolVarP(&d.Watch, "watch", "w", false, "refresh the report every 2 seconds")
+	cmd.Flags().BoolVar(&d.All, "all", false, "list more problems than fit on one screen, and do not shorten their reasons")
 	return cmd
 }

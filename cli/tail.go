@@ -22,36 +22,68 @@ import (
 )
 
 type tailOptions struct {
-	kubeconfig, namespace, container, node string
-	follow, timestamps                     bool
-	since                                  time.Duration
-	tail                                   int
+	cluster                    clusterFlags
+	output                     outputFlag
+	namespace, container, node string
+	follow, timestamps         bool
+	since                      time.Duration
+	tail                       int
 }
 
 func newTail() *cobra.Command {
 	var o tailOptions
 	cmd := &cobra.Command{
 		Use:   "tail POD | KIND/NAME",
-		Short: "Print the logs of a pod or a workload, also of deleted pods",
-		Long: `Print the logs of a pod or a workload, also of deleted pods.
+		Short: "Print the logs of a pod or a workload, including deleted pods",
+		Long: `Print the logs of a pod or a workload, including deleted pods.
 
-The lines of all containers are merged by time, with the run before a container's last restart.
-If they come from several containers, each line begins with [POD/CONTAINER]. Notes on stderr say what is left out.
-A node keeps the end of a deleted pod's logs for up to 24 hours. The command needs the right to get pods/log.
-holt logs is kubectl logs: it prints the whole, unchanged output of one living container.`,
-		Args: cobra.ExactArgs(1),
-		RunE: o.run,
+The command merges the lines of all containers by time, including the output from before each container's last
+restart. If the lines come from several containers, each starts with [POD/CONTAINER]. Notes on standard error
+explain anything that was left out. With -o json, each line is printed as one JSON object.
+
+A node keeps the end of a deleted pod's logs for up to 24 hours. You need permission to get pods/log.
+
+To print the complete, unmodified output of one existing container, use holt logs, which is kubectl logs.`,
+		Example: `  holt tail deployment/web -f
+  holt tail web-0 -n shop --since 1d`,
+		Args:              arguments("POD or KIND/NAME"),
+		ValidArgsFunction: completeApp,
+		RunE:              o.run,
 	}
-	kubeconfigFlag(cmd, &o.kubeconfig)
+	o.cluster.add(cmd)
 	f := cmd.Flags()
-	f.StringVarP(&o.namespace, "namespace", "n", "", "the object's namespace, if not that of the kubeconfig's context")
-	f.StringVarP(&o.container, "container", "c", "", "only the containers of this name")
-	f.StringVar(&o.node, "node", "", "only the pods of this node")
-	f.BoolVarP(&o.follow, "follow", "f", false, "go on with new lines, restarts and new pods")
-	f.DurationVar(&o.since, "since", 0, "only lines that are newer than this, such as 10m")
-	f.IntVar(&o.tail, "tail", logsapi.DefaultTail, fmt.Sprintf("begin with this many lines, at most %d", podlogs.MaxLines))
-	f.BoolVar(&o.timestamps, "timestamps", false, "print each line's time")
+	namespaceFlag(cmd, &o.namespace, "namespace of the pod or workload (default: the context's namespace)")
+	f.StringVarP(&o.container, "container", "c", "", "only show containers with this name")
+	f.StringVar(&o.node, "node", "", "only show pods on this node")
+	f.BoolVarP(&o.follow, "follow", "f", false, "keep printing new lines, including those of restarted containers and new pods")
+	durationFlag(f, &o.since, "since", 0, "only show lines newer than this, such as 10m or 1d")
+	f.IntVar(&o.tail, "tail", logsapi.DefaultTail,
+		fmt.Sprintf("number of recent lines to start with, at most %d", podlogs.MaxLines))
+	f.BoolVar(&o.timestamps, "timestamps", false, "print the time of each line")
+	completeFlag(cmd, "node", nodeNames)
+	o.output.add(cmd)
 	return cmd
+}
+
+// completeApp completes the name of a pod, or a workload as KIND/NAME.
+func completeApp(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	var kinds []whyapi.Kind
+	for _, appKind := range appid.Kinds {
+		if kind, ok := whyapi.KindNamed(appKind.Name); ok {
+			kinds = append(kinds, kind)
+		}
+	}
+	words, directive := completeObject(kinds)(cmd, args, typed)
+	if strings.Contains(typed, "/") {
+		return words, directive
+	}
+	if len(words) == 0 {
+		directive = cobra.ShellCompDirectiveNoFileComp // a pod's name is complete, so a space may follow it
+	}
+	return append(words, podNames.matching(cmd, typed)...), directive
 }
 
 func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
@@ -64,7 +96,7 @@ func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
 	case o.tail < 0 || o.tail > podlogs.MaxLines:
 		return fmt.Errorf("--tail must be from 0 to %d; holt logs prints a living container's whole log", podlogs.MaxLines)
 	}
-	c, namespace, err := connectAll(cmd.Context(), o.kubeconfig)
+	c, namespace, err := o.cluster.connectAll(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -79,6 +111,10 @@ func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	defer body.Close()
 	printer := logPrinter{out: bufio.NewWriter(cmd.OutOrStdout()), notes: cmd.ErrOrStderr(), timestamps: o.timestamps}
+	if o.output.isJSON() {
+		printer.out = bufio.NewWriter(rawOutput(cmd))
+		printer.asJSON = true
+	}
 	if err := printer.copy(body); !o.follow || cmd.Context().Err() == nil {
 		return err
 	}

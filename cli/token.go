@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"text/tabwriter"
 	"time"
@@ -22,25 +21,38 @@ var secrets = corev1.SchemeGroupVersion.WithResource("secrets")
 
 func newToken() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "token", Short: "Manage the tokens with which nodes join",
-		// With both of these cobra refuses an unknown verb; it would print the help and succeed.
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Use:   "token",
+		Short: "Manage the tokens that machines use to join the cluster",
+		Example: `  holt token create
+  holt token list`,
+		Args: arguments(),
+		RunE: showHelp,
 	}
 	cmd.AddCommand(newTokenCreate(), newTokenList(), newTokenRevoke())
 	return cmd
 }
 
+// createdToken is the JSON of holt token create.
+type createdToken struct {
+	ID    string `json:"id"`
+	Role  string `json:"role"`
+	Token string `json:"token"`
+}
+
 func newTokenCreate() *cobra.Command {
-	var role, kubeconfig string
+	var output outputFlag
+	var cluster clusterFlags
+	var role string
 	var ttl time.Duration
 	cmd := &cobra.Command{
 		Use:   "create",
-		Short: "Make a join token and print it",
-		Long: `Make a join token and print it.
+		Short: "Create a join token and print it",
+		Long: `Create a join token and print it.
 
-The token admits nodes of its role until it expires, or until holt token revoke.`,
-		Args: cobra.NoArgs,
+Machines can use the token to join in its role until it expires or you revoke it with holt token revoke.`,
+		Example: `  holt token create > agent-token
+  holt token create --role server --ttl 7d`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if role != pki.RoleServer && role != pki.RoleAgent {
 				return fmt.Errorf("--role %q: it is %s or %s", role, pki.RoleServer, pki.RoleAgent)
@@ -48,10 +60,13 @@ The token admits nodes of its role until it expires, or until holt token revoke.
 			if ttl < 0 {
 				return fmt.Errorf("--ttl %s: it must not be negative; 0 is for ever", ttl)
 			}
-			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				t, err := createToken(ctx, c, role, ttl)
 				if err != nil {
 					return err
+				}
+				if output.isJSON() {
+					return printJSON(cmd, createdToken{ID: t.ID, Role: role, Token: t.String()})
 				}
 				_, err = fmt.Fprintln(cmd.OutOrStdout(), t)
 				return err
@@ -59,9 +74,11 @@ The token admits nodes of its role until it expires, or until holt token revoke.
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&role, "role", pki.RoleAgent, "what the token admits: server or agent")
-	f.DurationVar(&ttl, "ttl", 24*time.Hour, "how long the token is valid; 0 for ever")
-	f.StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
+	f.StringVar(&role, "role", pki.RoleAgent, "role in which machines can join with the token: server or agent")
+	completeFlag(cmd, "role", oneOf(pki.RoleServer, pki.RoleAgent))
+	output.add(cmd)
+	durationFlag(f, &ttl, "ttl", 24*time.Hour, "how long the token is valid; 0 means forever")
+	cluster.addForAdmin(cmd)
 	return cmd
 }
 
@@ -86,23 +103,24 @@ func createToken(ctx context.Context, c *client.Client, role string, ttl time.Du
 }
 
 func newTokenList() *cobra.Command {
-	var kubeconfig, output string
+	var cluster clusterFlags
+	var output outputFlag
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the join tokens, without their secrets", Args: cobra.NoArgs,
+		Use:     "list",
+		Short:   "List the join tokens, without their secrets",
+		Example: "  holt token list",
+		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if output != "" && output != "json" {
-				return fmt.Errorf("--output %q: it is json, or left out", output)
-			}
 			var tokens []credentials.TokenInfo
-			err := withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) (err error) {
+			err := cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) (err error) {
 				tokens, err = credentials.ListTokens(ctx, c)
 				return err
 			})
 			if err != nil {
 				return err
 			}
-			if output == "json" {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(tokens)
+			if output.isJSON() {
+				return printJSONLine(cmd, tokens)
 			}
 			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 3, ' ', 0)
 			fmt.Fprintln(w, "ID\tROLE\tCREATED\tEXPIRES")
@@ -115,17 +133,27 @@ func newTokenList() *cobra.Command {
 			return w.Flush()
 		},
 	}
-	cmd.Flags().StringVarP(&output, "output", "o", "", "json, or a table if left out")
-	cmd.Flags().StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
+	output.add(cmd)
+	cluster.addForAdmin(cmd)
 	return cmd
 }
 
 func newTokenRevoke() *cobra.Command {
-	var kubeconfig string
+	var cluster clusterFlags
 	cmd := &cobra.Command{
-		Use: "revoke ID|TOKEN", Short: "Revoke a join token; machines that have joined with it stay", Args: cobra.ExactArgs(1),
+		Use:   "revoke ID|TOKEN",
+		Short: "Revoke a join token; machines that already joined with it are not affected",
+		Example: `  # Use an ID that holt token list shows.
+  holt token revoke a1b2c3d4`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 1 { // the message must not repeat the argument, which may be a secret
+				return usageError(cmd, "unexpected second argument; revoke one token at a time")
+			}
+			return arguments("ID or TOKEN")(cmd, args)
+		},
+		ValidArgsFunction: completeArgument(fromCluster(tokenIDs)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withClient(cmd.Context(), kubeconfig, func(ctx context.Context, c *client.Client) error {
+			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				id, err := credentials.RevokeToken(ctx, c, args[0])
 				if err != nil {
 					return err
@@ -135,6 +163,18 @@ func newTokenRevoke() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
+	cluster.addForAdmin(cmd)
 	return cmd
+}
+
+func tokenIDs(ctx context.Context, c *client.Client, _ string) ([]string, error) {
+	tokens, err := credentials.ListTokens(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	var ids []string
+	for _, token := range tokens {
+		ids = append(ids, token.ID)
+	}
+	return ids, nil
 }

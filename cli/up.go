@@ -6,24 +6,28 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"os"
 
 	"github.com/spf13/cobra"
 
+	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/localcluster"
 )
 
 func newUp() *cobra.Command {
 	var o localcluster.Options
-	var pool string
+	var pool, contextName string
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Start a local cluster on this machine, with network namespaces for hosts",
-		Long: `Start a local cluster on this machine, with network namespaces for hosts.
+		Short: "Start a local cluster on this machine, with a network namespace for each host",
+		Long: `Start a local cluster on this machine, with a network namespace for each host.
 
-The command returns when every server serves and every agent's Node is Ready. The cluster keeps running;
-holt down removes it with all that belongs to it. If the cluster does not become ready, or the command is
-interrupted, it is removed at once.`,
-		Args: cobra.NoArgs,
+The command returns when all servers are serving and all nodes are Ready. The cluster then keeps running until
+holt down removes it, along with everything that belongs to it. If the cluster does not become ready, or you
+interrupt the command, the cluster is removed right away.`,
+		Example: `  sudo holt up
+  sudo holt up --name test --servers 1 --agents 2 --kubeconfig test.kubeconfig --context test`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if o.Pool, err = netip.ParsePrefix(pool); err != nil {
 				return fmt.Errorf("--subnet-pool: %w", err)
@@ -31,10 +35,18 @@ interrupted, it is removed at once.`,
 			if o.Timeout <= 0 {
 				return fmt.Errorf("--timeout must be positive, not %s", o.Timeout)
 			}
+			if contextName != "" && o.Kubeconfig == "" {
+				return usageError(cmd, "--context needs --kubeconfig, the file in which to set it")
+			}
 			o.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{ReplaceAttr: withoutTime}))
 			s, err := localcluster.Up(cmd.Context(), o)
 			if err != nil {
 				return err
+			}
+			if contextName != "" {
+				if err := setCurrentContext(o.Kubeconfig, contextName); err != nil {
+					return fmt.Errorf("the cluster is running, but setting the context in %s failed: %w", o.Kubeconfig, err)
+				}
 			}
 			return printUp(cmd, s, o.Kubeconfig)
 		},
@@ -43,17 +55,32 @@ interrupted, it is removed at once.`,
 	nameFlag(cmd, &o.Name)
 	flags.IntVar(&o.Servers, "servers", localcluster.DefaultServers, "number of servers")
 	flags.IntVar(&o.Agents, "agents", localcluster.DefaultAgents, "number of agents")
-	flags.BoolVar(&o.ServerAgents, "server-agents", false, "run pods on the servers too, as holt server --agent does")
-	flags.BoolVar(&o.VirtualIP, "virtual-ip", true, "give the API an address that outlives any server")
-	flags.StringVar((*string)(&o.IPFamily), "ip-family", string(localcluster.IPv4), "addresses of nodes, pods and Services: ipv4, ipv6 or dual")
-	flags.BoolVar(&o.LoadBalancers, "load-balancers", false, "give each Service of the type LoadBalancer an address of its own, from .200 to .254")
-	flags.BoolVar(&o.Offline, "offline", false, "keep the packets and DNS queries of hosts and pods on this machine")
-	flags.StringVar(&o.Images, "images", "", "folder of image archives that every agent imports")
-	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "write the kubeconfig to this new file too; holt down removes it")
-	flags.StringVar(&pool, "subnet-pool", localcluster.DefaultPool, "prefix that the local cluster's /24 is taken from")
-	flags.DurationVar(&o.Timeout, "timeout", localcluster.DefaultTimeout, "how long to wait for the cluster to be ready")
-	flags.BoolVar(&o.Keep, "keep", false, "keep a cluster that did not become ready, to look at it")
+	flags.BoolVar(&o.ServerAgents, "server-agents", false, "also run pods on the servers, as holt server --agent does")
+	flags.BoolVar(&o.VirtualIP, "virtual-ip", true, "give the API an address that keeps working when a server fails")
+	flags.StringVar((*string)(&o.IPFamily), "ip-family", string(localcluster.IPv4),
+		"IP family of nodes, pods and Services: ipv4, ipv6 or dual")
+	flags.BoolVar(&o.LoadBalancers, "load-balancers", false, "give each LoadBalancer Service its own address, from .200 to .254")
+	flags.BoolVar(&o.Offline, "offline", false, "keep the traffic and DNS queries of hosts and pods from leaving this machine")
+	flags.StringVar(&o.Images, "images", "", "directory with image archives for every agent to import")
+	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "also write the kubeconfig to this new file, which holt down removes")
+	flags.StringVar(&contextName, "context", "", "name of the current context in the file that --kubeconfig writes")
+	completeFlag(cmd, "context", oneOf())
+	flags.StringVar(&pool, "subnet-pool", localcluster.DefaultPool, "address range from which the local cluster gets its /24")
+	durationFlag(flags, &o.Timeout, "timeout", localcluster.DefaultTimeout, "how long to wait for the cluster to become ready")
+	flags.BoolVar(&o.Keep, "keep", false, "keep a cluster that did not become ready, so that you can inspect it")
 	return cmd
+}
+
+func setCurrentContext(file, name string) error {
+	content, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	content, err = kubeconfig.WithCurrentContext(content, name)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, content, 0o600) // in place, so that the file keeps its owner
 }
 
 func withoutTime(groups []string, a slog.Attr) slog.Attr {

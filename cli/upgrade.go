@@ -13,23 +13,26 @@ import (
 
 func newUpgrade() *cobra.Command {
 	var o rollout.Options
-	var kubeconfig string
+	var cluster clusterFlags
 	var files []string
 	cmd := &cobra.Command{
 		Use:   "upgrade --to FILE",
 		Short: "Upgrade or roll back all servers and nodes to another holt binary",
 		Long: `Upgrade or roll back all servers and nodes to another holt binary.
 
-Every machine gets and checks the binary first. Then the followers restart in turn, then the leader, then the nodes.
-Containers keep running. A machine that does not come up rolls back to its old binary by itself, and the upgrade
-stops. Run the command again to resume.
+First, every machine receives and verifies the binary. Then the followers restart one at a time, followed by
+the leader and finally the nodes. Containers keep running. If a machine does not come back up, it rolls back
+to its old binary by itself and the upgrade stops. Run the command again to resume.
 
-If a server has public keys of minisign in /etc/holt/upgrade.pub, the binary needs its signature in FILE.minisig.`,
-		Args: cobra.NoArgs,
+If a server has minisign public keys in /etc/holt/upgrade.pub, the binary must have a signature in
+FILE.minisig.`,
+		Example: `  holt upgrade --to ./holt --dry-run
+  holt upgrade --to ./holt --parallel 3`,
+		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			switch {
 			case len(files) == 0:
-				return errors.New("name the new holt binary with --to FILE")
+				return usageError(cmd, "missing flag --to FILE, the new holt binary")
 			case o.Parallel < 1:
 				return errors.New("--parallel must be at least 1")
 			case o.Timeout < upgrade.MinTimeout || o.Timeout > upgrade.MaxTimeout:
@@ -38,7 +41,7 @@ If a server has public keys of minisign in /etc/holt/upgrade.pub, the binary nee
 			if o.Binaries, err = rollout.ReadBinaries(files); err != nil {
 				return err
 			}
-			c, _, err := connectAll(cmd.Context(), kubeconfig)
+			c, _, err := cluster.connectAll(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -50,12 +53,14 @@ If a server has public keys of minisign in /etc/holt/upgrade.pub, the binary nee
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&kubeconfig, "kubeconfig", defaultKubeconfig(), "kubeconfig of an administrator")
-	f.StringArrayVar(&files, "to", nil, "`file` of the new binary; once for each architecture")
-	f.IntVar(&o.Parallel, "parallel", 1, "how many nodes restart at once; servers always restart in turn")
-	f.DurationVar(&o.Timeout, "timeout", time.Minute, "time for the new binary to become ready, after which its machine rolls back")
-	f.StringSliceVar(&o.SkipNodes, "skip-node", nil, "nodes to leave out")
-	f.BoolVar(&o.DryRun, "dry-run", false, "send and check the binary, and restart nothing")
+	cluster.addForAdmin(cmd)
+	f.StringArrayVar(&files, "to", nil, "`file` with the new binary; repeat the flag for each architecture")
+	f.IntVar(&o.Parallel, "parallel", 1, "number of nodes to restart at the same time; servers always restart one at a time")
+	durationFlag(f, &o.Timeout, "timeout", time.Minute,
+		"how long the new binary has to become ready before its machine rolls back")
+	f.StringSliceVar(&o.SkipNodes, "skip-node", nil, "nodes to leave out of the upgrade")
+	f.BoolVar(&o.DryRun, "dry-run", false, "send and verify the binary without restarting anything")
+	completeFlag(cmd, "skip-node", nodeNames)
 	addUpgradeSteps(cmd)
 	return cmd
 }

@@ -16,10 +16,10 @@ import (
 func addUpgradeSteps(cmd *cobra.Command) {
 	cmd.AddCommand(&cobra.Command{
 		Use: "describe -- COMMAND...", Short: "Check a node's command line, and print this binary's formats and kinds",
-		Hidden: true, Args: cobra.MinimumNArgs(1), RunE: describeBinary,
+		Hidden: true, Args: arguments("COMMAND..."), RunE: describeBinary,
 	}, &cobra.Command{
-		Use: "watchdog FOLDER", Short: "Take the parent process back to this binary if its upgrade fails",
-		Hidden: true, Args: cobra.ExactArgs(1),
+		Use: "watchdog DIRECTORY", Short: "Roll the parent process back to this binary if its upgrade fails",
+		Hidden: true, Args: arguments("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return upgrade.Watchdog(cmd.Context(), args[0], slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
 		},
@@ -28,17 +28,20 @@ func addUpgradeSteps(cmd *cobra.Command) {
 
 func describeBinary(cmd *cobra.Command, args []string) error {
 	node, flags, err := cmd.Root().Find(args)
-	if err == nil {
-		err = checkSettings(node, flags)
-	}
 	if err != nil {
+		return err
+	}
+	if !node.HasParent() {
+		return unknownCommand(node, args[0])
+	}
+	if err := checkSettings(node, flags); err != nil {
 		return err
 	}
 	capabilities, err := json.Marshal(server.Capabilities())
 	if err != nil {
 		return err
 	}
-	return json.NewEncoder(cmd.OutOrStdout()).Encode(upgrade.Description{Version: version, Capabilities: capabilities})
+	return printJSONLine(cmd, upgrade.Description{Version: version, Capabilities: capabilities})
 }
 
 // checkSettings reads the flags and files of a node. A file that has become invalid would also stop the old binary's return.

@@ -12,14 +12,30 @@ const release = "v0.4.0-dev"
 // version is what the binary reports. In a checkout, the Makefile adds the commit to a name that ends with -dev.
 var version = release
 
+// versionInfo is the JSON of holt version.
+type versionInfo struct {
+	Version string `json:"version"`
+}
+
 func newVersion() *cobra.Command {
-	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version",
-		Args:  cobra.NoArgs,
+	var output outputFlag
+	cmd := &cobra.Command{
+		Use:     "version",
+		Short:   "Print the version of holt",
+		Example: "  holt version\n  holt version -o json",
+		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), "holt", version)
-			return err
+			if output.isJSON() {
+				return printJSON(cmd, versionInfo{Version: version})
+			}
+			return printVersion(cmd)
 		},
 	}
+	output.add(cmd)
+	return cmd
+}
+
+func printVersion(cmd *cobra.Command) error {
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), "holt", version)
+	return err
 }

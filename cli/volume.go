@@ -3,13 +3,13 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holt-project/holt/cli/progress"
@@ -18,8 +18,14 @@ import (
 )
 
 func newVolume() *cobra.Command {
-	cmd := &cobra.Command{Use: "volume", Short: "List, move, export and import persistent volumes",
-		Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd := &cobra.Command{
+		Use:   "volume",
+		Short: "List, move, export and import persistent volumes",
+		Example: `  holt volume list
+  holt volume export data data.tar -n shop`,
+		Args: arguments(),
+		RunE: showHelp,
+	}
 	cmd.AddCommand(newVolumeList(), newVolumeMove(), newVolumeExport(), newVolumeImport(), newVolumePromote(),
 		newVolumeInstallSnapshots())
 	return cmd
@@ -33,13 +39,15 @@ type volumeCall struct {
 
 // volumeCommand adds the common flags. Notes and progress go to stderr, because stdout may carry an archive.
 func volumeCommand(cmd *cobra.Command, run func(ctx context.Context, c volumeCall, args []string) error) *cobra.Command {
-	var kubeconfig, namespace string
-	kubeconfigFlag(cmd, &kubeconfig)
+	var cluster clusterFlags
+	var namespace string
+	cluster.add(cmd)
 	if strings.Contains(cmd.Use, "CLAIM") {
-		cmd.Flags().StringVarP(&namespace, "namespace", "n", "", "the claim's namespace (default: the kubeconfig's)")
+		namespaceFlag(cmd, &namespace, "namespace of the claim (default: the context's namespace)")
+		cmd.ValidArgsFunction = completeClaim
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		api, current, err := connectAll(cmd.Context(), kubeconfig)
+		api, current, err := cluster.connectAll(cmd.Context())
 		if err != nil {
 			return err
 		}
@@ -58,24 +66,47 @@ func volumeCommand(cmd *cobra.Command, run func(ctx context.Context, c volumeCal
 	return cmd
 }
 
+// completeClaim completes the CLAIM argument, and leaves a FILE after it to the shell.
+func completeClaim(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if len(args) == 1 && strings.HasSuffix(cmd.Use, "FILE") {
+		return nil, cobra.ShellCompDirectiveDefault
+	}
+	source := claimNames
+	if flagValue(cmd, "snapshot") == "true" {
+		source = objectNames(schema.GroupVersionResource{Group: "snapshot.storage.k8s.io", Version: "v1", Resource: "volumesnapshots"}, true)
+	}
+	return completeArgument(source)(cmd, args, typed)
+}
+
 func newVolumeList() *cobra.Command {
-	var output, node string
-	cmd := &cobra.Command{Use: "list", Short: "List the volumes of all namespaces with their nodes, use and health", Args: cobra.NoArgs,
-		PreRunE: func(*cobra.Command, []string) error {
-			if output != "" && output != "json" {
-				return fmt.Errorf("--output %s: the only format is json", output)
-			}
-			return nil
-		}}
-	cmd.Flags().StringVarP(&output, "output", "o", "", "json, instead of a table")
-	cmd.Flags().StringVar(&node, "node", "", "only the volumes that have a copy on this node")
+	var output outputFlag
+	var node, namespace string
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List volumes with their nodes, usage and health",
+		Long: `List volumes with their nodes, usage and health.
+
+The list covers all namespaces unless you pass -n.`,
+		Example: `  holt volume list
+  holt volume list --node agent-1 -o json`,
+		Args: arguments(),
+	}
+	output.add(cmd)
+	namespaceFlag(cmd, &namespace, "only list the volumes of this namespace")
+	cmd.Flags().BoolP("all-namespaces", "A", false, "list the volumes of all namespaces, which is the default")
+	cmd.MarkFlagsMutuallyExclusive("namespace", "all-namespaces")
+	cmd.Flags().StringVar(&node, "node", "", "only list the volumes that have a copy on this node")
+	completeFlag(cmd, "node", nodeNames)
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) error {
 		rows, err := c.List(ctx, node)
 		if err != nil {
 			return err
 		}
-		if output == "json" {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(rows)
+		if namespace != "" {
+			rows = slices.DeleteFunc(rows, func(row volume.Row) bool { return row.Namespace != namespace })
+		}
+		if output.isJSON() {
+			return printJSONLine(cmd, rows)
 		}
 		return volume.PrintTable(cmd.OutOrStdout(), rows)
 	})
@@ -86,21 +117,35 @@ func newVolumeMove() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "move (CLAIM | --all --from NODE) --to NODE",
-		Short: "Move a volume, or all volumes of a node, to another node",
-		Long: `Move a volume, or all volumes of a node, to another node.
+		Short: "Move a volume, or all of a node's volumes, to another node",
+		Long: `Move a volume, or all of a node's volumes, to another node.
 
-No pod may use the volume, unless it is replicated. The old copy is deleted after the new copy was synced, read back and
-verified. The claim stays bound. Volume snapshots stay on the old node. An interrupted move can be run again.`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if to == "" || to == from || all && (from == "" || len(args) > 0) || !all && len(args) != 1 {
-				return errors.New("give one claim, or --all with --from; and give another node with --to")
+CLAIM is the name of a PersistentVolumeClaim, which stays bound during the move. The volume must not be in use
+by a pod, unless it is replicated. The old copy is deleted only after the new one has been synced to disk,
+read back and verified. Volume snapshots stay on the old node. If a move is interrupted, you can run it again.`,
+		Example: `  holt volume move data --to agent-2 -n shop
+  holt volume move --all --from agent-1 --to agent-2`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case all && len(args) > 0:
+				return usageError(cmd, fmt.Sprintf("unexpected argument %q; pass either one claim or --all", args[0]))
+			case !all && len(args) != 1:
+				return arguments("CLAIM")(cmd, args)
+			case all && from == "":
+				return usageError(cmd, "missing flag --from NODE, which --all needs")
+			case to == "":
+				return usageError(cmd, "missing flag --to NODE")
+			case to == from:
+				return usageError(cmd, "--to and --from must be different nodes")
 			}
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "", "the new node")
-	cmd.Flags().StringVar(&from, "from", "", "the old node; needed for --all and for a replicated volume")
-	cmd.Flags().BoolVar(&all, "all", false, "move all volumes of the node --from, in all namespaces")
+	cmd.Flags().StringVar(&to, "to", "", "node to move to")
+	completeFlag(cmd, "to", nodeNames)
+	cmd.Flags().StringVar(&from, "from", "", "node to move from; required with --all, and for a replicated volume")
+	completeFlag(cmd, "from", nodeNames)
+	cmd.Flags().BoolVar(&all, "all", false, "move all volumes of the --from node, in all namespaces")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) error {
 		if all {
 			return c.MoveAll(ctx, from, to)
@@ -113,21 +158,24 @@ func newVolumeExport() *cobra.Command {
 	var snapshot bool
 	cmd := &cobra.Command{
 		Use:   "export CLAIM FILE",
-		Short: "Save a volume that no pod uses, or a VolumeSnapshot, as a tar file",
-		Long: `Save a volume that no pod uses, or a VolumeSnapshot, as a tar file.
+		Short: "Save an unused volume or a VolumeSnapshot as a tar file",
+		Long: `Save an unused volume or a VolumeSnapshot as a tar file.
 
-The archive ends with a hash, which holt volume import verifies. FILE must not exist, and appears only when it is whole.
-The FILE - is the standard output.`,
-		Args: cobra.ExactArgs(2),
+CLAIM is the name of a PersistentVolumeClaim that no pod is using. FILE must not exist yet, and appears only
+when it is complete. Use - to write to standard output. The archive ends with a hash, which holt volume import
+verifies.`,
+		Example: `  holt volume export data data.tar -n shop
+  holt volume export --snapshot nightly - | gzip > nightly.tar.gz`,
+		Args: arguments("CLAIM", "FILE"),
 	}
-	cmd.Flags().BoolVar(&snapshot, "snapshot", false, "the first argument names a VolumeSnapshot")
+	cmd.Flags().BoolVar(&snapshot, "snapshot", false, "treat the first argument as the name of a VolumeSnapshot")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, args []string) error {
 		export := c.Export
 		if snapshot {
 			export = c.ExportSnapshot
 		}
 		if args[1] == "-" {
-			return export(ctx, c.namespace, c.claim, cmd.OutOrStdout())
+			return export(ctx, c.namespace, c.claim, rawOutput(cmd))
 		}
 		err := writeNewFile(args[1], func(f *os.File) error { return export(ctx, c.namespace, c.claim, f) })
 		if err == nil {
@@ -149,15 +197,21 @@ func newVolumeImport() *cobra.Command {
 	var o volume.Import
 	cmd := &cobra.Command{
 		Use:   "import CLAIM FILE",
-		Short: "Fill a volume that no pod uses from a tar file",
-		Long: `Fill a volume that no pod uses from a tar file.
+		Short: "Fill an unused volume from a tar file",
+		Long: `Fill an unused volume from a tar file.
 
-FILE is an archive of holt volume export or a plain tar file, also compressed by gzip. The FILE - is the standard input.
-The files appear all at once, after the archive is verified. A Pending claim gets its volume on the node --node.`,
-		Args: cobra.ExactArgs(2),
+CLAIM is the name of a PersistentVolumeClaim that no pod is using. If it is still Pending, its volume is
+created on the node that you give with --node.
+
+FILE is an archive from holt volume export or a plain tar file, and may be compressed with gzip. Use - to read
+from standard input. The files appear all at once, after the archive has been verified.`,
+		Example: `  holt volume import data data.tar -n shop
+  tar -C files -c . | holt volume import data - --node agent-1`,
+		Args: arguments("CLAIM", "FILE"),
 	}
-	cmd.Flags().StringVar(&o.Node, "node", "", "the node for the volume of a Pending claim")
-	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "replace all data that the volume has")
+	cmd.Flags().StringVar(&o.Node, "node", "", "node on which to create the volume if the claim is Pending")
+	completeFlag(cmd, "node", nodeNames)
+	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "replace all existing data in the volume")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, args []string) error {
 		o.Namespace, o.Claim, o.Archive = c.namespace, c.claim, cmd.InOrStdin()
 		if args[1] != "-" {
@@ -185,14 +239,19 @@ func newVolumePromote() *cobra.Command {
 	var acceptLoss bool
 	cmd := &cobra.Command{
 		Use:   "promote CLAIM --node NODE",
-		Short: "Make an Unavailable replicated volume usable from one copy, and accept a loss of data",
-		Long: `Make an Unavailable replicated volume usable from one copy, and accept a loss of data.
+		Short: "Recover an Unavailable replicated volume from one copy, at the risk of losing data",
+		Long: `Recover an Unavailable replicated volume from one copy, at the risk of losing data.
 
-Without --accept-loss, the command says what may be lost, and changes nothing. With it, the other copy is discarded.`,
-		Args: cobra.ExactArgs(1),
+Without --accept-loss, the command only explains what may be lost, and changes nothing. With that flag, it
+discards the other copy.`,
+		Example: `  # See what may be lost, then go ahead.
+  holt volume promote data --node agent-1
+  holt volume promote data --node agent-1 --accept-loss`,
+		Args: arguments("CLAIM"),
 	}
-	cmd.Flags().StringVar(&node, "node", "", "the node whose copy becomes the volume")
-	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "discard the other copy, with each write that only it has")
+	cmd.Flags().StringVar(&node, "node", "", "node whose copy to keep")
+	completeFlag(cmd, "node", nodeNames)
+	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "discard the other copy, including any writes that only it has")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) error {
 		return c.Promote(ctx, c.namespace, c.claim, node, acceptLoss)
 	})

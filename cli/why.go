@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,43 +19,55 @@ import (
 )
 
 func newWhy() *cobra.Command {
-	var kubeconfig, namespace string
+	var cluster clusterFlags
+	var namespace string
+	var output outputFlag
 	var probe bool
 	cmd := &cobra.Command{
 		Use:   "why KIND/NAME",
-		Short: "Say why an object does not work, and what would help",
-		Long: `Say why an object does not work, and what would help.
+		Short: "Explain why an object does not work, and how to fix it",
+		Long: `Explain why an object does not work, and how to fix it.
 
-The command follows the chain to the cause, such as from a Deployment to a pod and its claim. It also says what it has not checked.
-It takes pods, Deployments, StatefulSets, DaemonSets, ReplicaSets, ReplicationControllers, Jobs, CronJobs, Services,
-PersistentVolumeClaims, PersistentVolumes, Ingresses, Gateways, their routes, and nodes.
-The object may be spelled as for kubectl, such as deploy/NAME or pods NAME. The command needs the right to get it.
-It shows other objects only if you may read them.`,
-		Args: cobra.RangeArgs(1, 2),
+The command follows the chain of objects to the cause, for example from a Deployment to a pod and on to its
+PersistentVolumeClaim. It also tells you what it did not check.
+
+It supports pods, Deployments, StatefulSets, DaemonSets, ReplicaSets, ReplicationControllers, Jobs, CronJobs,
+Services, PersistentVolumeClaims, PersistentVolumes, Ingresses, Gateways and their routes, and nodes. You can
+write the object as you would for kubectl, such as deploy/NAME or pods NAME.
+
+You need permission to get the object, and you only see related objects that you are allowed to read.`,
+		Example: `  holt why deployment/web -n shop
+  holt why node agent-1 -o json`,
+		Args:              arguments("KIND/NAME", "[NAME]"),
+		ValidArgsFunction: completeObject(whyapi.Kinds),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind, name, err := parseWhyObject(args)
 			if err != nil {
 				return err
 			}
-			c, _, err := connectAll(cmd.Context(), kubeconfig)
+			c, contextNamespace, err := cluster.connectAll(cmd.Context())
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			d, err := fetchDiagnosis(cmd.Context(), c, kind, namespace, name)
+			d, err := fetchDiagnosis(cmd.Context(), c, kind, cmp.Or(namespace, contextNamespace), name)
 			if err != nil {
 				return err
 			}
 			if probe {
 				siteProber{net.DefaultResolver.LookupHost, new(net.Dialer).DialContext}.probe(cmd.Context(), &d)
 			}
+			if output.isJSON() {
+				return printJSON(cmd, d)
+			}
 			_, err = fmt.Fprint(cmd.OutOrStdout(), display.Diagnosis(&d))
 			return err
 		},
 	}
-	kubeconfigFlag(cmd, &kubeconfig)
-	cmd.Flags().StringVarP(&namespace, "namespace", "n", "default", "the object's namespace")
-	cmd.Flags().BoolVar(&probe, "probe", true, "look up the hosts of an Ingress, and connect to its nodes, from this machine")
+	cluster.add(cmd)
+	namespaceFlag(cmd, &namespace, "namespace of the object (default: the context's namespace)")
+	cmd.Flags().BoolVar(&probe, "probe", true, "for an Ingress, look up its hosts and connect to its nodes from this machine")
+	output.add(cmd)
 	return cmd
 }
 

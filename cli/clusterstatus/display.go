@@ -14,6 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 	"github.com/holt-project/holt/internal/holtapi/statusapi"
 	"github.com/holt-project/holt/internal/sleep"
+	"github.com/holt-project/holt/internal/terminal"
 )
 
 const (
@@ -60,7 +61,7 @@ func (d Display) Run(ctx context.Context, fetch func(context.Context) (*statusap
 		case ctx.Err() != nil:
 			return nil
 		case d.Terminal && !d.JSON:
-			fmt.Fprint(d.Out, clearScreen)
+			fmt.Fprint(terminal.Unfiltered(d.Out), clearScreen)
 		}
 		if err != nil {
 			fmt.Fprintln(d.Err, "holt:", err)
@@ -75,7 +76,7 @@ func (d Display) Run(ctx context.Context, fetch func(context.Context) (*statusap
 
 func (d Display) print(r *statusapi.Report) error {
 	if d.JSON {
-		enc := json.NewEncoder(d.Out)
+		enc := json.NewEncoder(terminal.Unfiltered(d.Out))
 		if !d.Watch {
 			enc.SetIndent("", "  ")
 		}

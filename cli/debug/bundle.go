@@ -28,6 +28,7 @@ type Options struct {
 	Machine    machine.Machine
 	Version    string
 	Kubeconfig string
+	Context    string
 	// Logs are files with the output of a server or an agent.
 	Logs []string
 }

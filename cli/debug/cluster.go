@@ -18,7 +18,7 @@ import (
 )
 
 func addCluster(ctx context.Context, b *bundle, o Options) {
-	c, admin, err := o.Machine.Connect(ctx, o.Kubeconfig)
+	c, admin, err := o.Machine.Connect(ctx, o.Kubeconfig, o.Context)
 	if err != nil {
 		b.miss("cluster", err)
 		return

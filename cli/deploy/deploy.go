@@ -42,8 +42,8 @@ type Options struct {
 	Timeout, Patience time.Duration
 	// Diagnose is holt why.
 	Diagnose func(ctx context.Context, c *client.Client, kind, namespace, name string) (whyapi.Diagnosis, error)
-	// Kubeconfig, unless empty, is named in the commands that are printed.
-	Kubeconfig string
+	// Kubeconfig and Context, unless empty, are passed to the commands that are printed.
+	Kubeconfig, Context string
 	// Progress gets the output of builds and pushes, and Out all else.
 	Out, Progress io.Writer
 }

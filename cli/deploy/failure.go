@@ -86,11 +86,18 @@ func (r *run) printRollback(w workload, broken []*corev1.Pod) {
 // command returns a command of kubectl for a stored object, whose name the API has validated.
 func (r *run) command(verb string, live object) string {
 	line := fmt.Sprintf("holt %s %s -n %s", verb, apply.Name(live), live.GetNamespace())
-	switch {
-	case r.Kubeconfig == "":
-		return line
-	case runtime.GOOS == "windows": // its paths have no double quotes
-		return line + ` --kubeconfig "` + r.Kubeconfig + `"`
+	if r.Kubeconfig != "" {
+		line += " --kubeconfig " + shellQuote(r.Kubeconfig)
 	}
-	return line + " --kubeconfig '" + strings.ReplaceAll(r.Kubeconfig, "'", `'\''`) + "'"
+	if r.Context != "" {
+		line += " --context " + shellQuote(r.Context)
+	}
+	return line
+}
+
+func shellQuote(word string) string {
+	if runtime.GOOS == "windows" { // its paths have no double quotes
+		return `"` + word + `"`
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/holt-project/holt/internal/terminal"
 )
 
 // cleanupTime is how long an interrupted builder gets to remove its containers.
@@ -34,8 +36,8 @@ func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
 	// Docker's attestation has the time of the build, so it would give each build a new digest.
 	cmd.Env = slices.Concat(os.Environ(), []string{"BUILDX_NO_DEFAULT_ATTESTATIONS=1"}, b.Env)
 	cmd.Stdin = strings.NewReader(b.Inline)
-	cmd.Stdout = out
-	cmd.Stderr = out
+	cmd.Stdout = terminal.Unfiltered(out) // the engine draws its own progress
+	cmd.Stderr = cmd.Stdout
 	cmd.WaitDelay = cleanupTime
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {

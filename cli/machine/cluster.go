@@ -45,18 +45,21 @@ func (m Machine) Grant() join.Grant {
 }
 
 // Connect returns a client of all known servers. It takes the given kubeconfig, or the server's, or the agent's
-// certificate. admin is false for the agent's certificate.
-func (m Machine) Connect(ctx context.Context, file string) (c *client.Client, admin bool, err error) {
+// certificate. admin is false for the agent's certificate. An empty contextName means the kubeconfig's current context.
+func (m Machine) Connect(ctx context.Context, file, contextName string) (c *client.Client, admin bool, err error) {
 	if own := m.Server.Path("admin.kubeconfig"); file == "" && Exists(own) {
 		file = own
 	}
 	if file != "" {
-		current, err := kubeconfig.Load(file)
+		current, err := kubeconfig.LoadContext(file, contextName)
 		if err != nil {
 			return nil, false, err
 		}
 		c, err = current.ConnectAll(ctx, userAgent)
 		return c, true, err
+	}
+	if contextName != "" {
+		return nil, false, errors.New("--context needs --kubeconfig, because this machine has no admin.kubeconfig")
 	}
 	id, _, err := m.Agent.Identity()
 	if err != nil {

@@ -50,7 +50,7 @@ func (b *Bar) Show(step string, done, total int64) {
 	}
 	b.drawn = b.terminal
 	if b.terminal {
-		fmt.Fprintf(b.out, "\r%-12s %s%s\x1b[K", step, bar, amount)
+		fmt.Fprintf(terminal.Unfiltered(b.out), "\r%-12s %s%s\x1b[K", terminal.Plain(step), bar, amount)
 	} else {
 		fmt.Fprintf(b.out, "%s: %s\n", step, amount)
 	}
@@ -82,7 +82,7 @@ func (b *Bar) End() {
 
 func (b *Bar) eraseLocked() {
 	if b.drawn {
-		fmt.Fprint(b.out, "\r\x1b[K")
+		fmt.Fprint(terminal.Unfiltered(b.out), "\r\x1b[K")
 	}
 	b.drawn = false
 }

@@ -66,7 +66,7 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 	if !hasState && !hasNode {
 		return nil
 	}
-	if c.api, c.admin, err = m.Connect(ctx, o.Kubeconfig); err != nil {
+	if c.api, c.admin, err = m.Connect(ctx, o.Kubeconfig, o.Context); err != nil {
 		return err
 	}
 	last := false

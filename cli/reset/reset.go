@@ -17,11 +17,11 @@ import (
 
 // Options are the flags and streams of holt reset.
 type Options struct {
-	Kubeconfig         string
-	Yes, Force, DryRun bool
-	DrainTimeout       time.Duration
-	In                 io.Reader
-	Out                io.Writer
+	Kubeconfig, Context string
+	Yes, Force, DryRun  bool
+	DrainTimeout        time.Duration
+	In                  io.Reader
+	Out                 io.Writer
 }
 
 type step struct {
@@ -160,6 +160,7 @@ func repeatCommand(m machine.Machine, o Options) string {
 	flag(m.Agent.Present, "run-dir", m.Agent.Settings["run-dir"])
 	flag(m.Agent.Present, "cgroup-root", m.Agent.Settings["cgroup-root"])
 	flag(o.Kubeconfig != "", "kubeconfig", o.Kubeconfig)
+	flag(o.Context != "", "context", o.Context)
 	if o.Force {
 		command += " --force"
 	}

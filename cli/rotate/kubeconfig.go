@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-func connect(ctx context.Context, paths, userAgent string) (*client.Client, error) {
-	current, err := kubeconfig.Load(paths)
+func connect(ctx context.Context, paths, contextName, userAgent string) (*client.Client, error) {
+	current, err := kubeconfig.LoadContext(paths, contextName)
 	if err != nil {
 		return nil, err
 	}
@@ -31,15 +31,17 @@ func (r *run) switchKubeconfig(ctx context.Context) error {
 		return err
 	}
 	path := r.Kubeconfig
-	if !hasAuthority(path, authority) {
+	contextName := r.Context
+	if !hasAuthority(path, contextName, authority) {
 		path = r.NewKubeconfig
+		contextName = "" // the new file has contexts of its own
 	}
-	if !hasAuthority(path, authority) {
+	if !hasAuthority(path, contextName, authority) {
 		if err := r.writeKubeconfig(ctx, authority); err != nil {
 			return err
 		}
 	}
-	api, err := connect(ctx, path, r.UserAgent)
+	api, err := connect(ctx, path, contextName, r.UserAgent)
 	if err != nil {
 		return err
 	}
@@ -49,12 +51,13 @@ func (r *run) switchKubeconfig(ctx context.Context) error {
 		return fmt.Errorf("%s does not work: %w", path, err)
 	}
 	r.Kubeconfig = path
+	r.Context = contextName
 	fmt.Fprintf(r.Out, "The kubeconfig %s has the new CA, and works. Use it from now on.\n", path)
 	return nil
 }
 
-func hasAuthority(paths string, authority []byte) bool {
-	current, err := kubeconfig.Load(paths)
+func hasAuthority(paths, contextName string, authority []byte) bool {
+	current, err := kubeconfig.LoadContext(paths, contextName)
 	return err == nil && current.IsOf(authority)
 }
 

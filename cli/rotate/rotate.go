@@ -36,7 +36,9 @@ type Options struct {
 	Keys []string
 	// Kubeconfig is the administrator's. NewKubeconfig is written if that has the old CA.
 	Kubeconfig, NewKubeconfig string
-	UserAgent                 string
+	// Context selects a context of Kubeconfig. Empty means the current one.
+	Context   string
+	UserAgent string
 	// Force does not wait for silent nodes, nor for pods.
 	Force bool
 	// TokenGrace is the time that programs get to read their new token.
@@ -57,7 +59,7 @@ type run struct {
 // Run takes the rotation to its end, or to the question that Options.Confirm denies.
 func Run(ctx context.Context, o Options) (err error) {
 	r := &run{Options: o}
-	if r.api, err = connect(ctx, o.Kubeconfig, o.UserAgent); err != nil {
+	if r.api, err = connect(ctx, o.Kubeconfig, o.Context, o.UserAgent); err != nil {
 		return err
 	}
 	defer func() { r.api.Close() }() // r.api changes with the kubeconfig
@@ -103,7 +105,13 @@ func (r *run) announce(s rotateapi.State) {
 	}
 }
 
-func (r *run) resume() string { return "holt rotate --kubeconfig " + r.Kubeconfig }
+func (r *run) resume() string {
+	command := "holt rotate --kubeconfig " + r.Kubeconfig
+	if r.Context != "" {
+		command += " --context " + r.Context
+	}
+	return command
+}
 
 // prepareDrop returns once nothing in the cluster needs the old keys, and the administrator has agreed.
 func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {

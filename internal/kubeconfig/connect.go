@@ -20,13 +20,21 @@ func Connect(ctx context.Context, paths, userAgent string) (*client.Client, erro
 	if err != nil {
 		return nil, err
 	}
-	c.servers = c.servers[:1]
-	return c.ConnectAll(ctx, userAgent)
+	return c.Connect(ctx, userAgent)
+}
+
+// Connect returns a client of only the context's own server.
+func (c *Context) Connect(ctx context.Context, userAgent string) (*client.Client, error) {
+	return c.connect(ctx, c.servers[:1], userAgent)
 }
 
 // ConnectAll returns a client that falls back on the kubeconfig's other servers with the same CA.
 func (c *Context) ConnectAll(ctx context.Context, userAgent string) (*client.Client, error) {
-	l := &login{cluster: c.cluster, user: c.user}
+	return c.connect(ctx, c.servers, userAgent)
+}
+
+func (c *Context) connect(ctx context.Context, servers []string, userAgent string) (*client.Client, error) {
+	l := &login{cluster: c.cluster, user: c.user, unattended: c.Unattended}
 	config, err := trust(c.cluster)
 	if err == nil {
 		_, err = l.Header(ctx) // now, because a login in a browser outlasts the timeout of a request
@@ -35,7 +43,7 @@ func (c *Context) ConnectAll(ctx context.Context, userAgent string) (*client.Cli
 		return nil, fmt.Errorf("kubeconfig %s: %w", c.paths, err)
 	}
 	config.GetClientCertificate = l.certificate
-	api, err := client.NewPatient(c.servers, config, userAgent, client.CommandPatience)
+	api, err := client.NewPatient(servers, config, userAgent, client.CommandPatience)
 	if err == nil {
 		api.Login = l
 	}
@@ -46,7 +54,7 @@ func (c *Context) ConnectAll(ctx context.Context, userAgent string) (*client.Cli
 func trust(c v1.Cluster) (*tls.Config, error) {
 	switch {
 	case !strings.HasPrefix(c.Server, "https://"):
-		return nil, errors.New("the server of its current context must begin with https://")
+		return nil, errors.New("the server's address must begin with https://")
 	case c.InsecureSkipTLSVerify:
 		return nil, errors.New("holt always verifies the server: replace insecure-skip-tls-verify with certificate-authority")
 	case c.ProxyURL != "":

@@ -188,3 +188,21 @@ clusters:
 		t.Errorf("got %v and the namespace %s", c.servers, c.Namespace)
 	}
 }
+
+func TestWithCurrentContext(t *testing.T) {
+	const original = `
+current-context: one
+contexts: [{name: one, context: {cluster: one, user: u}}, {name: two, context: {cluster: two, user: u}}]
+users: [{name: u}]
+clusters: [{name: one, cluster: {server: "https://one.test"}}, {name: two, cluster: {server: "https://two.test"}}]
+`
+	for name, server := range map[string]string{"two": "https://two.test", "new": "https://one.test"} {
+		content, err := WithCurrentContext([]byte(original), name)
+		testkit.Must(t, err)
+		c, err := Load(fixture{t: t, dir: t.TempDir()}.write("config", string(content)))
+		testkit.Must(t, err)
+		if c.Name != name || c.servers[0] != server {
+			t.Errorf("got the context %s of %s, want %s of %s", c.Name, c.servers[0], name, server)
+		}
+	}
+}

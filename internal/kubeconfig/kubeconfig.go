@@ -47,6 +47,24 @@ func WithServers(content []byte, servers map[string]string) ([]byte, error) {
 	return yaml.Marshal(c)
 }
 
+// WithCurrentContext returns the kubeconfig with name as its current context. If the file has no such context, it gets a
+// copy of the current one under that name.
+func WithCurrentContext(content []byte, name string) ([]byte, error) {
+	var c v1.Config
+	if err := yaml.Unmarshal(content, &c); err != nil {
+		return nil, err
+	}
+	if indexOfContext(c, name) < 0 {
+		current := indexOfContext(c, c.CurrentContext)
+		if current < 0 {
+			return nil, errors.New("it has no current context")
+		}
+		c.Contexts = append(c.Contexts, v1.NamedContext{Name: name, Context: c.Contexts[current].Context})
+	}
+	c.CurrentContext = name
+	return yaml.Marshal(c)
+}
+
 // SameCluster reports whether the kubeconfig other leads to the cluster of own and to no other cluster.
 func SameCluster(own, other []byte) bool {
 	var a, b v1.Config

@@ -22,10 +22,14 @@ import (
 // maxFile bounds a file and the output of a plug-in, in bytes.
 const maxFile = 16 << 20
 
-// Context is the current context of a kubeconfig.
+// Context is one context of a kubeconfig.
 type Context struct {
+	// Name is the name of the context in the file.
+	Name string
 	// Namespace is never empty.
 	Namespace string
+	// Unattended keeps a credential plugin from using the terminal. Set it before connecting.
+	Unattended bool
 
 	paths   string
 	cluster v1.Cluster
@@ -33,23 +37,38 @@ type Context struct {
 	servers []string // all URLs with the cluster's CA, beginning with the context's own
 }
 
-// Load reads a file, or a list of files as in KUBECONFIG. The first file that defines a name wins.
-func Load(paths string) (*Context, error) {
+// Load returns the current context of a file, or of a list of files as in KUBECONFIG. The first file that defines a name wins.
+func Load(paths string) (*Context, error) { return LoadContext(paths, "") }
+
+// LoadContext is like Load, but returns the context with the given name. The empty name means the current context.
+func LoadContext(paths, name string) (*Context, error) {
 	all, err := merge(paths)
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(all.Contexts, func(n v1.NamedContext) bool { return n.Name == all.CurrentContext })
+	selected := cmp.Or(name, all.CurrentContext)
+	at := indexOfContext(all, selected)
+	if at < 0 && name != "" {
+		known := cmp.Or(strings.Join(contextNames(all), ", "), "none")
+		return nil, fmt.Errorf("kubeconfig %s has no context %q; available contexts: %s", paths, name, known)
+	}
 	if at < 0 {
-		return nil, fmt.Errorf("kubeconfig %s: it has no current context: choose one with kubectl config use-context", paths)
+		return nil, fmt.Errorf("kubeconfig %s has no current context: pass --context, or set one with kubectl config use-context", paths)
 	}
 	current := all.Contexts[at].Context
 	cluster := slices.IndexFunc(all.Clusters, func(n v1.NamedCluster) bool { return n.Name == current.Cluster })
 	user := slices.IndexFunc(all.AuthInfos, func(n v1.NamedAuthInfo) bool { return n.Name == current.AuthInfo })
 	if cluster < 0 || user < 0 {
-		return nil, fmt.Errorf("kubeconfig %s: it must define the cluster %q and the user %q of its current context", paths, current.Cluster, current.AuthInfo)
+		return nil, fmt.Errorf("kubeconfig %s must define the cluster %q and the user %q, which the context %q refers to",
+			paths, current.Cluster, current.AuthInfo, selected)
 	}
-	c := &Context{Namespace: cmp.Or(current.Namespace, "default"), paths: paths, cluster: all.Clusters[cluster].Cluster, user: all.AuthInfos[user].AuthInfo}
+	c := &Context{
+		Name:      selected,
+		Namespace: cmp.Or(current.Namespace, "default"),
+		paths:     paths,
+		cluster:   all.Clusters[cluster].Cluster,
+		user:      all.AuthInfos[user].AuthInfo,
+	}
 	c.servers = []string{c.cluster.Server}
 	for _, n := range all.Clusters {
 		same := len(c.cluster.CertificateAuthorityData) > 0 && bytes.Equal(n.Cluster.CertificateAuthorityData, c.cluster.CertificateAuthorityData)
@@ -58,6 +77,28 @@ func Load(paths string) (*Context, error) {
 		}
 	}
 	return c, nil
+}
+
+// ContextNames returns the sorted names of all contexts in the files.
+func ContextNames(paths string) ([]string, error) {
+	all, err := merge(paths)
+	if err != nil {
+		return nil, err
+	}
+	return contextNames(all), nil
+}
+
+func contextNames(config v1.Config) []string {
+	var names []string
+	for _, context := range config.Contexts {
+		names = append(names, context.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func indexOfContext(config v1.Config, name string) int {
+	return slices.IndexFunc(config.Contexts, func(n v1.NamedContext) bool { return n.Name == name })
 }
 
 func merge(paths string) (all v1.Config, err error) {

@@ -30,6 +30,8 @@ func (c credential) empty() bool { return c.Token == "" && c.Certificate == "" }
 type login struct {
 	cluster v1.Cluster
 	user    v1.AuthInfo
+	// unattended is Context.Unattended.
+	unattended bool
 
 	mu      sync.Mutex
 	current credential // guarded by mu, like pair
@@ -66,7 +68,7 @@ func (l *login) certificate(*tls.CertificateRequestInfo) (*tls.Certificate, erro
 func (l *login) renew(ctx context.Context) error {
 	c, err := storedCredential(l.user)
 	if err == nil && c.empty() && l.user.Exec != nil {
-		c, err = runPlugin(ctx, l.user.Exec, l.cluster)
+		c, err = runPlugin(ctx, l.user.Exec, l.cluster, l.unattended)
 	}
 	switch {
 	case err != nil:

@@ -18,16 +18,21 @@ import (
 const pluginGroup = "client.authentication.k8s.io"
 
 // runPlugin gets a credential as kubectl does. It sets no time limit, because the plug-in may wait for a person.
-func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster) (credential, error) {
-	interactive := terminal.Interactive() && p.InteractiveMode != v1.NeverExecInteractiveMode
+func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster, unattended bool) (credential, error) {
+	interactive := !unattended && terminal.Interactive() && p.InteractiveMode != v1.NeverExecInteractiveMode
 	input, err := pluginInput(p, cluster, interactive)
 	if err != nil {
 		return credential{}, err
 	}
 	var out boundedOutput
 	cmd := exec.CommandContext(ctx, p.Command, p.Args...)
-	cmd.Stdout, cmd.Stderr, cmd.Env = &out, os.Stderr, append(os.Environ(), "KUBERNETES_EXEC_INFO="+string(input))
-	cmd.WaitDelay = 5 * time.Second // a browser may inherit the output
+	cmd.Stdout = &out
+	cmd.Env = append(os.Environ(), "KUBERNETES_EXEC_INFO="+string(input))
+	cmd.WaitDelay = 100 * time.Millisecond // a browser may inherit the output and keep it open
+	if !unattended {
+		cmd.Stderr = os.Stderr
+		cmd.WaitDelay = 5 * time.Second
+	}
 	for _, v := range p.Env {
 		cmd.Env = append(cmd.Env, v.Name+"="+v.Value)
 	}

@@ -1,5 +1,5 @@
 // Package terminal tells commands whether a person is at their input and output, on Linux, macOS and Windows.
-// It also makes foreign text safe to print.
+// It also makes text from a cluster safe to print: every command writes through a Filter, which removes control characters.
 //
 // Any goroutine may call its functions.
 package terminal

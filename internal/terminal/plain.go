@@ -6,14 +6,15 @@ import (
 	"unicode"
 )
 
-var colourCodes = regexp.MustCompile("\x1b\\[[0-9;]*m")
+var colorCodes = regexp.MustCompile("\x1b\\[[0-9;]*m")
 
-// Plain drops colours and replaces other control characters, so that a pod cannot command the terminal.
+// Plain drops colors and replaces all other control characters except tabs, so that a pod cannot control the terminal.
+// It replaces line breaks too, which makes it suitable for a value that must stay on one line.
 func Plain(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r != '\t' && unicode.IsControl(r) {
 			return unicode.ReplacementChar
 		}
 		return r
-	}, colourCodes.ReplaceAllString(text, ""))
+	}, colorCodes.ReplaceAllString(text, ""))
 }

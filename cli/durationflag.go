@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"errors"
+	"math"
+	"regexp"
+	"time"
+
+	"github.com/spf13/pflag"
+)
+
+// durationValue is the value of every duration flag. Unlike pflag's own type, it accepts days.
+type durationValue time.Duration
+
+// durationFlag is like pflag's DurationVar, for a durationValue.
+func durationFlag(flags *pflag.FlagSet, target *time.Duration, name string, value time.Duration, usage string) {
+	*target = value
+	flag := flags.VarPF((*durationValue)(target), name, "", usage)
+	if value == 0 {
+		flag.DefValue = "0" // the help omits this default, but would print "0s"
+	}
+}
+
+func (d *durationValue) Type() string { return "duration" }
+
+func (d *durationValue) String() string { return time.Duration(*d).String() }
+
+func (d *durationValue) Set(text string) error {
+	parsed, err := parseDuration(text)
+	if err != nil {
+		return err
+	}
+	*d = durationValue(parsed)
+	return nil
+}
+
+var (
+	errInvalidDuration = errors.New("use a duration with a unit, such as 90s, 1h30m or 2d")
+	// durationWithDays captures the sign, the days, and the smaller units.
+	durationWithDays = regexp.MustCompile(`^([-+]?)([0-9.]+)d([^-+]*)$`)
+)
+
+// parseDuration is like time.ParseDuration, but the first unit may be d, for days of 24 hours.
+func parseDuration(text string) (time.Duration, error) {
+	parts := durationWithDays.FindStringSubmatch(text)
+	if parts == nil {
+		parsed, err := time.ParseDuration(text)
+		if err != nil {
+			return 0, errInvalidDuration
+		}
+		return parsed, nil
+	}
+	const hoursPerDay = 24
+	daysAsHours, err := time.ParseDuration(parts[2] + "h")
+	if err != nil {
+		return 0, errInvalidDuration
+	}
+	rest, err := time.ParseDuration("0s" + parts[3])
+	if err != nil || daysAsHours > (math.MaxInt64-rest)/hoursPerDay {
+		return 0, errInvalidDuration
+	}
+	total := daysAsHours*hoursPerDay + rest
+	if parts[1] == "-" {
+		return -total, nil
+	}
+	return total, nil
+}
