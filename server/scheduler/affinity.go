@@ -45,7 +45,7 @@ func (cache *clusterCache) countByDomain(key string, t *podCounts) domainCounts 
 	return n
 }
 
-// moved counts a pod in or out, as check.moved says.
+// moved returns a check.moved function that keeps the counts up to date.
 func (cache *clusterCache) moved(all []domainCounts) func(*placed, int32) {
 	return func(p *placed, by int32) {
 		for i := range all {

@@ -38,7 +38,7 @@ func newPodAffinityIndex(cache *clusterCache) podAffinityIndex {
 // podCounts is the number of pods on each node that match all of some terms. Pods with equal terms share the counts.
 type podCounts struct {
 	terms           []podMatcher
-	skipTerminating bool    // pods that are about to go do not count
+	skipTerminating bool    // terminating pods do not count
 	on              []int32 // by slot
 	all             int     // on all nodes
 }
@@ -102,7 +102,7 @@ func (c *podAffinityIndex) forget() {
 	clear(c.siblings)
 }
 
-// grow makes place for nodes.
+// grow extends all counts to the number of slots.
 func (c *podAffinityIndex) grow(slots int) {
 	c.slots = slots
 	for _, t := range c.counted {
@@ -153,7 +153,7 @@ func (c *podAffinityIndex) add(p *placed) {
 	}
 }
 
-// remove counts the pod out.
+// remove undoes add.
 func (c *podAffinityIndex) remove(p *placed) {
 	c.recount(p, -1)
 	for _, term := range p.terms {
@@ -187,8 +187,11 @@ func (c *podAffinityIndex) recount(p *placed, n int32) {
 		c.owned[s.owner] = sets.New(p)
 	case n > 0:
 		owned.Insert(p)
-	case owned.Delete(p).Len() == 0:
-		delete(c.owned, s.owner)
+	default:
+		owned.Delete(p)
+		if owned.Len() == 0 {
+			delete(c.owned, s.owner)
+		}
 	}
 }
 

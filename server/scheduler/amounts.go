@@ -7,7 +7,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// The resources that nearly every pod is about have places of their own; all others are in a map.
+// The basic resources, which nearly every pod requests, are indexes into an array. All others are kept in a map.
 const (
 	cpu = iota
 	memory
@@ -19,8 +19,8 @@ var basicNames = [basics]corev1.ResourceName{corev1.ResourceCPU, corev1.Resource
 
 // When nodes are scored, a pod without requests counts as these amounts. Otherwise all such pods would go to one node.
 const (
-	modestCPU    = 100               // thousandths of a core
-	modestMemory = 200 * 1024 * 1024 // bytes
+	defaultCPU    = 100               // thousandths of a core
+	defaultMemory = 200 * 1024 * 1024 // bytes
 )
 
 // amounts are quantities of resources: CPU in thousandths of a core, everything else in its own unit.
@@ -36,7 +36,7 @@ func amount(name corev1.ResourceName, q resource.Quantity) int64 {
 	return q.Value()
 }
 
-// amountsOf takes over the list, leaving the number of pods aside: it is no resource that pods ask for.
+// amountsOf converts a resource list. It skips the number of pods, which is not a resource that pods request.
 func amountsOf(list corev1.ResourceList) amounts {
 	var a amounts
 	for name, q := range list {
@@ -65,10 +65,10 @@ func requests(pod *corev1.Pod) amounts { return amountsOf(podrules.HeldRequests(
 func (a amounts) weighed() [2]int64 {
 	w := [2]int64{a.basic[cpu], a.basic[memory]}
 	if w[cpu] == 0 {
-		w[cpu] = modestCPU
+		w[cpu] = defaultCPU
 	}
 	if w[memory] == 0 {
-		w[memory] = modestMemory
+		w[memory] = defaultMemory
 	}
 	return w
 }

@@ -22,8 +22,8 @@ func (cache *clusterCache) begin(pod *corev1.Pod, history *provisioning) *attemp
 	return &cache.attempt
 }
 
-// try places one pod, or says why it cannot be and makes room for it if it may. It returns false if it has put the pod aside
-// without a decision.
+// try schedules one pod. If no node fits, it reports why, and preempts other pods if it may. It returns false if it has
+// postponed the pod without a decision.
 func (r *round) try(w *waiting) (decided bool) {
 	pod := w.pod
 	cache := r.state.cache
@@ -67,7 +67,9 @@ func (r *round) reserve(w *waiting, node *corev1.Node) (wait bool) {
 	if a.devices != nil {
 		until = a.devices.Reserve(&r.plan, node)
 		// This status cannot be removed, so it is the last write before the binding.
-		if status := a.devices.ExtendedStatus(node); !wait && until.IsZero() && status != nil && !equality.Semantic.DeepEqual(status, extended) {
+		status := a.devices.ExtendedStatus(node)
+		claimsReady := !wait && until.IsZero()
+		if claimsReady && status != nil && !equality.Semantic.DeepEqual(status, extended) {
 			extended = status
 			until = r.now.Add(podBackoff.Max)
 		}
@@ -77,7 +79,7 @@ func (r *round) reserve(w *waiting, node *corev1.Node) (wait bool) {
 	}
 	r.hold(w.pod, node.Name, extended)
 	r.state.queue.park(w, storageChanged|nodeGone|nodeLabels, r.now)
-	// it goes on as soon as its claims are ready
+	// Reset the backoff, so that the pod continues as soon as its claims are ready.
 	w.attempts = 0
 	w.failed = time.Time{}
 	if !until.IsZero() && until.Before(w.ready) {
@@ -102,7 +104,7 @@ func (r *round) refuse(w *waiting, d *decision, nominated []*placed) {
 		}
 		r.state.queue.park(w, d.wakes, r.now)
 	}
-	if d.soon || a.volumes.brief() {
+	if d.soon || a.volumes.waitsForEphemeralClaim() {
 		w.attempts = 0
 		w.failed = time.Time{}
 	}

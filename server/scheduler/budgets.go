@@ -56,7 +56,7 @@ func (p *disruptionBudgets) in(namespace string) []*budget {
 	return all
 }
 
-// begin starts a search of its own.
+// begin resets the disruptions that take has counted, before the next node is searched.
 func (p *disruptionBudgets) begin() { p.taken = map[*budget]int32{} }
 
 // take reports whether the budgets allow this pod's disruption on top of the pods taken since begin. If so, it counts the pod.
@@ -90,7 +90,7 @@ func (p *disruptionBudgets) charge(pod *corev1.Pod) bool {
 	return len(all) > 0
 }
 
-// changed are the budgets that were charged.
+// changed returns the budgets that were charged.
 func (p *disruptionBudgets) changed() []*policyv1.PodDisruptionBudget {
 	var all []*policyv1.PodDisruptionBudget
 	for _, ns := range slices.Sorted(maps.Keys(p.by)) {

@@ -19,7 +19,7 @@ type podKey = types.NamespacedName
 
 func keyOf(p *corev1.Pod) podKey { return podKey{Namespace: p.Namespace, Name: p.Name} }
 
-// placed is a pod on a node: bound to it, or counted in by the present plan.
+// placed is a pod on a node: bound to it, or assigned to it by the current plan.
 type placed struct {
 	pod    *corev1.Pod
 	on     *node
@@ -33,7 +33,7 @@ func newPlaced(pod *corev1.Pod, on *node) *placed {
 	return &placed{pod: pod, on: on, need: requests(pod), ports: hostPorts(pod), claims: claimsOf(pod)}
 }
 
-// clusterCache holds every node, its pods, and the indexes that spare filters a scan of all pods. Events update the
+// clusterCache holds every node, its pods, and the indexes that save filters from scanning all pods. Events update the
 // cache. Its content depends only on the view, not on the order of the events.
 //
 // A node keeps its slot for life. Data about all nodes is kept in slices, indexed by slot.
@@ -69,10 +69,11 @@ func newClusterCache() *clusterCache {
 	return cache
 }
 
-// load reads all of a view.
+// load builds a cache from a view.
 func load(v fsm.View, limits dra.Limits) *clusterCache {
 	cache := newClusterCache()
-	cache.view, cache.devices = v, dra.Load(v, limits)
+	cache.view = v
+	cache.devices = dra.Load(v, limits)
 	for o := range v.List("namespaces", "") {
 		cache.setNamespace(v, o.Key)
 	}
@@ -242,7 +243,7 @@ func (cache *clusterCache) changePod(p *placed, pod *corev1.Pod) event {
 	cache.remove(p)
 	p = cache.add(pod, cache.nodes[pod.Spec.NodeName])
 	var what event
-	if old.pod.UID != pod.UID || old.on != p.on || less(p.need, old.need) {
+	if old.pod.UID != pod.UID || old.on != p.on || needsLess(p.need, old.need) {
 		what |= podGone
 	}
 	if !labels.Equals(old.pod.Labels, pod.Labels) || (old.pod.DeletionTimestamp == nil) != (pod.DeletionTimestamp == nil) {
@@ -251,7 +252,8 @@ func (cache *clusterCache) changePod(p *placed, pod *corev1.Pod) event {
 	return what
 }
 
-func less(a, b amounts) bool {
+// needsLess reports whether a is lower than b for any resource.
+func needsLess(a, b amounts) bool {
 	for i := range a.basic {
 		if a.basic[i] < b.basic[i] {
 			return true
@@ -265,14 +267,14 @@ func less(a, b amounts) bool {
 	return false
 }
 
-// add counts the pod in as being on the node.
+// add records that the pod is on the node.
 func (cache *clusterCache) add(pod *corev1.Pod, on *node) *placed {
 	p := newPlaced(pod, on)
 	cache.restore(p)
 	return p
 }
 
-// restore counts a pod in on its node. It undoes remove.
+// restore adds a pod to its node and to all indexes. It undoes remove.
 func (cache *clusterCache) restore(p *placed) {
 	k := keyOf(p.pod)
 	cache.pods[k] = p
@@ -285,7 +287,7 @@ func (cache *clusterCache) restore(p *placed) {
 	cache.affinity.add(p)
 }
 
-// remove counts the pod out.
+// remove takes a pod off its node and out of all indexes.
 func (cache *clusterCache) remove(p *placed) {
 	k := keyOf(p.pod)
 	delete(cache.pods, k)

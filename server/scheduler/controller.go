@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// mostChanges bounds the writes of one plan, which travel in one proposal.
-	mostChanges = 1000
-	// mostTried bounds how many pods one plan tries, so that the first are not kept waiting for the last.
-	mostTried = 500
+	// maxChanges bounds the writes of one plan, which travel in one proposal.
+	maxChanges = 1000
+	// maxPodsPerPlan bounds how many pods one plan tries, so that the first are not kept waiting for the last.
+	maxPodsPerPlan = 500
 	// unbound is the key of pods without a node, in the index of pods by node.
 	unbound = ""
 	budgets = pdb.Resource
@@ -31,7 +31,7 @@ var watched = []string{"namespaces", "nodes", "pods", budgets,
 	volumeutil.Claims, volumeutil.Volumes, volumeutil.Classes, volumeutil.Drivers, capacities, volumeutil.CSINodes, volumeutil.Attachments,
 	copies.Store, volumeutil.Snapshots, volumeutil.SnapshotContents, dra.Classes, dra.TaintRules, dra.Slices, dra.Claims}
 
-// pass is the key whose one plan places all pods that wait.
+// pass is the key whose plan schedules all pending pods.
 var pass = []fsm.Key{{Resource: "scheduler", Name: "pass"}}
 
 // New returns a scheduler for a simulation: each plan waits for its searches for devices. Its state belongs to the loop that
@@ -66,7 +66,7 @@ type scheduler struct {
 	cache    *clusterCache // nil until the first plan
 	queue    queue
 	changed  map[fsm.Key]bool  // since the last plan
-	happened event             // since pods were woken last
+	happened event             // since parked pods were last woken
 	evicted  map[podKey]podKey // the last plan's victims, each with the pod that preempted it
 
 	slowBindings func() bool
@@ -76,7 +76,11 @@ type scheduler struct {
 
 // begin resets the state. The next plan loads it from the view again.
 func (s *scheduler) begin() {
-	s.cache, s.queue, s.changed, s.happened, s.evicted = nil, newQueue(), map[fsm.Key]bool{}, 0, map[podKey]podKey{}
+	s.cache = nil
+	s.queue = newQueue()
+	s.changed = map[fsm.Key]bool{}
+	s.happened = 0
+	s.evicted = map[podKey]podKey{}
 	s.bindings = map[fsm.Key]*binding{}
 	s.stopwatch.pods = map[podKey]*timedPod{}
 }
@@ -87,7 +91,7 @@ func (s *scheduler) note(_ fsm.View, o *fsm.Object) []fsm.Key {
 }
 
 // plan schedules the active pods of the queue. It reads changed objects, and the writes of the last plan, from the view
-// again: events only name the keys.
+// again: watch events carry only the keys.
 func (s *scheduler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	if key.Resource == "pods" {
 		return s.planBinding(v, key, now)
@@ -96,8 +100,8 @@ func (s *scheduler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 	r.catchUp()
 	s.queue.wake(s.happened, now)
 	s.happened = 0
-	for tried := 0; len(r.plan.Changes) < mostChanges; {
-		if tried == mostTried {
+	for tried := 0; len(r.plan.Changes) < maxChanges; {
+		if tried == maxPodsPerPlan {
 			r.plan.At(now.Add(time.Nanosecond))
 			break
 		}
@@ -125,7 +129,7 @@ func (s *scheduler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 	return r.plan
 }
 
-// round is one plan in the making.
+// round holds the state of one plan while it is being built.
 type round struct {
 	state     *scheduler
 	view      fsm.View

@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// decision is where a pod goes, or why it goes nowhere.
+// decision is the node chosen for a pod, or the reasons why no node fits.
 type decision struct {
 	on      *node          // nil if no node admits it
 	reasons map[string]int // the number of refusing nodes, by reason
@@ -44,7 +44,8 @@ func (cache *clusterCache) decide(pod *corev1.Pod, nominated []*placed, profile 
 	if len(slots) == 0 {
 		return cache.refused(append(cache.checks(pod, anyFilter), withoutNominated...))
 	}
-	slots = cache.attempt.volumes.readiest(cache, cache.attempt.provisioning.leastFailed(cache, slots))
+	slots = cache.attempt.provisioning.leastFailed(cache, slots)
+	slots = cache.attempt.volumes.readiest(cache, slots)
 	return decision{on: cache.slots[cache.pick(pod, slots, profile.scores, known)]}
 }
 
@@ -76,7 +77,7 @@ func (cache *clusterCache) refused(checks []check) decision {
 	return d
 }
 
-// summary words reasons as Kubernetes' scheduler does.
+// summary formats the reasons as Kubernetes' scheduler does.
 func summary(nodes int, reasons map[string]int) string {
 	if nodes == 0 {
 		return "no nodes available to schedule pods"

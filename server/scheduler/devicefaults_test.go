@@ -143,7 +143,7 @@ func (w *world) stepUntil(what string, done func() bool) {
 
 func TestASlowSearchStallsNoOtherPod(t *testing.T) {
 	w := deviceWorld(t, "a")
-	w.loop = w.Loop(scheduler.NewWithLimits(dra.Limits{Patience: time.Nanosecond, Timeout: time.Second}))
+	w.loop = w.Loop(scheduler.NewWithLimits(dra.Limits{ForegroundWait: time.Nanosecond, Timeout: time.Second}))
 	w.Create(gpus("a", 31))
 	// The allocator tries every choice of 16 devices, before it knows that 16 more are not left.
 	hard := gpuClaim("hard", func(r *resourcev1.ExactDeviceRequest) { r.Count = 16 })
@@ -162,7 +162,7 @@ func TestASlowSearchStallsNoOtherPod(t *testing.T) {
 
 func TestAResultFromTheBackgroundIsVoidIfItsDeviceWasTakenMeanwhile(t *testing.T) {
 	w := deviceWorld(t, "a")
-	w.loop = w.Loop(scheduler.NewWithLimits(dra.Limits{Patience: time.Nanosecond, Timeout: time.Minute}))
+	w.loop = w.Loop(scheduler.NewWithLimits(dra.Limits{ForegroundWait: time.Nanosecond, Timeout: time.Minute}))
 	w.Create(gpus("a", 1), gpuClaim("quick"))
 	slow := strings.Repeat("[0, 1, 2, 3, 4, 5, 6, 7, 8, 9].all(i, ", 4) + "i >= 0))))"
 	w.gpuPod("slow", func(r *resourcev1.ExactDeviceRequest) { r.Selectors = selecting(slow) })
@@ -179,7 +179,7 @@ func TestAResultFromTheBackgroundIsVoidIfItsDeviceWasTakenMeanwhile(t *testing.T
 
 func TestBackgroundSearchesAllocateNoDeviceTwice(t *testing.T) {
 	w := deviceWorld(t, "a", "b")
-	w.loop = w.Loop(scheduler.NewWithLimits(dra.Limits{Patience: time.Nanosecond, Timeout: time.Minute}))
+	w.loop = w.Loop(scheduler.NewWithLimits(dra.Limits{ForegroundWait: time.Nanosecond, Timeout: time.Minute}))
 	w.Create(gpus("a", 5), gpus("b", 5), gpus("", 5))
 	for i := range 20 {
 		w.gpuPod(fmt.Sprint("p", i), func(r *resourcev1.ExactDeviceRequest) { r.Selectors = selecting(fmt.Sprint(i%7, " >= 0")) })

@@ -16,9 +16,9 @@ const searchPoll = 20 * time.Millisecond
 
 var (
 	// leaderLimits keep the leader's loop moving. The timeout is Kubernetes'.
-	leaderLimits = dra.Limits{Patience: 50 * time.Millisecond, Timeout: 10 * time.Second}
+	leaderLimits = dra.Limits{ForegroundWait: 50 * time.Millisecond, Timeout: 10 * time.Second}
 	// blockingLimits are for holt plan and holt why, which delay only their own caller.
-	blockingLimits = dra.Limits{Patience: 10 * time.Second, Timeout: 3 * time.Second}
+	blockingLimits = dra.Limits{ForegroundWait: 10 * time.Second, Timeout: 3 * time.Second}
 )
 
 // checkDevices admits the nodes on which all ResourceClaims of the pod are or can be allocated.

@@ -219,7 +219,8 @@ func TestPartitionsShareTheirCounters(t *testing.T) {
 	partitions := gpus("a", 3, func(d *resourcev1.Device) {
 		d.ConsumesCounters = []resourcev1.DeviceCounterConsumption{{CounterSet: "card", Counters: memory("4Gi")}}
 	})
-	counters.Name, counters.Spec.SharedCounters = "counters", []resourcev1.CounterSet{{Name: "card", Counters: memory("8Gi")}}
+	counters.Name = "counters"
+	counters.Spec.SharedCounters = []resourcev1.CounterSet{{Name: "card", Counters: memory("8Gi")}}
 	counters.Spec.Pool.ResourceSliceCount = 2
 	partitions.Spec.Pool.ResourceSliceCount = 2
 	w.Create(counters, partitions)

@@ -1,4 +1,4 @@
-// Package scheduler binds pods to nodes. DESIGN.md gives the reasons.
+// Package scheduler binds pods to nodes. See DESIGN.md for why it works this way.
 //
 //	events -> clusterCache (nodes, pods, indexes) ------+
 //	events -> queue (active, backoff, parked) -> pod ---+-> every node: filters, then scores -> binding

@@ -19,7 +19,7 @@ func (r *round) preempt(pod *corev1.Pod, d *decision, nominated []*placed) (node
 	if p := pod.Spec.PreemptionPolicy; p != nil && *p == corev1.PreemptNever {
 		return "", "preemption: not eligible due to preemptionPolicy=Never."
 	}
-	if r.emptying(pod) {
+	if r.victimsTerminating(pod) {
 		r.nominate(pod, pod.Status.NominatedNodeName)
 		return pod.Status.NominatedNodeName, "preemption: not eligible due to a terminating pod on the nominated node."
 	}
@@ -40,8 +40,8 @@ func (r *round) preempt(pod *corev1.Pod, d *decision, nominated []*placed) (node
 	return found.on.obj.Name, ""
 }
 
-// emptying reports whether preempted pods of lower priority are still terminating on the pod's nominated node.
-func (r *round) emptying(pod *corev1.Pod) bool {
+// victimsTerminating reports whether preempted pods of lower priority are still terminating on the pod's nominated node.
+func (r *round) victimsTerminating(pod *corev1.Pod) bool {
 	n := r.state.cache.nodes[pod.Status.NominatedNodeName]
 	if n == nil || slices.ContainsFunc(r.state.cache.checks(pod, anyFilter), func(c check) bool { return c.unresolvable && !c.admits(n.slot) }) {
 		return false
@@ -65,7 +65,8 @@ func (r *round) evict(pod *corev1.Pod, o *candidate) (charged bool) {
 		return true
 	}
 	for _, v := range o.victims {
-		r.victims[keyOf(v.pod)], r.state.evicted[keyOf(v.pod)] = true, keyOf(pod)
+		r.victims[keyOf(v.pod)] = true
+		r.state.evicted[keyOf(v.pod)] = keyOf(pod)
 		victim := v.pod.DeepCopy()
 		setCondition(victim, corev1.PodCondition{Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue,
 			Reason: corev1.PodReasonPreemptionByScheduler, ObservedGeneration: victim.Generation,
@@ -80,8 +81,8 @@ func (r *round) evict(pod *corev1.Pod, o *candidate) (charged bool) {
 // wake the pod in that case.
 func (r *round) checkEvictions() {
 	for victim, by := range r.state.evicted {
-		o, there := r.view.Get(fsm.Key{Resource: "pods", Namespace: victim.Namespace, Name: victim.Name})
-		if w := r.state.queue.idle[by]; w != nil && there && o.Value.GetDeletionTimestamp() == nil {
+		o, exists := r.view.Get(fsm.Key{Resource: "pods", Namespace: victim.Namespace, Name: victim.Name})
+		if w := r.state.queue.idle[by]; w != nil && exists && o.Value.GetDeletionTimestamp() == nil {
 			r.state.queue.backoff(w, r.now)
 		}
 	}

@@ -125,7 +125,7 @@ func (r *room) fits(need *amounts) bool {
 		(need.basic[storage] <= 0 || need.basic[storage] <= r.free[storage])
 }
 
-// fitsMore reports whether free has enough of the other than basic resources. The filter DynamicResources checks the extended
+// fitsMore reports whether free has enough of the non-basic resources. The filter DynamicResources checks the extended
 // resources that a DeviceClass provides.
 func (cache *clusterCache) fitsMore(slot int, free map[corev1.ResourceName]int64, need *amounts) bool {
 	for name, amount := range need.more {

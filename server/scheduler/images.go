@@ -6,13 +6,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// A node with less than smallImages of the pod's images scores 0. With largeImages for each container, it scores best.
+// A node with less than smallImages of the pod's images scores 0. With largeImages for each container, it gets maxScore.
 const (
 	smallImages = 23 << 20   // bytes
 	largeImages = 1000 << 20 // bytes
 )
 
-// images knows by name where each image is: the sizes in bytes, by slot.
+// images maps an image name to the nodes that have the image: its size in bytes, by slot.
 type images map[string]map[int]int64
 
 // set replaces the images of the node's old object with the images of its new one. Either object may be nil.
@@ -61,7 +61,7 @@ func imageScore(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 			for _, on := range found {
 				sum += float64(on[slot]) * float64(len(on)) / nodes
 			}
-			scores[i] = best * (min(max(sum, smallImages), most) - smallImages) / (most - smallImages)
+			scores[i] = maxScore * (min(max(sum, smallImages), most) - smallImages) / (most - smallImages)
 		}
 	}
 }

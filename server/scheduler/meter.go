@@ -10,16 +10,16 @@ import (
 
 // Meter counts the scheduler's work. The loop's goroutine calls it.
 type Meter interface {
-	// Decided is told how long the search for a pod's node took.
+	// Decided records how long the search for a pod's node took.
 	Decided(took time.Duration)
-	// Attempted is told of one attempt, which includes the binding. result is scheduled, unschedulable or error.
+	// Attempted records one attempt, which includes the binding. result is scheduled, unschedulable or error.
 	Attempted(profile, result string, took time.Duration)
-	// Scheduled is told how many attempts a bound pod needed, and how long it took from its arrival in the queue.
+	// Scheduled records how many attempts a bound pod needed, and how long it took from its arrival in the queue.
 	Scheduled(attempts int, took time.Duration)
 }
 
 // stopwatch times the pods on their way through the scheduler. It reads the clock, but no plan depends on it.
-// Without a meter it knows no pod.
+// Without a meter it tracks nothing.
 type stopwatch struct {
 	meter Meter
 	pods  map[podKey]*timedPod

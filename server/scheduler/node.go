@@ -7,9 +7,9 @@ import (
 // node is a Node with its pods, and their host ports and extended resources.
 type node struct {
 	obj    *corev1.Node
-	slot   int // where it is in everything that is kept by slot
+	slot   int // its index in all slices that hold data by node
 	pods   map[podKey]*placed
-	more   map[corev1.ResourceName]int64 // the free amounts of other than the basic resources; may be negative
+	more   map[corev1.ResourceName]int64 // the free amounts of the non-basic resources; may be negative
 	ports  map[hostPort]int              // how many pods have each
 	claims claimUsers
 }
@@ -30,7 +30,7 @@ type room struct {
 type marks uint8
 
 const (
-	cordoned    marks = 1 << iota // it takes no pods, or is going
+	cordoned    marks = 1 << iota // unschedulable, or being deleted
 	tainted                       // with NoSchedule or NoExecute
 	softTainted                   // with PreferNoSchedule
 )
@@ -56,7 +56,7 @@ func marksOf(n *corev1.Node) marks {
 	return m
 }
 
-// empty returns the room of a node without pods, and its allocatable amounts of other than the basic resources.
+// empty returns the room of a node without pods, and its allocatable amounts of the non-basic resources.
 func empty(n *corev1.Node) (room, map[corev1.ResourceName]int64) {
 	all := amountsOf(n.Status.Allocatable)
 	r := room{free: all.basic, pods: int32(min(n.Status.Allocatable.Pods().Value(), 1<<30)), marks: marksOf(n)}
@@ -68,7 +68,7 @@ func empty(n *corev1.Node) (room, map[corev1.ResourceName]int64) {
 	return r, all.more
 }
 
-// take counts a pod in, or out again if n is -1.
+// take subtracts a pod's requests from the room, or gives them back if n is -1.
 func (r *room) take(need *amounts, n int64) {
 	for i := range need.basic {
 		r.free[i] -= n * need.basic[i]
@@ -79,7 +79,7 @@ func (r *room) take(need *amounts, n int64) {
 	r.pods -= int32(n)
 }
 
-// take counts a pod's ports and rare resources in, or out again if n is -1.
+// take reserves a pod's host ports and non-basic resources, or releases them if by is -1.
 func (n *node) take(p *placed, by int64) {
 	for name, amount := range p.need.more {
 		if n.more == nil {

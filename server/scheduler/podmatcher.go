@@ -35,13 +35,13 @@ func termOf(pod *corev1.Pod, t *corev1.PodAffinityTerm) podMatcher {
 	return out
 }
 
-// spreadTerm is about the pods that a topology spread constraint counts.
+// spreadTerm returns the matcher for the pods that a topology spread constraint counts.
 func spreadTerm(pod *corev1.Pod, c *corev1.TopologySpreadConstraint) podMatcher {
 	sel := narrow(selector(c.LabelSelector), operators.In, c.MatchLabelKeys, pod)
 	return podMatcher{id: identify(pod.Namespace, sel.String(), sel.Empty()), namespaces: []string{pod.Namespace}, pods: sel}
 }
 
-// siblings is about the pods of the pod's controller; false if it has none.
+// siblings returns the matcher for the pods of the pod's controller, or false if it has no controller.
 func siblings(pod *corev1.Pod) (podMatcher, bool) {
 	owner := metav1.GetControllerOfNoCopy(pod)
 	if owner == nil {
@@ -73,7 +73,7 @@ func narrow(sel labels.Selector, op operators.Operator, keys []string, pod *core
 	return sel
 }
 
-// matches reports whether the term is about the pod.
+// matches reports whether the term selects the pod.
 func (t *podMatcher) matches(pod *corev1.Pod, namespaces map[string]labels.Set) bool {
 	if !slices.Contains(t.namespaces, pod.Namespace) && (t.wide == nil || !t.wide.Matches(namespaces[pod.Namespace])) {
 		return false

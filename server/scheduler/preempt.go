@@ -22,7 +22,7 @@ const (
 	candidatesShare = 10
 )
 
-// search looks for the node that takes a pod at the least cost of less important ones.
+// search looks for the node where preempting lower-priority pods makes room for a pod at the lowest cost.
 type search struct {
 	cache     *clusterCache
 	pod       *corev1.Pod
@@ -51,8 +51,8 @@ func (s *search) run(open []int) (*candidate, map[string]int) {
 	var found *candidate
 	reasons := map[string]int{}
 	enough := max(len(open)/candidatesShare, minCandidates)
-	for _, slot := range s.turned(open, enough) {
-		o, reason := s.empty(s.cache.slots[slot])
+	for _, slot := range s.rotated(open, enough) {
+		o, reason := s.findVictims(s.cache.slots[slot])
 		if o == nil {
 			reasons[reason]++
 			continue
@@ -68,9 +68,9 @@ func (s *search) run(open []int) (*candidate, map[string]int) {
 	return found, reasons
 }
 
-// turned rotates the slots by a hash of the pod, so a partial search does not always hit the same nodes. A nominated pod
+// rotated rotates the slots by a hash of the pod, so a partial search does not always hit the same nodes. A nominated pod
 // starts at its node, because budgets may have been charged for victims there.
-func (s *search) turned(open []int, enough int) []int {
+func (s *search) rotated(open []int, enough int) []int {
 	if len(open) <= enough {
 		return open
 	}
@@ -85,10 +85,10 @@ func (s *search) turned(open []int, enough int) []int {
 	return slices.Concat(open[first:], open[:first])
 }
 
-// empty finds the victims on a node. It removes all pods that may be preempted, and then restores as many as possible, the
+// findVictims finds the victims on a node. It removes all pods that may be preempted, and then restores as many as possible, the
 // most important first.
-func (s *search) empty(n *node) (*candidate, string) {
-	leaving, lower := s.lower(n)
+func (s *search) findVictims(n *node) (*candidate, string) {
+	leaving, lower := s.lowerPriority(n)
 	if len(leaving)+len(lower) == 0 {
 		return nil, reasonNoVictims
 	}
@@ -106,7 +106,7 @@ func (s *search) empty(n *node) (*candidate, string) {
 		}
 	}()
 	if c := refusal(s.checks, n.slot); c != nil {
-		o.victims = removable // which gives them all back
+		o.victims = removable // so that the deferred call restores them all
 		if len(removable) < len(lower) {
 			return nil, reasonProtected
 		}
@@ -125,9 +125,9 @@ func (s *search) empty(n *node) (*candidate, string) {
 	return o, ""
 }
 
-// lower returns the node's pods of lower priority, the most important first. leaving has the pods that are already being
+// lowerPriority returns the node's pods of lower priority, the most important first. leaving has the pods that are already being
 // deleted or evicted.
-func (s *search) lower(n *node) (leaving, staying []*placed) {
+func (s *search) lowerPriority(n *node) (leaving, staying []*placed) {
 	for _, p := range n.pods {
 		switch {
 		case priority(p.pod) >= priority(s.pod) || p.pod.Spec.NodeName != n.obj.Name:

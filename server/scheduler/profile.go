@@ -15,5 +15,5 @@ const Packing = "packing-scheduler"
 
 // Profiles returns all profiles: Kubernetes' default scheduler, which spreads the load over the nodes, and Packing.
 func Profiles() []Profile {
-	return []Profile{{corev1.DefaultSchedulerName, spreadingOut}, {Packing, packing}}
+	return []Profile{{corev1.DefaultSchedulerName, defaultScores}, {Packing, packing}}
 }

@@ -76,7 +76,9 @@ func judge(rt *rapid.T, w *world) {
 	room := map[string]int64{}
 	taints := map[string]bool{}
 	for _, n := range ct.List[*corev1.Node](w.Cluster) {
-		zones[n.Name], room[n.Name], taints[n.Name] = n.Labels[zone], n.Status.Allocatable.Pods().Value(), len(n.Spec.Taints) > 0
+		zones[n.Name] = n.Labels[zone]
+		room[n.Name] = n.Status.Allocatable.Pods().Value()
+		taints[n.Name] = len(n.Spec.Taints) > 0
 	}
 	perZone := map[string][]*corev1.Pod{}
 	var waiting []*corev1.Pod

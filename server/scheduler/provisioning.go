@@ -13,7 +13,7 @@ import (
 )
 
 // provisioning remembers where a waiting pod has asked for volumes. A provisioner that cannot serve the node removes the
-// annotation selected-node. Scores are deterministic, so without this memory the pod would select the same node for ever.
+// annotation selected-node. Scores are deterministic, so without this memory the pod would select the same node forever.
 type provisioning struct {
 	asked  map[types.UID]string // the selected node, by claim
 	failed map[string]int       // by node

@@ -15,8 +15,8 @@ import (
 // podBackoff sets the delay before an unschedulable pod is tried again.
 var podBackoff = backoff.Policy{First: time.Second, Max: 10 * time.Second}
 
-// longest is the time after which a parked pod is tried again without any event, in case a filter's wakes are incomplete.
-const longest = 5 * time.Minute
+// maxParkTime is the time after which a parked pod is tried again without any event, in case a filter's wakes are incomplete.
+const maxParkTime = 5 * time.Minute
 
 // waiting is a pod that has no node.
 //
@@ -28,7 +28,7 @@ type waiting struct {
 	wakes    event     // the events that could help the parked pod
 	ready    time.Time // when it becomes active
 	active   bool
-	gone     bool // it waits no more; the heap may still have it
+	gone     bool // it has left the queue, but may still be in the heap
 
 	provisioning   provisioning
 	resourceClaims []fsm.Key // a change of one of them wakes the pod
@@ -36,7 +36,7 @@ type waiting struct {
 	slowSearch     bool      // its search for devices needs the background
 }
 
-// queue is all pods that wait. The active ones are ordered: by priority, then age, then name.
+// queue holds all pending pods. The active ones are ordered by priority, then age, then name.
 type queue struct {
 	pods   map[podKey]*waiting
 	active activeHeap
@@ -53,7 +53,7 @@ func newQueue() queue {
 		nominated: map[podKey]*corev1.Pod{}}
 }
 
-// set adds a pod, or takes over a change of it. A change that could make it fit ends its wait for an event.
+// set adds or updates a pod. If the update could make the pod fit, the pod stops waiting for an event.
 func (q *queue) set(pod *corev1.Pod, now time.Time) {
 	k := keyOf(pod)
 	w := q.pods[k]
@@ -125,11 +125,12 @@ func (q *queue) park(w *waiting, wakes event, now time.Time) {
 
 // postpone makes a pod wait for one of the events in wakes, without counting a failure.
 func (q *queue) postpone(w *waiting, wakes event, now time.Time) {
-	w.wakes, q.idle[keyOf(w.pod)] = wakes, w
+	w.wakes = wakes
+	q.idle[keyOf(w.pod)] = w
 	if len(w.resourceClaims) > 0 {
 		q.claimants[keyOf(w.pod)] = w
 	}
-	q.at(w, now.Add(longest))
+	q.at(w, now.Add(maxParkTime))
 }
 
 // retry adds a pod whose binding or provisioning has failed, or whose devices were deallocated. It becomes active after its backoff.
@@ -139,6 +140,7 @@ func (q *queue) retry(w *waiting, now time.Time) {
 	q.backoff(w, now)
 }
 
+// at schedules an idle pod to become active at t.
 func (q *queue) at(w *waiting, t time.Time) {
 	w.ready = t
 	if q.first.IsZero() || t.Before(q.first) {

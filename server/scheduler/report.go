@@ -34,7 +34,7 @@ func reported(pod *corev1.Pod, reason, message string) bool {
 	return c != nil && c.Status == corev1.ConditionFalse && c.Reason == reason && c.Message == message
 }
 
-// unscheduled is the pod with the condition that it has no node.
+// unscheduled returns a copy of the pod whose PodScheduled condition is false.
 func (r *round) unscheduled(pod *corev1.Pod, reason, message string) *corev1.Pod {
 	next := pod.DeepCopy()
 	setCondition(next, corev1.PodCondition{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: reason,

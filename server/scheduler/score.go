@@ -7,10 +7,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// best is the highest value of any one score.
-const best = 100.0
+// maxScore is the highest value of any one score.
+const maxScore = 100.0
 
-// scoreFunc gives each of the slots a score from 0 to best.
+// scoreFunc gives each of the slots a score from 0 to maxScore.
 type scoreFunc func(slots []int, scores []float64)
 
 // score is one criterion for choosing among feasible nodes, like a Score plugin of Kubernetes.
@@ -19,12 +19,12 @@ type score struct {
 	weight float64
 	// A local score reads one node at a time, and only the pod's fields in signature.
 	local bool
-	// prepare looks at the pod once. It returns nil if all nodes are alike to the pod.
+	// prepare looks at the pod once. It returns nil if all nodes would get the same score.
 	prepare func(*clusterCache, *corev1.Pod) scoreFunc
 }
 
-// spreadingOut has the scores and weights of Kubernetes' default scheduler.
-var spreadingOut = []score{
+// defaultScores has the scores and weights of Kubernetes' default scheduler.
+var defaultScores = []score{
 	{"NodeResourcesFit", 1, true, leastAllocated},
 	{"NodeResourcesBalancedAllocation", 1, true, balanced},
 	{"ImageLocality", 1, false, imageScore},
@@ -58,7 +58,8 @@ type scratch struct {
 // holds the sum of the local scores for every slot.
 func (cache *clusterCache) pick(pod *corev1.Pod, slots []int, scores []score, known []float64) int {
 	s := &cache.scratch
-	s.scores, s.total = resize(s.scores, len(slots)), resize(s.total, len(slots))
+	s.scores = resize(s.scores, len(slots))
+	s.total = resize(s.total, len(slots))
 	for i, slot := range slots {
 		s.total[i] = known[slot]
 	}
@@ -86,7 +87,7 @@ func (cache *clusterCache) pick(pod *corev1.Pod, slots []int, scores []score, kn
 
 func resize(s []float64, n int) []float64 { return slices.Grow(s[:0], n)[:n] }
 
-// leastAllocated prefers nodes with much left.
+// leastAllocated prefers nodes with the most free CPU and memory.
 func leastAllocated(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 	need := requests(pod)
 	w := need.weighed()
@@ -96,25 +97,25 @@ func leastAllocated(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 			r := &cache.rooms[slot]
 			c := float64(r.used[cpu]+w[cpu]) * r.share[cpu]
 			m := float64(r.used[memory]+w[memory]) * r.share[memory]
-			scores[i] = best / 2 * (left(c) + left(m))
+			scores[i] = maxScore / 2 * (left(c) + left(m))
 		}
 	}
 }
 
 func left(used float64) float64 {
-	if used > 1 { // which max would ask more slowly
+	if used > 1 { // faster than calling max
 		return 0
 	}
 	return 1 - used
 }
 
-// mostAllocated prefers nodes with little left.
+// mostAllocated prefers nodes with the least free CPU and memory.
 func mostAllocated(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 	least := leastAllocated(cache, pod)
 	return func(slots []int, scores []float64) {
 		least(slots, scores)
 		for i := range scores {
-			scores[i] = best - scores[i]
+			scores[i] = maxScore - scores[i]
 		}
 	}
 }
@@ -130,7 +131,7 @@ func balanced(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 			r := &cache.rooms[slot]
 			c := left(float64(r.used[cpu]+need.basic[cpu]) * r.share[cpu])
 			m := left(float64(r.used[memory]+need.basic[memory]) * r.share[memory])
-			scores[i] = best * (1 - math.Abs(c-m)/2)
+			scores[i] = maxScore * (1 - math.Abs(c-m)/2)
 		}
 	}
 }
@@ -243,9 +244,9 @@ func reverse(scores []float64) {
 		case value < 0:
 			scores[i] = 0
 		case high == 0:
-			scores[i] = best
+			scores[i] = maxScore
 		default:
-			scores[i] = best * (high + low - value) / high
+			scores[i] = maxScore * (high + low - value) / high
 		}
 	}
 }
@@ -285,26 +286,26 @@ func podAffinityScore(cache *clusterCache, pod *corev1.Pod) scoreFunc {
 	}
 }
 
-// normalize scales scores that begin at 0 to best at most; reverse makes the highest the lowest.
+// normalize scales scores that begin at 0 so that the highest is maxScore. With reverse, the highest becomes 0 instead.
 func normalize(scores []float64, reverse bool) {
 	top := slices.Max(scores)
 	for i := range scores {
 		if top > 0 {
-			scores[i] *= best / top
+			scores[i] *= maxScore / top
 		}
 		if reverse {
-			scores[i] = best - scores[i]
+			scores[i] = maxScore - scores[i]
 		}
 	}
 }
 
-// stretch makes the lowest score 0 and the highest best.
+// stretch makes the lowest score 0 and the highest maxScore.
 func stretch(scores []float64) {
 	low := slices.Min(scores)
 	high := slices.Max(scores)
 	for i := range scores {
 		if high > low {
-			scores[i] = best * (scores[i] - low) / (high - low)
+			scores[i] = maxScore * (scores[i] - low) / (high - low)
 		} else {
 			scores[i] = 0
 		}

@@ -10,8 +10,8 @@ import (
 const (
 	// maxScoreCaches bounds the number of cached signatures. A cache has eight bytes per node.
 	maxScoreCaches = 64
-	// mostTouched bounds the list of changed slots that caches catch up from.
-	mostTouched = 8192
+	// maxTouched bounds the list of changed slots that caches catch up from.
+	maxTouched = 8192
 )
 
 // refusedScore is the score of a node that refuses.
@@ -40,7 +40,7 @@ type scoreCaches struct {
 // touch marks a node as changed for all caches.
 func (m *scoreCaches) touch(slot int) {
 	m.touched = append(m.touched, slot)
-	if len(m.touched) > mostTouched {
+	if len(m.touched) > maxTouched {
 		m.forget()
 	}
 }

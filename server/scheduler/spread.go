@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	reasonSkew   = "node(s) didn't match pod topology spread constraints"
-	reasonNoSpot = reasonSkew + " (missing required label)"
+	reasonSkew         = "node(s) didn't match pod topology spread constraints"
+	reasonMissingLabel = reasonSkew + " (missing required label)"
 )
 
 // spreading is one topology spread constraint (KEP-895) of a pod, with the matching pods counted by domain.
@@ -22,12 +22,12 @@ type spreading struct {
 	domains  int // how many there are
 
 	of       *podCounts     // which pods are counted
-	eligible func(int) bool // of which nodes the domains count; nil is all
+	eligible func(int) bool // which nodes count; nil means all
 	least    [2]int32       // the lowest counts of two domains as they were prepared
 	leastAt  int32          // the domain of the first
 }
 
-// checkSpread is about constraints that must hold.
+// checkSpread enforces the pod's DoNotSchedule constraints.
 func checkSpread(cache *clusterCache, pod *corev1.Pod) check {
 	all := cache.spreadings(pod, corev1.DoNotSchedule)
 	if len(all) == 0 {
@@ -55,7 +55,7 @@ func checkSpread(cache *clusterCache, pod *corev1.Pod) check {
 		why: func(slot int) []string {
 			for i := range all {
 				if all[i].topology.of[slot] < 0 {
-					return []string{reasonNoSpot}
+					return []string{reasonMissingLabel}
 				}
 				if !all[i].admits(slot) {
 					break
@@ -85,24 +85,24 @@ func (s *spreading) move(at, n int32) {
 	s.lowest = min(others, s.counts[at])
 }
 
-// spreadings evaluates the pod's constraints of a sort. A domain counts if it has a node that the pod's node selectors,
-// and if asked its tolerations, admit and that has the labels of all the constraints.
-func (cache *clusterCache) spreadings(pod *corev1.Pod, sort corev1.UnsatisfiableConstraintAction) []spreading {
-	var written []*corev1.TopologySpreadConstraint
+// spreadings evaluates the pod's constraints whose whenUnsatisfiable is action. A domain counts if it has an eligible node:
+// one with the labels of all these constraints, which also passes the constraint's nodeAffinityPolicy and nodeTaintsPolicy.
+func (cache *clusterCache) spreadings(pod *corev1.Pod, action corev1.UnsatisfiableConstraintAction) []spreading {
+	var constraints []*corev1.TopologySpreadConstraint
 	for i := range pod.Spec.TopologySpreadConstraints {
-		if c := &pod.Spec.TopologySpreadConstraints[i]; c.WhenUnsatisfiable == sort {
-			written = append(written, c)
+		if c := &pod.Spec.TopologySpreadConstraints[i]; c.WhenUnsatisfiable == action {
+			constraints = append(constraints, c)
 		}
 	}
-	if len(written) == 0 {
+	if len(constraints) == 0 {
 		return nil
 	}
-	keys := make([]*topology, len(written))
-	for i, c := range written {
+	keys := make([]*topology, len(constraints))
+	for i, c := range constraints {
 		keys[i] = cache.topologies.topology(c.TopologyKey)
 	}
-	all := make([]spreading, len(written))
-	for i, c := range written {
+	all := make([]spreading, len(constraints))
+	for i, c := range constraints {
 		all[i] = cache.spread(pod, spreadTerm(pod, c), keys[i], cache.eligible(pod, c, keys))
 		all[i].maxSkew = c.MaxSkew
 		if c.MinDomains != nil && all[i].domains < int(*c.MinDomains) {

@@ -117,7 +117,7 @@ func capacityScore(cache *clusterCache, _ *corev1.Pod) scoreFunc {
 		for i, slot := range slots {
 			scores[i] = 0
 			for _, s := range tracked {
-				scores[i] += best * max(0, s.left(cache.slots[slot].obj)) / float64(len(tracked))
+				scores[i] += maxScore * max(0, s.left(cache.slots[slot].obj)) / float64(len(tracked))
 			}
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/holt-project/holt/internal/podrules/nodeselector"
 )
 
-// mostSelections bounds how many node selectors are cached with their results.
-const mostSelections = 256
+// maxSelections bounds how many node selectors are cached with their results.
+const maxSelections = 256
 
 // topologyIndex indexes nodes by their labels: by topology domain, and by node selector.
 type topologyIndex struct {
@@ -43,7 +43,7 @@ type selection struct {
 	has     []bool // by slot
 }
 
-// set takes over the labels of a node, which may be new.
+// set indexes the labels of a node, which may be new.
 func (p *topologyIndex) set(n *node) {
 	p.nodes[n.slot] = n
 	for _, t := range p.topologies {
@@ -90,7 +90,7 @@ func (t *topology) set(n *node) {
 	}
 }
 
-// leave takes a node out of its domain. The pods on it have been counted out before.
+// leave takes a node out of its domain. Its pods must already have been removed from the affinity index.
 func (t *topology) leave(slot int) {
 	at := t.of[slot]
 	if at < 0 {
@@ -132,7 +132,7 @@ func (s *selection) set(n *node) {
 func (p *topologyIndex) selection(id string, matches func(*corev1.Node) bool) *selection {
 	s := p.selections[id]
 	if s == nil {
-		if len(p.selections) >= mostSelections {
+		if len(p.selections) >= maxSelections {
 			clear(p.selections)
 		}
 		s = &selection{matches: matches}

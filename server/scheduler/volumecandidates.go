@@ -17,7 +17,7 @@ type volumeCandidates struct {
 	by       map[demand][]int           // indexes in free, ascending
 }
 
-// demand is a label that a node must have; the zero demand is of volumes that demand none, or more than that.
+// demand is a label that a node must have. The zero value stands for no requirement, or one that a single label cannot express.
 type demand struct{ key, value string }
 
 func newVolumeCandidates(c *corev1.PersistentVolumeClaim, volumes []*corev1.PersistentVolume) volumeCandidates {
@@ -60,7 +60,7 @@ func (s *volumeCandidates) best(node *corev1.Node, taken []*corev1.PersistentVol
 	return s.free[first]
 }
 
-// first is the index of the first volume with the demand that will do, if that is below bound.
+// first returns the index of the first volume with the demand that the node can use, or bound if there is none below bound.
 func (s *volumeCandidates) first(d demand, node *corev1.Node, taken []*corev1.PersistentVolume, bound int) int {
 	for _, i := range s.by[d] {
 		if i >= bound {

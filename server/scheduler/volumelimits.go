@@ -21,7 +21,7 @@ type claimKey = types.NamespacedName
 // claimUsers counts the placed pods that use each PersistentVolumeClaim.
 type claimUsers map[claimKey]int
 
-// add counts a pod in, or out again if n is -1.
+// add counts a pod as a user of its claims, or undoes that if n is -1.
 func (u *claimUsers) add(p *placed, n int) {
 	for _, k := range p.claims {
 		if *u == nil {
@@ -177,5 +177,9 @@ func (d *driverDemand) exceeds(v fsm.View, n *node, limit int) bool {
 			used.Insert(volume)
 		}
 	}
-	return !used.HasAll(d.volumes...) && used.Insert(d.volumes...).Len() > limit
+	if used.HasAll(d.volumes...) {
+		return false
+	}
+	used.Insert(d.volumes...)
+	return used.Len() > limit
 }

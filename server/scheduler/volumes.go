@@ -23,10 +23,10 @@ const (
 // volumes holds the demands of a pod's claims on its node.
 type volumes struct {
 	view fsm.View
-	// stop says why no node will do; empty if one may.
+	// stop is a reason that rules out every node, or empty.
 	stop string
-	// made means that the missing claim is an ephemeral volume's, which a controller creates at once.
-	made bool
+	// awaitsEphemeral is set if the missing claim belongs to an ephemeral volume, so a controller is about to create it.
+	awaitsEphemeral bool
 	// claims are all claims of the pod, each once.
 	claims []*corev1.PersistentVolumeClaim
 	// bound are the volumes that the pod has already.
@@ -39,14 +39,14 @@ type volumes struct {
 	// orders has an entry for each delayed claim, which is nil unless the claim still needs room for a disk image.
 	orders []*volumeutil.Order
 	room   func() *volumeutil.Room
-	// selected is the cache's.
+	// selected is the same map as clusterCache.selected.
 	selected map[types.UID]string
 	// records has the disk images of the bound claims.
 	records    map[claimKey]*copies.Spec
 	recordKeys []fsm.Key
 }
 
-// checkVolumes is about the volumes that a pod has, or is to get once it has a node.
+// checkVolumes admits the nodes that can reach the pod's bound volumes, and can provide volumes for its other claims.
 func checkVolumes(cache *clusterCache, _ *corev1.Pod) check {
 	s := cache.attempt.volumes
 	if s == nil {
@@ -58,7 +58,7 @@ func checkVolumes(cache *clusterCache, _ *corev1.Pod) check {
 	}
 }
 
-// volumesOf looks at the pod's claims; nil if it has none.
+// volumesOf returns what the pod's claims require of a node, or nil if it has no claims.
 func (cache *clusterCache) volumesOf(pod *corev1.Pod) *volumes {
 	v := cache.view
 	var all *volumes
@@ -72,7 +72,7 @@ func (cache *clusterCache) volumesOf(pod *corev1.Pod) *volumes {
 		}
 		c := volumeutil.Claim(v, pod.Namespace, name)
 		if why := unusable(v, pod, c, name, ephemeral); why != "" {
-			return &volumes{view: v, stop: why, made: ephemeral && c == nil}
+			return &volumes{view: v, stop: why, awaitsEphemeral: ephemeral && c == nil}
 		}
 		all.add(c)
 	}
@@ -104,8 +104,8 @@ func unusable(v fsm.View, pod *corev1.Pod, c *corev1.PersistentVolumeClaim, name
 	return ""
 }
 
-// brief reports whether the pod waits only for an ephemeral volume's claim. It may be called on nil.
-func (s *volumes) brief() bool { return s != nil && s.made }
+// waitsForEphemeralClaim reports whether the pod waits only for an ephemeral volume's claim. It may be called on nil.
+func (s *volumes) waitsForEphemeralClaim() bool { return s != nil && s.awaitsEphemeral }
 
 func (s *volumes) add(c *corev1.PersistentVolumeClaim) {
 	if slices.Contains(s.claims, c) {
@@ -147,7 +147,7 @@ func (s *volumes) findFree() {
 	}
 }
 
-// refuse says why the node will not do; empty if it will.
+// refuse returns the reason why the node cannot provide the pod's volumes, or "" if it can.
 func (s *volumes) refuse(node *corev1.Node) string {
 	switch {
 	case s.stop != "":

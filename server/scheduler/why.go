@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/scheduler/dra"
 )
 
-// miss is a Refusal with the details that serve to find the nearest node.
+// miss is a filter that a node has failed, with the details needed to find the closest match.
 type miss struct {
 	whyapi.Refusal
 	unresolvable bool
@@ -29,13 +29,13 @@ func Explain(v fsm.View, pod *corev1.Pod) whyapi.Explanation {
 	known := slices.ContainsFunc(Profiles(), func(p Profile) bool { return p.Name == pod.Spec.SchedulerName })
 	switch {
 	case podrules.HasEnded(pod):
-		e.Status = "It has ended: " + string(pod.Status.Phase) + "."
+		e.Status = "The pod has finished: " + string(pod.Status.Phase) + "."
 	case pod.Spec.NodeName != "":
-		e.Status = "It is on node " + pod.Spec.NodeName + "."
+		e.Status = "The pod is on node " + pod.Spec.NodeName + "."
 	case pod.DeletionTimestamp != nil:
-		e.Status = "It is being deleted, so it is not placed any more."
+		e.Status = "The pod is being deleted, so it will not be scheduled."
 	case !known:
-		e.Status = "It waits for the scheduler " + pod.Spec.SchedulerName + ", which is not Holt's."
+		e.Status = "The pod is waiting for the scheduler " + pod.Spec.SchedulerName + ", which is not part of Holt."
 	default:
 		fillVerdicts(&e, load(v, blockingLimits), pod)
 	}
@@ -75,21 +75,21 @@ func fillVerdicts(e *whyapi.Explanation, cache *clusterCache, pod *corev1.Pod) {
 	}
 	switch volumes := cache.attempt.volumes; {
 	case len(pod.Spec.SchedulingGates) > 0:
-		e.Status = fmt.Sprintf("It waits until its scheduling gates are removed: %s.", gateNames(pod))
+		e.Status = fmt.Sprintf("The pod is waiting for its scheduling gates to be removed: %s.", gateNames(pod))
 	case len(cache.order) == 0:
 		e.Status = "There are no nodes."
 	case admitted > 0 && volumes != nil && len(volumes.delayed) > 0:
-		e.Status = fmt.Sprintf("It is placed only when its claim %s has a volume. Apart from that, %d of %d nodes admit it.",
+		e.Status = fmt.Sprintf("The pod will be scheduled once its PVC %s has a volume. Apart from that, %d of %d nodes can run it.",
 			volumes.delayed[0].Name, admitted, len(cache.order))
 	case admitted > 0 && pod.Status.NominatedNodeName != "":
-		e.Status = fmt.Sprintf("%d of %d nodes admit it; it is promised %s.", admitted, len(cache.order), pod.Status.NominatedNodeName)
+		e.Status = fmt.Sprintf("%d of %d nodes can run this pod, and room is reserved for it on %s.", admitted, len(cache.order), pod.Status.NominatedNodeName)
 	case admitted > 0:
-		e.Status = fmt.Sprintf("%d of %d nodes admit it; it is placed as soon as its turn comes.", admitted, len(cache.order))
+		e.Status = fmt.Sprintf("%d of %d nodes can run this pod. It is waiting for its turn in the scheduler's queue.", admitted, len(cache.order))
 	default:
-		e.Status = fmt.Sprintf("None of %d nodes admits it.", len(cache.order))
+		e.Status = "No node can run this pod."
 		fillNearest(e, misses)
 		if n := pod.Status.NominatedNodeName; n != "" {
-			e.Status += " Node " + n + " is being emptied for it."
+			e.Status += " The scheduler is making room for it on " + n + "."
 		}
 	}
 }
@@ -102,7 +102,7 @@ func gateNames(pod *corev1.Pod) string {
 	return strings.Join(names, ", ")
 }
 
-// fillNearest finds the node that fails the fewest filters. Unresolvable filters count more.
+// fillNearest finds the node that fails the fewest filters. A filter that preemption cannot resolve counts more.
 func fillNearest(e *whyapi.Explanation, missesByNode map[string][]miss) {
 	least := -1
 	for _, n := range e.Nodes {
@@ -130,63 +130,64 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 	n := cache.slots[slot]
 	switch c.name {
 	case "NodeUnschedulable":
-		return []string{"Let the node take pods again: kubectl uncordon " + n.obj.Name}
+		return []string{"Allow new pods on the node: kubectl uncordon " + n.obj.Name}
 	case "TaintToleration":
-		return []string{fmt.Sprintf("Tolerate the taint %s, or take it off the node.", untolerated(n.obj, pod).ToString())}
+		return []string{fmt.Sprintf("Tolerate the taint %s, or remove it from the node.", untolerated(n.obj, pod).ToString())}
 	case "NodeAffinity":
-		return []string{"Give the node the labels that the pod's nodeSelector and node affinity ask for, or change those."}
+		return []string{"Label the node to match the pod's nodeSelector and node affinity, or change them in the pod."}
 	case "NodePorts":
-		return []string{"Use another hostPort, or none: a Service reaches pods without."}
+		return []string{"Use another hostPort, or remove it: a Service can reach the pod without one."}
 	case "NodeResourcesFit":
 		return lacks(cache, slot, pod)
 	case "VolumeRestrictions":
-		return []string{"Another pod uses the ReadWriteOncePod claim: delete that pod, or give this pod a claim of its own."}
+		return []string{"Another pod uses the ReadWriteOncePod PVC: delete that pod, or give this pod its own PVC."}
 	case "NodeVolumeLimits":
 		if c.why(slot)[0] == reasonVolumeCount {
-			return []string{"The node has as many volumes attached as their CSI driver allows: move a pod with such volumes away, or add a node."}
+			return []string{"The node has reached its CSI driver's limit on attached volumes: move a pod that uses them to another node, or add a node."}
 		}
 		return []string{"Run the driver's DaemonSet on the node (" + c.why(slot)[0] + "); kubectl describe csinode " + n.obj.Name + " lists its drivers."}
 	case "VolumeBinding":
 		if why, image := strings.CutPrefix(c.why(slot)[0], "node(s) cannot "); image {
-			return []string{"The node cannot " + why + ". holt volume list shows what takes its room, and holt check on the machine what it lacks."}
+			return []string{"The node cannot " + why + ". Run holt volume list to see what is using its space, " +
+				"and holt check on the machine to see what is missing."}
 		}
 		if c.why(slot)[0] == reasonNoSpace {
-			return []string{"The CSI driver reports no capacity for the claim on this node: request less, or add storage. " +
+			return []string{"The CSI driver reports no capacity for the PVC on this node: request less, or add storage. " +
 				"If kubectl get csistoragecapacities -A lists nothing for the class, start its provisioner with --enable-capacity."}
 		}
-		return []string{"Give the pod claims that this node can use (" + strings.Join(c.why(slot), ", ") +
-			"): create a volume that fits, or free the claim or its node."}
+		return []string{"Give the pod PVCs that this node can use (" + strings.Join(c.why(slot), ", ") +
+			"): create a matching volume, or free up the PVC or its node."}
 	case "VolumeCopies":
-		return []string{"The pod runs only on a node that can open its volumes (" + c.why(slot)[0] + "); see holt volume list."}
+		return []string{"The pod can run only on a node that can open its volumes (" + c.why(slot)[0] + "); see holt volume list."}
 	case "DynamicResources":
 		return []string{deviceHelp(c.why(slot)[0])}
 	case "PodTopologySpread":
-		return []string{"Add a node in the domain with the fewest of the pods, raise maxSkew, or make the constraint ScheduleAnyway."}
+		return []string{"Add a node in the domain with the fewest matching pods, raise maxSkew, or set the constraint to ScheduleAnyway."}
 	case "InterPodAffinity":
-		return []string{"Place a pod that the affinity means in the node's domain, or make the affinity preferred."}
+		return []string{"Run a pod that matches the affinity in the node's topology domain, or make the affinity preferred instead of required."}
 	case "InterPodAntiAffinity", "ExistingPodAntiAffinity":
-		return []string{"Add a node in another domain, remove the pods that are kept apart, or make the anti-affinity preferred."}
+		return []string{"Add a node in another topology domain, remove the conflicting pods, or make the anti-affinity preferred instead of required."}
 	}
 	return []string{strings.Join(c.why(slot), ", ")}
 }
 
-const takenHelp = "Other claims have the node's devices: delete a pod that holds such devices, or add devices. " +
+const takenHelp = "Other claims are using the node's devices: delete a pod that holds some, or add devices. " +
 	"kubectl get resourceclaims -A lists the claims."
 
 // deviceHelp returns advice for a reason of the filter DynamicResources.
 func deviceHelp(reason string) string {
 	switch {
 	case reason == dra.NoDevices:
-		return "The node does not have the devices that the pod's claims select and tolerate: start their DRA driver there, or correct the claims. " +
+		return "The node does not have the devices that the pod's claims select and tolerate: start their DRA driver there, or fix the claims. " +
 			"kubectl get resourceslices,devicetaintrules -o yaml shows the devices and their taints."
 	case reason == dra.Unavailable:
-		return "A ResourceClaim of the pod is allocated on another node: make room there, or give the pod a claim of its own."
+		return "A ResourceClaim of the pod is allocated on another node: make room there, or give the pod its own claim."
 	case reason == dra.Unsearched, strings.HasPrefix(reason, "timed out"):
 		return "The search for devices takes too long: give the claims fewer constraints and simpler selectors."
 	case strings.HasPrefix(reason, "device binding"), strings.Contains(reason, "pool"):
-		return "Read the log of the devices' driver (" + reason + ")."
+		return "Check the logs of the device driver (" + reason + ")."
 	}
-	return "Correct the pod's ResourceClaims or their DeviceClasses (" + reason + ")."
+	return "Fix the pod's ResourceClaims or their DeviceClasses (" + reason + ")."
 }
 
 // lacks returns advice for each resource that the node is short of, with the missing amount.
@@ -198,14 +199,14 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 	lack := func(name corev1.ResourceName, want, free int64) {
 		if want > 0 && want > free {
 			if name == corev1.ResourceMemory {
-				free &^= 1<<20 - 1 // nodes count in Ki, which people cannot read
+				free &^= 1<<20 - 1 // round down to Mi, because nodes report Ki, which is hard to read
 			}
-			help = append(help, fmt.Sprintf("The pod asks for %s of %s and %s is free: ask for less, or free %s.",
+			help = append(help, fmt.Sprintf("The pod requests %s of %s, but the node has %s free: request less, or free up %s.",
 				quantity(name, want), name, quantity(name, max(0, free)), quantity(name, want-free)))
 		}
 	}
 	if r.pods <= 0 {
-		help = append(help, "The node has as many pods as it takes: remove one, or raise its number of pods.")
+		help = append(help, "The node has reached its pod limit: remove a pod, or raise the limit.")
 	}
 	for i, name := range basicNames {
 		lack(name, need.basic[i], r.free[i])
@@ -216,13 +217,13 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 		switch {
 		case want <= max(0, n.more[name]) || cache.devices.Provides(name, n.obj):
 		case strings.HasPrefix(string(name), resourcev1.ResourceDeviceClassPrefix):
-			help = append(help, fmt.Sprintf("The DeviceClass of %s does not exist: install its DRA driver, or correct the resource's name.", name))
+			help = append(help, fmt.Sprintf("The DeviceClass of %s does not exist: install its DRA driver, or fix the resource's name.", name))
 		case !podrules.IsExtendedResource(name):
 			lack(name, want, n.more[name])
 		case capacity.IsZero():
-			help = append(help, fmt.Sprintf("The node does not offer %s: run its device plug-in there, create a DeviceClass for it, or correct the resource's name.", name))
+			help = append(help, fmt.Sprintf("The node does not offer %s: run its device plugin there, create a DeviceClass for it, or fix the resource's name.", name))
 		case capacity.Cmp(allocatable) > 0:
-			help = append(help, fmt.Sprintf("Only %s of the node's %s devices of %s are healthy: read the log of their device plug-in, or start it.",
+			help = append(help, fmt.Sprintf("Only %s of the node's %s %s devices are healthy: check the logs of their device plugin, or start it.",
 				&allocatable, &capacity, name))
 			fallthrough
 		default:

@@ -29,11 +29,11 @@ func TestExplain(t *testing.T) {
 	if d := cmp.Diff(map[string][]string{"a": {"TaintToleration"}, "b": {"NodeAffinity"}, "c": {"NodeResourcesFit"}}, reasons); d != "" {
 		t.Error(d)
 	}
-	help := []string{"The pod asks for 2500m of cpu and 1 is free: ask for less, or free 1500m."}
-	if e.Nearest != "c" || e.Status != "None of 3 nodes admits it." || cmp.Diff(help, e.Help) != "" {
+	help := []string{"The pod requests 2500m of cpu, but the node has 1 free: request less, or free up 1500m."}
+	if e.Nearest != "c" || e.Status != "No node can run this pod." || cmp.Diff(help, e.Help) != "" {
 		t.Errorf("%+v", e)
 	}
-	if e := scheduler.Explain(w.Store.View(), ct.Get[*corev1.Pod](w.Cluster, "there")); e.Status != "It is on node c." {
+	if e := scheduler.Explain(w.Store.View(), ct.Get[*corev1.Pod](w.Cluster, "there")); e.Status != "The pod is on node c." {
 		t.Errorf("%+v", e)
 	}
 }
@@ -43,7 +43,7 @@ func TestExplainPromisesNoNodeBeforeTheVolume(t *testing.T) {
 	c.Create(claimOf("shared", "local", corev1.ReadWriteMany), podUsing("p", "shared"))
 	c.Settle(nil, loops...)
 	e := scheduler.Explain(c.Store.View(), ct.Get[*corev1.Pod](c, "p"))
-	if want := "It is placed only when its claim shared has a volume. Apart from that, 1 of 2 nodes admit it."; e.Status != want {
+	if want := "The pod will be scheduled once its PVC shared has a volume. Apart from that, 1 of 2 nodes can run it."; e.Status != want {
 		t.Errorf("got %q, want %q", e.Status, want)
 	}
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/holt-project/holt/server/kinds/celguard"
 )
 
-// mostSelectors bounds the compiled CEL expressions in memory.
-const mostSelectors = 64
+// maxSelectors bounds the compiled CEL expressions in memory.
+const maxSelectors = 64
 
 // features are the allocator's features that Kubernetes enables by default.
 var features = structured.Features{AdminAccess: true, PrioritizedList: true, PartitionableDevices: true, DeviceTaints: true,
@@ -36,7 +36,7 @@ func newSelectors() selectors {
 		if _, err := celguard.Environment(); err != nil {
 			return nil, err
 		}
-		return cel.NewCache(mostSelectors, cel.Features{EnableConsumableCapacity: true}), nil
+		return cel.NewCache(maxSelectors, cel.Features{EnableConsumableCapacity: true}), nil
 	})
 }
 
@@ -127,9 +127,9 @@ func (s *snapshot) allocate(ctx context.Context, compiled selectors, timeout tim
 }
 
 func allocateOn(ctx context.Context, allocator structured.Allocator, node *corev1.Node, claims []*resourcev1.ResourceClaim) (v verdict) {
-	defer func() { // users write the allocator's input, and a panic would end one leader after the other
+	defer func() { // users write the allocator's input, and a panic would crash one leader after another
 		if cause := recover(); cause != nil {
-			v = verdict{refusal: fmt.Sprint("the allocator of devices has failed: ", cause), fatal: true}
+			v = verdict{refusal: fmt.Sprint("the device allocator failed: ", cause), fatal: true}
 		}
 	}()
 	switch allocations, err := allocator.Allocate(ctx, node, claims); {

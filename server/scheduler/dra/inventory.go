@@ -66,7 +66,9 @@ func (inv *Inventory) Begin(v fsm.View, now time.Time) (freed, resume bool) {
 	for k, d := range inv.drafts {
 		if !d.continues(get[*resourcev1.ResourceClaim](v, k)) {
 			delete(inv.drafts, k)
-			freed = inv.Read(k) || freed
+			if inv.Read(k) {
+				freed = true
+			}
 		}
 	}
 	return freed, inv.searches.begin(now)

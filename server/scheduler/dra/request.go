@@ -26,14 +26,14 @@ const (
 
 // Request is the demand of one pod for devices, in one attempt to place it.
 type Request struct {
-	// Keys are the pod's claims, also the missing ones. A change of one of them may help the pod.
+	// Keys are the pod's claims, including missing ones. A change of one of them may help the pod.
 	Keys []fsm.Key
 	// Incomplete is set while a claim has not been generated from its template.
 	Incomplete bool
 
 	inv *Inventory
 	pod *corev1.Pod
-	// stop says why no node will do; empty if one may.
+	// stop is a reason that rules out every node, or empty.
 	stop string
 	// allocated and pending are the pod's existing claims, each once.
 	allocated, pending []*resourcev1.ResourceClaim

@@ -15,17 +15,17 @@ import (
 const (
 	// namespaceBudget is how long one plan waits for the searches of one namespace, before it starts no more of them.
 	namespaceBudget = 100 * time.Millisecond
-	// mostBackground bounds the searches that run beside the loop. A namespace has one at most.
-	mostBackground = 4
-	// mostKept and keptFor bound the search results in memory.
-	mostKept = 64
-	keptFor  = time.Minute
+	// maxBackground bounds the searches that run beside the loop. A namespace has one at most.
+	maxBackground = 4
+	// maxCachedSearches and searchCacheTTL bound the search results in memory.
+	maxCachedSearches = 64
+	searchCacheTTL    = time.Minute
 )
 
 // Limits bound a search for devices.
 type Limits struct {
-	// Patience is how long Search waits. Then the search goes on in the background.
-	Patience time.Duration
+	// ForegroundWait is how long Search waits. Then the search goes on in the background.
+	ForegroundWait time.Duration
 	// Timeout ends the search. A claim whose allocation on one node takes that long fails.
 	Timeout time.Duration
 }
@@ -72,7 +72,7 @@ func (all *searches) begin(now time.Time) (resume bool) {
 			s.finish(<-s.running.result)
 			s.used = now
 			resume = true
-		case s.running == nil && now.Sub(s.used) > keptFor:
+		case s.running == nil && now.Sub(s.used) > searchCacheTTL:
 			delete(all.by, id)
 		}
 	}
@@ -100,7 +100,7 @@ func (all *searches) of(q *query, now time.Time) (*search, error) {
 	}
 	s := all.by[string(id)]
 	if s == nil {
-		if len(all.by) >= mostKept {
+		if len(all.by) >= maxCachedSearches {
 			maps.DeleteFunc(all.by, func(_ string, s *search) bool { return s.running == nil })
 		}
 		s = &search{verdicts: map[string]verdict{}}
@@ -143,9 +143,12 @@ func (r *Request) Search(nodes iter.Seq[*corev1.Node], slow *bool) (ready bool) 
 		return true
 	case s.running != nil, *slow && !all.hasRoom(r.pod.Namespace):
 		return false
-	case all.spent[r.pod.Namespace] < namespaceBudget && !all.run(s, r.pod.Namespace, r.inv.snapshot(r.query, missing)):
-		*slow = true
-		return false
+	case all.spent[r.pod.Namespace] < namespaceBudget:
+		finished := all.run(s, r.pod.Namespace, r.inv.snapshot(r.query, missing))
+		if !finished {
+			*slow = true
+			return false
+		}
 	}
 	ready = len(r.missing(nodes)) == 0
 	all.postponed = all.postponed || !ready
@@ -184,10 +187,10 @@ func (r *Request) Taken(nodes iter.Seq[*corev1.Node]) sets.Set[string] {
 }
 
 func (all *searches) hasRoom(namespace string) bool {
-	return len(all.background) < mostBackground && !all.background.Has(namespace)
+	return len(all.background) < maxBackground && !all.background.Has(namespace)
 }
 
-// run starts a job, and reports whether it has ended within Patience. A longer job goes on if the background has room.
+// run starts a job, and reports whether it has ended within ForegroundWait. A longer job goes on if the background has room.
 func (all *searches) run(s *search, namespace string, input *snapshot) (ended bool) {
 	began := time.Now()
 	defer func() { all.spent[namespace] += time.Since(began) }()
@@ -202,7 +205,7 @@ func (all *searches) run(s *search, namespace string, input *snapshot) (ended bo
 	case verdicts := <-j.result:
 		s.finish(verdicts)
 		return true
-	case <-time.After(all.Patience):
+	case <-time.After(all.ForegroundWait):
 	}
 	if all.hasRoom(namespace) {
 		all.background.Insert(namespace)
