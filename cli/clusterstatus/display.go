@@ -22,7 +22,7 @@ const (
 	clearScreen   = "\x1b[H\x1b[2J"
 )
 
-// Fetch asks the first server that answers.
+// Fetch gets the report from the first server that responds.
 func Fetch(ctx context.Context, c *client.Client) (*statusapi.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
@@ -33,7 +33,7 @@ func Fetch(ctx context.Context, c *client.Client) (*statusapi.Report, error) {
 	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err), client.IsUnknownAuthority(err):
 		return nil, err
 	case err != nil:
-		return nil, fmt.Errorf("no server gives a report; run systemctl status holt@server on the servers:\n%w", err)
+		return nil, fmt.Errorf("could not get a report from any server; run systemctl status holt@server on the servers:\n%w", err)
 	}
 	return &r, nil
 }
@@ -42,7 +42,7 @@ func Fetch(ctx context.Context, c *client.Client) (*statusapi.Report, error) {
 type Display struct {
 	Out, Err  io.Writer
 	JSON, All bool
-	// Watch repeats the report until the context ends, also while no server answers. JSON then has a line for each report.
+	// Watch repeats the report until the context ends, even while no server responds. JSON then has a line for each report.
 	Watch bool
 	// Terminal makes each report of a watch replace the last one.
 	Terminal bool

@@ -13,13 +13,13 @@ import (
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
-// Six problems and the summary make 24 lines.
+// Six problems and the summary fit on a screen of 24 lines.
 const (
 	screenProblems = 6
 	screenReason   = 200
 )
 
-// Text returns the report for a person. Unless all is set, it has only the first problems, and cuts long reasons.
+// Text formats the report. Unless all is set, it shows only the first few problems, and shortens long reasons.
 func Text(r *statusapi.Report, all bool) string {
 	var b strings.Builder
 	problems := r.Problems
@@ -58,7 +58,7 @@ func writeSummary(b *strings.Builder, r *statusapi.Report) {
 	for _, s := range r.Servers {
 		switch {
 		case !s.Alive:
-			servers = append(servers, s.Name+" (no answer)")
+			servers = append(servers, s.Name+" (not responding)")
 		case s.Name == r.Leader:
 			servers = append(servers, s.Name+" (leader)")
 		default:
@@ -67,7 +67,7 @@ func writeSummary(b *strings.Builder, r *statusapi.Report) {
 	}
 	row("Servers", strings.Join(servers, ", "))
 	count("Nodes", r.Nodes, fmt.Sprintf("ready; requested: cpu %d%%, memory %d%%, pods %d%%", r.Requested["cpu"], r.Requested["memory"], r.Requested["pods"]))
-	count("Workloads", r.Workloads, "as desired")
+	count("Workloads", r.Workloads, "healthy")
 	count("Pods", r.Pods, "ready")
 	if r.Volumes.Health != nil {
 		row("Volumes", volumesText(r.Volumes))
@@ -80,7 +80,7 @@ func writeSummary(b *strings.Builder, r *statusapi.Report) {
 	versions := "servers: " + statusapi.Tally(statusapi.ServerVersions(r.Servers))
 	source := ""
 	if !r.NextExpiry.IsZero() {
-		valid += "; the next ends in " + duration.HumanDuration(r.NextExpiry.Sub(r.Time))
+		valid += "; the next expires in " + duration.HumanDuration(r.NextExpiry.Sub(r.Time))
 	}
 	if !r.LastBackup.IsZero() {
 		backup = duration.HumanDuration(max(0, r.Time.Sub(r.LastBackup))) + " ago"
@@ -89,12 +89,12 @@ func writeSummary(b *strings.Builder, r *statusapi.Report) {
 		versions += "; nodes: " + statusapi.Tally(r.NodeVersions)
 	}
 	if r.Leader == "" {
-		source = "; its state may be old"
+		source = "; its state may be out of date"
 	}
 	count("Certificates", r.Certificates, valid)
 	row("Last backup", backup)
 	row("Versions", versions)
-	row("Seen by", r.Server+" at "+r.Time.UTC().Format(time.DateTime)+" UTC"+source)
+	row("Reported by", r.Server+" at "+r.Time.UTC().Format(time.DateTime)+" UTC"+source)
 }
 
 func volumesText(v statusapi.Volumes) string {
@@ -104,5 +104,5 @@ func volumesText(v statusapi.Volumes) string {
 			counts = append(counts, fmt.Sprint(v.Health[h], " ", h))
 		}
 	}
-	return fmt.Sprintf("%s; %s in all, mounted volumes use %s", strings.Join(counts, ", "), whyapi.Size(v.Bytes), whyapi.Size(v.UsedBytes))
+	return fmt.Sprintf("%s; %s in total, %s used on mounted volumes", strings.Join(counts, ", "), whyapi.Size(v.Bytes), whyapi.Size(v.UsedBytes))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
-// Diagnosis returns the diagnosis for a person.
+// Diagnosis formats a diagnosis as text.
 func Diagnosis(d *whyapi.Diagnosis) string {
 	var b strings.Builder
 	b.WriteString(d.Object)
@@ -27,7 +27,7 @@ func Diagnosis(d *whyapi.Diagnosis) string {
 		fmt.Fprintf(&b, "- note: %s\n", note)
 	}
 	if len(d.Findings) == 0 && len(d.Checked) > 0 {
-		fmt.Fprintf(&b, "Checked, without a finding: %s.\n", strings.Join(d.Checked, ", "))
+		fmt.Fprintf(&b, "No problems found. Checked: %s.\n", strings.Join(d.Checked, ", "))
 	}
 	if len(d.Unchecked) > 0 {
 		fmt.Fprintf(&b, "Not checked: %s.\n", strings.Join(d.Unchecked, "; "))
@@ -49,5 +49,5 @@ func writeVerdicts(b *strings.Builder, verdicts []whyapi.Verdict) {
 			fmt.Fprintf(w, "%s\t%s\t%s\n", n.Node, r.Rule, plaintext.ShortLine(strings.Join(r.Reasons, ", "), whyapi.MaxText))
 		}
 	}
-	_ = w.Flush() // a Builder takes everything
+	_ = w.Flush() // writing to a Builder cannot fail
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/fielddiff"
 )
 
-// printFields writes one indented line for each field. The lines cannot control a terminal.
+// printFields writes one indented line for each field. Unprintable characters are replaced, so a value
+// cannot control the terminal.
 func printFields(w io.Writer, fields []fielddiff.Field) {
 	const limit = 200
 	for _, f := range fields {

@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/historyapi"
 )
 
-// History writes the page for people, with the newest change last.
+// History prints a page of changes, with the newest change last.
 func History(out io.Writer, p historyapi.Page, withNamespaces bool) error {
 	w := bufio.NewWriter(out)
 	local := func(t time.Time) string { return t.Local().Format(time.DateTime) }
@@ -28,15 +28,15 @@ func History(out io.Writer, p historyapi.Page, withNamespaces bool) error {
 		printFields(w, c.Fields)
 	}
 	if len(p.Changes) == 0 {
-		fmt.Fprintln(w, "No changes found that you may read.")
+		fmt.Fprintln(w, "No changes found that you are allowed to see.")
 	}
 	for _, g := range p.Gaps {
 		what := "changes"
 		if len(g.Types) > 0 {
-			what += fmt.Sprint(" of the types ", g.Types)
+			what += fmt.Sprint(" of type ", g.Types)
 		}
 		if g.Namespace != "" {
-			what += " in the namespace " + g.Namespace
+			what += " in namespace " + g.Namespace
 		}
 		fmt.Fprintln(w, fielddiff.Printable(fmt.Sprintf("Gap: from %s to %s, %s may be missing: %s.", local(g.From), local(g.Until), what, g.Reason)))
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/planapi"
 )
 
-// Plan writes the report for people.
+// Plan prints the report of holt plan.
 func Plan(out io.Writer, r *planapi.Report) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, o := range r.Objects {
@@ -32,7 +32,7 @@ func Plan(out io.Writer, r *planapi.Report) error {
 	for _, p := range slices.Compact(slices.Clone(r.Pods)) {
 		fmt.Fprintf(w, "%s\t%d\t%s/%s\t%s\t%s\n", p.Action, alike[p], p.Namespace, p.Name, cmp.Or(p.Node, "-"), cmp.Or(p.Reason, "-"))
 	}
-	fmt.Fprintf(w, "\nPods: %d would start, %d would end, %d would wait.\n",
+	fmt.Fprintf(w, "\nPods: %d would start, %d would stop, %d would wait.\n",
 		total[planapi.Create]+total[planapi.Place], total[planapi.End], total[planapi.Wait])
 	for _, note := range r.Notes {
 		fmt.Fprintln(w, "Note:", note)

@@ -12,7 +12,7 @@ import (
 
 const (
 	claimTemplates = "resourceclaimtemplates.resource.k8s.io"
-	// failedClaim is the reason of the Event that a pod gets when admission refuses a ResourceClaim for it.
+	// failedClaim is the reason of the Event that a pod gets when admission rejects a ResourceClaim for it.
 	failedClaim = "FailedResourceClaimCreation"
 )
 
@@ -31,11 +31,11 @@ func (v visit) resourceClaimsOf(pod *corev1.Pod) {
 		case c != nil:
 			next.resourceClaim(c)
 		case allowed:
-			next.fail("does not exist", "create the ResourceClaim in the pod's namespace, or correct resourceClaimName", "")
+			next.fail("does not exist", "create the ResourceClaim in the pod's namespace, or fix resourceClaimName", "")
 		}
 	}
 	if pod.Status.NominatedNodeName != "" && pod.Status.ExtendedResourceClaimStatus == nil && len(pod.Spec.ResourceClaims) == 0 {
-		v.refusal(v.lastEvent(pod, failedClaim)) // of the scheduler's claim for extended resources
+		v.refusal(v.lastEvent(pod, failedClaim)) // admission may have rejected the scheduler's claim for extended resources
 	}
 }
 
@@ -43,7 +43,7 @@ func (v visit) resourceClaimsOf(pod *corev1.Pod) {
 func (v visit) claimTemplate(pod *corev1.Pod, name string) {
 	next := v.at(claimTemplates, pod.Namespace, name)
 	if template, allowed := read[*resourcev1.ResourceClaimTemplate](next); template == nil && allowed {
-		next.fail("does not exist", "create the ResourceClaimTemplate in the pod's namespace, or correct resourceClaimTemplateName", "")
+		next.fail("does not exist", "create the ResourceClaimTemplate in the pod's namespace, or fix resourceClaimTemplateName", "")
 	} else {
 		v.refusal(v.lastEvent(pod, failedClaim))
 	}
@@ -52,15 +52,15 @@ func (v visit) claimTemplate(pod *corev1.Pod, name string) {
 func (v visit) resourceClaim(c *resourcev1.ResourceClaim) {
 	if c.Status.Allocation != nil {
 		if waits, failure := dra.BindingState(c, v.Now); waits {
-			v.warn(whyapi.Joined("waits for the binding conditions of its devices", failure),
-				"read the log of the driver's controller; after 10 minutes the scheduler allocates the claim again", v.kubectl("describe"))
+			v.warn(whyapi.Joined("is waiting for the binding conditions of its devices", failure),
+				"check the logs of the driver's controller; after 10 minutes the scheduler allocates the claim again", v.kubectl("describe"))
 		}
 		return
 	}
 	for _, name := range dra.ClassesOf(c) {
 		next := v.at(dra.Classes, "", name)
 		if class, allowed := read[*resourcev1.DeviceClass](next); class == nil && allowed {
-			next.fail("does not exist", "install the DRA driver, which brings its DeviceClasses, or create the claim again with another class",
+			next.fail("does not exist", "install the DRA driver, which creates its DeviceClasses, or recreate the claim with another class",
 				"kubectl get deviceclasses")
 			return
 		}
@@ -68,20 +68,21 @@ func (v visit) resourceClaim(c *resourcev1.ResourceClaim) {
 	if len(c.Spec.Devices.Requests) == 0 || !v.may(dra.Slices, "", "") {
 		return
 	}
-	for range v.View.List(dra.Slices, "") {
+	for range v.View.List(dra.Slices, "") { // one ResourceSlice is enough
 		return
 	}
-	v.fail("no driver publishes devices: the cluster has no ResourceSlice", "start the DRA driver's DaemonSet on the nodes with the devices, or read its log",
+	v.fail("no driver publishes devices: the cluster has no ResourceSlice",
+		"start the DRA driver's DaemonSet on the nodes that have the devices, or check its logs",
 		"kubectl get daemonsets -A")
 }
 
-// unhealthyDevices names the devices of a running pod that their driver reports as unhealthy.
+// unhealthyDevices warns about the devices of a running pod that their driver reports as unhealthy.
 func (v visit) unhealthyDevices(c *corev1.Container, s *corev1.ContainerStatus) {
 	for _, resource := range s.AllocatedResourcesStatus {
 		for _, device := range resource.Resources {
 			if device.Health == corev1.ResourceHealthStatusUnhealthy {
-				v.warn(whyapi.Joined("container "+c.Name+" has the unhealthy device "+string(device.ResourceID), ptr.Deref(device.Message, "")),
-					"repair the device, or delete the pod so that its replacement gets another", v.kubectl("describe"))
+				v.warn(whyapi.Joined("container "+c.Name+" uses the unhealthy device "+string(device.ResourceID), ptr.Deref(device.Message, "")),
+					"repair the device, or delete the pod so that its replacement gets a different one", v.kubectl("describe"))
 			}
 		}
 	}

@@ -18,7 +18,9 @@ func addOnce(list *[]string, text string) {
 // advice is the next step for the messages that contain a phrase.
 type advice struct{ phrase, next string }
 
-// adviceFor returns the first step that fits the message. A table ends with an empty phrase.
+// adviceFor returns the next step of the first entry that matches the message. The table must end with an empty phrase,
+// which matches everything.
 func adviceFor(table []advice, message string) string {
-	return table[slices.IndexFunc(table, func(a advice) bool { return strings.Contains(message, a.phrase) })].next
+	i := slices.IndexFunc(table, func(a advice) bool { return strings.Contains(message, a.phrase) })
+	return table[i].next
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// fullVolumePercent is the use of a volume's bytes or inodes from which it gets a warning.
+// fullVolumePercent is the usage of bytes or inodes at which a volume gets a warning.
 const fullVolumePercent = 90
 
 // persistentVolume examines a volume without its claim.
@@ -23,7 +23,7 @@ func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
 	v.checked("the volume's phase")
 	if pv.Status.Phase == corev1.VolumeFailed {
 		v.fail(whyapi.Joined("cannot be reclaimed", pv.Status.Message),
-			"remove that cause, or remove the data yourself and delete the volume", v.kubectl("describe"))
+			"fix the cause, or remove the data yourself and delete the volume", v.kubectl("describe"))
 	}
 	v.diskImage(pv)
 }
@@ -40,8 +40,8 @@ func (v visit) copying(c *corev1.PersistentVolumeClaim, message string) {
 	v.warn(message, next, v.kubectl("describe"))
 }
 
-// diskImagesOf examines the sized and replicated volumes of a pod that has a node. A survey comes to the claims by itself,
-// so it asks only for a pod that has not started.
+// diskImagesOf examines the sized and replicated volumes of a pod that has a node. A survey examines the claims separately,
+// so it does this only for a pod that has not started.
 func (v visit) diskImagesOf(pod *corev1.Pod) {
 	pending := pod.Status.Phase == corev1.PodPending
 	if v.Survey && !pending {
@@ -60,7 +60,7 @@ func (v visit) diskImagesOf(pod *corev1.Pod) {
 	}
 }
 
-// diskImage examines the health and the use of a volume, which may be nil. It returns the volume's record, or nil.
+// diskImage examines the health and usage of a volume, which may be nil. It returns the volume's record, or nil.
 // Further down a chain only an Unavailable volume is a finding, because nothing else keeps a pod from running.
 func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 	if pv == nil || !volumeutil.IsDiskImage(pv) {
@@ -69,7 +69,7 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 	v.checked("the volume's copies")
 	record := volumeutil.RecordOf(v.View, pv)
 	if record == nil {
-		v.fail("the volume is "+string(copies.Unavailable)+": it has no VolumeCopies", "restore a backup into a new claim", "")
+		v.fail("the volume is "+string(copies.Unavailable)+": it has no VolumeCopies", "restore a backup into a new PVC", "")
 		return nil
 	}
 	if record.DeletionTimestamp != nil {
@@ -89,9 +89,9 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 		v.note("%s. Next: %s", cause, verdict.Next)
 	}
 	image := whyapi.DiskImage{Health: verdict.Health, Bytes: record.Spec.Capacity, UsedBytes: v.fullness(pv, &record.Spec)}
-	text := fmt.Sprintf("%s, with %s", image.Health, whyapi.Size(image.Bytes))
+	text := fmt.Sprintf("%s, %s", image.Health, whyapi.Size(image.Bytes))
 	if image.UsedBytes != nil {
-		text += ", of which " + whyapi.Size(*image.UsedBytes) + " are used"
+		text += " (" + whyapi.Size(*image.UsedBytes) + " used)"
 	}
 	if len(v.chain) == 0 {
 		v.d.DiskImage = &image
@@ -102,18 +102,18 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 	return record
 }
 
-// deletedImages names the nodes that keep a deleted volume.
+// deletedImages reports the nodes that are holding up the deletion of a volume.
 func (v visit) deletedImages(spec *copies.Spec) {
 	for _, c := range spec.Copies {
 		if !volumeutil.NodesReady(v.View)(c.Node) {
-			v.warn("is being deleted, and waits for node "+c.Node, "start the node, or delete it if it is gone", "")
+			v.warn("is being deleted, and is waiting for node "+c.Node, "start the node, or delete it if it is gone", "")
 		} else if c.Problem != "" {
 			v.warn("is being deleted, and node "+c.Node+" reports: "+c.Problem, nextRetry, "")
 		}
 	}
 }
 
-// promote returns the command that says what a promotion would lose. It changes nothing without --accept-loss.
+// promote returns the command that shows what a promotion would lose. It changes nothing without --accept-loss.
 func promote(pv *corev1.PersistentVolume, node string) string {
 	if node == "" || pv.Status.Phase != corev1.VolumeBound || pv.Spec.ClaimRef == nil {
 		return ""
@@ -121,13 +121,14 @@ func promote(pv *corev1.PersistentVolume, node string) string {
 	return whyapi.InNamespace("holt volume promote "+pv.Spec.ClaimRef.Name+" --node "+node, pv.Spec.ClaimRef.Namespace)
 }
 
-// blockedRepair quotes the leader's last word on the volume's copies, if that says why it cannot act.
+// blockedRepair quotes the latest Event about the volume's copies if it is a warning, which explains why the leader cannot
+// repair the volume.
 func (v visit) blockedRepair(pv *corev1.PersistentVolume) {
 	if ref := pv.Spec.ClaimRef; ref != nil && !v.Survey {
 		if c := volumeutil.Claim(v.View, ref.Namespace, ref.Name); c != nil {
 			e := v.lastEvent(c, "NoNodeForCopy", "EvictionBlocked", "CopyReplaced", "PodEvicted", "PrimaryChanged")
 			if e != nil && e.Type == corev1.EventTypeWarning {
-				v.note("the last Event says: %s", e.Message)
+				v.note("the latest Event says: %s", e.Message)
 			}
 		}
 	}
@@ -140,7 +141,8 @@ func (v visit) fullness(pv *corev1.PersistentVolume, spec *copies.Spec) *uint64 
 		return nil
 	}
 	for _, c := range spec.Copies {
-		if !spec.Serves(c.Node) || spec.Mirror != nil && spec.Mirror.Primary != c.Node {
+		secondary := spec.Mirror != nil && spec.Mirror.Primary != c.Node
+		if !spec.Serves(c.Node) || secondary {
 			continue
 		}
 		fs := v.mountedOn(c.Node)[nodestats.ClaimRef{Namespace: ref.Namespace, Name: ref.Name}]
@@ -150,7 +152,7 @@ func (v visit) fullness(pv *corev1.PersistentVolume, spec *copies.Spec) *uint64 
 			what = "inodes"
 			most = inodes
 		}
-		const next = "raise the claim's spec.resources.requests.storage, or delete files"
+		const next = "raise the PVC's spec.resources.requests.storage, or delete files"
 		switch cause := fmt.Sprintf("%d%% of the volume's %s are used", most, what); {
 		case most < fullVolumePercent:
 		case len(v.chain) == 0:
@@ -170,7 +172,7 @@ func percent(used, free *uint64) uint64 {
 	return 100 * *used / max(1, *used+*free)
 }
 
-// mountedOn returns the file systems of a node's mounted claims. A survey asks all nodes with disk images side by side.
+// mountedOn returns the file systems of a node's mounted claims. A survey asks all nodes with disk images in parallel.
 func (v visit) mountedOn(node string) map[nodestats.ClaimRef]nodestats.FS {
 	if _, asked := v.mounted[node]; asked || v.Mounted == nil {
 		return v.mounted[node]

@@ -1,14 +1,14 @@
 // Package diagnosis finds out why an object does not work. holt why prints its result, and holt status lists it.
 // The types of the result are in package whyapi.
 //
-// An examination follows the chain from an object to the cause, such as Deployment, pod, claim. The verdicts come from the
-// code that acts, so this package has no copy of its rules. It adds the next step.
+// An examination follows the chain from an object to the cause, such as Deployment, pod, claim. Each verdict comes from the
+// component that makes the real decision, so this package does not duplicate its rules. It only adds the next step.
 //
 //	placement       the scheduler's filters
-//	refused pods    the controller's plan, and the Event of admission's last refusal
-//	claims          the plan of the volumes' controller
+//	rejected pods   the controller's plan, and the Event for the last pod that admission rejected
+//	claims          the plan of the PersistentVolume controller
 //	CSI volumes     CSINodes, VolumeAttachments, and the conditions of claims
-//	disk images     the health of their VolumeCopies, and the use that their nodes report
+//	disk images     the health of their VolumeCopies, and the usage that their nodes report
 //	devices         ResourceClaims and their classes, then the scheduler's allocator
 //	containers      the statuses and Events that agents write
 //	sites           the translation, the nodes' reports, the proxy's parser of password files
@@ -28,12 +28,14 @@
 //
 // # Invariants
 //
-//   - A Diagnosis quotes an object only if Examiner.May allows it, and names what it has left out. The scheduler's verdicts
-//     belong to a pod. The ports and certificates of a site belong to its Ingress. The health and the use of a volume belong to
+//   - A Diagnosis quotes an object only if Examiner.May allows it, and lists what it has left out. The scheduler's verdicts
+//     belong to a pod. The ports and certificates of a site belong to its Ingress. The health and usage of a volume belong to
 //     its claim.
-//   - A conflict names its winner in another namespace only if Examiner.May allows that.
+//   - When an object loses a conflict to one in another namespace, the winner is shown only if Examiner.May allows it.
 //   - Every Finding has a next step. Its texts are single lines of printable characters.
+//   - holt deploy matches on some texts, and so do its released versions. A next step begins with "wait" only if the problem
+//     is likely to pass by itself, and the phrases in cli/deploy/addresses.go must not change.
 //   - A command contains only names that the API has validated.
 //
-// One goroutine uses an Examiner.
+// An Examiner is not safe for concurrent use.
 package diagnosis

@@ -108,30 +108,30 @@ func TestAPodThatWaitsForAVolume(t *testing.T) {
 	}
 	const asked = "volume.kubernetes.io/storage-provisioner: disks"
 	for pattern, all := range map[string]objects{
-		"no provisioner has answered.*'disks'.* => start that provisioner": unplaced("Immediate", asked),
-		"is provisioning => wait":                  unplaced("Immediate", asked, event("PersistentVolumeClaim", "Provisioning", "is provisioning")),
-		"=> The CSI driver reports no capacity":    unplaced("WaitForFirstConsumer", "", storage("CSIDriver", "disks", "spec: {storageCapacity: true}")),
-		"=> Run the driver's DaemonSet":            unplaced("WaitForFirstConsumer", "", storage("CSIDriver", "disks", "spec: {preventPodSchedulingIfMissing: true}")),
-		"=> The node has as many volumes attached": unplaced("WaitForFirstConsumer", "", storage("CSINode", "a", "spec: {drivers: [{name: disks, allocatable: {count: 0}}]}")),
+		"no provisioner has responded.*'disks'.* => start that provisioner": unplaced("Immediate", asked),
+		"is provisioning => wait":                        unplaced("Immediate", asked, event("PersistentVolumeClaim", "Provisioning", "is provisioning")),
+		"=> The CSI driver reports no capacity":          unplaced("WaitForFirstConsumer", "", storage("CSIDriver", "disks", "spec: {storageCapacity: true}")),
+		"=> Run the driver's DaemonSet":                  unplaced("WaitForFirstConsumer", "", storage("CSIDriver", "disks", "spec: {preventPodSchedulingIfMissing: true}")),
+		"=> The node has reached its CSI driver's limit": unplaced("WaitForFirstConsumer", "", storage("CSINode", "a", "spec: {drivers: [{name: disks, allocatable: {count: 0}}]}")),
 
 		"persistentvolume/v: the CSI driver disks is not registered on node a => run": placed(storage("CSINode", "a", "spec: {}")),
 		"^the CSI driver inline is not registered on node a":                          {pod("nodeName: a, volumes: [{name: v, csi: {driver: inline}}]")},
-		"volumeattachment/csi-.*: waits for the attacher of disks => start":           placed(attachedTo("a", "")),
-		"the attachment to node a has failed: no slot => read the log":                placed(attachedTo("a", "attachError: {message: no slot}")),
+		"volumeattachment/csi-.*: is waiting for the attacher of disks => start":      placed(attachedTo("a", "")),
+		"failed to attach to node a: no slot => check the logs":                       placed(attachedTo("a", "attachError: {message: no slot}")),
 		"is still attached to node b => delete the pod":                               placed(attachedTo("b", "attached: true"), node("b", "True", "")),
 		"node b, which is not ready => .* kubectl taint node/b node.kubernetes.io/out-of-service=nodeshutdown:NoExecute$": placed(
 			attachedTo("b", "attached: true"), node("b", "Unknown", "")),
 
-		"FailedMount: .* => read the log of the CSI driver": mounting("FailedMount", "rpc error: code = NotFound desc = volume not found"),
-		"=> install the package nfs-common":                 mounting("FailedMount", "the node has no program mount.nfs"),
-		"=> start the NFS server":                           mounting("FailedMount", "cannot mount nas:/data: the server has not answered"),
+		"FailedMount: .* => check the logs of the CSI driver": mounting("FailedMount", "rpc error: code = NotFound desc = volume not found"),
+		"=> install the nfs-common":                           mounting("FailedMount", "the node has no program mount.nfs"),
+		"=> start the NFS server":                             mounting("FailedMount", "cannot mount nas:/data: the server has not answered"),
 
-		"its deletion waits: FailedUnmount: .* => start the driver": {event("Pod", "FailedUnmount", "the driver is gone"),
+		"deletion is blocked: FailedUnmount: .* => start the driver": {event("Pod", "FailedUnmount", "the driver is gone"),
 			namespaced("v1", "Pod", "p, deletionTimestamp: '2030-01-01T00:00:00Z'", "spec: {nodeName: a}")},
 
-		"its resize from 1Gi to 2Gi waits for a resizer": resizing(""),
-		"waits for a node to grow the file system":       resizing("{type: FileSystemResizePending, status: 'True'}"),
-		"has failed: too large => .* a smaller size":     resizing("{type: ControllerResizeError, status: 'True', message: too large}"),
+		"its resize from 1Gi to 2Gi is waiting for a resizer": resizing(""),
+		"is waiting for a node to grow the file system":       resizing("{type: FileSystemResizePending, status: 'True'}"),
+		"2Gi failed: too large => .* a smaller size":          resizing("{type: ControllerResizeError, status: 'True', message: too large}"),
 	} {
 		t.Run(pattern, func(t *testing.T) { wantFinding(t, nil, all, pattern) })
 	}
@@ -163,17 +163,17 @@ func TestAPodThatWaitsForADevice(t *testing.T) {
 		"^resourceclaim/mine: deviceclass/gpu: does not exist": {user, mine},
 		"the cluster has no ResourceSlice => start":            {user, mine, class},
 		"=> The node does not have the devices":                {user, mine, class, gpus("a", "")},
-		"Node b misses the least. => Other claims have": {user, mine, class, node("b", "True", "allocatable: {pods: 10}"), gpus("b", "{name: d}"),
+		"The closest match is b. => Other claims are using": {user, mine, class, node("b", "True", "allocatable: {pods: 10}"), gpus("b", "{name: d}"),
 			gpuClaim("other", allocated(""))},
-		"waits for the binding conditions": {user, gpuClaim("mine", allocated("bindingConditions: [Attached]"))},
+		"is waiting for the binding conditions": {user, gpuClaim("mine", allocated("bindingConditions: [Attached]"))},
 		"FailedPrepareDynamicResources: .* => start the DRA driver": {pod("nodeName: a, " + claims), gpuClaim("mine", allocated("")),
 			event("Pod", "FailedPrepareDynamicResources", "DRA driver gpus is not registered")},
 
 		"=> The node does not offer example.com/gpu":  {asking("example.com/gpu")},
 		"=> The DeviceClass of .*/gpu does not exist": {asking("deviceclass.resource.kubernetes.io/gpu")},
-		"=> Only 0 of the node's 2 devices of example.com/gpu are healthy": {asking("example.com/gpu"),
+		"=> Only 0 of the node's 2 example.com/gpu devices are healthy": {asking("example.com/gpu"),
 			node("a", "True", "capacity: {example.com/gpu: 2}, allocatable: {pods: 10, example.com/gpu: 0}")},
-		"container main has the unhealthy device d": {namespaced("v1", "Pod", "p", "spec: {nodeName: a, containers: [{name: main}]}, status: "+
+		"container main uses the unhealthy device d": {namespaced("v1", "Pod", "p", "spec: {nodeName: a, containers: [{name: main}]}, status: "+
 			"{containerStatuses: [{name: main, allocatedResourcesStatus: [{name: gpu, resources: [{resourceID: d, health: Unhealthy}]}]}]}")},
 	} {
 		t.Run(strings.Trim(pattern, "^"), func(t *testing.T) { wantFinding(t, nil, all, pattern) })

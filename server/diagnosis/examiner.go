@@ -26,12 +26,12 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// Config has the parts that all examinations of a server share.
+// Config holds the settings that all examinations of a server share.
 type Config struct {
 	// NoSites is set if the server runs with --sites=false.
 	NoSites    bool
 	HostClaims []ingress.HostClaims
-	// PodRanges are the pod ranges with which the cluster began. Without them, pod subnets are not examined.
+	// PodRanges are the pod ranges that the cluster was created with. Without them, pod subnets are not examined.
 	PodRanges dualstack.Prefixes
 	// DNS is the address of cluster DNS.
 	DNS netip.Addr
@@ -48,14 +48,14 @@ type Examiner struct {
 	Now  time.Time
 	// May reports whether the caller may get or list objects. nil allows all.
 	May func(verb string, key fsm.Key) bool
-	// Survey is for a caller that examines all objects. It leaves out the steps that are costly, the objects that such a
-	// caller examines anyway, and most findings about what may be intended.
+	// Survey is for a caller that examines all objects, such as holt status. It skips expensive steps, objects that the
+	// caller examines separately anyway, and most findings about things that may be intentional.
 	Survey bool
-	// Live is for a caller that shows findings as they come and go. A workload that starts has no error then, and a
-	// container counts as crashing until it has recovered.
+	// Live is for a caller that shows findings as they come and go. A workload that is still starting gets no error, and
+	// a container counts as crashing until it has recovered.
 	Live bool
 
-	// These are filled at their first use.
+	// These caches are filled on first use.
 	events    map[string]map[types.UID][]*corev1.Event       // by namespace
 	judges    map[string]*netpolicy.Judge                    // by namespace
 	mounted   map[string]map[nodestats.ClaimRef]nodestats.FS // by node
@@ -64,7 +64,8 @@ type Examiner struct {
 	probes    int
 }
 
-// visit is an examination at one object of its chain.
+// visit is one step of an examination. chain is the path from the examined object to the current one, which key identifies.
+// Visits are passed by value, and all visits of an examination add their findings to d.
 type visit struct {
 	*Examiner
 	ctx   context.Context
@@ -74,10 +75,11 @@ type visit struct {
 	seen  map[fsm.Key]bool // see first
 }
 
-// Examine takes an object of one of whyapi.Kinds. ctx bounds the connections to pods.
+// Examine diagnoses an object, which must be of one of whyapi.Kinds. ctx bounds the connections to pods.
 func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) whyapi.Diagnosis {
 	d := whyapi.Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
-	visit{Examiner: x, ctx: ctx, d: &d, key: o.Key, seen: map[fsm.Key]bool{}}.examine(o.Value)
+	root := visit{Examiner: x, ctx: ctx, d: &d, key: o.Key, seen: map[fsm.Key]bool{}}
+	root.examine(o.Value)
 	x.hideRivals(&d)
 	return d
 }
@@ -119,7 +121,7 @@ func (v visit) examine(obj fsm.Value) {
 	}
 }
 
-// deletion names what holds an object that is being deleted.
+// deletion reports what is blocking the deletion of an object.
 func (v visit) deletion(obj fsm.Value) {
 	v.state("is being deleted")
 	before := len(v.d.Findings)
@@ -134,10 +136,10 @@ func (v visit) deletion(obj fsm.Value) {
 	switch finalizers := obj.GetFinalizers(); {
 	case len(v.d.Findings) > before:
 	case len(finalizers) > 0:
-		v.warn("its deletion waits for the finalizers "+strings.Join(finalizers, ", "),
+		v.warn("deletion is blocked by the finalizers "+strings.Join(finalizers, ", "),
 			"start the controller that removes them; remove them yourself only if that controller is gone", v.kubectl("edit"))
 	default:
-		v.warn("is being deleted", "wait for the end of its grace period", v.kubectl("describe"))
+		v.warn("is being deleted", "wait for its grace period to end", v.kubectl("describe"))
 	}
 }
 
@@ -152,14 +154,15 @@ func (v visit) at(resource, namespace, name string) visit {
 	return v
 }
 
-// first reports whether the examination comes to the visit's object for the first time. Many ports and paths may lead to the same pods.
+// first reports whether this is the examination's first visit to the object. Many ports and paths may lead to the same pods.
 func (v visit) first() bool {
 	before := v.seen[v.key]
 	v.seen[v.key] = true
 	return !before
 }
 
-// may reports whether the caller has a right, and notes the gap if not. Without a name it asks for the list.
+// may reports whether the caller may get the object, or list the resource if name is empty. If not, it records that as
+// not checked.
 func (v visit) may(resource, namespace, name string) bool {
 	verb := "get"
 	what := label(resource, name)
@@ -173,7 +176,7 @@ func (v visit) may(resource, namespace, name string) bool {
 	if namespace != "" {
 		what += " in " + namespace
 	}
-	v.unchecked("%s, which you may not %s", what, verb)
+	v.unchecked("%s, which you are not allowed to %s", what, verb)
 	return false
 }
 
@@ -199,7 +202,7 @@ func list[T fsm.Value](v visit, resource string) (all []T, allowed bool) {
 	return all, true
 }
 
-// controlled returns the objects that an owner controls, the newest first, if the caller may list them.
+// controlled returns the objects that an owner controls, newest first, if the caller may list them.
 func controlled[T fsm.Value](v visit, resource string, owner metav1.Object) (all []T) {
 	if !v.may(resource, owner.GetNamespace(), "") {
 		return nil
@@ -232,14 +235,15 @@ func (v visit) lastEvent(obj metav1.Object, reasons ...string) (last *corev1.Eve
 		}
 	}
 	for _, e := range v.events[namespace][obj.GetUID()] {
-		if (len(reasons) == 0 || slices.Contains(reasons, e.Reason)) && (last == nil || newer(e, last)) {
+		matches := len(reasons) == 0 || slices.Contains(reasons, e.Reason)
+		if matches && (last == nil || newer(e, last)) {
 			last = e
 		}
 	}
 	return last
 }
 
-// newer compares by revision within a second.
+// newer reports whether a is newer than b. Timestamps have only whole seconds, so the resource version breaks ties.
 func newer(a, b *corev1.Event) bool {
 	return cmp.Or(a.LastTimestamp.Compare(b.LastTimestamp.Time), len(a.ResourceVersion)-len(b.ResourceVersion),
 		cmp.Compare(a.ResourceVersion, b.ResourceVersion)) > 0
@@ -291,8 +295,8 @@ func (v visit) kubectl(verb string) string {
 	return whyapi.InNamespace("kubectl "+verb+" "+label(v.key.Resource, v.key.Name), v.key.Namespace)
 }
 
-// change is kubectl for a command that changes the object at once. A survey shows commands without their conditions, so it
-// gets no such command.
+// change is like kubectl, for a command that modifies the object immediately. It returns "" in a survey, which shows commands
+// without the advice on when to run them.
 func (v visit) change(verb string) string {
 	if v.Survey {
 		return ""

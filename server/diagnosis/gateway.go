@@ -16,14 +16,14 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// conditionAdvice goes by the reason of a failed condition. The messages of Holt's controller have the details.
+// conditionAdvice is looked up by the reason of a failed condition. The messages of Holt's controller have the details.
 var conditionAdvice = []advice{
-	{"BackendNotFound", "create the Service, or correct its name and port in backendRefs"},
+	{"BackendNotFound", "create the Service, or fix its name and port in backendRefs"},
 	{"RefNotPermitted", "create a ReferenceGrant in the namespace of the target"},
-	{"InvalidCertificateRef", "create the TLS Secret, correct certificateRefs, or turn ACME on"},
+	{"InvalidCertificateRef", "create the TLS Secret, fix certificateRefs, or turn ACME on"},
 	{"NotAllowedByListeners", "allow the route's namespace and kind in the listener's allowedRoutes"},
 	{"NoMatchingListenerHostname", "give the route a hostname that the listener's hostname covers"},
-	{"NoMatchingParent", "correct sectionName and port in parentRefs"},
+	{"NoMatchingParent", "fix sectionName and port in parentRefs"},
 	{"PortUnavailable", "choose another port for the listener, or give the Gateway an address of its own"},
 	{"", "change the object as the message says"},
 }
@@ -54,7 +54,7 @@ func (v visit) gatewayObject(o *kinds.CustomObject) {
 	v.checked("conditions")
 	switch f, err := fieldsOf(o); {
 	case err != nil:
-		v.fail("does not fit the Gateway API: "+err.Error(), "correct that field", v.kubectl("edit"))
+		v.fail("is not valid for the Gateway API: "+err.Error(), "fix that field", v.kubectl("edit"))
 	case v.key.Resource == gateway.Gateways:
 		v.gateway(o, f)
 	default:
@@ -62,11 +62,12 @@ func (v visit) gatewayObject(o *kinds.CustomObject) {
 	}
 	v.state("is accepted")
 	if slices.ContainsFunc(v.d.Findings, func(f whyapi.Finding) bool { return len(f.Chain) == 0 }) {
-		v.state("is not served as written")
+		v.state("is not served as specified")
 	}
 }
 
-// conditions reports the first failed condition of a Gateway, a listener, or a route's parent, and whether there is one.
+// conditions adds a finding for the first failed condition of a Gateway, a listener, or a route's parent. It reports whether
+// a condition has failed.
 func (v visit) conditions(o *kinds.CustomObject, part string, all []metav1.Condition) bool {
 	for _, kind := range []string{"Accepted", "ResolvedRefs", "Programmed"} { // causes before their effects
 		switch c := meta.FindStatusCondition(all, kind); {
@@ -75,7 +76,8 @@ func (v visit) conditions(o *kinds.CustomObject, part string, all []metav1.Condi
 			v.fail(whyapi.Joined(part, c.Reason, c.Message), adviceFor(conditionAdvice, c.Reason), "")
 			return true
 		case c.ObservedGeneration != 0 && c.ObservedGeneration < o.GetGeneration():
-			v.warn("its controller has not recorded the last change", "wait; if this lasts, check that the controller of its class runs", "")
+			v.warn("its controller has not processed the latest change yet",
+				"wait; if this persists, check that the controller for its class is running", "")
 		}
 	}
 	if c := meta.FindStatusCondition(all, "PartiallyInvalid"); c != nil && c.Status == metav1.ConditionTrue {
@@ -101,7 +103,7 @@ func (v visit) gateway(o *kinds.CustomObject, f gatewayFields) {
 		return
 	}
 	v.checked("routes")
-	v.unchecked("DNS names, and the way from clients to the Gateway")
+	v.unchecked("DNS names, and the network path from clients to the Gateway")
 	attached := false
 	for _, resource := range []string{gateway.HTTPRoutes, gateway.GRPCRoutes, gateway.TLSRoutes} {
 		namespace := ""
@@ -113,22 +115,24 @@ func (v visit) gateway(o *kinds.CustomObject, f gatewayFields) {
 		}
 		for r := range v.View.List(resource, namespace) {
 			route := r.Value.(*kinds.CustomObject)
-			if f, err := fieldsOf(route); err == nil && slices.ContainsFunc(f.Spec.ParentRefs, func(ref v1.ParentReference) bool {
-				return string(ref.Name) == o.GetName() && string(ptr.Deref(ref.Namespace, v1.Namespace(r.Namespace))) == o.GetNamespace()
-			}) {
+			isThisGateway := func(ref v1.ParentReference) bool {
+				parentNamespace := ptr.Deref(ref.Namespace, v1.Namespace(r.Namespace))
+				return string(ref.Name) == o.GetName() && string(parentNamespace) == o.GetNamespace()
+			}
+			if f, err := fieldsOf(route); err == nil && slices.ContainsFunc(f.Spec.ParentRefs, isThisGateway) {
 				attached = true
 				v.at(resource, r.Namespace, r.Name).examine(route)
 			}
 		}
 	}
 	if !attached && !failed && !slices.ContainsFunc(f.Status.Listeners, func(l v1.ListenerStatus) bool { return l.AttachedRoutes > 0 }) {
-		v.warn("has no route", "create a route that names the Gateway in parentRefs", "")
+		v.warn("has no route", "create a route that lists the Gateway in parentRefs", "")
 	}
 }
 
 func (v visit) route(o *kinds.CustomObject, f gatewayFields) {
 	if len(f.Status.Parents) == 0 {
-		v.fail("no controller has accepted it", "name a Gateway in parentRefs that exists and is accepted, with its namespace", "")
+		v.fail("no controller has accepted it", "set parentRefs to the name and namespace of a Gateway that exists and is accepted", "")
 		return
 	}
 	failed := false
@@ -143,7 +147,7 @@ func (v visit) route(o *kinds.CustomObject, f gatewayFields) {
 		}
 	}
 	if len(f.Status.Parents) < len(f.Spec.ParentRefs) {
-		v.warn("no controller has accepted it for some of its parentRefs", "name only Gateways that exist and are accepted", v.kubectl("describe"))
+		v.warn("no controller has accepted it for some of its parentRefs", "list only Gateways that exist and are accepted", v.kubectl("describe"))
 	}
 	if failed {
 		return
@@ -170,7 +174,8 @@ func (v visit) parent() {
 		if f, err := fieldsOf(o); err == nil && !v.conditions(o, "", f.Status.Conditions) {
 			for _, l := range f.Status.Listeners {
 				if !meta.IsStatusConditionTrue(l.Conditions, "Programmed") {
-					v.warn("listener "+string(l.Name)+" does not serve", "examine the Gateway", whyapi.InNamespace("holt why gateway/"+o.GetName(), o.GetNamespace()))
+					v.warn("listener "+string(l.Name)+" is not serving", "check the Gateway",
+						whyapi.InNamespace("holt why gateway/"+o.GetName(), o.GetNamespace()))
 				}
 			}
 		}

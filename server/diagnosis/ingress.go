@@ -33,7 +33,7 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 	}
 	if v.NoSites {
 		v.d.Add(whyapi.Finding{Severity: whyapi.Error, Topic: "class", Cause: "the servers run with --sites=false",
-			Next: "remove the flag, or ask the cluster's own ingress controller"})
+			Next: "remove the flag, or check the ingress controller that the cluster uses instead"})
 		return
 	}
 	e := v.sites.Explain(in, v.Now)
@@ -41,11 +41,12 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 	v.d.Addresses = e.Addresses
 	v.d.Port = e.Port
 	if len(e.Addresses) > 0 {
-		v.state("served at port %d of %s", e.Port, strings.Join(e.Addresses[:min(len(e.Addresses), maxShownAddresses)], ", "))
+		v.state("served on port %d at %s", e.Port, strings.Join(e.Addresses[:min(len(e.Addresses), maxShownAddresses)], ", "))
 	}
 	for _, f := range e.Findings {
-		// A survey has the nodes and the certificates as objects of their own.
-		if !v.Survey || !f.Partial && !f.OfSecret {
+		// A survey examines nodes and certificates separately.
+		reportedElsewhere := v.Survey && (f.Partial || f.OfSecret)
+		if !reportedElsewhere {
 			cause, next := f.Split()
 			v.d.Add(whyapi.Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: cause, Next: next})
 		}
@@ -81,32 +82,32 @@ func (v visit) backend(key routing.EndpointsKey, ofHolt bool) {
 		return
 	}
 	if s == nil {
-		v.fail("does not exist", "create the Service in the namespace "+key.Namespace+", or correct its name", "")
+		v.fail("does not exist", "create the Service in the namespace "+key.Namespace+", or fix its name", "")
 		return
 	}
 	switch port, ok := sites.ServicePort(s, key.Port); {
 	case !ok:
-		var has []string
+		var available []string
 		for _, p := range s.Spec.Ports {
-			has = append(has, fmt.Sprintf("%d/%s", p.Port, p.Protocol))
+			available = append(available, fmt.Sprintf("%d/%s", p.Port, p.Protocol))
 		}
-		v.fail("has no TCP port "+key.Port, "name the Service's port, not the container's; the Service has "+strings.Join(has, ", "), "")
+		v.fail("has no TCP port "+key.Port, "use the Service's port, not the container's; the Service has "+strings.Join(available, ", "), "")
 	case s.Spec.Type != corev1.ServiceTypeExternalName:
 		v.endpoints(s, &port, ofHolt)
 	case ofHolt && strings.Contains(s.Spec.ExternalName+".", ".svc."):
-		v.fail("is an ExternalName inside the cluster", "put the site into the namespace of its target", "")
+		v.fail("is an ExternalName that points inside the cluster", "move the Ingress or route to the namespace of its target", "")
 	default:
-		v.unchecked("whether %s answers", s.Spec.ExternalName)
+		v.unchecked("whether %s responds", s.Spec.ExternalName)
 	}
 }
 
-// externalName tells what the nodes know about an ExternalName. They look up only the names that sites use.
+// externalName reports what the nodes know about an ExternalName. They look up only the names that sites use.
 func (v visit) externalName(s *corev1.Service) {
-	v.checked("the nodes' reports about names that sites use")
+	v.checked("the nodes' DNS lookups for Ingresses and routes")
 	v.unchecked("whether pods can resolve and reach %s", s.Spec.ExternalName)
 	for t := range ingress.Unresolved(v.View) {
 		if t.Namespace == s.Namespace && strings.EqualFold(t.Host, s.Spec.ExternalName) {
-			v.fail("the name "+s.Spec.ExternalName+" does not resolve", "correct externalName, or add the name to the DNS that the nodes use", "")
+			v.fail("the name "+s.Spec.ExternalName+" does not resolve", "fix externalName, or add the name to the DNS server that the nodes use", "")
 		}
 	}
 }

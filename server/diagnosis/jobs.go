@@ -26,9 +26,9 @@ func (v visit) job(j *batchv1.Job) {
 	for _, c := range s.Conditions {
 		if c.Type == batchv1.JobFailed && c.Status == corev1.ConditionTrue {
 			v.state("has failed")
-			next := "remove the cause; then delete the Job and create it again, because a failed Job is not retried"
+			next := "fix the cause, then delete and recreate the Job, because a failed Job is not retried"
 			if c.Reason == batchv1.JobReasonDeadlineExceeded {
-				next = "raise activeDeadlineSeconds; then delete the Job and create it again"
+				next = "raise activeDeadlineSeconds, then delete and recreate the Job"
 			}
 			v.fail(whyapi.Joined("has failed", c.Message), next, v.kubectl("describe"))
 			v.pods(lastFailed(all), anyFinding)
@@ -43,10 +43,10 @@ func (v visit) job(j *batchv1.Job) {
 		return
 	}
 	if !v.refusedChildren(j, job.New) && startsNoPod(j, v.Now) {
-		v.fail("has started no pod", "read its Events, and look for a quota or a webhook that refuses its pods", v.kubectl("describe"))
+		v.fail("has not started any pods", "check its Events, and look for a quota or a webhook that rejects its pods", v.kubectl("describe"))
 	}
 	v.pods(lastFailed(all), anyFinding)
-	// The pods of Jobs start all the time, which is no news in a survey.
+	// Jobs start pods all the time, so a survey reports only their errors.
 	v.pods(slices.DeleteFunc(all, podrules.HasEnded), func(f whyapi.Finding) bool { return f.Severity == whyapi.Error || !v.Survey })
 }
 

@@ -9,8 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/cache"
 )
 
-// Repeated returns the configuration for a caller that examines the same pods again and again. It connects to an open port
-// only once in ten minutes, and after each change of the pod. Databases log empty connections, and some block their source.
+// Repeated returns the configuration for a caller that examines the same pods repeatedly. It remembers an open port for ten
+// minutes, or until the pod changes, because databases log empty connections and some block the client that makes them.
 func (c Config) Repeated() Config {
 	connect := c.Listens
 	open := cache.NewExpiring()

@@ -25,10 +25,10 @@ var (
 	// Resources are the resources that Amounts counts.
 	Resources = [...]corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourcePods}
 	pressures = map[corev1.NodeConditionType]struct{ cause, next string }{
-		corev1.NodeMemoryPressure:     {"short of memory", "give its pods memory limits, or move pods to other nodes"},
-		corev1.NodeDiskPressure:       {"short of disk space", "free space on the machine; look at volumes and imported images"},
-		corev1.NodePIDPressure:        {"short of process IDs", "end the pod or program that starts so many processes"},
-		corev1.NodeNetworkUnavailable: {"no network for pods", "read the agent's log"},
+		corev1.NodeMemoryPressure:     {"low on memory", "give its pods memory limits, or move pods to other nodes"},
+		corev1.NodeDiskPressure:       {"low on disk space", "free up space on the machine, starting with volumes and imported images"},
+		corev1.NodePIDPressure:        {"low on process IDs", "stop the pod or program that is starting too many processes"},
+		corev1.NodeNetworkUnavailable: {"no network for pods", "check the agent's logs"},
 	}
 )
 
@@ -62,7 +62,7 @@ func (l *Load) Of(name corev1.ResourceName) (requested, allocatable float64) {
 	return l.requested[i], l.allocatable[i]
 }
 
-// Percent returns the requested part of Resources[i].
+// Percent returns how much of Resources[i] is requested, in percent.
 func (l *Load) Percent(i int) int {
 	if l.allocatable[i] <= 0 {
 		return 0
@@ -71,11 +71,11 @@ func (l *Load) Percent(i int) int {
 }
 
 func (v visit) node(n *corev1.Node) {
-	v.checked("the node's conditions", "the ports of sites")
+	v.checked("the node's conditions", "the ports for Ingresses and Gateways")
 	v.unchecked("the machine itself: run holt check there")
 	if len(v.PodRanges) > 0 && n.Spec.PodCIDR == "" {
 		v.state("has no pod subnet")
-		v.fail("has no pod subnet", "read its Event CIDRNotAvailable; if all subnets are in use, "+podranges.Advice, v.kubectl("describe"))
+		v.fail("has no pod subnet", "see its CIDRNotAvailable Event; if all subnets are in use, "+podranges.Advice, v.kubectl("describe"))
 		return
 	}
 	if !podrules.NodeReady(n) {
@@ -92,16 +92,17 @@ func (v visit) node(n *corev1.Node) {
 		case c.Type == slowness.NodeCondition:
 			v.warn(c.Message, "look for the cause on the machine", "holt check   # on "+n.Name)
 		case c.Type == noderules.Condition:
-			v.fail("cannot apply its network rules: "+c.Message, "remove that cause; the agent tries again by itself", v.kubectl("describe"))
+			v.fail("cannot apply its network rules: "+c.Message, nextRetry, v.kubectl("describe"))
 		}
 	}
 	v.fullNode(n)
 	if n.Spec.Unschedulable {
-		v.warn("is cordoned, and takes no new pods", "uncordon it", "kubectl uncordon "+n.Name)
+		v.warn("is cordoned, so it accepts no new pods", "uncordon it", "kubectl uncordon "+n.Name)
 	}
 	blocked := feed.ReportOf(n).Blocked
 	for _, port := range slices.Sorted(maps.Keys(blocked)) {
-		v.warn(fmt.Sprintf("sites cannot use port %d: %s", port, blocked[port]), "free the port, or keep sites off this node", "ss -ltnp   # on "+n.Name)
+		v.warn(fmt.Sprintf("Ingresses and Gateways cannot use port %d: %s", port, blocked[port]),
+			"free the port, or stop serving them from this node", "ss -ltnp   # on "+n.Name)
 	}
 	for _, taint := range n.Spec.Taints {
 		v.note("it has the taint %s", taint.ToString())
@@ -128,7 +129,7 @@ func (v visit) fullNode(n *corev1.Node) {
 
 func (v visit) unreadyNode(n *corev1.Node) {
 	message := ""
-	next := "start the machine and its agent, and read the agent's log"
+	next := "start the machine and its agent, and check the agent's logs"
 	for _, c := range n.Status.Conditions {
 		if c.Type == corev1.NodeReady {
 			message = c.Message

@@ -27,9 +27,9 @@ const quickStart = 2 * time.Second
 
 var failureAdvice = []advice{
 	{"DeadlineExceeded", "raise activeDeadlineSeconds, and create the pod again"},
-	{"Evicted", "raise the pod's requests or limits for that resource, or free the resource on the node; then delete the pod"},
-	{"OutOf", "remove nodeName, so that the scheduler finds a node with room, or request less"},
-	{"", "remove that cause; then delete the pod, and create it again unless a controller does"},
+	{"Evicted", "raise the pod's requests or limits for that resource, or free some of it on the node; then delete the pod"},
+	{"OutOf", "remove nodeName so that the scheduler can pick a node with enough room, or lower the pod's requests"},
+	{"", "fix the cause, then delete the pod; if it has no controller, create it again"},
 }
 
 func (v visit) pod(pod *corev1.Pod) {
@@ -41,17 +41,17 @@ func (v visit) pod(pod *corev1.Pod) {
 		v.state("has failed")
 		v.failedPod(pod)
 	case pod.Spec.NodeName == "":
-		v.state("has no node")
+		v.state("is not scheduled")
 		v.unscheduled(pod)
 	default:
 		v.placed(pod)
 	}
 }
 
-// pods examines the pods of a workload or a Service. Of the findings with one next step it keeps the first.
+// pods examines the pods of a workload or a Service. If several pods need the same next step, only the first is reported.
 func (v visit) pods(all []*corev1.Pod, keep func(whyapi.Finding) bool) {
 	for _, pod := range all {
-		if v.Survey && flawless(pod) {
+		if v.Survey && clearlyHealthy(pod) {
 			continue
 		}
 		at := v.at(pods, pod.Namespace, pod.Name)
@@ -64,15 +64,17 @@ func (v visit) pods(all []*corev1.Pod, keep func(whyapi.Finding) bool) {
 		found := v.d.Findings
 		v.d.Findings = others
 		for _, f := range found {
-			if keep(f) && !slices.ContainsFunc(others, func(o whyapi.Finding) bool { return o.Next == f.Next && o.Severity <= f.Severity }) {
+			covers := func(o whyapi.Finding) bool { return o.Next == f.Next && o.Severity <= f.Severity }
+			if keep(f) && !slices.ContainsFunc(others, covers) {
 				v.d.Add(f)
 			}
 		}
 	}
 }
 
-// flawless reports whether a survey can find nothing in the pod. That holds for most pods, and saves their examination.
-func flawless(pod *corev1.Pod) bool {
+// clearlyHealthy reports whether a survey would find nothing wrong with the pod. That is true of most pods, so skipping them
+// saves most of the work.
+func clearlyHealthy(pod *corev1.Pod) bool {
 	for _, s := range containers(pod) {
 		if !s.Ready || s.State.Waiting != nil || s.LastTerminationState.Terminated != nil || len(s.AllocatedResourcesStatus) > 0 {
 			return false
@@ -86,7 +88,7 @@ func anyFinding(whyapi.Finding) bool { return true }
 func (v visit) failedPod(pod *corev1.Pod) {
 	for c, s := range containers(pod) {
 		if end := s.State.Terminated; pod.Status.Reason == "" && end != nil && end.ExitCode != 0 {
-			v.warn(ending(c, "has ended", end), endingAdvice(c, end), logs(pod, c, end, ""))
+			v.warn(describeExit(c, "exited", end), exitAdvice(c, end), logs(pod, c, end, ""))
 			return
 		}
 	}
@@ -98,9 +100,9 @@ var placementAdvice = []advice{
 	{problem.TextInsufficient, "lower the pod's requests, or add a node"},
 	{problem.TextTooManyPods, "remove pods, or add a node"},
 	{"unschedulable", "uncordon a node, or add a node"},
-	{"affinity", "correct the pod's selector or affinity, or label a node"},
-	{"taint", "give the pod a toleration, or remove the taint's cause"},
-	{"", "read the verdict of each node in the pod's diagnosis"},
+	{"affinity", "fix the pod's selector or affinity, or label a node"},
+	{"taint", "add a toleration to the pod, or fix what caused the taint"},
+	{"", "run holt why on the pod to see why each node was ruled out"},
 }
 
 func (v visit) unscheduled(pod *corev1.Pod) {
@@ -110,14 +112,14 @@ func (v visit) unscheduled(pod *corev1.Pod) {
 	v.resourceClaimsOf(pod)
 	condition := ptr.Deref(podutil.Condition(pod, corev1.PodScheduled), corev1.PodCondition{})
 	switch {
-	case len(v.d.Findings) > before: // no node helps
+	case len(v.d.Findings) > before: // a claim is the cause, so the choice of node does not matter
 	case v.Live && v.Survey && condition.Reason == "" && v.Now.Sub(pod.CreationTimestamp.Time) < slowStart:
-		v.warn("no node yet", "wait for the scheduler", "")
+		v.warn("not scheduled yet", "wait for the scheduler", "")
 	case v.Survey: // the condition has the scheduler's last verdict
 		if v.Live {
 			condition.Message, _, _ = strings.Cut(condition.Message, " preemption:")
 		}
-		v.add(errorIf(condition.Reason == corev1.PodReasonUnschedulable), whyapi.Joined("no node", condition.Message),
+		v.add(errorIf(condition.Reason == corev1.PodReasonUnschedulable), whyapi.Joined("not scheduled", condition.Message),
 			adviceFor(placementAdvice, condition.Message),
 			whyapi.InNamespace("holt why pod/"+pod.Name, pod.Namespace))
 	case v.d.Placement == nil: // each call takes time in proportion to the cluster
@@ -131,9 +133,11 @@ func (v visit) placement(pod *corev1.Pod, e whyapi.Explanation) {
 	case len(pod.Spec.SchedulingGates) > 0:
 		v.warn(e.Status, "start the controller that removes the gates, or remove spec.schedulingGates", v.kubectl("edit"))
 	case e.Nearest != "":
-		v.add(errorIf(pod.Status.NominatedNodeName == ""), e.Status+" Node "+e.Nearest+" misses the least.", strings.Join(slices.Compact(slices.Clone(e.Help)), " "), "")
+		cause := e.Status + " The closest match is " + e.Nearest + "."
+		next := strings.Join(slices.Compact(slices.Clone(e.Help)), " ")
+		v.add(errorIf(pod.Status.NominatedNodeName == ""), cause, next, "")
 	case len(e.Nodes) > 0:
-		v.warn(e.Status, "wait; if the pod stays without a node, look for a pending claim, or a webhook that refuses its binding", "holt status")
+		v.warn(e.Status, "wait; if the pod stays unscheduled, look for a pending PVC or a webhook that rejects its binding", "holt status")
 	case slices.ContainsFunc(scheduler.Profiles(), func(p scheduler.Profile) bool { return p.Name == pod.Spec.SchedulerName }):
 		v.fail(e.Status, "add a node", "holt agent --help")
 	default:
@@ -154,7 +158,7 @@ func (v visit) claimsOf(pod *corev1.Pod) {
 		case allowed && ephemeral:
 			v.refusal(v.lastEvent(pod, failedCreate))
 		case allowed:
-			next.fail("does not exist", "create the claim in the pod's namespace, or correct claimName", "")
+			next.fail("does not exist", "create the PVC in the pod's namespace, or fix claimName", "")
 		}
 	}
 }
@@ -166,7 +170,7 @@ func (v visit) placed(pod *corev1.Pod) {
 		v.state("is ready on node %s", pod.Spec.NodeName)
 	}
 	v.checked("containers", "restarts", "readiness")
-	v.unchecked("what the program answers and logs")
+	v.unchecked("the program's responses and logs")
 	before := len(v.d.Findings)
 	if ready.Status != corev1.ConditionTrue && v.lostNode(pod) {
 		v.diskImagesOf(pod)
@@ -188,19 +192,19 @@ func (v visit) placed(pod *corev1.Pod) {
 	v.egress(pod)
 }
 
-// lostNode follows to the pod's node if that is not ready, and reports whether it has.
+// lostNode adds a finding if the pod's node is missing or not ready, and reports whether it did.
 func (v visit) lostNode(pod *corev1.Pod) bool {
 	if pod.Spec.NodeName == "" {
 		return false
 	}
 	next := v.at(nodes, "", pod.Spec.NodeName)
 	switch n, allowed := read[*corev1.Node](next); {
-	case !allowed && v.Live && pod.DeletionTimestamp != nil && apps.PodStatusOf(v.View, pod, v.Now).Faulty: // its state tells as much
+	case !allowed && v.Live && pod.DeletionTimestamp != nil && apps.PodStatusOf(v.View, pod, v.Now).Faulty: // the pod's state already reveals this
 		v.fail("its node "+pod.Spec.NodeName+" is lost", "ask an administrator to start the node, or to remove it", v.kubectl("describe"))
 	case !allowed, n != nil && podrules.NodeReady(n):
 		return false
 	case n == nil:
-		next.fail("does not exist", "correct or remove the pod's nodeName", "")
+		next.fail("does not exist", "fix or remove the pod's nodeName", "")
 	default:
 		next.unreadyNode(n)
 	}
@@ -219,19 +223,19 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	}
 	switch {
 	case pod.Status.Reason != "":
-		v.fail(whyapi.Joined(pod.Status.Reason, pod.Status.Message), "change the pod so that it does without that", describe)
+		v.fail(whyapi.Joined(pod.Status.Reason, pod.Status.Message), "change the pod so that it does not need that", describe)
 	case ready.Reason == "NodeNotReady":
 		v.fail("its agent has not reported on it since node "+pod.Spec.NodeName+" was lost",
-			"start the node; if the node is ready, look for a webhook that refuses the pod's status", "holt status")
+			"start the node; if the node is ready, look for a webhook that rejects the pod's status updates", "holt status")
 	case ready.Reason == "ReadinessGatesNotReady":
 		v.warn(whyapi.Joined(cause, ready.Message), "start the controller that sets the condition, or remove readinessGates", describe)
 	case last.Type == corev1.EventTypeWarning && setupAdvice[last.Reason] != nil:
 		v.fail(whyapi.Joined(last.Reason, last.Message), adviceForSetup(&last), describe)
 	case probe != nil:
 		v.add(errorIf(v.Now.Sub(ready.LastTransitionTime.Time) > slowStart), whyapi.Joined(cause, probe.Message),
-			"correct the probe's port and path, or read in the log why the program does not answer", logsOfAll(pod))
+			"fix the probe's port and path, or check the logs to see why the program is not responding", logsOfAll(pod))
 	case pod.Status.Phase == corev1.PodPending && slices.ContainsFunc(pod.Status.InitContainerStatuses, runsUnready):
-		v.warn(whyapi.Joined(cause, "an init container still runs"), "read in its log what it waits for", logsOfAll(pod))
+		v.warn(whyapi.Joined(cause, "an init container is still running"), "check its logs to see what it is waiting for", logsOfAll(pod))
 	default:
 		v.warn(whyapi.Joined(cause, cmp.Or(last.Message, ready.Message)), "wait for the pod to start", describe)
 	}

@@ -29,7 +29,7 @@ func (v visit) judge() *netpolicy.Judge {
 	return v.judges[namespace]
 }
 
-// admitted asks whether the policies let clients, or else sites, reach a pod's port.
+// admitted checks whether NetworkPolicies let clients reach a pod's port. With forSite, the client is the proxy for sites.
 func (v visit) admitted(pod *corev1.Pod, protocol corev1.Protocol, port uint16, forSite bool) {
 	j := v.judge()
 	if j == nil {
@@ -45,23 +45,23 @@ func (v visit) admitted(pod *corev1.Pod, protocol corev1.Protocol, port uint16, 
 		}
 		for _, n := range v.siteNodes[:min(len(v.siteNodes), maxProbes)] {
 			if !j.AdmitsSites(pod, port, n) {
-				v.blocked(isolating, fmt.Sprintf("keeps sites from port %d of the Service's pods", port), fmt.Sprintf(
+				v.blocked(isolating, fmt.Sprintf("blocks Ingress and Gateway traffic to port %d of the Service's pods", port), fmt.Sprintf(
 					`add the ingress rule {from: [{namespaceSelector: {matchLabels: {holt.dev/sites: "true"}}}], ports: [{port: %d}]}`, port))
 				return
 			}
 		}
 	case !j.AdmitsSome(pod, protocol, port):
-		v.blocked(isolating, fmt.Sprintf("admits no client to %s port %d of the Service's pods", protocol, port),
+		v.blocked(isolating, fmt.Sprintf("blocks all traffic to %s port %d of the Service's pods", protocol, port),
 			fmt.Sprintf("add an ingress rule for the clients, with the pods' port %d", port))
 	default:
-		v.note("only the clients that these NetworkPolicies admit reach its pods: %s", strings.Join(isolating, ", "))
+		v.note("its pods accept only traffic that these NetworkPolicies allow: %s", strings.Join(isolating, ", "))
 	}
 	if !forSite {
 		v.unchecked("the NetworkPolicies of a particular client")
 	}
 }
 
-// egress asks whether the policies let a pod look names up.
+// egress checks whether NetworkPolicies let a pod reach cluster DNS.
 func (v visit) egress(pod *corev1.Pod) {
 	if v.Survey {
 		return
@@ -79,11 +79,11 @@ func (v visit) egress(pod *corev1.Pod) {
 		system = o.Value.GetLabels()
 	}
 	if j.AllowsDNS(pod, v.DNS, system) {
-		v.note("it reaches only what these NetworkPolicies allow: %s", strings.Join(isolating, ", "))
+		v.note("it can reach only what these NetworkPolicies allow: %s", strings.Join(isolating, ", "))
 		return
 	}
 	at := v.policy(isolating[0])
-	at.warn("keeps the pod from cluster DNS"+alsoIsolating(isolating),
+	at.warn("blocks the pod's access to cluster DNS"+alsoIsolating(isolating),
 		"add the egress rule {ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]}", at.kubectl("edit"))
 }
 

@@ -10,28 +10,29 @@ import (
 
 // reasonAdvice has the next step for each kind of problem that Holt's own code reports.
 var reasonAdvice = map[problem.Reason]string{
-	problem.ImageNotImported:      "correct the image's name, send the image with holt push, or import it on the node with holt image import",
-	problem.ImageInOtherNamespace: "send the image to the pod's namespace with holt push, and use the name that it prints",
-	problem.ImageNotPushed:        "send the image with holt push, or correct the image's name and tag",
-	problem.RegistryUnsupported:   "upgrade all servers, and then send the image with holt push",
+	problem.ImageNotImported:      "fix the image name, upload the image with holt push, or import it on the node with holt image import",
+	problem.ImageInOtherNamespace: "upload the image to the pod's namespace with holt push, and use the name that it prints",
+	problem.ImageNotPushed:        "upload the image with holt push, or fix the image name and tag",
+	problem.RegistryUnsupported:   "upgrade all servers, and then upload the image with holt push",
 	problem.RegistryDeniedNode:    "for a static pod, use holt image import; otherwise wait for the agent's next attempt",
-	problem.RegistryUnavailable:   "let the node reach the servers; if holt status names the image as missing, send it again with holt push",
+	problem.RegistryUnavailable:   "make sure that the node can reach the servers; if holt status reports the image as missing, upload it again with holt push",
 
-	problem.EnvKeyMissing: "add the key to that object, or correct the key in the container's env",
+	problem.EnvKeyMissing: "add the key to that object, or fix the key in the container's env",
 
-	problem.VolumeKeyMissing:        "add the key to the object, or correct the volume's items",
+	problem.VolumeKeyMissing:        "add the key to the object, or fix the volume's items",
 	problem.CSIDriverNotRegistered:  nextRegister,
-	problem.NFSClientMissing:        "install the package nfs-common or nfs-utils on the node",
+	problem.NFSClientMissing:        "install the nfs-common or nfs-utils package on the node",
 	problem.NFSAccessDenied:         "export the path to the node's address on the NFS server",
-	problem.NFSMountFailed:          "start the NFS server, let the node reach its port 2049, or correct the volume's server, path and mountOptions",
-	problem.VolumeAttachedElsewhere: "delete the pod that uses the volume on the other node; if that node is switched off, give it the out-of-service taint",
+	problem.NFSMountFailed:          "start the NFS server, make sure that the node can reach it on port 2049, or fix the volume's server, path and mountOptions",
+	problem.VolumeAttachedElsewhere: "delete the pod that uses the volume on the other node; if that node is powered off, give it the out-of-service taint",
 	problem.AttacherTimedOut:        nextAttacher,
 
-	problem.AccessModeUnsupported: "create the claim again with ReadWriteOnce, which the pods of one node can share, or with the class of a CSI driver, or provide an NFS volume",
-	problem.NoNodeForVolume:       "remove the cause on one node, or on two for a replicated volume; holt check there says what to install",
+	problem.AccessModeUnsupported: "recreate the PVC with ReadWriteOnce, which pods on the same node can share, " +
+		"or with the StorageClass of a CSI driver; or provide an NFS volume",
+	problem.NoNodeForVolume: "fix this on one node, or on two for a replicated volume; run holt check there to see what to install",
 
-	problem.NotEnoughDevices:         "read in the device plug-in's log why devices are unhealthy, or delete the pod so that its replacement gets another node",
-	problem.ResourceClaimNotReserved: "create the pod again without nodeName: only the scheduler allocates devices",
+	problem.NotEnoughDevices:         "check the device plugin's logs to see why devices are unhealthy, or delete the pod so that its replacement can go to another node",
+	problem.ResourceClaimNotReserved: "recreate the pod without nodeName, because only the scheduler allocates devices",
 }
 
 // adviceForProblem returns the next step for a reason. If the reason is empty, or comes from a newer release, it looks the

@@ -18,13 +18,13 @@ func TestAnEventsReasonGivesTheSameAdviceAsTheOldText(t *testing.T) {
 		oldText, next string
 	}{
 		{"FailedMount", problem.CSIDriverNotRegistered, "driver name d not found in the list of registered CSI drivers", "run the driver's DaemonSet"},
-		{"FailedMount", problem.NFSClientMissing, "the node has no program mount.nfs", "install the package nfs-common or"},
+		{"FailedMount", problem.NFSClientMissing, "the node has no program mount.nfs", "install the nfs-common or nfs-utils"},
 		{"FailedMount", problem.NFSAccessDenied, "cannot mount nas:/a: mount.nfs: access denied by server", "export the path to the"},
-		{"FailedMount", problem.NFSMountFailed, "cannot mount nas:/a: the server has not answered", "start the NFS server, let"},
+		{"FailedMount", problem.NFSMountFailed, "cannot mount nas:/a: the server has not answered", "start the NFS server, make"},
 		{"FailedAttachVolume", problem.VolumeAttachedElsewhere, "Waiting for detach", "delete the pod that uses"},
 		{"FailedAttachVolume", problem.AttacherTimedOut, "timed out waiting for external-attacher", "start the driver's attacher"},
-		{"FailedAllocateDevices", problem.NotEnoughDevices, "and 0 are healthy and free", "read in the device plug-in's"},
-		{"FailedPrepareDynamicResources", problem.ResourceClaimNotReserved, "not reserved for the pod", "create the pod again without"},
+		{"FailedAllocateDevices", problem.NotEnoughDevices, "and 0 are healthy and free", "check the device plugin's"},
+		{"FailedPrepareDynamicResources", problem.ResourceClaimNotReserved, "not reserved for the pod", "recreate the pod without"},
 	} {
 		t.Run(string(c.reason), func(t *testing.T) {
 			annotated := namespaced("v1", "Event", "e, annotations: {"+problem.Annotation+": "+string(c.reason)+"}",
@@ -47,12 +47,12 @@ func TestAWaitingContainersReasonGivesTheSameAdviceAsTheOldText(t *testing.T) {
 		reason        problem.Reason
 		oldText, next string
 	}{
-		{problem.ImageNotImported, "not imported on this node", "correct the image's name, send the"},
-		{problem.ImageInOtherNamespace, "only for pods of its namespace", "send the image to the pod's"},
-		{problem.ImageNotPushed, "not found on the servers", "send the image with holt push,"},
-		{problem.RegistryUnsupported, "upgrade all servers", "upgrade all servers, and then send"},
+		{problem.ImageNotImported, "not imported on this node", "fix the image name, upload the"},
+		{problem.ImageInOtherNamespace, "only for pods of its namespace", "upload the image to the pod's"},
+		{problem.ImageNotPushed, "not found on the servers", "upload the image with holt push,"},
+		{problem.RegistryUnsupported, "upgrade all servers", "upgrade all servers, and then upload"},
 		{problem.RegistryDeniedNode, "the servers refuse this node", "for a static pod, use holt"},
-		{problem.RegistryUnavailable, "no server gives the image", "let the node reach the servers;"},
+		{problem.RegistryUnavailable, "no server gives the image", "make sure that the node can reach the servers;"},
 		{problem.EnvKeyMissing, "find key", "add the key to that object"},
 	} {
 		t.Run(string(c.reason), func(t *testing.T) {

@@ -12,29 +12,30 @@ import (
 	"github.com/holt-project/holt/server/controllers"
 )
 
-// failedCreate is the reason of the Event that a controller's owner gets when admission refuses a new object.
+// failedCreate is the reason of the Event that a workload gets when admission rejects an object that its controller creates.
 const failedCreate = "FailedCreate"
 
 var (
 	quotaName     = regexp.MustCompile(`(?:exceeded|failed) quota: ([a-z0-9.-]+)`)
 	refusalAdvice = []advice{
-		{problem.TextWebhookFailed, "start the webhook's server, or ask an administrator to remove the webhook; holt status names its configuration"},
-		{problem.TextWebhookDenied, "change the template as the webhook demands"},
-		{problem.TextPolicyDenied, "change the template as the admission policy demands"},
-		{problem.TextQuotaExceeded, "raise the quota, request less, or delete other objects that it counts"},
-		{problem.TextQuotaFailed, "set these requests and limits in the template, or add a LimitRange with defaults"},
+		{problem.TextWebhookFailed, "start the webhook's server, or ask an administrator to remove the webhook; holt status shows its configuration"},
+		{problem.TextWebhookDenied, "change the template as the webhook requires"},
+		{problem.TextPolicyDenied, "change the template as the admission policy requires"},
+		{problem.TextQuotaExceeded, "raise the quota, request less, or delete other objects that count against it"},
+		{problem.TextQuotaFailed, "set those requests and limits in the template, or add a LimitRange with defaults"},
 		{problem.TextPodSecurity, "change the template's securityContext as the message says, or change the namespace's label pod-security.kubernetes.io/enforce"},
-		{"service account", "create the ServiceAccount, or correct serviceAccountName"},
-		{"PriorityClass", "create the PriorityClass, or correct priorityClassName"},
+		{"service account", "create the ServiceAccount, or fix serviceAccountName"},
+		{"PriorityClass", "create the PriorityClass, or fix priorityClassName"},
 		{"RuntimeClass", "create the RuntimeClass, or remove runtimeClassName"},
 		{" usage per ", "bring the template's requests and limits within the namespace's LimitRange, or change the LimitRange"},
-		{"", "change the template or the namespace as the message says; the controller tries again by itself"},
+		{"", "change the template or the namespace as the message says; the controller retries automatically"},
 	}
 )
 
-// refusedChildren reports admission's last refusal while the controller still plans a creation. An older refusal is no cause.
+// refusedChildren adds a finding if admission has rejected an object that the owner's controller tried to create, and reports
+// whether it did. It ignores the Event once the controller has nothing left to create.
 func (v visit) refusedChildren(owner metav1.Object, controller func() controllers.Controller) bool {
-	v.checked("refusals by quotas and admission")
+	v.checked("rejections by quotas and admission")
 	e := v.lastEvent(owner, failedCreate)
 	return e != nil && v.plans(controller(), controllers.Create) && v.refusal(e)
 }
@@ -44,7 +45,7 @@ func (v visit) plans(c controllers.Controller, verb controllers.Verb) bool {
 	return slices.ContainsFunc(c.Plan(v.View, v.key, v.Now).Changes, func(ch controllers.Change) bool { return ch.Verb == verb })
 }
 
-// refusal reports whether it has an Event to report.
+// refusal adds a finding for an Event about a rejected object. It returns false if e is nil.
 func (v visit) refusal(e *corev1.Event) bool {
 	if e != nil {
 		v.refused(strings.TrimPrefix(e.Message, "Error creating: "))

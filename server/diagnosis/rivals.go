@@ -25,6 +25,7 @@ func (x *Examiner) hideRivals(d *whyapi.Diagnosis) {
 	}
 	for i := range d.Findings {
 		f := &d.Findings[i]
-		f.Cause, f.Next = rivalName.ReplaceAllStringFunc(f.Cause, hide), rivalName.ReplaceAllStringFunc(f.Next, hide)
+		f.Cause = rivalName.ReplaceAllStringFunc(f.Cause, hide)
+		f.Next = rivalName.ReplaceAllStringFunc(f.Next, hide)
 	}
 }

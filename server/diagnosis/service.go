@@ -36,11 +36,11 @@ const (
 
 func (v visit) service(s *corev1.Service) {
 	if s.Spec.Type == corev1.ServiceTypeExternalName {
-		v.state("is another name for %s", s.Spec.ExternalName)
+		v.state("is an alias for %s", s.Spec.ExternalName)
 		v.externalName(s)
 		return
 	}
-	v.state("has the type %s", s.Spec.Type)
+	v.state("is of type %s", s.Spec.Type)
 	v.proxied(s)
 	if s.Spec.Type == corev1.ServiceTypeLoadBalancer {
 		v.loadBalancer(s)
@@ -61,12 +61,13 @@ func (v visit) service(s *corev1.Service) {
 	}
 }
 
-// proxied names the labels that hide the Service or its endpoints from the proxy.
+// proxied warns about labels that hide the Service or its endpoints from the proxy.
 func (v visit) proxied(s *corev1.Service) {
 	switch {
 	case v.Survey, !serviceproxy.HasClusterIP(s): // the labels may be intended
 	case serviceproxy.Delegated(s):
-		v.warn("asks for the proxy "+s.Labels[serviceproxy.NameLabel]+", so Holt does not serve its addresses", "start that proxy, or remove the label",
+		v.warn("is labeled for the proxy "+s.Labels[serviceproxy.NameLabel]+", so Holt does not serve its addresses",
+			"start that proxy, or remove the label",
 			v.kubectl("label")+" "+serviceproxy.NameLabel+"-")
 	case v.may(endpointSlices, s.Namespace, ""):
 		for o := range v.View.ByIndex(endpointSlices, kinds.ByService, s.Namespace+"/"+s.Name) {
@@ -84,10 +85,10 @@ func (v visit) loadBalancer(s *corev1.Service) {
 	cause := ""
 	next := "start the controller of its loadBalancerClass, or remove the class"
 	if len(s.Status.LoadBalancer.Ingress) == 0 {
-		cause = "waits for an address"
+		cause = "is waiting for an address"
 	}
 	if s.Spec.LoadBalancerClass == nil {
-		next = "choose another port or address, free that one, or add a range of addresses (docs/network/load-balancers.md)"
+		next = "choose another port or address, free the one that is taken, or add an address range (docs/network/load-balancers.md)"
 	}
 	if c := meta.FindStatusCondition(s.Status.Conditions, loadbalancer.Condition); c != nil && c.Status == metav1.ConditionFalse {
 		cause = whyapi.Joined(cause, c.Message)
@@ -126,9 +127,12 @@ func (v visit) endpoints(s *corev1.Service, port *corev1.ServicePort, forSite bo
 			}
 			ready++
 			if e.TargetRef == nil || e.TargetRef.Kind != "Pod" {
-				v.unchecked("whether the endpoints that are not pods answer")
-			} else if one := (endpoint{e.TargetRef.Name, number}); port != nil && len(sample) < maxSampled && !slices.Contains(sample, one) {
-				sample = append(sample, one)
+				v.unchecked("whether endpoints other than pods respond")
+				continue
+			}
+			candidate := endpoint{e.TargetRef.Name, number}
+			if port != nil && len(sample) < maxSampled && !slices.Contains(sample, candidate) {
+				sample = append(sample, candidate)
 			}
 		}
 	}
@@ -184,28 +188,34 @@ func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
 	switch {
 	case len(selected) == 0:
 		v.withoutPods(s, others)
-	case port != nil && port.TargetPort.Type == intstr.String && !slices.ContainsFunc(selected, func(pod *corev1.Pod) bool {
-		return slices.ContainsFunc(podpeer.Of(pod).Ports, func(p podpeer.Port) bool { return p.Name == port.TargetPort.StrVal && p.Protocol == port.Protocol })
-	}):
-		v.fail(fmt.Sprintf("%s: no pod has a %s port with the name %s", noEndpoint, port.Protocol, port.TargetPort.StrVal),
+	case port != nil && port.TargetPort.Type == intstr.String && !anyHasNamedPort(selected, port.TargetPort.StrVal, port.Protocol):
+		v.fail(fmt.Sprintf("%s: no pod has a %s port named %s", noEndpoint, port.Protocol, port.TargetPort.StrVal),
 			"set targetPort to the name or the number of a container's port", "")
 	case slices.ContainsFunc(selected, podutil.Ready):
 		if !v.refusal(v.lastEvent(s, failedCreate, "FailedToUpdateEndpointSlices")) {
-			v.lacksPods(noEndpoint+", although a pod is ready", "wait; if this lasts, look for a lost leader or a failing webhook", "holt status")
+			v.lacksPods(noEndpoint+", although a pod is ready",
+				"wait; if this persists, check that the cluster has a leader and that no webhook is failing", "holt status")
 		}
 	default:
-		v.lacksPods(noEndpoint, "make one of its pods ready", "")
+		v.lacksPods(noEndpoint, "get at least one of its pods ready", "")
 		if !v.Survey {
 			v.pods(selected, anyFinding)
 		}
 	}
 }
 
+func anyHasNamedPort(all []*corev1.Pod, name string, protocol corev1.Protocol) bool {
+	matches := func(p podpeer.Port) bool { return p.Name == name && p.Protocol == protocol }
+	return slices.ContainsFunc(all, func(pod *corev1.Pod) bool { return slices.ContainsFunc(podpeer.Of(pod).Ports, matches) })
+}
+
+// lacksPods adds an error for a Service that is configured correctly, but has no ready endpoint.
 func (v visit) lacksPods(cause, next, command string) {
 	v.d.Add(whyapi.Finding{Severity: whyapi.Error, Chain: v.chain, Cause: cause, Next: next, Command: command, OfPods: true})
 }
 
-// withoutPods follows to the workloads that should have the Service's pods, or names the labels that pods have instead.
+// withoutPods explains a Service that selects no pods. It examines the workloads whose templates match the selector. If there
+// is none, it shows the labels that other pods have, because the selector may have a typo.
 func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 	cause := fmt.Sprintf("%s: no pod has the labels %s", noEndpoint, labels.Set(s.Spec.Selector))
 	allDeployments, _ := list[*appsv1.Deployment](v, deployments)
@@ -219,7 +229,10 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 		found = true
 		if ptr.Deref(replicas, 1) == 0 {
 			at.fail("is scaled to 0 replicas, so the Service "+noEndpoint, "scale it up", at.change("scale --replicas=1"))
-		} else if v.lacksPods(cause, "make "+label(resource, obj.GetName())+" start its pods", ""); !v.Survey && at.first() {
+			return
+		}
+		v.lacksPods(cause, "find out why "+label(resource, obj.GetName())+" is not starting its pods", "")
+		if !v.Survey && at.first() {
 			at.examine(obj)
 		}
 	}
@@ -243,7 +256,7 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 	if len(near) > 0 {
 		cause += "; other pods have " + strings.Join(slices.Sorted(maps.Keys(near))[:min(len(near), maxSampled)], ", ")
 	}
-	v.fail(cause, "correct the Service's selector, or start pods with these labels in its namespace", "")
+	v.fail(cause, "fix the Service's selector, or start pods with these labels in its namespace", "")
 }
 
 // listening connects to a pod's target port. A survey connects only for sites, and only to a port that the pod does not declare.
@@ -260,7 +273,7 @@ func (v visit) listening(pod *corev1.Pod, port *corev1.ServicePort, target uint1
 	if v.Survey && (known || !forSite) {
 		return
 	}
-	next := "set targetPort to the port on which the program listens, and let the program listen on all addresses, not only on 127.0.0.1"
+	next := "set targetPort to the port that the program listens on, and make sure that it listens on all addresses, not just 127.0.0.1"
 	if !known && len(declared) > 0 {
 		next = "set targetPort to a port that the pod declares: " + strings.Join(declared, ", ")
 	}
@@ -269,13 +282,13 @@ func (v visit) listening(pod *corev1.Pod, port *corev1.ServicePort, target uint1
 		if listens, err := v.Listens(v.ctx, pod, target); err == nil {
 			v.checked("a connection to the targetPort")
 			if !listens {
-				v.fail(fmt.Sprintf("its targetPort is %d, and the pod %s refuses connections there", target, pod.Name), next, "")
+				v.fail(fmt.Sprintf("its targetPort is %d, but pod %s refuses connections on that port", target, pod.Name), next, "")
 			}
 			return
 		}
 	}
 	v.unchecked("whether the pods listen on %s port %d", port.Protocol, target)
 	if !known && len(declared) > 0 && !v.Survey {
-		v.warn(fmt.Sprintf("its targetPort is %d, which the pod %s does not declare", target, pod.Name), next, "")
+		v.warn(fmt.Sprintf("its targetPort is %d, which pod %s does not declare", target, pod.Name), next, "")
 	}
 }

@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	nextRegister = "run the driver's DaemonSet on that node, with its registrar and the node's kubelet folder; " +
-		"if it runs there, read the registrar's log"
+	nextRegister = "run the driver's DaemonSet on that node, with its registrar and the node's kubelet directory; " +
+		"if it is already running there, check the registrar's logs"
 	nextAttacher    = "start the driver's attacher, or set attachRequired: false in its CSIDriver if the driver attaches nothing"
-	nextAttachError = "read the log of the CSI driver's controller; its attacher tries again by itself"
-	nextOneNode     = "delete the pod that uses the volume there, or run both pods on one node; a Deployment needs the strategy Recreate"
-	nextRetry       = "remove that cause; the agent tries again by itself"
+	nextAttachError = "check the logs of the CSI driver's controller; its attacher retries automatically"
+	nextOneNode     = "delete the pod that uses the volume there, or run both pods on one node; a Deployment needs the Recreate strategy"
+	nextRetry       = "fix the cause; the agent retries automatically"
 )
 
 // mountAdvice matches the errors of CSI drivers, the Kubernetes API and the kernel.
 var mountAdvice = []advice{
-	{"rpc error", "read the log of the CSI driver's pod on that node; the agent tries again by itself"},
-	{"not found", "create the missing object in the pod's namespace, correct its name in the volume, or mark the volume optional"},
+	{"rpc error", "check the logs of the CSI driver's pod on that node; the agent retries automatically"},
+	{"not found", "create the missing object in the pod's namespace, fix its name in the volume, or mark the volume optional"},
 	{"no such file", "create the path on the node, or change the volume's path or type"},
 	{"", nextRetry},
 }
@@ -31,10 +31,10 @@ var setupAdvice = map[string][]advice{
 		{"", nextAttachError},
 	},
 	"FailedAllocateDevices": {
-		{"", "start the device plug-in on that node, or read its log; the agent tries again by itself"},
+		{"", "start the device plugin on that node, or check its logs; the agent retries automatically"},
 	},
 	"FailedPrepareDynamicResources": {
-		{"", "start the DRA driver on that node, or read its log; the agent tries again by itself"},
+		{"", "start the DRA driver on that node, or check its logs; the agent retries automatically"},
 	},
 }
 
@@ -44,7 +44,7 @@ func (v visit) teardown(pod *corev1.Pod) {
 		return
 	}
 	if e := v.lastEvent(pod, "FailedUnmount", "FailedUnprepareDynamicResources"); e != nil && pod.Spec.NodeName != "" {
-		v.fail(whyapi.Joined("its deletion waits", e.Reason, e.Message),
-			"start the driver on the pod's node, or the NFS server; the agent tries again by itself", podsOn(pod.Spec.NodeName))
+		v.fail(whyapi.Joined("deletion is blocked", e.Reason, e.Message),
+			"start the driver on the pod's node, or start the NFS server; the agent retries automatically", podsOn(pod.Spec.NodeName))
 	}
 }

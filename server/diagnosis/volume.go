@@ -29,14 +29,18 @@ func (v visit) boundClaims(pod *corev1.Pod) iter.Seq2[visit, *corev1.PersistentV
 				continue
 			}
 			next := v.at(claims, pod.Namespace, name)
-			if c, _ := read[*corev1.PersistentVolumeClaim](next); c != nil && c.Status.Phase == corev1.ClaimBound && !yield(next, c) {
+			c, _ := read[*corev1.PersistentVolumeClaim](next)
+			if c == nil || c.Status.Phase != corev1.ClaimBound {
+				continue
+			}
+			if !yield(next, c) {
 				return
 			}
 		}
 	}
 }
 
-// driversOf examines the CSI volumes of a pod that has a node, and has not started.
+// driversOf examines the CSI volumes of a pod that is scheduled but has not started.
 func (v visit) driversOf(pod *corev1.Pod) {
 	for i := range pod.Spec.Volumes {
 		if inline := pod.Spec.Volumes[i].CSI; inline != nil {
@@ -48,7 +52,7 @@ func (v visit) driversOf(pod *corev1.Pod) {
 	}
 }
 
-// resizesOf examines the sizes of the pod's claims. A survey comes to the claims by itself.
+// resizesOf examines the sizes of the pod's claims. A survey skips this, because it examines the claims separately.
 func (v visit) resizesOf(pod *corev1.Pod) {
 	if v.Survey {
 		return
@@ -61,7 +65,10 @@ func (v visit) resizesOf(pod *corev1.Pod) {
 // csiVolume examines whether the node can mount the visit's PersistentVolume.
 func (v visit) csiVolume(node string) {
 	pv, _ := read[*corev1.PersistentVolume](v)
-	if pv == nil || pv.Spec.CSI == nil || volumeutil.IsDiskImage(pv) || v.unregistered(pv.Spec.CSI.Driver, node) {
+	if pv == nil || pv.Spec.CSI == nil || volumeutil.IsDiskImage(pv) {
+		return
+	}
+	if v.unregistered(pv.Spec.CSI.Driver, node) {
 		return
 	}
 	if driver := volumeutil.Driver(v.View, pv.Spec.CSI.Driver); driver != nil && !ptr.Deref(driver.Spec.AttachRequired, true) {
@@ -78,7 +85,7 @@ func (v visit) csiVolume(node string) {
 	}
 }
 
-// unregistered reports a CSI driver that the node does not list in its CSINode.
+// unregistered adds a finding if the node's CSINode does not list the driver, and reports whether it did.
 func (v visit) unregistered(driver, node string) bool {
 	if !v.may(volumeutil.CSINodes, "", node) || volumeutil.NodeDriver(v.View, node, driver) != nil {
 		return false
@@ -95,9 +102,9 @@ func (v visit) attachment(a *storagev1.VolumeAttachment) {
 		v.detaching(a)
 	case a.Status.Attached:
 	case a.Status.AttachError != nil:
-		v.fail(whyapi.Joined("the attachment to node "+a.Spec.NodeName+" has failed", a.Status.AttachError.Message), nextAttachError, v.kubectl("describe"))
+		v.fail(whyapi.Joined("failed to attach to node "+a.Spec.NodeName, a.Status.AttachError.Message), nextAttachError, v.kubectl("describe"))
 	default:
-		v.add(errorIf(v.Now.Sub(a.CreationTimestamp.Time) > slowAttach), "waits for the attacher of "+a.Spec.Attacher, nextAttacher, v.kubectl("describe"))
+		v.add(errorIf(v.Now.Sub(a.CreationTimestamp.Time) > slowAttach), "is waiting for the attacher of "+a.Spec.Attacher, nextAttacher, v.kubectl("describe"))
 	}
 }
 
@@ -105,10 +112,10 @@ func (v visit) detaching(a *storagev1.VolumeAttachment) {
 	failure := ptr.Deref(a.Status.DetachError, storagev1.VolumeError{}).Message
 	v.add(errorIf(failure != "" || v.Now.Sub(a.DeletionTimestamp.Time) > slowAttach),
 		whyapi.Joined("is still being detached from node "+a.Spec.NodeName, failure),
-		"start the attacher of "+a.Spec.Attacher+", or read its log", v.kubectl("describe"))
+		"start the attacher of "+a.Spec.Attacher+", or check its logs", v.kubectl("describe"))
 }
 
-// attachedElsewhere explains a volume that only one node may have.
+// attachedElsewhere explains a volume that can be attached to only one node, and is still attached to another.
 func (v visit) attachedElsewhere(a *storagev1.VolumeAttachment) {
 	if a.DeletionTimestamp != nil {
 		v.at(volumeutil.Attachments, "", a.Name).detaching(a)
@@ -119,7 +126,7 @@ func (v visit) attachedElsewhere(a *storagev1.VolumeAttachment) {
 	switch n, allowed := read[*corev1.Node](next); {
 	case !allowed || n != nil && podrules.NodeReady(n):
 		if a.Annotations[attachment.DetachingAnnotation] != "" {
-			v.warn(cause+", which has not unmounted it yet", "wait, or read the log of the CSI driver's pod on that node", podsOn(a.Spec.NodeName))
+			v.warn(cause+", which has not unmounted it yet", "wait, or check the logs of the CSI driver's pod on that node", podsOn(a.Spec.NodeName))
 			return
 		}
 		v.warn(cause, nextOneNode, podsOn(a.Spec.NodeName))
@@ -130,14 +137,14 @@ func (v visit) attachedElsewhere(a *storagev1.VolumeAttachment) {
 		if command != "" {
 			command += " " + corev1.TaintNodeOutOfService + "=nodeshutdown:NoExecute"
 		}
-		v.fail(cause+", which is not ready", "start that node; or switch it off, and only then give it the out-of-service taint, "+
-			"which detaches the volume at once", command)
+		v.fail(cause+", which is not ready", "start that node; or power it off, and only then give it the out-of-service taint, "+
+			"which detaches the volume immediately", command)
 	}
 }
 
 // resize explains a bound claim that does not have the size or the VolumeAttributesClass that it asks for.
 func (v visit) resize(c *corev1.PersistentVolumeClaim) {
-	const readLog = "read the log of the CSI driver and its resizer"
+	const readLog = "check the logs of the CSI driver and its resizer"
 	condition := func(t corev1.PersistentVolumeClaimConditionType) *corev1.PersistentVolumeClaimCondition {
 		i := slices.IndexFunc(c.Status.Conditions, func(have corev1.PersistentVolumeClaimCondition) bool {
 			return have.Type == t && have.Status == corev1.ConditionTrue
@@ -148,7 +155,7 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 		return &c.Status.Conditions[i]
 	}
 	if failed := condition(corev1.PersistentVolumeClaimVolumeModifyVolumeError); failed != nil {
-		v.warn(whyapi.Joined("the change of its VolumeAttributesClass has failed", failed.Message), readLog+", or name another class", v.kubectl("describe"))
+		v.warn(whyapi.Joined("changing its VolumeAttributesClass failed", failed.Message), readLog+", or choose another class", v.kubectl("describe"))
 	}
 	have := c.Status.Capacity.Storage()
 	want := c.Spec.Resources.Requests.Storage()
@@ -156,15 +163,19 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 		return
 	}
 	cause := "its resize from " + have.String() + " to " + want.String()
-	switch failed := cmp.Or(condition(corev1.PersistentVolumeClaimControllerResizeError), condition(corev1.PersistentVolumeClaimNodeResizeError)); {
+	controllerError := condition(corev1.PersistentVolumeClaimControllerResizeError)
+	nodeError := condition(corev1.PersistentVolumeClaimNodeResizeError)
+	switch failed := cmp.Or(controllerError, nodeError); {
 	case failed != nil:
-		v.warn(whyapi.Joined(cause+" has failed", failed.Message), readLog+", or request a smaller size", v.kubectl("describe"))
+		v.warn(whyapi.Joined(cause+" failed", failed.Message), readLog+", or request a smaller size", v.kubectl("describe"))
 	case condition(corev1.PersistentVolumeClaimFileSystemResizePending) != nil:
-		v.warn(cause+" waits for a node to grow the file system", "start a pod that uses the claim; restart the pod if the driver resizes only unused volumes",
+		v.warn(cause+" is waiting for a node to grow the file system",
+			"start a pod that uses the PVC; if the driver can only resize offline, restart the pod",
 			v.kubectl("describe"))
 	case condition(corev1.PersistentVolumeClaimResizing) != nil:
 		v.warn(cause+" is in progress", "wait, or "+readLog, v.kubectl("describe"))
 	default:
-		v.warn(cause+" waits for a resizer", "start the CSI driver's resizer; only volumes of CSI and of the class local can grow", v.kubectl("describe"))
+		v.warn(cause+" is waiting for a resizer",
+			"start the CSI driver's resizer; only CSI volumes and those of the StorageClass local can be expanded", v.kubectl("describe"))
 	}
 }

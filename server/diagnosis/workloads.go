@@ -48,16 +48,17 @@ func (v visit) workload(obj metav1.Object, r replicas, all []*corev1.Pod, causes
 	switch {
 	case len(v.d.Findings) > before:
 	case r.observed < obj.GetGeneration():
-		v.warn("its controller has not recorded the last change", "wait; if this lasts, look for a lost leader or a failing webhook", "holt status")
+		v.warn("its controller has not processed the latest change yet",
+			"wait; if this persists, check that the cluster has a leader and that no webhook is failing", "holt status")
 	case !r.complete():
-		v.warn("its pods are not all ready and updated", "wait; if this lasts, read its Events", v.kubectl("describe"))
+		v.warn("some of its pods are not ready or not up to date", "wait; if this persists, check its Events", v.kubectl("describe"))
 	}
 	if !v.Live && r.ready == 0 && r.desired > 0 && len(v.d.Findings) > 0 {
 		v.d.Findings[0].Severity = whyapi.Error
 	}
 }
 
-// lastFailed returns the first failed pod of a list that has the newest first, or nil.
+// lastFailed returns a list with only the newest failed pod, or nil. all must be sorted newest first.
 func lastFailed(all []*corev1.Pod) []*corev1.Pod {
 	if i := slices.IndexFunc(all, func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed }); i >= 0 {
 		return all[i : i+1]
@@ -81,16 +82,19 @@ func (v visit) deployment(d *appsv1.Deployment) {
 	}
 	r := replicas{v.desired(d.Spec.Replicas), s.ReadyReplicas, s.Replicas - s.UpdatedReplicas, s.ObservedGeneration}
 	v.workload(d, r, all, func() {
-		// A live caller examines each rollout often, and Events cost most of that. A refusal also leaves a condition, or no new pod.
+		// A live caller examines each rollout often, and reading Events is the most expensive part. It reads them only if
+		// there is another sign that pods were rejected: a ReplicaFailure condition, or no updated pod.
 		suspect := !v.Live || s.UpdatedReplicas == 0 || slices.ContainsFunc(s.Conditions, isReplicaFailure)
 		refused := suspect && v.refusedChildren(d, deployment.New)
 		for _, set := range sets {
 			at := v // the chain leaves the ReplicaSet out
 			at.key.Resource = replicaSets
 			at.key.Name = set.Name
-			refused = suspect && at.refusedChildren(set, replicaset.New) || refused
+			if suspect && at.refusedChildren(set, replicaset.New) {
+				refused = true
+			}
 		}
-		for _, c := range s.Conditions { // the condition has the first refusal, and the Event the last
+		for _, c := range s.Conditions { // the condition has the first rejection, so the Event with the latest is preferred
 			if !refused && isReplicaFailure(c) {
 				v.refused(c.Message)
 			}
@@ -101,7 +105,7 @@ func (v visit) deployment(d *appsv1.Deployment) {
 	})
 	for _, c := range s.Conditions {
 		if !r.complete() && c.Type == appsv1.DeploymentProgressing && c.Status == corev1.ConditionFalse {
-			v.fail(c.Message, "remove the cause in its pods, or roll the Deployment back", v.change("rollout undo"))
+			v.fail(c.Message, "fix the problem with its pods, or roll back the Deployment", v.change("rollout undo"))
 		}
 	}
 }
@@ -124,12 +128,12 @@ func (v visit) statefulSet(s *appsv1.StatefulSet) {
 			}
 			switch at := v.at(pods, pod.Namespace, pod.Name); {
 			case s.Spec.UpdateStrategy.Type == appsv1.OnDeleteStatefulSetStrategyType:
-				at.warn("has an old template, and the update strategy is OnDelete", "delete the pod", at.change("delete"))
+				at.warn("uses an old template, and the update strategy is OnDelete", "delete the pod", at.change("delete"))
 				return
 			case !podutil.Ready(pod):
 				if !v.plans(statefulset.New(), controllers.Delete) {
-					at.add(errorIf(r.ready == 0), "has an old template, and the rollout waits for it to be ready",
-						"if the new template corrects the pod's fault, delete the pod", at.change("delete"))
+					at.add(errorIf(r.ready == 0), "uses an old template, and the rollout is waiting for it to become ready",
+						"if the new template fixes the pod's problem, delete the pod", at.change("delete"))
 				}
 				return
 			}
@@ -143,11 +147,11 @@ func (v visit) daemonSet(d *appsv1.DaemonSet) {
 	v.workload(d, r, controlled[*corev1.Pod](v, pods, d), func() {
 		v.refusedChildren(d, daemonset.New)
 		if r.outdated > 0 && d.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType {
-			v.warn("has pods with an old template, and its update strategy is OnDelete", "delete these pods", v.kubectl("describe"))
+			v.warn("has pods with an old template, and its update strategy is OnDelete", "delete those pods", v.kubectl("describe"))
 		}
 	})
 	if !v.Survey && r.desired == 0 && r.observed >= d.Generation {
-		v.warn("no node is meant for its pods", "correct the template's nodeSelector, affinity or tolerations, or label a node", v.kubectl("describe"))
+		v.warn("no node matches its pod template", "fix the template's nodeSelector, affinity or tolerations, or label a node", v.kubectl("describe"))
 	}
 }
 

@@ -32,7 +32,8 @@ const (
 // Faulty reports whether the app is Degraded or Down.
 func (h Health) Faulty() bool { return h == Degraded || h == Down }
 
-// refusalInterval is how often an app that lacks pods is checked for a refusal, which changes neither the app nor a pod.
+// refusalInterval is how often an app that lacks pods is checked for rejected pods. It must be polled, because a
+// rejection changes neither the app nor any pod.
 const refusalInterval = 2 * time.Second
 
 // Status is the health of an app. Ready exceeds Desired during a surge.
@@ -43,7 +44,7 @@ type Status struct {
 	Recheck time.Time
 }
 
-// StatusOf takes time in proportion to the app's pods. A CronJob has the status of its newest Job.
+// StatusOf returns an app's health, in time proportional to its pods. A CronJob has the status of its newest Job.
 func StatusOf(v fsm.View, app *fsm.Object, now time.Time) Status {
 	if _, ok := app.Value.(*batchv1.CronJob); ok {
 		app = NewestJob(v, app)
@@ -55,7 +56,7 @@ func StatusOf(v fsm.View, app *fsm.Object, now time.Time) Status {
 	c := count(v, Pods(v, app), now)
 	s := Status{Health: Healthy, Ready: c.ready, Desired: g.desired, Recheck: c.recheck}
 	short := c.ready < g.desired
-	faulty := g.failed || c.faulty > 0 || short && c.stranded > 0
+	faulty := g.failed || c.faulty > 0 || (short && c.stranded > 0)
 	if short && !faulty && c.changing == 0 { // no pod is on its way
 		faulty = c.lastFailed || refused(v, app)
 		s.Recheck = Earlier(s.Recheck, now.Add(refusalInterval))
@@ -152,7 +153,7 @@ func count(v fsm.View, pods []*corev1.Pod, now time.Time) (c census) {
 	return c
 }
 
-// refused reports whether admission has refused a pod of a workload that has no condition for that.
+// refused reports whether admission has rejected a pod of a workload that has no condition for that.
 func refused(v fsm.View, app *fsm.Object) bool {
 	if app.Resource == deployments {
 		return false
@@ -199,9 +200,11 @@ func goalOf(app fsm.Value) goal {
 
 func deploymentGoal(d *appsv1.Deployment) goal {
 	g := goal{desired: ptr.Deref(d.Spec.Replicas, 1), rolling: d.Status.UpdatedReplicas < d.Status.Replicas}
-	g.failed = (g.rolling || d.Status.ReadyReplicas < g.desired) && slices.ContainsFunc(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool {
-		return c.Type == appsv1.DeploymentReplicaFailure && c.Status == corev1.ConditionTrue ||
-			c.Type == appsv1.DeploymentProgressing && c.Status == corev1.ConditionFalse
+	incomplete := g.rolling || d.Status.ReadyReplicas < g.desired
+	g.failed = incomplete && slices.ContainsFunc(d.Status.Conditions, func(c appsv1.DeploymentCondition) bool {
+		rejected := c.Type == appsv1.DeploymentReplicaFailure && c.Status == corev1.ConditionTrue
+		stalled := c.Type == appsv1.DeploymentProgressing && c.Status == corev1.ConditionFalse
+		return rejected || stalled
 	})
 	return g
 }

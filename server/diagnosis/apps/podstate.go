@@ -31,7 +31,7 @@ const (
 	SlowStart = 5 * time.Minute
 	// slack is how long a claim may take to be bound, and an agent to report.
 	slack = 10 * time.Second
-	// stableRun is the run after which a container's end begins no loop. The agent resets its back-off then.
+	// stableRun is how long a container must run for its exit not to count as a crash loop. The agent resets its backoff then.
 	stableRun = 10 * time.Minute
 	// proofPerRestart bounds how long a restarted container must run to count as recovered.
 	proofPerRestart = 30 * time.Second
@@ -40,7 +40,7 @@ const (
 // PodStatus is the state of a pod.
 type PodStatus struct {
 	State State
-	// Faulty is set unless the state is part of a normal life.
+	// Faulty is set unless the state is part of a pod's normal life cycle.
 	Faulty bool
 	// Serves is set if the pod takes traffic. A pod may do so between two crashes.
 	Serves bool
@@ -48,7 +48,7 @@ type PodStatus struct {
 	Recheck time.Time
 }
 
-// PodStatusOf reads only the pod's node from the view.
+// PodStatusOf returns the state of a pod. It reads only the pod's node from the view.
 func PodStatusOf(v fsm.View, pod *corev1.Pod, now time.Time) PodStatus {
 	node, found := v.Get(fsm.Key{Resource: "nodes", Name: pod.Spec.NodeName})
 	lost := found && fence.Lost(node.Value.(*corev1.Node))
@@ -70,14 +70,14 @@ func PodStatusOf(v fsm.View, pod *corev1.Pod, now time.Time) PodStatus {
 }
 
 func unplaced(pod *corev1.Pod, now time.Time) PodStatus {
-	patience := SlowStart
+	timeout := SlowStart
 	if c := podutil.Condition(pod, corev1.PodScheduled); c != nil && c.Reason == corev1.PodReasonUnschedulable && pod.Status.NominatedNodeName == "" {
 		if !slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.PersistentVolumeClaim != nil || v.Ephemeral != nil }) {
 			return PodStatus{State: Waiting, Faulty: true}
 		}
-		patience = slack
+		timeout = slack
 	}
-	if due := pod.CreationTimestamp.Add(patience); now.Before(due) {
+	if due := pod.CreationTimestamp.Add(timeout); now.Before(due) {
 		return PodStatus{State: Waiting, Recheck: due}
 	}
 	return PodStatus{State: Waiting, Faulty: true}
@@ -88,7 +88,8 @@ func placed(pod *corev1.Pod, now time.Time) PodStatus {
 	for _, statuses := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
 		for i := range statuses {
 			s := &statuses[i]
-			if CannotStart(s) || s.State.Terminated != nil && s.State.Terminated.ExitCode != 0 {
+			crashed := s.State.Terminated != nil && s.State.Terminated.ExitCode != 0
+			if CannotStart(s) || crashed {
 				return failing
 			}
 			if until := RecoversAt(s); now.Before(until) {
@@ -115,7 +116,7 @@ func placed(pod *corev1.Pod, now time.Time) PodStatus {
 	return failing
 }
 
-// hasStopped reports whether an unready pod is past its start: a container has ended, or ran long before the pod turned unready.
+// hasStopped reports whether an unready pod is past its start: a container has exited, or ran long before the pod turned unready.
 func hasStopped(pod *corev1.Pod, unreadySince time.Time) bool {
 	return slices.ContainsFunc(pod.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool {
 		if s.State.Running != nil {
@@ -132,7 +133,7 @@ func CannotStart(s *corev1.ContainerStatus) bool {
 }
 
 // RecoversAt returns when a running container has clearly outlived its last short run. Until then it counts as crashing.
-// The time is zero for other containers, and after an end that the node has caused.
+// The time is zero for other containers, and after an exit that the node has caused.
 func RecoversAt(s *corev1.ContainerStatus) time.Time {
 	last := s.LastTerminationState.Terminated
 	if s.State.Running == nil || last == nil || last.Reason == "Fenced" || last.Reason == "ShimDied" {

@@ -40,13 +40,15 @@ func (b *builder) build() Detail {
 	if b.app.Resource == "pods" || b.lists("pods") {
 		pods = apps.Pods(b.View, b.app)
 	}
-	b.addPods(pods, b.addRevisions())
-	b.addHosts(b.addServices())
+	revisionNumbers := b.addRevisions()
+	b.addPods(pods, revisionNumbers)
+	services := b.addServices()
+	b.addHosts(services)
 	b.addVolumes(pods)
 	return b.out
 }
 
-// lists reports whether the user may list a resource in the app's namespace, and notes the gap if not.
+// lists reports whether the user may list a resource in the app's namespace, and records it as omitted if not.
 func (b *builder) lists(resource string) bool {
 	allowed := b.May("list", b.key(resource, ""))
 	if name := whyapi.GroupResource(resource).Resource; !allowed && !slices.Contains(b.out.Omitted, name) {
@@ -59,7 +61,7 @@ func (b *builder) key(resource, name string) fsm.Key {
 	return fsm.Key{Resource: resource, Namespace: b.app.Namespace, Name: name}
 }
 
-// addPods takes the numbers of the revisions by their hashes.
+// addPods adds the pods, the most urgent first. numbers maps the hash of a revision to its number.
 func (b *builder) addPods(pods []*corev1.Pod, numbers map[string]int64) {
 	byState := map[apps.State][]*corev1.Pod{}
 	for _, pod := range pods {

@@ -53,12 +53,12 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	key, valid := apps.Parse(r.URL.Query().Get("id"))
 	switch may := rights.Of(r.Context(), h.cfg.Authz, user); {
 	case !valid:
-		admin.WriteStatus(w, http.StatusBadRequest, "give the parameter id as NAMESPACE/KIND/NAME, such as default/deployment/shop")
+		admin.WriteStatus(w, http.StatusBadRequest, "the id parameter must have the form NAMESPACE/KIND/NAME, such as default/deployment/shop")
 	case !may("get", key):
-		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("the user %q may not get %s in %s: ask for the role view there",
+		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("user %q is not allowed to get %s in %s; ask for the view role in that namespace",
 			user.Name, diagnosis.Label(key), key.Namespace))
 	default:
-		leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other apps are being examined: try again in a moment")
+		leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many requests for app details are in progress; try again in a moment")
 		if !ok {
 			return
 		}
@@ -77,6 +77,7 @@ func (h *Handler) answer(ctx context.Context, w http.ResponseWriter, key fsm.Key
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	b := builder{Examiner: &diagnosis.Examiner{Config: h.cfg.Diagnoses, View: v, Now: time.Now(), May: may, Live: true}, cfg: &h.cfg, ctx: ctx, app: app}
+	examiner := &diagnosis.Examiner{Config: h.cfg.Diagnoses, View: v, Now: time.Now(), May: may, Live: true}
+	b := builder{Examiner: examiner, cfg: &h.cfg, ctx: ctx, app: app}
 	admin.WriteJSON(w, http.StatusOK, b.build())
 }

@@ -34,7 +34,9 @@ func (b *builder) addHop(list *[]Hop, hop Hop, what string) bool {
 // It returns the hop's first error.
 func (b *builder) follow(d whyapi.Diagnosis, keep func(whyapi.Finding) bool) string {
 	d.Findings = slices.DeleteFunc(slices.Clone(d.Findings), func(f whyapi.Finding) bool {
-		return !keep(f) || f.OfPods && !b.health.Faulty() || slices.ContainsFunc(f.Chain, func(link string) bool { return strings.HasPrefix(link, "pod/") })
+		onlyLacksPods := f.OfPods && !b.health.Faulty()
+		aboutPod := slices.ContainsFunc(f.Chain, func(link string) bool { return strings.HasPrefix(link, "pod/") })
+		return !keep(f) || onlyLacksPods || aboutPod
 	})
 	summary.Follow(&b.out.Diagnosis, d)
 	// A host leaves the errors of its Service to the next hop.
@@ -45,7 +47,7 @@ func (b *builder) follow(d whyapi.Diagnosis, keep func(whyapi.Finding) bool) str
 
 func anyFinding(whyapi.Finding) bool { return true }
 
-// addServices returns the app's Services, also if the user may not list them.
+// addServices returns the app's Services, even if the user may not list them.
 func (b *builder) addServices() map[fsm.Key]bool {
 	found := map[fsm.Key]bool{}
 	selector := summary.NewSelector(b.View)
@@ -55,8 +57,16 @@ func (b *builder) addServices() map[fsm.Key]bool {
 			continue
 		}
 		found[o.Key] = true
-		adding = adding && b.addHop(&b.out.Services, Hop{Object: diagnosis.Label(o.Key), Name: o.Name,
-			Detail: typeAndPorts(o.Value.(*corev1.Service)), Problem: b.follow(b.Examine(b.ctx, o), anyFinding)}, "Services")
+		if !adding {
+			continue
+		}
+		hop := Hop{
+			Object:  diagnosis.Label(o.Key),
+			Name:    o.Name,
+			Detail:  typeAndPorts(o.Value.(*corev1.Service)),
+			Problem: b.follow(b.Examine(b.ctx, o), anyFinding),
+		}
+		adding = b.addHop(&b.out.Services, hop, "Services")
 	}
 	return found
 }
@@ -91,7 +101,8 @@ func (b *builder) addHosts(services map[fsm.Key]bool) {
 	}
 }
 
-// readsRoute notes no gap for a route of another namespace, because the user must not learn of that route.
+// readsRoute reports whether the user may read the route. A route in another namespace is not recorded as omitted, because
+// the user must not learn that it exists.
 func (b *builder) readsRoute(route fsm.Key) bool {
 	return b.May("get", route) || route.Namespace == b.app.Namespace && b.lists(route.Resource)
 }

@@ -44,7 +44,7 @@ func NewDiagnoses(state raftlog.State, cfg diagnosis.Config, authz admission.Aut
 
 // Serve answers the request of an authenticated user.
 func (h *Diagnoses) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
-	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other examinations are under way: try again in a moment")
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many holt why requests are in progress; try again in a moment")
 	if !ok {
 		return
 	}
@@ -63,8 +63,9 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	if kind.Namespaced() {
 		key.Namespace = query.Get("namespace")
 	}
-	if !known || key.Name == "" || kind.Namespaced() && key.Namespace == "" || strings.ContainsAny(key.Namespace+key.Name, "/\x00") {
-		return failure(apierrors.NewBadRequest("give the parameters kind, namespace and name; holt why --help lists the kinds"))
+	lacksNamespace := kind.Namespaced() && key.Namespace == ""
+	if !known || key.Name == "" || lacksNamespace || strings.ContainsAny(key.Namespace+key.Name, "/\x00") {
+		return failure(apierrors.NewBadRequest("the kind, namespace or name parameter is missing or invalid; see holt why --help for the kinds"))
 	}
 	if err := h.state.Linearize(ctx); err != nil {
 		return failure(apierrors.NewServiceUnavailable(err.Error()))
@@ -72,7 +73,7 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	may := rights.Of(ctx, h.authz, user)
 	resource := whyapi.GroupResource(key.Resource)
 	if !may("get", key) {
-		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs the right to get it, which the user %q lacks", user.Name)))
+		return failure(apierrors.NewForbidden(resource, key.Name, fmt.Errorf("holt why needs permission to get it, which user %q does not have", user.Name)))
 	}
 	v := h.state.View()
 	o, ok := v.Get(key)
@@ -81,5 +82,6 @@ func (h *Diagnoses) answer(r *http.Request, user auth.User) (int, any) {
 	}
 	connecting, stop := context.WithTimeout(ctx, connectTimeout)
 	defer stop()
-	return http.StatusOK, (&diagnosis.Examiner{Config: h.cfg, View: v, Now: time.Now(), May: may}).Examine(connecting, o)
+	examiner := diagnosis.Examiner{Config: h.cfg, View: v, Now: time.Now(), May: may}
+	return http.StatusOK, examiner.Examine(connecting, o)
 }

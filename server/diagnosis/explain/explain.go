@@ -35,20 +35,22 @@ func Pods(st raftlog.State) http.Handler {
 	}}
 }
 
-// Ingresses serves whyapi.PathWhyIngress. It knows no user, so it follows an Ingress only to its Services and their endpoints.
+// Ingresses serves whyapi.PathWhyIngress. It does not know the user, so it follows an Ingress only to its Services
+// and their endpoints.
 func Ingresses(st raftlog.State, cfg diagnosis.Config) http.Handler {
 	cfg.Listens = nil
 	may := func(_ string, k fsm.Key) bool {
 		return k.Resource == "services" || k.Resource == "endpointslices.discovery.k8s.io"
 	}
 	return handler{st, whyapi.PathWhyIngress, networkingv1.Resource("ingresses"), func(ctx context.Context, v fsm.View, o *fsm.Object) any {
-		d := (&diagnosis.Examiner{Config: cfg, View: v, Now: time.Now(), May: may}).Examine(ctx, o)
+		examiner := diagnosis.Examiner{Config: cfg, View: v, Now: time.Now(), May: may}
+		d := examiner.Examine(ctx, o)
 		e := whyapi.IngressExplanation{Hosts: d.Hosts, Addresses: d.Addresses, Port: d.Port}
 		for _, f := range d.Findings {
 			e.Findings = append(e.Findings, whyapi.IngressFinding{Topic: cmp.Or(f.Topic, "endpoints"), Message: f.Reason() + ": " + f.Next})
 		}
 		if len(e.Findings)+len(e.Addresses) == 0 {
-			e.Findings = []whyapi.IngressFinding{{Topic: "class", Message: d.State + ": ask that controller"}}
+			e.Findings = []whyapi.IngressFinding{{Topic: "class", Message: d.State + ": check that controller"}}
 		}
 		return e
 	}}
@@ -77,7 +79,7 @@ func (h handler) answer(r *http.Request) (int, any) {
 
 func failure(err *apierrors.StatusError) (int, any) {
 	status := err.Status()
-	// or clients show the JSON instead of its message
+	// Without these two fields, clients show the raw JSON instead of the message.
 	status.APIVersion = "v1"
 	status.Kind = "Status"
 	return int(status.Code), status

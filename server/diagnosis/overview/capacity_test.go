@@ -16,10 +16,10 @@ func TestAStateNearItsLimitOrTheMemory(t *testing.T) {
 	}
 	wantProblems(t, report(740, 1500))
 	wantProblems(t, report(740, 0))
-	wantProblems(t, report(750, 4000), "warning server/s1: the cluster's state has reached 75% of its limit; delete objects that are "+
-		"not needed, such as old Helm revisions $ "+largestKinds)
-	wantProblems(t, report(999, 4000), "error server/s1: the cluster's state is full (99% of its limit): most writes fail, but lost "+
-		"nodes' pods are still replaced; delete objects that are not needed $ "+largestKinds)
+	wantProblems(t, report(750, 4000), "warning server/s1: the cluster's state has reached 75% of its limit; delete objects that you "+
+		"do not need, such as old Helm revisions $ "+largestKinds)
+	wantProblems(t, report(999, 4000), "error server/s1: the cluster's state is full (99% of its limit): most writes fail, but pods on "+
+		"lost nodes are still replaced; delete objects that you do not need $ "+largestKinds)
 	wantProblems(t, report(300, 512), "warning server/s1: the cluster's state takes about 300 MiB of the 512 MiB of memory that this "+
-		"server may use; add memory, or delete objects that are not needed $ "+largestKinds)
+		"server may use; add memory, or delete objects that you do not need $ "+largestKinds)
 }

@@ -23,10 +23,11 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-// A certificate ends soon in its last three weeks. A short-lived certificate does in its last quarter.
-const soon = 21 * 24 * time.Hour
+// expiryWarning is how long before its expiry a certificate gets a warning. A short-lived certificate gets it only in the
+// last quarter of its lifetime.
+const expiryWarning = 21 * 24 * time.Hour
 
-// cause is why a certificate is not as desired.
+// cause describes what is wrong with a certificate.
 type cause struct {
 	reason, command string
 	// stuck says that waiting will probably not help.
@@ -140,8 +141,8 @@ func certificateCause(s *corev1.Secret, now time.Time) (*x509.Certificate, cause
 		return nil, cause{reason: "the certificate expired " + duration.HumanDuration(-left) + " ago", stuck: true}
 	case now.Before(leaf.NotBefore):
 		return nil, cause{reason: "the certificate is not valid before " + leaf.NotBefore.Format(time.RFC3339), stuck: true}
-	case left < min(soon, leaf.NotAfter.Sub(leaf.NotBefore)/4):
-		return leaf, cause{reason: "the certificate ends in " + duration.HumanDuration(left)}
+	case left < min(expiryWarning, leaf.NotAfter.Sub(leaf.NotBefore)/4):
+		return leaf, cause{reason: "the certificate expires in " + duration.HumanDuration(left)}
 	}
 	return pair.Leaf, cause{}
 }

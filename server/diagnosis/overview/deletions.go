@@ -21,7 +21,7 @@ func checkDeletions(r *Result, in Input) {
 				continue
 			}
 			object := kind + "/" + o.Name
-			reason := "its deletion is " + duration.HumanDuration(in.Now.Sub(due.Time)) + " overdue"
+			reason := "has been stuck terminating for " + duration.HumanDuration(in.Now.Sub(due.Time))
 			if finalizers := o.Value.GetFinalizers(); len(finalizers) > 0 {
 				reason += fmt.Sprint(": finalizers ", finalizers)
 			}

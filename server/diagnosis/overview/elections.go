@@ -11,7 +11,7 @@ import (
 // manyElections is more elections than a rolling upgrade causes.
 const manyElections = 5
 
-// checkElections reports the worst figures once, because all servers see much the same.
+// checkElections reports the worst figures once, because all servers see roughly the same elections.
 func checkElections(r *Result, servers []statusapi.Server) {
 	var frequent, grown statusapi.Server
 	for _, s := range servers {
@@ -23,12 +23,12 @@ func checkElections(r *Result, servers []statusapi.Server) {
 		}
 	}
 	if e := frequent.Elections; e.Count >= manyElections {
-		r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("%d elections in the last %d minutes: servers restart, stall or lose each other",
+		r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("%d elections in the last %d minutes: servers are restarting, stalling or losing contact",
 			e.Count, e.WindowSeconds/60), onMachine(frequent.Name, "holt@server"))
 	}
 	if e := grown.Elections; e.HeartbeatMillis > 0 {
-		r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("the heartbeat timeout has grown from %s to %s after a stall, so a leader without power "+
-			"is replaced later; it shrinks while all is calm", time.Duration(e.ConfiguredMillis)*time.Millisecond,
+		r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("the heartbeat timeout has grown from %s to %s after a stall, so replacing a leader that "+
+			"loses power takes longer; it shrinks again while the cluster is stable", time.Duration(e.ConfiguredMillis)*time.Millisecond,
 			time.Duration(e.HeartbeatMillis)*time.Millisecond), "holt check   # on each server")
 	}
 }

@@ -51,13 +51,13 @@ func admissionWebhooks(v fsm.View) (all []webhook) {
 		for o := range v.List(kind+"s."+registrationv1.GroupName, "") {
 			for _, h := range kinds.AdmissionWebhooks(o.Value) {
 				c := h.ClientConfig
-				w := webhook{kind + "/" + o.Name, "the webhook " + h.Name, "the writes that it covers fail", whyapi.Error,
+				w := webhook{kind + "/" + o.Name, "the webhook " + h.Name, "the writes that it applies to fail", whyapi.Error,
 					webhookServer{url: ptr.Deref(c.URL, ""), caBundle: string(c.CABundle)}}
 				if s := c.Service; s != nil {
 					w.server.service = serviceclient.Service{Namespace: s.Namespace, Name: s.Name, Port: ptr.Deref(s.Port, 0)}
 				}
 				if ptr.Deref(h.FailurePolicy, registrationv1.Fail) == registrationv1.Ignore {
-					w.effect = "writes pass without it"
+					w.effect = "writes skip it"
 					w.severity = whyapi.Warning
 				}
 				if len(h.Rules) > 0 {
@@ -76,7 +76,7 @@ func conversionWebhooks(v fsm.View) (all []webhook) {
 			continue
 		}
 		c := conversion.Webhook.ClientConfig
-		w := webhook{"customresourcedefinition/" + d.Name, "its conversion webhook", "requests for other versions than the stored one fail", whyapi.Error,
+		w := webhook{"customresourcedefinition/" + d.Name, "its conversion webhook", "requests for any version but the stored one fail", whyapi.Error,
 			webhookServer{url: ptr.Deref(c.URL, ""), caBundle: string(c.CABundle)}}
 		if s := c.Service; s != nil {
 			w.server.service = serviceclient.Service{Namespace: s.Namespace, Name: s.Name, Port: ptr.Deref(s.Port, 0)}
@@ -94,7 +94,7 @@ func checkWebhooks(r *Result, in Input) {
 		late bool
 	}
 	results := map[webhookServer]*result{}
-	turns := make(chan struct{}, parallelChecks)
+	semaphore := make(chan struct{}, parallelChecks)
 	var wg sync.WaitGroup
 	for _, w := range all {
 		if results[w.server] != nil {
@@ -102,11 +102,11 @@ func checkWebhooks(r *Result, in Input) {
 		}
 		res := new(result)
 		results[w.server] = res
-		turns <- struct{}{}
+		semaphore <- struct{}{}
 		wg.Go(func() {
 			res.err = in.Webhooks.Check(in.ctx, w.server.target())
 			res.late = in.ctx.Err() != nil
-			<-turns
+			<-semaphore
 		})
 	}
 	wg.Wait()
@@ -118,7 +118,7 @@ func checkWebhooks(r *Result, in Input) {
 		}
 		command := serverCommand(in.View, w.object, w.server.service.Namespace, w.server.service.Name)
 		if res.late {
-			r.add(whyapi.Warning, "", w.object, fmt.Sprintf("%s has not answered within %s; if that lasts, %s", w.name, connectTimeout, w.effect), command)
+			r.add(whyapi.Warning, "", w.object, fmt.Sprintf("%s did not respond within %s; if this persists, %s", w.name, connectTimeout, w.effect), command)
 		} else {
 			r.add(w.severity, "", w.object, fmt.Sprintf("%s cannot be reached, so %s: %v", w.name, w.effect, res.err), command)
 		}

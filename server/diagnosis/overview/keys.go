@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
-// authorityWarning is a certificate's lifetime: from then on, renewed certificates end early.
+// authorityWarning is a certificate's lifetime: once the CA has less time left, renewed certificates expire early.
 const authorityWarning = 365 * 24 * time.Hour
 
 func checkKeys(r *Result, in Input) {
@@ -21,7 +21,7 @@ func checkKeys(r *Result, in Input) {
 	ca, _ := pki.ParseCertificate(cluster.Authority.CertPEM) // Load has parsed it
 	switch left := ca.NotAfter.Sub(in.Now); {
 	case cluster.Rotating:
-		r.add(whyapi.Warning, "", "cluster/keys", "a rotation is not finished, so the old keys may still count", "holt rotate")
+		r.add(whyapi.Warning, "", "cluster/keys", "a key rotation has not finished, so the old keys may still be accepted", "holt rotate")
 	case left < authorityWarning:
 		r.add(whyapi.Warning, "", "cluster/keys", "the CA expires in "+duration.HumanDuration(left), "holt rotate ca")
 	}

@@ -9,15 +9,15 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
-// checkNamespaces warns before a limit refuses writes. After an upgrade, a namespace may be beyond a limit.
+// checkNamespaces warns before a limit starts to reject writes. After an upgrade, a namespace may already be over a limit.
 func checkNamespaces(r *Result, in Input) {
 	for ns := range list[*corev1.Namespace](in.View, "namespaces") {
 		for _, l := range limits.All {
 			used := in.View.Sum(ns.Name, l.Name)
-			most := l.In(ns.Annotations)
-			if used > 0 && used >= most-most/10 {
-				r.add(whyapi.Warning, "", "namespace/"+ns.Name, fmt.Sprintf("uses %d of %d under its limit %s: %s", used, most, l.Name, l.Advice),
-					fmt.Sprintf("kubectl annotate --overwrite namespace %s %s%s=%d", ns.Name, limits.Prefix, l.Name, 2*max(used, most)))
+			limit := l.In(ns.Annotations)
+			if used > 0 && used >= limit-limit/10 {
+				r.add(whyapi.Warning, "", "namespace/"+ns.Name, fmt.Sprintf("uses %d of %d allowed by its %s limit: %s", used, limit, l.Name, l.Advice),
+					fmt.Sprintf("kubectl annotate --overwrite namespace %s %s%s=%d", ns.Name, limits.Prefix, l.Name, 2*max(used, limit)))
 			}
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 const (
 	maxVersions = 5
-	// otherVersion counts the nodes that tell no version, and the versions beyond maxVersions.
+	// otherVersion counts the nodes that report no version, and the versions beyond maxVersions.
 	otherVersion = "other"
 )
 
@@ -24,7 +24,8 @@ func checkNodes(r *Result, in Input) {
 	for o := range objects(in.View, "nodes") {
 		n := o.Value.(*corev1.Node)
 		version := NodeVersion(n)
-		if version == "" || r.NodeVersions[version] == 0 && len(r.NodeVersions) >= maxVersions {
+		tooManyVersions := r.NodeVersions[version] == 0 && len(r.NodeVersions) >= maxVersions
+		if version == "" || tooManyVersions {
 			version = otherVersion
 		}
 		r.NodeVersions[version]++
@@ -45,10 +46,10 @@ func checkNodes(r *Result, in Input) {
 	others := maps.Clone(r.NodeVersions)
 	maps.DeleteFunc(others, func(version string, _ int) bool { return version == otherVersion || ofServers[version] > 0 })
 	if len(ofServers) == 1 && len(others) > 0 {
-		r.add(whyapi.Warning, "", "cluster", "some nodes run another version than the servers: "+statusapi.Tally(others), upgradeCommand)
+		r.add(whyapi.Warning, "", "cluster", "some nodes run a different version than the servers: "+statusapi.Tally(others), upgradeCommand)
 	}
 	if r.Nodes.Total == 0 {
-		r.add(whyapi.Warning, "", "cluster", "has no node, so no pod can run", "holt agent --help")
+		r.add(whyapi.Warning, "", "cluster", "has no nodes, so no pods can run", "holt agent --help")
 	}
 }
 

@@ -106,20 +106,20 @@ func TestScreen(t *testing.T) {
 		`pods shop-1 `+ownedBy("ReplicaSet", "set")+`spec: {nodeName: n1, containers: [{name: c}]}, status: {containerStatuses: [{name: c, `+
 			`state: {waiting: {reason: CrashLoopBackOff}}, lastState: {terminated: {exitCode: 137, reason: OOMKilled}}}]}`)
 	c.Put(tlsSecret(t, 90*day, 61*day))
-	want := `ERROR    deployment/shop in default: 1/2 ready: pod/shop-1: container c keeps ending with code 137: OOMKilled
+	want := `ERROR    deployment/shop in default: 1/2 ready: pod/shop-1: container c keeps crashing (exit code 137): OOMKilled
          $ kubectl logs shop-1 -c c --previous -n default
 WARNING  node/n1: 95% of its cpu requested
          $ kubectl describe node/n1
 
 Servers         s1 (leader), s2 (lag 3), s3 (lag 0)
 Nodes           1/1 ready; requested: cpu 95%, memory 0%, pods 20%
-Workloads       0/1 as desired
+Workloads       0/1 healthy
 Pods            1/2 ready
 Sites           1/1 served
-Certificates    1/1 valid; the next ends in 61d
+Certificates    1/1 valid; the next expires in 61d
 Last backup     3h ago
 Versions        servers: v1 (3); nodes: v1 (1)
-Seen by         s1 at 2030-01-01 00:00:00 UTC
+Reported by     s1 at 2030-01-01 00:00:00 UTC
 `
 	if diff := cmp.Diff(want, clusterstatus.Text(&Build(t.Context(), input(c)).Report, false)); diff != "" {
 		t.Error(diff)
@@ -129,27 +129,27 @@ Seen by         s1 at 2030-01-01 00:00:00 UTC
 func TestProblemsOfObjects(t *testing.T) {
 	for _, c := range [][]string{
 		{"error node/n2: not ready: a [2J b", `nodes n2 status: {conditions: [{type: Ready, status: Unknown, message: "a\e[2J\nb"}]}`},
-		{"error node/n2: short of disk space", `nodes n2 status: {conditions: [{type: Ready, status: "True"}, {type: DiskPressure, status: "True"}]}`},
+		{"error node/n2: low on disk space", `nodes n2 status: {conditions: [{type: Ready, status: "True"}, {type: DiskPressure, status: "True"}]}`},
 		{"warning node/n2: is cordoned", `nodes n2 spec: {unschedulable: true}, status: {` + isReady + `}`},
-		{"warning node/n2: sites cannot use port 80: taken", `nodes n2 metadata: {annotations: {holt.dev/sites: '{"blocked":{"80":"taken"}}'}}, status: {` + isReady + `}`},
-		{"error pod/p: no node: full $ holt why pod/p -n default", `pods p status: {conditions: [{type: PodScheduled, reason: Unschedulable, message: full}]}`},
+		{"warning node/n2: Ingresses and Gateways cannot use port 80: taken", `nodes n2 metadata: {annotations: {holt.dev/sites: '{"blocked":{"80":"taken"}}'}}, status: {` + isReady + `}`},
+		{"error pod/p: not scheduled: full $ holt why pod/p -n default", `pods p status: {conditions: [{type: PodScheduled, reason: Unschedulable, message: full}]}`},
 		{"error pod/p: container c: ErrImagePull", `pods p spec: {nodeName: n1, initContainers: [{name: c}]}, status: {initContainerStatuses: [{name: c, state: {waiting: {reason: ErrImagePull}}}]}`},
 		{"error deployment/d: 0/1 ready: quota", `deployments.apps d status: {conditions: [{type: ReplicaFailure, status: "True", message: quota}]}`},
 		{"warning deployment/d: 1/1 ready, 1 to update", `deployments.apps d status: {replicas: 2, updatedReplicas: 1, readyReplicas: 1}`},
 		{"warning daemonset/d: 1/2 ready", `daemonsets.apps d status: {desiredNumberScheduled: 2, numberReady: 1}`},
 		{"error statefulset/s: 0/1 ready", `statefulsets.apps s status: {}`},
 		{"error job/j: has failed: too often", `jobs.batch j ` + hasFailed},
-		{"error job/j: has started no pod", `jobs.batch j metadata: {creationTimestamp: "2029-12-31T23:00:00Z"}`},
-		{"warning pod/p: its deletion is 60m overdue: finalizers [a.b/c]", `pods p metadata: {deletionTimestamp: "2029-12-31T23:00:00Z", finalizers: [a.b/c]}`},
-		{"warning namespace/old: its deletion is 60m overdue $", `namespaces old metadata: {deletionTimestamp: "2029-12-31T23:00:00Z"}`},
-		{"warning cluster: some nodes run another version than the servers: v0 (1) $ holt upgrade",
+		{"error job/j: has not started any pods", `jobs.batch j metadata: {creationTimestamp: "2029-12-31T23:00:00Z"}`},
+		{"warning pod/p: has been stuck terminating for 60m: finalizers [a.b/c]", `pods p metadata: {deletionTimestamp: "2029-12-31T23:00:00Z", finalizers: [a.b/c]}`},
+		{"warning namespace/old: has been stuck terminating for 60m $", `namespaces old metadata: {deletionTimestamp: "2029-12-31T23:00:00Z"}`},
+		{"warning cluster: some nodes run a different version than the servers: v0 (1) $ holt upgrade",
 			`nodes n2 status: {nodeInfo: {containerRuntimeVersion: "holt://v0"}, ` + isReady + `}`},
-		{"error service/s: waits for an address: taken", `services s spec: {type: LoadBalancer}, status: {conditions: [{type: LoadBalancerReady, status: "False", message: taken}]}`},
+		{"error service/s: is waiting for an address: taken", `services s spec: {type: LoadBalancer}, status: {conditions: [{type: LoadBalancerReady, status: "False", message: taken}]}`},
 		{"error ingress/web: the class gone does not exist", `ingresses.networking.k8s.io web spec: {ingressClassName: gone}`},
-		{"error ingress/web: all paths answer 503", site + `, metadata: {annotations: {nginx.ingress.kubernetes.io/auth-type: digest}}`, `services web spec: {type: ExternalName, externalName: a.test}`},
+		{"error ingress/web: all paths return 503", site + `, metadata: {annotations: {nginx.ingress.kubernetes.io/auth-type: digest}}`, `services web spec: {type: ExternalName, externalName: a.test}`},
 		{"error ingress/web: service/web: does not exist $ holt why ingress/web -n default", site + ", " + hasAddress},
 		{"error ingress/web: service/web: has no ready endpoint", site + ", " + hasAddress, `services web spec: {ports: [{port: 80}]}`},
-		{"warning pod/p: container c keeps ending with code 1", `pods p spec: {nodeName: n1, containers: [{name: c}]}, status: {` + isReady +
+		{"warning pod/p: container c keeps crashing (exit code 1)", `pods p spec: {nodeName: n1, containers: [{name: c}]}, status: {` + isReady +
 			`, containerStatuses: [{name: c, ready: true, restartCount: 3, lastState: {terminated: {exitCode: 1, finishedAt: "2029-12-31T23:59:00Z"}}}]}`},
 		{"error pod/p: its agent has not reported", `pods p spec: {nodeName: n1}, status: {conditions: [{type: Ready, status: "False", reason: NodeNotReady}]}`},
 		{"error secret/tls: no certificate, and ACME is off", secureSite},
@@ -170,7 +170,10 @@ func TestWhatIsNoProblem(t *testing.T) {
 
 func TestProblemsOfServers(t *testing.T) {
 	in := input(cluster(t))
-	in.Servers[0].BackupSeconds, in.Servers[1].Lag, in.Servers[2].Version, in.Servers[2].BackupError = 3600, 5000, "v2", "disk full"
+	in.Servers[0].BackupSeconds = 3600
+	in.Servers[1].Lag = 5000
+	in.Servers[2].Version = "v2"
+	in.Servers[2].BackupError = "disk full"
 	wantProblems(t, in, "warning server/s2: is 5000 entries behind", "warning server/s1: the scheduled backup is overdue",
 		"warning cluster: the servers run different versions: v1 (2), v2 (1)", "warning server/s3: the scheduled backup failed: disk full")
 }
@@ -178,15 +181,15 @@ func TestProblemsOfServers(t *testing.T) {
 func TestAServerWithoutALeaderSpeaksOnlyForItself(t *testing.T) {
 	in := input(cluster(t))
 	in.Leader = ""
-	wantProblems(t, in, "error cluster: no leader known to s1, although a majority answers; either an election is under way, or")
+	wantProblems(t, in, "error cluster: no leader known to s1, although a majority of voters is reachable; either an election is in progress, or")
 	in.Servers[1].Alive = false
 	in.Servers[2].Alive = false
-	wantProblems(t, in, "error cluster: no leader: 1 of 3 voters answer s1, and it needs 2;", "error server/s2:", "error server/s3:")
+	wantProblems(t, in, "error cluster: no leader: s1 can reach 1 of 3 voters, but a quorum needs 2;", "error server/s2:", "error server/s3:")
 }
 
 func TestAStartingServerDoesNotJudgeObjects(t *testing.T) {
 	in := input(controllertest.New(t))
-	wantProblems(t, in, "warning cluster: has no node")
+	wantProblems(t, in, "warning cluster: has no nodes")
 	in.Starting = true
 	wantProblems(t, in, "error cluster: nodes and workloads were not checked, because s1 has not caught up")
 }
@@ -202,7 +205,7 @@ func TestCertificatesThatEnd(t *testing.T) {
 		Condition: metav1.Condition{Status: metav1.ConditionFalse, Message: "Refused."}}.Encode()
 	testkit.Must(t, err)
 	c.Put(record)
-	wantProblems(t, input(c), "warning secret/tls: the certificate ends in 20d: Refused. $ holt why ingress/web -n default")
+	wantProblems(t, input(c), "warning secret/tls: the certificate expires in 20d: Refused. $ holt why ingress/web -n default")
 }
 
 // webhookAnswers has the result of a connection by the name of the Service. Other Services do not answer.
@@ -225,8 +228,8 @@ func TestWebhooks(t *testing.T) {
 	in.Webhooks = webhookAnswers{"up": nil, "down": errors.New("refused")}
 	const object = " mutatingwebhookconfiguration/m: the webhook "
 	synctest.Test(t, func(t *testing.T) {
-		wantProblems(t, in, "error"+object+"down cannot be reached, so the writes that it covers fail: refused $ holt why service/down -n default",
-			"warning"+object+"down cannot be reached, so writes pass without it", "warning"+object+"slow has not answered within 3s")
+		wantProblems(t, in, "error"+object+"down cannot be reached, so the writes that it applies to fail: refused $ holt why service/down -n default",
+			"warning"+object+"down cannot be reached, so writes skip it", "warning"+object+"slow did not respond within 3s")
 	})
 }
 

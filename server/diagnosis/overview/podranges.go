@@ -22,8 +22,8 @@ func checkPodRanges(r *Result, in Input) {
 	ranges := kinds.PodRanges(in.View, first)
 	if len(ranges) > len(first) {
 		if older := nodeipam.OlderAgent(in.View); older != "" {
-			r.add(whyapi.Warning, "", "node/"+older, "its agent does not know the added pod ranges: it does not reach their pods, and "+
-				"no further node gets a subnet of them", upgradeCommand)
+			r.add(whyapi.Warning, "", "node/"+older, "its agent is too old for the added pod ranges: it cannot reach pods in them, and "+
+				"no more nodes will get a subnet from them", upgradeCommand)
 		}
 	}
 	for _, family := range first {
@@ -37,13 +37,13 @@ func checkPodRanges(r *Result, in Input) {
 			}
 		}
 		if 100*used >= subnetsWarnPercent*all {
-			r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("nodes have %.0f of the %.0f %s pod subnets: %s", used, all,
+			r.add(whyapi.Warning, "", "cluster", fmt.Sprintf("nodes use %.0f of the %.0f %s pod subnets: %s", used, all,
 				dualstack.Family(family.Addr()), podranges.Advice), "kubectl get nodes -o custom-columns=NAME:metadata.name,SUBNETS:spec.podCIDRs")
 		}
 	}
 }
 
-// subnetsIn counts nodes' subnets. A range of IPv6 may have more than an int holds.
+// subnetsIn counts nodes' subnets. An IPv6 range may have more than fit in an int.
 func subnetsIn(p netip.Prefix) float64 {
 	return math.Ldexp(1, max(0, podranges.SubnetBits(p.Addr())-p.Bits()))
 }

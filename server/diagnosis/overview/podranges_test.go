@@ -24,14 +24,14 @@ func TestPodRangesThatFillUp(t *testing.T) {
 	n1.Spec.PodCIDR = "10.42.3.0/24"
 	n1.Annotations[localvolume.PathAnnotation] = "/volumes"
 	c.Put(n1)
-	wantProblems(t, report(), "warning cluster: nodes have 4 of the 4 IPv4 pod subnets: add a range")
+	wantProblems(t, report(), "warning cluster: nodes use 4 of the 4 IPv4 pod subnets: add a range")
 	add := func(ranges string) {
 		c.Put(&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: podranges.ConfigMap},
 			Data: map[string]string{podranges.Key: ranges}})
 	}
-	const older = "warning node/n1: its agent does not know the added pod ranges"
+	const older = "warning node/n1: its agent is too old for the added pod ranges"
 	add("10.44.0.0/24")
-	wantProblems(t, report(), older, "warning cluster: nodes have 4 of the 5 IPv4 pod subnets")
+	wantProblems(t, report(), older, "warning cluster: nodes use 4 of the 5 IPv4 pod subnets")
 	add("10.44.0.0/23")
 	wantProblems(t, report(), older)
 }

@@ -91,8 +91,8 @@ func withoutDetails(found []problem) []statusapi.Problem {
 	return problems
 }
 
-// reportUnchecked stands in for the checks of objects on a starting server. It is an error, so that no script takes the report for
-// that of a healthy cluster.
+// reportUnchecked stands in for the checks of objects on a starting server. It is an error, so that a script cannot
+// mistake the cluster for healthy.
 func reportUnchecked(r *Result, in Input) {
 	r.add(whyapi.Error, "", "cluster", "nodes and workloads were not checked, because "+in.Server+" has not caught up since it started",
 		"holt member list")

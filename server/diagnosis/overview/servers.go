@@ -27,20 +27,20 @@ func checkServers(r *Result, in Input) {
 		}
 	}
 	if majority := voters.Total/2 + 1; in.Leader == "" && voters.Healthy < majority {
-		r.add(whyapi.Error, "", "cluster", fmt.Sprintf("no leader: %d of %d voters answer %s, and it needs %d; start or reconnect the others",
-			voters.Healthy, voters.Total, in.Server, majority), "holt server recover --help   # only if their disks are lost")
+		r.add(whyapi.Error, "", "cluster", fmt.Sprintf("no leader: %s can reach %d of %d voters, but a quorum needs %d; start or reconnect the others",
+			in.Server, voters.Healthy, voters.Total, majority), "holt server recover --help   # only if their disks are lost")
 	} else if in.Leader == "" {
-		r.add(whyapi.Error, "", "cluster", fmt.Sprintf("no leader known to %s, although a majority answers; "+
-			"either an election is under way, or the leader is too slow to stay in touch", in.Server), "holt member list")
+		r.add(whyapi.Error, "", "cluster", fmt.Sprintf("no leader known to %s, although a majority of voters is reachable; "+
+			"either an election is in progress, or the leader is too slow to stay in touch", in.Server), "holt member list")
 	}
 	for _, s := range in.Servers {
 		switch object := "server/" + s.Name; {
 		case !s.Alive:
-			r.add(whyapi.Error, "", object, "does not answer "+in.Server, onMachine(s.Name, "holt@server"))
+			r.add(whyapi.Error, "", object, "is not responding to "+in.Server, onMachine(s.Name, "holt@server"))
 		case s.Lag > maxLag:
 			r.add(whyapi.Warning, "", object, fmt.Sprintf("is %d entries behind", s.Lag), onMachine(s.Name, "holt@server"))
 		case !s.Voter:
-			r.add(whyapi.Warning, "", object, "does not vote yet", "holt member list")
+			r.add(whyapi.Warning, "", object, "is not a voter yet", "holt member list")
 		}
 		for _, p := range s.Problems {
 			if p.Severity != whyapi.Error { // a newer server may know more severities
@@ -67,7 +67,7 @@ func checkBackups(r *Result, in Input) {
 		case s.BackupError != "":
 			r.add(whyapi.Warning, "", "server/"+s.Name, "the scheduled backup failed: "+s.BackupError, "holt snapshot save FILE")
 		case s.BackupSeconds > 0 && !s.LastBackup.IsZero() && age > 2*time.Duration(s.BackupSeconds)*time.Second:
-			r.add(whyapi.Warning, "", "server/"+s.Name, "the scheduled backup is overdue: the last is "+duration.HumanDuration(age)+" old", "holt snapshot save FILE")
+			r.add(whyapi.Warning, "", "server/"+s.Name, "the scheduled backup is overdue: the last one is "+duration.HumanDuration(age)+" old", "holt snapshot save FILE")
 		}
 	}
 }

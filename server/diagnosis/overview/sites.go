@@ -43,7 +43,8 @@ func Sites(v fsm.View) (all []*fsm.Object) {
 	for o := range objects(v, ingress.Resource) {
 		site := o.Value.(*networkingv1.Ingress)
 		hasClass := get[*networkingv1.IngressClass](v, ingress.ClassResource, "", ingress.ClassOf(site)) != nil
-		if classes.Serves(site) || !hasClass && len(site.Status.LoadBalancer.Ingress) == 0 {
+		unclaimed := !hasClass && len(site.Status.LoadBalancer.Ingress) == 0
+		if classes.Serves(site) || unclaimed {
 			all = append(all, o)
 		}
 	}
@@ -53,7 +54,7 @@ func Sites(v fsm.View) (all []*fsm.Object) {
 	return all
 }
 
-// checkKeptHosts names the private hosts that sites reach only because they did before an upgrade.
+// checkKeptHosts warns about private hosts that sites may reach only because they did before an upgrade.
 func checkKeptHosts(r *Result, in Input) {
 	record := sitefeed.Record(in.View)
 	if record == nil {
@@ -61,10 +62,10 @@ func checkKeptHosts(r *Result, in Input) {
 	}
 	const object = "configmap/" + external.RecordName
 	for _, t := range slices.SortedFunc(maps.Keys(record.Kept), external.Target.Compare) {
-		reason := fmt.Sprintf("the %s %s in %s keeps %s from before the upgrade: list it under %s in %s, or delete its line",
+		reason := fmt.Sprintf("the %s %s in %s is allowed to use %s only because it did before the upgrade: list it under %s in %s, or delete its line",
 			t.Kind, t.Address(), t.Namespace, dualstack.Addrs(record.Kept[t]), feed.PrivateBackendsKey, feed.SettingsName)
 		if record.Pending(t) {
-			reason = fmt.Sprintf("the %s %s in %s may have any private address until all nodes have looked it up: "+
+			reason = fmt.Sprintf("the %s %s in %s may resolve to any private address until all nodes have looked it up: "+
 				"upgrade them, or delete its line", t.Kind, t.Address(), t.Namespace)
 		}
 		r.add(whyapi.Warning, external.RecordNamespace, object, reason, "kubectl edit "+object)

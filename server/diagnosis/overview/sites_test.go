@@ -14,9 +14,9 @@ func TestKeptHostsAreNamed(t *testing.T) {
 	record.Data[external.KeptKey] = "shop ExternalName nas.lan:80 192.168.1.5\nshop auth-url sso.lan:443"
 	c.Put(record)
 	const object = "warning configmap/holt-sites-external: "
-	wantProblems(t, input(c), object+"the ExternalName nas.lan:80 in shop keeps 192.168.1.5 from before the upgrade: "+
+	wantProblems(t, input(c), object+"the ExternalName nas.lan:80 in shop is allowed to use 192.168.1.5 only because it did before the upgrade: "+
 		"list it under private-backends in holt-sites, or delete its line $ kubectl edit configmap/holt-sites-external -n kube-system",
-		object+"the auth-url sso.lan:443 in shop may have any private address until")
+		object+"the auth-url sso.lan:443 in shop may resolve to any private address until")
 }
 
 func TestARefusedHostIsAnError(t *testing.T) {

@@ -19,7 +19,9 @@ func checkClaims(r *Result, in Input) {
 func Storage(v fsm.View) []*fsm.Object {
 	all := slices.Collect(objects(v, volumeutil.Claims))
 	for o := range objects(v, volumeutil.Volumes) {
-		if pv := o.Value.(*corev1.PersistentVolume); volumeutil.IsDiskImage(pv) && (pv.Status.Phase == corev1.VolumeReleased || pv.Spec.ClaimRef == nil) {
+		pv := o.Value.(*corev1.PersistentVolume)
+		unclaimed := pv.Status.Phase == corev1.VolumeReleased || pv.Spec.ClaimRef == nil
+		if volumeutil.IsDiskImage(pv) && unclaimed {
 			all = append(all, o)
 		}
 	}

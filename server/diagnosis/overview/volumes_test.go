@@ -57,7 +57,7 @@ func TestVolumes(t *testing.T) {
 	if *asked != 1 {
 		t.Errorf("the node was asked %d times", *asked)
 	}
-	const row = "Volumes         2 Healthy, 1 Degraded, 2 Unavailable; 4.0 GiB in all, mounted volumes use 960 MiB\n"
+	const row = "Volumes         2 Healthy, 1 Degraded, 2 Unavailable; 4.0 GiB in total, 960 MiB used on mounted volumes\n"
 	if text := clusterstatus.Text(&Build(t.Context(), in).Report, false); !strings.Contains(text, row) {
 		t.Error(text)
 	}
@@ -72,9 +72,9 @@ func TestWhyExplainsVolumes(t *testing.T) {
 		user("half", "n1", isReady), user("stale", "", "phase: Pending"),
 		`events e involvedObject: {uid: half}, type: Warning, reason: NoNodeForCopy, message: no third node`)...)
 	for _, c := range []struct{ resource, name, want string }{
-		{"persistentvolumeclaims", "fine", "is bound to the volume fine; Healthy, with 1.0 GiB, of which 10 MiB are used\n"},
+		{"persistentvolumeclaims", "fine", "is bound to the volume fine; Healthy, 1.0 GiB (10 MiB used)\n"},
 		{"persistentvolumeclaims", "half", "Next: start node gone; after 10 minutes"},
-		{"persistentvolumeclaims", "half", "note: the last Event says: no third node"},
+		{"persistentvolumeclaims", "half", "note: the latest Event says: no third node"},
 		{"persistentvolumes", "stale", "holt volume promote --accept-loss uses the copy on node n1, and loses each write that only node gone has"},
 		{"pods", "stale", "error: persistentvolumeclaim/stale: the volume is Unavailable"},
 		{"pods", "half", "note: persistentvolumeclaim/half: the volume is Degraded"},
@@ -123,5 +123,5 @@ func TestAVolumeThatIsBeingDeletedIsNotUnavailable(t *testing.T) {
 			`volumecopies.volumes.holt.dev ` + name + ` metadata: {deletionTimestamp: "2020-01-01T00:00:00Z"}, spec: {mirror: {primary: n2}, copies: [{node: ` + node + `, state: Stale}]}`}
 	}
 	wantProblems(t, input(cluster(t, append(deleted("held", "away"), deleted("going", "n1")...)...)),
-		"warning persistentvolume/held: is being deleted, and waits for node away $ holt why")
+		"warning persistentvolume/held: is being deleted, and is waiting for node away $ holt why")
 }

@@ -20,7 +20,8 @@ func checkWorkloads(r *Result, in Input) {
 			r.Pods.Add(podutil.Ready(pod))
 		}
 		ref := metav1.GetControllerOfNoCopy(pod)
-		if ref == nil || !slices.Contains([]string{"apps/v1", "batch/v1"}, ref.APIVersion) && ref.Kind != "ReplicationController" {
+		inWorkload := ref != nil && (ref.APIVersion == "apps/v1" || ref.APIVersion == "batch/v1" || ref.Kind == "ReplicationController")
+		if !inWorkload {
 			r.examine(in, o, false)
 		}
 	}

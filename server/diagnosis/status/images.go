@@ -14,7 +14,8 @@ import (
 // namedImages bounds the lost images that get a line each.
 const namedImages = 20
 
-// imageProblems names the lost images only on the leader, because all servers lack them.
+// imageProblems reports the pushed images that this server lacks. An image that no server has is reported only by the leader,
+// so that it appears once.
 func imageProblems(missing []replica.Missing, leads bool) (problems []statusapi.OwnProblem) {
 	const restore = "holt push, or holt snapshot restore-images"
 	var lost, elsewhere []replica.Missing
@@ -26,7 +27,7 @@ func imageProblems(missing []replica.Missing, leads bool) (problems []statusapi.
 		}
 	}
 	for i, m := range lost[:min(len(lost), namedImages+1)] {
-		reason := fmt.Sprintf("the image %s is missing: no server that answers has all its files", m.Image)
+		reason := fmt.Sprintf("the image %s is missing: no reachable server has all of its files", m.Image)
 		if i == namedImages {
 			reason = fmt.Sprintf("%d more images are missing", len(lost)-i)
 		}
@@ -34,7 +35,7 @@ func imageProblems(missing []replica.Missing, leads bool) (problems []statusapi.
 	}
 	if len(elsewhere) > 0 {
 		problems = append(problems, statusapi.OwnProblem{Severity: whyapi.Warning, Command: "kubectl get imagemanifests -A",
-			Reason: fmt.Sprintf("lacks %d of the pushed images, such as %s: %v", len(elsewhere), elsewhere[0].Image, elsewhere[0].Cause)})
+			Reason: fmt.Sprintf("is missing %d of the pushed images, such as %s: %v", len(elsewhere), elsewhere[0].Image, elsewhere[0].Cause)})
 	}
 	return problems
 }

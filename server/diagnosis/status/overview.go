@@ -52,7 +52,7 @@ func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []statu
 	var wg sync.WaitGroup
 	for i, m := range members {
 		out := &servers[i]
-		*out = (statusapi.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil})
+		*out = statusapi.Server{Name: m.Name, Voter: m.Voter, Alive: m.Health != nil}
 		if !out.Alive {
 			continue
 		}
@@ -93,6 +93,9 @@ func fetchStatus(ctx context.Context, peers http.RoundTripper, address string) (
 		return st, false
 	}
 	defer resp.Body.Close()
-	ok = resp.StatusCode == http.StatusOK && json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&st) == nil
-	return st, ok
+	if resp.StatusCode != http.StatusOK {
+		return st, false
+	}
+	err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&st)
+	return st, err == nil
 }

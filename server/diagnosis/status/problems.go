@@ -29,12 +29,12 @@ func startProblems(raft *consensus.Server) []statusapi.OwnProblem {
 		return nil
 	}
 	if errors.Is(err, consensus.ErrNoQuorum) { // the full message would send the reader of holt status to holt status
-		err = fmt.Errorf("%w: it waits for a leader", consensus.ErrCatchingUp)
+		err = fmt.Errorf("%w: it is waiting for a leader", consensus.ErrCatchingUp)
 	}
-	return []statusapi.OwnProblem{{Severity: whyapi.Warning, Reason: "serves no clients: " + err.Error(), Command: "holt member list"}}
+	return []statusapi.OwnProblem{{Severity: whyapi.Warning, Reason: "is not serving clients: " + err.Error(), Command: "holt member list"}}
 }
 
-// virtualIPProblems names a machine that answers for the virtual IP while this server holds it.
+// virtualIPProblems reports another machine that answers for the virtual IP while this server holds it.
 func virtualIPProblems(holder *virtualip.Address, ip netip.Addr) []statusapi.OwnProblem {
 	if holder == nil {
 		return nil
@@ -62,7 +62,7 @@ func backupProblems(v fsm.View, uploads, leads bool) []statusapi.OwnProblem {
 			continue
 		}
 		return []statusapi.OwnProblem{{Severity: whyapi.Warning, Command: keysapi.ExportCommand(key.ID),
-			Reason: fmt.Sprintf("%s with key %s, which has never been exported: they are lost with the servers", where, key.ID)}}
+			Reason: fmt.Sprintf("%s with key %s, which has never been exported: if you lose the servers, you cannot restore these backups", where, key.ID)}}
 	}
 	return nil
 }

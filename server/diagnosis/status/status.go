@@ -44,7 +44,7 @@ type Reporter struct {
 	speed machineSpeed
 }
 
-// New makes a Reporter.
+// New creates a Reporter.
 func New(c Config) *Reporter { return &Reporter{cfg: c} }
 
 // Run measures the machine's speed, and logs a warning while the state nears a limit, until ctx ends.
@@ -90,7 +90,7 @@ func (r *Reporter) Own() Status {
 		out.Keys = &use
 	}
 	out.Problems = slices.Concat(
-		// Each line is one source of problems. A source must answer at once.
+		// Each line is one source of problems. A source must not block.
 		r.speed.problems(r.cfg.Name, st.Syncs),
 		virtualIPProblems(r.cfg.Holder, r.cfg.VirtualIP),
 		backupProblems(r.cfg.Store.View(), r.cfg.Backups.Uploads(), st.Leader == st.Name),

@@ -23,7 +23,7 @@ import (
 // maxWord bounds a short text that a node or a user writes, in characters.
 const maxWord = 256
 
-// PodOf sums up a pod. The registry has kubectl's columns.
+// PodOf summarizes a pod. The registry has kubectl's columns.
 func PodOf(v fsm.View, reg *kinds.Registry, o *fsm.Object, state apps.State) Pod {
 	pod := o.Value.(*corev1.Pod)
 	out := Pod{App: apps.ID(apps.Of(v, o)), Node: pod.Spec.NodeName, State: state, Restarts: restarts(pod)}
@@ -43,7 +43,7 @@ func restarts(pod *corev1.Pod) (n int) {
 	return n
 }
 
-// AppOf sums up an app, without its hosts.
+// AppOf summarizes an app, without its hosts.
 func AppOf(v fsm.View, o *fsm.Object, s apps.Status, usage Usage) App {
 	out := App{Health: s.Health, Ready: s.Ready, Desired: s.Desired, Images: Images(Template(o.Value)), Changed: changed(o.Value)}
 	running := slices.DeleteFunc(apps.Pods(v, o), podrules.HasEnded)
@@ -56,12 +56,14 @@ func AppOf(v fsm.View, o *fsm.Object, s apps.Status, usage Usage) App {
 		out.CPU.Requested += requests.Cpu().AsApproximateFloat64()
 		out.Memory.Requested += requests.Memory().AsApproximateFloat64()
 	}
-	out.CPU.Limit, out.Memory.Limit = limit(running, corev1.ResourceCPU), limit(running, corev1.ResourceMemory)
-	out.CPU, out.Memory = out.CPU.rounded(), out.Memory.rounded()
+	out.CPU.Limit = limit(running, corev1.ResourceCPU)
+	out.Memory.Limit = limit(running, corev1.ResourceMemory)
+	out.CPU = out.CPU.rounded()
+	out.Memory = out.Memory.rounded()
 	return out
 }
 
-// limit is zero unless each pod has a limit.
+// limit returns the sum of the pods' limits, or zero if any pod has no limit.
 func limit(pods []*corev1.Pod, name corev1.ResourceName) (sum float64) {
 	for _, pod := range pods {
 		q := podrules.EnforcedLimit(&pod.Spec, name)

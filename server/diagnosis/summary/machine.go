@@ -24,7 +24,7 @@ import (
 	"github.com/holt-project/holt/server/objects/volumeutil"
 )
 
-// MachineOf sums up a node. defaultSeconds is the toleration that admission gives replicas.
+// MachineOf summarizes a node. defaultSeconds is the toleration that admission gives replicas.
 func MachineOf(v fsm.View, n *corev1.Node, usage Usage, defaultSeconds int64, now time.Time) Machine {
 	m := Machine{State: Ready, Node: true, Cordoned: n.Spec.Unschedulable, Version: overview.NodeVersion(n)}
 	if i := slices.IndexFunc(n.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Type == corev1.NodeInternalIP }); i >= 0 {
@@ -37,7 +37,9 @@ func MachineOf(v fsm.View, n *corev1.Node, usage Usage, defaultSeconds int64, no
 	}
 	use := usage[n.Name]
 	if fence.Lost(n) {
-		m.State, m.EvictAt, use = Lost, nextEviction(v, n, defaultSeconds, now), NodeUsage{}
+		m.State = Lost
+		m.EvictAt = nextEviction(v, n, defaultSeconds, now)
+		use = NodeUsage{}
 	}
 	var load diagnosis.Load
 	load.Add(v, n)
@@ -45,12 +47,15 @@ func MachineOf(v fsm.View, n *corev1.Node, usage Usage, defaultSeconds int64, no
 		requested, allocatable := load.Of(name)
 		return Amount{used, requested, allocatable}.rounded()
 	}
-	m.CPU, m.Memory, m.Disk = amount(corev1.ResourceCPU, use.machine.CPU), amount(corev1.ResourceMemory, use.machine.Memory), use.disk
+	m.CPU = amount(corev1.ResourceCPU, use.machine.CPU)
+	m.Memory = amount(corev1.ResourceMemory, use.machine.Memory)
+	m.Disk = use.disk
 	m.Pods = int(amount(corev1.ResourcePods, 0).Requested)
 	return m
 }
 
-// nextEviction may be in the past, because only the leader knows whether it holds evictions back.
+// nextEviction returns when the next pod is due to be evicted from a lost node. The time may be in the past,
+// because only the leader knows whether it holds evictions back.
 func nextEviction(v fsm.View, n *corev1.Node, defaultSeconds int64, now time.Time) (next time.Time) {
 	noHold := func() time.Time { return time.Time{} }
 	for o := range v.ByIndex("pods", kinds.ByNode, n.Name) {
@@ -62,7 +67,7 @@ func nextEviction(v fsm.View, n *corev1.Node, defaultSeconds int64, now time.Tim
 	return next.UTC()
 }
 
-// VolumeOf sums up a claim. As in a diagnosis, a volume's node, health and use belong to its claim.
+// VolumeOf summarizes a claim. As in a diagnosis, a volume's node, health and use belong to its claim.
 func VolumeOf(v fsm.View, c *corev1.PersistentVolumeClaim, usage Usage, may rights.May) Volume {
 	out := Volume{Phase: string(c.Status.Phase), Class: volumeutil.ClassName(c), Node: c.Annotations[selectednode.Annotation],
 		Size: Amount{Requested: c.Spec.Resources.Requests.Storage().AsApproximateFloat64(), Limit: c.Status.Capacity.Storage().AsApproximateFloat64()}}
@@ -80,6 +85,7 @@ func VolumeOf(v fsm.View, c *corev1.PersistentVolumeClaim, usage Usage, may righ
 		}
 	}
 	out.Size.Used = number(usage[out.Node].Claims[nodestats.ClaimRef{Namespace: c.Namespace, Name: c.Name}].UsedBytes)
-	out.Size, out.Node = out.Size.rounded(), plaintext.ShortLine(out.Node, maxWord)
+	out.Size = out.Size.rounded()
+	out.Node = plaintext.ShortLine(out.Node, maxWord)
 	return out
 }

@@ -29,7 +29,7 @@ func Reported(p statusapi.Problem) *Problem {
 	return &Problem{Severity: p.Severity, Object: p.Object, Namespace: p.Namespace, Cause: p.Reason, Command: p.Command}
 }
 
-// AppProblem returns the first cause of an app, or nil. The steps of a normal rollout are no cause. x.May must be set.
+// AppProblem returns an app's main problem, or nil. The steps of a normal rollout do not count. x.May must be set.
 func AppProblem(ctx context.Context, x *diagnosis.Examiner, app *fsm.Object, health apps.Health) *Problem {
 	d := x.Examine(ctx, app)
 	if _, cron := app.Value.(*batchv1.CronJob); cron { // a survey does not follow to the Job

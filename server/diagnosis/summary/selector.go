@@ -21,13 +21,13 @@ type Selector struct {
 	found   map[fsm.Key][]fsm.Key
 }
 
-// NewSelector reads a namespace's workloads at the first question about it.
+// NewSelector returns a Selector for the view. It indexes a namespace's workloads on first use.
 func NewSelector(v fsm.View) *Selector {
 	return &Selector{v, map[string]bool{}, map[string][]*fsm.Object{}, map[fsm.Key][]fsm.Key{}}
 }
 
-// Apps returns the apps that a Service selects. If it selects nothing, it leads to the workload of its own name.
-// So the app's screen shows a wrong selector.
+// Apps returns the apps that a Service selects. If it selects nothing, Apps returns the workload with the same name,
+// so that the app's screen can point out the wrong selector.
 func (s *Selector) Apps(service fsm.Key) []fsm.Key {
 	if found, known := s.found[service]; known {
 		return found

@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
-// Usage has the last measurements, by node. So a node can report only on its own pods.
+// Usage holds the latest measurements. It is keyed by node, so that a node can report only on its own pods.
 type Usage map[string]NodeUsage
 
 // NodeUsage is what the console keeps of a node's summary.
