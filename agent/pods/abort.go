@@ -14,8 +14,8 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 )
 
-// Kill sends SIGKILL to all processes of a pod whose volume was aborted. It does not wait for their end, and needs no worker.
-// The shim dies first, so that it cannot finish the start of a container.
+// Kill sends SIGKILL to all processes of a pod whose volume was aborted. It does not wait for them to exit, and works even
+// if the pod has no worker. The shim is killed first, because it could otherwise finish starting a container.
 func (m *Manager) Kill(uid types.UID) error {
 	m.mu.Lock()
 	w := m.workers[uid]
@@ -39,7 +39,7 @@ func (m *Manager) Kill(uid types.UID) error {
 	return errs
 }
 
-// checkVolumes fails a pod whose volume was aborted. It comes before each start of a container.
+// checkVolumes fails a pod whose volume was aborted. It runs before any container is started.
 func (t *terminator) checkVolumes() {
 	volumes := t.m.parts.Sized
 	facts := &t.state.rec.Facts

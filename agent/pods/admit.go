@@ -12,8 +12,8 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// admit decides on a new pod before anything of it is made. It marks the pod as admitted, or begins its termination, or
-// does neither: then the pod waits for another pod, and its worker is woken.
+// admit decides whether to run a new pod, before anything is created for it. It either marks the pod as admitted, begins to
+// terminate it, or does neither. In the last case the pod is waiting for another pod, and its worker is woken later.
 func (w *worker) admit(ctx context.Context, pod *corev1.Pod) error {
 	d, err := w.decide(ctx, pod)
 	if err != nil {
@@ -31,7 +31,8 @@ func (w *worker) admit(ctx context.Context, pod *corev1.Pod) error {
 	return nil
 }
 
-// decide asks the admitter. A rejection is final, so it must not rest on a cached Node: the scheduler may have seen a newer one.
+// decide asks the admitter. A rejection is final, so it must not rest on a cached Node: the scheduler may have seen a newer
+// one.
 func (w *worker) decide(ctx context.Context, pod *corev1.Pod) (decision, error) {
 	if r := w.m.checkKernel(pod); r != nil {
 		return decision{rejection: r}, nil
@@ -59,10 +60,10 @@ func (m *Manager) checkKernel(pod *corev1.Pod) *fit.Rejection {
 	if r := fit.OS(pod); r != nil && !hasRun(pod) {
 		return r
 	}
-	if why := m.sysctls.Refuse(pod); why != "" {
+	if why := m.sysctls.RejectionMessage(pod); why != "" {
 		return &fit.Rejection{Reason: "SysctlForbidden", Message: why}
 	}
-	if why := m.appArmor.Refuse(pod); why != "" {
+	if why := m.appArmor.RejectionMessage(pod); why != "" {
 		return &fit.Rejection{Reason: "AppArmor", Message: why}
 	}
 	return nil

@@ -26,7 +26,10 @@ func (s *nodeSource) Cached() *corev1.Node { return s.cached }
 
 func (s *nodeSource) Read(context.Context) (node *corev1.Node, err error) {
 	node = s.current
-	s.first.Do(func() { node, err = nil, apierrors.NewServiceUnavailable("no leader") })
+	s.first.Do(func() {
+		node = nil
+		err = apierrors.NewServiceUnavailable("no leader")
+	})
 	return node, err
 }
 

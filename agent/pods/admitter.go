@@ -28,19 +28,20 @@ type admitter struct {
 	waiting map[types.UID]func()     // wakes the pod's worker; guarded by mu
 }
 
-// desiredPods is one state of one watch. If it has a new pod, it also has every change of other pods that the scheduler saw.
+// desiredPods is a consistent snapshot of one watch. If it contains a new pod, it also contains every change to other pods
+// that the scheduler had seen when it placed that pod.
 type desiredPods struct {
 	byUID map[types.UID]*corev1.Pod
-	// The wanted pods: those that have run, and the others in the order of admission.
+	// run holds the wanted pods that have run before. queue holds the other wanted pods, in the order of admission.
 	run, queue []*corev1.Pod
 }
 
-// decidedPod is a pod that was admitted, or that has begun to end.
+// decidedPod is a pod that was admitted, or that has begun to terminate.
 type decidedPod struct {
 	stage     stage
 	admitted  bool
 	allocated resources.Allocation
-	pod       *corev1.Pod // has the host ports after the object is gone; nil if this agent never saw the pod
+	pod       *corev1.Pod // remembers the host ports after the object is gone; nil if this agent never saw the pod
 }
 
 // decision is the admitter's answer. A pod that is neither admitted nor rejected waits.
@@ -70,9 +71,11 @@ func (a *admitter) decide(pod *corev1.Pod, node *corev1.Node, wake func()) decis
 		if r := a.check(pod, node, staying); r != nil {
 			return decision{rejection: r}
 		}
-		if busy := fit.Ports(pod, leaving) != nil; busy || a.check(pod, node, a.withQueue(pod, node, staying)) != nil {
+		// Wait if a terminating pod holds a host port, or if the pod would not fit beside the undecided pods ahead of it.
+		portsBusy := fit.Ports(pod, leaving) != nil
+		if portsBusy || a.check(pod, node, a.withQueue(pod, node, staying)) != nil {
 			a.waiting[pod.UID] = wake
-			return decision{portsBusy: busy}
+			return decision{portsBusy: portsBusy}
 		}
 	}
 	if a.nodeAdmits != nil {
@@ -85,12 +88,13 @@ func (a *admitter) decide(pod *corev1.Pod, node *corev1.Node, wake func()) decis
 	return decision{admitted: true}
 }
 
+// wanted reports whether the pod exists, is not being deleted, and has not finished.
 func wanted(pod *corev1.Pod) bool {
 	return pod != nil && pod.DeletionTimestamp == nil && !podrules.HasEnded(pod)
 }
 
-// others groups the node's other admitted pods. staying pods go on running. leaving pods are ending, and may still hold their
-// ports. a.mu is held.
+// others splits the node's other admitted pods in two. The staying pods keep running. The leaving pods are terminating, and
+// may still hold their host ports. The caller holds a.mu.
 func (a *admitter) others(pod *corev1.Pod) (staying podSet, leaving []*corev1.Pod) {
 	for _, other := range a.desired.run {
 		if d, decided := a.decided[other.UID]; !decided && other.UID != pod.UID {
@@ -110,11 +114,12 @@ func (a *admitter) others(pod *corev1.Pod) (staying podSet, leaving []*corev1.Po
 	return staying, leaving
 }
 
-// withQueue adds the undecided pods ahead of this pod, until the node is full. a.mu is held.
+// withQueue adds the undecided pods ahead of this pod, until the node is full. The caller holds a.mu.
 func (a *admitter) withQueue(pod *corev1.Pod, node *corev1.Node, set podSet) podSet {
-	most, limited := a.allocatableOf(node)[corev1.ResourcePods]
+	maxPods, limited := a.allocatableOf(node)[corev1.ResourcePods]
 	for _, other := range a.desired.queue {
-		if admissionOrder(other, pod) >= 0 || limited && int64(len(set.pods)) >= most.Value() {
+		nodeIsFull := limited && int64(len(set.pods)) >= maxPods.Value()
+		if admissionOrder(other, pod) >= 0 || nodeIsFull {
 			break
 		}
 		if _, decided := a.decided[other.UID]; !decided {
@@ -168,7 +173,7 @@ func (a *admitter) allocatableOf(node *corev1.Node) corev1.ResourceList {
 	return out
 }
 
-// update takes over a pod's stage and allocation from its record.
+// update copies a pod's stage and allocation from its record.
 func (a *admitter) update(uid types.UID, rec *podRecord) {
 	if rec.Stage == syncing && !rec.wasAdmitted() {
 		return
@@ -179,7 +184,8 @@ func (a *admitter) update(uid types.UID, rec *podRecord) {
 	a.wakeWaiting()
 }
 
-// podsChanged takes the desired pods before any worker does, and lets waiting pods ask again. Nobody changes the map later.
+// podsChanged stores the desired pods, and lets waiting pods ask again. It must be called before any worker sees the new
+// pods, and the map must not be modified afterwards.
 func (a *admitter) podsChanged(desired map[types.UID]*corev1.Pod) {
 	next := desiredPods{byUID: desired}
 	for _, pod := range desired {
@@ -202,7 +208,7 @@ func (a *admitter) podsChanged(desired map[types.UID]*corev1.Pod) {
 	a.wakeWaiting()
 }
 
-// forget drops a pod of which nothing is left.
+// forget drops a pod that has been cleaned up completely.
 func (a *admitter) forget(uid types.UID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -210,7 +216,7 @@ func (a *admitter) forget(uid types.UID) {
 	a.wakeWaiting()
 }
 
-// wakeWaiting needs a.mu.
+// wakeWaiting lets all waiting pods ask again. The caller holds a.mu.
 func (a *admitter) wakeWaiting() {
 	for _, wake := range a.waiting {
 		wake()

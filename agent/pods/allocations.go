@@ -27,15 +27,15 @@ func newAllocations(allocatable corev1.ResourceList) *allocations {
 	return &allocations{allocatable: allocatable, pods: map[types.UID]resources.Demand{}, deferred: map[types.UID]func(){}}
 }
 
-// set records the requests of a pod that waits for no resize.
+// set records the requests of a pod that has no pending resize.
 func (a *allocations) set(pod *corev1.Pod) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.put(pod.UID, resources.Demand{Allocated: podrules.Requests(pod)})
 }
 
-// resize allocates the desired requests, or says why the resize is deferred. Then it calls wake when the pod should try
-// again.
+// resize allocates the desired requests, or returns why the resize is deferred. For a deferred resize, it calls wake when
+// the pod should try again.
 func (a *allocations) resize(allocated, desired *corev1.Pod, wake func()) (why string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -77,7 +77,7 @@ func (a *allocations) markComplete() {
 	a.wakeOthers("")
 }
 
-// put replaces a pod's demand, and wakes the deferred pods if the demand has changed. a.mu is held.
+// put replaces a pod's demand, and wakes the deferred pods if the demand has changed. The caller holds a.mu.
 func (a *allocations) put(uid types.UID, d resources.Demand) {
 	old := a.pods[uid]
 	a.pods[uid] = d
@@ -89,7 +89,7 @@ func (a *allocations) put(uid types.UID, d resources.Demand) {
 	}
 }
 
-// wakeOthers wakes all deferred pods but one. a.mu is held.
+// wakeOthers wakes all deferred pods but one. The caller holds a.mu.
 func (a *allocations) wakeOthers(except types.UID) {
 	for uid, wake := range a.deferred {
 		if uid != except {

@@ -9,25 +9,25 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// forgetLastBoot empties the run folder if the machine has booted since it was used, where that folder is on a disk: nothing
-// of it lives any more, and what had not reached the disk may be torn.
+// forgetLastBoot removes the pods' files from the run directory if the machine has rebooted since they were written. This
+// matters when that directory is on a disk: the processes that the files describe are gone, and unsynced files may be torn.
 func forgetLastBoot(runDir string) error {
-	now, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	bootID, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return err
 	}
 	file := filepath.Join(runDir, "boot")
-	before, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	} else if err == nil && string(before) != string(now) {
-		err = os.RemoveAll(filepath.Join(runDir, "pods"))
-	}
-	if err != nil {
+	lastBootID, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	if err == nil && string(lastBootID) != string(bootID) {
+		if err := os.RemoveAll(filepath.Join(runDir, "pods")); err != nil {
+			return err
+		}
 	}
 	if err := os.MkdirAll(runDir, 0o700); err != nil {
 		return err
 	}
-	return datadir.Put(file, now)
+	return datadir.Put(file, bootID)
 }

@@ -16,18 +16,19 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// This file tells users why the node has ended a container: in an Event, and in the container's terminated state.
+// This file tells users why the node stopped a container: in an Event, and in the container's terminated state.
 
-// The reasons of Events and of terminated states for containers that have ended with their shim.
+// The reasons of Events and of terminated states for containers that died with their shim.
 const (
 	reasonFenced   = "Fenced"
 	reasonShimDied = "ShimDied"
 )
 
-const fencedMessage = "The node could not confirm in time that the cluster still counts on it. " +
+const fencedMessage = "The node could not confirm in time that the cluster still considers it alive. " +
 	"The pod must not run twice, so its containers were killed."
 
-// killing announces a step in the end of a running container. The text becomes the message of its terminated state.
+// killing records an Event about a step in stopping a running container. The text also becomes part of the message of the
+// container's terminated state.
 func (p *podState) killing(f *status.Container, text string) {
 	name, _ := p.byID(f.ID)
 	f.StopCause = joinMessages(f.StopCause, text)
@@ -52,32 +53,38 @@ func deletionCause(pod *corev1.Pod) string {
 	return "the pod was deleted"
 }
 
-// recordShimEnd records the exits of the containers of a shim that is gone, with the cause of the shim's end. recorded has
-// the exits that the shim has seen itself.
-func (box *sandbox) recordShimEnd(recorded []protocol.ContainerStatus) {
+// recordShimExit marks the containers of a dead shim as terminated, and explains why the shim died. recorded lists the
+// exits that the shim itself observed.
+func (box *sandbox) recordShimExit(recorded []protocol.ContainerStatus) {
 	p := box.state
 	reason := reasonShimDied
-	message := "The pod's shim has died, or the node has restarted, and the containers have ended with it. " +
-		"The node has the shim's log at " + filepath.Join(p.runs, protocol.LogFile)
+	message := "The pod's shim has died or the node has restarted, which also stopped the containers. " +
+		"See the shim's log on the node at " + filepath.Join(p.runDir, protocol.LogFile)
 	fencedFor := box.deadline.fencedFor()
 	if fencedFor >= 0 {
 		reason = reasonFenced
 		message = fencedMessage
 	}
-	// A fence or a restart of the node is not the container's crash, so it adds no back-off. A boot empties the run folder.
-	_, err := os.Stat(filepath.Join(p.runs, protocol.LogFile))
-	if fencedFor >= 0 || errors.Is(err, os.ErrNotExist) {
+
+	// Being fenced or rebooted is not a crash of the container, so it adds no backoff. A reboot shows in the missing log,
+	// because it empties the run directory.
+	_, err := os.Stat(filepath.Join(p.runDir, protocol.LogFile))
+	rebooted := errors.Is(err, os.ErrNotExist)
+	if fencedFor >= 0 || rebooted {
 		for _, f := range p.rec.Facts.Containers {
 			if f.Running() {
 				f.Delay = 0
 			}
 		}
 	}
-	affected := p.rec.Facts.AnyRunning() || p.rec.Stage == syncing && p.rec.Facts.SandboxReady
+
+	sandboxInUse := p.rec.Stage == syncing && p.rec.Facts.SandboxReady
+	affected := p.rec.Facts.AnyRunning() || sandboxInUse
 	for _, s := range recorded {
 		_, f := p.byID(s.ID)
+		killed := s.Signal == int(unix.SIGKILL) && !s.OOMKilled
 		// The two clocks are read at different moments, hence the margin.
-		fenced := fencedFor >= 0 && s.Signal == int(unix.SIGKILL) && !s.OOMKilled && time.Since(s.FinishedAt) < fencedFor+time.Second
+		fenced := fencedFor >= 0 && killed && time.Since(s.FinishedAt) < fencedFor+time.Second
 		if f == nil || f.Ended != nil || !fenced {
 			p.applyShimStatus(s)
 			continue
@@ -97,7 +104,7 @@ func (box *sandbox) recordShimEnd(recorded []protocol.ContainerStatus) {
 	}
 }
 
-// recordLost records that a running container is dead without an exit from its shim, and says why.
+// recordLost records that a running container is dead although its shim reported no exit, and says why.
 func (p *podState) recordLost(f *status.Container, why string) {
 	p.killing(f, why)
 	p.recordExit(f, lostContainer(f, ""))

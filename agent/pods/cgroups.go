@@ -17,9 +17,9 @@ import (
 // podsIOWeight is the disk weight of all pods together. System services have 100, so a server's log comes first.
 const podsIOWeight = 50
 
-// shimsPart makes all shims together weigh a quarter of the node's CPUs. Beside busy pods that request the whole node, the
-// shims get up to a fifth of the time.
-const shimsPart = 4
+// shimsCPUDivisor gives all shims together the weight of a quarter of the node's CPUs. When busy pods request the whole
+// node, the shims still get up to a fifth of the CPU time.
+const shimsCPUDivisor = 4
 
 // nodeCgroups sets weights and limits of the cgroups above the pods. It belongs to the goroutine of Manager.Run.
 type nodeCgroups struct {
@@ -46,7 +46,8 @@ func (c *nodeCgroups) apply(pods map[types.UID]*corev1.Pod) {
 	c.set(filepath.Join(root, oci.BurstableGroup), "CPU weight", oci.Shares(burstable), (*cgroup.Group).SetShares)
 	c.set(filepath.Join(root, oci.BestEffortGroup), "CPU weight", oci.Shares(0), (*cgroup.Group).SetShares)
 	shims := filepath.Join(root, oci.ShimsGroup)
-	c.set(shims, "CPU weight", oci.Shares(max(c.cfg.Allocatable.Cpu().MilliValue(), 1000)/shimsPart), (*cgroup.Group).SetShares)
+	shimsMilliCPU := max(c.cfg.Allocatable.Cpu().MilliValue(), 1000) / shimsCPUDivisor
+	c.set(shims, "CPU weight", oci.Shares(shimsMilliCPU), (*cgroup.Group).SetShares)
 	c.set(shims, "no swap", 1, func(g *cgroup.Group, _ uint64) error { return cgroup.ForbidSwap(g) })
 	groups := []string{root}
 	if c.cfg.OwnsCgroupParent {
@@ -66,6 +67,7 @@ func (c *nodeCgroups) apply(pods map[types.UID]*corev1.Pod) {
 // invalidate makes the next apply write everything, in case another program has changed the groups.
 func (c *nodeCgroups) invalidate() { clear(c.written) }
 
+// set writes one setting, unless it already has that value. It logs only the first of a series of failures.
 func (c *nodeCgroups) set(path, name string, value uint64, write func(*cgroup.Group, uint64) error) {
 	setting := cgroupSetting{path, name}
 	if c.written[setting] == value {
@@ -79,7 +81,7 @@ func (c *nodeCgroups) set(path, name string, value uint64, write func(*cgroup.Gr
 	if err == nil {
 		c.written[setting] = value
 	} else if !c.failing[setting] {
-		c.log.Warn("a cgroup setting is not in effect; it is tried again", "cgroup", path, "setting", name, "error", err)
+		c.log.Warn("failed to apply a cgroup setting; will retry", "cgroup", path, "setting", name, "error", err)
 	}
 	c.failing[setting] = err != nil
 }

@@ -14,12 +14,13 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 )
 
-// configure makes the request for the shim. reason is the waiting reason of an error.
+// configure prepares the container's file system, and builds the request for the shim. After an error, reason is the
+// waiting reason to show in the container's status.
 func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container,
 	img image.Image) (request protocol.Container, reason string, err error) {
 	const (
-		creation = "CreateContainerError"
-		config   = "CreateContainerConfigError"
+		createError = "CreateContainerError"
+		configError = "CreateContainerConfigError"
 	)
 	services := slices.Concat(s.m.parts.Sources.Services(pod.Namespace), kubernetesService(s.m.parts.Sources, pod))
 	env, err := oci.Env(ctx, pod, c, oci.Surroundings{
@@ -27,60 +28,77 @@ func (s *starter) configure(ctx context.Context, pod *corev1.Pod, c *corev1.Cont
 		Volumes: s.volumes.places,
 	}, s.m.parts.Sources)
 	if err != nil {
-		return request, config, err
+		return request, configError, err
 	}
+
 	rootfs, err := s.m.parts.Images.Mount(ctx, img, s.state.containerDir(f.ID), s.box.owners()...)
 	if err != nil {
-		return request, creation, errors.Join(err, s.m.parts.Images.Unmount(s.state.containerDir(f.ID)))
+		return request, createError, errors.Join(err, s.m.parts.Images.Unmount(s.state.containerDir(f.ID)))
 	}
 	user, err := oci.User(pod, c, img.Config.User, rootfs, s.m.parts.Users)
 	if err != nil {
-		return request, config, err
+		return request, configError, err
 	}
-	f.User = oci.Told(user)
+	f.User = oci.StatusUser(user)
+
 	if err := s.state.makeMessageFile(f.ID); err != nil {
-		return request, creation, err
+		return request, createError, err
 	}
 	mounts, err := s.box.files.mounts(ctx, pod, c, s.volumes.places, env, s.state.messageFile(f.ID))
 	if errors.Is(err, volume.ErrNotInImage) {
-		return request, creation, err
+		return request, createError, err
 	}
 	if err != nil {
-		return request, config, err
+		return request, configError, err
 	}
 	declared, err := s.declaredVolumes(ctx, c, f.ID, img, rootfs)
 	if err != nil {
-		return request, creation, err
+		return request, createError, err
 	}
+
 	devices, err := s.state.devicesOf(ctx, pod, c)
 	if err != nil {
-		return request, config, err
+		return request, configError, err
 	}
 	disks, err := blockDevices(pod, c, s.volumes.places)
 	if err != nil {
-		return request, config, err
+		return request, configError, err
 	}
 	devices.Nodes = slices.Concat(devices.Nodes, disks)
+
 	shm := s.box.files.shm()
 	if pod.Spec.HostIPC {
 		shm = "/dev/shm"
 	}
 	spec, err := oci.Spec(oci.Container{
-		Pod: pod, Container: c, Image: img.Config, Rootfs: rootfs, User: user, Env: env, Hostname: hostname(pod),
-		Shm: shm, Mounts: append(declared, mounts...), Devices: devices, Capacity: s.m.cfg.Capacity,
-		OOMFloor: s.m.oomFloor, Capabilities: s.m.capabilities, Profiles: s.m.cfg.SeccompDir, HugePages: s.m.pages, AppArmor: s.m.appArmor,
-		NoSeccomp: s.m.cfg.NoSeccomp,
+		Pod:          pod,
+		Container:    c,
+		Image:        img.Config,
+		Rootfs:       rootfs,
+		User:         user,
+		Env:          env,
+		Hostname:     hostname(pod),
+		Shm:          shm,
+		Mounts:       append(declared, mounts...),
+		Devices:      devices,
+		Capacity:     s.m.cfg.Capacity,
+		OOMFloor:     s.m.oomFloor,
+		Capabilities: s.m.capabilities,
+		Profiles:     s.m.cfg.SeccompDir,
+		HugePages:    s.m.pages,
+		AppArmor:     s.m.appArmor,
+		NoSeccomp:    s.m.cfg.NoSeccomp,
 	})
 	return protocol.Container{
 		ID: f.ID, Spec: spec, LogPath: s.state.logFiles().File(c.Name, f.Attempt), LogMaxSize: s.m.cfg.LogMaxSize,
 		Stdin: c.Stdin, StdinOnce: c.StdinOnce, TTY: c.TTY, Target: s.targetID(pod, c.Name),
-	}, config, err
+	}, configError, err
 }
 
-// kubernetesService is the API's own, which every pod is told about.
+// kubernetesService returns the Service default/kubernetes, whose environment variables every pod gets.
 func kubernetesService(sources Sources, pod *corev1.Pod) []*corev1.Service {
 	if pod.Namespace == corev1.NamespaceDefault {
-		return nil // among its own already
+		return nil // it is already among the Services of the pod's namespace
 	}
 	for _, s := range sources.Services(corev1.NamespaceDefault) {
 		if s.Name == "kubernetes" {

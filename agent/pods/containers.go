@@ -35,7 +35,7 @@ type starter struct {
 	launched bool
 }
 
-// converge brings a living pod one step nearer to what is desired.
+// converge moves a pod that should be running one step closer to its spec. It returns how long the worker may sleep.
 func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
 	facts := &s.state.rec.Facts
 	if why := unsupported(pod); why != "" {
@@ -51,6 +51,7 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 	if err != nil {
 		return 0, err
 	}
+
 	if s.box.shim == nil {
 		if err := s.state.prepareDevices(ctx, pod); err != nil {
 			return 0, err
@@ -75,7 +76,8 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 	if err := s.resizePod(ctx, pod, false); err != nil {
 		return 0, err
 	}
-	next, err := s.ephemerals(ctx, pod)
+
+	next, err := s.ensureEphemerals(ctx, pod)
 	if err != nil {
 		return 0, err
 	}
@@ -97,22 +99,25 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 			return 0, err
 		}
 		wait = min(wait, next)
-		// A postStart hook comes before the next container.
-		if c := &pod.Spec.Containers[i]; facts.Containers[c.Name].Hooking(c) || next == 0 && status.Hooked(c) {
+		// A postStart hook must finish before the next container starts. A wait of 0 means that this container may just
+		// have been started, so that its hook has yet to begin.
+		c := &pod.Spec.Containers[i]
+		hookPending := next == 0 && status.HasPostStart(c)
+		if facts.Containers[c.Name].InPostStart(c) || hookPending {
 			break
 		}
 	}
 	return wait, s.resizePod(ctx, pod, true)
 }
 
-// ephemerals runs what was added to the pod since it was made, whatever its other containers do.
-func (s *starter) ephemerals(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
+// ensureEphemerals runs the pod's ephemeral containers, regardless of the state of its other containers.
+func (s *starter) ensureEphemerals(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
 	wait := forever
 	for i := range pod.Spec.EphemeralContainers {
 		e := &pod.Spec.EphemeralContainers[i]
 		if f := s.state.fact(e.Name); f.Started.IsZero() && f.Ended == nil && s.targetMissing(pod, e) {
-			f.Waiting = waitFor("CreateContainerConfigError", "unable to find target container "+e.TargetContainerName+": it does not run")
-			continue // its start is observed
+			f.Waiting = waitFor("CreateContainerConfigError", "unable to find target container "+e.TargetContainerName+": it is not running")
+			continue // the worker is woken when the target starts
 		}
 		next, err := s.ensure(ctx, pod, ephemeral(e), false)
 		if err != nil {
@@ -123,13 +128,13 @@ func (s *starter) ephemerals(ctx context.Context, pod *corev1.Pod) (time.Duratio
 	return wait, nil
 }
 
-// targetMissing tells whether an ephemeral container is to see the processes of another one, which has none.
+// targetMissing reports whether an ephemeral container must join the PID namespace of a container that is not running.
 func (s *starter) targetMissing(pod *corev1.Pod, e *corev1.EphemeralContainer) bool {
-	shared := pod.Spec.HostPID || pod.Spec.ShareProcessNamespace != nil && *pod.Spec.ShareProcessNamespace
+	shared := pod.Spec.HostPID || (pod.Spec.ShareProcessNamespace != nil && *pod.Spec.ShareProcessNamespace)
 	return e.TargetContainerName != "" && !shared && !s.state.rec.Facts.Containers[e.TargetContainerName].Running()
 }
 
-// targetID is the attempt of another container whose processes an ephemeral one sees, or nothing.
+// targetID returns the ID of the container whose processes the named ephemeral container sees, or "" if there is none.
 func (s *starter) targetID(pod *corev1.Pod, name string) string {
 	e := findEphemeral(pod, name)
 	if e == nil {
@@ -141,18 +146,19 @@ func (s *starter) targetID(pod *corev1.Pod, name string) string {
 	return ""
 }
 
-// ensure does the next thing for one container. An error means that the pod's shim or disk failed; what is wrong
-// with the container alone becomes its waiting state.
+// ensure takes the next step for one container. An error means that the pod's shim or disk has failed. A problem of the
+// container alone is not returned, but becomes the container's waiting state.
 func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Container, init bool) (time.Duration, error) {
 	f := s.state.fact(c.Name)
+	imageChanged := f.Image != "" && f.Image != c.Image
 	switch {
-	case f.Running() && f.Image != "" && f.Image != c.Image && !f.Outdated && !f.Unhealthy:
+	case f.Running() && imageChanged && !f.Outdated && !f.Unhealthy:
 		f.Outdated = true
 		s.killer.markForRestart(pod, c, f, fmt.Sprintf("Container %s definition changed, will be restarted", c.Name), nil)
 		return 0, s.state.save()
 	case f.Running() && (f.Unhealthy || f.Outdated):
 		return s.killer.killMarked(ctx, pod, c, f)
-	case f.Hooking(c):
+	case f.InPostStart(c):
 		return forever, s.afterStart(ctx, pod, c, f)
 	case f.Running():
 		return s.resize(ctx, pod, c, f)
@@ -173,6 +179,7 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 			return wait, nil
 		}
 	}
+
 	delete(s.failed, c.Name)
 	if wait := time.Until(s.retryAt[c.Name]); wait > 0 {
 		return wait, nil
@@ -190,7 +197,7 @@ func (s *starter) ensure(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	return s.launch(ctx, pod, c, f, *img)
 }
 
-// launch makes and starts the next attempt of a container.
+// launch creates and starts the next attempt of a container.
 func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container, img image.Image) (time.Duration, error) {
 	if err := s.nextAttempt(ctx, c, f, img); err != nil {
 		return 0, err
@@ -198,21 +205,22 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	failpoint.Here(failpoint.AttemptNoted)
 	request, reason, err := s.configure(ctx, pod, c, f, img)
 	if err != nil {
-		if errors.Is(err, image.ErrNotFound) { // it was removed since it was found: look again
+		if errors.Is(err, image.ErrNotFound) { // the image was removed after the lookup, so look it up again
 			s.puller.used(c.Name)
 		}
 		return s.postpone(c, f, reason, err)
 	}
 	failpoint.Here(failpoint.RootfsMounted)
+
 	callCtx, cancel := context.WithTimeout(ctx, 6*s.m.cfg.Timing.Call)
 	defer cancel()
-	end := s.m.starts.take(callCtx)
+	endTurn := s.m.starts.take(callCtx)
 	err = s.m.metrics.call("create_container", func() error { return s.box.shim.Create(callCtx, request) })
-	end()
-	var answer *protocol.Error
-	if errors.As(err, &answer) {
-		if answer.Code == protocol.CodeRuntime {
-			return 0, s.startFailed(c, f, answer)
+	endTurn()
+	var shimErr *protocol.Error
+	if errors.As(err, &shimErr) {
+		if shimErr.Code == protocol.CodeRuntime {
+			return 0, s.startFailed(c, f, shimErr)
 		}
 		return s.postpone(c, f, "CreateContainerError", err)
 	}
@@ -222,12 +230,13 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	failpoint.Here(failpoint.Created)
 	s.state.linkLog(c.Name, f.Attempt)
 	s.state.event(c.Name, corev1.EventTypeNormal, "Created", "Created container: "+c.Name)
+
 	err = s.m.metrics.call("start_container", func() error { return s.box.shim.Start(callCtx, f.ID) })
-	if errors.As(err, &answer) && answer.Code == protocol.CodeRuntime {
+	if errors.As(err, &shimErr) && shimErr.Code == protocol.CodeRuntime {
 		if err := s.box.shim.Signal(callCtx, f.ID, int(unix.SIGKILL)); err != nil {
 			return 0, err
 		}
-		return 0, s.startFailed(c, f, answer)
+		return 0, s.startFailed(c, f, shimErr)
 	}
 	if err != nil {
 		return 0, err
@@ -235,48 +244,52 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	failpoint.Here(failpoint.Started)
 	f.Waiting = nil
 	s.puller.used(c.Name)
-	s.launched = mainContainer(pod, c.Name)
-	return 0, nil // its start is observed next
+	s.launched = isMainContainer(pod, c.Name)
+	return 0, nil // the next step observes the start
 }
 
-// nextAttempt gives the attempt its identity before anything of it exists. An attempt that was begun and not made
-// keeps its own, and the files that it has been given, unless they are of another image.
+// nextAttempt records the ID of the container's next attempt before anything is created for it. An attempt that was
+// recorded but never started keeps its ID and its files, unless the image has changed.
 func (s *starter) nextAttempt(ctx context.Context, c *corev1.Container, f *status.Container, img image.Image) error {
-	again := f.Ended != nil
-	if f.ID != "" && !again && f.Image == c.Image && f.ImageID == imageID(img) {
+	isRestart := f.Ended != nil
+	if f.ID != "" && !isRestart && f.Image == c.Image && f.ImageID == imageID(img) {
 		return nil
 	}
 	err := s.clear(ctx, f.ID)
-	var refused *protocol.Error
-	if !again && errors.As(err, &refused) && refused.Code == protocol.CodeState {
-		return nil // an earlier agent has made it: it begins as it is, and is restarted if another image is named by now
+	var shimErr *protocol.Error
+	if !isRestart && errors.As(err, &shimErr) && shimErr.Code == protocol.CodeState {
+		// An earlier agent has already created the container. It starts as it is, and is restarted later if the pod's image
+		// has changed in the meantime.
+		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if again {
-		f.Again()
+	if isRestart {
+		f.NextAttempt()
 		f.Delay = s.m.cfg.Timing.restartBackoff().Next(f.Delay)
 	}
 	f.ID = attemptID(c.Name, f.Attempt)
 	f.HashedID = true
 	f.Resources = c.Resources.DeepCopy()
-	f.Image, f.ImageID, f.StopSignal = c.Image, imageID(img), stopSignal(c, img)
-	delete(s.state.lastEvents, c.Name) // a new attempt has its own story
+	f.Image = c.Image
+	f.ImageID = imageID(img)
+	f.StopSignal = stopSignal(c, img)
+	delete(s.state.lastEvents, c.Name) // the new attempt's Events are not repetitions
 	if err := s.state.prepareLog(c.Name, f.Attempt); err != nil {
 		return err
 	}
 	return s.state.save()
 }
 
-// clear removes what is left of an attempt that ended, except its log.
+// clear removes everything that is left of an attempt, except its log.
 func (s *starter) clear(ctx context.Context, id string) error {
 	if id == "" {
 		return nil
 	}
 	s.killer.forget(id)
 	if run := s.hooks[id]; run != nil {
-		run.cancel() // it was for an attempt that is over
+		run.cancel() // the hook belongs to the old attempt
 		delete(s.hooks, id)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.m.cfg.Timing.Call)
@@ -302,7 +315,7 @@ func (s *starter) cleanUpContainer(ctx context.Context, f *status.Container) err
 	return s.state.save()
 }
 
-// postpone tells what is wrong with a container that could not be made, and when it is tried again.
+// postpone reports why a container could not be created, and schedules another attempt.
 func (s *starter) postpone(c *corev1.Container, f *status.Container, reason string, err error) (time.Duration, error) {
 	if errors.Is(err, context.Canceled) {
 		return 0, err
@@ -313,13 +326,14 @@ func (s *starter) postpone(c *corev1.Container, f *status.Container, reason stri
 	return s.m.cfg.Timing.Pull, nil
 }
 
-// startFailed ends an attempt whose command could not be begun; policy decides about the next.
+// startFailed records an attempt whose command could not be started. The restart policy decides whether another follows.
 func (s *starter) startFailed(c *corev1.Container, f *status.Container, err error) error {
 	s.state.event(c.Name, corev1.EventTypeWarning, "Failed", "Error: "+err.Error())
 	s.puller.used(c.Name)
 	s.state.recordExit(f, &corev1.ContainerStateTerminated{
 		ExitCode: 128, Reason: "StartError", Message: err.Error(), FinishedAt: status.Time(time.Now()),
 	})
-	f.Waiting, s.failed[c.Name] = nil, waitFor("RunContainerError", err.Error())
+	f.Waiting = nil
+	s.failed[c.Name] = waitFor("RunContainerError", err.Error())
 	return s.state.save()
 }

@@ -16,7 +16,8 @@ import (
 )
 
 // shimDeadline remembers the last deadline that a pod's shim has confirmed. A shim that the kernel's timer has killed
-// leaves no note, so only this time tells a fenced pod from a crashed shim. A file keeps it for the next agent.
+// leaves no trace, so the deadline is the only way to tell a fenced pod from a crashed shim. A file keeps it for the next
+// agent.
 type shimDeadline struct {
 	file    string
 	log     *slog.Logger
@@ -24,12 +25,12 @@ type shimDeadline struct {
 	until   atomic.Int64  // a time since the boot; zero is no deadline
 }
 
-// loadShimDeadline reads what an earlier agent has left in the shim's folder.
+// loadShimDeadline reads what an earlier agent has left in the shim's directory.
 func loadShimDeadline(dir string, log *slog.Logger) *shimDeadline {
 	d := &shimDeadline{file: filepath.Join(dir, "deadline.json"), log: log, changed: make(chan struct{}, 1)}
 	var until int64
 	if err := record.Read(d.file, &until); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("the pod's last deadline is unreadable", "error", err)
+		log.Warn("failed to read the pod's last deadline", "error", err)
 	}
 	d.until.Store(until)
 	return d
@@ -52,8 +53,8 @@ func (d *shimDeadline) persist(ctx context.Context) {
 		select {
 		case <-d.changed:
 			err := record.Write(d.file, d.until.Load())
-			if err != nil && !failing && !errors.Is(err, fs.ErrNotExist) { // the folder goes with the pod
-				d.log.Warn("the pod's deadline is not on the disk", "error", err)
+			if err != nil && !failing && !errors.Is(err, fs.ErrNotExist) { // the directory is removed along with the pod
+				d.log.Warn("failed to save the pod's deadline", "error", err)
 			}
 			failing = err != nil
 		case <-ctx.Done():
@@ -70,7 +71,7 @@ func (d *shimDeadline) fencedFor() time.Duration {
 	return uptime() - (until - protocol.EndEarly)
 }
 
-// uptime reads the clock of deadlines.
+// uptime returns the time since boot, which is the clock that deadlines use.
 func uptime() time.Duration {
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // fails only for an unknown clock

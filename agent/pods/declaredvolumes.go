@@ -16,13 +16,14 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 )
 
-// declaredDir holds the volumes that the image of one attempt declares. It goes with the attempt's root file system.
+// declaredDir holds the volumes that the image of one attempt declares. It is removed along with the attempt's root file
+// system.
 func (p *podState) declaredDir(id string) string {
 	return filepath.Join(p.containerDir(id), "declared")
 }
 
-// declaredVolumes makes a writable folder for each VOLUME of the image, filled with the image's files. The mounts must come
-// before the pod's own, so that they never hide one.
+// declaredVolumes creates a writable directory for each VOLUME of the image, filled with the image's files. The mounts must
+// come before the pod's own, so that they never hide one.
 func (s *starter) declaredVolumes(ctx context.Context, c *corev1.Container, id string, img image.Image, rootfs string) ([]specs.Mount, error) {
 	var out []specs.Mount
 	for i, path := range declaredPaths(c, img) {
@@ -32,7 +33,7 @@ func (s *starter) declaredVolumes(ctx context.Context, c *corev1.Container, id s
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("volume %q of the image: %w; mount a volume of the pod there", path, err)
+			return nil, fmt.Errorf("set up the image's VOLUME %q: %w; mount one of the pod's volumes at that path instead", path, err)
 		}
 		out = append(out, specs.Mount{Destination: path, Type: "bind", Source: dir, Options: []string{"rbind", "rw", "rprivate"}})
 	}

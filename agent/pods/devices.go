@@ -1,7 +1,6 @@
 package pods
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
@@ -14,19 +13,19 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// Devices gives pods the devices of plug-ins and of ResourceClaims. All methods may be repeated.
+// Devices provides pods with devices from device plugins and ResourceClaims. All methods are idempotent.
 type Devices interface {
-	// Prepare is called before each sandbox of the pod is made.
+	// Prepare is called before each sandbox of the pod is created.
 	Prepare(ctx context.Context, pod *corev1.Pod) *DeviceError
 	// BeforeStart is called before each attempt of a container, and returns what the container gets.
 	BeforeStart(ctx context.Context, pod *corev1.Pod, c *corev1.Container) (oci.Devices, error)
-	// Health returns the container's allocatedResourcesStatus. It asks no plug-in.
+	// Health returns the container's allocatedResourcesStatus. It asks no plugin.
 	Health(pod *corev1.Pod, c *corev1.Container) []corev1.ResourceStatus
-	// Release is called when all containers of the pod have ended for good.
+	// Release is called when all containers of the pod have exited and will not be restarted.
 	Release(ctx context.Context, uid types.UID) *DeviceError
 }
 
-// DeviceError is a failure of Devices, as the pod's Event has it.
+// DeviceError is a failure of Devices, with the reason and message for the pod's Event.
 type DeviceError struct {
 	Reason, Message string
 	Problem         problem.Reason
@@ -34,7 +33,7 @@ type DeviceError struct {
 
 func (e *DeviceError) Error() string { return e.Message }
 
-// DevicesChanged has each pod with devices take another step. It does not block.
+// DevicesChanged wakes the worker of each pod that uses devices. It does not block.
 func (m *Manager) DevicesChanged() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -48,7 +47,7 @@ func (m *Manager) DevicesChanged() {
 // usesDevices reports whether a pod has claims, or limits that may be extended resources.
 func usesDevices(pod *corev1.Pod) bool {
 	uses := len(pod.Spec.ResourceClaims) > 0 || pod.Status.ExtendedResourceClaimStatus != nil
-	each(pod, func(c *corev1.Container, _ bool) {
+	eachContainer(pod, func(c *corev1.Container, _ bool) {
 		for name := range c.Resources.Limits {
 			uses = uses || strings.Contains(string(name), "/")
 		}
@@ -84,7 +83,10 @@ func (p *podState) devicesOf(ctx context.Context, pod *corev1.Pod, c *corev1.Con
 		return oci.Devices{}, nil
 	}
 	devices, err := p.devices.BeforeStart(ctx, pod, c)
-	return devices, cmp.Or(ctx.Err(), err)
+	if ctx.Err() != nil { // a canceled call is not a failure of the plugin
+		return devices, ctx.Err()
+	}
+	return devices, err
 }
 
 // withDeviceHealth adds the health of the containers' devices to a status.
@@ -107,7 +109,7 @@ func (p *podState) releaseDevices(ctx context.Context) error {
 	return nil
 }
 
-// devicesFailed makes an Event of an error, unless the pod's deletion or the agent's stop has cancelled the call.
+// devicesFailed records an Event for an error, unless the pod's deletion or the agent's stop has canceled the call.
 func (p *podState) devicesFailed(ctx context.Context, err *DeviceError) error {
 	if ctx.Err() != nil {
 		return ctx.Err()

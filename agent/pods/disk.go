@@ -11,8 +11,8 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 )
 
-// Reclaim frees what is kept of pods that are over and not deleted yet: their logs. Nothing else is kept of containers
-// that have ended.
+// Reclaim removes the logs of pods that have terminated but are not deleted yet. Logs are all that such pods keep on the
+// disk.
 func (m *Manager) Reclaim(ctx context.Context) error {
 	m.mu.Lock()
 	var ended []nodepaths.PodLog
@@ -36,13 +36,13 @@ func (m *Manager) Reclaim(ctx context.Context) error {
 	return errs
 }
 
-// Places are the folders of a pod that count as its own on the disk, by the names of its containers and volumes. Files are
-// the other folders that its containers may write to.
+// Places lists the directories that count toward a pod's disk usage, by container or volume name. Files holds the other
+// directories that the pod's containers can write to.
 type Places struct {
 	Written, Logs, Volumes, Files map[string]string
 }
 
-// Places tells where on the disk a pod has what. Not all of it need be there.
+// Places returns where a pod keeps its data on the disk. Some of the directories may not exist.
 func (m *Manager) Places(pod *corev1.Pod) Places {
 	out := Places{Written: map[string]string{}, Logs: map[string]string{}, Volumes: map[string]string{}}
 	m.mu.Lock()
@@ -52,7 +52,7 @@ func (m *Manager) Places(pod *corev1.Pod) Places {
 		return out
 	}
 	out.Files = map[string]string{"etc": w.box.files.etc(""), "message": w.state.messageFile("")}
-	each(pod, func(c *corev1.Container, _ bool) {
+	eachContainer(pod, func(c *corev1.Container, _ bool) {
 		out.Logs[c.Name] = m.logFiles(pod).Dir(c.Name)
 		if number, _, ok := w.state.logs.find(c.Name, false); ok {
 			out.Written[c.Name] = filepath.Join(w.state.containerDir(attemptID(c.Name, number)), "upper")

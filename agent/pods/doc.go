@@ -4,10 +4,11 @@
 // A worker has the kubelet's three states, and only moves forward:
 //
 //	syncing      admission (admit.go), sandbox (sandbox.go), containers (containers.go)
-//	terminating  preStop hook, signal, grace period, SIGKILL, clean-up (terminate.go)
+//	terminating  preStop hook, signal, grace period, SIGKILL, cleanup (terminate.go)
 //	terminated   last status, unmount of CSI volumes, deletion of the object, removal of logs and record (terminate.go)
 //
-// Each step may be repeated. The worker records a thing before it makes the thing, so the agent may die at any point.
+// Each step may be repeated. The worker records what it is about to create before it creates it, so the agent can
+// safely crash at any point.
 //
 // # Files
 //
@@ -18,7 +19,7 @@
 //	DataDir/pods/UID/etc            hosts, hostname and resolv.conf
 //	DataDir/pods/UID/volumes        the pod's emptyDirs, subPaths and /dev/shm, and a link to each other volume
 //	Paths.Pods/UID                  the volumes, in the kubelet's layout
-//	RunDir/pods/UID                 the shim's folder
+//	RunDir/pods/UID                 the shim's directory
 //	RunDir/pods/UID/deadline.json   the last deadline that the shim has confirmed
 //	RunDir/boot                     the ID of the boot that RunDir belongs to
 //	Paths.PodLogs                   the containers' logs, with links in Paths.ContainerLogs
@@ -26,14 +27,14 @@
 // # Invariants
 //
 //   - The UID identifies a pod. A new pod with the same name is another pod.
-//   - A pod that has had a sandbox is not checked for its fit again.
-//   - A pod with a user namespace shares no user with another pod or with the machine.
-//   - Containers do not notice that the agent ends or starts. Run returns without touching a running pod.
+//   - A pod that has had a sandbox does not go through admission again.
+//   - A pod with a user namespace shares no user ID with another pod or with the machine.
+//   - Containers do not notice that the agent stops or starts. Run returns without touching a running pod.
 //   - A container that is lost with its shim has exit code 137. Its restart policy applies, in a new sandbox.
-//   - Each container that the node ends gets an Event with the cause (cause.go).
+//   - Each container that the node stops gets an Event with the cause (cause.go).
 //   - Probes and hooks run in goroutines that the worker joins. They wake the worker, and only the worker changes the record.
 //   - The record has the results of probes and hooks, so a restart of the agent changes no container's readiness or deadline.
-//   - Pods run on without the API. Status writes and deletions are repeated until they succeed.
+//   - Pods keep running without the API. Status writes and deletions are repeated until they succeed.
 //   - The worker restores a status that another client has overwritten.
 //   - Cluster.Finish is called only after the API has the last status, and nothing of the pod runs or is mounted.
 //

@@ -14,18 +14,18 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 )
 
-// shmSize of a pod's /dev/shm.
+// shmSize is the size of a pod's /dev/shm.
 const shmSize = "64m"
 
-// podFiles makes what the containers of a pod mount besides their images: files in /etc, /dev/shm and volumes.
+// podFiles creates what the containers of a pod mount besides their images: files in /etc, /dev/shm and volumes.
 type podFiles struct {
-	dir string // the pod's folder on the disk
+	dir string // the pod's directory on the disk
 	cfg *Config
 }
 
 func (p *podFiles) etc(name string) string { return filepath.Join(p.dir, "etc", name) }
 
-// volumes is the folder of the pod's volume.Set.
+// volumes is the directory of the pod's volume.Set.
 func (p *podFiles) volumes() string { return filepath.Join(p.dir, "volumes", "v") }
 
 func (p *podFiles) shm() string { return filepath.Join(p.dir, "volumes", "shm") }
@@ -67,7 +67,8 @@ func (p *podFiles) makeShm() error {
 	return volume.MountTmpfs(p.shm(), "mode=1777,size="+shmSize)
 }
 
-// mounts are those of one container: the pod's files, then its volumes, by their paths. volumes are by name.
+// mounts returns the mounts of one container: first the pod's files, then its volumes in the order of their paths. volumes
+// maps each volume's name to its path on the node.
 func (p *podFiles) mounts(ctx context.Context, pod *corev1.Pod, c *corev1.Container, volumes map[string]string, env *oci.Variables,
 	message string) ([]specs.Mount, error) {
 	var out []specs.Mount

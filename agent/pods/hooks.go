@@ -16,7 +16,7 @@ type hookRun struct {
 	cancel context.CancelFunc
 }
 
-// startHook runs a hook of a container, and wakes the worker when it has ended.
+// startHook runs a hook of a container, and wakes the worker when the hook has finished.
 func (box *sandbox) startHook(ctx context.Context, c *corev1.Container, f *status.Container, handler *corev1.LifecycleHandler) *hookRun {
 	ctx, cancel := context.WithCancel(ctx)
 	run := &hookRun{done: make(chan struct{}), cancel: cancel}
@@ -30,8 +30,8 @@ func (box *sandbox) startHook(ctx context.Context, c *corev1.Container, f *statu
 	return run
 }
 
-// ended tells whether the hook has.
-func (h *hookRun) ended() bool {
+// finished reports whether the hook has finished.
+func (h *hookRun) finished() bool {
 	select {
 	case <-h.done:
 		return true
@@ -40,20 +40,20 @@ func (h *hookRun) ended() bool {
 	}
 }
 
-// afterStart runs a container's postStart hook. Until it is done, the container counts as being created. If it
-// fails, the container is ended. It is run again if the agent ends meanwhile.
+// afterStart runs a container's postStart hook. The container shows as being created until the hook has finished, and is
+// stopped if the hook fails. If the agent exits in the meantime, the next agent runs the hook again.
 func (s *starter) afterStart(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container) error {
 	run := s.hooks[f.ID]
 	if run == nil {
 		s.hooks[f.ID] = s.box.startHook(ctx, c, f, c.Lifecycle.PostStart)
 		return nil
 	}
-	if !run.ended() {
+	if !run.finished() {
 		return nil
 	}
 	delete(s.hooks, f.ID)
 	if run.err != nil && ctx.Err() != nil {
-		return ctx.Err() // the hook was cut off with the pod
+		return ctx.Err() // the hook was canceled, so it has not really failed
 	}
 	f.Hooked = true
 	if run.err != nil {

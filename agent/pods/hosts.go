@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// The kernel's bounds of a host's name, and of one label of it, in bytes.
+// The maximum lengths of a hostname and of one of its labels, in bytes.
 const (
 	maxHostname = 64
 	maxLabel    = 63
@@ -20,11 +20,11 @@ const (
 const (
 	hostsHeader     = "# Kubernetes-managed hosts file.\n"
 	hostsHeaderHost = "# Kubernetes-managed hosts file (host network).\n"
-	hostsUsual      = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::0\tip6-localnet\n" +
+	hostsDefaults   = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::0\tip6-localnet\n" +
 		"fe00::0\tip6-mcastprefix\nfe00::1\tip6-allnodes\nfe00::2\tip6-allrouters\n"
 )
 
-// hostname of a pod, without a domain.
+// hostname returns a pod's hostname, without a domain.
 func hostname(pod *corev1.Pod) string {
 	name := pod.Name
 	switch {
@@ -39,7 +39,7 @@ func hostname(pod *corev1.Pod) string {
 	return name
 }
 
-// fullName of a pod in the cluster's DNS; empty without a subdomain.
+// fullName returns a pod's fully qualified name in the cluster's DNS, or "" if the pod has no subdomain.
 func fullName(pod *corev1.Pod, clusterDomain string) string {
 	if pod.Spec.Subdomain == "" || pod.Spec.HostnameOverride != nil {
 		return ""
@@ -47,10 +47,11 @@ func fullName(pod *corev1.Pod, clusterDomain string) string {
 	return fmt.Sprintf("%s.%s.%s.svc.%s", hostname(pod), pod.Spec.Subdomain, pod.Namespace, clusterDomain)
 }
 
-// kernelName is what the kernel tells a pod's processes about the name of their host.
+// kernelName returns the hostname that the pod's processes get from the kernel.
 func kernelName(pod *corev1.Pod, clusterDomain string) (string, error) {
 	full := fullName(pod, clusterDomain)
-	if as := pod.Spec.SetHostnameAsFQDN; as == nil || !*as || full == "" {
+	wantsFQDN := pod.Spec.SetHostnameAsFQDN != nil && *pod.Spec.SetHostnameAsFQDN
+	if !wantsFQDN || full == "" {
 		return hostname(pod), nil
 	}
 	if len(full) > maxHostname {
@@ -60,7 +61,7 @@ func kernelName(pod *corev1.Pod, clusterDomain string) (string, error) {
 	return full, nil
 }
 
-// hosts is the pod's /etc/hosts.
+// hosts returns the content of the pod's /etc/hosts.
 func (p *podFiles) hosts(pod *corev1.Pod, ips []string) (string, error) {
 	var out strings.Builder
 	if pod.Spec.HostNetwork {
@@ -71,7 +72,7 @@ func (p *podFiles) hosts(pod *corev1.Pod, ips []string) (string, error) {
 		out.WriteString(hostsHeaderHost)
 		out.Write(own)
 	} else {
-		out.WriteString(hostsHeader + hostsUsual)
+		out.WriteString(hostsHeader + hostsDefaults)
 		names := hostname(pod)
 		if full := fullName(pod, p.cfg.ClusterDomain); full != "" {
 			names = full + "\t" + names

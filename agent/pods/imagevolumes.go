@@ -12,19 +12,20 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 )
 
-// imageVolumes mounts the images that a container has as volumes, once for the whole pod: they stay what they are until
-// the pod is made again. It gives how long the container has to wait for them, as it would for its own image.
+// imageVolumes mounts the container's image volumes. Each is mounted once for the whole pod, and does not change until the
+// pod is recreated. It returns how long the container has to wait for a pull, just as it would for its own image.
 func (s *starter) imageVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container) (time.Duration, error) {
 	for _, m := range c.VolumeMounts {
 		v := findVolume(pod, m.Name)
 		if v == nil || !volume.OfImage(v) {
 			continue
 		}
-		// The pods' images are below one folder and given back together. No container has a name with a dot.
+		// All of a pod's images are mounted below one directory and released together. Container names cannot contain a
+		// dot, so this name cannot collide with one.
 		name := "volume." + v.Name
 		dir := s.state.containerDir(name)
 		place := filepath.Join(dir, "rootfs")
-		if there, err := mountinfo.Mounted(place); err == nil && there {
+		if mounted, err := mountinfo.Mounted(place); err == nil && mounted {
 			s.volumes.places[v.Name] = place
 			continue
 		}
@@ -35,7 +36,7 @@ func (s *starter) imageVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.C
 			}
 			return wait, nil
 		}
-		// A restart of the machine leaves the folder, and the name may stand for another image by now.
+		// The directory survives a reboot, and the reference may point to another image by now, so release it first.
 		err := s.m.parts.Images.Unmount(dir)
 		if err == nil {
 			_, err = s.m.parts.Images.Mount(ctx, *img, dir, s.box.owners()...)
@@ -58,7 +59,7 @@ func findVolume(pod *corev1.Pod, name string) *corev1.Volume {
 	return nil
 }
 
-func ofImage(pod *corev1.Pod, name string) bool {
+func isImageVolume(pod *corev1.Pod, name string) bool {
 	v := findVolume(pod, name)
 	return v != nil && volume.OfImage(v)
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// lowestOOMScore finds the least OOM score that this process may give: an agent that runs in a container itself may
-// not go below its own, and must not fail every pod that should.
+// lowestOOMScore finds the lowest oom_score_adj that this process may set. An agent that itself runs in a container cannot
+// go below its own score, and pods that ask for less must not fail because of that.
 func lowestOOMScore() int {
 	const (
 		file  = "/proc/self/oom_score_adj"
@@ -31,7 +31,7 @@ func lowestOOMScore() int {
 	return least
 }
 
-// ownCapabilities is the mask of what this process may pass on; all if that cannot be found out.
+// ownCapabilities returns the mask of the capabilities that this process can pass on. If that is unknown, all bits are set.
 func ownCapabilities() uint64 {
 	text, err := os.ReadFile("/proc/self/status")
 	if err != nil {

@@ -20,7 +20,8 @@ func (p *podState) logFiles() nodepaths.PodLog {
 	return nodepaths.PodLog{Paths: p.cfg.Paths, Namespace: p.rec.Namespace, Name: p.rec.Name, UID: string(p.uid)}
 }
 
-// prepareLog makes the folder of an attempt's log before a reader looks for it. Of earlier attempts only the last keeps its log.
+// prepareLog creates the directory for an attempt's log before a reader looks for it. It also removes old logs, so that
+// only the previous attempt keeps its own.
 func (p *podState) prepareLog(container string, attempt int) error {
 	logs := p.logFiles()
 	if old := attempt - 2; old >= 0 {
@@ -29,20 +30,21 @@ func (p *podState) prepareLog(container string, attempt int) error {
 			err = errors.Join(err, os.RemoveAll(crilog.Name(logs.File(container, old), n)))
 		}
 		if err != nil {
-			p.log.Warn("an old log stays", "error", err)
+			p.log.Warn("failed to remove an old container log", "error", err)
 		}
 	}
 	return logs.Make(container)
 }
 
-// linkLog shows an attempt's log to collectors. A container runs without the link too.
+// linkLog creates the symlink by which log collectors find an attempt's log. A failure does not stop the container.
 func (p *podState) linkLog(container string, attempt int) {
 	if err := p.logFiles().Link(container, attempt, status.HashID(p.uid, attemptID(container, attempt))); err != nil {
-		p.log.Warn("log collectors may miss a container", "container", container, "error", err)
+		p.log.Warn("failed to link a container's log, so log collectors may miss it", "container", container, "error", err)
 	}
 }
 
-// restoreLinks links the logs of containers that a release without links has started, or an agent that was killed.
+// restoreLinks creates missing log symlinks. They are missing if an older release started the container, or if the agent
+// was killed before it created them.
 func (p *podState) restoreLinks() {
 	logs := p.logFiles()
 	for name, f := range p.rec.Facts.Containers {
@@ -70,7 +72,7 @@ func (t *terminator) removeLogs() error {
 	return t.m.parts.RetireLogs(gone)
 }
 
-// LoggedPods lists the pods whose logs are not removed yet, also if the API no longer has them.
+// LoggedPods lists the pods whose logs are not removed yet, even if the API no longer has them.
 func (m *Manager) LoggedPods() (pods []podlogs.Pod) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

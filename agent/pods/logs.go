@@ -13,22 +13,22 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 )
 
-// logs tells readers which attempts of a pod's containers there are, and when one ends.
+// logs tracks the latest attempt of each of a pod's containers, so that log readers can find it and learn when it exits.
 type logs struct {
 	mu       sync.Mutex
 	attempts map[string]*attempt // by container; guarded by mu
-	waiting  map[string]string   // why a container that has no attempt yet has none; guarded by mu
+	waiting  map[string]string   // the waiting reason of each container; guarded by mu
 }
 
-// attempt is the latest of one container that has begun to run, or failed to.
+// attempt is a container's latest attempt that has started or has failed to start.
 type attempt struct {
 	number int
 	ended  bool
-	done   chan struct{} // closed when it has ended, or the worker has
+	done   chan struct{} // closed when the attempt or the worker has exited
 }
 
-// show takes over the current attempts.
-func (l *logs) show(facts map[string]*status.Container) {
+// update copies the current attempts from the facts.
+func (l *logs) update(facts map[string]*status.Container) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.attempts == nil {
@@ -54,7 +54,7 @@ func (l *logs) show(facts map[string]*status.Container) {
 	}
 }
 
-// close lets every reader go.
+// close releases all readers that are following a log.
 func (l *logs) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,7 +63,7 @@ func (l *logs) close() {
 	}
 }
 
-// end needs logs.mu.
+// end marks the attempt as exited. The caller holds logs.mu.
 func (a *attempt) end() {
 	if !a.ended {
 		a.ended = true
@@ -71,12 +71,12 @@ func (a *attempt) end() {
 	}
 }
 
-// find gives the latest attempt of a container, or the one before.
+// find returns the latest attempt of a container, or the one before.
 func (l *logs) find(container string, previous bool) (number int, done <-chan struct{}, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := l.attempts[container]
-	if a == nil || previous && a.number == 0 {
+	if a == nil || (previous && a.number == 0) {
 		return 0, nil, false
 	}
 	if previous {
@@ -87,7 +87,7 @@ func (l *logs) find(container string, previous bool) (number int, done <-chan st
 	return a.number, a.done, true
 }
 
-// running names the containers whose latest attempt has not ended, in order.
+// running returns the sorted names of the containers whose latest attempt has not exited.
 func (l *logs) running() (names []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,9 +110,9 @@ func (l *logs) reason(pod *corev1.Pod, container string) string {
 	return status.DefaultWaitingReason(pod)
 }
 
-// ContainerLog tells where the log of a container's latest attempt is (or, with previous, of the one before), as a
-// path below Paths.PodLogs, and gives a channel that is closed when the attempt has ended and its log is whole.
-// Errors are the API's: NotFound for a pod that is not here, BadRequest for a container without such an attempt.
+// ContainerLog returns the path of the log of a container's latest attempt, or of the one before if previous is set. The
+// path is relative to Paths.PodLogs. The channel is closed when the attempt has exited and its log is complete. The error
+// is NotFound for a pod that is not on this node, and BadRequest for a container without such an attempt.
 func (m *Manager) ContainerLog(namespace, pod, container string, previous bool) (path string, done <-chan struct{}, err error) {
 	w := m.find(namespace, pod)
 	if w == nil {
@@ -132,7 +132,7 @@ func (m *Manager) ContainerLog(namespace, pod, container string, previous bool) 
 	return m.logFiles(desired).Relative(container, number), done, nil
 }
 
-// find gives the worker of a desired pod.
+// find returns the worker of a desired pod, or nil.
 func (m *Manager) find(namespace, name string) *worker {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -144,7 +144,7 @@ func (m *Manager) find(namespace, name string) *worker {
 	return nil
 }
 
-// Running names the pods that have something on this node.
+// Running returns the UIDs of all pods that have a worker, including those that are still being cleaned up.
 func (m *Manager) Running() []types.UID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -156,7 +156,7 @@ func (m *Manager) Running() []types.UID {
 	return out
 }
 
-// RunningPods lists the pods that have a running container, also if the API no longer has them. As in a kubelet's
+// RunningPods lists the pods that have a running container, even if the API no longer has them. As in a kubelet's
 // /runningpods, a pod has only its identity, and the names and images of these containers.
 func (m *Manager) RunningPods() []*corev1.Pod {
 	m.mu.Lock()

@@ -28,25 +28,25 @@ type Manager struct {
 	kick  chan struct{} // holds one wake-up
 	// oomFloor is the least OOM score that containers can be given.
 	oomFloor int
-	// capabilities that containers can be given, as a mask.
+	// capabilities is the mask of the capabilities that containers can be given.
 	capabilities uint64
 	// sysctls and appArmor decide which sysctls and AppArmor profiles pods may use.
 	sysctls  oci.Sysctls
 	appArmor oci.AppArmor
-	// pages are the sizes of huge pages that containers are limited in.
+	// pages lists the huge page sizes for which containers get limits.
 	pages []string
 	// spares are shims without a pod.
 	spares *client.Spares
 	// volumeCache shares the reads of ConfigMaps and Secrets.
 	volumeCache volume.Cache
-	// starts are the turns of pods that start.
+	// starts limits how many pods start at the same time.
 	starts turns
 	// allocations tracks the CPU and memory that each pod has.
 	allocations *allocations
 	// admitter decides whether new pods fit.
 	admitter *admitter
-	// users that pods have of their own.
-	users ranges
+	// users allocates ID ranges to pods with a user namespace.
+	users idRanges
 	// cgroups are the groups above the pods.
 	cgroups *nodeCgroups
 	// refresh is the revision of the last RefreshVolumes.
@@ -57,13 +57,26 @@ type Manager struct {
 	workers map[types.UID]*worker // guarded by mu
 }
 
-// New makes a Manager; nothing happens before Run.
+// New creates a Manager. It does nothing until Run is called.
 func New(cfg Config, parts Parts, log *slog.Logger) *Manager {
 	cfg = cfg.withDefaults()
-	m := &Manager{cfg: cfg, parts: parts, log: log, spares: client.NewSpares(cfg.ShimBinary), starts: newTurns(),
-		kick: make(chan struct{}, 1), workers: map[types.UID]*worker{}, allocations: newAllocations(cfg.Allocatable),
-		oomFloor: lowestOOMScore(), capabilities: ownCapabilities(), sysctls: cfg.Sysctls, appArmor: oci.NodeAppArmor(),
-		pages: hugepageSizes(), users: ranges{pods: map[uint32]types.UID{}}, metrics: newMetrics()}
+	m := &Manager{
+		cfg:          cfg,
+		parts:        parts,
+		log:          log,
+		spares:       client.NewSpares(cfg.ShimBinary),
+		starts:       newTurns(),
+		kick:         make(chan struct{}, 1),
+		workers:      map[types.UID]*worker{},
+		allocations:  newAllocations(cfg.Allocatable),
+		oomFloor:     lowestOOMScore(),
+		capabilities: ownCapabilities(),
+		sysctls:      cfg.Sysctls,
+		appArmor:     oci.NodeAppArmor(),
+		pages:        hugepageSizes(),
+		users:        idRanges{pods: map[uint32]types.UID{}},
+		metrics:      newMetrics(),
+	}
 	m.admitter = &admitter{allocatable: cfg.Allocatable, nodeAdmits: parts.Admit,
 		decided: map[types.UID]decidedPod{}, waiting: map[types.UID]func(){}}
 	m.cgroups = &nodeCgroups{cfg: &m.cfg, log: log, metrics: m.metrics, written: map[cgroupSetting]uint64{}, failing: map[cgroupSetting]bool{}}
@@ -78,8 +91,8 @@ func (m *Manager) Sync() {
 	}
 }
 
-// Run finds the pods that an earlier agent left, and then keeps desired and running pods the same until ctx ends.
-// Pods that run are not touched by its end. It fails only if its folders cannot be used.
+// Run finds the pods that an earlier agent left, and then keeps the running pods in line with the desired pods until ctx
+// ends. Running pods are left untouched when it returns. It fails only if its directories cannot be used.
 func (m *Manager) Run(ctx context.Context) error {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -98,7 +111,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	group.Go(func() { m.spares.Run(ctx) })
 	synced := m.parts.Synced
 	if synced == nil {
-		m.takeUp(ctx, &group, known)
+		m.startWorkers(ctx, &group, known)
 	}
 	sweep := time.NewTicker(m.cfg.Timing.Sweep)
 	defer sweep.Stop()
@@ -108,10 +121,10 @@ func (m *Manager) Run(ctx context.Context) error {
 		case <-m.kick:
 		case <-synced:
 			synced = nil
-			m.takeUp(ctx, &group, known)
+			m.startWorkers(ctx, &group, known)
 		case <-sweep.C:
 			m.cgroups.invalidate()
-			if synced == nil { // before, lost pods cannot be told from others
+			if synced == nil { // until the sync, a lost pod looks like one that is not listed yet
 				sweeper{cfg: &m.cfg, links: m.parts.Links, log: m.log}.sweep(ctx, m.Running())
 			}
 		case <-ctx.Done():
@@ -130,21 +143,21 @@ func (m *Manager) restore(known []types.UID) {
 	}
 }
 
-// takeUp gives a worker to all desired pods, and then to the pods of an earlier agent that are no longer desired.
-func (m *Manager) takeUp(ctx context.Context, group *sync.WaitGroup, known []types.UID) {
+// startWorkers starts a worker for each desired pod, and then for each pod of an earlier agent that is no longer desired.
+func (m *Manager) startWorkers(ctx context.Context, group *sync.WaitGroup, known []types.UID) {
 	m.reconcile(ctx, group)
 	for _, uid := range known {
 		m.mu.Lock()
-		has := m.workers[uid] != nil
+		hasWorker := m.workers[uid] != nil
 		m.mu.Unlock()
-		if !has {
+		if !hasWorker {
 			m.start(ctx, group, uid, nil)
 		}
 	}
 	m.allocations.markComplete()
 }
 
-// onDisk lists the pods that have a folder on this node.
+// onDisk lists the pods that have a directory on this node.
 func (m *Manager) onDisk() ([]types.UID, error) {
 	seen := map[types.UID]bool{}
 	var out []types.UID
@@ -170,9 +183,9 @@ func (m *Manager) onDisk() ([]types.UID, error) {
 func (m *Manager) desired() map[types.UID]*corev1.Pod {
 	out := map[types.UID]*corev1.Pod{}
 	for _, pod := range m.parts.Sources.Pods() {
-		// The UID becomes the name of folders and of a cgroup.
+		// The UID becomes the name of directories and of a cgroup.
 		if uid := string(pod.UID); uid == "" || strings.ContainsAny(uid, "/\x00") || uid == "." || uid == ".." {
-			m.log.Error("a pod without a usable UID is left alone", "pod", pod.Namespace+"/"+pod.Name)
+			m.log.Error("ignoring a pod with an invalid UID", "pod", pod.Namespace+"/"+pod.Name)
 			continue
 		}
 		out[pod.UID] = pod

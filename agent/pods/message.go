@@ -14,14 +14,15 @@ import (
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
-// The bounds of a container's termination message, as in Kubernetes: from its file, and from its log.
+// The limits of a container's termination message, as in Kubernetes: when it comes from the message file, and when from the
+// log.
 const (
 	maxMessage  = 4096
-	maxLogWords = 2048
+	maxLogBytes = 2048
 	maxLogLines = 80
 )
 
-// logTail is how much of a log is looked at for a termination message: lines with their times.
+// logTail is how many bytes at the end of a log are read for a termination message, including the lines' timestamps.
 const logTail = 16 << 10
 
 // terminationMessage returns the message of an attempt that has ended. A message from the container's file stays as it is,
@@ -58,27 +59,27 @@ func readLogTail(path string) string {
 		return ""
 	}
 	text := string(data)
-	if !whole { // it begins within a line
+	if !whole { // the first line is cut off
 		_, text, _ = strings.Cut(text, "\n")
 	}
-	var words strings.Builder
+	var output strings.Builder
 	for line := range strings.Lines(text) {
 		fields := strings.SplitN(line, " ", 4) // time, stream, tag, text
 		if len(fields) < 4 {
 			continue
 		}
-		if fields[2] == "P" { // the line goes on
+		if fields[2] == "P" { // a partial line, which the next record continues
 			fields[3] = strings.TrimSuffix(fields[3], "\n")
 		}
-		words.WriteString(fields[3])
+		output.WriteString(fields[3])
 	}
-	// The log does not tell whether the last line had an end.
-	return lastLines(strings.TrimSuffix(words.String(), "\n"))
+	// The log does not tell whether the last line ended with a newline.
+	return lastLines(strings.TrimSuffix(output.String(), "\n"))
 }
 
 // lastLines keeps the end of a text within the bounds.
 func lastLines(text string) string {
-	text = plaintext.Tail(text, maxLogWords)
+	text = plaintext.Tail(text, maxLogBytes)
 	for count := strings.Count(text, "\n"); count >= maxLogLines; count-- {
 		_, text, _ = strings.Cut(text, "\n")
 	}

@@ -20,7 +20,8 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// metrics counts the work for pods, with the kubelet's names, labels and buckets. No label's value is a name that a user chose.
+// metrics counts the work for pods, with the kubelet's names, labels and buckets. Label values never contain names that
+// users chose.
 type metrics struct {
 	podStarts                             prometheus.Histogram
 	steps, runtimeTimes, cgroups, storage *prometheus.HistogramVec
@@ -105,12 +106,12 @@ type tally struct {
 	started bool           // all containers have started once
 	exits   map[string]int // by container
 
-	mu      sync.Mutex
-	present present // guarded by mu
+	mu        sync.Mutex
+	footprint footprint // guarded by mu
 }
 
-// present is what a pod has on the node.
-type present struct {
+// footprint is what a pod currently has on the node.
+type footprint struct {
 	sandbox, mounted bool
 	running, exited  int
 	volumes          []corev1.Volume
@@ -146,7 +147,7 @@ func (t *tally) update(m *metrics, pod *corev1.Pod, rec *podRecord, places map[s
 		t.seen = stepBegan
 		t.exits = map[string]int{}
 	}
-	now := present{sandbox: rec.Sandbox, mounted: rec.Volumes, places: places}
+	now := footprint{sandbox: rec.Sandbox, mounted: rec.Volumes, places: places}
 	if rec.Stage != terminated && !podrules.HasEnded(pod) {
 		now.volumes = pod.Spec.Volumes
 	}
@@ -163,7 +164,8 @@ func (t *tally) update(m *metrics, pod *corev1.Pod, rec *podRecord, places map[s
 		}
 		t.exits[name] = exits
 	}
-	if !t.started && !slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool { return !everStarted(rec.Facts.Containers[c.Name]) }) {
+	neverStarted := func(c corev1.Container) bool { return !everStarted(rec.Facts.Containers[c.Name]) }
+	if !t.started && !slices.ContainsFunc(pod.Spec.Containers, neverStarted) {
 		t.started = true
 		if !first {
 			m.podStarts.Observe(time.Since(t.seen).Seconds())
@@ -171,11 +173,15 @@ func (t *tally) update(m *metrics, pod *corev1.Pod, rec *podRecord, places map[s
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.present = now
+	t.footprint = now
 }
 
 func everStarted(f *status.Container) bool {
-	return f != nil && (!f.Started.IsZero() || f.Last != nil && !f.Last.StartedAt.IsZero() || f.Ended != nil && !f.Ended.StartedAt.IsZero())
+	if f == nil {
+		return false
+	}
+	hadStarted := func(t *corev1.ContainerStateTerminated) bool { return t != nil && !t.StartedAt.IsZero() }
+	return !f.Started.IsZero() || hadStarted(f.Last) || hadStarted(f.Ended)
 }
 
 func containerType(pod *corev1.Pod, name string) string {
@@ -207,9 +213,9 @@ func (m *Manager) Collect(out chan<- prometheus.Metric) {
 	var sandboxes, running, exited int
 	wanted := map[string]int{}
 	mounted := map[string]int{}
-	for _, p := range m.present() {
-		running = running + p.running
-		exited = exited + p.exited
+	for _, p := range m.footprints() {
+		running += p.running
+		exited += p.exited
 		if p.sandbox {
 			sandboxes++
 		}
@@ -233,12 +239,12 @@ func (m *Manager) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-func (m *Manager) present() (all []present) {
+func (m *Manager) footprints() (all []footprint) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, w := range m.workers {
 		w.tally.mu.Lock()
-		all = append(all, w.tally.present)
+		all = append(all, w.tally.footprint)
 		w.tally.mu.Unlock()
 	}
 	return all

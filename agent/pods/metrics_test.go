@@ -29,7 +29,8 @@ func (n *node) awaitMetrics(lines ...string) (text string) {
 func TestMetricsCountEachEventOnce(t *testing.T) {
 	n := newNode(t)
 	restarted := newPod("restarted", container("flaky", "once", "/data/mark"), container("main", "sleep"))
-	restarted.Spec.RestartPolicy, restarted.Spec.InitContainers = corev1.RestartPolicyOnFailure, []corev1.Container{container("init", "exit", "0")}
+	restarted.Spec.RestartPolicy = corev1.RestartPolicyOnFailure
+	restarted.Spec.InitContainers = []corev1.Container{container("init", "exit", "0")}
 	restarted.Spec.Volumes = []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}}
 	restarted.Spec.Containers[0].VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/data"}}
 	n.api.create(restarted)

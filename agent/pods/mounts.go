@@ -17,7 +17,8 @@ import (
 	"github.com/holt-project/holt/agent/volume"
 )
 
-// volumeMounts are a container's volumes, a folder before what is mounted in it. volumes are their places by name.
+// volumeMounts returns the mounts of a container's volumes, with each directory before the mounts inside it. volumes maps
+// each volume's name to its path on the node.
 func (p *podFiles) volumeMounts(ctx context.Context, pod *corev1.Pod, c *corev1.Container, volumes map[string]string,
 	env *oci.Variables) ([]specs.Mount, error) {
 	order := make([]int, len(c.VolumeMounts))
@@ -38,7 +39,8 @@ func (p *podFiles) volumeMounts(ctx context.Context, pod *corev1.Pod, c *corev1.
 			return nil, fmt.Errorf("volume %q is in volumeMounts, but its claim has volumeMode Block", m.Name)
 		}
 		// An earlier release may have stored such a pod.
-		if r := m.RecursiveReadOnly; r != nil && *r != corev1.RecursiveReadOnlyDisabled && !m.ReadOnly && !readOnlyVolume(pod, m.Name) {
+		wantsRecursive := m.RecursiveReadOnly != nil && *m.RecursiveReadOnly != corev1.RecursiveReadOnlyDisabled
+		if wantsRecursive && !m.ReadOnly && !readOnlyVolume(pod, m.Name) {
 			return nil, fmt.Errorf("volume %q requested recursive read-only mode, but it is not read-only: set readOnly, or remove recursiveReadOnly", m.Name)
 		}
 		sub, err := subPathOf(m, env)
@@ -48,7 +50,7 @@ func (p *podFiles) volumeMounts(ctx context.Context, pod *corev1.Pod, c *corev1.
 		if sub != "" {
 			at := filepath.Join(p.subPaths(), m.Name, c.Name, strconv.Itoa(i))
 			bind := volume.SubPath
-			if ofImage(pod, m.Name) {
+			if isImageVolume(pod, m.Name) {
 				bind = volume.ImageSubPath
 			}
 			if err := bind(ctx, source, sub, at); err != nil {
@@ -69,10 +71,10 @@ func (p *podFiles) volumeMounts(ctx context.Context, pod *corev1.Pod, c *corev1.
 	return out, nil
 }
 
-// subPaths is where parts of volumes are bound that containers see.
+// subPaths returns the directory in which the containers' subPaths are bind-mounted.
 func (p *podFiles) subPaths() string { return filepath.Join(p.dir, "volumes", "sub") }
 
-// subPathOf is the part of the volume that is mounted; empty for all of it.
+// subPathOf returns the path within the volume to mount, or "" for the whole volume.
 func subPathOf(m *corev1.VolumeMount, env *oci.Variables) (string, error) {
 	if m.SubPathExpr == "" {
 		return m.SubPath, nil
@@ -91,14 +93,20 @@ func subPathOf(m *corev1.VolumeMount, env *oci.Variables) (string, error) {
 	return sub[0], nil
 }
 
-// access is the mount option for reading, also of what is mounted below where that is asked for and possible, or writing.
+// access returns the mount option "rw", "ro", or "rro", which also makes the mounts below read-only.
 func access(m *corev1.VolumeMount, readOnly bool) string {
-	r := m.RecursiveReadOnly
-	switch {
-	case !m.ReadOnly && !readOnly:
+	if !m.ReadOnly && !readOnly {
 		return "rw"
-	case m.ReadOnly && r != nil && (*r == corev1.RecursiveReadOnlyEnabled || *r == corev1.RecursiveReadOnlyIfPossible && recursiveReadOnly()):
-		return "rro"
+	}
+	if m.ReadOnly && m.RecursiveReadOnly != nil {
+		switch *m.RecursiveReadOnly {
+		case corev1.RecursiveReadOnlyEnabled:
+			return "rro"
+		case corev1.RecursiveReadOnlyIfPossible:
+			if recursiveReadOnly() {
+				return "rro"
+			}
+		}
 	}
 	return "ro"
 }
@@ -108,7 +116,7 @@ func recursiveReadOnly() bool {
 	return !errors.Is(unix.MountSetattr(-1, "", unix.AT_EMPTY_PATH, &unix.MountAttr{}), unix.ENOSYS)
 }
 
-// propagation says which mounts made later are seen on the other side.
+// propagation returns the mount option that implements the volume's mountPropagation.
 func propagation(m *corev1.VolumeMount) string {
 	if m.MountPropagation != nil {
 		switch *m.MountPropagation {

@@ -12,7 +12,8 @@ func (m *Manager) NetworkNamespace(uid types.UID) string {
 	return client.Open(podDir(m.cfg.RunDir, uid), m.log).NamespacePath("net")
 }
 
-// VolumeDir is where the node mounts a volume of a pod that is made of a claim.
+// VolumeDir returns where the node mounts a pod's volume that comes from a PersistentVolumeClaim.
 func (m *Manager) VolumeDir(uid types.UID, name string) string {
-	return volume.Place((&podFiles{dir: podDir(m.cfg.DataDir, uid)}).volumes(), name)
+	files := &podFiles{dir: podDir(m.cfg.DataDir, uid)}
+	return volume.Place(files.volumes(), name)
 }

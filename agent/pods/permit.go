@@ -12,8 +12,9 @@ import (
 	"github.com/holt-project/holt/agent/shim/client"
 )
 
-// Renew sets the time at which a pod dies, also for a pod that had no such time. Zero removes the deadline. A pod whose
-// shim is just starting gets the time before its first container. For any other pod that does not run, Renew does nothing.
+// Renew sets the deadline at which a pod is killed, even if the pod had none so far. Zero removes the deadline. If the
+// pod's shim is still starting, it gets the deadline before its first container. For any other pod that is not running,
+// Renew does nothing.
 func (m *Manager) Renew(ctx context.Context, uid types.UID, until time.Duration) error {
 	m.mu.Lock()
 	w := m.workers[uid]
@@ -23,7 +24,7 @@ func (m *Manager) Renew(ctx context.Context, uid types.UID, until time.Duration)
 		err = client.Renew(ctx, podDir(m.cfg.RunDir, uid), until)
 	} else {
 		w.box.permit.renew(until)
-		err = w.box.tell(ctx, until)
+		err = w.box.sendDeadline(ctx, until)
 	}
 	if errors.Is(err, client.ErrGone) {
 		return nil
@@ -38,7 +39,8 @@ type permit struct {
 	renewed bool          // since await began; guarded by mu
 }
 
-// renew leaves an expired deadline alone. The pod may have been replaced since, and only await finds that out.
+// renew stores a new deadline, but does not extend one that has expired. The pod may have been replaced since then, and
+// only await can find that out.
 func (p *permit) renew(until time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,28 +70,29 @@ func (p *permit) await(ctx context.Context, from Permits, pod *corev1.Pod) error
 	until, err := from.Await(ctx, pod)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err == nil && (!p.renewed || p.until != 0 && until != 0) {
+	bothHaveDeadline := p.until != 0 && until != 0
+	if err == nil && (!p.renewed || bothHaveDeadline) {
 		p.until = until
 	}
 	return err
 }
 
-// tell gives the shim a deadline. Any goroutine may call it.
-func (box *sandbox) tell(ctx context.Context, until time.Duration) error {
-	if err := client.Renew(ctx, box.state.runs, until); err != nil {
+// sendDeadline gives the shim a deadline. Any goroutine may call it.
+func (box *sandbox) sendDeadline(ctx context.Context, until time.Duration) error {
+	if err := client.Renew(ctx, box.state.runDir, until); err != nil {
 		return err
 	}
 	box.deadline.set(until)
 	return nil
 }
 
-// tellLatest gives a new shim the latest permit, and again if a renewal has come during the call.
-func (box *sandbox) tellLatest(ctx context.Context) error {
+// sendLatestDeadline gives a new shim the latest deadline. It repeats the call if a renewal arrived in the meantime.
+func (box *sandbox) sendLatestDeadline(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, box.m.cfg.Timing.Call)
 	defer cancel()
 	for {
 		until := box.permit.latest()
-		if err := box.tell(ctx, until); err != nil || until == box.permit.latest() {
+		if err := box.sendDeadline(ctx, until); err != nil || until == box.permit.latest() {
 			return err
 		}
 	}

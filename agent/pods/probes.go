@@ -13,7 +13,7 @@ import (
 
 // probeKey is one probe of one attempt of a container.
 type probeKey struct {
-	id   string // the container's in the shim
+	id   string // the container's ID in the shim
 	kind probe.Kind
 }
 
@@ -30,19 +30,21 @@ type probes struct {
 	counts  map[ProbeSeries]int      // guarded by mu
 }
 
-// follow takes over what the probes have found, and starts and ends them as the containers need it.
+// follow applies the latest probe results to the facts, and starts or stops probes to match the containers' states.
 func (p *probes) follow(ctx context.Context, pod *corev1.Pod) error {
 	if pod == nil {
 		return nil
 	}
 	changed := false
 	wanted := map[probeKey]bool{}
-	each(pod, func(c *corev1.Container, _ bool) {
+	eachContainer(pod, func(c *corev1.Container, _ bool) {
 		f := p.state.rec.Facts.Containers[c.Name]
 		if !f.Running() || p.box.shim == nil {
 			return
 		}
-		changed = p.take(pod, c, f) || changed
+		if p.applyResults(pod, c, f) {
+			changed = true
+		}
 		for kind := range p.wanted(c, f) {
 			wanted[probeKey{f.ID, kind}] = true
 			p.start(ctx, pod, c, f, kind)
@@ -63,20 +65,20 @@ func (p *probes) follow(ctx context.Context, pod *corev1.Pod) error {
 	return p.state.save()
 }
 
-// wanted are the probes that a running container should have now: first the startup probe alone. A container that is
-// to end is asked for its readiness only.
+// wanted returns the probes that a running container should have now. Until the startup probe has passed, it is the only
+// one. A container that is being stopped keeps only its readiness probe.
 func (p *probes) wanted(c *corev1.Container, f *status.Container) map[probe.Kind]*corev1.Probe {
 	out := map[probe.Kind]*corev1.Probe{}
-	ending := p.state.rec.Stage != syncing || f.Unhealthy
+	stopping := p.state.rec.Stage != syncing || f.Unhealthy
 	switch {
-	case f.Hooking(c):
-	case !f.Up(c) && !ending:
+	case f.InPostStart(c):
+	case !f.Up(c) && !stopping:
 		out[probe.Startup] = c.StartupProbe
 	case f.Up(c):
 		if c.ReadinessProbe != nil {
 			out[probe.Readiness] = c.ReadinessProbe
 		}
-		if c.LivenessProbe != nil && !ending {
+		if c.LivenessProbe != nil && !stopping {
 			out[probe.Liveness] = c.LivenessProbe
 		}
 	}
@@ -113,8 +115,8 @@ func (p *probes) start(ctx context.Context, pod *corev1.Pod, c *corev1.Container
 	p.state.group.Go(func() { probe.Watch(ctx, task) })
 }
 
-// take applies the results of a container's probes to its facts, and reports whether they changed.
-func (p *probes) take(pod *corev1.Pod, c *corev1.Container, f *status.Container) bool {
+// applyResults applies the results of a container's probes to its facts, and reports whether they changed.
+func (p *probes) applyResults(pod *corev1.Pod, c *corev1.Container, f *status.Container) bool {
 	before := *f
 	p.mu.Lock()
 	startup := p.results[probeKey{f.ID, probe.Startup}]
@@ -140,7 +142,7 @@ func (p *probes) take(pod *corev1.Pod, c *corev1.Container, f *status.Container)
 	return before != *f
 }
 
-// fail has a container ended because of a probe.
+// fail marks a container to be stopped because a probe has failed.
 func (p *probes) fail(pod *corev1.Pod, c *corev1.Container, f *status.Container, what string, spec *corev1.Probe) {
 	message := fmt.Sprintf("Container %s failed %s probe", c.Name, what)
 	if restartable(pod, c) {

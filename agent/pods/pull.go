@@ -19,7 +19,8 @@ import (
 // showPullError is how long the first failed pull shows as ErrImagePull. Clients wait for either reason.
 const showPullError = 3 * time.Second
 
-// puller gets the images of one pod's containers, one at a time, while the pod's other containers are looked after.
+// puller pulls the images of one pod, one at a time. It pulls in the background, so the worker can look after the pod's
+// other containers meanwhile.
 type puller struct {
 	images Images
 	timing Timing
@@ -27,13 +28,13 @@ type puller struct {
 	ran    func(*corev1.Container) bool
 	event  func(about, kind, reason, message string)
 	wakeUp func()
-	group  *sync.WaitGroup // joins the pull at work
+	group  *sync.WaitGroup // waits for the running pull
 
-	current *pull // nil if none is at work
+	current *pull // nil if no pull is running
 	states  map[string]*pullState
 }
 
-// pull is a transfer at work.
+// pull is an image pull in progress.
 type pull struct {
 	container string
 	ref       string
@@ -43,15 +44,15 @@ type pull struct {
 	err       error
 }
 
-// pullState is how a container's pulls of one image have fared.
+// pullState is the history of a container's pulls of one image.
 type pullState struct {
 	ref            string
 	retryDelay     time.Duration // the delay after the last failed pull; zero after a success
-	asked          time.Time     // when the image was first wanted that is not there yet
-	until          time.Time     // no pull before
+	neededSince    time.Time     // when the missing image was first needed
+	retryAt        time.Time     // the end of the backoff
 	failure        string        // the last pull's error
 	showErrorUntil time.Time     // the waiting reason is ErrImagePull before, and ImagePullBackOff after
-	auth           credentials   // the pod's when it last looked: its containers begin again also while no server answers
+	auth           credentials   // the credentials of the last lookup, so that containers can restart without a server
 	fresh          *image.Image  // pulled for the next attempt
 }
 
@@ -65,11 +66,11 @@ func (p *puller) state(container, ref string) *pullState {
 	return s
 }
 
-// used tells that the container has begun with its image: the next attempt looks for one of its own.
+// used notes that the container has consumed its image, so the next attempt looks the image up again.
 func (p *puller) used(container string) {
 	if s := p.states[container]; s != nil {
 		s.fresh = nil
-		s.asked = time.Time{}
+		s.neededSince = time.Time{}
 	}
 }
 
@@ -92,15 +93,16 @@ func (p *puller) need(ctx context.Context, pod *corev1.Pod, c *corev1.Container)
 		return nil, waitFor("ErrImagePull", state.failure), wait
 	}
 	never := pullPolicy(c) == corev1.PullNever
-	if wait := time.Until(state.until); wait > 0 && !never {
+	if wait := time.Until(state.retryAt); wait > 0 {
+		if never {
+			return nil, p.absent(c), wait
+		}
 		message := fmt.Sprintf("Back-off pulling image %q: ErrImagePull: %s", c.Image, state.failure)
 		p.event(c.Name, corev1.EventTypeNormal, "BackOff", fmt.Sprintf("Back-off pulling image %q", c.Image))
 		return nil, waitFor("ImagePullBackOff", message), wait
-	} else if wait > 0 {
-		return nil, p.absent(c), wait
 	}
-	if state.asked.IsZero() {
-		state.asked = time.Now()
+	if state.neededSince.IsZero() {
+		state.neededSince = time.Now()
 	}
 	if p.current != nil {
 		return nil, nil, forever
@@ -110,15 +112,15 @@ func (p *puller) need(ctx context.Context, pod *corev1.Pod, c *corev1.Container)
 		return img, nil, 0
 	}
 	if never {
-		state.until = time.Now().Add(p.timing.Pull)
+		state.retryAt = time.Now().Add(p.timing.Pull)
 		return nil, p.absent(c), p.timing.Pull
 	}
 	p.begin(ctx, c, state.auth)
 	return nil, nil, forever
 }
 
-// present gives an image that is there already, if the container takes such a one and may have it with these credentials.
-// Otherwise the pod pulls the image, so that the registry checks its credentials.
+// present returns an image that is already on the node, if the pull policy and the credentials allow the container to use
+// it. Otherwise it returns nil and the pod pulls the image, so that the registry checks the credentials.
 func (p *puller) present(c *corev1.Container, auth credentials) *image.Image {
 	if pullPolicy(c) == corev1.PullAlways {
 		return nil
@@ -160,12 +162,12 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 		state.failure = ""
 		state.retryDelay = 0
 		p.event(c.Name, corev1.EventTypeNormal, "Pulled", fmt.Sprintf("Successfully pulled image %q in %s (%s including waiting). Image size: %d bytes.",
-			c.Image, time.Since(done.began).Round(time.Millisecond), time.Since(state.asked).Round(time.Millisecond), done.img.Size))
+			c.Image, time.Since(done.began).Round(time.Millisecond), time.Since(state.neededSince).Round(time.Millisecond), done.img.Size))
 	case errors.Is(done.err, context.Canceled):
 	case p.reuse(c, state, done.err):
 	default:
 		state.retryDelay = p.timing.pullBackoff().Next(state.retryDelay)
-		state.until = time.Now().Add(state.retryDelay)
+		state.retryAt = time.Now().Add(state.retryDelay)
 		if state.failure == "" {
 			state.showErrorUntil = time.Now().Add(min(p.timing.Pull/2, showPullError))
 		}
@@ -176,12 +178,12 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 
 func (p *puller) begin(ctx context.Context, c *corev1.Container, auth credentials) {
 	p.event(c.Name, corev1.EventTypeNormal, "Pulling", fmt.Sprintf("Pulling image %q", c.Image))
-	now := &pull{container: c.Name, ref: c.Image, began: time.Now(), done: make(chan struct{})}
-	p.current = now
+	started := &pull{container: c.Name, ref: c.Image, began: time.Now(), done: make(chan struct{})}
+	p.current = started
 	p.group.Go(func() {
 		defer p.wakeUp()
-		defer close(now.done)
-		now.img, now.err = auth.pull(ctx, p.images, now.ref)
+		defer close(started.done)
+		started.img, started.err = auth.pull(ctx, p.images, started.ref)
 	})
 }
 
@@ -194,7 +196,7 @@ func waitFor(reason, message string) *corev1.ContainerStateWaiting {
 	return &corev1.ContainerStateWaiting{Reason: reason, Message: message}
 }
 
-// imageID names a container's image, by its digest in a registry if it came from one.
+// imageID identifies a container's image. It prefers the registry digest, if the image came from a registry.
 func imageID(img image.Image) string {
 	for _, name := range img.Names {
 		if strings.Contains(name, "@") {

@@ -19,13 +19,14 @@ import (
 	"github.com/holt-project/holt/agent/pods/oci"
 )
 
-// credentials are what a pod may show for one image.
+// credentials holds the registry logins that a pod can use for one image.
 type credentials struct {
-	all    []image.Auth // the most exact first; an empty one if there are none
-	unread []error      // why Secrets that may have more could not be used
+	all    []image.Auth // the most specific first; a single empty login if the pod has none
+	unread []error      // the errors of Secrets that could not be used
 }
 
-// pull tries one after the other while the registry refuses them. Other failures they would share.
+// pull tries each login in turn for as long as the registry rejects them. It stops at any other error, which would be the
+// same for all logins.
 func (c credentials) pull(ctx context.Context, images Images, ref string) (image.Image, error) {
 	var failed []error
 	for _, auth := range c.all {
@@ -53,7 +54,7 @@ func pullSecrets(source oci.Source, log *slog.Logger) func(context.Context, *cor
 			}
 			some, err := loginsOf(ctx, source, pod.Namespace, secret.Name)
 			if err != nil {
-				log.Warn("pull secret is not used", "secret", secret.Name, "error", err)
+				log.Warn("ignoring an image pull secret", "secret", secret.Name, "error", err)
 			}
 			if err != nil && !apierrors.IsNotFound(err) {
 				out.unread = append(out.unread, fmt.Errorf("pull secret %q: %w", secret.Name, err))
@@ -77,7 +78,7 @@ func pullSecrets(source oci.Source, log *slog.Logger) func(context.Context, *cor
 
 // login is an entry of a pull secret.
 type login struct {
-	place *url.URL // a host, whose labels may be patterns, its port, and how paths there begin
+	place *url.URL // the registry's host, which may contain wildcards, with its port and a path prefix
 	auth  image.Auth
 }
 
@@ -102,7 +103,7 @@ func loginsOf(ctx context.Context, source oci.Source, namespace, name string) ([
 	for server, auth := range file.Auths {
 		place, err := url.Parse("//" + strings.TrimPrefix(strings.TrimPrefix(server, "https://"), "http://"))
 		if err != nil {
-			continue // it is for no image
+			continue // it cannot match any image
 		}
 		if strings.HasPrefix(place.Path, "/v1/") || strings.HasPrefix(place.Path, "/v2/") {
 			place.Path = place.Path[len("/v1"):]
@@ -125,7 +126,8 @@ func (l login) isFor(ref string) bool {
 	if err != nil {
 		return false
 	}
-	labels := func(u *url.URL) string { return strings.ReplaceAll(u.Hostname(), ".", "/") } // a * stands for no more than one
+	// With slashes for dots, path.Match lets a * match only a single label.
+	labels := func(u *url.URL) string { return strings.ReplaceAll(u.Hostname(), ".", "/") }
 	matches, err := path.Match(labels(l.place), labels(img))
 	return err == nil && matches && l.place.Port() == img.Port() && strings.HasPrefix(img.Path, l.place.Path)
 }

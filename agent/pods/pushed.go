@@ -34,8 +34,8 @@ func podCredentials(parts *Parts, state *podState) func(context.Context, *corev1
 	}
 }
 
-// reuse takes the node's copy of a pushed image after a pull that no server has answered, and reports whether it did.
-// It does so only for a container that has run this name before, because the tag may have moved.
+// reuse falls back to the node's copy of a pushed image if no server answered the pull, and reports whether it did. It only
+// does so for a container that has already run an image of this name, because the tag may have moved.
 func (p *puller) reuse(c *corev1.Container, state *pullState, failure error) bool {
 	if !errors.Is(failure, image.ErrNoServer) || !p.ran(c) {
 		return false
@@ -43,7 +43,7 @@ func (p *puller) reuse(c *corev1.Container, state *pullState, failure error) boo
 	img, ok := p.images.LookupFor(c.Image, state.auth.all[0])
 	if ok {
 		state.fresh = &img
-		p.event(c.Name, corev1.EventTypeWarning, "Pulled", fmt.Sprintf("No server gives image %q, so the container restarts with the node's copy", c.Image))
+		p.event(c.Name, corev1.EventTypeWarning, "Pulled", fmt.Sprintf("No server can provide image %q, so the container restarts from the node's copy", c.Image))
 	}
 	return ok
 }

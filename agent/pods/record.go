@@ -35,26 +35,26 @@ type podRecord struct {
 	Origin podlogs.Origin `json:"origin,omitzero"`
 	// NamespaceUID is set when the pod first needs a pushed image.
 	NamespaceUID types.UID `json:"namespaceUID,omitempty"`
-	// HostNetwork: the pod has no link.
+	// HostNetwork means that the pod has no network link of its own.
 	HostNetwork bool  `json:"hostNetwork,omitempty"`
 	Stage       stage `json:"stage"`
-	// StopUntil is when what still runs is killed; set when stopping begins, and only ever brought forward.
+	// StopUntil is when the remaining containers are killed. It is set when termination begins, and can only move earlier.
 	StopUntil time.Time `json:"stopUntil,omitzero"`
-	// Deleted: it was to end for good. Only a static pod can be wanted again.
+	// Deleted means that the pod was deleted. Only a static pod can come back after that.
 	Deleted bool `json:"deleted,omitempty"`
-	// Grace bounds how long the containers have to end; nil leaves it to the pod.
+	// Grace caps the pod's own grace period, unless it is nil.
 	Grace *time.Duration `json:"grace,omitempty"`
-	// Admitted: the node has taken the pod on, and does not ask itself again.
+	// Admitted means that the node has accepted the pod, and does not check it again.
 	Admitted bool `json:"admitted,omitempty"`
-	// Sandbox: a shim was started, or is about to be, and has not been cleaned up.
+	// Sandbox means that a shim was started, or is about to be, and has not been cleaned up.
 	Sandbox bool `json:"sandbox,omitempty"`
 	// Allocated are the resources that the node has given the pod; nil before its first sync.
 	Allocated resources.Allocation `json:"granted,omitempty"`
 	// Resources are the settings of the pod's cgroup.
 	Resources *specs.LinuxResources `json:"resources,omitempty"`
-	// Users is the first of those on the machine that the pod has for itself; 0 if it has none.
+	// Users is the first host ID of the pod's user namespace, or 0 if it has none.
 	Users uint32 `json:"users,omitempty"`
-	// Volumes were made once for this sandbox.
+	// Volumes means that the volumes have been set up at least once for this sandbox.
 	Volumes bool         `json:"volumes,omitempty"`
 	Facts   status.Facts `json:"facts"`
 }
@@ -73,7 +73,7 @@ func newRecord(pod *corev1.Pod, hostIPs []string) *podRecord {
 	return rec
 }
 
-// readRecord returns nil without an error if there is none.
+// readRecord reads a pod's record. It returns nil without an error if the record does not exist.
 func readRecord(dir string) (*podRecord, error) {
 	out := &podRecord{}
 	err := record.Read(filepath.Join(dir, recordName), out)
@@ -96,5 +96,5 @@ func (r *podRecord) write(dir string, put func(path string, value any) error) er
 	return put(filepath.Join(dir, recordName), r)
 }
 
-// podDir is the folder of a pod below a root.
+// podDir is the directory of a pod below a root.
 func podDir(root string, uid types.UID) string { return filepath.Join(root, "pods", string(uid)) }

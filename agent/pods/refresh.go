@@ -13,7 +13,8 @@ func (m *Manager) RefreshVolumes(revision uint64) (behind []string) {
 			w.state.wakeUp()
 		}
 		pod, gone := w.state.desired()
-		if !gone && pod.DeletionTimestamp == nil && pod.Status.Phase == corev1.PodRunning && w.starter.volumes.refreshed.Load() != revision {
+		running := !gone && pod.DeletionTimestamp == nil && pod.Status.Phase == corev1.PodRunning
+		if running && w.starter.volumes.refreshed.Load() != revision {
 			behind = append(behind, pod.Namespace+"/"+pod.Name)
 		}
 	}

@@ -25,26 +25,26 @@ func (s *starter) allocatedPod(pod *corev1.Pod) (*corev1.Pod, error) {
 		s.m.allocations.set(pod)
 		return pod, nil
 	}
-	has := s.state.rec.Allocated.ApplyTo(pod)
+	allocated := s.state.rec.Allocated.ApplyTo(pod)
 	reason := corev1.PodReasonInfeasible
 	why := resources.Infeasible(s.m.cfg.Allocatable, pod)
 	if why != "" {
-		s.m.allocations.set(has)
+		s.m.allocations.set(allocated)
 	} else {
 		reason = corev1.PodReasonDeferred
-		why = s.m.allocations.resize(has, pod, s.state.wakeUp)
+		why = s.m.allocations.resize(allocated, pod, s.state.wakeUp)
 	}
 	if why != "" {
 		s.state.rec.Facts.Resize = &corev1.PodCondition{Type: corev1.PodResizePending, Status: corev1.ConditionTrue, Reason: reason, Message: why}
-		return has, nil
+		return allocated, nil
 	}
 	s.state.rec.Allocated = resources.Desired(pod)
 	s.m.admitter.update(s.state.uid, s.state.rec)
 	return pod, s.state.save()
 }
 
-// resize brings a running container to the resources that the pod wants by now: at once, or by a restart if the
-// container asks for that.
+// resize gives a running container the resources in its spec, either in place or by a restart if its resize policy requires
+// one.
 func (s *starter) resize(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container) (time.Duration, error) {
 	if f.Resources == nil || apiequality.Semantic.DeepEqual(f.Resources, &c.Resources) {
 		return forever, nil
@@ -57,8 +57,8 @@ func (s *starter) resize(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	ctx, cancel := context.WithTimeout(ctx, s.m.cfg.Timing.Call)
 	defer cancel()
 	err := s.m.metrics.call("update_container", func() error { return s.box.shim.Update(ctx, f.ID, oci.Changed(pod, c)) })
-	var refused *protocol.Error
-	if errors.As(err, &refused) {
+	var shimErr *protocol.Error
+	if errors.As(err, &shimErr) {
 		s.state.rec.Facts.Resize = &corev1.PodCondition{Type: corev1.PodResizeInProgress, Status: corev1.ConditionTrue,
 			Reason: corev1.PodReasonError, Message: err.Error()}
 		s.state.event(c.Name, corev1.EventTypeWarning, "ResizeError", err.Error())
@@ -72,8 +72,9 @@ func (s *starter) resize(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	return 0, s.state.save()
 }
 
-// resizePod gives the pod's cgroup what the pod wants by now: more before its containers grow (final is false), less
-// after they have shrunk. The kernel lets no group have less than those in it.
+// resizePod adjusts the pod's cgroup to the pod's spec. It is called twice: to raise the limits before the containers grow
+// (final is false), and to lower them after the containers have shrunk. The kernel does not let a cgroup have less than the
+// cgroups inside it.
 func (s *starter) resizePod(ctx context.Context, pod *corev1.Pod, final bool) error {
 	have := s.state.rec.Resources
 	want := oci.PodResources(pod, s.m.cfg.PodPids)
@@ -86,8 +87,8 @@ func (s *starter) resizePod(ctx context.Context, pod *corev1.Pod, final bool) er
 	ctx, cancel := context.WithTimeout(ctx, s.m.cfg.Timing.Call)
 	defer cancel()
 	err := s.box.shim.Update(ctx, "", *want)
-	var refused *protocol.Error
-	if errors.As(err, &refused) {
+	var shimErr *protocol.Error
+	if errors.As(err, &shimErr) {
 		s.state.event("resize", corev1.EventTypeWarning, "ResizeError", err.Error())
 		return nil
 	}
@@ -98,7 +99,7 @@ func (s *starter) resizePod(ctx context.Context, pod *corev1.Pod, final bool) er
 	return s.state.save()
 }
 
-// firstAllocation is for a pod whose record has no allocation. Containers that have run keep their resources.
+// firstAllocation returns the allocation for a pod whose record has none. Containers that have run keep their resources.
 func firstAllocation(pod *corev1.Pod, facts *status.Facts) resources.Allocation {
 	a := resources.Desired(pod)
 	for name, f := range facts.Containers {

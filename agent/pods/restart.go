@@ -9,12 +9,12 @@ import (
 	"github.com/holt-project/holt/agent/pods/status"
 )
 
-// restartAll begins all containers of a pod anew in the same sandbox, init containers first, when the rule of one that
-// has ended asks for that. What still runs has no more time than it needs to end at all. Until it has, restartAll says when it
-// must be called again; then 0.
+// restartAll restarts all containers of a pod in the same sandbox, init containers first, if the restart rule of an exited
+// container asks for that. Containers that are still running are stopped with the minimum grace period. While they are
+// stopping, restartAll returns when it must be called again. Afterwards it returns 0.
 func (s *starter) restartAll(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
 	facts := &s.state.rec.Facts
-	if !facts.RestartAll && !asksForAll(pod, facts) {
+	if !facts.RestartAll && !needsRestartAll(pod, facts) {
 		return 0, nil
 	}
 	if !facts.RestartAll {
@@ -41,13 +41,13 @@ func (s *starter) restartAll(ctx context.Context, pod *corev1.Pod) (time.Duratio
 		return wait, nil
 	}
 	var err error
-	each(pod, func(c *corev1.Container, _ bool) {
+	eachContainer(pod, func(c *corev1.Container, _ bool) {
 		f := facts.Containers[c.Name]
 		if err != nil || f == nil || findEphemeral(pod, c.Name) != nil {
 			return
 		}
 		f.Begun = false
-		if f.Ended != nil { // the next attempt may be noted already
+		if f.Ended != nil { // the next attempt may already be recorded
 			err = s.reset(ctx, c, f)
 		}
 	})
@@ -58,7 +58,8 @@ func (s *starter) restartAll(ctx context.Context, pod *corev1.Pod) (time.Duratio
 	return 0, s.state.save()
 }
 
-// reset forgets that a container has run, but for its last end. One that asked for it waits as it would otherwise.
+// reset forgets that a container has run, except for its last exit. The container that triggered the restart backs off as
+// usual.
 func (s *starter) reset(ctx context.Context, c *corev1.Container, f *status.Container) error {
 	if err := s.clear(ctx, f.ID); err != nil {
 		return err
@@ -67,15 +68,15 @@ func (s *starter) reset(ctx context.Context, c *corev1.Container, f *status.Cont
 		s.retryAt[c.Name] = f.Ended.FinishedAt.Add(f.Delay)
 		f.Delay = s.m.cfg.Timing.restartBackoff().Next(f.Delay)
 	}
-	f.Again()
+	f.NextAttempt()
 	f.ID = ""
 	return nil
 }
 
-// asksForAll tells whether a container has ended in a way for which all are to be restarted.
-func asksForAll(pod *corev1.Pod, facts *status.Facts) bool {
+// needsRestartAll reports whether a container's exit code matches a RestartAllContainers rule.
+func needsRestartAll(pod *corev1.Pod, facts *status.Facts) bool {
 	asks := false
-	each(pod, func(c *corev1.Container, _ bool) {
+	eachContainer(pod, func(c *corev1.Container, _ bool) {
 		f := facts.Containers[c.Name]
 		if f == nil || f.Ended == nil {
 			return
@@ -103,7 +104,7 @@ func (k *containerKiller) markForRestart(pod *corev1.Pod, c *corev1.Container, f
 
 // killMarked takes the next step to stop a container that this agent or an earlier one has marked.
 func (k *containerKiller) killMarked(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container) (time.Duration, error) {
-	if f.KillAt.IsZero() { // by an agent that did not note it
+	if f.KillAt.IsZero() { // marked by an agent that did not record the deadline
 		k.markForRestart(pod, c, f, "Stopping container "+c.Name, nil)
 	}
 	return k.kill(ctx, c, f, f.KillAt, true)

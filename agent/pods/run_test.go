@@ -133,11 +133,13 @@ func TestAContainerHasNoMoreRightsThanItNeeds(t *testing.T) {
 		Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}}}
 	n.api.create(newPod("rights", plain, tight))
 	n.waitPhase("rights", corev1.PodSucceeded)
-	if got, want := n.log("rights", "plain"), "Uid=0 0 0 0\nCapEff=00000000a80425fb\nCapBnd=00000000a80425fb\nNoNewPrivs=0\nSeccomp=2\n"; got != want {
+	got := n.log("rights", "plain")
+	want := "Uid=0 0 0 0\nCapEff=00000000a80425fb\nCapBnd=00000000a80425fb\nNoNewPrivs=0\nSeccomp=2\n"
+	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	got := n.log("rights", "tight")
-	want := "Uid=1000 1000 1000 1000\nCapEff=0000000000000000\nCapBnd=0000000000000000\nNoNewPrivs=1\nSeccomp=2\n"
+	got = n.log("rights", "tight")
+	want = "Uid=1000 1000 1000 1000\nCapEff=0000000000000000\nCapBnd=0000000000000000\nNoNewPrivs=1\nSeccomp=2\n"
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -19,7 +19,8 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// sandbox is the shim, link and files that the containers of a pod share, as far as this agent has made or found it.
+// sandbox holds the shim, network link and files that a pod's containers share, as far as this agent has created or found
+// them.
 type sandbox struct {
 	m        *Manager
 	state    *podState
@@ -29,7 +30,7 @@ type sandbox struct {
 	shim     *client.Shim  // nil if there is none
 	watching chan struct{} // closed when the watch of the shim has ended; nil if there is none
 	linked   bool          // the link was attached by this agent
-	prepared bool          // the files were made
+	prepared bool          // the files were created
 }
 
 // up creates the missing parts of the sandbox. It calls meanwhile while it waits for a new link.
@@ -81,25 +82,34 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 	if err := box.permit.await(ctx, box.m.parts.Permits, pod); err != nil {
 		return err
 	}
-	if err := box.users(pod); err != nil {
+	if err := box.allocateUsers(pod); err != nil {
 		return err
 	}
-	box.state.rec.Sandbox = true // before it is, so that it will be found
+	box.state.rec.Sandbox = true // recorded before the shim starts, so that the next agent finds it after a crash
 	box.state.rec.Resources = oci.PodResources(pod, box.m.cfg.PodPids)
 	if err := box.state.save(); err != nil {
 		return err
 	}
 	failpoint.Here(failpoint.SandboxNoted)
+
 	name, err := kernelName(pod, box.m.cfg.ClusterDomain)
 	if err != nil {
 		return err
 	}
 	p := protocol.Pod{
-		UID: string(pod.UID), Namespace: pod.Namespace, Name: pod.Name, Hostname: name,
-		CgroupParent: oci.Group(box.m.cfg.CgroupRoot, pod), ShimCgroup: oci.ShimGroup(box.m.cfg.CgroupRoot, pod.UID),
-		Resources: box.state.rec.Resources, Runtime: runtime,
-		HostNetwork: pod.Spec.HostNetwork, HostIPC: pod.Spec.HostIPC, HostPID: pod.Spec.HostPID,
-		SharePID: pod.Spec.ShareProcessNamespace != nil && *pod.Spec.ShareProcessNamespace, Users: box.state.rec.ownUsers(),
+		UID:          string(pod.UID),
+		Namespace:    pod.Namespace,
+		Name:         pod.Name,
+		Hostname:     name,
+		CgroupParent: oci.Group(box.m.cfg.CgroupRoot, pod),
+		ShimCgroup:   oci.ShimGroup(box.m.cfg.CgroupRoot, pod.UID),
+		Resources:    box.state.rec.Resources,
+		Runtime:      runtime,
+		HostNetwork:  pod.Spec.HostNetwork,
+		HostIPC:      pod.Spec.HostIPC,
+		HostPID:      pod.Spec.HostPID,
+		SharePID:     pod.Spec.ShareProcessNamespace != nil && *pod.Spec.ShareProcessNamespace,
+		Users:        box.state.rec.ownUsers(),
 	}
 	if pod.Spec.HostNetwork {
 		p.Hostname = ""
@@ -110,17 +120,21 @@ func (box *sandbox) startShim(ctx context.Context, pod *corev1.Pod) error {
 			p.Sysctls[oci.SysctlName(s.Name)] = s.Value
 		}
 	}
-	defer box.m.starts.take(ctx)()
+
+	endTurn := box.m.starts.take(ctx)
+	defer endTurn()
 	p.Until = box.permit.latest()
-	shim, err := box.m.metrics.startShim(ctx, client.Launch{Binary: box.m.cfg.ShimBinary, Dir: box.state.runs, Pod: p, Spares: box.m.spares}, box.state.log)
+	launch := client.Launch{Binary: box.m.cfg.ShimBinary, Dir: box.state.runDir, Pod: p, Spares: box.m.spares}
+	shim, err := box.m.metrics.startShim(ctx, launch, box.state.log)
 	failpoint.Here(failpoint.ShimStarted)
-	if err == nil {
-		err = box.tellLatest(ctx)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		box.shim = shim
+	if err := box.sendLatestDeadline(ctx); err != nil {
+		return err
 	}
-	return err
+	box.shim = shim
+	return nil
 }
 
 // observe copies the shim's state into the pod's facts, and detects a dead shim.
@@ -128,7 +142,7 @@ func (box *sandbox) observe(ctx context.Context) error {
 	if box.shim == nil {
 		return nil
 	}
-	// First watch, then look: no change falls in between.
+	// Start the watch before reading the state. Otherwise a change between the two would be missed.
 	if err := box.watch(ctx); err != nil && !errors.Is(err, client.ErrGone) {
 		return err
 	}
@@ -137,20 +151,22 @@ func (box *sandbox) observe(ctx context.Context) error {
 	asked := time.Now()
 	state, err := box.shim.State(callCtx)
 	if errors.Is(err, client.ErrGone) {
-		return box.lost(ctx)
+		return box.cleanUpDeadShim(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	if box.deadline.fencing(asked) { // the exits are recorded once the shim is gone, and nothing is restarted in it
-		return errors.New("the pod's deadline is passing")
+		return errors.New("the pod's deadline is expiring")
 	}
 	changed := false
 	for _, c := range state.Containers {
-		changed = box.state.applyShimStatus(c) || changed
+		if box.state.applyShimStatus(c) {
+			changed = true
+		}
 	}
 	for name, f := range box.state.rec.Facts.Containers {
-		if f.Running() && !known(state.Containers, f.ID) {
+		if f.Running() && !hasContainer(state.Containers, f.ID) {
 			box.state.recordLost(f, "Container "+name+" was removed from the pod's shim")
 			changed = true
 		}
@@ -161,7 +177,7 @@ func (box *sandbox) observe(ctx context.Context) error {
 	return nil
 }
 
-func known(list []protocol.ContainerStatus, id string) bool {
+func hasContainer(list []protocol.ContainerStatus, id string) bool {
 	for _, c := range list {
 		if c.ID == id {
 			return true
@@ -170,7 +186,7 @@ func known(list []protocol.ContainerStatus, id string) bool {
 	return false
 }
 
-// watch has every change of the shim wake the worker.
+// watch makes every change in the shim wake the worker. It does nothing if the watch is already running.
 func (box *sandbox) watch(ctx context.Context) error {
 	if box.watching != nil {
 		select {
@@ -195,14 +211,14 @@ func (box *sandbox) watch(ctx context.Context) error {
 	return nil
 }
 
-// exitOf turns the shim's words into the API's.
+// exitOf converts a container's exit, as the shim reports it, to the API's terminated state.
 func exitOf(s protocol.ContainerStatus) *corev1.ContainerStateTerminated {
 	out := &corev1.ContainerStateTerminated{
 		ExitCode: int32(s.ExitCode), Signal: int32(s.Signal), Reason: "Error",
 		StartedAt: status.Time(s.StartedAt), FinishedAt: status.Time(s.FinishedAt),
 	}
 	switch {
-	case s.OOMKilled: // the first process or another, as in containerd; the exit code tells how the first one ended
+	case s.OOMKilled: // as in containerd, any of the container's processes counts; the exit code is the main one's
 		out.Reason = "OOMKilled"
 	case s.ExitCode == 0:
 		out.Reason = "Completed"
@@ -210,17 +226,18 @@ func exitOf(s protocol.ContainerStatus) *corev1.ContainerStateTerminated {
 	return out
 }
 
-// lost deals with the death of the shim: its containers are dead, and its namespaces go.
-func (box *sandbox) lost(ctx context.Context) error {
-	recorded, err := client.Recorded(box.state.runs)
+// cleanUpDeadShim handles the death of the shim. It records the containers as dead, and removes what is left of the
+// sandbox.
+func (box *sandbox) cleanUpDeadShim(ctx context.Context) error {
+	recorded, err := client.Recorded(box.state.runDir)
 	if err != nil {
-		box.state.log.Error("how the containers ended is unreadable", "error", err)
+		box.state.log.Error("failed to read the containers' exit statuses", "error", err)
 	}
-	box.recordShimEnd(recorded)
+	box.recordShimExit(recorded)
 	if err := box.state.save(); err != nil { // before the shim's own records are removed
 		return err
 	}
-	if err := client.Cleanup(ctx, box.state.runs); err != nil {
+	if err := client.Cleanup(ctx, box.state.runDir); err != nil {
 		return err
 	}
 	if !box.state.rec.HostNetwork {
@@ -233,6 +250,7 @@ func (box *sandbox) lost(ctx context.Context) error {
 			return err
 		}
 	}
+
 	box.deadline.set(0)
 	box.shim = nil
 	box.watching = nil
@@ -245,13 +263,13 @@ func (box *sandbox) lost(ctx context.Context) error {
 	pod, gone := box.state.desired()
 	if box.state.rec.Stage == syncing && !gone && box.state.terminationReason(pod, gone) == "" {
 		box.state.event("", corev1.EventTypeNormal, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
-		box.againFromStart(pod)
+		box.resetInitContainers(pod)
 	}
 	return box.state.save()
 }
 
-// againFromStart lets init containers run again, as they must in a new sandbox.
-func (box *sandbox) againFromStart(pod *corev1.Pod) {
+// resetInitContainers makes the init containers run again, as they must in a new sandbox.
+func (box *sandbox) resetInitContainers(pod *corev1.Pod) {
 	for i := range pod.Spec.InitContainers {
 		c := &pod.Spec.InitContainers[i]
 		f := box.state.rec.Facts.Containers[c.Name]
@@ -259,15 +277,15 @@ func (box *sandbox) againFromStart(pod *corev1.Pod) {
 			continue
 		}
 		f.Begun = false
-		if f.Ended == nil || podrules.IsSidecar(c) { // the next attempt may be noted already
+		if f.Ended == nil || podrules.IsSidecar(c) { // the next attempt may already be recorded
 			continue
 		}
-		f.Again()
+		f.NextAttempt()
 		f.ID = ""
 	}
 }
 
-// failed tells why containers cannot be made yet.
+// failed records an Event that explains why the sandbox could not be created, and returns the wrapped error.
 func (box *sandbox) failed(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return err
@@ -277,11 +295,11 @@ func (box *sandbox) failed(err error) error {
 	return fmt.Errorf("sandbox: %w", err)
 }
 
-// handlers are the names of the runtime that every node has: its shim's, which is runc's library.
-var handlers = []string{"", "holt", "runc"}
+// builtinHandlers are the handler names of the runtime that every node has, which is runc's library inside the shim.
+var builtinHandlers = []string{"", "holt", "runc"}
 
-// runtimeOf is the program that runs the pod's containers; empty for the shim itself. It fails for a pod whose RuntimeClass
-// is not there, or asks for a runtime that the node does not have.
+// runtimeOf returns the program that runs the pod's containers, or "" for the shim itself. It fails if the pod's
+// RuntimeClass does not exist, or asks for a runtime that the node does not have.
 func (box *sandbox) runtimeOf(ctx context.Context, pod *corev1.Pod) (program string, err error) {
 	class := pod.Spec.RuntimeClassName
 	if class == nil || *class == "" {
@@ -295,7 +313,7 @@ func (box *sandbox) runtimeOf(ctx context.Context, pod *corev1.Pod) (program str
 		return "", fmt.Errorf("RuntimeClass %q: %w", *class, err)
 	}
 	program, configured := box.m.cfg.Runtimes[handler]
-	if !configured && !slices.Contains(handlers, handler) {
+	if !configured && !slices.Contains(builtinHandlers, handler) {
 		return "", fmt.Errorf("no runtime for %q is configured", handler)
 	}
 	return program, nil

@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/agent/image"
 )
 
-// stopSignal is the pod's choice, or the image's.
+// stopSignal returns the stop signal from the container's spec, or else from its image.
 func stopSignal(c *corev1.Container, img image.Image) string {
 	if c.Lifecycle != nil && c.Lifecycle.StopSignal != nil {
 		return string(*c.Lifecycle.StopSignal)
@@ -18,18 +18,23 @@ func stopSignal(c *corev1.Container, img image.Image) string {
 	return img.Config.StopSignal
 }
 
-// signalNumber reads SIGTERM, TERM, SIGRTMIN+3 or 15; what cannot be read is SIGTERM.
+// signalNumber parses a signal such as SIGTERM, TERM, SIGRTMIN+3 or 15. It returns SIGTERM for anything that it cannot
+// parse.
 func signalNumber(name string) unix.Signal {
-	const rtmin, last = 34, 64 // as the C library numbers them
+	// The range of real-time signals, as the C library numbers them.
+	const (
+		rtmin = 34
+		rtmax = 64
+	)
 	name = strings.ToUpper(name)
-	if n, err := strconv.Atoi(name); err == nil && n > 0 && n <= last {
+	if n, err := strconv.Atoi(name); err == nil && n > 0 && n <= rtmax {
 		return unix.Signal(n)
 	}
 	if name != "" && !strings.HasPrefix(name, "SIG") {
 		name = "SIG" + name
 	}
 	if rest, ok := strings.CutPrefix(name, "SIGRTMIN"); ok {
-		if n, err := strconv.Atoi("0" + strings.TrimPrefix(rest, "+")); err == nil && rtmin+n <= last {
+		if n, err := strconv.Atoi("0" + strings.TrimPrefix(rest, "+")); err == nil && rtmin+n <= rtmax {
 			return unix.Signal(rtmin + n)
 		}
 	}

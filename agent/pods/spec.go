@@ -6,8 +6,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// each calls do for every container of the pod.
-func each(pod *corev1.Pod, do func(c *corev1.Container, init bool)) {
+// eachContainer calls do forevery container of the pod.
+func eachContainer(pod *corev1.Pod, do func(c *corev1.Container, init bool)) {
 	for i := range pod.Spec.InitContainers {
 		do(&pod.Spec.InitContainers[i], true)
 	}
@@ -19,7 +19,7 @@ func each(pod *corev1.Pod, do func(c *corev1.Container, init bool)) {
 	}
 }
 
-// ephemeral is a container that was added to a pod that runs, as any other: it is never restarted.
+// ephemeral converts an ephemeral container to an ordinary container that is never restarted.
 func ephemeral(e *corev1.EphemeralContainer) *corev1.Container {
 	c := corev1.Container(e.EphemeralContainerCommon)
 	never := corev1.ContainerRestartPolicyNever
@@ -27,7 +27,7 @@ func ephemeral(e *corev1.EphemeralContainer) *corev1.Container {
 	return &c
 }
 
-// findEphemeral gives a container that was added to the pod, or nil.
+// findEphemeral returns the pod's ephemeral container of that name, or nil.
 func findEphemeral(pod *corev1.Pod, name string) *corev1.EphemeralContainer {
 	for i := range pod.Spec.EphemeralContainers {
 		if e := &pod.Spec.EphemeralContainers[i]; e.Name == name {
@@ -37,18 +37,18 @@ func findEphemeral(pod *corev1.Pod, name string) *corev1.EphemeralContainer {
 	return nil
 }
 
-func mainContainer(pod *corev1.Pod, name string) bool { return initIndex(pod, name) < 0 }
+func isMainContainer(pod *corev1.Pod, name string) bool { return initIndex(pod, name) < 0 }
 
-// initIndex is the place of an init container, or -1.
+// initIndex returns the index of an init container, or -1.
 func initIndex(pod *corev1.Pod, name string) int {
 	return slices.IndexFunc(pod.Spec.InitContainers, func(c corev1.Container) bool { return c.Name == name })
 }
 
-// findContainer gives a container of the pod, or nil.
+// findContainer returns the pod's container of that name, or nil.
 func findContainer(pod *corev1.Pod, name string) *corev1.Container {
 	var found *corev1.Container
 	if pod != nil {
-		each(pod, func(c *corev1.Container, _ bool) {
+		eachContainer(pod, func(c *corev1.Container, _ bool) {
 			if c.Name == name {
 				found = c
 			}
@@ -57,7 +57,7 @@ func findContainer(pod *corev1.Pod, name string) *corev1.Container {
 	return found
 }
 
-// restartable tells whether a container that fails is restarted.
+// restartable reports whether a container that fails is restarted.
 func restartable(pod *corev1.Pod, c *corev1.Container) bool {
 	if c.RestartPolicy != nil {
 		return *c.RestartPolicy != corev1.ContainerRestartPolicyNever

@@ -25,29 +25,29 @@ type podState struct {
 	cluster Cluster
 	devices Devices // may be nil
 	uid     types.UID
-	data    string // folder on the disk
-	runs    string // the shim's folder
+	dataDir string // the pod's directory on the disk
+	runDir  string // the shim's directory
 	log     *slog.Logger
 	wake    chan struct{}  // holds one wake-up
-	group   sync.WaitGroup // joins what the worker has going: watch, pull and writer
+	group   sync.WaitGroup // waits for the worker's goroutines, such as the watch, pulls and the writer
 	logs    logs
 
 	mu   sync.Mutex
-	pod  *corev1.Pod // the latest that was desired; nil if none ever was; guarded by mu
+	pod  *corev1.Pod // the latest desired version; nil if this agent never saw the pod; guarded by mu
 	gone bool        // it is no longer desired; guarded by mu
-	// cancelSync stops what brings the pod up; nil before the worker runs. Guarded by mu.
+	// cancelSync cancels the work that starts the pod. It is nil before the worker runs. Guarded by mu.
 	cancelSync context.CancelFunc
 	// pendingEviction is set by Manager.End until the worker applies it; guarded by mu.
 	pendingEviction *eviction
-	// done is closed when nothing of the pod runs and the API knows, or when the worker ends.
+	// done is closed when nothing of the pod is running and the API has its last status, or when the worker exits.
 	done chan struct{}
 
-	// What follows belongs to the worker's goroutine.
+	// The fields below belong to the worker's goroutine.
 
-	rec        *podRecord           // nil until it was read
-	silent     bool                 // the API's status is not ours to write: what we knew of the pod is lost
-	lastEvents map[string]lastEvent // the last event, by container
-	ended      bool                 // a container has, and the disk does not know
+	rec          *podRecord           // nil until it was read
+	skipStatus   bool                 // the pod's record is lost, so the status in the API must not be overwritten
+	lastEvents   map[string]lastEvent // the last event, by container
+	unsyncedExit bool                 // a container has exited, and that is not synced to the disk yet
 }
 
 func (p *podState) desired() (pod *corev1.Pod, gone bool) {
@@ -65,14 +65,14 @@ func (p *podState) wakeUp() {
 }
 
 // save writes the pod's record for the next agent. It syncs the disk only after a container's exit, which could not be
-// found out again after a power cut.
+// recovered after a power cut.
 func (p *podState) save() error {
-	p.logs.show(p.rec.Facts.Containers)
-	if !p.ended {
-		return p.rec.write(p.data, record.Write)
+	p.logs.update(p.rec.Facts.Containers)
+	if !p.unsyncedExit {
+		return p.rec.write(p.dataDir, record.Write)
 	}
-	err := p.rec.write(p.data, record.Commit)
-	p.ended = err != nil
+	err := p.rec.write(p.dataDir, record.Commit)
+	p.unsyncedExit = err != nil
 	return err
 }
 
@@ -81,7 +81,8 @@ type lastEvent struct {
 	at   time.Time
 }
 
-// event records an Event. Every step of the worker reports a lasting state, so a direct repetition counts once a minute.
+// event records an Event. The worker reports a lasting problem at every step, so an Event that repeats the previous one is
+// recorded only once a minute. about names the container or topic within which repetitions are detected.
 func (p *podState) event(about, kind, reason, message string) {
 	p.problemEvent(about, kind, reason, message, "")
 }
@@ -93,7 +94,9 @@ func (p *podState) problemEvent(about, kind, reason, message string, cause probl
 		pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: p.rec.Namespace, Name: p.rec.Name, UID: p.uid}}
 	}
 	text := reason + message + string(cause)
-	if last := p.lastEvents[about]; pod == nil || last.text == text && time.Since(last.at) < time.Minute {
+	last := p.lastEvents[about]
+	repeated := last.text == text && time.Since(last.at) < time.Minute
+	if pod == nil || repeated {
 		return
 	}
 	p.lastEvents[about] = lastEvent{text, time.Now()}
@@ -111,7 +114,7 @@ func (p *podState) fact(name string) *status.Container {
 }
 
 // containerDir is where the root file system of one attempt is.
-func (p *podState) containerDir(id string) string { return filepath.Join(p.data, "c", id) }
+func (p *podState) containerDir(id string) string { return filepath.Join(p.dataDir, "c", id) }
 
 // applyShimStatus records what the shim reports of one container, and reports whether anything changed.
 func (p *podState) applyShimStatus(s protocol.ContainerStatus) bool {
@@ -119,26 +122,28 @@ func (p *podState) applyShimStatus(s protocol.ContainerStatus) bool {
 	if f == nil || f.Ended != nil {
 		return false
 	}
-	news := false
+	changed := false
 	if f.Started.IsZero() && !s.StartedAt.IsZero() {
 		f.Started = s.StartedAt
 		f.Waiting = nil
-		news = true
+		changed = true
 		p.event(name, corev1.EventTypeNormal, "Started", "Started container "+name)
 	}
 	if s.Status == protocol.Exited {
 		ended := exitOf(s)
 		ended.Message = p.terminationMessage(name, f, s)
 		p.recordExit(f, ended)
-		news = true
+		changed = true
 	}
-	return news
+	return changed
 }
 
-// recordExit records how the current attempt ended. A long run resets the container's back-off.
+// recordExit records how the current attempt ended. A long run resets the container's backoff.
 func (p *podState) recordExit(f *status.Container, ended *corev1.ContainerStateTerminated) {
 	f.Ended = ended
-	p.ended = p.ended || p.rec.Stage == syncing
+	if p.rec.Stage == syncing {
+		p.unsyncedExit = true
+	}
 	if ended.FinishedAt.Sub(ended.StartedAt.Time) >= p.cfg.Timing.RestartReset && !ended.StartedAt.IsZero() {
 		f.Delay = 0
 	}
@@ -158,7 +163,7 @@ func (p *podState) byID(id string) (string, *status.Container) {
 }
 
 // messageFile is mounted in the container for its termination message.
-func (p *podState) messageFile(id string) string { return filepath.Join(p.data, "message", id) }
+func (p *podState) messageFile(id string) string { return filepath.Join(p.dataDir, "message", id) }
 
 func (p *podState) makeMessageFile(id string) error {
 	path := p.messageFile(id)
@@ -172,7 +177,7 @@ func (p *podState) makeMessageFile(id string) error {
 }
 
 // cameBack reports whether a deleted static pod is wanted again because its file is back. A new worker starts the pod
-// after this worker has ended it.
+// after this worker has terminated it.
 func (p *podState) cameBack(pod *corev1.Pod) bool {
 	return p.rec.Deleted && pod.DeletionTimestamp == nil && oci.Static(pod)
 }

@@ -13,14 +13,15 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 )
 
-// sweeper removes the leftovers of lost pods. After a damaged record or an emptied run folder, they would stay for ever.
+// sweeper removes the leftovers of lost pods. After a damaged record or an emptied run directory, they would stay forever.
 type sweeper struct {
 	cfg   *Config
 	links Links
 	log   *slog.Logger
 }
 
-// sweep removes logs, cgroups and links of all pods but the running ones. Only Run calls it, so no pod starts meanwhile.
+// sweep removes the logs, cgroups and links of all pods except the running ones. Only Run calls it, so no pod starts
+// meanwhile.
 func (s sweeper) sweep(ctx context.Context, running []types.UID) {
 	known := map[types.UID]bool{}
 	var keep []string
@@ -28,11 +29,15 @@ func (s sweeper) sweep(ctx context.Context, running []types.UID) {
 		known[uid] = true
 		keep = append(keep, string(uid))
 	}
-	// A process that hangs in the kernel does not die; Run has to go on.
+	// A process that hangs in the kernel cannot be killed, and must not block Run.
 	bounded, cancel := context.WithTimeout(ctx, s.cfg.Timing.Call)
 	defer cancel()
-	if err := errors.Join(s.sweepLogs(known), s.sweepGroups(bounded, known), s.links.Sweep(keep)); err != nil && ctx.Err() == nil {
-		s.log.Warn("not all that lost pods left could be removed", "error", err)
+	// The three sweeps are independent, so each runs even if another fails.
+	logsErr := s.sweepLogs(known)
+	groupsErr := s.sweepGroups(bounded, known)
+	linksErr := s.links.Sweep(keep)
+	if err := errors.Join(logsErr, groupsErr, linksErr); err != nil && ctx.Err() == nil {
+		s.log.Warn("failed to remove some leftovers of lost pods", "error", err)
 	}
 }
 
@@ -40,14 +45,14 @@ func (s sweeper) sweepLogs(known map[types.UID]bool) error {
 	own, err := s.cfg.Paths.OwnLogs()
 	for _, logs := range own {
 		if !known[types.UID(logs.UID)] {
-			s.log.Info("logs of a lost pod are removed", "folder", logs.Dir(""))
+			s.log.Info("removing the logs of a lost pod", "directory", logs.Dir(""))
 			err = errors.Join(err, logs.Remove())
 		}
 	}
 	return err
 }
 
-// sweepGroups ends the processes of lost pods, too.
+// sweepGroups kills the processes of lost pods, and removes their cgroups.
 func (s sweeper) sweepGroups(ctx context.Context, known map[types.UID]bool) error {
 	var errs error
 	for _, class := range []string{oci.ShimsGroup, "", oci.BurstableGroup, oci.BestEffortGroup} {
@@ -62,7 +67,7 @@ func (s sweeper) sweepGroups(ctx context.Context, known map[types.UID]bool) erro
 			if !ok || known[types.UID(uid)] {
 				continue
 			}
-			s.log.Warn("the processes of a lost pod are ended", "uid", uid)
+			s.log.Warn("killing the processes of a lost pod", "uid", uid)
 			lost := group.Child(name)
 			errs = errors.Join(errs, lost.Kill(ctx), lost.Remove(ctx))
 		}

@@ -22,7 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// This file has the whole end of a pod, in the order in which it happens.
+// This file covers the whole termination of a pod, in the order in which it happens.
 
 // terminator takes a pod from syncing through terminating to terminated.
 type terminator struct {
@@ -36,17 +36,17 @@ type terminator struct {
 	unpublished, finished bool
 }
 
-// 1. Why a pod ends.
+// 1. Why a pod terminates.
 
-// eviction is the node's decision to end a pod.
+// eviction is the node's decision to terminate a pod.
 type eviction struct {
 	why   status.Failure
 	grace time.Duration
 }
 
-// End ends a pod for a reason of the node. The phase becomes Failed, unless the pod's work was done. The containers get
-// grace or the pod's own grace period, whichever is shorter. The channel is closed when nothing runs and the API has the
-// last status, or at once for an unknown pod.
+// End terminates a pod on the node's own initiative. The phase becomes Failed, unless the pod had already completed. The
+// containers get grace or the pod's own grace period, whichever is shorter. The channel is closed when nothing is running
+// and the API has the last status, or immediately for an unknown pod.
 func (m *Manager) End(uid types.UID, why status.Failure, grace time.Duration) <-chan struct{} {
 	m.mu.Lock()
 	w := m.workers[uid]
@@ -66,17 +66,18 @@ func (m *Manager) End(uid types.UID, why status.Failure, grace time.Duration) <-
 // applyEviction records a pending eviction. A pod that is terminating already keeps its reason, but may get less time.
 func (t *terminator) applyEviction(pod *corev1.Pod) error {
 	t.state.mu.Lock()
-	v := t.state.pendingEviction
+	pending := t.state.pendingEviction
 	t.state.pendingEviction = nil
 	t.state.mu.Unlock()
-	if v == nil || t.state.rec.Stage == terminated {
+	if pending == nil || t.state.rec.Stage == terminated {
 		return nil
 	}
-	t.state.rec.Grace = &v.grace
-	if facts := &t.state.rec.Facts; pod != nil && t.state.rec.Stage == syncing && facts.Failure == nil &&
-		!podrules.HasEnded(pod) && !facts.Complete(pod) {
-		facts.Failure = &v.why
-		t.state.event("", corev1.EventTypeWarning, v.why.Reason, v.why.Message)
+	t.state.rec.Grace = &pending.grace
+	facts := &t.state.rec.Facts
+	stillActive := pod != nil && t.state.rec.Stage == syncing && !podrules.HasEnded(pod) && !facts.Complete(pod)
+	if stillActive && facts.Failure == nil {
+		facts.Failure = &pending.why
+		t.state.event("", corev1.EventTypeWarning, pending.why.Reason, pending.why.Message)
 	}
 	return t.state.save()
 }
@@ -97,7 +98,7 @@ func (t *terminator) checkDeadline(pod *corev1.Pod) time.Duration {
 	return 0
 }
 
-// terminationReason says why a syncing pod must stop. It is empty if the pod may go on.
+// terminationReason says why a syncing pod must stop. It is empty if the pod may keep running.
 func (p *podState) terminationReason(pod *corev1.Pod, gone bool) string {
 	switch {
 	case gone:
@@ -109,7 +110,7 @@ func (p *podState) terminationReason(pod *corev1.Pod, gone bool) string {
 	case p.rec.Facts.Failure != nil:
 		return p.rec.Facts.Failure.Reason + ": " + strings.TrimSpace(p.rec.Facts.Failure.Message)
 	case p.rec.Facts.Complete(pod):
-		return "the pod's other containers have ended"
+		return "the pod's other containers have exited"
 	}
 	return ""
 }
@@ -121,7 +122,7 @@ func (t *terminator) begin(pod *corev1.Pod, gone bool, why string) error {
 	t.state.mu.Lock()
 	t.state.cancelSync()
 	t.state.mu.Unlock()
-	t.state.log.Info("pod is stopped", "why", why)
+	t.state.log.Info("stopping the pod", "why", why)
 	t.m.allocations.cancelResize(t.state.uid)
 	t.state.rec.Stage = terminating
 	t.m.admitter.update(t.state.uid, t.state.rec)
@@ -140,7 +141,7 @@ func (t *terminator) begin(pod *corev1.Pod, gone bool, why string) error {
 	return nil
 }
 
-// grace is how long containers have to end by themselves.
+// grace is how long containers have to exit before they are killed.
 func (t *terminator) grace(pod *corev1.Pod, gone bool) time.Duration {
 	own := t.ownGrace(pod, gone)
 	if t.state.rec.Grace != nil {
@@ -164,16 +165,16 @@ func (t *terminator) ownGrace(pod *corev1.Pod, gone bool) time.Duration {
 
 // 3. The containers stop: preStop hook, signal (sidecars last), SIGKILL.
 
-// syncTerminatingPod takes the next step for each container, and releases the pod when no container runs. It waits for a
-// shim that does not answer (shimErr) only until the pod is late.
+// syncTerminatingPod takes the next step for each container, and releases the pod once no container is running. If the shim
+// does not answer (shimErr), it waits only until the pod is overdue.
 func (t *terminator) syncTerminatingPod(ctx context.Context, pod *corev1.Pod, gone bool, shimErr error) (time.Duration, error) {
-	if shimErr != nil && !t.late() {
+	if shimErr != nil && !t.overdue() {
 		return 0, shimErr
 	}
 	if until := time.Now().Add(t.grace(pod, gone)); until.Before(t.state.rec.StopUntil) {
 		t.state.rec.StopUntil = until // a second deletion with a shorter grace period
 	}
-	if !t.state.rec.Facts.AnyRunning() || t.box.shim == nil || t.late() {
+	if !t.state.rec.Facts.AnyRunning() || t.box.shim == nil || t.overdue() {
 		return 0, t.release(ctx)
 	}
 	wait := t.m.cfg.Timing.KillWait - time.Since(t.state.rec.StopUntil)
@@ -181,7 +182,7 @@ func (t *terminator) syncTerminatingPod(ctx context.Context, pod *corev1.Pod, go
 		if !f.Running() {
 			continue
 		}
-		next, err := t.killer.kill(ctx, findContainer(pod, name), f, t.state.rec.StopUntil, t.turn(pod, name))
+		next, err := t.killer.kill(ctx, findContainer(pod, name), f, t.state.rec.StopUntil, t.maySignal(pod, name))
 		if err != nil {
 			return 0, err
 		}
@@ -190,8 +191,8 @@ func (t *terminator) syncTerminatingPod(ctx context.Context, pod *corev1.Pod, go
 	return max(wait, time.Millisecond), nil
 }
 
-// leastGrace is the least time between the stop signal and SIGKILL, however long the preStop hook took.
-const leastGrace = 2 * time.Second
+// minGrace is the minimum time between the stop signal and SIGKILL, however long the preStop hook took.
+const minGrace = 2 * time.Second
 
 // containerKiller stops containers: preStop hook, signal, grace period, SIGKILL.
 type containerKiller struct {
@@ -209,9 +210,10 @@ type killProgress struct {
 	killed   bool
 }
 
-// kill takes the next step to stop a container by the deadline, and returns the time until the step after. c is nil if the
-// pod's spec is unknown. Before its turn, a container gets the signal only at the deadline.
-func (k *containerKiller) kill(ctx context.Context, c *corev1.Container, f *status.Container, until time.Time, turn bool) (time.Duration, error) {
+// kill takes the next step to stop a container by the deadline until, and returns how long to wait before the following
+// step. c is nil if the pod's spec is unknown. While maySignal is false, the container gets the stop signal only at the
+// deadline.
+func (k *containerKiller) kill(ctx context.Context, c *corev1.Container, f *status.Container, until time.Time, maySignal bool) (time.Duration, error) {
 	p := k.all[f.ID]
 	if p == nil {
 		p = &killProgress{}
@@ -221,18 +223,18 @@ func (k *containerKiller) kill(ctx context.Context, c *corev1.Container, f *stat
 		}
 	}
 	if p.hook != nil && !p.hookOver {
-		over := p.hook.ended()
-		if wait := time.Until(until); !over && wait > 0 {
+		finished := p.hook.finished()
+		if wait := time.Until(until); !finished && wait > 0 {
 			return wait, nil
 		}
 		p.hook.cancel()
 		p.hookOver = true
-		if over && p.hook.err != nil {
+		if finished && p.hook.err != nil {
 			k.state.log.Info("the preStop hook failed", "container", c.Name, "error", p.hook.err)
 			k.state.event(c.Name, corev1.EventTypeWarning, "FailedPreStopHook", "PreStopHook failed")
 		}
 	}
-	if wait := time.Until(until); !turn && wait > 0 {
+	if wait := time.Until(until); !maySignal && wait > 0 {
 		return wait, nil
 	}
 	if p.signaled.IsZero() {
@@ -241,7 +243,7 @@ func (k *containerKiller) kill(ctx context.Context, c *corev1.Container, f *stat
 		}
 		p.signaled = time.Now()
 	}
-	if wait := max(time.Until(until), time.Until(p.signaled.Add(leastGrace))); wait > 0 {
+	if wait := max(time.Until(until), time.Until(p.signaled.Add(minGrace))); wait > 0 {
 		return wait, nil
 	}
 	if !p.killed {
@@ -269,9 +271,9 @@ func (k *containerKiller) forget(id string) {
 	delete(k.all, id)
 }
 
-// turn reports whether a container may get its stop signal. Sidecars stop last, in the reverse order of their start.
-func (t *terminator) turn(pod *corev1.Pod, name string) bool {
-	if c := findContainer(pod, name); c == nil || !podrules.IsSidecar(c) || mainContainer(pod, name) {
+// maySignal reports whether a container may get its stop signal. Sidecars stop last, in the reverse order of their start.
+func (t *terminator) maySignal(pod *corev1.Pod, name string) bool {
+	if c := findContainer(pod, name); c == nil || !podrules.IsSidecar(c) || isMainContainer(pod, name) {
 		return true
 	}
 	for other, f := range t.state.rec.Facts.Containers {
@@ -279,15 +281,17 @@ func (t *terminator) turn(pod *corev1.Pod, name string) bool {
 			continue
 		}
 		c := findContainer(pod, other)
-		if c == nil || !podrules.IsSidecar(c) || mainContainer(pod, other) || initIndex(pod, other) > initIndex(pod, name) {
+		if c == nil || !podrules.IsSidecar(c) || isMainContainer(pod, other) || initIndex(pod, other) > initIndex(pod, name) {
 			return false
 		}
 	}
 	return true
 }
 
-// late reports whether SIGKILL has had its time, so that the sandbox is removed by force.
-func (t *terminator) late() bool { return time.Since(t.state.rec.StopUntil) >= t.m.cfg.Timing.KillWait }
+// overdue reports whether the containers have had enough time to die of SIGKILL. The sandbox is then removed by force.
+func (t *terminator) overdue() bool {
+	return time.Since(t.state.rec.StopUntil) >= t.m.cfg.Timing.KillWait
+}
 
 // 4. The node cleans up: the pod is terminated.
 
@@ -296,8 +300,9 @@ func (t *terminator) release(ctx context.Context) error {
 	if t.box.shim != nil {
 		shutdown, cancel := context.WithTimeout(ctx, 6*t.m.cfg.Timing.Call)
 		defer cancel()
-		if err := t.m.metrics.call("stop_podsandbox", func() error { return t.box.shim.Shutdown(shutdown) }); err != nil && !errors.Is(err, client.ErrGone) {
-			t.state.log.Error("the shim does not end; it is ended by force", "error", err)
+		err := t.m.metrics.call("stop_podsandbox", func() error { return t.box.shim.Shutdown(shutdown) })
+		if err != nil && !errors.Is(err, client.ErrGone) {
+			t.state.log.Error("the shim did not shut down; killing it", "error", err)
 		}
 		t.box.shim = nil
 		t.box.watching = nil
@@ -307,6 +312,7 @@ func (t *terminator) release(ctx context.Context) error {
 		return err
 	}
 	failpoint.Here(failpoint.CleanedUp)
+
 	if !t.state.rec.HostNetwork {
 		if err := t.m.parts.Links.Detach(ctx, string(t.state.uid)); err != nil {
 			return err
@@ -320,9 +326,10 @@ func (t *terminator) release(ctx context.Context) error {
 		return err
 	}
 	failpoint.Here(failpoint.DiskReleased)
+
 	for name, f := range t.state.rec.Facts.Containers {
 		if f.Running() {
-			t.state.recordLost(f, "Container "+name+" did not end in time and was killed with its sandbox")
+			t.state.recordLost(f, "Container "+name+" did not exit in time and was killed with its sandbox")
 		}
 	}
 	t.state.rec.Stage = terminated
@@ -331,7 +338,7 @@ func (t *terminator) release(ctx context.Context) error {
 	t.state.rec.Facts.Stopping = true
 	t.state.rec.Facts.SandboxReady = false
 	t.state.rec.Facts.Final = true
-	if t.state.silent {
+	if t.state.skipStatus {
 		return nil
 	}
 	if err := t.state.save(); err != nil {
@@ -341,21 +348,22 @@ func (t *terminator) release(ctx context.Context) error {
 	return nil
 }
 
-// killSandbox removes what the shim has left. A process that waits in the kernel keeps its pod, because its writes can still arrive.
+// killSandbox removes what the shim has left behind. If a process is stuck in the kernel, the pod stays, because that
+// process's writes can still arrive.
 func (t *terminator) killSandbox(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, t.m.cfg.Timing.Call)
 	defer cancel()
-	err := client.Cleanup(ctx, t.state.runs)
+	err := client.Cleanup(ctx, t.state.runDir)
 	if errors.Is(err, context.DeadlineExceeded) {
 		t.state.event("sandbox", corev1.EventTypeWarning, "FailedKillPod",
-			"The pod stays until its processes have ended. Usually they wait for an NFS server or a disk: repair that, or reboot the node")
+			"The pod cannot be removed until its processes exit. They are usually waiting for an NFS server or a disk. Fix that, or reboot the node")
 	}
 	return err
 }
 
 // releaseDisk removes everything but the record and the CSI volumes.
 func (t *terminator) releaseDisk(ctx context.Context) error {
-	entries, err := os.ReadDir(filepath.Join(t.state.data, "c"))
+	entries, err := os.ReadDir(filepath.Join(t.state.dataDir, "c"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -364,11 +372,11 @@ func (t *terminator) releaseDisk(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := t.volumes.Unmount(ctx, t.state.data); err != nil {
+	if err := t.volumes.Unmount(ctx, t.state.dataDir); err != nil {
 		return err
 	}
 	for _, name := range []string{"c", "volumes", "etc", "message"} {
-		if err := os.RemoveAll(filepath.Join(t.state.data, name)); err != nil {
+		if err := os.RemoveAll(filepath.Join(t.state.dataDir, name)); err != nil {
 			return err
 		}
 	}
@@ -391,7 +399,10 @@ func (t *terminator) syncTerminatedPod(ctx context.Context, pod *corev1.Pod, gon
 	if err != nil {
 		return 0, err
 	}
-	if pod.DeletionTimestamp == nil || !oci.Static(pod) && (t.finished || !t.writer.done()) {
+	if pod.DeletionTimestamp == nil {
+		return forever, nil
+	}
+	if !oci.Static(pod) && (t.finished || !t.writer.done()) { // already deleted, or the last status is not written yet
 		return forever, nil
 	}
 	if err := t.m.parts.Cluster.Finish(ctx, pod); err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
@@ -402,7 +413,8 @@ func (t *terminator) syncTerminatedPod(ctx context.Context, pod *corev1.Pod, gon
 	return forever, nil
 }
 
-// unpublish comes after the last status was handed over, so a driver that hangs keeps no Job from completing.
+// unpublish unmounts the CSI volumes and disk images. It runs after the last status was handed to the writer, so that a
+// hanging driver cannot keep a Job from completing.
 func (t *terminator) unpublish(ctx context.Context) error {
 	if t.unpublished {
 		return nil
@@ -410,20 +422,20 @@ func (t *terminator) unpublish(ctx context.Context) error {
 	err := t.volumes.Unpublish(ctx)
 	t.unpublished = err == nil
 	if err != nil && ctx.Err() == nil {
-		message := "The pod stays until its volumes are unmounted: " + err.Error()
+		message := "The pod cannot be removed until its volumes are unmounted: " + err.Error()
 		t.state.problemEvent("volumes", corev1.EventTypeWarning, "FailedUnmount", message, problem.Of(err))
 	}
 	return err
 }
 
-// forget removes the pod's last files and ends its worker.
+// forget removes the pod's last files and returns errForgotten, which stops its worker.
 func (t *terminator) forget() error {
 	if t.state.rec.Name != "" {
 		if err := t.removeLogs(); err != nil {
 			return err
 		}
 	}
-	for _, dir := range []string{t.state.runs, t.state.data} {
+	for _, dir := range []string{t.state.runDir, t.state.dataDir} {
 		if err := os.RemoveAll(dir); err != nil {
 			return err
 		}

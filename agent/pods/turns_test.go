@@ -16,8 +16,8 @@ func TestTurns(t *testing.T) {
 		}
 		begun := time.Now()
 		all.take(t.Context()) // when those that hang have lost theirs
-		if waited := time.Since(begun); waited != turnMost {
-			t.Errorf("waited %s for pods that hang, want %s", waited, turnMost)
+		if waited := time.Since(begun); waited != maxTurn {
+			t.Errorf("waited %s for pods that hang, want %s", waited, maxTurn)
 		}
 		for _, end := range ends {
 			end() // late, so that it must not free what another has taken

@@ -11,35 +11,36 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// Users and groups of the machine that pods have for themselves: numbers that neither people nor other programs take
-// (systemd's containers are below). Each pod has as many as an image can name.
+// The range of host user and group IDs for pods with a user namespace. Neither people nor other programs use these IDs
+// (systemd's containers use lower ones). Each pod gets as many IDs as an image can refer to.
 const (
 	firstPodUser = 0x7000_0000
 	lastPodUser  = 0x7fff_ffff
-	usersOfPod   = 1 << 16
+	usersPerPod  = 1 << 16
 )
 
-// ranges tells which users belong to which pod. No two pods have the same, also not those of which only files are left.
-type ranges struct {
+// idRanges tracks which host IDs belong to which pod. No two pods share a range, even if only files are left of one of
+// them.
+type idRanges struct {
 	mu   sync.Mutex
 	pods map[uint32]types.UID // by their first user; guarded by mu
 }
 
-// take gives the pod a range that nobody has.
-func (r *ranges) take(uid types.UID) (uint32, error) {
+// take allocates a free range to the pod, and returns its first ID.
+func (r *idRanges) take(uid types.UID) (uint32, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for first := uint32(firstPodUser); first < lastPodUser; first += usersOfPod {
+	for first := uint32(firstPodUser); first < lastPodUser; first += usersPerPod {
 		if _, taken := r.pods[first]; !taken {
 			r.pods[first] = uid
 			return first, nil
 		}
 	}
-	return 0, errors.New("hostUsers=false: all users that pods can have of their own are taken")
+	return 0, errors.New("hostUsers=false: the node has no free user ID range left for the pod")
 }
 
-// keep notes a range that an earlier agent gave.
-func (r *ranges) keep(first uint32, uid types.UID) {
+// keep records a range that an earlier agent allocated.
+func (r *idRanges) keep(first uint32, uid types.UID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if first != 0 {
@@ -48,15 +49,15 @@ func (r *ranges) keep(first uint32, uid types.UID) {
 }
 
 // release gives a pod's range back, once nothing on the machine belongs to its users any more.
-func (r *ranges) release(first uint32) {
+func (r *idRanges) release(first uint32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.pods, first)
 }
 
-// users gives the pod users of its own if it is to have them. They are noted with the sandbox, and stay the same when it
-// is made anew.
-func (box *sandbox) users(pod *corev1.Pod) (err error) {
+// allocateUsers allocates a range of IDs if the pod has hostUsers: false. The range is recorded with the sandbox, and stays
+// the same when the sandbox is recreated.
+func (box *sandbox) allocateUsers(pod *corev1.Pod) (err error) {
 	if pod.Spec.HostUsers == nil || *pod.Spec.HostUsers || box.state.rec.Users != 0 {
 		return nil
 	}
@@ -64,15 +65,15 @@ func (box *sandbox) users(pod *corev1.Pod) (err error) {
 	return err
 }
 
-// ownUsers are the pod's users on the machine; nil if they are the machine's own.
+// ownUsers returns the pod's range of host IDs, or nil if the pod has no user namespace.
 func (r *podRecord) ownUsers() *protocol.Users {
 	if r.Users == 0 {
 		return nil
 	}
-	return &protocol.Users{First: r.Users, Count: usersOfPod}
+	return &protocol.Users{First: r.Users, Count: usersPerPod}
 }
 
-// owners has a container's files belong to the pod's users.
+// owners returns the mount options that map the owners of a container's files into the pod's user namespace.
 func (box *sandbox) owners() []image.MountOption {
 	if box.state.rec.Users == 0 {
 		return nil

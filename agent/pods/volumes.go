@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/problem"
 )
 
-// unsupported says what a pod asks for that this node cannot do, or nothing.
+// unsupported describes a feature that the pod needs and this node lacks. It returns "" if there is none.
 func unsupported(pod *corev1.Pod) string {
 	for i := range pod.Spec.Volumes {
 		if why := volume.Unsupported(&pod.Spec.Volumes[i]); why != "" {
@@ -27,7 +27,7 @@ func unsupported(pod *corev1.Pod) string {
 	return ""
 }
 
-// readOnlyVolume tells whether a volume is never written by containers.
+// readOnlyVolume reports whether a volume is never written by containers.
 func readOnlyVolume(pod *corev1.Pod, name string) bool {
 	v := findVolume(pod, name)
 	return v != nil && volume.ReadOnly(v)
@@ -36,7 +36,7 @@ func readOnlyVolume(pod *corev1.Pod, name string) bool {
 // blockDevices are the container's volumeDevices.
 func blockDevices(pod *corev1.Pod, c *corev1.Container, places map[string]string) (nodes []oci.DeviceNode, err error) {
 	for _, d := range c.VolumeDevices {
-		// Of a folder, the container would get every device that the pod has made there.
+		// If the volume were a directory, the container would get every device node that the pod has created in it.
 		if !volume.IsDevice(places[d.Name]) {
 			return nil, fmt.Errorf("volume %q is in volumeDevices, but its claim does not have volumeMode Block", d.Name)
 		}
@@ -49,16 +49,16 @@ func blockDevices(pod *corev1.Pod, c *corev1.Container, places map[string]string
 	return nodes, nil
 }
 
-// volumeKeeper makes a pod's volumes, and keeps them up to date.
+// volumeKeeper sets up a pod's volumes, and keeps them up to date.
 type volumeKeeper struct {
 	state *podState
 	cfg   *Config
 	set   *volume.Set
-	// places are the volumes by name; nil until they were made by this agent.
+	// places maps volume names to paths on the node. It is nil until this agent has set up the volumes.
 	places map[string]string
-	// next is when they are looked at again, and shown the pod that they were last made for.
-	next  time.Time
-	shown *corev1.Pod
+	// next is when the volumes are due for a refresh. lastPod is the version of the pod that they were last updated for.
+	next    time.Time
+	lastPod *corev1.Pod
 	// refresh is the revision that the manager asks for. refreshing is the revision of the last attempt, and refreshed that of
 	// the last attempt without an error. Any goroutine may read refreshed.
 	refresh    *atomic.Uint64
@@ -68,20 +68,22 @@ type volumeKeeper struct {
 
 // keptVolumes is the result of keep.
 type keptVolumes struct {
-	ready bool          // no container may start before
+	ready bool          // containers may start
 	wait  time.Duration // until keep must be called again
 	err   error
 }
 
-// keep makes the volumes if they are not there, or brings them up to date when it is time or the pod has changed.
+// keep sets up the volumes if necessary, and updates them when a refresh is due or the pod has changed.
 func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) keptVolumes {
 	if wanted := k.refresh.Load(); wanted != k.refreshing {
 		k.refreshing = wanted
 		k.next = time.Now()
 		k.set.ForgetTokens()
 	}
-	if k.places == nil || !sameFields(k.shown, pod) || !k.next.IsZero() && !time.Now().Before(k.next) {
-		switch err := k.make(ctx, pod); {
+	refreshDue := !k.next.IsZero() && !time.Now().Before(k.next)
+	if k.places == nil || !sameFields(k.lastPod, pod) || refreshDue {
+		err := k.setUp(ctx, pod)
+		switch {
 		case errors.Is(err, errMounting):
 			return keptVolumes{wait: forever}
 		case errors.Is(err, csi.ErrAttachLimit):
@@ -97,33 +99,34 @@ func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) keptVolumes {
 	return keptVolumes{ready: true, wait: max(time.Until(k.next), 0)}
 }
 
-// errMounting means that the set wakes the worker when a volume is mounted, or has failed.
+// errMounting means that a mount is in progress. The volume set wakes the worker when it has succeeded or failed.
 var errMounting = errors.New("a volume is being mounted")
 
-// make fails only while there is a volume without files: an API that is away must not keep a container that had all of
-// them from being restarted. (A tmpfs is lost with the machine's power.)
-func (k *volumeKeeper) make(ctx context.Context, pod *corev1.Pod) error {
+// setUp creates or updates the volumes. It fails only while a volume has no files yet, because an unreachable API must not
+// keep a container from restarting with the files that it already had. A tmpfs is empty again after a reboot.
+func (k *volumeKeeper) setUp(ctx context.Context, pod *corev1.Pod) error {
 	update := k.set.Make
-	if k.places != nil && sameFields(k.shown, pod) && k.refreshed.Load() == k.refreshing {
+	if k.places != nil && sameFields(k.lastPod, pod) && k.refreshed.Load() == k.refreshing {
 		update = k.set.Refresh
 	}
 	made, err := update(ctx, pod, k.fields(pod))
+	haveOldFiles := k.state.rec.Volumes && !made.Empty
 	switch {
-	case made.Pending && (err == nil || k.state.rec.Volumes && !made.Empty):
+	case made.Pending && (err == nil || haveOldFiles):
 		return errMounting
 	case err == nil && !k.state.rec.Volumes:
 		k.state.rec.Volumes = true
 		if err := k.state.save(); err != nil {
 			return err
 		}
-	case err != nil && (!k.state.rec.Volumes || made.Empty):
+	case err != nil && !haveOldFiles:
 		message := "Unable to attach or mount volumes: " + err.Error()
 		k.state.problemEvent("volumes", corev1.EventTypeWarning, "FailedMount", message, problem.Of(err))
 		return err
 	case err != nil && ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		k.state.log.Warn("volumes stay as they were", "error", err)
+		k.state.log.Warn("failed to update the pod's volumes; keeping their old contents", "error", err)
 		made.Next = time.Now().Add(k.cfg.Timing.RetryMax)
 	}
 	if err == nil {
@@ -131,16 +134,16 @@ func (k *volumeKeeper) make(ctx context.Context, pod *corev1.Pod) error {
 	}
 	k.places = made.Places
 	k.next = made.Next
-	k.shown = pod
+	k.lastPod = pod
 	return nil
 }
 
-// sameFields reports whether the downward API says the same of both pods.
+// sameFields reports whether the downward API gives the same values for both pods.
 func sameFields(a, b *corev1.Pod) bool {
 	return a.Generation == b.Generation && maps.Equal(a.Labels, b.Labels) && maps.Equal(a.Annotations, b.Annotations)
 }
 
-// fields is the downward API of the pod.
+// fields returns a function that resolves the pod's downward API files.
 func (k *volumeKeeper) fields(pod *corev1.Pod) volume.Fields {
 	at := oci.Surroundings{HostIPs: k.state.rec.Facts.HostIPs(), PodIPs: k.state.rec.Facts.PodIPs(), Allocatable: k.cfg.Allocatable}
 	return func(item *corev1.DownwardAPIVolumeFile) (string, error) { return oci.FileField(pod, item, at) }

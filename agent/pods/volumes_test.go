@@ -26,7 +26,8 @@ func TestAPodReadsItsTokenAndItself(t *testing.T) {
 				{Path: "about/cpu", ResourceFieldRef: &corev1.ResourceFieldSelector{ContainerName: "main", Resource: "requests.cpu"}}}}},
 		}}}}}
 	mount := []corev1.VolumeMount{{Name: "api", MountPath: "/var/run"}}
-	pod.Spec.InitContainers[0].VolumeMounts, pod.Spec.Containers[0].VolumeMounts = mount, mount
+	pod.Spec.InitContainers[0].VolumeMounts = mount
+	pod.Spec.Containers[0].VolumeMounts = mount
 	n.api.create(pod)
 	n.waitReady("token")
 	if text := n.log("token", "first"); !strings.HasPrefix(text, "token/vault/") || !strings.HasSuffix(text, "before0\n") {

@@ -22,10 +22,10 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// forever is the pause of a step that waits for an event alone.
+// forever is the wait that a step returns when only a wake-up can bring more work.
 const forever = time.Duration(math.MaxInt64)
 
-// errForgotten ends a worker: nothing of its pod is left.
+// errForgotten stops a worker, because nothing of its pod is left.
 var errForgotten = errors.New("pod is forgotten")
 
 // worker brings one pod from where it is to where it should be.
@@ -47,12 +47,21 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 		log = log.With("pod", pod.Namespace+"/"+pod.Name)
 	}
 	state := &podState{
-		cfg: &m.cfg, cluster: m.parts.Cluster, devices: m.parts.Devices, uid: uid,
-		data: podDir(m.cfg.DataDir, uid), runs: podDir(m.cfg.RunDir, uid),
-		log: log, wake: make(chan struct{}, 1), pod: pod, gone: pod == nil, lastEvents: map[string]lastEvent{}, done: make(chan struct{}),
+		cfg:        &m.cfg,
+		cluster:    m.parts.Cluster,
+		devices:    m.parts.Devices,
+		uid:        uid,
+		dataDir:    podDir(m.cfg.DataDir, uid),
+		runDir:     podDir(m.cfg.RunDir, uid),
+		log:        log,
+		wake:       make(chan struct{}, 1),
+		pod:        pod,
+		gone:       pod == nil,
+		lastEvents: map[string]lastEvent{},
+		done:       make(chan struct{}),
 	}
 	retry := m.cfg.Timing.retryBackoff()
-	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.data, cfg: &m.cfg}, deadline: loadShimDeadline(state.runs, log)}
+	box := &sandbox{m: m, state: state, files: &podFiles{dir: state.dataDir, cfg: &m.cfg}, deadline: loadShimDeadline(state.runDir, log)}
 	killer := &containerKiller{state: state, timing: m.cfg.Timing, box: box, all: map[string]*killProgress{}}
 	shared := volume.Node{Source: m.parts.Sources, Certificates: m.parts.Certificates, CSI: m.parts.CSI, Sized: m.parts.Sized,
 		Cache: &m.volumeCache, Paths: m.cfg.Paths, Observe: m.metrics.volumeSetUp}
@@ -75,8 +84,10 @@ func newWorker(m *Manager, uid types.UID, pod *corev1.Pod) *worker {
 // update passes the worker the current version of its pod. nil means that the pod is gone.
 func (w *worker) update(pod *corev1.Pod) {
 	w.state.mu.Lock()
-	changed := w.state.gone != (pod == nil) || pod != nil && pod != w.state.pod
-	w.state.gone = pod == nil
+	gone := pod == nil
+	newVersion := !gone && pod != w.state.pod
+	changed := gone != w.state.gone || newVersion
+	w.state.gone = gone
 	if pod != nil {
 		w.state.pod = pod
 	}
@@ -114,13 +125,13 @@ func (w *worker) run(ctx context.Context) {
 		case err == nil:
 			retryDelay = 0
 		case errors.Is(err, context.Canceled) && syncCtx.Err() != nil && w.state.rec != nil && w.state.rec.Stage == syncing:
-			wait = 0 // the pod is to end now; the next step begins with that
+			wait = 0 // the pod must terminate, which the next step begins
 		case ctx.Err() != nil:
 			return
 		default:
 			retryDelay = w.retry.Next(retryDelay)
 			wait = retryDelay
-			w.state.log.Warn("pod is tried again", "in", wait, "error", err)
+			w.state.log.Warn("failed to sync the pod; will retry", "in", wait, "error", err)
 		}
 		if !w.starter.launched || wait > 0 { // otherwise the status is outdated, and the next step follows at once
 			w.publish()
@@ -131,7 +142,7 @@ func (w *worker) run(ctx context.Context) {
 	}
 }
 
-// syncContext returns the context for starting the pod. It is cancelled as soon as the pod is to end.
+// syncContext returns the context for starting the pod. It is canceled as soon as the pod must terminate.
 func (w *worker) syncContext(ctx context.Context) context.Context {
 	ctx, cancel := context.WithCancel(ctx)
 	w.state.mu.Lock()
@@ -157,7 +168,8 @@ func (w *worker) sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// step does one thing and says how long there is nothing else to do; 0 means look again.
+// step does one piece of work, and returns how long the worker may sleep. Zero means that the next step follows
+// immediately.
 func (w *worker) step(ctx, syncCtx context.Context) (time.Duration, error) {
 	pod, gone := w.state.desired()
 	if w.state.rec == nil {
@@ -166,8 +178,10 @@ func (w *worker) step(ctx, syncCtx context.Context) (time.Duration, error) {
 	if err := w.terminator.applyEviction(pod); err != nil {
 		return 0, err
 	}
-	w.state.rec.Deleted = w.state.rec.Deleted || gone || pod.DeletionTimestamp != nil
-	// A shim that hangs must not keep its pod from being ended.
+	if gone || pod.DeletionTimestamp != nil {
+		w.state.rec.Deleted = true
+	}
+	// A shim that hangs must not keep its pod from terminating.
 	shimErr := w.box.observe(ctx)
 	if shimErr == nil {
 		if err := w.probes.follow(ctx, pod); err != nil {
@@ -184,7 +198,7 @@ func (w *worker) step(ctx, syncCtx context.Context) (time.Duration, error) {
 	}
 }
 
-// syncPod takes one step for a pod that is to run, or begins its termination. shimErr says why the shim did not answer.
+// syncPod takes one step for a pod that should run, or begins its termination. shimErr says why the shim did not answer.
 func (w *worker) syncPod(ctx context.Context, pod *corev1.Pod, gone bool, shimErr error) (time.Duration, error) {
 	w.terminator.checkVolumes()
 	untilDeadline := w.terminator.checkDeadline(pod)
@@ -208,9 +222,9 @@ func (w *worker) syncPod(ctx context.Context, pod *corev1.Pod, gone bool, shimEr
 
 // recover reads the record that an earlier agent left, and finds the pod's shim.
 func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error {
-	rec, err := readRecord(w.state.data)
+	rec, err := readRecord(w.state.dataDir)
 	if err != nil {
-		w.state.log.Error("the pod's record is unreadable; what runs of it is ended", "error", err)
+		w.state.log.Error("failed to read the pod's record; killing any containers that are still running", "error", err)
 	}
 	if rec == nil {
 		return w.begin(ctx, pod, gone)
@@ -222,28 +236,29 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	}
 	rec.Facts.SetHostIPs(w.m.cfg.NodeIPs.Strings()) // the machine may have another address now
 	w.state.rec = rec
-	w.state.logs.show(rec.Facts.Containers)
+	w.state.logs.update(rec.Facts.Containers)
 	w.state.restoreLinks()
 	if !rec.Sandbox {
 		return nil
 	}
-	// The next step finds out whether the shim lives. A slow shim costs its pod nothing, not even a part of the grace period.
-	w.box.shim = client.Open(w.state.runs, w.state.log)
+	// Open does not contact the shim. The next step finds out whether it is alive, so a slow shim costs its pod nothing,
+	// not even a part of the grace period.
+	w.box.shim = client.Open(w.state.runDir, w.state.log)
 	if err := w.box.shim.MoveOut(oci.ShimGroup(w.m.cfg.CgroupRoot, w.state.uid)); err != nil {
-		w.state.log.Warn("the shim stays within its pod's limits until the pod is replaced", "error", err)
+		w.state.log.Warn("failed to move the shim to its own cgroup; it counts against the pod's limits until the pod is replaced", "error", err)
 	}
-	w.box.prepared = rec.Facts.SandboxReady // made once: containers may have written to the files
-	w.state.log.Info("pod found again")
+	w.box.prepared = rec.Facts.SandboxReady // do not write the files again, because containers may have changed them
+	w.state.log.Info("recovered the pod after an agent restart")
 	return nil
 }
 
-// begin takes up a pod of which nothing is known.
+// begin creates the record of a pod that has none, after removing anything that is left of the pod on the node.
 func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
-	left, _ := client.Recorded(w.state.runs) // only for the Event
+	left, _ := client.Recorded(w.state.runDir) // only for the Event
 	if slices.ContainsFunc(left, func(s protocol.ContainerStatus) bool { return s.Status == protocol.Running }) {
 		w.state.event("", corev1.EventTypeWarning, "Killing", "Killing all containers: the node has lost its record of the pod")
 	}
-	if err := client.Cleanup(ctx, w.state.runs); err != nil {
+	if err := client.Cleanup(ctx, w.state.runDir); err != nil {
 		return err
 	}
 	if gone {
@@ -252,14 +267,14 @@ func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 	}
 	rec := newRecord(pod, w.m.cfg.NodeIPs.Strings())
 	if gone || pod.DeletionTimestamp != nil || podrules.HasEnded(pod) {
-		w.state.silent = true
-		rec.Stage = terminating // nothing runs, so that it is released at once
+		w.state.skipStatus = true
+		rec.Stage = terminating // nothing is running, so the pod is released immediately
 	}
 	if err := w.terminator.releaseDisk(ctx); err != nil {
 		return err
 	}
-	if !w.state.silent {
-		if err := rec.write(w.state.data, record.Write); err != nil {
+	if !w.state.skipStatus {
+		if err := rec.write(w.state.dataDir, record.Write); err != nil {
 			return err
 		}
 		failpoint.Here(failpoint.PodRecorded)
@@ -268,12 +283,13 @@ func (w *worker) begin(ctx context.Context, pod *corev1.Pod, gone bool) error {
 	return nil
 }
 
-// publish lets the API know the status.
+// publish hands the pod's current status to the writer.
 func (w *worker) publish() {
 	pod, gone := w.state.desired()
-	if pod == nil || gone || w.state.rec == nil || w.state.silent || w.state.cameBack(pod) {
+	if pod == nil || gone || w.state.rec == nil || w.state.skipStatus || w.state.cameBack(pod) {
 		return
 	}
-	w.state.logs.show(w.state.rec.Facts.Containers)
-	w.writer.set(pod, w.state.withDeviceHealth(pod, status.Of(pod, &w.state.rec.Facts)))
+	w.state.logs.update(w.state.rec.Facts.Containers)
+	podStatus := status.Of(pod, &w.state.rec.Facts)
+	w.writer.set(pod, w.state.withDeviceHealth(pod, podStatus))
 }

@@ -23,57 +23,57 @@ const statusTimeout = 15 * time.Second
 const firstWait = 200 * time.Millisecond
 
 // statusWriter keeps the API's copy of one pod's status equal to the node's view. Writes happen on its own
-// goroutine, so that an API that is away stops no container from being restarted.
+// goroutine, so that an unreachable API does not keep containers from being restarted.
 type statusWriter struct {
 	cluster Cluster
 	log     *slog.Logger
 	retry   backoff.Policy
 	settled func() // called after a write that leaves nothing to do
 	kick    chan struct{}
-	first   time.Time // when the pod had a status to be written; belongs to run
+	first   time.Time // when the first status was ready to be written; belongs to run
 
-	mu       sync.Mutex
-	seen     *corev1.Pod       // the cache's copy; guarded by mu
-	want     *corev1.PodStatus // nil until the first set; guarded by mu
-	written  *corev1.Pod       // the API's answer to the last write; guarded by mu
-	writtenN string            // the resourceVersion of seen at that write; guarded by mu
-	gone     bool              // the API no longer has the pod; guarded by mu
+	mu               sync.Mutex
+	seen             *corev1.Pod       // the cache's copy; guarded by mu
+	want             *corev1.PodStatus // nil until the first set; guarded by mu
+	written          *corev1.Pod       // the API's answer to the last write; guarded by mu
+	writtenAtVersion string            // the resourceVersion of seen at that write; guarded by mu
+	gone             bool              // the API no longer has the pod; guarded by mu
 }
 
 // set passes the writer the pod as the cache has it, and the wanted status.
 func (s *statusWriter) set(seen *corev1.Pod, want corev1.PodStatus) {
 	s.mu.Lock()
-	_, before := s.next()
+	_, wasPending := s.next()
 	s.seen = seen
 	s.want = &want
-	_, todo := s.next()
+	_, pending := s.next()
 	s.mu.Unlock()
 	switch {
-	case todo:
+	case pending:
 		select {
 		case s.kick <- struct{}{}:
 		default:
 		}
-	case before:
+	case wasPending:
 		s.settled() // the cache now has the wanted status, and the worker may be waiting for that
 	}
 }
 
-// done tells whether the API has the last status that was set, or has no such pod.
+// done reports whether the API has the last status that was set, or has no such pod.
 func (s *statusWriter) done() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, todo := s.next()
-	return !todo
+	_, pending := s.next()
+	return !pending
 }
 
-// next returns the pod with its new status, or false if no write is needed. s.mu is held.
+// next returns the pod with its new status, or false if no write is needed. The caller holds s.mu.
 func (s *statusWriter) next() (*corev1.Pod, bool) {
 	if s.want == nil || s.gone {
 		return nil, false
 	}
 	base := s.seen
-	if s.written != nil && s.seen.ResourceVersion == s.writtenN {
+	if s.written != nil && s.seen.ResourceVersion == s.writtenAtVersion {
 		base = s.written // the cache has not caught up with our own write
 	}
 	merged := status.Merge(base.Status, *s.want, time.Now())
@@ -90,10 +90,10 @@ func (s *statusWriter) run(ctx context.Context) {
 	var retryDelay time.Duration
 	for ctx.Err() == nil {
 		s.mu.Lock()
-		pod, todo := s.next()
+		pod, pending := s.next()
 		seen := s.seen
 		s.mu.Unlock()
-		if !todo {
+		if !pending {
 			select {
 			case <-s.kick:
 			case <-ctx.Done():
@@ -120,7 +120,7 @@ func (s *statusWriter) run(ctx context.Context) {
 	}
 }
 
-// hold says how long a status may still wait.
+// hold returns how much longer the pod's first status is held back. See firstWait.
 func (s *statusWriter) hold(seen, pod *corev1.Pod) time.Duration {
 	if pod.Status.Phase != corev1.PodPending || seen.Status.StartTime != nil {
 		return 0
@@ -140,14 +140,14 @@ func (s *statusWriter) write(ctx context.Context, seen, pod *corev1.Pod) error {
 	switch {
 	case err == nil:
 		s.written = pod
-		s.writtenN = seen.ResourceVersion
+		s.writtenAtVersion = seen.ResourceVersion
 	case apierrors.IsNotFound(err):
 		s.gone = true
 		return nil
 	case apierrors.IsConflict(err):
 		s.written = nil // another client wrote; the cache will deliver that version
 	default:
-		s.log.Warn("status is not written; it is tried again", "error", err)
+		s.log.Warn("failed to write the pod's status; will retry", "error", err)
 	}
 	return err
 }

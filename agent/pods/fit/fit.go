@@ -58,14 +58,16 @@ func Taints(pod *corev1.Pod, node *corev1.Node) *Rejection {
 // Resources rejects a pod whose requests exceed what the other pods leave, or that is one pod too many. others has the
 // requests of each other pod. A resource that allocatable does not list is unlimited, except for huge pages.
 func Resources(requests corev1.ResourceList, others []corev1.ResourceList, allocatable corev1.ResourceList) *Rejection {
-	if most, ok := allocatable[corev1.ResourcePods]; ok && int64(len(others)) >= most.Value() {
-		return outOf(corev1.ResourcePods, 1, int64(len(others)), most.Value())
+	if maxPods, ok := allocatable[corev1.ResourcePods]; ok && int64(len(others)) >= maxPods.Value() {
+		return outOf(corev1.ResourcePods, 1, int64(len(others)), maxPods.Value())
 	}
 	first := []corev1.ResourceName{corev1.ResourceCPU, corev1.ResourceMemory, corev1.ResourceEphemeralStorage}
 	rest := slices.DeleteFunc(slices.Sorted(maps.Keys(requests)), func(name corev1.ResourceName) bool { return slices.Contains(first, name) })
 	for _, name := range slices.Concat(first, rest) {
 		requested := amount(requests, name)
-		if _, listed := allocatable[name]; requested == 0 || !listed && !strings.HasPrefix(string(name), corev1.ResourceHugePagesPrefix) {
+		_, listed := allocatable[name]
+		unlimited := !listed && !strings.HasPrefix(string(name), corev1.ResourceHugePagesPrefix)
+		if requested == 0 || unlimited {
 			continue
 		}
 		var used int64

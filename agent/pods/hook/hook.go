@@ -15,10 +15,10 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// maxOutput of a command or a body that is read, in bytes.
+// maxOutput is how many bytes are read of a command's output or a response body.
 const maxOutput = 10 << 10
 
-// Run runs a hook to its end.
+// Run runs a hook and waits for it to finish.
 func Run(ctx context.Context, handler *corev1.LifecycleHandler, at probe.Target) error {
 	switch {
 	case handler.Exec != nil:
@@ -31,14 +31,14 @@ func Run(ctx context.Context, handler *corev1.LifecycleHandler, at probe.Target)
 		return request(ctx, handler.HTTPGet, at)
 	case handler.Sleep != nil:
 		if !sleep.For(ctx, time.Duration(handler.Sleep.Seconds)*time.Second) {
-			return fmt.Errorf("the container ended before the pause: %w", ctx.Err())
+			return fmt.Errorf("the container exited before the sleep finished: %w", ctx.Err())
 		}
 		return nil
 	}
-	return errors.New("the hook does not say what to do")
+	return errors.New("the hook has no exec, httpGet or sleep action")
 }
 
-// request makes the request; a server that does not speak TLS is asked again without.
+// request sends the hook's HTTP request. If the server does not speak TLS, it is sent again over plain HTTP.
 func request(ctx context.Context, spec *corev1.HTTPGetAction, at probe.Target) error {
 	r, err := probe.NewRequest(ctx, spec, at, "lifecycle")
 	if err != nil {
@@ -61,6 +61,6 @@ func do(r *http.Request) error {
 		return err
 	}
 	defer response.Body.Close()
-	_, _ = io.CopyN(io.Discard, response.Body, maxOutput) // the server has answered, whatever becomes of the rest
+	_, _ = io.CopyN(io.Discard, response.Body, maxOutput) // any response is a success, even if its body is cut off
 	return nil
 }

@@ -7,17 +7,17 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// allCapabilities of Linux 5.9 and newer, in the order of their numbers.
+// allCapabilities lists the capabilities of Linux 5.9 and newer, in the order of their numbers.
 const allCapabilities = `CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE
 	NET_BIND_SERVICE NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE
 	SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL
 	SETFCAP MAC_OVERRIDE MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF CHECKPOINT_RESTORE`
 
-// usualCapabilities are what containers have had since docker's beginnings.
-const usualCapabilities = `CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP
+// defaultCapabilities are the capabilities that containers have had by default since Docker's early days.
+const defaultCapabilities = `CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP
 	NET_BIND_SERVICE SYS_CHROOT KILL AUDIT_WRITE`
 
-// held names the capabilities in a mask. The agent cannot grant others.
+// held lists the capabilities in a mask. The agent cannot grant others.
 func held(mask uint64) []string {
 	var out []string
 	for i, name := range strings.Fields(allCapabilities) {
@@ -28,12 +28,13 @@ func held(mask uint64) []string {
 	return out
 }
 
-// capabilities of a container: the usual ones, what it adds, less what it drops. All means all in the mask.
+// capabilities returns a container's capabilities: the defaults, plus those that it adds, minus those that it drops. ALL
+// stands for all capabilities in the mask.
 func capabilities(sc *corev1.SecurityContext, mask uint64) []string {
 	if privileged(sc) {
 		return prefixed(held(mask))
 	}
-	caps := strings.Fields(usualCapabilities)
+	caps := strings.Fields(defaultCapabilities)
 	if sc == nil || sc.Capabilities == nil {
 		return prefixed(caps)
 	}

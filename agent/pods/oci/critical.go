@@ -2,13 +2,13 @@ package oci
 
 import corev1 "k8s.io/api/core/v1"
 
-// systemCritical is the least priority of pods that the cluster cannot do without.
+// systemCritical is the lowest priority of system-critical pods.
 const systemCritical = 2_000_000_000
 
 // configSource is the annotation of static pods, and of their mirrors.
 const configSource = "kubernetes.io/config.source"
 
-// Critical reports whether the node is to spare a pod as long as it can: it is static, or of a system's priority.
+// Critical reports whether the node spares the pod for as long as it can, because it is static or has a system priority.
 func Critical(pod *corev1.Pod) bool {
 	_, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]
 	return Static(pod) || mirror || Priority(pod) >= systemCritical
@@ -20,7 +20,7 @@ func Static(pod *corev1.Pod) bool {
 	return pod.Annotations[configSource] == "file" && pod.CreationTimestamp.IsZero()
 }
 
-// Priority is the pod's, 0 if it has none.
+// Priority returns the pod's priority, or 0 if it has none.
 func Priority(pod *corev1.Pod) int32 {
 	if pod.Spec.Priority == nil {
 		return 0

@@ -17,9 +17,9 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// Devices is what device plug-ins and DRA drivers add to one container.
+// Devices is what device plugins and DRA drivers add to one container.
 type Devices struct {
-	// Env lies over the image's variables, and under the pod's.
+	// Env overrides the image's variables, and is overridden by the pod's.
 	Env         map[string]string
 	Annotations map[string]string
 	Mounts      []specs.Mount
@@ -32,11 +32,11 @@ type Devices struct {
 // DeviceNode holds the arguments of AddDevice.
 type DeviceNode struct{ HostPath, Path, Permissions string }
 
-// AddDevice shows the node's device at hostPath to the container at path, and allows it in the container's cgroup. permissions
-// has letters of rwm; empty means all. hostPath may be a link to a device, or a folder of devices.
+// AddDevice exposes the node's device at hostPath to the container at path, and allows it in the container's cgroup.
+// permissions has letters of rwm; empty means all. hostPath may be a link to a device, or a directory of devices.
 func AddDevice(spec *specs.Spec, hostPath, path, permissions string) error {
 	if strings.Trim(permissions, "rwm") != "" {
-		return fmt.Errorf("device %s: permissions %q: want letters of rwm", hostPath, permissions)
+		return fmt.Errorf("device %s: invalid permissions %q; use only the letters r, w and m", hostPath, permissions)
 	}
 	root, err := filepath.EvalSymlinks(hostPath)
 	if err != nil {
@@ -57,13 +57,13 @@ func AddDevice(spec *specs.Spec, hostPath, path, permissions string) error {
 		return nil
 	})
 	if err == nil && !found {
-		return fmt.Errorf("%s is neither a device nor a folder of devices", hostPath)
+		return fmt.Errorf("%s is neither a device nor a directory of devices", hostPath)
 	}
 	return err
 }
 
-// under returns the pod's variables over those of the devices.
-func (d Devices) under(own *Variables) *Variables {
+// mergeEnv merges the devices' variables with the pod's. The pod's take precedence.
+func (d Devices) mergeEnv(own *Variables) *Variables {
 	if len(d.Env) == 0 {
 		return own
 	}
@@ -77,9 +77,9 @@ func (d Devices) under(own *Variables) *Variables {
 	return all
 }
 
-// among returns the pod's mounts with those of the devices. A folder comes before the mounts inside it, and at the same path the
-// pod's mount is on top.
-func (d Devices) among(own []specs.Mount) []specs.Mount {
+// mergeMounts returns the pod's mounts with those of the devices. A directory comes before the mounts inside it, and at the
+// same path the pod's mount is on top.
+func (d Devices) mergeMounts(own []specs.Mount) []specs.Mount {
 	if len(d.Mounts) == 0 {
 		return own
 	}
@@ -110,8 +110,8 @@ func (d Devices) addTo(spec *specs.Spec) error {
 	return injectCDI(spec, names, d.Paths)
 }
 
-// injectCDI reads the CDI specs anew, because a driver writes a spec just before the container needs it. A broken spec matters
-// only if a device is missing.
+// injectCDI reads the CDI specs again, because a driver writes a spec just before the container needs it. A broken spec
+// matters only if a device is missing.
 func injectCDI(spec *specs.Spec, names []string, paths nodepaths.Paths) error {
 	if len(names) == 0 {
 		return nil
@@ -124,7 +124,7 @@ func injectCDI(spec *specs.Spec, names []string, paths nodepaths.Paths) error {
 	own := slices.Clone(spec.Mounts)
 	missing, err := cache.InjectDevices(spec, names...)
 	if len(missing) > 0 {
-		return errors.Join(fmt.Errorf("%w: no valid spec in %s has them", err, strings.Join(dirs, " or ")), cache.Refresh())
+		return errors.Join(fmt.Errorf("%w: no valid CDI spec in %s defines them", err, strings.Join(dirs, " or ")), cache.Refresh())
 	}
 	redirect(spec, own, paths)
 	return err

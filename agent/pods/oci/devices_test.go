@@ -36,7 +36,7 @@ func TestAddDevice(t *testing.T) {
 		t.Errorf("the folder's devices are missing: %+v", spec.Linux.Devices)
 	}
 	for want, n := range map[string]oci.DeviceNode{
-		"no such file": {HostPath: "/dev/none"}, "neither a device": {HostPath: t.TempDir()}, "letters of rwm": {HostPath: "/dev/null", Permissions: "rx"},
+		"no such file": {HostPath: "/dev/none"}, "neither a device": {HostPath: t.TempDir()}, "only the letters r, w and m": {HostPath: "/dev/null", Permissions: "rx"},
 	} {
 		if err := oci.AddDevice(spec, n.HostPath, "/dev/x", n.Permissions); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v, want %q", n, err, want)

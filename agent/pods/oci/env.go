@@ -14,25 +14,25 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// Source gives the objects that an environment refers to. An object that does not exist is an error for which
-// apierrors.IsNotFound holds.
+// Source provides the objects that an environment refers to. For a missing object, it returns an error that satisfies
+// apierrors.IsNotFound.
 type Source interface {
 	ConfigMap(ctx context.Context, namespace, name string) (*corev1.ConfigMap, error)
 	Secret(ctx context.Context, namespace, name string) (*corev1.Secret, error)
 }
 
-// Surroundings is what a container may ask about its place through the downward API.
+// Surroundings holds the facts about the node and the cluster that a container's environment can refer to.
 type Surroundings struct {
 	HostIPs, PodIPs []string // the primary address first
-	// Allocatable is what the node has for pods; it stands for limits that are not set.
+	// Allocatable is what the node has for pods. It is the value of limits that are not set.
 	Allocatable corev1.ResourceList
 	// Services are those of the pod's namespace, and "kubernetes" of the namespace default.
 	Services []*corev1.Service
-	// Volumes are the places of the pod's volumes, by their names.
+	// Volumes maps the names of the pod's volumes to their paths on the node.
 	Volumes map[string]string
 }
 
-// Variables are an environment in the order in which it was made.
+// Variables is a set of environment variables that remembers the order in which they were added.
 type Variables struct {
 	order  []string
 	values map[string]string
@@ -46,19 +46,19 @@ func (v *Variables) set(name, value string) {
 	old, known := v.values[name]
 	if !known {
 		v.order = append(v.order, name)
-		v.size = v.size + len(name)
+		v.size += len(name)
 	}
 	v.values[name] = value
-	v.size = v.size + len(value) - len(old)
+	v.size += len(value) - len(old)
 }
 
-// Lookup gives one variable.
+// Lookup returns the value of one variable.
 func (v *Variables) Lookup(name string) (string, bool) {
 	value, ok := v.values[name]
 	return value, ok
 }
 
-// List is the environment in the form NAME=value.
+// List returns the environment in the form NAME=value.
 func (v *Variables) List() []string {
 	out := make([]string, 0, len(v.order))
 	for _, name := range v.order {
@@ -67,8 +67,8 @@ func (v *Variables) List() []string {
 	return out
 }
 
-// Env makes a container's environment: its services' variables, then envFrom, then env; the later wins. An object
-// or key that is missing and not optional is an error.
+// Env builds a container's environment from the Services' variables, then envFrom, then env. Later entries override earlier
+// ones. A missing object or key is an error, unless it is optional.
 func Env(ctx context.Context, pod *corev1.Pod, c *corev1.Container, at Surroundings, source Source) (*Variables, error) {
 	out := &Variables{}
 	if pod.Spec.EnableServiceLinks == nil || *pod.Spec.EnableServiceLinks {
@@ -84,12 +84,12 @@ func Env(ctx context.Context, pod *corev1.Pod, c *corev1.Container, at Surroundi
 		}
 	}
 	for i := range c.Env {
-		if out.size > mostText {
+		if out.size > maxTextBytes {
 			break
 		}
 		e := &c.Env[i]
 		if e.ValueFrom == nil {
-			out.set(e.Name, expand(e.Value, out.Lookup, mostText))
+			out.set(e.Name, expand(e.Value, out.Lookup, maxTextBytes))
 			continue
 		}
 		value, ok, err := valueFrom(ctx, pod, c, e.ValueFrom, at, source)
@@ -100,7 +100,7 @@ func Env(ctx context.Context, pod *corev1.Pod, c *corev1.Container, at Surroundi
 			out.set(e.Name, value)
 		}
 	}
-	if out.size > mostText {
+	if out.size > maxTextBytes {
 		return nil, errTooMuchText
 	}
 	return out, nil
@@ -129,21 +129,22 @@ func addFrom(ctx context.Context, out *Variables, pod *corev1.Pod, from *corev1.
 			}
 		}
 	}
-	if err != nil && !(apierrors.IsNotFound(err) && optional != nil && *optional) {
+	optionalAndMissing := optional != nil && *optional && apierrors.IsNotFound(err)
+	if err != nil && !optionalAndMissing {
 		return fmt.Errorf("environment: %w", err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if name := from.Prefix + key; validName(name) {
 			out.set(name, values[key])
 		}
-		if out.size > mostText {
+		if out.size > maxTextBytes {
 			return errTooMuchText
 		}
 	}
 	return nil
 }
 
-// validName: a name that would break the form NAME=value is left out, as Kubernetes does.
+// validName reports whether a name fits the form NAME=value. Other names are left out, as in Kubernetes.
 func validName(name string) bool { return name != "" && !strings.ContainsAny(name, "=\x00") }
 
 func valueFrom(ctx context.Context, pod *corev1.Pod, c *corev1.Container, from *corev1.EnvVarSource, at Surroundings,
@@ -161,7 +162,7 @@ func valueFrom(ctx context.Context, pod *corev1.Pod, c *corev1.Container, from *
 		if err == nil {
 			value, ok = m.Data[ref.Key]
 		}
-		return value, ok, missing(err, ok, ref.Optional, "ConfigMap", pod.Namespace+"/"+ref.Name, ref.Key)
+		return value, ok, lookupError(err, ok, ref.Optional, "ConfigMap", pod.Namespace+"/"+ref.Name, ref.Key)
 	case from.SecretKeyRef != nil:
 		ref := from.SecretKeyRef
 		s, err := source.Secret(ctx, pod.Namespace, ref.Name)
@@ -170,14 +171,16 @@ func valueFrom(ctx context.Context, pod *corev1.Pod, c *corev1.Container, from *
 			data, ok = s.Data[ref.Key]
 			value = string(data)
 		}
-		return value, ok, missing(err, ok, ref.Optional, "Secret", pod.Namespace+"/"+ref.Name, ref.Key)
+		return value, ok, lookupError(err, ok, ref.Optional, "Secret", pod.Namespace+"/"+ref.Name, ref.Key)
 	case from.FileKeyRef != nil:
 		return fileKey(from.FileKeyRef, at.Volumes)
 	}
 	return "", false, errors.New("this kind of valueFrom is not supported")
 }
 
-func missing(err error, found bool, optional *bool, kind, name, key string) error {
+// lookupError returns the error for the lookup of a key in a ConfigMap or Secret. It is nil if the key was found, or if it
+// is missing and optional.
+func lookupError(err error, found bool, optional *bool, kind, name, key string) error {
 	switch {
 	case optional != nil && *optional && (err == nil || apierrors.IsNotFound(err)):
 		return nil
@@ -189,7 +192,7 @@ func missing(err error, found bool, optional *bool, kind, name, key string) erro
 	return nil
 }
 
-// serviceVariables are docker's link variables, which Kubernetes keeps for compatibility.
+// serviceVariables adds Docker's link variables, which Kubernetes keeps for compatibility.
 func serviceVariables(out *Variables, services []*corev1.Service) {
 	services = slices.Clone(services)
 	slices.SortFunc(services, func(a, b *corev1.Service) int { return strings.Compare(a.Name, b.Name) })

@@ -17,7 +17,7 @@ import (
 // maxEnvFile bounds the file that a variable is read from: a container may have written it.
 const maxEnvFile = 1 << 20
 
-// fileKey is the value that a file of one of the pod's volumes gives to a key. An empty value counts as missing.
+// fileKey reads the value of a key from an env file in one of the pod's volumes. An empty value counts as missing.
 func fileKey(ref *corev1.FileKeySelector, volumes map[string]string) (value string, ok bool, err error) {
 	place, known := volumes[ref.VolumeName]
 	if !known {
@@ -40,8 +40,8 @@ func fileKey(ref *corev1.FileKeySelector, volumes map[string]string) (value stri
 	return value, value != "", nil
 }
 
-// lookIn finds the first value of a key in a file of Kubernetes' form, which is a part of a shell's: KEY='any text', also
-// over several lines, and comments. What comes behind it is not looked at.
+// lookIn returns the first value of a key in an env file, and ignores the rest of the file. Kubernetes' format is a subset
+// of shell syntax: comments, and KEY='any text', where the text may span several lines.
 func lookIn(content []byte, key string) (string, error) {
 	lines := bufio.NewScanner(bytes.NewReader(content))
 	for number := 1; lines.Scan(); number++ {
@@ -55,7 +55,7 @@ func lookIn(content []byte, key string) (string, error) {
 		}
 		text := ""
 		more := 0
-		if strings.TrimLeft(value, " \t") == value { // else it is empty, and a shell would run what follows
+		if strings.TrimLeft(value, " \t") == value { // after a space the value is empty, as in a shell
 			var err error
 			if text, more, err = quoted(value, lines); err != nil {
 				return "", fmt.Errorf("line %d: %w", number, err)
@@ -69,7 +69,7 @@ func lookIn(content []byte, key string) (string, error) {
 	return "", lines.Err()
 }
 
-// quoted reads a value in single quotes, which may go on for some more lines.
+// quoted reads a value in single quotes, which may span several lines. more is the number of extra lines that it read.
 func quoted(value string, lines *bufio.Scanner) (text string, more int, err error) {
 	rest, begun := strings.CutPrefix(value, "'")
 	if !begun {
@@ -81,14 +81,14 @@ func quoted(value string, lines *bufio.Scanner) (text string, more int, err erro
 		out.WriteString(part)
 		after = strings.TrimLeft(after, " \t")
 		if closed && after != "" && after[0] != '#' {
-			return "", more, errors.New("there is something behind the value")
+			return "", more, errors.New("unexpected text after the closing quote")
 		}
 		if closed {
 			return out.String(), more, nil
 		}
 		out.WriteByte('\n')
 		if !lines.Scan() {
-			return "", more, errors.Join(errors.New("the value has no end"), lines.Err())
+			return "", more, errors.Join(errors.New("the value has no closing quote"), lines.Err())
 		}
 		rest = lines.Text()
 		more++

@@ -5,17 +5,18 @@ import (
 	"strings"
 )
 
-// mostText bounds a container's environment, and each list of expanded texts. Linux starts no program with more than 6 MiB of
-// arguments and environment. Without a bound, forty variables that each double the last would take all memory of the agent.
-const mostText = 8 << 20
+// maxTextBytes bounds a container's environment, and each list of expanded texts. Linux starts no program with more than 6
+// MiB of arguments and environment. Without a bound, forty variables that each double the previous one would use up the
+// agent's memory.
+const maxTextBytes = 8 << 20
 
 var errTooMuchText = errors.New("the environment or the arguments exceed 8 MiB: use shorter variables or fewer $(references), " +
 	"or set enableServiceLinks: false")
 
-// Expand expands the references in all texts. It fails if the results exceed mostText together.
+// Expand expands the references in all texts. It fails if the results exceed maxTextBytes together.
 func Expand(texts []string, lookup func(name string) (value string, ok bool)) ([]string, error) {
 	out := make([]string, len(texts))
-	room := mostText
+	room := maxTextBytes
 	for i, text := range texts {
 		out[i] = expand(text, lookup, room)
 		room -= len(out[i])

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// Field gives a field of the pod as the downward API names it, such as metadata.labels['app'].
+// Field returns a field of the pod as the downward API names it, such as metadata.labels['app'].
 func Field(pod *corev1.Pod, path string, at Surroundings) (string, error) {
 	if base, key, ok := subscript(path); ok {
 		switch base {
@@ -69,7 +69,7 @@ func formatMap(m map[string]string) string {
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-// resourceField gives a request or limit, rounded up to the divisor. A limit that is not set is all
+// resourceField returns a request or limit, rounded up to the divisor. A limit that is not set is all
 // that the node has for pods.
 func resourceField(pod *corev1.Pod, c *corev1.Container, ref *corev1.ResourceFieldSelector, at Surroundings) (string, error) {
 	if ref.ContainerName != "" && ref.ContainerName != c.Name {
@@ -79,8 +79,8 @@ func resourceField(pod *corev1.Pod, c *corev1.Container, ref *corev1.ResourceFie
 		}
 	}
 	kind, name, ok := strings.Cut(ref.Resource, ".")
-	if !ok || kind != "limits" && kind != "requests" {
-		return "", fmt.Errorf("resource %q is not known; want limits.NAME or requests.NAME", ref.Resource)
+	if !ok || (kind != "limits" && kind != "requests") {
+		return "", fmt.Errorf("resource %q is not known; use limits.NAME or requests.NAME", ref.Resource)
 	}
 	list := c.Resources.Requests
 	if kind == "limits" {

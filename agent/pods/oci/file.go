@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// FileField gives what a file of a downward API volume says.
+// FileField returns the content of one file of a downward API volume.
 func FileField(pod *corev1.Pod, item *corev1.DownwardAPIVolumeFile, at Surroundings) (string, error) {
 	switch {
 	case item.FieldRef != nil:

@@ -9,7 +9,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// The cgroups of pods that have no guarantee, below the root of all. Guaranteed pods are directly below it.
+// The cgroups of Burstable and BestEffort pods, below the root of all pods. Guaranteed pods are directly below that root.
 const (
 	BurstableGroup  = "burstable"
 	BestEffortGroup = "besteffort"
@@ -23,7 +23,7 @@ func ShimGroup(root string, uid types.UID) string {
 	return filepath.Join(root, ShimsGroup, "pod"+string(uid))
 }
 
-// Group is the cgroup of a pod below root, by its class, which does not change in its life.
+// Group returns the cgroup of a pod below root. It depends on the pod's QoS class, which never changes.
 func Group(root string, pod *corev1.Pod) string {
 	class := ""
 	switch podrules.QOSClass(pod) {

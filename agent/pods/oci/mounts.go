@@ -23,7 +23,7 @@ var maskedPaths = sync.OnceValue(func() []string {
 
 var readonlyPaths = []string{"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"}
 
-// defaultMounts are what every container sees besides its image. shm is a folder of the node that the pod's
+// defaultMounts are what every container sees besides its image. shm is a directory of the node that the pod's
 // containers share, or empty for one of the container's own.
 func defaultMounts(privileged bool, shm string) []specs.Mount {
 	access := "ro"
@@ -48,7 +48,8 @@ func defaultMounts(privileged bool, shm string) []specs.Mount {
 		Options: []string{"nosuid", "noexec", "nodev", "mode=1777", "size=65536k"}})
 }
 
-// denyDevices is where the rules begin; the runtime itself adds the six that every container may use.
+// denyDevices returns the first device rule, which denies everything. The runtime itself then allows the six devices that
+// every container may use.
 func denyDevices() []specs.LinuxDeviceCgroup {
 	return []specs.LinuxDeviceCgroup{{Allow: false, Access: "rwm"}}
 }
@@ -62,15 +63,15 @@ func rootPropagation(mounts []specs.Mount) string {
 	return ""
 }
 
-// skippedDeviceFolders are mounts of the container's own, or the private state of udev and LXC.
-var skippedDeviceFolders = []string{"pts", "shm", "mqueue", ".udev", ".lxc", ".lxd-mounts"}
+// skippedDeviceDirs are mounted separately for each container, or hold the private state of udev and LXC.
+var skippedDeviceDirs = []string{"pts", "shm", "mqueue", ".udev", ".lxc", ".lxd-mounts"}
 
 // hostDevices lists the node's devices for a privileged container, at any depth below /dev.
 func hostDevices() []specs.LinuxDevice {
 	var out []specs.LinuxDevice
 	// Devices come and go, so entries that cannot be read are left out.
 	_ = filepath.WalkDir("/dev", func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.IsDir() && slices.Contains(skippedDeviceFolders, entry.Name()) {
+		if err == nil && entry.IsDir() && slices.Contains(skippedDeviceDirs, entry.Name()) {
 			return fs.SkipDir
 		}
 		if d, ok := deviceAt(path); ok {

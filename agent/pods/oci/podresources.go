@@ -8,8 +8,8 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// shimMemory is added to a pod's memory limit, in bytes. It is for the pause, and for the memory that a shim of an older
-// release has taken in the pod's cgroup.
+// shimMemory is added to a pod's memory limit, in bytes. It is for the pause process, and for the memory that a shim of an
+// older release has taken in the pod's cgroup.
 const shimMemory = 16 << 20
 
 // PodResources returns the cgroup settings of a whole pod: its containers together, and the overhead of its RuntimeClass. pids
@@ -30,7 +30,7 @@ func PodResources(pod *corev1.Pod, pids int64) *specs.LinuxResources {
 	return out
 }
 
-// Larger is the larger of the limits of two settings of a pod; the rest is the second's.
+// Larger returns a copy of b in which the CPU and memory limits are the larger of a's and b's.
 func Larger(a, b *specs.LinuxResources) *specs.LinuxResources {
 	out := *b
 	cpu := *b.CPU
@@ -46,8 +46,8 @@ func Larger(a, b *specs.LinuxResources) *specs.LinuxResources {
 	return &out
 }
 
-// larger compares limits; less than nothing is no limit.
-func larger(a, b *int64) bool { return *a < 0 || *b >= 0 && *a > *b }
+// larger reports whether limit a is larger than limit b. A negative value means unlimited.
+func larger(a, b *int64) bool { return *a < 0 || (*b >= 0 && *a > *b) }
 
 // podLimit returns the limit of the pod's cgroup, with the overhead. Zero means unlimited.
 func podLimit(pod *corev1.Pod, name corev1.ResourceName) resource.Quantity {

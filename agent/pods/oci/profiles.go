@@ -19,13 +19,14 @@ import (
 // maxProfile bounds a seccomp profile, in bytes.
 const maxProfile = 1 << 20
 
-// DefaultAppArmor is the name of the AppArmor profile that stands for RuntimeDefault. The node's administrator loads
-// it: only the kernel's own tools can.
+// DefaultAppArmor is the name of the AppArmor profile that stands for RuntimeDefault. The node's administrator has to load
+// it, because that takes AppArmor's own tools.
 const DefaultAppArmor = "holt-default"
 
-// seccomp is the runtime's profile, unless the container or its pod says otherwise. folder has the Localhost ones.
-// If seccomp is unavailable, the default is no profile, as under a kubelet. A profile that was asked for is never dropped.
-func seccomp(pod *corev1.Pod, sc *corev1.SecurityContext, caps []string, folder string, unavailable error) (*specs.LinuxSeccomp, error) {
+// seccomp returns the container's seccomp profile, which is the runtime's default unless the container or its pod asks for
+// another. dir holds the Localhost profiles. If seccomp is unavailable, the default is no profile, as under a kubelet, but
+// a container that explicitly asks for a profile gets an error.
+func seccomp(pod *corev1.Pod, sc *corev1.SecurityContext, caps []string, dir string, unavailable error) (*specs.LinuxSeccomp, error) {
 	if privileged(sc) {
 		return nil, nil
 	}
@@ -51,16 +52,16 @@ func seccomp(pod *corev1.Pod, sc *corev1.SecurityContext, caps []string, folder 
 		//lint:ignore ST1005 Kubernetes' words
 		return nil, errors.New("localhostProfile must be set if seccompProfile type is Localhost.")
 	}
-	return localSeccomp(folder, *asked.LocalhostProfile)
+	return localSeccomp(dir, *asked.LocalhostProfile)
 }
 
-// localSeccomp reads a profile in the form of the OCI runtime spec. No name and no link leads out of the folder.
-func localSeccomp(folder, name string) (*specs.LinuxSeccomp, error) {
+// localSeccomp reads a profile in the form of the OCI runtime spec. Neither the name nor a symlink can lead out of dir.
+func localSeccomp(dir, name string) (*specs.LinuxSeccomp, error) {
 	failed := func(err error) error { return fmt.Errorf("seccomp profile %q of the node: %w", name, err) }
 	if !filepath.IsLocal(name) {
-		return nil, failed(errors.New("it is not a path below the node's folder of profiles"))
+		return nil, failed(errors.New("the path is outside the node's seccomp profile directory"))
 	}
-	root, err := os.OpenRoot(folder)
+	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, failed(err)
 	}
@@ -71,7 +72,7 @@ func localSeccomp(folder, name string) (*specs.LinuxSeccomp, error) {
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || info.Size() > maxProfile {
-		return nil, failed(errors.Join(err, fmt.Errorf("it is not a file of at most %d bytes", maxProfile)))
+		return nil, failed(errors.Join(err, fmt.Errorf("it must be a regular file of at most %d bytes", maxProfile)))
 	}
 	data, err := io.ReadAll(io.LimitReader(f, maxProfile))
 	if err != nil {
@@ -87,7 +88,7 @@ func localSeccomp(folder, name string) (*specs.LinuxSeccomp, error) {
 	return out, nil
 }
 
-// AppArmor is what the kernel has of it. Its zero value stands for a kernel without.
+// AppArmor describes the kernel's AppArmor support. The zero value stands for a kernel without it.
 type AppArmor struct {
 	// Enabled says whether the kernel enforces profiles.
 	Enabled bool
@@ -95,7 +96,7 @@ type AppArmor struct {
 	Loaded func() (io.ReadCloser, error)
 }
 
-// NodeAppArmor is this node's.
+// NodeAppArmor returns the AppArmor support of this node's kernel.
 func NodeAppArmor() AppArmor {
 	text, err := os.ReadFile("/sys/module/apparmor/parameters/enabled")
 	return AppArmor{Enabled: err == nil && strings.HasPrefix(string(text), "Y"), Loaded: func() (io.ReadCloser, error) {
@@ -103,8 +104,8 @@ func NodeAppArmor() AppArmor {
 	}}
 }
 
-// Refuse says why a pod cannot be confined as it asks to be, or nothing.
-func (a AppArmor) Refuse(pod *corev1.Pod) string {
+// RejectionMessage explains why the node cannot enforce the pod's AppArmor profiles. It returns "" if it can.
+func (a AppArmor) RejectionMessage(pod *corev1.Pod) string {
 	if a.Enabled {
 		return ""
 	}
@@ -137,7 +138,7 @@ func appArmorOf(pod *corev1.Pod) []*corev1.AppArmorProfile {
 	return all
 }
 
-// profile is the name of the profile of a container; empty for none.
+// profile returns the name of a container's AppArmor profile, or "" for none.
 func (a AppArmor) profile(pod *corev1.Pod, sc *corev1.SecurityContext) (string, error) {
 	var asked *corev1.AppArmorProfile
 	if pod.Spec.SecurityContext != nil {
@@ -164,7 +165,7 @@ func (a AppArmor) profile(pod *corev1.Pod, sc *corev1.SecurityContext) (string, 
 	}
 	list, err := a.Loaded()
 	if err != nil {
-		return "", fmt.Errorf("AppArmor's profiles: %w", err)
+		return "", fmt.Errorf("list the loaded AppArmor profiles: %w", err)
 	}
 	defer list.Close()
 	lines := bufio.NewScanner(list)

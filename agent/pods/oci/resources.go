@@ -19,8 +19,8 @@ const (
 	maxPids   = 16_384 // keeps a fork bomb from taking the node's process numbers
 )
 
-// Resources turns requests and limits into cgroup settings. A container without a CPU request weighs least; one without
-// a limit has its pod's. pages are the sizes of huge pages that the node limits, as the kernel names them (2MB).
+// Resources turns requests and limits into cgroup settings. A container without a CPU request gets the minimum weight, and
+// one without a limit gets its pod's. pages lists the huge page sizes that the node limits, as the kernel names them (2MB).
 func Resources(pod *corev1.Pod, c *corev1.Container, pages []string) *specs.LinuxResources {
 	request, ok := c.Resources.Requests[corev1.ResourceCPU]
 	limit := limitOf(pod, c, corev1.ResourceCPU)
@@ -53,7 +53,7 @@ func limitOf(pod *corev1.Pod, c *corev1.Container, name corev1.ResourceName) res
 	return resource.Quantity{}
 }
 
-// Shares is how thousandths of a CPU weigh in the kernel's scheduler.
+// Shares converts millicores to CPU shares, the weight in the kernel's scheduler.
 func Shares(milliCPU int64) uint64 {
 	return uint64(min(max(milliCPU*1024/1000, minShares), maxShares))
 }
@@ -81,7 +81,8 @@ func hugepages(limits corev1.ResourceList, pages []string) []specs.LinuxHugepage
 // pageQuantity turns the kernel's 2MB into Kubernetes' 2Mi.
 func pageQuantity(size string) string { return strings.TrimSuffix(size, "B") + "i" }
 
-// Changed are the cgroup settings of a container that runs with others so far: no limit is one, too.
+// Changed returns the cgroup settings with which to resize a running container. Missing limits are lifted explicitly,
+// because the container may have had them so far.
 func Changed(pod *corev1.Pod, c *corev1.Container) specs.LinuxResources {
 	out := Resources(pod, c, nil)
 	unlimited(out)
@@ -103,7 +104,7 @@ func unlimited(out *specs.LinuxResources) {
 	}
 }
 
-// nodeCritical is the least priority of pods that a node does not live without.
+// nodeCritical is the priority of system-node-critical pods.
 const nodeCritical = 2_000_001_000
 
 // oomScore returns the container's oom_score_adj, as the kubelet sets it. The kernel kills BestEffort pods first and
@@ -133,7 +134,7 @@ func oomScore(pod *corev1.Pod, c *corev1.Container, capacity corev1.ResourceList
 	return max(own, floor)
 }
 
-// unclaimed is each container's part of the memory that its pod requests as a whole and no container for itself.
+// unclaimed returns each container's share of the pod-level memory request that the containers' own requests leave over.
 func unclaimed(pod *corev1.Pod) int64 {
 	if pod.Spec.Resources == nil || len(pod.Spec.Containers) == 0 {
 		return 0

@@ -82,13 +82,13 @@ func TestAppArmor(t *testing.T) {
 		}
 	}
 	confined := &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{{SecurityContext: asked(corev1.AppArmorProfileTypeRuntimeDefault, "")}}}}
-	if why := loaded.Refuse(confined); why != "" {
+	if why := loaded.RejectionMessage(confined); why != "" {
 		t.Errorf("a kernel with AppArmor refuses: %s", why)
 	}
-	if why := (oci.AppArmor{}).Refuse(confined); why != "Cannot enforce AppArmor: AppArmor is not enabled on the host" {
+	if why := (oci.AppArmor{}).RejectionMessage(confined); why != "Cannot enforce AppArmor: AppArmor is not enabled on the host" {
 		t.Errorf("a kernel without: %q", why)
 	}
-	if why := (oci.AppArmor{}).Refuse(&corev1.Pod{}); why != "" {
+	if why := (oci.AppArmor{}).RejectionMessage(&corev1.Pod{}); why != "" {
 		t.Errorf("a pod that asks for nothing is refused: %s", why)
 	}
 }
@@ -119,14 +119,14 @@ func TestSysctls(t *testing.T) {
 	} {
 		pod := &corev1.Pod{Spec: corev1.PodSpec{HostNetwork: c.hostNet, HostIPC: c.hostIPC,
 			SecurityContext: &corev1.PodSecurityContext{Sysctls: []corev1.Sysctl{{Name: c.name, Value: "1"}}}}}
-		if got := (oci.Sysctls{}).Refuse(pod); got != c.plainly {
+		if got := (oci.Sysctls{}).RejectionMessage(pod); got != c.plainly {
 			t.Errorf("%s: %q, want %q", c.name, got, c.plainly)
 		}
 		want := c.plainly
 		if c.ifAllows != "" {
 			want = ""
 		}
-		if got := allowed.Refuse(pod); got != want {
+		if got := allowed.RejectionMessage(pod); got != want {
 			t.Errorf("%s, allowed: %q, want %q", c.name, got, want)
 		}
 	}

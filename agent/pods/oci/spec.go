@@ -12,10 +12,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// usualPath is the PATH of an image that sets none.
-const usualPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+// defaultPath is the PATH of an image that sets none.
+const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// Container is all that a configuration is made from.
+// Container holds the inputs of Spec.
 type Container struct {
 	Pod       *corev1.Pod
 	Container *corev1.Container
@@ -24,7 +24,7 @@ type Container struct {
 	User      specs.User
 	Env       *Variables
 	Hostname  string
-	// Shm is the folder of /dev/shm that the pod shares; empty for one of the container's own.
+	// Shm is the directory of /dev/shm that the pod shares; empty for one of the container's own.
 	Shm string
 	// Mounts come after the usual ones: the pod's files and volumes.
 	Mounts  []specs.Mount
@@ -33,9 +33,9 @@ type Container struct {
 	Capacity corev1.ResourceList
 	// OOMFloor is the least OOM score that this node's agent may give.
 	OOMFloor int
-	// Capabilities that this node's agent has, as a mask of their numbers: a privileged container gets those.
+	// Capabilities is the mask of the agent's own capabilities. A privileged container gets all of them.
 	Capabilities uint64
-	// Profiles is the folder of the node's own seccomp profiles.
+	// Profiles is the directory of the node's own seccomp profiles.
 	Profiles string
 	// NoSeccomp is the reason why the shim cannot filter system calls, or nil.
 	NoSeccomp error
@@ -44,9 +44,10 @@ type Container struct {
 	AppArmor  AppArmor
 }
 
-// Spec makes the runtime configuration.
+// Spec builds a container's OCI runtime configuration.
 func Spec(c Container) (*specs.Spec, error) {
-	c.Env, c.Mounts = c.Devices.under(c.Env), c.Devices.among(c.Mounts)
+	c.Env = c.Devices.mergeEnv(c.Env)
+	c.Mounts = c.Devices.mergeMounts(c.Mounts)
 	args, err := command(c)
 	if err != nil {
 		return nil, err
@@ -112,15 +113,15 @@ func command(c Container) ([]string, error) {
 	}
 	args := slices.Concat(head, tail)
 	if len(args) == 0 {
-		return nil, errors.New("no command: neither the container nor its image says what to run; set command")
+		return nil, errors.New("no command: neither the container nor its image specifies what to run; set the container's command")
 	}
 	return args, nil
 }
 
-// environment is the image's with the pod's over it.
+// environment merges the image's variables with the pod's. The pod's take precedence.
 func environment(c Container) []string {
 	all := &Variables{}
-	all.set("PATH", usualPath)
+	all.set("PATH", defaultPath)
 	if c.Pod.Spec.HostNetwork {
 		c.Hostname, _ = os.Hostname() // such a pod keeps the node's name; after an error the variable is left out
 	}
@@ -141,7 +142,7 @@ func environment(c Container) []string {
 func workingDir(c Container) string {
 	dir := c.Image.WorkingDir
 	if c.Container.WorkingDir != "" {
-		dir = expand(c.Container.WorkingDir, c.Env.Lookup, unix.PathMax) // the kernel refuses a longer path
+		dir = expand(c.Container.WorkingDir, c.Env.Lookup, unix.PathMax) // the kernel rejects a longer path
 	}
 	if !strings.HasPrefix(dir, "/") {
 		return "/" + dir

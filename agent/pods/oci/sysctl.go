@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// safeSysctls are kernel parameters that a pod may set without asking the node's administrator: each has an effect in
-// its pod alone. (Kubernetes' list; every kernel that Holt runs on has them in a namespace.)
+// safeSysctls are the kernel parameters that any pod may set, because they affect only that pod. The list is Kubernetes',
+// and all of them are namespaced in every kernel that Holt supports.
 var safeSysctls = strings.Fields(`kernel.shm_rmid_forced net.ipv4.ip_local_port_range net.ipv4.tcp_syncookies
 	net.ipv4.ping_group_range net.ipv4.ip_unprivileged_port_start net.ipv4.ip_local_reserved_ports
 	net.ipv4.tcp_keepalive_time net.ipv4.tcp_fin_timeout net.ipv4.tcp_keepalive_intvl net.ipv4.tcp_keepalive_probes
@@ -35,8 +35,8 @@ func NewSysctls(unsafe []string) (Sysctls, error) {
 	return s, nil
 }
 
-// Refuse says why the pod may not set what it wants to set, or nothing.
-func (s Sysctls) Refuse(pod *corev1.Pod) string {
+// RejectionMessage explains why the pod may not set its sysctls. It returns "" if it may.
+func (s Sysctls) RejectionMessage(pod *corev1.Pod) string {
 	if pod.Spec.SecurityContext == nil {
 		return ""
 	}
@@ -55,13 +55,13 @@ func (s Sysctls) Refuse(pod *corev1.Pod) string {
 
 func (s Sysctls) allows(name string) bool {
 	return slices.Contains(safeSysctls, name) || slices.ContainsFunc(s.unsafe, func(allowed string) bool {
-		start, open := strings.CutSuffix(allowed, "*")
-		return name == allowed || open && strings.HasPrefix(name, start)
+		prefix, isPattern := strings.CutSuffix(allowed, "*")
+		return name == allowed || (isPattern && strings.HasPrefix(name, prefix))
 	})
 }
 
-// SysctlName is the name with dots between its parts: in a name that has a slash first, dots belong to the parts (the
-// names of network links have some), and change places with the slashes.
+// SysctlName normalizes a name to the form with dots as separators. If the first separator is a slash, any dots belong to
+// the parts (as in some network interface names), so dots and slashes are swapped.
 func SysctlName(name string) string {
 	i := strings.IndexAny(name, "./")
 	if i < 0 || name[i] == '.' {
@@ -78,7 +78,7 @@ func SysctlName(name string) string {
 	}, name)
 }
 
-// namespaceOf is the kind of namespace that a parameter belongs to: IPC, Net, or nothing.
+// namespaceOf returns the kind of namespace that a parameter belongs to: "IPC", "Net", or "" for none.
 func namespaceOf(name string) string {
 	switch {
 	case name == "kernel.sem", strings.HasPrefix(name, "kernel.shm"), strings.HasPrefix(name, "kernel.msg"),

@@ -10,13 +10,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// Resolver turns names of a root file system into numbers; image.Store is one.
+// Resolver looks up user and group names in a root file system. image.Store implements it.
 type Resolver interface {
 	ResolveUser(rootfs, user string) (uid, gid uint32, groups []uint32, err error)
 }
 
-// User says as whom a container runs: as its pod says, or else as its image says. runAsNonRoot is kept here, in the
-// kubelet's words.
+// User returns the user that a container runs as, which comes from the security context or else from the image. It also
+// enforces runAsNonRoot, with the kubelet's messages.
 func User(pod *corev1.Pod, c *corev1.Container, imageUser, rootfs string, resolver Resolver) (specs.User, error) {
 	asked, group, nonRoot := asUser(pod, c)
 	name := imageUser
@@ -37,7 +37,7 @@ func User(pod *corev1.Pod, c *corev1.Container, imageUser, rootfs string, resolv
 	}
 	if sc := pod.Spec.SecurityContext; sc != nil {
 		if policy := sc.SupplementalGroupsPolicy; policy != nil && *policy == corev1.SupplementalGroupsPolicyStrict {
-			groups = nil // what the image says of its users does not count
+			groups = nil // ignore the group memberships in the image
 		}
 		for _, g := range sc.SupplementalGroups {
 			groups = append(groups, uint32(g))
@@ -46,15 +46,15 @@ func User(pod *corev1.Pod, c *corev1.Container, imageUser, rootfs string, resolv
 			groups = append(groups, uint32(*sc.FSGroup))
 		}
 	}
-	// The primary group is among them, or a setgid program would get rid of it and of what is denied to it
-	// (CVE-2022-36109).
+	// The primary group must also be a supplementary group. Otherwise a setgid program could drop it, and escape the rules
+	// that deny that group access (CVE-2022-36109).
 	groups = append(groups, gid)
 	slices.Sort(groups)
 	return specs.User{UID: uid, GID: gid, AdditionalGids: slices.Compact(groups)}, nil
 }
 
-// Told is how the API tells as whom a container runs.
-func Told(user specs.User) *corev1.ContainerUser {
+// StatusUser converts a container's user to the form in the container's status.
+func StatusUser(user specs.User) *corev1.ContainerUser {
 	out := &corev1.LinuxContainerUser{UID: int64(user.UID), GID: int64(user.GID)}
 	for _, g := range user.AdditionalGids {
 		out.SupplementalGroups = append(out.SupplementalGroups, int64(g))
@@ -62,7 +62,7 @@ func Told(user specs.User) *corev1.ContainerUser {
 	return &corev1.ContainerUser{Linux: out}
 }
 
-// verifyNonRoot looks at numbers alone: whom a name stands for is up to the image.
+// verifyNonRoot accepts only numeric users, because the image decides which ID a name stands for.
 func verifyNonRoot(pod *corev1.Pod, c *corev1.Container, asked *int64, imageUser string) error {
 	where := fmt.Sprintf("(pod: %q, container: %s)", fmt.Sprintf("%s_%s(%s)", pod.Name, pod.Namespace, pod.UID), c.Name)
 	if asked != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/pods/oci"
 )
 
-// Result of one look.
+// Result is the result of one check.
 type Result int
 
 // The results. A Warning counts as a success.
@@ -27,7 +27,7 @@ const (
 	Failure
 )
 
-// Outcome is what one look has found.
+// Outcome is the result of one check, with its output.
 type Outcome struct {
 	Result Result
 	Output string
@@ -37,24 +37,25 @@ func failure(format string, args ...any) Outcome {
 	return Outcome{Failure, fmt.Sprintf(format, args...)}
 }
 
-// maxOutput of a command or a body, in bytes.
+// maxOutput is how many bytes are kept of a command's output or a response body.
 const maxOutput = 10 << 10
 
 // Runner runs a command in the container.
 type Runner interface {
-	// Run gives the exit code and the first bytes (at most limit) of the output. It calls started when the command has
-	// begun. The end of ctx kills the command and is an error.
+	// Run returns the exit code and the first limit bytes of the output. It calls started once the command has started. If
+	// ctx ends, the command is killed and Run returns an error.
 	Run(ctx context.Context, args []string, limit int, started func()) (code int, output string, err error)
 }
 
-// Target is what is looked at.
+// Target is the container to probe.
 type Target struct {
 	Container *corev1.Container
 	PodIP     string
 	Runner    Runner
 }
 
-// Check takes one look within the probe's timeout. An error means that it could not be taken.
+// Check runs the probe once, within its timeout. An error means that the check could not be run, as opposed to having
+// failed.
 func Check(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, error) {
 	if spec.Exec != nil {
 		return checkExec(ctx, spec, at)
@@ -69,7 +70,7 @@ func Check(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, error) 
 	case spec.GRPC != nil:
 		return checkGRPC(ctx, spec, at)
 	}
-	return Outcome{}, errors.New("the probe does not say what to do")
+	return Outcome{}, errors.New("the probe has no exec, httpGet, tcpSocket or grpc action")
 }
 
 // startTimeout bounds the start of a command. The kubelet gives its runtime the same time.
@@ -87,11 +88,11 @@ func checkExec(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, err
 	defer timer.Stop()
 	started := false
 	code, output, err := at.Runner.Run(ctx, args, maxOutput, func() { started = timer.Reset(Timeout(spec)) })
-	late := err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded)
+	timedOut := err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded)
 	switch {
-	case late && !started:
+	case timedOut && !started:
 		return failure("command timed out: %q did not start within %s", strings.Join(args, " "), startTimeout), nil
-	case late:
+	case timedOut:
 		return failure("command timed out: %q timed out after %s", strings.Join(args, " "), Timeout(spec)), nil
 	case err != nil:
 		return Outcome{}, err
@@ -101,7 +102,7 @@ func checkExec(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, err
 	return Outcome{Success, output}, nil
 }
 
-// staticEnv looks up the variables whose values stand in the pod itself. The others are empty, as for a kubelet.
+// staticEnv looks up the variables that have a literal value in the pod's spec. The others are empty, as with a kubelet.
 func staticEnv(c *corev1.Container) func(string) (string, bool) {
 	values := map[string]string{}
 	for _, e := range c.Env {
@@ -154,8 +155,8 @@ func resolvePort(port intstr.IntOrString, c *corev1.Container) (string, error) {
 	return strconv.Itoa(number), nil
 }
 
-// dialer makes connections that hold their port for one second after their end, not for a minute: a node with many
-// probes would run out of ports.
+// dialer returns a dialer whose connections hold their port for one second after they are closed, instead of a minute.
+// Otherwise a node with many probes would run out of ports.
 func dialer() *net.Dialer {
 	return &net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
 		var failed error

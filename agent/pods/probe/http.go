@@ -14,10 +14,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// version in the User-Agent: that of the API that is served.
+// version is the Kubernetes version in the User-Agent header.
 const version = "1.37"
 
-// maxRedirects on the same host.
+// maxRedirects limits the redirects that are followed on the same host.
 const maxRedirects = 10
 
 func checkHTTP(ctx context.Context, spec *corev1.HTTPGetAction, at Target) (Outcome, error) {
@@ -50,7 +50,7 @@ func checkHTTP(ctx context.Context, spec *corev1.HTTPGetAction, at Target) (Outc
 	return Outcome{Success, string(body)}, nil
 }
 
-// NewRequest makes the request of a probe or a hook; purpose is named in the User-Agent.
+// NewRequest builds the request of a probe or a hook. purpose appears in the User-Agent header.
 func NewRequest(ctx context.Context, spec *corev1.HTTPGetAction, at Target, purpose string) (*http.Request, error) {
 	port, err := resolvePort(spec.Port, at.Container)
 	if err != nil {
@@ -58,7 +58,7 @@ func NewRequest(ctx context.Context, spec *corev1.HTTPGetAction, at Target, purp
 	}
 	target, err := url.Parse(spec.Path)
 	if err != nil {
-		target = &url.URL{Path: spec.Path} // as it is: the API has taken it
+		target = &url.URL{Path: spec.Path} // use it verbatim, since the API has accepted it
 	}
 	target.Scheme = strings.ToLower(string(spec.Scheme))
 	if target.Scheme == "" {
@@ -84,8 +84,8 @@ func NewRequest(ctx context.Context, spec *corev1.HTTPGetAction, at Target, purp
 	return request, nil
 }
 
-// Transport is for one request to a pod: no proxy, no compression, no verification, no connection kept. A handshake
-// outlasts its request, until CloseIdleConnections.
+// Transport returns a transport for a single request to a pod, without a proxy, compression, certificate verification or
+// keep-alive. A TLS handshake can outlast its request, so the caller must call CloseIdleConnections.
 func Transport() *http.Transport {
 	return &http.Transport{
 		TLSClientConfig:    &tls.Config{InsecureSkipVerify: true},
@@ -96,7 +96,7 @@ func Transport() *http.Transport {
 	}
 }
 
-// SameHost follows redirects on the host that was asked, and shows others as they are.
+// SameHost is a CheckRedirect function that follows redirects on the same host only, and returns others as the response.
 func SameHost(request *http.Request, via []*http.Request) error {
 	if request.URL.Hostname() != via[0].URL.Hostname() {
 		return http.ErrUseLastResponse

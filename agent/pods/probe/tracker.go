@@ -28,19 +28,19 @@ const (
 
 // Tracker counts the outcomes of one probe of one attempt of a container.
 type Tracker struct {
-	kind  Kind
-	spec  *corev1.Probe
-	last  State // of the latest outcome alone
-	run   int32 // how many times in a row
-	state State
+	kind   Kind
+	spec   *corev1.Probe
+	last   State // the latest outcome
+	streak int32 // how many times in a row the latest outcome has occurred
+	state  State
 }
 
-// NewTracker makes a Tracker that starts in the state that an earlier agent recorded.
+// NewTracker creates a Tracker that starts in the state that an earlier agent recorded.
 func NewTracker(kind Kind, spec *corev1.Probe, before State) *Tracker {
 	return &Tracker{kind: kind, spec: spec, state: before}
 }
 
-// Take counts an outcome, and tells whether the state has changed.
+// Take counts an outcome, and reports whether the state has changed.
 func (t *Tracker) Take(success bool) bool {
 	outcome := Failed
 	threshold := orDefault(t.spec.FailureThreshold, 3)
@@ -50,10 +50,10 @@ func (t *Tracker) Take(success bool) bool {
 	}
 	if t.last != outcome {
 		t.last = outcome
-		t.run = 0
+		t.streak = 0
 	}
-	t.run++
-	if t.run < threshold || t.state == outcome {
+	t.streak++
+	if t.streak < threshold || t.state == outcome {
 		return false
 	}
 	t.state = outcome
@@ -63,7 +63,7 @@ func (t *Tracker) Take(success bool) bool {
 // State returns the current state.
 func (t *Tracker) State() State { return t.state }
 
-// Over tells whether no further outcome counts.
+// Over reports whether the state is final, so that the probe can stop.
 func (t *Tracker) Over() bool {
 	switch t.kind {
 	case Startup:
@@ -74,22 +74,22 @@ func (t *Tracker) Over() bool {
 	return false
 }
 
-// FirstDelay is how long after the container's start the first look is taken.
+// FirstDelay is how long after the container's start the first check runs.
 func FirstDelay(spec *corev1.Probe) time.Duration {
 	return time.Duration(spec.InitialDelaySeconds) * time.Second
 }
 
-// Period is the time between the beginnings of two looks.
+// Period is the time between the starts of two checks.
 func Period(spec *corev1.Probe) time.Duration {
 	return time.Duration(orDefault(spec.PeriodSeconds, 10)) * time.Second
 }
 
-// Timeout bounds one look.
+// Timeout returns the timeout of one check.
 func Timeout(spec *corev1.Probe) time.Duration {
 	return time.Duration(orDefault(spec.TimeoutSeconds, 1)) * time.Second
 }
 
-// orDefault stands in for the API's defaults, which a static pod has not been through.
+// orDefault applies the API's default to a field that is not set.
 func orDefault(value, otherwise int32) int32 {
 	if value <= 0 {
 		return otherwise

@@ -16,20 +16,21 @@ type Task struct {
 	Started time.Time
 	// Before is the state that is known already.
 	Before State
-	// Check takes one look, and applies the probe's timeout.
+	// Check runs the probe once, and applies the probe's timeout.
 	Check func(ctx context.Context) (Outcome, error)
-	// Report is told each new state.
+	// Report is called with each new state.
 	Report func(State)
-	// Event is told what people should know.
+	// Event records an Event about a failure or a warning.
 	Event func(reason, message string)
 }
 
-// retries of a look that could not be taken.
-const retries = 3
+// maxTries is how often a check that cannot be run is attempted.
+const maxTries = 3
 
-// secondLook is the pause after a readiness probe's first look, if that fails. The first look comes before most programs
-// listen. The kubelet's comes about a second later, so a quick program is ready there without waiting for a whole period.
-const secondLook = time.Second
+// firstRetryDelay is the delay after a readiness probe's first check, if that fails. The first check comes before most
+// programs listen. The kubelet's comes about a second later, so there a quick program is ready without waiting for a whole
+// period.
+const firstRetryDelay = time.Second
 
 // The reasons of events, as the kubelet's.
 const (
@@ -37,7 +38,7 @@ const (
 	reasonWarning   = "ProbeWarning"
 )
 
-// Watch looks until ctx ends or the probe is over.
+// Watch runs the probe periodically, until ctx ends or the probe's state is final.
 func Watch(ctx context.Context, task Task) {
 	tracker := NewTracker(task.Kind, task.Spec, task.Before)
 	if tracker.Over() {
@@ -45,8 +46,8 @@ func Watch(ctx context.Context, task Task) {
 	}
 	timer := time.NewTimer(time.Until(task.Started.Add(FirstDelay(task.Spec))))
 	defer timer.Stop()
-	// The kubelet's first look is at the end of the first period. An earlier failure must not bring a restart nearer.
-	counts := task.Started.Add(Period(task.Spec))
+	// The kubelet's first check is at the end of the first period, so an earlier failure must not count toward a restart.
+	failuresCountFrom := task.Started.Add(Period(task.Spec))
 	for first := true; ; first = false {
 		select {
 		case <-timer.C:
@@ -54,19 +55,20 @@ func Watch(ctx context.Context, task Task) {
 			return
 		}
 		timer.Reset(Period(task.Spec))
-		early := time.Now().Before(counts)
-		outcome, err := look(ctx, task)
+		early := time.Now().Before(failuresCountFrom)
+		outcome, err := checkWithRetries(ctx, task)
 		if ctx.Err() != nil {
 			return
 		}
-		switch failed := err != nil || outcome.Result == Failure; {
+		failed := err != nil || outcome.Result == Failure
+		switch {
 		case failed && task.Kind != Readiness && early:
-			timer.Reset(time.Until(counts))
+			timer.Reset(time.Until(failuresCountFrom))
 			continue
 		case failed && task.Kind == Readiness && first && task.Before == Undecided:
-			timer.Reset(secondLook)
+			timer.Reset(firstRetryDelay)
 		}
-		tell(task, outcome, err)
+		recordEvent(task, outcome, err)
 		if err != nil {
 			continue
 		}
@@ -79,9 +81,9 @@ func Watch(ctx context.Context, task Task) {
 	}
 }
 
-// look takes one look, and a few more at once if it could not be taken.
-func look(ctx context.Context, task Task) (outcome Outcome, err error) {
-	for range retries {
+// checkWithRetries runs one check, and repeats it immediately if it could not be run.
+func checkWithRetries(ctx context.Context, task Task) (outcome Outcome, err error) {
+	for range maxTries {
 		outcome, err = task.Check(ctx)
 		if err == nil || ctx.Err() != nil {
 			break
@@ -90,7 +92,7 @@ func look(ctx context.Context, task Task) (outcome Outcome, err error) {
 	return outcome, err
 }
 
-func tell(task Task, outcome Outcome, err error) {
+func recordEvent(task Task, outcome Outcome, err error) {
 	switch {
 	case err != nil:
 		task.Event(reasonUnhealthy, fmt.Sprintf("%s probe errored and resulted in unknown state: %s", task.Kind, err))

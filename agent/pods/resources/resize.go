@@ -40,7 +40,7 @@ type Demand struct {
 	Since time.Time
 }
 
-// Lacks names the resource that the node is short of for the pod's pending resize. It is empty if the resize fits. Resizes
+// Lacks describes the resource that the node is short of for the pod's pending resize. It is empty if the resize fits. Resizes
 // ahead in the queue get their room first, unless they do not fit. Resources that allocatable does not list are unlimited.
 func Lacks(allocatable corev1.ResourceList, pods map[types.UID]Demand, uid types.UID) string {
 	free := allocatable.DeepCopy()
@@ -85,7 +85,7 @@ func queueOrder(a, b Demand) int {
 		a.Since.Compare(b.Since), cmp.Compare(a.Pending.UID, b.Pending.UID))
 }
 
-// shortage names the first resource of which too little is free.
+// shortage describes the first resource that is short, or returns "".
 func shortage(free, more corev1.ResourceList) string {
 	for _, name := range resizable {
 		left, counted := free[name]
@@ -96,7 +96,7 @@ func shortage(free, more corev1.ResourceList) string {
 	return ""
 }
 
-// NeedsRestart tells whether one of the resources that change does so only with a restart.
+// NeedsRestart reports whether the container's resize policy requires a restart for one of the resources that change.
 func NeedsRestart(c *corev1.Container, now *corev1.ResourceRequirements) bool {
 	for _, policy := range c.ResizePolicy {
 		name := policy.ResourceName

@@ -17,30 +17,31 @@ type Facts struct {
 	SecondaryPodIP  string `json:"secondaryPodIP,omitempty"`
 	// StartTime is when the node first saw the pod.
 	StartTime time.Time `json:"startTime"`
-	// SandboxReady: namespaces and network are there.
+	// SandboxReady means that the namespaces and the network are set up.
 	SandboxReady bool `json:"sandboxReady,omitempty"`
-	// Stopping: the pod's end has begun.
+	// Stopping means that the pod has begun to terminate.
 	Stopping bool `json:"stopping,omitempty"`
-	// Final: nothing of the pod runs any more, and nothing will.
+	// Final means that nothing of the pod is running, and nothing will run again.
 	Final bool `json:"final,omitempty"`
-	// RestartAll: all containers are ended, to be begun anew from the first.
+	// RestartAll means that all containers are being stopped, so that they can start again from the first.
 	RestartAll bool `json:"restartAll,omitempty"`
-	// Failure is why the node ended the pod; it makes the pod Failed however its containers ended.
+	// Failure is why the node terminated the pod. It makes the pod Failed, regardless of the containers' exit codes.
 	Failure *Failure `json:"failure,omitempty"`
 	// Resize is the condition of a resize that is not complete, or nil.
 	Resize *corev1.PodCondition `json:"-"`
 	// Reason and Message describe a fault of a whole pod that has not ended.
 	Reason  string `json:"-"`
 	Message string `json:"-"`
-	// Containers by name, init containers too. A container that was never begun may be missing.
+	// Containers holds the facts by container name, including init containers. A container that never started may be
+	// missing.
 	Containers map[string]*Container `json:"containers,omitempty"`
 }
 
-// Failure is a reason of the node's own to end a pod, as clients read it.
+// Failure is the node's reason for terminating a pod, as it appears in the pod's status.
 type Failure struct {
 	Reason  string `json:"reason"`
 	Message string `json:"message"`
-	// Disrupted: it was not the pod's fault, which controllers want to know.
+	// Disrupted means that the pod was not at fault. Controllers learn that from the DisruptionTarget condition.
 	Disrupted bool `json:"disrupted,omitempty"`
 }
 
@@ -48,12 +49,13 @@ type Failure struct {
 type Container struct {
 	// Attempt counts restarts; the first attempt is 0.
 	Attempt int `json:"attempt"`
-	// ID is the current attempt's in the shim, empty before the first.
+	// ID is the current attempt's ID in the shim. It is empty before the first attempt.
 	ID string `json:"id,omitempty"`
-	// HashedID: the API knows the current attempt by HashID. An attempt that v0.1.0 or v0.2.0 has begun keeps its plain ID.
+	// HashedID means that the API knows the current attempt by HashID. An attempt that v0.1.0 or v0.2.0 started keeps its
+	// plain ID.
 	HashedID bool   `json:"hashedID,omitempty"`
 	ImageID  string `json:"imageID,omitempty"`
-	// StopSignal asks the container to end; empty means SIGTERM.
+	// StopSignal asks the container to exit; empty means SIGTERM.
 	StopSignal string `json:"stopSignal,omitempty"`
 	// Started is when the current attempt's command began; zero before.
 	Started time.Time `json:"started,omitzero"`
@@ -61,15 +63,16 @@ type Container struct {
 	Ended *corev1.ContainerStateTerminated `json:"ended,omitempty"`
 	// Last is how the attempt before it ended, or nil.
 	Last *corev1.ContainerStateTerminated `json:"last,omitempty"`
-	// Hooked: the postStart hook of the current attempt is done.
+	// Hooked means that the postStart hook of the current attempt has finished.
 	Hooked bool `json:"hooked,omitempty"`
-	// Passed: the startup probe of the current attempt has passed.
+	// Passed means that the startup probe of the current attempt has passed.
 	Passed bool `json:"passed,omitempty"`
 	// Ready is the result of the current attempt's readiness probe. It has no meaning without a probe.
 	Ready bool `json:"ready,omitempty"`
-	// Unhealthy: the node ends, or ended, the current attempt because of a probe or its postStart hook.
+	// Unhealthy means that the node has marked the current attempt to be stopped, for example after a failed probe or
+	// postStart hook.
 	Unhealthy bool `json:"unhealthy,omitempty"`
-	// StopCause says why the node ends, or ended, the current attempt. It is empty if the container ends by itself.
+	// StopCause says why the node stops, or stopped, the current attempt. It is empty if the container exits by itself.
 	StopCause string `json:"stopCause,omitempty"`
 	// KillAt is the deadline of an attempt that is marked for a restart; zero otherwise.
 	KillAt time.Time `json:"doomed,omitzero"`
@@ -79,21 +82,21 @@ type Container struct {
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
 	// User is the user of the current attempt; nil before its container was created.
 	User *corev1.ContainerUser `json:"user,omitempty"`
-	// Outdated: the node ends, or ended, the current attempt because the pod wants
-	// another image now, or other resources that need a restart.
+	// Outdated means that the node stops, or stopped, the current attempt because the pod's spec has another image, or
+	// other resources that need a restart.
 	Outdated bool `json:"outdated,omitempty"`
-	// Begun: an attempt of the container was up in the present sandbox.
+	// Begun means that an attempt of the container has been up in the current sandbox.
 	Begun bool `json:"begun,omitempty"`
-	// CleanedUp: the container will not run again, and only its log is left.
+	// CleanedUp means that the container will not run again, and only its log is left.
 	CleanedUp bool `json:"buried,omitempty"`
-	// Delay is the pause between the end of this attempt and the next start.
+	// Delay is the backoff between the exit of this attempt and the next start.
 	Delay time.Duration `json:"delay,omitempty"`
 	// Waiting says why the next attempt waits; nil if no reason needs to be shown.
 	Waiting *corev1.ContainerStateWaiting `json:"-"`
 }
 
-// Again begins the next attempt of a container that has ended.
-func (c *Container) Again() {
+// NextAttempt resets the facts of an exited container for its next attempt.
+func (c *Container) NextAttempt() {
 	c.Last = c.Ended
 	c.Ended = nil
 	c.Started = time.Time{}
@@ -108,42 +111,43 @@ func (c *Container) Again() {
 	c.Attempt++
 }
 
-// Running tells whether the container's command runs.
+// Running reports whether the container's command is running.
 func (c *Container) Running() bool { return c != nil && !c.Started.IsZero() && c.Ended == nil }
 
-// Hooking tells whether the container runs and its postStart hook is not done: nothing else is known of it until then.
-func (c *Container) Hooking(spec *corev1.Container) bool {
-	return c.Running() && !c.Hooked && Hooked(spec)
+// InPostStart reports whether the container is running and its postStart hook has not finished. Until then, the container
+// shows as waiting and is not probed.
+func (c *Container) InPostStart(spec *corev1.Container) bool {
+	return c.Running() && !c.Hooked && HasPostStart(spec)
 }
 
-// Hooked tells whether a container has a postStart hook.
-func Hooked(spec *corev1.Container) bool {
+// HasPostStart reports whether a container has a postStart hook.
+func HasPostStart(spec *corev1.Container) bool {
 	return spec.Lifecycle != nil && spec.Lifecycle.PostStart != nil
 }
 
 // Up reports whether the container runs, and has finished its postStart hook and its startup probe.
 func (c *Container) Up(spec *corev1.Container) bool {
-	return c.Running() && !c.Hooking(spec) && (spec.StartupProbe == nil || c.Passed)
+	return c.Running() && !c.InPostStart(spec) && (spec.StartupProbe == nil || c.Passed)
 }
 
-// Serves tells whether the container is ready.
+// Serves reports whether the container is ready.
 func (c *Container) Serves(spec *corev1.Container) bool {
 	return c.Up(spec) && (spec.ReadinessProbe == nil || c.Ready)
 }
 
-// Succeeded tells whether the current attempt has ended with exit code 0.
+// Succeeded reports whether the current attempt has ended with exit code 0.
 func (c *Container) Succeeded() bool { return c != nil && c.Ended != nil && c.Ended.ExitCode == 0 }
 
 // InitDone reports whether the containers after this init container may start.
 func (f *Facts) InitDone(c *corev1.Container) bool {
 	fact := f.Containers[c.Name]
 	if podrules.IsSidecar(c) {
-		return fact.Up(c) || fact != nil && fact.Begun
+		return fact.Up(c) || (fact != nil && fact.Begun)
 	}
 	return fact.Succeeded()
 }
 
-// Initialized tells whether all init containers are done.
+// Initialized reports whether all init containers are done.
 func (f *Facts) Initialized(pod *corev1.Pod) bool {
 	for i := range pod.Spec.InitContainers {
 		if !f.InitDone(&pod.Spec.InitContainers[i]) {
@@ -153,13 +157,14 @@ func (f *Facts) Initialized(pod *corev1.Pod) bool {
 	return true
 }
 
-// Complete tells whether the pod's own work is over: every container has ended for good, or an init container has
-// failed for good. Sidecars may still run.
+// Complete reports whether the pod's work is over, because every container has exited for good or an init container has
+// failed for good. Sidecars may still be running.
 func (f *Facts) Complete(pod *corev1.Pod) bool {
 	for i := range pod.Spec.InitContainers {
 		c := &pod.Spec.InitContainers[i]
-		if fact := f.Containers[c.Name]; fact != nil && fact.Ended != nil && fact.Ended.ExitCode != 0 &&
-			!Restarts(pod, c, true, fact) {
+		fact := f.Containers[c.Name]
+		failed := fact != nil && fact.Ended != nil && fact.Ended.ExitCode != 0
+		if failed && !Restarts(pod, c, true, fact) {
 			return true
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// ContainerID is how the API names the current attempt.
+// ContainerID returns the ID of the current attempt, as the API shows it.
 func (c *Container) ContainerID(pod types.UID) string {
 	const runtime = "holt://"
 	if c.HashedID {

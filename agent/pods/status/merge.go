@@ -9,9 +9,9 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// Merge lays the node's view over the status that the API has. Conditions of other writers stay; a condition whose
-// status has not changed keeps its time of transition. An end that the API has already (such as an eviction)
-// stays, with its reason.
+// Merge applies the node's view to the status that the API has. Conditions of other writers stay, and a condition whose
+// status has not changed keeps its transition time. If the API already has a final phase, such as after an eviction, that
+// phase and its reason stay.
 func Merge(have, want corev1.PodStatus, now time.Time) corev1.PodStatus {
 	out := *have.DeepCopy()
 	if !podrules.IsTerminal(have.Phase) {
@@ -31,7 +31,7 @@ func Merge(have, want corev1.PodStatus, now time.Time) corev1.PodStatus {
 	out.ContainerStatuses = want.ContainerStatuses
 	out.EphemeralContainerStatuses = want.EphemeralContainerStatuses
 	for _, kind := range []corev1.PodConditionType{corev1.PodResizePending, corev1.PodResizeInProgress, corev1.AllContainersRestarting} {
-		if find(want.Conditions, kind).Type == "" { // the node's own, and over
+		if find(want.Conditions, kind).Type == "" { // the node owns this condition, and it no longer applies
 			out.Conditions = slices.DeleteFunc(out.Conditions, func(c corev1.PodCondition) bool { return c.Type == kind })
 		}
 	}
@@ -47,7 +47,7 @@ func Merge(have, want corev1.PodStatus, now time.Time) corev1.PodStatus {
 	return out
 }
 
-// find gives a condition, or an empty one.
+// find returns the condition of that type, or an empty one.
 func find(list []corev1.PodCondition, kind corev1.PodConditionType) corev1.PodCondition {
 	for _, c := range list {
 		if c.Type == kind {

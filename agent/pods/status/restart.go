@@ -8,16 +8,16 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// Restarts tells whether a container whose current attempt has ended is to run again. The first rule that fits the
-// exit code decides, then the container's own policy, then the pod's.
+// Restarts reports whether a container that has exited should run again. The first restart rule that matches the exit code
+// decides, then the container's own policy, then the pod's.
 func Restarts(pod *corev1.Pod, c *corev1.Container, init bool, f *Container) bool {
 	if f.Outdated {
 		return true
 	}
 	policy := pod.Spec.RestartPolicy
 	if c.RestartPolicy != nil {
-		if _, fits := Rule(c, f.Ended.ExitCode); fits {
-			return true // both actions there are begin with that
+		if _, matches := Rule(c, f.Ended.ExitCode); matches {
+			return true // both possible actions restart this container
 		}
 		policy = corev1.RestartPolicy(*c.RestartPolicy)
 	}

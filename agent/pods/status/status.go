@@ -12,10 +12,10 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// Time is t as the wire has it: in UTC and whole seconds.
+// Time converts t to the precision of the API: whole seconds, in UTC.
 func Time(t time.Time) metav1.Time { return metav1.NewTime(t.UTC().Truncate(time.Second)) }
 
-// Of is the pod's status, without the times of its conditions, which Merge fills in.
+// Of computes the pod's status, except for the times of its conditions, which Merge fills in.
 func Of(pod *corev1.Pod, f *Facts) corev1.PodStatus {
 	out := corev1.PodStatus{
 		ObservedGeneration: pod.Generation,
@@ -48,13 +48,13 @@ func Of(pod *corev1.Pod, f *Facts) corev1.PodStatus {
 	for i := range pod.Spec.EphemeralContainers {
 		c := corev1.Container(pod.Spec.EphemeralContainers[i].EphemeralContainerCommon)
 		one := container(pod, &c, f, false)
-		// nobody waits for it
+		// Ephemeral containers have no readiness or startup state.
 		one.Ready = false
 		one.Started = nil
 		out.EphemeralContainerStatuses = append(out.EphemeralContainerStatuses, one)
 	}
 	out.Conditions = conditions(pod, f, &out)
-	if f.Final && f.Failure != nil && len(f.Containers) == 0 { // the node has not begun with any: the pod's reason says it all
+	if f.Final && f.Failure != nil && len(f.Containers) == 0 { // no container was started, so the pod's reason says it all
 		out.InitContainerStatuses = nil
 		out.ContainerStatuses = nil
 		out.EphemeralContainerStatuses = nil
@@ -62,7 +62,8 @@ func Of(pod *corev1.Pod, f *Facts) corev1.PodStatus {
 	return out
 }
 
-// phase follows the pod's life cycle in Kubernetes' documentation; the ends come only when all is stopped.
+// phase follows the pod lifecycle in Kubernetes' documentation. A pod is Succeeded or Failed only once everything has
+// stopped.
 func phase(pod *corev1.Pod, f *Facts) corev1.PodPhase {
 	if f.Final {
 		if f.Failure != nil {
@@ -80,7 +81,7 @@ func phase(pod *corev1.Pod, f *Facts) corev1.PodPhase {
 	}
 	for i := range pod.Spec.Containers {
 		c := f.Containers[pod.Spec.Containers[i].Name]
-		if c == nil || c.Started.IsZero() && c.Ended == nil && c.Last == nil {
+		if c == nil || (c.Started.IsZero() && c.Ended == nil && c.Last == nil) {
 			return corev1.PodPending // never ran
 		}
 	}
@@ -97,11 +98,12 @@ func container(pod *corev1.Pod, c *corev1.Container, f *Facts, init bool) corev1
 		Started: new(bool), User: fact.User.DeepCopy(),
 	}
 	if fact.Resources != nil {
-		out.Resources, out.AllocatedResources = fact.Resources.DeepCopy(), fact.Resources.Requests.DeepCopy()
+		out.Resources = fact.Resources.DeepCopy()
+		out.AllocatedResources = fact.Resources.Requests.DeepCopy()
 	}
 	last := fact.Last
 	switch {
-	case fact.Hooking(c):
+	case fact.InPostStart(c):
 		out.State.Waiting = creating(pod)
 	case fact.Running():
 		out.State.Running = &corev1.ContainerStateRunning{StartedAt: Time(fact.Started)}
@@ -113,13 +115,13 @@ func container(pod *corev1.Pod, c *corev1.Container, f *Facts, init bool) corev1
 			last = fact.Ended
 		}
 	case fact.Ended != nil && !f.Final && (fact.Outdated || fact.Unhealthy) && Restarts(pod, c, init, fact):
-		// Whatever its exit code: a client could take a terminated state for final.
+		// The container is about to restart. Do not show it as terminated, because a client could take that for final.
 		out.State.Waiting = creating(pod)
 		last = fact.Ended
 	case fact.Ended != nil:
 		out.State.Terminated = fact.Ended.DeepCopy()
 		out.Ready = init && fact.Ended.ExitCode == 0
-	case f.Final && (!init && f.Initialized(pod) || init && (fact.Last != nil || first(pod, c))):
+	case f.Final && wasDue(pod, c, f, fact, init):
 		out.State.Terminated = unknownEnd()
 	default:
 		out.State.Waiting = creating(pod)
@@ -133,7 +135,7 @@ func container(pod *corev1.Pod, c *corev1.Container, f *Facts, init bool) corev1
 	return out
 }
 
-// unknownEnd is the state of a container that was due when its pod ended, in the kubelet's words: nothing waits any more.
+// unknownEnd returns the kubelet's terminated state for a container that was due to start when its pod terminated.
 func unknownEnd() *corev1.ContainerStateTerminated {
 	return &corev1.ContainerStateTerminated{ExitCode: 137, Reason: "ContainerStatusUnknown",
 		Message: "The container could not be located when the pod was terminated"}
@@ -152,8 +154,12 @@ func creating(pod *corev1.Pod) *corev1.ContainerStateWaiting {
 	return &corev1.ContainerStateWaiting{Reason: DefaultWaitingReason(pod)}
 }
 
-func first(pod *corev1.Pod, c *corev1.Container) bool {
-	return pod.Spec.InitContainers[0].Name == c.Name
+// wasDue reports whether a container that is not running was expected to start next.
+func wasDue(pod *corev1.Pod, c *corev1.Container, f *Facts, fact *Container, init bool) bool {
+	if !init {
+		return f.Initialized(pod)
+	}
+	return fact.Last != nil || pod.Spec.InitContainers[0].Name == c.Name
 }
 
 func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.PodCondition {
@@ -173,7 +179,7 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 	}
 	ready := containersReady
 	ready.Type = corev1.PodReady
-	if missing := gates(pod); missing != "" && ready.Status == corev1.ConditionTrue {
+	if missing := unmetGates(pod); missing != "" && ready.Status == corev1.ConditionTrue {
 		ready = cond(corev1.PodReady, false, "ReadinessGatesNotReady", missing)
 	}
 	var incomplete []corev1.ContainerStatus
@@ -207,7 +213,7 @@ func conditions(pod *corev1.Pod, f *Facts, status *corev1.PodStatus) []corev1.Po
 	return all
 }
 
-// unready says why the containers are not ready, or nothing.
+// unready returns why the containers are not ready, or empty strings if they are.
 func unready(pod *corev1.Pod, status *corev1.PodStatus) (reason, message string) {
 	switch {
 	case status.Phase == corev1.PodSucceeded:
@@ -236,8 +242,8 @@ func names(what string, list []corev1.ContainerStatus) string {
 	return fmt.Sprintf("%s: [%s]", what, strings.Join(all, " "))
 }
 
-// gates names the readiness gates that are not true.
-func gates(pod *corev1.Pod) string {
+// unmetGates describes the readiness gates that are not true, or returns "".
+func unmetGates(pod *corev1.Pod) string {
 	var missing []string
 	for _, gate := range pod.Spec.ReadinessGates {
 		if find(pod.Status.Conditions, gate.ConditionType).Status != corev1.ConditionTrue {
