@@ -5,7 +5,7 @@
 // it evicts the first pod of Rank and measures again. Every 10 s it also evicts pods above their own storage limits.
 //
 // Invariants:
-//   - The Manager waits for the end of an evicted pod before it evicts the next.
+//   - The Manager waits for an evicted pod to terminate before it evicts the next.
 //   - Static pods and pods of a system priority are never evicted.
 //   - A condition stays for the transition period after its threshold was last met, so it does not flap.
 //   - A signal that cannot be measured meets no threshold.

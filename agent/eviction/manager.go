@@ -22,14 +22,15 @@ import (
 
 const (
 	reason = "Evicted"
-	// lookInterval is how often the node's signals are read. limitInterval is how often the pods' disk usage is measured.
-	lookInterval  = time.Second
+	// checkInterval is how often the node's signals are read. limitInterval is how often the pods' disk usage is measured.
+	checkInterval = time.Second
 	limitInterval = 10 * time.Second
-	// hardGrace is how long a pod has to end when the node cannot wait.
+	// hardGrace is how long a pod has to terminate when the node cannot wait.
 	hardGrace = time.Second
-	// endWait bounds the wait for a pod's end. fruitless is the pause after a check that could neither reclaim nor evict.
-	endWait   = 30 * time.Second
-	fruitless = 10 * time.Second
+	// terminationTimeout bounds the wait for an evicted pod, beyond its grace period. stuckDelay is the delay after a check
+	// that could neither reclaim nor evict anything.
+	terminationTimeout = 30 * time.Second
+	stuckDelay         = 10 * time.Second
 )
 
 // Meter measures the node and its pods.
@@ -42,7 +43,7 @@ type Meter interface {
 
 // Pods controls the pods that run on the node.
 type Pods interface {
-	// End ends a pod; the channel is closed when it has ended.
+	// End terminates a pod. The channel is closed when it has terminated.
 	End(uid types.UID, why status.Failure, grace time.Duration) <-chan struct{}
 	// Reclaim frees the disk space of finished pods.
 	Reclaim(ctx context.Context) error
@@ -54,7 +55,7 @@ type Pods interface {
 type Parts struct {
 	Meter Meter
 	Pods  Pods
-	// List gives the pods that are bound to the node.
+	// List returns the pods that are bound to the node.
 	List func() []*corev1.Pod
 	// DropLogs removes the logs of deleted pods.
 	DropLogs func()
@@ -66,14 +67,14 @@ type Parts struct {
 	Changed func()
 }
 
-// Manager evicts.
+// Manager watches the node's resources, and evicts pods when one runs short.
 type Manager struct {
-	settings Settings
-	parts    Parts
-	log      *slog.Logger
-	pressure *pressure
-	told     corev1.ResourceName // the resource of the last Event; belongs to Run
-	limits   time.Time           // when the pods' own limits were looked at last; belongs to Run
+	settings      Settings
+	parts         Parts
+	log           *slog.Logger
+	pressure      *pressure
+	lastReported  corev1.ResourceName // the resource of the last Event; belongs to Run
+	limitsChecked time.Time           // when the pods' own limits were last checked; belongs to Run
 
 	evictions *prometheus.CounterVec
 
@@ -81,7 +82,7 @@ type Manager struct {
 	conditions []corev1.NodeConditionType // guarded by mu
 }
 
-// New reads the settings.
+// New creates a Manager. It fails if the settings are invalid.
 func New(s Settings, parts Parts, log *slog.Logger) (*Manager, error) {
 	thresholds, err := s.Thresholds()
 	if err != nil {
@@ -100,15 +101,15 @@ func (m *Manager) Conditions() []corev1.NodeConditionType {
 // Admit returns why the node rejects a new pod, or empty strings. Critical pods are always admitted. Under memory pressure
 // alone, only BestEffort pods without a toleration are rejected.
 func (m *Manager) Admit(pod *corev1.Pod) (why, message string) {
-	now := m.Conditions()
-	if len(now) == 0 || oci.Critical(pod) {
+	conditions := m.Conditions()
+	if len(conditions) == 0 || oci.Critical(pod) {
 		return "", ""
 	}
-	if len(now) == 1 && now[0] == corev1.NodeMemoryPressure &&
-		(podrules.QOSClass(pod) != corev1.PodQOSBestEffort || toleratesMemoryPressure(pod)) {
+	onlyMemory := len(conditions) == 1 && conditions[0] == corev1.NodeMemoryPressure
+	if onlyMemory && (podrules.QOSClass(pod) != corev1.PodQOSBestEffort || toleratesMemoryPressure(pod)) {
 		return "", ""
 	}
-	return reason, fmt.Sprintf("The node had condition: %v. ", now)
+	return reason, fmt.Sprintf("The node had condition: %v. ", conditions)
 }
 
 func toleratesMemoryPressure(pod *corev1.Pod) bool {
@@ -119,40 +120,40 @@ func toleratesMemoryPressure(pod *corev1.Pod) bool {
 // Run watches over the node until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		sleep.For(ctx, m.look(ctx))
+		sleep.For(ctx, m.check(ctx))
 	}
 }
 
-// look checks the limits and thresholds once, reclaims or evicts if needed, and returns the time until the next check.
-func (m *Manager) look(ctx context.Context) time.Duration {
-	if now := time.Now(); now.Sub(m.limits) >= limitInterval {
-		m.limits = now
-		if m.endGreedy(ctx) {
+// check evaluates the limits and thresholds once, reclaims or evicts if needed, and returns the time until the next check.
+func (m *Manager) check(ctx context.Context) time.Duration {
+	if now := time.Now(); now.Sub(m.limitsChecked) >= limitInterval {
+		m.limitsChecked = now
+		if m.evictOverLimit(ctx) {
 			return 0
 		}
 	}
 	starved := m.observe()
 	if len(starved) == 0 {
-		m.told = ""
-		return lookInterval
+		m.lastReported = ""
+		return checkInterval
 	}
 	first := starved[0]
 	short := kinds[first.Signal].resource
-	if m.told != short {
-		m.told = short
-		m.log.Warn("the node is short of something", "signal", first.Signal)
+	if m.lastReported != short {
+		m.lastReported = short
+		m.log.Warn("an eviction threshold is met", "signal", first.Signal)
 		m.parts.Event(corev1.EventTypeWarning, "EvictionThresholdMet", "Attempting to reclaim "+string(short))
 	}
 	if m.reclaim(ctx, first.Signal) {
-		return lookInterval
+		return checkInterval
 	}
 	if m.evict(ctx, first) {
 		return 0
 	}
-	return fruitless
+	return stuckDelay
 }
 
-// signals are the node's, and the memory that is left for its pods.
+// signals returns the node's signals, plus the memory that is left for its pods.
 func (m *Manager) signals(n nodestats.Node) map[Signal]observation {
 	out := observe(n)
 	if bytes, ok := m.parts.Pods.MemoryAvailable(); ok {
@@ -164,7 +165,7 @@ func (m *Manager) signals(n nodestats.Node) map[Signal]observation {
 // observe measures the node's signals, updates the conditions, and returns the thresholds that need action.
 func (m *Manager) observe() []Threshold {
 	now := time.Now()
-	starved := m.pressure.look(m.signals(m.parts.Meter.Node()), now)
+	starved := m.pressure.update(m.signals(m.parts.Meter.Node()), now)
 	conditions := m.pressure.conditions(now)
 	m.mu.Lock()
 	changed := !slices.Equal(m.conditions, conditions)
@@ -194,7 +195,7 @@ func (m *Manager) reclaim(ctx context.Context, signal Signal) bool {
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil && ctx.Err() == nil {
-			m.log.Warn("not all that is not needed could be removed", "error", err)
+			m.log.Warn("failed to reclaim some disk space", "error", err)
 		}
 	}
 	return m.cleared()
@@ -205,13 +206,13 @@ func (m *Manager) cleared() bool {
 	return !slices.ContainsFunc(m.pressure.thresholds, func(t Threshold) bool { return met(t, observed, true) })
 }
 
-// evict ends the first pod of Rank, and reports whether it found a pod.
+// evict evicts the first pod of Rank, and reports whether it found a pod.
 func (m *Manager) evict(ctx context.Context, t Threshold) bool {
 	summary := m.parts.Meter.Look()
 	usage := byUID(summary)
 	victims := Rank(kinds[t.Signal].resource, m.active(usage), usage)
 	if len(victims) == 0 {
-		m.log.Error("the node is short of something, and there is no pod that could be evicted", "signal", t.Signal)
+		m.log.Error("an eviction threshold is met, but there is no pod to evict", "signal", t.Signal)
 		return false
 	}
 	pod := victims[0]
@@ -225,20 +226,20 @@ func (m *Manager) evict(ctx context.Context, t Threshold) bool {
 	return true
 }
 
-// endGreedy ends the pods that exceed their own disk limits, and reports whether it found any.
-func (m *Manager) endGreedy(ctx context.Context) bool {
-	if !slices.ContainsFunc(m.parts.List(), bounded) {
+// evictOverLimit evicts the pods that exceed their own disk limits, and reports whether it found any.
+func (m *Manager) evictOverLimit(ctx context.Context) bool {
+	if !slices.ContainsFunc(m.parts.List(), hasDiskLimit) {
 		return false // so nothing has to be measured
 	}
 	usage := byUID(m.parts.Meter.Look())
-	any := false
+	evicted := false
 	for _, pod := range m.active(usage) {
 		if signal, why := Overuse(pod, usage[pod.UID]); why != "" && !oci.Critical(pod) {
-			any = true
+			evicted = true
 			m.end(ctx, signal, hardGrace, status.Failure{Reason: reason, Message: why}, pod)
 		}
 	}
-	return any
+	return evicted
 }
 
 // active returns the pods that were measured and have not ended.
@@ -249,16 +250,16 @@ func (m *Manager) active(usage map[types.UID]nodestats.Pod) []*corev1.Pod {
 	})
 }
 
-// end ends a pod and waits for that, but not for ever.
+// end evicts a pod, and waits a limited time for it to terminate.
 func (m *Manager) end(ctx context.Context, signal Signal, grace time.Duration, why status.Failure, pod *corev1.Pod) {
-	m.log.Warn("a pod is evicted", "pod", pod.Namespace+"/"+pod.Name, "why", why.Message)
+	m.log.Warn("evicting a pod", "pod", pod.Namespace+"/"+pod.Name, "why", why.Message)
 	m.evictions.WithLabelValues(string(signal)).Inc()
-	t := time.NewTimer(grace + endWait)
+	t := time.NewTimer(grace + terminationTimeout)
 	defer t.Stop()
 	select {
 	case <-m.parts.Pods.End(pod.UID, why, grace):
 	case <-t.C:
-		m.log.Warn("a pod that was evicted has not ended", "pod", pod.Namespace+"/"+pod.Name)
+		m.log.Warn("an evicted pod has not terminated in time", "pod", pod.Namespace+"/"+pod.Name)
 	case <-ctx.Done():
 	}
 }

@@ -253,10 +253,10 @@ func TestSettings(t *testing.T) {
 	}
 	for text, s := range map[string]eviction.Settings{
 		`--eviction-hard "memory<1Gi"`:                      {Hard: []string{"memory<1Gi"}},
-		"a percentage is above":                             {Hard: []string{"nodefs.available<101%"}},
-		"--eviction-hard pid.available<-5: an amount":       {Hard: []string{"pid.available<-5"}},
-		"it needs a grace period":                           {Soft: []string{"memory.available<1Gi"}},
-		"it must be a time such as":                         {SoftGrace: []string{"memory.available=soon"}},
+		"a percentage must be above":                        {Hard: []string{"nodefs.available<101%"}},
+		"--eviction-hard pid.available<-5: the amount":      {Hard: []string{"pid.available<-5"}},
+		": needs a grace period":                            {Soft: []string{"memory.available<1Gi"}},
+		": must be a duration such as":                      {SoftGrace: []string{"memory.available=soon"}},
 		`--eviction-minimum-reclaim "memory.available<1Gi"`: {MinimumReclaim: []string{"memory.available<1Gi"}},
 	} {
 		if _, err := s.Thresholds(); err == nil || !strings.Contains(err.Error(), text) {

@@ -2,7 +2,7 @@ package eviction
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// The kubelet's names for the limits of a pod's own.
+// The kubelet's names for a pod's own limits.
 const (
 	emptyDirLimit  Signal = "emptydirfs.limit"
 	podLimit       Signal = "ephemeralpodfs.limit"

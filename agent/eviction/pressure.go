@@ -79,8 +79,8 @@ func newPressure(thresholds []Threshold, transition time.Duration) *pressure {
 		since: map[Threshold]time.Time{}, seen: map[corev1.NodeConditionType]time.Time{}}
 }
 
-// look records an observation, and returns the thresholds that have been crossed for their grace period, memory first.
-func (p *pressure) look(observed map[Signal]observation, now time.Time) []Threshold {
+// update records an observation, and returns the thresholds that have been crossed for their grace period, memory first.
+func (p *pressure) update(observed map[Signal]observation, now time.Time) []Threshold {
 	since := map[Threshold]time.Time{}
 	var starved []Threshold
 	for _, t := range p.thresholds {

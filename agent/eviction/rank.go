@@ -23,7 +23,7 @@ func Rank(short corev1.ResourceName, pods []*corev1.Pod, usage map[types.UID]nod
 	for _, pod := range pods {
 		if !oci.Critical(pod) {
 			request := podrules.Requests(pod)[short]
-			all = append(all, candidate{pod, takes(short, usage[pod.UID]) - request.Value()})
+			all = append(all, candidate{pod, usageOf(short, usage[pod.UID]) - request.Value()})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int {
@@ -43,8 +43,8 @@ func Rank(short corev1.ResourceName, pods []*corev1.Pod, usage map[types.UID]nod
 	return out
 }
 
-// takes returns a pod's usage of a resource, or 0 if it was not measured.
-func takes(what corev1.ResourceName, p nodestats.Pod) int64 {
+// usageOf returns a pod's usage of a resource, or 0 if it was not measured.
+func usageOf(what corev1.ResourceName, p nodestats.Pod) int64 {
 	switch {
 	case what == corev1.ResourceMemory && p.Memory != nil:
 		return number(p.Memory.WorkingSetBytes)

@@ -53,7 +53,7 @@ type Amount struct {
 	Share  float64 // 0.1 is a tenth; used if not zero
 }
 
-// Of is the amount in numbers.
+// Of returns the absolute amount for a given capacity.
 func (a Amount) Of(capacity int64) int64 {
 	if a.Share != 0 {
 		return int64(a.Share * float64(capacity))
@@ -78,7 +78,7 @@ type Settings struct {
 	SoftGrace, MinimumReclaim []string
 	// Transition is how long a condition stays after the node has recovered.
 	Transition time.Duration
-	// MaxPodGrace bounds how long a pod has to end when a soft threshold is met.
+	// MaxPodGrace bounds how long a pod has to terminate when a soft threshold is met.
 	MaxPodGrace time.Duration
 }
 
@@ -87,14 +87,14 @@ func DefaultHard() []string {
 	return []string{"memory.available<100Mi", "nodefs.available<10%", "nodefs.inodesFree<5%", "imagefs.available<15%", "imagefs.inodesFree<5%"}
 }
 
-// Thresholds parses the settings. The error lists all their faults.
+// Thresholds parses the settings. The error lists every invalid setting.
 func (s Settings) Thresholds() ([]Threshold, error) {
 	var errs []error
 	graces := map[Signal]time.Duration{}
 	for signal, text := range statements("--eviction-soft-grace-period", "=", s.SoftGrace, &errs) {
 		d, err := time.ParseDuration(text)
 		if err != nil || d <= 0 {
-			errs = append(errs, fmt.Errorf("--eviction-soft-grace-period %s=%s: it must be a time such as 1m30s", signal, text))
+			errs = append(errs, fmt.Errorf("--eviction-soft-grace-period %s=%s: must be a duration such as 1m30s", signal, text))
 		}
 		graces[signal] = d
 	}
@@ -105,7 +105,7 @@ func (s Settings) Thresholds() ([]Threshold, error) {
 	}
 	for signal, value := range amounts("--eviction-soft", "<", s.Soft, &errs) {
 		if graces[signal] == 0 {
-			errs = append(errs, fmt.Errorf("--eviction-soft %s: it needs a grace period: --eviction-soft-grace-period %s=1m", signal, signal))
+			errs = append(errs, fmt.Errorf("--eviction-soft %s: needs a grace period, such as --eviction-soft-grace-period %s=1m", signal, signal))
 		}
 		out = append(out, Threshold{Signal: signal, Value: value, Reclaim: reclaim[signal], Grace: graces[signal]})
 	}
@@ -115,7 +115,7 @@ func (s Settings) Thresholds() ([]Threshold, error) {
 	return out, errors.Join(errs...)
 }
 
-// statements takes texts apart at the operator.
+// statements splits each text at the operator into a signal and a value. It appends any errors to errs.
 func statements(flag, operator string, texts []string, errs *[]error) map[Signal]string {
 	out := map[Signal]string{}
 	for _, text := range texts {
@@ -125,7 +125,7 @@ func statements(flag, operator string, texts []string, errs *[]error) map[Signal
 		name, value, ok := strings.Cut(text, operator)
 		signal := Signal(strings.TrimSpace(name))
 		if _, known := kinds[signal]; !ok || !known {
-			*errs = append(*errs, fmt.Errorf("%s %q: it has the form SIGNAL%sVALUE, the signals being memory.available, nodefs.available, "+
+			*errs = append(*errs, fmt.Errorf("%s %q: must have the form SIGNAL%sVALUE; the signals are memory.available, nodefs.available, "+
 				"nodefs.inodesFree, imagefs.available, imagefs.inodesFree and pid.available", flag, text, operator))
 			continue
 		}
@@ -155,13 +155,13 @@ func parseAmount(text string) (Amount, error) {
 	if percent, ok := strings.CutSuffix(text, "%"); ok {
 		p, err := strconv.ParseFloat(percent, 64)
 		if err != nil || !(p > 0 && p < 100) {
-			return Amount{}, errors.New("a percentage is above 0% and below 100%")
+			return Amount{}, errors.New("a percentage must be above 0% and below 100%")
 		}
 		return Amount{Share: p / 100}, nil
 	}
 	q, err := resource.ParseQuantity(text)
 	if err != nil || q.Sign() <= 0 {
-		return Amount{}, errors.New("an amount is a positive quantity such as 100Mi, or a percentage")
+		return Amount{}, errors.New("the amount must be a positive quantity such as 100Mi, or a percentage")
 	}
 	return Amount{Number: q.Value()}, nil
 }
@@ -180,7 +180,7 @@ func Kept(thresholds []Threshold, capacity corev1.ResourceList) corev1.ResourceL
 	return out
 }
 
-// DiskHeadroom returns the bytes that must stay available on the disk of the data folder, so that no threshold is met.
+// DiskHeadroom returns the bytes that must stay available on the disk of the data directory, so that no threshold is met.
 func DiskHeadroom(thresholds []Threshold, capacity int64) (bytes int64) {
 	for _, t := range thresholds {
 		if kinds[t.Signal].resource == corev1.ResourceEphemeralStorage {

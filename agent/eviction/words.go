@@ -12,8 +12,8 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// told formats an amount as a Quantity: decimal for inodes and process IDs, and binary for bytes.
-func told(what corev1.ResourceName, n int64) string {
+// formatAmount formats an amount as a Quantity: decimal for inodes and process IDs, and binary for bytes.
+func formatAmount(what corev1.ResourceName, n int64) string {
 	if what == inodes || what == pids {
 		return resource.NewQuantity(n, resource.DecimalSI).String()
 	}
@@ -25,11 +25,11 @@ func message(t Threshold, observed observation, pod *corev1.Pod, usage nodestats
 	short := kinds[t.Signal].resource
 	var out strings.Builder
 	fmt.Fprintf(&out, "The node was low on resource: %s. Threshold quantity: %s, available: %s. ", short,
-		told(short, t.Value.Of(observed.capacity)), told(short, observed.available))
+		formatAmount(short, t.Value.Of(observed.capacity)), formatAmount(short, observed.available))
 	if own := pod.Spec.Resources; short == corev1.ResourceMemory && own != nil {
 		if request, ok := own.Requests[short]; ok {
 			fmt.Fprintf(&out, "Pod %s was using %s, request is %s, has larger consumption of %s. ", pod.Name,
-				told(short, takes(short, usage)), request.String(), short)
+				formatAmount(short, usageOf(short, usage)), request.String(), short)
 		}
 	}
 	for _, c := range usage.Containers {
@@ -46,7 +46,7 @@ func message(t Threshold, observed observation, pod *corev1.Pod, usage nodestats
 		}
 		if request := spec.Resources.Requests[short]; used > request.Value() {
 			fmt.Fprintf(&out, "Container %s was using %s, request is %s, has larger consumption of %s. ", c.Name,
-				told(short, used), request.String(), short)
+				formatAmount(short, used), request.String(), short)
 		}
 	}
 	return out.String()
@@ -83,16 +83,16 @@ func diskLimit(pod *corev1.Pod) resource.Quantity {
 	return podrules.ContainerLimits(&pod.Spec)[corev1.ResourceEphemeralStorage]
 }
 
-// bounded reports whether a pod has limits of the disk that Overuse knows.
-func bounded(pod *corev1.Pod) bool {
+// hasDiskLimit reports whether a pod has any of the disk limits that Overuse checks.
+func hasDiskLimit(pod *corev1.Pod) bool {
 	limit := diskLimit(pod)
 	return !limit.IsZero() || slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool {
 		return v.EmptyDir != nil && v.EmptyDir.SizeLimit != nil
 	})
 }
 
-// Overuse returns the kubelet's signal and message for a disk limit that the pod exceeds, or "". It checks the limits of emptyDirs,
-// of the whole pod and of each container. The kernel itself enforces the size of volumes in memory.
+// Overuse returns the kubelet's signal and message for a disk limit that the pod exceeds, or "". It checks the limits of
+// emptyDirs, of the whole pod and of each container. The kernel itself enforces the size of volumes in memory.
 func Overuse(pod *corev1.Pod, usage nodestats.Pod) (Signal, string) {
 	for _, v := range usage.Volumes {
 		for i := range pod.Spec.Volumes {
@@ -106,7 +106,7 @@ func Overuse(pod *corev1.Pod, usage nodestats.Pod) (Signal, string) {
 		}
 	}
 	limit := diskLimit(pod)
-	if !limit.IsZero() && takes(corev1.ResourceEphemeralStorage, usage) > limit.Value() {
+	if !limit.IsZero() && usageOf(corev1.ResourceEphemeralStorage, usage) > limit.Value() {
 		return podLimit, fmt.Sprintf("Pod ephemeral local storage usage exceeds the total limit of containers %s. ", limit.String())
 	}
 	for _, c := range usage.Containers {

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SinceBoot is the time since the machine was started. Unlike Go's own clock it goes on while the machine sleeps.
+// SinceBoot returns the time since the machine booted. Unlike Go's monotonic clock, it keeps counting while the machine
+// sleeps.
 func SinceBoot() time.Duration {
 	var t unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &t) // fails for unknown clocks only

@@ -18,47 +18,47 @@ import (
 )
 
 const (
-	// interval is the pause between two renewals; several may fail before a pod dies.
+	// interval is the time between two renewals. Several can fail in a row before a pod is killed.
 	interval = 2 * time.Second
 	// renewTimeout bounds the call of a shim.
 	renewTimeout = 3 * time.Second
-	// retry is the pause after the servers have refused.
-	retry = 200 * time.Millisecond
+	// retryDelay is the delay after a failed request to the servers.
+	retryDelay = 200 * time.Millisecond
 )
 
 // Config holds the inputs of a Fence.
 type Config struct {
-	// Name is the node's.
+	// Name is the node's name.
 	Name string
-	// Node reads this agent's Node from the API, as it is: an answer from a cache would be worth nothing.
+	// Node reads this agent's Node from a server. It must not use a cache, because a stale answer proves nothing.
 	Node func(context.Context) (*corev1.Node, error)
 	// UpdateNode writes the Node if its resource version is current.
 	UpdateNode func(context.Context, *corev1.Node) error
 	// Pod reads a pod from the API in the same way as Node.
 	Pod func(ctx context.Context, namespace, name string) (*corev1.Pod, error)
-	// Pods returns this node's pods, Nodes all Nodes, and Cached its own Node or nil. They come from caches, which are complete
-	// once all of Synced are closed.
+	// Pods returns this node's pods, Nodes all Nodes, and Cached its own Node or nil. They come from caches, which are
+	// complete once all of Synced are closed.
 	Pods   func() []*corev1.Pod
 	Nodes  func() []*corev1.Node
 	Cached func(name string) *corev1.Node
 	Synced []<-chan struct{}
 	// Confirm asks a witness.
 	Confirm fence.Confirm
-	// Renew moves the time at which a pod dies; zero takes it away. A pod that does not run needs none.
+	// Renew sets the deadline at which a pod is killed, and zero removes it. A pod that is not running needs no deadline.
 	Renew func(ctx context.Context, uid types.UID, until time.Duration) error
 	// Now is the time since the machine was started, sleep included.
 	Now func() time.Duration
 }
 
-// Fence asks for this node's pods whether they may run.
+// Fence gets permission for this node's fenced pods to run, and passes the resulting deadlines to their shims.
 type Fence struct {
 	cfg    Config
 	log    *slog.Logger
 	permit *permit
 
 	renewing sync.Mutex    // held while the shims get their deadlines
-	extended time.Duration // no pod dies before; guarded by renewing
-	// free are the pods that are known to have no time at which they die; guarded by renewing.
+	extended time.Duration // no deadline is earlier than this; guarded by renewing
+	// free holds the pods that are known to have no deadline; guarded by renewing.
 	free map[types.UID]bool
 
 	running atomic.Bool // the caches are complete
@@ -77,8 +77,8 @@ func (f *Fence) fenced(pod *corev1.Pod) bool {
 	return fence.Fenced(pod) || fence.Exclusive(pod) && !fence.Agreed(f.cfg.Cached(f.cfg.Name))
 }
 
-// Await waits until the pod may run, and returns until when: a time since the machine was started, or zero for a pod that
-// needs no permission.
+// Await waits until the pod may run, and returns its deadline as a time since boot. It returns zero for a pod that needs no
+// permit.
 func (f *Fence) Await(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
 	for f.fenced(pod) {
 		asked, err := f.permit.askServers(ctx, interval)
@@ -88,23 +88,26 @@ func (f *Fence) Await(ctx context.Context, pod *corev1.Pod) (time.Duration, erro
 		if err == nil {
 			return asked + fence.Term(pod), nil
 		}
-		if !sleep.For(ctx, retry) {
+		if !sleep.For(ctx, retryDelay) {
 			return 0, errors.Join(ctx.Err(), err)
 		}
 	}
 	return 0, nil
 }
 
-// check fails if the pod was deleted while the node was lost, which the agent may not have heard yet. It comes after the
-// question about the node, so it sees every deletion that came before the yes.
+// check fails if the pod was deleted while the node was lost, which the agent's cache may not show yet. It must run after
+// the servers have confirmed the node, so that it sees every deletion from before that confirmation.
 func (f *Fence) check(ctx context.Context, pod *corev1.Pod) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	now, err := f.cfg.Pod(ctx, pod.Namespace, pod.Name)
-	if err == nil && (now.UID != pod.UID || now.DeletionTimestamp != nil) {
-		err = errors.New("the pod is being deleted, or another pod has its name")
+	current, err := f.cfg.Pod(ctx, pod.Namespace, pod.Name)
+	if err != nil {
+		return err
 	}
-	return err
+	if current.UID != pod.UID || current.DeletionTimestamp != nil {
+		return errors.New("the pod is being deleted, or another pod has its name")
+	}
+	return nil
 }
 
 // Run extends the deadlines of the node's pods until ctx ends. The pods then run until their last deadline. Servers, witnesses
@@ -124,7 +127,7 @@ func (f *Fence) Run(ctx context.Context) {
 		f.renew(ctx)
 		select {
 		case <-f.permit.renewed:
-		case <-time.After(interval + retry):
+		case <-time.After(interval + retryDelay):
 		case <-ctx.Done():
 		}
 	}
@@ -153,18 +156,19 @@ func (f *Fence) renew(ctx context.Context) {
 	until := map[*corev1.Pod]time.Duration{}
 	free := map[types.UID]bool{}
 	for _, pod := range f.cfg.Pods() {
-		switch at := max(began+fence.Term(pod), f.extended); {
+		deadline := max(began+fence.Term(pod), f.extended)
+		switch {
 		case f.fenced(pod):
-			if permitted && at > f.cfg.Now() {
-				until[pod] = at
+			if permitted && deadline > f.cfg.Now() {
+				until[pod] = deadline
 			}
 		case f.free[pod.UID] && !fence.Exclusive(pod): // the shim of an exclusive pod may still start with a deadline
 			free[pod.UID] = true
-		default: // perhaps its StatefulSet has left it alone, now or while no agent was there
+		default: // it may have stopped being fenced, just now or while no agent was running
 			until[pod] = 0
 		}
 	}
-	for _, pod := range f.tell(ctx, until) {
+	for _, pod := range f.sendDeadlines(ctx, until) {
 		free[pod.UID] = until[pod] == 0
 	}
 	f.free = free
@@ -182,11 +186,12 @@ func (f *Fence) Extend(ctx context.Context, began, downtime time.Duration) {
 			until[pod] = began + max(downtime, fence.Term(pod))
 		}
 	}
-	f.tell(ctx, until)
+	f.sendDeadlines(ctx, until)
 }
 
-// tell calls all shims concurrently, so a hanging shim delays no other. It returns the pods whose shims got their deadline.
-func (f *Fence) tell(ctx context.Context, until map[*corev1.Pod]time.Duration) []*corev1.Pod {
+// sendDeadlines calls all shims concurrently, so a hanging shim delays no other. It returns the pods whose shims got their
+// deadline.
+func (f *Fence) sendDeadlines(ctx context.Context, until map[*corev1.Pod]time.Duration) []*corev1.Pod {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	var known []*corev1.Pod
@@ -195,7 +200,7 @@ func (f *Fence) tell(ctx context.Context, until map[*corev1.Pod]time.Duration) [
 	for pod, at := range until {
 		shims.Go(func() {
 			if err := f.cfg.Renew(ctx, pod.UID, at); err != nil {
-				f.log.Warn("a pod was not told until when it may run", "pod", pod.Namespace+"/"+pod.Name, "error", err)
+				f.log.Warn("failed to send a pod's deadline to its shim", "pod", pod.Namespace+"/"+pod.Name, "error", err)
 				return
 			}
 			mu.Lock()

@@ -274,7 +274,10 @@ func TestWitnessesCountOnlyIfTheLeaderAsksThem(t *testing.T) {
 	}{
 		"as written":                 {func(*world) {}, true},
 		"removed, and written again": {func(w *world) { w.witnesses = "" }, true},
-		"removed, and writes fail":   {func(w *world) { w.witnesses, w.writeErr = "", errors.New("conflict") }, false},
+		"removed, and writes fail": {func(w *world) {
+			w.witnesses = ""
+			w.writeErr = errors.New("conflict")
+		}, false},
 		"both lists vouch":           {joinUnanswered("c"), true},
 		"only the old list vouches":  {joinUnanswered("b", "c"), false},
 		"only the new list vouches":  {joinUnanswered("a"), false},

@@ -22,29 +22,29 @@ const (
 	overdue = interval + interval/4
 )
 
-// errLost is the servers' no.
-var errLost = errors.New("the cluster has given up this node; it is to report itself first")
+// errLost means that the servers have marked the node as lost, and so deny the permit.
+var errLost = errors.New("the cluster has marked this node as lost; the node must report its status first")
 
-// permit is the node's leave to run fenced pods. The servers renew it, or the witnesses while no server does.
+// permit is the node's permission to run fenced pods. The servers renew it, or the witnesses while no server does.
 type permit struct {
 	cfg     Config
 	log     *slog.Logger
 	synced  func() bool
 	renewed chan struct{} // holds a value after a renewal
 
-	asking chan struct{} // holds a value while the servers are asked
-	asked  time.Duration // when the servers' last yes was asked for; guarded by asking
-	told   bool          // that the servers do not answer; guarded by asking
+	asking        chan struct{} // holds a value while the servers are asked
+	asked         time.Duration // when the last request that the servers confirmed was sent; guarded by asking
+	failureLogged bool          // the current series of failures has been logged; guarded by asking
 
 	mu    sync.Mutex
-	began time.Duration // when the last yes of servers or witnesses was asked for; guarded by mu
+	began time.Duration // when the last request that servers or witnesses confirmed was sent; guarded by mu
 	// lists has every list of witnesses that the Node may have: the last one that this process is known to have written, and
 	// those of its later writes without an answer. It is empty if the Node may have any list. Both are guarded by mu.
 	lists []fence.Witnesses
 	value string // of the annotation; empty unless the last write has succeeded
 }
 
-// latest returns when the last yes was asked for. It reports false before the first yes.
+// latest returns when the last confirmed request was sent. It reports false before the first confirmation.
 func (p *permit) latest() (time.Duration, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -61,9 +61,9 @@ func (p *permit) renew(began time.Duration) {
 	}
 }
 
-// askServers returns when a question was begun that the servers have answered with yes: a new one, unless the last is
-// younger than fresh.
-func (p *permit) askServers(ctx context.Context, fresh time.Duration) (time.Duration, error) {
+// askServers asks the servers to confirm the node, and returns when the confirmed request was sent. If the last
+// confirmation is younger than maxAge, it is reused.
+func (p *permit) askServers(ctx context.Context, maxAge time.Duration) (time.Duration, error) {
 	select {
 	case p.asking <- struct{}{}:
 		defer func() { <-p.asking }()
@@ -71,7 +71,7 @@ func (p *permit) askServers(ctx context.Context, fresh time.Duration) (time.Dura
 		return 0, ctx.Err()
 	}
 	now := p.cfg.Now()
-	if p.asked > 0 && now-p.asked < fresh {
+	if p.asked > 0 && now-p.asked < maxAge {
 		return p.asked, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -80,17 +80,17 @@ func (p *permit) askServers(ctx context.Context, fresh time.Duration) (time.Dura
 	if err == nil && fence.Lost(node) {
 		err = errLost
 	}
-	if err != nil && !p.told {
-		p.log.Warn("pods that must not run twice end unless a server or the node's witnesses say soon that they may go on", "error", err)
+	if err != nil && !p.failureLogged {
+		p.log.Warn("pods that must not run twice will be killed soon, unless a server or the node's witnesses confirm this node", "error", err)
 	}
-	p.told = err != nil
+	p.failureLogged = err != nil
 	if err != nil {
 		return 0, err
 	}
 	p.asked = now
 	p.renew(now)
 	if err := p.appoint(ctx, node); err != nil {
-		p.log.Info("the node's witnesses could not be written; it is tried again", "error", err)
+		p.log.Info("failed to update the node's witnesses; will retry", "error", err)
 	}
 	return now, nil
 }
@@ -110,7 +110,8 @@ func (p *permit) appoint(ctx context.Context, node *corev1.Node) error {
 	if value != "" && value == node.Annotations[fence.WitnessesAnnotation] && slices.Equal(lists[0], wanted) {
 		return nil
 	}
-	if stored, _ := fence.WitnessesOf(node); node.Annotations[fence.WitnessesAnnotation] == "" || !contains(lists, stored) {
+	stored, _ := fence.WitnessesOf(node)
+	if node.Annotations[fence.WitnessesAnnotation] == "" || !contains(lists, stored) {
 		lists = nil
 	} else if !contains(lists, wanted) {
 		lists = append(slices.Clip(lists), wanted) // a write that fails may take effect all the same

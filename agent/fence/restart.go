@@ -14,11 +14,11 @@ import (
 // announceTimeout bounds the attempts to write the announcement.
 const announceTimeout = 10 * time.Second
 
-// AnnounceRestart asks the leader not to give up the node for downtime, and then lets the fenced pods run that long. After an
-// error the pods keep their deadlines, because the leader may replace them.
+// AnnounceRestart asks the leader not to mark the node as lost for the given downtime, and then lets the fenced pods run
+// that long. After an error the pods keep their deadlines, because the leader may replace them.
 func (f *Fence) AnnounceRestart(ctx context.Context, downtime time.Duration) error {
 	downtime = min(downtime, fence.MaxDowntime)
-	began := f.cfg.Now() // before the write, so the pods' time ends before the leader's
+	began := f.cfg.Now() // read before the write, so that the pods' deadlines pass before the leader replaces them
 	if err := f.announce(ctx, downtime); err != nil {
 		return err
 	}
@@ -30,19 +30,25 @@ func (f *Fence) announce(ctx context.Context, downtime time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	for {
-		n, err := f.cfg.Node(ctx)
-		if err == nil && fence.Lost(n) {
-			err = errors.New("the cluster has given up this node")
-		}
-		if err == nil {
-			metav1.SetMetaDataAnnotation(&n.ObjectMeta, fence.RestartAnnotation, fence.Restart(downtime, time.Now()))
-			err = f.cfg.UpdateNode(ctx, n)
-		}
+		err := f.writeAnnouncement(ctx, downtime)
 		if err == nil {
 			return nil
 		}
-		if !sleep.For(ctx, retry) {
+		if !sleep.For(ctx, retryDelay) {
 			return err
 		}
 	}
+}
+
+// writeAnnouncement makes one attempt to put the restart annotation on the Node.
+func (f *Fence) writeAnnouncement(ctx context.Context, downtime time.Duration) error {
+	n, err := f.cfg.Node(ctx)
+	if err != nil {
+		return err
+	}
+	if fence.Lost(n) {
+		return errors.New("the cluster has marked this node as lost")
+	}
+	metav1.SetMetaDataAnnotation(&n.ObjectMeta, fence.RestartAnnotation, fence.Restart(downtime, time.Now()))
+	return f.cfg.UpdateNode(ctx, n)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// moveLogInterval is the pause between two warnings while the agent waits for the certificate of its new address.
+// moveLogInterval is the delay between two warnings while the agent waits for the certificate of its new address.
 const moveLogInterval = 10 * time.Second
 
 // moveCertificate returns an identity for c.NodeIP in place of id, which has another address. It waits until a server
@@ -38,17 +38,18 @@ func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers [
 		}
 		return c.saveIdentity(next)
 	}
-	for warned := (time.Time{}); ; {
+	var warned time.Time
+	for {
 		err := holder.Renew(ctx, sign, save)
 		switch {
 		case err == nil:
-			c.Log.Warn("the node has another address; its certificate has it now", "address", c.NodeIP, "before", before)
+			c.Log.Warn("the node's address has changed, and its certificate has been updated", "address", c.NodeIP, "before", before)
 			return holder.Identity(), nil
 		case apierrors.IsBadRequest(err), apierrors.IsForbidden(err), apierrors.IsUnauthorized(err), ctx.Err() != nil:
-			return id, fmt.Errorf("the node had the address %s, and gets no certificate for %s: %w", before, c.NodeIP, err)
+			return id, fmt.Errorf("the node's address has changed from %s to %s, but it cannot get a new certificate: %w", before, c.NodeIP, err)
 		case time.Since(warned) >= moveLogInterval:
 			warned = time.Now()
-			c.Log.Warn("the node waits for the certificate of its new address; if the servers have moved too, correct --join",
+			c.Log.Warn("waiting for a certificate for the node's new address; if the servers have moved too, update --join",
 				"address", c.NodeIP, "before", before, "error", err)
 		}
 		sleep.For(ctx, joinRetry)

@@ -22,7 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// joinRetry is the pause between attempts to join while no server answers.
+// joinRetry is the delay between attempts to join while no server answers.
 const joinRetry = time.Second
 
 const (
@@ -56,11 +56,11 @@ type Identity struct {
 	revision  uint64
 
 	mu            sync.Mutex
-	stored        join.Grant // as in the data folder; guarded by mu, like useGossipKeys
+	stored        join.Grant // as in the data directory; guarded by mu, like useGossipKeys
 	useGossipKeys []func([][]byte) error
 }
 
-// Open reads the identity from the data folder, or joins the cluster. If it needs a server, it waits until ctx ends.
+// Open reads the identity from the data directory, or joins the cluster. If it needs a server, it waits until ctx ends.
 func Open(ctx context.Context, c Config) (*Identity, error) {
 	id, grant, err := c.loadOrJoin(ctx)
 	if err != nil {
@@ -92,7 +92,7 @@ func (i *Identity) SaveServers(urls []string) error {
 	return i.store(g)
 }
 
-// store needs mu.
+// store saves the grant. The caller holds mu.
 func (i *Identity) store(g join.Grant) error {
 	err := i.cfg.saveGrant(g)
 	if err == nil {
@@ -108,27 +108,29 @@ func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, erro
 	}
 	var g join.Grant
 	if err != nil {
-		return id, g, fmt.Errorf("the node's certificate: %w", err)
+		return id, g, fmt.Errorf("load the node's certificate: %w", err)
 	}
 	mine := join.Member{Role: "agent", Prefix: nodePrefix, Name: c.Name}
-	switch err := mine.Owns(id, c.DataDir, c.Token); {
+	err = mine.Owns(id, c.DataDir, c.Token)
+	switch {
 	case errors.Is(err, join.ErrOtherCluster) && join.KnowsCluster(ctx, c.Join, id): // the node has missed a rotation of the CA
 		return c.joinCluster(ctx, &id)
 	case err != nil:
 		return id, g, err
 	}
-	switch ended, err := id.Ended(time.Now()); {
+	expired, err := id.Ended(time.Now())
+	switch {
 	case err != nil:
-		return id, g, fmt.Errorf("the node's certificate: %w", err)
-	case ended && c.Token != "":
+		return id, g, fmt.Errorf("load the node's certificate: %w", err)
+	case expired && c.Token != "":
 		return c.joinCluster(ctx, &id)
-	case ended:
-		return id, g, errors.New("the node's certificate has ended while it was off: start it once with a new token, " +
-			"of: holt token create --role agent")
+	case expired:
+		return id, g, errors.New("the node's certificate expired while the agent was not running: start it once with a new token " +
+			"from: holt token create --role agent")
 	}
 	data, err := os.ReadFile(c.data(grantFile))
 	if err != nil {
-		return id, g, fmt.Errorf("what the node knows of its cluster: %w", err)
+		return id, g, fmt.Errorf("read the saved cluster settings: %w", err)
 	}
 	if err := json.Unmarshal(data, &g); err != nil {
 		return id, g, fmt.Errorf("%s: %w", c.data(grantFile), err)
@@ -148,7 +150,7 @@ func (c *Config) joinCluster(ctx context.Context, earlier *pki.Identity) (pki.Id
 	}
 	if token.Role != pki.RoleAgent {
 		return pki.Identity{}, join.Grant{}, fmt.Errorf(
-			"the token is for a node of the role %s: an agent needs one of: holt token create --role agent", token.Role)
+			"the token is for the %s role, but an agent needs a token from: holt token create --role agent", token.Role)
 	}
 	me := join.Applicant{Token: token, Name: c.Name, Address: c.NodeIP.String()}
 	if earlier != nil {
@@ -157,7 +159,7 @@ func (c *Config) joinCluster(ctx context.Context, earlier *pki.Identity) (pki.Id
 	for {
 		id, g, err := join.Join(ctx, c.Join, me)
 		if err == nil && earlier != nil && id.Trust().ClusterID() != earlier.Trust().ClusterID() {
-			return id, g, fmt.Errorf("the data folder %s %w: choose another folder with --data-dir", c.DataDir, join.ErrOtherCluster)
+			return id, g, fmt.Errorf("the data directory %s %w: choose another directory with --data-dir", c.DataDir, join.ErrOtherCluster)
 		}
 		if err == nil {
 			return id, g, c.save(id, g)
@@ -165,9 +167,9 @@ func (c *Config) joinCluster(ctx context.Context, earlier *pki.Identity) (pki.Id
 		if errors.Is(err, join.ErrRefused) {
 			return id, g, err
 		}
-		c.Log.Info("no server answers yet; joining is tried again", "error", err)
+		c.Log.Info("no server answers yet; will retry joining", "error", err)
 		if !sleep.For(ctx, joinRetry) {
-			return id, g, fmt.Errorf("joining: %w", err)
+			return id, g, fmt.Errorf("join the cluster: %w", err)
 		}
 	}
 }

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// followInterval is for a node that a forced rotation has not waited for. Other nodes are told of each phase.
+	// followInterval is how often the keys are polled, in case a forced rotation did not wait for this node. Otherwise the
+	// servers notify the node of each phase.
 	followInterval = 10 * time.Minute
 	followRetry    = 5 * time.Second
 	followTimeout  = time.Minute
@@ -39,23 +40,25 @@ func (i *Identity) UseGossipKeys(use func([][]byte) error) error {
 
 // KeepKeys follows the cluster's keys until ctx ends.
 func (i *Identity) KeepKeys(ctx context.Context, api *client.Client) {
-	for wait := time.Duration(0); sleep.For(ctx, wait); {
-		switch err := i.FollowKeys(ctx, api, 0); {
+	var wait time.Duration
+	for sleep.For(ctx, wait) {
+		err := i.FollowKeys(ctx, api, 0)
+		switch {
 		case err == nil, apierrors.IsNotFound(err), apierrors.IsForbidden(err): // released servers do not rotate
 			wait = followInterval
 		case client.IsUnknownAuthority(err):
-			i.cfg.Log.Error("the cluster has dropped the CA of this node's certificate: start the agent once with a new token, " +
-				"of: holt token create --role agent")
+			i.cfg.Log.Error("the cluster no longer trusts the CA of this node's certificate: start the agent once with a new token " +
+				"from: holt token create --role agent")
 			wait = time.Minute
 		default:
-			i.cfg.Log.Debug("the cluster's keys could not be read; it is tried again", "error", err)
+			i.cfg.Log.Debug("failed to read the cluster's keys; will retry", "error", err)
 			wait = followRetry
 		}
 	}
 }
 
-// FollowKeys reads the cluster's keys, saves them and uses them. It does nothing if the node has the keys of a revision
-// other than zero already.
+// FollowKeys reads the cluster's keys, saves them and uses them. It does nothing if revision is not zero and the node
+// already has that revision's keys.
 func (i *Identity) FollowKeys(ctx context.Context, api *client.Client, revision uint64) error {
 	i.following.Lock()
 	defer i.following.Unlock()
@@ -68,7 +71,10 @@ func (i *Identity) FollowKeys(ctx context.Context, api *client.Client, revision 
 	if err := api.Do(ctx, client.Request{Method: http.MethodGet, Path: join.PathKeys}, &keys); err != nil {
 		return err
 	}
-	if err := errors.Join(i.setGossipKeys(keys.Gossip), i.Follow(ctx, keys.Trust, signer(api, nil), i.cfg.saveIdentity)); err != nil {
+	// The gossip keys and the CA are independent, so apply each even if the other fails.
+	gossipErr := i.setGossipKeys(keys.Gossip)
+	trustErr := i.Follow(ctx, keys.Trust, signer(api, nil), i.cfg.saveIdentity)
+	if err := errors.Join(gossipErr, trustErr); err != nil {
 		return err
 	}
 	i.revision = keys.Revision

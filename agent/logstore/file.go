@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// ContainerBytes is how much stays of a container's logs. The containers of a large pod share podBytes.
+	// ContainerBytes is how much of a container's logs is kept. The containers of a large pod share podBytes.
 	ContainerBytes = 256 << 10
 	podBytes       = 16 * ContainerBytes
 
@@ -40,7 +40,8 @@ type extent struct {
 func encode(pod podlogs.Pod, logs *podLogs) (content []part, err error) {
 	h := header{Version: version, Pod: pod}
 	for name, parts := range logs.containers {
-		for _, p := range ends(parts, int64(min(ContainerBytes, podBytes/len(logs.containers)))) {
+		room := min(ContainerBytes, podBytes/len(logs.containers))
+		for _, p := range ends(parts, int64(room)) {
 			h.Parts = append(h.Parts, extent{name, uint32(p.Size())})
 			content = append(content, p)
 		}
@@ -71,7 +72,7 @@ func ends(parts []part, room int64) (kept []part) {
 	return kept
 }
 
-// write needs mu.
+// write writes an entry's file atomically. The caller holds mu.
 func (s *Store) write(e entry, content []part) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
@@ -96,7 +97,7 @@ func (s *Store) openKept(name string) (podlogs.Pod, *podLogs, error) {
 	var h header
 	in := json.NewDecoder(io.LimitReader(f, maxHeader))
 	if err := in.Decode(&h); err != nil || h.Version != version {
-		return podlogs.Pod{}, nil, errors.Join(fmt.Errorf("%s is damaged, or of a newer release", f.Name()), f.Close())
+		return podlogs.Pod{}, nil, errors.Join(fmt.Errorf("%s is damaged, or was written by a newer release", f.Name()), f.Close())
 	}
 	logs := &podLogs{containers: map[string][]part{}, files: []*os.File{f}}
 	offset := in.InputOffset() + 1

@@ -48,12 +48,12 @@ func (s *Store) Find(find podlogs.Find, living []podlogs.Pod) []podlogs.Pod {
 		if pod, err := s.describe(e.name); err == nil {
 			pods = append(pods, pod)
 		} else if !errors.Is(err, os.ErrNotExist) {
-			s.log.Warn("the logs of a deleted pod cannot be read", "error", err)
+			s.log.Warn("failed to read the logs of a deleted pod", "error", err)
 		}
 	}
 	return slices.DeleteFunc(pods, func(p podlogs.Pod) bool {
 		owned := slices.ContainsFunc(find.Owners, func(prefix string) bool { return strings.HasPrefix(p.Owner.Name, prefix) })
-		return p.Namespace != find.Namespace || p.Name != find.Name && !owned
+		return p.Namespace != find.Namespace || (p.Name != find.Name && !owned)
 	})
 }
 
@@ -70,7 +70,7 @@ func send[T any](w http.ResponseWriter, values ...T) {
 	out := json.NewEncoder(w)
 	for _, v := range values {
 		if out.Encode(v) != nil {
-			return // the server has left
+			return // the server has disconnected
 		}
 	}
 }

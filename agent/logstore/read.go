@@ -15,8 +15,9 @@ import (
 	"github.com/holt-project/holt/internal/contract/podlogs"
 )
 
-// disorder bounds how much older a record is than the records before it. stdout and stderr are written in batches.
-const disorder = time.Second
+// maxDisorder bounds how much older a record can be than the records before it, since stdout and stderr are written in
+// batches.
+const maxDisorder = time.Second
 
 // reader answers one Read. It reads each log from its end, so the cost does not grow with the log.
 type reader struct {
@@ -33,7 +34,8 @@ func (s *Store) Read(ctx context.Context, request podlogs.Read) podlogs.Answer {
 		maps.Copy(progress.Cursors, source.After)
 		logs, err := s.open(source.ID, request.NotBefore)
 		if err == nil {
-			progress.Live, err = logs.live, r.readPod(ctx, i, logs, progress.Cursors)
+			progress.Live = logs.live
+			err = r.readPod(ctx, i, logs, progress.Cursors)
 			logs.close()
 		}
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -48,7 +50,8 @@ func (s *Store) open(id podlogs.ID, notBefore time.Time) (*podLogs, error) {
 	if strings.ContainsAny(id.Namespace+id.Name+id.UID, "/_") {
 		return nil, errors.New("the pod's name or UID is invalid")
 	}
-	defer s.lock(id)()
+	unlock := s.lock(id)
+	defer unlock()
 	if logs, err := openLive(s.liveLogs(id)); !errors.Is(err, os.ErrNotExist) {
 		return logs, err
 	}
@@ -117,7 +120,7 @@ func (t *tail) read(ctx context.Context, p part, buffer []byte) error {
 			last = before
 		}
 		end = start
-		if last < crilog.MaxRecord { // a longer line is no record
+		if last < crilog.MaxRecord { // a longer line cannot be a record
 			end += int64(last + 1)
 		}
 	}
@@ -135,8 +138,9 @@ func (t *tail) visit(raw []byte) {
 	}
 	// A cursor from the time of an older agent has no checksum.
 	atCursor := line.Time.Equal(t.after.Time) && (t.after.Sum == 0 || t.after.Sum == crc32.ChecksumIEEE(raw))
-	t.complete = atCursor || line.Time.Before(t.since.Add(-disorder))
-	if t.complete || line.Time.Before(t.since) || !t.until.IsZero() && line.Time.After(t.until) {
+	t.complete = atCursor || line.Time.Before(t.since.Add(-maxDisorder))
+	tooNew := !t.until.IsZero() && line.Time.After(t.until)
+	if t.complete || line.Time.Before(t.since) || tooNew {
 		return
 	}
 	line.Text = strings.ToValidUTF8(string(record.Text), "\uFFFD")

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/podlogs"
 )
 
-// Folder is the store's folder in the agent's data folder.
+// Folder is the store's directory in the agent's data directory.
 const Folder = "deleted-logs"
 
 // The bounds of a store.
@@ -41,7 +41,7 @@ type Store struct {
 	// pods is held, by UID, while a pod's logs are opened or retired. It is taken before mu.
 	pods keymutex.KeyMutex
 
-	mu      sync.Mutex // guards the fields below, and all changes of the folder
+	mu      sync.Mutex // guards the fields below, and all changes of the directory
 	entries []entry    // the oldest first
 	expiry  *time.Timer
 	off     bool
@@ -67,7 +67,7 @@ func Open(dir string, paths nodepaths.Paths, log *slog.Logger) *Store {
 	s.remove(unfinished)
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		log.Warn("the logs of deleted pods cannot be listed", "error", err)
+		log.Warn("failed to list the logs of deleted pods", "error", err)
 	}
 	for _, f := range files {
 		if info, err := f.Info(); err == nil {
@@ -89,7 +89,7 @@ func (s *Store) Close() {
 	s.schedule()
 }
 
-// SetOff with true removes all files, and keeps no new ones.
+// SetOff turns retention off or on. Turning it off removes all files.
 func (s *Store) SetOff(off bool) {
 	s.mu.Lock()
 	s.off = off
@@ -115,7 +115,7 @@ func (s *Store) dropWhile(due func(oldest entry) bool) {
 	s.schedule()
 }
 
-// schedule sets the timer for the oldest file. It needs mu.
+// schedule sets the timer for the oldest file. The caller holds mu.
 func (s *Store) schedule() {
 	if s.expiry != nil {
 		s.expiry.Stop()
@@ -125,11 +125,12 @@ func (s *Store) schedule() {
 	}
 }
 
-// Retire copies the end of a pod's logs, and removes them from the node's log folder. Only the removal can fail it.
+// Retire copies the end of a pod's logs, and removes them from the node's log directory. It fails only if the removal fails.
 func (s *Store) Retire(pod podlogs.Pod) error {
-	defer s.lock(pod.ID)()
+	unlock := s.lock(pod.ID)
+	defer unlock()
 	if err := s.keep(pod); err != nil {
-		s.log.Warn("the logs of a deleted pod are not kept", "pod", pod.Namespace+"/"+pod.Name, "error", err)
+		s.log.Warn("failed to keep the logs of a deleted pod", "pod", pod.Namespace+"/"+pod.Name, "error", err)
 	}
 	return s.liveLogs(pod.ID).Remove()
 }
@@ -144,7 +145,8 @@ func (s *Store) liveLogs(id podlogs.ID) nodepaths.PodLog {
 }
 
 func (s *Store) keep(pod podlogs.Pod) error {
-	// A killed agent may have removed half of the logs after the copy. A static pod returns with its UID and a new time.
+	// Do not overwrite an existing copy, because a killed agent may have removed half of the logs after making it. The
+	// creation time is compared because a static pod can come back with the same UID.
 	if kept, err := s.describe(fileName(pod.ID)); err == nil && kept.Created.Equal(pod.Created) {
 		return nil
 	}
@@ -192,7 +194,8 @@ func (s *Store) add(name string, content []part) error {
 	return err
 }
 
-// victim returns the oldest entry of the namespace that has most of an exceeded bound, or -1.
+// victim returns the index of the entry to drop while a bound is exceeded, or else -1. It picks the oldest entry of the
+// namespace that uses the largest share of that bound.
 func victim(entries []entry) int {
 	var total, largest int64
 	shares := map[string]int64{}
@@ -202,7 +205,7 @@ func victim(entries []entry) int {
 			share = 1
 		}
 		shares[e.namespace] += share
-		total = total + e.size
+		total += e.size
 		largest = max(largest, shares[e.namespace])
 	}
 	if total <= MaxBytes && len(entries) <= MaxFiles {
@@ -211,7 +214,7 @@ func victim(entries []entry) int {
 	return slices.IndexFunc(entries, func(e entry) bool { return shares[e.namespace] == largest })
 }
 
-// drop needs mu.
+// drop removes entry i and its file. The caller holds mu.
 func (s *Store) drop(i int) {
 	s.remove(s.entries[i].name)
 	s.entries = slices.Delete(s.entries, i, i+1)
@@ -219,6 +222,6 @@ func (s *Store) drop(i int) {
 
 func (s *Store) remove(name string) {
 	if err := os.RemoveAll(filepath.Join(s.dir, name)); err != nil {
-		s.log.Warn("the logs of a deleted pod stay until the agent restarts", "error", err)
+		s.log.Warn("failed to remove the logs of a deleted pod; they stay until the agent restarts", "error", err)
 	}
 }

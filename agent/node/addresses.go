@@ -29,7 +29,7 @@ func Addresses(primary, secondary netip.Addr, ranges dualstack.Prefixes) (dualst
 	}
 	secondary = stable.For(ranges[1].Addr())
 	if !secondary.IsValid() {
-		return nil, fmt.Errorf("the cluster is dual-stack, and the link of %[1]s has no %[2]s address: add one, or name it with --node-ip %[1]s,ADDRESS",
+		return nil, fmt.Errorf("the cluster is dual-stack, but the interface with %[1]s has no %[2]s address: add one, or set it with --node-ip %[1]s,ADDRESS",
 			primary, dualstack.Family(ranges[1].Addr()))
 	}
 	return dualstack.Addrs{primary, secondary}, nil
@@ -54,8 +54,9 @@ func stableBeside(a netip.Addr) (dualstack.Addrs, error) {
 	var stable dualstack.Addrs
 	for _, have := range all {
 		ip, _ := netip.AddrFromSlice(have.IP)
-		if own >= 0 && have.LinkIndex == all[own].LinkIndex && ip.IsGlobalUnicast() &&
-			have.Flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED|unix.IFA_F_DADFAILED) == 0 {
+		sameLink := own >= 0 && have.LinkIndex == all[own].LinkIndex
+		lasting := have.Flags&(unix.IFA_F_TEMPORARY|unix.IFA_F_DEPRECATED|unix.IFA_F_DADFAILED) == 0
+		if sameLink && lasting && ip.IsGlobalUnicast() {
 			stable = append(stable, ip.Unmap())
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
-// tellProblem gives the Node one of Holt's own conditions, or removes it if the message is empty. A healthy node has the same
+// setProblem gives the Node one of Holt's own conditions, or removes it if the message is empty. A healthy node has the same
 // conditions as in Kubernetes.
-func tellProblem(s *corev1.NodeStatus, t corev1.NodeConditionType, reason, message string, now metav1.Time) {
+func setProblem(s *corev1.NodeStatus, t corev1.NodeConditionType, reason, message string, now metav1.Time) {
 	if message != "" {
 		set(s, t, corev1.ConditionTrue, reason, message, now)
 		return

@@ -10,11 +10,11 @@ import (
 	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
-// Health is what the agent says of the node besides that it lives.
+// Health holds the conditions that the agent reports for its node.
 type Health struct {
 	// Pressures are what the node is short of.
 	Pressures []corev1.NodeConditionType
-	// NotReady is why the node takes no pods; empty if it does.
+	// NotReady is why the node admits no pods, or empty if it is ready.
 	NotReady string
 	// Slow is the message of the condition of a slow CPU; empty if the CPU is fast.
 	Slow string
@@ -24,9 +24,9 @@ type Health struct {
 
 // pressures are the conditions in the kubelet's words, which people and programs search for.
 var pressures = []struct {
-	condition       corev1.NodeConditionType
-	scarce, plenty  string // reasons
-	scarceMsg, fine string // messages
+	condition               corev1.NodeConditionType
+	badReason, goodReason   string
+	badMessage, goodMessage string
 }{
 	{corev1.NodeMemoryPressure, "KubeletHasInsufficientMemory", "KubeletHasSufficientMemory",
 		"kubelet has insufficient memory available", "kubelet has sufficient memory available"},
@@ -36,17 +36,17 @@ var pressures = []struct {
 		"kubelet has insufficient PID available", "kubelet has sufficient PID available"},
 }
 
-// tell sets the conditions that are the agent's to set.
-func (h Health) tell(s *corev1.NodeStatus, now metav1.Time) {
+// setConditions sets the conditions that the agent owns.
+func (h Health) setConditions(s *corev1.NodeStatus, now metav1.Time) {
 	for _, p := range pressures {
 		if slices.Contains(h.Pressures, p.condition) {
-			set(s, p.condition, corev1.ConditionTrue, p.scarce, p.scarceMsg, now)
+			set(s, p.condition, corev1.ConditionTrue, p.badReason, p.badMessage, now)
 		} else {
-			set(s, p.condition, corev1.ConditionFalse, p.plenty, p.fine, now)
+			set(s, p.condition, corev1.ConditionFalse, p.goodReason, p.goodMessage, now)
 		}
 	}
-	tellProblem(s, slowness.NodeCondition, "AgentWaitsForCPU", h.Slow, now)
-	tellProblem(s, noderules.Condition, "RulesNotApplied", problemText(h.Rules), now)
+	setProblem(s, slowness.NodeCondition, "AgentWaitsForCPU", h.Slow, now)
+	setProblem(s, noderules.Condition, "RulesNotApplied", problemText(h.Rules), now)
 	if h.NotReady != "" {
 		set(s, corev1.NodeReady, corev1.ConditionFalse, "KubeletNotReady", h.NotReady, now)
 		return

@@ -22,13 +22,13 @@ import (
 var nodes = corev1.SchemeGroupVersion.WithResource("nodes")
 
 const (
-	// retryPause is the pause after a failed write.
-	retryPause = 500 * time.Millisecond
-	// A node that has no subnet after subnetPatience warns, and again after each subnetReminder.
-	subnetPatience = 5 * time.Second
-	subnetReminder = time.Minute
-	// lookInterval is how often the node's capacity is measured, because disks and huge pages may grow.
-	lookInterval = 10 * time.Second
+	// retryDelay is the delay after a failed write.
+	retryDelay = 500 * time.Millisecond
+	// A node that has no subnet after subnetWarnAfter warns, and again after each subnetReminder.
+	subnetWarnAfter = 5 * time.Second
+	subnetReminder  = time.Minute
+	// measureInterval is how often the node's capacity is measured, because disks and huge pages may grow.
+	measureInterval = 10 * time.Second
 )
 
 // Config describes the node.
@@ -38,13 +38,13 @@ type Config struct {
 	StreamPort int32
 	DataDir    string
 	Version    string
-	// Annotations that the Node has besides others. An empty value removes its key.
+	// Annotations are added to the Node's other annotations. An empty value removes its key.
 	Annotations map[string]string
 	// Allocatable returns the part of a capacity that pods may use; nil means all of it.
 	Allocatable func(capacity corev1.ResourceList) corev1.ResourceList
-	// Health is how the node is; nil means well.
+	// Health returns the node's health. Nil means that the node is always healthy.
 	Health func() Health
-	// Advertise sets the extended resources of device plug-ins in a status; nil means none.
+	// Advertise sets the extended resources of device plugins in a status; nil means none.
 	Advertise func(*corev1.NodeStatus)
 }
 
@@ -56,7 +56,7 @@ type API interface {
 	UpdateStatus(ctx context.Context, node *corev1.Node) error
 }
 
-// Via makes an API of a client.
+// Via adapts a client to API.
 func Via(c *client.Client) API { return via{c} }
 
 type via struct{ c *client.Client }
@@ -74,14 +74,14 @@ func (v via) UpdateStatus(ctx context.Context, n *corev1.Node) error {
 	return v.c.Update(ctx, nodes, n, "status")
 }
 
-// Registrar keeps one Node.
+// Registrar registers one Node, and keeps its status up to date.
 type Registrar struct {
 	cfg Config
 	api API
 	log *slog.Logger
 }
 
-// New makes a registrar.
+// New creates a Registrar.
 func New(cfg Config, api API, log *slog.Logger) *Registrar {
 	if cfg.Allocatable == nil {
 		cfg.Allocatable = corev1.ResourceList.DeepCopy
@@ -95,7 +95,7 @@ func New(cfg Config, api API, log *slog.Logger) *Registrar {
 // Register creates the Node or brings its labels up to date, and returns it once it has a subnet for its pods. It
 // waits for servers that do not answer, until ctx ends.
 func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
-	warnAt := time.Now().Add(subnetPatience)
+	warnAt := time.Now().Add(subnetWarnAfter)
 	for first := true; ; first = false {
 		n, err := r.ensure(ctx)
 		if err == nil && n.Spec.PodCIDR != "" {
@@ -109,14 +109,15 @@ func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 			warnAt = time.Now().Add(subnetReminder)
 		}
 		if err != nil && first {
-			r.log.Info("the node is not registered yet; it is tried again", "error", err)
+			r.log.Info("the node is not registered yet; will retry", "error", err)
 		}
-		if !sleep.For(ctx, retryPause) {
+		if !sleep.For(ctx, retryDelay) {
 			return nil, ctx.Err()
 		}
 	}
 }
 
+// ensure creates the Node if it is missing, and otherwise updates its labels and annotations.
 func (r *Registrar) ensure(ctx context.Context) (*corev1.Node, error) {
 	n, err := r.api.Get(ctx, r.cfg.Name)
 	if apierrors.IsNotFound(err) {
@@ -129,7 +130,7 @@ func (r *Registrar) ensure(ctx context.Context) (*corev1.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	labels := with(n.Labels, r.labels())
+	labels := merged(n.Labels, r.labels())
 	annotations := r.annotated(n.Annotations)
 	if !maps.Equal(labels, n.Labels) || !maps.Equal(annotations, n.Annotations) {
 		n.Labels = labels
@@ -139,8 +140,8 @@ func (r *Registrar) ensure(ctx context.Context) (*corev1.Node, error) {
 	return n, nil
 }
 
-// with is the map with more put into it.
-func with(m, more map[string]string) map[string]string {
+// merged returns a copy of m with the entries of more added.
+func merged(m, more map[string]string) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, m)
 	maps.Copy(all, more)
@@ -155,21 +156,21 @@ func (r *Registrar) labels() map[string]string {
 	}
 }
 
-// Keep writes the status whenever the Node that seen returns does not have it, until ctx ends. changed yields when
-// the Node may have changed.
+// Keep writes the node's status whenever the cached Node, which seen returns, is out of date. It runs until ctx ends.
+// changed yields when the Node may have changed.
 func (r *Registrar) Keep(ctx context.Context, changed <-chan struct{}, seen func() *corev1.Node, images func() []corev1.ContainerImage) {
-	tick := time.NewTicker(lookInterval)
+	tick := time.NewTicker(measureInterval)
 	defer tick.Stop()
 	for {
 		if n := seen(); n == nil || r.differs(n, images()) {
 			if err := r.report(ctx, images()); err != nil && ctx.Err() == nil {
-				r.log.Warn("the node's status could not be written; it is tried again", "error", err)
-				if sleep.For(ctx, retryPause) {
+				r.log.Warn("failed to write the node's status; will retry", "error", err)
+				if sleep.For(ctx, retryDelay) {
 					continue
 				}
 			}
-			// A leader that sees it otherwise must not make both write as fast as they can.
-			if !sleep.For(ctx, retryPause) {
+			// If the leader disagrees about the status, the two must not overwrite each other in a tight loop.
+			if !sleep.For(ctx, retryDelay) {
 				return
 			}
 		}
@@ -185,7 +186,7 @@ func (r *Registrar) Keep(ctx context.Context, changed <-chan struct{}, seen func
 func (r *Registrar) differs(n *corev1.Node, images []corev1.ContainerImage) bool {
 	next := n.DeepCopy()
 	if err := r.fill(next, images); err != nil {
-		r.log.Warn("the node's status cannot be told", "error", err)
+		r.log.Warn("failed to determine the node's status", "error", err)
 		return false
 	}
 	return !equality.Semantic.DeepEqual(n.Status, next.Status)
@@ -214,7 +215,8 @@ func (r *Registrar) fill(n *corev1.Node, images []corev1.ContainerImage) error {
 		return err
 	}
 	s := &n.Status
-	s.Capacity, s.Allocatable = withExtended(capacity, s.Capacity), withExtended(r.cfg.Allocatable(capacity), s.Allocatable)
+	s.Capacity = withExtended(capacity, s.Capacity)
+	s.Allocatable = withExtended(r.cfg.Allocatable(capacity), s.Allocatable)
 	if r.cfg.Advertise != nil {
 		r.cfg.Advertise(s)
 	}
@@ -229,11 +231,11 @@ func (r *Registrar) fill(n *corev1.Node, images []corev1.ContainerImage) error {
 	s.Features = &corev1.NodeFeatures{SupplementalGroupsPolicy: &yes}
 	s.Images = images
 	now := metav1.NewTime(time.Now().Truncate(time.Second))
-	r.cfg.Health().tell(s, now)
+	r.cfg.Health().setConditions(s, now)
 	return nil
 }
 
-// set changes a condition; its times change only if it does.
+// set sets a condition. Its timestamps change only if its status, reason or message does.
 func set(s *corev1.NodeStatus, t corev1.NodeConditionType, status corev1.ConditionStatus, reason, message string, now metav1.Time) {
 	next := corev1.NodeCondition{Type: t, Status: status, Reason: reason, Message: message,
 		LastTransitionTime: now, LastHeartbeatTime: now}
@@ -251,7 +253,7 @@ func set(s *corev1.NodeStatus, t corev1.NodeConditionType, status corev1.Conditi
 }
 
 func (r *Registrar) annotated(have map[string]string) map[string]string {
-	all := with(have, r.cfg.Annotations)
+	all := merged(have, r.cfg.Annotations)
 	for key, value := range r.cfg.Annotations {
 		if value == "" {
 			delete(all, key)

@@ -201,7 +201,8 @@ func TestKeep(t *testing.T) {
 			t.Errorf("marked as lost: %d writes, ready %s", got, ready(c.seen()))
 		}
 		dongles := func(c *cluster) {
-			c.node.Status.Capacity["example.com/dongle"], c.node.Status.Allocatable["example.com/dongle"] = resource.MustParse("5"), resource.MustParse("4")
+			c.node.Status.Capacity["example.com/dongle"] = resource.MustParse("5")
+			c.node.Status.Allocatable["example.com/dongle"] = resource.MustParse("4")
 		}
 		if got := after(dongles); got != 0 || c.seen().Status.Allocatable.Name("example.com/dongle", resource.DecimalSI).Value() != 4 {
 			t.Errorf("a resource that others tell of: %d writes, allocatable %v", got, c.seen().Status.Allocatable)
@@ -217,7 +218,10 @@ func TestKeep(t *testing.T) {
 		if got := after(func(c *cluster) { c.node = nil }); got != 2 || ready(c.seen()) != corev1.ConditionTrue {
 			t.Errorf("deleted: %d writes, ready %s", got, ready(c.seen()))
 		}
-		after(func(c *cluster) { c.node, c.err = nil, errors.New("no server answers") })
+		after(func(c *cluster) {
+			c.node = nil
+			c.err = errors.New("no server answers")
+		})
 		if got := after(func(c *cluster) { c.err = nil }); got != 2 {
 			t.Errorf("deleted while no server answers: %d writes", got)
 		}

@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// DefaultReserved is what a node keeps for its system and its agent unless it is told otherwise.
+// DefaultReserved returns what a node reserves for the system and the agent by default.
 func DefaultReserved() []string { return []string{"cpu=100m", "memory=156Mi"} }
 
 // ParseReserved reads RESOURCE=QUANTITY, as Kubernetes' --system-reserved has it.
@@ -25,7 +25,7 @@ func ParseReserved(texts []string) (corev1.ResourceList, error) {
 		name, value, _ := strings.Cut(text, "=")
 		q, err := resource.ParseQuantity(value)
 		if err != nil || q.Sign() < 0 || !slices.Contains(known, corev1.ResourceName(name)) {
-			errs = append(errs, fmt.Errorf("--system-reserved %q: it has the form RESOURCE=QUANTITY, such as memory=500Mi; "+
+			errs = append(errs, fmt.Errorf("--system-reserved %q: must have the form RESOURCE=QUANTITY, such as memory=500Mi; "+
 				"the resources are cpu, memory and ephemeral-storage", text))
 			continue
 		}
@@ -34,7 +34,7 @@ func ParseReserved(texts []string) (corev1.ResourceList, error) {
 	return out, errors.Join(errs...)
 }
 
-// Allocatable is what pods may take of a node's capacity when these are kept from them.
+// Allocatable returns the part of a node's capacity that is left for pods after subtracting all of kept.
 func Allocatable(capacity corev1.ResourceList, kept ...corev1.ResourceList) corev1.ResourceList {
 	out := corev1.ResourceList{}
 	for name, have := range capacity {

@@ -14,11 +14,11 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// aloneAfter is how long a node that was registered before waits for a server. Then it starts without one.
-const aloneAfter = 3 * time.Second
+// offlineStartAfter is how long a node that was registered before waits for a server. Then it starts without one.
+const offlineStartAfter = 3 * time.Second
 
 // RegisterOrResume registers the Node and saves it in file. If no server answers, it returns the saved Node instead, because
-// static pods and running pods need no server. A node without the file waits until ctx ends. check may refuse the Node.
+// static pods and running pods need no server. A node without the file waits until ctx ends. check may reject the Node.
 func (r *Registrar) RegisterOrResume(ctx context.Context, file string, check func(*corev1.Node) error) (*corev1.Node, error) {
 	before, err := readSaved(file)
 	if err != nil {
@@ -27,12 +27,12 @@ func (r *Registrar) RegisterOrResume(ctx context.Context, file string, check fun
 	waiting := ctx
 	cancel := context.CancelFunc(func() {})
 	if before != nil {
-		waiting, cancel = context.WithTimeout(ctx, aloneAfter)
+		waiting, cancel = context.WithTimeout(ctx, offlineStartAfter)
 	}
 	defer cancel()
 	n, err := r.Register(waiting)
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
-		r.log.Warn("no server answers; the node goes on as it was registered last", "pods", before.Spec.PodCIDR)
+		r.log.Warn("no server answers; continuing with the node's last registration", "pods", before.Spec.PodCIDR)
 		return before, check(before)
 	}
 	if err != nil {
@@ -64,7 +64,7 @@ func readSaved(file string) (*corev1.Node, error) {
 		err = json.Unmarshal(data, n)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w; remove that one file, which the agent writes again", file, err)
+		return nil, fmt.Errorf("%s: %w; remove only this file, and the agent will recreate it", file, err)
 	}
 	return n, nil
 }

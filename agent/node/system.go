@@ -21,7 +21,7 @@ const maxPods = 110
 // KubeVersion is the version of Kubernetes whose nodes this one behaves like.
 const KubeVersion = "v1.37.2+holt"
 
-// systemInfo reads what the machine says of itself. What cannot be read stays empty, as it does in Kubernetes.
+// systemInfo reads the machine's identity and versions. Fields that cannot be read stay empty, as in Kubernetes.
 func systemInfo(version string) corev1.NodeSystemInfo {
 	var u unix.Utsname
 	_ = unix.Uname(&u) // cannot fail with a valid buffer
@@ -61,15 +61,15 @@ func osImage() string {
 	return "Linux"
 }
 
-// Capacity is what the node has. dir is on the disk that pods use.
+// Capacity measures the node's resources. dir must be on the disk that pods use.
 func Capacity(dir string) (corev1.ResourceList, error) {
 	var s unix.Sysinfo_t
 	if err := unix.Sysinfo(&s); err != nil {
-		return nil, fmt.Errorf("memory size: %w", err)
+		return nil, fmt.Errorf("read the memory size: %w", err)
 	}
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return nil, fmt.Errorf("disk size of %s: %w", dir, err)
+		return nil, fmt.Errorf("read the disk size of %s: %w", dir, err)
 	}
 	cpu := int64(runtime.NumCPU()) * 1000
 	memory := int64(s.Totalram) * int64(s.Unit)
@@ -79,13 +79,13 @@ func Capacity(dir string) (corev1.ResourceList, error) {
 	return capacity, nil
 }
 
-// hugepages are what the kernel has set aside, by the size of a page.
+// hugepages returns the memory that the kernel has set aside for huge pages, by page size.
 func hugepages() corev1.ResourceList {
 	const dir = "/sys/kernel/mm/hugepages"
 	out := corev1.ResourceList{}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return out // a kernel without
+		return out // the kernel has no huge pages
 	}
 	for _, e := range entries {
 		var kib int64

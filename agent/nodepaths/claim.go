@@ -10,27 +10,27 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Mark is the name of the file that tells Holt's folders from a kubelet's.
+// Mark is the name of the marker file that distinguishes Holt's directories from a kubelet's.
 const Mark = ".holt"
 
-// Folder describes one of the two folders of Paths.
+// Folder describes one of the two directories of Paths.
 type Folder struct {
-	// Flag is the agent's flag that moves the folder, and Users are the programs that look for it.
+	// Flag is the agent's flag that moves the directory, and Users are the programs that look for it.
 	Flag, Users string
 
 	in   func(*Paths) *string
-	mark string // below the folder
+	mark string // below the directory
 }
 
 // Folders returns the descriptions of Paths.Kubelet and Paths.Logs.
 func Folders() [2]Folder {
 	return [2]Folder{
-		{"kubelet-dir", "CSI drivers and device plug-ins", func(p *Paths) *string { return &p.Kubelet }, Mark},
+		{"kubelet-dir", "CSI drivers and device plugins", func(p *Paths) *string { return &p.Kubelet }, Mark},
 		{"log-dir", "log collectors", func(p *Paths) *string { return &p.Logs }, "containers/" + Mark},
 	}
 }
 
-// Of returns the folder's path.
+// Of returns the directory's path.
 func (f Folder) Of(p Paths) string { return *f.in(&p) }
 
 // Taken returns an error if a kubelet or another agent uses dir.
@@ -42,7 +42,7 @@ func (f Folder) Taken(dir, dataDir string) error {
 	if last, _ := Recorded(other); other != "" && f.Of(last) == dir { // a damaged record claims nothing
 		return fmt.Errorf("the agent of %s uses %s", other, dir)
 	}
-	pods, _ := os.ReadDir(filepath.Join(dir, "pods")) // claim reports a folder that cannot be used
+	pods, _ := os.ReadDir(filepath.Join(dir, "pods")) // claim reports a directory that cannot be used
 	switch {
 	case len(pods) > 0:
 		return fmt.Errorf("%s has the pods of another Kubernetes", filepath.Join(dir, "pods"))
@@ -54,22 +54,22 @@ func (f Folder) Taken(dir, dataDir string) error {
 	return nil
 }
 
-// HasOwnKubelet reports whether the agent of dataDir has the folder Kubelet for itself.
+// HasOwnKubelet reports whether the agent of dataDir has the directory Kubelet for itself.
 func (p Paths) HasOwnKubelet(dataDir string) bool {
 	return sameFile(Folder{mark: Mark}.claimant(p.Kubelet), dataDir) && !hasKubelet(p.Kubelet)
 }
 
-// hasKubelet reports whether a kubelet is installed in dir or has run there. It leaves files that Holt never makes.
+// hasKubelet reports whether a kubelet is installed in dir or has run there. It leaves files that Holt never creates.
 func hasKubelet(dir string) bool {
-	entries, _ := os.ReadDir(dir) // a missing folder has no kubelet
+	entries, _ := os.ReadDir(dir) // a missing directory has no kubelet
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return slices.Contains([]string{"cpu_manager_state", "config.yaml", "kubeconfig", "kubeadm-flags.env", ".kubelet-keep", "pki"}, e.Name())
 	})
 }
 
-// claimant returns the data folder that the mark in dir names, or the empty text.
+// claimant returns the data directory that the mark in dir names, or "".
 func (f Folder) claimant(dir string) string {
-	data, _ := os.ReadFile(filepath.Join(dir, f.mark)) // a folder without a mark has no claimant
+	data, _ := os.ReadFile(filepath.Join(dir, f.mark)) // a directory without a mark has no claimant
 	return string(data)
 }
 

@@ -14,36 +14,38 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// ReleasedLogs is the name in the data folder under which v0.1.0 and v0.2.0 read and write the pods' logs.
+// ReleasedLogs is the name in the data directory under which v0.1.0 and v0.2.0 read and write the pods' logs.
 const ReleasedLogs = "logs"
 
-// inheritLogs makes PodLogs and ReleasedLogs one folder. A shim holds its log's folder open, so the folder can be renamed but
-// not copied. Logs on another file system therefore stay there, and are mounted at PodLogs.
+// inheritLogs makes PodLogs and ReleasedLogs the same directory. A shim holds its log directory open, so the directory can
+// be renamed but not copied. Logs on another file system therefore stay there, and are bind-mounted at PodLogs.
 func (p Paths) inheritLogs(dataDir string, last Paths, log *slog.Logger) error {
 	old := filepath.Join(dataDir, ReleasedLogs)
 	if sameFile(old, p.PodLogs()) {
 		return nil
 	}
 	var err error
-	switch target, notLink := os.Readlink(old); {
+	target, notLink := os.Readlink(old)
+	switch {
 	case notLink != nil:
 		err = moveEntries(old, p.PodLogs())
 	case target == last.PodLogs():
 		err = os.Remove(old)
 	default:
-		err = errors.New("it is the administrator's link")
+		err = errors.New("it is a symlink that Holt did not create")
 	}
 	if err == nil {
 		return os.Symlink(p.PodLogs(), old)
 	}
-	log.Info("the pods' logs stay in the data folder, and are mounted for collectors", "folder", old, "at", p.PodLogs(), "error", err)
+	log.Info("the pods' logs stay in the data directory, and are bind-mounted for log collectors", "directory", old, "at", p.PodLogs(), "error", err)
 	if err := unix.Mount(old, p.PodLogs(), "", unix.MS_BIND, ""); err != nil {
 		return fmt.Errorf("mount %s at %s: %w", old, p.PodLogs(), err)
 	}
 	return nil
 }
 
-// moveEntries moves the content of a folder, and removes the folder. The folder to stays, because collectors may watch it.
+// moveEntries moves the entries of from into to, and removes from. It does not replace to, because collectors may be
+// watching it.
 func moveEntries(from, to string) error {
 	entries, err := os.ReadDir(from)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -61,7 +63,7 @@ func moveEntries(from, to string) error {
 func (p Paths) ReleaseLogs(ctx context.Context, dataDir string) error {
 	old := filepath.Join(dataDir, ReleasedLogs)
 	var err error
-	if target, _ := os.Readlink(old); target == p.PodLogs() { // anything else is no link of Holt's
+	if target, _ := os.Readlink(old); target == p.PodLogs() { // Holt created no other link
 		err = os.Remove(old)
 	} else if sameFile(old, p.PodLogs()) {
 		err = mounts.Detach(ctx, p.PodLogs())

@@ -17,7 +17,7 @@ type PodLog struct {
 	Namespace, Name, UID string
 }
 
-// OwnLogs lists the pods whose logs Holt has made.
+// OwnLogs lists the pods whose logs Holt has created.
 func (p Paths) OwnLogs() ([]PodLog, error) {
 	entries, err := readDir(p.PodLogs())
 	var own []PodLog
@@ -30,11 +30,11 @@ func (p Paths) OwnLogs() ([]PodLog, error) {
 	return own, err
 }
 
-func (l PodLog) folder() string { return l.Namespace + "_" + l.Name + "_" + l.UID }
+func (l PodLog) dirName() string { return l.Namespace + "_" + l.Name + "_" + l.UID }
 
-// Dir is the folder of a container's logs. Without a container it is the pod's folder.
+// Dir is the directory of a container's logs. Without a container it is the pod's directory.
 func (l PodLog) Dir(container string) string {
-	return filepath.Join(l.PodLogs(), l.folder(), container)
+	return filepath.Join(l.PodLogs(), l.dirName(), container)
 }
 
 // File is the log of a container's attempt.
@@ -44,10 +44,10 @@ func (l PodLog) File(container string, attempt int) string {
 
 // Relative is File's path below PodLogs.
 func (l PodLog) Relative(container string, attempt int) string {
-	return filepath.Join(l.folder(), container, strconv.Itoa(attempt)+".log")
+	return filepath.Join(l.dirName(), container, strconv.Itoa(attempt)+".log")
 }
 
-// Make makes the folder of a container's logs.
+// Make creates the directory for a container's logs.
 func (l PodLog) Make(container string) error {
 	if err := os.MkdirAll(l.Dir(container), 0o755); err != nil {
 		return err
@@ -61,7 +61,7 @@ func (l PodLog) Link(container string, attempt int, id string) error {
 	name := l.Name + "_" + l.Namespace + "_" + container + "-" + id
 	link := filepath.Join(l.ContainerLogs(), name[:min(len(name), unix.NAME_MAX-len(suffix))]+suffix)
 	target := l.File(container, attempt)
-	if l.Logs != DefaultLogs { // collectors see the folder under another name
+	if l.Logs != DefaultLogs { // collectors see the directory under another name
 		target = "../pods/" + l.Relative(container, attempt)
 	}
 	if old, err := os.Readlink(link); err == nil && old != target { // a name that is cut can lack the ID
@@ -69,7 +69,7 @@ func (l PodLog) Link(container string, attempt int, id string) error {
 			return err
 		}
 	}
-	// v0.1.0 and v0.2.0 have left their folders without a mark.
+	// v0.1.0 and v0.2.0 have left their directories without a mark.
 	if err := errors.Join(l.Make(container), os.MkdirAll(l.ContainerLogs(), 0o755)); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (l PodLog) Unlink(container string, attempt int) error {
 
 // Remove removes the pod's logs and their links.
 func (l PodLog) Remove() error {
-	if err := l.unlink(l.folder() + "/"); err != nil {
+	if err := l.unlink(l.dirName() + "/"); err != nil {
 		return err
 	}
 	return os.RemoveAll(l.Dir(""))
@@ -104,7 +104,7 @@ func (l PodLog) unlink(prefix string) error {
 	return err
 }
 
-// readDir takes a missing folder for an empty one.
+// readDir treats a missing directory as empty.
 func readDir(dir string) ([]fs.DirEntry, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

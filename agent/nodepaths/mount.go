@@ -33,7 +33,7 @@ func share(dir string) error {
 	return nil
 }
 
-// Unshare removes the mount that Open has made of Kubelet. A disk or another folder that is mounted there stays.
+// Unshare removes the mount that Open has made of Kubelet. A disk or another directory that is mounted there stays.
 func (p Paths) Unshare(ctx context.Context) error {
 	dir, above, err := mountsAbove(p.Kubelet)
 	if err != nil || len(above) < 2 {

@@ -13,10 +13,10 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// RecordFile is the file in the data folder that names the folders in use.
+// RecordFile is the file in the data directory that names the directories in use.
 const RecordFile = "paths.json"
 
-// Recorded returns the folders that the agent of a data folder uses. They are empty before its first start.
+// Recorded returns the directories that the agent of a data directory uses. They are empty before its first start.
 func Recorded(dataDir string) (p Paths, err error) {
 	file := filepath.Join(dataDir, RecordFile)
 	data, err := os.ReadFile(file)
@@ -32,8 +32,8 @@ func Recorded(dataDir string) (p Paths, err error) {
 	return p, nil
 }
 
-// Open chooses the node's folders, makes them, and puts Kubelet on a shared mount. All given paths must be absolute.
-// While podsRun, the folders of the last start stay.
+// Open chooses the node's directories, creates them, and puts Kubelet on a shared mount. All given paths must be absolute.
+// While podsRun, the directories of the last start stay.
 func Open(wanted Paths, dataDir string, podsRun bool, log *slog.Logger) (Paths, error) {
 	last, err := Recorded(dataDir)
 	if err != nil {
@@ -67,7 +67,8 @@ func Open(wanted Paths, dataDir string, podsRun bool, log *slog.Logger) (Paths, 
 	return p, datadir.WriteFile(filepath.Join(dataDir, RecordFile), data)
 }
 
-// choose claims the wanted folder if it can. Otherwise it takes the last folder, or at the first start a folder below dataDir.
+// choose claims the wanted directory if it can. Otherwise it takes the last directory, or at the first start a directory
+// below dataDir.
 func (f Folder) choose(wanted, last, dataDir string, podsRun bool, log *slog.Logger) (dir string, err error) {
 	own := f.Of(Paths{}.OrBelow(dataDir))
 	if wanted == last {
@@ -77,7 +78,7 @@ func (f Folder) choose(wanted, last, dataDir string, podsRun bool, log *slog.Log
 		err = f.Taken(wanted, dataDir)
 	}
 	if err == nil && last != "" && podsRun {
-		log.Warn("the folder changes at the next reboot, because pods use the present folder", "present", last, "next", wanted)
+		log.Warn("the directory will change at the next reboot, because running pods still use the current one", "present", last, "next", wanted)
 		return last, f.claim(last, dataDir)
 	}
 	if err == nil {
@@ -85,12 +86,12 @@ func (f Folder) choose(wanted, last, dataDir string, podsRun bool, log *slog.Log
 	}
 	if err != nil {
 		dir = cmp.Or(last, own)
-		log.Warn(f.Users+" will not find this node's files at the usual path; free the folder and reboot, or give them the folder in use",
+		log.Warn(f.Users+" will not find this node's files at the usual path; free that path and reboot, or point them to the directory in use",
 			"using", dir, "error", err)
 		return dir, f.claim(dir, dataDir)
 	}
 	if last != "" {
-		log.Warn("the folder has changed; delete Holt's files in the former folder by hand", "former", last, "using", wanted)
+		log.Warn("the directory has changed; delete Holt's files from the old directory by hand", "former", last, "using", wanted)
 	}
 	return wanted, nil
 }

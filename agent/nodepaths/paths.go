@@ -6,30 +6,31 @@ import (
 	"strings"
 )
 
-// The usual folders.
+// The usual directories.
 const (
 	DefaultKubelet = "/var/lib/kubelet"
 	DefaultLogs    = "/var/log"
 )
 
-// Paths are a node's folders on this machine.
+// Paths are a node's directories on this machine.
 type Paths struct {
-	// Kubelet and Logs are the real folders that stand for DefaultKubelet and DefaultLogs.
+	// Kubelet and Logs are the real directories that stand for DefaultKubelet and DefaultLogs.
 	Kubelet string `json:"kubelet"`
 	Logs    string `json:"logs"`
-	// Redirect leads the usual paths, if pods and plug-ins name them, into Kubelet and Logs.
+	// Redirect maps the default paths to Kubelet and Logs when pods and plugins refer to them.
 	Redirect bool `json:"-"`
 }
 
-// OrBelow replaces each empty folder by a folder below the agent's data folder.
+// OrBelow replaces each empty directory by a directory below the agent's data directory.
 func (p Paths) OrBelow(dataDir string) Paths {
 	p.Kubelet = cmp.Or(p.Kubelet, filepath.Join(dataDir, "kubelet"))
 	p.Logs = cmp.Or(p.Logs, filepath.Join(dataDir, "log"))
 	return p
 }
 
-// ForCgroup adapts the folders to an agent's --cgroup-root. A host of a local cluster leaves the usual folders to the machine.
-// No flag can tell such a host, because holt up and its hosts may be of different releases.
+// ForCgroup adapts the directories to an agent's --cgroup-root. A host of a local cluster leaves the usual directories to
+// the machine. Such a host is recognized by its cgroup rather than by a flag, because holt up and its hosts may be of
+// different releases.
 func (p Paths) ForCgroup(root string) Paths {
 	p.Redirect, _ = filepath.Match("/holt/*/*/pods", root)
 	if !p.Redirect { // the pattern is well-formed
@@ -44,16 +45,16 @@ func (p Paths) ForCgroup(root string) Paths {
 	return p
 }
 
-// Pods has a folder for each pod, named by its UID, with the pod's volumes.
+// Pods has a directory for each pod, named by its UID, with the pod's volumes.
 func (p Paths) Pods() string { return filepath.Join(p.Kubelet, "pods") }
 
-// Plugins has the drivers' own folders, and the volumes that they have staged.
+// Plugins has the drivers' own directories, and the volumes that they have staged.
 func (p Paths) Plugins() string { return filepath.Join(p.Kubelet, "plugins") }
 
 // PluginRegistry has the sockets by which drivers register.
 func (p Paths) PluginRegistry() string { return filepath.Join(p.Kubelet, "plugins_registry") }
 
-// DevicePlugins has kubelet.sock and the sockets of device plug-ins.
+// DevicePlugins has kubelet.sock and the sockets of device plugins.
 func (p Paths) DevicePlugins() string { return filepath.Join(p.Kubelet, "device-plugins") }
 
 // PodResources has the socket that tells which pod has which device.
@@ -65,7 +66,7 @@ func (p Paths) PodLogs() string { return filepath.Join(p.Logs, "pods") }
 // ContainerLogs has a link to each container's log, as POD_NAMESPACE_CONTAINER-ID.log.
 func (p Paths) ContainerLogs() string { return filepath.Join(p.Logs, "containers") }
 
-// OnMachine returns the real path for a path that a pod or a plug-in names.
+// OnMachine returns the real path for a path that a pod or a plugin names.
 func (p Paths) OnMachine(path string) string {
 	for _, r := range p.redirects() {
 		if moved, ok := move(path, r.usual, r.real); ok {
@@ -75,7 +76,7 @@ func (p Paths) OnMachine(path string) string {
 	return path
 }
 
-// ForPods returns the path by which pods and plug-ins know a real path.
+// ForPods returns the path by which pods and plugins know a real path.
 func (p Paths) ForPods(real string) string {
 	for _, r := range p.redirects() {
 		if moved, ok := move(real, r.real, r.usual); ok {
@@ -87,7 +88,7 @@ func (p Paths) ForPods(real string) string {
 
 type redirect struct{ usual, real string }
 
-// redirects lists the folders of CDI specs first, because they lie inside Kubelet.
+// redirects lists the directories of CDI specs first, because they lie inside Kubelet.
 func (p Paths) redirects() []redirect {
 	if !p.Redirect {
 		return nil
@@ -99,7 +100,7 @@ func (p Paths) redirects() []redirect {
 	}
 }
 
-// move replaces the folder from by the folder to, if path lies at or below from.
+// move replaces the directory from by the directory to, if path lies at or below from.
 func move(path, from, to string) (string, bool) {
 	rest, ok := strings.CutPrefix(filepath.Clean(path), from)
 	return to + rest, ok && (rest == "" || rest[0] == '/')

@@ -31,7 +31,7 @@ const (
 	// quiet is the time without a repetition after which a message no longer counts towards maxMessages.
 	quiet        = 10 * time.Minute
 	writeTimeout = 10 * time.Second
-	// A write that has failed for a passing reason is repeated after retryDelay, until the event is retryFor old.
+	// A write that has failed with a temporary error is repeated after retryDelay, until the event is retryFor old.
 	retryDelay = 5 * time.Second
 	retryFor   = time.Hour
 
@@ -116,7 +116,7 @@ func (r *Recorder) RecordProblem(about corev1.ObjectReference, kind, reason, mes
 	r.schedule(s)
 }
 
-// similar returns the series of a topic. It needs mu.
+// similar returns the series of a topic. The caller holds mu.
 func (r *Recorder) similar(t topic) map[string]*series {
 	if found, ok := r.topics.Get(t); ok {
 		return found.(map[string]*series)
@@ -126,7 +126,7 @@ func (r *Recorder) similar(t topic) map[string]*series {
 	return fresh
 }
 
-// schedule has the series written after its delay. It needs mu.
+// schedule queues a write of the series after its delay. The caller holds mu.
 func (r *Recorder) schedule(s *series) {
 	if s.pending {
 		return
@@ -148,13 +148,13 @@ func (r *Recorder) enqueueAfter(s *series, delay time.Duration) {
 	})
 }
 
-// enqueue needs mu.
+// enqueue queues a write of the series, or drops it if the queue is full. The caller holds mu.
 func (r *Recorder) enqueue(s *series) {
 	select {
 	case r.queue <- s:
 	default:
 		s.pending = false
-		r.log.Warn("an event was dropped: too many wait", "about", s.event.InvolvedObject.Name, "reason", s.event.Reason)
+		r.log.Warn("dropped an Event because the queue is full", "about", s.event.InvolvedObject.Name, "reason", s.event.Reason)
 	}
 }
 
@@ -168,9 +168,14 @@ func (r *Recorder) Run(ctx context.Context) {
 			e.Annotations = maps.Clone(e.Annotations)
 			s.pending = false
 			r.mu.Unlock()
-			// AlreadyExists means that an earlier try has succeeded without an answer.
-			if err := r.write(ctx, &e); err != nil && ctx.Err() == nil && !apierrors.IsAlreadyExists(err) && !r.retry(s, err) {
-				r.log.Warn("an event could not be written", "reason", e.Reason, "about", e.InvolvedObject.Name, "error", err)
+
+			err := r.write(ctx, &e)
+			// AlreadyExists means that an earlier attempt succeeded, but its response was lost.
+			if err == nil || ctx.Err() != nil || apierrors.IsAlreadyExists(err) {
+				continue
+			}
+			if !r.retry(s, err) {
+				r.log.Warn("failed to write an Event", "reason", e.Reason, "about", e.InvolvedObject.Name, "error", err)
 			}
 		case <-ctx.Done():
 			return
@@ -178,7 +183,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 }
 
-// retry has a series written again if the servers were unreachable or busy, and reports whether it will be.
+// retry schedules another write if the servers were unreachable or busy, and reports whether a write is pending.
 func (r *Recorder) retry(s *series, err error) bool {
 	var answer apierrors.APIStatus
 	if errors.As(err, &answer) && answer.Status().Code < http.StatusInternalServerError && !apierrors.IsTooManyRequests(err) {

@@ -19,9 +19,9 @@ import (
 
 const (
 	allowedFor    = time.Minute
-	refusedFor    = 5 * time.Second
+	deniedFor     = 5 * time.Second
 	cacheSize     = 256
-	maxUnknown    = 8 // reviews at a time of tokens that were not allowed before
+	maxUnknown    = 8 // concurrent reviews of tokens that have not been allowed before
 	reviewTimeout = 10 * time.Second
 )
 
@@ -32,26 +32,26 @@ type API interface {
 
 // Authorizer decides for one node.
 type Authorizer struct {
-	api              API
-	node             string
-	log              *slog.Logger
-	allowed, refused *lru.Cache // of decision
-	reviews          singleflight.Group
-	unknown          chan struct{} // a semaphore
+	api             API
+	node            string
+	log             *slog.Logger
+	allowed, denied *lru.Cache // of decision
+	reviews         singleflight.Group
+	unknown         chan struct{} // a semaphore
 }
 
 type decision struct {
-	refusal error
+	denial  error
 	expires time.Time
 }
 
 // New returns the Authorizer of the named node.
 func New(api API, node string, log *slog.Logger) *Authorizer {
-	return &Authorizer{api: api, node: node, log: log, allowed: lru.New(cacheSize), refused: lru.New(cacheSize),
+	return &Authorizer{api: api, node: node, log: log, allowed: lru.New(cacheSize), denied: lru.New(cacheSize),
 		unknown: make(chan struct{}, maxUnknown)}
 }
 
-// Authorize returns nil if the token's user may get this subresource of the node, and else an error of the API.
+// Authorize returns nil if the token's user may get this subresource of the node, and a Kubernetes status error otherwise.
 func (a *Authorizer) Authorize(ctx context.Context, token, subresource string) error {
 	key := fmt.Sprintf("%s %x", subresource, sha256.Sum256([]byte(token)))
 	_, err, _ := a.reviews.Do(key, func() (any, error) {
@@ -65,10 +65,10 @@ func (a *Authorizer) Authorize(ctx context.Context, token, subresource string) e
 func (a *Authorizer) decide(ctx context.Context, key, token, subresource string) error {
 	cached, known := a.allowed.Get(key)
 	if !known {
-		cached, _ = a.refused.Get(key)
+		cached, _ = a.denied.Get(key)
 	}
 	if d, ok := cached.(decision); ok && time.Now().Before(d.expires) {
-		return d.refusal
+		return d.denial
 	}
 	if !known {
 		select {
@@ -78,23 +78,23 @@ func (a *Authorizer) decide(ctx context.Context, key, token, subresource string)
 			return apierrors.NewTooManyRequests("the node is checking too many tokens", 1)
 		}
 	}
-	refusal, err := a.review(ctx, token, subresource)
+	denial, err := a.review(ctx, token, subresource)
 	switch {
 	case apierrors.IsForbidden(err):
 		return apierrors.NewServiceUnavailable("the node's server does not let it check tokens: upgrade all servers")
 	case err != nil:
 		a.log.Debug("a token cannot be checked", "error", err)
 		return apierrors.NewServiceUnavailable("the node cannot check the token, because no server answers")
-	case refusal == nil:
+	case denial == nil:
 		a.allowed.Add(key, decision{nil, time.Now().Add(allowedFor)})
 	default:
 		a.allowed.Remove(key)
-		a.refused.Add(key, decision{refusal, time.Now().Add(refusedFor)})
+		a.denied.Add(key, decision{denial, time.Now().Add(deniedFor)})
 	}
-	return refusal
+	return denial
 }
 
-func (a *Authorizer) review(ctx context.Context, token, subresource string) (refusal, err error) {
+func (a *Authorizer) review(ctx context.Context, token, subresource string) (denial, err error) {
 	identity := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token}}
 	if err := a.api.Create(ctx, authenticationv1.SchemeGroupVersion.WithResource("tokenreviews"), identity); err != nil {
 		return nil, err

@@ -53,7 +53,7 @@ func TestCaches(t *testing.T) {
 		for i := range 2 * cacheSize {
 			expect(t, a, fmt.Sprint(i), "metrics", apierrors.IsUnauthorized)
 		}
-		if n := a.refused.Len(); n != cacheSize {
+		if n := a.denied.Len(); n != cacheSize {
 			t.Errorf("%d refusals are cached", n)
 		}
 		expect(t, a, "good", "stats", apierrors.IsForbidden)

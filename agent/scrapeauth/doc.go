@@ -2,7 +2,7 @@
 // with a TokenReview and a SubjectAccessReview.
 //
 // Invariants:
-//   - The caches are bounded, and hold hashes of tokens. Refusals cannot displace permissions.
+//   - The caches are bounded, and hold hashes of tokens. Denials cannot displace permissions.
 //   - Few unknown tokens are reviewed at a time. They never delay a token that was allowed before.
 //   - A permission lasts a minute. It is not extended while the API does not answer.
 //

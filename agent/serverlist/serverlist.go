@@ -50,23 +50,26 @@ const returnInterval = time.Minute
 func Follow(ctx context.Context, c Config, log *slog.Logger) {
 	// A server on this machine stays stored while it is down, so that the next agent leaves its gossip port free.
 	local := slices.DeleteFunc(slices.Clone(c.Stored), func(url string) bool { return hostOf(url) != c.NodeIP.String() })
-	back := time.NewTicker(returnInterval/2 + rand.N(returnInterval)) // the agents do not all return at once
-	defer back.Stop()
-	for stored := c.Stored; ; {
+	returnTicker := time.NewTicker(returnInterval/2 + rand.N(returnInterval)) // the agents do not all return at once
+	defer returnTicker.Stop()
+	stored := c.Stored
+	for {
 		membersChanged := c.Gossip.Changed()
 		listed := serverURLs(c.Endpoints())
 		gossiped := serversAt(c.Gossip.Hosts(pki.RoleServer), stored)
-		c.Use(appendMissing(c.order(listed), slices.Concat(c.order(gossiped), c.order(c.Stored), c.Join))) // a server that is down may return
+		// The stored servers and those of --join stay as fallbacks, because a server that is down may come back.
+		fallbacks := slices.Concat(c.order(gossiped), c.order(c.Stored), c.Join)
+		c.Use(appendMissing(c.order(listed), fallbacks))
 		if live := appendMissing(listed, local); len(listed) > 0 && !slices.Equal(live, stored) {
 			stored = live
 			if err := c.Save(stored); err != nil {
-				log.Warn("the servers' addresses could not be stored; the next start knows only the former ones", "error", err)
+				log.Warn("failed to save the servers' addresses; the next start will use the old ones", "error", err)
 			}
 		}
 		select {
 		case <-c.EndpointsChanged:
 		case <-membersChanged:
-		case <-back.C:
+		case <-returnTicker.C:
 			c.Return(ctx)
 		case <-ctx.Done():
 			return

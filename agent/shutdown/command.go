@@ -15,24 +15,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// over is what a caller reads when all pods have ended.
-const over = "over"
+// doneReply is what a client reads once all pods have terminated.
+const doneReply = "over"
 
-// socket is in a folder that only root may enter. A connection alone starts the shutdown; it carries no request.
+// socket is in a directory that only root may enter. A connection alone starts the shutdown; it carries no request.
 func socket(runDir string) string { return filepath.Join(runDir, "shutdown", "socket") }
 
-// Serve ends the pods when a client calls Ask, until ctx ends.
+// Serve terminates the pods when a client calls Ask, until ctx ends.
 func (m *Manager) Serve(ctx context.Context, runDir string) error {
 	path := socket(runDir)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // of an agent that was killed
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by an agent that was killed
 		return err
 	}
 	listener, err := net.Listen("unix", path)
 	if err != nil {
-		return fmt.Errorf("%w; choose a shorter --run-dir if it says invalid argument", err)
+		return fmt.Errorf("%w; if the error is \"invalid argument\", choose a shorter --run-dir", err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = listener.Close() })
 	defer stop()
@@ -50,18 +50,18 @@ func (m *Manager) Serve(ctx context.Context, runDir string) error {
 			defer conn.Close()
 			select {
 			case <-m.Begin():
-				_, _ = io.WriteString(conn, over)
+				_, _ = io.WriteString(conn, doneReply)
 			case <-ctx.Done():
 			}
 		})
 	}
 }
 
-// Ask has the agent with this run folder end its pods, and returns when it has.
+// Ask tells the agent with this run directory to terminate its pods, and waits until it has done so.
 func Ask(ctx context.Context, runDir string) error {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", socket(runDir))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ECONNREFUSED) {
-		return fmt.Errorf("no agent runs with the run folder %s; start it, or name its folder with --run-dir", runDir)
+		return fmt.Errorf("no agent is running with the run directory %s; start the agent, or pass its directory with --run-dir", runDir)
 	}
 	if err != nil {
 		return err
@@ -72,8 +72,8 @@ func Ask(ctx context.Context, runDir string) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err != nil || !strings.Contains(string(answer), over) {
-		return errors.Join(errors.New("the agent ended before all pods had"), err)
+	if err != nil || !strings.Contains(string(answer), doneReply) {
+		return errors.Join(errors.New("the agent exited before all pods had terminated"), err)
 	}
 	return nil
 }

@@ -1,16 +1,16 @@
-// Package shutdown ends the pods of a node whose machine is about to go down, the critical ones last.
+// Package shutdown terminates a node's pods before the machine shuts down. Critical pods go last.
 //
 //	logind says PrepareForShutdown, or somebody runs holt agent shutdown
-//	  -> the Node is not ready ("node is shutting down"), no pod is taken on
-//	  -> pods end within the grace period, critical ones (static, or of system priority) in the last part of it
+//	  -> the Node is not ready ("node is shutting down"), and admits no new pods
+//	  -> pods terminate within the grace period, critical ones (static, or of system priority) in the last part of it
 //	  -> their phase is Failed, the reason Terminated, so that they are replaced elsewhere
 //
-// A signal ends only the agent and touches no pod, so an upgrade leaves pods running. Where logind runs, the agent holds a
+// A signal stops only the agent and touches no pod, so an upgrade leaves pods running. Where logind runs, the agent holds a
 // delay inhibitor and learns of a reboot before any unit is stopped. Other machines must run the command before they go down.
 //
 // Invariants:
 //   - An agent that gets a signal during a shutdown first finishes the shutdown (Settled), within the grace period.
-//   - A cancelled shutdown makes the node ready again. So does the agent's next start.
+//   - A canceled shutdown makes the node ready again. So does the agent's next start.
 //
 // Run, Follow and Serve take one goroutine each. The other methods may be called concurrently.
 package shutdown

@@ -13,11 +13,11 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// again is the pause before logind is asked again, after it has gone.
-const again = 10 * time.Second
+// reconnectDelay is the delay before reconnecting to logind.
+const reconnectDelay = 10 * time.Second
 
-// Follow has the pods ended when logind is about to take the machine down, until ctx ends. Without a system bus there is
-// nothing to follow.
+// Follow terminates the pods when logind announces a shutdown. It runs until ctx ends, or returns early if the machine has
+// no system bus.
 func (m *Manager) Follow(ctx context.Context) {
 	logged := false // since logind was last reached
 	reached := false
@@ -31,23 +31,23 @@ func (m *Manager) Follow(ctx context.Context) {
 			return
 		case logged:
 		case m.NotReady() != "":
-			m.log.Debug("logind has gone during the shutdown", "error", err)
+			m.log.Debug("logind exited during the shutdown", "error", err)
 		case reached:
-			m.log.Info("the connection to logind is lost; trying again", "error", err)
+			m.log.Info("lost the connection to logind; will retry", "error", err)
 		default:
-			m.log.Info("logind does not tell when the machine goes down; run holt agent shutdown before that", "error", err)
+			m.log.Info("cannot get shutdown notifications from logind; run holt agent shutdown before you shut down the machine", "error", err)
 		}
 		logged = true
 		if !reached && errors.Is(err, fs.ErrNotExist) {
 			return
 		}
-		if !sleep.For(ctx, again) {
+		if !sleep.For(ctx, reconnectDelay) {
 			return
 		}
 	}
 }
 
-// follow holds up shutdowns while a connection to logind lasts. It calls reached once it holds the lock.
+// follow delays shutdowns for as long as one connection to logind lasts. It calls reached once it holds the lock.
 // It only returns with an error.
 func (m *Manager) follow(ctx context.Context, reached func()) error {
 	bus, err := login1.New()
@@ -70,13 +70,12 @@ func (m *Manager) follow(ctx context.Context, reached func()) error {
 			if !ok {
 				return errors.New("logind: the system bus has closed the connection")
 			}
-			begins := false
-			ok = false
-			if len(signal.Body) > 0 {
-				begins, ok = signal.Body[0].(bool)
+			if len(signal.Body) == 0 { // some other signal of the bus
+				continue
 			}
+			begins, isBool := signal.Body[0].(bool)
 			switch {
-			case !ok: // some other signal of the bus
+			case !isBool: // some other signal, too
 			case begins:
 				select {
 				case <-m.Begin():
@@ -95,7 +94,7 @@ func (m *Manager) follow(ctx context.Context, reached func()) error {
 
 // hold makes logind wait, for InhibitDelayMaxSec at most, until the file is closed.
 func hold(bus *login1.Conn) (*os.File, error) {
-	lock, err := bus.Inhibit("shutdown", "holt", "Pods are ended in order", "delay")
+	lock, err := bus.Inhibit("shutdown", "holt", "Stopping pods gracefully", "delay")
 	if err != nil {
 		return nil, fmt.Errorf("logind: %w", err)
 	}

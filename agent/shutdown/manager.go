@@ -17,41 +17,42 @@ import (
 
 // The reasons and messages, in the kubelet's words.
 const (
-	notReady        = "node is shutting down"
-	refusedReason   = "NodeShutdown"
-	refusedMessage  = "Pod was rejected as the node is shutting down."
-	terminated      = "Terminated"
-	terminatedWords = "Pod was terminated in response to imminent node shutdown."
+	notReady          = "node is shutting down"
+	rejectedReason    = "NodeShutdown"
+	rejectedMessage   = "Pod was rejected as the node is shutting down."
+	terminated        = "Terminated"
+	terminatedMessage = "Pod was terminated in response to imminent node shutdown."
 )
 
-// telling is the part of a group's time that is reserved for the work after its last container has ended: releasing the pod's
-// resources, and writing its status.
-const telling = 2 * time.Second
+// cleanupTime is the part of a group's time that is reserved for the work after its last container has exited: releasing
+// the pod's resources, and writing its status.
+const cleanupTime = 2 * time.Second
 
 // Periods are how long a shutdown may take.
 type Periods struct {
-	// All is for all pods, Critical the last part of it, for critical ones. Zero for All leaves pods to the machine's end.
+	// All is the time for all pods, and Critical is the last part of it, which is reserved for critical pods. If All is
+	// zero, the agent does not terminate pods at all.
 	All, Critical time.Duration
 }
 
 // Check returns an error if the periods are invalid.
 func (p Periods) Check() error {
 	if p.All < 0 || p.Critical < 0 || p.Critical > p.All {
-		return errors.New("--shutdown-grace-period-critical-pods is a part of --shutdown-grace-period, and cannot be longer")
+		return errors.New("--shutdown-grace-period-critical-pods is part of --shutdown-grace-period, so it cannot be longer")
 	}
 	return nil
 }
 
 // Pods controls the pods that run on the node.
 type Pods interface {
-	// End ends a pod; the channel is closed when it has ended and the API knows.
+	// End terminates a pod. The channel is closed when it has terminated and the API has its last status.
 	End(uid types.UID, why status.Failure, grace time.Duration) <-chan struct{}
 }
 
 // Parts are the inputs of a Manager; they are used from Run on.
 type Parts struct {
 	Pods func() Pods
-	// List gives the pods that are to run on the node.
+	// List returns the pods that should run on the node.
 	List func() []*corev1.Pod
 	// Event records an Event about the Node.
 	Event func(kind, reason, message string)
@@ -59,7 +60,7 @@ type Parts struct {
 	Changed func()
 }
 
-// Manager ends all pods of a node before the node shuts down.
+// Manager terminates all pods of a node before the node shuts down.
 type Manager struct {
 	periods Periods
 	parts   Parts
@@ -67,15 +68,15 @@ type Manager struct {
 	begun   chan struct{} // holds one wake-up of Run
 
 	mu   sync.Mutex
-	done chan struct{} // nil unless the node shuts down; closed when its pods have ended; guarded by mu
+	done chan struct{} // nil unless the node shuts down; closed when its pods have terminated; guarded by mu
 }
 
-// New makes a Manager; it ends nothing before Run.
+// New creates a Manager. It does nothing until Run is called.
 func New(periods Periods, parts Parts, log *slog.Logger) *Manager {
 	return &Manager{periods: periods, parts: parts, log: log, begun: make(chan struct{}, 1)}
 }
 
-// Begin has all pods ended, and gives a channel that is closed when they have. It may be repeated.
+// Begin starts to terminate all pods, and returns a channel that is closed when that is done. It may be called repeatedly.
 func (m *Manager) Begin() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,19 +90,19 @@ func (m *Manager) Begin() <-chan struct{} {
 	return m.done
 }
 
-// CallOff lets the node admit pods again. Pods that have already ended are not restarted.
+// CallOff cancels the shutdown, so the node admits pods again. Pods that have already terminated are not restarted.
 func (m *Manager) CallOff() {
 	m.mu.Lock()
-	was := m.done != nil
+	wasShuttingDown := m.done != nil
 	m.done = nil
 	m.mu.Unlock()
-	if was {
+	if wasShuttingDown {
 		m.parts.Event(corev1.EventTypeNormal, "NodeShutdown", "Shutdown manager detected shutdown cancellation")
 		m.parts.Changed()
 	}
 }
 
-// Settled is closed when no shutdown is under way.
+// Settled returns a channel that is closed when no shutdown is under way.
 func (m *Manager) Settled() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,7 +114,7 @@ func (m *Manager) Settled() <-chan struct{} {
 	return none
 }
 
-// NotReady is why the node takes no pods, or nothing.
+// NotReady returns why the node admits no pods, or "" if it is not shutting down.
 func (m *Manager) NotReady() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -123,15 +124,15 @@ func (m *Manager) NotReady() string {
 	return notReady
 }
 
-// Admit says why the node takes no pod now, or nothing.
+// Admit returns why the node rejects new pods, or empty strings.
 func (m *Manager) Admit(*corev1.Pod) (reason, message string) {
 	if m.NotReady() == "" {
 		return "", ""
 	}
-	return refusedReason, refusedMessage
+	return rejectedReason, rejectedMessage
 }
 
-// Run ends pods when that is asked for, until ctx ends.
+// Run terminates the pods after each Begin, until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
 	for {
 		select {
@@ -145,7 +146,7 @@ func (m *Manager) Run(ctx context.Context) {
 		if done == nil {
 			continue // called off already
 		}
-		m.log.Info("the node shuts down: its pods are ended", "within", m.periods.All)
+		m.log.Info("the node is shutting down; terminating its pods", "within", m.periods.All)
 		m.parts.Event(corev1.EventTypeNormal, "NodeShutdown", "Shutdown manager detected shutdown event")
 		m.parts.Changed()
 		m.endAll(ctx)
@@ -153,7 +154,7 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// endAll ends the pods that are not critical, then the others.
+// endAll terminates the ordinary pods first, and then the critical pods.
 func (m *Manager) endAll(ctx context.Context) {
 	if m.periods.All == 0 {
 		return
@@ -163,26 +164,27 @@ func (m *Manager) endAll(ctx context.Context) {
 		if critical {
 			period = m.periods.Critical
 		}
-		var over []<-chan struct{}
+		why := status.Failure{Reason: terminated, Message: terminatedMessage, Disrupted: true}
+		grace := max(period-cleanupTime, period/2)
+		var done []<-chan struct{}
 		for _, pod := range m.parts.List() {
 			if oci.Critical(pod) == critical && !podrules.HasEnded(pod) {
-				over = append(over, m.parts.Pods().End(pod.UID, status.Failure{Reason: terminated, Message: terminatedWords, Disrupted: true},
-					max(period-telling, period/2)))
+				done = append(done, m.parts.Pods().End(pod.UID, why, grace))
 			}
 		}
-		if left := await(ctx, over, period); left > 0 {
-			m.log.Warn("not all pods have ended in time", "critical", critical, "left", left)
+		if left := await(ctx, done, period); left > 0 {
+			m.log.Warn("some pods did not terminate in time", "critical", critical, "left", left)
 		}
 	}
 }
 
-// await waits until all channels are closed, and tells how many were not in time.
+// await waits until all channels are closed, for at most period. It returns how many it was still waiting for.
 func await(ctx context.Context, all []<-chan struct{}, period time.Duration) (left int) {
 	t := time.NewTimer(period)
 	defer t.Stop()
-	for i, over := range all {
+	for i, done := range all {
 		select {
-		case <-over:
+		case <-done:
 		case <-t.C:
 			return len(all) - i
 		case <-ctx.Done():

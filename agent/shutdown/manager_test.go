@@ -141,7 +141,7 @@ func (stuck) End(types.UID, status.Failure, time.Duration) <-chan struct{} {
 
 func TestTheCommand(t *testing.T) {
 	dir := t.TempDir()
-	if err := shutdown.Ask(t.Context(), dir); err == nil || !strings.Contains(err.Error(), "no agent runs with the run folder") {
+	if err := shutdown.Ask(t.Context(), dir); err == nil || !strings.Contains(err.Error(), "no agent is running with the run directory") {
 		t.Error(err)
 	}
 	n := newNode("web")
@@ -155,7 +155,7 @@ func TestTheCommand(t *testing.T) {
 	var err error
 	for tick := time.NewTicker(time.Millisecond); ; <-tick.C { // until it listens
 		err = shutdown.Ask(t.Context(), dir)
-		if err == nil || !strings.Contains(err.Error(), "no agent runs") {
+		if err == nil || !strings.Contains(err.Error(), "no agent is running") {
 			break
 		}
 	}

@@ -14,15 +14,15 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// API is where the mirrors are.
+// API gives access to the mirror pods.
 type API interface {
-	// Pods are those bound to this node, mirrors too.
+	// Pods returns the pods bound to this node, including mirrors.
 	Pods() []*corev1.Pod
-	// CreatePod makes a pod.
+	// CreatePod creates a pod.
 	CreatePod(ctx context.Context, pod *corev1.Pod) error
-	// UpdateStatus writes a pod's status and fills in what the API made of it.
+	// UpdateStatus writes a pod's status and updates pod from the response.
 	UpdateStatus(ctx context.Context, pod *corev1.Pod) error
-	// Finish deletes a pod at once, with its UID as precondition. One that is gone is no error.
+	// Finish deletes a pod at once, with its UID as precondition. It is not an error if the pod is already gone.
 	Finish(ctx context.Context, pod *corev1.Pod) error
 }
 
@@ -35,20 +35,21 @@ type Pods struct {
 
 	mu     sync.Mutex
 	wanted map[types.UID]*corev1.Pod // what the files say; guarded by mu
-	ending map[types.UID]*corev1.Pod // whose file has changed or gone, until Finish; guarded by mu
+	ending map[types.UID]*corev1.Pod // pods whose file has changed or gone, until Finish; guarded by mu
 
-	// past has the UIDs of mirrors that tell how a pod has ended which may be wanted again, until they are gone.
-	past sync.Map
+	// retired holds the UIDs of mirrors that show the final status of an earlier run, until they are deleted. If the same
+	// pod comes back, it must not inherit that status.
+	retired sync.Map
 }
 
-// New makes the set of the folder's pods, which is empty before Load. changed is called when the set changes; it must
+// New creates the set of pods in dir, which is empty until Load. changed is called when the set changes; it must
 // not block.
 func New(dir, node string, api API, changed func(), log *slog.Logger) *Pods {
 	return &Pods{dir: dir, node: node, api: api, changed: changed, log: log,
 		wanted: map[types.UID]*corev1.Pod{}, ending: map[types.UID]*corev1.Pod{}}
 }
 
-// Load reads the folder. A folder that cannot be read changes nothing; files that hold no valid pod are ignored.
+// Load reads the directory. A directory that cannot be read changes nothing; files without a valid pod are ignored.
 func (p *Pods) Load() error {
 	list, err := Read(p.dir, p.node)
 	if list == nil {
@@ -81,8 +82,8 @@ func (p *Pods) Load() error {
 	return err
 }
 
-// List are the static pods as the Manager is to run them, with the status that their mirrors have. A pod waits until
-// another one of its name has ended.
+// List returns the static pods that the Manager should run, with the status from their mirrors. A pod is left out until its
+// predecessor of the same name has terminated.
 func (p *Pods) List() []*corev1.Pod {
 	mirrors := p.mirrors()
 	p.mu.Lock()
@@ -91,17 +92,17 @@ func (p *Pods) List() []*corev1.Pod {
 	busy := map[types.NamespacedName]bool{}
 	for _, pod := range p.ending {
 		busy[fullName(pod)] = true
-		out = append(out, p.seen(pod, mirrors[fullName(pod)]))
+		out = append(out, p.withMirrorStatus(pod, mirrors[fullName(pod)]))
 	}
 	for _, pod := range p.wanted {
 		if !busy[fullName(pod)] {
-			out = append(out, p.seen(pod, mirrors[fullName(pod)]))
+			out = append(out, p.withMirrorStatus(pod, mirrors[fullName(pod)]))
 		}
 	}
 	return out
 }
 
-// mirrors are the API's pods that stand for static ones, by their names.
+// mirrors returns the mirror pods in the API, by name.
 func (p *Pods) mirrors() map[types.NamespacedName]*corev1.Pod {
 	out := map[types.NamespacedName]*corev1.Pod{}
 	for _, pod := range p.api.Pods() {
@@ -112,13 +113,14 @@ func (p *Pods) mirrors() map[types.NamespacedName]*corev1.Pod {
 	return out
 }
 
-// IsMirror tells whether a pod of the API stands for a static pod.
+// IsMirror reports whether a pod of the API stands for a static pod.
 func IsMirror(pod *corev1.Pod) bool {
 	_, mirror := pod.Annotations[corev1.MirrorPodAnnotationKey]
 	return mirror
 }
 
-// Original is the pod that a mirror stands for, as the node knows it: by its own UID. Other pods are their own.
+// Original returns a copy of a mirror pod with the UID by which the node knows the static pod. Other pods are returned as
+// they are.
 func Original(pod *corev1.Pod) *corev1.Pod {
 	if !IsMirror(pod) {
 		return pod
@@ -128,24 +130,25 @@ func Original(pod *corev1.Pod) *corev1.Pod {
 	return &own
 }
 
-// reflects tells whether the mirror is of this very pod, and not of one of its name with another file, or of its past.
+// reflects reports whether the mirror belongs to this very pod, rather than to another version of its file or an earlier
+// run.
 func (p *Pods) reflects(mirror, pod *corev1.Pod) bool {
 	if mirror == nil || mirror.Annotations[corev1.MirrorPodAnnotationKey] != pod.Annotations[hashKey] {
 		return false
 	}
-	_, past := p.past.Load(mirror.UID)
-	return !past
+	_, retired := p.retired.Load(mirror.UID)
+	return !retired
 }
 
 // retire gives up the pod's mirror, so that the next run of the pod gets a new mirror.
 func (p *Pods) retire(pod *corev1.Pod) {
 	if mirror := p.mirrors()[fullName(pod)]; p.reflects(mirror, pod) {
-		p.past.Store(mirror.UID, true)
+		p.retired.Store(mirror.UID, true)
 	}
 }
 
-// seen is the pod with what the API says of it.
-func (p *Pods) seen(pod, mirror *corev1.Pod) *corev1.Pod {
+// withMirrorStatus returns the pod with the status and versions of its mirror, if it has one.
+func (p *Pods) withMirrorStatus(pod, mirror *corev1.Pod) *corev1.Pod {
 	if !p.reflects(mirror, pod) {
 		return pod
 	}
@@ -159,8 +162,8 @@ func (p *Pods) seen(pod, mirror *corev1.Pod) *corev1.Pod {
 // errNoMirror makes a writer try again when it sees another version of the pod.
 var errNoMirror = errors.New("the static pod has no mirror yet")
 
-// UpdateStatus writes the status of a static pod into its mirror. Without one it is a conflict: what is written is
-// looked at again when there is one.
+// UpdateStatus writes the status of a static pod to its mirror. If there is no mirror yet, it returns a conflict, which
+// makes the writer try again once the mirror exists.
 func (p *Pods) UpdateStatus(ctx context.Context, pod *corev1.Pod) error {
 	conflict := apierrors.NewConflict(corev1.Resource("pods"), pod.Name, errNoMirror)
 	mirror := p.mirrors()[fullName(pod)]
@@ -190,7 +193,7 @@ func (p *Pods) Finish(pod *corev1.Pod) {
 	p.changed()
 }
 
-// KeepMirrors makes, replaces and deletes mirrors so that there is one of each static pod. owner is this node's UID in
+// KeepMirrors creates, replaces and deletes mirrors so that each static pod has exactly one. owner is this node's UID in
 // the API.
 func (p *Pods) KeepMirrors(ctx context.Context, owner types.UID) error {
 	mirrors := p.mirrors()
@@ -217,16 +220,16 @@ func (p *Pods) KeepMirrors(ctx context.Context, owner types.UID) error {
 			errs = errors.Join(errs, p.api.Finish(ctx, mirror))
 		}
 	}
-	p.past.Range(func(uid, _ any) bool {
+	p.retired.Range(func(uid, _ any) bool {
 		if !slices.ContainsFunc(p.api.Pods(), func(m *corev1.Pod) bool { return m.UID == uid }) {
-			p.past.Delete(uid)
+			p.retired.Delete(uid)
 		}
 		return true
 	})
 	return errs
 }
 
-// mirrorOf is what the API is told of the pod.
+// mirrorOf builds the mirror pod for a static pod.
 func mirrorOf(pod *corev1.Pod, node string, owner types.UID) *corev1.Pod {
 	out := pod.DeepCopy()
 	out.UID = ""

@@ -29,8 +29,9 @@ const (
 	sourceKey = "kubernetes.io/config.source"
 )
 
-// Read reads the pods of a folder, by the names of their files. Hidden files and folders are left out. The error names
-// the invalid files, and the other pods are returned with it. The list is nil only if the folder cannot be read.
+// Read reads the pods in a directory, in the order of their file names. It skips hidden files and subdirectories. The error
+// lists the invalid files, and the valid pods are returned along with it. The list is nil only if the directory cannot be
+// read.
 func Read(dir, node string) ([]*corev1.Pod, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -45,7 +46,8 @@ func Read(dir, node string) ([]*corev1.Pod, error) {
 		}
 		pod, err := readFile(path, node)
 		if pod != nil && slices.ContainsFunc(all, func(p *corev1.Pod) bool { return fullName(p) == fullName(pod) || p.UID == pod.UID }) {
-			pod, err = nil, errors.New("another file has a pod of that name or UID")
+			pod = nil
+			err = errors.New("another file defines a pod with the same name or UID")
 		}
 		if err != nil {
 			errs = errors.Join(errs, fmt.Errorf("static pods: %s: %w", path, err))
@@ -61,7 +63,8 @@ func fullName(p *corev1.Pod) types.NamespacedName {
 	return types.NamespacedName{Namespace: p.Namespace, Name: p.Name}
 }
 
-// readFile returns the first pod of several beside an error. The kubelet runs that pod too.
+// readFile reads one manifest. If the file has several documents, it returns both the first pod and an error, because the
+// kubelet runs that pod too.
 func readFile(path, node string) (*corev1.Pod, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -73,15 +76,15 @@ func readFile(path, node string) (*corev1.Pod, error) {
 		return nil, err
 	}
 	if len(data) > maxFile {
-		return nil, fmt.Errorf("it has more than %d bytes", maxFile)
+		return nil, fmt.Errorf("the file is larger than %d bytes", maxFile)
 	}
 	pod := &corev1.Pod{}
-	unread := yamlfile.Unmarshal(data, pod)
-	if unread != nil && !errors.Is(unread, yamlfile.ErrFurtherDocument) {
-		return nil, unread
+	parseErr := yamlfile.Unmarshal(data, pod)
+	if parseErr != nil && !errors.Is(parseErr, yamlfile.ErrFurtherDocument) {
+		return nil, parseErr
 	}
 	if pod.Kind != "Pod" || pod.APIVersion != "v1" {
-		return nil, fmt.Errorf("it is a %q of %q, not a Pod of v1", pod.Kind, pod.APIVersion)
+		return nil, fmt.Errorf("the file has kind %q and apiVersion %q, but must be a v1 Pod", pod.Kind, pod.APIVersion)
 	}
 	if what := reference(pod); what != "" {
 		return nil, fmt.Errorf("static pods may not reference %s", what)
@@ -90,7 +93,7 @@ func readFile(path, node string) (*corev1.Pod, error) {
 	if err := check(pod); err != nil {
 		return nil, err
 	}
-	return pod, unread
+	return pod, parseErr
 }
 
 // complete gives the pod its identity and the API's defaults. The UID hashes the file's bytes and not the defaulted spec, so
@@ -110,7 +113,7 @@ func complete(pod *corev1.Pod, data []byte, path, node string) {
 	pod.Annotations[hashKey] = string(pod.UID)
 	pod.Annotations[sourceKey] = "file"
 	pod.Spec.NodeName = node
-	// Nothing that happens to the node drives it away.
+	// No taint on the node evicts a static pod.
 	pod.Spec.Tolerations = append(pod.Spec.Tolerations, corev1.Toleration{Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoExecute})
 	pod.OwnerReferences = nil
 	pod.ResourceVersion = ""
@@ -140,7 +143,7 @@ func check(pod *corev1.Pod) error {
 	seen := map[string]bool{}
 	for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
 		if msgs := validation.IsDNS1123Label(c.Name); len(msgs) > 0 || seen[c.Name] {
-			return fmt.Errorf("container name %q: it is no label, or not the only one of that name", c.Name)
+			return fmt.Errorf("container name %q: must be a valid DNS label, and unique within the pod", c.Name)
 		}
 		seen[c.Name] = true
 		if c.Image == "" {
@@ -150,7 +153,7 @@ func check(pod *corev1.Pod) error {
 	return nil
 }
 
-// reference names a resource of the API that the pod refers to, or returns "".
+// reference returns a resource of the API that the pod refers to, or returns "".
 func reference(pod *corev1.Pod) string {
 	switch {
 	case pod.Spec.ServiceAccountName != "" || pod.Spec.DeprecatedServiceAccount != "":

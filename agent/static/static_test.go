@@ -41,7 +41,8 @@ func (a *api) Pods() []*corev1.Pod {
 
 func (a *api) CreatePod(_ context.Context, pod *corev1.Pod) error {
 	a.serial++
-	pod.UID, pod.ResourceVersion = types.UID(fmt.Sprint("mirror-", a.serial)), fmt.Sprint(a.serial)
+	pod.UID = types.UID(fmt.Sprint("mirror-", a.serial))
+	pod.ResourceVersion = fmt.Sprint(a.serial)
 	a.pods[pod.Name] = pod
 	return nil
 }
@@ -322,7 +323,7 @@ func TestOfTwoPodsWithOneUIDTheSecondIsTold(t *testing.T) {
 		}
 	}
 	pods, err := static.Read(dir, "n")
-	if len(pods) != 1 || pods[0].Name != "a-n" || err == nil || !strings.Contains(err.Error(), "/b: another file has a pod of that name or UID") {
+	if len(pods) != 1 || pods[0].Name != "a-n" || err == nil || !strings.Contains(err.Error(), "/b: another file defines a pod with the same name or UID") {
 		t.Errorf("pods %v, %v", pods, err)
 	}
 }

@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	// settle is how long a folder that changes is left alone: editors write a file in several steps.
-	settle = 50 * time.Millisecond
-	// sweep is how often the folder and the mirrors are looked at without a reason, as the kubelet does with files.
-	sweep = 20 * time.Second
-	// again is the pause after a mirror could not be made.
-	again = time.Second
+	// settleDelay is how long to wait after a change in the directory, because editors write a file in several steps.
+	settleDelay = 50 * time.Millisecond
+	// resyncInterval is how often the directory and the mirrors are checked without a change, as the kubelet does with
+	// files.
+	resyncInterval = 20 * time.Second
+	// retryDelay is the delay after a failed update of the mirrors.
+	retryDelay = time.Second
 )
 
-// Run keeps the set as the folder is, and the mirrors as the set, until ctx ends. changes yields when the set, the API's pods or
-// the Node may have changed; owner is the Node's UID in the API, empty while there is none.
+// Run keeps the set in sync with the directory, and the mirrors in sync with the set, until ctx ends. changes yields when
+// the set, the API's pods or the Node may have changed. owner returns the Node's UID, or "" while it is unknown.
 func (p *Pods) Run(ctx context.Context, changes <-chan struct{}, owner func() types.UID) error {
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -32,41 +33,43 @@ func (p *Pods) Run(ctx context.Context, changes <-chan struct{}, owner func() ty
 		return fmt.Errorf("static pods: %w", err)
 	}
 	defer files.Close()
-	group.Go(func() { p.followSet(ctx, changes, owner) }) // a slow server must not delay the folder
-	p.followFolder(ctx, files.Changes)
+	group.Go(func() { p.followSet(ctx, changes, owner) }) // a slow server must not delay the directory
+	p.followDir(ctx, files.Changes)
 	return nil
 }
 
-// followFolder loads the folder once its files have settled.
-func (p *Pods) followFolder(ctx context.Context, files <-chan struct{}) {
-	told := ""
-	for wait := settle; ; { // the first pass finds files that were written before the watch began
+// followDir loads the directory once its files have settled.
+func (p *Pods) followDir(ctx context.Context, files <-chan struct{}) {
+	lastReported := ""
+	wait := settleDelay // the first pass finds files that were written before the watch began
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-files:
-			wait = settle
+			wait = settleDelay
 			continue
 		case <-time.After(wait):
-			wait = sweep
+			wait = resyncInterval
 		}
 		if err := p.Load(); err == nil {
-			told = ""
-		} else if err.Error() != told {
-			told = err.Error()
-			p.log.Error("a static pod cannot be read", "error", err)
+			lastReported = ""
+		} else if err.Error() != lastReported {
+			lastReported = err.Error()
+			p.log.Error("failed to read a static pod manifest", "error", err)
 		}
 	}
 }
 
 // followSet updates the mirrors after each change.
 func (p *Pods) followSet(ctx context.Context, changes <-chan struct{}, owner func() types.UID) {
-	for wait := sweep; sleep.OrWake(ctx, wait, changes); {
-		wait = sweep
+	wait := resyncInterval
+	for sleep.OrWake(ctx, wait, changes) {
+		wait = resyncInterval
 		if uid := owner(); uid != "" {
 			if err := p.KeepMirrors(ctx, uid); err != nil && ctx.Err() == nil {
-				p.log.Warn("the mirrors of static pods are tried again", "error", err)
-				wait = again
+				p.log.Warn("failed to update the mirrors of static pods; will retry", "error", err)
+				wait = retryDelay
 			}
 		}
 	}
