@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/kernel"
 )
 
-// Run runs an agent until ctx ends. Its pods go on.
+// Run runs an agent until ctx ends. The node's pods keep running after it returns.
 func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.validate(); err != nil {
 		return err
@@ -38,7 +38,7 @@ func Run(ctx context.Context, cfg Config) error {
 	return run(ctx, &cfg, self, inherited)
 }
 
-// run makes the parts, starts their loops, and waits. doc.go explains the order.
+// run creates the agent's components, starts their loops, and waits for them. See doc.go for why the order matters.
 func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os.File) error {
 	t := newTasks(ctx)
 	defer t.close()
@@ -52,7 +52,9 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 	if err != nil {
 		return err
 	}
-	t.start(func(ctx context.Context) { self.identity.KeepKeys(ctx, self.api) }) // from here on, a rotation knows of the node
+	// Key rotations only take registered nodes into account, so this starts after the registration.
+	t.start(func(ctx context.Context) { self.identity.KeepKeys(ctx, self.api) })
+
 	cluster := newCluster(cfg, self.api)
 	desired := newDesired(cfg, cluster)
 	policies, setNetwork, err := newPolicies(t.ctx, cfg, self, registered.subnets, cluster, desired)
@@ -60,6 +62,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 		return err
 	}
 	cluster.start(t)
+
 	images, err := openImages(t, cfg, self)
 	if err != nil {
 		return err
@@ -69,6 +72,7 @@ func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os
 		return err
 	}
 	setNetwork(traffic.network)
+
 	if err := loadStaticPods(cfg, desired.static); err != nil {
 		return err
 	}

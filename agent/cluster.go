@@ -26,7 +26,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// reclaimInterval is the pause before another attempt to remove the folder of a released volume.
+// reclaimInterval is the delay between attempts to remove the directory of a released volume.
 const reclaimInterval = time.Minute
 
 var (
@@ -57,28 +57,42 @@ type cluster struct {
 	log       *slog.Logger
 }
 
-// wakeups has one signal for each loop that depends on a cache. The comments name what raises it.
+// wakeups has one signal for each loop that depends on a cache. Each field's comment lists the changes that raise it.
 type wakeups struct {
 	pods       signal // the pods of the API, and static pods
-	mirrors    signal // the pods of the API, the own Node, and the end of the first lists
+	mirrors    signal // the pods of the API, this node's Node, and the end of the first lists
 	peers      signal // Nodes, and the pod ranges
-	subnet     signal // the own Node
-	podRanges  signal // the own Node
-	nodeStatus signal // the own Node, the node's health, and device plug-ins
+	subnet     signal // this node's Node
+	podRanges  signal // this node's Node
+	nodeStatus signal // this node's Node, the node's health, and device plugins
 	volumes    signal // this node's local volumes
-	devices    signal // device plug-ins and DRA drivers
+	devices    signal // device plugins and DRA drivers
 	hostPorts  signal // the desired pods, their addresses, and the ranges of pods and Services
 }
 
-// newCluster makes the caches. They are empty until start.
+// newCluster creates the caches. They stay empty until start is called.
 func newCluster(cfg *Config, api *client.Client) *cluster {
-	wake := wakeups{newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal(), newSignal()}
+	wake := wakeups{
+		pods:       newSignal(),
+		mirrors:    newSignal(),
+		peers:      newSignal(),
+		subnet:     newSignal(),
+		podRanges:  newSignal(),
+		nodeStatus: newSignal(),
+		volumes:    newSignal(),
+		devices:    newSignal(),
+		hostPorts:  newSignal(),
+	}
 	name := cfg.Name
 	log := cfg.Log
 	ownChanged := raise(wake.nodeStatus, wake.mirrors, wake.subnet, wake.podRanges)
 	c := &cluster{
-		API: volume.NewAPI(api, name, cfg.data("volumes")),
-		api: api, node: name, wake: wake, log: log, events: recorder.New(api, name, log),
+		API:      volume.NewAPI(api, name, cfg.data("volumes")),
+		api:      api,
+		node:     name,
+		wake:     wake,
+		log:      log,
+		events:   recorder.New(api, name, log),
 		pods:     client.NewCache[corev1.Pod](api, podsGVR, "spec.nodeName="+name, raise(wake.pods, wake.mirrors), log),
 		own:      client.NewCache[corev1.Node](api, nodesGVR, "metadata.name="+name, ownChanged, log),
 		nodes:    client.NewCache[corev1.Node](api, nodesGVR, "", wake.peers.raise, log),
@@ -108,14 +122,15 @@ func (c *cluster) start(t *tasks) {
 	t.start(c.events.Run)
 }
 
-// reclaimVolumes cleans up after transfers, and removes the folders of released local volumes, until ctx ends.
+// reclaimVolumes cleans up after transfers, and removes the directories of released local volumes, until ctx ends.
 func (c *cluster) reclaimVolumes(ctx context.Context) {
 	onChange(ctx, c.wake.volumes, reclaimInterval, func() {
 		if err := c.transfers.Settle(ctx, c.volumes.List()); err != nil && ctx.Err() == nil {
-			c.log.Warn("a transfer is not cleaned up; it is tried again", "error", err)
+			c.log.Warn("failed to clean up after a volume transfer; will retry", "error", err)
 		}
-		if err := c.Reclaim(ctx, slices.DeleteFunc(c.volumes.List(), c.transfers.Holds)); err != nil && ctx.Err() == nil {
-			c.log.Warn("some local volumes stay; it is tried again", "error", err)
+		notInTransfer := slices.DeleteFunc(c.volumes.List(), c.transfers.Holds)
+		if err := c.Reclaim(ctx, notInTransfer); err != nil && ctx.Err() == nil {
+			c.log.Warn("failed to remove some released local volumes; will retry", "error", err)
 		}
 	})
 }
@@ -146,13 +161,13 @@ func (c *cluster) Pods() []*corev1.Pod { return c.pods.List() }
 
 // Services returns the Services of one namespace.
 func (c *cluster) Services(namespace string) []*corev1.Service {
-	var some []*corev1.Service
+	var services []*corev1.Service
 	for _, s := range c.services.List() {
 		if s.Namespace == namespace {
-			some = append(some, s)
+			services = append(services, s)
 		}
 	}
-	return some
+	return services
 }
 
 // RuntimeHandler reads the handler of a RuntimeClass from the API.
@@ -172,7 +187,7 @@ func (c *cluster) UpdateStatus(ctx context.Context, pod *corev1.Pod) error {
 	return c.api.Update(ctx, podsGVR, pod, "status")
 }
 
-// Finish deletes a pod that has ended here. A pod that is gone already is not an error.
+// Finish deletes the API object of a pod that has terminated on this node. It is not an error if the pod is already gone.
 func (c *cluster) Finish(ctx context.Context, pod *corev1.Pod) error {
 	zero := int64(0)
 	err := c.api.Delete(ctx, podsGVR, pod.Namespace, pod.Name, metav1.DeleteOptions{
@@ -183,7 +198,7 @@ func (c *cluster) Finish(ctx context.Context, pod *corev1.Pod) error {
 	return err
 }
 
-// Record queues an event about a pod. If too many events wait, the newest are dropped.
+// Record queues an event about a pod. If the queue is full, the newest are dropped.
 func (c *cluster) Record(pod *corev1.Pod, kind, reason, message string, cause problem.Reason) {
 	c.events.RecordProblem(corev1.ObjectReference{APIVersion: "v1", Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name,
 		UID: pod.UID, ResourceVersion: pod.ResourceVersion}, kind, reason, message, cause)

@@ -29,63 +29,67 @@ import (
 
 // Config describes an agent. Its keys are those of the configuration file and the flags of holt agent.
 type Config struct {
-	// Name is the node's; by default the machine's host name.
+	// Name is the node's name. It defaults to the machine's hostname.
 	Name string
 	// DataDir holds images, the pods' state and the node's certificate. RunDir holds the files that a reboot may remove.
 	DataDir, RunDir string
-	// KubeletDir holds the pods' volumes and the drivers' sockets, and LogDir the pods' logs. Empty means a folder below DataDir.
+	// KubeletDir holds the pods' volumes and the drivers' sockets, and LogDir the pods' logs. Empty means a directory below
+	// DataDir.
 	KubeletDir, LogDir string
 	// NodeIP is the address at which other nodes reach this one.
 	NodeIP netip.Addr
-	// SecondaryNodeIP is the address of the other IP family in a dual-stack cluster; by default one of NodeIP's link.
+	// SecondaryNodeIP is the node's address in the other IP family of a dual-stack cluster. It defaults to an address on
+	// the same network interface as NodeIP.
 	SecondaryNodeIP netip.Addr
 	// Overlay says when other nodes' pods are reached over VXLAN. Empty means auto.
 	Overlay network.Overlay
 	// AllowedExternalIPs are the ranges in which Services' externalIPs are served.
 	AllowedExternalIPs []string
-	// WireGuard encrypts pod traffic to the nodes that have it too.
+	// WireGuard encrypts pod traffic to the nodes that have also enabled it.
 	WireGuard bool
-	// WireGuardEndpoint is the IP address, with an optional port, at which they reach this node. Empty means NodeIP.
+	// WireGuardEndpoint is the IP address, with an optional port, at which those nodes reach this one. Empty means NodeIP.
 	WireGuardEndpoint string
 	// GossipPort is the same on all nodes.
 	GossipPort uint16
-	// Join are base URLs of servers, Token admits the node. The token is needed once.
+	// Join lists the base URLs of servers. Token admits the node to the cluster, and is only needed for the first start.
 	Join  []string
 	Token string
-	// ImportDir is a folder of image archives that are imported at the start and when an image is missing.
+	// ImportDir is a directory of image archives that are imported at the start and when an image is missing.
 	ImportDir string
-	// Registries is the file of mirrors, credentials and certificates of registries. It need not exist.
+	// Registries is the path of the file that configures registry mirrors, credentials and certificates. The file is
+	// optional.
 	Registries string
 	// Unused images are removed when the disk is ImageGCHigh percent full, until it is ImageGCLow percent full. An
 	// ImageGCHigh of 100 turns that off. Images that are younger than ImageMinAge stay.
 	ImageGCHigh, ImageGCLow int
 	ImageMinAge             time.Duration
-	// CgroupRoot is the cgroup under which pods are.
+	// CgroupRoot is the parent cgroup of all pods.
 	CgroupRoot string
-	// ResolvConf has the resolvers for names outside the cluster.
+	// ResolvConf is the path of the file that lists the resolvers for names outside the cluster.
 	ResolvConf string
 	// AllowedUnsafeSysctls are kernel parameters that pods may set besides the safe ones. A name may end with * to
 	// match a prefix.
 	AllowedUnsafeSysctls []string
-	// PodMaxPids limits the processes of each pod; zero or less does not.
+	// PodMaxPids limits the number of processes in each pod. Zero or less means no limit.
 	PodMaxPids int64
 	// Runtimes maps the handler of a RuntimeClass to the path of an OCI runtime, such as crun.
 	Runtimes map[string]string
-	// StaticPods is the folder of the files of static pods. Empty means the folder manifests of DataDir.
+	// StaticPods is the directory of static pod manifests. Empty means DataDir/manifests.
 	StaticPods string
 	// Eviction has the thresholds at which pods are evicted.
 	Eviction eviction.Settings
-	// Shutdown is how long pods have to end when the machine goes down.
+	// Shutdown is how long pods have to terminate when the machine shuts down.
 	Shutdown shutdown.Periods
-	// SystemReserved is kept for the system and the agent, as RESOURCE=QUANTITY.
+	// SystemReserved lists the resources reserved for the system and the agent, as RESOURCE=QUANTITY.
 	SystemReserved []string
-	// SitesMemoryLimit is a quantity that limits the process of sites. Empty means a quarter of the machine's memory.
+	// SitesMemoryLimit is the memory limit of the site process, as a quantity. Empty means a quarter of the machine's
+	// memory.
 	SitesMemoryLimit string
-	// Version is this binary's.
+	// Version is the version of this binary.
 	Version string
 
 	Log *slog.Logger
-	// Ready is called once, when the Node is registered and pods can run; nil does nothing.
+	// Ready is called once, when the Node is registered and pods can run. It may be nil.
 	Ready func()
 	// Upgrades lets holt upgrade replace the binary of the process. It may be nil.
 	Upgrades *upgrade.Process
@@ -117,7 +121,7 @@ func (c *Config) validate() error {
 		errs = errors.Join(errs, errors.New("--node-ip must be the address at which other nodes reach this one"))
 	}
 	if ip := c.SecondaryNodeIP; ip.IsValid() && (!dualstack.IsHost(ip) || ip.Is4() == c.NodeIP.Is4()) {
-		errs = errors.Join(errs, fmt.Errorf("--node-ip %s,%s: a pair must have one IPv4 and one IPv6 address that other nodes reach", c.NodeIP, ip))
+		errs = errors.Join(errs, fmt.Errorf("--node-ip %s,%s: a pair must have one IPv4 and one IPv6 address that other nodes can reach", c.NodeIP, ip))
 	}
 	if c.ImageGCLow < 1 || c.ImageGCLow >= c.ImageGCHigh || c.ImageGCHigh > 100 {
 		errs = errors.Join(errs, fmt.Errorf("--image-gc-low-threshold %d must be below --image-gc-high-threshold %d, both from 1 to 100",
@@ -126,18 +130,18 @@ func (c *Config) validate() error {
 	if _, err := image.CheckRegistries(c.Registries); err != nil {
 		errs = errors.Join(errs, fmt.Errorf("--registries: %w", err))
 	}
-	_, err := c.Eviction.Thresholds()
-	_, wrong := node.ParseReserved(c.SystemReserved)
-	_, wrongLimit := c.sitesMemory()
+	_, evictionErr := c.Eviction.Thresholds()
+	_, reservedErr := node.ParseReserved(c.SystemReserved)
+	_, sitesMemoryErr := c.sitesMemory()
 	c.Overlay = cmp.Or(c.Overlay, network.OverlayAuto)
-	errs = errors.Join(errs, err, wrong, wrongLimit, c.Shutdown.Check(), c.Overlay.Validate(),
-		c.validateFolders(), validateWireGuard(c), validateExternalIPs(c.AllowedExternalIPs))
+	errs = errors.Join(errs, evictionErr, reservedErr, sitesMemoryErr, c.Shutdown.Check(), c.Overlay.Validate(),
+		c.validateDirs(), validateWireGuard(c), validateExternalIPs(c.AllowedExternalIPs))
 	if len(c.Join) == 0 {
-		errs = errors.Join(errs, errors.New("--join must name at least one server: https://HOST:6443"))
+		errs = errors.Join(errs, errors.New("--join must list at least one server, such as https://HOST:6443"))
 	}
 	for name, program := range c.Runtimes {
 		if info, err := os.Stat(program); !filepath.IsAbs(program) || err != nil || info.Mode()&0o111 == 0 {
-			errs = errors.Join(errs, fmt.Errorf("--runtime %s=%s must name a program by its whole path", name, program))
+			errs = errors.Join(errs, fmt.Errorf("--runtime %s=%s must be the absolute path of an executable", name, program))
 		}
 	}
 	c.Join = slices.Clone(c.Join)
@@ -167,7 +171,7 @@ func validateWireGuard(c *Config) error {
 func validateExternalIPs(ranges []string) error {
 	for _, text := range ranges {
 		if len(dualstack.ValidPrefixes(text)) == 0 {
-			return fmt.Errorf("--allowed-external-ips: %q is no range: write it like 203.0.113.0/24, or 203.0.113.7/32", text)
+			return fmt.Errorf("--allowed-external-ips: %q is not a CIDR range; use a form such as 203.0.113.0/24 or 203.0.113.7/32", text)
 		}
 	}
 	return nil
@@ -193,7 +197,7 @@ func (c *Config) resources() (capacity, allocatable corev1.ResourceList, err err
 	}
 	allocatable = c.allocatable(capacity)
 	if allocatable.Cpu().IsZero() || allocatable.Memory().IsZero() {
-		err = errors.New("--system-reserved and --eviction-hard leave nothing of the node's processors or memory for pods")
+		err = errors.New("--system-reserved and --eviction-hard leave no CPU or no memory for pods")
 	}
 	return capacity, allocatable, err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/client"
 )
 
-// desired is the set of pods that the node is to run: the static pods, and the pods of the API once all are listed.
+// desired is the set of pods that the node should run: the static pods, and the pods of the API once all are listed.
 type desired struct {
 	*cluster
 	static *static.Pods
@@ -25,7 +25,7 @@ func newDesired(cfg *Config, c *cluster) *desired {
 		static: static.New(cfg.staticPodDir(), cfg.Name, c, raise(c.wake.pods, c.wake.mirrors), cfg.Log)}
 }
 
-// loadStaticPods reads the static pods, which run also without a server. It makes the default folder.
+// loadStaticPods reads the static pods, which run even when no server is reachable. It creates the default directory.
 func loadStaticPods(cfg *Config, pods *static.Pods) error {
 	if cfg.StaticPods == "" {
 		if err := os.MkdirAll(cfg.staticPodDir(), 0o700); err != nil {
@@ -33,12 +33,13 @@ func loadStaticPods(cfg *Config, pods *static.Pods) error {
 		}
 	}
 	if err := pods.Load(); err != nil {
-		cfg.Log.Error("a static pod cannot be read", "error", err)
+		cfg.Log.Error("failed to read a static pod manifest", "error", err)
 	}
 	return nil
 }
 
-// start follows the folder of static pods, and closes synced after the lists. Until then the API's running pods are left alone.
+// start watches the directory of static pods, and closes synced once the API's pods and Services are listed. Until then,
+// running pods that came from the API are left alone.
 func (d *desired) start(t *tasks) {
 	t.startVital("static pods", func(ctx context.Context) error { return d.static.Run(ctx, d.wake.mirrors, d.mirrorOwner) })
 	t.start(func(ctx context.Context) {
@@ -80,7 +81,7 @@ func (d *desired) UpdateStatus(ctx context.Context, pod *corev1.Pod) error {
 	return d.cluster.UpdateStatus(ctx, pod)
 }
 
-// Finish removes a pod that has ended from the API, or from the static pods.
+// Finish removes a terminated pod from the API, or from the static pods.
 func (d *desired) Finish(ctx context.Context, pod *corev1.Pod) error {
 	if oci.Static(pod) {
 		d.static.Finish(pod)

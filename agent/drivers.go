@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/agent/volume/csi"
 )
 
-// drivers are the parts that speak to the node's drivers and plug-ins.
+// drivers holds the components that talk to the node's drivers and plugins.
 type drivers struct {
 	devices *devices.Manager
 	csi     *csi.Node
@@ -18,7 +18,8 @@ type drivers struct {
 	watcher plugins.Watcher
 }
 
-// newDrivers reads what an earlier agent has given to pods. It connects to nothing before start.
+// newDrivers loads the devices and volumes that an earlier agent gave to pods. It opens no connections until start is
+// called.
 func newDrivers(cfg *Config, cluster *cluster, desired *desired, mirrorAddress netip.Addr) (*drivers, error) {
 	devs, err := devices.Open(devices.Config{Node: cfg.Name, DataDir: cfg.DataDir, Paths: cfg.paths, API: cluster.api, Log: cfg.Log,
 		Pods: func() ([]*corev1.Pod, bool) {

@@ -24,7 +24,7 @@ import (
 const (
 	// resumeTimeout bounds the wait for a server. Static pods and outside names are served without one.
 	resumeTimeout = 15 * time.Second
-	// optionalTimeout bounds the further wait for the objects that older servers refuse.
+	// optionalTimeout bounds the further wait for the objects that older servers do not serve.
 	optionalTimeout = 2 * time.Second
 )
 
@@ -96,7 +96,7 @@ func (tr *traffic) feedHostPorts(t *tasks, desired *desired) (fed <-chan struct{
 }
 
 // feedServiceRanges makes the ranges of ServiceCIDR objects local to the node. fed is closed after the first list, which
-// older servers refuse.
+// older servers reject.
 func (tr *traffic) feedServiceRanges(t *tasks, cluster *cluster) (fed <-chan struct{}) {
 	fed, markFed := latch()
 	changes := newSignal()
@@ -113,7 +113,7 @@ func (tr *traffic) feedServiceRanges(t *tasks, cluster *cluster) (fed <-chan str
 				ranges = append(ranges, dualstack.ValidPrefixes(c.Spec.CIDRs...)...)
 			}
 			if err := tr.network.SetServiceRanges(ranges, machineAddrs(cluster.nodes.List(), cluster.api.Servers())); err != nil {
-				cluster.log.Error("a service range is not served", "error", err)
+				cluster.log.Error("failed to serve a Service range", "error", err)
 				cluster.warn("ServiceRangeNotServed", err.Error())
 			}
 			tr.proxy.UpdateTopology()
@@ -124,7 +124,7 @@ func (tr *traffic) feedServiceRanges(t *tasks, cluster *cluster) (fed <-chan str
 	return fed
 }
 
-// feedPodRanges passes the pod ranges of the own Node to the network, and saves that Node for a start without a server.
+// feedPodRanges passes the pod ranges of this node's Node to the network, and saves that Node for a start without a server.
 func (tr *traffic) feedPodRanges(t *tasks, cluster *cluster, first dualstack.Prefixes, file string) {
 	t.start(func(ctx context.Context) {
 		if !client.AwaitAll(ctx, cluster.nodes.Synced()) { // without the Nodes, feedPeers would remove all routes
@@ -143,7 +143,7 @@ func (tr *traffic) feedPodRanges(t *tasks, cluster *cluster, first dualstack.Pre
 				err = errors.Join(err, node.Save(file, own))
 			}
 			if err != nil {
-				cluster.log.Error("the pod ranges could not be set", "error", err)
+				cluster.log.Error("failed to set the pod ranges", "error", err)
 				cluster.warn("PodRangesNotSet", err.Error())
 			}
 		})
@@ -169,7 +169,7 @@ func (tr *traffic) feedPeers(t *tasks, cluster *cluster) {
 		onChange(ctx, cluster.wake.peers, 0, func() {
 			tr.proxy.UpdateTopology()
 			if err := tr.network.SetPeers(network.PeersOf(cluster.nodes.List())); err != nil {
-				cluster.log.Error("the routes to other nodes could not be set", "error", err)
+				cluster.log.Error("failed to set the routes to other nodes", "error", err)
 			}
 		})
 	})
@@ -189,6 +189,6 @@ func (tr *traffic) resume(ctx context.Context, required, optional []<-chan struc
 	}
 	tr.proxy.Resume()
 	if err := tr.network.TakeOver(); err != nil {
-		log.Error("the rules of Services could not be written; it is tried again", "error", err)
+		log.Error("failed to write the network rules for Services; will retry", "error", err)
 	}
 }

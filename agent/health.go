@@ -21,7 +21,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/slowness"
 )
 
-// health measures the node, evicts pods when a resource runs out, and ends the pods before the machine shuts down.
+// health measures the node, evicts pods when a resource runs out, and terminates the pods before the machine shuts down.
 type health struct {
 	meter    *stats.Meter
 	eviction *eviction.Manager
@@ -52,13 +52,14 @@ func newHealth(cfg *Config, cluster *cluster, desired *desired, manager *pods.Ma
 	if err != nil {
 		return nil, err
 	}
-	down := shutdown.New(cfg.Shutdown, shutdown.Parts{
+	shutdownManager := shutdown.New(cfg.Shutdown, shutdown.Parts{
 		Pods: func() shutdown.Pods { return manager }, List: desired.Pods,
 		Changed: cluster.wake.nodeStatus.raise, Event: cluster.recordNode,
 	}, cfg.Log)
-	return &health{meter: meter, eviction: evictor, shutdown: down, traffic: traffic}, nil
+	return &health{meter: meter, eviction: evictor, shutdown: shutdownManager, traffic: traffic}, nil
 }
 
+// claimsOf lists the pod's PersistentVolumeClaims, and says how to measure the usage of each.
 func claimsOf(pod *corev1.Pod, manager *pods.Manager, drivers *drivers) (claims []stats.Claim) {
 	for i := range pod.Spec.Volumes {
 		v := &pod.Spec.Volumes[i]
@@ -85,10 +86,10 @@ func (h *health) start(t *tasks) {
 	t.start(h.shutdown.Follow)
 }
 
-// awaitShutdown waits until the pods have ended, if the machine is shutting down. Otherwise it returns at once.
+// awaitShutdown waits until the pods have terminated, if the machine is shutting down. Otherwise it returns at once.
 func (h *health) awaitShutdown(ctx context.Context) { client.AwaitAll(ctx, h.shutdown.Settled()) }
 
-// admit returns why the node refuses the pod now, or empty strings.
+// admit returns why the node currently rejects the pod, or empty strings.
 func (h *health) admit(pod *corev1.Pod) (reason, message string) {
 	reason, message = h.shutdown.Admit(pod)
 	if reason != "" {
@@ -103,6 +104,10 @@ func (h *health) admit(pod *corev1.Pod) (reason, message string) {
 
 // status returns the conditions that the Node reports.
 func (h *health) status() node.Health {
-	return node.Health{Pressures: h.eviction.Conditions(), NotReady: h.shutdown.NotReady(), Slow: h.slow.Message(h.cpu.Delays()),
-		Rules: h.traffic.rulesFailure()}
+	return node.Health{
+		Pressures: h.eviction.Conditions(),
+		NotReady:  h.shutdown.NotReady(),
+		Slow:      h.slow.Message(h.cpu.Delays()),
+		Rules:     h.traffic.rulesFailure(),
+	}
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/holt-project/holt/internal/client"
 )
 
-// pullPatience is the least time that a pull waits for a silent server.
-const pullPatience = 3 * time.Second
+// pullIdleTimeout is the minimum time that a pull waits for a server that has stopped responding.
+const pullIdleTimeout = 3 * time.Second
 
-// openImages opens the image store, and imports the archives of the import folder.
+// openImages opens the image store, and imports the archives of the import directory.
 func openImages(t *tasks, cfg *Config, self member) (*image.Store, error) {
 	// Pulls have their own connections, so that watches and leases never queue behind a layer.
-	pulls := client.Follow(self.identity.ClientTLS, func(c *tls.Config) *http.Transport { return client.NewTransport(c, pullPatience) })
+	pulls := client.Follow(self.identity.ClientTLS, func(c *tls.Config) *http.Transport { return client.NewTransport(c, pullIdleTimeout) })
 	t.afterStop(pulls.CloseIdleConnections)
 	images, err := image.Open(cfg.data("images"), image.Options{Registries: cfg.Registries,
 		Servers:     image.Servers{URLs: self.api.Servers, Transport: pulls},
@@ -29,10 +29,10 @@ func openImages(t *tasks, cfg *Config, self member) (*image.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.afterStop(func() { _ = images.Close() }) // it only cancels pulls and unlocks the folder
+	t.afterStop(func() { _ = images.Close() }) // it only cancels pulls and unlocks the directory
 	if cfg.ImportDir != "" {
 		if err := images.ImportFolder(t.ctx, cfg.ImportDir); err != nil {
-			cfg.Log.Error("some images could not be imported", "folder", cfg.ImportDir, "error", err)
+			cfg.Log.Error("failed to import some images", "directory", cfg.ImportDir, "error", err)
 		}
 	}
 	return images, nil
@@ -48,11 +48,11 @@ func maintainImages(t *tasks, cfg *Config, images *image.Store, warn func(reason
 
 // nodeImages returns the largest images for the Node's status, as a kubelet does.
 func nodeImages(images *image.Store) []corev1.ContainerImage {
-	const most = 50
+	const maxImages = 50
 	all := images.List()
 	slices.SortFunc(all, func(x, y image.Image) int { return cmp.Or(cmp.Compare(y.Size, x.Size), cmp.Compare(x.ID, y.ID)) })
 	var out []corev1.ContainerImage
-	for _, img := range all[:min(len(all), most)] {
+	for _, img := range all[:min(len(all), maxImages)] {
 		out = append(out, corev1.ContainerImage{Names: img.Names, SizeBytes: img.Size})
 	}
 	return out

@@ -25,12 +25,12 @@ type kubeletPort struct {
 	server   *http.Server
 }
 
-// listenKubelet opens the port. Streams end with ctx.
+// listenKubelet opens the port. Open streams are closed when ctx ends.
 func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desired, w *workloads, proxy *proxy.Proxy,
 	sites *sites.Sites) (kubeletPort, error) {
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(cfg.NodeIP, StreamPort).String())
 	if err != nil {
-		return kubeletPort{}, fmt.Errorf("kubelet port: %w; stop the process that has the port", err)
+		return kubeletPort{}, fmt.Errorf("kubelet port: %w; stop the process that is using the port", err)
 	}
 	handler := streams.Handler(streams.Config{
 		LogDir: cfg.paths.PodLogs(), Allow: streams.FromServer, Pods: desired.Pods, RunningPods: w.pods.RunningPods,
@@ -38,7 +38,8 @@ func listenKubelet(ctx context.Context, cfg *Config, self member, desired *desir
 		Settings: kubeletSettings(cfg, self.identity.Grant), Sites: sites.AwaitRevision, Volumes: desired.transfers.Serve,
 		AuthorizeToken: scrapeauth.New(self.api, cfg.Name, cfg.Log).Authorize, PodLogs: w.logs.Handler(w.pods.LoggedPods),
 	}, w.pods, cfg.Log)
-	handler = withRotation(cfg.Name, self, w.pods, withUpgrades(cfg.Upgrades, self.identity.GossipKeys, handler))
+	handler = withUpgrades(cfg.Upgrades, self.identity.GossipKeys, handler)
+	handler = withRotation(cfg.Name, self, w.pods, handler)
 	server := streams.NewServer(ctx, handler, cfg.Log)
 	server.TLSConfig = self.identity.ServerTLS("h2", "http/1.1")
 	return kubeletPort{listener, server}, nil
@@ -51,7 +52,7 @@ func (k kubeletPort) shutdown() {
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	if err := k.server.Shutdown(ctx); err != nil {
-		_ = k.server.Close() // cuts followed logs
+		_ = k.server.Close() // disconnects clients that are following logs
 	}
 }
 
@@ -79,6 +80,7 @@ func kubeletSettings(cfg *Config, grant join.Grant) map[string]any {
 	}
 }
 
+// pairs turns a list of KEY, separator, VALUE into a map. It skips entries without the separator.
 func pairs(list []string, separator string) map[string]string {
 	out := map[string]string{}
 	for _, pair := range list {

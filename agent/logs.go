@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/podlogs"
 )
 
-// keepLogs turns the logs of deleted pods on and off, as the API's EndpointSlice says.
+// keepLogs turns the retention of deleted pods' logs on or off, following a label on the EndpointSlice default/kubernetes.
 func keepLogs(t *tasks, logs *logstore.Store, feed *servicefeed.Feed) {
 	api := types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}
 	t.afterStop(logs.Close)

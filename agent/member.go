@@ -23,7 +23,7 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// member is the agent as a member of its cluster.
+// member holds the agent's identity in its cluster, and its client for the API.
 type member struct {
 	identity *identity.Identity
 	ips      dualstack.Addrs // the node's address in each IP family of the cluster
@@ -31,7 +31,8 @@ type member struct {
 	requests *requestMetrics
 }
 
-// joinCluster needs a server only if the node has no valid certificate for its address. The caller closes the client.
+// joinCluster loads the node's identity, or joins the cluster to get one. It needs a server only if the node has no valid
+// certificate for its address. The caller must close the API client.
 func joinCluster(ctx context.Context, cfg *Config) (member, error) {
 	id, err := identity.Open(ctx, identity.Config{Name: cfg.Name, DataDir: cfg.DataDir, Token: cfg.Token, NodeIP: cfg.NodeIP,
 		Join: cfg.Join, UserAgent: "holt-agent/" + cfg.Version, Log: cfg.Log})
@@ -72,8 +73,8 @@ func startGossip(t *tasks, cfg *Config, self member) (*gossip.Pool, error) {
 	return pool, nil
 }
 
-// listenGossip opens the agent's gossip port. Beside a server, the agent takes the next port. It does so also while that
-// server is down, so that the server finds its own port free.
+// listenGossip opens the agent's gossip port. If a server runs on the same machine, the agent takes the next port. It does
+// so even while that server is down, so that the server finds its own port free when it comes back.
 func listenGossip(cfg *Config, keys [][]byte, servers []string) (*gossip.Pool, error) {
 	config := gossip.Config{Name: gossip.MemberName(pki.RoleAgent, cfg.Name), Address: cfg.NodeIP.String(),
 		Port: cmp.Or(int(cfg.GossipPort), ports.Gossip), Keys: keys}
@@ -82,7 +83,7 @@ func listenGossip(cfg *Config, keys [][]byte, servers []string) (*gossip.Pool, e
 		if err == nil {
 			return pool, nil
 		}
-		cfg.Log.Warn("the gossip port cannot be opened; the agent tries the next one", "error", err)
+		cfg.Log.Warn("failed to open the gossip port; trying the next port", "error", err)
 	}
 	config.Port++
 	return gossip.Start(config, cfg.Log)

@@ -33,7 +33,7 @@ func metrics(cfg *Config, self member, w *workloads, parts ...prometheus.Collect
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		info("kubelet_node_name", "the node's name", prometheus.Labels{"node": cfg.Name}), buildInfo(),
 		w.pods, w.health.meter, w.health.eviction.Metrics(), w.health.traffic.syncs, self.requests.total, self.requests.times)
-	// The process of sites must not fail the whole scrape, as with a series that it sends twice.
+	// ContinueOnError keeps the site process from failing the whole scrape, for example by sending a series twice.
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, ErrorHandling: promhttp.ContinueOnError,
 		ErrorLog: scrapeLog{cfg.Log}})
 }
@@ -61,7 +61,8 @@ func buildInfo() prometheus.Collector {
 		"go_version": runtime.Version(), "compiler": runtime.Compiler, "platform": runtime.GOOS + "/" + runtime.GOARCH})
 }
 
-// certificateMetrics shows the node's certificate twice, because it is the kubelet's client and serving certificate in one.
+// certificateMetrics reports the node's certificate twice, because it serves as both the kubelet's client certificate and
+// its serving certificate.
 func certificateMetrics(identity *pki.Holder) (all []prometheus.Collector) {
 	for _, name := range []string{"kubelet_certificate_manager_client_ttl_seconds", "kubelet_certificate_manager_server_ttl_seconds"} {
 		all = append(all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: "Time until the node's certificate expires."},
@@ -112,7 +113,7 @@ func (m syncMetrics) observe(began time.Time) { m.Observe(time.Since(began).Seco
 type scrapeLog struct{ log *slog.Logger }
 
 func (l scrapeLog) Println(words ...any) {
-	l.log.Warn("a scrape of the metrics is incomplete", "error", fmt.Sprintf("%.500s", fmt.Sprint(words...)))
+	l.log.Warn("a metrics scrape is incomplete", "error", fmt.Sprintf("%.500s", fmt.Sprint(words...)))
 }
 
 // probeMetrics serves the results of probes.

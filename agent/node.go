@@ -22,10 +22,10 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// savedNode is the file in the data folder from which an agent starts while no server answers.
+// savedNode is the file in the data directory that holds a copy of the Node, so that the agent can start without a server.
 const savedNode = "node.json"
 
-// registration is the agent's Node at the start.
+// registration describes the agent's Node as it was when the agent started.
 type registration struct {
 	config       node.Config        // without Health, which needs the pods
 	podCIDR      string             // the first subnet, as the Node has it
@@ -52,7 +52,7 @@ func register(ctx context.Context, cfg *Config, self member, gossipPort string) 
 			podranges.SupportAnnotation: cfg.Version,
 			proxy.TunnelAnnotation:      proxy.TunnelID(self.identity.Grant.GossipKey),
 		}}
-	// If the Node has another address and an agent of this name answers there, this data folder is a copy.
+	// If the Node has another address and an agent of this name answers there, this data directory is a copy.
 	checkOriginal := func(n *corev1.Node) error {
 		addresses := dualstack.NodeAddrs(n)
 		if len(addresses) == 0 || addresses[0] == cfg.NodeIP {
@@ -81,7 +81,8 @@ func loadWireGuard(cfg *Config, nodeIP netip.Addr) (key wireguard.Key, id wiregu
 	return key, id, err
 }
 
-// reportNode waits until the Nodes are listed, and calls Config.Ready. Then it keeps the Node's status until ctx ends.
+// reportNode waits until the Nodes are listed, and calls Config.Ready. Then it keeps the Node's status up to date until ctx
+// ends.
 func reportNode(ctx context.Context, cfg *Config, r registration, cluster *cluster, health func() node.Health, images *image.Store) {
 	if !client.AwaitAll(ctx, cluster.own.Synced(), cluster.nodes.Synced()) {
 		return

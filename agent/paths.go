@@ -8,13 +8,14 @@ import (
 	"github.com/holt-project/holt/agent/nodepaths"
 )
 
-// validateFolders refuses a folder with two uses, because each use has a folder pods in it.
-func (c *Config) validateFolders() error {
+// validateDirs rejects a configuration in which two flags point to the same directory. Each of these directories gets its
+// own subdirectory named pods, so they would collide.
+func (c *Config) validateDirs() error {
 	flags := map[string]string{filepath.Clean(c.DataDir): "--data-dir", filepath.Clean(c.RunDir): "--run-dir"}
 	for _, f := range nodepaths.Folders() {
 		dir := filepath.Clean(f.Of(c.wantedPaths().OrBelow(c.DataDir)))
 		if other := flags[dir]; other != "" {
-			return fmt.Errorf("--%s and %s are both %s: give each a folder of its own", f.Flag, other, dir)
+			return fmt.Errorf("--%s and %s are both %s: use a separate directory for each", f.Flag, other, dir)
 		}
 		flags[dir] = "--" + f.Flag
 	}
@@ -25,7 +26,7 @@ func (c *Config) wantedPaths() nodepaths.Paths {
 	return nodepaths.Paths{Kubelet: c.KubeletDir, Logs: c.LogDir}.ForCgroup(c.CgroupRoot)
 }
 
-// openPaths settles the folders that drivers and log collectors know.
+// openPaths chooses and creates the directories in which drivers and log collectors expect the node's files.
 func (c *Config) openPaths() (err error) {
 	wanted := c.wantedPaths()
 	dataDir := c.DataDir

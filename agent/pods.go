@@ -25,7 +25,7 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// workloads is the pod manager, with the two parts that decide whether a pod may run, and the pods' logs.
+// workloads holds the pod manager, the two components that decide whether a pod may run, and the store of pod logs.
 type workloads struct {
 	pods   *pods.Manager
 	fence  *fence.Fence
@@ -33,9 +33,9 @@ type workloads struct {
 	logs   *logstore.Store
 }
 
-// newWorkloads makes the first three parts together, because they form two cycles. The manager asks the fence for permits, and
-// the fence renews them through the manager. The manager asks health to admit a pod, and health ends pods through the manager.
-// The closures that close the cycles are not called before start.
+// newWorkloads creates the pod manager, the fence and the health together, because they depend on each other in two cycles.
+// The manager asks the fence for permits, and the fence renews them through the manager. The manager asks health to admit a
+// pod, and health terminates pods through the manager. The closures that complete the cycles are not called before start.
 func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster, desired *desired, images *image.Store,
 	traffic *traffic, drivers *drivers) (*workloads, error) {
 	config, err := podsConfig(cfg, self)
@@ -79,7 +79,7 @@ func (w *workloads) start(t *tasks, runDir string, cluster *cluster, desired *de
 	keepLogs(t, w.logs, cluster.feed)
 }
 
-// podsConfig writes the shim's binary into the data folder, and measures the machine.
+// podsConfig writes the shim's binary into the data directory, and measures the machine.
 func podsConfig(cfg *Config, self member) (pods.Config, error) {
 	shim, err := binary.WriteOut(cfg.data("bin"))
 	if err != nil {
@@ -87,7 +87,7 @@ func podsConfig(cfg *Config, self member) (pods.Config, error) {
 	}
 	noSeccomp := binary.Check()
 	if noSeccomp != nil {
-		cfg.Log.Warn("containers are less confined", "error", noSeccomp)
+		cfg.Log.Warn("seccomp is unavailable, so containers are less confined", "error", noSeccomp)
 	}
 	// A new Node has no status yet, so the machine is measured here.
 	capacity, allocatable, err := cfg.resources()
@@ -104,18 +104,28 @@ func podsConfig(cfg *Config, self member) (pods.Config, error) {
 	}
 	granted := self.identity.Grant.Cluster
 	return pods.Config{
-		Sysctls: sysctls, PodPids: cfg.PodMaxPids, Runtimes: cfg.Runtimes, NoSeccomp: noSeccomp,
-		NodeIPs: self.ips, RunDir: cfg.RunDir, DataDir: cfg.DataDir, CgroupRoot: cfg.CgroupRoot,
-		Paths: cfg.paths, ShimBinary: shim, ClusterDomain: granted.Domain, Capacity: capacity, Allocatable: allocatable,
-		Resolv: podResolv(cfg.ResolvConf, granted.Domain, granted.DNS),
+		NodeIPs:       self.ips,
+		RunDir:        cfg.RunDir,
+		DataDir:       cfg.DataDir,
+		Paths:         cfg.paths,
+		CgroupRoot:    cfg.CgroupRoot,
+		ShimBinary:    shim,
+		Runtimes:      cfg.Runtimes,
+		PodPids:       cfg.PodMaxPids,
+		NoSeccomp:     noSeccomp,
+		Sysctls:       sysctls,
+		ClusterDomain: granted.Domain,
+		Resolv:        podResolv(cfg.ResolvConf, granted.Domain, granted.DNS),
+		Capacity:      capacity,
+		Allocatable:   allocatable,
 		// The limit lies above allocatable by the hard eviction threshold, so pods are evicted before the kernel kills one.
 		MemoryLimit: capacity.Memory().Value() - reserved.Memory().Value(),
-		// The parent of another root belongs to the administrator or to a local cluster.
+		// With any other root, the parent cgroup belongs to the administrator or to a local cluster.
 		OwnsCgroupParent: cfg.CgroupRoot == DefaultCgroupRoot,
 	}, nil
 }
 
-// podResolv returns a function that makes a pod's resolv.conf. It reads the machine's file for each pod.
+// podResolv returns a function that generates a pod's resolv.conf. It reads the machine's file for each pod.
 func podResolv(hostFile, domain string, server netip.Addr) func(*corev1.Pod) (string, error) {
 	return func(pod *corev1.Pod) (string, error) {
 		host, err := os.ReadFile(hostFile)
@@ -126,7 +136,7 @@ func podResolv(hostFile, domain string, server netip.Addr) func(*corev1.Pod) (st
 	}
 }
 
-// newFence makes the fence of this node's pods. It also makes this node a witness for other nodes.
+// newFence creates the fence for this node's pods. It also makes this node a witness for other nodes.
 func newFence(c *cluster, pool *gossip.Pool, renew func(context.Context, types.UID, time.Duration) error) *fence.Fence {
 	peer := func(name string) *corev1.Node { return c.nodes.Get("", name) }
 	own := func(name string) *corev1.Node { return c.own.Get("", name) }

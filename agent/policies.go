@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/internal/dualstack"
 )
 
-// newPolicies makes the enforcer of NetworkPolicies. The enforcer observes the Nodes, so it must exist before the caches start.
+// newPolicies creates the NetworkPolicy enforcer. The enforcer observes the Nodes, so it must exist before the caches start.
 // It also needs the network, which is set up while the caches load. So the caller passes the network to setNetwork, before
 // traffic.start runs the enforcer.
 func newPolicies(ctx context.Context, cfg *Config, self member, subnets dualstack.Prefixes, cluster *cluster,
@@ -46,7 +46,7 @@ func localPods(leases map[string]dualstack.Addrs, all []*corev1.Pod) map[string]
 	return local
 }
 
-// rulesFailure says which rules or routes the kernel lacks, or is nil.
+// rulesFailure reports which rules or routes could not be written to the kernel. It returns nil if all are in place.
 func (tr *traffic) rulesFailure() error {
 	return errors.Join(tr.policies.Failure(), tr.network.Failure())
 }
@@ -67,7 +67,7 @@ func (l policyLinks) Attach(ctx context.Context, uid, netnsPath string) (dualsta
 	all := l.desired.Pods()
 	i := slices.IndexFunc(all, func(pod *corev1.Pod) bool { return string(pod.UID) == uid })
 	if i < 0 {
-		return nil, errors.New("the pod is deleted")
+		return nil, errors.New("the pod has been deleted")
 	}
 	return addrs, networkpolicy.AwaitPodStart(ctx, l.desired.api, l.policies, all[i], oci.Static(all[i]))
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/holt-project/holt/internal/join"
 )
 
-// withRotation adds the route by which a server makes the agent follow a rotation of keys. Users of nodes/proxy reach it too,
-// so it takes no keys: the agent reads them from the API.
+// withRotation adds the route that a server calls to make the agent follow a key rotation. Users with access to nodes/proxy
+// can reach this route too, so it accepts no keys in the request. The agent reads them from the API instead.
 func withRotation(node string, self member, manager *pods.Manager, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != join.PathProgress {
@@ -24,9 +24,9 @@ func withRotation(node string, self member, manager *pods.Manager, next http.Han
 		}
 		var progress join.Progress
 		if req.Node != node {
-			progress.Behind = "the node " + node + " has its address"
+			progress.Behind = "its address belongs to node " + node
 		} else if err := self.identity.FollowKeys(r.Context(), self.api, req.Revision); err != nil {
-			progress.Behind = "it cannot take the keys: " + err.Error()
+			progress.Behind = "it cannot apply the new keys: " + err.Error()
 		} else if req.Pods {
 			progress.Pods = manager.RefreshVolumes(req.Revision)
 		}

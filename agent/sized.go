@@ -17,17 +17,19 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 )
 
-// sizedVolumes are the volumes that are disk images, with the watch of their records.
+// sizedVolumes manages the volumes that are backed by disk images, and watches their VolumeCopies records.
 type sizedVolumes struct {
 	*sized.Manager
 	mirror  *replicated.Manager
 	records *client.Cache[copies.VolumeCopies, *copies.VolumeCopies]
-	// kill is set with the pod manager, before start.
+	// kill kills a pod. It is set once the pod manager exists, before start is called.
 	kill func(types.UID) error
 }
 
 func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *sizedVolumes, err error) {
-	s = &sizedVolumes{records: client.NewCache[copies.VolumeCopies](cluster.api, copies.Resource, copies.NodeField+"="+cfg.Name, func() {}, cfg.Log)}
+	onThisNode := copies.NodeField + "=" + cfg.Name
+	records := client.NewCache[copies.VolumeCopies](cluster.api, copies.Resource, onThisNode, func() {}, cfg.Log)
+	s = &sizedVolumes{records: records}
 	s.records.Optional = true
 	s.mirror, err = replicated.Open(replicated.Config{Node: cfg.Name, Address: address, Dir: filepath.Join(cfg.RunDir, "drbd", "devices"),
 		Engine: &drbd.Engine{Handler: cfg.data(drbd.HandlerName), CallDir: filepath.Join(cfg.RunDir, "drbd", "calls")},
@@ -41,7 +43,8 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 		API: recordsAPI{cluster.api, cfg.Name}, Synced: s.records.Synced(), Cached: cluster.ownNode, Event: cluster.events.Record, Log: cfg.Log,
 		Headroom: func(capacity int64) int64 { return eviction.DiskHeadroom(thresholds, capacity) },
 		Kill:     func(pod types.UID) error { return s.kill(pod) },
-		Mirror:   s.mirror, NoReplicated: func() string {
+		Mirror:   s.mirror,
+		NoReplicated: func() string {
 			if err := drbd.Check(); err != nil {
 				return err.Error()
 			}
@@ -63,7 +66,8 @@ func (s *sizedVolumes) start(t *tasks) {
 	t.start(s.mirror.Run)
 }
 
-// mirrorAddress is where the copies of replicated volumes listen. WireGuard carries only the addresses of the pod range.
+// mirrorAddress returns the address on which the copies of replicated volumes listen. With WireGuard it must be in the pod
+// range, because the tunnel carries no other addresses.
 func mirrorAddress(cfg *Config, self member, registered registration) netip.Addr {
 	if cfg.WireGuard {
 		return registered.subnets[0].Addr()

@@ -11,12 +11,13 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// settle is how long onChange rests after an update, so that a burst of changes causes few updates.
-const settle = 5 * time.Millisecond
+// debounceDelay is how long onChange waits after an update, so that a burst of changes causes only a few updates.
+const debounceDelay = 5 * time.Millisecond
 
 // tasks owns the goroutines of an agent, and the parts that must be closed after them. Only run calls its methods.
 type tasks struct {
-	// ctx is the context of all tasks. It ends after the stop request, by as much as beforeStop takes.
+	// ctx is the context of all tasks. After a stop request, it ends as soon as the function passed to beforeStop has
+	// returned.
 	ctx         context.Context
 	cancel      context.CancelFunc
 	stopRequest <-chan struct{}
@@ -27,7 +28,7 @@ type tasks struct {
 	closers []func()
 }
 
-// newTasks takes the end of parent as the request to stop.
+// newTasks returns an empty set of tasks. The end of parent counts as the request to stop.
 func newTasks(parent context.Context) *tasks {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
 	return &tasks{ctx: ctx, cancel: cancel, stopRequest: parent.Done(), delayStop: context.AfterFunc(parent, cancel),
@@ -37,7 +38,7 @@ func newTasks(parent context.Context) *tasks {
 // start runs a task that cannot fail.
 func (t *tasks) start(task func(context.Context)) { t.group.Go(func() { task(t.ctx) }) }
 
-// startVital runs a task whose failure ends the agent. The agent's error begins with the name.
+// startVital runs a task whose failure stops the agent. The agent's error begins with the name.
 func (t *tasks) startVital(name string, task func(context.Context) error) {
 	t.start(func(ctx context.Context) {
 		if err := task(ctx); err != nil && ctx.Err() == nil {
@@ -49,7 +50,8 @@ func (t *tasks) startVital(name string, task func(context.Context) error) {
 	})
 }
 
-// beforeStop runs prepare after the stop request, while all tasks still work. An earlier request has cancelled them at once.
+// beforeStop arranges for prepare to run after the stop request, while all tasks are still running. If the request came
+// before this call, the tasks have already been canceled and prepare does not run.
 func (t *tasks) beforeStop(prepare func(context.Context)) {
 	if !t.delayStop() {
 		return
@@ -62,10 +64,10 @@ func (t *tasks) beforeStop(prepare func(context.Context)) {
 	})
 }
 
-// afterStop has close call f when all tasks have returned. The last f is called first.
+// afterStop registers f to be called by close, once all tasks have returned. The functions run in reverse order.
 func (t *tasks) afterStop(f func()) { t.closers = append(t.closers, f) }
 
-// wait returns the first failure of a vital task, or nil when the tasks are cancelled.
+// wait returns the first failure of a vital task, or nil when the tasks are canceled.
 func (t *tasks) wait() error {
 	select {
 	case <-t.ctx.Done():
@@ -123,7 +125,7 @@ func onChange(ctx context.Context, changes signal, interval time.Duration, updat
 			return
 		}
 		update()
-		sleep.For(ctx, settle)
+		sleep.For(ctx, debounceDelay)
 	}
 }
 

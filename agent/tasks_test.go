@@ -75,7 +75,7 @@ func TestOnChangeUpdatesAtOnceAndJoinsTheRestOfABurst(t *testing.T) {
 		time.Sleep(time.Second)
 		first := <-updates
 		second := <-updates
-		if first != 0 || second != settle || len(updates) > 0 {
+		if first != 0 || second != debounceDelay || len(updates) > 0 {
 			t.Errorf("updates after %s and %s, and %d more", first, second, len(updates))
 		}
 	})

@@ -21,10 +21,10 @@ import (
 	"github.com/holt-project/holt/internal/linux/memory"
 )
 
-// dnsSettingsWait is short, because older servers never give the settings.
+// dnsSettingsWait is short, because older servers never send the settings.
 const dnsSettingsWait = time.Second
 
-// traffic has the parts that carry the packets of pods and Services. feeds.go keeps them up to date.
+// traffic holds the components that carry the packets of pods and Services. feeds.go keeps them up to date.
 type traffic struct {
 	network  *network.Network
 	policies *networkpolicy.Enforcer
@@ -69,10 +69,11 @@ func openTraffic(t *tasks, cfg *Config, self member, r registration, cluster *cl
 		relay.SetSecrets(keys)
 		return nil
 	}
-	return &traffic{podNet, policies, names, relay, newSyncMetrics()}, self.identity.UseGossipKeys(setSecrets)
+	tr := &traffic{network: podNet, policies: policies, dns: names, proxy: relay, syncs: newSyncMetrics()}
+	return tr, self.identity.UseGossipKeys(setSecrets)
 }
 
-// newSites makes the server of Ingresses and Gateways. It takes the sockets that openTraffic has left in inherited.
+// newSites creates the server for Ingresses and Gateways. It takes the sockets that openTraffic has left in inherited.
 func newSites(cfg *Config, self member, cluster *cluster, desired *desired, tr *traffic, inherited map[string]*os.File) *sites.Sites {
 	limit, _ := cfg.sitesMemory() // validate has checked it
 	launcher := &siteprocess.Launcher{Command: []string{"holt", "agent", SitesCommand}, Node: cfg.Name,

@@ -13,20 +13,20 @@ import (
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
-// withUpgrades adds the route of upgrades to the agent's port.
+// withUpgrades adds the upgrade route to the agent's port.
 func withUpgrades(process *upgrade.Process, gossipKeys func() [][]byte, next http.Handler) http.Handler {
 	if process == nil {
 		return next
 	}
 	upgrades := process.Handler(nil)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		proves := func(key []byte) bool {
+		matchesProof := func(key []byte) bool {
 			return hmac.Equal([]byte(r.Header.Get(upgrade.ProofHeader)), []byte(upgrade.Proof(key)))
 		}
 		switch {
 		case r.URL.Path != upgrade.Path:
 			next.ServeHTTP(w, r)
-		case streams.FromServer(r) && slices.ContainsFunc(gossipKeys(), proves):
+		case streams.FromServer(r) && slices.ContainsFunc(gossipKeys(), matchesProof):
 			upgrades.ServeHTTP(w, r)
 		default:
 			http.Error(w, "only an administrator may upgrade a node, with holt upgrade", http.StatusForbidden)
@@ -35,12 +35,12 @@ func withUpgrades(process *upgrade.Process, gossipKeys func() [][]byte, next htt
 }
 
 // prepareRestart runs after the stop request, while all parts still work. In an upgrade it keeps the pods from being
-// replaced or fenced. internal/upgrade/DESIGN.md has the whole flow.
+// replaced or fenced. See internal/upgrade/DESIGN.md for the whole flow.
 func prepareRestart(ctx context.Context, cfg *Config, proxy *proxy.Proxy, fence *fence.Fence) {
 	proxy.HoldLocal() // the sites stop before the proxy
 	if downtime := cfg.upgradeDowntime(); downtime > 0 {
 		if err := fence.AnnounceRestart(ctx, downtime); err != nil {
-			cfg.Log.Warn("the restart could not be announced, so pods may be replaced", "error", err)
+			cfg.Log.Warn("failed to announce the restart, so pods may be replaced", "error", err)
 		}
 	}
 }
