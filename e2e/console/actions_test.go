@@ -67,7 +67,7 @@ func aDrainKeepsBudgets(s scene) {
 		"create poddisruptionbudget lone --selector=run=lone --min-available=1", "wait pod/lone --for=condition=Ready --timeout=2m")
 	tab := s.open("/machines/agent-1")
 	tab.Click("button", "Drain")
-	tab.See("dialog label", "nothing replaces: .*lone")
+	tab.See("dialog label", "no controller will recreate: .*lone")
 	tab.See("dialog button:disabled", "Drain")
 	tab.Click("dialog input", "")
 	tab.See("dialog .command", "^kubectl drain agent-1 --ignore-daemonsets --force$")

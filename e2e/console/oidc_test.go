@@ -37,7 +37,7 @@ func TestSingleSignOnToAnEmptyCluster(t *testing.T) {
 	s := scene{t: t, browser: b}
 	tab := s.load(origin + "/sites")
 	tab.Click("button", "single sign-on")
-	tab.See("main", "^Sites .*ann lacks the right")
+	tab.See("main", "^Sites .*ann does not have permission")
 	s.axe(tab, "forbidden")
 	run(programs.Kubectl, "create", "clusterrolebinding", "ann", "--clusterrole=cluster-admin", "--user=ann")
 	tab.See("main", "No sites yet")

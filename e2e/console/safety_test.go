@@ -72,9 +72,9 @@ func aLimitedUserSeesNoForeignName(s scene) {
 	tab := s.load(s.holt("console", "--link", "--kubeconfig", kubeconfig))
 	tab.See("[aria-label=Problems]", "app=blgo")
 	foreign := regexp.MustCompile(`.{0,80}\b(shop|ops|storefront|checkout|postgres|reports|kube-system)\b.{0,80}`)
-	for path, shows := range map[string]string{"/": "Last changes.*blog", "/apps": "whoami:1", "/sites": "blog.example.com",
+	for path, shows := range map[string]string{"/": "Recent changes.*blog", "/apps": "whoami:1", "/sites": "blog.example.com",
 		"/apps/blog/deployment/blog": "Revision 1.*msg=request", "/timeline?show=all": "blog-", "/resources/pods": "blog-",
-		"/machines": "lacks the right to list nodes", "/resources/secrets": "may not see"} {
+		"/machines": "does not have permission to list nodes", "/resources/secrets": "Access denied"} {
 		tab.Load(path)
 		tab.See("main", shows)
 		tab.Miss(".skeleton", "")
@@ -100,7 +100,7 @@ func aLimitedUserSeesNoForeignName(s scene) {
 		}
 	}
 	tab.Load(demo.Checkout + "?logs=shop/deployment/checkout")
-	tab.See("main .empty", "may not see")
+	tab.See("main .empty", "Access denied")
 	tab.See(".dock .empty", "may not get pods/log")
 
 	var audit []byte
@@ -154,11 +154,11 @@ func markupStaysText(s scene) {
 	tab.Click("td a", "password")
 	tab.See("dialog button", "Edit")
 	tab.Until(`performance.getEntriesByType("resource").every(e => !e.name.includes("markup/secrets") || e.name.includes("includeObject=None"))`)
-	tab.Click("button", "Show the values")
+	tab.Click("button", "Show values")
 	isText("dialog dd")
 
 	tab.Load("/?object=markup/pod/..") // the browser would shorten its path to the namespace's
-	tab.See("dialog", "names no object")
+	tab.See("dialog", "does not point to a valid object")
 	tab.Load("/resources/notes.holt.test")
 	tab.See("td", "^one$")
 	s.kubectl("-n markup delete note/one")

@@ -28,8 +28,8 @@ func aHealthyClusterIsQuiet(s scene) {
 	tab.See("[aria-label=Routes] tr", `/ httproute/blog blog 2 ready [\d.]*[1-9][\d.]*/s`)
 	tab.Click("nav a", "Machines")
 	tab.See("[aria-label=Volumes] tr", "data-postgres-0 .*server-3 .*Bound")
-	tab.See("[aria-label='Most memory'] tr", `checkout shop \d+ MiB 256 MiB 384 MiB`)
-	tab.See("section", "survives the loss of 1 server")
+	tab.See("[aria-label='Top memory usage'] tr", `checkout shop \d+ MiB 256 MiB 384 MiB`)
+	tab.See("section", "can tolerate the loss of 1 server")
 }
 
 func causesAreTwoClicksAway(s scene) {
@@ -52,7 +52,7 @@ func causesAreTwoClicksAway(s scene) {
 	tab.Repeat("main a.button", func() { tab.Drag(".plot") })
 	tab.See(".lines", "listening on|msg=request")
 	tab.Load(demo.Checkout + "?since=2020-01-01T00:00:00Z&until=2020-01-02T00:00:00Z")
-	tab.See("main", "No lines in this time.*No changes")
+	tab.See("main", "No logs in this time range.*No changes")
 	tab.Click("nav a", "Timeline")
 	tab.See(".lane:has(b.error)", "checkout")
 	tab.Click("a.change", "128Mi → 64Mi")
@@ -118,7 +118,7 @@ func thePageFollowsLostMachines(s scene) {
 	testkit.Must(s.t, s.Local.Kill(ctx, "agent-1"))
 	testkit.Must(s.t, s.AwaitNode(ctx, "agent-1", false))
 	known := time.Now()
-	tab.See(".machine.lost", `agent-1 silent for \d+ s`)
+	tab.See(".machine.lost", `agent-1 unreachable for \d+ s`)
 	if late := time.Since(known); late > 10*time.Second { // other clusters starve this one; package live bounds it in virtual time
 		s.t.Errorf("the page shows the loss %v after the API", late)
 	}
@@ -140,7 +140,7 @@ func thePageFollowsLostMachines(s scene) {
 	tab.Load("/apps/shop/deployment/storefront")
 	tab.See("button:enabled", "Scale")
 	tab.See(".path", "storefront-") // loads later than the buttons, because the diagnosis waits for lost nodes
-	banners := []string{"no leader", "Disconnected. This is the state of"}
+	banners := []string{"no leader", "Disconnected. Showing data from"}
 	for i := range 3 {
 		if server := fmt.Sprint("server-", i+1); server != own {
 			testkit.Must(s.t, s.Local.Kill(ctx, server))

@@ -7,11 +7,11 @@ import { Confirm } from "./Confirm";
 
 /** The kinds whose deletion can destroy data. The user must type the name. */
 const losses = new Map([
-  ["namespaces", "This also deletes everything in the namespace, with its claims."],
+  ["namespaces", "This also deletes everything in the namespace, including its PersistentVolumeClaims."],
   ["persistentvolumeclaims", "This also deletes the volume's data, unless the volume's reclaim policy is Retain."],
   ["persistentvolumes", "This can delete the volume's data."],
-  ["statefulsets.apps", "This also deletes the pods, and the claims if their retention policy says so."],
-  ["customresourcedefinitions.apiextensions.k8s.io", "This also deletes all objects of the kind."],
+  ["statefulsets.apps", "This also deletes the pods. Depending on the retention policy, it deletes their PersistentVolumeClaims too."],
+  ["customresourcedefinitions.apiextensions.k8s.io", "This also deletes all custom resources of this kind."],
   ["nodes", "This also deletes the node's pods. Drain the node first."],
 ]);
 
@@ -33,7 +33,7 @@ export function Delete({ of }: { of: Ref }) {
       danger
       run={(!!data || codeOf(error) > 0) && (!loss || typed.trim() === of.name) && run}
     >
-      <p>{loss ?? "This also deletes the objects that it owns."} A deletion cannot be undone.</p>
+      <p>{loss ?? "This also deletes the objects that it owns."} You cannot undo this.</p>
       {loss && (
         <label>
           Type {of.name} to confirm

@@ -41,12 +41,13 @@ export function Edit({ of }: { of: Ref }) {
   // A patch replaces some lists as a whole, and so could erase what somebody has added since the plan.
   const apply = async () => {
     const object = await plan();
-    if (!object?.patch || !sameFields(object, seen)) throw new Error("The object has changed, so nothing was applied. Read the new plan.");
+    if (!object?.patch || !sameFields(object, seen))
+      throw new Error("The object has changed, so nothing was applied. Review the new plan.");
     await patch(pathOf(of), object.patch.body, object.patch.type);
     draft.drop();
   };
   const close = () => {
-    if (edited && !confirm("Discard your edit?")) return;
+    if (edited && !confirm("Discard your changes?")) return;
     draft.drop();
     closeDialog();
   };
@@ -67,13 +68,13 @@ export function Edit({ of }: { of: Ref }) {
             <div class="card" ref={parent} />
             {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll a long plan */}
             <section class="stack" aria-label="Plan" aria-live="polite" tabIndex={0}>
-              {draft.saved && !planned && <small class="warning">This is your unfinished edit. Cancel discards it.</small>}
-              {planned && planned.text !== after && <small class="warning">The text has changed since this plan.</small>}
+              {draft.saved && !planned && <small class="warning">Your unsaved changes were restored. Cancel discards them.</small>}
+              {planned && planned.text !== after && <small class="warning">You have edited the YAML since this plan was created.</small>}
               {planned ? (
                 <PlanView plan={planned.plan} />
               ) : (
-                <Empty title="Nothing changes before you have seen the plan.">
-                  <p>The plan shows the changed fields, and which pods would end and start on which machines.</p>
+                <Empty title="Select Plan to preview your changes before you apply them.">
+                  <p>The plan shows which fields would change, and which pods would stop or start on each machine.</p>
                 </Empty>
               )}
             </section>

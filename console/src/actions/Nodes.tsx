@@ -15,7 +15,9 @@ export const Cordon = ({ of, on }: { of: Ref; on: boolean }) => (
     command={commandLine("kubectl", on ? "cordon" : "uncordon", of.name)}
     run={() => cordon(of, on)}
   >
-    <p>{on ? "The node gets no new pods. Its present pods stay." : "The node gets new pods again."}</p>
+    <p>
+      {on ? "No new pods will be scheduled on this node. Existing pods keep running." : "New pods can be scheduled on this node again."}
+    </p>
   </Confirm>
 );
 
@@ -39,7 +41,7 @@ export function Drain({ of }: { of: Ref }) {
     >
       <Loaded query={query} height={40}>
         {(pods) => (
-          <p>This cordons the node and evicts {count(pods.length, "pod")}, within their disruption budgets. The pods of DaemonSets stay.</p>
+          <p>This cordons the node and evicts {count(pods.length, "pod")}, respecting disruption budgets. DaemonSet pods keep running.</p>
         )}
       </Loaded>
       {needed.map(({ flag, text }) => (
@@ -53,7 +55,7 @@ export function Drain({ of }: { of: Ref }) {
       ))}
       {progress && (
         <div class="cause" role="status">
-          <p>{count(progress.length, "pod")} left. Closing this dialog stops the drain; the node stays cordoned.</p>
+          <p>{count(progress.length, "pod")} left. Closing this dialog stops the drain, but the node stays cordoned.</p>
           {progress.slice(0, 8).map((line) => (
             <small key={line}>{line}</small>
           ))}

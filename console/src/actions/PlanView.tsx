@@ -21,11 +21,11 @@ export function PlanView({ plan: { objects, pods, blocked = [], notes = [], inco
       <b>
         {object.action === "unchanged"
           ? "Nothing would change."
-          : dotted(count(object.fields?.length ?? 0, "changed field"), effects(pods) || "no pod is affected")}
+          : dotted(count(object.fields?.length ?? 0, "changed field"), effects(pods) || "no pods affected")}
       </b>
       <Diff fields={object.fields} />
       {[...waits].map((reason) => (
-        <Alert key={reason}>A pod would wait: {reason}</Alert>
+        <Alert key={reason}>A pod would stay pending: {reason}</Alert>
       ))}
       {blocked.map(({ kind, name, reason }) => (
         <Alert key={kind + name}>
@@ -41,7 +41,7 @@ export function PlanView({ plan: { objects, pods, blocked = [], notes = [], inco
       {nodes.map(([node, planned]) => (
         <div key={node} class="machine card">
           <div class="heading">
-            <b>{node || "Without a machine"}</b>
+            <b>{node || "Unscheduled"}</b>
             <small>{effects(planned)}</small>
           </div>
           <Cells pods={cells(node, planned)} />
@@ -57,7 +57,9 @@ export function PlanView({ plan: { objects, pods, blocked = [], notes = [], inco
 }
 
 function effects(pods: PlannedPod[]): string {
-  const verbs = Map.groupBy(pods, ({ action }) => (action === "create" || action === "place" ? "start" : action));
+  const verbs = Map.groupBy(pods, ({ action }) =>
+    action === "create" || action === "place" ? "start" : action === "end" ? "stop" : action,
+  );
   return [...verbs].map(([verb, { length }]) => `${count(length, "pod")} ${verb}${length > 1 ? "" : "s"}`).join(", ");
 }
 

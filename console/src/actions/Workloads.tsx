@@ -32,7 +32,7 @@ export function Scale({ of }: { of: Ref }) {
 /** kubectl refuses a paused Deployment too, because nothing would happen. */
 async function rollOut(of: Ref, body: unknown, type?: string) {
   const { spec } = await json<{ spec: { paused?: boolean } }>(pathOf(of));
-  if (spec.paused) throw new Error(`The rollout is paused. First run: ${kubectl("rollout resume", of)}`);
+  if (spec.paused) throw new Error(`The rollout is paused. Resume it first: ${kubectl("rollout resume", of)}`);
   await patch(pathOf(of), body, type);
 }
 
@@ -41,7 +41,7 @@ export function Restart({ of }: { of: Ref }) {
     rollOut(of, { spec: { template: { metadata: { annotations: { "kubectl.kubernetes.io/restartedAt": new Date().toISOString() } } } } });
   return (
     <Confirm verb="Restart" of={of} command={kubectl("rollout restart", of)} run={run}>
-      <p>A rollout replaces all pods, by the workload's update strategy.</p>
+      <p>This replaces all pods, following the workload's update strategy.</p>
     </Confirm>
   );
 }
@@ -54,7 +54,8 @@ export function Undo({ of, app }: { of: Ref; app: string }) {
   const chosen = revisions[index];
   const run = async () => {
     const fresh = (await readDetail(app)).revisions.find(({ number }) => number === chosen?.number);
-    if (!fresh || !sameFields(fresh, chosen)) throw new Error("Another rollout has begun, so nothing was undone. Open this dialog again.");
+    if (!fresh || !sameFields(fresh, chosen))
+      throw new Error("Another rollout has started, so nothing was rolled back. Reopen this dialog to try again.");
     await rollOut(of, fresh.patch, fresh.patchType);
   };
   return (

@@ -22,7 +22,7 @@ export async function podsToEvict(node: string, signal: AbortSignal): Promise<Po
 }
 
 const guards = [
-  { flag: "--force", text: "Delete the pods that nothing replaces", hits: (pod: Pod) => !controller(pod) },
+  { flag: "--force", text: "Delete pods that no controller will recreate", hits: (pod: Pod) => !controller(pod) },
   {
     flag: "--delete-emptydir-data",
     text: "Delete the data in emptyDir volumes",
@@ -48,14 +48,14 @@ async function evict({ metadata: { name, namespace, uid, deletionTimestamp } }: 
     if (codeOf(error) === 429) return `${name}: ${messageOf(error)}`;
     if (codeOf(error) !== 404 && codeOf(error) !== 409) throw error;
   }
-  return `${name} is ending.`;
+  return `${name} is terminating.`;
 }
 
 /** Evicts the pods that the node has at the start. A later pod tolerates the cordon, and would come back for ever. */
 export async function drain(node: string, seen: Pod[], signal: AbortSignal, progress: (lines: string[]) => void) {
   let pods = await podsToEvict(node, signal);
   if (risks(pods.filter((pod) => !seen.some(({ metadata }) => metadata.uid === pod.metadata.uid))).length)
-    throw new Error("The node has new pods. Open this dialog again.");
+    throw new Error("New pods have appeared on the node. Reopen this dialog to review them.");
   const first = new Set(pods.map((pod) => pod.metadata.uid));
   while (pods.length) {
     progress(await Promise.all(pods.map((pod) => evict(pod, signal))));

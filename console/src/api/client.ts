@@ -48,14 +48,14 @@ export async function request(path: string, { method, body, type, accept, signal
     signal: signal ?? AbortSignal.timeout(70_000), // the server gives up after a minute
     credentials: "omit",
   }).catch(() => {
-    throw new Error(method ? "The server does not answer. Check whether the change was made." : "The server does not answer.");
+    throw new Error(method ? "The server is not responding. Check whether your change was applied." : "The server is not responding.");
   });
   if (response.ok) return response;
   if (response.status === 401 && sent === token.peek() && !path.startsWith("/login/")) {
-    loginProblem.value = "The login has expired, or is not valid.";
+    loginProblem.value = "Your session has expired or is invalid. Log in again.";
     token.value = stored() === sent ? "" : stored();
   }
-  throw new Refusal(response.status, statusMessage(await response.text()) || `The server answered ${response.status}.`);
+  throw new Refusal(response.status, statusMessage(await response.text()) || `The server returned HTTP ${response.status}.`);
 }
 
 function statusMessage(body: string): string {

@@ -32,7 +32,10 @@ export async function logOut() {
   sessionStorage.clear();
   loginProblem.value = await request("/login/logout", { method: "POST", signal: AbortSignal.timeout(5000) }).then(
     () => "",
-    (error) => (codeOf(error) === 401 ? "" : `This browser has forgotten the login, but the server has not ended it. ${messageOf(error)}`),
+    (error) =>
+      codeOf(error) === 401
+        ? ""
+        : `You are logged out in this browser, but the session may still be valid on the server. ${messageOf(error)}`,
   );
   token.value = "";
 }

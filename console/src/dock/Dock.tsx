@@ -40,7 +40,7 @@ export function Dock() {
   if (app)
     tabs.unshift({
       key: "logs",
-      title: `Logs of ${nameOf(app)}`,
+      title: `Logs for ${nameOf(app)}`,
       view: <Logs key={app} app={app} label="Logs in the dock" />,
       close: () => go(here({ logs: "" })),
     });

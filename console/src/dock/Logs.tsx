@@ -34,7 +34,7 @@ function useLines(path: string, finite: boolean) {
           notes: [...new Set([...((!first && (old.data?.length || !added.length) && old.notes) || []), ...notes])].slice(-3),
         }));
       },
-      lost: (error) => setState((old) => ({ ...old, error: codeOf(error) ? error : old.error, notes: ["Connecting again…"] })),
+      lost: (error) => setState((old) => ({ ...old, error: codeOf(error) ? error : old.error, notes: ["Reconnecting…"] })),
     });
   }, [path, finite]);
   return state;
@@ -56,7 +56,7 @@ export function Logs({ app, label, since, until }: { app: string; label: string;
       <div class="row tools">
         <input
           type="search"
-          aria-label="Filter the lines"
+          aria-label="Filter log lines"
           placeholder="Filter"
           aria-keyshortcuts="/"
           value={filter}
@@ -77,7 +77,7 @@ export function Logs({ app, label, since, until }: { app: string; label: string;
           lines.length ? (
             <Lines key={filter} app={app} label={label} lines={lines} />
           ) : (
-            <Empty title={filter ? "No line matches the filter." : until ? "No lines in this time." : "No lines yet."}>
+            <Empty title={filter ? "No lines match the filter." : until ? "No logs in this time range." : "No logs yet."}>
               <p>{notes}</p>
             </Empty>
           )
@@ -140,7 +140,7 @@ function Row({ app, line, container }: { app: string; line: Line; container: boo
       </span>{" "}
       {(line.text.startsWith("{") || line.text.length > 160) && (
         <button type="button" onClick={unfold}>
-          unfold
+          expand
         </button>
       )}
       {line.text}

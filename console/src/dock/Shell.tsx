@@ -49,10 +49,10 @@ export function Shell({ pod }: { pod: string }) {
           ))}
         </select>
         <input name="command" type="text" aria-label="Command" defaultValue="sh" size={10} required />
-        <button type="submit">Start anew</button>
+        <button type="submit">New shell</button>
         <small class={result ? "grow warning" : "grow"} role="status">
-          {result || "Shift Tab leaves the terminal."}
-          {result.includes("not found") && " Name another command, or add a container with kubectl debug."}
+          {result || "Press Shift+Tab to leave the terminal."}
+          {result.includes("not found") && " Try another command, or add a debug container with kubectl debug."}
         </small>
         <Command
           line={commandLine("kubectl", "exec", "-it", nameOf(pod), "-n", namespaceOf(pod), "-c", container, "--", ...wish.command)}

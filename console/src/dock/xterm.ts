@@ -32,14 +32,14 @@ export function mount(parent: HTMLElement, socket: WebSocket, ended: (message?: 
   let result: string | undefined;
   socket.binaryType = "arraybuffer";
   socket.onopen = () => {
-    result = "The connection is lost.";
+    result = "The connection was lost.";
     resize();
     terminal.focus();
   };
   socket.onmessage = (event) => {
     const data = new Uint8Array(event.data);
     if (data[0] !== channel.status) terminal.write(data.subarray(1));
-    else if (data.length > 1) result = JSON.parse(new TextDecoder().decode(data.subarray(1))).message ?? "The shell has ended.";
+    else if (data.length > 1) result = JSON.parse(new TextDecoder().decode(data.subarray(1))).message ?? "The shell exited.";
   };
   socket.onclose = () => ended(result);
   return () => {

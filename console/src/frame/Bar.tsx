@@ -27,13 +27,13 @@ export const Bar = () => (
       <small class={`dot wide ${disconnected.value ? "warning" : "healthy"}`}>{disconnected.value ? "offline" : "live"}</small>
     )}
     <Namespaces />
-    <IconButton icon="search" label="Search (Ctrl K)" onClick={() => show(<Search />)} />
+    <IconButton icon="search" label="Search (Ctrl+K)" onClick={() => show(<Search />)} />
     <IconButton icon="theme" label={`Use the ${otherTheme.value} theme`} onClick={switchTheme} />
     <button
       type="button"
       class="plain account"
       title="Account"
-      aria-label={`Account of ${viewer.value?.user ?? "this login"}`}
+      aria-label={viewer.value?.user ? `Account: ${viewer.value.user}` : "Account"}
       onClick={() => show(<Account />)}
     >
       <Icon name="user" />
@@ -62,7 +62,7 @@ const Account = () => (
     <Facts of={{ User: viewer.value?.user, Server: cluster.value?.server, Version: cluster.value?.version }} />
     <div class="row end">
       <button type="button" onClick={() => show(<Keys />)}>
-        Keys
+        Keyboard shortcuts
       </button>
       <button type="button" onClick={logOut}>
         Log out

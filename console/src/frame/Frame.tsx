@@ -38,7 +38,7 @@ export function Frame() {
     <>
       <header class="top">
         <a class="skip button" href="#main">
-          Skip to the content
+          Skip to content
         </a>
         <Bar />
         <Banner />
@@ -61,15 +61,15 @@ function Banner() {
   if (lost) {
     return (
       <p class="banner" role="alert">
-        <b>Disconnected.</b> {viewer.value && `This is the state of ${clockWithSeconds(lost.since)}, and actions are off. `}
-        {codeOf(lost.error) ? messageOf(lost.error) : "Connecting again…"}
+        <b>Disconnected.</b> {viewer.value && `Showing data from ${clockWithSeconds(lost.since)}. Actions are disabled. `}
+        {codeOf(lost.error) ? messageOf(lost.error) : "Reconnecting…"}
       </p>
     );
   }
   if (cluster.value?.hasLeader !== false) return null;
   return (
     <p class="banner" role="alert">
-      <b>This server has no leader.</b> This state may be old, and changes fail until it can reach most servers again.
+      <b>This server has no leader.</b> The data may be out of date, and changes will fail until it can reach a majority of the servers.
     </p>
   );
 }
@@ -77,5 +77,5 @@ function Banner() {
 /** Keeps a failure of one screen from freezing the page. */
 function Boundary({ children }: { children: ComponentChildren }) {
   const [error] = useErrorBoundary(reportError);
-  return error ? <Alert>This screen has failed: {messageOf(error)}. Reload the page.</Alert> : children;
+  return error ? <Alert>Something went wrong: {messageOf(error)}. Try reloading the page.</Alert> : children;
 }

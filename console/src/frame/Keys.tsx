@@ -2,7 +2,7 @@ import { Dialog, show } from "../parts/Dialog";
 import { Search } from "./Search";
 
 const keys = [
-  ["Ctrl K", "Search apps, pods, machines, sites and kinds"],
+  ["Ctrl+K", "Search apps, pods, machines, sites and kinds"],
   ["/", "Filter the list"],
   ["j", "Next row"],
   ["k", "Previous row"],
@@ -10,11 +10,11 @@ const keys = [
   ["s", "Shell"],
   ["e", "Edit"],
   ["Esc", "Close"],
-  ["?", "This list"],
+  ["?", "Show keyboard shortcuts"],
 ];
 
 export const Keys = () => (
-  <Dialog title="Keys">
+  <Dialog title="Keyboard shortcuts">
     <dl class="facts">
       {keys.map(([key, effect]) => (
         <div key={key}>

@@ -22,8 +22,8 @@ export function Login() {
             )}
             <p>
               {relay
-                ? "Press Enter in the terminal where this command runs. It prints a new link."
-                : "This command prints a link that logs you in once, with the rights of your kubeconfig."}
+                ? "To get a new login link, press Enter in the terminal that is running this command."
+                : "Run this command to get a one-time login link with the same permissions as your kubeconfig."}
             </p>
             <Command line={relay ? "holt console" : "holt console --link"} />
             {!relay && <TokenForm />}
@@ -39,7 +39,7 @@ function TokenForm() {
     event.preventDefault();
     const text = String(new FormData(event.target as HTMLFormElement).get("token")).replace(/^\s*Bearer |\s/g, "");
     if (/^[!-~]+$/.test(text)) token.value = text;
-    else loginProblem.value = "A token has only ASCII characters. Copy it again.";
+    else loginProblem.value = "A token can contain only ASCII characters. Try copying it again.";
   };
   return (
     <details>

@@ -48,7 +48,7 @@ export function Search() {
         aria-controls="found"
         aria-expanded={found.length > 0}
         aria-activedescendant={found[chosen] && `found-${chosen}`}
-        placeholder="An app, pod, machine, site or kind"
+        placeholder="Search apps, pods, machines, sites and kinds"
         value={text}
         onKeyDown={onKeyDown}
         onInput={(event) => {
@@ -63,7 +63,7 @@ export function Search() {
           </a>
         ))}
       </div>
-      {!found.length && <p class="muted">Nothing has this name.</p>}
+      {!found.length && <p class="muted">No results.</p>}
     </Dialog>
   );
 }

@@ -7,6 +7,9 @@ import { go, toApp } from "../frame/route";
 
 export type Cell = Omit<Item<Pod>, "state"> & { state: Pod["state"] | "planned" };
 
+/** A pod's state as users read it. The server sends "ending" for what Kubernetes calls terminating. */
+export const stateLabel = (state: Cell["state"]) => (state === "ending" ? "terminating" : state);
+
 // One rule dims the cells of all other apps, so that a move of the mouse draws no component.
 const dimming = new CSSStyleSheet();
 document.adoptedStyleSheets = [...document.adoptedStyleSheets, dimming];
@@ -39,7 +42,7 @@ export function Cells({ pods, limit = 300 }: { pods: Cell[] | undefined; limit?:
       const element = (
         <span key={app} data-app={app}>
           {group.map((pod) => (
-            <i key={pod.id} class={`cell ${pod.state}`} title={`${nameOf(pod.id)}: ${pod.reason ?? pod.state}`} />
+            <i key={pod.id} class={`cell ${pod.state}`} title={`${nameOf(pod.id)}: ${pod.reason ?? stateLabel(pod.state)}`} />
           ))}
         </span>
       );
@@ -47,7 +50,7 @@ export function Cells({ pods, limit = 300 }: { pods: Cell[] | undefined; limit?:
       return element;
     };
     const shown = pods.length > limit ? pods.toSorted((a, b) => quiet(a) - quiet(b)).slice(0, limit) : pods;
-    const states = [...Map.groupBy(pods, (pod) => pod.state)].map(([state, group]) => `${group.length} ${state}`);
+    const states = [...Map.groupBy(pods, (pod) => pod.state)].map(([state, group]) => `${group.length} ${stateLabel(state)}`);
     return (
       <div class="cells" role="img" aria-label={`${count(pods.length, "pod")}: ${states.join(", ")}`}>
         {[...Map.groupBy(shown, (pod) => pod.app)].sort((a, b) => (a[0] < b[0] ? -1 : 1)).map(draw)}
@@ -63,7 +66,7 @@ export const Legend = ({ pods }: { pods: Cell[] }) => (
     {[...new Set(pods.map((pod) => pod.state))].sort().map((state) => (
       <span key={state}>
         <i class={`cell ${state}`} />
-        {state}
+        {stateLabel(state)}
       </span>
     ))}
   </small>

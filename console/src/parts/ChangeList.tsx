@@ -59,8 +59,8 @@ export function ChangeList({ query, size, single, brief, keep = () => true }: Pr
             {!brief && more}
           </>
         ) : (
-          <Empty title={forbidden("report") ? "No changes of objects that you may list." : "No changes."}>
-            <p>The history begins on {date(begins)}.</p>
+          <Empty title={forbidden("report") ? "No changes to objects that you have permission to list." : "No changes."}>
+            <p>History goes back to {date(begins)}.</p>
           </Empty>
         )
       }

@@ -114,7 +114,7 @@ function Chart({ charts, line, marks }: { charts: Charts; line: Line; marks?: Ch
         <div
           class="plot"
           role="img"
-          aria-label={`${title} from ${date(from)} to ${date(to)}: at most ${unit(highest)}`}
+          aria-label={`${title} from ${date(from)} to ${date(to)}, peaking at ${unit(highest)}`}
           onPointerMove={move}
           onPointerDown={move}
           onPointerUp={select}
@@ -142,7 +142,7 @@ function Chart({ charts, line, marks }: { charts: Charts; line: Line; marks?: Ch
           </small>
         </div>
       ) : (
-        <small class="blank">Nothing measured in this time.</small>
+        <small class="blank">No data in this time range.</small>
       )}
     </figure>
   );
@@ -171,7 +171,7 @@ export const ChartRow = ({ query, lines, marks }: { query: Query<Charts>; lines:
 
 export const ChartRange = ({ charts }: { charts: Charts | undefined }) => (
   <div class="row">
-    {charts && <small class="wide">History begins {date(charts.begins)}</small>}
+    {charts && <small class="wide">History since {date(charts.begins)}</small>}
     <SelectedTime />
     {hasHistory() && <Choice name="range" labels={{ "": "Hour", day: "Day" }} />}
   </div>

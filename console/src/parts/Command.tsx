@@ -8,7 +8,7 @@ export function Command({ line }: { line: string }) {
   return (
     <div class="command">
       <code>{line.split(" ").map((word, i) => [i > 0 && " ", <span key={word}>{word}</span>])}</code>
-      <IconButton icon={copied === line ? "check" : "copy"} label={copied === line ? "Copied" : "Copy the command"} onClick={copy} />
+      <IconButton icon={copied === line ? "check" : "copy"} label={copied === line ? "Copied" : "Copy command"} onClick={copy} />
     </div>
   );
 }

@@ -27,7 +27,7 @@ export function Findings({ diagnosis: { findings = [], notes = [], checked, unch
       ))}
       {!findings.length && (
         <details>
-          <summary>The diagnosis finds no problem.</summary>
+          <summary>No problems found.</summary>
           <Facts of={{ Checked: checked?.join("; "), "Not checked": unchecked?.join("; ") }} />
         </details>
       )}
@@ -47,7 +47,7 @@ function Placement({ placement }: { placement: Explanation }) {
   ]);
   return (
     <details open={lines.length <= 5}>
-      <summary>Why each node refuses the pod</summary>
+      <summary>Why the pod does not fit on each node</summary>
       <Facts of={Object.fromEntries(lines)} />
     </details>
   );

@@ -12,7 +12,7 @@ import { usePages } from "./Table";
 const maxCards = 12;
 const pageSize = 100;
 
-export const roleOf = ({ server }: Machine) => server && { leader: "leader", voter: "server", nonvoter: "server without a vote" }[server];
+export const roleOf = ({ server }: Machine) => server && { leader: "leader", voter: "server", nonvoter: "non-voting server" }[server];
 
 /** A lost machine keeps its place, unless that place is beyond the first page. */
 export function MachineCards({ machines }: { machines: Item<Machine>[] }) {
@@ -64,7 +64,7 @@ function Absence({ machine: { state, since, evictAt } }: { machine: Machine }) {
   const left = evictAt ? Date.parse(evictAt) - now.value : 0;
   return (
     <small class="error">
-      {state === "lost" ? "silent" : "not ready"}
+      {state === "lost" ? "unreachable" : "not ready"}
       {since && ` for ${duration(now.value - Date.parse(since))}`}
       {left > 0 && ` · pods move in ${duration(left)}`}
     </small>
@@ -75,7 +75,7 @@ function Absence({ machine: { state, since, evictAt } }: { machine: Machine }) {
 export const Unplaced = ({ pods }: { pods: Cell[] | undefined }) =>
   pods?.length ? (
     <div class="unplaced">
-      <small>Without a machine</small>
+      <small>Unscheduled</small>
       <Cells pods={pods} />
     </div>
   ) : null;

@@ -6,7 +6,7 @@ export function Meter({ label, amount, unit }: { label?: string; amount: Amount 
   const { used, requested, limit } = amount ?? {};
   const part = (n = 0) => (limit ? Math.min(n / limit, 1) : 0);
   const tone = (n?: number) => (part(n) >= 0.9 ? "warning" : undefined);
-  const text = `${used === undefined ? "use unknown" : `${unit(used)} used`}${requested ? `, ${unit(requested)} requested` : ""}, of ${known(unit, limit)}`;
+  const text = `${used === undefined ? "usage unknown" : `${unit(used)} used`}${requested ? `, ${unit(requested)} requested` : ""}, out of ${known(unit, limit)}`;
   return (
     <div class="meter" role="img" aria-label={`${label ?? ""} ${text}`} title={text}>
       {label && <small>{label}</small>}

@@ -30,26 +30,27 @@ export const Alert = ({ children }: { children: ComponentChildren }) => (
 );
 
 export const Forbidden = ({ resource }: { resource: string }) => (
-  <Empty title="You may not see this.">
+  <Empty title="Access denied.">
     <p>
-      {viewer.value?.user} lacks the right to list {resource}. An administrator can grant it with a role binding.
+      {viewer.value?.user} does not have permission to list {resource}. An administrator can grant it with a RoleBinding or
+      ClusterRoleBinding.
     </p>
   </Empty>
 );
 
 export const OmittedPods = () =>
   viewer.value?.podsOmitted ? (
-    <small>{count(viewer.value.podsOmitted, "healthy pod")} are left out. Choose a namespace to see them.</small>
+    <small>{count(viewer.value.podsOmitted, "healthy pod")} not shown. Choose a namespace to see them.</small>
   ) : null;
 
 /** Marks data whose last request has failed. While the page is disconnected, its banner says so. */
 export const Stale = ({ error }: { error?: Error }) =>
-  error && !disconnected.value ? <small class="warning">This may be old. {error.message}</small> : null;
+  error && !disconnected.value ? <small class="warning">This data may be out of date. {error.message}</small> : null;
 
 export const NoHistory = () => (
   <Empty title="History is off.">
     <p>
-      This server runs with <code>--history=false</code>, so it keeps no changes and no metrics.
+      This server runs with <code>--history=false</code>, so it does not record changes or metrics.
     </p>
   </Empty>
 );
@@ -64,7 +65,7 @@ export function Loaded<T>({
   height?: number;
   children(data: T): ComponentChildren;
 }) {
-  const title = { 403: "You may not see this.", 404: "This does not exist." }[codeOf(error)];
+  const title = { 403: "Access denied.", 404: "This does not exist." }[codeOf(error)];
   if (title)
     return (
       <Empty title={title}>

@@ -52,7 +52,7 @@ export function App({ id }: { id: string }) {
       </Title>
       {deleted ? (
         <Empty title="This app does not exist.">
-          <p>If it was deleted, its history and its last logs follow.</p>
+          <p>If it was deleted, you can still see its history and last logs below.</p>
         </Empty>
       ) : (
         <Loaded query={detail} height={180}>
@@ -66,7 +66,7 @@ export function App({ id }: { id: string }) {
       )}
       {codeOf(detail.error) !== 403 && (
         <>
-          <Section title="Use" beside={<ChartRange charts={charts.data} />}>
+          <Section title="Usage" beside={<ChartRange charts={charts.data} />}>
             <ChartRow
               query={{ ...charts, data: traffic }}
               lines={lines}
@@ -75,7 +75,7 @@ export function App({ id }: { id: string }) {
           </Section>
           <Section title="Logs">
             <div class="card">
-              <Logs app={id} label="Logs of the app" {...selection.value?.query} />
+              <Logs app={id} label="App logs" {...selection.value?.query} />
             </div>
           </Section>
           <Section title="Changes">

@@ -27,7 +27,7 @@ export function Apps() {
       <Title text="Apps" below={dotted(...counts)}>
         <Filter />
       </Title>
-      {all.length && !found.length ? <Empty title="No app matches the filter." /> : <AppTable apps={found} />}
+      {all.length && !found.length ? <Empty title="No apps match the filter." /> : <AppTable apps={found} />}
     </>
   );
 }

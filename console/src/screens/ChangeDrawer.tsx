@@ -20,8 +20,8 @@ export function ChangeDrawer({ id }: { id: string }) {
           change ? (
             <Details change={change} />
           ) : (
-            <Empty title="This change is not in your history.">
-              <p>The history begins on {date(begins)}.</p>
+            <Empty title="This change was not found in the history that you can access.">
+              <p>History goes back to {date(begins)}.</p>
             </Empty>
           )
         }

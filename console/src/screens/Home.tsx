@@ -61,7 +61,7 @@ export function Home() {
       {!apps.value.size && !namespace.value && !forbidden("report") && <FirstSteps />}
       {hasHistory() && (
         <Section
-          title="Last changes"
+          title="Recent changes"
           beside={
             <a class="link" href={to("/timeline")}>
               All changes

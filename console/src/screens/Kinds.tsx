@@ -35,7 +35,7 @@ export function Kinds() {
               ))}
             </div>
           ) : (
-            <Empty title="No kind matches the filter." />
+            <Empty title="No kinds match the filter." />
           )
         }
       </Loaded>

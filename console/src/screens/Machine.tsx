@@ -4,6 +4,7 @@ import { refOf } from "../api/kinds";
 import { forbidden, type Item, machines, nameOf, podsByNode, problems, sorted } from "../api/live";
 import type { Pod } from "../api/wire";
 import { selection, toObject } from "../frame/route";
+import { stateLabel } from "../parts/Cells";
 import { ChangeList } from "../parts/ChangeList";
 import { ChartRange, ChartRow, range, Sparkline } from "../parts/Chart";
 import { dotted, Section, Title } from "../parts/Layout";
@@ -34,9 +35,9 @@ export function Machine({ name }: { name: string }) {
         {ref && <Buttons of={ref} />}
       </Title>
       <Problems problems={sorted(problems).filter(({ object }) => object === subject || object === `server/${name}`)} />
-      {machine ? <MachineCard machine={machine} pods={pods} /> : <Empty title="The cluster has no machine of this name." />}
+      {machine ? <MachineCard machine={machine} pods={pods} /> : <Empty title="This machine does not exist." />}
       {machine?.node && (
-        <Section title="Use" beside={<ChartRange charts={charts.data} />}>
+        <Section title="Usage" beside={<ChartRange charts={charts.data} />}>
           <ChartRow
             query={charts}
             marks={changes.data?.changes ?? []}
@@ -80,7 +81,7 @@ function Pods({ pods }: { pods: Item<Pod>[] }) {
             cell: ({ state, reason }) => (
               <div class="row">
                 <i class={`cell ${state}`} />
-                {reason ?? state}
+                {reason ?? stateLabel(state)}
               </div>
             ),
           },

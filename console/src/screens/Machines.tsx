@@ -27,13 +27,13 @@ export function Machines() {
           <MachineCards
             machines={all.filter((machine) => matches(parameter("filter"), `${machine.id} ${machine.state} ${machine.version}`))}
           />
-          <small>A bar is what the machine uses. Its tick is what the pods request.</small>
+          <small>Each bar shows the machine's usage, and the tick marks what its pods request.</small>
         </div>
       )}
       {apps.value.size > 0 && (
         <div class="halves">
-          <Consumers title="Most CPU" metric="cpu" unit={cores} />
-          <Consumers title="Most memory" metric="memory" unit={bytes} />
+          <Consumers title="Top CPU usage" metric="cpu" unit={cores} />
+          <Consumers title="Top memory usage" metric="memory" unit={bytes} />
         </div>
       )}
       {forbidden("volumes") ? <Forbidden resource="persistentvolumeclaims" /> : volumes.value.size > 0 && <Volumes />}
@@ -75,7 +75,7 @@ function Volumes() {
         rows={rows}
         columns={[
           {
-            title: "Claim",
+            title: "PVC",
             cell: ({ id }) => (
               <>
                 <a href={toObject(id.replace("/", "/persistentvolumeclaim/"))}>{nameOf(id)}</a>{" "}
@@ -87,7 +87,7 @@ function Volumes() {
           { title: "Machine", class: "wide", cell: ({ node }) => node },
           { title: "Class", class: "wide muted", cell: (volume) => volume.class },
           { title: "State", class: "wide", cell: ({ phase, health }) => dotted(phase, health) },
-          { title: "Use", cell: ({ size }) => <Meter amount={{ used: size.used, limit: size.limit ?? size.requested }} unit={bytes} /> },
+          { title: "Usage", cell: ({ size }) => <Meter amount={{ used: size.used, limit: size.limit ?? size.requested }} unit={bytes} /> },
         ]}
       />
       {more}
@@ -100,12 +100,12 @@ function Servers({ report: { servers, leader } }: { report: Report }) {
   const spare = voters.filter((server) => server.alive).length - (Math.floor(voters.length / 2) + 1);
   const quorum =
     spare < 0
-      ? "The quorum is lost."
+      ? "The cluster has lost quorum."
       : spare
-        ? `The quorum survives the loss of ${count(spare, "server")}.`
-        : "The quorum has no server to spare.";
+        ? `The cluster can tolerate the loss of ${count(spare, "server")}.`
+        : "Losing one voting server would break quorum.";
   const role = ({ name, alive, voter }: Server) =>
-    alive ? name === leader ? "leader" : voter ? "follower" : "no vote" : <span class="error">does not answer</span>;
+    alive ? name === leader ? "leader" : voter ? "follower" : "non-voter" : <span class="error">not responding</span>;
   return (
     <Section title="Raft and backups" beside={<small>{quorum}</small>}>
       <Table
@@ -117,7 +117,7 @@ function Servers({ report: { servers, leader } }: { report: Report }) {
           { title: "Version", class: "wide muted", cell: ({ version }) => version },
           { title: "Last backup", cell: (s) => s.alive && <Backup on={!!s.backupSeconds} last={s.lastBackup} error={s.backupError} /> },
           {
-            title: "Copy in S3",
+            title: "Last S3 backup",
             class: "wide",
             cell: (s) => s.alive && <Backup on={!!s.s3Folder} last={s.lastS3Backup} error={s.s3Error} />,
           },

@@ -23,7 +23,7 @@ export function ObjectDrawer({ id }: { id: string }) {
       {ref ? (
         <Details of={ref} />
       ) : kinds.value.length ? (
-        <Empty title="This link names no object of the API." />
+        <Empty title="This link does not point to a valid object." />
       ) : (
         <Skeleton heights={[300]} />
       )}
@@ -58,9 +58,9 @@ function Details({ of }: { of: Ref }) {
           {(text) => <pre class="card padded">{text}</pre>}
         </Loaded>
       ) : (
-        <Empty title="The values of this Secret are not loaded.">
+        <Empty title="This Secret's values are hidden.">
           <button type="button" onClick={() => reveal(true)}>
-            Show the values
+            Show values
           </button>
         </Empty>
       )}

@@ -24,7 +24,7 @@ export function Objects({ id }: { id: string }) {
         <Filter />
       </Title>
       {!kind ? (
-        <Empty title="The API has no such kind." />
+        <Empty title="This resource type does not exist." />
       ) : id === "secrets" && !scope ? (
         <ChooseNamespace />
       ) : (
@@ -58,7 +58,7 @@ function List({ kind, scope }: { kind: Kind; scope: string }) {
       {everywhere && codeOf(query.error) === 403 && <ChooseNamespace />}
       {query.data?.metadata.continue && (
         <button type="button" class="more" onClick={() => setLimit(limit + pageSize)}>
-          Only the first {limit} are loaded. Load more
+          Showing the first {limit}. Load more
         </button>
       )}
       <Command line={commandLine("kubectl", "get", kind.id, ...(everywhere ? ["-A"] : scope ? ["-n", scope] : []))} />
@@ -84,6 +84,6 @@ function Rows({ kind, scope, table }: { kind: Kind; scope: string; table: Object
     });
   }
   if (!rows.length)
-    return <Empty title={table.rows?.length ? "No object matches the filter." : `No ${kind.resource}${scope && ` in ${scope}`}.`} />;
+    return <Empty title={table.rows?.length ? "No objects match the filter." : `No ${kind.resource}${scope && ` in ${scope}`}.`} />;
   return <Table label={kind.name} rows={rows} columns={columns} />;
 }

@@ -4,6 +4,7 @@ import { apps, kindOf, nameOf, namespaceOf, pods } from "../api/live";
 import type { Charts, Detail, Hop, PodDetail } from "../api/wire";
 import { count, imageTag, rate } from "../format";
 import { toObject } from "../frame/route";
+import { stateLabel } from "../parts/Cells";
 import { dotted } from "../parts/Layout";
 import { usePages } from "../parts/Table";
 import { PodName } from "../parts/Text";
@@ -21,7 +22,7 @@ export function Path({ id, detail, charts }: { id: string; detail: Detail; chart
     detail: app ? `${app.ready} of ${app.desired} ready` : detail.diagnosis.state,
   };
   return (
-    <section class="stack" aria-label="Path of a request">
+    <section class="stack" aria-label="Request path">
       <div class="path card">
         <Hops title="Host" namespace={namespace} hops={detail.hosts} traffic={latest(charts, "total", "requests")} />
         <Hops title="Service" namespace={namespace} hops={detail.services} traffic={latest(charts, "total", "connections") || undefined} />
@@ -29,7 +30,7 @@ export function Path({ id, detail, charts }: { id: string; detail: Detail; chart
         <Pods id={id} detail={detail} />
         <Hops title="Volumes" namespace={namespace} hops={detail.volumes} />
       </div>
-      {detail.omitted && <small>You lack the right to list {detail.omitted.join(", ")}, so the path leaves them out.</small>}
+      {detail.omitted && <small>You do not have permission to list {detail.omitted.join(", ")}, so they are not shown.</small>}
     </section>
   );
 }
@@ -91,7 +92,7 @@ function PodLine({ app, pod }: { app: string; pod: PodDetail }) {
   const { state, reason, node, restarts } = pods.value.get(`${namespaceOf(app)}/${pod.name}`) ?? pod.summary;
   return (
     <div data-row>
-      <i class={`cell ${state}`} role="img" aria-label={state} />
+      <i class={`cell ${state}`} role="img" aria-label={stateLabel(state)} />
       <a href={toObject(`${namespaceOf(app)}/pod/${pod.name}`)}>
         <PodName name={pod.name} app={nameOf(app)} />
       </a>

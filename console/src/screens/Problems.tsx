@@ -33,7 +33,7 @@ export function Problems({ problems, edits, omitted }: Props) {
           <Row key={id} id={id} group={group} edits={edits} />
         ))}
       </ul>
-      {more || (!!omitted && <small>{count(omitted, "more problem")}: choose a namespace to see them.</small>)}
+      {more || (!!omitted && <small>{count(omitted, "more problem")} not shown. Choose a namespace to see them.</small>)}
     </section>
   );
 }

@@ -38,11 +38,11 @@ export function Sites() {
         <Forbidden resource="ingresses or httproutes" />
       ) : !all.length ? (
         <Empty title="No sites yet.">
-          <p>An Ingress or a Gateway puts a Service on a host.</p>
+          <p>Create an Ingress or a Gateway to expose a Service at a hostname.</p>
           <Command line="kubectl create ingress web --rule='example.com/*=web:80'" />
         </Empty>
       ) : !rows.length ? (
-        <Empty title="No host matches the filter." />
+        <Empty title="No hosts match the filter." />
       ) : (
         <div class="stack">
           <Table

@@ -29,12 +29,12 @@ export function Timeline() {
     );
   return (
     <>
-      <Title text="Timeline" below={page ? `History begins ${date(page.begins)}` : "\u00a0"}>
+      <Title text="Timeline" below={page ? `History since ${date(page.begins)}` : "\u00a0"}>
         <Filter />
         {selection.value ? <SelectedTime /> : <Choice name="range" labels={{ hour: "Hour", "": "Day", week: "Week" }} />}
       </Title>
       {page && <Lanes page={page} changes={page.changes.filter(keep)} span={span} />}
-      <Section title="Changes" beside={<Choice name="show" labels={{ "": "Notable", all: "With pods and Events" }} />}>
+      <Section title="Changes" beside={<Choice name="show" labels={{ "": "Notable", all: "Include pods and Events" }} />}>
         <ChangeList query={query} size={50} keep={keep} />
         {page?.gaps?.slice(-10).map(({ from, until, namespace, types, reason }) => (
           <small key={`${from}${namespace}${types}${reason}`}>
@@ -43,7 +43,7 @@ export function Timeline() {
         ))}
         {page?.more && (
           <small>
-            These are the newest {count(page.changes.length, "change")} of this time.{" "}
+            Showing the latest {count(page.changes.length, "change")} in this time range.{" "}
             <a class="link" href={here({ since: time.since, until: page.changes.at(-1)?.time })}>
               Show older changes
             </a>

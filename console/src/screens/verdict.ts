@@ -38,12 +38,12 @@ export function verdict({ apps, machines, problems }: Facts): Verdict {
   const troubled = running.filter((app) => app.hasProblem).map((app) => app.name);
   const fine = running.length - troubled.length;
   const rest = [
-    ...sentence(troubled, "app", "in trouble"),
+    ...sentence(troubled, "app", "having problems"),
     ...(fine ? [`${count(fine, "app")} ${fine > 1 ? "are" : "is"} fine.`] : []),
   ].join(" ");
   const text = [...grave, ...appsThatAre("degraded")].join(" ");
   if (text) return { tone: grave.length || errors ? "error" : "warning", text, rest };
-  if (errors) return { tone: "error", text: `${count(errors, "problem")} ${errors > 1 ? "need" : "needs"} you.`, rest };
-  if (problems.length) return { tone: "warning", text: "Everything runs.", rest: `${count(problems.length, "warning")}.` };
-  return { tone: "healthy", text: "Everything is all right." };
+  if (errors) return { tone: "error", text: `${count(errors, "problem")} ${errors > 1 ? "need" : "needs"} attention.`, rest };
+  if (problems.length) return { tone: "warning", text: "Everything is running.", rest: `${count(problems.length, "warning")}.` };
+  return { tone: "healthy", text: "Everything is healthy." };
 }
