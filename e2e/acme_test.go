@@ -87,7 +87,8 @@ func TestACME(t *testing.T) {
 }
 
 func (s *acmeScenario) ordersDuringFaults(t *testing.T) {
-	c, agents := s.c, s.c.Agents()
+	c := s.c
+	agents := c.Agents()
 	whoamiIn(t, c, "acme", 0)
 	var manifest strings.Builder
 	for i := range acmeHosts {

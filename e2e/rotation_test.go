@@ -211,7 +211,8 @@ func (r *rotationRun) killLeaderAfter(from rotateapi.Phase) {
 		return nil
 	}))
 	r.killing.Lock()
-	r.dead, err = leader, c.Local.KillProcess(within(r.t, bound), leader)
+	r.dead = leader
+	err = c.Local.KillProcess(within(r.t, bound), leader)
 	r.killing.Unlock()
 	testkit.Must(r.t, err)
 	r.interruptAt("waiting for server/" + leader)

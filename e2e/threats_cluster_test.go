@@ -47,8 +47,10 @@ func newThreatCluster(t *testing.T) *threatCluster {
 	c.Cluster = ownCluster(t, harness.Size{Servers: 2, Agents: 1, Combined: true,
 		ServerFlags: map[string]string{"tls-san": apiName + "," + apiAddress, "authentication-config": c.authentication},
 		AgentFlags:  map[string]string{"allowed-external-ips": allowedExternalIP + "/32"}})
-	c.server, c.agent = c.Servers()[0], c.Agents()[0]
-	c.api, c.agentPort = harness.URL(c.server), "https://"+net.JoinHostPort(c.agent.Address, "10250")
+	c.server = c.Servers()[0]
+	c.agent = c.Agents()[0]
+	c.api = harness.URL(c.server)
+	c.agentPort = "https://" + net.JoinHostPort(c.agent.Address, "10250")
 	gateway, err := c.Gateway()
 	testkit.Must(t, err)
 	c.outside = gateway.String()

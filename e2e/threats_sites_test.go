@@ -34,7 +34,8 @@ func (c *threatCluster) writerOfSites(t *testing.T) {
 
 // takeAHost names the owner's host beside a free host. The free host is the control, and shows that the node has the object.
 func (c *threatCluster) takeAHost(t *testing.T) {
-	const taken, exact = "shop.owner.test", "Exact" // within one host, an exact path wins over a prefix
+	const taken = "shop.owner.test"
+	const exact = "Exact" // within one host, an exact path wins over a prefix
 	owner := c.user(t, "owner")
 	tenant := c.user(t, "tenant")
 	ingresses := func(p party) string { return c.api + "/apis/networking.k8s.io/v1/namespaces/" + p.name + "/ingresses" }

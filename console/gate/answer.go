@@ -25,7 +25,10 @@ func Fail(w http.ResponseWriter, err error) {
 	if known, ok := errors.AsType[*apierrors.StatusError](err); ok {
 		status = known.Status()
 	}
-	status.Kind, status.APIVersion, status.Status, status.Message = "Status", "v1", metav1.StatusFailure, err.Error()
+	status.Kind = "Status"
+	status.APIVersion = "v1"
+	status.Status = metav1.StatusFailure
+	status.Message = err.Error()
 	Answer(w, int(status.Code), status)
 }
 

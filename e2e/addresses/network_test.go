@@ -50,7 +50,8 @@ func newNetwork(t *testing.T, prefix netip.Prefix, trunk string) *network {
 		testkit.Must(t, err)
 		link, err := neighbor.LinkOf(device, m.ip)
 		testkit.Must(t, err)
-		m.mac, m.tap = link.MAC, tap(t, switches, port)
+		m.mac = link.MAC
+		m.tap = tap(t, switches, port)
 		return m, link
 	}
 	for i := 1; i <= machines; i++ {
@@ -138,7 +139,9 @@ func tap(t *testing.T, ns *nstest.NS, port string) (fd int) {
 // the packets that name the client, because the client has asked for them.
 func (m *machine) peak(t *testing.T, client netip.Addr) (peak int) {
 	var recent []time.Duration
-	for packet, control := make([]byte, 128), make([]byte, 64); ; {
+	packet := make([]byte, 128)
+	control := make([]byte, 64)
+	for {
 		n, _, _, _, err := unix.Recvmsg(m.tap, packet, control, unix.MSG_DONTWAIT)
 		if err == unix.EAGAIN {
 			return peak

@@ -46,7 +46,8 @@ type run struct {
 func suffer(ctx context.Context, c *harness.Cluster, s settings, folder string, out io.Writer) error {
 	r := &run{out: out, cluster: c, observer: &observer{local: c.Local, hosts: names(hostsOf(c))}}
 	r.workloads = &workloads{cluster: c, observer: r.observer, desired: maps.Clone(replicas), deleted: map[string]bool{}}
-	r.rows, r.api = rowWriter(r.workloads), apiWriter(c)
+	r.rows = rowWriter(r.workloads)
+	r.api = apiWriter(c)
 	var observing sync.WaitGroup
 	defer observing.Wait()
 	ctx, cancel := context.WithCancel(ctx)

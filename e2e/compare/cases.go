@@ -118,7 +118,8 @@ func (s *suite) patch(subresource string, c change, what string) {
 	} else if _, inList := lookup(s.object, c.path[:len(c.path)-1]).([]any); inList {
 		op["op"] = "replace"
 	}
-	r.url, r.body = r.url+"?dryRun=All", encode([]any{op})
+	r.url = r.url + "?dryRun=All"
+	r.body = encode([]any{op})
 	s.updates = append(s.updates, r)
 }
 

@@ -103,7 +103,8 @@ func selectSuites() ([]*suite, error) {
 	var suites []*suite
 	walkers := map[string]*walker{}
 	for _, e := range examples {
-		kind, key := e.kind.GVK.Kind, e.kind.GVK.String()
+		kind := e.kind.GVK.Kind
+		key := e.kind.GVK.String()
 		if !selected.MatchString(kind) {
 			continue
 		}

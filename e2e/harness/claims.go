@@ -31,7 +31,8 @@ func Claim(name, class, size string) *corev1.PersistentVolumeClaim {
 
 // PodWithClaim returns a pod whose container has the claim of the pod's name at /data. Its label name has that name too.
 func PodWithClaim(name string, container corev1.Container) *corev1.Pod {
-	container.Name, container.VolumeMounts = "main", []corev1.VolumeMount{{Name: "data", MountPath: "/data"}}
+	container.Name = "main"
+	container.VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/data"}}
 	claim := corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: name}}
 	return &corev1.Pod{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},

@@ -89,7 +89,8 @@ func (r *release) write() error {
 
 // addProgram adds holt, and its signature if the release is signed.
 func (r *release) addProgram(all tree) error {
-	name, path := r.program(), filepath.Join(r.programs, r.program())
+	name := r.program()
+	path := filepath.Join(r.programs, name)
 	sources := map[string]string{name: path}
 	if _, err := os.Stat(path + ".minisig"); !errors.Is(err, fs.ErrNotExist) {
 		sources[name+".minisig"] = path + ".minisig"

@@ -60,7 +60,8 @@ func (r *release) writePackages(all tree) error {
 		}
 		info.Scripts = nfpm.Scripts{PostInstall: "packaging/postinstall.sh", PreRemove: "packaging/preremove.sh"}
 		// The classes sized and replicated run these programs. Holt works without them.
-		info.Recommends, info.Suggests = []string{"e2fsprogs"}, []string{"drbd-utils", "xfsprogs"}
+		info.Recommends = []string{"e2fsprogs"}
+		info.Suggests = []string{"drbd-utils", "xfsprogs"}
 		info.RPM.BuildHost = "localhost"
 		if info.Contents, err = r.contents(all, stage); err != nil {
 			return err
@@ -90,7 +91,8 @@ func (r *release) contents(all tree, stage string) (files.Contents, error) {
 		out = append(out, &files.Content{Destination: dir, Type: files.TypeDir, FileInfo: &files.ContentFileInfo{Mode: 0o755, MTime: r.date}})
 	}
 	for i, name := range slices.Sorted(maps.Keys(all)) {
-		dir, content := documentsIn, all[name]
+		dir := documentsIn
+		content := all[name]
 		switch {
 		case name == "install.sh":
 			continue
@@ -99,7 +101,8 @@ func (r *release) contents(all tree, stage string) (files.Contents, error) {
 		case monitoring[name] != "":
 			dir = dataIn
 		case strings.HasPrefix(name, "systemd/"):
-			dir, content = "/usr/lib", bytes.ReplaceAll(content, []byte("/usr/local/bin/"), []byte("/usr/bin/"))
+			dir = "/usr/lib"
+			content = bytes.ReplaceAll(content, []byte("/usr/local/bin/"), []byte("/usr/bin/"))
 		}
 		source := filepath.Join(stage, strconv.Itoa(i))
 		if err := os.WriteFile(source, content, 0o600); err != nil {

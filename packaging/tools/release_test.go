@@ -53,7 +53,8 @@ func pack(t *testing.T, umask int) string {
 
 func TestTwoReleasesHaveTheSameBytes(t *testing.T) {
 	t.Chdir("../..")
-	first, second := pack(t, 0o022), pack(t, 0o077)
+	first := pack(t, 0o022)
+	second := pack(t, 0o077)
 	for _, suffix := range []string{".tar.gz", ".zip", ".deb", ".rpm"} {
 		a, errA := os.ReadFile(first + suffix)
 		b, errB := os.ReadFile(second + suffix)

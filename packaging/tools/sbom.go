@@ -74,7 +74,8 @@ var (
 
 // components reads from the programs which modules the linker has put into them.
 func (r *release) components() ([]component, error) {
-	all, programs := map[string]component{}, []string{r.program(), "kubectl"}
+	all := map[string]component{}
+	programs := []string{r.program(), "kubectl"}
 	if r.client == "" {
 		programs = append(programs, "holt-shim")
 		all["glibc"] = library("deb/debian", "glibc", r.glibc, "/usr/share", "doc/libc6-dev/copyright", "common-licenses/LGPL-2.1")

@@ -106,7 +106,8 @@ func (b *bench) startNode(ctx context.Context, t turn) (api *client.Client, stop
 	start := node.StartHolt
 	programs := b.programs.Holt
 	if t.Column == kubernetes {
-		start, programs = node.StartKubernetes, b.peers()
+		start = node.StartKubernetes
+		programs = b.peers()
 	}
 	cluster, err := start(ctx, programs, t.Machine.Dir)
 	if err != nil {

@@ -127,7 +127,8 @@ func (b *bench) fio(ctx context.Context, column int) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, "fio", "--output-format=json", filepath.Join(b.programs.Examples, "../e2e/testdata/volumes.fio"))
-	cmd.Dir, cmd.Env = folder, append(os.Environ(), "SIZE=256m", "RUNTIME="+loadSeconds)
+	cmd.Dir = folder
+	cmd.Env = append(os.Environ(), "SIZE=256m", "RUNTIME="+loadSeconds)
 	out, err := output(cmd)
 	if err != nil {
 		return err

@@ -63,7 +63,8 @@ func openWatch(ctx context.Context, api *client.Client, resource schema.GroupVer
 func (w *watch) connect(ctx context.Context) error {
 	body, err := w.api.Stream(ctx, client.Request{Method: http.MethodGet, Path: client.Path(w.resource, namespace, "", ""), Query: w.query.Encode()})
 	if err == nil {
-		w.body, w.events = body, json.NewDecoder(body)
+		w.body = body
+		w.events = json.NewDecoder(body)
 	}
 	return err
 }

@@ -58,7 +58,8 @@ func (a *Agents) dial(ctx context.Context, node, revision string) (*connection, 
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	c := &connection{Agents: a, node: node, conn: conn, streams: map[uint32]*stream{}, next: 1, framer: http2.NewFramer(conn, conn)}
-	c.headers, c.framer.ReadMetaHeaders = hpack.NewEncoder(&c.block), hpack.NewDecoder(4096, nil)
+	c.headers = hpack.NewEncoder(&c.block)
+	c.framer.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	c.framer.SetReuseFrames()
 	_, err = io.WriteString(conn, http2.ClientPreface)
 	err = errors.Join(err, c.framer.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: streamWindow},

@@ -97,7 +97,8 @@ func layer(seed uint64) (v1.Layer, error) {
 		return nil, err
 	}
 	t := tar.NewWriter(z)
-	for n, left := 0, layerSize; left > 0; n++ {
+	left := layerSize
+	for n := 0; left > 0; n++ {
 		size := min(left, 1<<(10+random.IntN(11))) // 1 KiB to 1 MiB
 		left -= size
 		content := make([]byte, 0, size+16)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -180,11 +179,14 @@ func (v *visit) rollOutBesideWrites(ctx context.Context, a app) error {
 	sent := make(chan int64)
 	go func() {
 		var n int64
-		for due := time.Now(); pause(writing, time.Until(due)) == nil; due, n = due.Add(10*time.Millisecond), n+1 {
+		due := time.Now()
+		for pause(writing, time.Until(due)) == nil {
 			go func(due time.Time, n int64) {
 				_, err := v.load.Clients[1].Do(ctx, changing.CreateConfigMap(n))
 				results <- write{time.Since(due), err}
 			}(due, n)
+			due = due.Add(10 * time.Millisecond)
+			n++
 		}
 		sent <- n
 	}()
@@ -194,7 +196,9 @@ func (v *visit) rollOutBesideWrites(ctx context.Context, a app) error {
 	for range <-sent {
 		w := <-results
 		times = append(times, w.took)
-		err = cmp.Or(err, w.err)
+		if err == nil {
+			err = w.err
+		}
 	}
 	v.table.AddTimes("rollout: time", v.side, took)
 	v.table.AddTimes("rollout: CPU time", v.side, cpu)

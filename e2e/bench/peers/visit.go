@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,7 +79,13 @@ func (v *visit) follow(ctx context.Context, p plan, parent string) (err error) {
 		if v.hollow, err = hollow.Start(ctx, v.load.Clients, nodes/v.nodeDivisor, renewal); err != nil {
 			return err
 		}
-		defer func() { err = cmp.Or(err, v.hollow.Stop()) }()
+		defer func() {
+			// The nodes must stop after a failed measurement too, but that failure is the one to report.
+			stopErr := v.hollow.Stop()
+			if err == nil {
+				err = stopErr
+			}
+		}()
 	}
 	for _, m := range p.measures {
 		if err := m.take(v, ctx); err != nil {

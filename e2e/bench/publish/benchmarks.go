@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -38,8 +37,12 @@ func benchmarkBlocks(newestFirst []figures.Result) (blocks map[string]string, re
 			continue
 		}
 		seen[r.Table.Name] = true
+		if err := r.Check(); err != nil {
+			refused = errors.Join(refused, err)
+			continue
+		}
 		excerpt, err := headline(r.Table)
-		if err = cmp.Or(r.Check(), err); err != nil {
+		if err != nil {
 			refused = errors.Join(refused, err)
 			continue
 		}

@@ -88,7 +88,8 @@ func (s *servers) launch(ctx context.Context, core string, command func(addr str
 		return server{}, fmt.Errorf("%w; make bench installs it", err)
 	}
 	cmd := exec.Command("taskset", append([]string{"-c", core}, args...)...)
-	cmd.Stderr, cmd.Env = os.Stderr, []string{"PATH=" + os.Getenv("PATH")} // no GOGC
+	cmd.Stderr = os.Stderr
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // no GOGC
 	if err := cmd.Start(); err != nil {
 		return server{}, err
 	}

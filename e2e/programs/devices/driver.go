@@ -27,7 +27,8 @@ type driver struct {
 
 func serveDriver(sick <-chan struct{}) {
 	must(os.MkdirAll(driverDir, 0o700))
-	service, registrar := grpc.NewServer(), grpc.NewServer()
+	service := grpc.NewServer()
+	registrar := grpc.NewServer()
 	dra.RegisterDRAPluginServer(service, driver{})
 	health.RegisterDRAResourceHealthServer(service, driver{sick: sick})
 	registration.RegisterRegistrationServer(registrar, driver{})
@@ -73,7 +74,8 @@ func (d driver) NodeWatchResources(_ *health.NodeWatchResourcesRequest, stream h
 		report := &health.DeviceHealth{Device: &health.DeviceIdentifier{PoolName: "pool", DeviceName: "one"},
 			Health: health.HealthStatus_HEALTHY, HealthCheckTimeoutSeconds: 3600}
 		if !healthy {
-			report.Health, report.Message = health.HealthStatus_UNHEALTHY, "too hot"
+			report.Health = health.HealthStatus_UNHEALTHY
+			report.Message = "too hot"
 		}
 		return stream.Send(&health.NodeWatchResourcesResponse{Devices: []*health.DeviceHealth{report}})
 	})

@@ -33,7 +33,8 @@ type plugin struct {
 // servePlugin registers again whenever its socket is removed, until ctx ends.
 func servePlugin(ctx context.Context, sick <-chan struct{}) {
 	must(os.WriteFile("/var/run/cdi/gadget.yaml", []byte(pluginSpec), 0o600))
-	server, kubelet := grpc.NewServer(), api.NewRegistrationClient(dial(api.KubeletSocket))
+	server := grpc.NewServer()
+	kubelet := api.NewRegistrationClient(dial(api.KubeletSocket))
 	api.RegisterDevicePluginServer(server, plugin{sick: sick})
 	const socket = api.DevicePluginPath + "gadget.sock"
 	must(os.RemoveAll(socket))
@@ -51,7 +52,8 @@ func (plugin) GetDevicePluginOptions(context.Context, *api.Empty) (*api.DevicePl
 
 func (p plugin) ListAndWatch(_ *api.Empty, stream api.DevicePlugin_ListAndWatchServer) error {
 	return reportHealth(stream.Context(), p.sick, func(healthy bool) error {
-		health, numa := api.Unhealthy, &api.TopologyInfo{Nodes: []*api.NUMANode{{ID: 1}}}
+		health := api.Unhealthy
+		numa := &api.TopologyInfo{Nodes: []*api.NUMANode{{ID: 1}}}
 		if healthy {
 			health = api.Healthy
 		}

@@ -83,7 +83,8 @@ func (c call) run(conn *grpc.ClientConn) {
 		if c.beforeRead != nil {
 			c.beforeRead()
 		}
-		if check(c.method, stream.RecvMsg(&m)); !bytes.Equal(m.Value, payload(i)) {
+		check(c.method, stream.RecvMsg(&m))
+		if !bytes.Equal(m.Value, payload(i)) {
 			log.Fatalf("%s: message %d has other bytes", c.method, i)
 		}
 	}

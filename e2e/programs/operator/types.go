@@ -10,7 +10,8 @@ import (
 )
 
 func register(s *runtime.Scheme) {
-	v1, v2 := schema.GroupVersion{Group: "example.com", Version: "v1"}, schema.GroupVersion{Group: "example.com", Version: "v2"}
+	v1 := schema.GroupVersion{Group: "example.com", Version: "v1"}
+	v2 := schema.GroupVersion{Group: "example.com", Version: "v2"}
 	s.AddKnownTypeWithName(v1.WithKind("Greeting"), &GreetingV1{})
 	s.AddKnownTypes(v2, &Greeting{}, &GreetingList{})
 	metav1.AddToGroupVersion(s, v2)
@@ -57,14 +58,20 @@ func (*Greeting) Hub() {}
 // ConvertTo implements conversion.Convertible.
 func (g *GreetingV1) ConvertTo(hub conversion.Hub) error {
 	to := hub.(*Greeting)
-	to.ObjectMeta, to.Spec.Salutation, to.Spec.Recipient, to.Status = g.ObjectMeta, g.Spec.Say, g.Spec.To, g.Status
+	to.ObjectMeta = g.ObjectMeta
+	to.Spec.Salutation = g.Spec.Say
+	to.Spec.Recipient = g.Spec.To
+	to.Status = g.Status
 	return nil
 }
 
 // ConvertFrom implements conversion.Convertible.
 func (g *GreetingV1) ConvertFrom(hub conversion.Hub) error {
 	from := hub.(*Greeting)
-	g.ObjectMeta, g.Spec.Say, g.Spec.To, g.Status = from.ObjectMeta, from.Spec.Salutation, from.Spec.Recipient, from.Status
+	g.ObjectMeta = from.ObjectMeta
+	g.Spec.Say = from.Spec.Salutation
+	g.Spec.To = from.Spec.Recipient
+	g.Status = from.Status
 	return nil
 }
 

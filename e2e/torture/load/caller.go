@@ -105,7 +105,9 @@ func (c *caller) half() string { return string("ab"[c.random.IntN(2)]) }
 // list asks for everything seldom, as that grows over the run.
 func (c *caller) list(call *history.Call) {
 	key := call.Key
-	call.Verb, call.Key, call.Scope.Era = history.List, "", history.Era(key)
+	call.Verb = history.List
+	call.Key = ""
+	call.Scope.Era = history.Era(key)
 	switch c.random.IntN(10) {
 	case 0:
 		call.Scope.Era = ""
@@ -124,19 +126,22 @@ func (c *caller) list(call *history.Call) {
 }
 
 func (c *caller) create(call *history.Call) {
-	call.Verb, call.Content = history.Create, history.Content{Value: c.token(), Half: c.half()}
+	call.Verb = history.Create
+	call.Content = history.Content{Value: c.token(), Half: c.half()}
 }
 
 // update has a precondition three times of four, if the caller has seen the object.
 func (c *caller) update(call *history.Call) {
-	call.Verb, call.Content = history.Update, history.Content{Value: c.token(), Half: c.half()}
+	call.Verb = history.Update
+	call.Content = history.Content{Value: c.token(), Half: c.half()}
 	if c.random.IntN(4) > 0 {
 		call.IfRevision = c.known[call.Key].Revision
 	}
 }
 
 func (c *caller) patch(call *history.Call) {
-	call.Verb, call.Content = history.Patch, history.Content{Patch: c.token()}
+	call.Verb = history.Patch
+	call.Content = history.Content{Patch: c.token()}
 	if c.random.IntN(2) == 0 {
 		call.Content.Half = c.half()
 	}

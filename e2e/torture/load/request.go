@@ -49,7 +49,8 @@ func (c *caller) carryOut(ctx context.Context, call *history.Call, timeout time.
 	if err == nil {
 		call.Outcome = history.Done
 	} else {
-		call.Outcome, call.Error = outcome(call, err, sent.Load()), err.Error()
+		call.Outcome = outcome(call, err, sent.Load())
+		call.Error = err.Error()
 	}
 	c.load.recorder.End(*call)
 }
@@ -71,13 +72,19 @@ func request(c *history.Call) client.Request {
 		setIf(query, "resourceVersionMatch", c.Match)
 		r.Query = query.Encode()
 	case history.Create:
-		r.Method, r.Path, r.Body = http.MethodPost, client.Path(resource, Namespace, "", ""), object(c)
+		r.Method = http.MethodPost
+		r.Path = client.Path(resource, Namespace, "", "")
+		r.Body = object(c)
 	case history.Update:
-		r.Method, r.Body = http.MethodPut, object(c)
+		r.Method = http.MethodPut
+		r.Body = object(c)
 	case history.Patch:
-		r.Method, r.Body, r.ContentType = http.MethodPatch, patchOf(c.Content), string(types.MergePatchType)
+		r.Method = http.MethodPatch
+		r.Body = patchOf(c.Content)
+		r.ContentType = string(types.MergePatchType)
 	case history.Delete:
-		r.Method, r.Body = http.MethodDelete, deleteOptions(c)
+		r.Method = http.MethodDelete
+		r.Body = deleteOptions(c)
 	}
 	return r
 }

@@ -73,7 +73,8 @@ func schemaOf(t reflect.Type) map[string]any {
 	for f := range t.Fields() {
 		s := schemaOf(f.Type)
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
-			s["description"], properties[name] = documented.SwaggerDoc()[name], s
+			s["description"] = documented.SwaggerDoc()[name]
+			properties[name] = s
 		} else if inlined, ok := s["properties"].(map[string]any); ok {
 			maps.Copy(properties, inlined)
 		}

@@ -88,7 +88,8 @@ func (c junitCase) result() (r result, ok bool) {
 	}
 	switch {
 	case failure != nil:
-		r.outcome, r.reason = failed, firstLines(failure.Text)
+		r.outcome = failed
+		r.reason = firstLines(failure.Text)
 	case c.Skipped != nil:
 		r.outcome = skipped
 		r.reason = strings.TrimPrefix(c.Skipped.Message, "skipped - ")

@@ -62,8 +62,10 @@ func Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	config.QPS, config.Burst = float32(*qps), *burst
-	a.core, a.storage = coreclient.NewForConfigOrDie(config), storageclient.NewForConfigOrDie(config)
+	config.QPS = float32(*qps)
+	config.Burst = *burst
+	a.core = coreclient.NewForConfigOrDie(config)
+	a.storage = storageclient.NewForConfigOrDie(config)
 	if err := a.connect(ctx, *address); err != nil {
 		return err
 	}
@@ -94,7 +96,8 @@ func (a *attacher) connect(ctx context.Context, address string) error {
 	if strings.HasSuffix(a.finalizer, "-") {
 		a.finalizer += "X"
 	}
-	a.controller, a.can = csi.NewControllerClient(conn), map[csi.ControllerServiceCapability_RPC_Type]bool{}
+	a.controller = csi.NewControllerClient(conn)
+	a.can = map[csi.ControllerServiceCapability_RPC_Type]bool{}
 	response, err := a.controller.ControllerGetCapabilities(ctx, &csi.ControllerGetCapabilitiesRequest{})
 	for _, capability := range response.GetCapabilities() {
 		a.can[capability.GetRpc().GetType()] = true
@@ -118,7 +121,8 @@ func (a *attacher) attachmentEvents() cache.ResourceEventHandler {
 	return cache.ResourceEventHandlerFuncs{
 		AddFunc: add,
 		UpdateFunc: func(before, after any) { // the attacher's own writes must not cut the backoff short
-			old, va := before.(*storagev1.VolumeAttachment), after.(*storagev1.VolumeAttachment)
+			old := before.(*storagev1.VolumeAttachment)
+			va := after.(*storagev1.VolumeAttachment)
 			if old.UID != va.UID || !old.DeletionTimestamp.Equal(va.DeletionTimestamp) {
 				add(va)
 			}

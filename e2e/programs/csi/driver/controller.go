@@ -43,7 +43,10 @@ func (c *controller) ControllerGetCapabilities(context.Context, *csi.ControllerG
 }
 
 func (c *controller) CreateVolume(_ context.Context, r *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
-	if err := cmp.Or(checkAccess(r.VolumeCapabilities...), checkMutable(r.MutableParameters)); err != nil {
+	if err := checkAccess(r.VolumeCapabilities...); err != nil {
+		return nil, err
+	}
+	if err := checkMutable(r.MutableParameters); err != nil {
 		return nil, err
 	}
 	size := cmp.Or(r.CapacityRange.GetRequiredBytes(), r.CapacityRange.GetLimitBytes(), defaultSize)
@@ -80,7 +83,9 @@ func (c *controller) createVolume(r *csi.CreateVolumeRequest, size int64) (*imag
 		return nil, err
 	}
 	volume := c.volumes.named(r.Name)
-	volume.size, volume.Parameters, volume.Grow = size, r.MutableParameters, source != nil && source.size < size
+	volume.size = size
+	volume.Parameters = r.MutableParameters
+	volume.Grow = source != nil && source.size < size
 	for _, zone := range r.AccessibilityRequirements.GetRequisite() {
 		volume.Zones = append(volume.Zones, zone.Segments[zoneKey])
 	}
@@ -93,7 +98,10 @@ func (c *controller) DeleteVolume(_ context.Context, r *csi.DeleteVolumeRequest)
 
 func (c *controller) ControllerPublishVolume(_ context.Context, r *csi.ControllerPublishVolumeRequest) (*csi.ControllerPublishVolumeResponse, error) {
 	volume, err := c.volumes.get(r.VolumeId)
-	if err := cmp.Or(err, checkAccess(r.VolumeCapability)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := checkAccess(r.VolumeCapability); err != nil {
 		return nil, err
 	}
 	if _, err := os.Stat(c.nodeFile(r.NodeId)); err != nil {
@@ -122,7 +130,8 @@ func (c *controller) ControllerUnpublishVolume(_ context.Context, r *csi.Control
 	if err != nil || r.NodeId != "" && r.NodeId != volume.Node {
 		return &csi.ControllerUnpublishVolumeResponse{}, ignoreNotFound(err)
 	}
-	volume.Node, volume.Targets = "", nil // after a forced detach, the old node's targets mean nothing
+	volume.Node = ""
+	volume.Targets = nil // after a forced detach, the old node's targets mean nothing
 	return &csi.ControllerUnpublishVolumeResponse{}, volume.save()
 }
 
@@ -170,7 +179,10 @@ func (c *controller) ControllerExpandVolume(_ context.Context, r *csi.Controller
 
 func (c *controller) ControllerModifyVolume(_ context.Context, r *csi.ControllerModifyVolumeRequest) (*csi.ControllerModifyVolumeResponse, error) {
 	volume, err := c.volumes.get(r.VolumeId)
-	if err := cmp.Or(err, checkMutable(r.MutableParameters)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := checkMutable(r.MutableParameters); err != nil {
 		return nil, err
 	}
 	volume.Parameters = r.MutableParameters

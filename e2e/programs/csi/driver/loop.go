@@ -22,7 +22,8 @@ func openUnused(file string) (*os.File, error) {
 		return nil, err
 	}
 	for start := time.Now(); time.Since(start) < releaseTime; time.Sleep(10 * time.Millisecond) {
-		if err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
+		err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+		if err == nil {
 			return f, nil
 		}
 	}
@@ -63,7 +64,8 @@ func deviceOf(path string) (device string, isBlock bool, err error) {
 		return "", false, err
 	}
 	number := stat.Dev
-	if isBlock = stat.Mode&unix.S_IFMT == unix.S_IFBLK; isBlock {
+	isBlock = stat.Mode&unix.S_IFMT == unix.S_IFBLK
+	if isBlock {
 		number = stat.Rdev
 	}
 	link, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(number), unix.Minor(number)))

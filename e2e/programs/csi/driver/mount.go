@@ -20,12 +20,14 @@ const headSize = 4096
 
 // mountImage mounts an image at path. It formats only an image that begins with zeros.
 func mountImage(image *os.File, path string, how *csi.VolumeCapability_MountVolume) error {
-	fsType, options := cmp.Or(how.GetFsType(), "ext4"), append([]string{"defaults"}, how.GetMountFlags()...)
+	fsType := cmp.Or(how.GetFsType(), "ext4")
+	options := append([]string{"defaults"}, how.GetMountFlags()...)
 	format := []string{"mkfs.ext4", "-q", "-m0", "-Elazy_journal_init"}
 	switch fsType {
 	case "ext4":
 	case "xfs":
-		format, options = []string{"mkfs.xfs", "-q"}, append(options, "nouuid") // a clone has the UUID of its source
+		format = []string{"mkfs.xfs", "-q"}
+		options = append(options, "nouuid") // a clone has the UUID of its source
 	default:
 		return status.Errorf(codes.InvalidArgument, "the file system %q is not supported; use ext4 or xfs", fsType)
 	}

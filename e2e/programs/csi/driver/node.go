@@ -194,7 +194,8 @@ func (n *node) NodeExpandVolume(_ context.Context, r *csi.NodeExpandVolumeReques
 	}
 	path, ok := n.stagedAt(r.VolumeId, r.StagingTargetPath) // the target may be read-only
 	if !ok {
-		if path = r.VolumePath; !mounted(path) {
+		path = r.VolumePath
+		if !mounted(path) {
 			return nil, status.Errorf(codes.NotFound, "no volume is at %s", path)
 		}
 	}

@@ -30,7 +30,8 @@ func (c *controller) createSnapshot(name, volumeID string) (*image, error) {
 		return nil, err
 	}
 	snapshot := c.snapshots.named(name)
-	snapshot.Source, snapshot.size = volumeID, volume.size
+	snapshot.Source = volumeID
+	snapshot.size = volume.size
 	if err := snapshot.create(volume); err != nil {
 		return nil, err
 	}

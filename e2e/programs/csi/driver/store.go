@@ -136,7 +136,8 @@ func (f images) get(id string) (*image, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	i.size, i.modified = info.Size(), info.ModTime()
+	i.size = info.Size()
+	i.modified = info.ModTime()
 	data, err := os.ReadFile(i.stem + ".json")
 	if err != nil {
 		return i, ignoreNotFound(err) // a static volume starts without a record

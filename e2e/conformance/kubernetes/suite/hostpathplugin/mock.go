@@ -15,7 +15,8 @@ import (
 )
 
 func serveMock(listener net.Listener, config service.Config) error {
-	mock, server := withInlineVolumes{service.New(config), &sync.Map{}}, grpc.NewServer(grpc.UnaryInterceptor(logCall))
+	mock := withInlineVolumes{service.New(config), &sync.Map{}}
+	server := grpc.NewServer(grpc.UnaryInterceptor(logCall))
 	csi.RegisterIdentityServer(server, mock)
 	csi.RegisterControllerServer(server, mock)
 	csi.RegisterNodeServer(server, mock)
@@ -48,7 +49,8 @@ func logCall(ctx context.Context, request any, info *grpc.UnaryServerInfo, handl
 	response, failure := handler(ctx, request)
 	call := map[string]any{"Method": info.FullMethod, "Request": request}
 	if failure != nil {
-		call["Error"], call["FullError"] = failure.Error(), status.Convert(failure).Proto()
+		call["Error"] = failure.Error()
+		call["FullError"] = status.Convert(failure).Proto()
 	}
 	line, err := json.Marshal(call)
 	if err != nil {
