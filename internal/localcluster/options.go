@@ -3,6 +3,7 @@ package localcluster
 import (
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -77,7 +78,9 @@ type Options struct {
 	Timeout time.Duration
 	// Keep leaves a cluster that did not become ready as it is, to be looked at.
 	Keep bool
-	// Log gets the progress; nil discards it.
+	// Progress receives one line of plain text for each step of Up. If it is nil, the lines go to Log.
+	Progress io.Writer
+	// Log receives warnings. If it is nil, they are discarded.
 	Log *slog.Logger
 }
 
@@ -161,6 +164,15 @@ func (o Options) completePaths() (Options, error) {
 		}
 	}
 	return o, nil
+}
+
+// report shows one line of progress.
+func (o Options) report(line string) {
+	if o.Progress == nil {
+		o.Log.Info(line)
+		return
+	}
+	_, _ = fmt.Fprintln(o.Progress, line) // the cluster can start even if nobody is reading
 }
 
 func validateName(name string) error {

@@ -101,8 +101,8 @@ func (h *host) reaped(ctx context.Context) error {
 	}
 }
 
-// ended returns an error if this handle started the host's process and it has ended.
-func (h *host) ended() error {
+// exitError returns an error if this handle started the host's process and that process has exited.
+func (h *host) exitError() error {
 	c := h.lastChild()
 	if c == nil {
 		return nil
@@ -113,7 +113,7 @@ func (h *host) ended() error {
 		if c.err != nil {
 			reason = c.err.Error()
 		}
-		return h.blame(fmt.Errorf("its process ended: %s", reason))
+		return h.blame(fmt.Errorf("its process exited: %s", reason))
 	default:
 		return nil
 	}

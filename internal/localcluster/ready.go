@@ -3,93 +3,130 @@ package localcluster
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"os"
 	"strings"
 	"time"
 )
 
-// watch waits until hosts that were started do what they are for.
+// watch waits for started hosts to become ready, and reports its progress.
 type watch struct {
-	hosts []*host
-	log   *slog.Logger
+	hosts  []*host
+	report func(line string)
 }
 
-// awaitReady returns when every server serves, one leads, and every agent's Node is Ready.
+// pending describes what a watch is still waiting for.
+type pending struct {
+	// host is the host to blame if time runs out.
+	host *host
+	// goal completes the progress line "Waiting for ...".
+	goal string
+	// reason explains why the goal has not been reached. It is shown only if the wait fails, because missing files and
+	// refused connections are normal while a host starts.
+	reason string
+}
+
+// notStarted describes a server that is not serving requests yet.
+func notStarted(server *host, reason string) *pending {
+	return &pending{host: server, goal: server.Name + " to start", reason: reason}
+}
+
+// awaitReady waits until every server is serving, one of them is the leader, and every agent's Node is Ready.
 func (w *watch) awaitReady(ctx context.Context, cluster API) error {
-	return w.await(ctx, func() (blamed *host, waitsFor string, err error) {
-		leaders := 0
-		for _, h := range w.hosts {
-			if h.Role != RoleServer {
-				continue
-			}
-			leads, reason := serves(ctx, cluster, h.Address)
-			if reason != "" {
-				return h, reason, nil
-			}
-			if leads {
-				leaders++
-			}
+	return w.await(ctx, func() (*pending, error) {
+		if waiting := w.checkServers(ctx, cluster); waiting != nil {
+			return waiting, nil
 		}
-		if leaders != 1 {
-			return w.hosts[0], fmt.Sprintf("%d servers say that they lead", leaders), nil
-		}
-		ready, err := cluster.ReadyNodes(ctx)
-		if err != nil {
-			return w.hosts[0], "its nodes cannot be listed: " + err.Error(), nil
-		}
-		for _, h := range w.hosts {
-			if !h.runsAgent() || ready[h.Name] {
-				continue
-			}
-			if _, registered := ready[h.Name]; !registered {
-				return h, "it has not registered its Node", nil
-			}
-			return h, "its Node is not Ready", nil
-		}
-		return nil, "", nil
+		return w.checkNodes(ctx, cluster), nil
 	})
 }
 
-// serves tells whether a server leads, or why it does not serve. One request must not use up the time of all.
-func serves(ctx context.Context, cluster API, server netip.Addr) (leads bool, reason string) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	leads, err := cluster.Status(ctx, server)
-	if err != nil {
-		return false, "it does not serve: " + err.Error()
+// checkServers returns nil once every server is serving and exactly one is the leader.
+func (w *watch) checkServers(ctx context.Context, cluster API) *pending {
+	leaders := 0
+	for _, h := range w.hosts {
+		if h.Role != RoleServer {
+			continue
+		}
+		isLeader, reason := probeServer(ctx, cluster, h.Address)
+		if reason != "" {
+			return notStarted(h, reason)
+		}
+		if isLeader {
+			leaders++
+		}
 	}
-	return leads, ""
+	if leaders != 1 {
+		reason := fmt.Sprintf("%d servers report being the leader", leaders)
+		return &pending{host: w.hosts[0], goal: "the servers to elect a leader", reason: reason}
+	}
+	return nil
 }
 
-// await calls step until it names no host that is waited for. It fails at once if a started process ends, and blames
-// the host that was waited for last if ctx ends.
-func (w *watch) await(ctx context.Context, step func() (blamed *host, waitsFor string, err error)) error {
-	var last *host
-	var waitsFor string
+// checkNodes returns nil once every agent's Node is Ready.
+func (w *watch) checkNodes(ctx context.Context, cluster API) *pending {
+	ready, err := cluster.ReadyNodes(ctx)
+	if err != nil {
+		return &pending{host: w.hosts[0], goal: "the API to list the nodes", reason: "cannot list the nodes: " + err.Error()}
+	}
+	for _, h := range w.hosts {
+		if !h.runsAgent() {
+			continue
+		}
+		isReady, registered := ready[h.Name]
+		if !registered {
+			return &pending{host: h, goal: h.Name + " to register its Node", reason: "it has not registered its Node"}
+		}
+		if !isReady {
+			return &pending{host: h, goal: h.Name + " to become Ready", reason: "its Node is not Ready"}
+		}
+	}
+	return nil
+}
+
+// probeServer reports whether a server is the leader, or why it is not serving. It has a short timeout of its own, so that
+// one hanging request cannot use up the whole wait.
+func probeServer(ctx context.Context, cluster API, server netip.Addr) (isLeader bool, reason string) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	isLeader, err := cluster.Status(ctx, server)
+	if err != nil {
+		return false, "it is not serving requests: " + err.Error()
+	}
+	return isLeader, ""
+}
+
+// await calls check until nothing is pending, and reports each goal once. It fails immediately if a host's process exits.
+// If ctx is done first, it blames the host that it was last waiting for.
+func (w *watch) await(ctx context.Context, check func() (*pending, error)) error {
+	var last *pending
+	reported := map[string]bool{}
 	err := poll(ctx, func() (bool, error) {
 		for _, h := range w.hosts {
-			if err := h.ended(); err != nil {
+			if err := h.exitError(); err != nil {
 				return false, err
 			}
 		}
-		blamed, reason, err := step()
-		if err != nil || blamed == nil {
-			return err == nil, err
+		waiting, err := check()
+		if err != nil {
+			return false, err
 		}
-		// What a request says as the time runs out is that the time ran out; the reason before says more.
-		if ctx.Err() == nil {
-			if last != blamed {
-				w.log.Info("waiting", "host", blamed.Name, "reason", reason)
-			}
-			last = blamed
-			waitsFor = reason
+		if waiting == nil {
+			return true, nil
+		}
+		if ctx.Err() != nil {
+			// The check may have failed only because time ran out, so the previous reason is more useful.
+			return false, nil
+		}
+		last = waiting
+		if !reported[waiting.goal] {
+			reported[waiting.goal] = true
+			w.report("Waiting for " + waiting.goal)
 		}
 		return false, nil
 	})
 	if err != nil && ctx.Err() != nil && last != nil {
-		err = last.blame(fmt.Errorf("%s: %w", waitsFor, err))
+		return last.host.blame(fmt.Errorf("gave up waiting (%w): %s", err, last.reason))
 	}
 	return err
 }
@@ -98,23 +135,25 @@ func (w *watch) await(ctx context.Context, step func() (blamed *host, waitsFor s
 type StartError struct {
 	Host string
 	Err  error
-	// LogTail is the end of what the host's process printed.
+	// LogFile is the path of the host's log. Unless Options.Keep is set, Up has removed the file by the time it returns.
+	LogFile string
+	// LogTail holds the last lines of that log.
 	LogTail string
 }
 
 func (e *StartError) Error() string {
-	tail := "it printed nothing"
-	if e.LogTail != "" {
-		tail = "the end of its log:\n    " + strings.ReplaceAll(e.LogTail, "\n", "\n    ")
+	if e.LogTail == "" {
+		return fmt.Sprintf("%s: %v\nIts log (%s) is empty.", e.Host, e.Err, e.LogFile)
 	}
-	return fmt.Sprintf("%s: %v; %s", e.Host, e.Err, tail)
+	indented := "    " + strings.ReplaceAll(e.LogTail, "\n", "\n    ")
+	return fmt.Sprintf("%s: %v\nHere is the end of its log (%s):\n%s", e.Host, e.Err, e.LogFile, indented)
 }
 
 func (e *StartError) Unwrap() error { return e.Err }
 
-// blame returns err as the host's, with the end of what its process has printed until now.
+// blame attributes err to the host, and attaches the last lines of its log.
 func (h *host) blame(err error) *StartError {
-	return &StartError{Host: h.Name, Err: err, LogTail: tail(h.paths.logFile)}
+	return &StartError{Host: h.Name, Err: err, LogFile: h.paths.logFile, LogTail: tail(h.paths.logFile)}
 }
 
 // tail returns a file's last lines, or as much of them as fits a screen.

@@ -19,9 +19,9 @@ import (
 // cleanupTimeout bounds the removal of a cluster that did not become ready, after its caller's context has ended.
 const cleanupTimeout = time.Minute
 
-// Up starts a cluster and returns once every server serves, one of them leads, and every agent's Node is Ready.
-// If that fails, or ctx ends, it removes what it made, unless Options.Keep. The error is a *StartError if a host is to
-// blame, and wraps ErrExists if the name is taken.
+// Up starts a cluster and returns once every server is serving, one of them is the leader, and every agent's Node is Ready.
+// If that fails or ctx is canceled, Up removes what it created, unless Options.Keep is set. The error wraps a *StartError
+// if a host is to blame, and ErrExists if the name is taken.
 func Up(ctx context.Context, o Options) (*Cluster, error) {
 	o, err := o.complete()
 	if err != nil {
@@ -34,21 +34,26 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	defer unlock()
 	s, err := newCluster(dir, nil, o.Log)
-	if err == nil {
-		err = s.bringUp(ctx, o)
+	if err != nil {
+		return nil, errors.Join(err, removeFiles(dir))
 	}
+
+	err = s.bringUp(ctx, o)
 	if err == nil {
 		return s, nil
 	}
-	if o.Keep && s != nil && s.rec != nil {
-		return nil, fmt.Errorf("%w\nThe local cluster is kept; remove it with: holt down --name %s", err, o.Name)
+	if o.Keep && s.rec != nil {
+		return nil, fmt.Errorf("%w\nThe local cluster has been kept. Remove it with: holt down --name %s", err, o.Name)
 	}
 	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if s == nil {
-		return nil, errors.Join(err, removeFiles(dir))
+	if cleanupErr := s.tearDown(cleanup); cleanupErr != nil {
+		return nil, errors.Join(err, cleanupErr)
 	}
-	return nil, errors.Join(err, s.tearDown(cleanup))
+	if _, ok := errors.AsType[*StartError](err); ok {
+		return nil, fmt.Errorf("%w\nThe local cluster and its logs have been removed. To keep them next time, add --keep", err)
+	}
+	return nil, err
 }
 
 // reserve makes and locks the cluster's folder, which stands for its name.
@@ -109,7 +114,7 @@ func (s *Cluster) bringUp(ctx context.Context, o Options) error {
 	if err := booting.Wait(); err != nil {
 		return err
 	}
-	w := &watch{hosts: s.hosts, log: s.log}
+	w := &watch{hosts: s.hosts, report: o.report}
 	if err := s.startFirst(ctx, w); err != nil {
 		return err
 	}
@@ -157,7 +162,7 @@ func (s *Cluster) claim(ctx context.Context, o Options) error {
 		return fmt.Errorf("writing the local cluster's record: %w", err)
 	}
 	s.adopt(&rec)
-	s.log.Info("making the local cluster", "name", rec.Name, "subnet", rec.Subnet, "folder", s.dir)
+	o.report(fmt.Sprintf("Creating local cluster %s in %s (subnet %s)", rec.Name, s.dir, rec.Subnet))
 	if err := s.lan.makeBridge(); err != nil {
 		return err
 	}
@@ -168,43 +173,43 @@ func (s *Cluster) claim(ctx context.Context, o Options) error {
 	return s.groups.make(filepath.Join(cgroupTop, rec.Name))
 }
 
-// startFirst starts the server that makes the cluster, and copies what the others need from it to the cluster's
-// folder, so that they do not depend on the first host's disk.
+// startFirst starts the server that bootstraps the cluster. It copies that server's join tokens and admin kubeconfig to the
+// cluster's directory, so that the other hosts do not depend on the first host's disk.
 func (s *Cluster) startFirst(ctx context.Context, w *watch) error {
 	first := s.hosts[0]
 	if err := first.spawn(); err != nil {
 		return err
 	}
-	adminConfig := filepath.Join(first.paths.data, "admin.kubeconfig")
+	return w.await(ctx, func() (*pending, error) { return s.checkFirst(ctx) })
+}
+
+// checkFirst copies the first server's credentials once that server is serving. Until then, it returns what is pending.
+func (s *Cluster) checkFirst(ctx context.Context) (*pending, error) {
+	first := s.hosts[0]
+	config, err := os.ReadFile(filepath.Join(first.paths.data, "admin.kubeconfig"))
+	if err != nil {
+		return notStarted(first, "it has not written its admin kubeconfig: "+err.Error()), nil
+	}
+	cluster, err := newAPI(config, s.rec.servers())
+	if err != nil {
+		return notStarted(first, err.Error()), nil // the file may be only partly written
+	}
+	if _, reason := probeServer(ctx, cluster, first.Address); reason != "" {
+		return notStarted(first, reason), nil
+	}
+
 	copies := []struct{ from, to string }{
 		{filepath.Join(first.paths.data, "server-token"), filepath.Join(s.dir, serverTokenFile)},
 		{filepath.Join(first.paths.data, "agent-token"), filepath.Join(s.dir, agentTokenFile)},
 	}
-	return w.await(ctx, func() (blamed *host, waitsFor string, err error) {
-		config, err := os.ReadFile(adminConfig)
+	for _, c := range copies {
+		content, err := os.ReadFile(c.from)
 		if err != nil {
-			return first, err.Error(), nil
+			return notStarted(first, "it has not written its join tokens: "+err.Error()), nil
 		}
-		cluster, err := newAPI(config, s.rec.servers())
-		if err != nil {
-			return first, err.Error(), nil // perhaps written in part
+		if err := datadir.WriteFile(c.to, content); err != nil {
+			return nil, err
 		}
-		if _, reason := serves(ctx, cluster, first.Address); reason != "" {
-			return first, reason, nil
-		}
-		for _, c := range copies {
-			content, err := os.ReadFile(c.from)
-			if err != nil {
-				return first, err.Error(), nil
-			}
-			if err := datadir.WriteFile(c.to, content); err != nil {
-				return nil, "", err
-			}
-		}
-		if err := s.admin.adopt(config, s.rec.Hosts); err != nil {
-			return nil, "", err
-		}
-		s.log.Info("the first server serves", "host", first.Name, "address", first.Address)
-		return nil, "", nil
-	})
+	}
+	return nil, s.admin.adopt(config, s.rec.Hosts)
 }

@@ -143,7 +143,7 @@ func TestInterruptedUpCleansUp(t *testing.T) {
 	testkit.Await(t, "up waits for the agent, which has printed something", func() bool {
 		content, err := os.ReadFile(file)
 		printed, _ := os.ReadFile(s.LogFile("agent-1"))
-		return err == nil && strings.Contains(string(content), "host=agent-1") && len(printed) > 0
+		return err == nil && strings.Contains(string(content), "Waiting for agent-1") && len(printed) > 0
 	})
 	testkit.Must(t, cmd.Process.Signal(syscall.SIGINT))
 	if err := cmd.Wait(); err == nil {
@@ -151,7 +151,7 @@ func TestInterruptedUpCleansUp(t *testing.T) {
 	}
 	content, err := os.ReadFile(file)
 	testkit.Must(t, err)
-	for _, want := range []string{"holt: agent-1: ", "context canceled", "the end of its log"} {
+	for _, want := range []string{"holt: agent-1: ", "context canceled", "the end of its log", s.LogFile("agent-1"), "add --keep"} {
 		if !strings.Contains(string(content), want) {
 			t.Errorf("%q is not in the output:\n%s", want, content)
 		}
