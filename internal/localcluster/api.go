@@ -20,17 +20,17 @@ import (
 
 // API holds this package's calls to the servers.
 type API interface {
-	// ReadyNodes tells, for every Node by name, whether its Ready condition is true.
+	// ReadyNodes maps the name of every Node to whether its Ready condition is true.
 	ReadyNodes(ctx context.Context) (map[string]bool, error)
-	// Status tells whether the server at an address leads; an error means that it does not serve, or does not vote yet
-	// and so is of no use when another one is taken away.
+	// Status reports whether the server at an address is the leader. It returns an error if the server is not serving, or
+	// if it is not a voter yet and so could not make up for the loss of another server.
 	Status(ctx context.Context, server netip.Addr) (leader bool, err error)
 }
 
-// answerLimit bounds an answer's body: the list of the Nodes of the largest cluster is far smaller.
-const answerLimit = 16 << 20
+// maxResponseSize limits the body of a response. Even the largest local cluster has a far smaller list of Nodes.
+const maxResponseSize = 16 << 20
 
-// restAPI asks over HTTPS, with a certificate from a kubeconfig.
+// restAPI calls the servers over HTTPS, with the client certificate from a kubeconfig.
 type restAPI struct {
 	http    *http.Client
 	servers []netip.Addr
@@ -38,14 +38,14 @@ type restAPI struct {
 
 var _ API = (*restAPI)(nil)
 
-// newAPI needs a kubeconfig with certificates in it, as holt server writes one.
+// newAPI requires a kubeconfig with embedded certificates, like the one that holt server writes.
 func newAPI(kubeconfig []byte, servers []netip.Addr) (*restAPI, error) {
 	var config clientcmdv1.Config
 	if err := yaml.Unmarshal(kubeconfig, &config); err != nil {
-		return nil, fmt.Errorf("the admin kubeconfig: %w", err)
+		return nil, fmt.Errorf("parsing the admin kubeconfig: %w", err)
 	}
 	if len(config.Clusters) == 0 || len(config.AuthInfos) == 0 {
-		return nil, errors.New("the admin kubeconfig names no cluster or no user")
+		return nil, errors.New("the admin kubeconfig has no cluster or no user")
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(config.Clusters[0].Cluster.CertificateAuthorityData) {
@@ -54,19 +54,19 @@ func newAPI(kubeconfig []byte, servers []netip.Addr) (*restAPI, error) {
 	user := config.AuthInfos[0].AuthInfo
 	cert, err := tls.X509KeyPair(user.ClientCertificateData, user.ClientKeyData)
 	if err != nil {
-		return nil, fmt.Errorf("the admin kubeconfig's client certificate: %w", err)
+		return nil, fmt.Errorf("loading the admin kubeconfig's client certificate: %w", err)
 	}
 	return &restAPI{
 		servers: servers,
 		http: &http.Client{Transport: &http.Transport{
 			TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13},
-			// A kept connection to a host that is killed, paused or cut would hang the next request.
+			// Reusing a connection to a host that has been killed, paused or cut off would make the request hang.
 			DisableKeepAlives: true,
 		}},
 	}, nil
 }
 
-// ReadyNodes asks one server after the other until one answers.
+// ReadyNodes tries each server in turn until one responds.
 func (c *restAPI) ReadyNodes(ctx context.Context) (map[string]bool, error) {
 	var failures error
 	for _, server := range c.servers {
@@ -93,7 +93,7 @@ func (c *restAPI) Status(ctx context.Context, server netip.Addr) (bool, error) {
 		return false, err
 	}
 	if !status.Voter {
-		return false, errors.New("it has not caught up with the others, and does not vote yet")
+		return false, errors.New("it is not a voter yet, because it has not caught up with the other servers")
 	}
 	return status.Role == "leader", nil
 }
@@ -104,13 +104,13 @@ func (c *restAPI) get(ctx context.Context, server netip.Addr, path string, into 
 		return err
 	}
 	req.Header.Set("Accept", "application/json")
-	defer c.http.CloseIdleConnections() // net/http goes on with a handshake after the end of its request
+	defer c.http.CloseIdleConnections() // net/http continues a handshake even after its request is canceled
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, answerLimit))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
 	if err != nil {
 		return fmt.Errorf("GET %s: %w", req.URL, err)
 	}

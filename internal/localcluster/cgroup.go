@@ -19,16 +19,16 @@ import (
 // cgroupTop is the parent of all clusters' cgroups.
 const cgroupTop = "holt"
 
-// mainCgroup holds a host's holt process. It is a leaf, because version 2 lets a cgroup have processes or
-// controlled children, not both, and the pods' cgroups are its siblings.
+// mainCgroup holds a host's holt process. In cgroup v2, a cgroup can have either processes or children with controllers, so
+// this one is a leaf and the pods' cgroups are its siblings.
 const mainCgroup = "main"
 
 // hierarchy is one mounted tree of cgroups.
 type hierarchy struct {
 	mount   string
 	v2      bool
-	cpuset  bool // version 1 with this controller: a new cgroup has no CPUs until it is given some
-	freezer bool // version 1 with this controller
+	cpuset  bool // v1 with the cpuset controller, where a new cgroup starts without any CPUs
+	freezer bool // v1 with the freezer controller
 }
 
 // cgroups are all hierarchies of the machine: several of version 1, one of version 2, or both together.
@@ -61,7 +61,7 @@ func findCgroups() (cgroups, error) {
 	return found, nil
 }
 
-// freezer is the hierarchy that can freeze: the controller's of version 1, or else version 2, which always can.
+// freezer returns the hierarchy that can freeze processes: the v1 freezer if it is mounted, and otherwise v2.
 func (c cgroups) freezer() (hierarchy, error) {
 	for _, h := range c {
 		if h.freezer {
@@ -76,7 +76,7 @@ func (c cgroups) freezer() (hierarchy, error) {
 	return hierarchy{}, errors.New("no cgroup freezer is mounted: mount cgroup2 on /sys/fs/cgroup")
 }
 
-// make makes a cgroup and its parents in every hierarchy, with all controllers for what is made below it.
+// make creates a cgroup and its parents in every hierarchy. In v2, each parent enables all controllers for its children.
 func (c cgroups) make(path string) error {
 	for _, h := range c {
 		dir := h.mount
@@ -86,7 +86,7 @@ func (c cgroups) make(path string) error {
 			}
 			dir = filepath.Join(dir, part)
 			if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
-				return fmt.Errorf("making the cgroup %s: %w", dir, err)
+				return fmt.Errorf("creating the cgroup %s: %w", dir, err)
 			}
 			if h.cpuset {
 				if err := inheritCpuset(dir); err != nil {
@@ -110,17 +110,19 @@ func (h hierarchy) delegate(dir string) {
 	}
 }
 
-// weigh gives a cgroup a multiple of the default CPU weight. It is a best effort, because most hierarchies lack that controller.
-func (c cgroups) weigh(path string, times int) {
+// setCPUWeight gives a cgroup a multiple of the default CPU weight. It ignores errors, because most hierarchies do not have
+// the CPU controller.
+func (c cgroups) setCPUWeight(path string, times int) {
 	for _, h := range c {
 		file := "cpu.shares"
-		usual := 1024
+		defaultWeight := 1024
 		if h.v2 {
 			file = "cpu.weight"
-			usual = 100
+			defaultWeight = 100
 		}
-		const most = 100 // of version 2
-		_ = os.WriteFile(filepath.Join(h.mount, path, file), []byte(strconv.Itoa(usual*min(times, most))), 0)
+		const maxTimes = 100 // the most that v2 allows
+		weight := defaultWeight * min(times, maxTimes)
+		_ = os.WriteFile(filepath.Join(h.mount, path, file), []byte(strconv.Itoa(weight)), 0)
 	}
 }
 
@@ -138,28 +140,28 @@ func inheritCpuset(dir string) error {
 			return err
 		}
 		if err := os.WriteFile(filepath.Join(dir, file), parents, 0); err != nil {
-			return fmt.Errorf("giving the cgroup %s its %s: %w", dir, file, err)
+			return fmt.Errorf("setting %s of the cgroup %s: %w", file, dir, err)
 		}
 	}
 	return nil
 }
 
-// enter moves the calling thread, which must be disposable, into path in the hierarchies of version 1. Version 2
-// moves only whole processes: there a child is born into the folder that comes back, which is nil without it.
-func (c cgroups) enter(path string) (birthplace *os.File, err error) {
+// enter moves the calling thread, which must be disposable, into path in all v1 hierarchies. Cgroup v2 can move only whole
+// processes, so enter returns the open v2 directory for the caller to start its child in. That file is nil without v2.
+func (c cgroups) enter(path string) (cgroupDir *os.File, err error) {
 	tid := []byte(strconv.Itoa(unix.Gettid()))
 	for _, h := range c {
 		dir := filepath.Join(h.mount, path)
 		if h.v2 {
-			birthplace, err = os.Open(dir)
+			cgroupDir, err = os.Open(dir)
 		} else {
 			err = os.WriteFile(filepath.Join(dir, "tasks"), tid, 0)
 		}
 		if err != nil {
-			return birthplace, fmt.Errorf("entering the cgroup %s: %w", dir, err)
+			return cgroupDir, fmt.Errorf("entering the cgroup %s: %w", dir, err)
 		}
 	}
-	return birthplace, nil
+	return cgroupDir, nil
 }
 
 // pids lists the processes at and below path in any hierarchy, but never the calling one.
@@ -178,7 +180,7 @@ func (c cgroups) pids(path string) ([]int, error) {
 	return slices.DeleteFunc(slices.Compact(pids), func(pid int) bool { return pid == os.Getpid() }), nil
 }
 
-// members lists the processes of each cgroup at and below path, by the cgroup's folder.
+// members lists the processes of each cgroup at and below path, by the cgroup's directory.
 func (h hierarchy) members(path string) (map[string][]int, error) {
 	dirs, err := h.subtree(path)
 	if err != nil {
@@ -200,7 +202,7 @@ func (h hierarchy) members(path string) (map[string][]int, error) {
 	return members, nil
 }
 
-// subtree lists path's folder and those below it, parents first; none if it is not there.
+// subtree lists the directory of path and all directories below it, parents first. It is empty if path does not exist.
 func (h hierarchy) subtree(path string) ([]string, error) {
 	var dirs []string
 	err := filepath.WalkDir(filepath.Join(h.mount, path), func(dir string, entry fs.DirEntry, err error) error {
@@ -215,7 +217,7 @@ func (h hierarchy) subtree(path string) ([]string, error) {
 	return dirs, err
 }
 
-// isGone also knows the error of reading a file of a cgroup that was removed after the file was opened.
+// isGone reports whether err means that a cgroup has been removed. Reading a file that was already open gives ENODEV.
 func isGone(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ENODEV) }
 
 // freeze stops every process at and below path; it returns when all are frozen.
@@ -242,7 +244,7 @@ func (c cgroups) freeze(ctx context.Context, path string) error {
 	return nil
 }
 
-// thaw lets path go on. With deep, so does every cgroup below it that was frozen by itself.
+// thaw resumes the processes at path. If deep is set, it also thaws the cgroups below path that were frozen individually.
 func (c cgroups) thaw(path string, deep bool) error {
 	h, err := c.freezer()
 	if err != nil {
@@ -275,7 +277,7 @@ func (h hierarchy) writeFrozen(dir string, frozen bool) error {
 			value = "1"
 		}
 	}
-	// Without O_CREATE: in a cgroup's folder it turns a cgroup that is gone into a permission error.
+	// Avoid O_CREATE: with it, a cgroup that has been removed gives a permission error.
 	f, err := os.OpenFile(filepath.Join(dir, file), os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -284,7 +286,7 @@ func (h hierarchy) writeFrozen(dir string, frozen bool) error {
 	return errors.Join(err, f.Close())
 }
 
-// frozen tells whether path was frozen, and not whether its parent was.
+// frozen reports whether path itself was frozen, regardless of its parent.
 func (c cgroups) frozen(path string) bool {
 	h, err := c.freezer()
 	if err != nil {
@@ -298,7 +300,7 @@ func (c cgroups) frozen(path string) bool {
 	return err == nil && strings.TrimSpace(string(state)) == "1"
 }
 
-// kill ends every process at and below path at one instant: none of them sees another one die.
+// kill kills every process at and below path. It freezes them first, so that none of them sees another one die.
 func (c cgroups) kill(ctx context.Context, path string) error {
 	freezing, cancel := context.WithTimeout(ctx, 5*time.Second)
 	// A process in an uninterruptible wait cannot be frozen; it is killed all the same.
@@ -314,7 +316,7 @@ func (c cgroups) kill(ctx context.Context, path string) error {
 				return false, fmt.Errorf("killing process %d: %w", pid, err)
 			}
 		}
-		// In version 1 a frozen process dies only when it is thawed: of SIGKILL, before any other instruction.
+		// In v1, a frozen process dies only when it is thawed. It then handles SIGKILL before running any more code.
 		return len(pids) == 0, c.thaw(path, true)
 	})
 	if err != nil {
@@ -323,7 +325,8 @@ func (c cgroups) kill(ctx context.Context, path string) error {
 	return nil
 }
 
-// killMember checks again, once the pid can no longer be reused, that the process belongs to the cgroup.
+// killMember kills a process of the cgroup. The PID may have been reused since it was listed, so killMember opens a pidfd
+// and then checks the process's cgroup again.
 func killMember(pid int, path string) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err == nil {

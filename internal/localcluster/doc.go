@@ -4,34 +4,34 @@
 //	                                             ├── eth0 of host server-2 (10.87.N.12)
 //	                                             └── eth0 of host agent-1  (10.87.N.101)
 //
-// A host is a named network namespace (holt-NAME-HOST), a cgroup (/holt/NAME/HOST in every hierarchy), a
-// folder (ROOT/NAME/hosts/HOST with data, log and run) and one holt process with what it starts. There is no
-// daemon: every command finds the state in the kernel and in ROOT/NAME/sandbox.json.
+// A host consists of a named network namespace (holt-NAME-HOST), a cgroup (/holt/NAME/HOST in every hierarchy), a
+// directory (ROOT/NAME/hosts/HOST, with data, log and run) and one holt process with its descendants. There is no
+// daemon: every command reads the state from the kernel and from ROOT/NAME/sandbox.json.
 //
 // # Invariants
 //
-//   - sandbox.json is complete, and on disk, before the first thing that it names is made. So Down can remove what
-//     an Up left behind that was killed at any moment; it never needs to know how far that Up came.
-//   - The bridge is the claim on a cluster's name and subnet: first made, under a lock of the whole machine, and
-//     its alias holds the cluster's folder. What another folder's bridge claims is never touched.
-//   - Hosts reach what the machine reaches, masqueraded by the nftables table holt_NAME. IP forwarding is on while a
-//     cluster exists and is put back by the last; a chain that drops by default gets rules for the bridge.
-//   - A host's process is found by its cgroup and its command line, not by a recorded pid: pids are reused.
-//   - Nothing is deleted below a folder while something is still mounted there: it could be the machine's.
-//   - A host's process is born inside its namespace and cgroups; no moment exists in which it runs elsewhere.
+//   - sandbox.json is complete and on disk before anything that it lists is created. Down can therefore clean up after an
+//     Up that was killed at any point, without knowing how far it got.
+//   - The bridge reserves a cluster's name and subnet. It is created first, under a machine-wide lock, and its alias holds
+//     the cluster's directory. Resources claimed by another directory's bridge are never touched.
+//   - Hosts can reach whatever the machine can, masqueraded by the nftables table holt_NAME. IP forwarding is on while any
+//     cluster exists, and removing the last one restores it. Chains that drop by default get rules for the bridge.
+//   - A host's process is found by its cgroup and command line. A recorded PID would not do, because PIDs are reused.
+//   - Nothing is deleted below a directory while something is mounted there, because the files could be the machine's own.
+//   - A host's process starts inside its namespace and cgroups, and never runs outside them.
 //
-// # Inside
+// # Structure
 //
-// A Cluster holds side by side what it consists of: the record (sandbox.json, as planned), the lan (bridge, cables,
-// masquerading), the admin kubeconfig, and a host for each of the record's, which acts on its folder, cgroup, cable
-// and process. The handle takes the locks; these types take none. A watch waits until started hosts serve.
+// A Cluster holds the record (sandbox.json), the lan (bridge, veth cables and masquerading), the admin kubeconfig, and one
+// host for each entry in the record. A host controls its own directory, cgroup, cable and process. Only the Cluster takes
+// the locks described below. A watch waits for started hosts to become ready, and reports its progress.
 //
 // # Concurrency
 //
 // All functions and methods may be called from any goroutine and from any number of processes. Up and Down hold the
-// cluster's lock exclusively; the verbs on a host share it and hold their host's lock, so that verbs on different
-// hosts run at the same time. A lock dies with its process. A caller that finds a lock taken waits for it until its
-// context ends or half a minute has passed, and then gets ErrBusy. Hosts takes no lock.
+// cluster's lock exclusively. Operations on a host share that lock and also hold the host's lock, so operations on different
+// hosts can run in parallel. A lock is released when its process exits. A caller waits for a lock until its context is
+// done, and gets ErrBusy after 30 seconds. Hosts takes no lock.
 //
-// A process that calls Up or Start becomes the parent of the hosts' processes and reaps them; Down joins that.
+// A process that calls Up or Start becomes the parent of the hosts' processes and reaps them. Down waits until it has.
 package localcluster

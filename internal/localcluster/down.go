@@ -13,27 +13,26 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/internal/linux/mounts"
-
 	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
-// downTimeout bounds a removal; it takes a second, unless a process cannot be killed.
+// downTimeout limits a removal, which takes about a second unless a process cannot be killed.
 const downTimeout = 2 * time.Minute
 
-// Down removes a cluster below $HOLT_SANDBOX_ROOT or else /var/lib/holt/sandboxes, however far its Up came. It
-// reports whether there was one. It can be repeated after an error; then files are the last that it removes.
+// Down removes a cluster from $HOLT_SANDBOX_ROOT (by default /var/lib/holt/sandboxes), no matter how far its Up got, and
+// reports whether the cluster existed. It removes the files last, so it can be repeated after an error.
 func Down(ctx context.Context, name string) (found bool, err error) {
 	if err := requireRoot(); err != nil {
 		return false, err
 	}
-	dir, err := folderOf(name)
+	dir, err := clusterDir(name)
 	if err != nil {
 		return false, err
 	}
 	return down(ctx, dir)
 }
 
-// Down is the function Down for this cluster. It joins the processes that this handle started.
+// Down removes this cluster like the function Down, and waits for the processes that this handle started.
 func (s *Cluster) Down(ctx context.Context) error {
 	if err := requireRoot(); err != nil {
 		return err
@@ -48,7 +47,7 @@ func (s *Cluster) Down(ctx context.Context) error {
 func down(ctx context.Context, dir string) (found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, downTimeout)
 	defer cancel()
-	unlock, err := lockFolder(ctx, dir, unix.LOCK_EX)
+	unlock, err := lockDir(ctx, dir, unix.LOCK_EX)
 	gone := errors.Is(err, os.ErrNotExist)
 	if err != nil && !gone {
 		return false, err
@@ -56,7 +55,7 @@ func down(ctx context.Context, dir string) (found bool, err error) {
 	if !gone {
 		defer unlock()
 	}
-	// Read with the lock held: an Up that was at work a moment ago may have written it since.
+	// Read the record only now that the lock is held, because a concurrent Up may just have written it.
 	rec, err := readRecord(dir)
 	if errors.Is(err, os.ErrNotExist) {
 		rec, err = recoverRecord(dir)
@@ -77,8 +76,8 @@ func down(ctx context.Context, dir string) (found bool, err error) {
 	return true, s.tearDown(ctx)
 }
 
-// recoverRecord finds in the kernel what is left of a cluster whose folder somebody removed: as much of its record as
-// it takes to remove that too. It returns nil if no bridge claims the folder.
+// recoverRecord handles a cluster whose directory has been deleted. From what is left in the kernel, it rebuilds enough of
+// the record to remove the rest. It returns nil if no bridge claims the directory.
 func recoverRecord(dir string) (*record, error) {
 	links, err := netdump.Links()
 	if err != nil {
@@ -91,13 +90,13 @@ func recoverRecord(dir string) (*record, error) {
 		}
 		r.Bridge = l.Attrs().Name
 		if _, err := fmt.Sscanf(r.Bridge, bridgePattern, &r.Index); err != nil {
-			return nil, fmt.Errorf("the link %s has the mark of a local cluster's bridge, but not its name", r.Bridge)
+			return nil, fmt.Errorf("the link %s is marked as a local cluster's bridge, but has an unexpected name", r.Bridge)
 		}
 	}
 	if r.Index < 0 {
 		return nil, nil
 	}
-	names, err := os.ReadDir(netnsFolder)
+	names, err := os.ReadDir(netnsDir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
@@ -110,7 +109,8 @@ func recoverRecord(dir string) (*record, error) {
 	return &r, nil
 }
 
-// tearDown needs the cluster's lock. Files go last: as long as there is a record, it can be repeated.
+// tearDown removes the whole cluster. The caller must hold the cluster's lock. The files go last, because a second attempt
+// needs the record.
 func (s *Cluster) tearDown(ctx context.Context) error {
 	if s.rec == nil {
 		return removeFiles(s.dir)
@@ -154,11 +154,12 @@ func (s *Cluster) removeFromKernel(ctx context.Context) error {
 		return err
 	}
 	s.groups.removeTop()
-	// The claim goes last.
+	// The bridge goes last, because it reserves the cluster's name and subnet.
 	return s.lan.removeBridge()
 }
 
-// removeFiles removes the cluster's folder, its record last, and the folders above that are empty then.
+// removeFiles removes the cluster's directory, leaving the record until last. It also removes the root directory of all
+// clusters if that is then empty.
 func removeFiles(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

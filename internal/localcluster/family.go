@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IPFamily says which addresses nodes, pods and Services have. The empty value means IPv4. Every host has an IPv4 address
-// all the same, by which it reaches registries and name servers.
+// IPFamily selects the addresses of nodes, pods and Services. The empty value means IPv4. Regardless of the family, every
+// host has an IPv4 address for reaching registries and name servers.
 type IPFamily string
 
 // The families of a cluster. IPv4 is the primary family of DualStack.
@@ -64,14 +64,14 @@ func toIPv4(a netip.Addr) netip.Addr {
 	return a
 }
 
-// addIPv6 gives a link the IPv6 addresses of a host. They skip duplicate detection. The kernel's own link-local address
-// does not, and forwarding needs one.
+// addIPv6 gives a link a host's global and link-local IPv6 addresses, skipping duplicate address detection. Forwarding
+// needs a link-local address, and the one that the kernel assigns would have to wait for that detection.
 func addIPv6(add func(netlink.Link, *netlink.Addr) error, link netlink.Link, host netip.Addr) error {
 	global := toIPv6(host).AsSlice()
 	for _, ip := range []net.IP{global, {0xfe, 0x80, 15: global[15]}} {
 		err := add(link, &netlink.Addr{IPNet: &net.IPNet{IP: ip, Mask: net.CIDRMask(64, 128)}, Flags: unix.IFA_F_NODAD})
 		if errors.Is(err, unix.EACCES) || errors.Is(err, unix.EOPNOTSUPP) {
-			return fmt.Errorf("IPv6 is off on this machine: set net.ipv6.conf.default.disable_ipv6=0, or use --ip-family ipv4: %w", err)
+			return fmt.Errorf("IPv6 is disabled on this machine: set net.ipv6.conf.default.disable_ipv6=0, or use --ip-family ipv4: %w", err)
 		}
 		if err != nil {
 			return fmt.Errorf("giving %s the address %s: %w", link.Attrs().Name, ip, err)

@@ -14,19 +14,19 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// host is one host of a handle's cluster, and acts on it. It takes no lock of the cluster: who calls a method that
-// changes the host holds the host's lock, or the cluster's exclusively.
+// host controls one host of a cluster. It does not lock anything itself: to change the host, the caller must hold either
+// the host's lock or the cluster's exclusive lock.
 type host struct {
 	hostRecord
 	paths  paths
 	cgroup string // relative to the root of every hierarchy
-	weight int    // for the CPU, in agents
+	weight int    // CPU weight, as a multiple of an agent's
 	env    []string
 	groups cgroups
 	lan    lan
 
 	mu      sync.Mutex
-	child   *child // guarded by mu; the last that this handle started
+	child   *child // guarded by mu; the process that this handle started last
 	reapers sync.WaitGroup
 }
 
@@ -48,7 +48,7 @@ func (h *host) inspect() (Host, error) {
 	return out, nil
 }
 
-// boot makes what is missing of all that a host's process needs.
+// boot creates the directories, network and cgroup that the host's process needs, unless they already exist.
 func (h *host) boot(ctx context.Context) error {
 	for _, dir := range []string{h.paths.data, h.paths.log, h.paths.run} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -69,11 +69,11 @@ func (h *host) boot(ctx context.Context) error {
 	if err := h.groups.make(filepath.Join(h.cgroup, mainCgroup)); err != nil {
 		return err
 	}
-	h.groups.weigh(h.cgroup, h.weight)
+	h.groups.setCPUWeight(h.cgroup, h.weight)
 	return nil
 }
 
-// start boots the host where it is not, and runs its holt process, which must not run.
+// start boots the host if necessary and starts its holt process. It fails if that process is already running.
 func (h *host) start(ctx context.Context) error {
 	if h.groups.frozen(h.cgroup) {
 		return fmt.Errorf("%s: %w", h.Name, ErrPaused)
@@ -91,24 +91,28 @@ func (h *host) start(ctx context.Context) error {
 	return h.spawn()
 }
 
-func (h *host) endMain(ctx context.Context, signal unix.Signal) error {
+func (h *host) stopMain(ctx context.Context, signal unix.Signal) error {
 	if h.groups.frozen(h.cgroup) {
 		return fmt.Errorf("%s: %w", h.Name, ErrPaused)
 	}
 	return h.signalMain(ctx, signal)
 }
 
-// powerOff is Kill; Down begins with it. It can be repeated.
+// powerOff implements Kill, and is also the first step of Down. It is safe to repeat.
 func (h *host) powerOff(ctx context.Context) error {
-	// First the cable: the kernel says goodbye (FIN, RST) on behalf of a killed process, a host without power does not.
+	// Cut the network first. Otherwise the kernel would send FIN or RST for the killed processes, which a host that has
+	// lost power does not do.
 	if err := setCut(h.Link, true); err != nil {
 		return err
 	}
 	stop, err := abortNFS(ctx, h.paths.dir)
-	// The agent freezes a volume for its volume snapshot, perhaps just before it is killed.
-	err = errors.Join(err, mounts.ThawBelow(h.paths.run), h.groups.kill(ctx, h.cgroup), mounts.ThawBelow(h.paths.run))
+	// A process that waits for a frozen volume cannot be killed, so thaw the volumes first. Thaw them again afterward, because
+	// the agent may freeze one for a volume snapshot just before it is killed. Each step runs even if an earlier one failed.
+	thawErr := mounts.ThawBelow(h.paths.run)
+	killErr := h.groups.kill(ctx, h.cgroup)
+	thawAgainErr := mounts.ThawBelow(h.paths.run)
 	stop()
-	if err != nil {
+	if err := errors.Join(err, thawErr, killErr, thawAgainErr); err != nil {
 		return err
 	}
 	if err := h.reaped(ctx); err != nil {
@@ -129,7 +133,8 @@ func (h *host) powerOff(ctx context.Context) error {
 	if err := os.Mkdir(h.paths.run, 0o700); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	// The data folder may be a disk of its own. After its unmount, the kernel no longer knows the paths of the disk images.
+	// The data directory may be a separate disk. Detach the loop devices before unmounting it, because afterward the kernel
+	// would not know the paths of their disk images.
 	if err := loop.DetachBelow(h.paths.data); err != nil {
 		return err
 	}
@@ -142,7 +147,7 @@ func (h *host) pause(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", h.Name, ErrNotRunning)
 	}
 	if err != nil {
-		// Half frozen is no state that anybody asked for.
+		// Do not leave the host partly frozen.
 		return errors.Join(err, h.groups.thaw(h.cgroup, false))
 	}
 	return nil
@@ -168,7 +173,7 @@ func (h *host) heal() error {
 	return err
 }
 
-// isCut reads the mark that outlives the host's cable.
+// isCut checks for the marker file, which survives when Kill removes the host's network link.
 func (h *host) isCut() bool {
 	_, err := os.Stat(h.paths.cutMark)
 	return err == nil

@@ -16,31 +16,31 @@ import (
 	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
-// Inventory is what exists on the machine of all kinds of things that clusters make. It holds only what stays
-// the same as long as nothing is made or removed, sorted, so that two can be compared.
+// Inventory lists everything on the machine of the kinds that clusters create. The lists are sorted and change only when
+// something is created or removed, so two inventories can be compared.
 type Inventory struct {
 	Processes  []string // in local clusters' cgroups, with their cgroup
 	Namespaces []string // named network namespaces
 	Mounts     []string
-	Loops      []string // devices, with the files that are behind them
+	Loops      []string // loop devices, with their backing files
 	Cgroups    []string // of local clusters
 	Links      []string
 	Addresses  []string
 	Tables     []string // of nftables
 	Rules      []string // of routing policy
 	Routes     []string
-	Files      []string // below the local clusters' folder
-	Forwarding string   // the IPv4 switch
+	Files      []string // below the local clusters' directory
+	Forwarding string   // the value of net.ipv4.ip_forward
 }
 
-// TakeInventory lists the machine, and the files below $HOLT_SANDBOX_ROOT or else /var/lib/holt/sandboxes.
+// TakeInventory inspects the machine, including the files below $HOLT_SANDBOX_ROOT (by default /var/lib/holt/sandboxes).
 func TakeInventory() (Inventory, error) {
 	var inv Inventory
 	groups, err := findCgroups()
 	if err != nil {
 		return inv, err
 	}
-	root, err := rootFolder("")
+	root, err := rootDir("")
 	if err != nil {
 		return inv, err
 	}
@@ -91,7 +91,7 @@ func (inv *Inventory) addMounts() error {
 func (inv *Inventory) addLoops() error {
 	files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
 	for _, file := range files {
-		behind, err := os.ReadFile(file)
+		backingFile, err := os.ReadFile(file)
 		if isGone(err) {
 			continue
 		}
@@ -99,13 +99,13 @@ func (inv *Inventory) addLoops() error {
 			return err
 		}
 		device := filepath.Base(filepath.Dir(filepath.Dir(file)))
-		inv.Loops = append(inv.Loops, device+" "+strings.TrimSpace(string(behind)))
+		inv.Loops = append(inv.Loops, device+" "+strings.TrimSpace(string(backingFile)))
 	}
 	return err
 }
 
 func (inv *Inventory) addNetwork() error {
-	names, err := os.ReadDir(netnsFolder)
+	names, err := os.ReadDir(netnsDir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

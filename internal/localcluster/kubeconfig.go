@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// adminKubeconfig is the administrator's: the cluster's own file, and the user's copy.
+// adminKubeconfig manages the administrator's kubeconfig: the cluster's own file, and the user's copy of it.
 type adminKubeconfig struct {
 	file    string
 	copy    string // "" for none
@@ -27,8 +27,8 @@ func (k adminKubeconfig) api() (API, error) {
 	return newAPI(data, k.servers)
 }
 
-// adopt writes the cluster's own file from the one that the first server wrote, and adds a context for each server,
-// named like its host: kubectl goes on when the first one is killed.
+// adopt creates the cluster's own file from the one that the first server wrote. It adds a context for each server, named
+// after its host, so that kubectl can still be used when the first server is killed.
 func (k adminKubeconfig) adopt(written []byte, hosts []hostRecord) error {
 	servers := map[string]string{}
 	for _, h := range hosts {
@@ -38,12 +38,12 @@ func (k adminKubeconfig) adopt(written []byte, hosts []hostRecord) error {
 	}
 	content, err := kubeconfig.WithServers(written, servers)
 	if err != nil {
-		return fmt.Errorf("the admin kubeconfig: %w", err)
+		return fmt.Errorf("adding the servers to the admin kubeconfig: %w", err)
 	}
 	return datadir.WriteFile(k.file, content)
 }
 
-// publish makes the copy. It never overwrites: the file can be the user's collection of clusters.
+// publish creates the user's copy. It never overwrites a file, which might hold the user's other clusters.
 func (k adminKubeconfig) publish() error {
 	if k.copy == "" {
 		return nil
@@ -60,7 +60,7 @@ func (k adminKubeconfig) publish() error {
 	return errors.Join(err, f.Close())
 }
 
-// withdraw removes the second copy if it leads to this cluster alone, or is the beginning that a killed Up wrote.
+// withdraw removes the user's copy, but only if it refers to just this cluster or is a partial copy left by a killed Up.
 func (k adminKubeconfig) withdraw() error {
 	if k.copy == "" {
 		return nil

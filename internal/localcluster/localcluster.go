@@ -19,7 +19,7 @@ type Cluster struct {
 	groups cgroups
 	log    *slog.Logger
 
-	// What follows is set by adopt, and not changed after that.
+	// adopt sets the fields below, and they never change afterward.
 	rec   *record // nil until Up has planned what the local cluster consists of
 	lan   lan
 	admin adminKubeconfig
@@ -35,16 +35,16 @@ const (
 	StateStopped = "stopped"
 )
 
-// Host is a host at one moment.
+// Host describes the state of a host at one moment.
 type Host struct {
 	Name    string `json:"name"`
 	Role    string `json:"role"`
 	Address string `json:"address"`
-	// PID is of the holt process, 0 if the host is stopped.
+	// PID is the ID of the holt process, or 0 if the host is stopped.
 	PID int `json:"pid"`
-	// State is stopped, paused, cut or running: the first of these that holds.
+	// State is the first of stopped, paused, cut and running that applies.
 	State string `json:"state"`
-	// Leader is false also of a leader that cannot be asked: one that is paused or cut.
+	// Leader reports whether the host is the leader. It is false for a paused or cut-off leader, which cannot be asked.
 	Leader bool `json:"leader"`
 	// RunsAgent is true for an agent, and for a server with an agent beside it.
 	RunsAgent bool `json:"-"`
@@ -55,7 +55,7 @@ type Host struct {
 // Load returns a handle on a cluster that Up started, below $HOLT_SANDBOX_ROOT or else /var/lib/holt/sandboxes. The
 // error wraps ErrNotFound if there is none.
 func Load(name string) (*Cluster, error) {
-	dir, err := folderOf(name)
+	dir, err := clusterDir(name)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func load(dir string) (*Cluster, error) {
 	}
 	rec, err := readRecord(dir)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("local cluster %s was never completed: remove it with: holt down --name %s", name, name)
+		return nil, fmt.Errorf("local cluster %s was only partly created; remove it with: holt down --name %s", name, name)
 	}
 	if errors.Is(err, os.ErrPermission) {
 		return nil, ErrNotRoot
@@ -94,14 +94,20 @@ func newCluster(dir string, rec *record, log *slog.Logger) (*Cluster, error) {
 	return s, nil
 }
 
-// adopt makes the record's hosts be the cluster's.
+// adopt sets up the cluster's network and hosts from a record.
 func (s *Cluster) adopt(rec *record) {
-	s.rec, s.lan = rec, rec.lan(s.dir)
+	s.rec = rec
+	s.lan = rec.lan(s.dir)
 	s.admin = adminKubeconfig{file: s.Kubeconfig(), copy: rec.Kubeconfig, servers: rec.servers()}
 	for _, h := range rec.Hosts {
 		s.hosts = append(s.hosts, &host{
-			hostRecord: h, paths: hostPaths(s.dir, h.Name), cgroup: rec.cgroup(h), weight: rec.weight(h),
-			env: rec.Env, groups: s.groups, lan: s.lan,
+			hostRecord: h,
+			paths:      hostPaths(s.dir, h.Name),
+			cgroup:     rec.cgroup(h),
+			weight:     rec.weight(h),
+			env:        rec.Env,
+			groups:     s.groups,
+			lan:        s.lan,
 		})
 	}
 }
@@ -115,7 +121,7 @@ func (s *Cluster) joinAll() {
 
 // List returns the names of all clusters, sorted, including those that an interrupted Up left behind.
 func List() ([]string, error) {
-	root, err := rootFolder("")
+	root, err := rootDir("")
 	if err != nil {
 		return nil, err
 	}
@@ -133,11 +139,11 @@ func List() ([]string, error) {
 	return names, nil
 }
 
-func folderOf(name string) (string, error) {
+func clusterDir(name string) (string, error) {
 	if err := validateName(name); err != nil {
 		return "", err
 	}
-	root, err := rootFolder("")
+	root, err := rootDir("")
 	if err != nil {
 		return "", err
 	}
@@ -151,26 +157,26 @@ func notFound(name string) error {
 // Name is the cluster's name.
 func (s *Cluster) Name() string { return s.rec.Name }
 
-// Dir is the cluster's folder; a host's data, log and run folders are in hosts/HOST below it.
+// Dir is the cluster's directory; a host's data, log and run directories are in hosts/HOST below it.
 func (s *Cluster) Dir() string { return s.dir }
 
 // Kubeconfig is the path of the administrator's kubeconfig: its current context is the first server's, and each server
 // has a context of its name.
 func (s *Cluster) Kubeconfig() string { return filepath.Join(s.dir, kubeconfigFile) }
 
-// LogFile is the path of what a host's holt process prints, over all its starts.
+// LogFile is the path of a host's log, which collects the output of its holt process across restarts.
 func (s *Cluster) LogFile(host string) string { return hostPaths(s.dir, host).logFile }
 
-// DataDir is the path of what a host's holt process keeps.
+// DataDir is the path of a host's data directory.
 func (s *Cluster) DataDir(host string) string { return hostPaths(s.dir, host).data }
 
-// RunDir is where a host keeps what does not outlive a boot.
+// RunDir is the path of a host's run directory, whose contents do not survive a reboot.
 func (s *Cluster) RunDir(host string) string { return hostPaths(s.dir, host).run }
 
 // UpgradeKeyFile takes the place of /etc/holt/upgrade.pub for a host. Up does not create it.
 func (s *Cluster) UpgradeKeyFile(host string) string { return hostPaths(s.dir, host).upgradeKeys }
 
-// Hosts lists the hosts, servers first. Only a server that runs and answers within two seconds can be the leader.
+// Hosts lists the hosts, servers first. A server is shown as the leader only if it responds within two seconds.
 func (s *Cluster) Hosts(ctx context.Context) ([]Host, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -186,7 +192,7 @@ func (s *Cluster) Hosts(ctx context.Context) ([]Host, error) {
 				return err
 			}
 			if cluster != nil && h.Role == RoleServer && hosts[i].State == StateRunning {
-				hosts[i].Leader = leads(ctx, cluster, h)
+				hosts[i].Leader = isLeader(ctx, cluster, h)
 			}
 			return nil
 		})
@@ -194,13 +200,18 @@ func (s *Cluster) Hosts(ctx context.Context) ([]Host, error) {
 	return hosts, group.Wait()
 }
 
-// leads is false for a server that does not answer.
-func leads(ctx context.Context, cluster API, h *host) bool {
+// isLeader asks a server whether it is the leader. It returns false if the server does not respond.
+func isLeader(ctx context.Context, cluster API, h *host) bool {
 	leader, err := cluster.Status(ctx, h.Address)
-	if err != nil { // after holt rotate, only the server's own file works
-		if own, err := (adminKubeconfig{file: filepath.Join(h.paths.data, "admin.kubeconfig")}).api(); err == nil {
-			leader, _ = own.Status(ctx, h.Address)
-		}
+	if err == nil {
+		return leader
 	}
+	// After holt rotate, only the kubeconfig in the server's own data directory works.
+	ownConfig := adminKubeconfig{file: filepath.Join(h.paths.data, "admin.kubeconfig")}
+	own, err := ownConfig.api()
+	if err != nil {
+		return false
+	}
+	leader, _ = own.Status(ctx, h.Address)
 	return leader
 }

@@ -11,16 +11,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockPatience bounds the wait for a lock. Only Up may hold one for longer than that.
-const lockPatience = 30 * time.Second
+// lockTimeout bounds the wait for a lock. Only Up may hold one for longer than that.
+const lockTimeout = 30 * time.Second
 
-// machineLockName is a socket in the abstract namespace, whose scope is the network namespace: just the scope of
-// the links, addresses and routes that the lock arbitrates. It leaves no file, and dies with its process.
+// machineLockName is the name of an abstract Unix socket. Such a name is scoped to the network namespace, just like the
+// links, addresses and routes that the lock protects. The socket leaves no file behind, and closes when its process exits.
 const machineLockName = "@holt-sandbox-allocation"
 
-// lockMachine serialises, over all folders of clusters, what claims or gives back names, subnets and forwarding.
+// lockMachine serializes changes to cluster names, subnets and IP forwarding, even among clusters with different root
+// directories.
 func lockMachine(ctx context.Context) (unlock func(), err error) {
-	ctx, cancel := context.WithTimeout(ctx, lockPatience)
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	err = poll(ctx, func() (bool, error) {
 		l, err := net.Listen("unix", machineLockName)
@@ -34,15 +35,15 @@ func lockMachine(ctx context.Context) (unlock func(), err error) {
 		return true, nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("waiting for other local clusters to be made or removed: %w", err)
+		return nil, fmt.Errorf("waiting for other local clusters to be created or removed: %w", err)
 	}
 	return unlock, nil
 }
 
-// lockFolder takes a lock on the folder itself: unix.LOCK_EX or unix.LOCK_SH. The error wraps os.ErrNotExist if
-// the folder is not there, or not any more.
-func lockFolder(ctx context.Context, dir string, how int) (unlock func(), err error) {
-	ctx, cancel := context.WithTimeout(ctx, lockPatience)
+// lockDir locks the directory itself with unix.LOCK_EX or unix.LOCK_SH. The error wraps os.ErrNotExist if the directory
+// does not exist or is removed during the wait.
+func lockDir(ctx context.Context, dir string, how int) (unlock func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	err = poll(ctx, func() (bool, error) {
 		f, err := os.Open(dir)
@@ -64,12 +65,12 @@ func lockFolder(ctx context.Context, dir string, how int) (unlock func(), err er
 		return true, nil
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return nil, fmt.Errorf("%s: %w; try again when it has ended", dir, ErrBusy)
+		return nil, fmt.Errorf("%s: %w; try again when it has finished", dir, ErrBusy)
 	}
 	return unlock, err
 }
 
-// sameFile tells whether the open folder is still the one at dir: a lock on a removed folder guards nothing.
+// sameFile reports whether the open directory is still the one at dir. A lock on a removed directory protects nothing.
 func sameFile(f *os.File, dir string) bool {
 	a, err := f.Stat()
 	if err != nil {
@@ -79,10 +80,10 @@ func sameFile(f *os.File, dir string) bool {
 	return err == nil && os.SameFile(a, b)
 }
 
-// pollInterval is short because what is waited for (a process's end, a socket) takes milliseconds.
+// pollInterval is short because most waits, such as for a process to exit, take only milliseconds.
 const pollInterval = 20 * time.Millisecond
 
-// poll waits for a condition that nothing announces, until ctx ends.
+// poll calls done until it returns true or an error, or until ctx is done.
 func poll(ctx context.Context, done func() (bool, error)) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()

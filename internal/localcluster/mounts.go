@@ -28,7 +28,8 @@ func unmountBelow(dir string, except ...string) error {
 		if len(mounts) == 0 {
 			return nil
 		}
-		// A bind mount of a shared folder of the machine would pass on what is unmounted below it: to the machine.
+		// Make the mounts private first. Otherwise, unmounting below a bind mount of a shared directory would propagate to
+		// the machine's own mounts.
 		for _, m := range mounts {
 			if err := unix.Mount("", m.Mountpoint, "", unix.MS_PRIVATE, ""); err != nil && !errors.Is(err, unix.EINVAL) {
 				return fmt.Errorf("making the mount %s private: %w", m.Mountpoint, err)
@@ -49,11 +50,13 @@ func unmountBelow(dir string, except ...string) error {
 	}
 }
 
-// abortNFS fails all requests of the pods' NFS volumes below dir, until stop is called. A host that is cut off cannot deliver its
-// writes, and a process with such writes cannot be killed. Each network namespace has NFS clients of its own.
+// abortNFS aborts all requests to the pods' NFS volumes below dir until stop is called. A host that is cut off cannot
+// deliver its writes, and a process with pending writes cannot be killed. Other hosts are not affected, because each
+// network namespace has its own NFS clients.
 func abortNFS(ctx context.Context, dir string) (stop func(), err error) {
 	volumes, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
-		return !strings.HasPrefix(m.Mountpoint, dir+"/") || !strings.Contains(m.Mountpoint, "/volumes/kubernetes.io~nfs/"), false
+		isNFSVolume := strings.HasPrefix(m.Mountpoint, dir+"/") && strings.Contains(m.Mountpoint, "/volumes/kubernetes.io~nfs/")
+		return !isNFSVolume, false
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup
@@ -61,7 +64,7 @@ func abortNFS(ctx context.Context, dir string) (stop func(), err error) {
 		group.Go(func() {
 			fd, err := unix.Open(m.Mountpoint, unix.O_PATH|unix.O_CLOEXEC, 0) // keeps the mount for the next round
 			if err != nil {
-				return // its pod has ended
+				return // its pod has stopped
 			}
 			for sleep.For(ctx, 100*time.Millisecond) {
 				_ = unix.Unmount(m.Mountpoint, unix.MNT_FORCE) // aborts the requests, and then finds the mount busy

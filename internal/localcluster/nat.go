@@ -20,15 +20,15 @@ import (
 const (
 	forwardFile = "/proc/sys/net/ipv4/ip_forward"
 	tablePrefix = "holt_"
-	nameIPv6    = " IPv6" // ends the name of the firewall rules for IPv6
-	// forwardMark is an empty chain in the tables of those clusters that need ip_forward on a machine that had it
-	// off. The last of them to go puts it back to off. The mark is in the kernel, not in a file, so that it counts
-	// clusters of all folders and is forgotten by a reboot together with ip_forward itself.
+	ipv6Suffix  = " IPv6" // appended to the name of the firewall rules for IPv6
+	// forwardMark is an empty chain that marks a cluster's table if ip_forward was off before local clusters turned it on.
+	// Removing the last marked cluster turns it off again. The mark is kept in the kernel instead of a file, so it covers
+	// clusters in all root directories and disappears on reboot, together with the setting itself.
 	forwardMark = "restore_ip_forward"
 )
 
-// setForwarding lets the cluster's hosts reach what the machine reaches, under the machine's address, unless it is offline.
-// The machine's lock must be held.
+// setForwarding lets the hosts reach whatever the machine can reach, using the machine's address, unless the cluster is
+// offline. The caller must hold the machine lock.
 func (l lan) setForwarding() error {
 	conn, err := nftables.New()
 	if err != nil {
@@ -55,7 +55,7 @@ func (l lan) setForwarding() error {
 		conn.AddChain(&nftables.Chain{Name: forwardMark, Table: table})
 	}
 	if err := conn.Flush(); err != nil {
-		return fmt.Errorf("making the nftables table %s: %w", table.Name, err)
+		return fmt.Errorf("creating the nftables table %s: %w", table.Name, err)
 	}
 	if on {
 		return nil
@@ -63,25 +63,25 @@ func (l lan) setForwarding() error {
 	return writeForwarding("1")
 }
 
-// openFirewall lets the bridge through chains that drop by default, as Docker's does. The cluster may work without, so a
-// failure is only a warning.
+// openFirewall lets the bridge's traffic through chains that drop by default, as Docker's does. The cluster may work
+// anyway, so a failure is only a warning.
 func (l lan) openFirewall(log *slog.Logger) {
-	if l.offline { // the warning would name the cluster's own chain
+	if l.offline { // the warning would be about the cluster's own chain
 		log = slog.New(slog.DiscardHandler)
 	}
 	allow(firewall.Traffic{Name: l.bridge, Interface: l.bridge, Sources: l.subnet}, log)
-	if l.ipv6 { // a machine may show bridged frames to its firewall
-		allow(firewall.Traffic{Name: l.bridge + nameIPv6, Interface: l.bridge, Sources: netip.PrefixFrom(toIPv6(l.subnet.Addr()), 64)}, log)
+	if l.ipv6 { // some machines pass bridged frames through their firewall
+		allow(firewall.Traffic{Name: l.bridge + ipv6Suffix, Interface: l.bridge, Sources: netip.PrefixFrom(toIPv6(l.subnet.Addr()), 64)}, log)
 	}
 }
 
 func allow(traffic firewall.Traffic, log *slog.Logger) {
 	report, err := firewall.Allow(traffic)
 	if err != nil {
-		log.Warn("the machine's firewall could not be checked", "error", err)
+		log.Warn("could not check the machine's firewall", "error", err)
 	}
 	for _, b := range report.Blocked {
-		log.Warn("a firewall keeps the hosts from registries; this command opens it", "chain", b.Chain, "command", b.Command)
+		log.Warn("a firewall blocks the hosts' access to registries; run this command to allow it", "chain", b.Chain, "command", b.Command)
 	}
 }
 
@@ -101,7 +101,8 @@ func (l lan) unsetForwarding() error {
 		return fmt.Errorf("listing nftables tables: %w", err)
 	}
 	if len(marked) == 1 && marked[0] == name {
-		// Before the mark goes, so that a kill in between leaves the mark for the next try.
+		// Turn forwarding off before removing the mark, so that the next attempt still finds the mark if this one is
+		// killed.
 		if err := writeForwarding("0"); err != nil {
 			return err
 		}
@@ -114,7 +115,7 @@ func (l lan) unsetForwarding() error {
 	if err := conn.Flush(); err != nil {
 		return fmt.Errorf("removing the nftables table %s: %w", name, err)
 	}
-	return errors.Join(firewall.Remove(l.bridge), firewall.Remove(l.bridge+nameIPv6))
+	return errors.Join(firewall.Remove(l.bridge), firewall.Remove(l.bridge+ipv6Suffix))
 }
 
 func markedTables(conn *nftables.Conn) ([]string, error) {
@@ -131,8 +132,8 @@ func markedTables(conn *nftables.Conn) ([]string, error) {
 	return marked, nil
 }
 
-// masquerade is: oifname != BRIDGE ip saddr SUBNET ip daddr != SUBNET masquerade. On a machine that shows bridged
-// frames to nftables, what goes from host to host for a pod comes by here too, and keeps its address.
+// masquerade builds the rule "oifname != BRIDGE ip saddr SUBNET ip daddr != SUBNET masquerade". On a machine that passes
+// bridged frames through nftables, pod traffic between hosts also reaches this rule, and must keep its source address.
 func masquerade(subnet netip.Prefix, bridge string) []expr.Any {
 	name := make([]byte, unix.IFNAMSIZ)
 	copy(name, bridge)
@@ -145,7 +146,10 @@ func masquerade(subnet netip.Prefix, bridge string) []expr.Any {
 			&expr.Cmp{Op: op, Register: 1, Data: network},
 		}
 	}
-	const sourceOffset, destinationOffset = 12, 16 // of the IPv4 header, RFC 791
+	const ( // offsets in the IPv4 header (RFC 791)
+		sourceOffset      = 12
+		destinationOffset = 16
+	)
 	outside := []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyOIFNAME, Register: 1},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: name},

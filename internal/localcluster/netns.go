@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const netnsFolder = "/run/netns"
+const netnsDir = "/run/netns"
 
-// inNetNS calls f with a namespace's handle and a netlink handle inside it; f runs outside. The error wraps
-// os.ErrNotExist if there is no such namespace.
+// inNetNS calls f with a handle to the namespace and a netlink handle that operates inside it. f itself does not run in the
+// namespace. The error wraps os.ErrNotExist if there is no such namespace.
 func inNetNS(name string, f func(netns.NsHandle, *netlink.Handle) error) error {
-	if !isNetNS(filepath.Join(netnsFolder, name)) {
+	if !isNetNS(filepath.Join(netnsDir, name)) {
 		return fmt.Errorf("network namespace %s: %w", name, os.ErrNotExist)
 	}
 	ns, err := netns.GetFromName(name)
@@ -32,13 +32,13 @@ func inNetNS(name string, f func(netns.NsHandle, *netlink.Handle) error) error {
 	return f(ns, inside)
 }
 
-// makeNetNS names a new, empty namespace in the way that ip-netns(8) documents; one that is there stays.
+// makeNetNS creates a named network namespace as described in ip-netns(8), unless it already exists.
 func makeNetNS(name string) error {
-	file := filepath.Join(netnsFolder, name)
+	file := filepath.Join(netnsDir, name)
 	if isNetNS(file) {
 		return nil
 	}
-	if err := os.MkdirAll(netnsFolder, 0o755); err != nil {
+	if err := os.MkdirAll(netnsDir, 0o755); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_RDONLY, 0o444)
@@ -57,13 +57,13 @@ func makeNetNS(name string) error {
 }
 
 func removeNetNS(name string) error {
-	file := filepath.Join(netnsFolder, name)
+	file := filepath.Join(netnsDir, name)
 	err := unmountAndRemove(file)
 	if !errors.Is(err, unix.EBUSY) {
 		return err
 	}
-	// ip-netns(8) has mounted the folder over itself, which hides the first mount of the file. A private mount namespace
-	// can do without that cover. Removing the file there detaches its mounts in all other namespaces.
+	// ip-netns(8) has mounted the directory over itself, which hides the file's original mount. Uncover it in a private
+	// mount namespace. Removing the file there also detaches its mounts in all other namespaces.
 	return onDisposableThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 			return err
@@ -71,7 +71,7 @@ func removeNetNS(name string) error {
 		if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 			return err
 		}
-		for errors.Is(err, unix.EBUSY) && unix.Unmount(netnsFolder, unix.MNT_DETACH) == nil {
+		for errors.Is(err, unix.EBUSY) && unix.Unmount(netnsDir, unix.MNT_DETACH) == nil {
 			err = unmountAndRemove(file)
 		}
 		return err
@@ -90,7 +90,7 @@ func unmountAndRemove(file string) error {
 	return nil
 }
 
-// isNetNS tells a mounted namespace from the plain file that it is mounted on.
+// isNetNS reports whether a namespace is mounted on the file.
 func isNetNS(file string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(file, &st) == nil && st.Type == unix.NSFS_MAGIC

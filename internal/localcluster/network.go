@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// uplink is the name of every host's end of its cable.
+	// uplink is the name of the host's end of its cable, which is a veth pair.
 	uplink = "eth0"
-	// claimPrefix begins the alias of a cluster's bridge; the cluster's folder follows.
+	// claimPrefix is the start of the alias of a cluster's bridge. The rest is the cluster's directory.
 	claimPrefix = "holt sandbox "
 )
 
-// States of a bridge's port, of the kernel's if_bridge.h. A disabled port drops every packet, ARP too, in both
-// directions and in silence: neither end sees its link go down or gets an error, as with a cut beyond a switch. The
-// other states do not last on a bridge without STP.
+// Bridge port states, from the kernel's if_bridge.h. A disabled port silently drops every packet in both directions,
+// including ARP. Neither end sees its link go down or gets an error, just as when a cable is cut beyond a switch. The other
+// states do not persist on a bridge without STP.
 const (
 	portDisabled   = 0
 	portForwarding = 3
@@ -40,7 +40,7 @@ func bridgeName(index int) string { return fmt.Sprintf(bridgePattern, index) }
 // lan is the network between a cluster's hosts, and from them to the machine.
 type lan struct {
 	cluster string
-	dir     string // the local cluster's folder, which the bridge's alias claims
+	dir     string // the local cluster's directory, which the bridge's alias claims
 	bridge  string
 	subnet  netip.Prefix
 	gateway netip.Addr // the machine's address in it
@@ -48,7 +48,8 @@ type lan struct {
 	offline bool       // the machine forwards nothing from it
 }
 
-// claimedElsewhere returns the folder of another cluster of this name whose bridge is there, or "".
+// claimedElsewhere looks for the bridge of a cluster with the same name in another directory. It returns that directory, or
+// "".
 func claimedElsewhere(dir string) (string, error) {
 	links, err := netdump.Links()
 	if err != nil {
@@ -63,15 +64,15 @@ func claimedElsewhere(dir string) (string, error) {
 	return "", nil
 }
 
-// makeBridge makes the virtual switch, with the machine's own address in the cluster's subnet.
+// makeBridge creates the virtual switch, and gives it the machine's address in the cluster's subnet.
 func (l lan) makeBridge() error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = l.bridge
-	// Without an address of its own a bridge takes the lowest of its ports', and changes it as hosts come and go.
+	// Without a fixed MAC address, a bridge uses the lowest one among its ports, which changes as hosts come and go.
 	attrs.HardwareAddr = hardwareAddr(l.gateway)
 	bridge := &netlink.Bridge{LinkAttrs: attrs}
 	if err := netlink.LinkAdd(bridge); err != nil {
-		return fmt.Errorf("making the bridge %s: %w", l.bridge, err)
+		return fmt.Errorf("creating the bridge %s: %w", l.bridge, err)
 	}
 	if err := netlink.LinkSetAlias(bridge, claimPrefix+l.dir); err != nil {
 		return fmt.Errorf("marking the bridge %s: %w", l.bridge, err)
@@ -80,7 +81,7 @@ func (l lan) makeBridge() error {
 		return fmt.Errorf("giving %s its address: %w", l.bridge, err)
 	}
 	if err := netlink.LinkSetUp(bridge); err != nil {
-		return fmt.Errorf("setting %s up: %w", l.bridge, err)
+		return fmt.Errorf("bringing up %s: %w", l.bridge, err)
 	}
 	if l.ipv6 {
 		return addIPv6(netlink.AddrAdd, bridge, l.gateway)
@@ -88,8 +89,8 @@ func (l lan) makeBridge() error {
 	return nil
 }
 
-// removeBridge leaves a bridge of this name alone that bears another's claim. No alias at all means that Up was
-// killed between two of its calls: the index was this cluster's.
+// removeBridge removes the cluster's bridge, unless another cluster has claimed a bridge of that name. A bridge without an
+// alias does belong to this cluster: Up was killed after creating it and before setting the alias.
 func (l lan) removeBridge() error {
 	link, err := netlink.LinkByName(l.bridge)
 	if isNoLink(err) {
@@ -107,19 +108,23 @@ func (l lan) removeBridge() error {
 	return nil
 }
 
-// connect makes what is missing of a host's namespace, its cable to the bridge, address and route.
+// connect creates a host's network namespace, its cable to the bridge, its address and its route, unless they already
+// exist.
 func (l lan) connect(h hostRecord) error {
 	if err := makeNetNS(h.NetNS); err != nil {
-		return fmt.Errorf("making the network namespace %s: %w", h.NetNS, err)
+		return fmt.Errorf("creating the network namespace %s: %w", h.NetNS, err)
 	}
 	err := inNetNS(h.NetNS, func(ns netns.NsHandle, inside *netlink.Handle) error {
 		if err := l.plugIn(h, ns, inside); err != nil {
 			return err
 		}
-		if err := l.configureUplink(h, inside); err != nil || !l.offline {
+		if err := l.configureUplink(h, inside); err != nil {
 			return err
 		}
-		return blockResolvers(inside)
+		if l.offline {
+			return blockResolvers(inside)
+		}
+		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("connecting %s: %w", h.Name, err)
@@ -130,7 +135,7 @@ func (l lan) connect(h hostRecord) error {
 func (l lan) plugIn(h hostRecord, ns netns.NsHandle, inside *netlink.Handle) error {
 	bridge, err := netlink.LinkByName(l.bridge)
 	if err != nil {
-		return fmt.Errorf("the bridge %s: %w", l.bridge, err)
+		return fmt.Errorf("finding the bridge %s: %w", l.bridge, err)
 	}
 	if _, err := inside.LinkByName(uplink); isNoLink(err) {
 		attrs := netlink.NewLinkAttrs()
@@ -139,18 +144,18 @@ func (l lan) plugIn(h hostRecord, ns netns.NsHandle, inside *netlink.Handle) err
 			LinkAttrs:     attrs,
 			PeerName:      uplink,
 			PeerNamespace: netlink.NsFd(ns),
-			// Derived from the IP address: who still has it in an ARP cache finds a host that was killed and started.
+			// The MAC address is derived from the IP address, so ARP caches stay valid when a host is killed and restarted.
 			PeerHardwareAddr: hardwareAddr(h.Address),
 		}
 		if err := netlink.LinkAdd(cable); err != nil {
-			return fmt.Errorf("making the link %s: %w", h.Link, err)
+			return fmt.Errorf("creating the link %s: %w", h.Link, err)
 		}
 	} else if err != nil {
 		return err
 	}
 	outside, err := netlink.LinkByName(h.Link)
 	if err != nil {
-		return fmt.Errorf("the link %s: %w", h.Link, err)
+		return fmt.Errorf("finding the link %s: %w", h.Link, err)
 	}
 	if err := netlink.LinkSetMaster(outside, bridge); err != nil {
 		return fmt.Errorf("plugging %s into %s: %w", h.Link, l.bridge, err)
@@ -165,7 +170,7 @@ func (l lan) configureUplink(h hostRecord, inside *netlink.Handle) error {
 			return err
 		}
 		if err := inside.LinkSetUp(link); err != nil {
-			return fmt.Errorf("setting %s up: %w", name, err)
+			return fmt.Errorf("bringing up %s: %w", name, err)
 		}
 		if name != uplink {
 			continue
@@ -185,8 +190,8 @@ func (l lan) configureUplink(h hostRecord, inside *netlink.Handle) error {
 	return nil
 }
 
-// disconnect removes the host's namespace with all in it. The cable goes first, by name and at once: the kernel
-// takes a namespace apart only later, and a new cable of the same name would find the old one in its place.
+// disconnect removes the host's network namespace and everything in it. It deletes the cable explicitly first, because the
+// kernel destroys namespaces asynchronously, and a new cable of the same name would collide with the old one.
 func (l lan) disconnect(h hostRecord) error {
 	err := inNetNS(h.NetNS, func(_ netns.NsHandle, inside *netlink.Handle) error {
 		link, err := inside.LinkByName(uplink)
@@ -204,8 +209,8 @@ func (l lan) disconnect(h hostRecord) error {
 	return removeNetNS(h.NetNS)
 }
 
-// setCut makes the switch drop all of a host's packets, or none. A host whose cable is not there, or not plugged in
-// because an Up or Start was killed, is cut as it is.
+// setCut makes the bridge drop or forward all of a host's packets. It does nothing if the cable is missing, or if a killed
+// Up or Start never plugged it in, because such a host is cut off anyway.
 func setCut(cable string, cut bool) error {
 	link, err := netlink.LinkByName(cable)
 	if isNoLink(err) {
@@ -228,15 +233,15 @@ func setCut(cable string, cut bool) error {
 	port := nl.NewRtAttr(unix.IFLA_PROTINFO|unix.NLA_F_NESTED, nil)
 	port.AddRtAttr(nl.IFLA_BRPORT_STATE, []byte{state})
 	req.AddData(port)
-	// A link that is down passes nothing as it is.
+	// A link that is down does not pass packets anyway.
 	if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil && !errors.Is(err, unix.ENETDOWN) {
-		return fmt.Errorf("setting the switch's port %s: %w", cable, err)
+		return fmt.Errorf("setting the state of bridge port %s: %w", cable, err)
 	}
 	return nil
 }
 
-// awaitLink returns when a host's cable carries packets. The kernel sees a moment late that both ends are up, and
-// enables the switch's port then, also one that was disabled in between.
+// awaitLink waits until a host's cable carries packets. The kernel takes a moment to notice that both ends are up, and then
+// enables the bridge port even if it has been disabled in the meantime.
 func awaitLink(ctx context.Context, cable string) error {
 	err := poll(ctx, func() (bool, error) {
 		link, err := netlink.LinkByName(cable)

@@ -25,7 +25,8 @@ func dropLeaving(conn *nftables.Conn, table *nftables.Table, bridge string) {
 	add(expr.MetaKeyIIFNAME, expr.VerdictDrop)
 }
 
-// blockResolvers makes a host's own queries fail at once instead of timing out. Its programs read the machine's resolv.conf.
+// blockResolvers makes a host's own DNS queries fail immediately instead of timing out. Programs on the host read the
+// machine's resolv.conf, so these are the name servers to block.
 func blockResolvers(inside *netlink.Handle) error {
 	conf, err := machineResolvConf(resolvConfSources)
 	for line := range strings.Lines(string(conf)) {
@@ -34,7 +35,8 @@ func blockResolvers(inside *netlink.Handle) error {
 			continue
 		}
 		if addr, _ := netip.ParseAddr(fields[1]); addr.Is4() { // the machine does not route the hosts' IPv6
-			err = errors.Join(err, inside.RouteReplace(&netlink.Route{Type: unix.RTN_UNREACHABLE, Dst: ipv4(addr, addr.BitLen()).IPNet}))
+			unreachable := &netlink.Route{Type: unix.RTN_UNREACHABLE, Dst: ipv4(addr, addr.BitLen()).IPNet}
+			err = errors.Join(err, inside.RouteReplace(unreachable))
 		}
 	}
 	if err != nil {

@@ -23,50 +23,50 @@ const (
 	defaultRoot    = "/var/lib/holt/sandboxes"
 )
 
-// rootEnv names the environment variable that moves the folder of all clusters; tests use it.
+// rootEnv names the environment variable that moves the directory of all clusters; tests use it.
 const rootEnv = "HOLT_SANDBOX_ROOT"
 
-// The limits come from how addresses are dealt out within a /24: see hostAddress.
+// These limits follow from how addresses are assigned within a /24; see hostAddress.
 const (
 	maxServers = 89
 	maxAgents  = 154
 )
 
-// Errors that callers may tell apart with errors.Is.
+// Callers can test for these errors with errors.Is.
 var (
-	ErrNotRoot     = errors.New("a local cluster needs root: its hosts are network namespaces; run holt with sudo")
+	ErrNotRoot     = errors.New("a local cluster needs root, because its hosts are network namespaces; run holt with sudo")
 	ErrNotFound    = errors.New("no such local cluster")
-	ErrExists      = errors.New("the local cluster exists already")
+	ErrExists      = errors.New("the local cluster already exists")
 	ErrUnknownHost = errors.New("no such host")
-	ErrBusy        = errors.New("another holt command is at work on it")
+	ErrBusy        = errors.New("another holt command is using it")
 )
 
-// Options describe the cluster that Up starts. The zero value of every field but Name, Servers and Agents is usable.
+// Options describes the cluster that Up starts. Only Name, Servers and Agents have no default.
 type Options struct {
 	// Name is a DNS label, unique on the machine.
 	Name string
 	// Servers is from 1 to 89, Agents from 0 to 154.
 	Servers, Agents int
-	// IPFamily is that of nodes, pods and Services.
+	// IPFamily selects the addresses of nodes, pods and Services.
 	IPFamily IPFamily
-	// VirtualIP gives the API an address that outlives any server. The kubeconfig names it.
+	// VirtualIP gives the API an address that outlives any server. The kubeconfig points to it.
 	VirtualIP bool
-	// AgentFlags are further flags of the hosts that are only agents, by their names without dashes.
+	// AgentFlags holds extra flags for the hosts that run only an agent. The keys are flag names without dashes.
 	AgentFlags map[string]string
-	// ServerFlags are further flags of all servers, in the same form.
+	// ServerFlags holds extra flags for all servers, in the same form.
 	ServerFlags map[string]string
-	// LoadBalancers gives the Services of that type a range in the hosts' network.
+	// LoadBalancers reserves a range of the hosts' network for Services of type LoadBalancer.
 	LoadBalancers bool
 	// Offline keeps the packets and DNS queries of hosts and pods on this machine.
 	Offline bool
 	// ServerAgents runs an agent on each server's host too.
 	ServerAgents bool
-	// Images is a folder that every agent imports images from; "" for none.
+	// Images is a directory that every agent imports images from; "" for none.
 	Images string
 	// Kubeconfig is where Up writes a second copy of the admin kubeconfig, and Down removes it; the file must not
 	// exist. "" for none.
 	Kubeconfig string
-	// Root is the folder of all clusters; "" is $HOLT_SANDBOX_ROOT, or else /var/lib/holt/sandboxes.
+	// Root is the directory of all clusters; "" is $HOLT_SANDBOX_ROOT, or else /var/lib/holt/sandboxes.
 	Root string
 	// Binary is the program that hosts run; "" is the calling program.
 	Binary string
@@ -76,7 +76,7 @@ type Options struct {
 	Pool netip.Prefix
 	// Timeout bounds the wait for the cluster to be ready; 0 is DefaultTimeout.
 	Timeout time.Duration
-	// Keep leaves a cluster that did not become ready as it is, to be looked at.
+	// Keep leaves a cluster in place if it does not become ready, so that it can be inspected.
 	Keep bool
 	// Progress receives one line of plain text for each step of Up. If it is nil, the lines go to Log.
 	Progress io.Writer
@@ -84,22 +84,22 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// complete returns a copy with every default filled in and every path absolute, or says what is wrong with o.
+// complete validates o, and returns a copy with all defaults filled in and all paths made absolute.
 func (o Options) complete() (Options, error) {
 	if err := errors.Join(validateName(o.Name), o.IPFamily.validate()); err != nil {
 		return o, err
 	}
 	if o.Name == "pods" { // holt down would kill the pods of an agent on this machine
-		return o, errors.New("the name pods belongs to the cgroup of this machine's own pods: choose another")
+		return o, errors.New("the name pods is reserved for the cgroup of this machine's own pods; choose another name")
 	}
 	if o.Servers < 1 || o.Servers > maxServers {
-		return o, fmt.Errorf("a local cluster has from 1 to %d servers, not %d", maxServers, o.Servers)
+		return o, fmt.Errorf("a local cluster can have from 1 to %d servers, not %d", maxServers, o.Servers)
 	}
 	if o.Agents < 0 || o.Agents > maxAgents {
-		return o, fmt.Errorf("a local cluster has from 0 to %d agents, not %d", maxAgents, o.Agents)
+		return o, fmt.Errorf("a local cluster can have from 0 to %d agents, not %d", maxAgents, o.Agents)
 	}
-	if o.LoadBalancers && o.Agents > maxAgentsBesideBalancers {
-		return o, fmt.Errorf("--load-balancers leaves addresses for %d agents, not %d", maxAgentsBesideBalancers, o.Agents)
+	if o.LoadBalancers && o.Agents > maxAgentsWithBalancers {
+		return o, fmt.Errorf("--load-balancers leaves room for at most %d agents, not %d", maxAgentsWithBalancers, o.Agents)
 	}
 	if o.Timeout < 0 {
 		return o, fmt.Errorf("the timeout must be positive, not %s", o.Timeout)
@@ -117,7 +117,7 @@ func (o Options) complete() (Options, error) {
 		return o, fmt.Errorf("the subnet pool must be an IPv4 prefix from /16 to /24, not %s", o.Pool)
 	}
 	o.Pool = o.Pool.Masked()
-	// Before the paths: without root some of them cannot even be looked at.
+	// Check for root first, because other users cannot even inspect some of the paths.
 	if err := requireRoot(); err != nil {
 		return o, err
 	}
@@ -126,7 +126,7 @@ func (o Options) complete() (Options, error) {
 
 func (o Options) completePaths() (Options, error) {
 	var err error
-	if o.Root, err = rootFolder(o.Root); err != nil {
+	if o.Root, err = rootDir(o.Root); err != nil {
 		return o, err
 	}
 	if o.Binary == "" {
@@ -138,18 +138,18 @@ func (o Options) completePaths() (Options, error) {
 		return o, err
 	}
 	if info, err := os.Stat(o.Binary); err != nil {
-		return o, fmt.Errorf("the binary for hosts: %w", err)
+		return o, fmt.Errorf("checking the holt binary: %w", err)
 	} else if !info.Mode().IsRegular() || info.Mode().Perm()&0o111 == 0 {
-		return o, fmt.Errorf("the binary for hosts, %s, is not an executable file", o.Binary)
+		return o, fmt.Errorf("the holt binary %s is not an executable file", o.Binary)
 	}
 	if o.Images != "" {
 		if o.Images, err = filepath.Abs(o.Images); err != nil {
 			return o, err
 		}
 		if info, err := os.Stat(o.Images); err != nil {
-			return o, fmt.Errorf("the images folder: %w", err)
+			return o, fmt.Errorf("checking the images directory: %w", err)
 		} else if !info.IsDir() {
-			return o, fmt.Errorf("the images folder, %s, is not a folder", o.Images)
+			return o, fmt.Errorf("the images path %s is not a directory", o.Images)
 		}
 	}
 	if o.Kubeconfig != "" {
@@ -157,10 +157,10 @@ func (o Options) completePaths() (Options, error) {
 			return o, err
 		}
 		if _, err := os.Lstat(o.Kubeconfig); err == nil {
-			return o, fmt.Errorf("%s exists and is not overwritten; name another file for the kubeconfig", o.Kubeconfig)
+			return o, fmt.Errorf("%s already exists and will not be overwritten; choose another file for the kubeconfig", o.Kubeconfig)
 		}
 		if info, err := os.Stat(filepath.Dir(o.Kubeconfig)); err != nil || !info.IsDir() {
-			return o, fmt.Errorf("the kubeconfig cannot be written: %s is not a folder", filepath.Dir(o.Kubeconfig))
+			return o, fmt.Errorf("cannot write the kubeconfig: %s is not a directory", filepath.Dir(o.Kubeconfig))
 		}
 	}
 	return o, nil
@@ -182,8 +182,8 @@ func validateName(name string) error {
 	return nil
 }
 
-// rootFolder resolves symbolic links as far as the folder exists, because the kernel lists mounts by real paths.
-func rootFolder(root string) (string, error) {
+// rootDir resolves symbolic links as far as the directory exists, because the kernel lists mounts by real paths.
+func rootDir(root string) (string, error) {
 	if root == "" {
 		root = os.Getenv(rootEnv)
 	}
@@ -196,12 +196,14 @@ func rootFolder(root string) (string, error) {
 	}
 	rest := ""
 	for existing := root; ; existing = filepath.Dir(existing) {
-		if real, err := filepath.EvalSymlinks(existing); err == nil {
-			return filepath.Join(real, rest), nil
-		} else if errors.Is(err, os.ErrPermission) {
+		resolved, err := filepath.EvalSymlinks(existing)
+		switch {
+		case err == nil:
+			return filepath.Join(resolved, rest), nil
+		case errors.Is(err, os.ErrPermission):
 			return "", ErrNotRoot
-		} else if !errors.Is(err, os.ErrNotExist) {
-			return "", fmt.Errorf("the local clusters' folder %s: %w", root, err)
+		case !errors.Is(err, os.ErrNotExist):
+			return "", fmt.Errorf("resolving the directory for local clusters, %s: %w", root, err)
 		}
 		rest = filepath.Join(filepath.Base(existing), rest)
 	}

@@ -21,7 +21,7 @@ import (
 // child is a host's process that this handle started.
 type child struct {
 	done chan struct{} // closed after the process was reaped
-	err  error         // how it ended; read only after done
+	err  error         // the result of Wait; read it only after done is closed
 }
 
 // spawn starts a host's process inside its namespace and cgroups, detached from this process's terminal and session.
@@ -44,9 +44,9 @@ func (h *host) spawn() error {
 	cmd.Stdout = log
 	cmd.Stderr = log
 	err = onDisposableThread(func() error {
-		birthplace, err := h.groups.enter(filepath.Join(h.cgroup, mainCgroup))
-		if birthplace != nil {
-			defer func() { _ = birthplace.Close() }()
+		cgroupDir, err := h.groups.enter(filepath.Join(h.cgroup, mainCgroup))
+		if cgroupDir != nil {
+			defer func() { _ = cgroupDir.Close() }()
 		}
 		if err != nil {
 			return err
@@ -60,9 +60,9 @@ func (h *host) spawn() error {
 			return fmt.Errorf("entering the network namespace %s: %w", h.NetNS, err)
 		}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		if birthplace != nil {
+		if cgroupDir != nil {
 			cmd.SysProcAttr.UseCgroupFD = true
-			cmd.SysProcAttr.CgroupFD = int(birthplace.Fd())
+			cmd.SysProcAttr.CgroupFD = int(cgroupDir.Fd())
 		}
 		return cmd.Start()
 	})
@@ -119,8 +119,8 @@ func (h *host) exitError() error {
 	}
 }
 
-// mainPID finds a host's holt process, or 0. A child of it has the same command line until it calls exec, so the
-// oldest is taken.
+// mainPID returns the PID of a host's holt process, or 0 if it is not running. A forked child has the same command line
+// until it calls exec, so mainPID picks the oldest match.
 func (h *host) mainPID() (int, error) {
 	pids, err := h.groups.pids(filepath.Join(h.cgroup, mainCgroup))
 	if err != nil {
@@ -134,7 +134,7 @@ func (h *host) mainPID() (int, error) {
 		}
 		start, err := startTime(pid)
 		if err != nil {
-			continue // it ended
+			continue // it has exited
 		}
 		if oldest == 0 || start < oldestStart {
 			oldest = pid
@@ -166,7 +166,7 @@ func startTime(pid int) (uint64, error) {
 	return start, err
 }
 
-// signalMain sends a signal to a host's holt process and waits until it has ended.
+// signalMain sends a signal to a host's holt process and waits until it has exited.
 func (h *host) signalMain(ctx context.Context, signal unix.Signal) error {
 	pid, err := h.mainPID()
 	if err != nil {
@@ -180,7 +180,7 @@ func (h *host) signalMain(ctx context.Context, signal unix.Signal) error {
 		return fmt.Errorf("process %d of %s: %w", pid, h.Name, err)
 	}
 	defer func() { _ = unix.Close(fd) }()
-	// Only now does the number stand for one process; see that it is still the right one.
+	// The PID could have been reused before the pidfd was opened, so check that it is still the right process.
 	if !runsCommand(pid, h.Command) {
 		return fmt.Errorf("%s: %w", h.Name, ErrNotRunning)
 	}
@@ -190,14 +190,14 @@ func (h *host) signalMain(ctx context.Context, signal unix.Signal) error {
 	return waitPidfd(ctx, fd)
 }
 
-// waitPidfd waits until a process has ended. It looks at ctx several times a second.
+// waitPidfd waits until a process has exited. It checks ctx several times a second.
 func waitPidfd(ctx context.Context, fd int) error {
-	const slice = 100 * time.Millisecond
+	const checkInterval = 100 * time.Millisecond
 	for {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(slice.Milliseconds()))
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(checkInterval.Milliseconds()))
 		if err != nil && !errors.Is(err, unix.EINTR) {
 			return err
 		}

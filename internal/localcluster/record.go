@@ -42,10 +42,10 @@ type hostRecord struct {
 	Name    string     `json:"name"`
 	Role    string     `json:"role"`
 	Address netip.Addr `json:"address"`
-	// NetNS is the name of its network namespace, Link the machine's end of its cable.
+	// NetNS is the name of its network namespace, and Link is the machine's end of its cable.
 	NetNS string `json:"netns"`
 	Link  string `json:"link"`
-	// Command starts the host's process, the first time and every other.
+	// Command is the command line of the host's process. It is the same for every start.
 	Command []string `json:"command"`
 }
 
@@ -88,7 +88,8 @@ func (r *record) planHost(role string, number int) hostRecord {
 
 func netnsPrefix(cluster string) string { return "holt-" + cluster + "-" }
 
-// parseNetNS tells whose network namespace has this name. Clusters' names may have hyphens too; hosts' have just one.
+// parseNetNS finds out which host of the cluster a network namespace belongs to. Cluster names may contain hyphens too, but
+// a host name has exactly one.
 func parseNetNS(cluster, netns string) (role string, number int, ok bool) {
 	host, ok := strings.CutPrefix(netns, netnsPrefix(cluster))
 	if !ok {
@@ -99,8 +100,8 @@ func parseNetNS(cluster, netns string) (role string, number int, ok bool) {
 	return role, number, err == nil && (role == RoleServer || role == RoleAgent)
 }
 
-// hostAddress gives servers .11 to .99 and agents .101 to .254, so that an address tells the host. A record that was
-// recovered to be removed has no subnet, and its hosts no address.
+// hostAddress gives servers .11 to .99 and agents .101 to .254, so that the host can be recognized from its address. A
+// record from recoverRecord has no subnet, so its hosts get the zero address.
 func hostAddress(subnet netip.Prefix, role string, number int) netip.Addr {
 	if !subnet.IsValid() {
 		return netip.Addr{}
@@ -196,20 +197,20 @@ func (r *record) lan(dir string) lan {
 	return lan{cluster: r.Name, dir: dir, bridge: r.Bridge, subnet: r.Subnet, gateway: r.Gateway, ipv6: r.IPFamily.hasIPv6(), offline: r.Offline}
 }
 
-// Files of a cluster's folder.
+// Files of a cluster's directory.
 const (
 	recordFile      = "sandbox.json"
 	serverTokenFile = "server-token"
 	agentTokenFile  = "agent-token"
 	kubeconfigFile  = "kubeconfig"
 	resolvConfFile  = "resolv.conf"
-	hostsFolder     = "hosts"
+	hostsDir        = "hosts"
 )
 
 type paths struct{ dir, data, log, run, logFile, cutMark, agentConfig, upgradeKeys string }
 
 func hostPaths(dir, host string) paths {
-	base := filepath.Join(dir, hostsFolder, host)
+	base := filepath.Join(dir, hostsDir, host)
 	return paths{
 		dir:         base,
 		data:        filepath.Join(base, "data"),
@@ -230,7 +231,7 @@ func (r *record) write(dir string) error {
 	return datadir.WriteFile(filepath.Join(dir, recordFile), append(data, '\n'))
 }
 
-// readRecord returns an error that wraps os.ErrNotExist if the cluster's Up was killed before it made anything.
+// readRecord returns an error that wraps os.ErrNotExist if the cluster's Up was killed before it created anything.
 func readRecord(dir string) (*record, error) {
 	file := filepath.Join(dir, recordFile)
 	data, err := os.ReadFile(file)
@@ -242,12 +243,12 @@ func readRecord(dir string) (*record, error) {
 		return nil, fmt.Errorf("%s is damaged: %w", file, err)
 	}
 	if r.Version != recordVersion || r.Name != filepath.Base(dir) || len(r.Hosts) == 0 {
-		return nil, fmt.Errorf("%s is not a record that this holt understands", file)
+		return nil, fmt.Errorf("%s is not in a format that this version of holt understands", file)
 	}
 	return &r, nil
 }
 
-// weight lets a server have as much of a busy machine as the agents that it serves.
+// weight returns a host's CPU weight. On a busy machine, a server gets as much CPU time as all the agents that it serves.
 func (r *record) weight(h hostRecord) int {
 	if h.Role != RoleServer {
 		return 1

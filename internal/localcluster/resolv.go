@@ -9,12 +9,12 @@ import (
 	"strings"
 )
 
-// Where the machine's resolvers are named. The second is systemd-resolved's list of the servers behind its own
-// address on loopback, which is all that the first names then.
+// resolvConfSources lists the files that may contain the machine's name servers. With systemd-resolved, the first has only
+// a loopback address, and the second lists the servers behind that address.
 var resolvConfSources = []string{"/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"}
 
-// machineResolvConf returns the machine's resolv.conf(5) without servers on loopback: in a host's namespace
-// nobody answers there. A machine without resolvers gives a file without resolvers.
+// machineResolvConf returns the machine's resolv.conf(5) without loopback name servers, which are unreachable from a host's
+// namespace. If the machine has no other name servers, neither does the result.
 func machineResolvConf(sources []string) ([]byte, error) {
 	var out []byte
 	for _, source := range sources {

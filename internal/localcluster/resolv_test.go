@@ -37,7 +37,8 @@ func TestMachineResolvConf(t *testing.T) {
 
 // SetMachineResolver replaces the machine's resolv.conf for the clusters of one test.
 func SetMachineResolver(t *testing.T, addr string) {
-	before, file := resolvConfSources, filepath.Join(t.TempDir(), "resolv.conf")
+	before := resolvConfSources
+	file := filepath.Join(t.TempDir(), "resolv.conf")
 	if err := os.WriteFile(file, []byte("nameserver "+addr), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 // cpuPeriod is the kernel's default period of a CPU quota, in microseconds.
 const cpuPeriod = 100_000
 
-// LimitCPU gives all processes of a host together, pods too, so many percent of one core. 0 lifts the limit, and so
-// does a power cut.
+// LimitCPU limits all processes of a host, including its pods, to a percentage of one core. Passing 0 removes the limit,
+// and so does Kill.
 func LimitCPU(s *Cluster, name string, percent int) error {
 	h, err := s.host(name)
 	if err != nil {
@@ -37,7 +37,7 @@ func LimitCPU(s *Cluster, name string, percent int) error {
 	return fmt.Errorf("%s has no cgroup with the CPU controller; start the host, or enable the controller", name)
 }
 
-// Cgroups lists the cgroups of a host by their folders, each with the IDs of its processes. A host without power has no cgroups.
+// Cgroups maps the directory of each of a host's cgroups to the PIDs in it. A host that has been killed has no cgroups.
 func Cgroups(s *Cluster, name string) (map[string][]int, error) {
 	h, err := s.host(name)
 	if err != nil {

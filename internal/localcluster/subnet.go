@@ -11,8 +11,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/netdump"
 )
 
-// pickSubnet returns the first /24 of the pool that overlaps no address and no route of the machine and no
-// cluster's record, and whose links' names are free. The machine's lock must be held until the bridge is there.
+// pickSubnet returns the first /24 of the pool that does not overlap the machine's addresses, its routes or another
+// cluster's subnet, and whose bridge name is free. The caller must hold the machine lock until it has created the bridge.
 func pickSubnet(root string, pool netip.Prefix) (index int, subnet netip.Prefix, err error) {
 	taken, err := takenPrefixes(root)
 	if err != nil {
@@ -75,7 +75,8 @@ func takenPrefixes(root string) ([]netip.Prefix, error) {
 	for _, file := range records {
 		r, err := readRecord(filepath.Dir(file))
 		if err != nil {
-			// Just removed, or damaged: then what it has in the kernel reserves enough.
+			// The record is damaged or has just been removed. The cluster's addresses in the kernel still reserve its
+			// subnet.
 			continue
 		}
 		taken = append(taken, r.Subnet)

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// onDisposableThread runs f on a thread that may change its own namespaces and cgroups, because it ends with f and
-// is gone when onDisposableThread returns.
+// onDisposableThread runs f on a separate thread, so f may change that thread's namespaces and cgroups. The thread has
+// exited by the time onDisposableThread returns.
 func onDisposableThread(f func() error) error {
 	type result struct {
 		tid int
@@ -21,13 +21,13 @@ func onDisposableThread(f func() error) error {
 	go func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == os.Getpid() {
-			// The process's first thread cannot end. While this goroutine holds it, the next one gets another.
+			// The process's main thread cannot exit. While this goroutine holds it, the next one gets another.
 			err := onDisposableThread(f)
 			runtime.UnlockOSThread()
 			done <- result{err: err}
 			return
 		}
-		// A goroutine that ends without unlocking takes its thread with it.
+		// A goroutine that returns without unlocking takes its thread with it.
 		done <- result{tid: unix.Gettid(), err: f()}
 	}()
 	r := <-done
@@ -37,11 +37,12 @@ func onDisposableThread(f func() error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	task := "/proc/self/task/" + strconv.Itoa(r.tid)
-	if err := poll(ctx, func() (bool, error) {
+	waitErr := poll(ctx, func() (bool, error) {
 		_, err := os.Stat(task)
 		return os.IsNotExist(err), nil
-	}); err != nil && r.err == nil {
-		return err
+	})
+	if r.err != nil {
+		return r.err
 	}
-	return r.err
+	return waitErr
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/kernel"
 )
 
-// cleanupTimeout bounds the removal of a cluster that did not become ready, after its caller's context has ended.
+// cleanupTimeout limits the removal of a cluster that did not become ready. The caller's context may be done by then.
 const cleanupTimeout = time.Minute
 
 // Up starts a cluster and returns once every server is serving, one of them is the leader, and every agent's Node is Ready.
@@ -56,12 +56,12 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	return nil, err
 }
 
-// reserve makes and locks the cluster's folder, which stands for its name.
+// reserve claims the cluster's name by creating and locking its directory.
 func reserve(ctx context.Context, dir string) (unlock func(), err error) {
-	// The last Down removes the parent as well, perhaps between the two calls.
+	// Removing the last cluster also removes the parent directory, which can happen between these two calls.
 	for range 10 {
 		if err = os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-			return nil, fmt.Errorf("the local clusters' folder: %w", err)
+			return nil, fmt.Errorf("creating the directory for local clusters: %w", err)
 		}
 		err = os.Mkdir(dir, 0o700)
 		if !errors.Is(err, os.ErrNotExist) {
@@ -74,9 +74,9 @@ func reserve(ctx context.Context, dir string) (unlock func(), err error) {
 			"and start its hosts with: holt host start HOST --name %s", ErrExists, name, dir, name, name, name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("making the local cluster's folder: %w", err)
+		return nil, fmt.Errorf("creating the local cluster's directory: %w", err)
 	}
-	return lockFolder(ctx, dir, unix.LOCK_EX)
+	return lockDir(ctx, dir, unix.LOCK_EX)
 }
 
 func (s *Cluster) bringUp(ctx context.Context, o Options) error {
@@ -86,7 +86,7 @@ func (s *Cluster) bringUp(ctx context.Context, o Options) error {
 		return err
 	}
 	if err := kernel.CheckNeighbours(len(s.hosts) * len(s.hosts)); err != nil {
-		o.Log.Warn("the hosts may not reach each other", "error", err)
+		o.Log.Warn("the hosts may be unable to reach each other", "error", err)
 	}
 	resolvers, err := machineResolvConf(resolvConfSources)
 	if err != nil {
@@ -98,22 +98,15 @@ func (s *Cluster) bringUp(ctx context.Context, o Options) error {
 	if err := datadir.WriteFile(filepath.Join(s.dir, resolvConfFile), resolvers); err != nil {
 		return err
 	}
+
 	var booting errgroup.Group
 	for _, h := range s.hosts {
-		booting.Go(func() error {
-			if err := h.boot(ctx); err != nil || h.Role != RoleServer || !h.runsAgent() {
-				return err
-			}
-			settings, err := json.Marshal(s.rec.agentSettings(o, s.dir, h.hostRecord))
-			if err != nil {
-				return err
-			}
-			return datadir.WriteFile(h.paths.agentConfig, settings)
-		})
+		booting.Go(func() error { return s.prepareHost(ctx, o, h) })
 	}
 	if err := booting.Wait(); err != nil {
 		return err
 	}
+
 	w := &watch{hosts: s.hosts, report: o.report}
 	if err := s.startFirst(ctx, w); err != nil {
 		return err
@@ -133,7 +126,23 @@ func (s *Cluster) bringUp(ctx context.Context, o Options) error {
 	return s.admin.publish()
 }
 
-// claim takes a subnet and makes what is the cluster's but no host's, with the machine's lock held.
+// prepareHost boots a host. For a server that also runs an agent, it writes that agent's configuration file.
+func (s *Cluster) prepareHost(ctx context.Context, o Options, h *host) error {
+	if err := h.boot(ctx); err != nil {
+		return err
+	}
+	if h.Role != RoleServer || !h.runsAgent() {
+		return nil
+	}
+	settings, err := json.Marshal(s.rec.agentSettings(o, s.dir, h.hostRecord))
+	if err != nil {
+		return err
+	}
+	return datadir.WriteFile(h.paths.agentConfig, settings)
+}
+
+// claim picks a subnet and creates what all hosts share: the record, the bridge, the firewall rules and the parent cgroup.
+// It holds the machine lock throughout.
 func (s *Cluster) claim(ctx context.Context, o Options) error {
 	unlock, err := lockMachine(ctx)
 	if err != nil {
@@ -147,12 +156,15 @@ func (s *Cluster) claim(ctx context.Context, o Options) error {
 	if other != "" {
 		return fmt.Errorf("%w: %s, in %s; choose another name", ErrExists, o.Name, other)
 	}
-	if left, err := recoverRecord(s.dir); err != nil {
+	leftover, err := recoverRecord(s.dir)
+	if err != nil {
 		return err
-	} else if left != nil {
-		return fmt.Errorf("%w: %s, whose folder somebody removed; remove the rest with: holt down --name %s",
+	}
+	if leftover != nil {
+		return fmt.Errorf("%w: %s, although its directory was deleted; remove what is left with: holt down --name %s",
 			ErrExists, o.Name, o.Name)
 	}
+
 	index, subnet, err := pickSubnet(o.Root, o.Pool)
 	if err != nil {
 		return err

@@ -310,7 +310,7 @@ func TestKubeconfigCopy(t *testing.T) {
 	if got, _ := os.ReadFile(file); string(got) != "the user's own" {
 		t.Errorf("down changed a file that is not the local cluster's: %q", got)
 	}
-	if _, err := localcluster.Up(t.Context(), o); err == nil || !strings.Contains(err.Error(), "not overwritten") {
+	if _, err := localcluster.Up(t.Context(), o); err == nil || !strings.Contains(err.Error(), "will not be overwritten") {
 		t.Errorf("with an existing file: error %v", err)
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Errors of the verbs on a host.
+// These errors are returned by operations on a host.
 var (
-	ErrNotRunning = errors.New("its holt process does not run")
-	ErrRunning    = errors.New("its holt process runs already")
+	ErrNotRunning = errors.New("its holt process is not running")
+	ErrRunning    = errors.New("its holt process is already running")
 	ErrPaused     = errors.New("the host is paused; resume it first")
 )
 
-// verbTimeout bounds what a verb waits for, unless its caller's context ends sooner.
+// verbTimeout limits an operation on a host.
 const verbTimeout = 30 * time.Second
 
 // onHost runs f with the host's lock held.
@@ -30,7 +30,7 @@ func (s *Cluster) onHost(ctx context.Context, name string, f func(context.Contex
 	if err != nil {
 		return err
 	}
-	unlockCluster, err := lockFolder(ctx, s.dir, unix.LOCK_SH)
+	unlockCluster, err := lockDir(ctx, s.dir, unix.LOCK_SH)
 	if errors.Is(err, os.ErrNotExist) {
 		return notFound(s.rec.Name)
 	}
@@ -38,9 +38,9 @@ func (s *Cluster) onHost(ctx context.Context, name string, f func(context.Contex
 		return err
 	}
 	defer unlockCluster()
-	unlockHost, err := lockFolder(ctx, h.paths.dir, unix.LOCK_EX)
+	unlockHost, err := lockDir(ctx, h.paths.dir, unix.LOCK_EX)
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("local cluster %s was never completed: remove it with: holt down --name %s", s.rec.Name, s.rec.Name)
+		return fmt.Errorf("local cluster %s was only partly created; remove it with: holt down --name %s", s.rec.Name, s.rec.Name)
 	}
 	if err != nil {
 		return err
@@ -62,8 +62,8 @@ func (s *Cluster) host(name string) (*host, error) {
 	return nil, fmt.Errorf("%w: %q; local cluster %s has %s", ErrUnknownHost, name, s.rec.Name, strings.Join(names, ", "))
 }
 
-// Kill is a power cut: every process of the host ends at one instant, in silence, and what lives in memory is gone:
-// mounts, the network namespace, cgroups and the run folder. The data and log folders stay.
+// Kill simulates a power cut. All processes of the host die at once without notifying their peers, and everything in memory
+// is lost: mounts, the network namespace, cgroups and the run directory. The data and log directories remain.
 func (s *Cluster) Kill(ctx context.Context, name string) error {
 	return s.onHost(ctx, name, func(ctx context.Context, h *host) error { return h.powerOff(ctx) })
 }
@@ -71,30 +71,30 @@ func (s *Cluster) Kill(ctx context.Context, name string) error {
 // KillProcess sends SIGKILL to the host's holt process alone, as kill -9 does; pods keep running.
 func (s *Cluster) KillProcess(ctx context.Context, name string) error {
 	return s.onHost(ctx, name, func(ctx context.Context, h *host) error {
-		return h.endMain(ctx, unix.SIGKILL)
+		return h.stopMain(ctx, unix.SIGKILL)
 	})
 }
 
-// Stop asks the host's holt process to end (SIGTERM), and waits until it has, at most 30 seconds; pods keep running.
+// Stop sends SIGTERM to the host's holt process, and waits up to 30 seconds for it to exit. Pods keep running.
 func (s *Cluster) Stop(ctx context.Context, name string) error {
 	return s.onHost(ctx, name, func(ctx context.Context, h *host) error {
-		err := h.endMain(ctx, unix.SIGTERM)
+		err := h.stopMain(ctx, unix.SIGTERM)
 		if errors.Is(err, context.DeadlineExceeded) {
-			return fmt.Errorf("%s did not end after SIGTERM; end it with: holt host kill --process %s --name %s: %w",
+			return fmt.Errorf("%s did not exit after SIGTERM; kill it with: holt host kill --process %s --name %s: %w",
 				name, name, s.rec.Name, err)
 		}
 		return err
 	})
 }
 
-// Start runs the host's holt process again, after Stop or KillProcess beside the pods that still run, after Kill on
-// a freshly booted host. It returns once the process runs, not once it serves.
+// Start runs the host's holt process again. After Stop or KillProcess, the pods are still running; after Kill, the host
+// boots from scratch. Start returns as soon as the process is running, without waiting for it to be ready.
 func (s *Cluster) Start(ctx context.Context, name string) error {
 	return s.onHost(ctx, name, func(ctx context.Context, h *host) error { return h.start(ctx) })
 }
 
 // Pause freezes every process of the host, pods too, until Resume. Packets still reach its kernel, which answers
-// pings and accepts connections, as on a host that starves.
+// pings and accepts connections, as on an overloaded host.
 func (s *Cluster) Pause(ctx context.Context, name string) error {
 	return s.onHost(ctx, name, func(ctx context.Context, h *host) error { return h.pause(ctx) })
 }
@@ -104,7 +104,8 @@ func (s *Cluster) Resume(ctx context.Context, name string) error {
 	return s.onHost(ctx, name, func(_ context.Context, h *host) error { return h.resume() })
 }
 
-// Cut drops all packets to and from the host, in silence: connections hang. It holds over Kill and Start, until Heal.
+// Cut silently drops all packets to and from the host, so connections hang. It lasts until Heal, even across Kill and
+// Start.
 func (s *Cluster) Cut(ctx context.Context, name string) error {
 	return s.onHost(ctx, name, func(_ context.Context, h *host) error { return h.cut() })
 }
