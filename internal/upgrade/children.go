@@ -22,27 +22,28 @@ func allProcesses() (pids []int) {
 	return pids
 }
 
-// children lists the children that are alive, and reaps the others.
+// children lists the child processes that are still running, and reaps those that have exited.
 func children() []int { return slices.DeleteFunc(allProcesses(), reaped) }
 
-// reaped is also true for a process that is no child.
+// reaped reaps the process if it has exited, and reports whether it did. It also returns true if pid is not a child.
 func reaped(pid int) bool {
-	ended, err := unix.Wait4(pid, nil, unix.WNOHANG, nil)
-	return err != nil || ended == pid
+	exited, err := unix.Wait4(pid, nil, unix.WNOHANG, nil)
+	return err != nil || exited == pid
 }
 
-// reap waits for the children of the old binary: shims and the watchdog. They would stay as zombies.
+// reap waits for the children that the old binary started, namely shims and the watchdog. Otherwise they would become
+// zombies.
 func reap(ctx context.Context, pids []int) {
-	ended := make(chan os.Signal, 1)
-	signal.Notify(ended, unix.SIGCHLD)
-	defer signal.Stop(ended)
+	exited := make(chan os.Signal, 1)
+	signal.Notify(exited, unix.SIGCHLD)
+	defer signal.Stop(exited)
 	for {
 		pids = slices.DeleteFunc(pids, reaped)
 		if len(pids) == 0 {
 			return
 		}
 		select {
-		case <-ended:
+		case <-exited:
 		case <-ctx.Done():
 			return
 		}

@@ -18,26 +18,26 @@ import (
 
 const (
 	runningBinary = "/proc/self/exe"
-	// spareSpace stays free beside a binary, because the disk may hold the Raft log too.
+	// spareSpace must remain free after a binary is written, because the Raft log may be on the same disk.
 	spareSpace = 64 << 20
-	// failureFile, in the data folder, holds Status.Failure.
+	// failureFile, in the data directory, holds Status.Failure.
 	failureFile = "upgrade-failure"
 )
 
-// folder holds the staged binary and the record of its trial.
-type folder string
+// stagingDir holds the staged binary and the record of its trial.
+type stagingDir string
 
-// folderOf depends on the data folder, because a server and an agent may share the installed binary.
-func folderOf(installed, dataDir string) folder {
+// stagingDirFor derives the name from the data directory, because a server and an agent may share the installed binary.
+func stagingDirFor(installed, dataDir string) stagingDir {
 	sum := sha256.Sum256([]byte(dataDir))
-	return folder(filepath.Join(filepath.Dir(installed), fmt.Sprintf(".holt-upgrade-%x", sum[:4])))
+	return stagingDir(filepath.Join(filepath.Dir(installed), fmt.Sprintf(".holt-upgrade-%x", sum[:4])))
 }
 
-func (f folder) binary() string { return filepath.Join(string(f), "holt") }
+func (dir stagingDir) binary() string { return filepath.Join(string(dir), "holt") }
 
-func (f folder) record() string { return filepath.Join(string(f), "trial.json") }
+func (dir stagingDir) record() string { return filepath.Join(string(dir), "trial.json") }
 
-func (f folder) remove() error { return os.RemoveAll(string(f)) }
+func (dir stagingDir) remove() error { return os.RemoveAll(string(dir)) }
 
 // trial is what the old process leaves for the watchdog and for the new process.
 type trial struct {
@@ -47,22 +47,22 @@ type trial struct {
 	Installed string        `json:"installed"`
 	DataDir   string        `json:"dataDir"`
 	Timeout   time.Duration `json:"timeout"`
-	// Displaced says that the installed file was another binary than the running one, and was overwritten.
+	// Displaced is true if the installed file differed from the running binary and was overwritten with it.
 	Displaced bool `json:"displaced,omitempty"`
 }
 
-func (f folder) trial() (t trial, err error) {
-	data, err := os.ReadFile(f.record())
+func (dir stagingDir) trial() (t trial, err error) {
+	data, err := os.ReadFile(dir.record())
 	if err == nil {
 		err = json.Unmarshal(data, &t)
 	}
 	return t, err
 }
 
-func (t trial) noteFailure(reason string) error {
+func (t trial) recordFailure(reason string) error {
 	if t.Displaced {
-		reason += "; " + t.Installed + " held a binary that this process had not run, and is the old binary again: " +
-			"if a package brought that binary, reinstall the package"
+		reason += "; " + t.Installed + " differed from the running binary and was overwritten with it; " +
+			"if that file came from a package, reinstall the package"
 	}
 	return datadir.WriteFile(filepath.Join(t.DataDir, failureFile), []byte(reason))
 }
@@ -73,12 +73,12 @@ func checkSpace(dir string, size int64) error {
 		return err
 	}
 	if need := uint64(size + spareSpace); free < need {
-		return fmt.Errorf("%s has %d MiB free and needs %d MiB: make room", dir, free>>20, need>>20)
+		return fmt.Errorf("%s has %d MiB free and needs %d MiB; free up some disk space", dir, free>>20, need>>20)
 	}
 	return nil
 }
 
-// writeBinary returns the sum of the file, which is on the disk by then.
+// writeBinary writes an executable file, syncs it to disk, and returns its SHA-256 sum.
 func writeBinary(path string, content io.Reader) (string, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -102,12 +102,13 @@ func (w *syncingWriter) Write(b []byte) (int, error) {
 	n, err := w.file.Write(b)
 	w.unsynced += n
 	if err == nil && w.unsynced >= step {
-		w.unsynced, err = 0, w.file.Sync()
+		w.unsynced = 0
+		err = w.file.Sync()
 	}
 	return n, err
 }
 
-// differs reports whether the file has other content than the running binary.
+// differs reports whether the file's content differs from the running binary.
 func (p *Process) differs(path string) bool {
 	if info, err := os.Stat(path); err != nil || isFile(runningBinary, info) {
 		return false
@@ -117,9 +118,9 @@ func (p *Process) differs(path string) bool {
 	return sum != running
 }
 
-// installRunning makes the running binary the installed one. They differ after the upgrade of a package, or of another
-// process of the machine.
-func installRunning(f folder, installed string) error {
+// installRunning replaces the installed binary with the running one. The two differ after a package upgrade, or after
+// another process on this machine has been upgraded.
+func installRunning(dir stagingDir, installed string) error {
 	info, err := os.Stat(installed)
 	if errors.Is(err, fs.ErrNotExist) || isFile(runningBinary, info) {
 		return nil
@@ -129,7 +130,7 @@ func installRunning(f folder, installed string) error {
 		return err
 	}
 	defer running.Close()
-	previous := f.binary() + ".previous"
+	previous := dir.binary() + ".previous"
 	if _, err := writeBinary(previous, running); err != nil {
 		return err
 	}

@@ -19,25 +19,26 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// stallTimeout ends an upload that makes no progress.
+// stallTimeout is how long an upload may go without progress before it is aborted.
 const stallTimeout = 15 * time.Second
 
-// Handler serves Path to requests that its caller has authorized. accept may refuse a binary, and may be nil.
+// Handler serves Path. The caller must authorize the requests. accept can reject a binary by returning an error, and may be
+// nil.
 func (p *Process) Handler(accept func(Description) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		running, err := p.runningSum()
 		keys, keysErr := p.keys()
 		err = errors.Join(err, keysErr)
 		switch {
-		case err != nil, r.Method == http.MethodGet:
+		case err != nil, r.Method == http.MethodGet: // there is nothing to change
 		case p.cfg.OptOut:
-			err = errors.New("the machine has --remote-upgrade=false: run install.sh on it")
+			err = errors.New("the machine has --remote-upgrade=false; run install.sh on it instead")
 		case p.child:
 			err = errors.New("the agent is upgraded with its server")
-		case os.Getpid() == 1: // its end would end the watchdog
-			err = errors.New("holt is the first process of a container: replace the image, and set --remote-upgrade=false")
+		case os.Getpid() == 1: // if PID 1 exits, the watchdog is killed too
+			err = errors.New("holt is running as PID 1 of a container; replace the image instead, and set --remote-upgrade=false")
 		case !p.changing.TryLock():
-			writeError(w, http.StatusTooManyRequests, errors.New("an earlier upload is still under way: try again"))
+			writeError(w, http.StatusTooManyRequests, errors.New("an earlier upload is still in progress; try again"))
 			return
 		default:
 			defer p.changing.Unlock()
@@ -47,8 +48,16 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 			writeError(w, http.StatusConflict, err)
 			return
 		}
-		s := Status{Version: p.cfg.Version, Arch: runtime.GOARCH, Running: running, Ready: p.cfg.Ready(), OptedOut: p.cfg.OptOut,
-			Child: p.child, Keys: keys}
+
+		s := Status{
+			Version:  p.cfg.Version,
+			Arch:     runtime.GOARCH,
+			Running:  running,
+			Ready:    p.cfg.Ready(),
+			OptedOut: p.cfg.OptOut,
+			Child:    p.child,
+			Keys:     keys,
+		}
 		s.Staged, s.Trial = p.state()
 		if !s.Trial {
 			failure, _ := os.ReadFile(filepath.Join(p.cfg.DataDir, failureFile)) // usually there is none
@@ -58,6 +67,7 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 	})
 }
 
+// change handles the requests that modify something: PUT stages a binary, POST begins its trial, and DELETE discards it.
 func (p *Process) change(w http.ResponseWriter, r *http.Request, running string, keys Keys, accept func(Description) error) error {
 	query := r.URL.Query()
 	sum := query.Get("sha256")
@@ -66,11 +76,14 @@ func (p *Process) change(w http.ResponseWriter, r *http.Request, running string,
 	if err != nil {
 		return err
 	}
-	switch staged, inTrial := p.state(); {
-	case r.Method == http.MethodPost && sum != "" && (sum == running || inTrial && sum == staged):
-		return nil // the client has missed the first response
+
+	staged, inTrial := p.state()
+	alreadyStarted := sum == running || (inTrial && sum == staged)
+	switch {
+	case r.Method == http.MethodPost && sum != "" && alreadyStarted:
+		return nil // the client missed the first response and is retrying
 	case inTrial:
-		return errors.New("another upgrade is restarting the process: wait for its end")
+		return errors.New("another upgrade is restarting the process; wait for it to finish")
 	case r.Method == http.MethodDelete:
 		return p.discard()
 	case r.Method == http.MethodPut:
@@ -86,14 +99,14 @@ func (p *Process) change(w http.ResponseWriter, r *http.Request, running string,
 	case r.Method != http.MethodPost:
 		return errors.New("the method must be GET, PUT, POST or DELETE")
 	case sum == "" || sum != staged:
-		return errors.New("that binary is not staged: run holt upgrade again")
+		return errors.New("that binary is not staged; run holt upgrade again")
 	}
 	timeout, err := time.ParseDuration(query.Get("timeout"))
 	if err != nil || timeout < MinTimeout || timeout > MaxTimeout {
 		return fmt.Errorf("timeout must be between %s and %s", MinTimeout, MaxTimeout)
 	}
-	// Keys, settings and state may have changed since the staging.
-	if err := required.VerifyFile(p.folder.binary(), signature); err != nil {
+	// Keys, settings and state may have changed since the binary was staged.
+	if err := required.VerifyFile(p.staging.binary(), signature); err != nil {
 		return err
 	}
 	if err := p.check(r.Context(), accept); err != nil {
@@ -132,18 +145,18 @@ func writeError(w http.ResponseWriter, code int, err error) {
 func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(v) // a client that went away needs no answer
+	_ = json.NewEncoder(w).Encode(v) // fails only if the client has disconnected
 }
 
-// keys reads the machine's keys for each request, so root replaces them without a restart. Only a missing file means that
-// the machine has no keys. A link to a missing file is an error.
+// keys reads the machine's keys. It runs for each request, so that root can replace them without a restart. Only a missing
+// file means that the machine has no keys; a dangling symlink is an error.
 func (p *Process) keys() (Keys, error) {
 	if _, err := os.Lstat(p.keyFile); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	keys, err := ReadKeys(p.keyFile)
 	if err != nil {
-		return nil, fmt.Errorf("no binary is accepted until root repairs or removes the file of keys: %w", err)
+		return nil, fmt.Errorf("no binary is accepted until root repairs or removes the key file: %w", err)
 	}
 	return keys, nil
 }

@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	// KeyFile holds the public keys whose binaries a machine accepts. It is not a setting, because a release that does not
-	// know a setting refuses to start.
+	// KeyFile holds the public keys that a binary must be signed with. It is not a setting, because an older release would
+	// refuse to start with a setting that it does not know.
 	KeyFile = "/etc/holt/upgrade.pub"
-	// KeyFileVariable names another file than KeyFile.
+	// KeyFileVariable is the environment variable that overrides KeyFile.
 	KeyFileVariable = "HOLT_UPGRADE_KEYS"
 
-	// maxText bounds a file of keys or a signature, in bytes. minisign allows comments of 9 KiB.
-	maxText          = 16 << 10
+	// maxTextSize limits a key file or a signature file, in bytes. minisign allows comments of 9 KiB.
+	maxTextSize      = 16 << 10
 	untrustedComment = "untrusted comment:"
 )
 
-// Keys are public keys of minisign, each in base64.
+// Keys is a list of minisign public keys, each in base64.
 type Keys []string
 
 // ReadKeys reads a file with one or more public keys. Comments and empty lines are optional.
@@ -35,18 +35,19 @@ func ReadKeys(path string) (keys Keys, err error) {
 	for i, line := range lines {
 		var key minisign.PublicKey
 		var secret minisign.PrivateKey
-		switch text := []byte(strings.TrimSpace(line)); {
+		text := []byte(strings.TrimSpace(line))
+		switch {
 		case isComment(line):
 		case key.UnmarshalText(text) == nil:
 			keys = append(keys, key.String())
 		case minisign.IsEncrypted(text) || secret.UnmarshalText(text) == nil:
-			return nil, fmt.Errorf("%s holds a secret key: keep that key off the cluster, and use its public key, minisign.pub", path)
+			return nil, fmt.Errorf("%s holds a secret key; keep that key off the cluster, and use the public key (minisign.pub) instead", path)
 		default:
-			return nil, fmt.Errorf("%s: line %d is not a public key of minisign: copy minisign.pub again", path, i+1)
+			return nil, fmt.Errorf("%s: line %d is not a public key in minisign's format; copy minisign.pub again", path, i+1)
 		}
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s holds no public key: copy minisign.pub again", path)
+		return nil, fmt.Errorf("%s holds no public key; copy minisign.pub again", path)
 	}
 	return keys, nil
 }
@@ -60,7 +61,7 @@ func (k Keys) String() string {
 	return strings.Join(ids, " or ")
 }
 
-// parsed leaves out an invalid key, so that key verifies nothing.
+// parsed skips invalid keys, so they can never verify a signature.
 func (k Keys) parsed() (keys []minisign.PublicKey) {
 	for _, text := range k {
 		var key minisign.PublicKey
@@ -74,21 +75,21 @@ func (k Keys) parsed() (keys []minisign.PublicKey) {
 // keyID prints an ID as the comment in minisign.pub does.
 func keyID(id uint64) string { return fmt.Sprintf("%X", id) }
 
-// readLines undoes what editors and shells do to a text: a byte order mark, UTF-16 and CRLF.
+// readLines reads a text file that an editor or a shell may have converted. It accepts a byte order mark, UTF-16 and CRLF.
 func readLines(path string) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(transform.NewReader(f, unicode.BOMOverride(transform.Nop)), maxText+1))
-	if err == nil && len(text) > maxText {
-		err = fmt.Errorf("%s is larger than %d KiB, so minisign has not written it", path, maxText>>10)
+	text, err := io.ReadAll(io.LimitReader(transform.NewReader(f, unicode.BOMOverride(transform.Nop)), maxTextSize+1))
+	if err == nil && len(text) > maxTextSize {
+		err = fmt.Errorf("%s is larger than %d KiB, so it cannot be a minisign file", path, maxTextSize>>10)
 	}
 	return strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n"), err
 }
 
-// isComment also holds for an empty line.
+// isComment reports whether a line is a comment or empty.
 func isComment(line string) bool {
 	line = strings.TrimSpace(line)
 	return line == "" || strings.HasPrefix(line, untrustedComment) || strings.HasPrefix(line, "#")

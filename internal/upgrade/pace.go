@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// paceInterval is how long a pacedReader works before it rests.
+// paceInterval is how long a pacedReader reads before it pauses.
 const paceInterval = 100 * time.Millisecond
 
-// pacedReader leaves half of a processor to the pods while a binary is received or hashed. Holt's unit has a higher CPU
-// weight than they have, so on a machine with one slow processor it could otherwise starve them until their probes fail.
+// pacedReader leaves half a CPU to the pods while a binary is received or hashed. Holt's systemd unit has a higher CPU
+// weight than the pods, so on a machine with one slow CPU it could otherwise starve them until their probes fail.
 type pacedReader struct {
 	reader io.Reader
 	// cpuTime returns the processor time that this process has used so far.
@@ -27,8 +27,8 @@ func paced(r io.Reader) io.Reader {
 	return &pacedReader{reader: r, cpuTime: processCPUTime, resumed: time.Now(), cpuAtResume: processCPUTime()}
 }
 
-// Read rests for as long as the process has computed since the last rest. So it hardly slows down an upload that mostly waits
-// for the network, or a process that gets little processor time anyway.
+// Read pauses for as much CPU time as the process has used since the last pause. This barely slows down an upload that
+// mostly waits for the network, or a process that gets little CPU time anyway.
 func (p *pacedReader) Read(b []byte) (int, error) {
 	if elapsed := time.Since(p.resumed); elapsed >= paceInterval {
 		computed := p.cpuTime() - p.cpuAtResume

@@ -19,12 +19,13 @@ import (
 )
 
 const (
-	// trialVariable gives the folder to the new process, and childVariable to the agent of holt server --agent.
+	// trialVariable passes the staging directory to the new process, and childVariable passes it to the agent of holt
+	// server --agent.
 	trialVariable = "HOLT_UPGRADE_TRIAL"
 	childVariable = "HOLT_UPGRADE_PARENT"
-	// probation is how long the new process must stay ready.
-	probation = 2 * time.Second
-	// rollbackTime covers the end of a failed trial and the start of the old binary.
+	// minReadyTime is how long the new process must stay ready before its binary is installed.
+	minReadyTime = 2 * time.Second
+	// rollbackTime is the time allowed for stopping a failed trial and starting the old binary.
 	rollbackTime = 30 * time.Second
 	pollInterval = 50 * time.Millisecond
 )
@@ -33,45 +34,52 @@ const (
 type Config struct {
 	Version, DataDir string
 	OptOut           bool
-	// Ready reports whether the process does its work now.
+	// Ready reports whether the process is currently ready.
 	Ready func() bool
 	Log   *slog.Logger
 }
 
-// Process is this process, as the subject of upgrades.
+// Process manages upgrades of the current process.
 type Process struct {
 	cfg        Config
 	installed  string
 	keyFile    string
-	folder     folder
+	staging    stagingDir
 	child      bool
 	runningSum func() (string, error)
 	restart    chan struct{} // closed when the staged binary is to be executed
 
-	changing sync.Mutex // held by a request that changes the folder
+	changing sync.Mutex // held by a request that changes the staging directory
 
 	mu      sync.Mutex // guards what follows
 	staged  string
 	inTrial bool
 }
 
-// New must be called before the process starts a child.
+// New returns the Process. Call it before starting any child process.
 func New(cfg Config) (*Process, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	p := &Process{cfg: cfg, installed: cmp.Or(os.Getenv(InstallVariable), self), restart: make(chan struct{}), runningSum: sync.OnceValues(sumRunning)}
-	p.folder, p.keyFile = folderOf(p.installed, cfg.DataDir), cmp.Or(os.Getenv(KeyFileVariable), KeyFile)
+	installed := cmp.Or(os.Getenv(InstallVariable), self)
+	p := &Process{
+		cfg:        cfg,
+		installed:  installed,
+		keyFile:    cmp.Or(os.Getenv(KeyFileVariable), KeyFile),
+		staging:    stagingDirFor(installed, cfg.DataDir),
+		runningSum: sync.OnceValues(sumRunning),
+		restart:    make(chan struct{}),
+	}
 	if dir := os.Getenv(childVariable); dir != "" {
-		p.folder = folder(dir)
+		p.staging = stagingDir(dir)
 		p.child = true
 	} else if dir := os.Getenv(trialVariable); dir != "" {
-		t, err := folder(dir).trial()
+		t, err := stagingDir(dir).trial()
 		if err != nil {
-			return nil, fmt.Errorf("the trial of this binary has ended: %w", err)
+			return nil, fmt.Errorf("the upgrade to this binary is no longer in progress: %w", err)
 		}
-		p.folder = folder(dir)
+		p.staging = stagingDir(dir)
 		p.installed = t.Installed
 		p.inTrial = true
 	}
@@ -89,19 +97,21 @@ func sumFile(path string) (string, error) {
 	return Sum(paced(f))
 }
 
-// ChildEnv is the entry in the environment of a child that is upgraded together with this process.
-func (p *Process) ChildEnv() string { return childVariable + "=" + string(p.folder) }
+// ChildEnv returns the environment entry for a child process that is upgraded together with this one.
+func (p *Process) ChildEnv() string { return childVariable + "=" + string(p.staging) }
 
-// Downtime tells stopping work for how long it may be away. It is zero unless the stop belongs to a trial.
+// Downtime returns how long the process may be unavailable after it stops. It is zero unless the process is stopping for a
+// trial.
 func (p *Process) Downtime() time.Duration {
-	t, err := p.folder.trial()
+	t, err := p.staging.trial()
 	if err != nil {
 		return 0
 	}
 	return t.Timeout + rollbackTime
 }
 
-// Run runs work until ctx ends. For a trial it cancels work, and executes the staged binary instead of returning.
+// Run calls work until ctx is done. When a trial begins, Run cancels work and executes the staged binary instead of
+// returning.
 func (p *Process) Run(ctx context.Context, work func(context.Context) error) error {
 	if p.child {
 		return work(ctx)
@@ -117,11 +127,11 @@ func (p *Process) Run(ctx context.Context, work func(context.Context) error) err
 	} else {
 		p.cleanUp()
 	}
-	var restarts bool
+	var restarting bool
 	wg.Go(func() {
 		select {
 		case <-p.restart:
-			restarts = true
+			restarting = true
 			stop()
 		case <-working.Done():
 		}
@@ -129,16 +139,20 @@ func (p *Process) Run(ctx context.Context, work func(context.Context) error) err
 	err := work(working)
 	stop()
 	wg.Wait()
+
 	if _, inTrial := p.state(); ctx.Err() != nil || !inTrial {
-		p.cleanUp() // a watchdog then leaves the process stopped
-	} else if restarts {
-		if err != nil {
-			p.cfg.Log.Warn("the old binary did not stop cleanly", "error", err)
-		}
-		err = fdstore.Exec(p.folder.binary(), os.Args, append(os.Environ(), trialVariable+"="+string(p.folder)))
-		return fmt.Errorf("execute %s: %w", p.folder.binary(), err)
+		p.cleanUp() // without the staged binary, a watchdog exits instead of restarting the process
+		return err
 	}
-	return err
+	if !restarting {
+		return err
+	}
+	if err != nil {
+		p.cfg.Log.Warn("the old binary did not stop cleanly", "error", err)
+	}
+	env := append(os.Environ(), trialVariable+"="+string(p.staging))
+	err = fdstore.Exec(p.staging.binary(), os.Args, env)
+	return fmt.Errorf("execute %s: %w", p.staging.binary(), err)
 }
 
 func (p *Process) state() (staged string, inTrial bool) {
@@ -154,13 +168,13 @@ func (p *Process) setState(staged string, inTrial bool) {
 	p.inTrial = inTrial
 }
 
-// cleanUp removes the folder, unless it belongs to another process with the same data folder.
+// cleanUp removes the staging directory, unless it belongs to another process with the same data directory.
 func (p *Process) cleanUp() {
-	if _, err := os.Stat(string(p.folder)); err != nil || inUse(p.cfg.DataDir) {
+	if _, err := os.Stat(string(p.staging)); err != nil || inUse(p.cfg.DataDir) {
 		return
 	}
-	if err := p.folder.remove(); err != nil {
-		p.cfg.Log.Warn("a staged binary could not be removed", "error", err)
+	if err := p.staging.remove(); err != nil {
+		p.cfg.Log.Warn("could not remove a staged binary", "error", err)
 	}
 }
 
@@ -172,22 +186,29 @@ func inUse(dataDir string) bool {
 	return err != nil
 }
 
+// commitWhenReady installs the staged binary once the process has been continuously ready for minReadyTime.
 func (p *Process) commitWhenReady(ctx context.Context) {
-	for since := time.Now(); time.Since(since) < probation; {
+	readySince := time.Now()
+	for time.Since(readySince) < minReadyTime {
 		if !sleep.For(ctx, pollInterval) {
 			return
 		}
 		if !p.cfg.Ready() {
-			since = time.Now()
+			readySince = time.Now()
 		}
 	}
-	if err := os.Rename(p.folder.binary(), p.installed); err != nil {
-		p.cfg.Log.Error("the new binary could not be installed, so the old binary returns", "error", err)
+	if err := os.Rename(p.staging.binary(), p.installed); err != nil {
+		p.cfg.Log.Error("could not install the new binary; the upgrade will be rolled back", "error", err)
 		return
 	}
-	p.cfg.Log.Info("the new binary is installed", "path", p.installed, "version", p.cfg.Version)
-	if err := errors.Join(datadir.Sync(filepath.Dir(p.installed)), p.folder.remove(), os.Remove(filepath.Join(p.cfg.DataDir, failureFile))); err != nil {
-		p.cfg.Log.Warn("the files of the upgrade could not be cleaned up", "error", err)
+	p.cfg.Log.Info("installed the new binary", "path", p.installed, "version", p.cfg.Version)
+
+	// The upgrade is committed, so each of these steps runs even if an earlier one fails.
+	syncErr := datadir.Sync(filepath.Dir(p.installed))
+	stagingErr := p.staging.remove()
+	failureErr := os.Remove(filepath.Join(p.cfg.DataDir, failureFile))
+	if err := errors.Join(syncErr, stagingErr, failureErr); err != nil {
+		p.cfg.Log.Warn("could not clean up after the upgrade", "error", err)
 	}
 	p.setState("", false)
 }

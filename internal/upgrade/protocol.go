@@ -15,21 +15,22 @@ import (
 const (
 	// Path is the route of a server's or an agent's own process. Servers forward Path/servers/NAME and Path/nodes/NAME.
 	//
-	//	GET                                 returns the Status, as do all others
+	//	GET                                 returns the Status, as all methods do
 	//	PUT    ?sha256=&signature=&size=    stages the body
 	//	POST   ?sha256=&signature=&timeout= begins the trial of the staged binary
 	//	DELETE                              removes the staged binary
 	//
-	// The signature is optional. It is in the query, because a server of v0.2.0 forwards no headers.
+	// The signature is optional. It is in the query, because a v0.2.0 server does not forward headers.
 	Path = "/holt/v1/upgrade"
 	// ProofHeader carries Proof to an agent.
 	ProofHeader = "X-Holt-Upgrade"
 	// RequiredHeader carries the keys of all servers, as the JSON of Required, in a PUT or POST that a server has admitted.
 	RequiredHeader = "X-Holt-Upgrade-Keys"
-	// InstallVariable names the file that an upgrade replaces, if that is not the running binary.
+	// InstallVariable is the environment variable that sets which file an upgrade replaces. The default is the running
+	// binary.
 	InstallVariable = "HOLT_UPGRADE_INSTALL"
 
-	// MaxSize bounds a binary, in bytes.
+	// MaxSize is the maximum size of a binary, in bytes.
 	MaxSize = 512 << 20
 	// MinTimeout and MaxTimeout bound the time that a new binary gets to become ready.
 	MinTimeout = time.Second
@@ -63,8 +64,8 @@ type Description struct {
 	Capabilities json.RawMessage `json:"capabilities"`
 }
 
-// Proof shows an agent that a server has authorized the request as an upgrade. The server's certificate is not enough,
-// because users of nodes/proxy arrive with it too.
+// Proof returns the value that proves to an agent that a server has authorized the request as an upgrade. The server's
+// certificate is not enough, because requests from users of nodes/proxy arrive with the same certificate.
 func Proof(gossipKey []byte) string {
 	mac := hmac.New(sha256.New, gossipKey)
 	mac.Write([]byte(Path))
@@ -80,7 +81,7 @@ func Size(query url.Values) (int64, error) {
 	return size, nil
 }
 
-// Sum returns the SHA-256 sum of all that r reads.
+// Sum returns the SHA-256 sum of everything in r.
 func Sum(r io.Reader) (string, error) {
 	hash := sha256.New()
 	_, err := io.Copy(hash, r)

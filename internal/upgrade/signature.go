@@ -15,9 +15,9 @@ import (
 // SignatureSuffix turns the path of a binary into the path of its signature.
 const SignatureSuffix = ".minisig"
 
-const signAdvice = "sign it with minisign -S -m FILE, and keep FILE" + SignatureSuffix + " beside it"
+const signAdvice = "sign it with minisign -S -m FILE, and keep FILE" + SignatureSuffix + " next to it"
 
-// ErrRefused is in the error for a binary that no repeated request will get accepted.
+// ErrRefused marks an error for a binary that will be rejected however often the request is repeated.
 var ErrRefused = errors.New("the binary is refused")
 
 // ReadSignature reads a file that minisign -S has written. Its untrusted comment is optional.
@@ -28,31 +28,32 @@ func ReadSignature(path string) (string, error) {
 	}
 	lines = slices.DeleteFunc(lines, isComment)
 	if len(lines) != 3 {
-		return "", fmt.Errorf("%s must have a signature, its trusted comment and a second signature: copy the whole file again", path)
+		return "", fmt.Errorf("%s must contain a signature, a trusted comment and a second signature; copy the whole file again", path)
 	}
 	// Spaces at the end of the trusted comment are signed.
 	text := fmt.Sprintf("%s \n%s\n%s\n%s\n", untrustedComment,
 		strings.TrimSpace(lines[0]), strings.TrimLeft(lines[1], " \t"), strings.TrimSpace(lines[2]))
 	if err := new(minisign.Signature).UnmarshalText([]byte(text)); err != nil {
-		return "", fmt.Errorf("%s: %w: copy the file again", path, err)
+		return "", fmt.Errorf("%s: %w; copy the file again", path, err)
 	}
 	return text, nil
 }
 
-// Required has the keys of each machine that has any, by the machine's name. A binary needs a signature that every one of
-// these machines accepts. So a machine's keys can only forbid a binary, and never allow a binary that another forbids.
+// Required maps the name of each machine that has keys to those keys. A binary needs a signature that all of these machines
+// accept, so adding a machine's keys can only restrict which binaries are allowed.
 type Required map[string]Keys
 
-// Add does nothing for a machine without keys.
+// Add adds a machine's keys, if it has any.
 func (r Required) Add(machine string, keys Keys) {
 	if len(keys) > 0 {
 		r[machine] = keys
 	}
 }
 
-// Verifying returns a reader of the first size bytes of binary. The reader fails with ErrRefused instead of returning the last
-// bytes, unless all bytes have the signature. So the receiver never has the whole of a refused binary. A signature that is
-// missing or of another key is refused at once. If no machine has keys, binary is returned as it is.
+// Verifying returns a reader for the first size bytes of binary. If they do not match the signature, the reader fails with
+// ErrRefused instead of returning the last bytes, so the receiver never gets a complete copy of a rejected binary. A
+// missing signature, or one made with another key, is rejected immediately. If no machine has keys, Verifying returns
+// binary itself.
 func (r Required) Verifying(binary io.Reader, size int64, signature string) (io.Reader, error) {
 	if len(r) == 0 {
 		return binary, nil
@@ -66,7 +67,7 @@ func (r Required) Verifying(binary io.Reader, size int64, signature string) (io.
 		var cause string
 		switch {
 		case signature == "":
-			cause = "it has no signature: " + signAdvice + "; use the command of a holt newer than v0.2.0"
+			cause = "it has no signature: " + signAdvice + "; the holt command must be newer than v0.2.0"
 		case malformed != nil:
 			cause = "its signature is malformed: " + signAdvice
 		case at < 0:
@@ -107,7 +108,7 @@ type verifier struct {
 	content   *minisign.Reader
 	left      int64
 	signature []byte
-	keys      []minisign.PublicKey // one of each machine; anybody can give a key the ID of another key
+	keys      []minisign.PublicKey // one for each machine, because different keys can have the same ID
 }
 
 func (v *verifier) Read(b []byte) (int, error) {
@@ -115,7 +116,7 @@ func (v *verifier) Read(b []byte) (int, error) {
 	v.left -= int64(n)
 	if v.left > 0 {
 		if errors.Is(err, io.EOF) {
-			err = fmt.Errorf("the binary lacks %d bytes: send it again", v.left)
+			err = fmt.Errorf("the binary is missing %d bytes; send it again", v.left)
 		}
 		return n, err
 	}

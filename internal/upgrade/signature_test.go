@@ -131,7 +131,7 @@ func TestARefusedBinaryNeverArrivesWhole(t *testing.T) {
 		{"changed", only, "binarY", old.Sign(binary), "does not match"},
 		{"changed comment", only, "binary", strings.Replace(old.Sign(binary), "timestamp", "time", 1), "does not match"},
 		{"the start of a signed binary", only, "binary and more", old.Sign([]byte("binary and more")), "does not match"},
-		{"cut off", only, "bin", old.Sign([]byte("bin")), "lacks 3 bytes"},
+		{"cut off", only, "bin", old.Sign([]byte("bin")), "is missing 3 bytes"},
 		{"legacy", only, "binary", string(minisign.Sign(old.Secret, binary)), "legacy format"},
 	} {
 		for _, wrap := range []func(io.Reader) io.Reader{iotest.OneByteReader, iotest.DataErrReader} {

@@ -21,10 +21,10 @@ import (
 
 const describeTimeout = 30 * time.Second
 
-// stage keeps the binary only if it passes all checks.
+// stage writes the binary to the staging directory, and keeps it only if it passes all checks.
 func (p *Process) stage(ctx context.Context, content io.Reader, sum string, size int64, accept func(Description) error) (err error) {
-	if err := errors.Join(p.discard(), os.Mkdir(string(p.folder), 0o700)); err != nil {
-		return fmt.Errorf("%w: make the folder of %s writable, or set --remote-upgrade=false", err, p.installed)
+	if err := errors.Join(p.discard(), os.Mkdir(string(p.staging), 0o700)); err != nil {
+		return fmt.Errorf("%w; make the directory that contains %s writable, or set --remote-upgrade=false", err, p.installed)
 	}
 	defer func() {
 		if err != nil {
@@ -34,12 +34,12 @@ func (p *Process) stage(ctx context.Context, content io.Reader, sum string, size
 	if err := checkSpace(filepath.Dir(p.installed), size); err != nil {
 		return err
 	}
-	got, err := writeBinary(p.folder.binary(), io.LimitReader(content, size+1))
+	got, err := writeBinary(p.staging.binary(), io.LimitReader(content, size+1))
 	if err != nil {
 		return err
 	}
 	if got != sum {
-		return fmt.Errorf("the binary arrived with the SHA-256 sum %s instead of %s: send it again", got, sum)
+		return fmt.Errorf("the binary arrived with the SHA-256 sum %s instead of %s; send it again", got, sum)
 	}
 	if err := p.check(ctx, accept); err != nil {
 		return err
@@ -50,15 +50,15 @@ func (p *Process) stage(ctx context.Context, content io.Reader, sum string, size
 
 func (p *Process) discard() error {
 	p.setState("", false)
-	return p.folder.remove()
+	return p.staging.remove()
 }
 
-// check runs the staged binary, which also reads this process's flags and configuration file.
+// check runs holt upgrade describe with the staged binary, which must accept this process's flags and configuration file.
 func (p *Process) check(ctx context.Context, accept func(Description) error) error {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	for {
-		cmd := exec.CommandContext(ctx, p.folder.binary(), append([]string{"upgrade", "describe", "--"}, os.Args[1:]...)...)
+		cmd := exec.CommandContext(ctx, p.staging.binary(), append([]string{"upgrade", "describe", "--"}, os.Args[1:]...)...)
 		cmd.WaitDelay = describeTimeout
 		out, err := cmd.Output()
 		if errors.Is(err, syscall.ETXTBSY) && sleep.For(ctx, pollInterval) { // a forked child still has the file open
@@ -72,7 +72,7 @@ func (p *Process) check(ctx context.Context, accept func(Description) error) err
 			err = json.Unmarshal(out, &d)
 		}
 		if err != nil {
-			return fmt.Errorf("the binary does not run here (%w): it must be newer than release v0.1.0, and accept this machine's settings", err)
+			return fmt.Errorf("the binary cannot run on this machine (%w); it must be newer than v0.1.0 and accept this machine's settings", err)
 		}
 		if accept == nil {
 			return nil
@@ -87,23 +87,46 @@ func (p *Process) beginTrial(sum string, timeout time.Duration) error {
 	if err != nil {
 		return err
 	}
-	t := trial{PID: os.Getpid(), Args: os.Args, Previous: previous, Installed: p.installed, DataDir: p.cfg.DataDir, Timeout: timeout,
-		Displaced: p.differs(p.installed)}
-	record, err := json.Marshal(t)
-	if err == nil {
-		err = errors.Join(installRunning(p.folder, p.installed), datadir.Put(p.folder.record(), record),
-			t.noteFailure("the process or its machine was stopped during the upgrade"))
+	t := trial{
+		PID:       os.Getpid(),
+		Args:      os.Args,
+		Previous:  previous,
+		Installed: p.installed,
+		DataDir:   p.cfg.DataDir,
+		Timeout:   timeout,
+		Displaced: p.differs(p.installed),
 	}
-	if err == nil {
-		watchdog := exec.Cmd{Path: runningBinary, Args: []string{os.Args[0], "upgrade", "watchdog", string(p.folder)},
-			Stdout: os.Stdout, Stderr: os.Stderr, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
-		err = watchdog.Start() // the new process reaps it
-	}
-	if err != nil {
+	if err := p.prepareRollback(t); err != nil {
 		return errors.Join(err, p.discard())
 	}
-	p.cfg.Log.Info("the process restarts with a new binary", "sha256", sum)
+	p.cfg.Log.Info("restarting with a new binary", "sha256", sum)
 	p.setState(sum, true)
 	close(p.restart)
 	return nil
+}
+
+// prepareRollback writes everything that is needed to undo the trial, and then starts the watchdog.
+func (p *Process) prepareRollback(t trial) error {
+	record, err := json.Marshal(t)
+	if err != nil {
+		return err
+	}
+	if err := installRunning(p.staging, p.installed); err != nil {
+		return err
+	}
+	if err := datadir.Put(p.staging.record(), record); err != nil {
+		return err
+	}
+	// Record a failure in advance, because nothing could record it after a power cut. A commit removes it.
+	if err := t.recordFailure("the process or its machine was stopped during the upgrade"); err != nil {
+		return err
+	}
+	watchdog := exec.Cmd{
+		Path:        runningBinary,
+		Args:        []string{os.Args[0], "upgrade", "watchdog", string(p.staging)},
+		Stdout:      os.Stdout,
+		Stderr:      os.Stderr,
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
+	}
+	return watchdog.Start() // the new process reaps it
 }

@@ -53,7 +53,8 @@ func (m machine) install(version string) {
 // start runs the installed binary. ended is closed when the process and all that it has started have ended.
 func (m machine) start(flag, notifySocket string) (_ *os.Process, ended <-chan struct{}) {
 	cmd := exec.Command(m.dir+"/holt", "agent", flag)
-	cmd.Dir, cmd.Stderr = m.dir, m.t.Output()
+	cmd.Dir = m.dir
+	cmd.Stderr = m.t.Output()
 	cmd.Env = append(os.Environ(), machineVariable+"=1", "NOTIFY_SOCKET="+notifySocket, "GORACE=atexit_sleep_ms=0",
 		upgrade.KeyFileVariable+"="+m.dir+"/upgrade.pub")
 	testkit.Must(m.t, cmd.Start())
@@ -106,12 +107,15 @@ func (m machine) ask(method, query string, body []byte) (upgrade.Status, error) 
 
 func (m machine) await(version string, trial bool) upgrade.Status {
 	m.t.Helper()
-	for deadline, tick := time.Now().Add(time.Minute), time.Tick(50*time.Millisecond); ; <-tick {
+	deadline := time.Now().Add(time.Minute)
+	tick := time.Tick(50 * time.Millisecond)
+	for {
 		if s, err := m.ask(http.MethodGet, "", nil); s.Version == version && s.Trial == trial {
 			return s
 		} else if time.Now().After(deadline) {
 			m.t.Fatalf("got %+v, %v; want %s", s, err, version)
 		}
+		<-tick
 	}
 }
 
@@ -160,9 +164,9 @@ func TestAFailedBinaryGoesBack(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ version, timeout, systemd, failure string }{
 		{"hangs", "1s", "", "not ready within 1s"},
-		{"crashes", "1m", "", "ended during its start"},
+		{"crashes", "1m", "", "exited during startup"},
 		{"unready", "1s", "/systemd", "not ready within 1s"},
-		{"crashes", "1m", "/systemd", "ended during its start"},
+		{"crashes", "1m", "/systemd", "exited during startup"},
 	} {
 		t.Run(c.version+c.systemd, func(t *testing.T) {
 			t.Parallel()

@@ -16,21 +16,21 @@ import (
 )
 
 const (
-	// termWait is the time between SIGTERM and SIGKILL, in which a server finishes its writes.
-	termWait = 5 * time.Second
-	// supervisorWait is the time that an init system other than systemd gets to start the process again.
-	supervisorWait = 2 * time.Second
+	// termGracePeriod is the time between SIGTERM and SIGKILL, in which a server finishes its writes.
+	termGracePeriod = 5 * time.Second
+	// supervisorDelay is how long the watchdog waits for an init system other than systemd to restart the process.
+	supervisorDelay = 2 * time.Second
 )
 
-// Watchdog watches the trial of its parent, whose folder is dir. It ends a failed trial. If no init system starts the old
-// binary then, the watchdog executes it instead of returning.
+// Watchdog monitors the trial of its parent process, whose staging directory is dir, and rolls back if the trial fails. If
+// no init system restarts the old binary after that, Watchdog executes it instead of returning.
 func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
-	f := folder(dir)
-	t, err := f.trial()
+	staging := stagingDir(dir)
+	t, err := staging.trial()
 	if err != nil {
 		return err
 	}
-	binary, err := os.Open(f.binary()) // while it is open, no other file gets its inode
+	binary, err := os.Open(staging.binary()) // while it is open, no other file gets its inode
 	if err != nil {
 		return err
 	}
@@ -39,39 +39,51 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	reason := awaitFailure(ctx, f, t, staged)
-	if reason == "" || errors.Is(os.Remove(f.binary()), fs.ErrNotExist) {
+	reason := awaitFailure(ctx, staging, t, staged)
+	if reason == "" {
 		return nil
 	}
-	log.Error("the upgrade has failed, and the old binary returns", "error", reason)
-	if err := t.noteFailure(reason); err != nil {
-		log.Warn("the failure could not be recorded", "error", err)
+	if err := os.Remove(staging.binary()); errors.Is(err, fs.ErrNotExist) {
+		return nil // the trial was committed or canceled at the last moment
 	}
-	endParent(ctx, t.PID, syscall.SIGTERM, termWait)
-	endParent(ctx, t.PID, syscall.SIGKILL, StopTimeout)
-	for _, pid := range allProcesses() { // a server's hanging agent would keep its data folder
+
+	log.Error("the upgrade failed; rolling back to the old binary", "error", reason)
+	if err := t.recordFailure(reason); err != nil {
+		log.Warn("could not record the failure", "error", err)
+	}
+	signalParent(ctx, t.PID, syscall.SIGTERM, termGracePeriod)
+	signalParent(ctx, t.PID, syscall.SIGKILL, StopTimeout)
+	for _, pid := range allProcesses() { // a server's hanging agent would keep its data directory locked
 		if runs(pid, staged) {
-			_ = syscall.Kill(pid, syscall.SIGKILL) // it may just have ended
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may just have exited
 		}
 	}
-	if os.Getenv("NOTIFY_SOCKET") != "" || !sleep.For(ctx, supervisorWait) || inUse(t.DataDir) {
+
+	if os.Getenv("NOTIFY_SOCKET") != "" {
+		return nil // systemd restarts the process
+	}
+	if !sleep.For(ctx, supervisorDelay) {
 		return nil
 	}
-	return fmt.Errorf("execute %s: %w", t.Previous, syscall.Exec(t.Previous, t.Args, os.Environ()))
+	if inUse(t.DataDir) {
+		return nil // another init system has restarted it
+	}
+	err = syscall.Exec(t.Previous, t.Args, os.Environ())
+	return fmt.Errorf("execute %s: %w", t.Previous, err)
 }
 
-// awaitFailure returns no reason if the trial is committed or called off.
-func awaitFailure(ctx context.Context, f folder, t trial, staged fs.FileInfo) (reason string) {
+// awaitFailure waits for the trial to fail and returns the reason. It returns "" if the trial is committed or canceled.
+func awaitFailure(ctx context.Context, staging stagingDir, t trial, staged fs.FileInfo) (reason string) {
 	deadline := time.Now().Add(StopTimeout)
 	started := false
-	for sleep.For(ctx, pollInterval) && isFile(f.binary(), staged) {
+	for sleep.For(ctx, pollInterval) && isFile(staging.binary(), staged) {
 		switch {
 		case os.Getppid() != t.PID:
-			return "the new binary ended during its start"
+			return "the new binary exited during startup"
 		case !started && runs(t.PID, staged):
-			deadline = time.Now().Add(t.Timeout + probation)
+			deadline = time.Now().Add(t.Timeout + minReadyTime)
 			started = true
-		case time.Now().Before(deadline):
+		case time.Now().Before(deadline): // keep waiting
 		case started:
 			return fmt.Sprintf("the new binary was not ready within %s", t.Timeout)
 		default:
@@ -83,11 +95,12 @@ func awaitFailure(ctx context.Context, f folder, t trial, staged fs.FileInfo) (r
 
 func runs(pid int, binary fs.FileInfo) bool { return isFile(fmt.Sprintf("/proc/%d/exe", pid), binary) }
 
-func endParent(ctx context.Context, pid int, signal syscall.Signal, wait time.Duration) {
+// signalParent signals the parent process if it is still running, and waits up to wait for it to exit.
+func signalParent(ctx context.Context, pid int, signal syscall.Signal, wait time.Duration) {
 	if os.Getppid() != pid {
 		return
 	}
-	_ = syscall.Kill(pid, signal) // it may just have ended
+	_ = syscall.Kill(pid, signal) // it may just have exited
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	for os.Getppid() == pid {

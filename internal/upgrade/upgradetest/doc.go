@@ -1,4 +1,4 @@
-// Package upgradetest signs binaries for tests, with keys that it makes.
+// Package upgradetest signs binaries for tests, using newly generated keys.
 //
 // Any goroutine may use a Signer.
 package upgradetest

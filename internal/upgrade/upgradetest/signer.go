@@ -12,20 +12,20 @@ import (
 	"github.com/holt-project/holt/internal/upgrade"
 )
 
-// Signer has a new pair of keys.
+// Signer holds a key pair.
 type Signer struct {
 	Public minisign.PublicKey
 	Secret minisign.PrivateKey
 }
 
-// NewSigner makes the keys.
+// NewSigner generates a key pair.
 func NewSigner(t testing.TB) Signer {
 	public, secret, err := minisign.GenerateKey(nil)
 	testkit.Must(t, err)
 	return Signer{public, secret}
 }
 
-// Keys has only the signer's public key.
+// Keys returns a list with only the signer's public key.
 func (s Signer) Keys() upgrade.Keys { return upgrade.Keys{s.Public.String()} }
 
 // Sign returns a signature in the format that minisign writes by default.
