@@ -1,4 +1,4 @@
-// Package linux holds the tools that speak to the kernel and to systemd: files, netlink, nftables and raw sockets.
+// Package linux holds the packages that talk to the kernel and to systemd: files, netlink, nftables and raw sockets.
 //
 // The packages below know nothing about pods or Raft. Servers, agents and the CLI all use them.
 package linux

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sync makes what was renamed, made or removed in dir outlive a power cut.
+// Sync flushes dir to disk, so that files renamed, created or removed in it stay that way after a power cut.
 func Sync(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -18,7 +18,7 @@ func Sync(dir string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// Space returns the bytes that are free for users without root on the disk of dir, and the size of that disk.
+// Space returns the bytes available to unprivileged users on the disk that holds dir, and the size of that disk.
 func Space(dir string) (free, size uint64, err error) {
 	var disk unix.Statfs_t
 	err = unix.Statfs(dir, &disk)

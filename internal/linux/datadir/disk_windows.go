@@ -2,7 +2,7 @@ package datadir
 
 import "golang.org/x/sys/windows"
 
-// Sync does nothing, because Windows documents no way to sync a folder. So a power cut may undo the last rename.
+// Sync does nothing, because Windows documents no way to sync a directory. A power cut may therefore undo the last rename.
 func Sync(string) error { return nil }
 
 // Space returns the bytes that are free for this user on the disk of dir, and the size of that disk.

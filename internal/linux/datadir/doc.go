@@ -1,6 +1,6 @@
-// Package datadir locks a data folder for one process, and replaces files in it atomically. A crash leaves the old file
-// or the new file. All but Lock works on macOS and Windows too, for the files that commands write.
+// Package datadir locks a data directory for one process, and replaces files atomically, so that a crash leaves either the
+// old file or the new one. Everything except Lock also works on macOS and Windows, for the files that commands write.
 //
-// Any goroutine may call Lock. The lock ends with the process, however the process ends. Writes that use the same
+// Any goroutine may call Lock. The lock is released when the process exits, even by a crash. Writes that use the same
 // temporary file must not overlap, so a file has one writer at a time unless Options.Unique is set.
 package datadir

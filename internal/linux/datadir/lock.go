@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Lock makes the folder, unless it is there, and takes it until release is called. A folder that another process has is
-// an error that says so; owner is what such a process is called.
+// Lock creates the directory if necessary, and locks it until release is called. If another process holds the lock, the
+// error refers to that process as owner, for example "server".
 func Lock(dir, owner string) (release func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -23,10 +23,10 @@ func Lock(dir, owner string) (release func(), err error) {
 	}
 	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = fmt.Errorf("the data folder %s is in use by another %s: stop it, or choose another with --data-dir", dir, owner)
+		err = fmt.Errorf("the data directory %s is in use by another %s; stop it, or choose a different directory with --data-dir", dir, owner)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return func() { _ = f.Close() }, nil // closing is what releases it
+	return func() { _ = f.Close() }, nil // closing the file releases the lock
 }

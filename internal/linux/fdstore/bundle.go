@@ -17,7 +17,7 @@ const (
 	bundleBuffer = 32 << 20
 )
 
-// Bundle is any number of descriptors with their description. It takes one place in the store.
+// Bundle holds any number of file descriptors, and data that describes them. It uses only one slot in the store.
 //
 // A stored bundle is a Unix socket whose unread messages carry the descriptors. The first is a memory file with Data.
 type Bundle struct {
@@ -52,7 +52,7 @@ func PutBundle(name string, b Bundle) error {
 	receiver := os.NewFile(uintptr(ends[1]), name)
 	defer unix.Close(sender)
 	defer receiver.Close()
-	_ = unix.SetsockoptInt(sender, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, bundleBuffer) // only root may; a full buffer fails below
+	_ = unix.SetsockoptInt(sender, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, bundleBuffer) // needs root; if the buffer is too small, Sendmsg fails
 	for fds := range slices.Chunk(append([]int{fd}, b.FDs...), fdsPerMessage) {
 		if err := unix.Sendmsg(sender, []byte{0}, unix.UnixRights(fds...), nil, unix.MSG_DONTWAIT); err != nil {
 			return err
@@ -61,13 +61,13 @@ func PutBundle(name string, b Bundle) error {
 	return Put(name, receiver)
 }
 
-// OpenBundle empties a file that Take has returned, closes it, and removes it from the store.
+// OpenBundle reads the bundle from a file that Take has returned. It closes the file and removes it from the store.
 func OpenBundle(file *os.File) (b Bundle, err error) {
 	defer file.Close()
 	b.FDs, err = receiveAll(int(file.Fd()))
-	_ = Remove(file.Name()) // an empty bundle that stays holds nothing open
+	_ = Remove(file.Name()) // if this fails, the emptied bundle keeps nothing open
 	if err == nil && len(b.FDs) == 0 {
-		err = errors.New("an earlier process has emptied the bundle")
+		err = errors.New("an earlier process has already read the bundle")
 	}
 	if err == nil {
 		data := os.NewFile(uintptr(b.FDs[0]), file.Name())
@@ -82,7 +82,7 @@ func OpenBundle(file *os.File) (b Bundle, err error) {
 	return b, nil
 }
 
-// receiveAll returns the descriptors of all waiting messages, with an error too.
+// receiveAll returns the descriptors of all queued messages. On error, it still returns those received so far.
 func receiveAll(socket int) (all []int, err error) {
 	control := make([]byte, unix.CmsgSpace(4*fdsPerMessage))
 	for {

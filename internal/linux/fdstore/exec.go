@@ -33,7 +33,7 @@ func keep(name string, fd int) error {
 	kept.Lock()
 	defer kept.Unlock()
 	if old, ok := kept.fds[name]; ok {
-		_ = unix.Close(old) // never used
+		_ = unix.Close(old) // nothing else uses this copy
 		delete(kept.fds, name)
 	}
 	if fd < 0 || kept.fds == nil {
@@ -46,7 +46,7 @@ func keep(name string, fd int) error {
 	return err
 }
 
-// Exec replaces this process's program, whose Take then returns the stored sockets. It returns only with an error.
+// Exec replaces this process with another program, in which Take returns the stored sockets. Exec returns only if it fails.
 func Exec(path string, args, env []string) error {
 	kept.Lock()
 	defer kept.Unlock()

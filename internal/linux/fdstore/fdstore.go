@@ -19,8 +19,8 @@ const (
 	removePrefix = "FDSTOREREMOVE=1\nFDNAME="
 )
 
-// Take returns the stored files by name, at the first call only. Call it before any child process starts, because the
-// child would inherit the files.
+// Take returns the stored files by name. Only the first call returns any. Call it before starting any child process, which
+// would otherwise inherit the files.
 func Take() map[string]*os.File {
 	ours := os.Getenv("LISTEN_PID") == strconv.Itoa(os.Getpid()) || os.Getenv(parentVariable) == strconv.Itoa(os.Getppid())
 	count := os.Getenv("LISTEN_FDS")
@@ -37,13 +37,13 @@ func Take() map[string]*os.File {
 	files := map[string]*os.File{}
 	for name, fd := range fds {
 		unix.CloseOnExec(fd)
-		_ = keep(name, fd) // a process that has just started has descriptors left
+		_ = keep(name, fd) // a process that has just started has not run out of descriptors
 		files[name] = os.NewFile(uintptr(fd), name)
 	}
 	return files
 }
 
-// Put stores a socket. The socket then stays open until Remove, also if this process closes it.
+// Put stores a socket. The socket then stays open until Remove, even if this process closes it.
 func Put(name string, socket syscall.Conn) error {
 	raw, err := socket.SyscallConn()
 	if err != nil {

@@ -62,7 +62,8 @@ func (r *Relay) Run(ready func()) {
 			return
 		}
 		fds, trusted := parseControl(control[:controlLen])
-		switch message := string(text[:n]); {
+		message := string(text[:n])
+		switch {
 		case !trusted: // every user can send to an abstract socket
 		case strings.HasPrefix(message, putPrefix) && len(fds) == 1:
 			r.set(message[len(putPrefix):], os.NewFile(uintptr(fds[0]), "stored socket"))
@@ -76,7 +77,7 @@ func (r *Relay) Run(ready func()) {
 	}
 }
 
-// parseControl returns a message's descriptors, and whether its sender has this process's user.
+// parseControl returns a message's descriptors, and whether its sender runs as the same user as this process.
 func parseControl(control []byte) (all []int, trusted bool) {
 	messages, _ := unix.ParseSocketControlMessage(control) // the kernel wrote them
 	for _, m := range messages {
@@ -89,7 +90,8 @@ func parseControl(control []byte) (all []int, trusted bool) {
 	return all, trusted
 }
 
-// set replaces or, with nil, removes a file. If systemd is not reached, the file only outlives the child.
+// set replaces a file, or removes it if file is nil. If systemd cannot be reached, the file survives restarts of the child,
+// but not of this process.
 func (r *Relay) set(name string, file *os.File) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -104,7 +106,7 @@ func (r *Relay) set(name string, file *os.File) {
 	}
 }
 
-// Close ends Run, and closes this process's copies of the files.
+// Close makes Run return, and closes this process's copies of the files.
 func (r *Relay) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

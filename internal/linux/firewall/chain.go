@@ -17,7 +17,7 @@ const (
 	drop // or reject
 	jump
 	goTo
-	back // return
+	returnToCaller
 )
 
 // rule is the part of an nftables or iptables rule that this package understands.
@@ -26,7 +26,7 @@ type rule struct {
 	comment             string
 	source, destination netip.Prefix // zero matches all
 	inInterface         string       // empty matches all, a final * a prefix
-	conditional         bool         // it has further conditions
+	conditional         bool         // it has conditions that this package does not understand
 	verdict             verdict
 	target              string // of jump and goTo
 }
@@ -38,14 +38,18 @@ func (r rule) addedFor(name string) bool { return strings.HasPrefix(r.comment, c
 // covers reports whether the rule's addresses and interface match all of the traffic.
 func (r rule) covers(t Traffic) bool {
 	contains := func(outer, inner netip.Prefix) bool {
-		return outer.Bits() <= 0 || outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
+		if outer.Bits() <= 0 {
+			return true
+		}
+		return outer.Bits() <= inner.Bits() && outer.Contains(inner.Addr())
 	}
 	prefix, wildcard := strings.CutSuffix(r.inInterface, "*")
-	return contains(r.source, t.Sources) && contains(r.destination, t.Local) &&
-		(r.inInterface == "" || r.inInterface == t.Interface || wildcard && strings.HasPrefix(t.Interface, prefix))
+	matchesPrefix := wildcard && strings.HasPrefix(t.Interface, prefix)
+	matchesInterface := r.inInterface == "" || r.inInterface == t.Interface || matchesPrefix
+	return contains(r.source, t.Sources) && contains(r.destination, t.Local) && matchesInterface
 }
 
-// prefixOf makes a prefix of the first bytes of an address and their mask.
+// prefixOf builds a prefix from the first bytes of an address and their mask.
 func prefixOf(family nftables.TableFamily, addr, mask []byte) netip.Prefix {
 	full := make([]byte, addressSize(family))
 	copy(full, addr)
@@ -64,7 +68,7 @@ func addressSize(family nftables.TableFamily) int {
 	return net.IPv4len
 }
 
-// keyword returns the family's name in nft, which also begins the name of its iptables.
+// keyword returns the family's name in nft, which is also the prefix of its iptables command.
 func keyword(family nftables.TableFamily) string {
 	if family == nftables.TableFamilyIPv6 {
 		return "ip6"
@@ -92,7 +96,7 @@ func (c baseChain) String() string {
 	return keyword(c.family) + " " + c.nft.Table.Name + " " + c.name
 }
 
-// iptables names the variant of iptables that manages the chain. It is empty for a native nftables chain.
+// iptables returns the variant of iptables that manages the chain. It is empty for a native nftables chain.
 func (c baseChain) iptables() string {
 	switch {
 	case c.nft == nil:
@@ -118,13 +122,17 @@ func (c baseChain) evaluate(t Traffic) verdict {
 		}
 		visited[chain] = true
 		for _, r := range c.table[chain] {
-			if r.addedFor(t.Name) || !r.covers(t) || r.conditional && (r.verdict != back || chain == c.name) {
+			if r.addedFor(t.Name) || !r.covers(t) {
+				continue
+			}
+			returnsFromSubchain := r.verdict == returnToCaller && chain != c.name
+			if r.conditional && !returnsFromSubchain {
 				continue
 			}
 			switch r.verdict {
 			case accept, drop:
 				return r.verdict
-			case back:
+			case returnToCaller:
 				return undecided
 			case jump, goTo:
 				if v := walk(r.target); v != undecided || r.verdict == goTo {

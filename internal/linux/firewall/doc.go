@@ -6,7 +6,7 @@
 //
 // # Invariants
 //
-//   - Only a chain's policy is overridden. The added rules stay behind every rule that can drop a packet.
+//   - Only a chain's policy is overridden. The added rules stay after every rule that can drop a packet.
 //   - Each added rule has a comment with the traffic's name, so Remove needs no record.
 //   - Rules added to iptables' chains are readable by iptables, which Docker and ufw depend on.
 //   - No program is executed.

@@ -13,7 +13,7 @@ import (
 type Traffic struct {
 	// Name identifies the added rules. It has no colon, and differs between the families.
 	Name string
-	// Interface names the links whose packets are forwarded, together with the answers. A final * matches a prefix.
+	// Interface selects the links whose packets are forwarded, along with the replies. A trailing * matches a prefix.
 	Interface string
 	// Sources holds the addresses behind the links. Packets from these addresses are also forwarded to the links.
 	Sources netip.Prefix
@@ -27,7 +27,7 @@ type Traffic struct {
 
 // Report is the result of Allow.
 type Report struct {
-	// Opened names the chains to which this call added rules.
+	// Opened lists the chains to which this call added rules.
 	Opened []string
 	// Blocked are the chains that still seem to drop the traffic.
 	Blocked []Block
@@ -40,7 +40,7 @@ type Block struct {
 }
 
 // Allow opens the chains whose policy drops the traffic, and reports the chains that it must not or cannot open.
-// Repeated, it changes only what differs. The report is valid beside an error.
+// Calling it again changes only what differs. The report is valid even if there is an error.
 func Allow(t Traffic) (Report, error) {
 	if t.Name == "" || strings.Contains(t.Name, ":") || strings.TrimSuffix(t.Interface, "*") == "" || !t.Sources.IsValid() {
 		return Report{}, fmt.Errorf("firewall: %+v needs a name without a colon, an interface and sources", t)
@@ -61,12 +61,13 @@ func Allow(t Traffic) (Report, error) {
 // allowIn opens one chain for the sources that none of its rules drops.
 func allowIn(c baseChain, t Traffic, report *Report) (err error) {
 	sources := append([]netip.Prefix{t.Sources}, t.FurtherSources...)
-	fates := map[netip.Prefix]verdict{}
+	verdicts := map[netip.Prefix]verdict{}
 	var open []netip.Prefix
-	for _, t.Sources = range sources {
-		fates[t.Sources] = c.evaluate(t)
-		if c.dropPolicy && fates[t.Sources] != drop {
-			open = append(open, t.Sources)
+	for _, source := range sources {
+		t.Sources = source
+		verdicts[source] = c.evaluate(t)
+		if c.dropPolicy && verdicts[source] != drop {
+			open = append(open, source)
 		}
 	}
 	if c.nft != nil {
@@ -77,7 +78,8 @@ func allowIn(c baseChain, t Traffic, report *Report) (err error) {
 		}
 	}
 	for _, s := range sources {
-		if fates[s] == drop || err != nil && c.dropPolicy && fates[s] != accept {
+		failedToOpen := err != nil && c.dropPolicy && verdicts[s] != accept
+		if verdicts[s] == drop || failedToOpen {
 			report.Blocked = append(report.Blocked, Block{Chain: c.String(), Command: command(c, s)})
 		}
 	}
@@ -102,9 +104,10 @@ func Remove(name string) error {
 func command(c baseChain, sources netip.Prefix) string {
 	_, zones := c.table["INPUT_ZONES"]
 	_, ufw := c.table["ufw"+strings.TrimPrefix(keyword(c.family), "ip")+"-user-input"]
-	var allow, answers string
+	firewalldTable := c.nft != nil && c.nft.Table.Name == "firewalld"
+	var allow, replies string
 	switch {
-	case zones || c.nft != nil && c.nft.Table.Name == "firewalld":
+	case zones || firewalldTable:
 		return fmt.Sprintf("firewall-cmd --permanent --zone=trusted --add-source=%s && firewall-cmd --reload", sources)
 	case ufw && c.input:
 		return fmt.Sprintf("ufw allow from %s", sources)
@@ -112,13 +115,13 @@ func command(c baseChain, sources netip.Prefix) string {
 		return fmt.Sprintf("ufw route allow from %s", sources)
 	case c.iptables() != "":
 		allow = fmt.Sprintf("%s -I %s -s %s -j ACCEPT", c.iptables(), c.name, sources)
-		answers = fmt.Sprintf("%s -I %s -d %s -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT", c.iptables(), c.name, sources)
+		replies = fmt.Sprintf("%s -I %s -d %s -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT", c.iptables(), c.name, sources)
 	default:
 		allow = fmt.Sprintf("nft insert rule %s %s saddr %s accept", c, keyword(c.family), sources)
-		answers = fmt.Sprintf("nft insert rule %s %s daddr %s ct state related,established accept", c, keyword(c.family), sources)
+		replies = fmt.Sprintf("nft insert rule %s %s daddr %s ct state related,established accept", c, keyword(c.family), sources)
 	}
 	if c.input {
 		return allow
 	}
-	return allow + " && " + answers
+	return allow + " && " + replies
 }

@@ -7,25 +7,27 @@ import (
 
 // Inspection is the result of Inspect.
 type Inspection struct {
-	// Report is what Allow would do. Opened also names the chains that Allow has opened before.
+	// Report is what Allow would do. Opened also lists the chains that Allow has opened before.
 	Report
-	// Closed names the input chains that drop packets of other machines, unless a rule opens their port.
+	// Closed lists the input chains that drop packets from other machines, unless a rule opens their port.
 	Closed []string
 }
 
-// Inspect reads the chains and changes nothing. The result is valid beside an error.
+// Inspect reads the chains and changes nothing. The result is valid even if there is an error.
 func Inspect(t Traffic) (Inspection, error) {
 	chains, err := nftChains(Family(t.Sources.Addr()))
 	legacy, legacyErr := legacyChains(Family(t.Sources.Addr()))
 	anybody := Traffic{Name: t.Name, Sources: netip.PrefixFrom(t.Sources.Addr(), 0)}
 	var found Inspection
 	for _, c := range append(chains, legacy...) {
-		if fate := c.evaluate(t); fate == drop {
+		if c.evaluate(t) == drop {
 			found.Blocked = append(found.Blocked, Block{Chain: c.String(), Command: command(c, t.Sources)})
 		} else if c.dropPolicy {
 			found.Opened = append(found.Opened, c.String())
 		}
-		if fate := c.evaluate(anybody); c.input && (fate == drop || fate == undecided && c.dropPolicy) {
+		outcome := c.evaluate(anybody)
+		droppedByPolicy := outcome == undecided && c.dropPolicy
+		if c.input && (outcome == drop || droppedByPolicy) {
 			found.Closed = append(found.Closed, c.String())
 		}
 	}

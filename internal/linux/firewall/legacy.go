@@ -16,12 +16,13 @@ import (
 
 // From linux/netfilter_ipv4/ip_tables.h, linux/netfilter_ipv6/ip6_tables.h and linux/netfilter/x_tables.h.
 const (
-	getInfo, getEntries = 64, 65 // socket options
-	extensionHeader     = 32     // of a match or a target: size, name, revision
+	getInfo         = 64 // the socket option IPT_SO_GET_INFO
+	getEntries      = 65 // the socket option IPT_SO_GET_ENTRIES
+	extensionHeader = 32 // the size of the header of a match or a target: size, name, revision
 )
 
 // legacyVerdicts are the negative values of the standard target. Other values are offsets to jump to.
-var legacyVerdicts = map[int32]verdict{-1: drop, -2: accept, -5: back}
+var legacyVerdicts = map[int32]verdict{-1: drop, -2: accept, -5: returnToCaller}
 
 // legacyInfo is struct ipt_getinfo.
 type legacyInfo struct {
@@ -60,11 +61,18 @@ func decodeEntry(family nftables.TableFamily, b []byte) (e legacyEntry, ok bool)
 	out := 4*n + unix.IFNAMSIZ
 	protocol := 4*n + 4*unix.IFNAMSIZ
 	inverted := flags + 1
-	e = legacyEntry{size: size, target: number(target), next: number(target + 2), goTo: b[flags]&flagGoto != 0, rule: rule{
-		source: prefixOf(family, b[:n], b[2*n:3*n]), destination: prefixOf(family, b[n:2*n], b[3*n:4*n]),
-		inInterface: strings.Replace(unix.ByteSliceToString(b[in:out]), "+", "*", 1),
-		conditional: b[out] != 0 || number(protocol) != 0 || b[inverted] != 0 || b[flags]&^flagGoto != 0,
-	}}
+	e = legacyEntry{
+		size:   size,
+		target: number(target),
+		next:   number(target + 2),
+		goTo:   b[flags]&flagGoto != 0,
+		rule: rule{
+			source:      prefixOf(family, b[:n], b[2*n:3*n]),
+			destination: prefixOf(family, b[n:2*n], b[3*n:4*n]),
+			inInterface: strings.Replace(unix.ByteSliceToString(b[in:out]), "+", "*", 1),
+			conditional: b[out] != 0 || number(protocol) != 0 || b[inverted] != 0 || b[flags]&^flagGoto != 0,
+		},
+	}
 	return e, e.target >= size && e.target+extensionHeader <= e.next && e.next <= len(b)
 }
 
@@ -72,7 +80,8 @@ func decodeEntry(family nftables.TableFamily, b []byte) (e legacyEntry, ok bool)
 func legacyChains(family nftables.TableFamily) ([]baseChain, error) {
 	// Asking for the table itself would create it.
 	names, err := os.ReadFile("/proc/thread-self/net/" + keyword(family) + "_tables_names")
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !slices.Contains(strings.Fields(string(names)), "filter") {
+	unused := err == nil && !slices.Contains(strings.Fields(string(names)), "filter")
+	if errors.Is(err, fs.ErrNotExist) || unused {
 		return nil, nil
 	}
 	var table map[string][]rule
@@ -105,7 +114,8 @@ func readLegacy(family nftables.TableFamily) (map[string][]rule, error) {
 	// struct ipt_get_entries has the name, the size, and the entries aligned to 64 bits.
 	const header = 40
 	buf := make([]byte, header+info.Size)
-	binary.NativeEndian.PutUint32(buf[copy(buf, info.Name[:]):], info.Size)
+	nameSize := copy(buf, info.Name[:])
+	binary.NativeEndian.PutUint32(buf[nameSize:], info.Size)
 	if err := getsockopt(fd, level, getEntries, unsafe.Pointer(&buf[0]), uint32(len(buf))); err != nil {
 		return nil, err
 	}
@@ -124,7 +134,7 @@ func getsockopt(fd, level, option int, value unsafe.Pointer, size uint32) error 
 	return nil
 }
 
-// parseLegacy splits entries into chains. starts has the base chains by offset, and gets the other chains.
+// parseLegacy splits entries into chains. starts maps offsets to base chains, and the other chains are added to it.
 func parseLegacy(family nftables.TableFamily, entries []byte, starts map[int]string) (map[string][]rule, error) {
 	type placedRule struct {
 		rule           rule
@@ -148,7 +158,8 @@ func parseLegacy(family nftables.TableFamily, entries []byte, starts map[int]str
 		case name == "REJECT":
 			p.rule.verdict = drop
 		case name == "" && len(data) >= 4:
-			switch code := int32(binary.NativeEndian.Uint32(data)); {
+			code := int32(binary.NativeEndian.Uint32(data))
+			switch {
 			case code < 0:
 				p.rule.verdict = legacyVerdicts[code]
 			case e.goTo:
@@ -177,7 +188,9 @@ func (e *legacyEntry) conditions(matches []byte) rule {
 	onlyComment := len(matches) >= extensionHeader && extensionName(matches) == "comment" &&
 		int(binary.NativeEndian.Uint16(matches)) == len(matches)
 	r := e.rule
-	r.conditional = r.conditional || len(matches) > 0 && !onlyComment
+	if len(matches) > 0 && !onlyComment {
+		r.conditional = true
+	}
 	return r
 }
 

@@ -22,9 +22,11 @@ func nftChains(family nftables.TableFamily) ([]baseChain, error) {
 	var chains []baseChain
 	tables := map[nftables.Table]map[string][]rule{}
 	for _, c := range all {
-		if c.Table.Family != family && c.Table.Family != nftables.TableFamilyINet ||
-			c.Type != nftables.ChainTypeFilter || c.Hooknum == nil ||
-			*c.Hooknum != *nftables.ChainHookInput && *c.Hooknum != *nftables.ChainHookForward {
+		seesFamily := c.Table.Family == family || c.Table.Family == nftables.TableFamilyINet
+		if !seesFamily || c.Type != nftables.ChainTypeFilter || c.Hooknum == nil {
+			continue
+		}
+		if *c.Hooknum != *nftables.ChainHookInput && *c.Hooknum != *nftables.ChainHookForward {
 			continue
 		}
 		if tables[*c.Table] == nil {
@@ -37,7 +39,7 @@ func nftChains(family nftables.TableFamily) ([]baseChain, error) {
 			dropPolicy: c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop,
 		})
 	}
-	for _, c := range all { // the name of an empty chain also tells which program manages the table
+	for _, c := range all { // even the name of an empty chain can show which program manages the table
 		if table := tables[*c.Table]; table != nil && table[c.Name] == nil {
 			table[c.Name] = []rule{}
 		}
@@ -45,7 +47,7 @@ func nftChains(family nftables.TableFamily) ([]baseChain, error) {
 	return chains, nil
 }
 
-// readTable returns the rules of a table by chain. The library's reader is no use for foreign rules: it omits
+// readTable returns the rules of a table by chain. The library cannot read other programs' rules: it omits
 // expressions that it does not know, and fails on others.
 func readTable(t *nftables.Table, family nftables.TableFamily) (map[string][]rule, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
@@ -96,7 +98,7 @@ var addressFields = map[nftables.TableFamily]map[uint64]field{
 	nftables.TableFamilyIPv6: {offsetSource6: sourceField, offsetDestination6: destinationField},
 }
 
-// ruleParser makes a rule of a sequence of expressions.
+// ruleParser builds a rule from a sequence of expressions.
 type ruleParser struct {
 	family nftables.TableFamily
 	rule   rule
@@ -105,17 +107,26 @@ type ruleParser struct {
 }
 
 var nftVerdicts = map[expr.VerdictKind]verdict{
-	expr.VerdictAccept: accept, expr.VerdictDrop: drop, expr.VerdictJump: jump, expr.VerdictGoto: goTo, expr.VerdictReturn: back,
+	expr.VerdictAccept: accept, expr.VerdictDrop: drop, expr.VerdictJump: jump, expr.VerdictGoto: goTo, expr.VerdictReturn: returnToCaller,
 }
 
 func (p *ruleParser) expression(name string, a attributes) {
 	switch name {
 	case "counter", "log":
 	case "meta":
-		p.loaded = map[uint64]field{unix.NFT_META_NFPROTO: familyField, unix.NFT_META_IIFNAME: interfaceField}[a.number(unix.NFTA_META_KEY)]
+		switch a.number(unix.NFTA_META_KEY) {
+		case unix.NFT_META_NFPROTO:
+			p.loaded = familyField
+		case unix.NFT_META_IIFNAME:
+			p.loaded = interfaceField
+		default:
+			p.loaded = otherField
+		}
 	case "payload":
 		p.loaded = otherField
-		if size := a.number(unix.NFTA_PAYLOAD_LEN); a.number(unix.NFTA_PAYLOAD_BASE) == unix.NFT_PAYLOAD_NETWORK_HEADER && size <= uint64(addressSize(p.family)) {
+		size := a.number(unix.NFTA_PAYLOAD_LEN)
+		inNetworkHeader := a.number(unix.NFTA_PAYLOAD_BASE) == unix.NFT_PAYLOAD_NETWORK_HEADER
+		if inNetworkHeader && size <= uint64(addressSize(p.family)) {
 			p.loaded = addressFields[p.family][a.number(unix.NFTA_PAYLOAD_OFFSET)]
 			p.mask = bytes.Repeat([]byte{0xff}, int(size))
 		}
@@ -151,7 +162,7 @@ func (p *ruleParser) compare(value []byte) {
 	case familyField:
 		p.rule.conditional = p.rule.conditional || !bytes.Equal(value, []byte{byte(p.family)})
 	case interfaceField:
-		p.rule.inInterface, _, _ = strings.Cut(string(value)+"*", "\x00") // a name without its end is a prefix
+		p.rule.inInterface, _, _ = strings.Cut(string(value)+"*", "\x00") // a name without a final NUL is a prefix
 	case sourceField:
 		p.rule.source = prefixOf(p.family, value, p.mask)
 	case destinationField:
@@ -166,7 +177,7 @@ func (p *ruleParser) compare(value []byte) {
 type attributes []netlink.Attribute
 
 func attributesOf(data []byte) attributes {
-	a, _ := netlink.UnmarshalAttributes(data) // malformed attributes are missing attributes
+	a, _ := netlink.UnmarshalAttributes(data) // malformed attributes count as missing
 	return a
 }
 

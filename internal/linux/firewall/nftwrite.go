@@ -12,7 +12,7 @@ import (
 	"github.com/google/nftables/xt"
 )
 
-// acceptRule is a rule to add. Its comment names all that it matches, so equal comments mean equal rules.
+// acceptRule is a rule to add. Its comment describes everything that it matches, so equal comments mean equal rules.
 type acceptRule struct {
 	comment string
 	matches []expr.Any
@@ -76,27 +76,29 @@ func matchEstablished(c baseChain) []expr.Any {
 	}
 }
 
-// setRules makes wanted the only rules of this name in the chain, behind every rule that can drop a packet.
-func setRules(c baseChain, name string, wanted []acceptRule) (changed bool, err error) {
-	var have []rule
-	shadows := false
+// setRules replaces the chain's rules for this name with the desired ones, placing them after every rule that can drop a
+// packet.
+func setRules(c baseChain, name string, desired []acceptRule) (changed bool, err error) {
+	var existing []rule
+	shadows := false // whether the existing rules precede, and so override, a rule that might drop packets
 	for _, r := range c.table[c.name] {
 		if r.addedFor(name) {
-			have = append(have, r)
-		} else if len(have) > 0 && r.verdict != accept {
+			existing = append(existing, r)
+		} else if len(existing) > 0 && r.verdict != accept {
 			shadows = true
 		}
 	}
-	if !shadows && slices.EqualFunc(have, wanted, func(h rule, w acceptRule) bool { return h.comment == w.comment }) {
+	sameRules := slices.EqualFunc(existing, desired, func(e rule, d acceptRule) bool { return e.comment == d.comment })
+	if sameRules && !shadows {
 		return false, nil
 	}
 	conn := new(nftables.Conn)
-	for _, r := range have {
+	for _, r := range existing {
 		if err := conn.DelRule(&nftables.Rule{Table: c.nft.Table, Chain: c.nft, Handle: r.handle}); err != nil {
 			return false, fmt.Errorf("firewall: change the chain %s: %w", c, err)
 		}
 	}
-	for _, w := range wanted {
+	for _, w := range desired {
 		conn.AddRule(&nftables.Rule{
 			Table: c.nft.Table, Chain: c.nft, UserData: userdata.AppendString(nil, userdata.TypeComment, w.comment),
 			Exprs: append(w.matches, &expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept}),

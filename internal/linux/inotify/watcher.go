@@ -7,26 +7,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Entries selects the events by which a folder gains or loses a name.
+// Entries selects the events that add an entry to a directory or remove one.
 const Entries = unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVED_FROM | unix.IN_MOVED_TO
 
-// Watcher watches folders until Close.
+// Watcher watches directories until Close.
 type Watcher struct {
-	// Changes yields once for any number of events since the last receive.
+	// Changes delivers one value for any number of events since the last receive.
 	Changes <-chan struct{}
 	fd      int
 	events  *os.File
-	ended   chan struct{}
+	done    chan struct{}
 }
 
-// Watch watches a first folder for the events of the mask.
+// Watch returns a Watcher for the events in mask that occur in dir.
 func Watch(dir string, mask uint32) (*Watcher, error) {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
 		return nil, fmt.Errorf("inotify: %w; raise fs.inotify.max_user_instances", err)
 	}
 	changes := make(chan struct{}, 1)
-	w := &Watcher{Changes: changes, fd: fd, events: os.NewFile(uintptr(fd), "inotify"), ended: make(chan struct{})}
+	w := &Watcher{Changes: changes, fd: fd, events: os.NewFile(uintptr(fd), "inotify"), done: make(chan struct{})}
 	go w.read(changes)
 	if err := w.Add(dir, mask); err != nil {
 		w.Close()
@@ -35,7 +35,7 @@ func Watch(dir string, mask uint32) (*Watcher, error) {
 	return w, nil
 }
 
-// Add watches one more folder, until the folder is removed. It may be repeated, but not after Close.
+// Add watches another directory until that directory is removed. Adding it twice is harmless. Do not call Add after Close.
 func (w *Watcher) Add(dir string, mask uint32) error {
 	_, err := unix.InotifyAddWatch(w.fd, dir, mask)
 	if err == unix.ENOSPC {
@@ -48,7 +48,7 @@ func (w *Watcher) Add(dir string, mask uint32) error {
 }
 
 func (w *Watcher) read(changes chan<- struct{}) {
-	defer close(w.ended)
+	defer close(w.done)
 	buffer := make([]byte, 4096)
 	for {
 		if _, err := w.events.Read(buffer); err != nil {
@@ -61,8 +61,8 @@ func (w *Watcher) read(changes chan<- struct{}) {
 	}
 }
 
-// Close ends the watch, and waits for its goroutine.
+// Close stops watching, and waits for its goroutine.
 func (w *Watcher) Close() {
 	w.events.Close()
-	<-w.ended
+	<-w.done
 }

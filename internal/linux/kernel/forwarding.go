@@ -10,15 +10,15 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// ForwardingFile is the record of SaveForwarding in an agent's run folder.
+// ForwardingFile is the file in an agent's run directory that SaveForwarding writes.
 const ForwardingFile = "forwarding.json"
 
-// forwardingSysctls returns the settings that an agent may raise, in the order in which to restore them.
+// forwardingSysctls returns the settings that an agent may change, in the order in which they must be restored.
 func forwardingSysctls() []string {
 	files := []string{"/proc/sys/net/ipv4/ip_forward", "/proc/sys/net/ipv6/conf/all/forwarding"}
 	for _, pattern := range []string{"/proc/sys/net/ipv[46]/conf/*/forwarding", "/proc/sys/net/ipv6/conf/*/accept_ra"} {
-		ofLinks, _ := filepath.Glob(pattern) // the patterns are well-formed
-		files = append(files, ofLinks...)
+		perLink, _ := filepath.Glob(pattern) // the patterns are well-formed
+		files = append(files, perLink...)
 	}
 	return files
 }
@@ -42,14 +42,20 @@ func SaveForwarding(runDir string) error {
 	return datadir.Put(record, data)
 }
 
-// RestoreForwarding sets what SaveForwarding has recorded. Without a whole record it does nothing.
+// RestoreForwarding restores the settings that SaveForwarding recorded. It does nothing if the record is missing or
+// incomplete.
 func RestoreForwarding(runDir string) error {
+	data, err := os.ReadFile(filepath.Join(runDir, ForwardingFile))
+	if err != nil {
+		return nil
+	}
 	var values map[string]string
-	if data, err := os.ReadFile(filepath.Join(runDir, ForwardingFile)); err != nil || json.Unmarshal(data, &values) != nil {
+	if err := json.Unmarshal(data, &values); err != nil {
 		return nil
 	}
 	for _, file := range forwardingSysctls() {
-		if now, err := os.ReadFile(file); err != nil || values[file] == "" || values[file] == string(now) {
+		current, err := os.ReadFile(file)
+		if err != nil || values[file] == "" || values[file] == string(current) {
 			continue
 		}
 		if err := os.WriteFile(file, []byte(values[file]), 0o644); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -17,13 +17,13 @@ var required = []struct {
 	number    uintptr
 	name, use string
 }{
-	{unix.SYS_OPEN_TREE, "open_tree", "volumes"},             // Linux 5.2
-	{unix.SYS_PIDFD_OPEN, "pidfd_open", "ending containers"}, // 5.3
-	{unix.SYS_OPENAT2, "openat2", "images"},                  // 5.6
-	{unix.SYS_MOUNT_SETATTR, "mount_setattr", "volumes"},     // 5.12
+	{unix.SYS_OPEN_TREE, "open_tree", "volumes"},               // Linux 5.2
+	{unix.SYS_PIDFD_OPEN, "pidfd_open", "stopping containers"}, // 5.3
+	{unix.SYS_OPENAT2, "openat2", "images"},                    // 5.6
+	{unix.SYS_MOUNT_SETATTR, "mount_setattr", "volumes"},       // 5.12
 }
 
-// Check returns an error that names the missing system calls and the oldest kernel that works.
+// Check returns an error that lists the missing system calls and the oldest kernel that works.
 // It also logs a line if the machine has swap.
 func Check(log *slog.Logger) error {
 	var missing []string
@@ -38,7 +38,7 @@ func Check(log *slog.Logger) error {
 	}
 	table, _ := os.ReadFile("/proc/swaps") // a kernel without swap has no such file
 	if areas := swapAreas(string(table)); len(areas) > 0 {
-		log.Info("swap is on; containers do not use it, but before Linux 6.4 volumes with secrets can", "swap", areas, "kernel", release())
+		log.Info("swap is on; containers do not use it, but before Linux 6.4 volumes with secrets can be swapped out", "swap", areas, "kernel", release())
 	}
 	return nil
 }

@@ -15,8 +15,8 @@ import (
 
 const (
 	netSysctls = "/proc/sys/net"
-	// defaultNeighbours is the default of gc_thresh2, from which the kernel evicts entries that are in use. At gc_thresh3,
-	// twice as many, it drops packets to further neighbours.
+	// defaultNeighbours is the default of gc_thresh2, above which the kernel evicts entries that are still in use. At
+	// gc_thresh3, which is twice as high, it drops packets to new neighbors.
 	defaultNeighbours = 512
 	// otherNeighbours is the room for a node's pods, routers and clients.
 	otherNeighbours = 256
@@ -28,22 +28,24 @@ type Members interface {
 	Changed() <-chan struct{}
 }
 
-// FitNeighbours raises the limits of the kernel's ARP and NDP tables as the members grow, until ctx ends. It lowers no limit,
-// and does nothing for up to 256 members. If it may not raise a limit, it logs the command.
+// FitNeighbours raises the limits of the kernel's ARP and NDP tables as the cluster grows, until ctx is done. It never
+// lowers a limit, and does nothing for up to 256 members. If it cannot raise a limit, it logs the command for an
+// administrator to run.
 func FitNeighbours(ctx context.Context, m Members, log *slog.Logger) {
 	fitNeighbours(ctx, netSysctls, m, log)
 }
 
 func fitNeighbours(ctx context.Context, sysctls string, m Members, log *slog.Logger) {
-	for room := defaultNeighbours; ; {
+	room := defaultNeighbours
+	for {
 		changed := m.Changed()
 		if need := m.Size() + otherNeighbours; need > room {
 			room = 1 << bits.Len(uint(need))
 			if raised, err := raiseNeighbours(sysctls, room); err != nil {
-				log.Warn("the kernel's neighbour table may be too small for the cluster; run the command on the machine itself",
+				log.Warn("the kernel's neighbor table may be too small for the cluster; run this command directly on the machine",
 					"command", neighboursCommand(room), "error", err)
 			} else if raised {
-				log.Info("the kernel's neighbour table is enlarged", "gc_thresh2", room, "gc_thresh3", 2*room)
+				log.Info("enlarged the kernel's neighbor table", "gc_thresh2", room, "gc_thresh3", 2*room)
 			}
 		}
 		select {
@@ -54,7 +56,8 @@ func fitNeighbours(ctx context.Context, sysctls string, m Members, log *slog.Log
 	}
 }
 
-// raiseNeighbours fails outside the first network namespace, where the limits hold but have no files.
+// raiseNeighbours raises the limits to fit room entries. It fails outside the initial network namespace, where the limits
+// apply but have no sysctl files.
 func raiseNeighbours(sysctls string, room int) (raised bool, errs error) {
 	for _, family := range []string{"ipv4", "ipv6"} {
 		if _, err := os.Stat(filepath.Join(sysctls, family)); errors.Is(err, fs.ErrNotExist) {
@@ -73,10 +76,10 @@ func raiseNeighbours(sysctls string, room int) (raised bool, errs error) {
 	return raised, errs
 }
 
-// CheckNeighbours fails if the kernel is known to have no room for so many neighbours, in all network namespaces together.
+// CheckNeighbours fails if the kernel is known to have no room for this many neighbors, counted across all network namespaces.
 func CheckNeighbours(entries int) error {
 	if limit, err := readNumber(netSysctls + "/ipv4/neigh/default/gc_thresh3"); err == nil && limit < entries {
-		return fmt.Errorf("the kernel has room for %d neighbours, and %d are needed: run %s", limit, entries, neighboursCommand(entries))
+		return fmt.Errorf("the kernel has room for %d neighbors, but %d are needed; run %s", limit, entries, neighboursCommand(entries))
 	}
 	return nil
 }

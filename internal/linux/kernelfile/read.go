@@ -16,10 +16,11 @@ func Read(path string) ([]byte, error) {
 	}
 	defer unix.Close(fd)
 	var chunk [4 << 10]byte
-	for text := []byte{}; ; {
+	text := []byte{}
+	for {
 		n, err := unix.Read(fd, chunk[:])
 		switch {
-		case errors.Is(err, unix.EINTR):
+		case errors.Is(err, unix.EINTR): // try again
 		case err != nil:
 			return nil, &os.PathError{Op: "read", Path: path, Err: err}
 		case n == 0:

@@ -1,4 +1,4 @@
-// Package loop makes block devices of files. The devices use direct I/O, have sectors of 512 bytes, and refuse discards.
+// Package loop attaches files to loop devices. The devices use direct I/O, have 512-byte sectors, and reject discards.
 //
 // Invariants:
 //

@@ -14,8 +14,8 @@ import (
 
 const backingFile = "loop/backing_file"
 
-// Find returns the device that Attach has made of a file. It is empty if the file has no device, or does not exist.
-// Only a file with a device costs a search.
+// Find returns the device that Attach has attached a file to, or "" if the file has no device or does not exist. It checks
+// the file's lock first, so it searches the devices only if there is one to find.
 func Find(path string) (device string, err error) {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -31,8 +31,8 @@ func Find(path string) (device string, err error) {
 	return search(file)
 }
 
-// search finds the device of a locked file. The kernel's path of the file may be from another mount namespace. So the
-// last two names select the candidates, and the inode decides.
+// search finds the device of a locked file. The path that the kernel reports may come from another mount namespace, so
+// search selects candidates by the last two path elements and then compares inodes.
 func search(file *os.File) (string, error) {
 	var stat unix.Stat_t
 	path, err := filepath.EvalSymlinks(file.Name())
@@ -41,12 +41,18 @@ func search(file *os.File) (string, error) {
 	}
 	tail := filepath.Join("/", filepath.Base(filepath.Dir(path)), filepath.Base(path))
 	for device, name := range attached() {
+		if !strings.HasSuffix(name, tail) {
+			continue
+		}
 		var info *unix.LoopInfo64
 		status := func(fd int) (err error) {
 			info, err = unix.IoctlLoopGetStatus64(fd)
 			return err
 		}
-		if strings.HasSuffix(name, tail) && withDevice(device, 0, status) == nil && info.Device == stat.Dev && info.Inode == stat.Ino {
+		if err := withDevice(device, 0, status); err != nil {
+			continue
+		}
+		if info.Device == stat.Dev && info.Inode == stat.Ino {
 			return device, nil
 		}
 	}

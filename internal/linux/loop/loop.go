@@ -20,11 +20,12 @@ const (
 	sysBlock = "/sys/block"
 	// sectorSize is the same on all machines, so that each of them can read a file's content.
 	sectorSize = 512
-	// patience is how long a device may stay busy. udev opens each changed device, and the kernel ends mount namespaces late.
-	patience = 2 * time.Second
+	// busyTimeout is how long a device may stay busy. udev opens every device that changes, and the kernel destroys mount
+	// namespaces asynchronously.
+	busyTimeout = 2 * time.Second
 )
 
-// Check returns an error if this machine cannot make loop devices.
+// Check returns an error if this machine cannot create loop devices.
 func Check() error {
 	f, err := os.OpenFile(control, os.O_RDWR, 0)
 	if err != nil {
@@ -36,7 +37,7 @@ func Check() error {
 	return f.Close()
 }
 
-// Attach returns the device of a file, such as /dev/loop8. It makes the device if the file has none.
+// Attach returns the device of a file, such as /dev/loop8. It creates the device if the file has none.
 func Attach(path string) (device string, err error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -54,7 +55,7 @@ func Attach(path string) (device string, err error) {
 		}
 	}
 	if err == nil {
-		err = refuseDiscards(device)
+		err = disableDiscards(device)
 	}
 	if err != nil {
 		return "", fmt.Errorf("attach %s to a loop device: %w", path, err)
@@ -64,7 +65,7 @@ func Attach(path string) (device string, err error) {
 
 func configure(file *os.File) (device string, err error) {
 	config := unix.LoopConfig{Fd: uint32(file.Fd()), Size: sectorSize, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_DIRECT_IO}}
-	err = whileBusy(func() error { // another program may take the new device first
+	err = retryWhileBusy(func() error { // another program may take the new device first
 		number, err := request(unix.LOOP_CTL_ADD, -1)
 		if err != nil {
 			return err
@@ -88,8 +89,9 @@ func cancelDetach(fd int) error {
 	return unix.IoctlLoopSetStatus64(fd, info)
 }
 
-// refuseDiscards writes only if it must, because the write waits for all requests of the device.
-func refuseDiscards(device string) error {
+// disableDiscards makes the device reject discards. It writes the setting only if necessary, because that write waits for
+// all pending requests of the device.
+func disableDiscards(device string) error {
 	const limit = "queue/discard_max_bytes"
 	if attribute(device, limit) == "0" {
 		return nil
@@ -97,7 +99,7 @@ func refuseDiscards(device string) error {
 	return os.WriteFile(filepath.Join(sysBlock, filepath.Base(device), limit), []byte("0"), 0)
 }
 
-// Resize gives a device the present size of its file.
+// Resize gives a device the current size of its file.
 func Resize(device string) error {
 	return withDevice(device, 0, func(fd int) error { return unix.IoctlSetInt(fd, unix.LOOP_SET_CAPACITY, 0) })
 }
@@ -111,7 +113,7 @@ func Detach(path string) error {
 	return remove(device)
 }
 
-// DetachBelow removes the devices of all files below a folder, also of deleted files.
+// DetachBelow removes the devices of all files below a directory, including deleted files.
 func DetachBelow(dir string) error {
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = real
@@ -127,11 +129,11 @@ func DetachBelow(dir string) error {
 
 func remove(device string) error {
 	file := attribute(device, backingFile)
-	err := whileBusy(func() error {
+	err := retryWhileBusy(func() error {
 		return withDevice(device, unix.O_EXCL, func(fd int) error { return unix.IoctlSetInt(fd, unix.LOOP_CLR_FD, 0) })
 	})
 	if err == nil {
-		err = whileBusy(func() error { // the kernel detaches the file at the device's last close
+		err = retryWhileBusy(func() error { // the kernel detaches the file at the device's last close
 			if attribute(device, backingFile) == file {
 				return unix.EBUSY
 			}
@@ -142,7 +144,7 @@ func remove(device string) error {
 		return fmt.Errorf("detach %s from %s: %w", file, device, err)
 	}
 	number, _ := strconv.Atoi(strings.TrimPrefix(device, "/dev/loop"))
-	_ = whileBusy(func() error { // a device that stays is free, and harms no data
+	_ = retryWhileBusy(func() error { // if this fails, an unused device remains, which is harmless
 		if attribute(device, backingFile) != "" {
 			return nil // another program has taken it
 		}
@@ -152,11 +154,14 @@ func remove(device string) error {
 	return nil
 }
 
-func whileBusy(try func() error) error {
-	for end := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-		if err := try(); !errors.Is(err, unix.EBUSY) || time.Now().After(end) {
+func retryWhileBusy(try func() error) error {
+	deadline := time.Now().Add(busyTimeout)
+	for {
+		err := try()
+		if !errors.Is(err, unix.EBUSY) || time.Now().After(deadline) {
 			return err
 		}
+		time.Sleep(5 * time.Millisecond)
 	}
 }
 
@@ -173,7 +178,8 @@ func request(what uintptr, number int) (int, error) {
 	return int(result), nil
 }
 
-// withDevice opens a device for f. It makes a missing device file, because a container's /dev gets none from the kernel.
+// withDevice opens a device and calls f. It creates the device file if that is missing, because the kernel does not
+// populate a container's /dev.
 func withDevice(device string, flags int, f func(fd int) error) error {
 	if _, err := os.Stat(device); errors.Is(err, fs.ErrNotExist) {
 		var major, minor uint32

@@ -14,7 +14,10 @@ func Limit(root fs.FS) (limit int64) {
 	lower := func(file, format string, unit int64) {
 		var n int64
 		text, _ := fs.ReadFile(root, file) // a missing file sets no limit, and neither does "max"
-		if _, err := fmt.Sscanf(string(text), format, &n); err == nil && n > 0 && (limit == 0 || n*unit < limit) {
+		if _, err := fmt.Sscanf(string(text), format, &n); err != nil || n <= 0 {
+			return
+		}
+		if limit == 0 || n*unit < limit {
 			limit = n * unit
 		}
 	}

@@ -9,21 +9,23 @@ import (
 )
 
 const (
-	// pause is how often a Trimmer looks.
-	pause = time.Second
-	// quiet is how many bytes a second a process allocates at most that has nothing to do.
-	quiet = 1 << 20
-	// lasting is for how many seconds at least what is given back must last, at the rate of now, if there is something to do.
-	lasting = 60
-	// worth is how many bytes there must be to give back, and at least a quarter of the live heap: collecting costs
-	// as much as there is live.
-	worth = 8 << 20
-	// heavy is how many bytes a second a process allocates at least to get its Headroom. It keeps it for heavyFor seconds.
-	heavy    = 8 << 20
-	heavyFor = 30
+	// sampleInterval is how often a Trimmer checks the heap.
+	sampleInterval = time.Second
+	// idleRate is the most that an idle process allocates, in bytes per second.
+	idleRate = 1 << 20
+	// minRefillSeconds lets a busier process count as idle too, if it would need at least this long at its current
+	// allocation rate to use up the memory that could be returned.
+	minRefillSeconds = 60
+	// minReturn is the smallest number of bytes worth returning. It must also exceed a quarter of the live heap, because the
+	// cost of a collection grows with the live heap.
+	minReturn = 8 << 20
+	// heavyRate is the allocation rate, in bytes per second, above which a process gets its Headroom.
+	heavyRate = 8 << 20
+	// headroomSeconds is how long the process then keeps its Headroom.
+	headroomSeconds = 30
 )
 
-// Usage is what the heap has cost and holds, in bytes.
+// Usage describes the heap, in bytes.
 type Usage struct {
 	// Allocated counts all allocations since the start.
 	Allocated uint64
@@ -35,24 +37,26 @@ type Usage struct {
 
 func (u Usage) unused() uint64 { return u.Held - min(u.Held, u.Live) }
 
-// Trimmer gives memory back when nothing happens, and keeps a large heap from holding as much again.
+// Trimmer returns memory to the machine while the process is idle, and keeps a large heap from doubling between
+// collections.
 type Trimmer struct {
 	Read   func() Usage
 	Return func()
 	// Spare sets how much the heap may grow before it is collected, in percent of what is live.
 	Spare func(percent int)
-	// Starting makes the first quiet moment give back the garbage of the start, however little that is.
+	// Starting makes the first idle moment return the garbage left over from startup, however little there is.
 	Starting bool
-	// Headroom is how many bytes the heap may grow at least between collections under heavy load.
+	// Headroom is the minimum number of bytes that the heap may grow between collections under heavy load.
 	Headroom uint64
-	// Burst is how many bytes heavy load may allocate at its beginning without a collection, if that much is live. Collecting a
-	// large heap slows all requests for seconds, unless it waits for the quiet moment behind a burst.
+	// Burst is how many bytes the process may allocate without a collection when heavy load begins, capped at the size of
+	// the live heap. Collecting a large heap slows down all requests for seconds, so it is better done once the burst is
+	// over.
 	Burst uint64
-	// Lingers keeps the Headroom through quiet moments, which otherwise end it.
+	// Lingers keeps the Headroom during idle moments, which would otherwise end it.
 	Lingers bool
 }
 
-// New makes a Trimmer of this process's heap. GOGC is its user's, if set.
+// New returns a Trimmer for this process's heap. If the user has set GOGC, the Trimmer leaves that setting alone.
 func New() Trimmer {
 	t := Trimmer{Starting: true, Read: read, Return: debug.FreeOSMemory, Spare: func(percent int) { debug.SetGCPercent(percent) }}
 	if os.Getenv("GOGC") != "" {
@@ -61,7 +65,7 @@ func New() Trimmer {
 	return t
 }
 
-// ForProxy makes the Trimmer of a process that forwards requests. Each collection delays the requests in flight, and a
+// ForProxy returns the Trimmer for a process that forwards requests. Each collection delays the requests in flight, and a
 // small heap would be collected many times a second.
 func ForProxy() Trimmer {
 	t := New()
@@ -70,7 +74,7 @@ func ForProxy() Trimmer {
 	return t
 }
 
-// ForServer makes the Trimmer of a server. A burst of writes may use a small part of the machine to save collections.
+// ForServer returns the Trimmer for a server. A burst of writes may use a small part of the machine to save collections.
 func ForServer() Trimmer {
 	t := New()
 	limit := uint64(Limit(os.DirFS("/")))
@@ -79,8 +83,9 @@ func ForServer() Trimmer {
 	return t
 }
 
-// spared is for a small heap as much again, which is Go's own, and a third of what is beyond: collecting a large heap more
-// often costs some percent of a processor, and saves hundreds of megabytes.
+// spared returns the GC percentage for a live heap of this size. A small heap may double, which is Go's default, but the
+// part beyond that may grow by only a third. Collecting a large heap more often costs a few percent of a CPU, and saves
+// hundreds of megabytes.
 func spared(live uint64) int {
 	const small = 256 << 20
 	if live <= small {
@@ -89,55 +94,66 @@ func spared(live uint64) int {
 	return int(100 * (small + (live-small)/3) / live)
 }
 
-// Run trims until ctx ends.
+// Run trims until ctx is done.
 func (t Trimmer) Run(ctx context.Context) {
-	tick := time.NewTicker(pause)
+	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
-	before := t.Read().Allocated
+	lastAllocated := t.Read().Allocated
 	percent := 100
-	var gaps uint64       // between live objects; the last Return could not give them back
-	var beforeLoad uint64 // what was allocated before the heavy load began
-	for calm, loaded := 0, 0; ; {
+	var gaps uint64                // bytes between live objects, which the last Return could not give back
+	var allocatedBeforeLoad uint64 // the total when the heavy load began
+	idleSeconds := 0
+	headroomLeft := 0 // in seconds
+	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
 		now := t.Read()
-		if loaded == 0 {
-			beforeLoad = before
+		rate := now.Allocated - lastAllocated
+		if headroomLeft == 0 {
+			allocatedBeforeLoad = lastAllocated
 		}
-		loaded = max(loaded-1, 0)
-		if t.Headroom > 0 && now.Allocated-before > heavy {
-			loaded = heavyFor
+		headroomLeft = max(headroomLeft-1, 0)
+		if t.Headroom > 0 && rate > heavyRate {
+			headroomLeft = headroomSeconds
 		}
+
 		next := spared(now.Live)
-		if loaded > 0 {
-			const smallestHeap = 4 << 20 // Go applies the percentage to no less
+		if headroomLeft > 0 {
+			const smallestHeap = 4 << 20 // Go never applies the percentage to a smaller heap
 			room := t.Headroom
-			if burst := min(t.Burst, now.Live); now.Allocated-beforeLoad < burst {
+			burst := min(t.Burst, now.Live)
+			if now.Allocated-allocatedBeforeLoad < burst {
 				room = max(room, burst)
 			}
 			next = max(next, int(100*room/max(now.Live, smallestHeap)))
 		}
-		if max(next-percent, percent-next) >= 5 { // the world stops for it
+		if max(next-percent, percent-next) >= 5 { // skip small changes, because each one stops the world
 			percent = next
 			t.Spare(percent)
 		}
-		calm++
+
+		idleSeconds++
 		gaps = min(gaps, now.unused())
-		spare := now.unused() - gaps
-		if loaded > 0 && t.Lingers || now.Allocated-before > max(quiet, spare/lasting) {
-			calm = 0
+		returnable := now.unused() - gaps
+		lingering := headroomLeft > 0 && t.Lingers
+		busy := rate > max(idleRate, returnable/minRefillSeconds)
+		if lingering || busy {
+			idleSeconds = 0
 		}
-		before = now.Allocated
-		if calm >= 2 && (t.Starting || spare > max(worth, now.Live/4)) {
+		lastAllocated = now.Allocated
+
+		worthReturning := t.Starting || returnable > max(minReturn, now.Live/4)
+		if idleSeconds >= 2 && worthReturning {
 			t.Return()
-			calm = 0
-			loaded = 0
+			idleSeconds = 0
+			headroomLeft = 0
 			t.Starting = false
 			now = t.Read()
-			before, gaps = now.Allocated, now.unused()
+			lastAllocated = now.Allocated
+			gaps = now.unused()
 		}
 	}
 }

@@ -25,7 +25,8 @@ func At(path string) bool {
 	return errors.Is(err, unix.EXDEV)
 }
 
-// Await returns the result of f, or the context's error as soon as ctx ends. f then goes on, so it must be harmless if it ends late.
+// Await returns the result of f, or the context's error as soon as ctx is done. In that case f keeps running, so it must be
+// harmless for f to finish late.
 func Await[T any](ctx context.Context, f func() (T, error)) (T, error) {
 	type result struct {
 		value T
@@ -50,16 +51,20 @@ func Do(ctx context.Context, f func() error) error {
 	return err
 }
 
-// detachWait is how long Detach lets a file system write back and say goodbye to its server.
-const detachWait = 5 * time.Second
+// detachTimeout is how long Detach lets a file system flush its writes and disconnect from its server.
+const detachTimeout = 5 * time.Second
 
 // Detach removes the mount at path with all mounts below it. A path without a mount is not an error.
 func Detach(ctx context.Context, path string) error {
-	ctx, cancel := context.WithTimeout(ctx, detachWait)
+	ctx, cancel := context.WithTimeout(ctx, detachTimeout)
 	defer cancel()
 	err := Do(ctx, func() error { return unix.Unmount(path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) })
-	if err == nil || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) || ctx.Err() != nil && !At(path) {
+	notMounted := errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT)
+	if err == nil || notMounted {
 		return nil
+	}
+	if ctx.Err() != nil && !At(path) {
+		return nil // the call still hangs, but the mount is gone
 	}
 	return fmt.Errorf("unmount %s: %w", path, err)
 }

@@ -13,8 +13,8 @@ import (
 // fiThaw is FITHAW of linux/fs.h.
 const fiThaw = 0xC0045878
 
-// ThawBelow thaws the images at or below dir whose file systems are frozen (fsfreeze): a process that waits for one cannot be
-// killed, and one that is unmounted stays in the kernel for ever, and its loop device too.
+// ThawBelow thaws the frozen (fsfreeze) file systems of disk images at or below dir. A process that waits for a frozen file
+// system cannot be killed. If one is unmounted while frozen, it stays in the kernel forever, along with its loop device.
 func ThawBelow(dir string) error {
 	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
 	if err != nil {
@@ -22,7 +22,7 @@ func ThawBelow(dir string) error {
 	}
 	for _, m := range mounts {
 		if !strings.HasPrefix(m.Source, "/dev/loop") && !strings.HasPrefix(m.Source, "/dev/drbd") {
-			continue // perhaps a folder of the machine's, which others freeze
+			continue // this may be one of the machine's own directories, frozen by another program
 		}
 		f, err := os.Open(m.Mountpoint)
 		if err != nil {

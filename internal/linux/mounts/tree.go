@@ -12,8 +12,8 @@ import (
 
 // DetachAll removes every mount at or below path, so the caller can delete the files that are left. A missing path is not an error.
 //
-// It walks the folders instead of reading the mount table, which has some lines for each pod of the node. The walk follows no
-// link and enters no mount.
+// It walks the directories instead of reading the mount table, which has some lines for each pod of the node. The walk
+// follows no link and enters no mount.
 func DetachAll(ctx context.Context, path string) error {
 	parent, err := unix.Open(filepath.Dir(path), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) {
@@ -26,14 +26,17 @@ func DetachAll(ctx context.Context, path string) error {
 	return detachEntry(ctx, parent, path)
 }
 
-// maxStacked bounds the mounts on one path. It ends the attempts to remove a mount that the kernel keeps.
+// maxStacked limits the number of mounts removed from one path, so that a mount that the kernel keeps cannot cause an
+// endless loop.
 const maxStacked = 1000
 
-// detachEntry is DetachAll with the descriptor of path's folder, because a container can make paths that are too long to open.
+// detachEntry is DetachAll with the descriptor of path's directory, because a container can make paths that are too long to
+// open.
 func detachEntry(ctx context.Context, parent int, path string) error {
 	how := unix.OpenHow{Flags: unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV}
 	for range maxStacked {
-		switch fd, err := unix.Openat2(parent, filepath.Base(path), &how); err {
+		fd, err := unix.Openat2(parent, filepath.Base(path), &how)
+		switch err {
 		case nil:
 			return detachEntries(ctx, fd, path)
 		case unix.EXDEV:
@@ -49,13 +52,18 @@ func detachEntry(ctx context.Context, parent int, path string) error {
 	return fmt.Errorf("unmount %s: still mounted: %w", path, unix.EBUSY)
 }
 
-// detachEntries closes the folder fd.
+// detachEntries calls detachEntry for each entry of the open directory fd, and then closes fd.
 func detachEntries(ctx context.Context, fd int, path string) error {
-	folder := os.NewFile(uintptr(fd), path)
-	defer folder.Close()
-	names, err := folder.Readdirnames(0)
-	for i := 0; i < len(names) && err == nil; i++ {
-		err = detachEntry(ctx, fd, path+"/"+names[i])
+	dir := os.NewFile(uintptr(fd), path)
+	defer dir.Close()
+	names, err := dir.Readdirnames(0)
+	if err != nil {
+		return err
 	}
-	return err
+	for _, name := range names {
+		if err := detachEntry(ctx, fd, path+"/"+name); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -3,8 +3,8 @@ package neighbor
 // conflictAfter is the number of answered requests that prove a lasting conflict. A former holder answers fewer.
 const conflictAfter = 3
 
-// Conflict finds a second machine that keeps answering for an address. The holder asks for its own address now and
-// then by a request, which passes switches that suppress announcements. The zero value knows no conflict.
+// Conflict detects a second machine that keeps answering for an address. The holder periodically sends a request for its
+// own address, because requests get through switches that suppress announcements. The zero value has seen no conflict.
 type Conflict struct {
 	open  bool // the last request has no answer yet
 	score int

@@ -1,7 +1,6 @@
 package neighbor
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -63,7 +62,8 @@ func (l Link) sockaddr(frame bool, to MAC) *unix.SockaddrLinklayer {
 	} else if l.IPv6 {
 		protocol = unix.ETH_P_IPV6
 	}
-	s := &unix.SockaddrLinklayer{Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, protocol)), Ifindex: l.Index}
+	inNetworkOrder := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, protocol))
+	s := &unix.SockaddrLinklayer{Protocol: inNetworkOrder, Ifindex: l.Index}
 	s.Halen = uint8(copy(s.Addr[:], to[:]))
 	return s
 }
@@ -79,7 +79,8 @@ type Conn struct {
 const (
 	// snapshotLength covers all fields that are decoded.
 	snapshotLength = 64
-	// frameBuffer is the size of the queue in which frames about many addresses outlast a stall.
+	// frameBuffer is the size of the receive queue for frames. It is large so that frames about many addresses survive a
+	// stall.
 	frameBuffer = 2 << 20
 )
 
@@ -111,12 +112,16 @@ func (l Link) listen(frames bool, ready int) (int, error) {
 		return -1, err
 	}
 	if frames {
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, frameBuffer) // refused in a user namespace; the default works too
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, frameBuffer) // not allowed in a user namespace; the default works too
 	} else if l.IPv6 {
-		err = keepOnlyNDP(fd)
+		if err := keepOnlyNDP(fd); err != nil {
+			return fd, err
+		}
 	}
-	return fd, cmp.Or(err, unix.Bind(fd, l.sockaddr(frames, MAC{})),
-		unix.EpollCtl(ready, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN}))
+	if err := unix.Bind(fd, l.sockaddr(frames, MAC{})); err != nil {
+		return fd, err
+	}
+	return fd, unix.EpollCtl(ready, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN})
 }
 
 // keepOnlyNDP keeps the machine's other IPv6 traffic out of the socket.
@@ -137,23 +142,29 @@ func keepOnlyNDP(fd int) error {
 	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 }
 
-// Send sends a message without waiting. A frame goes by unicast to its Peer and to the given machines, also if it is a
-// multicast, because networks lose broadcasts.
+// Send sends a message without blocking. Because networks lose broadcasts, a frame is sent by unicast to its Peer and to
+// the given machines, even if it is also a multicast.
 func (c *Conn) Send(m Message, also ...MAC) error {
 	packet, receivers := c.encode(m, also)
 	raw, err := c.ready.SyscallConn()
 	if err != nil {
 		return err
 	}
-	closed := raw.Control(func(uintptr) {
+	var firstErr error
+	err = raw.Control(func(uintptr) {
+		// A failure for one receiver must not keep the message from the others.
 		for _, to := range receivers {
-			failure := unix.Sendto(c.packets, packet, 0, c.link.sockaddr(m.Frame, to))
-			if !errors.Is(failure, unix.ENOBUFS) && !errors.Is(failure, unix.EAGAIN) { // a full queue is a lost packet
-				err = cmp.Or(err, failure)
+			err := unix.Sendto(c.packets, packet, 0, c.link.sockaddr(m.Frame, to))
+			queueFull := errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.EAGAIN) // treated as a lost packet
+			if firstErr == nil && !queueFull {
+				firstErr = err
 			}
 		}
 	})
-	return cmp.Or(closed, err)
+	if err != nil {
+		return err
+	}
+	return firstErr
 }
 
 func (c *Conn) encode(m Message, also []MAC) (packet []byte, receivers []MAC) {
@@ -176,41 +187,61 @@ func (c *Conn) encode(m Message, also []MAC) (packet []byte, receivers []MAC) {
 	return packet, receivers
 }
 
-// Receive returns the next message of another machine, or os.ErrDeadlineExceeded. The zero deadline never passes.
-// A waiting message is returned also after the deadline, and frames come first.
-func (c *Conn) Receive(deadline time.Time) (m Message, err error) {
+// Receive returns the next message from another machine, or os.ErrDeadlineExceeded. A zero deadline means no timeout. A
+// message that is already queued is returned even after the deadline, and frames take priority.
+func (c *Conn) Receive(deadline time.Time) (Message, error) {
 	raw, err := c.ready.SyscallConn()
-	if err == nil {
-		err = c.ready.SetReadDeadline(deadline)
-	}
-	packet := make([]byte, snapshotLength)
-	read := func(uintptr) bool {
-		for m, err = (Message{}), nil; err == nil && m.Kind == 0; {
-			m, err = c.read(c.frames, packet)
-			if errors.Is(err, unix.EAGAIN) {
-				m, err = c.read(c.packets, packet)
-			}
-		}
-		return !errors.Is(err, unix.EAGAIN)
-	}
 	if err != nil {
-		return m, err
+		return Message{}, err
 	}
-	ended := raw.Read(read)
-	if errors.Is(ended, os.ErrDeadlineExceeded) && raw.Control(func(fd uintptr) { read(fd) }) == nil && err == nil {
-		return m, nil
+	if err := c.ready.SetReadDeadline(deadline); err != nil {
+		return Message{}, err
 	}
-	return m, cmp.Or(ended, err)
+
+	packet := make([]byte, snapshotLength)
+	var m Message
+	var readErr error
+	read := func(uintptr) (done bool) {
+		m, readErr = c.readQueued(packet)
+		return !errors.Is(readErr, unix.EAGAIN)
+	}
+	waitErr := raw.Read(read)
+	if errors.Is(waitErr, os.ErrDeadlineExceeded) {
+		// Once the deadline has passed, raw.Read does not call read, so check the queues one more time.
+		err := raw.Control(func(fd uintptr) { read(fd) })
+		if err == nil && readErr == nil {
+			return m, nil
+		}
+	}
+	if waitErr != nil {
+		return m, waitErr
+	}
+	return m, readErr
 }
 
-// read ignores packets of VLANs on the interface, packets for other machines, and own packets that a bridge reflects.
+// readQueued returns the next valid message from either socket, or EAGAIN if both queues are empty.
+func (c *Conn) readQueued(buffer []byte) (Message, error) {
+	for {
+		m, err := c.read(c.frames, buffer)
+		if errors.Is(err, unix.EAGAIN) {
+			m, err = c.read(c.packets, buffer)
+		}
+		if err != nil || m.Kind != 0 {
+			return m, err
+		}
+	}
+}
+
+// read reads one packet. It returns the zero message for packets from VLANs on the interface, packets for other machines,
+// and this machine's own packets that a bridge has reflected.
 func (c *Conn) read(fd int, buffer []byte) (m Message, err error) {
 	n, from, err := unix.Recvfrom(fd, buffer, 0)
 	s, ok := from.(*unix.SockaddrLinklayer)
 	if err != nil || !ok || s.Ifindex != c.link.Index || s.Pkttype > unix.PACKET_MULTICAST || MAC(s.Addr[:]) == c.link.MAC {
 		return m, err
 	}
-	switch multicast := s.Pkttype != unix.PACKET_HOST; {
+	multicast := s.Pkttype != unix.PACKET_HOST
+	switch {
 	case fd == c.frames:
 		m = decodeFrame(buffer[:n])
 	case c.link.IPv6:
@@ -224,7 +255,7 @@ func (c *Conn) read(fd int, buffer []byte) (m Message, err error) {
 	return m, nil
 }
 
-// Close also ends a waiting Receive.
+// Close closes the sockets, and interrupts a blocked Receive.
 func (c *Conn) Close() error {
 	if err := c.ready.Close(); err != nil { // waits for each Send and Receive that uses the sockets
 		return err

@@ -35,7 +35,12 @@ func decodeFrame(packet []byte) Message {
 	if !ok || len(packet) < frameLength || Kind(p[0]) < Request || Kind(p[0]) > Pause {
 		return Message{}
 	}
-	return Message{Kind: Kind(p[0]), Frame: true, Multicast: p[1] == 1,
-		Patience: time.Duration(binary.BigEndian.Uint16(p[2:])) * time.Millisecond,
-		Target:   netip.AddrFrom16([16]byte(p[4:])).Unmap(), Sender: netip.AddrFrom16([16]byte(p[20:])).Unmap()}
+	return Message{
+		Kind:      Kind(p[0]),
+		Frame:     true,
+		Multicast: p[1] == 1,
+		Patience:  time.Duration(binary.BigEndian.Uint16(p[2:])) * time.Millisecond,
+		Target:    netip.AddrFrom16([16]byte(p[4:])).Unmap(),
+		Sender:    netip.AddrFrom16([16]byte(p[20:])).Unmap(),
+	}
 }

@@ -55,7 +55,7 @@ type Message struct {
 	Peer MAC
 	// Multicast says that the message goes to all machines that are interested in the target.
 	Multicast bool
-	// Marked is set in a received request, probe or announcement of ARP or NDP whose sender also speaks frames.
+	// Marked is set in a received request, probe or announcement of ARP or NDP whose sender also supports frames.
 	Marked bool
 
 	// Frame says that the message is a frame. Only frames have the fields below.
@@ -87,7 +87,9 @@ func (m Message) encodeARP(self MAC) (packet []byte, group MAC) {
 	copy(toMAC[:], framesMark)
 	switch m.Kind {
 	case Reply:
-		operation, from, to, toMAC = arpReply, to, from, m.Peer
+		operation = arpReply
+		from, to = to, from
+		toMAC = m.Peer
 	case Announcement:
 		from = m.Target
 	case Pause:
@@ -98,7 +100,11 @@ func (m Message) encodeARP(self MAC) (packet []byte, group MAC) {
 
 // decodeARP returns the zero message for any other packet.
 func decodeARP(p []byte) Message {
-	if len(p) < 28 || !bytes.HasPrefix(p, []byte(arpHeader)) || p[7] != arpRequest && p[7] != arpReply {
+	if len(p) < 28 || !bytes.HasPrefix(p, []byte(arpHeader)) {
+		return Message{}
+	}
+	operation := p[7]
+	if operation != arpRequest && operation != arpReply {
 		return Message{}
 	}
 	from := netip.AddrFrom4([4]byte(p[14:]))
@@ -107,7 +113,7 @@ func decodeARP(p []byte) Message {
 	switch {
 	case from == to:
 		return Message{Kind: Announcement, Target: from, Marked: marked}
-	case p[7] == arpReply:
+	case operation == arpReply:
 		return Message{Kind: Reply, Target: from}
 	case from.IsUnspecified() && bytes.HasPrefix(p[18:], []byte(pauseMark)):
 		return Message{Kind: Pause, Target: to}
@@ -174,7 +180,8 @@ func decodeNDP(p []byte, multicast bool) Message {
 	from := netip.AddrFrom16([16]byte(p[8:]))
 	target := netip.AddrFrom16([16]byte(p[ipv6Header+8:]))
 	marked := bytes.HasPrefix(p[ipv6Header+5:], []byte(framesMark[1:]))
-	switch kind := p[ipv6Header]; {
+	kind := p[ipv6Header]
+	switch {
 	case kind == advertisement && multicast:
 		return Message{Kind: Announcement, Target: target, Marked: marked}
 	case kind == advertisement:

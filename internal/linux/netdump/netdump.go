@@ -6,14 +6,14 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// attempts bounds the repetitions on a machine whose network never rests.
-const attempts = 16
+// maxAttempts limits the retries on a machine whose network changes constantly.
+const maxAttempts = 16
 
 // Complete calls dump until it is not interrupted. It returns a complete list or an error.
 func Complete[T any](dump func() ([]T, error)) ([]T, error) {
 	for i := 1; ; i++ {
 		list, err := dump()
-		if i == attempts || !errors.Is(err, netlink.ErrDumpInterrupted) {
+		if i == maxAttempts || !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return list, err
 		}
 	}

@@ -15,8 +15,12 @@ const (
 	packetMessage = unix.NFNL_SUBSYS_ULOG << 8
 	configMessage = unix.NFNL_SUBSYS_ULOG<<8 | 1
 
-	commandAttribute, modeAttribute, thresholdAttribute = 1, 2, 5 // of configMessage
-	payloadAttribute                                    = 9       // of packetMessage
+	// Attributes of configMessage.
+	commandAttribute   = 1
+	modeAttribute      = 2
+	thresholdAttribute = 5
+
+	payloadAttribute = 9 // an attribute of packetMessage
 
 	bind       = 1
 	unbind     = 2
@@ -34,26 +38,30 @@ type Socket struct {
 	buffer [8192]byte
 }
 
-// Open takes a group in the calling thread's network namespace. Each packet comes at once, cut to size bytes.
+// Open binds a group in the calling thread's network namespace. Each packet is delivered immediately, truncated to size
+// bytes.
 func Open(group uint16, size uint32) (*Socket, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
 	if err != nil {
 		return nil, fmt.Errorf("open a netlink socket: %w", err)
 	}
 	s := &Socket{FD: fd, group: group}
-	err = errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, queueBytes),
-		unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_NO_ENOBUFS, 1),
-		s.configure(netlink.Attribute{Type: commandAttribute, Data: []byte{bind}},
-			netlink.Attribute{Type: modeAttribute, Data: append(binary.BigEndian.AppendUint32(nil, size), copyPacket, 0)},
-			netlink.Attribute{Type: thresholdAttribute, Data: binary.BigEndian.AppendUint32(nil, 1)}))
-	if err != nil {
+	bufferErr := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, queueBytes)
+	overflowErr := unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_NO_ENOBUFS, 1)
+	bindErr := s.configure(
+		netlink.Attribute{Type: commandAttribute, Data: []byte{bind}},
+		netlink.Attribute{Type: modeAttribute, Data: append(binary.BigEndian.AppendUint32(nil, size), copyPacket, 0)},
+		netlink.Attribute{Type: thresholdAttribute, Data: binary.BigEndian.AppendUint32(nil, 1)},
+	)
+	if err := errors.Join(bufferErr, overflowErr, bindErr); err != nil {
 		_ = unix.Close(fd)
-		return nil, fmt.Errorf("take the netfilter log group %d: %w", group, err)
+		return nil, fmt.Errorf("bind the netfilter log group %d: %w", group, err)
 	}
 	return s, nil
 }
 
-// configure asks for no acknowledgement. The kernel queues an error before the write returns.
+// configure sends a configuration request. It needs no acknowledgment, because the kernel queues any error before the write
+// returns.
 func (s *Socket) configure(attributes ...netlink.Attribute) error {
 	data, _ := netlink.MarshalAttributes(attributes) // they are short
 	data = append(binary.BigEndian.AppendUint16([]byte{unix.AF_UNSPEC, unix.NFNETLINK_V0}, s.group), data...)
@@ -76,7 +84,7 @@ func (s *Socket) read() []syscall.NetlinkMessage {
 	return messages
 }
 
-// Receive returns the next packet from its IP header on, or nil if no packet waits. The caller owns the bytes.
+// Receive returns the next packet starting at its IP header, or nil if none is queued. The caller owns the bytes.
 func (s *Socket) Receive() []byte {
 	for _, m := range s.read() {
 		if m.Header.Type != packetMessage || len(m.Data) < headerSize {

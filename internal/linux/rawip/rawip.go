@@ -17,8 +17,8 @@ type Option struct{ Level, Name, Value int }
 // SetOptions sets options of a socket, and stops at the first error.
 func SetOptions(socket syscall.RawConn, options ...Option) error {
 	var err error
-	outer := socket.Control(func(fd uintptr) { err = SetDescriptorOptions(int(fd), options...) })
-	return errors.Join(outer, err)
+	controlErr := socket.Control(func(fd uintptr) { err = SetDescriptorOptions(int(fd), options...) })
+	return errors.Join(controlErr, err)
 }
 
 // SetDescriptorOptions is SetOptions for a socket that package net does not own.
@@ -37,8 +37,8 @@ func Send(conn *net.IPConn, from, to netip.Addr, parts ...[]byte) error {
 	if err != nil {
 		return err
 	}
-	outer := socket.Control(func(fd uintptr) { err = SendDescriptor(int(fd), from, to, parts...) })
-	return errors.Join(outer, err)
+	controlErr := socket.Control(func(fd uintptr) { err = SendDescriptor(int(fd), from, to, parts...) })
+	return errors.Join(controlErr, err)
 }
 
 // SendDescriptor is Send for a socket that package net does not own.

@@ -1,4 +1,4 @@
-// Package seccomp loads filters of system calls into the kernel. It needs no cgo.
+// Package seccomp loads system call filters into the kernel. It needs no cgo.
 //
 // A filter belongs to one thread and cannot be removed, so the caller locks its goroutine to the thread.
 package seccomp

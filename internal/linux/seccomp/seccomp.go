@@ -20,7 +20,7 @@ func Argument(index uint32) bpf.Instruction { return bpf.LoadAbsolute{Off: 16 + 
 // Allow lets the call pass.
 var Allow = bpf.RetConstant{Val: unix.SECCOMP_RET_ALLOW}
 
-// Fail answers the call with an error.
+// Fail makes the call return an error.
 func Fail(errno unix.Errno) bpf.Instruction {
 	return bpf.RetConstant{Val: unix.SECCOMP_RET_ERRNO | uint32(errno)}
 }

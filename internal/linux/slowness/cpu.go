@@ -9,7 +9,7 @@ const (
 	wakeInterval = 500 * time.Millisecond
 	// slowWake is the mean delay of a starved process. A quiet machine wakes a process within a millisecond.
 	slowWake = 10 * time.Millisecond
-	// minWakes is the fewest samples that a mean is taken over, so one outlier is no verdict.
+	// minWakes is the fewest samples that a mean is taken over, so that one outlier cannot cause a verdict.
 	minWakes = 2 * int(outlier/slowWake)
 )
 
@@ -17,7 +17,7 @@ const (
 // quota, swapping, and time that the hypervisor steals. The zero value is ready for Run.
 type CPU struct{ delays Waits }
 
-// Run measures until ctx ends.
+// Run measures until ctx is done.
 func (c *CPU) Run(ctx context.Context) {
 	timer := time.NewTimer(wakeInterval)
 	defer timer.Stop()
@@ -33,7 +33,7 @@ func (c *CPU) Run(ctx context.Context) {
 	}
 }
 
-// Delays sums up the recent delays.
+// Delays summarizes the recent delays.
 func (c *CPU) Delays() Summary { return c.delays.Summary() }
 
 // CPUVerdict judges the delays that a CPU has measured.
@@ -41,7 +41,7 @@ func CPUVerdict(delays Summary) string {
 	if delays.Mean*time.Duration(delays.Count) <= slowWake*time.Duration(max(delays.Count, minWakes)) {
 		return ""
 	}
-	return "slow CPU: the process waits " + delays.String() + " for its turn; " + CPURemedy
+	return "slow CPU: the process waits " + delays.String() + " for CPU time; " + CPURemedy
 }
 
 // CPURemedy is what helps a starved process.

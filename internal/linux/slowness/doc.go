@@ -1,5 +1,5 @@
-// Package slowness measures whether a machine is too slow for Holt, and in what: CPU, fsync or network.
+// Package slowness measures whether a machine is too slow for Holt, and where: CPU, fsync or network.
 //
-// Each verdict is one sentence that ends with the remedy, or the empty text. A single slow moment is no reason for a
-// verdict. The package sends no packet. Any goroutine may use its types.
+// A verdict is one sentence that ends with the suggested fix, or "" if nothing is slow. A single slow moment never causes a
+// verdict. The package sends no packets, and its types are safe for concurrent use.
 package slowness

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// slowRoundTrip is more than the 40 ms for which the kernel of a starved peer may delay an acknowledgement.
+	// slowRoundTrip is more than the 40 ms for which the kernel of a starved peer may delay an acknowledgment.
 	slowRoundTrip = 100 * time.Millisecond
 	// A path is lossy if it loses lossyPercent of its segments, and at least minLost.
 	lossyPercent = 5
@@ -57,18 +57,25 @@ func List(matches func(netip.AddrPort) bool) (Connections, error) {
 			id := s.InetDiagMsg.ID
 			info := s.TCPInfo
 			ip, _ := netip.AddrFromSlice(id.Destination)
-			if to := netip.AddrPortFrom(ip.Unmap(), id.DestinationPort); info != nil && info.State == netlink.TCP_ESTABLISHED && matches(to) {
-				list[id.Cookie] = connection{to: to, stale: time.Duration(info.Last_ack_recv)*time.Millisecond > staleAfter,
-					roundTrip: time.Duration(info.Rtt) * time.Microsecond,
-					sent:      info.Data_segs_out, resent: info.Total_retrans, duplicates: info.Dsack_dups}
+			to := netip.AddrPortFrom(ip.Unmap(), id.DestinationPort)
+			if info == nil || info.State != netlink.TCP_ESTABLISHED || !matches(to) {
+				continue
+			}
+			list[id.Cookie] = connection{
+				to:         to,
+				stale:      time.Duration(info.Last_ack_recv)*time.Millisecond > staleAfter,
+				roundTrip:  time.Duration(info.Rtt) * time.Microsecond,
+				sent:       info.Data_segs_out,
+				resent:     info.Total_retrans,
+				duplicates: info.Dsack_dups,
 			}
 		}
 	}
 	return list, nil
 }
 
-// Paths sums up the connections by address. It counts only the segments since the earlier list, because the good days
-// of an old connection would hide a new loss. Without an earlier list it counts all segments.
+// Paths summarizes the connections by address. It counts only the segments sent since the earlier list, because a
+// connection's long history without loss would hide a recent problem. Without an earlier list, it counts all segments.
 func (c Connections) Paths(earlier Connections) map[netip.AddrPort]Path {
 	paths := map[netip.AddrPort]Path{}
 	busiest := map[netip.AddrPort]int{}
@@ -91,7 +98,7 @@ func (c Connections) Paths(earlier Connections) map[netip.AddrPort]Path {
 	return paths
 }
 
-// Fault says what is wrong with the path to a peer, without the remedy. It is empty for a good path.
+// Fault says what is wrong with the path to a peer, without suggesting a fix. It is empty for a good path.
 func (p Path) Fault(peer string) string {
 	switch {
 	case p.RoundTrip > slowRoundTrip:

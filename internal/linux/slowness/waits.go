@@ -10,14 +10,14 @@ const (
 	// Window is the period that a Summary covers.
 	Window  = time.Minute
 	buckets = 6
-	// outlier is the most that one wait adds to a mean, so a suspended machine is not a slow one.
+	// outlier caps what one wait adds to a mean, so that a machine that was suspended does not appear slow.
 	outlier = 500 * time.Millisecond
 )
 
 // Summary describes the waits of the last Window.
 type Summary struct {
 	Count int
-	// Mean counts no wait for more than half a second.
+	// Mean counts each wait as at most half a second.
 	Mean, Max time.Duration
 }
 
@@ -48,19 +48,19 @@ func (w *Waits) Note(wait time.Duration) {
 	}
 	b := &w.buckets[w.newest]
 	b.count++
-	b.sum = b.sum + min(wait, outlier)
+	b.sum += min(wait, outlier)
 	b.max = max(b.max, wait)
 }
 
-// Summary sums up the recent waits.
+// Summary summarizes the recent waits.
 func (w *Waits) Summary() (s Summary) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var sum time.Duration
 	for _, b := range w.buckets {
 		if time.Since(b.began) <= Window {
-			s.Count = s.Count + b.count
-			sum = sum + b.sum
+			s.Count += b.count
+			sum += b.sum
 			s.Max = max(s.Max, b.max)
 		}
 	}

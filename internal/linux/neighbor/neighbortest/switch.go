@@ -69,13 +69,16 @@ func (s *Switch) Send(from *Port, m neighbor.Message, also ...neighbor.MAC) {
 	}
 	flooded := m.Multicast && (m.Frame || !s.Suppresses || m.Kind == neighbor.Request)
 	for _, p := range s.ports {
-		if p == from || p.Cut || from.Cut || m.Frame && (s.DropsFrames || p.Released || from.Released) {
+		framesPass := !s.DropsFrames && !p.Released && !from.Released
+		if p == from || p.Cut || from.Cut || (m.Frame && !framesPass) {
 			continue
 		}
 		if flooded && rand.New(&s.random).Float64() >= s.Loss {
 			p.Inbox = append(p.Inbox, m)
 		}
-		if p.MAC == to && (m.Frame || !m.Multicast) || m.Frame && slices.Contains(also, p.MAC) {
+		isPeer := p.MAC == to && (m.Frame || !m.Multicast)
+		getsCopy := m.Frame && slices.Contains(also, p.MAC)
+		if isPeer || getsCopy {
 			p.Inbox = append(p.Inbox, m)
 		}
 	}

@@ -11,10 +11,11 @@ import (
 	"time"
 )
 
-// askInterval is the time between two connections to one process, and the timeout of each.
-const askInterval = 500 * time.Millisecond
+// probeInterval is the time between two connections to one process, and the timeout of each.
+const probeInterval = 500 * time.Millisecond
 
-// Processes tells a process that has ended from a stalled one: only the kernel of an ended process refuses connections.
+// Processes distinguishes a process that has exited from one that is stalled. The kernel still accepts connections for a
+// stalled process, but refuses them once the process has exited.
 type Processes struct {
 	// Ports returns for each machine of the cluster a TCP port that is open while its process lives.
 	Ports func() []netip.AddrPort
@@ -33,10 +34,10 @@ func (p *Processes) Ended(now time.Time, machine netip.Addr) bool {
 	if p.attempts == nil {
 		p.attempts = map[netip.Addr]*attempt{}
 	}
-	maps.DeleteFunc(p.attempts, func(_ netip.Addr, a *attempt) bool { return now.Sub(a.started) > 2*askInterval })
+	maps.DeleteFunc(p.attempts, func(_ netip.Addr, a *attempt) bool { return now.Sub(a.started) > 2*probeInterval })
 	last := p.attempts[machine]
 	ended := last != nil && last.refused.Load()
-	if last != nil && now.Sub(last.started) < askInterval {
+	if last != nil && now.Sub(last.started) < probeInterval {
 		return ended
 	}
 	next := &attempt{started: now}
@@ -51,7 +52,7 @@ func (p *Processes) Ended(now time.Time, machine netip.Addr) bool {
 }
 
 func (a *attempt) connect(port netip.AddrPort) {
-	conn, err := net.DialTimeout("tcp", port.String(), askInterval)
+	conn, err := net.DialTimeout("tcp", port.String(), probeInterval)
 	a.refused.Store(errors.Is(err, syscall.ECONNREFUSED))
 	if err == nil {
 		_ = conn.Close() // nothing was written
