@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Must ends the test if err is not nil.
+// Must fails and stops the test if err is not nil.
 func Must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -13,7 +13,7 @@ func Must(t testing.TB, err error) {
 	}
 }
 
-// Await polls a condition that no event announces, and ends the test if it does not hold within a minute.
+// Await polls a condition that no event announces, and fails the test if it does not hold within a minute.
 // The failure reads "waited in vain until", followed by what.
 func Await(t testing.TB, what string, holds func() bool) {
 	t.Helper()

@@ -54,7 +54,7 @@ func build(t testing.TB, pkg, env string, flags ...string) string {
 	return path
 }
 
-// Exit removes the programs that were built, and ends the process. It fits goleak.Cleanup.
+// Exit removes the programs that were built, and exits the process. It fits goleak.Cleanup.
 func Exit(code int) {
 	programs.Lock()
 	for _, path := range programs.paths {

@@ -33,7 +33,7 @@ func Slow(t testing.TB) {
 }
 
 // WithoutRace marks a test that mostly computes, so that the race detector finds nothing new and takes ten times as long.
-// The call must stand in the Test function itself, and so must that of Slow, because make looks for them there.
+// Like Slow, it must be called from the Test function itself, because make looks for them there.
 func WithoutRace(t testing.TB) {
 	t.Helper()
 	callers := make([]uintptr, 1)

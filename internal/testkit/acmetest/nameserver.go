@@ -106,7 +106,8 @@ func (s *NameServer) serve(w dns.ResponseWriter, m *dns.Msg) {
 		reply.Rcode = dns.RcodeRefused
 	case w.TsigStatus() != nil:
 		reply.SetTsig(signature.Hdr.Name, signature.Algorithm, signature.Fudge, time.Now().Unix())
-		reply.Rcode, reply.IsTsig().Error = dns.RcodeNotAuth, dns.RcodeBadSig
+		reply.Rcode = dns.RcodeNotAuth
+		reply.IsTsig().Error = dns.RcodeBadSig
 	default:
 		reply.Rcode = s.update(q.Name, m.Ns)
 		reply.SetTsig(signature.Hdr.Name, signature.Algorithm, signature.Fudge, time.Now().Unix())
@@ -155,7 +156,8 @@ func (s *NameServer) update(zone string, changes []dns.RR) int {
 	return dns.RcodeSuccess
 }
 
-// Settings returns the Secret that lets a cluster write in the zone. domains is the value of that key, in one line.
+// Settings returns the Secret that lets a cluster update the zone. domains is a single line, which becomes the value of
+// that key.
 func (s *NameServer) Settings(zone, domains string) *corev1.Secret {
 	text := fmt.Sprintf("resolvers: [%q]\nzones: {%s: {nameservers: [%[1]q], rfc2136: {server: %[1]q, key-name: %[3]s, key-secret: %s}}}\ndomains: %s",
 		s.Address, zone, KeyName, KeySecret, domains)

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// The beginnings of Pebble's paths.
+// The prefixes of Pebble's paths.
 const (
 	PathNewAccount  = "/sign-me-up"
 	PathNewOrder    = "/order-plz"
@@ -74,7 +74,9 @@ func (ca *CA) serve(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // the request of a killed client counts too
 	defer cancel()
 	out := r.Clone(ctx)
-	out.URL.Scheme, out.URL.Host, out.Body = "http", ca.backend, io.NopCloser(bytes.NewReader(request))
+	out.URL.Scheme = "http"
+	out.URL.Host = ca.backend
+	out.Body = io.NopCloser(bytes.NewReader(request))
 	out.Header.Set("X-Forwarded-Proto", "https")
 	resp, err := ca.conns.RoundTrip(out)
 	var body []byte

@@ -5,7 +5,7 @@
 //
 //   - Without the build tag failpoints, Here is empty and the compiler leaves it out: a release has neither the code
 //     nor the switch.
-//   - With the tag, the process dies at the place that the environment variable HOLT_FAILPOINT names, and nowhere else.
+//   - With the tag, the process dies at the point given in the environment variable HOLT_FAILPOINT, and nowhere else.
 //
 // Here may be called from any goroutine.
 package failpoint

@@ -2,7 +2,7 @@
 
 package failpoint
 
-// Built tells whether this build has failpoints.
+// Built reports whether this build has failpoints.
 const Built = false
 
 // Here does nothing in this build.

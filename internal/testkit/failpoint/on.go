@@ -4,10 +4,10 @@ package failpoint
 
 import "os"
 
-// Built tells whether this build has failpoints.
+// Built reports whether this build has failpoints.
 const Built = true
 
-// Here kills the process if this is the place.
+// Here kills the process if HOLT_FAILPOINT selects this point.
 func Here(p Point) {
 	if os.Getenv("HOLT_FAILPOINT") != string(p) {
 		return

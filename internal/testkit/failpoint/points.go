@@ -16,7 +16,7 @@ const (
 	Started        Point = "container-started"
 )
 
-// The steps of its end.
+// The steps of stopping a pod.
 const (
 	Stopping     Point = "stopping-noted"
 	ShutDown     Point = "shim-shut-down"
@@ -28,7 +28,8 @@ const (
 	RunRemoved   Point = "run-folder-removed"
 )
 
-// The steps of a pod with devices. A plug-in or driver has just answered at DevicesAllocated, ClaimsPrepared and ClaimsUnprepared.
+// The steps of a pod with devices. A plugin or driver has just answered at DevicesAllocated, ClaimsPrepared and
+// ClaimsUnprepared.
 const (
 	DevicesAllocated Point = "devices-allocated"
 	ClaimsNoted      Point = "claims-noted"
@@ -57,7 +58,7 @@ const (
 	LayersUnlinked Point = "layers-unlinked"
 )
 
-// Starting and Ending list the points in the order in which a pod comes to them, Pulling and Removing those of an image.
+// Starting and Ending list the points in the order in which a pod reaches them, Pulling and Removing those of an image.
 var (
 	Pulling  = []Point{LayerBegun, LayerUnpacked, LayerPublished, ImageRecorded}
 	Removing = []Point{ImageDropped, LayersUnlinked}
@@ -84,7 +85,7 @@ const (
 	DiskImageRemoved   Point = "disk-image-removed"
 )
 
-// These list the points of a disk image in their order. Only the copy of a volume in use comes to DiskImageFrozen.
+// These list the points of a disk image in their order. Only the copy of a volume in use reaches DiskImageFrozen.
 // DiskImageBound and DiskImageUnbound are steps of a pod.
 var (
 	DiskImageMaking     = []Point{DiskImageNoted, DiskImageAllocated, DiskImageFilled, DiskImageMade}

@@ -2,7 +2,7 @@
 // real links, with nothing to clean up.
 //
 // A namespace here has no name and no mount. It lives as long as its descriptor and the sockets in it, so
-// a test that crashes leaves nothing behind, and tests of several packages never meet.
+// a test that crashes leaves nothing behind, and tests of different packages never interfere.
 //
 // OwnMounts gives a test a mount namespace of its own instead.
 //

@@ -25,7 +25,7 @@ type NS struct {
 	nl *netlink.Handle
 }
 
-// New makes a namespace whose loopback is up. It needs root: see testkit.RequireRoot.
+// New creates a namespace whose loopback is up. It needs root: see testkit.RequireRoot.
 func New(t testing.TB) *NS {
 	t.Helper()
 	testkit.RequireRoot(t)
@@ -162,7 +162,8 @@ func Join(t testing.TB, a *NS, aName string, aAddr netip.Prefix, b *NS, bName st
 	b.Address(t, bName, bAddr)
 }
 
-// awaitCarrier waits until a raised link sends. The kernel may drop its packets for up to a second before that.
+// awaitCarrier waits until a link that was brought up can send. Until then, the kernel may drop its packets for up to a
+// second.
 func (n *NS) awaitCarrier(t testing.TB, link string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
@@ -176,7 +177,7 @@ func (n *NS) awaitCarrier(t testing.TB, link string) {
 	}
 }
 
-// raise sets a link up. Its link-local address skips duplicate detection, because forwarding needs it as a source.
+// raise brings a link up. Its link-local address skips duplicate detection, because forwarding needs it as a source.
 func (n *NS) raise(t testing.TB, link string) netlink.Link {
 	t.Helper()
 	l, err := n.nl.LinkByName(link)
@@ -193,7 +194,7 @@ func (n *NS) raise(t testing.TB, link string) netlink.Link {
 	return l
 }
 
-// Address gives a link of the namespace an address and raises it. An IPv6 address needs the link's other end up.
+// Address gives a link of the namespace an address and brings it up. An IPv6 address needs the link's other end up.
 func (n *NS) Address(t testing.TB, link string, addr netip.Prefix) {
 	t.Helper()
 	a := &netlink.Addr{IPNet: &net.IPNet{IP: addr.Addr().AsSlice(), Mask: net.CIDRMask(addr.Bits(), addr.Addr().BitLen())}}
@@ -214,7 +215,7 @@ func (n *NS) Address(t testing.TB, link string, addr netip.Prefix) {
 	}
 }
 
-// DefaultVia routes all else of the namespace over a gateway.
+// DefaultVia sets the namespace's default route to a gateway.
 func (n *NS) DefaultVia(t testing.TB, gateway netip.Addr) {
 	t.Helper()
 	if err := n.nl.RouteAdd(&netlink.Route{Gw: gateway.AsSlice()}); err != nil {

@@ -28,11 +28,11 @@ type File struct {
 	Data   []byte
 	// Link, if set, makes it a symbolic link with that target.
 	Link string
-	// Mode is permission bits with setuid, setgid and sticky as in chmod(2). Zero means 0644, and 0755 for a folder.
+	// Mode is permission bits with setuid, setgid and sticky as in chmod(2). Zero means 0644, and 0755 for a directory.
 	Mode int64
 }
 
-// Layer maps absolute paths in the image to files; one that ends in a slash is a folder. Folders on the way are made,
+// Layer maps absolute paths in the image to files; one that ends in a slash is a directory. Directories on the way are made,
 // with mode 0755.
 type Layer map[string]File
 
@@ -154,7 +154,7 @@ func packLayer(files Layer, uncompressed bool) (plain, packed []byte, err error)
 	return layer.Bytes(), zipped.Bytes(), nil
 }
 
-// writeTar writes files in the order of their names, each after the folders that it lies in.
+// writeTar writes files in the order of their names, each after the directories that it lies in.
 func writeTar(w io.Writer, files Layer) error {
 	t := tar.NewWriter(w)
 	made := map[string]bool{".": true}

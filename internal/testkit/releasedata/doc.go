@@ -4,7 +4,7 @@
 // make release-data writes one archive for a release; e2e/formats is that program. An archive never changes afterwards.
 // Its keys belong to clusters that existed only for the recording.
 //
-//	server/                     the data folder of a killed server: a Raft snapshot, and a log that goes beyond it
+//	server/                     the data directory of a killed server: a Raft snapshot, and a log that goes beyond it
 //	backup.holt, keys.json      the same state by holt snapshot save, and the output of holt keys export
 //	token                       an administrator's bearer token, which does not expire as the certificates do
 //	objects.json                all objects that the server served, by the path of their list and their name

@@ -2,5 +2,5 @@
 
 package seededbugs
 
-// On is false: this build has no bugs on purpose.
+// On is false: this build has no deliberate bugs.
 func On(Bug) bool { return false }

@@ -7,12 +7,12 @@ import "fmt"
 // enabled is the bug that this process has. Enable sets it before anything that could ask.
 var enabled Bug
 
-// On tells whether this process has the bug.
+// On reports whether this process has the bug.
 func On(b Bug) bool {
 	return enabled == b || enabled == LibraryAlone && NoCommitClamp <= b && b <= OldLogKept
 }
 
-// Enable gives this process one bug, for good. An empty name stands for none.
+// Enable turns on one bug for the rest of this process. An empty name means no bug.
 func Enable(name string) error {
 	if name == "" {
 		return nil

@@ -43,8 +43,8 @@ const (
 	SnapshotNotSynced
 )
 
-// All has the name of each bug, and what it does. A rare one shows itself once in tens of simulated hours or never, since
-// it needs what this project does not do (the library's own batches, for one): it has a test of its own instead.
+// All lists each bug with its name and effect. A rare bug shows up only once in tens of simulated hours, or never, because
+// it depends on something that Holt does not do (such as the library's own batching). Such a bug has its own test instead.
 var All = []struct {
 	Bug  Bug
 	Name string

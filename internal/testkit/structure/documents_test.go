@@ -257,8 +257,8 @@ func named(tr *tree, page, line string, fenced bool) (paths, wanted []string) {
 	return paths, wanted
 }
 
-// ours reports whether a word is a path of this repository outside of bin/: it starts with a top-level folder. In the
-// README a trailing slash is enough; other pages also describe data folders.
+// ours reports whether a word is a path of this repository outside of bin/: it starts with a top-level directory. In the
+// README a trailing slash is enough; other pages also describe data directories.
 func ours(tr *tree, page, word string) bool {
 	first, _, isPath := strings.Cut(strings.TrimPrefix(word, "./"), "/")
 	isPath = isPath && !strings.Contains(word, "://") && !slices.Contains([]string{"", "..", "bin", "holt"}, first)

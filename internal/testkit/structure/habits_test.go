@@ -5,7 +5,7 @@ import (
 	"go/ast"
 )
 
-// mayPanic lists the functions that may, as "folder function", each with its reason.
+// mayPanic lists the functions that may, as "directory function", each with its reason.
 var mayPanic = map[string]string{
 	"server/kinds init":        "two registrations that contradict each other are a bug that every start of every test shows",
 	"server/kinds NewRegistry": "as above",

@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// direction forbids imports: files below from do not import what is below to. In from and to, folders of this module
+// direction forbids imports: files below from do not import what is below to. In from and to, directories of this module
 // start with "./"; other entries of to are import paths, of which everything below is meant as well.
 type direction struct {
 	from   []string
-	except []string // folders below from that may
+	except []string // directories below from that may
 	to     []string
 	tests  bool // also _test.go files
 	exact  bool // only to itself is meant, not what is below
 }
 
 // agentSiblings lists which package of the agent may know which other, for the types that travel between them; the
-// behaviour comes through an interface that the importing package declares. agent.go wires.
+// behavior comes through an interface that the importing package declares. agent.go wires.
 var agentSiblings = map[string][]string{
 	"agent/announcer": {"agent/servicefeed"},                         // the Services and EndpointSlices, which the node watches once
 	"agent/devices":   {"agent/plugins", "agent/pods"},               // who has registered, and what a container gets
@@ -279,7 +279,8 @@ var controllerSiblings = map[string][]string{
 	"server/controllers/statefulset":    {"server/controllers/history"},
 }
 
-// strangers makes the check that the folders right below parent import each other only as allowed says. All may import the common ones.
+// strangers makes the check that the directories right below parent import each other only as allowed says. All may import
+// the common ones.
 func strangers(parent string, allowed map[string][]string, common ...string) func(*tree) []string {
 	part := func(dir string) (string, bool) {
 		rest, ok := strings.CutPrefix(dir, parent+"/")

@@ -37,7 +37,7 @@ func missingExports(tr *tree) []string {
 	return out
 }
 
-// exports returns the exported names of the tree as folder.Name and folder.Type.Member.
+// exports returns the exported names of the tree as directory.Name and directory.Type.Member.
 func exports(tr *tree) map[string]bool {
 	names := map[string]bool{}
 	for _, f := range tr.files {

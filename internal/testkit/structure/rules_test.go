@@ -63,7 +63,7 @@ func TestRulesCatch(t *testing.T) {
 	}
 }
 
-// plant writes a tree of files to a folder of its own and returns that.
+// plant writes a tree of files to a directory of its own and returns that.
 func plant(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()

@@ -84,7 +84,7 @@ var shapeRules = []rule{
 }
 
 func packageDocs(tr *tree) []string {
-	docs := map[string]*file{} // nil: a folder with Go files and no doc.go
+	docs := map[string]*file{} // nil: a directory with Go files and no doc.go
 	for _, f := range tr.files {
 		if f.path == f.dir+"/doc.go" || f.path == "doc.go" {
 			docs[f.dir] = f
@@ -182,7 +182,7 @@ func interfaceSizes(tr *tree) []string {
 	return out
 }
 
-// declaredInterfaces returns the named interfaces of every folder, by folder and name.
+// declaredInterfaces returns the named interfaces of every directory, by directory and name.
 func declaredInterfaces(tr *tree) map[string]map[string]*ast.InterfaceType {
 	out := map[string]map[string]*ast.InterfaceType{}
 	for _, f := range tr.files {

@@ -18,7 +18,7 @@ import (
 type file struct {
 	path   string // slash-separated, relative to the root
 	dir    string // of path; "." for the root
-	module string // folder of the go.mod that it belongs to; "." for the root's
+	module string // directory of the go.mod that it belongs to; "." for the root's
 	ast    *ast.File
 	lines  int
 }
@@ -31,11 +31,11 @@ type tree struct {
 	root    string
 	fset    *token.FileSet
 	files   []*file
-	modules []string // folders with a go.mod
+	modules []string // directories with a go.mod
 	pages   []string // Markdown files
 }
 
-// load parses every Go file below root that a build could see: not testdata, not hidden or built folders.
+// load parses every Go file below root that a build could see: not testdata, not hidden or built directories.
 func load(t *testing.T, root string) *tree {
 	t.Helper()
 	tr := &tree{root: root, fset: token.NewFileSet()}
@@ -90,7 +90,7 @@ func (tr *tree) add(rel string) error {
 	return nil
 }
 
-// moduleOf returns the nearest folder at or above dir that has a go.mod.
+// moduleOf returns the nearest directory at or above dir that has a go.mod.
 func (tr *tree) moduleOf(dir string) string {
 	for !slices.Contains(tr.modules, dir) && dir != "." {
 		dir = path.Dir(dir)
@@ -113,13 +113,13 @@ func (tr *tree) read(rel string) string {
 	return string(content)
 }
 
-// exists tells whether rel is a file or folder of the tree.
+// exists reports whether rel is a file or directory of the tree.
 func (tr *tree) exists(rel string) bool {
 	_, err := os.Stat(filepath.Join(tr.root, rel))
 	return err == nil
 }
 
-// below tells whether p is prefix or lies in it, by whole path elements.
+// below reports whether p is prefix or lies in it, by whole path elements.
 func below(p, prefix string) bool {
 	return p == prefix || strings.HasPrefix(p, prefix+"/")
 }
@@ -130,7 +130,7 @@ func belowAny(p string, prefixes []string) bool {
 
 const modulePath = "github.com/holt-project/holt"
 
-// local turns an import path into the folder that it names; ok is false if it is not of this module.
+// local turns an import path into the directory that it names; ok is false if it is not of this module.
 func local(importPath string) (dir string, ok bool) {
 	if importPath == modulePath {
 		return ".", true

@@ -103,7 +103,7 @@ func errorKeys(tr *tree) []string {
 	return out
 }
 
-// errorName recognises an error by its name, because the rules do not check types.
+// errorName recognizes an error by its name, because the rules do not check types.
 var errorName = regexp.MustCompile(`^errs?$|Err(or)?$`)
 
 // lastName returns c for the expressions c, a.b.c and a.c(), and "" for any other.

@@ -22,7 +22,7 @@ func isAccepted(skipMessage string) bool {
 	return strings.Contains(skipMessage, testkit.GatePrefix) || strings.Contains(skipMessage, testkit.NotApplicablePrefix)
 }
 
-// summarize lists the slowest tests, and fails if a test has run nowhere.
+// summarize lists the slowest tests, and fails if a test was skipped in every run.
 func summarize(results []result, out io.Writer) error {
 	timed := slices.DeleteFunc(slices.Clone(results), func(r result) bool { return !r.Timed })
 	slices.SortStableFunc(timed, func(a, b result) int { return cmp.Compare(b.Seconds, a.Seconds) })
