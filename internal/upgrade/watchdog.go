@@ -47,7 +47,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 		return nil // the trial was committed or canceled at the last moment
 	}
 
-	log.Error("the upgrade failed; rolling back to the old binary", "error", reason)
+	log.Error("the upgrade has failed; rolling back to the old binary", "error", reason)
 	if err := t.recordFailure(reason); err != nil {
 		log.Warn("could not record the failure", "error", err)
 	}
