@@ -143,7 +143,7 @@ func TestInterruptedUpCleansUp(t *testing.T) {
 	testkit.Await(t, "up waits for the agent, which has printed something", func() bool {
 		content, err := os.ReadFile(file)
 		printed, _ := os.ReadFile(s.LogFile("agent-1"))
-		return err == nil && strings.Contains(string(content), "host=agent-1") && len(printed) > 0
+		return err == nil && strings.Contains(string(content), "Waiting for agent-1") && len(printed) > 0
 	})
 	testkit.Must(t, cmd.Process.Signal(syscall.SIGINT))
 	if err := cmd.Wait(); err == nil {
@@ -151,7 +151,7 @@ func TestInterruptedUpCleansUp(t *testing.T) {
 	}
 	content, err := os.ReadFile(file)
 	testkit.Must(t, err)
-	for _, want := range []string{"holt: agent-1: ", "context canceled", "the end of its log"} {
+	for _, want := range []string{"holt: agent-1: ", "context canceled", "the end of its log", s.LogFile("agent-1"), "add --keep"} {
 		if !strings.Contains(string(content), want) {
 			t.Errorf("%q is not in the output:\n%s", want, content)
 		}
@@ -310,7 +310,7 @@ func TestKubeconfigCopy(t *testing.T) {
 	if got, _ := os.ReadFile(file); string(got) != "the user's own" {
 		t.Errorf("down changed a file that is not the local cluster's: %q", got)
 	}
-	if _, err := localcluster.Up(t.Context(), o); err == nil || !strings.Contains(err.Error(), "not overwritten") {
+	if _, err := localcluster.Up(t.Context(), o); err == nil || !strings.Contains(err.Error(), "will not be overwritten") {
 		t.Errorf("with an existing file: error %v", err)
 	}
 }
