@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// apiName is in the certificate of every server. The cluster gives it to no agent.
+// apiName is in the certificate of every server. The cluster never issues it to an agent.
 const apiName = "kubernetes.default.svc"
 
 // Addresses says where a new kubeconfig reaches the API.
@@ -26,11 +26,12 @@ type Addresses struct {
 // Addresses returns the addresses that ConnectAll uses.
 func (c *Context) Addresses() Addresses { return Addresses{c.servers, c.cluster.TLSServerName} }
 
-// ParseAddresses takes hosts with optional ports. They need not be in a certificate, so they may belong to a NAT or a tunnel.
+// ParseAddresses parses hosts with optional ports. The hosts do not have to be in the servers' certificates, so they may
+// belong to a NAT or a tunnel.
 func ParseAddresses(hosts []string) (Addresses, error) {
 	a := Addresses{ServerName: apiName}
 	if len(hosts) == 0 {
-		return a, errors.New("name at least one HOST[:PORT]")
+		return a, errors.New("pass at least one HOST[:PORT]")
 	}
 	for _, host := range hosts {
 		url, err := join.URL(strings.TrimSpace(host))
@@ -61,7 +62,8 @@ func (a Addresses) Kubeconfig(id pki.Identity, user, namespace string) ([]byte, 
 		}
 		cluster := v1.Cluster{Server: url, TLSServerName: a.ServerName, CertificateAuthorityData: id.AuthorityPEM}
 		c.Clusters = append(c.Clusters, v1.NamedCluster{Name: name, Cluster: cluster})
-		c.Contexts = append(c.Contexts, v1.NamedContext{Name: name, Context: v1.Context{Cluster: name, AuthInfo: user, Namespace: namespace}})
+		context := v1.Context{Cluster: name, AuthInfo: user, Namespace: namespace}
+		c.Contexts = append(c.Contexts, v1.NamedContext{Name: name, Context: context})
 	}
 	return yaml.Marshal(c)
 }

@@ -73,7 +73,7 @@ func (f fixture) config(cluster, user string) string {
 		"clusters: [{name: c, cluster: {server: %q, %s}}]\nusers: [{name: u, user: {%s}}]", f.url, cmp.Or(cluster, "certificate-authority: ca.pem"), user))
 }
 
-// plugin returns a user whose plug-in prints the status, with the number of its run in place of RUN.
+// plugin returns a user whose plugin prints the status, with the number of its run in place of RUN.
 func (f fixture) plugin(status string) string {
 	const script = `echo "$KUBERNETES_EXEC_INFO" | grep '"server":"https' >>"$0" && printf %s "$OUT" | sed "s/RUN/$(wc -l <"$0")/"`
 	return fmt.Sprintf("exec: {apiVersion: %s/v1, command: ./shell, args: [-c, %q, %q], provideClusterInfo: true, env: [{name: OUT, value: %q}]}",
@@ -146,7 +146,7 @@ func TestUsers(t *testing.T) {
 		{f.plugin(strings.ReplaceAll(fmt.Sprintf(`"clientCertificateData":%q,"clientKeyData":%q`, f.ann.CertPEM, f.ann.KeyPEM), "R", `\u0052`)), "certificate ann"},
 		{f.plugin(""), "must print an ExecCredential"},
 		{"exec: {apiVersion: " + pluginGroup + "/v1, command: ./absent, installHint: get kubelogin}", "get kubelogin"},
-		{"exec: {apiVersion: " + pluginGroup + "/v1, command: 'yes'}", "plug-in yes failed"},
+		{"exec: {apiVersion: " + pluginGroup + "/v1, command: 'yes'}", "plugin yes failed"},
 	} {
 		f.want(f.config("", c[0]), c[1])
 	}
@@ -155,12 +155,12 @@ func TestUsers(t *testing.T) {
 func TestOnlyAVerifiedServerGetsTheToken(t *testing.T) {
 	f := newFixture(t, "system:nodes")
 	for _, c := range [][2]string{
-		{"", "no server of the cluster"},
+		{"", "not one of the cluster's servers"},
 		{"certificate-authority: ''", "x509"},
 		{"certificate-authority: ca.pem, tls-server-name: other.test", "other.test"},
-		{"certificate-authority: /dev/null", "no certificate in PEM"},
+		{"certificate-authority: /dev/null", "contains no PEM certificate"},
 		{"insecure-skip-tls-verify: true", "always verifies"},
-		{"proxy-url: '" + f.url + "'", "does not use proxy-url"},
+		{"proxy-url: '" + f.url + "'", "does not support proxy-url"},
 	} {
 		f.want(f.config(c[0], "token: t"), c[1])
 	}

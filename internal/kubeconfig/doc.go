@@ -1,8 +1,8 @@
-// Package kubeconfig connects holt's commands to a cluster by the kubeconfig that kubectl uses. It also extends the files
-// that Holt writes for administrators, and gives other users their certificates, roles and files.
+// Package kubeconfig connects holt's commands to a cluster, using the same kubeconfig as kubectl. It also adds contexts to
+// the files that Holt writes for administrators, and creates certificates, role bindings and kubeconfigs for other users.
 //
-// It links only the file's types, because every server and agent would carry client-go's loader and transport. A setting
-// that would weaken or divert the connection is refused, never ignored.
+// It imports only the file's types from client-go, because client-go's loader and transport would otherwise be linked into
+// every server and agent. A setting that would weaken or redirect the connection is an error, and is never ignored.
 //
-// Any goroutine may use the clients. A client runs one credential plug-in at a time.
+// Any goroutine may use the clients. A client runs one credential plugin at a time.
 package kubeconfig

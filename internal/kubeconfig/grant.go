@@ -15,13 +15,13 @@ import (
 	"github.com/holt-project/holt/internal/client"
 )
 
-// Grant is a ClusterRole for a user. Without a Namespace it holds in the whole cluster.
+// Grant is a ClusterRole for a user. Without a Namespace it applies to the whole cluster.
 type Grant struct{ Role, Namespace string }
 
-// Validate refuses names that no object can have. Both names may be empty.
+// Validate rejects names that no object can have. Both names may be empty.
 func (g Grant) Validate() error {
 	if len(content.IsPathSegmentName(g.Role)) > 0 {
-		return fmt.Errorf("--role %q: name a ClusterRole, such as cluster-admin, admin, edit or view", g.Role)
+		return fmt.Errorf("invalid --role %q; use the name of a ClusterRole, such as cluster-admin, admin, edit or view", g.Role)
 	}
 	if g.Namespace != "" && len(content.IsDNS1123Label(g.Namespace)) > 0 {
 		return fmt.Errorf("--namespace %q is not a valid name", g.Namespace)
@@ -29,16 +29,17 @@ func (g Grant) Validate() error {
 	return nil
 }
 
-// Bind gives the role to the user, and returns the binding as KIND/NAME. It may be repeated.
+// Bind gives the role to the user, and returns the binding as KIND/NAME. It is safe to call again.
 func (g Grant) Bind(ctx context.Context, c *client.Client, user string) (string, error) {
-	// The API accepts a binding of a role that does not exist.
+	// Look the role up first, because the API would accept a binding to a role that does not exist.
 	err := c.Get(ctx, rbacv1.SchemeGroupVersion.WithResource("clusterroles"), "", g.Role, &rbacv1.ClusterRole{})
 	if apierrors.IsNotFound(err) {
-		return "", fmt.Errorf("%w: choose cluster-admin, admin, edit, view, or another role of kubectl get clusterroles", err)
+		return "", fmt.Errorf("%w; use cluster-admin, admin, edit, view or another role from kubectl get clusterroles", err)
 	}
 	if err != nil && !apierrors.IsForbidden(err) { // a user may be allowed to bind a role without being allowed to read it
 		return "", err
 	}
+
 	kind := "rolebinding"
 	if g.Namespace == "" {
 		kind = "clusterrolebinding" // it has the same fields
@@ -48,16 +49,18 @@ func (g Grant) Bind(ctx context.Context, c *client.Client, user string) (string,
 	role := rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: g.Role}
 	subject := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}
 	err = c.Create(ctx, bindings, &rbacv1.RoleBinding{
-		ObjectMeta: metav1.ObjectMeta{Namespace: g.Namespace, Name: name}, RoleRef: role, Subjects: []rbacv1.Subject{subject},
+		ObjectMeta: metav1.ObjectMeta{Namespace: g.Namespace, Name: name},
+		RoleRef:    role,
+		Subjects:   []rbacv1.Subject{subject},
 	})
 	switch {
 	case apierrors.IsNotFound(err):
-		err = fmt.Errorf("%w: run kubectl create namespace %s", err, g.Namespace)
+		err = fmt.Errorf("%w; run kubectl create namespace %s", err, g.Namespace)
 	case apierrors.IsAlreadyExists(err):
-		var old rbacv1.RoleBinding
-		err = c.Get(ctx, bindings, g.Namespace, name, &old)
-		if err == nil && (old.RoleRef != role || !slices.Contains(old.Subjects, subject)) {
-			err = fmt.Errorf("the %s %s exists with another user or role: delete it, or choose another name with --user", kind, name)
+		var existing rbacv1.RoleBinding
+		err = c.Get(ctx, bindings, g.Namespace, name, &existing)
+		if err == nil && (existing.RoleRef != role || !slices.Contains(existing.Subjects, subject)) {
+			err = fmt.Errorf("the %s %s already exists with another user or role; delete it, or choose another name with --user", kind, name)
 		}
 	}
 	return kind + "/" + name, err

@@ -13,34 +13,32 @@ import (
 // primary is the name of the cluster and the context that a server writes first.
 const primary = "holt"
 
-// WithServers returns the kubeconfig with a context for each server. servers has their URLs by name.
+// WithServers returns the kubeconfig with a context for each server. servers maps their names to their URLs.
 // Everything else in the file stays as it is.
 func WithServers(content []byte, servers map[string]string) ([]byte, error) {
 	var c v1.Config
 	if err := yaml.Unmarshal(content, &c); err != nil {
 		return nil, err
 	}
-	cluster := func(name string) int {
-		return slices.IndexFunc(c.Clusters, func(n v1.NamedCluster) bool { return n.Name == name })
-	}
-	context := func(name string) int {
-		return slices.IndexFunc(c.Contexts, func(n v1.NamedContext) bool { return n.Name == name })
-	}
-	if cluster(primary) < 0 || context(primary) < 0 {
+	primaryCluster := indexOfCluster(c, primary)
+	primaryContext := indexOfContext(c, primary)
+	if primaryCluster < 0 || primaryContext < 0 {
 		return nil, errors.New("it has no cluster or no context named " + primary)
 	}
-	authority := c.Clusters[cluster(primary)].Cluster.CertificateAuthorityData
-	user := c.Contexts[context(primary)].Context.AuthInfo
+	authority := c.Clusters[primaryCluster].Cluster.CertificateAuthorityData
+	user := c.Contexts[primaryContext].Context.AuthInfo
+
 	for _, name := range slices.Sorted(maps.Keys(servers)) {
-		url := servers[name]
+		cluster := v1.Cluster{Server: servers[name], CertificateAuthorityData: authority}
 		if name == primary {
 			name += "-server"
 		}
-		if cluster(name) < 0 {
-			c.Clusters = append(c.Clusters, v1.NamedCluster{Name: name})
+		if i := indexOfCluster(c, name); i >= 0 {
+			c.Clusters[i].Cluster = cluster
+		} else {
+			c.Clusters = append(c.Clusters, v1.NamedCluster{Name: name, Cluster: cluster})
 		}
-		c.Clusters[cluster(name)].Cluster = v1.Cluster{Server: url, CertificateAuthorityData: authority}
-		if context(name) < 0 {
+		if indexOfContext(c, name) < 0 {
 			c.Contexts = append(c.Contexts, v1.NamedContext{Name: name, Context: v1.Context{Cluster: name, AuthInfo: user}})
 		}
 	}
@@ -65,13 +63,21 @@ func WithCurrentContext(content []byte, name string) ([]byte, error) {
 	return yaml.Marshal(c)
 }
 
-// SameCluster reports whether the kubeconfig other leads to the cluster of own and to no other cluster.
+// SameCluster reports whether the kubeconfig other points to the same cluster as own, and to no other cluster. It
+// identifies a cluster by its CA.
 func SameCluster(own, other []byte) bool {
-	var a, b v1.Config
-	if yaml.Unmarshal(own, &a) != nil || yaml.Unmarshal(other, &b) != nil || len(a.Clusters) == 0 || len(b.Clusters) == 0 {
+	var ownConfig, otherConfig v1.Config
+	if yaml.Unmarshal(own, &ownConfig) != nil || yaml.Unmarshal(other, &otherConfig) != nil {
 		return false
 	}
-	return !slices.ContainsFunc(b.Clusters, func(n v1.NamedCluster) bool {
-		return !bytes.Equal(n.Cluster.CertificateAuthorityData, a.Clusters[0].Cluster.CertificateAuthorityData)
-	})
+	if len(ownConfig.Clusters) == 0 || len(otherConfig.Clusters) == 0 {
+		return false
+	}
+	authority := ownConfig.Clusters[0].Cluster.CertificateAuthorityData
+	for _, named := range otherConfig.Clusters {
+		if !bytes.Equal(named.Cluster.CertificateAuthorityData, authority) {
+			return false
+		}
+	}
+	return true
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/yamlfile"
 )
 
-// maxFile bounds a file and the output of a plug-in, in bytes.
+// maxFile limits the size of a file, and of the output of a credential plugin, in bytes.
 const maxFile = 16 << 20
 
 // Context is one context of a kubeconfig.
@@ -47,16 +47,16 @@ func LoadContext(paths, name string) (*Context, error) {
 		return nil, err
 	}
 	selected := cmp.Or(name, all.CurrentContext)
-	at := indexOfContext(all, selected)
-	if at < 0 && name != "" {
+	index := indexOfContext(all, selected)
+	if index < 0 && name != "" {
 		known := cmp.Or(strings.Join(contextNames(all), ", "), "none")
 		return nil, fmt.Errorf("kubeconfig %s has no context %q; available contexts: %s", paths, name, known)
 	}
-	if at < 0 {
-		return nil, fmt.Errorf("kubeconfig %s has no current context: pass --context, or set one with kubectl config use-context", paths)
+	if index < 0 {
+		return nil, fmt.Errorf("kubeconfig %s has no current context; pass --context, or set one with kubectl config use-context", paths)
 	}
-	current := all.Contexts[at].Context
-	cluster := slices.IndexFunc(all.Clusters, func(n v1.NamedCluster) bool { return n.Name == current.Cluster })
+	current := all.Contexts[index].Context
+	cluster := indexOfCluster(all, current.Cluster)
 	user := slices.IndexFunc(all.AuthInfos, func(n v1.NamedAuthInfo) bool { return n.Name == current.AuthInfo })
 	if cluster < 0 || user < 0 {
 		return nil, fmt.Errorf("kubeconfig %s must define the cluster %q and the user %q, which the context %q refers to",
@@ -69,14 +69,24 @@ func LoadContext(paths, name string) (*Context, error) {
 		cluster:   all.Clusters[cluster].Cluster,
 		user:      all.AuthInfos[user].AuthInfo,
 	}
-	c.servers = []string{c.cluster.Server}
-	for _, n := range all.Clusters {
-		same := len(c.cluster.CertificateAuthorityData) > 0 && bytes.Equal(n.Cluster.CertificateAuthorityData, c.cluster.CertificateAuthorityData)
-		if url := n.Cluster.Server; same && strings.HasPrefix(url, "https://") && !slices.Contains(c.servers, url) {
-			c.servers = append(c.servers, url)
+	c.servers = serversOf(c.cluster, all.Clusters)
+	return c, nil
+}
+
+// serversOf returns the URL of own, followed by the other HTTPS URLs whose clusters have the same inline CA.
+func serversOf(own v1.Cluster, all []v1.NamedCluster) []string {
+	servers := []string{own.Server}
+	if len(own.CertificateAuthorityData) == 0 {
+		return servers
+	}
+	for _, named := range all {
+		url := named.Cluster.Server
+		sameCA := bytes.Equal(named.Cluster.CertificateAuthorityData, own.CertificateAuthorityData)
+		if sameCA && strings.HasPrefix(url, "https://") && !slices.Contains(servers, url) {
+			servers = append(servers, url)
 		}
 	}
-	return c, nil
+	return servers
 }
 
 // ContextNames returns the sorted names of all contexts in the files.
@@ -101,37 +111,56 @@ func indexOfContext(config v1.Config, name string) int {
 	return slices.IndexFunc(config.Contexts, func(n v1.NamedContext) bool { return n.Name == name })
 }
 
-func merge(paths string) (all v1.Config, err error) {
-	files := filepath.SplitList(paths)
-	if _, err := os.Stat(paths); err == nil { // the name of a file may have a colon
-		files = []string{paths}
-	}
-	missing := fmt.Errorf("there is no kubeconfig %s: name yours with --kubeconfig or KUBECONFIG, or run holt kubeconfig on a server", paths)
-	for _, file := range files {
-		switch c, err := readConfig(file); {
-		case errors.Is(err, fs.ErrNotExist):
-		case errors.Is(err, fs.ErrPermission):
-			return all, fmt.Errorf("%w: use sudo, or name your own kubeconfig with --kubeconfig or KUBECONFIG", err)
-		case err != nil:
-			return all, fmt.Errorf("kubeconfig %s: %w", file, err)
-		default:
-			missing = nil
-			all = v1.Config{CurrentContext: cmp.Or(all.CurrentContext, c.CurrentContext), Contexts: append(all.Contexts, c.Contexts...),
-				Clusters: append(all.Clusters, c.Clusters...), AuthInfos: append(all.AuthInfos, c.AuthInfos...)}
-		}
-	}
-	return all, missing
+func indexOfCluster(config v1.Config, name string) int {
+	return slices.IndexFunc(config.Clusters, func(n v1.NamedCluster) bool { return n.Name == name })
 }
 
-// readConfig makes the paths in the file absolute. They are relative to its folder.
+// merge concatenates the files in paths. It skips files that do not exist, but at least one must.
+func merge(paths string) (v1.Config, error) {
+	files := filepath.SplitList(paths)
+	if _, err := os.Stat(paths); err == nil { // the name of a single file may contain a colon
+		files = []string{paths}
+	}
+
+	var all v1.Config
+	found := false
+	for _, file := range files {
+		c, err := readConfig(file)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			continue
+		case errors.Is(err, fs.ErrPermission):
+			return all, fmt.Errorf("%w; use sudo, or select your own kubeconfig with --kubeconfig or KUBECONFIG", err)
+		case err != nil:
+			return all, fmt.Errorf("kubeconfig %s: %w", file, err)
+		}
+		found = true
+		all.CurrentContext = cmp.Or(all.CurrentContext, c.CurrentContext)
+		all.Contexts = append(all.Contexts, c.Contexts...)
+		all.Clusters = append(all.Clusters, c.Clusters...)
+		all.AuthInfos = append(all.AuthInfos, c.AuthInfos...)
+	}
+	if !found {
+		return all, fmt.Errorf("there is no kubeconfig %s; select yours with --kubeconfig or KUBECONFIG, "+
+			"or create one by running holt kubeconfig on a server", paths)
+	}
+	return all, nil
+}
+
+// readConfig reads one kubeconfig, and resolves the relative paths in it against the file's directory.
 func readConfig(file string) (c v1.Config, err error) {
 	data, err := readText(file)
-	if err == nil {
-		err = yamlfile.UnmarshalShared(data, &c)
-	}
 	if err != nil {
 		return c, err
 	}
+	if err := yamlfile.UnmarshalShared(data, &c); err != nil {
+		return c, err
+	}
+	dir, err := filepath.Abs(filepath.Dir(file))
+	if err != nil {
+		return c, err
+	}
+
 	var paths []*string
 	for i := range c.Clusters {
 		paths = append(paths, &c.Clusters[i].Cluster.CertificateAuthority)
@@ -143,16 +172,15 @@ func readConfig(file string) (c v1.Config, err error) {
 			paths = append(paths, &u.Exec.Command)
 		}
 	}
-	dir, err := filepath.Abs(filepath.Dir(file))
 	for _, path := range paths {
 		if *path != "" && !filepath.IsAbs(*path) {
 			*path = filepath.Join(dir, *path)
 		}
 	}
-	return c, err
+	return c, nil
 }
 
-// readText reads UTF-8 or UTF-16.
+// readText reads a file in UTF-8, or in UTF-16 with a byte order mark, and returns UTF-8.
 func readText(file string) ([]byte, error) {
 	f, err := os.Open(file)
 	if err != nil {

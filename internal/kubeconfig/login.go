@@ -26,7 +26,9 @@ type credential struct {
 
 func (c credential) empty() bool { return c.Token == "" && c.Certificate == "" }
 
-// login is a client.Login. It keeps a credential until that expires or is refused.
+func (c credential) expired() bool { return !c.Expires.IsZero() && time.Now().After(c.Expires) }
+
+// login is a client.Login. It keeps a credential until it expires or a server rejects it.
 type login struct {
 	cluster v1.Cluster
 	user    v1.AuthInfo
@@ -41,7 +43,7 @@ type login struct {
 func (l *login) Header(ctx context.Context) (http.Header, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c := l.current; c.empty() || !c.Expires.IsZero() && time.Now().After(c.Expires) {
+	if l.current.empty() || l.current.expired() {
 		if err := l.renew(ctx); err != nil {
 			return nil, err
 		}
@@ -65,29 +67,38 @@ func (l *login) certificate(*tls.CertificateRequestInfo) (*tls.Certificate, erro
 	return new(l.pair), nil
 }
 
+// renew loads the credential from the kubeconfig or, if that has none, from the plugin. The caller must hold l.mu.
 func (l *login) renew(ctx context.Context) error {
 	c, err := storedCredential(l.user)
-	if err == nil && c.empty() && l.user.Exec != nil {
-		c, err = runPlugin(ctx, l.user.Exec, l.cluster, l.unattended)
-	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case c.empty():
-		return errors.New("its user needs a client certificate, a token or an exec plug-in")
-	case c.Certificate != "":
-		if l.pair, err = tls.X509KeyPair([]byte(c.Certificate), []byte(c.Key)); err != nil {
-			return fmt.Errorf("the client certificate: %w", err)
+	}
+	if c.empty() && l.user.Exec != nil {
+		c, err = runPlugin(ctx, l.user.Exec, l.cluster, l.unattended)
+		if err != nil {
+			return err
 		}
-		if end := l.pair.Leaf.NotAfter; time.Now().After(end) {
-			return fmt.Errorf("the client certificate expired at %s: get a new one with holt kubeconfig, or copy a server's admin.kubeconfig again",
-				end.Format(time.RFC3339))
+	}
+	if c.empty() {
+		return errors.New("its user needs a client certificate, a token or an exec plugin")
+	}
+
+	if c.Certificate != "" {
+		l.pair, err = tls.X509KeyPair([]byte(c.Certificate), []byte(c.Key))
+		if err != nil {
+			return fmt.Errorf("load the client certificate: %w", err)
+		}
+		expires := l.pair.Leaf.NotAfter
+		if time.Now().After(expires) {
+			return fmt.Errorf("the client certificate expired at %s; get a new one with holt kubeconfig, "+
+				"or copy a server's admin.kubeconfig again", expires.Format(time.RFC3339))
 		}
 	}
 	l.current = c
 	return nil
 }
 
+// storedCredential returns the credential that the kubeconfig contains or refers to. It reports all unreadable files at once.
 func storedCredential(u v1.AuthInfo) (credential, error) {
 	certificate, certificateErr := inlineOrFile(u.ClientCertificateData, u.ClientCertificate)
 	key, keyErr := inlineOrFile(u.ClientKeyData, u.ClientKey)
@@ -96,7 +107,8 @@ func storedCredential(u v1.AuthInfo) (credential, error) {
 	if token == "" && u.AuthProvider != nil { // kubectl refreshes this token
 		token = u.AuthProvider.Config["id-token"]
 	}
-	return credential{Token: strings.TrimSpace(token), Certificate: string(certificate), Key: string(key)}, errors.Join(certificateErr, keyErr, tokenErr)
+	c := credential{Token: strings.TrimSpace(token), Certificate: string(certificate), Key: string(key)}
+	return c, errors.Join(certificateErr, keyErr, tokenErr)
 }
 
 func impersonation(u v1.AuthInfo) http.Header {
@@ -108,7 +120,8 @@ func impersonation(u v1.AuthInfo) http.Header {
 		h.Set(authenticationv1.ImpersonateUIDHeader, u.ImpersonateUID)
 	}
 	for key, values := range u.ImpersonateUserExtra {
-		h[authenticationv1.ImpersonateUserExtraHeaderPrefix+strings.ReplaceAll(url.QueryEscape(key), "+", "%20")] = values
+		escapedKey := strings.ReplaceAll(url.QueryEscape(key), "+", "%20")
+		h[authenticationv1.ImpersonateUserExtraHeaderPrefix+escapedKey] = values
 	}
 	return h
 }

@@ -17,13 +17,14 @@ import (
 
 const pluginGroup = "client.authentication.k8s.io"
 
-// runPlugin gets a credential as kubectl does. It sets no time limit, because the plug-in may wait for a person.
+// runPlugin gets a credential as kubectl does. It sets no time limit, because the plugin may wait for a person.
 func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster, unattended bool) (credential, error) {
 	interactive := !unattended && terminal.Interactive() && p.InteractiveMode != v1.NeverExecInteractiveMode
 	input, err := pluginInput(p, cluster, interactive)
 	if err != nil {
 		return credential{}, err
 	}
+
 	var out boundedOutput
 	cmd := exec.CommandContext(ctx, p.Command, p.Args...)
 	cmd.Stdout = &out
@@ -39,28 +40,32 @@ func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster, unatte
 	if interactive {
 		cmd.Stdin = os.Stdin
 	}
+
 	if err := cmd.Start(); err != nil {
-		return credential{}, fmt.Errorf("the credential plug-in does not start (%w): %s", err, cmp.Or(p.InstallHint, "install it"))
+		return credential{}, fmt.Errorf("cannot start the credential plugin (%w): %s", err, cmp.Or(p.InstallHint, "install it"))
 	}
 	if err := cmd.Wait(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return credential{}, fmt.Errorf("the credential plug-in %s failed: %w", p.Command, err)
+		return credential{}, fmt.Errorf("the credential plugin %s failed: %w", p.Command, err)
 	}
+
 	var answer struct {
 		APIVersion string
 		Status     credential
 	}
 	if json.Unmarshal(out, &answer) != nil || answer.APIVersion != p.APIVersion || answer.Status.empty() {
-		return credential{}, fmt.Errorf("the credential plug-in %s must print an ExecCredential of %s, with a token or a certificate", p.Command, p.APIVersion)
+		return credential{}, fmt.Errorf("the credential plugin %s must print an ExecCredential with the apiVersion %s and a token or a certificate",
+			p.Command, p.APIVersion)
 	}
 	return answer.Status, nil
 }
 
+// pluginInput returns the ExecCredential that the plugin receives in KUBERNETES_EXEC_INFO.
 func pluginInput(p *v1.ExecConfig, cluster v1.Cluster, interactive bool) ([]byte, error) {
 	switch {
 	case p.APIVersion != pluginGroup+"/v1" && p.APIVersion != pluginGroup+"/v1beta1":
-		return nil, fmt.Errorf("the apiVersion of the credential plug-in must be %s/v1 or v1beta1", pluginGroup)
+		return nil, fmt.Errorf("the apiVersion of the credential plugin must be %s/v1 or v1beta1", pluginGroup)
 	case p.InteractiveMode == v1.AlwaysExecInteractiveMode && !interactive:
-		return nil, errors.New("the credential plug-in needs a terminal as the standard input")
+		return nil, errors.New("the credential plugin is interactive, but the standard input is not a terminal")
 	}
 	spec := map[string]any{"interactive": interactive}
 	if p.ProvideClusterInfo {
@@ -79,6 +84,7 @@ func pluginInput(p *v1.ExecConfig, cluster v1.Cluster, interactive bool) ([]byte
 	return json.Marshal(map[string]any{"apiVersion": p.APIVersion, "kind": "ExecCredential", "spec": spec})
 }
 
+// boundedOutput collects up to maxFile bytes, and fails after that.
 type boundedOutput []byte
 
 func (b *boundedOutput) Write(p []byte) (int, error) {

@@ -34,45 +34,51 @@ type User struct {
 	Lifetime time.Duration
 }
 
-// Validate refuses the cluster's own names, because their rights could not be withdrawn.
+// Validate checks the names and the lifetime. It rejects names that begin with system:, because their permissions could not
+// be taken away again.
 func (u User) Validate() error {
 	if u.Name == "" {
-		return errors.New("--user must name the user")
+		return errors.New("missing flag --user NAME")
 	}
 	for _, name := range append([]string{u.Name}, u.Groups...) {
 		if name == "" || name != strings.TrimSpace(name) || strings.ContainsFunc(name, unicode.IsControl) {
-			return fmt.Errorf("%q: a name must not be empty, begin or end with a space, or have control characters", name)
+			return fmt.Errorf("invalid name %q: it must not be empty, begin or end with a space, or contain control characters", name)
 		}
 		if strings.HasPrefix(name, "system:") {
-			return fmt.Errorf("%q is reserved for the cluster: choose another name, and bind a role such as cluster-admin to it", name)
+			return fmt.Errorf("%q is reserved for the cluster; choose another name, and bind a role such as cluster-admin to it", name)
 		}
 	}
 	if u.Lifetime < minLifetime || u.Lifetime > maxLifetime {
-		return fmt.Errorf("--ttl %s: it must be from 10m to 8760h", u.Lifetime)
+		return fmt.Errorf("--ttl must be from 10m to 365d, not %s", u.Lifetime)
 	}
 	return nil
 }
 
-// Issue makes a key, and gets its certificate by a CertificateSigningRequest that c approves. The key is never sent.
+// Issue generates a private key, and gets a certificate for it by creating and approving a CertificateSigningRequest. The
+// key never leaves this machine.
 func (u User) Issue(ctx context.Context, c *client.Client) (id pki.Identity, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if id.AuthorityPEM, err = c.Fetch(ctx, join.PathCA); err != nil {
 		return id, err
 	}
+
 	r := &certificatesv1.CertificateSigningRequest{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: "holt-kubeconfig-"},
 		Spec: certificatesv1.CertificateSigningRequestSpec{
-			SignerName: certificatesv1.KubeAPIServerClientSignerName, ExpirationSeconds: new(int32(u.Lifetime / time.Second)),
-			Usages: []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, certificatesv1.UsageClientAuth},
+			SignerName:        certificatesv1.KubeAPIServerClientSignerName,
+			ExpirationSeconds: new(int32(u.Lifetime / time.Second)),
+			Usages:            []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, certificatesv1.UsageClientAuth},
 		},
 	}
-	if r.Spec.Request, id.KeyPEM, err = pki.NewNamedRequest(pkix.Name{CommonName: u.Name, Organization: u.Groups}); err != nil {
+	subject := pkix.Name{CommonName: u.Name, Organization: u.Groups}
+	if r.Spec.Request, id.KeyPEM, err = pki.NewNamedRequest(subject); err != nil {
 		return id, err
 	}
 	if err := c.Create(ctx, signingRequests, r); err != nil {
 		return id, err
 	}
+
 	r.Status.Conditions = []certificatesv1.CertificateSigningRequestCondition{{
 		Type: certificatesv1.CertificateApproved, Status: corev1.ConditionTrue, Reason: "HoltKubeconfig",
 	}}
@@ -88,8 +94,11 @@ func (u User) Issue(ctx context.Context, c *client.Client) (id pki.Identity, err
 func awaitCertificate(ctx context.Context, c *client.Client, name string) ([]byte, error) {
 	for {
 		var r certificatesv1.CertificateSigningRequest
-		if err := c.Get(ctx, signingRequests, "", name, &r); err != nil || len(r.Status.Certificate) > 0 {
-			return r.Status.Certificate, err
+		if err := c.Get(ctx, signingRequests, "", name, &r); err != nil {
+			return nil, err
+		}
+		if len(r.Status.Certificate) > 0 {
+			return r.Status.Certificate, nil
 		}
 		for _, condition := range r.Status.Conditions {
 			if condition.Type == certificatesv1.CertificateFailed {

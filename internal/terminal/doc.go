@@ -1,4 +1,4 @@
-// Package terminal tells commands whether a person is at their input and output, on Linux, macOS and Windows.
+// Package terminal tells commands whether their input and output are a terminal, on Linux, macOS and Windows.
 // It also makes text from a cluster safe to print: every command writes through a Filter, which removes control characters.
 //
 // Any goroutine may call its functions.

@@ -12,5 +12,6 @@ import (
 
 func obeysEscapes(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
-// AllowBackground keeps a read from the terminal from stopping a job in the background.
+// AllowBackground lets the process run as a background job. Without it, the first read from the terminal would
+// suspend the job.
 func AllowBackground() { signal.Ignore(syscall.SIGTTIN) }
