@@ -18,63 +18,67 @@ import (
 	"github.com/holt-project/holt/server"
 )
 
-// parsePair reads one value, or two with a comma between them.
+// parsePair parses a flag's value, which is either one item or two items separated by a comma.
 func parsePair[T any](flag, value string, parse func(string) (T, error)) (primary, secondary T, err error) {
-	first, second, pair := strings.Cut(value, ",")
+	first, second, isPair := strings.Cut(value, ",")
 	if strings.Contains(second, ",") {
-		return primary, secondary, fmt.Errorf("%s %q: give at most one value for IPv4 and one for IPv6", flag, value)
+		return primary, secondary, fmt.Errorf("invalid %s %q; pass at most one value for IPv4 and one for IPv6", flag, value)
 	}
 	primary, err = parse(strings.TrimSpace(first))
-	if err == nil && pair {
+	if err == nil && isPair {
 		secondary, err = parse(strings.TrimSpace(second))
 	}
 	if err != nil {
-		err = fmt.Errorf("%s: %w", flag, err)
+		return primary, secondary, fmt.Errorf("%s: %w", flag, err)
 	}
-	return primary, secondary, err
+	return primary, secondary, nil
 }
 
-// addresses returns the addresses of the flag. Without the flag it returns the address that dataDir was used with, if the
-// machine still has it, and otherwise its successor. A new folder gets the address of the default route, in the family of
-// like or of a server to join.
-func (n *nodeFlags) addresses(flag, dataDir string, like netip.Addr) (primary, secondary netip.Addr, err error) {
+// addresses returns the node's addresses. It takes the first of these that applies:
+//   - the value of the flag;
+//   - the address that dataDir was last used with or, if the machine has lost that address, its successor;
+//   - the address of the default route, in the IP family of familyHint or else of a server to join.
+func (n *nodeFlags) addresses(flag, dataDir string, familyHint netip.Addr) (primary, secondary netip.Addr, err error) {
 	if n.address != "" {
 		return parsePair(flag, n.address, netip.ParseAddr)
 	}
-	if before := certifiedAddress(dataDir); before.IsValid() {
-		if !machineLacks(before) {
-			return before, secondary, nil
+
+	if previous := certifiedAddress(dataDir); previous.IsValid() {
+		if !machineLacks(previous) {
+			return previous, secondary, nil
 		}
-		primary = successor(before)
+		primary = successor(previous)
 		if !primary.IsValid() {
-			err = ownAddress{Addr: before}.missing()
+			err = ownAddress{Addr: previous}.missingError()
 		}
 		return primary, secondary, err
 	}
-	for _, s := range n.join {
-		url, _ := join.URL(s) // the node's own validation reports it
-		if at, err := netip.ParseAddrPort(strings.TrimPrefix(url, "https://")); err == nil && !like.IsValid() {
-			like = at.Addr()
+
+	for _, joinAddress := range n.join {
+		url, _ := join.URL(joinAddress) // the server or the agent reports an invalid address later
+		target, err := netip.ParseAddrPort(strings.TrimPrefix(url, "https://"))
+		if err == nil && !familyHint.IsValid() {
+			familyHint = target.Addr()
 		}
 	}
-	primary = defaultAddress(like)
+	primary = defaultAddress(familyHint)
 	if !primary.IsValid() {
-		err = fmt.Errorf("there is no default route to take the node's address from: give it with %s", flag)
+		err = fmt.Errorf("cannot choose an address for this node, because there is no default route; set one with %s", flag)
 	}
 	return primary, secondary, err
 }
 
-// outside has an address of each family that only a default route leads to.
-var outside = dualstack.Addrs{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
+// externalAddresses has one address of each IP family that only a default route leads to.
+var externalAddresses = dualstack.Addrs{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}
 
-// defaultAddress returns the address of the default route in the family of like, or the zero value. Without like, IPv4
-// comes first.
-func defaultAddress(like netip.Addr) netip.Addr {
-	for _, to := range outside {
-		if like.IsValid() && like.Is6() != to.Is6() {
+// defaultAddress returns the address of the default route in the IP family of familyHint, or the zero value if there
+// is no such route. Without a hint, it tries IPv4 first.
+func defaultAddress(familyHint netip.Addr) netip.Addr {
+	for _, to := range externalAddresses {
+		if familyHint.IsValid() && familyHint.Is6() != to.Is6() {
 			continue
 		}
-		// Nothing is sent: connecting a datagram socket asks the routing table for the address of the way out.
+		// Connecting a UDP socket sends nothing. It only makes the kernel look up the route and choose a source address.
 		if conn, err := net.Dial("udp", netip.AddrPortFrom(to, 9).String()); err == nil {
 			defer conn.Close()
 			return node.StableAddress(conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap())
@@ -83,27 +87,31 @@ func defaultAddress(like netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// setServerAddresses reads --bind and the ranges. The defaults of each follow the family of the others.
+// setServerAddresses reads --bind, --cluster-cidr and --service-cidr. A flag that is not set gets a default in the IP
+// family of the others.
 func setServerAddresses(cmd *cobra.Command, n *nodeFlags, c *server.Config) (err error) {
-	given := func(name string) (primary, secondary netip.Prefix, err error) {
+	parseRanges := func(name string) (primary, secondary netip.Prefix, err error) {
 		if f := cmd.Flag(name); f.Changed {
 			return parsePair("--"+name, f.Value.String(), netip.ParsePrefix)
 		}
 		return primary, secondary, nil
 	}
-	if c.ClusterCIDR, c.SecondaryClusterCIDR, err = given("cluster-cidr"); err != nil {
+	if c.ClusterCIDR, c.SecondaryClusterCIDR, err = parseRanges("cluster-cidr"); err != nil {
 		return err
 	}
-	if c.ServiceCIDR, c.SecondaryServiceCIDR, err = given("service-cidr"); err != nil {
+	if c.ServiceCIDR, c.SecondaryServiceCIDR, err = parseRanges("service-cidr"); err != nil {
 		return err
 	}
+
+	familyHint := cmp.Or(c.ClusterCIDR, c.ServiceCIDR).Addr()
 	var second netip.Addr
-	if c.Bind, second, err = n.addresses("--bind", c.DataDir, cmp.Or(c.ClusterCIDR, c.ServiceCIDR).Addr()); err != nil {
+	if c.Bind, second, err = n.addresses("--bind", c.DataDir, familyHint); err != nil {
 		return err
 	}
 	if second.IsValid() {
-		return errors.New("--bind takes one address, in the family of the first range of --service-cidr")
+		return errors.New("--bind takes only one address, which must be in the same IP family as the first range of --service-cidr")
 	}
+
 	pods := server.DefaultClusterCIDR
 	services := server.DefaultServiceCIDR
 	if c.Bind.Is6() {

@@ -40,12 +40,16 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 			if c.Name, c.Token, err = n.resolve(); err != nil {
 				return err
 			}
-			c.Join, c.GossipPort, c.Log, c.Ready, c.Version = n.join, n.gossipPort, n.logger(cmd), n.markReady, version
+			c.Join = n.join
+			c.GossipPort = n.gossipPort
+			c.Log = n.logger(cmd)
+			c.Ready = n.markReady
+			c.Version = version
 			if c.Upgrades, err = n.upgrades(c.DataDir, n.ready.Load); err != nil {
 				return err
 			}
-			return n.runAt(cmd.Context(), "--node-ip", c.DataDir, c.NodeIP, c.Upgrades,
-				func(ctx context.Context) error { return agent.Run(ctx, c) })
+			run := func(ctx context.Context) error { return agent.Run(ctx, c) }
+			return n.runAt(cmd.Context(), "--node-ip", c.DataDir, c.NodeIP, c.Upgrades, run)
 		},
 	}
 	n.add(cmd, "node-ip", "address at which other nodes reach this node; for dual-stack, one of each IP family, separated by a comma")
@@ -92,8 +96,11 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 		"memory limit of the process that serves Ingresses and Gateways, such as 2Gi (default: a quarter of the machine's memory)")
 	addNodeHealthFlags(cmd, &c)
 	cmd.AddCommand(newShutdown(), &cobra.Command{
-		Use: agent.SitesCommand, Short: "Serve Ingresses and Gateways for an agent", Hidden: true, DisableFlagParsing: true,
-		RunE: func(cmd *cobra.Command, args []string) error { return siteprocess.Main(cmd.Context(), args) },
+		Use:                agent.SitesCommand,
+		Short:              "Serve Ingresses and Gateways for an agent",
+		Hidden:             true,
+		DisableFlagParsing: true,
+		RunE:               func(cmd *cobra.Command, args []string) error { return siteprocess.Main(cmd.Context(), args) },
 	})
 	return cmd
 }
@@ -116,7 +123,7 @@ systemd-logind, the agent does all this by itself.`,
 	return cmd
 }
 
-// addNodeHealthFlags adds what keeps the node from running out of anything, under the names of the kubelet's flags.
+// addNodeHealthFlags adds the flags for reserved resources, eviction and graceful shutdown. Their names are the kubelet's.
 func addNodeHealthFlags(cmd *cobra.Command, c *agent.Config) {
 	f := cmd.Flags()
 	e := &c.Eviction

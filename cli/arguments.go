@@ -10,7 +10,8 @@ import (
 )
 
 // arguments checks the number of a command's arguments against their names, which are written as in a usage line:
-// [NAME] is optional, and NAME... may be repeated. For a command with subcommands, a surplus argument is a mistyped one.
+// [NAME] is optional, and NAME... may be repeated. For a command with subcommands, an extra argument is reported as
+// a mistyped subcommand.
 func arguments(names ...string) cobra.PositionalArgs {
 	repeats := len(names) > 0 && strings.HasSuffix(names[len(names)-1], "...")
 	return func(cmd *cobra.Command, args []string) error {
@@ -73,8 +74,10 @@ func mistypedSubcommand(cmd *cobra.Command) error {
 		return nil
 	}
 	word := cmd.Flags().Arg(0)
-	if slices.Contains(subcommandNames(cmd), word) { // as in holt --help volume, where cobra does not look past the flag
-		return nil
+	for _, sub := range cmd.Commands() {
+		if sub.Name() == word || sub.HasAlias(word) { // as in holt --help volume, where cobra does not look past the flag
+			return nil
+		}
 	}
 	return unknownCommand(cmd, word)
 }

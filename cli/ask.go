@@ -17,10 +17,10 @@ func yesFlag(cmd *cobra.Command, yes *bool, usage string) {
 	cmd.Flags().BoolVarP(yes, "yes", "y", false, usage)
 }
 
-// askYes fails unless a person at the terminal types yes.
+// askYes asks for confirmation, and returns an error unless the user types yes at a terminal.
 func askYes(cmd *cobra.Command, question string) error {
 	if !terminal.Interactive() {
-		return errors.New("nothing was changed: say --yes to do it")
+		return errors.New("nothing was changed, because there is no terminal to ask for confirmation; pass --yes to proceed")
 	}
 	_, _ = fmt.Fprint(cmd.OutOrStdout(), question)
 	answer, err := readLine(cmd.Context(), cmd.InOrStdin())
@@ -30,19 +30,20 @@ func askYes(cmd *cobra.Command, question string) error {
 	return nil
 }
 
-// readLine reads one line, unless ctx ends before; then the read is left to the end of the process.
+// readLine reads one line, or returns early when ctx is done. A read cannot be interrupted, so in that case its goroutine
+// stays blocked until the process exits.
 func readLine(ctx context.Context, in io.Reader) (string, error) {
 	type line struct {
 		text string
 		err  error
 	}
-	got := make(chan line, 1)
+	result := make(chan line, 1)
 	go func() {
 		text, err := bufio.NewReader(in).ReadString('\n')
-		got <- line{text, err}
+		result <- line{text, err}
 	}()
 	select {
-	case l := <-got:
+	case l := <-result:
 		return l.text, l.err
 	case <-ctx.Done():
 		return "", ctx.Err()

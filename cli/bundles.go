@@ -27,8 +27,8 @@ func newVolumeInstallSnapshots() *cobra.Command {
 	return newBundleInstall("volume", "install-snapshots", "the volume snapshot CRDs and the VolumeSnapshotClass holt", volumesnapshotapi.Bundle)
 }
 
-// newBundleInstall returns a command that installs a bundle.
-func newBundleInstall(parent, use, content string, api func() bundle.Bundle) *cobra.Command {
+// newBundleInstall returns a command that installs a bundle of built-in CRDs. content describes it in the help.
+func newBundleInstall(parent, use, content string, loadBundle func() bundle.Bundle) *cobra.Command {
 	var cluster clusterFlags
 	short := "Install " + content
 	cmd := &cobra.Command{
@@ -42,7 +42,7 @@ left unchanged. Afterwards, you cannot roll the servers back to a release that h
 		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return api().Install(ctx, c, cmd.OutOrStdout())
+				return loadBundle().Install(ctx, c, cmd.OutOrStdout())
 			})
 		},
 	}

@@ -15,7 +15,7 @@ import (
 func newCheck() *cobra.Command {
 	var output outputFlag
 	var roles []string
-	var folders machine.Folders
+	var dirs machine.Folders
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Check whether this machine can run Holt, before or after installing it",
@@ -29,10 +29,10 @@ fails only for problems that would keep Holt from running.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, role := range roles {
 				if role != machine.Server && role != machine.Agent {
-					return fmt.Errorf("--role %q: it is server, agent, or both with a comma", role)
+					return fmt.Errorf("invalid --role %q; use server, agent or server,agent", role)
 				}
 			}
-			m, err := machine.Find(roleSettings, folders)
+			m, err := machine.Find(roleSettings, dirs)
 			if err != nil {
 				return err
 			}
@@ -43,7 +43,7 @@ fails only for problems that would keep Holt from running.`,
 				report.Print(cmd.OutOrStdout())
 			}
 			if report.Failures > 0 {
-				return errors.New("this machine cannot run Holt yet: apply the remedy of each failure")
+				return errors.New("this machine cannot run Holt yet; apply the suggested fix for each failure")
 			}
 			return err
 		},
@@ -52,6 +52,6 @@ fails only for problems that would keep Holt from running.`,
 	cmd.Flags().StringSliceVar(&roles, "role", nil,
 		"roles to check for: server, agent or server,agent (default: the installed roles, or both)")
 	completeFlag(cmd, "role", oneOf(machine.Server, machine.Agent))
-	folderFlags(cmd, &folders)
+	dirFlags(cmd, &dirs)
 	return cmd
 }

@@ -18,13 +18,16 @@ import (
 )
 
 func ownKubeconfig() string {
-	home, _ := os.UserHomeDir() // a service may have no home folder
+	home, _ := os.UserHomeDir() // a service may have no home directory
 	return filepath.Join(cmp.Or(home, "/"), ".kube", "config")
 }
 
-// defaultKubeconfig is the kubeconfig that holt kubectl uses too.
+// defaultKubeconfig returns the default of --kubeconfig, which is the same file that holt kubectl uses. If no file is
+// readable, it still returns a path, so that the error can show it.
 func defaultKubeconfig() string {
-	return cmp.Or(os.Getenv("KUBECONFIG"), kubectl.FirstReadable(adminKubeconfig, ownKubeconfig()), adminKubeconfig, ownKubeconfig())
+	own := ownKubeconfig()
+	readable := kubectl.FirstReadable(adminKubeconfig, own)
+	return cmp.Or(os.Getenv("KUBECONFIG"), readable, adminKubeconfig, own)
 }
 
 // clusterFlags are --kubeconfig and --context, which select the cluster that a command talks to.

@@ -70,36 +70,42 @@ servers and exits.`,
 func printLink(ctx context.Context, cmd *cobra.Command, c *client.Client) error {
 	var link gate.Invitation
 	err := c.Do(ctx, client.Request{Method: http.MethodPost, Path: gate.PathLink, Idempotent: true}, &link)
-	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) && strings.Contains(err.Error(), gate.PathLink) {
-		return fmt.Errorf("this server's release has no console; run holt upgrade first: %w", err)
+	// An older server does not know the path, so it answers 404, or 403 if the user may not access arbitrary paths.
+	pathIsForbidden := apierrors.IsForbidden(err) && strings.Contains(err.Error(), gate.PathLink)
+	if apierrors.IsNotFound(err) || pathIsForbidden {
+		return fmt.Errorf("the server is too old to have a console; run holt upgrade first: %w", err)
 	}
 	if err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), link.URL)
-	cmd.PrintErrln("The link logs you in once, within 2 minutes.")
+	cmd.PrintErrln("The link works once and expires in 2 minutes.")
 	if link.Warning != "" {
-		cmd.PrintErrf("The browser will warn, because %s.\n", link.Warning)
+		cmd.PrintErrf("Your browser will show a warning, because %s.\n", link.Warning)
 	}
-	cmd.PrintErrf("Accept a warning only for the certificate with this SHA-256 fingerprint:\n%s\n", link.Fingerprint)
+	cmd.PrintErrf("Accept a certificate warning only if the certificate has this SHA-256 fingerprint:\n%s\n", link.Fingerprint)
 	return err
 }
 
-// runRelay prints only links on stdout, so that scripts can read them.
+// runRelay serves the console on 127.0.0.1 until the command is stopped. It prints nothing but links to stdout,
+// so that scripts can read them.
 func runRelay(cmd *cobra.Command, c *client.Client, port uint16, openBrowser bool) error {
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
-		return fmt.Errorf("%w: choose another port with --port", err)
+		return fmt.Errorf("%w; choose another port with --port", err)
 	}
-	relay := consolerelay.New(c, l.Addr().String())
+	relay := consolerelay.New(c, listener.Addr().String())
 	fmt.Fprintln(cmd.OutOrStdout(), relay.Link())
-	cmd.PrintErrln("The link works once, within 2 minutes. Press Enter for another link, and Ctrl-C to stop.")
+	cmd.PrintErrln("The link works once and expires in 2 minutes. Press Enter for another link, or Ctrl-C to stop.")
+
 	terminal.AllowBackground()
 	go func() {
-		for lines := bufio.NewScanner(cmd.InOrStdin()); lines.Scan(); {
+		lines := bufio.NewScanner(cmd.InOrStdin())
+		for lines.Scan() {
 			fmt.Fprintln(cmd.OutOrStdout(), relay.Link())
 		}
 	}()
+
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(cmd.Context())
@@ -107,9 +113,9 @@ func runRelay(cmd *cobra.Command, c *client.Client, port uint16, openBrowser boo
 	if openBrowser {
 		wg.Go(func() {
 			if err := consolerelay.OpenBrowser(ctx, relay.Link()); err != nil {
-				cmd.PrintErrf("No browser was opened: %v. For a browser on another machine, run: holt console --link\n", err)
+				cmd.PrintErrf("Could not open a browser: %v. If your browser is on another machine, run: holt console --link\n", err)
 			}
 		})
 	}
-	return relay.Serve(ctx, l)
+	return relay.Serve(ctx, listener)
 }

@@ -15,7 +15,7 @@ import (
 
 func newDebug() *cobra.Command {
 	var o debug.Options
-	var folders machine.Folders
+	var dirs machine.Folders
 	cmd := &cobra.Command{
 		Use:   "debug [FILE]",
 		Short: "Collect a support bundle about this machine and its cluster, without secrets",
@@ -34,7 +34,7 @@ To debug a pod, use kubectl debug instead.`,
 			if len(args) > 0 {
 				file = args[0]
 			}
-			if o.Machine, err = machine.Find(roleSettings, folders); err != nil {
+			if o.Machine, err = machine.Find(roleSettings, dirs); err != nil {
 				return err
 			}
 			o.Version = version
@@ -53,6 +53,6 @@ To debug a pod, use kubectl debug instead.`,
 		"an administrator's kubeconfig file, to use instead of this machine's credentials")
 	contextFlag(cmd, cmd.Flags(), &o.Context)
 	cmd.Flags().StringArrayVar(&o.Logs, "log", nil, "log file of a server or an agent to include, in addition to the journal")
-	folderFlags(cmd, &folders)
+	dirFlags(cmd, &dirs)
 	return cmd
 }

@@ -73,11 +73,11 @@ volumes, Namespaces and CustomResourceDefinitions.`,
 func (o deployOptions) check() error {
 	switch {
 	case o.print && o.DryRun:
-		return errors.New("--print and --dry-run exclude each other")
+		return errors.New("--print and --dry-run cannot be used together")
 	case o.Timeout <= 0 || o.Patience <= 0:
 		return errors.New("--timeout and --patience must be positive, such as 5m")
 	case !o.yes && !o.print && !o.DryRun && !terminal.Interactive():
-		return errors.New("there is no terminal to ask at: say --yes to deploy, or --dry-run to see the plan")
+		return errors.New("there is no terminal to ask for confirmation; pass --yes to deploy, or --dry-run to see the plan")
 	}
 	return nil
 }
@@ -90,13 +90,15 @@ func (o deployOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	o.Out, o.Progress = cmd.OutOrStdout(), cmd.ErrOrStderr()
+	o.Out = cmd.OutOrStdout()
+	o.Progress = cmd.ErrOrStderr()
 	for _, note := range project.Notes {
 		fmt.Fprintln(o.Progress, "Note:", note)
 	}
 	if o.print {
 		return project.Print(rawOutput(cmd))
 	}
+
 	if o.API, o.Namespace, err = o.cluster.connectAll(cmd.Context()); err != nil {
 		return err
 	}
@@ -104,6 +106,7 @@ func (o deployOptions) run(cmd *cobra.Command) error {
 	if err := o.API.RequireLeader(cmd.Context()); err != nil {
 		return err
 	}
+
 	o.Namespace = cmp.Or(o.Namespace, "default")
 	o.Diagnose = fetchDiagnosis
 	if cmd.Flags().Changed("kubeconfig") {

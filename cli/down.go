@@ -29,7 +29,7 @@ func newDown() *cobra.Command {
 					return err
 				}
 			}
-			// One that cannot be removed must not keep the others.
+			// If one cluster cannot be removed, still remove the others.
 			var failures error
 			for _, name := range names {
 				found, err := localcluster.Down(cmd.Context(), name)

@@ -34,7 +34,7 @@ command exits, even if it crashes.`,
 		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if servers < 1 || servers > 5 {
-				return fmt.Errorf("--servers %d: it must be from 1 to 5", servers)
+				return fmt.Errorf("--servers must be from 1 to 5, not %d", servers)
 			}
 			ring, err := readRing(keyring)
 			if err != nil {
@@ -54,7 +54,7 @@ command exits, even if it crashes.`,
 					err = report.Print(cmd.OutOrStdout())
 				}
 				if err == nil && len(report.Problems) > 0 {
-					return errors.New("the drill failed: try another backup, or the version of holt that wrote this one")
+					return errors.New("the drill failed; try another backup, or the version of holt that wrote this one")
 				}
 				return err
 			})
@@ -67,10 +67,15 @@ command exits, even if it crashes.`,
 	return cmd
 }
 
-// newDrillChild is the process that holt snapshot drill starts in its namespaces.
+// newDrillChild returns the hidden command that holt snapshot drill runs inside the drill's namespaces.
 func newDrillChild() *cobra.Command {
-	return &cobra.Command{Use: drill.ChildCommand, Short: "Run the servers of a drill", Hidden: true, Args: arguments(),
+	return &cobra.Command{
+		Use:    drill.ChildCommand,
+		Short:  "Run the servers of a drill",
+		Hidden: true,
+		Args:   arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return drill.Child(cmd.Context(), cmd.InOrStdin(), rawOutput(cmd))
-		}}
+		},
+	}
 }

@@ -173,8 +173,10 @@ func TestEveryMistypedSubcommandGetsASuggestion(t *testing.T) {
 	if _, err := holt("uninstall"); !strings.Contains(fmt.Sprint(err), "Did you mean reset?") {
 		t.Errorf("holt uninstall: %v", err)
 	}
-	if out, err := holt("--help", "volume"); err != nil || !strings.Contains(out, "Usage:") {
-		t.Errorf("holt --help volume: %v\n%s", err, out)
+	for _, line := range []string{"--help volume", "--help help", "image --help ls"} {
+		if out, err := holt(strings.Fields(line)...); err != nil || !strings.Contains(out, "Usage:") {
+			t.Errorf("holt %s: %v\n%s", line, err, out)
+		}
 	}
 }
 

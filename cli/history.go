@@ -75,50 +75,71 @@ namespace. You only see objects that you are allowed to read.`,
 	return cmd
 }
 
+// query turns the arguments and flags into the parameters of a request. fetch adds the namespace.
 func (h historyFlags) query(args []string) (url.Values, error) {
-	kind, name, named := strings.Cut(strings.Join(args, "/"), "/")
-	if len(args) > 0 && kind == "" || named && name == "" || strings.Contains(name, "/") {
-		return nil, fmt.Errorf("%q is not KIND/NAME, such as deployment/shop; give the namespace with -n", strings.Join(args, " "))
+	kind, name, hasName := strings.Cut(strings.Join(args, "/"), "/")
+	kindIsEmpty := len(args) > 0 && kind == ""
+	nameIsInvalid := hasName && (name == "" || strings.Contains(name, "/"))
+	if kindIsEmpty || nameIsInvalid {
+		return nil, fmt.Errorf("%q is not in the form KIND/NAME, such as deployment/shop; to select a namespace, use -n",
+			strings.Join(args, " "))
 	}
-	types := "created,edited,deleted,rollout,scaled,restart,unhealthy,healthy"
-	if named {
-		types += ",event"
+
+	defaultTypes := "created,edited,deleted,rollout,scaled,restart,unhealthy,healthy"
+	if hasName {
+		defaultTypes += ",event"
 	}
 	switch strings.ToLower(kind) {
 	case "po", "pod", "pods":
-		types += ",pod"
+		defaultTypes += ",pod"
 	}
-	since, errSince := historyTime("--since", h.since)
-	until, errUntil := historyTime("--until", h.until)
-	return url.Values{"kind": {kind}, "name": {name}, "type": {cmp.Or(strings.Join(h.types, ","), types)}, "since": {since}, "until": {until},
-		"limit": {strconv.Itoa(h.limit)}, "fields": {"true"}}, cmp.Or(errSince, errUntil)
+
+	since, err := historyTime("--since", h.since)
+	if err != nil {
+		return nil, err
+	}
+	until, err := historyTime("--until", h.until)
+	if err != nil {
+		return nil, err
+	}
+	return url.Values{
+		"kind":   {kind},
+		"name":   {name},
+		"type":   {cmp.Or(strings.Join(h.types, ","), defaultTypes)},
+		"since":  {since},
+		"until":  {until},
+		"limit":  {strconv.Itoa(h.limit)},
+		"fields": {"true"},
+	}, nil
 }
 
-// historyTime turns an age into a time.
+// historyTime turns an age into an RFC 3339 time. It returns such a time, or the empty string, unchanged.
 func historyTime(flag, value string) (string, error) {
 	if _, err := time.Parse(time.RFC3339, value); err == nil || value == "" {
 		return value, nil
 	}
 	age, err := parseDuration(value)
 	if err != nil || age < 0 {
-		return "", fmt.Errorf("%s %q: give an age such as 90m or 2d, or a time such as 2026-01-02T15:04:05Z", flag, value)
+		return "", fmt.Errorf("invalid %s %q; use an age such as 90m or 2d, or a time such as 2026-01-02T15:04:05Z", flag, value)
 	}
 	return time.Now().Add(-age).Format(time.RFC3339Nano), nil
 }
 
 func (h historyFlags) fetch(ctx context.Context, query url.Values) (page historyapi.Page, err error) {
-	c, ofContext, err := h.cluster.connectAll(ctx)
+	c, contextNamespace, err := h.cluster.connectAll(ctx)
 	if err != nil {
 		return page, err
 	}
 	defer c.Close()
 	if !h.allNamespaces {
-		query.Set("namespace", cmp.Or(h.namespace, ofContext, "default"))
+		query.Set("namespace", cmp.Or(h.namespace, contextNamespace, "default"))
 	}
 	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: historyapi.Path, Query: query.Encode()}, &page)
-	// An older server refuses the path itself, with other words.
-	if (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) && !strings.Contains(err.Error(), "the history") {
-		err = errors.New("the server is too old to keep a history: upgrade it, or use kubectl events and kubectl rollout history")
+	// A server that knows the path says "the history" in each of its 403 and 404 answers. An older server rejects the path
+	// itself, with the same status codes, so only the text tells them apart.
+	rejected := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
+	if rejected && !strings.Contains(err.Error(), "the history") {
+		err = errors.New("the server is too old to keep a history; upgrade it, or use kubectl events and kubectl rollout history")
 	}
 	return page, err
 }

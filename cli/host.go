@@ -22,11 +22,11 @@ func newHost() *cobra.Command {
 	}
 	var process bool
 	kill := newHostVerb("kill", "killed", "Simulate a power failure: kill all of a host's processes at once, but keep its disks",
-		func(s *localcluster.Cluster, ctx context.Context, host string) error {
+		func(cluster *localcluster.Cluster, ctx context.Context, host string) error {
 			if process {
-				return s.KillProcess(ctx, host)
+				return cluster.KillProcess(ctx, host)
 			}
-			return s.Kill(ctx, host)
+			return cluster.Kill(ctx, host)
 		})
 	kill.Flags().BoolVar(&process, "process", false, "only kill the holt process, as kill -9 does; pods keep running")
 	cmd.AddCommand(
@@ -42,7 +42,8 @@ func newHost() *cobra.Command {
 	return cmd
 }
 
-func newHostVerb(verb, done, short string, do func(*localcluster.Cluster, context.Context, string) error) *cobra.Command {
+// newHostVerb returns a command that calls do for one host, and then reports that the host is in the state outcome.
+func newHostVerb(verb, outcome, short string, do func(*localcluster.Cluster, context.Context, string) error) *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use:     verb + " HOST",
@@ -60,14 +61,14 @@ func newHostVerb(verb, done, short string, do func(*localcluster.Cluster, contex
 		},
 		ValidArgsFunction: completeArgument(hostNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := localcluster.Load(name)
+			cluster, err := localcluster.Load(name)
 			if err != nil {
 				return err
 			}
-			if err := do(s, cmd.Context(), args[0]); err != nil {
+			if err := do(cluster, cmd.Context(), args[0]); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", args[0], done)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", args[0], outcome)
 			return err
 		},
 	}

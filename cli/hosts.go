@@ -24,11 +24,11 @@ func newHostList(use, commandPath string) *cobra.Command {
 		Example: "  " + commandPath + "\n  " + commandPath + " --name test -o json",
 		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := localcluster.Load(name)
+			cluster, err := localcluster.Load(name)
 			if err != nil {
 				return err
 			}
-			hosts, err := s.Hosts(cmd.Context())
+			hosts, err := cluster.Hosts(cmd.Context())
 			if err != nil {
 				return err
 			}

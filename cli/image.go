@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/holt-project/holt/agent"
 	"github.com/holt-project/holt/agent/image"
@@ -24,8 +23,8 @@ import (
 	"github.com/holt-project/holt/internal/localcluster"
 )
 
-// reportEvery is how often a pull tells how far it is.
-const reportEvery = time.Second
+// pullProgressInterval is how often a pull reports its progress.
+const pullProgressInterval = time.Second
 
 func newImage() *cobra.Command {
 	var t imageTargets
@@ -97,7 +96,10 @@ func newImageImport(t *imageTargets) *cobra.Command {
 				return err
 			}
 			images, err := a.Import(ctx, path)
-			return a.brought(images, err)
+			if err != nil {
+				return err
+			}
+			return a.printAdded("imported", images)
 		}),
 	}
 }
@@ -116,7 +118,7 @@ func newImageRemove(t *imageTargets) *cobra.Command {
 			if err := a.Remove(ctx, ref); err != nil {
 				return err
 			}
-			return a.say("%s is removed\n", ref)
+			return a.printf("%s is removed\n", ref)
 		}),
 	}
 }
@@ -124,7 +126,7 @@ func newImageRemove(t *imageTargets) *cobra.Command {
 // forEachArgument returns a RunE that calls do for each argument on each agent, and continues after errors.
 func (t *imageTargets) forEachArgument(do func(context.Context, imageAgent, string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		return t.each(cmd.Context(), cmd, func(ctx context.Context, a imageAgent) error {
+		return t.forEachAgent(cmd.Context(), cmd, func(ctx context.Context, a imageAgent) error {
 			var errs []error
 			for _, arg := range args {
 				errs = append(errs, do(ctx, a, arg))
@@ -134,23 +136,24 @@ func (t *imageTargets) forEachArgument(do func(context.Context, imageAgent, stri
 	}
 }
 
-// imageTargets say whose images a command is about.
+// imageTargets selects the agents that a command acts on: all agents of a local cluster, or else the one at runDir.
 type imageTargets struct{ runDir, cluster string }
 
-// imageAgent is one agent, and the way to tell of it.
+// imageAgent is the client of one agent, along with the output for messages about that agent.
 type imageAgent struct {
 	*control.Client
 	host string // empty for the agent of this machine
 	out  *sharedWriter
 }
 
-// sharedWriter keeps lines whole that several agents' work writes.
+// sharedWriter keeps the lines about different agents from being mixed up, because their goroutines write concurrently.
 type sharedWriter struct {
 	mu  sync.Mutex
 	out io.Writer
 }
 
-func (a imageAgent) say(format string, args ...any) error {
+// printf prints a message, prefixed with the agent's host if it belongs to a local cluster.
+func (a imageAgent) printf(format string, args ...any) error {
 	a.out.mu.Lock()
 	defer a.out.mu.Unlock()
 	if a.host != "" {
@@ -160,54 +163,57 @@ func (a imageAgent) say(format string, args ...any) error {
 	return err
 }
 
-// each does something to all agents at once. The error has a line for each that failed.
-func (t *imageTargets) each(ctx context.Context, cmd *cobra.Command, do func(context.Context, imageAgent) error) error {
+// forEachAgent calls do for all agents concurrently. The error has a line for each agent that failed.
+func (t *imageTargets) forEachAgent(ctx context.Context, cmd *cobra.Command, do func(context.Context, imageAgent) error) error {
 	out := &sharedWriter{out: cmd.OutOrStdout()}
 	if t.cluster == "" {
 		return do(ctx, imageAgent{Client: control.New(t.runDir), out: out})
 	}
-	s, err := localcluster.Load(t.cluster)
+	cluster, err := localcluster.Load(t.cluster)
 	if err != nil {
 		return err
 	}
-	hosts, err := s.Hosts(ctx)
+	hosts, err := cluster.Hosts(ctx)
 	if err != nil {
 		return err
 	}
 	errs := make([]error, len(hosts))
-	var group errgroup.Group
-	for i, h := range hosts {
-		if !h.RunsAgent {
+	var wg sync.WaitGroup
+	for i, host := range hosts {
+		if !host.RunsAgent {
 			continue
 		}
-		group.Go(func() error {
-			if err := do(ctx, imageAgent{Client: control.New(s.RunDir(h.Name)), host: h.Name, out: out}); err != nil {
-				errs[i] = fmt.Errorf("%s: %w", h.Name, err)
+		wg.Go(func() {
+			target := imageAgent{Client: control.New(cluster.RunDir(host.Name)), host: host.Name, out: out}
+			if err := do(ctx, target); err != nil {
+				errs[i] = fmt.Errorf("%s: %w", host.Name, err)
 			}
-			return nil
 		})
 	}
-	return errors.Join(group.Wait(), errors.Join(errs...))
+	wg.Wait()
+	return errors.Join(errs...)
 }
 
-// pull says how far it is, once a second, since a large image takes long.
+// pull pulls an image and reports its progress once a second, because a large image takes a long time.
 func (a imageAgent) pull(ctx context.Context, ref string) error {
-	last := time.Now()
+	lastReported := time.Now()
 	images, err := a.Pull(ctx, ref, func(u control.Update) {
-		if u.Total > 0 && time.Since(last) >= reportEvery {
-			last = time.Now()
-			_ = a.say("%s: %s of %s\n", ref, megabytes(u.Done), megabytes(u.Total)) // the last line tells
+		if u.Total > 0 && time.Since(lastReported) >= pullProgressInterval {
+			lastReported = time.Now()
+			_ = a.printf("%s: %s of %s\n", ref, megabytes(u.Done), megabytes(u.Total)) // printAdded reports a broken output
 		}
 	})
-	return a.brought(images, err)
-}
-
-func (a imageAgent) brought(images []image.Image, err error) error {
 	if err != nil {
 		return err
 	}
+	return a.printAdded("pulled", images)
+}
+
+// printAdded prints a line for each image that was pulled or imported.
+func (a imageAgent) printAdded(verb string, images []image.Image) error {
 	for _, img := range images {
-		if err := a.say("%s is there: %s, %s\n", cmp.Or(strings.Join(tags(img), ", "), "an image without a name"), shortID(img.ID), megabytes(img.Size)); err != nil {
+		name := cmp.Or(strings.Join(tags(img), ", "), "an unnamed image")
+		if err := a.printf("%s %s (%s, %s)\n", verb, name, shortID(img.ID), megabytes(img.Size)); err != nil {
 			return err
 		}
 	}
@@ -227,7 +233,7 @@ type listedImage struct {
 func (t *imageTargets) list(ctx context.Context, cmd *cobra.Command) ([]listedImage, error) {
 	var mu sync.Mutex
 	listed := []listedImage{}
-	err := t.each(ctx, cmd, func(ctx context.Context, a imageAgent) error {
+	err := t.forEachAgent(ctx, cmd, func(ctx context.Context, a imageAgent) error {
 		images, err := a.List(ctx)
 		mu.Lock()
 		defer mu.Unlock()
@@ -268,16 +274,16 @@ func printImages(out io.Writer, images []listedImage, withHosts bool) error {
 		}
 	}
 	slices.Sort(lines)
-	head := "NAME\tIMAGE ID\tSIZE"
+	header := "NAME\tIMAGE ID\tSIZE"
 	if withHosts {
-		head = "HOST\t" + head
+		header = "HOST\t" + header
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	_, _ = fmt.Fprintln(w, strings.Join(append([]string{head}, lines...), "\n"))
+	_, _ = fmt.Fprintln(w, strings.Join(append([]string{header}, lines...), "\n"))
 	return w.Flush() // returns the first error of any write
 }
 
-// tags are the names that people use.
+// tags returns the image's names, except for those that contain a digest.
 func tags(img image.Image) []string {
 	return slices.DeleteFunc(slices.Clone(img.Names), func(n string) bool { return strings.Contains(n, "@") })
 }

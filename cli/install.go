@@ -49,16 +49,19 @@ absolute paths in them.`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cmd.Flags().Changed("apply-timeout") && (len(i.Apply) == 0 || i.ApplyTimeout < 0) {
-				return errors.New("--apply-timeout needs --apply, and a time such as 10m")
+				return errors.New("--apply-timeout needs --apply, and must be a duration such as 10m")
 			}
 			if os.Geteuid() != 0 {
-				return errors.New("installing needs root: run it with sudo")
+				return errors.New("holt install needs root; run it with sudo")
 			}
 			if i.Token, err = installToken(tokenFile); err != nil {
 				return err
 			}
-			_, missing := exec.LookPath("kubectl")
-			i.Out, i.LinkKubectl = cmd.OutOrStdout(), missing != nil && kubectl.Embedded()
+
+			_, lookupErr := exec.LookPath("kubectl")
+			kubectlIsMissing := lookupErr != nil
+			i.LinkKubectl = kubectlIsMissing && kubectl.Embedded()
+			i.Out = cmd.OutOrStdout()
 			i.Check = func(services []install.Service) error { return checkInstall(cmd, services, skipCheck) }
 			i.Command = func(ctx context.Context, name string, args ...string) ([]byte, error) {
 				return exec.CommandContext(ctx, name, args...).CombinedOutput()
@@ -67,11 +70,12 @@ absolute paths in them.`,
 			if err != nil {
 				return err
 			}
+
 			next := "Try: holt get nodes\nFor a link to the console, run: sudo holt console --link"
 			if services[0].Role == pki.RoleAgent {
-				next = "On a server, try: holt get nodes\nFor a link to the console, run there: sudo holt console --link"
+				next = "On a server, try: holt get nodes\nFor a link to the console, run this on a server: sudo holt console --link"
 			}
-			_, err = fmt.Fprintf(i.Out, "Holt %s runs. %s\n", version, next)
+			_, err = fmt.Fprintf(i.Out, "Holt %s is running. %s\n", version, next)
 			return err
 		},
 	}
@@ -92,7 +96,8 @@ absolute paths in them.`,
 	return cmd
 }
 
-// addSettings adds the flags of server and agent. Their values go into settings, as a configuration file has them.
+// addSettings adds the flags of holt server and holt agent to flags. Their values are stored in settings, in the form that
+// a configuration file uses.
 func addSettings(flags *pflag.FlagSet, settings map[string]any) {
 	add := func(f *pflag.Flag) {
 		if f.Name == "token" || f.Name == "config" || flags.Lookup(f.Name) != nil {
@@ -100,7 +105,8 @@ func addSettings(flags *pflag.FlagSet, settings map[string]any) {
 		}
 		flags.Func(f.Name, f.Usage, func(value string) error {
 			kind := f.Value.Type()
-			if earlier, ok := settings[f.Name].(string); ok && (strings.HasSuffix(kind, "Slice") || kind == "stringToString") {
+			isList := strings.HasSuffix(kind, "Slice") || kind == "stringToString"
+			if earlier, ok := settings[f.Name].(string); ok && isList {
 				value = earlier + "," + value
 			}
 			err := f.Value.Set(value)
@@ -127,32 +133,33 @@ func installToken(file string) (string, error) {
 	}
 	f, err := os.Open(file)
 	if err != nil {
-		return "", fmt.Errorf("--token-file: %w: copy it from the data folder of a server", err)
+		return "", fmt.Errorf("--token-file: %w; copy it from the data directory of a server", err)
 	}
 	defer f.Close()
 	token, err := io.ReadAll(io.LimitReader(f, 4096))
 	if err == nil && len(token) == 0 {
-		err = fmt.Errorf("--token-file: %s is empty: copy it from the data folder of a server", file)
+		err = fmt.Errorf("--token-file: %s is empty; copy it from the data directory of a server", file)
 	}
 	return string(token), err
 }
 
-// checkInstall refuses services that this holt or this machine cannot run.
+// checkInstall returns an error if this binary cannot run the services or, unless skipMachine is set, if the machine fails
+// holt check.
 func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bool) error {
 	var roles []string
 	for _, s := range services {
-		role := newAgent()
+		roleCommand := newAgent()
 		hint := "see holt agent --help"
 		if s.Role == pki.RoleServer {
-			role = newServer()
-			hint = "the settings of its agent go into the file of --agent-config"
+			roleCommand = newServer()
+			hint = "put the settings for its agent in the file that you pass to --agent-config"
 			roles = append(roles, pki.RoleServer)
 		}
 		if s.RunsPods() {
 			roles = append(roles, pki.RoleAgent)
 		}
 		for key := range s.Config {
-			if role.Flag(key) == nil {
+			if roleCommand.Flag(key) == nil {
 				return fmt.Errorf("%q is not a setting of holt %s; %s", key, s.Role, hint)
 			}
 		}
@@ -168,7 +175,7 @@ func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bo
 	}
 	check := []string{"check", "--role", strings.Join(roles, ",")}
 	if err := execute(cmd.Context(), check, cmd.OutOrStdout(), cmd.ErrOrStderr()); err != nil {
-		return fmt.Errorf("%w; nothing was installed, and --skip-check installs anyway", err)
+		return fmt.Errorf("%w; nothing was installed; to install anyway, pass --skip-check", err)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ keep it for as long as you keep them.`,
 	return cmd
 }
 
-// keysCommand completes a command that runs with an administrator's client.
+// keysCommand adds the cluster flags to cmd, and makes it call run with an administrator's client.
 func keysCommand(cmd *cobra.Command, run func(*cobra.Command, *client.Client, []string) error) *cobra.Command {
 	var cluster clusterFlags
 	cluster.addForAdmin(cmd)
@@ -80,37 +80,37 @@ func fetchKeys(ctx context.Context, c *client.Client) (keysapi.Report, error) {
 	return report, err
 }
 
-func printKeys(to io.Writer, r keysapi.Report, now time.Time) error {
-	w := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
+func printKeys(out io.Writer, r keysapi.Report, now time.Time) error {
+	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "KEY\tAGE\tSEALS\tNEEDED BY")
 	for i, key := range r.Keys {
-		var seals, needs []string
+		var primaryOn, neededBy []string
 		for _, s := range r.Servers {
 			if s.Primary == key.ID {
-				seals = append(seals, s.Name)
+				primaryOn = append(primaryOn, s.Name)
 			}
 			if slices.Contains(s.Needed, key.ID) {
-				needs = append(needs, s.Name)
+				neededBy = append(neededBy, s.Name)
 			}
 		}
 		age := duration.HumanDuration(now.Sub(key.Created))
 		if i == 0 {
 			age += " (primary)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", key.ID, age, names(seals), names(needs))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", key.ID, age, listOrNone(primaryOn), listOrNone(neededBy))
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
 	for _, s := range r.Servers {
 		if s.Error != "" {
-			fmt.Fprintf(to, "server %s does not answer: %s\n", s.Name, s.Error)
+			fmt.Fprintf(out, "server %s did not respond: %s\n", s.Name, s.Error)
 		}
 	}
 	return nil
 }
 
-func names(list []string) string { return cmp.Or(strings.Join(list, ","), "<none>") }
+func listOrNone(list []string) string { return cmp.Or(strings.Join(list, ","), "<none>") }
 
 func newKeysRotate() *cobra.Command {
 	var output outputFlag
@@ -129,7 +129,7 @@ func newKeysRotate() *cobra.Command {
 		if output.isJSON() {
 			return printJSON(cmd, r)
 		}
-		_, err := fmt.Fprintf(cmd.OutOrStdout(), "key %s is the primary one now; the servers take it over (holt keys list)\n", r.Primary)
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "key %s is now the primary key; run holt keys list to see the servers switch to it\n", r.Primary)
 		return err
 	})
 }
@@ -160,7 +160,7 @@ func newKeysExport() *cobra.Command {
 
 func dropKey(cmd *cobra.Command, c *client.Client, args []string) error {
 	if args[0] == "" || strings.ContainsAny(args[0], "/?#%") {
-		return fmt.Errorf("%q is not the ID of a key: see holt keys list", args[0])
+		return fmt.Errorf("%q is not a valid key ID; see holt keys list", args[0])
 	}
 	err := c.Do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: keysapi.PathKeys + "/" + args[0]}, nil)
 	if err != nil {
@@ -175,20 +175,21 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(cmd.ErrOrStderr(), "This key ring opens the servers' disks, and the backups that are sealed with it.\n"+
-		"Keep it with the backups, but not beside them; a server that has lost its ring starts with this as its --keyring file.")
+	fmt.Fprintln(cmd.ErrOrStderr(), "This key ring decrypts the servers' disks and the backups that were encrypted with it.\n"+
+		"Keep it for as long as you keep the backups, but store it somewhere else. "+
+		"If a server has lost its key ring, start it with this file as its --keyring.")
 	if _, err = fmt.Fprintf(rawOutput(cmd), "%s\n", strings.TrimSpace(string(ring))); err != nil {
 		return err
 	}
 	var printed encryption.Ring
 	if err := json.Unmarshal(ring, &printed); err != nil {
-		return fmt.Errorf("the server's answer is not a key ring: %w", err)
+		return fmt.Errorf("the server's response is not a key ring: %w", err)
 	}
 	markKeys(cmd, c, keysapi.Marks{Exported: printed.IDs()})
 	return nil
 }
 
-// markSaved records that a backup has left the servers, and warns if its key has not.
+// markSaved records that a backup encrypted with the key id was saved, and warns if that key has never been exported.
 func markSaved(cmd *cobra.Command, c *client.Client, id string) {
 	keys := markKeys(cmd, c, keysapi.Marks{Saved: []string{id}})
 	if slices.ContainsFunc(keys, func(key keysapi.Entry) bool { return key.ID == id && !key.Exported }) {
@@ -196,15 +197,16 @@ func markSaved(cmd *cobra.Command, c *client.Client, id string) {
 	}
 }
 
-// markKeys records the marks for holt status, and returns the keys. A failure does not fail the command, whose work is done.
+// markKeys records the marks for holt status, and returns the keys. It only warns about an error, because the command
+// has already done its work.
 func markKeys(cmd *cobra.Command, c *client.Client, marks keysapi.Marks) (keys keysapi.Listing) {
 	request := client.Request{Method: http.MethodPost, Path: keysapi.PathMarks, Query: marks.Query(), Idempotent: true}
 	err := c.Do(cmd.Context(), request, &keys)
-	if apierrors.IsTimeout(err) { // the leader failed during the request, and the next one can take it
+	if apierrors.IsTimeout(err) { // the leader failed during the request, and the next leader can handle it
 		err = c.Do(cmd.Context(), request, &keys)
 	}
 	if err != nil && !apierrors.IsMethodNotSupported(err) { // older servers keep no marks
-		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the command has worked, but holt status may not know of it: %v\n", err)
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the command succeeded, but holt status may not reflect that: %v\n", err)
 	}
 	return keys
 }

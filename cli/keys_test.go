@@ -26,7 +26,7 @@ func TestPrintKeys(t *testing.T) {
 	want := `KEY   AGE             SEALS    NEEDED BY
 new   60s (primary)   s1,s2    s1,s2
 old   40d             <none>   s2
-server s3 does not answer: connection refused
+server s3 did not respond: connection refused
 `
 	if out.String() != want {
 		t.Errorf("it prints\n%s\nwant\n%s", out.String(), want)

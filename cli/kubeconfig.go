@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -74,22 +73,25 @@ The new kubeconfig points to the same servers as yours, unless you pass --addres
 }
 
 func (o *kubeconfigOptions) validate(cmd *cobra.Command) error {
-	if err := cmp.Or(o.user.Validate(), o.grant.Validate()); err != nil {
+	if err := o.user.Validate(); err != nil {
+		return err
+	}
+	if err := o.grant.Validate(); err != nil {
 		return err
 	}
 	// An unset variable in a script must not widen the role to the whole cluster.
 	for _, name := range []string{"namespace", "role"} {
 		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
-			return fmt.Errorf("--%s is empty: give a name, or leave the flag out", name)
+			return fmt.Errorf("--%s is empty; pass a name, or omit the flag", name)
 		}
 	}
 	if _, err := os.Lstat(o.file); err == nil {
-		return fmt.Errorf("--file %s exists: choose another name, or move that file aside", o.file)
+		return fmt.Errorf("--file %s already exists; choose another name, or move that file aside", o.file)
 	}
 	return nil
 }
 
-// addresses returns no URLs if the flags name none.
+// addresses parses --address or --server. If neither is set, the result has no URLs.
 func (o *kubeconfigOptions) addresses() (a kubeconfig.Addresses, err error) {
 	switch {
 	case o.hosts != nil:
@@ -98,14 +100,15 @@ func (o *kubeconfigOptions) addresses() (a kubeconfig.Addresses, err error) {
 		}
 	case o.server != "":
 		if _, err := join.URL(o.server); err != nil || !strings.HasPrefix(o.server, "https://") {
-			return a, fmt.Errorf("--server %q: write https://HOST:PORT", o.server)
+			return a, fmt.Errorf("invalid --server %q; use https://HOST:PORT", o.server)
 		}
 		a.URLs = []string{o.server}
 	}
 	return a, nil
 }
 
-// issue binds the role last, so a refused certificate leaves no rights behind.
+// issue returns the new kubeconfig. It binds the role only after the certificate has been issued, because a rejected
+// request would otherwise leave the user with permissions.
 func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 	ctx := cmd.Context()
 	addresses, err := o.addresses()
@@ -124,6 +127,7 @@ func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 		return nil, err
 	}
 	defer c.Close()
+
 	if err := credentials.CheckNotRevoked(ctx, c, o.user.Name); err != nil {
 		return nil, err
 	}
@@ -136,8 +140,9 @@ func (o *kubeconfigOptions) issue(cmd *cobra.Command) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		cmd.PrintErrf("%s has the role by %s.\nThe kubeconfig leads to %s, and expires on %s.\n", o.user.Name, binding,
-			strings.Join(addresses.URLs, ", "), time.Now().Add(o.user.Lifetime).Format(time.DateOnly))
+		expires := time.Now().Add(o.user.Lifetime).Format(time.DateOnly)
+		cmd.PrintErrf("Granted the role %s to %s through %s.\n", o.grant.Role, o.user.Name, binding)
+		cmd.PrintErrf("The kubeconfig points to %s and expires on %s.\n", strings.Join(addresses.URLs, ", "), expires)
 	}
 	return addresses.Kubeconfig(id, o.user.Name, o.grant.Namespace)
 }

@@ -61,15 +61,19 @@ func newKubectl(name, short string, prefix ...string) *cobra.Command {
 		RunE: func(_ *cobra.Command, args []string) error {
 			return kubectl.Exec(slices.Concat(prefix, args), adminKubeconfig)
 		},
-		// kubectl answers the shell itself. The first argument is cobra's request, with or without descriptions.
+		// kubectl answers the shell itself, so Exec only returns if it fails. os.Args[1] is cobra's hidden completion
+		// command, which says whether the shell wants descriptions.
 		ValidArgsFunction: func(_ *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-			cobra.CompErrorln(kubectl.Exec(slices.Concat(os.Args[1:2], prefix, args, []string{word}), adminKubeconfig).Error())
+			request := slices.Concat(os.Args[1:2], prefix, args, []string{word})
+			err := kubectl.Exec(request, adminKubeconfig)
+			cobra.CompErrorln(err.Error())
 			return nil, cobra.ShellCompDirectiveError
 		},
 	}
 }
 
-// runAsKubectl serves a link named kubectl. Under that name the user's own kubeconfig comes first, as with any kubectl.
+// runAsKubectl runs kubectl when holt was started through a link with that name. The user's own kubeconfig then takes
+// precedence, as it does with any kubectl.
 func runAsKubectl(args []string) error {
 	return kubectl.Exec(args, ownKubeconfig(), adminKubeconfig)
 }

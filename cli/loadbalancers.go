@@ -13,20 +13,20 @@ import (
 
 // balancerFlags are the server's flags for load balancers.
 type balancerFlags struct {
-	on     bool
-	ranges []string
+	enabled bool
+	ranges  []string
 }
 
 func (b *balancerFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&b.on, "load-balancers", true, "assign addresses to LoadBalancer Services; must be the same on all servers")
+	f.BoolVar(&b.enabled, "load-balancers", true, "assign addresses to LoadBalancer Services; must be the same on all servers")
 	f.StringSliceVar(&b.ranges, "load-balancer-range", nil,
 		"unused addresses for LoadBalancer Services, as [NAME=]FIRST-LAST or [NAME=]PREFIX; must be the same on "+
 			"all servers (default: the nodes' addresses)")
 }
 
 func (b *balancerFlags) apply(c *server.Config) error {
-	c.NoLoadBalancers = !b.on
+	c.NoLoadBalancers = !b.enabled
 	for _, text := range b.ranges {
 		r, err := loadbalancer.ParseRange(text)
 		if err != nil {

@@ -4,7 +4,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -27,21 +26,21 @@ import (
 const (
 	// reservedBesideServer is the default of --system-reserved for the agent on a server's machine.
 	reservedBesideServer = "cpu=250m,memory=512Mi"
-	agentRestartPause    = 2 * time.Second
+	agentRestartDelay    = 2 * time.Second
 	agentTokenTTL        = 10 * time.Minute
-	// ownServerWait is long, because a slow machine is busy at its start, and there is no other server to ask.
-	ownServerWait = 20 * time.Second
-	// agentStartWait is how long a ready server waits for its agent before it reports ready. systemd would restart a
-	// healthy server that never reports.
-	agentStartWait = 2 * time.Minute
-	// agentStopWait is how long the agent may take to end, beyond the grace period of its pods. Then it is killed.
-	agentStopWait = 30 * time.Second
-	// identityDir is the folder of the certificate in the data folder of a server or an agent.
+	// ownServerTimeout is long, because a slow machine is busy while it boots, and there is no other server to ask.
+	ownServerTimeout = 20 * time.Second
+	// agentStartTimeout is how long a ready server waits for its agent before it reports ready anyway. Otherwise
+	// systemd would restart a healthy server because of a broken agent.
+	agentStartTimeout = 2 * time.Minute
+	// agentStopTimeout is how long the agent may take to exit, on top of its pods' grace period, before it is killed.
+	agentStopTimeout = 30 * time.Second
+	// identityDir is the subdirectory of a server's or an agent's data directory that holds its certificate.
 	identityDir = "tls"
 )
 
-// localAgent is the agent of holt server --agent. It is a child process, so that its crash, its garbage collection and
-// its restart do not disturb Raft.
+// localAgent is the agent of holt server --agent. It is a child process, so that its crashes, garbage collection and
+// restarts do not disturb Raft.
 type localAgent struct {
 	server      server.Config
 	serverURL   string
@@ -49,18 +48,22 @@ type localAgent struct {
 	args        []string
 	dataDir     string
 	podGrace    time.Duration
-	// remoteUpgrade is the flag in the agent's configuration file.
+	// remoteUpgrade is the value of that flag in the agent's configuration file.
 	remoteUpgrade bool
-	ready         atomic.Bool // the current child has reported
-	// token is reused until it is half expired, so that an agent that fails at each start does not leave a Secret each time.
-	token     string
-	tokenMade time.Time
+	ready         atomic.Bool // whether the current child process has reported that it is ready
+	// token is reused until it is half expired, so that an agent in a crash loop does not leave a Secret behind each time.
+	token        string
+	tokenCreated time.Time
 }
 
-// newLocalAgent takes from the server the settings that the agent's configuration file leaves out.
+// newLocalAgent prepares the agent's command line. Settings that its configuration file omits are taken from the server.
 func newLocalAgent(c server.Config, configFile, logLevel string) (*localAgent, error) {
-	a := &localAgent{server: c, serverURL: "https://" + netip.AddrPortFrom(c.Bind, c.Port).String(),
-		serverReady: make(chan struct{}), args: []string{"agent", "--token-file=/dev/stdin", "--token="}}
+	a := &localAgent{
+		server:      c,
+		serverURL:   "https://" + netip.AddrPortFrom(c.Bind, c.Port).String(),
+		serverReady: make(chan struct{}),
+		args:        []string{"agent", "--token-file=/dev/stdin", "--token="},
+	}
 	cmd := newAgent()
 	if configFile != "" {
 		if err := fromFile(cmd, configFile); err != nil {
@@ -68,14 +71,21 @@ func newLocalAgent(c server.Config, configFile, logLevel string) (*localAgent, e
 		}
 		a.args = append(a.args, "--config="+configFile)
 	}
-	for _, flag := range [][2]string{
-		{"name", c.Name}, {"node-ip", c.Bind.String()}, {"join", a.serverURL}, {"log-level", logLevel},
-		{"gossip-port", strconv.Itoa(int(c.GossipPort))}, {"system-reserved", reservedBesideServer},
-	} {
-		if !cmd.Flags().Changed(flag[0]) {
-			a.args = append(a.args, "--"+flag[0]+"="+flag[1])
+
+	defaults := []struct{ flag, value string }{
+		{"name", c.Name},
+		{"node-ip", c.Bind.String()},
+		{"join", a.serverURL},
+		{"log-level", logLevel},
+		{"gossip-port", strconv.Itoa(int(c.GossipPort))},
+		{"system-reserved", reservedBesideServer},
+	}
+	for _, setting := range defaults {
+		if !cmd.Flags().Changed(setting.flag) {
+			a.args = append(a.args, "--"+setting.flag+"="+setting.value)
 		}
 	}
+
 	a.dataDir = cmd.Flag("data-dir").Value.String()
 	a.remoteUpgrade = cmd.Flag("remote-upgrade").Value.String() == "true"
 	var err error
@@ -83,8 +93,9 @@ func newLocalAgent(c server.Config, configFile, logLevel string) (*localAgent, e
 	return a, err
 }
 
-// runWithServer runs server and agent until ctx ends or the server fails. The agent ends first, because it needs the API
-// to end its pods when the machine goes down. The server's Ready is called when both are ready.
+// runWithServer runs the server and the agent until ctx is done or the server fails. The agent stops first, because it
+// needs the API to stop its pods when the machine shuts down. The server's Ready callback is called when both are ready,
+// or when the agent is still not ready after agentStartTimeout.
 func (a *localAgent) runWithServer(ctx context.Context) error {
 	notify, err := fdstore.NewRelay()
 	if err != nil {
@@ -93,13 +104,16 @@ func (a *localAgent) runWithServer(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer notify.Close()
-	serving, stopServer := context.WithCancel(context.WithoutCancel(ctx))
+
+	// The server ignores ctx, and stops only when the agent has exited for good.
+	serverCtx, stopServer := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, stopAgent := context.WithCancel(ctx)
 	defer stopAgent()
 	wg.Go(func() {
 		defer stopServer()
 		a.supervise(ctx, notify)
 	})
+
 	agentReady, markReady := context.WithCancel(ctx)
 	defer markReady()
 	wg.Go(func() {
@@ -114,13 +128,14 @@ func (a *localAgent) runWithServer(ctx context.Context) error {
 		}
 		select {
 		case <-agentReady.Done():
-		case <-time.After(agentStartWait):
+		case <-time.After(agentStartTimeout):
 		}
 		a.server.Ready()
 	})
+
 	c := a.server
 	c.Ready = func() { close(a.serverReady) }
-	return server.Run(serving, c)
+	return server.Run(serverCtx, c)
 }
 
 func (a *localAgent) awaitServer(ctx context.Context) error {
@@ -132,17 +147,17 @@ func (a *localAgent) awaitServer(ctx context.Context) error {
 	}
 }
 
-// supervise starts the agent again whenever it ends, until ctx ends.
+// supervise runs the agent and restarts it whenever it exits, until ctx is done.
 func (a *localAgent) supervise(ctx context.Context, notify *fdstore.Relay) {
-	runtime.LockOSThread() // the kernel sends Pdeathsig when the thread ends that started the child
+	runtime.LockOSThread() // the kernel sends Pdeathsig when the thread that started the child exits
 	defer runtime.UnlockOSThread()
 	for {
 		err := a.runOnce(ctx, notify)
 		if ctx.Err() == nil {
-			a.server.Log.Error("the agent has ended; it is started again", "error", err)
+			a.server.Log.Error("the agent exited; restarting it", "error", err)
 		}
 		select {
-		case <-time.After(agentRestartPause):
+		case <-time.After(agentRestartDelay):
 		case <-ctx.Done():
 			return
 		}
@@ -151,9 +166,13 @@ func (a *localAgent) supervise(ctx context.Context, notify *fdstore.Relay) {
 
 func (a *localAgent) runOnce(ctx context.Context, notify *fdstore.Relay) error {
 	self, err := os.Executable()
-	if err = errors.Join(err, a.ensureToken(ctx)); err != nil {
+	if err != nil {
+		return fmt.Errorf("find the holt binary: %w", err)
+	}
+	if err := a.ensureToken(ctx); err != nil {
 		return err
 	}
+
 	cmd := exec.CommandContext(ctx, self, a.args...)
 	cmd.Stdin = strings.NewReader(a.token)
 	cmd.Stdout = os.Stdout
@@ -161,7 +180,7 @@ func (a *localAgent) runOnce(ctx context.Context, notify *fdstore.Relay) error {
 	cmd.Env = append(os.Environ(), a.server.Upgrades.ChildEnv())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = a.podGrace + agentStopWait
+	cmd.WaitDelay = a.podGrace + agentStopTimeout
 	if err := notify.Start(cmd); err != nil {
 		return err
 	}
@@ -169,41 +188,54 @@ func (a *localAgent) runOnce(ctx context.Context, notify *fdstore.Relay) error {
 	return cmd.Wait()
 }
 
-// needsToken reports whether the agent lacks a valid certificate of a CA that its server trusts.
+// needsToken reports whether the agent lacks a valid certificate from a CA that its server trusts.
 func (a *localAgent) needsToken() bool {
-	id, idErr := pki.LoadIdentity(filepath.Join(a.dataDir, identityDir))
-	server, serverErr := pki.LoadIdentity(filepath.Join(a.server.DataDir, identityDir))
-	cert, certErr := pki.ParseCertificate(id.CertPEM)
-	return errors.Join(idErr, serverErr, certErr) != nil || time.Now().After(cert.NotAfter) || !server.Trust().Trusts(cert)
+	agentID, err := pki.LoadIdentity(filepath.Join(a.dataDir, identityDir))
+	if err != nil {
+		return true
+	}
+	serverID, err := pki.LoadIdentity(filepath.Join(a.server.DataDir, identityDir))
+	if err != nil {
+		return true
+	}
+	cert, err := pki.ParseCertificate(agentID.CertPEM)
+	if err != nil {
+		return true
+	}
+	return time.Now().After(cert.NotAfter) || !serverID.Trust().Trusts(cert)
 }
 
-// ensureToken makes a join token if the agent needs one. Otherwise the agent starts without waiting for the server, which may
-// lack a majority.
+// ensureToken creates a join token if the agent needs one. Otherwise the agent starts without waiting for the server,
+// which may have no quorum.
 func (a *localAgent) ensureToken(ctx context.Context) error {
 	if !a.needsToken() {
 		return nil
 	}
-	if err := a.awaitServer(ctx); err != nil || time.Since(a.tokenMade) < agentTokenTTL/2 {
+	if err := a.awaitServer(ctx); err != nil {
 		return err
 	}
+	if time.Since(a.tokenCreated) < agentTokenTTL/2 {
+		return nil
+	}
+
 	id, err := pki.LoadIdentity(filepath.Join(a.server.DataDir, identityDir))
 	if err != nil {
 		return err
 	}
-	tls, err := id.ClientTLS()
+	tlsConfig, err := id.ClientTLS()
 	if err != nil {
 		return err
 	}
-	c, err := client.NewPatient([]string{a.serverURL}, tls, "holt/"+version, ownServerWait)
+	c, err := client.NewPatient([]string{a.serverURL}, tlsConfig, "holt/"+version, ownServerTimeout)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	token, err := createToken(ctx, c, pki.RoleAgent, agentTokenTTL)
 	if err != nil {
-		return fmt.Errorf("making a join token for the agent: %w", err)
+		return fmt.Errorf("create a join token for the agent: %w", err)
 	}
 	a.token = token.String()
-	a.tokenMade = time.Now()
+	a.tokenCreated = time.Now()
 	return nil
 }

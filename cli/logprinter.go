@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/terminal"
 )
 
-// logPrinter prints a stream of logsapi.Batch. A write error of out shows at its Flush.
+// logPrinter prints a stream of logsapi.Batch. Errors from writing to out are reported when it is flushed.
 type logPrinter struct {
 	out        *bufio.Writer
 	notes      io.Writer
@@ -22,10 +22,11 @@ type logPrinter struct {
 }
 
 func (p *logPrinter) copy(body io.Reader) error {
-	for in := json.NewDecoder(body); ; {
+	decoder := json.NewDecoder(body)
+	for {
 		var batch logsapi.Batch
-		if err := in.Decode(&batch); err != nil {
-			return fmt.Errorf("the log broke off: %w; run the command again", err)
+		if err := decoder.Decode(&batch); err != nil {
+			return fmt.Errorf("the log stream was interrupted: %w; run the command again", err)
 		}
 		if batch.Failed {
 			return errors.New(terminal.Plain(strings.Join(batch.Notes, "; ")))
@@ -37,8 +38,11 @@ func (p *logPrinter) copy(body io.Reader) error {
 				return err
 			}
 		}
-		if err := p.out.Flush(); err != nil || batch.Last {
+		if err := p.out.Flush(); err != nil {
 			return err
+		}
+		if batch.Last {
+			return nil
 		}
 		for _, note := range batch.Notes {
 			fmt.Fprintln(p.notes, "note:", terminal.Plain(note))
@@ -46,13 +50,13 @@ func (p *logPrinter) copy(body io.Reader) error {
 	}
 }
 
-// print joins the pieces of a long line, unless another container's line comes between them.
-func (p *logPrinter) print(line logsapi.Line, prefix bool) {
+// print prints one line. It joins the pieces of a long line, unless another container's line comes between them.
+func (p *logPrinter) print(line logsapi.Line, showSource bool) {
 	continues := p.previous.Partial && p.previous.Pod == line.Pod && p.previous.Container == line.Container
 	if p.previous.Partial && !continues {
 		fmt.Fprintln(p.out)
 	}
-	if prefix && !continues {
+	if showSource && !continues {
 		fmt.Fprintf(p.out, "[%s] ", terminal.Plain(line.Pod+"/"+line.Container))
 	}
 	if p.timestamps && !continues {

@@ -12,24 +12,26 @@ import (
 	"github.com/holt-project/holt/cli/machine"
 )
 
-// folderFlags adds the flags for a server or agent that is stopped and has no file in /etc/holt.
-func folderFlags(cmd *cobra.Command, folders *machine.Folders) {
+// dirFlags adds the flags that locate a server or an agent that is not running and has no configuration in /etc/holt.
+func dirFlags(cmd *cobra.Command, dirs *machine.Folders) {
 	const when = ", if it is not running and not configured in /etc/holt"
 	f := cmd.Flags()
-	f.StringVar(&folders.ServerData, "server-data-dir", "", "the server's --data-dir"+when)
-	f.StringVar(&folders.AgentData, "agent-data-dir", "", "the agent's --data-dir"+when)
-	f.StringVar(&folders.Run, "run-dir", "", "the agent's --run-dir"+when)
-	f.StringVar(&folders.CgroupRoot, "cgroup-root", "", "the agent's --cgroup-root"+when)
+	f.StringVar(&dirs.ServerData, "server-data-dir", "", "the server's --data-dir"+when)
+	f.StringVar(&dirs.AgentData, "agent-data-dir", "", "the agent's --data-dir"+when)
+	f.StringVar(&dirs.Run, "run-dir", "", "the agent's --run-dir"+when)
+	f.StringVar(&dirs.CgroupRoot, "cgroup-root", "", "the agent's --cgroup-root"+when)
 }
 
-// roleSettings is a machine.Parser.
+// roleSettings is a machine.Parser. It returns the value of every flag of a server or an agent that was started in dir with
+// args, including the values from its configuration file. After an error it still returns the values that it has.
 func roleSettings(role, dir string, args []string) (map[string]string, error) {
 	cmd := newAgent()
 	if role == machine.Server {
 		cmd = newServer()
 	}
 	err := cmd.ParseFlags(args)
-	if file := cmd.Flag("config").Value.String(); err == nil && file != "" {
+	file := flagValue(cmd, "config")
+	if err == nil && file != "" {
 		if !filepath.IsAbs(file) {
 			file = filepath.Join(dir, file)
 		}

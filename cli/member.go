@@ -50,27 +50,27 @@ Any server can answer, even when there is no leader. In that case, the list show
 				return err
 			}
 			defer c.Close()
-			var l memberapi.MemberList
-			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: join.PathMembers}, &l); err != nil {
+			var list memberapi.MemberList
+			if err := c.Do(cmd.Context(), client.Request{Method: http.MethodGet, Path: join.PathMembers}, &list); err != nil {
 				return err
 			}
 			if output.isJSON() {
-				return printJSON(cmd, l)
+				return printJSON(cmd, list)
 			}
-			if l.Leader == "" {
-				_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "The server that answered has no leader, so the list shows only what it can reach.")
+			if list.Leader == "" {
+				_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "The server that responded has no leader, so the list shows only what that server can reach.")
 			}
-			return printMembers(cmd.OutOrStdout(), l)
+			return printMembers(cmd.OutOrStdout(), list)
 		},
 	}
 	output.add(cmd)
 	return cmd
 }
 
-func printMembers(out io.Writer, l memberapi.MemberList) error {
+func printMembers(out io.Writer, list memberapi.MemberList) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	_, _ = fmt.Fprintln(w, "NAME\tADDRESS\tROLE\tALIVE\tLAST\tLAG\tSTATE")
-	for _, m := range l.Members {
+	for _, m := range list.Members {
 		alive := "no"
 		last := "-"
 		lag := "-"
@@ -104,14 +104,17 @@ The command removes nothing if the servers that still respond would not form a m
 		Args:              arguments("NAME"),
 		ValidArgsFunction: completeArgument(fromCluster(memberNames)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := client.Request{Method: http.MethodDelete, Path: join.PathMembers + "/" + args[0]}
+			request := client.Request{Method: http.MethodDelete, Path: join.PathMembers + "/" + args[0]}
 			if force {
-				r.Query = "force=true"
+				request.Query = "force=true"
 			}
-			err := cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return c.Do(ctx, r, nil) })
-			if err == nil {
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is removed\n", args[0])
+			err := cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				return c.Do(ctx, request, nil)
+			})
+			if err != nil {
+				return err
 			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is removed\n", args[0])
 			return err
 		},
 	}
@@ -128,20 +131,20 @@ func newMemberTransfer(cluster *clusterFlags) *cobra.Command {
 		Example: "  holt member transfer --to server-2",
 		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var done memberapi.Transferred
+			var result memberapi.Transferred
 			err := cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return c.Do(ctx, client.Request{Method: http.MethodPost, Path: join.PathMembers + "/transfer", Body: req}, &done)
+				return c.Do(ctx, client.Request{Method: http.MethodPost, Path: join.PathMembers + "/transfer", Body: req}, &result)
 			})
 			if err != nil {
 				return err
 			}
 			if output.isJSON() {
-				return printJSON(cmd, done)
+				return printJSON(cmd, result)
 			}
-			if done.Leader == "" {
-				done.Leader = "another server"
+			if result.Leader == "" {
+				result.Leader = "another server"
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s leads\n", done.Leader)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is now the leader\n", result.Leader)
 			return err
 		},
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/holt-project/holt/internal/yamlfile"
 )
 
-// load takes flags that were not given from the configuration file, and checks what all nodes need.
+// load reads the configuration file, and checks the requirements that servers and agents have in common.
 func (n *nodeFlags) load(cmd *cobra.Command) error {
 	if n.config != "" {
 		if err := fromFile(cmd, n.config); err != nil {
@@ -29,15 +29,15 @@ func (n *nodeFlags) load(cmd *cobra.Command) error {
 	}
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(strings.ToUpper(n.logLevel))); err != nil {
-		return fmt.Errorf("--log-level %q: it is one of debug, info, warn and error", n.logLevel)
+		return fmt.Errorf("invalid --log-level %q; use debug, info, warn or error", n.logLevel)
 	}
 	if os.Geteuid() != 0 {
-		return errors.New("a node needs root: run it with sudo, or as a systemd service")
+		return errors.New("a node needs root; run it with sudo, or as a systemd service")
 	}
 	return nil
 }
 
-// fromFile sets the flags that a YAML file names, unless they were given.
+// fromFile sets flags from the keys of a YAML file. A flag that was set on the command line keeps its value.
 func fromFile(cmd *cobra.Command, path string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -50,14 +50,14 @@ func fromFile(cmd *cobra.Command, path string) error {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		f := cmd.Flags().Lookup(key)
 		if f == nil || key == "config" {
-			return fmt.Errorf("--config %s: %q is not a setting: see %s --help", path, key, cmd.CommandPath())
+			return fmt.Errorf("--config %s: %q is not a setting; see %s --help", path, key, cmd.CommandPath())
 		}
 		if f.Changed {
 			continue
 		}
-		given, err := text(values[key])
+		text, err := flagText(values[key])
 		if err == nil {
-			err = setFlag(f, given)
+			err = setFlag(f, text)
 		}
 		if err != nil {
 			return fmt.Errorf("--config %s: %s: %w", path, key, err)
@@ -66,44 +66,46 @@ func fromFile(cmd *cobra.Command, path string) error {
 	return nil
 }
 
-// setFlag takes YAML's spellings of booleans and numbers. It explains the types whose own errors are in Go's words.
-func setFlag(f *pflag.Flag, given string) error {
-	want := ""
-	switch kind := f.Value.Type(); {
+// setFlag sets a flag, and accepts YAML's spellings of booleans and numbers. For those types and for durations, it
+// replaces the parser's error with a description of the expected value.
+func setFlag(f *pflag.Flag, text string) error {
+	expected := ""
+	kind := f.Value.Type()
+	switch {
 	case kind == "bool":
-		want = "true or false"
-		if value, ok := yamlfile.Bool(given); ok {
-			given = strconv.FormatBool(value)
+		expected = "true or false"
+		if value, ok := yamlfile.Bool(text); ok {
+			text = strconv.FormatBool(value)
 		}
 	case kind == "duration":
-		want = "a duration with its unit, such as 90s, 1h30m or 2d"
+		expected = "a duration with a unit, such as 90s, 1h30m or 2d"
 	case strings.HasPrefix(kind, "int"), strings.HasPrefix(kind, "uint"):
-		want = "a whole number in the range of this setting"
-		if number, err := strconv.ParseFloat(given, 64); err == nil { // so 010 is ten, and 1e3 a thousand
-			given = strconv.FormatFloat(number, 'f', -1, 64)
+		expected = "a whole number in the range of this setting"
+		if number, err := strconv.ParseFloat(text, 64); err == nil { // so 010 is ten, and 1e3 a thousand
+			text = strconv.FormatFloat(number, 'f', -1, 64)
 		}
 	}
-	err := f.Value.Set(given)
-	if err != nil && want != "" {
-		return errors.New("it must be " + want)
+	err := f.Value.Set(text)
+	if err != nil && expected != "" {
+		return errors.New("it must be " + expected)
 	}
 	f.Changed = err == nil
 	return err
 }
 
-// text is a value as it would be written in a flag.
-func text(value any) (string, error) {
+// flagText returns a YAML value as it would be written on the command line.
+func flagText(value any) (string, error) {
 	switch v := value.(type) {
 	case string:
 		return v, nil
 	case bool:
 		return strconv.FormatBool(v), nil
-	case float64: // every number of a YAML file
+	case float64: // the type of all numbers in a YAML file
 		return strconv.FormatFloat(v, 'f', -1, 64), nil
 	case []any:
 		parts := make([]string, len(v))
 		for i := range v {
-			part, err := text(v[i])
+			part, err := flagText(v[i])
 			if err != nil {
 				return "", err
 			}
@@ -113,15 +115,15 @@ func text(value any) (string, error) {
 	case nil:
 		return "", errors.New("it has no value")
 	}
-	return "", errors.New("it must be a text, a number, true, false, or a list of these")
+	return "", errors.New("it must be a string, a number, a boolean or a list of these")
 }
 
-// resolve fills in what was left out: name and token.
+// resolve returns the node's name, which defaults to the hostname, and its join token.
 func (n *nodeFlags) resolve() (name, token string, err error) {
 	name = n.name
 	if name == "" {
 		if name, err = os.Hostname(); err != nil {
-			return "", "", fmt.Errorf("--name: %w", err)
+			return "", "", fmt.Errorf("read the hostname, which is the default for --name: %w", err)
 		}
 		name = strings.ToLower(name)
 	}
@@ -129,17 +131,17 @@ func (n *nodeFlags) resolve() (name, token string, err error) {
 	return name, token, err
 }
 
-// readToken returns the token; none is fine for a node that has joined already.
+// readToken returns the join token. It may be empty, because a node that has already joined does not need one.
 func (n *nodeFlags) readToken() (string, error) {
 	if n.tokenFile == "" {
 		return n.token, nil
 	}
 	if n.token != "" {
-		return "", errors.New("--token and --token-file exclude each other")
+		return "", errors.New("--token and --token-file cannot be used together")
 	}
 	data, err := os.ReadFile(n.tokenFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("--token-file: %w: copy it from the data folder of a server", err)
+		return "", fmt.Errorf("--token-file: %w; copy it from the data directory of a server", err)
 	}
 	if err != nil {
 		return "", fmt.Errorf("--token-file: %w", err)
@@ -147,9 +149,9 @@ func (n *nodeFlags) readToken() (string, error) {
 	return strings.TrimSpace(string(data)), nil
 }
 
-// notifyReady tells systemd, if it is there.
+// notifyReady tells systemd that the node is ready. Without systemd it does nothing.
 func notifyReady() {
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
-		slog.Warn("systemd could not be told that the node is ready", "error", err)
+		slog.Warn("failed to notify systemd that the node is ready", "error", err)
 	}
 }

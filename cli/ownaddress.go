@@ -26,15 +26,16 @@ import (
 )
 
 const (
-	// addressInterval is how often a server or an agent checks that the machine still has its address.
-	addressInterval = 2 * time.Second
-	// tentativeWait bounds the wait for IPv6's duplicate address detection, which takes up to 2 s by default.
-	tentativeWait = 5 * time.Second
-	// shortLifetime is above the lifetime of the virtual IP and below that of a lease, in seconds.
+	// addressCheckInterval is how often a server or an agent checks that the machine still has its address.
+	addressCheckInterval = 2 * time.Second
+	// tentativeTimeout bounds the wait for IPv6's duplicate address detection, which takes up to 2 s by default.
+	tentativeTimeout = 5 * time.Second
+	// shortLifetime tells the virtual IP from a real address. It is in seconds, and is longer than the lifetime of the
+	// virtual IP but shorter than a DHCP lease.
 	shortLifetime = 10
 )
 
-// machineLacks reports whether no socket can have the address.
+// machineLacks reports whether the machine does not have the address, so that no socket can bind to it.
 func machineLacks(address netip.Addr) bool {
 	if canBind(address) {
 		return false
@@ -54,10 +55,13 @@ func canBind(address netip.Addr) bool {
 // awaitTentative waits while the kernel checks a matching IPv6 address for duplicates. Until then no socket can use it.
 func awaitTentative(matches func(netlink.Addr) bool) {
 	tentative := func(a netlink.Addr) bool {
-		return matches(a) && a.Flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == unix.IFA_F_TENTATIVE
+		checking := a.Flags&unix.IFA_F_TENTATIVE != 0
+		failed := a.Flags&unix.IFA_F_DADFAILED != 0
+		return matches(a) && checking && !failed
 	}
-	for began := time.Now(); machineHas(tentative) && time.Since(began) < tentativeWait; {
-		time.Sleep(tentativeWait / 100)
+	start := time.Now()
+	for machineHas(tentative) && time.Since(start) < tentativeTimeout {
+		time.Sleep(tentativeTimeout / 100)
 	}
 }
 
@@ -66,26 +70,28 @@ func machineHas(matches func(netlink.Addr) bool) bool {
 	return slices.ContainsFunc(all, matches)
 }
 
-// successor returns the address that the machine has in place of a lost address, or the zero value. It is the source of the
-// default route, if that is a lasting address of the route's link. Without such an address the kernel falls back on a
-// link-local address, the virtual IP, or the address of a tunnel, and the node would stay there.
+// successor returns the address that replaces a lost one, or the zero value if there is none. The successor is the source
+// address of the default route, provided that it is a long-lived address on that route's link. If the link has no such
+// address, the kernel falls back to a link-local address, the virtual IP or the address of a tunnel. A node that moved to
+// one of those would be stuck there.
 func successor(lost netip.Addr) netip.Addr {
-	routes, err := netlink.RouteGet(outside.For(lost).AsSlice())
+	routes, err := netlink.RouteGet(externalAddresses.For(lost).AsSlice())
 	if err != nil || len(routes) == 0 {
 		return netip.Addr{}
 	}
-	lasting := func(a netlink.Addr) bool {
+	isLongLived := func(a netlink.Addr) bool {
 		return a.LinkIndex == routes[0].LinkIndex && a.IP.IsGlobalUnicast() && uint32(a.PreferedLft) > shortLifetime
 	}
-	awaitTentative(lasting)
+	awaitTentative(isLongLived)
 	next := defaultAddress(lost)
-	if next == lost || !machineHas(func(a netlink.Addr) bool { return a.IP.Equal(next.AsSlice()) && lasting(a) }) {
+	isLongLivedNext := func(a netlink.Addr) bool { return a.IP.Equal(next.AsSlice()) && isLongLived(a) }
+	if next == lost || !machineHas(isLongLivedNext) {
 		return netip.Addr{}
 	}
 	return next
 }
 
-// certifiedAddress returns the address in the data folder's certificate, or the zero value.
+// certifiedAddress returns the address in the certificate in dataDir, or the zero value.
 func certifiedAddress(dataDir string) netip.Addr {
 	id, _ := pki.LoadIdentity(filepath.Join(dataDir, identityDir)) // the server or the agent reports a damaged file
 	return join.Address(id)
@@ -94,58 +100,68 @@ func certifiedAddress(dataDir string) netip.Addr {
 // ownAddress is the address of a server or an agent.
 type ownAddress struct {
 	netip.Addr
-	// flag names it. given says that the flag was set; otherwise the address follows the default route.
-	flag  string
-	given bool
+	// flag is the flag that sets the address: --bind or --node-ip.
+	flag string
+	// explicit is true if the flag was set. Otherwise the address follows the default route.
+	explicit bool
 }
 
-// runAt runs work, and ends it with an error when the machine has exchanged the address for another. The next start then
-// takes the new one. work goes on if a start would find no better address: the loss may be a cable that is put back.
+// runAt runs work while it watches the node's address. If the machine replaces that address with another, runAt stops work
+// and returns an error, so that the next start picks up the new address. If the address is lost and has no successor, work
+// keeps running, because the cause may be an unplugged cable and a restart would not help.
 func (n *nodeFlags) runAt(ctx context.Context, flag, dataDir string, address netip.Addr, upgrades *upgrade.Process,
 	work func(context.Context) error) error {
 	sysmon.Calm(250 * time.Microsecond) // about one sync of a fast disk
-	a := ownAddress{address, flag, n.address != ""}
-	if certifiedAddress(dataDir).IsValid() && dualstack.IsHost(a.Addr) && machineLacks(a.Addr) { // before the certificate follows
-		return a.missing()
+	a := ownAddress{Addr: address, flag: flag, explicit: n.address != ""}
+
+	// Check before work starts, because it would otherwise move the certificate to an address that the machine lacks.
+	hasCertificate := certifiedAddress(dataDir).IsValid()
+	if hasCertificate && dualstack.IsHost(a.Addr) && machineLacks(a.Addr) {
+		return a.missingError()
 	}
-	watching, stop := context.WithCancel(ctx)
+
+	ctx, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	var changed error
+	var changeErr error
 	wg.Go(func() {
 		defer stop()
-		changed = a.watch(watching)
+		changeErr = a.watch(ctx)
 	})
-	err := upgrades.Run(watching, work)
+	err := upgrades.Run(ctx, work)
 	stop()
 	wg.Wait()
-	return errors.Join(err, changed)
+	return errors.Join(err, changeErr)
 }
 
-func (a ownAddress) missing() error {
-	if !a.given {
-		return fmt.Errorf("this machine does not have the address %s, and has no other with a default route: check its network", a.Addr)
+// missingError returns the error for an address that the machine does not have.
+func (a ownAddress) missingError() error {
+	if !a.explicit {
+		return fmt.Errorf("this machine does not have the address %s, or any other address with a default route; "+
+			"check its network", a.Addr)
 	}
-	return fmt.Errorf("this machine does not have the address %s: correct %s, or leave it out to follow the default route, "+
-		"and start again; the data folder moves to the new address", a.Addr, a.flag)
+	return fmt.Errorf("this machine does not have the address %s; correct %s, or omit it to use the default route's "+
+		"address, and start again; the node keeps its data and moves to the new address", a.Addr, a.flag)
 }
 
+// watch returns an error when the address has a successor, and nil when ctx is done. It logs each loss of the address once.
 func (a ownAddress) watch(ctx context.Context) error {
-	tick := time.NewTicker(addressInterval)
+	tick := time.NewTicker(addressCheckInterval)
 	defer tick.Stop()
-	for warned := false; ; {
+	warned := false
+	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return nil
 		}
 		lost := machineLacks(a.Addr)
-		if lost && !a.given {
+		if lost && !a.explicit {
 			if next := successor(a.Addr); next.IsValid() {
-				return fmt.Errorf("the machine's address has changed from %s to %s: the next start takes the new one", a.Addr, next)
+				return fmt.Errorf("the machine's address has changed from %s to %s; the node will use the new one when it restarts", a.Addr, next)
 			}
 		}
 		if lost && !warned {
-			slog.Error("other machines cannot reach this one", "error", a.missing())
+			slog.Error("other machines cannot reach this one", "error", a.missingError())
 		}
 		warned = lost
 	}

@@ -42,17 +42,20 @@ The command fails if an object would be rejected, or if no node could run a new 
 			if req.Objects, err = manifests.Read(files, recursive, cmd.InOrStdin(), planapi.MaxRequest); err != nil {
 				return err
 			}
-			c, ofContext, err := cluster.connectAll(cmd.Context())
+			c, contextNamespace, err := cluster.connectAll(cmd.Context())
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			req.Namespace, req.EnforceNamespace = cmp.Or(req.Namespace, ofContext), req.Namespace != ""
+
+			req.EnforceNamespace = req.Namespace != "" // only a namespace from -n is enforced
+			req.Namespace = cmp.Or(req.Namespace, contextNamespace)
 			var report planapi.Report
-			err = c.Do(cmd.Context(), client.Request{Method: http.MethodPost, Path: planapi.Path, Body: req, Idempotent: true}, &report)
+			request := client.Request{Method: http.MethodPost, Path: planapi.Path, Body: req, Idempotent: true}
+			err = c.Do(cmd.Context(), request, &report)
 			switch {
 			case apierrors.IsNotFound(err):
-				return errors.New("the server is too old for holt plan: upgrade it, or use kubectl diff")
+				return errors.New("the server is too old for holt plan; upgrade it, or use kubectl diff")
 			case err != nil:
 				return err
 			case output.isJSON():
@@ -61,7 +64,7 @@ The command fails if an object would be rejected, or if no node could run a new 
 				err = printPlan(cmd.OutOrStdout(), &report)
 			}
 			if err == nil && !report.Succeeds() {
-				return errors.New("the apply would not fully succeed, or the plan is incomplete: see the reasons above")
+				return errors.New("the apply would not fully succeed, or the plan is incomplete; see the reasons above")
 			}
 			return err
 		},

@@ -50,7 +50,7 @@ namespace can use the image.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := o.run(cmd, args[0], cmp.Or(args[1:]...))
 			if err != nil && cmd.Context().Err() != nil {
-				return errors.New("the push is interrupted: repeat the command to send the remaining layers")
+				return errors.New("the push was interrupted; run the command again to send the remaining layers")
 			}
 			return err
 		},
@@ -75,9 +75,12 @@ func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 		name = cmp.Or(name, push.ShortName(from))
 		fmt.Fprintf(stderr, "Reading %q from %s\n", from, source.Engine.Name)
 	}
-	// A wrong name and an unreachable cluster fail before the image is read, which takes long.
-	if _, err := push.Target(name, o.namespace, ""); name != "" && err != nil {
-		return err
+
+	// Reading the image takes a long time, so check the name and the cluster first.
+	if name != "" {
+		if _, err := push.Target(name, o.namespace, ""); err != nil {
+			return err
+		}
 	}
 	c, contextNamespace, err := o.cluster.connectAll(ctx)
 	if err != nil {
@@ -91,6 +94,7 @@ func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 	if _, err := pusher.Platforms(ctx); err != nil {
 		return err
 	}
+
 	source.Progress = stderr
 	img, err := push.Open(ctx, source)
 	if err != nil {
@@ -99,20 +103,24 @@ func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 	defer img.Close()
 	name = cmp.Or(name, push.ShortName(img.Name()))
 	if name == "" {
-		return errors.New("the image has no name: give NAME[:TAG] after the source")
+		return errors.New("the image has no name; pass NAME[:TAG] after the source")
 	}
-	to, err := push.Target(name, o.namespace, contextNamespace)
+	target, err := push.Target(name, o.namespace, contextNamespace)
 	if err != nil {
 		return err
 	}
-	result, err := pusher.Push(ctx, img, to)
+	result, err := pusher.Push(ctx, img, target)
 	if err != nil {
 		return err
 	}
+
 	fmt.Fprintf(stderr, "Sent %d of %d layers, %.1f MiB\n", result.SentLayers, result.Layers, float64(result.SentBytes)/(1<<20))
 	if o.output.isJSON() {
 		return printJSON(cmd, pushedImage{
-			Reference: result.Reference.String(), Layers: result.Layers, SentLayers: result.SentLayers, SentBytes: result.SentBytes,
+			Reference:  result.Reference.String(),
+			Layers:     result.Layers,
+			SentLayers: result.SentLayers,
+			SentBytes:  result.SentBytes,
 		})
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), result.Reference)
@@ -127,7 +135,8 @@ func (o pushOptions) source(ctx context.Context, from string) (push.Source, erro
 	return push.Source{Engine: e, Name: from}, err
 }
 
-// isImagePath tells a path from an image's name. It is not enough that the path exists: a program and its folder often have the image's name.
+// isImagePath reports whether from is a path rather than the name of an image. It is not enough that the path exists,
+// because a program and its directory often have the same name as their image.
 func isImagePath(from string) bool {
 	if _, err := os.Stat(filepath.Join(from, "oci-layout")); err == nil {
 		return true

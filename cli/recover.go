@@ -39,9 +39,10 @@ addresses.`,
   sudo holt server recover`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c := server.Config{DataDir: dataDir, Keyring: keyring, Log: slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))}
-			return server.Recover(cmd.Context(), c, func(s server.Survivor) error { return confirmRecovery(cmd, s, yes) },
-				func(s server.Survivor) error { return printRecovered(cmd.OutOrStdout(), s, dataDir) })
+			c := server.Config{DataDir: dataDir, Keyring: keyring, Log: warningLogger(cmd)}
+			confirm := func(s server.Survivor) error { return confirmRecovery(cmd, s, yes) }
+			report := func(s server.Survivor) error { return printRecovered(cmd.OutOrStdout(), s, dataDir) }
+			return server.Recover(cmd.Context(), c, confirm, report)
 		},
 	}
 	f := cmd.Flags()
@@ -51,28 +52,34 @@ addresses.`,
 	return cmd
 }
 
-// confirmRecovery tells what will be done, and asks whether it shall be unless that was said already.
+// warningLogger returns a logger that prints only warnings and errors.
+func warningLogger(cmd *cobra.Command) *slog.Logger {
+	return slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+}
+
+// confirmRecovery explains what the recovery will do and, unless yes is set, asks for confirmation.
 func confirmRecovery(cmd *cobra.Command, s server.Survivor, yes bool) error {
 	out := cmd.OutOrStdout()
-	_, _ = fmt.Fprintf(out, "%s at %s has entries up to %d of term %d. Its cluster had these servers:\n", s.Name, s.Address, s.Index, s.Term)
+	_, _ = fmt.Fprintf(out, "%s at %s has log entries up to index %d in term %d. Its cluster had these servers:\n",
+		s.Name, s.Address, s.Index, s.Term)
 	for _, m := range s.Members {
 		_, _ = fmt.Fprintf(out, "  %s at %s\n", m.Name, m.Address)
 	}
-	_, _ = fmt.Fprintf(out, "%s will be the only one. What the others have and it has not is lost.\n", s.Name)
+	_, _ = fmt.Fprintf(out, "%s will become the only server. Any writes that only the other servers have will be lost.\n", s.Name)
 	if yes {
 		return nil
 	}
-	return askYes(cmd, "Type yes to do it: ")
+	return askYes(cmd, "Type yes to recover: ")
 }
 
 func printRecovered(out io.Writer, s server.Survivor, dataDir string) error {
-	_, err := fmt.Fprintf(out, `%[1]s is the only server of its cluster now.
+	_, err := fmt.Fprintf(out, `%[1]s is now the only server in its cluster.
 
 Next:
   start it as before: holt server --data-dir %[2]s ...
   holt token create --role server --kubeconfig %[2]s/admin.kubeconfig
-  move the data folders of the other servers aside, and start each with --join https://%[3]s and that token
-  keep those folders until you have checked the cluster: they may have writes and backups that %[1]s lacks
+  move the data directories of the other servers aside, and start each with --join https://%[3]s and that token
+  keep those directories until you have checked the cluster, because they may contain writes and backups that %[1]s lacks
 `, s.Name, dataDir, s.Address)
 	return err
 }

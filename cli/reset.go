@@ -14,7 +14,7 @@ import (
 
 func newReset() *cobra.Command {
 	var o reset.Options
-	var folders machine.Folders
+	var dirs machine.Folders
 	cmd := &cobra.Command{
 		Use:   "reset",
 		Short: "Uninstall Holt from this machine, including its pods and their volumes",
@@ -32,13 +32,14 @@ have them.`,
 		Args:       arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.DrainTimeout <= 0 {
-				return fmt.Errorf("--drain-timeout %s: it must be positive", o.DrainTimeout)
+				return fmt.Errorf("--drain-timeout must be positive, not %s", o.DrainTimeout)
 			}
-			m, err := machine.Find(roleSettings, folders)
+			m, err := machine.Find(roleSettings, dirs)
 			if err != nil {
 				return err
 			}
-			o.In, o.Out = cmd.InOrStdin(), cmd.OutOrStdout()
+			o.In = cmd.InOrStdin()
+			o.Out = cmd.OutOrStdout()
 			return reset.Run(cmd.Context(), m, o)
 		},
 	}
@@ -51,6 +52,6 @@ have them.`,
 	f.StringVar(&o.Kubeconfig, "kubeconfig", "",
 		"kubeconfig file with an administrator's credentials (default: this machine's credentials)")
 	contextFlag(cmd, f, &o.Context)
-	folderFlags(cmd, &folders)
+	dirFlags(cmd, &dirs)
 	return cmd
 }

@@ -31,25 +31,17 @@ To revoke a join token, use holt token revoke.`,
 		Args:              arguments("node/NAME or user/NAME"),
 		ValidArgsFunction: completeRevoked,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			kind, user, _ := strings.Cut(args[0], "/")
-			note := ""
-			switch {
-			case kind == "node" && len(validation.IsDNS1123Subdomain(user)) == 0:
-				user, note = usernames.NodePrefix+user, "To end the tokens of its pods, run: kubectl delete node "+user+"\n"+
-					"If the machine was stolen, run then: holt rotate gossip\n"
-			case kind != "user" || user == "":
-				return errors.New("the argument is not node/NAME or user/NAME; for a join token, use holt token revoke")
-			case strings.HasPrefix(user, "system:"):
-				return fmt.Errorf("%q is a name of the cluster, and cannot be revoked as a user: see SECURITY.md", user)
-			case user == usernames.AdminUser:
-				note = "A server's admin.kubeconfig stays valid until you run: holt rotate all\n"
+			user, note, err := parseRevoked(args[0])
+			if err != nil {
+				return err
 			}
 			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := credentials.RevokeCertificates(ctx, c, user); err != nil {
 					return err
 				}
 				key := usernames.RevocationSecret(user)
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "The certificates of %s are revoked.\n%sTo undo it, run: kubectl delete secret -n %s %s\n",
+				_, err := fmt.Fprintf(cmd.OutOrStdout(),
+					"The certificates of %s are revoked.\n%sTo undo this, run: kubectl delete secret -n %s %s\n",
 					args[0], note, key.Namespace, key.Name)
 				return err
 			})
@@ -57,6 +49,25 @@ To revoke a join token, use holt token revoke.`,
 	}
 	cluster.add(cmd)
 	return cmd
+}
+
+// parseRevoked returns the user name in the certificates that arg refers to, and a note about what revoking them leaves
+// valid. The note is empty or ends with a line break.
+func parseRevoked(arg string) (user, note string, err error) {
+	kind, name, _ := strings.Cut(arg, "/")
+	switch {
+	case kind == "node" && len(validation.IsDNS1123Subdomain(name)) == 0:
+		note = "To invalidate the tokens of its pods, run: kubectl delete node " + name + "\n" +
+			"If the machine was stolen, then also run: holt rotate gossip\n"
+		return usernames.NodePrefix + name, note, nil
+	case kind != "user" || name == "":
+		return "", "", errors.New("the argument is not node/NAME or user/NAME; for a join token, use holt token revoke")
+	case strings.HasPrefix(name, "system:"):
+		return "", "", fmt.Errorf("%q is reserved for the cluster and cannot be revoked as a user; see SECURITY.md", name)
+	case name == usernames.AdminUser:
+		note = "A server's admin.kubeconfig stays valid until you run: holt rotate all\n"
+	}
+	return name, note, nil
 }
 
 // completeRevoked completes the names of nodes. The cluster has no list of its users.

@@ -16,10 +16,12 @@ import (
 	"github.com/holt-project/holt/internal/terminal"
 )
 
-// Main runs the command that args name and returns the process's exit code: 0, or 1 with the error on stderr.
+// Main runs the command in args and returns the process's exit code. If the command fails, Main prints the error to
+// stderr and returns 1.
 func Main(args []string) int {
 	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "kubectl" {
-		fmt.Fprintf(os.Stderr, "holt: %v\n", runAsKubectl(args))
+		err := runAsKubectl(args) // returns only if kubectl could not be started
+		fmt.Fprintf(os.Stderr, "holt: %v\n", err)
 		return 1
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

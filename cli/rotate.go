@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"path/filepath"
 	"slices"
 	"time"
@@ -41,8 +40,15 @@ To replace the keys that encrypt the servers' disks, use holt keys rotate.`,
 			if slices.Contains(args, "all") {
 				o.Keys = rotateapi.Keys
 			}
-			first := append(filepath.SplitList(o.Kubeconfig), "")[0]
-			o.NewKubeconfig, o.UserAgent, o.Out = cmp.Or(o.NewKubeconfig, first+".new"), "holt/"+version, cmd.OutOrStdout()
+			if o.NewKubeconfig == "" {
+				firstFile := ""
+				if files := filepath.SplitList(o.Kubeconfig); len(files) > 0 {
+					firstFile = files[0]
+				}
+				o.NewKubeconfig = firstFile + ".new"
+			}
+			o.UserAgent = "holt/" + version
+			o.Out = cmd.OutOrStdout()
 			o.Confirm = func() bool { return yes || askYes(cmd, "Type yes to drop the old keys: ") == nil }
 			return rotate.Run(cmd.Context(), o)
 		},

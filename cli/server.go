@@ -50,31 +50,23 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 			if c.Name, c.Token, err = n.resolve(); err != nil {
 				return err
 			}
-			c.Join, c.GossipPort, c.Log, c.Ready = n.join, n.gossipPort, n.logger(cmd), n.markReady
+			c.Join = n.join
+			c.GossipPort = n.gossipPort
+			c.Log = n.logger(cmd)
+			c.Ready = n.markReady
 			c.Version = version
 			c.NoSites = !sites
 			c.NoHistory = !history
 			if err := balancers.apply(&c); err != nil {
 				return err
 			}
-			if !withAgent {
-				if agentConfig != "" {
-					return errors.New("--agent-config needs --agent")
-				}
-				if c.Upgrades, err = n.upgrades(c.DataDir, n.ready.Load); err != nil {
-					return err
-				}
-				return n.runAt(cmd.Context(), "--bind", c.DataDir, c.Bind, c.Upgrades, func(ctx context.Context) error { return server.Run(ctx, c) })
+			if withAgent {
+				return n.runServerWithAgent(cmd.Context(), c, agentConfig)
 			}
-			agent, err := newLocalAgent(c, agentConfig, n.logLevel)
-			if err != nil {
-				return err
+			if agentConfig != "" {
+				return errors.New("--agent-config needs --agent")
 			}
-			n.remoteUpgrade = n.remoteUpgrade && agent.remoteUpgrade
-			if agent.server.Upgrades, err = n.upgrades(c.DataDir, func() bool { return n.ready.Load() && agent.ready.Load() }); err != nil {
-				return err
-			}
-			return n.runAt(cmd.Context(), "--bind", c.DataDir, c.Bind, agent.server.Upgrades, agent.runWithServer)
+			return n.runServer(cmd.Context(), c)
 		},
 	}
 	cmd.AddCommand(newServerRecover(), newServerRestore())
@@ -121,7 +113,31 @@ With --agent, the machine also runs pods. Three such machines make a highly avai
 	return cmd
 }
 
-// addImages adds the flags of pushed images.
+// runServer runs a server without an agent.
+func (n *nodeFlags) runServer(ctx context.Context, c server.Config) (err error) {
+	if c.Upgrades, err = n.upgrades(c.DataDir, n.ready.Load); err != nil {
+		return err
+	}
+	run := func(ctx context.Context) error { return server.Run(ctx, c) }
+	return n.runAt(ctx, "--bind", c.DataDir, c.Bind, c.Upgrades, run)
+}
+
+// runServerWithAgent runs a server, and an agent as its child process. The two are upgraded together, so both must allow
+// remote upgrades, and the machine only counts as ready when both are.
+func (n *nodeFlags) runServerWithAgent(ctx context.Context, c server.Config, agentConfig string) error {
+	agent, err := newLocalAgent(c, agentConfig, n.logLevel)
+	if err != nil {
+		return err
+	}
+	n.remoteUpgrade = n.remoteUpgrade && agent.remoteUpgrade
+	bothReady := func() bool { return n.ready.Load() && agent.ready.Load() }
+	if agent.server.Upgrades, err = n.upgrades(c.DataDir, bothReady); err != nil {
+		return err
+	}
+	return n.runAt(ctx, "--bind", c.DataDir, c.Bind, agent.server.Upgrades, agent.runWithServer)
+}
+
+// addImages adds the flags for pushed images.
 func addImages(cmd *cobra.Command, c *server.Config) {
 	f := cmd.Flags()
 	c.ImageQuota = server.DefaultImageQuota
@@ -132,7 +148,7 @@ func addImages(cmd *cobra.Command, c *server.Config) {
 		"also copy pushed images to --snapshot-s3, unencrypted; must be the same on all servers")
 }
 
-// addConsole adds the flags of the console's port.
+// addConsole adds the flags for the console's port.
 func addConsole(cmd *cobra.Command, o *port.Options) {
 	f := cmd.Flags()
 	f.Uint16Var(&o.Port, "console-port", ports.Console,
@@ -148,7 +164,7 @@ func addConsole(cmd *cobra.Command, o *port.Options) {
 		"scopes that the console requests in addition to openid (default: email, profile and groups, if supported)")
 }
 
-// addAudit adds the flags of the audit log, which are those of Kubernetes.
+// addAudit adds the flags for the audit log, which are the same as kube-apiserver's.
 func addAudit(cmd *cobra.Command, c *server.Config) {
 	f := cmd.Flags()
 	f.StringVar(&c.AuditLog.Path, "audit-log-path", "",
@@ -160,7 +176,7 @@ func addAudit(cmd *cobra.Command, c *server.Config) {
 	f.IntVar(&c.AuditLog.MaxAge, "audit-log-maxage", 0, "number of days to keep rotated audit logs; 0 keeps them forever")
 }
 
-// nodeFlags are what servers and agents have in common.
+// nodeFlags are the flags that servers and agents have in common.
 type nodeFlags struct {
 	name, address, token, tokenFile, config, logLevel string
 	join                                              []string
@@ -183,10 +199,11 @@ func (n *nodeFlags) add(cmd *cobra.Command, addressFlag, addressHelp string) {
 	f.StringVar(&n.logLevel, "log-level", "info", "log level: debug, info, warn or error")
 }
 
+// logger returns the node's logger, and makes it the process's default.
 func (n *nodeFlags) logger(cmd *cobra.Command) *slog.Logger {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(strings.ToUpper(n.logLevel))); err != nil {
-		level = slog.LevelInfo // load has refused anything else
+		level = slog.LevelInfo // unreachable after load, which rejects an invalid level
 	}
 	stderr := terminal.Unfiltered(cmd.ErrOrStderr()) // the handler escapes control characters itself
 	log := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: level}))

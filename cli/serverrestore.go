@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ func newServerRestore() *cobra.Command {
 	var c server.Config
 	var n nodeFlags
 	var store s3.Config
-	var exported string
+	var keyringFile string
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Restore a backup into an empty data directory, after all of a cluster's servers are lost",
@@ -39,7 +38,7 @@ it loses less data.`,
 		Example: "  sudo holt server restore state.holt --keyring keyring.json",
 		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			keys, err := readRing(exported)
+			keys, err := readRing(keyringFile)
 			if err != nil {
 				return err
 			}
@@ -49,23 +48,23 @@ it loses less data.`,
 			if c.Bind, _, err = n.addresses("--bind", c.DataDir, netip.Addr{}); err != nil {
 				return err
 			}
-			c.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-			var done server.Restored
+			c.Log = warningLogger(cmd)
+			var restored server.Restored
 			err = readBackup(cmd, store, args[0], "restoring", func(file io.Reader) (err error) {
-				done, err = server.Restore(cmd.Context(), c, file, keys)
+				restored, err = server.Restore(cmd.Context(), c, file, keys)
 				return err
 			})
 			if errors.Is(err, backup.ErrSealed) {
-				return fmt.Errorf("%w: name an output of holt keys export that has it with --keyring", err)
+				return fmt.Errorf("%w; pass --keyring with a file from holt keys export that contains the key", err)
 			}
 			if err != nil {
 				return err
 			}
-			return printRestored(cmd.OutOrStdout(), c, done)
+			return printRestored(cmd.OutOrStdout(), c, restored)
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&exported, "keyring", "", "key ring file, as printed by holt keys export")
+	f.StringVar(&keyringFile, "keyring", "", "key ring file, as printed by holt keys export")
 	f.StringVar(&c.Keyring, "keyring-to", "",
 		"file in which the server will keep its keys, which you then pass as its --keyring (default: keyring.json in data-dir)")
 	f.StringVar(&c.DataDir, "data-dir", server.DefaultDataDir, "directory for all of the server's data")
@@ -77,22 +76,24 @@ it loses less data.`,
 	return cmd
 }
 
-func printRestored(out io.Writer, c server.Config, done server.Restored) error {
-	address := netip.AddrPortFrom(c.Bind, c.Port).String()
-	flags := ""
-	agents := ""
+func printRestored(out io.Writer, c server.Config, restored server.Restored) error {
+	start := fmt.Sprintf("holt server --name %s --bind %s --port %d --data-dir %s", c.Name, c.Bind, c.Port, c.DataDir)
 	if c.Keyring != "" {
-		flags = " --keyring " + c.Keyring
+		start += " --keyring " + c.Keyring
 	}
-	if !slices.Contains(done.OldServers, address) {
-		agents = fmt.Sprintf("  restart the agents with --join https://%s, because they look for servers at %s\n", address, strings.Join(done.OldServers, ", "))
-	}
-	_, err := fmt.Fprintf(out, `%[1]s has the state of %[2]s: %[3]d objects. Its revision was %[4]d and is %[5]d.
 
-Next:
-  start the server, with your other flags: holt server --name %[6]s --bind %[7]s --port %[8]d --data-dir %[1]s%[9]s
-%[10]s  add servers with empty data folders: holt token create --role server --kubeconfig %[1]s/admin.kubeconfig
-Do not start old servers with their old data: a majority of them would be a second cluster.
-`, c.DataDir, done.Backup.Created.Format(time.RFC3339), done.Backup.Objects, done.Backup.Revision, done.Revision, c.Name, c.Bind, c.Port, flags, agents)
+	var text strings.Builder
+	fmt.Fprintf(&text, "Restored %d objects into %s, from the backup taken at %s. The revision moved from %d to %d.\n",
+		restored.Backup.Objects, c.DataDir, restored.Backup.Created.Format(time.RFC3339), restored.Backup.Revision, restored.Revision)
+	fmt.Fprintf(&text, "\nNext:\n  start the server, with your other flags: %s\n", start)
+	address := netip.AddrPortFrom(c.Bind, c.Port).String()
+	if !slices.Contains(restored.OldServers, address) {
+		fmt.Fprintf(&text, "  restart the agents with --join https://%s, because they look for servers at %s\n",
+			address, strings.Join(restored.OldServers, ", "))
+	}
+	fmt.Fprintf(&text, "  add servers with empty data directories: holt token create --role server --kubeconfig %s/admin.kubeconfig\n",
+		c.DataDir)
+	text.WriteString("Do not start the old servers with their old data, because a majority of them would form a second cluster.\n")
+	_, err := io.WriteString(out, text.String())
 	return err
 }

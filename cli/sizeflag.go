@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// sizeFlag is a number of bytes, written as a quantity of Kubernetes.
+// sizeFlag is a number of bytes, written as a Kubernetes quantity.
 type sizeFlag int64
 
 func (s *sizeFlag) Type() string { return "size" }
@@ -19,8 +19,11 @@ func (s *sizeFlag) String() string {
 
 func (s *sizeFlag) Set(text string) error {
 	q, err := resource.ParseQuantity(text)
-	if err != nil || !q.IsZero() && (q.CmpInt64(1<<10) < 0 || q.CmpInt64(1<<60) > 0) { // 20 and 500m are mistakes
-		return errors.New("write 0, or a size such as 500Mi or 20Gi")
+	// A size below 1Ki, such as 20 or 500m, is almost certainly a missing or mistyped unit.
+	tooSmall := !q.IsZero() && q.CmpInt64(1<<10) < 0
+	tooLarge := q.CmpInt64(1<<60) > 0
+	if err != nil || tooSmall || tooLarge {
+		return errors.New("use 0, or a size such as 500Mi or 20Gi")
 	}
 	*s = sizeFlag(q.Value())
 	return nil

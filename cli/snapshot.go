@@ -42,15 +42,15 @@ Wherever these commands take a FILE, you can also give s3://BUCKET/NAME.`,
 	return cmd
 }
 
-// backupClient makes a client that shows the progress of an operation, "backup" or "restore", in bar.
+// backupClient returns a client that shows the progress of an operation, "backup" or "restore", in bar.
 func backupClient(c *client.Client, bar *progress.Bar, operation string) *backup.Client {
-	v := backup.NewClient(c)
-	v.Progress = bar.Show
-	v.Repeating = func(cause error) { bar.Note("the " + operation + " begins again: " + cause.Error()) }
-	return v
+	backups := backup.NewClient(c)
+	backups.Progress = bar.Show
+	backups.Repeating = func(cause error) { bar.Note("restarting the " + operation + ": " + cause.Error()) }
+	return backups
 }
 
-// readBackup calls read with the content of a file or of an object in S3, and shows the progress as step.
+// readBackup calls read with the content of a file or of an object in S3, and shows the progress under the label step.
 func readBackup(cmd *cobra.Command, store s3.Config, source, step string, read func(io.Reader) error) error {
 	bar := progress.New(cmd.ErrOrStderr())
 	defer bar.End()
@@ -86,19 +86,20 @@ With --plain the file is not encrypted, and anyone who has it can read all Secre
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error {
 				bar := progress.New(cmd.ErrOrStderr())
-				h, err := backupClient(c, bar, "backup").SaveTo(cmd.Context(), store, args[0], plain, force)
+				header, err := backupClient(c, bar, "backup").SaveTo(cmd.Context(), store, args[0], plain, force)
 				bar.End()
 				if err != nil {
 					return fmt.Errorf("save the backup: %w", err)
 				}
-				if h.Key != "" {
-					markSaved(cmd, c, h.Key)
+				if header.Key != "" {
+					markSaved(cmd, c, header.Key)
 				}
 				if output.isJSON() {
-					err = printJSON(cmd, h)
+					err = printJSON(cmd, header)
 					return errors.Join(err, saveImages(cmd, cmd.ErrOrStderr(), c, store, images))
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %d objects at revision %d, %s\n", args[0], h.Objects, h.Revision, sealedBy(h))
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %d objects at revision %d, %s\n",
+					args[0], header.Objects, header.Revision, describeEncryption(header))
 				return errors.Join(err, saveImages(cmd, cmd.OutOrStdout(), c, store, images))
 			})
 		},
@@ -113,11 +114,11 @@ With --plain the file is not encrypted, and anyone who has it can read all Secre
 	return cmd
 }
 
-func sealedBy(h backup.Header) string {
-	if h.Key == "" {
-		return "not sealed"
+func describeEncryption(header backup.Header) string {
+	if header.Key == "" {
+		return "not encrypted"
 	}
-	return "sealed with key " + h.Key
+	return "encrypted with key " + header.Key
 }
 
 func newSnapshotInspect() *cobra.Command {
@@ -139,12 +140,13 @@ the key ring.`,
 				return err
 			}
 			var report backup.Report
-			if err := readBackup(cmd, store, args[0], "checking", func(file io.Reader) (err error) {
+			err = readBackup(cmd, store, args[0], "checking", func(file io.Reader) (err error) {
 				if report, err = backup.Inspect(file, ring); err != nil {
 					return fmt.Errorf("%s: %w", args[0], err)
 				}
 				return nil
-			}); err != nil {
+			})
+			if err != nil {
 				return err
 			}
 			if output.isJSON() {
@@ -159,36 +161,53 @@ the key ring.`,
 	return cmd
 }
 
-// readRing reads a key ring; the empty path is that of none.
-func readRing(path string) (ring encryption.Ring, err error) {
+// readRing reads the file of a --keyring flag. For the empty path it returns an empty key ring.
+func readRing(path string) (encryption.Ring, error) {
+	var ring encryption.Ring
 	if path == "" {
 		return ring, nil
 	}
-	data, err := os.ReadFile(path)
-	if err == nil {
-		data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	}
-	if err == nil {
-		err = json.Unmarshal(data, &ring)
-	}
-	if err != nil {
-		return ring, fmt.Errorf("--keyring %s: %w; it takes the output of holt keys export", path, err)
+	if err := readJSONFile(path, &ring); err != nil {
+		return ring, fmt.Errorf("--keyring %s: %w; the file must contain the output of holt keys export", path, err)
 	}
 	return ring, nil
 }
 
+// readJSONFile also accepts UTF-16 with a byte order mark, which is what a redirection in Windows PowerShell writes.
+func readJSONFile(path string, value any) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(data, value)
+}
+
 func printReport(w io.Writer, r backup.Report) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, row := range [][2]string{
-		{"created", r.Created.Format(time.RFC3339)}, {"server", r.Server}, {"cluster", r.Cluster},
-		{"holt", r.Holt}, {"kubernetes", r.Kubernetes}, {"pods", r.ClusterCIDR}, {"services", r.ServiceCIDR},
-		{"revision", fmt.Sprint(r.Revision)}, {"index", fmt.Sprint(r.Index)}, {"objects", fmt.Sprint(r.Objects)},
-		{"digest", r.Digest}, {"seal", sealedBy(r.Header)}, {"checksum", "correct"},
-	} {
-		fmt.Fprintf(t, "%s\t%s\n", row[0], row[1])
+	rows := []struct{ label, value string }{
+		{"created", r.Created.Format(time.RFC3339)},
+		{"server", r.Server},
+		{"cluster", r.Cluster},
+		{"holt", r.Holt},
+		{"kubernetes", r.Kubernetes},
+		{"pods", r.ClusterCIDR},
+		{"services", r.ServiceCIDR},
+		{"revision", fmt.Sprint(r.Revision)},
+		{"index", fmt.Sprint(r.Index)},
+		{"objects", fmt.Sprint(r.Objects)},
+		{"digest", r.Digest},
+		{"encryption", describeEncryption(r.Header)},
+		{"checksum", "correct"},
+	}
+	for _, row := range rows {
+		fmt.Fprintf(t, "%s\t%s\n", row.label, row.value)
 	}
 	if !r.Opened {
-		fmt.Fprintln(t, "\nName the key ring with --keyring to see and check what is in it.")
+		fmt.Fprintln(t, "\nTo show and verify the contents, pass the key ring with --keyring.")
 		return t.Flush()
 	}
 	fmt.Fprintln(t, "\nRESOURCE\tOBJECTS\tBYTES")
@@ -223,7 +242,7 @@ are lost, see holt server restore --help.`,
 		Args:    arguments("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !yes {
-				return errors.New("everything in the cluster is replaced: say --yes if that is meant")
+				return errors.New("a restore replaces everything in the cluster; pass --yes to confirm")
 			}
 			ring, err := readRing(keyring)
 			if err != nil {
@@ -233,10 +252,10 @@ are lost, see holt server restore --help.`,
 				if err := c.RequireLeader(ctx); err != nil {
 					return err
 				}
-				var a snapshotapi.Answer
+				var result snapshotapi.Answer
 				bar := progress.New(cmd.ErrOrStderr())
 				err := backup.Fetch(cmd.Context(), store, args[0], bar.Show, func(path string) (err error) {
-					a, err = backupClient(c, bar, "restore").Restore(cmd.Context(), path, ring)
+					result, err = backupClient(c, bar, "restore").Restore(cmd.Context(), path, ring)
 					return err
 				})
 				bar.End()
@@ -244,10 +263,11 @@ are lost, see holt server restore --help.`,
 					return err
 				}
 				if output.isJSON() {
-					return printJSON(cmd, a)
+					return printJSON(cmd, result)
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "restored %d objects of revision %d, kept %d; the cluster's revision was %d and is %d\n",
-					a.Objects, a.Snapshot, a.Kept, a.Before, a.After)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(),
+					"restored %d objects from revision %d and kept %d; the cluster's revision moved from %d to %d\n",
+					result.Objects, result.Snapshot, result.Kept, result.Before, result.After)
 				return err
 			})
 		},

@@ -36,34 +36,38 @@ changes no objects, so it is safe to run again.`,
 	return cmd
 }
 
-// saveImages copies the pushed images to the folder. Without a folder it says that the backup lacks them.
-func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, folder string) error {
-	if folder == "" {
+// saveImages copies the pushed images to dir. If dir is empty, it only warns that the backup does not include them.
+func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, dir string) error {
+	if dir == "" {
 		manifests, _ := imagebackup.Manifests(cmd.Context(), c) // a failed hint must not fail a backup
 		if len(manifests) > 0 {
-			cmd.PrintErrln("The backup lacks the files of the pushed images. --images FOLDER saves them too.")
+			cmd.PrintErrln("The backup does not include the pushed images. To save them too, pass --images DIRECTORY.")
 		}
 		return nil
 	}
-	if err := copyImages(cmd, out, c, store, folder, (*imagebackup.Client).Save, folder); err != nil {
-		return fmt.Errorf("%w\nThe backup is saved, but not all of its images. Run the command again with --force; it copies only the missing files", err)
+	if err := copyImages(cmd, out, c, store, dir, (*imagebackup.Client).Save, dir); err != nil {
+		return fmt.Errorf("%w\nThe backup was saved, but some of its images were not. "+
+			"Run the command again with --force, which copies only the missing files", err)
 	}
 	return nil
 }
 
-func copyImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, folder string,
+// copyImages runs transfer between the cluster and dir, in either direction. target is the destination, as the summary
+// shows it.
+func copyImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, dir string,
 	transfer func(*imagebackup.Client, context.Context) (imagebackup.Result, error), target string) error {
 	bar := progress.New(cmd.ErrOrStderr())
-	copier, err := imagebackup.NewClient(cmd.Context(), c, store, folder, bar.Show)
+	copier, err := imagebackup.NewClient(cmd.Context(), c, store, dir, bar.Show)
 	if err != nil {
 		return err
 	}
-	r, err := transfer(copier, cmd.Context())
+	result, err := transfer(copier, cmd.Context())
 	bar.End()
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, "%s holds all %d pushed images; %d files with %s were copied\n", target, r.Manifests, r.Blobs, megabytes(r.Bytes))
+	_, err = fmt.Fprintf(out, "%s holds all %d pushed images; copied %d files (%s)\n",
+		target, result.Manifests, result.Blobs, megabytes(result.Bytes))
 	return err
 }
 

@@ -13,7 +13,7 @@ import (
 func newStatus() *cobra.Command {
 	var output outputFlag
 	var cluster clusterFlags
-	var d clusterstatus.Display
+	var display clusterstatus.Display
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster's health on one screen, starting with its problems",
@@ -25,18 +25,22 @@ when there is no leader.`,
   holt status --watch --context production`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			d.Out, d.Err, d.JSON, d.Terminal = cmd.OutOrStdout(), cmd.ErrOrStderr(), output.isJSON(), terminal.CanRedraw(cmd.OutOrStdout())
+			display.Out = cmd.OutOrStdout()
+			display.Err = cmd.ErrOrStderr()
+			display.JSON = output.isJSON()
+			display.Terminal = terminal.CanRedraw(display.Out)
 			c, _, err := cluster.connectAll(cmd.Context())
 			if err != nil {
 				return err
 			}
 			defer c.Close()
-			return d.Run(cmd.Context(), func(ctx context.Context) (*statusapi.Report, error) { return clusterstatus.Fetch(ctx, c) })
+			fetch := func(ctx context.Context) (*statusapi.Report, error) { return clusterstatus.Fetch(ctx, c) }
+			return display.Run(cmd.Context(), fetch)
 		},
 	}
 	cluster.add(cmd)
 	output.add(cmd)
-	cmd.Flags().BoolVarP(&d.Watch, "watch", "w", false, "refresh the report every 2 seconds")
-	cmd.Flags().BoolVar(&d.All, "all", false, "list more problems than fit on one screen, and do not shorten their reasons")
+	cmd.Flags().BoolVarP(&display.Watch, "watch", "w", false, "refresh the report every 2 seconds")
+	cmd.Flags().BoolVar(&display.All, "all", false, "list more problems than fit on one screen, and do not shorten their reasons")
 	return cmd
 }

@@ -35,8 +35,13 @@ const (
 
 // needsLinux returns a hidden command that fails with the advice, whatever its arguments are.
 func needsLinux(name, advice string) *cobra.Command {
-	return &cobra.Command{Use: name, Short: "This command needs Linux: " + advice, Hidden: true, DisableFlagParsing: true,
+	return &cobra.Command{
+		Use:                name,
+		Short:              "This command needs Linux: " + advice,
+		Hidden:             true,
+		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return fmt.Errorf("%s needs Linux: %s", cmd.CommandPath(), advice)
-		}}
+		},
+	}
 }

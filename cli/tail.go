@@ -90,11 +90,12 @@ func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
 	app, ok := parseApp(args[0])
 	switch {
 	case !ok:
-		return fmt.Errorf("%q is no pod and no workload: give a name such as web-0 or deployment/web", args[0])
+		return fmt.Errorf("%q is not a pod or a workload; use a name such as web-0 or deployment/web", args[0])
 	case o.since < 0:
 		return errors.New("--since must be positive, such as 10m")
 	case o.tail < 0 || o.tail > podlogs.MaxLines:
-		return fmt.Errorf("--tail must be from 0 to %d; holt logs prints a living container's whole log", podlogs.MaxLines)
+		return fmt.Errorf("--tail must be from 0 to %d; to print the whole log of an existing container, use holt logs",
+			podlogs.MaxLines)
 	}
 	c, namespace, err := o.cluster.connectAll(cmd.Context())
 	if err != nil {
@@ -102,26 +103,30 @@ func (o *tailOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	defer c.Close()
 	app.Namespace = cmp.Or(o.namespace, namespace, "default")
-	body, err := c.Stream(cmd.Context(), client.Request{Method: http.MethodGet, Path: logsapi.Path, Query: o.query(app, cmd.Flags().Changed("tail"))})
+	query := o.query(app, cmd.Flags().Changed("tail"))
+	body, err := c.Stream(cmd.Context(), client.Request{Method: http.MethodGet, Path: logsapi.Path, Query: query})
 	if lacksLogsPath(err) {
-		return fmt.Errorf("this server's release has no merged logs; run holt upgrade, or use holt logs: %w", err)
+		return fmt.Errorf("the server is too old for holt tail; run holt upgrade, or use holt logs: %w", err)
 	}
 	if err != nil {
 		return err
 	}
 	defer body.Close()
+
 	printer := logPrinter{out: bufio.NewWriter(cmd.OutOrStdout()), notes: cmd.ErrOrStderr(), timestamps: o.timestamps}
 	if o.output.isJSON() {
 		printer.out = bufio.NewWriter(rawOutput(cmd))
 		printer.asJSON = true
 	}
-	if err := printer.copy(body); !o.follow || cmd.Context().Err() == nil {
-		return err
+	err = printer.copy(body)
+	if o.follow && cmd.Context().Err() != nil {
+		return nil // Ctrl-C is the usual way to stop following
 	}
-	return nil // Ctrl-C is the usual end of --follow
+	return err
 }
 
-// query leaves out the default tail, so that the server tells when it cuts the backlog.
+// query returns the parameters of the request. It omits --tail unless the user set it, so that the server adds a note when
+// the default cuts off older lines.
 func (o *tailOptions) query(app appid.ID, hasTail bool) string {
 	query := url.Values{"app": {app.String()}, "container": {o.container}, "node": {o.node}, "follow": {strconv.FormatBool(o.follow)}}
 	if o.since > 0 {
@@ -133,17 +138,24 @@ func (o *tailOptions) query(app appid.ID, hasTail bool) string {
 	return query.Encode()
 }
 
+// parseApp parses POD or KIND/NAME. The result's namespace is a placeholder.
 func parseApp(arg string) (appid.ID, bool) {
-	word, name, hasKind := strings.Cut(arg, "/")
+	kindWord, name, hasKind := strings.Cut(arg, "/")
 	if !hasKind {
-		word, name = "pod", word
+		kindWord = "pod"
+		name = arg
 	}
-	kind, _ := whyapi.KindNamed(word)
+	kind, _ := whyapi.KindNamed(kindWord) // appid.Parse rejects the empty name of an unknown kind
 	return appid.Parse("default/" + kind.Name + "/" + name)
 }
 
-// lacksLogsPath recognizes an older server, which refuses the path itself.
+// lacksLogsPath reports whether err comes from an older server, which rejects the path itself.
 func lacksLogsPath(err error) bool {
-	return apierrors.IsNotFound(err) && !strings.Contains(err.Error(), "namespace") ||
-		apierrors.IsForbidden(err) && strings.Contains(err.Error(), logsapi.Path)
+	switch {
+	case apierrors.IsNotFound(err):
+		return !strings.Contains(err.Error(), "namespace") // a server that knows the path mentions the namespace
+	case apierrors.IsForbidden(err):
+		return strings.Contains(err.Error(), logsapi.Path)
+	}
+	return false
 }

@@ -15,7 +15,7 @@ func TestLogsArePrintedAsPlainText(t *testing.T) {
 		`{"several":true,"lines":[{"pod":"a","text":"1","partial":true},{"pod":"a","text":"2","partial":true},` +
 			`{"pod":"b","container":"c","text":"3"}]}` + last: "[a/] 12\n[b/c] 3\n||<nil>",
 
-		`{"lines":[{"text":"half"}]}`:                    "half\n||the log broke off: EOF; run the command again",
+		`{"lines":[{"text":"half"}]}`:                    "half\n||the log stream was interrupted: EOF; run the command again",
 		`{"last":true,"failed":true,"notes":["no pod"]}`: "||no pod",
 	} {
 		var out, notes strings.Builder
@@ -27,7 +27,7 @@ func TestLogsArePrintedAsPlainText(t *testing.T) {
 }
 
 func TestTailChecksItsArguments(t *testing.T) {
-	for args, want := range map[string]string{"service/web": "no pod and no workload", "web --tail=-1": "holt logs", "web --since=-1m": "positive"} {
+	for args, want := range map[string]string{"service/web": "not a pod or a workload", "web --tail=-1": "holt logs", "web --since=-1m": "positive"} {
 		if _, err := holt(strings.Fields("tail " + args)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", args, err)
 		}

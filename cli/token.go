@@ -55,20 +55,20 @@ Machines can use the token to join in its role until it expires or you revoke it
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if role != pki.RoleServer && role != pki.RoleAgent {
-				return fmt.Errorf("--role %q: it is %s or %s", role, pki.RoleServer, pki.RoleAgent)
+				return fmt.Errorf("invalid --role %q; use %s or %s", role, pki.RoleServer, pki.RoleAgent)
 			}
 			if ttl < 0 {
-				return fmt.Errorf("--ttl %s: it must not be negative; 0 is for ever", ttl)
+				return fmt.Errorf("invalid --ttl %s: it must not be negative; use 0 for a token that never expires", ttl)
 			}
 			return cluster.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				t, err := createToken(ctx, c, role, ttl)
+				token, err := createToken(ctx, c, role, ttl)
 				if err != nil {
 					return err
 				}
 				if output.isJSON() {
-					return printJSON(cmd, createdToken{ID: t.ID, Role: role, Token: t.String()})
+					return printJSON(cmd, createdToken{ID: token.ID, Role: role, Token: token.String()})
 				}
-				_, err = fmt.Fprintln(cmd.OutOrStdout(), t)
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), token)
 				return err
 			})
 		},
@@ -82,6 +82,7 @@ Machines can use the token to join in its role until it expires or you revoke it
 	return cmd
 }
 
+// createToken creates a join token and stores it as a Secret. With a ttl of 0, the token never expires.
 func createToken(ctx context.Context, c *client.Client, role string, ttl time.Duration) (pki.Token, error) {
 	authority, err := c.Fetch(ctx, join.PathCA)
 	if err != nil {
@@ -91,15 +92,16 @@ func createToken(ctx context.Context, c *client.Client, role string, ttl time.Du
 	if err != nil {
 		return pki.Token{}, err
 	}
-	t, err := pki.NewToken(role, fingerprint)
+	token, err := pki.NewToken(role, fingerprint)
 	if err != nil {
-		return t, err
+		return token, err
 	}
 	var expires time.Time
 	if ttl != 0 {
 		expires = time.Now().Add(ttl)
 	}
-	return t, c.Create(ctx, secrets, jointoken.Secret(t, expires))
+	err = c.Create(ctx, secrets, jointoken.Secret(token, expires))
+	return token, err
 }
 
 func newTokenList() *cobra.Command {
@@ -124,11 +126,11 @@ func newTokenList() *cobra.Command {
 			}
 			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 3, ' ', 0)
 			fmt.Fprintln(w, "ID\tROLE\tCREATED\tEXPIRES")
-			for _, t := range tokens {
-				if t.Expired {
-					t.Expires += " (expired)"
+			for _, token := range tokens {
+				if token.Expired {
+					token.Expires += " (expired)"
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.ID, t.Role, t.Created.Format(time.RFC3339), cmp.Or(t.Expires, "never"))
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", token.ID, token.Role, token.Created.Format(time.RFC3339), cmp.Or(token.Expires, "never"))
 			}
 			return w.Flush()
 		},

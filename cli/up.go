@@ -39,7 +39,7 @@ interrupt the command, the cluster is removed right away.`,
 				return usageError(cmd, "--context needs --kubeconfig, the file in which to set it")
 			}
 			o.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{ReplaceAttr: withoutTime}))
-			s, err := localcluster.Up(cmd.Context(), o)
+			cluster, err := localcluster.Up(cmd.Context(), o)
 			if err != nil {
 				return err
 			}
@@ -48,7 +48,7 @@ interrupt the command, the cluster is removed right away.`,
 					return fmt.Errorf("the cluster is running, but setting the context in %s failed: %w", o.Kubeconfig, err)
 				}
 			}
-			return printUp(cmd, s, o.Kubeconfig)
+			return printUp(cmd, cluster, o.Kubeconfig)
 		},
 	}
 	flags := cmd.Flags()
@@ -90,13 +90,13 @@ func withoutTime(groups []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-func printUp(cmd *cobra.Command, s *localcluster.Cluster, kubeconfig string) error {
-	hosts, err := s.Hosts(cmd.Context())
+func printUp(cmd *cobra.Command, cluster *localcluster.Cluster, kubeconfigPath string) error {
+	hosts, err := cluster.Hosts(cmd.Context())
 	if err != nil {
 		return err
 	}
-	if kubeconfig == "" {
-		kubeconfig = s.Kubeconfig()
+	if kubeconfigPath == "" {
+		kubeconfigPath = cluster.Kubeconfig()
 	}
 	out := cmd.OutOrStdout()
 	if err := printHosts(out, hosts); err != nil {
@@ -110,6 +110,6 @@ Next:
   kubectl get nodes
   holt host kill server-1 --name %[2]s    (see holt host --help)
   holt down --name %[2]s
-`, kubeconfig, s.Name())
+`, kubeconfigPath, cluster.Name())
 	return err
 }

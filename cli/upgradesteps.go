@@ -15,11 +15,16 @@ import (
 // addUpgradeSteps adds the hidden commands that a server or an agent runs during its upgrade.
 func addUpgradeSteps(cmd *cobra.Command) {
 	cmd.AddCommand(&cobra.Command{
-		Use: "describe -- COMMAND...", Short: "Check a node's command line, and print this binary's formats and kinds",
-		Hidden: true, Args: arguments("COMMAND..."), RunE: describeBinary,
+		Use:    "describe -- COMMAND...",
+		Short:  "Check a node's command line, and print this binary's formats and kinds",
+		Hidden: true,
+		Args:   arguments("COMMAND..."),
+		RunE:   describeBinary,
 	}, &cobra.Command{
-		Use: "watchdog DIRECTORY", Short: "Roll the parent process back to this binary if its upgrade fails",
-		Hidden: true, Args: arguments("DIRECTORY"),
+		Use:    "watchdog DIRECTORY",
+		Short:  "Roll the parent process back to this binary if its upgrade fails",
+		Hidden: true,
+		Args:   arguments("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return upgrade.Watchdog(cmd.Context(), args[0], slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
 		},
@@ -44,28 +49,36 @@ func describeBinary(cmd *cobra.Command, args []string) error {
 	return printJSONLine(cmd, upgrade.Description{Version: version, Capabilities: capabilities})
 }
 
-// checkSettings reads the flags and files of a node. A file that has become invalid would also stop the old binary's return.
+// checkSettings checks that this binary accepts a node's flags, and can read the files that they refer to. A file that has
+// become invalid since the node started would also keep the old binary from starting after a rollback.
 func checkSettings(node *cobra.Command, flags []string) error {
-	value := func(name string) string {
-		v, _ := node.Flags().GetString(name) // a missing flag is empty
-		return v
+	if err := node.ParseFlags(flags); err != nil {
+		return err
 	}
-	err := node.ParseFlags(flags)
-	if err == nil && value("config") != "" {
-		err = fromFile(node, value("config"))
+	if file := flagValue(node, "config"); file != "" {
+		if err := fromFile(node, file); err != nil {
+			return err
+		}
 	}
-	if err == nil && value("agent-config") != "" {
-		err = fromFile(newAgent(), value("agent-config"))
+	if file := flagValue(node, "agent-config"); file != "" {
+		if err := fromFile(newAgent(), file); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		_, err = (&nodeFlags{tokenFile: value("token-file")}).readToken()
-	}
+	n := nodeFlags{tokenFile: flagValue(node, "token-file")}
+	_, err := n.readToken()
 	return err
 }
 
 // upgrades makes the process of a server or an agent upgradable.
 func (n *nodeFlags) upgrades(dataDir string, ready func() bool) (*upgrade.Process, error) {
-	return upgrade.New(upgrade.Config{Version: version, DataDir: dataDir, OptOut: !n.remoteUpgrade, Ready: ready, Log: slog.Default()})
+	return upgrade.New(upgrade.Config{
+		Version: version,
+		DataDir: dataDir,
+		OptOut:  !n.remoteUpgrade,
+		Ready:   ready,
+		Log:     slog.Default(),
+	})
 }
 
 func (n *nodeFlags) markReady() {

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// release names this source. Between two releases it is the name of the next one with the suffix -dev.
+// release is the version of this source tree. Between two releases, it is the next version with the suffix -dev.
 const release = "v0.4.0-dev"
 
 // version is what the binary reports. In a checkout, the Makefile adds the commit to a name that ends with -dev.

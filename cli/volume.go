@@ -31,13 +31,14 @@ func newVolume() *cobra.Command {
 	return cmd
 }
 
-// volumeCall is one run of a subcommand. claim is its first argument, if it has one.
+// volumeCall holds what every subcommand needs. claim is the name of the PersistentVolumeClaim, if the command takes one.
 type volumeCall struct {
 	volume.Cluster
 	namespace, claim string
 }
 
-// volumeCommand adds the common flags. Notes and progress go to stderr, because stdout may carry an archive.
+// volumeCommand adds the common flags to cmd, and makes it connect to the cluster and call run. Notes and progress go to
+// stderr, because stdout may carry an archive.
 func volumeCommand(cmd *cobra.Command, run func(ctx context.Context, c volumeCall, args []string) error) *cobra.Command {
 	var cluster clusterFlags
 	var namespace string
@@ -47,18 +48,21 @@ func volumeCommand(cmd *cobra.Command, run func(ctx context.Context, c volumeCal
 		cmd.ValidArgsFunction = completeClaim
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		api, current, err := cluster.connectAll(cmd.Context())
+		api, contextNamespace, err := cluster.connectAll(cmd.Context())
 		if err != nil {
 			return err
 		}
 		defer api.Close()
 		bar := progress.New(cmd.ErrOrStderr())
 		defer bar.End()
-		c := volumeCall{Cluster: volume.Cluster{API: api, Note: bar.Note, Progress: bar.Show}, namespace: cmp.Or(namespace, current, "default")}
+		c := volumeCall{
+			Cluster:   volume.Cluster{API: api, Note: bar.Note, Progress: bar.Show},
+			namespace: cmp.Or(namespace, contextNamespace, "default"),
+		}
 		if len(args) > 0 {
 			c.claim = strings.TrimPrefix(strings.TrimPrefix(args[0], "pvc/"), "persistentvolumeclaim/")
 			if len(validation.IsDNS1123Subdomain(c.claim)) > 0 {
-				return fmt.Errorf("%q is not a valid name; give a namespace with -n", args[0])
+				return fmt.Errorf("%q is not a valid name; to select a namespace, use -n", args[0])
 			}
 		}
 		return run(cmd.Context(), c, args)
@@ -178,17 +182,19 @@ verifies.`,
 			return export(ctx, c.namespace, c.claim, rawOutput(cmd))
 		}
 		err := writeNewFile(args[1], func(f *os.File) error { return export(ctx, c.namespace, c.claim, f) })
-		if err == nil {
-			c.Note("Saved and verified " + args[1] + ".")
+		if err != nil {
+			return err
 		}
-		return err
+		c.Note("Saved and verified " + args[1] + ".")
+		return nil
 	})
 }
 
-// writeNewFile gives a file its name when it is whole and synced. The next run replaces the part that a killed run has left.
+// writeNewFile writes path.part, and renames it to path once it is complete and synced. If the process is killed, the next
+// run replaces the partial file.
 func writeNewFile(path string, write func(*os.File) error) error {
 	if _, err := os.Lstat(path); err == nil {
-		return fmt.Errorf("%s exists; remove it, or give another name", path)
+		return fmt.Errorf("%s already exists; remove it, or choose another name", path)
 	}
 	return datadir.Write(path, datadir.Options{Temp: path + ".part"}, write)
 }
@@ -213,7 +219,9 @@ from standard input. The files appear all at once, after the archive has been ve
 	completeFlag(cmd, "node", nodeNames)
 	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "replace all existing data in the volume")
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, args []string) error {
-		o.Namespace, o.Claim, o.Archive = c.namespace, c.claim, cmd.InOrStdin()
+		o.Namespace = c.namespace
+		o.Claim = c.claim
+		o.Archive = cmd.InOrStdin()
 		if args[1] != "-" {
 			f, err := os.Open(args[1])
 			if err != nil {
@@ -221,16 +229,20 @@ from standard input. The files appear all at once, after the archive has been ve
 			}
 			defer f.Close()
 			info, err := f.Stat()
-			if err != nil || info.IsDir() {
-				return cmp.Or(err, fmt.Errorf("%s is a folder; run: tar -C %[1]s -c . | holt volume import %s -", args[1], c.claim))
+			if err != nil {
+				return err
 			}
-			o.Archive, o.Bytes = f, info.Size()
+			if info.IsDir() {
+				return fmt.Errorf("%s is a directory; to import it, run: tar -C %[1]s -c . | holt volume import %s -", args[1], c.claim)
+			}
+			o.Archive = f
+			o.Bytes = info.Size()
 		}
-		err := c.Import(ctx, o)
-		if err == nil {
-			c.Note("Imported into claim " + c.claim + ".")
+		if err := c.Import(ctx, o); err != nil {
+			return err
 		}
-		return err
+		c.Note("Imported into claim " + c.claim + ".")
+		return nil
 	})
 }
 

@@ -55,7 +55,8 @@ You need permission to get the object, and you only see related objects that you
 				return err
 			}
 			if probe {
-				siteProber{net.DefaultResolver.LookupHost, new(net.Dialer).DialContext}.probe(cmd.Context(), &d)
+				prober := siteProber{lookup: net.DefaultResolver.LookupHost, dial: new(net.Dialer).DialContext}
+				prober.probe(cmd.Context(), &d)
 			}
 			if output.isJSON() {
 				return printJSON(cmd, d)
@@ -71,7 +72,8 @@ You need permission to get the object, and you only see related objects that you
 	return cmd
 }
 
-// parseWhyObject returns the kind's singular and the name. It takes the spellings that kubectl takes and prints.
+// parseWhyObject returns the singular name of the kind, and the name of the object. It accepts the same spellings as
+// kubectl.
 func parseWhyObject(args []string) (kind, name string, err error) {
 	word, name, _ := strings.Cut(strings.Join(args, "/"), "/")
 	if k, ok := whyapi.KindNamed(word); ok && name != "" && !strings.Contains(name, "/") {
@@ -81,25 +83,33 @@ func parseWhyObject(args []string) (kind, name string, err error) {
 	for _, k := range whyapi.Kinds {
 		names = append(names, k.Name)
 	}
-	return "", "", fmt.Errorf("%q is not KIND/NAME with one of the kinds %s; for other objects, run holt status or kubectl describe",
+	return "", "", fmt.Errorf("%q is not KIND/NAME with a supported kind (%s); for other objects, run holt status or kubectl describe",
 		strings.Join(args, " "), strings.Join(names, ", "))
 }
 
 func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name string) (d whyapi.Diagnosis, err error) {
 	query := url.Values{"kind": {kind}, "namespace": {namespace}, "name": {name}}
 	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: whyapi.Path, Query: query.Encode()}, &d)
-	// An older server refuses the path itself, so its error does not name the object.
-	if refusal, ok := errors.AsType[*apierrors.StatusError](err); ok && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
-		if details := refusal.ErrStatus.Details; details == nil || details.Name != name {
-			return fetchFromOlderServer(ctx, c, kind, namespace, name)
-		}
+	status, isStatus := errors.AsType[*apierrors.StatusError](err)
+	rejected := isStatus && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err))
+	if !rejected {
+		return d, err
+	}
+	// An older server rejects the path itself, so its error is not about the object.
+	details := status.ErrStatus.Details
+	if details == nil || details.Name != name {
+		return fetchFromOlderServer(ctx, c, kind, namespace, name)
 	}
 	return d, err
 }
 
 // fetchFromOlderServer uses the routes of v0.2.0.
 func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace, name string) (d whyapi.Diagnosis, err error) {
-	d = whyapi.Diagnosis{Object: kind + "/" + name, Namespace: namespace, Unchecked: []string{"all that needs a server of this version"}}
+	d = whyapi.Diagnosis{
+		Object:    kind + "/" + name,
+		Namespace: namespace,
+		Unchecked: []string{"anything that needs a newer server"},
+	}
 	object := url.PathEscape(namespace) + "/" + url.PathEscape(name)
 	switch kind {
 	case "pod":
@@ -109,7 +119,11 @@ func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace
 		d.Placement = &e
 		d.Checked = []string{"the scheduler's filters"}
 		if e.Nearest != "" {
-			d.Add(whyapi.Finding{Severity: whyapi.Error, Cause: "Node " + e.Nearest + " misses the least.", Next: strings.Join(e.Help, " ")})
+			d.Add(whyapi.Finding{
+				Severity: whyapi.Error,
+				Cause:    "The closest match is " + e.Nearest + ".",
+				Next:     strings.Join(e.Help, " "),
+			})
 		}
 	case "ingress":
 		var e whyapi.IngressExplanation
@@ -124,7 +138,7 @@ func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace
 			d.Add(whyapi.Finding{Severity: whyapi.Error, Cause: cause, Next: next})
 		}
 	default:
-		err = errors.New("this server explains only pods and Ingresses: upgrade it, or run kubectl describe")
+		err = errors.New("the server is too old to explain anything but pods and Ingresses; upgrade it, or run kubectl describe")
 	}
 	return d, err
 }

@@ -15,10 +15,10 @@ import (
 
 const (
 	probeTimeout = 3 * time.Second
-	maxProbes    = 16 // of hosts, and of addresses
+	maxProbes    = 16 // the limit applies to hosts and to addresses separately
 )
 
-// siteProber checks a site from this machine: its names in DNS, and its port.
+// siteProber checks an Ingress from this machine. It looks up the Ingress's hosts in DNS, and connects to its addresses.
 type siteProber struct {
 	lookup func(ctx context.Context, host string) ([]string, error)
 	dial   func(ctx context.Context, network, address string) (net.Conn, error)
@@ -35,9 +35,11 @@ func (p siteProber) probe(ctx context.Context, d *whyapi.Diagnosis) {
 	for i, address := range addresses {
 		wg.Go(func() {
 			if err := p.connect(ctx, address, d.Port); err != nil {
-				results[len(hosts)+i] = whyapi.Finding{Severity: whyapi.Error,
-					Cause: fmt.Sprintf("the node at %s listens, but this machine cannot connect (%v)", address, err),
-					Next:  fmt.Sprintf("open port %d in the firewalls between them", d.Port)}
+				results[len(hosts)+i] = whyapi.Finding{
+					Severity: whyapi.Error,
+					Cause:    fmt.Sprintf("the node at %s is listening, but this machine cannot connect (%v)", address, err),
+					Next:     fmt.Sprintf("open port %d in the firewalls between them", d.Port),
+				}
 			}
 		})
 	}
@@ -52,20 +54,26 @@ func (p siteProber) probe(ctx context.Context, d *whyapi.Diagnosis) {
 	}
 }
 
-// probeHost returns the zero Finding if the host leads to the site.
+// probeHost returns the zero Finding if the host resolves only to the given addresses.
 func (p siteProber) probeHost(ctx context.Context, host string, addresses []string) whyapi.Finding {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	found, err := p.lookup(ctx, strings.Replace(host, "*", "holt-why", 1))
+	name := strings.Replace(host, "*", "holt-why", 1) // any label matches a wildcard
+	found, err := p.lookup(ctx, name)
 	foreign := slices.DeleteFunc(found, func(address string) bool { return slices.Contains(addresses, address) })
 	switch {
 	case err != nil:
-		return whyapi.Finding{Severity: whyapi.Error, Cause: fmt.Sprintf("%s has no address in DNS (%v)", host, err),
-			Next: "add A or AAAA records with the addresses that kubectl get ingress shows"}
+		return whyapi.Finding{
+			Severity: whyapi.Error,
+			Cause:    fmt.Sprintf("%s has no address in DNS (%v)", host, err),
+			Next:     "add A or AAAA records with the addresses that kubectl get ingress shows",
+		}
 	case len(foreign) > 0:
-		return whyapi.Finding{Severity: whyapi.Warning,
-			Cause: fmt.Sprintf("%s leads to %s, which no serving node has", host, strings.Join(foreign, ", ")),
-			Next:  "correct the DNS record, unless a load balancer or NAT forwards from there"}
+		return whyapi.Finding{
+			Severity: whyapi.Warning,
+			Cause:    fmt.Sprintf("%s resolves to %s, but no serving node has that address", host, strings.Join(foreign, ", ")),
+			Next:     "correct the DNS record, unless a load balancer or NAT forwards from there",
+		}
 	}
 	return whyapi.Finding{}
 }

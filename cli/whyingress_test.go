@@ -33,7 +33,7 @@ func TestWhyProbesASite(t *testing.T) {
 	if len(e.Findings) != 3 {
 		t.Error(e.Findings)
 	}
-	for _, want := range []string{"- warning: moved leads to 198.51.100.1", "- error: unknown has no address", "- error: the node at 192.0.2.2"} {
+	for _, want := range []string{"- warning: moved resolves to 198.51.100.1", "- error: unknown has no address", "- error: the node at 192.0.2.2"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s", want, out)
 		}
