@@ -39,6 +39,7 @@ interrupt the command, the cluster is removed right away.`,
 				return usageError(cmd, "--context needs --kubeconfig, the file in which to set it")
 			}
 			o.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{ReplaceAttr: withoutTime}))
+			o.Progress = cmd.ErrOrStderr()
 			cluster, err := localcluster.Up(cmd.Context(), o)
 			if err != nil {
 				return err
