@@ -1,11 +1,13 @@
-// Package drbd drives the kernel's DRBD 8.4 with drbdsetup and drbdmeta. It decides nothing: package mirror does.
+// Package drbd controls the kernel's DRBD 8.4 through drbdsetup and drbdmeta. It only runs commands; package replicated
+// decides which ones.
 //
 //	disk image  -> loop device --.
 //	                              >-- /dev/drbdMINOR --TCP--> the peer
 //	metadata    -> loop device --'
 //
-// The kernel asks a program before it writes without its peer, and before a resync overwrites its disk.
-// That program is a shell script, which waits at a named pipe for the answer to its Call. So a Call outlives the agent.
+// The kernel runs a handler program to ask for permission before it writes without its peer, and before a resync overwrites
+// its disk. Holt's handler is a shell script that waits on a named pipe for the answer, so a pending Call survives a
+// restart of the agent.
 //
-// All state is in the kernel and in the metadata. Each Command may be repeated.
+// All state is in the kernel and in the metadata, and every Command is safe to repeat.
 package drbd

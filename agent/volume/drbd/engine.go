@@ -1,7 +1,6 @@
 package drbd
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -16,9 +15,10 @@ import (
 	"github.com/holt-project/holt/internal/linux/loop"
 )
 
-// Engine is the DRBD of this machine.
+// Engine controls DRBD on this machine.
 type Engine struct {
-	// Handler is the script that the kernel runs, and CallDir has its pipes. The first Attach makes both.
+	// Handler is the path of the script that the kernel runs, and CallDir holds its named pipes. The first Attach creates
+	// both.
 	Handler, CallDir string
 
 	mu        sync.Mutex
@@ -29,13 +29,13 @@ type Engine struct {
 // Resource describes one copy of a volume.
 type Resource struct {
 	Minor int
-	// Image is the disk image, of Size bytes. The metadata is in the same folder.
+	// Image is the disk image, of Size bytes. The metadata is in the same directory.
 	Image string
 	Size  int64
-	// Seed is what Attach writes if the metadata is missing. Without a Seed, that is an error.
+	// Seed is what Attach writes if the metadata is missing. If Seed is nil, missing metadata is an error.
 	Seed *Seed
 	Link Link
-	// SharedSize is the size that the images of both copies have.
+	// SharedSize is the size of the smaller of the two copies' images.
 	SharedSize int64
 }
 
@@ -50,36 +50,38 @@ func (r Resource) Device() string { return "/dev/drbd" + strconv.Itoa(r.Minor) }
 
 func (r Resource) name() string { return "holt-" + strconv.Itoa(r.Minor) }
 
-// Command is a change of a device.
+// Command is an operation on a device.
 type Command string
 
 const (
-	// Attach makes the device, with its disk. It is StandAlone then.
+	// Attach creates the device and attaches its disk. The device is then StandAlone.
 	Attach Command = "attach"
 	// Connect makes a StandAlone device look for its peer.
 	Connect Command = "connect"
 	// Disconnect closes the connection without asking the peer. A primary on either side freezes.
 	Disconnect Command = "disconnect"
-	// Promote makes the device a primary. Without its peer, the kernel makes a Call first, unless it knows the peer to be Outdated.
+	// Promote makes the device a primary. Without its peer, the kernel makes a Call first, unless it knows the peer to be
+	// Outdated.
 	Promote Command = "promote"
 	// ForcePromote declares the disk UpToDate, and promotes the device.
 	ForcePromote Command = "promote by force"
-	// Demote ends the role of primary. It fails while the device is open.
+	// Demote makes the device a secondary. It fails while the device is open.
 	Demote Command = "demote"
-	// Abandon takes the disk from a frozen primary, and lets its requests end. Those that were under way end without an error.
+	// Abandon detaches the disk of a frozen primary and unblocks its I/O. Writes that were in flight report success
+	// although they may be lost, so the processes that use the device must be killed first.
 	Abandon Command = "abandon"
 	// Remove removes the device and its loop devices. It fails while the device is open.
 	Remove Command = "remove"
-	// Extend follows an image that has become longer.
+	// Extend makes the metadata and the loop device match an image that has grown.
 	Extend Command = "extend"
 	// Resize grows a connected primary to SharedSize, after Extend on both sides. The new part must be zeros on both.
 	Resize Command = "resize"
 )
 
 var (
-	// ErrDisk marks the errors of a copy's files.
+	// ErrDisk is wrapped by errors that concern a copy's disk image or metadata.
 	ErrDisk = errors.New("its disk image or its metadata cannot be used")
-	// ErrPeerSmaller is the error of a Resize that has come before the peer's Extend.
+	// ErrPeerSmaller means that Resize must be repeated, because the peer has not confirmed the new size yet.
 	ErrPeerSmaller = errors.New("the other copy has not grown yet")
 )
 
@@ -90,17 +92,17 @@ func (e *Engine) Do(command Command, r Resource) error {
 	case Attach:
 		return e.attach(r)
 	case Connect:
-		// A silent peer is given up after 6 s. A peer that answers pings and completes no write is given up after 42 s.
-		return setup("connect", r.name(), address(r.Link.Local), address(r.Link.Peer), "--protocol=C",
+		// DRBD gives up on a silent peer after 6 s, and on a peer that answers pings but completes no write after 42 s.
+		return drbdsetup("connect", r.name(), address(r.Link.Local), address(r.Link.Peer), "--protocol=C",
 			"--cram-hmac-alg=sha256", "--shared-secret="+r.Link.Secret, "--ping-int=3", "--ping-timeout=30", "--connect-int=2", "--max-buffers=8192")
 	case Disconnect:
 		return disconnect(r)
 	case Promote:
-		return setup("primary", minor)
+		return drbdsetup("primary", minor)
 	case ForcePromote:
-		return setup("primary", minor, "--force")
+		return drbdsetup("primary", minor, "--force")
 	case Demote:
-		return setup("secondary", minor)
+		return drbdsetup("secondary", minor)
 	case Abandon:
 		return abandon(r)
 	case Remove:
@@ -110,10 +112,10 @@ func (e *Engine) Do(command Command, r Resource) error {
 	case Resize:
 		return resize(r)
 	}
-	return fmt.Errorf("DRBD has no command %q", command)
+	return fmt.Errorf("unknown DRBD command %q", command)
 }
 
-func setup(args ...string) error { return diskimage.Run("drbdsetup", args...) }
+func drbdsetup(args ...string) error { return diskimage.Run("drbdsetup", args...) }
 
 func address(a netip.AddrPort) string {
 	if a.Addr().Is6() {
@@ -127,36 +129,49 @@ func (e *Engine) attach(r Resource) error {
 	if err := e.install(); err != nil {
 		return err
 	}
-	if err := cmp.Or(setup("new-resource", r.name()), setup("new-minor", r.name(), minor, "0")); err != nil {
+	if err := drbdsetup("new-resource", r.name()); err != nil {
 		return err
 	}
-	var disk, metadata string
-	err := prepareMetadata(r)
-	if err == nil {
-		disk, err = loop.Attach(r.Image)
+	if err := drbdsetup("new-minor", r.name(), minor, "0"); err != nil {
+		return err
 	}
-	if err == nil {
-		metadata, err = loop.Attach(r.metadata())
-	}
-	if err == nil {
-		err = cmp.Or(loop.Resize(disk), meta(r, metadata, "apply-al")) // after a crash, the kernel demands it
-	}
-	if err == nil {
-		// A resync keeps 1 MiB in flight, and slows down to 4 MiB/s beside other requests.
-		err = setup("attach", minor, disk, metadata, "flexible", "--fencing=resource-and-stonith", "--on-io-error=detach",
-			"--c-fill-target=2048", "--c-min-rate=4096", "--c-max-rate=1048576")
-	}
-	if err != nil {
+	if err := attachDisk(r); err != nil {
 		return fmt.Errorf("%w: %w", ErrDisk, err)
 	}
 	return nil
 }
 
-// disconnect asks the kernel for the addresses, which may differ from the Link's.
+// attachDisk gives an existing device its disk image and its metadata, each through a loop device.
+func attachDisk(r Resource) error {
+	if err := prepareMetadata(r); err != nil {
+		return err
+	}
+	disk, err := loop.Attach(r.Image)
+	if err != nil {
+		return err
+	}
+	metadata, err := loop.Attach(r.metadata())
+	if err != nil {
+		return err
+	}
+	if err := loop.Resize(disk); err != nil {
+		return err
+	}
+	// After a crash, the kernel rejects the disk until its activity log has been applied.
+	if err := drbdmeta(r, metadata, "apply-al"); err != nil {
+		return err
+	}
+	// A resync keeps 1 MiB in flight, and slows down to 4 MiB/s while there is other I/O.
+	return drbdsetup("attach", strconv.Itoa(r.Minor), disk, metadata, "flexible", "--fencing=resource-and-stonith",
+		"--on-io-error=detach", "--c-fill-target=2048", "--c-min-rate=4096", "--c-max-rate=1048576")
+}
+
+// disconnect closes the device's connection, if it has one. It asks the kernel for the addresses, because they may differ
+// from those in r.Link.
 func disconnect(r Resource) error {
 	text, err := diskimage.Output("drbdsetup", "show", r.name())
 	if err != nil {
-		return fmt.Errorf("drbdsetup show: %w", err) // its output has the secret
+		return fmt.Errorf("drbdsetup show: %w", err) // leave out the output, which contains the shared secret
 	}
 	find := func(host string) string {
 		if m := regexp.MustCompile(host + ` \{\s+address\s+(\w+) (\S+);`).FindStringSubmatch(text); m != nil {
@@ -167,22 +182,33 @@ func disconnect(r Resource) error {
 	local := find("_this_host")
 	peer := find("_remote_host")
 	if peer != "" {
-		return setup("disconnect", local, peer, "--force")
+		return drbdsetup("disconnect", local, peer, "--force")
 	}
 	return nil
 }
 
-// abandon lets the requests end also if the disk does not go, because killed processes wait for them.
+// abandon implements the Abandon command.
 func abandon(r Resource) error {
 	minor := strconv.Itoa(r.Minor)
-	if err := cmp.Or(disconnect(r), setup("detach", minor, "--force")); err != nil {
-		return err
+	// Detach the disk even if the disconnect fails, but resume I/O only if both have succeeded.
+	disconnectErr := disconnect(r)
+	detachErr := drbdsetup("detach", minor, "--force")
+	if disconnectErr != nil {
+		return disconnectErr
 	}
-	return errors.Join(awaitDiskless(minor), setup("resume-io", minor))
+	if detachErr != nil {
+		return detachErr
+	}
+
+	// Resume I/O even if the disk hangs, because the killed processes cannot exit until their requests complete.
+	waitErr := awaitDiskless(minor)
+	resumeErr := drbdsetup("resume-io", minor)
+	return errors.Join(waitErr, resumeErr)
 }
 
-// awaitDiskless polls, because a forced detach returns while the disk is only Failed. On such a disk, drbd_adm_resume_io begins
-// a new generation of data, and the next connection reports a split brain.
+// awaitDiskless waits for a forced detach to finish, because the command returns while the disk is still in the state
+// Failed. Resuming I/O in that state (drbd_adm_resume_io) would start a new data generation, and the next connection would
+// report a split brain.
 func awaitDiskless(minor string) error {
 	const limit = 30 * time.Second
 	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
@@ -194,16 +220,18 @@ func awaitDiskless(minor string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the disk still hangs after %s, so DRBD may report a split brain later; read dmesg", limit)
+	return fmt.Errorf("the disk is still hanging after %s, so DRBD may report a split brain later; check dmesg", limit)
 }
 
 func (e *Engine) remove(r Resource) error {
 	devices, err := e.Status()
-	if _, exists := devices[r.Minor]; exists {
-		err = setup("down", r.name())
-	}
 	if err != nil {
 		return err
+	}
+	if _, exists := devices[r.Minor]; exists {
+		if err := drbdsetup("down", r.name()); err != nil {
+			return err
+		}
 	}
 	return loop.DetachBelow(filepath.Dir(r.Image))
 }
@@ -223,8 +251,8 @@ func resize(r Resource) error {
 	if size, err := diskimage.Size(r.Device()); err != nil || size >= r.SharedSize {
 		return err
 	}
-	if err := setup("resize", strconv.Itoa(r.Minor), "--assume-clean"); err != nil {
+	if err := drbdsetup("resize", strconv.Itoa(r.Minor), "--assume-clean"); err != nil {
 		return err
 	}
-	return ErrPeerSmaller // the device grows with the peer's answer
+	return ErrPeerSmaller // the device grows only when the peer has answered
 }

@@ -3,7 +3,6 @@ package drbd
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -24,20 +23,21 @@ const (
 	FencePeer Question = "fence-peer"
 	// BeforeResyncTarget asks whether the peer may overwrite this disk. The peer's writes wait for the answer.
 	BeforeResyncTarget Question = "before-resync-target"
-	// SplitBrain says that both disks have writes of their own. The answer has no effect.
+	// SplitBrain reports that each disk has writes that the other lacks. The answer has no effect.
 	SplitBrain Question = "split-brain"
 )
 
-// Call is a handler that waits.
+// Call is a question from the kernel whose handler is waiting for the answer.
 type Call struct {
 	Minor    int
 	Question Question
-	// Answer ends the handler. It must be called once.
+	// Answer makes the handler exit with the answer. It must be called exactly once.
 	Answer func(yes bool)
 }
 
-// script gets the question and a name that ends in the minor number. It shows its pipe only when it has opened it.
-// It waits for an absent agent only with fence-peer, and says no whenever it fails.
+// script is the handler. Its arguments are the question and a name that ends in the minor number. It gives its pipe the
+// final name only after opening it, so a pipe without a reader means that the handler was killed. For fence-peer it waits
+// for the agent indefinitely, and for other questions for 10 s. Any failure counts as a no.
 const script = `#!/bin/sh
 # Holt's agent writes this file. DRBD runs it, and the agent answers through a pipe.
 case $1 in
@@ -53,28 +53,36 @@ rm -f "$1.${2##*-}.$$"
 exit "${code:-1}"
 `
 
+// writeHandler installs the script, and checks that it can be run.
 func (e *Engine) writeHandler() error {
-	if err := errors.Join(os.MkdirAll(e.CallDir, 0o700), os.MkdirAll(filepath.Dir(e.Handler), 0o700)); err != nil {
-		return err
+	for _, dir := range []string{e.CallDir, filepath.Dir(e.Handler)} {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
 	}
+
+	// Write the script only if it has changed, so that a full disk does not keep the volumes from starting.
 	text := fmt.Sprintf(script, strings.ReplaceAll(e.CallDir, `'`, `'\''`))
-	if old, _ := os.ReadFile(e.Handler); string(old) != text { // a full disk must not keep the volumes down
-		err := datadir.Replace(e.Handler, func(w io.Writer) error {
-			_, err := io.WriteString(w, text)
-			return errors.Join(err, w.(*os.File).Chmod(0o700))
+	if old, _ := os.ReadFile(e.Handler); string(old) != text {
+		err := datadir.Write(e.Handler, datadir.Options{}, func(f *os.File) error {
+			if _, err := f.WriteString(text); err != nil {
+				return err
+			}
+			return f.Chmod(0o700)
 		})
 		if err != nil {
 			return err
 		}
 	}
-	// The kernel takes a handler that it cannot start for a yes to a resync.
+
+	// If the kernel cannot start the handler, it takes that as permission for a resync.
 	if err := diskimage.Run(e.Handler, "probe"); err != nil {
-		return fmt.Errorf("%w; DRBD needs a data folder that is not mounted with noexec", err)
+		return fmt.Errorf("%w; DRBD needs a data directory that is not mounted with noexec", err)
 	}
 	return nil
 }
 
-// Calls returns the handlers that have begun to wait since the last call.
+// Calls returns the questions that have arrived since it was last called.
 func (e *Engine) Calls() (calls []Call, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -84,7 +92,7 @@ func (e *Engine) Calls() (calls []Call, err error) {
 	}
 	for _, entry := range entries {
 		path := filepath.Join(e.CallDir, entry.Name())
-		parts := strings.Split(entry.Name(), ".")
+		parts := strings.Split(entry.Name(), ".") // QUESTION.MINOR.PID
 		if len(parts) != 3 || e.waiting[path] {
 			continue
 		}
@@ -101,21 +109,26 @@ func (e *Engine) Calls() (calls []Call, err error) {
 		e.waiting[path] = true
 		minor, _ := strconv.Atoi(parts[1])
 		question := Question(parts[0])
-		calls = append(calls, Call{minor, question, func(yes bool) { e.answer(pipe, question, yes) }})
+		calls = append(calls, Call{
+			Minor:    minor,
+			Question: question,
+			Answer:   func(yes bool) { e.answer(pipe, question, yes) },
+		})
 	}
 	return calls, err
 }
 
+// answer sends a waiting handler its exit code, and removes its pipe.
 func (e *Engine) answer(pipe *os.File, question Question, yes bool) {
 	code := 1
 	if yes && question == FencePeer {
-		code = 5 // "the peer is unreachable": unlike 4, it counts only for a disk that is UpToDate
+		code = 5 // "the peer is unreachable": unlike 4, DRBD accepts it only for a disk that is UpToDate
 	} else if yes {
 		code = 0
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	_, _ = fmt.Fprintln(pipe, code) // the handler may have ended
+	_, _ = fmt.Fprintln(pipe, code) // the handler may have exited
 	_ = pipe.Close()
 	_ = os.Remove(pipe.Name())
 	delete(e.waiting, pipe.Name())

@@ -2,7 +2,6 @@ package drbd
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -16,15 +15,15 @@ import (
 )
 
 const (
-	// HandlerName is the last part of Engine.Handler. Check knows Holt's handlers by it.
+	// HandlerName is the file name of Engine.Handler. Check uses it to recognize Holt's handlers.
 	HandlerName = "drbd-handler"
-	// handlerSetting is one setting for the whole machine, of at most 79 bytes.
+	// handlerSetting holds the path of the handler for the whole machine. The path can be at most 79 bytes long.
 	handlerSetting = "/sys/module/drbd/parameters/usermode_helper"
 	// firstNamespaceOnly is a file that only the first network namespace has.
 	firstNamespaceOnly = "/proc/sys/net/core/netdev_max_backlog"
 )
 
-// Check returns an error, with the next step, unless this machine can run DRBD for Holt. It changes nothing.
+// Check returns an error that includes the next step if this machine cannot run DRBD for Holt. It changes nothing.
 func Check() error {
 	if _, err := os.Stat(firstNamespaceOnly); err != nil {
 		return problem.WithNextStep(errors.New("DRBD works only in a machine's first network namespace, not in a container or with holt up"),
@@ -37,13 +36,13 @@ func Check() error {
 	if err != nil {
 		text, err := diskimage.Output("modinfo", "-F", "version", "drbd")
 		if err != nil {
-			return problem.WithNextStep(errors.New("the kernel has no module drbd"),
+			return problem.WithNextStep(errors.New("the kernel has no drbd module"),
 				"install linux-modules-extra on Ubuntu, or kmod-drbd84 from ELRepo on RHEL")
 		}
 		version = []byte(text)
 	}
 	if !bytes.HasPrefix(version, []byte("8.4.")) {
-		return problem.WithNextStep(fmt.Errorf("the module drbd has the version %q, and Holt is tested only with 8.4", bytes.TrimSpace(version)),
+		return problem.WithNextStep(fmt.Errorf("the drbd module is version %q, but Holt is tested only with 8.4", bytes.TrimSpace(version)),
 			"use the kernel's own module")
 	}
 	return checkOtherUsers()
@@ -52,7 +51,8 @@ func Check() error {
 func checkOtherUsers() error {
 	const next = "Holt cannot share DRBD with LINSTOR or Pacemaker; use other machines"
 	handler, _ := os.ReadFile(handlerSetting)
-	if name := filepath.Base(strings.TrimSpace(string(handler))); len(handler) > 0 && name != "drbdadm" && name != HandlerName {
+	name := filepath.Base(strings.TrimSpace(string(handler)))
+	if len(handler) > 0 && name != "drbdadm" && name != HandlerName {
 		return problem.WithNextStep(fmt.Errorf("another program has set %s", handlerSetting), next)
 	}
 	devices, err := new(Engine).Status()
@@ -68,17 +68,21 @@ func checkOtherUsers() error {
 func (e *Engine) install() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if now, _ := os.ReadFile(handlerSetting); e.installed && strings.TrimSpace(string(now)) == e.Handler {
+	current, _ := os.ReadFile(handlerSetting)
+	if e.installed && strings.TrimSpace(string(current)) == e.Handler {
 		return nil
 	}
 	if len(e.Handler) > 79 {
-		return problem.WithNextStep(fmt.Errorf("DRBD cannot run %s, a path of more than 79 bytes", e.Handler),
+		return problem.WithNextStep(fmt.Errorf("DRBD cannot run %s because the path is longer than 79 bytes", e.Handler),
 			"use a shorter --data-dir")
 	}
 	if err := Check(); err != nil {
 		return err
 	}
-	if err := cmp.Or(diskimage.Run("modprobe", "drbd"), e.writeHandler()); err != nil {
+	if err := diskimage.Run("modprobe", "drbd"); err != nil {
+		return err
+	}
+	if err := e.writeHandler(); err != nil {
 		return err
 	}
 	err := os.WriteFile(handlerSetting, []byte(e.Handler), 0)
@@ -86,7 +90,7 @@ func (e *Engine) install() error {
 	return err
 }
 
-// ownedBy reports whether the agent with this data folder has the machine's DRBD.
+// ownedBy reports whether the machine's DRBD handler belongs to the agent with this data directory.
 func ownedBy(dataDir string) bool {
 	handler, _ := os.ReadFile(handlerSetting)
 	set, err := os.Stat(strings.TrimSpace(string(handler)))
@@ -94,7 +98,7 @@ func ownedBy(dataDir string) bool {
 	return err == nil && ownErr == nil && os.SameFile(set, own)
 }
 
-// eachDevice calls f for the devices of the agent with this data folder.
+// eachDevice calls f for the devices of the agent with this data directory.
 func eachDevice(dataDir string, f func(Resource, Status) error) error {
 	if !ownedBy(dataDir) {
 		return nil
@@ -110,7 +114,8 @@ func eachDevice(dataDir string, f func(Resource, Status) error) error {
 
 func isHolts(minor int) bool { return ports.FirstMirror <= minor && minor <= ports.LastMirror }
 
-// AbandonFrozen lets the processes end that wait for the frozen devices of an agent. They must have been sent SIGKILL.
+// AbandonFrozen unblocks the processes that are waiting on an agent's frozen devices. They must have been sent SIGKILL
+// first, or they would take their lost writes for committed.
 func AbandonFrozen(dataDir string) error {
 	return eachDevice(dataDir, func(r Resource, status Status) error {
 		if !status.Frozen {
@@ -120,9 +125,9 @@ func AbandonFrozen(dataDir string) error {
 	})
 }
 
-// Uninstall removes the devices of an agent, and gives the handler back. The devices must be unmounted.
+// Uninstall removes an agent's devices and restores DRBD's default handler. The devices must be unmounted.
 func Uninstall(dataDir string) error {
-	err := eachDevice(dataDir, func(r Resource, _ Status) error { return setup("down", r.name()) })
+	err := eachDevice(dataDir, func(r Resource, _ Status) error { return drbdsetup("down", r.name()) })
 	if err != nil || !ownedBy(dataDir) {
 		return err
 	}

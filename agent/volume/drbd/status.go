@@ -24,7 +24,7 @@ const (
 	Connecting
 	// Syncing devices are connected, and prepare or run a resync.
 	Syncing
-	// Connected devices have no resync.
+	// Connected devices are connected, and no resync is in progress.
 	Connected
 )
 
@@ -38,9 +38,9 @@ const (
 	Inconsistent
 	// Outdated disks are known to lack writes.
 	Outdated
-	// Unknown is the disk of a peer that is away.
+	// Unknown is the state of a disconnected peer's disk.
 	Unknown
-	// Consistent disks were attached anew, and may lack writes.
+	// Consistent disks have just been attached, and may be missing writes.
 	Consistent
 	// UpToDate disks lack no write that the kernel knows of.
 	UpToDate
@@ -51,9 +51,9 @@ type Status struct {
 	Connection           Connection
 	Disk, PeerDisk       Disk
 	Primary, PeerPrimary bool
-	// Frozen says that the device's requests wait.
+	// Frozen is true while the device's I/O is suspended.
 	Frozen bool
-	// Received says that data has come from the peer since the disk was attached.
+	// Received is true if data has arrived from the peer since the disk was attached.
 	Received bool
 }
 
@@ -81,10 +81,17 @@ func parseStatus(text string) (map[int]Status, error) {
 			continue
 		}
 		if m[3] == "" {
-			return nil, fmt.Errorf("%s describes the device %d in an unknown format", statusFile, minor)
+			return nil, fmt.Errorf("%s describes device %d in an unknown format", statusFile, minor)
 		}
-		devices[minor] = Status{Connection: connectionOf(m[2]), Primary: m[3] == "Primary", PeerPrimary: m[4] == "Primary",
-			Disk: diskOf(m[5]), PeerDisk: diskOf(m[6]), Frozen: m[7] == "s", Received: m[8] != "0"}
+		devices[minor] = Status{
+			Connection:  connectionOf(m[2]),
+			Primary:     m[3] == "Primary",
+			PeerPrimary: m[4] == "Primary",
+			Disk:        diskOf(m[5]),
+			PeerDisk:    diskOf(m[6]),
+			Frozen:      m[7] == "s",
+			Received:    m[8] != "0",
+		}
 	}
 	return devices, nil
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-var errRefused = errors.New("the record forbids it")
+var errForbidden = errors.New("the volume's record does not allow it")
 
-// These are the conflicts that only a person can decide.
+// These messages describe conflicts that only an administrator can resolve.
 const (
-	splitBrainText = "split brain: each copy has writes that the other lacks; keep one copy with holt volume promote --accept-loss"
-	newerPeerText  = "DRBD finds the other copy newer, although the record does not; keep that one with holt volume promote --accept-loss --node "
+	splitBrainText = "split brain: each copy has writes that the other lacks; choose the copy to keep with holt volume promote --accept-loss"
+	newerPeerText  = "DRBD considers the other copy newer, but the volume's record does not; to keep the other copy, run holt volume promote --accept-loss --node "
 )
 
-// answer takes no turn, because a Promote waits for it. A frozen primary never gets a no, which would freeze it for good.
-// When the agent ends, the question stays for the next agent.
+// answer replies to a question from DRBD. It does not take the volume's turn, because a Promote command holds the turn while
+// it waits for this reply. If the agent stops first, the question stays open for the next agent.
 func (v *volume) answer(ctx context.Context, call drbd.Call) {
 	defer raise(v.wake)
 	defer v.locked(func() { v.calls-- })
@@ -28,64 +28,77 @@ func (v *volume) answer(ctx context.Context, call drbd.Call) {
 		call.Answer(false)
 		return
 	}
-	for told := false; ; told = true {
+
+	warned := false
+	for {
 		err := v.commit(ctx, call.Question)
 		if ctx.Err() != nil {
 			return
 		}
 		if err == nil {
-			v.log.Info("DRBD got a yes", "question", call.Question)
+			v.log.Info("approved a request from DRBD", "question", call.Question)
 			call.Answer(true)
 			return
 		}
-		if s, lookErr := v.look(nil); call.Question != drbd.FencePeer || lookErr == nil && !s.kernel.Frozen {
-			v.log.Info("DRBD got a no", "question", call.Question, "error", err)
+
+		// A frozen primary asks only once, so a no would leave it frozen for good. Keep trying to commit instead.
+		s, lookErr := v.look(nil)
+		mayBeFrozen := lookErr != nil || s.kernel.Frozen
+		if call.Question != drbd.FencePeer || !mayBeFrozen {
+			v.log.Info("denied a request from DRBD", "question", call.Question, "error", err)
 			call.Answer(false)
 			return
 		}
-		if !told {
-			v.log.Warn("a replicated volume has lost its other copy, and stays frozen", "error", err)
+		if !warned {
+			warned = true
+			v.log.Warn("a replicated volume has lost contact with its other copy and stays frozen", "error", err)
 		}
-		if !sleep.For(ctx, 2*retry) {
+		if !sleep.For(ctx, 2*minRetryDelay) {
 			return
 		}
 	}
 }
 
-// commit writes what a yes needs.
+// commit makes the change to the record that must be stored before DRBD gets a yes. If it returns an error, DRBD must not
+// get a yes.
 func (v *volume) commit(ctx context.Context, question drbd.Question) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for {
 		record, err := v.m.cfg.API.Get(ctx, v.name)
 		if err != nil {
 			return err
 		}
-		if node := v.m.cfg.Node; record.Spec.Mirror == nil || record.Spec.On(node) == nil || record.Spec.PeerOf(node) == nil {
-			return errRefused
+		node := v.m.cfg.Node
+		if record.Spec.Mirror == nil || record.Spec.On(node) == nil || record.Spec.PeerOf(node) == nil {
+			return errForbidden
 		}
 		s, err := v.look(record)
 		if err != nil {
 			return err
 		}
 		if question == drbd.FencePeer && s.kernel.Linked() {
-			return errors.New("the other copy is back")
+			return errors.New("the other copy has reconnected")
 		}
 		next, yes := s.answer(question)
 		if !yes {
-			if question == drbd.BeforeResyncTarget && !s.relink {
+			if question == drbd.BeforeResyncTarget && !s.linkChanged {
 				v.locked(func() { v.conflict = newerPeerText + s.spec.PeerOf(s.node).Node })
 			}
-			return errRefused
+			return errForbidden
 		}
 		record.Spec = next
 		err = v.m.cfg.API.Update(ctx, record)
 		if apierrors.IsConflict(err) {
 			continue
 		}
-		if err == nil && question == drbd.BeforeResyncTarget {
-			err = v.remember(func(n *note) { n.Met = true }) // the disk is not UpToDate before the resync has ended
+		if err != nil {
+			return err
 		}
-		return err
+		if question == drbd.BeforeResyncTarget {
+			// It is safe to set Met this early, because the disk does not become UpToDate until the resync has finished.
+			return v.updateNote(func(n *note) { n.Met = true })
+		}
+		return nil
 	}
 }

@@ -1,15 +1,28 @@
-// Package replicated keeps the two copies of a replicated volume equal. The kernel's DRBD carries the writes, and the volume's
-// record (package copies) is the arbiter. DESIGN.md has the rules, and what they rest on.
+// Package replicated is the agent's part of the StorageClass "replicated". Such a volume has a copy on each of two nodes, and
+// every write goes to both, so a pod can fail over to the other node without losing data. The Linux kernel's DRBD replicates
+// the writes. This package configures DRBD, and decides whether the copy on this node may be used.
 //
-//	rules.go   decides, from a record and the kernel's status; it is pure
-//	volume.go  repeats: read the record, read the kernel, decide, act
-//	answer.go  answers the kernel's questions
+// The other parts of the feature are:
+//
+//	server/controllers/replicatedvolume  failover: the leader chooses the primary node, and replaces lost copies
+//	internal/contract/copies             the volume's record (a VolumeCopies object), which says which copies are up to date
+//	agent/volume/sized                   creates and mounts the disk image of each copy, and calls this package as its Mirror
+//	agent/volume/drbd                    runs DRBD's commands
+//
+// A failover begins when the leader writes another primary into the record. That node's agent then promotes its DRBD device
+// (view.shouldPromote), while the old primary, if it is still running, kills its pods (volume.killPodsIfLost).
+//
+// DESIGN.md explains the numbered rules that the comments refer to. The main files are:
+//
+//	rules.go   pure functions that decide what to do, given a record and the kernel's status
+//	volume.go  each volume's loop: read the record, read the kernel's status, decide, act
+//	answer.go  answers DRBD when it asks for permission, for example to write without its peer
 //
 // Invariants:
 //
-//   - Each acknowledged write is on every copy that can be promoted.
-//   - No decision depends on a clock. Time only paces repetitions.
-//   - A record is read before the kernel, and is written only under the precondition of that revision.
+//   - Every acknowledged write is on every copy that can be promoted.
+//   - No decision depends on a clock. Time is used only to pace retries.
+//   - The record is read before the kernel's status, and is written only if it has not changed since.
 //
-// Any goroutine may call any method.
+// All methods are safe for concurrent use.
 package replicated

@@ -279,7 +279,8 @@ func (c *cluster) heal() {
 			m.start()
 		}
 	})
-	for end, healthy := time.Now().Add(2*time.Minute), false; !healthy; c.pass(time.Second) {
+	end := time.Now().Add(2 * time.Minute)
+	for healthy := false; !healthy; c.pass(time.Second) {
 		c.locked(func() {
 			for i, m := range c.machines {
 				if c.record.Spec.PeerOf(nodes[i]).Problem == newerPeerText+nodes[i] {
@@ -404,7 +405,7 @@ func (p *process) renew(ctx context.Context, manager *Manager, id int64) error {
 
 // mount does what package sized does.
 func (p *process) mount(ctx context.Context, manager *Manager) {
-	for sleep.For(ctx, retry) {
+	for sleep.For(ctx, minRetryDelay) {
 		var waits, open bool
 		p.locked(func() {
 			waits = p.waits

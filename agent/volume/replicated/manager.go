@@ -18,17 +18,22 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// poll is how often the kernel's status and questions are read, while the node has a replicated volume.
-const poll = 200 * time.Millisecond
+// pollInterval is how often the kernel's status and questions are read while the node has a replicated volume.
+const pollInterval = 200 * time.Millisecond
 
-// Engine is drbd.Engine.
+// openTimeout is how long Manager.Open keeps trying before it returns an error.
+const openTimeout = 3 * time.Second
+
+var errNoRecord = errors.New("the agent has not received the volume's record yet")
+
+// Engine controls DRBD. It is a drbd.Engine, except in tests.
 type Engine interface {
 	Status() (map[int]drbd.Status, error)
 	Calls() ([]drbd.Call, error)
 	Do(drbd.Command, drbd.Resource) error
 }
 
-// API reads records, and writes them under the precondition of their resourceVersion.
+// API reads and writes the records of volumes. Update fails with a conflict if the resourceVersion is out of date.
 type API interface {
 	Get(ctx context.Context, name string) (*copies.VolumeCopies, error)
 	Update(ctx context.Context, record *copies.VolumeCopies) error
@@ -47,14 +52,14 @@ type Config struct {
 	Node string
 	// Address is where the node's copies listen.
 	Address netip.Addr
-	// Dir has a note for each device. It need not outlive the kernel.
+	// Dir holds a note file for each DRBD device. The notes do not have to survive a reboot.
 	Dir    string
 	Engine Engine
 	API    API
 	Log    *slog.Logger
 }
 
-// Manager has the replicated volumes of one node. It implements sized.Mirror.
+// Manager manages the replicated volumes of one node. It implements sized.Mirror.
 type Manager struct {
 	// Images must be set before any method is called.
 	Images Images
@@ -65,12 +70,12 @@ type Manager struct {
 	volumes map[string]*volume // guarded by mu
 }
 
-// Open finds the devices of an earlier agent.
+// Open returns a Manager that knows the devices that the previous agent left behind.
 func Open(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, added: make(chan struct{}, 1), volumes: map[string]*volume{}}
 	entries, err := os.ReadDir(cfg.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("replicated volumes: %w", err)
+		return nil, fmt.Errorf("list replicated volumes: %w", err)
 	}
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), datadir.HalfSuffix) {
@@ -80,6 +85,7 @@ func Open(cfg Config) (*Manager, error) {
 	return m, nil
 }
 
+// raise wakes the goroutine that waits on the channel. It never blocks.
 func raise(wake chan struct{}) {
 	select {
 	case wake <- struct{}{}:
@@ -87,7 +93,7 @@ func raise(wake chan struct{}) {
 	}
 }
 
-// Keep takes a revision of a record that has a copy on this node.
+// Keep hands the latest revision of a record to the volume's worker. The record must have a copy on this node.
 func (m *Manager) Keep(record *copies.VolumeCopies) {
 	if record.Spec.PeerOf(m.cfg.Node) == nil {
 		return // the volume is being deleted
@@ -108,24 +114,26 @@ func (m *Manager) find(name string) *volume {
 	return m.volumes[name]
 }
 
-// Open returns the device of a volume that is Used, or the reason to call again.
+// Open promotes this node's copy and returns its block device. Images.Used must report the volume as used. An error
+// explains why the volume is not ready yet, and the caller should try again.
 func (m *Manager) Open(ctx context.Context, name string) (device string, err error) {
 	v := m.find(name)
 	if v == nil {
-		return "", errors.New("the agent has not got the volume's record yet")
+		return "", errNoRecord
 	}
-	for end := time.Now().Add(3 * time.Second); ; {
+	deadline := time.Now().Add(openTimeout)
+	for {
 		s, err := v.step(ctx)
-		if s.kernel.Primary && s.wanted && !s.lost() {
+		if s.kernel.Primary && s.usedHere && !s.lost() {
 			return s.resource.Device(), nil
 		}
-		if time.Now().After(end) || !sleep.For(ctx, poll/4) {
-			return "", s.whyClosed(err)
+		if time.Now().After(deadline) || !sleep.For(ctx, pollInterval/4) {
+			return "", s.whyNotOpen(err)
 		}
 	}
 }
 
-// Close demotes a volume that is no longer Used.
+// Close demotes this node's copy once Images.Used reports the volume as unused.
 func (m *Manager) Close(ctx context.Context, name string) (err error) {
 	v := m.find(name)
 	if v == nil {
@@ -135,14 +143,14 @@ func (m *Manager) Close(ctx context.Context, name string) (err error) {
 	for range 2 { // the second step sees the result of the first
 		var s situation
 		s, err = v.step(ctx)
-		if !s.kernel.Primary || s.wanted {
+		if !s.kernel.Primary || s.usedHere {
 			return ctx.Err()
 		}
 	}
 	return err
 }
 
-// Drop removes a volume's device. It fails while the device is open, but lets its requests end.
+// Drop removes a volume's DRBD device. It fails while the device is open, but it still unblocks any pending I/O.
 func (m *Manager) Drop(ctx context.Context, name string) error {
 	v := m.find(name)
 	if v == nil {
@@ -152,11 +160,13 @@ func (m *Manager) Drop(ctx context.Context, name string) error {
 	return v.inTurn(ctx, v.drop)
 }
 
-// Run runs a worker for each volume, and answers the kernel, until ctx ends. The devices stay.
+// Run runs a worker for each volume and answers DRBD's questions until ctx is canceled. It leaves the devices in place, so
+// pods keep running while the agent restarts.
 func (m *Manager) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
-	for told := ""; ctx.Err() == nil; {
+	lastLogged := ""
+	for ctx.Err() == nil {
 		if m.startWorkers(ctx, &group) == 0 {
 			select {
 			case <-m.added:
@@ -164,15 +174,15 @@ func (m *Manager) Run(ctx context.Context) {
 			}
 			continue
 		}
-		if err := m.watchKernel(ctx, &group); err != nil && err.Error() != told {
-			told = err.Error()
-			m.cfg.Log.Error("DRBD cannot be read, so replicated volumes may stay frozen", "error", err)
+		if err := m.watchKernel(ctx, &group); err != nil && err.Error() != lastLogged {
+			lastLogged = err.Error()
+			m.cfg.Log.Error("cannot read the state of DRBD, so replicated volumes may stay frozen", "error", err)
 		}
-		sleep.OrWake(ctx, poll, m.added)
+		sleep.OrWake(ctx, pollInterval, m.added)
 	}
 }
 
-// startWorkers returns the number of volumes.
+// startWorkers starts a worker for each volume that has none yet, and returns the number of volumes.
 func (m *Manager) startWorkers(ctx context.Context, group *sync.WaitGroup) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -208,7 +218,7 @@ func (m *Manager) watchKernel(ctx context.Context, group *sync.WaitGroup) error 
 	return errors.Join(callErr, err)
 }
 
-// owner returns the volume that has a device, or nil. It needs mu.
+// owner returns the volume whose device has this minor number, or nil. The caller holds mu.
 func (m *Manager) owner(minor int) *volume {
 	for _, v := range m.volumes {
 		if v.note.Minor == minor {

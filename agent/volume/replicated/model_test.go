@@ -135,7 +135,9 @@ type agent struct {
 // commit changes the revision, unless the write changes nothing.
 func (w *world) commit(next copies.Spec) {
 	if r := recordOf(next); r != w.record || next.Mirror.Counter != 0 {
-		w.record, w.agents[0].late, w.agents[1].late = r, record{}, record{}
+		w.record = r
+		w.agents[0].late = record{}
+		w.agents[1].late = record{}
 	}
 }
 
@@ -190,8 +192,8 @@ func (r rules) events(now world, i int, yield func(event string, next world, sta
 		w = now
 		stale = false
 	}
-	look := func(of record, wanted bool) view {
-		return view{node: nodes[i], spec: of.spec(), kernel: k.Status, met: a.met || r.meets(k.Status), wanted: wanted}
+	look := func(of record, usedHere bool) view {
+		return view{node: nodes[i], spec: of.spec(), kernel: k.Status, met: a.met || r.meets(k.Status), usedHere: usedHere}
 	}
 
 	if spec := now.record.spec(); spec.NamePrimary(nodes[i]) {
@@ -225,7 +227,8 @@ func (r rules) events(now world, i int, yield func(event string, next world, sta
 	w.kernel.do(0, drbd.Connect)
 	w.kernel.do(1, drbd.Connect)
 	met := now.kernel.d[1-i].Connection != drbd.Down && w.kernel.handshake() != apart
-	w.agents[0].yes, w.agents[1].yes = false, false
+	w.agents[0].yes = false
+	w.agents[1].yes = false
 	next("connects", met)
 	next("goes on with its resync", w.kernel.resync(i))
 	var wrote bool

@@ -1,7 +1,6 @@
 package replicated
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -13,12 +12,14 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// note is what the next agent must know about a device. Without it, an agent reconnects, and trusts its copy only after that.
+// note is what the next agent needs to know about a DRBD device. It is stored as a file in Config.Dir. If the note is lost,
+// the agent reconnects to the peer, and does not trust its copy until then.
 type note struct {
 	Minor int `json:"minor"`
 	// Link is the hash of the last Connect's addresses and secret.
 	Link string `json:"link,omitempty"`
-	Met  bool   `json:"met,omitempty"`
+	// Met is true if the copy has met its peer since it was attached. See view.met.
+	Met bool `json:"met,omitempty"`
 }
 
 func hashOf(link drbd.Link) string {
@@ -28,15 +29,19 @@ func hashOf(link drbd.Link) string {
 
 func (v *volume) notePath() string { return filepath.Join(v.m.cfg.Dir, v.name) }
 
+// load reads the note that the previous agent left.
 func (v *volume) load() {
 	data, err := os.ReadFile(v.notePath())
-	if err = cmp.Or(err, json.Unmarshal(data, &v.note)); err != nil {
-		v.log.Warn("the note about a DRBD device is unreadable; its record replaces it", "error", err)
+	if err == nil {
+		err = json.Unmarshal(data, &v.note)
+	}
+	if err != nil {
+		v.log.Warn("cannot read the saved state of a DRBD device; rebuilding it from the volume's record", "error", err)
 	}
 }
 
-// remember changes the note. After an error, it is as it was.
-func (v *volume) remember(change func(*note)) error {
+// updateNote applies change to the note and saves it. If that fails, the note is left unchanged.
+func (v *volume) updateNote(change func(*note)) error {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	next := v.note
@@ -45,12 +50,18 @@ func (v *volume) remember(change func(*note)) error {
 		return nil
 	}
 	if other := v.m.owner(next.Minor); other != nil && other != v {
-		return fmt.Errorf("the volume %s still has the port %d on this node", other.name, next.Minor)
+		return fmt.Errorf("volume %s is still using port %d on this node", other.name, next.Minor)
 	}
 	data, err := json.Marshal(next)
-	err = cmp.Or(err, os.MkdirAll(v.m.cfg.Dir, 0o700), datadir.Put(v.notePath(), data))
-	if err == nil {
-		v.note = next
+	if err != nil {
+		return err
 	}
-	return err
+	if err := os.MkdirAll(v.m.cfg.Dir, 0o700); err != nil {
+		return err
+	}
+	if err := datadir.Put(v.notePath(), data); err != nil {
+		return err
+	}
+	v.note = next
+	return nil
 }

@@ -8,51 +8,57 @@ import (
 // view is what an agent knows about its copy.
 type view struct {
 	node string
-	// spec is nil without a record. It may be old, and was read before kernel.
+	// spec is nil if the agent has no record. It was read before kernel, and may be out of date.
 	spec   *copies.Spec
 	kernel drbd.Status
-	// met says that the copy has met its peer since it was attached, or was promoted.
+	// met is true if, since it was attached, the copy has met its peer or has been promoted. Until then it may be missing
+	// writes, for example after a reboot.
 	met bool
-	// relink says that the kernel's connection has another peer or secret than the record.
-	relink bool
-	// wanted says that a pod or a command has the volume, or waits for it.
-	wanted bool
+	// linkChanged is true if the record specifies a different peer or secret than the kernel's connection uses.
+	linkChanged bool
+	// usedHere is true if a pod or a command on this node is using the volume or waiting for it.
+	usedHere bool
 }
 
-// meets reports whether a status proves that a copy has met its peer (rules 6 and 7).
+// meets reports whether a status proves that a copy has met its peer (rules 6 and 7). If the peer is a primary, a connection
+// alone is no proof: the copy must also have received data.
 func meets(k drbd.Status) bool {
-	return k.Disk == drbd.UpToDate && (k.Primary || k.Received || k.Linked() && !k.PeerPrimary)
+	linkedToSecondary := k.Linked() && !k.PeerPrimary
+	return k.Disk == drbd.UpToDate && (k.Primary || k.Received || linkedToSecondary)
 }
 
-// lost reports whether the kernel is a primary that cannot go on. The pods must end.
+// lost reports whether the device is a primary that cannot continue, in which case its pods must be killed.
 func (v view) lost() bool {
-	switch k := v.kernel; {
+	k := v.kernel
+	switch {
 	case !k.Primary || v.spec == nil:
 		return false
 	case k.Disk == drbd.Diskless && !k.Linked():
-		return true
+		return true // it can reach neither copy
 	case v.spec.Mirror.Restored:
-		return k.Frozen // it gets no yes, and a peer with newer data cannot resync a primary
+		// With a record from a backup, a frozen primary never gets a yes, and a peer with newer data cannot resync a primary.
+		return k.Frozen
 	}
 	return !v.spec.Leads(v.node)
 }
 
-// whole reports whether the copy had all writes when it last saw its peer.
-func (v view) whole() bool { return v.met && v.kernel.Disk == drbd.UpToDate }
+// hadAllWrites reports whether the copy had all writes when it last saw its peer.
+func (v view) hadAllWrites() bool { return v.met && v.kernel.Disk == drbd.UpToDate }
 
-// trusted reports whether the copy has all writes, if the record says so (rules 4, 6 and 7).
+// trusted reports whether the copy has every write, provided that the record calls it Current (rules 4, 6 and 7).
 func (v view) trusted() bool {
-	sole := !v.kernel.Linked() && v.kernel.PeerDisk <= drbd.Outdated && v.spec.PeerOf(v.node).State == copies.Stale
-	return v.kernel.Disk == drbd.UpToDate && !v.spec.Mirror.Restored && (v.met || sole)
+	// A copy need not wait to meet its peer if both DRBD's metadata and the record say that the peer is behind.
+	peerIsBehind := !v.kernel.Linked() && v.kernel.PeerDisk <= drbd.Outdated && v.spec.PeerOf(v.node).State == copies.Stale
+	return v.kernel.Disk == drbd.UpToDate && !v.spec.Mirror.Restored && (v.met || peerIsBehind)
 }
 
-// command returns the next change of the device, or nothing.
+// command returns the next DRBD command to run, or "" if there is nothing to do. The cases are in order of priority.
 func (v view) command() drbd.Command {
 	k := v.kernel
 	switch {
 	case v.lost() && k.Frozen:
 		return drbd.Abandon
-	case k.Primary && !k.Frozen && !v.wanted:
+	case k.Primary && !k.Frozen && !v.usedHere:
 		return drbd.Demote
 	case v.spec == nil:
 		return ""
@@ -60,63 +66,75 @@ func (v view) command() drbd.Command {
 		return drbd.Attach
 	case k.Disk == drbd.Diskless && !k.Primary:
 		return drbd.Remove
-	case k.Connection > drbd.StandAlone && (v.relink || v.leaves()):
+	case k.Connection > drbd.StandAlone && (v.linkChanged || v.shouldLeave()):
 		return drbd.Disconnect
-	case v.spec.Mirror.LossAccepted && v.spec.Leads(v.node) && !v.whole():
+	case v.spec.Mirror.LossAccepted && v.spec.Leads(v.node) && !v.hadAllWrites():
 		return drbd.ForcePromote
-	case v.takesOver() && k.PeerPrimary:
-		return drbd.Disconnect // the old primary freezes, and cannot get an answer
-	case v.takesOver():
+	case v.shouldPromote() && k.PeerPrimary:
+		return drbd.Disconnect // this freezes the old primary, which can no longer get a yes
+	case v.shouldPromote():
 		return drbd.Promote
-	case k.Connection == drbd.StandAlone && k.Disk > drbd.Diskless && !v.leaves() && v.spec.PeerOf(v.node).Address != "":
+	case k.Connection == drbd.StandAlone && k.Disk > drbd.Diskless && !v.shouldLeave() && v.spec.PeerOf(v.node).Address != "":
 		return drbd.Connect
 	}
 	return ""
 }
 
-// takesOver reports whether the device is to be promoted. An unused device without its peer is promoted for a moment, so that
-// its metadata says what the record says. Otherwise it would wait for that peer after a reboot.
-func (v view) takesOver() bool {
-	needed := v.wanted && v.spec.Mirror.InUse || v.kernel.PeerDisk == drbd.Unknown && v.met
-	return needed && !v.kernel.Primary && v.spec.Leads(v.node) && v.trusted()
+// shouldPromote reports whether the device should become the primary.
+func (v view) shouldPromote() bool {
+	hasUser := v.usedHere && v.spec.Mirror.InUse
+	// An unused device that has lost its peer is promoted briefly, so that its metadata marks the peer as behind, as the
+	// record does. Otherwise it would wait for that peer after a reboot.
+	hasLostPeer := v.kernel.PeerDisk == drbd.Unknown && v.met
+	return (hasUser || hasLostPeer) && !v.kernel.Primary && v.spec.Leads(v.node) && v.trusted()
 }
 
-// leaves reports whether the copy is to move away, and the other copy can go on alone.
-func (v view) leaves() bool {
-	return v.spec.On(v.node).MoveTo != "" && !v.spec.Mirror.Restored && v.spec.Mirror.Primary != v.node && v.spec.Serves(v.spec.Mirror.Primary)
+// shouldLeave reports whether the copy is being moved to another node, and the primary can continue without it.
+func (v view) shouldLeave() bool {
+	if v.spec.On(v.node).MoveTo == "" || v.spec.Mirror.Restored {
+		return false
+	}
+	primary := v.spec.Mirror.Primary
+	return primary != v.node && v.spec.Serves(primary)
 }
 
-// report returns the record's Spec with what the kernel's status says.
+// report returns a copy of the record's Spec that is updated from the kernel's status.
 func (v view) report() copies.Spec {
 	next := v.spec.Clone()
 	k := v.kernel
 	own := next.On(v.node)
 	peer := v.spec.PeerOf(v.node)
-	equal := k.Connection == drbd.Connected && k.PeerDisk == drbd.UpToDate && (k.Disk == drbd.UpToDate || k.Primary)
-	behind := k.PeerDisk <= drbd.Outdated && k.Connection != drbd.Syncing
+	inSync := k.Connection == drbd.Connected && k.PeerDisk == drbd.UpToDate && (k.Disk == drbd.UpToDate || k.Primary)
+	peerIsBehind := k.PeerDisk <= drbd.Outdated && k.Connection != drbd.Syncing
 	switch {
-	case v.relink || !v.met:
-	case equal && (peer.State != copies.Current || next.Mirror.Restored):
+	case v.linkChanged || !v.met:
+		// The kernel's view of the peer cannot be relied on yet.
+	case inSync && (peer.State != copies.Current || next.Mirror.Restored):
 		next.ConfirmPeer(v.node)
-	case behind && k.Disk == drbd.UpToDate && peer.State != copies.Stale:
+	case peerIsBehind && k.Disk == drbd.UpToDate && peer.State != copies.Stale:
 		next.FencePeer(v.node)
 	}
 	own.Waiting = own.State == copies.Current && k.Connection != drbd.Down && !k.Linked() && !k.Primary && !v.trusted()
 	if next.Mirror.Primary == v.node {
-		next.Mirror.InUse = v.wanted || k.Primary
-		next.Mirror.LossAccepted = next.Mirror.LossAccepted && !v.whole()
+		next.Mirror.InUse = v.usedHere || k.Primary
+		next.Mirror.LossAccepted = next.Mirror.LossAccepted && !v.hadAllWrites()
 	}
 	return next
 }
 
-// answer returns the Spec that must be committed before the kernel gets a yes, or false for a no (rules 2 to 6).
+// answer decides how to reply to a question from DRBD (rules 2 to 6). If the reply is yes, next must be committed before
+// DRBD receives it.
 func (v view) answer(question drbd.Question) (next copies.Spec, yes bool) {
 	next = v.spec.Clone()
 	switch question {
 	case drbd.FencePeer:
-		return next, v.whole() && next.FencePeer(v.node)
+		if v.hadAllWrites() {
+			yes = next.FencePeer(v.node)
+		}
 	case drbd.BeforeResyncTarget:
-		return next, !v.relink && next.Join(v.node)
+		if !v.linkChanged {
+			yes = next.Join(v.node)
+		}
 	}
-	return next, false
+	return next, yes
 }

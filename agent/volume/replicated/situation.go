@@ -12,68 +12,88 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 )
 
-// situation is a view, with what is needed to act on it.
+// situation is a view together with what is needed to act on it.
 type situation struct {
 	view
 	record   *copies.VolumeCopies
 	resource drbd.Resource
 }
 
-// look reads the kernel. The caller has read the record, which may be nil.
+// look reads the kernel's status and combines it with a record, which may be nil. The caller must have read the record first.
 func (v *volume) look(record *copies.VolumeCopies) (situation, error) {
-	var noted note
-	v.locked(func() { noted = v.note })
-	s := situation{view: view{node: v.m.cfg.Node, wanted: v.m.Images.Used(v.name)}, record: record,
-		resource: drbd.Resource{Minor: noted.Minor, Image: v.m.Images.ImagePath(v.name)}}
+	var saved note
+	v.locked(func() { saved = v.note })
+	s := situation{
+		view:     view{node: v.m.cfg.Node, usedHere: v.m.Images.Used(v.name)},
+		record:   record,
+		resource: drbd.Resource{Minor: saved.Minor, Image: v.m.Images.ImagePath(v.name)},
+	}
 	if record != nil {
 		s.spec = &record.Spec
 		s.describe(v.m.cfg.Address)
 	}
+
 	devices, err := v.m.cfg.Engine.Status()
 	s.kernel = devices[s.resource.Minor]
-	s.met = noted.Met && s.kernel.Connection != drbd.Down || meets(s.kernel)
-	s.relink = s.kernel.Connection > drbd.StandAlone && noted.Link != hashOf(s.resource.Link)
+	metEarlier := saved.Met && s.kernel.Connection != drbd.Down
+	s.met = metEarlier || meets(s.kernel)
+	s.linkChanged = s.kernel.Connection > drbd.StandAlone && saved.Link != hashOf(s.resource.Link)
 	return s, err
 }
 
-// describe fills the resource from the record.
+// describe fills in s.resource from the record. address is this node's address.
 func (s *situation) describe(address netip.Addr) {
 	r := &s.resource
 	own := s.spec.On(s.node)
 	peer := s.spec.PeerOf(s.node)
 	port := uint16(s.spec.Mirror.Port)
-	peerAddress, _ := netip.ParseAddr(peer.Address) // it is empty until the peer has its metadata
-	r.Minor, r.Size, r.SharedSize = int(port), own.Size, min(own.Size, peer.Size)
-	r.Link = drbd.Link{Local: netip.AddrPortFrom(address, port), Peer: netip.AddrPortFrom(peerAddress, port), Secret: s.spec.Mirror.Secret}
-	switch accepted := s.spec.Mirror.LossAccepted && s.spec.Leads(s.node); {
-	case !accepted && (own.Address != "" || s.spec.Mirror.Restored): // the metadata was made, and must not be made again
-	case !accepted && own.ID <= 2 && s.spec.Source == "": // the first two images are zeros, so their first resync skips the zeros
+	peerAddress, _ := netip.ParseAddr(peer.Address) // empty until the peer has created its metadata
+	r.Minor = int(port)
+	r.Size = own.Size
+	r.SharedSize = min(own.Size, peer.Size)
+	r.Link = drbd.Link{
+		Local:  netip.AddrPortFrom(address, port),
+		Peer:   netip.AddrPortFrom(peerAddress, port),
+		Secret: s.spec.Mirror.Secret,
+	}
+
+	// Choose the metadata that Attach writes if the copy has none.
+	forced := s.spec.Mirror.LossAccepted && s.spec.Leads(s.node)
+	switch {
+	case !forced && (own.Address != "" || s.spec.Mirror.Restored):
+		// The metadata was created earlier. If it is missing, that is an error, so there is no seed.
+	case !forced && own.ID <= 2 && s.spec.Source == "":
+		// The first two images start out as zeros. With a common generation, their first resync skips the unwritten blocks.
 		hash := fnv.New64a()
 		hash.Write([]byte(s.record.UID))
 		r.Seed = &drbd.Seed{Generation: hash.Sum64() | 1, Leads: own.ID == 1}
 	case own.State == copies.Current:
 		r.Seed = &drbd.Seed{Generation: rand.Uint64() | 1, Leads: true}
 	default:
-		r.Seed = &drbd.Seed{}
+		r.Seed = &drbd.Seed{} // the copy needs a full resync
 	}
 }
 
-// waitsForPeer is the Problem of a copy that is Waiting.
+// waitsForPeer returns the Problem to report for a copy that is Waiting.
 func (s situation) waitsForPeer() string {
-	return fmt.Sprintf("it may lack writes, and waits for the copy on node %s", s.spec.PeerOf(s.node).Node)
+	return fmt.Sprintf("it may be missing writes, so it waits for the copy on node %s", s.spec.PeerOf(s.node).Node)
 }
 
-// whyClosed explains why the volume is not open. failure is the error of the last step.
-func (s situation) whyClosed(failure error) error {
+// whyNotOpen explains why the volume cannot be opened yet. stepErr is the error of the last step, if any.
+func (s situation) whyNotOpen(stepErr error) error {
 	switch {
+	case s.spec == nil && stepErr != nil:
+		return stepErr
 	case s.spec == nil:
-		return cmp.Or(failure, errors.New("the agent has not got the volume's record yet"))
+		return errNoRecord
 	case !s.spec.Leads(s.node):
-		return fmt.Errorf("node %s is the volume's primary; the leader names this node when that one has closed the volume, or is lost", s.spec.Mirror.Primary)
-	case failure != nil:
-		return failure
+		return fmt.Errorf("node %s is the volume's primary; this node takes over when that node has closed the volume or is lost",
+			s.spec.Mirror.Primary)
+	case stepErr != nil:
+		return stepErr
 	case !s.trusted():
-		return errors.New("this node's copy is not ready: " + cmp.Or(s.spec.On(s.node).Problem, s.waitsForPeer()) + "; holt volume list has the next step")
+		cause := cmp.Or(s.spec.On(s.node).Problem, s.waitsForPeer())
+		return fmt.Errorf("this node's copy is not ready: %s; run holt volume list to see what to do next", cause)
 	}
 	return errors.New("this node's copy is being promoted")
 }

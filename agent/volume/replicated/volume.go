@@ -1,7 +1,6 @@
 package replicated
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,15 +20,18 @@ import (
 )
 
 const (
-	// retry is the delay before a command or a write is repeated. For a command it doubles up to lastRetry.
-	retry     = 250 * time.Millisecond
-	lastRetry = 16 * time.Second
-	// patience limits a request to a server, and the wait for a frozen primary's question.
-	patience = 5 * time.Second
+	// minRetryDelay is the delay before a DRBD command or a write to the record is retried. For a command, the delay
+	// doubles up to maxRetryDelay.
+	minRetryDelay = 250 * time.Millisecond
+	maxRetryDelay = 16 * time.Second
+	// requestTimeout limits each request to a server.
+	requestTimeout = 5 * time.Second
+	// questionTimeout is how long a primary may be frozen without an open question before it is made to ask again.
+	questionTimeout = 5 * time.Second
 )
 
 // commandBackoff sets the delay before a DRBD command is repeated.
-var commandBackoff = backoff.Policy{First: retry, Max: lastRetry}
+var commandBackoff = backoff.Policy{First: minRetryDelay, Max: maxRetryDelay}
 
 // volume is the node's copy of one replicated volume.
 type volume struct {
@@ -37,36 +39,42 @@ type volume struct {
 	name string
 	log  *slog.Logger
 	wake chan struct{}
-	turn chan struct{} // full during a step
+	turn chan struct{} // a lock that is held during each step; see inTurn
 
 	// Guarded by Manager.mu.
 	record             *copies.VolumeCopies // nil if it is unknown, or the copy is being dropped
 	note               note
 	polled             drbd.Status
-	calls              int    // the questions without an answer
-	conflict           string // why the copies stay apart until a person decides
+	calls              int    // the number of DRBD's questions that have no answer yet
+	conflict           string // why the copies stay apart until an administrator chooses one
 	hasWorker, dropped bool
 
 	// Guarded by turn.
-	tries           map[drbd.Command]try
-	failure         error     // of the last command, or of the disk
-	written         string    // the revision over which this agent has written
-	extended, sized int64     // the sizes of the last Extend and Resize
-	unasked         time.Time // since when the device is frozen without a question
-	aborted         bool
+	attempts              map[drbd.Command]attempt
+	failure               error     // of the last command, or of the disk
+	reportedRevision      string    // the last revision of the record that report tried to replace
+	extendedTo, resizedTo int64     // the sizes of the last Extend and Resize
+	unaskedSince          time.Time // when the device was first seen frozen without an open question
+	podsKilled            bool
 }
 
-// try paces a command that has failed, or whose effect does not last.
-type try struct {
+// attempt holds the backoff of a command that has failed, or whose effect does not last.
+type attempt struct {
 	next  time.Time
 	delay time.Duration
 	count int
 }
 
-// add needs mu, except in Open.
+// add registers a new volume. The caller holds mu, unless the Manager is still being opened.
 func (m *Manager) add(name string) *volume {
-	v := &volume{m: m, name: name, log: m.cfg.Log.With("volume", name), wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
-		tries: map[drbd.Command]try{}}
+	v := &volume{
+		m:        m,
+		name:     name,
+		log:      m.cfg.Log.With("volume", name),
+		wake:     make(chan struct{}, 1),
+		turn:     make(chan struct{}, 1),
+		attempts: map[drbd.Command]attempt{},
+	}
 	m.volumes[name] = v
 	raise(m.added)
 	return v
@@ -78,7 +86,8 @@ func (v *volume) locked(f func()) {
 	f()
 }
 
-// inTurn calls f in the volume's turn. A device may hang, so inTurn returns when ctx ends.
+// inTurn calls f while holding the volume's turn. Because a device may hang, inTurn returns as soon as ctx is canceled. In
+// that case f keeps running, and keeps the turn until it returns.
 func (v *volume) inTurn(ctx context.Context, f func() error) error {
 	select {
 	case v.turn <- struct{}{}:
@@ -91,53 +100,57 @@ func (v *volume) inTurn(ctx context.Context, f func() error) error {
 	})
 }
 
-// errPending is the result of a step that must be repeated soon, and has nothing to tell.
-var errPending = errors.New("the copy is not yet as its record asks")
+// errPending means that the step should be repeated soon, and that there is nothing to log.
+var errPending = errors.New("this node's copy is still being set up")
 
-// run is the worker. It ends with ctx, or when the volume is dropped.
+// run is the volume's worker. It returns when ctx is canceled or the volume is dropped.
 func (v *volume) run(ctx context.Context) {
-	for told, dropped := "", false; ctx.Err() == nil && !dropped; v.locked(func() { dropped = v.dropped }) {
-		delay := retry
-		switch _, err := v.step(ctx); {
+	lastLogged := ""
+	dropped := false
+	for ctx.Err() == nil && !dropped {
+		delay := minRetryDelay
+		_, err := v.step(ctx)
+		switch {
 		case err == nil:
-			told = ""
-			delay = lastRetry
-		case err != errPending && ctx.Err() == nil && err.Error() != told:
-			told = err.Error()
-			v.log.Warn("a replicated volume is not as its record asks; it is tried again", "error", err)
+			lastLogged = ""
+			delay = maxRetryDelay
+		case err != errPending && ctx.Err() == nil && err.Error() != lastLogged:
+			lastLogged = err.Error()
+			v.log.Warn("cannot reconcile a replicated volume; will retry", "error", err)
 		}
 		sleep.OrWake(ctx, delay, v.wake)
+		v.locked(func() { dropped = v.dropped })
 	}
 }
 
-// step takes one step, and returns the situation before it.
+// step moves the device one step closer to what the record specifies, and returns the situation that it found before acting.
+// It returns the zero situation if it did not get that far.
 func (v *volume) step(ctx context.Context) (situation, error) {
-	seen := make(chan situation, 1)
+	seen := make(chan situation, 1) // a channel, because the function below may still be running when inTurn returns
 	err := v.inTurn(ctx, func() error {
 		var record *copies.VolumeCopies
 		v.locked(func() { record = v.record })
 		s, err := v.look(record)
-		if err != nil || s.resource.Minor == 0 {
+		if err != nil {
 			return err
 		}
-		if record == nil && s.kernel.Connection == drbd.Down {
-			return v.drop() // the note has outlived its device, and would keep the port from the next volume
+		if s.resource.Minor == 0 {
+			return nil // neither a record nor a note says which device this is
 		}
-		if err := v.remember(func(n *note) {
+		if record == nil && s.kernel.Connection == drbd.Down {
+			return v.drop() // the note has outlived its device, and would keep the next volume from using the port
+		}
+
+		err = v.updateNote(func(n *note) {
 			n.Minor = s.resource.Minor
-			n.Met = s.met || n.Met && s.kernel.Connection != drbd.Down
-		}); err != nil {
+			metEarlier := n.Met && s.kernel.Connection != drbd.Down
+			n.Met = s.met || metEarlier
+		})
+		if err != nil {
 			return err
 		}
 		seen <- s
-		if err := v.endLostPods(s); err != nil {
-			return err
-		}
-		acted := v.act(s)
-		if s.spec == nil {
-			return acted
-		}
-		return cmp.Or(v.report(ctx, s), acted, v.grow(s))
+		return v.reconcile(ctx, s)
 	})
 	select {
 	case s := <-seen:
@@ -147,82 +160,137 @@ func (v *volume) step(ctx context.Context) (situation, error) {
 	}
 }
 
-// endLostPods comes before Abandon, which tells the pods that their last writes have succeeded.
-func (v *volume) endLostPods(s situation) error {
-	if !s.lost() || !s.wanted || v.aborted {
-		v.aborted = v.aborted && s.lost() && s.wanted
-		return nil
+// reconcile acts on a situation and reports it in the record. The caller holds the turn.
+func (v *volume) reconcile(ctx context.Context, s situation) error {
+	// Kill the pods before act runs Abandon. Abandon unblocks their pending writes, and they would take those for committed.
+	if err := v.killPodsIfLost(s); err != nil {
+		return err
 	}
-	v.log.Warn("this node has lost a volume in use; its pods here are killed", "primary", s.spec.Mirror.Primary, "device", s.kernel)
-	err := v.m.Images.Abort(v.name)
-	v.aborted = err == nil
-	return err
+	actErr := v.act(s)
+	if s.spec == nil {
+		return actErr
+	}
+
+	// Report even if act failed, because that is how the failure gets into the record. Growing depends on neither of them.
+	reportErr := v.report(ctx, s)
+	growErr := v.grow(s)
+	switch {
+	case reportErr != nil:
+		return reportErr
+	case actErr != nil:
+		return actErr
+	}
+	return growErr
 }
 
-// act runs the command that the rules ask for. It returns nil only if there is none.
+// killPodsIfLost kills the volume's pods if this node can no longer be its primary. It does so once for each loss.
+func (v *volume) killPodsIfLost(s situation) error {
+	if !s.lost() || !s.usedHere {
+		v.podsKilled = false
+		return nil
+	}
+	if v.podsKilled {
+		return nil
+	}
+	v.log.Warn("this node has lost a volume that is in use; killing its pods", "primary", s.spec.Mirror.Primary, "device", s.kernel)
+	if err := v.m.Images.Abort(v.name); err != nil {
+		return err
+	}
+	v.podsKilled = true
+	return nil
+}
+
+// act runs the command that the rules call for, unless that command is backing off. It returns nil only if there is no command
+// to run. After a successful command it returns errPending, because another one may follow.
 func (v *volume) act(s situation) error {
 	v.observe(s)
-	command := cmp.Or(s.command(), v.askAgain(s))
+	command := s.command()
+	fallback := v.askAgain(s) // called in every step, because it tracks how long the device has been frozen
+	if command == "" {
+		command = fallback
+	}
 	if command == "" {
 		return nil
 	}
-	t := v.tries[command]
-	if time.Now().Before(t.next) {
-		return cmp.Or(v.failure, errPending)
+
+	last := v.attempts[command]
+	if time.Now().Before(last.next) {
+		if v.failure != nil {
+			return v.failure
+		}
+		return errPending
 	}
+
 	err := v.do(command, s.resource)
-	if command != drbd.Remove || err != nil {
+	if command != drbd.Remove || err != nil { // removing a device does not repair its failed disk
 		v.failure = err
 	}
-	t.delay = commandBackoff.Next(t.delay)
-	t.count++
-	if command == drbd.Promote || command == drbd.Demote {
-		t.delay = min(t.delay, 4*retry) // a pod waits
-	}
-	t.next = time.Now().Add(t.delay)
-	v.tries[command] = try{}
-	if err != nil || command == drbd.Connect || command == drbd.Attach { // these two can be undone at once, by the peer or the disk
-		v.tries[command] = t
+
+	// The peer can undo a Connect at once, and the disk an Attach, so these two back off even when they succeed.
+	if err != nil || command == drbd.Connect || command == drbd.Attach {
+		v.attempts[command] = last.backOff(command)
+	} else {
+		v.attempts[command] = attempt{}
 	}
 	raise(v.wake)
-	return cmp.Or(err, errPending)
+	if err != nil {
+		return err
+	}
+	return errPending
 }
 
-// observe notes a disk that has failed, and forgets the trouble that has passed.
+// backOff counts one more run of the command, and schedules the next one.
+func (a attempt) backOff(command drbd.Command) attempt {
+	a.count++
+	a.delay = commandBackoff.Next(a.delay)
+	podIsWaiting := command == drbd.Promote || command == drbd.Demote
+	if podIsWaiting {
+		a.delay = min(a.delay, 4*minRetryDelay)
+	}
+	a.next = time.Now().Add(a.delay)
+	return a
+}
+
+// observe records a disk failure, and clears the failures and conflicts that are over.
 func (v *volume) observe(s situation) {
-	switch k := s.kernel; {
-	case k.Linked() && k.Disk == drbd.Diskless:
-		v.failure = fmt.Errorf("%w: its disk has failed a request; read dmesg", drbd.ErrDisk)
-		v.tries[drbd.Attach] = try{next: time.Now().Add(lastRetry), delay: lastRetry}
-	case k.Connection == drbd.Connected || k.Connection == drbd.Syncing && k.Disk == drbd.Inconsistent:
-		delete(v.tries, drbd.Connect)
+	k := s.kernel
+	if k.Linked() && k.Disk == drbd.Diskless {
+		v.failure = fmt.Errorf("%w: its disk returned an I/O error; check dmesg", drbd.ErrDisk)
+		v.attempts[drbd.Attach] = attempt{next: time.Now().Add(maxRetryDelay), delay: maxRetryDelay}
+		return
+	}
+
+	isResyncTarget := k.Connection == drbd.Syncing && k.Disk == drbd.Inconsistent
+	if k.Connection == drbd.Connected || isResyncTarget {
+		delete(v.attempts, drbd.Connect)
 		v.locked(func() { v.conflict = "" })
-		fallthrough
-	case k.Disk > drbd.Diskless:
-		if s.command() == "" {
-			v.failure = nil
-		}
+	}
+	if k.Disk > drbd.Diskless && s.command() == "" {
+		v.failure = nil
 	}
 }
 
-// askAgain makes a frozen primary repeat its question, if the handler was killed. The kernel asks at the end of each connection.
+// askAgain returns Disconnect if a primary has been frozen for too long without an open question, which happens when DRBD's
+// handler was killed. The kernel asks whenever a connection closes, so disconnecting makes it ask again.
 func (v *volume) askAgain(s situation) drbd.Command {
 	var calls int
 	v.locked(func() { calls = v.calls })
 	switch {
 	case !s.kernel.Frozen || calls > 0 || s.spec == nil:
-		v.unasked = time.Time{}
-	case v.unasked.IsZero():
-		v.unasked = time.Now()
-	case time.Since(v.unasked) > patience:
-		v.unasked = time.Now()
+		v.unaskedSince = time.Time{}
+	case v.unaskedSince.IsZero():
+		v.unaskedSince = time.Now()
+	case time.Since(v.unaskedSince) > questionTimeout:
+		v.unaskedSince = time.Now()
 		return drbd.Disconnect
 	}
 	return ""
 }
 
+// do runs a DRBD command. It updates the note first, so that an agent that crashes after an Attach does not find Met still
+// set.
 func (v *volume) do(command drbd.Command, r drbd.Resource) error {
-	err := v.remember(func(n *note) {
+	err := v.updateNote(func(n *note) {
 		switch command {
 		case drbd.Attach:
 			*n = note{Minor: r.Minor}
@@ -230,65 +298,76 @@ func (v *volume) do(command drbd.Command, r drbd.Resource) error {
 			n.Link = hashOf(r.Link)
 		}
 	})
-	if err == nil {
-		err = v.m.cfg.Engine.Do(command, r)
-	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", command, err)
 	}
-	v.log.Info("a DRBD device was changed", "command", command, "minor", r.Minor)
+	if err := v.m.cfg.Engine.Do(command, r); err != nil {
+		return fmt.Errorf("%s: %w", command, err)
+	}
+	v.log.Info("changed a DRBD device", "command", command, "minor", r.Minor)
 	return nil
 }
 
-// grow makes the device follow the images.
+// grow enlarges the DRBD device after the disk images have grown. Each node extends its own side, and then the primary
+// resizes the device.
 func (v *volume) grow(s situation) error {
 	r := s.resource
 	k := s.kernel
-	if k.Disk > drbd.Diskless && v.extended != r.Size {
+	if k.Disk > drbd.Diskless && v.extendedTo != r.Size {
 		if err := v.m.cfg.Engine.Do(drbd.Extend, r); err != nil {
 			return err
 		}
-		v.extended = r.Size
+		v.extendedTo = r.Size
 	}
-	if !k.Primary || k.Connection != drbd.Connected || min(k.Disk, k.PeerDisk) != drbd.UpToDate || v.sized == r.SharedSize || !s.wanted {
+
+	inSync := k.Connection == drbd.Connected && k.Disk == drbd.UpToDate && k.PeerDisk == drbd.UpToDate
+	canResize := k.Primary && s.usedHere && inSync
+	if !canResize || v.resizedTo == r.SharedSize {
 		return nil
 	}
 	err := v.m.cfg.Engine.Do(drbd.Resize, r)
-	if err == nil {
-		v.sized = r.SharedSize
-	} else if errors.Is(err, drbd.ErrPeerSmaller) {
+	if errors.Is(err, drbd.ErrPeerSmaller) {
 		return errPending
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	v.resizedTo = r.SharedSize
+	return nil
 }
 
-// report writes the record, if it differs from what the kernel has said.
+// report updates the record if it differs from the kernel's status.
 func (v *volume) report(ctx context.Context, s situation) error {
 	next := s.record.DeepCopy()
 	next.Spec = s.report()
 	own := next.Spec.On(s.node)
-	own.Failed, own.Problem = errors.Is(v.failure, drbd.ErrDisk), v.problem(s, own)
-	if v.failure != nil && s.kernel.Connection == drbd.Down { // as without the module
+	own.Failed = errors.Is(v.failure, drbd.ErrDisk)
+	own.Problem = v.problem(s, own)
+	if v.failure != nil && s.kernel.Connection == drbd.Down { // for example, because the kernel module is missing
 		own.Waiting = own.State == copies.Current && !own.Failed
 	}
 	if s.kernel.Disk > drbd.Diskless {
 		own.Address = v.m.cfg.Address.String()
 	} else if v.failure == nil {
-		own.Failed, own.Problem = s.spec.On(s.node).Failed, s.spec.On(s.node).Problem // nothing is known yet
+		// Nothing is known about the disk yet, so keep what the record says.
+		recorded := s.spec.On(s.node)
+		own.Failed = recorded.Failed
+		own.Problem = recorded.Problem
 	}
-	if reflect.DeepEqual(&next.Spec, s.spec) || v.written == next.ResourceVersion {
+	if reflect.DeepEqual(&next.Spec, s.spec) || v.reportedRevision == next.ResourceVersion {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	err := v.m.cfg.API.Update(ctx, next)
 	if err != nil && !apierrors.IsConflict(err) {
 		return err
 	}
-	v.written = s.record.ResourceVersion // the watch brings the next revision
+	v.reportedRevision = s.record.ResourceVersion // even after a conflict, the watch delivers the next revision
 	return nil
 }
 
+// problem returns the text for the copy's Problem field, or "" if the copy is fine.
 func (v *volume) problem(s situation, own *copies.Copy) string {
 	var conflict string
 	v.locked(func() { conflict = v.conflict })
@@ -299,29 +378,33 @@ func (v *volume) problem(s situation, own *copies.Copy) string {
 		return conflict
 	case own.Waiting:
 		return s.waitsForPeer()
-	case v.tries[drbd.Connect].count > 4:
-		return fmt.Sprintf("DRBD keeps closing the connection; read dmesg, and check that no program has the TCP port %d", s.resource.Minor)
+	case v.attempts[drbd.Connect].count > 4:
+		return fmt.Sprintf("DRBD keeps closing the connection; check dmesg, and make sure that no other program uses TCP port %d", s.resource.Minor)
 	}
 	return ""
 }
 
-// drop needs the turn.
+// drop removes the device and its note, and forgets the volume unless a new record has arrived. The caller holds the turn.
 func (v *volume) drop() error {
 	s, err := v.look(nil)
-	if err == nil && s.kernel.Frozen {
-		if s.wanted {
-			err = v.m.Images.Abort(v.name)
-		}
-		if err == nil {
-			err = v.do(drbd.Abandon, s.resource)
-		}
-	}
-	if err == nil {
-		err = v.do(drbd.Remove, s.resource)
-	}
 	if err != nil {
 		return err
 	}
+	if s.kernel.Frozen {
+		// As in reconcile, the pods must be killed before Abandon unblocks their writes.
+		if s.usedHere {
+			if err := v.m.Images.Abort(v.name); err != nil {
+				return err
+			}
+		}
+		if err := v.do(drbd.Abandon, s.resource); err != nil {
+			return err
+		}
+	}
+	if err := v.do(drbd.Remove, s.resource); err != nil {
+		return err
+	}
+
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	if err := os.Remove(v.notePath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
