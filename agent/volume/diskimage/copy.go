@@ -13,15 +13,15 @@ import (
 // ErrNoReflink means that the host's file system cannot share blocks between two files.
 var ErrNoReflink = errors.New("the node's file system has no reflinks")
 
-// Reflink returns a nameless file with the content that the image has at one instant. It is fast, and copies no data.
-// Each write to the image needs new blocks until the file is closed. The name scratch is used for a moment.
+// Reflink returns an unlinked file that is a point-in-time copy of the image. It is fast because it copies no data, but
+// every write to the image needs new blocks until the file is closed. The path scratch is used briefly.
 func Reflink(path, scratch string) (*os.File, error) {
 	from, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer from.Close()
-	to, err := createAnew(scratch)
+	to, err := recreate(scratch)
 	if err != nil {
 		return nil, err
 	}
@@ -39,9 +39,9 @@ func Reflink(path, scratch string) (*os.File, error) {
 	return nil, err
 }
 
-// CanReflink reports whether Reflink works in the folder of scratch.
+// CanReflink reports whether Reflink works in the directory of scratch.
 func CanReflink(scratch string) bool {
-	empty, err := createAnew(scratch)
+	empty, err := recreate(scratch)
 	if err != nil {
 		return false
 	}
@@ -58,7 +58,7 @@ func OpenDevice(device string) (*os.File, error) {
 	return os.OpenFile(device, os.O_RDONLY|unix.O_DIRECT, 0)
 }
 
-const chunk = 1 << 20
+const chunkSize = 1 << 20
 
 // Copy writes the content of a file or device into a new image, which is all zeros. It reads only the written parts of a file.
 func Copy(ctx context.Context, to, from *os.File) error {
@@ -66,25 +66,30 @@ func Copy(ctx context.Context, to, from *os.File) error {
 	if err != nil {
 		return err
 	}
-	if room, err := to.Seek(0, io.SeekEnd); err != nil || room < size {
-		return errors.Join(err, errors.New("the source has grown meanwhile"))
+	room, err := to.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
 	}
-	memory, err := unix.Mmap(-1, 0, 2*chunk, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned for O_DIRECT
+	if room < size {
+		return errors.New("the source has grown since the copy was started")
+	}
+
+	memory, err := unix.Mmap(-1, 0, 2*chunkSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned for O_DIRECT
 	if err != nil {
 		return err
 	}
 	defer func() { _ = unix.Munmap(memory) }()
-	buffer := memory[:chunk]
-	zeros := memory[chunk:]
+	buffer := memory[:chunkSize]
+	zeros := memory[chunkSize:]
 	_ = unix.Fadvise(int(from.Fd()), 0, 0, unix.FADV_RANDOM) // unwritten blocks count as data once they are read ahead
 	defer func() { _ = unix.Fadvise(int(from.Fd()), 0, 0, unix.FADV_DONTNEED) }()
-	for at := int64(0); at < size && ctx.Err() == nil; at += chunk {
+	for at := int64(0); at < size && ctx.Err() == nil; at += chunkSize {
 		if data, err := unix.Seek(int(from.Fd()), at, unix.SEEK_DATA); err == unix.ENXIO {
 			break
 		} else if err == nil { // a device has no holes
-			at = data - data%chunk
+			at = data - data%chunkSize
 		}
-		part := buffer[:min(chunk, size-at)]
+		part := buffer[:min(chunkSize, size-at)]
 		if _, err := from.ReadAt(part, at); err != nil {
 			return err
 		}

@@ -19,7 +19,8 @@ import (
 func mounted(t *testing.T) (dir, image string) {
 	testkit.RequireRoot(t)
 	t.Parallel()
-	image, dir = filepath.Join(t.TempDir(), "image"), filepath.Join(t.TempDir(), "mount")
+	image = filepath.Join(t.TempDir(), "image")
+	dir = filepath.Join(t.TempDir(), "mount")
 	testkit.Must(t, Create(image, 32<<20, func(f *os.File) error { return Format(f.Name(), Ext4) }))
 	device, err := loop.Attach(image)
 	testkit.Must(t, err)

@@ -22,13 +22,13 @@ const ext4Features = "none,has_journal,ext_attr,resize_inode,dir_index,filetype,
 const xfsFeatures = "-m:crc=1 -m:finobt=1 -m:reflink=1 -m:bigtime=1 -m:inobtcount=1 -m:rmapbt=0 -m:metadir=0 " +
 	"-i:sparse=1 -i:nrext64=0 -i:exchange=0 -n:parent=0"
 
-// Check returns an error that names the package to install, unless this machine can make and grow such file systems.
+// Check verifies that this machine can create and grow such file systems. Its error says which package to install.
 func Check(fsType string) error {
 	switch fsType {
 	case Ext4:
-		return need("e2fsprogs", "mkfs.ext4", "e2fsck", "resize2fs")
+		return requirePrograms("e2fsprogs", "mkfs.ext4", "e2fsck", "resize2fs")
 	case XFS:
-		return need("xfsprogs", "mkfs.xfs", "xfs_growfs")
+		return requirePrograms("xfsprogs", "mkfs.xfs", "xfs_growfs")
 	}
 	return problem.WithNextStep(fmt.Errorf("the file system %q is unknown", fsType), "use ext4 or xfs")
 }
@@ -39,7 +39,7 @@ func Format(path, fsType string) error {
 		return err
 	}
 	if fsType == XFS {
-		usage, _ := Output("mkfs.xfs") // it fails for lack of a device
+		usage, _ := Output("mkfs.xfs") // without a device, it fails and prints its usage
 		return Run("mkfs.xfs", append(knownFeatures(usage), "-q", "-f", "-K", "-b", "size=4096", "-s", "size=512", path)...)
 	}
 	extended := "nodiscard"
@@ -50,7 +50,7 @@ func Format(path, fsType string) error {
 		"-O", ext4Features, "-E", extended, path)
 }
 
-// knownFeatures leaves out the features that an older mkfs.xfs lacks in its usage.
+// knownFeatures returns the arguments for xfsFeatures, without those that an older mkfs.xfs does not list in its usage.
 func knownFeatures(usage string) (args []string) {
 	for feature := range strings.FieldsSeq(xfsFeatures) {
 		flag, setting, _ := strings.Cut(feature, ":")
@@ -61,9 +61,11 @@ func knownFeatures(usage string) (args []string) {
 	return args
 }
 
-// Formatted reports whether Format has finished on a device. mkfs.ext4 writes its magic number last, and mkfs.xfs clears a flag.
+// Formatted reports whether Format has finished on a device. mkfs.ext4 writes its magic number last, and mkfs.xfs clears a
+// flag.
 func Formatted(device string) (bool, error) {
-	const ext4Magic, xfsInProgress = 1080, 126 // offsets
+	const ext4MagicOffset = 1080
+	const xfsInProgressOffset = 126
 	f, err := os.Open(device)
 	if err != nil {
 		return false, err
@@ -73,5 +75,7 @@ func Formatted(device string) (bool, error) {
 	if _, err := f.ReadAt(head, 0); err != nil {
 		return false, err
 	}
-	return string(head[ext4Magic:][:2]) == "\x53\xef" || string(head[:4]) == "XFSB" && head[xfsInProgress] == 0, nil
+	isExt4 := string(head[ext4MagicOffset:][:2]) == "\x53\xef"
+	isXFS := string(head[:4]) == "XFSB" && head[xfsInProgressOffset] == 0
+	return isExt4 || isXFS, nil
 }

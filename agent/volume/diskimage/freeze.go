@@ -18,15 +18,17 @@ const (
 	thawRequest   = 0xc0045878
 )
 
-// guardScript thaws the folder $0 if its input ends without a line. That happens when the agent dies or executes another binary.
+// guardScript thaws the directory $0 if its input ends without a line. That happens when the agent dies or executes another
+// binary.
 const guardScript = `trap '' HUP INT TERM; read -r line || exec fsfreeze --unfreeze "$0"`
 
 // ErrFrozen means that another program has frozen the file system.
 var ErrFrozen = errors.New("another program has frozen the file system")
 
-// WhileFrozen calls f while the file system at dir is consistent on its device. Writers wait meanwhile.
+// WhileFrozen freezes the file system at dir, so that it is consistent on its device, and calls f. Writers block until f
+// returns. A guard process thaws the file system if the agent dies in the meantime.
 func WhileFrozen(dir string, f func() error) error {
-	if err := need("util-linux", "fsfreeze"); err != nil {
+	if err := requirePrograms("util-linux", "fsfreeze"); err != nil {
 		return err
 	}
 	guard := exec.Command("/bin/sh", "-c", guardScript, dir)
@@ -49,13 +51,13 @@ func WhileFrozen(dir string, f func() error) error {
 	}
 	failpoint.Here(failpoint.DiskImageFrozen)
 	err = f()
-	if thawErr := ioctl(dir, thawRequest); thawErr != nil { // with EINVAL, another program has let the writers go on
+	if thawErr := ioctl(dir, thawRequest); thawErr != nil { // EINVAL means that another program thawed it while f was running
 		return errors.Join(err, fmt.Errorf("thaw %s: %w", dir, thawErr))
 	}
 	return err
 }
 
-// Thaw lets the writers of the file system that is mounted at dir go on. It may be frozen or not.
+// Thaw unfreezes the file system that is mounted at dir. It does nothing if the file system is not frozen.
 func Thaw(dir string) { _ = ioctl(dir, thawRequest) }
 
 func ioctl(dir string, request uint) error {

@@ -16,8 +16,8 @@ import (
 // noCopyOnWrite is FS_NOCOW_FL. Without it, btrfs needs new blocks for each overwrite.
 const noCopyOnWrite = 0x00800000
 
-// Create makes an image of size bytes. fill gets the image under a temporary name, while it is all zeros.
-// After an error, nothing is left.
+// Create creates an image of size bytes. fill receives the image under a temporary name, while it is all zeros. If Create
+// fails, it leaves no temporary file behind.
 func Create(path string, size int64, fill func(*os.File) error) error {
 	// The temporary file is a new inode, so the mkfs of a killed agent cannot write to it.
 	return datadir.Write(path, datadir.Options{}, func(f *os.File) error {
@@ -34,8 +34,8 @@ func Create(path string, size int64, fill func(*os.File) error) error {
 	})
 }
 
-// createAnew creates an empty file with the same flags as an image, in place of any file at path.
-func createAnew(path string) (*os.File, error) {
+// recreate creates an empty file with the same flags as an image, in place of any file at path.
+func recreate(path string) (*os.File, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func createAnew(path string) (*os.File, error) {
 // disableCopyOnWrite has an effect only while the file is empty.
 func disableCopyOnWrite(f *os.File) {
 	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
-		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite)) // other file systems refuse it
+		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite)) // other file systems reject the flag
 	}
 }
 
@@ -62,7 +62,7 @@ func finish(f *os.File, size int64) error {
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // the loop device does not use the cache
 	var host unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &host) == nil && host.Type == unix.XFS_SUPER_MAGIC && Reserved(f.Name()) >= size {
-		return nil // XFS demands free space also for a range that is allocated
+		return nil // XFS requires free space even to allocate a range that is already allocated
 	}
 	if err := reserve(f, 0, size); err != nil {
 		return err
@@ -76,8 +76,9 @@ func reserve(f *os.File, from, to int64) error {
 	for err == unix.EINTR {
 		err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, from, to-from)
 	}
-	if err == unix.EOPNOTSUPP || err == nil && Reserved(f.Name()) < to-from {
-		return fmt.Errorf("the file system of %s cannot reserve space; use ext4, XFS or btrfs for the data folder", f.Name())
+	hadNoEffect := err == nil && Reserved(f.Name()) < to-from
+	if err == unix.EOPNOTSUPP || hadNoEffect {
+		return fmt.Errorf("the file system of %s cannot reserve space; use ext4, XFS or btrfs for the data directory", f.Name())
 	}
 	if err != nil {
 		return fmt.Errorf("reserve %d MiB for %s: %w", (to-from)>>20, f.Name(), err)

@@ -18,7 +18,8 @@ import (
 const notForFileSystem = "ro rw suid nosuid dev nodev exec noexec atime noatime diratime nodiratime relatime norelatime strictatime " +
 	"defaults auto noauto nofail _netdev"
 
-// Mount repairs the file system on a device if it must, and mounts it for writing. Options of mount points, such as ro, are ignored.
+// Mount repairs the file system on a device if necessary, and mounts it read-write. Options that apply to a mount point,
+// such as ro, are ignored.
 func Mount(device, dir, fsType string, options []string) error {
 	if fsType == Ext4 {
 		if err := checkExt4(device, "-p"); err != nil {
@@ -39,7 +40,7 @@ func Mount(device, dir, fsType string, options []string) error {
 	}
 	for option := range strings.SplitSeq(own+","+strings.Join(options, ","), ",") {
 		if err := setOption(config, option); err != nil {
-			return fmt.Errorf("%s refuses the mount option %q: %w; correct the mountOptions of the PersistentVolume", fsType, option, err)
+			return fmt.Errorf("%s rejects the mount option %q: %w; correct the mountOptions of the PersistentVolume", fsType, option, err)
 		}
 	}
 	err = unix.FsconfigSetString(config, "source", device)
@@ -47,7 +48,7 @@ func Mount(device, dir, fsType string, options []string) error {
 		err = unix.FsconfigCreate(config)
 	}
 	if err != nil {
-		return fmt.Errorf("mount %s as %s with the options %q: %w; dmesg on the node has the reason", device, fsType, options, err)
+		return fmt.Errorf("mount %s as %s with the options %q: %w; see dmesg on the node for the reason", device, fsType, options, err)
 	}
 	mount, err := unix.Fsmount(config, unix.FSMOUNT_CLOEXEC, 0)
 	if err != nil {
@@ -67,7 +68,8 @@ func setOption(config int, option string) error {
 	return unix.FsconfigSetFlag(config, option)
 }
 
-// Unmount undoes Mount, if dir is mounted. It removes dir, which also ends the copies of the mount in other mount namespaces.
+// Unmount undoes Mount, if dir is mounted. It then removes dir, which also detaches the copies of the mount in other mount
+// namespaces.
 func Unmount(dir string) error {
 	if mounts.At(dir) {
 		Thaw(dir) // a frozen file system would keep its device
@@ -85,9 +87,11 @@ func checkExt4(device, flags string) error {
 	if err := Check(Ext4); err != nil {
 		return err
 	}
-	const repaired, damaged = 3, 4 // the last exit code of a repair, and that of errors that are left
+	const repaired = 3 // exit codes 1 to 3 mean that e2fsck has fixed the errors
+	const damaged = 4  // errors remain
 	err := Run("e2fsck", flags, device)
-	switch exit, ok := errors.AsType[*exec.ExitError](err); {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	switch {
 	case ok && exit.ExitCode() > 0 && exit.ExitCode() <= repaired:
 		return nil
 	case ok && exit.ExitCode() == damaged:
@@ -100,10 +104,12 @@ func checkExt4(device, flags string) error {
 func GrowsMounted(fsType string) bool {
 	var sets [2]unix.CapUserData
 	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
-	return fsType != Ext4 || err == nil && sets[0].Effective&(1<<unix.CAP_SYS_RESOURCE) != 0
+	hasCapability := err == nil && sets[0].Effective&(1<<unix.CAP_SYS_RESOURCE) != 0
+	return fsType != Ext4 || hasCapability
 }
 
-// Grow makes a file system fill its device. It must be mounted at dir if GrowsMounted, and unmounted otherwise. Grow may be repeated.
+// Grow grows a file system to the size of its device. The file system must be mounted at dir if GrowsMounted is true, and
+// unmounted otherwise. Grow is safe to repeat.
 func Grow(device, dir, fsType string) error {
 	if err := Check(fsType); err != nil {
 		return err

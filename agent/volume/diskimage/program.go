@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
-func need(pkg string, programs ...string) error {
+func requirePrograms(pkg string, programs ...string) error {
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
 			return problem.WithNextStep(fmt.Errorf("%s is missing", name), "install the package "+pkg)
@@ -23,7 +23,7 @@ func need(pkg string, programs ...string) error {
 	return nil
 }
 
-// Run returns the end of a failed program's output in its error.
+// Run runs a program as Output does. If the program fails, the error includes the end of its output.
 func Run(program string, args ...string) error {
 	text, err := Output(program, args...)
 	if err == nil {
@@ -33,7 +33,8 @@ func Run(program string, args ...string) error {
 	return fmt.Errorf("%s: %w: %s", program, err, plaintext.Tail(plaintext.OneLine(text), 400))
 }
 
-// Output gives the program its own session, and a file instead of a pipe. So no signal ends it together with the agent.
+// Output runs a program and returns its combined output. The program gets its own session, and a file instead of a pipe, so
+// that no signal kills it when the agent stops.
 func Output(program string, args ...string) (string, error) {
 	fd, err := unix.MemfdCreate(program, unix.MFD_CLOEXEC)
 	if err != nil {

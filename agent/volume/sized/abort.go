@@ -7,40 +7,41 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// ErrAborted is the state of a volume from Abort until it is closed.
+// ErrAborted is returned for a volume from the time of Abort until the volume has been closed.
 var ErrAborted = errors.New("this node has lost the volume to its other copy, and must unmount it first")
 
-// Abort kills the pods that use a volume, and returns when the signals are sent. It does not wait for a frozen device.
-// The pods fail, also under the next agent. The volume is closed when they have ended.
+// Abort kills the pods that use a volume. It returns once the signals are sent, without waiting for a frozen device. The
+// pods fail, even if the agent restarts in between, and the volume is closed when they have exited.
 func (m *Manager) Abort(name string) error {
 	v, _ := m.find(name)
 	if v == nil {
 		return nil
 	}
 	var pods []types.UID
-	var errs []error
+	var renameErrs []error
 	v.locked(func() {
 		v.aborted = true
 		for uid, use := range v.pods {
 			if !use.aborted {
-				errs = append(errs, os.Rename(v.file(podPrefix+string(uid)), v.file(abortedPrefix+string(uid))))
+				renameErrs = append(renameErrs, os.Rename(v.file(podPrefix+string(uid)), v.file(abortedPrefix+string(uid))))
 			}
 			v.pods[uid] = podUse{aborted: true, leaving: use.leaving}
 			pods = append(pods, uid)
 		}
 	})
-	var failed error
+	var killErr error
 	for _, uid := range pods {
-		failed = errors.Join(failed, m.cfg.Kill(uid))
+		killErr = errors.Join(killErr, m.cfg.Kill(uid))
 	}
-	if err := errors.Join(errs...); err != nil { // the disk may have failed, and the caller must still free the device
-		m.cfg.Log.Warn("the next agent will not know that a volume was aborted", "volume", name, "error", err)
+	// A failed rename is only logged. The disk may be broken, and the caller must still be able to free the device.
+	if err := errors.Join(renameErrs...); err != nil {
+		m.cfg.Log.Warn("cannot save that a volume was aborted; the agent will not know it after a restart", "volume", name, "error", err)
 	}
 	v.wake.raise()
-	return failed
+	return killErr
 }
 
-// Aborted returns the name of a volume that Abort has taken from the pod, or nothing.
+// Aborted returns the name of a volume that Abort has taken away from the pod, or "" if there is none.
 func (m *Manager) Aborted(pod types.UID) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -1,19 +1,22 @@
-// Package sized keeps this node's copies of the volumes that have a size: those of the classes sized and replicated, and volume snapshots.
-// Each record (package copies) has a worker, which makes, copies, grows and removes the disk image. DESIGN.md has the reasons.
+// Package sized manages the disk images on this node. Volumes of the StorageClasses "sized" and "replicated" are stored in
+// disk images, and so are their snapshots. Each volume has a record (package copies) that lists its copies, and a worker on
+// this node that creates, fills, grows and removes the local copy. DESIGN.md explains the design.
 //
 //	Dir/NAME/image        the disk image
-//	Dir/NAME/copy.json    the copy's ID, and what else the next agent needs
-//	Dir/NAME/pod-UID      empty; the pod uses the volume, or waits for it. Abort renames it to aborted-UID
-//	Dir/NAME/frozen       empty; this agent may have frozen the file system
-//	MountDir/NAME/data    the folder that pods see, in the mounted file system
+//	Dir/NAME/copy.json    the copy's ID, and whatever else the next agent needs
+//	Dir/NAME/pod-UID      empty marker: the pod is using the volume or waiting for it; Abort renames it to aborted-UID
+//	Dir/NAME/frozen       empty marker: this agent may have frozen the file system
+//	MountDir/NAME/data    the directory that pods see, inside the mounted file system
+//
+// Besides pods, a volume can be used by a holder, which is a move, an export or an import (hold.go).
 //
 // Invariants:
 //
-//   - An image that exists is never formatted again, and a missing image is never made again under the same ID.
-//   - Only a record removes an image, and only while no pod and no holder uses it.
-//   - A pod is noted before its volume is opened, and forgotten after the volume is closed.
-//   - Pods and holders exclude each other. After Abort, nobody gets the volume until it was closed.
+//   - An existing image is never formatted again, and a missing image is never recreated under the same ID.
+//   - An image is removed only when its record says so, and only while no pod or holder is using it.
+//   - A pod's marker is written before its volume is opened, and removed after the volume is closed.
+//   - Pods and holders exclude each other. After Abort, nobody can use the volume until it has been closed.
 //   - Observe, Abort, Used and Uses never wait for a volume's device.
 //
-// Any goroutine may call any method, except Observe.
+// All methods except Observe are safe for concurrent use.
 package sized

@@ -21,8 +21,9 @@ const (
 
 var errHeld = errors.New("the volume is being moved, exported or imported")
 
-// Hold opens a volume or a volume snapshot without a pod. path is the folder that pods see, or the block device. The holder
-// writes only with write. It closes its files before release, which fails if the volume was aborted meanwhile.
+// Hold opens a volume or a volume snapshot without a pod. path is the directory that pods see, or the block device. The
+// caller may write to it only if write is true, and must close its files before calling release. release fails if the
+// volume was aborted in the meantime.
 func (m *Manager) Hold(ctx context.Context, name string, write bool) (path string, release func() error, err error) {
 	kind := holdToRead
 	if write {
@@ -38,26 +39,31 @@ func (m *Manager) Hold(ctx context.Context, name string, write bool) (path strin
 		return v.checkServes(record)
 	}
 	return m.hold(ctx, name, kind, check, func(v *volume, record *copies.VolumeCopies) (string, error) {
-		for end := time.Now().Add(lastRetry); ; { // a pod repeats a refused Mirror.Open, and a command would fail
+		// Retry a failed Mirror.Open for a while. A pod would retry by itself, but a command would simply fail.
+		deadline := time.Now().Add(maxRetryDelay)
+		for {
 			path, err := v.serve(ctx, record)
-			if err == nil || !v.refused || time.Now().After(end) || !sleep.For(ctx, firstRetry) {
+			shouldRetry := err != nil && v.openFailed && !time.Now().After(deadline)
+			if !shouldRetry || !sleep.For(ctx, minRetryDelay) {
 				return path, err
 			}
 		}
 	})
 }
 
-// HoldImage returns the Current or Joining disk image of a volume without a Mirror. Until release, it is not mounted and does not grow.
+// HoldImage returns the Current or Joining disk image of a volume that is not replicated. Until release is called, the
+// image is neither mounted nor grown.
 func (m *Manager) HoldImage(ctx context.Context, name string) (file string, release func() error, err error) {
 	check := func(v *volume, record *copies.VolumeCopies) error {
 		if record.Spec.Mirror != nil || m.obsolete(record) {
 			return errors.New("this node's copy is replicated, replaced or deleted")
 		}
-		return v.checkMade(record)
+		return v.checkCreated(record)
 	}
 	return m.hold(ctx, name, holdImage, check, func(v *volume, _ *copies.VolumeCopies) (string, error) { return v.image, nil })
 }
 
+// hold calls check, registers a holder and calls open, all while holding the volume's turn.
 func (m *Manager) hold(ctx context.Context, name string, kind holdKind, check func(*volume, *copies.VolumeCopies) error,
 	open func(*volume, *copies.VolumeCopies) (string, error)) (path string, release func() error, err error) {
 	h := &holder{}
@@ -77,7 +83,7 @@ func (m *Manager) hold(ctx context.Context, name string, kind holdKind, check fu
 	return path, h.end, nil
 }
 
-// holder is one hold. Its end can come before its beginning, if the caller has given up.
+// holder represents one hold. If the caller gives up waiting, end may be called before begin, which then fails.
 type holder struct {
 	mu    sync.Mutex
 	v     *volume // nil unless it is held; guarded by mu
@@ -98,13 +104,15 @@ func (h *holder) begin(v *volume, kind holdKind) (err error) {
 		case v.holds > 0 && (kind != holdToRead || v.holdKind != holdToRead):
 			err = errHeld
 		default:
-			h.v, v.holds, v.holdKind = v, v.holds+1, kind
+			h.v = v
+			v.holds++
+			v.holdKind = kind
 		}
 	})
 	return err
 }
 
-// end leaves the closing to the worker.
+// end releases the hold. The worker closes the volume afterwards.
 func (h *holder) end() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,7 +1,6 @@
 package sized
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,12 +16,14 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// This file has the life of a disk image: it is made, grows, and is removed.
+// This file creates, grows and removes disk images.
 
+// errLost is wrapped by the errors that mean that a copy's data is gone. Its text is the next step for the user.
 var errLost = errors.New("put the file back, or delete the claim and restore its data from a backup")
 
-// wanted is the size of each image of a record. A clone can be larger than its Request, and its peer must hold it.
-func wanted(record *copies.VolumeCopies) int64 {
+// desiredSize returns the size that every image of a record should have. A clone can be larger than its Request, and its
+// peer must be just as large.
+func desiredSize(record *copies.VolumeCopies) int64 {
 	size := record.Spec.Request
 	for _, c := range record.Spec.Copies {
 		if c.State != copies.Retired {
@@ -32,37 +33,37 @@ func wanted(record *copies.VolumeCopies) int64 {
 	return size
 }
 
-// moving reports whether a second node gets the image of a volume without a Mirror.
+// moving reports whether a volume that is not replicated is being moved to another node.
 func moving(record *copies.VolumeCopies) bool {
 	return record.Spec.Mirror == nil && slices.ContainsFunc(record.Spec.Copies, func(c copies.Copy) bool { return c.State == copies.Joining })
 }
 
-// filled returns the bytes that the file system is known to fill.
+// filled returns how many bytes of the image the file system is known to cover.
 func (v *volume) filled(record *copies.VolumeCopies) int64 {
 	return max(record.Spec.Capacity, v.state.Capacity)
 }
 
-// ensureImage makes the image of a new copy, and returns the image's size.
+// ensureImage creates the image if the copy is new, and returns the image's size.
 func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (int64, error) {
 	own := v.m.own(record)
 	if record.Spec.Mirror != nil && v.m.cfg.Mirror == nil {
-		return 0, errNoMirror
+		return 0, errNoReplication
 	}
-	// The mirror may replicate any copy that the record keeps, so an earlier Drop does not count for it.
+	// Replication may start again for any copy that the record keeps, so an earlier Mirror.Drop does not count.
 	v.dropped = false
 	replaced := v.state.ID > 0 && own.ID > v.state.ID && own.Size == 0 && own.State != copies.Current
 	if replaced {
 		if err := v.erase(ctx); err != nil {
 			return 0, err
 		}
-		v.dropped = false // erase has dropped the old copy, not the one that is made below
+		v.dropped = false // erase has dropped the old copy, not the one that is created below
 	}
 	size, err := v.imageSize(record)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = v.create(ctx, record)
-		if err == nil {
-			size, err = v.imageSize(record)
+		if err := v.create(ctx, record); err != nil {
+			return 0, err
 		}
+		size, err = v.imageSize(record)
 	}
 	if err != nil {
 		return 0, err
@@ -74,49 +75,55 @@ func (v *volume) ensureImage(ctx context.Context, record *copies.VolumeCopies) (
 	})
 }
 
-// imageSize fails with fs.ErrNotExist if the image is yet to be made, and with errLost if its data is gone.
+// imageSize returns the size of the image. It fails with fs.ErrNotExist if the image has yet to be created, and with
+// errLost if its data is gone.
 func (v *volume) imageSize(record *copies.VolumeCopies) (int64, error) {
 	own := v.m.own(record)
 	size, err := diskimage.Size(v.image)
+	hadData := own.State == copies.Current && record.Spec.Capacity > 0
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && (own.Size > 0 || own.State == copies.Current && record.Spec.Capacity > 0):
+	case errors.Is(err, fs.ErrNotExist) && (own.Size > 0 || hadData):
 		return 0, fmt.Errorf("the disk image %s is missing; %w", v.image, errLost)
 	case err == nil && size < own.Size:
-		return 0, fmt.Errorf("the disk image %s has %d of its %d bytes; %w", v.image, size, own.Size, errLost)
+		return 0, fmt.Errorf("the disk image %s has only %d of its %d bytes; %w", v.image, size, own.Size, errLost)
 	}
 	return size, err
 }
 
-// create makes the image, with the content that the record asks for.
-func (v *volume) create(ctx context.Context, record *copies.VolumeCopies) (err error) {
-	spec := &record.Spec
-	own := v.m.own(record)
-	content := content{size: wanted(record), fill: func(*os.File) error { return nil }}
+// create creates the image, with the content that the record specifies.
+func (v *volume) create(ctx context.Context, record *copies.VolumeCopies) error {
 	if err := os.MkdirAll(v.dir, 0o700); err != nil {
 		return err
 	}
-	switch {
-	case own.State != copies.Current: // a move or a resync fills it
-	case spec.Source != "":
-		content, err = v.contentOfSource(ctx, record)
-	case spec.Mirror != nil: // open formats it through the mirror
-	case spec.FSType == "":
-		content.capacity = content.size
-	default:
-		content.capacity, err = content.size, diskimage.Check(spec.FSType)
-		content.fill = func(f *os.File) error { return diskimage.Format(f.Name(), spec.FSType) }
+	content, contentErr := v.initialContent(ctx, record)
+	// An interrupted attempt may have left a partial image. Free its space even if this attempt cannot go ahead.
+	removeErr := removeFile(v.image + datadir.HalfSuffix)
+	if contentErr != nil {
+		return contentErr
 	}
-	if err = cmp.Or(err, removeFile(v.image+datadir.HalfSuffix), v.m.checkRoom(content.size, content.size)); err != nil {
+	if removeErr != nil {
+		return removeErr
+	}
+	if err := v.m.checkRoom(content.size, content.size); err != nil {
 		return err
 	}
-	err = v.note(func(s *state) { *s = state{ID: own.ID, Mirrored: spec.Mirror != nil, Capacity: content.capacity} })
-	if err = cmp.Or(err, datadir.Sync(v.m.cfg.Dir), datadir.Sync(filepath.Dir(v.m.cfg.Dir))); err != nil {
+
+	// Save the state before the image exists, because the next agent would adopt an image that has no state.
+	initial := state{ID: v.m.own(record).ID, Mirrored: record.Spec.Mirror != nil, Capacity: content.capacity}
+	if err := v.note(func(s *state) { *s = initial }); err != nil {
 		return err
+	}
+	for _, dir := range []string{v.m.cfg.Dir, filepath.Dir(v.m.cfg.Dir)} {
+		if err := datadir.Sync(dir); err != nil {
+			return err
+		}
 	}
 	failpoint.Here(failpoint.DiskImageNoted)
+
 	defer v.m.resized.raise()
-	err = diskimage.Create(v.image, content.size, func(f *os.File) error {
-		if err := v.m.checkRoom(content.size, 0); err != nil { // another worker or agent may have taken the same room
+	err := diskimage.Create(v.image, content.size, func(f *os.File) error {
+		// Check again now that the space is reserved, because another worker or agent may have counted on the same space.
+		if err := v.m.checkRoom(content.size, 0); err != nil {
 			return err
 		}
 		return content.fill(f)
@@ -125,8 +132,31 @@ func (v *volume) create(ctx context.Context, record *copies.VolumeCopies) (err e
 		return err
 	}
 	failpoint.Here(failpoint.DiskImageMade)
-	v.m.cfg.Log.Info("a disk image was made", "volume", v.name, "bytes", content.size)
+	v.m.cfg.Log.Info("created a disk image", "volume", v.name, "bytes", content.size)
 	return nil
+}
+
+// initialContent decides what a new image is filled with. It fails if that content cannot be produced at the moment.
+func (v *volume) initialContent(ctx context.Context, record *copies.VolumeCopies) (content, error) {
+	spec := &record.Spec
+	c := content{size: desiredSize(record), fill: func(*os.File) error { return nil }}
+	switch {
+	case v.m.own(record).State != copies.Current:
+		// A move or a resync fills the image later.
+	case spec.Source != "":
+		return v.contentOfSource(ctx, record)
+	case spec.Mirror != nil:
+		// open formats the replicated device, so that the file system reaches both copies.
+	case spec.FSType == "":
+		c.capacity = c.size
+	default:
+		if err := diskimage.Check(spec.FSType); err != nil {
+			return content{}, err
+		}
+		c.capacity = c.size
+		c.fill = func(f *os.File) error { return diskimage.Format(f.Name(), spec.FSType) }
+	}
+	return c, nil
 }
 
 // content is what a new image begins with.
@@ -135,7 +165,7 @@ type content struct {
 	fill           func(*os.File) error
 }
 
-// fillHoles reserves the blocks that an image lacks, for example after a person has put it back with cp.
+// fillHoles allocates any blocks that the image is missing, for example after someone has restored it with cp.
 func (v *volume) fillHoles(size int64) error {
 	missing := size - diskimage.Reserved(v.image)
 	if missing <= 0 {
@@ -147,15 +177,16 @@ func (v *volume) fillHoles(size int64) error {
 	return diskimage.FillHoles(v.image)
 }
 
-// grow extends the image, and then the file system. It returns the image's size, also with an error.
+// grow extends the image and then its file system. It returns the image's size even if it fails.
 func (v *volume) grow(ctx context.Context, record *copies.VolumeCopies, size int64) (int64, error) {
 	spec := &record.Spec
 	current := v.m.own(record).State == copies.Current
 	pods, holds := v.users()
-	if spec.Snapshot || holds > 0 || current && moving(record) {
+	isMoveSource := current && moving(record)
+	if spec.Snapshot || holds > 0 || isMoveSource {
 		return size, nil
 	}
-	if want := wanted(record); size < want {
+	if want := desiredSize(record); size < want {
 		if err := v.m.checkRoom(want-size, want-size); err != nil {
 			return size, err
 		}
@@ -165,26 +196,32 @@ func (v *volume) grow(ctx context.Context, record *copies.VolumeCopies, size int
 		failpoint.Here(failpoint.DiskImageExtended)
 		size = want
 	}
+
 	mounted := mounts.At(v.mountDir)
-	switch filled := v.filled(record); {
+	filled := v.filled(record)
+	awaitsMount := spec.FSType != "" && !mounted
+	switch {
 	case !current || filled >= size:
 		return size, nil
-	case spec.Mirror != nil && (filled == 0 || pods == 0 || !spec.Leads(v.m.cfg.Node) || spec.FSType != "" && !mounted):
-		return size, nil // it grows at its next use
+	case spec.Mirror != nil && (filled == 0 || pods == 0 || !spec.Leads(v.m.cfg.Node) || awaitsMount):
+		return size, nil // a replicated volume grows only while a pod uses it on the primary
 	case mounted && !diskimage.GrowsMounted(spec.FSType):
 		return size, errors.New("the file system grows at its next mount, because the agent lacks CAP_SYS_RESOURCE; delete the pods that use it")
 	}
 	device, err := v.open(ctx, record)
-	if err == nil {
-		err = v.growFileSystem(record, device)
+	if err != nil {
+		return size, err
 	}
-	if err == nil && v.filled(record) < size {
-		err = errPending // the peer's image has not grown yet
+	if err := v.growFileSystem(record, device); err != nil {
+		return size, err
 	}
-	return size, err
+	if v.filled(record) < size {
+		return size, errPending // the peer's image has not grown yet
+	}
+	return size, nil
 }
 
-// growFileSystem fills the device. It must be mounted or unmounted, as diskimage.Grow demands.
+// growFileSystem grows the file system to the size of its device. See diskimage.Grow for whether it must be mounted.
 func (v *volume) growFileSystem(record *copies.VolumeCopies, device string) error {
 	size, err := diskimage.Size(device)
 	if err != nil || size <= v.filled(record) || record.Spec.Snapshot {
@@ -199,20 +236,17 @@ func (v *volume) growFileSystem(record *copies.VolumeCopies, device string) erro
 	return v.note(func(s *state) { s.Capacity = size })
 }
 
-// remove erases the copy, and takes it out of the record.
+// remove erases the copy and takes it out of the record. If the copy cannot be erased, it reports why in the record.
 func (v *volume) remove(ctx context.Context, record *copies.VolumeCopies) error {
-	var err error
-	if own := v.m.own(record); own.ID < v.state.ID && record.DeletionTimestamp == nil {
-		err = fmt.Errorf("the disk image is newer than its record, which may come from a backup; remove %s if its data is not needed", v.dir)
-		if _, missing := os.Stat(v.image); os.IsNotExist(missing) {
-			err = nil
-		}
-	}
+	err := v.checkNotNewer(record)
 	if err == nil {
 		err = v.erase(ctx)
 	}
 	if err != nil {
-		return cmp.Or(v.report(ctx, record, 0, "VolumeFailedDelete", err), err)
+		if reportErr := v.report(ctx, record, 0, "VolumeFailedDelete", err); reportErr != nil {
+			return reportErr
+		}
+		return err
 	}
 	failpoint.Here(failpoint.DiskImageRemoved)
 	next := record.DeepCopy()
@@ -220,10 +254,23 @@ func (v *volume) remove(ctx context.Context, record *copies.VolumeCopies) error 
 	return v.m.cfg.API.Update(ctx, next)
 }
 
-// erase removes the copy's folder. The state goes last, because the next agent would adopt files without a state.
+// checkNotNewer keeps a record that was restored from a backup from removing an image that was created after that backup.
+// Deleting the volume removes the image regardless.
+func (v *volume) checkNotNewer(record *copies.VolumeCopies) error {
+	if v.m.own(record).ID >= v.state.ID || record.DeletionTimestamp != nil {
+		return nil
+	}
+	if _, err := os.Stat(v.image); os.IsNotExist(err) {
+		return nil
+	}
+	return fmt.Errorf("the disk image is newer than its record, which may come from a backup; remove %s if its data is not needed", v.dir)
+}
+
+// erase removes the copy's directory. It removes the state file last, because after a crash the next agent would adopt any
+// files that have no state.
 func (v *volume) erase(ctx context.Context) error {
 	if pods, holds := v.users(); pods+holds > 0 {
-		return errors.New("the disk image stays while it is in use; delete the pods that use it")
+		return errors.New("the disk image cannot be removed while it is in use; delete the pods that use it")
 	}
 	if err := v.close(ctx); err != nil {
 		return err
@@ -241,7 +288,10 @@ func (v *volume) erase(ctx context.Context) error {
 			err = errors.Join(err, os.RemoveAll(v.file(e.Name())))
 		}
 	}
-	if err = cmp.Or(err, datadir.Sync(v.dir)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := datadir.Sync(v.dir); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(v.dir); err != nil {
@@ -249,6 +299,6 @@ func (v *volume) erase(ctx context.Context) error {
 	}
 	v.state = state{}
 	v.m.resized.raise()
-	v.m.cfg.Log.Info("a disk image was removed", "volume", v.name)
+	v.m.cfg.Log.Info("removed a disk image", "volume", v.name)
 	return datadir.Sync(v.m.cfg.Dir)
 }

@@ -41,7 +41,7 @@ func TestAVolumeFromItsRecordToItsRemoval(t *testing.T) {
 			n.wantReserved("v")
 
 			n.delete("v")
-			n.awaitProblem("v", "stays while it is in use")
+			n.awaitProblem("v", "cannot be removed while it is in use")
 			n.refuses("v", "being deleted")
 			n.release("b", "v")
 			if n.Used("v") {
@@ -89,7 +89,8 @@ func TestSyncedWritesSurviveAPowerCut(t *testing.T) {
 			n.write(n.use("a", "v"), "synced", os.O_SYNC)
 			disk, err := os.Open(n.host.dir)
 			testkit.Must(t, err)
-			const shutdown, withoutFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN
+			const shutdown = 0x8004587d // EXT4_IOC_SHUTDOWN
+			const withoutFlush = 2
 			testkit.Must(t, errors.Join(unix.IoctlSetPointerInt(int(disk.Fd()), shutdown, withoutFlush), disk.Close()))
 			n.Reboot()
 			n.host.unmount(t)
@@ -233,7 +234,8 @@ func TestHoldersAndPodsExcludeEachOther(t *testing.T) {
 	testkit.Must(t, errors.Join(err, releaseTo(), releaseFrom()))
 	n.refuses("target", "being moved")
 	n.Change("target", func(v *copies.VolumeCopies) {
-		v.Spec.Copies[0].State, v.Spec.Copies[1].State = copies.Retired, copies.Current
+		v.Spec.Copies[0].State = copies.Retired
+		v.Spec.Copies[1].State = copies.Current
 	})
 	n.awaitCapacity("target", 32*mib)
 	n.wantText(n.use("a", "target"), "imported")

@@ -16,24 +16,25 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 )
 
-// Mirror runs the replication of the volumes whose records have a Mirror. It owns their loop devices.
+// Mirror replicates the volumes whose records have a Mirror, and owns their loop devices. Package replicated implements it.
 type Mirror interface {
-	// Keep gets each revision of a record, once the node's copy has a Size and is neither Retired nor removable. It must not block.
+	// Keep receives each revision of a record once the node's copy has a Size, unless the copy is Retired or removable. It
+	// must not block.
 	Keep(record *copies.VolumeCopies)
-	// Open promotes the copy. It needs no server for an open volume. An error says why the caller must wait. It may be repeated,
-	// and is repeated four times a second while a pod waits.
+	// Open promotes the copy. It needs no server if the volume is already open. An error explains why the caller must wait.
+	// It is safe to repeat, and is called four times a second while a pod is waiting.
 	Open(ctx context.Context, name string) (device string, err error)
-	// Close demotes the copy, after the unmount. It may be repeated, and may come before the first Keep.
+	// Close demotes the copy after it has been unmounted. It is safe to repeat, and may be called before the first Keep.
 	Close(ctx context.Context, name string) error
-	// Drop ends the replication, and frees the loop devices. It may be repeated. If the node has lost a volume that is still
-	// in use, Drop follows Abort, and must let the device's requests end.
+	// Drop stops the replication and frees the loop devices. It is safe to repeat. If the node has lost a volume that is
+	// still in use, Drop is called after Abort, and must unblock the device's pending I/O.
 	Drop(ctx context.Context, name string) error
 }
 
-// API has the requests to a server. Errors are the API's.
+// API makes requests to a server, and returns Kubernetes API errors.
 type API interface {
 	Get(ctx context.Context, name string) (*copies.VolumeCopies, error)
-	// Update writes a record under the precondition of its resourceVersion.
+	// Update writes a record, and fails with a conflict if its resourceVersion is out of date.
 	Update(ctx context.Context, record *copies.VolumeCopies) error
 	// Annotate sets an annotation of the agent's Node.
 	Annotate(ctx context.Context, key, value string) error
@@ -42,25 +43,25 @@ type API interface {
 // Config describes the node. Only Mirror and NoReplicated may be nil.
 type Config struct {
 	Node string
-	// Dir has the copies, and MountDir their mount points. Both are made when they are needed.
+	// Dir holds the copies, and MountDir their mount points. Both are created when they are first needed.
 	Dir, MountDir string
 	API           API
-	// Synced is closed when Observe has got all records.
+	// Synced is closed once Observe has received all records.
 	Synced <-chan struct{}
 	// Cached returns the agent's Node without a request, or nil.
 	Cached func() *corev1.Node
-	// Headroom returns the bytes that must stay free on a disk of this capacity, or pods are evicted.
+	// Headroom returns how many bytes must stay free on a disk of this capacity to avoid evicting pods.
 	Headroom func(capacity int64) int64
-	// Kill sends SIGKILL to all processes of a pod, and does not wait for their end.
-	Kill  func(pod types.UID) error
-	Event func(about corev1.ObjectReference, kind, reason, message string)
-	// NoReplicated says why the machine cannot have replicated volumes. It is empty if the machine can.
-	Mirror       Mirror
+	// Kill sends SIGKILL to all processes of a pod, without waiting for them to exit.
+	Kill   func(pod types.UID) error
+	Event  func(about corev1.ObjectReference, kind, reason, message string)
+	Mirror Mirror
+	// NoReplicated returns the reason why the machine cannot run replicated volumes, or "" if it can.
 	NoReplicated func() string
 	Log          *slog.Logger
 }
 
-// Manager has the copies of one node.
+// Manager manages the copies on one node.
 type Manager struct {
 	cfg     Config
 	added   signal // a volume has no worker yet
@@ -70,7 +71,7 @@ type Manager struct {
 	volumes map[string]*volume // guarded by mu
 }
 
-// signal holds one wake-up.
+// signal wakes a goroutine. It buffers one wake-up, so raise never blocks.
 type signal chan struct{}
 
 func (s signal) raise() {
@@ -80,12 +81,12 @@ func (s signal) raise() {
 	}
 }
 
-// Open finds the copies of an earlier agent, and their pods. It needs no server.
+// Open returns a Manager that knows the copies that the previous agent left behind, and their pods. It needs no server.
 func Open(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, added: make(signal, 1), resized: make(signal, 1), volumes: map[string]*volume{}}
 	entries, err := os.ReadDir(cfg.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("disk images: %w", err)
+		return nil, fmt.Errorf("list disk images: %w", err)
 	}
 	for _, e := range entries {
 		if e.IsDir() && e.Name() != "lost+found" {
@@ -95,40 +96,48 @@ func Open(cfg Config) (*Manager, error) {
 	return m, nil
 }
 
-// Dir returns the folder of the node's copy. It is removed with the copy.
+// Dir returns the directory of the node's copy. It is removed with the copy.
 func (m *Manager) Dir(name string) string { return filepath.Join(m.cfg.Dir, name) }
 
 // ImagePath returns the disk image of the node's copy.
 func (m *Manager) ImagePath(name string) string { return filepath.Join(m.Dir(name), imageFile) }
 
-// Observe takes a change of a record that has a copy on this node, as a client.Cache gives it. One goroutine calls it.
+// Observe handles a change to a record that has a copy on this node. As in a client.Cache, old is nil for a new record and
+// now is nil for a deleted one. Only one goroutine may call it.
 func (m *Manager) Observe(old, now *copies.VolumeCopies) {
 	named := now
 	if now == nil {
 		named = old
 	}
-	if name := named.Name; !filepath.IsLocal(name) || name == "." || filepath.Base(name) != name {
-		return
+	name := named.Name
+	if !filepath.IsLocal(name) || name == "." || filepath.Base(name) != name {
+		return // the name would not be a directory directly below Dir
 	}
 	own := m.own(now)
-	if own != nil && own.Size > 0 && now.Spec.Mirror != nil && m.cfg.Mirror != nil && !m.obsolete(now) {
+	hasImage := own != nil && own.Size > 0
+	if hasImage && now.Spec.Mirror != nil && m.cfg.Mirror != nil && !m.obsolete(now) {
 		m.cfg.Mirror.Keep(now)
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	v := m.volumes[named.Name]
+	v := m.volumes[name]
 	if v == nil {
-		v = m.add(named.Name)
+		v = m.add(name)
 	}
-	if before := m.own(v.record); before != nil && (own == nil || own.ID != before.ID || m.obsolete(now) && !m.obsolete(v.record)) {
-		v.cancelStep()
+	// Interrupt the worker if the copy that it is working on is gone, has been replaced, or has just become obsolete.
+	if before := m.own(v.record); before != nil {
+		goneOrReplaced := own == nil || own.ID != before.ID
+		if goneOrReplaced || (m.obsolete(now) && !m.obsolete(v.record)) {
+			v.cancelStep()
+		}
 	}
 	v.record = now
 	v.wake.raise()
 	v.announce()
 }
 
-// own returns the node's copy in a record. Both may be nil.
+// own returns this node's copy in a record. It returns nil if there is none, or if record is nil.
 func (m *Manager) own(record *copies.VolumeCopies) *copies.Copy {
 	if record == nil {
 		return nil
@@ -151,7 +160,8 @@ func (m *Manager) find(name string) (*volume, *copies.VolumeCopies) {
 	return nil, nil
 }
 
-// Run runs the workers, and keeps the Node's offer, until ctx ends. Mounts and loop devices stay.
+// Run runs the workers and keeps the Node's offer up to date until ctx is canceled. It leaves mounts and loop devices in
+// place.
 func (m *Manager) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()

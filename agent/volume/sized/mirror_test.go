@@ -58,7 +58,9 @@ func (m *mirror) Drop(context.Context, string) error {
 func newMirrorNode(t *testing.T) (*node, *mirror) {
 	m := &mirror{}
 	n := newNode(t, "ext4", 128*mib, func(c *sized.Config) {
-		m.dir, c.Mirror, c.Kill = c.Dir, m, func(types.UID) error {
+		m.dir = c.Dir
+		c.Mirror = m
+		c.Kill = func(types.UID) error {
 			m.kills.Add(1)
 			return nil
 		}

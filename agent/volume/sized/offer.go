@@ -19,11 +19,12 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// offerInterval is how often the disk and the installed programs are looked at.
+// offerInterval is how often the free space and the installed programs are checked. The result is the node's offer: an
+// annotation that tells the scheduler which disk images the node can take.
 const offerInterval = 10 * time.Second
 
-// room returns the bytes that more images may take, which may be negative. step is a hundredth of the disk.
-// Beside the headroom, one step stays free, so that the next log line evicts no pod.
+// room returns how many bytes are available for more images, which may be negative. step is one percent of the disk. One
+// step stays free on top of the headroom, so that the next log line does not get a pod evicted.
 func (m *Manager) room() (room, step int64, err error) {
 	var disk unix.Statfs_t
 	err = unix.Statfs(m.cfg.Dir, &disk)
@@ -38,16 +39,21 @@ func (m *Manager) room() (room, step int64, err error) {
 	return int64(disk.Bavail)*int64(disk.Bsize) - m.cfg.Headroom(capacity) - step, step, nil
 }
 
-// checkRoom fails unless the disk has room for more bytes. They are a part of need. The text stays the same while the disk fills.
-func (m *Manager) checkRoom(need, more int64) error {
+// checkRoom fails unless the disk has room for the part of an allocation that is not reserved yet. The error quotes only the
+// total, so that its text does not change while the disk fills up.
+func (m *Manager) checkRoom(total, unreserved int64) error {
 	room, _, err := m.room()
-	if err == nil && room < more {
-		err = fmt.Errorf("the node has no room for %d MiB more above its eviction threshold; free space in %s", need>>20, m.cfg.Dir)
+	if err != nil {
+		return err
 	}
-	return err
+	if room < unreserved {
+		return fmt.Errorf("the node has no room for %d MiB more above its eviction threshold; free up space in %s", total>>20, m.cfg.Dir)
+	}
+	return nil
 }
 
-// keepOffer writes the Node's offer whenever it is wrong. It begins when a server has listed the records, which an older server never does.
+// keepOffer updates the Node's offer whenever it is out of date. It starts once a server has listed the records, which a
+// server of an older release never does.
 func (m *Manager) keepOffer(ctx context.Context) {
 	if !client.AwaitAll(ctx, m.cfg.Synced) {
 		return
@@ -57,7 +63,7 @@ func (m *Manager) keepOffer(ctx context.Context) {
 		v.wake.raise() // some may have no record
 	}
 	m.mu.Unlock()
-	retry := backoff.Policy{First: firstRetry, Max: offerInterval}
+	retry := backoff.Policy{First: minRetryDelay, Max: offerInterval}
 	var delay time.Duration
 	for ctx.Err() == nil {
 		err := m.writeOffer(ctx)
@@ -69,7 +75,7 @@ func (m *Manager) keepOffer(ctx context.Context) {
 		delay = retry.Next(delay)
 		// Warn once per series of failures, just before the delay reaches its maximum.
 		if delay < retry.Max && retry.Next(delay) == retry.Max {
-			m.cfg.Log.Warn("the node's offer of disk images is not written; it is tried again", "error", err)
+			m.cfg.Log.Warn("cannot publish the node's capacity for disk images; will retry", "error", err)
 		}
 		sleep.OrWake(ctx, delay, m.resized)
 	}
@@ -92,6 +98,7 @@ func (m *Manager) writeOffer(ctx context.Context) error {
 	return m.cfg.API.Annotate(ctx, copies.OfferAnnotation, string(text))
 }
 
+// offer computes the node's offer. oldBytes is the capacity in the previous one.
 func (m *Manager) offer(oldBytes int64) (copies.Offer, error) {
 	text := func(err error) string {
 		if err == nil {
@@ -99,19 +106,25 @@ func (m *Manager) offer(oldBytes int64) (copies.Offer, error) {
 		}
 		return err.Error()
 	}
-	offer := copies.Offer{NoSized: text(cmp.Or(loop.Check(), diskimage.Check(diskimage.Ext4))), NoXFS: text(diskimage.Check(diskimage.XFS))}
+	sizedErr := loop.Check()
+	if sizedErr == nil {
+		sizedErr = diskimage.Check(diskimage.Ext4)
+	}
+	xfsErr := diskimage.Check(diskimage.XFS)
+	offer := copies.Offer{NoSized: text(sizedErr), NoXFS: text(xfsErr)}
 	if m.cfg.NoReplicated != nil {
 		offer.NoReplicated = m.cfg.NoReplicated()
 	}
 	if m.cfg.Mirror == nil {
-		offer.NoReplicated = cmp.Or(offer.NoReplicated, errNoMirror.Error())
+		offer.NoReplicated = cmp.Or(offer.NoReplicated, errNoReplication.Error())
 	}
 	room, step, err := m.room()
 	offer.Bytes = coarse(room+m.reserved(), oldBytes, step)
 	return offer, err
 }
 
-// reserved adds up the images that have a record. The scheduler does not know of other images, so these count as any file.
+// reserved returns the space taken by the images that have a record. The scheduler does not know about other images, so
+// they count as ordinary files.
 func (m *Manager) reserved() (bytes int64) {
 	var images []string
 	m.mu.Lock()
@@ -127,7 +140,8 @@ func (m *Manager) reserved() (bytes int64) {
 	return bytes
 }
 
-// coarse returns a number of bytes that is at most two steps below exact. It keeps the old number as long as it can.
+// coarse rounds exact down by at most two steps. It returns the old value for as long as possible, so that the Node is
+// rarely updated.
 func coarse(exact, old, step int64) int64 {
 	if old <= exact && exact <= old+2*step {
 		return old

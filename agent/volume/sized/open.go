@@ -1,7 +1,6 @@
 package sized
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -17,9 +16,9 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// The methods in this file need the volume's turn, and may be repeated.
+// The methods in this file must be called while holding the volume's turn. They are safe to repeat.
 
-var errNoMirror = errors.New("this agent cannot run replicated volumes")
+var errNoReplication = errors.New("this agent cannot run replicated volumes")
 
 // attach returns the volume's block device.
 func (v *volume) attach(ctx context.Context, record *copies.VolumeCopies) (device string, err error) {
@@ -27,19 +26,20 @@ func (v *volume) attach(ctx context.Context, record *copies.VolumeCopies) (devic
 		return "", err
 	}
 	if record.Spec.Mirror != nil && v.m.cfg.Mirror == nil {
-		return "", errNoMirror
+		return "", errNoReplication
 	}
 	v.closed = false
 	v.keepUntil = time.Time{}
 	v.locked(func() { v.active = true })
 	if record.Spec.Mirror != nil {
-		v.state.Mirrored = true // also if the state was unreadable
-		if device, err = v.m.cfg.Mirror.Open(ctx, v.name); err != nil {
-			v.keepUntil = time.Now().Add(lastRetry + patience)
-		} else if v.refused {
-			v.locked(v.announce)
+		v.state.Mirrored = true // in case the state file was unreadable
+		device, err = v.m.cfg.Mirror.Open(ctx, v.name)
+		if err != nil {
+			v.keepUntil = time.Now().Add(maxRetryDelay + waitTimeout)
+		} else if v.openFailed {
+			v.locked(v.announce) // wake the pods that have been waiting
 		}
-		v.refused = err != nil
+		v.openFailed = err != nil
 		return device, err
 	}
 	if device, err = loop.Attach(v.image); err != nil {
@@ -48,9 +48,11 @@ func (v *volume) attach(ctx context.Context, record *copies.VolumeCopies) (devic
 	return device, loop.Resize(device)
 }
 
-// retryOpen repeats a refused Mirror.Open for the pods that wait. It reports whether they must wait on.
+// retryOpen retries a failed Mirror.Open on behalf of the pods that are waiting. It reports whether they have to keep
+// waiting.
 func (v *volume) retryOpen(ctx context.Context, record *copies.VolumeCopies) (waiting bool) {
-	if pods, _ := v.users(); !v.refused || pods == 0 || v.m.own(record) == nil || v.checkServes(record) != nil {
+	pods, _ := v.users()
+	if !v.openFailed || pods == 0 || v.m.own(record) == nil || v.checkServes(record) != nil {
 		return false
 	}
 	_, err := v.attach(ctx, record)
@@ -68,22 +70,24 @@ func (v *volume) open(ctx context.Context, record *copies.VolumeCopies) (device 
 		return device, nil
 	}
 	if !mounts.At(v.mountDir) {
-		err = v.formatMirrored(record, device)
-		if err == nil && !diskimage.GrowsMounted(fsType) {
-			err = v.growFileSystem(record, device)
+		if err := v.formatMirrored(record, device); err != nil {
+			return "", err
 		}
-		if err == nil {
-			err = diskimage.Mount(device, v.mountDir, fsType, []string{v.state.Options})
+		if !diskimage.GrowsMounted(fsType) {
+			if err := v.growFileSystem(record, device); err != nil {
+				return "", err
+			}
 		}
-		if err != nil {
+		if err := diskimage.Mount(device, v.mountDir, fsType, []string{v.state.Options}); err != nil {
 			return "", err
 		}
 		failpoint.Here(failpoint.DiskImageMounted)
 	}
-	return device, makeDataFolder(filepath.Join(v.mountDir, dataFolder))
+	return device, createDataDir(filepath.Join(v.mountDir, dataDirName))
 }
 
-// formatMirrored formats a new replicated volume. It looks at the device first, because a record may be older than the data.
+// formatMirrored formats a new replicated volume. It checks the device for a file system first, because a record that was
+// restored from a backup may be older than the data.
 func (v *volume) formatMirrored(record *copies.VolumeCopies, device string) error {
 	if record.Spec.Mirror == nil || record.Spec.Source != "" || v.filled(record) > 0 {
 		return nil
@@ -92,28 +96,35 @@ func (v *volume) formatMirrored(record *copies.VolumeCopies, device string) erro
 		return err
 	}
 	size, err := diskimage.Size(device)
-	if err == nil {
-		err = diskimage.Format(device, record.Spec.FSType)
-	}
 	if err != nil {
+		return err
+	}
+	if err := diskimage.Format(device, record.Spec.FSType); err != nil {
 		return err
 	}
 	return v.note(func(s *state) { s.Capacity = size })
 }
 
-// makeDataFolder makes the folder that pods see. Every user may write to it, as to an emptyDir.
-func makeDataFolder(path string) error {
+// createDataDir creates the directory that pods see, unless it exists. Like an emptyDir, it is writable by every user. It is
+// prepared under a temporary name, so that a crash cannot leave it with the wrong mode.
+func createDataDir(path string) error {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	half := path + datadir.HalfSuffix
-	if err := cmp.Or(os.MkdirAll(half, 0o777), os.Chmod(half, 0o777)); err != nil {
+	temp := path + datadir.HalfSuffix
+	if err := os.MkdirAll(temp, 0o777); err != nil {
 		return err
 	}
-	return cmp.Or(os.Rename(half, path), datadir.Sync(filepath.Dir(path)))
+	if err := os.Chmod(temp, 0o777); err != nil { // MkdirAll applies the umask
+		return err
+	}
+	if err := os.Rename(temp, path); err != nil {
+		return err
+	}
+	return datadir.Sync(filepath.Dir(path))
 }
 
-// closeIfUnused closes the volume unless a pod or a holder has it.
+// closeIfUnused closes the volume unless a pod or a holder is using it. It returns errPending while keepUntil delays that.
 func (v *volume) closeIfUnused(ctx context.Context) error {
 	if pods, holds := v.users(); pods+holds > 0 {
 		return nil
@@ -124,7 +135,7 @@ func (v *volume) closeIfUnused(ctx context.Context) error {
 	return v.close(ctx)
 }
 
-// close unmounts the volume, and frees its device. It has no users.
+// close unmounts the volume and frees its device. The volume must have no users.
 func (v *volume) close(ctx context.Context) error {
 	if !v.closed {
 		if err := diskimage.Unmount(v.mountDir); err != nil {
@@ -138,7 +149,7 @@ func (v *volume) close(ctx context.Context) error {
 		failpoint.Here(failpoint.DiskImageDetached)
 	}
 	v.closed = true
-	v.refused = false
+	v.openFailed = false
 	v.keepUntil = time.Time{}
 	v.locked(func() {
 		if v.aborted {
@@ -162,7 +173,7 @@ func (v *volume) detach(ctx context.Context) error {
 	return loop.Detach(v.image)
 }
 
-// drop ends the replication of a copy.
+// drop stops replicating the copy.
 func (v *volume) drop(ctx context.Context) error {
 	if !v.state.Mirrored || v.m.cfg.Mirror == nil || v.dropped {
 		return nil

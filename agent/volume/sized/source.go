@@ -1,7 +1,6 @@
 package sized
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,43 +16,54 @@ type copier struct {
 	source   *volume
 	from     *copies.VolumeCopies // the source's record
 	mayPause bool
-	// scratch is a file name for a reflink. It is empty if the source cannot have one.
+	// scratch is a temporary file name for a reflink of the source. It is empty if a reflink is not possible.
 	scratch string
 }
 
-// contentOfSource fails unless the record's Source can be copied now.
+// contentOfSource returns the content for a clone or a snapshot. It fails if the record's Source cannot be copied at the
+// moment.
 func (v *volume) contentOfSource(ctx context.Context, record *copies.VolumeCopies) (content, error) {
-	c := copier{mayPause: record.Spec.MayPause}
-	named := func(err error) error {
-		if err == nil {
-			return nil
-		}
-		return fmt.Errorf("cannot copy %s: %v", record.Spec.Source, err) // a lost source is not a lost copy
+	cannotCopy := func(err error) error {
+		// Use %v, not %w: if the source's error is errLost, this copy must not be reported as lost too.
+		return fmt.Errorf("cannot copy %s: %v", record.Spec.Source, err)
 	}
+	c := copier{mayPause: record.Spec.MayPause}
 	c.source, c.from = v.m.find(record.Spec.Source)
 	switch {
 	case c.from == nil || !c.from.Spec.Serves(v.m.cfg.Node):
-		return content{}, named(errors.New("this node has no Current copy of it"))
+		return content{}, cannotCopy(errors.New("this node has no Current copy of it"))
 	case c.from.Spec.Capacity == 0:
-		return content{}, named(errors.New("it has no content yet"))
+		return content{}, cannotCopy(errors.New("it has no content yet"))
 	case c.from.Spec.FSType != record.Spec.FSType:
-		return content{}, named(errors.New("it has another file system or volumeMode"))
+		return content{}, cannotCopy(errors.New("it has a different file system or volumeMode"))
 	case c.from.Spec.Mirror == nil && diskimage.CanReflink(v.file(scratchFile)):
 		c.scratch = v.file(scratchFile)
 	}
+
 	size, err := c.source.imageSize(c.from)
-	return content{size: max(size, wanted(record)), capacity: c.from.Spec.Capacity,
-		fill: func(to *os.File) error { return named(c.copy(ctx, to)) }}, named(cmp.Or(err, c.check()))
+	if err != nil {
+		return content{}, cannotCopy(err)
+	}
+	if err := c.check(); err != nil {
+		return content{}, cannotCopy(err)
+	}
+	fill := func(to *os.File) error {
+		if err := c.copy(ctx, to); err != nil {
+			return cannotCopy(err)
+		}
+		return nil
+	}
+	return content{size: max(size, desiredSize(record)), capacity: c.from.Spec.Capacity, fill: fill}, nil
 }
 
-// check fails if the source's users forbid the copy.
+// check fails if the source is being used in a way that rules out a consistent copy.
 func (c *copier) check() error {
 	pods, holds := c.source.users()
 	var writing bool
 	c.source.locked(func() { writing = holds > 0 && c.source.holdKind == holdToWrite })
 	switch {
 	case writing:
-		return errors.New("an import writes to it")
+		return errors.New("an import is writing to it")
 	case pods == 0 || c.scratch != "":
 		return nil
 	case c.from.Spec.FSType == "":
@@ -64,9 +74,11 @@ func (c *copier) check() error {
 	return nil
 }
 
+// copy writes the source's content to a new image. With a reflink, the source's writers pause only while the reflink is
+// created. Without one, they pause for the whole copy.
 func (c *copier) copy(ctx context.Context, to *os.File) error {
 	if c.scratch == "" {
-		return c.atRest(ctx, func(path string) error {
+		return c.whileQuiescent(ctx, func(path string) error {
 			open := os.Open
 			if c.from.Spec.Mirror != nil {
 				open = diskimage.OpenDevice
@@ -79,22 +91,23 @@ func (c *copier) copy(ctx context.Context, to *os.File) error {
 			return diskimage.Copy(ctx, to, from)
 		})
 	}
-	var instant *os.File
-	err := c.atRest(ctx, func(path string) (err error) {
-		instant, err = diskimage.Reflink(path, c.scratch)
+	var reflink *os.File
+	err := c.whileQuiescent(ctx, func(path string) (err error) {
+		reflink, err = diskimage.Reflink(path, c.scratch)
 		return err
 	})
-	if instant != nil {
-		defer instant.Close()
+	if reflink != nil {
+		defer reflink.Close()
 	}
 	if err != nil {
 		return err
 	}
-	return diskimage.Copy(ctx, to, instant)
+	return diskimage.Copy(ctx, to, reflink)
 }
 
-// atRest calls read with the source's image or device, while its file system is frozen or unmounted.
-func (c *copier) atRest(ctx context.Context, read func(path string) error) (err error) {
+// whileQuiescent calls read with the source's image or device while its file system is frozen or unmounted. It fails if the
+// source was aborted in the meantime, because the data that was read cannot be trusted then.
+func (c *copier) whileQuiescent(ctx context.Context, read func(path string) error) (err error) {
 	s := c.source
 	if err := s.takeTurn(ctx); err != nil {
 		return err
@@ -111,14 +124,27 @@ func (c *copier) atRest(ctx context.Context, read func(path string) error) (err 
 		}
 	}
 	if !mounts.At(s.mountDir) {
-		return cmp.Or(read(path), s.checkAborted())
+		if err := read(path); err != nil {
+			return err
+		}
+		return s.checkAborted()
 	}
+
 	if err := os.WriteFile(s.file(frozenFile), nil, 0o600); err != nil {
 		return err
 	}
 	err = diskimage.WhileFrozen(s.mountDir, func() error { return read(path) })
-	if err == diskimage.ErrFrozen && c.scratch != "" { // a backup tool's hook; a reflink is atomic also if the hook thaws now
+	if err == diskimage.ErrFrozen && c.scratch != "" {
+		// Another program, such as a backup tool's hook, has frozen it. A reflink is atomic even if that program thaws it now.
 		err = read(path)
 	}
-	return cmp.Or(err, removeFile(s.file(frozenFile)), s.checkAborted())
+	// Remove the marker after a failure too, or the worker would thaw a file system that another program has frozen.
+	removeErr := removeFile(s.file(frozenFile))
+	if err != nil {
+		return err
+	}
+	if removeErr != nil {
+		return removeErr
+	}
+	return s.checkAborted()
 }

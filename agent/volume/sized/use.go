@@ -23,7 +23,7 @@ import (
 type Use struct {
 	Pod  types.UID
 	Name string
-	// Options are the mountOptions. The first pod's options hold for the file system until the last pod has left.
+	// Options are the mountOptions. The first pod's options apply to the file system until the last pod has left.
 	Options []string
 	// Block is for volumeMode Block, and Alone for ReadWriteOncePod.
 	Block, Alone bool
@@ -31,14 +31,14 @@ type Use struct {
 
 type podUse struct {
 	aborted bool
-	// leaving says that the pod has ended, and waits only for the volume to be closed.
+	// leaving is true if the pod has stopped and is only waiting for the volume to be closed.
 	leaving bool
 }
 
 var errNoCopy = errors.New("this node has no copy of the volume; holt volume list shows where it is")
 
-// Use opens a volume for a pod, and returns the folder or the block device to bind. The caller repeats it after an error,
-// and at once when RetrySignal says so. Release must follow, also after an error.
+// Use opens a volume for a pod, and returns the directory or block device to bind-mount. After an error the caller retries,
+// and RetrySignal tells it when to do so early. The caller must call Release in the end, even if Use failed.
 func (m *Manager) Use(ctx context.Context, use Use) (path string, err error) {
 	var changed <-chan struct{}
 	if v, _ := m.find(use.Name); v != nil {
@@ -67,11 +67,11 @@ func (m *Manager) use(ctx context.Context, use Use) (path string, err error) {
 	return m.withRecord(ctx, use.Name, func(v *volume, record *copies.VolumeCopies) (string, error) {
 		switch {
 		case record.Spec.Snapshot:
-			return "", errors.New("it is a volume snapshot; make a claim with it as dataSource")
+			return "", errors.New("it is a volume snapshot; create a PersistentVolumeClaim with it as the dataSource")
 		case moving(record):
 			return "", errors.New("the volume is being moved to another node")
 		case use.Block != (record.Spec.FSType == ""):
-			return "", errors.New("its volumeMode is not that of the disk image")
+			return "", errors.New("its volumeMode does not match the disk image")
 		}
 		if err := v.checkServes(record); err != nil {
 			return "", err
@@ -87,7 +87,8 @@ func (m *Manager) use(ctx context.Context, use Use) (path string, err error) {
 	})
 }
 
-// withRecord calls f in the volume's turn, with the record as a server has it now. The record has a copy on this node.
+// withRecord calls f while holding the volume's turn. It reads the record from a server, and fails unless the record has a
+// copy on this node.
 func (m *Manager) withRecord(ctx context.Context, name string, f func(*volume, *copies.VolumeCopies) (string, error)) (string, error) {
 	v, err := m.awaitImage(ctx, name)
 	if err != nil {
@@ -99,22 +100,29 @@ func (m *Manager) withRecord(ctx context.Context, name string, f func(*volume, *
 		if err != nil {
 			return "", err
 		}
-		if err := v.closeIfUnused(ctx); err != nil && err != errPending { // the mount of an earlier agent may be an aborted one
+		// Do not reuse a mount that the previous agent left without users, because it may have been aborted.
+		if err := v.closeIfUnused(ctx); err != nil && err != errPending {
 			return "", err
 		}
 		return f(v, record)
 	})
 }
 
+// read fetches a record from a server. It returns errNoCopy unless the record has a copy on this node.
 func (m *Manager) read(ctx context.Context, name string) (*copies.VolumeCopies, error) {
 	record, err := m.cfg.API.Get(ctx, name)
-	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) || err == nil && m.own(record) == nil {
+	switch {
+	case apierrors.IsNotFound(err) || apierrors.IsForbidden(err):
+		return nil, errNoCopy
+	case err != nil:
+		return nil, err
+	case m.own(record) == nil:
 		return nil, errNoCopy
 	}
-	return record, err
+	return record, nil
 }
 
-// awaitImage gives the worker of a new volume some time, which spares the first pod a Warning and a pause.
+// awaitImage gives the worker of a new volume time to create the image, which spares the first pod a Warning and a backoff.
 func (m *Manager) awaitImage(ctx context.Context, name string) (*volume, error) {
 	v, record := m.find(name)
 	if m.own(record) == nil {
@@ -122,23 +130,30 @@ func (m *Manager) awaitImage(ctx context.Context, name string) (*volume, error) 
 			return nil, err
 		}
 	}
-	for end := time.Now().Add(patience); ; v, record = m.find(name) {
-		if own := m.own(record); own != nil && (own.Size > 0 || own.Problem != "" || time.Now().After(end)) {
+	deadline := time.Now().Add(waitTimeout)
+	for {
+		own := m.own(record)
+		if own != nil && (own.Size > 0 || own.Problem != "" || time.Now().After(deadline)) {
 			return v, nil
 		}
-		if time.Now().After(end) || !sleep.For(ctx, 10*time.Millisecond) {
-			return nil, cmp.Or(ctx.Err(), errors.New("the agent's watch has not delivered the volume's record yet"))
+		if time.Now().After(deadline) || !sleep.For(ctx, 10*time.Millisecond) {
+			break
 		}
+		v, record = m.find(name)
 	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return nil, errors.New("the agent has not received the volume's record yet")
 }
 
-// checkMade fails unless the node's copy has its image.
-func (v *volume) checkMade(record *copies.VolumeCopies) error {
+// checkCreated fails unless the node's copy has its image.
+func (v *volume) checkCreated(record *copies.VolumeCopies) error {
 	switch own := v.m.own(record); {
 	case record.DeletionTimestamp != nil:
 		return errors.New("the volume is being deleted")
 	case own.Size == 0:
-		return errors.New(cmp.Or(own.Problem, "its disk image is being made"))
+		return errors.New(cmp.Or(own.Problem, "its disk image is being created"))
 	case record.Spec.Mirror != nil && own.Failed:
 		return errors.New(cmp.Or(own.Problem, "its disk has failed"))
 	}
@@ -149,9 +164,9 @@ func (v *volume) checkMade(record *copies.VolumeCopies) error {
 // checkServes fails unless the node's copy has the volume's data.
 func (v *volume) checkServes(record *copies.VolumeCopies) error {
 	if state := v.m.own(record).State; state != copies.Current {
-		return fmt.Errorf("this node's copy is %s, and may lack writes; holt volume list shows where the volume is", state)
+		return fmt.Errorf("this node's copy is %s and may be missing writes; holt volume list shows where the volume is", state)
 	}
-	return v.checkMade(record)
+	return v.checkCreated(record)
 }
 
 // serve opens the volume for a pod or a holder.
@@ -160,23 +175,25 @@ func (v *volume) serve(ctx context.Context, record *copies.VolumeCopies) (path s
 		return "", err
 	}
 	if diskimage.GrowsMounted(record.Spec.FSType) {
-		_ = v.growFileSystem(record, path) // the worker repeats it, and reports
+		_ = v.growFileSystem(record, path) // if this fails, the worker retries and reports the error
 	}
-	if record.Spec.Capacity == 0 { // before the first write, so that no node formats the volume again
+	// Store the capacity in the record before the first write, so that no node formats the volume again.
+	if record.Spec.Capacity == 0 {
 		record, err = v.m.read(ctx, v.name)
-		if err == nil {
-			err = v.report(ctx, record, v.m.own(record).Size, "", nil)
-		}
 		if err != nil {
+			return "", err
+		}
+		if err := v.report(ctx, record, v.m.own(record).Size, "", nil); err != nil {
 			return "", err
 		}
 	}
 	if record.Spec.FSType != "" {
-		path = filepath.Join(v.mountDir, dataFolder)
+		path = filepath.Join(v.mountDir, dataDirName)
 	}
 	return path, v.checkAborted()
 }
 
+// addPod registers a pod as a user of the volume, both in memory and as a marker file.
 func (v *volume) addPod(ctx context.Context, use Use) error {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
@@ -210,7 +227,7 @@ func (m *Manager) Release(ctx context.Context, pod types.UID, name string) error
 	if !v.leave(pod) {
 		return v.forget(pod)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*patience)
+	ctx, cancel := context.WithTimeout(ctx, 3*waitTimeout)
 	defer cancel()
 	_, err := inTurn(ctx, v, func() (any, error) {
 		v.keepUntil = time.Time{}
@@ -220,12 +237,13 @@ func (m *Manager) Release(ctx context.Context, pod types.UID, name string) error
 		return nil, v.forget(pod)
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return errors.New("the volume's device does not answer")
+		return errors.New("the volume's device is not responding")
 	}
 	return err
 }
 
-// leave marks a pod as ended, and reports whether it was the last one. Then the worker no longer waits for Mirror.Open.
+// leave marks a pod as stopped, and reports whether it was the last one. If so, it interrupts the worker, which may be
+// waiting in Mirror.Open.
 func (v *volume) leave(pod types.UID) (last bool) {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
@@ -241,15 +259,18 @@ func (v *volume) leave(pod types.UID) (last bool) {
 	return last
 }
 
+// forget undoes addPod. If a marker cannot be removed, the pod stays registered.
 func (v *volume) forget(pod types.UID) error {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
-	err := cmp.Or(removeFile(v.file(podPrefix+string(pod))), removeFile(v.file(abortedPrefix+string(pod))))
-	if err == nil {
-		delete(v.pods, pod)
-		v.announce()
+	for _, prefix := range []string{podPrefix, abortedPrefix} {
+		if err := removeFile(v.file(prefix + string(pod))); err != nil {
+			return err
+		}
 	}
-	return err
+	delete(v.pods, pod)
+	v.announce()
+	return nil
 }
 
 // Uses returns the volumes that a pod has asked for and has not released.
@@ -276,7 +297,7 @@ func (m *Manager) Pods() (pods []types.UID) {
 	return pods
 }
 
-// Used reports whether a volume is mounted, held, or wanted by a pod. It is false before Mirror.Close is called.
+// Used reports whether a volume is mounted, held, or requested by a pod. It becomes false before Mirror.Close is called.
 func (m *Manager) Used(name string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -290,7 +311,7 @@ func (v *volume) users() (pods, holds int) {
 	return v.podCount(), v.holds
 }
 
-// podCount needs Manager.mu.
+// podCount counts the pods that are not leaving. The caller holds Manager.mu.
 func (v *volume) podCount() (n int) {
 	for _, use := range v.pods {
 		if !use.leaving {

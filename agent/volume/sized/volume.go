@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// The names in a copy's folder, and in its file system.
+// The names in a copy's directory, and in its file system.
 const (
 	imageFile     = "image"
 	stateFile     = "copy.json"
@@ -25,7 +25,7 @@ const (
 	scratchFile   = "reflink"
 	podPrefix     = "pod-"
 	abortedPrefix = "aborted-"
-	dataFolder    = "data"
+	dataDirName   = "data"
 )
 
 // volume is the node's copy of one volume or volume snapshot.
@@ -34,7 +34,7 @@ type volume struct {
 	name                 string
 	dir, image, mountDir string
 	wake                 signal
-	turn                 chan struct{} // full while a goroutine works on the copy's files, device or mount
+	turn                 chan struct{} // a lock that is held while a goroutine works on the copy's files, device or mount
 
 	// Guarded by Manager.mu.
 	record     *copies.VolumeCopies // nil if unknown or deleted
@@ -48,29 +48,40 @@ type volume struct {
 	changed    chan struct{} // announce closes and replaces it
 
 	// Guarded by turn.
-	state     state
-	closed    bool      // no mount and no device is left
-	dropped   bool      // Mirror.Drop was the last call of Mirror
-	refused   bool      // the last Mirror.Open has failed
-	keepUntil time.Time // a holder or a copier waits for Mirror.Open, and a Close would undo its progress
-	problem   string    // the last one that an Event has told
+	state      state
+	closed     bool      // no mount and no device is left
+	dropped    bool      // Mirror.Drop was the last call of Mirror
+	openFailed bool      // the last Mirror.Open has failed
+	keepUntil  time.Time // delays closing while a holder or copier waits for Mirror.Open; a Close would undo its progress
+	problem    string    // the last problem that was reported in an Event
 }
 
-// state is what the node knows about its copy without a record. The keys are on the disk.
+// state is what the node knows about its copy without a record. It is stored in stateFile, so the JSON keys must not
+// change.
 type state struct {
 	ID       int64 `json:"id"`
 	Mirrored bool  `json:"mirrored,omitempty"`
-	// Capacity is written before the record's. The file system fills at least that much.
+	// Capacity is saved here before it is written to the record. The file system is at least this large.
 	Capacity int64 `json:"capacity,omitempty"`
 	// Options are the mountOptions of the last pod, joined by commas.
 	Options string `json:"options,omitempty"`
 }
 
-// add needs mu, except in Open.
+// add registers a new volume. The caller holds mu, unless the Manager is still being opened.
 func (m *Manager) add(name string) *volume {
-	v := &volume{m: m, name: name, dir: m.Dir(name), image: m.ImagePath(name), mountDir: filepath.Join(m.cfg.MountDir, name),
-		wake: make(signal, 1), turn: make(chan struct{}, 1), pods: map[types.UID]podUse{}, cancelStep: func() {},
-		changed: make(chan struct{}), closed: true}
+	v := &volume{
+		m:          m,
+		name:       name,
+		dir:        m.Dir(name),
+		image:      m.ImagePath(name),
+		mountDir:   filepath.Join(m.cfg.MountDir, name),
+		wake:       make(signal, 1),
+		turn:       make(chan struct{}, 1),
+		pods:       map[types.UID]podUse{},
+		cancelStep: func() {},
+		changed:    make(chan struct{}),
+		closed:     true,
+	}
 	m.volumes[name] = v
 	m.added.raise()
 	return v
@@ -78,16 +89,19 @@ func (m *Manager) add(name string) *volume {
 
 func (v *volume) file(name string) string { return filepath.Join(v.dir, name) }
 
-// load reads what an earlier agent has left.
+// load reads the state and the markers that the previous agent left.
 func (v *volume) load() {
-	v.closed, v.active = false, mounts.At(v.mountDir)
+	v.closed = false
+	v.active = mounts.At(v.mountDir)
 	data, err := os.ReadFile(v.file(stateFile))
 	if err == nil {
 		err = json.Unmarshal(data, &v.state)
 	}
 	entries, listErr := os.ReadDir(v.dir)
-	if listErr != nil || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		v.m.cfg.Log.Warn("the notes about a disk image are unreadable; its record replaces them", "volume", v.name, "error", errors.Join(err, listErr))
+	stateUnreadable := err != nil && !errors.Is(err, fs.ErrNotExist)
+	if stateUnreadable || listErr != nil {
+		v.m.cfg.Log.Warn("cannot read the saved state of a disk image; rebuilding it from the volume's record",
+			"volume", v.name, "error", errors.Join(err, listErr))
 	}
 	for _, e := range entries {
 		if uid, ok := strings.CutPrefix(e.Name(), podPrefix); ok {
@@ -99,7 +113,8 @@ func (v *volume) load() {
 	}
 }
 
-// note changes the state. It writes only a change, so a full disk keeps no pod from its volume.
+// note applies change to the state and saves it. It writes nothing if the state is unchanged, so a full disk does not keep
+// a pod from mounting its volume.
 func (v *volume) note(change func(*state)) error {
 	next := v.state
 	change(&next)
@@ -107,22 +122,23 @@ func (v *volume) note(change func(*state)) error {
 		return nil
 	}
 	data, err := json.Marshal(next)
-	if err == nil {
-		err = datadir.WriteFile(v.file(stateFile), data)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		v.state = next
+	if err := datadir.WriteFile(v.file(stateFile), data); err != nil {
+		return err
 	}
-	return err
+	v.state = next
+	return nil
 }
 
-// patience is how long a caller waits for a volume's turn, or for its image, before it gets an error.
-const patience = 10 * time.Second
+// waitTimeout is how long a caller waits for a volume's turn, or for its image, before it gets an error.
+const waitTimeout = 10 * time.Second
 
-var errBusy = errors.New("the volume is being copied, grown or checked, or its device does not answer")
+var errBusy = errors.New("the volume is being copied, grown or checked, or its device is not responding")
 
 func (v *volume) takeTurn(ctx context.Context) error {
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(waitTimeout)
 	defer timer.Stop()
 	select {
 	case v.turn <- struct{}{}:
@@ -136,7 +152,8 @@ func (v *volume) takeTurn(ctx context.Context) error {
 
 func (v *volume) endTurn() { <-v.turn }
 
-// inTurn calls f in the volume's turn. A device may hang, so inTurn returns when ctx ends. f keeps the turn until it returns.
+// inTurn calls f while holding the volume's turn. Because a device may hang, inTurn returns as soon as ctx is canceled. In
+// that case f keeps running, and keeps the turn until it returns.
 func inTurn[T any](ctx context.Context, v *volume, f func() (T, error)) (result T, err error) {
 	if err := v.takeTurn(ctx); err != nil {
 		return result, err
@@ -158,7 +175,7 @@ func (v *volume) announce() {
 	}
 }
 
-// locked calls f with Manager.mu.
+// locked calls f while holding Manager.mu.
 func (v *volume) locked(f func()) {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()

@@ -1,7 +1,6 @@
 package sized
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -19,51 +18,54 @@ import (
 )
 
 const (
-	// A failed step is repeated after firstRetry, doubling up to lastRetry.
-	firstRetry = 250 * time.Millisecond
-	lastRetry  = 20 * time.Second
-	// resync is how often a worker looks whether its image is still there.
-	resync = time.Minute
+	// A failed step is repeated after minRetryDelay, doubling up to maxRetryDelay.
+	minRetryDelay = 250 * time.Millisecond
+	maxRetryDelay = 20 * time.Second
+	// resyncInterval is how often an idle worker checks that its image is still there.
+	resyncInterval = time.Minute
 )
 
 var (
-	// errPending repeats a step without a report.
-	errPending = errors.New("the volume waits")
-	// errForgotten ends a worker.
+	// errPending makes the worker repeat the step without reporting a problem.
+	errPending = errors.New("the volume is not ready yet")
+	// errForgotten stops the worker.
 	errForgotten = errors.New("the volume is forgotten")
 )
 
-// run is the worker. It ends with ctx, or when neither a record nor a file is left.
+// run is the volume's worker. It returns when ctx is canceled, or when the volume has neither a record nor any files.
 func (v *volume) run(ctx context.Context) {
-	retry := backoff.Policy{First: firstRetry, Max: lastRetry}
+	retry := backoff.Policy{First: minRetryDelay, Max: maxRetryDelay}
 	delay := retry.First
-	told := ""
+	lastLogged := ""
 	for ctx.Err() == nil {
 		var record *copies.VolumeCopies
-		synced := v.m.synced() // before the record is read
-		step, cancel := context.WithCancel(ctx)
+		// Check this before reading the record. In the other order, a record that is about to arrive could look deleted.
+		synced := v.m.synced()
+		stepCtx, cancel := context.WithCancel(ctx)
 		v.locked(func() {
 			record = v.record
 			v.cancelStep = cancel
 		})
-		v.dropIfLost(step, record, synced)
-		waiting, err := inTurn(step, v, func() (bool, error) {
-			err := v.step(step, record, synced)
-			return v.retryOpen(step, record), err
+		v.dropIfLost(stepCtx, record, synced)
+		waiting, err := inTurn(stepCtx, v, func() (bool, error) {
+			err := v.step(stepCtx, record, synced)
+			podsWaiting := v.retryOpen(stepCtx, record)
+			return podsWaiting, err
 		})
-		quiet := step.Err() != nil || errors.Is(err, errPending) || errors.Is(err, errBusy) || apierrors.IsConflict(err)
+		quiet := stepCtx.Err() != nil || errors.Is(err, errPending) || errors.Is(err, errBusy) || apierrors.IsConflict(err)
 		cancel()
+
 		switch {
 		case err == errForgotten:
 			return
 		case err == nil && !waiting:
 			delay = retry.First
-			told = ""
-			sleep.OrWake(ctx, resync, v.wake)
+			lastLogged = ""
+			sleep.OrWake(ctx, resyncInterval, v.wake)
 			continue
-		case err != nil && !quiet && err.Error() != told:
-			told = err.Error()
-			v.m.cfg.Log.Warn("a disk image is not as its record asks; it is tried again", "volume", v.name, "error", err)
+		case err != nil && !quiet && err.Error() != lastLogged:
+			lastLogged = err.Error()
+			v.m.cfg.Log.Warn("cannot reconcile a disk image; will retry", "volume", v.name, "error", err)
 		}
 		if waiting {
 			delay = retry.First
@@ -82,7 +84,8 @@ func (m *Manager) synced() bool {
 	}
 }
 
-// dropIfLost frees a replicated volume that the cluster has replaced while it was in use here. Its device is frozen, so this takes no turn.
+// dropIfLost frees a replicated copy that the cluster has replaced while it was in use on this node. It does not take the
+// turn, because the device is frozen, and the goroutine that holds the turn may be blocked on it.
 func (v *volume) dropIfLost(ctx context.Context, record *copies.VolumeCopies, synced bool) {
 	var err error
 	switch own := v.m.own(record); {
@@ -90,33 +93,57 @@ func (v *volume) dropIfLost(ctx context.Context, record *copies.VolumeCopies, sy
 	case own == nil && synced: // Drop kills the pods only if they are frozen
 		err = v.m.cfg.Mirror.Drop(ctx, v.name)
 	case own != nil && record.Spec.Mirror != nil && own.State != copies.Current && (own.Size == 0 || v.m.obsolete(record)):
-		err = errors.Join(v.m.Abort(v.name), v.m.cfg.Mirror.Drop(ctx, v.name))
+		// Kill the pods before Drop unblocks their writes. If the device is frozen, Drop kills them again and stops if it
+		// cannot.
+		abortErr := v.m.Abort(v.name)
+		dropErr := v.m.cfg.Mirror.Drop(ctx, v.name)
+		err = errors.Join(abortErr, dropErr)
 	}
 	if err != nil {
 		v.m.cfg.Log.Info("a replaced copy is still in use", "volume", v.name, "error", err)
 	}
 }
 
-// step brings the copy to what the record asks for.
+// step brings the copy in line with its record. synced is true if all records have arrived, so a missing record does not
+// exist.
 func (v *volume) step(ctx context.Context, record *copies.VolumeCopies, synced bool) error {
-	v.thawLeftover()
+	v.thawIfLeftFrozen()
 	var err error
 	switch own := v.m.own(record); {
 	case own == nil && synced:
 		err = v.withoutRecord(ctx)
 	case own == nil:
+		// The record may still arrive.
 	case record.Removable(v.m.cfg.Node):
 		err = v.remove(ctx, record)
 	case own.State == copies.Retired:
-		err = cmp.Or(v.closeIfUnused(ctx), v.drop(ctx))
+		err = v.retire(ctx)
 	default:
 		err = v.keep(ctx, record)
 	}
-	return cmp.Or(err, v.closeIfUnused(ctx))
+
+	// Close the volume even after a failure. The step may have opened it, and holders leave the closing to the worker.
+	closeErr := v.closeIfUnused(ctx)
+	if err != nil {
+		return err
+	}
+	return closeErr
 }
 
-// thawLeftover is for the case that the guard of a freeze was killed with its agent.
-func (v *volume) thawLeftover() {
+// retire takes a Retired copy out of service, but keeps its files.
+func (v *volume) retire(ctx context.Context) error {
+	// Drop the copy even if closing fails, because Mirror.Drop is what unblocks a frozen device.
+	closeErr := v.closeIfUnused(ctx)
+	dropErr := v.drop(ctx)
+	if closeErr != nil {
+		return closeErr
+	}
+	return dropErr
+}
+
+// thawIfLeftFrozen thaws a file system that stayed frozen because both the agent and its guard process were killed. See
+// diskimage.WhileFrozen.
+func (v *volume) thawIfLeftFrozen() {
 	if _, err := os.Stat(v.file(frozenFile)); err == nil {
 		if mounts.At(v.mountDir) {
 			diskimage.Thaw(v.mountDir)
@@ -125,10 +152,12 @@ func (v *volume) thawLeftover() {
 	}
 }
 
-// withoutRecord keeps the files that no record names, and tells of them. It forgets a volume without files.
+// withoutRecord handles a volume that has no record. It keeps the files and warns about them. If there are no files either,
+// it forgets the volume.
 func (v *volume) withoutRecord(ctx context.Context) error {
 	if _, err := os.Stat(v.dir); err == nil {
-		v.tell(nil, "DiskImageWithoutRecord", "No volume has a copy in "+v.dir+". The folder stays; remove it if its data is not needed")
+		v.warn(nil, "DiskImageWithoutRecord",
+			"The directory "+v.dir+" does not belong to any volume. Holt keeps it; remove it if its data is not needed")
 	}
 	if pods, holds := v.users(); pods+holds > 0 {
 		return nil
@@ -149,7 +178,7 @@ func (v *volume) withoutRecord(ctx context.Context) error {
 	return errForgotten
 }
 
-// keep makes and grows the copy, and reports the result.
+// keep creates and grows the copy, and reports the result in the record.
 func (v *volume) keep(ctx context.Context, record *copies.VolumeCopies) error {
 	size, err := v.ensureImage(ctx, record)
 	if err == nil {
@@ -163,10 +192,14 @@ func (v *volume) keep(ctx context.Context, record *copies.VolumeCopies) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return cmp.Or(v.report(ctx, record, size, reason, err), err)
+	if reportErr := v.report(ctx, record, size, reason, err); reportErr != nil {
+		return reportErr
+	}
+	return err
 }
 
-// report writes the copy's fields of the record. A size of zero is unknown.
+// report writes the copy's size and failure, which may be nil, to the record. A size of zero means unknown. reason is used
+// for the Event about a failure.
 func (v *volume) report(ctx context.Context, record *copies.VolumeCopies, size int64, reason string, failure error) error {
 	problem := ""
 	lost := errors.Is(failure, errLost)
@@ -176,7 +209,7 @@ func (v *volume) report(ctx context.Context, record *copies.VolumeCopies, size i
 	if lost {
 		reason = "DiskImageLost"
 	}
-	v.tell(record, reason, problem)
+	v.warn(record, reason, problem)
 	next := record.DeepCopy()
 	own := v.m.own(next)
 	if record.Spec.Mirror == nil || own.Size == 0 || v.m.cfg.Mirror == nil { // otherwise Mirror reports
@@ -193,8 +226,8 @@ func (v *volume) report(ctx context.Context, record *copies.VolumeCopies, size i
 	return v.m.cfg.API.Update(ctx, next)
 }
 
-// tell makes a Warning of each new problem. Without a record, it is about the Node.
-func (v *volume) tell(record *copies.VolumeCopies, reason, problem string) {
+// warn emits a Warning Event if the problem is new. Without a record, the Event is about the Node.
+func (v *volume) warn(record *copies.VolumeCopies, reason, problem string) {
 	if problem != "" && problem != v.problem {
 		about := corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: v.m.cfg.Node, UID: types.UID(v.m.cfg.Node)}
 		if record != nil {

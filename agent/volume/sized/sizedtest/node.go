@@ -52,7 +52,7 @@ func New(t testing.TB, dir string) *Node {
 	return n
 }
 
-// Start begins an agent, and ends the previous one. Without server, the agent gets no record and no answer.
+// Start stops the previous agent and starts a new one. If server is false, the agent gets no records and its requests fail.
 func (n *Node) Start(server bool) {
 	n.Stop()
 	synced := make(chan struct{})
@@ -78,7 +78,7 @@ func (n *Node) Start(server bool) {
 	}
 }
 
-// Stop ends the agent. Mounts and devices stay.
+// Stop stops the agent, and leaves its mounts and devices in place.
 func (n *Node) Stop() {
 	n.stop()
 	n.mu.Lock()
@@ -86,7 +86,8 @@ func (n *Node) Stop() {
 	n.watcher = nil
 }
 
-// Reboot ends the agent, and removes its mounts and devices. An ended agent may still finish its last step, so this is repeated.
+// Reboot stops the agent and removes its mounts and devices. It retries, because a stopped agent may still be finishing its
+// last step.
 func (n *Node) Reboot() {
 	n.Stop()
 	testkit.Await(n.t, "the node has no mounts and no loop devices", func() bool {
@@ -120,7 +121,8 @@ func (n *Node) Change(name string, change func(*copies.VolumeCopies)) {
 
 func (n *Node) store(record *copies.VolumeCopies) {
 	n.revision++
-	record.ResourceVersion, n.records[record.Name] = strconv.Itoa(n.revision), record
+	record.ResourceVersion = strconv.Itoa(n.revision)
+	n.records[record.Name] = record
 	switch {
 	case n.watcher == nil:
 	case record.Spec.On(Name) == nil:
