@@ -32,20 +32,20 @@ var (
 // API implements Source and Certificates with a node's client. It reads objects one by one, because a node may read only
 // the objects that its pods refer to. Any goroutine may use it.
 type API struct {
-	// Admit has the last word before a pod mounts a claim, unless it is nil.
+	// Admit, unless it is nil, is the final check before a pod mounts a PersistentVolumeClaim.
 	Admit   func(context.Context, *corev1.PersistentVolumeClaim, *corev1.PersistentVolume) error
 	client  *client.Client
 	node    string
 	folders Folders
 }
 
-// NewAPI returns the API of a node whose local persistent volumes are folders in dir.
+// NewAPI returns the API of a node whose local persistent volumes are directories in dir.
 func NewAPI(c *client.Client, node, dir string) API {
 	update := func(ctx context.Context, pv *corev1.PersistentVolume) error { return c.Update(ctx, volumesGVR, pv, "") }
 	return API{client: c, node: node, folders: Folders{Dir: dir, Node: node, Update: update}}
 }
 
-// Reclaim calls Folders.Reclaim for the node's folders.
+// Reclaim calls Folders.Reclaim for the node's directories.
 func (c API) Reclaim(ctx context.Context, volumes []*corev1.PersistentVolume) error {
 	return c.folders.Reclaim(ctx, volumes)
 }
@@ -79,7 +79,7 @@ func (c API) Token(ctx context.Context, pod *corev1.Pod, audience string, lifeti
 	return Token{Value: req.Status.Token, Expires: req.Status.ExpirationTimestamp.Time}, nil
 }
 
-// Volume implements Source. It also makes the folder of a local volume, at the volume's first use.
+// Volume implements Source. It also creates the directory of a local volume when the volume is first used.
 func (c API) Volume(ctx context.Context, pod *corev1.Pod, v *corev1.Volume) (*corev1.PersistentVolume, error) {
 	name, own := ClaimName(pod, v)
 	claim := &corev1.PersistentVolumeClaim{}
@@ -99,7 +99,7 @@ func (c API) Volume(ctx context.Context, pod *corev1.Pod, v *corev1.Volume) (*co
 		return nil, err
 	}
 	if ref := pv.Spec.ClaimRef; ref == nil || ref.UID != claim.UID {
-		return nil, fmt.Errorf("PV %q is bound to another claim than %s/%s", pv.Name, pod.Namespace, name)
+		return nil, fmt.Errorf("PV %q is bound to a claim other than %s/%s", pv.Name, pod.Namespace, name)
 	}
 	if c.Admit != nil {
 		if err := c.Admit(ctx, claim, pv); err != nil {

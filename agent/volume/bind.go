@@ -12,13 +12,14 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// opened is a file or folder to bind. Nobody can put something else in its place.
+// opened is a file or directory to bind-mount. It is held open, so nobody can swap it for something else.
 type opened struct {
 	*os.File
 	dir bool
 }
 
-// openToBind calls open, and learns what it has opened. The file system may hang, so it gives up when ctx ends.
+// openToBind calls open, and finds out whether the result is a directory. The file system may hang, so it gives up when ctx
+// is canceled.
 func openToBind(ctx context.Context, open func() (*os.File, error)) (opened, error) {
 	return mounts.Await(ctx, func() (opened, error) {
 		f, err := open()
@@ -34,8 +35,8 @@ func openToBind(ctx context.Context, open func() (*os.File, error)) (opened, err
 	})
 }
 
-// bind shows source at a path of the agent, unless something is mounted there. Later mounts in source appear there too. The
-// reverse does not hold, so removing a pod's volumes never removes a mount of the node.
+// bind bind-mounts source at one of the agent's paths, unless something is already mounted there. Later mounts under source
+// propagate to that path, but not the other way around, so removing a pod's volumes never unmounts anything on the node.
 func bind(ctx context.Context, source, at string, options ...string) error {
 	if mounts.At(at) {
 		return nil
@@ -57,7 +58,8 @@ func (f opened) bind(at string, attributes unix.MountAttr) error {
 		return fmt.Errorf("bind %s: %w", f.Name(), err)
 	}
 	defer unix.Close(tree)
-	// The tree gets its place only when it is no peer of the source, so a killed agent leaves no unfinished mount.
+	// Set the propagation before attaching the tree, so that a killed agent never leaves a mount that is a peer of its
+	// source.
 	for _, attributes.Propagation = range []uint64{unix.MS_SLAVE, unix.MS_SHARED} {
 		if err := unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attributes); err != nil {
 			return fmt.Errorf("set the attributes of the mount of %s: %w", f.Name(), err)
@@ -84,7 +86,7 @@ func bindAttributes(options []string) (a unix.MountAttr) {
 	return a
 }
 
-// makeTarget makes an empty file or folder to mount on, in folders of the agent.
+// makeTarget creates an empty file or directory to mount on. at must be in one of the agent's own directories.
 func makeTarget(at string, dir bool) error {
 	if dir {
 		return os.MkdirAll(at, 0o755)

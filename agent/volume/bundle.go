@@ -15,37 +15,38 @@ import (
 	"github.com/holt-project/holt/internal/contract/problem"
 )
 
-// mostBytes bounds the files of all volumes of a pod. A pod can name one Secret of 1 MiB any number of times, and the agent
-// holds and writes each copy. Each file and each folder counts a page more.
-const mostBytes = 64 << 20
+// maxFilesBytes limits the total size of the files in a pod's volumes. A pod can refer to a 1 MiB Secret any number of
+// times, and the agent holds and writes every copy. Each file and each directory counts as one extra page.
+const maxFilesBytes = 64 << 20
 
-var errTooLarge = fmt.Errorf("the files of the pod's volumes exceed 64 MiB, at %d KiB more for each file and folder: "+
+var errTooLarge = fmt.Errorf("the files of the pod's volumes exceed 64 MiB, counting an extra %d KiB for each file and directory: "+
 	"project fewer keys, or put the data into an image", os.Getpagesize()>>10)
 
 // file is one file of a volume.
 type file struct {
 	content []byte
 	mode    os.FileMode
-	// owner is the user whose the file is; nil is root.
+	// owner is the user ID of the file's owner. Nil means root.
 	owner *int64
 }
 
-// bundle is the files of one volume, while they are gathered.
+// bundle collects the files of one volume before they are written.
 type bundle struct {
 	set    *Set
 	pod    *corev1.Pod
 	volume string
 	files  map[string]file // by their paths in the volume
-	room   int             // of mostBytes
+	room   int             // how much of maxFilesBytes is left
 	// next is when the files are to be gathered again.
 	next time.Time
 	// sharedAfter is as in request.
 	sharedAfter time.Time
 }
 
-func rereadAfter(read time.Time) time.Time { return read.Add(reread + rand.N(spread)) }
+func rereadAfter(read time.Time) time.Time { return read.Add(rereadInterval + rand.N(maxJitter)) }
 
-// setUpFiles is the setUp of a type that consists of files. gather adds them to a bundle, and medium makes their folder.
+// setUpFiles returns the setUp function for a volume type that consists of files. gather adds the files to a bundle, and
+// medium creates their directory.
 func setUpFiles(medium func(dir string) error, gather func(context.Context, *bundle, request) error) setUpFunc {
 	return func(ctx context.Context, r request) (string, time.Time, error) {
 		b := &bundle{set: r.set, pod: r.pod, volume: r.volume.Name, files: map[string]file{}, next: rereadAfter(time.Now()),
@@ -68,7 +69,7 @@ func setUpFiles(medium func(dir string) error, gather func(context.Context, *bun
 
 // roomFor returns the bytes that the pod's other volumes leave.
 func (s *Set) roomFor(volume string) int {
-	room := mostBytes + s.sizes[volume]
+	room := maxFilesBytes + s.sizes[volume]
 	for _, size := range s.sizes {
 		room -= size
 	}
@@ -79,7 +80,7 @@ func optionalMissing(err error, optional *bool) bool {
 	return apierrors.IsNotFound(err) && optional != nil && *optional
 }
 
-// keys adds one file for each key, or for each item that is asked for.
+// keys adds a file for each of the items, or for each key in data if there are no items.
 func (b *bundle) keys(data map[string][]byte, items []corev1.KeyToPath, mode *int32, optional *bool) error {
 	if len(items) == 0 {
 		for key := range data {
@@ -101,7 +102,7 @@ func (b *bundle) keys(data map[string][]byte, items []corev1.KeyToPath, mode *in
 	return nil
 }
 
-// add adds a file; the first mode that is set counts. A later file of the same path takes the place of an earlier one.
+// add adds a file with the first of the modes that is not nil. It replaces any earlier file with the same path.
 func (b *bundle) add(path string, content []byte, modes ...*int32) error {
 	clean := filepath.Clean(path)
 	if !filepath.IsLocal(path) || strings.HasPrefix(clean, "..") || clean == "." {

@@ -8,13 +8,14 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// cacheLifetime is how long a read is shared. It is half of reread, so a pod that takes a read need not wake again soon.
-const cacheLifetime = reread / 2
+// cacheLifetime is how long a read is shared. It is half of rereadInterval, so a pod that uses a cached read does not have
+// to wake up again right away.
+const cacheLifetime = rereadInterval / 2
 
-// Cache lets the pods of a node share their periodic reads of ConfigMaps and Secrets. A pod counts the time until its next
-// Refresh from the shared read. So its files get no older than without the cache. All Refreshes of a node together read an
-// object about twice a minute at most.
-// The zero value is empty, and any goroutine may use it.
+// Cache lets the pods of a node share their periodic reads of ConfigMaps and Secrets. A pod schedules its next Refresh from
+// the time of the shared read, so its files are no more out of date than they would be without the cache. Together, all
+// Refreshes on a node read an object at most about twice a minute. The zero value is an empty cache, and it is safe for
+// concurrent use.
 type Cache struct {
 	reads sync.Map // *cachedRead by objectKey
 }
@@ -27,8 +28,8 @@ type cachedRead struct {
 	err    error // nil or NotFound
 }
 
-// readObject returns an object in the pod's namespace, which the caller must not change. Only Refresh takes a cached read,
-// and only a read that began after the pod's last update, so no file goes back in time.
+// readObject returns an object in the pod's namespace, which the caller must not modify. Only Refresh uses a cached read,
+// and only one that began after the pod's last update, so a file never goes back to an older version.
 func readObject[T any](ctx context.Context, b *bundle, resource, name string, get func(context.Context, string, string) (T, error)) (T, error) {
 	cache := b.set.node.Cache
 	key := objectKey{resource, b.pod.Namespace, name}

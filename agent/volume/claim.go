@@ -29,8 +29,8 @@ var ephemeralType = volumeType{
 	setUp:    inJob(mountClaim),
 }
 
-// ClaimName is the name of the claim that a volume of the pod is made of, and whether the claim is made for the pod; empty
-// if the volume has none.
+// ClaimName returns the name of the PersistentVolumeClaim behind a pod's volume, or "" if there is none. own is true for an
+// ephemeral volume, whose claim is created for the pod.
 func ClaimName(pod *corev1.Pod, v *corev1.Volume) (name string, own bool) {
 	switch {
 	case v.PersistentVolumeClaim != nil:
@@ -57,7 +57,7 @@ func mountClaim(ctx context.Context, r request) (place string, err error) {
 	case source.Local != nil:
 		place, err = mountLocal(ctx, r, pv)
 	case isBlock(pv):
-		err = errors.New("volumeMode Block needs a volume of the type local or csi")
+		err = errors.New("volumeMode Block needs a volume of type local or csi")
 	case source.NFS != nil:
 		place = r.set.volumeDir(nfsPlugin, pv.Name)
 		err = mountNFS(ctx, source.NFS, place, r.claimReadOnly(), pv.Spec.MountOptions)
@@ -77,20 +77,24 @@ func mountClaim(ctx context.Context, r request) (place string, err error) {
 	return place, err
 }
 
-// checkUse fails if the containers take a block volume for a folder or the reverse, or if two volumes would have one place.
+// checkUse fails if a container uses a block volume as a file system or vice versa, or if two volumes would be mounted at
+// the same path.
 func checkUse(r request, pv *corev1.PersistentVolume) error {
 	for _, v := range sameSource(r.pod, r.volume) {
-		switch asFolder, asDevice := uses(r.pod, v); {
-		case asFolder && isBlock(pv):
+		switch asMount, asDevice := uses(r.pod, v); {
+		case asMount && isBlock(pv):
 			return fmt.Errorf("volume %s has volumeMode Block, but is specified in volumeMounts; use volumeDevices", v.Name)
 		case asDevice && !isBlock(pv):
 			return fmt.Errorf("volume %s has volumeMode Filesystem, but is specified in volumeDevices; use volumeMounts", v.Name)
 		}
 	}
-	if slices.ContainsFunc(r.pod.Spec.Volumes, func(v corev1.Volume) bool {
-		return v.Name == pv.Name && (v.NFS != nil && pv.Spec.NFS != nil || v.CSI != nil && pv.Spec.CSI != nil)
-	}) {
-		return fmt.Errorf("the pod's inline volume %q has the name of this persistent volume; rename it", pv.Name)
+	for i := range r.pod.Spec.Volumes {
+		v := &r.pod.Spec.Volumes[i]
+		bothNFS := v.NFS != nil && pv.Spec.NFS != nil
+		bothCSI := v.CSI != nil && pv.Spec.CSI != nil
+		if v.Name == pv.Name && (bothNFS || bothCSI) {
+			return fmt.Errorf("the pod's inline volume %q has the same name as this persistent volume; rename it", pv.Name)
+		}
 	}
 	return nil
 }

@@ -93,10 +93,10 @@ func TestWhatOfAClaimCannotBeMounted(t *testing.T) {
 	device := localAt(t.TempDir())
 	device.Spec.VolumeMode = &block
 	for want, pv := range map[string]*corev1.PersistentVolume{
-		"no such file":   localAt("/does/not/exist"),
-		"volumeMode":     device,
-		"is no folder":   localAt("/dev/null"),
-		"it is of a typ": {Spec: corev1.PersistentVolumeSpec{}},
+		"no such file":           localAt("/does/not/exist"),
+		"volumeMode":             device,
+		"is neither a directory": localAt("/dev/null"),
+		"it is of a typ":         {Spec: corev1.PersistentVolumeSpec{}},
 	} {
 		f := newFixture(t, claimSource("c"))
 		f.volumes = map[string]*corev1.PersistentVolume{"c": pv}
@@ -155,20 +155,20 @@ func TestTheGroupGetsAVolumeThatChanges(t *testing.T) {
 	group := int64(4321)
 	f.pod.Spec.SecurityContext = &corev1.PodSecurityContext{FSGroup: &group}
 	f.volumes = map[string]*corev1.PersistentVolume{"c": localAt(data)}
-	given := func(i int) bool {
+	hasGroup := func(i int) bool {
 		info, err := os.Lstat(name(i))
 		return err == nil && info.Sys().(*syscall.Stat_t).Gid == 4321
 	}
 	removed := make(chan error)
 	go func() {
-		for !given(0) { // the agent has begun, and knows the names
+		for !hasGroup(0) { // the agent has begun, and knows the names
 			runtime.Gosched()
 		}
 		removed <- os.Remove(name(files - 2))
 	}()
 	_, err := f.try()
 	testkit.Must(t, errors.Join(err, <-removed))
-	if !given(files - 1) {
+	if !hasGroup(files - 1) {
 		t.Error("the files behind one that went are not the group's")
 	}
 }

@@ -31,7 +31,7 @@ func (c copier) copy(ctx context.Context, from, to string) error {
 	}
 	switch stat.Mode & unix.S_IFMT {
 	case unix.S_IFDIR:
-		err = c.copyFolder(ctx, from, to)
+		err = c.copyDir(ctx, from, to)
 	case unix.S_IFREG:
 		inode := [2]uint64{stat.Dev, stat.Ino}
 		if first, ok := c.linked[inode]; ok {
@@ -61,7 +61,7 @@ func (c copier) copy(ctx context.Context, from, to string) error {
 	return nil
 }
 
-func (c copier) copyFolder(ctx context.Context, from, to string) error {
+func (c copier) copyDir(ctx context.Context, from, to string) error {
 	entries, err := os.ReadDir(from)
 	if err = errors.Join(err, os.Mkdir(to, 0o700)); err != nil {
 		return err
@@ -101,7 +101,8 @@ func (c copier) copyMetadata(from, to string, stat *unix.Stat_t) error {
 	return unix.UtimesNanoAt(unix.AT_FDCWD, to, []unix.Timespec{stat.Atim, stat.Mtim}, unix.AT_SYMLINK_NOFOLLOW)
 }
 
-// imageID is a user or group as the image has it. An ID without a mapping shows as nobody, and stays so.
+// imageID converts a user or group ID back to its value in the image. An unmapped ID appears as nobody, and is left as it
+// is.
 func (c copier) imageID(id uint32) int {
 	if id < c.firstUser {
 		return int(id)
@@ -120,7 +121,8 @@ func (c copier) copyXattrs(from, to string) error {
 		return err
 	}
 	for name := range strings.SplitSeq(string(buffer[:size]), "\x00") {
-		if name == "" || name == "security.selinux" || c.firstUser != 0 && !strings.HasPrefix(name, "user.") {
+		mayHoldShiftedIDs := c.firstUser != 0 && !strings.HasPrefix(name, "user.")
+		if name == "" || name == "security.selinux" || mayHoldShiftedIDs {
 			continue
 		}
 		n, err := unix.Lgetxattr(from, name, buffer)

@@ -51,16 +51,17 @@ func csiVolume(r request, pv *corev1.PersistentVolume) *csi.Volume {
 	return v
 }
 
-// csiRefresh is the least pause between two looks at a published volume's claim and driver.
+// csiRefresh is the minimum interval between two checks of a published volume's claim and driver.
 const csiRefresh = 20 * time.Second
 
-// refreshCSI republishes and expands a mounted CSI volume until ctx ends.
+// refreshCSI republishes and expands a mounted CSI volume until ctx is canceled.
 func refreshCSI(ctx context.Context, r request) {
 	var v *csi.Volume
 	if r.volume.CSI != nil {
 		v = csiVolume(r, nil)
 	}
-	for told := ""; sleep.For(ctx, csiRefresh+rand.N(spread)); {
+	lastLogged := ""
+	for sleep.For(ctx, csiRefresh+rand.N(maxJitter)) {
 		var err error
 		if v == nil {
 			var pv *corev1.PersistentVolume
@@ -73,10 +74,10 @@ func refreshCSI(ctx context.Context, r request) {
 			err = r.set.node.CSI.Refresh(ctx, v)
 		}
 		if err == nil {
-			told = ""
-		} else if ctx.Err() == nil && err.Error() != told {
-			told = err.Error()
-			r.set.log.Warn("a CSI volume stays as it was", "volume", r.volume.Name, "error", err)
+			lastLogged = ""
+		} else if ctx.Err() == nil && err.Error() != lastLogged {
+			lastLogged = err.Error()
+			r.set.log.Warn("cannot republish or expand a CSI volume", "volume", r.volume.Name, "error", err)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,10 +12,10 @@ import (
 )
 
 // ErrNotAFolder means that an image declares a volume at a file, or at its root.
-var ErrNotAFolder = errors.New("not a folder below the image's root")
+var ErrNotAFolder = errors.New("not a directory below the image's root")
 
-// CopyDeclared makes dir for a volume that an image declares at path, as a copy of the image's folder there. If the image
-// has no such folder, dir is empty. An existing dir stays as it is.
+// CopyDeclared creates dir for a volume that an image declares at path, as a copy of that directory in the image. If the
+// image has no such directory, dir is empty. If dir already exists, it is left alone.
 //
 // No process may run in rootfs. firstUser is the offset of its owners in a pod with a user namespace, and 0 otherwise. The
 // copy has the image's own owners, because volumes are mapped when they are mounted.
@@ -28,7 +27,7 @@ func CopyDeclared(ctx context.Context, rootfs, path, dir string, firstUser uint3
 	if err := errors.Join(os.RemoveAll(partial), os.MkdirAll(filepath.Dir(dir), 0o700)); err != nil {
 		return err
 	}
-	source, err := openImageFolder(rootfs, path)
+	source, err := openImageDir(rootfs, path)
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		err = errors.Join(os.Mkdir(partial, 0o755), os.Chmod(partial, 0o755))
@@ -43,8 +42,8 @@ func CopyDeclared(ctx context.Context, rootfs, path, dir string, firstUser uint3
 	return os.Rename(partial, dir)
 }
 
-// openImageFolder resolves a path as the container would: no link leads out of the image.
-func openImageFolder(rootfs, path string) (*os.File, error) {
+// openImageDir resolves a path as the container would: no link leads out of the image.
+func openImageDir(rootfs, path string) (*os.File, error) {
 	root, err := openVolume(rootfs)
 	if err != nil {
 		return nil, err
@@ -57,12 +56,15 @@ func openImageFolder(rootfs, path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	top, topErr := root.Stat()
-	info, err := found.Stat()
-	err = errors.Join(topErr, err)
-	if err != nil || os.SameFile(top, info) {
+	rootInfo, rootErr := root.Stat()
+	info, infoErr := found.Stat()
+	if err := errors.Join(rootErr, infoErr); err != nil {
 		found.Close()
-		return nil, cmp.Or(err, ErrNotAFolder)
+		return nil, err
+	}
+	if os.SameFile(rootInfo, info) {
+		found.Close()
+		return nil, ErrNotAFolder
 	}
 	return found, nil
 }

@@ -1,6 +1,6 @@
-// Package volume makes the volumes of one pod. types.go has the table of types, and each type has a file.
+// Package volume sets up the volumes of one pod. types.go lists the volume types, and each type has its own file.
 //
-//	emptyDir                          a folder or a tmpfs
+//	emptyDir                          a directory or a tmpfs
 //	hostPath                          a path of the node
 //	persistentVolumeClaim, ephemeral  the claim's PersistentVolume: local, hostPath, nfs, csi, or a disk image (sized.go)
 //	nfs                               an export, mounted by mount.nfs
@@ -9,22 +9,24 @@
 //	secret, downwardAPI, projected    files in a tmpfs, which is not swapped from Linux 6.4 on
 //	image                             mounted by the pod's worker
 //
-// layout.go has the folders. Claims, nfs and csi are mounted by goroutines (job.go). remove.go has the end of all volumes.
+// See layout.go for the directories, and remove.go for how volumes are torn down. PersistentVolumeClaims, nfs and csi
+// volumes are mounted in background goroutines (job.go). The subpackages sized and replicated implement the StorageClasses
+// of those names.
 //
-// Files follow their sources: the caller calls Refresh at Made.Next, and Make when the pod has changed. Names in the volume are
-// links through "..data", which one rename replaces, so a reader never sees half of a change. A token is renewed after
-// four fifths of its lifetime, and a pod's certificate at the time that its signer names.
-// CopyDeclared makes the volumes that images declare.
+// Files are kept up to date with their sources: the caller calls Refresh at Made.Next, and Make when the pod has changed.
+// The names in a volume are symbolic links through "..data", which is replaced by a single rename, so a reader never sees
+// half of an update. A token is renewed after 80% of its lifetime, and a pod certificate at the time that its signer
+// specifies. CopyDeclared creates the volumes that images declare.
 //
 // Invariants:
 //
-//   - Make may be repeated, also after the agent was killed at any point. The containers' data stays.
-//   - Nothing is written outside the volume's folder, whatever names and paths the pod or its objects have.
-//   - No method waits for a file system that hangs after its context has ended.
-//   - The end of a pod deletes no file of a persistent volume, an export or a driver.
+//   - Make is safe to repeat, even if the agent was killed at any point. It never removes the containers' data.
+//   - Nothing is written outside the volume's directory, whatever names and paths the pod or its objects have.
+//   - No method keeps waiting for a hung file system after its context is canceled.
+//   - Removing a pod never deletes files from a persistent volume, an NFS export or a CSI volume.
 //   - The kernel resolves a subPath beneath its volume, and the result is mounted by descriptor. No link or rename escapes.
-//   - The folder of a persistent volume is made once, and removed before the volume's object is gone (Folders).
-//   - A token or certificate that cannot be renewed stays as long as it is valid.
+//   - The directory of a persistent volume is created only once, and is removed before the volume's object is gone (Folders).
+//   - A token or certificate that cannot be renewed is kept for as long as it is valid.
 //
-// A Set belongs to one goroutine.
+// A Set is not safe for concurrent use.
 package volume

@@ -25,14 +25,14 @@ var emptyDirType = volumeType{
 	onDisk: func(v *corev1.Volume) bool { return v.EmptyDir.Medium == corev1.StorageMediumDefault },
 	unsupported: func(v *corev1.Volume) string {
 		if strings.HasPrefix(string(v.EmptyDir.Medium), string(corev1.StorageMediumHugePages)) {
-			return "this node has no volumes of huge pages"
+			return "this node does not support volumes backed by huge pages"
 		}
 		return ""
 	},
 }
 
-// setUpEmptyDir keeps a volume on the disk in the agent's data folder, whose free space eviction watches. The kubelet folder only
-// shows that volume.
+// setUpEmptyDir stores a disk-backed volume in the agent's data directory, because that is where eviction watches the free
+// space. The kubelet directory gets only a bind mount of it.
 func setUpEmptyDir(ctx context.Context, r request) (place string, _ time.Time, err error) {
 	v := r.volume.EmptyDir
 	if v.Medium == corev1.StorageMediumMemory {
@@ -64,8 +64,8 @@ func makeEmptyDir(dir string, v *corev1.EmptyDirVolumeSource, pod *corev1.Pod) e
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return err
 	}
-	// Mode 0 marks an unfinished folder, in case the agent dies before the last step. A finished folder keeps its mode, which
-	// containers may have changed.
+	// Mode 0 marks an unfinished directory, in case the agent dies before the last step. A finished directory keeps its
+	// mode, which containers may have changed.
 	if err := os.Mkdir(dir, 0); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -82,8 +82,8 @@ func makeEmptyDir(dir string, v *corev1.EmptyDirVolumeSource, pod *corev1.Pod) e
 	return os.Chmod(dir, mode)
 }
 
-// memorySize is how much a volume in memory can hold, in bytes: its limit, and no more than the memory that the pod can
-// have; 0 if neither is bounded.
+// memorySize returns the size in bytes of a memory-backed volume: the smaller of its sizeLimit and the pod's memory limit.
+// It returns 0 if neither is set.
 func memorySize(v *corev1.EmptyDirVolumeSource, pod *corev1.Pod) int64 {
 	limit := podrules.EnforcedLimit(&pod.Spec, corev1.ResourceMemory)
 	size := limit.Value()

@@ -16,9 +16,9 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Folders are the persistent volumes that are folders of this node. It may be used by any goroutine.
+// Folders manages the PersistentVolumes that are directories on this node. It is safe for concurrent use.
 type Folders struct {
-	// Dir is where they are: absolute and clean.
+	// Dir is their parent directory. It must be an absolute, clean path.
 	Dir string
 	// Node is this node's name.
 	Node string
@@ -26,8 +26,8 @@ type Folders struct {
 	Update func(ctx context.Context, pv *corev1.PersistentVolume) error
 }
 
-// Make makes the volume's folder if that was not done yet. One that was made and is missing is an error: its data is lost,
-// which an empty folder would hide. Volumes that were not provisioned here are left alone.
+// Make creates the volume's directory on first use. It never creates it a second time: if the directory has disappeared,
+// its data is lost, and an empty directory would hide that. Volumes that were not provisioned on this node are left alone.
 func (f Folders) Make(ctx context.Context, pv *corev1.PersistentVolume) error {
 	if localvolume.NodeOf(pv) != f.Node || pv.Annotations[localvolume.MadeAnnotation] != "" {
 		return nil
@@ -42,7 +42,7 @@ func (f Folders) Make(ctx context.Context, pv *corev1.PersistentVolume) error {
 	if err := os.Mkdir(path, 0o777); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if err := os.Chmod(path, 0o777); err != nil { // as an emptyDir: pods run as whomever they like
+	if err := os.Chmod(path, 0o777); err != nil { // like an emptyDir, because pods may run as any user
 		return err
 	}
 	if err := datadir.Sync(f.Dir); err != nil {
@@ -53,8 +53,8 @@ func (f Folders) Make(ctx context.Context, pv *corev1.PersistentVolume) error {
 	return f.Update(ctx, next)
 }
 
-// Reclaim ends volumes that are to go and that nothing uses: their folders are removed, unless they are to be retained, and
-// then the volumes are let go. It may be repeated, and after a crash at any point.
+// Reclaim finishes the deletion of volumes that are no longer in use. It removes each directory if the reclaim policy is
+// Delete, and then removes the finalizer. It is safe to repeat, even after a crash at any point.
 func (f Folders) Reclaim(ctx context.Context, volumes []*corev1.PersistentVolume) error {
 	var errs []error
 	for _, pv := range volumes {
@@ -79,7 +79,7 @@ func (f Folders) reclaim(ctx context.Context, pv *corev1.PersistentVolume) error
 			return err
 		}
 		if len(mounts) > 0 {
-			return fmt.Errorf("%s is mounted in its folder; it is not removed before that is unmounted", mounts[0].Mountpoint)
+			return fmt.Errorf("%s is mounted inside its directory; unmount it so that the directory can be removed", mounts[0].Mountpoint)
 		}
 		if err := os.RemoveAll(path); err != nil {
 			return err
@@ -93,11 +93,12 @@ func (f Folders) reclaim(ctx context.Context, pv *corev1.PersistentVolume) error
 	return f.Update(ctx, next)
 }
 
-// path is the volume's folder: right below Dir, whatever the object says.
+// path returns the volume's directory. It fails unless that is directly below Dir, so an edited object cannot point
+// elsewhere.
 func (f Folders) path(pv *corev1.PersistentVolume) (string, error) {
 	path := filepath.Join(f.Dir, pv.Name)
 	if pv.Spec.Local.Path != path || filepath.Dir(path) != f.Dir {
-		return "", fmt.Errorf("its folder is %s on another data folder than this agent's, %s", pv.Spec.Local.Path, f.Dir)
+		return "", fmt.Errorf("its directory %s is not in this agent's volume directory, %s", pv.Spec.Local.Path, f.Dir)
 	}
 	return path, nil
 }

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -14,19 +13,19 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// What a volume's files and folders get in their modes besides what they have.
+// The permission bits that fsGroup adds to a volume's files and directories.
 const (
-	groupFile   = 0o660
-	groupFolder = 0o770
+	groupFileBits = 0o660
+	groupDirBits  = 0o770
 )
 
-// applyFSGroup gives the files in dir to the pod's fsGroup, if it has one.
+// applyFSGroup changes the group of the files in dir to the pod's fsGroup, if it has one.
 func applyFSGroup(ctx context.Context, pod *corev1.Pod, dir string) error {
 	group := fsGroup(pod)
 	if group == nil {
 		return nil
 	}
-	return mounts.Do(ctx, func() error { return give(ctx, dir, *group, changePolicy(pod)) })
+	return mounts.Do(ctx, func() error { return setGroup(ctx, dir, *group, changePolicy(pod)) })
 }
 
 func changePolicy(pod *corev1.Pod) corev1.PodFSGroupChangePolicy {
@@ -36,10 +35,10 @@ func changePolicy(pod *corev1.Pod) corev1.PodFSGroupChangePolicy {
 	return corev1.FSGroupChangeAlways
 }
 
-// give makes all that is in the folder the group's, to read and to write, and what is made there later too. With
-// OnRootMismatch it looks at the folder alone, and leaves everything if that is right. The folder itself comes last, so that
-// one that is right stands for all that is in it. Links are not followed.
-func give(ctx context.Context, dir string, group int64, policy corev1.PodFSGroupChangePolicy) error {
+// setGroup makes everything in dir owned, readable and writable by the group, and sets the setgid bit so that new files
+// inherit the group. With OnRootMismatch it checks only dir itself, and does nothing if that is already correct. That is
+// why dir is changed last: after an interruption, it must not look finished. Symbolic links are not followed.
+func setGroup(ctx context.Context, dir string, group int64, policy corev1.PodFSGroupChangePolicy) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -49,15 +48,17 @@ func give(ctx context.Context, dir string, group int64, policy corev1.PodFSGroup
 	if err != nil {
 		return err
 	}
-	if policy == corev1.FSGroupChangeOnRootMismatch && given(top, group) {
+	if policy == corev1.FSGroupChangeOnRootMismatch && hasGroup(top, group) {
 		return nil
 	}
 	err = fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
-		err = cmp.Or(ctx.Err(), err)
-		if err == nil && path != "." {
-			err = giveOne(root, path, group)
+		if ctx.Err() != nil {
+			return ctx.Err()
 		}
-		if errors.Is(err, fs.ErrNotExist) { // it went while we looked; what follows is still there
+		if err == nil && path != "." {
+			err = setGroupOfEntry(root, path, group)
+		}
+		if errors.Is(err, fs.ErrNotExist) { // the entry was deleted during the walk; continue with the others
 			return nil
 		}
 		return err
@@ -65,15 +66,15 @@ func give(ctx context.Context, dir string, group int64, policy corev1.PodFSGroup
 	if err != nil {
 		return err
 	}
-	return giveOne(root, ".", group)
+	return setGroupOfEntry(root, ".", group)
 }
 
-func given(info fs.FileInfo, group int64) bool {
+func hasGroup(info fs.FileInfo, group int64) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	return ok && int64(stat.Gid) == group && info.Mode()&os.ModeSetgid != 0 && info.Mode()&groupFolder == groupFolder
+	return ok && int64(stat.Gid) == group && info.Mode()&os.ModeSetgid != 0 && info.Mode()&groupDirBits == groupDirBits
 }
 
-func giveOne(root *os.Root, path string, group int64) error {
+func setGroupOfEntry(root *os.Root, path string, group int64) error {
 	info, err := root.Lstat(path)
 	if err != nil {
 		return err
@@ -84,9 +85,9 @@ func giveOne(root *os.Root, path string, group int64) error {
 	mode := info.Mode().Perm() | info.Mode()&(os.ModeSetuid|os.ModeSticky|os.ModeSetgid)
 	switch {
 	case info.IsDir():
-		mode |= groupFolder | os.ModeSetgid
+		mode |= groupDirBits | os.ModeSetgid
 	case info.Mode().IsRegular():
-		mode |= groupFile
+		mode |= groupFileBits
 	default:
 		return nil
 	}

@@ -27,7 +27,7 @@ var hostPathType = volumeType{
 	},
 }
 
-// hostPath checks or makes a path of the node, and returns its real path.
+// hostPath checks or creates a path on the node, and returns its real path.
 func (s *Set) hostPath(ctx context.Context, v *corev1.HostPathVolumeSource) (string, error) {
 	real := &corev1.HostPathVolumeSource{Path: s.node.Paths.OnMachine(v.Path), Type: v.Type}
 	return real.Path, mounts.Do(ctx, func() error { return checkHostPath(real) })

@@ -18,14 +18,14 @@ var imageType = volumeType{
 	readOnly: always,
 }
 
-// ErrNotInImage means that an image has nothing at the path that a container wants of it.
+// ErrNotInImage means that a container's subPath does not exist in the image.
 var ErrNotInImage = errors.New("not in the image")
 
-// OfImage reports whether the volume shows an image. The pod's worker mounts such a volume, because its pulls fail and
-// back off like the pulls of containers.
+// OfImage reports whether v is an image volume. The pod's worker mounts such a volume, because its pulls fail and back off
+// just like those of containers.
 func OfImage(v *corev1.Volume) bool { return v.Image != nil }
 
-// ImageSubPath binds a part of an image, as SubPath does of other volumes, and makes nothing that is missing.
+// ImageSubPath is like SubPath for an image volume, but does not create missing directories.
 func ImageSubPath(ctx context.Context, image, sub, at string) error {
 	return bindBelow(ctx, image, sub, at, func(root *os.File, sub string) (*os.File, error) {
 		found, err := resolve(root, sub, 0)

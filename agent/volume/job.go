@@ -25,7 +25,8 @@ var mountBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 20 * time.
 // errPending is the state of a job before its first attempt has ended.
 var errPending = errors.New("the volume is being mounted")
 
-// job mounts one volume that depends on a server, a driver or a device. It runs beside the pod's worker, which stays responsive.
+// job mounts one volume that depends on a server, a driver or a device. It runs beside the pod's worker, which stays
+// responsive.
 type job struct {
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -37,17 +38,18 @@ type jobResult struct {
 	err   error
 }
 
-// mountFunc mounts a volume, and must be safe to repeat. It returns soon after ctx has ended.
+// mountFunc mounts a volume, and must be safe to repeat. It returns soon after ctx is canceled.
 type mountFunc func(context.Context, request) (place string, err error)
 
 // inJob makes a setUpFunc that starts the volume's job, and then only reports the job's state.
 func inJob(mount mountFunc) setUpFunc {
 	return func(ctx context.Context, r request) (string, time.Time, error) {
 		siblings := sameSource(r.pod, r.volume)
-		if !slices.ContainsFunc(siblings, func(v *corev1.Volume) bool {
-			asFolder, asDevice := uses(r.pod, v)
-			return asFolder || asDevice
-		}) {
+		isUsed := func(v *corev1.Volume) bool {
+			asMount, asDevice := uses(r.pod, v)
+			return asMount || asDevice
+		}
+		if !slices.ContainsFunc(siblings, isUsed) {
 			return "", time.Time{}, nil // as in Kubernetes, no container waits for it
 		}
 		key := siblings[0].Name
@@ -67,7 +69,7 @@ func inJob(mount mountFunc) setUpFunc {
 	}
 }
 
-// cancelled reports whether the job has ended without a result that lasts.
+// cancelled reports whether the job was stopped before it had a final result.
 func (j *job) cancelled() bool {
 	select {
 	case <-j.done:
@@ -89,7 +91,10 @@ func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 		r.set.node.Observe(r.kind.pluginAt(place), began, err)
 		j.result.Store(&jobResult{place, err})
 		r.set.wake()
-		if errors.Is(err, csi.ErrAttachLimit) || err != nil && !awaitRetry(ctx, delay, err) {
+		if errors.Is(err, csi.ErrAttachLimit) {
+			return
+		}
+		if err != nil && !awaitRetry(ctx, delay, err) {
 			return
 		}
 	}
@@ -98,27 +103,31 @@ func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 	}
 }
 
-// awaitRetry waits after a failed mount. A change of a disk image shortens the delay. It returns false when ctx has ended.
+// awaitRetry waits after a failed mount. A change of a disk image shortens the delay. It returns false when ctx is canceled.
 func awaitRetry(ctx context.Context, delay time.Duration, failure error) bool {
 	return sleep.For(ctx, mountBackoff.First) && sleep.OrWake(ctx, delay-mountBackoff.First, sized.RetrySignal(failure))
 }
 
-// mountAndLink makes the entries last, so an entry that leads to a mount stands for a finished volume.
+// mountAndLink mounts the volume and then creates its entries. Because the entries come last, an entry that leads to a
+// mount proves that the volume is fully set up.
 func mountAndLink(ctx context.Context, r request, mount mountFunc) (string, error) {
 	siblings := sameSource(r.pod, r.volume)
 	if err := os.Remove(filepath.Join(r.set.dir, siblings[0].Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
 	place, err := mount(ctx, r)
+	if err != nil {
+		return place, err
+	}
 	for _, v := range slices.Backward(siblings) {
-		if err == nil {
-			err = link(filepath.Join(r.set.dir, v.Name), place)
+		if err := link(filepath.Join(r.set.dir, v.Name), place); err != nil {
+			return place, err
 		}
 	}
-	return place, err
+	return place, nil
 }
 
-// intact reports whether a volume that an earlier agent has finished is still there. A reboot ends all mounts.
+// intact reports whether a volume that the previous agent set up is still there. After a reboot it is not.
 func intact(place string) bool {
 	if !IsDevice(place) {
 		return mounts.At(place)
@@ -132,7 +141,9 @@ func sameSource(pod *corev1.Pod, v *corev1.Volume) (siblings []*corev1.Volume) {
 	claim, _ := ClaimName(pod, v)
 	for i := range pod.Spec.Volumes {
 		other := &pod.Spec.Volumes[i]
-		if name, _ := ClaimName(pod, other); other.Name == v.Name || claim != "" && name == claim {
+		otherClaim, _ := ClaimName(pod, other)
+		sameClaim := claim != "" && otherClaim == claim
+		if other.Name == v.Name || sameClaim {
 			siblings = append(siblings, other)
 		}
 	}
@@ -140,9 +151,9 @@ func sameSource(pod *corev1.Pod, v *corev1.Volume) (siblings []*corev1.Volume) {
 }
 
 // uses reports whether a container has the volume among its volumeMounts, and whether among its volumeDevices.
-func uses(pod *corev1.Pod, v *corev1.Volume) (asFolder, asDevice bool) {
-	look := func(folders []corev1.VolumeMount, devices []corev1.VolumeDevice) {
-		asFolder = asFolder || slices.ContainsFunc(folders, func(m corev1.VolumeMount) bool { return m.Name == v.Name })
+func uses(pod *corev1.Pod, v *corev1.Volume) (asMount, asDevice bool) {
+	look := func(volumeMounts []corev1.VolumeMount, devices []corev1.VolumeDevice) {
+		asMount = asMount || slices.ContainsFunc(volumeMounts, func(m corev1.VolumeMount) bool { return m.Name == v.Name })
 		asDevice = asDevice || slices.ContainsFunc(devices, func(d corev1.VolumeDevice) bool { return d.Name == v.Name })
 	}
 	for _, list := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
@@ -153,5 +164,5 @@ func uses(pod *corev1.Pod, v *corev1.Volume) (asFolder, asDevice bool) {
 	for i := range pod.Spec.EphemeralContainers {
 		look(pod.Spec.EphemeralContainers[i].VolumeMounts, pod.Spec.EphemeralContainers[i].VolumeDevices)
 	}
-	return asFolder, asDevice
+	return asMount, asDevice
 }

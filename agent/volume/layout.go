@@ -10,18 +10,20 @@ import (
 	"github.com/holt-project/holt/agent/volume/csi"
 )
 
-// pluginPrefix begins the name of each type's folder. A volume is at pods/UID/volumes/kubernetes.io~PLUGIN/NAME below the kubelet
-// folder. A block volume is a link at pods/UID/volumeDevices/kubernetes.io~PLUGIN/NAME. The NAME of a claim is its PersistentVolume's.
+// pluginPrefix begins the name of each type's directory. A volume is at pods/UID/volumes/kubernetes.io~PLUGIN/NAME below
+// the kubelet directory. A block volume is a link at pods/UID/volumeDevices/kubernetes.io~PLUGIN/NAME. The NAME of a claim
+// is its PersistentVolume's.
 //
-// The set's own folder has an entry for each volume, by its name in the pod. The entry is a link to that place, so the next agent
-// finds a claim without a server. In a pod that release v0.2.0 or an earlier one has started, the entry is the volume itself.
+// That path is called the volume's place. The set's own directory has an entry for each volume, under its name in the pod.
+// The entry is a link to the place, so a restarted agent can find a claim without a server. In a pod that was started by
+// v0.2.0 or earlier, the entry is the volume itself.
 const pluginPrefix = "kubernetes.io~"
 
 func (s *Set) volumeDir(plugin, name string) string {
 	return filepath.Join(s.kubeletDir, "volumes", pluginPrefix+plugin, name)
 }
 
-// Place returns the place of a volume, from the folder of its set. The place need not exist.
+// Place returns the path of a volume, given the directory of its set. The path may not exist.
 func Place(dir, volume string) string {
 	entry := filepath.Join(dir, volume)
 	if place, err := os.Readlink(entry); err == nil {
@@ -54,7 +56,8 @@ func parsePlace(place string) (kind, plugin, name string) {
 	return filepath.Base(place[:i]), parts[0], parts[1]
 }
 
-// home returns the folder for a volume of files, and links its entry there. After a reboot, the entry may lead to a former kubelet folder.
+// home returns the directory for a volume of files, and links its entry there. After a reboot, the entry may lead to a
+// former kubelet directory.
 func (r request) home() (string, error) {
 	if info, err := os.Lstat(r.entry); err == nil && info.IsDir() {
 		return r.entry, nil
@@ -72,7 +75,7 @@ func (s *Set) linkDevice(plugin, name, device string) (string, error) {
 	return place, link(place, device)
 }
 
-// link makes a link in place of a file or an empty folder.
+// link creates a symbolic link, replacing any file or empty directory at that path.
 func link(at, target string) error {
 	if err := os.MkdirAll(filepath.Dir(at), 0o750); err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 
 const localPlugin = "local-volume"
 
-// mountLocal mounts a PersistentVolume of the type local, whose path is a folder or a block device.
+// mountLocal mounts a PersistentVolume of the type local, whose path is a directory or a block device.
 func mountLocal(ctx context.Context, r request, pv *corev1.PersistentVolume) (string, error) {
 	path := r.set.node.Paths.OnMachine(pv.Spec.Local.Path)
 	info, err := mounts.Await(ctx, func() (fs.FileInfo, error) { return os.Stat(path) })
@@ -32,12 +32,12 @@ func mountLocal(ctx context.Context, r request, pv *corev1.PersistentVolume) (st
 	case isBlock(pv) && device:
 		return r.set.linkDevice(localPlugin, pv.Name, path)
 	case isBlock(pv):
-		return "", fmt.Errorf("its volumeMode is Block, and the local path %s is no block device", path)
+		return "", fmt.Errorf("its volumeMode is Block, but the local path %s is not a block device", path)
 	case device:
 		err = mounts.Do(ctx, func() error { return mountDevice(path, place, pv, r.claimReadOnly()) })
 		path = place
 	case !info.IsDir():
-		return "", fmt.Errorf("the local path %s is no folder and no block device", path)
+		return "", fmt.Errorf("the local path %s is neither a directory nor a block device", path)
 	}
 	if err == nil && !r.claimReadOnly() {
 		err = applyFSGroup(ctx, r.pod, path)
@@ -51,7 +51,8 @@ func mountLocal(ctx context.Context, r request, pv *corev1.PersistentVolume) (st
 // deviceLocks keeps two pods from formatting one device at the same time. It has a *sync.Mutex for each path.
 var deviceLocks sync.Map
 
-// mountDevice formats a device that has no file system and no partition table, and mounts it. It runs blkid, mkfs, fsck and mount.
+// mountDevice formats a device that has no file system and no partition table, and mounts it. It runs blkid, mkfs, fsck and
+// mount.
 func mountDevice(device, at string, pv *corev1.PersistentVolume, readOnly bool) error {
 	lock, _ := deviceLocks.LoadOrStore(device, new(sync.Mutex))
 	lock.(*sync.Mutex).Lock()

@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// disk is the medium of what may be on a disk, memory that of what may not.
+// disk and memory create the directory for a volume of files. memory is for content that must not be written to a disk.
 func disk(dir string) error { return os.MkdirAll(dir, 0o755) }
 
 func memory(dir string) error { return MountTmpfs(dir, "mode=755") }
@@ -34,7 +34,8 @@ func MountTmpfs(dir, options string) error {
 	return nil
 }
 
-// noSwapRefused is set once the kernel has refused noswap, because the kernel logs each refusal.
+// noSwapRefused is set once the kernel has rejected noswap. The option is not tried again, because the kernel logs every
+// attempt.
 var noSwapRefused atomic.Bool
 
 // withNoSwap mounts with the option noswap, or else without it. Kernels before 6.4 and user namespaces answer EINVAL.

@@ -52,7 +52,7 @@ func mountNFS(ctx context.Context, source *corev1.NFSVolumeSource, at string, re
 	if strings.Contains(source.Server, ":") && !strings.HasPrefix(source.Server, "[") {
 		export = "[" + source.Server + "]:" + source.Path
 	}
-	// The last option wins. The job does the retries, and a mount in the background could appear after the pod's end.
+	// The last option wins. The job does the retries, and a mount in the background could appear after the pod is gone.
 	options = slices.Concat([]string{"retry=0"}, options, []string{"fg"})
 	if readOnly || source.ReadOnly {
 		options = append(options, "ro")

@@ -20,8 +20,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// certificateRetry is the pause between two steps of a renewal.
-const certificateRetry = 10 * time.Second
+// certificateRetryDelay is the delay between two steps of a renewal.
+const certificateRetryDelay = 10 * time.Second
 
 // credential is the key and certificate of one podCertificate source, and the request for their successors.
 type credential struct {
@@ -47,7 +47,7 @@ func (b *bundle) podCertificate(ctx context.Context, source int, want *corev1.Po
 			return err
 		}
 		if !now.Before(c.renew) {
-			c.renew = now.Add(certificateRetry)
+			c.renew = now.Add(certificateRetryDelay)
 		}
 	}
 	if c.renew.Before(b.next) {
@@ -77,7 +77,7 @@ func (c *credential) advance(ctx context.Context, api Certificates, pod *corev1.
 		}
 	}
 	r, err := api.CertificateRequest(ctx, pod.Namespace, c.request)
-	if apierrors.IsNotFound(err) { // the servers delete old requests, also refused ones
+	if apierrors.IsNotFound(err) { // the servers delete old requests, including denied ones
 		c.request = ""
 	}
 	if err != nil {
@@ -87,12 +87,15 @@ func (c *credential) advance(ctx context.Context, api Certificates, pod *corev1.
 	if len(s.Conditions) == 0 {
 		return fmt.Errorf("waiting for the signer %s to issue PodCertificateRequest %s", want.SignerName, c.request)
 	}
-	if outcome := s.Conditions[0]; outcome.Type != certificatesv1.PodCertificateRequestConditionTypeIssued || s.BeginRefreshAt == nil || s.NotAfter == nil {
+	outcome := s.Conditions[0]
+	if outcome.Type != certificatesv1.PodCertificateRequestConditionTypeIssued || s.BeginRefreshAt == nil || s.NotAfter == nil {
 		return fmt.Errorf("PodCertificateRequest %s is %s: %s: %s", c.request, outcome.Type, outcome.Reason, outcome.Message)
 	}
 	var chain []byte
-	for block, rest := pem.Decode([]byte(s.CertificateChain)); block != nil; block, rest = pem.Decode(rest) {
+	block, rest := pem.Decode([]byte(s.CertificateChain))
+	for block != nil {
 		chain = append(chain, pem.EncodeToMemory(block)...)
+		block, rest = pem.Decode(rest)
 	}
 	*c = credential{key: c.nextKey, chain: chain, renew: s.BeginRefreshAt.Time, expires: s.NotAfter.Time}
 	return nil

@@ -25,7 +25,7 @@ func (b *bundle) projected(ctx context.Context, v *corev1.ProjectedVolumeSource,
 	var errs []error
 	for i := range v.Sources {
 		s := &v.Sources[i]
-		err := error(nil)
+		var err error
 		switch {
 		case s.ConfigMap != nil:
 			err = b.fromConfigMap(ctx, s.ConfigMap.Name, s.ConfigMap.Items, v.DefaultMode, s.ConfigMap.Optional)
@@ -49,12 +49,13 @@ func (b *bundle) projected(ctx context.Context, v *corev1.ProjectedVolumeSource,
 }
 
 const (
-	// defaultLifetime of a token that asks for none. The API sets it; a static pod has not been there.
+	// defaultLifetime applies to a token without expirationSeconds. The API sets that field, but a static pod never passes
+	// through the API.
 	defaultLifetime = time.Hour
-	// maxAge is when even a token that lives longer is replaced.
+	// maxAge is the age at which a token is replaced, however long it is valid.
 	maxAge = 24 * time.Hour
-	// tokenRetry is the pause after a token could not be replaced.
-	tokenRetry = 10 * time.Second
+	// tokenRetryDelay is the delay after a failed attempt to replace a token.
+	tokenRetryDelay = 10 * time.Second
 )
 
 // sourceKey names one source of a projected volume.
@@ -98,7 +99,8 @@ func (b *bundle) addPrivate(path string, content []byte, mode *int32) error {
 	return nil
 }
 
-// hold returns the token that the pod has, or a new one when it is time. An old one is better than none.
+// hold returns the pod's current token, or requests a new one when it is due. If that fails, it keeps the old token until
+// it expires.
 func (b *bundle) hold(ctx context.Context, key sourceKey, want *corev1.ServiceAccountTokenProjection) (heldToken, error) {
 	held := b.set.tokens[key]
 	now := time.Now()
@@ -116,22 +118,23 @@ func (b *bundle) hold(ctx context.Context, key sourceKey, want *corev1.ServiceAc
 	case held.Value == "" || !now.Before(held.Expires):
 		return heldToken{}, err
 	default:
-		held.renew = now.Add(tokenRetry)
+		held.renew = now.Add(tokenRetryDelay)
 	}
 	b.set.tokens[key] = held
 	return held, nil
 }
 
-// renewal is when four fifths of a token's time are over, or a day, a little earlier.
+// renewal returns when to replace a token: after 80% of its lifetime or after maxAge, whichever comes first, minus some
+// jitter.
 func renewal(now time.Time, t Token, lifetime time.Duration) time.Time {
 	at := t.Expires.Add(-lifetime / 5)
 	if day := now.Add(maxAge); day.Before(at) {
 		at = day
 	}
-	return at.Add(-rand.N(spread))
+	return at.Add(-rand.N(maxJitter))
 }
 
-// soleUser is the user that all containers run as, if the pod says so; else nil.
+// soleUser returns the runAsUser that all of the pod's containers share, or nil if there is none.
 func soleUser(pod *corev1.Pod) *int64 {
 	var sole *int64
 	contexts := []*corev1.SecurityContext{}

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// ReadFile reads a file of a volume. Containers may have made anything of it: what leads outside, is no regular file or is
-// larger than most is an error.
-func ReadFile(volume, path string, most int64) ([]byte, error) {
+// ReadFile reads a file in a volume. Containers control what is there, so it fails if the path leads outside the volume, is
+// not a regular file, or is larger than maxBytes.
+func ReadFile(volume, path string, maxBytes int64) ([]byte, error) {
 	root, err := openVolume(volume)
 	if err != nil {
 		return nil, err
@@ -25,17 +25,17 @@ func ReadFile(volume, path string, most int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !info.Mode().IsRegular() { // to open a pipe or a device could do something, or wait
-		return nil, errors.New("it is no regular file")
+	if !info.Mode().IsRegular() { // opening a pipe or a device could block or have side effects
+		return nil, errors.New("it is not a regular file")
 	}
 	file, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", found.Fd()))
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	content, err := io.ReadAll(io.LimitReader(file, most+1))
-	if err == nil && int64(len(content)) > most {
-		err = fmt.Errorf("it is larger than %d bytes", most)
+	content, err := io.ReadAll(io.LimitReader(file, maxBytes+1))
+	if err == nil && int64(len(content)) > maxBytes {
+		err = fmt.Errorf("it is larger than %d bytes", maxBytes)
 	}
 	return content, err
 }

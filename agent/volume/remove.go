@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// Stop ends the set's goroutines, and waits for them. The volumes stay.
+// Stop stops the set's goroutines and waits for them. The volumes stay mounted.
 func (s *Set) Stop() {
 	for _, j := range s.jobs {
 		j.cancel()
@@ -25,14 +25,15 @@ func (s *Set) Stop() {
 	clear(s.jobs)
 }
 
-// Unmount stops the set, and removes its volumes from the kubelet folder, except those of Unpublish. It also unmounts everything
-// below podDir, which the caller can then remove. No container may run.
+// Unmount stops the set and removes its volumes from the kubelet directory, except for those that Unpublish handles. It
+// also unmounts everything below podDir, which the caller can then remove. No container of the pod may be running.
 func (s *Set) Unmount(ctx context.Context, podDir string) error {
 	s.Stop()
 	paths := children(podDir)
 	for _, kind := range children(s.kubeletDir) {
 		if filepath.Base(kind) == "volumes" {
-			paths = append(paths, slices.DeleteFunc(children(kind), func(dir string) bool { return filepath.Base(dir) == pluginPrefix+csiPlugin })...)
+			isCSI := func(dir string) bool { return filepath.Base(dir) == pluginPrefix+csiPlugin }
+			paths = append(paths, slices.DeleteFunc(children(kind), isCSI)...)
 		} else {
 			paths = append(paths, kind)
 		}
@@ -45,7 +46,8 @@ func (s *Set) Unmount(ctx context.Context, podDir string) error {
 	return s.removePlaces()
 }
 
-// removePlaces deletes files only of ConfigMaps. Every other place is a link or a mount point, and somebody's data may be behind it.
+// removePlaces removes the volumes' paths. It deletes recursively only for ConfigMaps, because every other path is a link
+// or a mount point that may have someone's data behind it.
 func (s *Set) removePlaces() error {
 	for _, kind := range []string{"volumes", "volumeDevices"} {
 		for _, plugin := range children(filepath.Join(s.kubeletDir, kind)) {
@@ -66,7 +68,8 @@ func (s *Set) removePlaces() error {
 	return nil
 }
 
-// Unpublish follows Unmount. It releases the disk images and the volumes of CSI drivers, and then removes the pod's empty folders.
+// Unpublish must be called after Unmount. It releases the disk images and CSI volumes, and then removes the pod's empty
+// directories.
 func (s *Set) Unpublish(ctx context.Context) error {
 	err := s.releaseSized(ctx)
 	if s.node.CSI != nil {
@@ -82,12 +85,12 @@ func (s *Set) Unpublish(ctx context.Context) error {
 		_ = unix.Rmdir(kind)
 	}
 	if err := unix.Rmdir(s.kubeletDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("the pod has left files that the agent did not make; remove them if they are not needed", "folder", s.kubeletDir)
+		s.log.Warn("the pod has left files that the agent did not create; remove them if they are not needed", "folder", s.kubeletDir)
 	}
 	return nil
 }
 
-// children lists the paths in a folder. A folder that cannot be read has none.
+// children lists the paths in a directory. A directory that cannot be read has none.
 func children(dir string) (paths []string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {

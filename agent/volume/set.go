@@ -19,13 +19,15 @@ import (
 	"github.com/holt-project/holt/agent/volume/sized"
 )
 
-// Source is what volumes are filled from. An object that does not exist is an error for which apierrors.IsNotFound holds.
+// Source provides the content of volumes. For a missing object, it returns an error that satisfies apierrors.IsNotFound.
 type Source interface {
 	ConfigMap(ctx context.Context, namespace, name string) (*corev1.ConfigMap, error)
 	Secret(ctx context.Context, namespace, name string) (*corev1.Secret, error)
-	// Token asks for a token of the pod's account that is bound to the pod. No audience is the API's.
+	// Token requests a token for the pod's service account that is bound to the pod. An empty audience means the API
+	// server.
 	Token(ctx context.Context, pod *corev1.Pod, audience string, lifetime time.Duration) (Token, error)
-	// Volume is the persistent volume of a claim of the pod, once it is bound and can be mounted on this node.
+	// Volume returns the PersistentVolume of one of the pod's claims, once the claim is bound and can be mounted on this
+	// node.
 	Volume(ctx context.Context, pod *corev1.Pod, v *corev1.Volume) (*corev1.PersistentVolume, error)
 }
 
@@ -38,27 +40,28 @@ type Certificates interface {
 	CertificateRequest(ctx context.Context, namespace, name string) (*certificatesv1.PodCertificateRequest, error)
 }
 
-// Token is the token of a service account, and when it ends.
+// Token is a service account token and its expiry time.
 type Token struct {
 	Value   string
 	Expires time.Time
 }
 
-// Fields gives what the downward API says in a file.
+// Fields returns the content of a downward API file.
 type Fields func(item *corev1.DownwardAPIVolumeFile) (string, error)
 
 const (
-	// reread is how old files may get before it is looked whether what they show has changed, as in Kubernetes.
-	reread = time.Minute
-	// spread keeps the volumes of many pods from being looked at at the same time.
-	spread = 10 * time.Second
+	// rereadInterval is how often a volume's files are compared with their sources, as in Kubernetes.
+	rereadInterval = time.Minute
+	// maxJitter keeps the volumes of many pods from being refreshed at the same time.
+	maxJitter = 10 * time.Second
 )
 
 // Node is what the volumes of all pods share.
 type Node struct {
 	Source Source
 	Cache  *Cache
-	// Certificates is needed only by pods that mount trust bundles or pod certificates, and CSI and Sized only by pods with such volumes.
+	// Certificates is needed only by pods that mount trust bundles or pod certificates, and CSI and Sized only by pods with
+	// such volumes.
 	Certificates Certificates
 	CSI          *csi.Node
 	Sized        *sized.Manager
@@ -81,30 +84,41 @@ type Set struct {
 	updated         time.Time      // when the last Make or Refresh ended
 }
 
-// New makes the set of a pod. dir is a folder of its own, in the agent's data. Any goroutine calls wake when Make has news.
+// New returns the Set for a pod. dir is the set's own directory, inside the agent's data directory. wake is called, from
+// any goroutine, when another call to Make would return something new.
 func New(node Node, pod types.UID, dir string, wake func(), log *slog.Logger) *Set {
-	return &Set{node: node, pod: pod, dir: dir, kubeletDir: filepath.Join(node.Paths.Pods(), string(pod)), wake: wake, log: log,
-		jobs: map[string]*job{}, tokens: map[sourceKey]heldToken{}, credentials: map[sourceKey]*credential{}, sizes: map[string]int{}}
+	return &Set{
+		node:        node,
+		pod:         pod,
+		dir:         dir,
+		kubeletDir:  filepath.Join(node.Paths.Pods(), string(pod)),
+		wake:        wake,
+		log:         log,
+		jobs:        map[string]*job{},
+		tokens:      map[sourceKey]heldToken{},
+		credentials: map[sourceKey]*credential{},
+		sizes:       map[string]int{},
+	}
 }
 
 // ForgetTokens makes the next Make ask for new tokens. The files keep the old tokens until it gets them.
 func (s *Set) ForgetTokens() { clear(s.tokens) }
 
-// Made is what Make has made.
+// Made is the result of Make.
 type Made struct {
-	// Places are the folders by the names of their volumes, of those that failed too. That of an image is empty.
+	// Places holds the path of each volume by name, including volumes that failed. The path of an image volume is empty.
 	Places map[string]string
-	// Next is when Make has to be called again; zero is never.
+	// Next is when to call Refresh. The zero time means never.
 	Next time.Time
-	// Empty says that a volume of files could not be made, and has none of an earlier time either; or that an external volume
-	// could not be mounted.
+	// Empty is true if a volume is unusable: either its files could not be written and there are no earlier ones, or it is
+	// an external volume that could not be mounted.
 	Empty bool
-	// Pending says that an external volume is still being mounted. The set calls wake when that has ended.
+	// Pending is true while an external volume is still being mounted. The set calls wake when that attempt has finished.
 	Pending bool
 }
 
-// Make makes the pod's volumes, or brings them up to date. With an error, what could be made is. The goroutines of
-// external volumes run until ctx ends, or until Stop.
+// Make sets up the pod's volumes, or brings them up to date. If one volume fails, the others are still set up. The
+// goroutines of external volumes run until ctx is canceled or Stop is called.
 func (s *Set) Make(ctx context.Context, pod *corev1.Pod, fields Fields) (Made, error) {
 	return s.update(ctx, request{set: s, pod: pod, fields: fields})
 }
@@ -134,7 +148,9 @@ func (s *Set) update(ctx context.Context, r request) (Made, error) {
 			made.Pending = true
 		} else if err != nil {
 			errs = append(errs, fmt.Errorf("volume %q: %w", v.Name, err))
-			made.Empty = made.Empty || t.external || t.usable != nil && !t.usable(place)
+			if t.external || (t.usable != nil && !t.usable(place)) {
+				made.Empty = true
+			}
 		}
 		if !next.IsZero() && (made.Next.IsZero() || next.Before(made.Next)) {
 			made.Next = next

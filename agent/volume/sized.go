@@ -18,10 +18,10 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// mountSized binds a volume of Holt's own driver. It has the places of a CSI volume, where backup tools look for it.
+// mountSized bind-mounts a volume of Holt's own driver. It uses the paths of a CSI volume, because backup tools look there.
 func mountSized(ctx context.Context, r request, pv *corev1.PersistentVolume) (string, error) {
 	if r.set.node.Sized == nil {
-		return "", errors.New("this node has no disk images")
+		return "", errors.New("this node does not support disk images")
 	}
 	if pv.Spec.CSI.VolumeHandle != pv.Name {
 		return "", fmt.Errorf("its volumeHandle must be its name, because its driver is %s", copies.Driver)
@@ -31,8 +31,8 @@ func mountSized(ctx context.Context, r request, pv *corev1.PersistentVolume) (st
 	if err != nil {
 		return "", err
 	}
-	folder, device := r.set.sizedPlaces(pv.Name)
-	place := folder
+	mountDir, device := r.set.sizedPlaces(pv.Name)
+	place := mountDir
 	options := pv.Spec.MountOptions
 	switch {
 	case isBlock(pv): // a link to the device itself could lead to another volume after a reboot
@@ -41,19 +41,19 @@ func mountSized(ctx context.Context, r request, pv *corev1.PersistentVolume) (st
 			place, err = r.set.linkDevice(csiPlugin, pv.Name, device)
 		}
 	case r.claimReadOnly() || pv.Spec.CSI.ReadOnly:
-		err = bind(ctx, path, folder, append(slices.Clone(options), "ro")...)
+		err = bind(ctx, path, mountDir, append(slices.Clone(options), "ro")...)
 	default:
 		err = applyFSGroup(ctx, r.pod, path)
 		if err == nil {
-			err = bind(ctx, path, folder, options...)
+			err = bind(ctx, path, mountDir, options...)
 		}
 	}
 	failpoint.Here(failpoint.DiskImageBound)
 	return place, err
 }
 
-// sizedPlaces returns where the pod has a volume's folder, and where it has a block volume's device.
-func (s *Set) sizedPlaces(name string) (folder, device string) {
+// sizedPlaces returns where the pod has a volume's directory, and where it has a block volume's device.
+func (s *Set) sizedPlaces(name string) (mountDir, device string) {
 	return filepath.Join(s.volumeDir(csiPlugin, name), "mount"), filepath.Join(s.node.Paths.Plugins(), copies.Driver, string(s.pod)+"_"+name)
 }
 
@@ -68,10 +68,10 @@ func (s *Set) releaseSized(ctx context.Context) (errs error) {
 		return nil
 	}
 	for _, name := range s.node.Sized.Uses(s.pod) {
-		folder, device := s.sizedPlaces(name)
-		err := errors.Join(unbind(ctx, folder), unbind(ctx, device))
+		mountDir, device := s.sizedPlaces(name)
+		err := errors.Join(unbind(ctx, mountDir), unbind(ctx, device))
 		if err == nil {
-			_ = unix.Rmdir(filepath.Dir(folder))
+			_ = unix.Rmdir(filepath.Dir(mountDir))
 			failpoint.Here(failpoint.DiskImageUnbound)
 			err = s.node.Sized.Release(ctx, s.pod, name)
 		}

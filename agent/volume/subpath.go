@@ -13,20 +13,20 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// resolveTries bounds how often a path is resolved anew because somebody renames its folders meanwhile.
-const resolveTries = 64
+// maxResolveAttempts limits how often a lookup is retried when a concurrent rename interrupts it.
+const maxResolveAttempts = 64
 
-// beneath resolves as the kernel does, and fails where a link, an absolute path or ".." would lead outside.
+// beneath makes openat2 fail if a link, an absolute path or ".." would lead outside the directory.
 const beneath = unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS
 
-// SubPath binds what sub names in the volume to the path at, which is our own. Folders that are missing are made, with the
-// mode of the volume itself. The pod's processes may change the volume at any time, so what was found is held open and
-// mounted by its descriptor; no name is looked up twice.
+// SubPath bind-mounts the path sub of a volume onto at, which belongs to the agent. Missing directories are created with
+// the mode of the volume's root. The pod's processes can change the volume at any time, so the result of the lookup is held
+// open and mounted by its file descriptor. No name is looked up twice.
 func SubPath(ctx context.Context, volume, sub, at string) error {
 	return bindBelow(ctx, volume, sub, at, func(root *os.File, sub string) (*os.File, error) {
 		found, err := resolve(root, sub, 0)
 		if errors.Is(err, unix.ENOENT) {
-			return makeBelow(root, sub)
+			return mkdirAllBelow(root, sub)
 		}
 		return found, err
 	})
@@ -66,15 +66,15 @@ func openVolume(dir string) (*os.File, error) {
 	return os.OpenFile(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 }
 
-// resolve opens a path in the folder, without any right to its content.
+// resolve opens a path beneath dir with O_PATH, which gives no access to its content.
 func resolve(dir *os.File, path string, flags uint64) (*os.File, error) {
 	return openAt(dir, path, flags, beneath)
 }
 
-// openAt is resolve with other rules of openat2(2).
+// openAt is like resolve, but takes the resolve flags of openat2(2).
 func openAt(dir *os.File, path string, flags, rules uint64) (*os.File, error) {
 	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | flags, Resolve: rules}
-	for range resolveTries {
+	for range maxResolveAttempts {
 		fd, err := unix.Openat2(int(dir.Fd()), path, &how)
 		switch {
 		case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.EINTR):
@@ -86,11 +86,11 @@ func openAt(dir *os.File, path string, flags, rules uint64) (*os.File, error) {
 		}
 		return os.NewFile(uintptr(fd), filepath.Join(dir.Name(), path)), nil
 	}
-	return nil, errors.New("the folders of the volume are renamed without end")
+	return nil, errors.New("the path cannot be resolved because directories in the volume keep being renamed")
 }
 
-// makeBelow makes the folders of the path that are missing, and opens the last.
-func makeBelow(root *os.File, path string) (*os.File, error) {
+// mkdirAllBelow creates the missing directories of a path, and opens the last one.
+func mkdirAllBelow(root *os.File, path string) (*os.File, error) {
 	info, err := root.Stat()
 	if err != nil {
 		return nil, err
@@ -101,10 +101,10 @@ func makeBelow(root *os.File, path string) (*os.File, error) {
 	}
 	parts := strings.Split(path, "/")
 	for i, part := range parts {
-		// From the root, because a link in the volume may lead back to somewhere else in it.
+		// Resolve from the root each time, because a link may lead back up to another part of the volume.
 		next, err := resolve(root, strings.Join(parts[:i+1], "/"), unix.O_DIRECTORY)
 		if errors.Is(err, unix.ENOENT) {
-			next, err = makeIn(dir, part, info)
+			next, err = mkdirIn(dir, part, info)
 		}
 		dir.Close()
 		if err != nil {
@@ -115,8 +115,8 @@ func makeBelow(root *os.File, path string) (*os.File, error) {
 	return dir, nil
 }
 
-// makeIn makes one folder, with the mode of another, and opens it: itself, and nothing that was put in its place.
-func makeIn(dir *os.File, name string, like os.FileInfo) (*os.File, error) {
+// mkdirIn creates a directory with the same mode as like, and opens it. It fails if a link has been put in its place.
+func mkdirIn(dir *os.File, name string, like os.FileInfo) (*os.File, error) {
 	at := fmt.Sprintf("/proc/self/fd/%d", dir.Fd())
 	if err := os.Mkdir(filepath.Join(at, name), 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, err
@@ -134,7 +134,7 @@ func makeIn(dir *os.File, name string, like os.FileInfo) (*os.File, error) {
 	return made, nil
 }
 
-// clearTarget takes away what an earlier attempt of the container had mounted.
+// clearTarget removes whatever was mounted for an earlier run of the container.
 func clearTarget(ctx context.Context, at string) error {
 	for mounts.At(at) {
 		if err := mounts.Detach(ctx, at); err != nil {

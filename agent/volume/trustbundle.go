@@ -23,8 +23,10 @@ func (b *bundle) trustBundle(ctx context.Context, want *corev1.ClusterTrustBundl
 	}
 	anchors := sets.New[string]()
 	for i := range selected {
-		for block, rest := pem.Decode([]byte(selected[i].Spec.TrustBundle)); block != nil; block, rest = pem.Decode(rest) {
+		block, rest := pem.Decode([]byte(selected[i].Spec.TrustBundle))
+		for block != nil {
 			anchors.Insert(string(pem.EncodeToMemory(block)))
+			block, rest = pem.Decode(rest)
 		}
 	}
 	if len(anchors) == 0 && !ptr.Deref(want.Optional, false) {

@@ -24,7 +24,7 @@ var volumeTypes = []*volumeType{
 	&csiType,
 }
 
-// volumeType holds all that differs between types of volumes. name, plugin, is and setUp are required.
+// volumeType holds everything that differs between volume types. name, plugin, is and setUp are required.
 type volumeType struct {
 	// name is the type's field in a pod's volume, and plugin the kubelet's name for the type.
 	name, plugin string
@@ -35,13 +35,14 @@ type volumeType struct {
 	setUp setUpFunc
 	// usable reports whether containers can use the place after a repeated setUp has failed. Nil means that they can.
 	usable func(place string) bool
-	// readOnly, onDisk and unsupported answer the exported functions of these names. Nil means no.
+	// readOnly, onDisk and unsupported implement the exported functions of the same names. Nil means false or "".
 	readOnly, onDisk func(*corev1.Volume) bool
 	unsupported      func(*corev1.Volume) string
 }
 
-// setUpFunc makes or updates a volume, and must be safe to repeat. It returns the path that containers mount, also with an
-// error, and when to call it again (zero is never). The pod's end unmounts the place, if it is in the kubelet's layout.
+// setUpFunc creates or updates a volume, and must be safe to repeat. It returns the path that containers mount, even if it
+// fails, and when to call it again (zero means never). If the path is in the kubelet's layout, it is unmounted when the pod
+// is removed.
 type setUpFunc func(context.Context, request) (place string, next time.Time, err error)
 
 // request names the volume to set up.
@@ -50,7 +51,7 @@ type request struct {
 	pod    *corev1.Pod
 	volume *corev1.Volume
 	kind   *volumeType
-	entry  string // the volume's entry in the set's folder; it may not exist yet
+	entry  string // the volume's entry in the set's directory; it may not exist yet
 	fields Fields
 	// sharedAfter allows reads of the Cache that began after it. The zero time allows no cached read.
 	sharedAfter time.Time
@@ -60,7 +61,7 @@ type request struct {
 var unknownType = volumeType{
 	plugin: "unsupported",
 	setUp: func(_ context.Context, r request) (string, time.Time, error) {
-		return r.entry, time.Time{}, errors.New("the type of the volume is not supported on this node")
+		return r.entry, time.Time{}, errors.New("this node does not support the volume's type")
 	},
 	unsupported: func(*corev1.Volume) string {
 		var names []string

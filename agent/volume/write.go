@@ -10,17 +10,17 @@ import (
 	"strings"
 )
 
-// The names that hold a volume's files together. Users cannot have files that begin with two dots.
+// The internal names in a volume of files. They cannot clash with a user's files, whose names may not start with two dots.
 const (
 	dataLink = "..data"
 	nextLink = "..data_next"
 	dataDir  = "..files_*" // as a pattern
 )
 
-// write makes the files what the volume at dir shows, all of them at once:
+// write atomically replaces the files of the volume at dir:
 //
 //	dir/a        -> ..data/a
-//	dir/b        -> ..data/b        (b/c is in the folder b)
+//	dir/b        -> ..data/b        (b/c is in the directory b)
 //	dir/..data   -> ..files_123     swapped by a rename
 //	dir/..files_123/a, b/c
 func write(dir string, files map[string]file, group *int64) error {
@@ -29,7 +29,7 @@ func write(dir string, files map[string]file, group *int64) error {
 		return err
 	}
 	if err == nil && same(filepath.Join(dir, current), files) {
-		return errors.Join(links(dir, files), sweep(dir, current)) // an earlier attempt may have ended before these
+		return errors.Join(links(dir, files), sweep(dir, current)) // an earlier attempt may have been interrupted before these steps
 	}
 	next, err := os.MkdirTemp(dir, dataDir)
 	if err != nil {
@@ -50,7 +50,7 @@ func filled(dir string) bool {
 	return err == nil
 }
 
-// same reports whether the folder holds exactly the contents; modes follow from a specification that does not change.
+// same reports whether dir holds exactly these files. It does not compare modes, which come from the pod's immutable spec.
 func same(dir string, files map[string]file) bool {
 	found := 0
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -72,9 +72,9 @@ func same(dir string, files map[string]file) bool {
 	return err == nil && found == len(files)
 }
 
-// fill writes the files below a new folder.
+// fill writes the files below a new directory.
 func fill(dir string, files map[string]file, group *int64) error {
-	if err := open(dir, group); err != nil {
+	if err := setDirPermissions(dir, group); err != nil {
 		return err
 	}
 	for name, f := range files {
@@ -87,7 +87,7 @@ func fill(dir string, files map[string]file, group *int64) error {
 			if err := os.Mkdir(parent, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
 				return err
 			}
-			if err := open(parent, group); err != nil {
+			if err := setDirPermissions(parent, group); err != nil {
 				return err
 			}
 		}
@@ -98,8 +98,8 @@ func fill(dir string, files map[string]file, group *int64) error {
 	return nil
 }
 
-// open lets everybody look into a folder, and gives it to the pod's group.
-func open(dir string, group *int64) error {
+// setDirPermissions makes a directory readable by everyone, and gives it to the pod's fsGroup if there is one.
+func setDirPermissions(dir string, group *int64) error {
 	mode := os.FileMode(0o755)
 	if group != nil {
 		if err := os.Chown(dir, -1, int(*group)); err != nil {
@@ -122,15 +122,15 @@ func (f file) write(path string, group *int64) error {
 	}
 	if group != nil {
 		gid = int(*group)
-		mode = mode | 0o440
+		mode |= 0o440
 	}
 	if err := os.Chown(path, user, gid); err != nil {
 		return err
 	}
-	return os.Chmod(path, mode) // last: a change of owner takes bits away
+	return os.Chmod(path, mode) // after Chown, which clears some mode bits
 }
 
-// swap lets the data link lead to the folder of that name.
+// swap atomically points the data link at the named directory.
 func swap(dir, name string) error {
 	next := filepath.Join(dir, nextLink)
 	if err := os.Remove(next); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -142,9 +142,9 @@ func swap(dir, name string) error {
 	return os.Rename(next, filepath.Join(dir, dataLink))
 }
 
-// links makes the names that users see.
+// links creates the symbolic links that containers see.
 func links(dir string, files map[string]file) error {
-	for first := range firstParts(files) {
+	for first := range topLevelNames(files) {
 		path := filepath.Join(dir, first)
 		to := filepath.Join(dataLink, first)
 		if have, err := os.Readlink(path); err == nil && have == to {
@@ -160,7 +160,7 @@ func links(dir string, files map[string]file) error {
 	return nil
 }
 
-// sweep removes names and folders that are no longer of use.
+// sweep removes the links and directories of earlier versions.
 func sweep(dir, current string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -181,13 +181,13 @@ func sweep(dir, current string) error {
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("old files stay: %w", err)
+		return fmt.Errorf("remove old files: %w", err)
 	}
 	return nil
 }
 
-// firstParts are the names right in the volume.
-func firstParts(files map[string]file) map[string]bool {
+// topLevelNames returns the first component of each path.
+func topLevelNames(files map[string]file) map[string]bool {
 	names := map[string]bool{}
 	for path := range files {
 		first, _, _ := strings.Cut(path, string(filepath.Separator))

@@ -209,9 +209,9 @@ func TestRefusalsNameTheCauseAndTouchNothingOutside(t *testing.T) {
 		{"tar --xattrs", plainTar(t, tar.Header{Name: "a", PAXRecords: map[string]string{"SCHILY.acl.access": "user:bob:r--"}})},
 		{"data follows", append(plainTar(t, file), plainTar(t, file)...)},
 		{"zstd", []byte("\x28\xb5\x2f\xfd....")},
-		{"no tar archive", []byte("hello")},
+		{"not a tar archive", []byte("hello")},
 		{"is empty", nil},
-		{"later Holt", plainTar(t, tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{"comment": "holt volume 2"}})},
+		{"newer version of Holt", plainTar(t, tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{"comment": "holt volume 2"}})},
 	} {
 		if err := extract(t, c.archive, t.TempDir()); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)
@@ -252,7 +252,7 @@ func TestAnImageComesBackAsItWas(t *testing.T) {
 	}
 	for want, err := range map[string]error{
 		"raise the claim's request": restore(archive.Bytes(), image([]byte("small"))),
-		"cut or damaged":            restore(archive.Bytes()[:archive.Len()-blockSize], larger),
+		"truncated or damaged":      restore(archive.Bytes()[:archive.Len()-blockSize], larger),
 		"holds files":               restore(archiveOf(t, t.TempDir()), larger),
 		"holds a Block volume":      extract(t, archive.Bytes(), t.TempDir()),
 	} {

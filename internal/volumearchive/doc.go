@@ -11,7 +11,8 @@
 //
 // Invariants:
 //
-//   - No link is followed, neither in the folder nor in the archive. Each system call gets a descriptor and one name.
+//   - Links are never followed, either on disk or in the archive. Each system call gets a descriptor and one name.
 //   - A reader reports success only after it has read the archive's end, and compared the hash if the archive has one.
-//   - Memory does not grow with the bytes. The writer keeps the names of the open folders and of files with hard links.
+//   - Memory use does not depend on the amount of data. The writer keeps only the names in the open directories, and those
+//     of files with hard links.
 package volumearchive

@@ -21,11 +21,11 @@ const (
 	defaultACL = "system.posix_acl_default"
 )
 
-// ExtractFolder fills an empty folder that nothing else uses, and syncs it. It reads the content of Holt's own archive back,
-// and compares it. After an error the caller removes the folder.
+// ExtractFolder extracts the archive into an empty directory that nothing else is using, and syncs it. If Holt wrote the
+// archive, it then reads the files back and verifies them. After an error, the caller must remove the directory.
 func (r *Reader) ExtractFolder(ctx context.Context, dir string) error {
 	if r.Block() {
-		return errors.New("the archive holds a Block volume, and the volume has volumeMode Filesystem")
+		return errors.New("the archive holds a Block volume, but the volume has volumeMode Filesystem")
 	}
 	root, err := os.Open(dir)
 	if err != nil {
@@ -54,14 +54,15 @@ func (r *Reader) ExtractFolder(ctx context.Context, dir string) error {
 type extractor struct {
 	root *os.File
 	sent digest
-	// parent is the open folder of the last entry. Its time is restored when an entry of another folder follows.
+	// parent is the open directory of the last entry. Creating entries changes its modification time, so parentTime is
+	// restored when the extractor leaves it.
 	parent     *os.File
 	parentPath []string
 	parentTime unix.Timespec
 }
 
-// split returns the folders that lead to an entry, and its name there. The root is "." in itself.
-func split(path string) (folders []string, name string, err error) {
+// split returns the directories that lead to an entry, and its name there. The root is "." in itself.
+func split(path string) (dirs []string, name string, err error) {
 	parts := slices.DeleteFunc(strings.Split(path, "/"), func(part string) bool { return part == "" || part == "." })
 	if slices.Contains(parts, "..") {
 		return nil, "", errors.New("a name with .. could lead out of the volume")
@@ -72,10 +73,10 @@ func split(path string) (folders []string, name string, err error) {
 	return parts[:len(parts)-1], parts[len(parts)-1], nil
 }
 
-// open opens a folder, and makes the folders that the archive has not listed.
-func (x *extractor) open(folders []string) (*os.File, error) {
+// open opens a directory, and makes the directories that the archive has not listed.
+func (x *extractor) open(dirs []string) (*os.File, error) {
 	at, err := openAt(x.root, ".", unix.O_DIRECTORY)
-	for _, name := range folders {
+	for _, name := range dirs {
 		if err != nil {
 			break
 		}
@@ -95,19 +96,19 @@ func (x *extractor) open(folders []string) (*os.File, error) {
 	return at, err
 }
 
-func (x *extractor) enter(folders []string) (err error) {
-	if x.parent != nil && slices.Equal(folders, x.parentPath) {
+func (x *extractor) enter(dirs []string) (err error) {
+	if x.parent != nil && slices.Equal(dirs, x.parentPath) {
 		return nil
 	}
 	if err := x.leave(); err != nil {
 		return err
 	}
-	if x.parent, err = x.open(folders); err != nil {
+	if x.parent, err = x.open(dirs); err != nil {
 		return err
 	}
 	var st unix.Stat_t
 	err = unix.Fstat(int(x.parent.Fd()), &st)
-	x.parentPath = folders
+	x.parentPath = dirs
 	x.parentTime = st.Mtim
 	return err
 }
@@ -123,11 +124,11 @@ func (x *extractor) leave() error {
 }
 
 func (x *extractor) entry(ctx context.Context, h *tar.Header, content io.Reader) error {
-	folders, name, err := split(h.Name)
+	dirs, name, err := split(h.Name)
 	if err != nil {
 		return err
 	}
-	if err := x.enter(folders); err != nil {
+	if err := x.enter(dirs); err != nil {
 		return err
 	}
 	x.sent.header(h)
@@ -175,20 +176,20 @@ func (x *extractor) create(ctx context.Context, h *tar.Header, name string, cont
 	case tar.TypeFifo:
 		return unix.Mknodat(parent, name, unix.S_IFIFO, 0)
 	}
-	return fmt.Errorf("tar's entry type %q is not supported; make a whole archive in one file", h.Typeflag)
+	return fmt.Errorf("tar's entry type %q is not supported; create a complete archive in a single file", h.Typeflag)
 }
 
 func (x *extractor) link(target, name string) error {
-	folders, first, err := split(target)
+	dirs, first, err := split(target)
 	if err != nil {
 		return err
 	}
-	from, err := x.open(folders)
+	from, err := x.open(dirs)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	if slices.Equal(folders, x.parentPath) && first == name { // tar writes this for a file that it was given twice
+	if slices.Equal(dirs, x.parentPath) && first == name { // tar writes this for a file that it was given twice
 		return nil
 	}
 	if err := unix.Linkat(int(from.Fd()), first, int(x.parent.Fd()), name, 0); err != nil {
@@ -197,7 +198,7 @@ func (x *extractor) link(target, name string) error {
 	return nil
 }
 
-// file leaves holes only in a sparse file, because a database writes zeros to reserve room.
+// file extracts a regular file. It leaves holes only in a sparse file, because databases write zeros to reserve space.
 func (x *extractor) file(ctx context.Context, h *tar.Header, name string, content io.Reader) error {
 	f, err := openAt(x.parent, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL)
 	if err != nil {
@@ -244,7 +245,7 @@ func setMetadata(parent *os.File, name string, h *tar.Header) error {
 	}
 	for text, binary := range map[string]string{"SCHILY.acl.access": accessACL, "SCHILY.acl.default": defaultACL} {
 		if h.PAXRecords[text] != "" && h.PAXRecords[xattrRecord+accessACL]+h.PAXRecords[xattrRecord+defaultACL] == "" {
-			return fmt.Errorf("its ACL is text, whose names depend on a machine; make the archive with tar --xattrs, which stores %s", binary)
+			return fmt.Errorf("its ACL is stored as text, with names that differ between machines; create the archive with tar --xattrs, which stores %s", binary)
 		}
 	}
 	for key, value := range h.PAXRecords {

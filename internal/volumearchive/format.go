@@ -11,7 +11,7 @@ const (
 	bufferSize = 256 << 10
 	// The comments of the first header.
 	formatPrefix = "holt volume "
-	folderFormat = formatPrefix + "1 Filesystem"
+	dirFormat    = formatPrefix + "1 Filesystem"
 	imageFormat  = formatPrefix + "1 Block"
 	hashPrefix   = formatPrefix + "sha256:"
 	// maxExtents keeps a sparse file's map below the 1 MiB that archive/tar reads.

@@ -26,11 +26,11 @@ func WriteImage(w io.Writer, image *os.File) error {
 	return out.close()
 }
 
-// ExtractImage overwrites a block device or a disk image, syncs it, and reads it back. Room beyond the archive's image
-// becomes zeros. After an error the content is undefined.
+// ExtractImage overwrites a block device or a disk image, syncs it, and verifies it by reading it back. Any space beyond
+// the end of the archived image is zeroed. After an error, the content is undefined.
 func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
 	if !r.Block() {
-		return errors.New("the archive holds files, and the volume has volumeMode Block")
+		return errors.New("the archive holds files, but the volume has volumeMode Block")
 	}
 	room, err := image.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -50,7 +50,7 @@ func (r *Reader) ExtractImage(ctx context.Context, image *os.File) error {
 	err = r.each(func(h *tar.Header, content io.Reader) error {
 		entries++
 		if h.Size > room {
-			return fmt.Errorf("it has %d bytes, and the volume only %d; raise the claim's request", h.Size, room)
+			return fmt.Errorf("it has %d bytes, but the volume has only %d; raise the claim's request", h.Size, room)
 		}
 		return sent.content(ctx, io.MultiReader(content, zeros{}), room, store)
 	})

@@ -13,8 +13,8 @@ import (
 	"strings"
 )
 
-// ErrDamaged is the cause of each error about the archive's bytes.
-var ErrDamaged = errors.New("the archive is cut or damaged")
+// ErrDamaged is wrapped by every error that means that the archive is truncated or corrupt.
+var ErrDamaged = errors.New("the archive is truncated or damaged")
 
 // Reader reads one archive.
 type Reader struct {
@@ -49,12 +49,12 @@ func NewReader(in io.Reader) (*Reader, error) {
 	if err == io.EOF {
 		return nil, errors.New("the archive is empty")
 	} else if err != nil {
-		return nil, fmt.Errorf("the input is no tar archive: %w", err)
+		return nil, fmt.Errorf("the input is not a tar archive: %w", err)
 	}
 	if comment := r.first.PAXRecords["comment"]; r.first.Typeflag == tar.TypeXGlobalHeader && strings.HasPrefix(comment, formatPrefix) {
 		r.format = comment
-		if comment != folderFormat && comment != imageFormat {
-			return nil, fmt.Errorf("the archive has the format %q, which needs a later Holt", comment)
+		if comment != dirFormat && comment != imageFormat {
+			return nil, fmt.Errorf("the archive has the format %q, which needs a newer version of Holt", comment)
 		}
 	}
 	return r, nil
@@ -67,7 +67,7 @@ func uncompressed(in *bufio.Reader) (io.Reader, error) {
 	}
 	for magic, program := range map[string]string{"\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ": "xz", "BZh": "bzip2", "PK\x03\x04": "zip"} {
 		if bytes.HasPrefix(head, []byte(magic)) {
-			return nil, fmt.Errorf("the archive is compressed by %s; give a tar file, plain or compressed by gzip", program)
+			return nil, fmt.Errorf("the archive is compressed with %s; use a tar file that is uncompressed or compressed with gzip", program)
 		}
 	}
 	if !bytes.HasPrefix(head, []byte("\x1f\x8b")) {
@@ -90,7 +90,8 @@ func (r *Reader) Verify() error {
 
 // each visits the entries, and checks the archive's end.
 func (r *Reader) each(visit func(*tar.Header, io.Reader) error) error {
-	for h := r.first; ; {
+	h := r.first
+	for {
 		if h.Typeflag != tar.TypeXGlobalHeader {
 			if err := visit(h, content{r.tar}); err != nil {
 				return fmt.Errorf("%q: %w", h.Name, err)
@@ -110,14 +111,15 @@ func (r *Reader) each(visit func(*tar.Header, io.Reader) error) error {
 	}
 }
 
-// checkEnd is stricter than archive/tar, which accepts a file that was cut between two entries.
+// checkEnd is stricter than archive/tar, which accepts a file that was truncated between two entries.
 func (r *Reader) checkEnd(lastEntry int64) error {
 	if r.in.offset != lastEntry+padding(lastEntry)+2*blockSize {
 		return damaged(io.ErrUnexpectedEOF)
 	}
 	want := hashBlock(r.in.hash)
 	block := make([]byte, blockSize)
-	for verified := false; ; {
+	verified := false
+	for {
 		n, err := io.ReadFull(r.in, block)
 		switch {
 		case !verified && bytes.Equal(block[:n], want):
@@ -132,13 +134,13 @@ func (r *Reader) checkEnd(lastEntry int64) error {
 			return damaged(errors.New("its hash is missing"))
 		case err == io.EOF:
 			return nil
-		case err != nil: // a part of a block too
+		case err != nil: // including an incomplete block
 			return damaged(err)
 		}
 	}
 }
 
-// content tells the errors of reading an entry from the errors of storing it.
+// content wraps read errors in ErrDamaged, so that they can be told apart from errors in storing an entry.
 type content struct{ io.Reader }
 
 func (c content) Read(p []byte) (int, error) {

@@ -31,7 +31,7 @@ type walker struct {
 	buf    []byte
 }
 
-// walk visits a folder and its content in the order of the names. Only a regular file comes with its content.
+// walk visits a directory and its content in the order of the names. Only a regular file comes with its content.
 func walk(dir string, visit func(*tar.Header, *os.File) error) error {
 	root, err := os.Open(dir)
 	if err != nil {
@@ -138,7 +138,7 @@ func (w walker) readXattrs(h *tar.Header, path string) error {
 	return nil
 }
 
-// openAt opens one name in a folder, and fails for a link.
+// openAt opens one name in a directory, and fails for a link.
 func openAt(parent *os.File, name string, flags int) (*os.File, error) {
 	fd, err := unix.Openat(int(parent.Fd()), name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
@@ -147,7 +147,7 @@ func openAt(parent *os.File, name string, flags int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// pathAt is for the calls on attributes, which take no descriptor of a folder.
+// pathAt is for the calls on attributes, which take no descriptor of a directory.
 func pathAt(parent *os.File, name string) string {
 	return fmt.Sprintf("/proc/self/fd/%d/%s", parent.Fd(), name)
 }

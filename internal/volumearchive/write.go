@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WriteFolder writes the archive of a folder that nothing changes meanwhile.
+// WriteFolder writes the archive of a directory that nothing changes meanwhile.
 func WriteFolder(w io.Writer, dir string) error {
-	out := newWriter(w, folderFormat)
+	out := newWriter(w, dirFormat)
 	if err := walk(dir, out.entry); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (w writer) padded(data []byte) {
 	_, _ = w.buf.Write(append(data, make([]byte, padding(int64(len(data))))...)) // the next checked write returns the error
 }
 
-// ustar returns a header block. A value that does not fit is cut or zero, and the records have it whole.
+// ustar returns a header block. A value that does not fit is truncated or zero; the PAX records hold the full value.
 func ustar(h *tar.Header, size int64) []byte {
 	block := make([]byte, blockSize)
 	octal := func(at, width int, value int64) {

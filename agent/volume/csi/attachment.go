@@ -16,16 +16,17 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// ErrAttachLimit means that the node can take no more volumes of the driver. The pod must fail, so that it is replaced elsewhere.
+// ErrAttachLimit means that the node can take no more volumes of the driver. The pod must fail, so that it is replaced
+// elsewhere.
 var ErrAttachLimit = errors.New("the node has reached its limit of attached volumes")
 
-// attachWait is how long a volume waits for its attachment without an error.
-const attachWait = 30 * time.Second
+// attachTimeout is how long a volume waits to be attached before it reports an error.
+const attachTimeout = 30 * time.Second
 
-// awaitAttachment lists the volume as in use, and then waits until it is attached. Package attachment explains the order. It
-// returns the publish context.
+// awaitAttachment lists the volume as in use, waits until it is attached, and returns the publish context. Package
+// attachment explains why it must happen in that order.
 func (n *Node) awaitAttachment(ctx context.Context, p *publication) (map[string]string, error) {
-	// An unstaging that began before this pod came would clear the mark.
+	// Take the turn, or an unstaging that began before this pod arrived could clear the mark again.
 	if err := p.shared.turn.with(ctx, func() error {
 		n.setInUse(p.shared, true)
 		return nil
@@ -47,24 +48,27 @@ func (n *Node) awaitAttachment(ctx context.Context, p *publication) (map[string]
 			return a.Status.AttachmentMetadata, nil
 		case a.Status.AttachError != nil:
 			return nil, n.attachError(ctx, p, a.Status.AttachError)
-		case waited > attachWait && err != nil:
+		case waited > attachTimeout && err != nil:
 			return nil, errors.New("it is not attached to this node yet; another node may still have it")
-		case waited > attachWait:
-			return nil, fmt.Errorf("the VolumeAttachment %s is not ready yet; see that the attacher of the CSI driver %s runs", a.Name, p.driver.name)
+		case waited > attachTimeout:
+			return nil, fmt.Errorf("the VolumeAttachment %s is not ready yet; check that the attacher of the CSI driver %s is running", a.Name, p.driver.name)
 		}
-		if !sleep.For(ctx, min(max(waited/4, 10*time.Millisecond), 2*time.Second)) {
+		pollDelay := min(max(waited/4, 10*time.Millisecond), 2*time.Second)
+		if !sleep.For(ctx, pollDelay) {
 			return nil, ctx.Err()
 		}
 	}
 }
 
-// attachError gives up the node if the driver has run out of slots and updates its limit. Otherwise the attacher tries again.
+// attachError converts the attacher's error. If the node has run out of attachment slots and the driver supports updating
+// its limit, it updates the limit and returns ErrAttachLimit. After any other error, the attacher tries again.
 func (n *Node) attachError(ctx context.Context, p *publication, failure *storagev1.VolumeError) error {
-	if failure.ErrorCode == nil || grpc.Code(*failure.ErrorCode) != grpc.ResourceExhausted || p.spec.NodeAllocatableUpdatePeriodSeconds == nil {
+	outOfSlots := failure.ErrorCode != nil && grpc.Code(*failure.ErrorCode) == grpc.ResourceExhausted
+	if !outOfSlots || p.spec.NodeAllocatableUpdatePeriodSeconds == nil {
 		return fmt.Errorf("the CSI driver %s cannot attach it: %s", p.driver.name, failure.Message)
 	}
 	if err := n.announcing.with(ctx, func() error { return n.updateLimit(ctx, p.driver) }); err != nil {
-		n.cfg.Log.Warn("the limit of attached volumes is not updated", "driver", p.driver.name, "error", err)
+		n.cfg.Log.Warn("cannot update the node's limit of attached volumes", "driver", p.driver.name, "error", err)
 	}
 	return fmt.Errorf("%w: %s", ErrAttachLimit, failure.Message)
 }

@@ -5,15 +5,15 @@
 //	end of a pod    Unpublish  NodeUnpublishVolume
 //	afterwards      Run        NodeUnstageVolume once no pod has the volume, then its removal from volumesInUse
 //
-// The folders are the kubelet's, and layout.go lists them.
+// The directories are the same as the kubelet's; see layout.go.
 //
 // Invariants:
 //
 //   - A record is on the disk before a driver is asked to stage or publish. It stays until the driver has undone the step, or has
-//     refused it with a final error. So the agent may die at any point, and cleaning up needs no server.
+//     rejected it with a final error. So the agent may die at any point, and cleaning up needs no server.
 //   - A driver gets one such call for each volume at a time, as CSI demands. No call waits for another volume.
-//   - The agent unmounts nothing for a driver, and removes only its records and empty folders.
+//   - The agent unmounts nothing for a driver, and removes only its records and empty directories.
 //   - A node without drivers makes no request to the API.
 //
-// Any goroutine may use a Node. Calls for one volume of one pod must not overlap.
+// A Node is safe for concurrent use, but calls for the same volume of the same pod must not overlap.
 package csi

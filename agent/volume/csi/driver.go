@@ -23,8 +23,9 @@ const (
 	// callTimeout is the kubelet's limit for one call.
 	callTimeout = 2 * time.Minute
 	answerGrace = time.Second
-	// registrationWait is how long a volume waits for its driver without an error. The drivers register just after the agent's start.
-	registrationWait = 3 * time.Second
+	// registrationTimeout is how long a volume waits for its driver before it reports an error. Drivers register shortly
+	// after the agent starts.
+	registrationTimeout = 3 * time.Second
 )
 
 // driver is one registration of a CSI driver.
@@ -34,7 +35,7 @@ type driver struct {
 
 	// The rest is guarded by Node.announcing.
 	info infoAnswer
-	// announced is zero until the Node and the CSINode have info.
+	// announced is when info was last written to the Node and the CSINode, or zero if it never was.
 	announced time.Time
 	// limitPeriod is how often the driver is asked for its limit of volumes. Zero means never.
 	limitPeriod time.Duration
@@ -49,15 +50,16 @@ func (d *driver) call(ctx context.Context, method string, request, answer any) e
 	return nil
 }
 
-// change is call for a step that must be undone unless the driver refuses it. When ctx ends, the driver still has a moment to
-// answer. Otherwise the deletion of a pod would often leave the outcome unknown.
+// change is like call, for a step that has to be undone later unless the driver rejects it. When ctx is canceled, the
+// driver still gets answerGrace to reply. Otherwise deleting a pod would often leave the outcome unknown.
 func (d *driver) change(ctx context.Context, method string, request any) error {
 	call, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() {
+	stop := context.AfterFunc(ctx, func() {
 		sleep.For(call, answerGrace)
 		cancel()
-	})()
+	})
+	defer stop()
 	return d.call(call, method, request, new(grpc.Empty))
 }
 
@@ -80,8 +82,9 @@ func (d *driver) readInfo(ctx context.Context) (info infoAnswer, err error) {
 	return info, err
 }
 
-// refused reports whether a call has failed for good, so that the driver no longer works on it. The codes are the kubelet's.
-func refused(err error) bool {
+// isFinalError reports whether a call has failed for good, so the driver is not still working on it. It uses the same
+// status codes as the kubelet.
+func isFinalError(err error) bool {
 	status := grpc.StatusOf(err)
 	return status.Answered && !slices.Contains([]grpc.Code{
 		grpc.Canceled, grpc.DeadlineExceeded, grpc.Unavailable, grpc.ResourceExhausted, grpc.Aborted}, status.Code)
@@ -90,10 +93,10 @@ func refused(err error) bool {
 // Register implements plugins.Handler. It succeeds without a server, and Run then announces the driver later.
 func (n *Node) Register(ctx context.Context, p plugins.Plugin) error {
 	if problems := validation.IsDNS1123Subdomain(strings.ToLower(p.Name)); len(problems) > 0 {
-		return fmt.Errorf("the name %q of the CSI driver: %s", p.Name, problems[0])
+		return fmt.Errorf("invalid CSI driver name %q: %s", p.Name, problems[0])
 	}
 	if !slices.ContainsFunc(p.Versions, regexp.MustCompile(`^v?1\.\d`).MatchString) {
-		return fmt.Errorf("the CSI driver %s has the versions %q, and the agent needs 1.x", p.Name, p.Versions)
+		return fmt.Errorf("the CSI driver %s supports versions %q, but the agent needs 1.x", p.Name, p.Versions)
 	}
 	d := &driver{name: p.Name, endpoint: p.Endpoint, client: grpc.Dial(p.Endpoint)}
 	info, err := d.readInfo(ctx)
@@ -102,7 +105,7 @@ func (n *Node) Register(ctx context.Context, p plugins.Plugin) error {
 		return err
 	}
 	d.info = info
-	ctx, cancel := context.WithTimeout(ctx, registrationWait)
+	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
 	err = n.announcing.with(ctx, func() error {
 		err := n.announce(ctx, d)
@@ -155,7 +158,7 @@ func (n *Node) currentDrivers() (map[string]*driver, <-chan struct{}) {
 
 // driver finds a registered driver, and waits a moment for it.
 func (n *Node) driver(ctx context.Context, name string) (*driver, error) {
-	for timeout := time.After(registrationWait); ; {
+	for timeout := time.After(registrationTimeout); ; {
 		drivers, registered := n.currentDrivers()
 		if d := drivers[name]; d != nil {
 			return d, nil
@@ -172,7 +175,7 @@ func (n *Node) driver(ctx context.Context, name string) (*driver, error) {
 	}
 }
 
-// driverSpec reads a CSIDriver. A driver without that object has the empty spec, whose fields mean their defaults.
+// driverSpec reads a CSIDriver. If there is none, it returns an empty spec, in which every field has its default.
 func (n *Node) driverSpec(ctx context.Context, name string) (storagev1.CSIDriverSpec, error) {
 	var object storagev1.CSIDriver
 	err := n.cfg.API.Get(ctx, driversGVR, "", name, &object)

@@ -27,10 +27,13 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 		return err
 	}
 	size, pending, err := n.pendingSize(ctx, claim)
-	// The first node has finished the expansion of a shared volume in the claim, but each node has its own mount.
-	grown := !v.size.IsZero() && size.Cmp(v.size) > 0 && slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteMany) &&
-		!metav1.HasAnnotation(claim.ObjectMeta, noNodeExpansion)
-	if err != nil || !pending && !grown {
+	// The claim of a shared volume looks finished once the first node has expanded it, but each node must expand its own
+	// mount.
+	shared := slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteMany)
+	larger := !v.size.IsZero() && size.Cmp(v.size) > 0
+	grownElsewhere := shared && larger && !metav1.HasAnnotation(claim.ObjectMeta, noNodeExpansion)
+	needsExpansion := pending || grownElsewhere
+	if err != nil || !needsExpansion {
 		v.size = *claim.Status.Capacity.Storage()
 		return err
 	}
@@ -39,8 +42,11 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 		return nil
 	}
 	p, err := n.prepare(ctx, v)
-	if err != nil || !pending && !p.can[canExpand] {
+	if err != nil {
 		return err
+	}
+	if !pending && !p.can[canExpand] {
+		return nil
 	}
 	if pending && resizeState(claim) != corev1.PersistentVolumeClaimNodeResizeInProgress {
 		setResizeState(claim, corev1.PersistentVolumeClaimNodeResizeInProgress)
@@ -52,7 +58,7 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 		if ctx.Err() == nil {
 			n.report(v, claim, corev1.EventTypeWarning, "VolumeResizeFailed", "failed for volume %q: %v", v.Name(), err)
 		}
-		if pending && refused(err) {
+		if pending && isFinalError(err) {
 			markFailed(claim, size, err)
 			err = errors.Join(err, n.cfg.API.Update(ctx, claimsGVR, claim, "status"))
 		}
@@ -71,15 +77,17 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 func (n *Node) pendingSize(ctx context.Context, claim *corev1.PersistentVolumeClaim) (size resource.Quantity, pending bool, err error) {
 	state := resizeState(claim)
 	allocated := claim.Status.AllocatedResources.Storage()
-	waits := state == corev1.PersistentVolumeClaimNodeResizePending || state == corev1.PersistentVolumeClaimNodeResizeInProgress ||
-		state == "" && slices.ContainsFunc(claim.Status.Conditions, isType(corev1.PersistentVolumeClaimFileSystemResizePending))
+	waits := state == corev1.PersistentVolumeClaimNodeResizePending || state == corev1.PersistentVolumeClaimNodeResizeInProgress
+	if state == "" {
+		waits = slices.ContainsFunc(claim.Status.Conditions, isType(corev1.PersistentVolumeClaimFileSystemResizePending))
+	}
 	switch {
 	case !waits:
 		return *claim.Status.Capacity.Storage(), false, nil
 	case state != "" && !allocated.IsZero():
 		return *allocated, true, nil
 	}
-	var pv corev1.PersistentVolume // older resizers tell the size only there
+	var pv corev1.PersistentVolume // older resizers store the new size only in the PersistentVolume
 	err = n.cfg.API.Get(ctx, volumesGVR, "", claim.Spec.VolumeName, &pv)
 	return *pv.Spec.Capacity.Storage(), true, err
 }
@@ -114,7 +122,8 @@ func isType(types ...corev1.PersistentVolumeClaimConditionType) func(corev1.Pers
 	return func(c corev1.PersistentVolumeClaimCondition) bool { return slices.Contains(types, c.Type) }
 }
 
-// markFailed records a final error. The resizer takes an infeasible expansion back, so that the user can ask for another size.
+// markFailed records a final error. The resizer rolls back an infeasible expansion, so that the user can request another
+// size.
 func markFailed(claim *corev1.PersistentVolumeClaim, size resource.Quantity, err error) {
 	code := grpc.StatusOf(err).Code
 	changed := !claim.Spec.Resources.Requests.Storage().Equal(size)
@@ -142,7 +151,7 @@ func markDone(claim *corev1.PersistentVolumeClaim, size resource.Quantity) {
 		corev1.PersistentVolumeClaimControllerResizeError, corev1.PersistentVolumeClaimNodeResizeError))
 }
 
-// report makes the kubelet's Event about an expansion, for both the pod and the claim.
+// report emits the kubelet's Event about an expansion, for both the pod and the claim.
 func (n *Node) report(v *Volume, claim *corev1.PersistentVolumeClaim, kind, reason, format string, args ...any) {
 	for name, o := range map[string]*metav1.ObjectMeta{"Pod": &v.Pod.ObjectMeta, "PersistentVolumeClaim": &claim.ObjectMeta} {
 		n.cfg.Event(corev1.ObjectReference{APIVersion: "v1", Kind: name, Namespace: o.Namespace, Name: o.Name, UID: o.UID},

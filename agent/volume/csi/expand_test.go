@@ -21,7 +21,8 @@ func storage(size string) corev1.ResourceList {
 // claimed publishes a volume whose claim has 1Gi.
 func (n *node) claimed(mode corev1.PersistentVolumeAccessMode) *csi.Volume {
 	pv := n.attached("a")
-	pv.Spec.ClaimRef, pv.Spec.CSI.NodeExpandSecretRef = &corev1.ObjectReference{Name: "c"}, n.secret("expand")
+	pv.Spec.ClaimRef = &corev1.ObjectReference{Name: "c"}
+	pv.Spec.CSI.NodeExpandSecretRef = n.secret("expand")
 	n.api.Put(&corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: "c"},
 		Spec:   corev1.PersistentVolumeClaimSpec{VolumeName: pv.Name, AccessModes: []corev1.PersistentVolumeAccessMode{mode}},
 		Status: corev1.PersistentVolumeClaimStatus{Capacity: storage("1Gi")}})
@@ -37,7 +38,8 @@ func (n *node) claim() *corev1.PersistentVolumeClaim {
 // resize does the resizer's part of an expansion to 2Gi.
 func (n *node) resize() *corev1.PersistentVolumeClaim {
 	c := n.claim()
-	c.Spec.Resources.Requests, c.Status.AllocatedResources = storage("2Gi"), storage("2Gi")
+	c.Spec.Resources.Requests = storage("2Gi")
+	c.Status.AllocatedResources = storage("2Gi")
 	c.Status.AllocatedResourceStatuses = map[corev1.ResourceName]corev1.ClaimResourceStatus{"storage": "NodeResizePending"}
 	c.Status.Conditions = []corev1.PersistentVolumeClaimCondition{{Type: "FileSystemResizePending"}, {Type: "ModifyingVolume"}}
 	n.api.Put(c)
@@ -93,7 +95,9 @@ func TestAnOlderResizerTellsTheSizeInTheVolume(t *testing.T) {
 	v := n.claimed(corev1.ReadWriteOnce)
 	c := n.resize()
 	pv := v.Persistent.DeepCopy()
-	c.Status.AllocatedResources, c.Status.AllocatedResourceStatuses, pv.Spec.Capacity = nil, nil, storage("3Gi")
+	c.Status.AllocatedResources = nil
+	c.Status.AllocatedResourceStatuses = nil
+	pv.Spec.Capacity = storage("3Gi")
 	n.api.Put(c)
 	n.api.Put(pv)
 	testkit.Must(t, n.Refresh(t.Context(), v))

@@ -16,7 +16,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// Plugin is the kubelet's name for the folders of CSI volumes. NAME is that of the PersistentVolume, or of an inline volume.
+// Plugin is the kubelet's name for the directories of CSI volumes. NAME is that of the PersistentVolume, or of an inline
+// volume.
 //
 //	pods/UID/volumes/kubernetes.io~csi/NAME/vol_data.json     the record of a published volume
 //	pods/UID/volumes/kubernetes.io~csi/NAME/mount             its target path
@@ -34,7 +35,7 @@ type volumeID struct {
 	Handle string `json:"volumeHandle"`
 }
 
-// record has all that is needed to undo a publication or a staging. The paths are real paths.
+// record holds everything that is needed to unpublish or unstage a volume. Its paths are real paths on the machine.
 type record struct {
 	volumeID
 	Name string `json:"specVolID"`
@@ -54,7 +55,7 @@ func (n *Node) stageDir(id volumeID) string {
 	return n.pluginDir(id.Driver, fmt.Sprintf("%x", sha256.Sum256([]byte(id.Handle))))
 }
 
-// publishDir with an empty name is the folder of all CSI volumes of the pod.
+// publishDir returns the directory of a pod's volume, or the parent of all its CSI volumes if name is empty.
 func (n *Node) publishDir(pod types.UID, name string) string {
 	return filepath.Join(n.cfg.Paths.Pods(), string(pod), "volumes", Plugin, name)
 }
@@ -67,7 +68,7 @@ func (n *Node) paths(v *Volume) (staging, target string) {
 	return filepath.Join(n.stageDir(v.id()), "globalmount"), filepath.Join(n.publishDir(v.Pod.UID, v.Name()), "mount")
 }
 
-// readRecord returns nil without an error if the folder has no record.
+// readRecord returns nil without an error if the directory has no record.
 func readRecord(dir string) (*record, error) {
 	file := filepath.Join(dir, recordName)
 	data, err := os.ReadFile(file)
@@ -88,20 +89,25 @@ func readRecord(dir string) (*record, error) {
 func (r record) write(dir string) (fresh bool, err error) {
 	old, err := readRecord(dir)
 	switch {
-	case err != nil || old != nil && *old == r:
+	case err != nil:
 		return false, err
+	case old != nil && *old == r:
+		return false, nil
 	case old != nil && old.volumeID != r.volumeID:
 		return false, fmt.Errorf("the pod has another CSI volume with the name %q; rename its inline volume", r.Name)
 	}
 	data, err := json.Marshal(r)
-	if err = errors.Join(err, os.MkdirAll(dir, 0o750)); err != nil {
+	if err != nil {
+		return false, err
+	}
+	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return false, err
 	}
 	return old == nil, datadir.WriteFile(filepath.Join(dir, recordName), data)
 }
 
-// forget removes a path that a driver has given up, then the record in dir, and then the folders of both if they are empty. Files
-// that the driver has left stay. It fails if the path is still mounted.
+// forget removes a path that a driver has given up, then the record in dir, and then the directories of both if they are
+// empty. Files that the driver has left stay. It fails if the path is still mounted.
 func (n *Node) forget(dir, path string) error {
 	if mounts.At(path) {
 		return fmt.Errorf("the driver has left %s mounted; see the driver's log", path)
@@ -117,7 +123,7 @@ func (n *Node) forget(dir, path string) error {
 		}
 	}
 	_ = unix.Rmdir(dir)
-	if parent := filepath.Dir(path); filepath.Base(parent) != "staging" { // other volumes may be about to use that folder
+	if parent := filepath.Dir(path); filepath.Base(parent) != "staging" { // other volumes may be about to use that directory
 		_ = unix.Rmdir(parent)
 	}
 	return nil

@@ -51,7 +51,8 @@ type Config struct {
 type Node struct {
 	cfg  Config
 	wake chan struct{} // wakes Run
-	// reporting is held while volumesInUse is written, and announcing while the drivers are.
+	// reporting is held while volumesInUse is written, and announcing while the drivers are written to the Node and the
+	// CSINode.
 	reporting, announcing turn
 
 	mu      sync.Mutex
@@ -89,29 +90,33 @@ func (n *Node) eachRecord(pattern string, visit func(dir string, r *record)) {
 }
 
 const (
-	// resync is how often the cached Node is compared with the drivers and volumes.
-	resync = 10 * time.Second
+	// resyncInterval is how often the cached Node is compared with the drivers and volumes.
+	resyncInterval = 10 * time.Second
 	// startGrace is how long the drivers of the previous agent have to register again.
 	startGrace = 30 * time.Second
 )
 
-// Run unstages unused volumes, and keeps the Node and the CSINode up to date, until ctx ends.
+// Run unstages unused volumes, and keeps the Node and the CSINode up to date, until ctx is canceled.
 func (n *Node) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	started := time.Now()
-	for pause := resync; ctx.Err() == nil; sleep.OrWake(ctx, pause, n.wake) {
+	for ctx.Err() == nil {
 		for _, v := range n.takeUnused() {
 			group.Go(func() { n.unstageUnused(ctx, v) })
 		}
-		pause = resync
+		delay := resyncInterval
 		if node := n.cfg.Cached(); node != nil {
-			err := errors.Join(n.syncInUse(ctx, node), n.syncDrivers(ctx, node, time.Since(started) > startGrace))
+			inUseErr := n.syncInUse(ctx, node)
+			graceOver := time.Since(started) > startGrace
+			driversErr := n.syncDrivers(ctx, node, graceOver)
+			err := errors.Join(inUseErr, driversErr)
 			if err != nil && ctx.Err() == nil {
-				n.cfg.Log.Warn("the node's CSI drivers and volumes cannot be reported; it is tried again", "error", err)
-				pause = 2 * time.Second
+				n.cfg.Log.Warn("cannot report the node's CSI drivers and volumes; will retry", "error", err)
+				delay = 2 * time.Second
 			}
 		}
+		sleep.OrWake(ctx, delay, n.wake)
 	}
 }
 
@@ -122,7 +127,7 @@ func (n *Node) wakeUp() {
 	}
 }
 
-// turn is a lock whose wait ends with a context.
+// turn is a lock that a caller stops waiting for when its context is canceled.
 type turn chan struct{}
 
 func newTurn() turn { return make(turn, 1) }

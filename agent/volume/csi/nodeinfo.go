@@ -18,18 +18,18 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// nodeIDAnnotation of a Node maps each driver to its ID of the node, as JSON. Here it also lists the drivers that may be in
-// the CSINode: a driver enters it first, and leaves it last.
+// nodeIDAnnotation is a JSON map on the Node from each driver to its ID for the node. The agent also uses it as the list of
+// drivers that may be in the CSINode, so a driver is added here first and removed here last.
 const nodeIDAnnotation = "csi.volume.kubernetes.io/nodeid"
 
-// reannounce is how soon the agent notices a deleted CSINode, or a new period in a CSIDriver.
-const reannounce = 5 * time.Minute
+// reannounceInterval is how soon the agent notices a deleted CSINode, or a new period in a CSIDriver.
+const reannounceInterval = 5 * time.Minute
 
 var errTopology = errors.New("detected topology value collision")
 
-// syncDrivers announces drivers that the cached Node lacks, and withdraws drivers that are gone. Until the start is over, it
-// leaves the drivers of the previous agent alone.
-func (n *Node) syncDrivers(ctx context.Context, cached *corev1.Node, startOver bool) error {
+// syncDrivers announces the drivers that are missing from the cached Node, and withdraws those that are gone. Until
+// startGrace is over, it leaves the previous agent's drivers alone, because they may still register.
+func (n *Node) syncDrivers(ctx context.Context, cached *corev1.Node, graceOver bool) error {
 	return n.announcing.with(ctx, func() (errs error) {
 		drivers, _ := n.currentDrivers()
 		ids := nodeIDs(cached)
@@ -37,7 +37,7 @@ func (n *Node) syncDrivers(ctx context.Context, cached *corev1.Node, startOver b
 			switch age := time.Since(d.announced); {
 			case d.limitPeriod > 0 && age >= d.limitPeriod:
 				errs = errors.Join(errs, n.updateLimit(ctx, d))
-			case age >= reannounce || ids[d.name] != d.info.NodeID:
+			case age >= reannounceInterval || ids[d.name] != d.info.NodeID:
 				errs = errors.Join(errs, n.announce(ctx, d))
 			}
 		}
@@ -45,7 +45,7 @@ func (n *Node) syncDrivers(ctx context.Context, cached *corev1.Node, startOver b
 			n.mu.Lock()
 			seen := n.seen[name]
 			n.mu.Unlock()
-			if drivers[name] == nil && (seen || startOver) {
+			if drivers[name] == nil && (seen || graceOver) {
 				errs = errors.Join(errs, n.withdraw(ctx, name))
 			}
 		}
@@ -53,9 +53,10 @@ func (n *Node) syncDrivers(ctx context.Context, cached *corev1.Node, startOver b
 	})
 }
 
-// updateLimit asks a driver again how many volumes the node can take. The caller holds announcing, so the call is short.
+// updateLimit asks a driver again how many volumes the node can take. The caller holds announcing, so the call has a short
+// timeout.
 func (n *Node) updateLimit(ctx context.Context, d *driver) error {
-	short, cancel := context.WithTimeout(ctx, registrationWait)
+	short, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
 	info, err := d.readInfo(short)
 	if err == nil {
@@ -119,8 +120,7 @@ func (n *Node) setEntry(ctx context.Context, owner *corev1.Node, name string, en
 		}
 		before := object.DeepCopy()
 		i := slices.IndexFunc(object.Spec.Drivers, func(e storagev1.CSINodeDriver) bool { return e.Name == name })
-		if i >= 0 && (entry == nil || object.Spec.Drivers[i].NodeID != entry.NodeID ||
-			!slices.Equal(object.Spec.Drivers[i].TopologyKeys, entry.TopologyKeys)) { // these two fields are immutable
+		if i >= 0 && (entry == nil || !canUpdateInPlace(&object.Spec.Drivers[i], entry)) {
 			object.Spec.Drivers = slices.Delete(object.Spec.Drivers, i, i+1)
 			i = -1
 			if err := n.cfg.API.Update(ctx, csiNodesGVR, object, ""); err != nil {
@@ -135,7 +135,8 @@ func (n *Node) setEntry(ctx context.Context, owner *corev1.Node, name string, en
 		} else {
 			object.Spec.Drivers[i] = *entry
 		}
-		object.Name, object.OwnerReferences = n.cfg.Name, []metav1.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: owner.Name, UID: owner.UID}}
+		object.Name = n.cfg.Name
+		object.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "Node", Name: owner.Name, UID: owner.UID}}
 		switch {
 		case missing:
 			return n.cfg.API.Create(ctx, csiNodesGVR, object)
@@ -144,6 +145,11 @@ func (n *Node) setEntry(ctx context.Context, owner *corev1.Node, name string, en
 		}
 		return n.cfg.API.Update(ctx, csiNodesGVR, object, "")
 	})
+}
+
+// canUpdateInPlace reports whether the immutable fields of an entry stay the same. If not, the entry must be removed first.
+func canUpdateInPlace(old, next *storagev1.CSINodeDriver) bool {
+	return old.NodeID == next.NodeID && slices.Equal(old.TopologyKeys, next.TopologyKeys)
 }
 
 func nodeIDs(node *corev1.Node) map[string]string {

@@ -47,7 +47,7 @@ func TestDriversThatAreRefused(t *testing.T) {
 	old.Versions = []string{"0.3.0", "10.0"}
 	escaping.Name = "../x"
 	n.fails(n.Register(t.Context(), old), "the agent needs 1.x")
-	n.fails(n.Register(t.Context(), escaping), `the name "../x"`)
+	n.fails(n.Register(t.Context(), escaping), `invalid CSI driver name "../x"`)
 	o := n.object()
 	o.Labels["test.holt.dev/rack"] = "r2"
 	n.api.Put(o)

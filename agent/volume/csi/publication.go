@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/grpc"
 )
 
-// publication is one attempt to publish or expand a volume: all that the requests to the driver are made of.
+// publication holds everything that goes into the driver's requests during one attempt to publish or expand a volume.
 type publication struct {
 	*Volume
 	source *corev1.CSIPersistentVolumeSource
@@ -28,7 +28,7 @@ type publication struct {
 	can    map[capability]bool
 	record record
 	shared *nodeVolume
-	// context is what the attacher has got from the driver.
+	// context is the publish context that the attacher received from the driver.
 	context map[string]string
 }
 
@@ -103,7 +103,8 @@ func (p *publication) needsFSGroup() bool {
 	if p.fsGroup() == nil || p.readOnly() || p.can[canMountGroup] {
 		return false
 	}
-	if policy := ptr.Deref(p.spec.FSGroupPolicy, storagev1.ReadWriteOnceWithFSTypeFSGroupPolicy); policy != storagev1.ReadWriteOnceWithFSTypeFSGroupPolicy {
+	policy := ptr.Deref(p.spec.FSGroupPolicy, storagev1.ReadWriteOnceWithFSTypeFSGroupPolicy)
+	if policy != storagev1.ReadWriteOnceWithFSTypeFSGroupPolicy {
 		return policy == storagev1.FileFSGroupPolicy
 	}
 	modes := p.accessModes()
@@ -143,7 +144,7 @@ func (p *publication) tokens(ctx context.Context) (_ string, err error) {
 	for _, want := range p.spec.TokenRequests {
 		lifetime := time.Duration(ptr.Deref(want.ExpirationSeconds, 3600)) * time.Second
 		if tokens[want.Audience], err = p.Token(ctx, want.Audience, lifetime); err != nil {
-			return "", fmt.Errorf("the token for the audience %q: %w", want.Audience, err)
+			return "", fmt.Errorf("request a token for the audience %q: %w", want.Audience, err)
 		}
 	}
 	text, err := json.Marshal(tokens)
@@ -158,7 +159,7 @@ func (n *Node) secrets(ctx context.Context, ref *corev1.SecretReference) (map[st
 	}
 	var secret corev1.Secret
 	if err := n.cfg.API.Get(ctx, secretsGVR, ref.Namespace, ref.Name, &secret); err != nil {
-		return nil, fmt.Errorf("the Secret %s/%s: %w", ref.Namespace, ref.Name, err)
+		return nil, fmt.Errorf("read the Secret %s/%s: %w", ref.Namespace, ref.Name, err)
 	}
 	for key, value := range secret.Data {
 		if !utf8.Valid(value) {

@@ -14,8 +14,8 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// Publish has the driver mount a volume for its pod, and returns the path. It may be repeated. Unpublish must follow, also
-// after an error.
+// Publish asks the driver to mount a volume for its pod, and returns the path. It is safe to repeat. The caller must call
+// Unpublish in the end, even if Publish failed.
 func (n *Node) Publish(ctx context.Context, v *Volume) (string, error) {
 	p, err := n.prepare(ctx, v)
 	if err != nil {
@@ -29,9 +29,9 @@ func (n *Node) Publish(ctx context.Context, v *Volume) (string, error) {
 			return "", fmt.Errorf("cannot apply fsGroup: %w", err)
 		}
 	}
-	// The pod can run on the old size, and Refresh tries again.
+	// A failed expansion does not keep the pod from running, and Refresh tries again.
 	if err := n.expand(ctx, v); err != nil && ctx.Err() == nil {
-		n.cfg.Log.Warn("a volume keeps its old size for now", "volume", v.Name(), "error", err)
+		n.cfg.Log.Warn("cannot expand a volume; will retry", "volume", v.Name(), "error", err)
 	}
 	return p.record.Target, nil
 }
@@ -75,7 +75,7 @@ func (n *Node) publish(ctx context.Context, p *publication, stage bool) (err err
 		}
 		failpoint.Here(failpoint.PublishNoted)
 		err = p.driver.change(ctx, "NodePublishVolume", request)
-		if fresh && refused(err) {
+		if fresh && isFinalError(err) {
 			return errors.Join(err, n.forget(dir, p.record.Target))
 		}
 		failpoint.Here(failpoint.Published)
@@ -83,7 +83,8 @@ func (n *Node) publish(ctx context.Context, p *publication, stage bool) (err err
 	})
 }
 
-// Unpublish has the drivers unmount all volumes of a pod, also those of a previous agent. It needs no server, and may be repeated.
+// Unpublish asks the drivers to unmount all of a pod's volumes, including those that a previous agent published. It needs
+// no server, and is safe to repeat.
 func (n *Node) Unpublish(ctx context.Context, pod types.UID) error {
 	entries, errs := os.ReadDir(n.publishDir(pod, ""))
 	if errors.Is(errs, fs.ErrNotExist) {

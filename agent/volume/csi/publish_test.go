@@ -41,7 +41,9 @@ func TestTheDriverGetsWhatTheKubeletSends(t *testing.T) {
 	pv.Spec.MountOptions = []string{"noatime"}
 	pv.Spec.AccessModes[0] = corev1.ReadWriteOncePod
 	source := pv.Spec.CSI
-	source.FSType, source.NodeStageSecretRef, source.NodePublishSecretRef = "xfs", n.secret("stage"), n.secret("publish")
+	source.FSType = "xfs"
+	source.NodeStageSecretRef = n.secret("stage")
+	source.NodePublishSecretRef = n.secret("publish")
 	source.VolumeAttributes = map[string]string{"pool": "fast", "csi.storage.k8s.io/pod.name": "forged"}
 	v := n.use("p", pv)
 	v.ReadOnly = true

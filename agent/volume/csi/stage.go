@@ -48,7 +48,8 @@ func (n *Node) use(id volumeID, pod types.UID) *nodeVolume {
 	return v
 }
 
-// useAlone is use for a ReadWriteOncePod volume. The scheduler does not see a pod that names its node, and a driver need not check.
+// useAlone is like use, for a ReadWriteOncePod volume. The agent has to enforce that mode, because a pod with nodeName
+// bypasses the scheduler, and drivers are not required to check.
 func (n *Node) useAlone(id volumeID, pod types.UID) (*nodeVolume, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -92,24 +93,28 @@ func (n *Node) stage(ctx context.Context, p *publication) error {
 	staged := p.record
 	staged.Target = ""
 	if old, err := readRecord(dir); err == nil && old != nil { // perhaps for another PersistentVolume with this handle
-		staged.Staging, p.record.Staging = old.Staging, old.Staging
+		staged.Staging = old.Staging
+		p.record.Staging = old.Staging
 	}
 	fresh, err := staged.write(dir)
-	if err = errors.Join(err, makeDir(staged.Staging)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := makeDir(staged.Staging); err != nil {
 		return err
 	}
 	failpoint.Here(failpoint.StageNoted)
 	err = p.driver.change(ctx, "NodeStageVolume", stageRequest{
 		VolumeID: staged.Handle, PublishContext: p.context, StagingPath: n.cfg.Paths.ForPods(staged.Staging),
 		Capability: p.capability(), Secrets: secrets, VolumeContext: p.source.VolumeAttributes})
-	if fresh && refused(err) {
+	if fresh && isFinalError(err) {
 		return errors.Join(err, n.forget(dir, staged.Staging))
 	}
 	failpoint.Here(failpoint.Staged)
 	return err
 }
 
-// makeDir does not look at a folder that exists, because a file system that hangs may be mounted there.
+// makeDir creates dir unless it is a mount point. It avoids touching a mount point, because its file system may hang.
 func makeDir(dir string) error {
 	if mounts.At(dir) {
 		return nil
@@ -117,13 +122,15 @@ func makeDir(dir string) error {
 	return os.MkdirAll(dir, 0o750)
 }
 
-// takeUnused returns the volumes that need a goroutine of unstageUnused.
+// takeUnused marks the volumes that have no pods as being unstaged, and returns them. The caller must run unstageUnused for
+// each.
 func (n *Node) takeUnused() (unused []*nodeVolume) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, v := range n.volumes {
 		if len(v.pods) == 0 && !v.unstaging {
-			v.unstaging, unused = true, append(unused, v)
+			v.unstaging = true
+			unused = append(unused, v)
 		}
 	}
 	return unused
@@ -138,7 +145,7 @@ func (n *Node) unstageUnused(ctx context.Context, v *nodeVolume) {
 			break
 		}
 		if ctx.Err() == nil {
-			n.cfg.Log.Warn("a volume stays staged; it is tried again", "volume", v.id.Handle, "error", err)
+			n.cfg.Log.Warn("cannot unstage a volume; will retry", "volume", v.id.Handle, "error", err)
 			n.cfg.Event(corev1.ObjectReference{APIVersion: "v1", Kind: "Node", Name: n.cfg.Name, UID: types.UID(n.cfg.Name)},
 				corev1.EventTypeWarning, "FailedUnmount", "The volume "+v.id.Handle+" stays staged and attached: "+err.Error())
 		}
@@ -149,7 +156,8 @@ func (n *Node) unstageUnused(ctx context.Context, v *nodeVolume) {
 	n.wakeUp()
 }
 
-// unstage ends the unstaging if it returns nil. The caller holds the volume's turn.
+// unstage unstages a volume, unless a pod has started to use it again. It clears v.unstaging if it returns nil. The caller
+// holds the volume's turn.
 func (n *Node) unstage(ctx context.Context, v *nodeVolume) error {
 	n.mu.Lock()
 	v.unstaging = len(v.pods) == 0
@@ -185,7 +193,7 @@ func (n *Node) undo(ctx context.Context, method string, r *record, dir, path str
 		return err
 	}
 	err = d.call(ctx, method, undoRequest{r.Handle, n.cfg.Paths.ForPods(path)}, new(grpc.Empty))
-	// A volume that no longer exists must not keep its pod for ever. forget checks that nothing is mounted.
+	// A volume that no longer exists must not block the deletion of its pod. forget checks that nothing is mounted.
 	if err != nil && grpc.StatusOf(err).Code != grpc.NotFound {
 		return err
 	}

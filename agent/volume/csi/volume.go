@@ -17,9 +17,9 @@ type Volume struct {
 	Pod        *corev1.Pod
 	Persistent *corev1.PersistentVolume
 	Inline     *corev1.Volume
-	// ReadOnly says that the pod asks for the claim read-only.
+	// ReadOnly is true if the pod uses the claim read-only.
 	ReadOnly bool
-	// Token asks for a token of the pod's service account. An empty audience is the API's.
+	// Token requests a token for the pod's service account. An empty audience means the API server.
 	Token func(ctx context.Context, audience string, lifetime time.Duration) (authenticationv1.TokenRequestStatus, error)
 	// ApplyFSGroup gives the files in dir to the pod's fsGroup.
 	ApplyFSGroup func(ctx context.Context, dir string) error
@@ -28,7 +28,7 @@ type Volume struct {
 	size resource.Quantity
 }
 
-// Name is the name of the volume's folder.
+// Name is the name of the volume's directory.
 func (v *Volume) Name() string {
 	if v.Inline != nil {
 		return v.Inline.Name

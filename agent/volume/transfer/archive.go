@@ -26,7 +26,8 @@ func (s *Service) export(w http.ResponseWriter, r *http.Request, v subject) erro
 	if err == nil {
 		err = c.writeArchive(out)
 	}
-	_ = out.End(errors.Join(err, c.release())) // the command notices a broken stream
+	releaseErr := c.release()
+	_ = out.End(errors.Join(err, releaseErr)) // if this fails, the command notices the broken stream
 	return nil
 }
 
@@ -46,7 +47,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 		if empty, err := c.empty(ctx); err != nil {
 			return err
 		} else if !empty {
-			return refuse("the volume has data; --overwrite replaces all of it")
+			return conflictf("the volume has data; --overwrite replaces all of it")
 		}
 	}
 	if query.Get("check") == "true" {
@@ -58,7 +59,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 	if err := errors.Join(checkNoMount(c.path), s.begin(v)); err != nil {
 		return err
 	}
-	if v.kind == transfer.Image { // the empty folder tells a restarted agent to look inside the volume
+	if v.kind == transfer.Image { // the empty directory tells a restarted agent to look inside the volume
 		if err := errors.Join(os.MkdirAll(s.stagingOf(v), 0o700), datadir.Sync(s.workDir(v))); err != nil {
 			return err
 		}
@@ -71,11 +72,12 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 	return c.fill(ctx, r.Body)
 }
 
-// fill replaces the content by an archive's. After an error a folder is as it was. The folder need not exist.
+// fill replaces the volume's content with the archive's. A directory need not exist yet, and is unchanged if the extraction
+// fails.
 func (c content) fill(ctx context.Context, archive io.Reader) error {
 	in, err := volumearchive.NewReader(archive)
 	if err != nil {
-		return refuse("%v", err)
+		return conflictf("%v", err)
 	}
 	if c.block {
 		f, err := os.OpenFile(c.path, os.O_RDWR, 0)
@@ -91,33 +93,34 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 	defer os.RemoveAll(c.staging) // settle repeats it
 	// A plain tar file may have no entry for the root.
 	var old unix.Stat_t
-	how := uint(unix.RENAME_NOREPLACE)
+	renameFlags := uint(unix.RENAME_NOREPLACE)
 	if unix.Stat(c.path, &old) == nil {
-		how = unix.RENAME_EXCHANGE
+		renameFlags = unix.RENAME_EXCHANGE
 		if err := errors.Join(unix.Chown(next, int(old.Uid), int(old.Gid)), unix.Chmod(next, old.Mode&0o7777)); err != nil {
 			return err
 		}
 	}
 	if err := in.ExtractFolder(ctx, next); errors.Is(err, unix.ENOSPC) {
-		return refuse("%v; the new content needs room beside the old content, so free room or use a larger claim", err)
+		return conflictf("%v; the new content needs room beside the old content, so free up space or use a larger claim", err)
 	} else if err != nil {
-		return refuse("%v", err)
+		return conflictf("%v", err)
 	}
-	if err := unix.Renameat2(unix.AT_FDCWD, next, unix.AT_FDCWD, c.path, how); err != nil {
+	if err := unix.Renameat2(unix.AT_FDCWD, next, unix.AT_FDCWD, c.path, renameFlags); err != nil {
 		return fmt.Errorf("rename %s to %s: %w", next, c.path, err)
 	}
 	return errors.Join(datadir.Sync(filepath.Dir(c.path)), datadir.Sync(c.staging))
 }
 
-// checkNoMount keeps the removal of a folder away from other file systems.
-func checkNoMount(folder string) error {
-	folder, err := filepath.EvalSymlinks(folder)
+// checkNoMount fails if anything is mounted inside a directory, because removing it would then delete files on another file
+// system.
+func checkNoMount(dir string) error {
+	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return err
 	}
-	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(folder))
+	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(dir))
 	if err == nil && len(mounts) > 0 {
-		err = refuse("%s is a mount point in the volume's folder; unmount it", mounts[0].Mountpoint)
+		err = conflictf("%s is a mount point in the volume's directory; unmount it", mounts[0].Mountpoint)
 	}
 	return err
 }

@@ -51,11 +51,13 @@ func operationOf(r *http.Request) operation {
 func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
 	v := subject{transfer.Kind(r.PathValue("kind")), r.PathValue("name")}
 	op := operationOf(r)
-	if op.serve == nil || v.kind != transfer.Folder && v.kind != transfer.Image || len(validation.IsDNS1123Subdomain(v.name)) > 0 {
+	validKind := v.kind == transfer.Folder || v.kind == transfer.Image
+	validName := len(validation.IsDNS1123Subdomain(v.name)) == 0
+	if op.serve == nil || !validKind || !validName {
 		return apierrors.NewBadRequest("no such operation on a volume: " + r.Method + " " + r.URL.Path)
 	}
 	if v.kind == transfer.Image && s.Images == nil {
-		return refuse("the agent of node %s has no disk images", s.Node)
+		return conflictf("the agent of node %s has no disk images", s.Node)
 	}
 	release, err := s.hold(v.name, op.purpose)
 	if err != nil {
@@ -64,13 +66,13 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
 	defer release()
 	err = op.serve(s, w, r, v)
 	if exists(s.workDir(v)) {
-		s.settlePatiently(r.Context(), v)
+		s.settleWithRetries(r.Context(), v)
 	}
 	return err
 }
 
-// settlePatiently outlives the request, whose end is often the reason to settle.
-func (s *Service) settlePatiently(ctx context.Context, v subject) {
+// settleWithRetries ignores the cancellation of ctx, because an interrupted request is often the very reason to clean up.
+func (s *Service) settleWithRetries(ctx context.Context, v subject) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	for {
@@ -79,7 +81,7 @@ func (s *Service) settlePatiently(ctx context.Context, v subject) {
 			return
 		}
 		if apierrors.IsForbidden(err) || !sleep.For(ctx, pollInterval) {
-			s.Log.Warn("a transfer is not cleaned up; it is tried again", "volume", v.name, "error", err)
+			s.Log.Warn("cannot clean up after a volume transfer; will retry", "volume", v.name, "error", err)
 			return
 		}
 	}

@@ -17,12 +17,13 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// send is the source's part of a move. It reads the volume only while the API shows the move, and holds it until the request ends.
+// send is the source's part of a move. It reads the volume only while the API shows the move, and holds it until the
+// request ends.
 func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error {
 	ctx := r.Context()
 	to := r.URL.Query().Get("to")
 	if to == "" || to == s.Node {
-		return apierrors.NewBadRequest("a move needs another node")
+		return apierrors.NewBadRequest("a move needs a different target node")
 	}
 	if err := s.checkUnused(ctx, v.name); err != nil {
 		return err
@@ -51,14 +52,16 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 	} else {
 		err = source.writeArchive(out)
 	}
-	if out.End(err) == nil && err == nil {
-		<-ctx.Done()
+	endErr := out.End(err)
+	if err == nil && endErr == nil {
+		<-ctx.Done() // keep holding the volume until the command has finished the move and closed the request
 	}
 	return nil
 }
 
+// announce records the start of a move on the PersistentVolume.
 func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) error {
-	pv, err := s.ownFolder(ctx, v.name)
+	pv, err := s.ownLocalVolume(ctx, v.name)
 	if err != nil {
 		return err
 	}
@@ -67,7 +70,7 @@ func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) e
 	}
 	err = s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
 	if apierrors.IsForbidden(err) {
-		return refuse("the servers refuse the move; upgrade all of them first: %v", err)
+		return conflictf("the servers rejected the move; upgrade all of them first: %v", err)
 	}
 	return err
 }
@@ -106,33 +109,33 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 			return err
 		}
 		if c := record.Spec.Arriving(); c == nil || c.Node != s.Node || c.Size == 0 {
-			return refuse("node %s has no Joining copy of the volume", s.Node)
+			return conflictf("node %s has no Joining copy of the volume", s.Node)
 		}
 		return s.withImage(ctx, v.name, func(c content) error { return c.fill(ctx, r.Body) })
 	}
 	pv, err := s.volume(ctx, v.name)
 	if apierrors.IsForbidden(err) {
-		return refuse("the servers refuse the move; upgrade all of them first: %v", err)
+		return conflictf("the servers rejected the move; upgrade all of them first: %v", err)
 	} else if err != nil {
 		return err
 	}
 	target := content{path: filepath.Join(s.Dir, v.name), staging: s.stagingOf(v)}
 	if m := localvolume.MoveOf(pv); !m.Active || m.To != s.Node || m.ID != r.URL.Query().Get("move") {
-		return refuse("the move was cancelled")
+		return conflictf("the move was cancelled")
 	}
 	if exists(target.path) && !exists(s.workDir(v)) {
-		return refuse("node %s has a folder %s already, which no move has left; remove it, or rename it", s.Node, target.path)
+		return conflictf("node %s already has a directory %s that was not left by a move; remove or rename it", s.Node, target.path)
 	}
-	if err := errors.Join(s.begin(v), s.removeFolder(v.name)); err != nil {
+	if err := errors.Join(s.begin(v), s.removeDir(v.name)); err != nil {
 		return err
 	}
-	need, _ := strconv.ParseUint(r.URL.Query().Get("bytes"), 10, 63) // without an estimate, a full disk ends the move later
+	neededBytes, _ := strconv.ParseUint(r.URL.Query().Get("bytes"), 10, 63) // without an estimate, a full disk fails the move later
 	var disk unix.Statfs_t
 	if err := unix.Statfs(s.Dir, &disk); err != nil {
 		return err
 	}
-	if free := disk.Bavail * uint64(disk.Bsize); need > free {
-		return refuse("the volume takes %d MiB, and node %s has %d MiB free", need>>20, s.Node, free>>20)
+	if free := disk.Bavail * uint64(disk.Bsize); neededBytes > free {
+		return conflictf("the volume takes %d MiB, but node %s has only %d MiB free", neededBytes>>20, s.Node, free>>20)
 	}
 	return target.fill(ctx, r.Body)
 }

@@ -20,8 +20,8 @@ import (
 // content is an open volume.
 type content struct {
 	path    string
-	block   bool   // path is a block device or a disk image, and no folder
-	staging string // a free name on the folder's file system, which only root can reach
+	block   bool   // path is a block device or a disk image, not a directory
+	staging string // a free name on the directory's file system, which only root can reach
 	release func() error
 }
 
@@ -31,7 +31,7 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 		return content{}, err
 	}
 	if v.kind == transfer.Folder {
-		pv, err := s.ownFolder(ctx, v.name)
+		pv, err := s.ownLocalVolume(ctx, v.name)
 		if err != nil {
 			return content{}, err
 		}
@@ -42,7 +42,7 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 		return content{}, err
 	}
 	if record.Spec.Arriving() != nil {
-		return content{}, refuse("the volume is being moved; try again after the move")
+		return content{}, conflictf("the volume is being moved; try again after the move")
 	}
 	path, release, err := s.Images.Hold(ctx, v.name, write)
 	return content{path, record.Spec.FSType == "", stagingBeside(path), release}, err
@@ -50,27 +50,31 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 
 func (s *Service) stagingOf(v subject) string { return filepath.Join(s.workDir(v), "staging") }
 
-func stagingBeside(folder string) string { return filepath.Join(filepath.Dir(folder), WorkDir) }
+func stagingBeside(dir string) string { return filepath.Join(filepath.Dir(dir), WorkDir) }
 
-// ownFolder returns a volume whose folder is on this node. It makes the folder if no pod has used the volume yet.
-func (s *Service) ownFolder(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
+// ownLocalVolume returns a PersistentVolume whose directory is on this node. It creates the directory if no pod has used
+// the volume yet.
+func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
 	pv, err := s.volume(ctx, name)
 	switch {
 	case err != nil:
 		return nil, err
 	case localvolume.NodeOf(pv) != s.Node || pv.Spec.Local.Path != filepath.Join(s.Dir, name):
-		return nil, refuse("volume %s is no folder in %s on node %s", name, s.Dir, s.Node)
+		return nil, conflictf("volume %s is not a directory in %s on node %s", name, s.Dir, s.Node)
 	case pv.DeletionTimestamp != nil && len(pv.Finalizers) <= 1:
-		return nil, refuse("volume %s is being deleted", name)
+		return nil, conflictf("volume %s is being deleted", name)
 	case localvolume.MoveOf(pv).Active:
-		return nil, refuse("the volume is being moved; try again after the move")
+		return nil, conflictf("the volume is being moved; try again after the move")
 	}
-	err = volume.Folders{Dir: s.Dir, Node: s.Node, Update: func(ctx context.Context, next *corev1.PersistentVolume) error {
-		pv = next
+
+	update := func(ctx context.Context, next *corev1.PersistentVolume) error {
+		pv = next // return the updated revision
 		return s.API.Update(ctx, volumes, next, "")
-	}}.Make(ctx, pv)
+	}
+	dirs := volume.Folders{Dir: s.Dir, Node: s.Node, Update: update}
+	err = dirs.Make(ctx, pv)
 	if err == nil && !exists(pv.Spec.Local.Path) {
-		err = refuse("the folder %s is missing on node %s, so its data is lost; import a backup into a new claim", pv.Spec.Local.Path, s.Node)
+		err = conflictf("the directory %s is missing on node %s, so its data is lost; import a backup into a new claim", pv.Spec.Local.Path, s.Node)
 	}
 	return pv, err
 }
@@ -87,7 +91,7 @@ func (c content) writeArchive(w io.Writer) error {
 	return volumearchive.WriteImage(w, f)
 }
 
-// bytes estimates the room that a folder takes, or returns zero.
+// bytes estimates the disk space that a directory takes. It returns zero for a block volume.
 func (c content) bytes(ctx context.Context) (sum int64) {
 	if c.block {
 		return 0

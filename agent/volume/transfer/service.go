@@ -24,7 +24,7 @@ import (
 	"github.com/holt-project/holt/internal/podrules"
 )
 
-// WorkDir is the name of the folder, beside the local volumes, that has a work folder for each transfer.
+// WorkDir is the name of the directory, beside the local volumes, that has a work directory for each transfer.
 const WorkDir = ".transfers"
 
 var (
@@ -34,7 +34,7 @@ var (
 
 // Images gives access to the node's disk images.
 type Images interface {
-	// Hold opens a volume without a pod. path is the folder that pods see, or a block device.
+	// Hold opens a volume without a pod. path is the directory that pods see, or a block device.
 	Hold(ctx context.Context, name string, write bool) (path string, release func() error, err error)
 	// HoldImage keeps the file of the node's copy unmounted, and at its size.
 	HoldImage(ctx context.Context, name string) (file string, release func() error, err error)
@@ -44,9 +44,9 @@ type Images interface {
 type Service struct {
 	API  *client.Client
 	Node string
-	// Dir has the folders of local volumes.
+	// Dir has the directories of local volumes.
 	Dir string
-	// PodsDir has the pods' folders, in the kubelet's layout.
+	// PodsDir has the pods' directories, in the kubelet's layout.
 	PodsDir string
 	Images  Images
 	Log     *slog.Logger
@@ -54,20 +54,20 @@ type Service struct {
 	held sync.Map // the purpose of each hold, by the volume's name
 }
 
-// refuse returns an error by which the command knows that nothing was changed.
-func refuse(format string, args ...any) error {
+// conflictf returns a Conflict error, which tells the command that nothing was changed.
+func conflictf(format string, args ...any) error {
 	return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure, Code: http.StatusConflict,
 		Reason: metav1.StatusReasonConflict, Message: fmt.Sprintf(format, args...)}}
 }
 
 func (s *Service) hold(name, purpose string) (release func(), err error) {
 	if other, busy := s.held.LoadOrStore(name, purpose); busy {
-		return nil, refuse("volume %s is held for %s on node %s; try again when that has finished, or about a minute after it was interrupted", name, other, s.Node)
+		return nil, conflictf("volume %s is held for %s on node %s; try again when that has finished, or about a minute after it was interrupted", name, other, s.Node)
 	}
 	return func() { s.held.Delete(name) }, nil
 }
 
-// Holds reports whether a transfer uses the volume. Its folder must not be reclaimed meanwhile.
+// Holds reports whether a transfer uses the volume. Its directory must not be reclaimed meanwhile.
 func (s *Service) Holds(pv *corev1.PersistentVolume) bool {
 	_, held := s.held.Load(pv.Name)
 	return held
@@ -76,7 +76,7 @@ func (s *Service) Holds(pv *corev1.PersistentVolume) bool {
 // Admit returns an error unless a pod may mount the volume now. The caller has just read both objects from the API.
 func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) error {
 	if purpose, held := s.held.Load(pv.Name); held {
-		return fmt.Errorf("holt volume holds claim %s for %s; the pod starts after its end", claim.Name, purpose)
+		return fmt.Errorf("holt volume holds claim %s for %s; the pod starts when that has finished", claim.Name, purpose)
 	}
 	if claim.Annotations[transfer.IncompleteAnnotation] != "" {
 		return fmt.Errorf("an import into claim %s has not finished; run holt volume import again", claim.Name)
@@ -93,12 +93,13 @@ func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim
 		return fmt.Errorf("the volume of claim %s is on node %s; delete the pod, so that its replacement runs there", claim.Name, node)
 	}
 	if moving {
-		return fmt.Errorf("claim %s is being moved; if no holt volume move runs, the move is cancelled within a minute", claim.Name)
+		return fmt.Errorf("claim %s is being moved; if holt volume move is no longer running, the move is cancelled within a minute", claim.Name)
 	}
 	return nil
 }
 
-// checkUnused runs under the volume's hold. A pod that it does not see yet is refused by Admit.
+// checkUnused fails if a pod uses the volume. The caller must hold the volume, so that Admit rejects any pod that arrives
+// later.
 func (s *Service) checkUnused(ctx context.Context, name string) error {
 	var pods corev1.PodList
 	query := "fieldSelector=spec.nodeName%3D" + s.Node
@@ -112,13 +113,13 @@ func (s *Service) checkUnused(ctx context.Context, name string) error {
 				return err
 			}
 			if claim.Spec.VolumeName == name {
-				return refuse("pod %s/%s uses the volume; stop it first", pod.Namespace, pod.Name)
+				return conflictf("pod %s/%s uses the volume; stop it first", pod.Namespace, pod.Name)
 			}
 		}
 	}
-	// A pod that was deleted by force is gone from the API before its containers have ended.
+	// A force-deleted pod disappears from the API before its containers have stopped, so check the mounts too.
 	if places, _ := fs.Glob(os.DirFS(s.PodsDir), "*/volume*/*/"+name); len(places) > 0 { // the name has no special characters
-		return refuse("the volume is still mounted at %s; try again when its pod has ended", filepath.Join(s.PodsDir, places[0]))
+		return conflictf("the volume is still mounted at %s; try again when its pod has stopped", filepath.Join(s.PodsDir, places[0]))
 	}
 	return nil
 }
@@ -137,7 +138,7 @@ func (s *Service) workDir(v subject) string {
 	return filepath.Join(s.Dir, WorkDir, string(v.kind)+"."+v.name)
 }
 
-// begin makes the work folder, so that a restarted agent settles the transfer.
+// begin makes the work directory, so that a restarted agent settles the transfer.
 func (s *Service) begin(v subject) error {
 	if err := os.MkdirAll(s.Dir, 0o711); err != nil {
 		return err

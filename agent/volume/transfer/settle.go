@@ -18,40 +18,44 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Settle cleans up after the transfers that no request holds, such as after a restart. own has the node's local volumes.
+// Settle cleans up after transfers whose requests are gone, for example after a restart. own lists the node's local
+// volumes.
 func (s *Service) Settle(ctx context.Context, own []*corev1.PersistentVolume) error {
 	entries, errs := os.ReadDir(filepath.Join(s.Dir, WorkDir))
 	if errors.Is(errs, fs.ErrNotExist) {
 		errs = nil
 	}
-	var open []subject
+	var unsettled []subject
 	for _, e := range entries {
 		kind, name, _ := strings.Cut(e.Name(), ".")
 		if name != "" {
-			open = append(open, subject{transfer.Kind(kind), name})
+			unsettled = append(unsettled, subject{transfer.Kind(kind), name})
 		}
 	}
 	for _, pv := range own {
-		if localvolume.MoveOf(pv).Active { // it has no work folder if the cluster's state was restored
-			open = append(open, subject{transfer.Folder, pv.Name})
+		if localvolume.MoveOf(pv).Active { // it has no work directory if the cluster's state was restored
+			unsettled = append(unsettled, subject{transfer.Folder, pv.Name})
 		}
 	}
-	for _, v := range open {
-		if release, busy := s.hold(v.name, "a cleanup"); busy == nil {
-			if err := s.settle(ctx, v); err != nil {
-				errs = errors.Join(errs, fmt.Errorf("volume %s: %w", v.name, err))
-			}
-			release()
+	for _, v := range unsettled {
+		release, err := s.hold(v.name, "a cleanup")
+		if err != nil {
+			continue // a request holds the volume, and cleans up by itself
 		}
+		if err := s.settle(ctx, v); err != nil {
+			errs = errors.Join(errs, fmt.Errorf("volume %s: %w", v.name, err))
+		}
+		release()
 	}
 	return errs
 }
 
-// settle needs the volume's hold. It may be repeated, also after a crash at any point.
+// settle cleans up after a transfer, and then removes its work directory. The caller must hold the volume. It is safe to
+// repeat, even after a crash at any point.
 func (s *Service) settle(ctx context.Context, v subject) (err error) {
 	done := true
 	if v.kind == transfer.Folder {
-		done, err = s.settleFolder(ctx, v)
+		done, err = s.settleDir(ctx, v)
 	} else {
 		err = s.settleImage(ctx, v)
 	}
@@ -64,42 +68,43 @@ func (s *Service) settle(ctx context.Context, v subject) (err error) {
 	return datadir.Sync(filepath.Join(s.Dir, WorkDir))
 }
 
-// settleFolder is not done while this node is the target of an active move.
-func (s *Service) settleFolder(ctx context.Context, v subject) (done bool, err error) {
+// settleDir cleans up after the transfer of a local volume. It cancels an unfinished move away from this node, and removes
+// the directory if the volume is on another node. done is false while this node is the target of an active move.
+func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err error) {
 	if err := os.RemoveAll(s.stagingOf(v)); err != nil {
 		return false, err
 	}
 	pv, err := s.volume(ctx, v.name)
 	m := localvolume.MoveOf(pv)
-	folder := filepath.Join(s.Dir, v.name)
+	dir := filepath.Join(s.Dir, v.name)
 	switch {
 	case err != nil && !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err):
 		return false, err
 	case localvolume.NodeOf(pv) == s.Node && m.Active:
 		m.Active = false // this write changes the revision, so a late write of the command fails
 		return true, s.API.Update(ctx, volumes, localvolume.WithMove(pv, m), "")
-	case localvolume.NodeOf(pv) == s.Node, !exists(s.workDir(v)), !exists(folder):
+	case localvolume.NodeOf(pv) == s.Node, !exists(s.workDir(v)), !exists(dir):
 		return true, nil
 	case apierrors.IsNotFound(err), err == nil && m.From != s.Node && m.To != s.Node:
-		s.Log.Warn("a move has left a folder whose volume is unknown; remove it if you do not need it", "folder", folder)
+		s.Log.Warn("a move has left a directory whose volume is unknown; remove it if you do not need it", "folder", dir)
 		return true, nil
 	case err != nil:
-		return false, fmt.Errorf("the folder %s stays; remove it if holt volume list shows the volume on another node: %w", folder, err)
+		return false, fmt.Errorf("the directory %s was kept; remove it if holt volume list shows the volume on another node: %w", dir, err)
 	case m.Active && m.To == s.Node:
 		return false, nil
 	}
-	return true, s.removeFolder(v.name)
+	return true, s.removeDir(v.name)
 }
 
-func (s *Service) removeFolder(name string) error {
-	folder := filepath.Join(s.Dir, name)
-	if !exists(folder) {
+func (s *Service) removeDir(name string) error {
+	dir := filepath.Join(s.Dir, name)
+	if !exists(dir) {
 		return nil
 	}
-	if err := checkNoMount(folder); err != nil {
+	if err := checkNoMount(dir); err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(folder), datadir.Sync(s.Dir))
+	return errors.Join(os.RemoveAll(dir), datadir.Sync(s.Dir))
 }
 
 func (s *Service) settleImage(ctx context.Context, v subject) error {
@@ -115,9 +120,9 @@ func (s *Service) settleImage(ctx context.Context, v subject) error {
 		return nil
 	}
 	// A killed import has left its files inside the volume.
-	folder, release, err := s.Images.Hold(ctx, v.name, true)
+	dir, release, err := s.Images.Hold(ctx, v.name, true)
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.RemoveAll(stagingBeside(folder)), release())
+	return errors.Join(os.RemoveAll(stagingBeside(dir)), release())
 }

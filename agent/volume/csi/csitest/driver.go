@@ -25,7 +25,7 @@ const Name = "test.holt.dev"
 
 // Driver is a CSI driver. Its exported fields may be changed while no call runs.
 type Driver struct {
-	// Data has a folder for each volume.
+	// Data has a directory for each volume.
 	Data   string
 	Plugin plugins.Plugin
 	// Capabilities are the numbers of csi.proto. At first the driver stages, measures and expands.
