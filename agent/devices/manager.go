@@ -41,23 +41,33 @@ type Manager struct {
 	cfg     Config
 }
 
-// Open reads what an earlier agent has given to pods.
+// Open reads the checkpoints, which record the devices that the previous agent gave to pods.
 func Open(cfg Config) (*Manager, error) {
-	plugins, pluginsErr := deviceplugin.Open(deviceplugin.Config{Dir: cfg.Paths.DevicePlugins(),
-		Checkpoint: filepath.Join(cfg.DataDir, "device-plugins.json"), OnMachine: cfg.Paths.OnMachine, Changed: cfg.Changed, Log: cfg.Log})
-	claims, err := dra.Open(dra.Config{Node: cfg.Node,
-		Checkpoint: filepath.Join(cfg.DataDir, "resource-claims.json"), API: cfg.API, Changed: cfg.Changed, Log: cfg.Log})
-	return &Manager{plugins, claims, cfg}, errors.Join(pluginsErr, err)
+	plugins, pluginsErr := deviceplugin.Open(deviceplugin.Config{
+		Dir:        cfg.Paths.DevicePlugins(),
+		Checkpoint: filepath.Join(cfg.DataDir, "device-plugins.json"),
+		OnMachine:  cfg.Paths.OnMachine,
+		Changed:    cfg.Changed,
+		Log:        cfg.Log,
+	})
+	claims, claimsErr := dra.Open(dra.Config{
+		Node:       cfg.Node,
+		Checkpoint: filepath.Join(cfg.DataDir, "resource-claims.json"),
+		API:        cfg.API,
+		Changed:    cfg.Changed,
+		Log:        cfg.Log,
+	})
+	return &Manager{Plugins: plugins, Claims: claims, cfg: cfg}, errors.Join(pluginsErr, claimsErr)
 }
 
-// Run serves both sockets, and follows the plug-ins and drivers, until ctx ends.
+// Run serves both sockets, and follows the plugins and drivers, until ctx is canceled.
 func (m *Manager) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	group.Go(func() { m.Plugins.Run(ctx) })
 	group.Go(func() { m.Claims.Run(ctx) })
 	if err := m.servePodResources(ctx); err != nil {
-		m.cfg.Log.Error("the PodResources API is not served until the agent restarts", "error", err)
+		m.cfg.Log.Error("the PodResources API is unavailable until the agent restarts", "error", err)
 	}
 }
 
@@ -89,7 +99,7 @@ func (m *Manager) BeforeStart(ctx context.Context, pod *corev1.Pod, c *corev1.Co
 	return devices, err
 }
 
-// Release implements pods.Devices. A driver that fails does not hold back the devices of plug-ins.
+// Release implements pods.Devices. A driver that fails does not hold back the devices of plugins.
 func (m *Manager) Release(ctx context.Context, uid types.UID) *pods.DeviceError {
 	if err := m.Plugins.Release(uid); err != nil {
 		return &pods.DeviceError{Reason: "FailedReleaseDevices", Message: "Failed to release devices: " + err.Error()}

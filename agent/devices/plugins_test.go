@@ -269,7 +269,7 @@ func TestAllocationsOutliveRestarts(t *testing.T) {
 		t.Errorf("holders: %v", holders)
 	}
 	// After a reboot, each pod is prepared again.
-	n.want(n.Prepare(t.Context(), kept), "the device plug-in for example.com/gpu is not connected")
+	n.want(n.Prepare(t.Context(), kept), "the device plugin for example.com/gpu is not connected")
 	p.list("a", "b", "c!")
 	n.plug(p, "gpu.sock", "2/3")
 	n.want(n.Prepare(t.Context(), newPod("new", needing("main", gpu, 2))), "the node has 1 available (NotEnoughDevices)")
@@ -330,7 +330,7 @@ func TestBadRegistrations(t *testing.T) {
 func TestFaultyPluginDelaysOnlyItsPods(t *testing.T) {
 	n := newNode(t)
 	pod := newPod("pod", needing("main", gpu, 1))
-	for answer, want := range map[any]string{grpc.Empty{}: "without a container", text{"\xff\xff"}: "Allocate of the device plug-in"} {
+	for answer, want := range map[any]string{grpc.Empty{}: "without a container", text{"\xff\xff"}: "Allocate of the device plugin"} {
 		garbage := newPlugin(gpu, pluginOptions{}, "a")
 		garbage.methods["/v1beta1.DevicePlugin/Allocate"] = grpc.Unary(func(context.Context, *grpc.Empty) (any, error) { return answer, nil })
 		n.plug(garbage, "gpu.sock", "1/1")

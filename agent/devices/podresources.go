@@ -75,7 +75,8 @@ func (m *Manager) servePodResources(ctx context.Context) error {
 	})
 }
 
-// activePods returns the pods that have not ended. An incomplete list would tell a monitor that devices are free.
+// activePods returns the pods that have not finished. It fails until the agent knows all its pods, because an incomplete
+// list would tell a monitor that devices are free.
 func (m *Manager) activePods() ([]*corev1.Pod, error) {
 	pods, known := m.cfg.Pods()
 	if !known {
@@ -92,17 +93,17 @@ func (m *Manager) listPods(context.Context, *grpc.Empty) (list podList, err erro
 	return list, err
 }
 
-func (m *Manager) getPod(_ context.Context, wanted *podName) (onePod, error) {
+func (m *Manager) getPod(_ context.Context, request *podName) (onePod, error) {
 	pods, err := m.activePods()
 	if err != nil {
 		return onePod{}, err
 	}
 	for _, pod := range pods {
-		if pod.Name == wanted.Name && pod.Namespace == wanted.Namespace {
+		if pod.Name == request.Name && pod.Namespace == request.Namespace {
 			return onePod{m.resourcesOf(pod)}, nil
 		}
 	}
-	return onePod{}, grpc.Errorf(grpc.Unknown, "pod %s in namespace %s not found", wanted.Name, wanted.Namespace) // the kubelet's code
+	return onePod{}, grpc.Errorf(grpc.Unknown, "pod %s in namespace %s not found", request.Name, request.Namespace) // the kubelet's code
 }
 
 func (m *Manager) resourcesOf(pod *corev1.Pod) *podResources {

@@ -116,5 +116,5 @@ func TestAnUnknownTypeIsRefused(t *testing.T) {
 	n := newNode(t)
 	n.start()
 	n.plugin("x.sock", plugins.Plugin{Type: "Other", Name: "x"})
-	n.expect(`told x {false the agent knows no plug-ins of the type "Other"}`)
+	n.expect(`told x {false the agent does not support plugins of type "Other"}`)
 }

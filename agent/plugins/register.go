@@ -12,19 +12,19 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// Plugin is what a plug-in tells about itself (PluginInfo of k8s.io/kubelet/pkg/apis/pluginregistration/v1).
+// Plugin is what a plugin reports about itself (PluginInfo in k8s.io/kubelet/pkg/apis/pluginregistration/v1).
 type Plugin struct {
 	Type string `proto:"1"`
 	Name string `proto:"2"`
-	// Endpoint is the socket of the plug-in's service. A Handler gets its real path on this machine.
+	// Endpoint is the socket of the plugin's service. A Handler gets its real path on this machine.
 	Endpoint string   `proto:"3"`
 	Versions []string `proto:"4"`
 }
 
-// Handler takes the plug-ins of one type. Calls for different sockets run concurrently, also for the same name.
+// Handler takes the plugins of one type. Calls for different sockets run concurrently, also for the same name.
 type Handler interface {
-	// Register checks a plug-in and starts to use it. The plug-in is told the error. ctx ends when the socket is removed,
-	// or when the agent stops.
+	// Register validates a plugin and starts to use it. Any error is passed on to the plugin. ctx is canceled when the
+	// socket is removed or the agent stops.
 	Register(ctx context.Context, p Plugin) error
 	// Deregister follows each successful Register, unless the agent stops first. ctx ends when the agent stops.
 	Deregister(ctx context.Context, p Plugin)
@@ -43,23 +43,24 @@ const (
 // A socket appears just before its plugin listens, so the first retry comes soon.
 var registerBackoff = backoff.Policy{First: 20 * time.Millisecond, Max: 30 * time.Second}
 
-// follow registers the plug-in of a socket, and deregisters it when present has ended.
+// follow registers the plugin behind a socket, retrying until it succeeds. It deregisters the plugin when present is
+// canceled, which means that the socket is gone.
 func (w Watcher) follow(ctx, present context.Context, socket string) {
-	told := ""
+	lastLogged := ""
 	for delay := registerBackoff.First; present.Err() == nil; delay = registerBackoff.Next(delay) {
 		p, err := w.register(ctx, present, socket)
 		if err == nil {
-			w.Log.Info("a plug-in is registered", "type", p.Type, "name", p.Name)
+			w.Log.Info("a plugin is registered", "type", p.Type, "name", p.Name)
 			<-present.Done()
 			if ctx.Err() == nil {
-				w.Log.Info("a plug-in has removed its socket", "type", p.Type, "name", p.Name)
+				w.Log.Info("a plugin has removed its socket", "type", p.Type, "name", p.Name)
 				w.Handlers[p.Type].Deregister(ctx, p)
 			}
 			return
 		}
-		if delay > time.Second && err.Error() != told && present.Err() == nil {
-			told = err.Error()
-			w.Log.Warn("a plug-in cannot be registered; see the logs of its pod", "socket", socket, "error", err)
+		if delay > time.Second && err.Error() != lastLogged && present.Err() == nil {
+			lastLogged = err.Error()
+			w.Log.Warn("a plugin cannot be registered; see the logs of its pod", "socket", socket, "error", err)
 		}
 		sleep.For(present, delay)
 	}
@@ -85,7 +86,7 @@ func (w Watcher) register(ctx, present context.Context, socket string) (p Plugin
 	p.Endpoint = cmp.Or(p.Endpoint, socket)
 	handler, ok := w.Handlers[p.Type]
 	if !ok {
-		err = fmt.Errorf("the agent knows no plug-ins of the type %q", p.Type)
+		err = fmt.Errorf("the agent does not support plugins of type %q", p.Type)
 	} else {
 		err = handler.Register(present, p)
 	}

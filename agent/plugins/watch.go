@@ -15,44 +15,45 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// Watcher registers the plug-ins whose sockets are in a folder, or below it.
+// Watcher registers the plugins whose sockets are in a directory, or below it.
 type Watcher struct {
 	Dir string
-	// Handlers are by the type of plug-in: CSIPlugin, DRAPlugin or DevicePlugin.
+	// Handlers are by the type of plugin: CSIPlugin, DRAPlugin or DevicePlugin.
 	Handlers map[string]Handler
-	// OnMachine returns the real path of an endpoint that a plug-in names.
+	// OnMachine returns the real path of an endpoint that a plugin names.
 	OnMachine func(path string) string
 	Log       *slog.Logger
 }
 
-// poll is how often the folder is read while inotify is not available.
-const poll = 2 * time.Second
+// pollInterval is how often the directory is read while inotify is not available.
+const pollInterval = 2 * time.Second
 
-// socket is one file in the folder, with the goroutine that registers it.
+// socket is one file in the directory, with the goroutine that registers it.
 type socket struct {
 	info    fs.FileInfo
 	removed context.CancelFunc
 	done    chan struct{}
 }
 
-// Run watches the folder until ctx ends. It deregisters nothing then, because the plug-ins stay for the next agent.
+// Run watches the directory until ctx is canceled. It does not deregister anything then, because the plugins keep running
+// for the next agent.
 func (w Watcher) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	var changes <-chan struct{}
-	pause := poll
-	watchFolder := func(string) error { return nil }
+	interval := pollInterval
+	watchDir := func(string) error { return nil }
 	if events, err := inotify.Watch(w.Dir, inotify.Entries); err != nil {
-		w.Log.Warn("new drivers and plug-ins are found with a delay", "error", err)
+		w.Log.Warn("new drivers and plugins will be discovered with a delay", "error", err)
 	} else {
 		defer events.Close()
 		changes = events.Changes
-		pause = time.Minute
-		watchFolder = func(dir string) error { return events.Add(dir, inotify.Entries) }
+		interval = time.Minute
+		watchDir = func(dir string) error { return events.Add(dir, inotify.Entries) }
 	}
 	sockets := map[string]*socket{}
-	for ok := true; ok; ok = sleep.OrWake(ctx, pause, changes) {
-		found := w.scan(watchFolder)
+	for {
+		found := w.scan(watchDir)
 		for path, s := range sockets {
 			if info, ok := found[path]; ok && os.SameFile(info, s.info) && info.ModTime().Equal(s.info.ModTime()) {
 				delete(found, path)
@@ -78,10 +79,13 @@ func (w Watcher) Run(ctx context.Context) {
 				w.follow(ctx, present, path)
 			})
 		}
+		if !sleep.OrWake(ctx, interval, changes) {
+			return
+		}
 	}
 }
 
-// scan lists the sockets. It calls watch with each folder before it reads the folder, so no new socket is missed.
+// scan lists the sockets. It calls watch with each directory before it reads the directory, so no new socket is missed.
 func (w Watcher) scan(watch func(dir string) error) map[string]fs.FileInfo {
 	found := map[string]fs.FileInfo{}
 	_ = filepath.WalkDir(w.Dir, func(path string, entry fs.DirEntry, err error) error {
@@ -93,7 +97,7 @@ func (w Watcher) scan(watch func(dir string) error) map[string]fs.FileInfo {
 			}
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			w.Log.Warn("cannot look for drivers and plug-ins", "error", err)
+			w.Log.Warn("cannot look for drivers and plugins", "error", err)
 		}
 		return nil
 	})

@@ -18,8 +18,8 @@ type File struct {
 	saved []byte
 }
 
-// Open fills in the value that value points to, if the file exists. A damaged file is an error, because without it a device
-// could go to two pods.
+// Open decodes the file, if it exists, into the pointer value. A damaged file is an error, because ignoring it could give
+// one device to two pods.
 func Open(path string, value any) (*File, error) {
 	data, err := os.ReadFile(path)
 	if err == nil {

@@ -1,4 +1,4 @@
-// Package checkpoint keeps one value in a JSON file that outlives the agent and a power cut.
+// Package checkpoint keeps one value in a JSON file that survives restarts and power cuts.
 //
-// A node without devices has no such file. A File belongs to one goroutine at a time.
+// A node without devices has no such file. A File is not safe for concurrent use.
 package checkpoint

@@ -20,8 +20,9 @@ import (
 type need struct {
 	container string
 	count     int
-	// passesOn: it is an init container that ends, so later containers get its devices.
-	passesOn bool
+	// reusableLater is true for an init container that is not a sidecar. It exits, so later containers can reuse its
+	// devices.
+	reusableLater bool
 }
 
 // needsOf returns the needs of a pod in the order of its containers. It leaves out the extended resources that DRA provides.
@@ -30,15 +31,16 @@ func needsOf(pod *corev1.Pod) map[corev1.ResourceName][]need {
 	for i, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
 		for name, limit := range c.Resources.Limits {
 			if limit.Sign() > 0 && podrules.IsExtendedResource(name) && !podrules.ClaimProvides(pod, c.Name, name) {
-				needs[name] = append(needs[name], need{c.Name, int(limit.Value()), i < len(pod.Spec.InitContainers) && !podrules.IsSidecar(&c)})
+				exitsEarly := i < len(pod.Spec.InitContainers) && !podrules.IsSidecar(&c)
+				needs[name] = append(needs[name], need{container: c.Name, count: int(limit.Value()), reusableLater: exitsEarly})
 			}
 		}
 	}
 	return needs
 }
 
-// Allocate gives devices to all containers of a pod. No container of the pod may run. After a reboot the plug-in is asked again,
-// because it may have to set the devices up. The pod then keeps its devices if all of them are healthy.
+// Allocate gives devices to all containers of a pod. No container of the pod may run. After a reboot the plugin is asked
+// again, because it may have to set the devices up. The pod then keeps its devices if all of them are healthy.
 func (m *Manager) Allocate(ctx context.Context, pod *corev1.Pod) error {
 	needs := needsOf(pod)
 	for _, name := range m.enlist(pod.UID, needs) {
@@ -49,7 +51,8 @@ func (m *Manager) Allocate(ctx context.Context, pod *corev1.Pod) error {
 	return nil
 }
 
-// enlist notes that a pod waits, and returns the resources that it lacks. Resources without a plug-in are only numbers in the Node.
+// enlist records that a pod is waiting, and returns the resources that it still needs. It skips resources without a plugin,
+// which are only numbers in the Node and have no devices.
 func (m *Manager) enlist(uid types.UID, needs map[corev1.ResourceName][]need) (lacks []corev1.ResourceName) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -81,7 +84,7 @@ func (m *Manager) allocate(ctx context.Context, uid types.UID, name corev1.Resou
 	case r.turn <- struct{}{}:
 		defer func() { <-r.turn }()
 	case <-time.After(callTimeout):
-		return fmt.Errorf("the device plug-in for %s is busy with other pods; see the logs of its pod", name)
+		return fmt.Errorf("the device plugin for %s is busy with other pods; see the logs of its pod", name)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -113,10 +116,10 @@ func (m *Manager) allocate(ctx context.Context, uid types.UID, name corev1.Resou
 }
 
 func notConnected(name corev1.ResourceName) error {
-	return fmt.Errorf("the device plug-in for %s is not connected; check its pod on this node", name)
+	return fmt.Errorf("the device plugin for %s is not connected; check its pod on this node", name)
 }
 
-// free returns the current plug-in of a resource, and its healthy devices that no other pod has.
+// free returns the current plugin of a resource, and its healthy devices that no other pod has.
 func (m *Manager) free(uid types.UID, name corev1.ResourceName) (*plugin, sets.Set[string]) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -150,10 +153,12 @@ func (p *plugin) choose(ctx context.Context, needs []need, earlier map[string]al
 	reusable := sets.New[string]()
 	for _, n := range needs {
 		ids := sets.List(reusable)[:min(n.count, reusable.Len())]
-		if missing := n.count - len(ids); missing > free.Len() {
+		missing := n.count - len(ids)
+		if missing > free.Len() {
 			return nil, problem.Errorf(problem.NotEnoughDevices, "container %s needs %d of %s, but the node has %d available",
 				n.container, n.count, p.resource, len(ids)+free.Len())
-		} else if missing > 0 {
+		}
+		if missing > 0 {
 			candidates, err := p.rank(ctx, sets.List(free), ids, n.count)
 			if err != nil {
 				return nil, err
@@ -165,7 +170,7 @@ func (p *plugin) choose(ctx context.Context, needs []need, earlier map[string]al
 				}
 			}
 		}
-		if n.passesOn {
+		if n.reusableLater {
 			reusable.Insert(ids...)
 		} else {
 			reusable.Delete(ids...)
@@ -175,7 +180,8 @@ func (p *plugin) choose(ctx context.Context, needs []need, earlier map[string]al
 	return chosen, nil
 }
 
-// rank returns the devices that the plug-in prefers, and then all free devices. The plug-in may name any ID.
+// rank returns the devices that the plugin prefers, followed by all free devices. The plugin may return any ID, so the
+// caller must check that each one is free.
 func (p *plugin) rank(ctx context.Context, free, reused []string, count int) ([]string, error) {
 	if !p.options.Preferred {
 		return free, nil
@@ -189,14 +195,14 @@ func (p *plugin) rank(ctx context.Context, free, reused []string, count int) ([]
 	return free, err
 }
 
-// allocate returns what the plug-in adds to a container with these devices.
+// allocate returns what the plugin adds to a container with these devices.
 func (p *plugin) allocate(ctx context.Context, ids []string) (edits, error) {
 	var answer perContainer[edits]
 	if err := p.call(ctx, "Allocate", perContainer[deviceIDs]{[]deviceIDs{{ids}}}, &answer); err != nil {
 		return edits{}, err
 	}
 	if len(answer.Containers) == 0 {
-		return edits{}, fmt.Errorf("the device plug-in for %s answered Allocate without a container", p.resource)
+		return edits{}, fmt.Errorf("the device plugin for %s answered Allocate without a container", p.resource)
 	}
 	return answer.Containers[0], nil
 }

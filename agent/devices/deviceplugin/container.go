@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/internal/grpc"
 )
 
-// BeforeStart returns what the plug-ins add to a container, and calls PreStartContainer where a plug-in wants that. Other
-// plug-ins need not be connected.
+// BeforeStart returns what the plugins add to a container, and calls PreStartContainer where a plugin wants that. Other
+// plugins need not be connected.
 func (m *Manager) BeforeStart(ctx context.Context, uid types.UID, container string) (oci.Devices, error) {
 	all, preStarts, err := m.editsOf(uid, container)
 	if err != nil {
@@ -28,7 +28,7 @@ func (m *Manager) BeforeStart(ctx context.Context, uid types.UID, container stri
 		}
 	}
 	for _, mount := range all.Mounts {
-		// containerd makes a missing source, and Kubernetes' sample plug-in relies on that.
+		// containerd creates a missing source, and Kubernetes' sample plugin relies on that.
 		if _, err := os.Lstat(mount.Source); errors.Is(err, fs.ErrNotExist) {
 			if err := os.MkdirAll(mount.Source, 0o755); err != nil {
 				return all, err

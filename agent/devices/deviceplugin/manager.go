@@ -14,9 +14,9 @@ import (
 	"github.com/holt-project/holt/agent/devices/checkpoint"
 )
 
-// Config says where plug-ins are, and whom to tell about them.
+// Config configures a Manager.
 type Config struct {
-	// Dir has kubelet.sock and the plug-ins' sockets.
+	// Dir has kubelet.sock and the plugins' sockets.
 	Dir        string
 	Checkpoint string
 	// OnMachine returns the real path of a mount's source.
@@ -26,11 +26,11 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// Manager knows the device plug-ins of a node, and the pods that have their devices.
+// Manager knows the device plugins of a node, and the pods that have their devices.
 type Manager struct {
 	cfg     Config
 	started time.Time
-	streams sync.WaitGroup // one for each connected plug-in
+	streams sync.WaitGroup // one for each connected plugin
 
 	mu      sync.Mutex
 	state   state            // guarded by mu
@@ -44,20 +44,20 @@ type state struct {
 	Pods      map[types.UID]map[corev1.ResourceName]*grant `json:"pods"`
 }
 
-// resource is an extended resource for which a plug-in has registered. Only its name is saved.
+// resource is an extended resource for which a plugin has registered. Only its name is saved.
 type resource struct {
 	// plugins are connected, and the newest is last. A rolling update has two for a while.
 	plugins []*plugin
-	// lost is when the last plug-in went, and lostDevices how many devices it had.
+	// lost is when the last plugin disconnected, and lostDevices is how many devices it had.
 	lost        time.Time
 	lostDevices int
-	// turn is full while a pod is being given devices.
+	// turn is a lock that is held while devices are being allocated to a pod.
 	turn chan struct{}
 }
 
 func newResource() *resource { return &resource{turn: make(chan struct{}, 1)} }
 
-// current returns the newest plug-in that has listed its devices, or nil.
+// current returns the newest plugin that has listed its devices, or nil.
 func (r *resource) current() *plugin {
 	for _, p := range slices.Backward(r.plugins) {
 		if p.devices != nil {
@@ -67,7 +67,7 @@ func (r *resource) current() *plugin {
 	return nil
 }
 
-// devices returns the list of the current plug-in, by ID.
+// devices returns the list of the current plugin, by ID.
 func (r *resource) devices() map[string]listedDevice {
 	if p := r.current(); p != nil {
 		return p.devices
@@ -77,10 +77,10 @@ func (r *resource) devices() map[string]listedDevice {
 
 // grant is what one pod has of one resource. It has no containers while the pod waits.
 type grant struct {
-	// PreStart: the plug-in wants a call before each start of a container.
+	// PreStart is true if the plugin wants a PreStartContainer call before each container starts.
 	PreStart   bool                  `json:"preStart,omitempty"`
 	Containers map[string]allocation `json:"containers,omitempty"`
-	// fresh: this agent has asked the plug-in, so the edits are of this boot.
+	// fresh is true if this agent has called Allocate, so the edits are known to be from the current boot.
 	fresh bool
 }
 
@@ -102,10 +102,10 @@ func Open(cfg Config) (*Manager, error) {
 	return m, err
 }
 
-// Run serves kubelet.sock until ctx ends, and then disconnects from all plug-ins.
+// Run serves kubelet.sock until ctx is canceled, and then disconnects from all plugins.
 func (m *Manager) Run(ctx context.Context) {
 	if err := m.serve(ctx); err != nil {
-		m.cfg.Log.Error("device plug-ins cannot register until the agent restarts", "error", err)
+		m.cfg.Log.Error("device plugins cannot register until the agent restarts", "error", err)
 	}
 	<-ctx.Done()
 	m.mu.Lock()

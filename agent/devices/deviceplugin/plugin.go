@@ -22,11 +22,11 @@ import (
 const (
 	// callTimeout bounds each call. It is the kubelet's timeout of PreStartContainer.
 	callTimeout = 30 * time.Second
-	// connectTimeout is how long a plug-in may take to listen after it has registered.
+	// connectTimeout is how long a plugin may take to listen after it has registered.
 	connectTimeout = 10 * time.Second
 )
 
-// plugin is one connected plug-in.
+// plugin is one connected plugin.
 type plugin struct {
 	resource   corev1.ResourceName
 	socket     string
@@ -41,12 +41,13 @@ func (p *plugin) call(ctx context.Context, method string, request, answer any) e
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if err := p.client.Call(ctx, service+method, request, answer); err != nil {
-		return fmt.Errorf("%s of the device plug-in for %s: %w", method, p.resource, err)
+		return fmt.Errorf("%s of the device plugin for %s: %w", method, p.resource, err)
 	}
 	return nil
 }
 
-// serve removes the old sockets and makes kubelet.sock. Each plug-in watches for one of the two, and then registers again.
+// serve removes the old sockets and serves kubelet.sock. A plugin registers again when it sees its own socket disappear or
+// kubelet.sock appear.
 func (m *Manager) serve(ctx context.Context) error {
 	entries, err := os.ReadDir(m.cfg.Dir)
 	if err != nil {
@@ -57,7 +58,7 @@ func (m *Manager) serve(ctx context.Context) error {
 			continue
 		}
 		if err := os.Remove(filepath.Join(m.cfg.Dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			m.cfg.Log.Warn("a device plug-in may not notice the agent's restart; restart its pod", "error", err)
+			m.cfg.Log.Warn("a device plugin may not notice the agent's restart; restart its pod", "error", err)
 		}
 	}
 	listener, err := grpc.Listen(filepath.Join(m.cfg.Dir, "kubelet.sock"))
@@ -69,23 +70,23 @@ func (m *Manager) serve(ctx context.Context) error {
 		if err == nil {
 			return grpc.Empty{}, nil
 		}
-		m.cfg.Log.Warn("a device plug-in cannot be registered", "error", err)
-		return grpc.Empty{}, grpc.Errorf(grpc.Unknown, "%v", err) // not the status of a call to the plug-in
+		m.cfg.Log.Warn("a device plugin cannot be registered", "error", err)
+		return grpc.Empty{}, grpc.Errorf(grpc.Unknown, "%v", err) // not the status of a call to the plugin
 	})})
 }
 
-// Register implements plugins.Handler, for plug-ins that register through plugins_registry instead of kubelet.sock.
+// Register implements plugins.Handler, for plugins that register through plugins_registry instead of kubelet.sock.
 func (m *Manager) Register(ctx context.Context, p plugins.Plugin) error {
 	return m.connect(ctx, ctx, corev1.ResourceName(p.Name), p.Endpoint, p.Versions)
 }
 
-// Deregister implements plugins.Handler. The end of Register's context has disconnected the plug-in.
+// Deregister implements plugins.Handler. The end of Register's context has disconnected the plugin.
 func (*Manager) Deregister(context.Context, plugins.Plugin) {}
 
-// connect asks a plug-in for its options. Then it follows the plug-in's devices until the stream or lifetime ends.
+// connect asks a plugin for its options. Then it follows the plugin's devices until the stream or lifetime ends.
 func (m *Manager) connect(ctx, lifetime context.Context, name corev1.ResourceName, socket string, versions []string) error {
 	if !slices.Contains(versions, apiVersion) {
-		return fmt.Errorf("the plug-in for %s speaks %q, and the node only %s", name, versions, apiVersion)
+		return fmt.Errorf("the plugin for %s supports versions %q, but the node supports only %s", name, versions, apiVersion)
 	}
 	if !podrules.IsExtendedResource(name) {
 		return fmt.Errorf("the resource name %q is invalid: want a name such as example.com/gpu", name)
@@ -117,7 +118,7 @@ func (p *plugin) readOptions(ctx context.Context) error {
 	}
 }
 
-// add starts to follow a plug-in. It takes the place and the devices of an earlier plug-in at the same socket.
+// add starts to follow a plugin. It takes the place and the devices of an earlier plugin at the same socket.
 func (m *Manager) add(ctx context.Context, p *plugin) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -143,14 +144,14 @@ func (m *Manager) add(ctx context.Context, p *plugin) error {
 	return nil
 }
 
-// follow takes a plug-in's lists. When the stream ends, the plug-in is gone until it registers again.
+// follow receives a plugin's device lists. When the stream closes, the plugin counts as gone until it registers again.
 func (m *Manager) follow(ctx context.Context, r *resource, p *plugin) {
 	defer p.client.Close()
 	defer p.disconnect()
-	m.cfg.Log.Info("a device plug-in is connected", "resource", p.resource)
+	m.cfg.Log.Info("a device plugin is connected", "resource", p.resource)
 	err := grpc.Stream(ctx, p.client, service+"ListAndWatch", grpc.Empty{}, func(list *deviceList) { m.update(p, list.Devices) })
 	if ctx.Err() == nil {
-		m.cfg.Log.Warn("a device plug-in has disconnected", "resource", p.resource, "error", err)
+		m.cfg.Log.Warn("a device plugin has disconnected", "resource", p.resource, "error", err)
 	}
 	m.mu.Lock()
 	r.plugins = slices.DeleteFunc(r.plugins, func(other *plugin) bool { return other == p })

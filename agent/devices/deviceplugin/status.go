@@ -11,14 +11,16 @@ import (
 )
 
 const (
-	// rejoinTime is how long a restarted agent leaves the Node's figures alone, so that an upgrade makes no pod unschedulable.
-	rejoinTime = 30 * time.Second
-	// gracePeriod is how long the devices of a lost plug-in still count as capacity. It is the kubelet's.
+	// restartGracePeriod is how long a restarted agent leaves the Node's figures alone, so that an upgrade makes no pod
+	// unschedulable.
+	restartGracePeriod = 30 * time.Second
+	// gracePeriod is how long the devices of a lost plugin still count as capacity. It is the kubelet's.
 	gracePeriod = 5 * time.Minute
 )
 
-// Advertise sets each resource's capacity and allocatable in a status that has the Node's present figures. A resource whose
-// plug-in stays away gets zeros. Once the Node has these and no pod needs the resource, the resource is forgotten.
+// Advertise updates the capacity and allocatable of each resource in status, which holds the Node's current values. A
+// resource whose plugin stays disconnected is set to zero. Once the Node shows zero and no pod needs the resource, it is
+// forgotten.
 func (m *Manager) Advertise(status *corev1.NodeStatus) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -35,12 +37,12 @@ func (m *Manager) Advertise(status *corev1.NodeStatus) {
 		case r.current() != nil:
 		case time.Since(r.lost) < gracePeriod:
 			capacity = r.lostDevices
-		case time.Since(m.started) < rejoinTime:
+		case time.Since(m.started) < restartGracePeriod:
 			continue
 		case time.Since(m.started) >= gracePeriod && advertised.IsZero() && len(r.plugins) == 0 && !m.needed(name):
 			delete(m.state.Resources, name)
 			if err := m.file.Save(); err != nil {
-				m.cfg.Log.Warn("the next agent will wait for a device plug-in that is gone", "resource", name, "error", err)
+				m.cfg.Log.Warn("the next agent will wait for a device plugin that is gone", "resource", name, "error", err)
 			}
 			continue
 		}
@@ -59,11 +61,11 @@ func (m *Manager) needed(name corev1.ResourceName) bool {
 	return false
 }
 
-// Device is one device of a plug-in.
+// Device is one device of a plugin.
 type Device struct {
 	Resource corev1.ResourceName
 	ID       string
-	// Health is Unknown, and Topology nil, while no plug-in lists the device.
+	// Health is Unknown, and Topology nil, while no plugin lists the device.
 	Health   corev1.ResourceHealthStatus
 	Topology *Topology
 }
@@ -95,7 +97,7 @@ func (m *Manager) Allocatable() (out []Device) {
 	return out
 }
 
-// describe needs m.mu.
+// describe returns a device with its current health. m.mu is held.
 func (m *Manager) describe(name corev1.ResourceName, id string) Device {
 	listed, known := m.state.Resources[name].devices()[id]
 	d := Device{name, id, corev1.ResourceHealthStatusUnknown, listed.Topology}

@@ -27,7 +27,8 @@ func TestLostPlugin(t *testing.T) {
 		m.streams.Wait()
 		node := corev1.NodeStatus{Capacity: corev1.ResourceList{}, Allocatable: corev1.ResourceList{}}
 		write := func(amount string) {
-			node.Capacity[gpu], node.Allocatable[gpu] = apiresource.MustParse(amount), apiresource.MustParse(amount)
+			node.Capacity[gpu] = apiresource.MustParse(amount)
+			node.Allocatable[gpu] = apiresource.MustParse(amount)
 		}
 		after := func(d time.Duration, want string) {
 			t.Helper()
@@ -43,7 +44,7 @@ func TestLostPlugin(t *testing.T) {
 		m, err = Open(cfg)
 		testkit.Must(t, err)
 		write("2")
-		after(rejoinTime-time.Second, "2/2")
+		after(restartGracePeriod-time.Second, "2/2")
 		after(time.Second, "0/0")
 
 		pod := &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{{Resources: corev1.ResourceRequirements{

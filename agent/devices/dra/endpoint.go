@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// callTimeout is the kubelet's.
+	// callTimeout is the same as the kubelet's.
 	callTimeout    = 45 * time.Second
-	reconnectPause = time.Second
+	reconnectDelay = time.Second
 )
 
 // endpoint is one socket of a driver. During a rolling update a driver has two.
@@ -32,10 +32,10 @@ type endpoint struct {
 	expiry    *time.Timer               // of the next report in health; guarded by Manager.mu
 }
 
-// firstOf returns the first of the wanted services that a driver offers, or nothing.
-func firstOf(offered []string, wanted ...string) string {
-	if i := slices.IndexFunc(wanted, func(s string) bool { return slices.Contains(offered, s) }); i >= 0 {
-		return wanted[i]
+// firstOf returns the first of the supported services that a driver offers, or "" if there is none.
+func firstOf(offered []string, supported ...string) string {
+	if i := slices.IndexFunc(supported, func(s string) bool { return slices.Contains(offered, s) }); i >= 0 {
+		return supported[i]
 	}
 	return ""
 }
@@ -78,7 +78,7 @@ func (m *Manager) Deregister(_ context.Context, p plugins.Plugin) {
 	}
 }
 
-// indexOf needs m.mu.
+// indexOf must be called with m.mu held.
 func (m *Manager) indexOf(p plugins.Plugin) int {
 	return slices.IndexFunc(m.endpoints, func(e *endpoint) bool { return e.driver == p.Name && e.socket == p.Endpoint })
 }
@@ -102,7 +102,7 @@ func (m *Manager) watchConnection(ctx context.Context, e *endpoint) {
 	defer e.client.Close()
 	transport := e.client.Transport.Clone()
 	transport.IdleConnTimeout = 0
-	for ok := true; ok; ok = sleep.For(ctx, reconnectPause) {
+	for ok := true; ok; ok = sleep.For(ctx, reconnectDelay) {
 		conn, err := transport.NewClientConn(ctx, "http", "localhost:80")
 		if err != nil {
 			continue
@@ -154,9 +154,10 @@ func call[R result](ctx context.Context, m *Manager, driver, method string, clai
 		return nil, fmt.Errorf("%s of DRA driver %s: %w", method, driver, err)
 	}
 	results := map[*claim]R{}
-	errs := error(nil)
+	var errs error
 	for _, c := range claims {
-		switch r, ok := answer.Claims[string(c.ID.UID)]; {
+		r, ok := answer.Claims[string(c.ID.UID)]
+		switch {
 		case !ok:
 			errs = errors.Join(errs, fmt.Errorf("%s of DRA driver %s skipped ResourceClaim %s", method, driver, c.ID.Name))
 		case r.failure() != "":

@@ -13,11 +13,11 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// These are the kubelet's.
+// These values are the same as the kubelet's.
 const (
-	// healthTimeout is how long a report counts, unless it names a timeout.
-	healthTimeout = 30 * time.Second
-	healthRetry   = 5 * time.Second
+	// healthTimeout is how long a report is valid, unless it specifies its own timeout.
+	healthTimeout    = 30 * time.Second
+	healthRetryDelay = 5 * time.Second
 	// maxReported bounds the devices of one endpoint whose health is kept.
 	maxReported = 16384
 )
@@ -39,10 +39,10 @@ func (m *Manager) healthOf(driver string, id deviceID) deviceHealth {
 	return deviceHealth{status: corev1.ResourceHealthStatusUnknown}
 }
 
-// watchHealth follows an endpoint's reports until ctx ends. They count only while their stream lasts.
+// watchHealth follows an endpoint's reports until ctx is canceled. They count only while their stream lasts.
 func (m *Manager) watchHealth(ctx context.Context, e *endpoint, service string) {
 	defer e.client.Close()
-	for ok := true; ok; ok = sleep.For(ctx, healthRetry) {
+	for ok := true; ok; ok = sleep.For(ctx, healthRetryDelay) {
 		err := grpc.Stream(ctx, e.client, "/"+service+"/NodeWatchResources", grpc.Empty{}, func(list *healthList) { m.updateHealth(e, list.Devices) })
 		m.mu.Lock()
 		reported := len(e.health) > 0
@@ -69,7 +69,10 @@ func (m *Manager) updateHealth(e *endpoint, reports []healthReport) {
 	for _, r := range reports {
 		if was, known := e.health[r.Device]; known || len(e.health) < maxReported {
 			health := r.at(now)
-			e.health[r.Device], changed = health, changed || health.status != was.status || health.message != was.message
+			e.health[r.Device] = health
+			if health.status != was.status || health.message != was.message {
+				changed = true
+			}
 		}
 	}
 	var next time.Time
@@ -93,7 +96,7 @@ func (m *Manager) updateHealth(e *endpoint, reports []healthReport) {
 	}
 }
 
-// at returns a report that has arrived now, with a message that the API accepts.
+// at converts a report that arrived at the time now. It shortens the message to a length that the API accepts.
 func (r healthReport) at(now time.Time) deviceHealth {
 	health := deviceHealth{corev1.ResourceHealthStatusUnknown, r.Message, now.Add(healthTimeout)}
 	switch r.Health {

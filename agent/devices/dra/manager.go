@@ -17,12 +17,13 @@ type API interface {
 	Do(ctx context.Context, r client.Request, out any) error
 }
 
-// Config names the node, and whom to tell about its drivers.
+// Config configures a Manager.
 type Config struct {
 	Node       string
 	Checkpoint string
 	API        API
-	// Changed is called when a driver has connected, a claim was unprepared, or a device's health has changed. It must not block.
+	// Changed is called when a driver has connected, a claim was unprepared, or a device's health has changed. It must not
+	// block.
 	Changed func()
 	Log     *slog.Logger
 }
@@ -62,7 +63,7 @@ func Open(cfg Config) (*Manager, error) {
 	return m, err
 }
 
-// Run deletes the ResourceSlices of absent drivers until ctx ends, and then disconnects from all drivers.
+// Run deletes the ResourceSlices of absent drivers until ctx is canceled, and then disconnects from all drivers.
 func (m *Manager) Run(ctx context.Context) {
 	m.wipeSlices(ctx)
 	m.mu.Lock()

@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// batches has claims by their drivers.
+// batches groups claims by driver.
 type batches map[string][]*claim
 
 // Prepare has the drivers prepare all claims of a pod. A claim that is prepared for another pod needs no call.
@@ -56,7 +56,8 @@ func (m *Manager) Prepare(ctx context.Context, pod *corev1.Pod) error {
 	return nil
 }
 
-// read gets a claim from the API, and checks that the pod may use it. It returns nil if the pod needs no claim, or has it already.
+// read gets a claim from the API, and checks that the pod may use it. It returns nil if the pod needs no claim, or has it
+// already.
 func (m *Manager) read(ctx context.Context, pod *corev1.Pod, reference *corev1.PodResourceClaim) (*claim, error) {
 	name, owned, err := resourceclaim.Name(pod, reference)
 	if err != nil || name == nil {
@@ -97,8 +98,8 @@ func (m *Manager) claimOf(pod *corev1.Pod, name string) *claim {
 	return nil
 }
 
-// join adds a pod to all these claims or to none, and returns what is to be prepared for the pod. A pod does not join while a
-// driver is missing, because it could then not be deleted without that driver.
+// join adds a pod to all of these claims or to none, and returns the claims that still need to be prepared. A pod cannot
+// join while a driver is missing, because the pod could then not be deleted until that driver appeared.
 func (m *Manager) join(uid types.UID, added []*claim) (batches, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -128,11 +129,13 @@ func (m *Manager) join(uid types.UID, added []*claim) (batches, error) {
 	return todo, m.file.Save()
 }
 
-// checkJoin needs m.mu.
+// checkJoin must be called with m.mu held.
 func (m *Manager) checkJoin(c *claim) error {
-	if known := m.claims[keyOf(c.ID.Namespace, c.ID.Name)]; known != nil && known.ID.UID != c.ID.UID {
+	known := m.claims[keyOf(c.ID.Namespace, c.ID.Name)]
+	if known != nil && known.ID.UID != c.ID.UID {
 		return fmt.Errorf("old ResourceClaim with same name %s and different UID %s still exists (previous pod force-deleted?!)", c.ID.Name, known.ID.UID)
-	} else if known != nil && known.unpreparing {
+	}
+	if known != nil && known.unpreparing {
 		return fmt.Errorf("ResourceClaim %s is being unprepared", c.ID.Name)
 	}
 	for _, driver := range slices.Sorted(maps.Keys(c.Drivers)) {
@@ -164,7 +167,8 @@ func (m *Manager) notePrepared(driver string, results map[*claim]prepared) error
 	return m.file.Save()
 }
 
-// Unprepare takes a pod whose containers have ended from its claims. The drivers unprepare each claim that has no other pod.
+// Unprepare removes a pod from its claims after its containers have stopped. The drivers unprepare each claim that has no
+// other pod.
 func (m *Manager) Unprepare(ctx context.Context, uid types.UID) error {
 	last, todo, err := m.leave(uid)
 	if err != nil || len(last) == 0 {
@@ -187,7 +191,8 @@ func (m *Manager) Unprepare(ctx context.Context, uid types.UID) error {
 	return m.file.Save()
 }
 
-// leave takes a pod from the claims that have other pods, and returns the rest.
+// leave removes a pod from the claims that other pods still use. It marks the remaining claims as being unprepared, and
+// returns them.
 func (m *Manager) leave(uid types.UID) (last []*claim, todo batches, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -197,7 +202,8 @@ func (m *Manager) leave(uid types.UID) (last []*claim, todo batches, err error) 
 			c.Pods = slices.DeleteFunc(c.Pods, func(other types.UID) bool { return other == uid })
 			continue
 		}
-		c.unpreparing, last = true, append(last, c)
+		c.unpreparing = true
+		last = append(last, c)
 		for driver := range c.Drivers {
 			todo[driver] = append(todo[driver], c)
 		}

@@ -31,9 +31,13 @@ func (m *Manager) planWipe(driver string) {
 	}
 }
 
-// wipeSlices deletes the slices of absent drivers until ctx ends, so that the scheduler sends no pod for their devices.
+// wipeSlices deletes the slices of absent drivers until ctx is canceled, so that the scheduler sends no pod for their devices.
 func (m *Manager) wipeSlices(ctx context.Context) {
-	for m.findPublishers(ctx) != nil && sleep.For(ctx, wipeDelay) {
+	for {
+		err := m.findPublishers(ctx)
+		if err == nil || !sleep.For(ctx, wipeDelay) {
+			break
+		}
 	}
 	for ctx.Err() == nil {
 		driver, wait := m.nextWipe()
@@ -43,9 +47,9 @@ func (m *Manager) wipeSlices(ctx context.Context) {
 		}
 		err := m.request(ctx, http.MethodDelete, fields.Set{resourcev1.ResourceSliceSelectorDriver: driver}, nil)
 		if err == nil {
-			m.cfg.Log.Info("the ResourceSlices of an absent DRA driver are deleted", "driver", driver)
+			m.cfg.Log.Info("deleted the ResourceSlices of an absent DRA driver", "driver", driver)
 		} else if ctx.Err() == nil {
-			m.cfg.Log.Warn("the ResourceSlices of an absent DRA driver stay; it is tried again", "driver", driver, "error", err)
+			m.cfg.Log.Warn("cannot delete the ResourceSlices of an absent DRA driver; will retry", "driver", driver, "error", err)
 			m.mu.Lock()
 			m.planWipe(driver)
 			m.mu.Unlock()
@@ -53,7 +57,7 @@ func (m *Manager) wipeSlices(ctx context.Context) {
 	}
 }
 
-// nextWipe takes a driver whose time has come, or else says how long to wait.
+// nextWipe removes and returns a driver whose slices are due to be deleted. If there is none, it returns how long to wait.
 func (m *Manager) nextWipe() (driver string, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -69,7 +73,7 @@ func (m *Manager) nextWipe() (driver string, wait time.Duration) {
 }
 
 // findPublishers plans a wipe for each driver that has slices at the agent's start. The kubelet deletes them at once, which
-// would take all devices from the scheduler at each upgrade. Servers of older releases refuse the request.
+// would take all devices from the scheduler at each upgrade. Servers of older releases reject the request.
 func (m *Manager) findPublishers(ctx context.Context) error {
 	var list struct {
 		Items []struct{ Spec struct{ Driver string } }
