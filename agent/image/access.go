@@ -14,24 +14,24 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 )
 
-// Auth is a set of credentials for a registry, and whose they are.
+// Auth holds credentials for a registry, and identifies their owner.
 type Auth struct {
 	authn.AuthConfig
-	// Secret names the Secret that holds them, unlike any other that ever was. Without one they are the node's, or none,
-	// and what they fetch is for everybody on the node.
+	// Secret uniquely identifies the Secret that holds the credentials. If it is empty, the credentials are the node's or
+	// there are no credentials, and every pod on the node may use the image that they pull.
 	Secret string
-	// Namespace is that of the pod which wants a pushed image.
+	// Namespace is the namespace of the pod that needs a pushed image.
 	Namespace Namespace `json:"-"`
 }
 
-// mostAccess bounds what is remembered of one image. Who is forgotten has to ask the registry again.
-const mostAccess = 100
+// maxAccessEntries limits the access entries of one image. A pod whose entry was dropped must ask the registry again.
+const maxAccessEntries = 100
 
-// access is a way in which a registry gave an image.
+// access records a repository that served an image, and the credentials that were used.
 type access struct {
 	Repository string `json:"repository"`
 	Secret     string `json:"secret,omitempty"`
-	Sum        string `json:"sum,omitempty"` // salted, of the Secret's credentials
+	Sum        string `json:"sum,omitempty"` // salted hash of the Secret's credentials
 }
 
 func (s *Store) access(ref name.Reference, auth Auth) access {
@@ -44,13 +44,14 @@ func (s *Store) access(ref name.Reference, auth Auth) access {
 	return a
 }
 
-// admits tells whether the image may be had in another way too: nobody needed credentials, or they are the same, or those
-// of the same Secret before they were renewed.
+// admits reports whether a pull with access a also entitles other to the image. The repository must be the same. In
+// addition, a must have needed no Secret, or both must have the same credentials or the same Secret, whose credentials may
+// have been rotated since.
 func (a access) admits(other access) bool {
 	return a.Repository == other.Repository && (a.Secret == "" || a.Secret == other.Secret || a.Sum == other.Sum)
 }
 
-// withAccess adds the newest. Of each Secret only the last credentials are kept.
+// withAccess appends the newest entries to known. It keeps only the latest credentials of each Secret.
 func withAccess(known []access, newest ...access) []access {
 	for _, a := range newest {
 		if slices.Contains(known, a) {
@@ -61,26 +62,26 @@ func withAccess(known []access, newest ...access) []access {
 		})
 		known = append(others, a)
 	}
-	return known[max(0, len(known)-mostAccess):]
+	return known[max(0, len(known)-maxAccessEntries):]
 }
 
-// LookupFor finds an image as Lookup does, if these credentials may have it without asking the registry: because it was
-// imported, or came from that repository without a Secret, or with this one, or from the servers for this namespace.
-// Pull finds out about others.
+// LookupFor is like Lookup, but finds only images that auth may use without asking the registry. These are imported images,
+// images that came from the same repository without a Secret or with this Secret, and images that the servers provided for
+// this namespace. For any other image, call Pull so that the registry decides.
 func (s *Store) LookupFor(ref string, auth Auth) (Image, bool) {
 	parsed, err := parseRef(ref)
 	if err != nil {
 		return Image{}, false
 	}
 	return s.catalog.lookup(ref, func(r *record) bool {
-		wanted := s.access(parsed, auth)
+		requested := s.access(parsed, auth)
 		pushed := auth.Namespace.access(parsed)
-		return r.Pinned || slices.ContainsFunc(r.Access, func(a access) bool { return a.admits(wanted) || a == pushed })
+		return r.Pinned || slices.ContainsFunc(r.Access, func(a access) bool { return a.admits(requested) || a == pushed })
 	})
 }
 
-// readSalt makes the salt of the store's sums if it has none yet, or lost it in a power cut.
-func (d folder) readSalt() ([]byte, error) {
+// readSalt returns the salt for credential hashes. It creates a salt if the store has none yet, or lost it in a power cut.
+func (d storeDir) readSalt() ([]byte, error) {
 	var salt string
 	if data, err := os.ReadFile(d.salt()); err == nil && json.Unmarshal(data, &salt) == nil && salt != "" {
 		return []byte(salt), nil

@@ -16,11 +16,11 @@ func (c *catalog) lookup(ref string, admitted func(*record) bool) (Image, bool) 
 	if r == nil || !admitted(r) {
 		return Image{}, false
 	}
-	r.asked = time.Now()
+	r.lastRequested = time.Now()
 	return r.image(), true
 }
 
-// find needs mu held. It returns nil if there is no such image.
+// find returns nil if there is no such image. The caller must hold mu.
 func (c *catalog) find(ref string) *record {
 	if id, ok := asID(ref); ok {
 		return c.records[id]
@@ -48,7 +48,7 @@ func (c *catalog) hasAll(ids []string) bool {
 	return !slices.ContainsFunc(ids, func(id string) bool { return c.records[id] == nil })
 }
 
-// pin keeps layers from being swept until the returned function is called.
+// pin protects layers from being swept until the returned function is called.
 func (c *catalog) pin(chain []string) (unpin func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,17 +67,18 @@ func (c *catalog) pin(chain []string) (unpin func()) {
 	}
 }
 
-// remove takes a name away, and with the last one the image and the layers that only it has.
+// remove removes a name from its image. With the last tag, it also deletes the image and the layers that no other image
+// uses.
 func (c *catalog) remove(ref string) error {
-	left, err := c.unlink(ref)
-	_, failed := remove(left)
-	if err = errors.Join(err, failed); err != nil {
+	unused, unlinkErr := c.unlink(ref)
+	_, deleteErr := deleteLayers(unused)
+	if err := errors.Join(unlinkErr, deleteErr); err != nil {
 		return fmt.Errorf("remove %s: %w", ref, err)
 	}
 	return nil
 }
 
-// unlink does what needs the lock of remove, and gives what is left to delete.
+// unlink is the part of remove that needs the lock. It returns the layers that the caller must delete.
 func (c *catalog) unlink(ref string) ([]removedLayer, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,11 +86,11 @@ func (c *catalog) unlink(ref string) ([]removedLayer, error) {
 	if r == nil {
 		return nil, ErrNotFound
 	}
-	if left := tagsWithout(r, ref); len(left) > 0 {
-		return nil, c.rename(r, left)
+	if remaining := tagsWithout(r, ref); len(remaining) > 0 {
+		return nil, c.rename(r, remaining)
 	}
 	if n := c.mounted(r.ID); n > 0 {
-		return nil, fmt.Errorf("%w: %d containers or volumes have it; delete their pods first", ErrInUse, n)
+		return nil, fmt.Errorf("%w by %d containers or volumes; delete their pods first", ErrInUse, n)
 	}
 	if err := c.drop(r); err != nil {
 		return nil, err
@@ -97,16 +98,18 @@ func (c *catalog) unlink(ref string) ([]removedLayer, error) {
 	return c.unlinkUnused(), nil
 }
 
-// tagsWithout gives the names that an image keeps when ref is taken away: none if ref is its last tag, or not a
-// tag at all.
+// tagsWithout returns the names that an image keeps when ref is removed. It returns nil if ref is the image's last tag, or
+// is not a tag.
 func tagsWithout(r *record, ref string) []string {
 	full, err := Normalize(ref)
-	if _, id := asID(ref); id || err != nil || strings.Contains(full, "@") {
+	_, isID := asID(ref)
+	if isID || err != nil || strings.Contains(full, "@") {
 		return nil
 	}
-	left := slices.DeleteFunc(slices.Clone(r.Names), func(n string) bool { return n == full })
-	if !slices.ContainsFunc(left, func(n string) bool { return !strings.Contains(n, "@") }) {
+	remaining := slices.DeleteFunc(slices.Clone(r.Names), func(n string) bool { return n == full })
+	isTag := func(n string) bool { return !strings.Contains(n, "@") }
+	if !slices.ContainsFunc(remaining, isTag) {
 		return nil
 	}
-	return left
+	return remaining
 }

@@ -13,16 +13,16 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// Prune removes every image that no mount uses, and the layers that only those had, and tells how many bytes that
-// freed. As with the kubelet, pinned images stay, and so does what was pulled or asked for less than Options.MinAge
-// ago: a container is about to start from it. Those that were not used for longest go first, so a Prune that ctx ends
-// has done the best part.
+// Prune removes every image that is not mounted, along with the layers that no other image uses, and returns the number of
+// bytes freed. Like the kubelet, it keeps pinned images. It also keeps images that were pulled or looked up within
+// Options.MinAge, because a container is about to start from them. The least recently used images go first, so a canceled
+// Prune has already done the most useful work.
 func (s *Store) Prune(ctx context.Context) (freed int64, err error) {
 	return s.free(ctx, math.MaxInt64)
 }
 
-// Collect removes images as Prune does, if the disk is fuller than Options.HighPercent, and only until it is down to
-// Options.LowPercent. A HighPercent of 100 switches it off. The error is ErrDiskFull if that cannot be reached.
+// Collect removes images like Prune, but only if disk usage has reached Options.HighPercent, and only until it is down to
+// Options.LowPercent. It returns ErrDiskFull if it cannot free that much. A HighPercent of 100 disables it.
 func (s *Store) Collect(ctx context.Context) error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(string(s.dir), &disk); err != nil {
@@ -37,31 +37,31 @@ func (s *Store) Collect(ctx context.Context) error {
 	if used < s.opts.HighPercent || s.opts.HighPercent >= 100 {
 		return nil
 	}
-	want := int64(float64(capacity)*float64(100-s.opts.LowPercent)/100) - available
-	s.log.Info("the disk is getting full: removing unused images", "usedPercent", used, "bytes", want)
-	freed, err := s.free(ctx, want)
-	if err == nil && freed < want {
-		err = fmt.Errorf("%w: %d %% are used, and of the %d bytes to free unused images had %d", ErrDiskFull, used, want, freed)
+	bytesToFree := int64(float64(capacity)*float64(100-s.opts.LowPercent)/100) - available
+	s.log.Info("the disk is filling up; removing unused images", "usedPercent", used, "bytes", bytesToFree)
+	freed, err := s.free(ctx, bytesToFree)
+	if err == nil && freed < bytesToFree {
+		err = fmt.Errorf("%w: usage is %d%%; needed to free %d bytes, but unused images held only %d", ErrDiskFull, used, bytesToFree, freed)
 	}
 	return err
 }
 
-// free removes unused images until they had so many bytes, beginning with layers that a failed pull left for its next
-// attempt.
-func (s *Store) free(ctx context.Context, want int64) (freed int64, err error) {
+// free removes unused images until it has freed bytesToFree. It starts with the layers that failed pulls left behind for
+// their next attempt.
+func (s *Store) free(ctx context.Context, bytesToFree int64) (freed int64, err error) {
 	freed, err = s.catalog.sweep()
-	for freed < want && err == nil {
+	for freed < bytesToFree && err == nil {
 		if err := ctx.Err(); err != nil {
 			return freed, err
 		}
-		id, left, more := s.catalog.dropIdle(time.Now().Add(-s.opts.MinAge))
-		if !more {
+		id, unused, found := s.catalog.dropIdle(time.Now().Add(-s.opts.MinAge))
+		if !found {
 			break
 		}
 		failpoint.Here(failpoint.LayersUnlinked)
-		size, gone := remove(left)
-		freed = freed + size
-		err = errors.Join(err, gone)
+		size, deleteErr := deleteLayers(unused)
+		freed += size
+		err = errors.Join(err, deleteErr)
 		s.log.Info("unused image removed", "image", id)
 	}
 	if err != nil {
@@ -73,39 +73,39 @@ func (s *Store) free(ctx context.Context, want int64) (freed int64, err error) {
 // sweep deletes the layers that neither an image nor work in progress needs.
 func (c *catalog) sweep() (freed int64, err error) {
 	c.mu.Lock()
-	left := c.unlinkUnused()
+	unused := c.unlinkUnused()
 	c.mu.Unlock()
-	return remove(left)
+	return deleteLayers(unused)
 }
 
-func remove(left []removedLayer) (freed int64, err error) {
-	for _, d := range left {
+func deleteLayers(unused []removedLayer) (freed int64, err error) {
+	for _, d := range unused {
 		err = errors.Join(err, os.RemoveAll(d.dir))
 		freed += d.size
 	}
 	return freed, err
 }
 
-// dropIdle drops the unused image whose last use is longest ago, of those that are older than a time. It gives what is
-// left to delete, and false if there is no such image.
-func (c *catalog) dropIdle(before time.Time) (id string, left []removedLayer, more bool) {
+// dropIdle drops the least recently used image that is not pinned or mounted, and has not been added or requested since
+// before. It returns the layers that the caller must delete. found is false if no image was dropped.
+func (c *catalog) dropIdle(before time.Time) (id string, unused []removedLayer, found bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var idlest *record
+	var oldest *record
 	for _, r := range c.records {
-		if r.Pinned || r.Added.After(before) || r.asked.After(before) || c.mounted(r.ID) > 0 {
+		if r.Pinned || r.Added.After(before) || r.lastRequested.After(before) || c.mounted(r.ID) > 0 {
 			continue
 		}
-		if idlest == nil || r.used.Before(idlest.used) {
-			idlest = r
+		if oldest == nil || r.used.Before(oldest.used) {
+			oldest = r
 		}
 	}
-	if idlest == nil {
+	if oldest == nil {
 		return "", nil, false
 	}
-	if err := c.drop(idlest); err != nil {
-		c.log.Warn("an unused image cannot be removed", "image", idlest.ID, "error", err)
+	if err := c.drop(oldest); err != nil {
+		c.log.Warn("cannot remove an unused image", "image", oldest.ID, "error", err)
 		return "", nil, false
 	}
-	return idlest.ID, c.unlinkUnused(), true
+	return oldest.ID, c.unlinkUnused(), true
 }

@@ -8,7 +8,7 @@ import (
 // collectInterval is the kubelet's period of image garbage collection.
 const collectInterval = 5 * time.Minute
 
-// CollectPeriodically calls Collect until ctx ends. It logs each error, and passes it to failed.
+// CollectPeriodically calls Collect until ctx is canceled. It logs each error and passes it to failed.
 func (s *Store) CollectPeriodically(ctx context.Context, failed func(error)) {
 	ticker := time.NewTicker(collectInterval)
 	defer ticker.Stop()
@@ -19,7 +19,7 @@ func (s *Store) CollectPeriodically(ctx context.Context, failed func(error)) {
 			return
 		}
 		if err := s.Collect(ctx); err != nil && ctx.Err() == nil {
-			s.log.Error("images could not make room on the disk", "error", err)
+			s.log.Error("image garbage collection failed", "error", err)
 			failed(err)
 		}
 	}

@@ -19,26 +19,26 @@ import (
 )
 
 const (
-	// attempts bounds how often a request, a connection or a blob that turned out corrupt is tried.
+	// attempts limits how often Holt tries a request, a connection or a corrupt blob.
 	attempts = 3
-	// headway is how many bytes a connection has to bring so that its end does not count as a failed attempt.
-	headway = 1 << 20
+	// minProgress is how many bytes a connection must deliver to reset the count of failed attempts.
+	minProgress = 1 << 20
 )
 
-// download is a blob as a stream. If a connection breaks or stalls, the next one resumes at the same offset. A download
-// belongs to one goroutine.
+// download streams one blob. If a connection breaks or stalls, the next one resumes at the same offset. A download is not
+// safe for concurrent use.
 type download struct {
 	ctx   context.Context
 	fetch *fetch
 	blob  ociv1.Descriptor
 
-	body   io.ReadCloser // nil between connections
-	read   int64         // bytes so far
-	mark   int64         // of these, when the last connection ended
-	failed int           // connections in a row that made no headway
+	body              io.ReadCloser // nil between connections
+	read              int64         // bytes so far
+	readAtLastFailure int64         // the value of read when the last connection failed
+	failed            int           // consecutive connections that delivered less than minProgress
 }
 
-// open gives a verified blob.
+// open returns a reader that downloads the blob and verifies it.
 func (f *fetch) open(ctx context.Context, blob ociv1.Descriptor) io.ReadCloser {
 	return verified(&download{ctx: ctx, fetch: f, blob: blob}, blob.Digest, blob.Size)
 }
@@ -53,13 +53,14 @@ func (d *download) Read(p []byte) (int, error) {
 				return n, err
 			}
 		}
-		if err := d.pause(err); err != nil {
+		if err := d.waitToRetry(err); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// receive reads from the connection. An error comes without bytes, and io.EOF only at the blob's end.
+// receive reads from the connection. It never returns both bytes and an error, and returns io.EOF only at the end of the
+// blob.
 func (d *download) receive(p []byte) (int, error) {
 	n, err := d.body.Read(p)
 	d.read += int64(n)
@@ -67,29 +68,32 @@ func (d *download) receive(p []byte) (int, error) {
 	switch {
 	case n > 0:
 		failpoint.Here(failpoint.LayerBegun)
-		return n, nil // an error stays, and comes again
+		return n, nil // if there was an error, the next read returns it again
 	case err == io.EOF && d.read < d.blob.Size:
-		return 0, errors.New("the registry ended it early")
+		return 0, errors.New("the registry closed the response early")
 	}
 	return 0, err
 }
 
-// pause waits before the next connection. It returns an error if the download must not be tried again.
-func (d *download) pause(err error) error {
+// waitToRetry closes the failed connection and waits before the next one. It returns an error if the download must not be
+// retried.
+func (d *download) waitToRetry(err error) error {
 	err = errors.Join(err, d.Close())
 	if d.ctx.Err() != nil {
 		return context.Cause(d.ctx)
 	}
-	if d.read-d.mark >= headway {
+	if d.read-d.readAtLastFailure >= minProgress {
 		d.failed = 0
 	}
-	d.mark = d.read
+	d.readAtLastFailure = d.read
 	d.failed++
-	if d.failed >= attempts || permanent(err) || errors.Is(err, ErrCorrupt) {
+	if d.failed >= attempts || isPermanent(err) || errors.Is(err, ErrCorrupt) {
 		return fmt.Errorf("after %d of %d bytes: %w", d.read, d.blob.Size, err)
 	}
-	d.fetch.store.log.Warn("a download goes on with another connection", "image", d.fetch.ref.String(), "blob", d.blob.Digest, "at", d.read, "error", err)
-	return rest(d.ctx, d.fetch.store.opts.retryBackoff().After(d.failed))
+	d.fetch.store.log.Warn("resuming a download on a new connection",
+		"image", d.fetch.ref.String(), "blob", d.blob.Digest, "at", d.read, "error", err)
+	delay := d.fetch.store.opts.retryBackoff().After(d.failed)
+	return sleepWithJitter(d.ctx, delay)
 }
 
 // connect requests the rest of the blob, unless a connection is open.
@@ -104,7 +108,7 @@ func (d *download) connect() error {
 		return err
 	}
 	if d.read > 0 {
-		req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", d.read, d.blob.Size-1)) // not every registry knows an open end
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-%d", d.read, d.blob.Size-1)) // some registries reject open ranges
 	}
 	resp, err := d.fetch.client.Do(req)
 	if err != nil {
@@ -112,8 +116,8 @@ func (d *download) connect() error {
 	}
 	if err := transport.CheckError(resp, http.StatusOK, http.StatusPartialContent); err != nil {
 		if d.read > 0 && resp.StatusCode != http.StatusUnauthorized && resp.StatusCode < http.StatusInternalServerError {
-			// It began to send a blob that it now denies, or not in this part: only the whole of it can help.
-			err = fmt.Errorf("%w: the rest is refused: %v", ErrCorrupt, err)
+			// The registry served the start of this blob but rejects the rest, so the only option is to start over.
+			err = fmt.Errorf("%w: the registry rejected the request to resume the download: %v", ErrCorrupt, err)
 		}
 		return errors.Join(err, resp.Body.Close())
 	}
@@ -131,9 +135,10 @@ func (d *download) align(resp *http.Response) error {
 		_, err := io.CopyN(io.Discard, resp.Body, d.read)
 		return err
 	}
+	contentRange := resp.Header.Get("Content-Range")
 	var from int64
-	if _, err := fmt.Sscanf(resp.Header.Get("Content-Range"), "bytes %d-", &from); err != nil || from != d.read {
-		return fmt.Errorf("%w: the registry was asked for what follows byte %d and sends %q", ErrCorrupt, d.read, resp.Header.Get("Content-Range"))
+	if _, err := fmt.Sscanf(contentRange, "bytes %d-", &from); err != nil || from != d.read {
+		return fmt.Errorf("%w: asked the registry to resume at byte %d, but it sent the range %q", ErrCorrupt, d.read, contentRange)
 	}
 	return nil
 }
@@ -147,9 +152,9 @@ func (d *download) Close() error {
 	return err
 }
 
-// connection is a response whose reads end when nothing arrives for a while. Only waiting for the registry counts: the
-// reader may take its time.
-type connection struct {
+// stallReader is a response body whose reads fail when no data arrives within the timeout. Only the time spent waiting for
+// the registry counts, so the caller may be slow.
+type stallReader struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	body    io.ReadCloser
@@ -157,14 +162,14 @@ type connection struct {
 	timer   *time.Timer
 }
 
-// connect takes over a response to a request that cancel ends.
-func connect(ctx context.Context, cancel context.CancelCauseFunc, body io.ReadCloser, timeout time.Duration) *connection {
-	timer := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("nothing arrived for %s", timeout)) })
+// newStallReader wraps a response body. cancel must abort the request.
+func newStallReader(ctx context.Context, cancel context.CancelCauseFunc, body io.ReadCloser, timeout time.Duration) *stallReader {
+	timer := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("received no data for %s", timeout)) })
 	timer.Stop()
-	return &connection{ctx, cancel, body, timeout, timer}
+	return &stallReader{ctx: ctx, cancel: cancel, body: body, timeout: timeout, timer: timer}
 }
 
-func (c *connection) Read(p []byte) (int, error) {
+func (c *stallReader) Read(p []byte) (int, error) {
 	c.timer.Reset(c.timeout)
 	n, err := c.body.Read(p)
 	c.timer.Stop()
@@ -174,31 +179,31 @@ func (c *connection) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (c *connection) Close() error {
+func (c *stallReader) Close() error {
 	c.timer.Stop()
 	c.cancel(nil)
-	_ = c.body.Close() // it was read to its end, or is given up
+	_ = c.body.Close() // the body was fully read or is being abandoned
 	return nil
 }
 
-// insist repeats try while it fails with ErrCorrupt, because the network may have damaged the content.
-func insist(ctx context.Context, times int, retry backoff.Policy, try func() error) error {
+// retryCorrupt repeats try while it fails with ErrCorrupt, because the network may have damaged the content.
+func retryCorrupt(ctx context.Context, times int, retry backoff.Policy, try func() error) error {
 	for n := 1; ; n++ {
 		err := try()
 		if n >= times || !errors.Is(err, ErrCorrupt) {
 			return err
 		}
-		if err := rest(ctx, retry.After(n)); err != nil {
+		if err := sleepWithJitter(ctx, retry.After(n)); err != nil {
 			return err
 		}
 	}
 }
 
-// rest waits a little longer than delay, and differently each time, so that nodes do not return together.
-func rest(ctx context.Context, delay time.Duration) error {
+// sleepWithJitter sleeps for delay plus a random extra of up to 25%, so that nodes do not all retry at once.
+func sleepWithJitter(ctx context.Context, delay time.Duration) error {
 	sleep.For(ctx, delay+rand.N(delay/4+1))
 	return context.Cause(ctx)
 }
 
-// progress is how far a transfer is, in bytes as they are sent.
+// progress counts the bytes of a transfer as they are on the wire.
 type progress struct{ done, total atomic.Int64 }

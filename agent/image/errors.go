@@ -9,12 +9,12 @@ import (
 var (
 	// ErrNotFound means that the registry, or the store, has no such image.
 	ErrNotFound = errors.New("image not found")
-	// ErrUnauthorized means that the registry refused the credentials, or their absence. Some registries
-	// answer so for images that do not exist.
+	// ErrUnauthorized means that the registry rejected the credentials, or requires some. Some registries also respond this
+	// way for images that do not exist.
 	ErrUnauthorized = errors.New("not authorized to pull the image")
-	// ErrNoServer means that the cluster's servers cannot give a pushed image now.
+	// ErrNoServer means that the cluster's servers cannot provide a pushed image at the moment.
 	ErrNoServer = errors.New("no server can provide the image")
-	// ErrInvalidName means that the reference cannot be parsed: Kubernetes' reason InvalidImageName.
+	// ErrInvalidName means that the reference cannot be parsed. Kubernetes reports this as InvalidImageName.
 	ErrInvalidName = errors.New("invalid image name")
 	// ErrTooLarge means that the image exceeds Options.MaxUnpacked or Options.MaxEntries.
 	ErrTooLarge = imagefile.ErrTooLarge
@@ -26,7 +26,7 @@ var (
 	ErrPlatform = errors.New("image is not for this platform")
 	// ErrInUse means that an image cannot be removed because it is mounted.
 	ErrInUse = errors.New("image is in use")
-	// ErrDiskFull means that the disk stays fuller than it should be, whatever unused images are removed.
+	// ErrDiskFull means that disk usage is still too high after all eligible images were removed.
 	ErrDiskFull = errors.New("the disk is full")
 	// ErrClosed means that the Store was closed.
 	ErrClosed = errors.New("image store is closed")

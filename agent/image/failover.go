@@ -17,15 +17,15 @@ import (
 	"github.com/holt-project/holt/internal/contract/problem"
 )
 
-// Servers is the way to the images that the cluster's servers keep. The zero value has no server.
+// Servers provides access to the images that the cluster's servers store. The zero value has no servers.
 type Servers struct {
 	// URLs returns the servers' base URLs, beginning with the server to ask first.
 	URLs func() []string
-	// Transport shows the node's certificate.
+	// Transport presents the node's certificate.
 	Transport http.RoundTripper
 }
 
-var errOldServer = errors.New("it is too old to keep images")
+var errOldServer = errors.New("the server is too old to store images")
 
 // failover sends each request of one pull to the servers in turn, until a server has the content. It follows no redirect.
 type failover struct {
@@ -50,23 +50,25 @@ func newFailover(o Options) *failover {
 
 func (f *failover) RoundTrip(req *http.Request) (*http.Response, error) {
 	path := req.URL.Path
-	if path == images.Path { // the library asks for the way to log in, which the certificate makes needless
+	if path == images.Path { // the library asks how to log in, but the node's certificate is enough
 		return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody, Request: req}, nil
 	}
 	var failures []error
 	for _, server := range f.order(path) {
 		resp, err := f.ask(server, req)
-		f.note(server, path, err)
+		f.recordResult(server, path, err)
 		if err == nil || req.Context().Err() != nil {
 			return resp, err
 		}
 		failures = append(failures, fmt.Errorf("%s: %w", strings.TrimPrefix(server, "https://"), err))
 	}
-	failures = slices.CompactFunc(failures, func(a, b error) bool { return errors.Unwrap(a).Error() == errors.Unwrap(b).Error() })
-	return nil, unserved{fmt.Errorf("%w (%v)", verdict(failures), errors.Join(failures...))}
+	sameCause := func(a, b error) bool { return errors.Unwrap(a).Error() == errors.Unwrap(b).Error() }
+	failures = slices.CompactFunc(failures, sameCause)
+	return nil, allServersError{fmt.Errorf("%w (%v)", summarizeFailures(failures), errors.Join(failures...))}
 }
 
-// order returns the servers to ask. A pull repeats a path after a broken, stalled or corrupt answer, so that server comes last.
+// order returns the servers to ask. A pull requests a path again only after a broken, stalled or corrupt response, so the
+// server that sent it comes last.
 func (f *failover) order(path string) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,7 +76,7 @@ func (f *failover) order(path string) []string {
 	return slices.Clone(f.servers)
 }
 
-func (f *failover) note(server, path string, err error) {
+func (f *failover) recordResult(server, path string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil {
@@ -84,14 +86,14 @@ func (f *failover) note(server, path string, err error) {
 	f.served[path] = server
 }
 
-// demote needs mu held.
+// demote moves a server to the end of the list. The caller must hold mu.
 func (f *failover) demote(server string) {
 	if i := slices.Index(f.servers, server); i >= 0 {
 		f.servers = append(slices.Delete(f.servers, i, i+1), server)
 	}
 }
 
-// ask returns one server's answer if it is the content, and an error otherwise.
+// ask sends the request to one server. Any response other than the requested content is an error.
 func (f *failover) ask(server string, req *http.Request) (*http.Response, error) {
 	target, err := url.Parse(server + req.URL.Path)
 	if err != nil {
@@ -101,24 +103,25 @@ func (f *failover) ask(server string, req *http.Request) (*http.Response, error)
 	req = req.Clone(ctx)
 	req.URL = target
 	req.Host = ""
-	timer := time.AfterFunc(f.opts.ResponseTimeout, func() { cancel(fmt.Errorf("no answer within %s", f.opts.ResponseTimeout)) })
+	timer := time.AfterFunc(f.opts.ResponseTimeout, func() { cancel(fmt.Errorf("no response within %s", f.opts.ResponseTimeout)) })
 	resp, err := f.opts.Servers.Transport.RoundTrip(req)
 	timer.Stop()
 	if err != nil {
 		cancel(err)
 		return nil, context.Cause(ctx)
 	}
-	resp.Body = boundManifest(req, connect(ctx, cancel, resp.Body, f.opts.StallTimeout))
-	if err := refusal(resp); err != nil {
+	resp.Body = limitManifest(req, newStallReader(ctx, cancel, resp.Body, f.opts.StallTimeout))
+	if err := responseError(resp); err != nil {
 		return nil, errors.Join(err, resp.Body.Close())
 	}
 	return resp, nil
 }
 
-// refusal returns the error that a server's answer stands for, or nil.
-func refusal(resp *http.Response) error {
-	if resp.Header.Get("Docker-Distribution-Api-Version") == "" &&
-		(resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusForbidden) {
+// responseError converts a server's response to an error. It returns nil for a successful response.
+func responseError(resp *http.Response) error {
+	isRegistry := resp.Header.Get("Docker-Distribution-Api-Version") != ""
+	rejected := resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusForbidden
+	if rejected && !isRegistry {
 		return errOldServer
 	}
 	err := transport.CheckError(resp, http.StatusOK, http.StatusPartialContent)
@@ -128,22 +131,22 @@ func refusal(resp *http.Response) error {
 	return err
 }
 
-// unserved is the error of a request that every server has failed.
-type unserved struct{ error }
+// allServersError is the error of a request that failed on every server.
+type allServersError struct{ error }
 
-func (u unserved) Unwrap() error { return u.error }
+func (u allServersError) Unwrap() error { return u.error }
 
-// verdict sums up the servers' failures, and names the next step.
-func verdict(failures []error) error {
-	some := func(target error) bool {
-		return slices.ContainsFunc(failures, func(err error) bool { return errors.Is(typed(err), target) })
+// summarizeFailures reduces the servers' failures to one error that includes the next step.
+func summarizeFailures(failures []error) error {
+	anyIs := func(target error) bool {
+		return slices.ContainsFunc(failures, func(err error) bool { return errors.Is(classify(err), target) })
 	}
 	switch {
-	case some(ErrNotFound):
+	case anyIs(ErrNotFound):
 		return problem.Errorf(problem.ImageNotPushed, "%w in the cluster's registry; upload it with holt push, or check its name", ErrNotFound)
-	case some(ErrUnauthorized):
+	case anyIs(ErrUnauthorized):
 		return problem.Errorf(problem.RegistryDeniedNode, "%w: the servers denied this node access", ErrUnauthorized)
-	case some(errOldServer):
+	case anyIs(errOldServer):
 		return problem.Errorf(problem.RegistryUnsupported, "%w: upgrade every server, then run holt push", ErrNoServer)
 	}
 	return problem.Errorf(problem.RegistryUnavailable, "%w; see holt status", ErrNoServer)

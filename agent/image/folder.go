@@ -10,35 +10,35 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// folder is a store's folder, and knows what lies where in it.
-type folder string
+// storeDir is a store's directory. Its methods return the paths inside it.
+type storeDir string
 
-func (d folder) path(elem string) string { return filepath.Join(string(d), elem) }
-func (d folder) tmp() string             { return d.path("tmp") }
-func (d folder) layers() string          { return d.path("layers") }
-func (d folder) images() string          { return d.path("images") }
-func (d folder) mounts() string          { return d.path("mounts") }
-func (d folder) imports() string         { return d.path("imports.json") }
-func (d folder) salt() string            { return d.path("salt.json") }
+func (d storeDir) path(elem string) string { return filepath.Join(string(d), elem) }
+func (d storeDir) tmp() string             { return d.path("tmp") }
+func (d storeDir) layers() string          { return d.path("layers") }
+func (d storeDir) images() string          { return d.path("images") }
+func (d storeDir) mounts() string          { return d.path("mounts") }
+func (d storeDir) imports() string         { return d.path("imports.json") }
+func (d storeDir) salt() string            { return d.path("salt.json") }
 
-func (d folder) record(id string) string {
+func (d storeDir) record(id string) string {
 	return filepath.Join(d.images(), strings.TrimPrefix(id, "sha256:")+".json")
 }
 
 func layerDirName(chainID string) string { return strings.TrimPrefix(chainID, "sha256:") }
 
-func (d folder) layer(chainID string) string {
+func (d storeDir) layer(chainID string) string {
 	return filepath.Join(d.layers(), layerDirName(chainID))
 }
 
-func (d folder) layerFS(chainID string) string { return filepath.Join(d.layer(chainID), "fs") }
+func (d storeDir) layerFS(chainID string) string { return filepath.Join(d.layer(chainID), "fs") }
 
-func (d folder) hasLayer(chainID string) bool {
+func (d storeDir) hasLayer(chainID string) bool {
 	_, err := os.Stat(d.layerFS(chainID))
 	return err == nil
 }
 
-func (d folder) layerInfo(chainID string) (layerInfo, error) {
+func (d storeDir) layerInfo(chainID string) (layerInfo, error) {
 	var info layerInfo
 	data, err := os.ReadFile(filepath.Join(d.layer(chainID), "layer.json"))
 	if err != nil {
@@ -51,22 +51,22 @@ func (d folder) layerInfo(chainID string) (layerInfo, error) {
 }
 
 // clearTmp deletes work that a crash left unfinished.
-func (d folder) clearTmp() error {
+func (d storeDir) clearTmp() error {
 	entries, err := os.ReadDir(d.tmp())
 	if err != nil {
 		return fmt.Errorf("image store: %w", err)
 	}
 	for _, e := range entries {
 		if err := os.RemoveAll(filepath.Join(d.tmp(), e.Name())); err != nil {
-			return fmt.Errorf("image store: sweep temporary files: %w", err)
+			return fmt.Errorf("image store: remove temporary files: %w", err)
 		}
 	}
 	return nil
 }
 
-// writeJSON replaces a file of the store at once: a killed process leaves the old or the new content. A power cut before
+// writeJSON replaces a file atomically, so a killed process leaves either the old or the new content. A power cut before
 // the next sync may leave an empty file, which readers treat as missing.
-func (d folder) writeJSON(path string, v any) error {
+func (d storeDir) writeJSON(path string, v any) error {
 	data, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", filepath.Base(path), err)

@@ -21,7 +21,7 @@ func route(t *testing.T, text string) (requests []string) {
 	}
 	for _, e := range endpoints {
 		req := httptest.NewRequest(http.MethodGet, e.url.String()+"/"+e.repository+"/manifests/1", nil)
-		requests = append(requests, fmt.Sprint(newGate(e, ref.Context().RegistryStr(), r, Options{}).place(req).URL, " ", e.auth.Username, ":", e.auth.Password))
+		requests = append(requests, fmt.Sprint(newEndpointTransport(e, ref.Context().RegistryStr(), r, Options{}).rewrite(req).URL, " ", e.auth.Username, ":", e.auth.Password))
 	}
 	return requests
 }

@@ -23,15 +23,15 @@ type imported struct {
 	Images  []string `json:"images"`  // IDs
 }
 
-// ImportFolder imports the archives in a folder (.tar, .tar.gz, .tgz, .tar.zst, .tzst; not in folders below it),
-// in the order of their names. An archive of the same size and modification time as before is skipped while its
-// images are there. A bad archive does not stop the others; the error names each bad one.
-func (s *Store) ImportFolder(ctx context.Context, folder string) error {
-	folder, err := filepath.Abs(folder)
+// ImportFolder imports the archives in dir (.tar, .tar.gz, .tgz, .tar.zst, .tzst) in name order, and ignores
+// subdirectories. It skips an archive whose size and modification time are unchanged, as long as its images still exist. A
+// bad archive does not stop the others, and the error lists every bad one.
+func (s *Store) ImportFolder(ctx context.Context, dir string) error {
+	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(folder)
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("import images: %w", err)
 	}
@@ -41,7 +41,7 @@ func (s *Store) ImportFolder(ctx context.Context, folder string) error {
 	changed := false
 	var errs []error
 	for _, e := range entries {
-		path := filepath.Join(folder, e.Name())
+		path := filepath.Join(dir, e.Name())
 		if strings.HasPrefix(e.Name(), ".") || !hasArchiveSuffix(e.Name()) || e.IsDir() {
 			continue
 		}
@@ -49,8 +49,8 @@ func (s *Store) ImportFolder(ctx context.Context, folder string) error {
 			errs = append(errs, err)
 			break
 		}
-		fresh, err := s.importUnlessKnown(ctx, path, known)
-		changed = changed || fresh
+		updated, err := s.importUnlessKnown(ctx, path, known)
+		changed = changed || updated
 		errs = append(errs, err)
 	}
 	if changed {
@@ -63,7 +63,8 @@ func hasArchiveSuffix(name string) bool {
 	return slices.ContainsFunc(archiveSuffixes, func(suffix string) bool { return strings.HasSuffix(name, suffix) })
 }
 
-// readImports needs importing held. Without the file everything is imported again, which changes nothing.
+// readImports reads imports.json. If the file is missing or damaged, every archive is imported again, which is harmless.
+// The caller must hold s.importing.
 func (s *Store) readImports() map[string]imported {
 	known := map[string]imported{}
 	data, err := os.ReadFile(s.dir.imports())
@@ -71,20 +72,20 @@ func (s *Store) readImports() map[string]imported {
 		err = json.Unmarshal(data, &known)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("importing every archive again", "error", err)
+		s.log.Warn("cannot read the list of imported archives; importing all of them again", "error", err)
 		return map[string]imported{}
 	}
 	return known
 }
 
-// importUnlessKnown imports an archive that known does not have as it is, and tells whether known changed.
+// importUnlessKnown imports an archive unless known shows that it is unchanged. It reports whether it updated known.
 func (s *Store) importUnlessKnown(ctx context.Context, path string, known map[string]imported) (bool, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return false, fmt.Errorf("import %s: %w", path, err)
 	}
-	now := imported{Size: info.Size(), ModTime: info.ModTime().UnixNano()}
-	if old, ok := known[path]; ok && old.Size == now.Size && old.ModTime == now.ModTime && s.catalog.hasAll(old.Images) {
+	current := imported{Size: info.Size(), ModTime: info.ModTime().UnixNano()}
+	if old, ok := known[path]; ok && old.Size == current.Size && old.ModTime == current.ModTime && s.catalog.hasAll(old.Images) {
 		return false, nil
 	}
 	images, err := s.importArchive(ctx, path)
@@ -92,21 +93,22 @@ func (s *Store) importUnlessKnown(ctx context.Context, path string, known map[st
 		return false, err
 	}
 	for _, img := range images {
-		now.Images = append(now.Images, img.ID)
+		current.Images = append(current.Images, img.ID)
 	}
-	known[path] = now
+	known[path] = current
 	return true, nil
 }
 
-// ImportFile imports the images of one archive, whatever its name: an OCI layout or docker save's form, plain or
-// compressed by gzip or zstd. On an error it returns the images that were imported before it.
+// ImportFile imports the images in one archive, regardless of its file name. The archive is an OCI layout or the output of
+// docker save, either uncompressed or compressed with gzip or zstd. On failure, ImportFile also returns the images that it
+// has already imported.
 func (s *Store) ImportFile(ctx context.Context, path string) ([]Image, error) {
 	s.importing.Lock()
 	defer s.importing.Unlock()
 	return s.importArchive(ctx, path)
 }
 
-// importArchive needs importing held.
+// importArchive implements ImportFile. The caller must hold s.importing.
 func (s *Store) importArchive(ctx context.Context, path string) ([]Image, error) {
 	t, err := imagefile.OpenTar(ctx, path, s.dir.tmp(), s.opts.MaxUnpacked)
 	if err != nil {

@@ -4,18 +4,19 @@ import (
 	"context"
 )
 
-// Importing is a Store with an import folder. An archive that was put there after the start is found at the next pull.
+// Importing is a Store with an import directory. Archives that are added while the agent runs are found at the next pull.
 type Importing struct {
 	*Store
-	// Folder may be empty.
+	// Folder is the import directory. It may be empty.
 	Folder string
 }
 
-// Pull looks into the import folder before it asks a registry.
+// Pull checks the import directory before it asks a registry.
 func (i Importing) Pull(ctx context.Context, ref string, auth Auth) (Image, error) {
 	if i.Folder != "" {
-		_ = i.ImportFolder(ctx, i.Folder) // a damaged archive may hold another image, so the caller gets the registry's error
-		// Only an imported image ends the pull. A registry may have moved the tag, or may refuse these credentials.
+		// Ignore import errors: a damaged archive may hold an unrelated image, so the registry's error is more useful.
+		_ = i.ImportFolder(ctx, i.Folder)
+		// Only an imported image can skip the pull. For others, the registry may have moved the tag or may reject auth.
 		if img, ok := i.imported(ref); ok {
 			return img, nil
 		}

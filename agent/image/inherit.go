@@ -11,36 +11,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pass notes the folders that lead to an entry. The layer may still say what they are like.
-func (w *layerWriter) pass(dir string) {
-	for ; len(dir) > len(w.root); dir = filepath.Dir(dir) {
-		if _, known := w.own[dir]; known {
+// recordParents records dir and its ancestors as implicit directories. A later entry may still describe them explicitly.
+func (w *layerWriter) recordParents(dir string) {
+	for len(dir) > len(w.root) {
+		if _, known := w.explicit[dir]; known {
 			return
 		}
-		w.own[dir] = false
+		w.explicit[dir] = false
+		dir = filepath.Dir(dir)
 	}
 }
 
-// passed gives the folders, relative to the root, that the layer has only as the parents of others.
-func (w *layerWriter) passed() []string {
+// implicitDirs returns the directories that the layer mentions only as parents of other entries, relative to its root.
+func (w *layerWriter) implicitDirs() []string {
 	var out []string
-	for dir, own := range w.own {
-		if !own {
+	for dir, explicit := range w.explicit {
+		if !explicit {
 			out = append(out, strings.TrimPrefix(dir, w.root+"/"))
 		}
 	}
 	return out
 }
 
-// inherit gives folders that a layer only passes the mode, owner, times and attributes that they have below: an overlay
-// shows the uppermost folder's. Layers are unpacked side by side, so this has to wait until those below are there.
-func (l *layers) inherit(root string, passed, chain []string) error {
-	if len(passed) == 0 || len(chain) == 0 {
+// inherit copies the mode, owner, times and attributes of a layer's implicit directories from the layers below, because an
+// overlay shows only the metadata of the topmost directory. Layers are unpacked in parallel, so the caller must first wait
+// for the lower layers.
+func (l *layers) inherit(root string, implicit, chain []string) error {
+	if len(implicit) == 0 || len(chain) == 0 {
 		return nil
 	}
-	folders := make([]*os.File, 0, len(chain)+1) // the layer's own, then those below, the nearest first
+	roots := make([]*os.File, 0, len(chain)+1) // this layer's root, then the lower layers from the top down
 	defer func() {
-		for _, f := range folders {
+		for _, f := range roots {
 			_ = f.Close() // nothing was written
 		}
 	}()
@@ -49,11 +51,11 @@ func (l *layers) inherit(root string, passed, chain []string) error {
 		if err != nil {
 			return err
 		}
-		folders = append(folders, f)
+		roots = append(roots, f)
 	}
-	for _, dir := range passed {
-		if err := inheritOne(folders[0], dir, folders[1:]); err != nil {
-			return fmt.Errorf("folder %q of the layers below: %w", dir, err)
+	for _, dir := range implicit {
+		if err := inheritOne(roots[0], dir, roots[1:]); err != nil {
+			return fmt.Errorf("inherit directory %q from the lower layers: %w", dir, err)
 		}
 	}
 	return nil
@@ -67,33 +69,36 @@ func (l *layers) below(chain []string) []string {
 	return out
 }
 
-// inheritOne copies from the nearest layer that has the folder. A layer that has something else there ends the search.
+// inheritOne copies the metadata of dir from the nearest lower layer that has it. The search stops at a layer that has
+// something other than a directory at that path.
 func inheritOne(root *os.File, dir string, below []*os.File) error {
-	// A later entry of the layer may have put a link in the place of a folder: it must lead nowhere.
-	to, err := openFolder(root, dir, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
+	// A later entry may have replaced the directory with a symlink, which must not be followed.
+	to, err := openDir(root, dir, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
 	if to == nil {
 		return err
 	}
 	defer to.Close()
 	for _, layer := range below {
-		from, err := openFolder(layer, dir, unix.RESOLVE_IN_ROOT|unix.RESOLVE_NO_MAGICLINKS)
+		from, err := openDir(layer, dir, unix.RESOLVE_IN_ROOT|unix.RESOLVE_NO_MAGICLINKS)
 		if errors.Is(err, unix.ENOENT) {
 			continue
 		}
 		if from == nil {
 			return err
 		}
-		return errors.Join(copyFolder(from, to), from.Close())
+		return errors.Join(copyDirMetadata(from, to), from.Close())
 	}
 	return nil
 }
 
-// openFolder gives nil where there is something else than a folder. In the unpacked layer, which is resolved beneath its
-// root, having nothing there counts as that too.
-func openFolder(root *os.File, dir string, resolve uint64) (*os.File, error) {
-	fd, err := unix.Openat2(int(root.Fd()), dir, &unix.OpenHow{Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: resolve})
+// openDir returns a nil file and no error if the path is not a directory. With RESOLVE_BENEATH, which is used for the layer
+// being unpacked, the same goes for a path that does not exist.
+func openDir(root *os.File, dir string, resolve uint64) (*os.File, error) {
+	how := &unix.OpenHow{Flags: unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: resolve}
+	fd, err := unix.Openat2(int(root.Fd()), dir, how)
+	beneath := resolve&unix.RESOLVE_BENEATH != 0
 	switch {
-	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENOENT) && resolve&unix.RESOLVE_BENEATH != 0:
+	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP), beneath && errors.Is(err, unix.ENOENT):
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -101,8 +106,8 @@ func openFolder(root *os.File, dir string, resolve uint64) (*os.File, error) {
 	return os.NewFile(uintptr(fd), dir), nil
 }
 
-// copyFolder acts on what is open, and on no name.
-func copyFolder(from, to *os.File) error {
+// copyDirMetadata works on the open descriptors, so it never resolves a path from the image.
+func copyDirMetadata(from, to *os.File) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(from.Fd()), &st); err != nil {
 		return err
@@ -121,17 +126,17 @@ func copyFolder(from, to *os.File) error {
 	return unix.UtimesNanoAt(unix.AT_FDCWD, target, []unix.Timespec{st.Atim, st.Mtim}, 0)
 }
 
-// copyAttributes copies what images may bring. Those of overlayfs say something of their own layer alone.
+// copyAttributes copies the user.* extended attributes. Overlayfs's own attributes apply only to the layer that has them.
 func copyAttributes(from, to string) error {
 	list := make([]byte, 64<<10)
 	n, err := unix.Listxattr(from, list)
-	if errors.Is(err, unix.ENOTSUP) || err == nil && n == 0 {
+	if errors.Is(err, unix.ENOTSUP) || (err == nil && n == 0) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	value := make([]byte, 64<<10) // the most that Linux has
+	value := make([]byte, 64<<10) // the largest value that Linux allows
 	for name := range strings.SplitSeq(strings.Trim(string(list[:n]), "\x00"), "\x00") {
 		if !strings.HasPrefix(name, "user.") {
 			continue

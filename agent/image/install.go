@@ -21,12 +21,12 @@ import (
 
 const (
 	maxMetadata = imagefile.MaxMetadata
-	// maxLayers is the kernel's bound on the lower folders of an overlay (OVL_MAX_STACK).
+	// maxLayers is the kernel's limit on the lower directories of an overlay (OVL_MAX_STACK).
 	maxLayers = 500
 	// parallelLayers bounds the layers of one image that are fetched and unpacked at once.
 	parallelLayers = 3
-	// parallelAll bounds those of all images together: each takes some megabytes of memory.
-	parallelAll = 12
+	// parallelLayersTotal is the same limit across all images, because each layer needs several megabytes of memory.
+	parallelLayersTotal = 12
 )
 
 // layerSource is where a layer comes from.
@@ -34,9 +34,9 @@ type layerSource struct {
 	diffID digest.Digest
 	// registry is the host that sends the layer; empty for archives.
 	registry string
-	// attempts is how often a layer is opened that turns out corrupt; zero is once.
+	// attempts is how often to try a layer that turns out to be corrupt. Zero means once.
 	attempts int
-	// open gives the layer, compressed or not; the reader verifies the digest of what it reads, if one is known.
+	// open returns the layer, which may be compressed. The reader verifies the digest, if one is known.
 	open func(context.Context) (io.ReadCloser, error)
 }
 
@@ -48,21 +48,21 @@ type plan struct {
 	config ociv1.ImageConfig
 	chain  []string
 	pinned bool
-	access []access      // how a registry gave it
+	access []access      // the repository and credentials that it was pulled with
 	layers []layerSource // the caller of newPlan fills in open
 }
 
-// newPlan reads a configuration whose digest is verified.
+// newPlan parses an image configuration. The caller must have verified its digest.
 func newPlan(config []byte) (*plan, error) {
 	var c ociv1.Image
 	if err := json.Unmarshal(config, &c); err != nil {
 		return nil, fmt.Errorf("%w: configuration: %w", ErrCorrupt, err)
 	}
 	if (c.OS != "" && c.OS != "linux") || (c.Architecture != "" && c.Architecture != runtime.GOARCH) {
-		return nil, fmt.Errorf("%w: it is for %s/%s, this node is linux/%s", ErrPlatform, c.OS, c.Architecture, runtime.GOARCH)
+		return nil, fmt.Errorf("%w: it was built for %s/%s, but this node is linux/%s", ErrPlatform, c.OS, c.Architecture, runtime.GOARCH)
 	}
 	if len(c.RootFS.DiffIDs) > maxLayers {
-		return nil, fmt.Errorf("%w: %d layers, overlayfs takes %d", ErrTooLarge, len(c.RootFS.DiffIDs), maxLayers)
+		return nil, fmt.Errorf("%w: it has %d layers, but overlayfs supports at most %d", ErrTooLarge, len(c.RootFS.DiffIDs), maxLayers)
 	}
 	p := &plan{id: digest.FromBytes(config).String(), config: c.Config}
 	for _, d := range c.RootFS.DiffIDs {
@@ -77,31 +77,37 @@ func newPlan(config []byte) (*plan, error) {
 	return p, nil
 }
 
-// install unpacks what is missing of a plan, several layers at once, and writes the image's record.
+// install unpacks the plan's missing layers, several at a time, and writes the image's record.
 func (s *Store) install(ctx context.Context, p *plan) (Image, error) {
 	unpin := sync.OnceFunc(s.catalog.pin(p.chain))
 	defer unpin()
 	b := newBudget(s.opts)
 	sizes := make([]int64, len(p.layers))
-	group, working := errgroup.WithContext(ctx)
-	places := make(chan struct{}, parallelLayers)
+	group, groupCtx := errgroup.WithContext(ctx)
+	slots := make(chan struct{}, parallelLayers)
 	below := make(chan struct{})
 	close(below)
-	// Places are taken from the lowest layer on. A layer waits for those below it, in this pull or in another, and
-	// they have their places before it: so nothing waits in a circle.
+	// Slots are acquired from the lowest layer up. A layer waits only for lower layers, in this pull or another, and those
+	// got their slots first, so the waits cannot deadlock.
 	for i := range p.layers {
-		if !take(working, places) || !take(working, s.places) {
+		if !acquireSlot(groupCtx, slots) || !acquireSlot(groupCtx, s.slots) {
 			break
 		}
-		u := unpacking{chain: p.chain[:i+1], source: p.layers[i], budget: b, below: below, done: make(chan struct{}),
-			leave: sync.OnceFunc(func() {
-				<-places
-				<-s.places
-			})}
+		u := unpacking{
+			chain:  p.chain[:i+1],
+			source: p.layers[i],
+			budget: b,
+			below:  below,
+			done:   make(chan struct{}),
+			releaseSlot: sync.OnceFunc(func() {
+				<-slots
+				<-s.slots
+			}),
+		}
 		below = u.done
 		group.Go(func() error {
-			defer u.leave()
-			info, err := s.layers.ensure(working, u)
+			defer u.releaseSlot()
+			info, err := s.layers.ensure(groupCtx, u)
 			if err != nil {
 				return fmt.Errorf("layer %d of %d: %w", i+1, len(p.layers), err)
 			}
@@ -111,42 +117,54 @@ func (s *Store) install(ctx context.Context, p *plan) (Image, error) {
 		})
 	}
 	if err := errors.Join(group.Wait(), context.Cause(ctx)); err != nil {
+		// Finished layers stay for the next attempt, unless the disk is full.
 		if errors.Is(err, unix.ENOSPC) {
 			unpin()
-			_, swept := s.catalog.sweep()
-			err = errors.Join(err, swept)
+			_, sweepErr := s.catalog.sweep()
+			err = errors.Join(err, sweepErr)
 		}
-		return Image{}, err // layers that are there stay for the next attempt
+		return Image{}, err
 	}
+
 	var size int64
 	for _, n := range sizes {
 		size += n
 	}
-	return s.catalog.keep(record{ID: p.id, Digest: p.digest, Names: p.names, Size: size, Config: p.config, Layers: p.chain,
-		Pinned: p.pinned, Access: p.access})
+	return s.catalog.keep(record{
+		ID:     p.id,
+		Digest: p.digest,
+		Names:  p.names,
+		Size:   size,
+		Config: p.config,
+		Layers: p.chain,
+		Pinned: p.pinned,
+		Access: p.access,
+	})
 }
 
-func take(ctx context.Context, places chan struct{}) bool {
+func acquireSlot(ctx context.Context, slots chan struct{}) bool {
 	select {
-	case places <- struct{}{}:
+	case slots <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// choose picks the manifest for this node. Entries without a platform count only if there is nothing better:
-// their configuration will tell. Among variants, the oldest runs on the most processors: v8.2 comes before v9.
-func choose(entries []ociv1.Descriptor) (ociv1.Descriptor, error) {
+// chooseManifest picks the manifest for this node. An entry without a platform is the last resort, and its configuration is
+// checked later. Among variants, it prefers the oldest (v8.2 over v9), which runs on the most processors.
+func chooseManifest(entries []ociv1.Descriptor) (ociv1.Descriptor, error) {
 	best := ociv1.Descriptor{}
-	found := -1
+	bestRank := -1
 	for _, d := range entries {
-		if rank := suits(d); rank > found || rank == otherVariant && found == rank && d.Platform.Variant < best.Platform.Variant {
+		rank := platformRank(d)
+		isOlderVariant := rank == otherVariant && bestRank == otherVariant && d.Platform.Variant < best.Platform.Variant
+		if rank > bestRank || isOlderVariant {
 			best = d
-			found = rank
+			bestRank = rank
 		}
 	}
-	if found < 0 {
+	if bestRank < 0 {
 		return best, fmt.Errorf("%w: it has no variant for linux/%s", ErrPlatform, runtime.GOARCH)
 	}
 	return best, imagefile.CheckDigest(best.Digest)
@@ -155,8 +173,8 @@ func choose(entries []ociv1.Descriptor) (ociv1.Descriptor, error) {
 // otherVariant is the rank of a variant that may need a newer processor.
 const otherVariant = 1
 
-// suits ranks an index entry for this node: negative means that it does not run here.
-func suits(d ociv1.Descriptor) int {
+// platformRank rates how well an index entry fits this node. Higher is better, and negative means that it cannot run here.
+func platformRank(d ociv1.Descriptor) int {
 	switch {
 	case imagefile.IsAttestation(d):
 		return -1
@@ -164,7 +182,7 @@ func suits(d ociv1.Descriptor) int {
 		return 0
 	case d.Platform.OS != "linux" || d.Platform.Architecture != runtime.GOARCH:
 		return -1
-	case d.Platform.Variant == "" || d.Platform.Architecture == "arm64" && d.Platform.Variant == "v8":
+	case d.Platform.Variant == "", d.Platform.Architecture == "arm64" && d.Platform.Variant == "v8":
 		return 2
 	}
 	return otherVariant

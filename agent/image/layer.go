@@ -2,7 +2,7 @@ package image
 
 import (
 	"context"
-	_ "crypto/sha256" // digests panic in a program that does not link it
+	_ "crypto/sha256" // go-digest panics unless the hash is linked in
 	"errors"
 	"fmt"
 	"io"
@@ -21,12 +21,12 @@ import (
 type layerInfo struct {
 	DiffID  string `json:"diffID"`
 	Size    int64  `json:"size"`    // bytes in its files
-	Entries int64  `json:"entries"` // files and folders
+	Entries int64  `json:"entries"` // files and directories
 }
 
 // layers unpacks layers. Its methods may be called concurrently.
 type layers struct {
-	dir       folder
+	dir       storeDir
 	log       *slog.Logger
 	retry     backoff.Policy // the delay before a corrupt layer is fetched again
 	unpacking keyedLocks     // by chain ID and registry
@@ -35,18 +35,19 @@ type layers struct {
 
 // unpacking is one layer to be unpacked.
 type unpacking struct {
-	chain  []string // of the layers below, and this one
-	source layerSource
-	budget *budget
-	below  <-chan struct{} // closed when the layers below are in their places
-	done   chan struct{}   // closed when this one is
-	leave  func()          // lets another layer begin
+	chain       []string // chain IDs of the lower layers, followed by this layer's
+	source      layerSource
+	budget      *budget
+	below       <-chan struct{} // closed when the lower layers are in place
+	done        chan struct{}   // closed when this layer is in place
+	releaseSlot func()          // lets another layer start
 }
 
-// ensure unpacks a layer unless it is there, and charges the budget for it either way.
+// ensure unpacks a layer unless it already exists, and charges it to the budget either way.
 func (l *layers) ensure(ctx context.Context, u unpacking) (layerInfo, error) {
 	id := u.chain[len(u.chain)-1]
-	// Nobody waits for what another registry says to have: it may never come.
+	// The key includes the registry, so that a pull never waits for a layer that another registry claims to have but may
+	// never send.
 	unlock, err := l.unpacking.lock(ctx, id+" "+u.source.registry)
 	if err != nil {
 		return layerInfo{}, err
@@ -57,7 +58,8 @@ func (l *layers) ensure(ctx context.Context, u unpacking) (layerInfo, error) {
 		if err != nil {
 			return info, err
 		}
-		return info, (&expense{budget: u.budget}).take(info.Size, info.Entries)
+		spent := &expense{budget: u.budget}
+		return info, spent.charge(info.Size, info.Entries)
 	}
 	tmp, err := os.MkdirTemp(l.dir.tmp(), "layer-")
 	if err != nil {
@@ -70,18 +72,18 @@ func (l *layers) ensure(ctx context.Context, u unpacking) (layerInfo, error) {
 	return info, nil
 }
 
-// unpackInto fills tmp with a layer, and moves it to its place once those below have theirs.
+// unpackInto unpacks a layer into tmp, waits for the lower layers, and then moves it into place.
 func (l *layers) unpackInto(ctx context.Context, tmp string, u unpacking) (info layerInfo, err error) {
-	var passed []string
+	var implicit []string
 	root := filepath.Join(tmp, "fs")
-	err = insist(ctx, u.source.attempts, l.retry, func() error {
-		if err := errors.Join(os.RemoveAll(root), os.Mkdir(root, 0o755), os.Chmod(root, 0o755)); err != nil { // whatever the umask
+	err = retryCorrupt(ctx, u.source.attempts, l.retry, func() error {
+		if err := errors.Join(os.RemoveAll(root), os.Mkdir(root, 0o755), os.Chmod(root, 0o755)); err != nil { // Chmod overrides the umask
 			return err
 		}
-		info, passed, err = l.unpackOnce(ctx, root, u)
+		info, implicit, err = l.unpackOnce(ctx, root, u)
 		return err
 	})
-	u.leave()
+	u.releaseSlot()
 	if err != nil {
 		return info, err
 	}
@@ -91,7 +93,7 @@ func (l *layers) unpackInto(ctx context.Context, tmp string, u unpacking) (info 
 	case <-ctx.Done():
 		return info, context.Cause(ctx)
 	}
-	if err := l.inherit(root, passed, u.chain[:len(u.chain)-1]); err != nil {
+	if err := l.inherit(root, implicit, u.chain[:len(u.chain)-1]); err != nil {
 		return info, err
 	}
 	if err := l.dir.writeJSON(filepath.Join(tmp, "layer.json"), info); err != nil {
@@ -100,8 +102,8 @@ func (l *layers) unpackInto(ctx context.Context, tmp string, u unpacking) (info 
 	return info, l.unsynced.publish(tmp, u.chain[len(u.chain)-1])
 }
 
-// unpackOnce unpacks a layer into an empty folder and verifies what it unpacked.
-func (l *layers) unpackOnce(ctx context.Context, root string, u unpacking) (info layerInfo, passed []string, err error) {
+// unpackOnce unpacks a layer into an empty directory and verifies what it unpacked.
+func (l *layers) unpackOnce(ctx context.Context, root string, u unpacking) (info layerInfo, implicit []string, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	content, err := u.source.open(ctx)
@@ -110,22 +112,22 @@ func (l *layers) unpackOnce(ctx context.Context, root string, u unpacking) (info
 	}
 	defer content.Close()
 	spent := &expense{budget: u.budget}
-	got, size, passed, err := l.unpack(ctx, cancel, root, content, spent)
+	got, size, implicit, err := l.unpack(ctx, cancel, root, content, spent)
 	if err == nil {
-		// What follows the compressed stream belongs to the blob: its digest is verified at its end.
+		// Read any bytes after the compressed stream, because the blob's digest is verified only at its end.
 		_, err = io.Copy(io.Discard, content)
 	}
 	if err == nil && got != u.source.diffID {
-		err = fmt.Errorf("%w: layer unpacks to %s, the image's configuration says %s", ErrCorrupt, got, u.source.diffID)
+		err = fmt.Errorf("%w: the unpacked layer has digest %s, but the image's configuration expects %s", ErrCorrupt, got, u.source.diffID)
 	}
 	if err != nil {
 		spent.refund()
 		return info, nil, err
 	}
-	return layerInfo{DiffID: u.source.diffID.String(), Size: size, Entries: spent.entries}, passed, nil
+	return layerInfo{DiffID: u.source.diffID.String(), Size: size, Entries: spent.entries}, implicit, nil
 }
 
-// verified reads a blob and fails at its end unless size and digest are as promised.
+// verified wraps a blob in a reader that fails if the size or the digest does not match.
 func verified(rc io.ReadCloser, want digest.Digest, size int64) io.ReadCloser {
 	return &verifier{rc: rc, want: want, size: size, hash: want.Algorithm().Digester()}
 }
@@ -143,13 +145,13 @@ func (v *verifier) Read(p []byte) (int, error) {
 	v.seen += int64(n)
 	_, _ = v.hash.Hash().Write(p[:n])
 	if v.size >= 0 && v.seen > v.size {
-		return n, fmt.Errorf("%w: blob %s is longer than its %d bytes", ErrCorrupt, v.want, v.size)
+		return n, fmt.Errorf("%w: blob %s is longer than the expected %d bytes", ErrCorrupt, v.want, v.size)
 	}
 	if err != io.EOF {
 		return n, err
 	}
 	if v.size >= 0 && v.seen != v.size {
-		return n, fmt.Errorf("%w: blob %s ends after %d of %d bytes", ErrCorrupt, v.want, v.seen, v.size)
+		return n, fmt.Errorf("%w: blob %s is truncated after %d of %d bytes", ErrCorrupt, v.want, v.seen, v.size)
 	}
 	if got := v.hash.Digest(); got != v.want {
 		return n, fmt.Errorf("%w: blob %s has the digest %s", ErrCorrupt, v.want, got)
@@ -159,7 +161,7 @@ func (v *verifier) Read(p []byte) (int, error) {
 
 func (v *verifier) Close() error { return v.rc.Close() }
 
-// keyedLocks is a mutex per key that a context can give up on. The zero value is ready.
+// keyedLocks is a set of mutexes, one per key, whose lock method can be canceled. The zero value is ready to use.
 type keyedLocks struct {
 	mu   sync.Mutex
 	held map[string]chan struct{} // closed on unlock
@@ -173,14 +175,14 @@ func (k *keyedLocks) lock(ctx context.Context, key string) (unlock func(), err e
 			if k.held == nil {
 				k.held = map[string]chan struct{}{}
 			}
-			mine := make(chan struct{})
-			k.held[key] = mine
+			released := make(chan struct{})
+			k.held[key] = released
 			k.mu.Unlock()
 			return func() {
 				k.mu.Lock()
 				delete(k.held, key)
 				k.mu.Unlock()
-				close(mine)
+				close(released)
 			}, nil
 		}
 		k.mu.Unlock()

@@ -11,11 +11,11 @@ import (
 	"github.com/holt-project/holt/internal/imagefile"
 )
 
-// planLayout reads the images of an OCI layout that run here.
+// planLayout returns a plan for each image in an OCI layout that can run on this node.
 func planLayout(t *imagefile.Archive, entries []ociv1.Descriptor) ([]*plan, error) {
 	var plans []*plan
 	for _, d := range entries {
-		if suits(d) < 0 {
+		if platformRank(d) < 0 {
 			continue
 		}
 		p, err := planDescriptor(t, d)
@@ -25,13 +25,13 @@ func planLayout(t *imagefile.Archive, entries []ociv1.Descriptor) ([]*plan, erro
 		plans = append(plans, p)
 	}
 	if len(plans) == 0 {
-		_, err := choose(entries)
+		_, err := chooseManifest(entries)
 		return nil, err
 	}
 	return plans, nil
 }
 
-// planDescriptor follows an entry of index.json: a manifest, or an index of one image's platforms.
+// planDescriptor follows an entry of index.json, which is either a manifest or the index of a multi-platform image.
 func planDescriptor(t *imagefile.Archive, d ociv1.Descriptor) (*plan, error) {
 	top := d
 	data, err := t.ReadBlob(d)
@@ -43,7 +43,7 @@ func planDescriptor(t *imagefile.Archive, d ociv1.Descriptor) (*plan, error) {
 		return nil, err
 	}
 	if isIndex {
-		if d, err = choose(m.Manifests); err != nil {
+		if d, err = chooseManifest(m.Manifests); err != nil {
 			return nil, err
 		}
 		if data, err = t.ReadBlob(d); err != nil {
@@ -53,7 +53,7 @@ func planDescriptor(t *imagefile.Archive, d ociv1.Descriptor) (*plan, error) {
 			return nil, err
 		}
 		if isIndex {
-			return nil, fmt.Errorf("%w: an index within an index", ErrCorrupt)
+			return nil, fmt.Errorf("%w: nested image indexes are not supported", ErrCorrupt)
 		}
 	}
 	config, err := t.ReadBlob(m.Config)
@@ -83,15 +83,15 @@ func planDescriptor(t *imagefile.Archive, d ociv1.Descriptor) (*plan, error) {
 	return p, nil
 }
 
-// checkLayers fails unless the manifest has a layer for each of the configuration's.
+// checkLayers checks that the manifest, which has n layers, agrees with the configuration.
 func (p *plan) checkLayers(n int) error {
 	if n != len(p.layers) {
-		return fmt.Errorf("%w: %d layers in the manifest, %d in the configuration", ErrCorrupt, n, len(p.layers))
+		return fmt.Errorf("%w: the manifest has %d layers, but the configuration has %d", ErrCorrupt, n, len(p.layers))
 	}
 	return nil
 }
 
-// layoutNames gives the names of an entry of index.json, with its digests where a repository is known.
+// layoutNames returns the names of an entry of index.json, including its digest references. An unnamed entry has none.
 func layoutNames(top, chosen ociv1.Descriptor) ([]string, error) {
 	full := imagefile.Name(top)
 	if full == "" {
@@ -112,7 +112,7 @@ func namesOf(ref name.Reference, digests ...string) []string {
 	return names
 }
 
-// planDocker reads the images of a docker-save archive. Its layers are known by their diff IDs alone.
+// planDocker reads the images of a docker-save archive. Its layers are identified only by their diff IDs.
 func planDocker(t *imagefile.Archive, images []imagefile.DockerImage) ([]*plan, error) {
 	var plans []*plan
 	for _, img := range images {

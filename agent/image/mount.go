@@ -1,7 +1,6 @@
 package image
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +18,9 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// Mount gives a container its root file system: an overlay of the image's layers, with what the container
-// writes kept in dir. It returns the mount point, dir/rootfs. It may be called again, also after a restart of
-// the machine, with the same image; a dir that stands for another image is an error.
+// Mount mounts a container's root file system: an overlay of the image's layers, with the container's writes stored in dir.
+// It returns the mount point, dir/rootfs. It may be called again with the same image, even after a reboot. It fails if dir
+// belongs to another image.
 func (s *Store) Mount(ctx context.Context, img Image, dir string, options ...MountOption) (rootfs string, err error) {
 	var o mountOptions
 	for _, option := range options {
@@ -34,13 +33,21 @@ func (s *Store) Mount(ctx context.Context, img Image, dir string, options ...Mou
 		return "", err
 	}
 	lowers := make([]string, 0, len(img.Layers))
-	for _, id := range slices.Backward(img.Layers) { // overlayfs wants the uppermost first
+	for _, id := range slices.Backward(img.Layers) { // overlayfs expects the top layer first
 		if !s.dir.hasLayer(id) {
-			return "", fmt.Errorf("mount image %s: %w: layer %s is gone, pull it again", img.ID, ErrNotFound, id)
+			return "", fmt.Errorf("mount image %s: %w: layer %s is missing; pull the image again", img.ID, ErrNotFound, id)
 		}
 		lowers = append(lowers, s.dir.layerFS(id))
 	}
-	if err := errors.Join(s.catalog.use(img.ID, dir), prepare(dir, &lowers)); err != nil {
+	if len(lowers) == 0 {
+		lowers = []string{filepath.Join(dir, "empty")} // an overlay needs at least one lower directory
+	}
+
+	// Claim dir before changing it. Otherwise prepare could add links to a directory that belongs to another image.
+	if err := s.catalog.use(img.ID, dir); err != nil {
+		return "", fmt.Errorf("mount image %s: %w", img.ID, err)
+	}
+	if err := prepare(dir, lowers); err != nil {
 		return "", fmt.Errorf("mount image %s: %w", img.ID, err)
 	}
 	rootfs = filepath.Join(dir, "rootfs")
@@ -51,7 +58,7 @@ func (s *Store) Mount(ctx context.Context, img Image, dir string, options ...Mou
 	if mounted {
 		return rootfs, nil
 	}
-	// The kernel refuses a work folder that a volatile mount has used.
+	// The kernel rejects a work directory that a volatile mount has used.
 	if err := os.RemoveAll(filepath.Join(dir, "work", "work")); err != nil {
 		return "", fmt.Errorf("mount image %s: %w", img.ID, err)
 	}
@@ -61,16 +68,16 @@ func (s *Store) Mount(ctx context.Context, img Image, dir string, options ...Mou
 	return rootfs, nil
 }
 
-// Folders of a mount that have an entry for each layer: links, and those for other users than the image's.
+// These subdirectories of a mount have one entry per layer: a symlink in lower, and an ID-mapped mount in mapped.
 const (
-	lowerIn  = "lower"
-	mappedIn = "mapped"
+	lowerDirName  = "lower"
+	mappedDirName = "mapped"
 )
 
 // mount puts an overlay on dir/rootfs.
 func (o mountOptions) mount(dir string, lowers int) (err error) {
 	if o.userns == "" {
-		return mountOverlay(dir, lowerIn, lowers)
+		return mountOverlay(dir, lowerDirName, lowers)
 	}
 	if err := chownNew(filepath.Join(dir, "upper"), o.root); err != nil {
 		return err
@@ -80,46 +87,61 @@ func (o mountOptions) mount(dir string, lowers int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, undo()) }()
-	return mountOverlay(dir, mappedIn, lowers)
+	return mountOverlay(dir, mappedDirName, lowers)
 }
 
-// prepare makes the folders of a mount. A link per lower folder gives it a name so short that hundreds fit in
-// the page of mount options, and one without the characters that would need quoting there.
-func prepare(dir string, lowers *[]string) error {
-	for name, mode := range map[string]os.FileMode{"lower": 0o700, "upper": 0o755, "work": 0o700, "rootfs": 0o755, "empty": 0o755} {
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(path, mode); err != nil {
+// prepare creates the directories of a mount, and a numbered symlink for each layer. The short names let hundreds of layers
+// fit into the single page of mount options, and need no quoting.
+func prepare(dir string, lowers []string) error {
+	modes := map[string]os.FileMode{"lower": 0o700, "upper": 0o755, "work": 0o700, "rootfs": 0o755, "empty": 0o755}
+	for name, mode := range modes {
+		if err := os.MkdirAll(filepath.Join(dir, name), mode); err != nil {
 			return err
 		}
 	}
-	// The root's mode is the container's; the umask has no say. A container may have changed it since.
-	if err := cmp.Or(os.Chmod(filepath.Join(dir, "empty"), 0o755), chmodNew(filepath.Join(dir, "upper"))); err != nil {
+
+	// The mode of the container's root must not depend on the umask. A container that has run may have changed the mode,
+	// so chmodNew leaves a used directory alone.
+	if err := os.Chmod(filepath.Join(dir, "empty"), 0o755); err != nil {
 		return err
 	}
-	if len(*lowers) == 0 {
-		*lowers = []string{filepath.Join(dir, "empty")} // an overlay needs a lower folder
+	if err := chmodNew(filepath.Join(dir, "upper")); err != nil {
+		return err
 	}
-	for i, target := range *lowers {
-		link := filepath.Join(dir, "lower", strconv.Itoa(i))
-		err := os.Symlink(target, link)
-		if errors.Is(err, fs.ErrExist) {
-			var have string
-			have, err = os.Readlink(link)
-			if err == nil && have != target {
-				err = fmt.Errorf("%s holds the file system of another image; unmount it first", dir)
-			}
-		}
-		if err != nil {
+
+	for i, target := range lowers {
+		if err := linkLayer(dir, i, target); err != nil {
 			return err
 		}
 	}
-	if _, err := os.Lstat(filepath.Join(dir, "lower", strconv.Itoa(len(*lowers)))); err == nil {
-		return fmt.Errorf("%s holds the file system of another image; unmount it first", dir)
+	extraLink := filepath.Join(dir, lowerDirName, strconv.Itoa(len(lowers)))
+	if _, err := os.Lstat(extraLink); err == nil {
+		return otherImageError(dir)
 	}
 	return nil
 }
 
-// chownNew gives an upper folder that nothing was written to yet to a user and their group.
+// linkLayer creates the symlink for a mount's layer, or checks that the existing one has the same target.
+func linkLayer(dir string, index int, target string) error {
+	link := filepath.Join(dir, lowerDirName, strconv.Itoa(index))
+	if err := os.Symlink(target, link); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	existing, err := os.Readlink(link)
+	if err != nil {
+		return err
+	}
+	if existing != target {
+		return otherImageError(dir)
+	}
+	return nil
+}
+
+func otherImageError(dir string) error {
+	return fmt.Errorf("%s holds the file system of another image; unmount it first", dir)
+}
+
+// chownNew sets the owner and group of an upper directory, if it is still empty.
 func chownNew(upper string, to int) error {
 	entries, err := os.ReadDir(upper)
 	if err != nil || len(entries) > 0 {
@@ -128,7 +150,7 @@ func chownNew(upper string, to int) error {
 	return os.Lchown(upper, to, to)
 }
 
-// chmodNew sets the mode of an upper folder that nothing was written to yet.
+// chmodNew sets the mode of an upper directory, if it is still empty.
 func chmodNew(upper string) error {
 	entries, err := os.ReadDir(upper)
 	if err != nil || len(entries) > 0 {
@@ -137,8 +159,8 @@ func chmodNew(upper string) error {
 	return os.Chmod(upper, 0o755)
 }
 
-// mountOverlay mounts with names relative to dir, which takes a working directory of its own: a thread is given
-// one, and dies with the goroutine because it stays locked to it.
+// mountOverlay mounts with paths relative to dir, so it needs its own working directory. It unshares one on a locked
+// thread. The thread is never unlocked, so it exits with the goroutine.
 func mountOverlay(dir, layers string, lowers int) error {
 	result := make(chan error)
 	go func() {
@@ -154,9 +176,9 @@ func mountOverlay(dir, layers string, lowers int) error {
 			for i := range names {
 				names[i] = strconv.Itoa(i)
 			}
-			// Layers are lower folders of many mounts at once, and containers come and go over the same upper
-			// one: the features that tie inodes across layers must be off whatever the kernel's defaults.
-			// Without volatile, each unmount syncs the node's whole disk.
+			// A layer is part of many mounts at once, and successive containers reuse the same upper directory. So the
+			// features that link inodes across layers must be off, regardless of the kernel's defaults. Without volatile,
+			// each unmount would sync the node's whole disk.
 			opts := "index=off,metacopy=off,volatile,lowerdir=" + strings.Join(names, ":") + ",upperdir=../upper,workdir=../work"
 			return unix.Mount("overlay", "../rootfs", "overlay", 0, opts)
 		}()
@@ -164,14 +186,14 @@ func mountOverlay(dir, layers string, lowers int) error {
 	return <-result
 }
 
-// Unmount undoes Mount and removes dir with all that the container wrote. A dir that does not exist is fine. It
-// removes nothing while anything is still mounted below dir.
+// Unmount undoes Mount and removes dir, including everything that the container wrote. It succeeds if dir does not exist.
+// It removes nothing while anything is still mounted below dir.
 func (s *Store) Unmount(dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
 	}
-	// A container that is being killed may hold files for a moment longer; the mount goes with the last one.
+	// A dying container may keep files open a moment longer. The detached mount disappears when the last one is closed.
 	if err := mounts.DetachAll(context.Background(), dir); err != nil {
 		return err
 	}

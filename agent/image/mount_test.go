@@ -90,6 +90,26 @@ func TestAnImageWithoutLayersMounts(t *testing.T) {
 	}
 }
 
+func TestARejectedMountLeavesTheDirectoryUsable(t *testing.T) {
+	s := openStore(t, t.TempDir(), image.Options{})
+	base := tarOf(t, file("a", "base"))
+	img := mustImport(t, s, fixture{name: "x:1", layers: [][]byte{base}}.oci(t))
+	// The other image gets the first one's layer on top, so that its first link matches and only its second link is new.
+	other := mustImport(t, s, fixture{name: "y:1", layers: [][]byte{tarOf(t, file("b", "other"))}}.oci(t))
+	other.Layers = append(other.Layers, img.Layers...)
+	dir := t.TempDir()
+	t.Cleanup(func() { _ = s.Unmount(dir) })
+	if _, err := s.Mount(t.Context(), img, dir); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Mount(t.Context(), other, dir); err == nil {
+		t.Fatal("another image was mounted over the first")
+	}
+	if _, err := s.Mount(t.Context(), img, dir); err != nil {
+		t.Errorf("mounting the first image again: %v", err)
+	}
+}
+
 func TestMountAndUnmountCanBeRepeated(t *testing.T) {
 	s := openStore(t, t.TempDir(), image.Options{})
 	img := mustImport(t, s, small(t, "x:1", "one").oci(t))

@@ -21,12 +21,13 @@ import (
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
-// reportInterval is how often the log tells how far a pull is.
+// reportInterval is how often a pull logs its progress.
 const reportInterval = 10 * time.Second
 
-// Pull fetches an image by tag or digest and unpacks what is missing of it. Calls for one reference with the same
-// credentials share the work. Errors: ErrInvalidName, ErrNotFound, ErrUnauthorized, ErrPlatform, ErrTooLarge,
-// ErrUnsafe, ErrCorrupt, ErrNoServer, ErrClosed, the context's, and others for what may pass, such as a network that is down.
+// Pull fetches an image by tag or digest and unpacks its missing layers. Concurrent calls with the same reference and
+// credentials share the work. The error is ErrInvalidName, ErrNotFound, ErrUnauthorized, ErrPlatform, ErrTooLarge,
+// ErrUnsafe, ErrCorrupt, ErrNoServer, ErrClosed or the context's error. Any other error, such as a network outage, may be
+// temporary.
 func (s *Store) Pull(ctx context.Context, ref string, auth Auth) (Image, error) {
 	full, err := Normalize(ref)
 	if err != nil {
@@ -50,7 +51,8 @@ func (s *Store) Pull(ctx context.Context, ref string, auth Auth) (Image, error) 
 	return s.pulls.wait(ctx, key, shared)
 }
 
-// pull tries one endpoint after the other. The last is the registry itself, or the cluster's servers, whose answer counts most.
+// pull tries the endpoints in order. The last resort is the registry itself, or the cluster's servers for a pushed image,
+// and its error is the one that callers can inspect.
 func (s *Store) pull(ctx context.Context, full string, auth Auth, p *progress) (Image, error) {
 	ref, err := parseRef(full)
 	if err != nil {
@@ -62,68 +64,77 @@ func (s *Store) pull(ctx context.Context, full string, auth Auth, p *progress) (
 	}
 	for _, warning := range registries.warnings {
 		if _, logged := s.warned.LoadOrStore(warning, true); !logged {
-			s.log.Warn("an entry of the registries has no effect", "file", s.opts.Registries, "entry", warning)
+			s.log.Warn("an entry in the registries file has no effect", "file", s.opts.Registries, "entry", warning)
 		}
 	}
 	endpoints, err := registries.endpoints(ref, auth)
 	if err != nil {
 		return Image{}, err
 	}
-	defer s.report(full, p)()
-	var failed string
-	var last error
+
+	stopLogging := s.logProgress(full, p)
+	defer stopLogging()
+
+	var earlierFailures string
+	var lastErr error
 	_, pushed := images.Parse(full)
 	for i, e := range endpoints {
 		img, err := s.pullFrom(ctx, ref, e, registries, p)
 		if err == nil {
 			return img, nil
 		}
-		err = typed(err)
-		if i == len(endpoints)-1 && !pushed || ctx.Err() != nil || !elsewhere(err) {
-			return Image{}, fmt.Errorf("%w%s", brief{err}, failed)
+		err = classify(err)
+		isLastResort := i == len(endpoints)-1 && !pushed
+		if isLastResort || ctx.Err() != nil || !worthNextEndpoint(err) {
+			return Image{}, fmt.Errorf("%w%s", briefError{err}, earlierFailures)
 		}
-		s.log.Warn("an endpoint does not give the image; trying the next", "image", full, "endpoint", e.url.Host, "error", err)
-		last = err
-		failed += fmt.Sprintf("; before that %s: %s", e.url.Host, briefText(err))
+		s.log.Warn("cannot pull the image from an endpoint; trying the next one", "image", full, "endpoint", e.url.Host, "error", err)
+		lastErr = err
+		earlierFailures += fmt.Sprintf("; also tried %s: %s", e.url.Host, briefText(err))
 	}
 	img, err := s.pullPushed(ctx, ref, auth.Namespace, p)
-	if err != nil && errors.Is(last, ErrUnauthorized) { // the pod's next pull secret may do
+	if err != nil && errors.Is(lastErr, ErrUnauthorized) { // so that the caller tries the pod's next pull secret
 		err = fmt.Errorf("%w; %w", ErrUnauthorized, err)
 	}
 	if err != nil {
-		return Image{}, fmt.Errorf("%w%s", brief{err}, failed)
+		return Image{}, fmt.Errorf("%w%s", briefError{err}, earlierFailures)
 	}
 	return img, nil
 }
 
-// elsewhere tells whether another endpoint may do better: not if the node is at fault, or the image itself.
-func elsewhere(err error) bool {
-	return !slices.ContainsFunc([]error{ErrTooLarge, ErrUnsafe, unix.ENOSPC, unix.EDQUOT, unix.EROFS, unix.EIO},
-		func(e error) bool { return errors.Is(err, e) })
+// worthNextEndpoint reports whether another endpoint might succeed. It cannot if the fault is in the node or in the image.
+func worthNextEndpoint(err error) bool {
+	return !isAnyOf(err, ErrTooLarge, ErrUnsafe, unix.ENOSPC, unix.EDQUOT, unix.EROFS, unix.EIO)
 }
 
-// fetch is one pull at work, from one endpoint.
+func isAnyOf(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
+
+// fetch is an attempt to pull an image from one endpoint.
 type fetch struct {
 	store    *Store
-	ref      name.Reference // what the image is called there
+	ref      name.Reference // the image's name at the endpoint
 	client   *http.Client
 	progress *progress
 }
 
 func (s *Store) pullFrom(ctx context.Context, ref name.Reference, e endpoint, r *registries, p *progress) (Image, error) {
-	gate := newGate(e, ref.Context().RegistryStr(), r, s.opts)
-	defer gate.close()
+	base := newEndpointTransport(e, ref.Context().RegistryStr(), r, s.opts)
+	defer base.close()
 	f := &fetch{store: s, progress: p}
 	var err error
 	if f.ref, err = e.name(ref); err != nil {
 		return Image{}, err
 	}
-	var way http.RoundTripper = rateLimitRetry{transport.NewUserAgent(gate, "holt"), s.opts.retryBackoff()}
-	way = transport.NewRetry(way, transport.WithRetryBackoff(
-		transport.Backoff{Duration: s.opts.RetryDelay, Factor: 2, Jitter: 0.2, Steps: attempts}),
-		transport.WithRetryPredicate(passing), transport.WithRetryStatusCodes(http.StatusRequestTimeout,
+
+	rateLimited := rateLimitRetry{next: transport.NewUserAgent(base, "holt"), retry: s.opts.retryBackoff()}
+	retrying := transport.NewRetry(rateLimited,
+		transport.WithRetryBackoff(transport.Backoff{Duration: s.opts.RetryDelay, Factor: 2, Jitter: 0.2, Steps: attempts}),
+		transport.WithRetryPredicate(isTransient),
+		transport.WithRetryStatusCodes(http.StatusRequestTimeout,
 			http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout))
-	if err := f.login(ctx, authn.FromConfig(e.auth.AuthConfig), way); err != nil {
+	if err := f.login(ctx, authn.FromConfig(e.auth.AuthConfig), retrying); err != nil {
 		return Image{}, err
 	}
 	plan, err := f.plan(ctx, ref)
@@ -134,15 +145,15 @@ func (s *Store) pullFrom(ctx context.Context, ref name.Reference, e endpoint, r 
 	return s.install(ctx, plan)
 }
 
-// login makes the client of the pull.
-func (f *fetch) login(ctx context.Context, auth authn.Authenticator, way http.RoundTripper) error {
+// login authenticates to the endpoint and sets f.client.
+func (f *fetch) login(ctx context.Context, auth authn.Authenticator, base http.RoundTripper) error {
 	repo := f.ref.Context()
-	way, err := transport.NewWithContext(ctx, repo.Registry, auth, way, []string{repo.Scope(transport.PullScope)})
-	f.client = &http.Client{Transport: way}
+	authenticated, err := transport.NewWithContext(ctx, repo.Registry, auth, base, []string{repo.Scope(transport.PullScope)})
+	f.client = &http.Client{Transport: authenticated}
 	return err
 }
 
-// name is that of the image at the endpoint.
+// name returns the image's name at the endpoint.
 func (e endpoint) name(ref name.Reference) (name.Reference, error) {
 	var opts []name.Option
 	if e.url.Scheme != "https" {
@@ -166,15 +177,17 @@ func (f *fetch) plan(ctx context.Context, named name.Reference) (*plan, error) {
 	}
 	chosen := top
 	if isIndex {
-		d, err := choose(m.Manifests)
+		d, err := chooseManifest(m.Manifests)
 		if err != nil {
 			return nil, err
 		}
-		if chosen, m, isIndex, err = f.manifest(ctx, f.ref.Context().Digest(d.Digest.String()), d.MediaType); err != nil {
+		platformRef := f.ref.Context().Digest(d.Digest.String())
+		chosen, m, isIndex, err = f.manifest(ctx, platformRef, d.MediaType)
+		if err != nil {
 			return nil, err
 		}
 		if isIndex {
-			return nil, fmt.Errorf("%w: an index within an index", ErrCorrupt)
+			return nil, fmt.Errorf("%w: nested image indexes are not supported", ErrCorrupt)
 		}
 	}
 	if err := f.expect(m); err != nil {
@@ -201,7 +214,7 @@ func (f *fetch) plan(ctx context.Context, named name.Reference) (*plan, error) {
 	return p, nil
 }
 
-// manifest fetches a document. Its type is that of the descriptor that led there, or what the registry says.
+// manifest fetches a manifest or an index. If mediaType is empty, it uses the type that the registry reports.
 func (f *fetch) manifest(ctx context.Context, ref name.Reference, mediaType string) (digest string, m imagefile.Manifest, isIndex bool, err error) {
 	got, err := remote.Get(ref, remote.WithContext(ctx), remote.WithTransport(f.client.Transport))
 	if err != nil {
@@ -214,16 +227,16 @@ func (f *fetch) manifest(ctx context.Context, ref name.Reference, mediaType stri
 	return got.Digest.String(), m, isIndex, err
 }
 
-// expect notes how much is going to be transferred, and refuses too much.
+// expect records the size of the transfer, and rejects an image that is too large.
 func (f *fetch) expect(m imagefile.Manifest) error {
 	if m.Config.Size > maxMetadata {
-		return fmt.Errorf("%w: configuration of %d bytes, the limit is %d", ErrTooLarge, m.Config.Size, maxMetadata)
+		return fmt.Errorf("%w: its configuration has %d bytes, but the limit is %d", ErrTooLarge, m.Config.Size, maxMetadata)
 	}
 	total := m.Config.Size
 	limit := f.store.opts.MaxUnpacked
 	for _, b := range m.Layers {
 		if b.Size > limit || total > limit-b.Size {
-			return fmt.Errorf("%w: its compressed layers exceed the limit of bytes", ErrTooLarge)
+			return fmt.Errorf("%w: its compressed layers exceed the size limit", ErrTooLarge)
 		}
 		total += b.Size
 	}
@@ -233,7 +246,7 @@ func (f *fetch) expect(m imagefile.Manifest) error {
 }
 
 func (f *fetch) config(ctx context.Context, d ociv1.Descriptor) (data []byte, err error) {
-	err = insist(ctx, attempts, f.store.opts.retryBackoff(), func() error {
+	err = retryCorrupt(ctx, attempts, f.store.opts.retryBackoff(), func() error {
 		content := f.open(ctx, d)
 		data, err = io.ReadAll(content)
 		return errors.Join(err, content.Close())
@@ -241,13 +254,13 @@ func (f *fetch) config(ctx context.Context, d ociv1.Descriptor) (data []byte, er
 	return data, err
 }
 
-// report tells the log how a long pull is getting on, until the returned function is called.
-func (s *Store) report(full string, p *progress) (stop func()) {
+// logProgress logs the progress of a long pull until the returned function is called.
+func (s *Store) logProgress(full string, p *progress) (stop func()) {
 	ticker := time.NewTicker(reportInterval)
 	done := make(chan struct{})
-	ended := make(chan struct{})
+	stopped := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(stopped)
 		for {
 			select {
 			case <-ticker.C:
@@ -260,49 +273,47 @@ func (s *Store) report(full string, p *progress) (stop func()) {
 	return func() {
 		ticker.Stop()
 		close(done)
-		<-ended
+		<-stopped
 	}
 }
 
-// passing tells which failed requests are worth another attempt at once.
-func passing(err error) bool {
-	var answer *transport.Error // one of the codes that are tried again
-	return errors.As(err, &answer) || slices.ContainsFunc([]error{io.EOF, io.ErrUnexpectedEOF, unix.EPIPE, unix.ECONNRESET},
-		func(e error) bool { return errors.Is(err, e) })
+// isTransient reports whether a failed request is worth retrying right away.
+func isTransient(err error) bool {
+	var status *transport.Error // here, always one of the status codes that are retried
+	return errors.As(err, &status) || isAnyOf(err, io.EOF, io.ErrUnexpectedEOF, unix.EPIPE, unix.ECONNRESET)
 }
 
-// permanent tells that another attempt would fail alike. Corruption is not permanent: it may be the network's.
-func permanent(err error) bool {
-	err = typed(err)
-	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrUnauthorized) || errors.Is(err, ErrTooLarge) ||
-		errors.Is(err, errRefused) || errors.Is(err, errRateLimited)
+// isPermanent reports whether another attempt would fail the same way. Corruption is not permanent, because the network may
+// have caused it.
+func isPermanent(err error) bool {
+	return isAnyOf(classify(err), ErrNotFound, ErrUnauthorized, ErrTooLarge, errBlocked, errRateLimited)
 }
 
-// typed gives a registry's answers the package's errors.
-func typed(err error) error {
-	var answer *transport.Error
-	if !errors.As(err, &answer) {
+// classify converts a registry's error response to ErrNotFound or ErrUnauthorized. It returns other errors unchanged.
+func classify(err error) error {
+	var response *transport.Error
+	if !errors.As(err, &response) {
 		return err
 	}
-	has := func(codes ...transport.ErrorCode) bool {
-		return slices.ContainsFunc(answer.Errors, func(d transport.Diagnostic) bool { return slices.Contains(codes, d.Code) })
+	hasCode := func(codes ...transport.ErrorCode) bool {
+		return slices.ContainsFunc(response.Errors, func(d transport.Diagnostic) bool { return slices.Contains(codes, d.Code) })
 	}
 	switch {
-	case answer.StatusCode == http.StatusNotFound,
-		has(transport.ManifestUnknownErrorCode, transport.NameUnknownErrorCode, transport.BlobUnknownErrorCode):
+	case response.StatusCode == http.StatusNotFound,
+		hasCode(transport.ManifestUnknownErrorCode, transport.NameUnknownErrorCode, transport.BlobUnknownErrorCode):
 		return fmt.Errorf("%w: %s", ErrNotFound, briefText(err))
-	case answer.StatusCode == http.StatusUnauthorized, answer.StatusCode == http.StatusForbidden,
-		has(transport.UnauthorizedErrorCode, transport.DeniedErrorCode):
+	case response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden,
+		hasCode(transport.UnauthorizedErrorCode, transport.DeniedErrorCode):
 		return fmt.Errorf("%w: %s", ErrUnauthorized, briefText(err))
 	}
 	return err
 }
 
-// brief is an error whose text is fit for a log and for a pod's status, whatever a registry says.
-type brief struct{ error }
+// briefError shortens an error so that it fits in a log line or a pod's status, no matter what a registry sent.
+type briefError struct{ error }
 
-func (b brief) Error() string { return briefText(b.error) }
-func (b brief) Unwrap() error { return b.error }
+func (b briefError) Error() string { return briefText(b.error) }
+func (b briefError) Unwrap() error { return b.error }
 
 // briefText returns the text of err as one line of limited length.
 func briefText(err error) string {

@@ -421,7 +421,7 @@ func TestAStalledTransferEnds(t *testing.T) {
 	s := openStore(t, t.TempDir(), image.Options{RetryDelay: time.Millisecond, StallTimeout: 20 * time.Millisecond})
 	for _, part := range []string{"/v2/", "/manifests/", "/blobs/"} {
 		r.setHook(hanging(part, nil))
-		if _, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{}); err == nil || !strings.Contains(err.Error(), "nothing arrived") {
+		if _, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{}); err == nil || !strings.Contains(err.Error(), "received no data") {
 			t.Errorf("%s: error %v", part, err)
 		}
 	}
@@ -483,7 +483,7 @@ func TestRedirectsToTheNodeItselfAreRefused(t *testing.T) {
 			}
 			return false
 		})
-		if _, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{}); err == nil || !strings.Contains(err.Error(), "must not send the node to") {
+		if _, err := s.Pull(t.Context(), r.host+"/x:1", image.Auth{}); err == nil || !strings.Contains(err.Error(), "may not redirect the node to") {
 			t.Errorf("%s: error %v", host, err)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// pullKey tells which pulls may share a transfer. Credentials are part of it, so a caller never gets an image
-// that another caller's credentials fetched.
+// pullKey identifies the pulls that may share a transfer. It includes the credentials, so a caller never gets an image that
+// was fetched with another caller's credentials.
 type pullKey struct {
 	ref  string
 	auth Auth
@@ -22,9 +22,9 @@ type pull struct {
 	err      error
 }
 
-// pulls are the pulls in progress. Its methods may be called concurrently.
+// pulls tracks the pulls in progress. Its methods may be called concurrently.
 type pulls struct {
-	// ctx ends when the store closes; work joins the pulls.
+	// ctx is canceled when the store closes, and work waits for the pulls' goroutines.
 	ctx    context.Context
 	cancel context.CancelFunc
 	work   sync.WaitGroup
@@ -39,7 +39,7 @@ func newPulls() *pulls {
 	return &pulls{ctx: ctx, cancel: cancel, byKey: map[pullKey]*pull{}}
 }
 
-// close ends the pulls and waits for them. It tells whether it was the first call.
+// close cancels the pulls and waits for them. It reports whether this was the first call.
 func (all *pulls) close() bool {
 	all.mu.Lock()
 	first := !all.closed
@@ -92,8 +92,8 @@ func (all *pulls) wait(ctx context.Context, key pullKey, p *pull) (Image, error)
 	return Image{}, context.Cause(ctx)
 }
 
-// Progress tells how many bytes of a pull in progress have arrived, of how many; zeros if there is none, or if its size
-// is not known yet. Bytes count as they are sent, compressed.
+// Progress returns the bytes received and the total bytes of a pull in progress, both compressed. It returns zeros if there
+// is no such pull, or if its size is not known yet.
 func (s *Store) Progress(ref string) (done, total int64) {
 	full, err := Normalize(ref)
 	if err != nil {
@@ -109,7 +109,7 @@ func (s *Store) Progress(ref string) (done, total int64) {
 	return 0, 0
 }
 
-// forget needs mu held.
+// forget removes p, unless a newer pull has replaced it. The caller must hold mu.
 func (all *pulls) forget(key pullKey, p *pull) {
 	if all.byKey[key] == p {
 		delete(all.byKey, key)

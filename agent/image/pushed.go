@@ -14,16 +14,17 @@ import (
 	"github.com/holt-project/holt/internal/contract/problem"
 )
 
-// Namespace is the namespace of a pod. The UID tells it from an earlier namespace of the same name.
+// Namespace is the namespace of a pod. The UID distinguishes it from an earlier namespace of the same name.
 type Namespace struct{ Name, UID string }
 
-// access has the form of a Secret's access. So a released agent, after a rollback, does not give the image to all pods.
+// access returns an entry that looks like a Secret's, so that an older agent does not offer the image to all pods after a
+// rollback.
 func (n Namespace) access(ref name.Reference) access {
 	return access{Repository: repoName(ref), Secret: "namespace " + n.UID, Sum: n.UID}
 }
 
-// confine gives the image a record and layers that only this namespace reaches, whatever other manifests claim.
-// A chain ID gets a suffix instead of a new hash, because a manifest can claim any hash for its lowest layer.
+// confine gives the image a record and layers that only this namespace can reach, regardless of what other manifests claim.
+// Chain IDs get a suffix instead of a new hash, because a manifest can claim any hash for its lowest layer.
 func (n Namespace) confine(p *plan, ref name.Reference) {
 	suffix := "-" + digest.FromString(n.UID).Encoded()[:32]
 	p.id = digest.FromString(p.id + suffix).String() // no configuration has this digest, because the text is not JSON
@@ -35,7 +36,8 @@ func (n Namespace) confine(p *plan, ref name.Reference) {
 
 // mayPull returns nil if the servers may be asked for an image on behalf of this namespace.
 func (n Namespace) mayPull(full string) error {
-	switch pushed, ok := images.Parse(full); {
+	pushed, ok := images.Parse(full)
+	switch {
 	case !ok:
 		return problem.Errorf(problem.ImageNotImported,
 			"%w on this node; load it with holt image import, or upload it with holt push and use the name %s/NAMESPACE/NAME",
@@ -53,7 +55,9 @@ func (n Namespace) mayPull(full string) error {
 	return nil
 }
 
-func isOfCluster(ref name.Reference) bool { return hostKey(ref.Context().RegistryStr()) == images.Host }
+func isClusterImage(ref name.Reference) bool {
+	return hostKey(ref.Context().RegistryStr()) == images.Host
+}
 
 // pullPushed fetches an image from the cluster's servers. An imported image keeps its names, because all namespaces use them.
 func (s *Store) pullPushed(ctx context.Context, ref name.Reference, namespace Namespace, p *progress) (Image, error) {
@@ -80,9 +84,9 @@ func (s *Store) pullPushed(ctx context.Context, ref name.Reference, namespace Na
 	return img, withoutURL(err)
 }
 
-// withoutURL reduces an error to the servers' answers, so that a pod's status begins with the next step.
+// withoutURL strips an error down to the servers' responses, so that a pod's status begins with the next step.
 func withoutURL(err error) error {
-	if answers, ok := errors.AsType[unserved](err); ok {
+	if answers, ok := errors.AsType[allServersError](err); ok {
 		return answers
 	}
 	return err

@@ -10,7 +10,7 @@ import (
 	"github.com/holt-project/holt/internal/backoff"
 )
 
-// maxRetryAfter is the longest wait that a registry gets within a pull. Longer waits are left to the pod's back-off.
+// maxRetryAfter is the longest Retry-After that a pull waits for. Longer waits are left to the pod's backoff.
 const maxRetryAfter = 30 * time.Second
 
 // errRateLimited means that a registry answered 429, and that another attempt now would only count against its limit.
@@ -29,15 +29,15 @@ func (r rateLimitRetry) RoundTrip(req *http.Request) (*http.Response, error) {
 			return resp, err
 		}
 		_ = resp.Body.Close() // the status and the header say enough
-		asked := retryAfter(resp.Header.Get("Retry-After"))
-		if n >= attempts || asked > maxRetryAfter {
+		requested := retryAfter(resp.Header.Get("Retry-After"))
+		if n >= attempts || requested > maxRetryAfter {
 			when := "later"
-			if asked > 0 {
-				when = "in " + asked.Round(time.Second).String()
+			if requested > 0 {
+				when = "in " + requested.Round(time.Second).String()
 			}
 			return nil, fmt.Errorf("%w from %s; try again %s, or use a pull secret or a mirror", errRateLimited, req.URL.Host, when)
 		}
-		if err := rest(req.Context(), max(asked, r.retry.After(n))); err != nil {
+		if err := sleepWithJitter(req.Context(), max(requested, r.retry.After(n))); err != nil {
 			return nil, err
 		}
 		if req.GetBody != nil { // a request for a token may be a POST

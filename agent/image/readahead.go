@@ -10,20 +10,24 @@ const (
 	readAheadSize    = 256 << 10
 )
 
-// readAhead reads its source in another goroutine, so one processor decompresses a layer while another writes its files.
-// It has one reader, which must close it.
+// readAhead reads its source in another goroutine, so that one CPU decompresses a layer while another writes its files. It
+// has a single consumer, which must close it.
 type readAhead struct {
-	full  chan []byte // in order; closed at the end of what could be read
+	full  chan []byte // filled buffers in order; closed when the source ends or fails
 	empty chan []byte
 	stop  chan struct{}
 	work  sync.WaitGroup
 	err   error // why full was closed; read only after that
 
-	buffer, rest []byte // the buffer at hand, and what of it was not read yet
+	buffer, rest []byte // the current buffer, and its unread part
 }
 
 func newReadAhead(r io.Reader) *readAhead {
-	a := &readAhead{full: make(chan []byte, readAheadBuffers), empty: make(chan []byte, readAheadBuffers), stop: make(chan struct{})}
+	a := &readAhead{
+		full:  make(chan []byte, readAheadBuffers),
+		empty: make(chan []byte, readAheadBuffers),
+		stop:  make(chan struct{}),
+	}
 	for range readAheadBuffers {
 		a.empty <- make([]byte, readAheadSize)
 	}
@@ -64,7 +68,7 @@ func (a *readAhead) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Close waits until nothing reads any more.
+// Close stops the goroutine and waits until it has stopped reading from the source.
 func (a *readAhead) Close() error {
 	close(a.stop)
 	a.work.Wait()

@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// record is an image as its file holds it.
+// record is the on-disk form of an image.
 type record struct {
 	ID     string            `json:"id"`
 	Digest string            `json:"digest,omitempty"`
@@ -26,51 +26,65 @@ type record struct {
 	Size   int64             `json:"size"`
 	Config ociv1.ImageConfig `json:"config"`
 	Layers []string          `json:"layers"`
-	// Generation orders records: a crash while a name moves leaves it in two of them, and the higher
-	// generation has it.
+	// Generation orders the records. If a crash interrupts the move of a name, two records contain it, and the one with the
+	// higher generation wins.
 	Generation uint64 `json:"generation"`
-	// Pinned images came from an archive; no registry could bring them back, so only people remove them.
+	// Pinned images came from an archive. They cannot be pulled again, so only a user removes them.
 	Pinned bool      `json:"pinned,omitempty"`
 	Added  time.Time `json:"added"`
-	// Access has the ways in which registries gave the image, the newest last.
+	// Access lists the repositories and credentials that the image was pulled with, oldest first.
 	Access []access `json:"access,omitempty"`
 
-	used  time.Time // when the last mount ended; kept as the time of the file
-	asked time.Time // when somebody last looked the image up or pulled it, in this process
+	used          time.Time // when it was last unmounted; stored as the file's modification time
+	lastRequested time.Time // when this process last looked it up or pulled it
 }
 
 func (r *record) image() Image {
-	return Image{ID: r.ID, Digest: r.Digest, Names: slices.Clone(r.Names), Size: r.Size, Config: r.Config,
-		Layers: slices.Clone(r.Layers), Pinned: r.Pinned}
+	return Image{
+		ID:     r.ID,
+		Digest: r.Digest,
+		Names:  slices.Clone(r.Names),
+		Size:   r.Size,
+		Config: r.Config,
+		Layers: slices.Clone(r.Layers),
+		Pinned: r.Pinned,
+	}
 }
 
-// catalog knows which images there are, in memory and in their records. Its methods may be called concurrently,
-// except for recover.
+// catalog is the index of images, both in memory and in the record files. All methods except recover may be called
+// concurrently.
 type catalog struct {
-	dir folder
+	dir storeDir
 	log *slog.Logger
 
 	mu      sync.Mutex         // guards the rest
 	records map[string]*record // by image ID
 	names   map[string]string  // normalized name to image ID
-	pins    map[string]int     // chain IDs that work in progress counts on
-	mounts  map[string]string  // folder to the ID of the image that is mounted there
+	pins    map[string]int     // chain ID to the number of installs that need the layer
+	mounts  map[string]string  // directory to the ID of the image that is mounted there
 	nextGen uint64             // above every record's generation
 }
 
-func newCatalog(dir folder, log *slog.Logger) *catalog {
-	return &catalog{dir: dir, log: log, records: map[string]*record{}, names: map[string]string{},
-		pins: map[string]int{}, mounts: map[string]string{}, nextGen: 1}
+func newCatalog(dir storeDir, log *slog.Logger) *catalog {
+	return &catalog{
+		dir:     dir,
+		log:     log,
+		records: map[string]*record{},
+		names:   map[string]string{},
+		pins:    map[string]int{},
+		mounts:  map[string]string{},
+		nextGen: 1,
+	}
 }
 
-// keep writes an image with its names, merging it with what is known of the same image, and takes the names
-// away from the images that had them.
+// keep saves an image's record, merged with any existing record of the same image. It then removes the image's names from
+// the images that had them before.
 func (c *catalog) keep(r record) (Image, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r.asked = time.Now()
-	r.Added = r.asked
-	r.used = r.asked
+	r.lastRequested = time.Now()
+	r.Added = r.lastRequested
+	r.used = r.lastRequested
 	old := c.records[r.ID]
 	if old != nil {
 		r.Names = append(r.Names, old.Names...)
@@ -82,10 +96,13 @@ func (c *catalog) keep(r record) (Image, error) {
 	}
 	slices.Sort(r.Names)
 	r.Names = slices.Compact(r.Names)
-	if old != nil && slices.Equal(r.Names, old.Names) && r.Digest == old.Digest && r.Pinned == old.Pinned && slices.Equal(r.Access, old.Access) {
-		old.asked = r.asked // pulled again, and still the same: nothing to write
+	unchanged := old != nil && r.Digest == old.Digest && r.Pinned == old.Pinned &&
+		slices.Equal(r.Names, old.Names) && slices.Equal(r.Access, old.Access)
+	if unchanged {
+		old.lastRequested = r.lastRequested
 		return old.image(), nil
 	}
+
 	r.Generation = c.nextGen
 	if err := c.dir.writeJSON(c.dir.record(r.ID), r); err != nil {
 		return Image{}, err
@@ -99,15 +116,15 @@ func (c *catalog) keep(r record) (Image, error) {
 		if previous == nil || previous.ID == r.ID {
 			continue
 		}
-		left := slices.DeleteFunc(slices.Clone(previous.Names), func(o string) bool { return o == n })
-		if err := c.rename(previous, left); err != nil {
+		remaining := slices.DeleteFunc(slices.Clone(previous.Names), func(o string) bool { return o == n })
+		if err := c.rename(previous, remaining); err != nil {
 			return Image{}, err
 		}
 	}
 	return r.image(), nil
 }
 
-// rename gives a record other names, in its file first. It needs mu held.
+// rename replaces a record's names, first on disk and then in memory. The caller must hold mu.
 func (c *catalog) rename(r *record, names []string) error {
 	changed := *r
 	changed.Names = names
@@ -123,7 +140,7 @@ func (c *catalog) rename(r *record, names []string) error {
 	return nil
 }
 
-// drop deletes a record. It needs mu held.
+// drop deletes a record. The caller must hold mu.
 func (c *catalog) drop(r *record) error {
 	if err := os.Remove(c.dir.record(r.ID)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -138,14 +155,14 @@ func (c *catalog) drop(r *record) error {
 	return nil
 }
 
-// removedLayer is a folder below tmp/ with a layer that no image needs any more.
+// removedLayer is a directory below tmp/ with a layer that no image needs any more.
 type removedLayer struct {
 	dir  string
 	size int64 // bytes in the layer's files
 }
 
-// unlinkUnused moves the layers that neither a record nor work in progress needs to tmp/, and gives the places
-// for the caller to delete without the lock. It needs mu held.
+// unlinkUnused moves the layers that no record or install needs to tmp/. It returns their new locations, so that the caller
+// can delete them after releasing the lock. The caller must hold mu.
 func (c *catalog) unlinkUnused() []removedLayer {
 	used := map[string]bool{}
 	for _, r := range c.records {
@@ -161,26 +178,26 @@ func (c *catalog) unlinkUnused() []removedLayer {
 		c.log.Warn("cannot list layers; unused ones stay until the next start", "error", err)
 		return nil
 	}
-	var left []removedLayer
+	var removed []removedLayer
 	for _, e := range entries {
 		if used[e.Name()] {
 			continue
 		}
-		info, _ := c.dir.layerInfo(e.Name()) // of a damaged one the size is not known
+		info, _ := c.dir.layerInfo(e.Name()) // a damaged layer counts as size 0
 		dst, err := os.MkdirTemp(c.dir.tmp(), "gone-")
 		if err == nil {
 			err = os.Rename(filepath.Join(c.dir.layers(), e.Name()), filepath.Join(dst, e.Name()))
-			left = append(left, removedLayer{dst, info.Size})
+			removed = append(removed, removedLayer{dst, info.Size})
 		}
 		if err != nil {
-			c.log.Warn("an unused layer stays until the next start", "layer", e.Name(), "error", err)
+			c.log.Warn("cannot remove an unused layer; it stays until the next start", "layer", e.Name(), "error", err)
 		}
 	}
-	return left
+	return removed
 }
 
-// recover reads the records and clears what a crash left: temporary folders, layers that nobody names, and
-// records whose layers are gone.
+// recover loads the records and cleans up after a crash. It removes temporary directories, unreferenced layers, and records
+// whose layers are missing.
 func (c *catalog) recover() error {
 	if err := errors.Join(c.dir.clearTmp(), c.recoverUses()); err != nil {
 		return err
@@ -201,19 +218,19 @@ func (c *catalog) recover() error {
 		r.Names = slices.DeleteFunc(r.Names, func(n string) bool { return c.names[n] != r.ID })
 	}
 	if damaged {
-		// An unreadable record may stand for an image that runs: its layers must not be taken for unused.
-		c.log.Warn("layers are not swept while an image record is unreadable; delete the record to go on")
+		// An unreadable record may belong to an image that is in use, so its layers must not be mistaken for unused ones.
+		c.log.Warn("skipping the cleanup of unused layers because an image record is unreadable; delete that record")
 		return nil
 	}
 	for _, d := range c.unlinkUnused() {
 		if err := os.RemoveAll(d.dir); err != nil {
-			return fmt.Errorf("image store: sweep unused layers: %w", err)
+			return fmt.Errorf("image store: remove unused layers: %w", err)
 		}
 	}
 	return nil
 }
 
-// readRecords reads every record whose layers are there; damaged tells that some file could not be parsed.
+// readRecords returns every record whose layers all exist. damaged reports that at least one file could not be parsed.
 func (c *catalog) readRecords() (records []*record, damaged bool, err error) {
 	entries, err := os.ReadDir(c.dir.images())
 	if err != nil {
@@ -229,7 +246,7 @@ func (c *catalog) readRecords() (records []*record, damaged bool, err error) {
 		if err != nil {
 			return nil, false, fmt.Errorf("image store: %w", err)
 		}
-		if len(data) == 0 { // it never reached the disk
+		if len(data) == 0 { // a power cut lost its content
 			if err := os.Remove(path); err != nil {
 				return nil, false, fmt.Errorf("image store: %w", err)
 			}
@@ -241,8 +258,9 @@ func (c *catalog) readRecords() (records []*record, damaged bool, err error) {
 			damaged = true
 			continue
 		}
-		if missing := slices.IndexFunc(r.Layers, func(l string) bool { return !c.dir.hasLayer(l) }); missing >= 0 {
-			c.log.Warn("image has lost a layer and is forgotten", "image", r.ID, "layer", r.Layers[missing])
+		missing := slices.IndexFunc(r.Layers, func(l string) bool { return !c.dir.hasLayer(l) })
+		if missing >= 0 {
+			c.log.Warn("removing an image because one of its layers is missing", "image", r.ID, "layer", r.Layers[missing])
 			if err := os.Remove(path); err != nil {
 				return nil, false, fmt.Errorf("image store: %w", err)
 			}

@@ -17,8 +17,8 @@ const (
 
 var bareID = regexp.MustCompile(`^(sha256:)?([0-9a-f]{64})$`)
 
-// parseRef reads a reference as docker and Kubernetes do: a missing registry is docker.io, a missing tag is
-// latest, and of a tag with a digest the digest counts.
+// parseRef parses a reference like Docker and Kubernetes do. The registry defaults to docker.io and the tag to latest. If
+// there is both a tag and a digest, the digest wins.
 func parseRef(ref string, opts ...name.Option) (name.Reference, error) {
 	parsed, err := name.ParseReference(ref, append(opts, name.WeakValidation)...)
 	if err != nil {
@@ -27,8 +27,8 @@ func parseRef(ref string, opts ...name.Option) (name.Reference, error) {
 	return parsed, nil
 }
 
-// Normalize gives the full form of a reference: "whoami" is docker.io/library/whoami:latest. The error is
-// ErrInvalidName.
+// Normalize returns the full form of a reference. For example, "whoami" becomes docker.io/library/whoami:latest. The error
+// wraps ErrInvalidName.
 func Normalize(ref string) (string, error) {
 	parsed, err := parseRef(ref)
 	if err != nil {
@@ -56,7 +56,7 @@ func withDigest(ref name.Reference, digest string) string {
 	return repoName(ref) + "@" + digest
 }
 
-// asID reports whether ref is an image ID, with or without its algorithm, and gives the full form.
+// asID reports whether ref is an image ID, with or without its algorithm, and returns the full form.
 func asID(ref string) (string, bool) {
 	m := bareID.FindStringSubmatch(ref)
 	if m == nil {

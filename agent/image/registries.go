@@ -22,31 +22,31 @@ import (
 	"github.com/holt-project/holt/internal/yamlfile"
 )
 
-// anyRegistry is the key of what holds for registries without an entry of their own.
+// anyRegistry is the key of the settings for registries that have no entry of their own.
 const anyRegistry = "*"
 
-// registries is what a registries.yaml says, in k3s' form. It is read for each pull, so a change needs no restart; a
-// pull holds on to what it began with.
+// registries is a parsed registries.yaml, in the format of k3s. The file is read at the start of each pull, so a change
+// needs no restart and does not affect pulls in progress.
 type registries struct {
-	// Mirrors are by the registry that a reference names (host[:port], docker.io) or "*".
+	// Mirrors is keyed by the registry in an image reference (host[:port] or docker.io), or by "*".
 	Mirrors map[string]mirror `json:"mirrors"`
-	// Configs are by the host that is asked: a mirror has its own entry.
+	// Configs is keyed by the host that receives the request, so a mirror has its own entry.
 	Configs map[string]hostConfig `json:"configs"`
-	// Auths is containerd's deprecated form of credentials, which k3s accepts. It only gives a warning.
+	// Auths is containerd's deprecated form of credentials, which k3s accepts. Holt ignores it with a warning.
 	Auths map[string]any `json:"auths"`
 
 	warnings []string
 }
 
-// mirror says where to look for a registry's images before asking itself.
+// mirror lists the places to try for a registry's images before the registry itself.
 type mirror struct {
 	Endpoints []string `json:"endpoint"` // URLs, tried in this order
-	// Rewrites are patterns of repositories and what to ask the endpoints for instead, with $1 for a group. Of several
-	// that match the longest counts.
+	// Rewrites maps repository patterns to the names to request from the endpoints, where $1 stands for a capture group. If
+	// several patterns match, the longest wins.
 	Rewrites map[string]string `json:"rewrite"`
 }
 
-// hostConfig is what one host needs.
+// hostConfig holds the credentials and TLS settings for one host.
 type hostConfig struct {
 	Auth *struct {
 		Username      string `json:"username"`
@@ -61,11 +61,11 @@ type hostConfig struct {
 		InsecureSkipVerify bool   `json:"insecure_skip_verify"`
 	} `json:"tls"`
 
-	tls *tls.Config // of TLS, once it is read
+	tls *tls.Config // built from TLS by readFiles
 }
 
-// CheckRegistries tells what is wrong with a registries.yaml and the files that it names. The warnings name entries that
-// have no effect. A file that does not exist is fine.
+// CheckRegistries validates a registries.yaml and the files that it refers to. The warnings describe entries that have no
+// effect. A missing registries.yaml is not an error.
 func CheckRegistries(path string) (warnings []string, err error) {
 	r, err := readRegistries(path)
 	if err != nil {
@@ -75,7 +75,7 @@ func CheckRegistries(path string) (warnings []string, err error) {
 	return r.warnings, nil
 }
 
-// readRegistries reads the file; without one, or without a path, there are no mirrors and no credentials.
+// readRegistries reads the file. If path is empty or does not exist, there are no mirrors and no credentials.
 func readRegistries(path string) (*registries, error) {
 	if path == "" {
 		return &registries{}, nil
@@ -97,7 +97,7 @@ func readRegistries(path string) (*registries, error) {
 	return r, nil
 }
 
-// parseRegistries refuses what it does not know: a misspelt key would silently send a pull to the wrong place.
+// parseRegistries rejects unknown keys, because a typo would silently send a pull to the wrong place.
 func parseRegistries(data []byte) (*registries, error) {
 	r := &registries{}
 	if err := yamlfile.Unmarshal(data, r); err != nil {
@@ -112,7 +112,7 @@ func parseRegistries(data []byte) (*registries, error) {
 		}
 	}
 	r.Mirrors = byHost(r.Mirrors, hubName, func(key, winner string, _ *mirror, _ mirror) {
-		r.warn("mirrors: %q is not used, because %q names the same registry", key, winner)
+		r.warn("mirrors: %q is not used, because %q refers to the same registry", key, winner)
 	})
 	for host, c := range r.Configs {
 		if err := r.checkHostConfig(host, c); err != nil {
@@ -120,14 +120,16 @@ func parseRegistries(data []byte) (*registries, error) {
 		}
 	}
 	r.Configs = byHost(r.Configs, hubAlias, func(key, winner string, kept *hostConfig, c hostConfig) {
-		if c.Auth != nil && kept.Auth != nil && *c.Auth != *kept.Auth || c.TLS != nil && kept.TLS != nil && *c.TLS != *kept.TLS {
-			r.warn("configs: %q gives way to %q, which names the same host", key, winner)
+		authConflicts := c.Auth != nil && kept.Auth != nil && *c.Auth != *kept.Auth
+		tlsConflicts := c.TLS != nil && kept.TLS != nil && *c.TLS != *kept.TLS
+		if authConflicts || tlsConflicts {
+			r.warn("configs: %q is overridden by %q, which refers to the same host", key, winner)
 		}
 		kept.Auth = cmp.Or(kept.Auth, c.Auth)
 		kept.TLS = cmp.Or(kept.TLS, c.TLS)
 	})
 	for host := range r.Auths {
-		r.warn("auths: %q is not used; move it to configs, below the key auth", host)
+		r.warn("auths: %q is not used; move it to configs, under the auth key", host)
 	}
 	return r, nil
 }
@@ -136,7 +138,7 @@ func (r *registries) warn(format string, args ...any) {
 	r.warnings = append(r.warnings, fmt.Sprintf(format, args...))
 }
 
-// hostKey gives all spellings of a host one key. A key of configs may be a URL, as in k3s' manual.
+// hostKey maps all spellings of a host to one key. A key in configs may be a URL, as in the k3s documentation.
 func hostKey(host string) string {
 	if u, err := url.Parse(host); err == nil && strings.Contains(host, "://") && u.User == nil {
 		host = u.Host
@@ -148,17 +150,19 @@ func hostKey(host string) string {
 	return host
 }
 
-// byHost indexes the entries by hostKey. Of several spellings the preferred one wins, then the plain one. The function
-// repeated gets each further entry.
-func byHost[T any](entries map[string]T, preferred string, repeated func(key, winner string, kept *T, entry T)) map[string]T {
+// byHost indexes the entries by hostKey. If a host has several spellings, the preferred one wins, followed by the canonical
+// one. onDuplicate is called for each entry that loses.
+func byHost[T any](entries map[string]T, preferred string, onDuplicate func(key, winner string, kept *T, entry T)) map[string]T {
 	rank := func(key string) int { return slices.Index([]string{hostKey(key), preferred}, key) }
+	bestFirst := func(a, b string) int { return cmp.Or(rank(b)-rank(a), cmp.Compare(a, b)) }
+
 	out := map[string]T{}
 	winners := map[string]string{}
-	for _, key := range slices.SortedFunc(maps.Keys(entries), func(a, b string) int { return cmp.Or(rank(b)-rank(a), cmp.Compare(a, b)) }) {
+	for _, key := range slices.SortedFunc(maps.Keys(entries), bestFirst) {
 		host := hostKey(key)
 		kept, found := out[host]
 		if found {
-			repeated(key, winners[host], &kept, entries[key])
+			onDuplicate(key, winners[host], &kept, entries[key])
 		} else {
 			kept = entries[key]
 			winners[host] = key
@@ -189,16 +193,19 @@ func (r *registries) checkHostConfig(host string, c hostConfig) error {
 	if err := checkHost(hostKey(host)); err != nil {
 		return err
 	}
-	if a := c.Auth; a != nil && a.Username != "" && a.Password == "" && a.Auth == "" && a.IdentityToken == "" {
-		r.warn("configs: %q has a username and no password; put a password that begins with # in quotes", host)
-	} else if a != nil && a.Username != "" && a.Password != "" && a.Auth != "" {
-		r.warn("configs: %q has both a password and auth; auth is not used", host)
+	if a := c.Auth; a != nil && a.Username != "" {
+		switch {
+		case a.Password == "" && a.Auth == "" && a.IdentityToken == "":
+			r.warn("configs: %q has a username but no password; if the password starts with #, put it in quotes", host)
+		case a.Password != "" && a.Auth != "":
+			r.warn("configs: %q has both a password and auth; auth is not used", host)
+		}
 	}
 	if host != anyRegistry && strings.Contains(host, anyRegistry) {
-		r.warn("configs: %q matches no host; only * alone is a wildcard", host)
+		r.warn("configs: %q matches no host; the only supported wildcard is * by itself", host)
 	}
 	if t := c.TLS; t != nil && (t.CertFile == "") != (t.KeyFile == "") {
-		return errors.New("tls: cert_file and key_file need each other")
+		return errors.New("tls: cert_file and key_file must be set together")
 	}
 	if _, err := c.credentials(); err != nil {
 		return fmt.Errorf("auth: %w", err)
@@ -216,7 +223,7 @@ func checkHost(host string) error {
 	return nil
 }
 
-// readFiles reads the certificates, so that a file that is missing is told with its key.
+// readFiles loads the certificates up front, so that the error for a missing file can show the key that refers to it.
 func (r *registries) readFiles() error {
 	for host, c := range r.Configs {
 		if c.TLS == nil {
@@ -232,22 +239,22 @@ func (r *registries) readFiles() error {
 				c.tls.RootCAs = x509.NewCertPool()
 			}
 			if !c.tls.RootCAs.AppendCertsFromPEM(pem) {
-				return fmt.Errorf("configs: %q: tls: ca_file: %s has no certificate in PEM form", host, c.TLS.CAFile)
+				return fmt.Errorf("configs: %q: tls: ca_file: %s contains no PEM certificate", host, c.TLS.CAFile)
 			}
 		}
 		if c.TLS.CertFile != "" {
-			own, err := tls.LoadX509KeyPair(c.TLS.CertFile, c.TLS.KeyFile)
+			clientCert, err := tls.LoadX509KeyPair(c.TLS.CertFile, c.TLS.KeyFile)
 			if err != nil {
 				return fmt.Errorf("configs: %q: tls: cert_file, key_file: %w", host, err)
 			}
-			c.tls.Certificates = []tls.Certificate{own}
+			c.tls.Certificates = []tls.Certificate{clientCert}
 		}
 		r.Configs[host] = c
 	}
 	return nil
 }
 
-// config is that of a host, or what holds for all others.
+// config returns a host's settings, or the "*" entry if the host has none.
 func (r *registries) config(host string) hostConfig {
 	if c, ok := r.Configs[hostKey(host)]; ok {
 		return c
@@ -266,7 +273,7 @@ func (c hostConfig) credentials() (Auth, error) {
 	plain, err := base64.StdEncoding.DecodeString(c.Auth.Auth)
 	user, password, ok := strings.Cut(string(plain), ":")
 	if err != nil || !ok {
-		return Auth{}, errors.New("auth must be the base64 form of USERNAME:PASSWORD")
+		return Auth{}, errors.New("auth must be the base64 encoding of USERNAME:PASSWORD")
 	}
 	if out.Username == "" || out.Password == "" { // containerd prefers the username
 		out.Username = user
@@ -284,13 +291,14 @@ type endpoint struct {
 	mirror     bool
 }
 
-// parseEndpoint reads a mirror's URL as k3s does: without a scheme it is https, or http on this machine itself
-// unless the port is 443. Without a path it is /v2.
+// parseEndpoint parses a mirror's URL like k3s does. The scheme defaults to https, except that a loopback address defaults
+// to http unless its port is 443. The path defaults to /v2.
 func parseEndpoint(text string) (*url.URL, error) {
 	if !strings.Contains(text, "://") {
 		scheme := "https://"
 		host, _, _ := strings.Cut(text, "/")
-		if _, port, _ := net.SplitHostPort(host); isLoopback(host) && port != "443" {
+		_, port, _ := net.SplitHostPort(host)
+		if isLoopback(host) && port != "443" {
 			scheme = "http://"
 		}
 		text = scheme + text
@@ -303,7 +311,7 @@ func parseEndpoint(text string) (*url.URL, error) {
 		return nil, errors.New("it must begin with https:// or http://")
 	}
 	if u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return nil, errors.New("it must be a URL of a host and perhaps a path; credentials belong in configs")
+		return nil, errors.New("it must be a URL with a host and an optional path; credentials belong in configs")
 	}
 	if _, err := name.NewRegistry(u.Host); err != nil {
 		return nil, err
@@ -318,20 +326,20 @@ func parseEndpoint(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// endpoints are where an image may come from, in the order in which they are tried: its mirrors, then its registry.
-// What a pod's own secrets hold is for the registry that the image names, and no mirror gets it.
-// holt.local has only the endpoints of its own entries. It counts as a host only if configs names it.
+// endpoints returns the places to pull an image from, in order: its mirrors, then its registry. The pod's credentials are
+// meant for the registry in the image's name, so mirrors never get them. holt.local uses only the endpoints of its own
+// entries, and counts as a real host only if configs lists it.
 func (r *registries) endpoints(ref name.Reference, auth Auth) ([]endpoint, error) {
 	repo := ref.Context()
 	host := repo.RegistryStr()
 	m, ok := r.Mirrors[hostKey(host)]
 	_, configured := r.Configs[hostKey(host)]
-	isHost := configured || !isOfCluster(ref)
+	isHost := configured || !isClusterImage(ref)
 	if !ok && isHost {
 		m = r.Mirrors[anyRegistry]
 	}
 	var out []endpoint
-	itself := false
+	hasUpstream := false
 	for _, text := range m.Endpoints {
 		u, err := parseEndpoint(text)
 		if err != nil {
@@ -345,24 +353,26 @@ func (r *registries) endpoints(ref name.Reference, auth Auth) ([]endpoint, error
 		if e.auth, err = r.authFor(u.Host, !e.mirror, auth); err != nil {
 			return nil, err
 		}
-		itself = itself || !e.mirror && e.repository == repo.RepositoryStr()
+		if !e.mirror && e.repository == repo.RepositoryStr() {
+			hasUpstream = true
+		}
 		out = append(out, e)
 	}
-	if itself || !isHost {
+	if hasUpstream || !isHost {
 		return out, nil
 	}
 	last := endpoint{url: &url.URL{Scheme: "https", Host: host, Path: "/v2"}, repository: repo.RepositoryStr()}
 	if isLoopback(host) {
-		last.url.Scheme = "" // whichever it speaks
+		last.url.Scheme = "" // allow both HTTP and HTTPS
 	}
 	var err error
 	last.auth, err = r.authFor(host, true, auth)
 	return append(out, last), err
 }
 
-func (r *registries) authFor(host string, itself bool, pods Auth) (Auth, error) {
-	if itself && pods.AuthConfig != (authn.AuthConfig{}) {
-		return pods, nil
+func (r *registries) authFor(host string, isUpstream bool, podAuth Auth) (Auth, error) {
+	if isUpstream && podAuth.AuthConfig != (authn.AuthConfig{}) {
+		return podAuth, nil
 	}
 	return r.config(host).credentials()
 }

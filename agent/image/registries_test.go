@@ -71,7 +71,7 @@ func TestEntriesWithoutEffectGetAWarning(t *testing.T) {
 		"configs: {a.b: {auth: {username: u, password: #p\n}}}":                                  "no password",
 		"configs: {a.b: {auth: {username: u, password: p, auth: YTpi}}}":                         "auth is not used",
 		"mirrors: {index.docker.io: {endpoint: [a.b]}, docker.io: {endpoint: [c.d]}}":            `"index.docker.io" is not used`,
-		"configs: {docker.io: {auth: {auth: YTpi}}, registry-1.docker.io: {auth: {auth: Yzpk}}}": `"docker.io" gives way`,
+		"configs: {docker.io: {auth: {auth: YTpi}}, registry-1.docker.io: {auth: {auth: Yzpk}}}": `"docker.io" is overridden by`,
 	} {
 		if warnings, err := image.CheckRegistries(registriesFile(t, text)); err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], want) {
 			t.Errorf("%s\ngives %q and %v, want %q", text, warnings, err, want)

@@ -21,13 +21,13 @@ import (
 type Image struct {
 	// ID is the digest of the image's configuration, "sha256:...". For a pushed image it also depends on the namespace.
 	ID string
-	// Digest is that of the manifest of this platform; empty for docker-save archives, which have none.
+	// Digest is the digest of the manifest for this platform. It is empty for docker save archives, which have no digest.
 	Digest string
 	// Names are normalized references, sorted: tags (docker.io/library/x:1) and digests (repo@sha256:...).
 	Names []string
 	// Size is the number of bytes in the image's files, unpacked, shared layers included.
 	Size int64
-	// Config is what the image says about how to run it. It is the image author's: do not trust it.
+	// Config describes how to run the image. It comes from the image's author, so do not trust it.
 	Config ociv1.ImageConfig
 	// Layers are chain IDs, the lowest layer first. Those of a pushed image have a suffix for the namespace.
 	Layers []string
@@ -37,28 +37,28 @@ type Image struct {
 
 // Options tune a Store. The zero value is usable.
 type Options struct {
-	// Registries is the path of a registries.yaml: mirrors, credentials and certificates, in k3s' form. It is read for
-	// each pull, and need not exist. Without it registries are asked themselves, anonymously, and over TLS unless they
-	// are on this machine's loopback.
+	// Registries is the path of a registries.yaml with mirrors, credentials and certificates, in the format of k3s. It is
+	// read for each pull and need not exist. Without it, pulls go directly to the registry, anonymously, and use TLS unless
+	// the registry is on a loopback address.
 	Registries string
-	// Servers give the pushed images.
+	// Servers provide the pushed images.
 	Servers Servers
 	// MaxUnpacked bounds an image's bytes, both of its uncompressed layers and of the files in them.
 	// Zero means 32 GiB.
 	MaxUnpacked int64
-	// MaxEntries bounds the number of files and folders of an image. Zero means two million.
+	// MaxEntries bounds the number of files and directories of an image. Zero means two million.
 	MaxEntries int64
 	// DialTimeout bounds connecting and the TLS handshake, each. Zero means 10 s.
 	DialTimeout time.Duration
 	// ResponseTimeout bounds the wait for a response to begin. Zero means 30 s.
 	ResponseTimeout time.Duration
-	// StallTimeout ends a transfer of which nothing arrives for so long. Zero means 60 s.
+	// StallTimeout aborts a transfer that receives no data for this long. Zero means 60 s.
 	StallTimeout time.Duration
 	// RetryDelay is the delay before the second attempt of a failed transfer; it doubles. Zero means 500 ms.
 	RetryDelay time.Duration
-	// HighPercent and LowPercent are how full the disk has to be for Collect to begin, and to end: 85 and 80 if zero.
+	// HighPercent and LowPercent are the disk usage at which Collect starts and stops. Zero means 85 and 80.
 	HighPercent, LowPercent int
-	// MinAge spares images that were pulled or asked for since. Zero means 2 min.
+	// MinAge protects images that were pulled or looked up within this period. Zero means 2 min.
 	MinAge time.Duration
 }
 
@@ -88,9 +88,9 @@ func (o Options) withDefaults() Options {
 // retryBackoff has no maximum, because a transfer is tried only a few times.
 func (o Options) retryBackoff() backoff.Policy { return backoff.Policy{First: o.RetryDelay} }
 
-// Store holds a node's images. Make one with Open.
+// Store holds a node's images. Create one with Open.
 type Store struct {
-	dir       folder
+	dir       storeDir
 	opts      Options
 	log       *slog.Logger
 	lock      *os.File
@@ -98,26 +98,26 @@ type Store struct {
 	layers    *layers
 	catalog   *catalog
 	pulls     *pulls
-	places    chan struct{} // one is taken for each layer at work
+	slots     chan struct{} // semaphore for the layers being unpacked
 	importing sync.Mutex    // serializes imports, and guards imports.json
-	warned    sync.Map      // the warnings about registries.yaml that are in the log
+	warned    sync.Map      // warnings about registries.yaml that have already been logged
 }
 
-// Open takes the folder dir, making it if need be, and sweeps what a crash may have left there. It fails if
-// another process holds the folder.
+// Open creates dir if necessary, locks it, and cleans up after any earlier crash. It fails if another process holds the
+// lock.
 func Open(dir string, opts Options, log *slog.Logger) (*Store, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, fmt.Errorf("image store: %w", err)
 	}
-	d := folder(dir)
+	d := storeDir(dir)
 	for _, sub := range []string{dir, d.images(), d.layers(), d.mounts(), d.tmp()} {
 		if err := os.MkdirAll(sub, 0o700); err != nil {
 			return nil, fmt.Errorf("image store: %w", err)
 		}
 	}
-	// Layers keep setuid bits: a user of the node must not reach them even if the folder was made with
-	// wider permissions.
+	// Layers keep their setuid bits, so the node's users must not be able to reach them, even if the directory was created
+	// with wider permissions.
 	if err := os.Chmod(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("image store: %w", err)
 	}
@@ -128,18 +128,27 @@ func Open(dir string, opts Options, log *slog.Logger) (*Store, error) {
 	opts = opts.withDefaults()
 	c := newCatalog(d, log)
 	unsynced, err := newUnsyncedLayers(d, log)
-	if err == nil {
-		err = c.recover()
-	}
-	var salt []byte
-	if err == nil {
-		salt, err = d.readSalt()
-	}
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	return &Store{dir: d, opts: opts, log: log, lock: lock, salt: salt, catalog: c, pulls: newPulls(), places: make(chan struct{}, parallelAll),
-		layers: &layers{dir: d, log: log, retry: opts.retryBackoff(), unsynced: unsynced}}, nil
+	if err := c.recover(); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	salt, err := d.readSalt()
+	if err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return &Store{
+		dir:     d,
+		opts:    opts,
+		log:     log,
+		lock:    lock,
+		salt:    salt,
+		catalog: c,
+		pulls:   newPulls(),
+		slots:   make(chan struct{}, parallelLayersTotal),
+		layers:  &layers{dir: d, log: log, retry: opts.retryBackoff(), unsynced: unsynced},
+	}, nil
 }
 
 func lockFile(path string) (*os.File, error) {
@@ -149,14 +158,14 @@ func lockFile(path string) (*os.File, error) {
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = f.Close()
-		return nil, fmt.Errorf("image store %s is in use by another process; stop it, or choose another folder: %w",
+		return nil, fmt.Errorf("image store %s is in use by another process; stop it, or choose another directory: %w",
 			filepath.Dir(path), err)
 	}
 	return f, nil
 }
 
-// Close ends the pulls in progress, waits for them and releases the folder. Mounts stay. It may be called
-// twice.
+// Close cancels the pulls in progress, waits for them and unlocks the directory. Mounts stay in place. It is safe to call
+// Close twice.
 func (s *Store) Close() error {
 	if !s.pulls.close() {
 		return nil
@@ -174,12 +183,12 @@ func (s *Store) imported(ref string) (Image, bool) {
 	return s.catalog.lookup(ref, func(r *record) bool { return r.Pinned })
 }
 
-// List gives all images, ordered by ID.
+// List returns all images, ordered by ID.
 func (s *Store) List() []Image { return s.catalog.list() }
 
-// Remove takes a name away from its image; with its last tag, or by ID or digest, the image goes, and with it
-// the layers that no other image has. The error is ErrNotFound if there is no such image, and ErrInUse if it would go
-// and is mounted.
+// Remove removes a name from its image. If ref is the image's last tag, its ID or a digest, Remove deletes the image and
+// the layers that no other image uses. It returns ErrNotFound if there is no such image, and ErrInUse instead of deleting a
+// mounted image.
 func (s *Store) Remove(ctx context.Context, ref string) error {
 	if err := ctx.Err(); err != nil {
 		return err

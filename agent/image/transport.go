@@ -15,12 +15,12 @@ import (
 	"time"
 )
 
-// gate is the way of one pull to the network. It sends requests to the endpoint with what registries.yaml has for it,
-// and bounds what the endpoint can make of the node: others are reached over TLS alone, and none of them on the node
-// itself. So a registry can neither send credentials in the clear nor have the node call its own local services.
-type gate struct {
+// endpointTransport carries the requests of one pull. It applies the endpoint's settings from registries.yaml, and
+// restricts where the endpoint can redirect the node: other hosts must use TLS and must not be the node itself. So a
+// registry can neither make the node send credentials in clear text nor make it call its own local services.
+type endpointTransport struct {
 	endpoint   endpoint
-	upstream   string // the registry that the image's name has
+	upstream   string // the registry in the image's name
 	registries *registries
 	opts       Options
 
@@ -28,38 +28,42 @@ type gate struct {
 	transports map[string]*http.Transport // by host
 }
 
-// errRefused means that a request was not sent.
-var errRefused = errors.New("refused")
+// errBlocked means that a request was not sent because its destination is not allowed.
+var errBlocked = errors.New("request blocked")
 
-func newGate(e endpoint, upstream string, r *registries, o Options) *gate {
-	return &gate{endpoint: e, upstream: hostKey(upstream), registries: r, opts: o, transports: map[string]*http.Transport{}}
+func newEndpointTransport(e endpoint, upstream string, r *registries, o Options) *endpointTransport {
+	return &endpointTransport{endpoint: e, upstream: hostKey(upstream), registries: r, opts: o, transports: map[string]*http.Transport{}}
 }
 
-func (g *gate) RoundTrip(req *http.Request) (*http.Response, error) {
-	own := req.URL.Host == g.endpoint.url.Host
-	switch scheme := g.endpoint.url.Scheme; {
-	case own && scheme != "" && req.URL.Scheme != scheme:
-		return nil, fmt.Errorf("%w: %s to %s; its endpoint in registries.yaml says otherwise", errRefused, req.URL.Scheme, req.URL.Host)
-	case !own && req.URL.Scheme != "https":
-		return nil, fmt.Errorf("%w: %s sends the pull on to %s without TLS", errRefused, g.endpoint.url.Host, req.URL.Host)
+func (g *endpointTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	toEndpoint := req.URL.Host == g.endpoint.url.Host
+	scheme := g.endpoint.url.Scheme
+	switch {
+	case toEndpoint && scheme != "" && req.URL.Scheme != scheme:
+		return nil, fmt.Errorf("%w: cannot use %s for %s, because its endpoint in registries.yaml has a different scheme",
+			errBlocked, req.URL.Scheme, req.URL.Host)
+	case !toEndpoint && req.URL.Scheme != "https":
+		return nil, fmt.Errorf("%w: %s redirected the pull to %s without TLS", errBlocked, g.endpoint.url.Host, req.URL.Host)
 	}
-	if own {
-		req = g.place(req)
+	if toEndpoint {
+		req = g.rewrite(req)
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())
-	resp, err := g.transport(req, own).RoundTrip(req.WithContext(ctx))
+	resp, err := g.transport(req, toEndpoint).RoundTrip(req.WithContext(ctx))
 	if err != nil {
 		cancel(nil)
 		return nil, err
 	}
-	resp.Body = boundManifest(req, connect(ctx, cancel, resp.Body, g.opts.StallTimeout))
+	resp.Body = limitManifest(req, newStallReader(ctx, cancel, resp.Body, g.opts.StallTimeout))
 	return resp, nil
 }
 
-// place turns a request to a registry's root into one below the endpoint's path, and tells a mirror whose image it is.
-func (g *gate) place(req *http.Request) *http.Request {
+// rewrite moves a request for /v2/ below the endpoint's path. For a mirror, it also adds the upstream registry as the ns
+// parameter.
+func (g *endpointTransport) rewrite(req *http.Request) *http.Request {
 	rest, ok := strings.CutPrefix(req.URL.Path, "/v2/")
-	if !ok || !g.endpoint.mirror && g.endpoint.url.Path == "/v2" {
+	isPlainRegistry := !g.endpoint.mirror && g.endpoint.url.Path == "/v2"
+	if !ok || isPlainRegistry {
 		return req
 	}
 	req = req.Clone(req.Context())
@@ -72,7 +76,7 @@ func (g *gate) place(req *http.Request) *http.Request {
 	return req
 }
 
-func (g *gate) transport(req *http.Request, own bool) *http.Transport {
+func (g *endpointTransport) transport(req *http.Request, toEndpoint bool) *http.Transport {
 	host := req.URL.Host
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -80,8 +84,10 @@ func (g *gate) transport(req *http.Request, own bool) *http.Transport {
 		return t
 	}
 	dialer := &net.Dialer{Timeout: g.opts.DialTimeout}
-	if proxy, err := http.ProxyFromEnvironment(req); !own && proxy == nil && err == nil {
-		dialer.Control = refuseLocal
+	proxy, err := http.ProxyFromEnvironment(req)
+	direct := proxy == nil && err == nil
+	if direct && !toEndpoint {
+		dialer.Control = blockLocalAddresses
 	}
 	t := &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
@@ -90,15 +96,15 @@ func (g *gate) transport(req *http.Request, own bool) *http.Transport {
 		TLSHandshakeTimeout:   g.opts.DialTimeout,
 		ResponseHeaderTimeout: g.opts.ResponseTimeout,
 		IdleConnTimeout:       90 * time.Second,
-		// HTTP/1, as no HTTP/2 is asked for: layers have a connection each and share no window.
+		// This transport uses HTTP/1, so each layer has its own connection and does not share a flow control window.
 		MaxIdleConnsPerHost: parallelLayers,
-		DisableCompression:  true, // a digest is that of what is sent
+		DisableCompression:  true, // digests cover the bytes as they are sent
 	}
 	g.transports[host] = t
 	return t
 }
 
-func (g *gate) close() {
+func (g *endpointTransport) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, t := range g.transports {
@@ -106,35 +112,38 @@ func (g *gate) close() {
 	}
 }
 
-// refuseLocal is asked before each connection, with the address that the name turned out to have.
-func refuseLocal(_, address string, _ syscall.RawConn) error {
+// blockLocalAddresses runs before each connection, with the address that the host name resolved to.
+func blockLocalAddresses(_, address string, _ syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
-	// The kernel takes the unspecified address for the loopback.
-	if ip := to.Addr().Unmap(); err != nil || ip.IsLoopback() || ip.IsUnspecified() || ip.IsLinkLocalUnicast() {
-		return fmt.Errorf("%w: a registry must not send the node to %s", errRefused, address)
+	ip := to.Addr().Unmap()
+	// The kernel treats the unspecified address as loopback.
+	isLocal := ip.IsLoopback() || ip.IsUnspecified() || ip.IsLinkLocalUnicast()
+	if err != nil || isLocal {
+		return fmt.Errorf("%w: a registry may not redirect the node to %s", errBlocked, address)
 	}
 	return nil
 }
 
-// boundManifest limits the answer to a request for a manifest. A repository may itself be named "manifests".
-func boundManifest(req *http.Request, body io.ReadCloser) io.ReadCloser {
+// limitManifest limits the size of a manifest response. It checks only the second-to-last path element, because a
+// repository may itself be named "manifests".
+func limitManifest(req *http.Request, body io.ReadCloser) io.ReadCloser {
 	if path.Base(path.Dir(req.URL.Path)) == "manifests" {
-		return &shortBody{body, maxMetadata}
+		return &limitedBody{body, maxMetadata}
 	}
 	return body
 }
 
-// shortBody bounds a response that is going to be held in memory.
-type shortBody struct {
+// limitedBody bounds a response that is going to be held in memory.
+type limitedBody struct {
 	io.ReadCloser
-	left int64
+	remaining int64
 }
 
-func (b *shortBody) Read(p []byte) (int, error) {
+func (b *limitedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	b.left -= int64(n)
-	if b.left < 0 {
-		return 0, fmt.Errorf("%w: a manifest of more than %d bytes", ErrTooLarge, maxMetadata)
+	b.remaining -= int64(n)
+	if b.remaining < 0 {
+		return 0, fmt.Errorf("%w: its manifest is larger than %d bytes", ErrTooLarge, maxMetadata)
 	}
 	return n, err
 }
@@ -145,5 +154,5 @@ func isLoopback(hostport string) bool {
 		host = hostport
 	}
 	addr, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && addr.IsLoopback()
+	return host == "localhost" || (err == nil && addr.IsLoopback())
 }

@@ -10,7 +10,7 @@ func TestWhichAddressesARegistryMayName(t *testing.T) {
 	for address, refused := range map[string]bool{
 		"169.254.0.7:443": true, "[fe80::7]:443": true, "[::]:443": true, "[::1]:443": true, "192.0.2.7:443": false,
 	} {
-		if err := refuseLocal("tcp", address, nil); errors.Is(err, errRefused) != refused {
+		if err := blockLocalAddresses("tcp", address, nil); errors.Is(err, errBlocked) != refused {
 			t.Errorf("%s: %v", address, err)
 		}
 	}

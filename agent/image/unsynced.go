@@ -16,27 +16,27 @@ import (
 	"github.com/holt-project/holt/internal/testkit/failpoint"
 )
 
-// unsyncedMark is the name of the mark in a layer's folder.
+// unsyncedMark is the name of the mark in a layer's directory.
 const unsyncedMark = "unsettled"
 
-// syncAfter is when the kernel has written most of a new layer by itself (vm.dirty_expire_centisecs).
-const syncAfter = 30 * time.Second
+// syncDelay gives the kernel time to write most of a new layer by itself (vm.dirty_expire_centisecs).
+const syncDelay = 30 * time.Second
 
 // unsyncedLayers syncs new layers in the background, while containers already run from them. Until then a layer is marked
 // with the ID of the boot that unpacked it. After a power cut, layers with another boot's mark are removed and fetched again.
 type unsyncedLayers struct {
-	dir  folder
+	dir  storeDir
 	log  *slog.Logger
 	boot string
 
 	mu     sync.Mutex  // guards the rest
-	timer  *time.Timer // nil if nothing is to be written
+	timer  *time.Timer // nil if no sync is scheduled
 	closed bool
 	work   sync.WaitGroup
 }
 
 // newUnsyncedLayers removes the layers that a power cut may have damaged.
-func newUnsyncedLayers(dir folder, log *slog.Logger) (*unsyncedLayers, error) {
+func newUnsyncedLayers(dir storeDir, log *slog.Logger) (*unsyncedLayers, error) {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return nil, fmt.Errorf("image store: %w", err)
@@ -51,15 +51,16 @@ func newUnsyncedLayers(dir folder, log *slog.Logger) (*unsyncedLayers, error) {
 			s.scheduleSync()
 			continue
 		}
-		log.Warn("a layer may not have reached the disk before the machine stopped; it is removed", "layer", filepath.Base(filepath.Dir(mark)))
-		if err := os.RemoveAll(filepath.Dir(mark)); err != nil {
+		layerDir := filepath.Dir(mark)
+		log.Warn("removing a layer that may not have reached the disk before the machine stopped", "layer", filepath.Base(layerDir))
+		if err := os.RemoveAll(layerDir); err != nil {
 			return nil, fmt.Errorf("image store: %w", err)
 		}
 	}
 	return s, nil
 }
 
-// marks lists the marks of all layers. A mark is a link, because its target is written together with it.
+// marks returns the paths of all marks. A mark is a symlink, because a symlink and its target are written together.
 func (s *unsyncedLayers) marks() ([]string, error) {
 	entries, err := os.ReadDir(s.dir.layers())
 	if err != nil {
@@ -83,7 +84,7 @@ func (s *unsyncedLayers) publish(tmp, chainID string) error {
 		return err
 	}
 	err := os.Rename(tmp, s.dir.layer(chainID))
-	if errors.Is(err, fs.ErrExist) { // it has come from another registry meanwhile
+	if errors.Is(err, fs.ErrExist) { // a pull from another registry finished it first
 		return os.RemoveAll(tmp)
 	}
 	if err != nil {
@@ -101,19 +102,19 @@ func (s *unsyncedLayers) scheduleSync() {
 		return
 	}
 	s.work.Add(1)
-	s.timer = time.AfterFunc(syncAfter, func() {
+	s.timer = time.AfterFunc(syncDelay, func() {
 		defer s.work.Done()
 		s.mu.Lock()
 		s.timer = nil
 		s.mu.Unlock()
 		if err := s.sync(); err != nil {
-			s.log.Warn("layers may not be on the disk yet", "error", err)
+			s.log.Warn("cannot sync new layers to disk; will retry", "error", err)
 			s.scheduleSync()
 		}
 	})
 }
 
-// sync writes everything to the disk, and then takes the marks off that were there before.
+// sync flushes the file system, and then removes the marks that existed before the flush began.
 func (s *unsyncedLayers) sync() error {
 	marks, err := s.marks()
 	if err != nil || len(marks) == 0 {

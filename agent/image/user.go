@@ -15,14 +15,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxAccounts bounds /etc/passwd and /etc/group of an image, in bytes.
-const maxAccounts = 16 << 20
+// maxAccountFileSize limits how many bytes of an image's /etc/passwd and /etc/group are read.
+const maxAccountFileSize = 16 << 20
 
-// ResolveUser turns an image's or a container's user ("", "name", "uid", "name:group", "uid:gid" and mixes) into
-// numbers, as containerd does. Names and the user's supplementary groups come from the root file system's own
-// /etc/passwd and /etc/group. A number need not be listed there; its group is then 0. Numbers above
-// 2^31-1, which runtimes would wrap around (CVE-2024-40635), are errors, also in those files. Links in rootfs
-// lead nowhere outside it.
+// ResolveUser converts the user of an image or container ("", "name", "uid", "name:group", "uid:gid" or a mix) to numeric
+// IDs, like containerd does. Names and supplementary groups come from /etc/passwd and /etc/group in rootfs. A numeric user
+// need not be listed there, and then gets group 0. IDs above 2^31-1 are errors, even in those files, because runtimes would
+// wrap them around (CVE-2024-40635). Symlinks cannot lead outside rootfs.
 func (s *Store) ResolveUser(rootfs, user string) (uid, gid uint32, groups []uint32, err error) {
 	uid, gid, groups, err = resolveUser(rootfs, user)
 	if err != nil {
@@ -54,8 +53,8 @@ type account struct {
 	uid, gid uint32
 }
 
-// findUser looks for a number by number and for a name by name: an account called "1000" that is root must not
-// be taken for the number.
+// findUser looks up a numeric user by UID and any other user by name. Otherwise a root account named "1000" could be
+// mistaken for UID 1000.
 func findUser(rootfs, want string) (account, error) {
 	number, numeric, err := parseNumber(want)
 	if err != nil {
@@ -63,17 +62,17 @@ func findUser(rootfs, want string) (account, error) {
 	}
 	found := account{uid: number}
 	err = eachLine(rootfs, "etc/passwd", 4, func(fields []string) (bool, error) {
-		uid, ok, err := parseNumber(fields[2])
+		uid, uidNumeric, uidErr := parseNumber(fields[2])
 		if numeric {
-			if err != nil || !ok || uid != number {
+			if uidErr != nil || !uidNumeric || uid != number {
 				return false, nil
 			}
 		} else if fields[0] != want {
 			return false, nil
 		}
-		gid, gok, gerr := parseNumber(fields[3])
-		if err := errors.Join(err, gerr); err != nil || !ok || !gok {
-			return false, fmt.Errorf("/etc/passwd: bad numbers in the line of %q: %w", fields[0], errors.Join(err, errNotNumber))
+		gid, gidNumeric, gidErr := parseNumber(fields[3])
+		if err := errors.Join(uidErr, gidErr); err != nil || !uidNumeric || !gidNumeric {
+			return false, fmt.Errorf("/etc/passwd: invalid UID or GID for %q: %w", fields[0], errors.Join(err, errNotNumber))
 		}
 		found = account{name: fields[0], uid: uid, gid: gid}
 		return true, nil
@@ -104,7 +103,7 @@ func findGroup(rootfs, want string) (uint32, error) {
 	return number, err
 }
 
-// memberships gives the groups that list the user, in ascending order.
+// memberships returns the groups that list the user, in ascending order.
 func memberships(rootfs, user string) ([]uint32, error) {
 	if user == "" {
 		return nil, nil
@@ -125,14 +124,14 @@ func memberships(rootfs, user string) ([]uint32, error) {
 func groupNumber(fields []string) (uint32, error) {
 	gid, ok, err := parseNumber(fields[2])
 	if err != nil || !ok {
-		return 0, fmt.Errorf("/etc/group: bad number in the line of %q: %w", fields[0], errors.Join(err, errNotNumber))
+		return 0, fmt.Errorf("/etc/group: invalid GID for %q: %w", fields[0], errors.Join(err, errNotNumber))
 	}
 	return gid, nil
 }
 
 var errNotNumber = errors.New("not a number from 0 to 2147483647")
 
-// parseNumber tells a number from a name; numeric strings out of range are errors rather than names.
+// parseNumber distinguishes a numeric ID from a name. A number that is out of range is an error, not a name.
 func parseNumber(s string) (n uint32, numeric bool, err error) {
 	digits := strings.TrimPrefix(strings.TrimPrefix(s, "-"), "+")
 	if digits == "" || strings.Trim(digits, "0123456789") != "" {
@@ -145,9 +144,9 @@ func parseNumber(s string) (n uint32, numeric bool, err error) {
 	return uint32(v), true, nil
 }
 
-// eachLine calls visit with the fields of each line that has at least min of them, until it says that it is
-// done. A file that does not exist has no lines.
-func eachLine(rootfs, name string, min int, visit func(fields []string) (done bool, err error)) error {
+// eachLine calls visit with the fields of each line that has at least minFields of them, until visit reports that it is
+// done. A missing file counts as empty.
+func eachLine(rootfs, name string, minFields int, visit func(fields []string) (done bool, err error)) error {
 	f, err := openInside(rootfs, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -156,12 +155,12 @@ func eachLine(rootfs, name string, min int, visit func(fields []string) (done bo
 		return fmt.Errorf("/%s: %w", name, err)
 	}
 	defer f.Close()
-	lines := bufio.NewScanner(io.LimitReader(f, maxAccounts))
+	lines := bufio.NewScanner(io.LimitReader(f, maxAccountFileSize))
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
 		line := strings.TrimSpace(lines.Text())
 		fields := strings.Split(line, ":")
-		if strings.HasPrefix(line, "#") || len(fields) < min {
+		if strings.HasPrefix(line, "#") || len(fields) < minFields {
 			continue
 		}
 		if done, err := visit(fields); done || err != nil {
@@ -174,8 +173,8 @@ func eachLine(rootfs, name string, min int, visit func(fields []string) (done bo
 	return nil
 }
 
-// openInside opens a regular file with rootfs for its root: absolute links and ".." stay inside. Opening a pipe
-// does not block.
+// openInside opens a regular file as if rootfs were the root, so absolute symlinks and ".." stay inside it. It does not
+// block on a named pipe.
 func openInside(rootfs, name string) (*os.File, error) {
 	root, err := os.Open(rootfs)
 	if err != nil {

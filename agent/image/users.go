@@ -18,8 +18,9 @@ type mountOptions struct {
 	root   int
 }
 
-// ForUsers gives an image's files to the users of a namespace at a path: what belongs to 0 in the image is its root's. That
-// is the number root on the machine. It takes file systems whose mounts can be mapped (ext4, xfs, btrfs; Linux 5.19).
+// ForUsers maps the owners of an image's files into the user namespace at the path userns, so that files of UID 0 belong to
+// the namespace's root. root is that user's ID on the host. It requires Linux 5.19 and a file system that supports
+// ID-mapped mounts (ext4, xfs or btrfs).
 func ForUsers(userns string, root int) MountOption {
 	return func(o *mountOptions) {
 		o.userns = userns
@@ -27,8 +28,8 @@ func ForUsers(userns string, root int) MountOption {
 	}
 }
 
-// mapLayers mounts the layers for the namespace's users in dir/mapped, under the names of their links in dir/lower. undo
-// unmounts them, which an overlay over them does not notice.
+// mapLayers creates an ID-mapped mount of each layer in dir/mapped, named like its symlink in dir/lower. undo unmounts
+// them, which does not affect an overlay that already uses them.
 func mapLayers(dir string, lowers int, userns string) (undo func() error, err error) {
 	users, err := os.Open(userns)
 	if err != nil {
@@ -38,7 +39,7 @@ func mapLayers(dir string, lowers int, userns string) (undo func() error, err er
 	undo = func() error {
 		var errs []error
 		for i := range lowers {
-			err := unix.Unmount(filepath.Join(dir, mappedIn, strconv.Itoa(i)), unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+			err := unix.Unmount(filepath.Join(dir, mappedDirName, strconv.Itoa(i)), unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 			if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 				errs = append(errs, err)
 			}
@@ -47,7 +48,7 @@ func mapLayers(dir string, lowers int, userns string) (undo func() error, err er
 	}
 	for i := range lowers {
 		name := strconv.Itoa(i)
-		if err := mapLayer(filepath.Join(dir, lowerIn, name), filepath.Join(dir, mappedIn, name), int(users.Fd())); err != nil {
+		if err := mapLayer(filepath.Join(dir, lowerDirName, name), filepath.Join(dir, mappedDirName, name), int(users.Fd())); err != nil {
 			return nil, errors.Join(err, undo())
 		}
 	}
@@ -65,7 +66,8 @@ func mapLayer(from, to string, users int) error {
 	defer unix.Close(layer)
 	attr := &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(users)}
 	if err := unix.MountSetattr(layer, "", unix.AT_EMPTY_PATH, attr); err != nil {
-		return fmt.Errorf("the file system of %s cannot give its files to other users (it takes ext4, xfs or btrfs, and Linux 5.19): %w", from, err)
+		return fmt.Errorf("the file system of %s does not support ID-mapped mounts (they need ext4, xfs or btrfs, and Linux 5.19): %w",
+			from, err)
 	}
 	if err := unix.MoveMount(layer, "", unix.AT_FDCWD, to, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
 		return fmt.Errorf("mount layer %s: %w", from, err)

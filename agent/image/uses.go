@@ -12,17 +12,18 @@ import (
 	"time"
 )
 
-// use notes that dir is a mount of an image, so that the image stays. The note is a link from mounts/ to dir, and
-// is true for as long as dir exists.
+// use records that an image is mounted in dir, which protects it from removal. The record is a symlink from mounts/ to dir,
+// and is valid for as long as dir exists.
 func (c *catalog) use(id, dir string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	r := c.records[id]
-	switch holder, taken := c.mounts[dir]; {
+	holder, taken := c.mounts[dir]
+	switch {
 	case r == nil:
-		return fmt.Errorf("%w: it was removed, pull it again", ErrNotFound)
+		return fmt.Errorf("%w: it was removed; pull it again", ErrNotFound)
 	case taken && holder != id:
-		return fmt.Errorf("%s holds the file system of another image; unmount it first", dir)
+		return otherImageError(dir)
 	case taken:
 		return nil
 	}
@@ -33,7 +34,7 @@ func (c *catalog) use(id, dir string) error {
 	return nil
 }
 
-// release takes back what use noted, once dir is gone.
+// release undoes use. Call it after dir has been removed.
 func (c *catalog) release(dir string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -51,16 +52,16 @@ func (c *catalog) release(dir string) error {
 	return nil
 }
 
-// touch notes that an image was used until now. The time of its record's file is what the next process knows of it.
-// It needs mu held.
+// touch marks an image as just used. It stores the time as the record's modification time, so that it survives a restart.
+// The caller must hold mu.
 func (c *catalog) touch(r *record) {
 	r.used = time.Now()
 	if err := os.Chtimes(c.dir.record(r.ID), time.Time{}, r.used); err != nil {
-		c.log.Warn("the last use of an image is not noted", "image", r.ID, "error", err)
+		c.log.Warn("cannot record when an image was last used", "image", r.ID, "error", err)
 	}
 }
 
-// mounted counts the mounts of an image. It needs mu held.
+// mounted counts the mounts of an image. The caller must hold mu.
 func (c *catalog) mounted(id string) int {
 	n := 0
 	for _, used := range c.mounts {
@@ -71,7 +72,7 @@ func (c *catalog) mounted(id string) int {
 	return n
 }
 
-// recoverUses reads the links of earlier processes, and removes those whose folder is gone.
+// recoverUses reads the links of earlier processes, and removes those whose directory is gone.
 func (c *catalog) recoverUses() error {
 	entries, err := os.ReadDir(c.dir.mounts())
 	if err != nil {
@@ -96,8 +97,8 @@ func (c *catalog) recoverUses() error {
 	return nil
 }
 
-// use is the link that stands for one mount of an image.
-func (d folder) use(id, dir string) string {
+// use returns the path of the symlink that records one mount of an image.
+func (d storeDir) use(id, dir string) string {
 	sum := sha256.Sum256([]byte(dir))
 	return filepath.Join(d.mounts(), strings.TrimPrefix(id, "sha256:")+"."+hex.EncodeToString(sum[:16]))
 }

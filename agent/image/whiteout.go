@@ -11,20 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// How layers say that something of a lower layer is gone (OCI image-spec, layer.md, "Whiteouts").
+// These names mark something in a lower layer as deleted (OCI image-spec, layer.md, "Whiteouts").
 const (
 	whiteoutPrefix = ".wh."
 	opaqueMarker   = ".wh..wh..opq"
 )
 
-// convert writes whiteouts as overlayfs has them: a 0:0 character device hides one name, an attribute hides all
-// that a folder has below. It is called with the place on disk, inside the layer, of each entry, and tells
-// whether the entry itself is still to be written.
+// convert writes whiteouts in the format of overlayfs: a 0:0 character device hides one name, and the opaque attribute
+// hides everything that lower layers have in a directory. It is called with each entry's path on disk, and reports whether
+// the entry itself still has to be written.
 //
-// Whiteouts concern lower layers only, wherever in the archive they stand: what this layer itself has at that
-// place stays, and if it is a folder, it hides the lower one.
+// A whiteout affects only lower layers, regardless of its position in the archive. If this layer has its own entry at that
+// path, the entry stays, and a directory then hides the lower one.
 func (w *layerWriter) convert(hdr *tar.Header, path string) (bool, error) {
-	w.pass(filepath.Dir(path))
+	w.recordParents(filepath.Dir(path))
 	dir, base := filepath.Split(path)
 	if base == opaqueMarker {
 		return false, setOpaque(dir)
@@ -36,14 +36,15 @@ func (w *layerWriter) convert(hdr *tar.Header, path string) (bool, error) {
 		}
 		delete(w.whiteouts, path)
 		if hdr.Typeflag == tar.TypeDir {
-			w.own[path] = true
+			w.explicit[path] = true
 		} else {
-			delete(w.own, path)
+			delete(w.explicit, path)
 		}
 		return true, nil
 	}
 	target := filepath.Join(dir, original)
-	switch info, err := os.Lstat(target); {
+	info, err := os.Lstat(target)
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		w.whiteouts[target] = true
 		return false, unix.Mknod(target, unix.S_IFCHR, 0)
@@ -55,9 +56,9 @@ func (w *layerWriter) convert(hdr *tar.Header, path string) (bool, error) {
 	return false, nil
 }
 
-// openWhiteouts turns whiteouts among the parents of name into opaque folders: the layer deleted something and
-// put a folder in its place. It stops at anything that is not a folder, so that it never acts through a link
-// that has since replaced one.
+// openWhiteouts turns any whiteouts among the parents of name into opaque directories, for a layer that deletes something
+// and puts a directory in its place. It stops at anything that is not a directory, so it never follows a symlink that has
+// replaced one.
 func (w *layerWriter) openWhiteouts(name string) error {
 	if len(w.whiteouts) == 0 {
 		return nil
@@ -73,13 +74,13 @@ func (w *layerWriter) openWhiteouts(name string) error {
 				return err
 			}
 		default:
-			return nil // what cannot be made is for the unpacking itself to find out
+			return nil // if the entry cannot be created, unpacking it will report that
 		}
 	}
 	return nil
 }
 
-// openWhiteout replaces a whiteout by an opaque folder. The folders above it must not be links.
+// openWhiteout replaces a whiteout with an opaque directory. The directories above it must not be links.
 func (w *layerWriter) openWhiteout(path string) error {
 	delete(w.whiteouts, path)
 	info, err := os.Lstat(path)
@@ -89,11 +90,11 @@ func (w *layerWriter) openWhiteout(path string) error {
 	if err := os.Remove(path); err != nil {
 		return err
 	}
-	w.own[path] = true // it hides what is below, so there is nothing to inherit
+	w.explicit[path] = true // it hides what is below, so there is nothing to inherit
 	if err := os.Mkdir(path, 0o755); err != nil {
 		return err
 	}
-	if err := os.Chmod(path, 0o755); err != nil { // whatever the umask
+	if err := os.Chmod(path, 0o755); err != nil { // override the umask
 		return err
 	}
 	return setOpaque(path)

@@ -17,54 +17,56 @@ import (
 	"github.com/holt-project/holt/agent/image"
 )
 
-// maxAnswer bounds what an error may be long.
-const maxAnswer = 64 << 10
+// maxErrorSize limits how much of an error response is read.
+const maxErrorSize = 64 << 10
 
-// Client asks the agent of one run folder.
+// Client sends requests to the agent that uses a given run directory.
 type Client struct {
 	runDir string
 	http   *http.Client
 }
 
-// New makes a client; nothing is asked yet.
+// New returns a client. It does not connect yet.
 func New(runDir string) *Client {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", socket(runDir))
 	}
-	return &Client{runDir: runDir, http: &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
+	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true}
+	return &Client{runDir: runDir, http: &http.Client{Transport: transport}}
 }
 
-// List gives the agent's images, ordered by ID.
+// List returns the agent's images, ordered by ID.
 func (c *Client) List(ctx context.Context) ([]image.Image, error) {
-	body, err := c.ask(ctx, http.MethodGet, "images", nil)
+	body, err := c.request(ctx, http.MethodGet, "images", nil)
 	if err != nil {
 		return nil, err
 	}
 	var images []image.Image
-	return images, errors.Join(json.NewDecoder(body).Decode(&images), body.Close())
+	err = json.NewDecoder(body).Decode(&images)
+	return images, errors.Join(err, body.Close())
 }
 
-// Remove takes a name away from its image, as image.Store does.
+// Remove removes a name from its image, like image.Store.Remove.
 func (c *Client) Remove(ctx context.Context, ref string) error {
-	body, err := c.ask(ctx, http.MethodDelete, "images", url.Values{"ref": {ref}})
+	body, err := c.request(ctx, http.MethodDelete, "images", url.Values{"ref": {ref}})
 	if err != nil {
 		return err
 	}
 	return body.Close()
 }
 
-// Pull fetches an image with the agent's registries.yaml, and calls report now and then. It ends with ctx.
+// Pull fetches an image with the agent's registries.yaml, and calls report periodically. Canceling ctx cancels the pull.
 func (c *Client) Pull(ctx context.Context, ref string, report func(Update)) ([]image.Image, error) {
-	return c.work(ctx, "pull", url.Values{"ref": {ref}}, report)
+	return c.runOperation(ctx, "pull", url.Values{"ref": {ref}}, report)
 }
 
 // Import imports the archive at an absolute path.
 func (c *Client) Import(ctx context.Context, path string) ([]image.Image, error) {
-	return c.work(ctx, "import", url.Values{"path": {path}}, func(Update) {})
+	return c.runOperation(ctx, "import", url.Values{"path": {path}}, func(Update) {})
 }
 
-func (c *Client) work(ctx context.Context, what string, query url.Values, report func(Update)) ([]image.Image, error) {
-	body, err := c.ask(ctx, http.MethodPost, what, query)
+func (c *Client) runOperation(ctx context.Context, route string, query url.Values, report func(Update)) ([]image.Image, error) {
+	body, err := c.request(ctx, http.MethodPost, route, query)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +75,7 @@ func (c *Client) work(ctx context.Context, what string, query url.Values, report
 	for {
 		var u Update
 		if err := updates.Decode(&u); err != nil {
-			return nil, fmt.Errorf("the agent has ended: %w", err)
+			return nil, fmt.Errorf("lost the connection to the agent: %w", err)
 		}
 		switch {
 		case u.Error != "":
@@ -85,24 +87,25 @@ func (c *Client) work(ctx context.Context, what string, query url.Values, report
 	}
 }
 
-// ask gives the body of an answer that is no error.
-func (c *Client) ask(ctx context.Context, method, what string, query url.Values) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "http://agent/"+what+"?"+query.Encode(), nil)
+// request sends a request and returns the response body. It converts any status other than 200 to an error.
+func (c *Client) request(ctx context.Context, method, route string, query url.Values) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://agent/"+route+"?"+query.Encode(), nil)
 	if err != nil {
 		return nil, err
 	}
 	resp, err := c.http.Do(req)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
-		return nil, fmt.Errorf("no agent runs with the run folder %s; start it, or name its folder with --run-dir", c.runDir)
+		return nil, fmt.Errorf("no agent is running with the run directory %s; start the agent, or specify its directory with --run-dir",
+			c.runDir)
 	case errors.Is(err, fs.ErrPermission):
-		return nil, errors.New("the images of a node are for root alone: use sudo")
+		return nil, errors.New("only root can manage a node's images; use sudo")
 	case err != nil:
 		return nil, err
 	case resp.StatusCode == http.StatusOK:
 		return resp.Body, nil
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxErrorSize))
 	return nil, errors.Join(errors.New(strings.TrimSpace(string(text))), err)
 }

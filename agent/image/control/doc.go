@@ -1,6 +1,6 @@
 // Package control lets the commands of holt image reach the images of an agent that runs on the same machine.
 //
-// The agent holds the store's lock, so the commands send their requests to the agent. The unix socket is in a folder that
+// The agent holds the store's lock, so the commands send their requests to the agent. The unix socket is in a directory that
 // only root may enter, and there is no other access check. The protocol is HTTP with JSON, and may change between versions.
 // Archives are named by their path, because both sides see the same files.
 //
@@ -9,5 +9,5 @@
 //	POST   /import?path=FILE the same
 //	DELETE /images?ref=REF
 //
-// Serve runs once for each folder; a Client may be used from many goroutines at once.
+// Serve runs once for each directory; a Client may be used from many goroutines at once.
 package control

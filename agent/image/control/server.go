@@ -16,31 +16,31 @@ import (
 	"github.com/holt-project/holt/agent/image"
 )
 
-// interval is how often a caller hears how far the work is.
-const interval = 200 * time.Millisecond
+// progressInterval is how often the caller gets an Update.
+const progressInterval = 200 * time.Millisecond
 
-// Update is what a caller hears of work in progress. The last has Images or Error.
+// Update reports the progress of a pull or an import. The last one has Images or Error.
 type Update struct {
-	// Done and Total are bytes of a pull, as they are sent; zero if not known yet.
+	// Done and Total are the compressed bytes of a pull. They are zero until the size is known.
 	Done  int64 `json:"done,omitempty"`
 	Total int64 `json:"total,omitempty"`
-	// Images are those that the work brought.
+	// Images are the images that were pulled or imported.
 	Images []image.Image `json:"images,omitempty"`
 	Error  string        `json:"error,omitempty"`
 }
 
 func socket(runDir string) string { return filepath.Join(runDir, "images", "control.sock") }
 
-// Serve answers the commands for the agent of a run folder, until ctx ends. What they began then ends too.
+// Serve handles holt image commands on a socket in runDir until ctx is canceled, which also cancels their operations.
 func Serve(ctx context.Context, runDir string, images *image.Store, log *slog.Logger) error {
 	path := socket(runDir)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if err := os.Chmod(filepath.Dir(path), 0o700); err != nil { // also if the folder existed before
+	if err := os.Chmod(filepath.Dir(path), 0o700); err != nil { // in case the directory already existed
 		return err
 	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // of an agent that was killed
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // left by an agent that was killed
 		return err
 	}
 	listener, err := net.Listen("unix", path)
@@ -53,14 +53,22 @@ func Serve(ctx context.Context, runDir string, images *image.Store, log *slog.Lo
 	mux.HandleFunc("DELETE /images", h.remove)
 	mux.HandleFunc("POST /pull", h.pull)
 	mux.HandleFunc("POST /import", h.importFile)
-	server := &http.Server{Handler: mux, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-		BaseContext: func(net.Listener) context.Context { return ctx }, ReadHeaderTimeout: 10 * time.Second}
-	ended := make(chan error, 1)
-	stop := context.AfterFunc(ctx, func() { ended <- server.Shutdown(context.WithoutCancel(ctx)) })
-	if err := server.Serve(listener); stop() {
+	server := &http.Server{
+		Handler:           mux,
+		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		BaseContext:       func(net.Listener) context.Context { return ctx },
+		ReadHeaderTimeout: 10 * time.Second,
+	}
+
+	shutdownErr := make(chan error, 1)
+	stop := context.AfterFunc(ctx, func() { shutdownErr <- server.Shutdown(context.WithoutCancel(ctx)) })
+	err = server.Serve(listener)
+	failedBeforeShutdown := stop()
+	if failedBeforeShutdown {
 		return err
 	}
-	return <-ended // what was begun has ended: the store may be closed
+	// Wait for the requests in progress, because the caller may close the store next.
+	return <-shutdownErr
 }
 
 // handler answers the commands of holt image.
@@ -68,7 +76,7 @@ type handler struct{ images *image.Store }
 
 func (h *handler) list(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(h.images.List()) // the caller has gone
+	_ = json.NewEncoder(w).Encode(h.images.List()) // fails only if the caller has disconnected
 }
 
 func (h *handler) remove(w http.ResponseWriter, r *http.Request) {
@@ -79,17 +87,19 @@ func (h *handler) remove(w http.ResponseWriter, r *http.Request) {
 
 func (h *handler) pull(w http.ResponseWriter, r *http.Request) {
 	ref := r.URL.Query().Get("ref")
-	h.work(w, func() Update {
+	progress := func() Update {
 		done, total := h.images.Progress(ref)
 		return Update{Done: done, Total: total}
-	}, func() ([]image.Image, error) {
+	}
+	h.runOperation(w, progress, func() ([]image.Image, error) {
 		img, err := h.images.Pull(r.Context(), ref, image.Auth{})
 		return []image.Image{img}, err
 	})
 }
 
 func (h *handler) importFile(w http.ResponseWriter, r *http.Request) {
-	h.work(w, func() Update { return Update{} }, func() ([]image.Image, error) {
+	noProgress := func() Update { return Update{} }
+	h.runOperation(w, noProgress, func() ([]image.Image, error) {
 		path := r.URL.Query().Get("path")
 		if !filepath.IsAbs(path) {
 			return nil, fmt.Errorf("%q is not an absolute path", path)
@@ -98,8 +108,8 @@ func (h *handler) importFile(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// work does something that takes long, and tells meanwhile how far it is.
-func (h *handler) work(w http.ResponseWriter, progress func() Update, do func() ([]image.Image, error)) {
+// runOperation runs do, and streams its progress and then its result to the caller.
+func (h *handler) runOperation(w http.ResponseWriter, progress func() Update, do func() ([]image.Image, error)) {
 	type result struct {
 		images []image.Image
 		err    error
@@ -109,13 +119,13 @@ func (h *handler) work(w http.ResponseWriter, progress func() Update, do func() 
 		images, err := do()
 		done <- result{images, err}
 	}()
-	ticker := time.NewTicker(interval)
+	ticker := time.NewTicker(progressInterval)
 	defer ticker.Stop()
 	out := json.NewEncoder(w)
 	for {
 		select {
 		case <-ticker.C:
-			// A caller who has gone ends the request's context, and with it the work.
+			// Write errors can be ignored: a disconnect cancels the request's context, and with it the operation.
 			_ = out.Encode(progress())
 			_ = http.NewResponseController(w).Flush()
 		case r := <-done:
