@@ -1,4 +1,4 @@
-// Command holt-shim runs the containers of one pod and outlives the agent. DESIGN.md gives the reasons.
+// Command holt-shim runs the containers of one pod and outlives the agent. See DESIGN.md for the reasons.
 //
 // It is a separate static program, because libcontainer needs cgo and holt is pure Go. Package binary embeds it in holt.
 // Package client starts it, and sends it the messages of package protocol.
@@ -10,7 +10,7 @@
 //	holt-shim version
 //
 // Invariants:
-//   - A shim serves one pod, in the pod's folder, and ends with it.
+//   - A shim serves one pod, in the pod's directory, and exits with it.
 //   - When a shim dies, the parent-death signal kills its containers. A process that has changed its user gets no such
 //     signal, so client.Cleanup kills the rest of the pod's cgroup.
 //   - A shim runs outside of its pod's cgroup, so the pod's limits do not slow it down.

@@ -8,6 +8,6 @@ import (
 )
 
 func main() {
-	fmt.Fprintln(os.Stderr, "holt-shim was built without cgo, or not for Linux, and cannot run containers; build it with: make build")
+	fmt.Fprintln(os.Stderr, "holt-shim cannot run containers because it was built without cgo or not for Linux; build it with: make build")
 	os.Exit(1)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/seccomp"
 )
 
-// architectures has the names that libseccomp and the kernel use.
+// architectures maps each architecture to its identifiers in libseccomp and in the kernel.
 var architectures = map[specs.Arch]struct {
 	library libseccomp.ScmpArch
 	kernel  uint32
@@ -30,7 +30,7 @@ var architectures = map[specs.Arch]struct {
 
 var comparisons = map[specs.LinuxSeccompOperator]bpf.JumpTest{specs.OpEqualTo: bpf.JumpEqual, specs.OpNotEqual: bpf.JumpNotEqual}
 
-// Load adds the filter to the calling thread, for good. The processes that the thread starts inherit it.
+// Load permanently adds the filter to the calling thread. The processes that the thread starts inherit it.
 func Load() error {
 	program, err := compile(profile.Base())
 	if err != nil {
@@ -52,13 +52,15 @@ func compile(p *specs.LinuxSeccomp) (program []bpf.Instruction, err error) {
 	for _, name := range p.Architectures {
 		arch := architectures[name]
 		part := decide(byNumber(checks, arch.library))
+		// Skip this part if the call is for another architecture.
 		program = append(program, bpf.JumpIf{Cond: bpf.JumpEqual, Val: arch.kernel, SkipTrue: 1}, bpf.Jump{Skip: uint32(len(part))})
 		program = append(program, part...)
 	}
 	return append(program, seccomp.Fail(unix.EPERM)), nil
 }
 
-// check allows a call if its arguments are right, and else goes on behind its end. It is empty if all arguments are right.
+// check allows a call if its arguments match, and otherwise falls through to the next instruction. An empty check means
+// that any arguments are allowed.
 type check []bpf.Instruction
 
 func checksByName(rules []specs.LinuxSyscall) (map[string]check, error) {
@@ -81,7 +83,7 @@ func checksByName(rules []specs.LinuxSyscall) (map[string]check, error) {
 	return checks, nil
 }
 
-// byNumber leaves out the calls that the architecture does not have.
+// byNumber indexes the checks by system call number, and omits the calls that the architecture does not have.
 func byNumber(checks map[string]check, arch libseccomp.ScmpArch) map[uint32]check {
 	out := make(map[uint32]check, len(checks))
 	for name, c := range checks {
@@ -106,21 +108,23 @@ func byNumber(checks map[string]check, arch libseccomp.ScmpArch) map[uint32]chec
 	return out
 }
 
-// decide answers every call of one architecture, by ranges of numbers. As in runc, calls above the last number fail with ENOSYS.
+// decide returns the instructions that allow or deny every call of one architecture, by ranges of call numbers. As in runc,
+// calls above the highest known number fail with ENOSYS.
 func decide(checks map[uint32]check) []bpf.Instruction {
 	program := []bpf.Instruction{seccomp.Call}
-	upTo := func(last uint32, answer ...bpf.Instruction) {
-		program = append(program, bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: last, SkipTrue: uint8(len(answer))})
-		program = append(program, answer...)
+	upTo := func(last uint32, action ...bpf.Instruction) {
+		program = append(program, bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: last, SkipTrue: uint8(len(action))})
+		program = append(program, action...)
 	}
 	for _, number := range slices.Sorted(maps.Keys(checks)) {
 		if _, follows := checks[number-1]; !follows && number > 0 {
 			upTo(number-1, seccomp.Fail(unix.EPERM))
 		}
-		switch next, listed := checks[number+1]; {
+		next, nextListed := checks[number+1]
+		switch {
 		case len(checks[number]) > 0:
 			upTo(number, slices.Concat(checks[number], check{seccomp.Fail(unix.EPERM)})...)
-		case !listed || len(next) > 0:
+		case !nextListed || len(next) > 0: // the last of a run of calls that are always allowed
 			upTo(number, seccomp.Allow)
 		}
 	}

@@ -1,4 +1,5 @@
-// Package basefilter turns profile.Base into a filter for the kernel, without libseccomp's compiler. The shim's DESIGN.md has the reason.
+// Package basefilter compiles profile.Base to a BPF filter without libseccomp's compiler. See the shim's DESIGN.md for the
+// reason.
 //
-// libseccomp still supplies the numbers of the calls. A test holds the result against its compiler, for every call.
+// libseccomp still supplies the system call numbers. A test compares the result with its compiler's for every call.
 package basefilter

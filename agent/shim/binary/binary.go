@@ -14,23 +14,23 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Name of the program in this folder, ignored by git.
+// Name is the program's file name in this directory. Git ignores the file.
 const Name = "holt-shim"
 
-// mode of the program: a pod with users of its own executes it as one of them. The way to it is closed to all but root.
+// mode lets everyone execute the program, because a pod with a user namespace runs it as one of its own users. Only root
+// can enter the directory.
 const mode = 0o755
 
 //go:embed all:*
-var folder embed.FS
+var embedded embed.FS
 
-// WriteOut writes the program into dir, which is made with mode 0700 if missing,
-// and returns its path. The name contains a hash of the content: the programs
-// of running shims are never written to, and an upgrade lies beside them.
+// WriteOut writes the program into dir and returns its path. It creates dir with mode 0700 if necessary. The file name
+// contains a hash of the content, so an upgrade adds a new file and never overwrites the program of a running shim.
 func WriteOut(dir string) (path string, err error) {
 	if err := Check(); errors.Is(err, ErrNotBuilt) {
 		return "", err
 	}
-	program, err := folder.Open(Name)
+	program, err := embedded.Open(Name)
 	if errors.Is(err, fs.ErrNotExist) {
 		program, err = os.Open("/proc/self/exe")
 	}
@@ -51,7 +51,7 @@ func writeOut(dir string, program io.ReadSeeker) (string, error) {
 		return "", err
 	}
 	path := filepath.Join(dir, Name+"-"+hex.EncodeToString(sum[:8]))
-	if whole(path, sum) {
+	if isIntact(path, sum) {
 		return path, nil
 	}
 	if _, err := program.Seek(0, io.SeekStart); err != nil {
@@ -70,8 +70,8 @@ func writeOut(dir string, program io.ReadSeeker) (string, error) {
 	return path, nil
 }
 
-// whole: the file is there, executable, and has the content it should.
-func whole(path string, sum [sha256.Size]byte) bool {
+// isIntact reports whether the file exists, is executable and has the expected content.
+func isIntact(path string, sum [sha256.Size]byte) bool {
 	info, err := os.Lstat(path)
 	if err != nil || info.Mode() != mode {
 		return false

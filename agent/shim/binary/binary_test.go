@@ -64,13 +64,13 @@ func TestWriteOutSaysWhatToDoWhenNotBuilt(t *testing.T) {
 
 // A Go release that renames the field would cost each agent the size of the shim.
 func TestEmbeddedFilesAreFoundAndSurvivePageOut(t *testing.T) {
-	entries, err := folder.ReadDir(".")
+	entries, err := embedded.ReadDir(".")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, entry := range entries {
-		want, readErr := folder.ReadFile(entry.Name())
-		file, err := folder.Open(entry.Name())
+		want, readErr := embedded.ReadFile(entry.Name())
+		file, err := embedded.Open(entry.Name())
 		if err := errors.Join(readErr, err); err != nil {
 			t.Fatal(err)
 		}

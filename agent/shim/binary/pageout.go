@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pageOut has the kernel free the memory of an embedded file. A later read gets the content from the disk again.
+// pageOut asks the kernel to free the memory of an embedded file. A later read loads the content from disk again.
 func pageOut(file fs.File) {
 	content := embeddedContent(file)
 	start := unsafe.StringData(content)
@@ -20,8 +20,8 @@ func pageOut(file fs.File) {
 	}
 }
 
-// embeddedContent returns the bytes inside the running program, or nothing for another file. Package embed only gives
-// copies of a folder's files, and a file that may be missing cannot be embedded as a string.
+// embeddedContent returns an embedded file's bytes inside the running program, or "" for any other file. It uses reflection
+// because embed.FS only returns copies, and a file that may be missing cannot be embedded as a string.
 func embeddedContent(file fs.File) string {
 	info, _ := file.Stat()
 	if v := reflect.Indirect(reflect.ValueOf(info)); v.Kind() == reflect.Struct {

@@ -10,27 +10,27 @@ const goInstall = "install gcc, pkg-config and libseccomp-dev, then run: " +
 
 var (
 	// ErrNotBuilt means that this holt cannot run pods.
-	ErrNotBuilt = errors.New("this holt carries no shim and cannot run pods; build it with make build, or " + goInstall)
+	ErrNotBuilt = errors.New("this holt binary does not include a shim, so it cannot run pods; build it with make build, or " + goInstall)
 	// ErrNoSeccomp means that this holt runs pods, but cannot filter their system calls.
-	ErrNoSeccomp = errors.New("this holt was built without seccomp: containers run without the default filter of system calls, " +
-		"and containers that ask for a profile do not start; " + goInstall)
+	ErrNoSeccomp = errors.New("this holt binary was built without seccomp, so containers run without the default system call filter, " +
+		"and containers that request a seccomp profile cannot start; " + goInstall)
 )
 
-// selfLacks is what the running program lacks as a shim.
-var selfLacks = ErrNotBuilt
+// selfErr explains why the running program is not a complete shim. It is nil if it is one.
+var selfErr = ErrNotBuilt
 
 // OfferSelf records that the running program is also a shim. Only an init function may call it.
 func OfferSelf(seccomp bool) {
-	selfLacks = ErrNoSeccomp
+	selfErr = ErrNoSeccomp
 	if seccomp {
-		selfLacks = nil
+		selfErr = nil
 	}
 }
 
 // Check returns ErrNotBuilt, ErrNoSeccomp, or nil for a complete shim.
 func Check() error {
-	if _, err := fs.Stat(folder, Name); err == nil {
+	if _, err := fs.Stat(embedded, Name); err == nil {
 		return nil
 	}
-	return selfLacks
+	return selfErr
 }

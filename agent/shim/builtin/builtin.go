@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/supervisor"
 )
 
-// The shim runs here and not in main, so that a pod does not pay for the initialisation of holt's remaining packages.
+// The shim runs here and not in main, so that a pod does not pay for the initialization of holt's remaining packages.
 func init() {
 	if name := filepath.Base(os.Args[0]); strings.HasPrefix(name, binary.Name) || name == supervisor.PauseName {
 		program.InitContainer()

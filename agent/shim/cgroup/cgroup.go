@@ -32,11 +32,11 @@ type Group struct {
 	mounts []mount
 }
 
-// Open names the group at path, which need not exist yet. The path is absolute
-// and clean; the root itself is refused, since Kill on it would end the host.
+// Open returns the group at path, which need not exist yet. The path must be absolute and clean. The root is rejected,
+// because calling Kill on it would kill every process on the host.
 func Open(path string) (*Group, error) {
 	if !filepath.IsAbs(path) || filepath.Clean(path) != path || path == "/" {
-		return nil, fmt.Errorf("cgroup: path %q is not absolute, clean and below the root", path)
+		return nil, fmt.Errorf("cgroup: path %q must be absolute, clean and below the root", path)
 	}
 	mounts, err := mounted()
 	if err != nil {
@@ -45,23 +45,23 @@ func Open(path string) (*Group, error) {
 	return &Group{path: path, mounts: mounts}, nil
 }
 
-// known are the hierarchies once they were found. They stay as long as the machine runs, and the table that they are found in
-// has some lines for each pod.
-var known atomic.Pointer[[]mount]
+// cachedMounts caches the hierarchies. They do not change while the machine runs, and finding them means reading the mount
+// table, which grows with every pod.
+var cachedMounts atomic.Pointer[[]mount]
 
 func mounted() ([]mount, error) {
-	if all := known.Load(); all != nil {
+	if all := cachedMounts.Load(); all != nil {
 		return *all, nil
 	}
 	all, err := findMounts()
 	if err == nil {
-		known.Store(&all)
+		cachedMounts.Store(&all)
 	}
 	return all, err
 }
 
-// findMounts reads the hierarchies from this process's mount table, each once. It stops when it has all
-// hierarchies that the kernel lists for this process, which is usually before the pods' mounts.
+// findMounts reads the hierarchies from this process's mount table, without duplicates. It stops as soon as it has all the
+// hierarchies that the kernel lists for this process, which is usually before it reaches the pods' mounts.
 func findMounts() ([]mount, error) {
 	own, err := kernelfile.Read("/proc/self/cgroup")
 	if err != nil {
@@ -115,15 +115,15 @@ func parseMount(line string) (m mount, dev string, ok bool) {
 // Path is the group's path below each hierarchy's root.
 func (g *Group) Path() string { return g.path }
 
-// Child names a group directly below this one.
+// Child returns a group directly below this one.
 func (g *Group) Child(name string) *Group {
 	return &Group{path: filepath.Join(g.path, name), mounts: g.mounts}
 }
 
-// dir is the group's folder in one hierarchy.
+// dir is the group's directory in one hierarchy.
 func (g *Group) dir(m mount) string { return filepath.Join(m.dir, g.path) }
 
-// dirOf is the folder that holds a controller's files, and whether it is v2.
+// dirOf returns the directory that holds a controller's files, and whether it is in the v2 hierarchy.
 func (g *Group) dirOf(controller string) (dir string, v2, ok bool) {
 	for _, m := range g.mounts {
 		if m.has(controller) {
@@ -138,9 +138,8 @@ func (g *Group) dirOf(controller string) (dir string, v2, ok bool) {
 	return "", false, false
 }
 
-// Add makes the group and moves a process into it, in every
-// hierarchy but cpuset: a fresh v1 cpuset group takes no process before its
-// cpus and mems are set, and membership elsewhere is enough to be found.
+// Add creates the group and moves a process into it, in every hierarchy except cpuset. A new v1 cpuset group accepts no
+// process until its cpus and mems are set, and the other hierarchies are enough to find the process.
 func (g *Group) Add(pid int) error {
 	for _, m := range g.mounts {
 		if m.has("cpuset") {
@@ -148,7 +147,7 @@ func (g *Group) Add(pid int) error {
 		}
 		dir := g.dir(m)
 		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return fmt.Errorf("cgroup: make %s: %w", g.path, err)
+			return fmt.Errorf("cgroup: create %s: %w", g.path, err)
 		}
 		if err := os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(pid)), 0); err != nil {
 			return fmt.Errorf("cgroup: join %s: %w", g.path, err)
@@ -169,7 +168,7 @@ func (g *Group) Processes() ([]int, error) {
 	return slices.Compact(all), err
 }
 
-// walk calls do for each folder of the group, a parent before its children.
+// walk calls do for each directory of the group, a parent before its children.
 func (g *Group) walk(do func(m mount, dir string) error) error {
 	for _, m := range g.mounts {
 		if err := visit(m, g.dir(m), do); err != nil {
@@ -179,19 +178,19 @@ func (g *Group) walk(do func(m mount, dir string) error) error {
 	return nil
 }
 
-// visit calls do for a folder and all below it. A group has dozens of files, which are listed only if there is a group
-// among them: each is one more link to its parent.
+// visit calls do for a directory and its subdirectories. A group has dozens of files, so visit lists them only if the link
+// count shows that there is a subdirectory: each one adds a link to the usual two.
 func visit(m mount, dir string, do func(m mount, dir string) error) error {
 	var info unix.Stat_t
 	if err := unix.Lstat(dir, &info); err != nil {
-		return gone(err)
+		return ignoreGone(err)
 	}
 	if err := do(m, dir); err != nil || info.Nlink == 2 {
 		return err
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return gone(err)
+		return ignoreGone(err)
 	}
 	for _, e := range entries {
 		if e.IsDir() {
@@ -203,8 +202,8 @@ func visit(m mount, dir string, do func(m mount, dir string) error) error {
 	return nil
 }
 
-// gone hides the errors of a group that was removed while it was looked at.
-func gone(err error) error {
+// ignoreGone returns nil for errors that mean that the group does not exist or was just removed.
+func ignoreGone(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
 		return nil
 	}
@@ -217,7 +216,7 @@ func readProcs(dir string) ([]int, error) {
 		data, err = kernelfile.Read(filepath.Join(dir, "cgroup.threads"))
 	}
 	if err != nil {
-		return nil, gone(err)
+		return nil, ignoreGone(err)
 	}
 	var pids []int
 	for word := range strings.FieldsSeq(string(data)) {
@@ -232,14 +231,14 @@ func readProcs(dir string) ([]int, error) {
 	return pids, nil
 }
 
-// Make makes the group in the hierarchy of one v1 controller, or in v2's.
+// Make creates the group in the controller's v1 hierarchy, or else in the v2 hierarchy.
 func (g *Group) Make(controller string) error {
 	dir, _, ok := g.dirOf(controller)
 	if !ok {
-		return fmt.Errorf("cgroup: make %s: there is no controller %s", g.path, controller)
+		return fmt.Errorf("cgroup: create %s: there is no %s controller", g.path, controller)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("cgroup: make %s: %w", g.path, err)
+		return fmt.Errorf("cgroup: create %s: %w", g.path, err)
 	}
 	return nil
 }

@@ -9,43 +9,46 @@ import (
 	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
-// Counters are the figures of a group, and of the groups below it, that only monitoring reads.
+// Counters are the statistics that only monitoring reads. They include the groups below.
 type Counters struct {
-	// Cache is the memory that holds files, in bytes.
+	// Cache is the size of the page cache, in bytes.
 	Cache uint64
 	// Swap is in bytes. It is nil if the kernel does not account for swap.
 	Swap *uint64
-	// Periods counts the periods of the CPU quota in which the group ran. It is zero without a quota.
-	// In ThrottledPeriods of them the group used up its quota, and it has waited for Throttled in all.
+	// Periods counts the CPU quota periods in which the group ran, and is zero without a quota. ThrottledPeriods counts
+	// those in which it used up its quota, and Throttled is the total time that it had to wait.
 	Periods, ThrottledPeriods uint64
 	Throttled                 time.Duration
-	// Disks has the block devices for which the kernel counts the group's requests, by MAJOR:MINOR.
+	// Disks holds the group's I/O for each block device that the kernel tracks, keyed by MAJOR:MINOR.
 	Disks map[string]DiskIO
 }
 
 // DiskIO counts the requests to one block device.
 type DiskIO struct{ Reads, Writes, ReadBytes, WrittenBytes uint64 }
 
-// Counters measures the group. A missing CPU or IO controller leaves its figures empty. Otherwise the error is that of Usage.
+// Counters measures the group. If the CPU or IO controller is missing, its values stay empty. Other errors are as for
+// Usage.
 func (g *Group) Counters() (Counters, error) {
 	c := Counters{Disks: map[string]DiskIO{}}
 	dir, v2, _ := g.dirOf("memory")
 	stat, err := kernelfile.Read(filepath.Join(dir, "memory.stat"))
 	if err != nil {
-		return c, missing(err)
+		return c, normalizeGone(err)
 	}
 	if v2 {
-		c.Cache = keyed(stat, "file")
+		c.Cache = statValue(stat, "file")
 		if swap, err := readNumber(filepath.Join(dir, "memory.swap.current")); err == nil {
 			c.Swap = &swap
 		}
 	} else {
-		c.Cache = keyed(stat, "total_cache")
+		c.Cache = statValue(stat, "total_cache")
 		if strings.Contains(string(stat), "\ntotal_swap ") {
-			c.Swap = new(keyed(stat, "total_swap"))
+			c.Swap = new(statValue(stat, "total_swap"))
 		}
 	}
-	return c, errors.Join(gone(g.readThrottling(&c)), gone(g.readDisks(c.Disks)))
+	throttlingErr := g.readThrottling(&c)
+	disksErr := g.readDisks(c.Disks)
+	return c, errors.Join(ignoreGone(throttlingErr), ignoreGone(disksErr))
 }
 
 func (g *Group) readThrottling(c *Counters) error {
@@ -54,10 +57,11 @@ func (g *Group) readThrottling(c *Counters) error {
 		return nil
 	}
 	stat, err := kernelfile.Read(filepath.Join(dir, "cpu.stat"))
-	c.Periods, c.ThrottledPeriods = keyed(stat, "nr_periods"), keyed(stat, "nr_throttled")
-	c.Throttled = time.Duration(keyed(stat, "throttled_time"))
+	c.Periods = statValue(stat, "nr_periods")
+	c.ThrottledPeriods = statValue(stat, "nr_throttled")
+	c.Throttled = time.Duration(statValue(stat, "throttled_time"))
 	if v2 {
-		c.Throttled = time.Duration(keyed(stat, "throttled_usec")) * time.Microsecond
+		c.Throttled = time.Duration(statValue(stat, "throttled_usec")) * time.Microsecond
 	}
 	return err
 }
@@ -73,7 +77,12 @@ func (g *Group) readDisks(disks map[string]DiskIO) error {
 			device, rest, _ := strings.Cut(line, " ")
 			pairs := []byte(strings.NewReplacer(" ", "\n", "=", " ").Replace(rest))
 			if strings.Contains(rest, "rbytes=") {
-				disks[device] = DiskIO{keyed(pairs, "rios"), keyed(pairs, "wios"), keyed(pairs, "rbytes"), keyed(pairs, "wbytes")}
+				disks[device] = DiskIO{
+					Reads:        statValue(pairs, "rios"),
+					Writes:       statValue(pairs, "wios"),
+					ReadBytes:    statValue(pairs, "rbytes"),
+					WrittenBytes: statValue(pairs, "wbytes"),
+				}
 			}
 		}
 		return err
@@ -90,7 +99,12 @@ func (g *Group) readDisks(disks map[string]DiskIO) error {
 		if device, _, ok := strings.Cut(line, " Read "); ok {
 			read := device + " Read"
 			write := device + " Write"
-			disks[device] = DiskIO{keyed(requests, read), keyed(requests, write), keyed(bytes, read), keyed(bytes, write)}
+			disks[device] = DiskIO{
+				Reads:        statValue(requests, read),
+				Writes:       statValue(requests, write),
+				ReadBytes:    statValue(bytes, read),
+				WrittenBytes: statValue(bytes, write),
+			}
 		}
 	}
 	return nil

@@ -14,13 +14,12 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// pidfdWait bounds one wait for a killed process, so that a cancelled context
-// is noticed while a process sits in an uninterruptible call.
+// pidfdWait limits each wait for a killed process, so that a canceled context is noticed even if the process is stuck in an
+// uninterruptible call.
 const pidfdWait = 200 * time.Millisecond
 
-// Kill ends every process of the group and below it with SIGKILL and returns
-// when none is left, or with the context's error. Processes that fork while
-// they are being killed are caught in the next round.
+// Kill sends SIGKILL to every process in the group and its subgroups. It returns when all have exited, or with the
+// context's error. Children that are forked in the meantime are caught in the next round.
 func (g *Group) Kill(ctx context.Context) error {
 	for {
 		if err := g.thaw(); err != nil {
@@ -39,10 +38,11 @@ func (g *Group) Kill(ctx context.Context) error {
 	}
 }
 
-// SendKill sends SIGKILL to every process of the group and below it, and waits for no process to end.
-// A process with that signal cannot fork, so the rounds end.
+// SendKill is like Kill, but does not wait for the processes to exit. It always finishes, because a process with a pending
+// SIGKILL cannot fork.
 func (g *Group) SendKill() error {
-	for sent := map[int]bool{}; ; {
+	sent := map[int]bool{}
+	for {
 		pids, err := g.Processes()
 		pids = slices.DeleteFunc(pids, func(pid int) bool { return sent[pid] })
 		if err != nil || len(pids) == 0 {
@@ -65,14 +65,13 @@ func (g *Group) killEach(ctx context.Context, pids []int) error {
 		}
 	}
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("cgroup: %s: %d processes do not die: %w", g.path, len(pids), err)
+		return fmt.Errorf("cgroup: %s: %d processes have not exited after SIGKILL: %w", g.path, len(pids), err)
 	}
 	return nil
 }
 
-// killOne kills one process if it still belongs to the group, and waits a while
-// for its end. The descriptor is taken before membership is looked up again: a
-// number that has meanwhile gone to a stranger is then seen, and spared.
+// killOne kills a process if it is still in the group, and waits up to wait for it to exit. It opens the pidfd before it
+// checks membership again. In the other order, it could kill an unrelated process that has reused the PID.
 func (g *Group) killOne(pid int, wait time.Duration) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -96,7 +95,7 @@ func (g *Group) killOne(pid int, wait time.Duration) error {
 	return nil
 }
 
-// thaw lets frozen groups run again: a frozen process of v1 does not die of SIGKILL.
+// thaw unfreezes the groups, because on v1 SIGKILL has no effect on a frozen process.
 func (g *Group) thaw() error {
 	return g.walk(func(m mount, dir string) error {
 		name := "freezer.state"
@@ -128,8 +127,8 @@ func (g *Group) Remove(ctx context.Context) error {
 	return nil
 }
 
-// rmdir removes one empty group. The kernel says EBUSY for a moment after the
-// last process has gone, and offers nothing to wait for on v1.
+// rmdir removes one empty group. It has to poll, because the kernel returns EBUSY for a moment after the last process
+// exits, and v1 has no notification for that.
 func rmdir(ctx context.Context, dir string) error {
 	for {
 		err := os.Remove(dir)

@@ -15,9 +15,9 @@ import (
 	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
-// SetShares makes the group and sets its CPU weight among its siblings, in v1's cpu.shares (1024 is the default).
+// SetShares creates the group and sets its CPU weight among its siblings, in v1's cpu.shares (1024 is the default).
 func (g *Group) SetShares(shares uint64) error {
-	dir, v2, err := makeWithController(g, "cpu", "cpu")
+	dir, v2, err := createWithController(g, "cpu", "cpu")
 	if err != nil {
 		return err
 	}
@@ -27,9 +27,9 @@ func (g *Group) SetShares(shares uint64) error {
 	return writeNumber(dir, "cpu.shares", shares)
 }
 
-// SetCPULimit makes the group and limits it to thousandths of a CPU, over the kernel's default period of 100 ms.
+// SetCPULimit creates the group and limits its CPU to milliCPU, measured over the kernel's default period of 100 ms.
 func (g *Group) SetCPULimit(milliCPU uint64) error {
-	dir, v2, err := makeWithController(g, "cpu", "cpu")
+	dir, v2, err := createWithController(g, "cpu", "cpu")
 	if err != nil {
 		return err
 	}
@@ -39,10 +39,10 @@ func (g *Group) SetCPULimit(milliCPU uint64) error {
 	return writeNumber(dir, "cpu.cfs_quota_us", milliCPU*100)
 }
 
-// SetMemoryLimit makes the group and limits its memory. It refuses a limit below the group's working set, as v1 does by
+// SetMemoryLimit creates the group and limits its memory. It rejects a limit below the group's working set, as v1 does by
 // itself: v2 would kill processes to reach the limit.
 func (g *Group) SetMemoryLimit(bytes uint64) error {
-	dir, v2, err := makeWithController(g, "memory", "memory")
+	dir, v2, err := createWithController(g, "memory", "memory")
 	if err != nil {
 		return err
 	}
@@ -59,10 +59,10 @@ func (g *Group) SetMemoryLimit(bytes uint64) error {
 	return writeNumber(dir, "memory.max", bytes)
 }
 
-// SetIOWeight makes the group and sets its disk weight among its siblings, from 1 to 1000 (100 is the default). It sets
+// SetIOWeight creates the group and sets its disk weight among its siblings, from 1 to 1000 (100 is the default). It sets
 // the weights of BFQ and of the cost model, as far as the kernel has them. A kernel without either is not an error.
 func (g *Group) SetIOWeight(weight uint64) error {
-	dir, v2, err := makeWithController(g, "blkio", "io")
+	dir, v2, err := createWithController(g, "blkio", "io")
 	if errors.Is(err, errNoController) {
 		return nil
 	}
@@ -70,19 +70,19 @@ func (g *Group) SetIOWeight(weight uint64) error {
 		return err
 	}
 	if !v2 {
-		return gone(writeNumber(dir, "blkio.bfq.weight", weight))
+		return ignoreGone(writeNumber(dir, "blkio.bfq.weight", weight))
 	}
-	return errors.Join(gone(writeNumber(dir, "io.weight", weight)), gone(writeNumber(dir, "io.bfq.weight", weight)))
+	return errors.Join(ignoreGone(writeNumber(dir, "io.weight", weight)), ignoreGone(writeNumber(dir, "io.bfq.weight", weight)))
 }
 
-var errNoController = errors.New("the kernel offers no such controller")
+var errNoController = errors.New("the kernel does not provide this controller")
 
-// makeWithController makes the group and returns the folder with a controller's files. On v2 these files appear only when
-// every ancestor has enabled the controller for its children, from the root down.
-func makeWithController(g *Group, v1Name, v2Name string) (dir string, v2 bool, err error) {
+// createWithController creates the group and returns the directory with a controller's files. On v2 these files appear only
+// when every ancestor has enabled the controller for its children, from the root down.
+func createWithController(g *Group, v1Name, v2Name string) (dir string, v2 bool, err error) {
 	dir, v2, ok := g.dirOf(v1Name)
 	ancestor := strings.TrimSuffix(dir, g.path)
-	if !ok || v2 && !listsController(ancestor, "cgroup.controllers", v2Name) {
+	if !ok || (v2 && !listsController(ancestor, "cgroup.controllers", v2Name)) {
 		return "", false, fmt.Errorf("cgroup: %s: %w", v2Name, errNoController)
 	}
 	if err := g.Make(v1Name); err != nil || !v2 {
@@ -118,8 +118,8 @@ func writeControl(path, value string) error {
 	return errors.Join(err, f.Close())
 }
 
-// Limits tells whether containers can be limited by the controller. Beside v1, what v2 has counts for nothing: containers
-// are then limited by v1 alone.
+// Limits reports whether the controller can limit containers. If memory is mounted on v1, containers use only v1, so the
+// controllers of v2 do not count.
 func Limits(controller string) bool {
 	mounts, err := mounted()
 	if err != nil {
@@ -128,5 +128,7 @@ func Limits(controller string) bool {
 	if slices.ContainsFunc(mounts, func(m mount) bool { return !m.v2 && m.has("memory") }) {
 		return slices.ContainsFunc(mounts, func(m mount) bool { return m.has(controller) })
 	}
-	return slices.ContainsFunc(mounts, func(m mount) bool { return m.v2 && listsController(m.dir, "cgroup.controllers", controller) })
+	return slices.ContainsFunc(mounts, func(m mount) bool {
+		return m.v2 && listsController(m.dir, "cgroup.controllers", controller)
+	})
 }

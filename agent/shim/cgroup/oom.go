@@ -11,8 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OOMKills counts the processes of the group that the kernel killed for want of
-// memory. A group without the memory controller has none.
+// OOMKills returns the number of OOM kills in the group. It is 0 for a group without the memory controller.
 func (g *Group) OOMKills() (uint64, error) {
 	dir, v2, ok := g.dirOf("memory")
 	if !ok {
@@ -24,12 +23,12 @@ func (g *Group) OOMKills() (uint64, error) {
 	}
 	data, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil {
-		return 0, gone(err)
+		return 0, ignoreGone(err)
 	}
 	return counter(data, oomKillKey)
 }
 
-// oomKillKey names the count of kills, on both versions.
+// oomKillKey is the key of the OOM kill counter, in both v1 and v2.
 const oomKillKey = "oom_kill"
 
 // counter returns a value from lines of the form "key value". A missing key counts as 0.
@@ -49,8 +48,8 @@ type OOMWatch struct {
 	check func(fd int) (bool, error)
 }
 
-// WatchOOM starts a watch. It sleeps in the runtime's poller and costs no
-// thread. The group must exist and have a memory controller.
+// WatchOOM starts a watch, which waits in the Go runtime's poller and so does not occupy a thread. The group must exist and
+// have a memory controller.
 func (g *Group) WatchOOM() (*OOMWatch, error) {
 	dir, v2, ok := g.dirOf("memory")
 	if !ok {
@@ -122,10 +121,11 @@ func (w *OOMWatch) Wait() bool {
 	err = raw.Read(func(fd uintptr) (done bool) {
 		var err error
 		killed, err = w.check(int(fd))
-		return killed || err != nil && !errors.Is(err, unix.EAGAIN)
+		failed := err != nil && !errors.Is(err, unix.EAGAIN)
+		return killed || failed
 	})
 	return err == nil && killed
 }
 
-// Close ends the watch and its Wait.
+// Close stops the watch and unblocks Wait.
 func (w *OOMWatch) Close() error { return w.file.Close() }

@@ -8,9 +8,9 @@ import (
 	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
-// KillSession kills a session leader, the members of its session, and their descendants, as far as they are in the group.
-// The leader may have ended already. A daemon is spared: it has left the session, and its parent has ended.
-// KillSession returns when these processes have ended, or with the context's error.
+// KillSession kills a session leader, the members of its session and their descendants, as long as they are in the group.
+// The leader may have exited already. A daemon survives, because it has left the session and its parent has exited.
+// KillSession returns when the processes have exited, or with the context's error.
 func (g *Group) KillSession(ctx context.Context, leader int) error {
 	found := map[int]bool{leader: true} // kept between rounds, because a session outlives its leader
 	for {
@@ -37,31 +37,34 @@ func descendants(pids []int, found map[int]bool) []int {
 		}
 	}
 	var out []int
-	for more := true; more; {
-		more = false
+	for {
+		foundMore := false
 		for pid, a := range rest {
 			if found[pid] || found[a.parent] || found[a.session] {
 				found[pid] = true
-				more = true
+				foundMore = true
 				out = append(out, pid)
 				delete(rest, pid)
 			}
 		}
+		if !foundMore {
+			return out
+		}
 	}
-	return out
 }
 
 // ancestry has the IDs of a process's parent and of its session leader.
 type ancestry struct{ parent, session int }
 
-// ancestryOf reads proc_pid_stat(5). ok is false if the process has ended.
+// ancestryOf reads proc_pid_stat(5). ok is false if the process has exited.
 func ancestryOf(pid int) (a ancestry, ok bool) {
 	stat, err := kernelfile.Read(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return a, false
 	}
 	var state, group string
-	// The name of the command comes first, and may itself contain brackets.
-	_, err = fmt.Sscan(string(stat[bytes.LastIndexByte(stat, ')')+1:]), &state, &a.parent, &group, &a.session)
+	// The command's name comes first, and may itself contain parentheses.
+	afterName := stat[bytes.LastIndexByte(stat, ')')+1:]
+	_, err = fmt.Sscan(string(afterName), &state, &a.parent, &group, &a.session)
 	return a, err == nil
 }

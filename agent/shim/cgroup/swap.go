@@ -12,8 +12,8 @@ import (
 // memswLimit is v1's limit of memory and swap together. The kernel keeps it at or above the limit of memory.
 const memswLimit = "memory.memsw.limit_in_bytes"
 
-// WithoutSwap calls setLimits, which may make the group and change its memory limit. Then it forbids the group to swap,
-// also if setLimits has failed. A kernel that does not account for swap is not an error.
+// WithoutSwap calls setLimits, which may create the group and change its memory limit. It then disables swap for the group,
+// even if setLimits failed. It is not an error if the kernel has no swap accounting.
 func (g *Group) WithoutSwap(setLimits func() error) error {
 	dir, v2, ok := g.dirOf("memory")
 	if !ok {
@@ -23,22 +23,22 @@ func (g *Group) WithoutSwap(setLimits func() error) error {
 		err := setLimits()
 		return errors.Join(err, writeIfPresent(dir, "memory.swap.max", "0"))
 	}
-	if err := writeIfPresent(dir, memswLimit, "-1"); err != nil { // or the memory limit could not grow
+	if err := writeIfPresent(dir, memswLimit, "-1"); err != nil { // otherwise the memory limit could not be raised
 		return err
 	}
 	err := setLimits()
 	limit, readErr := kernelfile.Read(filepath.Join(dir, "memory.limit_in_bytes"))
 	if readErr != nil {
-		return errors.Join(err, gone(readErr))
+		return errors.Join(err, ignoreGone(readErr))
 	}
-	// With swappiness 0 a group at its limit does not swap, also where the kernel does not account for swap.
+	// With swappiness 0 a group at its limit does not swap, even if the kernel has no swap accounting.
 	return errors.Join(err, writeIfPresent(dir, "memory.swappiness", "0"), writeIfPresent(dir, memswLimit, string(limit)))
 }
 
-// ForbidSwap makes a group and forbids it to swap. That also holds for the groups that are made below it afterwards.
+// ForbidSwap creates a group and disables swap for it, and for the groups that are later created below it.
 func ForbidSwap(g *Group) error {
 	return g.WithoutSwap(func() error {
-		_, _, err := makeWithController(g, "memory", "memory")
+		_, _, err := createWithController(g, "memory", "memory")
 		return err
 	})
 }
@@ -50,7 +50,7 @@ func writeIfPresent(dir, name, value string) error {
 		_, err = f.WriteString(value)
 		err = errors.Join(err, f.Close())
 	}
-	if gone(err) != nil {
+	if ignoreGone(err) != nil {
 		return fmt.Errorf("cgroup: %w", err)
 	}
 	return nil

@@ -12,11 +12,12 @@ import (
 	"github.com/holt-project/holt/internal/linux/kernelfile"
 )
 
-// Usage is what the processes of a group, and of those below it, take.
+// Usage is the resource usage of a group, including the groups below it.
 type Usage struct {
-	// CPU is the processor time since the group was made.
+	// CPU is the processor time since the group was created.
 	CPU time.Duration
-	// Bytes of memory: all, what cannot be had back at once, and what is not of files.
+	// Memory is the total in bytes, WorkingSet is the part that cannot be reclaimed right away, and RSS is the anonymous
+	// memory.
 	Memory, WorkingSet, RSS uint64
 }
 
@@ -44,10 +45,10 @@ func (g *Group) Usage() (Usage, error) {
 	}
 	stat, err := kernelfile.Read(filepath.Join(dir, "memory.stat"))
 	if err != nil {
-		return Usage{}, missing(err)
+		return Usage{}, normalizeGone(err)
 	}
-	u.RSS = keyed(stat, rss)
-	u.WorkingSet = u.Memory - min(u.Memory, keyed(stat, inactive))
+	u.RSS = statValue(stat, rss)
+	u.WorkingSet = u.Memory - min(u.Memory, statValue(stat, inactive))
 	return u, nil
 }
 
@@ -61,11 +62,10 @@ func (g *Group) cpu() (time.Duration, error) {
 		return time.Duration(n), err
 	}
 	stat, err := kernelfile.Read(filepath.Join(dir, "cpu.stat"))
-	return time.Duration(keyed(stat, "usage_usec")) * time.Microsecond, missing(err)
+	return time.Duration(statValue(stat, "usage_usec")) * time.Microsecond, normalizeGone(err)
 }
 
-// Tasks counts the threads of the group and of those below it: each has one of the node's process IDs. The error is that of
-// Usage.
+// Tasks counts the threads in the group and its subgroups. Each one uses one of the node's PIDs. Errors are as for Usage.
 func (g *Group) Tasks() (uint64, error) {
 	dir, _, ok := g.dirOf("pids")
 	if !ok {
@@ -74,7 +74,7 @@ func (g *Group) Tasks() (uint64, error) {
 	return readNumber(filepath.Join(dir, "pids.current"))
 }
 
-// Children lists the groups right below this one by name, sorted; none if the group is not there.
+// Children returns the sorted names of the group's direct subgroups, or nil if the group does not exist.
 func (g *Group) Children() ([]string, error) {
 	dir, _, ok := g.dirOf("memory")
 	if !ok {
@@ -82,7 +82,7 @@ func (g *Group) Children() ([]string, error) {
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, gone(err)
+		return nil, ignoreGone(err)
 	}
 	var names []string
 	for _, e := range entries {
@@ -93,8 +93,8 @@ func (g *Group) Children() ([]string, error) {
 	return names, nil
 }
 
-// keyed reads a number off lines of "key number"; a key that is not there counts as zero.
-func keyed(text []byte, key string) uint64 {
+// statValue returns a value from lines of the form "key number". A missing or malformed value counts as 0.
+func statValue(text []byte, key string) uint64 {
 	for line := range strings.Lines(string(text)) {
 		if value, found := strings.CutPrefix(line, key+" "); found {
 			n, err := strconv.ParseUint(strings.TrimSpace(value), 10, 64)
@@ -109,14 +109,14 @@ func keyed(text []byte, key string) uint64 {
 func readNumber(path string) (uint64, error) {
 	data, err := kernelfile.Read(path)
 	if err != nil {
-		return 0, missing(err)
+		return 0, normalizeGone(err)
 	}
 	return strconv.ParseUint(strings.TrimSpace(string(data)), 10, 64)
 }
 
-// missing gives the two ways in which a group that is removed meanwhile shows itself one name.
-func missing(err error) error {
-	if err != nil && gone(err) == nil {
+// normalizeGone makes sure that the error for a removed group matches fs.ErrNotExist, whether it was ENOENT or ENODEV.
+func normalizeGone(err error) error {
+	if err != nil && ignoreGone(err) == nil {
 		return errors.Join(fs.ErrNotExist, err)
 	}
 	return err

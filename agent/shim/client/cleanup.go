@@ -16,18 +16,18 @@ import (
 	"github.com/holt-project/holt/agent/shim/record"
 )
 
-// Cleanup removes what the shim of a pod has left when it died, or ends it by
-// force if it hangs: processes, pinned namespaces, cgroups, socket, records.
-// The folder and the shim's log stay, for the caller to remove. It may be
-// repeated, and a folder in which no shim ever was is fine.
+// Cleanup removes what a dead shim left behind: processes, pinned namespaces, cgroups, the socket and the records. If the
+// shim is still alive but hangs, Cleanup kills it. The directory and the shim's log remain for the caller to remove.
+// Cleanup is idempotent, and succeeds for a directory that never had a shim.
 func Cleanup(ctx context.Context, dir string) error {
 	var pod protocol.Pod
 	err := record.Read(filepath.Join(dir, protocol.PodFile), &pod)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // written before the first process starts, removed after all is gone
+		return nil // the file is written before the first process starts, and removed last
 	}
 	if err != nil {
-		return fmt.Errorf("clean up %s: %w; end the pod's processes, unmount everything below the folder, and only then remove it", dir, err)
+		return fmt.Errorf("clean up %s: %w; stop the pod's processes and unmount everything below the directory before you remove it",
+			dir, err)
 	}
 	if err := removeGroups(ctx, dir, pod); err != nil {
 		return err
@@ -44,37 +44,44 @@ func Cleanup(ctx context.Context, dir string) error {
 	return record.Remove(filepath.Join(dir, protocol.PodFile))
 }
 
-// removeGroups kills the shim first, so that it starts nothing any more, and then the pod. A shim that hangs in the kernel
-// does not keep the containers alive, because Kill sends its signals also after ctx has ended.
+// removeGroups kills the shim first, so that it cannot start anything else, and then the pod. A shim that is stuck in the
+// kernel does not keep the containers alive, because Kill sends its signals even after ctx is canceled.
 func removeGroups(ctx context.Context, dir string, pod protocol.Pod) error {
 	shim, shimErr := cgroup.Open(pod.GroupOfShim())
 	containers, err := cgroup.Open(pod.CgroupParent)
 	if err := errors.Join(shimErr, err); err != nil {
 		return err
 	}
-	if err := errors.Join(killShim(ctx, dir), shim.Kill(ctx), containers.Kill(ctx)); err != nil {
+
+	// All three steps run even if one fails.
+	killErr := killShim(ctx, dir)
+	shimGroupErr := shim.Kill(ctx)
+	containersErr := containers.Kill(ctx)
+	if err := errors.Join(killErr, shimGroupErr, containersErr); err != nil {
 		return err
 	}
 	if pid := shimPID(dir); pid > 0 {
-		_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // collects the zombie; fails for the child of an earlier agent
+		_, _ = unix.Wait4(pid, nil, unix.WNOHANG, nil) // reaps the zombie; fails if an earlier agent started the shim
 	}
 	return errors.Join(shim.Remove(ctx), containers.Remove(ctx))
 }
 
-// killShim kills the shim that holds the folder's lock, and waits for its end. A new shim may not be in its cgroup yet.
+// killShim kills the shim that holds the directory's lock, and waits for it to exit. Killing its cgroup is not enough,
+// because a new shim may not have joined it yet.
 func killShim(ctx context.Context, dir string) error {
 	lock, err := os.Open(filepath.Join(dir, protocol.LockName))
 	if err != nil {
-		return nil // no shim has come so far
+		return nil // no shim has started yet
 	}
 	defer lock.Close()
-	// The descriptor is taken first. If the lock is still held afterwards, the process ID was still the shim's.
+	// Open the pidfd before testing the lock. If the lock is still held afterwards, the PID cannot have been reused.
 	process, err := unix.PidfdOpen(shimPID(dir), 0)
 	if err != nil {
 		return nil
 	}
 	defer unix.Close(process)
-	if unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) != unix.EWOULDBLOCK {
+	shimHoldsLock := unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == unix.EWOULDBLOCK
+	if !shimHoldsLock {
 		return nil
 	}
 	if err := unix.PidfdSendSignal(process, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
@@ -83,15 +90,14 @@ func killShim(ctx context.Context, dir string) error {
 	return waitExit(ctx, process)
 }
 
-// shimPID returns the process ID of the folder's last shim, which may have died. It is 0 if unknown.
+// shimPID returns the process ID of the directory's last shim, which may have died. It is 0 if unknown.
 func shimPID(dir string) int {
 	text, _ := os.ReadFile(filepath.Join(dir, protocol.LockName))
 	pid, _ := strconv.Atoi(string(text))
 	return pid
 }
 
-// unpin unmounts every namespace in a folder. A name may carry several mounts,
-// from a start that was broken off and repeated.
+// unpin unmounts every namespace in a directory. A file may have several mounts if a start was interrupted and repeated.
 func unpin(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

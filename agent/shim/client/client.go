@@ -15,13 +15,12 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// ErrGone: no shim lives in the folder (any more). Its containers are dead or
-// must be made so: call Cleanup.
-var ErrGone = errors.New("no shim lives here")
+// ErrGone means that no shim is serving the directory. Its containers are dead or must be killed, so call Cleanup.
+var ErrGone = errors.New("the pod's shim is not running")
 
-var errBrokeOff = errors.New("broke off")
+var errDisconnected = errors.New("closed the connection")
 
-// dialTimeout bounds connecting, which a living shim answers at once.
+// dialTimeout bounds connecting, which a running shim accepts immediately.
 const dialTimeout = 5 * time.Second
 
 // Shim is a pod's shim.
@@ -40,13 +39,14 @@ func Attach(ctx context.Context, dir string, log *slog.Logger) (*Shim, error) {
 	return s, nil
 }
 
-// Renew moves the time at which the pod in dir dies (protocol.Pod.Until); zero takes it away.
+// Renew sets the deadline at which the pod in dir is killed (protocol.Pod.Until). Zero removes the deadline.
 func Renew(ctx context.Context, dir string, until time.Duration) error {
 	_, err := Open(dir, nil).call(ctx, protocol.Request{Op: protocol.OpRenew, Until: until})
 	return err
 }
 
-// Open names the shim of dir without asking it. If there is no shim, the calls fail with ErrGone. log may be nil.
+// Open returns a handle for the shim in dir without contacting it. If there is no shim, its calls fail with ErrGone. log
+// may be nil.
 func Open(dir string, log *slog.Logger) *Shim {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -54,7 +54,7 @@ func Open(dir string, log *slog.Logger) *Shim {
 	return &Shim{dir: dir, log: log}
 }
 
-// Dir is the pod's folder.
+// Dir is the pod's directory.
 func (s *Shim) Dir() string { return s.dir }
 
 // NamespacePath is where the pod's shared namespace "net", "ipc" or "uts" can be opened. Only "net" outlives the shim.
@@ -66,64 +66,62 @@ func (s *Shim) NamespacePath(name string) string {
 // created with Stdin.
 func (s *Shim) StdinPath(id string) string { return protocol.StdinPath(s.dir, id) }
 
-// Create sets up a container up to the point where its command could begin. A
-// container of that ID that exists already is left as it is. A failure leaves
-// nothing; *protocol.Error with CodeRuntime carries the runtime's own words (no
-// such command, a mount that failed), with CodeInvalid the request is wrong.
+// Create sets up a container without starting its command. It does nothing if a container with that ID exists, and leaves
+// nothing behind on failure. A *protocol.Error with CodeRuntime carries the runtime's message, such as a missing command or
+// a failed mount. CodeInvalid means that the request is wrong.
 func (s *Shim) Create(ctx context.Context, c protocol.Container) error {
 	_, err := s.call(ctx, protocol.Request{Op: protocol.OpCreate, Container: &c})
 	return err
 }
 
-// Start begins the command of a created container; one that was started already
-// is left as it is.
+// Start runs the command of a created container. It does nothing if the container was already started.
 func (s *Shim) Start(ctx context.Context, id string) error {
 	_, err := s.call(ctx, protocol.Request{Op: protocol.OpStart, ID: id})
 	return err
 }
 
-// Signal sends a signal to a container's first process, or nothing if it has
-// exited. SIGKILL ends all processes of the container.
+// Signal sends a signal to a container's first process, unless it has exited. SIGKILL kills all of the container's
+// processes.
 func (s *Shim) Signal(ctx context.Context, id string, sig int) error {
 	_, err := s.call(ctx, protocol.Request{Op: protocol.OpSignal, ID: id, Signal: sig})
 	return err
 }
 
-// Update changes how much CPU and memory a running container may use; what is
-// not set stays. *protocol.Error with CodeRuntime carries the kernel's refusal,
-// such as a limit below what is in use; then nothing may have changed, or a part.
+// Update changes the CPU and memory resources of a running container. Unset fields keep their values. A *protocol.Error
+// with CodeRuntime means that the kernel rejected the change, for example a limit below current usage. The change may then
+// be partly applied.
 func (s *Shim) Update(ctx context.Context, id string, to specs.LinuxResources) error {
 	_, err := s.call(ctx, protocol.Request{Op: protocol.OpUpdate, ID: id, Resources: &to})
 	return err
 }
 
-// Remove forgets an exited container: its runtime state, cgroup and record. The
-// log stays. A container that is unknown is fine; one that has not exited is a
-// *protocol.Error with CodeState.
+// Remove deletes an exited container's runtime state, cgroup and record, but keeps its log. It succeeds for an unknown
+// container. For one that has not exited, it returns a *protocol.Error with CodeState.
 func (s *Shim) Remove(ctx context.Context, id string) error {
 	_, err := s.call(ctx, protocol.Request{Op: protocol.OpRemove, ID: id})
 	return err
 }
 
-// State is what the shim knows now.
+// State returns the shim's current state.
 func (s *Shim) State(ctx context.Context) (protocol.State, error) {
 	response, err := s.call(ctx, protocol.Request{Op: protocol.OpState})
-	if errors.Is(err, errBrokeOff) {
-		// The socket of a dying shim can still take a connection, which the kernel then resets. Now it is closed.
+	if errors.Is(err, errDisconnected) {
+		// A dying shim's socket can still accept a connection, which the kernel then resets. By now the socket is closed,
+		// so a second attempt returns ErrGone.
 		response, err = s.call(ctx, protocol.Request{Op: protocol.OpState})
 	}
 	if err != nil {
 		return protocol.State{}, err
 	}
 	if response.State == nil {
-		return protocol.State{}, fmt.Errorf("shim in %s: an answer without a state", s.dir)
+		return protocol.State{}, fmt.Errorf("shim in %s: the response has no state", s.dir)
 	}
 	return *response.State, nil
 }
 
-// Watch sends the whole state at once and again after every change (a start, an
-// exit, want of memory). A slow reader misses states in between, never the last.
-// The channel is closed when ctx ends or the shim does: then Attach tells which.
+// Watch sends the full state immediately and again after every change, such as a start, an exit or an OOM kill. A slow
+// reader may miss intermediate states, but never the latest. The channel is closed when ctx is canceled or the shim exits.
+// Call Attach to find out whether the shim is still there.
 func (s *Shim) Watch(ctx context.Context) (<-chan protocol.State, error) {
 	conn, err := s.dial(ctx)
 	if err != nil {
@@ -131,11 +129,11 @@ func (s *Shim) Watch(ctx context.Context) (<-chan protocol.State, error) {
 	}
 	if err := protocol.Write(conn, protocol.Request{Op: protocol.OpWatch}); err != nil {
 		conn.Close()
-		return nil, s.explain(ctx, err)
+		return nil, s.connectionError(ctx, err)
 	}
 	states := make(chan protocol.State)
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	go func() { // ends with ctx, or when the shim closes
+	go func() { // exits when ctx is canceled or the shim disconnects
 		defer close(states)
 		defer conn.Close()
 		defer stop()
@@ -155,9 +153,8 @@ func (s *Shim) Watch(ctx context.Context) (<-chan protocol.State, error) {
 	return states, nil
 }
 
-// Shutdown kills what is left of the pod, and returns when the shim has ended
-// and nothing of it remains but its folder with its log. It may be repeated,
-// also after the shim's death.
+// Shutdown kills what is left of the pod. It returns when the shim has exited and only its directory and log remain. It may
+// be called again, even after the shim has died.
 func (s *Shim) Shutdown(ctx context.Context) error {
 	state, err := s.State(ctx)
 	if errors.Is(err, ErrGone) {
@@ -166,8 +163,8 @@ func (s *Shim) Shutdown(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The number is the shim's: it has just answered, and if it has died since
-	// and the number has gone to another, the next call fails.
+	// The PID belongs to the shim, which has just responded. If the shim has died since and its PID was reused, the next
+	// call fails.
 	process, err := unix.PidfdOpen(state.ShimPID, 0)
 	if err != nil {
 		return fmt.Errorf("shim in %s (pid %d): %w", s.dir, state.ShimPID, err)
@@ -177,13 +174,13 @@ func (s *Shim) Shutdown(ctx context.Context) error {
 		return err
 	}
 	if err := waitExit(ctx, process); err != nil {
-		return fmt.Errorf("shim in %s (pid %d) does not end: %w", s.dir, state.ShimPID, err)
+		return fmt.Errorf("shim in %s (pid %d) did not exit: %w", s.dir, state.ShimPID, err)
 	}
-	s.log.Debug("shim ended", "pod", state.PodUID, "pid", state.ShimPID)
+	s.log.Debug("shim exited", "pod", state.PodUID, "pid", state.ShimPID)
 	return Cleanup(ctx, s.dir)
 }
 
-// waitExit waits until the process of a pidfd has ended.
+// waitExit waits until the process of a pidfd has exited.
 func waitExit(ctx context.Context, pidfd int) error {
 	for ctx.Err() == nil {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, 100)
@@ -207,14 +204,14 @@ func (s *Shim) call(ctx context.Context, request protocol.Request) (protocol.Res
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 	var response protocol.Response
-	// A shim that refuses a message closes before it has read all of it; what
-	// it answered is then still there to be read.
+	// A shim that rejects a message closes the connection before it has read all of it. Its response can still be read, so
+	// a failed write is not final.
 	writeErr := protocol.Write(conn, request)
 	if errors.Is(writeErr, protocol.ErrTooLarge) {
 		return response, protocol.Errorf(protocol.CodeInvalid, "%s: %s", request.Op, writeErr)
 	}
 	if err := protocol.NewReader(conn).Read(&response); err != nil {
-		return response, s.explain(ctx, errors.Join(writeErr, err))
+		return response, s.connectionError(ctx, errors.Join(writeErr, err))
 	}
 	if response.Error != nil {
 		return response, response.Error
@@ -239,10 +236,10 @@ func (s *Shim) dial(ctx context.Context) (net.Conn, error) {
 	return conn, nil
 }
 
-// explain says why a connection broke: the caller gave up, or the shim died.
-func (s *Shim) explain(ctx context.Context, err error) error {
+// connectionError explains why a connection broke: either the caller gave up or the shim died.
+func (s *Shim) connectionError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("shim in %s: %w", s.dir, context.Cause(ctx))
 	}
-	return fmt.Errorf("shim in %s %w: %w", s.dir, errBrokeOff, err)
+	return fmt.Errorf("shim in %s %w: %w", s.dir, errDisconnected, err)
 }

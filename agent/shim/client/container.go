@@ -12,7 +12,7 @@ type Container struct {
 	id   string
 }
 
-// Container names a container of the pod; whether there is one shows when it is used.
+// Container returns a handle for one of the pod's containers. It does not check that the container exists.
 func (s *Shim) Container(id string) Container { return Container{shim: s, id: id} }
 
 // Exec runs a process in it; see Shim.Exec.

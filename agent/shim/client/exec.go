@@ -11,7 +11,8 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// Execution is a process that runs in a container, or a container's first process that was joined. One goroutine reads (Output); others may write.
+// Execution is a connection to an exec'd process, or to the first process of an attached container. One goroutine calls
+// Output, and others may write.
 type Execution struct {
 	shim *Shim
 	ctx  context.Context
@@ -22,22 +23,21 @@ type Execution struct {
 	mu sync.Mutex // orders writes
 }
 
-// Exec runs a process in a running container. The end of ctx, or Close, kills it with its session, and
-// so does the end of this process. A *protocol.Error has CodeRuntime for what cannot be run, CodeState for a
-// container that does not run. The caller closes the Execution.
+// Exec runs a process in a running container. The process and its session are killed when ctx is canceled, when Close is
+// called, or when the calling process exits. A *protocol.Error has CodeRuntime if the command cannot be run, and CodeState
+// if the container is not running. The caller must close the Execution.
 func (s *Shim) Exec(ctx context.Context, id string, exec protocol.Exec) (*Execution, error) {
 	return s.open(ctx, protocol.Request{Op: protocol.OpExec, ID: id, Exec: &exec})
 }
 
-// Attach joins a running container's first process: it gets the input, and all that it writes from now on comes back,
-// until it has ended. The end of ctx, or Close, lets go of it and does not harm it. A peer that takes no output for
-// long is let go, so that it does not hold up the container. Errors are those of Exec. For replay, see
-// protocol.Request.
+// Attach connects to the input and output of a container's first process until it exits. Canceling ctx or calling Close
+// detaches without affecting the process. A client that stops reading for too long is disconnected, so that it does not
+// block the container. Errors are as for Exec. See protocol.Request for replay.
 func (s *Shim) Attach(ctx context.Context, id string, replay protocol.Offsets) (*Execution, error) {
 	return s.open(ctx, protocol.Request{Op: protocol.OpAttach, ID: id, Replay: &replay})
 }
 
-// open makes a request whose answer is followed by frames.
+// open sends a request whose response is followed by frames.
 func (s *Shim) open(ctx context.Context, request protocol.Request) (*Execution, error) {
 	conn, err := s.dial(ctx)
 	if err != nil {
@@ -45,24 +45,29 @@ func (s *Shim) open(ctx context.Context, request protocol.Request) (*Execution, 
 	}
 	e := &Execution{shim: s, ctx: ctx, conn: conn, in: protocol.NewReader(conn)}
 	e.stop = context.AfterFunc(ctx, func() { conn.Close() })
-	var response protocol.Response
-	err = protocol.Write(conn, request)
-	if err == nil {
-		err = e.in.Read(&response)
-	}
-	if err != nil {
-		err = s.explain(ctx, err)
-	} else if response.Error != nil {
-		err = response.Error
-	}
-	if err != nil {
+	if err := e.handshake(request); err != nil {
 		e.Close()
 		return nil, err
 	}
 	return e, nil
 }
 
-// Write gives the process input, and waits while it takes none.
+// handshake sends the request and reads its response.
+func (e *Execution) handshake(request protocol.Request) error {
+	if err := protocol.Write(e.conn, request); err != nil {
+		return e.shim.connectionError(e.ctx, err)
+	}
+	var response protocol.Response
+	if err := e.in.Read(&response); err != nil {
+		return e.shim.connectionError(e.ctx, err)
+	}
+	if response.Error != nil {
+		return response.Error
+	}
+	return nil
+}
+
+// Write sends input to the process. It blocks while the process is not reading.
 func (e *Execution) Write(data []byte) (int, error) {
 	written := 0
 	for len(data) > 0 {
@@ -70,13 +75,13 @@ func (e *Execution) Write(data []byte) (int, error) {
 		if err := e.send(protocol.FrameStdin, part); err != nil {
 			return written, err
 		}
-		written = written + len(part)
+		written += len(part)
 		data = data[len(part):]
 	}
 	return written, nil
 }
 
-// CloseWrite ends the input.
+// CloseWrite closes the process's input.
 func (e *Execution) CloseWrite() error { return e.send(protocol.FrameStdinEnd, nil) }
 
 // Resize changes the terminal's size, if there is one.
@@ -92,19 +97,19 @@ func (e *Execution) send(kind protocol.FrameKind, content []byte) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := protocol.WriteFrame(e.conn, kind, content); err != nil {
-		return e.shim.explain(e.ctx, err)
+		return e.shim.connectionError(e.ctx, err)
 	}
 	return nil
 }
 
-// Output copies all output and returns how the process ended. A failed write to stdout or stderr is returned; the
-// process is then killed by Close.
+// Output copies all output and returns the process's exit status. If a write to stdout or stderr fails, it returns that
+// error, and Close then kills the process.
 func (e *Execution) Output(stdout, stderr io.Writer) (protocol.ExecResult, error) {
 	var result protocol.ExecResult
 	for {
 		kind, content, err := e.in.ReadFrame()
 		if err != nil {
-			return result, e.shim.explain(e.ctx, err)
+			return result, e.shim.connectionError(e.ctx, err)
 		}
 		switch kind {
 		case protocol.FrameStdout:
@@ -113,7 +118,7 @@ func (e *Execution) Output(stdout, stderr io.Writer) (protocol.ExecResult, error
 			_, err = stderr.Write(content)
 		case protocol.FrameExit:
 			if err := json.Unmarshal(content, &result); err != nil {
-				return result, fmt.Errorf("shim in %s: how a process ended: %w", e.shim.dir, err)
+				return result, fmt.Errorf("shim in %s: decode the exit status: %w", e.shim.dir, err)
 			}
 			return result, nil
 		}
@@ -123,7 +128,7 @@ func (e *Execution) Output(stdout, stderr io.Writer) (protocol.ExecResult, error
 	}
 }
 
-// Close ends the process if it still runs. It may be called at any time and again.
+// Close disconnects, which kills an exec'd process that is still running. It may be called at any time, and more than once.
 func (e *Execution) Close() {
 	e.stop()
 	e.conn.Close()

@@ -112,7 +112,7 @@ func TestHooksThatFail(t *testing.T) {
 		"relative":              {specs.Hooks{Poststop: []specs.Hook{{Path: "hook"}}}, "not absolute"},
 		"no time":               {specs.Hooks{Poststop: []specs.Hook{{Path: "/hook", Timeout: new(0)}}}, "not positive"},
 		"hangs":                 {specs.Hooks{CreateRuntime: hanging(pidFile)}, `timed out after 2s, output: "waiting"`},
-		"createContainer hangs": {specs.Hooks{CreateContainer: hanging("/dev/null")}, "its hooks did not end within 12s"},
+		"createContainer hangs": {specs.Hooks{CreateContainer: hanging("/dev/null")}, "its hooks did not finish within 12s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name == "createContainer hangs" {

@@ -11,17 +11,19 @@ import (
 	"github.com/holt-project/holt/agent/shim/record"
 )
 
-// movedCPU limits a moved shim, in thousandths of a CPU. Shims of older releases do not pace their logs.
-const movedCPU = 500
+// movedShimMilliCPU limits a moved shim, in thousandths of a CPU. Shims of older releases do not pace their logs.
+const movedShimMilliCPU = 500
 
 // MoveOut moves a shim that runs in its pod's cgroup into the cgroup at path. It is for shims of older releases, and
 // leaves other shims and dead ones alone. It sends no request, so it also works for a starved shim. It may be repeated.
 func (s *Shim) MoveOut(path string) error {
 	file := filepath.Join(s.dir, protocol.PodFile)
 	var pod protocol.Pod
-	if err := record.Read(file, &pod); errors.Is(err, fs.ErrNotExist) {
+	err := record.Read(file, &pod)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	from, fromErr := cgroup.Open(filepath.Join(pod.CgroupParent, protocol.HelperGroup))
@@ -34,10 +36,10 @@ func (s *Shim) MoveOut(path string) error {
 		return err
 	}
 	pod.ShimCgroup = path
-	if err := record.Write(file, pod); err != nil { // first, so that Cleanup finds the shim
+	if err := record.Write(file, pod); err != nil { // before the move, or Cleanup could miss the shim
 		return err
 	}
-	if err := to.SetCPULimit(movedCPU); err != nil {
+	if err := to.SetCPULimit(movedShimMilliCPU); err != nil {
 		return err
 	}
 	return to.Add(pid)

@@ -145,7 +145,7 @@ func TestFailuresCarryTheRuntimesWordsAndLeaveNothing(t *testing.T) {
 			c.Spec.Mounts[0].Options = []string{"bind"}
 		}, protocol.CodeRuntime, "/nonexistent"},
 		"bad id":         {func(c *protocol.Container) { c.ID = "../x" }, protocol.CodeInvalid, "../x"},
-		"shim's group":   {func(c *protocol.Container) { c.ID = "shim" }, protocol.CodeInvalid, "own group"},
+		"shim's group":   {func(c *protocol.Container) { c.ID = "shim" }, protocol.CodeInvalid, "own cgroup"},
 		"no spec":        {func(c *protocol.Container) { c.Spec = nil }, protocol.CodeInvalid, "required"},
 		"relative log":   {func(c *protocol.Container) { c.LogPath = "x.log" }, protocol.CodeInvalid, "not absolute"},
 		"unknown rlimit": {func(c *protocol.Container) { c.Spec.Process.Rlimits = rlimit("RLIMIT_X") }, protocol.CodeRuntime, "RLIMIT_X"},

@@ -17,19 +17,18 @@ import (
 // launchTimeout bounds the start of a shim; it takes milliseconds.
 const launchTimeout = 30 * time.Second
 
-// Launch says what to start.
+// Launch describes the shim to start.
 type Launch struct {
 	Binary string // path of holt-shim (see package binary)
-	Dir    string // the pod's run folder; made with mode 0700
+	Dir    string // the pod's run directory; created with mode 0700
 	Pod    protocol.Pod
-	// Spares are of the same program; nil has none.
+	// Spares must run the same program as Binary. It may be nil.
 	Spares *Spares
 }
 
-// Start returns the shim that serves the pod, and starts it if there is none;
-// what a dead one has left in the folder is cleaned up first. The shim runs in
-// a cgroup of its own, out of reach of the terminal, and is nobody's child. When Start fails,
-// nothing is left running.
+// Start returns the shim that serves the pod, and starts one if there is none. It first cleans up after any dead shim in
+// the directory. The shim runs in its own cgroup and session, and outlives the caller. If Start fails, nothing is left
+// running.
 func Start(ctx context.Context, l Launch, log *slog.Logger) (*Shim, error) {
 	if err := l.Pod.Validate(); err != nil {
 		return nil, err
@@ -59,7 +58,7 @@ func Start(ctx context.Context, l Launch, log *slog.Logger) (*Shim, error) {
 	return s, nil
 }
 
-// findShim returns the shim that already serves the pod, or nil when the folder
+// findShim returns the shim that already serves the pod, or nil when the directory
 // is free for a new one.
 func findShim(ctx context.Context, l Launch, log *slog.Logger) (*Shim, error) {
 	s := Open(l.Dir, log)
@@ -71,20 +70,20 @@ func findShim(ctx context.Context, l Launch, log *slog.Logger) (*Shim, error) {
 		return nil, err
 	}
 	if state.PodUID != l.Pod.UID {
-		return nil, fmt.Errorf("%s is the folder of pod %s, whose shim (pid %d) lives; use another folder for pod %s",
+		return nil, fmt.Errorf("%s belongs to pod %s, whose shim (pid %d) is still running; use another directory for pod %s",
 			l.Dir, state.PodUID, state.ShimPID, l.Pod.UID)
 	}
 	return s, nil
 }
 
-// launch has a shim serve the pod, one that was started before if there is any, and returns when it answers.
+// launch assigns the pod to a spare shim, or to a new one if there is no spare, and waits until it is ready.
 func launch(ctx context.Context, l Launch) error {
 	ctx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	p := l.Spares.take()
 	if p == nil {
 		var err error
-		if p, err = begin(l.Binary); err != nil {
+		if p, err = startProcess(l.Binary); err != nil {
 			return fmt.Errorf("start shim of pod %s: %w", l.Pod.UID, err)
 		}
 	}
@@ -101,10 +100,9 @@ func abort(ctx context.Context, dir string, err error) error {
 	return errors.Join(err, Cleanup(ctx, dir))
 }
 
-// Recorded reads from the disk how the containers of a pod fared, in the order
-// of their IDs. It is for a pod whose shim is gone (before Cleanup, which
-// removes the records): a container that is not recorded as exited died with
-// the shim. Nothing recorded is not an error.
+// Recorded reads the last recorded statuses of a pod's containers from disk, sorted by ID. Call it when the shim is gone,
+// and before Cleanup removes the records. A container that is not recorded as exited died with the shim. It is not an error
+// if there are no records.
 func Recorded(dir string) ([]protocol.ContainerStatus, error) {
 	all, err := record.ReadAll[protocol.ContainerStatus](filepath.Join(dir, protocol.RecordsIn))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -11,8 +11,8 @@ import (
 // MaxLine is the longest text of one line, in bytes, as in containerd and CRI-O.
 const MaxLine = 16 << 10
 
-// batch is how much formatted text may gather while more input is at hand.
-const batch = 32 << 10
+// batchSize is how much formatted text may accumulate while more input is available.
+const batchSize = 32 << 10
 
 // Stream says where a line came from.
 type Stream string
@@ -23,9 +23,8 @@ const (
 	Stderr Stream = "stderr"
 )
 
-// Copy reads from until its end or an error (a closed file, a deadline, the
-// hang-up of a terminal), and logs each line with the time when it was read.
-// A last line without an end is logged as a full one.
+// Copy logs each line of from with the time when it was read. It stops at EOF or at any error, such as a closed file, a
+// deadline or a terminal hangup. A final line without a newline is logged as a full line.
 func (l *Log) Copy(from io.Reader, stream Stream) {
 	in := bufio.NewReaderSize(from, MaxLine)
 	var out []byte
@@ -40,7 +39,7 @@ func (l *Log) Copy(from io.Reader, stream Stream) {
 			out = appendLine(out, stream, 'F', text)
 		}
 		ended := err != nil && !errors.Is(err, bufio.ErrBufferFull)
-		if ended || len(out) >= batch || !lineWaits(in) {
+		if ended || len(out) >= batchSize || !hasBufferedLine(in) {
 			if len(out) > 0 {
 				l.write(out)
 				l.pace.Load().wait(len(out))
@@ -53,8 +52,8 @@ func (l *Log) Copy(from io.Reader, stream Stream) {
 	}
 }
 
-// lineWaits: the next line can be had without waiting for the container.
-func lineWaits(in *bufio.Reader) bool {
+// hasBufferedLine reports whether the next line can be read without waiting for the container.
+func hasBufferedLine(in *bufio.Reader) bool {
 	waiting, _ := in.Peek(in.Buffered())
 	return len(waiting) == MaxLine || bytes.IndexByte(waiting, '\n') >= 0
 }

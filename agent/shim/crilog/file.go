@@ -25,12 +25,11 @@ type Log struct {
 	lost int64 // bytes that could not be written
 }
 
-// Kept is how many files of a log there are at most: the current one, and those
-// that were rotated.
+// Kept is the maximum number of files in a log, counting the current one and the rotated ones.
 const Kept = 5
 
-// Name is that of a file of the log: 0 is the current one, and what was rotated n
-// times ends with .n.
+// Name returns the name of a log's file after n rotations. The current file (n = 0) has no suffix, and the others end in
+// .n.
 func Name(log string, n int) string {
 	if n == 0 {
 		return log
@@ -38,9 +37,8 @@ func Name(log string, n int) string {
 	return fmt.Sprintf("%s.%d", log, n)
 }
 
-// Open opens or makes the log at path; its folder is made with mode 0700 if
-// missing. Once it has grown to max bytes it is renamed to path.1, that to path.2
-// and so on, and the oldest is replaced; 0 never rotates.
+// Open opens or creates the log at path, and creates its directory with mode 0700 if necessary. When the file reaches max
+// bytes, it is renamed to path.1, path.1 to path.2 and so on, replacing the oldest. A max of 0 disables rotation.
 func Open(path string, max int64) (*Log, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("log: %w", err)
@@ -57,7 +55,7 @@ func Open(path string, max int64) (*Log, error) {
 	return l, nil
 }
 
-// open opens the current file. l.mu is held, or l not yet shared.
+// open opens the current file. The caller must hold l.mu, unless l is not shared yet.
 func (l *Log) open() error {
 	const flags = unix.O_WRONLY | unix.O_APPEND | unix.O_CREAT | unix.O_NOFOLLOW | unix.O_CLOEXEC | unix.O_NONBLOCK
 	fd, err := unix.Openat(int(l.dir.Fd()), l.name, flags, 0o640)
@@ -71,7 +69,7 @@ func (l *Log) open() error {
 	}
 	if stat.Mode&unix.S_IFMT != unix.S_IFREG || stat.Nlink != 1 {
 		unix.Close(fd)
-		return fmt.Errorf("log: %s is not a regular file with one name; remove it", l.name)
+		return fmt.Errorf("log: %s is not a regular file with a single hard link; remove it", l.name)
 	}
 	l.file = os.NewFile(uintptr(fd), l.name)
 	l.size = stat.Size
@@ -97,7 +95,7 @@ func (l *Log) write(lines []byte) {
 	}
 }
 
-// rotate moves the full files aside. If that fails, the current one grows on.
+// rotate moves the full files aside. If that fails, the current one keeps growing.
 func (l *Log) rotate() {
 	dir := int(l.dir.Fd())
 	for n := Kept - 1; n > 0; n-- {
@@ -120,7 +118,7 @@ func (l *Log) fail(err error) {
 	}
 }
 
-// Close closes the file and returns the first failure of the log's life.
+// Close closes the file and returns the first error that the log encountered.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

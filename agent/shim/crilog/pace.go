@@ -6,18 +6,19 @@ import (
 )
 
 const (
-	// Rate is how many bytes a second the logs of one Pace may grow by. It keeps copying to a small part of a core.
+	// Rate is the combined limit, in bytes per second, for the logs that share a Pace. It keeps copying to a fraction of a
+	// core.
 	Rate = 16 << 20
 	// burst is how far writers may run ahead of Rate.
 	burst = time.Second
-	// leastWrite is how many bytes a short write counts as, for its system calls.
-	leastWrite = 1 << 10
-	// leastPause keeps wake-ups rare, and lets input gather for larger writes.
-	leastPause = 10 * time.Millisecond
+	// minWriteCost is the minimum number of bytes that a write counts as, to account for its system calls.
+	minWriteCost = 1 << 10
+	// minSleep keeps wake-ups rare, and lets input gather for larger writes.
+	minSleep = 10 * time.Millisecond
 )
 
-// Pace holds any number of logs to Rate together. No text is lost: the pipes fill, and the containers wait. The zero value
-// is ready for use.
+// Pace limits any number of logs to a combined Rate. No output is lost, because the pipes fill up and the containers block.
+// The zero value is ready to use.
 type Pace struct {
 	mu  sync.Mutex
 	due time.Time // when the bytes so far would be written at Rate; guarded by mu
@@ -33,13 +34,13 @@ func (p *Pace) wait(bytes int) {
 	if p.due.Before(now) {
 		p.due = now
 	}
-	p.due = p.due.Add(time.Duration(max(bytes, leastWrite)) * time.Second / Rate)
+	p.due = p.due.Add(time.Duration(max(bytes, minWriteCost)) * time.Second / Rate)
 	ahead := p.due.Sub(now) - burst
 	p.mu.Unlock()
 	if ahead > 0 {
-		time.Sleep(max(ahead, leastPause))
+		time.Sleep(max(ahead, minSleep))
 	}
 }
 
-// SetPace makes Copy keep to a pace from now on. Nil, the default, is full speed.
+// SetPace sets the rate limiter for Copy. The default is nil, which means no limit.
 func (l *Log) SetPace(p *Pace) { l.pace.Store(p) }

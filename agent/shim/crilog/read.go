@@ -16,21 +16,22 @@ const MaxRecord = 17 << 10
 // Record is one line of a log in the CRI format: TIME STREAM F|P TEXT.
 type Record struct {
 	Time, Stream, Text []byte
-	Full               bool // it ends its line
+	Full               bool // false if the line continues in the next record
 }
 
-// Parse takes a line apart; ok is false for what is no record, such as a line that a full disk cut off.
+// Parse splits a line into its fields. ok is false if the line is not a record, such as a line that a full disk truncated.
 func Parse(line []byte) (r Record, ok bool) {
 	var tag []byte
 	r.Time, line, _ = bytes.Cut(line, []byte(" "))
 	r.Stream, line, _ = bytes.Cut(line, []byte(" "))
 	tag, r.Text, ok = bytes.Cut(line, []byte(" "))
 	r.Full = len(tag) > 0 && tag[0] == 'F'
-	return r, ok && (r.Full || len(tag) > 0 && tag[0] == 'P')
+	partial := len(tag) > 0 && tag[0] == 'P'
+	return r, ok && (r.Full || partial)
 }
 
-// OpenBelow opens a file or folder below dir. Links are refused, in the middle and at the end, and opening a pipe
-// does not block.
+// OpenBelow opens a file or directory below dir. It rejects symlinks anywhere in the path, and does not block on a named
+// pipe.
 func OpenBelow(dir *os.File, name string, flags uint64) (*os.File, error) {
 	fd, err := unix.Openat2(int(dir.Fd()), name, &unix.OpenHow{
 		Flags:   unix.O_RDONLY | unix.O_CLOEXEC | unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_NOCTTY | flags,
@@ -50,12 +51,12 @@ func OpenBelow(dir *os.File, name string, flags uint64) (*os.File, error) {
 	return f, nil
 }
 
-// OpenFiles opens the files of a log, the newest first: what is rotated meanwhile is then met again, not missed. The
-// caller closes them.
+// OpenFiles opens the files of a log, newest first. In that order, a concurrent rotation makes it see a file twice instead
+// of missing one. The caller must close the files.
 func OpenFiles(dir *os.File, name string) (files []*os.File, err error) {
 	for n := range Kept {
 		f, err := OpenBelow(dir, Name(name, n), 0)
-		if errors.Is(err, os.ErrNotExist) { // also between a renaming and the new file
+		if errors.Is(err, os.ErrNotExist) { // the current file is also missing briefly during a rotation
 			continue
 		}
 		if err != nil {

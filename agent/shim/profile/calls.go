@@ -1,9 +1,8 @@
 package profile
 
-// ordinary system calls reach nothing that file modes, namespaces and
-// capabilities do not guard already. Not among them on purpose: keyrings,
-// userfaultfd, io_uring, module loading, kexec, new mounts and namespaces.
-const ordinary = `
+// ordinaryCalls are the system calls that file modes, namespaces and capabilities already guard. Keyrings, userfaultfd,
+// io_uring, module loading, kexec, new mounts and new namespaces are left out on purpose.
+const ordinaryCalls = `
 	_llseek _newselect accept accept4 access alarm arch_prctl arm_fadvise64_64 arm_sync_file_range
 	bind breakpoint brk cachestat cacheflush capget capset chdir chmod chown chown32
 	clock_adjtime clock_adjtime64 clock_getres clock_getres_time64 clock_gettime clock_gettime64
@@ -51,8 +50,8 @@ const ordinary = `
 	vfork vmsplice wait4 waitid waitpid write writev
 `
 
-// privileged system calls, by the capability that the kernel asks for anyhow.
-var privileged = map[string]string{
+// privilegedCalls lists the other allowed system calls by the capability that the kernel requires for them anyway.
+var privilegedCalls = map[string]string{
 	"CAP_BPF":             "bpf",
 	"CAP_DAC_READ_SEARCH": "open_by_handle_at",
 	"CAP_PERFMON":         "perf_event_open",

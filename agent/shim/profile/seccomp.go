@@ -9,15 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DefaultSeccomp is the profile for a container with the capabilities, named as
-// CAP_NET_ADMIN and so on.
+// DefaultSeccomp returns the profile for a container with the given capabilities, which have names such as CAP_NET_ADMIN.
 func DefaultSeccomp(caps []string) *specs.LinuxSeccomp {
-	refuse := uint(unix.EPERM)
-	names := append(strings.Fields(ordinary), callsOf(caps)...)
+	denied := uint(unix.EPERM)
+	names := append(strings.Fields(ordinaryCalls), callsOf(caps)...)
 	slices.Sort(names)
 	out := &specs.LinuxSeccomp{
 		DefaultAction:   specs.ActErrno,
-		DefaultErrnoRet: &refuse,
+		DefaultErrnoRet: &denied,
 		Architectures:   architectures(),
 		Syscalls:        []specs.LinuxSyscall{{Names: slices.Compact(names), Action: specs.ActAllow}},
 	}
@@ -29,8 +28,8 @@ func DefaultSeccomp(caps []string) *specs.LinuxSeccomp {
 	return out
 }
 
-// architectures whose programs this machine's kernel runs. x32 is left out, though some kernels run it: no distribution
-// is built for it, and a third table of calls would cost each container as much time as the first two.
+// architectures returns the architectures whose programs this kernel can run. It omits x32, although some kernels support
+// it: no distribution is built for it, and a third table of calls would cost each container as much time as the first two.
 func architectures() []specs.Arch {
 	switch runtime.GOARCH {
 	case "amd64":
@@ -38,21 +37,21 @@ func architectures() []specs.Arch {
 	case "arm64":
 		return []specs.Arch{specs.ArchAARCH64, specs.ArchARM}
 	}
-	return nil // the kernel's own alone
+	return nil // only the native architecture
 }
 
-// personality may be asked, or set to what programs legitimately want; never to
-// READ_IMPLIES_EXEC or ADDR_NO_RANDOMIZE, which weaken the process.
+// personality allows querying the personality and setting the values that programs legitimately need. It never allows
+// READ_IMPLIES_EXEC or ADDR_NO_RANDOMIZE, which weaken the process's defenses.
 func personality() []specs.LinuxSyscall {
 	const (
 		linux    = 0x0
 		linux32  = 0x8
 		uname26  = 0x20000
-		ask      = 0xffffffff
+		query    = 0xffffffff
 		whichArg = 0
 	)
 	var out []specs.LinuxSyscall
-	for _, value := range []uint64{linux, linux32, uname26, uname26 | linux32, ask} {
+	for _, value := range []uint64{linux, linux32, uname26, uname26 | linux32, query} {
 		out = append(out, specs.LinuxSyscall{
 			Names: []string{"personality"}, Action: specs.ActAllow,
 			Args: []specs.LinuxSeccompArg{{Index: whichArg, Value: value, Op: specs.OpEqualTo}},
@@ -61,8 +60,7 @@ func personality() []specs.LinuxSyscall {
 	return out
 }
 
-// sockets of every family but AF_VSOCK, which would lead past the pod's network
-// to the hypervisor.
+// sockets allows every address family except AF_VSOCK, which would bypass the pod's network and reach the hypervisor.
 func sockets() specs.LinuxSyscall {
 	return specs.LinuxSyscall{
 		Names: []string{"socket"}, Action: specs.ActAllow,
@@ -70,21 +68,21 @@ func sockets() specs.LinuxSyscall {
 	}
 }
 
-// namespaces are the flags by which clone makes new namespaces.
-const namespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC |
+// namespaceFlags are the clone flags that create namespaces.
+const namespaceFlags = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC |
 	unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNET
 
 // noNamespaces allows clone for processes and threads, not for new namespaces.
 func noNamespaces() []specs.LinuxSyscall {
 	return []specs.LinuxSyscall{
-		{Names: []string{"clone"}, Action: specs.ActAllow, Args: []specs.LinuxSeccompArg{cloneFlags(namespaces, 0)}}, noClone3(),
+		{Names: []string{"clone"}, Action: specs.ActAllow, Args: []specs.LinuxSeccompArg{cloneFlags(namespaceFlags, 0)}}, noClone3(),
 	}
 }
 
-// cloneFlags holds if the masked flags of clone have the value.
+// cloneFlags returns a condition that matches if clone's flags, masked with mask, equal value.
 func cloneFlags(mask, value uint64) specs.LinuxSeccompArg {
 	arg := specs.LinuxSeccompArg{Value: mask, ValueTwo: value, Op: specs.OpMaskedEqual}
-	if runtime.GOARCH == "s390x" { // has the arguments the other way round
+	if runtime.GOARCH == "s390x" { // takes the flags as its second argument
 		arg.Index = 1
 	}
 	return arg

@@ -9,40 +9,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// setUp are the calls that libcontainer needs, and that no capability brings.
-var setUp = []string{"keyctl", "pivot_root"}
+// setupCalls are the calls that libcontainer needs and that no capability enables.
+var setupCalls = []string{"keyctl", "pivot_root"}
 
-// Base is the part of the default profile that all containers have in common. It allows the calls of every capability, and the calls
-// that set a container up. Under both Base and Rest, a process may make the same calls as under DefaultSeccomp.
+// Base is the part of the default profile that all containers have in common. It allows the calls of every capability, and
+// the calls that set a container up. Under both Base and Rest, a process may make the same calls as under DefaultSeccomp.
 func Base() *specs.LinuxSeccomp {
-	base := DefaultSeccomp(slices.Collect(maps.Keys(privileged)))
-	base.Syscalls = append(base.Syscalls, specs.LinuxSyscall{Names: setUp, Action: specs.ActAllow})
+	base := DefaultSeccomp(slices.Collect(maps.Keys(privilegedCalls)))
+	base.Syscalls = append(base.Syscalls, specs.LinuxSyscall{Names: setupCalls, Action: specs.ActAllow})
 	return base
 }
 
-// Rest refuses the calls that Base allows and DefaultSeccomp does not. It allows all other calls, so it is of no use without Base.
+// Rest denies the calls that Base allows and DefaultSeccomp does not. It allows all other calls, so it is useless without
+// Base.
 func Rest(caps []string) *specs.LinuxSeccomp {
-	own := append(callsOf(caps), "clone", "clone3") // these two have rules below
-	names := slices.DeleteFunc(callsOf(slices.Collect(maps.Keys(privileged))), func(name string) bool { return slices.Contains(own, name) })
-	refuse := func(names []string, args ...specs.LinuxSeccompArg) specs.LinuxSyscall {
+	allowed := append(callsOf(caps), "clone", "clone3") // these two have rules below
+	allCaps := slices.Collect(maps.Keys(privilegedCalls))
+	names := slices.DeleteFunc(callsOf(allCaps), func(name string) bool { return slices.Contains(allowed, name) })
+	deny := func(names []string, args ...specs.LinuxSeccompArg) specs.LinuxSyscall {
 		return specs.LinuxSyscall{Names: names, Action: specs.ActErrno, ErrnoRet: new(uint(unix.EPERM)), Args: args}
 	}
-	rules := []specs.LinuxSyscall{refuse(append(names, setUp...))}
+	rules := []specs.LinuxSyscall{deny(append(names, setupCalls...))}
 	if !slices.Contains(caps, "CAP_SYS_ADMIN") {
 		rules = append(rules, noClone3())
-		for flag := uint64(1); flag <= namespaces; flag <<= 1 {
-			if namespaces&flag != 0 {
-				rules = append(rules, refuse([]string{"clone"}, cloneFlags(flag, flag)))
+		for flag := uint64(1); flag <= namespaceFlags; flag <<= 1 {
+			if namespaceFlags&flag != 0 {
+				rules = append(rules, deny([]string{"clone"}, cloneFlags(flag, flag)))
 			}
 		}
 	}
 	return &specs.LinuxSeccomp{DefaultAction: specs.ActAllow, Architectures: architectures(), Syscalls: rules}
 }
 
-// callsOf returns the calls that the capabilities bring, sorted.
+// callsOf returns the calls that the capabilities enable, sorted.
 func callsOf(caps []string) (names []string) {
 	for _, capability := range caps {
-		names = append(names, strings.Fields(privileged[capability])...)
+		names = append(names, strings.Fields(privilegedCalls[capability])...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

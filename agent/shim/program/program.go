@@ -19,25 +19,25 @@ import (
 	"github.com/holt-project/holt/internal/linux/sysmon"
 )
 
-// InitContainer takes over when libcontainer has started us as a container's first
-// process. The parent-death signal is set here, since it does not survive the
-// clones by which nsenter comes to this point. If the shim is dead already,
-// libcontainer finds its pipe closed and gives up.
+// InitContainer takes over if libcontainer started this program as a container's first process. It sets the parent-death
+// signal itself, because the setting does not survive nsenter's clones. If the shim has already died, libcontainer finds
+// its pipe closed and exits.
 func InitContainer() {
 	if len(os.Args) != 2 || os.Args[1] != "init" {
 		return
 	}
-	debug.SetGCPercent(-1) // it lives for milliseconds
+	debug.SetGCPercent(-1) // init runs for only milliseconds
 	runtime.LockOSThread() // the thread that becomes the command
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
 		fmt.Fprintln(os.Stderr, "set parent-death signal:", err)
 		os.Exit(255)
 	}
-	sysmon.Calm(2 * time.Millisecond) // one goroutine is at work; the command replaces the main thread, and keeps that thread's slack
+	// Only one goroutine does any work. The command replaces the main thread, and keeps that thread's timer slack.
+	sysmon.Calm(2 * time.Millisecond)
 	libcontainer.Init()
 }
 
-// Main runs the command of os.Args and ends the process.
+// Main runs the command of os.Args and exits.
 func Main() {
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -58,5 +58,5 @@ func run(args []string) error {
 		fmt.Println(protocol.Version)
 		return nil
 	}
-	return fmt.Errorf("usage: holt-shim serve (the holt agent starts it; it is of no use by hand)")
+	return fmt.Errorf("usage: holt-shim serve (the holt agent starts this program; do not run it by hand)")
 }

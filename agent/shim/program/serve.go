@@ -19,10 +19,10 @@ import (
 	"github.com/holt-project/holt/internal/linux/sysmon"
 )
 
-// serve owns a pod until it is shut down. It reads the pod's folder from its standard input, for which it may wait long, and
-// says on a descriptor that it is ready, or why it is not. Without a folder it ends.
+// serve runs a pod until it is shut down. It reads the pod's directory from standard input, which can take a long time for
+// a spare shim, and exits if the input is empty. It reports on protocol.ReadyFD that it is ready, or why it failed.
 func serve() error {
-	// What the agent has leaked to us goes no further; and it waits until nobody holds the descriptor.
+	// Do not pass inherited descriptors on to children. The agent waits until every copy of ReadyFD is closed.
 	if err := utils.CloseExecFrom(protocol.ReadyFD); err != nil {
 		return err
 	}
@@ -33,25 +33,32 @@ func serve() error {
 	if err != nil || len(dir) == 0 {
 		return err
 	}
-	told := false
-	err = os.Chdir(string(dir)) // which tells people whose shim it is
-	if err == nil {
-		err = logTo(protocol.LogFile)
-	}
-	if err == nil {
-		err = supervisor.Serve(string(dir), ahead, slog.New(slog.NewTextHandler(os.Stderr, nil)), func() error {
-			told = true
-			_, err := io.WriteString(parent, protocol.Ready)
-			return errors.Join(err, parent.Close())
-		})
-	}
-	if err != nil && !told {
+
+	reportedReady := false
+	err = servePod(string(dir), ahead, func() error {
+		reportedReady = true
+		_, err := io.WriteString(parent, protocol.Ready)
+		return errors.Join(err, parent.Close())
+	})
+	if err != nil && !reportedReady {
 		_, _ = io.WriteString(parent, err.Error())
 	}
 	return err
 }
 
-// logTo makes a file the standard error, to which libcontainer and the Go runtime write as well.
+func servePod(dir string, ahead *supervisor.Ahead, ready func() error) error {
+	// The working directory also shows an administrator which pod this shim serves.
+	if err := os.Chdir(dir); err != nil {
+		return err
+	}
+	if err := logTo(protocol.LogFile); err != nil {
+		return err
+	}
+	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
+	return supervisor.Serve(dir, ahead, log, ready)
+}
+
+// logTo redirects standard error to a file, which also captures the output of libcontainer and the Go runtime.
 func logTo(path string) error {
 	log, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
@@ -61,6 +68,6 @@ func logTo(path string) error {
 	if err := unix.Dup3(int(log.Fd()), int(os.Stderr.Fd()), 0); err != nil {
 		return fmt.Errorf("log to %s: %w", path, err)
 	}
-	logrus.SetLevel(logrus.WarnLevel) // libcontainer's
+	logrus.SetLevel(logrus.WarnLevel) // libcontainer logs with logrus
 	return nil
 }

@@ -3,8 +3,8 @@
 // One connection carries one Request, then its Response. After OpWatch, a State
 // follows at once and again at every change until either side closes. A message
 // is one line of JSON of at most MaxMessage bytes. The socket is a path inside
-// the pod's folder with mode 0600 (never abstract, CVE-2020-15257), and the shim
-// answers only peers with its own user number.
+// the pod's directory with mode 0600 (never abstract, CVE-2020-15257), and the shim
+// answers only peers that have its own UID.
 //
 // After OpExec and a Response without an error, both sides send frames: a byte
 // for the kind, four for the length (big endian), the content. The shim sends

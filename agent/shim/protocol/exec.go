@@ -15,11 +15,11 @@ type Exec struct {
 	Stdin bool `json:"stdin,omitempty"`
 	// TTY gives the process a terminal; all output is then FrameStdout.
 	TTY bool `json:"tty,omitempty"`
-	// Size of the terminal at first; zero leaves the kernel's.
+	// Size is the initial size of the terminal. Zero keeps the kernel's default.
 	Size Size `json:"size,omitzero"`
 }
 
-// Validate says what is wrong with it, or nil.
+// Validate checks that there is a command.
 func (e Exec) Validate() error {
 	if len(e.Args) == 0 || e.Args[0] == "" {
 		return errors.New("exec: no command")
@@ -27,14 +27,18 @@ func (e Exec) Validate() error {
 	return nil
 }
 
-// Size of a terminal, in characters.
+// Size is the size of a terminal, in characters.
 type Size struct {
 	Width  uint16 `json:"width"`
 	Height uint16 `json:"height"`
 }
 
 // ParseSize reads the content of a FrameResize.
-func ParseSize(content []byte) (size Size, err error) { return size, json.Unmarshal(content, &size) }
+func ParseSize(content []byte) (Size, error) {
+	var size Size
+	err := json.Unmarshal(content, &size)
+	return size, err
+}
 
 // Offsets count the bytes of a container's output since its start.
 type Offsets struct {
@@ -42,9 +46,9 @@ type Offsets struct {
 	Stderr int64 `json:"stderr"`
 }
 
-// ExecResult is how a process ended.
+// ExecResult is the exit status of a process.
 type ExecResult struct {
-	// ExitCode is 128 and the signal's number for a process that a signal ended.
+	// ExitCode is 128 plus the signal's number if a signal killed the process.
 	ExitCode int `json:"exitCode"`
 }
 
@@ -57,30 +61,30 @@ const (
 	FrameStdout                    // from the process
 	FrameStderr                    // from the process
 	FrameExit                      // an ExecResult in JSON; the last frame
-	FrameResize                    // a Size in JSON; of no effect without a terminal
-	FrameStdinEnd                  // empty: no more input comes
+	FrameResize                    // a Size in JSON; ignored without a terminal
+	FrameStdinEnd                  // empty: the input is closed
 )
 
 // MaxFrame bounds the content of a frame, in bytes.
 const MaxFrame = 32 << 10
 
-const frameHead = 5
+const frameHeaderSize = 5
 
 // WriteFrame sends one frame in a single write.
 func WriteFrame(w io.Writer, kind FrameKind, content []byte) error {
 	if len(content) > MaxFrame {
 		return ErrTooLarge
 	}
-	frame := make([]byte, frameHead, frameHead+len(content))
+	frame := make([]byte, frameHeaderSize, frameHeaderSize+len(content))
 	frame[0] = byte(kind)
 	binary.BigEndian.PutUint32(frame[1:], uint32(len(content)))
 	_, err := w.Write(append(frame, content...))
 	return err
 }
 
-// ReadFrame reads one frame; its content is valid until the next call. io.EOF means that the peer closed between two.
+// ReadFrame reads one frame; its content is valid until the next call. io.EOF means that the peer closed between frames.
 func (r *Reader) ReadFrame() (FrameKind, []byte, error) {
-	var head [frameHead]byte
+	var head [frameHeaderSize]byte
 	if _, err := io.ReadFull(r.lines, head[:]); err != nil {
 		return 0, nil, err
 	}

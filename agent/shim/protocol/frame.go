@@ -14,12 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MaxMessage bounds one message in bytes, its line end included. A container's
+// MaxMessage bounds one message in bytes, including its newline. A container's
 // spec can hold a megabyte of environment; nothing else comes close.
 const MaxMessage = 4 << 20
 
 // ErrTooLarge is a message over MaxMessage, or a frame over MaxFrame.
-var ErrTooLarge = fmt.Errorf("message is larger than %d bytes, or a frame than %d", MaxMessage, MaxFrame)
+var ErrTooLarge = fmt.Errorf("exceeds the limit of %d bytes for a message or %d for a frame", MaxMessage, MaxFrame)
 
 // Write sends one message.
 func Write(w io.Writer, message any) error {
@@ -37,15 +37,14 @@ func Write(w io.Writer, message any) error {
 // Reader reads messages from one connection.
 type Reader struct {
 	lines *bufio.Reader
-	frame []byte // of ReadFrame, used again
+	frame []byte // ReadFrame's buffer, reused between calls
 }
 
-// NewReader reads from r, which nobody else may read from then on.
+// NewReader returns a Reader that buffers r, so nothing else may read from r afterwards.
 func NewReader(r io.Reader) *Reader { return &Reader{lines: bufio.NewReaderSize(r, 4096)} }
 
-// Read fills in message, a pointer. It holds no more than MaxMessage bytes, and
-// only what has really arrived. After an error the connection is of no more use.
-// io.EOF means that the peer closed between two messages.
+// Read decodes the next message into message, which must be a pointer. It buffers only what has arrived, up to MaxMessage
+// bytes. After an error, the connection is unusable. io.EOF means that the peer closed it between messages.
 func (r *Reader) Read(message any) error {
 	var line []byte
 	for {
@@ -70,9 +69,8 @@ func (r *Reader) Read(message any) error {
 	}
 }
 
-// SocketAddress calls use with an address of the socket in dir. A unix address
-// holds 108 bytes, which the path of a pod's folder may exceed; so it goes
-// through a descriptor of the folder, open while use runs.
+// SocketAddress calls use with an address of the socket in dir. A Unix socket address is limited to 108 bytes, which a
+// pod's directory may exceed. So the address goes through a descriptor of dir, and is valid only until use returns.
 func SocketAddress(dir string, use func(*net.UnixAddr) error) error {
 	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

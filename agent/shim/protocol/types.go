@@ -10,23 +10,23 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// Version of the messages that this build speaks.
+// Version is the protocol version of this build.
 const Version = "1"
 
-// A shim is started with a descriptor on which it says Ready, or what keeps it from that.
+// A shim writes Ready to the descriptor ReadyFD once it has started, or else the error that stopped it.
 const (
 	ReadyFD = 3
 	Ready   = "ready"
 )
 
-// Names inside a pod's folder, shared by shim and client.
+// Names inside a pod's directory, shared by shim and client.
 const (
 	SocketName  = "shim.sock"
 	PodFile     = "pod.json"   // the Pod, written by the client before the shim starts
 	LogFile     = "shim.log"   // the shim's own log
 	NamespaceIn = "ns"         // holds the pinned namespaces net and user, and links to ipc and uts
 	RuntimeIn   = "runtime"    // libcontainer's state
-	LockName    = "shim.lock"  // locked while a shim serves the folder; holds its process number
+	LockName    = "shim.lock"  // locked while a shim serves the directory; holds its PID
 	StdinIn     = "stdin"      // named pipes to standard inputs
 	RecordsIn   = "containers" // one durable ContainerStatus per container
 	// HelperGroup is a cgroup below Pod.CgroupParent. It holds the pause, and the shim of a pod without a ShimCgroup.
@@ -36,7 +36,7 @@ const (
 // EndEarly is how long before Pod.Until the shim kills the containers itself, and records their exits.
 const EndEarly = time.Second
 
-// Pod is what the shim must know to make the sandbox that a pod's containers share.
+// Pod describes the sandbox that a pod's containers share.
 type Pod struct {
 	UID       string `json:"uid"`
 	Namespace string `json:"namespace,omitempty"`
@@ -47,8 +47,7 @@ type Pod struct {
 	CgroupParent string `json:"cgroupParent"`
 	// ShimCgroup is the shim's own cgroup, outside of the pod's limits. Empty means HelperGroup, as in older releases.
 	ShimCgroup string `json:"shimCgroup,omitempty"`
-	// Resources are what all containers may use together: CPU, memory and
-	// processes. Nil limits nothing.
+	// Resources limits the combined CPU, memory and processes of all containers. Nil means no limits.
 	Resources *specs.LinuxResources `json:"resources,omitempty"`
 	// Sysctls are set once, in the pod's namespaces. Only namespaced ones are accepted.
 	Sysctls map[string]string `json:"sysctls,omitempty"`
@@ -60,14 +59,13 @@ type Pod struct {
 	HostPID bool `json:"hostPID,omitempty"`
 	// SharePID gives all containers one PID namespace, unless HostPID.
 	SharePID bool `json:"sharePID,omitempty"`
-	// Until is when the pod dies unless OpRenew moves it on: a time since the machine was started, sleep included. Zero is
-	// never.
+	// Until is when the pod is killed unless OpRenew extends it. It is measured from boot, including time spent suspended.
+	// Zero means never.
 	Until time.Duration `json:"until,omitempty"`
-	// Runtime is the path of a program that runs the containers, with the command line
-	// of OCI runtimes. Empty means the shim itself.
+	// Runtime is the path of an OCI runtime that runs the containers. Empty means the shim's built-in runtime.
 	Runtime string `json:"runtime,omitempty"`
-	// Users are the machine's users and groups that the pod's are, from its root on. Nil means the same numbers.
-	// It goes with none of the host's namespaces.
+	// Users is the range of host IDs that the pod's user and group IDs map to, starting with its root. Nil means that the
+	// pod has no user namespace. It cannot be combined with any of the host's namespaces.
 	Users *Users `json:"users,omitempty"`
 }
 
@@ -76,28 +74,28 @@ func (p Pod) GroupOfShim() string {
 	return cmp.Or(p.ShimCgroup, filepath.Join(p.CgroupParent, HelperGroup))
 }
 
-// Users is a range of numbers of users, and of groups.
+// Users is a range of user and group IDs.
 type Users struct {
 	First uint32 `json:"first"`
 	Count uint32 `json:"count"`
 }
 
-// Validate says what is wrong with a pod, or nil.
+// Validate checks the pod's fields.
 func (p Pod) Validate() error {
 	if p.UID == "" {
 		return errors.New("pod: uid is empty")
 	}
 	if !validCgroup(p.CgroupParent) {
-		return fmt.Errorf("pod: cgroupParent %q is not absolute, clean and below the root", p.CgroupParent)
+		return fmt.Errorf("pod: cgroupParent %q must be absolute, clean and below the root", p.CgroupParent)
 	}
 	if !validCgroup(p.GroupOfShim()) {
-		return fmt.Errorf("pod: shimCgroup %q is not absolute, clean and below the root", p.ShimCgroup)
+		return fmt.Errorf("pod: shimCgroup %q must be absolute, clean and below the root", p.ShimCgroup)
 	}
 	if p.Runtime != "" && !filepath.IsAbs(p.Runtime) {
 		return fmt.Errorf("pod: the path of runtime %q is not absolute", p.Runtime)
 	}
 	if p.Users != nil && (p.HostNetwork || p.HostIPC || p.HostPID) {
-		return errors.New("pod: users of its own go with none of the host's namespaces")
+		return errors.New("pod: a user namespace cannot be combined with hostNetwork, hostIPC or hostPID")
 	}
 	return nil
 }
@@ -116,12 +114,11 @@ type Container struct {
 	Spec *specs.Spec `json:"spec"`
 	// LogPath is the absolute path of the log, in the CRI format.
 	LogPath string `json:"logPath"`
-	// LogMaxSize in bytes: a log that has grown to it is rotated, as package
-	// crilog says. 0 never rotates.
+	// LogMaxSize is the size in bytes at which the log is rotated; see package crilog. 0 disables rotation.
 	LogMaxSize int64 `json:"logMaxSize,omitempty"`
 	// Stdin keeps the standard input open; otherwise it is empty.
 	Stdin bool `json:"stdin,omitempty"`
-	// StdinOnce ends the standard input when the first client that gives input by OpAttach ends it or disconnects.
+	// StdinOnce closes the standard input when the first attached client that sends input closes it or disconnects.
 	StdinOnce bool `json:"stdinOnce,omitempty"`
 	// TTY gives the process a terminal; all output is then stdout.
 	TTY bool `json:"tty,omitempty"`
@@ -130,13 +127,13 @@ type Container struct {
 	Target string `json:"target,omitempty"`
 }
 
-// Validate says what is wrong with a container, or nil.
+// Validate checks the container's fields.
 func (c Container) Validate() error {
 	switch {
 	case !validID(c.ID):
-		return fmt.Errorf("container: id %q: want letters, digits and _ + - . only", c.ID)
+		return fmt.Errorf("container: id %q may contain only letters, digits and _ + - .", c.ID)
 	case c.ID == HelperGroup:
-		return fmt.Errorf("container: id %q is the name of the shim's own group", c.ID)
+		return fmt.Errorf("container: id %q is reserved for the shim's own cgroup", c.ID)
 	case c.Spec == nil || c.Spec.Root == nil || c.Spec.Process == nil:
 		return fmt.Errorf("container %s: spec, spec.root and spec.process are required", c.ID)
 	case !filepath.IsAbs(c.Spec.Root.Path):
@@ -170,12 +167,12 @@ func validID(id string) bool {
 	return true
 }
 
-// Status is where a container is in its life; it only moves forward.
+// Status is a stage in a container's life cycle. It only moves forward.
 type Status string
 
-// The life of a container.
+// The stages of a container's life cycle.
 const (
-	Created Status = "created" // set up, its command not yet begun
+	Created Status = "created" // set up, but its command has not started
 	Running Status = "running"
 	Exited  Status = "exited"
 )
@@ -183,23 +180,23 @@ const (
 // ContainerStatus is what the shim knows about one container.
 type ContainerStatus struct {
 	ID     string `json:"id"`
-	PID    int    `json:"pid,omitempty"` // of the first process; kept after its end
+	PID    int    `json:"pid,omitempty"` // of the first process; kept after it exits
 	Status Status `json:"status"`
-	// CreatedAt, StartedAt and FinishedAt are set when the step was made, and
+	// CreatedAt, StartedAt and FinishedAt are set when the step happens, and
 	// never change afterwards.
 	CreatedAt  time.Time `json:"createdAt"`
 	StartedAt  time.Time `json:"startedAt,omitzero"`
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
-	// ExitCode is 128+Signal for a process that a signal ended.
+	// ExitCode is 128+Signal for a process that a signal killed.
 	ExitCode int `json:"exitCode"`
 	Signal   int `json:"signal,omitempty"`
-	// OOMKilled: the kernel killed a process of the container for want of memory.
+	// OOMKilled reports that the kernel killed one of the container's processes because it ran out of memory.
 	OOMKilled bool `json:"oomKilled,omitempty"`
-	// Error says what the shim could not find out or do, such as a lost log.
+	// Error describes a failure in the shim, such as lost log output.
 	Error string `json:"error,omitempty"`
 }
 
-// State is all that a shim has to say.
+// State is the full state of a shim.
 type State struct {
 	PodUID      string `json:"podUID"`
 	ShimPID     int    `json:"shimPID"`
@@ -211,7 +208,7 @@ type State struct {
 // Op is what a Request asks for.
 type Op string
 
-// The operations. Each may be repeated, but for OpExec.
+// The operations. All except OpExec are idempotent.
 const (
 	OpCreate   Op = "create"
 	OpStart    Op = "start"
@@ -220,7 +217,7 @@ const (
 	OpRemove   Op = "remove"
 	OpState    Op = "state"
 	OpWatch    Op = "watch"
-	OpExec     Op = "exec" // not to be repeated: each time is another process
+	OpExec     Op = "exec" // each request starts a new process
 	OpAttach   Op = "attach"
 	OpRenew    Op = "renew"
 	OpShutdown Op = "shutdown"
@@ -232,8 +229,8 @@ type Request struct {
 	Container *Container `json:"container,omitempty"` // OpCreate
 	ID        string     `json:"id,omitempty"`        // OpStart, OpSignal, OpUpdate (empty: the pod), OpRemove, OpExec, OpAttach
 	Exec      *Exec      `json:"exec,omitempty"`      // OpExec
-	// Resources are what a container or the pod may use from now on (OpUpdate):
-	// CPU and memory. What is not set stays; -1 is no limit.
+	// Resources holds the new CPU and memory resources of a container or the pod (OpUpdate). Unset fields keep their
+	// values, and -1 means no limit.
 	Resources *specs.LinuxResources `json:"resources,omitempty"`
 	Signal    int                   `json:"signal,omitempty"` // OpSignal
 	Until     time.Duration         `json:"until,omitempty"`  // OpRenew; as in Pod
@@ -242,7 +239,7 @@ type Request struct {
 	Replay *Offsets `json:"replay,omitempty"`
 }
 
-// Response is the answer to it.
+// Response is the shim's reply to a Request.
 type Response struct {
 	Error *Error `json:"error,omitempty"`
 	State *State `json:"state,omitempty"` // OpState
@@ -253,14 +250,14 @@ type Code string
 
 // The codes.
 const (
-	CodeInvalid  Code = "invalid"  // the request cannot be right; do not repeat it
+	CodeInvalid  Code = "invalid"  // the request is invalid; do not retry it
 	CodeNotFound Code = "notFound" // no such container
-	CodeState    Code = "state"    // the container is not in a state for this
-	CodeRuntime  Code = "runtime"  // the container could not be made or started
+	CodeState    Code = "state"    // the container is in the wrong state
+	CodeRuntime  Code = "runtime"  // the container could not be created or started
 	CodeInternal Code = "internal" // the shim itself failed
 )
 
-// Error is a failed operation. Message carries the runtime's own words.
+// Error is a failed operation. Message carries the runtime's own message.
 type Error struct {
 	Code    Code   `json:"code"`
 	Message string `json:"message"`
@@ -268,7 +265,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
-// Errorf makes an Error.
+// Errorf returns an Error with a formatted message.
 func Errorf(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// suffix of every record; what a crash leaves half written does not have it.
+// suffix is the file extension of records. A temporary file that a crash leaves behind does not have it.
 const suffix = ".json"
 
 // Write stores value as JSON at path, atomically, with mode 0600.
 func Write(path string, value any) error { return write(path, value, datadir.Put) }
 
-// Commit is Write for what must outlive a power cut.
+// Commit is like Write, but the record also survives a power cut.
 func Commit(path string, value any) error { return write(path, value, datadir.WriteFile) }
 
 func write(path string, value any, put func(string, []byte) error) error {
@@ -44,8 +44,7 @@ func Read(path string, value any) error {
 	return nil
 }
 
-// ReadAll reads every record in dir, in the order of their names. A folder that
-// is not there holds none.
+// ReadAll reads every record in dir, sorted by name. A missing directory counts as empty.
 func ReadAll[T any](dir string) ([]T, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -68,7 +67,7 @@ func ReadAll[T any](dir string) ([]T, error) {
 	return all, nil
 }
 
-// Remove deletes a record; one that is not there is fine.
+// Remove deletes a record. It succeeds if the record does not exist.
 func Remove(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -17,17 +17,17 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// attachWait is how long a peer may take no output before it is let go: the container waits for it meanwhile.
-const attachWait = 10 * time.Second
+// attachWriteTimeout is how long a peer may stop reading output before it is disconnected. The container blocks meanwhile.
+const attachWriteTimeout = 10 * time.Second
 
-// detachWait is how long a peer still gets output after the end of its input, if the container's input stays open.
-const detachWait = time.Second
+// detachDelay is how long a peer keeps receiving output after it closes its input, if the container's input stays open.
+const detachDelay = time.Second
 
-// attach joins the first process of a container for the peer of conn, until either ends.
+// attach connects the peer of conn to a container's first process, until the process exits or the peer disconnects.
 func (srv *server) attach(conn *net.UnixConn, in *protocol.Reader, request protocol.Request) {
 	c, err := srv.s.attachable(request.ID)
 	if err != nil {
-		_ = protocol.Write(conn, answer(err))
+		_ = protocol.Write(conn, responseFor(err))
 		return
 	}
 	out := &frameWriter{conn: conn}
@@ -40,18 +40,20 @@ func (srv *server) attach(conn *net.UnixConn, in *protocol.Reader, request proto
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		defer close(gone)
-		if detach := c.streams.feed(in, func() bool { return hungUp(conn) }); !detach {
+		detach := c.streams.feed(in, func() bool { return hungUp(conn) })
+		if !detach {
 			return
 		}
 		select {
 		case <-c.exited:
-		case <-time.After(detachWait):
+		case <-time.After(detachDelay):
 		}
 		detached = true
 	})
 	finish := func() {
-		_ = conn.SetWriteDeadline(time.Now().Add(attachWait)) // the deadline of the last output may have passed
-		if err := out.exit(protocol.ExecResult{ExitCode: srv.s.containers.statusOf(c).ExitCode}); err == nil {
+		_ = conn.SetWriteDeadline(time.Now().Add(attachWriteTimeout)) // the deadline of the last output may have passed
+		result := protocol.ExecResult{ExitCode: srv.s.containers.statusOf(c).ExitCode}
+		if err := out.exit(result); err == nil {
 			_ = conn.CloseWrite()
 		}
 	}
@@ -63,7 +65,7 @@ func (srv *server) attach(conn *net.UnixConn, in *protocol.Reader, request proto
 	case <-c.exited:
 		finish()
 	}
-	_ = conn.Close() // feed ends
+	_ = conn.Close() // makes feed return
 	reading.Wait()
 }
 
@@ -74,7 +76,7 @@ func (s *Supervisor) attachable(id string) (*container, error) {
 		return nil, notFound(id)
 	}
 	if s.containers.statusOf(c).Status == protocol.Exited {
-		return nil, protocol.Errorf(protocol.CodeState, "container %s does not run", id)
+		return nil, protocol.Errorf(protocol.CodeState, "container %s is not running", id)
 	}
 	return c, nil
 }
@@ -83,8 +85,8 @@ func (s *Supervisor) attachable(id string) (*container, error) {
 type peers struct {
 	mu  sync.Mutex
 	all []*frameWriter // guarded by mu; never changed in place
-	// awaited says that output is kept in stdout and stderr until the first peer joins. All are guarded by mu.
-	awaited        bool
+	// While buffering is true, output is kept in stdout and stderr for the first peer. All three are guarded by mu.
+	buffering      bool
 	stdout, stderr backlog
 }
 
@@ -96,14 +98,16 @@ func (p *peers) join(out *frameWriter, replay *protocol.Offsets) error {
 	p.all = append(slices.Clone(p.all), out)
 	stdout := p.stdout
 	stderr := p.stderr
-	p.awaited = false
+	p.buffering = false
 	p.stdout = backlog{}
 	p.stderr = backlog{}
 	p.mu.Unlock()
-	err := protocol.Write(out.conn, answer(nil))
+	err := protocol.Write(out.conn, responseFor(nil))
 	if err == nil && replay != nil {
-		err = errors.Join(out.conn.SetWriteDeadline(time.Now().Add(attachWait)),
-			stdout.send(out.conn, protocol.FrameStdout, replay.Stdout), stderr.send(out.conn, protocol.FrameStderr, replay.Stderr))
+		deadlineErr := out.conn.SetWriteDeadline(time.Now().Add(attachWriteTimeout))
+		stdoutErr := stdout.send(out.conn, protocol.FrameStdout, replay.Stdout)
+		stderrErr := stderr.send(out.conn, protocol.FrameStderr, replay.Stderr)
+		err = errors.Join(deadlineErr, stdoutErr, stderrErr)
 	}
 	if err != nil {
 		p.leave(out)
@@ -117,12 +121,12 @@ func (p *peers) leave(out *frameWriter) {
 	p.all = slices.DeleteFunc(slices.Clone(p.all), func(o *frameWriter) bool { return o == out })
 }
 
-// write gives all peers the output. Who does not take it in time is let go.
+// write sends output to all peers, and disconnects those that do not accept it in time.
 func (p *peers) write(kind protocol.FrameKind, text []byte) {
 	p.mu.Lock()
 	all := p.all
 	switch {
-	case !p.awaited:
+	case !p.buffering:
 	case kind == protocol.FrameStderr:
 		p.stderr.add(text)
 	default:
@@ -132,27 +136,27 @@ func (p *peers) write(kind protocol.FrameKind, text []byte) {
 	for _, out := range all {
 		if err := out.offer(kind, text); err != nil {
 			p.leave(out)
-			_ = out.conn.Close() // attach ends
+			_ = out.conn.Close() // makes attach return
 		}
 	}
 }
 
 // offer sends a frame to a peer that may be slow.
 func (w *frameWriter) offer(kind protocol.FrameKind, content []byte) error {
-	if err := w.conn.SetWriteDeadline(time.Now().Add(attachWait)); err != nil {
+	if err := w.conn.SetWriteDeadline(time.Now().Add(attachWriteTimeout)); err != nil {
 		return err
 	}
 	return w.write(kind, content)
 }
 
-// shared is a container's output on its way to the log, which its peers get as well.
-type shared struct {
+// teeOutput reads a container's output for the log, and copies it to the attached peers.
+type teeOutput struct {
 	output
 	peers *peers
 }
 
 // Read reads what the container has written.
-func (s shared) Read(p []byte) (int, error) {
+func (s teeOutput) Read(p []byte) (int, error) {
 	n, err := s.file.Read(p[:min(len(p), protocol.MaxFrame)])
 	if n > 0 {
 		kind := protocol.FrameStdout
@@ -164,14 +168,14 @@ func (s shared) Read(p []byte) (int, error) {
 	return n, err
 }
 
-var _ io.Reader = shared{}
+var _ io.Reader = teeOutput{}
 
-// feed takes input and sizes from a peer until it closes. It reports whether the peer is to be detached, because its
-// input has ended while the container's input stays open.
+// feed forwards a peer's input and terminal sizes until it disconnects. It reports whether the peer should be detached,
+// which is the case when it has closed its input but the container's input stays open.
 func (s *streams) feed(in *protocol.Reader, hungUp func() bool) (detach bool) {
-	gave := false
+	sentInput := false
 	defer func() {
-		if gave {
+		if sentInput {
 			s.endInput()
 		}
 	}()
@@ -182,15 +186,15 @@ func (s *streams) feed(in *protocol.Reader, hungUp func() bool) (detach bool) {
 		}
 		switch kind {
 		case protocol.FrameStdin:
-			gave = true
-			if gone, _ := pour(s.stdin, content, hungUp); gone {
+			sentInput = true
+			if gone, _ := writeInput(s.stdin, content, hungUp); gone {
 				return false
 			}
 		case protocol.FrameStdinEnd:
 			if s.stdin != nil && !s.stdinOnce {
 				return true
 			}
-			gave = false
+			sentInput = false
 			s.endInput()
 		case protocol.FrameResize:
 			resize(s.terminal, content)
@@ -198,14 +202,14 @@ func (s *streams) feed(in *protocol.Reader, hungUp func() bool) (detach bool) {
 	}
 }
 
-// endInput ends the input of a container that takes it from one peer only. A terminal has no end.
+// endInput closes the input of a container with stdinOnce. A terminal's input stays open.
 func (s *streams) endInput() {
 	if s.stdin != nil && s.stdinOnce && !s.tty {
 		_ = s.closeStdin()
 	}
 }
 
-// closeStdin closes the shim's hold on the input, once.
+// closeStdin closes the shim's descriptor of the input. It may be called more than once.
 func (s *streams) closeStdin() error {
 	if err := s.stdin.Close(); !errors.Is(err, os.ErrClosed) {
 		return err
@@ -213,11 +217,11 @@ func (s *streams) closeStdin() error {
 	return nil
 }
 
-// pour hands bytes to the pipe stdin, which may be nil. It returns true if the peer they come from has gone
-// meanwhile, and an error if nobody reads any more.
-func pour(stdin *os.File, content []byte, hungUp func() bool) (gone bool, err error) {
+// writeInput writes content to stdin, which may be nil. While the write is blocked, it checks whether the peer has hung up,
+// and returns gone if so. It returns an error if the pipe has no reader.
+func writeInput(stdin *os.File, content []byte, hungUp func() bool) (gone bool, err error) {
 	for stdin != nil && len(content) > 0 {
-		_ = stdin.SetWriteDeadline(time.Now().Add(inputWait))
+		_ = stdin.SetWriteDeadline(time.Now().Add(inputPollInterval))
 		n, err := stdin.Write(content)
 		content = content[n:]
 		switch {

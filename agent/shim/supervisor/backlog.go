@@ -22,7 +22,7 @@ func (b *backlog) add(text []byte) {
 	b.data = append(b.data, text...)
 	if extra := len(b.data) - maxBacklog; extra > 0 {
 		b.data = b.data[extra:]
-		b.dropped = b.dropped + int64(extra)
+		b.dropped += int64(extra)
 	}
 }
 

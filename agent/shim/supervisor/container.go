@@ -24,24 +24,23 @@ type container struct {
 	name    string
 	fork    *thread        // forks its processes
 	engine  engine         // nil before it is forked
-	spec    *specs.Process // what further processes of the container are like
+	spec    *specs.Process // the template for exec'd processes
 	process process        // nil before it is forked
 	pid     int            // of process
 	group   *cgroup.Group
 	streams *streams
 	oom     *cgroup.OOMWatch // nil without a memory controller
-	exited  chan struct{}    // closed when the exit has been recorded and told
+	exited  chan struct{}    // closed when the exit has been recorded and reported
 
-	// step orders the start and the exit.
-	step sync.Mutex
+	// transition serializes the container's start, updates and exit.
+	transition sync.Mutex
 
 	status protocol.ContainerStatus // guarded by containerTable.mu; its ID never changes
 }
 
 func (c *container) id() string { return c.name }
 
-// newContainer sets a container up to the point where its command could begin.
-// When it fails, nothing of it is left.
+// newContainer sets up a container without starting its command. On failure, it leaves nothing behind.
 func (s *Supervisor) newContainer(spec protocol.Container) (_ *container, err error) {
 	c := &container{name: spec.ID, spec: spec.Spec.Process, group: s.group.Child(spec.ID), exited: make(chan struct{})}
 	if c.streams, err = openStreams(s.dir, spec, &s.logPace); err != nil {
@@ -49,35 +48,26 @@ func (s *Supervisor) newContainer(spec protocol.Container) (_ *container, err er
 	}
 	if err := c.group.WithoutSwap(func() error { return s.forkContainer(c, spec) }); err != nil {
 		code := protocol.CodeRuntime
-		known := (*protocol.Error)(nil)
-		if errors.As(err, &known) {
-			code = known.Code
+		if coded, ok := errors.AsType[*protocol.Error](err); ok {
+			code = coded.Code
 		}
 		err = errors.Join(err, s.discard(c, spec.ID))
 		return nil, protocol.Errorf(code, "container %s: %s", spec.ID, err)
 	}
-	c.pid, err = c.process.Pid()
-	if err == nil {
-		c.status = protocol.ContainerStatus{
-			ID: spec.ID, PID: c.pid, Status: protocol.Created, CreatedAt: time.Now().UTC(),
-		}
-		err = record.Write(s.recordPath(spec.ID), c.status)
-	}
-	if err != nil {
+	if err := s.recordCreation(c); err != nil {
 		err = errors.Join(err, s.discard(c, spec.ID))
 		return nil, protocol.Errorf(protocol.CodeInternal, "container %s: %s", spec.ID, err)
 	}
 	if c.oom, err = c.group.WatchOOM(); err != nil {
-		s.log.Warn("want of memory is told only at the exit", "container", spec.ID, "error", err)
+		s.log.Warn("cannot watch for OOM kills; they will be reported only when the container exits", "container", spec.ID, "error", err)
 	} else {
 		go s.watchOOM(c)
 	}
-	s.quiet.wait()
+	s.idleTimer.reset()
 	return c, nil
 }
 
-// forkContainer has the engine make the container and its first process,
-// which then waits to be started.
+// forkContainer has the engine create the container and its first process, which then waits to be started.
 func (s *Supervisor) forkContainer(c *container, spec protocol.Container) error {
 	config, err := s.config(spec)
 	if err != nil {
@@ -90,11 +80,11 @@ func (s *Supervisor) forkContainer(c *container, spec protocol.Container) error 
 	first.Init = true
 	c.streams.attach(first)
 	c.fork = s.splitSeccomp(config)
-	err = apart(s, c, spec.Spec.Root.Path, func() (err error) {
+	err = onForkThread(s, c, spec.Spec.Root.Path, func() (err error) {
 		if c.engine, err = newEngine(s, spec.ID, config); err != nil {
 			return err
 		}
-		return boundCreation(c, config.Hooks, func() (err error) {
+		return withCreationTimeout(c, config.Hooks, func() (err error) {
 			c.process, err = c.engine.Start(first)
 			return err
 		})
@@ -105,7 +95,18 @@ func (s *Supervisor) forkContainer(c *container, spec protocol.Container) error 
 	return c.streams.run()
 }
 
-// discard undoes a creation that failed half-way.
+// recordCreation sets a new container's PID and first status, and writes the status to disk.
+func (s *Supervisor) recordCreation(c *container) error {
+	pid, err := c.process.Pid()
+	if err != nil {
+		return err
+	}
+	c.pid = pid
+	c.status = protocol.ContainerStatus{ID: c.id(), PID: pid, Status: protocol.Created, CreatedAt: time.Now().UTC()}
+	return record.Write(s.recordPath(c.id()), c.status)
+}
+
+// discard undoes a creation that failed halfway. It runs every step, even if an earlier one fails.
 func (s *Supervisor) discard(c *container, id string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
@@ -119,16 +120,16 @@ func (s *Supervisor) discard(c *container, id string) error {
 	return errors.Join(err, c.group.Remove(ctx), c.streams.abandon(), record.Remove(s.recordPath(id)))
 }
 
-// startContainer lets a created container's command begin.
+// startContainer runs a created container's command.
 func (s *Supervisor) startContainer(c *container) error {
-	c.step.Lock()
-	defer c.step.Unlock()
+	c.transition.Lock()
+	defer c.transition.Unlock()
 	next := s.containers.statusOf(c)
 	if !next.StartedAt.IsZero() {
 		return nil
 	}
 	if next.Status != protocol.Created {
-		return protocol.Errorf(protocol.CodeState, "container %s ended before it was started", c.id())
+		return protocol.Errorf(protocol.CodeState, "container %s exited before it was started", c.id())
 	}
 	next.StartedAt = time.Now().UTC()
 	next.Status = protocol.Running
@@ -141,12 +142,12 @@ func (s *Supervisor) startContainer(c *container) error {
 		c.status = next
 	})
 	if err != nil {
-		s.log.Error("the start is not on the disk", "container", c.id(), "error", err)
+		s.log.Error("cannot record the container's start on disk", "container", c.id(), "error", err)
 	}
 	return nil
 }
 
-// signal sends a signal; a container that has exited needs none.
+// signal sends a signal to the first process. It does nothing if the container has exited.
 func (c *container) signal(number int) error {
 	select {
 	case <-c.exited:
@@ -160,16 +161,16 @@ func (c *container) signal(number int) error {
 	return protocol.Errorf(protocol.CodeInternal, "signal container %s: %s", c.id(), err)
 }
 
-// watchExit waits for the container's end, and records it before telling.
+// watchExit waits for the container to exit, and records the exit on disk before reporting it.
 func (s *Supervisor) watchExit(c *container) {
 	defer close(c.exited)
-	ended, err := c.process.Wait()
+	state, err := c.process.Wait()
 	finished := time.Now().UTC()
 
-	if ended != nil { // only the exit code made Wait an error
+	if state != nil { // Wait returned an error only because of the exit code
 		err = nil
 	}
-	// Without a PID namespace of its own, its other processes still run.
+	// If the container does not have its own PID namespace, its other processes are still running.
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	err = errors.Join(err, c.group.Kill(ctx), c.streams.drain())
@@ -179,39 +180,38 @@ func (s *Supervisor) watchExit(c *container) {
 		err = errors.Join(err, c.oom.Close())
 	}
 
-	c.step.Lock()
-	defer c.step.Unlock()
+	c.transition.Lock()
+	defer c.transition.Unlock()
 	next := s.containers.statusOf(c)
 	next.Status = protocol.Exited
 	next.FinishedAt = finished
 	next.OOMKilled = next.OOMKilled || kills > 0
-	next.ExitCode, next.Signal = exitOf(ended)
+	next.ExitCode, next.Signal = exitOf(state)
 	if err != nil {
 		next.Error = err.Error()
 	}
 	if err := record.Write(s.recordPath(c.id()), next); err != nil {
-		next.Error = fmt.Sprintf("the exit is not on the disk: %s", err)
-		s.log.Error("record the exit", "container", c.id(), "error", err)
+		next.Error = fmt.Sprintf("cannot record the exit on disk: %s", err)
+		s.log.Error("cannot record the container's exit on disk", "container", c.id(), "error", err)
 	}
 	s.containers.change(func() { c.status = next })
 	s.reaper.release(c.pid)
-	s.quiet.wait()
+	s.idleTimer.reset()
 }
 
-// exitOf gives the exit code as a shell would, and the signal or 0.
-func exitOf(ended *os.ProcessState) (code, signal int) {
-	if ended == nil {
+// exitOf returns the exit code as a shell would report it, and the signal that killed the process, or 0.
+func exitOf(state *os.ProcessState) (code, signal int) {
+	if state == nil {
 		return 255, 0
 	}
-	status, ok := ended.Sys().(syscall.WaitStatus)
+	status, ok := state.Sys().(syscall.WaitStatus)
 	if ok && status.Signaled() {
 		return 128 + int(status.Signal()), int(status.Signal())
 	}
-	return ended.ExitCode(), 0
+	return state.ExitCode(), 0
 }
 
-// watchOOM tells at once when the kernel kills for want of memory. It ends with
-// the container.
+// watchOOM reports OOM kills as they happen. It returns when the container exits.
 func (s *Supervisor) watchOOM(c *container) {
 	for c.oom.Wait() {
 		s.containers.change(func() { c.status.OOMKilled = true })

@@ -16,28 +16,28 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// deadline ends the pod at a time that the agent moves on. It has two clocks, which go on while the machine sleeps. The
-// first wakes the shim, which kills the pod's groups and records how the containers ended. The second is for a shim that
-// cannot: the kernel kills it, also while it is stopped, and with it its containers; it runs nothing of its own any more
-// when it is woken.
+// deadline kills the pod at a time that the agent keeps extending. It has two timers, and both keep counting while the
+// machine is suspended. The alarm wakes the shim, which kills the containers and records their exits. The kill timer covers
+// a shim that cannot do that: the kernel kills the shim, even while it is stopped, and its containers die with it. So a
+// shim that wakes up too late runs no more code.
 type deadline struct {
-	fd     int // of a timerfd
-	alarm  *os.File
-	killer int32         // a POSIX timer
-	passed chan struct{} // closed when the alarm has gone off
+	fd        int // of a timerfd
+	alarm     *os.File
+	killTimer int32         // a POSIX timer
+	passed    chan struct{} // closed when the alarm has gone off
 }
 
-// newDeadline returns one that is set to until; zero is never.
+// newDeadline returns a deadline that is set to until. Zero means never.
 func newDeadline(until time.Duration) (*deadline, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
-		return nil, fmt.Errorf("the pod's deadline: %w", err)
+		return nil, fmt.Errorf("create the alarm for the pod's deadline: %w", err)
 	}
 	d := &deadline{fd: fd, alarm: os.NewFile(uintptr(fd), "deadline"), passed: make(chan struct{})}
-	if d.killer, err = newKiller(); err != nil {
-		return nil, errors.Join(fmt.Errorf("the pod's deadline: %w", err), d.alarm.Close())
+	if d.killTimer, err = newKillTimer(); err != nil {
+		return nil, errors.Join(fmt.Errorf("create the kill timer for the pod's deadline: %w", err), d.alarm.Close())
 	}
-	go d.wait() // ends with the process
+	go d.wait() // runs until the process exits
 	return d, d.set(until)
 }
 
@@ -48,8 +48,8 @@ type sigevent struct {
 	_              [48]byte
 }
 
-// newKiller makes a timer that kills this process.
-func newKiller() (int32, error) {
+// newKillTimer creates a timer that kills this process.
+func newKillTimer() (int32, error) {
 	const byProcess = 0 // SIGEV_SIGNAL
 	event := sigevent{signal: int32(unix.SIGKILL), notify: byProcess}
 	var id int32
@@ -61,54 +61,55 @@ func newKiller() (int32, error) {
 }
 
 func (d *deadline) wait() {
-	var times [8]byte
-	if _, err := d.alarm.Read(times[:]); err == nil {
+	var expirations [8]byte
+	if _, err := d.alarm.Read(expirations[:]); err == nil {
 		close(d.passed)
 	}
 }
 
-// set moves the deadline; zero takes it away. A pod whose time was up is dead, whatever comes after.
+// set moves the deadline, or removes it if until is zero. Once the deadline has passed, it cannot be extended.
 func (d *deadline) set(until time.Duration) error {
 	select {
 	case <-d.passed:
 		return protocol.Errorf(protocol.CodeState, "the pod's deadline has passed")
 	default:
 	}
-	var killAt, endAt unix.ItimerSpec // zero stops a timer
+	var killAt, alarmAt unix.ItimerSpec // zero stops a timer
 	if until != 0 {
-		killAt.Value, endAt.Value = unix.NsecToTimespec(int64(max(1, until))), unix.NsecToTimespec(int64(max(1, until-protocol.EndEarly)))
+		killAt.Value = unix.NsecToTimespec(int64(max(1, until)))
+		alarmAt.Value = unix.NsecToTimespec(int64(max(1, until-protocol.EndEarly)))
 	}
-	_, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(d.killer), unix.TFD_TIMER_ABSTIME,
+	_, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(d.killTimer), unix.TFD_TIMER_ABSTIME,
 		uintptr(unsafe.Pointer(&killAt)), 0, 0, 0)
 	if errno != 0 {
-		return fmt.Errorf("the pod's deadline: %w", errno)
+		return fmt.Errorf("set the kill timer for the pod's deadline: %w", errno)
 	}
-	if err := unix.TimerfdSettime(d.fd, unix.TFD_TIMER_ABSTIME, &endAt, nil); err != nil {
-		return fmt.Errorf("the pod's deadline: %w", err)
+	if err := unix.TimerfdSettime(d.fd, unix.TFD_TIMER_ABSTIME, &alarmAt, nil); err != nil {
+		return fmt.Errorf("set the alarm for the pod's deadline: %w", err)
 	}
 	return nil
 }
 
-// end kills all containers when the pod's time is up. What is left of it the agent cleans up, as of a shim that was killed: one that
-// was just being made ends with this process.
-func (*deadline) end(s *Supervisor) error {
-	s.log.Warn("no server has said in time that the pod may go on; it ends")
+// expire kills all containers when the deadline has passed. The agent cleans up the rest, as it does after a shim is
+// killed. A container that is still being created dies with this process.
+func (*deadline) expire(s *Supervisor) error {
+	s.log.Warn("killing the pod because no server confirmed in time that it may keep running")
 	ctx, cancel := context.WithTimeout(context.Background(), protocol.EndEarly)
 	defer cancel()
 	state, _ := s.state()
 	errs := make([]error, len(state.Containers))
-	var all sync.WaitGroup // at once, because a throttled container dies slowly
+	var all sync.WaitGroup // in parallel, because a throttled container dies slowly
 	for i, status := range state.Containers {
 		if c := s.containers.find(status.ID); c != nil {
 			all.Go(func() {
 				errs[i] = c.group.Kill(ctx)
 				select {
-				case <-c.exited: // on the disk too
+				case <-c.exited: // its exit is on disk
 				case <-ctx.Done():
 				}
 			})
 		}
 	}
 	all.Wait()
-	return errors.Join(append(errs, errors.New("the pod's time was up"))...)
+	return errors.Join(append(errs, errors.New("the pod's deadline has passed"))...)
 }

@@ -1,4 +1,4 @@
-// Package supervisor is the inside of the shim: it owns one pod's namespaces
+// Package supervisor implements the shim. It owns one pod's namespaces
 // and containers, through libcontainer, and serves requests on a socket.
 //
 //	created --Start--> running --exit--> exited --Remove--> (gone)
@@ -10,10 +10,10 @@
 //   - All containers are forked from one thread that lives as long as the shim.
 //     The kernel ties the parent-death signal to the thread, not to the process.
 //   - The shim is in its own cgroup before it creates a container.
-//   - The death of the shim, however it comes, kills its containers.
-//   - A process that was put into a container (exec) ends with the connection that asked for it, with the container,
-//     and with the shim. It runs in the container's own cgroup.
-//   - A pod that has a deadline dies at it, also while the shim is stopped.
+//   - If the shim dies for any reason, its containers are killed.
+//   - An exec'd process is killed when its connection closes, its container exits or the shim dies.
+//     It runs in the container's own cgroup.
+//   - A pod that has a deadline is killed at that time, even while the shim is stopped.
 //   - Every other operation can be repeated with the same outcome.
 //
 // Serve is called once in a process. Everything else is driven by the socket,

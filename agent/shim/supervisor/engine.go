@@ -14,26 +14,26 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// engine makes the processes of one container: libcontainer, or a program that has the command line of OCI runtimes.
+// engine runs the processes of one container. It is either libcontainer or an external OCI runtime.
 type engine interface {
-	// Start forks a process: the first, which then waits for Exec, or a further one.
+	// Start forks a process: either the first one, which then waits for Exec, or an exec'd one.
 	Start(*libcontainer.Process) (process, error)
-	// Exec lets the first process begin its command.
+	// Exec lets the first process run its command.
 	Exec() error
-	// Signal reaches the first process.
+	// Signal sends a signal to the first process.
 	Signal(os.Signal) error
-	// Destroy removes what is kept of a container whose processes have ended.
+	// Destroy removes the state of a container whose processes have exited.
 	Destroy() error
 }
 
-// process is one that an engine has started. Wait is called once; its error may be no more than the exit code.
+// process is a process that an engine has started. Wait is called once, and its error may only mean a nonzero exit code.
 type process interface {
 	Pid() (int, error)
 	Signal(os.Signal) error
 	Wait() (*os.ProcessState, error)
 }
 
-// updater is an engine that can change what a running container may use.
+// updater is an engine that can change the resources of a running container.
 type updater interface {
 	Update(*specs.LinuxResources) error
 }
@@ -55,21 +55,21 @@ func newEngine(s *Supervisor, id string, spec *specs.Spec) (engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	library := native{c, &sync.RWMutex{}}
+	builtin := native{c, &sync.RWMutex{}}
 	if hooks != nil {
-		return hooked{library, hooks}, nil
+		return hooked{builtin, hooks}, nil
 	}
-	return library, nil
+	return builtin, nil
 }
 
-// native is the library.
+// native is the built-in engine, which uses libcontainer.
 type native struct {
 	container *libcontainer.Container
-	// updating is held while the container's configuration is one that no process can be started with.
+	// updating is held during Update, because no process can be started with the configuration that it sets temporarily.
 	updating *sync.RWMutex
 }
 
-// Start implements engine. Of a start that fails half-way the process may be left, to be killed and waited for.
+// Start implements engine. A start that fails halfway may leave a process behind, which the caller must kill and wait for.
 func (n native) Start(p *libcontainer.Process) (process, error) {
 	n.updating.RLock()
 	defer n.updating.RUnlock()
@@ -89,8 +89,8 @@ func (n native) Update(to *specs.LinuxResources) error {
 	config.Cgroups = &group
 	n.updating.Lock()
 	defer n.updating.Unlock()
-	resources.SkipDevices = true // they stay as they are
+	resources.SkipDevices = true // leave the device rules unchanged
 	err := n.container.Set(config)
-	resources.SkipDevices = false // the container keeps what it was given, and starts nothing with this
+	resources.SkipDevices = false // the container keeps this configuration, and cannot start processes with SkipDevices
 	return err
 }

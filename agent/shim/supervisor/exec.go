@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// execution is a process that was put into a running container. It runs in the container's own cgroup, where programs look
-// for their limits. It leads a session, by which the processes that it has started are found.
+// execution is an exec'd process. It runs in the container's own cgroup, because programs look there for their limits. It
+// leads its own session, which is how the shim finds the processes that it started.
 type execution struct {
 	s       *Supervisor
 	c       *container
@@ -26,53 +26,53 @@ type execution struct {
 	pipes   *pipes
 }
 
-// exec runs a process in a container for the peer of conn, until either ends.
+// exec runs a process in a container for the peer of conn, until the process exits or the peer disconnects.
 func (srv *server) exec(conn *net.UnixConn, in *protocol.Reader, request protocol.Request) {
 	e, err := startExec(srv.s, request)
 	if err != nil {
-		_ = protocol.Write(conn, answer(err))
+		_ = protocol.Write(conn, responseFor(err))
 		return
 	}
-	if err := protocol.Write(conn, answer(nil)); err != nil {
+	if err := protocol.Write(conn, responseFor(nil)); err != nil {
 		_ = conn.Close()
 	}
 	out := &frameWriter{conn: conn}
 	e.pipes.copyTo(out)
-	gone := make(chan struct{})
+	peerGone := make(chan struct{})
 	var reading sync.WaitGroup
 	reading.Go(func() {
-		defer close(gone)
+		defer close(peerGone)
 		e.pipes.feed(in, func() bool { return hungUp(conn) })
 	})
-	result := e.wait(gone)
+	result := e.wait(peerGone)
 	if err := out.exit(result); err == nil {
 		_ = conn.CloseWrite()
 	}
-	_ = conn.Close() // feed ends, also where it waits for the process to take input
+	_ = conn.Close() // makes feed return, even if it is blocked on the process's input
 	e.pipes.close()
 	reading.Wait()
-	srv.s.quiet.wait()
+	srv.s.idleTimer.reset()
 }
 
-// hungUp tells whether the peer has closed, also while there is something to be read.
+// hungUp reports whether the peer has closed the connection, even if there is still unread data.
 func hungUp(conn *net.UnixConn) bool {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return true
 	}
-	gone := false
+	peerGone := false
 	err = raw.Control(func(fd uintptr) {
 		poll := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
 		_, err := unix.Poll(poll, 0)
-		gone = err == nil && poll[0].Revents != 0
+		peerGone = err == nil && poll[0].Revents != 0
 	})
-	return err != nil || gone
+	return err != nil || peerGone
 }
 
-// startExec forks the process. When it fails, nothing of it is left.
+// startExec forks the process. On failure, it leaves nothing behind.
 func startExec(s *Supervisor, request protocol.Request) (_ *execution, err error) {
 	if request.Exec == nil {
-		return nil, protocol.Errorf(protocol.CodeInvalid, "exec: nothing to run is given")
+		return nil, protocol.Errorf(protocol.CodeInvalid, "exec: no command given")
 	}
 	if err := request.Exec.Validate(); err != nil {
 		return nil, protocol.Errorf(protocol.CodeInvalid, "%s", err)
@@ -82,7 +82,7 @@ func startExec(s *Supervisor, request protocol.Request) (_ *execution, err error
 		return nil, notFound(request.ID)
 	}
 	if s.containers.statusOf(c).Status != protocol.Running {
-		return nil, protocol.Errorf(protocol.CodeState, "container %s does not run", request.ID)
+		return nil, protocol.Errorf(protocol.CodeState, "container %s is not running", request.ID)
 	}
 	e := &execution{s: s, c: c}
 	if err := e.fork(request.Exec); err != nil {
@@ -92,24 +92,24 @@ func startExec(s *Supervisor, request protocol.Request) (_ *execution, err error
 	return e, nil
 }
 
-func (e *execution) fork(asked *protocol.Exec) error {
-	like := *e.c.spec
-	like.Args = asked.Args
-	like.ConsoleSize = nil
-	further, err := processOf(&like)
+func (e *execution) fork(request *protocol.Exec) error {
+	spec := *e.c.spec
+	spec.Args = request.Args
+	spec.ConsoleSize = nil
+	process, err := processOf(&spec)
 	if err != nil {
 		return err
 	}
-	further.ConsoleWidth = asked.Size.Width
-	further.ConsoleHeight = asked.Size.Height
-	if e.pipes, err = openPipes(asked, further); err != nil {
+	process.ConsoleWidth = request.Size.Width
+	process.ConsoleHeight = request.Size.Height
+	if e.pipes, err = openPipes(request, process); err != nil {
 		return err
 	}
-	// Until the process is excluded, the reaper would take it for an orphan.
+	// Until the process is excluded, the reaper would mistake it for an orphan.
 	e.s.reaper.forking.RLock()
 	defer e.s.reaper.forking.RUnlock()
-	err = apart(e.s, e.c, "", func() (err error) {
-		e.process, err = e.c.engine.Start(further)
+	err = onForkThread(e.s, e.c, "", func() (err error) {
+		e.process, err = e.c.engine.Start(process)
 		return err
 	})
 	if err != nil {
@@ -122,7 +122,7 @@ func (e *execution) fork(asked *protocol.Exec) error {
 	return e.pipes.started()
 }
 
-// abandon undoes a start that failed half-way.
+// abandon undoes a start that failed halfway.
 func (e *execution) abandon() {
 	if e.process != nil {
 		e.kill()
@@ -135,24 +135,24 @@ func (e *execution) abandon() {
 }
 
 // wait waits for the process and its output. If the peer disconnects first, the process is killed with its session.
-// A process that ends by itself leaves its children to the container.
-func (e *execution) wait(gone <-chan struct{}) protocol.ExecResult {
-	ended := make(chan *os.ProcessState, 1)
+// A process that exits on its own leaves its children running in the container.
+func (e *execution) wait(peerGone <-chan struct{}) protocol.ExecResult {
+	exited := make(chan *os.ProcessState, 1)
 	go func() { // joined below
 		state, _ := e.process.Wait() // the error is only the exit code
-		ended <- state
+		exited <- state
 	}()
 	var state *os.ProcessState
 	select {
-	case state = <-ended:
-	case <-gone:
+	case state = <-exited:
+	case <-peerGone:
 		e.kill()
-		state = <-ended
+		state = <-exited
 	}
 	e.s.reaper.release(e.pid)
 	e.pipes.drain()
 	select {
-	case <-gone:
+	case <-peerGone:
 		// The kernel reuses an ID only after its session is empty. So a live process with this ID is unrelated.
 		if errors.Is(unix.Kill(e.pid, 0), unix.ESRCH) {
 			e.killSession()
@@ -163,12 +163,12 @@ func (e *execution) wait(gone <-chan struct{}) protocol.ExecResult {
 	return protocol.ExecResult{ExitCode: code}
 }
 
-// kill ends the process and its session. The session comes first, while children can still be traced to their parent.
+// kill kills the process and its session. The session goes first, while children can still be traced to their parent.
 func (e *execution) kill() {
 	if e.pid != 0 {
 		e.killSession()
 	}
-	// An external runtime may keep the process outside of the container's cgroup. Otherwise it has ended already.
+	// An external runtime may keep the process outside of the container's cgroup. Otherwise it is already dead.
 	_ = e.process.Signal(unix.SIGKILL)
 }
 
@@ -176,7 +176,7 @@ func (e *execution) killSession() {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
 	if err := e.c.group.KillSession(ctx, e.pid); err != nil {
-		e.s.log.Error("end an execution", "container", e.c.id(), "error", err)
+		e.s.log.Error("cannot kill an exec session", "container", e.c.id(), "error", err)
 	}
 }
 
@@ -192,7 +192,7 @@ func (w *frameWriter) write(kind protocol.FrameKind, content []byte) error {
 	return protocol.WriteFrame(w.conn, kind, content)
 }
 
-// exit tells the end, which a peer that does not read does not hold up.
+// exit sends the exit status. It sets a deadline, so that a peer that has stopped reading cannot block it.
 func (w *frameWriter) exit(result protocol.ExecResult) error {
 	data, err := json.Marshal(result)
 	if err != nil {

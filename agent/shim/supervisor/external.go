@@ -24,33 +24,40 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// external drives a program such as crun or runc. What it starts becomes the shim's child when the program has ended,
-// since the shim adopts orphans. The parent-death signal is not set for it: of a killed shim, client.Cleanup ends what
-// is left.
+// external is an engine that runs a program such as crun or runc. The shim adopts orphans, so the processes that the
+// program starts become the shim's children when it exits. They have no parent-death signal, so if the shim is killed,
+// client.Cleanup has to kill them.
 type external struct {
 	program, id string
-	state, dir  string        // the program's own folder, and the container's bundle
-	process     specs.Process // the first; further ones are like it
-	running     *sync.RWMutex // held while the program runs, so that its end is not taken for an orphan's
-	started     int           // processes so far; belongs to the forking thread
+	state, dir  string        // the runtime's state directory, and the container's bundle
+	process     specs.Process // the first process, and the template for exec'd ones
+	running     *sync.RWMutex // held while the runtime runs, so that the reaper does not reap it
+	started     int           // counts the processes; used only on the forking thread
 }
 
 // bundleConfig is the file of a bundle that has the container's spec.
 const bundleConfig = "config.json"
 
-// leastVersion is that of the runtime specification which has all that pods need: older programs refuse newer ones.
-const leastVersion = "1.0.2"
+// ociVersion is the oldest version of the runtime specification that has everything pods need. Older runtimes reject newer
+// versions.
+const ociVersion = "1.0.2"
 
 func newExternal(s *Supervisor, id string, spec *specs.Spec) (*external, error) {
-	e := &external{program: s.pod.Runtime, id: id, process: *spec.Process, running: &s.reaper.commands,
-		state: filepath.Join(s.dir, protocol.RuntimeIn, "state"), dir: filepath.Join(s.dir, protocol.RuntimeIn, id)}
+	e := &external{
+		program: s.pod.Runtime,
+		id:      id,
+		process: *spec.Process,
+		running: &s.reaper.commands,
+		state:   filepath.Join(s.dir, protocol.RuntimeIn, "state"),
+		dir:     filepath.Join(s.dir, protocol.RuntimeIn, id),
+	}
 	for _, dir := range []string{e.state, e.dir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return nil, err
 		}
 	}
 	config := *spec
-	config.Version = leastVersion
+	config.Version = ociVersion
 	return e, writeJSON(filepath.Join(e.dir, bundleConfig), config)
 }
 
@@ -66,14 +73,14 @@ func writeJSON(path string, value any) error {
 func (e *external) Start(p *libcontainer.Process) (process, error) {
 	e.started++
 	name := filepath.Join(e.dir, strconv.Itoa(e.started))
-	defer os.Remove(name + ".pid") // or every exec probe would leave files in memory
+	defer os.Remove(name + ".pid") // otherwise every exec probe would leave files in memory
 	defer os.Remove(name + ".json")
 	args := []string{"create", "--bundle", e.dir, "--pid-file", name + ".pid"}
 	if !p.Init {
-		like := e.process
-		like.Args = p.Args
-		like.Terminal = p.ConsoleSocket != nil
-		if err := writeJSON(name+".json", like); err != nil {
+		spec := e.process
+		spec.Args = p.Args
+		spec.Terminal = p.ConsoleSocket != nil
+		if err := writeJSON(name+".json", spec); err != nil {
 			return nil, err
 		}
 		args = []string{"exec", "--detach", "--process", name + ".json", "--pid-file", name + ".pid"}
@@ -88,11 +95,13 @@ func (e *external) Start(p *libcontainer.Process) (process, error) {
 		finish = relay
 	}
 	cmd := e.command(append(args, e.id)...)
-	// files, which the process inherits
+	// These are files, so the process inherits them directly.
 	cmd.Stdin = p.Stdin
 	cmd.Stdout = p.Stdout
 	cmd.Stderr = p.Stderr
-	if err := errors.Join(e.run(cmd), finish()); err != nil {
+	runErr := e.run(cmd)
+	relayErr := finish() // also removes the socket, so it runs even if the runtime failed
+	if err := errors.Join(runErr, relayErr); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(name + ".pid")
@@ -138,17 +147,18 @@ func (e *external) Update(to *specs.LinuxResources) error {
 	return e.run(cmd)
 }
 
-// errorLog is the file in a bundle to which a program writes what went wrong.
+// errorLog is the file in the bundle where the runtime logs its errors.
 const errorLog = "log.json"
 
 func (e *external) command(args ...string) *exec.Cmd {
-	cmd := exec.Command(e.program, append([]string{"--root", e.state, "--log", filepath.Join(e.dir, errorLog), "--log-format", "json"}, args...)...)
+	globalFlags := []string{"--root", e.state, "--log", filepath.Join(e.dir, errorLog), "--log-format", "json"}
+	cmd := exec.Command(e.program, append(globalFlags, args...)...)
 	cmd.Dir = e.dir
 	cmd.Env = []string{systemPath}
 	return cmd
 }
 
-// run runs the program to its end. The error has its own words.
+// run runs the runtime and waits for it. On failure, it returns the last error that the runtime logged.
 func (e *external) run(cmd *exec.Cmd) error {
 	log := filepath.Join(e.dir, errorLog)
 	if err := os.Remove(log); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -160,11 +170,11 @@ func (e *external) run(cmd *exec.Cmd) error {
 	if err == nil {
 		return nil
 	}
-	text, _ := os.ReadFile(log) // without it the exit code says little, but something
-	var said struct{ Level, Msg string }
+	text, _ := os.ReadFile(log) // without a log, fall back to the exit code
+	var entry struct{ Level, Msg string }
 	for line := range bytes.Lines(text) {
-		if json.Unmarshal(line, &said) == nil && said.Level == "error" {
-			err = errors.New(said.Msg)
+		if json.Unmarshal(line, &entry) == nil && entry.Level == "error" {
+			err = errors.New(entry.Msg)
 		}
 	}
 	return fmt.Errorf("%s: %w", filepath.Base(e.program), err)
@@ -180,10 +190,10 @@ func (a adopted) Pid() (int, error)               { return a.pid, nil }
 func (a adopted) Signal(signal os.Signal) error   { return a.child.Signal(signal) }
 func (a adopted) Wait() (*os.ProcessState, error) { return a.child.Wait() }
 
-// relayConsole makes a socket on which an external runtime hands over a terminal. relay sends the terminal on through to,
-// and removes the socket.
+// relayConsole creates a socket on which an external runtime hands over a terminal. relay forwards the terminal to the
+// socket to, and removes the new socket.
 func relayConsole(to *os.File) (path string, relay func() error, err error) {
-	dir, err := os.MkdirTemp("", "holt-console-") // the path of a socket is short
+	dir, err := os.MkdirTemp("", "holt-console-") // a socket's path must be short
 	if err != nil {
 		return "", nil, err
 	}
@@ -195,12 +205,13 @@ func relayConsole(to *os.File) (path string, relay func() error, err error) {
 	return path, func() error {
 		defer os.RemoveAll(dir)
 		defer listener.Close()
-		if err := listener.SetDeadline(time.Now().Add(time.Second)); err != nil { // the program has ended: it was here or was not
+		// The runtime has already exited, so either it has connected or it never will.
+		if err := listener.SetDeadline(time.Now().Add(time.Second)); err != nil {
 			return err
 		}
 		conn, err := listener.AcceptUnix()
 		if err != nil {
-			return fmt.Errorf("the terminal: %w", err)
+			return fmt.Errorf("receive the terminal from the runtime: %w", err)
 		}
 		defer conn.Close()
 		socket, err := conn.File()

@@ -25,13 +25,14 @@ import (
 )
 
 const (
-	// hookSeconds is the timeout of a hook that names no timeout. The agent waits a minute for a container, so it gets the error.
-	hookSeconds = 45
+	// defaultHookTimeoutSeconds applies to a hook without a timeout. It is below the minute that the agent waits for a
+	// container, so that the agent receives the hook's error.
+	defaultHookTimeoutSeconds = 45
 	// hookSlack is the time that a creation may take beyond the timeouts of its hooks.
 	hookSlack = 10 * time.Second
 	// maxHookOutput is the number of bytes of a hook's output that its error shows.
 	maxHookOutput = 2048
-	// systemPath is the environment of the machine's programs that the shim runs.
+	// systemPath is the environment for the host programs that the shim runs.
 	systemPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 )
 
@@ -44,15 +45,16 @@ func withTimeouts(hooks *specs.Hooks) *specs.Hooks {
 	for _, list := range protocol.HookLists(&out) {
 		*list = slices.Clone(*list)
 		for i := range *list {
-			(*list)[i].Timeout = cmp.Or((*list)[i].Timeout, new(hookSeconds))
+			(*list)[i].Timeout = cmp.Or((*list)[i].Timeout, new(defaultHookTimeoutSeconds))
 		}
 	}
 	return &out
 }
 
-// boundCreation kills a container whose creation outlasts its hooks' timeouts. libcontainer kills only the first process of a
-// createContainer hook, and then waits until that process's children have closed their output.
-func boundCreation(c *container, hooks *specs.Hooks, create func() error) error {
+// withCreationTimeout calls create, and kills the container if that takes longer than its hooks' timeouts allow. This is
+// needed because libcontainer kills only the first process of a createContainer hook, and then waits until that process's
+// children have closed their output.
+func withCreationTimeout(c *container, hooks *specs.Hooks, create func() error) error {
 	if hooks == nil {
 		return create()
 	}
@@ -69,16 +71,17 @@ func boundCreation(c *container, hooks *specs.Hooks, create func() error) error 
 	})
 	err := create()
 	if !timer.Stop() {
-		return fmt.Errorf("its hooks did not end within %s", limit)
+		return fmt.Errorf("its hooks did not finish within %s", limit)
 	}
 	return err
 }
 
-// hookRunner runs the hooks of the built-in runtime that belong in the shim's namespaces. libcontainer would run poststart hooks
-// before the command, let a failed poststop hook fail the removal, and wait for ever for the children of a hook that timed out.
+// hookRunner runs the hooks of the built-in runtime that belong in the shim's namespaces. libcontainer would run poststart
+// hooks before the command, let a failed poststop hook fail the removal, and wait forever for the children of a hook that
+// timed out.
 type hookRunner struct {
 	s      *Supervisor
-	bundle string        // the folder of config.json, in which hooks look up the root file system
+	bundle string        // the directory of config.json, in which hooks look up the root file system
 	kinds  configs.Hooks // without createContainer and startContainer, which libcontainer runs in the container
 	config *configs.Config
 }
@@ -93,21 +96,25 @@ func takeHooks(s *Supervisor, id string, spec *specs.Spec, config *configs.Confi
 	for _, kind := range []configs.HookName{configs.Prestart, configs.CreateRuntime, configs.Poststart, configs.Poststop} {
 		for _, hook := range config.Hooks[kind] {
 			command := hook.(configs.CommandHook).Command
-			r.kinds[kind] = append(r.kinds[kind], configs.NewFunctionHook(func(state *specs.State) error { return r.run(command, state) }))
+			run := func(state *specs.State) error { return r.run(command, state) }
+			r.kinds[kind] = append(r.kinds[kind], configs.NewFunctionHook(run))
 		}
 		delete(config.Hooks, kind)
 	}
 	config.Hooks[configs.Prestart] = r.kinds[configs.Prestart]
 	config.Hooks[configs.CreateRuntime] = r.kinds[configs.CreateRuntime]
-	seen := r.bundle
-	if s.pod.Users != nil { // the pod's users cannot enter the pod's folder
-		seen = rootsIn
-		file := filepath.Join(seen, bundleConfig)
-		if err := errors.Join(writeJSON(file, spec), os.Chown(file, int(s.pod.Users.First), -1)); err != nil {
+	bundlePath := r.bundle  // as the container's hooks see it
+	if s.pod.Users != nil { // the pod's users cannot enter the pod's directory
+		bundlePath = stagingDir
+		file := filepath.Join(bundlePath, bundleConfig)
+		if err := writeJSON(file, spec); err != nil {
+			return nil, err
+		}
+		if err := os.Chown(file, int(s.pod.Users.First), -1); err != nil {
 			return nil, err
 		}
 	}
-	config.Labels = append(config.Labels, "bundle="+seen)
+	config.Labels = append(config.Labels, "bundle="+bundlePath)
 	if err := os.MkdirAll(r.bundle, 0o700); err != nil {
 		return nil, err
 	}
@@ -133,10 +140,10 @@ func (h hooked) Start(p *libcontainer.Process) (process, error) {
 // Exec implements engine. A poststart hook that fails is an error.
 func (h hooked) Exec() error {
 	state, err := h.container.OCIState()
-	if err == nil {
-		err = h.native.Exec()
-	}
 	if err != nil {
+		return err
+	}
+	if err := h.native.Exec(); err != nil {
 		return err
 	}
 	state.Bundle = h.bundle
@@ -147,10 +154,10 @@ func (h hooked) Exec() error {
 // Destroy implements engine. A poststop hook that fails is only logged, as the specification says.
 func (h hooked) Destroy() error {
 	state, err := h.container.OCIState()
-	if err == nil {
-		err = h.native.Destroy()
-	}
 	if err != nil {
+		return err
+	}
+	if err := h.native.Destroy(); err != nil {
 		return err
 	}
 	state.Bundle = h.bundle

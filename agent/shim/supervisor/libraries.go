@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// librariesIn is the folder of shared libraries in the root of a pause.
-const librariesIn = "/lib"
+// librariesDir is the directory of shared libraries in the root of a pause.
+const librariesDir = "/lib"
 
-// sharedLibraries returns the files without which this program cannot start, by their path in an empty root.
-// A static shim needs no file. A holt from go install needs the loader, libc and perhaps libseccomp.
+// sharedLibraries returns the files that this program needs to start, keyed by their path in an empty root. A static shim
+// needs none. A holt binary from go install needs the loader, libc and perhaps libseccomp.
 func sharedLibraries() (map[string]string, error) {
 	self, err := elf.Open("/proc/self/exe")
 	if err != nil {
@@ -38,14 +38,14 @@ func sharedLibraries() (map[string]string, error) {
 	for line := range strings.Lines(string(mappings)) {
 		if fields := strings.Fields(line); len(fields) == 6 && fields[1] == "r-xp" {
 			for _, name := range sonames(fields[5]) {
-				files[filepath.Join(librariesIn, name)] = fields[5]
+				files[filepath.Join(librariesDir, name)] = fields[5]
 			}
 		}
 	}
 	return files, err
 }
 
-// sonames returns the names by which the loader looks for a library, and nothing for another file.
+// sonames returns the names under which the loader looks for a library, or nil if path is not a library.
 func sonames(path string) []string {
 	library, err := elf.Open(path)
 	if err != nil {
@@ -56,7 +56,7 @@ func sonames(path string) []string {
 	return names
 }
 
-// copyLibraries copies, because a bind mount would give containers a way to the machine's own files.
+// copyLibraries copies the files into root. A bind mount would give containers access to the host's own files.
 func copyLibraries(root string, files map[string]string) error {
 	for target, source := range files {
 		content, err := os.ReadFile(source)

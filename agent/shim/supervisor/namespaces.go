@@ -23,7 +23,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// namespaces that the containers of a pod share, by their names in /proc.
+// namespaces lists the namespaces that a pod's containers share, by their names in /proc.
 var namespaces = []string{"net", "ipc", "uts"}
 
 // userNamespace is shared as well, if the pod has one.
@@ -34,8 +34,8 @@ func namespacePath(dir, name string) string {
 	return filepath.Join(dir, protocol.NamespaceIn, name)
 }
 
-// Ahead are namespaces as most pods have them, on a thread of their own. The kernel takes its time to make them, which is
-// well spent before there is a pod.
+// Ahead holds the namespaces that most pods need, on a dedicated thread. The kernel is slow to create namespaces, so the
+// shim does that before it has a pod.
 type Ahead struct {
 	thread *thread
 	err    error
@@ -43,33 +43,34 @@ type Ahead struct {
 	filtered *thread // for the Supervisor
 }
 
-// Prepare makes them, and whatever else is the same for every pod. They go with the process, or to the pod of Serve.
+// Prepare creates the namespaces, and does the other setup that is the same for every pod. Serve uses the result for its
+// pod. If Serve is never called, it is released when the process exits.
 func Prepare() *Ahead {
 	warmUp()
 	a := &Ahead{thread: newThread(), filtered: newFilteredThread()}
 	a.thread.do(func() {
 		a.err = enterNamespaces(protocol.Pod{}, 0)
 		if a.err == nil {
-			a.err = raiseLoopback()
+			a.err = bringUpLoopback()
 		}
 	})
 	return a
 }
 
-// warmUp does once what libraries do when they are first used. Errors come again when it matters.
+// warmUp triggers the one-time initialization of libraries. It ignores errors, because they recur on real use.
 func warmUp() {
-	// The JSON library looks at a type when it first meets it, which takes longer than the work itself.
+	// The JSON library analyzes each type on first use, which takes longer than the encoding itself.
 	_, _ = json.Marshal([]any{configs.Config{}, specs.Spec{}, libcontainer.State{}, protocol.Pod{}, protocol.Container{}, protocol.State{}})
-	// libcontainer keeps the folder open that it finds the groups in; it is to be that of the machine's mounts.
+	// libcontainer keeps the cgroup root open after first use. It must be opened in the host's mount namespace.
 	_, _ = cgroups.ReadFile("/sys/fs/cgroup", "cgroup.procs")
-	// Finding the hierarchies reads the table of mounts, which has some lines for each pod of the node.
+	// Finding the hierarchies reads the mount table, which grows with every pod on the node.
 	_, _ = cgroup.Open("/any")
 	_, _ = manager.New(&cgroups.Cgroup{Path: "/any", Resources: &cgroups.Resources{}})
 }
 
-// makeNamespaces sets up the pod's namespaces, those made ahead if they do, and pins them in dir. Their thread ends here;
-// the pins keep them alive. first is a process that was started in them, or 0.
-func makeNamespaces(dir string, pod protocol.Pod, ahead *Ahead, first int) (err error) {
+// createNamespaces sets up the pod's namespaces and pins them in dir. It uses the prepared ones if they suit the pod. Their
+// thread exits here, and the pins keep them alive. first is the PID of a process that was started in the namespaces, or 0.
+func createNamespaces(dir string, pod protocol.Pod, ahead *Ahead, first int) (err error) {
 	if err := os.MkdirAll(filepath.Join(dir, protocol.NamespaceIn), 0o700); err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func makeNamespaces(dir string, pod protocol.Pod, ahead *Ahead, first int) (err 
 	return err
 }
 
-// setUpNamespaces is called on a thread that is in them.
+// setUpNamespaces configures and pins the namespaces. The calling thread must be in them.
 func setUpNamespaces(dir string, pod protocol.Pod, first int) error {
 	if pod.Hostname != "" {
 		if err := unix.Sethostname([]byte(pod.Hostname)); err != nil {
@@ -97,7 +98,7 @@ func setUpNamespaces(dir string, pod protocol.Pod, first int) error {
 		}
 	}
 	if !pod.HostNetwork {
-		if err := errors.Join(raiseLoopback(), setDefaultSysctls(pod)); err != nil {
+		if err := errors.Join(bringUpLoopback(), setDefaultSysctls(pod)); err != nil {
 			return err
 		}
 	}
@@ -107,10 +108,16 @@ func setUpNamespaces(dir string, pod protocol.Pod, first int) error {
 		}
 	}
 	const own = "/proc/thread-self/ns/"
-	err := errors.Join(pin(own+"net", namespacePath(dir, "net")),
-		hold(own+"ipc", namespacePath(dir, "ipc")), hold(own+"uts", namespacePath(dir, "uts")))
-	if err != nil || pod.Users == nil {
+	if err := pin(own+"net", namespacePath(dir, "net")); err != nil {
 		return err
+	}
+	for _, name := range []string{"ipc", "uts"} {
+		if err := hold(own+name, namespacePath(dir, name)); err != nil {
+			return err
+		}
+	}
+	if pod.Users == nil {
+		return nil
 	}
 	return pin(fmt.Sprintf("/proc/%d/ns/%s", first, userNamespace), namespacePath(dir, userNamespace))
 }
@@ -133,12 +140,12 @@ func enterNamespaces(pod protocol.Pod, first int) error {
 		flags |= unix.CLONE_NEWIPC
 	}
 	if err := unix.Unshare(flags); err != nil {
-		return fmt.Errorf("make the pod's namespaces: %w", err)
+		return fmt.Errorf("create the pod's namespaces: %w", err)
 	}
 	return nil
 }
 
-func raiseLoopback() error {
+func bringUpLoopback() error {
 	lo, err := netlink.LinkByName("lo")
 	if err == nil {
 		err = netlink.LinkSetUp(lo)
@@ -163,19 +170,20 @@ func setDefaultSysctls(pod protocol.Pod) error {
 	return setSysctl(pod, "net.ipv4.ip_unprivileged_port_start", "0")
 }
 
-// setSysctl sets one kernel parameter of the current thread's namespaces, and
-// refuses those that would reach the host (as CVE-2022-0811 did).
+// setSysctl sets a kernel parameter in the current thread's namespaces. It rejects parameters that would affect the host,
+// as in CVE-2022-0811.
 func setSysctl(pod protocol.Pod, name, value string) error {
-	path := strings.Map(dotted, name)
+	path := strings.Map(sysctlPathRune, name)
 	ipc := strings.HasPrefix(path, "kernel/shm") || strings.HasPrefix(path, "kernel/msg") ||
 		path == "kernel/sem" || strings.HasPrefix(path, "fs/mqueue/")
 	net := strings.HasPrefix(path, "net/")
-	if !filepath.IsLocal(path) || filepath.Clean(path) != path ||
-		!(ipc && !pod.HostIPC || net && !pod.HostNetwork) {
+	isCleanPath := filepath.IsLocal(path) && filepath.Clean(path) == path
+	inPodNamespace := (ipc && !pod.HostIPC) || (net && !pod.HostNetwork)
+	if !isCleanPath || !inPodNamespace {
 		return fmt.Errorf("sysctl %q does not belong to a namespace of this pod", name)
 	}
 	if strings.ContainsAny(value, "\n\x00") {
-		return fmt.Errorf("sysctl %q: value %q has a line end", name, value)
+		return fmt.Errorf("sysctl %q: value %q contains a newline or a NUL byte", name, value)
 	}
 	f, err := os.OpenFile(filepath.Join("/proc/sys", path), os.O_WRONLY, 0)
 	if err != nil {
@@ -188,8 +196,8 @@ func setSysctl(pod protocol.Pod, name, value string) error {
 	return nil
 }
 
-// dotted turns the name of a kernel parameter into its path: a slash in it is a dot of the file's name.
-func dotted(r rune) rune {
+// sysctlPathRune maps a sysctl's name to its path. Dots become slashes, and a slash stands for a dot in the file name.
+func sysctlPathRune(r rune) rune {
 	switch r {
 	case '.':
 		return '/'
@@ -211,8 +219,9 @@ func pin(from, to string) error {
 	return nil
 }
 
-// hold keeps a namespace open until the shim ends, and makes a link to the descriptor. It is for namespaces that only the shim's
-// children enter. A mount would slow the start of each later container, which copies and reads the node's mount table.
+// hold keeps a namespace open until the shim exits, and creates a symlink to the descriptor. It is for namespaces that only
+// the shim's children enter. A mount would slow the start of each later container, which copies and reads the node's mount
+// table.
 func hold(from, link string) error {
 	fd, err := unix.Open(from, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -221,7 +230,7 @@ func hold(from, link string) error {
 	return os.Symlink(fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), link)
 }
 
-// unpinNamespaces lets the namespaces go. It can be repeated.
+// unpinNamespaces releases the namespaces. It is idempotent.
 func unpinNamespaces(dir string) error {
 	for _, name := range append([]string{userNamespace}, namespaces...) {
 		path := namespacePath(dir, name)

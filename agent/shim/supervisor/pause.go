@@ -16,23 +16,23 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// PauseCommand is the argument by which the shim's binary becomes a pause, once it is secluded.
+// PauseCommand is the argument that makes the shim's binary run as the pause process, after Seclude has isolated it.
 const PauseCommand = "pause"
 
-// PauseName is what containers see it as.
+// PauseName is the name under which containers see the pause process.
 const PauseName = "holt-pause"
 
-// pause is the first process of the PID namespace that all containers of a pod share. It collects what they leave
-// behind, and the kernel ends them all with it.
+// pause is the first process of the PID namespace that a pod's containers share. It reaps their orphans. When it exits, the
+// kernel kills all of the containers.
 type pause struct {
-	cmd    *exec.Cmd
-	pid    int
-	ending atomic.Bool   // it is to end
-	done   chan struct{} // closed when it has been waited for
+	cmd      *exec.Cmd
+	pid      int
+	stopping atomic.Bool   // set when the shim kills it on purpose
+	done     chan struct{} // closed when it has been waited for
 }
 
-// startPause forks it from the thread of the containers, so that it ends with the shim. It joins the namespaces that are
-// pinned in dir, or makes those of a pod with users of its own.
+// startPause forks the pause process from the containers' thread, so that it dies with the shim. The process joins the
+// namespaces that are pinned in dir. For a pod with a user namespace, it creates the namespaces instead.
 func startPause(fork *thread, pod protocol.Pod, dir string) (*pause, error) {
 	cmd := exec.Command("/proc/self/exe", SecludeCommand, dir)
 	cmd.Args[0] = PauseName
@@ -43,8 +43,8 @@ func startPause(fork *thread, pod protocol.Pod, dir string) (*pause, error) {
 		cmd.SysProcAttr.Cloneflags |= unix.CLONE_NEWPID
 	}
 	if pod.Users != nil {
-		cmd.Args[2] = "" // out of their reach
-		ownUsers(cmd.SysProcAttr, pod.Users)
+		cmd.Args[2] = "" // nothing to join, and the pod's users cannot enter dir
+		addUserNamespace(cmd.SysProcAttr, pod.Users)
 	}
 	if err := startSecluded(fork, cmd); err != nil {
 		return nil, fmt.Errorf("start the pod's first process: %w", err)
@@ -52,7 +52,7 @@ func startPause(fork *thread, pod protocol.Pod, dir string) (*pause, error) {
 	return &pause{cmd: cmd, pid: cmd.Process.Pid, done: make(chan struct{})}, nil
 }
 
-// startSecluded returns when the process has nothing of the machine any more; see Seclude.
+// startSecluded starts cmd, and returns once it has given up its access to the host. See Seclude.
 func startSecluded(fork *thread, cmd *exec.Cmd) error {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -65,40 +65,39 @@ func startSecluded(fork *thread, cmd *exec.Cmd) error {
 	if err != nil {
 		return err
 	}
-	said, err := io.ReadAll(r)
-	if err == nil && len(said) == 0 {
+	failure, err := io.ReadAll(r)
+	if err == nil && len(failure) == 0 {
 		return nil
 	}
 	_ = cmd.Process.Kill()
-	return errors.Join(err, errors.New(string(said)), cmd.Wait())
+	return errors.Join(err, errors.New(string(failure)), cmd.Wait())
 }
 
-// wait returns when it has ended; by itself it never does, and that is an error.
+// wait waits for the process to exit. It never exits on its own, so that is an error unless the shim killed it.
 func (p *pause) wait() error {
 	err := p.cmd.Wait()
 	close(p.done)
-	if p.ending.Load() {
+	if p.stopping.Load() {
 		return nil
 	}
-	return fmt.Errorf("the pod's first process ended: %w", errors.Join(err, errors.New("its containers are dead")))
+	return fmt.Errorf("the pod's first process exited: %w", errors.Join(err, errors.New("its containers are dead")))
 }
 
-// end kills it and waits for its end.
+// end kills the process and waits for it to exit.
 func (p *pause) end() {
-	p.ending.Store(true)
-	_ = p.cmd.Process.Kill() // fails if it has ended
+	p.stopping.Store(true)
+	_ = p.cmd.Process.Kill() // fails if it has already exited
 	<-p.done
 }
 
-// namespace is the path of its PID namespace, which is right while it has not been waited for.
+// namespace returns the path of the process's PID namespace. The path is valid until the process is reaped.
 func (p *pause) namespace() string { return pidNamespace(p.pid) }
 
 func pidNamespace(pid int) string { return fmt.Sprintf("/proc/%d/ns/pid", pid) }
 
-// Pause is what the first process of a shared PID namespace does: it collects every process that is left to it, until
-// it is killed.
+// Pause is the main function of the pause process. It reaps orphans until it is killed.
 func Pause() {
-	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGPIPE) // a container that signals process 1 must not end the pod
+	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGPIPE) // a container that signals process 1 must not kill the pod
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, unix.SIGCHLD)
 	for {

@@ -14,41 +14,42 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// execDrain is how long after its end an execution's output may stay silent before it is over. What the process
-// itself wrote is there at once; only a process that it left behind keeps the pipe open.
-const execDrain = 500 * time.Millisecond
+// execDrainTimeout is how long an exited process's output may stay silent before it counts as finished. Its own output is
+// available immediately, but a child that it left behind may keep the pipe open.
+const execDrainTimeout = 500 * time.Millisecond
 
 // pipes are the standard streams of an execution.
 type pipes struct {
-	child    []*os.File // what the process gets; closed once it has them
+	child    []*os.File // the process's ends; closed once it has inherited them
 	console  *os.File   // receives the terminal; nil without one
 	terminal *os.File   // nil without one
 	outputs  map[protocol.FrameKind]*os.File
-	ended    atomic.Bool // the process has ended
+	exited   atomic.Bool // the process has exited
 	copying  sync.WaitGroup
 
 	mu    sync.Mutex
-	stdin *os.File // nil when no input is taken (any more); guarded by mu
+	stdin *os.File // nil if there is no input, or it was closed; guarded by mu
 }
 
-// openPipes makes them and gives the process its ends.
-func openPipes(asked *protocol.Exec, process *libcontainer.Process) (_ *pipes, err error) {
+// openPipes creates the pipes and connects the process to its ends.
+func openPipes(request *protocol.Exec, process *libcontainer.Process) (_ *pipes, err error) {
 	p := &pipes{outputs: map[protocol.FrameKind]*os.File{}}
 	defer func() {
 		if err != nil {
 			p.close()
 		}
 	}()
-	if asked.TTY {
+	if request.TTY {
 		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return nil, err
 		}
-		p.console, process.ConsoleSocket = os.NewFile(uintptr(pair[0]), "console"), os.NewFile(uintptr(pair[1]), "console")
+		p.console = os.NewFile(uintptr(pair[0]), "console")
+		process.ConsoleSocket = os.NewFile(uintptr(pair[1]), "console")
 		p.child = append(p.child, process.ConsoleSocket)
 		return p, nil
 	}
-	if asked.Stdin {
+	if request.Stdin {
 		r, w, err := os.Pipe()
 		if err != nil {
 			return nil, err
@@ -80,20 +81,21 @@ func (p *pipes) started() error {
 	if err != nil {
 		return err
 	}
-	p.terminal, p.stdin = terminal, terminal
+	p.terminal = terminal
+	p.stdin = terminal
 	p.outputs[protocol.FrameStdout] = terminal
 	return nil
 }
 
-// copyTo sends all output in frames, until drain. Output that nobody takes is dropped: the peer has gone then, and
-// the process is about to be ended.
+// copyTo sends all output to the peer as frames, until drain is called. If a write fails, the output is dropped, because
+// the peer has disconnected and the process is about to be killed.
 func (p *pipes) copyTo(out *frameWriter) {
 	for kind, file := range p.outputs {
 		p.copying.Go(func() {
 			buffer := make([]byte, protocol.MaxFrame/2)
 			for {
-				if p.ended.Load() {
-					_ = file.SetReadDeadline(time.Now().Add(execDrain))
+				if p.exited.Load() {
+					_ = file.SetReadDeadline(time.Now().Add(execDrainTimeout))
 				}
 				n, err := file.Read(buffer)
 				if n > 0 {
@@ -107,19 +109,20 @@ func (p *pipes) copyTo(out *frameWriter) {
 	}
 }
 
-// drain waits for the last output, after the end of the process.
+// drain waits for the remaining output after the process has exited.
 func (p *pipes) drain() {
-	p.ended.Store(true)
+	p.exited.Store(true)
 	for _, file := range p.outputs {
-		_ = file.SetReadDeadline(time.Now().Add(execDrain))
+		_ = file.SetReadDeadline(time.Now().Add(execDrainTimeout))
 	}
 	p.copying.Wait()
 }
 
-// inputWait is how often a peer is looked after whose input nobody takes.
-const inputWait = time.Second
+// inputPollInterval is how often a blocked write of input checks whether the peer has hung up.
+const inputPollInterval = time.Second
 
-// feed takes input and sizes from the peer until it closes; hungUp tells whether it has, while its input waits.
+// feed forwards the peer's input and terminal sizes until it disconnects. While a write is blocked, it uses hungUp to
+// detect that.
 func (p *pipes) feed(in *protocol.Reader, hungUp func() bool) {
 	for {
 		kind, content, err := in.ReadFrame()
@@ -139,19 +142,20 @@ func (p *pipes) feed(in *protocol.Reader, hungUp func() bool) {
 	}
 }
 
-// input hands bytes to the process; one that has closed its input gets none. It returns false if the peer has gone.
+// input writes to the process, and discards the data if the process has closed its input. It returns false if the peer has
+// disconnected.
 func (p *pipes) input(content []byte, hungUp func() bool) bool {
 	p.mu.Lock()
 	stdin := p.stdin
 	p.mu.Unlock()
-	gone, err := pour(stdin, content, hungUp)
+	gone, err := writeInput(stdin, content, hungUp)
 	if err != nil {
 		p.endInput()
 	}
 	return !gone
 }
 
-// endOfInput is what a terminal takes for the end: control-D.
+// endOfInput is Ctrl-D, which a terminal treats as EOF.
 const endOfInput = 4
 
 func (p *pipes) endInput() {
@@ -160,7 +164,7 @@ func (p *pipes) endInput() {
 	switch {
 	case p.stdin == nil:
 	case p.stdin == p.terminal:
-		_ = p.stdin.SetWriteDeadline(time.Now().Add(inputWait)) // that of the last input may be over
+		_ = p.stdin.SetWriteDeadline(time.Now().Add(inputPollInterval)) // the previous write's deadline may have passed
 		_, _ = p.stdin.Write([]byte{endOfInput})
 	default:
 		_ = p.stdin.Close()
@@ -179,7 +183,7 @@ func (p *pipes) closeChild() {
 	}
 }
 
-// close closes everything; nothing copies any more.
+// close closes all descriptors. Copying must have finished.
 func (p *pipes) close() {
 	p.closeChild()
 	p.mu.Lock()

@@ -12,8 +12,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/cgroup"
 )
 
-// limitPod makes the pod's cgroup, whose limits hold for all its containers together, and sets them. It can be
-// repeated, with others.
+// limitPod creates the pod's cgroup and sets the limits that its containers share. It may be called again with new limits.
 func limitPod(pod *cgroup.Group, to *specs.LinuxResources) error {
 	if to == nil {
 		return nil
@@ -21,14 +20,14 @@ func limitPod(pod *cgroup.Group, to *specs.LinuxResources) error {
 	out := &cgroups.Resources{SkipDevices: true} // devices are each container's own
 	setResources(out, to)
 	group, err := manager.New(&cgroups.Cgroup{Path: pod.Path(), Resources: out})
-	if err == nil {
-		err = group.Apply(-1) // makes it, and puts nobody into it
-	}
-	if err == nil {
-		err = pod.WithoutSwap(func() error { return group.Set(out) })
-	}
 	if err != nil {
-		return fmt.Errorf("limit the pod: %w", err)
+		return fmt.Errorf("open the pod's cgroup: %w", err)
+	}
+	if err := group.Apply(-1); err != nil { // -1 creates the group without adding a process
+		return fmt.Errorf("create the pod's cgroup: %w", err)
+	}
+	if err := pod.WithoutSwap(func() error { return group.Set(out) }); err != nil {
+		return fmt.Errorf("set the pod's resource limits: %w", err)
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (r *reaper) release(pid int) {
 	}
 }
 
-// run reaps for ever. It needs a goroutine of its own, because reap waits for every fork, and a fork into a throttled
+// run reaps forever. It needs a goroutine of its own, because reap waits for every fork, and a fork into a throttled
 // container takes seconds. Neither the deadline nor the result of another exec may wait for that.
 func (r *reaper) run() {
 	signal.Notify(r.wake, unix.SIGCHLD)
@@ -52,7 +52,7 @@ func (r *reaper) run() {
 	}
 }
 
-// reap collects the orphans that have ended. It peeks first (WNOWAIT), and stops at an excluded process.
+// reap collects the orphans that have exited. It peeks first (WNOWAIT), and stops at an excluded process.
 func (r *reaper) reap() {
 	r.forking.Lock()
 	defer r.forking.Unlock()
@@ -61,7 +61,10 @@ func (r *reaper) reap() {
 	for {
 		var info siginfo
 		err := unix.Waitid(unix.P_ALL, 0, (*unix.Siginfo)(unsafe.Pointer(&info)), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil)
-		if _, excluded := r.excluded.Load(int(info.pid)); err != nil || info.pid == 0 || excluded {
+		if err != nil || info.pid == 0 {
+			return
+		}
+		if _, excluded := r.excluded.Load(int(info.pid)); excluded {
 			return
 		}
 		if _, err := unix.Wait4(int(info.pid), nil, unix.WNOHANG, nil); err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/holt-project/holt/agent/shim/profile"
 )
 
-// newFilteredThread returns a thread whose children inherit profile.Base, or nil if this build or machine cannot load that filter.
+// newFilteredThread returns a thread whose children inherit profile.Base, or nil if this build or machine cannot load that
+// filter.
 func newFilteredThread() *thread {
 	t := newThread()
 	var err error

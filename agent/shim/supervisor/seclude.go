@@ -19,15 +19,15 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// SecludeCommand is the argument by which the shim's binary becomes a pause that has nothing of the machine. The folder of a
-// pod whose namespaces are to be joined may follow.
+// SecludeCommand is the argument that makes the shim's binary isolate itself from the host and become the pause process. It
+// is followed by the directory of the pod whose namespaces to join, which may be empty.
 const SecludeCommand = "seclude"
 
-// Seclude gives up all that the process has of the machine, and becomes a pause: containers see it among their processes,
-// and one that may trace others could take what it has. It returns only if that fails, and says why on protocol.ReadyFD,
-// which is closed otherwise.
+// Seclude gives up the process's access to the host, and then executes the pause process. Containers can see that process,
+// and one that may use ptrace could take over any access that it kept. On success, protocol.ReadyFD is closed and Seclude
+// does not return. On failure, it writes the error to that descriptor.
 func Seclude(dir string) error {
-	runtime.LockOSThread() // what follows is the thread's, until the program is begun anew on it
+	runtime.LockOSThread() // the following settings are per thread, so the same thread must call exec
 	unix.CloseOnExec(protocol.ReadyFD)
 	err := seclude(dir)
 	_, _ = io.WriteString(os.NewFile(protocol.ReadyFD, "ready"), err.Error())
@@ -35,7 +35,7 @@ func Seclude(dir string) error {
 }
 
 func seclude(dir string) error {
-	// The parent-death signal is the thread's, too.
+	// The parent-death signal is also a per-thread setting.
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
 		return err
 	}
@@ -54,24 +54,25 @@ func seclude(dir string) error {
 	if err != nil {
 		return fmt.Errorf("find the shim's libraries: %w", err)
 	}
-	if err := leaveRoot(libraries); err != nil {
-		return fmt.Errorf("leave the machine's files: %w", err)
+	if err := enterEmptyRoot(libraries); err != nil {
+		return fmt.Errorf("switch to an empty root file system: %w", err)
 	}
-	if err := dropRights(); err != nil {
+	if err := dropPrivileges(); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}
-	return execFile(self, []string{PauseName, PauseCommand}, append(os.Environ(), "LD_LIBRARY_PATH="+librariesIn))
+	return execFile(self, []string{PauseName, PauseCommand}, append(os.Environ(), "LD_LIBRARY_PATH="+librariesDir))
 }
 
-// leaveRoot leaves the process a read-only root with nothing but the libraries. It has mounts of its own already.
-func leaveRoot(libraries map[string]string) error {
+// enterEmptyRoot switches to a read-only root that contains only the libraries. The process must already have its own mount
+// namespace.
+func enterEmptyRoot(libraries map[string]string) error {
 	if err := unix.Mount("", "/", "", unix.MS_PRIVATE|unix.MS_REC, ""); err != nil {
 		return err
 	}
 	if err := mountRoot(libraries); err != nil {
 		return err
 	}
-	if err := unix.Chdir(rootsIn); err != nil {
+	if err := unix.Chdir(stagingDir); err != nil {
 		return err
 	}
 	if err := unix.PivotRoot(".", "."); err != nil { // the old root is now on top of the new one
@@ -86,23 +87,26 @@ func leaveRoot(libraries map[string]string) error {
 func mountRoot(libraries map[string]string) error {
 	const flags = unix.MS_NOSUID | unix.MS_NODEV
 	if len(libraries) == 0 {
-		return unix.Mount("tmpfs", rootsIn, "tmpfs", flags|unix.MS_NOEXEC|unix.MS_RDONLY, "size=4k")
+		return unix.Mount("tmpfs", stagingDir, "tmpfs", flags|unix.MS_NOEXEC|unix.MS_RDONLY, "size=4k")
 	}
-	if err := unix.Mount("tmpfs", rootsIn, "tmpfs", flags, "size=32m"); err != nil {
+	if err := unix.Mount("tmpfs", stagingDir, "tmpfs", flags, "size=32m"); err != nil {
 		return err
 	}
-	if err := copyLibraries(rootsIn, libraries); err != nil {
+	if err := copyLibraries(stagingDir, libraries); err != nil {
 		return err
 	}
-	return unix.Mount("", rootsIn, "", flags|unix.MS_REMOUNT|unix.MS_RDONLY, "")
+	return unix.Mount("", stagingDir, "", flags|unix.MS_REMOUNT|unix.MS_RDONLY, "")
 }
 
-// dropRights leaves the thread, and what it executes, no capability and the system calls of an ordinary container.
-func dropRights() error {
+// dropPrivileges drops all capabilities of the thread and of what it executes, and limits them to the system calls of an
+// ordinary container.
+func dropPrivileges() error {
 	for c := uintptr(0); ; c++ {
-		if err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0); errors.Is(err, unix.EINVAL) {
-			break // the kernel has no more
-		} else if err != nil {
+		err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0)
+		if errors.Is(err, unix.EINVAL) {
+			break // past the kernel's last capability
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -118,13 +122,14 @@ func dropRights() error {
 		return nil
 	}
 	filter, err := specconv.SetupSeccomp(profile.DefaultSeccomp(nil))
-	if err == nil {
-		_, err = seccomp.InitSeccomp(filter)
+	if err != nil {
+		return err
 	}
+	_, err = seccomp.InitSeccomp(filter)
 	return err
 }
 
-// execFile is execve for a program that no path leads to any more.
+// execFile is like execve, for a program that is open as fd but no longer has a reachable path.
 func execFile(fd int, args, env []string) error {
 	argv, err := syscall.SlicePtrFromStrings(args)
 	if err != nil {
@@ -137,5 +142,5 @@ func execFile(fd int, args, env []string) error {
 	var empty [1]byte
 	_, _, errno := unix.RawSyscall6(unix.SYS_EXECVEAT, uintptr(fd), uintptr(unsafe.Pointer(&empty[0])),
 		uintptr(unsafe.Pointer(&argv[0])), uintptr(unsafe.Pointer(&envv[0])), unix.AT_EMPTY_PATH, 0)
-	return fmt.Errorf("begin the pause: %w", errno)
+	return fmt.Errorf("execute the pause process: %w", errno)
 }

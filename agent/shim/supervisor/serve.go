@@ -21,12 +21,11 @@ import (
 	"github.com/holt-project/holt/agent/shim/record"
 )
 
-// Serve runs the pod that is described in dir until it is shut down. It calls
-// ready once the socket answers; an error from ready (nobody waits any more)
-// undoes everything.
+// Serve runs the pod that dir describes until it is shut down. It calls ready once the socket accepts requests. If ready
+// fails, the agent has stopped waiting, and Serve undoes everything.
 func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error {
-	unix.Umask(0o022)                                    // whatever the caller's: programs in containers read their cgroups
-	if err := os.Setenv("GOMAXPROCS", "1"); err != nil { // for what it starts: each does one thing
+	unix.Umask(0o022)                                    // override the agent's umask, because programs in containers read their cgroups
+	if err := os.Setenv("GOMAXPROCS", "1"); err != nil { // for child processes, which each do only one thing
 		return err
 	}
 	lock, err := lockDir(dir)
@@ -54,14 +53,14 @@ func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error
 	}
 	s := newSupervisor(dir, pod, group, log)
 	s.filtered = ahead.filtered
-	s.beginJoin(own) // after limitPod, because no cgroup can be made during the move
+	s.startJoin(own) // after limitPod, because no cgroup can be created during the move
 	if err := becomeParent(log); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Join(dir, protocol.RecordsIn), 0o700); err != nil {
 		return err
 	}
-	s.quiet = quiet{time.AfterFunc(tidyAfter, func() {
+	s.idleTimer = idleTimer{time.AfterFunc(idleDelay, func() {
 		exitIfCleanedUp(lock)
 		debug.FreeOSMemory()
 	})}
@@ -71,30 +70,31 @@ func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error
 	return s.run(ahead, ready)
 }
 
-// beginJoin moves the shim into its own cgroup in the background. The kernel makes such a move wait for an RCU grace period, up
-// to 25 ms, in which the agent makes the pod's link and volumes. A creation and the shutdown wait for the move.
-func (s *Supervisor) beginJoin(own *cgroup.Group) {
+// startJoin moves the shim into its own cgroup in the background. The kernel makes such a move wait for an RCU grace
+// period, up to 25 ms, in which the agent creates the pod's link and volumes. A creation and the shutdown wait for the
+// move.
+func (s *Supervisor) startJoin(own *cgroup.Group) {
 	s.creating.Lock()
-	s.unjoined = own
+	s.pendingCgroup = own
 	go func() {
 		defer s.creating.Unlock()
 		_ = s.join() // create repeats it, and reports the error
 	}()
 }
 
-// join moves the shim into its own cgroup, unless it is there. s.creating is held.
+// join moves the shim into its own cgroup, unless it is already there. The caller must hold s.creating.
 func (s *Supervisor) join() error {
-	if s.unjoined == nil {
+	if s.pendingCgroup == nil {
 		return nil
 	}
-	if err := s.unjoined.Add(os.Getpid()); err != nil {
+	if err := s.pendingCgroup.Add(os.Getpid()); err != nil {
 		return protocol.Errorf(protocol.CodeInternal, "move the shim into its cgroup: %s", err)
 	}
-	s.unjoined = nil
+	s.pendingCgroup = nil
 	return nil
 }
 
-// lockDir takes the folder's lock, which the kernel frees when the process ends.
+// lockDir takes the directory's lock, which the kernel frees when the process exits.
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, protocol.LockName), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -104,21 +104,24 @@ func lockDir(dir string) (*os.File, error) {
 		f.Close()
 		return nil, fmt.Errorf("another shim serves %s; attach to it: %w", dir, err)
 	}
-	if err := errors.Join(f.Truncate(0), number(f)); err != nil {
+	if err := writePID(f); err != nil {
 		f.Close()
 		return nil, err
 	}
 	return f, nil
 }
 
-// number writes this process's ID into the lock file, so the agent can collect a dead shim.
-func number(f *os.File) error {
+// writePID replaces the lock file's content with this process's ID, so that the agent can reap a dead shim.
+func writePID(f *os.File) error {
+	if err := f.Truncate(0); err != nil {
+		return err
+	}
 	_, err := f.WriteString(strconv.Itoa(os.Getpid()))
 	return err
 }
 
-// exitIfCleanedUp ends the process if its lock file was removed. An agent of an older release does not know the shim's
-// cgroup, so its Cleanup kills the containers and misses the shim. The folder may belong to another shim by now.
+// exitIfCleanedUp exits if its lock file was removed. An agent of an older release does not know the shim's
+// cgroup, so its Cleanup kills the containers and misses the shim. The directory may belong to another shim by now.
 func exitIfCleanedUp(lock *os.File) {
 	var stat unix.Stat_t
 	if unix.Fstat(int(lock.Fd()), &stat) == nil && stat.Nlink == 0 {
@@ -133,7 +136,7 @@ func becomeParent(log *slog.Logger) error {
 		return fmt.Errorf("become subreaper: %w", err)
 	}
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("-998"), 0); err != nil {
-		log.Debug("keep the inherited oom score", "error", err)
+		log.Debug("cannot lower the OOM score; keeping the inherited one", "error", err)
 	}
 	return nil
 }
@@ -150,29 +153,29 @@ func (s *Supervisor) run(ahead *Ahead, ready func() error) error {
 	if err := s.prepare(ahead, lost); err != nil {
 		return errors.Join(err, unpinNamespaces(s.dir))
 	}
-	go s.reaper.run() // ends with the process
+	go s.reaper.run() // runs until the process exits
 	server, err := listen(s)
 	if err != nil {
 		return errors.Join(err, unpinNamespaces(s.dir))
 	}
 	defer server.close()
 	if err := ready(); err != nil {
-		return errors.Join(fmt.Errorf("nobody waits for this shim: %w", err), s.shutdown(context.Background()))
+		return errors.Join(fmt.Errorf("the agent stopped waiting for this shim: %w", err), s.shutdown(context.Background()))
 	}
-	s.quiet.wait() // starting up has used more than serving will
+	s.idleTimer.reset() // startup used more memory than serving will
 	for {
 		select {
 		case <-s.ended:
 			return nil
 		case <-s.deadline.passed:
-			return s.deadline.end(s)
+			return s.deadline.expire(s)
 		case err := <-lost:
 			if err != nil {
-				return err // the agent finds a dead shim, and makes the pod anew
+				return err // the agent finds a dead shim, and recreates the pod
 			}
 		case <-signals:
 			if err := s.shutdown(context.Background()); err != nil {
-				s.log.Error("shut down after SIGTERM", "error", err)
+				s.log.Error("cannot shut down after SIGTERM", "error", err)
 				continue
 			}
 			s.end()
@@ -180,12 +183,12 @@ func (s *Supervisor) run(ahead *Ahead, ready func() error) error {
 	}
 }
 
-// prepare makes the namespaces that the containers share. If the first process of their PID namespace is lost, lost gets an
-// error.
+// prepare creates the namespaces that the containers share. If the pause process later exits unexpectedly, its error is
+// sent to lost.
 func (s *Supervisor) prepare(ahead *Ahead, lost chan<- error) error {
-	shared := s.pod.SharePID && !s.pod.HostPID
+	sharePID := s.pod.SharePID && !s.pod.HostPID
 	if s.pod.Users == nil {
-		if err := makeNamespaces(s.dir, s.pod, ahead, 0); err != nil || !shared {
+		if err := createNamespaces(s.dir, s.pod, ahead, 0); err != nil || !sharePID {
 			return err
 		}
 	}
@@ -193,14 +196,19 @@ func (s *Supervisor) prepare(ahead *Ahead, lost chan<- error) error {
 	if err != nil {
 		return err
 	}
-	go func() { lost <- first.wait() }() // ends with the process, which is ended here or by the shutdown
+	go func() { lost <- first.wait() }() // returns when the process is killed, below or at shutdown
 	if s.pod.Users != nil {
-		err = makeNamespaces(s.dir, s.pod, ahead, first.pid)
+		if err := createNamespaces(s.dir, s.pod, ahead, first.pid); err != nil {
+			first.end()
+			return err
+		}
 	}
-	if err == nil && shared { // containers can reach the pause, so it gets the pod's limits
-		err = s.group.Child(protocol.HelperGroup).Add(first.pid)
+	if !sharePID {
+		first.end() // it was needed only to create the namespaces
+		return nil
 	}
-	if err != nil || !shared {
+	// Containers can reach the pause process, so it gets the pod's limits.
+	if err := s.group.Child(protocol.HelperGroup).Add(first.pid); err != nil {
 		first.end()
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxConnections bounds what clients can make the shim hold.
+	// maxConnections limits the resources that clients can tie up in the shim.
 	maxConnections = 256
 	// requestTimeout bounds how long a client may take to send its request.
 	requestTimeout = 10 * time.Second
@@ -40,7 +40,7 @@ func listen(s *Supervisor) (*server, error) {
 		s: s, path: filepath.Join(s.dir, protocol.SocketName),
 		slots: make(chan struct{}, maxConnections),
 	}
-	// The folder's lock is ours: a socket that is there belongs to a dead shim.
+	// This shim holds the directory's lock, so any existing socket belongs to a dead shim.
 	if err := os.Remove(srv.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func listen(s *Supervisor) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	srv.listener.SetUnlinkOnClose(false) // its address is a descriptor that is closed by now
+	srv.listener.SetUnlinkOnClose(false) // its address refers to a descriptor that is already closed
 	if err := os.Chmod(srv.path, 0o600); err != nil {
 		return nil, errors.Join(err, srv.listener.Close())
 	}
@@ -66,8 +66,8 @@ func (srv *server) accept() {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // out of descriptors: one may come free
-			srv.s.log.Warn("accept", "error", err)
+		if err != nil { // probably out of file descriptors, so try again shortly
+			srv.s.log.Warn("cannot accept a connection", "error", err)
 			<-srv.slots
 			time.Sleep(100 * time.Millisecond)
 			continue
@@ -97,7 +97,7 @@ func (srv *server) serve(conn *net.UnixConn) {
 	in := protocol.NewReader(conn)
 	if err := in.Read(&request); err != nil {
 		if !errors.Is(err, io.EOF) {
-			_ = protocol.Write(conn, answer(protocol.Errorf(protocol.CodeInvalid, "%s", err)))
+			_ = protocol.Write(conn, responseFor(protocol.Errorf(protocol.CodeInvalid, "%s", err)))
 		}
 		return
 	}
@@ -121,29 +121,29 @@ func (s *Supervisor) handle(request protocol.Request) protocol.Response {
 	switch request.Op {
 	case protocol.OpCreate:
 		if request.Container == nil {
-			return answer(protocol.Errorf(protocol.CodeInvalid, "create: no container given"))
+			return responseFor(protocol.Errorf(protocol.CodeInvalid, "create: no container given"))
 		}
-		return answer(s.create(*request.Container))
+		return responseFor(s.create(*request.Container))
 	case protocol.OpStart:
-		return answer(s.start(request.ID))
+		return responseFor(s.start(request.ID))
 	case protocol.OpSignal:
-		return answer(s.signal(request.ID, request.Signal))
+		return responseFor(s.signal(request.ID, request.Signal))
 	case protocol.OpUpdate:
-		return answer(s.update(request))
+		return responseFor(s.update(request))
 	case protocol.OpRemove:
-		return answer(s.remove(request.ID))
+		return responseFor(s.remove(request.ID))
 	case protocol.OpRenew:
-		return answer(s.deadline.set(request.Until))
+		return responseFor(s.deadline.set(request.Until))
 	case protocol.OpState:
 		state, _ := s.state()
 		return protocol.Response{State: &state}
 	}
-	return answer(protocol.Errorf(protocol.CodeInvalid, "operation %q is not known to this shim (version %s)",
+	return responseFor(protocol.Errorf(protocol.CodeInvalid, "operation %q is not supported by this shim (version %s)",
 		request.Op, protocol.Version))
 }
 
-// answer tells an outcome; an error without a code is the shim's own fault.
-func answer(err error) protocol.Response {
+// responseFor converts an outcome to a response. An error without a code gets CodeInternal.
+func responseFor(err error) protocol.Response {
 	if err == nil {
 		return protocol.Response{}
 	}
@@ -154,20 +154,20 @@ func answer(err error) protocol.Response {
 	return protocol.Response{Error: coded}
 }
 
-// shutdown answers before the main loop is told to end the process.
+// shutdown sends its response before it tells the main loop to exit, or the client would never get it.
 func (srv *server) shutdown(conn *net.UnixConn) {
 	err := srv.s.shutdown(context.Background())
 	if err == nil {
 		_ = os.Remove(srv.path)
 	}
-	_ = protocol.Write(conn, answer(err))
+	_ = protocol.Write(conn, responseFor(err))
 	if err == nil {
 		srv.s.end()
 	}
 }
 
-// watch sends the state at once and at every change. A slow reader misses
-// states in between, never the last one.
+// watch sends the state immediately and after every change. A slow reader may miss intermediate states, but never the
+// latest.
 func (srv *server) watch(conn *net.UnixConn) {
 	hungUp := make(chan struct{})
 	go func() { // ends when the connection does, at the latest when serve closes it
@@ -189,8 +189,8 @@ func (srv *server) watch(conn *net.UnixConn) {
 	}
 }
 
-// sameUser: the peer runs as the same user. The mode of the socket says so
-// already; this holds even where a copy of its folder has lost the mode.
+// sameUser reports whether the peer has the shim's UID. The socket's mode already enforces that, but this check still holds
+// if the mode is lost.
 func sameUser(conn *net.UnixConn) bool {
 	raw, err := conn.SyscallConn()
 	if err != nil {

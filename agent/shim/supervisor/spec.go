@@ -16,40 +16,41 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// config is the agent's spec, placed in this pod's namespaces and cgroup.
+// config returns the agent's spec, adjusted to use this pod's namespaces and cgroup.
 func (s *Supervisor) config(c protocol.Container) (*specs.Spec, error) {
 	spec := *c.Spec
 	linux := specs.Linux{}
 	if spec.Linux != nil {
 		linux = *spec.Linux
 	}
-	linux.Resources = ownKill(linux.Resources)
+	linux.Resources = withGroupOOMKill(linux.Resources)
 	linux.CgroupsPath = filepath.Join(s.pod.CgroupParent, c.ID)
-	own, err := s.namespacesOf(c)
+	namespaces, err := s.namespacesOf(c)
 	if err != nil {
 		return nil, err
 	}
 	if s.pod.Users != nil {
-		own = append(own, specs.LinuxNamespace{Type: specs.UserNamespace, Path: namespacePath(s.dir, userNamespace)})
-		spec.Mounts = mapped(spec.Mounts)
-		spec.Root = &specs.Root{Path: filepath.Join(rootsIn, c.ID), Readonly: spec.Root.Readonly}
+		namespaces = append(namespaces, specs.LinuxNamespace{Type: specs.UserNamespace, Path: namespacePath(s.dir, userNamespace)})
+		spec.Mounts = withIDMapping(spec.Mounts)
+		spec.Root = &specs.Root{Path: filepath.Join(stagingDir, c.ID), Readonly: spec.Root.Readonly}
 	}
-	linux.Namespaces = own
-	spec.Linux, spec.Hooks = &linux, withTimeouts(spec.Hooks)
-	// the pod's, not the container's
+	linux.Namespaces = namespaces
+	spec.Linux = &linux
+	spec.Hooks = withTimeouts(spec.Hooks)
+	// These names belong to the pod's UTS namespace, so a container must not set them.
 	spec.Hostname = ""
 	spec.Domainname = ""
 	process := *spec.Process
-	if process.OOMScoreAdj == nil { // not the shim's own
+	if process.OOMScoreAdj == nil { // otherwise it would inherit the shim's low score
 		process.OOMScoreAdj = new(int)
 	}
 	spec.Process = &process
 	return &spec, nil
 }
 
-// ownKill has the kernel end a container as a whole when it is out of memory, as on
-// every Kubernetes node with cgroup v2: half a container helps nobody.
-func ownKill(r *specs.LinuxResources) *specs.LinuxResources {
+// withGroupOOMKill makes the kernel kill all of a container's processes when it runs out of memory, as on every Kubernetes
+// node with cgroup v2.
+func withGroupOOMKill(r *specs.LinuxResources) *specs.LinuxResources {
 	if r == nil || r.Memory == nil || !cgroups.IsCgroup2UnifiedMode() {
 		return r
 	}
@@ -59,7 +60,7 @@ func ownKill(r *specs.LinuxResources) *specs.LinuxResources {
 	return &out
 }
 
-// namespacesOf joins the pod's namespaces and makes the container's own.
+// namespacesOf lists the pod's namespaces for a container to join, and the new ones that it gets for itself.
 func (s *Supervisor) namespacesOf(c protocol.Container) ([]specs.LinuxNamespace, error) {
 	out := []specs.LinuxNamespace{
 		{Type: specs.MountNamespace},
@@ -78,7 +79,7 @@ func (s *Supervisor) namespacesOf(c protocol.Container) ([]specs.LinuxNamespace,
 	case c.Target != "":
 		target := s.containers.find(c.Target)
 		if target == nil || s.containers.statusOf(target).Status != protocol.Running {
-			return nil, protocol.Errorf(protocol.CodeState, "its target %s does not run", c.Target)
+			return nil, protocol.Errorf(protocol.CodeState, "its target container %s is not running", c.Target)
 		}
 		out = append(out, specs.LinuxNamespace{Type: specs.PIDNamespace, Path: pidNamespace(s.containers.statusOf(target).PID)})
 	default:
@@ -90,8 +91,8 @@ func (s *Supervisor) namespacesOf(c protocol.Container) ([]specs.LinuxNamespace,
 	return out, nil
 }
 
-// processOf turns the spec's process into libcontainer's. What is not set here
-// libcontainer takes from the configuration.
+// processOf converts a spec's process to libcontainer's type. libcontainer takes the unset fields from the container's
+// configuration.
 func processOf(p *specs.Process) (*libcontainer.Process, error) {
 	out := &libcontainer.Process{
 		Args:            p.Args,
@@ -111,14 +112,14 @@ func processOf(p *specs.Process) (*libcontainer.Process, error) {
 	for _, limit := range p.Rlimits {
 		kind, known := rlimits[limit.Type]
 		if !known {
-			return nil, fmt.Errorf("rlimit %q is not known", limit.Type)
+			return nil, fmt.Errorf("unknown rlimit %q", limit.Type)
 		}
 		out.Rlimits = append(out.Rlimits, configs.Rlimit{Type: kind, Hard: limit.Hard, Soft: limit.Soft})
 	}
 	return out, nil
 }
 
-// rlimits by their names in the OCI runtime spec.
+// rlimits maps the names in the OCI runtime spec to the kernel's constants.
 var rlimits = map[string]int{
 	"RLIMIT_AS":         unix.RLIMIT_AS,
 	"RLIMIT_CORE":       unix.RLIMIT_CORE,

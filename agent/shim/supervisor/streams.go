@@ -20,9 +20,8 @@ import (
 )
 
 const (
-	// drainTimeout bounds the wait for the end of an exited container's output.
-	// All that it wrote is read long before; only somebody else who got hold of
-	// its pipe can keep it open.
+	// drainTimeout limits the wait for the end of an exited container's output. Everything that the container wrote is read
+	// much sooner, but another process that got hold of the pipe can keep it open.
 	drainTimeout = 2 * time.Second
 	// consoleTimeout bounds the wait for the terminal, which libcontainer has
 	// sent before its Start returns.
@@ -33,12 +32,12 @@ const (
 type streams struct {
 	log   *crilog.Log
 	tty   bool
-	stdin *os.File // the shim's hold on the named pipe, so it does not end; may be nil
-	// stdinOnce: the input ends with the first peer that gives any.
+	stdin *os.File // keeps the named pipe open, so that the container sees no EOF; may be nil
+	// stdinOnce means that the input closes when the first peer that sent any is done.
 	stdinOnce bool
 	peers     peers
 
-	child   []*os.File // what the container gets; closed once it has them
+	child   []*os.File // the container's ends; closed once it has inherited them
 	outputs []output
 	console *os.File // receives the terminal; nil without TTY
 	copying sync.WaitGroup
@@ -53,7 +52,7 @@ type output struct {
 
 // openStreams opens the log and the pipes of a container.
 func openStreams(dir string, spec protocol.Container, pace *crilog.Pace) (_ *streams, err error) {
-	s := &streams{tty: spec.TTY, stdinOnce: spec.StdinOnce, peers: peers{awaited: spec.StdinOnce}}
+	s := &streams{tty: spec.TTY, stdinOnce: spec.StdinOnce, peers: peers{buffering: spec.StdinOnce}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.abandon())
@@ -82,7 +81,7 @@ func openStreams(dir string, spec protocol.Container, pace *crilog.Pace) (_ *str
 	return s, nil
 }
 
-// openStdin makes the named pipe through which an agent can write to the
+// openStdin creates the named pipe through which an agent can write to the
 // container, at any time and after any restart.
 func openStdin(path string) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -107,7 +106,7 @@ func (s *streams) openConsole() error {
 	return nil
 }
 
-// attach gives the process its side.
+// attach connects the process to its ends of the streams.
 func (s *streams) attach(p *libcontainer.Process) {
 	if s.tty {
 		p.ConsoleSocket = s.child[0]
@@ -118,8 +117,7 @@ func (s *streams) attach(p *libcontainer.Process) {
 	if s.stdin == nil {
 		return
 	}
-	// A reader of its own, in blocking mode: what the container does to its
-	// descriptor must not show on the shim's.
+	// Open a separate, blocking descriptor, so that the container cannot change the flags of the shim's.
 	if in, err := os.OpenFile(s.stdin.Name(), os.O_RDONLY, 0); err == nil {
 		p.Stdin = in
 		s.child = append(s.child, in)
@@ -141,7 +139,7 @@ func (s *streams) run() error {
 	}
 	s.closeChild()
 	for _, out := range s.outputs {
-		s.copying.Go(func() { s.log.Copy(shared{out, &s.peers}, out.name) })
+		s.copying.Go(func() { s.log.Copy(teeOutput{out, &s.peers}, out.name) })
 	}
 	return nil
 }
@@ -161,11 +159,11 @@ func receiveFile(socket *os.File) (*os.File, error) {
 	}
 	messages, err := unix.ParseSocketControlMessage(control[:n])
 	if err != nil || len(messages) != 1 {
-		return nil, errors.Join(errors.New("no descriptor came"), err)
+		return nil, errors.Join(errors.New("received no file descriptor"), err)
 	}
 	fds, err := unix.ParseUnixRights(&messages[0])
 	if err != nil || len(fds) != 1 {
-		return nil, errors.Join(errors.New("no descriptor came"), err)
+		return nil, errors.Join(errors.New("received no file descriptor"), err)
 	}
 	if err := unix.SetNonblock(fds[0], true); err != nil { // so that deadlines work
 		unix.Close(fds[0])
@@ -180,10 +178,10 @@ func (s *streams) drain() error {
 	if s.stdin != nil {
 		err = s.closeStdin()
 	}
-	s.log.SetPace(nil) // or the rest of a flood could miss the deadline
+	s.log.SetPace(nil) // otherwise a large backlog could miss the deadline
 	deadline := time.Now().Add(drainTimeout)
 	for _, out := range s.outputs {
-		err = errors.Join(err, out.file.SetDeadline(deadline)) // also for input that a terminal has no room for
+		err = errors.Join(err, out.file.SetDeadline(deadline)) // also unblocks input to a full terminal
 	}
 	s.copying.Wait()
 	for _, out := range s.outputs {
@@ -193,8 +191,7 @@ func (s *streams) drain() error {
 	return errors.Join(err, s.log.Close())
 }
 
-// abandon closes everything of a container that was never made, and removes its
-// named pipe.
+// abandon closes the streams of a container whose creation failed, and removes its named pipe.
 func (s *streams) abandon() error {
 	s.closeChild()
 	var err error

@@ -17,18 +17,18 @@ import (
 	"github.com/holt-project/holt/agent/shim/record"
 )
 
-// killTimeout bounds how long killed processes may take to end. One that hangs
-// in the kernel makes the operation fail, to be repeated.
+// killTimeout limits how long killed processes may take to exit. If one is stuck in the kernel, the operation fails and can
+// be retried.
 const killTimeout = 30 * time.Second
 
-// tidyAfter is how long a shim is quiet before it gives memory back.
-const tidyAfter = 10 * time.Second
+// idleDelay is how long a shim must be idle before it returns memory to the kernel.
+const idleDelay = 10 * time.Second
 
-// quiet gives memory back when nothing has been done for a moment.
-type quiet struct{ timer *time.Timer }
+// idleTimer returns memory to the kernel once the shim has been idle for idleDelay.
+type idleTimer struct{ timer *time.Timer }
 
-// wait is called after whatever takes much.
-func (q quiet) wait() { q.timer.Reset(tidyAfter) }
+// reset restarts the timer. Call it after any work that allocates a lot.
+func (t idleTimer) reset() { t.timer.Reset(idleDelay) }
 
 // Supervisor holds one pod.
 type Supervisor struct {
@@ -43,18 +43,18 @@ type Supervisor struct {
 	filtered *thread   // forks containers with the default seccomp profile, unless it is nil; set before anything is served
 	deadline *deadline // set before anything is served
 
-	endOnce sync.Once
-	quiet   quiet // set before anything is served
-	logPace crilog.Pace
+	endOnce   sync.Once
+	idleTimer idleTimer // set before anything is served
+	logPace   crilog.Pace
 
 	reaper     reaper
 	containers *containerTable
 
 	// creating orders creations, removals and the shutdown.
 	creating sync.Mutex
-	closed   bool // guarded by creating: nothing is created any more
-	// unjoined is the shim's own cgroup until the shim is in it; guarded by creating.
-	unjoined *cgroup.Group
+	closed   bool // guarded by creating; true once the shutdown has begun
+	// pendingCgroup is the shim's own cgroup until the shim is in it; guarded by creating.
+	pendingCgroup *cgroup.Group
 }
 
 func newSupervisor(dir string, pod protocol.Pod, group *cgroup.Group, log *slog.Logger) *Supervisor {
@@ -67,7 +67,7 @@ func newSupervisor(dir string, pod protocol.Pod, group *cgroup.Group, log *slog.
 	}
 }
 
-// state is a copy of all that is known, and a channel that is closed when it is outdated.
+// state returns a copy of the current state, and a channel that is closed at the next change.
 func (s *Supervisor) state() (protocol.State, <-chan struct{}) {
 	all, changed := s.containers.statuses()
 	return protocol.State{PodUID: s.pod.UID, ShimPID: os.Getpid(), ShimVersion: protocol.Version, Containers: all}, changed
@@ -77,7 +77,7 @@ func (s *Supervisor) recordPath(id string) string {
 	return filepath.Join(s.dir, protocol.RecordsIn, id+".json")
 }
 
-// create makes a container, unless there is one of that ID.
+// create creates a container, unless one with that ID exists.
 func (s *Supervisor) create(spec protocol.Container) error {
 	if err := spec.Validate(); err != nil {
 		return protocol.Errorf(protocol.CodeInvalid, "%s", err)
@@ -93,7 +93,7 @@ func (s *Supervisor) create(spec protocol.Container) error {
 	if err := s.join(); err != nil {
 		return err
 	}
-	// Until the first process is excluded, the reaper would take it for an orphan.
+	// Until the first process is excluded, the reaper would mistake it for an orphan.
 	s.reaper.forking.RLock()
 	defer s.reaper.forking.RUnlock()
 	c, err := s.newContainer(spec)
@@ -106,7 +106,7 @@ func (s *Supervisor) create(spec protocol.Container) error {
 	return nil
 }
 
-// start begins the command of a created container.
+// start runs the command of a created container.
 func (s *Supervisor) start(id string) error {
 	c := s.containers.find(id)
 	if c == nil {
@@ -118,7 +118,7 @@ func (s *Supervisor) start(id string) error {
 // signal sends a signal to the first process of a container.
 func (s *Supervisor) signal(id string, number int) error {
 	if number < 1 || number > 64 {
-		return protocol.Errorf(protocol.CodeInvalid, "container %s: no signal has the number %d", id, number)
+		return protocol.Errorf(protocol.CodeInvalid, "container %s: invalid signal number %d", id, number)
 	}
 	c := s.containers.find(id)
 	if c == nil {
@@ -127,7 +127,7 @@ func (s *Supervisor) signal(id string, number int) error {
 	return c.signal(number)
 }
 
-// remove forgets an exited container. One that is unknown has been removed before.
+// remove deletes an exited container. An unknown container counts as already removed.
 func (s *Supervisor) remove(id string) error {
 	s.creating.Lock()
 	defer s.creating.Unlock()
@@ -138,7 +138,7 @@ func (s *Supervisor) remove(id string) error {
 	if s.containers.statusOf(c).Status != protocol.Exited {
 		return protocol.Errorf(protocol.CodeState, "container %s has not exited; signal it first", id)
 	}
-	<-c.exited // told already, so about to be closed
+	<-c.exited // the exit was already reported, so this is about to be closed
 	if err := s.destroy(c); err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (s *Supervisor) remove(id string) error {
 	return nil
 }
 
-// destroy removes what an exited container has left on the machine.
+// destroy removes what an exited container left on the machine. It runs every step, even if an earlier one fails.
 func (s *Supervisor) destroy(c *container) error {
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()
@@ -158,8 +158,8 @@ func (s *Supervisor) destroy(c *container) error {
 	return nil
 }
 
-// shutdown kills and removes every container and lets the namespaces go. When it
-// fails, it can be repeated; when it succeeds, end follows.
+// shutdown kills and removes every container, and releases the namespaces. It can be retried after a failure. After it
+// succeeds, the caller calls end.
 func (s *Supervisor) shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
@@ -178,7 +178,7 @@ func (s *Supervisor) shutdown(ctx context.Context) error {
 		select {
 		case <-c.exited:
 		case <-ctx.Done():
-			return protocol.Errorf(protocol.CodeInternal, "container %s does not end", status.ID)
+			return protocol.Errorf(protocol.CodeInternal, "container %s did not exit in time", status.ID)
 		}
 		if err := s.remove(status.ID); err != nil {
 			return err

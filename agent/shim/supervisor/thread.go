@@ -11,10 +11,9 @@ import (
 // timerSlack is the kernel's default, in nanoseconds. A thread may have inherited more: see package sysmon.
 const timerSlack = 50_000
 
-// thread runs functions on one operating system thread that ends only with the
-// process. Containers get SIGKILL when the thread that forked them ends; other
-// threads of a Go program may end at any time, when a locked goroutine returns
-// (libcontainer has such).
+// thread runs functions on one dedicated OS thread. Containers get SIGKILL when the thread that forked them exits, so they
+// cannot be forked from an ordinary goroutine: the Go runtime terminates a thread whenever a goroutine that is locked to it
+// returns, and libcontainer has such goroutines.
 type thread struct{ work chan func() }
 
 func newThread() *thread {
@@ -29,7 +28,7 @@ func newThread() *thread {
 	return t
 }
 
-// end ends the thread, and with it all that it forked.
+// end terminates the thread, which kills every process that it forked.
 func (t *thread) end() { close(t.work) }
 
 // do runs f on the thread and waits for it.

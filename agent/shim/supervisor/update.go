@@ -11,7 +11,7 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// update changes how much CPU and memory a running container may use, or the pod if no container is named.
+// update changes the CPU and memory resources of a running container, or of the pod if the request has no ID.
 func (s *Supervisor) update(request protocol.Request) error {
 	if request.Resources == nil {
 		return protocol.Errorf(protocol.CodeInvalid, "update: no resources given")
@@ -27,10 +27,10 @@ func (s *Supervisor) update(request protocol.Request) error {
 		return notFound(request.ID)
 	}
 	if s.containers.statusOf(c).Status != protocol.Running {
-		return protocol.Errorf(protocol.CodeState, "container %s does not run", request.ID)
+		return protocol.Errorf(protocol.CodeState, "container %s is not running", request.ID)
 	}
-	c.step.Lock() // one after the other
-	defer c.step.Unlock()
+	c.transition.Lock()
+	defer c.transition.Unlock()
 	err := errors.ErrUnsupported
 	if engine, ok := c.engine.(updater); ok {
 		err = c.group.WithoutSwap(func() error { return engine.Update(request.Resources) })
@@ -44,7 +44,8 @@ func (s *Supervisor) update(request protocol.Request) error {
 func setResources(out *cgroups.Resources, to *specs.LinuxResources) {
 	if cpu := to.CPU; cpu != nil {
 		if cpu.Shares != nil {
-			out.CpuShares, out.CpuWeight = *cpu.Shares, cgroups.ConvertCPUSharesToCgroupV2Value(*cpu.Shares)
+			out.CpuShares = *cpu.Shares
+			out.CpuWeight = cgroups.ConvertCPUSharesToCgroupV2Value(*cpu.Shares)
 		}
 		if cpu.Period != nil {
 			out.CpuPeriod = *cpu.Period
@@ -57,7 +58,7 @@ func setResources(out *cgroups.Resources, to *specs.LinuxResources) {
 		if memory.Limit != nil {
 			out.Memory = *memory.Limit
 		}
-		out.MemoryCheckBeforeUpdate = true // or the kernel would kill for it
+		out.MemoryCheckBeforeUpdate = true // otherwise the kernel would kill processes to meet a lower limit
 	}
 	if to.Pids != nil {
 		out.PidsLimit = to.Pids.Limit

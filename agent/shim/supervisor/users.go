@@ -16,20 +16,21 @@ import (
 	"github.com/holt-project/holt/agent/shim/protocol"
 )
 
-// With users of its own, a pod's namespaces belong to its user namespace: only then is the pod's root the master of its
-// network, and may mount its /proc and /sys. A process that is started in all of them at once has the kernel see to that.
+// If a pod has a user namespace, that namespace must own the pod's other namespaces. Otherwise the pod's root could not
+// configure its network or mount /proc and /sys. The kernel arranges this when one process creates all of them at once.
 
-// mapping lets a pod's users, from 0 on, be those of the range.
-func mapping(users *protocol.Users) []syscall.SysProcIDMap {
+// idMappings maps the pod's IDs, starting at 0, to the given range on the host.
+func idMappings(users *protocol.Users) []syscall.SysProcIDMap {
 	return []syscall.SysProcIDMap{{ContainerID: 0, HostID: int(users.First), Size: int(users.Count)}}
 }
 
-// ownUsers are the attributes of a process that makes the namespaces of a pod with users of its own.
-func ownUsers(attr *syscall.SysProcAttr, users *protocol.Users) {
+// addUserNamespace makes the process create a user namespace, along with the pod's other shared namespaces.
+func addUserNamespace(attr *syscall.SysProcAttr, users *protocol.Users) {
 	attr.Cloneflags |= unix.CLONE_NEWUSER | unix.CLONE_NEWUTS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC
-	attr.UidMappings, attr.GidMappings = mapping(users), mapping(users)
+	attr.UidMappings = idMappings(users)
+	attr.GidMappings = idMappings(users)
 	attr.GidMappingsEnableSetgroups = true
-	attr.Credential = &syscall.Credential{} // root within: it could not do anything else
+	attr.Credential = &syscall.Credential{} // root in the new namespace, or it could not set anything up
 }
 
 // join puts the current thread into a namespace.
@@ -45,45 +46,47 @@ func join(path string) error {
 	return nil
 }
 
-// rootsIn is where containers with users of their own find their root file systems: a folder that every machine has, and
-// that everybody may enter. Nobody else sees them there.
-const rootsIn = "/dev/shm"
+// stagingDir is where containers with a user namespace find their root file systems. It exists on every machine and anyone
+// may enter it. The mounts are in a private mount namespace, so other processes do not see them.
+const stagingDir = "/dev/shm"
 
-// apart runs do on the thread that forks the container. With users of its own, a container cannot go the way to its root file
-// system on the machine, which is closed to them. So do has a view of the machine's mounts in which the container's is at
-// rootsIn; the container takes it along. rootfs may be empty for a container that has begun.
-func apart(s *Supervisor, c *container, rootfs string, do func() error) (err error) {
+// onForkThread runs do on the thread that forks the container. A container with a user namespace cannot reach its root file
+// system on the host, because its users may not enter the parent directories. For such a container, do runs in a temporary
+// mount namespace that has rootfs below stagingDir, and the container inherits that view. rootfs may be empty if the
+// container is already running.
+func onForkThread(s *Supervisor, c *container, rootfs string, do func() error) (err error) {
 	c.fork.do(func() {
 		if s.pod.Users == nil {
 			err = do()
 			return
 		}
-		machine, opened := os.Open("/proc/thread-self/ns/mnt")
-		if err = opened; err != nil {
+		var hostMounts *os.File
+		hostMounts, err = os.Open("/proc/thread-self/ns/mnt")
+		if err != nil {
 			return
 		}
-		defer machine.Close()
-		err = showRoot(c.id(), rootfs)
+		defer hostMounts.Close()
+		err = stageRootfs(c.id(), rootfs)
 		if err == nil {
 			err = do()
 		}
-		if back := unix.Setns(int(machine.Fd()), unix.CLONE_NEWNS); back != nil {
-			err = errors.Join(err, fmt.Errorf("return to the machine's mounts: %w", back))
+		if setnsErr := unix.Setns(int(hostMounts.Fd()), unix.CLONE_NEWNS); setnsErr != nil {
+			err = errors.Join(err, fmt.Errorf("return to the host's mount namespace: %w", setnsErr))
 		}
 	})
 	return err
 }
 
-// showRoot gives the current thread mounts of its own, and a root file system at rootsIn.
-func showRoot(id, rootfs string) error {
+// stageRootfs moves the current thread into a new mount namespace, and mounts rootfs below stagingDir.
+func stageRootfs(id, rootfs string) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		return fmt.Errorf("make a mount namespace: %w", err)
+		return fmt.Errorf("create a mount namespace: %w", err)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_SLAVE|unix.MS_REC, ""); err != nil {
-		return fmt.Errorf("keep mounts apart: %w", err)
+		return fmt.Errorf("stop mounts from propagating to the host: %w", err)
 	}
 	source := ""
-	if rootfs != "" { // by its descriptor, since it may be what the mount below hides
+	if rootfs != "" { // open it first, because the tmpfs below may hide its path
 		fd, err := unix.Open(rootfs, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return &os.PathError{Op: "open", Path: rootfs, Err: err}
@@ -91,26 +94,29 @@ func showRoot(id, rootfs string) error {
 		defer unix.Close(fd)
 		source = fmt.Sprintf("/proc/thread-self/fd/%d", fd)
 	}
-	if err := unix.Mount("tmpfs", rootsIn, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0711,size=1m"); err != nil {
-		return fmt.Errorf("mount %s: %w", rootsIn, err)
+	if err := unix.Mount("tmpfs", stagingDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0711,size=1m"); err != nil {
+		return fmt.Errorf("mount %s: %w", stagingDir, err)
 	}
-	at := filepath.Join(rootsIn, id)
-	if err := os.Mkdir(at, 0o700); err != nil || source == "" {
+	target := filepath.Join(stagingDir, id)
+	if err := os.Mkdir(target, 0o700); err != nil {
 		return err
 	}
-	if err := unix.Mount(source, at, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+	if source == "" {
+		return nil
+	}
+	if err := unix.Mount(source, target, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 		return fmt.Errorf("bind the root file system: %w", err)
 	}
 	return nil
 }
 
-// mapped lets the pod's users own, in what is bound from the machine, what the same numbers own there. An image was mounted
-// for them already; the kernel could not do it here.
-func mapped(mounts []specs.Mount) []specs.Mount {
+// withIDMapping adds the idmap option to bind mounts, so that files have the same owners in the pod as on the host. It
+// skips overlays, which the kernel cannot map. An image's layers were mapped before its overlay was mounted.
+func withIDMapping(mounts []specs.Mount) []specs.Mount {
 	out := slices.Clone(mounts)
 	for i := range out {
-		var at unix.Statfs_t
-		if out[i].Type == "bind" && unix.Statfs(out[i].Source, &at) == nil && at.Type != unix.OVERLAYFS_SUPER_MAGIC {
+		var stat unix.Statfs_t
+		if out[i].Type == "bind" && unix.Statfs(out[i].Source, &stat) == nil && stat.Type != unix.OVERLAYFS_SUPER_MAGIC {
 			out[i].Options = append(slices.Clone(out[i].Options), "idmap")
 		}
 	}
