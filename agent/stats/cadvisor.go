@@ -19,9 +19,9 @@ type cadvisorSeries struct {
 	kind prometheus.ValueType
 }
 
-func cadvisorMetric(name, help string, more ...string) cadvisorSeries {
-	s := cadvisorSeries{kind: prometheus.GaugeValue,
-		desc: prometheus.NewDesc("container_"+name, help, append([]string{"container", "id", "image", "name", "namespace", "pod"}, more...), nil)}
+func cadvisorMetric(name, help string, extraLabels ...string) cadvisorSeries {
+	labels := append([]string{"container", "id", "image", "name", "namespace", "pod"}, extraLabels...)
+	s := cadvisorSeries{kind: prometheus.GaugeValue, desc: prometheus.NewDesc("container_"+name, help, labels, nil)}
 	if strings.HasSuffix(name, "_total") {
 		s.kind = prometheus.CounterValue
 	}
@@ -55,10 +55,10 @@ var (
 	sendErrors      = cadvisorMetric("network_transmit_errors_total", "Errors while sending", "interface")
 )
 
-// cadvisor shows what containers take to the dashboards that ask kubelets for /metrics/cadvisor.
+// cadvisor exports the containers' usage for dashboards that scrape the kubelet's /metrics/cadvisor.
 type cadvisor struct{ meter *Meter }
 
-// Describe describes nothing, because a call of Collect would measure.
+// Describe sends no descriptions, because deriving them from Collect would trigger a measurement.
 func (cadvisor) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -67,7 +67,8 @@ func (c cadvisor) Collect(out chan<- prometheus.Metric) {
 	devices := deviceNames{}
 	for _, a := range d.attempts {
 		_, id, _ := strings.Cut(a.status.ContainerID, "://")
-		s := samples{out, a.CPU.Time.Time, []string{a.Name, a.group.Path(), a.status.Image, id, a.pod.Namespace, a.pod.Name}}
+		labels := []string{a.Name, a.group.Path(), a.status.Image, id, a.pod.Namespace, a.pod.Name}
+		s := samples{out: out, at: a.CPU.Time.Time, labels: labels}
 		s.add(cpuUsage, time.Duration(*a.CPU.UsageCoreNanoSeconds).Seconds(), "total")
 		s.add(memoryUsage, float64(*a.Memory.UsageBytes))
 		s.add(memoryWorking, float64(*a.Memory.WorkingSetBytes))
@@ -79,7 +80,9 @@ func (c cadvisor) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, pod := range d.pods {
 		if link := d.links[pod.UID]; link != nil { // a sandbox has no container and no image
-			samples{out, d.at, []string{"", c.meter.cfg.Group(pod), "", string(pod.UID), pod.Namespace, pod.Name}}.link(link)
+			labels := []string{"", c.meter.cfg.Group(pod), "", string(pod.UID), pod.Namespace, pod.Name}
+			s := samples{out: out, at: d.at, labels: labels}
+			s.link(link)
 		}
 	}
 }
@@ -91,9 +94,9 @@ type samples struct {
 	labels []string
 }
 
-func (s samples) add(series cadvisorSeries, value float64, more ...string) {
+func (s samples) add(series cadvisorSeries, value float64, extraLabels ...string) {
 	s.out <- prometheus.NewMetricWithTimestamp(s.at,
-		prometheus.MustNewConstMetric(series.desc, series.kind, value, slices.Concat(s.labels, more)...))
+		prometheus.MustNewConstMetric(series.desc, series.kind, value, slices.Concat(s.labels, extraLabels)...))
 }
 
 func (s samples) counters(c cgroup.Counters, devices deviceNames) {

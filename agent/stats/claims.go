@@ -18,15 +18,15 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// claimsLinger is how many intervals the claims are measured after the last request.
-const claimsLinger = 60
+// claimIdleIntervals is how many intervals PVCs are still measured after the last request.
+const claimIdleIntervals = 60
 
-// Claim is a volume of a pod that is made of a PersistentVolumeClaim.
+// Claim is a pod's volume that is backed by a PersistentVolumeClaim (PVC).
 type Claim struct {
 	Volume, Name string
 	// Dir is where the volume is mounted. The claim is not measured while nothing is mounted there.
 	Dir string
-	// Whole says that the volume has a file system of its own, also if Dir shows only a folder of it.
+	// Whole means that the volume has its own file system, even if Dir shows only a subdirectory of it.
 	Whole bool
 	// Usage asks the volume's driver instead. It is nil for a volume without a driver.
 	Usage func(context.Context) (*nodestats.FS, error)
@@ -34,24 +34,24 @@ type Claim struct {
 
 // claims measures the volumes of claims in the background, and only while clients ask for them.
 type claims struct {
-	cfg   *Config
-	log   *slog.Logger
-	asked chan struct{}                                    // holds one request
-	last  atomic.Pointer[map[types.UID][]nodestats.Volume] // nil while nothing is measured
-	busy  sync.Map                                         // the folders of claims whose call has not returned
+	cfg      *Config
+	log      *slog.Logger
+	requests chan struct{}                                    // holds one request
+	last     atomic.Pointer[map[types.UID][]nodestats.Volume] // nil while nothing is measured
+	busy     sync.Map                                         // the directories of PVCs whose last call is still blocked
 
 	// The rest belongs to run.
-	sizes    map[folder]size
+	sizes    map[volumeID]size
 	nextWalk time.Time
 }
 
-// folder identifies a volume, which several pods may mount.
-type folder struct{ device, inode uint64 }
+// volumeID identifies a volume by its root directory, because several pods may mount the same one.
+type volumeID struct{ device, inode uint64 }
 
-// latest returns the last measurement at once, and keeps the measuring going.
+// latest returns the last measurement without waiting, and keeps the background measurements running.
 func (c *claims) latest() map[types.UID][]nodestats.Volume {
 	select {
-	case c.asked <- struct{}{}:
+	case c.requests <- struct{}{}:
 	default:
 	}
 	if all := c.last.Load(); all != nil {
@@ -60,7 +60,7 @@ func (c *claims) latest() map[types.UID][]nodestats.Volume {
 	return nil
 }
 
-// run measures until ctx ends.
+// run measures until ctx is canceled.
 func (c *claims) run(ctx context.Context) {
 	var due <-chan time.Time // nil while nothing is measured
 	var until time.Time
@@ -68,8 +68,8 @@ func (c *claims) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.asked:
-			until = time.Now().Add(claimsLinger * c.cfg.Interval)
+		case <-c.requests:
+			until = time.Now().Add(claimIdleIntervals * c.cfg.Interval)
 			if due != nil {
 				continue
 			}
@@ -82,23 +82,24 @@ func (c *claims) run(ctx context.Context) {
 			}
 		}
 		// The free space is published first, because a walk may take long.
-		if shared := c.measure(ctx); len(shared) > 0 && !time.Now().Before(c.nextWalk) {
+		shared := c.measure(ctx)
+		if len(shared) > 0 && !time.Now().Before(c.nextWalk) {
 			c.walk(ctx, shared)
 			c.measure(ctx)
 		}
-		due = time.After(diskRounds * c.cfg.Interval)
+		due = time.After(diskIntervals * c.cfg.Interval)
 	}
 }
 
-// measure publishes the file systems of all claims. It returns the volumes that are only a folder of their file system.
-// These use what the last walk has found.
-func (c *claims) measure(ctx context.Context) (shared map[folder]string) {
-	shared = map[folder]string{}
+// measure publishes the file system statistics of all PVCs. It returns the volumes that share their file system with other
+// data. Their usage comes from the last walk.
+func (c *claims) measure(ctx context.Context) (shared map[volumeID]string) {
+	shared = map[volumeID]string{}
 	all := map[types.UID][]nodestats.Volume{}
 	var whole map[uint64]bool
 	for _, pod := range c.cfg.Pods() {
 		for _, claim := range c.cfg.Claims(pod) {
-			found := c.look(ctx, claim)
+			found := c.inspect(ctx, claim)
 			fs := found.fs
 			if fs == nil {
 				continue
@@ -112,37 +113,38 @@ func (c *claims) measure(ctx context.Context) (shared map[folder]string) {
 				fs.UsedBytes = nil
 				fs.InodesUsed = nil
 				if s, ok := c.sizes[found.id]; ok {
-					used := s.told(metav1.Time{})
+					used := s.toFS(metav1.Time{})
 					fs.UsedBytes = used.UsedBytes
 					fs.InodesUsed = used.InodesUsed
 				}
 			}
-			all[pod.UID] = append(all[pod.UID],
-				nodestats.Volume{FS: *fs, Name: claim.Volume, Claim: &nodestats.ClaimRef{Name: claim.Name, Namespace: pod.Namespace}})
+			ref := &nodestats.ClaimRef{Name: claim.Name, Namespace: pod.Namespace}
+			all[pod.UID] = append(all[pod.UID], nodestats.Volume{FS: *fs, Name: claim.Volume, Claim: ref})
 		}
 	}
 	c.last.Store(&all)
 	return shared
 }
 
-// claimWait is how long one claim may delay the measuring of the others.
-const claimWait = 5 * time.Second
+// claimTimeout is how long one claim may delay the measuring of the others.
+const claimTimeout = 5 * time.Second
 
 // mounted is a claim's file system. fs is nil if that is unknown.
 type mounted struct {
 	fs    *nodestats.FS
-	id    folder
+	id    volumeID
 	mount uint64
 }
 
-// look asks the claim's driver or its file system. A claim that hangs is left out until its last call has returned.
-func (c *claims) look(ctx context.Context, claim Claim) mounted {
+// inspect gets a PVC's statistics from its driver or its file system. A PVC that hangs is skipped until its last call
+// returns.
+func (c *claims) inspect(ctx context.Context, claim Claim) mounted {
 	if _, busy := c.busy.LoadOrStore(claim.Dir, true); busy {
 		return mounted{}
 	}
-	wait, cancel := context.WithTimeout(ctx, claimWait)
+	waitCtx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	found, err := mounts.Await(wait, func() (mounted, error) {
+	found, err := mounts.Await(waitCtx, func() (mounted, error) {
 		defer c.busy.Delete(claim.Dir)
 		if claim.Usage != nil {
 			fs, err := claim.Usage(ctx)
@@ -150,13 +152,15 @@ func (c *claims) look(ctx context.Context, claim Claim) mounted {
 		}
 		var st unix.Statx_t
 		err := unix.Statx(unix.AT_FDCWD, claim.Dir, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_INO|unix.STATX_MNT_ID|unix.STATX_TYPE, &st)
-		if err != nil || st.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0 || st.Mode&unix.S_IFMT != unix.S_IFDIR {
+		isMountedDir := err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 && st.Mode&unix.S_IFMT == unix.S_IFDIR
+		if !isMountedDir {
 			return mounted{}, nil
 		}
-		return mounted{fileSystem(claim.Dir), folder{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}, st.Mnt_id}, nil
+		id := volumeID{device: unix.Mkdev(st.Dev_major, st.Dev_minor), inode: st.Ino}
+		return mounted{fs: fileSystem(claim.Dir), id: id, mount: st.Mnt_id}, nil
 	})
 	if err != nil && ctx.Err() == nil {
-		c.log.Warn("a claim is not measured", "claim", claim.Name, "error", err)
+		c.log.Warn("cannot measure a PVC", "claim", claim.Name, "error", err)
 	}
 	return found
 }
@@ -165,7 +169,7 @@ func (c *claims) look(ctx context.Context, claim Claim) mounted {
 func (c *claims) wholeFileSystems() map[uint64]bool {
 	table, err := mountinfo.GetMounts(nil)
 	if err != nil {
-		c.log.Warn("all claims are measured file by file", "error", err)
+		c.log.Warn("cannot read the mount table; measuring all PVCs file by file", "error", err)
 	}
 	whole := map[uint64]bool{}
 	for _, m := range table {
@@ -175,20 +179,20 @@ func (c *claims) wholeFileSystems() map[uint64]bool {
 }
 
 // walk adds up the files of the volumes, and plans the next walk.
-func (c *claims) walk(ctx context.Context, dirs map[folder]string) {
-	begun := time.Now()
-	c.sizes = map[folder]size{}
+func (c *claims) walk(ctx context.Context, dirs map[volumeID]string) {
+	start := time.Now()
+	c.sizes = map[volumeID]size{}
 	for id, dir := range dirs {
 		s, err := measureTree(ctx, dir)
 		var st unix.Stat_t
 		switch {
 		case err != nil && ctx.Err() == nil:
-			c.log.Warn("the files of a claim are not measured", "error", err)
-		case err == nil && unix.Lstat(dir, &st) == nil && id == folder{st.Dev, st.Ino}: // or its pod has ended meanwhile
+			c.log.Warn("cannot measure the files of a PVC", "error", err)
+		case err == nil && unix.Lstat(dir, &st) == nil && id == volumeID{st.Dev, st.Ino}: // skip a volume that was unmounted during the walk
 			c.sizes[id] = s
 		}
 	}
-	c.nextWalk = time.Now().Add(diskShare * time.Since(begun))
+	c.nextWalk = time.Now().Add(walkPauseFactor * time.Since(start))
 }
 
 func volumeDesc(name, help string) *prometheus.Desc {
@@ -198,13 +202,13 @@ func volumeDesc(name, help string) *prometheus.Desc {
 var (
 	volumeCapacity   = volumeDesc("capacity_bytes", "Size of the file system that holds the volume.")
 	volumeAvailable  = volumeDesc("available_bytes", "Bytes that can still be written to the volume.")
-	volumeUsed       = volumeDesc("used_bytes", "Bytes that the volume's files take.")
+	volumeUsed       = volumeDesc("used_bytes", "Bytes used by the volume's files.")
 	volumeInodes     = volumeDesc("inodes", "Inodes of the file system that holds the volume.")
-	volumeInodesFree = volumeDesc("inodes_free", "Inodes that the volume can still get.")
-	volumeInodesUsed = volumeDesc("inodes_used", "Inodes that the volume's files take.")
+	volumeInodesFree = volumeDesc("inodes_free", "Free inodes available to the volume.")
+	volumeInodesUsed = volumeDesc("inodes_used", "Inodes used by the volume's files.")
 )
 
-// Describe describes nothing, because a call of Collect would start the measuring.
+// Describe sends no descriptions, because deriving them from Collect would start the measurements.
 func (m *Meter) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector with the volumes of claims, which a kubelet serves at /metrics.

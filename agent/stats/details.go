@@ -20,7 +20,7 @@ import (
 // podLink is the only link that is measured. A pod may make any number of others.
 const podLink = "eth0"
 
-// details adds to a measurement what only monitoring reads. It is not changed once it is made.
+// details extends a measurement with the values that only monitoring reads. It is immutable.
 type details struct {
 	*measurement
 	at       time.Time
@@ -28,7 +28,7 @@ type details struct {
 	counters map[string]cgroup.Counters // by the path of a container's group
 }
 
-// latestDetails is at most an interval old.
+// latestDetails returns details that are at most an interval old.
 func (m *Meter) latestDetails() *details {
 	base := m.latest()
 	m.detailsMu.Lock()
@@ -40,10 +40,15 @@ func (m *Meter) latestDetails() *details {
 }
 
 func (m *Meter) measureDetails(base *measurement) *details {
-	d := &details{base, time.Now(), map[types.UID]*netlink.LinkStatistics{}, map[string]cgroup.Counters{}}
+	d := &details{
+		measurement: base,
+		at:          time.Now(),
+		links:       map[types.UID]*netlink.LinkStatistics{},
+		counters:    map[string]cgroup.Counters{},
+	}
 	warn := func(pod *corev1.Pod, err error) {
 		if !errors.Is(err, fs.ErrNotExist) {
-			m.log.Warn("a pod is not fully measured", "pod", pod.Namespace+"/"+pod.Name, "error", err)
+			m.log.Warn("cannot read all of a pod's statistics", "pod", pod.Namespace+"/"+pod.Name, "error", err)
 		}
 	}
 	for _, pod := range base.pods {
@@ -66,15 +71,15 @@ func (m *Meter) measureDetails(base *measurement) *details {
 	return d
 }
 
-// readLink returns the counters of the pod's own end of its link. They are nil while the sandbox is made or removed.
+// readLink returns the counters of the pod's own end of its link. They are nil while the sandbox is being created or removed.
 func readLink(namespace string) (*netlink.LinkStatistics, error) {
 	ns, err := netns.GetFromPath(namespace)
 	if err != nil {
 		return nil, err
 	}
 	defer ns.Close()
-	var on unix.Statfs_t
-	if err := unix.Fstatfs(int(ns), &on); err != nil || on.Type != unix.NSFS_MAGIC {
+	var stat unix.Statfs_t
+	if err := unix.Fstatfs(int(ns), &stat); err != nil || stat.Type != unix.NSFS_MAGIC {
 		return nil, err
 	}
 	handle, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
@@ -83,13 +88,13 @@ func readLink(namespace string) (*netlink.LinkStatistics, error) {
 	}
 	defer handle.Close()
 	link, err := handle.LinkByName(podLink)
-	if err == nil {
-		return link.Attrs().Statistics, nil
-	}
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
-		err = nil
+		return nil, nil
 	}
-	return nil, err
+	if err != nil {
+		return nil, err
+	}
+	return link.Attrs().Statistics, nil
 }
 
 // fullSummary is the summary with the networks and the claims of its pods.

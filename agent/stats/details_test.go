@@ -134,7 +134,8 @@ func TestCountsTrafficThrottlingAndDiskRequests(t *testing.T) {
 		testkit.Must(t, errors.Join(g.SetCPULimit(100), cgroup.ForbidSwap(g)))
 		countDisk(t, g, number)
 		cmd.Env = append(cmd.Env, "WORK_DISK="+disk, "WORK_FILE="+filepath.Join(t.TempDir(), "cached"))
-		cmd.SysProcAttr, process = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}, cmd
+		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+		process = cmd
 	})
 	var linkReads atomic.Int32
 	m := stats.New(stats.Config{Node: "n1", Data: "/", Images: "/", Pods: func() []*corev1.Pod { return []*corev1.Pod{pod} },

@@ -13,42 +13,42 @@ import (
 )
 
 const (
-	// diskShare bounds the reading of trees to a twentieth of one processor.
-	diskShare = 20
-	// diskRounds is how many intervals pass between two readings at least.
-	diskRounds = 3
+	// walkPauseFactor makes the pause after a walk 20 times as long as the walk, which limits walks to about 5% of a CPU.
+	walkPauseFactor = 20
+	// diskIntervals is the minimum number of intervals between walks.
+	diskIntervals = 3
 )
 
-// Places are the folders of one pod whose sizes count as its own, by name.
+// Places lists the directories that count toward a pod's disk usage, keyed by name.
 type Places struct {
-	// Written is what containers have written besides their volumes; Logs are their logs.
+	// Written holds the containers' writable layers, and Logs holds their logs.
 	Written, Logs map[string]string
 	// Volumes are the emptyDirs on the disk.
 	Volumes map[string]string
-	// Files are what the node gives all containers, who may write to it: the pod answers for that, too (CVE-2020-8557).
+	// Files are the writable files that the node provides to all containers. They count as well (CVE-2020-8557).
 	Files map[string]string
 }
 
-// taken is what one pod takes of the disk.
-type taken struct {
+// diskUsage is the disk usage of one pod.
+type diskUsage struct {
 	written, logs, volumes map[string]*nodestats.FS
 	all                    *nodestats.FS
 }
 
-// disks measures what pods have on the disk, which takes as long as there are files.
+// disks measures the pods' disk usage. That takes time in proportion to the number of files.
 type disks struct {
 	cfg  *Config
-	last atomic.Pointer[map[types.UID]*taken] // nil before the first time
+	last atomic.Pointer[map[types.UID]*diskUsage] // nil before the first time
 }
 
-// run measures until ctx ends.
+// run measures until ctx is canceled.
 func (d *disks) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		begun := time.Now()
-		all := map[types.UID]*taken{}
+		start := time.Now()
+		all := map[types.UID]*diskUsage{}
 		for _, pod := range d.cfg.Pods() {
-			if one, err := d.measure(ctx, pod); err == nil {
-				all[pod.UID] = one
+			if usage, err := d.measure(ctx, pod); err == nil {
+				all[pod.UID] = usage
 			} else if before := d.of(pod.UID); before != nil {
 				all[pod.UID] = before
 			}
@@ -56,7 +56,7 @@ func (d *disks) run(ctx context.Context) {
 		if ctx.Err() == nil {
 			d.last.Store(&all)
 		}
-		pause := time.NewTimer(max(diskRounds*d.cfg.Interval, diskShare*time.Since(begun)))
+		pause := time.NewTimer(max(diskIntervals*d.cfg.Interval, walkPauseFactor*time.Since(start)))
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
@@ -65,19 +65,19 @@ func (d *disks) run(ctx context.Context) {
 	}
 }
 
-func (d *disks) measure(ctx context.Context, pod *corev1.Pod) (*taken, error) {
+func (d *disks) measure(ctx context.Context, pod *corev1.Pod) (*diskUsage, error) {
 	places := d.cfg.Places(pod)
 	var sum size
 	now := metav1.Now()
-	add := func(folders map[string]string) (map[string]*nodestats.FS, error) {
+	add := func(dirs map[string]string) (map[string]*nodestats.FS, error) {
 		out := map[string]*nodestats.FS{}
-		for name, dir := range folders {
+		for name, dir := range dirs {
 			s, err := measureTree(ctx, dir)
 			if err != nil {
 				return nil, err
 			}
 			sum.add(s)
-			out[name] = s.told(now)
+			out[name] = s.toFS(now)
 		}
 		return out, nil
 	}
@@ -93,17 +93,17 @@ func (d *disks) measure(ctx context.Context, pod *corev1.Pod) (*taken, error) {
 		return nil, err
 	}
 	volumes, err := add(places.Volumes)
-	return &taken{written, logs, volumes, sum.told(now)}, err
+	return &diskUsage{written: written, logs: logs, volumes: volumes, all: sum.toFS(now)}, err
 }
 
-func (s size) told(at metav1.Time) *nodestats.FS {
+func (s size) toFS(at metav1.Time) *nodestats.FS {
 	bytes := uint64(s.bytes + .5)
 	inodes := uint64(s.inodes + .5)
 	return &nodestats.FS{Time: at, UsedBytes: &bytes, InodesUsed: &inodes}
 }
 
-// of is what a pod took when it was measured last; nil if it never was.
-func (d *disks) of(uid types.UID) *taken {
+// of returns a pod's last measured usage, or nil if it has not been measured yet.
+func (d *disks) of(uid types.UID) *diskUsage {
 	if all := d.last.Load(); all != nil {
 		return (*all)[uid]
 	}

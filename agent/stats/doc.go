@@ -9,9 +9,9 @@
 // Requests cause a measurement at most every ten seconds. Run also measures once a minute, so the first request finds rates.
 // A rate covers the time since the previous measurement, or since the container's start.
 //
-// Links, throttling and disk requests are read only for a request that shows them (details.go). Claims are measured in the
-// background from such a request on, until none has come for ten minutes. So the first answer has no claims, and no answer
-// waits for a volume. The walks over the files of pods, and those over claims, each take a twentieth of a processor at most.
+// Network, throttling and disk I/O counters are read only for requests that show them (details.go). Such a request also
+// starts measuring PVCs in the background, until there has been no request for ten minutes. So the first response has no
+// PVCs, and no response waits for a volume. Walking the files of pods takes at most 5% of a CPU, and so does walking PVCs.
 //
 // Run is called once. The handlers and Collect may be called concurrently.
 package stats

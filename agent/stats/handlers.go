@@ -22,7 +22,7 @@ func (m *Meter) Handler() http.Handler {
 	} {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(c)
-		// Two pods can have one name for a while, when one was deleted by force: the others are shown all the same.
+		// After a forced deletion, two pods can briefly have the same name. That must not hide the other pods' metrics.
 		mux.Handle("GET "+path, promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}))
 	}
 	return mux
@@ -35,25 +35,25 @@ func (m *Meter) summary(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(s); err != nil {
-		m.log.Debug("answer with a summary", "error", err)
+		m.log.Debug("cannot send the summary", "error", err)
 	}
 }
 
 var (
-	ofContainer = []string{"container", "namespace", "pod"}
-	ofPod       = []string{"namespace", "pod"}
+	containerLabels = []string{"container", "namespace", "pod"}
+	podLabels       = []string{"namespace", "pod"}
 
-	containerStart  = prometheus.NewDesc("container_start_time_seconds", "Start time of the container since unix epoch in seconds", ofContainer, nil)
-	containerCPU    = prometheus.NewDesc("container_cpu_usage_seconds_total", "Cumulative cpu time consumed by the container in core-seconds", ofContainer, nil)
-	containerMemory = prometheus.NewDesc("container_memory_working_set_bytes", "Current working set of the container in bytes", ofContainer, nil)
-	podCPU          = prometheus.NewDesc("pod_cpu_usage_seconds_total", "Cumulative cpu time consumed by the pod in core-seconds", ofPod, nil)
-	podMemory       = prometheus.NewDesc("pod_memory_working_set_bytes", "Current working set of the pod in bytes", ofPod, nil)
+	containerStart  = prometheus.NewDesc("container_start_time_seconds", "Start time of the container since unix epoch in seconds", containerLabels, nil)
+	containerCPU    = prometheus.NewDesc("container_cpu_usage_seconds_total", "Cumulative cpu time consumed by the container in core-seconds", containerLabels, nil)
+	containerMemory = prometheus.NewDesc("container_memory_working_set_bytes", "Current working set of the container in bytes", containerLabels, nil)
+	podCPU          = prometheus.NewDesc("pod_cpu_usage_seconds_total", "Cumulative cpu time consumed by the pod in core-seconds", podLabels, nil)
+	podMemory       = prometheus.NewDesc("pod_memory_working_set_bytes", "Current working set of the pod in bytes", podLabels, nil)
 	nodeCPU         = prometheus.NewDesc("node_cpu_usage_seconds_total", "Cumulative cpu time consumed by the node in core-seconds", nil, nil)
 	nodeMemoryUsed  = prometheus.NewDesc("node_memory_working_set_bytes", "Current working set of the node in bytes", nil, nil)
 	scrapeError     = prometheus.NewDesc("resource_scrape_error", "1 if there was an error while getting container metrics, 0 otherwise", nil, nil)
 )
 
-// collector shows the latest measurement to Prometheus, with its time.
+// collector exports the latest measurement to Prometheus, with its timestamps.
 type collector struct{ latest func() *measurement }
 
 // Describe implements prometheus.Collector.
@@ -71,28 +71,28 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		failed = 1
 	}
 	out <- prometheus.MustNewConstMetric(scrapeError, prometheus.GaugeValue, failed)
-	show(out, nodeCPU, nodeMemoryUsed, s.Node.CPU, s.Node.Memory)
+	sendUsage(out, nodeCPU, nodeMemoryUsed, s.Node.CPU, s.Node.Memory)
 	for i := range s.Pods {
 		p := &s.Pods[i]
-		show(out, podCPU, podMemory, p.CPU, p.Memory, p.PodRef.Namespace, p.PodRef.Name)
+		sendUsage(out, podCPU, podMemory, p.CPU, p.Memory, p.PodRef.Namespace, p.PodRef.Name)
 		for j := range p.Containers {
 			k := &p.Containers[j]
 			labels := []string{k.Name, p.PodRef.Namespace, p.PodRef.Name}
-			show(out, containerCPU, containerMemory, k.CPU, k.Memory, labels...)
+			sendUsage(out, containerCPU, containerMemory, k.CPU, k.Memory, labels...)
 			out <- prometheus.MustNewConstMetric(containerStart, prometheus.GaugeValue, float64(k.StartTime.Unix()), labels...)
 		}
 	}
 }
 
-func show(out chan<- prometheus.Metric, cpu, memory *prometheus.Desc, c *nodestats.CPU, m *nodestats.Memory, labels ...string) {
-	at := func(t metav1.Time, metric prometheus.Metric) {
+func sendUsage(out chan<- prometheus.Metric, cpu, memory *prometheus.Desc, c *nodestats.CPU, m *nodestats.Memory, labels ...string) {
+	sendAt := func(t metav1.Time, metric prometheus.Metric) {
 		out <- prometheus.NewMetricWithTimestamp(t.Time, metric)
 	}
 	if c != nil && c.UsageCoreNanoSeconds != nil {
 		seconds := time.Duration(*c.UsageCoreNanoSeconds).Seconds()
-		at(c.Time, prometheus.MustNewConstMetric(cpu, prometheus.CounterValue, seconds, labels...))
+		sendAt(c.Time, prometheus.MustNewConstMetric(cpu, prometheus.CounterValue, seconds, labels...))
 	}
 	if m != nil && m.WorkingSetBytes != nil {
-		at(m.Time, prometheus.MustNewConstMetric(memory, prometheus.GaugeValue, float64(*m.WorkingSetBytes), labels...))
+		sendAt(m.Time, prometheus.MustNewConstMetric(memory, prometheus.GaugeValue, float64(*m.WorkingSetBytes), labels...))
 	}
 }

@@ -16,15 +16,19 @@ import (
 // tick is the unit of /proc/stat: USER_HZ, which is 100 on every architecture that Linux runs on today.
 const tick = 10 * time.Millisecond
 
-// busyTime is how long the processors were not idle since the start, in all, as /proc/stat says.
+// busyTime returns the total time that the CPUs have been busy since boot, from /proc/stat.
 func busyTime() (time.Duration, error) {
 	fields, err := statLine("cpu")
 	if err != nil {
 		return 0, err
 	}
+	const (
+		idle   = 3
+		ioWait = 4
+		guest  = 8 // guest time is already included in user time
+	)
 	var busy time.Duration
 	for i, field := range fields {
-		const idle, ioWait, guest = 3, 4, 8 // what guests take is in the user's time already
 		if i == idle || i == ioWait || i >= guest {
 			continue
 		}
@@ -37,7 +41,7 @@ func busyTime() (time.Duration, error) {
 	return busy, nil
 }
 
-// bootTime is zero if it cannot be told.
+// bootTime returns the zero time if the boot time cannot be read.
 func bootTime() time.Time {
 	fields, err := statLine("btime")
 	if err != nil || len(fields) == 0 {
@@ -60,10 +64,10 @@ func statLine(name string) ([]string, error) {
 			return fields[1:], nil
 		}
 	}
-	return nil, fmt.Errorf("/proc/stat has no line %s", name)
+	return nil, fmt.Errorf("/proc/stat has no %s line", name)
 }
 
-// nodeMemory reads /proc/meminfo, because the root of the control groups does not say in v2.
+// nodeMemory reads /proc/meminfo, because on v2 the root cgroup does not report its memory usage.
 func nodeMemory() (*nodestats.Memory, error) {
 	data, err := kernelfile.Read("/proc/meminfo")
 	if err != nil {
@@ -81,13 +85,19 @@ func nodeMemory() (*nodestats.Memory, error) {
 		}
 	}
 	used := bytes["MemTotal"] - min(bytes["MemTotal"], bytes["MemFree"])
-	set := used - min(used, bytes["Inactive(file)"])
-	available := bytes["MemTotal"] - min(bytes["MemTotal"], set)
+	workingSet := used - min(used, bytes["Inactive(file)"])
+	available := bytes["MemTotal"] - min(bytes["MemTotal"], workingSet)
 	rss := bytes["AnonPages"]
-	return &nodestats.Memory{Time: metav1.Now(), AvailableBytes: &available, UsageBytes: &used, WorkingSetBytes: &set, RSSBytes: &rss}, nil
+	return &nodestats.Memory{
+		Time:            metav1.Now(),
+		AvailableBytes:  &available,
+		UsageBytes:      &used,
+		WorkingSetBytes: &workingSet,
+		RSSBytes:        &rss,
+	}, nil
 }
 
-// fileSystem says how much there is where dir is; nil if that cannot be told.
+// fileSystem returns the statistics of the file system that holds dir, or nil if they are unavailable.
 func fileSystem(dir string) *nodestats.FS {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil || s.Blocks == 0 {
@@ -98,18 +108,18 @@ func fileSystem(dir string) *nodestats.FS {
 	available := s.Bavail * block
 	used := (s.Blocks - s.Bfree) * block
 	out := &nodestats.FS{Time: metav1.Now(), CapacityBytes: &capacity, AvailableBytes: &available, UsedBytes: &used}
-	if s.Files > 0 { // btrfs, for one, has no number of inodes that could run out
+	if s.Files > 0 { // some file systems, such as btrfs, have no inode limit
 		inodes := s.Files
 		free := s.Ffree
-		taken := s.Files - s.Ffree
+		inodesUsed := s.Files - s.Ffree
 		out.Inodes = &inodes
 		out.InodesFree = &free
-		out.InodesUsed = &taken
+		out.InodesUsed = &inodesUsed
 	}
 	return out
 }
 
-// processIDs counts threads, each of which has an ID, against the most that the kernel gives out.
+// processIDs returns the number of PIDs in use, one per thread, and the kernel's limit.
 func processIDs() (*nodestats.PIDs, error) {
 	load, err := kernelfile.Read("/proc/loadavg")
 	if err != nil {
@@ -129,12 +139,12 @@ func processIDs() (*nodestats.PIDs, error) {
 		if err != nil {
 			return nil, err
 		}
-		most, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+		limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
-		if out.Most == nil || most < *out.Most {
-			out.Most = &most
+		if out.Most == nil || limit < *out.Most {
+			out.Most = &limit
 		}
 	}
 	return out, nil

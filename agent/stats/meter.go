@@ -19,32 +19,32 @@ import (
 )
 
 const (
-	// defaultInterval is the time between two measurements while somebody asks.
+	// defaultInterval is the time between measurements while clients are requesting them.
 	defaultInterval = 10 * time.Second
-	// quietly is how many intervals pass between two while nobody does.
-	quietly = 6
+	// backgroundIntervals is the number of intervals between measurements while there are no requests.
+	backgroundIntervals = 6
 )
 
 // Config says what to measure. All fields but Interval are required.
 type Config struct {
 	Node string
-	// Data is a folder on the disk that pods write to, Images one on the disk of the images.
+	// Data is a directory on the disk that pods write to. Images is a directory on the disk that holds the images.
 	Data, Images string
 	// Group is the cgroup of a pod.
 	Group func(*corev1.Pod) string
 	// Pods lists the pods of the node.
 	Pods func() []*corev1.Pod
-	// Places are where a pod has what on the disk.
+	// Places returns the directories that count toward a pod's disk usage.
 	Places func(*corev1.Pod) Places
-	// Claims lists the volumes of a pod that are made of claims.
+	// Claims lists the volumes of a pod that are backed by PVCs.
 	Claims func(*corev1.Pod) []Claim
 	// NetworkNamespace is the file of a pod's network namespace.
 	NetworkNamespace func(*corev1.Pod) string
-	// Interval is the least time between two measurements; 0 stands for 10 s.
+	// Interval is the minimum time between measurements. Zero means 10 s.
 	Interval time.Duration
 }
 
-// Meter measures.
+// Meter measures the resource usage of the node and its pods.
 type Meter struct {
 	cfg    Config
 	log    *slog.Logger
@@ -54,13 +54,13 @@ type Meter struct {
 	mu     sync.Mutex
 	last   *measurement       // guarded by mu; nil before the first
 	at     time.Time          // of last; guarded by mu
-	before map[string]reading // sums of the last measurement, by group; guarded by mu
+	before map[string]reading // CPU totals of the last measurement, by cgroup; guarded by mu
 
 	detailsMu sync.Mutex
 	details   *details // guarded by detailsMu; nil before the first
 }
 
-// measurement is a summary with the pods and containers that it is of. It is not changed once it is made.
+// measurement is a summary along with the pods and containers that it covers. It is immutable.
 type measurement struct {
 	*nodestats.Summary
 	pods     []*corev1.Pod
@@ -75,38 +75,39 @@ type attempt struct {
 	group  *cgroup.Group
 }
 
-// reading is a sum of processor time.
+// reading is the total CPU time used up to some moment.
 type reading struct {
 	at  time.Time
 	cpu time.Duration
 }
 
-// rateSince returns billionths of a processor, or nil if the sum has fallen or no time has passed.
+// rateSince returns the average CPU usage in nanocores, or nil if the total has decreased or no time has passed.
 func (r reading) rateSince(before reading) *uint64 {
 	if r.cpu < before.cpu || !r.at.After(before.at) {
 		return nil
 	}
-	return new(uint64(float64(r.cpu-before.cpu) / float64(r.at.Sub(before.at)) * float64(time.Second)))
+	cores := float64(r.cpu-before.cpu) / float64(r.at.Sub(before.at))
+	return new(uint64(cores * float64(time.Second)))
 }
 
-// New makes a Meter; it measures nothing before Run.
+// New returns a Meter. Call Run to start its background measurements.
 func New(cfg Config, log *slog.Logger) *Meter {
 	if cfg.Interval <= 0 {
 		cfg.Interval = defaultInterval
 	}
 	m := &Meter{cfg: cfg, log: log, before: map[string]reading{}}
 	m.disks.cfg = &m.cfg
-	m.claims = claims{cfg: &m.cfg, log: log, asked: make(chan struct{}, 1)}
+	m.claims = claims{cfg: &m.cfg, log: log, requests: make(chan struct{}, 1)}
 	return m
 }
 
-// Run measures now and then until ctx ends, so that there is a rate when somebody asks.
+// Run measures periodically until ctx is canceled, so that the first request already finds CPU rates.
 func (m *Meter) Run(ctx context.Context) {
 	var walking sync.WaitGroup
 	defer walking.Wait()
 	walking.Go(func() { m.disks.run(ctx) })
 	go m.claims.run(ctx) // not waited for: a claim may be on a network file system that hangs
-	tick := time.NewTicker(quietly * m.cfg.Interval)
+	tick := time.NewTicker(backgroundIntervals * m.cfg.Interval)
 	defer tick.Stop()
 	for {
 		m.latest()
@@ -118,7 +119,7 @@ func (m *Meter) Run(ctx context.Context) {
 	}
 }
 
-// latest is a summary that is at most an interval old.
+// latest returns a measurement that is at most an interval old.
 func (m *Meter) latest() *measurement {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -134,25 +135,30 @@ func (m *Meter) latest() *measurement {
 // Summary returns a measurement that is at most an interval old. The caller must not change it.
 func (m *Meter) Summary() *nodestats.Summary { return m.latest().Summary }
 
-// Look measures everything now, without rates. What pods have on the disk is as it was read last: that takes time.
+// Look measures everything immediately, without CPU rates. The pods' disk usage comes from the last walk, because walking
+// is slow.
 func (m *Meter) Look() *nodestats.Summary {
 	return m.newRound(nil).measure(m.Node()).Summary
 }
 
-// Node measures what the node is short of, or not: a few system calls.
+// Node measures the node's memory, disks and PIDs. It takes only a few system calls.
 func (m *Meter) Node() nodestats.Node {
-	n := nodestats.Node{NodeName: m.cfg.Node, FS: fileSystem(m.cfg.Data), Runtime: &nodestats.Runtime{ImageFS: fileSystem(m.cfg.Images)}}
+	n := nodestats.Node{
+		NodeName: m.cfg.Node,
+		FS:       fileSystem(m.cfg.Data),
+		Runtime:  &nodestats.Runtime{ImageFS: fileSystem(m.cfg.Images)},
+	}
 	var err error
 	if n.Memory, err = nodeMemory(); err != nil {
-		m.log.Warn("the node's memory is not measured", "error", err)
+		m.log.Warn("cannot measure the node's memory", "error", err)
 	}
 	if n.PIDs, err = processIDs(); err != nil {
-		m.log.Warn("the node's process IDs are not counted", "error", err)
+		m.log.Warn("cannot count the node's process IDs", "error", err)
 	}
 	return n
 }
 
-// round is one measurement. Rates are from before on.
+// round is one measurement in progress. It computes rates since the readings in before, and collects new readings in sums.
 type round struct {
 	cfg          *Config
 	log          *slog.Logger
@@ -171,7 +177,7 @@ func (r *round) measure(node nodestats.Node) *measurement {
 		measured, err := r.pod(pod)
 		if err != nil {
 			if !errors.Is(err, fs.ErrNotExist) {
-				r.log.Warn("a pod is not measured", "pod", pod.Namespace+"/"+pod.Name, "error", err)
+				r.log.Warn("cannot measure a pod", "pod", pod.Namespace+"/"+pod.Name, "error", err)
 			}
 			continue
 		}
@@ -188,7 +194,7 @@ func (r *round) node(n nodestats.Node) nodestats.Node {
 	if busy, err := busyTime(); err == nil {
 		n.CPU = r.cpu("/", busy)
 	} else {
-		r.log.Warn("the node's processors are not measured", "error", err)
+		r.log.Warn("cannot measure the node's CPU usage", "error", err)
 	}
 	return n
 }
@@ -242,7 +248,7 @@ func (r *round) pod(pod *corev1.Pod) (nodestats.Pod, error) {
 	return out, nil
 }
 
-// running finds the container whose attempt a group is named after ("NAME-NUMBER"), or nil unless it runs.
+// running returns the status of the container that a cgroup is named after ("NAME-NUMBER"), or nil if it is not running.
 func running(pod *corev1.Pod, attempt string) *corev1.ContainerStatus {
 	i := strings.LastIndex(attempt, "-")
 	if i < 0 {
@@ -259,8 +265,8 @@ func running(pod *corev1.Pod, attempt string) *corev1.ContainerStatus {
 	return nil
 }
 
-// group measures one that was made at since. Until it is measured again, its rate is over all of its life, so that somebody
-// who asks about a new pod gets an answer.
+// group measures a cgroup that was created at since. On the first measurement, the rate covers the cgroup's whole lifetime,
+// so that a new pod has a rate right away.
 func (r *round) group(g *cgroup.Group, since time.Time) (*nodestats.CPU, *nodestats.Memory, error) {
 	u, err := g.Usage()
 	if err != nil {
@@ -273,7 +279,7 @@ func (r *round) group(g *cgroup.Group, since time.Time) (*nodestats.CPU, *nodest
 		WorkingSetBytes: &u.WorkingSet, RSSBytes: &u.RSS}, nil
 }
 
-// cpu notes a sum, and makes a rate of it and the one before.
+// cpu records a CPU total, and computes the rate since the previous one.
 func (r *round) cpu(key string, sum time.Duration) *nodestats.CPU {
 	now := reading{time.Now(), sum}
 	r.sums[key] = now

@@ -19,7 +19,8 @@ const (
 	maxReaderName = 64
 )
 
-// Sampler serves nodestats.SamplePath. It remembers each server's previous counters, so a server keeps no counters of any node.
+// Sampler serves nodestats.SamplePath. It remembers each server's previous counters, so a server keeps no counters of any
+// node.
 type Sampler struct {
 	summary  func() *nodestats.Summary
 	counters func() ([]nodestats.Counter, error)
@@ -32,10 +33,10 @@ type Sampler struct {
 
 // reader has the counters at a server's previous request.
 type reader struct {
-	asked   time.Time
-	cpu     map[types.UID]reading // the node has the empty UID
-	counted time.Time
-	traffic map[nodestats.Target]nodestats.Counter // only those above zero; nil before the first
+	lastRequest time.Time
+	cpu         map[types.UID]reading // the node has the empty UID
+	counted     time.Time
+	traffic     map[nodestats.Target]nodestats.Counter // only those above zero; nil before the first
 }
 
 // NewSampler is called when the agent starts. counters returns all counters of traffic, or an error.
@@ -47,12 +48,12 @@ func (s *Sampler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	name := query.Get("reader")
 	if name == "" || len(name) > maxReaderName {
-		http.Error(w, "give the parameter reader, with at most 64 bytes", http.StatusBadRequest)
+		http.Error(w, "the reader parameter is required and may have at most 64 bytes", http.StatusBadRequest)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if err := json.NewEncoder(w).Encode(s.sample(name, query.Get("idle") == "true")); err != nil {
-		s.log.Debug("answer with a sample", "error", err)
+		s.log.Debug("cannot send the sample", "error", err)
 	}
 }
 
@@ -64,7 +65,7 @@ func (s *Sampler) sample(name string, idle bool) *nodestats.Sample {
 	r := s.reader(name)
 	out := r.use(summary)
 	if err != nil {
-		s.log.Warn("the history of metrics misses this node's traffic", "error", err)
+		s.log.Warn("cannot read the traffic counters, so the metrics history will miss this node's traffic", "error", err)
 		return out
 	}
 	window := time.Since(r.counted)
@@ -79,19 +80,20 @@ func (s *Sampler) sample(name string, idle bool) *nodestats.Sample {
 }
 
 func (s *Sampler) reader(name string) *reader {
-	maps.DeleteFunc(s.readers, func(_ string, r *reader) bool { return time.Since(r.asked) > nodestats.MaxWindow })
+	maps.DeleteFunc(s.readers, func(_ string, r *reader) bool { return time.Since(r.lastRequest) > nodestats.MaxWindow })
 	if s.readers[name] == nil {
 		if len(s.readers) == maxReaders {
-			byAge := func(a, b string) int { return s.readers[a].asked.Compare(s.readers[b].asked) }
+			byAge := func(a, b string) int { return s.readers[a].lastRequest.Compare(s.readers[b].lastRequest) }
 			delete(s.readers, slices.MinFunc(slices.Collect(maps.Keys(s.readers)), byAge))
 		}
 		s.readers[name] = &reader{counted: s.started}
 	}
-	s.readers[name].asked = time.Now()
+	s.readers[name].lastRequest = time.Now()
 	return s.readers[name]
 }
 
-// use averages the CPU over the time since the previous request. A summary's own rates may cover only ten seconds of that time.
+// use averages the CPU over the time since the previous request. A summary's own rates may cover only ten seconds of that
+// time.
 func (r *reader) use(summary *nodestats.Summary) *nodestats.Sample {
 	previous := r.cpu
 	r.cpu = make(map[types.UID]reading, len(previous))
@@ -103,8 +105,11 @@ func (r *reader) use(summary *nodestats.Summary) *nodestats.Sample {
 		now := reading{cpu.Time.Time, time.Duration(*cpu.UsageCoreNanoSeconds)}
 		r.cpu[uid] = now
 		before, known := previous[uid]
-		// The busy first second of a new pod must not stand for the whole window. A start time is rounded down.
-		if node, ok := previous[""]; ok && !known && pod != nil && pod.StartTime.Add(time.Second).After(node.at) {
+		// Average a new pod's usage over the whole window, or its busy first second would represent all of it. The extra
+		// second is there because start times are rounded down.
+		node, hasWindow := previous[""]
+		startedInWindow := hasWindow && pod != nil && pod.StartTime.Add(time.Second).After(node.at)
+		if !known && startedInWindow {
 			before = reading{at: node.at}
 			known = true
 		}
@@ -128,7 +133,9 @@ func (r *reader) advance(counters []nodestats.Counter, idle bool) (all []nodesta
 		if before, known := previous[c.Target]; known {
 			t = difference(c, before)
 		}
-		if t.Total+t.Failed > 0 || t.Reset || idle && t.Kind != nodestats.KindService {
+		active := t.Total+t.Failed > 0 || t.Reset
+		reportIdle := idle && t.Kind != nodestats.KindService
+		if active || reportIdle {
 			all = append(all, t)
 		}
 	}

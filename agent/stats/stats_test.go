@@ -167,7 +167,8 @@ func TestPodsOfOneNameHideNoOthers(t *testing.T) {
 	for i, name := range []string{"busy", "busy", "other"} {
 		root := fmt.Sprintf("/holt-stats-test-%d-%d", os.Getpid(), i)
 		pod := busyPod(t, root)
-		pod.Name, groups[pod] = name, root+"/pod"+string(pod.UID)
+		pod.Name = name
+		groups[pod] = root + "/pod" + string(pod.UID)
 		pods = append(pods, pod)
 	}
 	m := stats.New(stats.Config{Node: "n1", Data: "/", Images: "/", Pods: func() []*corev1.Pod { return pods },

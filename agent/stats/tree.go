@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// size is what a tree of files takes of its disk. A file with several names counts by shares, so that all of its names
-// count once.
+// size is the disk usage of a directory tree. A file with n hard links counts 1/n for each link, so it counts once in
+// total.
 type size struct{ bytes, inodes float64 }
 
 func (s *size) add(other size) {
@@ -28,98 +28,98 @@ func (s *size) count(st *unix.Stat_t) {
 	s.inodes += 1 / names
 }
 
-// level is a folder on the way from the top of a tree to where it is read.
+// level is a directory on the path from the root of the tree to the current directory.
 type level struct {
 	inode   uint64
-	folders []string // right below, still to be read
+	subdirs []string // subdirectories that have not been read yet
 }
 
-// tree is being read. What containers write may change while it is, and be made to lead readers astray: no link is
-// followed, no other file system entered, and however deep the tree is, two folders are open at most.
+// tree is the state of a walk. Containers can change their files during the walk, and may try to mislead it. So it follows
+// no symlinks, stays on one file system, and keeps at most two directories open, however deep the tree is.
 type tree struct {
-	at   int // the descriptor of the last folder of way
-	disk uint64
-	size size
-	way  []level
-	left int // folders of all levels that are still to be read
+	current int // descriptor of the last directory in stack
+	device  uint64
+	size    size
+	stack   []level
+	pending int // directories of all levels that are still to be read
 }
 
-// measureTree adds up what is below a folder, which may be missing. What goes meanwhile may be missed.
+// measureTree returns the disk usage of dir, or zero if it does not exist. It may miss files that move during the walk.
 func measureTree(ctx context.Context, dir string) (size, error) {
-	top, err := openFolder(unix.AT_FDCWD, dir)
+	top, err := openDir(unix.AT_FDCWD, dir)
 	if errors.Is(err, unix.ENOENT) {
 		return size{}, nil
 	}
 	if err != nil {
 		return size{}, &os.PathError{Op: "measure", Path: dir, Err: err}
 	}
-	t := &tree{at: top}
-	defer func() { unix.Close(t.at) }()
+	t := &tree{current: top}
+	defer func() { unix.Close(t.current) }()
 	var st unix.Stat_t
 	if err := unix.Fstat(top, &st); err != nil {
 		return size{}, err
 	}
-	t.disk = st.Dev
+	t.device = st.Dev
 	t.size.count(&st)
 	err = t.enter(top, st.Ino)
-	for err == nil && t.left > 0 && ctx.Err() == nil {
+	for err == nil && t.pending > 0 && ctx.Err() == nil {
 		err = t.step()
 	}
 	return t.size, errors.Join(err, ctx.Err())
 }
 
-// step goes one folder down, or up.
+// step descends into the next subdirectory, or goes up one level if there is none.
 func (t *tree) step() error {
-	here := &t.way[len(t.way)-1]
-	if n := len(here.folders); n > 0 {
-		name := here.folders[n-1]
-		here.folders = here.folders[:n-1]
-		t.left--
-		next, err := openFolder(t.at, name)
+	here := &t.stack[len(t.stack)-1]
+	if n := len(here.subdirs); n > 0 {
+		name := here.subdirs[n-1]
+		here.subdirs = here.subdirs[:n-1]
+		t.pending--
+		next, err := openDir(t.current, name)
 		if err != nil {
-			return nil // removed, or something else by now
+			return nil // removed or replaced since it was listed
 		}
 		var st unix.Stat_t
-		if err := unix.Fstat(next, &st); err != nil || st.Dev != t.disk {
+		if err := unix.Fstat(next, &st); err != nil || st.Dev != t.device {
 			return errors.Join(err, unix.Close(next))
 		}
 		return t.enter(next, st.Ino)
 	}
-	t.way = t.way[:len(t.way)-1]
-	up, err := openFolder(t.at, "..")
+	t.stack = t.stack[:len(t.stack)-1]
+	up, err := openDir(t.current, "..")
 	if err != nil {
 		return err
 	}
 	var st unix.Stat_t
-	if err := unix.Fstat(up, &st); err != nil || st.Ino != t.way[len(t.way)-1].inode || st.Dev != t.disk {
-		t.left = 0 // the folder was moved away while it was read: the rest is for the next time
+	if err := unix.Fstat(up, &st); err != nil || st.Ino != t.stack[len(t.stack)-1].inode || st.Dev != t.device {
+		t.pending = 0 // the directory was moved during the walk, so leave the rest for the next one
 		return errors.Join(err, unix.Close(up))
 	}
 	return t.move(up)
 }
 
 func (t *tree) move(to int) error {
-	if to == t.at {
+	if to == t.current {
 		return nil
 	}
-	err := unix.Close(t.at)
-	t.at = to
+	err := unix.Close(t.current)
+	t.current = to
 	return err
 }
 
-// enter counts what is right below a folder. If there are folders among that, the walk goes on from there.
+// enter counts a directory's entries. If it has subdirectories, it becomes the current directory.
 func (t *tree) enter(dir int, inode uint64) error {
-	folders, err := t.countEntries(dir)
-	if len(folders) == 0 && dir != t.at {
+	subdirs, err := t.countEntries(dir)
+	if len(subdirs) == 0 && dir != t.current {
 		return errors.Join(err, unix.Close(dir))
 	}
-	t.way = append(t.way, level{inode, folders})
-	t.left = t.left + len(folders)
+	t.stack = append(t.stack, level{inode, subdirs})
+	t.pending += len(subdirs)
 	return errors.Join(err, t.move(dir))
 }
 
-// countEntries counts the entries of a folder, and returns the names of those that are folders.
-func (t *tree) countEntries(dir int) (folders []string, err error) {
+// countEntries counts the entries of a directory, and returns the names of those that are directories.
+func (t *tree) countEntries(dir int) (subdirs []string, err error) {
 	var entries [8 << 10]byte
 	for {
 		n, err := unix.Getdents(dir, entries[:])
@@ -127,7 +127,7 @@ func (t *tree) countEntries(dir int) (folders []string, err error) {
 			continue
 		}
 		if n == 0 || errors.Is(err, unix.ENOENT) {
-			return folders, nil
+			return subdirs, nil
 		}
 		if err != nil {
 			return nil, os.NewSyscallError("getdents", err)
@@ -135,17 +135,17 @@ func (t *tree) countEntries(dir int) (folders []string, err error) {
 		_, _, names := unix.ParseDirent(entries[:n], -1, nil)
 		for _, name := range names {
 			var st unix.Stat_t
-			if unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil || st.Dev != t.disk {
+			if unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil || st.Dev != t.device {
 				continue
 			}
 			t.size.count(&st)
 			if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-				folders = append(folders, name)
+				subdirs = append(subdirs, name)
 			}
 		}
 	}
 }
 
-func openFolder(below int, name string) (int, error) {
-	return unix.Openat(below, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+func openDir(parent int, name string) (int, error) {
+	return unix.Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 }

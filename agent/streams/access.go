@@ -8,8 +8,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// tokenPaths has every path that a bearer token can open, with the subresources of nodes of which it needs one. They are the
-// kubelet's. nodes/proxy gains nothing here, because it opens the same paths through the API.
+// tokenPaths lists every path that a bearer token can access, with the subresources of nodes that grant access. They match
+// the kubelet's. nodes/proxy gains nothing here, because it already reaches the same paths through the API.
 var tokenPaths = map[string][]string{
 	"/metrics": {"metrics"}, "/metrics/resource": {"metrics"}, "/metrics/cadvisor": {"metrics"}, "/metrics/probes": {"metrics"},
 	"/stats/summary": {"stats"},
@@ -24,24 +24,27 @@ func authorize(cfg Config, r *http.Request) error {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)
 	hasToken := token != "" && strings.EqualFold(scheme, "Bearer")
-	if cfg.Allow(r) || r.URL.Path == "/healthz" && !hasToken {
+	isAnonymousHealthCheck := r.URL.Path == "/healthz" && !hasToken
+	if cfg.Allow(r) || isAnonymousHealthCheck {
 		return nil
 	}
 	subresources := tokenPaths[strings.TrimSuffix(r.URL.Path, "/")]
-	if subresources == nil || cfg.AuthorizeToken == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
-		return apierrors.NewForbidden(nodePath, r.URL.Path, errors.New("only the cluster's servers may ask a node; ask the API instead"))
+	isRead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	if subresources == nil || cfg.AuthorizeToken == nil || !isRead {
+		reason := errors.New("only the cluster's servers may send this request to a node; use the Kubernetes API instead")
+		return apierrors.NewForbidden(nodeProxyResource, r.URL.Path, reason)
 	}
 	if !hasToken {
 		return apierrors.NewUnauthorized("send a bearer token whose user may get nodes/" + subresources[0])
 	}
-	refusal := cfg.AuthorizeToken(r.Context(), token, subresources[0])
+	narrowestErr := cfg.AuthorizeToken(r.Context(), token, subresources[0])
 	for _, wider := range subresources[1:] {
-		if !apierrors.IsForbidden(refusal) {
+		if !apierrors.IsForbidden(narrowestErr) {
 			break
 		}
 		if err := cfg.AuthorizeToken(r.Context(), token, wider); !apierrors.IsForbidden(err) {
 			return err
 		}
 	}
-	return refusal // it names the narrowest right
+	return narrowestErr // if denied, report the narrowest permission that would work
 }

@@ -27,10 +27,13 @@ func interactivePod() []*corev1.Pod {
 // poll waits until the condition holds.
 func poll(t *testing.T, condition func() bool) {
 	t.Helper()
-	for tick, deadline := time.Tick(5*time.Millisecond), time.Now().Add(time.Minute); !condition(); <-tick {
+	tick := time.Tick(5 * time.Millisecond)
+	deadline := time.Now().Add(time.Minute)
+	for !condition() {
 		if time.Now().After(deadline) {
 			t.Fatal("the condition did not come true")
 		}
+		<-tick
 	}
 }
 

@@ -16,11 +16,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// DialProtocol is what a server upgrades a connection to that then carries the bytes of one to a pod.
+// DialProtocol is the Upgrade protocol with which a server tunnels a TCP connection to a pod.
 const DialProtocol = "holt-tcp"
 
-// dialHandler connects a server with a port of a pod's address, as seen from the node: servers need not be able to
-// reach pods themselves.
+// dialHandler connects a server to a port on a pod's address. It dials from the node, so servers need no route to pods.
 type dialHandler struct {
 	source Source
 	log    *slog.Logger
@@ -29,7 +28,7 @@ type dialHandler struct {
 func (h *dialHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	port, err := strconv.ParseUint(r.PathValue("port"), 10, 16)
 	if err != nil || port == 0 || !strings.EqualFold(r.Header.Get("Upgrade"), DialProtocol) {
-		writeError(w, apierrors.NewBadRequest("want a port, and Upgrade: "+DialProtocol), h.log)
+		writeError(w, apierrors.NewBadRequest("the request needs a valid port and the header Upgrade: "+DialProtocol), h.log)
 		return
 	}
 	network, err := networkOf(h.source, r.PathValue("namespace"), r.PathValue("pod"))
@@ -54,12 +53,12 @@ func (h *dialHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if _, err := fmt.Fprintf(server, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", DialProtocol); err != nil {
 		return
 	}
-	join(ctx, pod, server, rw)
+	splice(ctx, pod, server, rw)
 }
 
-// join copies both ways until both have ended, or one has failed. Servers close their side only when nobody wants an
-// answer any more: a pod that then says nothing, and does not close, is let go.
-func join(ctx context.Context, pod *net.TCPConn, server net.Conn, in io.Reader) {
+// splice copies in both directions until both are done or one fails. A server closes its side only when it has no more use
+// for a response, so the pod then has closeTimeout to finish before it is disconnected.
+func splice(ctx context.Context, pod *net.TCPConn, server net.Conn, in io.Reader) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {
@@ -69,13 +68,13 @@ func join(ctx context.Context, pod *net.TCPConn, server net.Conn, in io.Reader) 
 	defer stop()
 	var sending sync.WaitGroup
 	sending.Go(func() {
-		if _, err := io.Copy(only{pod}, in); err != nil {
+		if _, err := io.Copy(onlyWriter{pod}, in); err != nil {
 			cancel()
 		}
 		_ = pod.CloseWrite()
-		_ = pod.SetReadDeadline(time.Now().Add(closeWait))
+		_ = pod.SetReadDeadline(time.Now().Add(closeTimeout))
 	})
-	if _, err := io.Copy(only{server}, onlyReader{pod}); err != nil {
+	if _, err := io.Copy(onlyWriter{server}, onlyReader{pod}); err != nil {
 		cancel()
 	}
 	if half, ok := server.(interface{ CloseWrite() error }); ok {

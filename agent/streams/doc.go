@@ -20,14 +20,14 @@
 //   - A log is opened below Config.LogDir without following any link, and must be a regular file. So a container
 //     cannot make the agent read another file.
 //   - A reader holds a bounded buffer, however long the lines and the log are.
-//   - A followed log ends when its container has ended and the log is read to its end, or when the client goes.
+//   - A followed log ends when its container has exited and the whole log was sent, or when the client disconnects.
 //   - exec, attach and portForward are the kubelet's: SPDY and the older WebSocket protocols come from
-//     k8s.io/cri-streaming, v5.channel.k8s.io and SPDY inside a WebSocket from here. Servers pass on bytes alone.
-//   - An exec or a forwarding ends with its connection, or when the request's context ends. A container that was
-//     attached to goes on.
+//     k8s.io/cri-streaming, v5.channel.k8s.io and SPDY inside a WebSocket from here. Servers only relay the bytes.
+//   - An exec or a forwarding ends with its connection, or when the request's context ends. An attached
+//     container keeps running.
 //   - The first attach to a container with stdinOnce continues where the last read of its whole log ended.
 //   - A stream holds bounded buffers. A client that does not read blocks the writer, as a pipe does.
 //   - Errors are Kubernetes' Status objects, as long as the connection was not upgraded.
 //
-// A handler serves any number of requests at the same time; each ends its own goroutines.
+// A handler serves any number of requests at the same time; each request stops its own goroutines.
 package streams

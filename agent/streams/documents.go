@@ -19,7 +19,7 @@ func handleDocuments(mux *http.ServeMux, cfg Config, log *slog.Logger) {
 		serve := func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			if err := json.NewEncoder(w).Encode(document()); err != nil {
-				log.Debug("a document was not sent", "path", path, "error", err)
+				log.Debug("cannot send the response", "path", path, "error", err)
 			}
 		}
 		mux.HandleFunc("GET "+path, serve)

@@ -19,13 +19,13 @@ import (
 type logFiles struct {
 	dir     *os.File
 	name    string
-	current *os.File // nil before the file was there
+	current *os.File // nil until the file exists
 	in      *bufio.Reader
-	rest    []byte     // a line that has no end yet
-	begin   []*os.File // opened by skipToTail for printAll; the newest first
+	rest    []byte     // an incomplete last line
+	opened  []*os.File // opened by skipToTail for printAll; the newest first
 }
 
-// openLog opens the folder of a log below root, following no links. A log that is not there is NotFound.
+// openLog opens the directory of a log below root, without following symlinks. A missing directory is a NotFound error.
 func openLog(root, name string) (*logFiles, error) {
 	top, err := os.Open(root)
 	if err != nil {
@@ -40,7 +40,7 @@ func openLog(root, name string) (*logFiles, error) {
 		return nil, err
 	}
 	l := &logFiles{dir: dir, name: path.Base(name), in: bufio.NewReaderSize(nil, 128<<10)}
-	// What cannot be opened is told before the answer begins.
+	// Open the files once now, so that any error is reported before the response starts.
 	files, err := crilog.OpenFiles(l.dir, l.name)
 	if err != nil {
 		l.close()
@@ -54,26 +54,27 @@ func (l *logFiles) close() {
 	if l.current != nil {
 		l.current.Close()
 	}
-	crilog.CloseAll(l.begin)
+	crilog.CloseAll(l.opened)
 	l.dir.Close()
 }
 
-// skipToTail makes out leave out all but the last lines.
+// skipToTail counts the log's lines, and sets out to skip all but the last ones.
 func (l *logFiles) skipToTail(ctx context.Context, out *printer) error {
 	files, err := crilog.OpenFiles(l.dir, l.name)
 	if err != nil {
 		return err
 	}
-	l.begin = files
+	l.opened = files
 	lines := int64(0)
+	countLine := func(line []byte) error {
+		if r, ok := crilog.Parse(line); ok && r.Full {
+			lines++
+		}
+		return nil
+	}
 	for _, f := range files {
 		l.in.Reset(f)
-		if _, err := readRecords(ctx, l.in, nil, func(line []byte) error {
-			if r, ok := crilog.Parse(line); ok && r.Full {
-				lines++
-			}
-			return nil
-		}); err != nil {
+		if _, err := readRecords(ctx, l.in, nil, countLine); err != nil {
 			return err
 		}
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
@@ -84,10 +85,10 @@ func (l *logFiles) skipToTail(ctx context.Context, out *printer) error {
 	return nil
 }
 
-// printAll prints what there is, the oldest first, and stays at the end of the newest file.
+// printAll prints the existing log, oldest file first, and stays at the end of the newest file.
 func (l *logFiles) printAll(ctx context.Context, out *printer) (err error) {
-	files := l.begin
-	l.begin = nil
+	files := l.opened
+	l.opened = nil
 	if files == nil {
 		if files, err = crilog.OpenFiles(l.dir, l.name); err != nil {
 			return err
@@ -96,7 +97,7 @@ func (l *logFiles) printAll(ctx context.Context, out *printer) (err error) {
 	return l.printFiles(ctx, out, files)
 }
 
-// printFiles prints whole files, which are the newest first, and closes all but that one.
+// printFiles prints whole files, given newest first, in chronological order. It closes all but the newest.
 func (l *logFiles) printFiles(ctx context.Context, out *printer, files []*os.File) error {
 	for i := len(files) - 1; i >= 0; i-- {
 		if l.current != nil {
@@ -119,7 +120,7 @@ func (l *logFiles) printRest(ctx context.Context, out *printer) (err error) {
 	return err
 }
 
-// printMore prints what has come since, also when files were rotated meanwhile.
+// printMore prints the output that was added since the last call, even if the log was rotated in between.
 func (l *logFiles) printMore(ctx context.Context, out *printer) error {
 	if l.current == nil {
 		return l.printAll(ctx, out)
@@ -142,7 +143,7 @@ func (l *logFiles) printMore(ctx context.Context, out *printer) error {
 	if len(newer) == 0 {
 		return nil
 	}
-	// What was written between the last look and the rotation.
+	// Print what was written between the read above and the rotation.
 	if err := l.printRest(ctx, out); err != nil {
 		crilog.CloseAll(newer)
 		return err

@@ -18,7 +18,8 @@ import (
 	"k8s.io/cri-streaming/pkg/streaming/portforward"
 )
 
-// forwardHandler serves port-forward: any number of connections to ports of a pod, over one of the client.
+// forwardHandler serves port-forward, which multiplexes any number of connections to a pod's ports over one client
+// connection.
 type forwardHandler struct {
 	source Source
 	log    *slog.Logger
@@ -32,9 +33,9 @@ func (h *forwardHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, err, h.log)
 		return
 	}
-	tunnelled := wantsTunnel(r)
+	tunneled := wantsTunnel(r)
 	opts := &portforward.V4Options{}
-	if !tunnelled {
+	if !tunneled {
 		if opts, err = portforward.NewV4Options(r); err != nil {
 			writeError(w, apierrors.NewBadRequest(err.Error()), h.log)
 			return
@@ -44,7 +45,7 @@ func (h *forwardHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f := &forwarder{ctx: ctx, network: network, log: h.log.With("pod", namespace+"/"+pod)}
 	defer f.wait()
 	defer cancel()
-	if tunnelled {
+	if tunneled {
 		w, r = tunnel(w, r)
 		if w == nil {
 			return
@@ -80,21 +81,22 @@ func (f *forwarder) PortForward(_ context.Context, _, _ string, port int32, stre
 	defer stop()
 	var sending sync.WaitGroup
 	sending.Go(func() {
-		_, _ = io.Copy(only{conn}, stream)
+		_, _ = io.Copy(onlyWriter{conn}, stream)
 		_ = conn.CloseWrite()
 	})
 	_, err = io.Copy(stream, onlyReader{conn})
-	_ = stream.Close() // no more comes; the client may still send
+	_ = stream.Close() // the pod has finished sending, but the client may still send
 	if err != nil && !errors.Is(err, net.ErrClosed) {
 		f.log.Debug("a forwarded connection ended early", "port", port, "error", err)
 	}
-	// A client that goes on sending to a process that has closed learns it when it writes; one that does not is let go.
-	_ = conn.SetWriteDeadline(time.Now().Add(closeWait))
+	// If the process has closed the connection, a client that keeps sending gets a write error. The deadline covers a
+	// process that has only stopped reading.
+	_ = conn.SetWriteDeadline(time.Now().Add(closeTimeout))
 	sending.Wait()
 	return nil
 }
 
-// enter counts a connection that begins, unless all end.
+// enter registers a new connection. It returns false if the forwarder is shutting down.
 func (f *forwarder) enter() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -105,7 +107,7 @@ func (f *forwarder) enter() bool {
 	return true
 }
 
-// wait lets no more begin, and returns when all have ended.
+// wait blocks new connections and waits for the existing ones to finish.
 func (f *forwarder) wait() {
 	f.mu.Lock()
 	f.ended = true
@@ -116,14 +118,14 @@ func (f *forwarder) wait() {
 // onlyReader hides everything but Read.
 type onlyReader struct{ io.Reader }
 
-// wantsTunnel reports whether a client sends the frames of SPDY in the messages of a WebSocket: kubectl's own way.
+// wantsTunnel reports whether the client tunnels SPDY through a WebSocket, as kubectl does.
 func wantsTunnel(r *http.Request) bool {
 	return websocket.IsWebSocketUpgrade(r) &&
 		slices.Contains(websocket.Subprotocols(r), portforward.WebsocketsSPDYTunnelingPortForwardV1)
 }
 
-// tunnel makes of a WebSocket the SPDY connection that it carries, as a request that is about to be taken over. The
-// writer is nil if there is none.
+// tunnel accepts the WebSocket, and presents the SPDY connection inside it as a request that can be hijacked. It returns
+// nil values if the upgrade fails.
 func tunnel(w http.ResponseWriter, r *http.Request) (http.ResponseWriter, *http.Request) {
 	conn := accept(w, r, portforward.WebsocketsSPDYTunnelingPortForwardV1)
 	if conn == nil {
@@ -138,7 +140,7 @@ func tunnel(w http.ResponseWriter, r *http.Request) (http.ResponseWriter, *http.
 	return &tunnelWriter{conn: &tunnelConn{conn: conn}, header: http.Header{}}, inner
 }
 
-// tunnelWriter stands for the answer that the WebSocket has given already.
+// tunnelWriter discards the HTTP response, because the WebSocket handshake has already sent one.
 type tunnelWriter struct {
 	conn   *tunnelConn
 	header http.Header
@@ -148,12 +150,12 @@ func (w *tunnelWriter) Header() http.Header         { return w.header }
 func (w *tunnelWriter) Write(p []byte) (int, error) { return len(p), nil }
 func (w *tunnelWriter) WriteHeader(int)             {}
 
-// Hijack gives the connection inside.
+// Hijack returns the tunneled connection.
 func (w *tunnelWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return w.conn, bufio.NewReadWriter(bufio.NewReader(w.conn), bufio.NewWriter(w.conn)), nil
 }
 
-// tunnelConn is the bytes in the messages of a WebSocket. One goroutine reads; any may write.
+// tunnelConn presents the messages of a WebSocket as a byte stream. One goroutine may read, and any number may write.
 type tunnelConn struct {
 	conn    *websocket.Conn
 	message io.Reader // what is being read; nil between messages
@@ -172,7 +174,7 @@ func (c *tunnelConn) Read(p []byte) (int, error) {
 				return 0, err
 			}
 			if kind != websocket.BinaryMessage {
-				return 0, fmt.Errorf("port-forward: a message of type %d, which is not binary", kind)
+				return 0, fmt.Errorf("port-forward: expected a binary message, got type %d", kind)
 			}
 			c.message = message
 		}
@@ -196,9 +198,10 @@ func (c *tunnelConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Close tells the client that no more comes, and closes.
+// Close sends a close message to the client and closes the connection.
 func (c *tunnelConn) Close() error {
-	_ = c.conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), time.Now().Add(closeWait))
+	message := websocket.FormatCloseMessage(websocket.CloseNormalClosure, "")
+	_ = c.conn.WriteControl(websocket.CloseMessage, message, time.Now().Add(closeTimeout))
 	return c.conn.Close()
 }
 

@@ -19,21 +19,22 @@ import (
 	"github.com/holt-project/holt/internal/sites/feed"
 )
 
-// nodePath stands for what errors are about.
-var nodePath = schema.GroupResource{Resource: "nodes/proxy"}
+// nodeProxyResource is the resource that this handler's errors refer to.
+var nodeProxyResource = schema.GroupResource{Resource: "nodes/proxy"}
 
-// Source finds what runs on the node. Errors are the API's.
+// Source looks up what runs on the node. Its errors are Kubernetes API errors.
 type Source interface {
-	// ContainerLog gives the place of a container's log below the log folder, and a channel that is closed when
-	// the container has ended and its log is whole.
+	// ContainerLog returns the path of a container's log below the log directory, and a channel that is closed when the
+	// container has exited and its log is complete.
 	ContainerLog(namespace, pod, container string, previous bool) (path string, done <-chan struct{}, err error)
-	// Container finds a container that runs.
+	// Container returns a running container.
 	Container(ctx context.Context, namespace, pod, container string) (client.Container, error)
-	// PodNetwork gives the address of a pod that runs, and the path of its network namespace: empty for the node's.
+	// PodNetwork returns the address of a running pod and the path of its network namespace, which is empty for the host
+	// network.
 	PodNetwork(namespace, pod string) (addr netip.Addr, netns string, err error)
 }
 
-// Config of a handler. LogDir and Allow are required.
+// Config configures a handler. LogDir and Allow are required.
 type Config struct {
 	LogDir string
 	// Metrics serves /metrics; nil serves none.
@@ -52,72 +53,75 @@ type Config struct {
 	Pods, RunningPods func() []*corev1.Pod
 	// Settings is the KubeletConfiguration that /configz shows.
 	Settings map[string]any
-	// Allow tells whether a request comes from a server of the cluster.
+	// Allow reports whether a request comes from a server of the cluster.
 	Allow func(*http.Request) bool
 	// AuthorizeToken returns the API's error unless the token may get this subresource of the node; nil admits no token.
 	AuthorizeToken func(ctx context.Context, token, subresource string) error
 }
 
-// Handler serves what servers ask of a node.
+// Handler returns the handler for the requests that servers send to a node.
 func Handler(cfg Config, source Source, log *slog.Logger) http.Handler {
-	private := http.NewServeMux()
-	for _, list := range []*func() []*corev1.Pod{&cfg.Pods, &cfg.RunningPods} {
-		if *list == nil {
-			*list = func() []*corev1.Pod { return nil }
-		}
+	mux := http.NewServeMux()
+	noPods := func() []*corev1.Pod { return nil }
+	if cfg.Pods == nil {
+		cfg.Pods = noPods
 	}
+	if cfg.RunningPods == nil {
+		cfg.RunningPods = noPods
+	}
+
 	reads := newLogReads(cfg, source)
 	logs := &logHandler{cfg: cfg, source: source, reads: reads, log: log}
-	private.Handle("GET /logs/{namespace}/{pod}/{container}", logs)
-	private.Handle("GET /containerLogs/{namespace}/{pod}/{container}", logs)
-	private.Handle("GET /logs/", &logFolder{dir: cfg.LogDir, log: log})
-	private.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
+	mux.Handle("GET /logs/{namespace}/{pod}/{container}", logs)
+	mux.Handle("GET /containerLogs/{namespace}/{pod}/{container}", logs)
+	mux.Handle("GET /logs/", &logDirHandler{dir: cfg.LogDir, log: log})
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		if _, err := w.Write([]byte("ok")); err != nil {
-			log.Debug("answer to a health check", "error", err)
+			log.Debug("cannot respond to a health check", "error", err)
 		}
 	})
-	handleDocuments(private, cfg, log)
+	handleDocuments(mux, cfg, log)
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		private.Handle(method+" /exec/{namespace}/{pod}/{container}", &remoteHandler{source: source, log: log})
-		private.Handle(method+" /attach/{namespace}/{pod}/{container}", &remoteHandler{source: source, log: log, attach: true, reads: reads})
-		private.Handle(method+" /portForward/{namespace}/{pod}", &forwardHandler{source: source, log: log})
+		mux.Handle(method+" /exec/{namespace}/{pod}/{container}", &remoteHandler{source: source, log: log})
+		mux.Handle(method+" /attach/{namespace}/{pod}/{container}", &remoteHandler{source: source, log: log, attach: true, reads: reads})
+		mux.Handle(method+" /portForward/{namespace}/{pod}", &forwardHandler{source: source, log: log})
 	}
-	private.Handle("GET /dial/{namespace}/{pod}/{port}", &dialHandler{source: source, log: log})
+	mux.Handle("GET /dial/{namespace}/{pod}/{port}", &dialHandler{source: source, log: log})
 	if cfg.Metrics != nil {
-		private.Handle("GET /metrics", cfg.Metrics)
+		mux.Handle("GET /metrics", cfg.Metrics)
 	}
 	if cfg.PodLogs != nil {
-		private.Handle(podlogs.Prefix, cfg.PodLogs)
+		mux.Handle(podlogs.Prefix, cfg.PodLogs)
 	}
 	if cfg.Sites != nil {
-		private.Handle("GET "+feed.AgentPath, cfg.Sites)
+		mux.Handle("GET "+feed.AgentPath, cfg.Sites)
 	}
 	if cfg.Volumes != nil {
-		private.HandleFunc(transfer.Prefix+"{kind}/{name}/{operation}", func(w http.ResponseWriter, r *http.Request) {
+		mux.HandleFunc(transfer.Prefix+"{kind}/{name}/{operation}", func(w http.ResponseWriter, r *http.Request) {
 			if err := cfg.Volumes(w, r); err != nil {
 				writeError(w, err, log)
 			}
 		})
 	}
 	if cfg.Probes != nil {
-		private.Handle("GET /metrics/probes", cfg.Probes)
+		mux.Handle("GET /metrics/probes", cfg.Probes)
 	}
 	if cfg.Stats != nil {
-		private.Handle("GET /stats/summary", cfg.Stats)
-		private.Handle("GET /stats/sample", cfg.Stats)
-		private.Handle("GET /metrics/resource", cfg.Stats)
-		private.Handle("GET /metrics/cadvisor", cfg.Stats)
+		mux.Handle("GET /stats/summary", cfg.Stats)
+		mux.Handle("GET /stats/sample", cfg.Stats)
+		mux.Handle("GET /metrics/resource", cfg.Stats)
+		mux.Handle("GET /metrics/cadvisor", cfg.Stats)
 	}
-	private.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		writeError(w, apierrors.NewGenericServerResponse(http.StatusNotFound, r.Method, nodePath, r.URL.Path, "", 0, false), log)
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		writeError(w, apierrors.NewGenericServerResponse(http.StatusNotFound, r.Method, nodeProxyResource, r.URL.Path, "", 0, false), log)
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := authorize(cfg, r); err != nil {
 			writeError(w, err, log)
-		} else {
-			private.ServeHTTP(w, r)
+			return
 		}
+		mux.ServeHTTP(w, r)
 	})
 }
 
@@ -132,6 +136,6 @@ func writeError(w http.ResponseWriter, err error, log *slog.Logger) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(int(body.Code))
 	if err := json.NewEncoder(w).Encode(body); err != nil {
-		log.Debug("answer with an error", "error", err)
+		log.Debug("cannot send an error response", "error", err)
 	}
 }

@@ -15,22 +15,23 @@ import (
 	"github.com/holt-project/holt/agent/shim/crilog"
 )
 
-// logFolder serves /logs/. A kubelet has all of /var/log there. This has only its folder pods, because the machine's
-// other logs tell more than any right in the cluster should.
-type logFolder struct {
+// logDirHandler serves /logs/. The kubelet exposes all of /var/log there. Holt exposes only the pods directory, because the
+// machine's other logs reveal more than any permission in the cluster should.
+type logDirHandler struct {
 	dir string
 	log *slog.Logger
 }
 
-func (h *logFolder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (h *logDirHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
-	switch path := r.URL.Path; {
+	path := r.URL.Path
+	switch {
 	case r.URL.Query().Has("query"):
-		writeError(w, apierrors.NewBadRequest("a node answers no log queries; run journalctl on the node"), h.log)
+		writeError(w, apierrors.NewBadRequest("node log queries are not supported; run journalctl on the node"), h.log)
 	case path == "/logs/":
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		if _, err := fmt.Fprint(w, "<!doctype html>\n<pre>\n<a href=\"pods/\">pods/</a>\n</pre>\n"); err != nil {
-			h.log.Debug("a listing was not sent", "error", err)
+			h.log.Debug("cannot send the directory listing", "error", err)
 		}
 	case strings.HasPrefix(path, "/logs/pods/"):
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8") // a container's output stays text; listings set their own type
@@ -41,8 +42,8 @@ func (h *logFolder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Open implements fs.FS. It opens only folders and regular files, and follows no link.
-func (h *logFolder) Open(name string) (fs.File, error) {
+// Open implements fs.FS. It opens only directories and regular files, and follows no link.
+func (h *logDirHandler) Open(name string) (fs.File, error) {
 	top, err := os.Open(h.dir)
 	if err != nil {
 		return nil, err

@@ -18,8 +18,8 @@ import (
 const (
 	// maxLogReads bounds the containers whose last read is remembered.
 	maxLogReads = 256
-	// exitWait is how long the agent may take to notice the exit of a container that refused an attach.
-	exitWait = 10 * time.Second
+	// exitTimeout is how long the agent may take to notice the exit of a container that rejected an attach.
+	exitTimeout = 10 * time.Second
 )
 
 // logReads remembers how far the logs of containers with stdinOnce were read. kubectl run prints the log and then
@@ -35,11 +35,11 @@ func newLogReads(cfg Config, source Source) *logReads {
 	return &logReads{dir: cfg.LogDir, pods: cfg.Pods, source: source, offsets: lru.New(maxLogReads)}
 }
 
-// note remembers that the request has read its container's log up to the offsets.
-func (l *logReads) note(r *http.Request, path string, offsets protocol.Offsets) {
-	once := func(c corev1.Container) bool { return c.StdinOnce && c.Name == r.PathValue("container") }
+// remember remembers that the request has read its container's log up to the offsets.
+func (l *logReads) remember(r *http.Request, path string, offsets protocol.Offsets) {
+	hasStdinOnce := func(c corev1.Container) bool { return c.StdinOnce && c.Name == r.PathValue("container") }
 	for _, pod := range l.pods() {
-		if pod.Namespace == r.PathValue("namespace") && pod.Name == r.PathValue("pod") && slices.ContainsFunc(pod.Spec.Containers, once) {
+		if pod.Namespace == r.PathValue("namespace") && pod.Name == r.PathValue("pod") && slices.ContainsFunc(pod.Spec.Containers, hasStdinOnce) {
 			l.offsets.Add(path, offsets)
 		}
 	}
@@ -65,13 +65,13 @@ type logRead struct {
 
 // finish prints the rest of the log, for an attach that came after the container's exit. If the container has not
 // exited, it returns the attach's error.
-func (r *logRead) finish(ctx context.Context, to io.Writer, refused error) error {
+func (r *logRead) finish(ctx context.Context, to io.Writer, attachErr error) error {
 	select {
 	case <-r.done:
 	case <-ctx.Done():
-		return refused
-	case <-time.After(exitWait):
-		return refused
+		return attachErr
+	case <-time.After(exitTimeout):
+		return attachErr
 	}
 	files, err := openLog(r.dir, r.path)
 	if err != nil {

@@ -37,7 +37,7 @@ func (h *logHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	out := &printer{to: bufio.NewWriterSize(w, 128<<10), o: o, flush: func() error {
-		// A proxy in between need not support it.
+		// Not every wrapper of the ResponseWriter supports flushing.
 		if err := http.NewResponseController(w).Flush(); err != nil && !errors.Is(err, http.ErrNotSupported) {
 			return err
 		}
@@ -53,18 +53,19 @@ func (h *logHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusOK)
 	err = h.serve(r.Context(), files, out, done)
 	if err == nil && o == wholeLog {
-		h.reads.note(r, path, out.read)
+		h.reads.remember(r, path, out.read)
 	}
 	if err != nil && !errors.Is(err, errLimit) && r.Context().Err() == nil {
-		// The answer has begun; all that is left is to break it off, so that it does not look whole.
-		h.log.Warn("a log was broken off", "log", path, "error", err)
+		// The response has already started, so the only way to signal the error is to abort it. A deadline in the past does
+		// that.
+		h.log.Warn("aborting a log response", "log", path, "error", err)
 		if err := http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)); err != nil {
-			h.log.Debug("the answer ends as if it were whole", "error", err)
+			h.log.Debug("cannot abort the response, so it will look complete", "error", err)
 		}
 	}
 }
 
-// serve prints the log, and what comes if it is followed.
+// serve prints the log. With follow, it keeps printing new output until done is closed.
 func (h *logHandler) serve(ctx context.Context, files *logFiles, out *printer, done <-chan struct{}) error {
 	var changes <-chan struct{}
 	if out.o.follow {
@@ -84,38 +85,38 @@ func (h *logHandler) serve(ctx context.Context, files *logFiles, out *printer, d
 		return errors.Join(err, out.end())
 	}
 	for {
-		if err := out.end(); err != nil { // what was read so far goes out
+		if err := out.end(); err != nil { // flush before waiting
 			return err
 		}
-		last := false
+		exited := false
 		select {
 		case <-changes:
 		case <-done:
-			last = true
+			exited = true
 		case <-ctx.Done():
 			return nil
 		}
 		if err := files.printMore(ctx, out); err != nil {
 			return err
 		}
-		if last {
+		if exited {
 			return out.end()
 		}
 	}
 }
 
-// isMissing: a log that nobody has written to yet, or any more.
+// isMissing reports whether a log has not been created yet, or has been removed.
 func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
-// readRecords gives each whole line to visit, without its end. What is longer than a line can be is left out, in
-// pieces. It returns what is left of a line that has no end yet.
+// readRecords calls visit for each complete line, without its newline. It drops parts of oversized lines to bound its
+// memory. rest is the incomplete line from the previous call, and the result is the one for the next.
 func readRecords(ctx context.Context, in *bufio.Reader, rest []byte, visit func(line []byte) error) ([]byte, error) {
 	for ctx.Err() == nil {
 		part, err := in.ReadSlice('\n')
 		if errors.Is(err, bufio.ErrBufferFull) {
 			rest = append(rest, part...)
 			if len(rest) > crilog.MaxRecord {
-				rest = rest[:crilog.MaxRecord] // no record of ours; it will not parse
+				rest = rest[:crilog.MaxRecord] // too long to be a valid record
 			}
 			continue
 		}

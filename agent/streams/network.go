@@ -29,18 +29,19 @@ func networkOf(source Source, namespace, pod string) (network, error) {
 
 // dialLoopback connects to a port of the pod's localhost, IPv4 first.
 func (n network) dialLoopback(ctx context.Context, port uint16) (*net.TCPConn, error) {
-	var failed error
+	var errs error
 	for _, host := range []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()} {
 		conn, err := n.dialInside(ctx, netip.AddrPortFrom(host, port))
 		if err == nil {
 			return conn, nil
 		}
-		failed = errors.Join(failed, err)
+		errs = errors.Join(errs, err)
 	}
-	return nil, fmt.Errorf("failed to connect to localhost:%d inside the pod's network: %w", port, failed)
+	return nil, fmt.Errorf("failed to connect to localhost:%d inside the pod's network: %w", port, errs)
 }
 
-// dialInside connects from within the namespace. The socket belongs to the namespace of the thread that makes it.
+// dialInside connects from inside the pod's network namespace. A socket belongs to the namespace of the thread that creates
+// it.
 func (n network) dialInside(ctx context.Context, to netip.AddrPort) (*net.TCPConn, error) {
 	if n.namespace == "" {
 		return dialTCP(ctx, to)
@@ -50,35 +51,35 @@ func (n network) dialInside(ctx context.Context, to netip.AddrPort) (*net.TCPCon
 		err  error
 	}
 	out := make(chan result, 1)
-	go func() { // ends by itself in time: its thread is used up unless it got back
-		conn, err := dialThere(ctx, n.namespace, to)
+	go func() { // a separate goroutine, so that its thread is discarded if it cannot switch back
+		conn, err := dialInNamespace(ctx, n.namespace, to)
 		out <- result{conn, err}
 	}()
 	r := <-out
 	return r.conn, r.err
 }
 
-// dialThere changes the namespace of the calling goroutine's thread for the time of the call. Where it cannot change
-// back, the thread stays locked, and ends with the goroutine.
-func dialThere(ctx context.Context, path string, to netip.AddrPort) (*net.TCPConn, error) {
-	there, err := os.Open(path)
+// dialInNamespace switches the calling thread to another network namespace while it dials. If it cannot switch back, the
+// thread stays locked, so that it exits with the goroutine.
+func dialInNamespace(ctx context.Context, path string, to netip.AddrPort) (*net.TCPConn, error) {
+	podNS, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer there.Close()
+	defer podNS.Close()
 	runtime.LockOSThread()
-	here, err := os.Open("/proc/thread-self/ns/net")
+	originalNS, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
 		runtime.UnlockOSThread()
 		return nil, err
 	}
-	defer here.Close()
-	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
+	defer originalNS.Close()
+	if err := unix.Setns(int(podNS.Fd()), unix.CLONE_NEWNET); err != nil {
 		runtime.UnlockOSThread()
 		return nil, fmt.Errorf("enter %s: %w", path, err)
 	}
 	conn, err := dialTCP(ctx, to)
-	if unix.Setns(int(here.Fd()), unix.CLONE_NEWNET) == nil {
+	if unix.Setns(int(originalNS.Fd()), unix.CLONE_NEWNET) == nil {
 		runtime.UnlockOSThread()
 	}
 	return conn, err

@@ -20,7 +20,7 @@ type options struct {
 	stream                       string    // "stdout" or "stderr"; empty for both
 }
 
-// wholeLog are the options of an empty query.
+// wholeLog holds the options of an empty query.
 var wholeLog = options{tail: -1, limit: -1}
 
 // parseOptions reads a query; its errors are BadRequest.
@@ -33,22 +33,27 @@ func parseOptions(q url.Values, now time.Time) (options, error) {
 		}
 		value, err := strconv.ParseBool(text)
 		if err != nil {
-			return o, bad("%s=%q: want true or false", name, text)
+			return o, badRequest("%s=%q: must be true or false", name, text)
 		}
 		*to = value
 	}
 	seconds := int64(-1)
-	for name, n := range map[string]struct {
-		to    *int64
-		least int64
-	}{"tailLines": {&o.tail, 0}, "limitBytes": {&o.limit, 1}, "sinceSeconds": {&seconds, 1}} {
+	numbers := map[string]struct {
+		to      *int64
+		minimum int64
+	}{
+		"tailLines":    {&o.tail, 0},
+		"limitBytes":   {&o.limit, 1},
+		"sinceSeconds": {&seconds, 1},
+	}
+	for name, n := range numbers {
 		text := q.Get(name)
 		if text == "" {
 			continue
 		}
 		value, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || value < n.least {
-			return o, bad("%s=%q: want a whole number, %d or more", name, text, n.least)
+		if err != nil || value < n.minimum {
+			return o, badRequest("%s=%q: must be an integer of at least %d", name, text, n.minimum)
 		}
 		*n.to = value
 	}
@@ -57,32 +62,33 @@ func parseOptions(q url.Values, now time.Time) (options, error) {
 	}
 	if text := q.Get("sinceTime"); text != "" {
 		if seconds > 0 {
-			return o, bad("sinceSeconds and sinceTime exclude each other")
+			return o, badRequest("sinceSeconds and sinceTime are mutually exclusive")
 		}
 		var err error
 		if o.since, err = time.Parse(time.RFC3339, text); err != nil {
-			return o, bad("sinceTime=%q: want a time as in RFC 3339", text)
+			return o, badRequest("sinceTime=%q: must be an RFC 3339 time", text)
 		}
 	}
-	return o, o.choose(q.Get("stream"))
+	err := o.selectStream(q.Get("stream"))
+	return o, err
 }
 
-// choose reads which stream is wanted.
-func (o *options) choose(stream string) error {
+// selectStream applies the stream parameter.
+func (o *options) selectStream(stream string) error {
 	switch stream {
 	case "", corev1.LogStreamAll:
 		return nil
 	case corev1.LogStreamStdout, corev1.LogStreamStderr:
 		o.stream = strings.ToLower(stream)
 	default:
-		return bad("stream=%q: want All, Stdout or Stderr", stream)
+		return badRequest("stream=%q: must be All, Stdout or Stderr", stream)
 	}
 	if o.tail >= 0 {
-		return bad("`tailLines` and specific `stream` are mutually exclusive for now")
+		return badRequest("`tailLines` and specific `stream` are mutually exclusive for now")
 	}
 	return nil
 }
 
-func bad(format string, args ...any) error {
+func badRequest(format string, args ...any) error {
 	return apierrors.NewBadRequest(fmt.Sprintf(format, args...))
 }

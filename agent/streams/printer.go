@@ -10,15 +10,15 @@ import (
 )
 
 // errLimit ends a log that has reached limitBytes.
-var errLimit = errors.New("limit of bytes reached")
+var errLimit = errors.New("limitBytes reached")
 
 // printer turns records into what the client asked for.
 type printer struct {
-	to    *bufio.Writer
-	flush func() error
-	o     options
-	skip  int64 // lines still to leave out
-	open  bool  // the last record was a part of a line
+	to      *bufio.Writer
+	flush   func() error
+	o       options
+	skip    int64 // lines still to leave out
+	midLine bool  // the last record was a partial line
 	// read counts the container's output in the records so far. Output before from is left out.
 	read, from protocol.Offsets
 }
@@ -26,7 +26,12 @@ type printer struct {
 // print prints one line of the file.
 func (p *printer) print(line []byte) error {
 	r, ok := crilog.Parse(line)
-	if !ok || !p.advance(r) || p.o.stream != "" && p.o.stream != string(r.Stream) {
+	if !ok {
+		return nil
+	}
+	isNew := p.advance(r) // counts the record, even if it is filtered out below
+	isOtherStream := p.o.stream != "" && p.o.stream != string(r.Stream)
+	if !isNew || isOtherStream {
 		return nil
 	}
 	if p.skip > 0 {
@@ -40,7 +45,7 @@ func (p *printer) print(line []byte) error {
 			return nil
 		}
 	}
-	if p.o.timestamps && !p.open {
+	if p.o.timestamps && !p.midLine {
 		if err := errors.Join(p.write(r.Time), p.write([]byte(" "))); err != nil {
 			return err
 		}
@@ -48,8 +53,8 @@ func (p *printer) print(line []byte) error {
 	if err := p.write(r.Text); err != nil {
 		return err
 	}
-	p.open = !r.Full
-	if p.open {
+	p.midLine = !r.Full
+	if p.midLine {
 		return nil
 	}
 	return p.write([]byte("\n"))
@@ -90,7 +95,7 @@ func (p *printer) write(text []byte) error {
 	return nil
 }
 
-// end sends what was printed.
+// end flushes the printed output to the client. Printing may continue afterwards.
 func (p *printer) end() error {
 	if err := p.to.Flush(); err != nil {
 		return err

@@ -25,8 +25,8 @@ const (
 	creationTimeout = 30 * time.Second
 )
 
-// remoteHandler serves exec and attach. The protocol is spoken here, from the client's first byte to its last; servers
-// only pass bytes on.
+// remoteHandler serves exec and attach. The agent speaks the whole protocol with the client, and servers only relay the
+// bytes.
 type remoteHandler struct {
 	source Source
 	log    *slog.Logger
@@ -52,25 +52,31 @@ func (h *remoteHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.attach {
 		read = h.reads.take(namespace, pod, container)
 	}
-	in, err := h.source.Container(r.Context(), namespace, pod, container)
+	target, err := h.source.Container(r.Context(), namespace, pod, container)
 	if err != nil && read == nil {
 		writeError(w, err, h.log)
 		return
 	}
-	// The request's context does not end with a connection that was taken over.
+	// The request's context is not canceled when a hijacked connection closes.
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	s := &session{log: h.log.With("pod", namespace+"/"+pod, "container", container), begin: func(ctx context.Context) (*client.Execution, error) {
+	start := func(ctx context.Context) (*client.Execution, error) {
 		switch {
-		case err != nil:
+		case err != nil: // the container was not found, so run prints the rest of its log instead
 			return nil, err
 		case read != nil:
-			return in.Attach(ctx, read.offsets)
+			return target.Attach(ctx, read.offsets)
 		case h.attach:
-			return in.Attach(ctx, protocol.Offsets{})
+			return target.Attach(ctx, protocol.Offsets{})
 		}
-		return in.Exec(ctx, protocol.Exec{Args: command, Stdin: opts.Stdin, TTY: opts.TTY})
-	}, attach: h.attach, read: read}
+		return target.Exec(ctx, protocol.Exec{Args: command, Stdin: opts.Stdin, TTY: opts.TTY})
+	}
+	s := &session{
+		log:    h.log.With("pod", namespace+"/"+pod, "container", container),
+		start:  start,
+		attach: h.attach,
+		read:   read,
+	}
 	defer s.inputs.Wait()
 	if wantsV5(r) {
 		serveV5(w, r.WithContext(ctx), opts, s)
@@ -87,7 +93,7 @@ func (h *remoteHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // session is one process and the client's streams.
 type session struct {
-	begin  func(context.Context) (*client.Execution, error)
+	start  func(context.Context) (*client.Execution, error)
 	attach bool
 	read   *logRead // the read that an attach continues, or nil
 	log    *slog.Logger
@@ -95,7 +101,8 @@ type session struct {
 	inputs sync.WaitGroup
 }
 
-// pipes are a client's streams; nil ones are not wanted. resize is closed when no more sizes come.
+// pipes holds a client's streams. in and resize are nil if the client did not request them. resize is closed after the last
+// size.
 type pipes struct {
 	in        io.Reader
 	out, errs io.Writer
@@ -112,7 +119,7 @@ func (s *session) AttachContainer(ctx context.Context, _, _, _ string, in io.Rea
 	return s.run(ctx, adapt(in, out, errs, resize))
 }
 
-// adapt keeps a stream that is not there a nil interface.
+// adapt builds pipes from cri-streaming's arguments, and discards the output that the client did not request.
 func adapt(in io.Reader, out, errs io.WriteCloser, resize <-chan remotecommand.TerminalSize) pipes {
 	p := pipes{in: in, out: io.Discard, errs: io.Discard, resize: resize}
 	if out != nil {
@@ -124,10 +131,10 @@ func adapt(in io.Reader, out, errs io.WriteCloser, resize <-chan remotecommand.T
 	return p
 }
 
-// run copies until the process has ended. An exit code other than 0 is an exec.CodeExitError; how a process that was
-// attached to ended is not the stream's to tell. The end of ctx kills what was executed.
+// run copies the streams until the process exits. For exec, a nonzero exit code is returned as an exec.CodeExitError, and
+// canceling ctx kills the process. Attach does not report the exit code.
 func (s *session) run(ctx context.Context, p pipes) error {
-	e, err := s.begin(ctx)
+	e, err := s.start(ctx)
 	if err != nil && s.read != nil {
 		return s.read.finish(ctx, p.out, err)
 	}
@@ -138,8 +145,8 @@ func (s *session) run(ctx context.Context, p pipes) error {
 	if p.in != nil {
 		s.inputs.Go(func() {
 			buffer := make([]byte, protocol.MaxFrame)
-			// What a client sends behind the end of the process is read and forgotten.
-			if _, err := io.CopyBuffer(only{e}, p.in, buffer); err == nil {
+			// Input that arrives after the process has exited is discarded.
+			if _, err := io.CopyBuffer(onlyWriter{e}, p.in, buffer); err == nil {
 				_ = e.CloseWrite()
 			}
 		})
@@ -162,8 +169,8 @@ func (s *session) run(ctx context.Context, p pipes) error {
 	return exec.CodeExitError{Code: result.ExitCode, Err: fmt.Errorf("command terminated with exit code %d", result.ExitCode)}
 }
 
-// only hides everything but Write, so that copies use their buffer.
-type only struct{ io.Writer }
+// onlyWriter hides everything but Write, so that copies use their buffer.
+type onlyWriter struct{ io.Writer }
 
 // exitCode returns the exit code in an error of run. ok is false if the error has no exit code.
 func exitCode(err error) (code int, ok bool) {

@@ -18,12 +18,17 @@ const (
 	maxHeaderBytes    = 64 << 10
 )
 
-// NewServer makes the server of logs, streams and metrics. Streams take over their connections, and end with ctx.
+// NewServer returns the server for logs, streams and metrics. Streams hijack their connections, and close when ctx is
+// canceled.
 func NewServer(ctx context.Context, handler http.Handler, log *slog.Logger) *http.Server {
-	return &http.Server{Handler: handler, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: keepAliveTimeout,
-		MaxHeaderBytes: maxHeaderBytes,
-		ErrorLog:       slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-		BaseContext:    func(net.Listener) context.Context { return ctx }}
+	return &http.Server{
+		Handler:           handler,
+		ReadHeaderTimeout: readHeaderTimeout,
+		IdleTimeout:       keepAliveTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		BaseContext:       func(net.Listener) context.Context { return ctx },
+	}
 }
 
 // FromServer reports whether the request has the verified certificate of a server. It is the agent's Config.Allow.

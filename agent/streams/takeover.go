@@ -10,11 +10,11 @@ import (
 	"sync"
 )
 
-// takeover is the ResponseWriter of a request whose connection is to be taken over. It tells when the client has gone,
-// which net/http does not do from then on.
+// takeover wraps the ResponseWriter of a request whose connection will be hijacked. It detects when the client disconnects,
+// which net/http stops doing after a hijack.
 type takeover struct {
 	http.ResponseWriter
-	ctx   context.Context // its end closes the connection
+	ctx   context.Context // canceling it closes the connection
 	ended func()          // called when nothing more can be read from the client; it may be called again
 }
 
@@ -27,23 +27,23 @@ func (t *takeover) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	waiting, err := rw.Reader.Peek(rw.Reader.Buffered())
+	buffered, err := rw.Reader.Peek(rw.Reader.Buffered())
 	if err != nil {
 		conn.Close()
 		return nil, nil, err
 	}
 	watched := &watchedConn{Conn: conn, in: conn, ended: t.ended, close: sync.OnceValue(conn.Close)}
 	context.AfterFunc(t.ctx, func() { _ = watched.close() })
-	if len(waiting) > 0 {
-		watched.in = io.MultiReader(bytes.NewReader(bytes.Clone(waiting)), conn)
+	if len(buffered) > 0 {
+		watched.in = io.MultiReader(bytes.NewReader(bytes.Clone(buffered)), conn)
 	}
 	return watched, bufio.NewReadWriter(bufio.NewReader(watched), bufio.NewWriter(watched)), nil
 }
 
-// watchedConn is a connection that tells its end.
+// watchedConn is a connection that calls ended when a read fails or it is closed.
 type watchedConn struct {
 	net.Conn
-	in    io.Reader // the connection, behind what was read of it already
+	in    io.Reader // any buffered bytes, followed by the connection
 	ended func()
 	close func() error // the context and the protocol both call it, in either order
 }
@@ -56,7 +56,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close is called by the protocol, as when the client has said goodbye.
+// Close is called by the protocol, for example when the client closes the session.
 func (c *watchedConn) Close() error {
 	c.ended()
 	return c.close()

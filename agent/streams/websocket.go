@@ -19,24 +19,26 @@ import (
 )
 
 const (
-	// wireBuffer is the buffer of a WebSocket in each direction, in bytes.
-	wireBuffer = 32 << 10
+	// webSocketBufferSize is the buffer of a WebSocket in each direction, in bytes.
+	webSocketBufferSize = 32 << 10
 	// maxMessage bounds a message of a client, in bytes: kubectl sends at most 32 KiB, others may copy in larger pieces.
 	maxMessage = 1 << 20
-	// closeWait bounds the last words: a client that does not take its status, or does not close in turn, is cut off.
-	closeWait = 2 * time.Second
+	// closeTimeout limits the closing handshake. A client that does not read its status or close its side in time is
+	// disconnected.
+	closeTimeout = 2 * time.Second
 )
 
-// wantsV5 reports whether a client speaks the protocol by which an input can be ended, over WebSocket: kubectl's own.
-// k8s.io/cri-streaming speaks all others.
+// wantsV5 reports whether the client uses v5.channel.k8s.io over a WebSocket, as kubectl does. That version can signal the
+// end of input. k8s.io/cri-streaming implements all the others.
 func wantsV5(r *http.Request) bool {
 	return websocket.IsWebSocketUpgrade(r) && slices.Contains(websocket.Subprotocols(r), remotecommand.StreamProtocolV5Name)
 }
 
-// accept makes the connection a WebSocket of one protocol; nil if that failed, which the client is told.
+// accept upgrades the connection to a WebSocket with the given subprotocol. If that fails, it sends the client an error and
+// returns nil.
 func accept(w http.ResponseWriter, r *http.Request, protocol string) *websocket.Conn {
-	up := websocket.Upgrader{ReadBufferSize: wireBuffer, WriteBufferSize: wireBuffer, Subprotocols: []string{protocol},
-		CheckOrigin: func(*http.Request) bool { return true }} // who may ask was decided by certificate
+	up := websocket.Upgrader{ReadBufferSize: webSocketBufferSize, WriteBufferSize: webSocketBufferSize, Subprotocols: []string{protocol},
+		CheckOrigin: func(*http.Request) bool { return true }} // the client's certificate has already authorized the request
 	conn, err := up.Upgrade(w, r, nil)
 	if err != nil {
 		return nil
@@ -63,20 +65,20 @@ func serveV5(w http.ResponseWriter, r *http.Request, opts *remotecommand.Options
 	if opts.Stderr {
 		p.errs = channel{c.conn, &c.mu, remotecommand.StreamStdErr}
 	}
-	ended := make(chan struct{})
+	readDone := make(chan struct{})
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	s.inputs.Go(func() {
-		defer close(ended)
+		defer close(readDone)
 		defer cancel()
 		c.read(opts.Stdin)
 	})
 	err := s.run(ctx, p)
-	c.stdin.CloseWithError(io.ErrClosedPipe) // what is still sent goes nowhere
+	c.stdin.CloseWithError(io.ErrClosedPipe) // discard any further input
 	c.finish(statusOf(err))
-	select { // the client closes, or is cut off
-	case <-ended:
-	case <-time.After(closeWait):
+	select { // wait for the client to close its side
+	case <-readDone:
+	case <-time.After(closeTimeout):
 	}
 }
 
@@ -86,7 +88,7 @@ type channels struct {
 	stdin  *io.PipeReader
 	input  *io.PipeWriter
 	resize chan remotecommand.TerminalSize // closed at the end of read
-	done   chan struct{}                   // closed when nobody takes sizes any more
+	done   chan struct{}                   // closed when resize no longer has a receiver
 
 	mu sync.Mutex // orders writes
 }
@@ -97,17 +99,17 @@ func newChannels(conn *websocket.Conn) *channels {
 	return c
 }
 
-// read takes what the client sends, until it closes or breaks the protocol.
+// read handles the client's messages until it disconnects or violates the protocol.
 func (c *channels) read(stdin bool) {
 	defer close(c.resize)
-	defer c.input.CloseWithError(errors.New("the client has gone"))
+	defer c.input.CloseWithError(errors.New("the client disconnected"))
 	for {
 		kind, message, err := c.conn.NextReader()
 		if err != nil {
 			return
 		}
 		if err := c.dispatch(kind, message, stdin); err != nil {
-			c.refuse(err)
+			c.reject(err)
 			return
 		}
 	}
@@ -116,7 +118,7 @@ func (c *channels) read(stdin bool) {
 // dispatch handles one message.
 func (c *channels) dispatch(kind int, message io.Reader, stdin bool) error {
 	if kind != websocket.BinaryMessage {
-		return errors.New("only binary messages are understood")
+		return errors.New("only binary messages are supported")
 	}
 	var id [1]byte
 	if _, err := io.ReadFull(message, id[:]); err != nil {
@@ -127,15 +129,15 @@ func (c *channels) dispatch(kind int, message io.Reader, stdin bool) error {
 	}
 	switch {
 	case id[0] == remotecommand.StreamStdIn && stdin:
-		// A process that has ended, or has closed its input, takes no more.
-		if _, err := io.Copy(only{c.input}, message); err != nil && !errors.Is(err, io.ErrClosedPipe) {
+		// A closed pipe only means that the process has exited or closed its input.
+		if _, err := io.Copy(onlyWriter{c.input}, message); err != nil && !errors.Is(err, io.ErrClosedPipe) {
 			return err
 		}
 	case id[0] == remotecommand.StreamResize:
-		return c.size(message)
+		return c.readSize(message)
 	case id[0] == remotecommand.StreamClose:
 		if _, err := io.ReadFull(message, id[:]); err != nil {
-			return fmt.Errorf("the end of no stream: %w", err)
+			return fmt.Errorf("read the stream ID of a close message: %w", err)
 		}
 		if id[0] == remotecommand.StreamStdIn {
 			return c.input.Close()
@@ -144,10 +146,10 @@ func (c *channels) dispatch(kind int, message io.Reader, stdin bool) error {
 	return nil
 }
 
-func (c *channels) size(message io.Reader) error {
+func (c *channels) readSize(message io.Reader) error {
 	var size remotecommand.TerminalSize
 	if err := json.NewDecoder(io.LimitReader(message, 1024)).Decode(&size); err != nil {
-		return fmt.Errorf("the size of a terminal: %w", err)
+		return fmt.Errorf("decode the terminal size: %w", err)
 	}
 	select {
 	case c.resize <- size:
@@ -156,23 +158,26 @@ func (c *channels) size(message io.Reader) error {
 	return nil
 }
 
-// refuse tells the client what it did wrong.
-func (c *channels) refuse(err error) {
+// reject sends the client a close message that describes its protocol error.
+func (c *channels) reject(err error) {
 	text := websocket.FormatCloseMessage(websocket.CloseProtocolError, err.Error())
-	_ = c.conn.WriteControl(websocket.CloseMessage, text[:min(len(text), 125)], time.Now().Add(closeWait))
+	_ = c.conn.WriteControl(websocket.CloseMessage, text[:min(len(text), 125)], time.Now().Add(closeTimeout))
 }
 
-// finish sends the status and closes, as the last of what is written.
+// finish sends the final status and a close message. Nothing is written afterwards.
 func (c *channels) finish(status metav1.Status) {
 	close(c.done)
-	_ = c.conn.SetWriteDeadline(time.Now().Add(closeWait))
+	_ = c.conn.SetWriteDeadline(time.Now().Add(closeTimeout))
 	data, err := json.Marshal(status)
-	if err == nil {
-		_, err = channel{c.conn, &c.mu, remotecommand.StreamErr}.Write(data)
+	if err != nil {
+		return
 	}
-	if err == nil {
-		_ = c.conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), time.Now().Add(closeWait))
+	errorStream := channel{c.conn, &c.mu, remotecommand.StreamErr}
+	if _, err := errorStream.Write(data); err != nil {
+		return
 	}
+	message := websocket.FormatCloseMessage(websocket.CloseNormalClosure, "")
+	_ = c.conn.WriteControl(websocket.CloseMessage, message, time.Now().Add(closeTimeout))
 }
 
 // channel writes to one stream.
@@ -199,7 +204,7 @@ func (c channel) Write(p []byte) (int, error) {
 	return n, message.Close()
 }
 
-// statusOf is what a client is told of the end of a session, in the kubelet's words.
+// statusOf converts the outcome of a session to the status for the client, with the kubelet's wording.
 func statusOf(err error) metav1.Status {
 	if err == nil {
 		return metav1.Status{Status: metav1.StatusSuccess}
