@@ -18,24 +18,34 @@ import (
 )
 
 const (
-	// issueTime is how long a CA may take before a missing certificate is a fault.
-	issueTime = 2 * time.Minute
-	// orderTime is how long the leader may take to begin an order. Until then a site looks as if ACME were off.
-	orderTime = 5 * time.Second
-	// maxAddresses bounds the lines for one port, because every node may serve it.
+	// certificateGrace is how long a CA may take to issue a certificate before its absence counts as an error.
+	certificateGrace = 2 * time.Minute
+	// acmeOrderDelay is how long the leader may take to start an ACME order. Until then, a site looks as if ACME were off.
+	acmeOrderDelay = 5 * time.Second
+	// maxAddresses limits the addresses that are printed for one port, because every node may serve it.
 	maxAddresses = 3
 )
 
+// These phrases are matched against the servers' diagnoses, which have no code for these cases. A diagnosis may come from
+// an older server, so keep each phrase even if the current servers word it differently.
+var pendingCertificatePhrases = []string{"ACME has not issued", "another issuer", "InvalidCertificateRef"}
+
+// acmeOffPhrase is part of the next step for a site that has no certificate because ACME is off. It may also come from an
+// older server, so it must stay as it is.
+const acmeOffPhrase = "turn ACME on"
+
+// isPublic reports whether an object exposes a host or a port outside the cluster.
 func isPublic(u object) bool {
-	return is(u, ingressKind, gatewayKind, routeKind) || is(u, serviceKind) && field[string](u, "spec.type") == string(corev1.ServiceTypeLoadBalancer)
+	isLoadBalancer := is(u, serviceKind) && field[string](u, "spec.type") == string(corev1.ServiceTypeLoadBalancer)
+	return isLoadBalancer || is(u, ingressKind, gatewayKind, routeKind)
 }
 
 func (r *run) public() []object {
 	return slices.DeleteFunc(r.objects(), func(u object) bool { return !isPublic(u) })
 }
 
-// occupies returns the hosts or ports that an object may keep from other objects.
-func occupies(u object) (all []string) {
+// hostsAndPorts returns the hosts or ports that an object holds, and that another object may therefore have to wait for.
+func hostsAndPorts(u object) (all []string) {
 	switch {
 	case !isPublic(u):
 	case is(u, ingressKind):
@@ -62,18 +72,21 @@ func (r *run) awaitAddresses(ctx context.Context) error {
 		fmt.Fprint(r.Out, "\n", display.Diagnosis(&w.last.why))
 	}
 	r.printURLs(ctx)
-	return fmt.Errorf("the new version runs, but is not fully served by %s: remove the cause above, and deploy again", names(pending))
+	return fmt.Errorf("the new version is running, but is not fully served by %s: fix the problem above and deploy again", names(pending))
 }
 
 func (r *run) observeAddress(ctx context.Context, u object) (observation, error) {
 	live, err := r.cluster.Get(ctx, u)
+	if err != nil {
+		return observation{}, err
+	}
 	if live == nil {
-		return observation{}, cmp.Or(err, errors.New("it was deleted meanwhile"))
+		return observation{}, errors.New("it was deleted during the deploy")
 	}
 	o, diagnosed := r.diagnose(ctx, live)
 	if o.faulty && !slices.ContainsFunc(o.why.Findings, stopsSite) {
 		o.faulty = false
-		o.steady = orderTime
+		o.steady = acmeOrderDelay
 	}
 	hasAddress := len(loadBalancerAddresses(live)) > 0
 	if is(live, serviceKind) { // a published port need not be in use
@@ -81,18 +94,19 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 	} else {
 		o.ready = diagnosed && !o.faulty && (hasAddress || !is(live, ingressKind))
 	}
-	for _, phrase := range []string{"ACME has not issued", "another issuer", "InvalidCertificateRef"} {
+	for _, phrase := range pendingCertificatePhrases {
 		if o.faulty && strings.Contains(o.why.Findings[0].Cause, phrase) {
-			o.grace = issueTime
+			o.grace = certificateGrace
 		}
 	}
 	o.faulty = !o.ready
 	return o, nil
 }
 
-// stopsSite is false for a warning, and for a site that is served with a self-signed certificate because ACME is off.
+// stopsSite reports whether a finding keeps a site from being served. A warning does not, and neither does a missing
+// certificate while ACME is off, because the site then gets a self-signed one.
 func stopsSite(f whyapi.Finding) bool {
-	return f.Severity == whyapi.Error && !strings.Contains(f.Next, "turn ACME on")
+	return f.Severity == whyapi.Error && !strings.Contains(f.Next, acmeOffPhrase)
 }
 
 func loadBalancerAddresses(live object) (all []string) {

@@ -22,33 +22,34 @@ import (
 // manager is the field manager of all writes.
 const manager = "holt-deploy"
 
-// adopted are the field managers of kubectl rollout undo and kubectl apply. Their fields would otherwise outlive the files.
-var adopted = []string{"kubectl", "kubectl-client-side-apply"}
+// adoptedManagers are the field managers of kubectl rollout undo and kubectl apply. A deploy takes over their fields, which
+// would otherwise stay on an object after they were removed from the files.
+var adoptedManagers = []string{"kubectl", "kubectl-client-side-apply"}
 
 type object = *unstructured.Unstructured
 
-// Options say how a project is deployed.
+// Options configure a deploy.
 type Options struct {
 	API *client.Client
-	// Namespace is that of the kubeconfig's context.
+	// Namespace is the namespace of the kubeconfig's current context.
 	Namespace string
 	// Engine is docker, podman or buildah. Empty means the first that works.
 	Engine string
 	// DryRun builds nothing, and stops after the plan.
 	DryRun bool
-	// Confirm, unless nil, is called after the plan. Its error ends the deploy.
+	// Confirm, unless nil, is called after the plan. If it returns an error, the deploy stops.
 	Confirm func() error
-	// Timeout bounds each wait. Patience is how long an object may be faulty.
+	// Timeout limits each wait. Patience is how long an object may keep showing an error before the deploy fails.
 	Timeout, Patience time.Duration
-	// Diagnose is holt why.
+	// Diagnose returns what holt why reports about an object.
 	Diagnose func(ctx context.Context, c *client.Client, kind, namespace, name string) (whyapi.Diagnosis, error)
-	// Kubeconfig, unless empty, is named in the commands that are printed.
+	// Kubeconfig, unless empty, is passed as --kubeconfig in the commands that are suggested to the user.
 	Kubeconfig string
-	// Progress gets the output of builds and pushes, and Out all else.
+	// Progress gets the output of builds and pushes, and Out gets everything else.
 	Out, Progress io.Writer
 }
 
-// run is one deploy.
+// run holds the state of one deploy.
 type run struct {
 	Options
 	project *Project
@@ -58,22 +59,31 @@ type run struct {
 
 	builds []*build
 	stages [][]object
-	// created has the objects that the cluster lacks.
+	// created lists the objects that do not exist in the cluster yet.
 	created []object
-	// replaced has the stored objects that must be deleted before their apply.
+	// replaced holds the live objects that must be deleted before their new version can be applied.
 	replaced map[key]object
-	// skipped has the stored Namespaces that are not applied.
+	// skipped marks the existing Namespaces that the deploy leaves untouched.
 	skipped   map[key]bool
 	leftovers []leftover
 }
 
 // Run deploys the project.
 func Run(ctx context.Context, p *Project, o Options) error {
-	r := &run{Options: o, project: p, cluster: apply.New(o.API, manager), pusher: push.New(o.API, o.Progress),
-		replaced: map[key]object{}, skipped: map[key]bool{}}
-	r.cluster.Adopt = adopted
+	r := &run{
+		Options:  o,
+		project:  p,
+		cluster:  apply.New(o.API, manager),
+		pusher:   push.New(o.API, o.Progress),
+		replaced: map[key]object{},
+		skipped:  map[key]bool{},
+	}
+	r.cluster.Adopt = adoptedManagers
 	defer r.closeImages()
-	err := inTurn(ctx, r.readKey, r.choosePlatforms, r.buildImages, r.render, r.pinImages, r.readRecord, r.compare, r.findLeftovers, r.showPlan)
+
+	// These steps do not change the cluster.
+	err := runSteps(ctx, r.readKey, r.choosePlatforms, r.buildImages, r.render, r.pinImages,
+		r.readRecord, r.compare, r.findLeftovers, r.showPlan)
 	if err != nil {
 		return err
 	}
@@ -86,18 +96,22 @@ func Run(ctx context.Context, p *Project, o Options) error {
 			return err
 		}
 	}
-	err = inTurn(ctx, r.begin, r.pushImages, r.applyStages, r.freeAddresses, r.awaitAddresses, r.prune)
+
+	// Pruning comes last, so that a failed deploy leaves the objects of the old version in place.
+	err = runSteps(ctx, r.begin, r.pushImages, r.applyStages, r.freeAddresses, r.awaitAddresses, r.prune)
 	if err != nil && ctx.Err() != nil {
-		return errors.New("the deploy is interrupted, and its rollouts go on: run the command again to finish it")
+		return errors.New("the deploy was interrupted, but its rollouts continue: run the command again to finish it")
 	}
-	if err == nil {
-		r.say("The project %s is deployed.", p.name)
-		r.printURLs(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	r.say("The project %s is deployed.", p.name)
+	r.printURLs(ctx)
+	return nil
 }
 
-func inTurn(ctx context.Context, steps ...func(context.Context) error) error {
+// runSteps runs the steps in order, and stops at the first error.
+func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
@@ -106,14 +120,15 @@ func inTurn(ctx context.Context, steps ...func(context.Context) error) error {
 	return nil
 }
 
-// say prints one line, which cannot control a terminal.
+// say prints one line, without any control characters that a terminal would act on.
 func (r *run) say(format string, args ...any) {
 	fmt.Fprintln(r.Out, terminal.Plain(fmt.Sprintf(format, args...)))
 }
 
 func (r *run) objects() []object { return slices.Concat(r.stages...) }
 
-// begin writes the Namespaces and the record, which images and all other objects need first.
+// begin applies the Namespaces, which images and other objects need, and then saves the record. The record must list an
+// object's kind and namespace before the object is applied, or a later deploy could not find the object to prune it.
 func (r *run) begin(ctx context.Context) error {
 	for _, u := range r.objects() {
 		r.record.add(u)
@@ -133,7 +148,10 @@ func (r *run) applyStages(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := errors.Join(r.awaitWorkloads(ctx, stage), r.saveRecord(ctx)); err != nil {
+		// Save the record even if the wait fails, because it notes the revisions that did become ready.
+		waitErr := r.awaitWorkloads(ctx, stage)
+		saveErr := r.saveRecord(ctx)
+		if err := errors.Join(waitErr, saveErr); err != nil {
 			return err
 		}
 	}
@@ -152,7 +170,7 @@ func (r *run) applyObject(ctx context.Context, u object) error {
 	return r.cluster.Apply(ctx, u)
 }
 
-// remove waits until an object and its pods are gone, so that a Job never runs beside its successor.
+// remove deletes an object and waits until it and its pods are gone, so that a Job never runs alongside its replacement.
 func (r *run) remove(ctx context.Context, old object) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -160,9 +178,13 @@ func (r *run) remove(ctx context.Context, old object) error {
 		return err
 	}
 	for sleep.For(ctx, pollInterval) {
-		if live, err := r.cluster.Get(ctx, old); live == nil || live.GetUID() != old.GetUID() {
+		live, err := r.cluster.Get(ctx, old)
+		if err != nil {
 			return err
 		}
+		if live == nil || live.GetUID() != old.GetUID() {
+			return nil
+		}
 	}
-	return errors.New("its deletion does not finish: look at its finalizers and its pods")
+	return errors.New("it is still being deleted: check its finalizers and its pods")
 }

@@ -102,13 +102,13 @@ func TestBeforeTheYes(t *testing.T) {
 		{arm, true, both, `"kubernetes.io/arch":"arm64"`},
 		{arm, true, "", "correct or remove its platform"},
 		{deploy.Source{Path: "shop"}, true, " ", "no node to build for"},
-		{deploy.Source{Path: "shop", Files: []string{"a"}}, false, "", "exclude each other"},
+		{deploy.Source{Path: "shop", Files: []string{"a"}}, false, "", "cannot be used together"},
 		{deploy.Source{Path: "notes", Namespace: "b"}, false, "", "differs from --namespace"},
 		{deploy.Source{Path: "notes", Name: "A b"}, false, "", "lower-case"},
 		{deploy.Source{Path: "notes", Profiles: []string{"a"}}, false, "", "need a Compose file"},
 		{deploy.Source{Path: "twice"}, false, "", "ConfigMap a/note twice"},
 		{deploy.Source{Path: "empty"}, false, "", "no objects"},
-		{deploy.Source{Path: "missing"}, false, "", "name a compose.yaml"},
+		{deploy.Source{Path: "missing"}, false, "", "specify a compose.yaml"},
 		{deploy.Source{Path: "number.yaml"}, false, "", "put quotes"},
 		{deploy.Source{Path: "nameless.yaml"}, false, "", "no metadata.name"},
 		{deploy.Source{Path: "unknown.yaml"}, false, "", `does not know the kind "Thing"`},
@@ -122,7 +122,11 @@ func TestBeforeTheYes(t *testing.T) {
 		}
 		request, readErr := os.ReadFile("planned")
 		testkit.Must(t, errors.Join(readErr, planned.Close()))
-		if got := cmp.Or(err, errors.New(string(request))); !strings.Contains(got.Error(), c.want) {
+		got := string(request)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
 			t.Errorf("%+v: want %s in: %v", c.source, c.want, got)
 		}
 	}

@@ -19,19 +19,22 @@ import (
 	"github.com/holt-project/holt/internal/podrules/podutil"
 )
 
-// logTimeout bounds the wait for a node that does not answer.
+// logTimeout limits the wait for a log if its node does not respond.
 const logTimeout = 10 * time.Second
 
 // explain prints why a workload is not ready, the log of one broken pod, and what has become of its old version.
 func (r *run) explain(ctx context.Context, w workload, why whyapi.Diagnosis) {
 	fmt.Fprint(r.Out, "\n", display.Diagnosis(&why))
 	broken := slices.DeleteFunc(slices.Clone(w.pods), func(p *corev1.Pod) bool {
-		return podutil.Ready(p) && restarts(p) == 0 || p.Status.Phase == corev1.PodSucceeded
+		healthy := podutil.Ready(p) && restarts(p) == 0
+		return healthy || p.Status.Phase == corev1.PodSucceeded
 	})
 	if len(broken) > 0 {
 		pod := worst(broken)
 		for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-			if s.LastTerminationState.Terminated != nil || s.State.Waiting == nil && !s.Ready {
+			hasRestarted := s.LastTerminationState.Terminated != nil
+			startedButUnready := s.State.Waiting == nil && !s.Ready
+			if hasRestarted || startedButUnready {
 				r.printLog(ctx, pod, s)
 			}
 		}
@@ -45,7 +48,8 @@ func (r *run) printLog(ctx context.Context, pod *corev1.Pod, s corev1.ContainerS
 	previous := s.State.Terminated == nil && s.LastTerminationState.Terminated != nil
 	query := url.Values{"container": {s.Name}, "tailLines": {"30"}, "limitBytes": {"65536"}, "previous": {strconv.FormatBool(previous)}}
 	log, err := r.API.Fetch(ctx, client.Path(corev1.SchemeGroupVersion.WithResource("pods"), pod.Namespace, pod.Name, "log")+"?"+query.Encode())
-	switch title := "The log of pod/" + pod.Name + ", container " + s.Name; {
+	title := "The log of pod/" + pod.Name + ", container " + s.Name
+	switch {
 	case err != nil:
 		r.say("%s, cannot be read: %v", title, err)
 	case len(log) == 0:
@@ -58,7 +62,8 @@ func (r *run) printLog(ctx context.Context, pod *corev1.Pod, s corev1.ContainerS
 	}
 }
 
-// printRollback names the revision that was last ready, because the revision before this deploy may have failed too.
+// printRollback suggests a rollback to the last revision that was ready. That need not be the previous revision, which
+// may have failed too.
 func (r *run) printRollback(w workload, broken []*corev1.Pod) {
 	name := apply.Name(w.live)
 	if slices.ContainsFunc(w.oldPods, podutil.Ready) {
@@ -67,14 +72,15 @@ func (r *run) printRollback(w workload, broken []*corev1.Pod) {
 			return
 		}
 	}
-	at := slices.IndexFunc(w.revisions, func(u object) bool { return u.GetName() == r.record.ready[keyOf(w.live).String()] })
+	lastReady := r.record.ready[keyOf(w.live).String()]
+	at := slices.IndexFunc(w.revisions, func(u object) bool { return u.GetName() == lastReady })
 	if at < 0 && len(w.revisions) > 1 {
-		r.say("No stored version of %s is known to work, so it has no rollback.", name)
+		r.say("No stored version of %s is known to work, so there is nothing to roll back to.", name)
 	}
-	if at <= 0 {
+	if at <= 0 { // revision 0 is the current one
 		return
 	}
-	r.say("Old pods of %s are stopped. For a rollback to the last version that was ready:", name)
+	r.say("The old pods of %s have stopped. To roll back to the last version that was ready:", name)
 	r.say("  $ %s --to-revision=%d", r.command("rollout undo", w.live), revisionNumber(w.revisions[at]))
 	if is(w.live, statefulSetKind) { // its controller waits for a broken pod instead of replacing it
 		for _, pod := range slices.Concat(broken, slices.DeleteFunc(w.oldPods, podutil.Ready)) {
@@ -83,13 +89,13 @@ func (r *run) printRollback(w workload, broken []*corev1.Pod) {
 	}
 }
 
-// command returns a command of kubectl for a stored object, whose name the API has validated.
+// command returns a kubectl-style command for a live object. Its name needs no quoting, because the API has validated it.
 func (r *run) command(verb string, live object) string {
 	line := fmt.Sprintf("holt %s %s -n %s", verb, apply.Name(live), live.GetNamespace())
 	switch {
 	case r.Kubeconfig == "":
 		return line
-	case runtime.GOOS == "windows": // its paths have no double quotes
+	case runtime.GOOS == "windows": // Windows paths cannot contain double quotes
 		return line + ` --kubeconfig "` + r.Kubeconfig + `"`
 	}
 	return line + " --kubeconfig '" + strings.ReplaceAll(r.Kubeconfig, "'", `'\''`) + "'"

@@ -18,18 +18,19 @@ import (
 	"github.com/holt-project/holt/internal/contract/images"
 )
 
-// build is an image of the project.
+// build is an image that the deploy builds.
 type build struct {
 	compose.Build
 	platform string
-	// someNodes is set if other nodes have another platform.
-	someNodes bool
-	// pinned is the name for pods.
+	// mixedPlatforms is set if the nodes have different platforms, so the image runs on only some of them.
+	mixedPlatforms bool
+	// pinned is the image reference that goes into the pod templates.
 	pinned string
 	image  *push.Image // nil in a dry run
 }
 
-// choosePlatforms gives each build one platform. The choice does not depend on this machine, so all laptops agree.
+// choosePlatforms gives each build one platform. The choice does not depend on this machine, so everyone who deploys
+// the project gets the same one.
 func (r *run) choosePlatforms(ctx context.Context) error {
 	if r.project.compose == nil || len(r.project.compose.Builds) == 0 {
 		return nil
@@ -44,9 +45,9 @@ func (r *run) choosePlatforms(ctx context.Context) error {
 	for _, b := range r.project.compose.Builds {
 		platform := choosePlatform(b.Platforms, nodes)
 		if platform == "" {
-			return fmt.Errorf("the service %s is for %q, and the nodes are %q: correct or remove its platform", b.Service, b.Platforms, nodes)
+			return fmt.Errorf("the service %s is for %q, but the nodes are %q: correct or remove its platform", b.Service, b.Platforms, nodes)
 		}
-		r.builds = append(r.builds, &build{Build: b, platform: platform, someNodes: len(nodes) > 1})
+		r.builds = append(r.builds, &build{Build: b, platform: platform, mixedPlatforms: len(nodes) > 1})
 	}
 	return nil
 }
@@ -79,23 +80,41 @@ func (r *run) buildImages(ctx context.Context) error {
 	for _, b := range r.builds {
 		name := r.project.imageOf(b.Build)
 		r.say("Building %s for %s with %s", b.Service, b.platform, e.Name)
-		err := e.Build(ctx, engine.Build{Tag: name.String(), Platform: b.platform, Context: b.Context, Dockerfile: b.Dockerfile,
-			Inline: b.Inline, Target: b.Target, Args: b.Args, Labels: b.Labels, Flags: b.Flags, Env: b.Env}, r.Progress)
-		if err == nil {
-			b.image, err = push.Open(ctx, push.Source{Engine: e, Name: name.String()})
-		} else if architecture(b.platform) != runtime.GOARCH {
-			err = fmt.Errorf(`%w; "exec format error" means that the engine needs QEMU for %s`, err, b.platform)
+		if err := r.buildImage(ctx, e, b, name.String()); err != nil {
+			return fmt.Errorf("cannot build the image of the service %s, so nothing was changed: %w", b.Service, err)
 		}
-		if err != nil {
-			return fmt.Errorf("nothing was changed, because the service %s has no image: %w", b.Service, err)
-		}
-		name.Tag, name.Digest = "", b.image.Digest()
+		name.Tag = ""
+		name.Digest = b.image.Digest()
 		b.pinned = name.String()
 	}
 	return nil
 }
 
-// assumeImages takes the images of the last deploy instead of building them.
+// buildImage builds one image under the given tag, and opens it as b.image.
+func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, tag string) error {
+	err := e.Build(ctx, engine.Build{
+		Tag:        tag,
+		Platform:   b.platform,
+		Context:    b.Context,
+		Dockerfile: b.Dockerfile,
+		Inline:     b.Inline,
+		Target:     b.Target,
+		Args:       b.Args,
+		Labels:     b.Labels,
+		Flags:      b.Flags,
+		Env:        b.Env,
+	}, r.Progress)
+	if err != nil {
+		if architecture(b.platform) != runtime.GOARCH {
+			return fmt.Errorf(`%w; "exec format error" means that the engine needs QEMU for %s`, err, b.platform)
+		}
+		return err
+	}
+	b.image, err = push.Open(ctx, push.Source{Engine: e, Name: tag})
+	return err
+}
+
+// assumeImages reuses the images of the last deploy instead of building them.
 func (r *run) assumeImages(ctx context.Context) error {
 	for _, b := range r.builds {
 		name := r.project.imageOf(b.Build)
@@ -106,21 +125,23 @@ func (r *run) assumeImages(ctx context.Context) error {
 			return err
 		}
 		b.pinned = name.String()
-		r.say("Note: a dry run does not build %s, so the plan shows no change of its code.", b.Service)
+		r.say("Note: a dry run does not build %s, so the plan does not show changes to its code.", b.Service)
 	}
 	return nil
 }
 
-// pinImages adds the digest to each pushed image. It keeps the pods of a built image on the nodes that can run it.
+// pinImages adds the digest to each pushed image. It also restricts the pods of a built image to the nodes that can run it.
 func (r *run) pinImages(ctx context.Context) (err error) {
 	for _, u := range r.objects() {
 		for _, c := range containers(u) {
 			image, _ := c["image"].(string)
 			at := slices.IndexFunc(r.builds, func(b *build) bool { return b.pinned == image })
-			if name, pushed := images.Parse(image); at < 0 && pushed && name.Digest == "" {
+			isBuilt := at >= 0
+			name, pushed := images.Parse(image)
+			if !isBuilt && pushed && name.Digest == "" {
 				c["image"], err = r.pin(ctx, u, name)
-			} else if at >= 0 && r.builds[at].someNodes {
-				r.say("Note: the nodes differ, so %s runs only on %s.", apply.Name(u), r.builds[at].platform)
+			} else if isBuilt && r.builds[at].mixedPlatforms {
+				r.say("Note: the nodes have different platforms, so %s runs only on %s.", apply.Name(u), r.builds[at].platform)
 				err = unstructured.SetNestedField(podSpec(u), architecture(r.builds[at].platform), "nodeSelector", corev1.LabelArchStable)
 			}
 			if err != nil {
@@ -131,7 +152,8 @@ func (r *run) pinImages(ctx context.Context) (err error) {
 	return nil
 }
 
-// pin leaves a name that the servers lack as it is, because holt image import may have given it to the nodes.
+// pin returns the image's name with its digest. If the servers do not have the image, pin returns the name unchanged,
+// because holt image import may have loaded it directly onto the nodes.
 func (r *run) pin(ctx context.Context, u object, name images.Reference) (string, error) {
 	err := push.ErrNotFound // a pod can pull only from its own namespace
 	if name.Namespace == u.GetNamespace() {

@@ -28,7 +28,7 @@ var (
 	routeKind       = schema.GroupKind{Group: gatewayKind.Group, Kind: "HTTPRoute"}
 )
 
-// key names an object in any of its versions.
+// key identifies an object regardless of its API version.
 type key struct {
 	kind            schema.GroupKind
 	namespace, name string
@@ -36,7 +36,7 @@ type key struct {
 
 func keyOf(u object) key { return key{kindOf(u), u.GetNamespace(), u.GetName()} }
 
-// String has the form of a plan's lines.
+// String formats the key the way a plan shows an object.
 func (k key) String() string {
 	return k.kind.Kind + " " + strings.TrimPrefix(k.namespace+"/"+k.name, "/")
 }
@@ -53,7 +53,8 @@ func newObject(kind schema.GroupKind, namespace, name string) object {
 	return u
 }
 
-// field returns the value at a path with dots, without a copy. It returns zero if the value is missing or has another type.
+// field returns the value at a dotted path without copying it. If the value is missing or has another type, field
+// returns the zero value.
 func field[T any](u object, path string) T {
 	found, _, _ := unstructured.NestedFieldNoCopy(u.Object, strings.Split(path, ".")...)
 	value, _ := found.(T)
@@ -67,7 +68,7 @@ func typed[T any](content map[string]any) *T {
 	return value
 }
 
-// podSpec returns the specification in a pod, a workload or a revision, without a copy. It is nil for other objects.
+// podSpec returns the pod spec of a pod, a workload or a revision without copying it. It is nil for other objects.
 func podSpec(u object) map[string]any {
 	for _, path := range []string{"spec", "spec.template.spec", "spec.jobTemplate.spec.template.spec", "data.spec.template.spec"} {
 		if spec := field[map[string]any](u, path); spec["containers"] != nil {
@@ -77,7 +78,7 @@ func podSpec(u object) map[string]any {
 	return nil
 }
 
-// containers returns an object's containers and init containers, without a copy.
+// containers returns an object's containers and init containers without copying them.
 func containers(u object) (all []map[string]any) {
 	for _, name := range []string{"initContainers", "containers"} {
 		list, _ := podSpec(u)[name].([]any)
@@ -90,6 +91,7 @@ func containers(u object) (all []map[string]any) {
 	return all
 }
 
+// isRecreated reports whether a Deployment stops its old pods before it starts new ones.
 func isRecreated(u object) bool { return field[string](u, "spec.strategy.type") == "Recreate" }
 
 func mountedClaims(u object) (all []key) {

@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/planapi"
 )
 
-// compare labels the objects, and looks at their stored versions.
+// compare labels the objects, and compares them with their live versions to find those to create, replace or skip.
 func (r *run) compare(ctx context.Context) error {
 	for _, u := range r.objects() {
 		live, err := r.cluster.Get(ctx, u)
@@ -33,14 +33,16 @@ func (r *run) compare(ctx context.Context) error {
 			r.created = append(r.created, u)
 			continue
 		}
-		switch k := keyOf(u); {
+		k := keyOf(u)
+		switch {
 		case r.mustReplace(ctx, u, live):
 			r.replaced[k] = live
 		case live.GetDeletionTimestamp() != nil:
 			return fmt.Errorf("%s is being deleted: deploy again when it is gone", k)
 		case is(u, apply.Namespace):
 			r.skipped[k] = r.skipsNamespace(ctx, u, live)
-		case r.record.ready[k.String()] == "" && isWorkload(live) && rolledOut(live): // kubectl, or an interrupted deploy, has applied it
+		case r.record.ready[k.String()] == "" && isWorkload(live) && rolledOut(live):
+			// The workload is ready, but the record does not say so, because kubectl or an interrupted deploy applied it.
 			w, err := r.readWorkload(ctx, live)
 			if err != nil {
 				return err
@@ -51,7 +53,8 @@ func (r *run) compare(ctx context.Context) error {
 	return nil
 }
 
-// label makes an object part of the project. Projects may share only Namespaces and definitions, which keep their first label.
+// label makes an object part of the project. Projects may share only Namespaces and CRDs, which keep the label of the
+// first project that applied them.
 func (r *run) label(u, live object) error {
 	id := r.record.id()
 	if live != nil {
@@ -65,10 +68,12 @@ func (r *run) label(u, live object) error {
 	return nil
 }
 
-// skipsNamespace reports whether a stored Namespace stays as it is. A mere name in the files must not remove an administrator's labels.
+// skipsNamespace reports whether an existing Namespace is left untouched. A manifest that gives nothing but the name must
+// not remove the labels that an administrator has set.
 func (r *run) skipsNamespace(ctx context.Context, u, live object) bool {
-	onlyName := len(u.GetLabels()) == 1 && len(u.GetAnnotations()) == 0
-	if r.project.compose != nil || onlyName && live.GetLabels()[partOfLabel] != r.record.id() {
+	onlyName := len(u.GetLabels()) == 1 && len(u.GetAnnotations()) == 0 // the one label is partOfLabel
+	isOurs := live.GetLabels()[partOfLabel] == r.record.id()
+	if r.project.compose != nil || (onlyName && !isOurs) {
 		return true
 	}
 	err := r.cluster.DryRun(ctx, u)
@@ -78,7 +83,8 @@ func (r *run) skipsNamespace(ctx context.Context, u, live object) bool {
 	return apierrors.IsForbidden(err)
 }
 
-// mustReplace finds the changes that the API allows only for a new object, and that lose no data.
+// mustReplace reports whether the live object has to be deleted and created again. That applies only to Jobs and Services,
+// which have immutable fields and hold no data.
 func (r *run) mustReplace(ctx context.Context, u, live object) bool {
 	headless := func(u object) bool { return field[string](u, "spec.clusterIP") == corev1.ClusterIPNone }
 	switch kindOf(u) {
@@ -107,32 +113,35 @@ func (r *run) showPlan(ctx context.Context) error {
 	if err := display.Plan(r.Out, &report); err != nil {
 		return err
 	}
-	// A pod that waits in a plan may get a node in the cluster, where Jobs finish and drivers create volumes.
-	refused := slices.ContainsFunc(report.Objects, func(o planapi.Object) bool { return o.Action == planapi.Refused })
-	if refused || len(report.Blocked) > 0 || r.DryRun && !report.Succeeds() {
+	// A pod that stays pending in the plan fails only a dry run. In the real cluster it may still get a node, because
+	// Jobs finish and drivers create volumes there.
+	rejected := slices.ContainsFunc(report.Objects, func(o planapi.Object) bool { return o.Action == planapi.Refused })
+	dryRunFails := r.DryRun && !report.Succeeds()
+	if rejected || len(report.Blocked) > 0 || dryRunFails {
 		return errors.New("the deploy would not succeed: see the reasons above")
 	}
 	return r.checkOutage(report.Pods)
 }
 
-// checkOutage keeps a deploy from stopping a service whose new pod has no node in the plan.
+// checkOutage fails if the plan stops the pods of a Recreate Deployment, but finds no node for any of its new pods.
 func (r *run) checkOutage(pods []planapi.Pod) error {
 	for _, u := range r.objects() {
 		would := func(action planapi.Action) bool {
 			return slices.ContainsFunc(pods, func(p planapi.Pod) bool {
+				// The pods of a Deployment are called NAME-HASH-RANDOM.
 				suffix, ok := strings.CutPrefix(p.Name, u.GetName()+"-")
 				return ok && strings.Count(suffix, "-") == 1 && p.Namespace == u.GetNamespace() && p.Action == action
 			})
 		}
 		if isRecreated(u) && would(planapi.End) && would(planapi.Wait) && !would(planapi.Create) {
-			return fmt.Errorf("%s would stop, and its new pod would get no node: remove the reason above, or scale it to 0 first", apply.Name(u))
+			return fmt.Errorf("%s would stop, and its new pod would get no node: fix the problem above, or scale it to 0 first", apply.Name(u))
 		}
 	}
 	return nil
 }
 
 func (r *run) fetchPlan(ctx context.Context) (report planapi.Report, err error) {
-	request := planapi.Request{ServerSide: true, ForceConflicts: true, FieldManager: manager, Adopt: adopted}
+	request := planapi.Request{ServerSide: true, ForceConflicts: true, FieldManager: manager, Adopt: adoptedManagers}
 	for _, u := range append(r.objects(), r.record.object()) {
 		raw, err := u.MarshalJSON()
 		if err != nil {

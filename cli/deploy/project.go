@@ -24,17 +24,17 @@ import (
 
 // Source says where a project's files are.
 type Source struct {
-	// Path is a folder or a file. Empty means the current folder.
+	// Path is a directory or a file. Empty means the current directory.
 	Path string
-	// Name and Namespace replace what the files and their folder say.
+	// Name and Namespace override the values that come from the files and their directory.
 	Name, Namespace string
-	// Files, EnvFiles and Profiles are those of docker compose. Relative paths begin at the current folder.
+	// Files, EnvFiles and Profiles work as in docker compose. Paths are relative to the current directory.
 	Files, EnvFiles, Profiles []string
 }
 
-// Project is what the files say. It serves one call of Run.
+// Project is the content of a project's files. It can be passed to Run only once.
 type Project struct {
-	// Notes name what a Compose file does differently in a cluster.
+	// Notes describe where a Compose file behaves differently in a cluster than in Docker.
 	Notes []string
 
 	name string
@@ -54,22 +54,23 @@ func Load(ctx context.Context, s Source) (*Project, error) {
 		}
 	}
 	if s.Path != "" && len(s.Files) > 0 {
-		return nil, errors.New("a PATH and -f exclude each other: give each Compose file with -f")
+		return nil, errors.New("PATH and -f cannot be used together: pass each Compose file with -f")
 	}
 	path, err := filepath.Abs(s.Path)
 	if err != nil {
 		return nil, err
 	}
-	switch info, err := os.Stat(path); {
+	info, err := os.Stat(path)
+	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%w: name a compose.yaml, its folder, or a folder of manifests", err)
+		return nil, fmt.Errorf("%w: specify a compose.yaml, its directory, or a directory of manifests", err)
 	case !info.IsDir() && strings.Contains(info.Name(), "compose"):
 		s.Files = []string{path}
 		return loadCompose(ctx, s, filepath.Dir(path))
 	case len(s.Files) > 0 || compose.Found(path):
 		return loadCompose(ctx, s, path)
 	case len(s.EnvFiles)+len(s.Profiles) > 0:
-		return nil, errors.New("--env-file and --profile need a Compose file: name it with -f")
+		return nil, errors.New("--env-file and --profile need a Compose file: pass it with -f")
 	}
 	return loadManifests(s, path)
 }
@@ -88,7 +89,9 @@ func loadCompose(ctx context.Context, s Source, dir string) (*Project, error) {
 		return nil, err
 	}
 	name := cmp.Or(s.Name, c.Namespace)
-	if s.Name == "" && s.Namespace != "" { // two projects must not become one because they are sent to one namespace
+	if s.Name == "" && s.Namespace != "" {
+		// Load the files again for the project's own name. If it were named after the namespace, two projects in one
+		// namespace would count as the same project and prune each other.
 		o.Name = ""
 		own, err := compose.Load(ctx, o)
 		if err != nil {
@@ -104,25 +107,25 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 func loadManifests(s Source, path string) (*Project, error) {
 	name := cmp.Or(s.Name, strings.Trim(notInName.ReplaceAllString(strings.ToLower(filepath.Base(path)), "-"), "-"))
 	if len(validation.IsDNS1123Label(name)) > 0 {
-		return nil, fmt.Errorf("%q gives no name for the project: choose one with --name", filepath.Base(path))
+		return nil, fmt.Errorf("cannot derive a project name from %q: choose one with --name", filepath.Base(path))
 	}
 	raw, err := manifests.ReadTree(path, planapi.MaxRequest)
 	if err != nil {
 		return nil, fmt.Errorf("reading manifests, because there is no compose.yaml: %w", err)
 	}
 	if len(raw) == 0 {
-		return nil, fmt.Errorf("%s has no compose.yaml, and no objects in .yaml, .yml or .json files: name another folder", path)
+		return nil, fmt.Errorf("%s has no compose.yaml, and no objects in .yaml, .yml or .json files: specify another directory", path)
 	}
 	objects, err := apply.Decode(raw)
 	return &Project{name: name, named: s.Name != "", namespace: s.Namespace, manifests: apply.Sorted(objects)}, err
 }
 
-// imageOf names a built image in the engine and in the cluster.
+// imageOf returns the name that a built image has, both in the engine and in the cluster.
 func (p *Project) imageOf(b compose.Build) images.Reference {
 	return images.Reference{Namespace: p.namespace, Name: b.Name, Tag: "latest"}
 }
 
-// stages returns the objects. pinned has images by service; a Build that it lacks gets its tag.
+// stages returns the objects, grouped by stage. pinned maps services to images; a Build that is not in it uses its tag.
 func (p *Project) stages(pinned map[string]string) ([][]object, error) {
 	if p.compose == nil {
 		return [][]object{p.manifests}, nil
@@ -137,14 +140,17 @@ func (p *Project) stages(pinned map[string]string) ([][]object, error) {
 // Print writes the objects as YAML, without digests and without the label for pruning.
 func (p *Project) Print(out io.Writer) error {
 	stages, err := p.stages(nil)
+	if err != nil {
+		return err
+	}
 	for _, u := range slices.Concat(stages...) {
 		text, err := yaml.Marshal(u)
-		if err == nil {
-			_, err = fmt.Fprintf(out, "---\n%s", text)
-		}
 		if err != nil {
 			return err
 		}
+		if _, err := fmt.Fprintf(out, "---\n%s", text); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }

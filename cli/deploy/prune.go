@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,13 +14,14 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/planapi"
 )
 
-// leftover is a stored object of the project that the files no longer have.
+// leftover is a live object of the project that is missing from the files.
 type leftover struct {
 	live object
-	// stays is the reason why the object is not pruned, or empty.
-	stays string
+	// keepReason is the reason to keep the object. If it is empty, the object will be pruned.
+	keepReason string
 }
 
+// findLeftovers decides which objects the deploy will prune and which it will keep. It deletes nothing.
 func (r *run) findLeftovers(ctx context.Context) error {
 	members, err := r.members(ctx)
 	if err != nil {
@@ -31,7 +31,7 @@ func (r *run) findLeftovers(ctx context.Context) error {
 	for _, u := range r.objects() {
 		wanted.Insert(keyOf(u))
 	}
-	var common []object
+	var common []object // in both the cluster and the files, except for the kinds that projects may share
 	for _, live := range members {
 		if !wanted.Has(keyOf(live)) {
 			r.leftovers = append(r.leftovers, leftover{live: live})
@@ -39,25 +39,37 @@ func (r *run) findLeftovers(ctx context.Context) error {
 			common = append(common, live)
 		}
 	}
-	if err := r.spare(ctx); err != nil {
+	if err := r.protectLeftovers(ctx); err != nil {
 		return err
 	}
-	return cmp.Or(r.checkName(common), r.checkClaims())
+	if err := r.checkName(common); err != nil {
+		return err
+	}
+	return r.checkClaims()
 }
 
-// checkName keeps two folders of the same name, such as k8s, from pruning each other. They may share a Secret, but hardly a workload.
+// checkName keeps two unrelated directories with the same name, such as k8s, from pruning each other's objects.
+//
+// If the name was derived rather than chosen, the files must have some object in common with the live project before
+// anything is pruned, and a long-running workload in common before such a workload is pruned. Unrelated projects may well
+// share the name of a Secret, but rarely that of a workload.
 func (r *run) checkName(common []object) error {
-	lasting := func(u object) bool { return podSpec(u) != nil && !is(u, jobKind) }
-	for _, old := range r.pruned() {
-		if !r.project.named && (len(common) == 0 || lasting(old) && !slices.ContainsFunc(common, lasting)) {
-			return fmt.Errorf("the cluster's project %s has %s, and no workload of these files: "+
+	if r.project.named {
+		return nil
+	}
+	longRunning := func(u object) bool { return podSpec(u) != nil && !is(u, jobKind) }
+	sharesWorkload := slices.ContainsFunc(common, longRunning)
+	for _, old := range r.toPrune() {
+		if len(common) == 0 || (longRunning(old) && !sharesWorkload) {
+			return fmt.Errorf("the cluster already has a project %s, which contains %s and none of the workloads in these files: "+
 				"choose another name with --name, or replace that project with --name %[1]s", r.project.name, keyOf(old))
 		}
 	}
 	return nil
 }
 
-// members returns the stored objects of the project.
+// members returns the live objects of the project, except those that are being deleted. It skips the kinds that the user
+// may not list.
 func (r *run) members(ctx context.Context) (all []object, err error) {
 	for _, name := range sets.List(r.record.kinds) {
 		kind := schema.ParseGroupKind(name)
@@ -73,18 +85,20 @@ func (r *run) members(ctx context.Context) (all []object, err error) {
 	return all, nil
 }
 
-func (r *run) pruned() (all []object) {
+// toPrune returns the leftovers that nothing protects from deletion.
+func (r *run) toPrune() (all []object) {
 	for _, l := range r.leftovers {
-		if l.stays == "" {
+		if l.keepReason == "" {
 			all = append(all, l.live)
 		}
 	}
 	return all
 }
 
-// checkClaims keeps a renamed database from running twice on one volume, because its old Deployment is pruned last.
+// checkClaims fails if a new workload would mount a PVC that a leftover Recreate Deployment still uses. Pruning comes last,
+// so a database that was renamed would otherwise run twice on the same volume.
 func (r *run) checkClaims() error {
-	for _, old := range r.pruned() {
+	for _, old := range r.toPrune() {
 		if !isRecreated(old) || field[int64](old, "spec.replicas") == 0 {
 			continue
 		}
@@ -101,24 +115,25 @@ func (r *run) checkClaims() error {
 func (r *run) plannedLeftovers() (all []planapi.Object) {
 	for _, l := range r.leftovers {
 		o := planapi.Object{Kind: l.live.GetKind(), Namespace: l.live.GetNamespace(), Name: l.live.GetName(), Action: "prune"}
-		if l.stays != "" {
+		if l.keepReason != "" {
 			o.Action = "keep"
-			o.Reason = "it has left the files, but " + l.stays
+			o.Reason = "it was removed from the files, but " + l.keepReason
 		}
 		all = append(all, o)
 	}
 	return all
 }
 
-// freeAddresses prunes the objects whose host or port a new object waits for.
+// freeAddresses prunes, ahead of the others, the leftovers that hold a host or a port that the new version needs.
 func (r *run) freeAddresses(ctx context.Context) error {
 	return r.pruneIf(ctx, func(old object) bool {
-		return slices.ContainsFunc(r.objects(), func(u object) bool { return overlap(occupies(old), occupies(u)) })
+		return slices.ContainsFunc(r.objects(), func(u object) bool { return overlap(hostsAndPorts(old), hostsAndPorts(u)) })
 	})
 }
 
 func (r *run) prune(ctx context.Context) error {
-	if err := r.spare(ctx); err != nil { // time has passed since the plan
+	// Check again, because something may have started to use a leftover since the plan was made.
+	if err := r.protectLeftovers(ctx); err != nil {
 		return err
 	}
 	if err := r.pruneIf(ctx, func(object) bool { return true }); err != nil {
@@ -128,12 +143,12 @@ func (r *run) prune(ctx context.Context) error {
 }
 
 func (r *run) pruneIf(ctx context.Context, chosen func(object) bool) error {
-	for _, old := range r.pruned() {
+	for _, old := range r.toPrune() {
 		if !chosen(old) {
 			continue
 		}
 		if err := r.cluster.Delete(ctx, old, metav1.DeletePropagationBackground); err != nil {
-			return fmt.Errorf("the new version runs, but %s is not pruned: %w", keyOf(old), err)
+			return fmt.Errorf("the new version is running, but %s could not be pruned: %w", keyOf(old), err)
 		}
 		r.leftovers = slices.DeleteFunc(r.leftovers, func(l leftover) bool { return l.live == old })
 		delete(r.record.ready, keyOf(old).String())

@@ -27,14 +27,21 @@ const (
 type record struct {
 	namespace, name   string
 	kinds, namespaces sets.Set[string]
-	// ready names the ReplicaSet or ControllerRevision with which each workload was last ready.
+	// ready maps each workload to the name of its last ReplicaSet or ControllerRevision that became ready.
 	ready map[string]string
 }
 
 func newRecord(namespace, project string) *record {
-	return &record{namespace, manager + "-" + project, sets.New[string](), sets.New(namespace), map[string]string{}}
+	return &record{
+		namespace:  namespace,
+		name:       manager + "-" + project,
+		kinds:      sets.New[string](),
+		namespaces: sets.New(namespace),
+		ready:      map[string]string{},
+	}
 }
 
+// id returns the ID of the ApplySet, which every object of the project carries in partOfLabel.
 func (c *record) id() string {
 	sum := sha256.Sum256([]byte(c.name + "." + c.namespace + ".ConfigMap."))
 	return "applyset-" + base64.RawURLEncoding.EncodeToString(sum[:]) + "-v1"
@@ -48,57 +55,64 @@ func (c *record) add(u object) {
 func (c *record) object() object {
 	u := newObject(configMapKind, c.namespace, c.name)
 	u.SetLabels(map[string]string{idLabel: c.id()})
-	u.SetAnnotations(map[string]string{toolingAnnotation: "holt/v1", kindsAnnotation: strings.Join(sets.List(c.kinds), ","),
-		namespacesAnnotation: strings.Join(sets.List(c.namespaces.Clone().Delete(c.namespace)), ",")})
-	ready, _ := json.Marshal(c.ready) // a map of strings
+	otherNamespaces := c.namespaces.Clone().Delete(c.namespace)
+	u.SetAnnotations(map[string]string{
+		toolingAnnotation:    "holt/v1",
+		kindsAnnotation:      strings.Join(sets.List(c.kinds), ","),
+		namespacesAnnotation: strings.Join(sets.List(otherNamespaces), ","),
+	})
+	ready, _ := json.Marshal(c.ready) // cannot fail for a map of strings
 	u.Object["data"] = map[string]any{"ready": string(ready)}
 	return u
 }
 
 func (c *record) read(u object) error {
 	if u.GetLabels()[idLabel] != c.id() || json.Unmarshal([]byte(field[string](u, "data.ready")), &c.ready) != nil || c.ready == nil {
-		return fmt.Errorf("%s is no valid record of holt deploy: delete it, or choose another name with --name", keyOf(u))
+		return fmt.Errorf("%s is not a valid holt deploy record: delete it, or choose another name with --name", keyOf(u))
 	}
 	c.kinds.Insert(strings.Split(u.GetAnnotations()[kindsAnnotation], ",")...).Delete("")
 	c.namespaces.Insert(strings.Split(u.GetAnnotations()[namespacesAnnotation], ",")...).Delete("")
 	return nil
 }
 
-// readRecord looks in every namespace of the files, so that a further namespace does not start a new project.
+// readRecord finds the project's record, or starts an empty one. It searches every namespace that the files use, so that
+// adding a namespace to the files does not start a new project.
 func (r *run) readRecord(ctx context.Context) error {
 	used := sets.New[string]()
 	for _, u := range r.objects() {
 		used.Insert(u.GetNamespace())
 	}
-	places := sets.List(used.Delete(""))
+	searchNamespaces := sets.List(used.Delete(""))
 	if r.project.namespace != "" {
-		places = []string{r.project.namespace}
-	} else if len(places) == 0 || used.Has(r.Namespace) {
-		places = slices.Insert(places, 0, r.Namespace)
+		searchNamespaces = []string{r.project.namespace}
+	} else if len(searchNamespaces) == 0 || used.Has(r.Namespace) {
+		searchNamespaces = slices.Insert(searchNamespaces, 0, r.Namespace)
 	}
-	for _, namespace := range places {
+	for _, namespace := range searchNamespaces {
 		r.record = newRecord(namespace, r.project.name)
-		switch live, err := r.cluster.Get(ctx, r.record.object()); {
+		live, err := r.cluster.Get(ctx, r.record.object())
+		switch {
 		case live != nil:
 			return r.record.read(live)
 		case err != nil:
 			return explainForbidden(err)
 		}
 	}
-	r.record = newRecord(places[0], r.project.name)
+	r.record = newRecord(searchNamespaces[0], r.project.name)
 	return nil
 }
 
 func explainForbidden(err error) error {
 	if apierrors.IsForbidden(err) {
-		return fmt.Errorf("%w; choose a namespace with -n in which you have the role edit", err)
+		return fmt.Errorf("%w; choose a namespace with -n in which you have the edit role", err)
 	}
 	return err
 }
 
 func (r *run) saveRecord(ctx context.Context) error { return r.cluster.Apply(ctx, r.record.object()) }
 
-// wasApplied tells an applied object from an object to which a controller has copied the labels.
+// wasApplied reports whether holt deploy applied the object. The label is not proof enough, because controllers copy
+// labels to the objects that they create.
 func wasApplied(live object) bool {
 	return slices.ContainsFunc(live.GetManagedFields(), func(e metav1.ManagedFieldsEntry) bool { return e.Manager == manager })
 }

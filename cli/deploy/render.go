@@ -24,7 +24,7 @@ func (r *run) readKey(ctx context.Context) error {
 	return explainForbidden(err)
 }
 
-// render makes the objects, with their namespaces and the built images.
+// render fills r.stages with the objects, and sets their namespaces and the built images.
 func (r *run) render(ctx context.Context) (err error) {
 	pinned := map[string]string{}
 	for _, b := range r.builds {
@@ -41,7 +41,7 @@ func (r *run) render(ctx context.Context) (err error) {
 	for _, u := range r.objects() {
 		k := keyOf(u)
 		if seen[k] {
-			return fmt.Errorf("the files have %s twice: remove one of them", k)
+			return fmt.Errorf("the files define %s twice: remove one of them", k)
 		}
 		seen[k] = true
 		if chosen != "" && k.namespace != "" && k.namespace != chosen {

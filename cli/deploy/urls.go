@@ -20,7 +20,8 @@ import (
 func (r *run) printURLs(ctx context.Context) {
 	for _, u := range r.public() {
 		var urls []string
-		switch live, err := r.cluster.Get(ctx, u); {
+		live, err := r.cluster.Get(ctx, u)
+		switch {
 		case live == nil:
 			r.say("  the address of %s cannot be read: %v", apply.Name(u), err)
 		case is(live, serviceKind):
@@ -39,10 +40,12 @@ func (r *run) printURLs(ctx context.Context) {
 
 func formatURL(scheme, host string, port int32) string {
 	scheme = strings.ToLower(scheme)
-	return scheme + "://" + strings.TrimSuffix(net.JoinHostPort(host, fmt.Sprint(port)), map[string]string{"http": ":80", "https": ":443"}[scheme])
+	defaultPort := map[string]string{"http": ":80", "https": ":443"}[scheme]
+	address := net.JoinHostPort(host, fmt.Sprint(port))
+	return scheme + "://" + strings.TrimSuffix(address, defaultPort)
 }
 
-// serviceURLs guesses HTTP from the usual ports.
+// serviceURLs returns the addresses of a LoadBalancer Service. It assumes HTTP or HTTPS on their usual ports.
 func serviceURLs(live object) (all []string) {
 	usual := map[int32]string{80: "http", 3000: "http", 5000: "http", 8000: "http", 8080: "http", 443: "https", 8443: "https"}
 	for _, p := range typed[corev1.Service](live.Object).Spec.Ports {
@@ -78,22 +81,23 @@ func ingressURLs(live object) (all []string) {
 
 func matchesHost(pattern, host string) bool {
 	suffix, wildcard := strings.CutPrefix(pattern, "*")
-	return pattern == host || wildcard && strings.HasSuffix(host, suffix)
+	return pattern == host || (wildcard && strings.HasSuffix(host, suffix))
 }
 
-// routeURLs returns only the hosts if the user may not read the Gateway.
+// routeURLs returns the URLs of an HTTPRoute, or only its hosts if the Gateway cannot be read.
 func (r *run) routeURLs(ctx context.Context, live object) (all []string) {
 	for _, parent := range typed[gatewayv1.HTTPRoute](live.Object).Spec.ParentRefs {
 		namespace := cmp.Or(string(ptr.Deref(parent.Namespace, "")), live.GetNamespace())
 		stored, _ := r.cluster.Get(ctx, newObject(gatewayKind, namespace, string(parent.Name)))
 		if stored == nil {
-			all = append(all, occupies(live)...)
+			all = append(all, hostsAndPorts(live)...)
 			continue
 		}
 		gateway := typed[gatewayv1.Gateway](stored.Object)
 		for _, l := range gateway.Spec.Listeners {
-			if strings.HasPrefix(string(l.Protocol), "HTTP") && ptr.Deref(parent.SectionName, l.Name) == l.Name && ptr.Deref(parent.Port, l.Port) == l.Port {
-				all = append(all, listenerURLs(gateway, l, occupies(live))...)
+			attached := ptr.Deref(parent.SectionName, l.Name) == l.Name && ptr.Deref(parent.Port, l.Port) == l.Port
+			if attached && strings.HasPrefix(string(l.Protocol), "HTTP") {
+				all = append(all, listenerURLs(gateway, l, hostsAndPorts(live))...)
 			}
 		}
 	}

@@ -15,41 +15,42 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// quietWait is how long a wait lasts before a reason is printed that is no fault. The first probes of a pod often fail.
+	// quietWait is how long to wait before printing a finding that is not an error yet. A pod's first probes often fail.
 	quietWait = 10 * time.Second
 )
 
 // observation is the state of an object at one time.
 type observation struct {
-	// ready counts once it has lasted for steady, with the same number of restarts.
+	// The object counts as ready once ready has been true for the duration steady, with no new restarts.
 	ready    bool
 	steady   time.Duration
 	restarts int32
-	// failed is final. faulty may pass, and counts once it has lasted for grace.
+	// failed is final. faulty may be temporary, so it counts only after it has lasted for the duration grace.
 	failed, faulty bool
 	grace          time.Duration
-	// updated counts the pods of the new version. A rise forgives earlier faults.
+	// updated counts the pods of the new version. When it rises, earlier faults are forgotten.
 	updated int64
 	why     whyapi.Diagnosis
 }
 
-// waiter follows one object.
+// waiter tracks one object during a wait.
 type waiter struct {
 	object
 	last                    observation
 	readySince, faultySince time.Time
 	updated                 int64
 	why                     whyapi.Diagnosis // explains a failure
-	told                    map[string]bool
+	reported                map[string]bool  // the causes that were already printed
 }
 
 // await waits until the objects are ready. After a failure or the timeout it returns the objects that are not.
 func (r *run) await(ctx context.Context, objects []object, observe func(context.Context, object) (observation, error)) (pending []*waiter, err error) {
 	for _, u := range objects {
-		pending = append(pending, &waiter{object: u, told: map[string]bool{}})
+		pending = append(pending, &waiter{object: u, reported: map[string]bool{}})
 	}
 	began := time.Now()
-	for lastStart := began; ; {
+	lastStart := began // the last time at which some object was still starting
+	for {
 		for _, w := range pending {
 			o, err := observe(ctx, w.object)
 			if err != nil {
@@ -60,7 +61,7 @@ func (r *run) await(ctx context.Context, objects []object, observe func(context.
 				lastStart = time.Now()
 			}
 		}
-		pending = slices.DeleteFunc(pending, func(w *waiter) bool { return r.tell(w, time.Since(began)) })
+		pending = slices.DeleteFunc(pending, func(w *waiter) bool { return r.report(w, time.Since(began)) })
 		if len(pending) == 0 || slices.ContainsFunc(pending, func(w *waiter) bool { return w.hopeless(lastStart, r.Patience) }) {
 			return pending, nil
 		}
@@ -68,7 +69,8 @@ func (r *run) await(ctx context.Context, objects []object, observe func(context.
 			r.say("The --timeout of %s has passed.", r.Timeout)
 			return pending, nil
 		}
-		if !sleep.For(ctx, min(pollInterval+time.Since(began)/20, 2*time.Second)) {
+		delay := min(pollInterval+time.Since(began)/20, 2*time.Second)
+		if !sleep.For(ctx, delay) {
 			return nil, ctx.Err()
 		}
 	}
@@ -85,6 +87,7 @@ func (w *waiter) update(o observation) {
 	if o.faulty && w.faultySince.IsZero() {
 		w.faultySince = time.Now()
 	}
+	// A crashing container looks healthy for a moment after each restart. Keep the diagnosis of the crash.
 	betweenCrashes := hasError(w.why) && !hasError(o.why) && o.restarts > 0
 	w.last = o
 	if !o.ready && !betweenCrashes {
@@ -94,21 +97,26 @@ func (w *waiter) update(o observation) {
 
 // starting reports whether the object shows no fault so far.
 func (w *waiter) starting() bool {
-	return w.faultySince.IsZero() || w.last.restarts == 0 && time.Since(w.faultySince) < w.last.grace
+	if w.faultySince.IsZero() {
+		return true
+	}
+	return w.last.restarts == 0 && time.Since(w.faultySince) < w.last.grace
 }
 
-// hopeless reports whether waiting is of no more use. A program may crash until its database runs, so a fault counts only
-// after lastStart. Its pause between restarts has then grown to about the time for which it has crashed.
-func (w *waiter) hopeless(lastStart time.Time, patience time.Duration) bool {
+// hopeless reports whether it is time to give up on the object.
+//
+// A program may crash until its database is running, so a fault counts only after lastStart, when nothing is starting any
+// more. By then its restart back-off has grown to about as long as it has been crashing, so it gets that time again.
+func (w *waiter) hopeless(lastStart time.Time, faultTimeout time.Duration) bool {
 	since := w.faultySince.Add(w.last.grace)
 	if lastStart.After(since) {
 		since = lastStart.Add(lastStart.Sub(since))
 	}
-	return w.last.failed || w.last.faulty && time.Since(since) >= patience
+	return w.last.failed || (w.last.faulty && time.Since(since) >= faultTimeout)
 }
 
-// tell prints what is new about an object, and reports whether the wait for it is over.
-func (r *run) tell(w *waiter, waited time.Duration) bool {
+// report prints what is new about an object, and reports whether the wait for it is over.
+func (r *run) report(w *waiter, waited time.Duration) bool {
 	if w.last.ready && time.Since(w.readySince) >= w.last.steady {
 		r.say("%s is %s", apply.Name(w.object), goal(w.object))
 		for _, f := range w.last.why.Findings {
@@ -117,9 +125,11 @@ func (r *run) tell(w *waiter, waited time.Duration) bool {
 		return true
 	}
 	urgent := !w.starting() && time.Since(w.faultySince) >= steady
-	if all := w.last.why.Findings; (urgent || waited >= quietWait) && len(all) > 0 && !w.told[all[0].Cause] {
-		w.told[all[0].Cause] = true
-		r.say("%s waits: %s", apply.Name(w.object), all[0].Reason())
+	worthPrinting := urgent || waited >= quietWait
+	findings := w.last.why.Findings
+	if worthPrinting && len(findings) > 0 && !w.reported[findings[0].Cause] {
+		w.reported[findings[0].Cause] = true
+		r.say("%s is waiting: %s", apply.Name(w.object), findings[0].Reason())
 	}
 	return false
 }
@@ -134,7 +144,8 @@ func goal(u object) string {
 	return "ready"
 }
 
-// diagnose returns an observation that is faulty if holt why finds an error. A failed diagnosis does not end a deploy.
+// diagnose returns an observation that is faulty if holt why finds an error. If the diagnosis itself fails, ok is false,
+// and the deploy continues.
 func (r *run) diagnose(ctx context.Context, u object) (o observation, ok bool) {
 	d, err := r.Diagnose(ctx, r.API, strings.ToLower(u.GetKind()), u.GetNamespace(), u.GetName())
 	if err != nil {

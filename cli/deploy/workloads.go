@@ -21,19 +21,23 @@ import (
 // steady is how long pods must stay ready. A container without a probe is ready for a moment before it crashes.
 const steady = 2 * time.Second
 
-// usualDeadline is the default of progressDeadlineSeconds.
-const usualDeadline = 10 * time.Minute
+// defaultProgressDeadline is the default of progressDeadlineSeconds.
+const defaultProgressDeadline = 10 * time.Minute
 
-var errDeleted = errors.New("it was deleted meanwhile; a Job needs a ttlSecondsAfterFinished of at least 10, so that its result can be read")
+// waitPhrase starts the next step of a finding that resolves by itself. It is matched against the servers' diagnoses, which
+// may come from an older server, so keep it even if the current servers word it differently.
+const waitPhrase = "wait"
 
-// workload is a stored workload with what it owns.
+var errDeleted = errors.New("it was deleted during the deploy; a Job needs a ttlSecondsAfterFinished of at least 10, so that its result can be read")
+
+// workload is a live workload with its revisions and pods.
 type workload struct {
 	live object
 	// revisions are ReplicaSets or ControllerRevisions, the current revision first.
 	revisions []object
-	// pods are of the current revision, and oldPods of the others.
+	// pods belong to the current revision, and oldPods to the others.
 	pods, oldPods []*corev1.Pod
-	// terminating is set while further pods are being deleted.
+	// terminating is set if some pods are being deleted. They are in neither list.
 	terminating bool
 }
 
@@ -47,8 +51,11 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 	workloads := slices.DeleteFunc(slices.Clone(stage), func(u object) bool { return !isWorkload(u) })
 	pending, err := r.await(ctx, workloads, func(ctx context.Context, u object) (o observation, err error) {
 		live, err := r.cluster.Get(ctx, u)
+		if err != nil {
+			return o, err
+		}
 		if live == nil {
-			return o, cmp.Or(err, errDeleted)
+			return o, errDeleted
 		}
 		if seen[u], err = r.readWorkload(ctx, live); err != nil {
 			return o, err
@@ -64,7 +71,7 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 		return err
 	}
 	for _, w := range pending {
-		if !w.last.ready || !w.starting() { // a crashing container may just be ready
+		if !w.last.ready || !w.starting() { // a crashing container may happen to be ready at this moment
 			r.explain(ctx, seen[w.object], w.why)
 		}
 		delete(seen, w.object)
@@ -73,7 +80,7 @@ func (r *run) awaitWorkloads(ctx context.Context, stage []object) error {
 		r.rememberReady(w)
 	}
 	if len(pending) > 0 {
-		return fmt.Errorf("the deploy has failed at %s, and nothing is pruned: remove the cause above, and deploy again", names(pending))
+		return fmt.Errorf("the deploy failed at %s, so nothing was pruned: fix the problem above and deploy again", names(pending))
 	}
 	return nil
 }
@@ -96,15 +103,17 @@ func (r *run) observe(ctx context.Context, w workload) (o observation) {
 	return o
 }
 
-// examine diagnoses a new pod if it can. The diagnosis of a workload has the faults of old pods, and calls a slow start an error.
+// examine diagnoses a workload that is not ready, through one of its new pods if possible. The diagnosis of the workload
+// itself would include the faults of old pods, and would report a slow start as an error.
 func (r *run) examine(ctx context.Context, w workload) (o observation) {
 	unready := slices.DeleteFunc(slices.Clone(w.pods), podutil.Ready)
-	switch failed := hasFailed(w.live); {
+	failed := hasFailed(w.live)
+	switch {
 	case failed || is(w.live, jobKind):
 		o, _ = r.diagnose(ctx, w.live)
 		o.failed = failed
 		if failed && o.faulty && is(w.live, jobKind) {
-			o.why.Findings[0].Next = "remove the cause; the next deploy runs the Job again"
+			o.why.Findings[0].Next = "fix the cause; the next deploy runs the Job again"
 		}
 		return o
 	case len(unready) > 0:
@@ -115,7 +124,9 @@ func (r *run) examine(ctx context.Context, w workload) (o observation) {
 	default:
 		o, _ = r.diagnose(ctx, w.live)
 	}
-	if len(unready) == 0 && (w.terminating || !observed(w.live) || o.faulty && strings.HasPrefix(o.why.Findings[0].Next, "wait")) {
+	resolvesItself := o.faulty && strings.HasPrefix(o.why.Findings[0].Next, waitPhrase)
+	inTransition := w.terminating || !observed(w.live) || resolvesItself
+	if len(unready) == 0 && inTransition {
 		o.faulty = false
 	}
 	if !o.faulty {
@@ -149,8 +160,9 @@ func (w workload) probeFails() (grace time.Duration, fails bool) {
 			}
 		}
 	}
-	// A raised deadline announces a slow start. Compose's start_period becomes that.
-	return grace + max(0, time.Duration(field[int64](w.live, "spec.progressDeadlineSeconds"))*time.Second-usualDeadline), fails
+	// A deadline above the default means that a slow start is expected. Compose's start_period is translated that way.
+	deadline := time.Duration(field[int64](w.live, "spec.progressDeadlineSeconds")) * time.Second
+	return grace + max(0, deadline-defaultProgressDeadline), fails
 }
 
 // probeTime is how long a probe takes to fail for certain. A probe that never gives up gets a minute.
@@ -165,12 +177,12 @@ func probeTime(p *corev1.Probe) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// observed reports whether the status is about the stored specification.
+// observed reports whether the object's status reflects its current spec.
 func observed(u object) bool {
 	return is(u, jobKind, podKind) || field[int64](u, "status.observedGeneration") >= u.GetGeneration()
 }
 
-// rolledOut also holds for a workload whose specification stops its rollout.
+// rolledOut reports whether a rollout has finished, or has gone as far as the spec allows, for example because it is paused.
 func rolledOut(u object) bool {
 	count := func(name string) int64 { return field[int64](u, "status."+name) }
 	want := field[int64](u, "spec.replicas")
@@ -179,7 +191,8 @@ func rolledOut(u object) bool {
 	case !observed(u):
 		return false
 	case is(u, deploymentKind):
-		return field[bool](u, "spec.paused") || count("updatedReplicas") == want && count("replicas") == want && count("availableReplicas") == want
+		complete := count("updatedReplicas") == want && count("replicas") == want && count("availableReplicas") == want
+		return complete || field[bool](u, "spec.paused")
 	case is(u, statefulSetKind):
 		held := field[int64](u, "spec.updateStrategy.rollingUpdate.partition")
 		return count("availableReplicas") == want && (onDelete || count("updatedReplicas") >= want-held)
@@ -192,7 +205,8 @@ func rolledOut(u object) bool {
 	return hasCondition(u, "Ready") || field[string](u, "status.phase") == string(corev1.PodSucceeded)
 }
 
-// hasFailed holds only for Jobs and pods. A Deployment's exceeded deadline may be that of an earlier deploy.
+// hasFailed reports whether a Job or a pod has failed. It ignores a Deployment's exceeded progress deadline, which may be
+// left over from an earlier deploy.
 func hasFailed(u object) bool {
 	return hasCondition(u, "Failed") || field[string](u, "status.phase") == string(corev1.PodFailed)
 }
@@ -210,15 +224,17 @@ func (r *run) readWorkload(ctx context.Context, live object) (w workload, err er
 	if w.revisions, err = r.revisions(ctx, live, selector); err != nil {
 		return w, err
 	}
+	owners := append([]object{live}, w.revisions...)
 	pods, err := r.cluster.List(ctx, podKind, selector, live.GetNamespace())
 	for _, u := range pods {
 		pod := typed[corev1.Pod](u.Object)
 		hash := cmp.Or(pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey], pod.Labels[appsv1.ControllerRevisionHashLabelKey])
+		isOwned := slices.ContainsFunc(owners, func(owner object) bool { return metav1.IsControlledBy(pod, owner) })
 		switch {
 		case pod.DeletionTimestamp != nil:
 			w.terminating = true
-		case pod.Status.Phase == corev1.PodFailed && !is(live, jobKind): // it has a successor
-		case !slices.ContainsFunc(append([]object{live}, w.revisions...), func(owner object) bool { return metav1.IsControlledBy(pod, owner) }):
+		case pod.Status.Phase == corev1.PodFailed && !is(live, jobKind): // its controller replaces it
+		case !isOwned: // it only matches the selector
 		case len(w.revisions) == 0 || strings.HasSuffix(w.revisions[0].GetName(), hash):
 			w.pods = append(w.pods, pod)
 		default:
