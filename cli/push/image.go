@@ -23,7 +23,7 @@ type Image struct {
 	variants  []*variant
 	layers    map[digest.Digest]*layer // by diff ID
 	index     *document                // the source's index, if all its entries are variants
-	manifests []document               // in the order of the push; the tag names the last
+	manifests []document               // in the order of the push; the tag points to the last one
 	notes     []string                 // what is left out
 }
 
@@ -62,7 +62,7 @@ func (img *Image) Digest() string {
 // Name is the name that the archive gives the image. It may be empty, and is not validated.
 func (img *Image) Name() string { return img.name }
 
-// Close removes the temporary files. It has no error, because the files are only copies.
+// Close removes the temporary files. It ignores errors, because the files are only copies.
 func (img *Image) Close() {
 	for _, l := range img.layers {
 		if l.packed != nil {
@@ -84,13 +84,14 @@ func (img *Image) blobs() []blob {
 	for _, l := range img.layers {
 		all = append(all, l.blob)
 	}
-	// The largest blobs begin first, so that the parallel uploads end together.
+	// The largest blobs begin first, so that the parallel uploads finish at about the same time.
 	slices.SortFunc(all, func(a, b blob) int { return cmp.Compare(b.content.Size(), a.content.Size()) })
 	return all
 }
 
-// fit fails if the image runs on no platform of the nodes, and warns if it runs only on some. A cluster without nodes takes any image.
-func (img *Image) fit(nodes []string) (warning string, err error) {
+// checkPlatforms fails if the image runs on no platform of the nodes, and warns if it runs only on some. A cluster without
+// nodes takes any image.
+func (img *Image) checkPlatforms(nodes []string) (warning string, err error) {
 	var own []string
 	for _, v := range img.variants {
 		if v.platform.Architecture == "" { // every agent accepts it
@@ -98,13 +99,13 @@ func (img *Image) fit(nodes []string) (warning string, err error) {
 		}
 		own = append(own, cmp.Or(v.platform.OS, "linux")+"/"+v.platform.Architecture)
 	}
-	unfit := slices.DeleteFunc(slices.Clone(nodes), func(p string) bool { return slices.Contains(own, p) })
-	if len(unfit) == 0 {
+	unsupported := slices.DeleteFunc(slices.Clone(nodes), func(p string) bool { return slices.Contains(own, p) })
+	if len(unsupported) == 0 {
 		return "", nil
 	}
 	advice := fmt.Sprintf("build it with --platform %q", strings.Join(nodes, ","))
-	if len(unfit) == len(nodes) {
+	if len(unsupported) == len(nodes) {
 		return "", fmt.Errorf("the image is for %.200q, and fits no node: %s", strings.Join(own, ","), advice)
 	}
-	return fmt.Sprintf("Warning: the image does not run on the nodes with %q: %s", strings.Join(unfit, ","), advice), nil
+	return fmt.Sprintf("Warning: the image does not run on the nodes with %q: %s", strings.Join(unsupported, ","), advice), nil
 }

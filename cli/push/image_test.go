@@ -100,7 +100,7 @@ func TestBadSources(t *testing.T) {
 		{good().put("manifest.json", "[{},{}]").tar(t), "several images"},
 		{good().put("manifest.json", `[{"Config":"\u001b"}]`).tar(t), `no file "\x1b"`},
 		{f.layout(f.image("amd64", plain, "a"), f.image("amd64", plain, "b")).tar(t), "several images"},
-		{f.layout(f.index()).tar(t), "names no image"},
+		{f.layout(f.index()).tar(t), "lists no image"},
 		{f.layout(f.index(files{}.image("arm64", plain))).tar(t), "has no file"},
 	} {
 		_, err := Open(t.Context(), fileWith(t, c.content))

@@ -1,7 +1,6 @@
 package push
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -33,7 +32,7 @@ func (b blob) descriptor() ociv1.Descriptor {
 
 func (b blob) reader() io.Reader { return io.NewSectionReader(b.content, 0, b.content.Size()) }
 
-// layer is the source's file until pack, which completes or replaces the blob.
+// layer is one layer of an image. Its blob starts as the source's file, until pack adds the digest or compresses it.
 type layer struct {
 	blob
 	diffID digest.Digest
@@ -49,7 +48,7 @@ func (img *Image) packLayers(ctx context.Context, out io.Writer) error {
 	return inParallel(ctx, slices.Collect(maps.Values(img.layers)), func(ctx context.Context, l *layer) error { return l.pack(ctx, img.tmp, m) })
 }
 
-// pack makes the blob compressed, with a known digest.
+// pack compresses the blob and computes its digest, where the source has not done so already.
 func (l *layer) pack(ctx context.Context, tmp string, m *meter) error {
 	head := make([]byte, 4)
 	n, _ := l.content.ReadAt(head, 0) // the next read has the same error
@@ -65,7 +64,8 @@ func (l *layer) pack(ctx context.Context, tmp string, m *meter) error {
 	return nil // the server verifies the digest
 }
 
-// compress must keep its settings: with others every layer gets a new digest, and is sent again.
+// compress writes the layer to a temporary file with zstd. Do not change the encoder's settings, or every layer would get
+// a new digest and be sent again.
 func (l *layer) compress(ctx context.Context, plain io.Reader, tmp string) (err error) {
 	if l.packed, err = os.CreateTemp(tmp, "layer-"); err != nil {
 		return err
@@ -76,15 +76,20 @@ func (l *layer) compress(ctx context.Context, plain io.Reader, tmp string) (err 
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(l.copyVerified(ctx, encoder, plain), encoder.Close()); err != nil {
-		return err
+	copyErr := l.copyVerified(ctx, encoder, plain)
+	closeErr := encoder.Close() // close the encoder even if the copy failed
+	if copyErr != nil {
+		return copyErr
+	}
+	if closeErr != nil {
+		return closeErr
 	}
 	size, err := l.packed.Seek(0, io.SeekCurrent)
 	l.blob = blob{ociv1.MediaTypeImageLayerZstd, sum.Digest(), io.NewSectionReader(l.packed, 0, size)}
 	return err
 }
 
-// hash finds the digest of a compressed layer in Docker's older form, which names only diff IDs.
+// hash finds the digest of a compressed layer in Docker's older format, which lists only diff IDs.
 func (l *layer) hash(ctx context.Context, compressed io.Reader) error {
 	sum := digest.SHA256.Digester()
 	plain, _, err := imagefile.Decompress(io.TeeReader(compressed, sum.Hash()))
@@ -97,7 +102,8 @@ func (l *layer) hash(ctx context.Context, compressed io.Reader) error {
 	return err
 }
 
-// copyVerified checks the diff ID. Otherwise a damaged layer would get a valid digest, and fail only on the nodes.
+// copyVerified copies a layer and checks its diff ID. Otherwise a damaged layer would get a valid digest,
+// and fail only on the nodes.
 func (l *layer) copyVerified(ctx context.Context, to io.Writer, plain io.Reader) error {
 	sum := digest.SHA256.Digester()
 	if err := imagefile.Copy(ctx, io.MultiWriter(to, sum.Hash()), plain, maxArchive); err != nil {

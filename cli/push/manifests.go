@@ -27,7 +27,8 @@ func (d document) blob() blob {
 
 func (d document) descriptor() ociv1.Descriptor { return d.blob().descriptor() }
 
-// writeManifests describes the packed layers. It keeps the source's documents while they are true, so that their digests stay.
+// writeManifests describes the packed layers. It reuses the source's manifests and index if they are still accurate,
+// so that their digests do not change.
 func (img *Image) writeManifests() error {
 	index := ociv1.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ociv1.MediaTypeImageIndex}
 	unchanged := img.index != nil

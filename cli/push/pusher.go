@@ -77,7 +77,7 @@ func (p *Pusher) Resolve(ctx context.Context, image images.Reference) (string, e
 	return cmp.Or(image.Digest, digest.FromBytes(data).String()), nil
 }
 
-// Push sends what the servers lack of an image, and sets the tag if to has one. It refuses an image that fits no node.
+// Push sends what the servers lack of an image, and sets the tag if to has one. It rejects an image that fits no node.
 func (p *Pusher) Push(ctx context.Context, img *Image, to images.Reference) (Result, error) {
 	if to.Digest != "" && to.Digest != img.Digest() {
 		return Result{}, fmt.Errorf("the image has the digest %s, not %.80q", img.Digest(), to.Digest)
@@ -92,9 +92,11 @@ func (p *Pusher) Push(ctx context.Context, img *Image, to images.Reference) (Res
 	for _, note := range img.notes {
 		fmt.Fprintln(p.progress, note)
 	}
-	if warning, err := img.fit(nodes); err != nil {
+	warning, err := img.checkPlatforms(nodes)
+	if err != nil {
 		return Result{}, err
-	} else if warning != "" {
+	}
+	if warning != "" {
 		fmt.Fprintln(p.progress, warning)
 	}
 	u := &upload{image: img, to: to, bar: progress.New(p.progress), sent: map[digest.Digest]bool{}}
@@ -113,7 +115,7 @@ func (p *Pusher) get(ctx context.Context, path string) (data []byte, err error) 
 	return data, err
 }
 
-// try calls attempt with one server after the other, until it succeeds or is refused.
+// try calls attempt with one server after the other, until it succeeds or fails permanently.
 func (p *Pusher) try(ctx context.Context, bar *progress.Bar, attempt func(server) error) error {
 	first := int(p.current.Load())
 	n := len(p.servers)
@@ -124,7 +126,7 @@ func (p *Pusher) try(ctx context.Context, bar *progress.Bar, attempt func(server
 		if wrapped, ok := errors.AsType[*url.Error](err); ok {
 			err = wrapped.Err // the URL of an upload tells a user nothing
 		}
-		// What a running server has said, such as that it has no leader, explains more than a server that cannot be reached.
+		// Prefer the error from a running server, such as "no leader", to that of an unreachable one. It explains more.
 		if cause == nil || !client.IsUnreachable(err) {
 			cause = fmt.Errorf("%s: %w", p.servers[at].url, err)
 		}

@@ -18,28 +18,29 @@ import (
 // ErrNotFound means that the servers have no such image or namespace.
 var ErrNotFound = errors.New("not found")
 
-var errOldServer = errors.New("the server is too old to keep images: run holt upgrade, or use holt image import on each node")
+var errOldServer = errors.New("the server is too old to store images: run holt upgrade, or use holt image import on each node")
 
-// refusal is a server's answer with an error.
-type refusal struct {
+// responseError is an error response from a server.
+type responseError struct {
 	status  int
 	code    transport.ErrorCode
 	message string
 }
 
-func (r refusal) Error() string { return r.message }
+func (r responseError) Error() string { return r.message }
 
-func (r refusal) Is(target error) bool {
+func (r responseError) Is(target error) bool {
 	return target == ErrNotFound && r.status == http.StatusNotFound
 }
 
-// answerError returns nil for a success.
-func answerError(resp *http.Response, body []byte) error {
+// errorFromResponse converts a response to an error. It returns nil for a success.
+func errorFromResponse(resp *http.Response, body []byte) error {
 	status := resp.StatusCode
 	if status < http.StatusMultipleChoices {
 		return nil
 	}
-	if (status == http.StatusNotFound || status == http.StatusForbidden) && resp.Header.Get("Docker-Distribution-Api-Version") == "" {
+	isRegistry := resp.Header.Get("Docker-Distribution-Api-Version") != ""
+	if !isRegistry && (status == http.StatusNotFound || status == http.StatusForbidden) {
 		return errOldServer
 	}
 	var answer struct {
@@ -48,14 +49,14 @@ func answerError(resp *http.Response, body []byte) error {
 	}
 	_ = json.Unmarshal(body, &answer) // a proxy may answer in any form
 	first := answer.Errors[0]
-	message := cmp.Or(first.Message, answer.Message, fmt.Sprintf("the server answers %d %s", status, http.StatusText(status)))
-	return refusal{status, first.Code, fielddiff.Printable(fmt.Sprintf("%.2000s", message))}
+	message := cmp.Or(first.Message, answer.Message, fmt.Sprintf("the server responded with %d %s", status, http.StatusText(status)))
+	return responseError{status, first.Code, fielddiff.Printable(fmt.Sprintf("%.2000s", message))}
 }
 
 // isFinal reports whether another attempt would fail in the same way.
 func isFinal(err error) bool {
-	if r, ok := errors.AsType[refusal](err); ok {
-		// A restart loses an upload, and a collection may remove a blob before its manifest arrives.
+	if r, ok := errors.AsType[responseError](err); ok {
+		// A restart loses an upload, and garbage collection may remove a blob before its manifest arrives. A retry fixes both.
 		return !isTemporary(r.status) && r.code != transport.BlobUploadUnknownErrorCode && r.code != transport.ManifestBlobUnknownErrorCode
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
@@ -64,6 +65,11 @@ func isFinal(err error) bool {
 }
 
 func isTemporary(status int) bool {
-	return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests ||
-		status >= http.StatusInternalServerError && status != http.StatusInsufficientStorage
+	switch status {
+	case http.StatusRequestTimeout, http.StatusTooManyRequests:
+		return true
+	case http.StatusInsufficientStorage:
+		return false
+	}
+	return status >= http.StatusInternalServerError
 }

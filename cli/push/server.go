@@ -2,7 +2,6 @@ package push
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -38,23 +37,25 @@ func (s server) ask(ctx context.Context, method, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return body, answerError(resp, body)
+	return body, errorFromResponse(resp, body)
 }
 
-// RoundTrip turns refusals into errors, but for the 404 of a HEAD, which the library expects.
+// RoundTrip turns error responses into errors, except for the 404 of a HEAD, which the library expects.
 func (s server) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, body, err := s.exchange(req)
 	if err != nil {
 		return nil, err
 	}
-	if err := answerError(resp, body); err != nil && (req.Method != http.MethodHead || !errors.Is(err, ErrNotFound)) {
+	err = errorFromResponse(resp, body)
+	isMissingBlob := req.Method == http.MethodHead && errors.Is(err, ErrNotFound)
+	if err != nil && !isMissingBlob {
 		return nil, err
 	}
 	resp.Body = io.NopCloser(bytes.NewReader(body))
 	return resp, nil
 }
 
-// exchange sends a request and reads the whole answer. A slow upload may take any time, as long as it moves.
+// exchange sends a request and reads the whole answer. A slow upload may take any time, as long as it makes progress.
 func (s server) exchange(req *http.Request) (*http.Response, []byte, error) {
 	timeout := stallTimeout
 	if req.Method == http.MethodPut {
@@ -70,11 +71,15 @@ func (s server) exchange(req *http.Request) (*http.Response, []byte, error) {
 	}
 	resp, err := s.transport.RoundTrip(req)
 	if err != nil {
-		return nil, nil, cmp.Or(context.Cause(ctx), err)
+		if cause := context.Cause(ctx); cause != nil { // such as errStalled
+			return nil, nil, cause
+		}
+		return nil, nil, err
 	}
 	defer resp.Body.Close()
 	if req.Method == http.MethodHead && !isTemporary(resp.StatusCode) && resp.StatusCode != http.StatusOK {
-		resp.StatusCode = http.StatusNotFound // this refusal has no message, but the refusal of the upload has one
+		// A response to HEAD has no message. Treat the blob as missing, so that the upload gets the error with its message.
+		resp.StatusCode = http.StatusNotFound
 	}
 	var body bytes.Buffer
 	err = imagefile.Copy(ctx, &body, resp.Body, imagefile.MaxMetadata)

@@ -23,7 +23,7 @@ type Source struct {
 	Progress io.Writer
 }
 
-// open may write into tmp.
+// open opens the source as an archive. It may write files into the directory tmp.
 func (s Source) open(ctx context.Context, tmp string) (a *imagefile.Archive, err error) {
 	path := s.Name
 	if s.Engine != (engine.Engine{}) {
@@ -38,13 +38,14 @@ func (s Source) open(ctx context.Context, tmp string) (a *imagefile.Archive, err
 		}
 		defer file.Close()
 	}
-	switch info, err := file.Stat(); {
+	info, err := file.Stat()
+	switch {
 	case err != nil:
 		return nil, err
 	case info.IsDir():
 		return imagefile.OpenFolder(path)
 	case info.Mode()&os.ModeCharDevice != 0:
-		return nil, errors.New("it is a terminal or a device: pipe an archive into the command, or name a file")
+		return nil, errors.New("it is a terminal or a device: pipe an archive into the command, or specify a file")
 	case path == "-" || !info.Mode().IsRegular():
 		path = filepath.Join(tmp, "piped")
 		if err := spool(ctx, file, path); err != nil {
@@ -54,7 +55,7 @@ func (s Source) open(ctx context.Context, tmp string) (a *imagefile.Archive, err
 	return imagefile.OpenTar(ctx, path, tmp, maxArchive)
 }
 
-// spool copies a pipe to a file. It returns when ctx ends, although the read of a silent pipe goes on.
+// spool copies a pipe to a file. It returns when ctx is canceled, even if a read from the pipe is still blocked.
 func spool(ctx context.Context, pipe io.Reader, path string) error {
 	file, err := os.Create(path)
 	if err != nil {

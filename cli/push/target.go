@@ -9,8 +9,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/images"
 )
 
-// Target reads NAME[:TAG], or the whole name for a pod. The namespace is the user's choice, and may be empty.
-// The fallback counts if neither the user nor the name has a namespace.
+// Target parses NAME[:TAG], or the full image name that a pod would use. namespace is the user's choice, and may be empty.
+// fallback applies if neither the user nor the name specifies a namespace.
 func Target(name, namespace, fallback string) (to images.Reference, err error) {
 	if strings.Contains(name, "@") {
 		return to, errors.New("a push sets a tag, not a digest: give NAME[:TAG] after the source")

@@ -22,7 +22,7 @@ const (
 	maxLayers = 512
 )
 
-var errSeveral = errors.New("it holds several images: save only one image into an archive")
+var errSeveralImages = errors.New("it holds several images: save only one image into an archive")
 
 // variant is the image for one platform.
 type variant struct {
@@ -43,7 +43,7 @@ func (img *Image) readVariants() error {
 	case len(entries) > 0:
 		return img.readLayout(entries)
 	case len(docker) > 1:
-		return errSeveral
+		return errSeveralImages
 	}
 	img.name = cmp.Or(docker[0].RepoTags...)
 	config, err := img.archive.Read(docker[0].Config)
@@ -59,7 +59,7 @@ func (img *Image) readLayout(entries []ociv1.Descriptor) error {
 	for i, d := range entries {
 		img.name = imagefile.Name(entries[0])
 		if i > 0 && (d.Platform == nil || imagefile.Name(d) != img.name) {
-			return errSeveral
+			return errSeveralImages
 		}
 	}
 	if len(entries) != 1 {
@@ -88,13 +88,13 @@ func (img *Image) withoutAttestations(entries []ociv1.Descriptor) []ociv1.Descri
 	return kept
 }
 
-// readPlatforms skips the platforms whose files are absent. Docker's index also names the platforms that it has not pulled.
+// readPlatforms skips the platforms whose files are absent. Docker's index also lists the platforms that it has not pulled.
 func (img *Image) readPlatforms(entries []ociv1.Descriptor) error {
 	if len(entries) > maxEntries {
 		return fmt.Errorf("%w: more than %d entries in an index", imagefile.ErrTooLarge, maxEntries)
 	}
 	var absent []string
-	reason := errors.New("its index names no image")
+	reason := errors.New("its index lists no image")
 	for _, d := range entries {
 		if err := img.readPlatform(d); errors.Is(err, imagefile.ErrNoFile) && d.Platform != nil {
 			absent = append(absent, platformName(*d.Platform))
@@ -130,7 +130,7 @@ func (img *Image) readPlatform(d ociv1.Descriptor) error {
 		return err
 	}
 	if isIndex {
-		return errSeveral
+		return errSeveralImages
 	}
 	config, err := img.archive.ReadBlob(m.Config)
 	if err != nil {
@@ -150,7 +150,8 @@ func (img *Image) readPlatform(d ociv1.Descriptor) error {
 // addVariant completes v from its configuration and the files of its layers. After an error the image is unchanged.
 func (img *Image) addVariant(v *variant, config []byte, files []string) error {
 	c := ociv1.Image{Platform: v.platform}
-	switch err := json.Unmarshal(config, &c); {
+	err := json.Unmarshal(config, &c)
+	switch {
 	case err != nil:
 		return fmt.Errorf("%w: configuration: %w", imagefile.ErrCorrupt, err)
 	case len(files) > maxLayers:
@@ -158,7 +159,7 @@ func (img *Image) addVariant(v *variant, config []byte, files []string) error {
 	case len(files) != len(c.RootFS.DiffIDs):
 		return fmt.Errorf("%w: %d layers in the manifest, %d in the configuration", imagefile.ErrCorrupt, len(files), len(c.RootFS.DiffIDs))
 	case slices.ContainsFunc(img.variants, func(o *variant) bool { return platformName(o.platform) == platformName(c.Platform) }):
-		return errSeveral
+		return errSeveralImages
 	}
 	v.platform = c.Platform
 	v.config = document{ociv1.MediaTypeImageConfig, config}

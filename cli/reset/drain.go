@@ -31,9 +31,10 @@ func (c *cluster) planDrain(ctx context.Context, p *plan, cert *x509.Certificate
 	if err := c.api.Get(ctx, nodes, "", name, &node); err != nil {
 		return ignoreNotFound(err)
 	}
-	if !slices.ContainsFunc(node.Status.Addresses, func(a corev1.NodeAddress) bool {
+	isThisMachine := slices.ContainsFunc(node.Status.Addresses, func(a corev1.NodeAddress) bool {
 		return a.Type == corev1.NodeInternalIP && cert.VerifyHostname(a.Address) == nil
-	}) {
+	})
+	if !isThisMachine {
 		p.keep("node %s: it has the address of another machine", name)
 		return nil
 	}
@@ -43,7 +44,7 @@ func (c *cluster) planDrain(ctx context.Context, p *plan, cert *x509.Certificate
 	}
 	if !c.admin {
 		if len(running) > 0 {
-			p.refuse("a node may not drain itself: give an administrator's --kubeconfig, or first run kubectl drain %s --ignore-daemonsets", name)
+			p.addObjection("a node may not drain itself: pass an administrator's --kubeconfig, or first run kubectl drain %s --ignore-daemonsets", name)
 		}
 		p.keep("node %s: a node may not delete itself; afterwards run kubectl delete node %s", name, name)
 		return nil
@@ -66,24 +67,25 @@ func (c *cluster) planDrain(ctx context.Context, p *plan, cert *x509.Certificate
 	return nil
 }
 
-// podsToEvict leaves out ended pods, and the pods that would come back to the node.
+// podsToEvict returns the node's pods, except finished pods, and DaemonSet and static pods, which would only come back.
 func (c *cluster) podsToEvict(ctx context.Context, node string) ([]corev1.Pod, error) {
 	var l corev1.PodList
 	err := c.api.Do(ctx, client.Request{Method: http.MethodGet, Path: "/api/v1/pods", Query: "fieldSelector=spec.nodeName%3D" + node}, &l)
 	return slices.DeleteFunc(l.Items, func(pod corev1.Pod) bool {
 		owner := metav1.GetControllerOf(&pod)
-		return owner != nil && owner.Kind == "DaemonSet" || pod.Annotations[corev1.MirrorPodAnnotationKey] != "" ||
-			podrules.HasEnded(&pod)
+		isDaemon := owner != nil && owner.Kind == "DaemonSet"
+		isStatic := pod.Annotations[corev1.MirrorPodAnnotationKey] != ""
+		return isDaemon || isStatic || podrules.HasEnded(&pod)
 	}), err
 }
 
-// drain cordons the node and evicts its pods. The error names the pods that still run.
+// drain cordons the node and evicts its pods. The error lists the pods that are still running.
 func (c *cluster) drain(ctx context.Context) error {
 	if err := c.api.Patch(ctx, nodes, "", c.node, "", types.MergePatchType, []byte(`{"spec":{"unschedulable":true}}`), &corev1.Node{}); err != nil {
 		return ignoreNotFound(err)
 	}
-	running, left := c.podsToEvict(ctx, c.node)
-	agentRuns := len(machine.PIDs(machine.Agent)) > 0 // without an agent an evicted pod never ends
+	running, failures := c.podsToEvict(ctx, c.node)
+	agentRuns := len(machine.PIDs(machine.Agent)) > 0 // without an agent an evicted pod never terminates, so do not wait for it
 	for _, pod := range running {
 		var err error
 		if pod.DeletionTimestamp == nil {
@@ -95,16 +97,17 @@ func (c *cluster) drain(ctx context.Context) error {
 				}}, nil)
 		}
 		if err == nil && agentRuns {
-			err = errors.New("it has not ended yet")
+			err = errors.New("it is still terminating")
 		}
 		if ignoreNotFound(err) != nil {
-			left = errors.Join(left, fmt.Errorf("pod %s/%s: %w", pod.Namespace, pod.Name, err))
+			failures = errors.Join(failures, fmt.Errorf("pod %s/%s: %w", pod.Namespace, pod.Name, err))
 		}
 	}
-	return left
+	return failures
 }
 
-// planNodeDeletion comes after the agent's end, because a running agent registers its Node again.
+// planNodeDeletion adds the step that deletes the Node. It must come after the agent has stopped, because a running agent
+// would register its Node again.
 func (c *cluster) planNodeDeletion(p *plan) {
 	if c.node == "" {
 		return

@@ -18,8 +18,8 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// What Holt makes in its folders, in the order of removal. A pattern covers all below its matches, and their halves
-// (NAME.new). A final slash marks a folder that goes only if it is empty.
+// These lists are what Holt creates in its directories, in the order of removal. A pattern also covers everything below its
+// matches, and half-written files (NAME.new). A trailing slash marks a directory that is removed only if it is empty.
 var (
 	runContent   = []string{"pods", diskImagePattern, "drbd/calls", "drbd/devices", "images/control.sock", "shutdown/socket", "boot", kernel.ForwardingFile}
 	agentContent = []string{"tls/identity.pem", "pods", volumePattern, "volumes/.transfers", diskImagePattern, drbd.HandlerName, "logs/*_*_*", "bin/holt-shim*",
@@ -33,15 +33,18 @@ var (
 
 const (
 	volumePattern = "volumes/pvc-*"
-	// diskImages has the files of sized and replicated volumes in the data folder, and their mounts in the run folder.
+	// diskImages has the files of sized and replicated volumes in the data directory, and their mounts in the run directory.
 	diskImages       = "diskimages"
 	diskImagePattern = diskImages + "/*"
 )
 
-// checkDataFolder fails if the folder belongs to the other role, or to a process that the reset would not stop.
-func checkDataFolder(r machine.Role) error {
-	if _, cert, err := r.Identity(); err == nil && slices.Contains(cert.Subject.Organization, pki.ServersGroup) != (r.Name == machine.Server) {
-		return fmt.Errorf("%s belongs to %s: correct --%s-data-dir", r.Path(""), cert.Subject.CommonName, r.Name)
+// checkDataDir fails if the directory belongs to the other role, or to a process that the reset would not stop.
+func checkDataDir(r machine.Role) error {
+	if _, cert, err := r.Identity(); err == nil {
+		isServerCert := slices.Contains(cert.Subject.Organization, pki.ServersGroup)
+		if isServerCert != (r.Name == machine.Server) {
+			return fmt.Errorf("%s belongs to %s: correct --%s-data-dir", r.Path(""), cert.Subject.CommonName, r.Name)
+		}
 	}
 	if r.PID == 0 && tryLock(r) != nil && len(machine.PIDs(r.Name)) == 0 {
 		return fmt.Errorf("%s is in use or read-only, and no %s runs in this network namespace: check --%[2]s-data-dir", r.Path(""), r.Name)
@@ -49,7 +52,7 @@ func checkDataFolder(r machine.Role) error {
 	return nil
 }
 
-// tryLock fails if a process keeps the data folder, such as a host of a local cluster.
+// tryLock fails if a process holds the lock of the data directory, such as a host of a local cluster.
 func tryLock(r machine.Role) error {
 	if !isFile(r.Path("lock")) {
 		return nil
@@ -61,24 +64,24 @@ func tryLock(r machine.Role) error {
 	return err
 }
 
-func planFolders(p *plan, m machine.Machine, notes map[string]string) error {
+func planDirectories(p *plan, m machine.Machine, notes map[string]string) error {
 	taken, err := planNodePaths(p, m.Agent)
 	if run := m.Agent.Settings["run-dir"]; isFile(filepath.Join(run, "boot")) || isFile(filepath.Join(run, kernel.ForwardingFile)) {
-		err = errors.Join(err, planFolder(p, "Delete the agent's run folder", folder{dir: run, content: runContent}, nil))
+		err = errors.Join(err, planDirectory(p, "Delete the agent's run directory", directory{dir: run, content: runContent}, nil))
 	}
 	for _, r := range []machine.Role{m.Agent, m.Server} {
 		content := agentContent
 		if r.Name == machine.Server {
 			content = serverContent
 		}
-		if !isFile(r.Path("lock")) { // Holt makes this file first, so the folder's content is not Holt's
+		if !isFile(r.Path("lock")) { // Holt creates this file first, so without it nothing here belongs to Holt
 			content = nil
 		}
-		err = errors.Join(err, planFolder(p, "Delete the "+r.Name+"'s data", folder{dir: r.Path(""), content: content, others: taken}, notes))
+		err = errors.Join(err, planDirectory(p, "Delete the "+r.Name+"'s data", directory{dir: r.Path(""), content: content, others: taken}, notes))
 	}
 	for _, key := range []string{"keyring", "snapshot-dir", "audit-log-path"} {
 		if path := m.Server.Settings[key]; machine.Exists(path) && !within(m.Server.Path(""), path) {
-			p.keep("%s: --%s is outside the data folder", path, key)
+			p.keep("%s: --%s is outside the data directory", path, key)
 		}
 	}
 	return err
@@ -89,11 +92,13 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-func planFolder(p *plan, title string, f folder, notes map[string]string) error {
+// planDirectory adds the step that deletes Holt's content from a directory, and lists everything else in it as kept.
+// notes describes volumes, by name.
+func planDirectory(p *plan, title string, f directory, notes map[string]string) error {
 	if f.dir == "" {
 		return nil
 	}
-	_, noLink := os.Readlink(filepath.Clean(f.dir))
+	_, readlinkErr := os.Readlink(filepath.Clean(f.dir))
 	dir, err := filepath.EvalSymlinks(f.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -102,13 +107,13 @@ func planFolder(p *plan, title string, f folder, notes map[string]string) error 
 		return err
 	}
 	f.dir = dir
-	f.linked = noLink == nil
+	f.linked = readlinkErr == nil
 	found, err := f.survey()
 	if err != nil {
 		return err
 	}
 	for _, name := range found.foreign {
-		reason := "Holt has not made it"
+		reason := "Holt did not create it"
 		if matches(keptKeysPattern, name) {
 			reason = keptKeysReason
 		}

@@ -20,16 +20,16 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 )
 
-// clusterTimeout bounds the questions to the cluster, and each change of it.
+// clusterTimeout limits the time to query the cluster for the plan, and the time for each change to the cluster.
 const clusterTimeout = 30 * time.Second
 
-var errOtherCluster = errors.New("the kubeconfig belongs to another cluster than this machine: give the right one with --kubeconfig")
+var errOtherCluster = errors.New("the kubeconfig and this machine belong to different clusters: pass the right one with --kubeconfig")
 
 // cluster is the cluster that the machine leaves.
 type cluster struct {
 	api     *client.Client
 	admin   bool
-	removal []step            // of the server, if it is a member
+	removal []step            // removes the server from the cluster, if it is a member
 	node    string            // the Node to delete, if any
 	notes   map[string]string // what is known of each volume, by its name
 }
@@ -40,22 +40,24 @@ func (c *cluster) close() {
 	}
 }
 
-// planLeaving adds the drain and prepares the server's removal. It notes the reasons against them.
+// planLeaving adds the drain and prepares the server's removal. If either is unsafe or impossible, it adds
+// an objection to the plan.
 func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	c := &cluster{notes: map[string]string{}}
 	hasState := machine.Exists(m.Server.Path("raft"))
-	switch err := c.plan(ctx, p, m, o, hasState); {
+	err := c.plan(ctx, p, m, o, hasState)
+	switch {
 	case errors.Is(err, errOtherCluster):
 		c.close()
 		return nil, err
 	case apierrors.IsForbidden(err), apierrors.IsUnauthorized(err):
-		p.refuse("the cluster refuses the credentials (%v): give a server's admin.kubeconfig with --kubeconfig", err)
+		p.addObjection("the cluster rejected the credentials (%v): pass a server's admin.kubeconfig with --kubeconfig", err)
 	case err != nil && hasState:
-		p.refuse("the cluster cannot be asked (%v), so this server may have the last copy of the state: start the servers", err)
+		p.addObjection("cannot query the cluster (%v), so this server may have the last copy of the state: start the servers", err)
 	case err != nil:
-		p.refuse("the cluster cannot be asked (%v), so this node cannot be drained: start the servers", err)
+		p.addObjection("cannot query the cluster (%v), so this node cannot be drained: start the servers", err)
 	}
 	return c, nil
 }
@@ -75,17 +77,18 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 			return err
 		}
 	}
-	if hasNode {
-		var cert *x509.Certificate
-		cert, err = c.certificate(ctx, m.Agent)
-		if err == nil {
-			c.readVolumes(ctx, machine.NameIn(cert))
-		}
-		if err == nil && !last { // the cluster ends with its last server
-			err = c.planDrain(ctx, p, cert, o.DrainTimeout)
-		}
+	if !hasNode {
+		return nil
 	}
-	return err
+	cert, err := c.certificate(ctx, m.Agent)
+	if err != nil {
+		return err
+	}
+	c.readVolumes(ctx, machine.NameIn(cert))
+	if last { // the cluster goes away with its last server, so a drain is pointless
+		return nil
+	}
+	return c.planDrain(ctx, p, cert, o.DrainTimeout)
 }
 
 // certificate returns the role's certificate, if this cluster has issued it. Another cluster may use the same names.
@@ -106,6 +109,8 @@ func (c *cluster) members(ctx context.Context) (l memberapi.MemberList, err erro
 	return l, err
 }
 
+// planRemoval returns the step that removes the server from the cluster. There is no step if the server is not a member,
+// or if it is the last voter, in which case last is true.
 func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role, force bool) (removal []step, last bool, err error) {
 	cert, err := c.certificate(ctx, server)
 	if err != nil {
@@ -116,7 +121,7 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 		return nil, false, err
 	}
 	if l.Leader == "" {
-		return nil, false, errors.New("no server leads")
+		return nil, false, errors.New("the cluster has no leader")
 	}
 	name := machine.NameIn(cert)
 	// A machine that has replaced this one may have its name.
@@ -129,11 +134,11 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 	}
 	voters, alive := otherVoters(l, name)
 	if voters == 0 {
-		p.refuse("%s has the last copy of the cluster's state: keep a copy with holt snapshot save and holt keys export", name)
+		p.addObjection("%s has the last copy of the cluster's state: keep a copy with holt snapshot save and holt keys export", name)
 		return nil, true, nil
 	}
 	if alive <= voters/2 {
-		p.refuse("the majority would be lost, as only %d of the %d other voters answer: start them, or use holt member remove", alive, voters)
+		p.addObjection("the majority would be lost, because only %d of the %d other voters are reachable: start them, or use holt member remove", alive, voters)
 	}
 	var others []string
 	for _, s := range l.Members {
@@ -142,14 +147,23 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 		}
 	}
 	remove := func(ctx context.Context) error {
-		c.api.SetServers(others) // this server ends with its removal
-		if l, err := c.members(ctx); err != nil || !slices.ContainsFunc(l.Members, isSelf) {
+		c.api.SetServers(others) // this server exits as soon as it is removed
+		current, err := c.members(ctx)
+		if err != nil {
 			return err
+		}
+		if !slices.ContainsFunc(current.Members, isSelf) {
+			return nil // already removed
 		}
 		return c.api.Do(ctx, client.Request{Method: http.MethodDelete, Path: join.PathMembers + "/" + name, Query: fmt.Sprint("force=", force)}, nil)
 	}
-	return []step{{title: "Leave the servers", items: []string{fmt.Sprintf("server %s (voters afterwards: %d)", name, voters)}, forcible: true,
-		run: func(ctx context.Context) error { return retry(ctx, clusterTimeout, remove) }}}, false, nil
+	leave := step{
+		title:    "Leave the servers",
+		items:    []string{fmt.Sprintf("server %s (voters afterwards: %d)", name, voters)},
+		forcible: true,
+		run:      func(ctx context.Context) error { return retry(ctx, clusterTimeout, remove) },
+	}
+	return []step{leave}, false, nil
 }
 
 func otherVoters(l memberapi.MemberList, name string) (voters, alive int) {

@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/kernel"
 )
 
-// virtualIPLifetime is the most seconds that a virtual IP is valid. An address that lasts longer is the machine's own.
+// virtualIPLifetime is the longest lifetime of a virtual IP, in seconds. An address that lives longer is the machine's own.
 const virtualIPLifetime = 3
 
 type networkPart struct {
@@ -36,7 +36,7 @@ func planNetwork(p *plan, m machine.Machine) error {
 		items = append(items, part.name)
 	}
 	p.add("Remove from the network", slices.Compact(items), func(context.Context) error {
-		n, failures := machine.ReadNetwork() // the drain has changed it
+		n, failures := machine.ReadNetwork() // read it again, because the drain has changed it
 		for _, part := range networkParts(n, m) {
 			err := part.remove()
 			gone := slices.ContainsFunc([]error{unix.ENOENT, unix.ESRCH, unix.ENODEV, unix.EADDRNOTAVAIL}, func(e error) bool { return errors.Is(err, e) })

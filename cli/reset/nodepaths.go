@@ -10,11 +10,11 @@ import (
 	"github.com/holt-project/holt/cli/machine"
 )
 
-// stagedVolumes is the part of the kubelet folder in which drivers mount a volume once for all pods.
+// stagedVolumes is the part of the kubelet directory in which drivers mount a volume once for all pods.
 const stagedVolumes = "plugins/kubernetes.io"
 
-// planNodePaths adds the removal of Holt's part of /var/lib/kubelet and /var/log. It returns the paths in the data folder that
-// it takes care of. Its steps need the data folder, so they come first.
+// planNodePaths adds the removal of Holt's part of /var/lib/kubelet and /var/log. It returns the paths in the data
+// directory that its steps remove. These steps read the data directory, so they must run before it is deleted.
 func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 	dataDir := agent.Path("")
 	if !isFile(agent.Path("lock")) {
@@ -29,28 +29,28 @@ func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 	}
 	p.add("Delete the logs of Holt's pods", []string{paths.PodLogs(), paths.ContainerLogs()},
 		func(ctx context.Context) error { return removeLogs(ctx, paths, dataDir) })
-	real, err := filepath.EvalSymlinks(dataDir)
+	resolvedDataDir, err := filepath.EvalSymlinks(dataDir)
 	own := nodepaths.Paths{}.OrBelow(dataDir)
 	for _, f := range nodepaths.Folders() {
 		if f.Of(paths) == f.Of(own) {
-			taken = append(taken, f.Of(nodepaths.Paths{}.OrBelow(real)))
+			taken = append(taken, f.Of(nodepaths.Paths{}.OrBelow(resolvedDataDir)))
 		}
 	}
-	if target, _ := os.Readlink(agent.Path(nodepaths.ReleasedLogs)); target == paths.PodLogs() { // a folder has no target
-		taken = append(taken, filepath.Join(real, nodepaths.ReleasedLogs))
+	if target, _ := os.Readlink(agent.Path(nodepaths.ReleasedLogs)); target == paths.PodLogs() { // a directory has no target
+		taken = append(taken, filepath.Join(resolvedDataDir, nodepaths.ReleasedLogs))
 	}
 	return taken, err
 }
 
 func planKubelet(p *plan, paths nodepaths.Paths, dataDir string) error {
 	const title = "Unmount and delete the pods' volumes, without the data on disks and servers"
-	f := folder{dir: paths.Kubelet}
+	f := directory{dir: paths.Kubelet}
 	if paths.HasOwnKubelet(dataDir) {
 		f.content = []string{"pods", stagedVolumes, "plugins_registry", "device-plugins", "pod-resources", "cdi", nodepaths.Mark}
 		f.unshare = paths.Unshare
-		return planFolder(p, title, f, nil)
+		return planDirectory(p, title, f, nil)
 	}
-	// A kubelet has come since, and shares the folders and the mount.
+	// A kubelet was installed after Holt, and shares the directories and the mount. Remove only Holt's own pods.
 	pods, err := os.ReadDir(filepath.Join(dataDir, "pods"))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -59,7 +59,7 @@ func planKubelet(p *plan, paths nodepaths.Paths, dataDir string) error {
 		f.content = append(f.content, "pods/"+pod.Name())
 	}
 	f.content = append(f.content, nodepaths.Mark)
-	return planFolder(p, title, f, nil)
+	return planDirectory(p, title, f, nil)
 }
 
 func removeLogs(ctx context.Context, paths nodepaths.Paths, dataDir string) error {

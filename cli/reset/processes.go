@@ -21,7 +21,7 @@ import (
 	"github.com/holt-project/holt/cli/machine"
 )
 
-// stopTimeout is how long processes may take to end, as in the unit.
+// stopTimeout is how long processes may take to exit. It matches the systemd unit.
 const stopTimeout = 90 * time.Second
 
 func planStop(p *plan, m machine.Machine) {
@@ -57,10 +57,10 @@ func planShutdown(p *plan, r machine.Role) {
 	if r.PID == 0 {
 		return
 	}
-	p.add("End within their grace period", []string{"all pods that are left"}, func(ctx context.Context) error {
+	p.add("Stop within their grace period", []string{"all pods that are left"}, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()
-		_ = shutdown.Ask(ctx, r.Settings["run-dir"]) // after a failure the pods are killed
+		_ = shutdown.Ask(ctx, r.Settings["run-dir"]) // if this fails, a later step kills the pods
 		return nil
 	})
 }
@@ -68,14 +68,14 @@ func planShutdown(p *plan, r machine.Role) {
 func stop(ctx context.Context, r machine.Role) error {
 	ended := func(context.Context) error {
 		if pids := machine.PIDs(r.Name); len(pids) > 0 {
-			return fmt.Errorf("holt %s still runs as process %d: stop the service that starts it", r.Name, pids[0])
+			return fmt.Errorf("holt %s is still running as process %d: stop the service that starts it", r.Name, pids[0])
 		}
 		return nil
 	}
 	var err error
 	for _, signal := range []unix.Signal{unix.SIGTERM, unix.SIGKILL} {
 		for _, pid := range machine.PIDs(r.Name) {
-			_ = unix.Kill(pid, signal) // it may have ended
+			_ = unix.Kill(pid, signal) // it may have exited already
 		}
 		err = retry(ctx, stopTimeout, ended)
 		if err == nil || ctx.Err() != nil {
@@ -88,7 +88,7 @@ func stop(ctx context.Context, r machine.Role) error {
 	return retry(ctx, 10*time.Second, func(context.Context) error { return tryLock(r) })
 }
 
-// planPods adds the end of all containers and shims. Other cgroups below the agent's root stay.
+// planPods adds the step that kills all containers and shims. Other cgroups below the agent's root stay.
 func planPods(p *plan, r machine.Role) error {
 	root := r.Settings["cgroup-root"]
 	hierarchies, err := mountinfo.GetMounts(mountinfo.FSTypeFilter("cgroup", "cgroup2"))
@@ -98,7 +98,7 @@ func planPods(p *plan, r machine.Role) error {
 	exists := func(path string) bool {
 		return slices.ContainsFunc(hierarchies, func(h *mountinfo.Info) bool { return machine.Exists(filepath.Join(h.Mountpoint, path)) })
 	}
-	if sites := agent.SitesCgroup(root); exists(sites) { // a killed agent leaves it
+	if sites := agent.SitesCgroup(root); exists(sites) { // left behind if the agent was killed
 		p.add("Remove the cgroup of sites", []string{sites}, func(ctx context.Context) error { return removeGroup(ctx, sites) })
 	}
 	if !exists(root) {
@@ -111,6 +111,8 @@ func planPods(p *plan, r machine.Role) error {
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()
 		groups, err := podGroups(r, parents)
+		// Send the kill before calling AbandonFrozen. It unblocks the pods' pending writes, and a pod that is still running
+		// would take those for committed.
 		for _, g := range groups {
 			err = errors.Join(err, g.SendKill())
 		}
@@ -160,7 +162,8 @@ func podGroups(r machine.Role, parents []string) ([]*cgroup.Group, error) {
 		}
 		for _, name := range names {
 			uid, ok := strings.CutPrefix(name, "pod") // a static pod may choose its UID
-			if ofPod.MatchString(name) || ok && uid != "" && machine.Exists(r.Path("pods/"+uid)) {
+			hasPodDir := ok && uid != "" && machine.Exists(r.Path("pods/"+uid))
+			if ofPod.MatchString(name) || hasPodDir {
 				groups = append(groups, parent.Child(name))
 			}
 		}

@@ -28,14 +28,14 @@ type step struct {
 	title string
 	items []string
 	run   func(context.Context) error
-	// forcible steps need the cluster. With --force their failure does not end the reset.
+	// forcible steps need the cluster. With --force, the reset continues if they fail.
 	forcible bool
 }
 
 type plan struct {
-	steps    []step
-	kept     []string // the things that stay, each with its reason
-	refusals []string // objections that only --force overrides
+	steps      []step
+	kept       []string // the things that stay, each with its reason
+	objections []string // objections that only --force overrides
 }
 
 // add adds a step, unless it has no items.
@@ -49,17 +49,17 @@ func (p *plan) keep(format string, args ...any) {
 	p.kept = append(p.kept, fmt.Sprintf(format, args...))
 }
 
-func (p *plan) refuse(format string, args ...any) {
-	p.refusals = append(p.refusals, fmt.Sprintf(format, args...))
+func (p *plan) addObjection(format string, args ...any) {
+	p.objections = append(p.objections, fmt.Sprintf(format, args...))
 }
 
 // Run resets the machine.
 func Run(ctx context.Context, m machine.Machine, o Options) error {
-	if err := errors.Join(m.Server.Err, m.Agent.Err, checkDataFolder(m.Server), checkDataFolder(m.Agent)); err != nil {
-		return fmt.Errorf("nothing is removed, because Holt's folders are not certain: %w", err)
+	if err := errors.Join(m.Server.Err, m.Agent.Err, checkDataDir(m.Server), checkDataDir(m.Agent)); err != nil {
+		return fmt.Errorf("nothing was removed, because Holt's directories could not be determined: %w", err)
 	}
 	if m.Agent.Present && (m.Agent.Settings["run-dir"] == "" || m.Agent.Settings["cgroup-root"] == "") {
-		return errors.New("the defaults belong to another network namespace: give --run-dir and --cgroup-root too")
+		return errors.New("the defaults belong to another network namespace: pass --run-dir and --cgroup-root too")
 	}
 	var p plan
 	c, err := planLeaving(ctx, &p, m, o)
@@ -67,18 +67,19 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 		return err
 	}
 	defer c.close()
-	planShutdown(&p, m.Agent) // the agent of a server ends with the removal
+	planShutdown(&p, m.Agent) // comes first, because removing a server also stops its agent
 	p.steps = append(p.steps, c.removal...)
 	planStop(&p, m)
 	c.planNodeDeletion(&p)
-	// Only a member is sure to share its keys with the others. With --force all members can be reset at once.
+	// Keep a copy of the keys unless other servers are certain to have them. That is true only if this server leaves a
+	// cluster as a member, and not with --force, which allows all members to be reset at once.
 	if c.removal == nil || o.Force {
 		if err := planKeys(&p, m.Server); err != nil {
 			return err
 		}
 	}
 	planThaw(&p, m.Agent)
-	if err := errors.Join(planPods(&p, m.Agent), planNetwork(&p, m), planFolders(&p, m, c.notes)); err != nil {
+	if err := errors.Join(planPods(&p, m.Agent), planNetwork(&p, m), planDirectories(&p, m, c.notes)); err != nil {
 		return err
 	}
 	if m.Main {
@@ -88,18 +89,18 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 	} else if machine.Exists(machine.ConfigDir) {
 		p.keep("%s and the installed files: they belong to the network namespace of process 1", machine.ConfigDir)
 	}
-	return p.carryOut(ctx, o, repeatCommand(m, o))
+	return p.execute(ctx, o, repeatCommand(m, o))
 }
 
-func (p *plan) carryOut(ctx context.Context, o Options, repeat string) error {
+func (p *plan) execute(ctx context.Context, o Options, repeat string) error {
 	for _, s := range p.steps {
 		printList(o.Out, s.title, s.items)
 	}
 	printList(o.Out, "Keep", p.kept)
-	if len(p.refusals) > 0 && !o.Force {
-		return fmt.Errorf("nothing is changed: %s; --force resets the machine anyway", strings.Join(p.refusals, "; "))
+	if len(p.objections) > 0 && !o.Force {
+		return fmt.Errorf("nothing was changed: %s; --force resets the machine anyway", strings.Join(p.objections, "; "))
 	}
-	printList(o.Out, "Ignore, because of --force", p.refusals)
+	printList(o.Out, "Ignore, because of --force", p.objections)
 	if len(p.steps) == 0 {
 		fmt.Fprintln(o.Out, "There is nothing to remove.")
 		return nil
@@ -108,18 +109,19 @@ func (p *plan) carryOut(ctx context.Context, o Options, repeat string) error {
 		return nil
 	}
 	if !o.Yes && !confirmed(ctx, o) {
-		return errors.New("nothing is changed: answer yes, or give --yes")
+		return errors.New("nothing was changed: answer yes, or pass --yes")
 	}
 	fmt.Fprintf(o.Out, "\nAfter an interruption, run: %s\n", repeat)
 	for _, s := range p.steps {
 		fmt.Fprintln(o.Out, s.title, "...")
-		switch err := s.run(ctx); {
+		err := s.run(ctx)
+		switch {
 		case ctx.Err() != nil:
-			return fmt.Errorf("interrupted; to go on, run: %s", repeat)
+			return fmt.Errorf("interrupted; to continue, run: %s", repeat)
 		case err != nil && s.forcible && o.Force:
 			fmt.Fprintf(o.Out, "  ignored, because of --force: %v\n", err)
 		case err != nil:
-			return fmt.Errorf("%w; to go on, run: %s", err, repeat)
+			return fmt.Errorf("%w; to continue, run: %s", err, repeat)
 		}
 	}
 	fmt.Fprintln(o.Out, "Holt is removed from this machine.")
@@ -133,7 +135,7 @@ func printList(w io.Writer, title string, items []string) {
 }
 
 func confirmed(ctx context.Context, o Options) bool {
-	fmt.Fprint(o.Out, "\nThis cannot be undone. Type yes to go on: ")
+	fmt.Fprint(o.Out, "\nThis cannot be undone. Type yes to continue: ")
 	answer := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(io.LimitReader(o.In, 80)).ReadString('\n') // no answer means no
@@ -147,7 +149,8 @@ func confirmed(ctx context.Context, o Options) bool {
 	}
 }
 
-// repeatCommand names the folders, because a stopped process no longer tells them.
+// repeatCommand returns the command that resumes an interrupted reset. It spells out the directories, because they cannot
+// be read from a process's arguments once the process has stopped.
 func repeatCommand(m machine.Machine, o Options) string {
 	command := "holt reset"
 	flag := func(wanted bool, name, value string) {
@@ -166,7 +169,7 @@ func repeatCommand(m machine.Machine, o Options) string {
 	return command
 }
 
-// retry calls try until it succeeds. After the limit it returns the last error that the limit has not caused.
+// retry calls try until it succeeds. On a timeout, it returns the last error from before the timeout.
 func retry(ctx context.Context, limit time.Duration, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -54,8 +54,8 @@ func TestForeignDataStays(t *testing.T) {
 	}
 	for range 2 {
 		var p plan
-		testkit.Must(t, planFolders(&p, m, nil))
-		testkit.Must(t, p.carryOut(t.Context(), Options{In: strings.NewReader("yes\r\n"), Out: io.Discard}, ""))
+		testkit.Must(t, planDirectories(&p, m, nil))
+		testkit.Must(t, p.execute(t.Context(), Options{In: strings.NewReader("yes\r\n"), Out: io.Discard}, ""))
 		if diff := cmp.Diff(before, shell(t, dir, state)); diff != "" {
 			t.Fatalf("(-before +after):\n%s", diff)
 		}
@@ -97,8 +97,8 @@ func TestOnlyHoltsPartOfTheUsualFoldersGoes(t *testing.T) {
 
 		m := machine.Machine{Agent: machine.Role{Name: machine.Agent, Settings: map[string]string{"data-dir": root + "/data"}}}
 		var p plan
-		testkit.Must(t, planFolders(&p, m, nil))
-		testkit.Must(t, p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, ""))
+		testkit.Must(t, planDirectories(&p, m, nil))
+		testkit.Must(t, p.execute(t.Context(), Options{Yes: true, Out: io.Discard}, ""))
 		after := shell(t, root, "ls ../server/data "+c.stays+" >/dev/null; "+state)
 		if diff := cmp.Diff(before, after); diff != "" && c.stays == "" {
 			t.Errorf("%s (-before +after):\n%s", name, diff)
@@ -135,7 +135,7 @@ func TestForeignNetworkStays(t *testing.T) {
 	}
 	var p plan
 	testkit.Must(t, ns.Do(func() error { return planNetwork(&p, m) }))
-	testkit.Must(t, ns.Do(func() error { return p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, "") }))
+	testkit.Must(t, ns.Do(func() error { return p.execute(t.Context(), Options{Yes: true, Out: io.Discard}, "") }))
 	if diff := cmp.Diff(before, ns.Shell(t, state)); diff != "" {
 		t.Errorf("(-before +after):\n%s", diff)
 	}
@@ -159,8 +159,8 @@ func TestALinkedDataFolderStaysUsable(t *testing.T) {
 	shell(t, dir, "space=disk/images/$(cat /proc/sys/kernel/random/uuid); mkdir -p $space disk/images/uploads; touch $space/sha256-0")
 	for steps := 1; steps >= 0; steps-- {
 		var p plan
-		testkit.Must(t, planFolder(&p, "", folder{dir: dir + "/link", content: serverContent}, nil))
-		testkit.Must(t, p.carryOut(t.Context(), Options{Yes: true, Out: io.Discard}, ""))
+		testkit.Must(t, planDirectory(&p, "", directory{dir: dir + "/link", content: serverContent}, nil))
+		testkit.Must(t, p.execute(t.Context(), Options{Yes: true, Out: io.Discard}, ""))
 		if got := shell(t, dir, "find . | sort"); got != ".\n./disk\n./link\n" || len(p.steps) != steps {
 			t.Fatalf("left after %d steps:\n%s", len(p.steps), got)
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// folder is a folder in which Holt has made what the patterns of content match. dir has no links.
-type folder struct {
+// directory is a directory to clean up. Only the entries that match a pattern in content are Holt's. dir contains no symlinks.
+type directory struct {
 	dir     string
 	content []string
 	linked  bool     // a link leads to dir, and would dangle without it
@@ -25,10 +25,10 @@ type folder struct {
 	unshare func(context.Context) error
 }
 
-// survey sorts a folder's entries. Mounts are absolute paths, and the others are relative to the folder.
+// survey classifies a directory's entries. Mounts are absolute paths, and the others are relative to the directory.
 type survey struct {
 	own     []string // in the order of removal
-	shared  []string // folders that go if they become empty
+	shared  []string // directories that are removed only if they become empty
 	foreign []string
 	mounts  []string // of other programs
 }
@@ -42,23 +42,28 @@ func within(dir, path string) bool {
 	return strings.HasPrefix(path+"/", strings.TrimSuffix(dir, "/")+"/")
 }
 
-func (f folder) rank(name string) int {
+// rank returns the position of an entry in the order of removal, or -1 if Holt did not create it.
+func (f directory) rank(name string) int {
 	return slices.IndexFunc(f.content, func(pattern string) bool { return matches(pattern, name) })
 }
 
-// isPodMount reports whether a mount is a disk image's, or lies in a folder of pods or of their staged volumes.
-func (f folder) isPodMount(path string) bool {
+// isPodMount reports whether a mount is a disk image's, or lies in a directory of pods or of their staged volumes.
+func (f directory) isPodMount(path string) bool {
+	parent := filepath.Dir(path)
 	return slices.ContainsFunc(f.content, func(pattern string) bool {
-		return (within("pods", pattern) || pattern == stagedVolumes) && within(filepath.Join(f.dir, pattern), filepath.Dir(path)) ||
-			pattern == diskImagePattern && filepath.Dir(path) == filepath.Join(f.dir, diskImages)
+		if pattern == diskImagePattern {
+			return parent == filepath.Join(f.dir, diskImages)
+		}
+		holdsPodMounts := within("pods", pattern) || pattern == stagedVolumes
+		return holdsPodMounts && within(filepath.Join(f.dir, pattern), parent)
 	})
 }
 
-func (f folder) leftToOthers(path string) bool {
+func (f directory) leftToOthers(path string) bool {
 	return slices.ContainsFunc(f.others, func(other string) bool { return within(other, path) })
 }
 
-func (f folder) survey() (survey, error) {
+func (f directory) survey() (survey, error) {
 	mounts, err := mountsBelow(f.dir)
 	if err != nil {
 		return survey{}, err
@@ -86,8 +91,9 @@ func (f folder) survey() (survey, error) {
 	return s, err
 }
 
-// remove must run after the pods' end, so that nothing mounts or links meanwhile.
-func (f folder) remove(ctx context.Context) error {
+// remove unmounts the pods' volumes and deletes Holt's content. All pods must have stopped first, or one could add a mount
+// or a symlink after the survey, and the deletion would reach data that is not Holt's.
+func (f directory) remove(ctx context.Context) error {
 	if _, err := os.Lstat(f.dir); os.IsNotExist(err) {
 		return nil
 	}
@@ -120,14 +126,15 @@ func (f folder) remove(ctx context.Context) error {
 	return nil
 }
 
-func (f folder) unmountPods(ctx context.Context) error {
+func (f directory) unmountPods(ctx context.Context) error {
 	for {
 		all, err := mountsBelow(f.dir)
 		i := slices.IndexFunc(all, f.isPodMount)
 		if err != nil || i < 0 {
 			return err
 		}
-		// The copy of a shared mount would pass the unmounting of its children on to the original.
+		// Make the mount private first. If it is a copy of a shared mount, unmounting its children would otherwise
+		// propagate, and unmount them at the original too.
 		if err := unix.Mount("", all[i], "", unix.MS_PRIVATE|unix.MS_REC, ""); err != nil {
 			return fmt.Errorf("unmount %s: %w", all[i], err)
 		}
@@ -150,7 +157,7 @@ func mountsBelow(dir string) ([]string, error) {
 	return slices.Compact(mounts), err
 }
 
-// removeAround removes a tree, except the mounts and the folders that lead to them.
+// removeAround removes a tree, except the mounts and the directories that lead to them.
 func removeAround(path string, mounts []string) error {
 	if slices.Contains(mounts, path) {
 		return nil

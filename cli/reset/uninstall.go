@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// recordFile lists what the install has made, in that order. A final slash marks a folder.
+	// recordFile lists what holt install created, in order. A trailing slash marks a directory.
 	recordFile  = machine.ConfigDir + "/installed"
 	cacheDir    = "/var/cache/holt"
 	packageUnit = "/usr/lib/systemd/system/holt@.service"
@@ -38,14 +38,14 @@ func systemctl(ctx context.Context, args ...string) error {
 
 func planUninstall(p *plan) error {
 	temporary := []string{cacheDir}
-	self, _ := os.Executable() // the usual folders are searched too
+	self, _ := os.Executable() // the usual directories are searched too
 	for _, dir := range slices.Compact([]string{"/usr/bin", filepath.Dir(self), "/usr/local/bin"}) {
 		staged, _ := filepath.Glob(dir + "/.holt-upgrade-*")
 		temporary = append(temporary, staged...)
 	}
 	for _, dir := range temporary {
 		if info, err := os.Lstat(dir); err == nil && info.IsDir() {
-			if err := planFolder(p, "Delete temporary files", folder{dir: dir, content: []string{"*"}}, nil); err != nil {
+			if err := planDirectory(p, "Delete temporary files", directory{dir: dir, content: []string{"*"}}, nil); err != nil {
 				return err
 			}
 		}
@@ -62,7 +62,7 @@ func planUninstall(p *plan) error {
 	configuration, _ := filepath.Glob(machine.ConfigDir + "/*") // the pattern is well-formed
 	for _, file := range configuration {
 		if !slices.Contains(paths, file) {
-			p.keep("%s: the install has not made it", file)
+			p.keep("%s: holt install did not create it", file)
 		}
 	}
 	state := filepath.Dir(agent.DefaultDataDir)
@@ -72,9 +72,12 @@ func planUninstall(p *plan) error {
 		paths = append(paths, state+"/")
 	}
 	reload := hasUnits()
-	p.add("Uninstall (folders only if empty)", paths, func(ctx context.Context) error {
-		if err := removePaths(paths); err != nil || !reload {
+	p.add("Uninstall (directories only if empty)", paths, func(ctx context.Context) error {
+		if err := removePaths(paths); err != nil {
 			return err
+		}
+		if !reload {
+			return nil
 		}
 		return systemctl(ctx, "daemon-reload")
 	})
@@ -89,20 +92,20 @@ func readRecord(file string) ([]string, error) {
 		return nil, nil
 	}
 	self, _ := os.Executable() // only for the order
-	var files, last, folders []string
+	var files, last, dirs []string
 	for _, path := range slices.Backward(strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == '\r' })) {
 		switch {
 		case !filepath.IsAbs(path):
 			return nil, fmt.Errorf("%s: %q is not an absolute path: remove that line", file, path)
 		case strings.HasSuffix(path, "/"):
-			folders = append(folders, path)
+			dirs = append(dirs, path)
 		case path == file || path == self:
 			last = append(last, path)
 		case !strings.HasSuffix(path, "/bin/kubectl") || linksToHolt(path): // the administrator may have replaced the link
 			files = append(files, path)
 		}
 	}
-	return slices.Concat(files, last, folders), err
+	return slices.Concat(files, last, dirs), err
 }
 
 func linksToHolt(path string) bool {

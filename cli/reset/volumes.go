@@ -18,7 +18,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/mounts"
 )
 
-// readVolumes notes the claim of each volume, and what it loses. Without an answer, volumes are listed by their own names only.
+// readVolumes notes each volume's claim, and how the reset affects the volume. It ignores errors, because the plan can
+// still list the volumes by name.
 func (c *cluster) readVolumes(ctx context.Context, node string) {
 	var volumes corev1.PersistentVolumeList
 	request := client.Request{Method: http.MethodGet, Path: "/api/v1/persistentvolumes"}
@@ -35,7 +36,8 @@ func (c *cluster) readVolumes(ctx context.Context, node string) {
 	_ = c.api.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(copies.Resource, "", "", ""),
 		Query: "fieldSelector=" + copies.NodeField + "%3D" + node}, &records)
 	for _, v := range records.Items {
-		switch loss := v.Spec.Loss(node); {
+		loss := v.Spec.Loss(node)
+		switch {
 		case loss == "":
 			c.notes[v.Name] = "a spare copy; the volume is on another node"
 		case v.Spec.Snapshot:
@@ -46,7 +48,8 @@ func (c *cluster) readVolumes(ctx context.Context, node string) {
 	}
 }
 
-// planThaw comes before the end of the pods, because a process that waits for a frozen file system cannot be killed.
+// planThaw adds the step that thaws frozen volumes. It must come before the pods are killed, because a process that is
+// blocked on a frozen file system cannot be killed.
 func planThaw(p *plan, r machine.Role) {
 	if r.Settings["run-dir"] == "" {
 		return
@@ -56,8 +59,8 @@ func planThaw(p *plan, r machine.Role) {
 	}
 }
 
-// detachDiskImages must run after all their mounts are gone.
-func (f folder) detachDiskImages() error {
+// detachDiskImages releases the DRBD and loop devices of the disk images. They must all be unmounted first.
+func (f directory) detachDiskImages() error {
 	if !slices.Contains(f.content, diskImagePattern) {
 		return nil
 	}

@@ -25,8 +25,8 @@ func TestAFrozenDiskImageLeavesNothing(t *testing.T) {
 	var p plan
 	var out strings.Builder
 	planThaw(&p, agent)
-	testkit.Must(t, planFolders(&p, machine.Machine{Agent: agent}, map[string]string{"pvc-1": "claim a/b"}))
-	testkit.Must(t, p.carryOut(t.Context(), Options{Yes: true, Out: &out}, ""))
+	testkit.Must(t, planDirectories(&p, machine.Machine{Agent: agent}, map[string]string{"pvc-1": "claim a/b"}))
+	testkit.Must(t, p.execute(t.Context(), Options{Yes: true, Out: &out}, ""))
 	if !strings.Contains(out.String(), "the data of volume pvc-1 (claim a/b)") {
 		t.Errorf("the list does not name the volume:\n%s", &out)
 	}

@@ -21,7 +21,7 @@ type Binary struct {
 	Signature string
 }
 
-// query names the binary in a request.
+// query returns the query parameters that identify the binary in a request.
 func (b Binary) query() string {
 	query := url.Values{"sha256": {b.Sum}}
 	if b.Signature != "" {
@@ -47,7 +47,7 @@ func ReadBinaries(paths []string) (map[string]Binary, error) {
 }
 
 func readBinary(path string) (Binary, error) {
-	notHolt := errors.New("it is not a holt binary for Linux: unpack the archive, and name the file holt in it")
+	notHolt := errors.New("it is not a holt binary for Linux: unpack the archive, and pass the holt file from it")
 	info, err := os.Stat(path)
 	if err != nil {
 		return Binary{}, err
@@ -70,7 +70,7 @@ func readBinary(path string) (Binary, error) {
 			b.Arch = s.Value
 		}
 		if s.Key == "GOOS" && s.Value != "linux" {
-			return Binary{}, fmt.Errorf("it is the client for %s: name the file holt of the archive for Linux", s.Value)
+			return Binary{}, fmt.Errorf("it is the client for %s: pass the holt file from the Linux archive", s.Value)
 		}
 	}
 	b.Signature, err = upgrade.ReadSignature(path + upgrade.SignatureSuffix)

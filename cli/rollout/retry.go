@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	retryPause = 250 * time.Millisecond
+	retryDelay = 250 * time.Millisecond
 	// quietWait is how long a wait lasts before its reason is printed.
 	quietWait = 5 * time.Second
 	// reportInterval is how often the current reason is printed after that.
@@ -23,7 +23,7 @@ const (
 	requestTimeout = time.Minute
 )
 
-// permanent is an error that waiting does not cure.
+// permanent is an error that a retry cannot fix.
 type permanent struct{ error }
 
 func (p permanent) Unwrap() error { return p.error }
@@ -35,7 +35,7 @@ func statusCode(err error) int32 {
 	return 0
 }
 
-// do makes a refusal permanent.
+// do sends a request. It marks any 4xx response other than 429 as permanent.
 func (r *rollout) do(ctx context.Context, request client.Request, out any) error {
 	if request.Method != http.MethodPut {
 		var cancel context.CancelFunc
@@ -54,7 +54,7 @@ func (r *rollout) retry(ctx context.Context, limit time.Duration, try func() err
 	err := try() // an upload may take longer than limit
 	began := time.Now()
 	nextReport := began.Add(quietWait)
-	for ; ; err = try() {
+	for {
 		if err == nil || errors.As(err, &permanent{}) || time.Since(began) > limit {
 			return err
 		}
@@ -62,9 +62,10 @@ func (r *rollout) retry(ctx context.Context, limit time.Duration, try func() err
 			nextReport = time.Now().Add(reportInterval)
 			r.out.Printf("waiting: %v", err)
 		}
-		if !sleep.For(ctx, retryPause) {
+		if !sleep.For(ctx, retryDelay) {
 			return ctx.Err()
 		}
+		err = try()
 	}
 }
 

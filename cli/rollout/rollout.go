@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// fanOut is how many members are asked, or get their binary, at once.
+	// fanOut is how many members are queried, or receive their binary, at once.
 	fanOut = 4
-	// patience is how long a failing request is repeated, and how long an unhealthy cluster is waited for at least.
-	patience = time.Minute
+	// retryTimeout is how long a failing request is retried. It is also the minimum wait for an unhealthy cluster.
+	retryTimeout = time.Minute
 )
 
 // API is the cluster, with the rights of an administrator.
@@ -51,7 +51,7 @@ func Run(ctx context.Context, api API, o Options, out io.Writer) error {
 	nodes := withRole(pending, roleNode)
 	stage := func(m *member) error { return r.stage(ctx, m) }
 	if err == nil {
-		err = forEach(servers, 1, stage) // the disks of a majority stay quiet
+		err = forEach(servers, 1, stage) // one at a time, so that the upload never slows the disks of a majority
 	}
 	if err == nil {
 		err = forEach(nodes, fanOut, stage)
@@ -73,9 +73,10 @@ func Run(ctx context.Context, api API, o Options, out io.Writer) error {
 		return errors.New("interrupted; nothing was changed")
 	}
 	if ctx.Err() != nil {
-		return errors.New("interrupted: a restarting machine finishes or goes back by itself; run the command again to resume")
+		return errors.New("interrupted: a machine that is restarting will finish or roll back by itself; run the command again to resume")
 	}
-	_ = forEach(pending, fanOut, func(m *member) error { // a member also removes the binary when it stops
+	// Remove the uploaded binaries. A failure does not matter, because a member also removes its upload when it stops.
+	_ = forEach(pending, fanOut, func(m *member) error {
 		return r.do(ctx, client.Request{Method: http.MethodDelete, Path: m.path()}, nil)
 	})
 	return err
@@ -84,7 +85,7 @@ func Run(ctx context.Context, api API, o Options, out io.Writer) error {
 // plan waits for a healthy cluster, and returns the members to upgrade.
 func (r *rollout) plan(ctx context.Context) (pending []*member, err error) {
 	var servers, nodes []*member
-	if err := r.retry(ctx, max(patience, r.Timeout), func() error {
+	if err := r.retry(ctx, max(retryTimeout, r.Timeout), func() error {
 		var serversErr, nodesErr error
 		servers, serversErr = r.servers(ctx)
 		if servers != nil {
@@ -95,10 +96,11 @@ func (r *rollout) plan(ctx context.Context) (pending []*member, err error) {
 		return nil, err
 	}
 	for _, m := range slices.Concat(servers, nodes) {
-		switch b, ok := r.Binaries[m.Arch]; {
-		case m.Child:
+		b, ok := r.Binaries[m.Arch]
+		switch {
+		case m.Child: // an agent that runs as a server's child is upgraded with that server
 		case m.Running == b.Sum:
-			r.out.Printf("%s: runs the binary already", m)
+			r.out.Printf("%s: already runs this binary", m)
 		case m.OptedOut:
 			r.out.Printf("%s: skipped, because it has --remote-upgrade=false; run install.sh on its machine", m)
 		case !ok:
@@ -121,7 +123,7 @@ func (r *rollout) restartAll(ctx context.Context, servers, nodes []*member) erro
 	}
 	for {
 		var next *member
-		if err := r.retry(ctx, patience, func() (err error) {
+		if err := r.retry(ctx, retryTimeout, func() (err error) {
 			next, err = r.nextServer(ctx, pending)
 			return err
 		}); err != nil {
@@ -138,28 +140,33 @@ func (r *rollout) restartAll(ctx context.Context, servers, nodes []*member) erro
 	return r.restartNodes(ctx, nodes)
 }
 
-// restartNodes checks the first upgraded node before each restart, because a binary may fail only after its trial.
+// restartNodes restarts the nodes, and starts no further restart after a failure. The first upgraded node is a canary that
+// is checked again before each restart, because a binary may pass its trial and fail only later.
 func (r *rollout) restartNodes(ctx context.Context, nodes []*member) error {
 	var failed atomic.Bool
 	var canary atomic.Pointer[member]
-	return forEach(nodes, r.Parallel, func(m *member) (err error) {
+	return forEach(nodes, r.Parallel, func(m *member) error {
 		if first := canary.Load(); first != nil && !failed.Load() {
-			if err = r.retry(ctx, patience, func() error { return r.refresh(ctx, new(*first)) }); err != nil {
-				err = fmt.Errorf("%s has failed since its upgrade, see its log: %w", first, err)
+			// Refresh a copy, because other goroutines check the canary too.
+			if err := r.retry(ctx, retryTimeout, func() error { return r.refresh(ctx, new(*first)) }); err != nil {
+				failed.Store(true)
+				return fmt.Errorf("%s has failed since its upgrade, see its log: %w", first, err)
 			}
 		}
-		if err == nil && !failed.Load() {
-			err = r.restart(ctx, m)
-			if err == nil {
-				canary.CompareAndSwap(nil, m)
-			}
+		if failed.Load() {
+			return nil
 		}
-		failed.CompareAndSwap(false, err != nil)
-		return err
+		if err := r.restart(ctx, m); err != nil {
+			failed.Store(true)
+			return err
+		}
+		canary.CompareAndSwap(nil, m)
+		return nil
 	})
 }
 
-// nextServer returns a pending follower, or the former leader after a transfer, or nil. It fails unless all servers are healthy.
+// nextServer returns the next server to restart, or nil if none is left. Followers come first. If only the leader is left,
+// nextServer transfers its leadership away. It fails unless all servers are healthy.
 func (r *rollout) nextServer(ctx context.Context, pending map[string]bool) (*member, error) {
 	servers, err := r.servers(ctx)
 	if err != nil {
@@ -180,7 +187,7 @@ func (r *rollout) nextServer(ctx context.Context, pending map[string]bool) (*mem
 	}
 	bounded, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	// A refused transfer is worth repeating.
+	// Bypass r.do, which would treat a rejected transfer as permanent. It is worth retrying.
 	if err := r.api.Do(bounded, client.Request{Method: http.MethodPost, Path: join.PathMembers + "/transfer", Body: struct{}{}}, nil); err != nil {
 		return nil, fmt.Errorf("%s: transfer leadership: %w", leader, err)
 	}
@@ -188,18 +195,18 @@ func (r *rollout) nextServer(ctx context.Context, pending map[string]bool) (*mem
 	return leader, nil
 }
 
-// restart returns when the member's trial has ended.
+// restart restarts a member with the new binary, and waits until its trial is over.
 func (r *rollout) restart(ctx context.Context, m *member) error {
 	b := r.Binaries[m.Arch]
 	from := m.Version
-	if err := r.retry(ctx, patience, func() error {
+	if err := r.retry(ctx, retryTimeout, func() error {
 		query := fmt.Sprintf("%s&timeout=%s", b.query(), r.Timeout)
 		return r.do(ctx, client.Request{Method: http.MethodPost, Path: m.path(), Query: query}, nil)
 	}); err != nil {
 		return fmt.Errorf("%s: %w", m, err)
 	}
 	r.out.Printf("%s: restarting", m)
-	limit := upgrade.StopTimeout + r.Timeout + patience
+	limit := upgrade.StopTimeout + r.Timeout + retryTimeout
 	if err := r.retry(ctx, limit, func() error { return r.refresh(ctx, m) }); err != nil {
 		return fmt.Errorf("%s has not reported that it is ready; it may only be slow, so check holt status and its log: %w", m, err)
 	}

@@ -79,7 +79,10 @@ func (c *cluster) Do(_ context.Context, r client.Request, out any) error {
 
 func (c *cluster) beginTrial(name string) {
 	m := c.members[name]
-	m.Trial, c.steps, c.trials, c.most = true, c.steps+name, c.trials+1, max(c.most, c.trials+1)
+	m.Trial = true
+	c.steps += name
+	c.trials++
+	c.most = max(c.most, c.trials)
 	time.AfterFunc(10*time.Second, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -114,19 +117,22 @@ func TestOrderAndRefusals(t *testing.T) {
 		{func(_ *cluster, o *Options) { o.DryRun = true }, "", "all checks passed"},
 		{func(_ *cluster, o *Options) { delete(o.Binaries, "arm64") }, "", "node z needs a binary for arm64"},
 		{func(_ *cluster, o *Options) { o.SkipNodes = []string{"w"} }, "", "no node w"},
-		{func(c *cluster, _ *Options) { c.leader = "" }, "", "no server leads"},
+		{func(c *cluster, _ *Options) { c.leader = "" }, "", "the cluster has no leader"},
 		{func(c *cluster, _ *Options) { c.down = "c" }, "", "server c does not answer"},
 		{func(c *cluster, _ *Options) { c.down = "y" }, "", "add --skip-node y"},
 		{func(c *cluster, o *Options) {
 			c.down = "y"
 			o.SkipNodes = []string{"y"}
 		}, "bc>axz", "done"},
-		{func(c *cluster, _ *Options) { c.released = "y" }, "", "node y cannot take a binary"},
+		{func(c *cluster, _ *Options) { c.released = "y" }, "", "node y cannot be upgraded remotely"},
 		{func(c *cluster, _ *Options) { c.full = "z" }, "", "node z: make room"},
 		{func(c *cluster, _ *Options) { c.broken = "b" }, "b", "server b went back to v1, because it crashed"},
 		{func(c *cluster, _ *Options) { c.broken = "x" }, "bc>ax", "node x went back"},
 		{func(c *cluster, _ *Options) { c.failsLater = "x" }, "bc>axy", "node x is not ready"},
-		{func(c *cluster, _ *Options) { c.members["x"].Child, c.members["y"].OptedOut = true, true }, "bc>az", "node y: skipped"},
+		{func(c *cluster, _ *Options) {
+			c.members["x"].Child = true
+			c.members["y"].OptedOut = true
+		}, "bc>az", "node y: skipped"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c, o := newCluster()

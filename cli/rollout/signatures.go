@@ -24,7 +24,7 @@ func (r *rollout) printKeys(servers []*member) {
 	}
 }
 
-// checkSignatures saves the uploads of a binary that the machines would refuse.
+// checkSignatures verifies the signatures locally, to avoid uploading a binary that the machines would reject.
 func (r *rollout) checkSignatures(servers, pending []*member) (err error) {
 	for _, arch := range slices.Sorted(maps.Keys(r.Binaries)) {
 		receivers := slices.DeleteFunc(slices.Clone(pending), func(m *member) bool { return m.Arch != arch })
@@ -36,8 +36,8 @@ func (r *rollout) checkSignatures(servers, pending []*member) (err error) {
 		for _, m := range slices.Concat(servers, receivers) {
 			required.Add(m.String(), m.Keys)
 		}
-		if refusal := required.VerifyFile(b.Path, b.Signature); refusal != nil {
-			err = errors.Join(err, fmt.Errorf("%s: %w", b.Path, refusal))
+		if verifyErr := required.VerifyFile(b.Path, b.Signature); verifyErr != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", b.Path, verifyErr))
 		}
 	}
 	return err

@@ -43,14 +43,15 @@ func (r *rollout) get(ctx context.Context, path string, out any) error {
 	return r.do(ctx, client.Request{Method: http.MethodGet, Path: path}, out)
 }
 
-// refresh reads the member's status. It fails unless the member is ready and in no trial.
+// refresh reads the member's status. It fails unless the member is ready and has finished any trial of a new binary.
 func (r *rollout) refresh(ctx context.Context, m *member) error {
 	var s upgrade.Status
-	switch err := r.get(ctx, m.path(), &s); {
+	err := r.get(ctx, m.path(), &s)
+	switch {
 	case statusCode(err) == http.StatusNotImplemented:
-		return permanent{fmt.Errorf("%s cannot take a binary over its connections, as release v0.1.0 cannot: run install.sh on its machine", m)}
+		return permanent{fmt.Errorf("%s cannot be upgraded remotely, which release v0.1.0 does not support: run install.sh on its machine", m)}
 	case statusCode(err) == http.StatusNotFound:
-		return permanent{fmt.Errorf("%s cannot take a binary while a server runs release v0.1.0: run install.sh on each machine in turn", m)}
+		return permanent{fmt.Errorf("%s cannot be upgraded remotely while a server runs release v0.1.0: run install.sh on each machine in turn", m)}
 	case err != nil:
 		return fmt.Errorf("%s: %w", m, err)
 	case s.Trial:
@@ -76,7 +77,7 @@ func (r *rollout) servers(ctx context.Context) (servers []*member, err error) {
 		return nil, err
 	}
 	if list.Leader == "" {
-		err = errors.New("no server leads: see holt status")
+		err = errors.New("the cluster has no leader: see holt status")
 	}
 	for _, s := range list.Members {
 		m := &member{role: roleServer, name: s.Name, leads: s.Name == list.Leader}

@@ -26,7 +26,7 @@ func (r *rollout) stage(ctx context.Context, m *member) error {
 		return nil
 	}
 	r.out.Printf("%s: uploading %s (%s, %d MiB)", m, b.Path, b.Arch, mebibytes(b.Size))
-	if err := r.retry(ctx, patience, func() error { return r.upload(ctx, m, b) }); err != nil {
+	if err := r.retry(ctx, retryTimeout, func() error { return r.upload(ctx, m, b) }); err != nil {
 		r.out.Printf("%s: the upload has failed", m)
 		return fmt.Errorf("%s: %w", m, err)
 	}

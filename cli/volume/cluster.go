@@ -26,8 +26,8 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// patience bounds each wait for a step that copies no data.
-	patience = 2 * time.Minute
+	// stepTimeout limits each wait for a step that copies no data.
+	stepTimeout = 2 * time.Minute
 )
 
 var (
@@ -40,15 +40,17 @@ var (
 // Cluster runs the commands.
 type Cluster struct {
 	API *client.Client
-	// Note prints a line for the user. Progress shows a step; a total of zero is unknown.
+	// Note prints a line for the user. Progress shows a step; a total of zero means that the size is unknown.
 	Note     func(line string)
 	Progress func(step string, done, total int64)
 }
 
 func (c Cluster) notef(format string, args ...any) { c.Note(fmt.Sprintf(format, args...)) }
 
-// stored is data that Holt keeps on nodes. A folder has no record.
-// A volume snapshot has no PersistentVolume, nor has a volume that is still being copied. A retained volume may have lost it.
+// stored is a volume or a volume snapshot whose data Holt keeps on nodes.
+//
+// record is nil for a local volume, which is a plain directory. pv is nil for a volume snapshot, for a volume that is still
+// being copied, and for a retained volume whose PersistentVolume was deleted.
 type stored struct {
 	name   string
 	pv     *corev1.PersistentVolume
@@ -63,7 +65,7 @@ func (v stored) replicated() bool { return v.record != nil && v.record.Spec.Mirr
 
 func (v stored) snapshot() bool { return v.record != nil && v.record.Spec.Snapshot }
 
-// claim returns nil unless the volume has a claim.
+// claim returns the volume's PersistentVolumeClaim, or nil if it has none.
 func (v stored) claim() *corev1.ObjectReference {
 	if v.pv == nil || v.pv.Status.Phase == corev1.VolumeReleased {
 		return nil
@@ -87,7 +89,7 @@ func (v stored) node() string {
 	return ""
 }
 
-// String names the volume as its user knows it.
+// String describes the volume by the name that its user knows.
 func (v stored) String() string {
 	if v.snapshot() {
 		return "volume snapshot " + v.name
@@ -119,31 +121,35 @@ func (c Cluster) record(ctx context.Context, name string) (*copies.VolumeCopies,
 
 func (c Cluster) volumeOf(ctx context.Context, claim *corev1.PersistentVolumeClaim) (stored, error) {
 	if claim.Status.Phase != corev1.ClaimBound {
-		return stored{}, fmt.Errorf("claim %s is %s, and has no volume", claim.Name, claim.Status.Phase)
+		return stored{}, fmt.Errorf("claim %s is %s and has no volume", claim.Name, claim.Status.Phase)
 	}
 	return c.volume(ctx, claim.Spec.VolumeName)
 }
 
 func (c Cluster) volume(ctx context.Context, name string) (v stored, err error) {
 	v = stored{name: name, pv: &corev1.PersistentVolume{}}
-	err = c.API.Get(ctx, volumes, "", name, v.pv)
-	switch {
-	case err != nil:
-	case hasRecord(v.pv):
-		v.record, err = c.record(ctx, name)
-	case localvolume.NodeOf(v.pv) == "":
-		err = fmt.Errorf("volume %s is not of the class local, sized or replicated; use the tools of its own storage", name)
+	if err := c.API.Get(ctx, volumes, "", name, v.pv); err != nil {
+		return v, err
 	}
-	return v, err
+	if hasRecord(v.pv) {
+		v.record, err = c.record(ctx, name)
+		return v, err
+	}
+	if localvolume.NodeOf(v.pv) == "" {
+		return v, fmt.Errorf("volume %s is not of the class local, sized or replicated; use the tools of its storage provider", name)
+	}
+	return v, nil
 }
 
 func list[T any](ctx context.Context, api *client.Client, r schema.GroupVersionResource, namespace, selector string) (all []T, err error) {
-	for query := (url.Values{"limit": {"500"}, "fieldSelector": {selector}}); ; {
+	query := url.Values{"limit": {"500"}, "fieldSelector": {selector}}
+	for {
 		var page struct {
 			Metadata struct{ Continue string }
 			Items    []T
 		}
-		if err := api.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(r, namespace, "", ""), Query: query.Encode()}, &page); err != nil {
+		request := client.Request{Method: http.MethodGet, Path: client.Path(r, namespace, "", ""), Query: query.Encode()}
+		if err := api.Do(ctx, request, &page); err != nil {
 			return nil, err
 		}
 		all = append(all, page.Items...)
@@ -154,7 +160,7 @@ func list[T any](ctx context.Context, api *client.Client, r schema.GroupVersionR
 	}
 }
 
-// records returns no record for servers that do not know the kind.
+// records lists VolumeCopies objects. The list is empty if the servers are too old to know the kind.
 func (c Cluster) records(ctx context.Context, selector string) ([]copies.VolumeCopies, error) {
 	all, err := list[copies.VolumeCopies](ctx, c.API, copies.Resource, "", selector)
 	if apierrors.IsNotFound(err) {
@@ -163,12 +169,12 @@ func (c Cluster) records(ctx context.Context, selector string) ([]copies.VolumeC
 	return all, err
 }
 
-// checkUnused also counts the pods on a lost node, which no agent sees.
+// checkUnused fails if a pod uses the claim. It asks the API, so it also finds pods on a lost node, which no agent sees.
 func (c Cluster) checkUnused(ctx context.Context, namespace, claim string) error {
 	all, err := list[corev1.Pod](ctx, c.API, pods, namespace, "")
 	for _, pod := range all {
 		if !podrules.HasEnded(&pod) && pod.Spec.NodeName != "" && slices.Contains(podrules.VolumeClaims(&pod), claim) {
-			return fmt.Errorf("pod %s on node %s uses claim %s; stop it first, such as with kubectl scale --replicas=0", pod.Name, pod.Spec.NodeName, claim)
+			return fmt.Errorf("pod %s on node %s uses claim %s; stop it first, for example with kubectl scale --replicas=0", pod.Name, pod.Spec.NodeName, claim)
 		}
 	}
 	return err
@@ -194,8 +200,8 @@ func (c Cluster) readyNode(ctx context.Context, name string) (*corev1.Node, erro
 	return node, nil
 }
 
-// fromAgent explains the answer of an agent that is too old, or that no server can reach.
-func fromAgent(node string, err error) error {
+// explainAgentError rewrites the errors that mean that an agent is too old, or that no server can reach it.
+func explainAgentError(node string, err error) error {
 	if status, ok := errors.AsType[*apierrors.StatusError](err); ok && apierrors.IsServiceUnavailable(status) {
 		return fmt.Errorf("node %s does not answer: %w", node, status) // the client has the same error from each server
 	}
@@ -205,26 +211,28 @@ func fromAgent(node string, err error) error {
 	return err
 }
 
-// stream opens a stream of an agent. It ends with ctx.
+// stream starts to read an archive from an agent. The stream is closed when ctx is canceled.
 func (c Cluster) stream(ctx context.Context, node string, r client.Request) (*transfer.Receiver, error) {
 	body, err := c.API.Stream(ctx, r)
 	if err != nil {
-		return nil, fromAgent(node, err)
+		return nil, explainAgentError(node, err)
 	}
 	context.AfterFunc(ctx, func() { body.Close() })
 	return transfer.NewReceiver(body)
 }
 
-// upload sends an archive to an agent. The source's error goes first, because it is the cause of the agent's error.
+// upload sends an archive to an agent. If reading the archive fails, upload returns that error, because the agent's
+// error is only a consequence of it.
 func (c Cluster) upload(ctx context.Context, node string, r client.Request, archive *meter) error {
 	r.Body = func() (io.ReadCloser, error) {
 		if archive.done.Load() > 0 {
-			return nil, errors.New("the transfer broke off")
+			return nil, errors.New("the transfer was cut off")
 		}
 		return io.NopCloser(archive), nil
 	}
-	archive.atEnd = sync.OnceFunc(func() { c.notef("Node %s syncs and verifies the data.", node) })
-	switch err := c.API.Do(ctx, r, nil); {
+	archive.atEnd = sync.OnceFunc(func() { c.notef("Node %s is syncing and verifying the data.", node) })
+	err := c.API.Do(ctx, r, nil)
+	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
@@ -232,14 +240,15 @@ func (c Cluster) upload(ctx context.Context, node string, r client.Request, arch
 	case archive.failure.Load() != nil:
 		return *archive.failure.Load()
 	default:
-		return fromAgent(node, err)
+		return explainAgentError(node, err)
 	}
 }
 
 // finalError marks an error after which await does not try again.
 type finalError struct{ error }
 
-// await calls try until it succeeds. After the limit it returns the last error that the limit has not caused.
+// await calls try until it succeeds or fails permanently. On a timeout, it returns the last error from before the timeout,
+// which says more than "deadline exceeded".
 func await(ctx context.Context, limit time.Duration, try func(context.Context) error) (last error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -260,9 +269,9 @@ func await(ctx context.Context, limit time.Duration, try func(context.Context) e
 	}
 }
 
-// change updates a record, and repeats that after a conflict or a lost answer.
+// change updates a record, and retries after a conflict or a lost response. edit may therefore see its own earlier change.
 func (c Cluster) change(ctx context.Context, name string, edit func(*copies.Spec) error) error {
-	return await(ctx, patience, func(ctx context.Context) error {
+	return await(ctx, stepTimeout, func(ctx context.Context) error {
 		record, err := c.record(ctx, name)
 		if err != nil {
 			return err

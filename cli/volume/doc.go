@@ -1,5 +1,6 @@
-// Package volume has the commands of holt volume. They use only the API: objects, and the agents' routes behind nodes/proxy.
+// Package volume implements holt volume. It uses only the API: objects, and the agents' routes behind nodes/proxy.
 //
-// The commands check early, to explain a refusal. The agents enforce the rules; see agent/volume/transfer/DESIGN.md.
-// An archive passes through this process in a bounded buffer, also in a move.
+// The commands check their preconditions early so that they can give a helpful error, but it is the agents that enforce
+// them; see agent/volume/transfer/DESIGN.md.
+// An archive passes through this process in a bounded buffer, even during a move.
 package volume

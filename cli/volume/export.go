@@ -29,9 +29,10 @@ func (c Cluster) Export(ctx context.Context, namespace, name string, out io.Writ
 	if err != nil {
 		return err
 	}
-	if err := c.checkUnused(ctx, namespace, name); err != nil && v.record != nil {
-		return fmt.Errorf("%w, or export a VolumeSnapshot of the claim", err)
-	} else if err != nil {
+	if err := c.checkUnused(ctx, namespace, name); err != nil {
+		if v.record != nil {
+			return fmt.Errorf("%w, or export a VolumeSnapshot of the claim", err)
+		}
 		return err
 	}
 	return c.export(ctx, v, out)

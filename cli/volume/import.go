@@ -22,7 +22,7 @@ import (
 // Import describes one import.
 type Import struct {
 	Namespace, Claim string
-	// Node gets the volume of a Pending claim.
+	// Node is where the volume is created if the claim is Pending.
 	Node      string
 	Overwrite bool
 	Archive   io.Reader
@@ -49,7 +49,7 @@ func (c Cluster) Import(ctx context.Context, o Import) error {
 		err = c.fill(ctx, o, &marked)
 	}
 	if err == nil && marked {
-		err = await(ctx, patience, func(ctx context.Context) error {
+		err = await(ctx, stepTimeout, func(ctx context.Context) error {
 			return c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: nil})
 		})
 	}
@@ -60,6 +60,8 @@ func (c Cluster) Import(ctx context.Context, o Import) error {
 	return err
 }
 
+// fill uploads the archive into the volume of a bound claim. It keeps *marked up to date with whether the claim may carry
+// the annotation that marks it as incomplete, which keeps pods from using it.
 func (c Cluster) fill(ctx context.Context, o Import, marked *bool) error {
 	claim, err := c.claim(ctx, o.Namespace, o.Claim)
 	if err != nil {
@@ -76,9 +78,11 @@ func (c Cluster) fill(ctx context.Context, o Import, marked *bool) error {
 	if _, err := c.readyNode(ctx, node); err != nil {
 		return err
 	}
+
+	// Ask the agent whether it would accept the import, before marking the claim or sending any data.
 	query := url.Values{"overwrite": {strconv.FormatBool(o.Overwrite)}, "check": {"true"}}
 	if err := c.API.Do(ctx, v.request(http.MethodPut, node, "import", query), nil); err != nil {
-		return fromAgent(node, err)
+		return explainAgentError(node, err)
 	}
 	wasMarked := *marked
 	if ptr.Deref(claim.Spec.VolumeMode, "") == corev1.PersistentVolumeBlock && !wasMarked {
@@ -89,19 +93,23 @@ func (c Cluster) fill(ctx context.Context, o Import, marked *bool) error {
 	}
 	query.Del("check")
 	err = c.upload(ctx, node, v.request(http.MethodPut, node, "import", query), c.measure(o.Archive, "importing", o.Bytes))
-	if apierrors.IsConflict(err) && *marked && !wasMarked { // the agent has written nothing
-		*marked = c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: nil}) != nil
+	if apierrors.IsConflict(err) && *marked && !wasMarked {
+		// The agent has written nothing, so the old data is intact and the mark can be removed again.
+		unmarkErr := c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: nil})
+		*marked = unmarkErr != nil
 	}
 	return err
 }
 
-// provision does the scheduler's part for a Pending claim, and waits for the volume.
+// provision selects the node for a Pending claim, as the scheduler would, and waits for the volume.
+// marked reports whether the claim is marked as incomplete.
 func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeClaim, node string) (marked bool, err error) {
 	marked = claim.Annotations[transfer.IncompleteAnnotation] != ""
-	if selected := claim.Annotations[selectednode.Annotation]; node == "" && selected == "" {
+	if node == "" {
+		node = claim.Annotations[selectednode.Annotation]
+	}
+	if node == "" {
 		return marked, fmt.Errorf("claim %s is Pending; choose the node for its volume with --node", claim.Name)
-	} else if node == "" {
-		node = selected
 	}
 	if _, err := c.readyNode(ctx, node); err != nil {
 		return marked, err
@@ -110,7 +118,7 @@ func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeCl
 		return marked, err
 	}
 	c.notef("Creating the volume of claim %s on node %s.", claim.Name, node)
-	return true, await(ctx, patience, func(ctx context.Context) error {
+	return true, await(ctx, stepTimeout, func(ctx context.Context) error {
 		now, err := c.claim(ctx, claim.Namespace, claim.Name)
 		if err != nil {
 			return err
@@ -118,13 +126,15 @@ func (c Cluster) provision(ctx context.Context, claim *corev1.PersistentVolumeCl
 		v, err := c.volumeOf(ctx, now)
 		if err == nil && v.record != nil { // a replicated volume has no Capacity before its first use
 			if own := v.record.Spec.On(v.node()); own == nil || own.Size == 0 {
-				err = errors.New("the disk image is not made yet")
+				err = errors.New("the disk image has not been created yet")
 			}
 		}
-		if err != nil {
-			err = fmt.Errorf("%w; see holt why -n %s pvc/%s", err, claim.Namespace, claim.Name)
+		if err == nil {
+			return nil
 		}
-		if err != nil && now.Status.Phase == corev1.ClaimPending && now.Annotations[selectednode.Annotation] == "" { // the leader refuses the node
+		err = fmt.Errorf("%w; see holt why -n %s pvc/%s", err, claim.Namespace, claim.Name)
+		// The leader removes the annotation if it rejects the node.
+		if now.Status.Phase == corev1.ClaimPending && now.Annotations[selectednode.Annotation] == "" {
 			return finalError{err}
 		}
 		return err

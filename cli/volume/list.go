@@ -60,23 +60,26 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 		return nil, err
 	}
 	users := map[nodestats.ClaimRef][]string{}
-	for _, pod := range slices.DeleteFunc(running, func(pod corev1.Pod) bool { return podrules.HasEnded(&pod) || pod.Spec.NodeName == "" }) {
+	for _, pod := range running {
+		if podrules.HasEnded(&pod) || pod.Spec.NodeName == "" {
+			continue
+		}
 		for _, claim := range podrules.VolumeClaims(&pod) {
 			key := nodestats.ClaimRef{Namespace: pod.Namespace, Name: claim}
 			users[key] = append(users[key], pod.Name)
 		}
 	}
 	rows := []Row{}
-	asked := map[string]bool{}
+	nodesToAsk := map[string]bool{}
 	for _, v := range slices.DeleteFunc(all, stored.snapshot) {
 		row := v.row(ready)
 		row.Pods = users[row.key()]
 		if row.Pods != nil && ready[v.node()] {
-			asked[v.node()] = true
+			nodesToAsk[v.node()] = true
 		}
 		rows = append(rows, row)
 	}
-	used := c.usage(ctx, slices.Collect(maps.Keys(asked)))
+	used := c.usage(ctx, slices.Collect(maps.Keys(nodesToAsk)))
 	for i, row := range rows {
 		rows[i].UsedBytes = used[row.key()]
 	}
@@ -94,9 +97,11 @@ func (v stored) row(ready map[string]bool) Row {
 	verdict := v.health(ready)
 	row := Row{Volume: v.name, Health: verdict.Health, Note: verdict.Reason}
 	if v.pv != nil {
-		row.Class, row.Bytes = v.pv.Spec.StorageClassName, v.pv.Spec.Capacity.Storage().Value()
+		row.Class = v.pv.Spec.StorageClassName
+		row.Bytes = v.pv.Spec.Capacity.Storage().Value()
 	} else {
-		row.Bytes, row.Note = v.record.Spec.Request, strings.TrimSuffix(whyNoPersistentVolume(v.record)+"; "+row.Note, "; ")
+		row.Bytes = v.record.Spec.Request
+		row.Note = strings.TrimSuffix(whyNoPersistentVolume(v.record)+"; "+row.Note, "; ")
 	}
 	if ref := v.claim(); ref != nil {
 		row.Namespace = ref.Namespace
@@ -124,17 +129,17 @@ func whyNoPersistentVolume(record *copies.VolumeCopies) string {
 	return "it has no PersistentVolume; to delete its data, run kubectl delete volumecopies " + record.Name
 }
 
-// health judges a local volume like a sized volume.
+// health returns the volume's health. A local volume is treated like a sized volume, which also has a single copy.
 func (v stored) health(ready map[string]bool) copies.Verdict {
 	isReady := func(node string) bool { return ready[node] }
 	if v.record != nil {
 		return v.record.Spec.Health(isReady)
 	}
-	folder := copies.Copy{Node: v.node(), State: copies.Current}
+	localCopy := copies.Copy{Node: v.node(), State: copies.Current}
 	if move := localvolume.MoveOf(v.pv); move.Active {
-		folder.MoveTo = move.To
+		localCopy.MoveTo = move.To
 	}
-	return (&copies.Spec{Copies: []copies.Copy{folder}}).Health(isReady)
+	return (&copies.Spec{Copies: []copies.Copy{localCopy}}).Health(isReady)
 }
 
 func describeCopies(s *copies.Spec) string {
@@ -142,7 +147,7 @@ func describeCopies(s *copies.Spec) string {
 	for _, c := range s.Copies {
 		part := c.Node + " is " + string(c.State)
 		if c.MoveTo != "" {
-			part += " and moves to " + c.MoveTo
+			part += " and moving to " + c.MoveTo
 		}
 		if c.Problem != "" {
 			part += " (" + c.Problem + ")"
@@ -152,7 +157,7 @@ func describeCopies(s *copies.Spec) string {
 	return strings.Join(parts, ", ")
 }
 
-// usage leaves out the nodes that do not answer in time.
+// usage asks the given nodes how many bytes each claim uses. It skips the nodes that do not respond in time.
 func (c Cluster) usage(ctx context.Context, on []string) map[nodestats.ClaimRef]*uint64 {
 	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
@@ -173,12 +178,12 @@ func (c Cluster) usage(ctx context.Context, on []string) map[nodestats.ClaimRef]
 		})
 	}
 	if err := group.Wait(); err != nil {
-		c.notef("The use of some volumes is unknown: %v", err)
+		c.notef("The disk usage of some volumes is unknown: %v", err)
 	}
 	return used
 }
 
-// PrintTable writes rows for people.
+// PrintTable writes the rows as a table.
 func PrintTable(out io.Writer, rows []Row) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "NAMESPACE\tCLAIM\tCLASS\tNODES\tSIZE\tUSED\tPODS\tHEALTH\tNOTE")

@@ -31,7 +31,7 @@ func (c Cluster) Move(ctx context.Context, namespace, name, from, to string) err
 	return c.move(ctx, v, from, to)
 }
 
-// MoveAll moves each volume of a node, and goes on after a failure.
+// MoveAll moves each volume of a node, and continues with the others if one fails.
 func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
 	if err := c.API.Get(ctx, nodes, "", from, &corev1.Node{}); err != nil {
 		return err
@@ -46,16 +46,20 @@ func (c Cluster) MoveAll(ctx context.Context, from, to string) error {
 	failed := 0
 	for _, v := range all {
 		if v.snapshot() {
-			c.notef("The %s stays on node %s, and is lost with it. To keep its data, run holt volume export --snapshot.", v, from)
-		} else if err := c.move(ctx, v, from, to); ctx.Err() != nil {
+			c.notef("The %s stays on node %s, and will be lost if the node is removed. To keep its data, run holt volume export --snapshot.", v, from)
+			continue
+		}
+		err := c.move(ctx, v, from, to)
+		if ctx.Err() != nil {
 			return err
-		} else if err != nil {
+		}
+		if err != nil {
 			c.notef("The %s stays on node %s: %v", v, from, err)
 			failed++
 		}
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of the volumes stay on node %s; remove the causes, and run the command again", failed, from)
+		return fmt.Errorf("%d of the volumes stay on node %s; fix the problems above and run the command again", failed, from)
 	}
 	c.notef("Node %s has no volume left.", from)
 	return nil
@@ -70,7 +74,8 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 		return c.moveReplica(ctx, v, from, target)
 	}
 	source := v.node()
-	if v.record == nil { // the annotation of the last move is about to be replaced
+	if v.record == nil {
+		// Let the nodes of the previous move clean up first, because this move replaces the annotation that lists them.
 		last := localvolume.MoveOf(v.pv)
 		c.settle(ctx, v, time.Second, last.From, last.To)
 	}
@@ -81,7 +86,7 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 	case from != "" && from != source:
 		return fmt.Errorf("the %s is on node %s, not on %s", v, source, from)
 	case v.record != nil && v.record.Spec.Capacity == 0:
-		return fmt.Errorf("the %s is still being made or copied; see holt volume list", v)
+		return fmt.Errorf("the %s is still being created or copied; see holt volume list", v)
 	}
 	if _, err := c.readyNode(ctx, source); err != nil {
 		return err
@@ -90,7 +95,7 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 		return err
 	}
 	if v.record == nil {
-		err = c.moveFolder(ctx, v, target)
+		err = c.moveDirectory(ctx, v, target)
 	} else {
 		err = c.moveImage(ctx, v, target)
 	}
@@ -108,49 +113,53 @@ func (c Cluster) checkVolumeUnused(ctx context.Context, v stored) error {
 	return nil
 }
 
-func (c Cluster) moveFolder(ctx context.Context, v stored, target *corev1.Node) error {
+// moveDirectory moves a local volume. It keeps the source's stream open until the PersistentVolume points to the target,
+// because the source cancels an unfinished move when that stream closes.
+func (c Cluster) moveDirectory(ctx context.Context, v stored, target *corev1.Node) error {
 	source := v.node()
 	dir := target.Annotations[localvolume.PathAnnotation]
 	if dir == "" {
-		return fmt.Errorf("node %s does not say where its local volumes are; upgrade its agent", target.Name)
+		return fmt.Errorf("node %s does not report where it keeps local volumes; upgrade its agent", target.Name)
 	}
-	held, release := context.WithCancel(ctx)
-	defer release()
-	in, err := c.stream(held, source, v.request(http.MethodPost, source, "send", url.Values{"to": {target.Name}}))
+	streamCtx, closeStream := context.WithCancel(ctx)
+	defer closeStream()
+	in, err := c.stream(streamCtx, source, v.request(http.MethodPost, source, "send", url.Values{"to": {target.Name}}))
 	if err != nil {
 		return err
 	}
 	query := url.Values{"move": {in.Info.Move}, "bytes": {strconv.FormatInt(in.Info.Bytes, 10)}}
-	err = c.upload(held, target.Name, v.request(http.MethodPut, target.Name, "receive", query), c.measure(in, "moving", in.Info.Bytes))
+	err = c.upload(streamCtx, target.Name, v.request(http.MethodPut, target.Name, "receive", query), c.measure(in, "moving", in.Info.Bytes))
 	if err == nil {
-		err = await(ctx, patience, func(ctx context.Context) error { return c.switchFolder(ctx, v, in.Info.Move, dir) })
+		err = await(ctx, stepTimeout, func(ctx context.Context) error { return c.switchDirectory(ctx, v, in.Info.Move, dir) })
 	}
-	release()
+	closeStream()
 	c.settle(context.WithoutCancel(ctx), v, settleTimeout, source, target.Name)
 	return err
 }
 
-// switchFolder gives the volume its new node, unless the source has cancelled the move.
-func (c Cluster) switchFolder(ctx context.Context, v stored, id, dir string) error {
+// switchDirectory points the PersistentVolume to the new node, unless the source has canceled the move.
+func (c Cluster) switchDirectory(ctx context.Context, v stored, id, dir string) error {
 	v, err := c.volume(ctx, v.name)
 	if err != nil {
 		return err
 	}
-	switch m := localvolume.MoveOf(v.pv); {
-	case m.ID == id && v.node() == m.To:
+	m := localvolume.MoveOf(v.pv)
+	switch {
+	case m.ID == id && v.node() == m.To: // an earlier attempt succeeded
 		return nil
 	case m.ID != id || !m.Active:
-		return finalError{errCancelled}
+		return finalError{errCanceled}
 	}
-	if err := c.checkVolumeUnused(ctx, v); err != nil { // such a pod would wait on the old node for ever
+	if err := c.checkVolumeUnused(ctx, v); err != nil { // a pod on the old node would wait for the volume forever
 		return err
 	}
 	return c.API.Update(ctx, volumes, localvolume.Moved(v.pv, dir), "")
 }
 
-var errCancelled = errors.New("the old node has cancelled the move, because its connection to this command broke")
+var errCanceled = errors.New("the old node canceled the move because its connection to this command broke")
 
-// settle has agents clean up at once. It waits while a request that has just ended still holds the volume.
+// settle asks the agents on the given nodes to clean up after a move right away. It retries for up to limit, because a
+// request that has just finished may still hold the volume.
 func (c Cluster) settle(ctx context.Context, v stored, limit time.Duration, on ...string) {
 	for _, node := range on {
 		if node == "" {
@@ -164,7 +173,7 @@ func (c Cluster) settle(ctx context.Context, v stored, limit time.Duration, on .
 			return err
 		})
 		if err != nil && limit == settleTimeout {
-			c.notef("Node %s has not cleaned up yet, and does so by itself: %v", node, fromAgent(node, err))
+			c.notef("Node %s has not cleaned up yet, but will do so automatically: %v", node, explainAgentError(node, err))
 		}
 	}
 }

@@ -43,39 +43,51 @@ func (c Cluster) moveImage(ctx context.Context, v stored, target *corev1.Node) e
 	for _, other := range all {
 		switch {
 		case other.Spec.Source == v.name && other.Spec.Capacity == 0:
-			return fmt.Errorf("%s is being copied from the volume; wait for its end", other.Name)
+			return fmt.Errorf("%s is being copied from the volume; wait for it to finish", other.Name)
 		case other.Spec.Source == v.name && other.Spec.Snapshot && other.Spec.On(source) != nil:
 			c.notef("The volume snapshot %s stays on node %s, and claims are restored from it there.", other.Name, source)
 		}
 	}
-	held, release := context.WithCancel(ctx)
-	defer release()
-	in, err := c.stream(held, source, v.request(http.MethodPost, source, "send", url.Values{"to": {target.Name}}))
+	streamCtx, closeStream := context.WithCancel(ctx)
+	defer closeStream()
+	in, err := c.stream(streamCtx, source, v.request(http.MethodPost, source, "send", url.Values{"to": {target.Name}}))
 	if err != nil {
 		return err
 	}
-	arriving, err := c.addCopy(ctx, v, target.Name)
-	if err == nil {
-		err = c.upload(held, target.Name, v.request(http.MethodPut, target.Name, "receive", nil), c.measure(in, "moving", in.Info.Bytes))
-	}
-	if err == nil {
-		err = c.checkVolumeUnused(ctx, v)
-	}
-	if err == nil {
-		err = c.change(ctx, v.name, func(s *copies.Spec) error {
-			switch own := s.On(target.Name); {
-			case own != nil && own.ID == arriving && own.State == copies.Current:
-			case s.Capacity != v.record.Spec.Capacity:
-				return errors.New("the volume has grown during the move")
-			case !s.FinishMove(arriving):
-				return errCancelled
-			}
-			return nil
-		})
-	}
-	release()
+	// The source cancels an unfinished move when its stream closes, so release the stream only after the switch.
+	err = c.copyAndSwitch(ctx, v, target.Name, func() error {
+		request := v.request(http.MethodPut, target.Name, "receive", nil)
+		return c.upload(streamCtx, target.Name, request, c.measure(in, "moving", in.Info.Bytes))
+	})
+	closeStream()
 	c.settle(context.WithoutCancel(ctx), v, settleTimeout, source)
 	return err
+}
+
+// copyAndSwitch creates a copy on the target node, calls upload to fill it, and then makes it the volume's Current copy.
+func (c Cluster) copyAndSwitch(ctx context.Context, v stored, to string, upload func() error) error {
+	arriving, err := c.addCopy(ctx, v, to)
+	if err != nil {
+		return err
+	}
+	if err := upload(); err != nil {
+		return err
+	}
+	if err := c.checkVolumeUnused(ctx, v); err != nil {
+		return err
+	}
+	return c.change(ctx, v.name, func(s *copies.Spec) error {
+		if own := s.On(to); own != nil && own.ID == arriving && own.State == copies.Current {
+			return nil // an earlier attempt succeeded
+		}
+		if s.Capacity != v.record.Spec.Capacity {
+			return errors.New("the volume grew during the move")
+		}
+		if !s.FinishMove(arriving) {
+			return errCanceled
+		}
+		return nil
+	})
 }
 
 // awaitOneCopy waits until the agents have removed the copy that an earlier move has left.
@@ -87,14 +99,14 @@ func (c Cluster) awaitOneCopy(ctx context.Context, name string) error {
 		}
 		for _, other := range record.Spec.Copies {
 			if other.State != copies.Current {
-				return fmt.Errorf("another move has a %s copy on node %s; wait for its end, or start that node", other.State, other.Node)
+				return fmt.Errorf("another move has a %s copy on node %s; wait for it to finish, or start that node", other.State, other.Node)
 			}
 		}
 		return nil
 	})
 }
 
-// addCopy adds the Joining copy, and waits until the target has made its disk image.
+// addCopy adds the Joining copy, and waits until the target has created its disk image.
 func (c Cluster) addCopy(ctx context.Context, v stored, to string) (id int64, err error) {
 	err = c.change(ctx, v.name, func(s *copies.Spec) error {
 		s.BeginMove(to)
@@ -107,18 +119,19 @@ func (c Cluster) addCopy(ctx context.Context, v stored, to string) (id int64, er
 	if err != nil {
 		return 0, err
 	}
-	return id, await(ctx, patience, func(ctx context.Context) error {
+	return id, await(ctx, stepTimeout, func(ctx context.Context) error {
 		record, err := c.record(ctx, v.name)
 		if err != nil {
 			return err
 		}
-		switch arriving := record.Spec.Arriving(); {
+		arriving := record.Spec.Arriving()
+		switch {
 		case arriving == nil || arriving.ID != id:
-			return finalError{errCancelled}
+			return finalError{errCanceled}
 		case arriving.Size == 0 && arriving.Problem != "":
 			return finalError{fmt.Errorf("node %s: %s", to, arriving.Problem)}
 		case arriving.Size == 0:
-			return fmt.Errorf("node %s has not made the disk image", to)
+			return fmt.Errorf("node %s has not created the disk image", to)
 		}
 		return nil
 	})
@@ -128,11 +141,13 @@ func (c Cluster) addCopy(ctx context.Context, v stored, to string) (id int64, er
 func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target *corev1.Node) error {
 	spec := &v.record.Spec
 	to := target.Name
-	if arrived := spec.On(to); arrived == nil || arrived.State == copies.Retired || from != "" && isActive(spec, from) {
+	// If the target has a copy and the source does not, an earlier command has started the move, and this one only follows it.
+	sourceHasCopy := from != "" && isActive(spec, from)
+	if !isActive(spec, to) || sourceHasCopy {
 		if err := c.askLeader(ctx, v, from, target); err != nil {
 			return err
 		}
-		c.notef("The leader moves a copy of the %s to node %s. The move goes on if this command ends.", v, to)
+		c.notef("The leader is moving a copy of the %s to node %s. The move continues even if you stop this command.", v, to)
 	}
 	shown := ""
 	err := await(ctx, math.MaxInt64, func(ctx context.Context) error {
@@ -142,8 +157,9 @@ func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target 
 		}
 		old := record.Spec.On(from)
 		next := record.Spec.On(to)
+		stillRequested := old != nil && old.MoveTo == to
 		switch {
-		case record.DeletionTimestamp != nil, next == nil && (old == nil || old.MoveTo != to):
+		case record.DeletionTimestamp != nil, next == nil && !stillRequested:
 			return finalError{errors.New("the move was withdrawn; see holt volume list")}
 		case record.Spec.Serves(to):
 			return nil
@@ -152,7 +168,7 @@ func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target 
 			shown = state
 			c.Note(state)
 		}
-		return errors.New("the move goes on; holt volume list shows its progress")
+		return errors.New("the move continues; holt volume list shows its progress")
 	})
 	if err == nil {
 		c.notef("The %s has a Current copy on node %s.", v, to)
@@ -160,6 +176,7 @@ func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target 
 	return err
 }
 
+// isActive reports whether the node has a copy that is not Retired.
 func isActive(s *copies.Spec, node string) bool {
 	return s.On(node) != nil && s.On(node).State != copies.Retired
 }
@@ -170,7 +187,8 @@ func (c Cluster) askLeader(ctx context.Context, v stored, from string, target *c
 		return err
 	}
 	return c.change(ctx, v.name, func(s *copies.Spec) error {
-		switch peer := s.PeerOf(from); {
+		peer := s.PeerOf(from)
+		switch {
 		case !isActive(s, from):
 			return fmt.Errorf("choose the copy with --from: %s", describeCopies(s))
 		case s.On(target.Name) != nil:
@@ -178,7 +196,7 @@ func (c Cluster) askLeader(ctx context.Context, v stored, from string, target *c
 		case peer == nil || !s.Serves(peer.Node):
 			return fmt.Errorf("the other copy must be Current first: %s", describeCopies(s))
 		case s.Mirror.Primary == from && s.Mirror.InUse:
-			c.notef("A pod uses the copy on node %s. The leader evicts that pod first; the claim's Events say if it cannot.", from)
+			c.notef("A pod uses the copy on node %s. The leader evicts that pod first; if it cannot, see the claim's Events.", from)
 		}
 		s.On(from).MoveTo = target.Name
 		return checkRoom(v.record, target, all)

@@ -27,9 +27,13 @@ func (c Cluster) storedOn(ctx context.Context, node string) (all []stored, err e
 		}
 	}
 	for _, record := range records {
-		all = append(all, stored{record.Name, byName[record.Name], &record})
+		all = append(all, stored{name: record.Name, pv: byName[record.Name], record: &record})
+	}
+	if node == "" {
+		return all, nil
 	}
 	return slices.DeleteFunc(all, func(v stored) bool {
-		return node != "" && v.node() != node && (v.record == nil || !isActive(&v.record.Spec, node))
+		hasCopyOnNode := v.node() == node || (v.record != nil && isActive(&v.record.Spec, node))
+		return !hasCopyOnNode
 	}), nil
 }

@@ -12,8 +12,9 @@ import (
 	"github.com/holt-project/holt/internal/contract/copies"
 )
 
-// Promote makes the copy on a node the content of an Unavailable replicated volume. It also discards a peer that cannot be resynced.
-// Without acceptLoss it only explains.
+// Promote makes the copy on a node the Current copy of a replicated volume, and discards the other copy. It is allowed only
+// if the volume is Unavailable, or if the other copy cannot be resynced. Without acceptLoss, it only explains what would
+// be lost.
 func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acceptLoss bool) error {
 	claim, err := c.claim(ctx, namespace, name)
 	if err != nil {
@@ -47,24 +48,24 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 	case !ready[node]:
 		return fmt.Errorf("node %s is not Ready; start it first", node)
 	}
-	c.notef("Promoting the copy on node %s discards the copy on node %s, with each write that only that copy has.", node, peer.Node)
+	c.notef("Promoting the copy on node %s discards the copy on node %s, including all writes that exist only there.", node, peer.Node)
 	switch own.State {
 	case copies.Stale:
 		c.Note("The copy is Stale: it lacks all writes since it was last connected. A copy that was never filled has no data.")
 	case copies.Joining:
-		c.Note("WARNING: the copy is Joining. It mixes old and new blocks, and may be a broken file system. Prefer a backup.")
+		c.Note("WARNING: the copy is Joining. It mixes old and new blocks, and may be a broken file system. Restore a backup instead if you can.")
 	}
 	if !acceptLoss {
-		return fmt.Errorf("nothing is changed; if node %s does not return, run the command with --accept-loss", peer.Node)
+		return fmt.Errorf("nothing was changed; if node %s does not return, run the command with --accept-loss", peer.Node)
 	}
 	secret := make([]byte, 16)
 	rand.Read(secret)
 	spec.AcceptLoss(node, hex.EncodeToString(secret))
-	// The write is not repeated, because the decision holds only for the state that was shown.
+	// Do not retry after a conflict, because the user's decision applies only to the state that was printed above.
 	if err := c.API.Update(ctx, copies.Resource, v.record, ""); err != nil {
-		return fmt.Errorf("%w; run the command again to see the present state", err)
+		return fmt.Errorf("%w; run the command again to see the current state", err)
 	}
-	c.notef("The copy on node %s is the volume now.", node)
+	c.notef("The volume now uses the copy on node %s.", node)
 	return nil
 }
 

@@ -111,7 +111,8 @@ func (w *world) serve(out http.ResponseWriter, r *http.Request) {
 			break
 		}
 		revision, _ := strconv.Atoi(next.ResourceVersion)
-		w.record, w.record.ResourceVersion = next, strconv.Itoa(revision+1)
+		w.record = next
+		w.record.ResourceVersion = strconv.Itoa(revision + 1)
 		w.react(&w.record.Spec)
 	case strings.HasSuffix(path, "/volumecopies/v"):
 		answer = w.record
