@@ -14,24 +14,26 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// mountedRoot is the place of the files in their volume. Mounted as a subPath, it shows plain files instead of Kubernetes' links.
+// mountedRoot is the directory of a volume that holds the files. It is mounted as a subPath, so that the container sees
+// plain files instead of the symlinks that Kubernetes creates.
 const mountedRoot = "content"
 
-// bind translates a mounted path of the user's machine.
+// bind translates a bind mount of a path on the user's machine.
 func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 	relative, err := filepath.Rel(s.t.in.WorkingDir, v.Source)
 	node := at.find().node
 	typed, _, _ := strings.Cut(s.t.text(cmp.Or(child(node, "source"), node)), ":")
 	inProject := err == nil && (filepath.IsLocal(relative) || strings.HasPrefix(typed, "."))
-	switch base := filepath.Base(v.Source); {
+	base := filepath.Base(v.Source)
+	switch {
 	case base == "docker.sock", base == "podman.sock":
-		at.refuse("nodes do not run Docker, so they have no %s: remove the service, and use %s for routing or holt console for management", base, extension)
+		at.reject("nodes do not run Docker, so they have no %s: remove the service, and use %s for routing or holt console for management", base, extension)
 	case v.Source == "/etc/localtime", v.Source == "/etc/timezone":
 		at.note("ignored: the container keeps its image's time zone, unless you set the variable TZ")
 	case strings.HasPrefix(typed, "~/") && !strings.Contains(typed, ".") && !v.ReadOnly && hasNoFiles(v.Source):
 		s.bindClaim(at, v, path.Clean(typed))
 	case !inProject:
-		at.refuse("%s is a path of one machine, and the pod may run on any node: use a named volume, or a path that begins with ./", v.Source)
+		at.reject("%s is a path on one machine, but the pod may run on any node: use a named volume, or a path that begins with ./", v.Source)
 	default:
 		s.bindProjectPath(at, v, filepath.ToSlash(relative))
 	}
@@ -39,22 +41,24 @@ func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 
 func hasNoFiles(dir string) bool {
 	entries, err := os.ReadDir(dir)
-	return errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0
+	return errors.Is(err, fs.ErrNotExist) || (err == nil && len(entries) == 0)
 }
 
 func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative string) {
 	if _, err := os.Lstat(v.Source); errors.Is(err, fs.ErrNotExist) {
 		looksLikeFile := path.Ext(v.Target) != "" && path.Ext(relative) != ""
-		if looksLikeFile || v.Bind != nil && !bool(v.Bind.CreateHostPath) || !s.t.isWritten(v.Source) {
-			at.refuse("%s does not exist: create it, or correct the path", relative)
+		mustExist := v.Bind != nil && !bool(v.Bind.CreateHostPath)
+		if looksLikeFile || mustExist || !s.t.isWritten(v.Source) {
+			at.reject("%s does not exist: create it, or correct the path", relative)
 		}
 		s.bindClaim(at, v, relative)
 		return
 	}
-	f := &folder{root: v.Source, covered: s.mountsBelow(v.Target), files: map[string]file{}}
-	switch err := f.read("."); {
+	f := &directory{root: v.Source, covered: s.mountsBelow(v.Target), files: map[string]file{}}
+	err := f.read(".")
+	switch {
 	case err != nil:
-		at.refuse("cannot copy %s into a ConfigMap: %v: remove the mount and COPY the files into the image, or use a named volume for data", relative, err)
+		at.reject("cannot copy %s into a ConfigMap: %v: remove the mount and COPY the files into the image, or use a named volume for data", relative, err)
 	case f.isEmpty():
 		s.bindClaim(at, v, relative)
 	default:
@@ -77,12 +81,12 @@ func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string
 		}
 	}
 	name := label(relative)
-	at.note("%s has no files, so it becomes the claim %s: make it a volume of that name, or later files in the folder replace the claim", relative, name)
-	s.t.addClaim(at, "the folder "+relative, name, nil)
+	at.note("%s has no files, so it becomes the claim %s: declare a volume with that name, or else files that you add to the directory later will replace the claim", relative, name)
+	s.t.addClaim(at, "the directory "+relative, name, nil)
 	s.mountClaim(at, name, v)
 }
 
-func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *folder) {
+func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *directory) {
 	data := map[string][]byte{}
 	parts := map[string]bool{}
 	secret := false
@@ -93,12 +97,15 @@ func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *folder) {
 		if name == "." {
 			item.Key = dataKey(path.Base(v.Target))
 		}
-		item.Mode, data[item.Key], parts[f.partOf(name)] = unlessZero(content.mode), content.data, true
+		item.Mode = unlessZero(content.mode)
+		data[item.Key] = content.data
+		parts[f.partOf(name)] = true
 		items = append(items, item)
 		secret = secret || content.private || s.t.mayHavePasswords(filepath.Join(v.Source, name))
 		s.remember(at, string(content.data))
 	}
-	source := dataVolume(s.t.addData(at, label(s.w.name+"-"+path.Base(v.Target)), data, secret), items, secret)
+	objectName := s.t.addData(at, label(s.w.name+"-"+path.Base(v.Target)), data, secret)
+	source := dataVolume(objectName, items, secret)
 	for _, part := range sorted(parts) {
 		s.mount(at, source, corev1.VolumeMount{MountPath: path.Join(v.Target, part), SubPath: path.Join(mountedRoot, part), ReadOnly: true})
 	}
@@ -106,7 +113,7 @@ func (s *service) bindFiles(at key, v types.ServiceVolumeConfig, f *folder) {
 		at.note("%s is a read-only copy: use a named volume if the program writes there, or add :ro to accept this", v.Target)
 	}
 	if f.skipped != nil {
-		at.note("the copy lacks .git and empty folders: %s", strings.Join(f.skipped, ", "))
+		at.note("the copy lacks .git and empty directories: %s", strings.Join(f.skipped, ", "))
 	}
 }
 

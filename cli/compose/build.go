@@ -24,7 +24,7 @@ type Build struct {
 	Platforms []string
 	// Flags are further options, each as one argument that Docker, Podman and Buildah accept. The builder must get them.
 	Flags []string
-	// Env has the variables, as NAME=VALUE, that the secrets in Flags name. The builder's process must get them.
+	// Env holds the variables, as NAME=VALUE, that the secrets in Flags refer to. The builder's process must get them.
 	Env []string
 }
 
@@ -38,11 +38,11 @@ func (s *service) image() {
 		s.w.builtBy = s.Name
 		s.t.out.Builds = append(s.t.out.Builds, s.build())
 	case s.Image == "":
-		s.refuse("the service has no image: add image or build")
+		s.reject("the service has no image: add image or build")
 	case builder >= 0:
 		s.w.builtBy = s.t.services[builder].Name
 	case strings.ContainsAny(s.Image, " \t\n") || strings.Trim(s.Image, ":/@") != s.Image:
-		s.at("image").refuse("%.200q is not the name of an image: correct it, or set its variables", s.Image)
+		s.at("image").reject("%.200q is not the name of an image: correct it, or set its variables", s.Image)
 	default:
 		s.container.Image = s.Image
 	}
@@ -55,22 +55,31 @@ func (s *service) pullPolicy() {
 	case types.PullPolicyAlways:
 		s.container.ImagePullPolicy = corev1.PullAlways
 	default:
-		s.at("pull_policy").note("ignored: a node pulls the image if it lacks it")
+		s.at("pull_policy").note("ignored: a node pulls the image only if it does not have it yet")
 	}
 }
 
 func (s *service) build() Build {
 	in := s.Build
 	at := s.at("build")
-	b := Build{Service: s.Name, Name: s.w.name, Context: in.Context, Inline: in.DockerfileInline, Target: in.Target,
-		Args: in.Args.ToMapping(), Labels: in.Labels, Platforms: in.Platforms, Flags: buildFlags(at, in)}
+	b := Build{
+		Service:   s.Name,
+		Name:      s.w.name,
+		Context:   in.Context,
+		Inline:    in.DockerfileInline,
+		Target:    in.Target,
+		Args:      in.Args.ToMapping(),
+		Labels:    in.Labels,
+		Platforms: in.Platforms,
+		Flags:     buildFlags(at, in),
+	}
 	if s.Platform != "" {
 		b.Platforms = []string{architecture(s.Platform)}
 	}
 	if isRemote(in.Context) {
-		at.at("context").refuse("Holt builds only from folders: clone the repository, and name its folder")
+		at.at("context").reject("Holt builds only from directories: clone the repository, and use its directory")
 	} else if info, err := os.Stat(in.Context); err != nil || !info.IsDir() {
-		at.at("context").refuse("%s is not a folder: correct the path", s.t.relative(in.Context))
+		at.at("context").reject("%s is not a directory: correct the path", s.t.relative(in.Context))
 	} else if b.Inline == "" {
 		b.Dockerfile = s.dockerfile()
 	}
@@ -79,7 +88,7 @@ func (s *service) build() Build {
 		id := cmp.Or(use.Target, use.Source)
 		switch {
 		case strings.ContainsAny(id+secret.File+secret.Environment, `,"`):
-			at.at("secrets").item(use.Source).refuse("builders take no comma or quote in the name or path of a secret: rename it")
+			at.at("secrets").item(use.Source).reject("builders do not accept a comma or quote in the name or path of a secret: rename it")
 		case secret.File != "":
 			b.Flags = append(b.Flags, "--secret=id="+id+",src="+secret.File)
 		case secret.Content != "":
@@ -87,7 +96,7 @@ func (s *service) build() Build {
 			b.Flags = append(b.Flags, "--secret=id="+id+",env="+variable)
 			b.Env = append(b.Env, variable+"="+secret.Content)
 		default:
-			at.at("secrets").item(use.Source).refuse("the secret %s has no content on this machine: give it a file, or set its variable", use.Source)
+			at.at("secrets").item(use.Source).reject("the secret %s has no content on this machine: give it a file, or set its variable", use.Source)
 		}
 	}
 	return b
@@ -101,7 +110,7 @@ func (s *service) dockerfile() string {
 	if found := existing(s.Build.Context, names...); len(found) > 0 {
 		return found[0]
 	}
-	s.at("build", "dockerfile").refuse("%s does not exist: add the file, or correct the path", s.t.relative(inFolder(s.Build.Context, names[0])[0]))
+	s.at("build", "dockerfile").reject("%s does not exist: add the file, or correct the path", s.t.relative(inDirectory(s.Build.Context, names[0])[0]))
 	return ""
 }
 
@@ -129,7 +138,7 @@ func buildFlags(at key, b *types.BuildConfig) (flags []string) {
 	}
 	for name, context := range b.AdditionalContexts {
 		if strings.HasPrefix(context, types.ServicePrefix) {
-			at.at("additional_contexts", name).refuse("Holt builds each service alone: use stages of one Dockerfile")
+			at.at("additional_contexts", name).reject("Holt builds each service separately: use stages of one Dockerfile")
 		}
 		add("build-context", name+"="+context)
 	}

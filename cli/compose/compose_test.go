@@ -265,7 +265,7 @@ func TestMountedFolders(t *testing.T) {
 	for _, target := range []string{"../outside", ".", "missing"} {
 		dir = shop(t, archive)
 		must(t, os.Symlink(target, filepath.Join(dir, "d/link")))
-		expectRefusals(t, dir, "does not end within the folder")
+		expectRefusals(t, dir, "does not resolve to a path inside the directory")
 	}
 }
 

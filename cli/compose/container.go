@@ -17,13 +17,15 @@ import (
 
 func (s *service) process() {
 	c := s.container
-	c.Command, c.Args = literals(s.Entrypoint), literals(s.Command)
+	c.Command = literals(s.Entrypoint)
+	c.Args = literals(s.Command)
 	c.WorkingDir = literal(s.WorkingDir)
 	c.Stdin = s.StdinOpen
 	c.TTY = s.Tty
-	switch cleared := s.Entrypoint != nil && strings.Join(s.Entrypoint, "") == ""; {
+	cleared := s.Entrypoint != nil && strings.Join(s.Entrypoint, "") == ""
+	switch {
 	case cleared && len(s.Command) == 0:
-		s.at("entrypoint").refuse("an empty entrypoint leaves no program to run: add a command")
+		s.at("entrypoint").reject("an empty entrypoint leaves no program to run: add a command")
 	case cleared:
 		c.Command = c.Args
 		c.Args = nil
@@ -34,7 +36,7 @@ func (s *service) process() {
 	s.remember(s.at("command"), s.Command...)
 }
 
-// literal protects a text from Kubernetes, which replaces $(NAME) and $$.
+// literal escapes text so that Kubernetes does not expand $(NAME) or $$ in it.
 func literal(text string) string {
 	if strings.Contains(text, "$(") || strings.Contains(text, "$$") {
 		return strings.ReplaceAll(text, "$", "$$")
@@ -52,8 +54,8 @@ func literals(texts []string) (out []string) {
 func (s *service) resources() {
 	limits := valueOf(s.Deploy.Resources.Limits)
 	requests := valueOf(s.Deploy.Resources.Reservations)
-	const usualPeriod = 100_000 // microseconds
-	cpus := cmp.Or(s.CPUS, float32(limits.NanoCPUs), float32(s.CPUQuota)/float32(cmp.Or(s.CPUPeriod, usualPeriod)))
+	const defaultPeriod = 100_000 // microseconds
+	cpus := cmp.Or(s.CPUS, float32(limits.NanoCPUs), float32(s.CPUQuota)/float32(cmp.Or(s.CPUPeriod, defaultPeriod)))
 	r := &s.container.Resources
 	r.Limits = quantities(cpus, cmp.Or(s.MemLimit, limits.MemoryBytes))
 	r.Requests = quantities(float32(requests.NanoCPUs), cmp.Or(s.MemReservation, requests.MemoryBytes))
@@ -61,7 +63,7 @@ func (s *service) resources() {
 		request := r.Requests[name]
 		r.Requests[name] = request // without a request of 0, Kubernetes reserves the whole limit
 		if request.Cmp(limit) > 0 {
-			s.at("deploy", "resources").refuse("the reservation of %s exceeds its limit: lower it", name)
+			s.at("deploy", "resources").reject("the reservation of %s exceeds its limit: lower it", name)
 		}
 	}
 }
@@ -96,7 +98,7 @@ func validAnnotations(at key, labels map[string]string) map[string]string {
 			at.note("the labels of %s have no effect: use %s for a site", tool, extension)
 		}
 		if len(validation.IsQualifiedName(strings.ToLower(name))) > 0 {
-			at.item(name).note("ignored: %.80q is not a valid name of an annotation", name)
+			at.item(name).note("ignored: %.80q is not a valid annotation name", name)
 		} else {
 			valid[name] = value
 		}
@@ -104,7 +106,7 @@ func validAnnotations(at key, labels map[string]string) map[string]string {
 	return valid
 }
 
-// unlessZero keeps empty structures out of the manifests.
+// unlessZero returns a pointer to value, or nil for the zero value. That keeps empty structures out of the manifests.
 func unlessZero[T any](value T) *T {
 	if reflect.ValueOf(value).IsZero() {
 		return nil

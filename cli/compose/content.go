@@ -42,28 +42,34 @@ func (s *service) mountFile(use fileUse) {
 	item := corev1.KeyToPath{Key: dataKey(use.Source), Path: mountedRoot, Mode: new(int32(0o444))}
 	switch {
 	case use.definition.Name == "":
-		at.refuse("%s is not defined: add it to the top-level %s", use.Source, use.section)
+		at.reject("%s is not defined: add it to the top-level %s", use.Source, use.section)
 	case bool(use.definition.External):
 		kind := map[string]string{"secrets": "Secret", "configs": "ConfigMap"}[use.section]
-		top.note("the namespace must have the %s %s with the key %s, and a change of it restarts no pod", kind, name, item.Key)
+		top.note("the namespace must have the %s %s with the key %s, and changing it does not restart any pod", kind, name, item.Key)
 	default:
 		f := s.t.content(top, use.definition)
 		s.remember(at, string(f.data))
 		secret = secret || f.private
-		*item.Mode = *item.Mode | f.mode&0o111
+		*item.Mode |= f.mode & 0o111
 		name = s.t.addData(top, label(use.Source), map[string][]byte{item.Key: f.data}, secret)
 	}
 	if use.Mode != nil {
 		*item.Mode = int32(*use.Mode & 0o777)
 	}
-	if cmp.Or(use.UID, "0") != "0" || cmp.Or(use.GID, "0") != "0" || s.runsAsNonRoot() && *item.Mode&0o004 == 0 {
-		*item.Mode |= 0o444 | *item.Mode&0o100>>6*0o111
+	wantsOtherOwner := cmp.Or(use.UID, "0") != "0" || cmp.Or(use.GID, "0") != "0"
+	unreadable := s.runsAsNonRoot() && *item.Mode&0o004 == 0
+	if wantsOtherOwner || unreadable {
+		// The file always belongs to root, so let everyone read it, and execute it if the owner may.
+		*item.Mode |= 0o444
+		if *item.Mode&0o100 != 0 {
+			*item.Mode |= 0o111
+		}
 		at.note("root owns the file %s, so all users of the container may read it", use.Target)
 	}
 	s.mount(at, dataVolume(name, []corev1.KeyToPath{item}, secret), corev1.VolumeMount{MountPath: use.Target, SubPath: item.Path, ReadOnly: true})
 }
 
-// content reads a secret or a config. Text with the values of variables counts as private.
+// content reads a secret or a config. Inline text that interpolates variables counts as private.
 func (t *translation) content(at key, definition types.FileObjectConfig) file {
 	if definition.File != "" {
 		f, err := readMounted(definition.File)
@@ -73,9 +79,9 @@ func (t *translation) content(at key, definition types.FileObjectConfig) file {
 		return f
 	}
 	if _, set := t.env[definition.Environment]; definition.Environment != "" && definition.Content == "" && !set {
-		at.at("environment").refuse("the variable %s is not set: set it in .env or in the shell", definition.Environment)
+		at.at("environment").reject("the variable %s is not set: set it in .env or in the shell", definition.Environment)
 	}
-	return file{data: []byte(definition.Content), private: !isTyped(at.at("content"), "", definition.Content)}
+	return file{data: []byte(definition.Content), private: !isWrittenLiterally(at.at("content"), "", definition.Content)}
 }
 
 // addData adds a Secret or a ConfigMap, and returns its name for a pod template.
@@ -98,7 +104,13 @@ func (t *translation) addData(at key, name string, data map[string][]byte, secre
 
 // isBinary reports whether a character does not pass through YAML unchanged.
 func isBinary(c rune) bool {
-	return c < ' ' && c != '\t' && c != '\n' && c != '\r' || 0x7f <= c && c <= 0x9f || c == 0xfffe || c == 0xffff
+	switch c {
+	case '\t', '\n', '\r':
+		return false
+	case 0xfffe, 0xffff:
+		return true
+	}
+	return c < ' ' || (0x7f <= c && c <= 0x9f)
 }
 
 func (t *translation) addSecret(at key, name string, data map[string][]byte) string {
@@ -107,7 +119,7 @@ func (t *translation) addSecret(at key, name string, data map[string][]byte) str
 		size += len(value)
 	}
 	if size > maxBytes {
-		at.refuse("%v, which a Secret cannot hold: put large data into the image", errTooLarge)
+		at.reject("%v, which a Secret cannot hold: put large data into the image", errTooLarge)
 	}
 	secret := &corev1.Secret{Immutable: new(true), Data: data}
 	secret.Name = name

@@ -42,20 +42,23 @@ func (s *service) mentions(name string) (keys []key) {
 func (s *service) hasFixedAddress() bool { return s.Deploy.EndpointMode == "vip" }
 
 func (s *service) ownName() {
-	switch at := s.at("deploy", "endpoint_mode"); {
+	at := s.at("deploy", "endpoint_mode")
+	switch {
 	case s.hasFixedAddress() && len(s.listens) == 0:
-		at.refuse("a fixed address serves only known ports: list them under expose")
+		at.reject("a fixed address serves only known ports: list them under expose")
 	case s.hasFixedAddress():
 		s.addService(at, "vip", corev1.ServiceSpec{Ports: s.listens})
 	case s.Deploy.EndpointMode != "" && s.Deploy.EndpointMode != "dnsrr":
-		at.refuse("the mode is unknown: write vip or dnsrr")
+		at.reject("the mode is unknown: write vip or dnsrr")
 	}
 	s.addName(s.key, s.Name)
 }
 
 func (s *service) aliases() {
 	s.addName(s.at("container_name"), s.ContainerName)
-	if origin := s.t.origins["Service "+label(s.Hostname)]; strings.Contains(s.Hostname, ".") || origin != "" && origin != s.title() {
+	origin := s.t.origins["Service "+label(s.Hostname)]
+	takenByOther := origin != "" && origin != s.title()
+	if strings.Contains(s.Hostname, ".") || takenByOther {
 		s.at("hostname").note("only the container itself has this name: other services reach it as %s", s.w.name)
 	} else {
 		s.addName(s.at("hostname"), s.Hostname)
@@ -82,7 +85,8 @@ func (s *service) addName(at key, name string) {
 	if name == "" {
 		return
 	}
-	// A rolling service must not get requests before it is ready. Members of a database cluster must find each other before that.
+	// A service with rolling updates must not get requests before it is ready. Other services publish their addresses
+	// right away, because the members of a database cluster must find each other in order to become ready.
 	spec := corev1.ServiceSpec{Type: corev1.ServiceTypeClusterIP, ClusterIP: corev1.ClusterIPNone, Selector: s.w.selector(),
 		PublishNotReadyAddresses: s.w.surge == 0}
 	if s.hasFixedAddress() { // a stored headless Service cannot get an address, but it can become an alias
@@ -102,7 +106,7 @@ func (s *service) addName(at key, name string) {
 			if strings.Contains(name, ".") {
 				use.note("the host %s is looked up outside the cluster: write %s to reach the service directly", name, label(name))
 			} else {
-				use.refuse("the host %s is not a DNS label, and does not resolve: write %s, here and in %s", name, label(name), at.title())
+				use.reject("the host %s is not a DNS label, and does not resolve: write %s, here and in %s", name, label(name), at.title())
 			}
 		}
 	}
@@ -117,7 +121,7 @@ func (s *service) resolver() {
 		at.valid(name, validation.IsDNS1123Subdomain, "write a DNS name")
 		for _, text := range s.ExtraHosts[host] {
 			if address, err := netip.ParseAddr(text); err != nil {
-				at.refuse("%.80q is not an IP address, and pods have no Docker host: write the machine's address", text)
+				at.reject("%.80q is not an IP address, and pods have no Docker host: write the machine's address", text)
 			} else {
 				s.addHost(address.String(), name)
 			}

@@ -25,11 +25,11 @@ func (s *service) environment() {
 		}
 		at.valid(name, validation.IsRelaxedEnvVarName, "name the variable with letters, digits and _")
 		if !utf8.ValidString(value) {
-			at.refuse("the value is not in UTF-8: save its file as UTF-8")
+			at.reject("the value is not in UTF-8: save its file as UTF-8")
 		}
 		s.remember(at, name+"="+value)
 		e := corev1.EnvVar{Name: name}
-		if isTyped(at, name, value) && !looksSecret(name, value) {
+		if isWrittenLiterally(at, name, value) && !looksSecret(name, value) {
 			e.Value = literal(value)
 		} else {
 			e.ValueFrom = &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{Key: dataKey(name)}}
@@ -57,7 +57,7 @@ func (s *service) variables() types.Mapping {
 	maps.Copy(variables, s.Environment.ToMapping())
 	for name, value := range s.Environment {
 		if name == consts.Extensions {
-			s.at("environment").refuse("a name that begins with x- counts as an extension: write the variables as a list of NAME=VALUE")
+			s.at("environment").reject("a name that begins with x- counts as an extension: write the variables as a list of NAME=VALUE")
 		} else if value == nil {
 			delete(variables, name)
 			s.at("environment", name).note("the variable is left out, because neither the shell nor .env sets it")
@@ -66,13 +66,16 @@ func (s *service) variables() types.Mapping {
 	return variables
 }
 
-func isTyped(at key, name, value string) bool {
+// isWrittenLiterally reports whether a value is written literally in a Compose file, rather than coming from a variable or
+// an env file. It also adds a note if YAML changes the spelling of the value.
+func isWrittenLiterally(at key, name, value string) bool {
 	m := at.find()
 	if m.depth < len(at.path) {
 		return false
 	}
 	typed := strings.ReplaceAll(m.node.Value, "$$", "$")
-	if (m.node.Tag == "!!int" || m.node.Tag == "!!float" || m.node.Tag == "!!timestamp") && typed != value {
+	isNumberOrDate := m.node.Tag == "!!int" || m.node.Tag == "!!float" || m.node.Tag == "!!timestamp"
+	if isNumberOrDate && typed != value {
 		at.note("YAML reads the value as a number or a date, and spells it differently: put it in quotes")
 	}
 	return typed == value || typed == name+"="+value

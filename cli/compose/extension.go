@@ -15,26 +15,26 @@ const extension = "x-holt"
 func checkExtension(k key, parent tree.Path, name string) {
 	switch {
 	case name == extension && parent != inService && parent != "volumes.*":
-		k.refuse("it has no meaning here: move it into a service or a top-level volume")
+		k.reject("it has no meaning here: move it into a service or a top-level volume")
 	case name != extension && parent != "" && name != types.SecretConfigXValue:
 		k.note("ignored: Holt's only extension is %s", extension)
 	}
 }
 
-// settings returns the values of x-holt as text, or nil if it is missing or refused.
+// settings returns the values of x-holt as text, or nil if it is missing or invalid.
 func settings(k key, extensions types.Extensions, names ...string) map[string]string {
 	value, present := extensions[extension]
 	fields, ok := value.(map[string]any)
 	if !ok {
 		if present {
-			k.refuse("it is not a mapping: give it the keys %s", strings.Join(names, ", "))
+			k.reject("it is not a mapping: give it the keys %s", strings.Join(names, ", "))
 		}
 		return nil
 	}
 	texts := map[string]string{}
 	for name, value := range fields {
 		if !slices.Contains(names, name) {
-			k.at(name).refuse("the key is unknown: use %s", strings.Join(names, ", "))
+			k.at(name).reject("the key is unknown: use %s", strings.Join(names, ", "))
 		} else if value != nil {
 			texts[name] = fmt.Sprint(value)
 		}

@@ -8,10 +8,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// databaseFolders are empty in the usual images, whose entrypoints set the owner if they start as root.
-const databaseFolders = "/var/lib/postgresql /var/lib/postgresql/data /var/lib/mysql /data/db"
+// databaseDirs are empty in the usual images, whose entrypoints set the owner if they start as root.
+const databaseDirs = "/var/lib/postgresql /var/lib/postgresql/data /var/lib/mysql /data/db"
 
-// fillScript copies the folder $1 into the volume $2, if that is empty. The mark lets the next pod finish an interrupted copy.
+// fillScript copies the directory $1 into the volume $2, if that is empty. The marker file lets the next pod finish an
+// interrupted copy.
 const fillScript = `[ -d "$1" ] || exit 0
 cd "$2"
 case $(ls -A) in "" | lost+found) : > .holt-filling ;; esac
@@ -19,7 +20,7 @@ case $(ls -A) in "" | lost+found) : > .holt-filling ;; esac
 cp -a "$1/." .
 rm -f .holt-filling`
 
-// fill gives an empty volume the files and the owner of the image's folder, as Docker does.
+// fill gives an empty volume the files and the owner of the image's directory, as Docker does.
 // Users must ask for it, because it fails in an image without a shell.
 func (s *service) fill(m corev1.VolumeMount) {
 	const place = "/.holt-volume"
@@ -32,7 +33,7 @@ func (s *service) fill(m corev1.VolumeMount) {
 }
 
 func (s *service) noteEmpty(at key, v types.ServiceVolumeConfig) {
-	if !valueOf(v.Volume).NoCopy && (s.runsAsNonRoot() || !slices.Contains(strings.Fields(databaseFolders), v.Target)) {
+	if !valueOf(v.Volume).NoCopy && (s.runsAsNonRoot() || !slices.Contains(strings.Fields(databaseDirs), v.Target)) {
 		at.note("a new volume lacks the image's files and owner of %s: give a named volume %s: {fill: true}, or add :nocopy to accept this",
 			v.Target, extension)
 	}

@@ -2,7 +2,6 @@ package compose
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -14,33 +13,40 @@ import (
 	"unicode/utf8"
 )
 
-// maxEntries bounds the files and folders of a mount, because the pod template lists each file.
+// maxEntries bounds the files and directories of a mount, because the pod template lists each file.
 const maxEntries = 1000
 
 type file struct {
 	data    []byte
 	mode    int32 // 0 is Kubernetes' default, 0644
-	private bool  // it belongs into a Secret
+	private bool  // it belongs in a Secret
 }
 
-// readMounted keeps only the executable bit of the mode, as Git does. So each checkout gives the same modes.
+// readMounted keeps only the executable bit of the mode, as Git does, so every checkout gives the same modes.
 func readMounted(name string) (file, error) {
-	data, readErr := readFile(name)
-	info, err := os.Stat(name)
-	if err = cmp.Or(readErr, err); err != nil {
+	data, err := readFile(name)
+	if err != nil {
 		return file{}, err
 	}
-	f := file{data: data,
-		private: info.Mode()&0o044 == 0 || strings.Contains(filepath.Base(name), ".env") || bytes.Contains(data, []byte("PRIVATE KEY-----"))}
+	info, err := os.Stat(name)
+	if err != nil {
+		return file{}, err
+	}
+	ownerOnly := info.Mode()&0o044 == 0
+	isEnvFile := strings.Contains(filepath.Base(name), ".env")
+	hasPrivateKey := bytes.Contains(data, []byte("PRIVATE KEY-----"))
+	f := file{data: data, private: ownerOnly || isEnvFile || hasPrivateKey}
+
+	// Windows has no executable bit, so guess it from the content.
 	isProgram := bytes.HasPrefix(data, []byte("#!")) || bytes.HasPrefix(data, []byte("\x7fELF"))
-	if info.Mode()&0o100 != 0 || runtime.GOOS == "windows" && isProgram {
+	if info.Mode()&0o100 != 0 || (runtime.GOOS == "windows" && isProgram) {
 		f.mode = 0o755
 	}
 	return f, nil
 }
 
-// folder is the content of a mounted path. Names are relative to root, with slashes. A single file has the name ".".
-type folder struct {
+// directory is the content of a mounted path. Names are relative to root, with slashes. A single file has the name ".".
+type directory struct {
 	root          string
 	covered       []string // other mounts hide these names
 	files         map[string]file
@@ -48,7 +54,7 @@ type folder struct {
 	entries, size int
 }
 
-func (f *folder) read(name string) error {
+func (f *directory) read(name string) error {
 	if slices.Contains(f.covered, name) {
 		return nil
 	}
@@ -61,20 +67,21 @@ func (f *folder) read(name string) error {
 		return err
 	}
 	if info, err := os.Stat(full); err == nil && info.IsDir() {
-		return f.readFolder(name, full)
+		return f.readDirectory(name, full)
 	}
 	content, err := readMounted(full)
 	f.size += len(content.data)
 	if f.size > maxBytes || errors.Is(err, errTooLarge) {
 		return errTooLarge
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("%s: %w", filepath.Base(full), err)
 	}
 	f.files[name] = content
 	return nil
 }
 
-func (f *folder) readFolder(name, full string) error {
+func (f *directory) readDirectory(name, full string) error {
 	entries, err := os.ReadDir(full)
 	if len(entries) == 0 || path.Base(name) == ".git" {
 		f.skipped = append(f.skipped, name)
@@ -88,8 +95,8 @@ func (f *folder) readFolder(name, full string) error {
 	return err
 }
 
-// resolve follows links within the folder. Docker would not show the container the target of any other link.
-func (f *folder) resolve(name string) (string, error) {
+// resolve follows links within the directory. Docker would not show the container the target of any other link.
+func (f *directory) resolve(name string) (string, error) {
 	if !utf8.ValidString(name) {
 		return "", fmt.Errorf("the name %q is not in UTF-8", name)
 	}
@@ -99,21 +106,21 @@ func (f *folder) resolve(name string) (string, error) {
 		return full, err
 	}
 	if inside, relErr := filepath.Rel(f.root, full); err != nil || relErr != nil || !filepath.IsLocal(inside) {
-		return "", fmt.Errorf("the link %.200s does not end within the folder", name)
+		return "", fmt.Errorf("the link %.200s does not resolve to a path inside the directory", name)
 	}
 	return full, nil
 }
 
-// isEmpty overlooks the files that only keep a folder in Git, or that a file manager leaves.
-func (f *folder) isEmpty() bool {
+// isEmpty reports whether there are no files, apart from placeholders for Git and a file manager's metadata.
+func (f *directory) isEmpty() bool {
 	return !slices.ContainsFunc(sorted(f.files), func(name string) bool {
 		return !slices.Contains([]string{".gitkeep", ".keep", ".gitignore", ".DS_Store"}, path.Base(name))
 	})
 }
 
-// partOf returns the largest part of the folder that has a file and contains no other mount.
-// The parts are mounted one by one, because no mount point can be made in a read-only volume.
-func (f *folder) partOf(name string) string {
+// partOf returns the largest part of the directory that has a file and contains no other mount.
+// The parts are mounted one by one, because no mount point can be created in a read-only volume.
+func (f *directory) partOf(name string) string {
 	if len(f.covered) == 0 {
 		return "."
 	}

@@ -23,7 +23,7 @@ const (
 	graceSeconds = 10
 )
 
-// health makes the probes. No probe restarts the container, as in Docker.
+// health sets the probes. No probe restarts the container, as in Docker.
 func (s *service) health() {
 	check := valueOf(s.HealthCheck)
 	at := s.at("healthcheck")
@@ -31,7 +31,7 @@ func (s *service) health() {
 	case check.Disable, len(check.Test) > 0 && check.Test[0] == "NONE":
 	case s.w.kind == job:
 		if s.HealthCheck != nil {
-			at.note("ignored: the service runs once, and its exit status counts")
+			at.note("ignored: the service runs once, so only its exit status counts")
 		}
 	case len(check.Test) == 0:
 		if s.HealthCheck != nil {
@@ -43,7 +43,7 @@ func (s *service) health() {
 	case len(check.Test) > 1 && check.Test[0] == "CMD-SHELL":
 		s.probeCommand(check, append([]string{"/bin/sh", "-c"}, check.Test[1:]...))
 	default:
-		at.at("test").refuse("the test has no command: write [CMD, PROGRAM, ARGUMENTS], or one text for the shell")
+		at.at("test").reject("the test has no command: write [CMD, PROGRAM, ARGUMENTS], or a single string for the shell")
 	}
 }
 
@@ -77,17 +77,17 @@ func (s *service) probePort() {
 		ProbeHandler: corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt32(tcp[0].Port)}}}
 }
 
-// lifecycle makes the hooks, and the pauses that let a rollout lose no request.
+// lifecycle sets the hooks, and adds the pauses that keep a rolling update from dropping requests.
 func (s *service) lifecycle() {
 	l := corev1.Lifecycle{PostStart: s.hook("post_start", s.PostStart), PreStop: s.hook("pre_stop", s.PreStop), StopSignal: s.stopSignal()}
 	grace := int64(graceSeconds)
 	if s.StopGracePeriod != nil {
-		grace = int64(seconds(s.StopGracePeriod, 1)) // with 0, the next pod would not wait for the end of this pod
+		grace = int64(seconds(s.StopGracePeriod, 1)) // with 0, the next pod would not wait for this one to exit
 	}
 	rolls := s.w.surge > 0
 	if rolls && l.PreStop == nil {
 		l.PreStop = pause(drainSeconds)
-		grace = grace + drainSeconds
+		grace += drainSeconds
 	} else if rolls {
 		s.at("pre_stop").note("the hook replaces the pause in which clients leave an old pod: let it wait %d s first", drainSeconds)
 	}
@@ -97,7 +97,8 @@ func (s *service) lifecycle() {
 			l.PostStart = cmp.Or(l.PostStart, pause(min(startSeconds, grace))) // the API allows no longer pause
 		}
 	}
-	s.pod.TerminationGracePeriodSeconds, s.container.Lifecycle = &grace, unlessZero(l)
+	s.pod.TerminationGracePeriodSeconds = &grace
+	s.container.Lifecycle = unlessZero(l)
 }
 
 func pause(seconds int64) *corev1.LifecycleHandler {
@@ -110,7 +111,7 @@ func (s *service) hook(name string, hooks []types.ServiceHook) *corev1.Lifecycle
 		return nil
 	}
 	if len(hooks) > 1 || len(hooks[0].Command) == 0 {
-		s.at(name).refuse("a container's hook has exactly one command: join the commands in a script")
+		s.at(name).reject("a container's hook has exactly one command: join the commands in a script")
 	}
 	return &corev1.LifecycleHandler{Exec: &corev1.ExecAction{Command: hooks[0].Command}}
 }
@@ -128,16 +129,16 @@ func (s *service) stopSignal() *corev1.Signal {
 	if n, ok := number(name, len(names)); ok {
 		name = names[n-1]
 	} else if !slices.Contains(names, name) && !strings.HasPrefix(name, "RTM") {
-		s.at("stop_signal").refuse("the signal is unknown: write a name such as SIGINT")
+		s.at("stop_signal").reject("the signal is unknown: write a name such as SIGINT")
 	}
 	s.pod.OS = &corev1.PodOS{Name: corev1.Linux} // Kubernetes requires it for a signal
 	return new(corev1.Signal("SIG" + name))
 }
 
-// seconds rounds a duration up. It returns otherwise for a duration that is missing or not positive.
-func seconds(d *types.Duration, otherwise int32) int32 {
+// seconds rounds a duration up to whole seconds. It returns fallback for a duration that is missing or not positive.
+func seconds(d *types.Duration, fallback int32) int32 {
 	if valueOf(d) <= 0 {
-		return otherwise
+		return fallback
 	}
 	return int32(math.Ceil(min(time.Duration(*d), 365*24*time.Hour).Seconds()))
 }

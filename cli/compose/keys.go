@@ -12,12 +12,12 @@ type verdict int
 
 const (
 	undecided verdict = iota
-	// translated keys are read by compose-go or by the translation, which may still note or refuse a value.
+	// translated keys are read by compose-go or by the translation, which may still add a note or reject a value.
 	translated
 	// ignored keys give a note. The verdict covers the keys below.
 	ignored
-	// refused keys give a refusal. The verdict covers the keys below.
-	refused
+	// rejected keys give an error. The verdict covers the keys below.
+	rejected
 )
 
 type rule struct {
@@ -36,8 +36,8 @@ const (
 var rules = []rule{
 	{translated, "", "version name include services networks volumes secrets configs", ""},
 	{translated, "include.[]", "path env_file project_directory", ""},
-	{refused, "", "jobs", "Holt does not translate jobs: use a service with deploy.mode: replicated-job, or a CronJob"},
-	{refused, "", "models", "models need Docker's model runner: run the model as a service"},
+	{rejected, "", "jobs", "Holt does not translate jobs: use a service with deploy.mode: replicated-job, or a CronJob"},
+	{rejected, "", "models", "models need Docker's model runner: run the model as a service"},
 
 	{translated, inService, `annotations build cap_add cap_drop command configs container_name cpu_period cpu_quota cpus depends_on deploy
 		dns dns_opt dns_search domainname entrypoint env_file environment expose extends extra_hosts group_add healthcheck hostname image init
@@ -51,21 +51,21 @@ var rules = []rule{
 	{ignored, inService, "cpu_count cpu_percent isolation build.isolation", "it is for Windows containers"},
 	{ignored, inService, "pull_refresh_after", "a node pulls an image only when a container starts"},
 	{ignored, inService, "userns_mode", "the pod has the node's user IDs"},
-	{refused, inService, "cgroup cpu_rt_period cpu_rt_runtime credential_spec mac_address uts", "a pod has no such setting: remove it"},
-	{refused, inService, "umask", "a pod has no such setting: call umask in the entrypoint"},
-	{refused, inService, "devices device_cgroup_rules gpus deploy.resources.reservations.devices deploy.resources.reservations.generic_resources",
-		"pods get devices from a device plug-in: " + useManifests},
-	{refused, inService, "runtime", "nodes do not have Docker's runtimes: remove it, and use an image for Linux"},
-	{refused, inService, "models provider use_api_socket", "it needs Docker, which nodes do not run: remove it"},
-	{refused, inService, "external_links", "the cluster has no containers of Docker: remove it, and use the host's DNS name"},
-	{refused, inService, "volumes_from", "pods share only named volumes: list the volume in both services"},
-	{refused, inService, "pre_start", "Holt does not translate this hook: make it a service, and depend on it with service_completed_successfully"},
+	{rejected, inService, "cgroup cpu_rt_period cpu_rt_runtime credential_spec mac_address uts", "a pod has no such setting: remove it"},
+	{rejected, inService, "umask", "a pod has no such setting: call umask in the entrypoint"},
+	{rejected, inService, "devices device_cgroup_rules gpus deploy.resources.reservations.devices deploy.resources.reservations.generic_resources",
+		"pods get devices from a device plugin: " + useManifests},
+	{rejected, inService, "runtime", "nodes do not have Docker's runtimes: remove it, and use an image for Linux"},
+	{rejected, inService, "models provider use_api_socket", "it needs Docker, which nodes do not run: remove it"},
+	{rejected, inService, "external_links", "the cluster has no Docker containers: remove it, and use the host's DNS name"},
+	{rejected, inService, "volumes_from", "pods share only named volumes: list the volume in both services"},
+	{rejected, inService, "pre_start", "Holt does not translate this hook: make it a service, and depend on it with service_completed_successfully"},
 
 	{translated, inService + ".build", `additional_contexts args cache_from cache_to context dockerfile dockerfile_inline extra_hosts labels
 		network no_cache platforms pull secrets secrets.[].source secrets.[].target shm_size ssh target`, ""},
 	{ignored, inService + ".build", "provenance sbom tags", "Holt pushes only the image, under the service's name"},
 	{ignored, inService + ".build", "secrets.[].uid secrets.[].gid secrets.[].mode", "RUN --mount in the Dockerfile decides this"},
-	{refused, inService + ".build", "entitlements no_cache_filter privileged ulimits",
+	{rejected, inService + ".build", "entitlements no_cache_filter privileged ulimits",
 		"Holt does not pass this to the builder: remove it, or build the image yourself and use holt push"},
 
 	{translated, inService + ".depends_on.*", "condition required restart", ""},
@@ -75,8 +75,8 @@ var rules = []rule{
 	{translated, inService + ".secrets.[]", "source target uid gid mode", ""},
 	{translated, inService + ".configs.[]", "source target uid gid mode", ""},
 	{translated, inService, "post_start.[].command pre_stop.[].command", ""},
-	{refused, inService + ".post_start.[]", "environment privileged user working_dir", "a hook has its container's settings: remove it"},
-	{refused, inService + ".pre_stop.[]", "environment privileged user working_dir", "a hook has its container's settings: remove it"},
+	{rejected, inService + ".post_start.[]", "environment privileged user working_dir", "a hook has its container's settings: remove it"},
+	{rejected, inService + ".pre_stop.[]", "environment privileged user working_dir", "a hook has its container's settings: remove it"},
 
 	{translated, inService + ".deploy", `endpoint_mode labels mode replicas placement placement.constraints update_config update_config.delay
 		update_config.order update_config.parallelism restart_policy restart_policy.condition restart_policy.max_attempts`, ""},
@@ -89,24 +89,24 @@ var rules = []rule{
 
 	{translated, inService + ".volumes.[]", `type source target read_only bind bind.create_host_path volume volume.nocopy volume.subpath
 		tmpfs tmpfs.size image image.subpath`, ""},
-	{ignored, inService + ".volumes.[]", "consistency bind.propagation bind.recursive bind.selinux", "no folder of your machine is mounted"},
+	{ignored, inService + ".volumes.[]", "consistency bind.propagation bind.recursive bind.selinux", "no directory of your machine is mounted"},
 	{ignored, inService + ".volumes.[]", "tmpfs.mode", "a tmpfs has the mode 1777"},
 	{translated, "volumes.*", "name driver external external.name", ""},
-	{refused, "volumes.*", "driver_opts", "claims have no options of Docker's drivers: create the claim yourself, and write external: true"},
+	{rejected, "volumes.*", "driver_opts", "claims do not support Docker's driver options: create the claim yourself, and write external: true"},
 	{translated, "secrets.*", "name environment file external external.name", ""},
 	{translated, "configs.*", "name content environment file external external.name", ""},
-	{refused, "", "secrets.*.driver secrets.*.driver_opts secrets.*.template_driver configs.*.template_driver",
+	{rejected, "", "secrets.*.driver secrets.*.driver_opts secrets.*.template_driver configs.*.template_driver",
 		"drivers need Docker Swarm: give the content by file or environment"},
 	{ignored, "", "volumes.*.labels secrets.*.labels configs.*.labels networks.*.labels services.*.volumes.[].volume.labels",
 		"Holt keeps only the labels of services"},
 
 	{translated, inService + ".networks.*", "aliases use_service_name_alias", ""},
 	{ignored, inService + ".networks.*", "driver_opts gw_priority interface_name priority", "a pod has one interface for all networks"},
-	{refused, inService + ".networks.*", "ipv4_address ipv6_address link_local_ips mac_address",
+	{rejected, inService + ".networks.*", "ipv4_address ipv6_address link_local_ips mac_address",
 		"a pod has no fixed address: remove it, and let clients use the service's name"},
 	{translated, "networks.*", "name driver internal", ""},
 	{ignored, "networks.*", "attachable driver_opts enable_ipv4 enable_ipv6 ipam", "all pods use the cluster's network and its addresses"},
-	{refused, "networks.*", "external", "projects share no networks: remove it, and use x-holt for a site, or a NetworkPolicy for another namespace"},
+	{rejected, "networks.*", "external", "projects share no networks: remove it, and use x-holt for a site, or a NetworkPolicy for another namespace"},
 }
 
 func rulesByKey() map[tree.Path]rule {
@@ -141,13 +141,14 @@ func (t *translation) checkKeys(k key, pattern tree.Path, value any) {
 }
 
 func (t *translation) checkKey(k key, pattern tree.Path, value any) {
-	switch r := t.rules[pattern]; {
+	r := t.rules[pattern]
+	switch {
 	case r.verdict == translated, pattern.Last() == tree.PathMatchAll:
 		t.checkKeys(k, pattern, value)
 	case r.verdict == ignored:
 		k.note("ignored: %s", r.reason)
 	case !isOff(value):
-		k.refuse("%s", cmp.Or(r.reason, "Holt does not know this key: remove it"))
+		k.reject("%s", cmp.Or(r.reason, "Holt does not know this key: remove it"))
 	}
 }
 

@@ -27,7 +27,7 @@ func (r *report) catchWarnings() (restore func()) {
 	}
 }
 
-// Levels is a method of logrus.Hook.
+// Levels implements logrus.Hook.
 func (*report) Levels() []logrus.Level { return []logrus.Level{logrus.WarnLevel} }
 
 // Fire notes a variable that is not set. The other warnings are about old spellings, which still work.
@@ -37,7 +37,7 @@ func (r *report) Fire(e *logrus.Entry) error {
 		return nil
 	}
 	if f := r.envFile; f != nil { // the name may be a part of a password
-		r.noteAt(position{f.path, f.lineOfVariable(name)}, "a $ names a variable that is not set: to keep the $, put the value in single quotes")
+		r.noteAt(position{f.path, f.lineOfVariable(name)}, "a $ refers to a variable that is not set: to keep the $, put the value in single quotes")
 		return nil
 	}
 	at := position{file: r.main}
@@ -58,7 +58,7 @@ func (s *source) lineOfVariable(name string) int {
 	return 1 + strings.Count(s.text[:found[0]], "\n")
 }
 
-// explain refuses the project for an error of compose-go, at the key that the error's text names.
+// explain reports an error from compose-go, at the key that the error's text mentions.
 func (r *report) explain(err error) {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, err := range joined.Unwrap() {
@@ -84,7 +84,7 @@ func (r *report) explain(err error) {
 	} else if name := regexp.MustCompile(`(?:service|reference:)\s+"?([\w.-]+)`).FindStringSubmatch(text); name != nil {
 		k = k.at("services", name[1])
 	}
-	r.refuseAt(k.find().position, "%s: %s", strings.Join(strings.Fields(text), " "), advice)
+	r.rejectAt(k.find().position, "%s: %s", strings.Join(strings.Fields(text), " "), advice)
 }
 
 // cutLine splits a parser's message at "line N: ". The line is 0 if the message names no line.

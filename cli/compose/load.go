@@ -19,9 +19,9 @@ import (
 
 // Options select a project, as the flags of docker compose do.
 type Options struct {
-	// Dir is searched if no file is given. Relative paths in Files and EnvFiles begin there. The default is the current folder.
+	// Dir is searched if no file is given. Relative paths in Files and EnvFiles begin there. The default is the current directory.
 	Dir string
-	// Files replaces the search. The folder of the first file is the project's folder.
+	// Files replaces the search. The directory of the first file is the project's directory.
 	Files []string
 	// EnvFiles replaces .env.
 	EnvFiles []string
@@ -32,10 +32,10 @@ type Options struct {
 	Env []string
 }
 
-// Found reports whether a folder has a Compose file under one of the usual names.
+// Found reports whether a directory has a Compose file under one of the usual names.
 func Found(dir string) bool { return len(existing(dir, cli.DefaultFileNames...)) > 0 }
 
-// Load reads and translates a project. The error has one line for each refusal.
+// Load reads and translates a project. The error has one line for each problem.
 func Load(ctx context.Context, o Options) (*Project, error) {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
@@ -52,14 +52,17 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	if in != nil {
 		p = translate(r, in, model)
 	}
-	// The translation names all undefined references with their lines, and compose-go only the first.
-	if invalid != nil && len(r.refusals) == 0 {
+	// Prefer the translation's errors. It reports every undefined reference with its line, and compose-go only the first.
+	if invalid != nil && len(r.rejections) == 0 {
 		r.explain(invalid)
 	}
 	if in == nil { // a variable that is not set is often the cause
-		r.refusals = append(r.refusals, r.notes...)
+		r.rejections = append(r.rejections, r.notes...)
 	}
-	if err := cmp.Or(ctx.Err(), r.err()); err != nil {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if err := r.err(); err != nil {
 		return nil, err
 	}
 	p.Notes = r.lines(r.notes)
@@ -68,12 +71,12 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 
 // open reads the variables and the Compose files.
 func (r *report) open(o Options) types.ConfigDetails {
-	files := inFolder(r.dir, o.Files...)
+	files := inDirectory(r.dir, o.Files...)
 	home := r.dir
 	if len(files) > 0 {
 		home = filepath.Dir(files[0])
 	}
-	envFiles := inFolder(r.dir, o.EnvFiles...)
+	envFiles := inDirectory(r.dir, o.EnvFiles...)
 	if len(envFiles) == 0 {
 		envFiles = existing(home, ".env")
 	}
@@ -96,13 +99,14 @@ func (r *report) open(o Options) types.ConfigDetails {
 	return details
 }
 
-// search finds the Compose file and its override file. Unlike Docker it does not look in parent folders, which may hold another project.
+// search finds the Compose file and its override file. Unlike Docker it does not look in parent directories, which may
+// hold another project.
 func (r *report) search() []string {
 	if list := r.env[consts.ComposeFilePath]; list != "" {
-		return inFolder(r.dir, strings.Split(list, cmp.Or(r.env[consts.ComposePathSeparator], string(os.PathListSeparator)))...)
+		return inDirectory(r.dir, strings.Split(list, cmp.Or(r.env[consts.ComposePathSeparator], string(os.PathListSeparator)))...)
 	}
 	if !Found(r.dir) {
-		r.refuseAt(position{file: r.dir}, "%s has no compose.yaml or docker-compose.yml: name the file with -f", r.dir)
+		r.rejectAt(position{file: r.dir}, "%s has no compose.yaml or docker-compose.yml: pass the file with -f", r.dir)
 		return nil
 	}
 	var files []string
@@ -117,11 +121,12 @@ func (r *report) search() []string {
 	return files
 }
 
-// parse returns the merged files as a tree and as a project. An inconsistent project comes together with its error.
+// parse returns the merged files as a tree and as a project. For an inconsistent project, it returns the project and an error.
 func parse(ctx context.Context, details types.ConfigDetails, o Options) (model map[string]any, in *types.Project, err error) {
 	defer func() {
 		if cause := recover(); cause != nil { // compose-go asserts some types before it validates them
-			in, err = nil, fmt.Errorf("a value has the wrong type (%v)", cause)
+			in = nil
+			err = fmt.Errorf("a value has the wrong type (%v)", cause)
 		}
 	}()
 	name := cmp.Or(o.Name, details.Environment[consts.ComposeProjectName])
@@ -143,7 +148,7 @@ func parse(ctx context.Context, details types.ConfigDetails, o Options) (model m
 	return model, in, err
 }
 
-func inFolder(dir string, paths ...string) []string {
+func inDirectory(dir string, paths ...string) []string {
 	paths = slices.Clone(paths)
 	for i, path := range paths {
 		if !filepath.IsAbs(path) {
@@ -153,14 +158,15 @@ func inFolder(dir string, paths ...string) []string {
 	return paths
 }
 
-// existing also returns files that cannot be examined, so that reading them names the cause.
+// existing returns the paths of those names that exist as files in dir. It includes files that cannot be examined, so that
+// the attempt to read them reports the cause.
 func existing(dir string, names ...string) []string {
 	if info, err := os.Stat(cmp.Or(dir, ".")); err != nil || !info.IsDir() {
 		return nil
 	}
-	return slices.DeleteFunc(inFolder(dir, names...), func(path string) bool {
+	return slices.DeleteFunc(inDirectory(dir, names...), func(path string) bool {
 		info, err := os.Stat(path)
-		return errors.Is(err, os.ErrNotExist) || err == nil && info.IsDir()
+		return errors.Is(err, os.ErrNotExist) || (err == nil && info.IsDir())
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// match is the typed text that comes closest to a key of the merged files.
+// match is the place in a source file that comes closest to a key of the merged files.
 type match struct {
 	position
 	node  *yaml.Node
@@ -54,7 +54,8 @@ func (all *sources) descend(s *source, document *yaml.Node, steps []step) match 
 		e := lookup(m.node, next.name)
 		if m.node.Kind == yaml.SequenceNode {
 			for i, item := range items(m.node) {
-				if slices.Contains(all.itemIDs(parent, item), next.name) || !next.isItem && next.name == strconv.Itoa(i) {
+				matchesIndex := !next.isItem && next.name == strconv.Itoa(i)
+				if slices.Contains(all.itemIDs(parent, item), next.name) || matchesIndex {
 					e = entry{item, item}
 				}
 			}

@@ -6,10 +6,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// label turns a name into a DNS label. Claims are named by it, so its results must never change.
+// label turns a name into a DNS label. PVCs get their names from it, so its results must never change: a project would
+// get new, empty volumes.
 func label(name string) string {
 	out := strings.Trim(strings.Map(func(c rune) rune {
-		if 'a' <= c && c <= 'z' || '0' <= c && c <= '9' {
+		if ('a' <= c && c <= 'z') || ('0' <= c && c <= '9') {
 			return c
 		}
 		return '-'

@@ -15,7 +15,7 @@ type peers = []networkingv1.NetworkPolicyPeer
 func (s *service) networkMode() {
 	for name := range s.Networks {
 		if _, ok := s.t.in.Networks[name]; !ok {
-			s.at("networks", name).refuse("the network is not defined: add it to the top-level networks")
+			s.at("networks", name).reject("the network is not defined: add it to the top-level networks")
 		}
 	}
 	switch s.NetworkMode {
@@ -26,7 +26,7 @@ func (s *service) networkMode() {
 		s.Networks = map[string]*types.ServiceNetworkConfig{"default": nil}
 		s.at("network_mode").note("the service joins the project's default network")
 	default:
-		s.at("network_mode").refuse("each service is a pod with a network of its own: %s", useManifests)
+		s.at("network_mode").reject("each service is a pod with a network of its own: %s", useManifests)
 	}
 }
 
@@ -35,7 +35,7 @@ func (s *service) isInternal() bool {
 }
 
 // networks lets the members of each network accept all pods of the namespace, except the other services.
-// So a pod for debugging works, and a service that left the files works until it is pruned.
+// That way a debugging pod works, and a service that was removed from the files keeps working until it is pruned.
 func (t *translation) networks() {
 	members := map[string][]string{}
 	for _, s := range t.services {
@@ -46,7 +46,7 @@ func (t *translation) networks() {
 	for _, name := range sorted(members) {
 		at := t.top("networks", name)
 		if driver := t.in.Networks[name].Driver; driver != "" && driver != "bridge" && driver != "overlay" {
-			at.at("driver").refuse("all pods use the cluster's network: remove the driver, and publish ports or use network_mode: host")
+			at.at("driver").reject("all pods use the cluster's network: remove the driver, and publish ports or use network_mode: host")
 		}
 		if own := t.in.Networks[name].Name; own != "" && own != t.in.Name+"_"+name { // compose-go's default
 			at.at("name").note("ignored: other projects cannot join the network")

@@ -14,7 +14,7 @@ const volumesLabel = "holt.dev/volume-group"
 
 func (s *service) placement() {
 	if system, rest, _ := strings.Cut(s.Platform, "/"); system != "" && system != "linux" {
-		s.at("platform").refuse("nodes run only images for Linux: use linux/amd64 or linux/arm64")
+		s.at("platform").reject("nodes run only images for Linux: use linux/amd64 or linux/arm64")
 	} else if name, _, _ := strings.Cut(rest, "/"); name != "" {
 		s.pod.NodeSelector = map[string]string{corev1.LabelArchStable: architecture(name)}
 	}
@@ -51,16 +51,18 @@ func constraint(at key, text string) corev1.NodeSelectorRequirement {
 		value = architecture(value)
 	}
 	if value == "" || len(validation.IsQualifiedName(nodeLabel))+len(validation.IsValidLabelValue(value)) > 0 {
-		at.refuse("nodes have no such property: compare node.hostname, node.platform.arch or node.labels.NAME by == or !=")
+		at.reject("nodes have no such property: compare node.hostname, node.platform.arch or node.labels.NAME by == or !=")
 	}
 	return corev1.NodeSelectorRequirement{Key: nodeLabel, Operator: operator, Values: []string{value}}
 }
 
-// keepTogether puts services that share claims on one node. Otherwise two claims of a later service could be made on different nodes.
+// keepTogether puts services that share claims on one node. Otherwise two claims of a later service could be created on
+// different nodes.
 func (t *translation) keepTogether() {
 	for _, s := range t.services {
 		group, claims := t.sharers(s)
-		if len(claims) == 0 || len(group) == 1 && s.GetScale() <= 1 && s.w.surge == 0 {
+		singlePod := len(group) == 1 && s.GetScale() <= 1 && s.w.surge == 0
+		if len(claims) == 0 || singlePod {
 			continue
 		}
 		name := label(slices.Min(claims))
@@ -71,7 +73,7 @@ func (t *translation) keepTogether() {
 	}
 }
 
-// sharers returns the services that are connected with s by claims, also through other services, and these claims.
+// sharers returns the services that share claims with s, directly or through other services, and those claims.
 // External claims do not count, because several nodes may be able to mount them.
 func (t *translation) sharers(s *service) (group []*service, claims []string) {
 	group = []*service{s}

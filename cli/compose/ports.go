@@ -21,7 +21,7 @@ const maxPorts = 256
 
 func (s *service) ports() {
 	if len(s.Ports) > maxPorts {
-		s.at("ports").refuse("the service has more than %d ports: use a smaller range, or network_mode: host", maxPorts)
+		s.at("ports").reject("the service has more than %d ports: use a smaller range, or network_mode: host", maxPorts)
 		return
 	}
 	var fixed, random []corev1.ServicePort
@@ -53,7 +53,7 @@ func (s *service) expose() {
 		at := s.at("expose").item(text)
 		exposed, err := types.ParsePortConfig(text)
 		if err != nil || len(s.listens)+len(exposed) > 2*maxPorts {
-			at.refuse("%.80q is not a port or a small range: write 8080 or 53/udp, or remove it, because services reach every port", text)
+			at.reject("%.80q is not a port or a small range: write 8080 or 53/udp, or remove it, because services reach every port", text)
 			continue
 		}
 		for _, p := range exposed {
@@ -65,8 +65,9 @@ func (s *service) expose() {
 // listen records a port of the container.
 func (s *service) listen(at key, p types.ServicePortConfig) corev1.ServicePort {
 	protocol := corev1.Protocol(strings.ToUpper(cmp.Or(p.Protocol, "tcp")))
-	if p.Target == 0 || p.Target > math.MaxUint16 || protocol != corev1.ProtocolTCP && protocol != corev1.ProtocolUDP && protocol != corev1.ProtocolSCTP {
-		at.refuse("the port is not valid: use a target from 1 to 65535, with tcp, udp or sctp")
+	knownProtocol := protocol == corev1.ProtocolTCP || protocol == corev1.ProtocolUDP || protocol == corev1.ProtocolSCTP
+	if p.Target == 0 || p.Target > math.MaxUint16 || !knownProtocol {
+		at.reject("the port is not valid: use a target from 1 to 65535, with tcp, udp or sctp")
 	}
 	port := corev1.ServicePort{Protocol: protocol, Port: int32(p.Target), TargetPort: intstr.FromInt32(int32(p.Target)),
 		AppProtocol: unlessZero(p.AppProtocol)}
@@ -83,7 +84,8 @@ func withPort(list []corev1.ServicePort, port corev1.ServicePort) []corev1.Servi
 }
 
 func (s *service) isPublic(at key, p types.ServicePortConfig) bool {
-	switch address, _ := netip.ParseAddr(cmp.Or(p.HostIP, "::")); {
+	address, _ := netip.ParseAddr(cmp.Or(p.HostIP, "::"))
+	switch {
 	case s.NetworkMode == "host", s.NetworkMode == "none":
 		at.note("ignored: network_mode is %s", s.NetworkMode)
 	case s.isInternal():
@@ -91,7 +93,7 @@ func (s *service) isPublic(at key, p types.ServicePortConfig) bool {
 	case address.IsLoopback():
 		at.note("a port of %s is not published: reach it with kubectl port-forward deployment/%s", p.HostIP, s.w.name)
 	case !address.IsUnspecified():
-		at.refuse("a load balancer cannot keep to the address %s: remove it to publish the port, or write 127.0.0.1", p.HostIP)
+		at.reject("a load balancer cannot be restricted to the address %s: remove it to publish the port, or write 127.0.0.1", p.HostIP)
 	default:
 		return true
 	}
@@ -105,13 +107,14 @@ func (s *service) publish(at key, p types.ServicePortConfig, port corev1.Service
 	id := fmt.Sprintf("%d/%s", n, port.Protocol)
 	target := fmt.Sprintf("%s:%d", s.Name, p.Target)
 	s.t.published[id] = cmp.Or(s.t.published[id], target)
-	switch web := port.Protocol == corev1.ProtocolTCP && (n == ports.HTTP || n == ports.HTTPS); {
+	web := port.Protocol == corev1.ProtocolTCP && (n == ports.HTTP || n == ports.HTTPS)
+	switch {
 	case !ok:
-		at.refuse("the published port is not valid: use a number from 1 to 65535")
+		at.reject("the published port is not valid: use a number from 1 to 65535")
 	case s.t.published[id] != target:
-		at.refuse("the port %s already leads to %s: publish another port", id, s.t.published[id])
+		at.reject("the port %s already leads to %s: publish another port", id, s.t.published[id])
 	case web && len(s.t.hosts) > 0:
-		at.refuse("the site of %s needs the port %d: remove the port, or bind it to 127.0.0.1", extension, n)
+		at.reject("the site of %s needs the port %d: remove the port, or bind it to 127.0.0.1", extension, n)
 	case web:
 		at.note("the nodes give the port %d either to one service or to all sites: use %s to share it, with HTTPS", n, extension)
 	case slices.Contains([]int32{ports.API, ports.Console, ports.Gossip, ports.Gossip + 1, ports.Kubelet, ports.VXLAN, ports.WireGuard}, n):

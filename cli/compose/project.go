@@ -25,7 +25,7 @@ const (
 type Project struct {
 	Namespace string
 	Builds    []Build
-	// Notes name the differences from Docker, each as "file:line: key: reason".
+	// Notes describe the differences from Docker, each as "file:line: key: reason".
 	Notes []string
 	// Key goes into the hashes in the names of Secrets. Without it, a reader of pods can test guesses of a password against a name.
 	// Set it before Stages: to the stored value of KeySecret, or else to random bytes. Stage 0 then has that Secret.

@@ -51,7 +51,7 @@ func readText(path string) (string, error) {
 }
 
 func (r *report) unreadable(from position, path string, err error) {
-	r.refuseAt(from, "cannot read %s: %v: correct the path or the file", r.relative(path), err)
+	r.rejectAt(from, "cannot read %s: %v: correct the path or the file", r.relative(path), err)
 }
 
 // readVariables adds a file of NAME=VALUE lines to variables. from is the line that names the file.
@@ -65,7 +65,7 @@ func (r *report) readVariables(from position, file types.EnvFile, variables type
 	case file.Format == "raw":
 		r.parseRaw(text, variables)
 	case file.Format != "":
-		r.refuseAt(from, "the format %q is unknown: write raw, or remove it", file.Format)
+		r.rejectAt(from, "the format %q is unknown: write raw, or remove it", file.Format)
 	default:
 		r.parseDotEnv(&source{path: file.Path, text: text}, variables)
 	}
@@ -76,14 +76,14 @@ func (r *report) parseDotEnv(file *source, variables types.Mapping) {
 	defer func() { r.envFile = nil }()
 	err := dotenv.ParseWithFormat(strings.NewReader(file.text), "", variables, r.env.Resolve, "")
 	if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
-		r.refuseAt(position{file.path, file.lineOfVariable(missing.Variable)}, "%v: set the variable", missing)
+		r.rejectAt(position{file.path, file.lineOfVariable(missing.Variable)}, "%v: set the variable", missing)
 	} else if err != nil { // its text may show a password
-		r.refuseAt(position{file.path, invalidLine(file.text)},
+		r.rejectAt(position{file.path, invalidLine(file.text)},
 			"the line is not valid: write NAME=VALUE, close each quote, and put a value with $ in single quotes")
 	}
 }
 
-// invalidLine finds the first entry that does not parse. For an open quote, the parser names the end of the file instead.
+// invalidLine finds the first entry that does not parse. For an unclosed quote, the parser reports the end of the file instead.
 func invalidLine(text string) int {
 	const maxLines = 200 // of one value
 	lines := strings.SplitAfter(text, "\n")

@@ -23,28 +23,28 @@ type message struct {
 	text string
 }
 
-// report collects the notes and refusals of one Load.
+// report collects the notes and errors of one Load.
 type report struct {
 	sources
-	dir             string   // messages name files relative to it
-	envFile         *source  // the file of variables that is being parsed
-	envFiles        []string // all files of variables so far
-	notes, refusals []message
+	dir               string   // messages name files relative to it
+	envFile           *source  // the file of variables that is being parsed
+	envFiles          []string // all files of variables so far
+	notes, rejections []message
 }
 
 func (r *report) noteAt(at position, format string, args ...any) {
 	r.notes = append(r.notes, message{at, fmt.Sprintf(format, args...)})
 }
 
-func (r *report) refuseAt(at position, format string, args ...any) {
-	r.refusals = append(r.refusals, message{at, fmt.Sprintf(format, args...)})
+func (r *report) rejectAt(at position, format string, args ...any) {
+	r.rejections = append(r.rejections, message{at, fmt.Sprintf(format, args...)})
 }
 
 func (r *report) err() error {
-	if len(r.refusals) == 0 {
+	if len(r.rejections) == 0 {
 		return nil
 	}
-	return errors.New(strings.Join(r.lines(r.refusals), "\n"))
+	return errors.New(strings.Join(r.lines(r.rejections), "\n"))
 }
 
 // lines formats messages in the order of the files. Control characters are replaced, because a terminal would obey them.
@@ -109,15 +109,15 @@ func (k key) note(format string, args ...any) {
 	k.r.noteAt(k.find().position, "%s: %s", k.title(), fmt.Sprintf(format, args...))
 }
 
-func (k key) refuse(format string, args ...any) {
-	k.r.refuseAt(k.find().position, "%s: %s", k.title(), fmt.Sprintf(format, args...))
+func (k key) reject(format string, args ...any) {
+	k.r.rejectAt(k.find().position, "%s: %s", k.title(), fmt.Sprintf(format, args...))
 }
 
-// valid refuses a value for which one of Kubernetes' checks names a problem.
+// valid reports whether a value passes one of Kubernetes' validation functions, and records an error if it does not.
 func (k key) valid(value string, check func(string) []string, advice string) bool {
 	ok := len(check(value)) == 0
 	if !ok {
-		k.refuse("%.80q is not valid: %s", value, advice)
+		k.reject("%.80q is not valid: %s", value, advice)
 	}
 	return ok
 }

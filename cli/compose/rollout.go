@@ -14,8 +14,8 @@ import (
 
 // Kubernetes' defaults for the retries of a Job, and for the seconds in which a rollout must make progress.
 const (
-	usualRetries  = 6
-	usualDeadline = 600
+	defaultRetries  = 6
+	defaultDeadline = 600
 )
 
 // mode chooses the kind of workload.
@@ -23,7 +23,8 @@ func (s *service) mode() {
 	at, policy, retries := s.restartPolicy()
 	serves := len(s.listens) > 0 || s.HealthCheck != nil || s.pod.HostNetwork ||
 		s.awaited(types.ServiceConditionStarted) || s.awaited(types.ServiceConditionHealthy)
-	switch mode := cmp.Or(s.Deploy.Mode, "replicated"); {
+	mode := cmp.Or(s.Deploy.Mode, "replicated")
+	switch {
 	case mode == "replicated-job", mode == "replicated" && s.awaited(types.ServiceConditionCompletedSuccessfully):
 		s.w.kind = job
 	case mode == "replicated" && policy == "no" && !serves:
@@ -34,16 +35,16 @@ func (s *service) mode() {
 	case mode == "global" && len(s.claims) == 0 && !s.awaited(types.ServiceConditionCompletedSuccessfully):
 		s.w.kind = daemonSet
 	default:
-		s.at("deploy", "mode").refuse("Holt cannot run the service as %s: use replicated, replicated-job, or global without volumes", mode)
+		s.at("deploy", "mode").reject("Holt cannot run the service as %s: use replicated, replicated-job, or global without volumes", mode)
 	}
 	if s.w.kind == job {
 		s.pod.RestartPolicy = corev1.RestartPolicyNever
 		s.w.retries = retries
 	} else if policy == "no" || policy == "on-failure" {
-		at.note("the container restarts whenever it ends: for a task that runs once, write deploy.mode: replicated-job")
+		at.note("the container restarts whenever it exits: for a task that runs once, write deploy.mode: replicated-job")
 	}
 	if n := cmp.Or(s.Scale, s.Deploy.Replicas); n != nil && s.w.kind == daemonSet {
-		s.at("deploy", "mode").note("each node runs one pod, whatever replicas says")
+		s.at("deploy", "mode").note("each node runs one pod, regardless of replicas")
 	} else if n != nil {
 		s.w.replicas = new(count(uint64(*n)))
 	}
@@ -53,7 +54,7 @@ func (s *service) awaited(condition string) bool {
 	return slices.ContainsFunc(s.t.services, func(other *service) bool { return other.DependsOn[s.Name].Condition == condition })
 }
 
-// restartPolicy unites restart and deploy.restart_policy.
+// restartPolicy combines restart and deploy.restart_policy.
 func (s *service) restartPolicy() (at key, policy string, retries int32) {
 	at = s.at("restart")
 	policy, limit, _ := strings.Cut(s.Restart, ":")
@@ -69,26 +70,27 @@ func (s *service) restartPolicy() (at key, policy string, retries int32) {
 	case policy == "no", policy == "none":
 		return at, "no", 0
 	case err != nil, !slices.Contains([]string{"always", "any", "unless-stopped", "on-failure"}, policy):
-		at.refuse(`the policy is unknown: write "no", always, unless-stopped or on-failure`)
+		at.reject(`the policy is unknown: write "no", always, unless-stopped or on-failure`)
 	case attempts > 0:
 		return at, "on-failure", count(attempts)
 	}
-	return at, policy, usualRetries
+	return at, policy, defaultRetries
 }
 
-// strategy lets a service roll, unless two of its pods would share a volume or a node's ports.
+// strategy gives a service rolling updates, unless two of its pods would share a volume or a node's ports.
 func (s *service) strategy() {
 	update := valueOf(s.Deploy.UpdateConfig)
 	at := s.at("deploy", "update_config")
 	s.w.minReady = seconds(&update.Delay, 0)
 	if wait := s.w.minReady + seconds(valueOf(s.HealthCheck).StartPeriod, 0); wait > 0 {
-		s.w.deadline = new(usualDeadline + wait)
+		s.w.deadline = new(defaultDeadline + wait)
 	}
-	exclusive := len(s.claims) > 0 && update.Order != "start-first" || s.pod.HostNetwork
+	needsVolumeAlone := len(s.claims) > 0 && update.Order != "start-first"
+	exclusive := needsVolumeAlone || s.pod.HostNetwork
 	switch {
 	case s.w.kind == job || exclusive || update.Order == "stop-first":
 		if update.Parallelism != nil || update.Order == "start-first" {
-			at.note("the service does not roll: its old pods end before its new pods start")
+			at.note("the service gets no rolling updates: its old pods stop before its new pods start")
 		}
 	case update.Parallelism == nil:
 		s.w.surge = 1
@@ -109,10 +111,10 @@ func (s *service) order() {
 		at := s.at("depends_on", name)
 		switch {
 		case other == nil && s.DependsOn[name].Required:
-			at.refuse("no active service has this name: correct it, or select its profile")
+			at.reject("no active service has this name: correct it, or select its profile")
 		case other == nil:
 		case other.visiting:
-			at.refuse("the services wait for each other: remove one dependency")
+			at.reject("the services wait for each other: remove one dependency")
 		default:
 			other.order()
 			s.follow(at, other)

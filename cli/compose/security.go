@@ -30,8 +30,10 @@ func (s *service) security() {
 		pod.Sysctls = append(pod.Sysctls, corev1.Sysctl{Name: name, Value: s.Sysctls[name]})
 		s.at("sysctls").note("a node rejects the pod unless each sysctl is safe, or is in the agent's --allowed-unsafe-sysctls")
 	}
-	s.container.SecurityContext, s.pod.SecurityContext = &c, unlessZero(pod)
-	s.pod.HostPID, s.pod.HostIPC = s.sharesWithNode("pid", s.Pid), s.sharesWithNode("ipc", s.Ipc)
+	s.container.SecurityContext = &c
+	s.pod.SecurityContext = unlessZero(pod)
+	s.pod.HostPID = s.sharesWithNode("pid", s.Pid)
+	s.pod.HostIPC = s.sharesWithNode("ipc", s.Ipc)
 	// In a shared process namespace, the sandbox is process 1 and reaps orphans.
 	s.pod.ShareProcessNamespace = unlessZero(valueOf(s.Init) && !s.pod.HostPID)
 }
@@ -44,7 +46,7 @@ func numericID(at key, name string) *int64 {
 	}
 	id, err := strconv.ParseUint(name, 10, 31)
 	if err != nil && name != "root" {
-		at.refuse("a pod takes users and groups only as numbers: write the number that the image's /etc/passwd or /etc/group has for %.80q", name)
+		at.reject("a pod takes users and groups only as numbers: write the number that the image's /etc/passwd or /etc/group has for %.80q", name)
 	}
 	return new(int64(id))
 }
@@ -58,7 +60,8 @@ func capabilities(names []string) (out []corev1.Capability) {
 
 func (s *service) securityOption(c *corev1.SecurityContext, option string) {
 	at := s.at("security_opt").item(option)
-	switch name, value, _ := strings.Cut(strings.Replace(option, "=", ":", 1), ":"); {
+	name, value, _ := strings.Cut(strings.Replace(option, "=", ":", 1), ":")
+	switch {
 	case name == "no-new-privileges" && s.Privileged:
 		at.note("ignored: the container is privileged")
 	case name == "no-new-privileges":
@@ -68,15 +71,15 @@ func (s *service) securityOption(c *corev1.SecurityContext, option string) {
 	case name == "apparmor" && value == "unconfined":
 		c.AppArmorProfile = &corev1.AppArmorProfile{Type: corev1.AppArmorProfileTypeUnconfined}
 	case name == "label":
-		at.note("ignored: Holt sets no labels of SELinux")
+		at.note("ignored: Holt does not set SELinux labels")
 	default:
-		at.refuse("Holt translates only no-new-privileges, seccomp:unconfined and apparmor:unconfined: %s", useManifests)
+		at.reject("Holt translates only no-new-privileges, seccomp:unconfined and apparmor:unconfined: %s", useManifests)
 	}
 }
 
 func (s *service) sharesWithNode(name, mode string) bool {
 	if mode != "" && mode != "host" && mode != "private" && mode != "shareable" {
-		s.at(name).refuse("each service is a pod of its own, and can share this namespace only with the host: %s", useManifests)
+		s.at(name).reject("each service is a pod of its own, and can share this namespace only with the host: %s", useManifests)
 	}
 	return mode == "host"
 }

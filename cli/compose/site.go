@@ -27,9 +27,9 @@ func (s *service) site() {
 	}
 	host := strings.ToLower(strings.TrimSuffix(given["host"], "."))
 	if len(validation.IsDNS1123Subdomain(strings.TrimPrefix(host, "*."))) > 0 || net.ParseIP(host) != nil {
-		at.at("host").refuse("%.80q is not a DNS name: write one such as shop.example.com, without https://, a port or a path", host)
+		at.at("host").reject("%.80q is not a DNS name: write one such as shop.example.com, without https://, a port or a path", host)
 	} else if other := s.t.hosts[host]; other != "" {
-		at.at("host").refuse("the service %s has this host too: give each service its own host", other)
+		at.at("host").reject("the service %s has this host too: give each service its own host", other)
 	}
 	s.t.hosts[host] = s.Name
 	if given["port"] == "" {
@@ -38,7 +38,7 @@ func (s *service) site() {
 	var ok bool
 	s.sitePort, ok = number(given["port"], math.MaxUint16)
 	if !ok {
-		at.at("port").refuse("the site needs the container's port for HTTP: write a number, such as port: 8080")
+		at.at("port").reject("the site needs the container's port for HTTP: write a number, such as port: 8080")
 		return
 	}
 	s.listen(at, types.ServicePortConfig{Target: uint32(s.sitePort)})

@@ -18,17 +18,17 @@ import (
 	"github.com/holt-project/holt/internal/yamlfile"
 )
 
-// sources are the Compose files as they are typed.
+// sources are the Compose files as the user wrote them.
 type sources struct {
 	env    types.Mapping
 	main   string
 	files  map[string]*source // by path
-	layers []*source          // a later file overrides an earlier file; files that only extends names are missing
+	layers []*source          // a later file overrides an earlier file; files that are used only through extends are not listed
 }
 
 type source struct {
 	path, text string
-	home       string // the folder in which its relative paths begin
+	home       string // the directory in which its relative paths begin
 	documents  []*yaml.Node
 	isLayer    bool
 }
@@ -42,7 +42,7 @@ func (r *report) addLayer(from position, path, home string) *source {
 	s.isLayer = true
 	for _, document := range s.documents {
 		if n := cmp.Or(child(document, "services"), document); n.Kind != yaml.MappingNode && n.Tag != "!reset" {
-			r.refuseAt(position{path, n.Line}, "keys with values must begin here: add them, or remove the empty services or the last ---")
+			r.rejectAt(position{path, n.Line}, "keys with values must begin here: add them, or remove the empty services or the last ---")
 		}
 		r.checkSpelling(s, document, "")
 		for _, include := range items(child(document, "include")) {
@@ -63,7 +63,7 @@ func (r *report) include(s *source, include *yaml.Node) {
 	}
 }
 
-// read parses a file, and the files that its services extend. It returns nil after a refusal.
+// read parses a file, and the files that its services extend. It returns nil after an error.
 func (r *report) read(from position, path, home string) *source {
 	if s := r.files[path]; s != nil {
 		return s
@@ -76,7 +76,7 @@ func (r *report) read(from position, path, home string) *source {
 	s := &source{path: path, text: text, home: home}
 	if s.documents, err = parseYAML(text); err != nil {
 		line, reason := cutLine(yamlfile.Explain(err).Error())
-		r.refuseAt(position{path, line}, "%s", reason)
+		r.rejectAt(position{path, line}, "%s", reason)
 		return nil
 	}
 	r.files[path] = s
@@ -92,14 +92,17 @@ func (r *report) read(from position, path, home string) *source {
 }
 
 func parseYAML(text string) (documents []*yaml.Node, err error) {
-	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
+	decoder := yaml.NewDecoder(strings.NewReader(text))
+	for {
 		var document yaml.Node
-		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
+		err := decoder.Decode(&document)
+		if errors.Is(err, io.EOF) {
 			return documents, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, err
 		}
-		// Decoding refuses anchors that contain themselves or multiply, so later walks of the nodes end.
+		// Decoding rejects anchors that contain themselves or expand excessively, so later walks over the nodes terminate.
 		if err := document.Decode(new(any)); err != nil {
 			return nil, err
 		}
@@ -107,10 +110,10 @@ func parseYAML(text string) (documents []*yaml.Node, err error) {
 	}
 }
 
-// localFile is pathIn, but refuses a URL.
+// localFile is pathIn, but rejects a URL.
 func (r *report) localFile(s *source, name *yaml.Node) string {
 	if isRemote(r.text(name)) {
-		r.refuseAt(position{s.path, name.Line}, "Holt reads no remote Compose files: download the file, and name its path")
+		r.rejectAt(position{s.path, name.Line}, "Holt reads no remote Compose files: download the file, and use its path")
 		return ""
 	}
 	return r.pathIn(s, name)
@@ -123,7 +126,7 @@ func isRemote(path string) bool {
 // pathIn returns the path that a node of a file names, or "" if that is not known.
 func (all *sources) pathIn(s *source, name *yaml.Node) string {
 	if path := all.text(name); path != "" {
-		return inFolder(s.home, path)[0]
+		return inDirectory(s.home, path)[0]
 	}
 	return ""
 }
@@ -148,7 +151,7 @@ func (all *sources) text(n *yaml.Node) string {
 	return text
 }
 
-// checkSpelling refuses all unknown keys and malformed short forms. compose-go stops at the first, and names no line.
+// checkSpelling reports all unknown keys and malformed short forms. compose-go stops at the first, and gives no line number.
 func (r *report) checkSpelling(s *source, n *yaml.Node, pattern tree.Path) {
 	if n.Kind == yaml.SequenceNode {
 		for _, item := range items(n) {
@@ -164,7 +167,7 @@ func (r *report) checkSpelling(s *source, n *yaml.Node, pattern tree.Path) {
 			if pattern == "" && cmp.Or(child(e.value, "image"), child(e.value, "build")) != nil { // Compose's first format
 				advice = "put the service below the key services"
 			}
-			r.refuseAt(position{s.path, e.key.Line}, "Compose has no key %.80q here: %s", e.key.Value, advice)
+			r.rejectAt(position{s.path, e.key.Line}, "Compose has no key %.80q here: %s", e.key.Value, advice)
 		}
 	}
 }
@@ -176,11 +179,11 @@ func (r *report) checkShortForm(s *source, item *yaml.Node, list tree.Path) {
 	case text == "":
 	case list == "services.*.ports":
 		if _, err := types.ParsePortConfig(text); err != nil {
-			r.refuseAt(at, `%v: write a port as "8080:80" or "53:53/udp"`, err)
+			r.rejectAt(at, `%v: write a port as "8080:80" or "53:53/udp"`, err)
 		}
 	case list == "services.*.volumes":
 		if _, err := format.ParseVolume(text); err != nil {
-			r.refuseAt(at, "%v: write a volume as SOURCE:/TARGET or SOURCE:/TARGET:ro", err)
+			r.rejectAt(at, "%v: write a volume as SOURCE:/TARGET or SOURCE:/TARGET:ro", err)
 		}
 	}
 }

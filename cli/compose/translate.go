@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// translation is the state of one project's translation. It goes on after a refusal, to find the other refusals.
+// translation is the state of one project's translation. It continues after an error, so that it can report them all.
 type translation struct {
 	*report
 	in        *types.Project
@@ -40,13 +40,22 @@ type service struct {
 }
 
 func translate(r *report, in *types.Project, model map[string]any) *Project {
-	t := &translation{report: r, in: in, out: &Project{Namespace: label(in.Name)}, rules: rulesByKey(),
-		byName: map[string]*service{}, origins: map[string]string{}, published: map[string]string{}, hosts: map[string]string{}}
+	t := &translation{
+		report:    r,
+		in:        in,
+		out:       &Project{Namespace: label(in.Name)},
+		rules:     rulesByKey(),
+		byName:    map[string]*service{},
+		origins:   map[string]string{},
+		published: map[string]string{},
+		hosts:     map[string]string{},
+	}
 	t.checkProject(model)
 	for _, name := range sorted(in.Services) {
 		t.addService(in.Services[name])
 	}
-	// Each step reads what earlier steps have found out, also about other services.
+	// Each step runs for all services before the next one starts, because it may read what earlier steps found out about
+	// other services.
 	for _, step := range []func(*service){
 		(*service).image, (*service).process, (*service).environment, (*service).annotations, (*service).security, (*service).resources,
 		(*service).resolver, (*service).placement, (*service).mounts, (*service).site, (*service).ports, (*service).networkMode,
@@ -64,10 +73,10 @@ func translate(r *report, in *types.Project, model map[string]any) *Project {
 
 func (t *translation) checkProject(model map[string]any) {
 	if strings.HasPrefix(t.out.Namespace, "kube-") {
-		t.top("name").refuse("namespaces that begin with kube- are the cluster's own: choose another name than %s", t.in.Name)
+		t.top("name").reject("namespaces that begin with kube- are reserved for the cluster: choose another name instead of %s", t.in.Name)
 	}
 	if len(t.in.Services) == 0 {
-		t.top("services").refuse("no service is active: add a service, or select a profile with --profile")
+		t.top("services").reject("no service is active: add a service, or select a profile with --profile")
 	}
 	known := t.in.AllServices().GetProfiles()
 	for _, profile := range t.in.Profiles {
@@ -105,14 +114,14 @@ func (t *translation) addService(config types.ServiceConfig) {
 	t.byName[s.Name] = s
 }
 
-// add puts an object into stage 0, once for each origin. It refuses a name that two origins need.
+// add puts an object into stage 0, once for each origin. It rejects a name that two origins need.
 func (t *translation) add(k key, origin string, o object) {
 	id := o.GetObjectKind().GroupVersionKind().Kind + " " + o.GetName()
 	if first, taken := t.origins[id]; !taken {
 		t.origins[id] = origin
 		t.out.objects = append(t.out.objects, o)
 	} else if first != origin {
-		k.refuse("%s and %s both need the %s: rename one of them", first, origin, id)
+		k.reject("%s and %s both need the %s: rename one of them", first, origin, id)
 	}
 }
 

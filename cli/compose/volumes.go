@@ -20,7 +20,8 @@ const claimKind = "PersistentVolumeClaim"
 
 func (s *service) mounts() {
 	for _, v := range s.Volumes {
-		switch at := s.at("volumes").item(v.Target); {
+		at := s.at("volumes").item(v.Target)
+		switch {
 		case v.Type == types.VolumeTypeBind:
 			s.bind(at, v)
 		case v.Type == types.VolumeTypeVolume && v.Source == "":
@@ -33,7 +34,7 @@ func (s *service) mounts() {
 			s.mount(at, corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: v.Source}},
 				corev1.VolumeMount{MountPath: v.Target, SubPath: valueOf(v.Image).SubPath, ReadOnly: true})
 		default:
-			at.refuse("pods have no mounts of the type %s: use a named volume", v.Type)
+			at.reject("pods have no mounts of the type %s: use a named volume", v.Type)
 		}
 	}
 	for _, text := range s.Tmpfs {
@@ -51,11 +52,11 @@ func (s *service) mounts() {
 func (s *service) mount(at key, source corev1.VolumeSource, m corev1.VolumeMount) {
 	switch {
 	case !path.IsAbs(m.MountPath) || m.MountPath == "/":
-		at.refuse("%.200q is not a path below the container's root: write a target such as /data", m.MountPath)
+		at.reject("%.200q is not a path below the container's root: write a target such as /data", m.MountPath)
 	case path.IsAbs(m.SubPath) || slices.Contains(strings.Split(m.SubPath, "/"), ".."):
-		at.refuse("the subpath leaves the volume: write a relative path within it")
+		at.reject("the subpath leaves the volume: write a relative path within it")
 	case slices.ContainsFunc(s.container.VolumeMounts, func(other corev1.VolumeMount) bool { return other.MountPath == m.MountPath }):
-		at.refuse("%s is mounted twice: remove one mount", m.MountPath)
+		at.reject("%s is mounted twice: remove one mount", m.MountPath)
 	}
 	i := slices.IndexFunc(s.pod.Volumes, func(v corev1.Volume) bool { return reflect.DeepEqual(v.VolumeSource, source) })
 	if i < 0 || source.EmptyDir != nil {
@@ -69,13 +70,13 @@ func (s *service) mount(at key, source corev1.VolumeSource, m corev1.VolumeMount
 func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 	config, ok := s.t.in.Volumes[v.Source]
 	if !ok {
-		at.refuse("the volume %s is not defined: add it to the top-level volumes, or write ./%[1]s for a folder", v.Source)
+		at.reject("the volume %s is not defined: add it to the top-level volumes, or write ./%[1]s for a directory", v.Source)
 		return
 	}
 	top := s.t.top("volumes", v.Source)
 	name := config.Name
 	if config.Driver != "" && config.Driver != "local" {
-		top.at("driver").refuse("nodes do not have Docker's drivers: name a storage class, as in %s: {class: sized}", extension)
+		top.at("driver").reject("nodes do not have Docker's drivers: specify a storage class, as in %s: {class: sized}", extension)
 	}
 	given := settings(top.at(extension), config.Extensions, "size", "class", "fill")
 	if config.External {
@@ -88,9 +89,10 @@ func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 	}
 	s.t.addClaim(top, "the volume "+config.Name, label(name), given)
 	s.mountClaim(at, label(name), v)
-	switch fill, ok := yamlfile.Bool(cmp.Or(given["fill"], "false")); {
+	fill, ok := yamlfile.Bool(cmp.Or(given["fill"], "false"))
+	switch {
 	case !ok:
-		top.at(extension, "fill").refuse("the value is not valid: write true or false")
+		top.at(extension, "fill").reject("the value is not valid: write true or false")
 	case fill && !valueOf(v.Volume).NoCopy:
 		s.fill(s.container.VolumeMounts[len(s.container.VolumeMounts)-1])
 	default:
@@ -99,12 +101,12 @@ func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 }
 
 // anonymousVolume becomes a claim, because Compose keeps its data across updates.
-// Inside a mounted folder, such a volume usually exists to show the image's files.
+// Inside a mounted directory, such a volume usually exists to show the image's files.
 func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
 	if path.Base(v.Target) == "node_modules" || slices.ContainsFunc(s.Volumes, func(outer types.ServiceVolumeConfig) bool {
 		return outer.Type == types.VolumeTypeBind && isBelow(v.Target, outer.Target)
 	}) {
-		at.note("%s keeps the image's files, and changes end with the container: name the volume if it holds data", v.Target)
+		at.note("%s keeps the image's files, and changes are lost when the container exits: name the volume if it holds data", v.Target)
 		return
 	}
 	name := label(s.w.name + v.Target)
@@ -112,7 +114,7 @@ func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
 	s.mountClaim(at, name, v)
 	s.noteEmpty(at, v)
 	if s.GetScale() > 1 {
-		at.refuse("replicas cannot have a volume each: name the volume to share it, or use tmpfs")
+		at.reject("replicas cannot have a volume each: name the volume to share it, or use tmpfs")
 	}
 }
 
@@ -121,7 +123,7 @@ func isBelow(inner, outer string) bool { return strings.HasPrefix(inner, outer+"
 func (t *translation) addClaim(at key, origin, name string, given map[string]string) {
 	size, err := resource.ParseQuantity(cmp.Or(given["size"], "1Gi"))
 	if err != nil || size.AsApproximateFloat64() < 1e6 {
-		at.at(extension, "size").refuse("the size is not valid: write one such as 500Mi or 10Gi")
+		at.at(extension, "size").reject("the size is not valid: write one such as 500Mi or 10Gi")
 	}
 	t.add(at, origin, named(&corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{
 		AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}, StorageClassName: unlessZero(given["class"]),
@@ -148,16 +150,17 @@ func (s *service) tmpfs(at key, text string) {
 	m := corev1.VolumeMount{MountPath: path.Clean(target)}
 	var size types.UnitBytes
 	for option := range strings.SplitSeq(options, ",") {
-		switch name, value, _ := strings.Cut(option, "="); name {
+		name, value, _ := strings.Cut(option, "=")
+		switch name {
 		case "", "rw", "exec":
 		case "ro":
 			m.ReadOnly = true
 		case "size":
 			if size.DecodeMapstructure(value) != nil {
-				at.refuse("the size is not valid: write one such as size=64m")
+				at.reject("the size is not valid: write one such as size=64m")
 			}
 		default:
-			at.note("only the options size and ro count: a tmpfs has the mode 1777")
+			at.note("only the options size and ro are supported: a tmpfs has the mode 1777")
 		}
 	}
 	s.mount(at, memory(size), m)

@@ -29,7 +29,7 @@ type workload struct {
 	builtBy             string   // the service whose Build makes the image
 	restartsWith        []string // services
 	replicas, deadline  *int32
-	surge               int32 // the pods that start before old pods end; 0 means that the workload does not roll
+	surge               int32 // the pods that start before old pods stop; 0 means no rolling updates
 	minReady, retries   int32
 }
 
