@@ -21,7 +21,8 @@ import (
 
 // Applier writes objects as one field manager.
 type Applier struct {
-	// Adopt names field managers whose updates count as earlier applies. So an apply removes their fields, unless it sets them.
+	// Adopt names field managers whose updates count as earlier applies. An apply therefore removes their fields, unless
+	// it sets them too.
 	Adopt []string
 
 	api       *client.Client
@@ -35,8 +36,8 @@ func New(api *client.Client, manager string) *Applier {
 	return &Applier{api: api, manager: manager, resources: map[schema.GroupVersionKind]resource{}, defined: map[schema.GroupKind]bool{}}
 }
 
-// All applies the objects in the order of Sorted, and prints a line for each. It stops at the first refusal.
-// The namespace is for objects that name no namespace.
+// All applies the objects in the order of Sorted, and prints a line for each. It stops at the first error.
+// Objects that do not specify a namespace get the given one.
 func (a *Applier) All(ctx context.Context, objects []*unstructured.Unstructured, namespace string, out io.Writer) error {
 	if err := a.SetNamespaces(ctx, objects, namespace); err != nil {
 		return err
@@ -69,7 +70,7 @@ func (a *Applier) Apply(ctx context.Context, u *unstructured.Unstructured) error
 	return nil
 }
 
-// DryRun returns the server's refusal of an apply, and changes nothing.
+// DryRun returns the error that an apply would get from the server, and changes nothing.
 func (a *Applier) DryRun(ctx context.Context, u *unstructured.Unstructured) error {
 	return a.patch(ctx, u, metav1.DryRunAll)
 }

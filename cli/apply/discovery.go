@@ -25,7 +25,7 @@ type resource struct {
 	namespaced bool
 }
 
-// resource remembers only the kinds that it has found, because a definition may add a kind at any time.
+// resource looks up the resource of a kind. It does not cache misses, because a CRD may add a kind at any time.
 func (a *Applier) resource(ctx context.Context, kind schema.GroupVersionKind) (resource, error) {
 	if _, ok := a.resources[kind]; !ok {
 		if err := a.discover(ctx, kind.GroupVersion()); err != nil && !apierrors.IsNotFound(err) {
@@ -70,8 +70,8 @@ func (a *Applier) anyVersion(ctx context.Context, kind schema.GroupKind) (resour
 	return r, err
 }
 
-// SetNamespaces gives the namespace to the objects that need one and name no other. It clears that of cluster-scoped objects.
-// It fails if neither the cluster nor a definition among the objects has an object's kind.
+// SetNamespaces sets the namespace of the namespaced objects that have none, and clears it on cluster-scoped objects.
+// It fails if an object's kind is neither known to the cluster nor defined by a CRD among the objects.
 func (a *Applier) SetNamespaces(ctx context.Context, objects []*unstructured.Unstructured, namespace string) error {
 	scopes := map[schema.GroupKind]bool{}
 	for _, u := range objects {

@@ -41,12 +41,12 @@ func Decode(manifests []json.RawMessage) ([]*unstructured.Unstructured, error) {
 	return objects, nil
 }
 
-// Name returns kind/name, as kubectl takes it. Control characters are escaped.
+// Name returns kind/name, in the form that kubectl accepts. Control characters are escaped.
 func Name(u *unstructured.Unstructured) string {
 	return strings.Trim(strconv.Quote(strings.ToLower(u.GetKind())+"/"+u.GetName()), `"`)
 }
 
-// Sorted returns the objects in an order in which each finds what it needs. Objects of one rank keep their order.
+// Sorted returns the objects with dependencies first. Objects of one rank keep their order.
 func Sorted(objects []*unstructured.Unstructured) []*unstructured.Unstructured {
 	return slices.SortedStableFunc(slices.Values(objects), func(a, b *unstructured.Unstructured) int { return cmp.Compare(rank(a), rank(b)) })
 }
@@ -59,7 +59,7 @@ func rank(u *unstructured.Unstructured) int {
 		return 1
 	case "ServiceAccount", "Secret", "ConfigMap", "LimitRange", "ResourceQuota", "PriorityClass", "StorageClass", "Role", "ClusterRole":
 		return 2
-	case "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration": // their servers do not run yet
+	case "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration": // last, because their webhooks are not running yet
 		return 4
 	}
 	return 3

@@ -17,14 +17,16 @@ import (
 )
 
 const (
-	retryPause = 250 * time.Millisecond
-	// retryLimit outlasts an election, and the establishing of a definition.
+	retryDelay = 250 * time.Millisecond
+	// retryLimit is long enough for a leader election, or for a CRD to become established.
 	retryLimit = 30 * time.Second
 )
 
 func retry(ctx context.Context, try func() (again bool, err error)) error {
-	for began := time.Now(); ; {
-		if again, err := try(); !again || time.Since(began) > retryLimit || !sleep.For(ctx, retryPause) {
+	began := time.Now()
+	for {
+		again, err := try()
+		if !again || time.Since(began) > retryLimit || !sleep.For(ctx, retryDelay) {
 			return err
 		}
 	}
@@ -38,7 +40,8 @@ func (a *Applier) Do(ctx context.Context, r client.Request, out any) error {
 		if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
 			return status.ErrStatus.Code == http.StatusTooManyRequests || apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err), err
 		}
-		return err != nil && !errors.Is(err, client.ErrLogin) && len(a.resources) > 0, err
+		serversHaveAnswered := len(a.resources) > 0
+		return err != nil && !errors.Is(err, client.ErrLogin) && serversHaveAnswered, err
 	})
 }
 
@@ -56,7 +59,7 @@ func (a *Applier) doAt(ctx context.Context, u *unstructured.Unstructured, reques
 func (a *Applier) Get(ctx context.Context, u *unstructured.Unstructured) (*unstructured.Unstructured, error) {
 	live := &unstructured.Unstructured{}
 	if err := a.doAt(ctx, u, client.Request{Method: http.MethodGet}, live); err != nil {
-		return nil, unlessMissing(err)
+		return nil, ignoreMissing(err)
 	}
 	return live, nil
 }
@@ -66,7 +69,7 @@ func (a *Applier) Get(ctx context.Context, u *unstructured.Unstructured) (*unstr
 func (a *Applier) List(ctx context.Context, kind schema.GroupKind, selector string, namespaces ...string) (all []*unstructured.Unstructured, err error) {
 	r, err := a.anyVersion(ctx, kind)
 	if err != nil {
-		return nil, unlessMissing(err)
+		return nil, ignoreMissing(err)
 	}
 	if !r.namespaced {
 		namespaces = []string{""}
@@ -84,13 +87,13 @@ func (a *Applier) List(ctx context.Context, kind schema.GroupKind, selector stri
 	return all, nil
 }
 
-// Delete deletes a stored object, and never a newer object of the same name. A missing object is no error.
+// Delete deletes a stored object, and never a newer object of the same name. A missing object is not an error.
 func (a *Applier) Delete(ctx context.Context, live *unstructured.Unstructured, policy metav1.DeletionPropagation) error {
 	options := metav1.DeleteOptions{Preconditions: metav1.NewUIDPreconditions(string(live.GetUID())), PropagationPolicy: &policy}
-	return unlessMissing(a.doAt(ctx, live, client.Request{Method: http.MethodDelete, Body: options, Idempotent: true}, nil))
+	return ignoreMissing(a.doAt(ctx, live, client.Request{Method: http.MethodDelete, Body: options, Idempotent: true}, nil))
 }
 
-func unlessMissing(err error) error {
+func ignoreMissing(err error) error {
 	if apierrors.IsNotFound(err) || errors.Is(err, ErrUnknownKind) {
 		return nil
 	}

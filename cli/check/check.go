@@ -69,7 +69,7 @@ var topics = []struct {
 	{"clock", false, clock, "synchronized"},
 	{"cpu", false, cpu, "no sign of starvation"},
 	{"disk", false, disks, "has room"},
-	{"folders", true, nodeFolders, "drivers and log collectors find theirs"},
+	{"folders", true, nodeDirectories, "drivers and log collectors find theirs"},
 	{"sized", true, sizedVolumes, "has loop devices and e2fsprogs"},
 	{"xfs", true, optional(checkXFS), "has xfsprogs, for volumes with fsType xfs"},
 	{"replicated", true, optional(drbd.Check), "has DRBD 8.4 and drbd-utils"},
@@ -122,8 +122,8 @@ func (r Report) Print(w io.Writer) {
 	}
 }
 
-func (c *checker) add(level Level, message, remedy string) {
-	c.findings = append(c.findings, Finding{c.topic, level, message, remedy})
+func (c *checker) add(level Level, message, nextStep string) {
+	c.findings = append(c.findings, Finding{c.topic, level, message, nextStep})
 }
 
 func (c *checker) roles() []machine.Role {
@@ -137,13 +137,13 @@ func (c *checker) roles() []machine.Role {
 	return roles
 }
 
-// read returns a file's trimmed content, or the empty text.
+// read returns a file's trimmed content, or "" if it cannot be read.
 func (c *checker) read(path string) string {
 	data, _ := fs.ReadFile(c.files, strings.TrimPrefix(path, "/"))
 	return strings.TrimSpace(string(data))
 }
 
-// rows returns the fields of each line that has at least so many.
+// rows returns the fields of each line that has at least the given number of fields.
 func (c *checker) rows(path string, fields int) [][]string {
 	var rows [][]string
 	for line := range strings.Lines(c.read(path)) {

@@ -138,7 +138,7 @@ func TestFoldersOfAKubelet(t *testing.T) {
 	m.Agent.Settings = map[string]string{"data-dir": dir + "/data", "kubelet-dir": dir + "/kubelet", "log-dir": dir + "/log"}
 	findings := func() string {
 		c := &checker{machine: m}
-		nodeFolders(c)
+		nodeDirectories(c)
 		return fmt.Sprint(c.findings)
 	}
 	if got := findings(); got != "[]" {

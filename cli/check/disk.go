@@ -19,15 +19,15 @@ import (
 const (
 	// slowSync is etcd's advice for a Raft log.
 	slowSync = 10 * time.Millisecond
-	// syncLimit is how long the measurement may hang.
-	syncLimit = 10 * time.Second
+	// syncTimeout is how long the measurement may hang.
+	syncTimeout = 10 * time.Second
 )
 
 func disks(c *checker) {
 	for _, r := range c.roles() {
 		dir := r.Path("")
 		if dir == "" {
-			c.add(Warning, "the "+r.Name+"'s data folder is not known in this network namespace", "give --"+r.Name+"-data-dir")
+			c.add(Warning, "the "+r.Name+"'s data directory is not known in this network namespace", "give --"+r.Name+"-data-dir")
 			continue
 		}
 		for !machine.Exists(dir) {
@@ -42,20 +42,21 @@ func disks(c *checker) {
 		if r.Name != machine.Server {
 			continue
 		}
-		const remedy = slowness.SyncRemedy
-		switch took, err := syncLatency(dir); {
+		const nextStep = slowness.SyncRemedy
+		took, err := syncLatency(dir)
+		switch {
 		case err != nil:
-			c.add(Warning, fmt.Sprintf("the sync latency in %s is not known: %v", dir, err), remedy)
+			c.add(Warning, fmt.Sprintf("the sync latency in %s is not known: %v", dir, err), nextStep)
 		case took > slowSync:
-			c.add(Warning, fmt.Sprintf("a sync in %s takes up to %s, and each write to the API waits for one", dir, took), remedy)
+			c.add(Warning, fmt.Sprintf("a sync in %s takes up to %s, and each write to the API waits for one", dir, took), nextStep)
 		default:
 			c.add(OK, fmt.Sprintf("a sync in %s takes up to %s", dir, took), "")
 		}
 	}
 }
 
-// nodeFolders checks the folders that drivers and log collectors expect.
-func nodeFolders(c *checker) {
+// nodeDirectories checks the directories that drivers and log collectors expect.
+func nodeDirectories(c *checker) {
 	settings := c.machine.Agent.Settings
 	dataDir := c.machine.Agent.Path("")
 	if dataDir == "" {
@@ -73,7 +74,7 @@ func nodeFolders(c *checker) {
 		}
 		if err := f.Taken(dir, dataDir); err != nil {
 			c.add(Warning, fmt.Sprintf("%v, so %s will not find Holt's files there", err, f.Users),
-				"uninstall the other Kubernetes, delete these files and reboot; or set --"+f.Flag+", and give them that folder")
+				"uninstall the other Kubernetes, delete these files and reboot; or set --"+f.Flag+", and give them that directory")
 		} else if f.Of(used) != "" {
 			c.add(Warning, fmt.Sprintf("the agent uses %s instead of %s", f.Of(used), dir), "reboot: --"+f.Flag+" applies when no pod runs")
 		}
@@ -86,7 +87,8 @@ func nodeFolders(c *checker) {
 
 func fileSystem(c *checker, role, dir string, stat unix.Statfs_t) {
 	move := "give the " + role + " a --data-dir on a local disk with ext4 or XFS"
-	switch agent := role == machine.Agent; {
+	agent := role == machine.Agent
+	switch {
 	case stat.Flags&unix.ST_RDONLY != 0:
 		c.add(Failure, dir+" is read-only", move)
 	case agent && stat.Flags&unix.ST_NOEXEC != 0:
@@ -96,11 +98,14 @@ func fileSystem(c *checker, role, dir string, stat unix.Statfs_t) {
 	case stat.Type == unix.TMPFS_MAGIC:
 		c.add(Warning, dir+" is in memory, so a reboot loses the "+role+"'s data", move)
 	}
-	switch free := stat.Bavail * uint64(stat.Bsize); {
-	case stat.Blocks == 0: // the file system does not tell
-	case stat.Bfree == 0 || stat.Files > 0 && stat.Ffree == 0:
+	free := stat.Bavail * uint64(stat.Bsize)
+	outOfInodes := stat.Files > 0 && stat.Ffree == 0
+	nearEviction := agent && stat.Bavail < stat.Blocks/100*15
+	switch {
+	case stat.Blocks == 0: // the file system does not report its size
+	case stat.Bfree == 0 || outOfInodes:
 		c.add(Failure, dir+" has no free blocks or inodes", "free some space, or "+move)
-	case free < 1<<30 || role == machine.Agent && stat.Bavail < stat.Blocks/100*15:
+	case free < 1<<30 || nearEviction:
 		c.add(Warning, fmt.Sprintf("%s has only %d MiB (%d%%) free for the %s", dir, free>>20, 100*stat.Bavail/stat.Blocks, role),
 			"free some space: an agent evicts pods before the disk is full")
 	}
@@ -115,7 +120,8 @@ func syncLatency(dir string) (time.Duration, error) {
 			return err
 		}
 		defer f.Close()
-		for sum := time.Duration(0); len(took) < 50 && sum < time.Second; sum += took[len(took)-1] {
+		var total time.Duration
+		for len(took) < 50 && total < time.Second {
 			start := time.Now()
 			if _, err := f.Write(make([]byte, 4096)); err != nil {
 				return err
@@ -123,7 +129,9 @@ func syncLatency(dir string) (time.Duration, error) {
 			if err := f.Sync(); err != nil {
 				return err
 			}
-			took = append(took, time.Since(start))
+			elapsed := time.Since(start)
+			took = append(took, elapsed)
+			total += elapsed
 		}
 		return nil
 	}
@@ -136,7 +144,7 @@ func syncLatency(dir string) (time.Duration, error) {
 		}
 		slices.Sort(took)
 		return took[len(took)*9/10].Round(time.Microsecond), nil
-	case <-time.After(syncLimit):
-		return 0, errors.New("the disk does not answer")
+	case <-time.After(syncTimeout):
+		return 0, errors.New("the disk is not responding")
 	}
 }

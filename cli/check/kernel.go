@@ -20,13 +20,13 @@ func olderThan(release string, major, minor int) bool {
 
 func systemCalls(c *checker) {
 	if err := kernel.Check(slog.New(slog.DiscardHandler)); err != nil {
-		c.add(Failure, err.Error(), "install a newer kernel, as of Debian 12, Ubuntu 22.04 or RHEL 9")
+		c.add(Failure, err.Error(), "install a newer kernel, such as that of Debian 12, Ubuntu 22.04 or RHEL 9")
 	} else if release := c.read(releaseFile); olderThan(release, 5, 19) {
 		c.add(Warning, "Linux "+release+" may not run pods with hostUsers: false", "boot Linux 5.19 or newer if you need such pods")
 	}
 }
 
-// modules reads the lists of the kernel's package, because a trial would load the modules.
+// modules reads the lists of the kernel's package, because probing would load the modules.
 func modules(c *checker) {
 	dir := "/lib/modules/" + c.read(releaseFile)
 	builtin := c.read(dir + "/modules.builtin")
@@ -39,7 +39,7 @@ func modules(c *checker) {
 			continue
 		}
 		level := Failure
-		if name == "vxlan" || strings.HasSuffix(name, "_log") { // only the overlay and the refusal of clients need them
+		if name == "vxlan" || strings.HasSuffix(name, "_log") { // only the overlay and rejecting clients need these
 			level = Warning
 		}
 		c.add(level, "the kernel lacks the module "+name, "install linux-modules-extra or kernel-modules-extra, or a generic kernel")
@@ -103,6 +103,6 @@ func limits(c *checker) {
 
 func selinux(c *checker) {
 	if c.read("/sys/fs/selinux/enforce") == "1" {
-		c.add(Warning, "SELinux enforces, but Holt sets no labels, so it does not confine pods", "if pods fail, look for denials with ausearch -m avc")
+		c.add(Warning, "SELinux is enforcing, but Holt sets no labels, so it does not confine pods", "if pods fail, look for denials with ausearch -m avc")
 	}
 }

@@ -53,7 +53,7 @@ func routes(c *checker) {
 			hasDefault = true
 		case slices.ContainsFunc(slices.Concat(pods, services), to.Overlaps):
 			c.add(Warning, fmt.Sprintf("the route to %s overlaps the ranges of pods %v or Services %v", to, pods, services),
-				"remove the route, or begin the cluster with another --cluster-cidr and --service-cidr")
+				"remove the route, or create the cluster with a different --cluster-cidr and --service-cidr")
 		}
 	}
 	addresses := configuredAddresses(c)
@@ -62,7 +62,7 @@ func routes(c *checker) {
 	}
 	for _, ip := range addresses {
 		if !ip.IsLoopback() && !slices.ContainsFunc(c.network.Addresses, func(a netlink.Addr) bool { return a.IP.Equal(ip.AsSlice()) }) {
-			c.add(Failure, fmt.Sprintf("no link has the configured address %s", ip), "give the machine that address for good, or correct --bind or --node-ip")
+			c.add(Failure, fmt.Sprintf("no link has the configured address %s", ip), "give the machine that address permanently, or correct --bind or --node-ip")
 		}
 	}
 	for _, link := range []string{"lo", "default"} {
@@ -100,7 +100,7 @@ func firewalls(c *checker) {
 
 func resolvers(c *checker) {
 	file := c.machine.Agent.Settings["resolv-conf"]
-	remedy := "name a working name server there, or give the agent another --resolv-conf"
+	nextStep := "list a working name server there, or give the agent another --resolv-conf"
 	_, services := ranges(c)
 	found := false
 	for _, row := range c.rows(file, 2) {
@@ -110,13 +110,13 @@ func resolvers(c *checker) {
 		}
 		found = true
 		if services.For(server).Contains(server) {
-			c.add(Warning, fmt.Sprintf("%s names %s of the Service range, so queries would loop", file, server), remedy)
+			c.add(Warning, fmt.Sprintf("%s lists %s, which is in the Service range, so queries would loop", file, server), nextStep)
 		}
 		if server.IsLoopback() && !slices.ContainsFunc(listeners(c, "udp"), func(l listener) bool { return l.at.Port() == ports.DNS }) {
-			c.add(Warning, fmt.Sprintf("%s names %s, but nothing listens on port 53", file, server), remedy)
+			c.add(Warning, fmt.Sprintf("%s lists %s, but nothing listens on port 53", file, server), nextStep)
 		}
 	}
 	if !found {
-		c.add(Warning, file+" has no name server, so names outside the cluster do not resolve", remedy)
+		c.add(Warning, file+" has no name server, so names outside the cluster do not resolve", nextStep)
 	}
 }

@@ -77,16 +77,16 @@ func freePorts(c *checker) {
 		}
 		for _, l := range open[p.protocol] {
 			ip := l.at.Addr()
-			inTheWay := ip.IsUnspecified() || slices.Contains(addresses, ip) || len(addresses) == 0 && !ip.IsLoopback()
+			inTheWay := ip.IsUnspecified() || slices.Contains(addresses, ip) || (len(addresses) == 0 && !ip.IsLoopback())
 			if int(l.at.Port()) != p.number || !inTheWay {
 				continue
 			}
 			if program, isHolt := holder(c, l.inode); !isHolt {
-				remedy := "stop that program"
+				nextStep := "stop that program"
 				if p.instead != "" {
-					remedy += ", or give Holt " + p.instead
+					nextStep += ", or give Holt " + p.instead
 				}
-				c.add(p.level, fmt.Sprintf("%s has port %d/%s, which is for %s", program, p.number, p.protocol, p.use), remedy)
+				c.add(p.level, fmt.Sprintf("%s has port %d/%s, which is for %s", program, p.number, p.protocol, p.use), nextStep)
 				break
 			}
 		}
@@ -98,7 +98,7 @@ type listener struct {
 	inode string
 }
 
-// listeners reads the kernel's table, because a trial would take the port from a starting program. See proc_net(5).
+// listeners reads the kernel's table, because a test bind could take the port from a starting program. See proc_net(5).
 func listeners(c *checker, protocol string) []listener {
 	state := map[string]string{"tcp": "0A", "udp": "07"}[protocol]
 	file := "/proc/thread-self/net/" + protocol
@@ -118,7 +118,7 @@ func listeners(c *checker, protocol string) []listener {
 	return found
 }
 
-// holder names a process that has the socket. Holt comes first, because systemd keeps copies of its sockets.
+// holder returns a process that has the socket open. Holt comes first, because systemd keeps copies of its sockets.
 func holder(c *checker, inode string) (program string, isHolt bool) {
 	for i, pids := range []string{strconv.Itoa(c.machine.Server.PID), strconv.Itoa(c.machine.Agent.PID), "[0-9]*"} {
 		for _, fd := range c.glob("/proc/" + pids + "/fd/*") {

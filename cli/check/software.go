@@ -35,7 +35,7 @@ func configuration(c *checker) {
 }
 
 func registries(c *checker) {
-	const advice = "correct the file of registries; see docs/workloads/images.md"
+	const advice = "correct the registries file; see docs/workloads/images.md"
 	warnings, err := image.CheckRegistries(c.machine.Agent.Settings["registries"])
 	if err != nil {
 		c.add(Failure, err.Error(), advice)
@@ -59,17 +59,18 @@ func processes(c *checker) {
 		if r.PID != 0 {
 			c.add(OK, fmt.Sprintf("the %s runs as process %d", r.Name, r.PID), "")
 		} else {
-			c.add(Warning, "the "+r.Name+" does not run", "start its unit; journalctl -u 'holt@*' tells why it ended")
+			c.add(Warning, "the "+r.Name+" is not running", "start its unit; journalctl -u 'holt@*' shows why it stopped")
 		}
-		switch _, cert, err := r.Identity(); {
+		_, cert, err := r.Identity()
+		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			c.add(Failure, "the certificate in "+r.Path("tls")+" cannot be read",
-				"restore that folder from a copy; or move only it aside and start with --join and a new token, which keeps all data")
+				"restore that directory from a copy; or move only it aside and start with --join and a new token, which keeps all data")
 		case time.Now().Before(cert.NotBefore) || time.Now().After(cert.NotAfter):
-			// An install with a new token cures it, so it must not stop the install.
+			// An install with a new token fixes this, so it must not stop the install.
 			c.add(Warning, fmt.Sprintf("the %s's certificate is valid only from %s to %s", r.Name, cert.NotBefore, cert.NotAfter),
-				"set the clock, or join again with a token of holt token create")
+				"set the clock, or join again with a token from holt token create")
 		}
 	}
 }

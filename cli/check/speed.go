@@ -52,7 +52,7 @@ func cpu(c *checker) {
 	}
 	for _, r := range c.roles() {
 		if p := throttled(c, r.PID); p >= throttledPercent {
-			slow("the CPU limit of its cgroup has stopped the %s in %.0f%% of the periods", r.Name, p)
+			slow("the CPU limit of its cgroup has throttled the %s in %.0f%% of the periods", r.Name, p)
 		}
 	}
 }
@@ -61,7 +61,10 @@ func cpu(c *checker) {
 func throttled(c *checker, pid int) (percent float64) {
 	for line := range strings.Lines(c.read(fmt.Sprintf("/proc/%d/cgroup", pid))) {
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3) // number, controllers of version 1, path
-		if len(parts) < 3 || parts[1] != "" && !slices.Contains(strings.Split(parts[1], ","), "cpu") {
+		if len(parts) < 3 {
+			continue
+		}
+		if parts[1] != "" && !slices.Contains(strings.Split(parts[1], ","), "cpu") {
 			continue
 		}
 		for group := path.Join("/", parts[2]); ; group = path.Dir(group) {

@@ -11,26 +11,30 @@ import (
 // The checks in this file call the functions that make the agent's offer, so the command and the scheduler agree.
 
 func sizedVolumes(c *checker) {
-	if err := cmp.Or(diskimage.Check(diskimage.Ext4), loop.Check()); err != nil {
-		cause, remedy := splitRemedy(err)
-		c.add(Warning, "the classes sized and replicated do not work here: "+cause, remedy)
+	err := diskimage.Check(diskimage.Ext4)
+	if err == nil {
+		err = loop.Check()
+	}
+	if err != nil {
+		cause, nextStep := splitNextStep(err)
+		c.add(Warning, "the classes sized and replicated do not work here: "+cause, nextStep)
 	}
 }
 
 func checkXFS() error { return diskimage.Check(diskimage.XFS) }
 
-// optional makes the check of a feature that most machines do without, so its lack is not even a warning.
+// optional wraps the check of a feature that most machines do not need. If it is missing, that is not even a warning.
 func optional(check func() error) func(*checker) {
 	return func(c *checker) {
 		if err := check(); err != nil {
-			cause, remedy := splitRemedy(err)
-			c.add(OK, "such volumes are optional, and do not work here: "+cause, remedy)
+			cause, nextStep := splitNextStep(err)
+			c.add(OK, "such volumes are optional, and do not work here: "+cause, nextStep)
 		}
 	}
 }
 
-// splitRemedy returns an error's cause and its next step.
-func splitRemedy(err error) (cause, remedy string) {
-	cause, remedy = problem.SplitNextStep(err)
-	return cause, cmp.Or(remedy, "run holt check as root")
+// splitNextStep returns an error's cause and its next step.
+func splitNextStep(err error) (cause, nextStep string) {
+	cause, nextStep = problem.SplitNextStep(err)
+	return cause, cmp.Or(nextStep, "run holt check as root")
 }

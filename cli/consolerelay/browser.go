@@ -56,7 +56,7 @@ func browser() ([]string, error) {
 	return []string{"xdg-open"}, nil
 }
 
-// redirectDir is the home folder on a machine with snaps, because a browser in a snap has its own /tmp.
+// redirectDir is the home directory on a machine with snaps, because a browser in a snap has its own /tmp.
 func redirectDir() string {
 	if _, err := os.Stat("/snap/bin"); err == nil {
 		return os.Getenv("HOME")

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/console/gate"
 )
 
-// maxLogins bounds the codes, and the logins. The oldest ends first.
+// maxLogins limits the number of codes, and the number of logins. The oldest is dropped first.
 const maxLogins = 256
 
 const nextStep = "press Enter in the terminal of holt console for a new link"

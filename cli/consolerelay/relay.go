@@ -30,7 +30,7 @@ type Relay struct {
 	proxy  httputil.ReverseProxy
 }
 
-// New makes a relay that browsers reach at address.
+// New returns a relay that browsers reach at address.
 func New(c *client.Client, address string) *Relay {
 	r := &Relay{origin: "http://" + address}
 	r.gate = gate.Gate{Options: func() gate.Options { return gate.Options{Relay: true} },
@@ -89,7 +89,7 @@ func (s servers) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 	}
 	resp, err := s.client.Send(req.Context(), out)
-	if apierrors.IsUnauthorized(err) { // the client now reads its token file again, or runs its plug-in
+	if apierrors.IsUnauthorized(err) { // the client now reads its token file again, or runs its plugin
 		resp, err = s.client.Send(req.Context(), out)
 	}
 	if _, answered := errors.AsType[*apierrors.StatusError](err); err != nil && !answered {

@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/contract/usernames"
 )
 
-// RevokeCertificates makes the servers refuse all certificates of a user name. It may be repeated.
+// RevokeCertificates makes the servers reject all certificates of a user name. It may be repeated.
 func RevokeCertificates(ctx context.Context, c *client.Client, user string) error {
 	key := usernames.RevocationSecret(user)
 	err := c.Create(ctx, secrets, &corev1.Secret{Type: "holt.dev/revoked",
@@ -23,7 +23,7 @@ func RevokeCertificates(ctx context.Context, c *client.Client, user string) erro
 	return err
 }
 
-// CheckNotRevoked fails if c can see that a new certificate of the user name would be refused, or if it cannot ask.
+// CheckNotRevoked fails if c can see that a new certificate of the user name would be rejected, or if it cannot ask.
 func CheckNotRevoked(ctx context.Context, c *client.Client, user string) error {
 	key := usernames.RevocationSecret(user)
 	err := c.Get(ctx, secrets, key.Namespace, key.Name, &corev1.Secret{})

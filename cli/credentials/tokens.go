@@ -42,7 +42,13 @@ func ListTokens(ctx context.Context, c *client.Client) ([]TokenInfo, error) {
 	tokens := []TokenInfo{}
 	for _, s := range list.Items {
 		if id, ok := strings.CutPrefix(s.Name, jointoken.NamePrefix); ok {
-			tokens = append(tokens, TokenInfo{id, string(s.Data[jointoken.KeyRole]), s.CreationTimestamp.UTC(), string(s.Data[jointoken.KeyExpires]), jointoken.Expired(&s, time.Now())})
+			tokens = append(tokens, TokenInfo{
+				ID:      id,
+				Role:    string(s.Data[jointoken.KeyRole]),
+				Created: s.CreationTimestamp.UTC(),
+				Expires: string(s.Data[jointoken.KeyExpires]),
+				Expired: jointoken.Expired(&s, time.Now()),
+			})
 		}
 	}
 	slices.SortStableFunc(tokens, func(a, b TokenInfo) int { return a.Created.Compare(b.Created) })

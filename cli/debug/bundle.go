@@ -44,7 +44,7 @@ type bundle struct {
 func Save(ctx context.Context, path string, o Options) (missing []string, err error) {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("%w: name a new file in a writable folder", err)
+		return nil, fmt.Errorf("%w: specify a new file in a writable directory", err)
 	}
 	missing, err = write(ctx, file, o)
 	if err = errors.Join(err, ctx.Err(), file.Close()); err != nil {

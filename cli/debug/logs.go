@@ -48,7 +48,7 @@ func addLogs(ctx context.Context, b *bundle, o Options) {
 		add("journal", journal)
 	}
 	if !found {
-		b.miss("logs", errors.New("there is no journal and no log file: name a file with --log"))
+		b.miss("logs", errors.New("there is no journal and no log file: pass a file with --log"))
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"github.com/holt-project/holt/cli/machine"
 )
 
-// allowedSettings appear with their values. Of other settings the bundle tells only whether they are empty.
+// allowedSettings appear with their values. For other settings, the bundle shows only whether they are empty.
 const allowedSettings = `name bind node-ip port gossip-port log-level agent sites virtual-ip tls-san data-dir run-dir cgroup-root
 	cluster-cidr service-cidr load-balancer-range heartbeat-timeout election-timeout dead-server-after min-voters unreachable-seconds
 	snapshot-interval snapshot-keep snapshot-dir overlay wireguard wireguard-endpoint resolv-conf pod-max-pids system-reserved
@@ -58,9 +58,9 @@ func addMachine(ctx context.Context, b *bundle, o Options) {
 	b.add(ctx, "network.txt", writeNetwork)
 	if o.Machine.Agent.Present {
 		b.add(ctx, "local-pods.txt", func(_ context.Context, w io.Writer) error {
-			folders, err := filepath.Glob(o.Machine.Agent.Path("logs/*_*_*"))
-			for _, folder := range folders {
-				fmt.Fprintln(w, b.filter.value(filepath.Base(folder)))
+			dirs, err := filepath.Glob(o.Machine.Agent.Path("logs/*_*_*"))
+			for _, dir := range dirs {
+				fmt.Fprintln(w, b.filter.value(filepath.Base(dir)))
 			}
 			return err
 		})

@@ -28,7 +28,9 @@ type filter struct {
 // newFilter indexes the sentences of a program. The program is public, so its sentences are no secret.
 func newFilter(program io.Reader) (*filter, error) {
 	var text []byte
-	for in, start := bufio.NewReader(program), 0; ; {
+	in := bufio.NewReader(program)
+	start := 0 // where the current run of printable characters begins in text
+	for {
 		b, err := in.ReadByte()
 		if err == nil && b >= ' ' && b <= '~' {
 			text = append(text, b)
@@ -85,7 +87,8 @@ func (f *filter) text(s string) string {
 
 func (f *filter) clause(words []string) string {
 	inPhrase := make([]bool, len(words))
-	for i, n := 0, min(len(words), phraseWords); n > 1 && i+n <= len(words); i++ {
+	n := min(len(words), phraseWords)
+	for i := 0; n > 1 && i+n <= len(words); i++ {
 		if f.known(strings.TrimRight(strings.Join(words[i:i+n], " "), ".,;")) {
 			for j := range n {
 				inPhrase[i+j] = true
@@ -94,11 +97,12 @@ func (f *filter) clause(words []string) string {
 	}
 	for i, word := range words {
 		word = strings.Trim(word, ".,;()")
-		_, noAddress := netip.ParseAddr(word)
-		_, noPort := netip.ParseAddrPort(word)
+		_, addrErr := netip.ParseAddr(word)
+		_, addrPortErr := netip.ParseAddrPort(word)
+		isAddress := addrErr == nil || addrPortErr == nil
 		switch {
 		case inPhrase[i], word == "EOF", f.frame.MatchString(word), f.reason.MatchString(word) && f.known(word):
-		case (noAddress == nil || noPort == nil) && !strings.Contains(word, "%"): // a zone is free text
+		case isAddress && !strings.Contains(word, "%"): // a zone is free text
 		case f.count.MatchString(word) && (len(words) == 1 || slices.Contains(inPhrase[max(i-1, 0):min(i+2, len(words))], true)):
 		default:
 			words[i] = omitted

@@ -2,7 +2,7 @@
 //
 //	Run -> holt again, in new network, mount and PID namespaces -> Child: servers, restore, read every object -> Report
 //
-// The network namespace has only a loopback interface, and the servers run no controllers. Their folders are on a tmpfs
+// The network namespace has only a loopback interface, and the servers run no controllers. Their directories are on a tmpfs
 // that only the child sees. The child dies with its parent, so the kernel removes everything, also after SIGKILL.
 //
 // Any number of drills may run at once, also beside a real server.

@@ -57,10 +57,12 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int, pr
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return nil, errors.New("a drill needs a regular file")
 	}
-	if found, err := backup.Inspect(progress.File("checking", f), ring); err != nil {
+	found, err := backup.Inspect(progress.File("checking", f), ring)
+	if err != nil {
 		return nil, err
-	} else if !found.Opened {
-		return nil, errors.New("the backup is encrypted: name the output of holt keys export with --keyring")
+	}
+	if !found.Opened {
+		return nil, errors.New("the backup is encrypted: pass the output of holt keys export with --keyring")
 	}
 	in, err := json.Marshal(input{ring, servers})
 	if err != nil {
@@ -69,23 +71,27 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int, pr
 	ctx, cancel := context.WithTimeout(ctx, timeLimit)
 	defer cancel()
 	child := exec.CommandContext(ctx, "/proc/self/exe", "snapshot", ChildCommand)
-	child.Stdin, child.ExtraFiles, child.Env, child.SysProcAttr = bytes.NewReader(in), []*os.File{f}, []string{}, namespaces()
+	child.Stdin = bytes.NewReader(in)
+	child.ExtraFiles = []*os.File{f}
+	child.Env = []string{}
+	child.SysProcAttr = namespaces()
 	runtime.LockOSThread() // Pdeathsig fires when the starting thread ends
 	defer runtime.UnlockOSThread()
 	var stderr bytes.Buffer
 	child.Stderr = &stderr
 	report, err := follow(child, progress)
-	switch _, started := errors.AsType[*exec.ExitError](err); {
+	_, started := errors.AsType[*exec.ExitError](err)
+	switch {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("the drill was stopped: %w", context.Cause(ctx))
 	case started && stderr.Len() > 0:
 		return nil, errors.New(strings.TrimPrefix(strings.TrimSpace(stderr.String()), "holt: "))
 	case started:
-		return nil, fmt.Errorf("the drill ended early (%w): if memory is short, use --servers 1", err)
+		return nil, fmt.Errorf("the drill exited early (%w): if memory is short, use --servers 1", err)
 	case err != nil:
-		return nil, fmt.Errorf("the drill gets no namespaces (%w): run it as root", err)
+		return nil, fmt.Errorf("the drill cannot create its namespaces (%w): run it as root", err)
 	case report == nil:
-		return nil, errors.New("the drill ended without a report")
+		return nil, errors.New("the drill exited without a report")
 	}
 	return report, nil
 }
@@ -100,10 +106,12 @@ func follow(child *exec.Cmd, progress backup.Progress) (*Report, error) {
 		return nil, err
 	}
 	var last output
-	for messages := json.NewDecoder(stdout); last.Report == nil && messages.Decode(&last) == nil; {
-		if last.Report == nil {
-			progress(last.Step, last.Done, last.Total)
+	messages := json.NewDecoder(stdout)
+	for {
+		if err := messages.Decode(&last); err != nil || last.Report != nil {
+			break // if the child failed, Wait reports it
 		}
+		progress(last.Step, last.Done, last.Total)
 	}
 	return last.Report, child.Wait()
 }
@@ -118,7 +126,7 @@ func namespaces() *syscall.SysProcAttr {
 	return attr
 }
 
-// Child carries out the drill inside its namespaces. The servers end with the process.
+// Child carries out the drill inside its namespaces. The servers stop when the process exits.
 func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	var in input
 	links, err := net.Interfaces()
@@ -131,7 +139,7 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 		err = unix.Mount("holt-drill", privateDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0700")
 	}
 	if err != nil {
-		return fmt.Errorf("the drill cannot mount its folder (%w): run it as root", err)
+		return fmt.Errorf("the drill cannot mount its directory (%w): run it as root", err)
 	}
 	// If memory runs out, the kernel should kill the drill rather than production. The drill works without this too.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)

@@ -72,7 +72,7 @@ func (r *Report) verify(ctx context.Context, c *client.Client, o server.StoredOb
 	}
 }
 
-// Print writes the report for people.
+// Print writes the report as text.
 func (r *Report) Print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	read := 0

@@ -20,7 +20,7 @@ const cleanupTime = 10 * time.Second
 type Build struct {
 	// Tag is the image's name in the engine. Platform is like linux/amd64.
 	Tag, Platform string
-	// Context is a folder. Inline is the Dockerfile's text, if Dockerfile is empty.
+	// Context is a directory. Inline is the Dockerfile's text, if Dockerfile is empty.
 	Context, Dockerfile, Inline string
 	Target                      string
 	Args, Labels                map[string]string
@@ -39,7 +39,7 @@ func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
 	cmd.WaitDelay = cleanupTime
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("%s build has failed (%w)", e.Name, err)
+		return fmt.Errorf("%s build failed (%w)", e.Name, err)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// answerTimeout bounds a question to an engine, whose daemon or virtual machine may hang.
+	// answerTimeout limits a query to an engine, whose daemon or virtual machine may hang.
 	answerTimeout = 30 * time.Second
 	// maxMessage bounds what an error keeps of an engine's output.
 	maxMessage = 2000
@@ -46,7 +46,8 @@ func FindImage(ctx context.Context, name, image string) (Engine, error) {
 	})
 }
 
-// first returns the first engine in which the command of probe succeeds. Its error has the failure, and each engine's reason.
+// first returns the first engine in which the command of probe succeeds. If none does, the error is failure followed by each
+// engine's reason.
 func first(ctx context.Context, name, failure string, probe func(Engine) []string) (Engine, error) {
 	candidates := names
 	if slices.Contains(names, name) {
@@ -56,10 +57,13 @@ func first(ctx context.Context, name, failure string, probe func(Engine) []strin
 	}
 	for _, name := range candidates {
 		path, err := exec.LookPath(name)
-		e := Engine{name, path}
 		if err != nil {
-			err = errors.New(name + " is not installed")
-		} else if err = e.ask(ctx, probe(e)...); err == nil || ctx.Err() != nil {
+			failure += "\n  " + name + " is not installed"
+			continue
+		}
+		e := Engine{Name: name, Path: path}
+		err = e.ask(ctx, probe(e)...)
+		if err == nil || ctx.Err() != nil {
 			return e, err
 		}
 		failure += "\n  " + err.Error()

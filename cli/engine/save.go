@@ -30,7 +30,7 @@ func (e Engine) Save(ctx context.Context, image, dir string) (string, error) {
 	return path, e.runQuietly(ctx, cmd)
 }
 
-// saveByStdout also works with an engine that has its own temporary folder, such as Docker from a snap.
+// saveByStdout also works with an engine that has its own temporary directory, such as Docker from a snap.
 func (e Engine) saveByStdout(ctx context.Context, image, path string) error {
 	if e.Name == "docker" && e.ask(ctx, "image", "inspect", "--", image+":latest") == nil {
 		image += ":latest" // without a tag Docker saves all tags

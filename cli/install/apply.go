@@ -22,7 +22,7 @@ import (
 
 const (
 	fieldManager = "holt-install"
-	roundPause   = time.Second
+	roundDelay   = time.Second
 )
 
 // planApply checks the manifests. It returns the step that applies them when the service is ready.
@@ -31,7 +31,7 @@ func (i *Installer) planApply(s Service) (func(context.Context) error, error) {
 		return func(context.Context) error { return nil }, nil
 	}
 	if s.Role != pki.RoleServer {
-		return nil, errors.New("--apply needs a server, because an agent may not create objects: give the flag to a server's install")
+		return nil, errors.New("--apply needs a server, because an agent may not create objects: pass the flag when you install a server")
 	}
 	m, err := readManifests(i.Apply)
 	if err != nil {
@@ -59,12 +59,13 @@ func connect(ctx context.Context, file string) (*client.Client, error) {
 	return current.ConnectAll(ctx, fieldManager)
 }
 
-// apply applies the objects, and stops at the first refusal. An object that waits for its kind or a webhook is tried again
+// apply applies the objects, and stops at the first rejection. An object that waits for its kind or a webhook is tried again
 // after the other objects, because these may start what it needs. No new round begins after the timeout.
 func (m *manifestSet) apply(ctx context.Context, api *client.Client, timeout time.Duration, out io.Writer) error {
 	applier := apply.New(api, fieldManager)
-	end := time.Now().Add(timeout)
-	for pending, first := m.objects, true; ; first = false {
+	deadline := time.Now().Add(timeout)
+	pending := m.objects
+	for round := 1; ; round++ {
 		var waiting []*unstructured.Unstructured
 		var reasons []error
 		for n, u := range pending {
@@ -76,12 +77,12 @@ func (m *manifestSet) apply(ctx context.Context, api *client.Client, timeout tim
 			if !needsOperator(err) && !unanswered(err) {
 				return err
 			}
-			if first {
+			if round == 1 {
 				_, _ = fmt.Fprintf(out, "Waiting up to %v: %v\n", timeout, err)
 			}
 			waiting = append(waiting, u)
 			reasons = append(reasons, err)
-			if unanswered(err) { // no later object may pass, because it may need this object
+			if unanswered(err) { // hold back all later objects, because they may depend on this one
 				waiting = append(waiting, pending[n+1:]...)
 				break
 			}
@@ -90,10 +91,10 @@ func (m *manifestSet) apply(ctx context.Context, api *client.Client, timeout tim
 		if len(pending) == 0 {
 			return nil
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			return fmt.Errorf("--apply-timeout %v has passed:\n%w", timeout, errors.Join(reasons...))
 		}
-		if !sleep.For(ctx, roundPause) {
+		if !sleep.For(ctx, roundDelay) {
 			return errors.Join(append(reasons, ctx.Err())...)
 		}
 	}
@@ -105,8 +106,10 @@ func unanswered(err error) bool {
 	return network || apierrors.IsServiceUnavailable(err) || apierrors.IsTimeout(err) || apierrors.IsTooManyRequests(err)
 }
 
-// needsOperator reports whether an error may end when an operator has started. Only its text marks the failed call of a webhook.
+// needsOperator reports whether an error may go away once an operator has started. A failed webhook call can be
+// recognized only by its text.
 func needsOperator(err error) bool {
 	status, ok := errors.AsType[*apierrors.StatusError](err)
-	return errors.Is(err, apply.ErrUnknownKind) || ok && apierrors.IsInternalError(status) && strings.Contains(status.Error(), "webhook")
+	webhookFailed := ok && apierrors.IsInternalError(status) && strings.Contains(status.Error(), "webhook")
+	return webhookFailed || errors.Is(err, apply.ErrUnknownKind)
 }

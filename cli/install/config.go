@@ -135,9 +135,9 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 }
 
 // resetAdvice ends the messages whose last resort is a reset.
-const resetAdvice = "to start over, see with holt reset --dry-run which state, keys and volumes a reset would delete"
+const resetAdvice = "to start over, run holt reset --dry-run to see which state, keys and volumes a reset would delete"
 
-// checkJoin refuses a new configuration with which the service would not enter the cluster that the user means.
+// checkJoin rejects a new configuration with which the service would not enter the cluster that the user means.
 func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token) error {
 	if servers, ok := i.Settings["join"].(string); ok {
 		for server := range strings.SplitSeq(servers, ",") {

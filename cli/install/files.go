@@ -12,7 +12,7 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Record lists the installed paths, one a line, in the order of their creation. Folders end with a slash.
+// Record lists the installed paths, one per line, in the order of their creation. Directories end with a slash.
 const Record = "/etc/holt/installed"
 
 // files writes below a root, and keeps the record.
@@ -34,7 +34,7 @@ func openFiles(root string) (*files, error) {
 	}
 	f := &files{root: root, recorded: strings.Fields(string(content))}
 	if dir := filepath.Dir(Record); !exists(root + dir) {
-		if err := makeFolder(root + dir); err != nil {
+		if err := makeDir(root + dir); err != nil {
 			return nil, err
 		}
 		f.recorded = append(f.recorded, dir+"/")
@@ -42,20 +42,20 @@ func openFiles(root string) (*files, error) {
 	return f, f.record(Record)
 }
 
-func makeFolder(path string) error {
+func makeDir(path string) error {
 	if err := os.Mkdir(path, 0o755); err != nil {
 		return err
 	}
 	return os.Chmod(path, 0o755) // whatever the umask is
 }
 
-// record creates the missing folders above a path, and adds them and the path to the record.
+// record creates the missing directories above a path, and adds them and the path to the record.
 func (f *files) record(path string) error {
 	if dir := filepath.Dir(filepath.Clean(path)); !exists(f.root + dir) {
 		if err := f.record(dir + "/"); err != nil {
 			return err
 		}
-		if err := makeFolder(f.root + dir); err != nil {
+		if err := makeDir(f.root + dir); err != nil {
 			return err
 		}
 	}

@@ -21,12 +21,12 @@ const (
 	localUnit       = "/etc/systemd/system/holt@.service"
 	packagedProgram = "/usr/bin/holt"
 	packagedUnit    = "/usr/lib/systemd/system/holt@.service"
-	completionsIn   = "/usr/local/share/bash-completion/completions/"
+	completionsDir  = "/usr/local/share/bash-completion/completions/"
 )
 
 // Installer is one request to install.
 type Installer struct {
-	// Root stands before every path of the machine. It is empty outside of tests.
+	// Root is prepended to every path on the machine. It is empty outside of tests.
 	Root string
 	// Program is the holt to install.
 	Program string
@@ -38,11 +38,11 @@ type Installer struct {
 	UpgradeKeys upgrade.Keys
 	// LinkKubectl adds the command kubectl, as a link to holt.
 	LinkKubectl bool
-	// Apply names folders and files with manifests. They are applied once, when the server is ready.
+	// Apply names directories and files with manifests. They are applied once, when the server is ready.
 	Apply []string
 	// ApplyTimeout is how long their objects may wait for kinds and webhooks.
 	ApplyTimeout time.Duration
-	// Check may refuse the services before anything is written.
+	// Check may reject the services before anything is written.
 	Check func([]Service) error
 	// Command runs systemctl or journalctl, and returns all of its output.
 	Command func(ctx context.Context, name string, args ...string) ([]byte, error)
@@ -57,7 +57,7 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 	}
 	defer lock.Close()
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, fmt.Errorf("another holt install runs; wait for its end: %w", err)
+		return nil, fmt.Errorf("another holt install is running; wait for it to finish: %w", err)
 	}
 	services, configs, err := i.plan(ctx)
 	if err != nil {
@@ -138,7 +138,7 @@ func (i *Installer) write(program string, writes []file) (changed bool, err erro
 		err = f.link(program, "/usr/local/bin/kubectl")
 	}
 	for _, name := range commands {
-		if path := completionsIn + name; err == nil && !exists(i.Root+path) {
+		if path := completionsDir + name; err == nil && !exists(i.Root+path) {
 			err = f.write(file{path: path, content: []byte("source <(" + name + " completion bash)\n"), mode: 0o644})
 		}
 	}

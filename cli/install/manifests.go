@@ -27,7 +27,8 @@ type manifestSet struct {
 	files   map[*unstructured.Unstructured]string
 }
 
-// readManifests reads files, and folders with their subfolders. It checks the names, kinds and fields, without a cluster.
+// readManifests reads files, and directories with their subdirectories. It checks the names, kinds and fields, without a
+// cluster.
 func readManifests(paths []string) (*manifestSet, error) {
 	m := &manifestSet{files: map[*unstructured.Unstructured]string{}}
 	documents, err := readDocuments(paths)
@@ -60,7 +61,7 @@ func readManifests(paths []string) (*manifestSet, error) {
 
 func readDocuments(paths []string) ([]manifests.Document, error) {
 	if slices.Contains(paths, "") || slices.Contains(paths, "-") {
-		return nil, errors.New("name a folder or a file")
+		return nil, errors.New("specify a directory or a file")
 	}
 	documents, err := manifests.Documents(paths, maxManifests)
 	if err == nil && len(documents) == 0 {

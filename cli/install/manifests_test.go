@@ -45,7 +45,7 @@ func TestMistakesInManifestsNeedNoCluster(t *testing.T) {
 		wantError(t, err, "sub/bad.yml"+want)
 	}
 	for want, paths := range map[string][]string{
-		"has no objects": folder(t, "a.txt", configMap), "no such file": {t.TempDir() + "/absent"}, "name a folder": {"-"},
+		"has no objects": folder(t, "a.txt", configMap), "no such file": {t.TempDir() + "/absent"}, "specify a directory": {"-"},
 	} {
 		_, err := readManifests(paths)
 		wantError(t, err, want)

@@ -8,16 +8,17 @@ import (
 	"path/filepath"
 )
 
-// RootCache holds the files of root, where holt reset finds them. Other users have theirs in their cache folder.
+// RootCache holds the files of root, where holt reset finds them. Other users have theirs in their cache directory.
 const RootCache = "/var/cache/holt"
 
-// Exec becomes kubectl, and returns only an error. Without KUBECONFIG, kubectl gets the first readable file of kubeconfigs.
+// Exec replaces this process with kubectl, and returns only if that fails. If KUBECONFIG is not set, kubectl gets the
+// first readable file of kubeconfigs.
 func Exec(args []string, kubeconfigs ...string) error {
 	program, err := find()
 	if err != nil {
 		return err
 	}
-	// Plug-ins start kubectl by its name.
+	// Plugins start kubectl by its name.
 	env := map[string]string{"PATH": filepath.Dir(program)}
 	if path := os.Getenv("PATH"); path != "" {
 		env["PATH"] = path + string(os.PathListSeparator) + env["PATH"]
@@ -54,11 +55,11 @@ func find() (string, error) {
 	if os.Geteuid() != 0 {
 		own, err := os.UserCacheDir()
 		if err != nil {
-			return "", fmt.Errorf("kubectl needs a cache folder: %w", err)
+			return "", fmt.Errorf("kubectl needs a cache directory: %w", err)
 		}
 		cache = filepath.Join(own, "holt")
 	}
-	program, err := unpack(folder, cache)
+	program, err := unpack(embedded, cache)
 	if err != nil {
 		return "", fmt.Errorf("unpack kubectl: %w; it needs 70 MB in %s", err, cache)
 	}

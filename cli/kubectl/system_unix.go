@@ -17,7 +17,7 @@ const programSuffix = ""
 func become(program string, args []string) error {
 	err := syscall.Exec(program, append([]string{"kubectl"}, args...), os.Environ())
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("start %s: %w; mount its folder without noexec", program, err)
+		return fmt.Errorf("start %s: %w; mount its directory without noexec", program, err)
 	}
 	return fmt.Errorf("start %s: %w; remove that file and try again", program, err)
 }
@@ -25,8 +25,8 @@ func become(program string, args []string) error {
 // readable does not open the file, which may be a pipe.
 func readable(file string) bool { return unix.Access(file, unix.R_OK) == nil }
 
-// lockFolder waits for a lock that lasts until the file is closed.
-func lockFolder(dir string) (*os.File, error) {
+// lockDir waits for a lock that lasts until the file is closed.
+func lockDir(dir string) (*os.File, error) {
 	f, err := os.Open(dir)
 	if err != nil {
 		return nil, err

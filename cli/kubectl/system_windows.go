@@ -17,7 +17,9 @@ const programSuffix = ".exe"
 func become(program string, args []string) error {
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt) // the console sends Ctrl-C to the child too
 	cmd := exec.Command(program, args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	err := cmd.Run()
 	if cmd.ProcessState != nil {
 		os.Exit(cmd.ProcessState.ExitCode())
@@ -30,8 +32,8 @@ func readable(file string) bool {
 	return err == nil && f.Close() == nil
 }
 
-// lockFolder waits for a lock that lasts until the file is closed.
-func lockFolder(dir string) (*os.File, error) {
+// lockDir waits for a lock that lasts until the file is closed.
+func lockDir(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err

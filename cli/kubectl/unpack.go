@@ -17,10 +17,10 @@ import (
 // The pattern matches kubectl.go too, so the package compiles without the program.
 //
 //go:embed kubectl.*
-var folder embed.FS
+var embedded embed.FS
 
 // Embedded reports whether this holt carries kubectl.
-func Embedded() bool { return packedName(folder) != "" }
+func Embedded() bool { return packedName(embedded) != "" }
 
 func packedName(files fs.FS) string {
 	if names, _ := fs.Glob(files, "kubectl.*.zst"); len(names) > 0 {
@@ -36,7 +36,7 @@ func unpack(files fs.FS, cache string) (string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	lock, err := lockFolder(dir)
+	lock, err := lockDir(dir)
 	if err != nil {
 		return "", err
 	}
@@ -54,11 +54,15 @@ func unpack(files fs.FS, cache string) (string, error) {
 	return program, nil
 }
 
-// removeOthers removes the programs of other versions. A program of the last day stays, as another holt may be starting it.
+// removeOthers removes the programs of other versions. It keeps any from the last 24 hours, which another holt may be
+// about to start.
 func removeOthers(cache, own string) {
 	entries, _ := os.ReadDir(cache) // a failure here costs only disk space
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && e.Name() != own && strings.HasPrefix(e.Name(), "kubectl.") && time.Since(info.ModTime()) > 24*time.Hour {
+		if e.Name() == own || !strings.HasPrefix(e.Name(), "kubectl.") {
+			continue
+		}
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > 24*time.Hour {
 			_ = os.RemoveAll(filepath.Join(cache, e.Name()))
 		}
 	}

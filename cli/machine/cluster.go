@@ -60,7 +60,7 @@ func (m Machine) Connect(ctx context.Context, file string) (c *client.Client, ad
 	}
 	id, _, err := m.Agent.Identity()
 	if err != nil {
-		return nil, false, errors.New("this machine has no credentials of a cluster: give --kubeconfig")
+		return nil, false, errors.New("this machine has no credentials for a cluster: pass --kubeconfig")
 	}
 	tls, err := id.ClientTLS()
 	if err != nil {

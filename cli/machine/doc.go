@@ -1,6 +1,7 @@
 // Package machine finds the server and the agent of this machine, with their settings, for holt check, reset and debug.
 //
-// A machine is a network namespace, so each host of a local cluster is a machine. A running process tells its settings by
-// its arguments. Without a process, /etc/holt and the defaults count, but only in the network namespace of process 1.
+// A machine is a network namespace, so each host of a local cluster is a machine. The settings of a running process are
+// read from its arguments. If none is running, they come from /etc/holt and the defaults, but only in the network namespace
+// of process 1.
 // The package changes nothing.
 package machine

@@ -27,17 +27,18 @@ type Machine struct {
 // Role is the server or the agent.
 type Role struct {
 	Name string
-	// Present is true if the role runs, is configured, or has left a data folder.
+	// Present is true if the role runs, is configured, or has left a data directory.
 	Present bool
 	// PID is 0 unless the role runs.
 	PID int
-	// Settings has the value of each flag. Its folders are absolute. They are empty if they would be another machine's.
+	// Settings has the value of each flag. Its directories are absolute. They are empty if they would be another machine's.
 	Settings map[string]string
 	// Err says why Settings may be wrong.
 	Err error
 }
 
-// Parser returns the value of every flag for the arguments of a role that runs in dir. The values are valid beside an error.
+// Parser returns the value of every flag for the arguments of a role that runs in dir. The values are usable even if it
+// also returns an error.
 type Parser func(role, dir string, args []string) (map[string]string, error)
 
 // Folders are the settings of a role that neither runs nor has a configuration file.
@@ -81,7 +82,7 @@ func (m Machine) find(parse Parser, name, config string) Role {
 	return r
 }
 
-// adopt takes the given folders, unless they contradict a process or a configuration file.
+// adopt takes the given directories, unless they contradict a process or a configuration file.
 func (r *Role) adopt(defaults bool, given map[string]string) {
 	for key, path := range given {
 		if absolute, err := filepath.Abs(path); err == nil && path != "" {
@@ -108,7 +109,7 @@ func (m Machine) Roles() []Role {
 	return roles
 }
 
-// Path names a file of the data folder. It is empty without a data folder.
+// Path names a file of the data directory. It is empty without a data directory.
 func (r Role) Path(name string) string {
 	if r.Settings["data-dir"] == "" {
 		return ""
@@ -116,7 +117,7 @@ func (r Role) Path(name string) string {
 	return filepath.Join(r.Settings["data-dir"], name)
 }
 
-// Exists reports whether there is a file, a folder or a link.
+// Exists reports whether there is a file, a directory or a link.
 func Exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil

@@ -28,7 +28,7 @@ type Network struct {
 	Rules     []netlink.Rule
 }
 
-// ReadNetwork reads both IP families. The result is valid beside an error.
+// ReadNetwork reads both IP families. If it returns an error, the result holds whatever could be read.
 func ReadNetwork() (Network, error) {
 	links, linkErr := netdump.Links()
 	addresses, err := netdump.Addresses(netlink.FAMILY_ALL)
@@ -40,7 +40,9 @@ func ReadNetwork() (Network, error) {
 			continue
 		}
 		routes, routeErr := netdump.Routes(family)
-		n.Routes, n.Rules, err = append(n.Routes, routes...), append(n.Rules, rules...), errors.Join(err, routeErr, ruleErr)
+		n.Routes = append(n.Routes, routes...)
+		n.Rules = append(n.Rules, rules...)
+		err = errors.Join(err, routeErr, ruleErr)
 	}
 	if err != nil {
 		return n, fmt.Errorf("read links, routes and rules: %w", err)
@@ -52,7 +54,8 @@ func ReadNetwork() (Network, error) {
 func IsAgentLink(l netlink.Link) bool {
 	name := l.Attrs().Name
 	ofPod, _ := regexp.MatchString(`^holt[0-9a-f]{11}$`, name)
-	return ofPod && l.Type() == "veth" || name == OverlayLink || name == wireguard.Link
+	isPodLink := ofPod && l.Type() == "veth"
+	return isPodLink || name == OverlayLink || name == wireguard.Link
 }
 
 // IsAgentRule reports whether an agent made the policy rule.

@@ -15,14 +15,17 @@ type process struct {
 	args []string // after the role
 }
 
-// processes returns the processes of root that run a role on this machine. A container has another root folder.
+// processes returns the processes of root that run a role on this machine. A container has another root directory.
 func processes(role string) []process {
 	var found []process
 	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is well-formed
 	for _, dir := range dirs {
-		line, _ := os.ReadFile(dir + "/cmdline") // the process may have ended
+		line, _ := os.ReadFile(dir + "/cmdline") // the process may have exited
 		args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-		if len(args) < 2 || args[1] != role || len(args) > 2 && !strings.HasPrefix(args[2], "-") {
+		if len(args) < 2 || args[1] != role {
+			continue
+		}
+		if len(args) > 2 && !strings.HasPrefix(args[2], "-") { // a subcommand
 			continue
 		}
 		isHolt := strings.HasPrefix(filepath.Base(args[0]), "holt") || sameFile(dir+"/exe", "/proc/self/exe")

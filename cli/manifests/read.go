@@ -23,12 +23,13 @@ func Read(paths []string, recursive bool, stdin io.Reader, limit int64) ([]json.
 	r := &reader{recursive: recursive, stdin: stdin, left: limit}
 	documents, err := r.all(paths)
 	if err == nil && len(documents) == 0 {
-		return nil, errors.New("no objects were found: -f takes a manifest, a folder with .yaml, .yml or .json files, or - for the standard input")
+		return nil, errors.New("no objects were found: -f takes a manifest, a directory with .yaml, .yml or .json files, or - for the standard input")
 	}
 	return contents(documents), err
 }
 
-// ReadTree is like Read for one file or folder, with the folders in it. It skips names that begin with a dot, and may find no object.
+// ReadTree is like Read for one file or directory, with the directories in it. It skips names that begin with a dot, and
+// may find no object.
 func ReadTree(path string, limit int64) ([]json.RawMessage, error) {
 	documents, err := Documents([]string{path}, limit)
 	return contents(documents), err
@@ -88,7 +89,8 @@ func (r *reader) path(path string) error {
 			continue
 		}
 		manifest := !e.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(e.Name()))
-		if err == nil && (manifest || e.IsDir() && r.recursive) {
+		descend := e.IsDir() && r.recursive
+		if err == nil && (manifest || descend) {
 			err = r.path(filepath.Join(path, e.Name()))
 		}
 	}
@@ -102,7 +104,7 @@ func (r *reader) file(name string, in io.Reader) error {
 	}
 	r.left -= int64(len(data))
 	if r.left < 0 {
-		return fmt.Errorf("%s: the manifests are too large: name fewer files", name)
+		return fmt.Errorf("%s: the manifests are too large: pass fewer files", name)
 	}
 	if bytes.Contains(data, []byte("\r---")) {
 		return fmt.Errorf("%s: its lines end with CR alone, so kubectl reads only its first document: save it with LF or CRLF", name)

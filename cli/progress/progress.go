@@ -36,7 +36,11 @@ func New(out io.Writer) *Bar {
 func (b *Bar) Show(step string, done, total int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if since := time.Since(b.last); b.ended || since < barRefresh || !b.terminal && since < plainRefresh {
+	refresh := plainRefresh
+	if b.terminal {
+		refresh = barRefresh
+	}
+	if b.ended || time.Since(b.last) < refresh {
 		return
 	}
 	b.last = time.Now()

@@ -23,7 +23,7 @@ func connect(ctx context.Context, paths, userAgent string) (*client.Client, erro
 	return current.ConnectAll(ctx, userAgent)
 }
 
-// switchKubeconfig goes on with a kubeconfig of the new CA. A server renews its own admin.kubeconfig, and an earlier run may
+// switchKubeconfig switches to a kubeconfig for the new CA. A server renews its own admin.kubeconfig, and an earlier run may
 // have written NewKubeconfig. Otherwise it writes that file.
 func (r *run) switchKubeconfig(ctx context.Context) error {
 	authority, err := r.api.Fetch(ctx, join.PathCA)
@@ -60,7 +60,7 @@ func hasAuthority(paths string, authority []byte) bool {
 
 func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
 	if _, err := os.Lstat(r.NewKubeconfig); err == nil {
-		return fmt.Errorf("%s exists: move it aside, or name another file with --new-kubeconfig", r.NewKubeconfig)
+		return fmt.Errorf("%s exists: move it aside, or choose another file with --new-kubeconfig", r.NewKubeconfig)
 	}
 	csr, key, err := pki.NewRequest()
 	if err != nil {

@@ -18,21 +18,22 @@ import (
 )
 
 const (
-	poll = 500 * time.Millisecond
-	// quiet is how long a phase may wait before the command says for what. It says so again after repeat, if that has changed.
-	quiet  = 2 * time.Second
-	repeat = 5 * time.Second
-	// patience is how long Force still waits in each phase.
-	patience = 10 * time.Second
-	// giveUp is how long the servers may fail to answer.
-	giveUp = 2 * time.Minute
+	pollInterval = 500 * time.Millisecond
+	// quietWait is how long a phase waits before the command prints what it is waiting for. If that changes, the command
+	// prints it again, at most once every reportInterval.
+	quietWait      = 2 * time.Second
+	reportInterval = 5 * time.Second
+	// forceDelay is how long Force still waits in each phase.
+	forceDelay = 10 * time.Second
+	// retryTimeout is how long the servers may fail to answer.
+	retryTimeout = 2 * time.Minute
 	// maxPods is how many waiting pods are named.
 	maxPods = 3
 )
 
 // Options are the arguments of holt rotate.
 type Options struct {
-	// Keys are the keys to replace, sorted. Without any, Run only goes on with the rotation that is under way.
+	// Keys are the keys to replace, sorted. Without any, Run only resumes the rotation that is under way.
 	Keys []string
 	// Kubeconfig is the administrator's. NewKubeconfig is written if that has the old CA.
 	Kubeconfig, NewKubeconfig string
@@ -54,7 +55,7 @@ type run struct {
 	entered time.Time
 }
 
-// Run takes the rotation to its end, or to the question that Options.Confirm denies.
+// Run completes the rotation, unless Options.Confirm declines to drop the old keys.
 func Run(ctx context.Context, o Options) (err error) {
 	r := &run{Options: o}
 	if r.api, err = connect(ctx, o.Kubeconfig, o.UserAgent); err != nil {
@@ -84,7 +85,7 @@ func Run(ctx context.Context, o Options) (err error) {
 			}
 		}
 		if state, err = r.await(ctx, state.Phase, true); err != nil {
-			return fmt.Errorf("%w; to go on, run: %s", err, r.resume())
+			return fmt.Errorf("%w; to continue, run: %s", err, r.resume())
 		}
 		if state.Phase == rotateapi.None {
 			fmt.Fprintln(o.Out, "Done. Older backups have the old keys, so save a new one: holt snapshot save")
@@ -115,11 +116,11 @@ func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
 		if err := r.switchKubeconfig(ctx); err != nil {
 			return fmt.Errorf("the old CA stays, because you have no new kubeconfig: %w", err)
 		}
-		fmt.Fprintln(r.Out, "Dropping the old CA ends all join tokens, the exec sessions and kubeconfigs from before phase 2, "+
+		fmt.Fprintln(r.Out, "Dropping the old CA invalidates all join tokens, the exec sessions and kubeconfigs from before phase 2, "+
 			"and copies of admin.kubeconfig.")
 	}
 	if s.Has(rotateapi.Token) {
-		fmt.Fprintln(r.Out, "Dropping the old token key ends the service account tokens that were copied out of the cluster or into variables.")
+		fmt.Fprintln(r.Out, "Dropping the old token key invalidates the service account tokens that were copied out of the cluster or into variables.")
 	}
 	if (s.Has(rotateapi.CA) || s.Has(rotateapi.Token)) && !r.Confirm() {
 		return fmt.Errorf("the old keys are still trusted; to drop them, run: %s --yes", r.resume())
@@ -131,32 +132,35 @@ func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
 	return ctx.Err()
 }
 
-// await returns when nothing is behind the phase. With advance it also begins the next phase.
+// await waits until all machines and pods have caught up with the phase. With advance, it also starts the next phase.
 func (r *run) await(ctx context.Context, phase rotateapi.Phase, advance bool) (rotateapi.State, error) {
-	said := ""
-	sayAfter := time.Now().Add(quiet)
+	reported := ""
+	nextReport := time.Now().Add(quietWait)
 	for {
-		force := r.Force && time.Since(r.entered) >= patience
+		force := r.Force && time.Since(r.entered) >= forceDelay
 		var step *rotateapi.Step
 		if advance {
 			step = &rotateapi.Step{From: phase, Keys: r.Keys, Force: force}
 		}
 		s, err := r.ask(ctx, step)
-		if err != nil || s.Phase != phase || !advance && (s.Waiting == 0 || force && s.Waits[0].Optional) {
+		if err != nil || s.Phase != phase {
 			return s.State, err
 		}
-		if text := describe(s); text != said && time.Now().After(sayAfter) {
-			said = text
-			sayAfter = time.Now().Add(repeat)
+		if !advance && (s.Waiting == 0 || (force && s.Waits[0].Optional)) {
+			return s.State, nil
+		}
+		if text := describe(s); text != reported && time.Now().After(nextReport) {
+			reported = text
+			nextReport = time.Now().Add(reportInterval)
 			fmt.Fprint(r.Out, text)
 		}
-		if !sleep.For(ctx, poll) {
+		if !sleep.For(ctx, pollInterval) {
 			return s.State, ctx.Err()
 		}
 	}
 }
 
-// describe names only a few pods, because all pods wait for the same thing.
+// describe lists what the phase is waiting for. It shows only a few pods, because all pods wait for the same thing.
 func describe(s rotateapi.Status) (text string) {
 	more := s.Waiting
 	pods := 0
@@ -183,20 +187,23 @@ func (r *run) ask(ctx context.Context, step *rotateapi.Step) (rotateapi.Status, 
 		req.Method = http.MethodPost
 		req.Body = step
 	}
-	for began, said := time.Now(), false; ; {
+	began := time.Now()
+	reported := false
+	for {
 		var s rotateapi.Status
 		err := r.api.Do(ctx, req, &s)
 		var status apierrors.APIStatus
+		rejected := errors.As(err, &status) && status.Status().Code < 500
 		switch {
 		case apierrors.IsNotFound(err):
 			return s, errors.New("the servers cannot rotate keys: upgrade the cluster first, with holt upgrade")
-		case err == nil, client.IsUnknownAuthority(err), errors.As(err, &status) && status.Status().Code < 500, time.Since(began) > giveUp:
+		case err == nil, client.IsUnknownAuthority(err), rejected, time.Since(began) > retryTimeout:
 			return s, err
-		case !said && time.Since(began) > quiet:
-			said = true
+		case !reported && time.Since(began) > quietWait:
+			reported = true
 			fmt.Fprintf(r.Out, "  waiting for the servers: %v\n", client.WithoutOutcomeAdvice(err))
 		}
-		if !sleep.For(ctx, poll) {
+		if !sleep.For(ctx, pollInterval) {
 			return s, ctx.Err()
 		}
 	}
