@@ -221,3 +221,32 @@ func TestAFullDiskStopsNobody(t *testing.T) {
 		t.Errorf("close says %v, want ENOSPC and the loss", err)
 	}
 }
+
+func TestALogResumesAfterARotationOnAFullDisk(t *testing.T) {
+	testkit.RequireRoot(t)
+	dir := t.TempDir()
+	testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "nr_inodes=3")) // the directory, the log and the filler
+	t.Cleanup(func() { testkit.Must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	filler := filepath.Join(dir, "filler")
+	testkit.Must(t, os.WriteFile(filler, nil, 0o600))
+	path := filepath.Join(dir, "0.log")
+	l, err := crilog.Open(path, 1)
+	testkit.Must(t, err)
+
+	l.Copy(strings.NewReader("before\n"), crilog.Stdout)
+	l.Copy(strings.NewReader("lost\n"), crilog.Stdout)
+	l.Copy(strings.NewReader("lost too\n"), crilog.Stdout)
+	testkit.Must(t, os.Remove(filler))
+	l.Copy(strings.NewReader("after\n"), crilog.Stdout)
+
+	if err := l.Close(); !errors.Is(err, unix.ENOSPC) {
+		t.Errorf("Close returned %v, want the error of the full disk", err)
+	}
+	for name, want := range map[string]string{path: "stdout F after", crilog.Name(path, 1): "stdout F before"} {
+		log, err := os.ReadFile(name)
+		testkit.Must(t, err)
+		if diff := cmp.Diff([]string{want}, parse(t, log)); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}

@@ -80,7 +80,12 @@ func (l *Log) open() error {
 func (l *Log) write(lines []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.max > 0 && l.size >= l.max {
+	if l.file == nil {
+		// The last rotation could not create the new file, for example because the disk was full.
+		if err := l.open(); err != nil {
+			l.fail(err)
+		}
+	} else if l.max > 0 && l.size >= l.max {
 		l.rotate()
 	}
 	if l.file == nil {
