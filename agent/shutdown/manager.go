@@ -134,6 +134,7 @@ func (m *Manager) Admit(*corev1.Pod) (reason, message string) {
 
 // Run terminates the pods after each Begin, until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
+	var finished chan struct{}
 	for {
 		select {
 		case <-m.begun:
@@ -143,14 +144,15 @@ func (m *Manager) Run(ctx context.Context) {
 		m.mu.Lock()
 		done := m.done
 		m.mu.Unlock()
-		if done == nil {
-			continue // called off already
+		if done == nil || done == finished {
+			continue // the shutdown was called off, or an earlier wake-up has handled it
 		}
 		m.log.Info("the node is shutting down; terminating its pods", "within", m.periods.All)
 		m.parts.Event(corev1.EventTypeNormal, "NodeShutdown", "Shutdown manager detected shutdown event")
 		m.parts.Changed()
 		m.endAll(ctx)
 		close(done)
+		finished = done
 	}
 }
 
