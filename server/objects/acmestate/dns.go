@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	// DNSName is the operator's Secret for DNS-01, in kube-system. An older leader would refuse further keys in SettingsName.
+	// DNSName is the operator's Secret for DNS-01, in kube-system. An older leader would reject additional keys in SettingsName.
 	DNSName = SettingsName + "-dns"
 	dnsKey  = "dns.yaml"
 )
 
 // DNS holds the settings of DNS-01. Names are in lower case without a final dot, and servers are HOST:PORT.
 type DNS struct {
-	// Domains have the hosts that are validated by DNS-01.
+	// Domains lists the hosts that are validated by DNS-01.
 	Domains map[string]Domain `json:"domains"`
 	// Zones are where Holt may write records.
 	Zones map[string]Zone `json:"zones"`
@@ -38,7 +38,7 @@ type DNS struct {
 // Domain lists the namespaces that get certificates for a name and the names below it. "*" means all namespaces.
 type Domain struct {
 	Namespaces []string `json:"namespaces"`
-	// WildcardNamespaces get wildcards too, whose keys fit the hosts of other namespaces.
+	// WildcardNamespaces get wildcards too, whose keys are also valid for the hosts of other namespaces.
 	WildcardNamespaces []string `json:"wildcard-namespaces"`
 }
 
@@ -65,18 +65,25 @@ type Cloudflare struct {
 
 // Closest returns the longest key that is the name or a domain above it.
 func Closest[T any](entries map[string]T, name string) (key string, found bool) {
-	for more := true; more; _, name, more = strings.Cut(name, ".") {
+	for {
 		if _, found := entries[name]; found {
 			return name, true
 		}
+		_, parent, hasParent := strings.Cut(name, ".")
+		if !hasParent {
+			return "", false
+		}
+		name = parent
 	}
-	return "", false
 }
 
 // Allows reports whether the namespace may get a certificate for a host of the domain.
 func (d Domain) Allows(namespace, host string) bool {
 	listed := func(list []string) bool { return slices.Contains(list, namespace) || slices.Contains(list, "*") }
-	return listed(d.WildcardNamespaces) || !strings.HasPrefix(host, "*") && listed(d.Namespaces)
+	if listed(d.WildcardNamespaces) {
+		return true
+	}
+	return !strings.HasPrefix(host, "*") && listed(d.Namespaces)
 }
 
 // LoadDNS returns the settings. They are empty if the Secret is missing or invalid.
@@ -94,11 +101,10 @@ func ParseDNS(data map[string][]byte) (DNS, error) {
 		return DNS{}, fmt.Errorf("it must have the key %s and no other: use --from-file=%[1]s=FILE", dnsKey)
 	}
 	var d DNS
-	err := yamlfile.Unmarshal(data[dnsKey], &d)
-	if err == nil {
-		err = d.complete()
+	if err := yamlfile.Unmarshal(data[dnsKey], &d); err != nil {
+		return DNS{}, fmt.Errorf("%s: %w", dnsKey, err)
 	}
-	if err != nil {
+	if err := d.complete(); err != nil {
 		return DNS{}, fmt.Errorf("%s: %w", dnsKey, err)
 	}
 	return d, nil
@@ -106,10 +112,10 @@ func ParseDNS(data map[string][]byte) (DNS, error) {
 
 func (d *DNS) complete() (err error) {
 	if len(d.Zones) == 0 {
-		return errors.New("zones must name a DNS zone in which Holt may write records")
+		return errors.New("zones must list a DNS zone in which Holt may write records")
 	}
 	if len(d.Domains) == 0 {
-		return errors.New("domains must name a domain, and the namespaces that get its certificates")
+		return errors.New("domains must list a domain and the namespaces that get its certificates")
 	}
 	if d.Zones, err = byName(d.Zones, Zone.complete); err != nil {
 		return fmt.Errorf("zones: %w", err)
@@ -120,7 +126,7 @@ func (d *DNS) complete() (err error) {
 	return completeServers("resolvers", d.Resolvers)
 }
 
-// byName checks the entries, and gives their names one spelling.
+// byName checks the entries, and normalizes their names to lower case without a final dot.
 func byName[T any](entries map[string]T, check func(T) error) (map[string]T, error) {
 	out := map[string]T{}
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
@@ -141,7 +147,9 @@ func byName[T any](entries map[string]T, check func(T) error) (map[string]T, err
 
 // isDNSName allows underscores, because _acme-challenge may be a zone of its own.
 func isDNSName(name string) bool {
-	return len(validation.IsDNS1123Subdomain(strings.ToLower(strings.ReplaceAll(strings.TrimSuffix(name, "."), "_", "a")))) == 0
+	name = strings.TrimSuffix(name, ".")
+	name = strings.ReplaceAll(name, "_", "a")
+	return len(validation.IsDNS1123Subdomain(strings.ToLower(name))) == 0
 }
 
 func (d Domain) check() error {
@@ -208,8 +216,11 @@ func withPort(server string) (string, error) {
 		host = strings.Trim(server, "[]")
 		port = "53"
 	}
-	_, notAddress := netip.ParseAddr(host)
-	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || notAddress != nil && !isDNSName(host) {
+	_, addrErr := netip.ParseAddr(host)
+	validHost := addrErr == nil || isDNSName(host)
+	number, portErr := strconv.ParseUint(port, 10, 16)
+	validPort := portErr == nil && number != 0
+	if !validHost || !validPort {
 		return "", errors.New("it must be an address or a host name, with or without a port")
 	}
 	return net.JoinHostPort(host, port), nil

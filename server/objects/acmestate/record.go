@@ -65,14 +65,14 @@ type Failure struct {
 	Reason  string    `json:"reason"`
 	Message string    `json:"message"`
 	At      time.Time `json:"at"`
-	// Refusals counts the CA's refusals. Errors counts the other failures since the last refusal.
+	// Refusals counts how often the CA rejected the order. Errors counts the other failures since the last rejection.
 	Refusals int `json:"refusals,omitempty"`
 	Errors   int `json:"errors,omitempty"`
 	// Hosts are at fault, if the failure names any.
 	Hosts []string `json:"hosts,omitempty"`
 	// Input is a hash of what a user can change to end the back-off.
 	Input string `json:"input"`
-	// RetryAfter is the CA's demand. It holds for Subject, a hash of the CA and the hosts.
+	// RetryAfter is the earliest retry that the CA allows. It applies to Subject, a hash of the CA and the hosts.
 	RetryAfter time.Time `json:"retryAfter,omitzero"`
 	Subject    string    `json:"subject"`
 }
@@ -113,7 +113,10 @@ func isRecord(o *fsm.Object) bool {
 func Records(v fsm.View) iter.Seq[*fsm.Object] {
 	return func(yield func(*fsm.Object) bool) {
 		for o := range v.ListFrom("secrets", metav1.NamespaceSystem, SystemKey(recordPrefix)) {
-			if !isRecord(o) || o.Value.(*corev1.Secret).Type == recordType && !yield(o) {
+			if !isRecord(o) {
+				return // past the names with the prefix
+			}
+			if o.Value.(*corev1.Secret).Type == recordType && !yield(o) {
 				return
 			}
 		}

@@ -46,7 +46,7 @@ func LoadSettings(v fsm.View) (s Settings, on bool, err error) {
 	s, err = ParseSettings(o.Value.(*corev1.Secret).Data)
 	if o, found := v.Get(SystemKey(DNSName)); found && err == nil {
 		data := o.Value.(*corev1.Secret).Data
-		if _, err := ParseDNS(data); err != nil { // its limits on namespaces must not lapse
+		if _, err := ParseDNS(data); err != nil { // turn ACME off rather than lose the limits on namespaces
 			return Settings{}, false, fmt.Errorf("the Secret %s: %w", DNSName, err)
 		}
 		s.DNSHash = Hash(string(data[dnsKey]))
@@ -62,7 +62,7 @@ func ParseSettings(data map[string][]byte) (Settings, error) {
 		"eab-key-id": &s.KeyID, "eab-hmac-key": &s.MACKey, "challenge": &s.Challenge}
 	for _, key := range slices.Sorted(maps.Keys(data)) {
 		if fields[key] == nil {
-			return Settings{}, fmt.Errorf("the key %q is unknown; use %s", key, strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
+			return Settings{}, fmt.Errorf("unknown key %q; use %s", key, strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
 		}
 		*fields[key] = strings.TrimSpace(strings.TrimPrefix(string(data[key]), "\ufeff"))
 	}
@@ -84,7 +84,7 @@ func (s Settings) validate() error {
 		return errors.New("directory must be an https URL without a user; leave the key out for Let's Encrypt")
 	}
 	if s.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA)) {
-		return errors.New("ca.crt must hold a certificate as PEM")
+		return errors.New("ca.crt must contain a PEM certificate")
 	}
 	if (s.KeyID == "") != (s.MACKey == "") {
 		return errors.New("eab-key-id and eab-hmac-key must be given together")
@@ -93,7 +93,7 @@ func (s Settings) validate() error {
 		return errors.New("eab-hmac-key must be base64, as the CA shows it")
 	}
 	if !slices.Contains([]string{"", acmechallenge.HTTP, acmechallenge.ALPN}, s.Challenge) {
-		return errors.New("challenge must be http-01 or tls-alpn-01; leave the key out for both; the Secret " + DNSName + " turns on dns-01")
+		return errors.New("challenge must be http-01 or tls-alpn-01; leave the key out to allow both, or use the Secret " + DNSName + " for dns-01")
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 type Bundle struct {
 	// Files has the File of each plural.
 	Files fs.FS
-	// Plurals names the definitions. The first one defines Class.
+	// Plurals names the CRDs. The first one defines Class.
 	Plurals []string
 	// Class returns a new object.
 	Class func() *kinds.CustomObject
@@ -27,34 +27,34 @@ type Bundle struct {
 	ClassStatus func(of *apiextensionsv1.CustomResourceDefinition, created metav1.Time) (map[string]any, error)
 }
 
-// File returns the path of a definition.
+// File returns the path of a CRD.
 func File(plural string) string { return "definitions/" + plural + ".bin" }
 
-// Definitions returns the definitions in their stored form.
+// Definitions returns the CRDs in their stored form.
 func (b Bundle) Definitions() ([]*apiextensionsv1.CustomResourceDefinition, error) {
 	var all []*apiextensionsv1.CustomResourceDefinition
 	for _, plural := range b.Plurals {
-		d := &apiextensionsv1.CustomResourceDefinition{}
 		raw, err := fs.ReadFile(b.Files, File(plural))
-		if err == nil {
-			err = d.Unmarshal(raw)
-		}
 		if err != nil {
-			return nil, fmt.Errorf("read the built-in definition of %s: %w", plural, err)
+			return nil, fmt.Errorf("read the built-in CRD for %s: %w", plural, err)
+		}
+		d := &apiextensionsv1.CustomResourceDefinition{}
+		if err := d.Unmarshal(raw); err != nil {
+			return nil, fmt.Errorf("decode the built-in CRD for %s: %w", plural, err)
 		}
 		all = append(all, d)
 	}
 	return all, nil
 }
 
-// managedFields gives Holt one field that never changes. So a server-side apply of another version has no conflict.
+// managedFields gives Holt one field that never changes, so that a server-side apply of another version does not conflict.
 // Without any entry, all fields would belong to the manager before-first-apply.
 func managedFields() []metav1.ManagedFieldsEntry {
 	return []metav1.ManagedFieldsEntry{{Manager: "holt", Operation: metav1.ManagedFieldsOperationUpdate,
 		APIVersion: apiextensionsv1.SchemeGroupVersion.String(), FieldsType: "FieldsV1", FieldsV1: metav1.NewFieldsV1(`{"f:spec":{"f:group":{}}}`)}}
 }
 
-// CreateOps returns the ops that create the definitions and the class. The op of an existing object fails by itself.
+// CreateOps returns the ops that create the CRDs and the class. If an object exists already, only its own op fails.
 func (b Bundle) CreateOps(reg *kinds.Registry, now time.Time) ([]fsm.Op, error) {
 	all, err := b.Definitions()
 	if err != nil {

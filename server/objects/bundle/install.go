@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// Install creates the missing definitions and the class through the API, and prints a line for each object.
+// Install creates the missing CRDs and the class through the API, and prints a line for each object.
 func (b Bundle) Install(ctx context.Context, c *client.Client, out io.Writer) error {
 	all, err := b.Definitions()
 	if err != nil {
@@ -31,7 +31,7 @@ func (b Bundle) Install(ctx context.Context, c *client.Client, out io.Writer) er
 	classes := class.GroupVersionKind().GroupVersion().WithResource(b.Plurals[0])
 	_ = wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		err = c.Create(ctx, classes, b.Class())
-		return !apierrors.IsNotFound(err), nil // the definition may not be established yet
+		return !apierrors.IsNotFound(err), nil // the CRD may not be established yet
 	})
 	return report(out, all[0].Spec.Names.Singular+"/"+class.Name, err)
 }

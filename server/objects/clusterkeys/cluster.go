@@ -31,11 +31,11 @@ const (
 )
 
 // ErrNoCluster says that the Secret is not in the store yet, because the cluster is being created or the server has not caught up.
-var ErrNoCluster = errors.New("this server is still starting; if that lasts, holt status shows why")
+var ErrNoCluster = errors.New("this server is still starting; if this persists, run holt status to see why")
 
 // Cluster is the content of the Secret.
 type Cluster struct {
-	// Authority signs.
+	// Authority is the CA that signs new certificates.
 	Authority *pki.Authority
 	// Keys are what every machine gets.
 	join.Keys
@@ -69,7 +69,7 @@ func Load(v fsm.View) (Cluster, error) {
 	return Cluster{authority, join.Keys{Revision: o.Revision, Trust: trust, Gossip: values(data, Gossip)}, data[Rotation] != nil}, nil
 }
 
-// NeedsRotation reports whether a server must know rotations to work in this cluster.
+// NeedsRotation reports whether a server must support key rotation to work in this cluster.
 func (c Cluster) NeedsRotation() bool { return c.Rotating || len(c.Trust.Lineage) > 0 }
 
 // Bundle returns the certificates of the trusted CAs in a Secret, beginning with the CA that signs. It is empty without

@@ -57,7 +57,8 @@ func compare(fields []fielddiff.Field, path string, from, to any) []fielddiff.Fi
 	old, oldOK := children(from)
 	next, nextOK := children(to)
 	found := len(fields)
-	if oldOK && nextOK && (path == "" || len(path) < MaxPath && found+len(old)+len(next) < maxFields) {
+	withinBounds := len(path) < MaxPath && found+len(old)+len(next) < maxFields
+	if oldOK && nextOK && (path == "" || withinBounds) {
 		steps := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(next))
 		slices.Sort(steps)
 		for _, step := range slices.Compact(steps) {

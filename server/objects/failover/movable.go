@@ -49,8 +49,10 @@ func Movable(v fsm.View, pod *corev1.Pod, own *corev1.Node) bool {
 	}
 	fits := func(node *corev1.Node) bool {
 		for _, pv := range volumes {
-			if pv.Spec.HostPath != nil && pv.Spec.NodeAffinity == nil || !volumeutil.Reachable(pv, node) {
-				return false // the data of a hostPath volume is on the node, although the volume does not say so
+			// The data of a hostPath volume is on one node, even if the volume has no node affinity that says so.
+			implicitlyLocal := pv.Spec.HostPath != nil && pv.Spec.NodeAffinity == nil
+			if implicitlyLocal || !volumeutil.Reachable(pv, node) {
+				return false
 			}
 		}
 		return nodeselector.MatchesPod(node, &pod.Spec)
@@ -72,7 +74,7 @@ func hasOneCopy(v fsm.View, pv *corev1.PersistentVolume) bool {
 	return record != nil && record.Spec.Mirror == nil
 }
 
-// twin returns a node like the given node, with another name. It stands for the next node of a cluster of one.
+// twin returns a node like the given node, with another name. It stands in for a future second node of a single-node cluster.
 func twin(node *corev1.Node) *corev1.Node {
 	other := &corev1.Node{ObjectMeta: *node.ObjectMeta.DeepCopy()}
 	other.Name += "-twin"

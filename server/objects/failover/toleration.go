@@ -24,7 +24,7 @@ func IsDefault(pod *corev1.Pod, t *corev1.Toleration, seconds int64) bool {
 	return looksDefault(t, seconds) && !slices.Contains(ownKeys(pod), t.Key)
 }
 
-// MarkOwn notes the pod's tolerations that would pass for the default. old is the stored pod, or nil for a new pod.
+// MarkOwn records which of the user's tolerations look like the default. old is the stored pod, or nil for a new pod.
 func MarkOwn(pod, old *corev1.Pod, seconds int64) {
 	var keys []string
 	for _, t := range pod.Spec.Tolerations {

@@ -21,7 +21,7 @@ func Is(s *batchv1.JobStatus, t batchv1.JobConditionType) bool {
 	return c != nil && c.Status == corev1.ConditionTrue
 }
 
-// End returns the condition with which the Job ended, Complete or Failed, or nil while it has not.
+// End returns the Job's Complete or Failed condition, or nil if the Job has not finished.
 func End(s *batchv1.JobStatus) *batchv1.JobCondition {
 	for _, t := range []batchv1.JobConditionType{batchv1.JobComplete, batchv1.JobFailed} {
 		if Is(s, t) {

@@ -89,7 +89,8 @@ var shapes = sync.Pool{New: func() any { return &shape{numbers: map[leaf]int{}} 
 func keyOf(p part, live, obj fsm.Value, manager string, now int64) (updateKey, bool) {
 	entries := live.GetManagedFields()
 	sent := obj.GetManagedFields()
-	if len(entries) > maxEntries || sent != nil && !slices.EqualFunc(entries, sent, sameEntry) {
+	editedByClient := sent != nil && !slices.EqualFunc(entries, sent, sameEntry)
+	if len(entries) > maxEntries || editedByClient {
 		return updateKey{}, false
 	}
 	s := shapes.Get().(*shape)
@@ -181,7 +182,7 @@ func withTimes(cached []cachedEntry, live []metav1.ManagedFieldsEntry, now time.
 	entries := make([]metav1.ManagedFieldsEntry, len(cached))
 	for i, c := range cached {
 		c.DeepCopyInto(&entries[i])
-		entries[i].Time = (&metav1.Time{Time: now})
+		entries[i].Time = &metav1.Time{Time: now}
 		if c.timeOf >= 0 {
 			*entries[i].Time = *live[c.timeOf].Time
 		}

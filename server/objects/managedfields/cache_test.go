@@ -163,7 +163,8 @@ func TestAKnownShapeSkipsTheLibrary(t *testing.T) {
 	allocations := testing.AllocsPerRun(100, func() {
 		n++
 		pod := samplePod()
-		pod.Name, pod.Labels["app"] = fmt.Sprint("web", n), fmt.Sprint(n)
+		pod.Name = fmt.Sprint("web", n)
+		pod.Labels["app"] = fmt.Sprint(n)
 		tracker.Update(k, "", nil, pod, "a")
 	})
 	if allocations > 50 {

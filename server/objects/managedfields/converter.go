@@ -10,8 +10,8 @@ import (
 	"sigs.k8s.io/structured-merge-diff/v6/value"
 )
 
-// ObjectToTyped implements managedfields.TypeConverter. What a Go type holds fits its schema, so only what a client
-// applies is compared with it, which saves a quarter of the cost of an update.
+// ObjectToTyped implements managedfields.TypeConverter. A value of a Go type always fits its schema, so it validates only
+// the unstructured objects that clients apply. That saves a quarter of the cost of an update.
 func (t types) ObjectToTyped(obj runtime.Object, opts ...typed.ValidationOptions) (*typed.TypedValue, error) {
 	gvk := obj.GetObjectKind().GroupVersionKind()
 	parseable, ok := t[gvk.String()]
@@ -33,13 +33,13 @@ func (t types) ObjectToTyped(obj runtime.Object, opts ...typed.ValidationOptions
 func (types) TypedToObject(merged *typed.TypedValue) (runtime.Object, error) {
 	content, ok := merged.AsValue().Unstructured().(map[string]any)
 	if !ok {
-		return nil, fmt.Errorf("the merged object is no map but %T", content)
+		return nil, fmt.Errorf("the merged object is a %T, not a map", merged.AsValue().Unstructured())
 	}
 	return &unstructured.Unstructured{Object: content}, nil
 }
 
 // oneVersion is the library's view of a type that exists in one version: there is nothing to convert, and fields that
-// were set through another version have no manager. Defaults come later, with the rest of what a write goes through.
+// were set through another version have no manager. Defaults are applied later in the write path.
 type oneVersion struct {
 	gvk     schema.GroupVersionKind
 	newBody func() runtime.Object

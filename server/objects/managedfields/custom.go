@@ -57,7 +57,7 @@ func (t *Tracker) customManager(k *kinds.Kind, subresource string) (*managedfiel
 func (t *Tracker) updateCustom(k *kinds.Kind, subresource string, live, obj *kinds.CustomObject, manager string) {
 	k = k.Custom.Versions[obj.APIVersion]
 	switch {
-	case k == nil: // the definition or the version is gone
+	case k == nil: // the CRD or the version is gone
 	case obj.Edited() || !obj.SameContent(live):
 		t.update(k, subresource, live, obj, manager)
 	default:

@@ -12,7 +12,7 @@ import (
 )
 
 // Merge returns the content of live with the apply configuration of a mutating policy merged in. live is an object of k,
-// or the body of a subresource. No manager gets the fields. Atomic values are refused, because merging would drop their content.
+// or the body of a subresource. No manager gets the fields. Atomic values are rejected, because merging would drop their content.
 func (t *Tracker) Merge(k *kinds.Kind, live runtime.Object, configuration map[string]any) (content any, err error) {
 	converter, err := t.TypeConverter(k)
 	if err != nil {
@@ -29,13 +29,15 @@ func (t *Tracker) Merge(k *kinds.Kind, live runtime.Object, configuration map[st
 			return fmt.Errorf("may not mutate atomic arrays, maps or structs: %s; use a JSON patch", path)
 		}
 		merged, err := converter.ObjectToTyped(live, typed.AllowDuplicates)
-		if err == nil {
-			merged, err = merged.Merge(patch)
+		if err != nil {
+			return err
 		}
-		if err == nil {
-			content = merged.AsValue().Unstructured()
+		merged, err = merged.Merge(patch)
+		if err != nil {
+			return err
 		}
-		return err
+		content = merged.AsValue().Unstructured()
+		return nil
 	})
 	return content, err
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// UpdateScale returns the managedFields of the object behind a scale after manager has changed that from live to scale.
+// UpdateScale returns the managedFields of obj after manager has changed its scale subresource from live to scale.
 func (t *Tracker) UpdateScale(k *kinds.Kind, obj fsm.Value, live, scale *autoscalingv1.Scale, manager string) ([]metav1.ManagedFieldsEntry, error) {
 	h := scaleHandler(k, obj)
 	live, err := scaleBefore(h, live)
@@ -70,7 +70,7 @@ func scaleHandler(k *kinds.Kind, obj fsm.Value) *managedfields.ScaleHandler {
 	return managedfields.NewScaleHandler(obj.GetManagedFields(), k.GVK.GroupVersion(), paths)
 }
 
-// scaleBefore is a copy of live with the managedFields that it takes over from the object behind it.
+// scaleBefore returns a copy of live with the managedFields that it inherits from its parent object.
 func scaleBefore(h *managedfields.ScaleHandler, live *autoscalingv1.Scale) (*autoscalingv1.Scale, error) {
 	entries, err := h.ToSubresource()
 	if err != nil {

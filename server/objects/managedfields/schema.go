@@ -69,10 +69,10 @@ type packedRef struct {
 	Nullable     bool
 }
 
-// types are the schema's, by the String of their GVK.
+// types holds the types of the schema, keyed by GVK.String.
 type types map[string]typed.ParseableType
 
-// builtinTypes returns the types of all built-in kinds. Nobody may change them.
+// builtinTypes returns the types of all built-in kinds. Callers must not modify them.
 var builtinTypes = sync.OnceValues(func() (types, error) {
 	all, err := unpack(packed)
 	if err == nil {

@@ -97,6 +97,7 @@ func (t types) addDefinition() {
 	status := object("acceptedNames", "storedVersions", "observedGeneration")
 	status.Properties["conditions"] = structural.Structural{Generic: structural.Generic{Type: "array"}, Items: ptr.To(object()),
 		Extensions: structural.Extensions{XListType: ptr.To("map"), XListMapKeys: []string{"type"}}}
-	root.Properties["spec"], root.Properties["status"] = spec, status
+	root.Properties["spec"] = spec
+	root.Properties["status"] = status
 	t[apiextensionsv1.SchemeGroupVersion.WithKind("CustomResourceDefinition").String()] = t.resourceType(&root)
 }

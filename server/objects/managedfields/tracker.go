@@ -17,7 +17,7 @@ import (
 // Tracker keeps the managedFields of the objects of all kinds.
 type Tracker struct {
 	mu       sync.Mutex
-	managers map[part]*managedfields.FieldManager // made when first needed
+	managers map[part]*managedfields.FieldManager // created on first use
 	updates  updateCache
 }
 
@@ -27,7 +27,7 @@ type part struct {
 	subresource string
 }
 
-// New makes a tracker. It costs nothing until it is used.
+// New returns a Tracker. It costs nothing until it is used.
 func New() *Tracker { return &Tracker{managers: map[part]*managedfields.FieldManager{}} }
 
 // Update assigns the fields that differ between live and obj to the manager, and sets obj's managedFields. live is nil
@@ -91,12 +91,12 @@ func (t *Tracker) Apply(k *kinds.Kind, subresource string, live fsm.Value, appli
 	return obj, nil
 }
 
-// guarded makes an error of a panic: the library has one for values whose JSON cannot be read, and such bytes can come
-// in a protobuf body.
+// guarded turns a panic into an error. The library panics on values whose JSON cannot be parsed, and a client can send such
+// bytes in a protobuf body.
 func guarded(f func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("the fields cannot be told: %v", p)
+			err = fmt.Errorf("cannot determine the managed fields: %v", p)
 		}
 	}()
 	return f()
@@ -142,8 +142,8 @@ func (t *Tracker) managerOf(p part, newBody func() runtime.Object, ignored field
 	return m, nil
 }
 
-// unsettable filters out the fields that have no effect when they are sent: the status, except through the
-// subresource of that name, where the specification has none, and the metadata only with some kinds.
+// unsettable returns a filter for the fields that a request cannot set. A write to the object itself cannot set the status.
+// A write to the status subresource cannot set the spec, and for most kinds it cannot set the metadata either.
 func unsettable(k *kinds.Kind, subresource string) fieldpath.Filter {
 	status, has := k.Subresources["status"]
 	switch {

@@ -16,7 +16,7 @@ import (
 // Resource is where budgets are stored.
 const Resource = "poddisruptionbudgets.policy"
 
-// Patience is how long a pod that was evicted may take to go before it counts again.
+// Patience is how long an evicted pod may take to start terminating before it counts as healthy again.
 const Patience = 2 * time.Minute
 
 // Selector returns the budget's selector. An empty selector matches all pods, and a missing or invalid one matches no pod.
@@ -61,14 +61,14 @@ func free(b *policyv1.PodDisruptionBudget, pod *corev1.Pod) bool {
 	return b.Status.CurrentHealthy >= b.Status.DesiredHealthy && b.Status.DesiredHealthy > 0
 }
 
-// Paid returns when the eviction of the pod was paid for, if that was so and has not expired at now. What was paid for an
-// earlier pod of the name does not count.
+// Paid reports whether the budget has an unexpired entry for the eviction of this pod, and returns the time of that entry.
+// An entry for an earlier pod with the same name does not count.
 func Paid(b *policyv1.PodDisruptionBudget, pod *corev1.Pod, now time.Time) (at time.Time, ok bool) {
 	noted, ok := b.Status.DisruptedPods[pod.Name]
 	return noted.Time, ok && now.Before(noted.Add(Patience)) && !noted.Time.Before(pod.CreationTimestamp.Time)
 }
 
-// Settle makes the condition say what the numbers in the status do.
+// Settle updates the DisruptionAllowed condition to match the counts in the status.
 func Settle(b *policyv1.PodDisruptionBudget, now time.Time) {
 	c := metav1.Condition{Type: policyv1.DisruptionAllowedCondition, Status: metav1.ConditionFalse,
 		Reason: policyv1.InsufficientPodsReason}
@@ -81,6 +81,7 @@ func Settle(b *policyv1.PodDisruptionBudget, now time.Time) {
 
 // SetCondition sets the condition at now. Its time changes only with its status.
 func SetCondition(b *policyv1.PodDisruptionBudget, c metav1.Condition, now time.Time) {
-	c.ObservedGeneration, c.LastTransitionTime = b.Status.ObservedGeneration, metav1.NewTime(now.Truncate(time.Second))
+	c.ObservedGeneration = b.Status.ObservedGeneration
+	c.LastTransitionTime = metav1.NewTime(now.Truncate(time.Second))
 	meta.SetStatusCondition(&b.Status.Conditions, c)
 }

@@ -15,7 +15,7 @@ import (
 // maxPending bounds how many evictions may wait for the controller to see them.
 const maxPending = 2000
 
-// busySeconds is when to come back to a budget whose specification has not been counted yet.
+// busySeconds is the Retry-After for a budget whose spec the controller has not processed yet.
 const busySeconds = 10
 
 // Allowed returns how many more times Spend would succeed.
@@ -38,7 +38,7 @@ func Spend(b *policyv1.PodDisruptionBudget, pod *corev1.Pod, now time.Time) erro
 		return forbidden(b.Name, "DisruptedPods map too big - too many evictions not confirmed by PDB controller",
 			"too many pending evictions not confirmed by PDB controller")
 	case s.DisruptionsAllowed == 0:
-		return refused(0, why(b))
+		return tooManyRequests(0, why(b))
 	}
 	s.DisruptionsAllowed--
 	if s.DisruptionsAllowed == 0 {
@@ -54,12 +54,12 @@ func Spend(b *policyv1.PodDisruptionBudget, pod *corev1.Pod, now time.Time) erro
 	return nil
 }
 
-// Busy refuses an eviction because the budget is about to change.
+// Busy returns the error that rejects an eviction because the budget is about to change.
 func Busy(name string) error {
-	return refused(busySeconds, fmt.Sprintf("The disruption budget %s is still being processed by the server.", name))
+	return tooManyRequests(busySeconds, fmt.Sprintf("The disruption budget %s is still being processed by the server.", name))
 }
 
-func refused(retrySeconds int, cause string) error {
+func tooManyRequests(retrySeconds int, cause string) error {
 	err := apierrors.NewTooManyRequests("Cannot evict pod as it would violate the pod's disruption budget.", retrySeconds)
 	err.ErrStatus.Details.Causes = append(err.ErrStatus.Details.Causes,
 		metav1.StatusCause{Type: policyv1.DisruptionBudgetCause, Message: cause})
@@ -73,16 +73,16 @@ func forbidden(name, reason, cause string) error {
 	return err
 }
 
-// why says what keeps an empty budget empty.
+// why explains why a budget allows no disruptions.
 func why(b *policyv1.PodDisruptionBudget) string {
 	c := meta.FindStatusCondition(b.Status.Conditions, policyv1.DisruptionAllowedCondition)
-	said := c != nil && c.Status == metav1.ConditionFalse && c.Message != ""
+	hasMessage := c != nil && c.Status == metav1.ConditionFalse && c.Message != ""
 	switch {
-	case said && c.Reason == policyv1.SyncFailedReason:
+	case hasMessage && c.Reason == policyv1.SyncFailedReason:
 		return fmt.Sprintf("The disruption budget %s does not allow evicting pods currently because it failed sync: %s", b.Name, c.Message)
 	case b.Status.CurrentHealthy <= b.Status.DesiredHealthy:
 		return fmt.Sprintf("The disruption budget %s needs %d healthy pods and has %d currently", b.Name, b.Status.DesiredHealthy, b.Status.CurrentHealthy)
-	case said:
+	case hasMessage:
 		return fmt.Sprintf("The disruption budget %s does not allow evicting pods currently (%s): %s", b.Name, c.Reason, c.Message)
 	}
 	return fmt.Sprintf("The disruption budget %s does not allow evicting pods currently", b.Name)

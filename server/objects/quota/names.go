@@ -16,7 +16,7 @@ const (
 	podsResource     = "pods"
 	servicesResource = "services"
 	claimsResource   = "persistentvolumeclaims"
-	// eventsResource count against no quota, as in Kubernetes: a full one would hide why things fail.
+	// eventsResource count against no quota, as in Kubernetes, because a full quota would hide why things fail.
 	eventsResource = "events"
 )
 
@@ -56,7 +56,9 @@ func resourceOf(name corev1.ResourceName) string {
 func Limits(spec *corev1.ResourceQuotaSpec, resource string) corev1.ResourceList {
 	out := corev1.ResourceList{}
 	for name, amount := range spec.Hard {
-		if resourceOf(name) == kinds.PublicName(resource) && resource != eventsResource || resource == ResourceClaims && requestsDevices(name) {
+		limitsKind := resourceOf(name) == kinds.PublicName(resource) && resource != eventsResource
+		limitsDevices := resource == ResourceClaims && requestsDevices(name)
+		if limitsKind || limitsDevices {
 			out[name] = amount
 		}
 	}

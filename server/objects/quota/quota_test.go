@@ -96,10 +96,12 @@ func TestPodsAreCharged(t *testing.T) {
 			p.Status.Phase = corev1.PodFailed
 		}, "cpu pods count/pods", "count/pods=1"},
 		"dying": {func(p *corev1.Pod) {
-			p.DeletionTimestamp, p.DeletionGracePeriodSeconds = &metav1.Time{Time: now}, ptr.To[int64](30)
+			p.DeletionTimestamp = &metav1.Time{Time: now}
+			p.DeletionGracePeriodSeconds = ptr.To[int64](30)
 		}, "pods count/pods", "count/pods=1 pods=1"},
 		"overdue": {func(p *corev1.Pod) {
-			p.DeletionTimestamp, p.DeletionGracePeriodSeconds = &metav1.Time{Time: now.Add(-31 * time.Second)}, ptr.To[int64](30)
+			p.DeletionTimestamp = &metav1.Time{Time: now.Add(-31 * time.Second)}
+			p.DeletionGracePeriodSeconds = ptr.To[int64](30)
 		}, "pods count/pods", "count/pods=1"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -59,7 +59,7 @@ func podWithin(r corev1.ScopedResourceSelectorRequirement, pod *corev1.Pod) bool
 	return false
 }
 
-// bounded reports whether the pod ends by itself at a time that it names.
+// bounded reports whether the pod has an active deadline.
 func bounded(pod *corev1.Pod) bool {
 	return pod.Spec.ActiveDeadlineSeconds != nil && *pod.Spec.ActiveDeadlineSeconds >= 0
 }
@@ -95,7 +95,7 @@ func attributesClasses(c *corev1.PersistentVolumeClaim) []string {
 	return names
 }
 
-// crossesNamespaces reports whether a pod's place depends on pods of other namespaces.
+// crossesNamespaces reports whether a pod's placement depends on pods of other namespaces.
 func crossesNamespaces(a *corev1.Affinity) bool {
 	if a == nil {
 		return false

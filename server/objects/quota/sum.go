@@ -13,8 +13,8 @@ import (
 	"github.com/holt-project/holt/fsm"
 )
 
-// Charge is what obj, an object of the kind, takes now of the amounts that spec limits: of each of them that the kind
-// counts against if the scopes select obj, otherwise nothing. obj may be nil.
+// Charge returns how much obj, an object of the given kind, currently uses of each resource that spec limits. It returns
+// nil if obj is nil or outside the quota's scopes.
 func Charge(v fsm.View, spec *corev1.ResourceQuotaSpec, kind string, obj fsm.Value, now time.Time) corev1.ResourceList {
 	limits := Limits(spec, kind)
 	if obj == nil || len(limits) == 0 || !Selects(spec, obj) {
@@ -28,7 +28,7 @@ func Charge(v fsm.View, spec *corev1.ResourceQuotaSpec, kind string, obj fsm.Val
 	return charge
 }
 
-// Zero is a list that has nothing of each of the names.
+// Zero returns a list with the same resource names and all amounts zero.
 func Zero(names corev1.ResourceList) corev1.ResourceList {
 	out := corev1.ResourceList{}
 	for name, amount := range names {
@@ -37,7 +37,7 @@ func Zero(names corev1.ResourceList) corev1.ResourceList {
 	return out
 }
 
-// Sub takes the amounts of less from those of list.
+// Sub subtracts the amounts in less from list.
 func Sub(list, less corev1.ResourceList) {
 	for name, amount := range less {
 		rest := list[name].DeepCopy()
@@ -46,7 +46,7 @@ func Sub(list, less corev1.ResourceList) {
 	}
 }
 
-// Grown is by how much next is above prev, where it is.
+// Grown returns the increase from prev to next, for the resources that increased.
 func Grown(next, prev corev1.ResourceList) corev1.ResourceList {
 	out := corev1.ResourceList{}
 	for name, amount := range next {
@@ -59,7 +59,7 @@ func Grown(next, prev corev1.ResourceList) corev1.ResourceList {
 	return out
 }
 
-// Show writes the amounts of the names, in the order of names.
+// Show formats the named amounts as name=amount pairs, sorted by name.
 func Show(list corev1.ResourceList, names []corev1.ResourceName) string {
 	parts := make([]string, 0, len(names))
 	for _, name := range slices.Sorted(slices.Values(names)) {

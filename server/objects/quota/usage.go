@@ -21,7 +21,9 @@ func usage(v fsm.View, kind string, obj fsm.Value, limited corev1.ResourceList, 
 	}
 	switch obj := obj.(type) {
 	case *corev1.Pod:
-		if at, expires := Expires(obj); !podrules.HasEnded(obj) && !(expires && now.After(at)) {
+		expiry, expires := Expires(obj)
+		expired := expires && now.After(expiry)
+		if !podrules.HasEnded(obj) && !expired {
 			usePod(u, obj, limited)
 		}
 	case *corev1.Service:

@@ -1,6 +1,6 @@
-// Package volumesnapshotapi holds the built-in definitions of volume snapshots, and the VolumeSnapshotClass holt.
+// Package volumesnapshotapi holds the built-in CRDs of volume snapshots, and the VolumeSnapshotClass holt.
 //
-// The definitions are those of github.com/kubernetes-csi/external-snapshotter, by The Kubernetes Authors, under
+// The CRDs are those of github.com/kubernetes-csi/external-snapshotter, by The Kubernetes Authors, under
 // definitions/LICENSE. After a change of the module's version, regenerate them:
 //
 //	go test ./server/objects/volumesnapshotapi -rewrite

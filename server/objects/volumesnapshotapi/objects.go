@@ -16,7 +16,7 @@ const DefaultClassAnnotation = "snapshot.storage.kubernetes.io/is-default-class"
 //go:embed definitions/*.bin
 var files embed.FS
 
-// Bundle returns the definitions and the class.
+// Bundle returns the CRDs and the class.
 func Bundle() bundle.Bundle {
 	return bundle.Bundle{Files: files, Class: class, Plurals: []string{"volumesnapshotclasses", "volumesnapshotcontents", "volumesnapshots"}}
 }

@@ -18,9 +18,9 @@ const (
 
 // Annotations of claims and volumes, as Kubernetes names them.
 const (
-	// BindCompleted of a claim: it was bound once, so it is lost when its volume is gone.
+	// BindCompleted marks a claim that has been bound. If its volume disappears, the claim becomes Lost.
 	BindCompleted = "pv.kubernetes.io/bind-completed"
-	// BoundByController of a claim or volume: its link to the other was not made by a user.
+	// BoundByController marks a claim or volume that was bound by the controller instead of by a user.
 	BoundByController = "pv.kubernetes.io/bound-by-controller"
 	// StorageProvisioner of a claim asks that provisioner for a volume.
 	StorageProvisioner = "volume.kubernetes.io/storage-provisioner"
@@ -85,7 +85,7 @@ func Delayed(v fsm.View, c *corev1.PersistentVolumeClaim) bool {
 	return class != nil && class.VolumeBindingMode != nil && *class.VolumeBindingMode == storagev1.VolumeBindingWaitForFirstConsumer
 }
 
-// FullyBound reports whether the claim has its volume for good.
+// FullyBound reports whether the binding of the claim is complete.
 func FullyBound(c *corev1.PersistentVolumeClaim) bool {
 	return c.Spec.VolumeName != "" && Has(c, BindCompleted)
 }
@@ -106,7 +106,7 @@ func Annotate(obj metav1.Object, key, value string) {
 	obj.SetAnnotations(all)
 }
 
-// Reference is what a volume's claimRef says of a claim.
+// Reference returns the value for a volume's claimRef that points to the claim.
 func Reference(c *corev1.PersistentVolumeClaim) *corev1.ObjectReference {
 	return &corev1.ObjectReference{Kind: "PersistentVolumeClaim", APIVersion: "v1", Namespace: c.Namespace, Name: c.Name,
 		UID: c.UID, ResourceVersion: c.ResourceVersion}
@@ -118,8 +118,8 @@ func Reserves(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool
 	return ref != nil && ref.Name == c.Name && ref.Namespace == c.Namespace && (ref.UID == "" || ref.UID == c.UID)
 }
 
-// ClaimOf is the name of the claim that a pod's volume is made of, and whether it is made for the pod; empty if the
-// volume has none.
+// ClaimOf returns the name of the claim behind a pod's volume, or "" if there is none. ephemeral reports whether the claim
+// is created for the pod.
 func ClaimOf(pod *corev1.Pod, volume *corev1.Volume) (name string, ephemeral bool) {
 	switch {
 	case volume.PersistentVolumeClaim != nil:

@@ -27,8 +27,8 @@ func All(v fsm.View) iter.Seq[*corev1.PersistentVolume] {
 	}
 }
 
-// Best returns the volume that serves the claim with the least to spare, or nil: first one that is reserved for the claim,
-// then by Compare. A claim that is delayed gets only what is reserved for it.
+// Best returns the volume that fits the claim best, or nil. A volume that is reserved for the claim wins, and otherwise
+// Compare decides. A claim with delayed binding gets only a reserved volume.
 func Best(c *corev1.PersistentVolumeClaim, volumes iter.Seq[*corev1.PersistentVolume], delayed bool) *corev1.PersistentVolume {
 	reserved, free := Candidates(c, volumes)
 	if reserved != nil || delayed || len(free) == 0 {
@@ -37,13 +37,16 @@ func Best(c *corev1.PersistentVolumeClaim, volumes iter.Seq[*corev1.PersistentVo
 	return slices.MinFunc(free, Compare)
 }
 
-// Candidates are the volumes that can serve the claim, wherever they are: the one that is reserved for it or, without any,
-// those that are free.
+// Candidates returns the volume that is reserved for the claim, or else all free volumes that match it. It does not consider
+// which nodes can reach them.
 func Candidates(c *corev1.PersistentVolumeClaim, volumes iter.Seq[*corev1.PersistentVolume]) (reserved *corev1.PersistentVolume, free []*corev1.PersistentVolume) {
 	for pv := range volumes {
 		ours := Reserves(pv, c)
-		if pv.Spec.ClaimRef != nil && !ours || pv.DeletionTimestamp != nil || !roomy(pv, c) || !SameMode(pv, c) ||
-			!sameAttributes(pv, c) || !grants(pv, c) {
+		taken := pv.Spec.ClaimRef != nil && !ours
+		if taken || pv.DeletionTimestamp != nil {
+			continue
+		}
+		if !largeEnough(pv, c) || !SameMode(pv, c) || !sameAttributes(pv, c) || !grants(pv, c) {
 			continue
 		}
 		if ours {
@@ -56,7 +59,7 @@ func Candidates(c *corev1.PersistentVolumeClaim, volumes iter.Seq[*corev1.Persis
 	return nil, free
 }
 
-// Compare puts the volume first that has the fewest access modes, and of equals the smallest.
+// Compare orders volumes by their number of access modes, and then by size.
 func Compare(a, b *corev1.PersistentVolume) int {
 	return cmp.Or(cmp.Compare(len(a.Spec.AccessModes), len(b.Spec.AccessModes)), a.Spec.Capacity.Storage().Cmp(*b.Spec.Capacity.Storage()))
 }
@@ -66,7 +69,7 @@ func Unfit(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) error {
 	switch {
 	case pv.DeletionTimestamp != nil:
 		return errors.New("the volume is marked for deletion \"" + pv.Name + "\"")
-	case !roomy(pv, c):
+	case !largeEnough(pv, c):
 		return errors.New("requested PV is too small")
 	case VolumeClass(pv) != ClassName(c):
 		return errors.New("storageClassName does not match")
@@ -80,7 +83,7 @@ func Unfit(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) error {
 	return nil
 }
 
-func roomy(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool {
+func largeEnough(pv *corev1.PersistentVolume, c *corev1.PersistentVolumeClaim) bool {
 	return pv.Spec.Capacity.Storage().Cmp(*c.Spec.Resources.Requests.Storage()) >= 0
 }
 
@@ -126,12 +129,19 @@ func Reachable(pv *corev1.PersistentVolume, node *corev1.Node) bool {
 	return a == nil || nodeselector.Matches(node, a.Required) && !localvolume.MoveOf(pv).Active
 }
 
-// Allows evaluates a class's topologies, which are alternatives.
+// Allows reports whether the node matches one of the class's allowedTopologies. A class without any allows every node.
 func Allows(class *storagev1.StorageClass, node *corev1.Node) bool {
-	return len(class.AllowedTopologies) == 0 || slices.ContainsFunc(class.AllowedTopologies, func(t corev1.TopologySelectorTerm) bool {
-		return len(t.MatchLabelExpressions) > 0 && !slices.ContainsFunc(t.MatchLabelExpressions, func(r corev1.TopologySelectorLabelRequirement) bool {
-			value, has := node.Labels[r.Key]
-			return !has || !slices.Contains(r.Values, value)
-		})
-	})
+	if len(class.AllowedTopologies) == 0 {
+		return true
+	}
+	isUnmet := func(r corev1.TopologySelectorLabelRequirement) bool {
+		value, has := node.Labels[r.Key]
+		return !has || !slices.Contains(r.Values, value)
+	}
+	for _, term := range class.AllowedTopologies {
+		if len(term.MatchLabelExpressions) > 0 && !slices.ContainsFunc(term.MatchLabelExpressions, isUnmet) {
+			return true
+		}
+	}
+	return false
 }

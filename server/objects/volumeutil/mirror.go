@@ -30,7 +30,7 @@ func Replicated(v fsm.View, pod *corev1.Pod) (records []*copies.VolumeCopies) {
 	return records
 }
 
-// CanLeave returns an error for people, unless a replacement of the pod could use the pod's replicated volumes on another node.
+// CanLeave returns nil if a replacement of the pod could use its replicated volumes on another node, and otherwise the reason.
 // It ignores a volume that the pod's own node cannot use either. It does not consider room for the pod.
 func CanLeave(v fsm.View, pod *corev1.Pod) error {
 	own := pod.Spec.NodeName
@@ -38,7 +38,11 @@ func CanLeave(v fsm.View, pod *corev1.Pod) error {
 	target := ""
 	for _, r := range Replicated(v, pod) {
 		peer := r.Spec.PeerOf(own)
-		if peer == nil || !r.Spec.Serves(own) && !r.Spec.Usable(peer.Node, ready) || r.Spec.Mirror.Restored {
+		if peer == nil {
+			continue
+		}
+		unusableOnBoth := !r.Spec.Serves(own) && !r.Spec.Usable(peer.Node, ready)
+		if unusableOnBoth || r.Spec.Mirror.Restored {
 			continue
 		}
 		switch health := r.Spec.Health(ready); {

@@ -31,11 +31,11 @@ type Order struct {
 	spec copies.Spec
 	// source is nil if the volume begins empty.
 	source *Source
-	// seconds has up to two nodes that could get a second copy. It is nil until Refusal needs it.
-	seconds []string
+	// standbys lists up to two nodes that could hold the second copy. It is nil until Refusal needs it.
+	standbys []string
 }
 
-// OrderOf returns what a claim asks of a class of Holt's driver. The error is for people.
+// OrderOf returns what a claim asks of a class of Holt's driver. The error is shown to users.
 func OrderOf(v fsm.View, c *corev1.PersistentVolumeClaim, class *storagev1.StorageClass) (o *Order, err error) {
 	switch {
 	case !SingleWriter(c):
@@ -83,7 +83,7 @@ func (o *Order) set(key, value string) error {
 	case "mayPause": // AsSource reads it
 		allowed = []string{"true", "false"}
 	default:
-		return fmt.Errorf("the parameter %q is unknown; %s has copies, fsType and mayPause", key, copies.Driver)
+		return fmt.Errorf("the parameter %q is unknown; %s supports copies, fsType and mayPause", key, copies.Driver)
 	}
 	if !slices.Contains(allowed, value) {
 		return fmt.Errorf("the parameter %s is %q, and must be %q or %q", key, value, allowed[0], allowed[1])
@@ -107,7 +107,7 @@ func ImageSize(c *corev1.PersistentVolumeClaim, fsType string) int64 {
 // Request returns the bytes of each copy.
 func (o *Order) Request() int64 { return o.spec.Request }
 
-// Refusal says why the node cannot get the volume's first copy, or nothing. The text follows the words "node NAME".
+// Refusal returns why the node cannot hold the volume's first copy, or "". The text follows the words "node NAME".
 // The room must be the same in all calls.
 func (o *Order) Refusal(r *Room, node *corev1.Node) string {
 	switch {
@@ -119,16 +119,16 @@ func (o *Order) Refusal(r *Room, node *corev1.Node) string {
 	if why := r.Refusal(node.Name, &o.spec); why != "" || o.spec.Mirror == nil {
 		return why
 	}
-	if o.seconds == nil {
-		o.seconds = []string{}
+	if o.standbys == nil {
+		o.standbys = []string{}
 		for other := range r.candidates(&o.spec, o.Class) {
-			o.seconds = append(o.seconds, other.Name)
-			if len(o.seconds) == 2 {
+			o.standbys = append(o.standbys, other.Name)
+			if len(o.standbys) == 2 {
 				break
 			}
 		}
 	}
-	if slices.ContainsFunc(o.seconds, func(other string) bool { return other != node.Name }) {
+	if slices.ContainsFunc(o.standbys, func(other string) bool { return other != node.Name }) {
 		return ""
 	}
 	return "cannot replicate the volume: it needs a second node that is Ready, is not cordoned, and has DRBD and room"
@@ -161,7 +161,7 @@ func (o *Order) Fits(r *Room) bool {
 
 // Roomiest returns the available node with the most room that can get the first copy. Otherwise the error has the nodes' reasons.
 func (o *Order) Roomiest(r *Room) (best *corev1.Node, err error) {
-	refusing := map[string]string{} // the first node of each reason
+	nodeByReason := map[string]string{} // the first node of each reason
 	for stored := range r.view.List("nodes", "") {
 		node := stored.Value.(*corev1.Node)
 		why := o.Refusal(r, node)
@@ -169,7 +169,7 @@ func (o *Order) Roomiest(r *Room) (best *corev1.Node, err error) {
 			why = "is not Ready, or is cordoned"
 		}
 		if why != "" {
-			refusing[why] = cmp.Or(refusing[why], node.Name)
+			nodeByReason[why] = cmp.Or(nodeByReason[why], node.Name)
 		} else if best == nil || r.Free(node.Name) > r.Free(best.Name) {
 			best = node
 		}
@@ -178,8 +178,8 @@ func (o *Order) Roomiest(r *Room) (best *corev1.Node, err error) {
 		return best, nil
 	}
 	text := "no node can take the volume"
-	for _, why := range slices.Sorted(maps.Keys(refusing))[:min(len(refusing), maxReasons)] {
-		text += fmt.Sprintf(". Node %s %s", refusing[why], why)
+	for _, why := range slices.Sorted(maps.Keys(nodeByReason))[:min(len(nodeByReason), maxReasons)] {
+		text += fmt.Sprintf(". Node %s %s", nodeByReason[why], why)
 	}
 	return nil, problem.Wrap(problem.NoNodeForVolume, errors.New(text))
 }

@@ -36,7 +36,8 @@ func VolumeName(c *corev1.PersistentVolumeClaim) string {
 	return cmp.Or(c.Spec.VolumeName, "pvc-"+string(c.UID))
 }
 
-// CopiedTo names a record that is still being copied from the source, or nothing. The source must not be deleted until then.
+// CopiedTo returns the name of a record that is still being copied from the source, or "". The source must not be deleted
+// until that copy is complete.
 func CopiedTo(v fsm.View, source string) string {
 	for o := range v.ByIndex(copies.Store, kinds.BySource, source) {
 		return o.Name

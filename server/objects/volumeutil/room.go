@@ -21,7 +21,7 @@ func NewRoom(v fsm.View) *Room {
 	return &Room{view: v, offers: map[string]*copies.Offer{}, planned: map[string]*copies.Spec{}}
 }
 
-// SharedRoom lets the plans of one view count on each other's bytes. It keeps no view alive. The zero value is ready.
+// SharedRoom lets the plans of one view see the space that the others took. It keeps no view alive. The zero value is ready.
 type SharedRoom struct {
 	revision uint64
 	counts   Room // without a view
@@ -30,7 +30,8 @@ type SharedRoom struct {
 // In returns the room in a view, less what earlier plans of that view have taken.
 func (s *SharedRoom) In(v fsm.View) *Room {
 	if s.counts.offers == nil || s.revision != v.Revision() {
-		s.revision, s.counts = v.Revision(), *NewRoom(fsm.View{})
+		s.revision = v.Revision()
+		s.counts = *NewRoom(fsm.View{})
 	}
 	return &Room{view: v, offers: s.counts.offers, planned: s.counts.planned}
 }
@@ -83,5 +84,5 @@ func (r *Room) spec(name string) *copies.Spec {
 	return &copies.Spec{}
 }
 
-// Refusal says why a node cannot get a new copy of the volume, or nothing. The text follows the words "node NAME".
+// Refusal returns why a node cannot hold a new copy of the volume, or "". The text follows the words "node NAME".
 func (r *Room) Refusal(node string, spec *copies.Spec) string { return r.offer(node).Refusal(spec) }

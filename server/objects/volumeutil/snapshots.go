@@ -49,7 +49,7 @@ func ContentRecordKey(c *snapshotv1.VolumeSnapshotContent) fsm.Key {
 	return fsm.Key{Resource: copies.Store, Name: cmp.Or(ptr.Deref(c.Spec.Source.SnapshotHandle, ""), "snapshot-"+string(c.Spec.VolumeSnapshotRef.UID))}
 }
 
-// SnapshotRecord returns the record of a VolumeSnapshot that is ready to use. The error is for people.
+// SnapshotRecord returns the record of a VolumeSnapshot that is ready to use. The error is shown to users.
 func SnapshotRecord(v fsm.View, namespace, name string) (*copies.VolumeCopies, error) {
 	s := Decode[snapshotv1.VolumeSnapshot](v, fsm.Key{Resource: Snapshots, Namespace: namespace, Name: name})
 	if s == nil {

@@ -21,7 +21,7 @@ type Source struct {
 	mayPause bool
 }
 
-// SourceOf returns the source of a claim of Holt's driver, or nil if the claim begins empty. The error is for people.
+// SourceOf returns the source of a claim of Holt's driver, or nil if the claim begins empty. The error is shown to users.
 func SourceOf(v fsm.View, c *corev1.PersistentVolumeClaim) (*Source, error) {
 	if c.Spec.DataSourceRef == nil {
 		return nil, nil
@@ -61,7 +61,7 @@ func sourceRecord(v fsm.View, c *corev1.PersistentVolumeClaim) (*copies.VolumeCo
 	}
 }
 
-// ClaimRecord returns the record of the volume that is bound to a claim. The error is for people.
+// ClaimRecord returns the record of the volume that is bound to a claim. The error is shown to users.
 func ClaimRecord(v fsm.View, namespace, name string) (*copies.VolumeCopies, error) {
 	c := Claim(v, namespace, name)
 	if c == nil {
@@ -77,7 +77,7 @@ func ClaimRecord(v fsm.View, namespace, name string) (*copies.VolumeCopies, erro
 	}
 	record := RecordOf(v, pv)
 	if record == nil {
-		return nil, fmt.Errorf("the volume of claim %q has no VolumeCopies of its name", name)
+		return nil, fmt.Errorf("the volume of claim %q has no VolumeCopies object with the same name", name)
 	}
 	return record, nil
 }
@@ -96,7 +96,9 @@ func AsSource(v fsm.View, record *copies.VolumeCopies) (*Source, error) {
 		mayPause = class != nil && class.Parameters["mayPause"] == "true"
 	}
 	for _, c := range record.Spec.Copies {
-		if m := record.Spec.Mirror; record.Spec.Serves(c.Node) && (m == nil || m.Primary == c.Node && !m.Restored) {
+		mirror := record.Spec.Mirror
+		isPrimary := mirror == nil || mirror.Primary == c.Node && !mirror.Restored
+		if record.Spec.Serves(c.Node) && isPrimary {
 			return &Source{Record: record, Node: c.Node, mayPause: mayPause}, nil
 		}
 	}
@@ -111,7 +113,7 @@ func (s *Source) Size() int64 { return max(s.Record.Spec.Request, s.Record.Spec.
 func (s *Source) Fill(spec *copies.Spec) error {
 	switch from := s.Record.Spec; {
 	case spec.FSType != from.FSType:
-		return fmt.Errorf("the data source has the file system %s, and the class has %s; use a class with the parameter fsType: %[1]s", from.FSType, spec.FSType)
+		return fmt.Errorf("the data source uses the file system %s, but the class uses %s; use a class with the parameter fsType: %[1]s", from.FSType, spec.FSType)
 	case spec.Request < s.Size():
 		return fmt.Errorf("the claim is smaller than its data source; create it with a request of at least %s", resource.NewQuantity(s.Size(), resource.BinarySI))
 	}

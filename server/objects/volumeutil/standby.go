@@ -60,14 +60,20 @@ func (r *Room) candidates(spec *copies.Spec, class *storagev1.StorageClass) iter
 	return func(yield func(*corev1.Node) bool) {
 		for o := range r.view.List("nodes", "") {
 			node := o.Value.(*corev1.Node)
-			if spec.On(node.Name) == nil && Available(node) && (class == nil || Allows(class, node)) && r.Refusal(node.Name, spec) == "" && !yield(node) {
+			if spec.On(node.Name) != nil || !Available(node) {
+				continue
+			}
+			if class != nil && !Allows(class, node) {
+				continue
+			}
+			if r.Refusal(node.Name, spec) == "" && !yield(node) {
 				return
 			}
 		}
 	}
 }
 
-// Available reports whether the node takes a copy that no pod has asked for.
+// Available reports whether Holt may place a copy on the node without a pod having been scheduled there.
 func Available(node *corev1.Node) bool {
 	return podrules.NodeReady(node) && !node.Spec.Unschedulable && node.DeletionTimestamp == nil
 }
@@ -89,9 +95,11 @@ func (r *Room) copiesOf(pods []*corev1.Pod) map[string]int64 {
 	return count
 }
 
+// admits reports whether the pod selects the node and tolerates its taints.
 func admits(node *corev1.Node, pod *corev1.Pod) bool {
-	return nodeselector.MatchesPod(node, &pod.Spec) && !slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool {
+	repels := func(t corev1.Taint) bool {
 		tolerates := func(own corev1.Toleration) bool { return nodeselector.Tolerates(&own, &t) }
 		return t.Effect != corev1.TaintEffectPreferNoSchedule && !slices.ContainsFunc(pod.Spec.Tolerations, tolerates)
-	})
+	}
+	return nodeselector.MatchesPod(node, &pod.Spec) && !slices.ContainsFunc(node.Spec.Taints, repels)
 }

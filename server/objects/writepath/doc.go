@@ -5,7 +5,7 @@
 //	BeforeUpdate -> mutating admission -> ValidateUpdate -> validating admission -> UpdateOp, or DeleteOp if Removable
 //	BeforeDelete -> admission                                                    -> UpdateOp or DeleteOp
 //
-// Admission and the proposal stay with the callers. A refusal is an error with a Kubernetes Status.
+// Admission and the proposal stay with the callers. A rejected write returns an error with a Kubernetes Status.
 //
 // The functions are pure: the time and the UID are parameters. They may change the new object, but never the old one.
 package writepath

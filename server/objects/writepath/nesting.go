@@ -1,6 +1,6 @@
 package writepath
 
-// MaxNesting bounds the depth of custom objects, of definitions and of the results of mutations.
+// MaxNesting bounds the depth of custom objects, of CRDs and of the results of mutations.
 const MaxNesting = 160
 
 // TooDeep reports whether JSON is nested more than MaxNesting levels deep.

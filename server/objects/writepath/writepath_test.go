@@ -33,7 +33,8 @@ func newPod(node string, finalizers ...string) *corev1.Pod {
 // terminating returns a pod that was deleted 10 seconds ago, with a grace period of 60.
 func terminating(finalizers ...string) *corev1.Pod {
 	p := newPod("n", finalizers...)
-	p.DeletionTimestamp, p.DeletionGracePeriodSeconds = &metav1.Time{Time: now.Add(50 * time.Second)}, ptr.To[int64](60)
+	p.DeletionTimestamp = &metav1.Time{Time: now.Add(50 * time.Second)}
+	p.DeletionGracePeriodSeconds = ptr.To[int64](60)
 	return p
 }
 
@@ -115,7 +116,8 @@ func TestBeforeDelete(t *testing.T) {
 		d, err := writepath.BeforeDelete(registry.Of(tc.old), tc.old, tc.opts, now)
 		if err != nil {
 			got = string(apierrors.ReasonForError(err))
-		} else if o := d.Object; !d.Remove {
+		} else if !d.Remove {
+			o := d.Object
 			got = fmt.Sprintf("in %v, grace %d, %v", o.GetDeletionTimestamp().Sub(now), *o.GetDeletionGracePeriodSeconds(), o.GetFinalizers())
 		}
 		if _, pod := tc.old.(*corev1.Pod); pod && err == nil && (d.Object == nil || d.Object.GetDeletionTimestamp() == nil) {
