@@ -35,15 +35,15 @@ type API struct {
 	watchSizes   *prometheus.HistogramVec
 	admission    *prometheus.HistogramVec
 
-	// series are those that requests have had so far. A new map replaces it, so that finding one takes no lock.
+	// series holds the Series that have been used so far. The map is copied on write, so lookups take no lock.
 	series   atomic.Pointer[map[api.Traffic]*Series]
 	mu       sync.Mutex                            // held to replace series and admitted
-	admitted atomic.Pointer[map[admitted]observer] // as series
+	admitted atomic.Pointer[map[admitted]observer] // copied on write, like series
 }
 
 type observer = prometheus.Observer
 
-// admitted is what admission is counted by.
+// admitted holds the labels of the admission metric.
 type admitted struct {
 	phase, operation string
 	rejected         bool
@@ -52,35 +52,35 @@ type admitted struct {
 func newAPI(r *prometheus.Registry) *API {
 	a := &API{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "apiserver_request_total", Help: "Requests that were answered, by what they asked for and the code.",
+			Name: "apiserver_request_total", Help: "Number of completed requests, by verb, resource and status code.",
 		}, codeLabels),
 		terminations: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "apiserver_request_terminations_total", Help: "Requests that the server refused under load, or ended after their timeout.",
+			Name: "apiserver_request_terminations_total", Help: "Number of requests that the server rejected under load or that timed out.",
 		}, slices.Concat(requestLabels, []string{"code"})),
 		durations: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "apiserver_request_duration_seconds", Help: "Time until requests were answered, but for watches and streams.",
+			Name: "apiserver_request_duration_seconds", Help: "Request latency in seconds, excluding watches and streams.",
 			Buckets: []float64{0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60},
 		}, dryLabels),
 		indicators: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "apiserver_request_sli_duration_seconds", Help: "The same durations, for dashboards and objectives that ask for this name.",
+			Name: "apiserver_request_sli_duration_seconds", Help: "Same as apiserver_request_duration_seconds, for dashboards and SLOs that use this name.",
 			Buckets: []float64{0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60},
 		}, requestLabels),
 		sizes: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "apiserver_response_sizes", Help: "Bytes of the answers to gets and lists.",
+			Name: "apiserver_response_sizes", Help: "Size of the responses to get and list requests, in bytes.",
 			Buckets: prometheus.ExponentialBuckets(1000, 10, 7),
 		}, requestLabels),
 		longRunning: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "apiserver_longrunning_requests", Help: "Watches and streams that are open.",
+			Name: "apiserver_longrunning_requests", Help: "Number of open watches and streams.",
 		}, requestLabels),
 		watchEvents: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "apiserver_watch_events_total", Help: "Events that were sent to watches.",
+			Name: "apiserver_watch_events_total", Help: "Number of events sent to watches.",
 		}, groupLabels),
 		watchSizes: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "apiserver_watch_events_sizes", Help: "Bytes of the events that were sent to watches.",
+			Name: "apiserver_watch_events_sizes", Help: "Size of the events sent to watches, in bytes.",
 			Buckets: prometheus.ExponentialBuckets(1024, 2, 8),
 		}, groupLabels),
 		admission: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "apiserver_admission_step_admission_duration_seconds", Help: "Time that a phase of admission took for a write.",
+			Name: "apiserver_admission_step_admission_duration_seconds", Help: "Duration of an admission phase for one write, in seconds.",
 			Buckets: []float64{0.005, 0.025, 0.1, 0.5, 1.0, 2.5},
 		}, []string{"type", "operation", "rejected"}),
 	}
@@ -90,7 +90,7 @@ func newAPI(r *prometheus.Registry) *API {
 	return a
 }
 
-// Series returns what counts requests of that kind.
+// Series returns the counters for one kind of request.
 func (a *API) Series(t api.Traffic) api.Series {
 	if s := (*a.series.Load())[t]; s != nil {
 		return s
@@ -114,7 +114,8 @@ func (a *API) Admitted(phase, operation string, rejected bool, took time.Duratio
 	o.Observe(took.Seconds())
 }
 
-// added returns the value of key, and replaces the map by one that has it. The caller holds the lock.
+// added returns the value for key. If the key is missing, it stores a copy of the map that includes it. The caller must hold
+// the lock.
 func added[K comparable, V any](in *atomic.Pointer[map[K]V], key K, value func() V) V {
 	old := *in.Load()
 	if v, ok := old[key]; ok {

@@ -9,19 +9,19 @@ import (
 
 // Load shows how busy an API server is, and what its audit log does. It is a prometheus.Collector.
 type Load struct {
-	// API tells how many requests are under way.
+	// API returns the number of requests in progress.
 	API func() api.Load
-	// Audit tells what was recorded; nil if nothing is.
+	// Audit returns the statistics of the audit log. It is nil without an audit log.
 	Audit func() audit.Stats
 }
 
-// What Load shows.
+// The metrics of Load.
 var (
-	inflight    = desc("apiserver_current_inflight_requests", "Requests that are worked on, but for watches and streams.", "request_kind")
-	inqueue     = desc("apiserver_current_inqueue_requests", "Requests that wait to be worked on.", "request_kind")
-	auditEvents = desc("apiserver_audit_event_total", "Audit events that were made.")
-	auditErrors = desc("apiserver_audit_error_total", "Audit events that are not in the log.", "plugin")
-	auditLevels = desc("apiserver_audit_level_total", "Requests by the level at which the audit policy has them recorded.", "level")
+	inflight    = desc("apiserver_current_inflight_requests", "Number of requests in progress, excluding watches and streams.", "request_kind")
+	inqueue     = desc("apiserver_current_inqueue_requests", "Number of queued requests.", "request_kind")
+	auditEvents = desc("apiserver_audit_event_total", "Number of audit events generated.")
+	auditErrors = desc("apiserver_audit_error_total", "Number of audit events that could not be written to the log.", "plugin")
+	auditLevels = desc("apiserver_audit_level_total", "Number of requests, by the level that the audit policy assigned to them.", "level")
 )
 
 // Kubernetes' words for reads and writes.
@@ -30,14 +30,14 @@ const (
 	mutating = "mutating"
 )
 
-// Describe is prometheus.Collector's.
+// Describe implements prometheus.Collector.
 func (l Load) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{inflight, inqueue, auditEvents, auditErrors, auditLevels} {
 		to <- d
 	}
 }
 
-// Collect is prometheus.Collector's.
+// Collect implements prometheus.Collector.
 func (l Load) Collect(to chan<- prometheus.Metric) {
 	show := func(d *prometheus.Desc, t prometheus.ValueType, value float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, t, value, labels...)

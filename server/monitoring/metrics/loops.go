@@ -17,20 +17,20 @@ func newLoops(r *prometheus.Registry) *Loops {
 	labels := []string{"name"}
 	l := &Loops{
 		depth: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "workqueue_depth", Help: "Keys that are being planned or wait to be.",
+			Name: "workqueue_depth", Help: "Number of keys that are being reconciled or waiting to be.",
 		}, labels),
 		adds: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "workqueue_adds_total", Help: "Keys that were planned.",
+			Name: "workqueue_adds_total", Help: "Number of keys reconciled.",
 		}, labels),
 		retries: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "workqueue_retries_total", Help: "Keys that were planned again because a change had failed.",
+			Name: "workqueue_retries_total", Help: "Number of keys retried because a write failed.",
 		}, labels),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "workqueue_work_duration_seconds", Help: "Time that it took to plan all keys that were due, and to write the changes.",
+			Name: "workqueue_work_duration_seconds", Help: "Time taken to reconcile all due keys and write the changes, in seconds.",
 			Buckets: prometheus.ExponentialBuckets(10e-9, 10, 10),
 		}, labels),
 		waits: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "workqueue_queue_duration_seconds", Help: "Time from the loop's sight of a change until its key was planned.",
+			Name: "workqueue_queue_duration_seconds", Help: "Time from when a controller saw a change until it reconciled the key, in seconds.",
 			Buckets: prometheus.ExponentialBuckets(10e-9, 10, 10),
 		}, labels),
 	}
@@ -38,7 +38,7 @@ func newLoops(r *prometheus.Registry) *Loops {
 	return l
 }
 
-// Loop returns what counts the loop of that name. It is a controllers.Meter.
+// Loop returns the counters of the named loop. The result is a controllers.Meter.
 func (l *Loops) Loop(name string) *Loop {
 	return &Loop{depth: l.depth.WithLabelValues(name), adds: l.adds.WithLabelValues(name), retries: l.retries.WithLabelValues(name),
 		duration: l.duration.WithLabelValues(name), waits: l.waits.WithLabelValues(name)}

@@ -22,13 +22,13 @@ func newScheduler(r *prometheus.Registry) *Scheduler {
 	short := prometheus.ExponentialBuckets(0.001, 2, 15)
 	s := &Scheduler{
 		algorithm: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "scheduler_scheduling_algorithm_duration_seconds", Help: "Time to search a node for a pod.", Buckets: short,
+			Name: "scheduler_scheduling_algorithm_duration_seconds", Help: "Time taken to find a node for a pod, in seconds.", Buckets: short,
 		}),
 		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "scheduler_schedule_attempts_total", Help: "Attempts to schedule a pod. The result error is a binding that failed.",
+			Name: "scheduler_schedule_attempts_total", Help: "Attempts to schedule a pod. The result error means that the binding failed.",
 		}, outcome),
 		attemptTimes: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "scheduler_scheduling_attempt_duration_seconds", Help: "Time of an attempt: the search and the binding.", Buckets: short,
+			Name: "scheduler_scheduling_attempt_duration_seconds", Help: "Duration of a scheduling attempt, including the binding, in seconds.", Buckets: short,
 		}, outcome),
 		pods: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "scheduler_pod_scheduling_sli_duration_seconds", Help: "Time from a pod's arrival in the queue until it was bound.",

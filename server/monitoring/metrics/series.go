@@ -12,20 +12,20 @@ import (
 	"github.com/holt-project/holt/server/api"
 )
 
-// Series counts the requests that differ in nothing but their answers.
+// Series counts the requests that share all labels except the status code.
 type Series struct {
 	api    *API
-	labels []string // those of codeLabels, but for the code
+	labels []string // the values of codeLabels, except for the code
 	// evicts says that 429 is the answer of a disruption budget, and not of an overloaded server.
 	evicts bool
 
 	duration, indicator prometheus.Observer
-	size                prometheus.Observer // nil for those whose answers are not measured
+	size                prometheus.Observer // nil if the size of responses is not measured
 	running             prometheus.Gauge
 	events              prometheus.Counter  // nil for all but watches
-	lengths             prometheus.Observer // as events
+	lengths             prometheus.Observer // nil for all but watches
 
-	codes atomic.Pointer[map[int]prometheus.Counter] // as API.series
+	codes atomic.Pointer[map[int]prometheus.Counter] // copied on write, like API.series
 }
 
 func newSeries(a *API, t api.Traffic) *Series {
@@ -58,15 +58,17 @@ func (s *Series) Began() {
 	}
 }
 
-// Ended counts a request that was answered, with so many bytes, in that time.
+// Ended records a completed request with its status code, response size and duration.
 func (s *Series) Ended(code int, bytes int64, took time.Duration) {
 	s.code(code).Inc()
 	if s.running != nil {
 		s.running.Dec()
 		return
 	}
-	if code == http.StatusGatewayTimeout || code == http.StatusTooManyRequests && !s.evicts {
-		s.api.terminations.WithLabelValues(slices.Concat(s.labels[:1], s.labels[2:], []string{strconv.Itoa(code)})...).Inc()
+	overloaded := code == http.StatusTooManyRequests && !s.evicts
+	if code == http.StatusGatewayTimeout || overloaded {
+		labels := slices.Concat(s.labels[:1], s.labels[2:], []string{strconv.Itoa(code)}) // without dry_run
+		s.api.terminations.WithLabelValues(labels...).Inc()
 	}
 	s.duration.Observe(took.Seconds())
 	s.indicator.Observe(took.Seconds())

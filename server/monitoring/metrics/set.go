@@ -13,7 +13,7 @@ import (
 	"github.com/holt-project/holt/server/api"
 )
 
-// Set is all that one server counts.
+// Set holds all metrics of one server.
 type Set struct {
 	registry  *prometheus.Registry
 	api       *API
@@ -23,11 +23,11 @@ type Set struct {
 	commits, clientCertificates prometheus.Histogram
 }
 
-// New makes a Set that knows the process and nothing else yet. version is the binary's.
+// New returns a Set. Collectors that read other parts of the server are added with Register. version is that of the binary.
 func New(version string) *Set {
 	s := &Set{registry: prometheus.NewRegistry(), commits: prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "holt_raft_commit_duration_seconds",
-		Help: "Time from a proposal of this server's API until it was applied here, or had failed.",
+		Help: "Time from when this server's API proposed a write until it was applied here or failed, in seconds.",
 		// From a write to a fast disk up to an election.
 		Buckets: []float64{0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10},
 	})}
@@ -39,11 +39,13 @@ func New(version string) *Set {
 	s.clientCertificates = newClientCertificates()
 	s.registry.MustRegister(build, release(api.DefaultVersion), s.commits, s.clientCertificates, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	s.api, s.loops, s.scheduler = newAPI(s.registry), newLoops(s.registry), newScheduler(s.registry)
+	s.api = newAPI(s.registry)
+	s.loops = newLoops(s.registry)
+	s.scheduler = newScheduler(s.registry)
 	return s
 }
 
-// release is how Kubernetes' servers show their version; alerts compare it among all of them.
+// release returns the metric with which Kubernetes components report their version. Alerts compare it across components.
 func release(v version.Info) prometheus.Gauge {
 	g := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "kubernetes_build_info", Help: "Always 1; the labels say which version of the Kubernetes API is served.",
@@ -54,23 +56,23 @@ func release(v version.Info) prometheus.Gauge {
 	return g
 }
 
-// API counts requests.
+// API returns the metrics of API requests.
 func (s *Set) API() *API { return s.api }
 
-// Loops counts what control loops do.
+// Loops returns the metrics of the control loops.
 func (s *Set) Loops() *Loops { return s.loops }
 
-// Scheduler counts the attempts to place pods.
+// Scheduler returns the metrics of the scheduler.
 func (s *Set) Scheduler() *Scheduler { return s.scheduler }
 
-// Committed counts a proposal that took that long.
+// Committed records how long a proposal took.
 func (s *Set) Committed(took time.Duration) { s.commits.Observe(took.Seconds()) }
 
-// Register adds what is asked when somebody looks. It fails if something has that name already.
+// Register adds a collector that is read at each scrape. It fails if one of its metrics is already registered.
 func (s *Set) Register(c prometheus.Collector) error { return s.registry.Register(c) }
 
-// Handler answers with everything, in the form that the client asks for. What cannot be collected is logged and left
-// out.
+// Handler serves all metrics in the format that the client asks for. A metric that cannot be collected is logged and
+// skipped.
 func (s *Set) Handler(log *slog.Logger) http.Handler {
 	return promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{
 		ErrorHandling: promhttp.ContinueOnError, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelError),
@@ -78,5 +80,5 @@ func (s *Set) Handler(log *slog.Logger) http.Handler {
 	})
 }
 
-// maxScrapes bounds how many may read at once: a scrape walks all objects.
+// maxScrapes limits concurrent scrapes, because each one walks all objects.
 const maxScrapes = 4

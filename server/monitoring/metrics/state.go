@@ -11,14 +11,13 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// Member tells of this server's place in the Raft group.
+// Member reports this server's role in the Raft group.
 type Member interface {
 	Status() consensus.Status
 	Members() []consensus.Member
 }
 
-// State shows the state machine and the Raft group. It is a prometheus.Collector that counts nothing until somebody
-// looks.
+// State is a prometheus.Collector for the state machine and the Raft group. It does no work until it is scraped.
 type State struct {
 	store  *fsm.Store
 	kinds  *kinds.Registry
@@ -29,7 +28,7 @@ type State struct {
 	counts   map[string]int // guarded by mu; the objects of each stored resource, nil before the first scrape
 }
 
-// NewState shows store, whose objects are of those kinds, and member.
+// NewState returns a collector for store and member. k has the kinds of the objects in store.
 func NewState(store *fsm.Store, k *kinds.Registry, member Member) *State {
 	return &State{store: store, kinds: k, member: member}
 }
@@ -38,31 +37,31 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, labels, nil)
 }
 
-// What State shows.
+// The metrics of State.
 var (
-	raftTerm     = desc("holt_raft_term", "Term that this server is in.")
+	raftTerm     = desc("holt_raft_term", "Current Raft term of this server.")
 	raftCommit   = desc("holt_raft_commit_index", "Last entry of the log that this server knows to be committed.")
 	raftApplied  = desc("holt_raft_applied_index", "Last command of the log that this server has applied.")
 	raftLeader   = desc("holt_raft_is_leader", "Whether this server leads the group.")
 	raftVoter    = desc("holt_raft_is_voter", "Whether this server votes.")
 	raftHas      = desc("holt_raft_has_leader", "Whether this server knows a leader.")
-	raftTimeout  = desc("holt_raft_heartbeat_timeout_seconds", "Present heartbeat timeout, which grows after a false alarm.")
+	raftTimeout  = desc("holt_raft_heartbeat_timeout_seconds", "Current heartbeat timeout, which grows after a false alarm.")
 	raftVoters   = desc("holt_raft_voters", "Servers that vote, whether they are alive or not.")
 	raftWrites   = desc("holt_raft_log_write_mean_seconds", "Mean time of the last minute's small writes to the log on disk, with fsync.")
 	fsmRevision  = desc("holt_fsm_revision", "Number of the last change: the newest resourceVersion.")
 	fsmObjects   = desc("holt_fsm_objects", "Objects of all kinds.")
-	fsmBytes     = desc("holt_fsm_object_bytes", "Estimate of what all objects take in memory.")
-	fsmLimit     = desc("holt_fsm_object_limit_bytes", "Value of holt_fsm_object_bytes at which ordinary writes are refused.")
+	fsmBytes     = desc("holt_fsm_object_bytes", "Estimated memory used by all objects.")
+	fsmLimit     = desc("holt_fsm_object_limit_bytes", "Value of holt_fsm_object_bytes at which ordinary writes are rejected.")
 	fsmEvents    = desc("holt_fsm_events", "Changes that are kept for watches.")
-	fsmEventSize = desc("holt_fsm_event_bytes", "What only these changes keep in memory.")
+	fsmEventSize = desc("holt_fsm_event_bytes", "Memory used only by the changes that are kept for watches.")
 	fsmCached    = desc("holt_fsm_encodings", "Objects whose JSON is cached.")
-	fsmCacheSize = desc("holt_fsm_encoding_bytes", "What the cached JSON takes.")
+	fsmCacheSize = desc("holt_fsm_encoding_bytes", "Memory used by the cached JSON.")
 	objects      = desc("apiserver_storage_objects", "Objects of each resource.", "resource")
 	volumes      = desc("holt_volumes", "Sized and replicated volumes that are Healthy, Degraded or Unavailable.", "health")
 	objectsOf    = desc("apiserver_resource_objects", "Objects of each resource.", "group", "resource")
 )
 
-// Describe is prometheus.Collector's.
+// Describe implements prometheus.Collector.
 func (s *State) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{raftTerm, raftCommit, raftApplied, raftLeader, raftVoter, raftHas, fsmRevision, fsmObjects,
 		fsmBytes, fsmLimit, fsmEvents, fsmEventSize, fsmCached, fsmCacheSize, objects, objectsOf, raftTimeout, raftVoters, raftWrites, volumes} {
@@ -70,7 +69,7 @@ func (s *State) Describe(to chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect is prometheus.Collector's.
+// Collect implements prometheus.Collector.
 func (s *State) Collect(to chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
@@ -119,13 +118,14 @@ func truth(b bool) float64 {
 	return 0
 }
 
-// count returns the number of objects of each resource, by one walk over all of them if anything has changed.
+// count returns the number of objects of each resource. It walks all objects, but only if the store has changed.
 func (s *State) count() map[string]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	v := s.store.View()
 	if s.counts == nil || s.revision != v.Revision() {
-		s.counts, s.revision = map[string]int{}, v.Revision()
+		s.counts = map[string]int{}
+		s.revision = v.Revision()
 		for o := range v.All() {
 			s.counts[o.Resource]++
 		}

@@ -3,9 +3,9 @@
 //	agents /stats/summary -> Gatherer -> metrics.k8s.io (on demand, any server)
 //	                                  -> horizontalpodautoscaler (every 15 s, on the leader, while there are autoscalers)
 //
-// Volumes serves holt status and holt why, and Sample the history. They bound their own requests. For all else, a
-// node's answer is cached for some seconds, for all callers. Each node gets one request at a time, and the total is
-// bounded. So clients cannot multiply the load on agents. A node that does not answer is left out.
+// A node's response is cached for a few seconds and shared by all callers. Each node gets one request at a time, and the
+// total is limited, so clients cannot multiply the load on agents. A node that does not respond is left out. Volumes (for
+// holt status and holt why), Visit (for the console) and Sample (for the history) bypass the cache and have their own limits.
 //
 // Any goroutine may use a Gatherer. Only one goroutine runs Follow.
 package usage

@@ -20,24 +20,24 @@ import (
 )
 
 const (
-	fresh     = 10 * time.Second // how long an answer is good for; agents measure as often
-	period    = 15 * time.Second // of the background, as of Kubernetes' autoscaler
-	patience  = 3 * time.Second  // with one agent
-	atOnce    = 16               // how many agents are asked at the same time
-	maxAnswer = 8 << 20          // bytes
+	cacheTTL       = 10 * time.Second // how long a response is cached; agents measure at the same interval
+	followInterval = 15 * time.Second // of Follow; the same as the sync period of Kubernetes' autoscaler
+	agentTimeout   = 3 * time.Second  // for a request to one agent
+	maxConcurrent  = 16               // how many agents are asked at the same time
+	maxAnswer      = 8 << 20          // bytes
 
 	summaryPath      = "/stats/summary"
 	onlyCPUAndMemory = "?only_cpu_and_memory=true"
 )
 
-var errNoPath = errors.New("the agent answered 404 Not Found")
+var errNoPath = errors.New("the agent responded with 404 Not Found")
 
-// Agents tells how to reach the agent of a node: its base URL and the transport that authenticates both sides.
+// Agents provides the way to reach the agent of a node: its base URL and the transport that authenticates both sides.
 type Agents interface {
 	Agent(node *corev1.Node) (*url.URL, http.RoundTripper, error)
 }
 
-// Gatherer knows what nodes said last.
+// Gatherer fetches and caches the resource usage of nodes.
 type Gatherer struct {
 	agents Agents
 	log    *slog.Logger
@@ -45,29 +45,29 @@ type Gatherer struct {
 
 	mu    sync.Mutex
 	nodes map[string]*answer // guarded by mu
-	wake  chan struct{}      // guarded by mu; closed when the background has gathered
+	wake  chan struct{}      // guarded by mu; closed when Follow finishes a round
 }
 
-// answer is what one node said.
+// answer is the cached response of one node.
 type answer struct {
-	asking chan struct{} // holds one element while somebody asks
+	asking chan struct{} // holds one element while a request is in progress
 	// Guarded by the Gatherer's mu.
 	summary *nodestats.Summary // nil before the first
 	uid     types.UID          // of the node
 	asked   time.Time
 }
 
-// New makes a Gatherer that knows nothing yet.
+// New returns a Gatherer with an empty cache.
 func New(agents Agents, log *slog.Logger) *Gatherer {
-	return &Gatherer{agents: agents, log: log, slots: make(chan struct{}, atOnce), nodes: map[string]*answer{}, wake: make(chan struct{})}
+	return &Gatherer{agents: agents, log: log, slots: make(chan struct{}, maxConcurrent), nodes: map[string]*answer{}, wake: make(chan struct{})}
 }
 
-// Refresh asks those of the nodes that were not asked lately, and returns when they have answered or ctx has ended.
+// Refresh fetches the usage of the nodes whose cache entry is stale. It returns when they have responded or ctx is canceled.
 func (g *Gatherer) Refresh(ctx context.Context, nodes []*corev1.Node) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, node := range nodes {
-		if g.known(node) {
+		if g.isFresh(node) {
 			continue
 		}
 		select {
@@ -91,26 +91,26 @@ func (g *Gatherer) entry(node string) *answer {
 	return g.nodes[node]
 }
 
-// known reports whether the node was asked lately.
-func (g *Gatherer) known(node *corev1.Node) bool {
+// isFresh reports whether the node was asked within cacheTTL.
+func (g *Gatherer) isFresh(node *corev1.Node) bool {
 	a := g.entry(node.Name)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return a.uid == node.UID && time.Since(a.asked) < fresh
+	return a.uid == node.UID && time.Since(a.asked) < cacheTTL
 }
 
 func (g *Gatherer) ask(ctx context.Context, node *corev1.Node) {
 	a := g.entry(node.Name)
 	a.asking <- struct{}{}
 	defer func() { <-a.asking }()
-	if g.known(node) {
-		return // meanwhile somebody else has asked
+	if g.isFresh(node) {
+		return // another goroutine has fetched it in the meantime
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	summary, err := g.fetch(ctx, node, onlyCPUAndMemory)
 	if err != nil {
-		g.log.Debug("a node does not say what it takes", "node", node.Name, "error", err)
+		g.log.Debug("cannot get the resource usage of a node", "node", node.Name, "error", err)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -141,14 +141,14 @@ func get[T any](ctx context.Context, agents Agents, node *corev1.Node, target st
 		return nil, errNoPath
 	}
 	if res.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the agent answered %s", res.Status)
+		return nil, fmt.Errorf("the agent responded with %s", res.Status)
 	}
 	body := new(T)
 	return body, json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(body)
 }
 
-// said is what a node said last, or nil.
-func (g *Gatherer) said(node string) *nodestats.Summary {
+// lastSummary returns a node's cached summary, or nil.
+func (g *Gatherer) lastSummary(node string) *nodestats.Summary {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if a := g.nodes[node]; a != nil {
@@ -157,7 +157,7 @@ func (g *Gatherer) said(node string) *nodestats.Summary {
 	return nil
 }
 
-// forget drops the nodes that are no more.
+// forget drops the entries of deleted nodes.
 func (g *Gatherer) forget(v fsm.View) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -168,9 +168,9 @@ func (g *Gatherer) forget(v fsm.View) {
 	}
 }
 
-// Follow gathers from all nodes again and again until ctx ends, as long as there are objects of the resource.
+// Follow refreshes all nodes periodically until ctx is canceled. It skips a round if no object of the resource exists.
 func (g *Gatherer) Follow(ctx context.Context, view func() fsm.View, resource string) {
-	tick := time.NewTicker(period)
+	tick := time.NewTicker(followInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -26,7 +26,7 @@ func allNodes(v fsm.View) []*corev1.Node {
 	return all
 }
 
-// Nodes returns what nodes take, as NodeMetrics.
+// Nodes returns the resource usage of nodes as NodeMetrics.
 func (g *Gatherer) Nodes(ctx context.Context, v fsm.View, _, name string) []fsm.Value {
 	all := allNodes(v)
 	if name != "" {
@@ -39,46 +39,46 @@ func (g *Gatherer) Nodes(ctx context.Context, v fsm.View, _, name string) []fsm.
 	g.Refresh(ctx, all)
 	var out []fsm.Value
 	for _, node := range all {
-		s := g.said(node.Name)
+		s := g.lastSummary(node.Name)
 		if s == nil {
 			continue
 		}
-		if used, ok := list(s.Node.CPU, s.Node.Memory); ok {
-			out = append(out, &metricsv1beta1.NodeMetrics{ObjectMeta: about(node), Timestamp: s.Node.CPU.Time,
-				Window: metav1.Duration{Duration: fresh}, Usage: used})
+		if used, ok := resourceList(s.Node.CPU, s.Node.Memory); ok {
+			out = append(out, &metricsv1beta1.NodeMetrics{ObjectMeta: metricsMeta(node), Timestamp: s.Node.CPU.Time,
+				Window: metav1.Duration{Duration: cacheTTL}, Usage: used})
 		}
 	}
 	return out
 }
 
-// Pods returns what pods take, as PodMetrics.
+// Pods returns the resource usage of pods as PodMetrics.
 func (g *Gatherer) Pods(ctx context.Context, v fsm.View, namespace, name string) []fsm.Value {
-	wanted := listed(v, namespace, name)
+	selected := selectPods(v, namespace, name)
 	places := map[string]bool{}
 	var ask []*corev1.Node
-	for _, pod := range wanted {
+	for _, pod := range selected {
 		if o, ok := v.Get(fsm.Key{Resource: nodes, Name: pod.Spec.NodeName}); ok && !places[pod.Spec.NodeName] {
 			places[pod.Spec.NodeName] = true
 			ask = append(ask, o.Value.(*corev1.Node))
 		}
 	}
 	g.Refresh(ctx, ask)
-	said := map[string]map[string]*nodestats.Pod{} // by node and UID
+	stats := map[string]map[string]*nodestats.Pod{} // by node and UID
 	for node := range places {
-		said[node] = byUID(g.said(node))
+		stats[node] = byUID(g.lastSummary(node))
 	}
 	var out []fsm.Value
-	for _, pod := range wanted {
-		if m := measured(pod, said[pod.Spec.NodeName][string(pod.UID)]); m != nil {
+	for _, pod := range selected {
+		if m := measured(pod, stats[pod.Spec.NodeName][string(pod.UID)]); m != nil {
 			out = append(out, m)
 		}
 	}
 	return out
 }
 
-// Known returns what is known of a pod without asking anybody, or nil.
+// Known returns the cached usage of a pod, or nil. It makes no request.
 func (g *Gatherer) Known(pod *corev1.Pod) *metricsv1beta1.PodMetrics {
-	s := g.said(pod.Spec.NodeName)
+	s := g.lastSummary(pod.Spec.NodeName)
 	if s == nil {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (g *Gatherer) Known(pod *corev1.Pod) *metricsv1beta1.PodMetrics {
 	return nil
 }
 
-func listed(v fsm.View, namespace, name string) []*corev1.Pod {
+func selectPods(v fsm.View, namespace, name string) []*corev1.Pod {
 	if name != "" {
 		if o, ok := v.Get(fsm.Key{Resource: pods, Namespace: namespace, Name: name}); ok {
 			return []*corev1.Pod{o.Value.(*corev1.Pod)}
@@ -114,14 +114,14 @@ func byUID(s *nodestats.Summary) map[string]*nodestats.Pod {
 	return found
 }
 
-// measured is nil for a pod that was not measured, or of which a container was not.
+// measured converts a pod's statistics. It returns nil unless the pod and all its containers were measured.
 func measured(pod *corev1.Pod, s *nodestats.Pod) *metricsv1beta1.PodMetrics {
 	if s == nil || len(s.Containers) == 0 {
 		return nil
 	}
-	m := &metricsv1beta1.PodMetrics{ObjectMeta: about(pod), Window: metav1.Duration{Duration: fresh}}
+	m := &metricsv1beta1.PodMetrics{ObjectMeta: metricsMeta(pod), Window: metav1.Duration{Duration: cacheTTL}}
 	for _, c := range s.Containers {
-		used, ok := list(c.CPU, c.Memory)
+		used, ok := resourceList(c.CPU, c.Memory)
 		if !ok {
 			return nil
 		}
@@ -131,13 +131,13 @@ func measured(pod *corev1.Pod, s *nodestats.Pod) *metricsv1beta1.PodMetrics {
 	return m
 }
 
-// about is the metadata of a measurement: whose it is, and when it was asked for.
-func about(obj metav1.Object) metav1.ObjectMeta {
+// metricsMeta returns the metadata for the metrics of obj. The creation time is the time of the request.
+func metricsMeta(obj metav1.Object) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Name: obj.GetName(), Namespace: obj.GetNamespace(), Labels: obj.GetLabels(),
 		CreationTimestamp: metav1.NewTime(time.Now().Truncate(time.Second))}
 }
 
-func list(c *nodestats.CPU, m *nodestats.Memory) (corev1.ResourceList, bool) {
+func resourceList(c *nodestats.CPU, m *nodestats.Memory) (corev1.ResourceList, bool) {
 	if c == nil || c.UsageNanoCores == nil || m == nil || m.WorkingSetBytes == nil {
 		return nil, false
 	}

@@ -12,10 +12,10 @@ import (
 // Visit asks the nodes for their whole summaries, which include disks. It calls visit concurrently with each answer.
 func (g *Gatherer) Visit(ctx context.Context, nodes []*corev1.Node, visit func(node string, s *nodestats.Summary)) {
 	var group errgroup.Group
-	group.SetLimit(atOnce)
+	group.SetLimit(maxConcurrent)
 	for _, node := range nodes {
 		group.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 			defer cancel()
 			s, err := g.fetch(ctx, node, "")
 			if err == nil {
@@ -25,6 +25,6 @@ func (g *Gatherer) Visit(ctx context.Context, nodes []*corev1.Node, visit func(n
 		})
 	}
 	if err := group.Wait(); err != nil {
-		g.log.Debug("a node does not report its use", "error", err)
+		g.log.Debug("cannot get the resource usage of a node", "error", err)
 	}
 }

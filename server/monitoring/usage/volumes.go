@@ -12,11 +12,11 @@ import (
 
 // Volumes asks the nodes for the file systems of their mounted claims, and returns them by node. The answers are not cached.
 func (g *Gatherer) Volumes(ctx context.Context, nodes []*corev1.Node) map[string]map[nodestats.ClaimRef]nodestats.FS {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var group errgroup.Group
-	group.SetLimit(atOnce)
+	group.SetLimit(maxConcurrent)
 	all := map[string]map[nodestats.ClaimRef]nodestats.FS{}
 	for _, node := range nodes {
 		group.Go(func() error {
@@ -31,7 +31,7 @@ func (g *Gatherer) Volumes(ctx context.Context, nodes []*corev1.Node) map[string
 		})
 	}
 	if err := group.Wait(); err != nil {
-		g.log.Debug("a node does not report the use of its volumes", "error", err)
+		g.log.Debug("cannot get the volume usage of a node", "error", err)
 	}
 	return all
 }

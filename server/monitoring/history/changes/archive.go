@@ -22,27 +22,42 @@ import (
 // archive moves the journal's records to the disk. It is the only writer of the files, and belongs to one goroutine.
 type archive struct {
 	*journal
-	folder
+	directory
 	keys *encryption.Holder
 	view func() fsm.View
 	log  *slog.Logger
 
 	lastNumber  uint64
-	progressKey string // is empty until this process has saved the progress
-	failing     bool
+	progressKey string // the ID of the key that encrypts progressFile; empty until this process has saved that file
+	failing     bool   // whether the last operation on the disk failed
 }
 
-// run flushes until ctx ends, and then once more. ring opens the existing files.
+// run flushes periodically until ctx is canceled, and then once more. ring decrypts the existing files.
 func (a *archive) run(ctx context.Context, ring encryption.Ring) {
 	a.load(ring)
 	close(a.loaded)
-	for sleep.OrWake(ctx, flushEvery, a.filling) {
-		a.report(cmp.Or(a.flush(), a.tidy(func() bool { return ctx.Err() != nil || len(a.filling) > 0 })))
+
+	flushIsDue := func() bool { return ctx.Err() != nil || len(a.filling) > 0 }
+	for sleep.OrWake(ctx, flushInterval, a.filling) {
+		a.report(a.flushAndTidy(flushIsDue))
 	}
-	a.report(cmp.Or(a.flush(), a.tidy(func() bool { return false })))
+	a.report(a.flushAndTidy(func() bool { return false }))
+
 	p := a.position()
-	p.Stopped, p.Bytes = true, a.size()
+	p.Stopped = true
+	p.Bytes = a.size()
 	a.report(a.save(a.keys.Ring(), p))
+}
+
+// flushAndTidy returns the first error. It tidies even if the flush failed, because removing expired files may free the
+// space that the flush lacked.
+func (a *archive) flushAndTidy(shouldYield func() bool) error {
+	flushErr := a.flush()
+	tidyErr := a.tidy(shouldYield)
+	if flushErr != nil {
+		return flushErr
+	}
+	return tidyErr
 }
 
 func (a *archive) size() (bytes int) {
@@ -55,7 +70,7 @@ func (a *archive) size() (bytes int) {
 // report logs the first of a series of failures.
 func (a *archive) report(err error) {
 	if err != nil && !a.failing {
-		a.log.Warn("the history of changes cannot be written, and gets a gap; check the disk", "error", err)
+		a.log.Warn("cannot write the history of changes, so it will have a gap; check the disk", "error", err)
 	}
 	a.failing = err != nil
 }
@@ -70,22 +85,27 @@ func (a *archive) load(ring encryption.Ring) {
 	var damage error
 	for _, e := range entries { // progressFile is first
 		if number, err := strconv.ParseUint(e.Name(), 10, 63); err == nil {
-			a.lastNumber, damage = max(a.lastNumber, number), cmp.Or(damage, a.loadFile(ring, number))
+			a.lastNumber = max(a.lastNumber, number)
+			// A damaged file must not keep the others from loading, so only remember the first error.
+			loadErr := a.loadFile(ring, number)
+			if damage == nil {
+				damage = loadErr
+			}
 		} else if strings.HasSuffix(e.Name(), datadir.HalfSuffix) {
 			a.report(os.Remove(filepath.Join(a.dir, e.Name())))
 		}
 	}
 	if p := a.progress; damage == nil && p.Stopped && a.size() < p.Bytes {
-		damage = errors.New("a file is missing or cut short")
+		damage = errors.New("a file is missing or truncated")
 		a.addGap(gap{From: p.Begins, Until: p.Seen, Reason: reasonDamage})
 	}
 	if damage != nil {
-		a.log.Warn("a part of the history of changes is unreadable, and is dropped", "folder", a.dir, "error", damage)
+		a.log.Warn("dropping an unreadable part of the history of changes", "dir", a.dir, "error", damage)
 	}
 	a.resume()
 }
 
-// resume makes the progress fit the segments.
+// resume reconciles the progress with the segments, and records a gap if the server crashed.
 func (a *archive) resume() {
 	p := &a.progress
 	p.Begins = cmp.Or(p.Begins, time.Now())
@@ -94,28 +114,39 @@ func (a *archive) resume() {
 		p.Begins = earlier(p.Begins, s.oldest)
 		p.Revision = max(p.Revision, s.last)
 	}
-	if p.Revision > 0 && !p.Stopped { // a power cut may have taken the last flush too
-		a.addGap(gap{From: later(p.Begins, p.Seen.Add(-flushEvery)), Until: time.Now(), Reason: reasonCrash})
+	if p.Revision > 0 && !p.Stopped { // a power failure may have lost the last flush too
+		a.addGap(gap{From: later(p.Begins, p.Seen.Add(-flushInterval)), Until: time.Now(), Reason: reasonCrash})
 	}
 }
 
-// loadFile keeps the readable part of a file.
+// loadFile indexes a file, and returns the first error. If the file is damaged, it keeps the readable part and records a gap
+// for the rest.
 func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
+	// Decode the first frame even if reading failed, because the damage may be further on.
 	c, err := a.read(ring, number, time.Time{})
 	if number == progressFile {
-		return cmp.Or(err, json.Unmarshal(c.head, &a.progress))
+		decodeErr := json.Unmarshal(c.head, &a.progress)
+		if err != nil {
+			return err
+		}
+		return decodeErr
 	}
+
 	s := &segment{number: number, size: c.size, ring: ring}
 	if c.key != ring.Primary() {
 		s.ring = ring.Only(c.key)
 	}
-	err = cmp.Or(err, json.Unmarshal(c.head, &s.stream))
+	decodeErr := json.Unmarshal(c.head, &s.stream)
+	if err == nil {
+		err = decodeErr
+	}
+	if err == nil && len(c.lines) == 0 {
+		err = errTorn
+	}
+
 	s.index(string(c.lines))
 	if s.Class == failures {
 		a.faults.replay(s.stream, string(c.lines))
-	}
-	if len(c.lines) == 0 {
-		err = cmp.Or(err, errTorn)
 	}
 	a.segments = append(a.segments, s)
 	if err != nil {
@@ -142,34 +173,46 @@ func (a *archive) flush() error {
 	if !dirty && a.progressKey == ring.Primary() {
 		return nil
 	}
-	unprepared := a.prepare()
-	failure := unprepared
+
+	// Go through all streams even after an error, because each one that loses lines needs a gap.
+	prepareErr := a.prepare()
+	firstErr := prepareErr
 	for s, b := range a.writing {
 		lines := b.lines
-		err := unprepared
+		err := prepareErr
 		for len(lines) > 0 && err == nil {
 			lines, err = a.write(ring, s, lines)
 		}
-		failure = cmp.Or(failure, err)
+		if firstErr == nil {
+			firstErr = err
+		}
 		if len(lines) > 0 {
 			a.addGap(gapOf(s, lines, reasonDisk))
 		}
 	}
+
+	// Save the progress even if lines were lost, so that their gaps survive a restart.
 	p.Gaps = a.position().Gaps
 	p.Stopped = false
-	return cmp.Or(failure, a.save(ring, p))
+	saveErr := a.save(ring, p)
+	if firstErr != nil {
+		return firstErr
+	}
+	return saveErr
 }
 
+// save replaces progressFile.
 func (a *archive) save(ring encryption.Ring, p progress) error {
 	a.progressKey = ""
 	data, err := a.firstFrame(ring, progressFile, p)
-	if err == nil {
-		err = datadir.Put(a.path(progressFile), data)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		a.progressKey = ring.Primary()
+	if err := datadir.Put(a.path(progressFile), data); err != nil {
+		return err
 	}
-	return err
+	a.progressKey = ring.Primary()
+	return nil
 }
 
 // write appends the lines that fit into one file, and returns the others.
@@ -191,8 +234,9 @@ func (a *archive) write(ring encryption.Ring, to stream, lines []string) (rest [
 		a.publish(&after)
 		return lines[n:], a.evict()
 	case before.size == 0:
-		_ = os.Remove(a.path(before.number)) // the next start drops a torn file too
+		_ = os.Remove(a.path(before.number)) // if this fails, the next start drops the torn file
 	default:
+		// Undo the partial append. If that fails too, the file may end in a torn frame, so never append to it again.
 		before.closed = os.Truncate(a.path(before.number), int64(before.size)) != nil
 		if before.closed {
 			before.size = after.size

@@ -11,13 +11,14 @@ import (
 
 type managerEntry = metav1.ManagedFieldsEntry
 
-// writer returns the entry of the field manager that made a write. It returns the zero entry if the entries do not tell.
+// writer returns the entry of the field manager that made a write. It returns the zero entry if that cannot be determined.
 // An update that only removes fields leaves no trace of its manager.
 func writer(before, after []managerEntry, t historyapi.Type) managerEntry {
 	for _, e := range after {
 		i := slices.IndexFunc(before, func(old managerEntry) bool {
 			return old.Manager == e.Manager && old.Operation == e.Operation && old.Subresource == e.Subresource && old.APIVersion == e.APIVersion
 		})
+		// The writer's entry is new, has a new time, or has gained fields.
 		if i < 0 || !before[i].Time.Equal(e.Time) || before[i].FieldsV1.Size() < e.FieldsV1.Size() {
 			return e
 		}
@@ -28,7 +29,8 @@ func writer(before, after []managerEntry, t historyapi.Type) managerEntry {
 	return repeatedWriter(after, t)
 }
 
-// repeatedWriter finds a manager that has changed only its own fields, within the second of its last write or through the scale.
+// repeatedWriter guesses the manager of a write that left the entries unchanged. That happens when a manager changes only
+// its own fields, either within the same second as its last write or through the scale subresource.
 func repeatedWriter(entries []managerEntry, t historyapi.Type) (newest managerEntry) {
 	for _, e := range entries {
 		switch {

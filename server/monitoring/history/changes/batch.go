@@ -20,9 +20,9 @@ type batch struct {
 	now  time.Time
 	// late says that the events may be older than maxDelay.
 	late bool
-	// ended has the deletions of namespaces by name, in their order.
-	ended map[string][]*fsm.Object
-	// skipped has the reasons of the batch's gaps.
+	// deletedNamespaces holds the namespaces that this batch deletes, by name and in order.
+	deletedNamespaces map[string][]*fsm.Object
+	// skipped holds the reason for each gap in this batch.
 	skipped map[stream]string
 }
 
@@ -36,12 +36,12 @@ func (b *batch) record() {
 			b.skipped[stream{}] = reasonAbsent
 		}
 	}
-	b.ended = map[string][]*fsm.Object{}
+	b.deletedNamespaces = map[string][]*fsm.Object{}
 	for _, e := range all {
 		switch o := e.Object; {
 		case e.Type != fsm.Deleted:
 		case o.Resource == namespaces:
-			b.ended[o.Name] = append(b.ended[o.Name], o)
+			b.deletedNamespaces[o.Name] = append(b.deletedNamespaces[o.Name], o)
 		case o.Resource == pods:
 			b.departed.add(o.Value.GetUID(), b.appOf(o))
 		}
@@ -89,7 +89,7 @@ func (b *batch) streamOf(o *fsm.Object, class typeSet) stream {
 	if o.Resource == namespaces {
 		return stream{o.Name, string(o.Value.GetUID()), class}
 	}
-	for _, namespace := range b.ended[o.Namespace] {
+	for _, namespace := range b.deletedNamespaces[o.Namespace] {
 		if namespace.Revision > o.Revision {
 			return b.streamOf(namespace, class)
 		}
@@ -105,7 +105,7 @@ func (b *batch) appOf(o *fsm.Object) string {
 	return apps.ID(apps.Of(b.view, o))
 }
 
-// affords takes a cost from the budget, or notes a gap.
+// affords charges cost to the budget. If the budget is used up, it records a gap and returns false.
 func (b *batch) affords(s stream, cost time.Duration) bool {
 	ok := b.budget.take(s, cost)
 	if !ok {
@@ -123,7 +123,11 @@ func (b *batch) emit(o *fsm.Object, r record) {
 }
 
 func (b *batch) identify(r *record, o *fsm.Object) {
-	r.revision, r.Resource, r.Namespace, r.Name, r.App = o.Revision, kinds.PublicName(o.Resource), o.Namespace, o.Name, b.appOf(o)
+	r.revision = o.Revision
+	r.Resource = kinds.PublicName(o.Resource)
+	r.Namespace = o.Namespace
+	r.Name = o.Name
+	r.App = b.appOf(o)
 	r.Kind = strings.ToLower(o.Value.GetObjectKind().GroupVersionKind().Kind)
 	switch v := o.Value.(type) {
 	case *corev1.Pod:
@@ -133,8 +137,9 @@ func (b *batch) identify(r *record, o *fsm.Object) {
 	}
 }
 
-// add dates a record by the clock. A late record keeps its object's time if that is plausible, and otherwise leaves a gap.
-// A late change of health is then recorded at the end of the gap.
+// add timestamps a record with the current time and adds it to the journal. In a late batch the record keeps its object's
+// own time if that is plausible. Otherwise the record is dropped and leaves a gap, except that a change of health is
+// recorded at the end of the gap.
 func (b *batch) add(s stream, r *record) {
 	if !b.late {
 		r.Time = time.Now()

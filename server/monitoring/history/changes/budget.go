@@ -25,7 +25,8 @@ func (b *budget) renew(now time.Time) {
 	}
 }
 
-// take reports whether the stream may spend the cost. The last cost may overdraw the budget, so a large object gets its diff too.
+// take reports whether the stream may spend the cost. The last cost may overdraw the budget, so that even a large object
+// gets its diff.
 func (b *budget) take(s stream, cost time.Duration) bool {
 	if b.spent[s] >= b.left {
 		return false

@@ -3,8 +3,8 @@
 //	the store's events -> recorder (in batches) -> journal (memory) -> archive (once a minute) -> encrypted files
 //
 // A stream is one class of types in one namespace. Each stream has its own files of at most 64 KiB, called segments.
-// So the largest stream loses its oldest file without a compaction, and a query reads only its namespace.
-// The memory holds a small description of each segment, and no record that is on disk.
+// That way, making room only takes deleting the oldest file of the largest stream, and a query reads only its namespace.
+// Only a small description of each segment stays in memory. The records on disk do not.
 //
 // Invariants:
 //
@@ -12,8 +12,8 @@
 //   - No revision is recorded twice. A record has the time at which a current server saw it, or the time that its object states.
 //   - A change that is skipped, evicted or damaged lies within a gap, which queries report.
 //   - No record holds a value of a Secret, or names a protected object.
-//   - The history never blocks the drop of a key. A segment keeps its key in memory until it is encrypted again.
+//   - The history never keeps a key from being dropped. A segment keeps its key in memory until it is encrypted again.
 //
 // Concurrency: Run is called once. It has one goroutine for the recorder and one for the archive, and abandons the archive
-// if the disk hangs at the end. Any goroutine may call Serve.
+// if the disk hangs during shutdown. Any goroutine may call Serve.
 package changes

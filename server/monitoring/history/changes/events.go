@@ -37,7 +37,10 @@ func (b *batch) reported(e fsm.Event) {
 		return
 	}
 	r := eventRecord(event)
-	r.revision, r.Resource, r.Namespace, r.Name = e.Object.Revision, kinds.PublicName(key.Resource), key.Namespace, key.Name
+	r.revision = e.Object.Revision
+	r.Resource = kinds.PublicName(key.Resource)
+	r.Namespace = key.Namespace
+	r.Name = key.Name
 	if o, exists := b.view.Get(key); exists {
 		r.App = b.appOf(o)
 	} else if key.Resource == pods {
@@ -75,11 +78,14 @@ func occurrence(e *corev1.Event) (count uint32, at time.Time) {
 	return uint32(max(0, e.Count)), cmp.Or(e.LastTimestamp.Time, e.EventTime.Time, e.CreationTimestamp.Time)
 }
 
-// isNews thins out the repetitions of an Event: to each doubling of its count, and one in each hour.
+// isNews reports whether a repeated Event is worth recording: its message changed, its count reached the next power of two,
+// or a new hour has begun.
 func isNews(old, e *corev1.Event) bool {
 	oldCount, oldTime := occurrence(old)
 	count, at := occurrence(e)
-	return old.Message != e.Message || bits.Len32(oldCount) != bits.Len32(count) || !oldTime.Truncate(time.Hour).Equal(at.Truncate(time.Hour))
+	doubled := bits.Len32(oldCount) != bits.Len32(count)
+	newHour := !oldTime.Truncate(time.Hour).Equal(at.Truncate(time.Hour))
+	return old.Message != e.Message || doubled || newHour
 }
 
 // departed remembers the apps of the pods that were deleted last, because a pod's last Events may arrive after its deletion.
@@ -88,7 +94,8 @@ type departed struct{ newer, older map[types.UID]string }
 func (d *departed) add(pod types.UID, app string) {
 	const generation = 256
 	if d.newer == nil || len(d.newer) >= generation {
-		d.newer, d.older = map[types.UID]string{}, d.newer
+		d.older = d.newer
+		d.newer = map[types.UID]string{}
 	}
 	d.newer[pod] = app
 }

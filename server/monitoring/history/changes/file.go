@@ -27,56 +27,56 @@ const (
 	// progressFile is the number of the only file that is not a segment.
 	progressFile = 0
 	maxFileBytes = 2 * segmentBytes
-	// minFree is the room on the disk that the history leaves to Raft.
+	// minFree is the free disk space that the history leaves for Raft.
 	minFree = 64 << 20
 )
 
-var errTorn = errors.New("the file ends within a frame")
+var errTorn = errors.New("the file ends in the middle of a frame")
 
-// folder reads and writes the numbered files.
-type folder struct{ dir, cluster string }
+// directory reads and writes the numbered files.
+type directory struct{ dir, cluster string }
 
-func (f folder) path(number uint64) string {
-	return filepath.Join(f.dir, strconv.FormatUint(number, 10))
+func (d directory) path(number uint64) string {
+	return filepath.Join(d.dir, strconv.FormatUint(number, 10))
 }
 
 // context binds a frame to its cluster, file and header.
-func (f folder) context(number uint64, header []byte) []byte {
-	return fmt.Appendf(nil, "changes %s %d %s", f.cluster, number, header)
+func (d directory) context(number uint64, header []byte) []byte {
+	return fmt.Appendf(nil, "changes %s %d %s", d.cluster, number, header)
 }
 
 // frame appends a frame to data.
-func (f folder) frame(data []byte, ring encryption.Ring, number uint64, newest time.Time, content []byte) ([]byte, error) {
+func (d directory) frame(data []byte, ring encryption.Ring, number uint64, newest time.Time, content []byte) ([]byte, error) {
 	header := binary.BigEndian.AppendUint32([]byte{formatVersion}, uint32(len(content)+encryption.Overhead))
 	header = binary.BigEndian.AppendUint64(header, uint64(newest.UnixMicro()))
-	sealed, err := ring.Seal(content, f.context(number, header))
+	sealed, err := ring.Seal(content, d.context(number, header))
 	return append(append(data, header...), sealed...), err
 }
 
 // firstFrame returns the beginning of a file.
-func (f folder) firstFrame(ring encryption.Ring, number uint64, head any) ([]byte, error) {
+func (d directory) firstFrame(ring encryption.Ring, number uint64, head any) ([]byte, error) {
 	content, err := json.Marshal(head)
 	if err != nil {
 		return nil, err
 	}
-	return f.frame(nil, ring, number, time.Time{}, content)
+	return d.frame(nil, ring, number, time.Time{}, content)
 }
 
 // extend indexes the lines in s, and returns the bytes that its file grows by.
-func (f folder) extend(s *segment, lines string) (data []byte, err error) {
+func (d directory) extend(s *segment, lines string) (data []byte, err error) {
 	if s.size == 0 {
-		if data, err = f.firstFrame(s.ring, s.number, s.stream); err != nil {
+		if data, err = d.firstFrame(s.ring, s.number, s.stream); err != nil {
 			return nil, err
 		}
 	}
 	s.index(lines)
-	data, err = f.frame(data, s.ring, s.number, s.newest, []byte(lines))
+	data, err = d.frame(data, s.ring, s.number, s.newest, []byte(lines))
 	s.size += len(data)
 	return data, err
 }
 
-func (f folder) append(number uint64, data []byte) error {
-	file, err := os.OpenFile(f.path(number), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+func (d directory) append(number uint64, data []byte) error {
+	file, err := os.OpenFile(d.path(number), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
@@ -91,18 +91,21 @@ type contents struct {
 	key         string
 }
 
-// read skips the frames before since. With an error it returns the frames before the damage.
-func (f folder) read(ring encryption.Ring, number uint64, since time.Time) (c contents, err error) {
-	data, err := f.bytes(number)
-	for c.size = len(data); err == nil && len(data) > 0; {
+// read decrypts a file, skipping the frames that are older than since. If the file is damaged, it returns the error together
+// with the frames before the damage.
+func (d directory) read(ring encryption.Ring, number uint64, since time.Time) (c contents, err error) {
+	data, err := d.bytes(number)
+	c.size = len(data)
+	for err == nil && len(data) > 0 {
 		var header, sealed, content []byte
 		if header, sealed, data, err = cutFrame(data); err != nil {
 			break
 		}
-		if int64(binary.BigEndian.Uint64(header[5:])) < since.UnixMicro() && c.head != nil {
+		newest := int64(binary.BigEndian.Uint64(header[5:]))
+		if newest < since.UnixMicro() && c.head != nil {
 			continue
 		}
-		content, err = ring.Open(sealed, f.context(number, header))
+		content, err = ring.Open(sealed, d.context(number, header))
 		if c.head == nil {
 			c.head = content
 			c.key, _ = encryption.KeyID(sealed) // Open reports the same error
@@ -113,8 +116,8 @@ func (f folder) read(ring encryption.Ring, number uint64, since time.Time) (c co
 	return c, err
 }
 
-func (f folder) bytes(number uint64) ([]byte, error) {
-	file, err := os.Open(f.path(number))
+func (d directory) bytes(number uint64) ([]byte, error) {
+	file, err := os.Open(d.path(number))
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +133,7 @@ func (f folder) bytes(number uint64) ([]byte, error) {
 
 func cutFrame(data []byte) (header, sealed, rest []byte, err error) {
 	if data[0] != formatVersion {
-		return nil, nil, nil, fmt.Errorf("a frame has the version %d, and this build reads %d", data[0], formatVersion)
+		return nil, nil, nil, fmt.Errorf("unsupported frame version %d; this build reads version %d", data[0], formatVersion)
 	}
 	if len(data) < frameHeader {
 		return nil, nil, nil, errTorn
@@ -142,13 +145,13 @@ func cutFrame(data []byte) (header, sealed, rest []byte, err error) {
 	return data[:frameHeader], data[frameHeader:end], data[end:], nil
 }
 
-// prepare makes the folder. It fails if the disk is nearly full.
-func (f folder) prepare() error {
-	if err := os.MkdirAll(f.dir, 0o700); err != nil {
+// prepare creates the directory. It fails if the disk is nearly full.
+func (d directory) prepare() error {
+	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return err
 	}
-	if free, size, err := datadir.Space(f.dir); err == nil && size > 0 && free < minFree {
-		return fmt.Errorf("the disk of %s has less than %d MiB free", f.dir, minFree>>20)
+	if free, size, err := datadir.Space(d.dir); err == nil && size > 0 && free < minFree {
+		return fmt.Errorf("the disk of %s has less than %d MiB free", d.dir, minFree>>20)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 
 const maxGaps = 200
 
-// The reasons of gaps.
+// The reasons for gaps. They are stored in progressFile and compared after a restart, so their text must not change.
 const (
 	reasonAbsent   = "this server was stopped or cut off"
 	reasonCrash    = "this server stopped without saving its history"
@@ -32,8 +32,10 @@ type gap struct {
 // withGap adds g, or extends a gap that g continues. A full list merges its two oldest gaps.
 func withGap(gaps []gap, g gap) []gap {
 	for i, old := range slices.Backward(gaps) {
-		if old.stream == g.stream && old.Reason == g.Reason && (g.Reason == reasonEvicted || g.From.Sub(old.Until) <= flushEvery) {
-			gaps[i].From, gaps[i].Until = earlier(old.From, g.From), later(old.Until, g.Until)
+		continues := g.Reason == reasonEvicted || g.From.Sub(old.Until) <= flushInterval
+		if old.stream == g.stream && old.Reason == g.Reason && continues {
+			gaps[i].From = earlier(old.From, g.From)
+			gaps[i].Until = later(old.Until, g.Until)
 			return gaps
 		}
 	}
@@ -45,7 +47,7 @@ func withGap(gaps []gap, g gap) []gap {
 	return append(gaps, g)
 }
 
-// gapOf covers lines that are lost.
+// gapOf returns the gap that losing these lines leaves.
 func gapOf(s stream, lines []string, reason string) gap {
 	var lost segment
 	for _, line := range lines {

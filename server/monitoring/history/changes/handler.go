@@ -16,10 +16,11 @@ import (
 // queryTimeout bounds a search, and then the wait for the client.
 const queryTimeout = 20 * time.Second
 
-// queryLimits bound the queries of one server. A share is that of one user.
+// queryLimits limit the concurrent queries on one server. The shares apply to each user.
 var queryLimits = fairness.Limits{Seats: 4, Share: 2, Queue: 256, QueueShare: 64, Wait: 15 * time.Second}
 
-// Serve answers the request of an authenticated user. It needs no leader. Each of its 403 and 404 says "the history".
+// Serve handles the request of an authenticated user. It works without a leader. Every 403 and 404 must contain the words
+// "the history", because that is how holt history tells them from the errors of a server without this route.
 func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
 	q, err := parseQuery(r.URL.RawQuery, h.cfg.Kinds)
 	s := &search{query: q, may: rights.Of(r.Context(), h.cfg.Authz, user), named: q.object()}
@@ -29,14 +30,14 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	case err != nil:
 		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
 	case s.named.Name != "" && !s.may("get", s.named) && !s.mayList(s.named.Resource, stream{Namespace: s.named.Namespace}):
-		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("the history of %s needs the right to get it, which the user %q lacks", s.named, user.Name))
+		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("user %q cannot read the history of %s without permission to get that object", user.Name, s.named))
 	default:
 		h.answer(w, r, user, s)
 	}
 }
 
 func (h *History) answer(w http.ResponseWriter, r *http.Request, user auth.User, s *search) {
-	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other queries of the history are under way: try again in a moment")
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many history queries are in progress: try again in a moment")
 	if !ok {
 		return
 	}

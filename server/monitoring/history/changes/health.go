@@ -17,10 +17,11 @@ import (
 
 const (
 	maxFaults = 2000
-	// A check of all apps is followed by a pause, which grows with the cluster and with the duration of the check.
-	minCheckPause       = 500 * time.Millisecond
-	checkPausePerObject = 100 * time.Microsecond
-	checkPauseFactor    = 10
+	// After checking all apps, the recorder waits before it checks again. The delay grows with the size of the cluster and
+	// with the duration of the check.
+	minCheckDelay       = 500 * time.Millisecond
+	checkDelayPerObject = 100 * time.Microsecond
+	checkDelayFactor    = 10
 )
 
 // faults has the apps and nodes whose last record is Unhealthy.
@@ -55,7 +56,7 @@ func (f faults) replay(s stream, lines string) {
 	}
 }
 
-// checkHealth compares all apps and nodes with their last records. So the health is right again after a gap.
+// checkHealth compares the health of all apps and nodes with their last records, which also corrects it after a gap.
 func (b *batch) checkHealth() {
 	began := time.Now()
 	b.checkDue = time.Time{}
@@ -72,7 +73,7 @@ func (b *batch) checkHealth() {
 			}
 		}
 	}
-	b.checkAllowed = began.Add(max(minCheckPause, checkPausePerObject*time.Duration(b.view.Len()), checkPauseFactor*time.Since(began)))
+	b.checkAllowed = began.Add(max(minCheckDelay, checkDelayPerObject*time.Duration(b.view.Len()), checkDelayFactor*time.Since(began)))
 }
 
 // appHealth leaves an app's record alone while it is progressing, because the app may still fail.
@@ -80,7 +81,7 @@ func (b *batch) appHealth(o *fsm.Object) {
 	status := apps.StatusOf(b.view, o, b.now)
 	b.checkDue = apps.Earlier(b.checkDue, status.Recheck)
 	severity := map[apps.Health]historyapi.Severity{apps.Degraded: historyapi.Warning, apps.Down: historyapi.Error}[status.Health]
-	if status.Health == apps.Progressing || !b.turns(o, severity) {
+	if status.Health == apps.Progressing || !b.healthChanged(o, severity) {
 		return
 	}
 	r := b.healthRecord(o, severity, string(status.Health))
@@ -112,15 +113,15 @@ func (b *batch) nodeHealth(o *fsm.Object) {
 		severity = historyapi.Warning
 		summary = "not ready: " + ready.Message
 	}
-	if b.turns(o, severity) {
+	if b.healthChanged(o, severity) {
 		r := b.healthRecord(o, severity, summary)
 		r.Time = ready.LastTransitionTime.Time
 		b.add(b.streamOf(o, failures), &r)
 	}
 }
 
-// turns reports whether the severity differs from the object's last record, and can be recorded now.
-func (b *batch) turns(o *fsm.Object, severity historyapi.Severity) bool {
+// healthChanged reports whether the severity differs from the object's last record, and can be recorded now.
+func (b *batch) healthChanged(o *fsm.Object, severity historyapi.Severity) bool {
 	s := b.streamOf(o, failures)
 	key := subjectOf(s, &record{Change: historyapi.Change{App: apps.ID(o.Key), Name: o.Name}})
 	if b.journal.faults[key] == severity {
@@ -129,7 +130,8 @@ func (b *batch) turns(o *fsm.Object, severity historyapi.Severity) bool {
 	if b.journal.faults.hasRoom(key) && b.budget.take(s, recordCost) {
 		return true
 	}
-	b.skipped[s], b.checkDue = reasonStorm, apps.Earlier(b.checkDue, b.budget.ends)
+	b.skipped[s] = reasonStorm
+	b.checkDue = apps.Earlier(b.checkDue, b.budget.ends)
 	return false
 }
 
@@ -142,7 +144,7 @@ func (b *batch) healthRecord(o *fsm.Object, severity historyapi.Severity, summar
 	return r
 }
 
-// closeIfGone ends the fault of a machine or an app that no longer exists.
+// closeIfGone records the end of a fault if its machine or app has been deleted.
 func (b *batch) closeIfGone(of subject) {
 	key := fsm.Key{Resource: nodes, Name: of.node}
 	kind := "node"
@@ -152,7 +154,9 @@ func (b *batch) closeIfGone(of subject) {
 	}
 	uid, _ := namespaceUID(b.view, key.Namespace)
 	_, isServer := b.servers[of.node]
-	if o, exists := b.view.Get(key); isServer || exists && uid == of.uid && b.appOf(o) == of.app {
+	o, exists := b.view.Get(key)
+	sameObject := exists && uid == of.uid && b.appOf(o) == of.app
+	if isServer || sameObject {
 		return
 	}
 	b.add(stream{key.Namespace, of.uid, failures}, &record{revision: b.view.Revision(), part: of.app + of.node,

@@ -16,13 +16,13 @@ import (
 // stopTimeout bounds how long a stopping server waits for the disk.
 const stopTimeout = 2 * time.Second
 
-// Cluster tells whether this server's state is current.
+// Cluster reports whether this server's state is current.
 type Cluster interface {
 	Linearize(ctx context.Context) error
 	Leader() (name, address string, self bool)
 }
 
-// Config is what a History works with.
+// Config configures a History.
 type Config struct {
 	// Dir belongs to the History. Off removes it, and records nothing.
 	Dir       string
@@ -32,7 +32,7 @@ type Config struct {
 	Kinds     *kinds.Registry
 	Store     *fsm.Store
 	Cluster   Cluster
-	// Servers tells which members of Raft answer in gossip.
+	// Servers returns the members of Raft, and whether gossip considers each one alive.
 	Servers func() map[string]bool
 	Authz   auth.Rules
 	Log     *slog.Logger
@@ -43,16 +43,23 @@ type History struct {
 	cfg       Config
 	firstRing encryption.Ring
 	journal   *journal
-	folder    folder
+	directory directory
 	gate      *fairness.Gate
 }
 
-// New must be called before the key ring follows the cluster, because the files may need a key that was dropped meanwhile.
+// New returns a History. Call it before the key ring catches up with the cluster, because the files may be encrypted with
+// a key that the cluster dropped while this server was down.
 func New(c Config) *History {
-	return &History{c, c.Keys.Ring(), newJournal(), folder{c.Dir, c.ClusterID}, fairness.New(queryLimits)}
+	return &History{
+		cfg:       c,
+		firstRing: c.Keys.Ring(),
+		journal:   newJournal(),
+		directory: directory{dir: c.Dir, cluster: c.ClusterID},
+		gate:      fairness.New(queryLimits),
+	}
 }
 
-// Run records until ctx ends, and then saves the newest changes.
+// Run records until ctx is canceled, and then saves the newest changes.
 func (h *History) Run(ctx context.Context) {
 	if h.cfg.Off {
 		if err := os.RemoveAll(h.cfg.Dir); err != nil {
@@ -64,7 +71,7 @@ func (h *History) Run(ctx context.Context) {
 	saved := make(chan struct{})
 	go func() {
 		defer close(saved)
-		a := archive{journal: h.journal, folder: h.folder, keys: h.cfg.Keys, view: h.cfg.Store.View, log: h.cfg.Log}
+		a := archive{journal: h.journal, directory: h.directory, keys: h.cfg.Keys, view: h.cfg.Store.View, log: h.cfg.Log}
 		a.run(recording, h.firstRing)
 	}()
 	newRecorder(h.cfg, h.journal).run(ctx)
@@ -72,6 +79,6 @@ func (h *History) Run(ctx context.Context) {
 	select {
 	case <-saved:
 	case <-time.After(stopTimeout):
-		h.cfg.Log.Warn("the disk is too slow to save the history of changes, which may get a gap", "folder", h.cfg.Dir)
+		h.cfg.Log.Warn("the disk is too slow to save the history of changes, which may have a gap as a result", "dir", h.cfg.Dir)
 	}
 }

@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	retention  = 7 * 24 * time.Hour
-	flushEvery = time.Minute
+	retention     = 7 * 24 * time.Hour
+	flushInterval = time.Minute
 	// The memory holds the pending lines, as many lines on their way to the disk, the faults, and about 600 bytes for each file.
 	maxPending = 768 << 10
 	maxFiles   = 3000
-	// maxDisk leaves room for progressFile, the folder itself, and a file that is being written.
+	// maxDisk leaves room for progressFile, the directory itself, and a file that is being written.
 	maxDisk = 64<<20 - 4*maxFileBytes
 )
 
@@ -55,7 +55,7 @@ func newJournal() *journal {
 	return &journal{loaded: make(chan struct{}), filling: make(chan struct{}, 1), faults: faults{}, pending: map[stream]buffer{}}
 }
 
-// add makes a record visible to queries. If the memory is full, the largest buffer is lost.
+// add makes a record visible to queries. If the pending lines exceed their limit, it drops the largest buffer.
 func (j *journal) add(s stream, r *record) {
 	const (
 		lineOverhead   = 32
@@ -110,12 +110,16 @@ func (j *journal) locked(do func()) {
 	do()
 }
 
+// position returns a copy of the progress.
 func (j *journal) position() (p progress) {
-	j.locked(func() { p, p.Gaps = j.progress, slices.Clone(j.progress.Gaps) })
+	j.locked(func() {
+		p = j.progress
+		p.Gaps = slices.Clone(j.progress.Gaps)
+	})
 	return p
 }
 
-// sources returns all that may hold records from since on. A record may be both in a buffer and in a file.
+// sources returns the buffers and segments that may hold records as of since. A record may be both in a buffer and in a file.
 func (j *journal) sources(since time.Time) (buffers []map[stream]buffer, segments []*segment) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

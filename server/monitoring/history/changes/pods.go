@@ -18,7 +18,8 @@ import (
 	"github.com/holt-project/holt/server/diagnosis/apps"
 )
 
-// pod records the life of a pod. The creation and deletion of a controller's pod are transitions, and not writes.
+// pod records changes in a pod's life cycle. If a controller owns the pod, its creation and deletion count as routine
+// transitions instead of writes.
 func (b *batch) pod(e fsm.Event) {
 	o := e.Object
 	pod := e.Object.Value.(*corev1.Pod)
@@ -71,7 +72,7 @@ func podTransition(old, pod *corev1.Pod) record {
 	return record{}
 }
 
-// containers records each unexpected end once, whether the status shows it before or after the restart.
+// containers records each unexpected exit once, whether the status shows it before or after the restart.
 func (b *batch) containers(o *fsm.Object, before, after []corev1.ContainerStatus) {
 	for i := range after {
 		now := &after[i]
@@ -97,7 +98,7 @@ func sameEnd(end, known *corev1.ContainerStateTerminated) bool {
 	return known != nil && end.ContainerID == known.ContainerID && end.FinishedAt.Equal(&known.FinishedAt)
 }
 
-// shouldRun reports whether even a successful end of the container is unexpected.
+// shouldRun reports whether even a successful exit of the container is unexpected.
 func shouldRun(pod *corev1.Pod, container string) bool {
 	for c := range podrules.ContainersAndSidecars(&pod.Spec) {
 		if c.Name == container {

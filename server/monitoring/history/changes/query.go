@@ -18,7 +18,7 @@ import (
 
 const defaultLimit = 100
 
-// query selects records. An empty text selects all.
+// query selects records. An empty string matches everything.
 type query struct {
 	fsm.Key
 	// kind is any spelling of the resource that kubectl takes. With a name, it also selects the records of the app members.
@@ -38,7 +38,7 @@ func parseQuery(raw string, reg *kinds.Registry) (q query, err error) {
 	}
 	for name, all := range values {
 		if len(all) > 1 || len(all[0]) > maxText {
-			return q, fmt.Errorf("give the parameter %.40q once, with at most %d bytes", name, maxText)
+			return q, fmt.Errorf("parameter %.40q must appear only once and be at most %d bytes long", name, maxText)
 		}
 		if all[0] == "" {
 			continue
@@ -47,11 +47,12 @@ func parseQuery(raw string, reg *kinds.Registry) (q query, err error) {
 			return q, fmt.Errorf("%.40s=%q: %w", name, all[0], err)
 		}
 	}
-	q.limit, q.types = cmp.Or(q.limit, defaultLimit), cmp.Or(q.types, setOf(allTypes...))
+	q.limit = cmp.Or(q.limit, defaultLimit)
+	q.types = cmp.Or(q.types, setOf(allTypes...))
 	if app, ok := apps.Parse(q.app); ok {
 		q.Namespace = cmp.Or(q.Namespace, app.Namespace)
 	} else if q.app != "" {
-		return q, fmt.Errorf("app=%q: give NAMESPACE/KIND/NAME, such as default/deployment/shop", q.app)
+		return q, fmt.Errorf("app=%q: expected NAMESPACE/KIND/NAME, such as default/deployment/shop", q.app)
 	}
 	if q.kind != "" {
 		err = q.resolveKind(reg)
@@ -67,31 +68,31 @@ func (q *query) set(name, value string) (err error) {
 		*texts[name] = value
 	case times[name] != nil:
 		if *times[name], err = time.Parse(time.RFC3339, value); err != nil {
-			return errors.New("give a time such as 2026-01-02T15:04:05Z")
+			return errors.New("expected a time such as 2026-01-02T15:04:05Z")
 		}
 	case name == "id":
 		q.id = value
 		if _, err = fmt.Sscanf(value, "%d-", &q.revision); err != nil {
-			return errors.New("give the id of a change")
+			return errors.New("expected the ID of a change")
 		}
 	case name == "limit":
 		q.limit, err = strconv.Atoi(value)
 		if err != nil || q.limit < 1 || q.limit > historyapi.MaxLimit {
-			return fmt.Errorf("give a number from 1 to %d", historyapi.MaxLimit)
+			return fmt.Errorf("expected a number from 1 to %d", historyapi.MaxLimit)
 		}
 	case name == "fields":
 		if q.fields, err = strconv.ParseBool(value); err != nil {
-			return errors.New("give true or false")
+			return errors.New("expected true or false")
 		}
 	case name == "type":
 		for t := range strings.SplitSeq(value, ",") {
 			q.types |= setOf(historyapi.Type(t))
 			if !q.types.has(historyapi.Type(t)) {
-				return fmt.Errorf("the types are %v", allTypes)
+				return fmt.Errorf("unknown type; use one of %v", allTypes)
 			}
 		}
 	default:
-		return errors.New("the parameters are namespace, app, node, resource, kind, name, type, since, until, id, limit and fields")
+		return errors.New("unknown parameter; use namespace, app, node, resource, kind, name, type, since, until, id, limit or fields")
 	}
 	return nil
 }
@@ -100,20 +101,20 @@ func (q *query) resolveKind(reg *kinds.Registry) error {
 	k := kindNamed(reg, strings.ToLower(q.kind))
 	switch {
 	case q.Resource != "":
-		return errors.New("give kind or resource, but not both")
+		return errors.New("specify either kind or resource, not both")
 	case k == nil && strings.Count(q.kind, ".") < 2:
-		return fmt.Errorf("the cluster has no kind %q: see kubectl api-resources; if its definition is deleted, give PLURAL.GROUP", q.kind)
+		return fmt.Errorf("the cluster has no kind %q: see kubectl api-resources; if its CRD was deleted, use PLURAL.GROUP", q.kind)
 	case k == nil:
 		q.Resource = q.kind
 		return nil
 	case slices.Contains(unrecorded, k.StoredAs()):
-		return fmt.Errorf("the history leaves out %s, because they change routinely: use kubectl get --watch", k.Resource)
+		return fmt.Errorf("the history does not record %s, because they change all the time: use kubectl get --watch", k.Resource)
 	case k.StoredAs() == events:
-		return errors.New("the history lists an Event under its object: name that object, or select the type event")
+		return errors.New("the history lists each Event under the object it is about: ask for that object, or filter by the type event")
 	case !k.Namespaced:
 		q.Namespace = ""
 	case q.Namespace == "" && q.Name != "":
-		return fmt.Errorf("name the namespace of this %s", k.GVK.Kind)
+		return fmt.Errorf("specify the namespace of this %s", k.GVK.Kind)
 	}
 	q.Resource = k.GroupResource().String()
 	if q.Name != "" {
@@ -122,7 +123,7 @@ func (q *query) resolveKind(reg *kinds.Registry) error {
 	return nil
 }
 
-// kindNamed takes a plural, singular or short name, which a group may follow.
+// kindNamed looks up a kind by its plural, singular or short name, optionally followed by a group.
 func kindNamed(reg *kinds.Registry, spelling string) *kinds.Kind {
 	word, group, _ := strings.Cut(spelling, ".")
 	for _, k := range slices.Concat(reg.All(), reg.Custom().Served()) {
@@ -150,14 +151,27 @@ func (q *query) overlaps(from, until time.Time) bool {
 }
 
 func (q *query) matches(r *record) bool {
-	return q.overlaps(r.Time, r.Time) && selects(q.Namespace, r.Namespace) && selects(q.app, r.App) && selects(q.node, r.Node) &&
-		(selects(q.Resource, r.Resource) && selects(q.Name, r.Name) || q.members != "" && q.members == r.App) &&
-		q.types.has(r.Type) && (q.id == "" || q.revision == r.revision && q.id == r.id())
+	inScope := q.overlaps(r.Time, r.Time) && selects(q.Namespace, r.Namespace) && selects(q.app, r.App) && selects(q.node, r.Node)
+	if !inScope {
+		return false
+	}
+	isObject := selects(q.Resource, r.Resource) && selects(q.Name, r.Name)
+	isMember := q.members != "" && q.members == r.App
+	if !(isObject || isMember) || !q.types.has(r.Type) {
+		return false
+	}
+	return q.id == "" || q.revision == r.revision && q.id == r.id()
 }
 
+// mayMatch reports whether a segment may hold a matching record. It does not read the file.
 func (q *query) mayMatch(s *segment) bool {
 	has := s.names.mayHave
-	return q.overlaps(s.oldest, s.newest) && has(q.app) && has(q.node) &&
-		(has(q.Resource) && has(q.Name) || q.members != "" && has(q.members)) &&
-		q.types&s.types != 0 && (q.id == "" || s.first <= q.revision && q.revision <= s.last)
+	inScope := q.overlaps(s.oldest, s.newest) && has(q.app) && has(q.node)
+	if !inScope {
+		return false
+	}
+	hasObject := has(q.Resource) && has(q.Name)
+	hasMember := q.members != "" && has(q.members)
+	hasRevision := q.id == "" || s.first <= q.revision && q.revision <= s.last
+	return (hasObject || hasMember) && q.types&s.types != 0 && hasRevision
 }

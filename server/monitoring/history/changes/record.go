@@ -27,7 +27,7 @@ type typeSet uint16
 var allTypes = []historyapi.Type{historyapi.Created, historyapi.Edited, historyapi.Deleted, historyapi.Rollout, historyapi.Scaled,
 	historyapi.Restart, historyapi.Unhealthy, historyapi.Healthy, historyapi.Pod, historyapi.Event}
 
-// The classes of types. Each class has its own files and budget, so a flood of Events erases no rollout.
+// The classes of types. Each class has its own files and budget, so that a flood of Events cannot push out a rollout.
 var (
 	writes   = setOf(historyapi.Created, historyapi.Edited, historyapi.Deleted, historyapi.Rollout, historyapi.Scaled)
 	failures = setOf(historyapi.Restart, historyapi.Unhealthy, historyapi.Healthy)
@@ -109,7 +109,7 @@ func (r *record) id() string {
 	return strings.TrimSuffix(fmt.Sprintf("%d-%s-%s", r.revision, r.Type, r.part), "-")
 }
 
-// guard is the resource whose readers may read the record.
+// guard returns the resource that a user must be allowed to read in order to see the record.
 func (r *record) guard() string {
 	if r.Type == historyapi.Event {
 		return events

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// batchEvery is the shortest time between two batches, and idleEvery the longest.
-	batchEvery = 100 * time.Millisecond
-	idleEvery  = 2 * time.Second
-	// maxDelay is how long after a change the recorder may still date it by the clock.
+	// minBatchInterval is the shortest time between two batches, and maxBatchInterval the longest.
+	minBatchInterval = 100 * time.Millisecond
+	maxBatchInterval = 2 * time.Second
+	// maxDelay is how long after a change the recorder may still timestamp it with the current time.
 	maxDelay = 10 * time.Second
 	// setupTime is how long a new node may be unready, and the servers may complete a node or a fixture, without a record.
 	setupTime = time.Minute
@@ -29,7 +29,7 @@ const (
 	pods       = "pods"
 )
 
-// unrecorded resources are the bookkeeping of programs.
+// unrecorded lists the resources that the history skips, because controllers use them for bookkeeping.
 var unrecorded = []string{"leases.coordination.k8s.io", "endpoints", "endpointslices.discovery.k8s.io", "controllerrevisions.apps",
 	"csistoragecapacities.storage.k8s.io", "csinodes.storage.k8s.io", "volumeattachments.storage.k8s.io", "resourceslices.resource.k8s.io",
 	"podcertificaterequests.certificates.k8s.io", kinds.IPAddresses, copies.Store}
@@ -43,7 +43,7 @@ type recorder struct {
 	departed  departed
 	// servers has the time from which each server's silence counts.
 	servers map[string]time.Time
-	// revision and seen are those of progress.
+	// revision and seen are the recorder's copies of progress.Revision and progress.Seen.
 	revision uint64
 	seen     time.Time
 	// The health of all apps is checked at checkDue, unless that is zero, but not before checkAllowed.
@@ -74,9 +74,11 @@ func (r *recorder) run(ctx context.Context) {
 	if p := r.journal.position(); p.Revision == 0 {
 		r.journal.locked(func() { r.journal.progress.Begins = r.seen })
 	} else {
-		r.revision, r.seen = min(p.Revision, r.revision), later(p.Seen, p.Begins)
+		r.revision = min(p.Revision, r.revision)
+		r.seen = later(p.Seen, p.Begins)
 	}
-	for r.step(); r.await(ctx); {
+	r.step()
+	for r.await(ctx) {
 		r.step()
 	}
 	if r.isCurrent() {
@@ -84,14 +86,14 @@ func (r *recorder) run(ctx context.Context) {
 	}
 }
 
-// await returns when the next batch is due, and the store is current. It returns false once ctx has ended.
+// await returns when the next batch is due, and the store is current. It returns false once ctx is canceled.
 func (r *recorder) await(ctx context.Context) bool {
-	sleep.For(ctx, batchEvery)
-	patience := idleEvery
+	sleep.For(ctx, minBatchInterval)
+	timeout := maxBatchInterval
 	if !r.checkDue.IsZero() {
-		patience = min(patience, time.Until(later(r.checkDue, r.checkAllowed)))
+		timeout = min(timeout, time.Until(later(r.checkDue, r.checkAllowed)))
 	}
-	idle, cancel := context.WithTimeout(ctx, patience)
+	idle, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	_ = r.Store.WaitRevision(idle, r.revision+1) // an empty batch notes that the server is still in touch
 	return ctx.Err() == nil && (r.isCurrent() || r.catchUp(ctx))
@@ -102,7 +104,7 @@ func (r *recorder) isCurrent() bool {
 	return leader != "" && !r.isLate()
 }
 
-// isLate asks the wall clock, which also runs while a machine is suspended.
+// isLate uses the wall clock, because the monotonic clock stops while a machine is suspended.
 func (r *recorder) isLate() bool { return time.Since(r.seen.Round(0)) > maxDelay }
 
 func (r *recorder) catchUp(ctx context.Context) bool {

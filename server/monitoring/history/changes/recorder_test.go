@@ -40,7 +40,8 @@ func TestEachWriteOfAWorkloadIsOneChange(t *testing.T) {
 			func(_ *appsv1.DeploymentSpec, c *corev1.Container) { c.Image = "example.org/shop:2" },
 			func(d *appsv1.DeploymentSpec, _ *corev1.Container) { *d.Replicas = 3 },
 			func(_ *appsv1.DeploymentSpec, c *corev1.Container) {
-				c.Env, c.Resources.Limits = []corev1.EnvVar{{Name: "A", Value: "b"}}, corev1.ResourceList{"memory": resource.MustParse("256Mi")}
+				c.Env = []corev1.EnvVar{{Name: "A", Value: "b"}}
+				c.Resources.Limits = corev1.ResourceList{"memory": resource.MustParse("256Mi")}
 			},
 			func(d *appsv1.DeploymentSpec, _ *corev1.Container) {
 				d.Template.Annotations = map[string]string{"kubectl.kubernetes.io/restartedAt": "2026-01-02T15:04:05Z"}
@@ -78,7 +79,8 @@ func TestACrashAndItsEventsBelongToTheApp(t *testing.T) {
 			"error unhealthy shop: down: 0 of 1 ready", "healthy shop: healthy: 1 of 1 ready")
 
 		last := event("default", pod.Name, "late")
-		for last.InvolvedObject.UID, last.Count = pod.UID, 4; last.Count < 12; last.Count++ {
+		last.InvolvedObject.UID = pod.UID
+		for last.Count = 4; last.Count < 12; last.Count++ {
 			s.Put(last)
 		}
 		s.expect(admin, "app=default/deployment/shop&type=event&name="+pod.Name, "event "+pod.Name+": Seen (4 times): late", "event "+pod.Name+": Seen (8 times): late")

@@ -1,7 +1,6 @@
 package changes
 
 import (
-	"cmp"
 	"os"
 	"slices"
 	"strings"
@@ -14,7 +13,8 @@ import (
 // expirySlack is how long an expired record stays in a file with newer records. Queries do not return it.
 const expirySlack = 24 * time.Hour
 
-// evict removes files until the bounds hold.
+// evict removes files until their number and size are within the limits. It always takes the oldest file of the largest
+// class in the largest namespace.
 func (a *archive) evict() error {
 	for {
 		total := 0
@@ -43,7 +43,7 @@ func (a *archive) evict() error {
 	}
 }
 
-// account names the share of the disk that a stream counts for. All deleted namespaces have one share together.
+// account returns the name under which a stream's disk usage is counted. All deleted namespaces share one account.
 func (s stream) account(v fsm.View) string {
 	if uid, exists := namespaceUID(v, s.Namespace); !exists || uid != s.UID {
 		return "(deleted)"
@@ -66,28 +66,39 @@ func (a *archive) remove(s *segment) error {
 	return os.RemoveAll(a.path(s.number))
 }
 
-// tidy drops expired records, and encrypts the files of an older key again. After each such file it returns if pause says so.
-func (a *archive) tidy(pause func() bool) (err error) {
+// tidy drops expired records, and re-encrypts the files that use an older key. It carries on when a file fails, and returns
+// the first error. Rewriting is slow, so after each rewritten file it returns early if shouldYield reports true.
+func (a *archive) tidy(shouldYield func() bool) error {
 	expiry := time.Now().Add(-retention)
 	key := a.keys.Ring().Primary()
 	overdue := expiry.Add(-expirySlack)
 	a.locked(func() {
 		a.progress.Gaps = slices.DeleteFunc(a.progress.Gaps, func(g gap) bool { return g.Until.Before(expiry) })
 	})
+
+	var firstErr error
 	for _, s := range slices.Clone(a.segments) {
 		switch {
 		case s.newest.Before(expiry):
-			err = cmp.Or(err, a.remove(s))
+			err := a.remove(s)
+			if firstErr == nil {
+				firstErr = err
+			}
 		case s.ring.Primary() != key || s.oldest.Before(overdue):
-			err = cmp.Or(err, a.rewrite(s, expiry))
-			if pause() {
-				return err
+			err := a.rewrite(s, expiry)
+			if firstErr == nil {
+				firstErr = err
+			}
+			if shouldYield() {
+				return firstErr
 			}
 		}
 	}
-	return err
+	return firstErr
 }
 
+// rewrite writes a file again without its expired records. If the file is damaged, it keeps the readable part and returns
+// the read error.
 func (a *archive) rewrite(s *segment, expiry time.Time) error {
 	c, damage := a.read(s.ring, s.number, expiry)
 	if damage != nil && !s.closed {
@@ -101,21 +112,26 @@ func (a *archive) rewrite(s *segment, expiry time.Time) error {
 			kept.WriteString(line)
 		}
 	}
-	return cmp.Or(damage, a.replace(s, kept.String()))
+	replaceErr := a.replace(s, kept.String())
+	if damage != nil {
+		return damage
+	}
+	return replaceErr
 }
 
-// replace makes the lines the whole content of a file, under the primary key.
+// replace overwrites a file with the lines, encrypted with the primary key. Without any lines it removes the file.
 func (a *archive) replace(s *segment, lines string) error {
 	if lines == "" {
 		return a.remove(s)
 	}
 	next := &segment{stream: s.stream, number: s.number, ring: a.keys.Ring()}
 	data, err := a.extend(next, lines)
-	if err == nil {
-		err = datadir.Put(a.path(s.number), data)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		a.publish(next)
+	if err := datadir.Put(a.path(s.number), data); err != nil {
+		return err
 	}
-	return err
+	a.publish(next)
+	return nil
 }

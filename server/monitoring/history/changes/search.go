@@ -61,15 +61,16 @@ func (h *History) search(ctx context.Context, s *search) (historyapi.Page, error
 
 // lines reads a file, which the archive may extend, replace or remove meanwhile.
 func (h *History) lines(file *segment, since time.Time) []string {
-	c, err := h.folder.read(file.ring, file.number, since)
+	c, err := h.directory.read(file.ring, file.number, since)
 	if errors.Is(err, encryption.ErrUnknownKey) {
-		c, err = h.folder.read(h.cfg.Keys.Ring(), file.number, since)
+		c, err = h.directory.read(h.cfg.Keys.Ring(), file.number, since)
 	}
-	if growing := errors.Is(err, errTorn) && c.size > file.size; err != nil && !growing && !file.closed {
+	beingAppended := errors.Is(err, errTorn) && c.size > file.size
+	if err != nil && !beingAppended && !file.closed {
 		lost := gap{file.stream, file.oldest, file.newest, reasonDamage}
 		_, current := h.journal.sources(file.newest)
 		if slices.Contains(current, file) && !slices.ContainsFunc(h.journal.position().Gaps, lost.within) {
-			h.cfg.Log.Warn("a file of the history of changes is unreadable", "file", h.folder.path(file.number), "error", err)
+			h.cfg.Log.Warn("a file of the history of changes is unreadable", "file", h.directory.path(file.number), "error", err)
 			h.journal.addGap(lost)
 		}
 	}
@@ -95,8 +96,10 @@ func (s *search) covers(from stream) bool {
 }
 
 func (s *search) mayList(resource string, in stream) bool {
-	return s.may("list", fsm.Key{Resource: resource}) ||
-		resource != namespaces && s.may("list", fsm.Key{Resource: resource, Namespace: in.Namespace})
+	if s.may("list", fsm.Key{Resource: resource}) {
+		return true
+	}
+	return resource != namespaces && s.may("list", fsm.Key{Resource: resource, Namespace: in.Namespace})
 }
 
 func (s *search) mayReadSome(file *segment) bool {
@@ -105,7 +108,9 @@ func (s *search) mayReadSome(file *segment) bool {
 }
 
 func (s *search) mayRead(from stream, r *record) bool {
-	return r.Type != historyapi.Event && s.named == fsm.Key{Resource: r.Resource, Namespace: r.Namespace, Name: r.Name} || s.mayList(r.guard(), from)
+	key := fsm.Key{Resource: r.Resource, Namespace: r.Namespace, Name: r.Name}
+	isNamedObject := r.Type != historyapi.Event && s.named == key
+	return isNamedObject || s.mayList(r.guard(), from)
 }
 
 func (s *search) scan(from stream, lines []string) {
@@ -128,8 +133,8 @@ func (s *search) scan(from stream, lines []string) {
 
 // keep inserts a copy of the record, so that the answer does not hold whole files in memory.
 func (s *search) keep(r *record) {
-	i, twice := slices.BinarySearchFunc(s.found, r, newestFirst)
-	if twice || s.cut != nil && newestFirst(r, s.cut) >= 0 {
+	i, duplicate := slices.BinarySearchFunc(s.found, r, newestFirst)
+	if duplicate || s.cut != nil && newestFirst(r, s.cut) >= 0 {
 		return
 	}
 	if !s.fields {
@@ -168,8 +173,17 @@ func (s *search) page(begins time.Time, gaps []gap) historyapi.Page {
 	return page
 }
 
-// mayKnow reports whether the answer names the gaps of a stream.
+// mayKnow reports whether the user may see the gaps of a stream.
 func (s *search) mayKnow(of stream) bool {
-	return of == stream{} || s.covers(of) &&
-		(s.named.Name != "" && s.named.Namespace == of.Namespace || s.mayList(pods, of) || s.Resource != "" && s.mayList(s.Resource, of))
+	if of == (stream{}) {
+		return true
+	}
+	if !s.covers(of) {
+		return false
+	}
+	holdsNamedObject := s.named.Name != "" && s.named.Namespace == of.Namespace
+	if holdsNamedObject || s.mayList(pods, of) {
+		return true
+	}
+	return s.Resource != "" && s.mayList(s.Resource, of)
 }

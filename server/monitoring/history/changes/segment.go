@@ -29,7 +29,7 @@ type segment struct {
 	oldest, newest time.Time
 	first, last    uint64 // revisions
 	types          typeSet
-	// guards has the guard of each record. A list of maxGuards is incomplete.
+	// guards lists the distinct guards of the records. If it has maxGuards entries, it may be incomplete.
 	guards []unique.Handle[string]
 	// names has the resource, name, app and node of each record.
 	names bloom
@@ -44,7 +44,8 @@ func (s *segment) index(lines string) {
 			s.oldest = r.Time
 			s.first = r.revision
 		}
-		s.oldest, s.newest = earlier(s.oldest, r.Time), later(s.newest, r.Time)
+		s.oldest = earlier(s.oldest, r.Time)
+		s.newest = later(s.newest, r.Time)
 		s.first = min(s.first, r.revision)
 		s.last = max(s.last, r.revision)
 		s.types |= setOf(r.Type)
@@ -74,7 +75,7 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// bloom is a Bloom filter of names. It always has the empty name.
+// bloom is a Bloom filter of names. It always contains the empty name.
 type bloom [32]uint64
 
 var bloomSeed = maphash.MakeSeed()

@@ -7,23 +7,27 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/historyapi"
 )
 
-// serverHealth records the loss and the return of servers. The Node of a machine with an agent has these records already.
+// serverHealth records when servers are lost and when they return. It skips machines that also run an agent, because
+// their Nodes have these records already.
 func (b *batch) serverHealth() {
 	known := b.servers
 	b.servers = map[string]time.Time{}
 	for name, alive := range b.Servers() {
-		patience, seen := known[name]
+		graceEnd, seen := known[name]
 		if alive {
-			patience = b.now
+			graceEnd = b.now
 		} else if !seen { // gossip may not have found it yet
-			patience = b.now.Add(setupTime)
+			graceEnd = b.now.Add(setupTime)
 		}
-		b.servers[name] = patience
+		b.servers[name] = graceEnd
 		_, isNode := b.view.Get(fsm.Key{Resource: nodes, Name: name})
-		if wasLost := b.journal.faults[subject{node: name}] != ""; isNode || wasLost != alive || b.now.Before(patience) {
+		wasLost := b.journal.faults[subject{node: name}] != ""
+		changed := wasLost == alive
+		if isNode || !changed || b.now.Before(graceEnd) {
 			continue
 		}
-		r := record{revision: b.view.Revision(), part: name + "-" + b.now.Format("150405"), // an idle cluster keeps its revision
+		// An idle cluster keeps its revision, so the time is needed to make the record's ID unique.
+		r := record{revision: b.view.Revision(), part: name + "-" + b.now.Format("150405"),
 			Change: historyapi.Change{Type: historyapi.Healthy, Resource: nodes, Kind: "server", Name: name, Node: name, Summary: "answers again"}}
 		if !alive {
 			r.Type = historyapi.Unhealthy

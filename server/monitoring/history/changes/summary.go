@@ -62,7 +62,7 @@ func listed(phrases []string, total int) string {
 	return strings.Join(phrases, ", ")
 }
 
-// summarize names the most telling fields of an edit: images first, and metadata last.
+// summarize classifies an edit and describes its most important fields, with images first and metadata last.
 func summarize(key fsm.Key, fields []fielddiff.Field) (historyapi.Type, string) {
 	t := historyapi.Edited
 	var images, others, metadata []fielddiff.Field

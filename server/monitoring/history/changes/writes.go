@@ -37,7 +37,7 @@ func (b *batch) write(e fsm.Event) {
 	}
 }
 
-// isFixture reports whether the servers made the object, such as a default role. Most such objects have no field manager,
+// isFixture reports whether the servers created the object, such as a default role. Most such objects have no field manager,
 // but a user's empty object has no manager either.
 func isFixture(o *fsm.Object) bool {
 	switch managers := o.Value.GetManagedFields(); {
@@ -88,7 +88,7 @@ func sameContent(a, b fsm.Value) bool {
 }
 
 func (b *batch) edit(e fsm.Event) {
-	const compression = 10 // of the schemas in a definition
+	const compression = 10 // of the schemas in a CRD
 	o := e.Object
 	cost := diffCost + diffCostPerByte*time.Duration(len(e.Prev.Raw)+len(o.Raw))
 	if kinds.Compressed(o.Value) {
@@ -113,8 +113,11 @@ func (b *batch) edit(e fsm.Event) {
 	if by.Time != nil {
 		r.Time = by.Time.Time
 	}
-	if isNew := b.now.Sub(o.Value.GetCreationTimestamp().Time) < setupTime; isNew &&
-		(isFixture(o) && o.Namespace == metav1.NamespaceSystem || o.Resource == nodes && r.Author == "kube-controller-manager") {
+	// Skip the edits with which the servers finish setting up a new object.
+	isNew := b.now.Sub(o.Value.GetCreationTimestamp().Time) < setupTime
+	isSystemFixture := o.Namespace == metav1.NamespaceSystem && isFixture(o)
+	isNodeSetup := o.Resource == nodes && r.Author == "kube-controller-manager"
+	if isNew && (isSystemFixture || isNodeSetup) {
 		return
 	}
 	b.identify(&r, o)

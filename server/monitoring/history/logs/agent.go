@@ -3,7 +3,6 @@ package logs
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,11 +24,11 @@ const (
 )
 
 var (
-	errOldAgent = errors.New("the agent is of an older release")
-	errInvalid  = errors.New("the agent's answer is invalid")
+	errOldAgent = errors.New("the agent runs an older release")
+	errInvalid  = errors.New("the agent sent an invalid response")
 )
 
-// agent makes requests to one node. It does not trust the answers to keep their limits.
+// agent makes requests to one node. It does not trust the responses to stay within their limits.
 type agent struct {
 	base      *url.URL
 	transport http.RoundTripper
@@ -74,10 +73,16 @@ func (a agent) post(ctx context.Context, path string, request any, maxLine int, 
 		return 0, errors.New(response.Status)
 	}
 	in := bufio.NewScanner(response.Body)
-	for in.Buffer(nil, maxLine); err == nil && in.Scan(); n++ {
+	in.Buffer(nil, maxLine)
+	for err == nil && in.Scan() {
 		err = visit(n, in.Bytes())
+		n++
 	}
-	return n, cmp.Or(in.Err(), err)
+	// Prefer a read error. The scanner still returns the truncated last line, which is then the reason why visit failed.
+	if readErr := in.Err(); readErr != nil {
+		return n, readErr
+	}
+	return n, err
 }
 
 func (a agent) find(ctx context.Context, find podlogs.Find, wanted func(podlogs.Pod) bool) (found []podlogs.Pod, err error) {

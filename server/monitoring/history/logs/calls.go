@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// patience is how long a round waits for a node. callTimeout is how long the node's answer is still taken.
-	patience    = time.Second
-	callTimeout = 10 * time.Second
+	// roundTimeout is how long a round waits for a node. A later response still counts, until callTimeout.
+	roundTimeout = time.Second
+	callTimeout  = 10 * time.Second
 )
 
 // calls are a stream's requests to nodes. A node has one at a time.
@@ -26,8 +26,8 @@ type calls struct {
 type node struct {
 	// busy says that a request is open. No round waits for a slow node.
 	busy, slow bool
-	// rest is the earliest time of the next read.
-	rest time.Time
+	// nextRead is the earliest time of the next read.
+	nextRead time.Time
 }
 
 // call runs ask in a new goroutine. A later await runs done in the stream's goroutine.
@@ -57,17 +57,18 @@ func (s *stream) call(ctx context.Context, name string, ask func(context.Context
 	})
 }
 
-// await takes results until only slow nodes are busy. A node becomes slow when patience ends.
+// await takes results until only slow nodes are busy. A node counts as slow once roundTimeout has passed.
 func (s *stream) await(ctx context.Context) {
 	defer s.takeFound()
-	for deadline := time.After(patience); len(s.calls.awaited()) > 0 && ctx.Err() == nil; {
+	deadline := time.After(roundTimeout)
+	for len(s.calls.awaited()) > 0 && ctx.Err() == nil {
 		select {
 		case apply := <-s.calls.results:
 			apply()
 		case <-deadline:
 			for _, name := range s.calls.awaited() {
 				s.calls.nodes[name].slow = true
-				s.noteSilence(name, errors.New("its lines may come late"))
+				s.noteSilence(name, errors.New("its lines may arrive late"))
 			}
 		case <-ctx.Done():
 		}
@@ -93,9 +94,9 @@ func (c *calls) awaited() (names []string) {
 
 func (s *stream) noteSilence(node string, err error) {
 	if name := s.nodeName(node); name == node {
-		s.out.note("%s does not answer: %v", name, err)
-	} else { // the error has the node's address
-		s.out.note("%s does not answer, so deleted pods may be missing", name)
+		s.out.note("%s is not responding: %v", name, err)
+	} else { // omit the error, which would reveal the node's address
+		s.out.note("%s is not responding, so deleted pods may be missing", name)
 	}
 }
 

@@ -52,7 +52,7 @@ func (s *stream) nodesToAsk(v fsm.View) []string {
 	names := sets.KeySet(s.due())
 	for o := range v.List("nodes", "") {
 		if len(names) >= maxNodes && !names.Has(o.Name) {
-			s.out.note("only %d nodes were asked for deleted pods: name a node to ask another", maxNodes)
+			s.out.note("only %d nodes were asked for deleted pods: specify a node to search another one", maxNodes)
 			break
 		}
 		names.Insert(o.Name)
@@ -60,8 +60,8 @@ func (s *stream) nodesToAsk(v fsm.View) []string {
 	return sets.List(names)
 }
 
-// inNamespace rules out the pods of an earlier namespace of this name. The API's times have whole seconds. So a pod of the
-// namespace's first second must have outlived that second.
+// inNamespace rules out the pods of an earlier namespace with the same name. Timestamps in the API have whole seconds, so a
+// pod that was created in the namespace's first second counts only if it outlived that second.
 func (s *stream) inNamespace(p podlogs.Pod) bool {
 	began := s.namespace.Value.GetCreationTimestamp().Truncate(time.Second)
 	return !p.Created.Before(began) && !cmp.Or(p.Deleted, p.Created).Before(began.Add(time.Second))
@@ -80,7 +80,7 @@ func (s *stream) collect(node string, found []podlogs.Pod) {
 	if room := maxPods - s.deleted; len(s.found) > room {
 		slices.SortFunc(s.found, func(a, b deletedPod) int { return b.deleted.Compare(a.deleted) })
 		s.found = slices.Clone(s.found[:room])
-		s.out.note("only the last %d deleted pods are read: name a pod to see an earlier one", maxPods)
+		s.out.note("only the last %d deleted pods are read: specify a pod to see an earlier one", maxPods)
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package logs streams the logs of an app's living and deleted pods, merged by time. DESIGN.md has the reasons.
+// Package logs streams the logs of an app's living and deleted pods, merged by time. See DESIGN.md for the reasoning.
 //
 // A stream takes the living pods from the store, and asks the nodes for deleted pods. Then it reads in rounds, with one request
 // to each node. The first round is the backlog.
@@ -7,7 +7,7 @@
 //   - A pod is read only while the user may get its pods/log, and only if it belongs to the present namespace of that name.
 //   - Cursors advance only with a whole answer, so a failed request neither loses nor repeats a line.
 //   - A round waits a second at most. Later rounds do not wait for a silent node until it has answered.
-//   - Pods, nodes, lines, bytes and messages are bounded. A note tells what a bound has left out.
+//   - Pods, nodes, lines, bytes and messages are bounded. A note tells the user when a limit has left something out.
 //
 // Any goroutine may call Serve. One goroutine owns a stream. Each request to a node has a goroutine that hands its result back.
 package logs

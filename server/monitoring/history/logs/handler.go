@@ -16,7 +16,7 @@ import (
 	"github.com/holt-project/holt/server/transport/jsonstream"
 )
 
-// Config has what a Handler reads.
+// Config configures a Handler.
 type Config struct {
 	Store     *fsm.Store
 	Linearize func(context.Context) error
@@ -30,7 +30,8 @@ type Config struct {
 // Handler serves logsapi.Path.
 type Handler struct {
 	cfg Config
-	// A stream has a seat of backlogs only at its start, when it needs the most memory.
+	// A stream holds a seat in streams for as long as it is open. It holds one in backlogs only while it sends the backlog,
+	// which takes the most memory.
 	streams, backlogs *fairness.Gate
 }
 
@@ -47,7 +48,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
 		return
 	}
-	const busy = "too many logs are open: close some, or try again in a moment"
+	const busy = "too many log streams are open: close some, or try again in a moment"
 	leave, ok := admin.SeatOfGet(w, r, h.streams, user.Name, busy)
 	if !ok {
 		return
@@ -58,7 +59,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 		return
 	}
 	defer backlogSent()
-	ctx, cancel := context.WithTimeout(r.Context(), patience)
+	ctx, cancel := context.WithTimeout(r.Context(), roundTimeout)
 	_ = h.cfg.Linearize(ctx) // logs are needed without a leader too
 	cancel()
 	s := newStream(r.Context(), h.cfg, q, user)
@@ -66,7 +67,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	case !s.permitted():
 		admin.WriteStatus(w, http.StatusForbidden, s.forbidden().Error())
 	case s.namespace == nil:
-		admin.WriteStatus(w, http.StatusNotFound, fmt.Sprintf("the namespace %q does not exist, and its logs end with it: check the name", q.app.Namespace))
+		admin.WriteStatus(w, http.StatusNotFound, fmt.Sprintf("namespace %q does not exist: check the name; the logs of a deleted namespace are not kept", q.app.Namespace))
 	default:
 		jsonstream.Serve(w, r, func(ctx context.Context, send jsonstream.Send) { s.run(ctx, send, backlogSent) })
 	}

@@ -85,7 +85,7 @@ func TestASilentNodeHoldsUpNoLines(t *testing.T) {
 		_ = c.pod("b", "n2")
 		c.nodes["n2"].delay.Store(int64(time.Hour))
 		w := c.open(follow)
-		w.want("a", "n2 does not answer")
+		w.want("a", "n2 is not responding")
 		w.after(11*time.Second, "deadline exceeded")
 		c.print(a, "main", 0, "prompt")
 		if got := w.after(300 * time.Millisecond); len(got.Lines) != 1 {
@@ -95,7 +95,7 @@ func TestASilentNodeHoldsUpNoLines(t *testing.T) {
 		pass(15 * time.Second)
 		w.want("b")
 		w = c.open(shop)
-		w.want("a prompt", "may come late")
+		w.want("a prompt", "may arrive late")
 		pass(5 * time.Second)
 		if !w.want("b").Last {
 			c.Error("the stream does not end")
@@ -159,7 +159,7 @@ func TestRights(t *testing.T) {
 		}
 		c.only.Store(&a.Name)
 		c.nodes["n2"].delay.Store(int64(time.Hour))
-		c.open(shop+"&tail=1").want("a", "only the pods whose logs", "a node does not answer")
+		c.open(shop+"&tail=1").want("a", "only the pods whose logs", "a node is not responding")
 	})
 }
 
@@ -232,7 +232,7 @@ func TestInvalidAnswersGetANote(t *testing.T) {
 		inCluster(t, 1, func(c *cluster) {
 			c.pod("a", "n1")
 			c.nodes["n1"].answer = answer
-			c.open(shop).want("", "n1 does not answer")
+			c.open(shop).want("", "n1 is not responding")
 		})
 	}
 }

@@ -64,7 +64,7 @@ func (r *oldReader) readAttempt(ctx context.Context, template podlogs.Line, prev
 		src.Since = cursor.Time.Add(time.Nanosecond)
 	}
 	query := url.Values{"timestamps": {"true"}, "previous": {strconv.FormatBool(previous)}, "sinceTime": {src.Since.Format(time.RFC3339Nano)}}
-	if r.request.Until.IsZero() { // one more line shows a cut, and sets the cursor of an empty tail
+	if r.request.Until.IsZero() { // the extra line reveals truncation, and sets the cursor if the tail is 0
 		query.Set("tailLines", strconv.Itoa(r.request.Limit.Lines+1))
 	}
 	to := r.base.JoinPath("logs", src.Namespace, src.Name, url.PathEscape(template.Container))
@@ -86,7 +86,9 @@ func (r *oldReader) readAttempt(ctx context.Context, template podlogs.Line, prev
 // readLines reads lines of the form TIME TEXT.
 func (r *oldReader) readLines(body io.Reader, line podlogs.Line) error {
 	defer r.answer.Trim(r.request.Limit)
-	for in, room := bufio.NewReaderSize(body, pieceBytes), r.request.Limit; ; {
+	in := bufio.NewReaderSize(body, pieceBytes)
+	room := r.request.Limit
+	for {
 		text, partial, err := in.ReadLine()
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -94,12 +96,15 @@ func (r *oldReader) readLines(body io.Reader, line podlogs.Line) error {
 		if err == nil && !line.Partial {
 			var stamp []byte
 			stamp, text, _ = bytes.Cut(text, []byte(" "))
-			if line.Time.UnmarshalText(stamp) != nil { // a full disk has cut the record
+			if line.Time.UnmarshalText(stamp) != nil { // a full disk has truncated the record
 				continue
 			}
 		}
-		if err != nil || !r.request.Until.IsZero() && line.Time.After(r.request.Until) {
+		if err != nil {
 			return err
+		}
+		if !r.request.Until.IsZero() && line.Time.After(r.request.Until) {
+			return nil
 		}
 		if cursors := r.answer.Progress[line.Source].Cursors; line.Time.After(cursors[line.Container].Time) {
 			cursors[line.Container] = podlogs.Cursor{Time: line.Time}

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// messagePause is the least time between two messages. An empty message goes out after heartbeat.
-	messagePause = 100 * time.Millisecond
-	heartbeat    = 5 * time.Second
-	// messageBytes and messageLines end a message.
+	// messageInterval is the minimum time between two messages. An empty message goes out after heartbeat.
+	messageInterval = 100 * time.Millisecond
+	heartbeat       = 5 * time.Second
+	// messageBytes and messageLines limit the size of a message.
 	messageBytes = 512 << 10
 	messageLines = 5000
 	// A note is repeated only after its cause has been absent for noteMemory. At most maxNotes are remembered.
@@ -44,7 +44,7 @@ func (o *output) note(format string, args ...any) {
 	maps.DeleteFunc(o.noted, func(_ string, at time.Time) bool { return time.Since(at) > noteMemory })
 	text := fmt.Sprintf("%.600s", fmt.Sprintf(format, args...))
 	if o.noted[text].IsZero() && len(o.noted) >= maxNotes {
-		text = "further notes are left out"
+		text = "further notes are omitted"
 	}
 	if o.noted[text].IsZero() {
 		o.notes = append(o.notes, text)
@@ -81,7 +81,7 @@ func (o *output) flush(ctx context.Context) error {
 		for size := 0; n < min(len(lines), messageLines) && size < messageBytes; n++ {
 			size += len(lines[n].Text)
 		}
-		sleep.For(ctx, time.Until(o.sent.Add(messagePause)))
+		sleep.For(ctx, time.Until(o.sent.Add(messageInterval)))
 		if err := o.write(ctx, logsapi.Batch{Lines: lines[:n], Notes: notes, Several: o.several && n > 0}); err != nil {
 			return err
 		}

@@ -38,13 +38,13 @@ func parseQuery(values url.Values) (query, error) {
 	for name := range values {
 		if value := values.Get(name); value != "" {
 			if ok, want := q.set(name, value); !ok {
-				return q, fmt.Errorf("%.40s=%.300q is invalid: give %s", name, value, want)
+				return q, fmt.Errorf("%.40s=%.300q is invalid: expected %s", name, value, want)
 			}
 		}
 	}
 	switch {
 	case q.app.Name == "":
-		return q, errors.New("give the parameter app, as NAMESPACE/KIND/NAME")
+		return q, errors.New("the app parameter is required, in the form NAMESPACE/KIND/NAME")
 	case !q.until.IsZero() && (q.follow || q.until.Before(q.since)):
 		return q, errors.New("until cannot be combined with follow or with a later since: leave one out")
 	}
@@ -52,17 +52,17 @@ func parseQuery(values url.Values) (query, error) {
 }
 
 func (q *query) set(name, value string) (ok bool, want string) {
-	const aTime = "a time as in RFC 3339"
+	const aTime = "an RFC 3339 time"
 	switch name {
 	case "app":
 		q.app, ok = apps.Parse(value)
 		return ok, "NAMESPACE/KIND/NAME of a pod or a workload"
 	case "container":
 		q.container = value
-		return validation.IsDNS1123Label(value) == nil, "a container's name"
+		return validation.IsDNS1123Label(value) == nil, "a container name"
 	case "node":
 		q.node = value
-		return validation.IsDNS1123Subdomain(value) == nil, "a node's name"
+		return validation.IsDNS1123Subdomain(value) == nil, "a node name"
 	case "since":
 		return q.since.UnmarshalText([]byte(value)) == nil, aTime
 	case "until":
@@ -82,7 +82,7 @@ func (q *query) set(name, value string) (ok bool, want string) {
 // scheduled matches the name that a CronJob gives a Job: its own name, and the minutes since 1970.
 var scheduled = regexp.MustCompile(`^(.+)-\d{8}$`)
 
-// rulesOut reports cheaply that a living pod is of another Deployment. Most events of a busy namespace are of such pods.
+// rulesOut reports cheaply that a living pod belongs to another Deployment, as most pods in a busy namespace do.
 func (q *query) rulesOut(v fsm.View, pod *fsm.Object) bool {
 	return q.app.Resource == "deployments.apps" && apps.Of(v, pod) != q.app
 }

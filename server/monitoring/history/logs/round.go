@@ -15,8 +15,9 @@ const (
 	// roundBytes bounds a round after the backlog. The nodes share it, but each may send minBytes, which fits any line.
 	roundBytes = 2 << 20
 	minBytes   = 64 << 10
-	// restTime is the pause for a node that has failed, and for an old agent, which scans the whole log for each request.
-	restTime = 2 * time.Second
+	// retryDelay is the delay before reading again from a node that failed, or from an old agent, which scans the whole log
+	// for each request.
+	retryDelay = 2 * time.Second
 )
 
 // due returns the pods that are to be read, by node.
@@ -35,12 +36,13 @@ func (s *stream) readRound(ctx context.Context) {
 	due := s.due()
 	s.mostNodes = max(s.mostNodes, len(due))
 	for name, sources := range due {
-		if n := s.calls.nodes[name]; n != nil && (n.busy || time.Now().Before(n.rest)) {
+		if n := s.calls.nodes[name]; n != nil && (n.busy || time.Now().Before(n.nextRead)) {
 			continue
 		}
 		limit := podlogs.Limit{Lines: podlogs.MaxLines, Bytes: max(minBytes, roundBytes/len(due))}
-		if first := slices.DeleteFunc(slices.Clone(sources), func(src *source) bool { return src.stage != backlog }); len(first) > 0 {
-			sources = first
+		unread := slices.DeleteFunc(slices.Clone(sources), func(src *source) bool { return src.stage != backlog })
+		if len(unread) > 0 {
+			sources = unread
 			limit = podlogs.Limit{Lines: s.tail, Bytes: podlogs.MaxBytes / s.mostNodes}
 		}
 		s.read(ctx, name, sources, limit)
@@ -52,7 +54,8 @@ func (s *stream) read(ctx context.Context, node string, sources []*source, limit
 	request := podlogs.Read{Container: s.container, Until: s.until, Limit: limit, NotBefore: s.namespace.Value.GetCreationTimestamp().Time}
 	var asked []source // copies, because the sources change during the request
 	for _, src := range sources {
-		request.Sources, asked = append(request.Sources, src.Source), append(asked, *src)
+		request.Sources = append(request.Sources, src.Source)
+		asked = append(asked, *src)
 		if !s.follow {
 			src.stage = finished // a node that fails is not asked again
 		}
@@ -68,7 +71,7 @@ func (s *stream) read(ctx context.Context, node string, sources []*source, limit
 		return err
 	}, func(err error) {
 		if old || err != nil {
-			s.calls.nodes[node].rest = time.Now().Add(restTime)
+			s.calls.nodes[node].nextRead = time.Now().Add(retryDelay)
 		}
 		if err != nil {
 			s.noteSilence(node, err)
@@ -87,7 +90,8 @@ func (s *stream) advance(src *source, asked source, progress podlogs.Progress) {
 	src.stage = following
 	s.hasLogs = s.hasLogs || len(progress.Cursors) > 0
 	ended := asked.pod != nil && podrules.HasEnded(asked.pod)
-	if !s.follow || ended || asked.isGone() && src.isGone() && !progress.Live {
+	removed := asked.isGone() && src.isGone() && !progress.Live
+	if !s.follow || ended || removed {
 		src.stage = finished
 	}
 	if progress.Error != "" {
@@ -105,9 +109,9 @@ func (s *stream) emit(node string, asked []source, answer podlogs.Answer) {
 	switch {
 	case !answer.Cut:
 	case asked[0].stage != backlog:
-		s.out.note("lines of the pods on %s are left out, because they come too fast: kubectl logs has all lines of a living pod", node)
+		s.out.note("skipping lines because the pods on %s are logging too fast: use kubectl logs to see all lines of a pod that still exists", node)
 	case len(answer.Lines) < s.tail:
-		s.out.note("older lines of the pods on %s are left out, because they are too large: name a pod to see more", node)
+		s.out.note("skipping older lines because the logs of the pods on %s are too large: specify a pod to see more", node)
 	default:
 		s.noteTail()
 	}
@@ -115,6 +119,6 @@ func (s *stream) emit(node string, asked []source, answer podlogs.Answer) {
 
 func (s *stream) noteTail() {
 	if !s.hasTail {
-		s.out.note("only the last %d lines are shown: tail gives up to %d", s.tail, podlogs.MaxLines)
+		s.out.note("only the last %d lines are shown: set tail to see up to %d", s.tail, podlogs.MaxLines)
 	}
 }

@@ -15,8 +15,8 @@ import (
 const (
 	// maxPods bounds the living pods that are read at a time, and the deleted pods of the backlog.
 	maxPods = 50
-	// lastChance is how long a stream tries to get the last lines of a deleted pod.
-	lastChance = time.Minute
+	// deletedPodTimeout is how long a stream tries to get the last lines of a deleted pod.
+	deletedPodTimeout = time.Minute
 )
 
 type stage int
@@ -38,7 +38,7 @@ type source struct {
 	podlogs.Source
 	node  string
 	pod   *corev1.Pod // nil if the pod was deleted before the stream began
-	gone  time.Time   // when the stream learnt of the deletion
+	gone  time.Time   // when the stream learned of the deletion
 	stage stage
 }
 
@@ -47,10 +47,10 @@ func (src *source) isGone() bool { return !src.gone.IsZero() }
 func (src *source) isRead() bool { return src.stage == backlog || src.stage == following }
 
 func (src *source) isOver() bool {
-	return src.isGone() && (!src.isRead() || time.Since(src.gone) > lastChance)
+	return src.isGone() && (!src.isRead() || time.Since(src.gone) > deletedPodTimeout)
 }
 
-// listPods brings the sources to the state of the view.
+// listPods updates the sources to match the view. It marks all as gone, and observe then unmarks the ones that still exist.
 func (s *stream) listPods(v fsm.View) {
 	for _, src := range s.sources {
 		src.gone = cmp.Or(src.gone, time.Now())
@@ -85,7 +85,8 @@ func (s *stream) observe(v fsm.View, o *fsm.Object, deleted bool) {
 	key := sourceKey{pod.Spec.NodeName, described.ID}
 	src := s.sources[key]
 	if src == nil {
-		if key.node == "" || s.rulesOut(v, o) || s.node != "" && s.node != key.node || !s.selects(v, described) || !s.mayRead(pod.Name) {
+		onOtherNode := s.node != "" && s.node != key.node
+		if key.node == "" || s.rulesOut(v, o) || onOtherNode || !s.selects(v, described) || !s.mayRead(pod.Name) {
 			return
 		}
 		src = s.add(key, waiting)
@@ -94,7 +95,7 @@ func (s *stream) observe(v fsm.View, o *fsm.Object, deleted bool) {
 		src.stage = waiting
 	}
 	src.pod = pod
-	src.gone = (time.Time{})
+	src.gone = time.Time{}
 	if deleted {
 		src.gone = time.Now()
 	}
@@ -119,7 +120,7 @@ func (s *stream) admit(to stage) {
 	}
 	room = max(room, 0)
 	if len(queue) > room {
-		s.out.note("only %d pods are read at a time, the newest first: name a pod or a node to see the others", maxPods)
+		s.out.note("only %d pods are read at a time, the newest first: specify a pod or a node to see the others", maxPods)
 	}
 	if room == 0 {
 		return

@@ -16,9 +16,9 @@ import (
 
 // The pause between two rounds grows with the nodes, so that a stream makes about ten requests a second.
 const (
-	minPause     = 250 * time.Millisecond
-	pausePerNode = 100 * time.Millisecond
-	maxPause     = 2 * time.Second
+	minRoundDelay     = 250 * time.Millisecond
+	roundDelayPerNode = 100 * time.Millisecond
+	maxRoundDelay     = 2 * time.Second
 )
 
 // stream is the state of one request.
@@ -58,7 +58,8 @@ func (s *stream) mayRead(pod string) bool {
 	return s.may("get", all) || s.may("get", fsm.Key{Resource: all.Resource, Namespace: all.Namespace, Name: pod})
 }
 
-// permitted needs the right for at least one pod, so that a stranger cannot make the server ask the nodes.
+// permitted reports whether the user may read at least one pod. Serve checks that first, so that a user without any
+// permission cannot make the server contact the nodes.
 func (s *stream) permitted() bool {
 	if s.app.Resource == pods {
 		return s.mayRead(s.app.Name)
@@ -67,7 +68,7 @@ func (s *stream) permitted() bool {
 }
 
 func (s *stream) forbidden() error {
-	return fmt.Errorf("the user %q may not get pods/log of %s: ask an administrator for this right", s.user.Name, apps.ID(s.app))
+	return fmt.Errorf("user %q may not get pods/log of %s: ask an administrator for this permission", s.user.Name, apps.ID(s.app))
 }
 
 func (s *stream) run(ctx context.Context, send jsonstream.Send, backlogSent func()) {
@@ -88,7 +89,7 @@ func (s *stream) run(ctx context.Context, send jsonstream.Send, backlogSent func
 
 func (s *stream) sendBacklog(ctx context.Context) error {
 	if s.app.Resource != pods && !s.mayRead("") {
-		s.out.note("only the pods whose logs you may get are shown")
+		s.out.note("showing only the pods whose logs you are allowed to read")
 	}
 	s.admit(backlog)
 	if !s.NoHistory {
@@ -106,7 +107,9 @@ func (s *stream) sendBacklog(ctx context.Context) error {
 
 // sendMore sends the new lines, and the backlog of late nodes.
 func (s *stream) sendMore(ctx context.Context) error {
-	sleep.For(ctx, min(max(minPause, time.Duration(len(s.due()))*pausePerNode), maxPause, heartbeat-time.Since(s.out.sent)))
+	delay := max(minRoundDelay, time.Duration(len(s.due()))*roundDelayPerNode)
+	untilHeartbeat := heartbeat - time.Since(s.out.sent)
+	sleep.For(ctx, min(delay, maxRoundDelay, untilHeartbeat))
 	if s.follow {
 		if err := s.refresh(ctx); err != nil {
 			return err
@@ -116,7 +119,7 @@ func (s *stream) sendMore(ctx context.Context) error {
 	return s.out.flush(ctx)
 }
 
-// refresh takes over the changes of rights and pods.
+// refresh picks up changes to the user's permissions and to the pods.
 func (s *stream) refresh(ctx context.Context) error {
 	s.may = rights.Of(ctx, s.Authz, s.user)
 	s.watchPods()
@@ -138,11 +141,11 @@ func (s *stream) refresh(ctx context.Context) error {
 func (s *stream) nothingFound() error {
 	switch id := apps.ID(s.app); {
 	case !s.hasPods && s.NoHistory:
-		return fmt.Errorf("%s has no pod on a node, and --history=false keeps no logs of deleted pods", id)
+		return fmt.Errorf("%s has no pod on a node, and logs of deleted pods are not kept with --history=false", id)
 	case !s.hasPods:
-		return fmt.Errorf("%s has no pod on a node, and no log of a deleted pod was found: these stay for 24 hours at most", id)
+		return fmt.Errorf("%s has no pod on a node, and no log of a deleted pod was found; such logs are kept for at most 24 hours", id)
 	case !s.hasLogs && s.container != "":
-		return fmt.Errorf("no output of a container %q was found in %s", s.container, id)
+		return fmt.Errorf("found no output from a container named %q in %s", s.container, id)
 	}
 	return nil
 }

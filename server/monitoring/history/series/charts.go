@@ -26,7 +26,7 @@ const (
 	requestTimeout = time.Minute
 )
 
-// limits bound the answers of one server. A share is that of one user.
+// limits restrict the concurrent queries on one server. The shares apply to each user.
 var limits = fairness.Limits{Seats: 8, Share: 2, Queue: 256, QueueShare: 64, Wait: 10 * time.Second}
 
 var ranges = map[string]table.Range{"hour": table.Hour, "day": table.Day}
@@ -38,7 +38,7 @@ type Charts struct {
 	Start       time.Time      `json:"start"`
 	StepSeconds int            `json:"stepSeconds"`
 	Series      []table.Series `json:"series"`
-	// Notes say what the history misses. They name no object.
+	// Notes explain what is missing from the history. They never mention an object.
 	Notes []string `json:"notes,omitempty"`
 }
 
@@ -60,11 +60,15 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 func (h *History) admit(w http.ResponseWriter, r *http.Request, user auth.User, serve func()) {
 	if h.cfg.Off {
 		admin.WriteStatus(w, http.StatusNotFound, "this server keeps no history of metrics; start it without --history=false")
-	} else if leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "other queries of metrics are under way: try again in a moment"); ok {
-		defer leave()
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(requestTimeout)) // fails only on a closed connection
-		serve()
+		return
 	}
+	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many metrics queries are in progress: try again in a moment")
+	if !ok {
+		return
+	}
+	defer leave()
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(requestTimeout)) // fails only on a closed connection
+	serve()
 }
 
 func parseQuery(raw string) (over table.Range, names []string, err error) {
@@ -74,16 +78,16 @@ func parseQuery(raw string) (over table.Range, names []string, err error) {
 	}
 	for key := range query {
 		if key != "range" && key != "subject" {
-			return over, nil, fmt.Errorf("the parameter %.40q is unknown; use range and subject", key)
+			return over, nil, fmt.Errorf("unknown parameter %.40q; use range or subject", key)
 		}
 	}
 	over, known := ranges[cmp.Or(query.Get("range"), "hour")]
 	if !known {
-		return over, nil, fmt.Errorf("the range %.40q is unknown; use hour or day", query.Get("range"))
+		return over, nil, fmt.Errorf("unknown range %.40q; use hour or day", query.Get("range"))
 	}
 	names = query["subject"]
 	if len(names) > maxSubjects {
-		return over, nil, fmt.Errorf("a query has at most %d subjects; split it", maxSubjects)
+		return over, nil, fmt.Errorf("a query can have at most %d subjects; split it up", maxSubjects)
 	}
 	return over, names, nil
 }
@@ -93,7 +97,7 @@ func (h *History) charts(over table.Range, names []string, may rights.May) Chart
 	last := h.last.Load()
 	end := h.cfg.Now()
 	if age := end.Sub(last.until); age > -time.Second && age < 2*restingPeriod(last.nodes) {
-		end = last.until.Add(-time.Second) // the time that awaits its sample is no gap
+		end = last.until.Add(-time.Second) // do not show the time since the last sample as a gap
 	}
 	begins, full := h.table.Times()
 	c := Charts{Begins: slices.MaxFunc([]time.Time{begins, table.Day.Start(end)}, time.Time.Compare).UTC(),
@@ -113,14 +117,14 @@ func (h *History) charts(over table.Range, names []string, may rights.May) Chart
 
 func notes(last *outcome, full, traffic bool) (all []string) {
 	if full {
-		all = append(all, fmt.Sprintf("The history of metrics has reached its %d MiB, so some charts are missing. "+
+		all = append(all, fmt.Sprintf("The history of metrics has reached its limit of %d MiB, so some charts are missing. "+
 			"Pods and deleted objects lose their charts first, then the largest namespace.", table.MaxBytes>>20))
 	}
 	if period := restingPeriod(last.nodes); period > time.Minute {
 		all = append(all, fmt.Sprintf("A cluster of this size is measured every %d minutes.", period/time.Minute))
 	}
 	if traffic && last.uncounted > 0 && !last.first {
-		all = append(all, "The traffic of some nodes is missing. Their agents do not answer, or need an upgrade.")
+		all = append(all, "Traffic from some nodes is missing, because their agents are not responding or need an upgrade.")
 	}
 	return all
 }

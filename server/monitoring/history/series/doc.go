@@ -6,9 +6,9 @@
 //
 // Invariants:
 //   - Each server samples by itself. Nothing is written to Raft, and nothing to the disk before the server stops.
-//   - Rates come from monotonic clocks. The server's wall clock only places them.
-//   - A series begins only for an object of the state. A node reports only for its own pods.
+//   - Rates come from monotonic clocks. The server's wall clock only positions them on the time axis.
+//   - A series begins only for an object that exists in the store. A node reports only for its own pods.
 //   - A forbidden subject and an unknown subject get the same answer.
 //
-// Run is called once. The handlers may be called concurrently, also before Run. DESIGN.md has the reasons.
+// Run is called once. The handlers may be called concurrently, also before Run. See DESIGN.md for the reasoning.
 package series

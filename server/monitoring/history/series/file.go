@@ -36,7 +36,7 @@ func (h *History) readFile() error {
 func (h *History) removeFile() {
 	for _, path := range []string{h.cfg.File, h.cfg.File + datadir.HalfSuffix} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			h.cfg.Log.Warn("an old history of metrics stays on the disk; remove the file", "error", err)
+			h.cfg.Log.Warn("cannot remove the old history of metrics; remove the file by hand", "error", err)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func (h *History) save() {
 		err = datadir.Replace(h.cfg.File, h.encrypt)
 	}
 	if err != nil {
-		h.cfg.Log.Warn("the history of metrics is not saved", "error", err)
+		h.cfg.Log.Warn("cannot save the history of metrics", "error", err)
 	}
 }
 

@@ -20,16 +20,16 @@ import (
 )
 
 const (
-	// A cluster of at most smallCluster nodes is sampled each livePeriod, until liveFor after a query.
+	// A cluster of at most smallCluster nodes is sampled every livePeriod, until liveFor has passed since the last query.
 	smallCluster = 50
 	livePeriod   = 10 * time.Second
 	liveFor      = 30 * time.Second
-	// A larger cluster has a pause between two nodes, and a minute of its period for each nodesPerMinute.
+	// In a larger cluster the server waits nodeDelay between nodes, and the period is one minute for every nodesPerMinute.
 	nodesPerMinute = 600
-	pause          = 80 * time.Millisecond
+	nodeDelay      = 80 * time.Millisecond
 )
 
-// Config has what a History needs. All fields but Off are required.
+// Config configures a History. All fields but Off are required.
 type Config struct {
 	// Off makes Run only remove the file, and the handlers answer 404.
 	Off    bool
@@ -80,7 +80,7 @@ func New(cfg Config) *History {
 	return h
 }
 
-// Run reads the file, samples until ctx ends, and writes the file. The state must have caught up.
+// Run reads the file, samples until ctx is canceled, and writes the file. The state must have caught up.
 func (h *History) Run(ctx context.Context) {
 	if h.cfg.Off {
 		h.removeFile()
@@ -101,7 +101,8 @@ func restingPeriod(nodes int) time.Duration {
 
 // awaitRound waits for a multiple of the period, so that a sample falls into one step. The first query starts a round at once.
 func (h *History) awaitRound(ctx context.Context) bool {
-	for last := h.last.Load(); ; {
+	last := h.last.Load()
+	for {
 		period := restingPeriod(last.nodes)
 		wake := h.wake
 		if last.nodes > smallCluster {
@@ -116,13 +117,15 @@ func (h *History) awaitRound(ctx context.Context) bool {
 		if !sleep.OrWake(ctx, wait, wake) {
 			return false
 		}
-		if since := time.Since(last.began); since >= livePeriod || since >= time.Second && !time.Now().Before(due) {
+		since := time.Since(last.began)
+		isDue := since >= time.Second && !time.Now().Before(due)
+		if since >= livePeriod || isDue {
 			return true
 		}
 	}
 }
 
-// sample makes one round. It returns false if ctx has ended.
+// sample makes one round. It returns false if ctx is canceled.
 func (h *History) sample(ctx context.Context) bool {
 	last := h.last.Load()
 	r := &round{History: h, wasBusy: last.busy, span: time.Since(last.began),
@@ -139,7 +142,8 @@ func (h *History) sample(ctx context.Context) bool {
 	if ctx.Err() != nil {
 		return false
 	}
-	h.table.End(from, r.until, !r.first && r.counted > 0 && table.Complete(len(r.busy), r.busyUncounted))
+	trafficIsComplete := !r.first && r.counted > 0 && table.Complete(len(r.busy), r.busyUncounted)
+	h.table.End(from, r.until, trafficIsComplete)
 	r.absent = r.first || 2*r.silent > r.counted+r.uncounted
 	if last.absent && !r.absent {
 		signal(h.missed)

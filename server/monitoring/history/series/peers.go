@@ -15,7 +15,7 @@ const CopyPath = Path + "/copy"
 // ServeCopy serves CopyPath.
 func (h *History) ServeCopy(w http.ResponseWriter, r *http.Request, user auth.User) {
 	if !user.Trusted || !user.In(auth.ServersGroup) {
-		admin.WriteStatus(w, http.StatusForbidden, "only servers may copy the history of metrics; ask "+Path+" instead")
+		admin.WriteStatus(w, http.StatusForbidden, "only servers may copy the history of metrics; use "+Path+" instead")
 		return
 	}
 	h.admit(w, r, user, func() {
@@ -29,7 +29,7 @@ func (h *History) copyFromPeers(ctx context.Context) {
 	for {
 		for _, peer := range h.cfg.Peers() {
 			if err := h.copyFrom(ctx, peer); err != nil && ctx.Err() == nil {
-				h.cfg.Log.Info("a server's history of metrics is not copied", "server", peer, "error", err)
+				h.cfg.Log.Info("cannot copy the history of metrics from another server", "server", peer, "error", err)
 			}
 		}
 		select {
@@ -53,7 +53,7 @@ func (h *History) copyFrom(ctx context.Context, peer string) error {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("it answered %s; it may be starting, be of an older release, or keep no history", answer.Status)
+		return fmt.Errorf("it responded with %s; it may be starting, run an older release, or have the history turned off", answer.Status)
 	}
 	return h.table.Merge(answer.Body, h.cfg.Now())
 }

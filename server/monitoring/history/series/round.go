@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	atOnce       = 8
-	agentTimeout = 8 * time.Second
+	maxConcurrent = 8
+	agentTimeout  = 8 * time.Second
 )
 
 // round asks each ready node once. It holds no view while it waits, because a round may take minutes.
@@ -51,15 +51,15 @@ func (r *round) begin() (names []string) {
 
 func (r *round) askAll(ctx context.Context, names []string) {
 	var group errgroup.Group
-	group.SetLimit(atOnce)
+	group.SetLimit(maxConcurrent)
 	for _, name := range names {
-		if len(names) > smallCluster && !sleep.For(ctx, pause) {
+		if len(names) > smallCluster && !sleep.For(ctx, nodeDelay) {
 			break
 		}
 		group.Go(func() error { return r.ask(ctx, name) })
 	}
 	if err := group.Wait(); err != nil {
-		r.cfg.Log.Debug("nodes gave no sample for the history of metrics", "nodes", r.silent, "error", err)
+		r.cfg.Log.Debug("cannot sample some nodes for the history of metrics", "nodes", r.silent, "error", err)
 	}
 }
 

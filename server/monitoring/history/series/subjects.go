@@ -71,7 +71,8 @@ func (s subjects) addLost(node string) {
 	}
 }
 
-// addUse adds a node and its pods. The running pods of a silent node are missing parts of their apps.
+// addUse adds the usage of a node and its pods. If the node did not respond, its running pods count as missing from their
+// apps' sums.
 func (s subjects) addUse(node string, sample *nodestats.Sample, silent bool) {
 	s.addNode(node, usePart(sample.Node, sample.Disk))
 	for pod := range s.pods(node) {
@@ -121,7 +122,8 @@ func (s subjects) addTraffic(t nodestats.Traffic, window time.Duration) {
 
 func trafficPart(t nodestats.Traffic, seconds float64) (p table.Part) {
 	if t.Reset {
-		p.Values[0], p.Values[1] = math.NaN(), math.NaN()
+		p.Values[0] = math.NaN()
+		p.Values[1] = math.NaN()
 		return p
 	}
 	p.Values[0] = float64(t.Total) / seconds

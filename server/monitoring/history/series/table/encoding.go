@@ -50,7 +50,7 @@ func (t *Table) Merge(from io.Reader, now time.Time) error {
 		return err
 	}
 	if h.Version != version {
-		return fmt.Errorf("the format has version %d, and this release reads version %d", h.Version, version)
+		return fmt.Errorf("unsupported format version %d; this release reads version %d", h.Version, version)
 	}
 	for {
 		var r *record

@@ -38,8 +38,11 @@ type Series struct {
 // Read returns a subject's series, if allowed accepts each of its objects.
 func (t *Table) Read(subject string, over Range, end time.Time, allowed func(object fsm.Key, namespaceUID types.UID) bool) (all []Series) {
 	r := t.clone(subject)
-	if r == nil || over == Day && r.shape.hourOnly ||
-		slices.ContainsFunc(r.Objects, func(key fsm.Key) bool { return !allowed(key, r.NamespaceUID) }) {
+	if r == nil || over == Day && r.shape.hourOnly {
+		return nil
+	}
+	forbidden := func(key fsm.Key) bool { return !allowed(key, r.NamespaceUID) }
+	if slices.ContainsFunc(r.Objects, forbidden) {
 		return nil
 	}
 	minute := end.Unix() / 60
@@ -51,7 +54,8 @@ func (t *Table) Read(subject string, over Range, end time.Time, allowed func(obj
 		} else {
 			last := minute / stepMinutes
 			newest := r.Minute / stepMinutes
-			s.Values, s.Max = mean.until(last, newest), peak.until(last, newest)
+			s.Values = mean.until(last, newest)
+			s.Max = peak.until(last, newest)
 		}
 		all = append(all, s)
 	}
@@ -66,6 +70,7 @@ func (t *Table) clone(subject string) *record {
 		return nil
 	}
 	r := *t.records[subject]
-	r.Rings, r.Objects = slices.Clone(r.Rings), slices.Clone(r.Objects)
+	r.Rings = slices.Clone(r.Rings)
+	r.Objects = slices.Clone(r.Objects)
 	return &r
 }

@@ -119,7 +119,7 @@ func (r *record) set(metric int, v Value) {
 	var total, most, count Value
 	for minute := step * stepMinutes; minute <= r.Minute; minute++ {
 		if v := hour.at(minute); v.Known() {
-			total = total + v
+			total += v
 			most = max(most, v)
 			count++
 		}
@@ -167,7 +167,7 @@ func (h *histogram) quantile(q float64) Value {
 		if rank <= n {
 			return Value(lower + (upper-lower)*rank/n)
 		}
-		rank = rank - n
+		rank -= n
 		lower = upper
 	}
 	return Value(lower)

@@ -24,7 +24,7 @@ type room struct {
 	// dead and pods name the next victims, the last first. A name is stale if its record is gone, or is alive again.
 	dead, pods []string
 	deadBefore int // a round
-	// lost says that a subject was dropped or refused in this round. With lostParts, a part of a sum may be among the losses.
+	// lost says that a subject was dropped or rejected in this round. With lostParts, a part of a sum may be among the losses.
 	lost, lostParts bool
 }
 
@@ -56,7 +56,8 @@ func (m *room) insert(r *record) {
 	}
 	r.sum.partial = m.lostParts
 	g := m.group(r.namespace())
-	g.records, g.bytes = append(g.records, r), g.bytes+cost(r.Name, r.shape)
+	g.records = append(g.records, r)
+	g.bytes += cost(r.Name, r.shape)
 	m.groups[r.namespace()] = g
 	m.largest = nil
 }
@@ -69,7 +70,7 @@ func (m *room) remove(r *record) {
 	}
 	g := m.groups[r.namespace()]
 	g.records = slices.DeleteFunc(g.records, func(other *record) bool { return other == r })
-	g.bytes = g.bytes - cost(r.Name, r.shape)
+	g.bytes -= cost(r.Name, r.shape)
 	m.largest = nil
 	if len(g.records) == 0 {
 		delete(m.groups, r.namespace())
@@ -98,7 +99,8 @@ func (m *room) rank(round int) {
 
 // makeRoom drops records for a new subject, and reports whether that subject fits.
 func (m *room) makeRoom(name, namespace string, s *shape) bool {
-	for need := cost(name, s); m.bytes+need > recordsBytes; {
+	need := cost(name, s)
+	for m.bytes+need > recordsBytes {
 		m.lost = true
 		victim := m.pop(&m.dead, func(r *record) bool { return r.round < m.deadBefore })
 		if victim == nil && !s.hourOnly {
@@ -127,7 +129,7 @@ func (m *room) pop(names *[]string, loses func(*record) bool) *record {
 }
 
 // ofLargest returns the youngest record of the largest group, if that group keeps at least rival bytes.
-// So two namespaces never take a place from each other in turn.
+// That condition keeps two namespaces from evicting each other's records in turn.
 func (m *room) ofLargest(rival int) *record {
 	if m.largest == nil {
 		for _, g := range m.groups {
