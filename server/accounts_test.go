@@ -64,7 +64,8 @@ func TestTokensAreGoodOnAllServers(t *testing.T) {
 	first := config(t, "s1")
 	run(t, first)
 	second := config(t, "s2")
-	second.Token, second.Join = readToken(t, first, "server-token"), []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
+	second.Token = readToken(t, first, "server-token")
+	second.Join = []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
 	run(t, second)
 	robot := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "robot"}}
 	if err := api(t, first).Create(t.Context(), accounts, robot); err != nil {

@@ -139,7 +139,7 @@ func TestStateWithoutACertificateBeginsNoNewCluster(t *testing.T) {
 	if err := os.Rename(tls, tls+".aside"); err != nil {
 		t.Fatal(err)
 	}
-	endsWith(t, start(t, c), "put that folder back")
+	endsWith(t, start(t, c), "put that directory back")
 	if err := os.Rename(tls+".aside", tls); err != nil {
 		t.Fatal(err)
 	}
@@ -152,7 +152,8 @@ func TestServersMove(t *testing.T) {
 	stop1 := run(t, s1)
 	s2 := joining(t, s1, "s2")
 	s3 := joining(t, s1, "s3")
-	s2.Port, s3.Port = s1.Port, s1.Port
+	s2.Port = s1.Port
+	s3.Port = s1.Port
 	stop2 := run(t, s2)
 	stop3 := run(t, s3)
 	keepNote(t, s1)
@@ -183,8 +184,11 @@ func TestServersMove(t *testing.T) {
 	stop1()
 
 	t.Log("all servers")
-	s1, s2, s3 = moved(t, s1), moved(t, s2), moved(t, s3)
-	s2.Join, s3.Join = []string{hostPort(s1)}, []string{hostPort(s1)}
+	s1 = moved(t, s1)
+	s2 = moved(t, s2)
+	s3 = moved(t, s3)
+	s2.Join = []string{hostPort(s1)}
+	s3.Join = []string{hostPort(s1)}
 	stop := runTogether(t, s1, s2, s3)
 	checkAddresses(t, s1, s2, s3)
 	if after := ids(); after != before {

@@ -22,15 +22,16 @@ import (
 	"github.com/holt-project/holt/server/objects/clusterkeys"
 )
 
-// writeAdminFiles writes the administrator's kubeconfig into the data folder, and on the first server the join tokens.
-// Afterwards only the store has the CA's key.
+// writeAdminFiles writes the administrator's kubeconfig into the data directory, and on the first server also the join
+// tokens. It then removes the bootstrap file, so that only the store has the CA's key.
 func writeAdminFiles(cfg *Config, store *fsm.Store, boot *bootstrap.Bootstrapper, admin *adminKubeconfig) error {
 	if _, err := clusterkeys.Load(store.View()); err != nil { // the bootstrap has not run yet
 		return err
 	}
-	if f := boot.Secrets(); f != nil {
+	if secrets := boot.Secrets(); secrets != nil {
 		for role, file := range map[string]string{pki.RoleServer: serverTokenFile, pki.RoleAgent: agentTokenFile} {
-			if err := datadir.WriteFile(cfg.path(file), []byte(f.Token(role).String()+"\n")); err != nil {
+			token := secrets.Token(role).String()
+			if err := datadir.WriteFile(cfg.path(file), []byte(token+"\n")); err != nil {
 				return err
 			}
 		}
@@ -50,7 +51,7 @@ func writeAdminFiles(cfg *Config, store *fsm.Store, boot *bootstrap.Bootstrapper
 // contextsInterval is how often the members are compared with the contexts that were written last.
 const contextsInterval = 2 * time.Second
 
-// adminKubeconfig is the administrator's kubeconfig in the data folder. It has a context for each server.
+// adminKubeconfig is the administrator's kubeconfig in the data directory. It has a context for each server.
 type adminKubeconfig struct {
 	cfg     *Config
 	store   *fsm.Store
@@ -58,7 +59,7 @@ type adminKubeconfig struct {
 	mu      sync.Mutex // guards the file
 }
 
-// write replaces the file by a kubeconfig with a new certificate.
+// write replaces the file with a kubeconfig with a new certificate.
 func (k *adminKubeconfig) write() error {
 	cluster, err := clusterkeys.Load(k.store.View())
 	if err != nil {
@@ -77,17 +78,17 @@ func (k *adminKubeconfig) issue(cluster clusterkeys.Cluster) error {
 	return k.save(pki.NewIdentity(pair, cluster.Trust).Kubeconfig(k.cfg.clientURL(), usernames.AdminUser))
 }
 
-// run adds the contexts of new servers until ctx ends. A deleted kubeconfig stays deleted.
+// run adds a context for each new server until ctx is canceled. It does not recreate a kubeconfig that was deleted.
 func (k *adminKubeconfig) run(ctx context.Context) {
-	for written := map[string]string{}; ; {
-		if !sleep.For(ctx, contextsInterval) {
-			return
+	written := map[string]string{}
+	for sleep.For(ctx, contextsInterval) {
+		servers := k.servers()
+		if maps.Equal(servers, written) {
+			continue
 		}
-		if servers := k.servers(); !maps.Equal(servers, written) {
-			written = servers
-			if err := k.update(); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				k.cfg.Log.Warn("the kubeconfig gets no contexts for new servers", "file", k.cfg.path(kubeconfigFile), "error", err)
-			}
+		written = servers
+		if err := k.update(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			k.cfg.Log.Warn("cannot add contexts for new servers to the kubeconfig", "file", k.cfg.path(kubeconfigFile), "error", err)
 		}
 	}
 }

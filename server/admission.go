@@ -30,8 +30,8 @@ type admissionLog interface {
 	admission.Linearizer
 }
 
-// newAdmission lists the steps that a write has to pass, in Kubernetes' order. reg, store, log and site are the cluster's,
-// or those of a fork for holt plan.
+// newAdmission lists the steps that a write has to pass, in the same order as in Kubernetes. reg, store, log and site
+// belong either to the cluster or, for holt plan, to a fork of its state.
 func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, store *fsm.Store, log admissionLog, site sites.Sites,
 	authz *auth.Authorizer, fields *managedfields.Tracker, webhooks *serviceclient.Pool) (admission.Chain, error) {
 	standards, err := podsecurity.New()
@@ -75,9 +75,13 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 			admission.ACMESettings(),
 			admission.ServiceCIDRs(cfg.clusterCIDRs(), balancerRanges(cfg.LoadBalancerRanges), cfg.Bind, cfg.VirtualIP),
 			admission.LoadBalancerRanges(cfg.clusterCIDRs()),
-			admission.PodRanges{First: cfg.clusterCIDRs(), Services: cfg.serviceCIDRs(), Balancers: balancerRanges(cfg.LoadBalancerRanges),
-				Servers: []netip.Addr{cfg.Bind, cfg.VirtualIP},
-				AllKnow: func(ctx context.Context) error { return raft.AllKnow(ctx, consensus.PodRanges) }}.Step,
+			admission.PodRanges{
+				First:     cfg.clusterCIDRs(),
+				Services:  cfg.serviceCIDRs(),
+				Balancers: balancerRanges(cfg.LoadBalancerRanges),
+				Servers:   []netip.Addr{cfg.Bind, cfg.VirtualIP},
+				AllKnow:   func(ctx context.Context) error { return raft.AllKnow(ctx, consensus.PodRanges) },
+			}.Step,
 			admission.SiteSizes,
 			admission.Sites(),
 			externalhosts.Admission,
@@ -89,7 +93,7 @@ func newAdmission(cfg *Config, raft *consensus.Server, reg *kinds.Registry, stor
 		Limits: admission.NamespaceLimits(store),
 		Final: []admission.Step{
 			admission.AfterWebhooks(store, admission.NamespaceLifecycle(store, log)),
-			resourcequota.New(store, log, time.Now).Step, // the last: it reserves
+			resourcequota.New(store, log, time.Now).Step, // must be last, because it reserves quota
 		},
 	}, nil
 }

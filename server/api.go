@@ -57,7 +57,7 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-// pathMetrics is where Prometheus reads.
+// pathMetrics is the path that Prometheus scrapes.
 const pathMetrics = "/metrics"
 
 // catalogWait bounds how long discovery and OpenAPI wait for the newest state.
@@ -65,7 +65,7 @@ const catalogWait = 2 * time.Second
 
 // access decides who the user of a request is, and what that user may do.
 type access struct {
-	// issuers checks the tokens of OIDC issuers. tokens makes the tokens of service accounts. bearers checks both.
+	// issuers checks the tokens of OIDC issuers. tokens issues those of service accounts. bearers checks both kinds.
 	issuers *oidc.Authenticator
 	tokens  *tokens.Authority
 	bearers *tokens.Authenticator
@@ -79,10 +79,11 @@ func newAccess(state raftlog.State, issuers *oidc.Authenticator) access {
 	bearers.External = issuers
 	roles := rbac.New(state.Store.View)
 	authz := auth.NewAuthorizer(state.Store.View, roles)
-	return access{issuers, authority, bearers, authz, review.NewHandler(authz, roles, time.Now)}
+	return access{issuers: issuers, tokens: authority, bearers: bearers, authz: authz, reviews: review.NewHandler(authz, roles, time.Now)}
 }
 
-// needsCredentials exempts the routes for joining: a new machine has only its join token, which these routes check.
+// needsCredentials returns a function that reports whether a path requires authentication. The routes for joining are
+// exempt, because a new machine has only its join token, which these routes check themselves.
 func needsCredentials(config *oidc.Authenticator) func(path string) bool {
 	return func(path string) bool {
 		return path != join.PathCA && path != join.PathJoin && !config.AllowsAnonymous(path)
@@ -121,16 +122,18 @@ func newRoutes(cfg *Config, m *member, site sites.Sites, siteFeed *sitefeed.Feed
 	maps.Copy(extra, m.backups.Routes())
 	maps.Copy(extra, users.tokens.Documents(m.store.View))
 	hub, details := newScreens(cfg, m, site, reporter, diagnoses.Repeated(), users, c)
-	return routes{extra, map[string]func(http.ResponseWriter, *http.Request, auth.User){
+	streams := map[string]func(http.ResponseWriter, *http.Request, auth.User){
 		feed.Path:    sites.Stream(siteFeed),
 		planapi.Path: plans.Serve,
 		live.Path:    hub.Serve,
 		detail.Path:  details.Serve,
 		whyapi.Path:  explain.NewDiagnoses(m.state(), diagnoses, users.authz).Serve,
-	}}
+	}
+	return routes{extra: extra, streams: streams}
 }
 
-// earlyPaths are served before the server has caught up. They let a node join and an administrator diagnose without a leader.
+// earlyPaths are served before the server has caught up, so that nodes can join and an administrator can find out what is
+// wrong even when there is no leader.
 var earlyPaths = []string{join.PathCA, join.PathJoin, join.PathRenew, join.PathMembers, join.PathStatus, statusapi.Path, pathMetrics}
 
 // newAPI wires the API, and registers the metrics that are read at each scrape.
@@ -169,7 +172,10 @@ func newAPI(cfg *Config, m *member, c *clients, users access, chain admission.Ch
 	if err != nil {
 		return nil, err
 	}
-	return observed.metrics.WithClientCertificates(registry.WithBasicLogin(handler)), observed.register(m, c, handler.Load)
+	if err := observed.register(m, c, handler.Load); err != nil {
+		return nil, fmt.Errorf("register metrics: %w", err)
+	}
+	return observed.metrics.WithClientCertificates(registry.WithBasicLogin(handler)), nil
 }
 
 // newJoins wires the routes that give nodes their certificates.
@@ -221,7 +227,7 @@ func catalogSource(state raftlog.State, apiServers *aggregator.Aggregator) catal
 	}
 }
 
-// answers serves TokenRequests, and the reviews of tokens, users and their rights.
+// answers serves TokenRequests, and the reviews of tokens, users and their permissions.
 func answers(issuer *tokens.Authority, reader *tokens.Authenticator, handler *review.Handler) map[schema.GroupVersionKind]api.Answer {
 	authn := authenticationv1.SchemeGroupVersion
 	authz := authorizationv1.SchemeGroupVersion
@@ -251,7 +257,7 @@ func answers(issuer *tokens.Authority, reader *tokens.Authenticator, handler *re
 	}
 }
 
-// measures computes the kinds of metrics.k8s.io.
+// measures returns the functions that compute the objects of metrics.k8s.io.
 func measures(g *usage.Gatherer) map[schema.GroupVersionKind]api.Measure {
 	return map[schema.GroupVersionKind]api.Measure{
 		metricsv1beta1.SchemeGroupVersion.WithKind("NodeMetrics"): g.Nodes,

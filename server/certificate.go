@@ -52,31 +52,33 @@ func (r *certificateRenewal) save(id pki.Identity) error {
 // matchConfig renews the certificate now if its names and addresses differ from the configured ones.
 func (r *certificateRenewal) matchConfig(ctx context.Context) error {
 	have := r.identity.Certificate()
-	if want := r.cfg.subject(); slices.Equal(have.DNSNames, want.DNS) && slices.EqualFunc(have.IPAddresses, want.IPs, net.IP.Equal) {
+	want := r.cfg.subject()
+	if slices.Equal(have.DNSNames, want.DNS) && slices.EqualFunc(have.IPAddresses, want.IPs, net.IP.Equal) {
 		return nil
 	}
 	return r.identity.Renew(ctx, r.sign, r.save)
 }
 
-// moveCertificate gives a server that had another address a certificate and a kubeconfig for c.Bind. It signs with the CA
-// in its own data folder, because the other servers cannot reach it before, and may have moved too.
+// moveCertificate issues a certificate and a kubeconfig for c.Bind after the server's address has changed. It signs with the
+// CA in its own data directory, because the other servers cannot reach it until it has the new certificate, and their
+// addresses may have changed too.
 func moveCertificate(ctx context.Context, c *Config, creds credentials, before netip.Addr) (credentials, error) {
 	if err := c.validateRanges(); err != nil {
-		return creds, fmt.Errorf("the server had the address %s, and cannot move to %s: %w", before, c.Bind, err)
+		return creds, fmt.Errorf("cannot change the server's address from %s to %s: %w", before, c.Bind, err)
 	}
-	// Two processes of one data folder would vote twice in a term.
+	// If the directory is a copy and the original server still runs, the same member could vote twice in one term.
 	if err := join.CheckOriginal(ctx, creds.Identity, c.DataDir, netip.AddrPortFrom(before, c.Port)); err != nil {
 		return creds, err
 	}
 	cluster, err := storedKeys(c, creds)
-	if errors.Is(err, consensus.ErrNotAServer) || errors.Is(err, clusterkeys.ErrNoCluster) { // its first start was cut short
+	if errors.Is(err, consensus.ErrNotAServer) || errors.Is(err, clusterkeys.ErrNoCluster) { // the first start was interrupted
 		if len(c.Join) > 0 && c.Token != "" {
 			return c.joinCluster(ctx)
 		}
-		err = errors.New("it has no state yet: start it with --join and a token of: holt token create --role server")
+		err = errors.New("it has no state yet: start it with --join and a token from: holt token create --role server")
 	}
 	if err != nil {
-		return creds, fmt.Errorf("the server had the address %s, and needs a certificate for %s: %w", before, c.Bind, err)
+		return creds, fmt.Errorf("the server's address changed from %s to %s, so it needs a new certificate: %w", before, c.Bind, err)
 	}
 	identity, err := pki.NewHolder(creds.Identity)
 	if err != nil {
@@ -89,19 +91,19 @@ func moveCertificate(ctx context.Context, c *Config, creds credentials, before n
 		return cluster.Authority.Sign(csr, c.subject(), time.Now())
 	}
 	if err := identity.Renew(ctx, sign, renewal.save); err != nil {
-		return creds, fmt.Errorf("the certificate for the address %s: %w", c.Bind, err)
+		return creds, fmt.Errorf("issue a certificate for address %s: %w", c.Bind, err)
 	}
-	c.Log.Warn("the server has another address; its certificate and admin.kubeconfig have it now, but copies of that file do not",
+	c.Log.Warn("the server's address changed; its certificate and admin.kubeconfig were updated, but copies of that file still have the old address",
 		"address", c.Bind, "before", before)
 	creds.Identity = identity.Identity()
 	return creds, nil
 }
 
-// storedKeys reads the CA that has signed the server's certificate from the data folder, before Raft runs.
+// storedKeys reads the CA that has signed the server's certificate from the data directory, before Raft runs.
 func storedKeys(c *Config, creds credentials) (cluster clusterkeys.Cluster, err error) {
-	if f := creds.initial; f != nil {
+	if initial := creds.initial; initial != nil {
 		cluster.Trust = creds.Trust()
-		cluster.Authority, err = pki.LoadAuthority(f.CACert, f.CAKey)
+		cluster.Authority, err = pki.LoadAuthority(initial.CACert, initial.CAKey)
 		return cluster, err
 	}
 	own, err := pki.ParseCertificate(creds.CertPEM)

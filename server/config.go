@@ -22,62 +22,64 @@ import (
 
 // Config describes a server. Its keys are those of the configuration file and the flags of holt server.
 type Config struct {
-	// Name is unique among the servers; by default the machine's host name.
+	// Name must be unique among the servers. It defaults to the machine's hostname.
 	Name string
 	// DataDir holds everything that the server keeps.
 	DataDir string
-	// Keyring is the file of the keys that encrypt DataDir; by default keyring.File in DataDir. If the file is elsewhere,
-	// for example on a tmpfs that a secret manager fills, a stolen DataDir cannot be decrypted.
+	// Keyring is the file with the keys that encrypt DataDir. It defaults to keyring.File in DataDir. If you keep the file
+	// elsewhere, for example on a tmpfs that a secret manager fills, a stolen DataDir cannot be decrypted.
 	Keyring string
 	// Bind is the address at which clients and other nodes reach the server.
 	Bind netip.Addr
 	Port uint16
 	// VirtualIP is an address of the API that one live server holds. The zero value means that there is none.
 	VirtualIP netip.Addr
-	// TLSSANs are further DNS names and IP addresses for the server's certificate.
+	// TLSSANs are additional DNS names and IP addresses for the server's certificate.
 	TLSSANs []string
 	// GossipPort is the same on all servers.
 	GossipPort uint16
-	// Join are base URLs of servers of the cluster to join with Token; empty to begin a new cluster.
+	// Join lists the base URLs of servers in the cluster to join with Token. If it is empty, the server creates a new cluster.
 	Join  []string
 	Token string
-	// ClusterCIDR is the range of pod addresses, ServiceCIDR that of Services. They are set when the cluster begins.
+	// ClusterCIDR is the range of pod addresses, and ServiceCIDR that of Services. They are fixed when the cluster is created.
 	ClusterCIDR, ServiceCIDR netip.Prefix
 	// SecondaryClusterCIDR and SecondaryServiceCIDR are ranges of the other IP family. They make the cluster dual-stack.
 	SecondaryClusterCIDR, SecondaryServiceCIDR netip.Prefix
-	// LoadBalancerRanges have the addresses for Services of the type LoadBalancer. NoLoadBalancers leaves these Services
-	// to other programs.
+	// LoadBalancerRanges provide the addresses of LoadBalancer Services. NoLoadBalancers leaves these Services to another
+	// implementation.
 	LoadBalancerRanges []loadbalancer.Range
 	NoLoadBalancers    bool
 	// UnreachableSeconds is how long replicas that can run elsewhere stay on a lost node by default.
 	UnreachableSeconds int64
-	// SnapshotInterval is the time between two scheduled snapshots, of which the newest SnapshotKeep stay in SnapshotDir,
-	// by default the folder snapshots in DataDir. An interval of 0 makes none.
+	// SnapshotInterval is the time between scheduled snapshots, and 0 turns them off. The newest SnapshotKeep snapshots are
+	// kept in SnapshotDir, which defaults to the directory snapshots in DataDir.
 	SnapshotInterval time.Duration
 	SnapshotKeep     int
 	SnapshotDir      string
-	// SnapshotS3, unless empty, is the s3:// folder in the store S3 that gets copies. The newest SnapshotS3Keep stay.
+	// SnapshotS3 is an optional s3:// URL to which snapshots are copied, using the settings in S3. The newest SnapshotS3Keep
+	// copies are kept.
 	SnapshotS3     string
 	SnapshotS3Keep int
 	S3             s3.Config
 	// SnapshotS3Images makes the leader copy the pushed images to SnapshotS3 too.
 	SnapshotS3Images bool
-	// ImageQuota bounds the bytes of pushed images on this server; 0 refuses them. They leave ImageReserve bytes of the disk free.
+	// ImageQuota limits the size of pushed images on this server, in bytes. If it is 0, pushes are rejected. ImageReserve is
+	// how many bytes of the disk the images must leave free.
 	ImageQuota, ImageReserve int64
-	// Version is that of the binary.
+	// Version is the version of the binary.
 	Version string
-	// HeartbeatTimeout is how long a server waits for a message of the leader before it starts an election.
+	// HeartbeatTimeout is how long a server waits for a message from the leader before it starts an election.
 	// ElectionTimeout is how long it then waits for votes, and must not be shorter. The servers should agree on them.
 	// Both are lower bounds, and grow after a false alarm.
 	HeartbeatTimeout, ElectionTimeout time.Duration
-	// DeadServerAfter is how long a server must be silent before the leader removes it; 0 is never. At least
-	// MinVoters live voters must remain.
+	// DeadServerAfter is how long a server must be unreachable before the leader removes it, or 0 for never. The leader does
+	// so only if at least MinVoters live voters remain.
 	DeadServerAfter time.Duration
 	MinVoters       int
 
 	// NoSites turns the built-in Ingresses, Gateways and ACME off. The servers should agree on it.
 	NoSites bool
-	// NoHistory makes the server keep no changes and no metrics, and serve no logs of deleted pods.
+	// NoHistory turns off the history of changes and metrics, and the logs of deleted pods.
 	NoHistory bool
 	// NoControllers turns the scheduler and all controllers off, for a restore drill. It has no flag.
 	NoControllers bool
@@ -93,7 +95,7 @@ type Config struct {
 	AuditLog        audit.File
 
 	Log *slog.Logger
-	// Ready is called once, when the server serves and knows a leader; nil does nothing.
+	// Ready is called once, when the server is serving requests and knows the leader. It may be nil.
 	Ready func()
 	// Upgrades lets holt upgrade replace the binary of the process. It may be nil.
 	Upgrades *upgrade.Process
@@ -122,20 +124,20 @@ const (
 // Domain is the cluster's DNS domain.
 const Domain = "cluster.local"
 
-// KubernetesAddress and DNSAddress are the numbers in the service range of the API's own Service and of the cluster's
-// DNS.
+// KubernetesAddress and DNSAddress are offsets in the Service range. They give the addresses of the kubernetes Service and
+// of the cluster's DNS server.
 const (
 	KubernetesAddress = 1
 	DNSAddress        = 10
 )
 
-// Issuer is the issuer of service account tokens: the API, by the name that pods use.
+// Issuer is the issuer of service account tokens. It is the URL at which pods reach the API.
 const Issuer = "https://kubernetes.default.svc." + Domain
 
-// AgentPort is where agents serve streams.
+// AgentPort is the port on which agents serve streams.
 const AgentPort = ports.Kubelet
 
-// The files of a server's data folder. The content of raftDir belongs to package consensus.
+// The files of a server's data directory. The content of raftDir belongs to package consensus.
 const (
 	identityDir     = "tls"
 	raftDir         = "raft"
@@ -182,7 +184,7 @@ func (c *Config) setRanges(agreed join.Cluster) {
 	c.SecondaryServiceCIDR = agreed.SecondaryServiceCIDR
 }
 
-// agreed returns the settings that all nodes share. Flags set them for a new cluster; afterwards the data folder does.
+// agreed returns the settings that all nodes share. Flags set them for a new cluster; afterwards the data directory does.
 func (c *Config) agreed() join.Cluster {
 	return join.Cluster{ClusterCIDR: c.ClusterCIDR, ServiceCIDR: c.ServiceCIDR,
 		SecondaryClusterCIDR: c.SecondaryClusterCIDR, SecondaryServiceCIDR: c.SecondaryServiceCIDR,
@@ -197,7 +199,7 @@ func (c *Config) clientURL() string {
 	return c.url()
 }
 
-// subject has all names and addresses under which clients reach this server.
+// subject returns all names and addresses under which clients reach this server.
 func (c *Config) subject() pki.Subject {
 	s := membership.ServerSubject(c.Name, c.Bind, c.serviceAddress(KubernetesAddress))
 	if c.VirtualIP.IsValid() {
@@ -213,7 +215,7 @@ func (c *Config) subject() pki.Subject {
 	return s
 }
 
-// reservedPorts lists the ports of servers and agents. An agent beside a server gossips on the next port.
+// reservedPorts lists the ports of servers and agents. An agent on a server's machine gossips on GossipPort+1.
 func reservedPorts(c *Config) portclaim.Reserved {
 	return portclaim.Reserved{int32(c.Port), int32(c.GossipPort), int32(c.GossipPort) + 1, ports.Kubelet, ports.VXLAN, ports.WireGuard}
 }

@@ -10,22 +10,23 @@ import (
 	"github.com/holt-project/holt/server/console/port"
 )
 
-// newConsolePort adds the route of links to own. It returns a function that makes the port's service, once the API exists.
+// newConsolePort adds the route that creates login links to own. The console's port needs the API handler, which does not
+// exist yet, so newConsolePort returns a function that creates the service later.
 func newConsolePort(cfg *Config, m *member, users access, own routes) func(api http.Handler) service {
 	self := m.ownAPI(cfg)
 	logins := &login.Logins{Store: m.store, Linearize: m.log().Linearize, Writer: self, Tokens: users.bearers}
 	p := port.New(port.Config{Options: cfg.Console, Bind: cfg.Bind, VirtualIP: cfg.VirtualIP, Store: m.store, Logins: logins,
 		Issuers: users.issuers, Log: cfg.Log})
 	own.streams[gate.PathLink] = p.ServeLink
-	collects := func() bool {
-		_, _, leads := m.raft.Leader()
-		return leads && !cfg.NoControllers
+	shouldCollect := func() bool {
+		_, _, isLeader := m.raft.Leader()
+		return isLeader && !cfg.NoControllers
 	}
 	return func(api http.Handler) service {
 		return func(ctx context.Context) {
 			defer self.Close()
 			var wg sync.WaitGroup
-			wg.Go(func() { logins.Collect(ctx, collects, cfg.Log) })
+			wg.Go(func() { logins.Collect(ctx, shouldCollect, cfg.Log) })
 			p.Run(ctx, api)
 			wg.Wait()
 		}

@@ -286,7 +286,9 @@ func checkCodeFlow(t *testing.T, issuer *oidctest.Issuer, browser apiCaller) {
 
 func TestBadConsoleFlagsAreRefused(t *testing.T) {
 	c := config(t, "s1")
-	c.Console.Host, c.Console.TLSSecret, c.Console.OIDC.SecretFile = "https://a.test", "kube-system/holt-cluster", t.TempDir()
+	c.Console.Host = "https://a.test"
+	c.Console.TLSSecret = "kube-system/holt-cluster"
+	c.Console.OIDC.SecretFile = t.TempDir()
 	err := fmt.Sprint(server.Run(t.Context(), c))
 	for _, flag := range []string{"--console-host", "--console-tls-secret", "--console-oidc-client-secret-file"} {
 		if !strings.Contains(err, flag) {

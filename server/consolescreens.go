@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/server/sites"
 )
 
-// newScreens wires the console's live stream, and its details of apps.
+// newScreens wires the console's live stream and its workload details.
 func newScreens(cfg *Config, m *member, site sites.Sites, reporter *status.Reporter, diagnoses diagnosis.Config, users access,
 	c *clients) (*live.Hub, *detail.Handler) {
 	listeners := site.Gateways.Reader.Listeners
@@ -55,8 +55,13 @@ func liveMembers(m *member) (all []live.Member) {
 			role = summary.Voter
 		}
 		host, _, _ := net.SplitHostPort(s.Address) // Raft's addresses have ports
-		all = append(all, live.Member{Name: s.Name, Address: host, Role: role,
-			Alive: m.gossip.Alive(gossip.MemberName(pki.RoleServer, s.Name)), AgentAlive: m.gossip.Alive(gossip.MemberName(pki.RoleAgent, s.Name))})
+		all = append(all, live.Member{
+			Name:       s.Name,
+			Address:    host,
+			Role:       role,
+			Alive:      m.gossip.Alive(gossip.MemberName(pki.RoleServer, s.Name)),
+			AgentAlive: m.gossip.Alive(gossip.MemberName(pki.RoleAgent, s.Name)),
+		})
 	}
 	slices.SortFunc(all, func(a, b live.Member) int { return cmp.Compare(a.Name, b.Name) })
 	return all

@@ -62,14 +62,15 @@ import (
 //
 //	list                  for a controller that                                 webhooks, policies   holt plan
 //	nodeControllers       must work while nodes are lost                        no                   no
-//	workloadControllers   leads from a manifest to pods                         yes                  yes
+//	workloadControllers   turns manifests into pods                             yes                  yes
 //	siteControllers       belongs to Ingresses or Gateways                      yes                  no
 //	serviceControllers    gives Services their addresses                        yes                  no
 //	otherControllers      does anything else                                    yes                  no
 //
-// The leader makes the lists anew for each term. holt plan also runs a scheduler of its own.
+// The leader creates new controllers for each term. holt plan also runs a scheduler of its own.
 
-// nodeControllers handle lost nodes. Their writes pass no webhook and no policy, because a webhook may run on a lost node.
+// nodeControllers handle lost nodes. Their writes skip admission webhooks and policies, because a webhook may be running on
+// the very node that was lost.
 func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Detector, fencing *nodelifecycle.Agreement,
 	confirm fence.Confirm) []controllers.Controller {
 	return []controllers.Controller{
@@ -81,7 +82,7 @@ func nodeControllers(ctx context.Context, cfg *Config, detector *nodehealth.Dete
 	}
 }
 
-// workloadControllers lead from a manifest to pods. holt plan runs them on a fork of the state, so they must depend on
+// workloadControllers turn manifests into pods. holt plan runs them on a fork of the state, so they must depend on
 // nothing but the view and the time.
 func workloadControllers(reg *kinds.Registry) []controllers.Controller {
 	return []controllers.Controller{
@@ -158,7 +159,7 @@ func otherControllers(cfg *Config, reg *kinds.Registry, issuer *tokens.Authority
 	)
 }
 
-// namespaced lists the resources of r that are in namespaces, and one name that stands for all custom resources.
+// namespaced lists the namespaced resources of r, plus one name that stands for all custom resources.
 func namespaced(r *kinds.Registry) []string {
 	names := []string{kinds.CustomObjects}
 	for _, k := range r.All() {

@@ -23,8 +23,8 @@ import (
 	"github.com/holt-project/holt/server/cluster/membership"
 )
 
-// joinRetry is the pause between attempts to join while no server answers.
-const joinRetry = time.Second
+// joinRetryDelay is the delay between attempts to join while no server responds.
+const joinRetryDelay = time.Second
 
 // credentials are a server's certificate and keys.
 type credentials struct {
@@ -44,13 +44,13 @@ func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 	case errors.Is(err, fs.ErrNotExist) && len(c.Join) > 0:
 		return c.joinCluster(ctx)
 	case errors.Is(err, fs.ErrNotExist) && hasState(c):
-		return credentials{}, fmt.Errorf("%s has a cluster's state, but %s has no certificate: put that folder back, or start with "+
-			"--join and a token if another server runs, or restore a backup into another --data-dir; keep %[1]s, which may be "+
-			"the only copy", c.DataDir, c.path(identityDir))
+		return credentials{}, fmt.Errorf("%s contains cluster state, but there is no certificate in %s: put that directory back, "+
+			"start with --join and a token if another server is running, or restore a backup into another --data-dir; do not "+
+			"delete %[1]s, which may be the only copy", c.DataDir, c.path(identityDir))
 	case errors.Is(err, fs.ErrNotExist):
 		return c.createCluster(time.Now())
 	case err != nil:
-		return credentials{}, fmt.Errorf("the server's certificates: %w", err)
+		return credentials{}, fmt.Errorf("load the server's certificates: %w", err)
 	}
 	mine := join.Member{Role: "server", Prefix: usernames.ServerPrefix, Name: c.Name}
 	if err := mine.Owns(id, c.DataDir, c.Token); err != nil {
@@ -58,7 +58,7 @@ func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 	}
 	key, err := os.ReadFile(c.path(gossipKeyFile))
 	if err != nil {
-		return credentials{}, fmt.Errorf("the gossip key: %w", err)
+		return credentials{}, fmt.Errorf("read the gossip key: %w", err)
 	}
 	if err := c.readAgreed(); err != nil {
 		return credentials{}, err
@@ -67,28 +67,34 @@ func (c *Config) loadCredentials(ctx context.Context) (credentials, error) {
 	if err != nil {
 		return credentials{}, err
 	}
-	f, err := c.loadInitialCluster(ring)
-	creds := credentials{id, slices.Collect(slices.Chunk(key, gossip.KeySize)), ring, f}
-	if before := join.Address(id); err == nil && before != c.Bind {
+	initial, err := c.loadInitialCluster(ring)
+	if err != nil {
+		return credentials{}, err
+	}
+
+	gossipKeys := slices.Collect(slices.Chunk(key, gossip.KeySize))
+	creds := credentials{Identity: id, gossipKeys: gossipKeys, ring: ring, initial: initial}
+	if before := join.Address(id); before != c.Bind {
 		return moveCertificate(ctx, c, creds, before)
 	}
-	return creds, err
+	return creds, nil
 }
 
-// hasState reports whether Raft has used the data folder. A new cluster would replace its gossip key and its ranges.
+// hasState reports whether Raft has used the data directory. Creating a new cluster in such a directory would overwrite its
+// gossip key and its address ranges.
 func hasState(c *Config) bool {
-	entries, _ := os.ReadDir(c.path(raftDir)) // Raft reports a folder that cannot be read
+	entries, _ := os.ReadDir(c.path(raftDir)) // if the directory is unreadable, Raft reports that later
 	return len(entries) > 0
 }
 
-// joinCluster joins the cluster, waiting for a server that answers.
+// joinCluster joins the cluster. It retries until a server responds or ctx is canceled.
 func (c *Config) joinCluster(ctx context.Context) (credentials, error) {
 	token, err := pki.ParseToken(c.Token)
 	if err != nil {
 		return credentials{}, err
 	}
 	if token.Role != pki.RoleServer {
-		return credentials{}, fmt.Errorf("the token is for a node of the role %s: a server needs one of: holt token create --role server", token.Role)
+		return credentials{}, fmt.Errorf("the token is for the %s role; create one for a server with: holt token create --role server", token.Role)
 	}
 	for {
 		id, grant, err := join.Join(ctx, c.Join, join.Applicant{Token: token, Name: c.Name, Address: c.Bind.String()})
@@ -100,8 +106,8 @@ func (c *Config) joinCluster(ctx context.Context) (credentials, error) {
 			return credentials{}, err
 		}
 		c.Log.Info("no server answers yet; joining is tried again", "error", err)
-		if !sleep.For(ctx, joinRetry) {
-			return credentials{}, fmt.Errorf("joining: %w", err)
+		if !sleep.For(ctx, joinRetryDelay) {
+			return credentials{}, fmt.Errorf("join the cluster: %w", err)
 		}
 	}
 }
@@ -109,7 +115,7 @@ func (c *Config) joinCluster(ctx context.Context) (credentials, error) {
 // saveGrant stores the credentials that the cluster has granted.
 func (c *Config) saveGrant(id pki.Identity, grant join.Grant) (credentials, error) {
 	if grant.KeyRing == nil {
-		return credentials{}, errors.New("the cluster has granted no key ring: its servers are of another version")
+		return credentials{}, errors.New("the cluster did not send a key ring, because its servers run a different version")
 	}
 	if err := os.MkdirAll(c.DataDir, 0o700); err != nil {
 		return credentials{}, err
@@ -118,16 +124,19 @@ func (c *Config) saveGrant(id pki.Identity, grant join.Grant) (credentials, erro
 	if err != nil {
 		return credentials{}, err
 	}
-	return credentials{Identity: id, gossipKeys: grant.GossipKeys(), ring: ring}, c.saveCredentials(id, grant.GossipKeys())
+	if err := c.saveCredentials(id, grant.GossipKeys()); err != nil {
+		return credentials{}, err
+	}
+	return credentials{Identity: id, gossipKeys: grant.GossipKeys(), ring: ring}, nil
 }
 
-// createCluster makes the credentials of a new cluster.
+// createCluster generates and saves the credentials of a new cluster.
 func (c *Config) createCluster(now time.Time) (credentials, error) {
 	authority, err := pki.NewAuthority(now)
 	if err != nil {
 		return credentials{}, err
 	}
-	f := &bootstrap.Secrets{CACert: authority.CertPEM, CAKey: authority.KeyPEM, GossipKey: gossip.NewKey()}
+	initial := &bootstrap.Secrets{CACert: authority.CertPEM, CAKey: authority.KeyPEM, GossipKey: gossip.NewKey()}
 	fingerprint, err := pki.Fingerprint(authority.CertPEM)
 	if err != nil {
 		return credentials{}, err
@@ -137,7 +146,7 @@ func (c *Config) createCluster(now time.Time) (credentials, error) {
 		if err != nil {
 			return credentials{}, err
 		}
-		f.Tokens = append(f.Tokens, t)
+		initial.Tokens = append(initial.Tokens, t)
 	}
 	pair, err := authority.Issue(membership.ServerSubject(c.Name, c.Bind, c.serviceAddress(KubernetesAddress)), now)
 	if err != nil {
@@ -147,22 +156,27 @@ func (c *Config) createCluster(now time.Time) (credentials, error) {
 	if err := os.MkdirAll(c.DataDir, 0o700); err != nil {
 		return credentials{}, err
 	}
-	// The identity is written last, because loadCredentials takes it as the sign that the folder is complete.
 	ring, err := keyring.Found(c.Keyring, encryption.Ring{}, now)
 	if err != nil {
 		return credentials{}, err
 	}
-	if err := c.saveInitialCluster(f, ring); err != nil {
+	if err := c.saveInitialCluster(initial, ring); err != nil {
 		return credentials{}, err
 	}
-	keys := [][]byte{f.GossipKey}
-	return credentials{id, keys, ring, f}, c.saveCredentials(id, keys)
+	keys := [][]byte{initial.GossipKey}
+	// Write the identity last, because loadCredentials takes it as the sign that the directory is complete.
+	if err := c.saveCredentials(id, keys); err != nil {
+		return credentials{}, err
+	}
+	return credentials{Identity: id, gossipKeys: keys, ring: ring, initial: initial}, nil
 }
 
 // saveGossipKeys writes the keys one after the other. There are two only during a rotation.
 func (c *Config) saveGossipKeys(keys [][]byte) error {
 	content := slices.Concat(keys...)
-	if stored, _ := os.ReadFile(c.path(gossipKeyFile)); bytes.Equal(stored, content) { // a start on a full disk writes nothing
+	// Skip an unnecessary write, which would fail on a full disk. A file that cannot be read is replaced.
+	stored, _ := os.ReadFile(c.path(gossipKeyFile))
+	if bytes.Equal(stored, content) {
 		return nil
 	}
 	return datadir.WriteFile(c.path(gossipKeyFile), content)
@@ -188,7 +202,7 @@ func (c *Config) saveCredentials(id pki.Identity, gossipKeys [][]byte) error {
 func (c *Config) readAgreed() error {
 	data, err := os.ReadFile(c.path(clusterFile))
 	if err != nil {
-		return fmt.Errorf("the cluster's ranges: %w", err)
+		return fmt.Errorf("read the cluster's address ranges: %w", err)
 	}
 	var agreed join.Cluster
 	if err := json.Unmarshal(data, &agreed); err != nil {
@@ -201,8 +215,8 @@ func (c *Config) readAgreed() error {
 // initialClusterLabel is the associated data of the encrypted file. It is part of the format on disk.
 var initialClusterLabel = []byte("holt founding")
 
-func (c *Config) saveInitialCluster(f *bootstrap.Secrets, ring encryption.Ring) error {
-	data, err := json.Marshal(f)
+func (c *Config) saveInitialCluster(initial *bootstrap.Secrets, ring encryption.Ring) error {
+	data, err := json.Marshal(initial)
 	if err != nil {
 		return err
 	}
@@ -213,6 +227,7 @@ func (c *Config) saveInitialCluster(f *bootstrap.Secrets, ring encryption.Ring) 
 	return datadir.WriteFile(c.path(bootstrapFile), sealed)
 }
 
+// loadInitialCluster returns nil if there is no bootstrap file.
 func (c *Config) loadInitialCluster(ring encryption.Ring) (*bootstrap.Secrets, error) {
 	sealed, err := os.ReadFile(c.path(bootstrapFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -221,13 +236,13 @@ func (c *Config) loadInitialCluster(ring encryption.Ring) (*bootstrap.Secrets, e
 	if err != nil {
 		return nil, err
 	}
-	var f bootstrap.Secrets
 	data, err := ring.Open(sealed, initialClusterLabel)
-	if err == nil {
-		err = json.Unmarshal(data, &f)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", c.path(bootstrapFile), err)
+		return nil, fmt.Errorf("decrypt %s: %w", c.path(bootstrapFile), err)
 	}
-	return &f, nil
+	var initial bootstrap.Secrets
+	if err := json.Unmarshal(data, &initial); err != nil {
+		return nil, fmt.Errorf("decode %s: %w", c.path(bootstrapFile), err)
+	}
+	return &initial, nil
 }

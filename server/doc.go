@@ -1,9 +1,9 @@
 // Package server runs one server: a member of the Raft group that serves the API and, while it leads, runs the
-// controllers. It reads the configuration and the data folder, and wires the packages below it.
+// controllers. It reads the configuration and the data directory, and wires the packages below it.
 //
 //	client -> listener -> api -> admission -> consensus -> fsm -> events -> watches, controllers
 //
-// Each constructor takes its inputs and returns a complete part, so server.go reads downwards.
+// Each constructor takes its inputs and returns a complete part, so you can read server.go from top to bottom.
 //
 // # Layers
 //
@@ -29,15 +29,15 @@
 //
 // # Start
 //
-//  1. Run checks the Config (validate.go) and locks the data folder, so only one server can use a folder at a time.
+//  1. Run checks the Config (validate.go) and locks the data directory, so that only one server uses it at a time.
 //  2. It loads the credentials, or joins a cluster, or creates one (credentials.go). Then it opens the audit log.
-//  3. It opens the port, Raft and gossip (member.go). While Raft reads the data folder, clients get 503.
+//  3. It opens the port, Raft and gossip (member.go). While Raft reads the data directory, clients get 503.
 //  4. It builds admission (admission.go) and the API (api.go), starts the background services, and serves. Until the
-//     server has caught up, only the routes to join and to diagnose answer.
-//  5. The server becomes a member, catches up and waits for its vote (membership.Joiner). It updates its certificate
+//     server has caught up, it serves only the routes for joining and diagnosis.
+//  5. The server becomes a member, catches up and waits to become a voter (membership.Joiner). It updates its certificate
 //     (certificate.go), writes the kubeconfig and the join tokens (adminfiles.go), and reports ready.
 //  6. Scheduled backups, certificate renewal, the kubeconfig's updates and the election for the virtual IP start. The
-//     server follows the cluster's keys from now on (rotation.go), samples metrics (history.go), and opens the
+//     server also starts to follow the cluster's keys (rotation.go), samples metrics (history.go), and opens the
 //     console's port (consoleport.go).
 //
 // From step 4 on the server may win an election. For each term it then writes the cluster's first objects, and runs the
@@ -45,13 +45,13 @@
 //
 // # Stop
 //
-//  1. The server stops competing for the virtual IP, and transfers leadership while it still serves.
-//  2. It refuses new connections, and asks its clients for half a second to use another server.
-//  3. It cancels all services, waits for the writes under way, cuts watches and streams, and waits for the services.
-//  4. It removes the virtual IP, closes Raft, gossip, the port and the audit log, and unlocks the data folder.
+//  1. The server transfers leadership while it still serves requests. It keeps announcing the virtual IP until step 3.
+//  2. It stops accepting connections, and spends half a second asking its clients to use another server.
+//  3. It cancels all services, waits for the writes in progress, closes watches and streams, and waits for the services.
+//  4. It removes the virtual IP, closes Raft, gossip, the port and the audit log, and unlocks the data directory.
 //
-// If the API fails or the cluster refuses the server, the stop begins at step 3.
+// If the API fails or the cluster rejects the server, the shutdown begins at step 3.
 //
-// Recover (recover.go) and Restore (restore.go) work on the data folder of a stopped server. The functions in offline.go
+// Recover (recover.go) and Restore (restore.go) work on the data directory of a stopped server. The functions in offline.go
 // decode backups and manifests for commands, without any server.
 package server

@@ -44,12 +44,23 @@ func newChanges(cfg *Config, m *member, authz auth.Rules) *changes.History {
 
 func newSeries(cfg *Config, m *member, authz auth.Rules) *series.History {
 	others := func() []string {
-		return peers.ServerURLs(slices.DeleteFunc(slices.Clone(m.raft.Members()), func(s consensus.Member) bool { return s.Name == cfg.Name }))
+		members := slices.Clone(m.raft.Members())
+		members = slices.DeleteFunc(members, func(s consensus.Member) bool { return s.Name == cfg.Name })
+		return peers.ServerURLs(members)
 	}
-	off := cfg.NoHistory || cfg.NoControllers // a drill must not call the nodes of its backup
-	return series.New(series.Config{Off: off, File: cfg.path("history/metrics"), Keys: m.keys.Ring, View: m.store.View,
-		Authz: authz, Agents: &peers.Agents{Transport: client.Follow(m.identity.PeerTLS, withoutIdleConnections)},
-		Peers: others, Transport: client.Follow(m.identity.ClientTLS, withoutIdleConnections), Now: time.Now, Log: cfg.Log})
+	off := cfg.NoHistory || cfg.NoControllers // a restore drill must not contact the nodes in its backup
+	return series.New(series.Config{
+		Off:       off,
+		File:      cfg.path("history/metrics"),
+		Keys:      m.keys.Ring,
+		View:      m.store.View,
+		Authz:     authz,
+		Agents:    &peers.Agents{Transport: client.Follow(m.identity.PeerTLS, withoutIdleConnections)},
+		Peers:     others,
+		Transport: client.Follow(m.identity.ClientTLS, withoutIdleConnections),
+		Now:       time.Now,
+		Log:       cfg.Log,
+	})
 }
 
 func withoutIdleConnections(config *tls.Config) *http.Transport {

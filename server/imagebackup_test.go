@@ -83,7 +83,7 @@ func checkImagesComeBack(t *testing.T, store *s3test.Store, state string, folder
 		admin.getsStatus(t, 404, "", "HEAD", webImage+"manifests/1", "") // or a push would send nothing
 	}
 	allSucceed(t, os.WriteFile(filepath.Join(folders[0], images.FileName(digestOf("code"))), []byte("c0de"), 0o600))
-	for folder, want := range map[string]string{folders[0]: "does not match its digest", t.TempDir(): "the folder has no file"} {
+	for folder, want := range map[string]string{folders[0]: "does not match its digest", t.TempDir(): "the directory has no file"} {
 		if err := restore(folder); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/holt-project/holt/server/transport/peers"
 )
 
-// openImages opens this server's files of the pushed images.
+// openImages opens the store of pushed images on this server.
 func openImages(cfg *Config, m *member) (*replica.Replica, error) {
 	files, err := blobs.Open(blobs.Config{Dir: cfg.path("images"), Quota: cfg.ImageQuota, Reserve: cfg.ImageReserve, Space: datadir.Space})
 	if err != nil {
@@ -37,8 +37,9 @@ func newImageUploader(cfg *Config, m *member) (*imagebackup.Uploader, error) {
 	if !cfg.SnapshotS3Images {
 		return nil, nil
 	}
-	folder := fmt.Sprintf("%s/%.16s/_images", strings.TrimSuffix(cfg.SnapshotS3, "/"), m.clusterID) // no server has such a name
-	return imagebackup.NewUploader(m.images, cfg.S3, folder, cfg.SnapshotInterval, cfg.SnapshotS3Keep)
+	// _images is not a valid server name, so it cannot collide with the backups of a server.
+	location := fmt.Sprintf("%s/%.16s/_images", strings.TrimSuffix(cfg.SnapshotS3, "/"), m.clusterID)
+	return imagebackup.NewUploader(m.images, cfg.S3, location, cfg.SnapshotInterval, cfg.SnapshotS3Keep)
 }
 
 // newRegistry adds the routes of pushed images to own, and returns the service that keeps their files.

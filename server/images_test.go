@@ -114,7 +114,7 @@ func checkImageObjects(t *testing.T, _ server.Config, admin apiCaller) {
 	admin.getsStatus(t, 403, "use holt push", "PATCH", tag, `{"spec": {"digest": "`+digestOf("x")+`"}}`)
 	admin.getsStatus(t, 403, "use holt push", "POST", imageObjects+"imagetags",
 		`{metadata: {name: "a:b"}, spec: {repository: a, tag: b, digest: "`+digestOf("x")+`"}}`)
-	admin.getsStatus(t, 403, "team+api:V_1 names it", "DELETE", manifest, "")
+	admin.getsStatus(t, 403, "team+api:V_1 still refers to it", "DELETE", manifest, "")
 	admin.must(t, "DELETE", tag, "")
 	admin.must(t, "DELETE", manifest, "")
 }
@@ -135,7 +135,7 @@ func checkImageUsers(t *testing.T, c server.Config, admin apiCaller) {
 	foreign := digestOf("foreign code")
 	for _, request := range []string{"GET manifests/1", "GET blobs/" + foreign, "PUT manifests/1", "DELETE manifests/1", "POST blobs/uploads/"} {
 		method, path, _ := strings.Cut(request, " ")
-		robot.getsStatus(t, 403, "ask for the role edit", method, "/v2/other/web/"+path, "")
+		robot.getsStatus(t, 403, "ask for the edit role", method, "/v2/other/web/"+path, "")
 	}
 	robot.getsStatus(t, 202, "", "POST", webImage+"blobs/uploads/?from=other/web&mount="+foreign, "")
 	robot.getsStatus(t, 404, "BLOB_UNKNOWN", "GET", webImage+"blobs/"+foreign, "")

@@ -32,7 +32,8 @@ func three(t *testing.T) (all []server.Config, stops []func()) {
 	for i := range 3 {
 		c := config(t, fmt.Sprintf("s%d", i+1))
 		if i > 0 {
-			c.Token, c.Join = readToken(t, all[0], "server-token"), []string{fmt.Sprintf("https://%s:%d", all[0].Bind, all[0].Port)}
+			c.Token = readToken(t, all[0], "server-token")
+			c.Join = []string{fmt.Sprintf("https://%s:%d", all[0].Bind, all[0].Port)}
 		}
 		stops = append(stops, run(t, c))
 		all = append(all, c)
@@ -145,7 +146,7 @@ func TestKeysRotate(t *testing.T) {
 	stops[1]()
 	second := rotateRing(t, cl)
 	settled(t, cl, 2, second)
-	if err := drop(ctx, cl, first); !apierrors.IsConflict(err) || !strings.Contains(err.Error(), "server s2 cannot be asked") {
+	if err := drop(ctx, cl, first); !apierrors.IsConflict(err) || !strings.Contains(err.Error(), "server s2 is unreachable or cannot report its keys") {
 		t.Errorf("while a server is down: %v", err)
 	}
 	stops[1] = run(t, all[1]) // with the old ring, in which its disk is sealed
@@ -221,7 +222,7 @@ func TestServerWithoutItsKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, want := range map[string][]string{
-		"none":    {"the key ring is not there", "holt keys export"},
+		"none":    {"the key ring is missing", "holt keys export"},
 		"another": {"not in the key ring", ring.Primary(), path, "holt keys export"},
 		"damaged": {"is not valid", path},
 	} {

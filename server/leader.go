@@ -23,11 +23,11 @@ import (
 	"github.com/holt-project/holt/server/transport/sitefeed"
 )
 
-// autoscalers names the resource whose objects make the leader gather the usage of pods.
+// autoscalers is the resource of HorizontalPodAutoscalers. While any exist, the leader gathers the resource usage of pods.
 const autoscalers = "horizontalpodautoscalers.autoscaling"
 
-// leaderServices returns the function that runs the leader's services for one term. That function returns once its ctx
-// and all services have ended.
+// leaderServices returns the function that runs the leader's services for one term. That function returns once its ctx is
+// canceled and all services have stopped.
 func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *clients, site sites.Sites, issuer *tokens.Authority,
 	chain admission.Chain, fields *managedfields.Tracker, meters *metrics.Set) func(context.Context) {
 	newWriter := func(steps admission.Chain) *writer.Writer {
@@ -88,7 +88,7 @@ func serverAddresses(members []consensus.Member, virtualIP netip.Addr) (addrs []
 	return addrs
 }
 
-// fencingSupport returns a function that asks all servers whether they know the fencing rules of this build.
+// fencingSupport returns a function that asks all servers whether they support the fencing rules of this build.
 func fencingSupport(raft *consensus.Server) func(context.Context) nodelifecycle.Support {
 	return func(ctx context.Context) nodelifecycle.Support {
 		support := nodelifecycle.AllKnow

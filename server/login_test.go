@@ -67,7 +67,8 @@ func TestLoginByOIDC(t *testing.T) {
 		t.Fatal(err)
 	}
 	second.Authentication = first.Authentication
-	second.Token, second.Join = readToken(t, first, "server-token"), []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
+	second.Token = readToken(t, first, "server-token")
+	second.Join = []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
 	run(t, second)
 	ann := issuer.Token(t, map[string]any{"email": "ann@example.com", "hd": "example.com", "groups": "devs"})
 	for i, r := range []struct {

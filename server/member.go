@@ -49,7 +49,7 @@ type member struct {
 	keyring *keyring.Manager
 	gossip  *gossip.Pool
 	backups backup.Service
-	// images has the files of pushed images. imageUploader may be nil.
+	// images stores the files of pushed images. imageUploader may be nil.
 	images        *replica.Replica
 	imageUploader *imagebackup.Uploader
 	cutOff        api.CutOff
@@ -69,15 +69,15 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 		return nil, err
 	}
 	cluster := creds.Trust().ClusterID()
-	opened := answerWhileOpening(port, api.Config{NeedsCredentials: needsCredentials(issuers), Log: cfg.Log})
+	stopAnswering := answerWhileOpening(port, api.Config{NeedsCredentials: needsCredentials(issuers), Log: cfg.Log})
 	raft, err := consensus.Open(consensus.Config{
 		Name: cfg.Name, Address: cfg.address(), Cluster: cluster, DataDir: cfg.path(raftDir),
 		Transport: port.Streams(), Bootstrap: creds.initial != nil, Keys: keys, Needs: neededFeatures, Log: cfg.Log,
 		Timing: consensus.Timing{Heartbeat: cfg.HeartbeatTimeout, Election: cfg.ElectionTimeout},
 	}, store)
-	opened()
+	stopAnswering()
 	if errors.Is(err, consensus.ErrForeign) {
-		err = fmt.Errorf("%w: choose another folder with --data-dir; keep this one, which may have the only copy of that state", err)
+		err = fmt.Errorf("%w: choose another directory with --data-dir; do not delete this one, which may hold the only copy of that state", err)
 	}
 	if err != nil {
 		return nil, errors.Join(withKeyAdvice(err, cfg.Keyring), port.Close())
@@ -88,7 +88,7 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 	pool, err := gossip.Start(gossip.Config{Name: gossip.MemberName(pki.RoleServer, cfg.Name), Address: cfg.Bind.String(),
 		Port: int(cfg.GossipPort), Keys: creds.gossipKeys}, cfg.Log)
 	if err != nil {
-		err = fmt.Errorf("%w; if an agent on this machine has the port, add %s to its --join and restart it", err, cfg.url())
+		err = fmt.Errorf("%w; if an agent on this machine is using the port, add %s to its --join and restart it", err, cfg.url())
 		return nil, errors.Join(err, raft.Close(context.Background()), port.Close())
 	}
 	backups, err := newBackups(cfg, cluster, store, raft, keys, newForwarder(raft, identity), meters)
@@ -98,9 +98,10 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 	m := &member{identity: identity, clusterID: cluster, port: port,
 		kinds: reg, store: store, raft: raft, keys: keys, keyring: rotation, gossip: pool, backups: backups}
 	m.images, err = openImages(cfg, m)
-	if err == nil {
-		m.imageUploader, err = newImageUploader(cfg, m)
+	if err != nil {
+		return nil, errors.Join(err, m.close())
 	}
+	m.imageUploader, err = newImageUploader(cfg, m)
 	if err != nil {
 		return nil, errors.Join(err, m.close())
 	}
@@ -115,9 +116,9 @@ func newForwarder(raft *consensus.Server, identity *pki.Holder) admin.Forwarder 
 	return admin.Forwarder{Leader: raft.Leader, LeaderOverdue: raft.LeaderOverdue, Transport: peers.Transport(identity.ClientTLS)}
 }
 
-// ownAPI returns a new client of this server's API, which takes writes to a leader of any release.
+// ownAPI returns a new client for this server's own API. The API forwards writes to the leader, whichever release that runs.
 func (m *member) ownAPI(cfg *Config) *client.Client {
-	c, _ := client.NewFollowing([]string{cfg.url()}, m.identity.ClientTLS, "holt/"+cfg.Version) // fails only without a server
+	c, _ := client.NewFollowing([]string{cfg.url()}, m.identity.ClientTLS, "holt/"+cfg.Version) // fails only for an empty list
 	return c
 }
 
@@ -137,20 +138,20 @@ func isServer(c tls.ConnectionState) bool {
 	return len(c.PeerCertificates) > 0 && auth.FromCertificate(c.PeerCertificates[0]).In(auth.ServersGroup)
 }
 
-// openingAfter is how long connections wait for the real API. Most servers have read their data folder by then.
+// openingAfter is how long connections wait for the real API. Most servers have read their data directory by then.
 const openingAfter = time.Second
 
-// answerWhileOpening tells clients that the server is reading its data folder, until stop is called.
+// answerWhileOpening tells clients that the server is reading its data directory, until stop is called.
 func answerWhileOpening(l *listener.Listener, cfg api.Config) (stop func()) {
 	cfg.Start.CaughtUp = func(context.Context) error {
-		return fmt.Errorf("%w: it reads its data folder; its log shows the progress", consensus.ErrCatchingUp)
+		return fmt.Errorf("%w: it is reading its data directory; see its log for progress", consensus.ErrCatchingUp)
 	}
 	web := listener.NewHTTPServer(api.Opening(cfg), l.TLS().Clone(), cfg.Log)
 	served := make(chan struct{})
 	web.CloseAfterAnswers()
 	timer := time.AfterFunc(openingAfter, func() {
 		defer close(served)
-		_ = web.HTTP.Serve(l.BorrowAPI()) // ends with the shutdown
+		_ = web.HTTP.Serve(l.BorrowAPI()) // returns when the server is shut down
 	})
 	return func() {
 		defer web.CancelRequests()
@@ -194,22 +195,22 @@ func newBackups(cfg *Config, cluster string, store *fsm.Store, raft *consensus.S
 }
 
 // openVirtualIP lets the port listen on the virtual IP too. It returns nil if the server has no virtual IP.
-func openVirtualIP(cfg *Config, port *listener.Listener) (address *virtualip.Address, err error) {
+func openVirtualIP(cfg *Config, port *listener.Listener) (*virtualip.Address, error) {
 	if !cfg.VirtualIP.IsValid() {
 		return nil, nil
 	}
-	err = port.AlsoOn(netip.AddrPortFrom(cfg.VirtualIP, cfg.Port))
-	if err == nil {
-		address, err = virtualip.Open(cfg.VirtualIP, cfg.Bind, cfg.Log)
+	if err := port.AlsoOn(netip.AddrPortFrom(cfg.VirtualIP, cfg.Port)); err != nil {
+		return nil, fmt.Errorf("--virtual-ip %s: %w", cfg.VirtualIP, err)
 	}
+	address, err := virtualip.Open(cfg.VirtualIP, cfg.Bind, cfg.Log)
 	if err != nil {
 		return nil, fmt.Errorf("--virtual-ip %s: %w", cfg.VirtualIP, err)
 	}
 	return address, nil
 }
 
-// competeFor returns the service that competes for the virtual IP. It ends as soon as stopping does, so that another
-// server takes the address over while this server still answers. address may be nil.
+// competeFor returns the service that competes for the virtual IP. Like the other services, it keeps running while a
+// stopping server sends its clients away, because giving up the address would break their connections. address may be nil.
 func competeFor(address *virtualip.Address, raft *consensus.Server, gossipPort uint16) service {
 	if address == nil {
 		return func(context.Context) {}

@@ -29,7 +29,8 @@ func joining(t *testing.T, first server.Config, name string) server.Config {
 	c := config(t, name)
 	c.HeartbeatTimeout = first.HeartbeatTimeout
 	c.ElectionTimeout = first.ElectionTimeout
-	c.Token, c.Join = readToken(t, first, "server-token"), []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
+	c.Token = readToken(t, first, "server-token")
+	c.Join = []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
 	return c
 }
 
@@ -127,7 +128,7 @@ func TestServersComeAndGo(t *testing.T) {
 		t.Errorf("members after the removal: %+v", all)
 	}
 	endsWith(t, gone, "the server s3 was removed from the cluster")
-	endsWith(t, start(t, third), "move its data folder aside")
+	endsWith(t, start(t, third), "move its data directory aside")
 	third.DataDir = filepath.Join(t.TempDir(), "anew")
 	run(t, third)
 	if m := members(t, at)["s3"]; m.Role != "voter" || !m.Alive {
@@ -191,7 +192,7 @@ func TestRecover(t *testing.T) {
 	}
 	elsewhere := third
 	elsewhere.DataDir = t.TempDir()
-	if err := server.Recover(t.Context(), elsewhere, agree, agree); err == nil || !strings.Contains(err.Error(), "not the data folder of a server") {
+	if err := server.Recover(t.Context(), elsewhere, agree, agree); err == nil || !strings.Contains(err.Error(), "not the data directory of a server") {
 		t.Errorf("an empty folder: %v", err)
 	}
 	if left, err := os.ReadDir(elsewhere.DataDir); err != nil || len(left) > 0 {

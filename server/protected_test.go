@@ -305,7 +305,8 @@ func checkWatchesLackKeys(t *testing.T, h *keyHunt) {
 	for _, c := range h.servers {
 		for _, path := range []string{systemSecrets + "?watch=1", "/api/v1/secrets?watch=1&resourceVersion=" + revision,
 			"/api/v1/watch/secrets?sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true"} {
-			watches[adminOf(t, c).open(t, "GET", path, "")], watches[h.robot(t, c).open(t, "GET", path, "")] = true, false
+			watches[adminOf(t, c).open(t, "GET", path, "")] = true
+			watches[h.robot(t, c).open(t, "GET", path, "")] = false
 		}
 	}
 	h.admin.must(t, "POST", systemSecrets, `{metadata: {name: holt-token-0b}, stringData: {planted: `+planted+`}}`)

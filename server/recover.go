@@ -26,15 +26,16 @@ type Survivor struct {
 	Index, Term uint64
 }
 
-// Recover makes the stopped server in c.DataDir the only server of its cluster. It calls confirm before, which may refuse,
-// and done after. Of c it needs DataDir, Keyring and Log. See consensus.Survivor for what is kept and what may be lost.
+// Recover makes the stopped server in c.DataDir the only server of its cluster. It calls confirm first, and gives up if
+// confirm returns an error. It calls done after it has succeeded. It uses only the fields DataDir, Keyring and Log of c.
+// See consensus.Survivor for what is kept and what may be lost.
 func Recover(ctx context.Context, c Config, confirm, done func(Survivor) error) (err error) {
 	id, err := pki.LoadIdentity(c.path(identityDir))
-	if errors.Is(err, fs.ErrNotExist) { // checked before the lock, which would create a file in a foreign folder
-		return fmt.Errorf("%s is not the data folder of a server: name it with --data-dir", c.DataDir)
+	if errors.Is(err, fs.ErrNotExist) { // check first: locking would create a file in an unrelated directory
+		return fmt.Errorf("%s is not the data directory of a server: set --data-dir to the right one", c.DataDir)
 	}
 	if err != nil {
-		return fmt.Errorf("the server's certificates: %w", err)
+		return fmt.Errorf("load the server's certificates: %w", err)
 	}
 	release, err := datadir.Lock(c.DataDir, "server")
 	if err != nil {
@@ -53,21 +54,21 @@ func Recover(ctx context.Context, c Config, confirm, done func(Survivor) error) 
 		return ctx.Err()
 	}
 	if err := s.Recover(fsm.New(kinds.Builtin().Schema(), 0)); err != nil {
-		return fmt.Errorf("%w; the attempt has lost nothing, and can be repeated", err)
+		return fmt.Errorf("%w; no data was lost, and you can run the command again", err)
 	}
 	return done(me)
 }
 
-// survivor opens the server's part of the group. The caller closes it.
+// survivor opens the Raft storage of the stopped server. The caller closes it.
 func (c *Config) survivor(id pki.Identity) (*consensus.Survivor, Survivor, error) {
 	var me Survivor
 	cert, err := pki.ParseCertificate(id.CertPEM)
 	if err != nil {
-		return nil, me, fmt.Errorf("the server's certificate: %w", err)
+		return nil, me, fmt.Errorf("parse the server's certificate: %w", err)
 	}
 	name, ok := strings.CutPrefix(cert.Subject.CommonName, usernames.ServerPrefix)
 	if !ok {
-		return nil, me, fmt.Errorf("%s is the data folder of %s, not of a server: name a server's with --data-dir", c.DataDir, cert.Subject.CommonName)
+		return nil, me, fmt.Errorf("%s belongs to %s, which is not a server: set --data-dir to the data directory of a server", c.DataDir, cert.Subject.CommonName)
 	}
 	if _, err := os.Stat(c.path(raftDir)); errors.Is(err, fs.ErrNotExist) {
 		return nil, me, fmt.Errorf("%s holds no state: the server has never been a member of its cluster", c.DataDir)
@@ -92,12 +93,12 @@ func (c *Config) survivor(id pki.Identity) (*consensus.Survivor, Survivor, error
 	return s, me, nil
 }
 
-// stoppedConsensus describes the Raft storage of a server that does not run.
+// stoppedConsensus describes the Raft storage of a server that is not running.
 func stoppedConsensus(c *Config, name string, id pki.Identity, ring encryption.Ring) consensus.Config {
 	return consensus.Config{Name: name, Cluster: id.Trust().ClusterID(), DataDir: c.path(raftDir), Keys: encryption.NewHolder(ring), Log: c.Log}
 }
 
-// withKeyAdvice adds the next step to the error of a missing key.
+// withKeyAdvice adds the next step to an error about a missing key.
 func withKeyAdvice(err error, ring string) error {
 	if errors.Is(err, consensus.ErrMissingKey) {
 		return fmt.Errorf("%w. The key ring is %s. %s", err, ring, keyring.Advice(ring))

@@ -34,7 +34,7 @@ import (
 )
 
 const (
-	// unfinishedRaftDir is the first thing that Restore makes, and its renaming to raftDir is the last step.
+	// unfinishedRaftDir marks a restore in progress. Restore creates it first, and renames it to raftDir as its last step.
 	unfinishedRaftDir = raftDir + datadir.HalfSuffix
 	// oldServerTimeout bounds the attempt to reach one server of the backup.
 	oldServerTimeout = 2 * time.Second
@@ -49,14 +49,14 @@ type Restored struct {
 	OldServers []string
 }
 
-// Restore writes a backup into the empty folder c.DataDir. The server of that folder is then the cluster's only server,
-// with the backup's CA, tokens and address ranges. keys decrypt the backup, and become the server's keys. Of c it needs
-// Name, Bind, Port, DataDir, Keyring and Log.
+// Restore writes a backup into the empty directory c.DataDir. A server that starts from that directory is the cluster's only
+// server, with the backup's CA, tokens and address ranges. keys decrypt the backup, and become the server's keys. Restore uses
+// only the fields Name, Bind, Port, DataDir, Keyring and Log of c.
 //
-// After a crash the folder has no state, and Restore can be repeated. Run refuses a folder that is half written.
+// If Restore crashes, the directory has no state, and Restore can be repeated. Run refuses to start from such a directory.
 func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring) (Restored, error) {
 	fillForRestore(&c)
-	if err := checkEmpty(&c); err != nil { // checked before the lock, which would create a file in a foreign folder
+	if err := checkEmpty(&c); err != nil { // check first: locking would create a file in an unrelated directory
 		return Restored{}, err
 	}
 	f, err := backup.Open(file)
@@ -67,7 +67,7 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 		return Restored{}, err
 	}
 	if err := c.validate(); err != nil {
-		return Restored{}, fmt.Errorf("the flags do not fit the backup, which sets the ranges: %w", err)
+		return Restored{}, fmt.Errorf("the flags are not valid for this backup, which determines the address ranges: %w", err)
 	}
 	release, err := datadir.Lock(c.DataDir, "server")
 	if err != nil {
@@ -81,7 +81,7 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wg.Go(func() { memory.New().Run(ctx) }) // as in a server, so that the state fits the same machine
+	wg.Go(func() { memory.New().Run(ctx) }) // manage memory as a server does, so that the same machine is large enough
 	r := restore{cfg: &c, kinds: kinds.Builtin()}
 	if err := r.load(ctx, f, keys); err != nil {
 		return Restored{}, err
@@ -91,7 +91,7 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 		return Restored{}, err
 	}
 	if err := r.write(keys); err != nil {
-		return Restored{}, fmt.Errorf("%w; the folder has no state, and the command can be repeated", err)
+		return Restored{}, fmt.Errorf("%w; the directory has no state yet, so you can run the command again", err)
 	}
 	done.Revision = r.store.View().Revision()
 	return done, nil
@@ -101,8 +101,13 @@ func Restore(ctx context.Context, c Config, file io.Reader, keys encryption.Ring
 func SetRangesOf(c *Config, h backup.Header) error {
 	pods, secondaryPods, _ := strings.Cut(h.ClusterCIDR, ",")
 	services, secondaryServices, _ := strings.Cut(h.ServiceCIDR, ",")
-	if err := errors.Join(c.ClusterCIDR.UnmarshalText([]byte(pods)), c.SecondaryClusterCIDR.UnmarshalText([]byte(secondaryPods)),
-		c.ServiceCIDR.UnmarshalText([]byte(services)), c.SecondaryServiceCIDR.UnmarshalText([]byte(secondaryServices))); err != nil {
+	err := errors.Join(
+		c.ClusterCIDR.UnmarshalText([]byte(pods)),
+		c.SecondaryClusterCIDR.UnmarshalText([]byte(secondaryPods)),
+		c.ServiceCIDR.UnmarshalText([]byte(services)),
+		c.SecondaryServiceCIDR.UnmarshalText([]byte(secondaryServices)),
+	)
+	if err != nil {
 		return fmt.Errorf("%w: %w", backup.ErrDamaged, err)
 	}
 	return nil
@@ -116,16 +121,17 @@ func fillForRestore(c *Config) {
 	c.ElectionTimeout = DefaultElectionTimeout
 }
 
-// checkEmpty fails if the folder holds state or the credentials of a node, unless an unfinished restore wrote them.
+// checkEmpty fails if the directory holds state or the credentials of a node, unless an unfinished restore wrote them.
 func checkEmpty(c *Config) error {
 	names := []string{raftDir, identityDir}
-	if checkRestoreFinished(c) != nil {
-		names = names[:1]
+	wasInterrupted := checkRestoreFinished(c) != nil
+	if wasInterrupted {
+		names = []string{raftDir}
 	}
 	for _, name := range names {
 		if _, err := os.Lstat(c.path(name)); err == nil {
 			return fmt.Errorf("%s is in use, and may hold the last copy of a cluster's state: move it aside, or choose another "+
-				"--data-dir; holt snapshot restore restores into a running cluster", c.DataDir)
+				"--data-dir; to restore into a running cluster, use holt snapshot restore", c.DataDir)
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -133,7 +139,7 @@ func checkEmpty(c *Config) error {
 	return nil
 }
 
-// checkRestoreFinished keeps a server from beginning an empty cluster where a restore was interrupted.
+// checkRestoreFinished keeps a server from creating an empty cluster where a restore was interrupted.
 func checkRestoreFinished(c *Config) error {
 	if _, err := os.Lstat(c.path(unfinishedRaftDir)); err == nil {
 		return fmt.Errorf("the restore into %s was interrupted: run holt server restore again", c.DataDir)
@@ -141,7 +147,7 @@ func checkRestoreFinished(c *Config) error {
 	return nil
 }
 
-// restore is the state of a backup on its way into a data folder.
+// restore is the state of a backup on its way into a data directory.
 type restore struct {
 	cfg      *Config
 	kinds    *kinds.Registry
@@ -153,7 +159,8 @@ type restore struct {
 // load reads and verifies the backup, and issues the server's certificate.
 func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring) (err error) {
 	r.store = fsm.New(r.kinds.Schema(), 0)
-	// Clients have seen revisions that the backup lacks, perhaps also those of an earlier restore. The clock is above them.
+	// Clients have seen revisions that the backup lacks, perhaps including those of an earlier restore. The current time in
+	// microseconds is higher than all of them, so the new revisions start there.
 	floor := uint64(max(0, time.Now().UnixMicro()))
 	if err := f.Load(ctx, r.store, keys, api.DefaultVersion.GitVersion, []fsm.Selection{bootstrap.KeyListing}, floor); err != nil {
 		return err
@@ -162,8 +169,11 @@ func (r *restore) load(ctx context.Context, f *backup.File, keys encryption.Ring
 		return fmt.Errorf("the backup has no usable CA (%w): start a new cluster, and use holt snapshot restore", err)
 	}
 	pair, err := r.cluster.Authority.Issue(r.cfg.subject(), time.Now())
+	if err != nil {
+		return err
+	}
 	r.identity = pki.NewIdentity(pair, r.cluster.Trust)
-	return err
+	return nil
 }
 
 // oldServers returns the addresses of the servers that were alive when the backup was saved.
@@ -181,7 +191,8 @@ func oldServers(v fsm.View) (addresses []string) {
 	return addresses
 }
 
-// checkGone fails if a server of the cluster still answers. Agents trust both, and would follow two states.
+// checkGone fails if one of the old servers is still running. Agents would trust both it and the restored server, and so
+// follow two different states.
 func (r *restore) checkGone(ctx context.Context, addresses []string) error {
 	config, err := r.identity.ClientTLS()
 	if err != nil {
@@ -191,8 +202,8 @@ func (r *restore) checkGone(ctx context.Context, addresses []string) error {
 	for _, address := range addresses {
 		if conn, err := dialer.DialContext(ctx, "tcp", address); err == nil {
 			_ = conn.Close() // nothing was sent
-			return fmt.Errorf("a server of this cluster still answers at %s, and may have a newer state: use holt snapshot restore, "+
-				"or holt server recover if it has no majority, or stop it", address)
+			return fmt.Errorf("a server of this cluster is still running at %s and may have newer state: use holt snapshot restore, "+
+				"use holt server recover if it has lost its majority, or stop it", address)
 		}
 	}
 	return ctx.Err()
@@ -201,7 +212,7 @@ func (r *restore) checkGone(ctx context.Context, addresses []string) error {
 func (r *restore) write(keys encryption.Ring) error {
 	c := r.cfg
 	unfinished := r.cfg.path(unfinishedRaftDir)
-	if err := emptyFolder(unfinished); err != nil {
+	if err := emptyDir(unfinished); err != nil {
 		return err
 	}
 	if err := datadir.Sync(c.DataDir); err != nil {
@@ -211,11 +222,19 @@ func (r *restore) write(keys encryption.Ring) error {
 	if err != nil {
 		return err
 	}
-	if err := r.adapt(keyring.ListingOf(ring).Marked(keysapi.Marks{Exported: keys.IDs()})); err != nil {
+	listing := keyring.ListingOf(ring).Marked(keysapi.Marks{Exported: keys.IDs()})
+	if err := r.adapt(listing); err != nil {
 		return err
 	}
-	if err := consensus.Seed(consensus.Config{Name: c.Name, Address: c.address(), Cluster: r.cluster.Trust.ClusterID(), DataDir: unfinished,
-		Keys: encryption.NewHolder(ring), Log: c.Log}, r.store.View()); err != nil {
+	raftConfig := consensus.Config{
+		Name:    c.Name,
+		Address: c.address(),
+		Cluster: r.cluster.Trust.ClusterID(),
+		DataDir: unfinished,
+		Keys:    encryption.NewHolder(ring),
+		Log:     c.Log,
+	}
+	if err := consensus.Seed(raftConfig, r.store.View()); err != nil {
 		return err
 	}
 	if err := c.saveCredentials(r.identity, r.cluster.Gossip); err != nil {
@@ -230,8 +249,8 @@ func (r *restore) write(keys encryption.Ring) error {
 	return datadir.Sync(c.DataDir)
 }
 
-// emptyFolder makes the folder, or empties it. A crash does not remove it.
-func emptyFolder(dir string) error {
+// emptyDir creates the directory, or empties it. It never removes the directory, which has to survive a crash as a marker.
+func emptyDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -259,7 +278,8 @@ func (r *restore) adapt(keys keysapi.Listing) error {
 	if err != nil {
 		return err
 	}
-	// Both may fail: the endpoints may be missing, and the leader lists the keys once a full state has room.
+	// Either op may fail without harm. The endpoints may be missing already, and if the state is full, the leader lists the
+	// keys once there is room.
 	_, err = r.store.Apply(r.store.View().Index()+1, command)
 	return err
 }

@@ -56,7 +56,8 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 	lastSeen := statusOf(t, first).Revision
 
 	next := first
-	next.Name, next.DataDir = "new", filepath.Join(t.TempDir(), "data")
+	next.Name = "new"
+	next.DataDir = filepath.Join(t.TempDir(), "data")
 	refused := func(c server.Config, file []byte, keys encryption.Ring, want string) {
 		t.Helper()
 		if _, err := server.Restore(ctx, c, bytes.NewReader(file), keys); !strings.Contains(fmt.Sprint(err), want) {
@@ -66,7 +67,7 @@ func TestRestoreIntoAnEmptyFolder(t *testing.T) {
 			t.Fatalf("after %q the folder has %v", want, left)
 		}
 	}
-	refused(next, file, keys, "still answers")
+	refused(next, file, keys, "is still running")
 	stopSecond()
 	stopFirst()
 	refused(first, file, keys, "may hold the last copy")
@@ -131,7 +132,8 @@ func TestALargeRestoreIsInterrupted(t *testing.T) {
 	stopLeader := func(func()) {
 		leader := leaders(t, all)[0]
 		if leader.Name == ordered[1].Name {
-			ordered[1], cl = ordered[2], api(t, ordered[2])
+			ordered[1] = ordered[2]
+			cl = api(t, ordered[2])
 		}
 		for i, c := range all {
 			if c.Name == leader.Name {
@@ -164,7 +166,9 @@ func TestStatusWarnsOfKeysThatWereNeverExported(t *testing.T) {
 	uploading := config(t, "s1")
 	uploading.SnapshotInterval = time.Hour
 	uploading.SnapshotKeep = 1
-	uploading.SnapshotS3, uploading.SnapshotS3Keep, uploading.S3 = "s3://bucket/prod/", 1, s3test.New(t).Config
+	uploading.SnapshotS3 = "s3://bucket/prod/"
+	uploading.SnapshotS3Keep = 1
+	uploading.S3 = s3test.New(t).Config
 	for _, c := range []server.Config{local, uploading} {
 		run(t, c)
 		cl := api(t, c)

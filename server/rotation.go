@@ -19,7 +19,7 @@ import (
 	"github.com/holt-project/holt/server/transport/peers"
 )
 
-// keyControllers publish the CA bundle and the tokens in Secrets, besides rootca.New. A rotation waits for them.
+// keyControllers publish the CA bundle and the tokens in Secrets. A rotation waits for them, and for rootca.New.
 func keyControllers(issuer *tokens.Authority) []controllers.Controller {
 	return []controllers.Controller{rootca.NewTrustBundle(), tokensecret.New(issuer),
 		apiservice.NewAuthentication(aggregator.AuthorityKey, aggregator.ProxyName)}
@@ -35,21 +35,23 @@ func newRotation(cfg *Config, m *member, agents *peers.Agents, issuer *tokens.Au
 	return h
 }
 
-// newFollower wires the use of the cluster's keys by this server.
+// newFollower wires the service that switches this server to the cluster's current keys.
 func newFollower(cfg *Config, m *member, renewal *certificateRenewal) *rotation.Follower {
 	use := func(ctx context.Context, keys join.Keys) error {
-		err := m.gossip.SetKeys(keys.Gossip)
-		if err == nil {
-			err = cfg.saveGossipKeys(keys.Gossip)
+		gossipErr := m.gossip.SetKeys(keys.Gossip)
+		if gossipErr == nil {
+			gossipErr = cfg.saveGossipKeys(keys.Gossip)
 		}
-		return errors.Join(err, m.identity.Follow(ctx, keys.Trust, renewal.sign, renewal.save))
+		// The certificate does not depend on the gossip keys, so update it even if they failed.
+		identityErr := m.identity.Follow(ctx, keys.Trust, renewal.sign, renewal.save)
+		return errors.Join(gossipErr, identityErr)
 	}
 	return &rotation.Follower{Store: m.store, Linearize: m.log().Linearize, Use: use, Disconnect: m.identity.Disconnect,
 		ClusterID: m.clusterID, Log: cfg.Log}
 }
 
-// neededFeatures keeps the released servers out of a cluster that they would take for another cluster, or whose pod ranges
-// they would ignore.
+// neededFeatures returns the features that a server needs to be a member of this cluster. That keeps out older releases,
+// which would mistake a cluster with a rotated CA for another cluster, or ignore its additional pod ranges.
 func neededFeatures(v fsm.View) (needed []consensus.Feature) {
 	if cluster, err := clusterkeys.Load(v); err == nil && cluster.NeedsRotation() {
 		needed = append(needed, consensus.KeyRotation)

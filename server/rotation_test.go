@@ -85,7 +85,8 @@ func TestServersAfterRotations(t *testing.T) {
 		t.Errorf("a second rotation: %v", err)
 	}
 	second := config(t, "s2")
-	second.Token, second.Join = readToken(t, first, "server-token"), api(t, first).Servers()
+	second.Token = readToken(t, first, "server-token")
+	second.Join = api(t, first).Servers()
 	stopSecond := run(t, second) // in phase 2, with a token of the old CA
 	testkit.Must(t, rotateKeys(t, second, true))
 	testkit.Must(t, rotateKeys(t, first, true, rotateapi.Keys...))

@@ -44,10 +44,10 @@ const (
 	lastHandshakeWait = 2 * time.Second
 )
 
-// service is a loop that runs until its context ends.
+// service is a loop that runs until its context is canceled.
 type service = func(context.Context)
 
-// Run runs a server until ctx ends.
+// Run runs a server until ctx is canceled.
 func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.validate(); err != nil {
 		return err
@@ -64,7 +64,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := checkRestoreFinished(&cfg); err != nil {
 		return err
 	}
-	creds, err := cfg.loadCredentials(ctx) // the last change of cfg: it sets the cluster's address ranges
+	creds, err := cfg.loadCredentials(ctx) // sets the cluster's address ranges; cfg does not change after this
 	if err != nil {
 		return err
 	}
@@ -80,8 +80,8 @@ func Run(ctx context.Context, cfg Config) error {
 	return errors.Join(err, m.close(), observed.close())
 }
 
-// serve builds the other parts on top of the member, and runs them until ctx ends, the API fails, or the cluster refuses
-// the server.
+// serve builds the other parts on top of the member, and runs them until ctx is canceled, the API fails, or the cluster
+// rejects the server.
 func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issuers *oidc.Authenticator,
 	observed *observability) error {
 	c := newClients(m, cfg.Log)
@@ -89,7 +89,8 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	site := newSites(cfg, m.kinds)
 	siteFeed := sitefeed.New(m.store, m.raft.Linearize, site.FeedSources(), cfg.Log)
 
-	// The only cycle: the store needs the registry's schema, and the registry finds the custom kinds in the store.
+	// This is the only dependency cycle: the store needs the registry's schema, and the registry finds the custom kinds in
+	// the store.
 	customKinds := customresources.NewCatalog(m.store, c.services)
 	m.kinds.Extend(customKinds.Kinds)
 
@@ -104,11 +105,23 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 		return err
 	}
 	if virtualIP != nil {
-		defer virtualIP.Close() // an address that cannot be removed expires
+		defer virtualIP.Close() // if the address cannot be removed, it expires
 	}
-	reporter := status.New(status.Config{Name: cfg.Name, Version: cfg.Version, BackupInterval: cfg.SnapshotInterval,
-		HeartbeatTimeout: cfg.HeartbeatTimeout, Store: m.store, Raft: m.raft, Keyring: m.keyring, Backups: m.backups,
-		Images: m.images, ImageUploader: m.imageUploader, Holder: virtualIP, VirtualIP: cfg.VirtualIP, Log: cfg.Log})
+	reporter := status.New(status.Config{
+		Name:             cfg.Name,
+		Version:          cfg.Version,
+		BackupInterval:   cfg.SnapshotInterval,
+		HeartbeatTimeout: cfg.HeartbeatTimeout,
+		Store:            m.store,
+		Raft:             m.raft,
+		Keyring:          m.keyring,
+		Backups:          m.backups,
+		Images:           m.images,
+		ImageUploader:    m.imageUploader,
+		Holder:           virtualIP,
+		VirtualIP:        cfg.VirtualIP,
+		Log:              cfg.Log,
+	})
 	plans := newPlans(cfg, m, users.authz, fields, c.services)
 	upgrader := upgrades.Handler(upgrades.Config{Process: cfg.Upgrades, Version: cfg.Version, Store: m.store, Raft: m.raft,
 		Agents: c.agents, TLS: m.identity.PeerTLS, Log: cfg.Log})
@@ -129,16 +142,37 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	defer web.CancelRequests()
 	web.HTTP.ConnState = c.agentPool.Track
 
-	boot := bootstrap.New(bootstrap.Config{Kinds: m.kinds, Store: m.store, Raft: m.raft, Keys: m.keys,
-		SecretsFile: cfg.path(bootstrapFile), Sites: !cfg.NoSites, NoHistory: cfg.NoHistory, Console: cfg.Console.Port != 0,
-		ServiceCIDRs: cfg.serviceCIDRs(), ServiceIP: cfg.serviceAddress(KubernetesAddress), Port: int32(cfg.Port), Log: cfg.Log}, creds.initial)
+	boot := bootstrap.New(bootstrap.Config{
+		Kinds:        m.kinds,
+		Store:        m.store,
+		Raft:         m.raft,
+		Keys:         m.keys,
+		SecretsFile:  cfg.path(bootstrapFile),
+		Sites:        !cfg.NoSites,
+		NoHistory:    cfg.NoHistory,
+		Console:      cfg.Console.Port != 0,
+		ServiceCIDRs: cfg.serviceCIDRs(),
+		ServiceIP:    cfg.serviceAddress(KubernetesAddress),
+		Port:         int32(cfg.Port),
+		Log:          cfg.Log,
+	}, creds.initial)
 	lead := leaderServices(cfg, m, boot, c, site, users.tokens, chain, fields, observed.metrics)
-	joiner := &membership.Joiner{Name: cfg.Name, Address: cfg.address(), DataDir: cfg.DataDir, Join: cfg.Join,
-		Store: m.store, Raft: m.raft, TLS: m.identity.ClientTLS, UpdateCertificate: renewal.matchConfig,
-		WriteFiles: func() error { return writeAdminFiles(cfg, m.store, boot, kubeconfig) }, Ready: cfg.Ready, Log: cfg.Log}
+	joiner := &membership.Joiner{
+		Name:              cfg.Name,
+		Address:           cfg.address(),
+		DataDir:           cfg.DataDir,
+		Join:              cfg.Join,
+		Store:             m.store,
+		Raft:              m.raft,
+		TLS:               m.identity.ClientTLS,
+		UpdateCertificate: renewal.matchConfig,
+		WriteFiles:        func() error { return writeAdminFiles(cfg, m.store, boot, kubeconfig) },
+		Ready:             cfg.Ready,
+		Log:               cfg.Log,
+	}
 	gossipPeers := func() []string { return peers.GossipAddresses(m.raft.Members(), m.store.View(), cfg.GossipPort) }
 
-	atOnce := []service{
+	atStart := []service{
 		func(ctx context.Context) { m.gossip.Run(ctx, gossipPeers) },
 		func(ctx context.Context) { kernel.FitNeighbours(ctx, m.gossip, cfg.Log) },
 		func(ctx context.Context) { m.raft.Lead(ctx, lead) },
@@ -157,17 +191,17 @@ func serve(ctx context.Context, cfg *Config, creds credentials, m *member, issue
 	}
 	onceReady := []service{m.backups.Run, renewal.run, follower.Run, kubeconfig.run, sampleMetrics, consolePort(handler),
 		competeFor(virtualIP, m.raft, cfg.GossipPort)}
-	return runServices(ctx, m, web, joiner, atOnce, onceReady, cfg.Log)
+	return runServices(ctx, m, web, joiner, atStart, onceReady, cfg.Log)
 }
 
 // runServices runs the services and the API, and stops them without failing a write. The services outlive ctx, because
 // the transfer of leadership and the last requests need them.
 func runServices(ctx context.Context, m *member, web *listener.HTTPServer, joiner *membership.Joiner,
-	atOnce, onceReady []service, log *slog.Logger) (err error) {
+	atStart, onceReady []service, log *slog.Logger) (err error) {
 	running, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, run := range atOnce {
+	for _, run := range atStart {
 		wg.Go(func() { run(running) })
 	}
 	failed := make(chan error, 2)
@@ -182,7 +216,7 @@ func runServices(ctx context.Context, m *member, web *listener.HTTPServer, joine
 		stepDown(m.raft, m.port, log)
 		web.SendClientsAway()
 	case err = <-failed:
-		if errors.Is(err, join.ErrRefused) { // frees the name at once for a server that joins anew
+		if errors.Is(err, join.ErrRefused) { // leave gossip, so that a new server can take the name right away
 			err = errors.Join(err, m.gossip.Leave())
 		}
 	}
@@ -192,16 +226,16 @@ func runServices(ctx context.Context, m *member, web *listener.HTTPServer, joine
 	return ignoreServerClosed(err)
 }
 
-// stepDown transfers leadership and then stops taking connections. Writes that arrive in between are forwarded to the next
+// stepDown transfers leadership and then stops accepting connections. Writes that arrive in between are forwarded to the next
 // leader.
 func stepDown(raft *consensus.Server, port *listener.Listener, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), handoverTimeout)
 	defer cancel()
 	if err := raft.TransferLeadership(ctx); err != nil {
-		log.Warn("leadership was not handed over", "error", err)
+		log.Warn("cannot transfer leadership", "error", err)
 	}
 	if err := port.Refuse(); err != nil {
-		log.Warn("the port could not be closed", "error", err)
+		log.Warn("cannot stop accepting connections", "error", err)
 	}
 	port.AwaitHandshakes(lastHandshakeWait)
 }
@@ -233,8 +267,15 @@ func newClients(m *member, log *slog.Logger) *clients {
 	agents := &peers.Agents{Transport: peers.Transport(m.identity.PeerTLS)}
 	services := serviceclient.New(m.store.View, agents)
 	apiServers := aggregator.New(m.store, m.kinds, services, log)
-	return &clients{agentPool, agents, services, apiServers, horizontalpodautoscaler.NewFetcher(apiServers),
-		aggregator.NewPurger(apiServers), usage.New(agents, log)}
+	return &clients{
+		agentPool:     agentPool,
+		agents:        agents,
+		services:      services,
+		apiServers:    apiServers,
+		customMetrics: horizontalpodautoscaler.NewFetcher(apiServers),
+		purger:        aggregator.NewPurger(apiServers),
+		usage:         usage.New(agents, log),
+	}
 }
 
 func newSites(cfg *Config, reg *kinds.Registry) sites.Sites {
@@ -255,17 +296,21 @@ func openObservability(c *Config) (*observability, error) {
 		return o, nil
 	}
 	policy := audit.Default()
-	err := error(nil)
+	var err error
 	if c.AuditPolicyFile != "" {
 		policy, err = audit.Load(c.AuditPolicyFile)
+		if err != nil {
+			return nil, err
+		}
 	}
-	if err == nil {
-		o.audit, err = audit.Open(policy, c.AuditLog, c.Log)
+	o.audit, err = audit.Open(policy, c.AuditLog, c.Log)
+	if err != nil {
+		return nil, err
 	}
-	return o, err
+	return o, nil
 }
 
-// auditor is the audit log as the API takes it: nil if there is none.
+// auditor returns the audit log, or a nil interface if there is none.
 func (o *observability) auditor() api.Auditor {
 	if o.audit == nil {
 		return nil

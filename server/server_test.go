@@ -232,7 +232,9 @@ func TestBootstrapIsCompletedAfterACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	restarted()
-	initial.CACert, initial.CAKey, initial.GossipKey = cluster.Data["ca.crt"], cluster.Data["ca.key"], read("gossip.key")
+	initial.CACert = cluster.Data["ca.crt"]
+	initial.CAKey = cluster.Data["ca.key"]
+	initial.GossipKey = read("gossip.key")
 	for _, file := range []string{"server-token", "agent-token"} {
 		p := strings.Split(readToken(t, c, file), ".")
 		initial.Tokens = append(initial.Tokens, struct{ Role, ID, Secret, Fingerprint string }{p[1], p[2], p[3], p[4]})
@@ -269,7 +271,8 @@ func TestThreeServers(t *testing.T) {
 	all := []server.Config{first}
 	for i := 2; i <= 3; i++ {
 		c := config(t, fmt.Sprintf("s%d", i))
-		c.Token, c.Join = readToken(t, first, "server-token"), []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
+		c.Token = readToken(t, first, "server-token")
+		c.Join = []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
 		c.ClusterCIDR = netip.MustParsePrefix("10.99.0.0/16") // what the cluster agreed on counts
 		stops = append(stops, run(t, c))
 		all = append(all, c)

@@ -21,7 +21,8 @@ func TestAServerThatHasNotCaughtUpServesOnlyDiagnosis(t *testing.T) {
 	first := config(t, "s1")
 	second := config(t, "s2")
 	stopFirst := run(t, first)
-	second.Token, second.Join = readToken(t, first, "server-token"), []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
+	second.Token = readToken(t, first, "server-token")
+	second.Join = []string{fmt.Sprintf("https://%s:%d", first.Bind, first.Port)}
 	stopSecond := run(t, second)
 	cl := api(t, first)
 	if err := cl.Create(t.Context(), configMaps, note("kept")); err != nil {
@@ -52,7 +53,7 @@ func TestAServerThatHasNotCaughtUpServesOnlyDiagnosis(t *testing.T) {
 	}
 	const list = "/api/v1/namespaces/default/configmaps?resourceVersion=0"
 	await(join.PathMembers)
-	if answer, err := cl.Fetch(ctx, list); !apierrors.IsServiceUnavailable(err) || !strings.Contains(err.Error(), "waits for a leader") {
+	if answer, err := cl.Fetch(ctx, list); !apierrors.IsServiceUnavailable(err) || !strings.Contains(err.Error(), "is waiting for a leader") {
 		t.Errorf("a list before the server has caught up: %s, %v", answer, err)
 	}
 	if report := await(statusapi.Path); !strings.Contains(string(report), "serves no clients") {

@@ -15,14 +15,14 @@ import (
 	"github.com/holt-project/holt/server/cluster/keyring"
 )
 
-// validate returns all mistakes at once. It also sets the default paths, and turns the entries of Join into URLs.
+// validate reports all errors at once. It also sets the default paths, and turns the entries of Join into URLs.
 func (c *Config) validate() error {
 	var errs error
 	if msgs := validation.IsDNS1123Subdomain(c.Name); len(msgs) > 0 {
 		errs = errors.Join(errs, fmt.Errorf("--name %q: %s", c.Name, msgs[0]))
 	}
 	if c.DataDir == "" {
-		errs = errors.Join(errs, errors.New("--data-dir must name a folder"))
+		errs = errors.Join(errs, errors.New("--data-dir must not be empty"))
 	}
 	if c.Keyring == "" {
 		c.Keyring = c.path(keyring.File)
@@ -31,7 +31,7 @@ func (c *Config) validate() error {
 		errs = errors.Join(errs, errors.New("--bind must be the address at which other nodes reach this server"))
 	}
 	if c.Port == 0 || c.GossipPort == 0 {
-		errs = errors.Join(errs, errors.New("--port and --gossip-port must not be 0: others have to know them"))
+		errs = errors.Join(errs, errors.New("--port and --gossip-port must not be 0, because other nodes need to know them"))
 	}
 	if c.UnreachableSeconds < 0 {
 		errs = errors.Join(errs, errors.New("--unreachable-seconds must not be negative"))
@@ -40,10 +40,10 @@ func (c *Config) validate() error {
 		errs = errors.Join(errs, errors.New("--snapshot-interval must not be negative, and --snapshot-keep must be at least 1"))
 	}
 	if c.SnapshotS3Images && c.SnapshotS3 == "" {
-		errs = errors.Join(errs, errors.New("--snapshot-s3-images needs --snapshot-s3"))
+		errs = errors.Join(errs, errors.New("--snapshot-s3-images requires --snapshot-s3"))
 	}
 	if c.SnapshotS3 != "" && (c.SnapshotInterval == 0 || c.SnapshotS3Keep < 1) {
-		errs = errors.Join(errs, errors.New("--snapshot-s3 needs a --snapshot-interval, and a --snapshot-s3-keep of at least 1"))
+		errs = errors.Join(errs, errors.New("--snapshot-s3 requires a --snapshot-interval and a --snapshot-s3-keep of at least 1"))
 	}
 	if c.SnapshotDir == "" {
 		c.SnapshotDir = c.path("snapshots")
@@ -72,19 +72,19 @@ const (
 func (c *Config) validateGroup() error {
 	var errs error
 	if c.HeartbeatTimeout < minHeartbeatTimeout || c.HeartbeatTimeout > maxElectionTimeout {
-		errs = errors.Join(errs, fmt.Errorf("--heartbeat-timeout %s: it must be from %s to %s", c.HeartbeatTimeout,
+		errs = errors.Join(errs, fmt.Errorf("--heartbeat-timeout %s: must be between %s and %s", c.HeartbeatTimeout,
 			minHeartbeatTimeout, maxElectionTimeout))
 	}
 	if c.ElectionTimeout < c.HeartbeatTimeout || c.ElectionTimeout > maxElectionTimeout {
-		errs = errors.Join(errs, fmt.Errorf("--election-timeout %s: it must be from --heartbeat-timeout to %s", c.ElectionTimeout,
+		errs = errors.Join(errs, fmt.Errorf("--election-timeout %s: must be between --heartbeat-timeout and %s", c.ElectionTimeout,
 			maxElectionTimeout))
 	}
 	if c.DeadServerAfter != 0 && c.DeadServerAfter < minDeadServerAfter {
-		errs = errors.Join(errs, fmt.Errorf("--dead-server-after %s: it must be at least %s, or 0 for never", c.DeadServerAfter,
+		errs = errors.Join(errs, fmt.Errorf("--dead-server-after %s: must be at least %s, or 0 for never", c.DeadServerAfter,
 			minDeadServerAfter))
 	}
 	if c.MinVoters < 1 {
-		errs = errors.Join(errs, fmt.Errorf("--min-voters %d: it must be at least 1", c.MinVoters))
+		errs = errors.Join(errs, fmt.Errorf("--min-voters %d: must be at least 1", c.MinVoters))
 	}
 	return errs
 }
@@ -94,7 +94,7 @@ func (c *Config) validateRanges() error {
 	services := c.serviceCIDRs()
 	errs := errors.Join(validateRangeFlag("--cluster-cidr", pods, 64, c.Bind), validateRangeFlag("--service-cidr", services, 120, c.Bind))
 	if len(pods) != len(services) {
-		errs = errors.Join(errs, errors.New("--cluster-cidr and --service-cidr must have the same IP families: give both a pair, or neither"))
+		errs = errors.Join(errs, errors.New("--cluster-cidr and --service-cidr must have the same IP families: either both are dual-stack, or neither is"))
 	}
 	if slices.ContainsFunc(pods, func(p netip.Prefix) bool { return slices.ContainsFunc(services, p.Overlaps) }) {
 		errs = errors.Join(errs, errors.New("--cluster-cidr and --service-cidr must not overlap"))
@@ -105,15 +105,18 @@ func (c *Config) validateRanges() error {
 // validateRangeFlag checks the ranges of one flag. bitsIPv6 is the longest IPv6 prefix that the flag takes.
 func validateRangeFlag(flag string, ranges dualstack.Prefixes, bitsIPv6 int, bind netip.Addr) error {
 	for i, r := range ranges {
-		switch a := r.Addr(); {
-		case !r.IsValid() || a.Is4() && r.Bits() > 24 || a.Is6() && (r.Bits() > bitsIPv6 || a.Is4In6() || !a.IsGlobalUnicast()):
-			return fmt.Errorf("%s %s: it must be an IPv4 range of at least /24, or a routable IPv6 range of at least /%d", flag, r, bitsIPv6)
+		a := r.Addr()
+		badIPv4 := a.Is4() && r.Bits() > 24
+		badIPv6 := a.Is6() && (r.Bits() > bitsIPv6 || a.Is4In6() || !a.IsGlobalUnicast())
+		switch {
+		case !r.IsValid() || badIPv4 || badIPv6:
+			return fmt.Errorf("%s %s: must be an IPv4 range of at least /24, or a routable IPv6 range of at least /%d", flag, r, bitsIPv6)
 		case a.Is6() && r != r.Masked():
-			return fmt.Errorf("%s %s: the address is not the first of its range: write %s, or a longer prefix", flag, r, r.Masked())
+			return fmt.Errorf("%s %s: the address is not the first in its range; write %s, or use a longer prefix", flag, r, r.Masked())
 		case r.Contains(bind):
-			return fmt.Errorf("%s %s: it must not contain this server's address %s", flag, r, bind)
+			return fmt.Errorf("%s %s: must not contain this server's address %s", flag, r, bind)
 		case i == 0 && bind.IsValid() && a.Is4() != bind.Is4():
-			return fmt.Errorf("%s %s: the first range must be %s, as --bind %s is", flag, ranges, dualstack.Family(bind), bind)
+			return fmt.Errorf("%s %s: the first range must be %s to match --bind %s", flag, ranges, dualstack.Family(bind), bind)
 		case i > 0 && a.Is4() == ranges[0].Addr().Is4():
 			return fmt.Errorf("%s %s: a pair must have one IPv4 and one IPv6 range", flag, ranges)
 		}
@@ -124,22 +127,22 @@ func validateRangeFlag(flag string, ranges dualstack.Prefixes, bitsIPv6 int, bin
 func (c *Config) validateClientAddresses() error {
 	var errs error
 	if ip := c.VirtualIP; ip.IsValid() && (!dualstack.IsHost(ip) || ip.Is4() != c.Bind.Is4() || ip == c.Bind) {
-		errs = fmt.Errorf("--virtual-ip %s: it must be an unused address in the network of --bind", ip)
+		errs = fmt.Errorf("--virtual-ip %s: must be an unused address in the network of --bind", ip)
 	}
 	for _, name := range c.TLSSANs {
 		if _, err := netip.ParseAddr(name); err != nil && len(validation.IsDNS1123Subdomain(name)) > 0 {
-			errs = errors.Join(errs, fmt.Errorf("--tls-san %q: it must be an IP address or a DNS name in lower case, without scheme and port", name))
+			errs = errors.Join(errs, fmt.Errorf("--tls-san %q: must be an IP address or a lowercase DNS name, without a scheme or port", name))
 		}
 	}
 	return errs
 }
 
-// validateAudit refuses settings that would silently record nothing.
+// validateAudit rejects settings that would silently record nothing.
 func (c *Config) validateAudit() error {
 	l := c.AuditLog
 	switch {
 	case c.AuditPolicyFile != "" && l.Path == "":
-		return errors.New("--audit-policy-file needs --audit-log-path, which says where to write")
+		return errors.New("--audit-policy-file requires --audit-log-path, the file to write the log to")
 	case l.MaxSize < 0 || l.MaxBackup < 0 || l.MaxAge < 0:
 		return fmt.Errorf("--audit-log-maxsize %d, --audit-log-maxbackup %d and --audit-log-maxage %d must not be negative",
 			l.MaxSize, l.MaxBackup, l.MaxAge)
