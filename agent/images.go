@@ -31,8 +31,8 @@ func openImages(t *tasks, cfg *Config, self member) (*image.Store, error) {
 	}
 	t.afterStop(func() { _ = images.Close() }) // it only cancels pulls and unlocks the directory
 	if cfg.ImportDir != "" {
-		if err := images.ImportFolder(t.ctx, cfg.ImportDir); err != nil {
-			cfg.Log.Error("failed to import some images", "directory", cfg.ImportDir, "error", err)
+		if err := images.ImportDir(t.ctx, cfg.ImportDir); err != nil {
+			cfg.Log.Error("failed to import some images", "dir", cfg.ImportDir, "error", err)
 		}
 	}
 	return images, nil

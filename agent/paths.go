@@ -12,7 +12,7 @@ import (
 // own subdirectory named pods, so they would collide.
 func (c *Config) validateDirs() error {
 	flags := map[string]string{filepath.Clean(c.DataDir): "--data-dir", filepath.Clean(c.RunDir): "--run-dir"}
-	for _, f := range nodepaths.Folders() {
+	for _, f := range nodepaths.Directories() {
 		dir := filepath.Clean(f.Of(c.wantedPaths().OrBelow(c.DataDir)))
 		if other := flags[dir]; other != "" {
 			return fmt.Errorf("--%s and %s are both %s: use a separate directory for each", f.Flag, other, dir)

@@ -49,11 +49,11 @@ func newWorkloads(cfg *Config, self member, pool *gossip.Pool, cluster *cluster,
 	}
 	admit := func(pod *corev1.Pod) (reason, message string) { return health.admit(pod) }
 
-	logs := logstore.Open(cfg.data(logstore.Folder), cfg.paths, cfg.Log)
+	logs := logstore.Open(cfg.data(logstore.DirName), cfg.paths, cfg.Log)
 	permits := newFence(cluster, pool, renew)
 	manager = pods.New(config, pods.Parts{Cluster: desired, Sources: desired, Synced: desired.synced,
 		RuntimeHandler: cluster.RuntimeHandler, NamespaceUID: cluster.namespaceUID, Certificates: cluster.API, Node: nodeSource{cluster},
-		Images: image.Importing{Store: images, Folder: cfg.ImportDir}, Users: images,
+		Images: image.Importing{Store: images, Dir: cfg.ImportDir}, Users: images,
 		Links: policyLinks{traffic.network, traffic.policies, desired}, Permits: permits, Admit: admit, CSI: drivers.csi,
 		Sized: drivers.sized.Manager, Devices: drivers.devices, RetireLogs: logs.Retire,
 		Holders: slices.Concat(drivers.devices.Holders(), drivers.csi.Holders(), drivers.sized.Pods()),

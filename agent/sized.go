@@ -39,7 +39,7 @@ func newSizedVolumes(cfg *Config, cluster *cluster, address netip.Addr) (s *size
 	}
 	thresholds, _ := cfg.Eviction.Thresholds() // validate has checked them
 	s.Manager, err = sized.Open(sized.Config{
-		Node: cfg.Name, Dir: cfg.data(copies.Folder), MountDir: filepath.Join(cfg.RunDir, copies.Folder),
+		Node: cfg.Name, Dir: cfg.data(copies.DirName), MountDir: filepath.Join(cfg.RunDir, copies.DirName),
 		API: recordsAPI{cluster.api, cfg.Name}, Synced: s.records.Synced(), Cached: cluster.ownNode, Event: cluster.events.Record, Log: cfg.Log,
 		Headroom: func(capacity int64) int64 { return eviction.DiskHeadroom(thresholds, capacity) },
 		Kill:     func(pod types.UID) error { return s.kill(pod) },

@@ -15,7 +15,7 @@ import (
 func newCheck() *cobra.Command {
 	var output outputFlag
 	var roles []string
-	var dirs machine.Folders
+	var dirs machine.Directories
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Check whether this machine can run Holt, before or after installing it",

@@ -15,7 +15,7 @@ import (
 
 func newDebug() *cobra.Command {
 	var o debug.Options
-	var dirs machine.Folders
+	var dirs machine.Directories
 	cmd := &cobra.Command{
 		Use:   "debug [FILE]",
 		Short: "Collect a support bundle about this machine and its cluster, without secrets",

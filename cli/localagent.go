@@ -226,7 +226,7 @@ func (a *localAgent) ensureToken(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c, err := client.NewPatient([]string{a.serverURL}, tlsConfig, "holt/"+version, ownServerTimeout)
+	c, err := client.NewWithTimeout([]string{a.serverURL}, tlsConfig, "holt/"+version, ownServerTimeout)
 	if err != nil {
 		return err
 	}

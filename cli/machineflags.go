@@ -13,7 +13,7 @@ import (
 )
 
 // dirFlags adds the flags that locate a server or an agent that is not running and has no configuration in /etc/holt.
-func dirFlags(cmd *cobra.Command, dirs *machine.Folders) {
+func dirFlags(cmd *cobra.Command, dirs *machine.Directories) {
 	const when = ", if it is not running and not configured in /etc/holt"
 	f := cmd.Flags()
 	f.StringVar(&dirs.ServerData, "server-data-dir", "", "the server's --data-dir"+when)

@@ -14,7 +14,7 @@ import (
 
 func newReset() *cobra.Command {
 	var o reset.Options
-	var dirs machine.Folders
+	var dirs machine.Directories
 	cmd := &cobra.Command{
 		Use:   "reset",
 		Short: "Uninstall Holt from this machine, including its pods and their volumes",

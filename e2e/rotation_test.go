@@ -156,7 +156,7 @@ func (r *rotationRun) startWriting() (stop func() (acked []string)) {
 	var mu sync.Mutex
 	var acked []string
 	for _, server := range r.cluster.Servers() {
-		api, err := client.NewPatient([]string{harness.URL(server)}, &tls.Config{RootCAs: roots}, "e2e", 15*time.Second)
+		api, err := client.NewWithTimeout([]string{harness.URL(server)}, &tls.Config{RootCAs: roots}, "e2e", 15*time.Second)
 		testkit.Must(r.t, err)
 		api.Login = bearer(func() ([]byte, error) { return os.ReadFile(tokenFile) })
 		write := func(name string) error {
@@ -293,7 +293,7 @@ func (r *rotationRun) ask(url string, id pki.Identity, token string) error {
 	if pair, err := tls.X509KeyPair(id.CertPEM, id.KeyPEM); err == nil { // shown also if the server asks for another CA
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	}
-	api, err := client.NewPatient([]string{url}, config, "e2e", 15*time.Second)
+	api, err := client.NewWithTimeout([]string{url}, config, "e2e", 15*time.Second)
 	testkit.Must(r.t, err)
 	defer api.Close()
 	if token != "" {

@@ -105,7 +105,7 @@ func (c *Config) joinCluster(ctx context.Context) (credentials, error) {
 		if errors.Is(err, join.ErrRefused) {
 			return credentials{}, err
 		}
-		c.Log.Info("no server answers yet; joining is tried again", "error", err)
+		c.Log.Info("no server answers yet; will retry joining", "error", err)
 		if !sleep.For(ctx, joinRetryDelay) {
 			return credentials{}, fmt.Errorf("join the cluster: %w", err)
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
 	"github.com/holt-project/holt/internal/linux/neighbor"
-	"github.com/holt-project/holt/internal/linux/neighbor/patience"
+	"github.com/holt-project/holt/internal/linux/neighbor/grace"
 )
 
 const (
@@ -54,7 +54,7 @@ type Announcer struct {
 	contact   contact
 	speakers  speakers
 	pacers    map[bool]*pacer // by Link.IPv6; links may be VLANs on one port of a switch
-	patience  patience.Patience
+	grace     grace.Period
 	// hasExited reports whether the agent of the node at an address is known to have exited.
 	hasExited  func(now time.Time, node netip.Addr) bool
 	nodeIP     netip.Addr
@@ -79,7 +79,7 @@ type address struct {
 
 // New returns an Announcer without addresses.
 func New(cfg Config, log *slog.Logger) *Announcer {
-	agents := &patience.Processes{Ports: func() []netip.AddrPort { return gossipPorts(cfg.Nodes()) }}
+	agents := &grace.Processes{Ports: func() []netip.AddrPort { return gossipPorts(cfg.Nodes()) }}
 	opens := time.Now().Add(time.Second)
 	return &Announcer{
 		cfg:       cfg,
@@ -199,7 +199,7 @@ func (a *Announcer) noticeStall(now time.Time) {
 			ad.election.doubtTicks = doubtFor
 			a.contact.failed = now // the holder may share this machine's stall
 			if ad.election.holds {
-				a.patience.Stalled(now, stall)
+				a.grace.Stalled(now, stall)
 			}
 		}
 	}
@@ -217,9 +217,9 @@ func (a *Announcer) receive(r received, now time.Time) {
 	case m.Kind == neighbor.Reply && !m.Frame:
 		ad.election.conflict.Answered(m.Peer)
 	case m.Kind == neighbor.Announcement && m.Frame && ad.election.settled > 0:
-		a.patience.Overtaken(now)
+		a.grace.Overtaken(now)
 	}
-	a.patience.Adopt(now, m.Patience)
+	a.grace.Adopt(now, m.Grace)
 	if a.speakers.admit(now, m) {
 		ad.election.receive(m)
 	}
@@ -233,7 +233,7 @@ func (a *Announcer) tick(ctx context.Context, now time.Time) {
 	a.nodeIP = nodeAddress(own)
 
 	families := map[bool][]*election{}
-	extra := a.patience.Extra(now)
+	extra := a.grace.Extra(now)
 	needsServerCheck := false
 	for ip, ad := range a.addresses {
 		e := ad.election
@@ -352,7 +352,7 @@ func (a *Announcer) enter(ip netip.Addr, ad *address, link neighbor.Link) error 
 func (a *Announcer) send(transmit func(neighbor.Message, ...neighbor.MAC) error, ad *address, m neighbor.Message) {
 	var also []neighbor.MAC
 	m.Sender = a.nodeIP
-	m.Patience = a.patience.Extra(time.Now())
+	m.Grace = a.grace.Extra(time.Now())
 	if m.Multicast {
 		also = ad.front
 	}

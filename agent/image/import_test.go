@@ -122,7 +122,7 @@ func TestImportFolderTakesGoodArchivesAndNamesBadOnes(t *testing.T) {
 	writeFile(t, filepath.Join(dir, "d-good.tgz"), gzipped(t, good))
 	writeFile(t, filepath.Join(dir, "README"), []byte("not looked at"))
 	writeFile(t, filepath.Join(dir, ".hidden.tar"), []byte("not looked at"))
-	err := s.ImportFolder(t.Context(), dir)
+	err := s.ImportDir(t.Context(), dir)
 	if err == nil {
 		t.Fatal("no error")
 	}
@@ -137,7 +137,7 @@ func TestImportFolderTakesGoodArchivesAndNamesBadOnes(t *testing.T) {
 	if _, ok := s.Lookup("holt.local/good:1"); !ok {
 		t.Error("the good archive was not imported")
 	}
-	if err := s.ImportFolder(t.Context(), filepath.Join(dir, "none")); !errors.Is(err, fs.ErrNotExist) {
+	if err := s.ImportDir(t.Context(), filepath.Join(dir, "none")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing folder gives %v", err)
 	}
 }
@@ -160,7 +160,7 @@ func TestImportFolderSkipsWhatDidNotChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		if err := s.ImportFolder(t.Context(), dir); err != nil {
+		if err := s.ImportDir(t.Context(), dir); err != nil {
 			t.Fatal(err)
 		}
 		if _, ok := s.Lookup("holt.local/x:1"); !ok {

@@ -23,10 +23,10 @@ type imported struct {
 	Images  []string `json:"images"`  // IDs
 }
 
-// ImportFolder imports the archives in dir (.tar, .tar.gz, .tgz, .tar.zst, .tzst) in name order, and ignores
+// ImportDir imports the archives in dir (.tar, .tar.gz, .tgz, .tar.zst, .tzst) in name order, and ignores
 // subdirectories. It skips an archive whose size and modification time are unchanged, as long as its images still exist. A
 // bad archive does not stop the others, and the error lists every bad one.
-func (s *Store) ImportFolder(ctx context.Context, dir string) error {
+func (s *Store) ImportDir(ctx context.Context, dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err

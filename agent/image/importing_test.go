@@ -31,7 +31,7 @@ func TestAPullBringsWhatTheTagMeansNow(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	images := image.Importing{Store: store, Folder: t.TempDir()}
+	images := image.Importing{Store: store, Dir: t.TempDir()}
 	for range 2 {
 		pushed, err := random.Image(10, 1)
 		if err != nil {

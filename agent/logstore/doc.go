@@ -1,7 +1,7 @@
 // Package logstore keeps the end of deleted pods' logs, and serves the logs of live and deleted pods to the servers.
 // See server/monitoring/history/logs/DESIGN.md for the design.
 //
-// A deleted pod has one file NAMESPACE_UID in Folder: a header of JSON on one line, then the ends of its log files as they
+// A deleted pod has one file NAMESPACE_UID in DirName: a header of JSON on one line, then the ends of its log files as they
 // were. The file's modification time is the time of the pod's removal.
 //
 // Invariants:

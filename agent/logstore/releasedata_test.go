@@ -12,7 +12,7 @@ import (
 func TestDeletedLogsOfEachRelease(t *testing.T) {
 	releasedata.EachApp(t, func(t *testing.T, dir string) {
 		n := newNode(t)
-		n.dir = filepath.Join(dir, "agent", logstore.Folder)
+		n.dir = filepath.Join(dir, "agent", logstore.DirName)
 		n.restart()
 		uid := releasedata.Read[releasedata.App](t, dir, "facts.json").DeletedPodUID
 		n.want(podlogs.Pod{ID: podlogs.ID{Namespace: "default", Name: "reader", UID: uid}}, releasedata.Note)

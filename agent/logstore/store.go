@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/podlogs"
 )
 
-// Folder is the store's directory in the agent's data directory.
-const Folder = "deleted-logs"
+// DirName is the store's directory in the agent's data directory.
+const DirName = "deleted-logs"
 
 // The bounds of a store.
 const (

@@ -26,7 +26,7 @@ type node struct {
 }
 
 func newNode(t testing.TB) *node {
-	n := &node{t: t, dir: filepath.Join(t.TempDir(), logstore.Folder), paths: nodepaths.Paths{Logs: t.TempDir()}}
+	n := &node{t: t, dir: filepath.Join(t.TempDir(), logstore.DirName), paths: nodepaths.Paths{Logs: t.TempDir()}}
 	n.restart()
 	return n
 }

@@ -13,8 +13,8 @@ import (
 // Mark is the name of the marker file that distinguishes Holt's directories from a kubelet's.
 const Mark = ".holt"
 
-// Folder describes one of the two directories of Paths.
-type Folder struct {
+// Directory describes one of the two directories of Paths.
+type Directory struct {
 	// Flag is the agent's flag that moves the directory, and Users are the programs that look for it.
 	Flag, Users string
 
@@ -22,19 +22,19 @@ type Folder struct {
 	mark string // below the directory
 }
 
-// Folders returns the descriptions of Paths.Kubelet and Paths.Logs.
-func Folders() [2]Folder {
-	return [2]Folder{
+// Directories returns the descriptions of Paths.Kubelet and Paths.Logs.
+func Directories() [2]Directory {
+	return [2]Directory{
 		{"kubelet-dir", "CSI drivers and device plugins", func(p *Paths) *string { return &p.Kubelet }, Mark},
 		{"log-dir", "log collectors", func(p *Paths) *string { return &p.Logs }, "containers/" + Mark},
 	}
 }
 
 // Of returns the directory's path.
-func (f Folder) Of(p Paths) string { return *f.in(&p) }
+func (f Directory) Of(p Paths) string { return *f.in(&p) }
 
 // Taken returns an error if a kubelet or another agent uses dir.
-func (f Folder) Taken(dir, dataDir string) error {
+func (f Directory) Taken(dir, dataDir string) error {
 	other := f.claimant(dir)
 	if sameFile(other, dataDir) {
 		return nil
@@ -56,7 +56,7 @@ func (f Folder) Taken(dir, dataDir string) error {
 
 // HasOwnKubelet reports whether the agent of dataDir has the directory Kubelet for itself.
 func (p Paths) HasOwnKubelet(dataDir string) bool {
-	return sameFile(Folder{mark: Mark}.claimant(p.Kubelet), dataDir) && !hasKubelet(p.Kubelet)
+	return sameFile(Directory{mark: Mark}.claimant(p.Kubelet), dataDir) && !hasKubelet(p.Kubelet)
 }
 
 // hasKubelet reports whether a kubelet is installed in dir or has run there. It leaves files that Holt never creates.
@@ -68,12 +68,12 @@ func hasKubelet(dir string) bool {
 }
 
 // claimant returns the data directory that the mark in dir names, or "".
-func (f Folder) claimant(dir string) string {
+func (f Directory) claimant(dir string) string {
 	data, _ := os.ReadFile(filepath.Join(dir, f.mark)) // a directory without a mark has no claimant
 	return string(data)
 }
 
-func (f Folder) claim(dir, dataDir string) error {
+func (f Directory) claim(dir, dataDir string) error {
 	if sameFile(f.claimant(dir), dataDir) {
 		return nil
 	}

@@ -37,7 +37,7 @@ func (p Paths) inheritLogs(dataDir string, last Paths, log *slog.Logger) error {
 	if err == nil {
 		return os.Symlink(p.PodLogs(), old)
 	}
-	log.Info("the pods' logs stay in the data directory, and are bind-mounted for log collectors", "directory", old, "at", p.PodLogs(), "error", err)
+	log.Info("the pods' logs stay in the data directory, and are bind-mounted for log collectors", "dir", old, "at", p.PodLogs(), "error", err)
 	if err := unix.Mount(old, p.PodLogs(), "", unix.MS_BIND, ""); err != nil {
 		return fmt.Errorf("mount %s at %s: %w", old, p.PodLogs(), err)
 	}
@@ -59,7 +59,7 @@ func moveEntries(from, to string) error {
 	return os.Remove(from)
 }
 
-// ReleaseLogs undoes what Open has done to Logs, after the pods' logs are removed. Folders with other files stay.
+// ReleaseLogs undoes what Open has done to Logs, after the pods' logs are removed. Directories with other files stay.
 func (p Paths) ReleaseLogs(ctx context.Context, dataDir string) error {
 	old := filepath.Join(dataDir, ReleasedLogs)
 	var err error

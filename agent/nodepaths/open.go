@@ -40,7 +40,7 @@ func Open(wanted Paths, dataDir string, podsRun bool, log *slog.Logger) (Paths, 
 		return Paths{}, err
 	}
 	p := wanted.OrBelow(dataDir)
-	for _, f := range Folders() {
+	for _, f := range Directories() {
 		if *f.in(&p), err = f.choose(f.Of(p), f.Of(last), dataDir, podsRun, log.With("flag", "--"+f.Flag)); err != nil {
 			return Paths{}, fmt.Errorf("--%s: %w", f.Flag, err)
 		}
@@ -69,7 +69,7 @@ func Open(wanted Paths, dataDir string, podsRun bool, log *slog.Logger) (Paths, 
 
 // choose claims the wanted directory if it can. Otherwise it takes the last directory, or at the first start a directory
 // below dataDir.
-func (f Folder) choose(wanted, last, dataDir string, podsRun bool, log *slog.Logger) (dir string, err error) {
+func (f Directory) choose(wanted, last, dataDir string, podsRun bool, log *slog.Logger) (dir string, err error) {
 	own := f.Of(Paths{}.OrBelow(dataDir))
 	if wanted == last {
 		return wanted, f.claim(wanted, dataDir)

@@ -29,7 +29,7 @@ func (s *starter) declaredVolumes(ctx context.Context, c *corev1.Container, id s
 	for i, path := range declaredPaths(c, img) {
 		dir := filepath.Join(s.state.declaredDir(id), strconv.Itoa(i))
 		err := volume.CopyDeclared(ctx, rootfs, path, dir, s.state.rec.Users)
-		if errors.Is(err, volume.ErrNotAFolder) {
+		if errors.Is(err, volume.ErrNotADirectory) {
 			continue
 		}
 		if err != nil {

@@ -45,7 +45,7 @@ func (s sweeper) sweepLogs(known map[types.UID]bool) error {
 	own, err := s.cfg.Paths.OwnLogs()
 	for _, logs := range own {
 		if !known[types.UID(logs.UID)] {
-			s.log.Info("removing the logs of a lost pod", "directory", logs.Dir(""))
+			s.log.Info("removing the logs of a lost pod", "dir", logs.Dir(""))
 			err = errors.Join(err, logs.Remove())
 		}
 	}

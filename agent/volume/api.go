@@ -33,21 +33,21 @@ var (
 // the objects that its pods refer to. Any goroutine may use it.
 type API struct {
 	// Admit, unless it is nil, is the final check before a pod mounts a PersistentVolumeClaim.
-	Admit   func(context.Context, *corev1.PersistentVolumeClaim, *corev1.PersistentVolume) error
-	client  *client.Client
-	node    string
-	folders Folders
+	Admit     func(context.Context, *corev1.PersistentVolumeClaim, *corev1.PersistentVolume) error
+	client    *client.Client
+	node      string
+	localDirs LocalDirs
 }
 
 // NewAPI returns the API of a node whose local persistent volumes are directories in dir.
 func NewAPI(c *client.Client, node, dir string) API {
 	update := func(ctx context.Context, pv *corev1.PersistentVolume) error { return c.Update(ctx, volumesGVR, pv, "") }
-	return API{client: c, node: node, folders: Folders{Dir: dir, Node: node, Update: update}}
+	return API{client: c, node: node, localDirs: LocalDirs{Dir: dir, Node: node, Update: update}}
 }
 
-// Reclaim calls Folders.Reclaim for the node's directories.
+// Reclaim calls LocalDirs.Reclaim for the node's directories.
 func (c API) Reclaim(ctx context.Context, volumes []*corev1.PersistentVolume) error {
-	return c.folders.Reclaim(ctx, volumes)
+	return c.localDirs.Reclaim(ctx, volumes)
 }
 
 // ConfigMap implements Source.
@@ -106,7 +106,7 @@ func (c API) Volume(ctx context.Context, pod *corev1.Pod, v *corev1.Volume) (*co
 			return nil, err
 		}
 	}
-	return pv, c.folders.Make(ctx, pv)
+	return pv, c.localDirs.Make(ctx, pv)
 }
 
 // TrustBundles implements Certificates.

@@ -282,7 +282,7 @@ func TestFolders(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "volumes")
 	var stored *corev1.PersistentVolume
 	var down error
-	f := volume.Folders{Dir: dir, Node: "n", Update: func(_ context.Context, pv *corev1.PersistentVolume) error {
+	f := volume.LocalDirs{Dir: dir, Node: "n", Update: func(_ context.Context, pv *corev1.PersistentVolume) error {
 		if down == nil {
 			stored = pv
 		}

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNotAFolder means that an image declares a volume at a file, or at its root.
-var ErrNotAFolder = errors.New("not a directory below the image's root")
+// ErrNotADirectory means that an image declares a volume at a file, or at its root.
+var ErrNotADirectory = errors.New("not a directory below the image's root")
 
 // CopyDeclared creates dir for a volume that an image declares at path, as a copy of that directory in the image. If the
 // image has no such directory, dir is empty. If dir already exists, it is left alone.
@@ -51,7 +51,7 @@ func openImageDir(rootfs, path string) (*os.File, error) {
 	defer root.Close()
 	found, err := openAt(root, path, unix.O_DIRECTORY, unix.RESOLVE_IN_ROOT|unix.RESOLVE_NO_MAGICLINKS)
 	if errors.Is(err, unix.ENOTDIR) {
-		return nil, ErrNotAFolder
+		return nil, ErrNotADirectory
 	}
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func openImageDir(rootfs, path string) (*os.File, error) {
 	}
 	if os.SameFile(rootInfo, info) {
 		found.Close()
-		return nil, ErrNotAFolder
+		return nil, ErrNotADirectory
 	}
 	return found, nil
 }

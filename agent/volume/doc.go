@@ -25,7 +25,7 @@
 //   - No method keeps waiting for a hung file system after its context is canceled.
 //   - Removing a pod never deletes files from a persistent volume, an NFS export or a CSI volume.
 //   - The kernel resolves a subPath beneath its volume, and the result is mounted by descriptor. No link or rename escapes.
-//   - The directory of a persistent volume is created only once, and is removed before the volume's object is gone (Folders).
+//   - The directory of a persistent volume is created only once, and is removed before the volume's object is gone (LocalDirs).
 //   - A token or certificate that cannot be renewed is kept for as long as it is valid.
 //
 // A Set is not safe for concurrent use.

@@ -42,7 +42,7 @@ func disks(c *checker) {
 		if r.Name != machine.Server {
 			continue
 		}
-		const nextStep = slowness.SyncRemedy
+		const nextStep = slowness.SyncAdvice
 		took, err := syncLatency(dir)
 		switch {
 		case err != nil:
@@ -67,7 +67,7 @@ func nodeDirectories(c *checker) {
 	if err != nil {
 		c.add(Failure, err.Error(), "the agent writes the file again")
 	}
-	for _, f := range nodepaths.Folders() {
+	for _, f := range nodepaths.Directories() {
 		dir := filepath.Clean(f.Of(wanted))
 		if f.Of(used) == dir {
 			continue

@@ -31,7 +31,7 @@ func number(text string) float64 {
 }
 
 func cpu(c *checker) {
-	slow := func(format string, args ...any) { c.add(Warning, fmt.Sprintf(format, args...), slowness.CPURemedy) }
+	slow := func(format string, args ...any) { c.add(Warning, fmt.Sprintf(format, args...), slowness.CPUAdvice) }
 	cpus := 0.0
 	for _, row := range c.rows("/proc/stat", 9) { // name, user, nice, system, idle, iowait, irq, softirq, steal
 		if row[0] == "cpu" {
@@ -105,7 +105,7 @@ func latency(c *checker) {
 	total := last.Paths(nil)
 	for _, to := range slices.SortedFunc(maps.Keys(total), netip.AddrPort.Compare) {
 		if fault := cmp.Or(recent[to].Fault(to.String()), total[to].Fault(to.String())); fault != "" {
-			c.add(Warning, fault, slowness.NetworkRemedy)
+			c.add(Warning, fault, slowness.NetworkAdvice)
 		}
 	}
 }

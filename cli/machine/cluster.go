@@ -75,6 +75,6 @@ func (m Machine) Connect(ctx context.Context, file, contextName string) (c *clie
 			servers = append(servers, url)
 		}
 	}
-	c, err = client.NewPatient(servers, tls, userAgent, client.CommandPatience)
+	c, err = client.NewWithTimeout(servers, tls, userAgent, client.CommandTimeout)
 	return c, false, err
 }

@@ -41,11 +41,11 @@ type Role struct {
 // also returns an error.
 type Parser func(role, dir string, args []string) (map[string]string, error)
 
-// Folders are the settings of a role that neither runs nor has a configuration file.
-type Folders struct{ ServerData, AgentData, Run, CgroupRoot string }
+// Directories are the settings of a role that neither runs nor has a configuration file.
+type Directories struct{ ServerData, AgentData, Run, CgroupRoot string }
 
 // Find looks for both roles.
-func Find(parse Parser, given Folders) (Machine, error) {
+func Find(parse Parser, given Directories) (Machine, error) {
 	if os.Geteuid() != 0 {
 		return Machine{}, errors.New("this command needs root: run it with sudo")
 	}

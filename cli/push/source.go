@@ -43,7 +43,7 @@ func (s Source) open(ctx context.Context, tmp string) (a *imagefile.Archive, err
 	case err != nil:
 		return nil, err
 	case info.IsDir():
-		return imagefile.OpenFolder(path)
+		return imagefile.OpenDir(path)
 	case info.Mode()&os.ModeCharDevice != 0:
 		return nil, errors.New("it is a terminal or a device: pipe an archive into the command, or specify a file")
 	case path == "-" || !info.Mode().IsRegular():

@@ -31,7 +31,7 @@ func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 		func(ctx context.Context) error { return removeLogs(ctx, paths, dataDir) })
 	resolvedDataDir, err := filepath.EvalSymlinks(dataDir)
 	own := nodepaths.Paths{}.OrBelow(dataDir)
-	for _, f := range nodepaths.Folders() {
+	for _, f := range nodepaths.Directories() {
 		if f.Of(paths) == f.Of(own) {
 			taken = append(taken, f.Of(nodepaths.Paths{}.OrBelow(resolvedDataDir)))
 		}

@@ -101,7 +101,7 @@ func (v stored) String() string {
 }
 
 func (v stored) request(method, node, operation string, query url.Values) client.Request {
-	kind := transfer.Folder
+	kind := transfer.Directory
 	if v.record != nil {
 		kind = transfer.Image
 	}

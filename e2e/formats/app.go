@@ -198,8 +198,8 @@ func (a *appCluster) addFiles() error {
 	return errors.Join(
 		a.addTree("app/server", a.Local.DataDir(serverName)),
 		a.addTree("app/project", manifest("project")),
-		a.addTree(path.Join("app/agent", copies.Folder), filepath.Join(agent, copies.Folder)),
-		a.addTree(path.Join("app/agent", logstore.Folder), filepath.Join(agent, logstore.Folder)),
+		a.addTree(path.Join("app/agent", copies.DirName), filepath.Join(agent, copies.DirName)),
+		a.addTree(path.Join("app/agent", logstore.DirName), filepath.Join(agent, logstore.DirName)),
 		a.addMatches("app/agent", agent, "images/images/*", "images/layers/*/*"),
 		a.addMatches("app", a.scratch, "volume.tar"))
 }

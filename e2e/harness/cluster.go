@@ -104,7 +104,7 @@ func (c *Cluster) Connect(ctx context.Context) error {
 		}
 		urls = append(urls, URL(server))
 	}
-	if c.PatientAPI, err = client.NewPatient(urls, tls.Clone(), "e2e", 15*time.Second); err != nil {
+	if c.PatientAPI, err = client.NewWithTimeout(urls, tls.Clone(), "e2e", 15*time.Second); err != nil {
 		return err
 	}
 	c.API, err = client.New(urls, tls, "e2e")

@@ -1,5 +1,5 @@
 // Command images builds the example images without a download. It compiles examples/whoami and examples/toolbox to
-// static programs and writes OCI archives of them into a folder.
+// static programs and writes OCI archives of them into a directory.
 //
 //	whoami.tar    holt.local/whoami:1
 //	whoami-2.tar  holt.local/whoami:2, the same with VERSION=2

@@ -25,7 +25,7 @@ const (
 )
 
 func main() {
-	out := flag.String("o", "bin/images", "folder for the archives")
+	out := flag.String("o", "bin/images", "directory for the archives")
 	arch := flag.String("arch", runtime.GOARCH, "architecture of the images: amd64 or arm64")
 	flag.Parse()
 	if err := build(*out, *arch); err != nil {
@@ -34,7 +34,7 @@ func main() {
 	}
 }
 
-// build writes all archives into the folder out.
+// build writes all archives into the directory out.
 func build(out, arch string) (err error) {
 	tmp, err := os.MkdirTemp("", "holt-images-")
 	if err != nil {
@@ -116,7 +116,7 @@ func write(file string, spec ociarchive.Spec) error {
 	if old, err := os.ReadFile(file); err == nil && bytes.Equal(old, b.Bytes()) {
 		return nil
 	}
-	// The name begins with a dot: a folder that is being imported passes over it.
+	// The name begins with a dot: a directory that is being imported passes over it.
 	tmp := filepath.Join(filepath.Dir(file), "."+filepath.Base(file))
 	opts := datadir.Options{Mode: 0o644, Durability: datadir.SyncNone, Temp: tmp}
 	return datadir.Write(file, opts, datadir.Bytes(b.Bytes()))

@@ -28,7 +28,7 @@ func TestTheImagesImportAndRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	if err := s.ImportFolder(t.Context(), out); err != nil {
+	if err := s.ImportDir(t.Context(), out); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"holt.local/whoami:1", "holt.local/whoami:2", "holt.local/toolbox:1"} {

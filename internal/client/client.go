@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// CommandPatience is how long the servers may be silent or unreachable before a command fails.
-const CommandPatience = 10 * time.Second
+// CommandTimeout is how long the servers may be silent or unreachable before a command fails.
+const CommandTimeout = 10 * time.Second
 
 // Client talks to the servers of one cluster.
 type Client struct {
@@ -36,7 +36,7 @@ type Client struct {
 	upgrades *http.Client
 	tls      *tls.Config // nil in a client of NewFollowing
 	agent    string
-	timeout  time.Duration // see NewPatient; 0 in other clients
+	timeout  time.Duration // see NewWithTimeout; 0 in other clients
 	// reached says that the client has had a connection to a server.
 	reached atomic.Bool
 }
@@ -51,12 +51,12 @@ type Login interface {
 
 // New creates a client for the servers, given as base URLs such as https://192.0.2.1:6443.
 func New(servers []string, tls *tls.Config, userAgent string) (*Client, error) {
-	return NewPatient(servers, tls, userAgent, 0)
+	return NewWithTimeout(servers, tls, userAgent, 0)
 }
 
-// NewPatient is like New, for callers that do not retry. A read moves on quickly from a silent server, but a write that has
+// NewWithTimeout is like New, for callers that do not retry. A read moves on quickly from a silent server, but a write that has
 // been sent waits for its server until the timeout. Requests that are safe to repeat keep trying all servers for that long.
-func NewPatient(servers []string, tls *tls.Config, userAgent string, timeout time.Duration) (*Client, error) {
+func NewWithTimeout(servers []string, tls *tls.Config, userAgent string, timeout time.Duration) (*Client, error) {
 	least := minTimeout
 	if len(servers) == 1 { // giving up early helps only if there is another server to ask
 		least = max(least, timeout)

@@ -117,7 +117,7 @@ func TestOwnStallDoesNotEndAHandshake(t *testing.T) {
 func TestAPatientDialStartsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		moved := time.Now().Add(8500 * time.Millisecond)
-		d := &dialer{least: CommandPatience, peers: map[string]*peer{}, connect: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		d := &dialer{least: CommandTimeout, peers: map[string]*peer{}, connect: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			if time.Now().Before(moved) {
 				<-ctx.Done()
 				return nil, ctx.Err()

@@ -6,7 +6,7 @@
 //
 // The timeouts of connects, TLS handshakes and pings start at one second, so a dead server is left quickly. They grow
 // for a server that answers slowly or too late, and shrink back with time. A stall of the client itself does not use them up.
-// Agents repeat a failed request themselves. Commands do not, so they use NewPatient, which also outlasts a stalled
+// Agents repeat a failed request themselves. Commands do not, so they use NewWithTimeout, which also outlasts a stalled
 // server and a move of the virtual IP.
 //
 // A Cache keeps a local copy of a collection by list and watch. After the loss of a server it resumes at its last

@@ -32,7 +32,7 @@ type Request struct {
 	// If its connection breaks, it is repeated.
 	Idempotent bool
 	// Resumable says that the caller starts a broken stream again by itself. Such a stream ends soon after its server falls
-	// silent, even in a client of NewPatient.
+	// silent, even in a client of NewWithTimeout.
 	Resumable bool
 }
 

@@ -103,7 +103,7 @@ func (c *cluster) patientClient(t *testing.T, patience time.Duration, urls ...st
 	t.Helper()
 	config, err := c.user.ClientTLS()
 	testkit.Must(t, err)
-	cl, err := client.NewPatient(urls, config, "test", patience)
+	cl, err := client.NewWithTimeout(urls, config, "test", patience)
 	testkit.Must(t, err)
 	t.Cleanup(cl.Close)
 	return cl

@@ -40,8 +40,8 @@ func OpenTar(ctx context.Context, file, tmp string, limit int64) (*Archive, erro
 	return &Archive{t}, nil
 }
 
-// OpenFolder opens an unpacked archive, such as an OCI layout.
-func OpenFolder(dir string) (*Archive, error) {
+// OpenDir opens an unpacked archive, such as an OCI layout.
+func OpenDir(dir string) (*Archive, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, err

@@ -46,7 +46,7 @@ func (c *Context) connect(ctx context.Context, servers []string, userAgent strin
 	}
 	config.GetClientCertificate = userLogin.certificate
 
-	api, err := client.NewPatient(servers, config, userAgent, client.CommandPatience)
+	api, err := client.NewWithTimeout(servers, config, userAgent, client.CommandTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -83,7 +83,7 @@ func describe(t testing.TB, dir string) string {
 
 func archiveOf(t testing.TB, dir string) []byte {
 	var b bytes.Buffer
-	must(t, WriteFolder(&b, dir))
+	must(t, WriteDir(&b, dir))
 	return b.Bytes()
 }
 
@@ -92,7 +92,7 @@ func extract(t testing.TB, archive []byte, dir string) error {
 	if err != nil {
 		return err
 	}
-	return r.ExtractFolder(t.Context(), dir)
+	return r.ExtractDir(t.Context(), dir)
 }
 
 func gzipped(data []byte) []byte {
@@ -279,7 +279,7 @@ func FuzzExtractFolder(f *testing.F) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // a few bytes can describe a huge sparse file
 		defer cancel()
-		_ = r.ExtractFolder(ctx, inside)
+		_ = r.ExtractDir(ctx, inside)
 		if entries, _ := os.ReadDir(top); len(entries) != 2 || describe(t, outside) != before {
 			t.Error("the archive has changed something outside its folder")
 		}

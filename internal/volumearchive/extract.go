@@ -21,9 +21,9 @@ const (
 	defaultACL = "system.posix_acl_default"
 )
 
-// ExtractFolder extracts the archive into an empty directory that nothing else is using, and syncs it. If Holt wrote the
+// ExtractDir extracts the archive into an empty directory that nothing else is using, and syncs it. If Holt wrote the
 // archive, it then reads the files back and verifies them. After an error, the caller must remove the directory.
-func (r *Reader) ExtractFolder(ctx context.Context, dir string) error {
+func (r *Reader) ExtractDir(ctx context.Context, dir string) error {
 	if r.Block() {
 		return errors.New("the archive holds a Block volume, but the volume has volumeMode Filesystem")
 	}

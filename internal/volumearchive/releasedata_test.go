@@ -19,7 +19,7 @@ func TestArchiveOfEachRelease(t *testing.T) {
 		archive, err := NewReader(file)
 		testkit.Must(t, err)
 		volume := t.TempDir()
-		testkit.Must(t, archive.ExtractFolder(t.Context(), volume))
+		testkit.Must(t, archive.ExtractDir(t.Context(), volume))
 		note, err := os.ReadFile(filepath.Join(volume, "note"))
 		if strings.TrimSpace(string(note)) != releasedata.Note || !archive.Hashed() {
 			t.Errorf("the note is %q (%v), and Hashed is %t", note, err, archive.Hashed())

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WriteFolder writes the archive of a directory that nothing changes meanwhile.
-func WriteFolder(w io.Writer, dir string) error {
+// WriteDir writes the archive of a directory that nothing changes meanwhile.
+func WriteDir(w io.Writer, dir string) error {
 	out := newWriter(w, dirFormat)
 	if err := walk(dir, out.entry); err != nil {
 		return err

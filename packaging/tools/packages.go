@@ -81,7 +81,7 @@ func (r *release) writePackages(all tree) error {
 	return nil
 }
 
-// contents writes the files into the folder stage, because nfpm reads them from the disk.
+// contents writes the files into the directory stage, because nfpm reads them from the disk.
 func (r *release) contents(all tree, stage string) (files.Contents, error) {
 	var out files.Contents
 	for _, dir := range []string{

@@ -117,7 +117,7 @@ func consolePackages(dir string) (map[string]component, error) {
 	return all, err
 }
 
-// licencesIn also looks into the module's folders, where copied code has licences of its own.
+// licencesIn also looks into the module's directories, where copied code has licences of its own.
 func licencesIn(dir string) (names []string, err error) {
 	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
 		switch {

@@ -64,8 +64,8 @@ func checkIngress(a *Attributes, in *networkingv1.Ingress) error {
 	if !ingress.Contests(in, all) {
 		return nil
 	}
-	before := ingress.Wishes(all)
+	before := ingress.RequestedClaims(all)
 	others := slices.DeleteFunc(all, func(o *networkingv1.Ingress) bool { return o.Namespace == in.Namespace && o.Name == in.Name })
-	after := ingress.Wishes(append(others, in))
+	after := ingress.RequestedClaims(append(others, in))
 	return ingress.CheckTakeover(in.Namespace, before, after)
 }

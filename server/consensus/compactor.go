@@ -59,7 +59,7 @@ func (c *compactor) loop(ctx context.Context) {
 	for {
 		grown := c.grown
 		if err := c.round(ctx); err != nil && ctx.Err() == nil {
-			c.cfg.Log.Warn("cannot compact the log; check the free space in the data directory", "directory", c.cfg.DataDir, "error", err)
+			c.cfg.Log.Warn("cannot compact the log; check the free space in the data directory", "dir", c.cfg.DataDir, "error", err)
 			grown = nil
 		}
 		select {

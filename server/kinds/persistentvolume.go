@@ -56,7 +56,7 @@ func persistentVolume() *Kind {
 		Fields: func(obj fsm.Value) fields.Set {
 			return fields.Set{localvolume.NodeField: localvolume.NodeOf(obj.(*corev1.PersistentVolume))}
 		},
-		Indexes: map[string]fsm.IndexFunc{ByClaim: claimOfVolume, ByCSIVolume: csiVolumeOf, ByFolder: nodeOfLocalVolume},
+		Indexes: map[string]fsm.IndexFunc{ByClaim: claimOfVolume, ByCSIVolume: csiVolumeOf, ByLocalNode: nodeOfLocalVolume},
 		Columns: []metav1.TableColumnDefinition{
 			column("Capacity", "string", spec["capacity"]),
 			column("Access Modes", "string", spec["accessModes"]),
@@ -174,9 +174,9 @@ func persistentVolumeRow(obj fsm.Value, now time.Time) []any {
 	}
 }
 
-// ByFolder indexes local PersistentVolumes by the node that has their directory. All other volumes are under the empty
+// ByLocalNode indexes local PersistentVolumes by the node that has their directory. All other volumes are under the empty
 // name.
-const ByFolder = "folder"
+const ByLocalNode = "folder"
 
 func nodeOfLocalVolume(obj fsm.Value) []string {
 	return []string{localvolume.NodeOf(obj.(*corev1.PersistentVolume))}

@@ -96,7 +96,7 @@ func (c *Client) request(ctx context.Context, method, route string, query url.Va
 	resp, err := c.http.Do(req)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
-		return nil, fmt.Errorf("no agent is running with the run directory %s; start the agent, or specify its directory with --run-dir",
+		return nil, fmt.Errorf("no agent is running with the run directory %s; start the agent, or pass its directory with --run-dir",
 			c.runDir)
 	case errors.Is(err, fs.ErrPermission):
 		return nil, errors.New("only root can manage a node's images; use sudo")

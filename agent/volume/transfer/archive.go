@@ -100,7 +100,7 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 			return err
 		}
 	}
-	if err := in.ExtractFolder(ctx, next); errors.Is(err, unix.ENOSPC) {
+	if err := in.ExtractDir(ctx, next); errors.Is(err, unix.ENOSPC) {
 		return conflictf("%v; the new content needs room beside the old content, so free up space or use a larger claim", err)
 	} else if err != nil {
 		return conflictf("%v", err)

@@ -51,7 +51,7 @@ func operationOf(r *http.Request) operation {
 func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
 	v := subject{transfer.Kind(r.PathValue("kind")), r.PathValue("name")}
 	op := operationOf(r)
-	validKind := v.kind == transfer.Folder || v.kind == transfer.Image
+	validKind := v.kind == transfer.Directory || v.kind == transfer.Image
 	validName := len(validation.IsDNS1123Subdomain(v.name)) == 0
 	if op.serve == nil || !validKind || !validName {
 		return apierrors.NewBadRequest("no such operation on a volume: " + r.Method + " " + r.URL.Path)

@@ -30,7 +30,7 @@ func (s *Service) open(ctx context.Context, v subject, write bool) (content, err
 	if err := s.checkUnused(ctx, v.name); err != nil {
 		return content{}, err
 	}
-	if v.kind == transfer.Folder {
+	if v.kind == transfer.Directory {
 		pv, err := s.ownLocalVolume(ctx, v.name)
 		if err != nil {
 			return content{}, err
@@ -71,7 +71,7 @@ func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.Pers
 		pv = next // return the updated revision
 		return s.API.Update(ctx, volumes, next, "")
 	}
-	dirs := volume.Folders{Dir: s.Dir, Node: s.Node, Update: update}
+	dirs := volume.LocalDirs{Dir: s.Dir, Node: s.Node, Update: update}
 	err = dirs.Make(ctx, pv)
 	if err == nil && !exists(pv.Spec.Local.Path) {
 		err = conflictf("the directory %s is missing on node %s, so its data is lost; import a backup into a new claim", pv.Spec.Local.Path, s.Node)
@@ -81,7 +81,7 @@ func (s *Service) ownLocalVolume(ctx context.Context, name string) (*corev1.Pers
 
 func (c content) writeArchive(w io.Writer) error {
 	if !c.block {
-		return volumearchive.WriteFolder(w, c.path)
+		return volumearchive.WriteDir(w, c.path)
 	}
 	f, err := os.Open(c.path)
 	if err != nil {

@@ -34,7 +34,7 @@ func (s *Service) Settle(ctx context.Context, own []*corev1.PersistentVolume) er
 	}
 	for _, pv := range own {
 		if localvolume.MoveOf(pv).Active { // it has no work directory if the cluster's state was restored
-			unsettled = append(unsettled, subject{transfer.Folder, pv.Name})
+			unsettled = append(unsettled, subject{transfer.Directory, pv.Name})
 		}
 	}
 	for _, v := range unsettled {
@@ -54,7 +54,7 @@ func (s *Service) Settle(ctx context.Context, own []*corev1.PersistentVolume) er
 // repeat, even after a crash at any point.
 func (s *Service) settle(ctx context.Context, v subject) (err error) {
 	done := true
-	if v.kind == transfer.Folder {
+	if v.kind == transfer.Directory {
 		done, err = s.settleDir(ctx, v)
 	} else {
 		err = s.settleImage(ctx, v)
@@ -86,7 +86,7 @@ func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err erro
 	case localvolume.NodeOf(pv) == s.Node, !exists(s.workDir(v)), !exists(dir):
 		return true, nil
 	case apierrors.IsNotFound(err), err == nil && m.From != s.Node && m.To != s.Node:
-		s.Log.Warn("a move has left a directory whose volume is unknown; remove it if you do not need it", "folder", dir)
+		s.Log.Warn("a move has left a directory whose volume is unknown; remove it if you do not need it", "dir", dir)
 		return true, nil
 	case err != nil:
 		return false, fmt.Errorf("the directory %s was kept; remove it if holt volume list shows the volume on another node: %w", dir, err)

@@ -34,7 +34,7 @@ func (b *bench) runc(ctx context.Context) (_ []time.Duration, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	if err := store.ImportFolder(ctx, b.programs.Images); err != nil {
+	if err := store.ImportDir(ctx, b.programs.Images); err != nil {
 		return nil, err
 	}
 	img, ok := store.Lookup(whoamiImage)

@@ -4,8 +4,8 @@ package transfer
 type Kind string
 
 const (
-	// Folder is a volume of the class local.
-	Folder Kind = "folder"
+	// Directory is a volume of the class local.
+	Directory Kind = "folder"
 	// Image is a volume or a volume snapshot that has a record.
 	Image Kind = "image"
 )

@@ -11,7 +11,7 @@ import (
 // frameType is the first of IEEE 802's EtherTypes for local use.
 const frameType = 0x88b5
 
-// A frame has frameHeader, the kind, the multicast flag, the patience in milliseconds, the target and the sender.
+// A frame has frameHeader, the kind, the multicast flag, the grace period in milliseconds, the target and the sender.
 // The header ends with the version. Receivers ignore further bytes.
 const (
 	frameHeader = "holt\x01"
@@ -23,7 +23,7 @@ func (m Message) encodeFrame() []byte {
 	if m.Multicast {
 		fields[1] = 1
 	}
-	fields = binary.BigEndian.AppendUint16(fields, uint16(m.Patience.Milliseconds()))
+	fields = binary.BigEndian.AppendUint16(fields, uint16(m.Grace.Milliseconds()))
 	target := m.Target.As16()
 	sender := m.Sender.As16()
 	return slices.Concat([]byte(frameHeader), fields, target[:], sender[:])
@@ -39,7 +39,7 @@ func decodeFrame(packet []byte) Message {
 		Kind:      Kind(p[0]),
 		Frame:     true,
 		Multicast: p[1] == 1,
-		Patience:  time.Duration(binary.BigEndian.Uint16(p[2:])) * time.Millisecond,
+		Grace:     time.Duration(binary.BigEndian.Uint16(p[2:])) * time.Millisecond,
 		Target:    netip.AddrFrom16([16]byte(p[4:])).Unmap(),
 		Sender:    netip.AddrFrom16([16]byte(p[20:])).Unmap(),
 	}

@@ -62,8 +62,8 @@ type Message struct {
 	Frame bool
 	// Sender is the address under which the cluster knows the sending machine.
 	Sender netip.Addr
-	// Patience is the extra time that the sender waits for a silent holder.
-	Patience time.Duration
+	// Grace is the extra time that the sender waits for a silent holder.
+	Grace time.Duration
 }
 
 // Answer returns the reply to a request or a probe.

@@ -85,7 +85,7 @@ func TestOnlyHoltMarksItsPackets(t *testing.T) {
 
 func TestFrameArrivesWhole(t *testing.T) {
 	m := Message{Kind: Pause, Frame: true, Multicast: true, Target: netip.MustParseAddr("2001:db8::1"),
-		Sender: netip.MustParseAddr("192.0.2.1"), Patience: 1500 * time.Millisecond}
+		Sender: netip.MustParseAddr("192.0.2.1"), Grace: 1500 * time.Millisecond}
 	packet := m.encodeFrame()
 	if got := decodeFrame(append(packet, 0, 0, 0)); got != m {
 		t.Errorf("a padded frame arrives as %+v", got)

@@ -28,5 +28,5 @@ func (c *Condition) Message(delays Summary) string {
 	if time.Now().After(c.until) {
 		return ""
 	}
-	return "slow CPU: the agent had to wait for CPU time within the last 10 minutes; " + CPURemedy
+	return "slow CPU: the agent had to wait for CPU time within the last 10 minutes; " + CPUAdvice
 }

@@ -41,8 +41,8 @@ func CPUVerdict(delays Summary) string {
 	if delays.Mean*time.Duration(delays.Count) <= slowWake*time.Duration(max(delays.Count, minWakes)) {
 		return ""
 	}
-	return "slow CPU: the process waits " + delays.String() + " for CPU time; " + CPURemedy
+	return "slow CPU: the process waits " + delays.String() + " for CPU time; " + CPUAdvice
 }
 
-// CPURemedy is what helps a starved process.
-const CPURemedy = "take load off the machine, lift Holt's CPU limit, or use a machine with dedicated cores"
+// CPUAdvice is what helps a starved process.
+const CPUAdvice = "take load off the machine, lift Holt's CPU limit, or use a machine with dedicated cores"

@@ -22,8 +22,8 @@ const (
 	staleAfter = 10 * time.Second
 )
 
-// NetworkRemedy is what helps with a slow path.
-const NetworkRemedy = "use a cable instead of Wi-Fi, take other traffic off the link, or move the machines closer together"
+// NetworkAdvice is what helps with a slow path.
+const NetworkAdvice = "use a cable instead of Wi-Fi, take other traffic off the link, or move the machines closer together"
 
 // Path is what the kernel has measured on the open TCP connections to one address. The figures do not depend on how fast
 // the processes are.

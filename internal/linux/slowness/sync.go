@@ -11,8 +11,8 @@ const (
 	wakesPerWrite = 4
 )
 
-// SyncRemedy is what helps a server with a slow disk.
-const SyncRemedy = "put the server's --data-dir on a local SSD"
+// SyncAdvice is what helps a server with a slow disk.
+const SyncAdvice = "put the server's --data-dir on a local SSD"
 
 // SyncVerdict judges the writes to a server's log. It does not blame the disk for the delays of the CPU.
 func SyncVerdict(writes, delays Summary) string {
@@ -20,5 +20,5 @@ func SyncVerdict(writes, delays Summary) string {
 	if diskTime*time.Duration(writes.Count) <= slowWrite*time.Duration(max(writes.Count, minWrites)) {
 		return ""
 	}
-	return "slow fsync: a write to the log takes " + writes.String() + "; " + SyncRemedy
+	return "slow fsync: a write to the log takes " + writes.String() + "; " + SyncAdvice
 }

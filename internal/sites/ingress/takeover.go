@@ -22,8 +22,8 @@ func Contests(in *networkingv1.Ingress, all []*networkingv1.Ingress) bool {
 	})
 }
 
-// Wishes returns all claims of the Ingresses, valid or not.
-func Wishes(ingresses []*networkingv1.Ingress) (all []Claim) {
+// RequestedClaims returns all claims of the Ingresses, valid or not.
+func RequestedClaims(ingresses []*networkingv1.Ingress) (all []Claim) {
 	for _, in := range ingresses {
 		for _, c := range appendClaims(nil, in) {
 			all = append(all, *c)

@@ -163,11 +163,11 @@ func writeTar(w io.Writer, files Layer) error {
 		if inside == "" {
 			return errors.New("a file needs a name")
 		}
-		if err := writeFolders(t, path.Dir(inside), made); err != nil {
+		if err := writeDirs(t, path.Dir(inside), made); err != nil {
 			return err
 		}
 		if strings.HasSuffix(name, "/") {
-			if err := writeFolder(t, inside, files[name].Mode); err != nil {
+			if err := writeDir(t, inside, files[name].Mode); err != nil {
 				return err
 			}
 			made[inside] = true
@@ -180,18 +180,18 @@ func writeTar(w io.Writer, files Layer) error {
 	return t.Close()
 }
 
-func writeFolders(t *tar.Writer, dir string, made map[string]bool) error {
+func writeDirs(t *tar.Writer, dir string, made map[string]bool) error {
 	if made[dir] {
 		return nil
 	}
-	if err := writeFolders(t, path.Dir(dir), made); err != nil {
+	if err := writeDirs(t, path.Dir(dir), made); err != nil {
 		return err
 	}
 	made[dir] = true
-	return writeFolder(t, dir, 0)
+	return writeDir(t, dir, 0)
 }
 
-func writeFolder(t *tar.Writer, name string, mode int64) error {
+func writeDir(t *tar.Writer, name string, mode int64) error {
 	if mode == 0 {
 		mode = 0o755
 	}

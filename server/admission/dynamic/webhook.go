@@ -160,8 +160,8 @@ func (c *call) result(ctx context.Context, t *attempt) error {
 	if text := cmp.Or(status.Message, string(status.Reason)); text != "" {
 		explanation = ": " + plaintext.Truncate(text, maxDenial)
 	}
-	status.Status, status.Message = metav1.StatusFailure, fmt.Sprintf("admission webhook %q %s%s",
-		c.hook.spec.Name, problem.TextWebhookDenied, explanation)
+	status.Status = metav1.StatusFailure
+	status.Message = fmt.Sprintf("admission webhook %q %s%s", c.hook.spec.Name, problem.TextWebhookDenied, explanation)
 	return &apierrors.StatusError{ErrStatus: status}
 }
 

@@ -31,7 +31,7 @@ const (
 )
 
 // fieldIndexes names the indexes that hold each object under the values of a field.
-var fieldIndexes = map[string]string{"spec.nodeName": kinds.ByNode, copies.NodeField: kinds.ByCopy, localvolume.NodeField: kinds.ByFolder}
+var fieldIndexes = map[string]string{"spec.nodeName": kinds.ByNode, copies.NodeField: kinds.ByCopy, localvolume.NodeField: kinds.ByLocalNode}
 
 // selector matches the objects of a scope against the label and field selectors of a list or watch.
 type selector struct {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/linux/neighbor"
-	"github.com/holt-project/holt/internal/linux/neighbor/patience"
+	"github.com/holt-project/holt/internal/linux/neighbor/grace"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -68,7 +68,7 @@ func (a *Address) Run(ctx context.Context, cluster Cluster) {
 // compete takes part in the election until ctx ends or the link fails.
 func (a *Address) compete(ctx context.Context, cluster Cluster) (err error) {
 	others := servers{}
-	processes := patience.Processes{Ports: cluster.Members}
+	processes := grace.Processes{Ports: cluster.Members}
 	c := contender{
 		election: election{self: a.link.ethernet.MAC, delay: rand.N(maxDelay), ended: processes.Ended},
 		ip:       a.ip,
@@ -114,7 +114,7 @@ func (a *Address) follow(c *contender, wasHolder bool) error {
 	}
 	switch {
 	case wasHolder && !c.holds:
-		a.log.Info("another server holds the virtual IP", "mac", c.holder.String(), "extraTime", c.patience.Extra(time.Now()))
+		a.log.Info("another server holds the virtual IP", "mac", c.holder.String(), "extraTime", c.grace.Extra(time.Now()))
 		return a.link.release()
 	case !c.holds:
 		return nil

@@ -97,6 +97,6 @@ func (c *contender) heartbeat(now time.Time, state neighbor.Kind) error {
 		Frame:     true,
 		Multicast: c.holds,
 		Sender:    c.own,
-		Patience:  c.patience.Extra(now),
+		Grace:     c.grace.Extra(now),
 	})
 }

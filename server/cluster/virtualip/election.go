@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/holt-project/holt/internal/linux/neighbor"
-	"github.com/holt-project/holt/internal/linux/neighbor/patience"
+	"github.com/holt-project/holt/internal/linux/neighbor/grace"
 )
 
 const (
@@ -41,9 +41,9 @@ type election struct {
 	holds, claims bool
 	doubts        int // ticks for which the holder does not announce, and yields to any announcement
 
-	holder   neighbor.MAC // the other machine that claimed the address last
-	awaited  netip.Addr   // the holder's own address, if it gets the extra time
-	patience patience.Patience
+	holder  neighbor.MAC // the other machine that claimed the address last
+	awaited netip.Addr   // the holder's own address, if it gets the extra time
+	grace   grace.Period
 
 	heard                  time.Time // when the wait for the holder's next heartbeat began
 	awake                  time.Time // when this process last handled a tick or a message
@@ -72,7 +72,7 @@ func (e *election) noticeStall(now time.Time) {
 		e.heard = now
 		e.doubts = doubtTicks
 		if e.holds {
-			e.patience.Stalled(now, stall)
+			e.grace.Stalled(now, stall)
 		}
 	}
 	e.awake = now
@@ -86,7 +86,7 @@ func (e *election) tick(now time.Time, knowsLeader bool) {
 	} else {
 		e.sawNoLeader = now
 	}
-	extra := e.patience.Extra(now)
+	extra := e.grace.Extra(now)
 	silent := now.Sub(e.heard)
 	switch {
 	case now.Sub(e.sawLeader) > leaderless+extra:
@@ -127,17 +127,17 @@ func (e *election) receive(now time.Time, m neighbor.Message) {
 		e.holder = m.Peer
 		e.awaited = m.Sender
 		e.heard = now
-	case m.Kind == withoutClaim && !e.holds && now.Sub(e.sawNoLeader) < leaderless+e.patience.Extra(now):
+	case m.Kind == withoutClaim && !e.holds && now.Sub(e.sawNoLeader) < leaderless+e.grace.Extra(now):
 		e.heard = now // the leader is new, so the holder may still learn of it
 	}
-	e.patience.Adopt(now, m.Patience)
+	e.grace.Adopt(now, m.Grace)
 }
 
 // receiveClaim leaves the address with the lower MAC if two servers claim it.
 func (e *election) receiveClaim(now time.Time, m neighbor.Message) {
 	// Two servers that took the address together have not raised a false alarm. Nor has a server after a long cut.
 	if m.Frame && now.Sub(e.claimed) < leaderless && e.claimed.Sub(e.took) > silence {
-		e.patience.Overtaken(now)
+		e.grace.Overtaken(now)
 	}
 	if e.state() == claiming && e.precedes(m.Peer) {
 		return

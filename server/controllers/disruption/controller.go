@@ -140,7 +140,7 @@ func (k *budgetPlanner) pendingEvictions(all []*corev1.Pod) map[string]metav1.Ti
 			pending = map[string]metav1.Time{}
 		}
 		pending[pod.Name] = allowedAt
-		k.plan.At(at.Add(pdb.Patience))
+		k.plan.At(at.Add(pdb.EvictionTimeout))
 	}
 	return pending
 }

@@ -36,7 +36,7 @@ func resetStaleCondition(p *controllers.Plan, pod *corev1.Pod, now time.Time) {
 	if c == nil {
 		return
 	}
-	if due := c.LastTransitionTime.Add(pdb.Patience); now.Before(due) {
+	if due := c.LastTransitionTime.Add(pdb.EvictionTimeout); now.Before(due) {
 		p.At(due)
 		return
 	}

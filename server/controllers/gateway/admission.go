@@ -46,7 +46,7 @@ func Admission(c Config) admission.Step {
 }
 
 func requestedHosts(in gateway.Input) []ingress.Claim {
-	return append(ingress.Wishes(in.Ingresses), gateway.Translate(in).Claims...)
+	return append(ingress.RequestedClaims(in.Ingresses), gateway.Translate(in).Claims...)
 }
 
 // updated returns the input as it would be after the write, including the Ingresses. It returns false if the write cannot

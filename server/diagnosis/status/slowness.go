@@ -86,5 +86,5 @@ func networkVerdict(paths map[netip.AddrPort]slowness.Path, names map[netip.Addr
 		return ""
 	}
 	slices.Sort(faults)
-	return fmt.Sprintf("slow network: %s; %s", strings.Join(faults, ", "), slowness.NetworkRemedy)
+	return fmt.Sprintf("slow network: %s; %s", strings.Join(faults, ", "), slowness.NetworkAdvice)
 }

@@ -16,8 +16,8 @@ import (
 // Resource is where budgets are stored.
 const Resource = "poddisruptionbudgets.policy"
 
-// Patience is how long an evicted pod may take to start terminating before it counts as healthy again.
-const Patience = 2 * time.Minute
+// EvictionTimeout is how long an evicted pod may take to start terminating before it counts as healthy again.
+const EvictionTimeout = 2 * time.Minute
 
 // Selector returns the budget's selector. An empty selector matches all pods, and a missing or invalid one matches no pod.
 func Selector(b *policyv1.PodDisruptionBudget) labels.Selector {
@@ -65,7 +65,7 @@ func free(b *policyv1.PodDisruptionBudget, pod *corev1.Pod) bool {
 // An entry for an earlier pod with the same name does not count.
 func Paid(b *policyv1.PodDisruptionBudget, pod *corev1.Pod, now time.Time) (at time.Time, ok bool) {
 	noted, ok := b.Status.DisruptedPods[pod.Name]
-	return noted.Time, ok && now.Before(noted.Add(Patience)) && !noted.Time.Before(pod.CreationTimestamp.Time)
+	return noted.Time, ok && now.Before(noted.Add(EvictionTimeout)) && !noted.Time.Before(pod.CreationTimestamp.Time)
 }
 
 // Settle updates the DisruptionAllowed condition to match the counts in the status.

@@ -46,7 +46,7 @@ type Node struct {
 func New(t testing.TB, dir string) *Node {
 	testkit.RequireRoot(t)
 	n := &Node{t: t, stop: func() {}, records: map[string]*copies.VolumeCopies{}, annotations: map[string]string{}}
-	n.Config = sized.Config{Node: Name, Dir: filepath.Join(dir, copies.Folder), MountDir: t.TempDir(), API: n, Cached: n.cached, Event: n.event,
+	n.Config = sized.Config{Node: Name, Dir: filepath.Join(dir, copies.DirName), MountDir: t.TempDir(), API: n, Cached: n.cached, Event: n.event,
 		Headroom: func(int64) int64 { return 0 }, Kill: func(types.UID) error { return nil }, Log: slog.New(slog.DiscardHandler)}
 	t.Cleanup(n.Reboot)
 	return n

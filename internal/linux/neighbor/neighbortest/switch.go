@@ -63,7 +63,7 @@ func (s *Switch) Send(from *Port, m neighbor.Message, also ...neighbor.MAC) {
 	m.Marked = !m.Frame && !from.Released && m.Kind != neighbor.Reply && m.Kind != neighbor.Pause
 	if !m.Frame {
 		m.Sender = netip.Addr{}
-		m.Patience = 0
+		m.Grace = 0
 		from.recent = append(slices.DeleteFunc(from.recent, func(t time.Time) bool { return time.Since(t) > time.Second }), time.Now())
 		from.Peak = max(from.Peak, len(from.recent))
 	}

@@ -1,4 +1,4 @@
-package patience
+package grace
 
 import "time"
 
@@ -15,20 +15,20 @@ const (
 	alarmWindow = 5 * time.Second
 )
 
-// Patience is the extra time. The zero value is calm.
-type Patience struct {
+// Period is the extra time. The zero value is calm.
+type Period struct {
 	extra        time.Duration // its value at the time when it was raised
 	raised, grew time.Time
 }
 
 // Extra returns the time to add to a timeout.
-func (p *Patience) Extra(now time.Time) time.Duration {
+func (p *Period) Extra(now time.Time) time.Duration {
 	return max(p.extra-now.Sub(p.raised)/decayRatio, 0)
 }
 
 // Stalled records that the holder did not run for a while. The extra time becomes at least twice that long.
 // A stall longer than maxExtra was an outage, and changes nothing.
-func (p *Patience) Stalled(now time.Time, length time.Duration) {
+func (p *Period) Stalled(now time.Time, length time.Duration) {
 	p.grew = now
 	if length <= maxExtra {
 		p.Adopt(now, 2*length)
@@ -36,7 +36,7 @@ func (p *Patience) Stalled(now time.Time, length time.Duration) {
 }
 
 // Overtaken records that another machine took the address from a live holder. The extra time doubles.
-func (p *Patience) Overtaken(now time.Time) {
+func (p *Period) Overtaken(now time.Time) {
 	if now.Sub(p.grew) >= alarmWindow {
 		p.grew = now
 		p.Adopt(now, max(2*p.Extra(now), initialExtra))
@@ -44,7 +44,7 @@ func (p *Patience) Overtaken(now time.Time) {
 }
 
 // Adopt takes another machine's extra time if it is larger.
-func (p *Patience) Adopt(now time.Time, extra time.Duration) {
+func (p *Period) Adopt(now time.Time, extra time.Duration) {
 	if extra > p.Extra(now)+margin {
 		p.extra = min(extra, maxExtra)
 		p.raised = now

@@ -16,8 +16,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Folders manages the PersistentVolumes that are directories on this node. It is safe for concurrent use.
-type Folders struct {
+// LocalDirs manages the PersistentVolumes that are directories on this node. It is safe for concurrent use.
+type LocalDirs struct {
 	// Dir is their parent directory. It must be an absolute, clean path.
 	Dir string
 	// Node is this node's name.
@@ -28,7 +28,7 @@ type Folders struct {
 
 // Make creates the volume's directory on first use. It never creates it a second time: if the directory has disappeared,
 // its data is lost, and an empty directory would hide that. Volumes that were not provisioned on this node are left alone.
-func (f Folders) Make(ctx context.Context, pv *corev1.PersistentVolume) error {
+func (f LocalDirs) Make(ctx context.Context, pv *corev1.PersistentVolume) error {
 	if localvolume.NodeOf(pv) != f.Node || pv.Annotations[localvolume.MadeAnnotation] != "" {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (f Folders) Make(ctx context.Context, pv *corev1.PersistentVolume) error {
 
 // Reclaim finishes the deletion of volumes that are no longer in use. It removes each directory if the reclaim policy is
 // Delete, and then removes the finalizer. It is safe to repeat, even after a crash at any point.
-func (f Folders) Reclaim(ctx context.Context, volumes []*corev1.PersistentVolume) error {
+func (f LocalDirs) Reclaim(ctx context.Context, volumes []*corev1.PersistentVolume) error {
 	var errs []error
 	for _, pv := range volumes {
 		if localvolume.NodeOf(pv) != f.Node || pv.DeletionTimestamp == nil || !slices.Equal(pv.Finalizers, []string{localvolume.Finalizer}) {
@@ -68,7 +68,7 @@ func (f Folders) Reclaim(ctx context.Context, volumes []*corev1.PersistentVolume
 	return errors.Join(errs...)
 }
 
-func (f Folders) reclaim(ctx context.Context, pv *corev1.PersistentVolume) error {
+func (f LocalDirs) reclaim(ctx context.Context, pv *corev1.PersistentVolume) error {
 	if pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
 		path, err := f.path(pv)
 		if err != nil {
@@ -95,7 +95,7 @@ func (f Folders) reclaim(ctx context.Context, pv *corev1.PersistentVolume) error
 
 // path returns the volume's directory. It fails unless that is directly below Dir, so an edited object cannot point
 // elsewhere.
-func (f Folders) path(pv *corev1.PersistentVolume) (string, error) {
+func (f LocalDirs) path(pv *corev1.PersistentVolume) (string, error) {
 	path := filepath.Join(f.Dir, pv.Name)
 	if pv.Spec.Local.Path != path || filepath.Dir(path) != f.Dir {
 		return "", fmt.Errorf("its directory %s is not in this agent's volume directory, %s", pv.Spec.Local.Path, f.Dir)

@@ -1,4 +1,4 @@
-package patience
+package grace
 
 import (
 	"net"
@@ -8,7 +8,7 @@ import (
 )
 
 func TestGrowsAndShrinks(t *testing.T) {
-	var p Patience
+	var p Period
 	now := time.Unix(1000, 0)
 	stall := func(d time.Duration) func() { return func() { p.Stalled(now, d) } }
 	adopt := func(d time.Duration) func() { return func() { p.Adopt(now, d) } }
