@@ -57,5 +57,5 @@ func TestOperations(t *testing.T) {
 	page.typeLine("kubectl delete -f examples/site/ --ignore-not-found --cascade=foreground")
 	page.typeSection("Restore yesterday's state", "The drill passed")
 	awaitSite(3)
-	page.typeSection("Find out why a pod waits", "None of 3 nodes admits it")
+	page.typeSection("Find out why a pod waits", "No node can run this pod")
 }

@@ -97,7 +97,7 @@ func imagesOfNamespaces(t *testing.T, c *harness.Cluster) {
 
 	for name, ref := range map[string]string{"cached": used.String(), "unused": "holt.local/shop/app:2"} {
 		runImage(t, c, "blog", name, ref)
-		awaitRemedy(t, c, "blog", name, "send the image to the pod's namespace with holt push")
+		awaitRemedy(t, c, "blog", name, "upload the image to the pod's namespace with holt push")
 	}
 	expect(node, "", "GET", "shop/app/manifests/2", 403)
 	expect(node, "", "GET", "shop/app/blobs/"+unused.Digest, 403)
@@ -105,7 +105,7 @@ func imagesOfNamespaces(t *testing.T, c *harness.Cluster) {
 	kubectl(t, c, "delete", "namespace", "shop")
 	shop = editorOf(t, c, "shop")
 	runImage(t, c, "shop", "app", used.String())
-	awaitRemedy(t, c, "shop", "app", "send the image with holt push")
+	awaitRemedy(t, c, "shop", "app", "upload the image with holt push")
 	expect(user, shop, "GET", "shop/app/blobs/"+used.Digest, 404)
 }
 

@@ -88,7 +88,7 @@ func killedInPull(t *testing.T, room *diskRoom) {
 	awaitTransfer(t, c, agent.Name, "images/tmp/layer-*/fs/random")
 	testkit.Must(t, c.Local.Kill(within(t, bound), source))
 	awaitOnePod(t, c, "default", "large")
-	awaitLog(t, c, agent.Name, "a download goes on with another connection")
+	awaitLog(t, c, agent.Name, "resuming a download on a new connection")
 	if events := kubectl(t, c, "get", "events"); strings.Contains(events, "Failed to pull") {
 		t.Errorf("the pull has failed:\n%s", events)
 	}

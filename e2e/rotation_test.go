@@ -65,7 +65,7 @@ func TestRotation(t *testing.T) {
 	testkit.Must(t, err)
 	defer watch.Close()
 	r.rotate(1, "the old keys are still trusted")
-	if _, err := r.step(rotateapi.Use); err == nil || !strings.Contains(err.Error(), "the old CA has signed your certificate") {
+	if _, err := r.step(rotateapi.Use); err == nil || !strings.Contains(err.Error(), "your certificate was signed by the old CA") {
 		t.Fatalf("dropping with the old kubeconfig: %v", err)
 	}
 	r.adoptNewKubeconfig()
@@ -101,7 +101,7 @@ func TestRotation(t *testing.T) {
 
 	t.Run("no server goes back", func(t *testing.T) {
 		testkit.Gate(t, "e2e-releases")
-		(&upgrade{t: t, cluster: c}).command(1, "it does not know key-rotation", "--to", releasedBinary(t, "v0.2.0"))
+		(&upgrade{t: t, cluster: c}).command(1, "it does not support key-rotation", "--to", releasedBinary(t, "v0.2.0"))
 	})
 }
 

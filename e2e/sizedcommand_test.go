@@ -16,7 +16,7 @@ import (
 func TestSizedVolumePages(t *testing.T) {
 	u := newVolumeUser(t)
 	u.claim("data", "sized", "Filesystem")
-	u.refused("head -c 4000000 plain.tar.gz | holt volume import data - --node agent-1", "cut or damaged")
+	u.refused("head -c 4000000 plain.tar.gz | holt volume import data - --node agent-1", "truncated or damaged")
 	volume := u.importAndMount()
 	u.refused("holt volume export data data.tar", "export a VolumeSnapshot")
 	u.typeLine("holt volume list | grep 'data *sized *agent-1 *64Mi *[0-9]*Mi *reader *Healthy'")

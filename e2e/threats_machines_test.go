@@ -118,7 +118,7 @@ func (c *threatCluster) poseAsAServerToMachines(t *testing.T, id pki.Identity) {
 	refusalOf := func(id pki.Identity) *regexp.Regexp {
 		conn, err := c.dialTLS(t, c.server.Address+":6443", listener.Protocol, tls.VersionTLS13, id)
 		testkit.Must(t, err)
-		return regexp.MustCompile("the peer is no server.* from=" + regexp.QuoteMeta(conn.LocalAddr().String()) + `\b`)
+		return regexp.MustCompile("the peer is not a server.* from=" + regexp.QuoteMeta(conn.LocalAddr().String()) + `\b`)
 	}
 	ofServer := refusalOf(serverID)
 	ofJoiner := refusalOf(id)
@@ -147,11 +147,11 @@ func (c *threatCluster) poseAsAServerToClients(t *testing.T, id pki.Identity) {
 	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 	testkit.Must(t, c.WriteKubeconfig(kubeconfig, impostor.URL, "default"))
 
-	refused(t, []string{"token", "list", "--kubeconfig", kubeconfig}, "no server")
+	refused(t, []string{"token", "list", "--kubeconfig", kubeconfig}, "not one of the cluster's servers")
 	agentToken, err := pki.ParseToken(token(t, c.Cluster, pki.RoleAgent))
 	testkit.Must(t, err)
 	applicant := join.Applicant{Token: agentToken, Name: "deceived", Address: c.outside}
-	if _, _, err := join.Join(within(t, bound), []string{impostor.URL}, applicant); err == nil || !strings.Contains(err.Error(), "no server") {
+	if _, _, err := join.Join(within(t, bound), []string{impostor.URL}, applicant); err == nil || !strings.Contains(err.Error(), "not one of the cluster's servers") {
 		t.Errorf("a joining machine: got %v", err)
 	}
 	if asked.Load() {

@@ -54,7 +54,7 @@ func TestUpgrade(t *testing.T) {
 		t.Errorf("the servers did not keep their data folders: they were %s and are %s", ids, after)
 	}
 	u.checkWorkloads()
-	u.command(1, "cannot take a binary over its connections", "--to", programs.Holt)
+	u.command(1, "cannot be upgraded remotely, which release v0.1.0", "--to", programs.Holt)
 	for _, agent := range c.Agents() {
 		u.restart(agent.Name)
 		u.checkWorkloads()

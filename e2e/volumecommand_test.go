@@ -104,7 +104,7 @@ func newVolumeUser(t *testing.T) volumeUser {
 func (u volumeUser) importAndMount() (volume string) {
 	u.run("holt volume import data plain.tar.gz")
 	u.refused("holt volume import data plain.tar.gz", "--overwrite")
-	u.refused("head -c 4000000 plain.tar.gz | holt volume import data - --overwrite", "cut or damaged")
+	u.refused("head -c 4000000 plain.tar.gz | holt volume import data - --overwrite", "truncated or damaged")
 	u.pod("data", "")
 	u.run("kubectl wait --for=condition=Ready pod/reader --timeout=90s")
 	u.refused("holt volume move data --to agent-2", "pod reader")
@@ -123,7 +123,7 @@ func TestVolumeCommand(t *testing.T) {
 	u.claim("data", "local", "Filesystem")
 	u.claim("copy", "local", "Filesystem")
 	u.refused("holt volume import data plain.tar.gz", "--node")
-	u.refused("head -c 4000000 plain.tar.gz | holt volume import data - --node agent-1", "cut or damaged")
+	u.refused("head -c 4000000 plain.tar.gz | holt volume import data - --node agent-1", "truncated or damaged")
 	u.pod("data", "")
 	u.typeLine("kubectl get events | grep 'import into claim data has not finished'")
 	u.run("kubectl delete pod reader")
@@ -159,7 +159,7 @@ func (u volumeUser) interruptedMove(volume string) {
 		testkit.Must(u.t, err)
 		testkit.Must(u.t, u.c.At("server-1").Do(ctx, client.Request{Method: http.MethodPut, Query: "move=" + in.Info.Move, Body: archive.Bytes(),
 			Path: "/api/v1/nodes/agent-2/proxy/volumes/folder/" + volume + "/receive"}, nil))
-		u.run("holt volume list", "moves to node agent-2")
+		u.run("holt volume list", "is moving to node agent-2")
 	}
 	ctx, killCommand := context.WithCancel(u.t.Context())
 	defer killCommand()

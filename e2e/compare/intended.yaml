@@ -2,7 +2,7 @@
 # "manual" is a phrase of docs/reference/kubernetes-differences.md, which explains the difference.
 - manual: warns about what it does not act on
   match:
-  - '^warning that Holt adds: .*(Holt|stays closed|name a Service)'
+  - '^warning that Holt adds: .*(Holt|stays closed|use a Service)'
 - manual: repeats its warnings whenever the generation changes
   match:
   - '^warning that Holt adds: .* \| update '

@@ -48,7 +48,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: A write to a server's log takes more than 50 ms.
-      description: Run holt check on {{ $labels.instance }}. Move its data folder to a faster disk.
+      description: Run holt check on {{ $labels.instance }}. Move its data directory to a faster disk.
   - alert: HoltSlowCommits
     expr: histogram_quantile(0.99, sum by (cluster, le) (rate(holt_raft_commit_duration_seconds_bucket[5m]))) > 1
     for: 10m

@@ -112,7 +112,7 @@ tests:
     - exp_labels: {severity: warning, instance: a}
       exp_annotations:
         summary: A write to a server's log takes more than 50 ms.
-        description: Run holt check on a. Move its data folder to a faster disk.
+        description: Run holt check on a. Move its data directory to a faster disk.
 - name: HoltSlowCommits
   interval: 1m
   input_series:
