@@ -67,7 +67,7 @@ func workloadMistakes() []mistake {
 		inTemplate("image-never", "image: holt.local/whoami:9, imagePullPolicy: Never", "", "ErrImageNeverPull", "fix the image name"),
 		inTemplate("crash", webContainer+", args: [-no-such-flag]", "", `container c keeps crashing \(exit code 1\)`, `fix its arguments.*kubectl logs app-.* --previous`),
 		inTemplate("command", webContainer+", command: [/bin/absent]", "", "StartError.*/bin/absent", "fix the container's command"),
-		inTemplate("ends", toolsRunning+`[exit, "0"]`, "", `keeps crashing \(exit code 0\)`, "run in the foreground"),
+		inTemplate("ends", toolsRunning+`[exit, "0"]`, "", `keeps exiting \(exit code 0\)`, "run in the foreground"),
 		inTemplate("init", webContainer, `initContainers: [{name: first, `+toolsRunning+`[exit, "3"]}]`, `container first .* \(exit code 3\)`, "-c first"),
 		inTemplate("root", toolsRunning+"[sleep]", "securityContext: {runAsNonRoot: true}", "runAsNonRoot", "remove runAsNonRoot"),
 		inTemplate("readiness", webContainer+", readinessProbe: {httpGet: {port: 81}, periodSeconds: 1}", "", "Readiness probe failed.*:81", "fix the probe's port"),

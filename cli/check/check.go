@@ -117,7 +117,7 @@ func (r Report) Print(w io.Writer) {
 	for _, f := range r.Findings {
 		fmt.Fprintf(w, "%-8s %-14s %s\n", f.Level, f.Topic, f.Message)
 		if f.Remedy != "" {
-			fmt.Fprintf(w, "%23s remedy: %s\n", "", f.Remedy)
+			fmt.Fprintf(w, "%23s fix: %s\n", "", f.Remedy)
 		}
 	}
 }

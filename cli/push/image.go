@@ -105,7 +105,7 @@ func (img *Image) checkPlatforms(nodes []string) (warning string, err error) {
 	}
 	advice := fmt.Sprintf("build it with --platform %q", strings.Join(nodes, ","))
 	if len(unsupported) == len(nodes) {
-		return "", fmt.Errorf("the image is for %.200q, and fits no node: %s", strings.Join(own, ","), advice)
+		return "", fmt.Errorf("the image is for %.200q, which no node can run: %s", strings.Join(own, ","), advice)
 	}
 	return fmt.Sprintf("Warning: the image does not run on the nodes with %q: %s", strings.Join(unsupported, ","), advice), nil
 }

@@ -35,7 +35,7 @@ func TestOnlyMissingLayersAreSent(t *testing.T) {
 func TestRefusalsAreFinal(t *testing.T) {
 	denied := refuse(403, "DENIED", "ann may not push")
 	for want, first := range map[string]fake{
-		`fits no node: build it with --platform "linux/arm64"`: newRegistry("linux/arm64"),
+		`which no node can run: build it with --platform "linux/arm64"`: newRegistry("linux/arm64"),
 		"shop:1: ann may not push":                             newRegistry().on("HEAD", refuse(403, "", "")).on("POST", denied),
 		"no namespace":                                         newRegistry().on("POST", refuse(404, "NAME_UNKNOWN", "no namespace")),
 		"full\ufffd[2J":                                        newRegistry().on("PATCH", refuse(507, "DENIED", "full\x1b[2J")),

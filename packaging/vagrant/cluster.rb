@@ -77,7 +77,7 @@ module Holt
 
     def next_steps
       <<~TEXT
-        Ask the example, use kubectl in a machine, or use it on this host:
+        Try the example, use kubectl in a machine, or use it on this host:
 
           curl http://#{VIRTUAL_IP}/
           vagrant ssh -c 'kubectl get nodes'

@@ -59,7 +59,7 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 	last := s.LastTerminationState.Terminated
 	switch {
 	case waiting != nil && last != nil && (waiting.Reason == "CrashLoopBackOff" || waiting.Reason == "RunContainerError"):
-		v.fail(describeExit(c, "keeps crashing", last), exitAdvice(c, last), logs(pod, c, last, " --previous"))
+		v.fail(describeExit(c, loopVerb(last), last), exitAdvice(c, last), logs(pod, c, last, " --previous"))
 	case apps.CannotStart(s):
 		message, reason := problem.CutTag(waiting.Message)
 		cause := whyapi.Joined(waiting.Reason, message)
@@ -69,13 +69,21 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 		v.fail(describeExit(c, "exited", end), exitAdvice(c, end), logs(pod, c, end, ""))
 	case end != nil, last == nil:
 	case s.RestartCount >= manyRestarts && v.Now.Sub(last.FinishedAt.Time) < recentExit:
-		v.add(errorIf(!s.Ready), describeExit(c, "keeps crashing", last), exitAdvice(c, last), logs(pod, c, last, " --previous"))
+		v.add(errorIf(!s.Ready), describeExit(c, loopVerb(last), last), exitAdvice(c, last), logs(pod, c, last, " --previous"))
 	case v.Live && (waiting != nil || v.Now.Before(apps.RecoversAt(s))):
 		v.add(errorIf(!s.Ready), describeExit(c, "exited", last), exitAdvice(c, last), logs(pod, c, last, " --previous"))
 	default:
 		exit := describeExit(c, "last exited at "+last.FinishedAt.UTC().Format(time.RFC3339), last)
 		v.note("%s; its restart count is %d", exit, s.RestartCount)
 	}
+}
+
+// loopVerb describes a container that is restarted again and again. An exit with code 0 is not a crash.
+func loopVerb(last *corev1.ContainerStateTerminated) string {
+	if last.ExitCode == 0 {
+		return "keeps exiting"
+	}
+	return "keeps crashing"
 }
 
 // describeExit returns a text such as "container web keeps crashing (exit code 137): OOMKilled".

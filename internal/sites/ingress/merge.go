@@ -156,7 +156,8 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 		main := taken[p.key()]
 		hasMain := main != nil && main.ingress.Namespace == p.site.ingress.Namespace
 		if !hasMain || canaries[p.key()].site != nil {
-			m.problem(p.site, PathNotServed, "the canary of %s%s needs an Ingress in this namespace with the same path and no other canary", host, p.text)
+			m.problem(p.site, PathNotServed, "the canary of %s%s needs a main Ingress with the same path in this namespace, "+
+				"and that path can have only one canary", host, p.text)
 			continue
 		}
 		if canaries == nil {
