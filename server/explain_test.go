@@ -99,9 +99,9 @@ func TestDiagnosisFollowsTheCallersRights(t *testing.T) {
 		t.Fatalf("without a right to the Ingress: %d %s", code, body)
 	}
 	grants := []struct{ resources, reveals, gap string }{
-		{"ingresses", "no ready node", "service/web in default, which you may not get"},
-		{"services,endpointslices", "has no ready endpoint", "pods in default, which you may not list"},
-		{"pods", "app=hidden", "secret/users in default, which you may not get"},
+		{"ingresses", "no ready node", "service/web in default, which you are not allowed to get"},
+		{"services,endpointslices", "has no ready endpoint", "pods in default, which you are not allowed to list"},
+		{"pods", "app=hidden", "secret/users in default, which you are not allowed to get"},
 		{"secrets", "line 1 has no hash", ""},
 	}
 	for i, g := range grants {

@@ -90,7 +90,7 @@ func checkBadImages(t *testing.T, c server.Config, admin apiCaller) {
 		{413, "at most 4 MiB", "PUT", tag, good + strings.Repeat(" ", 4<<20)},
 		{400, "more than 1000 layers", "PUT", tag, strings.Replace(good, "[", "["+strings.Repeat("null,", 1<<16), 1)},
 		{400, "manifest is invalid", "PUT", tag, good[1:]},
-		{400, "schema 1", "PUT", tag, strings.Replace(good, "2", "1", 1)},
+		{400, "schema version 1", "PUT", tag, strings.Replace(good, "2", "1", 1)},
 		{400, "MANIFEST_BLOB_UNKNOWN", "PUT", tag, manifestOf("never sent")},
 		{400, "MANIFEST_BLOB_UNKNOWN", "PUT", tag, indexOf("code")},
 		{400, "with 5 bytes; it has 4", "PUT", tag, strings.Replace(good, `"size": 4`, `"size": 5`, 1)},

@@ -56,7 +56,7 @@ func TestAServerThatHasNotCaughtUpServesOnlyDiagnosis(t *testing.T) {
 	if answer, err := cl.Fetch(ctx, list); !apierrors.IsServiceUnavailable(err) || !strings.Contains(err.Error(), "is waiting for a leader") {
 		t.Errorf("a list before the server has caught up: %s, %v", answer, err)
 	}
-	if report := await(statusapi.Path); !strings.Contains(string(report), "serves no clients") {
+	if report := await(statusapi.Path); !strings.Contains(string(report), "is not serving clients") {
 		t.Errorf("holt status: %s", report)
 	}
 	run(t, second)

@@ -170,7 +170,7 @@ func TestAFailedMoveIsCancelledByItsSource(t *testing.T) {
 
 	w = newWorld(t, sized())
 	testkit.Must(t, os.Truncate(string(w.images["b"]), imageSize/2))
-	w.want(t, w.Move(t.Context(), "ns", "data", "", "b"), "the volume only", "a is Current, b is Retired")
+	w.want(t, w.Move(t.Context(), "ns", "data", "", "b"), "the volume has only", "a is Current, b is Retired")
 
 	w = newWorld(t, sized())
 	w.record.Spec.Request *= 2

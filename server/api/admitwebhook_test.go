@@ -231,7 +231,7 @@ func TestBrokenWebhooks(t *testing.T) {
 		"other uid":       {responding(hookResponse{UID: "x", Allowed: true}), "expected response.uid", 201},
 		"no patch":        {responding(withPatch("{")), "undecodable patch", 201},
 		"long patch":      {responding(withPatch("[" + strings.Repeat("{},", 10000) + "{}]")), "10000 operations", 201},
-		"wrong path":      {set("/x/y", "1"), "does not fit", 500},
+		"wrong path":      {set("/x/y", "1"), "cannot be applied to the object", 500},
 		"deep value":      {set("/data/k", nested(1000)), "levels deep", 201},
 		"other namespace": {set("/metadata/namespace", `"other"`), "may not change the namespace", 500},
 		"other kind":      {set("/kind", `"Secret"`), "not a ConfigMap", 500},

@@ -145,7 +145,7 @@ func TestFullState(t *testing.T) {
 		n++
 	}
 	a := c.must("POST", configMaps, body(n, large), 429)
-	if s := a.status(t); a.header.Get("Retry-After") == "" || !strings.Contains(s.Message, "as large as it may be") || n < 4 {
+	if s := a.status(t); a.header.Get("Retry-After") == "" || !strings.Contains(s.Message, "has reached its size limit") || n < 4 {
 		t.Errorf("after %d: %+v", n, s)
 	}
 	c.busy("PUT", configMaps+"/cm-0", body(0, large+large), "jane")

@@ -14,7 +14,7 @@ import (
 // wait for them, since they can see that it has gone.
 func TestEndOfTheLeaderIsSeen(t *testing.T) {
 	t.Parallel()
-	stood := &messages{text: "the leader has gone: this server stands for election"}
+	stood := &messages{text: "the leader is gone; starting an election"}
 	c := newCluster(t, 3, func(cfg *consensus.Config) {
 		cfg.Timing.Heartbeat = 5 * time.Second
 		cfg.Log = slog.New(stood)

@@ -34,7 +34,7 @@ func TestTheBacklogIsMergedByTime(t *testing.T) {
 				c.Errorf("%s ends with %+v", query, got)
 			}
 		}
-		c.open(shop+"&container=typo").want("", `container "typo"`)
+		c.open(shop+"&container=typo").want("", `container named "typo"`)
 		c.cfg.NoHistory = true
 		c.open(shop).want("a b restarted side")
 		c.open("app=ns/pod/gone").want("", "--history=false")
