@@ -122,7 +122,8 @@ func (c *cluster) start(t *tasks) {
 	t.start(c.events.Run)
 }
 
-// reclaimVolumes cleans up after transfers, and removes the directories of released local volumes, until ctx ends.
+// reclaimVolumes cleans up after transfers, and removes the directories of released local volumes, until ctx ends. Failures
+// are logged, and the next pass tries again.
 func (c *cluster) reclaimVolumes(ctx context.Context) {
 	onChange(ctx, c.wake.volumes, reclaimInterval, func() {
 		if err := c.transfers.Settle(ctx, c.volumes.List()); err != nil && ctx.Err() == nil {

@@ -112,6 +112,7 @@ const (
 	StreamPort = ports.Kubelet
 )
 
+// validate checks the configuration and normalizes some of its fields. It reports all problems together.
 func (c *Config) validate() error {
 	var errs error
 	if msgs := validation.IsDNS1123Subdomain(c.Name); len(msgs) > 0 {

@@ -32,6 +32,7 @@ func loadStaticPods(cfg *Config, pods *static.Pods) error {
 			return err
 		}
 	}
+	// A bad manifest must not keep the agent, or the other static pods, from starting.
 	if err := pods.Load(); err != nil {
 		cfg.Log.Error("failed to read a static pod manifest", "error", err)
 	}

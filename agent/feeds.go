@@ -112,6 +112,7 @@ func (tr *traffic) feedServiceRanges(t *tasks, cluster *cluster) (fed <-chan str
 			for _, c := range cidrs.List() {
 				ranges = append(ranges, dualstack.ValidPrefixes(c.Spec.CIDRs...)...)
 			}
+			// The other ranges may have been applied despite an error, so the updates below run either way.
 			if err := tr.network.SetServiceRanges(ranges, machineAddrs(cluster.nodes.List(), cluster.api.Servers())); err != nil {
 				cluster.log.Error("failed to serve a Service range", "error", err)
 				cluster.warn("ServiceRangeNotServed", err.Error())
@@ -135,6 +136,7 @@ func (tr *traffic) feedPodRanges(t *tasks, cluster *cluster, first dualstack.Pre
 			if own == nil || own.Spec.PodCIDR == "" {
 				return
 			}
+			// The ranges can have changed despite an error. In that case, pass the change on and report the error too.
 			changed, err := tr.network.SetPodRanges(podranges.Of(own, first))
 			if changed {
 				cluster.log.Info("the pod ranges have changed", "ranges", tr.network.PodRanges().String())

@@ -43,6 +43,7 @@ func place(all []candidates, node string, nodes []*corev1.Node) (placements []pl
 	neighbors := map[int]map[netip.Addr]neighbor.MAC{}
 	for _, c := range all {
 		p := placement{address: c.address, rank: c.rank(node, nodes)}
+		// A failed lookup affects only this address. Its placement carries the error back to the announcer.
 		p.link, p.source, p.err = route(c.address)
 		if p.err == nil && neighbors[p.link.Index] == nil {
 			neighbors[p.link.Index] = p.link.Neighbors()

@@ -70,6 +70,7 @@ func dashed(addr netip.Addr) string {
 	return label
 }
 
+// parseDashed parses an IPv4 or IPv6 address that is written with dashes, such as 10-42-0-5.
 func parseDashed(label string) (netip.Addr, bool) {
 	addr, err := netip.ParseAddr(strings.ReplaceAll(label, "-", "."))
 	if err != nil {

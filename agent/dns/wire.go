@@ -50,7 +50,7 @@ func (s *Server) handle(ctx context.Context, l *lookup, message []byte, udp bool
 		l.reply.Answer = nil
 		l.reply.Ns = nil
 		l.reply.Extra = nil
-		packed, _ = l.reply.Pack()
+		packed, _ = l.reply.Pack() // if this fails too, packed is nil and there is no answer
 	}
 	return packed
 }

@@ -34,6 +34,7 @@ func (f *firewalls) check(pods dualstack.Prefixes) {
 	f.traffic.Sources = pods[0]
 	f.traffic.FurtherSources = pods[1:]
 	report, err := firewall.Allow(f.traffic)
+	// An error is logged unless the last check had the same one. Whatever the report contains is still used.
 	if err != nil && err.Error() != f.failure {
 		f.log.Warn("cannot check the machine's firewall or open it for pods", "error", err)
 	}

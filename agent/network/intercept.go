@@ -78,7 +78,8 @@ func (n *Network) Reserve(add, remove []netip.Addr) error {
 func (n *Network) ServiceRanges() dualstack.Prefixes { return *n.serviceRanges.Load() }
 
 // SetServiceRanges sets the ClusterIP ranges in addition to those in Config. A range that would cut the node off from
-// pods or from one of the machines is skipped and reported in the error. The other ranges still apply.
+// pods or from one of the machines is skipped and reported in the error. The other ranges still apply. If a step fails, the
+// later ones still run, and all errors are returned together.
 func (n *Network) SetServiceRanges(additional []netip.Prefix, machines []netip.Addr) error {
 	var errs []error
 	ranges := slices.Clone(n.cfg.ServiceCIDRs)

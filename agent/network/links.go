@@ -93,7 +93,7 @@ func awaitCarrier(ctx context.Context, h *netlink.Handle, name string) error {
 	})
 }
 
-// poll waits for work that the kernel does in the background.
+// poll waits for work that the kernel does in the background. It gives up at the first error from done, or at the timeout.
 func poll(ctx context.Context, what string, done func() (bool, error)) error {
 	const (
 		timeout  = 5 * time.Second

@@ -110,6 +110,7 @@ type peering struct {
 	routed map[netip.Addr]bool // the results of isBehindRouter
 }
 
+// set stores the remote subnets and updates their routes. The subnets stay stored after an error, for the next repair.
 func (pg *peering) set(subnets []remoteSubnet) (err error) {
 	pg.subnets = subnets
 	rs := pg.routes
@@ -143,7 +144,8 @@ func (pg *peering) read() (routes, error) {
 	return listRoutes(pg.node)
 }
 
-// ensure chooses a path for each remote subnet and installs its route.
+// ensure chooses a path for each remote subnet and installs its route. A subnet without a path does not hold up the others.
+// All errors are returned together.
 func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	if !pg.known {
 		return false, nil
@@ -168,7 +170,7 @@ func (pg *peering) ensure(rs routes) (changed bool, err error) {
 	}
 	pg.routes = rs
 	if err != nil {
-		pg.routes = routes{}
+		pg.routes = routes{} // the kernel's routes are uncertain, so set must read them again
 	}
 	return changed, errors.Join(append(errs, err)...)
 }
@@ -221,6 +223,8 @@ func (pg *peering) isBehindRouter(a netip.Addr) (bool, error) {
 	return routed, nil
 }
 
+// setRoutes installs the routes for each kind of path. If one kind fails, it still installs the others, and returns all
+// errors together.
 func (pg *peering) setRoutes(rs routes, byPath map[path][]remoteSubnet) (changed bool, err error) {
 	wanted, overlayErr := pg.overlay.routes(byPath[overlayPath])
 	removable := isToPeer

@@ -28,6 +28,7 @@ func (n *Network) SetPodRanges(ranges dualstack.Prefixes) (changed bool, err err
 	if err == nil {
 		_, err = ensureFixed(n, rs)
 	}
+	// The new ranges are already stored, so the remaining steps run even if the routes could not be written.
 	n.wakeups.firewalls.Store(true)
 	n.wakeups.forRouting()
 	tableErr := n.filter.setLayout(func(l *layout) { l.podRanges = ranges })

@@ -54,6 +54,7 @@ func (n *Network) Run(ctx context.Context) error {
 	full := true
 	for ctx.Err() == nil {
 		err := n.node.enter(func() error { return n.repair(full) })
+		// A failed pass is retried at the next wakeup. An error that repeats is logged only once.
 		if err != nil && err.Error() != failure {
 			n.log.Error("cannot restore the node's network configuration; retrying", "error", err)
 		}
@@ -109,7 +110,7 @@ func (n *Network) startWatchers(ctx context.Context, tasks *sync.WaitGroup) erro
 			for ctx.Err() == nil {
 				clear(headers[:])
 				if _, err := socket.Read(headers[:]); err != nil {
-					sleep.For(ctx, repairDelay)
+					sleep.For(ctx, repairDelay) // pause, then wake anyway, because a notification may have been lost
 				}
 				w.wake(headers[:])
 			}
@@ -198,6 +199,7 @@ func (n *Network) reroute(family netip.Addr, node string, filtered bool) {
 }
 
 // repair is one pass of Run, in the node's namespace. Unless it is full, it reads routes and firewalls only after a change.
+// A step that fails does not stop the later ones, and the errors are returned together.
 func (n *Network) repair(full bool) error {
 	restored, foreign, err := n.tables.ensure()
 	if full && n.routesAreDue() {
@@ -209,7 +211,7 @@ func (n *Network) repair(full bool) error {
 		restored = append(restored, written...)
 		err = errors.Join(err, routingErr)
 		if routingErr != nil {
-			n.wakeups.routing.Store(true)
+			n.wakeups.routing.Store(true) // try again in the next pass
 		}
 	}
 	if len(restored) > 0 {

@@ -63,6 +63,8 @@ func (t *tables) conn() (*nftables.Conn, error) {
 	}))
 }
 
+// transact sends the changes that build queues as one transaction. If any step fails, it returns the error and schedules a
+// comparison of the tables.
 func (t *tables) transact(build func(*nftables.Conn) error) error {
 	c, err := t.conn()
 	if err == nil {

@@ -175,7 +175,7 @@ func (e *Enforcer) permits(client netip.Addr, protocol uint8, backend netip.Addr
 	return e.model.Permits(client, protocol, backend, site)
 }
 
-// Run applies the changes until ctx ends.
+// Run applies the changes until ctx ends. If a change fails, it logs the error and tries again after retryDelay.
 func (e *Enforcer) Run(ctx context.Context) {
 	const (
 		batchDelay = 5 * time.Millisecond
@@ -205,7 +205,8 @@ func (e *Enforcer) Run(ctx context.Context) {
 	}
 }
 
-// Sync applies the queued changes now.
+// Sync applies the queued changes now. It returns ErrIncomplete without writing to the kernel. Any other outcome is also
+// stored in e.failure, along with the namespaces that exceed a limit, which do not make Sync fail.
 func (e *Enforcer) Sync() error {
 	e.tableMu.Lock()
 	defer e.tableMu.Unlock()
@@ -336,6 +337,7 @@ func (e *Enforcer) forgetRemotePods() {
 	e.forget(stale)
 }
 
+// forget deletes the tracked connections of the addresses and empties the set. A failure is logged and not retried.
 func (e *Enforcer) forget(stale addrSet) {
 	if err := e.cfg.Enter(stale.forgetConnections); err != nil {
 		e.log.Warn("cannot delete the tracked connections of former pods; check that the kernel has nf_conntrack_netlink", "error", err)

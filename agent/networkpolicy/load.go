@@ -31,7 +31,8 @@ type load struct {
 
 var combinationSeed = maphash.MakeSeed()
 
-// weigh counts the policies that select the local pods of one namespace. It builds no chain and no set.
+// weigh counts the policies that select the local pods of one namespace. It builds no chain and no set. If the namespace
+// exceeds a limit, the result's excess field says which.
 func (r *ruleset) weigh(name string, pods []*netpolicy.Endpoint, before load) load {
 	var terms, ranges, jumps, members int64
 	policies := map[*netpolicy.Policy]bool{}

@@ -94,6 +94,7 @@ func AwaitPolicies(ctx context.Context, c *client.Client, e *Enforcer, pod *core
 		if err == nil && !static && pod.Status.PodIP == "" {
 			err = compareWithServer(ctx, c, e, pod)
 		}
+		// Only ErrIncomplete is retried. Success, or any other error from the steps above, ends the wait.
 		if err == nil {
 			err = awaitTable(ctx, e, pod)
 		}

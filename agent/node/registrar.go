@@ -108,6 +108,7 @@ func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 			r.log.Warn("the node waits for a pod subnet; if all subnets are in use, "+podranges.Advice, "details", "kubectl describe node "+r.cfg.Name)
 			warnAt = time.Now().Add(subnetReminder)
 		}
+		// Any other error is retried, and is logged only on the first attempt.
 		if err != nil && first {
 			r.log.Info("the node is not registered yet; will retry", "error", err)
 		}

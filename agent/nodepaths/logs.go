@@ -17,7 +17,8 @@ type PodLog struct {
 	Namespace, Name, UID string
 }
 
-// OwnLogs lists the pods whose logs Holt has created.
+// OwnLogs lists the pods whose logs Holt has created. If reading the directory fails, it returns what it found so far with
+// the error.
 func (p Paths) OwnLogs() ([]PodLog, error) {
 	entries, err := readDir(p.PodLogs())
 	var own []PodLog

@@ -58,6 +58,9 @@ func mountsAbove(dir string) (real string, chain []*mountinfo.Info, err error) {
 		return "", nil, fmt.Errorf("find the mount of %s: %w", real, err)
 	}
 	all, err := mountinfo.GetMounts(nil)
+	if err != nil {
+		return "", nil, err
+	}
 	byID := map[int]*mountinfo.Info{}
 	for _, m := range all {
 		byID[m.ID] = m
@@ -66,5 +69,5 @@ func mountsAbove(dir string) (real string, chain []*mountinfo.Info, err error) {
 		chain = append(chain, m)
 		delete(byID, m.ID) // the root can be its own parent
 	}
-	return real, chain, err
+	return real, chain, nil
 }

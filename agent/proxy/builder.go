@@ -101,7 +101,7 @@ func (b *builder) addPort(clusterIP netip.Addr, port corev1.ServicePort, key por
 			continue
 		}
 		balanced := external
-		ip, _ := netip.ParseAddr(ingress.IP)
+		ip, _ := netip.ParseAddr(ingress.IP) // an invalid IP gives the zero address, which is not reserved
 		if slices.Contains(b.service.reserved, ip) {
 			balanced = r // the node that announces the address is the load balancer, and spreads over all nodes
 		}

@@ -126,7 +126,7 @@ func (c *copier) flush(from, to *socket) bool {
 }
 
 // fillPipe splices from the socket into a pipe, and returns the number of bytes. It leaves EOF and urgent data to an
-// ordinary read.
+// ordinary read. If the splice fails with anything but EAGAIN, it marks the socket as broken and returns 0.
 func (c *copier) fillPipe(from *socket) int {
 	from.pipe = c.takePipe()
 	if from.pipe == nil {

@@ -109,7 +109,7 @@ func newDatagramSocket(cfg *Config, listener int, addr netip.AddrPort) (*datagra
 		s.close()
 		return nil, err
 	}
-	_ = unix.Madvise(s.buffers, unix.MADV_NOHUGEPAGE)
+	_ = unix.Madvise(s.buffers, unix.MADV_NOHUGEPAGE) // only saves memory
 	for i := range s.inbox {
 		e := &s.inbox[i]
 		e.vectors[0] = vector(s.buffers[i*maxDatagram:][:maxDatagram])
@@ -126,6 +126,7 @@ func (s *datagramSocket) close() {
 // A payload is valid until handle returns.
 func (s *datagramSocket) receive(handle func(sessionKey, []byte), flush func()) {
 	batch := func(fd uintptr) (again bool) {
+		// A failed read yields no datagrams, and is repeated unless the error is EAGAIN.
 		n, err := mmsg(unix.SYS_RECVMMSG, fd, s.headers[:])
 		s.backlog = 0
 		if n == batchSize {
@@ -183,7 +184,7 @@ func (s *datagramSocket) send(replies ...mmsghdr) {
 	_ = s.replies.raw.Control(func(fd uintptr) {
 		for rest := replies; len(rest) > 0; {
 			n, _ := mmsg(unix.SYS_SENDMMSG, fd, rest)
-			rest = rest[max(n, 1):]
+			rest = rest[max(n, 1):] // if nothing was sent, skip the datagram that failed
 		}
 	})
 }

@@ -114,7 +114,7 @@ func (c *Config) setDefaults() {
 	if c.MaxConns <= 0 {
 		// A connection has two sockets. Half of the files stay for the rest of the agent.
 		limit := unix.Rlimit{Cur: 4096}
-		_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit)
+		_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // on failure, the default above applies
 		c.MaxConns = int(min(limit.Cur/4, 1<<18))
 	}
 }

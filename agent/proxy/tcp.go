@@ -59,6 +59,7 @@ type attempt struct {
 
 // admit handles a newly accepted socket, whose local address is the address that the client dialed.
 func (l *loop) admit(fd int, from netip.AddrPort) {
+	// If the address cannot be read, no held handshake matches, and the client is rejected below.
 	to, err := localAddr(fd)
 	if c := l.handshakes.take(flow{from, to}); c != nil {
 		// The handshake was held, so the backend is already connected.
@@ -127,6 +128,8 @@ func (l *loop) newConn(r *route, client int, f flow) *conn {
 func (l *loop) readHeader(c *conn) {
 	a := c.attempt
 	var buf [headerSize]byte
+	// After EOF, or any error but EAGAIN, the header stays short. verify then returns no route, which resets the
+	// connection.
 	n, err := recv(c.client.fd, buf[len(a.header):])
 	a.header = append(a.header, buf[len(a.header):][:n]...)
 	incomplete := n > 0 && len(a.header) < headerSize
@@ -139,7 +142,7 @@ func (l *loop) readHeader(c *conn) {
 		c.stats.failures[denied].Add(1)
 		l.finish(c, true)
 	case len(r.backends) == 0:
-		_, _ = send(c.client.fd, []byte{backendRefused})
+		_, _ = send(c.client.fd, []byte{backendRefused}) // best effort; the connection is closed either way
 		l.finish(c, false)
 	default:
 		a.picker = newPicker(&l.cfg, r, client)
@@ -185,7 +188,7 @@ func (l *loop) dialNext(c *conn) {
 	}
 	isExit := a.picker.route.kind == tunnelRoute
 	if isExit {
-		_, _ = send(c.client.fd, []byte{backendRefused})
+		_, _ = send(c.client.fd, []byte{backendRefused}) // best effort; the connection is closed either way
 	}
 	l.finish(c, !isExit)
 }
@@ -300,7 +303,7 @@ func (l *loop) beginRelay(c *conn) {
 func (l *loop) expire(c *conn) {
 	switch c.state {
 	case relaying:
-		_ = rawip.SetDescriptorOptions(c.backend.fd, keepAlive...)
+		_ = rawip.SetDescriptorOptions(c.backend.fd, keepAlive...) // the connection also works without keepalive
 		delete(l.timed, c)
 	case awaitingHeader:
 		l.finish(c, true)

@@ -148,6 +148,7 @@ func (t *tunnels) probe(ctx context.Context, e *exit) {
 	e.probing.Store(false)
 }
 
+// answers reports whether the exit responds to a probe in time. Any error counts as no response.
 func (t *tunnels) answers(ctx context.Context, e *exit) bool {
 	fd, header, err := t.dial(e, netip.Addr{}, netip.AddrPort{})
 	if err != nil {
@@ -178,7 +179,8 @@ func (t *tunnels) setUp(e *exit, up bool) {
 	}
 }
 
-// dial connects to an exit, and returns the header to send.
+// dial connects to an exit, and returns the header to send. If it returns an error, the descriptor and the header must not
+// be used.
 func (t *tunnels) dial(e *exit, client netip.Addr, backend netip.AddrPort) (int, []byte, error) {
 	fd, from, err := t.dialer.dialFrom(t.cfg.gateway(e.to.addr.Addr()), e.to)
 	clientIP := client.As16()

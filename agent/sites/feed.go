@@ -18,7 +18,8 @@ import (
 // feedBackoff sets the delay before the feed is requested again.
 var feedBackoff = backoff.Policy{First: 20 * time.Millisecond, Max: 3 * time.Second}
 
-// follow sends the feed's batches until ctx ends.
+// follow sends the feed's batches until ctx ends. Whenever the stream fails or ends, it logs the reason and reconnects
+// after a delay.
 func follow(ctx context.Context, api API, batches chan<- feed.Batch, log *slog.Logger) {
 	digest := ""
 	for delay := feedBackoff.First; ; delay = feedBackoff.Next(delay) {

@@ -137,7 +137,7 @@ type mounted struct {
 }
 
 // inspect gets a PVC's statistics from its driver or its file system. A PVC that hangs is skipped until its last call
-// returns.
+// returns. Errors are logged, and the PVC then has no statistics.
 func (c *claims) inspect(ctx context.Context, claim Claim) mounted {
 	if _, busy := c.busy.LoadOrStore(claim.Dir, true); busy {
 		return mounted{}
@@ -165,7 +165,8 @@ func (c *claims) inspect(ctx context.Context, claim Claim) mounted {
 	return found
 }
 
-// wholeFileSystems returns the IDs of the mounts that show all of their file system.
+// wholeFileSystems returns the IDs of the mounts that show all of their file system. If the mount table cannot be read, it
+// logs that and returns an empty map.
 func (c *claims) wholeFileSystems() map[uint64]bool {
 	table, err := mountinfo.GetMounts(nil)
 	if err != nil {
@@ -178,7 +179,8 @@ func (c *claims) wholeFileSystems() map[uint64]bool {
 	return whole
 }
 
-// walk adds up the files of the volumes, and plans the next walk.
+// walk adds up the files of the volumes, and plans the next walk. A volume that cannot be measured has no size until the
+// next walk.
 func (c *claims) walk(ctx context.Context, dirs map[volumeID]string) {
 	start := time.Now()
 	c.sizes = map[volumeID]size{}

@@ -141,7 +141,8 @@ func (m *Meter) Look() *nodestats.Summary {
 	return m.newRound(nil).measure(m.Node()).Summary
 }
 
-// Node measures the node's memory, disks and PIDs. It takes only a few system calls.
+// Node measures the node's memory, disks and PIDs. It takes only a few system calls. A measurement that fails is left out,
+// and the others are still returned.
 func (m *Meter) Node() nodestats.Node {
 	n := nodestats.Node{
 		NodeName: m.cfg.Node,

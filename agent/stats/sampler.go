@@ -57,6 +57,7 @@ func (s *Sampler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// sample returns a sample for the named reader. If the counters cannot be read, it logs that and leaves out the traffic.
 func (s *Sampler) sample(name string, idle bool) *nodestats.Sample {
 	summary := s.summary()
 	counters, err := s.counters()

@@ -98,6 +98,7 @@ func (t *tree) step() error {
 	return t.move(up)
 }
 
+// move makes to the current directory, even if closing the previous one fails.
 func (t *tree) move(to int) error {
 	if to == t.current {
 		return nil
@@ -107,7 +108,8 @@ func (t *tree) move(to int) error {
 	return err
 }
 
-// enter counts a directory's entries. If it has subdirectories, it becomes the current directory.
+// enter counts a directory's entries. If it has subdirectories, it becomes the current directory. An error from counting is
+// returned only after dir has been closed or made current, so that the descriptor does not leak.
 func (t *tree) enter(dir int, inode uint64) error {
 	subdirs, err := t.countEntries(dir)
 	if len(subdirs) == 0 && dir != t.current {

@@ -69,7 +69,7 @@ func splice(ctx context.Context, pod *net.TCPConn, server net.Conn, in io.Reader
 	var sending sync.WaitGroup
 	sending.Go(func() {
 		if _, err := io.Copy(onlyWriter{pod}, in); err != nil {
-			cancel()
+			cancel() // closes both connections, which also ends the other direction
 		}
 		_ = pod.CloseWrite()
 		_ = pod.SetReadDeadline(time.Now().Add(closeTimeout))

@@ -66,7 +66,8 @@ type forwarder struct {
 	active sync.WaitGroup
 }
 
-// PortForward copies between a stream and a port until both have ended; see portforward.PortForwarder.
+// PortForward copies between a stream and a port until both have ended; see portforward.PortForwarder. It returns an error
+// only if it cannot connect. A failed copy just ends its direction.
 func (f *forwarder) PortForward(_ context.Context, _, _ string, port int32, stream io.ReadWriteCloser) error {
 	if !f.enter() {
 		return net.ErrClosed

@@ -51,7 +51,7 @@ func (h *logDirHandler) Open(name string) (fs.File, error) {
 	defer top.Close()
 	f, err := crilog.OpenBelow(top, name, unix.O_DIRECTORY)
 	if err != nil {
-		f, err = crilog.OpenBelow(top, name, 0)
+		f, err = crilog.OpenBelow(top, name, 0) // perhaps it is a regular file
 	}
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}

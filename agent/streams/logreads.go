@@ -45,7 +45,8 @@ func (l *logReads) remember(r *http.Request, path string, offsets protocol.Offse
 	}
 }
 
-// take returns and forgets the last read of a container's log. It returns nil if there is none.
+// take returns and forgets the last read of a container's log. It returns nil if there is none. A failed lookup of the log
+// also gives nil.
 func (l *logReads) take(namespace, pod, container string) *logRead {
 	path, done, err := l.source.ContainerLog(namespace, pod, container, false)
 	offsets, found := l.offsets.Get(path)

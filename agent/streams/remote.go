@@ -154,6 +154,7 @@ func (s *session) run(ctx context.Context, p pipes) error {
 	if p.resize != nil {
 		s.inputs.Go(func() {
 			for size := range p.resize {
+				// Best effort; a broken connection is reported by Output.
 				_ = e.Resize(protocol.Size{Width: size.Width, Height: size.Height})
 			}
 		})

@@ -48,6 +48,7 @@ type watchedConn struct {
 	close func() error // the context and the protocol both call it, in either order
 }
 
+// Read calls ended after any error, including EOF, and returns the error unchanged.
 func (c *watchedConn) Read(p []byte) (int, error) {
 	n, err := c.in.Read(p)
 	if err != nil {

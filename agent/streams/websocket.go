@@ -75,8 +75,8 @@ func serveV5(w http.ResponseWriter, r *http.Request, opts *remotecommand.Options
 	})
 	err := s.run(ctx, p)
 	c.stdin.CloseWithError(io.ErrClosedPipe) // discard any further input
-	c.finish(statusOf(err))
-	select { // wait for the client to close its side
+	c.finish(statusOf(err))                  // the client receives any error as the session's status
+	select {                                 // wait for the client to close its side
 	case <-readDone:
 	case <-time.After(closeTimeout):
 	}

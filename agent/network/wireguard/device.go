@@ -58,7 +58,8 @@ type Device struct {
 	connected map[Key]bool
 }
 
-// Ensure creates the link, or recreates it if it is gone. The caller must call SetPeers afterward.
+// Ensure creates the link, or recreates it if it is gone. The caller must call SetPeers afterward. After an error the
+// device is closed, and the next call starts over.
 func (d *Device) Ensure(mtu int) (netlink.Link, error) {
 	link, err := d.Links.LinkByName(Link)
 	if err != nil || d.backend == nil || link.Attrs().Index != d.index {
@@ -87,6 +88,7 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 	if err != nil && !errors.Is(err, unix.EEXIST) && !errors.Is(err, unix.EOPNOTSUPP) {
 		return nil, err
 	}
+	// If the lookup fails, link is nil and the userspace implementation creates the link.
 	link, _ := d.Links.LinkByName(Link)
 	_, inKernel := link.(*netlink.Wireguard)
 	err = d.Enter(func() (err error) {
@@ -110,6 +112,7 @@ func (d *Device) open(mtu int) (netlink.Link, error) {
 	d.index = link.Attrs().Index
 	d.peers = map[Key]Peer{}
 	d.connected = map[Key]bool{}
+	// If the peers cannot be listed, the error is returned below and Ensure closes the device.
 	existing, err := d.backend.peers()
 	for _, p := range existing {
 		const sessionLifetime = 3 * time.Minute

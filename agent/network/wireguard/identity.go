@@ -50,7 +50,7 @@ func ParseIdentity(value string) (i Identity, err error) {
 
 // ParseEndpoint reads an IP address with an optional port.
 func ParseEndpoint(text string) (netip.AddrPort, error) {
-	endpoint, _ := netip.ParseAddrPort(text)
+	endpoint, _ := netip.ParseAddrPort(text) // if text has neither form, the check below rejects the zero value
 	if addr, err := netip.ParseAddr(text); err == nil {
 		endpoint = netip.AddrPortFrom(addr, ports.WireGuard)
 	}

@@ -23,7 +23,7 @@ func pageOut(file fs.File) {
 // embeddedContent returns an embedded file's bytes inside the running program, or "" for any other file. It uses reflection
 // because embed.FS only returns copies, and a file that may be missing cannot be embedded as a string.
 func embeddedContent(file fs.File) string {
-	info, _ := file.Stat()
+	info, _ := file.Stat() // on failure, info is nil and the result is ""
 	if v := reflect.Indirect(reflect.ValueOf(info)); v.Kind() == reflect.Struct {
 		if data := v.FieldByName("data"); data.Kind() == reflect.String {
 			return data.String()

@@ -156,7 +156,8 @@ func (g *Group) Add(pid int) error {
 	return nil
 }
 
-// Processes lists the processes of the group and of all groups below it, sorted.
+// Processes lists the processes of the group and of all groups below it, sorted. After an error, the list contains only the
+// processes found so far.
 func (g *Group) Processes() ([]int, error) {
 	var all []int
 	err := g.walk(func(_ mount, dir string) error {

@@ -46,26 +46,32 @@ func (g *Group) Counters() (Counters, error) {
 			c.Swap = new(statValue(stat, "total_swap"))
 		}
 	}
+	// A failure of one read does not skip the other. The result has whatever could be read.
 	throttlingErr := g.readThrottling(&c)
 	disksErr := g.readDisks(c.Disks)
 	return c, errors.Join(ignoreGone(throttlingErr), ignoreGone(disksErr))
 }
 
+// readThrottling fills in the CPU quota counters of c. They stay zero if the controller is missing or the read fails.
 func (g *Group) readThrottling(c *Counters) error {
 	dir, v2, ok := g.dirOf("cpu")
 	if !ok {
 		return nil
 	}
 	stat, err := kernelfile.Read(filepath.Join(dir, "cpu.stat"))
+	if err != nil {
+		return err
+	}
 	c.Periods = statValue(stat, "nr_periods")
 	c.ThrottledPeriods = statValue(stat, "nr_throttled")
 	c.Throttled = time.Duration(statValue(stat, "throttled_time"))
 	if v2 {
 		c.Throttled = time.Duration(statValue(stat, "throttled_usec")) * time.Microsecond
 	}
-	return err
+	return nil
 }
 
+// readDisks adds the I/O of each block device to disks. It adds nothing if the controller is missing or a read fails.
 func (g *Group) readDisks(disks map[string]DiskIO) error {
 	dir, v2, ok := g.dirOf("blkio")
 	if !ok {
@@ -73,6 +79,9 @@ func (g *Group) readDisks(disks map[string]DiskIO) error {
 	}
 	if v2 {
 		stat, err := kernelfile.Read(filepath.Join(dir, "io.stat"))
+		if err != nil {
+			return err
+		}
 		for line := range strings.Lines(string(stat)) { // 8:0 rbytes=1 wbytes=2 rios=3 wios=4
 			device, rest, _ := strings.Cut(line, " ")
 			pairs := []byte(strings.NewReplacer(" ", "\n", "=", " ").Replace(rest))
@@ -85,7 +94,7 @@ func (g *Group) readDisks(disks map[string]DiskIO) error {
 				}
 			}
 		}
-		return err
+		return nil
 	}
 	bytes, err := kernelfile.Read(filepath.Join(dir, "blkio.throttle.io_service_bytes_recursive"))
 	if err != nil {

@@ -56,6 +56,7 @@ func startProcess(binary string) (*process, error) {
 // exits first, Cleanup reaps it.
 func (p *process) serve(ctx context.Context, dir string) error {
 	defer p.ready.Close()
+	// Only the shim's reply decides about success. Errors from writing and reading just help to explain a failure.
 	_, err := io.WriteString(p.stdin, dir)
 	err = errors.Join(err, p.stdin.Close())
 	cancelKill := context.AfterFunc(ctx, func() { _ = p.cmd.Process.Kill() })
@@ -75,7 +76,7 @@ func (p *process) serve(ctx context.Context, dir string) error {
 func (p *process) stop() {
 	p.stdin.Close()
 	p.ready.Close()
-	_ = p.cmd.Wait()
+	_ = p.cmd.Wait() // the exit status of an unused spare does not matter
 }
 
 // refillDelay delays the start of the next spare, so that it does not slow down the pod that took the last one.

@@ -54,7 +54,7 @@ func (l *Log) Copy(from io.Reader, stream Stream) {
 
 // hasBufferedLine reports whether the next line can be read without waiting for the container.
 func hasBufferedLine(in *bufio.Reader) bool {
-	waiting, _ := in.Peek(in.Buffered())
+	waiting, _ := in.Peek(in.Buffered()) // cannot fail for bytes that are already buffered
 	return len(waiting) == MaxLine || bytes.IndexByte(waiting, '\n') >= 0
 }
 

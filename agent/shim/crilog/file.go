@@ -117,6 +117,7 @@ func (l *Log) rotate() {
 	}
 }
 
+// fail keeps the first error for Close to return. The log stays in use.
 func (l *Log) fail(err error) {
 	if l.err == nil {
 		l.err = err

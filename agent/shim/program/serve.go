@@ -41,7 +41,7 @@ func serve() error {
 		return errors.Join(err, parent.Close())
 	})
 	if err != nil && !reportedReady {
-		_, _ = io.WriteString(parent, err.Error())
+		_, _ = io.WriteString(parent, err.Error()) // best effort; the error is also returned
 	}
 	return err
 }

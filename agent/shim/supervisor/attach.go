@@ -90,7 +90,8 @@ type peers struct {
 	stdout, stderr backlog
 }
 
-// join adds a peer. The peer gets its response before any output.
+// join adds a peer. The peer gets its response before any output. If a write fails, the peer is removed again and the error
+// is returned.
 func (p *peers) join(out *frameWriter, replay *protocol.Offsets) error {
 	out.mu.Lock()
 	defer out.mu.Unlock()
@@ -235,7 +236,7 @@ func writeInput(stdin *os.File, content []byte, hungUp func() bool) (gone bool, 
 	return false, nil
 }
 
-// resize sets the size of a terminal, which may be nil.
+// resize sets the size of a terminal, which may be nil. It is best effort, and ignores an invalid size and any error.
 func resize(terminal *os.File, content []byte) {
 	size, err := protocol.ParseSize(content)
 	if terminal == nil || err != nil {

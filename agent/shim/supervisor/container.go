@@ -112,7 +112,7 @@ func (s *Supervisor) discard(c *container, id string) error {
 	defer cancel()
 	err := c.group.Kill(ctx)
 	if c.process != nil {
-		_, _ = c.process.Wait()
+		_, _ = c.process.Wait() // only reaps the killed process
 	}
 	if c.engine != nil {
 		err = errors.Join(err, c.engine.Destroy())
@@ -136,6 +136,7 @@ func (s *Supervisor) startContainer(c *container) error {
 	if err := c.engine.Exec(); err != nil {
 		return protocol.Errorf(protocol.CodeRuntime, "start container %s: %s", c.id(), err)
 	}
+	// The command is already running, so a failure to record that is only logged, and the start still succeeds.
 	err := record.Write(s.recordPath(c.id()), next)
 	s.containers.change(func() {
 		next.OOMKilled = c.status.OOMKilled
@@ -161,7 +162,8 @@ func (c *container) signal(number int) error {
 	return protocol.Errorf(protocol.CodeInternal, "signal container %s: %s", c.id(), err)
 }
 
-// watchExit waits for the container to exit, and records the exit on disk before reporting it.
+// watchExit waits for the container to exit, and records the exit on disk before reporting it. No failure stops it. The
+// container always counts as exited, and errors are reported in the Error field of its status.
 func (s *Supervisor) watchExit(c *container) {
 	defer close(c.exited)
 	state, err := c.process.Wait()

@@ -91,7 +91,8 @@ func (d *deadline) set(until time.Duration) error {
 }
 
 // expire kills all containers when the deadline has passed. The agent cleans up the rest, as it does after a shim is
-// killed. A container that is still being created dies with this process.
+// killed. A container that is still being created dies with this process. expire always returns an error, which includes
+// any failures to kill a container.
 func (*deadline) expire(s *Supervisor) error {
 	s.log.Warn("killing the pod because no server confirmed in time that it may keep running")
 	ctx, cancel := context.WithTimeout(context.Background(), protocol.EndEarly)

@@ -34,6 +34,7 @@ func (srv *server) exec(conn *net.UnixConn, in *protocol.Reader, request protoco
 		return
 	}
 	if err := protocol.Write(conn, responseFor(nil)); err != nil {
+		// The process is already running, so go on. With the connection closed, the code below treats the peer as gone.
 		_ = conn.Close()
 	}
 	out := &frameWriter{conn: conn}
@@ -126,7 +127,7 @@ func (e *execution) fork(request *protocol.Exec) error {
 func (e *execution) abandon() {
 	if e.process != nil {
 		e.kill()
-		_, _ = e.process.Wait()
+		_, _ = e.process.Wait() // only reaps the killed process
 		e.s.reaper.release(e.pid)
 	}
 	if e.pipes != nil {

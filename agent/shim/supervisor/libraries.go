@@ -35,6 +35,9 @@ func sharedLibraries() (map[string]string, error) {
 	loader := unix.ByteSliceToString(interpreter)
 	files := map[string]string{loader: loader}
 	mappings, err := os.ReadFile("/proc/self/maps")
+	if err != nil {
+		return nil, err
+	}
 	for line := range strings.Lines(string(mappings)) {
 		if fields := strings.Fields(line); len(fields) == 6 && fields[1] == "r-xp" {
 			for _, name := range sonames(fields[5]) {
@@ -42,7 +45,7 @@ func sharedLibraries() (map[string]string, error) {
 			}
 		}
 	}
-	return files, err
+	return files, nil
 }
 
 // sonames returns the names under which the loader looks for a library, or nil if path is not a library.
@@ -52,7 +55,7 @@ func sonames(path string) []string {
 		return nil
 	}
 	defer library.Close()
-	names, _ := library.DynString(elf.DT_SONAME)
+	names, _ := library.DynString(elf.DT_SONAME) // a file without a readable name is not treated as a library
 	return names
 }
 

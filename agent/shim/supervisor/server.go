@@ -160,6 +160,7 @@ func (srv *server) shutdown(conn *net.UnixConn) {
 	if err == nil {
 		_ = os.Remove(srv.path)
 	}
+	// If the shutdown failed, the client gets the error and the shim keeps running.
 	_ = protocol.Write(conn, responseFor(err))
 	if err == nil {
 		srv.s.end()

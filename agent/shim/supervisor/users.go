@@ -66,6 +66,7 @@ func onForkThread(s *Supervisor, c *container, rootfs string, do func() error) (
 			return
 		}
 		defer hostMounts.Close()
+		// If staging fails, do is skipped, but the thread must still return to the host's namespace.
 		err = stageRootfs(c.id(), rootfs)
 		if err == nil {
 			err = do()

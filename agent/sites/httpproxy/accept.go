@@ -189,6 +189,7 @@ func peekHello(c *clientConn) (hello *tls.ClientHelloInfo) {
 			return nil, io.EOF // abort the handshake
 		},
 	}
+	// Always fails; hello stays nil unless a ClientHello was parsed.
 	tls.Server(readOnlyConn{c, recorder}, config).Handshake()
 	c.unread = append(seen.Bytes(), c.unread...)
 	return hello

@@ -149,6 +149,7 @@ func (l *logBuffer) add(out io.Writer, line []byte) {
 	}
 }
 
+// flush writes the pending lines. Lines that cannot be written are counted as dropped, and are not retried.
 func (l *logBuffer) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

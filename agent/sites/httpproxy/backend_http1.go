@@ -134,7 +134,7 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 	}
 	if answer, err = c.readHead(o); err != nil {
 		if end := c.uploadEnd.Load(); end != nil && end.err != nil {
-			err = end.err
+			err = end.err // a failed upload explains why there is no response
 		}
 		return nil, err
 	}

@@ -31,6 +31,7 @@ type user struct {
 	accepted atomic.Pointer[[sha256.Size]byte] // of the last correct password, which needs no slow hash again
 }
 
+// parseUsers parses an htpasswd file. It returns the users of the valid lines even if it also returns an error.
 func parseUsers(file []byte) (*users, error) {
 	u := &users{byName: map[string]*user{}}
 	entries, err := htpasswd.Parse(file)

@@ -64,7 +64,7 @@ func (b *requestBody) inMemory() bool {
 	return b == nil || b.complete() && b.received.Load() <= maxReplay
 }
 
-// preload reads the body until it ends or is too large to keep.
+// preload reads the body until it ends or is too large to keep. A read error is stored in the body, where b.err returns it.
 func (b *requestBody) preload() {
 	io.CopyN(io.Discard, &bodyReader{body: b}, maxReplay+1)
 	if b.inMemory() {
@@ -73,7 +73,8 @@ func (b *requestBody) preload() {
 }
 
 // bufferBody reads a body of unknown length into memory, so that the backend gets a Content-Length. A body that exceeds the
-// rule's limit or the node's free buffer space stays chunked. The caller must call release after the request.
+// rule's limit or the node's free buffer space stays chunked. The caller must call release after the request. A read error
+// stops the buffering and is stored in the body, where its err method returns it.
 func (r *request) bufferBody(rule *rule) (release func()) {
 	b := r.out.body
 	node := &r.proxy.clients.buffered
@@ -102,6 +103,8 @@ func (r *request) bufferBody(rule *rule) (release func()) {
 	}
 }
 
+// readAt reads the body at offset, from memory if that part was kept, or else from the client. An error from the client or
+// a violated length is stored in b.end, so that later reads fail in the same way.
 func (b *requestBody) readAt(p []byte, offset int64) (int, error) {
 	b.readMu.Lock()
 	defer b.readMu.Unlock()

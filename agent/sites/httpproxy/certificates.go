@@ -61,6 +61,7 @@ func (c *certificates) choose(hello *tls.ClientHelloInfo, l *listener, name stri
 	if fitting != nil || first != nil {
 		return cmp.Or(fitting, first), nil
 	}
+	// The fallback is generated only once. If that fails, every handshake that needs it gets the same error.
 	c.once.Do(func() { c.fallback, c.fallbackErr = selfSigned() })
 	return c.fallback, c.fallbackErr
 }

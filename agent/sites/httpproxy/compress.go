@@ -85,6 +85,7 @@ func compressible(contentType string) bool {
 func acceptsGzip(accepted string) bool {
 	for entry := range strings.SplitSeq(strings.ToLower(accepted), ",") {
 		if name, parameter, weighted := strings.Cut(entry, ";"); strings.TrimSpace(name) == "gzip" {
+			// A malformed weight counts as 0.
 			weight, _ := strconv.ParseFloat(strings.TrimPrefix(strings.TrimSpace(parameter), "q="), 64)
 			return !weighted || weight > 0
 		}

@@ -24,7 +24,8 @@ func isDeadHost(err error) bool {
 	return errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
-// probeHost turns on TCP keepalives, so that the kernel notices if a backend's machine dies before it responds.
+// probeHost turns on TCP keepalives, so that the kernel notices if a backend's machine dies before it responds. It ignores
+// errors, because the connection also works without keepalives.
 func probeHost(conn net.Conn) {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: ackTimeout / 2, Interval: ackTimeout / 10, Count: 5})
@@ -32,14 +33,15 @@ func probeHost(conn net.Conn) {
 }
 
 // setAckTimeout limits how long sent data may go unacknowledged, where zero means no limit. Linux also applies the limit
-// when the peer's receive buffer is full, so it must be off whenever a healthy backend may stop reading for a while.
+// when the peer's receive buffer is full, so it must be off whenever a healthy backend may stop reading for a while. It is
+// best effort and ignores errors.
 func setAckTimeout(conn net.Conn, timeout time.Duration) {
 	control(conn, func(fd int) {
 		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(timeout.Milliseconds()))
 	})
 }
 
-// control calls f with the descriptor of a connection, if there is one.
+// control calls f with the descriptor of a connection, if there is one. If the connection is closed, f is not called.
 func control(conn net.Conn, f func(fd int)) {
 	if socket, ok := withoutTLS(conn).(syscall.Conn); ok {
 		if raw, err := socket.SyscallConn(); err == nil {

@@ -32,7 +32,7 @@ func originOf(in *http.Request, c *clientConn, trusted []netip.Prefix) origin {
 		if err != nil {
 			withPort, err := netip.ParseAddrPort(entry)
 			if err != nil {
-				break
+				break // keep the last valid address
 			}
 			addr = withPort.Addr()
 		}

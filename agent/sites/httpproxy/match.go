@@ -30,6 +30,7 @@ type valueMatcher struct {
 	regex       *regexp.Regexp
 }
 
+// compileMatch compiles a rule's conditions. If a regular expression is invalid, the matcher matches no request.
 func compileMatch(spec *routing.Match) matcher {
 	m := matcher{pathType: spec.PathType, path: spec.Path, method: spec.Method}
 	regex := func(isRegex bool, text string) *regexp.Regexp {

@@ -127,7 +127,7 @@ func (r *request) parse() bool {
 	}
 	out.wantsTrailers = httpguts.HeaderValuesContainsToken(in.Header["Te"], "trailers")
 	if text := first(in.Header, hopsHeader); text != "" {
-		hops, _ := strconv.ParseUint(text, 10, 8)
+		hops, _ := strconv.ParseUint(text, 10, 8) // text that is not a number counts as 0, and too large a number as 255
 		out.hops = int(hops)
 	}
 	removeConnectionOptions(in.Header)

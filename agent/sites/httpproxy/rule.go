@@ -47,6 +47,8 @@ type ruleCompiler struct {
 	err          error
 }
 
+// compileRule always returns a rule. If the spec is invalid, the rule's invalid field has the first error, and requests
+// that match the rule are rejected.
 func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
 	c := ruleCompiler{certificates: certs}
 	r := &rule{spec: spec, share: share, matcher: compileMatch(&spec.Match), filters: c.filters(&spec.Filters)}
@@ -87,6 +89,7 @@ func compileRule(spec *routing.Rule, certs *certificates, share *share) *rule {
 	return r
 }
 
+// require stores an error in c.err unless ok is true. Compilation goes on, and only the first error is kept.
 func (c *ruleCompiler) require(ok bool, what string, value any) {
 	if !ok && c.err == nil {
 		c.err = fmt.Errorf("the route has the invalid %s %q; correct it", what, fmt.Sprint(value))

@@ -119,6 +119,6 @@ func (b cancellingBody) Close() error {
 
 // discard reads a short response to its end, so that the connection can be used again.
 func discard(answer *http.Response) {
-	io.CopyN(io.Discard, answer.Body, maxReplay)
+	io.CopyN(io.Discard, answer.Body, maxReplay) // after an error, the connection is just not reused
 	answer.Body.Close()
 }

@@ -41,6 +41,7 @@ func (r *request) snippetState() *snippetState {
 	return r.snippets
 }
 
+// compileSnippet always returns a snippet. If the spec is invalid, the snippet's invalid field has the first error.
 func compileSnippet(spec *routing.Snippet) *snippet {
 	var c ruleCompiler
 	s := &snippet{spec: spec}

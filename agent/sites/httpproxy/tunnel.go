@@ -83,6 +83,7 @@ func tunnel(ctx context.Context, client, backend tunnelEnd, idle time.Duration) 
 				}
 			}
 			if err != nil {
+				// EOF is passed on as a half-close. Any other error, or a failed half-close, ends both directions.
 				if err != io.EOF || httpserver.CloseWrite(to.conn) != nil {
 					closeBoth()
 				}

@@ -47,7 +47,7 @@ func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
 	}
 	clear(s.stale)
 	c.version = s.version
-	err = sent.advanceListeners(s.listeners, &c)
+	err = sent.advanceListeners(s.listeners, &c) // an error skips the table below, and is returned
 	s.mu.Unlock()
 
 	u := &c.update
@@ -65,6 +65,8 @@ func (sent *sentState) advance(s *Supervisor) (c changes, err error) {
 	return c, err
 }
 
+// advanceListeners adds the ports to close and copies of the new listeners to c. If a copy fails, it goes on with the other
+// ports, and returns all errors together.
 func (sent *sentState) advanceListeners(current map[uint16]*listener, c *changes) (errs error) {
 	c.listeners = map[uint16]int{}
 	for port, l := range changed(sent.listeners, current, func(a, b *listener) bool { return a == b }) {

@@ -112,7 +112,8 @@ func (c *child) handleOrders(drain func()) error {
 }
 
 // apply loads what the new table needs before it switches tables, and drops what the old table needed afterwards, so that
-// no request finds a route without its certificates or endpoints.
+// no request finds a route without its certificates or endpoints. If the settings cannot be applied, it logs the error and
+// still switches tables.
 func (c *child) apply(u *update) {
 	for _, port := range u.ClosedPorts {
 		c.closeListener(port)
@@ -192,6 +193,7 @@ func (c *child) take(socket *os.File) error {
 		return nil
 	}
 	conn, connErr := connOf(socket)
+	// Confirm even a connection that is unusable, or the agent would give it to the next child.
 	err := c.send(report{Taken: true})
 	if connErr != nil {
 		c.log.Warn("cannot accept a client connection", "error", connErr)

@@ -36,7 +36,8 @@ type dialer struct {
 	running sync.WaitGroup
 }
 
-// start dials in the background. It returns false if the child has exceeded its limit of concurrent dials.
+// start dials in the background. It returns false if the child has exceeded its limit of concurrent dials. The result goes
+// to d.results, with the error's text if the dial failed.
 func (d *dialer) start(ctx context.Context, r dialRequest) bool {
 	// Allow twice the child's limit, because a dial may still be counted here after the child has received its result.
 	if d.open.Add(1) > 2*dialLanes*dialsPerLane {

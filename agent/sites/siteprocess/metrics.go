@@ -58,6 +58,7 @@ func (c *child) answer(socket *os.File, write func(*cbor.Encoder)) {
 	write(cbor.NewEncoder(out))
 }
 
+// writeMetrics sends the proxy's metrics. If some cannot be gathered, it logs the error and sends the rest.
 func (c *child) writeMetrics(encoder *cbor.Encoder) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(c.proxy.Collector())

@@ -116,6 +116,7 @@ func (s *Supervisor) Run(ctx context.Context) {
 	}
 }
 
+// noteEnd logs and records that the child has exited. err is nil if the child exited cleanly, which is still unexpected.
 func (s *Supervisor) noteEnd(err error) {
 	if err == nil {
 		err = errTerminated
@@ -223,7 +224,8 @@ func (s *Supervisor) Close(port uint16) {
 	})
 }
 
-// ServeConn takes a client's connection over. Its local address selects the table's listeners.
+// ServeConn takes a client's connection over. Its local address selects the table's listeners. If it cannot be queued for
+// the child, it is closed, and a warning is logged for the first of a series.
 func (s *Supervisor) ServeConn(conn net.Conn) {
 	fd, err := detach(conn)
 	s.mu.Lock()

@@ -71,6 +71,7 @@ func (e *tableEncoder) text(s string) {
 	e.out = append(e.out, s...)
 }
 
+// value appends v to the output. For an unsupported type it sets e.err and goes on; encode returns that error.
 func (e *tableEncoder) value(v reflect.Value, parent *part) {
 	switch kind := v.Kind(); {
 	case kind == reflect.Bool && v.Bool():

@@ -75,9 +75,12 @@ var (
 // frame encodes a message and prefixes it with its length.
 func frame(message any) ([]byte, error) {
 	body, err := cbor.Marshal(message)
+	if err != nil {
+		return nil, err
+	}
 	data := make([]byte, 0, 4+len(body))
 	data = binary.BigEndian.AppendUint32(data, uint32(len(body)))
-	return append(data, body...), err
+	return append(data, body...), nil
 }
 
 // writeOrder attaches a copy of fd to the first byte.
