@@ -89,6 +89,7 @@ func (m *Manager) Prepare(ctx context.Context, pod *corev1.Pod) *pods.DeviceErro
 
 // BeforeStart implements pods.Devices.
 func (m *Manager) BeforeStart(ctx context.Context, pod *corev1.Pod, c *corev1.Container) (oci.Devices, error) {
+	// If a plugin fails, its error is returned at the end, and the container does not start.
 	devices, err := m.Plugins.BeforeStart(ctx, pod.UID, c.Name)
 	for _, use := range m.Claims.Of(pod, c) {
 		for _, d := range use.Devices {

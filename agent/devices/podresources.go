@@ -85,6 +85,7 @@ func (m *Manager) activePods() ([]*corev1.Pod, error) {
 	return slices.DeleteFunc(slices.Clone(pods), podrules.HasEnded), nil
 }
 
+// listPods lists the resources of each active pod. If activePods fails, the client receives that error.
 func (m *Manager) listPods(context.Context, *grpc.Empty) (list podList, err error) {
 	pods, err := m.activePods()
 	for _, pod := range pods {

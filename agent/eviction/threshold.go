@@ -134,7 +134,8 @@ func statements(flag, operator string, texts []string, errs *[]error) map[Signal
 	return out
 }
 
-// amounts parses an amount for each signal. 0% and 100% turn the signal's threshold off.
+// amounts parses an amount for each signal. 0% and 100% turn the signal's threshold off. An invalid amount is skipped, and
+// its error is appended to errs.
 func amounts(flag, operator string, texts []string, errs *[]error) map[Signal]Amount {
 	out := map[Signal]Amount{}
 	for signal, text := range statements(flag, operator, texts, errs) {

@@ -78,7 +78,7 @@ func (f *Fence) fenced(pod *corev1.Pod) bool {
 }
 
 // Await waits until the pod may run, and returns its deadline as a time since boot. It returns zero for a pod that needs no
-// permit.
+// permit. It retries after every failure, so it returns an error only when ctx is canceled.
 func (f *Fence) Await(ctx context.Context, pod *corev1.Pod) (time.Duration, error) {
 	for f.fenced(pod) {
 		asked, err := f.permit.askServers(ctx, interval)

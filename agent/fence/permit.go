@@ -89,6 +89,7 @@ func (p *permit) askServers(ctx context.Context, maxAge time.Duration) (time.Dur
 	}
 	p.asked = now
 	p.renew(now)
+	// The node is confirmed either way, so a failure is only logged. The next confirmation tries again.
 	if err := p.appoint(ctx, node); err != nil {
 		p.log.Info("failed to update the node's witnesses; will retry", "error", err)
 	}

@@ -47,7 +47,7 @@ func (s *Store) Collect(ctx context.Context) error {
 }
 
 // free removes unused images until it has freed bytesToFree. It starts with the layers that failed pulls left behind for
-// their next attempt.
+// their next attempt. It stops at the first failure.
 func (s *Store) free(ctx context.Context, bytesToFree int64) (freed int64, err error) {
 	freed, err = s.catalog.sweep()
 	for freed < bytesToFree && err == nil {
@@ -78,6 +78,7 @@ func (c *catalog) sweep() (freed int64, err error) {
 	return deleteLayers(unused)
 }
 
+// deleteLayers tries every layer even if one fails, and returns all errors. freed includes the layers that failed.
 func deleteLayers(unused []removedLayer) (freed int64, err error) {
 	for _, d := range unused {
 		err = errors.Join(err, os.RemoveAll(d.dir))

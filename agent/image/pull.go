@@ -36,6 +36,7 @@ func (s *Store) Pull(ctx context.Context, ref string, auth Auth) (Image, error) 
 	key := pullKey{full, auth}
 	shared, err := s.pulls.join(key, func(ctx context.Context, p *progress) (Image, error) {
 		img, err := s.pull(ctx, full, auth, p)
+		// If the store was closed during the pull, report that instead of the cancellation that it caused.
 		if err != nil && s.pulls.ctx.Err() != nil {
 			err = ErrClosed
 		}
@@ -149,7 +150,7 @@ func (s *Store) pullFrom(ctx context.Context, ref name.Reference, e endpoint, r 
 func (f *fetch) login(ctx context.Context, auth authn.Authenticator, base http.RoundTripper) error {
 	repo := f.ref.Context()
 	authenticated, err := transport.NewWithContext(ctx, repo.Registry, auth, base, []string{repo.Scope(transport.PullScope)})
-	f.client = &http.Client{Transport: authenticated}
+	f.client = &http.Client{Transport: authenticated} // unusable if err is not nil
 	return err
 }
 

@@ -50,7 +50,8 @@ func (all *pulls) close() bool {
 	return first
 }
 
-// join joins the pull for key, starting it if there is none.
+// join joins the pull for key, starting it if there is none. The image or the error of transfer is stored in the pull, and
+// wait returns it to each caller.
 func (all *pulls) join(key pullKey, transfer func(context.Context, *progress) (Image, error)) (*pull, error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -22,6 +22,8 @@ type readAhead struct {
 	buffer, rest []byte // the current buffer, and its unread part
 }
 
+// newReadAhead starts to read r in the background. The first error of r, including io.EOF, is stored in err, and Read
+// returns it after the data that came before it.
 func newReadAhead(r io.Reader) *readAhead {
 	a := &readAhead{
 		full:  make(chan []byte, readAheadBuffers),

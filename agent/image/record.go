@@ -162,7 +162,8 @@ type removedLayer struct {
 }
 
 // unlinkUnused moves the layers that no record or install needs to tmp/. It returns their new locations, so that the caller
-// can delete them after releasing the lock. The caller must hold mu.
+// can delete them after releasing the lock. The caller must hold mu. A layer that cannot be moved is logged and left in
+// place.
 func (c *catalog) unlinkUnused() []removedLayer {
 	used := map[string]bool{}
 	for _, r := range c.records {
@@ -187,7 +188,7 @@ func (c *catalog) unlinkUnused() []removedLayer {
 		dst, err := os.MkdirTemp(c.dir.tmp(), "gone-")
 		if err == nil {
 			err = os.Rename(filepath.Join(c.dir.layers(), e.Name()), filepath.Join(dst, e.Name()))
-			removed = append(removed, removedLayer{dst, info.Size})
+			removed = append(removed, removedLayer{dst, info.Size}) // even if Rename failed, so that dst is deleted
 		}
 		if err != nil {
 			c.log.Warn("cannot remove an unused layer; it stays until the next start", "layer", e.Name(), "error", err)

@@ -297,7 +297,7 @@ func parseEndpoint(text string) (*url.URL, error) {
 	if !strings.Contains(text, "://") {
 		scheme := "https://"
 		host, _, _ := strings.Cut(text, "/")
-		_, port, _ := net.SplitHostPort(host)
+		_, port, _ := net.SplitHostPort(host) // empty if host has no port
 		if isLoopback(host) && port != "443" {
 			scheme = "http://"
 		}

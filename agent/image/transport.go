@@ -150,7 +150,7 @@ func (b *limitedBody) Read(p []byte) (int, error) {
 
 func isLoopback(hostport string) bool {
 	host, _, err := net.SplitHostPort(hostport)
-	if err != nil {
+	if err != nil { // there is no port
 		host = hostport
 	}
 	addr, err := netip.ParseAddr(host)

@@ -103,7 +103,7 @@ func findGroup(rootfs, want string) (uint32, error) {
 	return number, err
 }
 
-// memberships returns the groups that list the user, in ascending order.
+// memberships returns the groups that list the user, in ascending order. If it returns an error, the list must not be used.
 func memberships(rootfs, user string) ([]uint32, error) {
 	if user == "" {
 		return nil, nil

@@ -80,6 +80,7 @@ func (c *catalog) recoverUses() error {
 	}
 	for _, e := range entries {
 		link := filepath.Join(c.dir.mounts(), e.Name())
+		// A link whose directory is missing is removed. Any other error stops the recovery.
 		dir, err := os.Readlink(link)
 		if err == nil {
 			_, err = os.Lstat(dir)

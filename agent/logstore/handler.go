@@ -57,6 +57,7 @@ func (s *Store) Find(find podlogs.Find, living []podlogs.Pod) []podlogs.Pod {
 	})
 }
 
+// decode reads the request body into a value. If that fails, it responds with 400 and returns false.
 func decode(w http.ResponseWriter, r *http.Request, into any) bool {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequest)).Decode(into)

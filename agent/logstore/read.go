@@ -26,7 +26,8 @@ type reader struct {
 	buffer  [2 * crilog.MaxRecord]byte
 }
 
-// Read returns the newest lines of living and deleted pods. An unknown pod has no lines.
+// Read returns the newest lines of living and deleted pods. An unknown pod has no lines. If a pod's logs cannot be read, the
+// error is reported in that pod's Progress, and the other pods are still read.
 func (s *Store) Read(ctx context.Context, request podlogs.Read) podlogs.Answer {
 	r := &reader{request: request}
 	for i, source := range request.Sources {

@@ -61,7 +61,8 @@ func newEntry(name string, size int64, removed time.Time) entry {
 
 func fileName(id podlogs.ID) string { return id.Namespace + "_" + id.UID }
 
-// Open finds the files that an earlier agent has left in dir. paths has the logs of living pods.
+// Open finds the files that an earlier agent has left in dir. paths has the logs of living pods. Files that cannot be listed
+// are ignored, because old logs must not keep the agent from starting.
 func Open(dir string, paths nodepaths.Paths, log *slog.Logger) *Store {
 	s := &Store{dir: dir, paths: paths, log: log, pods: keymutex.NewHashed(64)}
 	s.remove(unfinished)
@@ -189,7 +190,7 @@ func (s *Store) add(name string, content []part) error {
 	}
 	err := s.write(added, content)
 	if err != nil {
-		s.drop(len(s.entries) - 1)
+		s.drop(len(s.entries) - 1) // take back the entry that was added above
 	}
 	return err
 }

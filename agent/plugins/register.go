@@ -94,6 +94,7 @@ func (w Watcher) register(ctx, present context.Context, socket string) (p Plugin
 		return p, errors.Join(err, call("NotifyRegistrationStatus", registrationStatus{Error: err.Error()}, new(grpc.Empty)))
 	}
 	err = call("NotifyRegistrationStatus", registrationStatus{Registered: true}, new(grpc.Empty))
+	// The plugin has not learned that it is registered, so undo the registration, unless the agent is stopping.
 	if err != nil && ctx.Err() == nil {
 		handler.Deregister(ctx, p)
 	}

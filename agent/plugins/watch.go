@@ -85,7 +85,8 @@ func (w Watcher) Run(ctx context.Context) {
 	}
 }
 
-// scan lists the sockets. It calls watch with each directory before it reads the directory, so no new socket is missed.
+// scan lists the sockets. It calls watch with each directory before it reads the directory, so no new socket is missed. It
+// logs a directory that cannot be read or watched, and continues with the rest.
 func (w Watcher) scan(watch func(dir string) error) map[string]fs.FileInfo {
 	found := map[string]fs.FileInfo{}
 	_ = filepath.WalkDir(w.Dir, func(path string, entry fs.DirEntry, err error) error {

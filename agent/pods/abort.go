@@ -28,6 +28,7 @@ func (m *Manager) Kill(uid types.UID) error {
 		w.state.mu.Unlock()
 		defer w.state.wakeUp()
 	}
+	// Try every cgroup even if one fails, so that as many processes as possible are killed.
 	var errs error
 	for _, parent := range []string{oci.ShimsGroup, "", oci.BurstableGroup, oci.BestEffortGroup} {
 		group, err := cgroup.Open(filepath.Join(m.cfg.CgroupRoot, parent, "pod"+string(uid)))

@@ -67,7 +67,8 @@ func (c *nodeCgroups) apply(pods map[types.UID]*corev1.Pod) {
 // invalidate makes the next apply write everything, in case another program has changed the groups.
 func (c *nodeCgroups) invalidate() { clear(c.written) }
 
-// set writes one setting, unless it already has that value. It logs only the first of a series of failures.
+// set writes one setting, unless it already has that value. It logs only the first of a series of failures. A value that
+// could not be written is tried again by the next call.
 func (c *nodeCgroups) set(path, name string, value uint64, write func(*cgroup.Group, uint64) error) {
 	setting := cgroupSetting{path, name}
 	if c.written[setting] == value {

@@ -215,6 +215,8 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 	callCtx, cancel := context.WithTimeout(ctx, 6*s.m.cfg.Timing.Call)
 	defer cancel()
 	endTurn := s.m.starts.take(callCtx)
+	// If the shim rejects the request, the failure goes into the container's status. Any other error, such as a timeout, is
+	// returned.
 	err = s.m.metrics.call("create_container", func() error { return s.box.shim.Create(callCtx, request) })
 	endTurn()
 	var shimErr *protocol.Error

@@ -25,7 +25,8 @@ type shimDeadline struct {
 	until   atomic.Int64  // a time since the boot; zero is no deadline
 }
 
-// loadShimDeadline reads what an earlier agent has left in the shim's directory.
+// loadShimDeadline reads what an earlier agent has left in the shim's directory. If the file cannot be read, there is no
+// deadline, and a fenced pod is reported as if its shim had crashed.
 func loadShimDeadline(dir string, log *slog.Logger) *shimDeadline {
 	d := &shimDeadline{file: filepath.Join(dir, "deadline.json"), log: log, changed: make(chan struct{}, 1)}
 	var until int64

@@ -16,7 +16,8 @@ type hookRun struct {
 	cancel context.CancelFunc
 }
 
-// startHook runs a hook of a container, and wakes the worker when the hook has finished.
+// startHook runs a hook of a container, and wakes the worker when the hook has finished. The hook's error is stored in the
+// result, and the caller reads it once done is closed.
 func (box *sandbox) startHook(ctx context.Context, c *corev1.Container, f *status.Container, handler *corev1.LifecycleHandler) *hookRun {
 	ctx, cancel := context.WithCancel(ctx)
 	run := &hookRun{done: make(chan struct{}), cancel: cancel}

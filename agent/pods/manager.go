@@ -133,7 +133,8 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
-// restore reads the user ranges and admissions of an earlier agent's pods, before a new pod can take them.
+// restore reads the user ranges and admissions of an earlier agent's pods, before a new pod can take them. It skips a record
+// that cannot be read; the pod's worker reports that and kills the pod's containers.
 func (m *Manager) restore(known []types.UID) {
 	for _, uid := range known {
 		if rec, err := readRecord(podDir(m.cfg.DataDir, uid)); err == nil && rec != nil {

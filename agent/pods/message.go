@@ -86,7 +86,7 @@ func lastLines(text string) string {
 	return text
 }
 
-// readMessage reads a container's termination message from its file.
+// readMessage reads a container's termination message from its file. If the file cannot be read, the message is empty.
 func readMessage(path string) string {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {

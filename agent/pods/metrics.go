@@ -53,7 +53,8 @@ func newMetrics() *metrics {
 	}
 }
 
-// call makes and counts one call to the runtime. operation is the name of the same call in CRI.
+// call makes and counts one call to the runtime. operation is the name of the same call in CRI. It returns the error of do
+// unchanged.
 func (m *metrics) call(operation string, do func() error) error {
 	began := time.Now()
 	err := do()
@@ -78,6 +79,7 @@ func (m *metrics) cgroupUpdated(began time.Time) {
 	m.cgroups.WithLabelValues("update").Observe(time.Since(began).Seconds())
 }
 
+// volumeSetUp records how long an attempt to set up a volume took. err only selects the label.
 func (m *metrics) volumeSetUp(plugin string, began time.Time, err error) {
 	result := "success"
 	if err != nil {
@@ -118,7 +120,8 @@ type footprint struct {
 	places           map[string]string // of the volumes
 }
 
-// countedStep takes a step, and counts it and its effects.
+// countedStep takes a step, and counts it and its effects. A failed step is counted too, and its error is returned
+// unchanged.
 func (w *worker) countedStep(ctx, syncCtx context.Context) (time.Duration, error) {
 	before := w.state.rec
 	began := time.Now()

@@ -142,7 +142,8 @@ func (p *puller) absent(c *corev1.Container) *corev1.ContainerStateWaiting {
 	return waitFor("ErrImageNeverPull", message)
 }
 
-// collect moves the result of the container's finished pull into state.
+// collect moves the result of the container's finished pull into state. A failed pull is reported in an Event and retried
+// with a backoff, unless it was canceled or an image on the node can be reused.
 func (p *puller) collect(c *corev1.Container, state *pullState) {
 	if p.current == nil || p.current.container != c.Name {
 		return
@@ -176,6 +177,7 @@ func (p *puller) collect(c *corev1.Container, state *pullState) {
 	}
 }
 
+// begin starts a pull in the background. The image or the error is stored in p.current, where collect picks it up.
 func (p *puller) begin(ctx context.Context, c *corev1.Container, auth credentials) {
 	p.event(c.Name, corev1.EventTypeNormal, "Pulling", fmt.Sprintf("Pulling image %q", c.Image))
 	started := &pull{container: c.Name, ref: c.Image, began: time.Now(), done: make(chan struct{})}

@@ -52,6 +52,8 @@ func pullSecrets(source oci.Source, log *slog.Logger) func(context.Context, *cor
 			if secret.Name == "" { // the API allows it
 				continue
 			}
+			// Continue with the other Secrets after an error. Errors other than NotFound are kept, and shown if the pull
+			// fails.
 			some, err := loginsOf(ctx, source, pod.Namespace, secret.Name)
 			if err != nil {
 				log.Warn("ignoring an image pull secret", "secret", secret.Name, "error", err)

@@ -12,7 +12,8 @@ import (
 )
 
 // podCredentials finds a pod's pull secrets, and adds the pod's namespace for a pushed image. The pod's record keeps the
-// namespace's UID, so that containers restart without a server.
+// namespace's UID, so that containers restart without a server. If the UID cannot be looked up, the pull is still tried, and
+// the error is shown if it fails.
 func podCredentials(parts *Parts, state *podState) func(context.Context, *corev1.Pod, string) credentials {
 	secrets := pullSecrets(parts.Sources, state.log)
 	return func(ctx context.Context, pod *corev1.Pod, ref string) credentials {

@@ -44,7 +44,7 @@ func (s *starter) allocatedPod(pod *corev1.Pod) (*corev1.Pod, error) {
 }
 
 // resize gives a running container the resources in its spec, either in place or by a restart if its resize policy requires
-// one.
+// one. If the shim rejects the update, that is reported in a condition and an Event, and the resize is tried again later.
 func (s *starter) resize(ctx context.Context, pod *corev1.Pod, c *corev1.Container, f *status.Container) (time.Duration, error) {
 	if f.Resources == nil || apiequality.Semantic.DeepEqual(f.Resources, &c.Resources) {
 		return forever, nil
@@ -74,7 +74,8 @@ func (s *starter) resize(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 
 // resizePod adjusts the pod's cgroup to the pod's spec. It is called twice: to raise the limits before the containers grow
 // (final is false), and to lower them after the containers have shrunk. The kernel does not let a cgroup have less than the
-// cgroups inside it.
+// cgroups inside it. If the shim rejects the update, resizePod records an Event and returns nil. The old limits stay in the
+// record, so the next call tries again.
 func (s *starter) resizePod(ctx context.Context, pod *corev1.Pod, final bool) error {
 	have := s.state.rec.Resources
 	want := oci.PodResources(pod, s.m.cfg.PodPids)

@@ -229,6 +229,7 @@ func exitOf(s protocol.ContainerStatus) *corev1.ContainerStateTerminated {
 // cleanUpDeadShim handles the death of the shim. It records the containers as dead, and removes what is left of the
 // sandbox.
 func (box *sandbox) cleanUpDeadShim(ctx context.Context) error {
+	// The cleanup must go on even if this fails. A running container without an exit status is recorded as lost.
 	recorded, err := client.Recorded(box.state.runDir)
 	if err != nil {
 		box.state.log.Error("failed to read the containers' exit statuses", "error", err)

@@ -300,6 +300,7 @@ func (t *terminator) release(ctx context.Context) error {
 	if t.box.shim != nil {
 		shutdown, cancel := context.WithTimeout(ctx, 6*t.m.cfg.Timing.Call)
 		defer cancel()
+		// A failure is only logged, because killSandbox below kills whatever is left.
 		err := t.m.metrics.call("stop_podsandbox", func() error { return t.box.shim.Shutdown(shutdown) })
 		if err != nil && !errors.Is(err, client.ErrGone) {
 			t.state.log.Error("the shim did not shut down; killing it", "error", err)

@@ -73,7 +73,8 @@ type keptVolumes struct {
 	err   error
 }
 
-// keep sets up the volumes if necessary, and updates them when a refresh is due or the pod has changed.
+// keep sets up the volumes if necessary, and updates them when a refresh is due or the pod has changed. A failure is
+// returned in the err field of the result, except that reaching the attach limit fails the pod for good.
 func (k *volumeKeeper) keep(ctx context.Context, pod *corev1.Pod) keptVolumes {
 	if wanted := k.refresh.Load(); wanted != k.refreshing {
 		k.refreshing = wanted

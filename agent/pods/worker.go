@@ -222,6 +222,7 @@ func (w *worker) syncPod(ctx context.Context, pod *corev1.Pod, gone bool, shimEr
 
 // recover reads the record that an earlier agent left, and finds the pod's shim.
 func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error {
+	// An unreadable record is treated like a missing one: rec is nil, and begin starts the pod from scratch.
 	rec, err := readRecord(w.state.dataDir)
 	if err != nil {
 		w.state.log.Error("failed to read the pod's record; killing any containers that are still running", "error", err)

@@ -131,6 +131,7 @@ func (s *statusWriter) hold(seen, pod *corev1.Pod) time.Duration {
 	return firstWait - time.Since(s.first)
 }
 
+// write sends the status once. If it returns an error, run retries. A pod that no longer exists is not an error.
 func (s *statusWriter) write(ctx context.Context, seen, pod *corev1.Pod) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

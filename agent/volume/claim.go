@@ -72,9 +72,9 @@ func mountClaim(ctx context.Context, r request) (place string, err error) {
 		err = errors.New("it is of a type that this node cannot mount; it can mount csi, nfs, local and hostPath")
 	}
 	if err != nil {
-		err = fmt.Errorf("persistent volume %q: %w", pv.Name, err)
+		return place, fmt.Errorf("persistent volume %q: %w", pv.Name, err)
 	}
-	return place, err
+	return place, nil
 }
 
 // checkUse fails if a container uses a block volume as a file system or vice versa, or if two volumes would be mounted at

@@ -37,15 +37,15 @@ func setUpEmptyDir(ctx context.Context, r request) (place string, _ time.Time, e
 	v := r.volume.EmptyDir
 	if v.Medium == corev1.StorageMediumMemory {
 		place, err = r.home()
-		if err == nil {
-			err = makeEmptyDir(place, v, r.pod)
+		if err != nil {
+			return place, time.Time{}, err
 		}
-		return place, time.Time{}, err
+		return place, time.Time{}, makeEmptyDir(place, v, r.pod)
 	}
-	err = makeEmptyDir(r.entry, v, r.pod)
-	if err == nil {
-		err = bind(ctx, r.entry, r.set.volumeDir(emptyDirPlugin, r.volume.Name))
+	if err := makeEmptyDir(r.entry, v, r.pod); err != nil {
+		return r.entry, time.Time{}, err
 	}
+	err = bind(ctx, r.entry, r.set.volumeDir(emptyDirPlugin, r.volume.Name))
 	return r.entry, time.Time{}, err
 }
 

@@ -80,6 +80,8 @@ func (j *job) cancelled() bool {
 	}
 }
 
+// run mounts the volume, and retries with a backoff until it succeeds or ctx is canceled. It stores the result of each
+// attempt in j.result, where inJob reads it. Only csi.ErrAttachLimit is final, because the pod is then rejected.
 func (j *job) run(ctx context.Context, r request, mount mountFunc) {
 	defer close(j.done)
 	for delay := mountBackoff.First; j.result.Load().err != nil; delay = mountBackoff.Next(delay) {

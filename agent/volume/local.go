@@ -34,16 +34,17 @@ func mountLocal(ctx context.Context, r request, pv *corev1.PersistentVolume) (st
 	case isBlock(pv):
 		return "", fmt.Errorf("its volumeMode is Block, but the local path %s is not a block device", path)
 	case device:
-		err = mounts.Do(ctx, func() error { return mountDevice(path, place, pv, r.claimReadOnly()) })
+		if err := mounts.Do(ctx, func() error { return mountDevice(path, place, pv, r.claimReadOnly()) }); err != nil {
+			return "", err
+		}
 		path = place
 	case !info.IsDir():
 		return "", fmt.Errorf("the local path %s is neither a directory nor a block device", path)
 	}
-	if err == nil && !r.claimReadOnly() {
-		err = applyFSGroup(ctx, r.pod, path)
-	}
-	if err != nil {
-		return "", err
+	if !r.claimReadOnly() {
+		if err := applyFSGroup(ctx, r.pod, path); err != nil {
+			return "", err
+		}
 	}
 	return place, bind(ctx, path, place, pv.Spec.MountOptions...)
 }

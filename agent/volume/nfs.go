@@ -64,6 +64,7 @@ func mountNFS(ctx context.Context, source *corev1.NFSVolumeSource, at string, re
 	cmd.WaitDelay = time.Second
 	runtime.LockOSThread() // the child gets Pdeathsig when this thread ends
 	defer runtime.UnlockOSThread()
+	// The mount table decides whether the mount has succeeded. err only goes into the message.
 	output, err := cmd.CombinedOutput()
 	switch {
 	case mounts.At(at):

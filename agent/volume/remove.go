@@ -71,6 +71,7 @@ func (s *Set) removePlaces() error {
 // Unpublish must be called after Unmount. It releases the disk images and CSI volumes, and then removes the pod's empty
 // directories.
 func (s *Set) Unpublish(ctx context.Context) error {
+	// Release the CSI volumes even if a disk image fails, and return both errors.
 	err := s.releaseSized(ctx)
 	if s.node.CSI != nil {
 		err = errors.Join(err, s.node.CSI.Unpublish(ctx, s.pod))
@@ -78,6 +79,7 @@ func (s *Set) Unpublish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// Rmdir fails on a directory that is not empty. Such leftovers cause one warning below, and do not hold up the pod.
 	for _, kind := range children(s.kubeletDir) {
 		for _, plugin := range children(kind) {
 			_ = unix.Rmdir(plugin)

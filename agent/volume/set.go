@@ -128,6 +128,7 @@ func (s *Set) Refresh(ctx context.Context, pod *corev1.Pod, fields Fields) (Made
 	return s.update(ctx, request{set: s, pod: pod, fields: fields, sharedAfter: s.updated})
 }
 
+// update sets up each volume of the pod. A volume that fails does not stop the others, and the error lists every failure.
 func (s *Set) update(ctx context.Context, r request) (Made, error) {
 	defer func() { s.updated = time.Now() }()
 	made := Made{Places: map[string]string{}}

@@ -62,7 +62,8 @@ func (s *Set) isSized(place string) bool {
 	return s.node.Sized != nil && slices.Contains(s.node.Sized.Uses(s.pod), CSIName(place))
 }
 
-// releaseSized removes the pod's mounts of disk images, and releases the volumes.
+// releaseSized removes the pod's mounts of disk images, and releases the volumes. A volume that cannot be unmounted is not
+// released. It does not stop the others, and the error lists every failure.
 func (s *Set) releaseSized(ctx context.Context) (errs error) {
 	if s.node.Sized == nil {
 		return nil
@@ -71,7 +72,7 @@ func (s *Set) releaseSized(ctx context.Context) (errs error) {
 		mountDir, device := s.sizedPlaces(name)
 		err := errors.Join(unbind(ctx, mountDir), unbind(ctx, device))
 		if err == nil {
-			_ = unix.Rmdir(filepath.Dir(mountDir))
+			_ = unix.Rmdir(filepath.Dir(mountDir)) // best effort; a leftover directory does not keep the volume in use
 			failpoint.Here(failpoint.DiskImageUnbound)
 			err = s.node.Sized.Release(ctx, s.pod, name)
 		}

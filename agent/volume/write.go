@@ -50,7 +50,8 @@ func filled(dir string) bool {
 	return err == nil
 }
 
-// same reports whether dir holds exactly these files. It does not compare modes, which come from the pod's immutable spec.
+// same reports whether dir holds exactly these files. It does not compare modes, which come from the pod's immutable spec. A
+// file that cannot be read counts as different.
 func same(dir string, files map[string]file) bool {
 	found := 0
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -62,12 +63,15 @@ func same(dir string, files map[string]file) bool {
 			return err
 		}
 		content, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
 		f, ok := files[name]
-		if err == nil && (!ok || !bytes.Equal(content, f.content)) {
-			return fs.ErrInvalid
+		if !ok || !bytes.Equal(content, f.content) {
+			return fs.ErrInvalid // any error stops the walk
 		}
 		found++
-		return err
+		return nil
 	})
 	return err == nil && found == len(files)
 }

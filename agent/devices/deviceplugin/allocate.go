@@ -189,10 +189,13 @@ func (p *plugin) rank(ctx context.Context, free, reused []string, count int) ([]
 	var answer perContainer[deviceIDs]
 	request := []preferenceRequest{{Available: slices.Concat(free, reused), MustInclude: reused, Size: int32(count)}}
 	err := p.call(ctx, "GetPreferredAllocation", perContainer[preferenceRequest]{request}, &answer)
+	if err != nil {
+		return free, err
+	}
 	if len(answer.Containers) > 0 {
 		free = append(answer.Containers[0].IDs, free...)
 	}
-	return free, err
+	return free, nil
 }
 
 // allocate returns what the plugin adds to a container with these devices.

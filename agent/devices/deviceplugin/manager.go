@@ -90,7 +90,7 @@ type allocation struct {
 	Edits edits    `json:"edits"`
 }
 
-// Open reads the checkpoint.
+// Open reads the checkpoint. If it returns an error, the Manager must not be used.
 func Open(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, started: time.Now(),
 		state: state{map[corev1.ResourceName]*resource{}, map[types.UID]map[corev1.ResourceName]*grant{}}}
@@ -102,7 +102,8 @@ func Open(cfg Config) (*Manager, error) {
 	return m, err
 }
 
-// Run serves kubelet.sock until ctx is canceled, and then disconnects from all plugins.
+// Run serves kubelet.sock until ctx is canceled, and then disconnects from all plugins. If the socket cannot be served, Run
+// logs the error and still waits for ctx.
 func (m *Manager) Run(ctx context.Context) {
 	if err := m.serve(ctx); err != nil {
 		m.cfg.Log.Error("device plugins cannot register until the agent restarts", "error", err)
@@ -126,7 +127,8 @@ func (m *Manager) Holders() []types.UID {
 	return slices.Collect(maps.Keys(m.state.Pods))
 }
 
-// Release frees the devices of a pod whose containers have ended.
+// Release frees the devices of a pod whose containers have ended. If the checkpoint cannot be saved, the pod keeps its
+// devices, so that memory and disk agree.
 func (m *Manager) Release(uid types.UID) error {
 	m.mu.Lock()
 	grants := m.state.Pods[uid]

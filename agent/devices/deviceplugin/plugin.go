@@ -144,7 +144,8 @@ func (m *Manager) add(ctx context.Context, p *plugin) error {
 	return nil
 }
 
-// follow receives a plugin's device lists. When the stream closes, the plugin counts as gone until it registers again.
+// follow receives a plugin's device lists. When the stream closes, the plugin counts as gone until it registers again. The
+// stream's error is only logged.
 func (m *Manager) follow(ctx context.Context, r *resource, p *plugin) {
 	defer p.client.Close()
 	defer p.disconnect()

@@ -41,6 +41,7 @@ func (m *Manager) Advertise(status *corev1.NodeStatus) {
 			continue
 		case time.Since(m.started) >= gracePeriod && advertised.IsZero() && len(r.plugins) == 0 && !m.needed(name):
 			delete(m.state.Resources, name)
+			// Forget the resource even if this fails. A stale entry only makes the next agent wait for the plugin.
 			if err := m.file.Save(); err != nil {
 				m.cfg.Log.Warn("the next agent will wait for a device plugin that is gone", "resource", name, "error", err)
 			}

@@ -97,7 +97,8 @@ func notRegistered(driver string) error {
 	return fmt.Errorf("DRA driver %s is not registered; check its pod on this node", driver)
 }
 
-// watchConnection keeps an idle connection to the driver, because a driver that crashes leaves its sockets behind.
+// watchConnection keeps an idle connection to the driver, because a driver that crashes leaves its sockets behind. It
+// retries a failed connection silently until ctx is canceled.
 func (m *Manager) watchConnection(ctx context.Context, e *endpoint) {
 	defer e.client.Close()
 	transport := e.client.Transport.Clone()

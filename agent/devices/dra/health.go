@@ -39,7 +39,8 @@ func (m *Manager) healthOf(driver string, id deviceID) deviceHealth {
 	return deviceHealth{status: corev1.ResourceHealthStatusUnknown}
 }
 
-// watchHealth follows an endpoint's reports until ctx is canceled. They count only while their stream lasts.
+// watchHealth follows an endpoint's reports until ctx is canceled. They count only while their stream lasts. It opens the
+// stream again after any error, unless the driver does not implement it.
 func (m *Manager) watchHealth(ctx context.Context, e *endpoint, service string) {
 	defer e.client.Close()
 	for ok := true; ok; ok = sleep.For(ctx, healthRetryDelay) {

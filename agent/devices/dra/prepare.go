@@ -47,6 +47,7 @@ func (m *Manager) Prepare(ctx context.Context, pod *corev1.Pod) error {
 	}
 	failpoint.Here(failpoint.ClaimsNoted)
 	for _, driver := range slices.Sorted(maps.Keys(todo)) {
+		// A driver can fail for some claims and prepare others, so record the results before returning the error.
 		results, err := call[prepared](ctx, m, driver, prepareCall, todo[driver])
 		failpoint.Here(failpoint.ClaimsPrepared)
 		if err := errors.Join(err, m.notePrepared(driver, results)); err != nil {

@@ -108,7 +108,8 @@ func (h *handler) importFile(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-// runOperation runs do, and streams its progress and then its result to the caller.
+// runOperation runs do, and streams its progress and then its result to the caller. An error of do is sent in the last
+// update.
 func (h *handler) runOperation(w http.ResponseWriter, progress func() Update, do func() ([]image.Image, error)) {
 	type result struct {
 		images []image.Image

@@ -126,6 +126,7 @@ func injectCDI(spec *specs.Spec, names []string, paths nodepaths.Paths) error {
 	if len(missing) > 0 {
 		return errors.Join(fmt.Errorf("%w: no valid CDI spec in %s defines them", err, strings.Join(dirs, " or ")), cache.Refresh())
 	}
+	// Any other error of InjectDevices is returned below, and the spec is then discarded.
 	redirect(spec, own, paths)
 	return err
 }

@@ -56,6 +56,7 @@ func Watch(ctx context.Context, task Task) {
 		}
 		timer.Reset(Period(task.Spec))
 		early := time.Now().Before(failuresCountFrom)
+		// An error means that the probe could not be run. It is reported in an Event, but does not change the state.
 		outcome, err := checkWithRetries(ctx, task)
 		if ctx.Err() != nil {
 			return

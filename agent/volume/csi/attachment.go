@@ -38,6 +38,7 @@ func (n *Node) awaitAttachment(ctx context.Context, p *publication) (map[string]
 	}
 	began := time.Now()
 	for {
+		// If the VolumeAttachment does not exist yet, a stays empty, and the loop polls until attachTimeout.
 		var a storagev1.VolumeAttachment
 		err := n.cfg.API.Get(ctx, attachmentsGVR, "", p.record.Attachment, &a)
 		waited := time.Since(began)
@@ -67,6 +68,7 @@ func (n *Node) attachError(ctx context.Context, p *publication, failure *storage
 	if !outOfSlots || p.spec.NodeAllocatableUpdatePeriodSeconds == nil {
 		return fmt.Errorf("the CSI driver %s cannot attach it: %s", p.driver.name, failure.Message)
 	}
+	// The volume cannot be attached either way, so a failed update is only logged.
 	if err := n.announcing.with(ctx, func() error { return n.updateLimit(ctx, p.driver) }); err != nil {
 		n.cfg.Log.Warn("cannot update the node's limit of attached volumes", "driver", p.driver.name, "error", err)
 	}

@@ -118,7 +118,7 @@ func (n *Node) Register(ctx context.Context, p plugins.Plugin) error {
 		d.client.Close()
 		return err
 	}
-	if err != nil {
+	if err != nil { // the failure may be temporary, so keep the driver and let Run announce it
 		n.add(d)
 	}
 	return nil

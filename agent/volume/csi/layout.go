@@ -122,6 +122,7 @@ func (n *Node) forget(dir, path string) error {
 			return err
 		}
 	}
+	// Rmdir fails on a directory that is not empty, which then stays.
 	_ = unix.Rmdir(dir)
 	if parent := filepath.Dir(path); filepath.Base(parent) != "staging" { // other volumes may be about to use that directory
 		_ = unix.Rmdir(parent)

@@ -78,8 +78,10 @@ func Open(cfg Config) *Node {
 	return n
 }
 
+// eachRecord visits the records in the directories that match pattern. It logs and skips a record that cannot be read, so
+// that one damaged file does not block the other volumes.
 func (n *Node) eachRecord(pattern string, visit func(dir string, r *record)) {
-	dirs, _ := filepath.Glob(pattern)
+	dirs, _ := filepath.Glob(pattern) // Glob fails only on a malformed pattern
 	for _, dir := range dirs {
 		if r, err := readRecord(dir); err != nil {
 			n.cfg.Log.Error("a CSI volume cannot be cleaned up", "error", err)

@@ -38,6 +38,8 @@ func (n *Node) Publish(ctx context.Context, v *Volume) (string, error) {
 
 // Refresh publishes a published volume again if its driver requires that, and expands it if its claim has grown.
 func (n *Node) Refresh(ctx context.Context, v *Volume) error {
+	// If the lookup fails, spec is empty and nothing is published. The volume is expanded even after an error, and the
+	// errors are returned together.
 	spec, err := n.driverSpec(ctx, v.id().Driver)
 	if ptr.Deref(spec.RequiresRepublish, false) {
 		var p *publication

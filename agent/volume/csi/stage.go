@@ -168,9 +168,12 @@ func (n *Node) unstage(ctx context.Context, v *nodeVolume) error {
 	}
 	dir := n.stageDir(v.id)
 	r, err := readRecord(dir)
+	if err != nil {
+		return err
+	}
 	if r != nil {
 		err = n.undo(ctx, "NodeUnstageVolume", r, dir, r.Staging, failpoint.Unstaged)
-	} else if err == nil {
+	} else {
 		err = n.forget(dir, filepath.Join(dir, "globalmount"))
 	}
 	if err != nil {

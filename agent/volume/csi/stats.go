@@ -12,14 +12,14 @@ import (
 // Usage asks the driver how full a published volume is. name is that of Volume.Name. It returns nil if the driver cannot tell.
 func (n *Node) Usage(ctx context.Context, pod types.UID, name string) (*nodestats.FS, error) {
 	r, err := readRecord(n.publishDir(pod, name))
-	if r == nil {
+	if r == nil { // the record is unreadable, or it is missing and err is nil
 		return nil, err
 	}
 	d, err := n.driver(ctx, r.Driver)
 	if err != nil {
 		return nil, err
 	}
-	if can, err := d.capabilities(ctx); !can[canMeasure] {
+	if can, err := d.capabilities(ctx); !can[canMeasure] { // the call has failed, or the driver cannot measure and err is nil
 		return nil, err
 	}
 	var answer statsAnswer

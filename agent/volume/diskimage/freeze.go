@@ -50,7 +50,7 @@ func WhileFrozen(dir string, f func() error) error {
 		return fmt.Errorf("freeze %s: %w", dir, err)
 	}
 	failpoint.Here(failpoint.DiskImageFrozen)
-	err = f()
+	err = f()                                               // thaw even if f fails
 	if thawErr := ioctl(dir, thawRequest); thawErr != nil { // EINVAL means that another program thawed it while f was running
 		return errors.Join(err, fmt.Errorf("thaw %s: %w", dir, thawErr))
 	}

@@ -47,11 +47,14 @@ func recreate(path string) (*os.File, error) {
 	return f, nil
 }
 
-// disableCopyOnWrite has an effect only while the file is empty.
+// disableCopyOnWrite sets noCopyOnWrite, which has an effect only while the file is empty. It ignores errors, because most
+// file systems do not support the flag, and the image works without it.
 func disableCopyOnWrite(f *os.File) {
-	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
-		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite)) // other file systems reject the flag
+	flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS)
+	if err != nil {
+		return
 	}
+	_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite))
 }
 
 // finish fills the holes that some versions of mkfs punch, and writes the image to the disk.

@@ -47,6 +47,7 @@ func Output(program string, args ...string) (string, error) {
 	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	err = cmd.Run()
+	// Return the output even if the program has failed, because it explains why. A failed read only shortens it.
 	text, _ := io.ReadAll(io.NewSectionReader(out, 0, 1<<20))
 	return string(text), err
 }

@@ -241,7 +241,7 @@ func extend(r Resource) error {
 		return err
 	}
 	disk, err := loop.Find(r.Image)
-	if disk == "" {
+	if disk == "" { // the search has failed, or there is no loop device to resize and err is nil
 		return err
 	}
 	return loop.Resize(disk)

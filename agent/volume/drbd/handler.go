@@ -82,7 +82,8 @@ func (e *Engine) writeHandler() error {
 	return nil
 }
 
-// Calls returns the questions that have arrived since it was last called.
+// Calls returns the questions that have arrived since it was last called. It skips a pipe that cannot be opened. If the
+// directory can be read only in part, it returns the questions that it found along with the error.
 func (e *Engine) Calls() (calls []Call, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -118,7 +119,8 @@ func (e *Engine) Calls() (calls []Call, err error) {
 	return calls, err
 }
 
-// answer sends a waiting handler its exit code, and removes its pipe.
+// answer sends a waiting handler its exit code, and removes its pipe. It ignores errors, because a handler that has exited
+// needs no answer, and Calls removes a pipe that has no reader.
 func (e *Engine) answer(pipe *os.File, question Question, yes bool) {
 	code := 1
 	if yes && question == FencePeer {

@@ -33,7 +33,7 @@ func Check() error {
 		return problem.WithNextStep(errors.New("drbdsetup is missing"), "install the package drbd-utils")
 	}
 	version, err := os.ReadFile("/sys/module/drbd/version")
-	if err != nil {
+	if err != nil { // the module is probably not loaded, so ask about the installed one
 		text, err := diskimage.Output("modinfo", "-F", "version", "drbd")
 		if err != nil {
 			return problem.WithNextStep(errors.New("the kernel has no drbd module"),
@@ -50,25 +50,28 @@ func Check() error {
 
 func checkOtherUsers() error {
 	const next = "Holt cannot share DRBD with LINSTOR or Pacemaker; use other machines"
-	handler, _ := os.ReadFile(handlerSetting)
+	handler, _ := os.ReadFile(handlerSetting) // empty if the module is not loaded
 	name := filepath.Base(strings.TrimSpace(string(handler)))
 	if len(handler) > 0 && name != "drbdadm" && name != HandlerName {
 		return problem.WithNextStep(fmt.Errorf("another program has set %s", handlerSetting), next)
 	}
 	devices, err := new(Engine).Status()
+	if err != nil {
+		return err
+	}
 	for minor := range devices {
 		if !isHolts(minor) {
 			return problem.WithNextStep(errors.New("another program uses DRBD devices"), next)
 		}
 	}
-	return err
+	return nil
 }
 
 // install loads the module, and points it at the handler.
 func (e *Engine) install() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	current, _ := os.ReadFile(handlerSetting)
+	current, _ := os.ReadFile(handlerSetting) // empty if the module is not loaded, so it is installed below
 	if e.installed && strings.TrimSpace(string(current)) == e.Handler {
 		return nil
 	}
@@ -90,7 +93,8 @@ func (e *Engine) install() error {
 	return err
 }
 
-// ownedBy reports whether the machine's DRBD handler belongs to the agent with this data directory.
+// ownedBy reports whether the machine's DRBD handler belongs to the agent with this data directory. It returns false if any
+// of the files cannot be read.
 func ownedBy(dataDir string) bool {
 	handler, _ := os.ReadFile(handlerSetting)
 	set, err := os.Stat(strings.TrimSpace(string(handler)))

@@ -75,7 +75,7 @@ func (*Engine) Status() (map[int]Status, error) {
 func parseStatus(text string) (map[int]Status, error) {
 	devices := map[int]Status{}
 	for _, m := range deviceLines().FindAllStringSubmatch(text, -1) {
-		minor, _ := strconv.Atoi(m[1])
+		minor, _ := strconv.Atoi(m[1]) // the pattern matches only digits
 		if m[2] == "Unconfigured" {
 			devices[minor] = Status{}
 			continue

@@ -123,6 +123,7 @@ func (m *Manager) Open(ctx context.Context, name string) (device string, err err
 	}
 	deadline := time.Now().Add(openTimeout)
 	for {
+		// A failed step is retried until the deadline. Only the last error can become part of the explanation.
 		s, err := v.step(ctx)
 		if s.kernel.Primary && s.usedHere && !s.lost() {
 			return s.resource.Device(), nil
@@ -143,6 +144,8 @@ func (m *Manager) Close(ctx context.Context, name string) (err error) {
 	for range 2 { // the second step sees the result of the first
 		var s situation
 		s, err = v.step(ctx)
+		// s is empty if the step failed before it acted. Its error is then dropped, and the worker, which is woken on
+		// return, tries again.
 		if !s.kernel.Primary || s.usedHere {
 			return ctx.Err()
 		}
@@ -174,6 +177,7 @@ func (m *Manager) Run(ctx context.Context) {
 			}
 			continue
 		}
+		// Keep polling after a failure, and do not log the same error twice in a row.
 		if err := m.watchKernel(ctx, &group); err != nil && err.Error() != lastLogged {
 			lastLogged = err.Error()
 			m.cfg.Log.Error("cannot read the state of DRBD, so replicated volumes may stay frozen", "error", err)
@@ -195,7 +199,8 @@ func (m *Manager) startWorkers(ctx context.Context, group *sync.WaitGroup) int {
 	return len(m.volumes)
 }
 
-// watchKernel wakes the workers whose devices have changed, and passes on the kernel's questions.
+// watchKernel wakes the workers whose devices have changed, and passes on the kernel's questions. It does each of the two
+// even if the other fails, because an unanswered question can keep a volume frozen.
 func (m *Manager) watchKernel(ctx context.Context, group *sync.WaitGroup) error {
 	calls, callErr := m.cfg.Engine.Calls()
 	devices, err := m.cfg.Engine.Status()

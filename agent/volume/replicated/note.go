@@ -29,7 +29,8 @@ func hashOf(link drbd.Link) string {
 
 func (v *volume) notePath() string { return filepath.Join(v.m.cfg.Dir, v.name) }
 
-// load reads the note that the previous agent left.
+// load reads the note that the previous agent left. A note that cannot be read is only logged, because the next step
+// rebuilds it from the record.
 func (v *volume) load() {
 	data, err := os.ReadFile(v.notePath())
 	if err == nil {

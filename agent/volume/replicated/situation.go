@@ -19,7 +19,8 @@ type situation struct {
 	resource drbd.Resource
 }
 
-// look reads the kernel's status and combines it with a record, which may be nil. The caller must have read the record first.
+// look reads the kernel's status and combines it with a record, which may be nil. The caller must have read the record
+// first. If the status cannot be read, it returns the error with a situation whose kernel status is empty.
 func (v *volume) look(record *copies.VolumeCopies) (situation, error) {
 	var saved note
 	v.locked(func() { saved = v.note })

@@ -251,7 +251,8 @@ func (a attempt) backOff(command drbd.Command) attempt {
 	return a
 }
 
-// observe records a disk failure, and clears the failures and conflicts that are over.
+// observe records a disk failure, and clears the failures and conflicts that are over. The failure is kept in v.failure, and
+// from there it is reported in the record.
 func (v *volume) observe(s situation) {
 	k := s.kernel
 	if k.Linked() && k.Disk == drbd.Diskless {

@@ -77,7 +77,7 @@ func (m *Manager) hold(ctx context.Context, name string, kind holdKind, check fu
 		return open(v, record)
 	})
 	if err != nil {
-		_ = h.end()
+		_ = h.end() // err is the failure that the caller needs to see
 		return "", nil, err
 	}
 	return path, h.end, nil
@@ -112,7 +112,8 @@ func (h *holder) begin(v *volume, kind holdKind) (err error) {
 	return err
 }
 
-// end releases the hold. The worker closes the volume afterwards.
+// end releases the hold. The worker closes the volume afterwards. If the volume was aborted, end returns an error, but still
+// releases the hold.
 func (h *holder) end() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -106,6 +106,7 @@ func (m *Manager) offer(oldBytes int64) (copies.Offer, error) {
 		}
 		return err.Error()
 	}
+	// A failed check is not an error of this function. Its text tells the servers why the node lacks the feature.
 	sizedErr := loop.Check()
 	if sizedErr == nil {
 		sizedErr = diskimage.Check(diskimage.Ext4)
@@ -120,7 +121,7 @@ func (m *Manager) offer(oldBytes int64) (copies.Offer, error) {
 	}
 	room, step, err := m.room()
 	offer.Bytes = coarse(room+m.reserved(), oldBytes, step)
-	return offer, err
+	return offer, err // the caller discards the offer if room has failed
 }
 
 // reserved returns the space taken by the images that have a record. The scheduler does not know about other images, so

@@ -96,6 +96,7 @@ func (c *copier) copy(ctx context.Context, to *os.File) error {
 		reflink, err = diskimage.Reflink(path, c.scratch)
 		return err
 	})
+	// whileQuiescent can fail after the reflink was created, so close it in either case.
 	if reflink != nil {
 		defer reflink.Close()
 	}

@@ -89,7 +89,8 @@ func (m *Manager) add(name string) *volume {
 
 func (v *volume) file(name string) string { return filepath.Join(v.dir, name) }
 
-// load reads the state and the markers that the previous agent left.
+// load reads the state and the markers that the previous agent left. It only logs a failure, and continues with whatever it
+// could read.
 func (v *volume) load() {
 	v.closed = false
 	v.active = mounts.At(v.mountDir)

@@ -32,7 +32,8 @@ var (
 	errForgotten = errors.New("the volume is forgotten")
 )
 
-// run is the volume's worker. It returns when ctx is canceled, or when the volume has neither a record nor any files.
+// run is the volume's worker. It returns when ctx is canceled, or when the volume has neither a record nor any files. It
+// retries a failed step with a backoff, and logs the error unless it is expected or a repetition.
 func (v *volume) run(ctx context.Context) {
 	retry := backoff.Policy{First: minRetryDelay, Max: maxRetryDelay}
 	delay := retry.First
@@ -49,7 +50,7 @@ func (v *volume) run(ctx context.Context) {
 		v.dropIfLost(stepCtx, record, synced)
 		waiting, err := inTurn(stepCtx, v, func() (bool, error) {
 			err := v.step(stepCtx, record, synced)
-			podsWaiting := v.retryOpen(stepCtx, record)
+			podsWaiting := v.retryOpen(stepCtx, record) // even if the step has failed
 			return podsWaiting, err
 		})
 		quiet := stepCtx.Err() != nil || errors.Is(err, errPending) || errors.Is(err, errBusy) || apierrors.IsConflict(err)
@@ -85,7 +86,8 @@ func (m *Manager) synced() bool {
 }
 
 // dropIfLost frees a replicated copy that the cluster has replaced while it was in use on this node. It does not take the
-// turn, because the device is frozen, and the goroutine that holds the turn may be blocked on it.
+// turn, because the device is frozen, and the goroutine that holds the turn may be blocked on it. A failure is only logged,
+// because the worker calls it again before each step.
 func (v *volume) dropIfLost(ctx context.Context, record *copies.VolumeCopies, synced bool) {
 	var err error
 	switch own := v.m.own(record); {
@@ -168,6 +170,7 @@ func (v *volume) withoutRecord(ctx context.Context) error {
 	if err := v.drop(ctx); err != nil {
 		return err
 	}
+	// Forget the volume only if its directory is certainly gone. After any other error of Stat, the volume is kept.
 	_, err := os.Stat(v.dir)
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
@@ -180,6 +183,7 @@ func (v *volume) withoutRecord(ctx context.Context) error {
 
 // keep creates and grows the copy, and reports the result in the record.
 func (v *volume) keep(ctx context.Context, record *copies.VolumeCopies) error {
+	// The first failure skips the remaining steps. It is reported in the record, and then returned so that run retries.
 	size, err := v.ensureImage(ctx, record)
 	if err == nil {
 		err = v.fillHoles(size)

@@ -17,6 +17,8 @@ import (
 	"github.com/holt-project/holt/internal/volumearchive"
 )
 
+// export streams an archive of the volume. Once the response has begun, an error is sent at the end of the stream instead of
+// being returned.
 func (s *Service) export(w http.ResponseWriter, r *http.Request, v subject) error {
 	c, err := s.open(r.Context(), v, false)
 	if err != nil {

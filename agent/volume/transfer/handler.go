@@ -65,7 +65,7 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer release()
 	err = op.serve(s, w, r, v)
-	if exists(s.workDir(v)) {
+	if exists(s.workDir(v)) { // clean up whether or not the operation has succeeded
 		s.settleWithRetries(r.Context(), v)
 	}
 	return err

@@ -17,8 +17,8 @@ import (
 	"github.com/holt-project/holt/internal/sleep"
 )
 
-// send is the source's part of a move. It reads the volume only while the API shows the move, and holds it until the
-// request ends.
+// send is the source's part of a move. It reads the volume only while the API shows the move, and holds it until the request
+// ends. Once the response has begun, an error is sent at the end of the stream instead of being returned.
 func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error {
 	ctx := r.Context()
 	to := r.URL.Query().Get("to")

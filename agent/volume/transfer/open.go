@@ -131,6 +131,7 @@ func (c content) empty(ctx context.Context) (bool, error) {
 	return false, err
 }
 
+// exists returns false only if the path is certainly missing. After any other error, it returns true.
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)

@@ -18,8 +18,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/datadir"
 )
 
-// Settle cleans up after transfers whose requests are gone, for example after a restart. own lists the node's local
-// volumes.
+// Settle cleans up after transfers whose requests are gone, for example after a restart. own lists the node's local volumes.
+// A volume that fails does not stop the others, and the error lists every failure.
 func (s *Service) Settle(ctx context.Context, own []*corev1.PersistentVolume) error {
 	entries, errs := os.ReadDir(filepath.Join(s.Dir, WorkDir))
 	if errors.Is(errs, fs.ErrNotExist) {
@@ -74,6 +74,7 @@ func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err erro
 	if err := os.RemoveAll(s.stagingOf(v)); err != nil {
 		return false, err
 	}
+	// After NotFound or Forbidden, pv is empty, and the directory is never removed. Any other error is returned immediately.
 	pv, err := s.volume(ctx, v.name)
 	m := localvolume.MoveOf(pv)
 	dir := filepath.Join(s.Dir, v.name)
