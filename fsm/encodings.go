@@ -26,7 +26,7 @@ type encoding struct {
 	slot int         // the position in the cache's ring; guarded by the cache's mu
 }
 
-// get returns encode(v), from the cache if possible. A cache hit takes no lock.
+// get returns encode(v), from the cache if possible. A cache hit takes no lock. An encoding error is cached too.
 func (c *encoded) get(v Value, encode func(Value) ([]byte, error)) ([]byte, error) {
 	if c.cache == nil {
 		return encode(v)

@@ -85,6 +85,7 @@ func (w *Watch) OnlyIndexed(index, value string) {
 // was too slow, or with ctx's error. While it waits, the changes that it may skip cost it nothing.
 func (w *Watch) Next(ctx context.Context) ([]Event, error) {
 	for {
+		// poll returns no waiter if it has events or an error.
 		events, waiter, err := w.poll(true)
 		if waiter == nil {
 			return events, err

@@ -220,6 +220,7 @@ func catalogSource(state raftlog.State, apiServers *aggregator.Aggregator) catal
 		// Without a majority, clients still need discovery for their cached reads. kubectl asks up to four times before its
 		// actual request, so waiting during an outage would only delay the error of that request.
 		if state.Raft.Outage() == nil {
+			// If catching up fails, the catalog comes from this server's own state, which may be stale.
 			_ = state.Linearize(ctx)
 		}
 		v := state.View()

@@ -227,7 +227,7 @@ func runServices(ctx context.Context, m *member, web *listener.HTTPServer, joine
 }
 
 // stepDown transfers leadership and then stops accepting connections. Writes that arrive in between are forwarded to the next
-// leader.
+// leader. A step that fails is only logged, because the server stops either way.
 func stepDown(raft *consensus.Server, port *listener.Listener, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.Background(), handoverTimeout)
 	defer cancel()

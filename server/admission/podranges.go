@@ -42,6 +42,7 @@ func (p PodRanges) Step(ctx context.Context, a *Attributes) error {
 		}
 		return nil
 	}
+	// An error in parsing or checking the ranges is reported below, together with those of RequireText.
 	added, err := podranges.Parse(m.Data, p.First)
 	if err == nil {
 		err = p.checkChange(a.View, added)

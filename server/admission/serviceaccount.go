@@ -123,6 +123,8 @@ func (f *accountFinder) find(ctx context.Context, a *Attributes, account string)
 	return o.Value.(*corev1.ServiceAccount), nil
 }
 
+// await polls for the account. It returns false if accountWait passes or ctx is canceled first, and the caller reports the
+// account as not found in both cases.
 func (f *accountFinder) await(ctx context.Context, key fsm.Key) (*fsm.Object, bool) {
 	ctx, cancel := context.WithTimeout(ctx, accountWait)
 	defer cancel()

@@ -32,6 +32,8 @@ func Sites() Step {
 	}
 }
 
+// checkSiteSettings returns the errors in the settings. It warns about an unsafe node selector even if other keys are
+// invalid.
 func checkSiteSettings(a *Attributes, c *corev1.ConfigMap) error {
 	s, err := feed.ParseSettings(c)
 	requirements, _ := s.Nodes.Requirements()

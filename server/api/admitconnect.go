@@ -22,6 +22,7 @@ func (ad admitter) admitConnection(r *request, timeout requestTimeout) error {
 	defer r.caller.report(true)
 	options := r.sub.Options()
 	readConnectOptions(r, options)
+	// An error from admission is returned either way, and rejects the connection.
 	mutated, err := ad.admitBody(ctx, r, admission.Connect, options, false)
 	if mutated {
 		writeConnectOptions(r, options)

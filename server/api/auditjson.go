@@ -88,6 +88,7 @@ func asJSON(media string, body []byte, newObject func(metav1.TypeMeta) any) json
 	return body
 }
 
+// protobufAsJSON converts a protobuf body to JSON for the audit log. It returns nil if the body cannot be converted.
 func protobufAsJSON(body []byte, newObject func(metav1.TypeMeta) any) json.RawMessage {
 	raw, ok := bytes.CutPrefix(body, []byte(protobufMagic))
 	var u runtime.Unknown

@@ -108,6 +108,7 @@ func decodeCustom(data []byte, o *kinds.CustomObject, k *kinds.Kind) (strict []e
 	if err := sameType(o.TypeMeta, k.GVK); err != nil {
 		return nil, err
 	}
+	// If pruning fails, its error is returned along with the unknown fields that were found before.
 	pruned, err := k.Custom.Prune(o)
 	unknown = append(unknown, pruned...)
 	for _, path := range unknown[:min(len(unknown), maxUnknownFields)] {

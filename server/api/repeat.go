@@ -96,6 +96,7 @@ func (e *decidedError) Error() string { return "an earlier attempt has already a
 // write makes one attempt at the write that r asks for. However many attempts there are, the write is applied at most once.
 func (wr *writer) write(ctx context.Context, r *request) (response, error) {
 	var res response
+	// An error from recall skips the write. It is handled below, in the same way as an error from the write.
 	err := wr.proposer.recall(ctx, r)
 	if err == nil {
 		res, err = wr.carryOutVerb(ctx, r)

@@ -55,6 +55,8 @@ func (i *viewItem) gzipFrame(t fsm.EventType) []byte {
 	return i.gzipped[t]
 }
 
+// item returns o as the view shows it, from the cache if possible. An encoding error is cached in the item's err field,
+// which fails the request that needs the item.
 func (v *view) item(o *fsm.Object) *viewItem {
 	key := weak.Make(o)
 	if item, ok := v.items.Load(key); ok {

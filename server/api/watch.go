@@ -50,6 +50,7 @@ func (ws *watches) serve(w http.ResponseWriter, r *request) {
 		frames.respond(w)
 	}
 	defer frames.close()
+	// If the watch could not start, err is one that the client expects inside the stream, so it is sent there.
 	if err == nil {
 		err = ws.stream(ctx, watcher, frames, frames.event)
 	}
@@ -109,6 +110,7 @@ func (ws *watches) stream(ctx context.Context, watcher *storage.Watcher, frames 
 	}
 	for {
 		events, err := watcher.Next(ctx)
+		// When the watch's time is up, a last bookmark tells the client where to resume.
 		if ctx.Err() != nil && err != nil {
 			if bookmark, ok := watcher.Progress(); ok {
 				return send(bookmark)

@@ -61,6 +61,7 @@ type frameReader struct {
 	err  error  // once set, every Read returns it
 }
 
+// Read implements io.Reader. The first error is kept in f.err, and every later call returns it too.
 func (f *frameReader) Read(p []byte) (int, error) {
 	for f.left == 0 && f.err == nil {
 		f.err = f.next()

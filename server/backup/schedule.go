@@ -70,6 +70,7 @@ type Status struct {
 
 // Run works until ctx ends. A restart of the server does not change when the next file is due.
 func (s *Schedule) Run(ctx context.Context) {
+	// A failure here is only logged. If the directory is unusable, each snapshot fails with its own error and is retried.
 	err := os.MkdirAll(s.Dir, 0o700)
 	if err == nil {
 		err = s.removePartialFiles()
@@ -242,6 +243,7 @@ func (s *Schedule) List() ([]Entry, error) {
 	return entries, err
 }
 
+// entry describes one file. If the file cannot be read, the entry's Error field says why.
 func (s *Schedule) entry(name string) Entry {
 	e := Entry{Name: name}
 	f, err := os.Open(filepath.Join(s.Dir, name))

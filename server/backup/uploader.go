@@ -47,6 +47,8 @@ func (u *Uploader) wake() {
 	}
 }
 
+// run syncs after each scheduled snapshot until ctx is canceled. A failed sync is logged, shown in the status, and retried
+// after retryDelay.
 func (u *Uploader) run(ctx context.Context, s *Schedule) {
 	for {
 		err := u.sync(ctx, s)

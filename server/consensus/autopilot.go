@@ -89,6 +89,7 @@ type autopilot struct {
 	lastHeard map[raft.ServerID]time.Time
 }
 
+// run promotes and removes members until ctx is canceled. A failed change is logged, and the next round decides again.
 func (a *autopilot) run(ctx context.Context) {
 	for {
 		changed := a.members.changed.wait()

@@ -74,6 +74,7 @@ func (c *compactor) loop(ctx context.Context) {
 // round takes a snapshot if one is due, cuts the log and shrinks its file. Each step runs even if an earlier one failed,
 // because cutting and shrinking may free the space that the next attempt needs.
 func (c *compactor) round(ctx context.Context) error {
+	// If snapshotDue fails, due is false, and its error is returned with those of the later steps.
 	due, err := c.snapshotDue()
 	if due {
 		err = c.raft.Snapshot().Error()

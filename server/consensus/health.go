@@ -44,7 +44,7 @@ func (m *membership) ownHealth(store *fsm.Store) Health {
 	}
 }
 
-// observe asks all members for their health in parallel.
+// observe asks all members for their health in parallel. Health is nil for a member that does not answer.
 func (m *membership) observe(ctx context.Context, store *fsm.Store) []Observed {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout(m.leadership))
 	defer cancel()

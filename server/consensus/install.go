@@ -24,6 +24,7 @@ func (in *incoming) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 		rpc.Respond(nil, err)
 		return
 	}
+	// An error from the installation or the repair goes to the leader in the response.
 	answer, err := in.exchange(rpc.Command, rpc.Reader)
 	response, ok := answer.(*raft.InstallSnapshotResponse)
 	installed := ok && err == nil && response.Success

@@ -38,7 +38,7 @@ func (l *leadership) lead(ctx context.Context, services func(context.Context)) {
 }
 
 // awaitLeadership waits until this server is the leader and has applied all committed entries. ok is false if ctx ends
-// first.
+// first. If settle fails, it tries again.
 func (l *leadership) awaitLeadership(ctx context.Context) (term uint64, ok bool) {
 	for ctx.Err() == nil {
 		changed := l.changed.wait()

@@ -51,7 +51,8 @@ func (s *Survivor) replay(store *fsm.Store, enough func(fsm.View) bool) (failed 
 	return failed
 }
 
-// restoreSnapshot restores the newest snapshot that can be read, as Open does, and returns its index.
+// restoreSnapshot restores the newest snapshot that can be read, as Open does, and returns its index. It returns the
+// collected errors only if no snapshot could be restored.
 func (s *Survivor) restoreSnapshot(m *machine) (index uint64, errs error) {
 	snapshots, errs := s.storage.Snapshots.List()
 	for _, meta := range snapshots {

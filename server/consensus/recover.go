@@ -176,6 +176,7 @@ func (s *Survivor) Recover(store *fsm.Store) (err error) {
 	defer func() { err = errors.Join(err, trans.Close()) }()
 	conf := s.cfg.raft(next.id, newHCLog(context.Background(), s.cfg.Log))
 	err = raft.RecoverCluster(conf, m, s.storage.Log, s.storage.Stable, newestSnapshotOnly{s.storage.Snapshots}, trans, alone)
+	// A missing key is checked first, because it would otherwise be reported as damage.
 	if s.sealed != nil && s.sealed.Missing() != nil {
 		return s.sealed.Missing()
 	}

@@ -134,7 +134,7 @@ func (s *Server) TransferLeadership(ctx context.Context) error {
 }
 
 // Close hands leadership to another server if it can, stops the server, and waits for all its goroutines. ctx limits only
-// the attempt to hand leadership over.
+// the attempt to hand leadership over. If the handover fails, Close logs that and stops the server anyway.
 func (s *Server) Close(ctx context.Context) error {
 	if err := s.TransferLeadership(ctx); err != nil {
 		s.cfg.Log.Warn("failed to hand over leadership", "error", err)

@@ -108,6 +108,7 @@ func (l *loop) sweep() {
 	for resource := range l.Watches {
 		w, err := l.store.Watch(resource, "", v.Revision())
 		if err != nil {
+			// The watch stays nil, so the next poll fails and causes another sweep.
 			l.log.Warn("the cluster state was replaced while the controller was reading it; starting over", "error", err)
 		}
 		l.watches[resource] = w
@@ -234,7 +235,8 @@ func (l *loop) postponeResting(now time.Time) {
 	}
 }
 
-// write carries out the plans. It uses only the loop's constant fields, so any goroutine may call it.
+// write carries out the plans. It uses only the loop's constant fields, so any goroutine may call it. Each result has the
+// most serious error of its plan, if any.
 func (l *loop) write(ctx context.Context, plans []Planned) []writeResult {
 	failed := map[fsm.Key]error{}
 	failures := map[fsm.Key]int{}
@@ -249,6 +251,8 @@ func (l *loop) write(ctx context.Context, plans []Planned) []writeResult {
 	return results
 }
 
+// settleAll counts the failed plans, and passes each result to settle, which decides whether to retry. It skips settle once
+// ctx is canceled.
 func (l *loop) settleAll(ctx context.Context, results []writeResult, now time.Time) {
 	for _, r := range results {
 		if r.progressed {

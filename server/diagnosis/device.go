@@ -20,6 +20,7 @@ const (
 func (v visit) resourceClaimsOf(pod *corev1.Pod) {
 	for i, entry := range pod.Spec.ResourceClaims {
 		name, _, err := resourceclaim.Name(pod, &pod.Spec.ResourceClaims[i])
+		// Name fails if the claim has not been created yet, so look for the cause in its template.
 		if err != nil && entry.ResourceClaimTemplateName != nil {
 			v.claimTemplate(pod, *entry.ResourceClaimTemplateName)
 		}

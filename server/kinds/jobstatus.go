@@ -187,6 +187,8 @@ func (c *jobChange) indexesChanged(before, now *string) bool {
 	return !equality.Semantic.DeepEqual(before, now)
 }
 
+// validateIndexes checks completedIndexes and failedIndexes. A parse error is reported only if that field has changed, and
+// the other rules are checked either way.
 func (c *jobChange) validateIndexes() field.ErrorList {
 	completed := c.new.CompletedIndexes
 	failed := c.new.FailedIndexes

@@ -59,7 +59,7 @@ func volumeCopies() *Kind {
 func generateMirrorSecret(obj, _ fsm.Value) {
 	if m := obj.(*copies.VolumeCopies).Spec.Mirror; m != nil && m.Secret == "" {
 		secret := make([]byte, mirrorSecretBytes)
-		rand.Read(secret)
+		rand.Read(secret) // never fails
 		m.Secret = hex.EncodeToString(secret)
 	}
 }

@@ -136,6 +136,7 @@ func (s *volumes) findFree() {
 		supply := newSupply(s.view, c)
 		supply.selected = cmp.Or(s.selected[c.UID], supply.selected)
 		order, err := orderOf(s.view, c)
+		// The error becomes the reason why no node can provision this claim. The other claims are still examined.
 		if err != nil {
 			supply.impossible = fmt.Sprintf("node(s) cannot provision persistentvolumeclaim %q: %v", c.Name, err)
 		}

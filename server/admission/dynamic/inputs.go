@@ -61,6 +61,7 @@ func (t *attempt) input(v *version, name string) any {
 	return nil
 }
 
+// celValue converts obj for CEL. If that fails, it returns a CEL error value, which fails the expressions that read it.
 func celValue(obj any) any {
 	if obj == nil {
 		return types.NullValue

@@ -24,6 +24,7 @@ func warn(a *admission.Attributes, text string) {
 	}
 }
 
+// annotateJSON adds value as an audit annotation. A value that cannot be encoded is left out.
 func annotateJSON(a *admission.Attributes, key string, value any) {
 	if data, err := json.Marshal(value); err == nil {
 		a.Annotations.Add(key, string(data))

@@ -12,6 +12,8 @@ import (
 	"github.com/holt-project/holt/server/kinds/expression"
 )
 
+// mutateByPolicies applies the mutating policies in order. A policy that fails denies the request, unless its failurePolicy
+// is Ignore, in which case the error is dropped and the next policy runs.
 func (t *attempt) mutateByPolicies(ctx context.Context) error {
 	if t.a.Operation == admission.Delete {
 		return nil

@@ -33,7 +33,8 @@ const (
 // callLimits bound the calls to one webhook, and share them between users.
 var callLimits = fairness.Limits{Seats: 256, Share: 128, Queue: 4096, QueueShare: 2048, Wait: 15 * time.Second}
 
-// send makes the calls concurrently, and returns when all have finished.
+// send makes the calls concurrently, and returns when all have finished. A call that fails keeps its error, and call.result
+// applies the webhook's failure policy to it.
 func (t *attempt) send(ctx context.Context, calls ...*call) {
 	if len(calls) == 0 {
 		return

@@ -53,6 +53,9 @@ func (t *attempt) validateByPolicies(ctx context.Context) error {
 	return f.denial
 }
 
+// evaluate runs one policy and records its results in f. It carries on after a failed validation, so that the warnings and
+// audit annotations are complete. An expression that cannot be evaluated counts as a failure, unless the policy's
+// failurePolicy is Ignore.
 func (f *findings) evaluate(ctx context.Context, in invocation, inputs expression.Inputs) {
 	p := in.policy.programs()
 	e, end := p.compiler.Begin(ctx, inputs)
@@ -82,6 +85,7 @@ func (f *findings) evaluate(ctx context.Context, in invocation, inputs expressio
 	}
 }
 
+// evalString returns an empty string if the expression fails or its result is not a string. Only the former is an error.
 func evalString(e *expression.Evaluation, p *expression.Program) (string, error) {
 	v, err := e.Eval(p)
 	text, _ := v.(types.String)

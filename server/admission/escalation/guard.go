@@ -131,6 +131,7 @@ func (g guard) binding(ctx context.Context, a *admission.Attributes, ref rbacv1.
 
 // checkHeld returns nil if the user holds all of the rules. Otherwise it lists the missing ones, in Kubernetes' words.
 func checkHeld(a *admission.Attributes, rules []rbacv1.PolicyRule) error {
+	// After an error, own still has the rules that could be resolved. The error only matters if those are not enough.
 	own, err := rbac.RulesIn(a.View, a.User, a.Namespace)
 	missing := rbac.Missing(own, rules)
 	if len(missing) == 0 {

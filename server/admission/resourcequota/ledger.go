@@ -158,6 +158,7 @@ func (l *Ledger) forget(reservations []*reservation) {
 	defer l.mu.Unlock()
 	for _, res := range reservations {
 		for quotaUsage := range res.charges {
+			// If this fails, the next call of catchUp fails too, and the usage is rebuilt before it is used.
 			_ = quotaUsage.catchUp(l.now())
 		}
 		res.account.drop(res)

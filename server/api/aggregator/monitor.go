@@ -42,6 +42,8 @@ type monitor struct {
 	etags  map[string]string // of the OpenAPI documents, by path
 }
 
+// run checks the APIService until ctx is canceled. A failed check is repeated with backoff, and an update of the APIService
+// triggers a check early.
 func (m *monitor) run(ctx context.Context, updates <-chan *apiregistrationv1.APIService) {
 	failures := 0
 	for {
@@ -69,9 +71,11 @@ func (m *monitor) run(ctx context.Context, updates <-chan *apiregistrationv1.API
 	}
 }
 
-// check publishes the availability first, because OpenAPI may be slow or missing.
+// check asks the API server for its resources and publishes the outcome in m.results. It publishes the availability before
+// it fetches OpenAPI, which may be slow or missing.
 func (m *monitor) check(ctx context.Context) (available bool) {
 	r := result{generation: m.service.Generation, wasAvailable: reportedAvailable(m.service)}
+	// The API counts as unavailable only if every attempt fails. The last error is then published in r as the reason.
 	for range checkAttempts {
 		r.err = m.fetchResources(ctx)
 		if r.err == nil {
@@ -88,6 +92,7 @@ func (m *monitor) check(ctx context.Context) (available bool) {
 		return false
 	}
 	gv := groupVersion(m.service)
+	// A failure to fetch OpenAPI leaves the previous documents in place, and the API stays available.
 	m.remote.OpenAPIV3 = m.fetchOpenAPI(ctx, "/openapi/v3/apis/"+gv.String(), m.remote.OpenAPIV3, func(body []byte) ([]byte, error) {
 		return body, json.Unmarshal(body, &spec3.OpenAPI{})
 	})
@@ -118,6 +123,7 @@ func (m *monitor) fetchResources(ctx context.Context) error {
 // or invalid, it returns last.
 func (m *monitor) fetchOpenAPI(ctx context.Context, path string, last *document.Document, extract func([]byte) ([]byte, error)) *document.Document {
 	body, etag, err := m.client.do(ctx, http.MethodGet, m.service, url.URL{Path: path}, m.etags[path])
+	// After an error body is nil, so the last document is returned below.
 	if err != nil {
 		m.log.Debug("an API server has no OpenAPI document", "apiservice", m.service.Name, "error", err)
 	}

@@ -69,6 +69,7 @@ func (p *Purger) Purge(v fsm.View, ns *corev1.Namespace) error {
 	}
 	state.lastRequested = time.Now()
 	if state.err != nil && !state.queued {
+		// If the queue is full, the next call tries again.
 		select {
 		case p.queue <- state:
 			state.queued = true
@@ -78,7 +79,8 @@ func (p *Purger) Purge(v fsm.View, ns *corev1.Namespace) error {
 	return state.err
 }
 
-// Run works until ctx ends.
+// Run works until ctx ends. Each attempt's error is stored for the next call of Purge, which returns it and queues another
+// attempt.
 func (p *Purger) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -18,7 +18,7 @@ type result struct {
 	generation int64
 	// wasAvailable says that the APIService was Available when the check began.
 	wasAvailable bool
-	err          error
+	err          error // why the API is unavailable, or nil
 	remote       catalog.Remote
 }
 

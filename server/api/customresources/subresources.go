@@ -72,6 +72,7 @@ func (p *scalePaths) read(o *kinds.CustomObject) (*autoscalingv1.Scale, error) {
 	if errs := p.validate(content, false); len(errs) > 0 {
 		return nil, apierrors.NewInternalError(errs.ToAggregate())
 	}
+	// The errors can be ignored, because validate has checked the types of these fields.
 	desired, _, _ := unstructured.NestedInt64(content, p.spec...)
 	current, _, _ := unstructured.NestedInt64(content, p.status...)
 	selector, _, _ := unstructured.NestedString(content, p.selector...)

@@ -73,6 +73,7 @@ func (a *applier) results(ctx context.Context) iter.Seq[planapi.Object] {
 // A writeFunc returns the object as the user reads it before and after the write. before is nil for a new object.
 type writeFunc func(context.Context, *kinds.Kind, *unstructured.Unstructured, *planapi.Object) (before, after []byte, err error)
 
+// apply plans one manifest. It reports any failure in the result, as the action Refused with a reason.
 func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planapi.Object {
 	var u unstructured.Unstructured
 	if len(raw) > maxManifest || u.UnmarshalJSON(raw) != nil {

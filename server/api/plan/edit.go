@@ -17,6 +17,7 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
+// edit plans one edit. Like apply, it reports any failure in the result.
 func (a *applier) edit(ctx context.Context, e planapi.Edit) planapi.Object {
 	original, modified, err := decodeEdit(e)
 	if err != nil {

@@ -76,6 +76,7 @@ func readRequest(w http.ResponseWriter, r *http.Request) (planapi.Request, error
 		planapi.Request
 		Objects [maxObjects + 1]json.RawMessage `json:"objects"` // the decoder drops what an array has no room for
 	}
+	// A decoding error is returned at the end, unless the request also has too many objects, which is reported instead.
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, planapi.MaxRequest)).Decode(&body)
 	req := body.Request
 	for _, raw := range body.Objects[:] {

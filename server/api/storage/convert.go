@@ -15,7 +15,7 @@ var ErrRedefined = errors.New("the resource's CRD has changed")
 var ErrConversion = errors.New("an object of the watch cannot be converted")
 
 // prefetch converts the candidates in batches if the selectors read their custom fields. The objects cache the result,
-// so matching them calls no webhook.
+// so matching them calls no webhook. A failed conversion is recorded in s.err.
 func (s *selector) prefetch(ctx context.Context, at snapshot, from fsm.Key) {
 	if s.Kind.Custom != nil && len(s.others) > 0 && s.err == nil {
 		_, s.err = s.Kind.ConvertAll(ctx, slices.Collect(s.candidates(at, from)))
@@ -24,6 +24,8 @@ func (s *selector) prefetch(ctx context.Context, at snapshot, from fsm.Key) {
 
 // nextCustom is Next with the objects in the watch's version.
 func (w *Watcher) nextCustom(ctx context.Context) ([]Event, error) {
+	// An error from next is returned at the end, with any events. A failed conversion takes precedence, whether it happened
+	// while next matched the selectors or happens here.
 	events, err := w.next(ctx)
 	var objects []*fsm.Object
 	for _, e := range events {
@@ -55,6 +57,7 @@ func (w *Watcher) pullCustom(ctx context.Context) ([]fsm.Event, error) {
 	defer cancel()
 	stop := context.AfterFunc(custom.Lifetime, cancel)
 	defer stop()
+	// If the CRD has changed or is gone, an error from Next is dropped, because the watch ends with ErrRedefined.
 	changes, err := w.source.Next(ctx)
 	if custom.Current() {
 		return changes, err

@@ -43,6 +43,7 @@ func (s *Store) List(ctx context.Context, scope Scope, o ListOptions) (Page, err
 		return Page{}, err
 	}
 	page := sel.page(ctx, at, from, int(max(o.Limit, 0)))
+	// Matching a field selector may convert objects. If that failed, sel.err has the error and the page is incomplete.
 	return page, sel.err
 }
 
@@ -110,7 +111,8 @@ func (s *Store) continuedSnapshot(ctx context.Context, resource string, o ListOp
 	return at, from, err
 }
 
-// page returns up to limit objects, or all of them if limit is zero.
+// page returns up to limit objects, or all of them if limit is zero. If an object cannot be converted for a field selector,
+// the page is incomplete and s.err has the error.
 func (s *selector) page(ctx context.Context, at snapshot, from fsm.Key, limit int) Page {
 	p := Page{Revision: at.Revision()}
 	more := false

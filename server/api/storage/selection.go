@@ -99,7 +99,8 @@ func (s *selector) matchesAll() bool {
 }
 
 // matches reports whether the selectors match v. It builds the full set of fields last, because that is the only expensive
-// step.
+// step. If v cannot be converted, matches records the error in s.err and returns false, so callers must check s.err
+// afterward.
 func (s *selector) matches(ctx context.Context, v fsm.Value) bool {
 	for _, r := range s.cheap {
 		if !meets(r.Requirement, r.has(v, r.Value)) {
@@ -158,7 +159,8 @@ type indexed interface {
 	ByIndex(resource, index, value string) iter.Seq[*fsm.Object]
 }
 
-// selected yields the selected objects of a snapshot in order, starting at the key from.
+// selected yields the selected objects of a snapshot in order, starting at the key from. After a failed conversion it
+// yields nothing more, and s.err has the error.
 func (s *selector) selected(ctx context.Context, at snapshot, from fsm.Key) iter.Seq[*fsm.Object] {
 	return func(yield func(*fsm.Object) bool) {
 		s.prefetch(ctx, at, from)

@@ -143,6 +143,7 @@ func (f *CodeFlow) Exchange(ctx context.Context, a Attempt, code string) (user a
 		return user, "", exchangeError(err)
 	}
 	token, _ = answer.Extra("id_token").(string)
+	// If the token belongs to this login but is invalid, err says why, and is returned at the end.
 	user, known, err := f.issuers.User(ctx, token)
 	if c := unverifiedClaims(token); !known || c.issuer() != source.url || c["nonce"] != a.Nonce {
 		return auth.User{}, "", errors.New("the issuer did not send an ID token for this login; log in again")

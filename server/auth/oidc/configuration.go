@@ -62,7 +62,8 @@ func (a *Authenticator) Run(ctx context.Context) {
 }
 
 // awaitChange returns when it has applied another configuration, or when ctx ends. Two consecutive reads must agree,
-// because a half-written file may be valid and lack its rules.
+// because a half-written file may be valid and lack its rules. An unreadable or invalid configuration is logged once, and
+// the previous one stays in use.
 func (a *Authenticator) awaitChange(ctx context.Context) {
 	var tick <-chan time.Time
 	if a.options.ConfigFile != "" || a.options.CAFile != "" {

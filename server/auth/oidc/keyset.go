@@ -90,6 +90,7 @@ func (k *keySet) refetch(ctx context.Context, latest *fetchResult) error {
 }
 
 // run fetches the keys until ctx is canceled: at startup, when a request asks, and periodically to drop withdrawn keys.
+// After a failed fetch it keeps the previous keys, publishes the error with them, and tries again sooner.
 func (k *keySet) run(ctx context.Context, t timing, log *slog.Logger) {
 	for {
 		old := k.latest.Load()

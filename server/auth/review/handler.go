@@ -77,6 +77,7 @@ func (d *Handler) OwnRules(u auth.User, r *authorizationv1.SelfSubjectRulesRevie
 	if namespace == "" {
 		return apierrors.NewBadRequest("no namespace on request")
 	}
+	// An error does not fail the review. The status lists the rules that were found, and has the error in EvaluationError.
 	rules, err := d.rules.RulesFor(u, namespace)
 	if u.Privileged() { // privileged users need no rules
 		rules = append(allowEverything(), rules...)

@@ -28,7 +28,7 @@ const endpointsInterval = 10 * time.Second
 var EndpointsKey = fsm.Key{Resource: "endpointslices.discovery.k8s.io", Namespace: metav1.NamespaceDefault, Name: apiService}
 
 // KeepEndpoints keeps the API's EndpointSlice equal to the live servers. It also restores deleted bootstrap objects,
-// such as the API's Service. self is this server's name.
+// such as the API's Service. self is this server's name. A failed round is logged, and the next round tries again.
 func (b *Bootstrapper) KeepEndpoints(ctx context.Context, self string, pool *gossip.Pool) {
 	alive := peers.ServerAlive(pool)
 	e := apiEndpoints{

@@ -70,6 +70,7 @@ func Members(m Membership, removed func(ctx context.Context, id string) (reason 
 			admin.WriteJSON(w, http.StatusMisdirectedRequest, redirect(r.Context(), m, address, req))
 			return
 		}
+		// If the lookup fails, the server is not added, and the switch below responds with the error.
 		reason, err := removed(r.Context(), req.ID)
 		if reason != "" {
 			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: reason})

@@ -46,6 +46,7 @@ func (h *Handler) movedAddress(r *http.Request, name string) (netip.Addr, error)
 func (h *Handler) checkAPIAddress(address, from netip.Addr) error {
 	isServerAddress := slices.ContainsFunc(h.servers(), func(m consensus.Member) bool { return peers.Host(m.Address) == address.String() })
 	isTLSSAN := slices.ContainsFunc(h.TLSSANs, func(name string) bool {
+		// A DNS name does not parse, and yields the zero address.
 		at, _ := netip.ParseAddr(name)
 		return at == address
 	})

@@ -78,6 +78,7 @@ func (f *Follower) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		admin.WriteStatus(w, http.StatusForbidden, "only a server may ask for the progress of a rotation")
 		return
 	}
+	// A failure is not an HTTP error. The response reports it as the reason why this server is behind.
 	err := f.Linearize(r.Context())
 	if err == nil {
 		err = f.follow(r.Context())

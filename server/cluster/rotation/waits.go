@@ -143,6 +143,8 @@ func (h *Handler) controllerWaits(v fsm.View, secret *fsm.Object) (all []rotatea
 	return all
 }
 
+// serverWaits asks a server for its progress. If the request fails, the rotation waits for that server, with the error as
+// the reason.
 func (h *Handler) serverWaits(ctx context.Context, name, address string, req join.ProgressRequest) []rotateapi.Wait {
 	progress, err := ask(ctx, h.Forwarder.Transport, "https://"+address, req)
 	why := progress.Behind
@@ -157,6 +159,7 @@ func (h *Handler) serverWaits(ctx context.Context, name, address string, req joi
 	return []rotateapi.Wait{{For: "server/" + name, Why: why}}
 }
 
+// nodeWaits asks a node's agent for its progress. If the request fails, it returns a wait with the error as the reason.
 func (h *Handler) nodeWaits(ctx context.Context, node *corev1.Node, req join.ProgressRequest) (all []rotateapi.Wait) {
 	var progress join.Progress
 	req.Node = node.Name

@@ -45,7 +45,8 @@ type keysAnswer struct {
 	err  error
 }
 
-// askForKeys asks all servers at once, so that the waits for slow servers do not add up. The answers are in the servers' order.
+// askForKeys asks all servers at once, so that the waits for slow servers do not add up. The answers are in the servers'
+// order. If a request fails, its answer holds the error.
 func askForKeys(ctx context.Context, transport http.RoundTripper, servers []consensus.Member) []keysAnswer {
 	answers := make([]keysAnswer, len(servers))
 	var wg sync.WaitGroup
@@ -84,6 +85,8 @@ func keysOf(ctx context.Context, transport http.RoundTripper, address string) (u
 		upgrade.Status
 		Message string `json:"message"`
 	}
+	// The body is decoded first, because an error response has its message there. The status then replaces a decoding
+	// error.
 	err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&answer)
 	if resp.StatusCode != http.StatusOK {
 		err = errors.New(cmp.Or(answer.Message, resp.Status))

@@ -46,6 +46,7 @@ func Open(ip, own netip.Addr, log *slog.Logger) (*Address, error) {
 }
 
 // Run competes for the address until ctx ends. The address then stays until Close, so that requests under way can finish.
+// If the link fails, Run logs the error, reopens the link and competes again.
 func (a *Address) Run(ctx context.Context, cluster Cluster) {
 	lastLogged := ""
 	for {
@@ -93,6 +94,7 @@ func (a *Address) compete(ctx context.Context, cluster Cluster) (err error) {
 		}
 		if c.holds != wasHolder || now.Sub(lastRenewal) >= renewInterval {
 			lastRenewal = now
+			// An error from follow or speak ends the loop, and is returned after the last heartbeat.
 			err = a.follow(&c, wasHolder)
 			others.update(cluster.Members(), a.own, a.link.ethernet)
 		}

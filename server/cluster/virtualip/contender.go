@@ -40,7 +40,8 @@ func (c *contender) hear(now time.Time, m neighbor.Message) {
 	c.receive(now, m)
 }
 
-// speak sends the messages that are due.
+// speak sends the messages that are due. It stops sending at the first error, but still updates its state before it returns
+// the error.
 func (c *contender) speak(now time.Time) (err error) {
 	state := c.state()
 	if state != c.lastState || due(now, c.lastHeartbeat, heartbeatInterval) {

@@ -33,6 +33,7 @@ func (f *logFile) shrink(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// read only returns the error of its callback, which cannot fail.
 	free, _ := read(f, func(b *raftboltdb.BoltStore) (int64, error) { return int64(b.Stats().FreeAlloc), nil })
 	used := info.Size() - free
 	if free <= used+shrinkSlack {

@@ -39,6 +39,7 @@ func (l *Logins) OIDC(flow *oidc.CodeFlow) http.Handler {
 		if err == nil {
 			next, err = step(r, flow, key.For("state"))
 		}
+		// The redirect takes any error to the console's page, in the URL's fragment.
 		if err != nil {
 			next = "/#error=" + strings.ReplaceAll(url.QueryEscape(fmt.Sprintf("%.500s", err)), "+", "%20")
 		}

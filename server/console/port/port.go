@@ -59,7 +59,8 @@ func New(c Config) *Port {
 	return &Port{cfg: c, certificates: certificates{secret: c.tlsSecret()}, started: make(chan struct{})}
 }
 
-// Run opens and closes the port as the cluster says, until ctx ends. api is the server's API.
+// Run opens and closes the port as the cluster says, until ctx ends. api is the server's API. If the port cannot be opened,
+// Run logs the error once and keeps retrying.
 func (p *Port) Run(ctx context.Context, api http.Handler) {
 	p.setHandler(newGate(p.cfg, api))
 	defer p.setHandler(nil)

@@ -67,7 +67,8 @@ func (i *issuer) accountKey() fsm.Key {
 	return acmestate.SystemKey(acmestate.SettingsName + "-account-" + acmestate.Hash(i.settings.Directory, i.settings.KeyID))
 }
 
-// account returns the stored account. It first registers the account or updates its email address, if necessary.
+// account returns the stored account. It first registers the account or updates its email address, if necessary. After a
+// failure it returns the same error until retryAt, without contacting the CA.
 func (i *issuer) account(ctx context.Context, last *reply) (acmez.Account, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

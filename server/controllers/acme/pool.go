@@ -55,6 +55,7 @@ func (p *pool) admits(namespace string, hosts []string) bool {
 	return inNamespace < maxNamespaceAttempts
 }
 
+// start runs the attempt in the background. Its error is stored until collect returns it.
 func (p *pool) start(ctx context.Context, key fsm.Key, a *attempt) {
 	ctx, cancel := context.WithCancel(ctx)
 	p.running[key] = &runningAttempt{a, cancel}

@@ -147,6 +147,7 @@ func (p *publisher) awaitNodes(ctx context.Context, revision uint64) error {
 		if !asked {
 			return nil // every node has confirmed
 		}
+		// Nodes that failed are asked again. Their error is returned only when time is up or ctx is canceled.
 		if err != nil && !sleep.For(ctx, pollInterval) {
 			return err
 		}

@@ -202,6 +202,7 @@ func rank(d *decision) int {
 	}
 }
 
+// loadSettings reloads the settings if their Secrets have changed. Invalid settings are logged, and turn ACME off.
 func (l *loop) loadSettings() {
 	v := l.cfg.Store.View()
 	o, _ := v.Get(acmestate.SystemKey(acmestate.SettingsName))

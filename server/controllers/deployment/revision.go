@@ -59,6 +59,7 @@ func newReplicaSetName(d *appsv1.Deployment) string {
 	return controllers.ChildName(d.Name, "-"+templateHash(&d.Spec.Template, ptr.Deref(d.Status.CollisionCount, 0)))
 }
 
+// revision returns the ReplicaSet's revision, or 0 if the annotation is missing or invalid.
 func revision(rs *appsv1.ReplicaSet) int64 {
 	n, err := strconv.ParseInt(rs.Annotations[revisionAnnotation], 10, 64)
 	if err != nil {

@@ -74,6 +74,7 @@ func (c controller) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Pla
 	next := b.DeepCopy()
 	k := &budgetPlanner{controller: c, plan: &p, view: v, now: now, budget: next}
 	if err := k.recount(); err != nil {
+		// Discard the partial count, allow no disruptions, and report the error in the budget's condition.
 		next = b.DeepCopy()
 		next.Status.DisruptionsAllowed = 0
 		pdb.SetCondition(next, metav1.Condition{Type: policyv1.DisruptionAllowedCondition, Status: metav1.ConditionFalse,

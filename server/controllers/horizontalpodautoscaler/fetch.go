@@ -50,7 +50,7 @@ type fetch struct {
 // NewFetcher returns a Fetcher, which sends requests while it runs.
 func NewFetcher(apis APIs) *Fetcher { return &Fetcher{apis, make(chan *fetch, maxFetches)} }
 
-// Run sends the queued requests until ctx ends.
+// Run sends the queued requests until ctx ends. A request that fails keeps its error for the autoscaler that queued it.
 func (f *Fetcher) Run(ctx context.Context) {
 	var g errgroup.Group
 	g.SetLimit(maxFetches)

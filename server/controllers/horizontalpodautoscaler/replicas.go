@@ -42,6 +42,7 @@ func (t *planner) sample(name corev1.ResourceName, container string) (*sample, e
 		metricsOf = func(pod *corev1.Pod) *metricsv1beta1.PodMetrics { return byName[pod.Name] }
 	}
 	anyKnown := false
+	// An error from newSample is returned at the end, unless no pod has metrics, which is reported instead.
 	s, err := newSample(t.pods, func(pod *corev1.Pod) (int64, bool, bool) {
 		used, at, window, ok := usageOf(metricsOf(pod), name, container)
 		anyKnown = anyKnown || ok

@@ -57,6 +57,7 @@ func (t *planner) setScaledToZero(zero bool) {
 // scaleByMetrics resizes the target to the size that the metrics ask for.
 func (t *planner) scaleByMetrics(to *target) {
 	proposed, metric, err := t.propose()
+	// Scaling goes on after an error if the other metrics still allow a decision. If they do not, metric is empty.
 	if err != nil {
 		t.plan.Record(resource, t.hpa, corev1.EventTypeWarning, "FailedComputeMetricsReplicas", err.Error())
 	}
@@ -76,6 +77,7 @@ func (t *planner) scaleByMetrics(to *target) {
 	}
 }
 
+// resize plans the target's new size. If the update cannot be built, it reports that in the AbleToScale condition instead.
 func (t *planner) resize(to *target, replicas int32, reason string) {
 	obj, err := to.resized(t.scale, replicas)
 	if err != nil {

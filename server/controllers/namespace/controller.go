@@ -65,6 +65,8 @@ func plan(v fsm.View, key fsm.Key, now time.Time, resources []string, remote Pur
 	}
 	left := deleteAll(v, &p, ns.Name, resources)
 	if remote != nil && left.resources[qualified(pods)] == 0 {
+		// An error means that the aggregated APIs may still have objects. The namespace then stays, and is planned again
+		// later.
 		left.remote = remote.Purge(v, ns)
 		if left.remote != nil {
 			terminatingFor := now.Sub(ns.DeletionTimestamp.Time)

@@ -37,7 +37,7 @@ func (p provisioner) order(room *volumeutil.Room, c *corev1.PersistentVolumeClai
 	order, err := volumeutil.OrderOf(p.view, c, class)
 	node := volumeutil.Node(p.view, selected)
 	switch {
-	case err != nil:
+	case err != nil: // reported after the switch
 	case selected == "":
 		node, err = order.Roomiest(room)
 	case node == nil:

@@ -76,6 +76,7 @@ func phaseRank(p *corev1.Pod) int {
 	return 0
 }
 
+// cost returns the pod's deletion cost, or 0 if the annotation is missing or invalid.
 func cost(p *corev1.Pod) int64 {
 	n, err := strconv.ParseInt(p.Annotations[deletionCost], 10, 32)
 	if err != nil {

@@ -61,7 +61,8 @@ func New(reg *kinds.Registry, view func() fsm.View, p Proposer, fields *managedf
 }
 
 // Write applies the changes in as few proposals as the size limits allow, and then records the Events. An Event that
-// describes a change is recorded only if that change succeeded.
+// describes a change is recorded only if that change succeeded. It returns one error for each change, which is nil on
+// success.
 func (w *Writer) Write(ctx context.Context, source string, changes []controllers.Change) []error {
 	errs := make([]error, len(changes))
 	now := metav1.NewTime(time.Now().Truncate(time.Second))

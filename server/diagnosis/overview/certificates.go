@@ -70,6 +70,8 @@ func CertificateSecrets(in Input) []fsm.Key {
 	})
 }
 
+// checkCertificates adds the problems of all certificates to r. Invalid ACME settings are one more problem, and do not stop
+// the check.
 func checkCertificates(r *Result, in Input) {
 	if _, _, err := acmestate.LoadSettings(in.View); err != nil {
 		object := "secret/" + acmestate.SettingsName

@@ -86,7 +86,8 @@ func conversionWebhooks(v fsm.View) (all []webhook) {
 	return all
 }
 
-// checkWebhooks connects to each server once. A timeout is only a warning, because a write waits longer than a report.
+// checkWebhooks connects to each server once. A timeout is only a warning, because a write waits longer than a report. Each
+// failed connection is added to r as a problem of every webhook that uses that server.
 func checkWebhooks(r *Result, in Input) {
 	all := append(admissionWebhooks(in.View), conversionWebhooks(in.View)...)
 	type result struct {

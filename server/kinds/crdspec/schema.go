@@ -55,7 +55,8 @@ func (p position) at(path *field.Path) position {
 	return p
 }
 
-// root returns the structural form of a schema, or nil. The costly checks run only if the cheap ones pass.
+// root returns the structural form of a schema, or nil. The costly checks run only if the cheap ones pass. Errors are
+// collected in c.errs.
 func (c *schemaChecker) root(sent *apiextensionsv1.JSONSchemaProps, path *field.Path) *structural.Structural {
 	before := len(c.errs)
 	props, err := Convert(sent)

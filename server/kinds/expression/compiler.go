@@ -82,7 +82,8 @@ func extend(set *environment.EnvSet, types []*apiservercel.DeclType, options ...
 	return set.Extend(environment.VersionedOptions{IntroducedVersion: version.MajorMinor(1, 0), EnvOptions: options, DeclTypes: types})
 }
 
-// NewCompiler returns a compiler without variables.
+// NewCompiler returns a compiler without variables. If the CEL environment cannot be created, every program that it
+// compiles has that error.
 func NewCompiler(s Scope) *Compiler {
 	c := &Compiler{variables: apiservercel.NewObjectType("kubernetes.variables", map[string]*apiservercel.DeclField{}),
 		defined: map[string]*Program{}}
@@ -123,7 +124,8 @@ func newEnvironment(types []*apiservercel.DeclType, options []cel.EnvOption, has
 	return set.StoredExpressionsEnv(), nil
 }
 
-// Compile compiles an expression whose result has one of the types, or any type if no type is given.
+// Compile compiles an expression whose result has one of the types, or any type if no type is given. It always returns a
+// program. If compilation fails, the program's Err says why, and evaluating it returns that error.
 func (c *Compiler) Compile(text string, results ...*cel.Type) *Program {
 	p := &Program{text: strings.TrimSpace(text), output: cel.DynType, Err: c.err}
 	if p.Err != nil {

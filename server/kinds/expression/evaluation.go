@@ -66,6 +66,7 @@ func (e *Evaluation) Eval(p *Program) (ref.Val, error) {
 	case e.cost > celconfig.CheckFrequency && e.ctx.Err() != nil: // converting a large input does not fail cheap expressions
 		return nil, context.Cause(e.ctx)
 	}
+	// The cost counts even if the evaluation fails.
 	v, details, err := p.program.ContextEval(e.ctx, e)
 	if cost := details.ActualCost(); cost != nil {
 		e.cost += min(*cost, celconfig.RuntimeCELCostBudget+1)

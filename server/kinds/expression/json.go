@@ -30,6 +30,8 @@ type converter struct {
 	err  error
 }
 
+// convert returns the JSON form of v. It records a failure in c.err, after which further calls return nil and the caller
+// must discard the result.
 func (c *converter) convert(v ref.Val) any {
 	c.left -= valueOverhead
 	if c.left < 0 {
@@ -82,6 +84,7 @@ func (c *converter) convert(v ref.Val) any {
 	return nil
 }
 
+// object converts a map. Like convert, it records a failure in c.err, which also ends the loop.
 func (c *converter) object(m traits.Mapper) map[string]any {
 	object := map[string]any{}
 	it := m.Iterator()

@@ -99,6 +99,8 @@ func (g *Gatherer) isFresh(node *corev1.Node) bool {
 	return a.uid == node.UID && time.Since(a.asked) < cacheTTL
 }
 
+// ask fetches and caches a node's usage. A failure is cached too, as a nil summary, so that each request does not wait for
+// the same node again.
 func (g *Gatherer) ask(ctx context.Context, node *corev1.Node) {
 	a := g.entry(node.Name)
 	a.asking <- struct{}{}

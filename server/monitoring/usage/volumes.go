@@ -10,7 +10,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
-// Volumes asks the nodes for the file systems of their mounted claims, and returns them by node. The answers are not cached.
+// Volumes asks the nodes for the file systems of their mounted claims, and returns them by node. The answers are not
+// cached. A node that fails to answer is left out.
 func (g *Gatherer) Volumes(ctx context.Context, nodes []*corev1.Node) map[string]map[nodestats.ClaimRef]nodestats.FS {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()

@@ -212,6 +212,7 @@ func completeServers(key string, servers []string) (err error) {
 
 func withPort(server string) (string, error) {
 	host, port, err := net.SplitHostPort(server)
+	// Assume that the port is missing. Any other mistake fails the checks below.
 	if err != nil {
 		host = strings.Trim(server, "[]")
 		port = "53"

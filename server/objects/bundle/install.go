@@ -29,6 +29,8 @@ func (b Bundle) Install(ctx context.Context, c *client.Client, out io.Writer) er
 	}
 	class := b.Class()
 	classes := class.GroupVersionKind().GroupVersion().WithResource(b.Plurals[0])
+	// The poll's own error is only a timeout or cancellation. err holds the result of the last Create, and is reported
+	// below.
 	_ = wait.PollUntilContextTimeout(ctx, 100*time.Millisecond, time.Minute, true, func(ctx context.Context) (bool, error) {
 		err = c.Create(ctx, classes, b.Class())
 		return !apierrors.IsNotFound(err), nil // the CRD may not be established yet

@@ -41,6 +41,8 @@ func (t *Tracker) Update(k *kinds.Kind, subresource string, live, obj fsm.Value,
 	t.update(k, subresource, live, obj, manager)
 }
 
+// update records the manager's changes in obj's managed fields. If that fails, obj keeps the previous managed fields, and
+// the write goes on.
 func (t *Tracker) update(k *kinds.Kind, subresource string, live, obj fsm.Value, manager string) {
 	before := live
 	if before == nil {

@@ -86,6 +86,8 @@ func (w *Writer) take(bytes int64) error {
 
 // Append adds all of r. If the announced size does not fit, Append fails before it reads. A negative size is unknown.
 func (w *Writer) Append(r io.Reader, announced int64) error {
+	// The first error ends both loops, and io.EOF counts as success. Bytes that were read before an error are still
+	// written.
 	err := w.reclaiming(w.store.Fits, max(announced, 0))
 	buffer := make([]byte, bufferSize)
 	for err == nil {

@@ -94,6 +94,7 @@ func (c *Client) Restore(ctx context.Context) (Result, error) {
 
 // forEach calls transfer for each blob, with the path of its repository's blobs. A failed image does not stop the others.
 func (c *Client) forEach(ctx context.Context, transfer func(path string, b images.Blob) (copied bool, err error)) (Result, error) {
+	// An error from listing the manifests is returned at the end.
 	manifests, err := Manifests(ctx, c.api)
 	r := Result{Manifests: len(manifests)}
 	var failures []error

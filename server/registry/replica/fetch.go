@@ -69,6 +69,7 @@ func (r *Replica) locate(ctx context.Context, k blobs.Key, except ...string) (ho
 	return holder{}, failure
 }
 
+// ask asks a server whether it has the blob. A failed request or an unexpected status is reported as errNoAnswer.
 func (r *Replica) ask(ctx context.Context, s Server, k blobs.Key) holder {
 	timeout := askTimeout
 	if !s.Alive {

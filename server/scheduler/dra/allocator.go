@@ -97,7 +97,8 @@ func (inv *Inventory) snapshot(q query, nodes []*corev1.Node) *snapshot {
 	return s
 }
 
-// allocate returns the verdicts of the nodes, up to the first fatal one or the timeout.
+// allocate returns the verdicts of the nodes, up to the first fatal one or the timeout. If the allocator cannot be set up,
+// the error becomes a fatal verdict for the first node.
 func (s *snapshot) allocate(ctx context.Context, compiled selectors, timeout time.Duration) map[string]verdict {
 	cache, err := compiled()
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -60,6 +60,8 @@ func (c *Contacts) Heard(name string, d time.Duration) bool {
 	return slices.ContainsFunc(c.conns[name], func(conn *tls.Conn) bool { return receivedWithin(conn.NetConn(), d) })
 }
 
+// receivedWithin reports whether the connection is established and has received data within d. It returns false if the
+// kernel cannot be asked.
 func receivedWithin(conn net.Conn, d time.Duration) bool {
 	socket, ok := conn.(syscall.Conn)
 	if !ok {

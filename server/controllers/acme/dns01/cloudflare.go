@@ -26,6 +26,7 @@ func (c *Client) callCloudflare(ctx context.Context, s *acmestate.Cloudflare, r 
 	} else {
 		_, err = provider.DeleteRecords(ctx, r.Zone, records)
 	}
+	// The call also counts as failed if one of its HTTP requests failed and the library did not report that.
 	if err == nil {
 		err = web.failure
 	}

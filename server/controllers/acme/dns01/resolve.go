@@ -20,6 +20,7 @@ func (c *Client) Locate(ctx context.Context, host, value string) (Record, error)
 	name := "_acme-challenge." + host
 	for range maxCNAMEs + 1 {
 		zone, writable := acmestate.Closest(c.settings.Zones, name)
+		// If either lookup fails, the switch below returns the error.
 		target, err := c.cname(ctx, name)
 		_, parent, _ := strings.Cut(name, ".")
 		if err == nil && target != "" && writable {

@@ -26,6 +26,7 @@ func (c *Client) update(ctx context.Context, s *acmestate.RFC2136, r Record, add
 	m.SetTsig(key, dns.Fqdn(s.Algorithm), clockSkew, time.Now().Unix())
 	client := &dns.Client{Net: "tcp", Timeout: changeTimeout, TsigSecret: map[string]string{key: s.Secret}}
 	reply, err := c.exchange(ctx, client, m, s.Server)
+	// A reply with an error code takes precedence over err, because it says more about the cause.
 	if reply == nil || reply.Rcode == dns.RcodeSuccess {
 		return err
 	}

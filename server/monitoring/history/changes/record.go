@@ -96,6 +96,7 @@ func (r *record) parse(line string) {
 		column, line, _ = strings.Cut(line, "\t")
 		return column
 	}
+	// The numbers always parse, because this package wrote the line.
 	micros, _ := strconv.ParseInt(next(), 36, 64)
 	r.Time = time.UnixMicro(micros).UTC()
 	r.revision, _ = strconv.ParseUint(next(), 36, 64)

@@ -59,7 +59,8 @@ func (h *History) search(ctx context.Context, s *search) (historyapi.Page, error
 	return s.page(later(p.Begins, expiry), p.Gaps), ctx.Err()
 }
 
-// lines reads a file, which the archive may extend, replace or remove meanwhile.
+// lines reads a file, which the archive may extend, replace or remove meanwhile. If the file is damaged, it returns the
+// lines before the damage, and records a gap unless the archive's own work explains the error.
 func (h *History) lines(file *segment, since time.Time) []string {
 	c, err := h.directory.read(file.ring, file.number, since)
 	if errors.Is(err, encryption.ErrUnknownKey) {

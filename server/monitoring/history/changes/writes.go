@@ -97,6 +97,7 @@ func (b *batch) edit(e fsm.Event) {
 	if !b.affords(b.streamOf(o, writes), cost) {
 		return
 	}
+	// If any of these three calls fails, the edit is still recorded, but without its fields.
 	before, errBefore := intent(e.Prev.Value)
 	after, errAfter := intent(o.Value)
 	fields, err := diff.Fields(before, after, o.Resource == "secrets")

@@ -30,7 +30,8 @@ type node struct {
 	nextRead time.Time
 }
 
-// call runs ask in a new goroutine. A later await runs done in the stream's goroutine.
+// call runs ask in a new goroutine. A later await runs done in the stream's goroutine. done receives the error of ask, or
+// of finding the node's agent.
 func (s *stream) call(ctx context.Context, name string, ask func(context.Context, agent) error, done func(error)) {
 	if s.calls.nodes[name] == nil {
 		s.calls.nodes[name] = &node{}

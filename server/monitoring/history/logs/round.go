@@ -50,6 +50,8 @@ func (s *stream) readRound(ctx context.Context) {
 	s.await(ctx)
 }
 
+// read asks a node for the sources' lines in the background. If that fails, the stream goes on without them, and leaves the
+// node alone for retryDelay.
 func (s *stream) read(ctx context.Context, node string, sources []*source, limit podlogs.Limit) {
 	request := podlogs.Read{Container: s.container, Until: s.until, Limit: limit, NotBefore: s.namespace.Value.GetCreationTimestamp().Time}
 	var asked []source // copies, because the sources change during the request

@@ -71,6 +71,8 @@ func (s *stream) forbidden() error {
 	return fmt.Errorf("user %q may not get pods/log of %s: ask an administrator for this permission", s.user.Name, apps.ID(s.app))
 }
 
+// run sends the backlog, and then further lines for as long as more can come. The first error ends the stream, and the
+// client gets it in the last message.
 func (s *stream) run(ctx context.Context, send jsonstream.Send, backlogSent func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.calls.group.Wait()
@@ -99,6 +101,7 @@ func (s *stream) sendBacklog(ctx context.Context) error {
 	if s.out.keepLast(s.tail) {
 		s.noteTail()
 	}
+	// A stream that follows may find logs later, so the error is only a note to the client.
 	if err := s.nothingFound(); err != nil && s.follow && s.calls.open == 0 {
 		s.out.note("%v", err)
 	}

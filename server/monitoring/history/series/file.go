@@ -13,6 +13,8 @@ import (
 // fileContext binds the ciphertext to this use.
 const fileContext = "holt history metrics"
 
+// load reads the saved history, and removes the file even if it is unreadable. A failure is only logged, because the server
+// works without the older metrics.
 func (h *History) load() {
 	if err := h.readFile(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		h.cfg.Log.Warn("the history of metrics cannot be read; charts have a gap unless another server fills it", "file", h.cfg.File, "error", err)
@@ -41,6 +43,7 @@ func (h *History) removeFile() {
 	}
 }
 
+// save writes the history to its file. A failure is only logged.
 func (h *History) save() {
 	err := os.MkdirAll(filepath.Dir(h.cfg.File), 0o700)
 	if err == nil {

@@ -72,6 +72,7 @@ func (r *round) ask(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	sample, err := usage.Sample(ctx, r.cfg.Agents, o.Value.(*corev1.Node), r.reader, !r.listed.Load())
+	// A node that fails to answer is still recorded, with an empty sample that is marked as failed.
 	if err != nil {
 		sample = &nodestats.Sample{}
 	}
