@@ -78,6 +78,7 @@ func printLink(ctx context.Context, cmd *cobra.Command, c *client.Client) error 
 	if err != nil {
 		return err
 	}
+	// Print the hints on stderr even if stdout fails. That error is returned at the end.
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), link.URL)
 	cmd.PrintErrln("The link works once and expires in 2 minutes.")
 	if link.Warning != "" {

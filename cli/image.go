@@ -234,6 +234,7 @@ func (t *imageTargets) list(ctx context.Context, cmd *cobra.Command) ([]listedIm
 	var mu sync.Mutex
 	listed := []listedImage{}
 	err := t.forEachAgent(ctx, cmd, func(ctx context.Context, a imageAgent) error {
+		// An agent that fails adds no images, and forEachAgent collects its error.
 		images, err := a.List(ctx)
 		mu.Lock()
 		defer mu.Unlock()
@@ -248,6 +249,7 @@ func (t *imageTargets) list(ctx context.Context, cmd *cobra.Command) ([]listedIm
 	return listed, err
 }
 
+// imageNames returns the tags on the agents that answered, along with the errors of the others.
 func (t *imageTargets) imageNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	images, err := t.list(ctx, cmd)
 	var names []string

@@ -88,6 +88,7 @@ absolute paths in them.`,
 	cmd.Flags().Func("upgrade-key",
 		"`file` with a minisign public key; holt upgrade then requires a binary signed with it; can be repeated",
 		func(file string) error {
+			// An error makes flag parsing fail, so the keys are then never used.
 			keys, err := upgrade.ReadKeys(file)
 			i.UpgradeKeys = append(i.UpgradeKeys, keys...)
 			return err
@@ -109,6 +110,7 @@ func addSettings(flags *pflag.FlagSet, settings map[string]any) {
 			if earlier, ok := settings[f.Name].(string); ok && isList {
 				value = earlier + "," + value
 			}
+			// An invalid value makes flag parsing fail, so the settings are then never used.
 			err := f.Value.Set(value)
 			settings[f.Name] = value
 			if kind == "bool" {
@@ -164,6 +166,7 @@ func checkInstall(cmd *cobra.Command, services []install.Service, skipMachine bo
 			}
 		}
 	}
+	// Only an agent needs this check to pass. Any failure other than ErrNotBuilt is just a warning.
 	if err := binary.Check(); err != nil && slices.Contains(roles, pki.RoleAgent) {
 		if errors.Is(err, binary.ErrNotBuilt) {
 			return err

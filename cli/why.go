@@ -104,6 +104,7 @@ func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name
 }
 
 // fetchFromOlderServer uses the routes of v0.2.0.
+// If it returns an error, the diagnosis is incomplete and must not be used.
 func fetchFromOlderServer(ctx context.Context, c *client.Client, kind, namespace, name string) (d whyapi.Diagnosis, err error) {
 	d = whyapi.Diagnosis{
 		Object:    kind + "/" + name,

@@ -24,6 +24,7 @@ type siteProber struct {
 	dial   func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
+// probe tests the hosts and addresses from this machine, and adds a finding to d for each test that fails.
 func (p siteProber) probe(ctx context.Context, d *whyapi.Diagnosis) {
 	hosts := d.Hosts[:min(len(d.Hosts), maxProbes)]
 	addresses := d.Addresses[:min(len(d.Addresses), maxProbes)]

@@ -87,11 +87,11 @@ func (a *Applier) adopt(ctx context.Context, u *unstructured.Unstructured) error
 		return nil
 	}
 	live, err := a.Get(ctx, u)
-	if live == nil {
+	if live == nil { // Get failed, or there is no object to adopt and err is nil
 		return err
 	}
 	patch, err := csaupgrade.UpgradeManagedFieldsPatch(live, sets.New(a.Adopt...), a.manager)
-	if patch == nil {
+	if patch == nil { // that failed, or no field needs a new manager and err is nil
 		return err
 	}
 	return a.doAt(ctx, u, client.Request{Method: http.MethodPatch, ContentType: string(types.JSONPatchType), Body: patch}, nil)

@@ -45,6 +45,7 @@ func (a *Applier) discover(ctx context.Context, version schema.GroupVersion) err
 		root = "/apis/" + url.PathEscape(version.Group) + "/"
 	}
 	var list metav1.APIResourceList
+	// If the request fails, the list is empty, and the error is returned below.
 	err := a.Do(ctx, client.Request{Method: http.MethodGet, Path: root + url.PathEscape(version.Version)}, &list)
 	for _, r := range list.APIResources {
 		if !strings.Contains(r.Name, "/") {
@@ -99,6 +100,7 @@ func (a *Applier) SetNamespaces(ctx context.Context, objects []*unstructured.Uns
 
 // defines returns the kind that a CustomResourceDefinition adds.
 func defines(u *unstructured.Unstructured) (kind schema.GroupKind, namespaced, ok bool) {
+	// A field that is missing or is not a string counts as empty.
 	kind.Group, _, _ = unstructured.NestedString(u.Object, "spec", "group")
 	kind.Kind, _, _ = unstructured.NestedString(u.Object, "spec", "names", "kind")
 	scope, _, _ := unstructured.NestedString(u.Object, "spec", "scope")

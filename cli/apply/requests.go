@@ -22,6 +22,7 @@ const (
 	retryLimit = 30 * time.Second
 )
 
+// retry calls try for as long as it asks to run again, up to retryLimit or until ctx is done. It returns the last error.
 func retry(ctx context.Context, try func() (again bool, err error)) error {
 	began := time.Now()
 	for {

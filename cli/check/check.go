@@ -91,6 +91,7 @@ func Run(m machine.Machine, roles []string) Report {
 		c.agent = m.Agent.Present || !m.Server.Present
 	}
 	var err error
+	// After a failure, the checks still run on the part of the network that could be read.
 	if c.network, err = machine.ReadNetwork(); err != nil {
 		c.add(Warning, err.Error(), "run holt check again")
 	}
@@ -122,6 +123,8 @@ func (r Report) Print(w io.Writer) {
 	}
 }
 
+// add records a finding for the current topic. Checks report their errors this way and continue, so that one run shows
+// every problem.
 func (c *checker) add(level Level, message, nextStep string) {
 	c.findings = append(c.findings, Finding{c.topic, level, message, nextStep})
 }

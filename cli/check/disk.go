@@ -64,6 +64,7 @@ func nodeDirectories(c *checker) {
 	}
 	wanted := nodepaths.Paths{Kubelet: settings["kubelet-dir"], Logs: settings["log-dir"]}.ForCgroup(settings["cgroup-root"]).OrBelow(dataDir)
 	used, err := nodepaths.Recorded(dataDir)
+	// An unreadable record is a finding of its own. The wanted directories can still be checked.
 	if err != nil {
 		c.add(Failure, err.Error(), "the agent writes the file again")
 	}

@@ -91,6 +91,7 @@ func swap(c *checker) {
 	}
 }
 
+// limits warns about too little memory and too few inotify instances. It skips a value that it cannot read.
 func limits(c *checker) {
 	var kib int
 	if _, err := fmt.Sscanf(c.read("/proc/meminfo"), "MemTotal: %d", &kib); err == nil && c.server && kib < 900<<10 {

@@ -43,6 +43,7 @@ func routes(c *checker) {
 	pods, services := ranges(c)
 	hasDefault := false
 	for _, r := range c.network.Routes {
+		// A route whose destination cannot be parsed is skipped, as are local routes and Holt's own.
 		to, err := netip.ParsePrefix(r.Dst.String())
 		ownLink := slices.ContainsFunc(c.network.Links, func(l netlink.Link) bool { return l.Attrs().Index == r.LinkIndex && machine.IsAgentLink(l) })
 		switch {
@@ -80,6 +81,7 @@ func firewalls(c *checker) {
 			name += "6"
 		}
 		found, err := firewall.Inspect(firewall.Traffic{Name: name, Interface: "holt*", Sources: sources, Local: services.For(sources.Addr())})
+		// Even after an error, found describes the chains that could be read.
 		if err != nil {
 			c.add(Warning, err.Error(), "modprobe nf_tables")
 		}

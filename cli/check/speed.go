@@ -97,6 +97,7 @@ func latency(c *checker) {
 		time.Sleep(lossSample)
 		last, err = slowness.List(toServer)
 	}
+	// After a failure, warn and judge whichever connections were listed.
 	if err != nil {
 		c.add(Warning, "the latency to the servers is not known: "+err.Error(), "modprobe tcp_diag")
 	}

@@ -20,6 +20,7 @@ const mountedRoot = "content"
 
 // bind translates a bind mount of a path on the user's machine.
 func (s *service) bind(at key, v types.ServiceVolumeConfig) {
+	// If Rel fails, the source counts as being outside the project.
 	relative, err := filepath.Rel(s.t.in.WorkingDir, v.Source)
 	node := at.find().node
 	typed, _, _ := strings.Cut(s.t.text(cmp.Or(child(node, "source"), node)), ":")
@@ -39,11 +40,14 @@ func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 	}
 }
 
+// hasNoFiles reports whether dir is missing or empty. It returns false if dir cannot be read.
 func hasNoFiles(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	return errors.Is(err, fs.ErrNotExist) || (err == nil && len(entries) == 0)
 }
 
+// bindProjectPath mounts a copy of a path in the project, or a PersistentVolumeClaim if the path is missing or has no
+// files. It records errors with reject, and Load fails once the whole project has been checked.
 func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative string) {
 	if _, err := os.Lstat(v.Source); errors.Is(err, fs.ErrNotExist) {
 		looksLikeFile := path.Ext(v.Target) != "" && path.Ext(relative) != ""
@@ -51,6 +55,7 @@ func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative 
 		if looksLikeFile || mustExist || !s.t.isWritten(v.Source) {
 			at.reject("%s does not exist: create it, or correct the path", relative)
 		}
+		// Add the mount even after a rejection, so that its target is checked too.
 		s.bindClaim(at, v, relative)
 		return
 	}

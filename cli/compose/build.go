@@ -59,6 +59,8 @@ func (s *service) pullPolicy() {
 	}
 }
 
+// build describes how to build the service's image. It records each problem with reject and continues; Load then fails, so
+// an invalid Build never runs.
 func (s *service) build() Build {
 	in := s.Build
 	at := s.at("build")
@@ -102,6 +104,7 @@ func (s *service) build() Build {
 	return b
 }
 
+// dockerfile returns the path of the Dockerfile. If there is none, it records an error and returns "".
 func (s *service) dockerfile() string {
 	names := []string{s.Build.Dockerfile}
 	if names[0] == "Dockerfile" {
@@ -137,6 +140,7 @@ func buildFlags(at key, b *types.BuildConfig) (flags []string) {
 		add("ssh", strings.TrimSuffix(ssh.ID+"="+ssh.Path, "="))
 	}
 	for name, context := range b.AdditionalContexts {
+		// A rejection makes Load fail, so no builder ever gets the flag that is added below.
 		if strings.HasPrefix(context, types.ServicePrefix) {
 			at.at("additional_contexts", name).reject("Holt builds each service separately: use stages of one Dockerfile")
 		}

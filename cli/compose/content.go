@@ -34,6 +34,8 @@ func (s *service) fileUses() (uses []fileUse) {
 	return uses
 }
 
+// mountFile mounts a secret or a config. An undefined one makes Load fail, but is still mounted so that its target is
+// checked.
 func (s *service) mountFile(use fileUse) {
 	at := s.at(use.section).item(use.Source)
 	top := s.t.top(use.section, use.Source)
@@ -70,6 +72,8 @@ func (s *service) mountFile(use fileUse) {
 }
 
 // content reads a secret or a config. Inline text that interpolates variables counts as private.
+// If the file or the variable cannot be read, content records an error that makes Load fail, and the result does not
+// matter.
 func (t *translation) content(at key, definition types.FileObjectConfig) file {
 	if definition.File != "" {
 		f, err := readMounted(definition.File)
@@ -113,6 +117,8 @@ func isBinary(c rune) bool {
 	return c < ' ' || (0x7f <= c && c <= 0x9f)
 }
 
+// addSecret adds a Secret, and returns the placeholder for its name. Too much data makes Load fail, but the Secret is
+// still added so that the translation can continue.
 func (t *translation) addSecret(at key, name string, data map[string][]byte) string {
 	size := 0
 	for _, value := range data {

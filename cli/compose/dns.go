@@ -41,6 +41,8 @@ func (s *service) mentions(name string) (keys []key) {
 
 func (s *service) hasFixedAddress() bool { return s.Deploy.EndpointMode == "vip" }
 
+// ownName makes the service's name resolve. It does so even after rejecting the endpoint mode, which makes Load fail in
+// the end.
 func (s *service) ownName() {
 	at := s.at("deploy", "endpoint_mode")
 	switch {
@@ -118,6 +120,7 @@ func (s *service) resolver() {
 	for _, host := range sorted(s.ExtraHosts) {
 		at := s.at("extra_hosts").item(host)
 		name := strings.ToLower(host)
+		// An invalid name makes Load fail in the end. Continue, to check its addresses too.
 		at.valid(name, validation.IsDNS1123Subdomain, "write a DNS name")
 		for _, text := range s.ExtraHosts[host] {
 			if address, err := netip.ParseAddr(text); err != nil {

@@ -23,6 +23,7 @@ func (s *service) environment() {
 		if _, own := s.Environment[name]; !own {
 			at = s.at("env_file", name)
 		}
+		// An invalid name or value makes Load fail in the end. Continue, to report the other variables too.
 		at.valid(name, validation.IsRelaxedEnvVarName, "name the variable with letters, digits and _")
 		if !utf8.ValidString(value) {
 			at.reject("the value is not in UTF-8: save its file as UTF-8")

@@ -22,6 +22,8 @@ func checkExtension(k key, parent tree.Path, name string) {
 }
 
 // settings returns the values of x-holt as text, or nil if it is missing or invalid.
+// It records an error for an invalid x-holt and for each unknown key. The known keys are still returned, so that they are
+// checked too.
 func settings(k key, extensions types.Extensions, names ...string) map[string]string {
 	value, present := extensions[extension]
 	fields, ok := value.(map[string]any)

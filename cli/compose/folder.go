@@ -82,6 +82,7 @@ func (f *directory) read(name string) error {
 }
 
 func (f *directory) readDirectory(name, full string) error {
+	// ReadDir may return some entries along with an error. Both paths below return that error.
 	entries, err := os.ReadDir(full)
 	if len(entries) == 0 || path.Base(name) == ".git" {
 		f.skipped = append(f.skipped, name)

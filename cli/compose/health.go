@@ -110,6 +110,7 @@ func (s *service) hook(name string, hooks []types.ServiceHook) *corev1.Lifecycle
 	if len(hooks) == 0 {
 		return nil
 	}
+	// After a rejection Load fails, so the handler that is returned below is never used.
 	if len(hooks) > 1 || len(hooks[0].Command) == 0 {
 		s.at(name).reject("a container's hook has exactly one command: join the commands in a script")
 	}
@@ -120,6 +121,7 @@ func (s *service) hook(name string, hooks []types.ServiceHook) *corev1.Lifecycle
 const signals = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ " +
 	"VTALRM PROF WINCH IO PWR SYS"
 
+// stopSignal translates stop_signal. An unknown signal is recorded as an error, so Load fails and discards the result.
 func (s *service) stopSignal() *corev1.Signal {
 	if s.StopSignal == "" {
 		return nil

@@ -93,6 +93,7 @@ func cutLine(text string) (line int, rest string) {
 	if found == nil {
 		return 0, text
 	}
+	// The pattern matches only digits, so Atoi can fail only by overflowing.
 	line, _ = strconv.Atoi(found[1])
 	return line, found[2]
 }

@@ -143,6 +143,8 @@ func parse(ctx context.Context, details types.ConfigDetails, o Options) (model m
 		return nil, nil, err
 	}
 	if in, err = loader.LoadWithContext(ctx, details, options); err != nil {
+		// Keep the first error, and load again without the check, so that the translation can report problems with their
+		// lines. If this fails too, in is nil.
 		in, _ = loader.LoadWithContext(ctx, details, options, func(l *loader.Options) { l.SkipConsistencyCheck = true })
 	}
 	return model, in, err

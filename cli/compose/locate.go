@@ -77,6 +77,7 @@ func (all *sources) itemIDs(list string, item *yaml.Node) (ids []string) {
 	text := cmp.Or(all.text(item), item.Value)
 	switch list {
 	case "ports":
+		// An invalid port has no IDs. checkShortForm reports invalid ports and volumes.
 		ports, _ := types.ParsePortConfig(text)
 		for _, p := range ports {
 			ids = append(ids, portID(p))

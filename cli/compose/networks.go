@@ -45,6 +45,7 @@ func (t *translation) networks() {
 	}
 	for _, name := range sorted(members) {
 		at := t.top("networks", name)
+		// A rejected driver makes Load fail in the end. Continue, to check the rest of the project.
 		if driver := t.in.Networks[name].Driver; driver != "" && driver != "bridge" && driver != "overlay" {
 			at.at("driver").reject("all pods use the cluster's network: remove the driver, and publish ports or use network_mode: host")
 		}

@@ -32,6 +32,8 @@ func architecture(name string) string {
 	return strings.NewReplacer("x86_64", "amd64", "aarch64", "arm64").Replace(name)
 }
 
+// constraint translates a placement constraint. An invalid one is recorded as an error, so Load fails and discards the
+// result.
 func constraint(at key, text string) corev1.NodeSelectorRequirement {
 	operator := corev1.NodeSelectorOpIn
 	sign := "=="

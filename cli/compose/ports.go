@@ -63,6 +63,7 @@ func (s *service) expose() {
 }
 
 // listen records a port of the container.
+// An invalid port is returned like any other, but it is also recorded as an error, which makes Load fail.
 func (s *service) listen(at key, p types.ServicePortConfig) corev1.ServicePort {
 	protocol := corev1.Protocol(strings.ToUpper(cmp.Or(p.Protocol, "tcp")))
 	knownProtocol := protocol == corev1.ProtocolTCP || protocol == corev1.ProtocolUDP || protocol == corev1.ProtocolSCTP
@@ -84,6 +85,7 @@ func withPort(list []corev1.ServicePort, port corev1.ServicePort) []corev1.Servi
 }
 
 func (s *service) isPublic(at key, p types.ServicePortConfig) bool {
+	// An invalid address is neither loopback nor unspecified, so it is rejected like any specific address.
 	address, _ := netip.ParseAddr(cmp.Or(p.HostIP, "::"))
 	switch {
 	case s.NetworkMode == "host", s.NetworkMode == "none":
@@ -101,6 +103,7 @@ func (s *service) isPublic(at key, p types.ServicePortConfig) bool {
 }
 
 // publish gives a port of the container its number at the load balancer.
+// It returns the port even after rejecting it, because Load then fails and discards the result.
 func (s *service) publish(at key, p types.ServicePortConfig, port corev1.ServicePort) corev1.ServicePort {
 	first, _, isRange := strings.Cut(p.Published, "-")
 	n, ok := number(first, math.MaxUint16)

@@ -30,6 +30,7 @@ func readFile(path string) ([]byte, error) {
 		return nil, errors.Unwrap(err)
 	}
 	defer f.Close()
+	// A file that is too large is reported as such, even if the read also failed.
 	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
 	if len(data) > maxBytes {
 		return nil, errTooLarge
@@ -50,6 +51,7 @@ func readText(path string) (string, error) {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), nil
 }
 
+// unreadable records that a file cannot be read, which makes Load fail. The caller may continue.
 func (r *report) unreadable(from position, path string, err error) {
 	r.rejectAt(from, "cannot read %s: %v: correct the path or the file", r.relative(path), err)
 }

@@ -36,10 +36,12 @@ func (r *report) noteAt(at position, format string, args ...any) {
 	r.notes = append(r.notes, message{at, fmt.Sprintf(format, args...)})
 }
 
+// rejectAt records an error at a position and returns. See key.reject.
 func (r *report) rejectAt(at position, format string, args ...any) {
 	r.rejections = append(r.rejections, message{at, fmt.Sprintf(format, args...)})
 }
 
+// err returns all recorded errors as one, or nil if there are none.
 func (r *report) err() error {
 	if len(r.rejections) == 0 {
 		return nil
@@ -105,10 +107,13 @@ func (k key) title() string {
 	return strings.Join(names, ".")
 }
 
+// note records a difference from Docker for the user to read. It does not make Load fail.
 func (k key) note(format string, args ...any) {
 	k.r.noteAt(k.find().position, "%s: %s", k.title(), fmt.Sprintf(format, args...))
 }
 
+// reject records an error at this key, which makes Load fail and discard the translation. It does not stop the caller.
+// Callers usually continue with the invalid value, so that one run reports every problem in the files.
 func (k key) reject(format string, args ...any) {
 	k.r.rejectAt(k.find().position, "%s: %s", k.title(), fmt.Sprintf(format, args...))
 }

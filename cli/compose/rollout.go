@@ -19,6 +19,7 @@ const (
 )
 
 // mode chooses the kind of workload.
+// An unsupported mode leaves the kind unset, and is recorded as an error that makes Load fail.
 func (s *service) mode() {
 	at, policy, retries := s.restartPolicy()
 	serves := len(s.listens) > 0 || s.HealthCheck != nil || s.pod.HostNetwork ||
@@ -55,6 +56,7 @@ func (s *service) awaited(condition string) bool {
 }
 
 // restartPolicy combines restart and deploy.restart_policy.
+// An unknown policy or a malformed retry limit is recorded as an error, so Load fails and discards the result.
 func (s *service) restartPolicy() (at key, policy string, retries int32) {
 	at = s.at("restart")
 	policy, limit, _ := strings.Cut(s.Restart, ":")

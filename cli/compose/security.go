@@ -40,6 +40,8 @@ func (s *service) security() {
 
 func (s *service) runsAsNonRoot() bool { return valueOf(s.container.SecurityContext.RunAsUser) != 0 }
 
+// numericID parses the ID of a user or group, and returns nil for "". The name "root" yields 0. Any other name is recorded
+// as an error, so Load fails and discards the result.
 func numericID(at key, name string) *int64 {
 	if name == "" {
 		return nil

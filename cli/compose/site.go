@@ -25,6 +25,7 @@ func (s *service) site() {
 	if given == nil {
 		return
 	}
+	// A rejected host makes Load fail in the end. Continue, to check the port too.
 	host := strings.ToLower(strings.TrimSuffix(given["host"], "."))
 	if len(validation.IsDNS1123Subdomain(strings.TrimPrefix(host, "*."))) > 0 || net.ParseIP(host) != nil {
 		at.at("host").reject("%.80q is not a DNS name: write one such as shop.example.com, without https://, a port or a path", host)

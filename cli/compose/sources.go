@@ -172,6 +172,7 @@ func (r *report) checkSpelling(s *source, n *yaml.Node, pattern tree.Path) {
 	}
 }
 
+// checkShortForm records an error if a port or a volume in the short syntax cannot be parsed.
 func (r *report) checkShortForm(s *source, item *yaml.Node, list tree.Path) {
 	text := r.text(item)
 	at := position{s.path, item.Line}

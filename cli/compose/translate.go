@@ -71,6 +71,8 @@ func translate(r *report, in *types.Project, model map[string]any) *Project {
 	return t.out
 }
 
+// checkProject checks the project as a whole, and removes unused entries from model. It continues after each rejection, so
+// that Load can report them all.
 func (t *translation) checkProject(model map[string]any) {
 	if strings.HasPrefix(t.out.Namespace, "kube-") {
 		t.top("name").reject("namespaces that begin with kube- are reserved for the cluster: choose another name instead of %s", t.in.Name)

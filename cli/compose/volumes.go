@@ -49,6 +49,7 @@ func (s *service) mounts() {
 }
 
 // mount adds a mount, and its volume unless the pod has that volume.
+// An invalid mount is added too, because namedVolume relies on that; the recorded error makes Load fail in the end.
 func (s *service) mount(at key, source corev1.VolumeSource, m corev1.VolumeMount) {
 	switch {
 	case !path.IsAbs(m.MountPath) || m.MountPath == "/":
@@ -75,6 +76,7 @@ func (s *service) namedVolume(at key, v types.ServiceVolumeConfig) {
 	}
 	top := s.t.top("volumes", v.Source)
 	name := config.Name
+	// A rejected driver makes Load fail in the end. Continue, to check the volume's other keys.
 	if config.Driver != "" && config.Driver != "local" {
 		top.at("driver").reject("nodes do not have Docker's drivers: specify a storage class, as in %s: {class: sized}", extension)
 	}
@@ -120,6 +122,8 @@ func (s *service) anonymousVolume(at key, v types.ServiceVolumeConfig) {
 
 func isBelow(inner, outer string) bool { return strings.HasPrefix(inner, outer+"/") }
 
+// addClaim adds a PersistentVolumeClaim. An invalid size makes Load fail, but the claim is still added so that its name is
+// checked for conflicts.
 func (t *translation) addClaim(at key, origin, name string, given map[string]string) {
 	size, err := resource.ParseQuantity(cmp.Or(given["size"], "1Gi"))
 	if err != nil || size.AsApproximateFloat64() < 1e6 {
@@ -145,6 +149,8 @@ func externalName(name string) string {
 	return label(name)
 }
 
+// tmpfs translates an item of tmpfs. An invalid size makes Load fail, but the mount is still added so that its target is
+// checked.
 func (s *service) tmpfs(at key, text string) {
 	target, options, _ := strings.Cut(text, ":")
 	m := corev1.VolumeMount{MountPath: path.Clean(target)}

@@ -71,6 +71,7 @@ func RevokeToken(ctx context.Context, c *client.Client, idOrToken string) (strin
 	}
 	name := jointoken.NamePrefix + id
 	err = c.Delete(ctx, secrets, jointoken.Namespace, name, metav1.DeleteOptions{})
+	// Check that the Secret is gone, because a finalizer would keep it. NotFound from either call means success.
 	if err == nil {
 		err = c.Get(ctx, secrets, jointoken.Namespace, name, &corev1.Secret{})
 	}

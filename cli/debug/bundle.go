@@ -92,10 +92,13 @@ func (b *bundle) add(ctx context.Context, name string, collect func(context.Cont
 	return err == nil
 }
 
+// miss records why a file is missing or incomplete, for missing.txt. The bundle continues without it.
 func (b *bundle) miss(name string, err error) {
 	b.missing = append(b.missing, name+": "+b.filter.text(err.Error()))
 }
 
+// put writes a file to the archive. The first failure is kept in b.err, which turns later calls into no-ops and fails the
+// whole bundle at the end.
 func (b *bundle) put(name string, data []byte) {
 	b.size += len(data)
 	if b.err == nil {

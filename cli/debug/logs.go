@@ -26,6 +26,7 @@ func addLogs(ctx context.Context, b *bundle, o Options) {
 	add := func(name string, read func(context.Context) (string, error)) {
 		found = true
 		b.add(ctx, "logs/"+name+".log", func(ctx context.Context, w io.Writer) error {
+			// Keep whatever was read before a failure. b.add lists the error in missing.txt.
 			log, err := read(ctx)
 			for line := range strings.Lines(log) {
 				fmt.Fprintln(w, logLine(b.filter, strings.TrimSpace(line)))
@@ -66,6 +67,7 @@ func tail(path string) (string, error) {
 		return "", err
 	}
 	defer f.Close()
+	// After a read error, return the partial log along with the error.
 	data, err := io.ReadAll(io.NewSectionReader(f, max(0, info.Size()-maxLog), maxLog))
 	log := string(data)
 	if info.Size() > maxLog {
@@ -79,6 +81,7 @@ func journal(ctx context.Context) (string, error) {
 	out := &limitedBuffer{limit: maxLog}
 	cmd := exec.CommandContext(ctx, "journalctl", "--unit=holt@server", "--unit=holt@agent", "--reverse", "--output=cat", "--no-pager")
 	cmd.Stdout = out
+	// Reaching the limit makes the command fail, which is expected. Other errors are returned with the partial log.
 	err := cmd.Run()
 	if out.full {
 		err = nil
@@ -98,6 +101,7 @@ func logLine(f *filter, line string) string {
 		key, rest, ok := strings.Cut(line, "=")
 		value, next, _ := strings.Cut(rest, " ")
 		if strings.HasPrefix(rest, `"`) {
+			// If the quoting is broken, ok becomes false and the rest of the line is omitted.
 			quoted, err := strconv.QuotedPrefix(rest)
 			value, _ = strconv.Unquote(quoted)
 			next = strings.TrimPrefix(rest[len(quoted):], " ")

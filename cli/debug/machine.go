@@ -32,6 +32,8 @@ const systemFiles = `/etc/os-release /proc/sys/kernel/osrelease /proc/uptime /pr
 	/proc/sys/net/ipv4/ip_forward /proc/sys/net/ipv6/conf/all/forwarding /proc/sys/net/netfilter/nf_conntrack_count
 	/proc/sys/net/netfilter/nf_conntrack_max`
 
+// addMachine adds the files about this machine. b.add lists each failure in missing.txt, and the other files are still
+// added.
 func addMachine(ctx context.Context, b *bundle, o Options) {
 	b.add(ctx, "check.txt", func(_ context.Context, w io.Writer) error {
 		report := check.Run(o.Machine, nil)
@@ -91,6 +93,7 @@ func settings(f *filter, all map[string]string) map[string]string {
 
 // writeNetwork leaves out aliases of links and the rules of firewalls, which can have free text.
 func writeNetwork(_ context.Context, w io.Writer) error {
+	// Print whatever can be read, and return the errors at the end.
 	n, err := machine.ReadNetwork()
 	names := map[int]string{}
 	for _, l := range n.Links {

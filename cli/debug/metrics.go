@@ -21,6 +21,7 @@ var (
 		"type", "protocol", "direction", "operation", "request_kind", "priority_level", "flow_schema", "rejected"}
 )
 
+// addMetrics adds the metrics at path to the bundle. b.add lists a failure in missing.txt.
 func addMetrics(ctx context.Context, b *bundle, c *client.Client, name, path string) {
 	b.add(ctx, "metrics/"+name+".txt", func(ctx context.Context, w io.Writer) error {
 		metrics, err := c.Fetch(ctx, path)

@@ -65,8 +65,11 @@ func hostsAndPorts(u object) (all []string) {
 
 func (r *run) awaitAddresses(ctx context.Context) error {
 	pending, err := r.await(ctx, r.public(), r.observeAddress)
-	if len(pending) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(pending) == 0 {
+		return nil
 	}
 	for _, w := range pending {
 		fmt.Fprint(r.Out, "\n", display.Diagnosis(&w.last.why))

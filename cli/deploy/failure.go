@@ -42,6 +42,7 @@ func (r *run) explain(ctx context.Context, w workload, why whyapi.Diagnosis) {
 	r.printRollback(w, broken)
 }
 
+// printLog prints the end of a container's log, or the reason why it cannot be read.
 func (r *run) printLog(ctx context.Context, pod *corev1.Pod, s corev1.ContainerStatus) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()

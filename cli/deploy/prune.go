@@ -77,6 +77,7 @@ func (r *run) members(ctx context.Context) (all []object, err error) {
 		if err != nil && !apierrors.IsForbidden(err) {
 			return nil, fmt.Errorf("looking for objects to prune: %w", err)
 		}
+		// Only Forbidden gets here. The list is then empty, so nothing of this kind is pruned.
 		if err != nil && !slices.Contains(neverPruned, kind) {
 			r.say("Note: no %s is pruned: %v", kind.Kind, err)
 		}

@@ -16,6 +16,7 @@ func (r *run) readKey(ctx context.Context) error {
 	if r.project.compose == nil {
 		return nil
 	}
+	// A first deploy finds no Secret, and keeps the random key. If Get fails, live is nil too, and the error is returned.
 	live, err := r.cluster.Get(ctx, newObject(secretKind, r.project.namespace, compose.KeySecret))
 	r.project.compose.Key = []byte(rand.Text())
 	if live != nil {

@@ -17,6 +17,8 @@ import (
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
 
+// printURLs prints the URLs of the project's public objects. If one cannot be read, it says so and continues with the
+// others.
 func (r *run) printURLs(ctx context.Context) {
 	for _, u := range r.public() {
 		var urls []string

@@ -226,6 +226,9 @@ func (r *run) readWorkload(ctx context.Context, live object) (w workload, err er
 	}
 	owners := append([]object{live}, w.revisions...)
 	pods, err := r.cluster.List(ctx, podKind, selector, live.GetNamespace())
+	if err != nil {
+		return w, err
+	}
 	for _, u := range pods {
 		pod := typed[corev1.Pod](u.Object)
 		hash := cmp.Or(pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey], pod.Labels[appsv1.ControllerRevisionHashLabelKey])
@@ -241,7 +244,7 @@ func (r *run) readWorkload(ctx context.Context, live object) (w workload, err er
 			w.oldPods = append(w.oldPods, pod)
 		}
 	}
-	return w, err
+	return w, nil
 }
 
 func (r *run) revisions(ctx context.Context, live object, selector string) ([]object, error) {
@@ -250,9 +253,12 @@ func (r *run) revisions(ctx context.Context, live object, selector string) ([]ob
 		kind = replicaSetKind
 	}
 	all, err := r.cluster.List(ctx, kind, selector, live.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
 	all = slices.DeleteFunc(all, func(u object) bool { return !metav1.IsControlledBy(u, live) })
 	slices.SortFunc(all, func(a, b object) int { return cmp.Compare(revisionNumber(b), revisionNumber(a)) })
-	return all, err
+	return all, nil
 }
 
 func revisionNumber(u object) int64 {

@@ -99,10 +99,10 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int, pr
 // follow runs the child, passes its progress on, and returns its report.
 func follow(child *exec.Cmd, progress backup.Progress) (*Report, error) {
 	stdout, err := child.StdoutPipe()
-	if err == nil {
-		err = child.Start()
-	}
 	if err != nil {
+		return nil, err
+	}
+	if err := child.Start(); err != nil {
 		return nil, err
 	}
 	var last output
@@ -129,6 +129,7 @@ func namespaces() *syscall.SysProcAttr {
 // Child carries out the drill inside its namespaces. The servers stop when the process exits.
 func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	var in input
+	// Run only in the fresh namespaces of a drill. Any failure here is taken to mean that the command was started by hand.
 	links, err := net.Interfaces()
 	connected := slices.ContainsFunc(links, func(l net.Interface) bool { return l.Flags&net.FlagUp != 0 })
 	if err != nil || connected || os.Getpid() != 1 || json.NewDecoder(stdin).Decode(&in) != nil {

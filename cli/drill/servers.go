@@ -57,14 +57,17 @@ func startServers(ctx context.Context, h backup.Header, n int) (clients []*clien
 
 func startServer(ctx context.Context, c server.Config) (*client.Client, error) {
 	loopback, err := netlink.LinkByName("lo")
-	if err == nil {
-		err = netlink.LinkSetUp(loopback)
-	}
-	if err == nil && c.Bind.Is6() {
-		err = netlink.AddrAdd(loopback, &netlink.Addr{IPNet: netlink.NewIPNet(c.Bind.AsSlice()), Flags: unix.IFA_F_NODAD})
-	}
 	if err != nil {
 		return nil, err
+	}
+	if err := netlink.LinkSetUp(loopback); err != nil {
+		return nil, err
+	}
+	if c.Bind.Is6() {
+		address := &netlink.Addr{IPNet: netlink.NewIPNet(c.Bind.AsSlice()), Flags: unix.IFA_F_NODAD}
+		if err := netlink.AddrAdd(loopback, address); err != nil {
+			return nil, err
+		}
 	}
 	started := make(chan error, 2)
 	c.Ready = func() { started <- nil }

@@ -54,6 +54,7 @@ func readBackup(path string, ring encryption.Ring, progress backup.Progress) (h 
 	return file.Header, objects, nil
 }
 
+// verify checks that the API serves an object of the backup. A failed read or a different UID is added to r.Problems.
 func (r *Report) verify(ctx context.Context, c *client.Client, o server.StoredObject) {
 	switch {
 	case server.KeptByRestore(o.Key):

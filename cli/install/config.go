@@ -47,6 +47,7 @@ func (s Service) dataDir() string {
 
 // trust returns the CAs of the cluster that the service belongs to. They are empty before it has joined.
 func (s Service) trust(root string) pki.Trust {
+	// An identity that cannot be loaded counts as not having joined.
 	id, _ := pki.LoadIdentity(root + s.dataDir() + "/tls")
 	return id.Trust()
 }

@@ -155,6 +155,7 @@ func (i *Installer) start(ctx context.Context, unit string, restart bool) error 
 	}
 	_, _ = fmt.Fprintf(i.Out, "Waiting for %[1]s. Its log: journalctl -fu %[1]s\n", unit)
 	if err := i.systemctl(ctx, verb, unit); err != nil {
+		// The log only adds detail to the error, so a failure to read it is ignored.
 		log, _ := i.Command(ctx, "journalctl", "--unit", unit, "--lines=15", "--output=cat", "--no-pager")
 		return fmt.Errorf("%w\n%s\nsystemd keeps trying; repeat the command with corrected flags, which keeps all data; %s", err, log, resetAdvice)
 	}
@@ -174,6 +175,7 @@ func (i *Installer) systemctl(ctx context.Context, args ...string) error {
 	return nil
 }
 
+// sameFile reports whether a and b are the same file. It returns false if either cannot be examined.
 func sameFile(a, b string) bool {
 	first, _ := os.Stat(a)
 	second, _ := os.Stat(b)

@@ -68,6 +68,8 @@ func find() (string, error) {
 
 // onPath skips links to holt, which would start this search again.
 func onPath() (string, error) {
+	// If this program cannot be found, self is nil and matches no file, so links are recognized only by their target's
+	// name.
 	executable, _ := os.Executable()
 	self, _ := os.Stat(executable)
 	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
@@ -75,6 +77,7 @@ func onPath() (string, error) {
 		if err != nil || !filepath.IsAbs(dir) {
 			continue
 		}
+		// If either lookup fails, its test does not exclude the program.
 		target, _ := filepath.EvalSymlinks(program)
 		if info, _ := os.Stat(program); !os.SameFile(self, info) && filepath.Base(target) != "holt"+programSuffix {
 			return program, nil

@@ -58,6 +58,8 @@ func Find(parse Parser, given Directories) (Machine, error) {
 	return m, nil
 }
 
+// find describes one role. Problems go into Role.Err instead of being returned, because holt check reports them and
+// continues, while holt reset stops.
 func (m Machine) find(parse Parser, name, config string) Role {
 	if file := filepath.Join(ConfigDir, name+".yaml"); m.Main && Exists(file) {
 		config = cmp.Or(config, file)
@@ -83,6 +85,7 @@ func (m Machine) find(parse Parser, name, config string) Role {
 }
 
 // adopt takes the given directories, unless they contradict a process or a configuration file.
+// It records a contradiction in r.Err.
 func (r *Role) adopt(defaults bool, given map[string]string) {
 	for key, path := range given {
 		if absolute, err := filepath.Abs(path); err == nil && path != "" {

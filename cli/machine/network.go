@@ -53,6 +53,7 @@ func ReadNetwork() (Network, error) {
 // IsAgentLink reports whether an agent made the link. The links of local clusters have shorter names.
 func IsAgentLink(l netlink.Link) bool {
 	name := l.Attrs().Name
+	// The pattern is valid, so there is no error.
 	ofPod, _ := regexp.MatchString(`^holt[0-9a-f]{11}$`, name)
 	isPodLink := ofPod && l.Type() == "veth"
 	return isPodLink || name == OverlayLink || name == wireguard.Link

@@ -42,6 +42,7 @@ func processes(role string) []process {
 }
 
 // startedByRoot reads the real user, because any user can choose the arguments of a setuid program.
+// It returns false if the status cannot be read, for example because the process has exited.
 func startedByRoot(dir string) bool {
 	status, _ := os.ReadFile(dir + "/status")
 	return strings.Contains(string(status), "\nUid:\t0\t0\t")
@@ -56,6 +57,7 @@ func PIDs(role string) []int {
 	return pids
 }
 
+// sameFile reports whether a and b are the same file. It returns false if either cannot be examined.
 func sameFile(a, b string) bool {
 	first, err := os.Stat(a)
 	second, otherErr := os.Stat(b)

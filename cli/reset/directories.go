@@ -64,6 +64,8 @@ func tryLock(r machine.Role) error {
 	return err
 }
 
+// planDirectories adds the steps that delete Holt's directories. It continues after an error, and returns all errors
+// together.
 func planDirectories(p *plan, m machine.Machine, notes map[string]string) error {
 	taken, err := planNodePaths(p, m.Agent)
 	if run := m.Agent.Settings["run-dir"]; isFile(filepath.Join(run, "boot")) || isFile(filepath.Join(run, kernel.ForwardingFile)) {

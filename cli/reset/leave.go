@@ -126,6 +126,7 @@ func (c *cluster) planRemoval(ctx context.Context, p *plan, server machine.Role,
 	name := machine.NameIn(cert)
 	// A machine that has replaced this one may have its name.
 	isSelf := func(s memberapi.MemberStatus) bool {
+		// A malformed address yields an empty host, which no certificate matches.
 		host, _, _ := net.SplitHostPort(s.Address)
 		return s.Name == name && cert.VerifyHostname(host) == nil
 	}

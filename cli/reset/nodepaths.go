@@ -29,6 +29,7 @@ func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 	}
 	p.add("Delete the logs of Holt's pods", []string{paths.PodLogs(), paths.ContainerLogs()},
 		func(ctx context.Context) error { return removeLogs(ctx, paths, dataDir) })
+	// If this fails, the paths below are meaningless, and the error is returned with them.
 	resolvedDataDir, err := filepath.EvalSymlinks(dataDir)
 	own := nodepaths.Paths{}.OrBelow(dataDir)
 	for _, f := range nodepaths.Directories() {

@@ -105,6 +105,7 @@ func planPods(p *plan, r machine.Role) error {
 		return nil
 	}
 	parents := []string{filepath.Join(root, oci.BurstableGroup), filepath.Join(root, oci.BestEffortGroup), root}
+	// This list only provides the count for the plan. Its error is returned after the step has been added.
 	groups, err := podGroups(r, parents)
 	parents = slices.Insert(parents, 0, filepath.Join(root, oci.ShimsGroup)) // shims die first, and do not count as pods
 	p.add("Kill containers and shims", []string{fmt.Sprintf("cgroup %s (pods: %d)", root, len(groups))}, func(ctx context.Context) error {
@@ -116,6 +117,8 @@ func planPods(p *plan, r machine.Role) error {
 		for _, g := range groups {
 			err = errors.Join(err, g.SendKill())
 		}
+		// Skip AbandonFrozen if any pod may have been missed. The cgroups are removed either way, and all errors are
+		// returned.
 		if err == nil {
 			err = drbd.AbandonFrozen(r.Path(""))
 		}

@@ -49,6 +49,7 @@ func (p *plan) keep(format string, args ...any) {
 	p.kept = append(p.kept, fmt.Sprintf(format, args...))
 }
 
+// addObjection records a reason not to reset the machine. Planning continues, so that the user sees all of them.
 func (p *plan) addObjection(format string, args ...any) {
 	p.objections = append(p.objections, fmt.Sprintf(format, args...))
 }

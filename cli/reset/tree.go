@@ -147,6 +147,9 @@ func (f directory) unmountPods(ctx context.Context) error {
 // mountsBelow returns the mount points below dir, parents first.
 func mountsBelow(dir string) ([]string, error) {
 	all, err := mountinfo.GetMounts(nil)
+	if err != nil {
+		return nil, err
+	}
 	var mounts []string
 	for _, m := range all {
 		if m.Mountpoint != dir && within(dir, m.Mountpoint) {
@@ -154,7 +157,7 @@ func mountsBelow(dir string) ([]string, error) {
 		}
 	}
 	slices.Sort(mounts)
-	return slices.Compact(mounts), err
+	return slices.Compact(mounts), nil
 }
 
 // removeAround removes a tree, except the mounts and the directories that lead to them.

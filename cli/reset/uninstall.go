@@ -40,6 +40,7 @@ func planUninstall(p *plan) error {
 	temporary := []string{cacheDir}
 	self, _ := os.Executable() // the usual directories are searched too
 	for _, dir := range slices.Compact([]string{"/usr/bin", filepath.Dir(self), "/usr/local/bin"}) {
+		// Glob fails only if dir makes the pattern malformed, and then nothing there is deleted.
 		staged, _ := filepath.Glob(dir + "/.holt-upgrade-*")
 		temporary = append(temporary, staged...)
 	}

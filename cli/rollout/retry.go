@@ -70,6 +70,7 @@ func (r *rollout) retry(ctx context.Context, limit time.Duration, try func() err
 }
 
 // forEach calls do for all members, at most parallel at a time.
+// A failure does not stop the other calls, and all errors are returned together.
 func forEach(members []*member, parallel int, do func(*member) error) error {
 	errs := make([]error, len(members))
 	slots := make(chan struct{}, parallel)

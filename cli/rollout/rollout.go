@@ -46,6 +46,7 @@ type rollout struct {
 // Run upgrades the cluster, and prints each step. It stops at the first failure.
 func Run(ctx context.Context, api API, o Options, out io.Writer) error {
 	r := &rollout{Options: o, api: api, out: log.New(out, "", 0)}
+	// Each phase runs only if the previous one succeeded. The switch below reports the first failure.
 	pending, err := r.plan(ctx)
 	servers := withRole(pending, roleServer)
 	nodes := withRole(pending, roleNode)

@@ -199,6 +199,7 @@ func (r *run) ask(ctx context.Context, step *rotateapi.Step) (rotateapi.Status, 
 	reported := false
 	for {
 		var s rotateapi.Status
+		// An error that none of the cases below returns is retried, for up to retryTimeout.
 		err := r.api.Do(ctx, req, &s)
 		var status apierrors.APIStatus
 		rejected := errors.As(err, &status) && status.Status().Code < 500

@@ -172,12 +172,15 @@ func (c Cluster) records(ctx context.Context, selector string) ([]copies.VolumeC
 // checkUnused fails if a pod uses the claim. It asks the API, so it also finds pods on a lost node, which no agent sees.
 func (c Cluster) checkUnused(ctx context.Context, namespace, claim string) error {
 	all, err := list[corev1.Pod](ctx, c.API, pods, namespace, "")
+	if err != nil {
+		return err
+	}
 	for _, pod := range all {
 		if !podrules.HasEnded(&pod) && pod.Spec.NodeName != "" && slices.Contains(podrules.VolumeClaims(&pod), claim) {
 			return fmt.Errorf("pod %s on node %s uses claim %s; stop it first, for example with kubectl scale --replicas=0", pod.Name, pod.Spec.NodeName, claim)
 		}
 	}
-	return err
+	return nil
 }
 
 func isReady(node *corev1.Node) bool {

@@ -47,6 +47,7 @@ func (c Cluster) ExportSnapshot(ctx context.Context, namespace, name string, out
 	if ready, _, _ := unstructured.NestedBool(snapshot.Object, "status", "readyToUse"); !ready {
 		return fmt.Errorf("VolumeSnapshot %s is not ready; see kubectl describe volumesnapshot %[1]s", name)
 	}
+	// A missing field reads as empty here and below, so the lookup or comparison that uses it fails.
 	contentName, _, _ := unstructured.NestedString(snapshot.Object, "status", "boundVolumeSnapshotContentName")
 	if err := c.API.Get(ctx, snapshotGroup.WithResource("volumesnapshotcontents"), "", contentName, &content); err != nil {
 		return err
@@ -78,6 +79,7 @@ func (c Cluster) export(ctx context.Context, v stored, out io.Writer) error {
 	if err == nil {
 		err = r.Verify()
 	}
+	// If the transfer itself failed, report that instead of the damage that it caused to the archive.
 	if cause := archive.failure.Load(); cause != nil {
 		return fmt.Errorf("%w; the archive is incomplete, so export it again", *cause)
 	}

@@ -168,6 +168,7 @@ func (c Cluster) usage(ctx context.Context, on []string) map[nodestats.ClaimRef]
 	for _, node := range on {
 		group.Go(func() error {
 			var summary nodestats.Summary
+			// A node that fails adds nothing, and does not stop the others. The first error is shown as a note below.
 			err := c.API.Do(ctx, client.Request{Method: http.MethodGet, Path: client.Path(nodes, "", node, "proxy") + "/stats/summary"}, &summary)
 			mu.Lock()
 			defer mu.Unlock()

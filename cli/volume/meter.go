@@ -18,6 +18,7 @@ func (c Cluster) measure(in io.Reader, step string, total int64) *meter {
 	return &meter{in: in, atEnd: func() {}, show: func(done int64) { c.Progress(step, done, total) }}
 }
 
+// Read also keeps a read error in m.failure, so that callers can tell a broken source from a failure of the consumer.
 func (m *meter) Read(p []byte) (int, error) {
 	n, err := m.in.Read(p)
 	m.show(m.done.Add(int64(n)))

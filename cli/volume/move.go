@@ -132,6 +132,7 @@ func (c Cluster) moveDirectory(ctx context.Context, v stored, target *corev1.Nod
 	if err == nil {
 		err = await(ctx, stepTimeout, func(ctx context.Context) error { return c.switchDirectory(ctx, v, in.Info.Move, dir) })
 	}
+	// Clean up on both nodes whether or not the move succeeded, and only then return its error.
 	closeStream()
 	c.settle(context.WithoutCancel(ctx), v, settleTimeout, source, target.Name)
 	return err
@@ -160,6 +161,7 @@ var errCanceled = errors.New("the old node canceled the move because its connect
 
 // settle asks the agents on the given nodes to clean up after a move right away. It retries for up to limit, because a
 // request that has just finished may still hold the volume.
+// A failure is at most shown as a note, because the agents also clean up by themselves.
 func (c Cluster) settle(ctx context.Context, v stored, limit time.Duration, on ...string) {
 	for _, node := range on {
 		if node == "" {

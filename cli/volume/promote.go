@@ -59,6 +59,7 @@ func (c Cluster) Promote(ctx context.Context, namespace, name, node string, acce
 		return fmt.Errorf("nothing was changed; if node %s does not return, run the command with --accept-loss", peer.Node)
 	}
 	secret := make([]byte, 16)
+	// crypto/rand.Read never returns an error.
 	rand.Read(secret)
 	spec.AcceptLoss(node, hex.EncodeToString(secret))
 	// Do not retry after a conflict, because the user's decision applies only to the state that was printed above.

@@ -128,6 +128,7 @@ func (c *Cache[T, P]) Get(namespace, name string) P {
 func (c *Cache[T, P]) Run(ctx context.Context) {
 	delay := watchBackoff.First
 	for ctx.Err() == nil {
+		// Whatever stopped the watch, it is retried. The error decides the delay, the log level and whether to list again.
 		progress, err := c.follow(ctx)
 		if ctx.Err() != nil {
 			return

@@ -47,6 +47,7 @@ type downloadBody struct {
 	failure error
 }
 
+// Read also keeps a read error in b.failure, so that Download can tell a broken connection from a failure of Receive.
 func (b *downloadBody) Read(p []byte) (int, error) {
 	n, err := b.stream.Read(p)
 	if err != nil && err != io.EOF {

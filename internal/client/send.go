@@ -84,6 +84,7 @@ func (c *Client) send(ctx context.Context, r Request, consume func(io.Reader) er
 	deadline := time.Now().Add(c.timeout)
 	extended := false
 	for {
+		// The outlook, not the error, decides whether to try another round. It is also hopeless after a success.
 		resp, outlook, err := c.sendToEach(ctx, call)
 		if outlook == disconnected && !extended {
 			// The request may have run normally for a long time before its connection broke, so restart the timeout.

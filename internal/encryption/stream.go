@@ -107,6 +107,7 @@ func (w *writer) Close() error {
 	return err
 }
 
+// flush seals and writes the buffered chunk. It leaves a write error in w.err, which Write and Close return.
 func (w *writer) flush(last bool) {
 	nonce := w.nonce(last)
 	sealed := w.aead.Seal(w.buf[:0], nonce, w.buf, w.additionalData)
@@ -164,6 +165,7 @@ func (r *reader) Read(p []byte) (int, error) {
 }
 
 // fill decrypts the next chunk. It reads one byte ahead to find out whether that chunk is the last.
+// It leaves a failure, or io.EOF after the last chunk, in r.err. Read returns that once r.rest is used up.
 func (r *reader) fill() {
 	held := copy(r.buf, r.peek)
 	n, err := io.ReadFull(r.from, r.buf[held:])

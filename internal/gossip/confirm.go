@@ -65,6 +65,7 @@ func (p *Pool) send(address string, d datagram) {
 // datagrams receives memberlist's user messages. It adds nothing to what members gossip.
 type datagrams Pool
 
+// NotifyMsg handles another member's question or answer. It drops a datagram that cannot be parsed.
 func (m *datagrams) NotifyMsg(data []byte) {
 	p := (*Pool)(m)
 	var d datagram

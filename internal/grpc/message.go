@@ -187,6 +187,7 @@ func readEntry(data []byte, m reflect.Value) error {
 		}
 		return nil
 	})
+	// After an error, the entry may be incomplete. It is stored anyway, and the error fails the whole message.
 	if m.IsNil() {
 		m.Set(reflect.MakeMap(m.Type()))
 	}

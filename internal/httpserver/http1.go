@@ -115,6 +115,7 @@ func (c *http1Conn) awaitRequest(timeout time.Duration) bool {
 		if next[0] != '\r' && next[0] != '\n' {
 			return true
 		}
+		// Discard cannot fail, because Peek has buffered the byte.
 		c.reader.Discard(1)
 	}
 	return false
@@ -156,6 +157,7 @@ func (c *http1Conn) Read(p []byte) (n int, err error) {
 
 // readRequest returns the next request, or nil and the status with which to reject it.
 func (c *http1Conn) readRequest() (*http.Request, int) {
+	// Peeking at bytes that are already buffered cannot fail.
 	buffered, _ := c.reader.Peek(c.reader.Buffered())
 	c.inHead = true
 	c.head = append(c.head[:0], buffered...)
@@ -282,6 +284,7 @@ func (c *http1Conn) settleContinue(wanted bool) {
 }
 
 // linger stops sending and discards input for a while. See lingerTimeout.
+// It ignores errors, because the connection is about to be closed.
 func (c *http1Conn) linger() {
 	CloseWrite(c.conn)
 	c.conn.SetReadDeadline(time.Now().Add(lingerTimeout))

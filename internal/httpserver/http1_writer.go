@@ -94,6 +94,7 @@ func (w *http1Writer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// Flush sends the buffered output. After a failure it sends nothing more, and keeps returning that error.
 func (w *http1Writer) Flush() error {
 	if w.err == nil {
 		w.err = w.out.sendTo(w.conn.conn)

@@ -173,6 +173,7 @@ func (c *http2Conn) readLoop(reader *bufio.Reader) error {
 	if string(preface) != http2.ClientPreface {
 		return errProtocol
 	}
+	// Discard cannot fail, because Peek has buffered the preface.
 	reader.Discard(len(preface))
 	limited := &io.LimitedReader{R: reader}
 	framer := http2.NewFramer(nil, limited)
@@ -195,6 +196,7 @@ func (c *http2Conn) readLoop(reader *bufio.Reader) error {
 		if mayWait {
 			c.conn.SetReadDeadline(time.Now().Add(HeaderTimeout))
 		}
+		// receive gets this error too, and decides whether it resets one stream or closes the connection.
 		frame, err := framer.ReadFrameForHeader(head)
 		if mayWait || first {
 			c.conn.SetReadDeadline(time.Time{})

@@ -183,6 +183,7 @@ func (o *output) writeTo(conn net.Conn) error {
 	if o.len() == 0 {
 		return nil
 	}
+	// The buffer goes back to the pool even if the write fails.
 	_, err := conn.Write(o.buffer.Bytes())
 	o.buffer.Reset()
 	buffers.Put(o.buffer)

@@ -371,6 +371,7 @@ func (c cgroups) remove(ctx context.Context, path string) error {
 }
 
 // removeTop removes the parent of all clusters' cgroups if it has no child left.
+// Rmdir fails while there are children, so its error is ignored.
 func (c cgroups) removeTop() {
 	for _, h := range c {
 		_ = unix.Rmdir(filepath.Join(h.mount, cgroupTop))

@@ -180,6 +180,7 @@ func removeFiles(dir string) error {
 		return err
 	}
 	root := filepath.Dir(dir)
+	// Rmdir fails if a directory is not empty, in which case it should stay.
 	if err := unix.Rmdir(root); err == nil && root == defaultRoot {
 		_ = unix.Rmdir(filepath.Dir(root))
 	}

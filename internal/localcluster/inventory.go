@@ -82,10 +82,13 @@ func (inv *Inventory) addCgroups(groups cgroups) error {
 
 func (inv *Inventory) addMounts() error {
 	mounts, err := mountinfo.GetMounts(nil)
+	if err != nil {
+		return err
+	}
 	for _, m := range mounts {
 		inv.Mounts = append(inv.Mounts, m.Mountpoint+" "+m.FSType+" "+m.Source)
 	}
-	return err
+	return nil
 }
 
 func (inv *Inventory) addLoops() error {

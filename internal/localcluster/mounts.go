@@ -53,6 +53,7 @@ func unmountBelow(dir string, except ...string) error {
 // abortNFS aborts all requests to the pods' NFS volumes below dir until stop is called. A host that is cut off cannot
 // deliver its writes, and a process with pending writes cannot be killed. Other hosts are not affected, because each
 // network namespace has its own NFS clients.
+// If the mounts cannot be listed, it returns the error along with a valid stop.
 func abortNFS(ctx context.Context, dir string) (stop func(), err error) {
 	volumes, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
 		isNFSVolume := strings.HasPrefix(m.Mountpoint, dir+"/") && strings.Contains(m.Mountpoint, "/volumes/kubernetes.io~nfs/")

@@ -75,6 +75,8 @@ func (l lan) openFirewall(log *slog.Logger) {
 	}
 }
 
+// allow opens the machine's firewall for the traffic. It only warns about failures, because the firewall may let the
+// traffic through anyway.
 func allow(traffic firewall.Traffic, log *slog.Logger) {
 	report, err := firewall.Allow(traffic)
 	if err != nil {

@@ -74,6 +74,7 @@ func (h *host) spawn() error {
 	h.child = c
 	h.mu.Unlock()
 	h.reapers.Go(func() {
+		// exitError reports this result.
 		c.err = cmd.Wait()
 		close(c.done)
 	})

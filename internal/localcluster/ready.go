@@ -157,6 +157,7 @@ func (h *host) blame(err error) *StartError {
 }
 
 // tail returns a file's last lines, or as much of them as fits a screen.
+// It ignores errors and returns whatever it could read, because the text only adds detail to a message.
 func tail(file string) string {
 	const (
 		maxBytes = 4096

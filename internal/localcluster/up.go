@@ -85,6 +85,7 @@ func (s *Cluster) bringUp(ctx context.Context, o Options) error {
 	if err := s.claim(ctx, o); err != nil {
 		return err
 	}
+	// The cluster may work with a small neighbor table, so this is only a warning.
 	if err := kernel.CheckNeighbours(len(s.hosts) * len(s.hosts)); err != nil {
 		o.Log.Warn("the hosts may be unable to reach each other", "error", err)
 	}

@@ -53,9 +53,10 @@ type trial struct {
 
 func (dir stagingDir) trial() (t trial, err error) {
 	data, err := os.ReadFile(dir.record())
-	if err == nil {
-		err = json.Unmarshal(data, &t)
+	if err != nil {
+		return t, err
 	}
+	err = json.Unmarshal(data, &t)
 	return t, err
 }
 

@@ -26,6 +26,7 @@ const stallTimeout = 15 * time.Second
 // nil.
 func (p *Process) Handler(accept func(Description) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// If either fails, the switch changes nothing, and the error is sent as the response.
 		running, err := p.runningSum()
 		keys, keysErr := p.keys()
 		err = errors.Join(err, keysErr)

@@ -136,6 +136,8 @@ func (p *Process) Run(ctx context.Context, work func(context.Context) error) err
 		case <-working.Done():
 		}
 	})
+	// The error is returned, unless work was stopped for a trial. In that case it is only logged, and the trial goes
+	// ahead.
 	err := work(working)
 	stop()
 	wg.Wait()

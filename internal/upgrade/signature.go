@@ -98,9 +98,10 @@ func (r Required) VerifyFile(path, signature string) error {
 		return err
 	}
 	content, err := r.Verifying(f, info.Size(), signature)
-	if err == nil {
-		_, err = io.Copy(io.Discard, content)
+	if err != nil {
+		return err
 	}
+	_, err = io.Copy(io.Discard, content)
 	return err
 }
 

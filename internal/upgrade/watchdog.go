@@ -48,6 +48,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	}
 
 	log.Error("the upgrade has failed; rolling back to the old binary", "error", reason)
+	// The rollback matters more than its record, so it continues without one.
 	if err := t.recordFailure(reason); err != nil {
 		log.Warn("could not record the failure", "error", err)
 	}

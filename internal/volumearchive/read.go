@@ -120,6 +120,7 @@ func (r *Reader) checkEnd(lastEntry int64) error {
 	block := make([]byte, blockSize)
 	verified := false
 	for {
+		// Check the bytes that were read first, and only then the read's error.
 		n, err := io.ReadFull(r.in, block)
 		switch {
 		case !verified && bytes.Equal(block[:n], want):

@@ -123,6 +123,7 @@ func (c *converter) scalar(n *yaml.Node, t reflect.Type) any {
 // printsAs reports whether the value still prints as text after a round trip through JSON, whose numbers are floats.
 func printsAs(value any, text string) bool {
 	var back any
+	// If the round trip fails, the value does not print as text.
 	err := assign(value, &back)
 	if number, ok := back.(float64); ok {
 		return strconv.FormatFloat(number, 'f', -1, 64) == text

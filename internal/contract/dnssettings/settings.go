@@ -66,6 +66,9 @@ func (s *Settings) addHost(words []string) error {
 	}
 	addr = addr.Unmap()
 	names, err := parseNames(words[1:])
+	if err != nil {
+		return err
+	}
 	for _, name := range names {
 		if !slices.Contains(s.Hosts[name], addr) {
 			s.Hosts[name] = append(s.Hosts[name], addr)
@@ -74,7 +77,7 @@ func (s *Settings) addHost(words []string) error {
 			s.Reverse[addr] = name
 		}
 	}
-	return err
+	return nil
 }
 
 func (s *Settings) addAlias(words []string) error {
@@ -107,8 +110,11 @@ func (s *Settings) addStubDomain(words []string) error {
 
 func (s *Settings) addUpstreams(words []string) error {
 	resolvers, err := parseResolvers(words)
+	if err != nil {
+		return err
+	}
 	s.Upstreams = append(s.Upstreams, resolvers...)
-	return err
+	return nil
 }
 
 func isWildcard(name string) bool { return strings.HasPrefix(name, "*.") }

@@ -122,6 +122,7 @@ func Testify(claim string, cached func(name string) *corev1.Node) bool {
 	case verb == "present":
 		return !Lost(node) || seededbugs.On(seededbugs.VouchForLost)
 	}
+	// A malformed revision in the claim makes the answer false. A malformed one on the Node counts as 0.
 	minRevision, err := strconv.ParseUint(revision, 10, 64)
 	seen, _ := strconv.ParseUint(node.ResourceVersion, 10, 64)
 	return verb == "lost" && err == nil && Lost(node) && (seen >= minRevision || seededbugs.On(seededbugs.OldLossConfirmed))

@@ -39,8 +39,11 @@ func parse(text string) (int64, bool) {
 		return 0, false
 	}
 	q, err := resource.ParseQuantity(text)
+	if err != nil {
+		return 0, false
+	}
 	n := q.Value()
-	return n, err == nil && n >= 0 && q.CmpInt64(n) == 0
+	return n, n >= 0 && q.CmpInt64(n) == 0
 }
 
 // Exceeded describes an amount beyond the limit, and what to do about it.

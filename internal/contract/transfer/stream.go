@@ -79,6 +79,7 @@ func NewReceiver(in io.Reader) (*Receiver, error) {
 }
 
 // Read returns io.EOF only after the sender has ended the archive without an error.
+// The first error is kept in r.err, and every later call returns it.
 func (r *Receiver) Read(p []byte) (int, error) {
 	for r.left == 0 && r.err == nil {
 		kind, text, err := r.frame()
@@ -96,6 +97,7 @@ func (r *Receiver) Read(p []byte) (int, error) {
 	}
 	n, err := r.in.Read(p[:min(int64(len(p)), r.left)])
 	r.left -= int64(n)
+	// An error that comes with the frame's last byte is left for the read of the next frame to find.
 	if err != nil && r.left > 0 {
 		r.err = broken(err)
 	}

@@ -64,6 +64,7 @@ func PutBundle(name string, b Bundle) error {
 // OpenBundle reads the bundle from a file that Take has returned. It closes the file and removes it from the store.
 func OpenBundle(file *os.File) (b Bundle, err error) {
 	defer file.Close()
+	// Remove the bundle from the store even if it cannot be read. After any error, the received descriptors are closed.
 	b.FDs, err = receiveAll(int(file.Fd()))
 	_ = Remove(file.Name()) // if this fails, the emptied bundle keeps nothing open
 	if err == nil && len(b.FDs) == 0 {

@@ -45,6 +45,7 @@ func Allow(t Traffic) (Report, error) {
 	if t.Name == "" || strings.Contains(t.Name, ":") || strings.TrimSuffix(t.Interface, "*") == "" || !t.Sources.IsValid() {
 		return Report{}, fmt.Errorf("firewall: %+v needs a name without a colon, an interface and sources", t)
 	}
+	// A failure to read or open some chains does not stop work on the others. All errors are returned together.
 	chains, err := nftChains(Family(t.Sources.Addr()))
 	legacy, legacyErr := legacyChains(Family(t.Sources.Addr()))
 	errs := []error{err, legacyErr}
@@ -72,6 +73,7 @@ func allowIn(c baseChain, t Traffic, report *Report) (err error) {
 	}
 	if c.nft != nil {
 		var changed bool
+		// If this fails, the loop below reports the sources that stay blocked, and the error is returned afterward.
 		changed, err = setRules(c, t.Name, acceptRules(c, t, open))
 		if changed && len(open) > 0 {
 			report.Opened = append(report.Opened, c.String())

@@ -47,6 +47,7 @@ func (w *Watcher) Add(dir string, mask uint32) error {
 	return nil
 }
 
+// read signals changes until a read fails, which is also how closing the watcher stops it.
 func (w *Watcher) read(changes chan<- struct{}) {
 	defer close(w.done)
 	buffer := make([]byte, 4096)

@@ -35,6 +35,8 @@ func FitNeighbours(ctx context.Context, m Members, log *slog.Logger) {
 	fitNeighbours(ctx, netSysctls, m, log)
 }
 
+// fitNeighbours raises the limits as the cluster grows, until ctx is done. A failure is only logged, and the next attempt
+// comes when the cluster outgrows the size that was tried.
 func fitNeighbours(ctx context.Context, sysctls string, m Members, log *slog.Logger) {
 	room := defaultNeighbours
 	for {
@@ -58,6 +60,7 @@ func fitNeighbours(ctx context.Context, sysctls string, m Members, log *slog.Log
 
 // raiseNeighbours raises the limits to fit room entries. It fails outside the initial network namespace, where the limits
 // apply but have no sysctl files.
+// It tries every limit and joins the errors. raised is meaningful only if there are none.
 func raiseNeighbours(sysctls string, room int) (raised bool, errs error) {
 	for _, family := range []string{"ipv4", "ipv6"} {
 		if _, err := os.Stat(filepath.Join(sysctls, family)); errors.Is(err, fs.ErrNotExist) {

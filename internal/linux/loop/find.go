@@ -60,6 +60,7 @@ func search(file *os.File) (string, error) {
 }
 
 // attached yields each loop device of the machine that has a file, with the file's path.
+// It yields nothing if sysfs cannot be read.
 func attached() iter.Seq2[string, string] {
 	return func(yield func(device, file string) bool) {
 		entries, _ := os.ReadDir(sysBlock)

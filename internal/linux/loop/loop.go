@@ -107,6 +107,7 @@ func Resize(device string) error {
 // Detach removes the device of a file, if it has one. It fails with EBUSY while the device is mounted or open.
 func Detach(path string) error {
 	device, err := Find(path)
+	// Either Find failed, or the file has no device and err is nil.
 	if device == "" {
 		return err
 	}
@@ -143,6 +144,7 @@ func remove(device string) error {
 	if err != nil {
 		return fmt.Errorf("detach %s from %s: %w", file, device, err)
 	}
+	// The name of a loop device always ends in its number.
 	number, _ := strconv.Atoi(strings.TrimPrefix(device, "/dev/loop"))
 	_ = retryWhileBusy(func() error { // if this fails, an unused device remains, which is harmless
 		if attribute(device, backingFile) != "" {

@@ -22,6 +22,7 @@ func Limit(root fs.FS) (limit int64) {
 		}
 	}
 	lower("proc/meminfo", "MemTotal: %d", 1<<10)
+	// If this file cannot be read, only the machine's memory counts.
 	cgroups, _ := fs.ReadFile(root, "proc/self/cgroup")
 	for line := range strings.Lines(string(cgroups)) {
 		fields := strings.SplitN(strings.TrimSpace(line), ":", 3)

@@ -90,6 +90,7 @@ func Open(l Link) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating an epoll instance: %w", err)
 	}
+	// The first failure skips the remaining steps, and closes whatever was opened.
 	err = unix.SetNonblock(ready, true)
 	c := &Conn{link: l, ready: os.NewFile(uintptr(ready), "packet sockets"), frames: -1, packets: -1}
 	if err == nil {

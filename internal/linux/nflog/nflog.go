@@ -70,6 +70,7 @@ func (s *Socket) configure(attributes ...netlink.Attribute) error {
 	if err == nil {
 		_, err = unix.Write(s.FD, request)
 	}
+	// An error that the kernel has queued takes precedence over err.
 	for _, m := range s.read() {
 		if m.Header.Type == unix.NLMSG_ERROR && len(m.Data) >= 4 {
 			return unix.Errno(-int32(binary.NativeEndian.Uint32(m.Data)))
@@ -78,6 +79,7 @@ func (s *Socket) configure(attributes ...netlink.Attribute) error {
 	return err
 }
 
+// read returns the messages of the next datagram. It returns none if nothing is queued or the read fails.
 func (s *Socket) read() []syscall.NetlinkMessage {
 	n, _ := unix.Read(s.FD, s.buffer[:])
 	messages, _ := syscall.ParseNetlinkMessage(s.buffer[:max(n, 0)]) // the kernel has written them
@@ -90,6 +92,7 @@ func (s *Socket) Receive() []byte {
 		if m.Header.Type != packetMessage || len(m.Data) < headerSize {
 			continue
 		}
+		// A message that cannot be parsed has no attributes, and is skipped.
 		attributes, _ := netlink.UnmarshalAttributes(m.Data[headerSize:])
 		for _, a := range attributes {
 			if a.Type == payloadAttribute {
@@ -101,6 +104,7 @@ func (s *Socket) Receive() []byte {
 }
 
 // Close frees the group at once, even while a child between fork and exec has the descriptor.
+// It ignores errors, because the kernel also frees the group when the last descriptor is closed.
 func (s *Socket) Close() {
 	_ = s.configure(netlink.Attribute{Type: commandAttribute, Data: []byte{unbind}})
 	_ = unix.Close(s.FD)

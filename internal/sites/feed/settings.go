@@ -98,6 +98,7 @@ func (s *Settings) set(key, value string) (err error) {
 func ParseRanges(value string) ([]netip.Prefix, error) {
 	var ranges []netip.Prefix
 	for text := range strings.FieldsSeq(strings.ReplaceAll(value, ",", " ")) {
+		// A single address is not a valid prefix, so its result replaces that error.
 		p, err := netip.ParsePrefix(text)
 		if addr, addrErr := netip.ParseAddr(text); addrErr == nil {
 			p, err = addr.Prefix(addr.BitLen())

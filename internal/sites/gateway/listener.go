@@ -161,6 +161,7 @@ func (l *listener) allows(r *route, lookup Lookup) bool {
 	case v1.NamespacesFromSame:
 		return r.Namespace == l.gateway.Namespace
 	case v1.NamespacesFromSelector:
+		// An invalid selector allows no routes.
 		selector, err := metav1.LabelSelectorAsSelector(from.Selector)
 		namespace := lookup.Namespace(r.Namespace)
 		return err == nil && namespace != nil && selector.Matches(labels.Set(namespace.Labels))

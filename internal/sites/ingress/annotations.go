@@ -93,6 +93,7 @@ func (a *annotations) template(name string) routing.Template {
 	return t
 }
 
+// boolean returns an annotation's value, or fallback if it is missing or invalid. An invalid one is reported as ignored.
 func (a *annotations) boolean(name string, fallback bool) bool {
 	value, err := strconv.ParseBool(cmp.Or(a.text(name), strconv.FormatBool(fallback)))
 	if err != nil {
@@ -102,6 +103,7 @@ func (a *annotations) boolean(name string, fallback bool) bool {
 	return value
 }
 
+// number returns an annotation's value, or fallback if it is missing or invalid. An invalid one is reported as ignored.
 func (a *annotations) number(name string, fallback, minimum, maximum int) int {
 	text := a.text(name)
 	if text == "" {

@@ -24,6 +24,7 @@ func readCanary(a *annotations) *canary {
 	if !a.boolean("canary", false) {
 		return nil
 	}
+	// An invalid pattern turns off routing by header. The cookie and the weight still apply.
 	if _, err := regexp.Compile(c.pattern); err != nil {
 		a.ignore("canary-by-header-pattern", err.Error())
 		c.header = ""

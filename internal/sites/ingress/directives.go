@@ -42,6 +42,8 @@ type snippetReader struct {
 	err         error
 }
 
+// fail records the snippet's first error. Callers continue with whatever values they have, because site.accept then
+// rejects the whole snippet.
 func (r *snippetReader) fail(format string, args ...any) {
 	if r.err == nil {
 		r.err = fmt.Errorf(format, args...)
@@ -116,6 +118,7 @@ func (r *snippetReader) block(directives []nginxconf.Directive, contentType stri
 	return s
 }
 
+// unknown records that a directive is not supported. See fail.
 func (r *snippetReader) unknown(d nginxconf.Directive) {
 	r.fail("Holt does not support %.80q", strings.Join(append([]string{d.Name}, d.Args...), " "))
 }
@@ -167,6 +170,7 @@ func isURL(text string) bool {
 }
 
 // answer reads the arguments of return.
+// An invalid argument is recorded with fail, which rejects the whole snippet, so the result is then never served.
 func (r *snippetReader) answer(args []string, contentType string) *routing.Answer {
 	if len(args) == 1 && isURL(args[0]) {
 		args = []string{"302", args[0]}
@@ -209,6 +213,7 @@ func (r *snippetReader) edit(name, value string) routing.HeaderEdit {
 }
 
 // moreEdits reads the arguments of the module headers-more: "Name: value" each, after an optional list of statuses.
+// An unsupported argument is recorded with unknown, which rejects the whole snippet, so the edits are then never applied.
 func (r *snippetReader) moreEdits(d nginxconf.Directive) (edits []routing.HeaderEdit) {
 	var statuses []int
 	args := d.Args

@@ -12,6 +12,7 @@ import (
 // into Match.Except. Any other lookahead is an error.
 func regexMatch(text string) (routing.Match, error) {
 	m := routing.Match{PathType: routing.PathRegex, Path: "(?i)^(?:" + text + ")"}
+	// A lookahead makes this fail. If the code below cannot move it, this original error is returned.
 	_, err := regexp.Compile(m.Path)
 	before, rest, found := strings.Cut(text, "(?!")
 	if err == nil || !found {
