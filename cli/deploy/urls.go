@@ -24,8 +24,10 @@ func (r *run) printURLs(ctx context.Context) {
 		var urls []string
 		live, err := r.cluster.Get(ctx, u)
 		switch {
-		case live == nil:
+		case err != nil:
 			r.say("  the address of %s cannot be read: %v", apply.Name(u), err)
+		case live == nil:
+			r.say("  %s has been deleted since it was applied", apply.Name(u))
 		case is(live, serviceKind):
 			urls = serviceURLs(live)
 		case is(live, ingressKind):
