@@ -129,7 +129,7 @@ func (l *leases) renumberRunning(name string) {
 	l.renumber(name)
 	testkit.Must(l.t, harness.Await(within(l.t, bound), name+" ends", func(ctx context.Context) error {
 		log, err := os.ReadFile(l.c.Local.LogFile(name))
-		if err != nil || !strings.Contains(string(log), "to "+l.hosts[name].Address+": the next start") {
+		if err != nil || !strings.Contains(string(log), "to "+l.hosts[name].Address+"; the node will use the new one") {
 			return errors.Join(errors.New("it has not noticed the new address"), err)
 		}
 		if err := l.c.Local.KillProcess(ctx, name); !errors.Is(err, localcluster.ErrNotRunning) {

@@ -66,7 +66,7 @@ func (p plantedSecrets) checkConfiguration(h hostShell, c *harness.Cluster) {
 	planted := os.Expand(`{"token": "$token", "runtime": "a=/$runtime", "wireguard-endpoint": "u:$endpoint@a", "registries": "`+registries+`",`, p.plant)
 	testkit.Must(h.t, os.WriteFile(file, []byte(strings.Replace(string(original), "{", planted, 1)), 0o600))
 	testkit.Must(h.t, os.WriteFile(registries, []byte("configs: {a: {auth: {password: *"+p.plant("registries")+"}}}"), 0o600))
-	p.checkBundle(h, "", `"wireguard-endpoint": "…"`, "correct the file of registries")
+	p.checkBundle(h, "", `"wireguard-endpoint": "…"`, "correct the registries file")
 }
 
 // checkBundle wants a bundle with the texts, and without any spelling of a secret.

@@ -78,16 +78,27 @@ func checkRefused(t *testing.T, args []string, out []byte, err error, texts []st
 		t.Errorf("holt %s: %v, want exit status 1; it printed:\n%s", strings.Join(args, " "), err, out)
 		return
 	}
-	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
-	message := lines[len(lines)-1]
+	message := errorLine(string(out))
 	for _, text := range texts {
 		if !strings.Contains(message, text) {
-			t.Errorf("holt %s: %q is not in the last line of:\n%s", strings.Join(args, " "), text, out)
+			t.Errorf("holt %s: %q is not in the error line of:\n%s", strings.Join(args, " "), text, out)
 		}
 	}
 	if bytes.Contains(out, []byte("goroutine ")) {
 		t.Errorf("holt %s panicked:\n%s", strings.Join(args, " "), out)
 	}
+}
+
+// errorLine returns the line in which a failed command reports its error. That is the last line, except after a usage
+// mistake, where the error comes first and is followed by a pointer to --help.
+func errorLine(out string) string {
+	lines := strings.Split(strings.TrimSpace(out), "\n")
+	last := lines[len(lines)-1]
+	isUsageMistake := strings.HasPrefix(last, "For flags and examples, run:") || strings.HasPrefix(last, "To see what each command does, run:")
+	if isUsageMistake {
+		return lines[0]
+	}
+	return last
 }
 
 // unchanged checks that the cluster has the same nodes and servers as before when the test ends.
@@ -140,7 +151,7 @@ func TestTokens(t *testing.T) {
 	refused(t, s.server(forAgents), "agent", "holt token create --role server")
 	s.refusedAgent(t, s.agent(forServers), "server", "holt token create --role agent")
 	s.refusedAgent(t, s.agent(withOtherSecret(t, forAgents)), "the token is not valid here")
-	s.refusedAgent(t, s.agent(forAgents[:len(forAgents)-8]+"00000000"), "of another cluster")
+	s.refusedAgent(t, s.agent(forAgents[:len(forAgents)-8]+"00000000"), "the token belongs to another cluster")
 	refused(t, s.server(withOtherSecret(t, forServers)), "the token is not valid here")
 
 	// Expiry is kept in whole seconds, rounded down: this token has none of its millisecond left.
@@ -152,7 +163,7 @@ func TestTokens(t *testing.T) {
 	kubectl(t, c, "delete", "secret", "-n", "kube-system", "holt-token-"+id)
 	s.refusedAgent(t, s.agent(revoked), "the token is not valid here")
 
-	s.refusedAgent(t, s.join(localcluster.RoleAgent, "agent-1", s.dir+"/agent", forAgents), "a living agent has the name agent-1 already")
+	s.refusedAgent(t, s.join(localcluster.RoleAgent, "agent-1", s.dir+"/agent", forAgents), "a running agent already has the name agent-1")
 }
 
 // withOtherSecret changes the secret of a token: holt1.ROLE.ID.SECRET.FINGERPRINT.

@@ -21,7 +21,7 @@ func TestLaptopPage(t *testing.T) {
 	page.text = strings.NewReplacer(" ann", " laptop-ann", "/ann", "/laptop-ann", "--user bob", "--user laptop-bob", "shop", "laptop").Replace(page.text)
 	testkit.Must(t, os.WriteFile(filepath.Join(page.dir, "ssh"), []byte("#!/bin/sh\nshift; KUBECONFIG=$ADMIN exec \"$@\"\n"), 0o700))
 	page.typeLine("ADMIN=$KUBECONFIG SERVER=" + tunnelTo(t, net.JoinHostPort(c.Servers()[0].Address, fmt.Sprint(ports.API))) + " KUBECONFIG=~/.kube/config")
-	page.typeSection("Connect", "clusterrolebinding/holt-kubeconfig:laptop-ann:cluster-admin", "Seen by", "Ready")
+	page.typeSection("Connect", "clusterrolebinding/holt-kubeconfig:laptop-ann:cluster-admin", "Reported by", "Ready")
 	page.typeSection("One namespace for a colleague", "No resources found in laptop namespace")
 	removeNamespace(t, c, "laptop")
 	for _, check := range []string{

@@ -68,7 +68,7 @@ func (h hostShell) checkNothingLeft(c *harness.Cluster) {
 	group := "/holt/" + c.Local.Name() + "/" + h.host.Name + "/pods"
 	for _, pattern := range []string{dir + "/*data/*", dir + "/run/*", "/sys/fs/cgroup" + group, "/sys/fs/cgroup/*" + group} {
 		if left, _ := filepath.Glob(pattern); len(left) > 0 {
-			h.t.Errorf("left: %v; cli/reset/folders.go lists the files that go", left)
+			h.t.Errorf("left: %v; cli/reset/directories.go lists the files that go", left)
 		}
 	}
 	h.await(true, h.resetCommand(c), "There is nothing to remove")
@@ -137,7 +137,7 @@ func TestMachineCommands(t *testing.T) {
 	secrets.checkConfiguration(one, c)
 	testkit.Must(t, c.Local.Stop(within(t, 2*bound), "server-1"))
 	secrets.checkBundle(one, "--server-data-dir "+c.Local.DataDir("server-1")+" --log "+c.Local.LogFile("server-1"),
-		"the cluster is left out", "the server does not run", "the server is ready")
+		"the cluster is left out", "the server is not running", "the server is ready")
 	one.await(true, one.resetCommand(c)+" --force", "may have the last copy", "backups need these keys")
 	keys, _ := filepath.Glob(c.Local.DataDir("server-1") + "/keyring-*.json")
 	if len(keys) != 1 {

@@ -101,7 +101,7 @@ func TestServersComeAndGo(t *testing.T) {
 	case <-time.After(bound):
 		t.Errorf("the removed server runs on; it printed:\n%s", out)
 	}
-	refused(t, args, "the server stranger was removed", "move its data folder aside", "holt token create --role server")
+	refused(t, args, "the server stranger was removed", "move its data directory aside", "holt token create --role server")
 	awaitMembers(t, c, bound, "server-1 voter true", "server-2 voter true", "server-3 voter true")
 	_, err := c.AwaitSameState(within(t, bound))
 	testkit.Must(t, err)
@@ -121,13 +121,14 @@ func TestLostMajority(t *testing.T) {
 	}
 
 	refused(t, []string{"server", "recover", "--data-dir", data("server-1"), "--yes"}, "in use by another server")
-	refused(t, []string{"server", "recover", "--data-dir", t.TempDir(), "--yes"}, "not the data folder of a server")
+	refused(t, []string{"server", "recover", "--data-dir", t.TempDir(), "--yes"}, "not the data directory of a server")
 	testkit.Must(t, c.Local.Kill(within(t, bound), "server-2"))
 	testkit.Must(t, c.Local.Kill(within(t, bound), "server-3"))
 	testkit.Must(t, c.Local.Stop(within(t, bound), "server-1"))
-	refused(t, []string{"server", "recover", "--data-dir", data("server-1")}, "nothing was changed: say --yes")
+	refused(t, []string{"server", "recover", "--data-dir", data("server-1")},
+		"nothing was changed, because there is no terminal to ask for confirmation; pass --yes")
 	out := holt(t, "server", "recover", "--data-dir", data("server-1"), "--yes")
-	for _, text := range []string{"server-2 at ", "server-3 at ", "server-1 is the only server", "holt token create --role server"} {
+	for _, text := range []string{"server-2 at ", "server-3 at ", "server-1 is now the only server", "holt token create --role server"} {
 		if !strings.Contains(out, text) {
 			t.Errorf("%q is not in:\n%s", text, out)
 		}
