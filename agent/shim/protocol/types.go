@@ -131,7 +131,7 @@ type Container struct {
 func (c Container) Validate() error {
 	switch {
 	case !validID(c.ID):
-		return fmt.Errorf("container: id %q may contain only letters, digits and _ + - .", c.ID)
+		return fmt.Errorf("container: id %q may contain only letters, digits and the characters \"_+-.\"", c.ID)
 	case c.ID == HelperGroup:
 		return fmt.Errorf("container: id %q is reserved for the shim's own cgroup", c.ID)
 	case c.Spec == nil || c.Spec.Root == nil || c.Spec.Process == nil:
