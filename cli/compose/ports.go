@@ -95,7 +95,8 @@ func (s *service) isPublic(at key, p types.ServicePortConfig) bool {
 	case address.IsLoopback():
 		at.note("a port of %s is not published: reach it with kubectl port-forward deployment/%s", p.HostIP, s.w.name)
 	case !address.IsUnspecified():
-		at.reject("a load balancer cannot be restricted to the address %s: remove it to publish the port, or write 127.0.0.1", p.HostIP)
+		at.reject("a load balancer cannot be restricted to the address %s: remove the address to publish the port, "+
+			"or use 127.0.0.1 to leave the port unpublished", p.HostIP)
 	default:
 		return true
 	}
