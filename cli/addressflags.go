@@ -78,7 +78,8 @@ func defaultAddress(familyHint netip.Addr) netip.Addr {
 		if familyHint.IsValid() && familyHint.Is6() != to.Is6() {
 			continue
 		}
-		// Connecting a UDP socket sends nothing. It only makes the kernel look up the route and choose a source address.
+		// Connecting a UDP socket sends nothing. It only makes the kernel look up the route and choose a source address. An
+		// error is taken to mean that this IP family has no default route.
 		if conn, err := net.Dial("udp", netip.AddrPortFrom(to, 9).String()); err == nil {
 			defer conn.Close()
 			return node.StableAddress(conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap())

@@ -42,6 +42,7 @@ fails only for problems that would keep Holt from running.`,
 			} else {
 				report.Print(cmd.OutOrStdout())
 			}
+			// Failed checks take precedence over an error from printing. The command fails either way.
 			if report.Failures > 0 {
 				return errors.New("this machine cannot run Holt yet; apply the suggested fix for each failure")
 			}

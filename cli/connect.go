@@ -118,6 +118,7 @@ func explainUnreachable(cmd *cobra.Command, err error) error {
 	if !errors.Is(err, client.ErrNoAnswer) || cluster.kubeconfig == "" {
 		return err
 	}
+	// Without the kubeconfig there is nothing to add, and the original error matters more than loadErr.
 	selected, loadErr := cluster.load()
 	if loadErr != nil {
 		return err

@@ -100,6 +100,7 @@ func runRelay(cmd *cobra.Command, c *client.Client, port uint16, openBrowser boo
 	cmd.PrintErrln("The link works once and expires in 2 minutes. Press Enter for another link, or Ctrl-C to stop.")
 
 	terminal.AllowBackground()
+	// If stdin ends or fails, Enter stops producing links, but the relay keeps serving.
 	go func() {
 		lines := bufio.NewScanner(cmd.InOrStdin())
 		for lines.Scan() {
@@ -113,6 +114,7 @@ func runRelay(cmd *cobra.Command, c *client.Client, port uint16, openBrowser boo
 	defer cancel()
 	if openBrowser {
 		wg.Go(func() {
+			// The relay keeps serving without a browser, because the user can still open the printed link.
 			if err := consolerelay.OpenBrowser(ctx, relay.Link()); err != nil {
 				cmd.PrintErrf("Could not open a browser: %v. If your browser is on another machine, run: holt console --link\n", err)
 			}

@@ -58,6 +58,7 @@ func newImageList(t *imageTargets) *cobra.Command {
 		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			images, err := t.list(cmd.Context(), cmd)
+			// If only some agents failed, print the images of the others, and then return the errors.
 			if err != nil && len(images) == 0 {
 				return err
 			}

@@ -103,6 +103,7 @@ func printKeys(out io.Writer, r keysapi.Report, now time.Time) error {
 		return err
 	}
 	for _, s := range r.Servers {
+		// An unresponsive server is part of the report, and does not make the command fail.
 		if s.Error != "" {
 			fmt.Fprintf(out, "server %s did not respond: %s\n", s.Name, s.Error)
 		}
@@ -185,6 +186,7 @@ func exportKeys(cmd *cobra.Command, c *client.Client, _ []string) error {
 	if err := json.Unmarshal(ring, &printed); err != nil {
 		return fmt.Errorf("the server's response is not a key ring: %w", err)
 	}
+	// markKeys only warns if it fails, because the key ring has already been printed.
 	markKeys(cmd, c, keysapi.Marks{Exported: printed.IDs()})
 	return nil
 }

@@ -85,6 +85,7 @@ func (o *kubeconfigOptions) validate(cmd *cobra.Command) error {
 			return fmt.Errorf("--%s is empty; pass a name, or omit the flag", name)
 		}
 	}
+	// An error usually means that the file is new or that --file is not set. An unusable path fails later, in write.
 	if _, err := os.Lstat(o.file); err == nil {
 		return fmt.Errorf("--file %s already exists; choose another name, or move that file aside", o.file)
 	}

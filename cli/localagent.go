@@ -123,6 +123,7 @@ func (a *localAgent) runWithServer(ctx context.Context) error {
 		})
 	})
 	wg.Go(func() {
+		// awaitServer fails only when ctx is done, and then there is no readiness to report.
 		if a.awaitServer(ctx) != nil {
 			return
 		}
@@ -188,7 +189,8 @@ func (a *localAgent) runOnce(ctx context.Context, notify *fdstore.Relay) error {
 	return cmd.Wait()
 }
 
-// needsToken reports whether the agent lacks a valid certificate from a CA that its server trusts.
+// needsToken reports whether the agent lacks a valid certificate from a CA that its server trusts. A certificate that
+// cannot be read or checked counts as invalid.
 func (a *localAgent) needsToken() bool {
 	agentID, err := pki.LoadIdentity(filepath.Join(a.dataDir, identityDir))
 	if err != nil {

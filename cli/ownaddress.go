@@ -75,6 +75,7 @@ func machineHas(matches func(netlink.Addr) bool) bool {
 // address, the kernel falls back to a link-local address, the virtual IP or the address of a tunnel. A node that moved to
 // one of those would be stuck there.
 func successor(lost netip.Addr) netip.Addr {
+	// A failed lookup counts as no route, and therefore as no successor.
 	routes, err := netlink.RouteGet(externalAddresses.For(lost).AsSlice())
 	if err != nil || len(routes) == 0 {
 		return netip.Addr{}

@@ -138,6 +138,7 @@ func (o pushOptions) source(ctx context.Context, from string) (push.Source, erro
 // isImagePath reports whether from is a path rather than the name of an image. It is not enough that the path exists,
 // because a program and its directory often have the same name as their image.
 func isImagePath(from string) bool {
+	// If Stat fails for any reason, the spelling of from decides.
 	if _, err := os.Stat(filepath.Join(from, "oci-layout")); err == nil {
 		return true
 	}

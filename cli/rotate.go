@@ -49,6 +49,7 @@ To replace the keys that encrypt the servers' disks, use holt keys rotate.`,
 			}
 			o.UserAgent = "holt/" + version
 			o.Out = cmd.OutOrStdout()
+			// Any error from askYes, such as a missing terminal, counts as a no.
 			o.Confirm = func() bool { return yes || askYes(cmd, "Type yes to drop the old keys: ") == nil }
 			return rotate.Run(cmd.Context(), o)
 		},

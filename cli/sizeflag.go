@@ -18,6 +18,7 @@ func (s *sizeFlag) String() string {
 }
 
 func (s *sizeFlag) Set(text string) error {
+	// A parse error gets the same message as a size that is out of range, so it is checked with those below.
 	q, err := resource.ParseQuantity(text)
 	// A size below 1Ki, such as 20 or 500m, is almost certainly a missing or mistyped unit.
 	tooSmall := !q.IsZero() && q.CmpInt64(1<<10) < 0

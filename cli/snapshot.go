@@ -92,8 +92,10 @@ With --plain the file is not encrypted, and anyone who has it can read all Secre
 					return fmt.Errorf("save the backup: %w", err)
 				}
 				if header.Key != "" {
+					// markSaved only warns if it fails, because the backup is already saved.
 					markSaved(cmd, c, header.Key)
 				}
+				// Save the images even if printing fails, and return both errors.
 				if output.isJSON() {
 					err = printJSON(cmd, header)
 					return errors.Join(err, saveImages(cmd, cmd.ErrOrStderr(), c, store, images))

@@ -82,7 +82,8 @@ Machines can use the token to join in its role until it expires or you revoke it
 	return cmd
 }
 
-// createToken creates a join token and stores it as a Secret. With a ttl of 0, the token never expires.
+// createToken creates a join token and stores it as a Secret. With a ttl of 0, the token never expires. After an error, the
+// returned token must not be used.
 func createToken(ctx context.Context, c *client.Client, role string, ttl time.Duration) (pki.Token, error) {
 	authority, err := c.Fetch(ctx, join.PathCA)
 	if err != nil {

@@ -60,6 +60,7 @@ func (p siteProber) probeHost(ctx context.Context, host string, addresses []stri
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	name := strings.Replace(host, "*", "holt-why", 1) // any label matches a wildcard
+	// A failed lookup becomes a finding below, and foreign is then ignored.
 	found, err := p.lookup(ctx, name)
 	foreign := slices.DeleteFunc(found, func(address string) bool { return slices.Contains(addresses, address) })
 	switch {

@@ -54,6 +54,8 @@ func (a *Applier) All(ctx context.Context, objects []*unstructured.Unstructured,
 // Apply creates or changes one object, which has passed SetNamespaces.
 func (a *Applier) Apply(ctx context.Context, u *unstructured.Unstructured) error {
 	newKind := a.defined[u.GroupVersionKind().GroupKind()]
+	// Two errors are retried here: a conflict during adoption, and an unknown kind whose CRD was just applied and may not
+	// be served yet. Any other error is final.
 	err := retry(ctx, func() (bool, error) {
 		if err := a.adopt(ctx, u); err != nil {
 			return apierrors.IsConflict(err), err

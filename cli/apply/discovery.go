@@ -28,6 +28,7 @@ type resource struct {
 // resource looks up the resource of a kind. It does not cache misses, because a CRD may add a kind at any time.
 func (a *Applier) resource(ctx context.Context, kind schema.GroupVersionKind) (resource, error) {
 	if _, ok := a.resources[kind]; !ok {
+		// NotFound means that the cluster lacks the whole group version, which is reported as ErrUnknownKind below.
 		if err := a.discover(ctx, kind.GroupVersion()); err != nil && !apierrors.IsNotFound(err) {
 			return resource{}, err
 		}
@@ -61,6 +62,7 @@ func (a *Applier) anyVersion(ctx context.Context, kind schema.GroupKind) (resour
 	if kind.Group == "" || !errors.Is(err, ErrUnknownKind) {
 		return r, err
 	}
+	// If the group does not exist, it has no versions to try, and the ErrUnknownKind from above is returned.
 	var group metav1.APIGroup
 	if err := a.Do(ctx, client.Request{Method: http.MethodGet, Path: "/apis/" + url.PathEscape(kind.Group)}, &group); err != nil && !apierrors.IsNotFound(err) {
 		return r, err

@@ -23,6 +23,7 @@ const (
 	syncTimeout = 10 * time.Second
 )
 
+// disks checks the data directory of each role. An error becomes a finding, and the next role is still checked.
 func disks(c *checker) {
 	for _, r := range c.roles() {
 		dir := r.Path("")
@@ -80,6 +81,7 @@ func nodeDirectories(c *checker) {
 			c.add(Warning, fmt.Sprintf("the agent uses %s instead of %s", f.Of(used), dir), "reboot: --"+f.Flag+" applies when no pod runs")
 		}
 	}
+	// If Statfs fails, for example because the directory does not exist yet, this check is skipped.
 	var stat unix.Statfs_t
 	if logs := cmp.Or(used.Logs, wanted.Logs); unix.Statfs(logs, &stat) == nil && stat.Type == unix.TMPFS_MAGIC {
 		c.add(Warning, logs+" is in memory, and each container may write 50 MiB of logs", "give the agent a --log-dir on a disk")

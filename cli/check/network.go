@@ -105,6 +105,8 @@ func resolvers(c *checker) {
 	nextStep := "list a working name server there, or give the agent another --resolv-conf"
 	_, services := ranges(c)
 	found := false
+	// A file that cannot be read has no rows, and invalid addresses are skipped. If no server is left, that is a warning
+	// below.
 	for _, row := range c.rows(file, 2) {
 		server, err := netip.ParseAddr(row[1])
 		if row[0] != "nameserver" || err != nil {

@@ -98,7 +98,8 @@ type listener struct {
 	inode string
 }
 
-// listeners reads the kernel's table, because a test bind could take the port from a starting program. See proc_net(5).
+// listeners reads the kernel's table, because a test bind could take the port from a starting program. See proc_net(5). It
+// skips a table that cannot be read, and rows that do not parse, such as the header.
 func listeners(c *checker, protocol string) []listener {
 	state := map[string]string{"tcp": "0A", "udp": "07"}[protocol]
 	file := "/proc/thread-self/net/" + protocol
@@ -112,7 +113,7 @@ func listeners(c *checker, protocol string) []listener {
 		for ; len(words) >= 4; words = words[4:] {
 			address = binary.NativeEndian.AppendUint32(address, binary.BigEndian.Uint32(words))
 		}
-		ip, _ := netip.AddrFromSlice(address)
+		ip, _ := netip.AddrFromSlice(address) // the kernel always lists 4 or 16 bytes
 		found = append(found, listener{netip.AddrPortFrom(ip.Unmap(), number), row[9]})
 	}
 	return found

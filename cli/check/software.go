@@ -37,6 +37,7 @@ func configuration(c *checker) {
 func registries(c *checker) {
 	const advice = "correct the registries file; see docs/workloads/images.md"
 	warnings, err := image.CheckRegistries(c.machine.Agent.Settings["registries"])
+	// The error becomes a finding. There are no warnings in that case.
 	if err != nil {
 		c.add(Failure, err.Error(), advice)
 	}
@@ -63,7 +64,7 @@ func processes(c *checker) {
 		}
 		_, cert, err := r.Identity()
 		switch {
-		case errors.Is(err, fs.ErrNotExist):
+		case errors.Is(err, fs.ErrNotExist): // not a problem, because a node has no certificate until it has joined
 		case err != nil:
 			c.add(Failure, "the certificate in "+r.Path("tls")+" cannot be read",
 				"restore that directory from a copy; or move only it aside and start with --join and a new token, which keeps all data")

@@ -10,6 +10,7 @@ import (
 
 // The checks in this file call the functions that make the agent's offer, so the command and the scheduler agree.
 
+// sizedVolumes reports the first missing requirement. It is only a warning, because Holt runs without these classes.
 func sizedVolumes(c *checker) {
 	err := diskimage.Check(diskimage.Ext4)
 	if err == nil {

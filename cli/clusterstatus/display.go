@@ -49,7 +49,8 @@ type Display struct {
 	Terminal bool
 }
 
-// Run prints what fetch returns.
+// Run prints what fetch returns. With Watch, it prints a failed fetch and tries again, so it stops only when ctx is done or
+// the report cannot be printed.
 func (d Display) Run(ctx context.Context, fetch func(context.Context) (*statusapi.Report, error)) error {
 	for {
 		r, err := fetch(ctx)

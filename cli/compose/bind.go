@@ -18,7 +18,8 @@ import (
 // plain files instead of the symlinks that Kubernetes creates.
 const mountedRoot = "content"
 
-// bind translates a bind mount of a path on the user's machine.
+// bind translates a bind mount of a path on the user's machine. It records errors with reject, and Load fails once the
+// whole project has been checked.
 func (s *service) bind(at key, v types.ServiceVolumeConfig) {
 	// If Rel fails, the source counts as being outside the project.
 	relative, err := filepath.Rel(s.t.in.WorkingDir, v.Source)
@@ -59,6 +60,7 @@ func (s *service) bindProjectPath(at key, v types.ServiceVolumeConfig, relative 
 		s.bindClaim(at, v, relative)
 		return
 	}
+	// If Lstat failed for another reason, read runs into the same problem and reports it.
 	f := &directory{root: v.Source, covered: s.mountsBelow(v.Target), files: map[string]file{}}
 	err := f.read(".")
 	switch {

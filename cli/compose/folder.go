@@ -66,6 +66,7 @@ func (f *directory) read(name string) error {
 	if err != nil {
 		return err
 	}
+	// If Stat fails, readMounted reports the problem. Its content is empty after an error, so it adds nothing to the size.
 	if info, err := os.Stat(full); err == nil && info.IsDir() {
 		return f.readDirectory(name, full)
 	}
@@ -102,6 +103,7 @@ func (f *directory) resolve(name string) (string, error) {
 		return "", fmt.Errorf("the name %q is not in UTF-8", name)
 	}
 	full, err := filepath.EvalSymlinks(filepath.Join(f.root, filepath.FromSlash(name)))
+	// If the root cannot be resolved, the error ends the whole walk, so f.root is not used again.
 	if name == "." {
 		f.root = full
 		return full, err

@@ -43,10 +43,12 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	}
 	r := &report{dir: dir, sources: sources{files: map[string]*source{}, env: types.NewMapping(o.Env)}}
 	defer r.catchWarnings()()
+	// open, translate and explain record their errors in r, and r.err returns them all.
 	details := r.open(o)
 	if err := r.err(); err != nil {
 		return nil, err
 	}
+	// invalid is an error. It can come with a project, which is then translated only to find more problems.
 	model, in, invalid := parse(ctx, details, o)
 	var p *Project
 	if in != nil {

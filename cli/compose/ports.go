@@ -48,6 +48,7 @@ func (s *service) ports() {
 	s.expose()
 }
 
+// expose adds the ports listed under expose. It skips an invalid entry and records an error, which makes Load fail.
 func (s *service) expose() {
 	for _, text := range s.Expose {
 		at := s.at("expose").item(text)

@@ -22,6 +22,7 @@ var errTooLarge = errors.New("it has more than 1 MiB")
 
 // readFile reads a regular file. The error does not repeat the path.
 func readFile(path string) ([]byte, error) {
+	// If Stat fails, Open reports the cause.
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, errors.New("it is not a regular file")
 	}
@@ -56,7 +57,8 @@ func (r *report) unreadable(from position, path string, err error) {
 	r.rejectAt(from, "cannot read %s: %v: correct the path or the file", r.relative(path), err)
 }
 
-// readVariables adds a file of NAME=VALUE lines to variables. from is the line that names the file.
+// readVariables adds a file of NAME=VALUE lines to variables. from is the line that names the file. It ignores a missing
+// optional file. Any other problem is recorded in r, and makes Load fail.
 func (r *report) readVariables(from position, file types.EnvFile, variables types.Mapping) {
 	r.envFiles = append(r.envFiles, file.Path)
 	text, err := readText(file.Path)
@@ -73,6 +75,7 @@ func (r *report) readVariables(from position, file types.EnvFile, variables type
 	}
 }
 
+// parseDotEnv adds the variables of a file. An error is recorded in r and makes Load fail, so a partial result is harmless.
 func (r *report) parseDotEnv(file *source, variables types.Mapping) {
 	r.envFile = file
 	defer func() { r.envFile = nil }()

@@ -63,7 +63,8 @@ func (r *report) include(s *source, include *yaml.Node) {
 	}
 }
 
-// read parses a file, and the files that its services extend. It returns nil after an error.
+// read parses a file, and the files that its services extend. It returns nil after an error. Errors are recorded in r and
+// make Load fail, so the result for an extended file needs no check.
 func (r *report) read(from position, path, home string) *source {
 	if s := r.files[path]; s != nil {
 		return s

@@ -24,11 +24,13 @@ func OpenBrowser(ctx context.Context, link string) error {
 	if err != nil {
 		return err
 	}
+	// If the file cannot be removed, it only holds a link that soon expires.
 	defer os.Remove(file.Name())
 	_, err = fmt.Fprintf(file, `<!doctype html><title>Holt</title><meta http-equiv="refresh" content="0;url=%s">`, html.EscapeString(link))
 	if err := errors.Join(err, file.Close()); err != nil {
 		return err
 	}
+	// If the browser fails, its error cancels the wait and is returned as the context's cause.
 	waiting, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	go func() {

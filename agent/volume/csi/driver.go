@@ -66,6 +66,7 @@ func (d *driver) change(ctx context.Context, method string, request any) error {
 // capabilities asks each time, because a driver can be upgraded while its registrar keeps running.
 func (d *driver) capabilities(ctx context.Context) (map[capability]bool, error) {
 	var answer capabilitiesAnswer
+	// If the call fails, the map is returned with the error and must not be used.
 	err := d.call(ctx, "NodeGetCapabilities", grpc.Empty{}, &answer)
 	can := map[capability]bool{}
 	for _, c := range answer.Capabilities {
@@ -114,6 +115,7 @@ func (n *Node) Register(ctx context.Context, p plugins.Plugin) error {
 		}
 		return err
 	})
+	// Conflicting labels and an invalid object are final, because announcing the driver again would fail the same way.
 	if errors.Is(err, errTopology) || apierrors.IsInvalid(err) {
 		d.client.Close()
 		return err

@@ -26,6 +26,7 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 	if err := n.cfg.API.Get(ctx, claimsGVR, ref.Namespace, ref.Name, claim); err != nil {
 		return err
 	}
+	// If this fails, nothing that is computed from its results is acted on, and the error is returned below.
 	size, pending, err := n.pendingSize(ctx, claim)
 	// The claim of a shared volume looks finished once the first node has expanded it, but each node must expand its own
 	// mount.
@@ -58,6 +59,7 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 		if ctx.Err() == nil {
 			n.report(v, claim, corev1.EventTypeWarning, "VolumeResizeFailed", "failed for volume %q: %v", v.Name(), err)
 		}
+		// Only a final error is recorded in the claim. After any other, the driver may still be working on it.
 		if pending && isFinalError(err) {
 			markFailed(claim, size, err)
 			err = errors.Join(err, n.cfg.API.Update(ctx, claimsGVR, claim, "status"))
@@ -73,7 +75,8 @@ func (n *Node) expand(ctx context.Context, v *Volume) error {
 	return n.cfg.API.Update(ctx, claimsGVR, claim, "status")
 }
 
-// pendingSize returns the size that the claim waits for a node to reach. If the claim does not wait, it returns its capacity.
+// pendingSize returns the size that the claim waits for a node to reach. If the claim does not wait, it returns its
+// capacity. After an error, size and pending are meaningless.
 func (n *Node) pendingSize(ctx context.Context, claim *corev1.PersistentVolumeClaim) (size resource.Quantity, pending bool, err error) {
 	state := resizeState(claim)
 	allocated := claim.Status.AllocatedResources.Storage()

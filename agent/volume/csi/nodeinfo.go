@@ -62,6 +62,7 @@ func (n *Node) updateLimit(ctx context.Context, d *driver) error {
 	if err == nil {
 		d.info.MaxVolumes = info.MaxVolumes
 	}
+	// If the driver did not answer, announce it with its old limit, and still return the error.
 	return errors.Join(err, n.announce(ctx, d))
 }
 
@@ -114,6 +115,7 @@ func (n *Node) setEntry(ctx context.Context, owner *corev1.Node, name string, en
 	return untilNoConflict(func() error {
 		object := &storagev1.CSINode{}
 		err := n.cfg.API.Get(ctx, csiNodesGVR, "", n.cfg.Name, object)
+		// A missing CSINode is treated as empty, and is created below if there is an entry to add.
 		missing := apierrors.IsNotFound(err)
 		if err != nil && !missing {
 			return err
@@ -173,7 +175,8 @@ func setNodeID(node *corev1.Node, driver, id string) {
 	}
 }
 
-// changeNode reads the Node, and writes it or its subresource if change has changed it.
+// changeNode reads the Node, and writes it or its subresource if change has changed it. It starts over after a conflict.
+// After an error, the returned Node must not be used.
 func (n *Node) changeNode(ctx context.Context, subresource string, change func(*corev1.Node) error) (node *corev1.Node, err error) {
 	err = untilNoConflict(func() error {
 		node = &corev1.Node{}

@@ -114,6 +114,7 @@ func (p *publication) needsFSGroup() bool {
 // keyPrefix begins the keys that the agent adds to a volume's attributes and secrets. Drivers trust these keys.
 const keyPrefix = "csi.storage.k8s.io/"
 
+// publishRequest builds the NodePublishVolume request. After an error, the request is incomplete and must not be sent.
 func (n *Node) publishRequest(ctx context.Context, p *publication) (r publishRequest, err error) {
 	r = publishRequest{
 		VolumeID: p.record.Handle, PublishContext: p.context, Capability: p.capability(), ReadOnly: p.readOnly(),

@@ -77,6 +77,8 @@ func (n *Node) publish(ctx context.Context, p *publication, stage bool) (err err
 		}
 		failpoint.Here(failpoint.PublishNoted)
 		err = p.driver.change(ctx, "NodePublishVolume", request)
+		// If the driver has rejected the first attempt, there is nothing to undo, so remove the record. After any other
+		// failure the volume may be mounted, and Unpublish needs the record.
 		if fresh && isFinalError(err) {
 			return errors.Join(err, n.forget(dir, p.record.Target))
 		}
@@ -88,6 +90,8 @@ func (n *Node) publish(ctx context.Context, p *publication, stage bool) (err err
 // Unpublish asks the drivers to unmount all of a pod's volumes, including those that a previous agent published. It needs
 // no server, and is safe to repeat.
 func (n *Node) Unpublish(ctx context.Context, pod types.UID) error {
+	// errs collects all failures, starting with that of the listing, so that one volume does not block the others. The pod
+	// is released only if there were none.
 	entries, errs := os.ReadDir(n.publishDir(pod, ""))
 	if errors.Is(errs, fs.ErrNotExist) {
 		errs = nil

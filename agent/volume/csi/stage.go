@@ -92,6 +92,7 @@ func (n *Node) stage(ctx context.Context, p *publication) error {
 	dir := n.stageDir(p.id())
 	staged := p.record
 	staged.Target = ""
+	// An unreadable record is ignored here, because write reads it again and returns the error.
 	if old, err := readRecord(dir); err == nil && old != nil { // perhaps for another PersistentVolume with this handle
 		staged.Staging = old.Staging
 		p.record.Staging = old.Staging
@@ -107,6 +108,8 @@ func (n *Node) stage(ctx context.Context, p *publication) error {
 	err = p.driver.change(ctx, "NodeStageVolume", stageRequest{
 		VolumeID: staged.Handle, PublishContext: p.context, StagingPath: n.cfg.Paths.ForPods(staged.Staging),
 		Capability: p.capability(), Secrets: secrets, VolumeContext: p.source.VolumeAttributes})
+	// If the driver has rejected the first attempt, there is nothing to undo, so remove the record. After any other failure
+	// the volume may be staged, and unstage needs the record.
 	if fresh && isFinalError(err) {
 		return errors.Join(err, n.forget(dir, staged.Staging))
 	}

@@ -14,7 +14,8 @@ import (
 var ErrNoReflink = errors.New("the node's file system has no reflinks")
 
 // Reflink returns an unlinked file that is a point-in-time copy of the image. It is fast because it copies no data, but
-// every write to the image needs new blocks until the file is closed. The path scratch is used briefly.
+// every write to the image needs new blocks until the file is closed. The path scratch is used briefly. It returns
+// ErrNoReflink if the file system cannot create such a copy.
 func Reflink(path, scratch string) (*os.File, error) {
 	from, err := os.Open(path)
 	if err != nil {
@@ -81,9 +82,11 @@ func Copy(ctx context.Context, to, from *os.File) error {
 	defer func() { _ = unix.Munmap(memory) }()
 	buffer := memory[:chunkSize]
 	zeros := memory[chunkSize:]
+	// The advice only affects speed and caching, so the copy is correct even if these two calls fail.
 	_ = unix.Fadvise(int(from.Fd()), 0, 0, unix.FADV_RANDOM) // unwritten blocks count as data once they are read ahead
 	defer func() { _ = unix.Fadvise(int(from.Fd()), 0, 0, unix.FADV_DONTNEED) }()
 	for at := int64(0); at < size && ctx.Err() == nil; at += chunkSize {
+		// Skip holes. ENXIO means that no data is left. After any other error, the chunk is simply read.
 		if data, err := unix.Seek(int(from.Fd()), at, unix.SEEK_DATA); err == unix.ENXIO {
 			break
 		} else if err == nil { // a device has no holes

@@ -43,6 +43,7 @@ func Format(path, fsType string) error {
 		return Run("mkfs.xfs", append(knownFeatures(usage), "-q", "-f", "-K", "-b", "size=4096", "-s", "size=512", path)...)
 	}
 	extended := "nodiscard"
+	// If Stat fails, only an optimization is lost, and mkfs reports a path that it cannot use.
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		extended += ",lazy_itable_init=0" // zeroing a file writes no data, and spares the kernel that work
 	}

@@ -41,7 +41,8 @@ func WhileFrozen(dir string, f func() error) error {
 		return err
 	}
 	defer func() {
-		_, _ = input.Write([]byte("\n")) // the guard may have been killed
+		// Dismiss the guard. It may have been killed, which is harmless because the agent has survived to do the thawing.
+		_, _ = input.Write([]byte("\n"))
 		_ = guard.Wait()
 	}()
 	if err := ioctl(dir, freezeRequest); err == unix.EBUSY {

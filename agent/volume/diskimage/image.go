@@ -21,7 +21,7 @@ const noCopyOnWrite = 0x00800000
 func Create(path string, size int64, fill func(*os.File) error) error {
 	// The temporary file is a new inode, so the mkfs of a killed agent cannot write to it.
 	return datadir.Write(path, datadir.Options{}, func(f *os.File) error {
-		disableCopyOnWrite(f)
+		disableCopyOnWrite(f) // best effort; the image works without it
 		if err := reserve(f, 0, size); err != nil {
 			return err
 		}
@@ -43,7 +43,7 @@ func recreate(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	disableCopyOnWrite(f)
+	disableCopyOnWrite(f) // best effort; the file works without it
 	return f, nil
 }
 
@@ -62,7 +62,8 @@ func finish(f *os.File, size int64) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // the loop device does not use the cache
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // the loop device bypasses the cache; a failure only wastes memory
+	// If Fstatfs fails, reserve the blocks as on any other file system.
 	var host unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &host) == nil && host.Type == unix.XFS_SUPER_MAGIC && Reserved(f.Name()) >= size {
 		return nil // XFS requires free space even to allocate a range that is already allocated

@@ -72,7 +72,9 @@ func setOption(config int, option string) error {
 // namespaces.
 func Unmount(dir string) error {
 	if mounts.At(dir) {
-		Thaw(dir) // a frozen file system would keep its device
+		// A frozen file system would keep its device. Thaw ignores errors, because it fails in the usual case that nothing is
+		// frozen. If a real thaw fails, the unmount still goes ahead, and the device stays busy.
+		Thaw(dir)
 		if err := unix.Unmount(dir, unix.UMOUNT_NOFOLLOW); err != nil {
 			return fmt.Errorf("unmount %s: %w", dir, err)
 		}

@@ -61,7 +61,8 @@ func (e *Engine) writeHandler() error {
 		}
 	}
 
-	// Write the script only if it has changed, so that a full disk does not keep the volumes from starting.
+	// Write the script only if it has changed, so that a full disk does not keep the volumes from starting. A script that
+	// cannot be read counts as changed.
 	text := fmt.Sprintf(script, strings.ReplaceAll(e.CallDir, `'`, `'\''`))
 	if old, _ := os.ReadFile(e.Handler); string(old) != text {
 		err := datadir.Write(e.Handler, datadir.Options{}, func(f *os.File) error {
@@ -98,7 +99,7 @@ func (e *Engine) Calls() (calls []Call, err error) {
 			continue
 		}
 		pipe, err := os.OpenFile(path, os.O_WRONLY|unix.O_NONBLOCK, 0)
-		if errors.Is(err, unix.ENXIO) { // the handler was killed
+		if errors.Is(err, unix.ENXIO) { // the handler was killed; if its pipe cannot be removed, the next call tries again
 			_ = os.Remove(path)
 		}
 		if err != nil {
@@ -108,7 +109,7 @@ func (e *Engine) Calls() (calls []Call, err error) {
 			e.waiting = map[string]bool{}
 		}
 		e.waiting[path] = true
-		minor, _ := strconv.Atoi(parts[1])
+		minor, _ := strconv.Atoi(parts[1]) // always a number, which the handler gets from the kernel
 		question := Question(parts[0])
 		calls = append(calls, Call{
 			Minor:    minor,

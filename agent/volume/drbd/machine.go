@@ -50,7 +50,8 @@ func Check() error {
 
 func checkOtherUsers() error {
 	const next = "Holt cannot share DRBD with LINSTOR or Pacemaker; use other machines"
-	handler, _ := os.ReadFile(handlerSetting) // empty if the module is not loaded
+	// The setting cannot be read if the module is not loaded. Any read error skips this check, but not that of the devices.
+	handler, _ := os.ReadFile(handlerSetting)
 	name := filepath.Base(strings.TrimSpace(string(handler)))
 	if len(handler) > 0 && name != "drbdadm" && name != HandlerName {
 		return problem.WithNextStep(fmt.Errorf("another program has set %s", handlerSetting), next)
@@ -107,6 +108,7 @@ func eachDevice(dataDir string, f func(Resource, Status) error) error {
 	if !ownedBy(dataDir) {
 		return nil
 	}
+	// If Status fails, there are no devices to visit, and its error is returned. A failure of f does not stop the loop.
 	devices, err := new(Engine).Status()
 	for minor, status := range devices {
 		if isHolts(minor) {

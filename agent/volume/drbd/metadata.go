@@ -84,7 +84,7 @@ func prepareMetadata(r Resource) error {
 		}
 
 		dump := r.metadata() + ".txt"
-		defer os.Remove(dump)
+		defer os.Remove(dump) // a leftover dump is harmless
 		if err := os.WriteFile(dump, r.Seed.dump(r.Size), 0o600); err != nil {
 			return err
 		}

@@ -41,7 +41,8 @@ func (v *volume) answer(ctx context.Context, call drbd.Call) {
 			return
 		}
 
-		// A frozen primary asks only once, so a no would leave it frozen for good. Keep trying to commit instead.
+		// A frozen primary asks only once, so a no would leave it frozen for good. Keep trying to commit instead. If the
+		// status cannot be read, assume that the device is frozen.
 		s, lookErr := v.look(nil)
 		mayBeFrozen := lookErr != nil || s.kernel.Frozen
 		if call.Question != drbd.FencePeer || !mayBeFrozen {
@@ -60,7 +61,7 @@ func (v *volume) answer(ctx context.Context, call drbd.Call) {
 }
 
 // commit makes the change to the record that must be stored before DRBD gets a yes. If it returns an error, DRBD must not
-// get a yes.
+// get a yes. It starts over after a conflict, until requestTimeout has passed.
 func (v *volume) commit(ctx context.Context, question drbd.Question) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

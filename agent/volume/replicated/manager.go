@@ -79,7 +79,7 @@ func Open(cfg Config) (*Manager, error) {
 	}
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), datadir.HalfSuffix) {
-			m.add(e.Name()).load()
+			m.add(e.Name()).load() // logs an unreadable note, which is rebuilt from the record later
 		}
 	}
 	return m, nil

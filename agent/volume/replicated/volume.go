@@ -103,7 +103,8 @@ func (v *volume) inTurn(ctx context.Context, f func() error) error {
 // errPending means that the step should be repeated soon, and that there is nothing to log.
 var errPending = errors.New("this node's copy is still being set up")
 
-// run is the volume's worker. It returns when ctx is canceled or the volume is dropped.
+// run is the volume's worker. It returns when ctx is canceled or the volume is dropped. It retries every failed step, and
+// logs the error unless it is errPending or a repetition.
 func (v *volume) run(ctx context.Context) {
 	lastLogged := ""
 	dropped := false
@@ -221,6 +222,7 @@ func (v *volume) act(s situation) error {
 		return errPending
 	}
 
+	// A failure is saved for report, delays the next attempt, and is returned at the end.
 	err := v.do(command, s.resource)
 	if command != drbd.Remove || err != nil { // removing a device does not repair its failed disk
 		v.failure = err
@@ -342,6 +344,7 @@ func (v *volume) report(ctx context.Context, s situation) error {
 	next := s.record.DeepCopy()
 	next.Spec = s.report()
 	own := next.Spec.On(s.node)
+	// v.failure is the error of the last DRBD command. It goes into the record, and is not an error of this function.
 	own.Failed = errors.Is(v.failure, drbd.ErrDisk)
 	own.Problem = v.problem(s, own)
 	if v.failure != nil && s.kernel.Connection == drbd.Down { // for example, because the kernel module is missing

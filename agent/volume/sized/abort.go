@@ -29,6 +29,7 @@ func (m *Manager) Abort(name string) error {
 			pods = append(pods, uid)
 		}
 	})
+	// Try to kill every pod even if one fails, and return those errors together.
 	var killErr error
 	for _, uid := range pods {
 		killErr = errors.Join(killErr, m.cfg.Kill(uid))

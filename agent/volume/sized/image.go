@@ -260,6 +260,7 @@ func (v *volume) checkNotNewer(record *copies.VolumeCopies) error {
 	if v.m.own(record).ID >= v.state.ID || record.DeletionTimestamp != nil {
 		return nil
 	}
+	// After any other error the image may exist, so it is protected.
 	if _, err := os.Stat(v.image); os.IsNotExist(err) {
 		return nil
 	}
@@ -283,6 +284,7 @@ func (v *volume) erase(ctx context.Context) error {
 		v.state = state{}
 		return nil
 	}
+	// Remove as much as possible, even if the listing was cut short. After any failure, the state file stays for a retry.
 	for _, e := range entries {
 		if e.Name() != stateFile {
 			err = errors.Join(err, os.RemoveAll(v.file(e.Name())))

@@ -90,7 +90,7 @@ func Open(cfg Config) (*Manager, error) {
 	}
 	for _, e := range entries {
 		if e.IsDir() && e.Name() != "lost+found" {
-			m.add(e.Name()).load()
+			m.add(e.Name()).load() // logs unreadable state, which is rebuilt from the record later
 		}
 	}
 	return m, nil

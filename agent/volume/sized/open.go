@@ -33,6 +33,8 @@ func (v *volume) attach(ctx context.Context, record *copies.VolumeCopies) (devic
 	v.locked(func() { v.active = true })
 	if record.Spec.Mirror != nil {
 		v.state.Mirrored = true // in case the state file was unreadable
+		// A failure is returned below. It also keeps the volume from being closed for a while, so that retryOpen can try
+		// again.
 		device, err = v.m.cfg.Mirror.Open(ctx, v.name)
 		if err != nil {
 			v.keepUntil = time.Now().Add(maxRetryDelay + waitTimeout)
@@ -55,6 +57,7 @@ func (v *volume) retryOpen(ctx context.Context, record *copies.VolumeCopies) (wa
 	if !v.openFailed || pods == 0 || v.m.own(record) == nil || v.checkServes(record) != nil {
 		return false
 	}
+	// The error itself is dropped, because each pod gets the reason from its own call to Use.
 	_, err := v.attach(ctx, record)
 	return err != nil
 }
@@ -167,6 +170,7 @@ func (v *volume) detach(ctx context.Context) error {
 		}
 		return v.m.cfg.Mirror.Close(ctx, v.name)
 	}
+	// Any other error of Stat is ignored, and the image is detached as usual.
 	if _, err := os.Stat(v.image); errors.Is(err, fs.ErrNotExist) {
 		return loop.DetachBelow(v.dir) // somebody has deleted the image
 	}

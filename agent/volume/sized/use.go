@@ -100,7 +100,8 @@ func (m *Manager) withRecord(ctx context.Context, name string, f func(*volume, *
 		if err != nil {
 			return "", err
 		}
-		// Do not reuse a mount that the previous agent left without users, because it may have been aborted.
+		// Do not reuse a mount that the previous agent left without users, because it may have been aborted. errPending
+		// only means that the volume is deliberately kept open for the moment.
 		if err := v.closeIfUnused(ctx); err != nil && err != errPending {
 			return "", err
 		}

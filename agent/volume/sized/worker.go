@@ -47,6 +47,7 @@ func (v *volume) run(ctx context.Context) {
 			record = v.record
 			v.cancelStep = cancel
 		})
+		// dropIfLost logs its own failure, and is called again in the next round.
 		v.dropIfLost(stepCtx, record, synced)
 		waiting, err := inTurn(stepCtx, v, func() (bool, error) {
 			err := v.step(stepCtx, record, synced)
@@ -109,6 +110,7 @@ func (v *volume) dropIfLost(ctx context.Context, record *copies.VolumeCopies, sy
 // step brings the copy in line with its record. synced is true if all records have arrived, so a missing record does not
 // exist.
 func (v *volume) step(ctx context.Context, record *copies.VolumeCopies, synced bool) error {
+	// Thawing is best effort and reports no error, so the step continues either way.
 	v.thawIfLeftFrozen()
 	var err error
 	switch own := v.m.own(record); {
@@ -144,7 +146,8 @@ func (v *volume) retire(ctx context.Context) error {
 }
 
 // thawIfLeftFrozen thaws a file system that stayed frozen because both the agent and its guard process were killed. See
-// diskimage.WhileFrozen.
+// diskimage.WhileFrozen. If the marker cannot be checked, the next step tries again. Thaw ignores errors, because the file
+// system may not be frozen after all, so a failed thaw is not retried.
 func (v *volume) thawIfLeftFrozen() {
 	if _, err := os.Stat(v.file(frozenFile)); err == nil {
 		if mounts.At(v.mountDir) {
@@ -157,6 +160,7 @@ func (v *volume) thawIfLeftFrozen() {
 // withoutRecord handles a volume that has no record. It keeps the files and warns about them. If there are no files either,
 // it forgets the volume.
 func (v *volume) withoutRecord(ctx context.Context) error {
+	// If Stat fails, only the warning is skipped.
 	if _, err := os.Stat(v.dir); err == nil {
 		v.warn(nil, "DiskImageWithoutRecord",
 			"The directory "+v.dir+" does not belong to any volume. Holt keeps it; remove it if its data is not needed")

@@ -24,6 +24,7 @@ func (s *Service) export(w http.ResponseWriter, r *http.Request, v subject) erro
 	if err != nil {
 		return err
 	}
+	// out is usable even after an error. Each failure from here on is passed to End, and the volume is always released.
 	out, err := transfer.NewSender(w, transfer.Info{Bytes: c.bytes(r.Context())})
 	if err == nil {
 		err = c.writeArchive(out)
@@ -58,6 +59,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 	if c.block {
 		return c.fill(ctx, r.Body)
 	}
+	// begin runs even if the check fails. Serve then removes the work directory that it has created.
 	if err := errors.Join(checkNoMount(c.path), s.begin(v)); err != nil {
 		return err
 	}
@@ -67,7 +69,7 @@ func (s *Service) importArchive(_ http.ResponseWriter, r *http.Request, v subjec
 		}
 		defer func() {
 			if !exists(c.staging) {
-				_ = os.Remove(s.stagingOf(v)) // otherwise settle opens the volume once more
+				_ = os.Remove(s.stagingOf(v)) // if this fails, settle merely opens the volume once more
 			}
 		}()
 	}
@@ -92,8 +94,9 @@ func (c content) fill(ctx context.Context, archive io.Reader) error {
 	if err := errors.Join(os.RemoveAll(c.staging), os.MkdirAll(next, 0o700)); err != nil {
 		return err
 	}
-	defer os.RemoveAll(c.staging) // settle repeats it
-	// A plain tar file may have no entry for the root.
+	defer os.RemoveAll(c.staging) // if this fails, settle removes it later
+	// A plain tar file may have no entry for the root. If Stat fails, the directory is taken to be missing. Should it exist
+	// after all, RENAME_NOREPLACE makes the rename fail.
 	var old unix.Stat_t
 	renameFlags := uint(unix.RENAME_NOREPLACE)
 	if unix.Stat(c.path, &old) == nil {

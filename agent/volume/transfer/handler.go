@@ -66,12 +66,14 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) error {
 	defer release()
 	err = op.serve(s, w, r, v)
 	if exists(s.workDir(v)) { // clean up whether or not the operation has succeeded
+		// A failed cleanup is logged and left to Settle. It does not change the result of the request.
 		s.settleWithRetries(r.Context(), v)
 	}
 	return err
 }
 
 // settleWithRetries ignores the cancellation of ctx, because an interrupted request is often the very reason to clean up.
+// It gives up after settleTimeout or a Forbidden error, logs the failure, and leaves the rest to Settle.
 func (s *Service) settleWithRetries(ctx context.Context, v subject) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()

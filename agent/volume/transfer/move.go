@@ -52,6 +52,7 @@ func (s *Service) send(w http.ResponseWriter, r *http.Request, v subject) error 
 	} else {
 		err = source.writeArchive(out)
 	}
+	// End sends err to the command. If End itself fails, the command notices the broken stream, so neither is returned.
 	endErr := out.End(err)
 	if err == nil && endErr == nil {
 		<-ctx.Done() // keep holding the volume until the command has finished the move and closed the request
@@ -65,6 +66,7 @@ func (s *Service) announce(ctx context.Context, v subject, m localvolume.Move) e
 	if err != nil {
 		return err
 	}
+	// begin runs even if the check fails. Serve then removes the work directory that it has created.
 	if err := errors.Join(checkNoMount(pv.Spec.Local.Path), s.begin(v)); err != nil {
 		return err
 	}
@@ -126,6 +128,7 @@ func (s *Service) receive(_ http.ResponseWriter, r *http.Request, v subject) err
 	if exists(target.path) && !exists(s.workDir(v)) {
 		return conflictf("node %s already has a directory %s that was not left by a move; remove or rename it", s.Node, target.path)
 	}
+	// removeDir runs even if begin fails. That is safe, because any directory here was left by an earlier move.
 	if err := errors.Join(s.begin(v), s.removeDir(v.name)); err != nil {
 		return err
 	}

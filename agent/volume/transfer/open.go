@@ -25,7 +25,8 @@ type content struct {
 	release func() error
 }
 
-// open opens a held volume, if no pod uses it.
+// open opens a held volume, if no pod uses it. After an error nothing is open, and the content must not be used or
+// released.
 func (s *Service) open(ctx context.Context, v subject, write bool) (content, error) {
 	if err := s.checkUnused(ctx, v.name); err != nil {
 		return content{}, err
@@ -91,7 +92,8 @@ func (c content) writeArchive(w io.Writer) error {
 	return volumearchive.WriteImage(w, f)
 }
 
-// bytes estimates the disk space that a directory takes. It returns zero for a block volume.
+// bytes estimates the disk space that a directory takes. It returns zero for a block volume. Files that cannot be examined
+// are left out, and if ctx is canceled, it returns the sum so far.
 func (c content) bytes(ctx context.Context) (sum int64) {
 	if c.block {
 		return 0

@@ -108,6 +108,7 @@ func (s *Service) checkUnused(ctx context.Context, name string) error {
 	}
 	for _, pod := range slices.DeleteFunc(pods.Items, func(pod corev1.Pod) bool { return podrules.HasEnded(&pod) }) {
 		for _, claimName := range podrules.VolumeClaims(&pod) {
+			// A claim that does not exist stays empty, and so matches no volume.
 			var claim corev1.PersistentVolumeClaim
 			if err := s.API.Get(ctx, claims, pod.Namespace, claimName, &claim); err != nil && !apierrors.IsNotFound(err) {
 				return err
@@ -117,7 +118,8 @@ func (s *Service) checkUnused(ctx context.Context, name string) error {
 			}
 		}
 	}
-	// A force-deleted pod disappears from the API before its containers have stopped, so check the mounts too.
+	// A force-deleted pod disappears from the API before its containers have stopped, so check the mounts too. Glob skips
+	// directories that it cannot read, and fails only on a malformed pattern.
 	if places, _ := fs.Glob(os.DirFS(s.PodsDir), "*/volume*/*/"+name); len(places) > 0 { // the name has no special characters
 		return conflictf("the volume is still mounted at %s; try again when its pod has stopped", filepath.Join(s.PodsDir, places[0]))
 	}
