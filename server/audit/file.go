@@ -126,6 +126,8 @@ func (f *file) rotate() error {
 	return f.prune()
 }
 
+// prune removes the rotated files that exceed MaxBackup or MaxAge. It continues past a file that cannot be removed, and
+// returns all errors together.
 func (f *file) prune() error {
 	old, err := f.backups()
 	if err != nil {
@@ -134,6 +136,7 @@ func (f *file) prune() error {
 	slices.Reverse(old) // the newest first
 	for i, name := range old {
 		tooMany := f.MaxBackup > 0 && i >= f.MaxBackup
+		// backups only returns names that have a valid timestamp.
 		at, _ := f.rotatedAt(name)
 		tooOld := f.MaxAge > 0 && f.Now().Sub(at) > time.Duration(f.MaxAge)*24*time.Hour
 		if tooMany || tooOld {

@@ -112,6 +112,7 @@ func (l *Log) run() {
 		}
 		l.room.Release(weight(line))
 		if err != nil {
+			// drop counts and logs the loss. The line is not retried, and the loop continues with the next one.
 			l.drop("it could not be written", err)
 		}
 	}

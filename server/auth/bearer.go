@@ -29,6 +29,7 @@ func (a Requests) Authenticate(r *http.Request) (User, error) {
 	if checked, ok := r.Context().Value(consoleKey{}).(consoleResult); ok {
 		return checked.user, checked.err
 	}
+	// This call never fails. A request without a verified certificate yields the anonymous user.
 	user, err := a.Certificates.Authenticate(r)
 	user.Trusted = user.Privileged()
 	if a.View != nil && user.Name != Anonymous {

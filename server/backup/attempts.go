@@ -67,6 +67,7 @@ func (c *Client) retryWhileBusy(ctx context.Context, upload func() error) error 
 	deadline := time.Now().Add(busyTimeout)
 	err := upload()
 	if apierrors.IsConflict(err) {
+		// Tell the user about the wait once. The loop below does the retrying.
 		c.reportRepeat(err)
 	}
 	for apierrors.IsConflict(err) && time.Now().Before(deadline) {

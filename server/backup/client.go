@@ -92,6 +92,7 @@ func (c *Client) checkSize(ctx context.Context, path string) error {
 	if info, err := os.Stat(path); err != nil || info.Size() <= fsm.MaxStaged+framing {
 		return err
 	}
+	// Only a cluster that supports large backups accepts this GET. Older servers reject the method.
 	err := c.client.Do(ctx, client.Request{Method: http.MethodGet, Path: snapshotapi.PathRestore}, nil)
 	if apierrors.IsMethodNotSupported(err) {
 		return fmt.Errorf("%w: upgrade the servers first, with holt upgrade --to FILE", ErrTooLarge)
@@ -140,7 +141,8 @@ func openForUpload(path string, ring encryption.Ring, progress Progress) (io.Rea
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = w.CloseWithError(file.Reopen(w, ring)) // never fails
+		// An error from Reopen reaches the reader through the pipe. CloseWithError itself never fails.
+		_ = w.CloseWithError(file.Reopen(w, ring))
 	}()
 	return &decryptingReader{r, f, ended}, nil
 }

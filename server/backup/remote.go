@@ -51,6 +51,7 @@ func Fetch(ctx context.Context, store s3.Config, source string, progress Progres
 		defer body.Close()
 		limited := &io.LimitedReader{R: progress.Reader("downloading", body, size), N: maxFile}
 		_, err = receive(limited, file)
+		// Reaching the limit cuts the download short, so the size replaces whatever error receive returned.
 		if limited.N == 0 {
 			err = fmt.Errorf("%w: it is larger than any backup can be", ErrNotBackup)
 		} else if errors.Is(err, syscall.ENOSPC) {
@@ -76,6 +77,7 @@ func withTempFile(store s3.Config, address string, do func(bucket *s3.Bucket, ke
 	if err != nil {
 		return err
 	}
+	// A failed cleanup only leaves a private temporary directory behind, so it does not change the result.
 	defer os.RemoveAll(dir)
 	return do(bucket, key, filepath.Join(dir, "backup"))
 }

@@ -106,6 +106,7 @@ func (s *Schedule) Run(ctx context.Context) {
 
 // removePartialFiles removes the scheduled files that a crash has left half-written.
 func (s *Schedule) removePartialFiles() error {
+	// If ReadDir or a removal fails, the remaining entries are still handled, and all errors are returned together.
 	entries, err := os.ReadDir(s.Dir)
 	for _, e := range entries {
 		name, partial := strings.CutSuffix(e.Name(), datadir.HalfSuffix)
@@ -150,6 +151,7 @@ func (s *Schedule) names() ([]string, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
+	// After any other error, entries may be incomplete. The error is returned with the names that were found.
 	var names []string
 	for _, e := range entries {
 		if _, ok := timeOf(e.Name()); ok && e.Type().IsRegular() {

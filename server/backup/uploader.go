@@ -91,6 +91,8 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 	for _, name := range slices.Backward(newest) {
 		if !slices.Contains(stored, name) {
 			file := filepath.Join(s.Dir, name)
+			// A damaged file is skipped, and its error is returned after the rest of the work. A missing file is handled
+			// below, like one that disappears during the upload.
 			err := check(file, encryption.Ring{}, nil)
 			if err != nil && !errors.Is(err, os.ErrNotExist) {
 				damaged = fmt.Errorf("%w: move that file out of the directory, and check the disk", err)
@@ -124,6 +126,7 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 
 // names returns the scheduled files in the directory, the oldest first.
 func (u *Uploader) names(ctx context.Context) (names []string, err error) {
+	// If List fails, it returns no objects, and its error is returned at the end.
 	objects, err := u.bucket.List(ctx, u.dir)
 	for _, o := range objects {
 		name, inside := strings.CutPrefix(o.Key, u.dir)

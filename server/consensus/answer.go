@@ -21,6 +21,7 @@ type answerer struct {
 func (a *answerer) serve(conn net.Conn) {
 	enc := json.NewEncoder(conn)
 	for {
+		// Any error means that the connection is broken or closed. Nothing is logged, because the peer sees the failure too.
 		var question [1]byte
 		if _, err := io.ReadFull(conn, question[:]); err != nil {
 			return
@@ -63,6 +64,7 @@ func (a *answerer) answer(question byte) answer {
 		defer cancel()
 		c, err := a.reads.confirm.do(ctx)
 		if err != nil {
+			// The asking server checks Error first, and ignores the fields below if it is set.
 			reply.Error = err.Error()
 		}
 		reply.Term = c.Term

@@ -51,6 +51,7 @@ func (p *promoter) caughtUp(ctx context.Context) map[raft.ServerID]bool {
 		if server.Suffrage == raft.Voter {
 			continue
 		}
+		// A server that does not answer counts as lagging, so its stable period starts over.
 		a, err := p.ask(ctx, server)
 		if err != nil || a.Term != term || goal == 0 || a.Health.Applied < goal {
 			delete(p.since, server.ID)

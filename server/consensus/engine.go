@@ -81,6 +81,7 @@ func (e *engine) start(self *serverID, conf *raft.Config, machine raft.FSM, logs
 
 	endStep := e.startup.begin(&step{activity: "is reading the list of members from the log"})
 	defer endStep()
+	// An error is reported further down, after the check for a missing key, which may be its cause.
 	e.raft, err = raft.NewRaft(conf, machine, logs, stable, snapshots, e.trans)
 	if err == nil {
 		e.trans.in.attach(e.raft)

@@ -80,6 +80,7 @@ func (d *leaderFailureDetector) lostLeader() raft.ServerID {
 	defer cancel()
 	a, err := d.members.peers.ask(ctx, string(address), askTimers)
 	resigned := err == nil && a.Timers != nil && a.Timers.Leaderless // it has stepped down, or has already restarted
+	// A refused connection shows that the leader's process is gone. Other errors, such as a timeout, prove nothing.
 	if !resigned && !errors.Is(err, syscall.ECONNREFUSED) {
 		return ""
 	}
@@ -100,6 +101,7 @@ func (d *leaderFailureDetector) rank(lost raft.ServerID) (rank int, majorityAgre
 	self := witness{d.leadership.self.id, d.members.raft.LastIndex()}
 	witnesses := []witness{self}
 	for r := range d.members.peers.askAll(ctx, others, askLost) {
+		// A server that does not answer is not counted as a witness.
 		if r.err == nil && r.Lost == string(lost) {
 			witnesses = append(witnesses, witness{r.server.ID, r.Last})
 		}

@@ -192,6 +192,7 @@ func (h *handover) awaitStepDown(ctx context.Context, target raft.Server, change
 // awaitCatchUp waits until the target has every entry of this server.
 func (h *handover) awaitCatchUp(ctx context.Context, target raft.Server) error {
 	for {
+		// A failed question is repeated. If ctx ends first, the last error is returned with the cause.
 		a, err := h.peers.ask(ctx, string(target.Address), askState)
 		if err == nil && a.ID == string(target.ID) && a.Last >= h.raft.LastIndex() {
 			return nil

@@ -33,6 +33,7 @@ func (s *Server) Reseal(ctx context.Context) error {
 	}
 	err := <-done
 	if errors.Is(err, ErrDamaged) {
+		// Fatal exits the process by default. If it returns, as in a test, the caller gets the error.
 		s.cfg.Fatal(err)
 	}
 	return err

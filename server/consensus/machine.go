@@ -57,6 +57,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	if m.failed {
 		return nil
 	}
+	// fail exits the process, because a server that skipped an entry would diverge from the others.
 	if err := disk.Check(l); err != nil {
 		return m.fail(fmt.Errorf("apply: %w", err))
 	}

@@ -229,6 +229,7 @@ func (m *membership) change(ctx context.Context, start func() raft.Future) error
 	err := m.life.await(ctx, start)
 	resume()
 	defer m.changed.raise()
+	// In the two middle cases raft never accepted the change. After any other error, the change may still be committed.
 	switch {
 	case err == nil:
 		m.trans.forget(m.currentMembers())

@@ -59,6 +59,8 @@ func newMux(inner Transport, address string, self *serverID, answer func(net.Con
 	return m
 }
 
+// accept serves incoming connections until the mux is closed. Every Accept error is retried after a growing delay. The error
+// that Close causes is not logged, because sleep then returns false.
 func (m *mux) accept() {
 	failures := 0
 	for {
@@ -90,6 +92,7 @@ func (m *mux) sleep(d time.Duration) bool {
 }
 
 func (m *mux) serve(conn net.Conn) {
+	// track only fails if the mux is closed, and it has then closed conn.
 	tracked, err := m.track(conn)
 	if err != nil {
 		return
@@ -179,6 +182,7 @@ func (m *mux) dial(address string, first []byte, timeout time.Duration) (net.Con
 	if _, err := tracked.Write(first); err != nil {
 		return nil, errors.Join(err, tracked.Close())
 	}
+	// If this fails, callers drop the connection. It is still tracked, so Close closes it.
 	return tracked, tracked.SetWriteDeadline(time.Time{})
 }
 

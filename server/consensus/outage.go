@@ -51,6 +51,7 @@ func (s *Server) LinearizeForClient(ctx context.Context) error {
 	watcher := time.AfterFunc(outagePoll, func() {
 		for {
 			if overdue := s.outages.overdue(began); overdue != nil {
+				// This makes catchUp fail with overdue as its cause, and ends this loop too.
 				cancel(overdue)
 			}
 			if !sleep.For(ctx, outagePoll) {

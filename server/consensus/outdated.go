@@ -55,6 +55,7 @@ func (in *incoming) trimAppliedEntries(m *raft.AppendEntriesRequest) {
 	}
 	var previous raft.Log
 	err := in.logs.GetLog(m.PrevLogEntry, &previous)
+	// If the entry exists, or cannot be read for another reason, raft checks the unchanged message itself.
 	if !errors.Is(err, raft.ErrLogNotFound) {
 		return
 	}

@@ -71,6 +71,7 @@ func (r *reads) catchUp(ctx context.Context) error {
 			r.caughtUp.Store(true)
 			return nil
 		}
+		// Every error is retried until ctx ends, and only the last one is reported.
 		if !sleep.OrWake(ctx, retryDelay, changed) {
 			return noQuorum(ctx, err)
 		}
@@ -134,6 +135,7 @@ func (r *reads) confirmTerm(ctx context.Context, term uint64) error {
 		}
 		asked := r.life.spawn(func() {
 			a, err := r.peers.ask(ctx, string(v.Address), askState)
+			// A voter that does not answer counts as not confirming the term.
 			votes <- err == nil && a.ID == string(v.ID) && a.Term == term
 		})
 		if !asked {

@@ -49,6 +49,7 @@ func OpenSurvivor(cfg Config) (*Survivor, error) {
 // openStopped opens and checks the storage.
 func openStopped(cfg Config) (_ *Survivor, err error) {
 	cfg = cfg.withDefaults()
+	// Any other error from Stat is left to the steps below, which open the same directory and file.
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityFile)); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: there is no %s in %s", ErrNotAServer, identityFile, cfg.DataDir)
 	}

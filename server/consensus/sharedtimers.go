@@ -67,6 +67,7 @@ func (e *timersExchange) learn(servers []raft.Server) {
 	defer cancel()
 	asked := time.Now()
 	for r := range e.members.peers.askAll(ctx, servers, askTimers) {
+		// A member that does not answer is skipped, and is asked again in a later round.
 		if r.err == nil && r.Timers != nil {
 			e.timers.extend(asked.Add(r.Timers.CalmIn), nameOf(r.server.ID)+" has raised them")
 		}

@@ -25,6 +25,7 @@ func (s *Server) CaughtUp(ctx context.Context) error {
 		return nil
 	}
 	if ctx.Err() == nil {
+		// The error is dropped, because the messages below explain the delay better.
 		if err := s.reads.linearize(ctx); err == nil {
 			return nil
 		}
@@ -44,6 +45,7 @@ func (s *startup) activity(r *reads) string {
 	applied := r.store.View().Index()
 	commit := r.raft.CommitIndex()
 	commands := commandIndex{logs: r.entries.logs}
+	// If the log cannot be read, fall back to the more general descriptions below.
 	if last, err := commands.upTo(commit, r.store); err == nil && applied < last {
 		return fmt.Sprintf("is replaying the log, at entry %d of %d", applied, commit)
 	}

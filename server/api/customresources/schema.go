@@ -23,6 +23,7 @@ func (r *resource) props(index int) (*crdspec.Props, error) {
 	if s == nil || s.OpenAPIV3Schema == nil {
 		return nil, fmt.Errorf("version %s of %s has no schema", d.Spec.Versions[index].Name, d.Name)
 	}
+	// Convert returns non-nil props even with an error, so the error can wait until the return.
 	props, err := crdspec.Convert(s.OpenAPIV3Schema)
 	dropDescriptions(props)
 	return props, err
@@ -81,6 +82,7 @@ func (v *version) normalize(o *kinds.CustomObject) error {
 		return err
 	}
 	if o.PrunedBy != v.id {
+		// The schema has loaded, so prune can only fail on malformed metadata.
 		_, _ = v.prune(o)
 	}
 	defaulting.Default(o.Edit(), s)

@@ -123,6 +123,7 @@ func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planap
 func (a *applier) write(ctx context.Context, k *kinds.Kind, u *unstructured.Unstructured, o *planapi.Object) (before, after []byte, err error) {
 	collection := client.Path(k.GVR(), o.Namespace, "", "")
 	location := url.URL{Path: collection + "/" + o.Name}
+	// NotFound is not a failure. It leaves before nil, which means that the object will be created.
 	before, err = a.send(ctx, http.MethodGet, location, "", nil, o)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return nil, nil, err

@@ -43,6 +43,7 @@ func (l *Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	defer l.mu.Unlock()
 	l.writes += len(ops)
 	if l.writes > maxWrites {
+		// stop cancels the plan's context, so the check below returns.
 		l.stop(errTooLarge)
 	}
 	if ctx.Err() != nil || len(ops) == 0 {
@@ -52,6 +53,7 @@ func (l *Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	// If Apply fails, there are no results to inspect. The error of a single op reaches the caller in its result.
 	results, err := l.store.Apply(l.store.View().Index()+1, data)
 	for i, r := range results {
 		if errors.Is(r.Err, fsm.ErrFull) {

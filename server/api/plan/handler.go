@@ -130,6 +130,7 @@ func (h *Handler) plan(ctx context.Context, req planapi.Request, user auth.User)
 	}
 
 	report := &planapi.Report{Revision: before.Revision(), Objects: []planapi.Object{}, Pods: []planapi.Pod{}}
+	// From here on, failures go into the report: each object has its own reason, and a canceled plan is marked incomplete.
 	for o := range client.results(ctx) {
 		if ctx.Err() != nil {
 			break

@@ -126,6 +126,7 @@ func (s *simulation) settle(ctx context.Context, loops []*loop) {
 		busy = false
 		for _, l := range loops {
 			if err := l.poll(s.log.store.View()); err != nil { // the events have outgrown their bound
+				// stop cancels ctx, so the remaining steps do nothing and the plan is reported as incomplete.
 				s.log.stop(errTooLarge)
 			}
 			if l.step(ctx, s.log.store.View, s.now) {
@@ -184,6 +185,8 @@ func (l *loop) step(ctx context.Context, view func() fsm.View, now time.Time) (b
 			l.due[k] = now.Add(time.Second)
 		}
 		l.mark(p.Next...)
+		// A write that was based on an outdated view is planned again a second later. For other failures, the key's first
+		// error is kept for the report.
 		controllers.CarryOut(ctx, l.writer, l.controller.Name, view, []controllers.Planned{{Key: k, Plan: p}}, func(k fsm.Key, err error) {
 			if errors.Is(err, fsm.ErrConflict) || errors.Is(err, fsm.ErrNotFound) {
 				l.due[k] = now.Add(time.Second)

@@ -85,6 +85,7 @@ func (s *Store) currentView(ctx context.Context, resourceVersion string) (fsm.Vi
 	default:
 		err = s.waitForRevision(ctx, revision)
 	}
+	// After an error the view may be too old, and callers must not use it.
 	return s.state.View(), err
 }
 

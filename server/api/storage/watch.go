@@ -111,6 +111,7 @@ func (w *Watcher) Next(ctx context.Context) ([]Event, error) {
 	return w.next(ctx)
 }
 
+// next waits for events. If a conversion fails, it returns no error, and the caller must check w.sel.err.
 func (w *Watcher) next(ctx context.Context) ([]Event, error) {
 	if w.start != nil {
 		if events := w.initial(ctx); len(events) > 0 || w.sel.err != nil {
@@ -118,6 +119,7 @@ func (w *Watcher) next(ctx context.Context) ([]Event, error) {
 		}
 	}
 	for {
+		// A deadline error while ctx is still live only means that a bookmark is due. Any other error is final.
 		changes, err := w.pull(ctx)
 		switch {
 		case err == nil:

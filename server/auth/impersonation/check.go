@@ -129,6 +129,7 @@ func (c check) groups(ctx context.Context, sender auth.User, groups []string) er
 				return &Refusal{c.attributesFor(sender, "groups", privileged), "impersonating the " + privileged + " group is not allowed"}
 			}
 		}
+		// The wildcard is only a shortcut. If it is denied, each group is checked below.
 		if len(groups) >= wildcardThreshold && c.authorize(ctx, c.attributesFor(sender, "groups", "*")) == nil {
 			return nil
 		}
@@ -152,6 +153,7 @@ func (c check) extra(ctx context.Context, sender auth.User, extra map[string][]s
 		}
 		everything := c.attributesFor(sender, "userextras", "*")
 		everything.Subresource = "*"
+		// The wildcard is only a shortcut. If it is denied, each value is checked below.
 		if values >= wildcardThreshold && c.authorize(ctx, everything) == nil {
 			return nil
 		}

@@ -96,6 +96,7 @@ func (f *CodeFlow) config(ctx context.Context, a Attempt) (*oauth2.Config, keySo
 		return nil, keySource{}, errors.New("the issuer must publish an authorization_endpoint and a token_endpoint with https")
 	}
 	scopes := f.client.Scopes
+	// A malformed list counts as empty, so no optional scopes are requested by default.
 	supported, _ := stringList(d.Scopes)
 	if len(scopes) == 0 {
 		scopes = slices.DeleteFunc([]string{"email", "profile", "groups"}, func(s string) bool { return !slices.Contains(supported, s) })
@@ -142,6 +143,7 @@ func (f *CodeFlow) Exchange(ctx context.Context, a Attempt, code string) (user a
 	if err != nil {
 		return user, "", exchangeError(err)
 	}
+	// A missing ID token leaves token empty, which the check below rejects.
 	token, _ = answer.Extra("id_token").(string)
 	// If the token belongs to this login but is invalid, err says why, and is returned at the end.
 	user, known, err := f.issuers.User(ctx, token)

@@ -51,6 +51,7 @@ func (lazyCompiler) CompileUserExpression(e authenticationcel.ExpressionAccessor
 
 // allTrue returns err, or an error for the first rule that does not hold.
 func allTrue(results []authenticationcel.EvaluationResult, err error) error {
+	// A failed evaluation has no results, so its error is returned at the end.
 	for _, result := range results {
 		if result.EvalResult == types.True {
 			continue

@@ -34,6 +34,7 @@ func (m *mapping) user(c claims) (auth.User, error) {
 	ctx, end := celguard.WithCPULimit(context.Background(), expressionTime, nil)
 	defer end()
 	user, err := m.evaluate(ctx, c)
+	// Check the limit first, because an evaluation that was cut short fails with a less helpful error.
 	if ctx.Err() != nil {
 		return user, errors.New("evaluating the expressions took too long")
 	}
@@ -121,6 +122,7 @@ func (m *mapping) extra(ctx context.Context, c claims) (map[string][]string, err
 	if m.expressions.Extra == nil {
 		return extra, nil
 	}
+	// A failed evaluation has no results, so its error is returned at the end.
 	results, err := m.expressions.Extra.EvalClaimMappings(ctx, object(c))
 	for i, result := range results {
 		values, ok := stringList(native(result.EvalResult))

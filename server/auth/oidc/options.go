@@ -132,6 +132,7 @@ func fromFile(path string) (*apiserver.AuthenticationConfiguration, error) {
 }
 
 func readFile(path string) ([]byte, error) {
+	// If Stat fails, Open reports the problem.
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // a pipe would block the next read
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}

@@ -60,6 +60,7 @@ func (z *Authorizer) RulesFor(u auth.User, namespace string) ([]rbacv1.PolicyRul
 func RulesIn(v fsm.View, u auth.User, namespace string) ([]rbacv1.PolicyRule, error) {
 	var rules []rbacv1.PolicyRule
 	var errs []error
+	// A binding whose role cannot be found does not stop the search. The other rules are returned along with the errors.
 	for g, err := range grants(v, u, namespace) {
 		rules = append(rules, g.rules...)
 		if err != nil {

@@ -63,6 +63,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, token string, audience
 		audiences = a.authority.Audiences()
 	}
 	if matched := intersection(a.authority.Audiences(), audiences); a.External != nil && len(matched) > 0 {
+		// For a token from a known external issuer, the result is final. Any other token is checked below.
 		if user, known, err := a.External.User(ctx, token); known {
 			return Identity{user, matched}, err
 		}

@@ -68,6 +68,7 @@ func (b *Bucket) do(ctx context.Context, r request, read func(*http.Response) er
 		if err == nil {
 			return nil
 		}
+		// Only errors that send or read has marked as transient are retried. All others are final.
 		if attempt == maxAttempts || !errors.As(err, &transient{}) {
 			return fmt.Errorf("%s %s: %w", r.method, b.Address(r.key), err)
 		}

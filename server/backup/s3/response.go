@@ -24,6 +24,7 @@ func readDocument(resp *http.Response) ([]byte, error) {
 	if err != nil {
 		return nil, transient{err}
 	}
+	// A body that does not decode as an error document is the real response.
 	var r errorDocument
 	if xml.Unmarshal(document, &r) == nil {
 		return nil, r.explain(resp.StatusCode)

@@ -26,6 +26,7 @@ func (m *Manager) Handler() http.Handler {
 		admin.WriteJSON(w, http.StatusOK, m.Keys.Ring())
 	})
 	mux.HandleFunc("POST "+keysapi.PathKeys, m.onLeader(func(ctx context.Context, _ *http.Request) (any, error) {
+		// If there is an error, onLeader responds with it and ignores the value.
 		id, err := m.Rotate(ctx, time.Now())
 		return keysapi.Rotation{Primary: id}, err
 	}))

@@ -79,6 +79,7 @@ func (l listed) op(next keysapi.Listing, encode func(fsm.Value) ([]byte, error))
 	}
 	secret := l.secret.DeepCopy()
 	secret.Data = fresh.Data
+	// If encoding fails, the op has no content, and the caller must discard it.
 	raw, err := encode(secret)
 	return fsm.Op{Verb: fsm.Update, Resource: secretKey.Resource, Namespace: namespace, Name: name,
 		IfRevision: l.revision, Raw: raw}, err

@@ -107,6 +107,7 @@ func (m *Manager) retry(ctx context.Context, step func(context.Context) error) {
 		if err == nil {
 			return
 		}
+		// report only logs the failure. Every error is retried.
 		m.report(ctx, err, delay)
 		wait, cancel := context.WithTimeout(ctx, delay)
 		_ = m.Store.WaitChange(wait, seen, secretKey.Resource) // it fails with wait only
@@ -156,6 +157,7 @@ func (m *Manager) adopt(ctx context.Context, l listed) (allAnswered bool, err er
 	missing := slices.DeleteFunc(l.IDs(), m.Keys.Ring().Has)
 	fetched, allAnswered := m.peers.rings(ctx, m.others(), missing)
 	return allAnswered, m.change(func(ring encryption.Ring) (encryption.Ring, error) {
+		// If With fails, change discards the returned ring and passes the error on.
 		ring, err := ring.With(fetched)
 		return ring.First(l.IDs()...), err
 	})

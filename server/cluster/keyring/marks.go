@@ -20,6 +20,7 @@ func (m *Manager) Mark(ctx context.Context, marks keysapi.Marks) (keysapi.Listin
 		if slices.Equal(next, l.Listing) {
 			return next, nil
 		}
+		// A conflict means that the listing has changed, so read it again. Success or any other error ends the loop.
 		if err := m.propose(ctx, l, next); !errors.Is(err, fsm.ErrConflict) {
 			return next, err
 		}

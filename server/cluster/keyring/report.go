@@ -34,6 +34,7 @@ func (m *Manager) servers(ctx context.Context) []keysapi.Server {
 			} else {
 				out[i].Use, err = m.peers.use(ctx, member)
 			}
+			// A member that cannot report stays in the result, with the reason in Error.
 			if err != nil {
 				out[i].Error = err.Error()
 			}

@@ -33,6 +33,7 @@ func (m *Manager) Rotate(ctx context.Context, now time.Time) (string, error) {
 		return "", err
 	}
 	l := load(m.Store.View())
+	// If the proposal fails, the key stays in this server's ring, but it only becomes primary if the listing was committed.
 	return id, m.propose(ctx, l, slices.Concat(ListingOf(m.Keys.Ring().Only(id)), l.Listing))
 }
 
@@ -85,6 +86,7 @@ func (m *Manager) propose(ctx context.Context, l listed, next keysapi.Listing) e
 		return err
 	}
 	results, err := m.Cluster.Propose(ctx, []fsm.Op{op})
+	// The listing may have been replaced, so this error is kept apart from ErrUnavailable, which means that nothing changed.
 	if errors.Is(err, consensus.ErrUnknownOutcome) {
 		return err
 	}

@@ -90,6 +90,7 @@ func (j *Joiner) becomeReady(ctx context.Context) error {
 			if err == nil {
 				break
 			}
+			// Only a rejection by the cluster is final. After any other error, the step is retried until ctx ends.
 			if errors.Is(err, join.ErrRefused) {
 				return err
 			}
@@ -166,6 +167,7 @@ func (j *Joiner) stayMember(ctx context.Context) error {
 		if time.Since(heard) < rejoinAfter {
 			continue
 		}
+		// Only a rejection is final. Any other error is dropped, and the next tick tries again if there is still no leader.
 		if err := j.ensureMember(ctx); errors.Is(err, join.ErrRefused) {
 			return err
 		}
@@ -251,6 +253,7 @@ func (j *Joiner) ask(ctx context.Context, httpClient *http.Client, server string
 	case http.StatusForbidden:
 		return "", fmt.Errorf("%w: %s (its data directory is %s)", join.ErrRefused, answer.Error, j.DataDir)
 	}
+	// The answer may list members that have moved. Locate ignores an address at which the member does not answer.
 	var wg sync.WaitGroup
 	for _, m := range answer.Members {
 		wg.Go(func() { j.Raft.Locate(ctx, m.ID, m.Address) })

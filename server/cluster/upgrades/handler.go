@@ -77,6 +77,7 @@ func Handler(cfg Config) http.Handler {
 		if !ok {
 			return
 		}
+		// If either lookup fails, nothing is forwarded, and the response below has the errors.
 		address, err := cfg.address(r.PathValue("role"), r.PathValue("name"))
 		cluster, keysErr := clusterkeys.Load(cfg.Store.View())
 		err = errors.Join(err, keysErr)

@@ -59,6 +59,7 @@ func (a *Address) Run(ctx context.Context, cluster Cluster) {
 		if !sleep.For(ctx, reopenDelay) {
 			return
 		}
+		// If the link cannot be reopened, the old one stays in use, and its next failure leads here again.
 		if l, err := openLink(a.ip, a.own); err == nil { // the interface may have been recreated
 			_ = a.Close() // an address that cannot be removed expires
 			a.link = l
@@ -103,6 +104,7 @@ func (a *Address) compete(ctx context.Context, cluster Cluster) (err error) {
 		}
 	}
 	// Tell the others that this server is stepping back, so that they take over without waiting their extra time.
+	// If the message cannot be sent, they still take over once they miss the heartbeats.
 	_ = c.heartbeat(time.Now(), standingBy)
 	return err
 }

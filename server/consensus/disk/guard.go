@@ -81,6 +81,7 @@ func (g *Guard) write(what string, small bool, do func() error) error {
 	began := time.Now()
 	err := do()
 	if err != nil {
+		// Fatal normally exits the process. If it returns, as in a test, the caller gets the error.
 		g.watch.Fatal(fmt.Errorf("%s: %w", what, err))
 	} else if g.watch.Wrote != nil {
 		g.watch.Wrote(time.Since(began), small)

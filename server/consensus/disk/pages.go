@@ -48,6 +48,7 @@ func checkPages(path string, stableKeys map[string]bool) error {
 	if err != nil {
 		return err
 	}
+	// Both handles are read-only, so an error from closing them loses nothing.
 	defer func() { _ = db.Close() }()
 	f, err := os.Open(path)
 	if err != nil {
@@ -254,6 +255,7 @@ func isNew(dir, path string) (bool, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
+	// If ReadDir fails, the entries that it did read are still checked. Otherwise its error is returned at the end.
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if e.Name() != filepath.Base(path) {

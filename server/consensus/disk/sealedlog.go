@@ -136,6 +136,7 @@ func (s *sealedLog) open(ring encryption.Ring, sealed, l *raft.Log) error {
 	dataStart := n + int(size)
 	l.Extensions = plain[n:dataStart:dataStart]
 	l.Data = plain[dataStart:]
+	// KeyID cannot fail here, because ring.Open has accepted the same header.
 	if id, err := encryption.KeyID(sealed.Data); err == nil && id != ring.Primary() {
 		s.used.note(id, l.Index)
 	}
@@ -187,6 +188,7 @@ func (s *sealedLog) resealBatch(primary string, from uint64) (uint64, error) {
 		if err := s.LogStore.GetLog(from, &sealed); err != nil {
 			return 0, err
 		}
+		// If the key ID cannot be read, open reports the damage below.
 		if id, err := encryption.KeyID(sealed.Data); err == nil && id == primary {
 			continue
 		}

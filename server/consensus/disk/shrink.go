@@ -76,6 +76,7 @@ func (f *logFile) replace(ctx context.Context) (unused *raftboltdb.BoltStore, er
 	}
 
 	// Copy most entries while writes continue.
+	// An error ends this phase, and is checked below once writes are blocked.
 	var copyErr error
 	for range copyPasses {
 		var copied int

@@ -35,6 +35,7 @@ func openSnapshots(dir string, log hclog.Logger) (*snapshots, error) {
 
 // removeUnfinished removes the snapshots that an earlier process was writing when it exited. The library keeps them.
 func (s *snapshots) removeUnfinished() error {
+	// If ReadDir or a removal fails, the remaining entries are still handled, and all errors are returned together.
 	entries, err := os.ReadDir(s.dir)
 	for _, e := range entries {
 		if filepath.Ext(e.Name()) == ".tmp" {

@@ -90,6 +90,7 @@ func (r *run) buildReport(ctx context.Context) {
 	refused := map[podPort]bool{}
 	cfg := r.Diagnoses
 	cfg.Listens = func(ctx context.Context, pod *corev1.Pod, port uint16) (bool, error) {
+		// An error means that the answer is unknown, so the port does not count as refusing.
 		listens, err := r.Diagnoses.Listens(ctx, pod, port)
 		// A pod without a probe is ready before it listens.
 		refused[podPort{pod.UID, port}] = err == nil && !listens && podutil.Available(pod, int32(pollInterval.Seconds()), time.Now())

@@ -178,6 +178,7 @@ func (s *source) poll(store *fsm.Store) (events []fsm.Event, restarted bool) {
 	s.revision = store.View().Revision()
 	restarted = len(s.watches) < len(s.resources)
 	for _, w := range s.watches {
+		// If any watch fails, all events are discarded, and all watches are restarted below.
 		more, err := w.Poll()
 		events = append(events, more...)
 		restarted = restarted || err != nil

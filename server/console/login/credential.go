@@ -30,6 +30,7 @@ type Credential struct {
 func CredentialOf(r *http.Request, user auth.User) (Credential, error) {
 	sender, _ := auth.Certificates{}.Authenticate(r) // never fails
 	hasCertificate := sender.Name != auth.Anonymous
+	// An error means malformed impersonation headers, which are rejected like any other impersonation.
 	impersonated, err := impersonation.Wanted(r.Header)
 	switch {
 	case auth.IsFromConsole(r.Context()):
@@ -56,6 +57,7 @@ func (c Credential) user(ctx context.Context, tokens auth.Tokens) (auth.User, er
 	if c.IDToken == "" {
 		return auth.User{Name: c.Name, Groups: c.Groups}, nil
 	}
+	// Any failure to verify the ID token counts as being logged out, whatever its cause.
 	user, err := tokens.User(ctx, c.IDToken)
 	if err != nil || user.Name != c.Name {
 		return auth.User{}, errLoggedOut

@@ -47,6 +47,7 @@ func (l *Logins) CatchUp(ctx context.Context) error {
 func (l *Logins) NewCode(ctx context.Context, c Credential, challenge string) (code string, err error) {
 	for range maxLoginsPerUser {
 		code, err = l.tryNewCode(ctx, record{c, c.expiry(gate.CodeLifetime), challenge})
+		// Only a race with another login for the same slot is retried. Success or any other error is returned.
 		if !lostRace(err) {
 			return code, err
 		}
@@ -92,6 +93,7 @@ func (l *Logins) Redeem(ctx context.Context, asked gate.Redemption) (gate.Grant,
 	}
 	r.Expires = r.Credential.expiry(lifetime)
 	token, err := l.write(ctx, key, asToken, t, r)
+	// A lost race means that another call has redeemed the code first. After any error, the grant has no valid token.
 	if lostRace(err) {
 		err = errUsed
 	}

@@ -121,6 +121,7 @@ func (l *Logins) write(ctx context.Context, key Key, kind string, t ticket, r re
 	if err != nil {
 		return "", err
 	}
+	// The writer has set the new resource version, which is always a number, so parsing is not expected to fail.
 	t.Revision, err = strconv.ParseUint(s.ResourceVersion, 10, 64)
 	return key.For(kind).seal(t), err
 }

@@ -79,6 +79,7 @@ func (c *certificates) load(key login.Key, secret *corev1.Secret) (loaded certif
 		if err == nil {
 			return loaded, nil
 		}
+		// An unusable Secret is not an error. The port falls back to the self-signed certificate and records why.
 		loaded.whySelfSigned = fmt.Sprintf("the Secret %s has no matching tls.crt and tls.key", name)
 	}
 	loaded.Certificate, err = selfSigned(key)

@@ -43,6 +43,7 @@ func (p *Port) newLink(r *http.Request, user auth.User) (link gate.Invitation, e
 		return link, err
 	}
 	host := cmp.Or(p.cfg.Host, (&url.URL{Host: r.Host}).Hostname())
+	// An error is returned at the end, with an invitation that has no code and must be ignored.
 	code, err := p.cfg.Logins.NewCode(r.Context(), credential, "")
 	origin := "https://" + net.JoinHostPort(host, strconv.Itoa(int(p.cfg.Port)))
 	fingerprint := fmt.Sprintf("% X", sha256.Sum256(certificate.Leaf.Raw))

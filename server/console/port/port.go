@@ -120,6 +120,7 @@ func (p *Port) listen() (stop func(), err error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", "http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			c, err := p.certificates.current(p.cfg.Store.View())
+			// After an error, crypto/tls ignores the empty certificate and fails the handshake.
 			return &c.Certificate, err
 		}}
 	address := netip.AddrPortFrom(p.cfg.Bind, p.cfg.Port).String()
@@ -135,7 +136,9 @@ func (p *Port) listen() (stop func(), err error) {
 	web := listener.NewHTTPServer(p.handler, config.Clone(), p.cfg.Log)
 	web.HTTP.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
 	var wg sync.WaitGroup
-	wg.Go(func() { _ = web.HTTP.Serve(l.API()) }) // ends with the shutdown
+	// Serve only returns once the server is shut down or the listener is closed. It accepts from an in-memory queue that has
+	// no other errors.
+	wg.Go(func() { _ = web.HTTP.Serve(l.API()) })
 	p.cfg.Log.Info("the console's port is open", "address", address)
 	return func() {
 		web.Shutdown()

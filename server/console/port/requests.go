@@ -52,6 +52,7 @@ func (q requests) serve(w http.ResponseWriter, r *http.Request, token string) {
 		gate.Fail(w, err)
 		return
 	}
+	// If the token is bad, err travels in the context, and the API's authenticator returns it.
 	ctx, cancel := context.WithCancel(auth.FromConsole(r.Context(), user, err))
 	defer cancel()
 	if conn, ok := ctx.Value(connKey{}).(net.Conn); ok && r.Header.Get("Upgrade") != "" {
@@ -62,6 +63,7 @@ func (q requests) serve(w http.ResponseWriter, r *http.Request, token string) {
 	go func() {
 		defer cancel()
 		for sleep.For(ctx, tokenCheckInterval) {
+			// Any error cancels the request, even if it only means that the login cannot be checked right now.
 			if _, err := q.logins.User(ctx, token); err != nil {
 				return
 			}

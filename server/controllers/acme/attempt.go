@@ -53,6 +53,7 @@ func (a *attempt) run(ctx context.Context) error {
 	} else {
 		err = a.obtain(attemptCtx)
 	}
+	// The attempt was canceled, so its error says nothing about the CA and is not recorded.
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -60,6 +61,7 @@ func (a *attempt) run(ctx context.Context) error {
 		a.noteFailure(err, time.Now())
 	}
 	storeErr := a.issuer.secrets.putRecord(ctx, a.record)
+	// If the CA does not know the account, forget it even if the record was not stored, so that the next attempt registers.
 	if problemOf(err).Type == acmez.ProblemTypeAccountDoesNotExist {
 		return errors.Join(storeErr, a.issuer.forgetAccount(ctx, a.account.Location))
 	}

@@ -139,6 +139,8 @@ func (a *attempt) explainInvalid(ctx context.Context, order acmez.Order) error {
 	}
 	for _, url := range order.Authorizations {
 		authz, err := a.issuer.client.GetAuthorization(ctx, a.account, url)
+		// If the CA rejects the request for one authorization, the others may still explain the failure. Any other error is
+		// returned instead of lostOrder, so the order is kept for the next attempt.
 		if a.rejected(err) {
 			continue
 		}

@@ -47,6 +47,7 @@ func readCertificate(o *fsm.Object) (c certificate, writable bool) {
 	if sum != fingerprint(o.Key, chain) || s.Annotations["cert-manager.io/certificate-name"] != "" {
 		return c, false
 	}
+	// An invalid key pair counts as no certificate, so a new one is ordered.
 	if pair, err := routing.KeyPair(chain, key); err == nil {
 		c = certificate{leaf: pair.Leaf, key: string(key), fingerprint: sum, directory: s.Annotations[directoryAnnotation]}
 	}

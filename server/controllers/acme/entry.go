@@ -41,6 +41,7 @@ func (e *entry) decide(v fsm.View, key fsm.Key, s acmestate.Settings, now time.T
 	e.record = record
 	e.secret = secret
 	e.decision = nil
+	// If the record cannot be encoded, the error is returned with a nil decision and no changes.
 	next, err := recordSecret(d.record, record)
 	switch {
 	case err != nil:

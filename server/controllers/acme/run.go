@@ -100,6 +100,7 @@ func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 	seen = l.cfg.Store.View().Revision() // read first, so that any change during this pass triggers another one
 	l.loadSettings()
 	now := time.Now()
+	// If an attempt could not store its outcome, pauseOnError logs that and delays the entry. The pass goes on.
 	for key, err := range l.attempts.collect(now) {
 		l.entries[key].decision = nil
 		l.pauseOnError(ctx, key, err)
@@ -118,6 +119,7 @@ func (l *loop) pass(ctx context.Context) (seen uint64, again time.Time) {
 			again = earliest(again, e.pausedUntil)
 			continue
 		}
+		// decide leaves the decision nil after an error, so the first case below logs the error and pauses the entry.
 		changes, err := e.decide(v, key, l.settings, now)
 		switch d := e.decision; {
 		case d == nil: // the pass after the write decides again
