@@ -36,6 +36,7 @@ func writeAdminFiles(cfg *Config, store *fsm.Store, boot *bootstrap.Bootstrapper
 			}
 		}
 	}
+	// Write the kubeconfig only if it is known to be missing. After any other error from Stat, it is left alone.
 	if _, err := os.Stat(cfg.path(kubeconfigFile)); errors.Is(err, os.ErrNotExist) {
 		if err := admin.write(); err != nil {
 			return err
@@ -78,7 +79,8 @@ func (k *adminKubeconfig) issue(cluster clusterkeys.Cluster) error {
 	return k.save(pki.NewIdentity(pair, cluster.Trust).Kubeconfig(k.cfg.clientURL(), usernames.AdminUser))
 }
 
-// run adds a context for each new server until ctx is canceled. It does not recreate a kubeconfig that was deleted.
+// run adds a context for each new server until ctx is canceled. It does not recreate a kubeconfig that was deleted. A failed
+// update is only logged, and is not retried until the servers change again.
 func (k *adminKubeconfig) run(ctx context.Context) {
 	written := map[string]string{}
 	for sleep.For(ctx, contextsInterval) {

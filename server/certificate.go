@@ -111,6 +111,8 @@ func storedKeys(c *Config, creds credentials) (cluster clusterkeys.Cluster, err 
 		return cluster, err
 	}
 	store := fsm.New(kinds.Builtin().Schema(), 0)
+	// Load can fail until the log has been replayed far enough, so an error here means "keep reading". If it persists, the
+	// final Load returns it.
 	err = consensus.ReadState(stoppedConsensus(c, c.Name, creds.Identity, creds.ring), store, func(v fsm.View) bool {
 		cluster, err := clusterkeys.Load(v)
 		return err == nil && cluster.Trust.IsCurrent(own)

@@ -87,7 +87,8 @@ func hasState(c *Config) bool {
 	return len(entries) > 0
 }
 
-// joinCluster joins the cluster. It retries until a server responds or ctx is canceled.
+// joinCluster joins the cluster. It retries until a server responds or ctx is canceled. A rejection by the cluster is final,
+// and every other error from Join is retried.
 func (c *Config) joinCluster(ctx context.Context) (credentials, error) {
 	token, err := pki.ParseToken(c.Token)
 	if err != nil {

@@ -75,7 +75,7 @@ func leaderServices(cfg *Config, m *member, boot *bootstrap.Bootstrapper, c *cli
 	}
 }
 
-// serverAddresses returns the addresses at which servers listen.
+// serverAddresses returns the addresses at which servers listen. It skips a member whose host is not an IP address.
 func serverAddresses(members []consensus.Member, virtualIP netip.Addr) (addrs []netip.Addr) {
 	if virtualIP.IsValid() {
 		addrs = append(addrs, virtualIP)

@@ -69,6 +69,7 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 		return nil, err
 	}
 	cluster := creds.Trust().ClusterID()
+	// Until Raft is open, clients are told that the server is starting. That is a best effort, and cannot fail the start.
 	stopAnswering := answerWhileOpening(port, api.Config{NeedsCredentials: needsCredentials(issuers), Log: cfg.Log})
 	raft, err := consensus.Open(consensus.Config{
 		Name: cfg.Name, Address: cfg.address(), Cluster: cluster, DataDir: cfg.path(raftDir),

@@ -70,6 +70,7 @@ func (c *Config) survivor(id pki.Identity) (*consensus.Survivor, Survivor, error
 	if !ok {
 		return nil, me, fmt.Errorf("%s belongs to %s, which is not a server: set --data-dir to the data directory of a server", c.DataDir, cert.Subject.CommonName)
 	}
+	// Any other error from Stat is left for OpenSurvivor to report.
 	if _, err := os.Stat(c.path(raftDir)); errors.Is(err, fs.ErrNotExist) {
 		return nil, me, fmt.Errorf("%s holds no state: the server has never been a member of its cluster", c.DataDir)
 	}

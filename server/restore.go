@@ -200,12 +200,14 @@ func (r *restore) checkGone(ctx context.Context, addresses []string) error {
 	}
 	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: oldServerTimeout}, Config: config}
 	for _, address := range addresses {
+		// Any failure to connect, including a timeout or a failed handshake, counts as a server that is gone.
 		if conn, err := dialer.DialContext(ctx, "tcp", address); err == nil {
 			_ = conn.Close() // nothing was sent
 			return fmt.Errorf("a server of this cluster is still running at %s and may have newer state: use holt snapshot restore, "+
 				"use holt server recover if it has lost its majority, or stop it", address)
 		}
 	}
+	// If ctx was canceled, the failed connections prove nothing.
 	return ctx.Err()
 }
 
@@ -254,6 +256,7 @@ func emptyDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
+	// Remove as much as possible, even if the listing is incomplete or a removal fails, and return all errors together.
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))

@@ -53,6 +53,7 @@ func newFollower(cfg *Config, m *member, renewal *certificateRenewal) *rotation.
 // neededFeatures returns the features that a server needs to be a member of this cluster. That keeps out older releases,
 // which would mistake a cluster with a rotated CA for another cluster, or ignore its additional pod ranges.
 func neededFeatures(v fsm.View) (needed []consensus.Feature) {
+	// If the keys cannot be loaded, as before the bootstrap, the CA counts as never rotated.
 	if cluster, err := clusterkeys.Load(v); err == nil && cluster.NeedsRotation() {
 		needed = append(needed, consensus.KeyRotation)
 	}

@@ -52,6 +52,7 @@ func (c *Config) validate() error {
 		c.validateLoadBalancers(), c.Console.Validate())
 	c.Join = slices.Clone(c.Join)
 	for i, s := range c.Join {
+		// An invalid entry is overwritten too, which is harmless because the configuration is then rejected.
 		url, err := join.URL(s)
 		if err != nil {
 			errs = errors.Join(errs, fmt.Errorf("--join: %w", err))

@@ -147,7 +147,8 @@ func inheritCpuset(dir string) error {
 }
 
 // enter moves the calling thread, which must be disposable, into path in all v1 hierarchies. Cgroup v2 can move only whole
-// processes, so enter returns the open v2 directory for the caller to start its child in. That file is nil without v2.
+// processes, so enter returns the open v2 directory for the caller to start its child in. That file is nil without v2. After
+// an error, the caller must still close the file if it is not nil.
 func (c cgroups) enter(path string) (cgroupDir *os.File, err error) {
 	tid := []byte(strconv.Itoa(unix.Gettid()))
 	for _, h := range c {
@@ -180,7 +181,8 @@ func (c cgroups) pids(path string) ([]int, error) {
 	return slices.DeleteFunc(slices.Compact(pids), func(pid int) bool { return pid == os.Getpid() }), nil
 }
 
-// members lists the processes of each cgroup at and below path, by the cgroup's directory.
+// members lists the processes of each cgroup at and below path, by the cgroup's directory. A cgroup that is removed in the
+// meantime is listed without processes.
 func (h hierarchy) members(path string) (map[string][]int, error) {
 	dirs, err := h.subtree(path)
 	if err != nil {
@@ -230,6 +232,7 @@ func (c cgroups) freeze(ctx context.Context, path string) error {
 	if err := h.writeFrozen(dir, true); err != nil {
 		return fmt.Errorf("freezing %s: %w", path, err)
 	}
+	// A read error stops the polling, whatever the other result is.
 	err = poll(ctx, func() (bool, error) {
 		if !h.v2 {
 			state, err := os.ReadFile(filepath.Join(dir, "freezer.state"))
@@ -286,7 +289,8 @@ func (h hierarchy) writeFrozen(dir string, frozen bool) error {
 	return errors.Join(err, f.Close())
 }
 
-// frozen reports whether path itself was frozen, regardless of its parent.
+// frozen reports whether path itself was frozen, regardless of its parent. It returns false if the state cannot be read, as
+// for a cgroup that does not exist.
 func (c cgroups) frozen(path string) bool {
 	h, err := c.freezer()
 	if err != nil {
@@ -326,7 +330,7 @@ func (c cgroups) kill(ctx context.Context, path string) error {
 }
 
 // killMember kills a process of the cgroup. The PID may have been reused since it was listed, so killMember opens a pidfd
-// and then checks the process's cgroup again.
+// and then checks the process's cgroup again. A process that has already exited is not an error.
 func killMember(pid int, path string) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err == nil {

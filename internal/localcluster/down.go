@@ -47,6 +47,7 @@ func (s *Cluster) Down(ctx context.Context) error {
 func down(ctx context.Context, dir string) (found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, downTimeout)
 	defer cancel()
+	// A missing directory is not an error, because parts of the cluster may still be left in the kernel.
 	unlock, err := lockDir(ctx, dir, unix.LOCK_EX)
 	gone := errors.Is(err, os.ErrNotExist)
 	if err != nil && !gone {
@@ -153,6 +154,7 @@ func (s *Cluster) removeFromKernel(ctx context.Context) error {
 	if err := s.groups.remove(ctx, filepath.Join(cgroupTop, s.rec.Name)); err != nil {
 		return err
 	}
+	// This is a best effort, because other clusters may still be using the parent cgroup.
 	s.groups.removeTop()
 	// The bridge goes last, because it reserves the cluster's name and subnet.
 	return s.lan.removeBridge()

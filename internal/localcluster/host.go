@@ -69,6 +69,7 @@ func (h *host) boot(ctx context.Context) error {
 	if err := h.groups.make(filepath.Join(h.cgroup, mainCgroup)); err != nil {
 		return err
 	}
+	// This ignores errors, because the host also works with the default weight.
 	h.groups.setCPUWeight(h.cgroup, h.weight)
 	return nil
 }
@@ -105,6 +106,7 @@ func (h *host) powerOff(ctx context.Context) error {
 	if err := setCut(h.Link, true); err != nil {
 		return err
 	}
+	// stop is valid even after an error, and that error is returned below with those of the next steps.
 	stop, err := abortNFS(ctx, h.paths.dir)
 	// A process that waits for a frozen volume cannot be killed, so thaw the volumes first. Thaw them again afterward, because
 	// the agent may freeze one for a volume snapshot just before it is killed. Each step runs even if an earlier one failed.

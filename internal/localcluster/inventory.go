@@ -34,6 +34,7 @@ type Inventory struct {
 }
 
 // TakeInventory inspects the machine, including the files below $HOLT_SANDBOX_ROOT (by default /var/lib/holt/sandboxes).
+// After an error, the inventory is incomplete and must not be used.
 func TakeInventory() (Inventory, error) {
 	var inv Inventory
 	groups, err := findCgroups()
@@ -92,9 +93,11 @@ func (inv *Inventory) addMounts() error {
 }
 
 func (inv *Inventory) addLoops() error {
+	// Glob fails only for a malformed pattern, and then returns no files.
 	files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
 	for _, file := range files {
 		backingFile, err := os.ReadFile(file)
+		// The device may have been detached since it was listed.
 		if isGone(err) {
 			continue
 		}

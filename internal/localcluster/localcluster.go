@@ -64,6 +64,7 @@ func Load(name string) (*Cluster, error) {
 
 func load(dir string) (*Cluster, error) {
 	name := filepath.Base(dir)
+	// Any other error from Stat shows up again when the record is read.
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		return nil, notFound(name)
 	} else if errors.Is(err, os.ErrPermission) {
@@ -176,10 +177,12 @@ func (s *Cluster) RunDir(host string) string { return hostPaths(s.dir, host).run
 // UpgradeKeyFile takes the place of /etc/holt/upgrade.pub for a host. Up does not create it.
 func (s *Cluster) UpgradeKeyFile(host string) string { return hostPaths(s.dir, host).upgradeKeys }
 
-// Hosts lists the hosts, servers first. A server is shown as the leader only if it responds within two seconds.
+// Hosts lists the hosts, servers first. A server is shown as the leader only if it responds within two seconds. After an
+// error, the list is incomplete.
 func (s *Cluster) Hosts(ctx context.Context) ([]Host, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
+	// If the kubeconfig has not been written yet, cluster is nil and no host is shown as the leader.
 	cluster, err := s.admin.api()
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
@@ -212,6 +215,7 @@ func isLeader(ctx context.Context, cluster API, h *host) bool {
 	if err != nil {
 		return false
 	}
+	// Status returns false with any error.
 	leader, _ = own.Status(ctx, h.Address)
 	return leader
 }

@@ -31,6 +31,7 @@ func lockMachine(ctx context.Context) (unlock func(), err error) {
 		if err != nil {
 			return false, err
 		}
+		// Listening on the name is the lock, and Close releases it even if it reports an error.
 		unlock = func() { _ = l.Close() }
 		return true, nil
 	})
@@ -57,10 +58,12 @@ func lockDir(ctx context.Context, dir string, how int) (unlock func(), err error
 			}
 			return false, err
 		}
+		// If the directory was removed or replaced, the next round opens it again or reports that it is gone.
 		if !sameFile(f, dir) {
 			_ = f.Close()
 			return false, nil
 		}
+		// Closing releases the lock even if Close reports an error.
 		unlock = func() { _ = f.Close() }
 		return true, nil
 	})

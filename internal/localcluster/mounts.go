@@ -35,6 +35,7 @@ func unmountBelow(dir string, except ...string) error {
 				return fmt.Errorf("making the mount %s private: %w", m.Mountpoint, err)
 			}
 		}
+		// A mount that fails is retried in the next round. Its error is returned only if a whole round unmounts nothing.
 		progress := false
 		var failure error
 		for i := len(mounts) - 1; i >= 0; i-- {

@@ -42,6 +42,7 @@ func (l lan) setForwarding() error {
 	if err != nil {
 		return err
 	}
+	// These calls only queue the changes. Flush sends them and reports any error.
 	table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: tablePrefix + l.cluster})
 	chain := conn.AddChain(&nftables.Chain{
 		Name: "postrouting", Table: table, Type: nftables.ChainTypeNAT,
@@ -78,6 +79,7 @@ func (l lan) openFirewall(log *slog.Logger) {
 // allow opens the machine's firewall for the traffic. It only warns about failures, because the firewall may let the
 // traffic through anyway.
 func allow(traffic firewall.Traffic, log *slog.Logger) {
+	// The report is valid even after an error.
 	report, err := firewall.Allow(traffic)
 	if err != nil {
 		log.Warn("could not check the machine's firewall", "error", err)

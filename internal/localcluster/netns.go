@@ -71,6 +71,7 @@ func removeNetNS(name string) error {
 		if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 			return err
 		}
+		// Remove one covering mount at a time. If none can be unmounted, the last EBUSY is returned.
 		for errors.Is(err, unix.EBUSY) && unix.Unmount(netnsDir, unix.MNT_DETACH) == nil {
 			err = unmountAndRemove(file)
 		}

@@ -28,12 +28,14 @@ func dropLeaving(conn *nftables.Conn, table *nftables.Table, bridge string) {
 // blockResolvers makes a host's own DNS queries fail immediately instead of timing out. Programs on the host read the
 // machine's resolv.conf, so these are the name servers to block.
 func blockResolvers(inside *netlink.Handle) error {
+	// If reading fails, conf is empty. Otherwise every name server is tried, and err collects the failures.
 	conf, err := machineResolvConf(resolvConfSources)
 	for line := range strings.Lines(string(conf)) {
 		fields := strings.Fields(line)
 		if len(fields) < 2 || fields[0] != "nameserver" {
 			continue
 		}
+		// An address that does not parse is not IPv4, so it is skipped.
 		if addr, _ := netip.ParseAddr(fields[1]); addr.Is4() { // the machine does not route the hosts' IPv6
 			unreachable := &netlink.Route{Type: unix.RTN_UNREACHABLE, Dst: ipv4(addr, addr.BitLen()).IPNet}
 			err = errors.Join(err, inside.RouteReplace(unreachable))

@@ -156,6 +156,7 @@ func (o Options) completePaths() (Options, error) {
 		if o.Kubeconfig, err = filepath.Abs(o.Kubeconfig); err != nil {
 			return o, err
 		}
+		// Lstat normally fails, because the file is new. Other problems show up below, or when the file is created.
 		if _, err := os.Lstat(o.Kubeconfig); err == nil {
 			return o, fmt.Errorf("%s already exists and will not be overwritten; choose another file for the kubeconfig", o.Kubeconfig)
 		}

@@ -38,6 +38,7 @@ func (h *host) spawn() error {
 	upgraded := filepath.Join(h.paths.dir, "holt")
 	cmd.Env = append(cmd.Env, upgrade.InstallVariable+"="+upgraded)
 	cmd.Env = append(cmd.Env, upgrade.KeyFileVariable+"="+h.paths.upgradeKeys)
+	// If there is no such file, or it cannot be checked, the host runs the shared binary.
 	if _, err := os.Stat(upgraded); err == nil {
 		cmd.Path = upgraded
 	}

@@ -30,6 +30,7 @@ func LimitCPU(s *Cluster, name string, percent int) error {
 			value = quota
 		}
 		file = filepath.Join(tree.mount, h.cgroup, file)
+		// Skip hierarchies without the CPU controller. After any other error from Stat, the write reports the problem.
 		if _, err := os.Stat(file); !errors.Is(err, os.ErrNotExist) {
 			return os.WriteFile(file, []byte(value), 0)
 		}

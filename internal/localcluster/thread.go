@@ -37,6 +37,7 @@ func onDisposableThread(f func() error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	task := "/proc/self/task/" + strconv.Itoa(r.tid)
+	// Wait for the thread even if f has failed. The wait can only time out, and f's error takes precedence over that.
 	waitErr := poll(ctx, func() (bool, error) {
 		_, err := os.Stat(task)
 		return os.IsNotExist(err), nil

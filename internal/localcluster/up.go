@@ -182,6 +182,7 @@ func (s *Cluster) claim(ctx context.Context, o Options) error {
 	if err := s.lan.setForwarding(); err != nil {
 		return err
 	}
+	// A failure is only logged, because the firewall may let the traffic through anyway.
 	s.lan.openFirewall(s.log)
 	return s.groups.make(filepath.Join(cgroupTop, rec.Name))
 }
@@ -196,7 +197,8 @@ func (s *Cluster) startFirst(ctx context.Context, w *watch) error {
 	return w.await(ctx, func() (*pending, error) { return s.checkFirst(ctx) })
 }
 
-// checkFirst copies the first server's credentials once that server is serving. Until then, it returns what is pending.
+// checkFirst copies the first server's credentials once that server is serving. Until then, it returns what is pending. A
+// file that cannot be read yet counts as pending, so the caller tries again. Only a failure to save the copies is an error.
 func (s *Cluster) checkFirst(ctx context.Context) (*pending, error) {
 	first := s.hosts[0]
 	config, err := os.ReadFile(filepath.Join(first.paths.data, "admin.kubeconfig"))

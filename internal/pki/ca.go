@@ -109,7 +109,8 @@ func (a *Authority) Issue(s Subject, now time.Time) (Pair, error) {
 // NewRequest generates a key and a signing request for it. The request carries no names: the signer decides on them.
 func NewRequest() (csrPEM, keyPEM []byte, err error) { return NewNamedRequest(pkix.Name{}) }
 
-// NewNamedRequest is NewRequest for a signer that takes the subject from the request.
+// NewNamedRequest is NewRequest for a signer that takes the subject from the request. After an error, the other results must
+// not be used.
 func NewNamedRequest(subject pkix.Name) (csrPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -98,7 +98,8 @@ func (t Trust) chain(leaf *x509.Certificate) (chain [][]byte, err error) {
 	return chain, nil
 }
 
-// CrossSign returns the part of a Lineage that says that next replaces a.
+// CrossSign returns the part of a Lineage that says that next replaces a. After an error, the result is incomplete and must
+// not be used.
 func (a *Authority) CrossSign(next *Authority) ([]byte, error) {
 	template := *next.cert
 	serial, err := newSerial()

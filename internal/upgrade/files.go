@@ -79,7 +79,8 @@ func checkSpace(dir string, size int64) error {
 	return nil
 }
 
-// writeBinary writes an executable file, syncs it to disk, and returns its SHA-256 sum.
+// writeBinary writes an executable file, syncs it to disk, and returns its SHA-256 sum. After an error, the sum must not be
+// used, and a partial file may be left.
 func writeBinary(path string, content io.Reader) (string, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -122,6 +123,7 @@ func (p *Process) differs(path string) bool {
 // installRunning replaces the installed binary with the running one. The two differ after a package upgrade, or after
 // another process on this machine has been upgraded.
 func installRunning(dir stagingDir, installed string) error {
+	// After any other error from Stat, info is nil and isFile returns false, so the binary is replaced.
 	info, err := os.Stat(installed)
 	if errors.Is(err, fs.ErrNotExist) || isFile(runningBinary, info) {
 		return nil

@@ -61,6 +61,7 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 		}
 		s.Staged, s.Trial = p.state()
 		if !s.Trial {
+			// The file only adds detail to the status, so a read error leaves Failure empty.
 			failure, _ := os.ReadFile(filepath.Join(p.cfg.DataDir, failureFile)) // usually there is none
 			s.Failure = string(failure)
 		}

@@ -76,6 +76,7 @@ func (k Keys) parsed() (keys []minisign.PublicKey) {
 func keyID(id uint64) string { return fmt.Sprintf("%X", id) }
 
 // readLines reads a text file that an editor or a shell may have converted. It accepts a byte order mark, UTF-16 and CRLF.
+// After an error, the lines are incomplete and must not be used.
 func readLines(path string) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {

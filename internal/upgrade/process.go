@@ -125,6 +125,7 @@ func (p *Process) Run(ctx context.Context, work func(context.Context) error) err
 		wg.Go(func() { reap(working, inherited) })
 		wg.Go(func() { p.commitWhenReady(working) })
 	} else {
+		// cleanUp only logs a failure, because leftover files do not keep the process from working.
 		p.cleanUp()
 	}
 	var restarting bool
@@ -153,6 +154,7 @@ func (p *Process) Run(ctx context.Context, work func(context.Context) error) err
 		p.cfg.Log.Warn("the old binary did not stop cleanly", "error", err)
 	}
 	env := append(os.Environ(), trialVariable+"="+string(p.staging))
+	// Exec returns only if it fails.
 	err = fdstore.Exec(p.staging.binary(), os.Args, env)
 	return fmt.Errorf("execute %s: %w", p.staging.binary(), err)
 }

@@ -112,6 +112,8 @@ type verifier struct {
 	keys      []minisign.PublicKey // one for each machine, because different keys can have the same ID
 }
 
+// Read passes the content through and verifies the signature at its end. Once all expected bytes have arrived, the signature
+// alone decides the result, so an error from that last read is dropped.
 func (v *verifier) Read(b []byte) (int, error) {
 	n, err := v.content.Read(b)
 	v.left -= int64(n)

@@ -43,6 +43,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	if reason == "" {
 		return nil
 	}
+	// After any other error the trial is still uncommitted, so the rollback goes ahead.
 	if err := os.Remove(staging.binary()); errors.Is(err, fs.ErrNotExist) {
 		return nil // the trial was committed or canceled at the last moment
 	}
@@ -52,6 +53,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	if err := t.recordFailure(reason); err != nil {
 		log.Warn("could not record the failure", "error", err)
 	}
+	// Each call does nothing if the parent has exited. If the parent outlives both waits, the rollback continues anyway.
 	signalParent(ctx, t.PID, syscall.SIGTERM, termGracePeriod)
 	signalParent(ctx, t.PID, syscall.SIGKILL, StopTimeout)
 	for _, pid := range allProcesses() { // a server's hanging agent would keep its data directory locked
@@ -69,6 +71,7 @@ func Watchdog(ctx context.Context, dir string, log *slog.Logger) error {
 	if inUse(t.DataDir) {
 		return nil // another init system has restarted it
 	}
+	// Exec returns only if it fails.
 	err = syscall.Exec(t.Previous, t.Args, os.Environ())
 	return fmt.Errorf("execute %s: %w", t.Previous, err)
 }

@@ -76,6 +76,7 @@ func split(path string) (dirs []string, name string, err error) {
 // open opens a directory, and makes the directories that the archive has not listed.
 func (x *extractor) open(dirs []string) (*os.File, error) {
 	at, err := openAt(x.root, ".", unix.O_DIRECTORY)
+	// The first error stops the descent, and is returned below.
 	for _, name := range dirs {
 		if err != nil {
 			break
@@ -107,6 +108,7 @@ func (x *extractor) enter(dirs []string) (err error) {
 		return err
 	}
 	var st unix.Stat_t
+	// If Fstat fails, the extraction is abandoned, so the zero time that is recorded here does no harm.
 	err = unix.Fstat(int(x.parent.Fd()), &st)
 	x.parentPath = dirs
 	x.parentTime = st.Mtim
@@ -236,6 +238,7 @@ func setMetadata(parent *os.File, name string, h *tar.Header) error {
 	}
 	path := pathAt(parent, name)
 	if h.Typeflag != tar.TypeSymlink {
+		// Drop any ACL that the file inherited from its directory. This is a best effort, and every error is ignored.
 		for _, inherited := range []string{accessACL, defaultACL} {
 			_ = unix.Lremovexattr(path, inherited) // most files have no ACL
 		}

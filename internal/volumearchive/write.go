@@ -79,6 +79,7 @@ func (w writer) entry(h *tar.Header, content *os.File) error {
 	if size >= 1<<33 {
 		records["size"] = strconv.FormatInt(size, 10)
 	}
+	// These three calls write to w.buf, which remembers an error and returns it from the checked writes below.
 	w.records(tar.TypeXHeader, records)
 	w.padded(ustar(h, size))
 	w.padded(sparseMap)
@@ -152,6 +153,7 @@ func dataExtents(f *os.File, size int64) (extents []extent, err error) {
 	for at := int64(0); at < size; {
 		start, err := f.Seek(at, unix.SEEK_DATA)
 		switch {
+		// ENXIO means that the rest of the file is a hole.
 		case errors.Is(err, unix.ENXIO):
 			return extents, nil
 		case errors.Is(err, unix.EINVAL), len(extents) == maxExtents: // a block device does not know its holes

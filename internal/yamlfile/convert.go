@@ -108,6 +108,7 @@ func (c *converter) scalar(n *yaml.Node, t reflect.Type) any {
 	case isBool && (t.Kind() == reflect.Bool || n.Style == 0):
 		value = truth
 	case tag == "!!int" || tag == "!!float":
+		// A number that cannot be decoded stays text, which the caller rejects unless the type accepts a string.
 		if err := n.Decode(&value); err != nil {
 			return n.Value
 		}

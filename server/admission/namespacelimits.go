@@ -89,6 +89,7 @@ func growthOf(a *Attributes) (grown []growth, err error) {
 	if a.Subresource != "" { // a full namespace must still accept status updates and scaling down
 		return grown, nil
 	}
+	// The callback cannot return an error, so it sets err. The caller must then ignore grown.
 	record(limits.BytesOf(resource), func(v fsm.Value) int64 {
 		size, sizeErr := a.Kind.EncodedSize(v)
 		if sizeErr != nil {

@@ -35,6 +35,7 @@ func Sites() Step {
 // checkSiteSettings returns the errors in the settings. It warns about an unsafe node selector even if other keys are
 // invalid.
 func checkSiteSettings(a *Attributes, c *corev1.ConfigMap) error {
+	// s is usable even after an error, and s.Nodes is never nil.
 	s, err := feed.ParseSettings(c)
 	requirements, _ := s.Nodes.Requirements()
 	for _, r := range requirements {

@@ -60,7 +60,7 @@ func warningsOf(a *admission.Attributes) []string {
 }
 
 // admitBody runs webhooks and policies on a body that is not stored, such as an Eviction, and reports whether they changed
-// it.
+// it. An error rejects the request. The body may have been changed even then.
 func (ad admitter) admitBody(ctx context.Context, r *request, op admission.Operation, body runtime.Object, dry bool) (mutated bool, err error) {
 	if ad.chain.Dynamic == nil {
 		return false, nil

@@ -95,12 +95,14 @@ func (c *caller) report(sendWarnings bool) {
 		c.w.audit.admitted(values)
 		return
 	}
+	// Encoding a map of strings cannot fail.
 	if data, err := json.Marshal(values); err == nil {
 		c.w.Header().Set(headerAnnotations, base64.StdEncoding.EncodeToString(data))
 	}
 }
 
-// takeAnnotations moves the audit annotations from the leader's response to the audit record.
+// takeAnnotations moves the audit annotations from the leader's response to the audit record. A malformed header is ignored,
+// because the write has already been decided and only its annotations are lost.
 func (c *caller) takeAnnotations(h http.Header) {
 	data, err := base64.StdEncoding.DecodeString(h.Get(headerAnnotations))
 	h.Del(headerAnnotations)

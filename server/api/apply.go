@@ -52,6 +52,7 @@ func (wr *writer) apply(ctx context.Context, r *request, dry bool) (response, er
 			return response{}, err
 		}
 		res, err := wr.applyNew(ctx, r, config, dry)
+		// If another client has just created the object, the next round merges into it. Any other result is final.
 		if !apierrors.IsAlreadyExists(err) {
 			return res, err
 		}

@@ -67,8 +67,10 @@ func emptyObjectOrList(k *kinds.Kind, kind string) any {
 	return nil
 }
 
-// asJSON converts a body to JSON. For a protobuf body, newObject must return an empty object of the given type.
+// asJSON converts a body to JSON. For a protobuf body, newObject must return an empty object of the given type. It returns
+// nil if the body cannot be converted.
 func asJSON(media string, body []byte, newObject func(metav1.TypeMeta) any) json.RawMessage {
+	// A media type that cannot be parsed is compared as it is.
 	if parsed, _, err := mime.ParseMediaType(media); err == nil {
 		media = parsed
 	}
@@ -111,7 +113,8 @@ func protobufAsJSON(body []byte, newObject func(metav1.TypeMeta) any) json.RawMe
 	return data
 }
 
-// withoutManagedFields removes managedFields from an object, or from the items of a list.
+// withoutManagedFields removes managedFields from an object, or from the items of a list. If the JSON cannot be decoded or
+// encoded again, it is returned unchanged.
 func withoutManagedFields(object json.RawMessage) json.RawMessage {
 	var m map[string]any
 	if json.Unmarshal(object, &m) != nil {

@@ -79,6 +79,7 @@ func (c *connects) command(w http.ResponseWriter, r *request) error {
 	}
 	agent.URL = agent.URL.JoinPath(r.info.Subresource, pod.Namespace, pod.Name, container)
 	agent.URL.RawQuery = commandQuery(r).Encode()
+	// From here on, the relay sends any error to the client itself, through c.out.fail.
 	relay.Upgrade(w, r.http, agent, c.out.fail)
 	return nil
 }
@@ -115,6 +116,7 @@ func (c *connects) forward(w http.ResponseWriter, r *request) error {
 		query["port"] = ports
 	}
 	agent.URL.RawQuery = query.Encode()
+	// From here on, the relay sends any error to the client itself, through c.out.fail.
 	relay.Upgrade(w, r.http, agent, c.out.fail)
 	return nil
 }

@@ -65,6 +65,7 @@ func (c *connects) proxyTo(w http.ResponseWriter, r *request, agent relay.Target
 	if to.URL.Scheme == "" {
 		to.URL.Scheme = "http"
 	}
+	// From here on, the relay sends any error to the client itself, through c.out.fail.
 	relay.Proxy(w, r.http, to, nil, c.out.fail)
 	return nil
 }
@@ -100,7 +101,8 @@ func (c *connects) proxyService(w http.ResponseWriter, r *request) error {
 	return c.proxyTo(w, r, agent, chosen.pod, scheme, strconv.Itoa(int(chosen.port)))
 }
 
-// portName translates a Service's port number to the port's name, because EndpointSlices identify ports by name.
+// portName translates a Service's port number to the port's name, because EndpointSlices identify ports by name. A port that
+// is not a number is already a name, and is returned unchanged.
 func portName(v fsm.View, namespace, name, port string) (string, error) {
 	number, err := strconv.ParseInt(port, 10, 32)
 	if err != nil {
@@ -150,6 +152,7 @@ func readyPod(v fsm.View, namespace string, e *discoveryv1.Endpoint) *corev1.Pod
 	if !ready || ref == nil || ref.Kind != "Pod" || ref.Namespace != namespace {
 		return nil
 	}
+	// The lookup fails if the pod no longer exists.
 	pod, err := stored[*corev1.Pod](v, fsm.Key{Resource: "pods", Namespace: namespace, Name: ref.Name})
 	if err != nil || len(e.Addresses) == 0 || !dualstack.PodHas(pod, e.Addresses[0]) {
 		return nil
@@ -157,7 +160,8 @@ func readyPod(v fsm.View, namespace string, e *discoveryv1.Endpoint) *corev1.Pod
 	return pod
 }
 
-// proxyNode passes a request on to a node's agent, as Kubernetes does to kubelets.
+// proxyNode passes a request on to a node's agent, as Kubernetes does to kubelets. Once the relay has started, it sends any
+// error to the client itself, and proxyNode returns nil.
 func (c *connects) proxyNode(w http.ResponseWriter, r *request) error {
 	scheme, name, port, ok := utilnet.SplitSchemeNamePort(r.info.Name)
 	if !ok {

@@ -24,6 +24,7 @@ func (s *Server) locateCurrent(w http.ResponseWriter, r *request) error {
 	if err != nil && notBuiltin && strings.Contains(r.info.Group, ".") { // the group of a CRD always has a dot
 		ctx, cancel := context.WithTimeout(r.http.Context(), s.timeout.of(r.query))
 		defer cancel()
+		// The first error is dropped, because it may come from stale CRDs. The result of this second attempt replaces it.
 		err = s.cfg.Store.Linearize(ctx)
 		if err == nil {
 			err = s.locate(r)

@@ -66,7 +66,7 @@ func (r *request) deleteOptions() (*metav1.DeleteOptions, bool, error) {
 }
 
 // decodeDeleteOptions decodes the body. Clients set its apiVersion to v1, to meta.k8s.io/v1 or to that of the kind, and
-// all three mean the same.
+// all three mean the same. It tries each of them, and returns the last error if none works.
 func (r *request) decodeDeleteOptions(opts *metav1.DeleteOptions) error {
 	var err error
 	for _, gv := range []schema.GroupVersion{{Version: "v1"}, {Group: metav1.GroupName, Version: "v1"}, r.kind.GVK.GroupVersion()} {

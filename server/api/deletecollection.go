@@ -16,7 +16,9 @@ import (
 // collectionWorkers is how many objects are deleted concurrently. Concurrent proposals share one log entry.
 const collectionWorkers = 32
 
-// deleteCollection deletes every object that the selectors match, and responds with the list of them.
+// deleteCollection deletes every object that the selectors match, and responds with the list of them. It skips an object
+// that another client has deleted or replaced. Any other error cancels the remaining deletions, but does not undo the
+// finished ones.
 func (wr *writer) deleteCollection(ctx context.Context, r *request) (response, error) {
 	opts, dry, err := r.deleteOptions()
 	if err != nil {

@@ -59,6 +59,7 @@ func remoteUser(h http.Header) auth.User {
 	u.Trusted = u.Privileged() && h.Get(headerTrusted) != "false"
 	for k, values := range h {
 		if name, ok := strings.CutPrefix(k, headerExtra); ok {
+			// Servers escape these names when they forward a request, so a malformed one is simply skipped.
 			key, err := url.PathUnescape(strings.ToLower(name))
 			if err != nil {
 				continue
@@ -122,6 +123,8 @@ func (f *forwarder) serve(w http.ResponseWriter, r *request, forwarded bool) {
 	defer cancel()
 	var firstFailure time.Time
 	for delay := forwardBackoff.First; ; delay = forwardBackoff.Next(delay) {
+		// Unless done is set, the client has no response yet. The cases below decide which error it gets if no retry
+		// succeeds.
 		done, err := f.try(ctx, w, r, forwarded)
 		switch {
 		case done:
@@ -230,6 +233,8 @@ func (f *forwarder) try(ctx context.Context, w http.ResponseWriter, r *request, 
 	switch {
 	case self:
 		r.warnings = nil
+		// The first two cases leave the response to the caller, which may retry. Any other error is final and goes to the
+		// client.
 		res, err := f.writer.write(ctx, r)
 		switch {
 		case isNotLeader(err), errors.Is(err, fsm.ErrForgotten), errors.Is(err, fsm.ErrVoid):
@@ -275,6 +280,7 @@ func (f *forwarder) forward(ctx context.Context, w http.ResponseWriter, r *reque
 	})
 	defer stopWatching()
 
+	// If nothing was sent, the write was certainly not applied. Otherwise it may have been, which errLost tells the caller.
 	res, err := f.transport.RoundTrip(out)
 	switch {
 	case err != nil && !sent.Load():

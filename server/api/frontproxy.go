@@ -78,6 +78,7 @@ func (p *frontProxy) serve(w *responseWriter, r *request) {
 		out.TransferEncoding = nil
 		out.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
 	}
+	// If the other server cannot be reached, the relay calls unavailable to send the error.
 	relay.Front(w, out, to, func(h http.Header) {
 		setRemoteUser(h, r.user)
 		h.Set(headerAuditID, r.id)

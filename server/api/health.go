@@ -71,6 +71,7 @@ func (p *openPaths) version(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", typeJSON)
+	// A failed write means that the client is gone, so there is nothing to report.
 	write(w, r, http.StatusOK, [][]byte{data})
 }
 

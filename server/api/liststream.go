@@ -41,6 +41,7 @@ func (o *responder) streamList(w http.ResponseWriter, r *request, l *listing) {
 		segments = segments[:0]
 		first = false
 	}
+	// These last writes fail only if the client is gone, so there is nothing to report.
 	_, _ = out.Write(jsonListEnd)
 	end()
 }

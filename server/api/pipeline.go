@@ -203,6 +203,7 @@ func (s *Server) serveResource(w *responseWriter, r *request, forwarded bool) {
 	if !streams(r) {
 		r.http.Body = http.MaxBytesReader(w.ResponseWriter, r.http.Body, maxBody)
 	}
+	// validTimeout and the handlers below send their own error responses.
 	if !endless(r) && !s.validTimeout(w, r.http, r.query) {
 		return
 	}

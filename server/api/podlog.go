@@ -72,6 +72,7 @@ func (l *podLogs) pass(w http.ResponseWriter, r *request) error {
 	if res.StatusCode != http.StatusOK {
 		return agentError(res, node.Name)
 	}
+	// These calls report their own failures: a failed handshake gets an error response, and a failed copy aborts the stream.
 	if !websocket.IsWebSocketUpgrade(r.http) {
 		stream(w, res.Body)
 	} else if socket := acceptWebSocket(w, r.http, []string{binaryProtocol, base64Protocol}, cancel); socket != nil {
@@ -209,7 +210,9 @@ func agentError(res *http.Response, node string) error {
 // record.
 const maxRecordPayload = 16<<10 - 9
 
-// stream copies a log to the client until either side closes, and flushes after every read.
+// stream copies a log to the client until either side closes, and flushes after every read. A failed write or flush means
+// that the client is gone, so it just returns. A failed read aborts the response, after the bytes that came with it have
+// been sent.
 func stream(w http.ResponseWriter, from io.Reader) {
 	w.Header().Set("Content-Type", "text/plain")
 	w.Header().Set("Cache-Control", "no-cache, private")

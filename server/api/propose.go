@@ -24,7 +24,8 @@ func (p proposer) propose(ctx context.Context, r *request, op fsm.Op) (fsm.Resul
 	return r.attempt.result(res)
 }
 
-// proposeOp proposes one op. Unless the op carries a request ID, it must be harmless to apply it twice.
+// proposeOp proposes one op. Unless the op carries a request ID, it must be harmless to apply it twice. An error that it
+// does not recognize is returned as an unknown outcome, because the op may have been committed.
 func (p proposer) proposeOp(ctx context.Context, op fsm.Op) (fsm.Result, error) {
 	results, err := p.store.Propose(ctx, []fsm.Op{op})
 	switch {

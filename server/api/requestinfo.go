@@ -120,7 +120,8 @@ func (i *RequestInfo) parseCollection(u *url.URL) {
 	}
 }
 
-// selectedName returns the name that a field selector requires, if that name is a valid path segment.
+// selectedName returns the name that a field selector requires, if that name is a valid path segment. It returns ""
+// otherwise, and for a selector that cannot be parsed.
 func selectedName(selector string) string {
 	s, err := fields.ParseSelector(selector)
 	if err != nil {

@@ -55,7 +55,8 @@ type responder struct {
 	timeout requestTimeout // of conversions
 }
 
-// send encodes and writes res.
+// send encodes and writes res. An error before the response begins is sent as a Status. A failed write is ignored, because
+// the client is gone.
 func (o *responder) send(w http.ResponseWriter, r *request, res response) {
 	a, err := negotiate(r.http.Header.Get("Accept"), res.list != nil, false)
 	if err != nil {
@@ -128,7 +129,7 @@ func (o *responder) encode(r *request, res response, a accepted) (_ [][]byte, er
 	return [][]byte{data}, err
 }
 
-// convert converts a response's objects to the version of the URL.
+// convert converts a response's objects to the version of the URL. After an error, the response must not be used.
 func (o *responder) convert(r *request, res response) (response, error) {
 	convertible := r.kind.Version != nil || r.kind.Custom != nil
 	if !convertible || res.value != nil {
@@ -210,7 +211,8 @@ func writeAll(out io.Writer, segments [][]byte) error {
 	return err
 }
 
-// fail responds with the error's Status, in a format that the client accepts.
+// fail responds with the error's Status, in a format that the client accepts. It falls back to JSON if no format is
+// acceptable, and to plain text if the Status cannot be encoded.
 func (o *responder) fail(w http.ResponseWriter, r *http.Request, err error) {
 	status := statusOf(err)
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}

@@ -56,6 +56,8 @@ func (rv *reviews) serve(w http.ResponseWriter, r *request) {
 	ctx, cancel := context.WithTimeout(r.http.Context(), rv.timeout.of(r.query))
 	defer cancel()
 	res, err := rv.answer(ctx, r)
+	// Pass on the audit annotations whatever the result. After an error, report also sends the warnings, because fail does
+	// not.
 	r.caller.report(err != nil)
 	if err != nil {
 		rv.out.fail(w, r.http, err)

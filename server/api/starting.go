@@ -30,6 +30,7 @@ func (s Start) checkCaughtUp(ctx context.Context, wait time.Duration) error {
 	if s.CaughtUp == nil {
 		return nil
 	}
+	// With a canceled context, CaughtUp checks without waiting. An error only means "not yet", so wait and ask again.
 	err := s.CaughtUp(canceledContext)
 	if err != nil && wait > 0 {
 		ctx, cancel := context.WithTimeout(ctx, wait)

@@ -141,6 +141,7 @@ func (ws *watches) watchView(w http.ResponseWriter, r *request, v *view) {
 	frames := &frameWriter{out: ws.out, r: r, accepted: accepted{format: formatJSON}, gzip: v.gzip && acceptsGzip(r.http)}
 	frames.respond(w)
 	defer frames.close()
+	// The response has begun, so only the errors that clients expect as events are sent. Any other just closes the watch.
 	if err := ws.stream(ctx, watcher, frames, v.writer(frames)); inStream(err) {
 		frames.end(err)
 	}

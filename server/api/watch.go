@@ -43,6 +43,7 @@ func (ws *watches) serve(w http.ResponseWriter, r *request) {
 	}
 	if websocket.IsWebSocketUpgrade(r.http) {
 		frames.socket = acceptWebSocket(w, r.http, websocket.Subprotocols(r.http), cancel)
+		// After a failed handshake, the error response has already been sent.
 		if frames.socket == nil {
 			return
 		}
@@ -54,12 +55,13 @@ func (ws *watches) serve(w http.ResponseWriter, r *request) {
 	if err == nil {
 		err = ws.stream(ctx, watcher, frames, frames.event)
 	}
+	// Any other error, such as a timeout or a client that has left, just closes the watch.
 	if inStream(err) {
 		frames.end(err)
 	}
 }
 
-// parse reads what a watch selects, and how its client wants the events.
+// parse reads what a watch selects, and how its client wants the events. After an error, the other results must not be used.
 func (ws *watches) parse(r *request) (*storage.ListOptions, *frameWriter, error) {
 	o, err := listOptions(r.query)
 	if err != nil {
@@ -122,6 +124,7 @@ func (ws *watches) stream(ctx context.Context, watcher *storage.Watcher, frames 
 		if err := ws.turns.take(ctx, frames.r.user, frames.r.info.Resource, func() error { return send(events...) }); err != nil {
 			return err
 		}
+		// If ctx is canceled during this pause, the next round notices.
 		sleep.For(ctx, minSendInterval)
 	}
 }

@@ -206,6 +206,7 @@ func (c *Conn) Receive(deadline time.Time) (Message, error) {
 		m, readErr = c.readQueued(packet)
 		return !errors.Is(readErr, unix.EAGAIN)
 	}
+	// An error from waiting, such as the deadline, takes precedence over the last error from reading.
 	waitErr := raw.Read(read)
 	if errors.Is(waitErr, os.ErrDeadlineExceeded) {
 		// Once the deadline has passed, raw.Read does not call read, so check the queues one more time.

@@ -46,6 +46,7 @@ func Open(group uint16, size uint32) (*Socket, error) {
 		return nil, fmt.Errorf("open a netlink socket: %w", err)
 	}
 	s := &Socket{FD: fd, group: group}
+	// All three steps run, and a failure of any of them closes the socket.
 	bufferErr := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, queueBytes)
 	overflowErr := unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_NO_ENOBUFS, 1)
 	bindErr := s.configure(

@@ -49,6 +49,7 @@ type connection struct {
 func List(matches func(netip.AddrPort) bool) (Connections, error) {
 	list := Connections{}
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+		// An interrupted dump may miss some connections, but the ones that it returns are still usable.
 		sockets, err := netlink.SocketDiagTCPInfo(family)
 		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
 			return list, fmt.Errorf("list TCP connections: %w", err)
@@ -56,6 +57,7 @@ func List(matches func(netip.AddrPort) bool) (Connections, error) {
 		for _, s := range sockets {
 			id := s.InetDiagMsg.ID
 			info := s.TCPInfo
+			// The kernel's addresses always have a valid length.
 			ip, _ := netip.AddrFromSlice(id.Destination)
 			to := netip.AddrPortFrom(ip.Unmap(), id.DestinationPort)
 			if info == nil || info.State != netlink.TCP_ESTABLISHED || !matches(to) {

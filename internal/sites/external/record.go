@@ -70,6 +70,7 @@ func (r *Record) keep(words []string) bool {
 	return ok
 }
 
+// parseAddresses returns the valid addresses, together with an error for each word that is not one.
 func parseAddresses(words []string) (addrs []netip.Addr, errs error) {
 	for _, word := range words {
 		if addr, err := netip.ParseAddr(word); err == nil {

@@ -58,7 +58,8 @@ func pathMatch(in v1.HTTPPathMatch) (m routing.Match, err error) {
 	return m, err
 }
 
-// addValue adds a match of a header or parameter. Only the first match of a name counts.
+// addValue adds a match of a header or parameter. Only the first match of a name counts. After an error, the list ends with
+// an unusable match, so the caller must discard it.
 func addValue(list *[]routing.ValueMatch, kind, name, value string) (err error) {
 	if slices.ContainsFunc(*list, func(m routing.ValueMatch) bool { return m.Name == name }) {
 		return nil

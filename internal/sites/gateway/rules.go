@@ -31,7 +31,8 @@ type ruleBuilder struct {
 
 func (b *ruleBuilder) report(p *problem) { b.unresolved = cmp.Or(b.unresolved, p) }
 
-// rules returns one rule of the table for each match.
+// rules returns one rule of the table for each match. It skips a rule whose matches are invalid, and records the first such
+// problem in b.dropped.
 func (b *ruleBuilder) rules() (out []*routing.Rule) {
 	for i, spec := range b.route.rules {
 		matches, err := matchesOf(spec.Matches)

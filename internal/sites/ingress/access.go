@@ -57,6 +57,8 @@ func restricts(r *routing.Rule) bool {
 	return r.BasicAuth != nil || r.ExternalAuth != nil || len(r.AllowSources)+len(r.DenySources) > 0
 }
 
+// readRanges returns the address ranges in an annotation. If they are invalid, it returns nil and makes all of the Ingress's
+// routes return 503, so that a typo cannot lift a restriction.
 func readRanges(a *annotations, name string) []netip.Prefix {
 	text := a.text(name)
 	ranges, err := feed.ParseRanges(text)
@@ -77,6 +79,7 @@ func readLimits(a *annotations) *routing.Limits {
 		InFlight:    a.number("limit-connections", 0, 0, maxLimit),
 		BurstFactor: cmp.Or(a.number("limit-burst-multiplier", 0, 0, maxLimit), 5),
 	}
+	// An invalid list is reported as ignored and exempts no client. The limits still apply.
 	for _, name := range []string{"limit-whitelist", "limit-allowlist"} {
 		if ranges, err := feed.ParseRanges(a.text(name)); err != nil {
 			a.ignore(name, err.Error())
@@ -110,6 +113,8 @@ func (s *site) readBasicAuth() *routing.BasicAuth {
 	return nil
 }
 
+// readExternalAuth reads auth-url and its related annotations. After an invalid value it keeps reading and still returns a
+// result, which is safe because closeRoutes makes all of the Ingress's routes return 503.
 func (s *site) readExternalAuth(lookup Lookup) *routing.ExternalAuth {
 	a := &s.notes
 	auth := &routing.ExternalAuth{

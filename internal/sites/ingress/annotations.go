@@ -121,7 +121,7 @@ func (a *annotations) seconds(name string, fallback int) time.Duration {
 	return time.Duration(a.number(name, fallback, 0, 1<<31-1)) * time.Second
 }
 
-// size reads bytes as nginx does: 512, 8k, 50m, 1g.
+// size reads bytes as nginx does: 512, 8k, 50m, 1g. An invalid value is reported as ignored, and counts as 0.
 func (a *annotations) size(name string) int64 {
 	text := strings.ToLower(cmp.Or(a.text(name), "0"))
 	shift := 0

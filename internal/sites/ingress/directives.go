@@ -51,7 +51,8 @@ func (r *snippetReader) fail(format string, args ...any) {
 }
 
 // parse parses a snippet and checks its limits. It also collects named groups and auth_request_set variables up front,
-// because nginx lets a directive use them before they are defined.
+// because nginx lets a directive use them before they are defined. The first error is stored in r.err, and parse carries on.
+// The caller must check r.err before it uses what it has read.
 func (r *snippetReader) parse(text string) []nginxconf.Directive {
 	directives, err := nginxconf.Parse(text)
 	r.err = err
@@ -289,7 +290,7 @@ func (r *snippetReader) editAnswers(s *routing.Snippet, d nginxconf.Directive) b
 	return true
 }
 
-// cacheControl reads the argument of expires.
+// cacheControl reads the argument of expires. If the argument is invalid, ok is false and value is meaningless.
 func cacheControl(text string) (value string, ok bool) {
 	const day = 24 * 3600
 	if value, ok := map[string]string{"off": "", "epoch": "no-cache", "max": "max-age=315360000"}[text]; ok {

@@ -121,6 +121,7 @@ func (s *site) readRewrites() {
 		if first == "" || first == "off" || first == "default" {
 			continue
 		}
+		// parse and block report errors in r.err. An invalid annotation is reported and skipped, and the others still apply.
 		r := s.newReader()
 		directives := r.parse(rewrite.directive + " " + rewrite.args + ";")
 		if r.err != nil || len(directives) != 1 || len(directives[0].Args) != 2 {
@@ -262,6 +263,7 @@ func readRetry(a *annotations) *routing.Retry {
 	words := list(a.text(name))
 	retry := &routing.Retry{Attempts: a.number(name+"-tries", 3, 1, 10) - 1}
 	for _, word := range words {
+		// Words that do not parse, such as "error" and "timeout", are not status codes.
 		if code, err := strconv.Atoi(strings.TrimPrefix(word, "http_")); err == nil {
 			retry.Codes = append(retry.Codes, code)
 		}

@@ -45,6 +45,7 @@ func checkKeySize(der []byte) error {
 		Algorithm asn1.RawValue
 		Key       []byte
 	}
+	// If this fails, the key has no PKCS #8 wrapper and is checked as it is.
 	if _, err := asn1.Unmarshal(der, &pkcs8); err == nil {
 		der = pkcs8.Key
 	}
@@ -53,6 +54,7 @@ func checkKeySize(der []byte) error {
 		N, E, D, P, Q *big.Int
 		Dp, Dq, Qinv  *big.Int `asn1:"optional"`
 	}
+	// If this fails, the key is either not RSA or malformed, so there is no size to check.
 	if _, err := asn1.Unmarshal(der, &key); err != nil {
 		return nil
 	}

@@ -56,6 +56,7 @@ func (t *attempt) invocations(ctx context.Context) ([]invocation, error) {
 				continue
 			}
 			in := invocation{policy: p, binding: b, kind: k}
+			// With failurePolicy Ignore, an error leaves params empty, so the binding is skipped.
 			params, err := t.params(ctx, p.paramKind, b.spec.ParamRef)
 			if err != nil && !p.failsOpen {
 				return nil, in.deny(t.a, "failed to configure binding: "+err.Error(), metav1.StatusReasonInvalid)

@@ -48,10 +48,12 @@ func (in invocation) mutate(ctx context.Context, t *attempt) error {
 		return err
 	}
 	p := in.policy.programs()
+	// holds is also false after an error, and the caller applies the failure policy to that error.
 	if holds, err := p.conditionsHold(ctx, t.inputs(v, in.params)); !holds {
 		return err
 	}
 	for _, m := range p.mutations {
+		// With failurePolicy Ignore, a mutation that fails is skipped and the next one runs.
 		err := in.apply(ctx, t, m)
 		if err != nil && !in.policy.failsOpen && !errors.Is(err, jsonpatch.ErrTestFailed) { // a failed test only skips its patch
 			return err

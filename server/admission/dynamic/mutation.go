@@ -74,6 +74,8 @@ func (t *attempt) trackChange(f func() error) error {
 	if err := f(); err != nil {
 		return err
 	}
+	// If this fails, after is nil and counts as a change. That only clears a cache and sets flags, and the error is
+	// returned.
 	after, err := json.Marshal(target(t.a))
 	if !bytes.Equal(before, after) {
 		t.changes++
@@ -162,6 +164,7 @@ func prepare(ctx context.Context, a *admission.Attributes, body runtime.Object) 
 		return obj, nil
 	}
 	obj := body.(fsm.Value)
+	// Invalid managedFields do not fail the write. The earlier ones are restored, and the client gets a warning.
 	if obj.GetManagedFields() == nil { // a webhook's types, or the merge of a policy, have dropped them
 		obj.SetManagedFields(a.Object.GetManagedFields())
 	} else if err := managedfields.ValidateManagedFields(obj.GetManagedFields()); err != nil {

@@ -35,6 +35,8 @@ func (t *attempt) validateByPolicies(ctx context.Context) error {
 	}
 	f := findings{a: t.a, annotations: map[string][]string{}}
 	for _, in := range all {
+		// addError and evaluate record failures in f according to the policy's failurePolicy. The first denial is returned
+		// at the end.
 		if v, err := t.inVersion(ctx, in.kind); err != nil {
 			f.addError(in, 0, err)
 		} else {

@@ -77,6 +77,7 @@ func (t *attempt) newCall(ctx context.Context, index int) (*call, error) {
 		return nil, apierrors.NewInternalError(err)
 	}
 	if len(h.spec.MatchConditions) > 0 {
+		// With failurePolicy Ignore, an error leaves holds false, so the webhook is skipped unless the request was canceled.
 		holds, err := h.programs().conditionsHold(ctx, t.inputs(v, nil))
 		if err != nil && !h.failsOpen() {
 			return nil, t.a.Forbid(fmt.Errorf("a match condition of webhook %q failed: %w", h.spec.Name, err))
@@ -98,6 +99,8 @@ func (t *attempt) mutateByWebhooks(ctx context.Context) error {
 			continue
 		}
 		before := t.changes
+		// send stores a failed call's error in c.err. If the failure policy ignores it, result returns nil, but there is no
+		// patch to apply. The audit annotation is recorded even if the write is rejected.
 		t.send(ctx, c)
 		err = c.result(ctx, t)
 		if err == nil && c.err == nil {
@@ -125,6 +128,7 @@ func (t *attempt) validateByWebhooks(ctx context.Context) error {
 			calls = append(calls, c)
 		}
 	}
+	// send stores each error in its call, and result applies the failure policy to it.
 	t.send(ctx, calls...)
 
 	// Process every response, even after a denial, so that the warnings and audit annotations are complete.
@@ -184,7 +188,7 @@ func (c *call) failure(ctx context.Context, t *attempt, err error) error {
 }
 
 // patch applies the response's patch. As in Kubernetes, a patch that cannot be applied rejects the write under either
-// failure policy.
+// failure policy. A patch that cannot be decoded counts as a failed call, so the failure policy does apply to it.
 func (c *call) patch(ctx context.Context, t *attempt) error {
 	if len(c.response.Patch) == 0 {
 		return nil

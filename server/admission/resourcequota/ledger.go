@@ -106,6 +106,7 @@ func (l *Ledger) refresh(ac *account, q *corev1.ResourceQuota) error {
 	if quotaUsage != nil {
 		sameQuota := quotaUsage.uid == q.UID && equality.Semantic.DeepEqual(quotaUsage.spec, q.Spec)
 		if sameQuota && !quotaUsage.reclassified() {
+			// An error means that events were lost. It needs no report, because the usage is rebuilt below.
 			if err := quotaUsage.catchUp(l.now()); err == nil {
 				return nil
 			}
