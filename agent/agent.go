@@ -38,7 +38,8 @@ func Run(ctx context.Context, cfg Config) error {
 	return run(ctx, &cfg, self, inherited)
 }
 
-// run creates the agent's components, starts their loops, and waits for them. See doc.go for why the order matters.
+// run creates the agent's components, starts their loops, and waits for them. See doc.go for why the order matters. It
+// returns the error of the first setup step or vital task that fails. Other tasks handle their own errors.
 func run(ctx context.Context, cfg *Config, self member, inherited map[string]*os.File) error {
 	t := newTasks(ctx)
 	defer t.close()

@@ -131,6 +131,7 @@ func (c *Config) validate() error {
 	if _, err := image.CheckRegistries(c.Registries); err != nil {
 		errs = errors.Join(errs, fmt.Errorf("--registries: %w", err))
 	}
+	// Only the errors matter here. The values are parsed again where they are used.
 	_, evictionErr := c.Eviction.Thresholds()
 	_, reservedErr := node.ParseReserved(c.SystemReserved)
 	_, sitesMemoryErr := c.sitesMemory()

@@ -158,6 +158,7 @@ func machineAddrs(nodes []*corev1.Node, servers []string) (addrs []netip.Addr) {
 		addrs = append(addrs, dualstack.NodeAddrs(n)...)
 	}
 	for _, host := range serverlist.Hosts(servers) {
+		// A host that does not parse is a DNS name, and is skipped.
 		if ip, err := netip.ParseAddr(host); err == nil {
 			addrs = append(addrs, ip)
 		}
@@ -170,6 +171,7 @@ func (tr *traffic) feedPeers(t *tasks, cluster *cluster) {
 	t.start(func(ctx context.Context) {
 		onChange(ctx, cluster.wake.peers, 0, func() {
 			tr.proxy.UpdateTopology()
+			// The error is only logged, because the network's repair loop writes any routes that are still missing.
 			if err := tr.network.SetPeers(network.PeersOf(cluster.nodes.List())); err != nil {
 				cluster.log.Error("failed to set the routes to other nodes", "error", err)
 			}
@@ -184,6 +186,7 @@ func (tr *traffic) resume(ctx context.Context, required, optional []<-chan struc
 		defer cancel()
 		client.AwaitAll(ctx, all...)
 	}
+	// A timeout is not an error. The clients are then served with the routes that are known so far.
 	await(resumeTimeout, required)
 	await(optionalTimeout, optional)
 	if ctx.Err() != nil {

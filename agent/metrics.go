@@ -43,6 +43,7 @@ func statsHandler(meter *stats.Meter, services *proxy.Proxy, routes *sites.Sites
 	mux := http.NewServeMux()
 	mux.Handle("/", meter.Handler())
 	mux.Handle(nodestats.SamplePath, stats.NewSampler(meter.Summary, func() ([]nodestats.Counter, error) {
+		// After an error, the sampler logs it and discards all of the counters.
 		counters, err := routes.Counters()
 		return append(counters, services.Counters()...), err
 	}, log))

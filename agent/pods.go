@@ -85,6 +85,7 @@ func podsConfig(cfg *Config, self member) (pods.Config, error) {
 	if err != nil {
 		return pods.Config{}, err
 	}
+	// Missing seccomp support is not fatal. The error is passed on to the pod manager in Config.NoSeccomp.
 	noSeccomp := binary.Check()
 	if noSeccomp != nil {
 		cfg.Log.Warn("seccomp is unavailable, so containers are less confined", "error", noSeccomp)

@@ -58,6 +58,8 @@ type policyLinks struct {
 	desired  *desired
 }
 
+// Attach creates the pod's link, and waits until its NetworkPolicies are enforced. After an error the addresses must not be
+// used, and the link stays until Detach.
 func (l policyLinks) Attach(ctx context.Context, uid, netnsPath string) (dualstack.Addrs, error) {
 	addrs, err := l.Links.Attach(ctx, uid, netnsPath)
 	if err != nil {

@@ -22,6 +22,7 @@ func withRotation(node string, self member, manager *pods.Manager, next http.Han
 			http.Error(w, "only a server may ask for the progress of a rotation", http.StatusForbidden)
 			return
 		}
+		// A failure from here on is reported in progress.Behind, and the status is still 200.
 		var progress join.Progress
 		if req.Node != node {
 			progress.Behind = "its address belongs to node " + node

@@ -38,7 +38,8 @@ func newTasks(parent context.Context) *tasks {
 // start runs a task that cannot fail.
 func (t *tasks) start(task func(context.Context)) { t.group.Go(func() { task(t.ctx) }) }
 
-// startVital runs a task whose failure stops the agent. The agent's error begins with the name.
+// startVital runs a task whose failure stops the agent. The agent's error begins with the name. The error is dropped if the
+// agent is already stopping, or if another failure is waiting in t.failed.
 func (t *tasks) startVital(name string, task func(context.Context) error) {
 	t.start(func(ctx context.Context) {
 		if err := task(ctx); err != nil && ctx.Err() == nil {

@@ -35,7 +35,7 @@ func withUpgrades(process *upgrade.Process, gossipKeys func() [][]byte, next htt
 }
 
 // prepareRestart runs after the stop request, while all parts still work. In an upgrade it keeps the pods from being
-// replaced or fenced. See internal/upgrade/DESIGN.md for the whole flow.
+// replaced or fenced. See internal/upgrade/DESIGN.md for the whole flow. If the announcement fails, the agent still stops.
 func prepareRestart(ctx context.Context, cfg *Config, proxy *proxy.Proxy, fence *fence.Fence) {
 	proxy.HoldLocal() // the sites stop before the proxy
 	if downtime := cfg.upgradeDowntime(); downtime > 0 {

@@ -304,6 +304,7 @@ func (a *Announcer) placeDue(now time.Time) {
 func (a *Announcer) refresh(p placement) {
 	ip := p.address
 	ad := a.addresses[p.address]
+	// p.err is the error of the route lookup in place. After any failure, the next placement tries again.
 	err := p.err
 	if ad == nil {
 		return

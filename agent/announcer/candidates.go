@@ -37,6 +37,7 @@ func candidatesOf(address netip.Addr, services ...servicefeed.Entry) candidates 
 
 func (c *candidates) add(entry servicefeed.Entry) {
 	if text, ok := entry.Service.Annotations[loadbalancer.NodesAnnotation]; ok {
+		// An invalid selector is ignored, and adds no candidates.
 		if selector, err := labels.Parse(text); err == nil {
 			c.others = selector
 		}

@@ -32,6 +32,7 @@ type contact struct {
 }
 
 // poll collects the last check's result, and starts the next check if it is needed and due. extra lengthens cutOffAfter.
+// Only the time of a failed check is kept, not its error.
 func (c *contact) poll(ctx context.Context, now time.Time, needed bool, extra time.Duration) connectivity {
 	select {
 	case err := <-c.result:

@@ -51,6 +51,8 @@ func (s *sockets) release(link neighbor.Link) {
 	}
 }
 
+// read passes the link's messages to the inbox until ctx is canceled. After a receive error it delivers nothing, waits for
+// one tick and tries again.
 func (s *sockets) read(ctx context.Context, link neighbor.Link, conn *neighbor.Conn) {
 	for ctx.Err() == nil {
 		m, err := conn.Receive(time.Time{})

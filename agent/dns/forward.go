@@ -148,7 +148,8 @@ func (f *forwarder) askInTurn(ctx context.Context, q question) *dns.Msg {
 	return failure
 }
 
-// ask puts the question to one resolver. It falls back to a query without EDNS, and to TCP for a long answer.
+// ask puts the question to one resolver. It falls back to a query without EDNS, and to TCP for a long answer. It returns
+// the error of the last exchange, and the reply is valid only without one.
 func (f *forwarder) ask(ctx context.Context, q question, resolver netip.AddrPort) (*dns.Msg, error) {
 	query := new(dns.Msg).SetQuestion(q.name, q.qtype).SetEdns0(maxUDPSize, q.dnssec)
 	query.CheckingDisabled = q.checkingDisabled

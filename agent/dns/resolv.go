@@ -172,6 +172,7 @@ func parseResolv(text string) resolv {
 		}
 		switch words[0] {
 		case "nameserver":
+			// An invalid address is skipped.
 			if a, err := netip.ParseAddr(words[1]); err == nil {
 				r.servers = append(r.servers, a)
 			}

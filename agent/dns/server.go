@@ -134,7 +134,8 @@ func (s *Server) ServeDatagram(ctx context.Context, message []byte) []byte {
 	return s.handle(ctx, &lookup{mayWait: true}, message, true)
 }
 
-// ServeConn answers a TCP client until it disconnects or goes idle, or until ctx is canceled. It closes the connection.
+// ServeConn answers a TCP client until it disconnects or goes idle, or until ctx is canceled. It closes the connection. A
+// read or write error is treated as a disconnect, and is not logged.
 func (s *Server) ServeConn(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })

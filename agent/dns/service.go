@@ -71,6 +71,7 @@ func (s *service) targets() []target {
 	}
 	var targets []target
 	for _, text := range slices.Compact(append([]string{s.spec.ClusterIP}, s.spec.ClusterIPs...)) {
+		// A Service without a cluster IP has an empty string here, which is skipped.
 		if addr, err := netip.ParseAddr(text); err == nil {
 			targets = append(targets, target{s.name, addr, ports})
 		}
@@ -78,6 +79,7 @@ func (s *service) targets() []target {
 	return targets
 }
 
+// endpoints returns the Service's published endpoints. It skips those whose address is not an IP address.
 func (s *service) endpoints() []target {
 	var targets []target
 	for _, slice := range s.slices {

@@ -22,10 +22,12 @@ func (f *Fence) AnnounceRestart(ctx context.Context, downtime time.Duration) err
 	if err := f.announce(ctx, downtime); err != nil {
 		return err
 	}
+	// Extend only logs a shim that it cannot reach, and that pod keeps its earlier deadline.
 	f.Extend(ctx, began, downtime)
 	return nil
 }
 
+// announce retries after any error until announceTimeout, and then returns the last error.
 func (f *Fence) announce(ctx context.Context, downtime time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()

@@ -40,6 +40,7 @@ func (c *Config) moveCertificate(ctx context.Context, id pki.Identity, servers [
 	}
 	var warned time.Time
 	for {
+		// A rejection by the server is final. Any other error is retried, and logged at most once per moveLogInterval.
 		err := holder.Renew(ctx, sign, save)
 		switch {
 		case err == nil:

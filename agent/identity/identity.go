@@ -142,7 +142,8 @@ func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, erro
 	return id, g, err
 }
 
-// joinCluster joins with the token. earlier is nil unless the node has joined before.
+// joinCluster joins with the token. earlier is nil unless the node has joined before. It retries until ctx ends, except
+// after a rejection, an identity from another cluster, or a failure to save.
 func (c *Config) joinCluster(ctx context.Context, earlier *pki.Identity) (pki.Identity, join.Grant, error) {
 	token, err := pki.ParseToken(c.Token)
 	if err != nil {

@@ -38,7 +38,8 @@ func (i *Identity) UseGossipKeys(use func([][]byte) error) error {
 	return use(i.stored.GossipKeys())
 }
 
-// KeepKeys follows the cluster's keys until ctx ends.
+// KeepKeys follows the cluster's keys until ctx ends. No error is final; the kind of error only decides how long to wait
+// before the next attempt.
 func (i *Identity) KeepKeys(ctx context.Context, api *client.Client) {
 	var wait time.Duration
 	for sleep.For(ctx, wait) {

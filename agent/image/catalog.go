@@ -20,7 +20,7 @@ func (c *catalog) lookup(ref string, admitted func(*record) bool) (Image, bool) 
 	return r.image(), true
 }
 
-// find returns nil if there is no such image. The caller must hold mu.
+// find returns nil if there is no such image. The caller must hold mu. An invalid reference matches no image.
 func (c *catalog) find(ref string) *record {
 	if id, ok := asID(ref); ok {
 		return c.records[id]
@@ -70,6 +70,7 @@ func (c *catalog) pin(chain []string) (unpin func()) {
 // remove removes a name from its image. With the last tag, it also deletes the image and the layers that no other image
 // uses.
 func (c *catalog) remove(ref string) error {
+	// If unlink fails, unused is empty and nothing is deleted.
 	unused, unlinkErr := c.unlink(ref)
 	_, deleteErr := deleteLayers(unused)
 	if err := errors.Join(unlinkErr, deleteErr); err != nil {

@@ -43,6 +43,8 @@ func (f *fetch) open(ctx context.Context, blob ociv1.Descriptor) io.ReadCloser {
 	return verified(&download{ctx: ctx, fetch: f, blob: blob}, blob.Digest, blob.Size)
 }
 
+// Read reads the blob, and resumes it on a new connection after a failure. It returns an error other than io.EOF only when
+// waitToRetry gives up.
 func (d *download) Read(p []byte) (int, error) {
 	for {
 		err := d.connect()

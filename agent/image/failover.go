@@ -48,6 +48,8 @@ func newFailover(o Options) *failover {
 	return f
 }
 
+// RoundTrip tries the servers in turn. It moves on after any error, unless the request was canceled. If all servers fail,
+// the error summarizes their failures.
 func (f *failover) RoundTrip(req *http.Request) (*http.Response, error) {
 	path := req.URL.Path
 	if path == images.Path { // the library asks how to log in, but the node's certificate is enough

@@ -124,6 +124,8 @@ func (s *Store) importArchive(ctx context.Context, path string) ([]Image, error)
 	return images, nil
 }
 
+// importTar installs the archive's images. It stops at the first failure, and returns the images installed so far with the
+// error.
 func (s *Store) importTar(ctx context.Context, t *imagefile.Archive) ([]Image, error) {
 	entries, docker, err := t.List()
 	if err != nil {

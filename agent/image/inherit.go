@@ -74,6 +74,7 @@ func (l *layers) below(chain []string) []string {
 func inheritOne(root *os.File, dir string, below []*os.File) error {
 	// A later entry may have replaced the directory with a symlink, which must not be followed.
 	to, err := openDir(root, dir, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
+	// If err is nil too, the directory is gone and there is nothing to inherit.
 	if to == nil {
 		return err
 	}

@@ -90,6 +90,7 @@ func (s *Store) install(ctx context.Context, p *plan) (Image, error) {
 	// Slots are acquired from the lowest layer up. A layer waits only for lower layers, in this pull or another, and those
 	// got their slots first, so the waits cannot deadlock.
 	for i := range p.layers {
+		// Acquiring fails only if a layer has failed or ctx is canceled. Both are reported after the loop.
 		if !acquireSlot(groupCtx, slots) || !acquireSlot(groupCtx, s.slots) {
 			break
 		}

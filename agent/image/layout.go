@@ -25,6 +25,7 @@ func planLayout(t *imagefile.Archive, entries []ociv1.Descriptor) ([]*plan, erro
 		plans = append(plans, p)
 	}
 	if len(plans) == 0 {
+		// No entry can run here, so chooseManifest fails with an error that explains why.
 		_, err := chooseManifest(entries)
 		return nil, err
 	}

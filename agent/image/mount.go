@@ -115,6 +115,7 @@ func prepare(dir string, lowers []string) error {
 		}
 	}
 	extraLink := filepath.Join(dir, lowerDirName, strconv.Itoa(len(lowers)))
+	// A link beyond the last layer was made for another image. If Lstat fails, there is assumed to be no such link.
 	if _, err := os.Lstat(extraLink); err == nil {
 		return otherImageError(dir)
 	}

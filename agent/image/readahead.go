@@ -53,6 +53,8 @@ func newReadAhead(r io.Reader) *readAhead {
 	return a
 }
 
+// Read returns the buffered data. Once that is used up, it returns the error that stopped the background reader, which is
+// io.EOF at the end of the input.
 func (a *readAhead) Read(p []byte) (int, error) {
 	for len(a.rest) == 0 {
 		if a.buffer != nil {

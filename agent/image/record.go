@@ -78,7 +78,7 @@ func newCatalog(dir storeDir, log *slog.Logger) *catalog {
 }
 
 // keep saves an image's record, merged with any existing record of the same image. It then removes the image's names from
-// the images that had them before.
+// the images that had them before. If that second step fails, the new record stays saved and the error is returned.
 func (c *catalog) keep(r record) (Image, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

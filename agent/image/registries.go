@@ -138,7 +138,8 @@ func (r *registries) warn(format string, args ...any) {
 	r.warnings = append(r.warnings, fmt.Sprintf(format, args...))
 }
 
-// hostKey maps all spellings of a host to one key. A key in configs may be a URL, as in the k3s documentation.
+// hostKey maps all spellings of a host to one key. A key in configs may be a URL, as in the k3s documentation. A URL that
+// does not parse is treated as a host.
 func hostKey(host string) string {
 	if u, err := url.Parse(host); err == nil && strings.Contains(host, "://") && u.User == nil {
 		host = u.Host
@@ -235,6 +236,7 @@ func (r *registries) readFiles() error {
 			if err != nil {
 				return fmt.Errorf("configs: %q: tls: ca_file: %w", host, err)
 			}
+			// If the machine's roots cannot be loaded, only ca_file is trusted.
 			if c.tls.RootCAs, err = x509.SystemCertPool(); err != nil { // containerd adds to the machine's roots too
 				c.tls.RootCAs = x509.NewCertPool()
 			}
@@ -389,6 +391,7 @@ func (m mirror) rewrite(repository string) string {
 		return strings.Compare(a, b)
 	})
 	for _, p := range patterns {
+		// checkMirror has already rejected patterns that do not compile.
 		if exp, err := regexp.Compile(p); err == nil && exp.MatchString(repository) {
 			return exp.ReplaceAllString(repository, m.Rewrites[p])
 		}

@@ -84,6 +84,7 @@ func (g *endpointTransport) transport(req *http.Request, toEndpoint bool) *http.
 		return t
 	}
 	dialer := &net.Dialer{Timeout: g.opts.DialTimeout}
+	// An error means that the proxy setting is invalid. The transport looks it up again, and then fails the request.
 	proxy, err := http.ProxyFromEnvironment(req)
 	direct := proxy == nil && err == nil
 	if direct && !toEndpoint {
@@ -114,6 +115,7 @@ func (g *endpointTransport) close() {
 
 // blockLocalAddresses runs before each connection, with the address that the host name resolved to.
 func blockLocalAddresses(_, address string, _ syscall.RawConn) error {
+	// An address that does not parse is blocked too. The methods below are safe on the zero value.
 	to, err := netip.ParseAddrPort(address)
 	ip := to.Addr().Unmap()
 	// The kernel treats the unspecified address as loopback.

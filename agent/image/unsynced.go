@@ -47,6 +47,7 @@ func newUnsyncedLayers(dir storeDir, log *slog.Logger) (*unsyncedLayers, error) 
 		return nil, fmt.Errorf("image store: %w", err)
 	}
 	for _, mark := range marks {
+		// A mark that cannot be read is treated like one from an earlier boot.
 		if boot, err := os.Readlink(mark); err == nil && boot == s.boot {
 			s.scheduleSync()
 			continue

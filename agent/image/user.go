@@ -62,6 +62,7 @@ func findUser(rootfs, want string) (account, error) {
 	}
 	found := account{uid: number}
 	err = eachLine(rootfs, "etc/passwd", 4, func(fields []string) (bool, error) {
+		// A malformed ID is an error only on the requested user's line. Other lines are skipped.
 		uid, uidNumeric, uidErr := parseNumber(fields[2])
 		if numeric {
 			if uidErr != nil || !uidNumeric || uid != number {

@@ -40,6 +40,7 @@ func mapLayers(dir string, lowers int, userns string) (undo func() error, err er
 		var errs []error
 		for i := range lowers {
 			err := unix.Unmount(filepath.Join(dir, mappedDirName, strconv.Itoa(i)), unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+			// EINVAL and ENOENT mean that the layer was not mounted. After any other error, the rest are still unmounted.
 			if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 				errs = append(errs, err)
 			}

@@ -35,7 +35,8 @@ func (s *Store) Handler(living func() []podlogs.Pod) http.Handler {
 	return mux
 }
 
-// Find returns the matching pods among the living and the deleted pods. A pod that is being retired may come twice.
+// Find returns the matching pods among the living and the deleted pods. A pod that is being retired may come twice. A
+// deleted pod whose file cannot be read is left out.
 func (s *Store) Find(find podlogs.Find, living []podlogs.Pod) []podlogs.Pod {
 	s.mu.Lock()
 	entries := slices.Clone(s.entries)

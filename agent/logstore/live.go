@@ -52,6 +52,7 @@ func openLive(pod nodepaths.PodLog) (*podLogs, error) {
 	}
 	defer dir.Close()
 	logs := &podLogs{containers: map[string][]part{}, live: true}
+	// The errors of the listing and of each container are collected in err. Any of them fails the whole call below.
 	containers, err := dir.ReadDir(0)
 	for _, c := range containers {
 		if c.IsDir() {
@@ -65,6 +66,8 @@ func openLive(pod nodepaths.PodLog) (*podLogs, error) {
 	return logs, nil
 }
 
+// openContainer adds a container's log files to l. After an error, the files opened so far stay in l for the caller to
+// close.
 func (l *podLogs) openContainer(pod *os.File, container string) error {
 	dir, err := crilog.OpenBelow(pod, container, unix.O_DIRECTORY)
 	if err != nil {

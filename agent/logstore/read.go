@@ -47,6 +47,8 @@ func (s *Store) Read(ctx context.Context, request podlogs.Read) podlogs.Answer {
 	return r.answer
 }
 
+// open opens a pod's live logs, or the copy kept after its deletion if there are none. Any other error from the live logs
+// is returned. It fails with os.ErrNotExist for an unknown pod.
 func (s *Store) open(id podlogs.ID, notBefore time.Time) (*podLogs, error) {
 	if strings.ContainsAny(id.Namespace+id.Name+id.UID, "/_") {
 		return nil, errors.New("the pod's name or UID is invalid")

@@ -65,6 +65,7 @@ func fileName(id podlogs.ID) string { return id.Namespace + "_" + id.UID }
 // are ignored, because old logs must not keep the agent from starting.
 func Open(dir string, paths nodepaths.Paths, log *slog.Logger) *Store {
 	s := &Store{dir: dir, paths: paths, log: log, pods: keymutex.NewHashed(64)}
+	// remove only logs a failure, as does expire below.
 	s.remove(unfinished)
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -145,6 +146,8 @@ func (s *Store) liveLogs(id podlogs.ID) nodepaths.PodLog {
 	return nodepaths.PodLog{Paths: s.paths, Namespace: id.Namespace, Name: id.Name, UID: id.UID}
 }
 
+// keep saves a copy of a pod's logs. A pod without logs is not an error, and an earlier copy that cannot be read is
+// replaced.
 func (s *Store) keep(pod podlogs.Pod) error {
 	// Do not overwrite an existing copy, because a killed agent may have removed half of the logs after making it. The
 	// creation time is compared because a static pod can come back with the same UID.
@@ -169,7 +172,7 @@ func (s *Store) keep(pod podlogs.Pod) error {
 	return s.add(fileName(pod.ID), content)
 }
 
-// add makes room for a file, and writes it.
+// add makes room for a file, and writes it. If an old file cannot be removed, that is only logged.
 func (s *Store) add(name string, content []part) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -51,6 +51,7 @@ func (f *forwarding) ensure(uplinks map[netip.Addr]string) (changed bool, err er
 			files = []string{sysctlsIPv6 + "all/forwarding"} // a link's own switch does not stop IPv6 forwarding
 		}
 		for _, file := range files {
+			// A file that cannot be read gives an empty value, and is written as if forwarding were off.
 			if value := sysctl(file); value != "" && value != "0" {
 				continue
 			}
@@ -64,7 +65,8 @@ func (f *forwarding) ensure(uplinks map[netip.Addr]string) (changed bool, err er
 }
 
 // keepAdvertisements raises accept_ra from 1 to 2. With a value of 1, turning on forwarding would delete the routes that
-// a link has learned from router advertisements, and its addresses would expire later.
+// a link has learned from router advertisements, and its addresses would expire later. A link whose settings cannot be
+// read, or that has disappeared, is skipped.
 func (f *forwarding) keepAdvertisements() error {
 	if sysctl(sysctlsIPv6+"all/forwarding") == "0" {
 		entries, err := os.ReadDir(sysctlsIPv6)

@@ -63,6 +63,7 @@ func Setup(ctx context.Context, cfg Config, log *slog.Logger) (*Network, error) 
 	}
 
 	n := newNetwork(cfg, node, log)
+	// The errors of list and openLeases are collected in err. Any of them fails Setup after the loop.
 	attached, err := n.links.list()
 	for _, s := range cfg.stacks() {
 		l, openErr := openLeases(cfg.StateDir, s.subnet, len(attached) > 0)
@@ -140,6 +141,7 @@ func (n *Network) setup() error {
 	if err != nil {
 		return err
 	}
+	// A table that cannot be read counts as inactive, so it is replaced instead of inherited.
 	n.filter.inherited.Store(n.cfg.Inherit && isActive(read))
 	if _, err := n.ensureRouting(); err != nil {
 		return err

@@ -82,7 +82,8 @@ func (o *overlay) routes(subnets []remoteSubnet) ([]netlink.Route, error) {
 	return wanted, o.setNeighbors(vx, subnets)
 }
 
-// headers returns how many bytes of a pod's MTU to reserve for VXLAN.
+// headers returns how many bytes of a pod's MTU to reserve for VXLAN. If the overlay's link cannot be looked up, it counts
+// as absent.
 func (o *overlay) headers() int {
 	if o.use == OverlayAlways {
 		return o.overhead()
@@ -103,6 +104,7 @@ func (o *overlay) ensure() (netlink.Link, error) {
 	if ignore(err) != nil {
 		return nil, fmt.Errorf("look for the overlay: %w", err)
 	}
+	// If the link is missing, ok is false and the link is created.
 	vx, ok := link.(*netlink.Vxlan)
 	if !ok || vx.VtepDevIndex != up.Attrs().Index || !vx.SrcAddr.Equal(o.node.ips[0].AsSlice()) {
 		if link, err = o.create(up); err != nil {
@@ -149,7 +151,8 @@ func (o *overlay) remove() error {
 }
 
 // setNeighbors tells the overlay where each peer is. Neighbor entries map a gateway to a MAC address, and forwarding
-// entries (AF_BRIDGE) map that MAC address to the peer's node address.
+// entries (AF_BRIDGE) map that MAC address to the peer's node address. A failure does not stop the other entries, and all
+// errors are returned together. If the existing entries cannot be listed, the wanted ones are still written.
 func (o *overlay) setNeighbors(vx netlink.Link, subnets []remoteSubnet) error {
 	index := vx.Attrs().Index
 	key := func(n netlink.Neigh) string { return string(n.IP.To16()) + string(n.HardwareAddr) }

@@ -115,6 +115,7 @@ func (pg *peering) set(subnets []remoteSubnet) (err error) {
 	pg.subnets = subnets
 	rs := pg.routes
 	if rs.have == nil {
+		// If this fails, rs is empty, so no probe results are recovered. The error is returned at the end.
 		rs, err = pg.read()
 	}
 	if !pg.known {
@@ -185,6 +186,7 @@ func (pg *peering) choose(s remoteSubnet) (_ path, probe bool, _ error) {
 	routed, err := pg.isBehindRouter(s.nodeIP)
 	if err != nil && s.nodeIP != s.peer.NodeIPs[0] {
 		// If two networks are connected only by the primary family, the overlay carries the other family.
+		// If this lookup fails too, routed is false and the first error is reported below.
 		routed, _ = pg.isBehindRouter(s.peer.NodeIPs[0])
 		if routed {
 			err = nil

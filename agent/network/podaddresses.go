@@ -35,6 +35,7 @@ func awaitAddress(ctx context.Context, h *netlink.Handle, link netlink.Link, a n
 		return nil
 	}
 	return poll(ctx, a.String(), func() (bool, error) {
+		// ENETUNREACH means that the address is not ready yet, so poll tries again. Any other error ends the wait.
 		way, err := h.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{OifIndex: link.Attrs().Index})
 		return len(way) > 0 && way[0].Type == unix.RTN_LOCAL, ignore(err, unix.ENETUNREACH)
 	})
@@ -73,7 +74,8 @@ func (l *links) configureNode(link netlink.Link, addr netip.Addr) error {
 }
 
 // restore reconfigures the node's end of each pod's link if its address or route is missing. It checks the route's
-// source, because an IPv6 route survives the removal of the node's address and only loses its source.
+// source, because an IPv6 route survives the removal of the node's address and only loses its source. A link that fails
+// does not stop the others, but a failure to list the addresses does.
 func (l *links) restore(rs routes, families []*leases) (changed bool, err error) {
 	for _, family := range families {
 		addressed, listErr := l.node.linksWith(gatewayFor(family.prefix.Addr()))

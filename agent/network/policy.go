@@ -71,7 +71,8 @@ func listRules(n *node, family int) ([]netlink.Rule, error) {
 }
 
 // ensureRules keeps the policy rules ahead of other programs' rules. A rule added without a priority, as by
-// wg-quick, lands in front of all others and would route marked packets on to the pod.
+// wg-quick, lands in front of all others and would route marked packets on to the pod. If one IP family fails, the other is
+// still repaired.
 func ensureRules(n *node) (changed bool, err error) {
 	for _, family := range n.families() {
 		written, familyErr := ensureRulesOf(n, family)

@@ -76,7 +76,8 @@ func (s *probeSocket) send(to netip.Addr, kind probeKind) {
 	_ = rawip.Send(s.conn, from, to, message) // the same as a lost message
 }
 
-// receive yields the peers' messages and the replies to tests, until the deadline or until the socket is closed.
+// receive yields the peers' messages and the replies to tests, until the deadline or until the socket is closed. Any other
+// read error is skipped like an unrelated packet.
 func (s *probeSocket) receive(deadline time.Time) iter.Seq2[netip.Addr, probeKind] {
 	return func(yield func(netip.Addr, probeKind) bool) {
 		_ = s.conn.SetReadDeadline(deadline) // fails only on a closed socket

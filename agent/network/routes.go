@@ -94,7 +94,7 @@ func listRoutes(n *node) (routes, error) {
 }
 
 // reconcile installs the wanted routes, and deletes all other routes for which removable returns true. It reports whether
-// it added or replaced a route.
+// it added or replaced a route. A route that fails does not stop the others, and all errors are returned together.
 func (rs routes) reconcile(removable func(netlink.Route) bool, wanted []netlink.Route) (changed bool, err error) {
 	var errs []error
 	keep := make(map[routeKey]bool, len(wanted))

@@ -105,6 +105,8 @@ func (all sets) forgetChanges() {
 	}
 }
 
+// queueChanges adds each set's changes to the transaction. It continues after a failure and returns all errors together, in
+// which case the transaction must not be sent.
 func (all sets) queueChanges(c *nftables.Conn) (err error) {
 	for _, s := range all {
 		var added, deleted []element
@@ -136,6 +138,7 @@ func (s *set) queue(message func(*nftables.Set, []nftables.SetElement) error, el
 	return nil
 }
 
+// intact reports whether the kernel's set has the wanted elements. A set that cannot be read is not intact.
 func (s *set) intact(c *nftables.Conn) bool {
 	have, err := c.GetSetElements(s.header)
 	if err != nil || len(have) != len(s.elements) {

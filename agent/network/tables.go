@@ -99,7 +99,7 @@ func (t *tables) checkGeneration(own uint32) {
 }
 
 // ensure restores the registered tables, and returns the names of those that differed. foreign reports that another
-// program may have changed a table.
+// program may have changed a table. A table that fails does not stop the others, and is tried again by the next call.
 func (t *tables) ensure() (restored []string, foreign bool, err error) {
 	read, err := t.conn()
 	if err != nil {

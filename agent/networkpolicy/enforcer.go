@@ -122,6 +122,7 @@ func New(cfg Config, log *slog.Logger) (*Enforcer, error) {
 		return err
 	})
 	if err != nil {
+		// This is not fatal, because the inherited table keeps enforcing the policies.
 		log.Warn("host ports will refuse connections until the NetworkPolicies have been loaded from a server", "error", err)
 	}
 	return e, nil

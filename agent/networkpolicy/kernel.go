@@ -57,6 +57,7 @@ func (t *table) commit(transact func(func(*nftables.Conn) error) error) error {
 			deleteTable(c)
 			c.AddTable(tableHeader)
 		}
+		// These calls only queue messages. If any of them fails, transact sends nothing.
 		createErr := create(c, created)
 		deleteErr := deleted.send(c.SetDeleteElements)
 		addErr := added.send(c.SetAddElements)
@@ -98,6 +99,7 @@ func (t *table) changedElements(created []*object) (deleted, added elementLists)
 	return deleted, added
 }
 
+// create queues the objects and their rules. It continues after a set fails, and returns all errors together.
 func create(c *nftables.Conn, objects []*object) (err error) {
 	for _, o := range objects {
 		if o.set != nil {
@@ -151,7 +153,8 @@ func (s addrSet) MatchConntrackFlow(flow *netlink.ConntrackFlow) bool {
 	})
 }
 
-// forgetConnections deletes the tracked connections of the addresses, in the calling thread's namespace.
+// forgetConnections deletes the tracked connections of the addresses, in the calling thread's namespace. If one IP family
+// fails, it still tries the other.
 func (s addrSet) forgetConnections() (err error) {
 	families := map[*family]bool{}
 	for addr := range s {

@@ -126,6 +126,7 @@ func (r *ruleset) reweigh() {
 func (r *ruleset) excess() error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(r.loads)) {
+		// excess was recorded when the namespace's policies exceeded a limit.
 		if err := r.loads[name].excess; err != nil {
 			errs = append(errs, fmt.Errorf("isolated pods are cut off, because their NetworkPolicies have %w", err))
 		}

@@ -19,7 +19,8 @@ const (
 	staticPolicyTimeout = 3 * time.Second
 )
 
-// AwaitPodStart is AwaitPolicies with the time limit for a pod that starts.
+// AwaitPodStart is AwaitPolicies with the time limit for a pod that starts. A static pod must start without a server, so
+// for it ErrIncomplete is not an error unless ctx itself has ended.
 func AwaitPodStart(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod, static bool) error {
 	timeout := policyTimeout
 	if static {

@@ -124,6 +124,8 @@ func awaitTable(ctx context.Context, e *Enforcer, pod *corev1.Pod) error {
 	return nil
 }
 
+// compareWithServer returns ErrIncomplete if the enforcer lacks some of the namespace's policies, or if they cannot be
+// listed, so that the caller retries. A server that forbids the list leaves nothing to wait for.
 func compareWithServer(ctx context.Context, c *client.Client, e *Enforcer, pod *corev1.Pod) error {
 	policies, err := listPolicies(ctx, c, pod.Namespace, "resourceVersion="+pod.ResourceVersion) // needs no leader
 	switch {

@@ -32,6 +32,7 @@ func (r *Registrar) RegisterOrResume(ctx context.Context, file string, check fun
 	defer cancel()
 	n, err := r.Register(waiting)
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
+		// Only the timeout above can cause this, so before is not nil.
 		r.log.Warn("no server answers; continuing with the node's last registration", "pods", before.Spec.PodCIDR)
 		return before, check(before)
 	}

@@ -47,6 +47,7 @@ func firstLine(path string) string {
 	return strings.TrimSpace(line)
 }
 
+// osImage returns the name of the distribution, or "Linux" if it cannot be read.
 func osImage() string {
 	f, err := os.Open("/etc/os-release")
 	if err != nil {
@@ -79,7 +80,8 @@ func Capacity(dir string) (corev1.ResourceList, error) {
 	return capacity, nil
 }
 
-// hugepages returns the memory that the kernel has set aside for huge pages, by page size.
+// hugepages returns the memory that the kernel has set aside for huge pages, by page size. It leaves out a size whose files
+// cannot be read or parsed.
 func hugepages() corev1.ResourceList {
 	const dir = "/sys/kernel/mm/hugepages"
 	out := corev1.ResourceList{}

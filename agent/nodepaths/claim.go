@@ -74,6 +74,7 @@ func (f Directory) claimant(dir string) string {
 }
 
 func (f Directory) claim(dir, dataDir string) error {
+	// A mark that is missing or cannot be read does not match, and is written again.
 	if sameFile(f.claimant(dir), dataDir) {
 		return nil
 	}

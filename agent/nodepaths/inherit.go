@@ -25,6 +25,8 @@ func (p Paths) inheritLogs(dataDir string, last Paths, log *slog.Logger) error {
 		return nil
 	}
 	var err error
+	// Any error of Readlink is taken to mean that old is a directory, or is missing. If old cannot be cleared away for the
+	// symlink, the bind mount below is the fallback.
 	target, notLink := os.Readlink(old)
 	switch {
 	case notLink != nil:
@@ -51,6 +53,7 @@ func moveEntries(from, to string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	// After any other error of ReadDir, some entries may stay behind, and then Remove fails.
 	for _, e := range entries {
 		if err := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
 			return err

@@ -24,6 +24,7 @@ func (p Paths) OwnLogs() ([]PodLog, error) {
 	var own []PodLog
 	for _, e := range entries {
 		parts := strings.SplitN(e.Name(), "_", 3)
+		// A directory whose mark cannot be found is not treated as Holt's.
 		if _, err := os.Lstat(filepath.Join(p.PodLogs(), e.Name(), Mark)); err == nil && len(parts) == 3 {
 			own = append(own, PodLog{p, parts[0], parts[1], parts[2]})
 		}
@@ -90,7 +91,8 @@ func (l PodLog) Remove() error {
 	return os.RemoveAll(l.Dir(""))
 }
 
-// unlink removes the pod's links whose targets, below PodLogs, begin with prefix.
+// unlink removes the pod's links whose targets, below PodLogs, begin with prefix. It removes as many as it can, even from a
+// partial listing, and returns all errors together.
 func (l PodLog) unlink(prefix string) error {
 	entries, err := readDir(l.ContainerLogs())
 	for _, e := range entries {

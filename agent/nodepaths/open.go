@@ -68,7 +68,8 @@ func Open(wanted Paths, dataDir string, podsRun bool, log *slog.Logger) (Paths, 
 }
 
 // choose claims the wanted directory if it can. Otherwise it takes the last directory, or at the first start a directory
-// below dataDir.
+// below dataDir. The reason for such a fallback is only logged. An error means that the returned directory could not be
+// claimed.
 func (f Directory) choose(wanted, last, dataDir string, podsRun bool, log *slog.Logger) (dir string, err error) {
 	own := f.Of(Paths{}.OrBelow(dataDir))
 	if wanted == last {

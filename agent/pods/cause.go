@@ -68,6 +68,7 @@ func (box *sandbox) recordShimExit(recorded []protocol.ContainerStatus) {
 
 	// Being fenced or rebooted is not a crash of the container, so it adds no backoff. A reboot shows in the missing log,
 	// because it empties the run directory.
+	// Any other error of Stat does not count as a reboot.
 	_, err := os.Stat(filepath.Join(p.runDir, protocol.LogFile))
 	rebooted := errors.Is(err, os.ErrNotExist)
 	if fencedFor >= 0 || rebooted {

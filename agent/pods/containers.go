@@ -71,6 +71,7 @@ func (s *starter) converge(ctx context.Context, pod *corev1.Pod) (time.Duration,
 	}
 	volumes := keepVolumes()
 	if !volumes.ready {
+		// err is set if the setup failed, and is nil while the volumes are still being mounted.
 		return volumes.wait, volumes.err
 	}
 	if err := s.resizePod(ctx, pod, false); err != nil {
@@ -230,10 +231,13 @@ func (s *starter) launch(ctx context.Context, pod *corev1.Pod, c *corev1.Contain
 		return 0, err
 	}
 	failpoint.Here(failpoint.Created)
+	// linkLog only logs a failure, because the container can run without the symlink.
 	s.state.linkLog(c.Name, f.Attempt)
 	s.state.event(c.Name, corev1.EventTypeNormal, "Created", "Created container: "+c.Name)
 
 	err = s.m.metrics.call("start_container", func() error { return s.box.shim.Start(callCtx, f.ID) })
+	// If the runtime cannot start the command, kill the created container and record a failed attempt. Any other error is
+	// returned.
 	if errors.As(err, &shimErr) && shimErr.Code == protocol.CodeRuntime {
 		if err := s.box.shim.Signal(callCtx, f.ID, int(unix.SIGKILL)); err != nil {
 			return 0, err

@@ -47,7 +47,8 @@ func (d *shimDeadline) set(until time.Duration) {
 	}
 }
 
-// persist writes the file after each change until ctx ends. It has its own goroutine, so a slow disk delays no renewal.
+// persist writes the file after each change until ctx ends. It has its own goroutine, so a slow disk delays no renewal. A
+// failed write is not retried until the next change, and only the first of a series is logged.
 func (d *shimDeadline) persist(ctx context.Context) {
 	failing := false
 	for ctx.Err() == nil || len(d.changed) > 0 {

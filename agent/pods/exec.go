@@ -32,6 +32,7 @@ func (r containerRunner) Run(ctx context.Context, args []string, limit int, star
 	defer e.Close()
 	started() // the shims of all releases answer once the command runs
 	out := &headWriter{limit: limit}
+	// After an error the exit code is meaningless, and the output may be incomplete.
 	result, err := e.Output(out, out)
 	return result.ExitCode, string(out.kept), err
 }

@@ -40,6 +40,7 @@ func (p *podFiles) writeEtc(pod *corev1.Pod, ips []string) error {
 		return err
 	}
 	if pod.Spec.HostNetwork {
+		// If the machine's host name cannot be read, the pod's own is used.
 		if own, err := os.Hostname(); err == nil {
 			name = own
 		}

@@ -25,6 +25,7 @@ func (s *starter) imageVolumes(ctx context.Context, pod *corev1.Pod, c *corev1.C
 		name := "volume." + v.Name
 		dir := s.state.containerDir(name)
 		place := filepath.Join(dir, "rootfs")
+		// If the check fails, as it does before the directory exists, the volume is mounted from scratch.
 		if mounted, err := mountinfo.Mounted(place); err == nil && mounted {
 			s.volumes.places[v.Name] = place
 			continue

@@ -8,7 +8,9 @@ import (
 )
 
 // lowestOOMScore finds the lowest oom_score_adj that this process may set. An agent that itself runs in a container cannot
-// go below its own score, and pods that ask for less must not fail because of that.
+// go below its own score, and pods that ask for less must not fail because of that. It tests this by lowering its score by
+// one and restoring it. If either write fails, it returns its own score. If the score cannot be read, it assumes that there
+// is no limit.
 func lowestOOMScore() int {
 	const (
 		file  = "/proc/self/oom_score_adj"

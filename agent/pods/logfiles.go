@@ -25,6 +25,7 @@ func (p *podState) logFiles() nodepaths.PodLog {
 func (p *podState) prepareLog(container string, attempt int) error {
 	logs := p.logFiles()
 	if old := attempt - 2; old >= 0 {
+		// The errors are collected and only logged, because an old log must not keep the container from starting.
 		err := logs.Unlink(container, old)
 		for n := range crilog.Kept {
 			err = errors.Join(err, os.RemoveAll(crilog.Name(logs.File(container, old), n)))
@@ -44,7 +45,8 @@ func (p *podState) linkLog(container string, attempt int) {
 }
 
 // restoreLinks creates missing log symlinks. They are missing if an older release started the container, or if the agent
-// was killed before it created them.
+// was killed before it created them. It skips a container whose log cannot be found, and only logs a link that cannot be
+// created.
 func (p *podState) restoreLinks() {
 	logs := p.logFiles()
 	for name, f := range p.rec.Facts.Containers {

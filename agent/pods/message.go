@@ -40,7 +40,8 @@ func (p *podState) terminationMessage(name string, f *status.Container, s protoc
 	return joinMessages(f.StopCause, cmp.Or(tail, s.Error))
 }
 
-// readLogTail reads what a container wrote last, from its log in the CRI format.
+// readLogTail reads what a container wrote last, from its log in the CRI format. It returns an empty string if the log
+// cannot be read.
 func readLogTail(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
@@ -48,6 +49,7 @@ func readLogTail(path string) string {
 	}
 	defer f.Close()
 	whole := true
+	// If Stat fails, the log is read from its beginning.
 	if info, err := f.Stat(); err == nil && info.Size() > logTail {
 		whole = false
 		if _, err := f.Seek(-logTail, io.SeekEnd); err != nil {

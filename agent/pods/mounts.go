@@ -79,6 +79,7 @@ func subPathOf(m *corev1.VolumeMount, env *oci.Variables) (string, error) {
 	if m.SubPathExpr == "" {
 		return m.SubPath, nil
 	}
+	// The callback cannot fail, so it collects the missing variables here. They are reported with the error of Expand.
 	var missing []error
 	sub, err := oci.Expand([]string{m.SubPathExpr}, func(name string) (string, bool) {
 		value, ok := env.Lookup(name)

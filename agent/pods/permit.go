@@ -57,7 +57,7 @@ func (p *permit) latest() time.Duration {
 }
 
 // await waits until the pod may run. A renewal that comes meanwhile decides whether the pod has a deadline, because it is
-// based on a newer version of the pod.
+// based on a newer version of the pod. If waiting fails, await returns the error and sets no deadline of its own.
 func (p *permit) await(ctx context.Context, from Permits, pod *corev1.Pod) error {
 	if from == nil {
 		p.renew(0)

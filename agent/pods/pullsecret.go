@@ -119,6 +119,7 @@ func loginsOf(ctx context.Context, source oci.Source, namespace, name string) ([
 	return out, nil
 }
 
+// isFor reports whether the login applies to an image. An invalid reference or host pattern matches nothing.
 func (l login) isFor(ref string) bool {
 	full, err := image.Normalize(ref)
 	if err != nil {

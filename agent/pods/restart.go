@@ -40,6 +40,7 @@ func (s *starter) restartAll(ctx context.Context, pod *corev1.Pod) (time.Duratio
 	if wait < forever {
 		return wait, nil
 	}
+	// eachContainer cannot stop early, so after the first error the callback skips the remaining containers.
 	var err error
 	eachContainer(pod, func(c *corev1.Container, _ bool) {
 		f := facts.Containers[c.Name]

@@ -143,6 +143,7 @@ func (box *sandbox) observe(ctx context.Context) error {
 		return nil
 	}
 	// Start the watch before reading the state. Otherwise a change between the two would be missed.
+	// ErrGone is ignored here because State returns it too.
 	if err := box.watch(ctx); err != nil && !errors.Is(err, client.ErrGone) {
 		return err
 	}

@@ -65,7 +65,7 @@ func (p *podState) wakeUp() {
 }
 
 // save writes the pod's record for the next agent. It syncs the disk only after a container's exit, which could not be
-// recovered after a power cut.
+// recovered after a power cut. If that write fails, the next call syncs again.
 func (p *podState) save() error {
 	p.logs.update(p.rec.Facts.Containers)
 	if !p.unsyncedExit {

@@ -42,6 +42,7 @@ func (s sweeper) sweep(ctx context.Context, running []types.UID) {
 }
 
 func (s sweeper) sweepLogs(known map[types.UID]bool) error {
+	// If the listing fails, the logs that were found are still removed. All errors are returned together.
 	own, err := s.cfg.Paths.OwnLogs()
 	for _, logs := range own {
 		if !known[types.UID(logs.UID)] {
@@ -52,7 +53,8 @@ func (s sweeper) sweepLogs(known map[types.UID]bool) error {
 	return err
 }
 
-// sweepGroups kills the processes of lost pods, and removes their cgroups.
+// sweepGroups kills the processes of lost pods, and removes their cgroups. It stops if a parent cgroup cannot be opened.
+// After any other failure it continues, and returns all errors together.
 func (s sweeper) sweepGroups(ctx context.Context, known map[types.UID]bool) error {
 	var errs error
 	for _, class := range []string{oci.ShimsGroup, "", oci.BurstableGroup, oci.BestEffortGroup} {

@@ -390,6 +390,7 @@ func (t *terminator) releaseDisk(ctx context.Context) error {
 // object is gone. A static pod does not wait for the API, because the next pod of its name must start without a server.
 func (t *terminator) syncTerminatedPod(ctx context.Context, pod *corev1.Pod, gone bool) (time.Duration, error) {
 	t.m.allocations.remove(t.state.uid)
+	// If this fails, the pod is neither forgotten nor deleted, but closeDone still runs before the error is returned.
 	err := t.unpublish(ctx)
 	if err == nil && (gone || t.state.cameBack(pod)) {
 		return 0, t.forget()
@@ -406,6 +407,7 @@ func (t *terminator) syncTerminatedPod(ctx context.Context, pod *corev1.Pod, gon
 	if !oci.Static(pod) && (t.finished || !t.writer.done()) { // already deleted, or the last status is not written yet
 		return forever, nil
 	}
+	// NotFound and Conflict mean that the pod is already gone, or that another pod has its name.
 	if err := t.m.parts.Cluster.Finish(ctx, pod); err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 		return 0, err
 	}

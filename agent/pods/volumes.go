@@ -110,6 +110,7 @@ func (k *volumeKeeper) setUp(ctx context.Context, pod *corev1.Pod) error {
 	if k.places != nil && sameFields(k.lastPod, pod) && k.refreshed.Load() == k.refreshing {
 		update = k.set.Refresh
 	}
+	// made is valid even with an error, and shows whether a volume is still empty or pending.
 	made, err := update(ctx, pod, k.fields(pod))
 	haveOldFiles := k.state.rec.Volumes && !made.Empty
 	switch {

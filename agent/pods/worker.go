@@ -100,7 +100,8 @@ func (w *worker) update(pod *corev1.Pod) {
 	}
 }
 
-// run works until nothing is left of the pod, or ctx ends.
+// run works until nothing is left of the pod, or ctx ends. A step that fails is logged and retried with a backoff, however
+// often it fails.
 func (w *worker) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer w.state.group.Wait()

@@ -85,7 +85,7 @@ func (s *statusWriter) next() (*corev1.Pod, bool) {
 	return out, true
 }
 
-// run writes until ctx ends.
+// run writes until ctx ends. It retries every failed write with a backoff, and leaves the logging to write.
 func (s *statusWriter) run(ctx context.Context) {
 	var retryDelay time.Duration
 	for ctx.Err() == nil {

@@ -19,7 +19,7 @@ type File struct {
 }
 
 // Open decodes the file, if it exists, into the pointer value. A damaged file is an error, because ignoring it could give
-// one device to two pods.
+// one device to two pods. After any error, the File must not be used.
 func Open(path string, value any) (*File, error) {
 	data, err := os.ReadFile(path)
 	if err == nil {

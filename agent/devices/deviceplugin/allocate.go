@@ -110,6 +110,8 @@ func (m *Manager) allocate(ctx context.Context, uid types.UID, name corev1.Resou
 	g := m.state.Pods[uid][name]
 	g.PreStart = p.options.PreStart
 	g.Containers = containers
+	// If saving fails, the devices stay reserved in memory, but the grant is not fresh and the error keeps the pod from
+	// starting.
 	err = m.file.Save()
 	g.fresh = err == nil
 	return err

@@ -104,6 +104,8 @@ func (m *Manager) connect(ctx, lifetime context.Context, name corev1.ResourceNam
 	return err
 }
 
+// readOptions asks the plugin for its options. It retries until connectTimeout while the plugin does not answer. An error
+// that the plugin itself returns is final.
 func (p *plugin) readOptions(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -100,7 +100,8 @@ func (m *Manager) claimOf(pod *corev1.Pod, name string) *claim {
 }
 
 // join adds a pod to all of these claims or to none, and returns the claims that still need to be prepared. A pod cannot
-// join while a driver is missing, because the pod could then not be deleted until that driver appeared.
+// join while a driver is missing, because the pod could then not be deleted until that driver appeared. If only the
+// checkpoint cannot be saved, join returns that error and the pod stays joined in memory.
 func (m *Manager) join(uid types.UID, added []*claim) (batches, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -176,6 +177,7 @@ func (m *Manager) Unprepare(ctx context.Context, uid types.UID) error {
 		return err
 	}
 	for _, driver := range slices.Sorted(maps.Keys(todo)) {
+		// Call every driver even if one fails. The claims then stay recorded, so the next Unprepare tries them all again.
 		_, failed := call[unprepared](ctx, m, driver, unprepareCall, todo[driver])
 		err = errors.Join(err, failed)
 	}
@@ -193,7 +195,7 @@ func (m *Manager) Unprepare(ctx context.Context, uid types.UID) error {
 }
 
 // leave removes a pod from the claims that other pods still use. It marks the remaining claims as being unprepared, and
-// returns them.
+// returns them. If the checkpoint cannot be saved, the changes stay in memory and the error is returned.
 func (m *Manager) leave(uid types.UID) (last []*claim, todo batches, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -34,6 +34,7 @@ func (m *Manager) planWipe(driver string) {
 // wipeSlices deletes the slices of absent drivers until ctx is canceled, so that the scheduler sends no pod for their devices.
 func (m *Manager) wipeSlices(ctx context.Context) {
 	for {
+		// Any error is retried silently after wipeDelay.
 		err := m.findPublishers(ctx)
 		if err == nil || !sleep.For(ctx, wipeDelay) {
 			break
@@ -73,7 +74,8 @@ func (m *Manager) nextWipe() (driver string, wait time.Duration) {
 }
 
 // findPublishers plans a wipe for each driver that has slices at the agent's start. The kubelet deletes them at once, which
-// would take all devices from the scheduler at each upgrade. Servers of older releases reject the request.
+// would take all devices from the scheduler at each upgrade. Servers of older releases reject the request. Their Forbidden
+// or NotFound counts as an empty list.
 func (m *Manager) findPublishers(ctx context.Context) error {
 	var list struct {
 		Items []struct{ Spec struct{ Driver string } }

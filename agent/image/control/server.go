@@ -92,6 +92,7 @@ func (h *handler) pull(w http.ResponseWriter, r *http.Request) {
 		return Update{Done: done, Total: total}
 	}
 	h.runOperation(w, progress, func() ([]image.Image, error) {
+		// After an error, runOperation sends only the error and ignores the image.
 		img, err := h.images.Pull(r.Context(), ref, image.Auth{})
 		return []image.Image{img}, err
 	})

@@ -62,6 +62,7 @@ type Device struct {
 // device is closed, and the next call starts over.
 func (d *Device) Ensure(mtu int) (netlink.Link, error) {
 	link, err := d.Links.LinkByName(Link)
+	// Any failure of the lookup is treated as a missing link.
 	if err != nil || d.backend == nil || link.Attrs().Index != d.index {
 		d.Close()
 		link, err = d.open(mtu)
