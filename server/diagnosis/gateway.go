@@ -119,6 +119,7 @@ func (v visit) gateway(o *kinds.CustomObject, f gatewayFields) {
 				parentNamespace := ptr.Deref(ref.Namespace, v1.Namespace(r.Namespace))
 				return string(ref.Name) == o.GetName() && string(parentNamespace) == o.GetNamespace()
 			}
+			// A route that cannot be decoded is skipped, because its parents are unknown.
 			if f, err := fieldsOf(route); err == nil && slices.ContainsFunc(f.Spec.ParentRefs, isThisGateway) {
 				attached = true
 				v.at(resource, r.Namespace, r.Name).examine(route)
@@ -168,7 +169,7 @@ func (v visit) route(o *kinds.CustomObject, f gatewayFields) {
 	}
 }
 
-// parent checks a route's Gateway, without its other routes.
+// parent checks a route's Gateway, without its other routes. It reports nothing about a Gateway that it cannot decode.
 func (v visit) parent() {
 	if o, _ := read[*kinds.CustomObject](v); o != nil {
 		if f, err := fieldsOf(o); err == nil && !v.conditions(o, "", f.Status.Conditions) {

@@ -19,6 +19,7 @@ func (c Config) Repeated() Config {
 		if _, known := open.Get(key); known {
 			return true, nil
 		}
+		// A closed port or an error is not remembered, so the next call connects again.
 		listens, err := connect(ctx, pod, port)
 		if listens && err == nil {
 			open.Set(key, nil, 10*time.Minute)

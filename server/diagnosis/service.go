@@ -279,6 +279,7 @@ func (v visit) listening(pod *corev1.Pod, port *corev1.ServicePort, target uint1
 	}
 	if port.Protocol == corev1.ProtocolTCP && v.Listens != nil && v.probes < maxProbes {
 		v.probes++
+		// An error means that the answer is unknown, so the port is reported as unchecked below.
 		if listens, err := v.Listens(v.ctx, pod, target); err == nil {
 			v.checked("a connection to the targetPort")
 			if !listens {

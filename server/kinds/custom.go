@@ -66,6 +66,7 @@ func undefinedKind(stored string) *Kind {
 func (k *Kind) Convert(ctx context.Context, v fsm.Value) (fsm.Value, error) {
 	if o, ok := v.(*CustomObject); ok {
 		one := []*CustomObject{o}
+		// Convert replaces the element in place. The result must not be used on error.
 		err := k.Custom.Convert(ctx, one)
 		return one[0], err
 	}

@@ -45,6 +45,7 @@ func customResourceDefinition() *Kind {
 		Subresources: map[string]Subresource{
 			"status": statusOnlySubresource(gvk, newBody, func(obj, body *definition) field.ErrorList {
 				obj.Status = body.Status
+				// This fails only for a CRD without a storage version, which validation does not let into the store.
 				if version, err := apihelpers.GetCRDStorageVersion(obj); err == nil && len(obj.Status.StoredVersions) == 0 {
 					obj.Status.StoredVersions = []string{version}
 				}
@@ -69,6 +70,7 @@ func prepareDefinition(obj, old fsm.Value) {
 		keepStatus: func(d, old *definition) { d.Status = *old.Status.DeepCopy() },
 	}.prepare(obj, old)
 	d := obj.(*definition)
+	// This fails only for a CRD without a storage version, which validation rejects afterward.
 	if version, err := apihelpers.GetCRDStorageVersion(d); err == nil && !slices.Contains(d.Status.StoredVersions, version) {
 		d.Status.StoredVersions = append(d.Status.StoredVersions, version)
 	}

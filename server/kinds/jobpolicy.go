@@ -151,6 +151,7 @@ func validateSuccessRule(rule *batchv1.SuccessPolicyRule, completions int32, pat
 		if len(*rule.SucceededIndexes) > maxSucceededIndexes {
 			errs = append(errs, field.TooLong(at, "", maxSucceededIndexes))
 		}
+		// After a parse error there are no intervals, so succeededCount is checked against zero indexes.
 		intervals, err := parseIndexes(*rule.SucceededIndexes, completions)
 		if err != nil {
 			errs = append(errs, field.Invalid(at, *rule.SucceededIndexes, fmt.Sprintf("error parsing succeededIndexes: %s", err)))

@@ -37,6 +37,7 @@ func validateJob(obj fsm.Value) field.ErrorList {
 	} else {
 		errs = append(errs, metav1validation.ValidateLabelSelector(j.Spec.Selector, metav1validation.LabelSelectorValidationOptions{}, path.Child("selector"))...)
 	}
+	// A selector that cannot be converted has been reported above.
 	if selector, err := metav1.LabelSelectorAsSelector(j.Spec.Selector); err == nil && !selector.Matches(labels.Set(j.Spec.Template.Labels)) {
 		errs = append(errs, field.Invalid(path.Child("template", "metadata", "labels"), j.Spec.Template.Labels,
 			"`selector` does not match template `labels`"))
@@ -65,6 +66,7 @@ func validateGeneratedSelector(obj fsm.Value) field.ErrorList {
 			errs = append(errs, field.Invalid(at.Key(key), j.Spec.Template.Labels, fmt.Sprintf("must be '%s'", want[key])))
 		}
 	}
+	// validateJob reports a selector that cannot be converted.
 	if selector, err := metav1.LabelSelectorAsSelector(j.Spec.Selector); err == nil && !selector.Matches(labels.Set(want)) {
 		errs = append(errs, field.Invalid(field.NewPath("spec", "selector"), j.Spec.Selector, "`selector` not auto-generated"))
 	}

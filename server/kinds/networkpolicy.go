@@ -179,6 +179,8 @@ func validateIPBlock(b *networkingv1.IPBlock, path *field.Path) field.ErrorList 
 		return field.ErrorList{field.Required(path.Child("cidr"), "")}
 	}
 	errs := validation.IsValidCIDRForLegacyField(path.Child("cidr"), b.CIDR, true, nil)
+	// IsValidCIDRForLegacyField reports malformed CIDRs, here and in the loop, so a parse error only skips the subset
+	// check.
 	block, err := netip.ParsePrefix(b.CIDR)
 	if err != nil {
 		return errs

@@ -88,6 +88,7 @@ func validateIPs[T corev1.PodIP | corev1.HostIP](list []T, path *field.Path) fie
 	for i, item := range list {
 		text := corev1.PodIP(item).IP
 		errs = append(errs, validation.IsValidIPForLegacyField(path.Index(i), text, true, nil)...)
+		// A malformed address has just been reported, and counts toward no family.
 		if ip, err := netip.ParseAddr(text); err == nil {
 			families = append(families, ip.Is4())
 		}

@@ -118,7 +118,8 @@ func ServiceRanges(v fsm.View, configured []netip.Prefix) []netip.Prefix {
 	return ranges
 }
 
-// MachineAddrs returns the addresses of all nodes and servers.
+// MachineAddrs returns the addresses of all nodes and servers. It skips entries that are not IP addresses, such as host
+// names.
 func MachineAddrs(v fsm.View) (addrs []netip.Addr) {
 	add := func(text string) {
 		if a, err := netip.ParseAddr(text); err == nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// deleteManifest deletes one tag, or a manifest with all its tags.
+// deleteManifest deletes one tag, or a manifest with all its tags. An object that is already gone counts as deleted. Any
+// other failure stops it, and the tags deleted so far stay deleted.
 func (g *Registry) deleteManifest(c *call) error {
 	m, err := c.manifest()
 	if err != nil {

@@ -22,6 +22,7 @@ func (g *Registry) newUpload(c *call) (*upload, error) {
 // repositories of a namespace share their blobs, and other namespaces are off limits.
 func (g *Registry) beginUpload(c *call) error {
 	if digest := c.URL.Query().Get("mount"); images.IsDigest(digest) {
+		// If the blob is not found, for whatever reason, the mount falls back to an ordinary upload.
 		if _, err := g.Replica.Size(c.Context(), c.key(digest)); err == nil {
 			return c.created("blobs", digest)
 		}

@@ -36,6 +36,8 @@ func (g *Registry) putManifest(c *call) error {
 			return err
 		}
 	}
+	// Only a write that failed because of a stale view is retried. Any other error, or that of the last attempt, is
+	// returned.
 	for range maxAttempts {
 		err = g.publish(ctx, c, all)
 		if !isStale(err) {

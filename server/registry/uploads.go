@@ -44,6 +44,7 @@ func (s *uploads) begin(space string, create func() (*blobs.Writer, error)) (*up
 		s.open = map[string]int{}
 	}
 	if s.open[space] >= maxUploads {
+		// Close discards the empty file, and has no error to report.
 		w.Close()
 		return nil, newError(http.StatusTooManyRequests, "TOOMANYREQUESTS", "the namespace has %d unfinished uploads: try again in %.0f minutes",
 			maxUploads, uploadIdleTimeout.Minutes())

@@ -55,6 +55,7 @@ func (cache *clusterCache) imageRoom() *volumeutil.Room {
 		for o := range cache.view.ByIndex(volumeutil.Claims, kinds.ByVolume, "") {
 			c := o.Value.(*corev1.PersistentVolumeClaim)
 			if node := c.Annotations[selectednode.Annotation]; node != "" && c.DeletionTimestamp == nil {
+				// A claim whose order is invalid cannot be provisioned, so it takes no room.
 				if order, err := orderOf(cache.view, c); order != nil && err == nil {
 					order.Place(cache.diskRoom, node)
 				}

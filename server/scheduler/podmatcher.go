@@ -66,6 +66,7 @@ func narrow(sel labels.Selector, op operators.Operator, keys []string, pod *core
 		if !ok {
 			continue
 		}
+		// This fails only for an invalid label key or value, which a stored pod does not have.
 		if r, err := labels.NewRequirement(key, op, []string{v}); err == nil {
 			sel = sel.Add(*r)
 		}

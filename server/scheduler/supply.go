@@ -53,6 +53,7 @@ func (s *supply) add(c *storagev1.CSIStorageCapacity, size int64) {
 	if limit == nil {
 		limit = c.Capacity
 	}
+	// A capacity with an invalid topology is ignored, like one that has no topology or is too small.
 	nodes, err := metav1.LabelSelectorAsSelector(c.NodeTopology)
 	if err != nil || c.NodeTopology == nil || limit == nil || limit.Value() < size {
 		return

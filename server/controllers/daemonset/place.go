@@ -98,6 +98,7 @@ func (s *planner) createPod(node *nodeState) {
 		pod.Labels = map[string]string{}
 	}
 	pod.Labels[hashLabel] = s.hash
+	// The label is left out if the annotation is missing or is not a number.
 	if n, err := strconv.ParseInt(s.ds.Annotations[appsv1.DeprecatedTemplateGeneration], 10, 64); err == nil {
 		pod.Labels["pod-template-generation"] = strconv.FormatInt(n, 10)
 	}

@@ -168,7 +168,8 @@ func (r *observed) oldIsGone() bool {
 	return true
 }
 
-// wasScaled reports whether the Deployment's size changed since the ReplicaSets were sized.
+// wasScaled reports whether the Deployment's size changed since the ReplicaSets were sized. It skips a ReplicaSet whose
+// annotation is missing or invalid.
 func (r *observed) wasScaled() bool {
 	for _, rs := range r.all {
 		if *rs.Spec.Replicas == 0 {
@@ -229,7 +230,8 @@ func (r *rollout) resize(rs *appsv1.ReplicaSet, n int32) {
 	}
 }
 
-// share returns rs's part of the change, limited by the replicas that remain to be distributed.
+// share returns rs's part of the change, limited by the replicas that remain to be distributed. It returns 0 if rs's
+// annotation is missing or invalid, because the proportion is then unknown.
 func (r *observed) share(rs *appsv1.ReplicaSet, remaining, allowed int32) int32 {
 	previousMax, err := strconv.Atoi(rs.Annotations[maxAnnotation])
 	if err != nil || previousMax == 0 {

@@ -14,7 +14,8 @@ import (
 	"github.com/holt-project/holt/server/kinds"
 )
 
-// desiredCounts returns how many pods are expected, and how many of them must be healthy.
+// desiredCounts returns how many pods are expected, and how many of them must be healthy. The counts are meaningless if it
+// returns an error.
 func (k *budgetPlanner) desiredCounts(all []*corev1.Pod) (expected, healthy int32, err error) {
 	spec := &k.budget.Spec
 	switch {

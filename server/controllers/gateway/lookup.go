@@ -57,6 +57,8 @@ func (l *lookup) ConfigMap(name types.NamespacedName) *corev1.ConfigMap {
 	return get[*corev1.ConfigMap](l, keyOf(configMaps, name))
 }
 
+// Certificate returns why a TLS Secret cannot be used, or nil. A Secret that has not changed since the previous plan gets
+// the same result without being parsed again.
 func (l *lookup) Certificate(name types.NamespacedName) error {
 	l.read[keyOf(secrets, name)] = true
 	s := sitefeed.Secret(l.view, name.Namespace, name.Name)

@@ -71,6 +71,7 @@ func (p *placer) place(g *v1.Gateway) gateway.Placement {
 	if c := meta.FindStatusCondition(s.Status.Conditions, loadbalancer.Condition); c != nil && c.Status != metav1.ConditionTrue {
 		out.Pending += " " + c.Message
 	}
+	// The Gateway gets no addresses while one that it requests is invalid or is not announced.
 	for _, value := range gateway.StaticAddresses(g) {
 		if a, err := netip.ParseAddr(value); err != nil || !slices.Contains(out.Addresses, a) {
 			out.Addresses = nil
@@ -105,7 +106,7 @@ func (p *placer) onNodes(g *v1.Gateway) gateway.Placement {
 	return out
 }
 
-// listening returns the addresses of nodes that listen on all the ports.
+// listening returns the addresses of nodes that listen on all the ports. It skips malformed addresses.
 func (p *placer) listening(ports ...uint16) []netip.Addr {
 	key := fmt.Sprint(ports)
 	addresses, known := p.addresses[key]

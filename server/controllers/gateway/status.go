@@ -164,6 +164,8 @@ func (w statusWriter) write(resource string, obj fsm.Value, old, status any) {
 	}
 	k := w.kinds.ByStore(resource)
 	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(status)
+	// Nothing is written if the CRD has no status subresource. The conversion does not fail for the Gateway API's own
+	// types.
 	if _, ok := k.Subresources["status"]; !ok || err != nil {
 		return
 	}

@@ -55,6 +55,8 @@ func Of(v fsm.View, p *controllers.Plan, o Owner) (History, bool) {
 	slices.SortFunc(h.All, func(a, b *appsv1.ControllerRevision) int {
 		return cmp.Or(cmp.Compare(a.Revision, b.Revision), a.CreationTimestamp.Compare(b.CreationTimestamp.Time), cmp.Compare(a.Name, b.Name))
 	})
+	// Encoding does not fail for a template that was decoded from JSON. If it did, the latest revision would stand in, as
+	// it does for an owner that is being deleted.
 	data, err := encode(o.Template)
 	if err != nil || o.Object.GetDeletionTimestamp() != nil {
 		h.Present = h.latest()

@@ -81,6 +81,7 @@ func (s *scaler) plan(v fsm.View, key fsm.Key, now time.Time) controllers.Plan {
 	t.history.round.begin(now)
 	t.next.ObservedGeneration = ptr.To(hpa.Generation)
 
+	// If the target or its scale cannot be read, nothing is scaled, but the status is still written to report the error.
 	target, err := s.target(v, hpa)
 	if err == nil {
 		t.scale, err = target.scale()

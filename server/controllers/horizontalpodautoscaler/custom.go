@@ -40,6 +40,7 @@ func readPods(t *planner, source *autoscalingv2.PodsMetricSource) (reading, erro
 	if err != nil {
 		return reading{}, err
 	}
+	// On error, n and ratio are zero, and the caller discards the reading.
 	n, ratio, err := t.replicas(s, average(source.Target.AverageValue.MilliValue()))
 	return reading{n, autoscalingv2.MetricValueStatus{AverageValue: milli(ratio.average)}}, err
 }

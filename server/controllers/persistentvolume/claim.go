@@ -209,6 +209,7 @@ func (b *binder) setBoundStatus(pv *corev1.PersistentVolume, c *corev1.Persisten
 	next.Status.AccessModes = slices.Clone(pv.Spec.AccessModes)
 	if c.Status.Phase != corev1.ClaimBound {
 		next.Status.Capacity = pv.Spec.Capacity.DeepCopy()
+		// The volume's own capacity stays if the annotation is missing or invalid.
 		if size, err := resource.ParseQuantity(pv.Annotations[preResizeCapacity]); err == nil {
 			next.Status.Capacity = corev1.ResourceList{corev1.ResourceStorage: size}
 		}

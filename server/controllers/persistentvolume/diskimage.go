@@ -69,6 +69,7 @@ func (p provisioner) warnIfUnschedulable(c *corev1.PersistentVolumeClaim) {
 	}
 	room := volumeutil.NewRoom(p.view)
 	order, err := volumeutil.OrderOf(p.view, c, class)
+	// An error is not reported here, because p.order runs into it again and records the Event.
 	if err == nil && order.Fits(room) {
 		return
 	}

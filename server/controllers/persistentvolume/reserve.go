@@ -41,6 +41,7 @@ func (p provisioner) reserve() {
 	for _, c := range waiting {
 		p.createRecord(room, &free, c)
 	}
+	// This runs later, if one of the planned writes is rejected, and warns each claim that still has no record.
 	p.plan.Refused = func(v fsm.View, err error) (after controllers.Plan) { // such as while a server is too old for the kind
 		for _, c := range waiting {
 			if volumeutil.Record(v, volumeutil.VolumeName(c)) == nil {

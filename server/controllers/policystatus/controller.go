@@ -67,6 +67,7 @@ func check(registry *kinds.Registry, s *registrationv1.ValidatingAdmissionPolicy
 		scope.Object = typeOf(k)
 		c := expression.NewCompiler(scope)
 		for _, variable := range s.Variables {
+			// A variable that does not compile gets no warning of its own.
 			c.Define(variable.Name, variable.Expression)
 		}
 		for i, text := range texts {

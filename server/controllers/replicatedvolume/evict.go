@@ -39,6 +39,7 @@ func (v volume) evictMisplaced() {
 		default:
 			why = "the copy on node " + node + " is being moved"
 		}
+		// A pod that cannot be evicted is reported and stays where it is, and the next pod is tried.
 		if err := v.evict(pod, why); err != nil {
 			v.blocked("EvictionBlocked", "Pod %s needs to move because %s, but it cannot be evicted: %v. Delete the pod if it is safe to stop it", pod.Name, why, err)
 			continue

@@ -95,6 +95,7 @@ func unfinished(v fsm.View, resource string) (open []*migration) {
 // planDefinition rewrites the next objects, and keeps the CRD's status current. It plans nothing once all are migrated.
 func planDefinition(p *controllers.Plan, v fsm.View, d *apiextensionsv1.CustomResourceDefinition, wanted bool, now time.Time) {
 	migrating := apihelpers.IsCRDConditionTrue(d, apiextensionsv1.StorageMigrating)
+	// This fails only for a CRD without a storage version, which validation rejects.
 	version, err := apihelpers.GetCRDStorageVersion(d)
 	if err != nil || (!wanted && !migrating) {
 		return

@@ -44,6 +44,7 @@ func (p *planner) content(c *content) {
 
 	old := ptr.Deref(c.Status, snapshotv1.VolumeSnapshotContentStatus{})
 	next := old
+	// An error from any case is reported after the switch, in an Event and in the content's status.
 	var err error
 	switch {
 	case record != nil && record.DeletionTimestamp == nil:

@@ -54,7 +54,8 @@ func (w *Writer) MayWait(changes []controllers.Change) bool {
 
 // writeConcurrently admits a group of changes concurrently, proposes it in order, and moves on to the next group.
 // Once a webhook has failed for a new object, later objects of that resource and namespace get the same error.
-// Otherwise a large plan would wait for one timeout after the other.
+// Otherwise a large plan would wait for one timeout after the other. The result of each change goes into errs, and a
+// change that fails admission is not proposed.
 func (w *Writer) writeConcurrently(ctx context.Context, changes []controllers.Change, errs []error, now metav1.Time) {
 	steps := make([]step, len(changes))
 	webhookErrors := map[fsm.Key]error{}

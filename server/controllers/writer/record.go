@@ -55,6 +55,7 @@ func (w *Writer) record(ctx context.Context, source string, changes []controller
 			batch = append(batch, s)
 		}
 	}
+	// An Event that is not stored is dropped, not retried.
 	w.propose(ctx, batch)
 }
 

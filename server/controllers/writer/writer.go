@@ -180,6 +180,7 @@ func (w *Writer) update(ctx context.Context, k *kinds.Kind, stored *fsm.Object, 
 	if mutated && bytes.Equal(op.Raw, stored.Raw) {
 		return step{op: op, undone: true}, nil
 	}
+	// On error, the caller discards the step.
 	attempt, err := w.limitGrowth(ctx, k, old, obj)
 	return step{op: op, attempt: attempt}, err
 }

@@ -88,6 +88,7 @@ func revisionOf(app, stored fsm.Value) (r Revision, err error) {
 		r.PatchType = string(types.StrategicMergePatchType)
 	}
 	r.Images = summary.Images(template)
+	// A failed comparison also has no fields, but the caller discards r on error.
 	r.Fields, err = templateChanges(summary.Template(app), template)
 	if len(r.Fields) == 0 {
 		r.Current = true

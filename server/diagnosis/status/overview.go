@@ -81,6 +81,7 @@ func (r *Reporter) Servers(ctx context.Context, peers http.RoundTripper) []statu
 	return servers
 }
 
+// fetchStatus asks another server for its status. Any failure makes ok false, and its cause is dropped.
 func fetchStatus(ctx context.Context, peers http.RoundTripper, address string) (st Status, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, overviewTimeout)
 	defer cancel()

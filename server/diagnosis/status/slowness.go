@@ -57,6 +57,7 @@ func (m *machineSpeed) run(ctx context.Context, raft *consensus.Server, log *slo
 		}
 		names := map[netip.AddrPort]string{}
 		for _, member := range raft.Members() {
+			// A member whose address is not an IP address and port is not measured.
 			if address, err := netip.ParseAddrPort(member.Address); err == nil {
 				names[address] = member.Name
 			}
@@ -64,6 +65,7 @@ func (m *machineSpeed) run(ctx context.Context, raft *consensus.Server, log *slo
 		var now slowness.Connections
 		if len(names) > 1 {
 			var err error
+			// After a failure, the verdict is based on the connections listed so far, if any. The next tick tries again.
 			if now, err = slowness.List(func(to netip.AddrPort) bool { return names[to] != "" }); err != nil {
 				warn.Do(func() { log.Warn("holt status cannot tell whether this server's network is slow", "error", err) })
 			}

@@ -86,6 +86,7 @@ func (r *Reporter) Own() Status {
 		BackupSeconds: int64(r.cfg.BackupInterval.Seconds()), Version: r.cfg.Version}
 	out.Elections = statusapi.Elections{Count: st.Elections, WindowSeconds: int64(consensus.ElectionWindow.Seconds()),
 		HeartbeatMillis: st.HeartbeatTimeout.Milliseconds(), ConfiguredMillis: r.cfg.HeartbeatTimeout.Milliseconds()}
+	// If the disk cannot be read, Keys stays nil and the rest of the status is still returned.
 	if use, err := r.cfg.Keyring.Use(); err == nil {
 		out.Keys = &use
 	}

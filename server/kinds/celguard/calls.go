@@ -76,6 +76,7 @@ func guardOptions(env *cel.Env) []cel.ProgramOption {
 	// CEL's optimizer replaces a call that has a constant pattern, which would drop the guard. An optimization that is
 	// registered for the overload takes precedence, so register one that keeps the call.
 	keep := func(call interpreter.InterpretableCall, pattern string) (interpreter.InterpretableCall, error) {
+		// An invalid constant pattern fails the creation of the program.
 		_, err := syntax.Parse(pattern, syntax.Perl)
 		return call, err
 	}
@@ -161,7 +162,7 @@ func guardRegex(name string, run functions.FunctionOp) functions.FunctionOp {
 }
 
 // repetitionCost is the cost of a match whose pattern has large repetitions, which CEL counts only as text.
-// It returns nil if CEL's own cost is higher.
+// It returns nil if CEL's own cost is higher. It also returns nil for an invalid pattern, which guardRegex reports.
 func repetitionCost(args []ref.Val, _ ref.Val) *uint64 {
 	const (
 		shortText    = 64

@@ -52,6 +52,7 @@ func (sc ruleScope) child(path *field.Path, maxCount *int64) ruleScope {
 
 // NewRules compiles the CEL rules of a valid schema. It returns nil, and leaves CEL unused, for a schema without rules.
 func NewRules(s *structural.Structural) (*cel.Validator, error) {
+	// Environment returns the same result on every call, so a later node cannot overwrite an error with nil.
 	var err error
 	visitor := structural.Visitor{Structural: func(node *structural.Structural) (changed bool) {
 		if len(node.XValidations) > 0 {
@@ -91,6 +92,8 @@ func (c *ruleChecker) node(s *structural.Structural, sc ruleScope) {
 	}
 }
 
+// compile compiles the rules of one schema node, and adds up their cost. It records every failure as a validation error in
+// c. An invalid rule does not stop the others from being checked.
 func (c *ruleChecker) compile(s *structural.Structural, sc ruleScope) {
 	path := sc.path.Child("x-kubernetes-validations")
 	env, err := celguard.Environment()

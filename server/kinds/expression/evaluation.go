@@ -77,7 +77,8 @@ func (e *Evaluation) Eval(p *Program) (ref.Val, error) {
 	return v, nil
 }
 
-// All reports whether all conditions are true. If one is false, errors in the other conditions are ignored.
+// All reports whether all conditions are true. If one is false, errors in the other conditions are ignored. Otherwise it
+// returns the first error, after trying every condition.
 func (e *Evaluation) All(conditions []*Program) (bool, error) {
 	var first error
 	for _, p := range conditions {

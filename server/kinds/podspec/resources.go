@@ -57,6 +57,7 @@ func validateHugePages(r *corev1.ResourceRequirements, path *field.Path) field.E
 		}
 		pages = true
 		limit := r.Limits[name]
+		// ValidateResourceName reports a page size that cannot be parsed.
 		if size, err := resource.ParseQuantity(text); err == nil && (size.Sign() <= 0 || limit.Value()%max(size.Value(), 1) != 0) {
 			errs = append(errs, field.Invalid(path.Child("limits").Key(string(name)), limit.String(),
 				fmt.Sprintf("%s is not positive integer multiple of %s", limit.String(), name)))

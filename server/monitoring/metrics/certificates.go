@@ -34,7 +34,8 @@ func (s *Set) WithClientCertificates(next http.Handler) http.Handler {
 
 var certificateExpiry = desc("holt_certificate_expiry_timestamp_seconds", "When this server's certificate, or the cluster's CA, expires.", "certificate")
 
-// Certificates shows when the server's certificate and its CA expire.
+// Certificates shows when the server's certificate and its CA expire. The CA's series is left out if its certificate
+// cannot be parsed.
 func Certificates(identity *pki.Holder) prometheus.Collector {
 	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
 		show := func(name string, expiry time.Time) {

@@ -99,8 +99,8 @@ func (g *Gatherer) isFresh(node *corev1.Node) bool {
 	return a.uid == node.UID && time.Since(a.asked) < cacheTTL
 }
 
-// ask fetches and caches a node's usage. A failure is cached too, as a nil summary, so that each request does not wait for
-// the same node again.
+// ask fetches and caches a node's usage. A failure is cached too, so that each request does not wait for the same node
+// again. The summary is then nil, or incomplete if the answer could not be decoded.
 func (g *Gatherer) ask(ctx context.Context, node *corev1.Node) {
 	a := g.entry(node.Name)
 	a.asking <- struct{}{}
@@ -146,6 +146,7 @@ func get[T any](ctx context.Context, agents Agents, node *corev1.Node, target st
 		return nil, fmt.Errorf("the agent responded with %s", res.Status)
 	}
 	body := new(T)
+	// If decoding fails, body is returned with the error, empty or partly filled.
 	return body, json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(body)
 }
 

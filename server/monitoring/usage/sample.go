@@ -16,6 +16,7 @@ import (
 func Sample(ctx context.Context, agents Agents, node *corev1.Node, reader string, idle bool) (*nodestats.Sample, error) {
 	target := fmt.Sprintf("%s?reader=%s&idle=%t", nodestats.SamplePath, url.QueryEscape(reader), idle)
 	sample, err := get[nodestats.Sample](ctx, agents, node, target)
+	// Only an agent without that route is asked for a summary instead. Any other error is final.
 	if !errors.Is(err, errNoPath) {
 		return sample, err
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/holt-project/holt/internal/contract/nodestats"
 )
 
-// Visit asks the nodes for their whole summaries, which include disks. It calls visit concurrently with each answer.
+// Visit asks the nodes for their whole summaries, which include disks. It calls visit concurrently with each answer. A
+// node that fails to answer is skipped, and only the first error is logged.
 func (g *Gatherer) Visit(ctx context.Context, nodes []*corev1.Node, visit func(node string, s *nodestats.Summary)) {
 	var group errgroup.Group
 	group.SetLimit(maxConcurrent)

@@ -43,6 +43,7 @@ func LoadSettings(v fsm.View) (s Settings, on bool, err error) {
 	if !found {
 		return s, false, nil
 	}
+	// An error from ParseSettings skips the DNS-01 settings, and is returned at the end.
 	s, err = ParseSettings(o.Value.(*corev1.Secret).Data)
 	if o, found := v.Get(SystemKey(DNSName)); found && err == nil {
 		data := o.Value.(*corev1.Secret).Data

@@ -54,6 +54,8 @@ func createDefinition(ctx context.Context, c *client.Client, stored *apiextensio
 	return c.Patch(ctx, resource, "", d.Name, "", types.MergePatchType, patch, d)
 }
 
+// report prints the outcome of creating an object, given the error of that call. An object that already exists is not a
+// failure. Any other error is returned instead of printed.
 func report(out io.Writer, name string, err error) error {
 	result := "created"
 	switch {

@@ -34,6 +34,7 @@ func Fields(before, after []byte, secret bool) ([]fielddiff.Field, error) {
 			unstructured.RemoveNestedField(o, "metadata", name)
 		}
 		unstructured.RemoveNestedField(o, "metadata", "annotations", corev1.LastAppliedConfigAnnotation)
+		// NestedMap fails only if the annotations are not a map, and they are then dropped like empty ones.
 		if left, _, _ := unstructured.NestedMap(o, "metadata", "annotations"); len(left) == 0 {
 			unstructured.RemoveNestedField(o, "metadata", "annotations")
 		}

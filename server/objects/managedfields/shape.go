@@ -223,7 +223,8 @@ func (s *shape) entries(v reflect.Value, f *field, at place) {
 	}
 }
 
-// marshaled adds a value that has a JSON form of its own.
+// marshaled adds a value that has a JSON form of its own. If it cannot be marshaled, the shape becomes opaque, so the
+// update is tracked without the cache.
 func (s *shape) marshaled(v reflect.Value, f *field, at place) {
 	s.flag(v.IsZero())
 	if v.CanAddr() {

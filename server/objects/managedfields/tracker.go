@@ -49,6 +49,7 @@ func (t *Tracker) update(k *kinds.Kind, subresource string, live, obj fsm.Value,
 		before = k.New()
 		before.GetObjectKind().SetGroupVersionKind(k.GVK)
 	}
+	// If there is no manager, track is never called, and the error is handled after the switch.
 	m, err := t.manager(k, subresource)
 	track := func() error {
 		_, err := m.Update(before, obj, manager)

@@ -56,6 +56,7 @@ func OrderOf(v fsm.View, c *corev1.PersistentVolumeClaim, class *storagev1.Stora
 		o.spec.FSType = ""
 	}
 	o.spec.Request = ImageSize(c, o.spec.FSType)
+	// SourceOf returns no source when it fails, so Fill cannot overwrite its error. o must not be used on error.
 	o.source, err = SourceOf(v, c)
 	if o.source != nil {
 		err = o.source.Fill(&o.spec)

@@ -30,6 +30,7 @@ type Reader struct {
 func (s *Store) Read(k Key) (r *Reader, err error) {
 	r = &Reader{store: s, key: k}
 	err = fs.ErrNotExist
+	// find calls the function only if the blob exists. Otherwise err stays fs.ErrNotExist. r must not be used on error.
 	s.find(k, func(e *entry) {
 		r.entry = e
 		if time.Since(e.checked) >= checkInterval {
@@ -42,6 +43,7 @@ func (s *Store) Read(k Key) (r *Reader, err error) {
 
 // Read implements io.Reader.
 func (r *Reader) Read(p []byte) (int, error) {
+	// The bytes are hashed and counted even after an error, which is returned at the end and kept for Close.
 	n, err := r.file.Read(p)
 	if r.check != nil && r.offset == r.checkedTo {
 		_, _ = r.check.Write(p[:n]) // a hash does not fail

@@ -57,6 +57,8 @@ func Open(cfg Config) (*Store, error) {
 	if err := os.RemoveAll(filepath.Join(cfg.Dir, uploads)); err != nil {
 		return nil, err
 	}
+	// Glob fails only for a malformed pattern, and ignores a missing or unreadable directory. A file that cannot be
+	// examined is skipped, so its blob counts as missing.
 	names, err := fs.Glob(os.DirFS(cfg.Dir), "*/sha*")
 	for _, name := range names {
 		digest, ok := images.DigestOf(filepath.Base(name))

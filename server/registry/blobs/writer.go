@@ -118,6 +118,8 @@ func (w *Writer) write(p []byte) error {
 	if w.size-w.syncedTo < syncEvery {
 		return nil
 	}
+	// Wait for the previous background sync, and return its error. A later write or persist receives the result of the new
+	// one.
 	w.syncedTo = w.size
 	err := <-w.synced
 	go func(f *os.File) { w.synced <- f.Sync() }(w.file)

@@ -73,6 +73,7 @@ func (c *Client) Save(ctx context.Context) (Result, error) {
 // Restore uploads the blobs that the cluster lacks.
 func (c *Client) Restore(ctx context.Context) (Result, error) {
 	return c.forEach(ctx, func(path string, b images.Blob) (bool, error) {
+		// Only a 404 leads to an upload. Success means that the cluster has the blob, and any other error fails the image.
 		if err := c.api.Do(ctx, client.Request{Method: http.MethodHead, Path: path + b.Digest}, nil); !apierrors.IsNotFound(err) {
 			return false, err
 		}
@@ -81,6 +82,7 @@ func (c *Client) Restore(ctx context.Context) (Result, error) {
 			return false, fmt.Errorf("the directory has no file %s: use another directory, or push the image again", name)
 		}
 		open := func() (io.ReadCloser, error) {
+			// On error, the request fails without using the reader.
 			content, err := c.storage.get(ctx, name)
 			return struct {
 				io.Reader

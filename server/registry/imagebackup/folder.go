@@ -43,6 +43,8 @@ func copyChecked(w io.Writer, b images.Blob, content io.Reader) error {
 
 type directory string
 
+// sizes returns the size of each file by its name. A missing directory counts as empty, and a file that cannot be examined
+// counts as absent. Any other error from reading the directory is returned at the end.
 func (d directory) sizes(context.Context) (map[string]int64, error) {
 	sizes := map[string]int64{}
 	entries, err := os.ReadDir(string(d))
@@ -96,6 +98,7 @@ func (s bucket) put(ctx context.Context, b images.Blob, content io.Reader) error
 		if err != nil {
 			return err
 		}
+		// Errors of the cleanup are ignored, because the upload is over by then. At worst, a temporary file stays behind.
 		defer os.Remove(f.Name())
 		defer f.Close()
 		file = f

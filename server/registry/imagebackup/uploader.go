@@ -68,6 +68,7 @@ func (u *Uploader) Run(ctx context.Context) {
 func (u *Uploader) round(ctx context.Context) {
 	v := u.replica.Store.View()
 	began := time.Now().Truncate(u.interval)
+	// A failure is kept for holt status, and the caller starts another round. An error during shutdown is not reported.
 	err := u.sync(ctx, v, began.UTC().Format(listLayout))
 	if err != nil && ctx.Err() == nil {
 		u.replica.Log.Error("could not update the images in S3; retrying", "error", err)
@@ -115,6 +116,7 @@ func (u *Uploader) readList(ctx context.Context, name string, into sets.Set[stri
 		return err
 	}
 	defer content.Close()
+	// After a read error, into gets a partial list, and the error that is returned at the end stops the round.
 	text, err := io.ReadAll(io.LimitReader(content, maxList))
 	if len(text) == maxList {
 		return fmt.Errorf("%s is too large for a list of blobs: delete it", u.bucket.Address(u.bucket.prefix+name))

@@ -56,6 +56,7 @@ func (r *Replica) locate(ctx context.Context, k blobs.Key, except ...string) (ho
 	failure := fmt.Errorf("%w %s", ErrUnknown, k.Digest)
 	for range others {
 		h := <-answers
+		// The only other error is ErrUnknown, which failure wraps already.
 		switch h.err {
 		case nil:
 			return h, nil
@@ -119,7 +120,8 @@ func (r *Replica) obtain(ctx context.Context, space string, list []images.Blob, 
 	return failure
 }
 
-// fetch tries each server that has the blob.
+// fetch tries each server that has the blob. After a failed download it moves on to the next one, unless this server has
+// no room, which is final.
 func (r *Replica) fetch(k blobs.Key) (failure error) {
 	if err := r.slots.Acquire(r.life, 1); err != nil {
 		return err

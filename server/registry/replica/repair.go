@@ -53,6 +53,8 @@ func (r *Replica) Run(ctx context.Context) {
 	_ = r.slots.Acquire(context.Background(), maxFetches) // waits for the fetches, and cannot fail
 }
 
+// repair fetches the blobs that this server lacks. An image that fails does not stop the others. Missing reports it with
+// its error, and the next round tries again.
 func (r *Replica) repair(ctx context.Context, v fsm.View) {
 	incomplete := map[*images.Manifest]string{}
 	var pending, failed []Missing

@@ -133,6 +133,7 @@ func allocateOn(ctx context.Context, allocator structured.Allocator, node *corev
 			v = verdict{refusal: fmt.Sprint("the device allocator failed: ", cause), fatal: true}
 		}
 	}()
+	// ErrFailedAllocationOnNode rules out only this node. Any other error is fatal, which stops the search on all nodes.
 	switch allocations, err := allocator.Allocate(ctx, node, claims); {
 	case err != nil:
 		return verdict{refusal: err.Error(), fatal: !errors.Is(err, structured.ErrFailedAllocationOnNode)}

@@ -57,6 +57,7 @@ func (inv *Inventory) Request(pod *corev1.Pod) *Request {
 	r := &Request{inv: inv, pod: pod, extended: extended, unavailable: sets.New[string]()}
 	for i := range pod.Spec.ResourceClaims {
 		entry := &pod.Spec.ResourceClaims[i]
+		// A failure blocks the pod, with the error as the reason. The other entries are still examined.
 		switch name, generated, err := resourceclaim.Name(pod, entry); {
 		case err != nil:
 			r.Incomplete = r.Incomplete || errors.Is(err, resourceclaim.ErrClaimNotFound)
@@ -99,6 +100,7 @@ func (r *Request) add(entry, name string, generated bool) *resourcev1.ResourceCl
 
 // unusable says why the pod cannot have the claim; empty if it can.
 func (r *Request) unusable(c *resourcev1.ResourceClaim, generated bool) string {
+	// The error says that the pod does not own the claim, which matters only if the claim was generated for it.
 	if err := resourceclaim.IsForPod(r.pod, c, false); generated && err != nil {
 		return err.Error()
 	}

@@ -131,6 +131,7 @@ func (r *Request) Search(nodes iter.Seq[*corev1.Node], slow *bool) (ready bool) 
 		return true
 	}
 	all := &r.inv.searches
+	// A failure blocks the pod with that reason, which is a result that needs no waiting.
 	s, err := all.of(&r.query, r.inv.now)
 	if err != nil {
 		r.block(err.Error())

@@ -49,6 +49,8 @@ func (f Forwarder) OnLeader(w http.ResponseWriter, r *http.Request, content io.R
 	}
 	began := time.Now()
 	for {
+		// Only ErrNotLeader is retried, which includes a leader that could not be reached. Any other error is final. A
+		// request that another server has forwarded is not retried here.
 		err := f.attempt(w, r, b, do)
 		switch {
 		case err == nil:

@@ -56,5 +56,6 @@ func serveWebSocket(w http.ResponseWriter, r *http.Request, run func(context.Con
 		writeErr := conn.WriteMessage(websocket.TextMessage, message)
 		return errors.Join(deadlineErr, writeErr)
 	})
+	// If the close message cannot be sent, the client sees the connection close without it.
 	_ = conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), time.Now().Add(time.Second))
 }

@@ -91,6 +91,7 @@ func (l *Listener) AlsoOn(address netip.AddrPort) error {
 		return err
 	}
 	l.virtual = tcp.(*net.TCPListener)
+	// Closing stops accept. An error from Close does not matter during shutdown.
 	context.AfterFunc(l.lifetime, func() { _ = tcp.Close() })
 	l.wg.Go(func() { l.accept(tcp) })
 	return nil
@@ -115,6 +116,7 @@ func (l *Listener) TLS() *tls.Config { return l.server }
 // virtual IP have no other address to try, so their attempts are ignored instead. Their kernels try again a second later, and
 // reach the server that has taken over the address.
 func (l *Listener) Refuse() error {
+	// The virtual IP is handled even if closing the port fails, and both errors are returned.
 	err := l.closePort()
 	if l.virtual != nil {
 		err = errors.Join(err, ignoreNewConnections(l.virtual))
@@ -148,6 +150,7 @@ func (l *Listener) Close() error {
 	return err
 }
 
+// accept takes connections until the listener is closed. Any other error is logged and retried after acceptRetryDelay.
 func (l *Listener) accept(tcp net.Listener) {
 	for {
 		conn, err := tcp.Accept()

@@ -79,6 +79,7 @@ func DialPod(ctx context.Context, agent Target, namespace, pod, port string) (_ 
 		defer response.Body.Close()
 		return nil, agentError(response)
 	}
+	// If the deadline cannot be cleared, the deferred function closes conn, and the caller gets the error.
 	return &tunnel{Conn: conn, in: in}, conn.SetDeadline(time.Time{})
 }
 

@@ -88,7 +88,9 @@ func (a attempt) connect(ctx context.Context, config *tls.Config) (net.Conn, err
 	return conn, nil
 }
 
-// RoundTrip tries the endpoints in turn. A body without GetBody gets one attempt.
+// RoundTrip tries the endpoints in turn. A body without GetBody gets one attempt. A failed request goes to the next
+// endpoint only if it cannot have been sent, or is safe to repeat. Otherwise, or when the endpoints or the time run out,
+// the last error is returned.
 func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	endpoints, err := b.resolve()
 	if err != nil {

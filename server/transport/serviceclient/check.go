@@ -13,7 +13,8 @@ import (
 // maxChecked bounds the endpoints that Check tries at once.
 const maxChecked = 8
 
-// Check returns nil if an endpoint of the target completes a TLS handshake. It sends no request.
+// Check returns nil if an endpoint of the target completes a TLS handshake. It sends no request. If all endpoints fail, it
+// returns the error that arrived last.
 func (p *Pool) Check(ctx context.Context, t Target) error {
 	u, err := t.location()
 	if err != nil {

@@ -84,6 +84,7 @@ func (r resolver) ready(v fsm.View, slice *discoveryv1.EndpointSlice, port strin
 		}
 		address := net.JoinHostPort(e.Addresses[0], port)
 		if e.TargetRef == nil || e.TargetRef.Kind != "Pod" {
+			// An address that is malformed or is not global unicast is skipped.
 			if ip, err := netip.ParseAddr(e.Addresses[0]); err == nil && ip.IsGlobalUnicast() {
 				out = append(out, direct(address))
 			}

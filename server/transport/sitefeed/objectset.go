@@ -37,7 +37,8 @@ type entry struct {
 	use    feed.Use
 }
 
-// next returns the set of the keys' objects, which is s if no line has changed.
+// next returns the set of the keys' objects, which is s if no line has changed. An object that cannot be encoded is logged
+// and left out, as if it did not exist.
 func (s *objectSet) next(v fsm.View, keys selection, changed func(resource string) bool, log *slog.Logger) *objectSet {
 	next := &objectSet{entries: make(map[fsm.Key]*entry, len(keys))}
 	sums := make([][]byte, 0, len(keys))

@@ -43,6 +43,7 @@ func (f *Feed) Serve(w http.ResponseWriter, r *http.Request, node string) {
 			lines = objects.diff(&objectSet{})
 		}
 		if sent == nil || len(lines) > 0 {
+			// A failed write means that the node has left or is too slow. Ending the stream makes it reconnect.
 			if err := send(w, lines, commit); err != nil {
 				return
 			}

@@ -51,7 +51,9 @@ func (c *Client) Await(ctx context.Context, records []Record) (late Record, err 
 	return Record{}, nil
 }
 
-// await deletes each server from waiting once it has the record.
+// await deletes each server from waiting once it has the record. It asks again after every failure, and returns the last
+// round's error after awaitTimeout or when ctx ends. Servers that do not answer are given up on without an error after
+// silenceTimeout, provided that another server has confirmed the record and no server lacks it.
 func (c *Client) await(ctx context.Context, r Record, waiting map[string][]string, start time.Time) error {
 	all := len(waiting)
 	first := time.Now()
@@ -78,7 +80,8 @@ func (c *Client) await(ctx context.Context, r Record, waiting map[string][]strin
 	}
 }
 
-// has returns nil if one server has the record. It tries the server's addresses in order until one answers.
+// has returns nil if one server has the record. It tries the server's addresses in order until one answers. If no address
+// answers, it returns the last error.
 func (c *Client) has(ctx context.Context, addresses []string, r Record) error {
 	err := errors.New("the resolvers returned no address for it")
 	for _, address := range addresses {

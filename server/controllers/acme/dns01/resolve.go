@@ -48,6 +48,7 @@ func (c *Client) Locate(ctx context.Context, host, value string) (Record, error)
 
 // cname returns "" for a name without a CNAME.
 func (c *Client) cname(ctx context.Context, name string) (string, error) {
+	// A failed lookup has no answers, so the loop is skipped and the error is returned.
 	answers, err := c.resolve(ctx, name, dns.TypeCNAME)
 	for _, rr := range answers {
 		if alias, ok := rr.(*dns.CNAME); ok && strings.EqualFold(alias.Hdr.Name, dns.Fqdn(name)) {
@@ -57,7 +58,8 @@ func (c *Client) cname(ctx context.Context, name string) (string, error) {
 	return "", err
 }
 
-// resolve returns the answer of the first resolver that has one.
+// resolve returns the answer of the first resolver that has one. If all fail, it returns the last error. An unreadable
+// /etc/resolv.conf counts as one that lists no resolver.
 func (c *Client) resolve(ctx context.Context, name string, kind uint16) ([]dns.RR, error) {
 	resolvers := c.settings.Resolvers
 	err := errors.New("no resolver is listed in /etc/resolv.conf")
@@ -93,6 +95,7 @@ func (c *Client) nameservers(ctx context.Context, zone string) (map[string][]str
 	}
 	for _, rr := range answers {
 		if ns, ok := rr.(*dns.NS); ok {
+			// If the lookup fails, the server has no addresses, and await treats it as one that does not answer.
 			servers[strings.TrimSuffix(ns.Ns, ".")] = c.addresses(ctx, ns.Ns)
 		}
 	}

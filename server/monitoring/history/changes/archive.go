@@ -75,7 +75,8 @@ func (a *archive) report(err error) {
 	a.failing = err != nil
 }
 
-// load indexes the files. Nothing else uses the journal yet.
+// load indexes the files. Nothing else uses the journal yet. Failures are only logged, and the history goes on with the
+// files that could be read.
 func (a *archive) load(ring encryption.Ring) {
 	entries, err := os.ReadDir(a.dir)
 	if !os.IsNotExist(err) {
@@ -152,6 +153,7 @@ func (a *archive) loadFile(ring encryption.Ring, number uint64) error {
 	if err != nil {
 		s.closed = true
 		a.addGap(gap{s.stream, s.newest, time.Now(), reasonDamage})
+		// Cut the damage off the file. If that fails, it is logged, and the file stays closed to appends.
 		a.report(a.replace(s, string(c.lines)))
 	}
 	return err
@@ -215,7 +217,8 @@ func (a *archive) save(ring encryption.Ring, p progress) error {
 	return nil
 }
 
-// write appends the lines that fit into one file, and returns the others.
+// write appends the lines that fit into one file, and returns the others. If the append fails, it returns all the lines
+// with the error. If only the eviction afterward fails, the lines stay written.
 func (a *archive) write(ring encryption.Ring, to stream, lines []string) (rest []string, err error) {
 	const maxFirstFrame = 256
 	before := a.open(ring, to, len(lines[0]))
@@ -246,7 +249,8 @@ func (a *archive) write(ring encryption.Ring, to stream, lines []string) (rest [
 	return lines, err
 }
 
-// open returns the stream's last segment if that has room, and otherwise a new segment.
+// open returns the stream's last segment if that has room, and otherwise a new segment. It also starts a new one if the
+// last file cannot be examined or has an unexpected size.
 func (a *archive) open(ring encryption.Ring, of stream, room int) segment {
 	for _, s := range slices.Backward(a.segments) {
 		if s.stream != of {

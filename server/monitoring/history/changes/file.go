@@ -62,7 +62,8 @@ func (d directory) firstFrame(ring encryption.Ring, number uint64, head any) ([]
 	return d.frame(nil, ring, number, time.Time{}, content)
 }
 
-// extend indexes the lines in s, and returns the bytes that its file grows by.
+// extend indexes the lines in s, and returns the bytes that its file grows by. It changes s even if it fails, so the
+// caller must then discard s.
 func (d directory) extend(s *segment, lines string) (data []byte, err error) {
 	if s.size == 0 {
 		if data, err = d.firstFrame(s.ring, s.number, s.stream); err != nil {
@@ -151,6 +152,7 @@ func (d directory) prepare() error {
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return err
 	}
+	// If the free space is unknown, go ahead, because a write to a full disk reports its own error.
 	if free, size, err := datadir.Space(d.dir); err == nil && size > 0 && free < minFree {
 		return fmt.Errorf("the disk of %s has less than %d MiB free", d.dir, minFree>>20)
 	}

@@ -22,6 +22,7 @@ var queryLimits = fairness.Limits{Seats: 4, Share: 2, Queue: 256, QueueShare: 64
 // Serve handles the request of an authenticated user. It works without a leader. Every 403 and 404 must contain the words
 // "the history", because that is how holt history tells them from the errors of a server without this route.
 func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) {
+	// The switch reports a parse error before s is used.
 	q, err := parseQuery(r.URL.RawQuery, h.cfg.Kinds)
 	s := &search{query: q, may: rights.Of(r.Context(), h.cfg.Authz, user), named: q.object()}
 	switch {

@@ -139,6 +139,7 @@ func (r *recorder) eventsUpTo(revision uint64) (all []fsm.Event, complete bool) 
 	complete = true
 	for _, resource := range r.resources {
 		var some []fsm.Event
+		// If either call fails, the result is marked as incomplete, and the other resources are still read.
 		watch, err := r.Store.Watch(resource, "", r.revision)
 		if err == nil {
 			some, err = watch.Poll()

@@ -14,7 +14,7 @@ import (
 const expirySlack = 24 * time.Hour
 
 // evict removes files until their number and size are within the limits. It always takes the oldest file of the largest
-// class in the largest namespace.
+// class in the largest namespace. It stops at the first file that it cannot remove.
 func (a *archive) evict() error {
 	for {
 		total := 0

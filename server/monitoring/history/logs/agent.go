@@ -85,6 +85,8 @@ func (a agent) post(ctx context.Context, path string, request any, maxLine int, 
 	return n, err
 }
 
+// find returns the pods that the agent reports and wanted accepts. On error, it also returns those that it has read so
+// far.
 func (a agent) find(ctx context.Context, find podlogs.Find, wanted func(podlogs.Pod) bool) (found []podlogs.Pod, err error) {
 	_, err = a.post(ctx, podlogs.FindPath, find, maxPodValue, func(i int, value []byte) error {
 		var pod podlogs.Pod

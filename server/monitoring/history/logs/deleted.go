@@ -38,6 +38,7 @@ func (s *stream) findDeleted(ctx context.Context) {
 			} else if err != nil {
 				s.noteSilence(name, err)
 			}
+			// A failure is only a note to the client, and the pods that arrived before it are still used.
 			s.collect(name, pods)
 		})
 	}

@@ -89,6 +89,7 @@ func (r *oldReader) readLines(body io.Reader, line podlogs.Line) error {
 	in := bufio.NewReaderSize(body, pieceBytes)
 	room := r.request.Limit
 	for {
+		// An error other than io.EOF skips the timestamp and is returned below.
 		text, partial, err := in.ReadLine()
 		if errors.Is(err, io.EOF) {
 			return nil

@@ -81,6 +81,7 @@ func (o *output) flush(ctx context.Context) error {
 		for size := 0; n < min(len(lines), messageLines) && size < messageBytes; n++ {
 			size += len(lines[n].Text)
 		}
+		// If ctx ends during the sleep, write returns its error.
 		sleep.For(ctx, time.Until(o.sent.Add(messageInterval)))
 		if err := o.write(ctx, logsapi.Batch{Lines: lines[:n], Notes: notes, Several: o.several && n > 0}); err != nil {
 			return err

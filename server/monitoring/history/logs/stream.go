@@ -97,6 +97,7 @@ func (s *stream) sendBacklog(ctx context.Context) error {
 	if !s.NoHistory {
 		s.findDeleted(ctx)
 	}
+	// A node that fails, here or in findDeleted, only causes a note to the client.
 	s.readRound(ctx)
 	if s.out.keepLast(s.tail) {
 		s.noteTail()
@@ -112,6 +113,7 @@ func (s *stream) sendBacklog(ctx context.Context) error {
 func (s *stream) sendMore(ctx context.Context) error {
 	delay := max(minRoundDelay, time.Duration(len(s.due()))*roundDelayPerNode)
 	untilHeartbeat := heartbeat - time.Since(s.out.sent)
+	// If ctx ends during the sleep, the flush below returns its error.
 	sleep.For(ctx, min(delay, maxRoundDelay, untilHeartbeat))
 	if s.follow {
 		if err := s.refresh(ctx); err != nil {

@@ -24,7 +24,8 @@ func (h *History) ServeCopy(w http.ResponseWriter, r *http.Request, user auth.Us
 	})
 }
 
-// copyFromPeers fills gaps at the start, and after each absence. It asks all servers, because each may have gaps of its own.
+// copyFromPeers fills gaps at the start, and after each absence. It asks all servers, because each may have gaps of its
+// own. A failed copy is only logged, and is not tried again before the next absence.
 func (h *History) copyFromPeers(ctx context.Context) {
 	for {
 		for _, peer := range h.cfg.Peers() {

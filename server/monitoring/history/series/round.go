@@ -49,6 +49,7 @@ func (r *round) begin() (names []string) {
 	return names
 }
 
+// askAll samples the nodes concurrently. A node that fails does not stop the others, and only the first error is logged.
 func (r *round) askAll(ctx context.Context, names []string) {
 	var group errgroup.Group
 	group.SetLimit(maxConcurrent)
