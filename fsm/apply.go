@@ -29,6 +29,7 @@ func (s *Store) Apply(index uint64, data []byte) ([]Result, error) {
 	var events []Event
 	for i, op := range c.Ops {
 		var ev *Event
+		// An op that fails reports that in its Result, and does not stop the later ops.
 		results[i], ev = t.apply(op)
 		if ev != nil {
 			events = append(events, *ev)

@@ -136,6 +136,7 @@ func (s *Store) sleep(ctx context.Context, waiter *sleeper) (quiet uint64, err e
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
+	// Even after a cancellation, wake the next sleeper and unregister. quiet is valid in both cases.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if waiter.next != nil {

@@ -54,6 +54,7 @@ func SplitSnapshot(r io.Reader, id string, size int, stage func(piece Stage, res
 			return err
 		}
 		next.Objects = z.EncodeAll(plain, nil)
+		// The piece is reset even if stage fails, which is harmless because the error stops the split.
 		err = stage(next, slices.Compact(resources))
 		next.Offset += uint64(len(records))
 		records = nil

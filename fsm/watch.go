@@ -90,6 +90,7 @@ func (w *Watch) Next(ctx context.Context) ([]Event, error) {
 		if waiter == nil {
 			return events, err
 		}
+		// quiet is valid even if ctx was canceled, so the watch advances before the error is checked.
 		quiet, err := w.s.sleep(ctx, waiter)
 		w.revision = max(w.revision, quiet)
 		if err != nil {

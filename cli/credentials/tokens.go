@@ -59,6 +59,7 @@ func ListTokens(ctx context.Context, c *client.Client) ([]TokenInfo, error) {
 // which may be a mistyped secret.
 func RevokeToken(ctx context.Context, c *client.Client, idOrToken string) (string, error) {
 	id := idOrToken
+	// An argument that does not parse as a token is taken for an ID.
 	if t, err := pki.ParseToken(idOrToken); err == nil {
 		id = t.ID
 	}

@@ -67,6 +67,7 @@ func write(ctx context.Context, w io.Writer, o Options) ([]string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, bundleTimeout)
 	defer cancel()
+	// These list what they cannot collect in b.missing. Only a failure to write the archive, kept in b.err, is fatal.
 	addMachine(ctx, b, o)
 	addLogs(ctx, b, o)
 	addCluster(ctx, b, o)

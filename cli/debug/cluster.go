@@ -17,6 +17,8 @@ import (
 	"github.com/holt-project/holt/internal/holtapi/statusapi"
 )
 
+// addCluster adds the files about the cluster. Failures are listed in missing.txt. It gives up if it cannot connect or read
+// the version, and continues after any later failure.
 func addCluster(ctx context.Context, b *bundle, o Options) {
 	c, admin, err := o.Machine.Connect(ctx, o.Kubeconfig, o.Context)
 	if err != nil {
@@ -42,6 +44,7 @@ func addCluster(ctx context.Context, b *bundle, o Options) {
 		}
 		return err
 	})
+	// Without a readable agent certificate, node stays empty and the node's metrics are left out.
 	node := ""
 	if _, cert, err := o.Machine.Agent.Identity(); err == nil {
 		node = machine.NameIn(cert)

@@ -39,6 +39,7 @@ func addLogs(ctx context.Context, b *bundle, o Options) {
 	}
 	var last os.FileInfo // a server shares its output with its agent
 	for _, r := range o.Machine.Roles() {
+		// A role is skipped if it is not running, or if its output is not a file that this process can see.
 		file := fmt.Sprintf("/proc/%d/fd/2", r.PID)
 		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() && !os.SameFile(info, last) {
 			last = info

@@ -48,6 +48,7 @@ func addMachine(ctx context.Context, b *bundle, o Options) {
 	b.add(ctx, "system.txt", func(_ context.Context, w io.Writer) error {
 		fmt.Fprintf(w, "holt %s, %s, %s, %d CPUs\n", o.Version, runtime.Version(), runtime.GOARCH, runtime.NumCPU())
 		for file := range strings.FieldsSeq(systemFiles) {
+			// A file that is missing or unreadable is silently left out.
 			if data, err := os.ReadFile(file); err == nil {
 				fmt.Fprintf(w, "\n# %s\n%s", file, data)
 			}
@@ -79,6 +80,7 @@ func settings(f *filter, all map[string]string) map[string]string {
 		case key == "join" && !strings.Contains(value, "@"):
 			var hosts []string
 			for server := range strings.SplitSeq(value, ",") {
+				// A malformed address is left out, because it could contain a secret.
 				if u, err := url.Parse("https://" + strings.TrimPrefix(server, "https://")); err == nil {
 					hosts = append(hosts, f.value(u.Host))
 				}

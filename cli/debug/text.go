@@ -31,6 +31,7 @@ func newFilter(program io.Reader) (*filter, error) {
 	in := bufio.NewReader(program)
 	start := 0 // where the current run of printable characters begins in text
 	for {
+		// An error ends the current run like an unprintable byte, and is handled after that.
 		b, err := in.ReadByte()
 		if err == nil && b >= ' ' && b <= '~' {
 			text = append(text, b)

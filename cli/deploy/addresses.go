@@ -74,6 +74,7 @@ func (r *run) awaitAddresses(ctx context.Context) error {
 	for _, w := range pending {
 		fmt.Fprint(r.Out, "\n", display.Diagnosis(&w.last.why))
 	}
+	// Some URLs may work already. printURLs prints its own errors.
 	r.printURLs(ctx)
 	return fmt.Errorf("the new version is running, but is not fully served by %s: fix the problem above and deploy again", names(pending))
 }
@@ -86,6 +87,7 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 	if live == nil {
 		return observation{}, errors.New("it was deleted during the deploy")
 	}
+	// A failed diagnosis is not an error. It leaves an Ingress or route unready, so the caller polls again.
 	o, diagnosed := r.diagnose(ctx, live)
 	if o.faulty && !slices.ContainsFunc(o.why.Findings, stopsSite) {
 		o.faulty = false

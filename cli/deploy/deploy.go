@@ -106,6 +106,7 @@ func Run(ctx context.Context, p *Project, o Options) error {
 		return err
 	}
 	r.say("The project %s is deployed.", p.name)
+	// printURLs prints its own errors, which do not fail the deploy.
 	r.printURLs(ctx)
 	return nil
 }

@@ -118,6 +118,7 @@ func (r *run) buildImage(ctx context.Context, e engine.Engine, b *build, tag str
 func (r *run) assumeImages(ctx context.Context) error {
 	for _, b := range r.builds {
 		name := r.project.imageOf(b.Build)
+		// An image that was never pushed keeps its tag. Any other error fails the step.
 		if digest, err := r.pusher.Resolve(ctx, name); err == nil {
 			name.Tag = ""
 			name.Digest = digest

@@ -76,6 +76,7 @@ func (r *run) skipsNamespace(ctx context.Context, u, live object) bool {
 	if r.project.compose != nil || (onlyName && !isOurs) {
 		return true
 	}
+	// Only Forbidden matters here. After any other error the Namespace is not skipped, so the plan checks it again.
 	err := r.cluster.DryRun(ctx, u)
 	if apierrors.IsForbidden(err) {
 		r.say("Note: %s stays as it is: %v", keyOf(u), err)
@@ -158,6 +159,7 @@ func (r *run) fetchPlan(ctx context.Context) (report planapi.Report, err error) 
 	if apierrors.IsNotFound(err) {
 		err = errors.New("the server is too old for holt deploy: upgrade it")
 	}
+	// Hide the project's record. After an error this is harmless, because the caller discards the report.
 	report.Objects = slices.DeleteFunc(report.Objects, func(o planapi.Object) bool {
 		return o.Kind == configMapKind.Kind && o.Name == r.record.name && o.Action != planapi.Refused
 	})

@@ -90,6 +90,7 @@ func (r *run) readRecord(ctx context.Context) error {
 	}
 	for _, namespace := range searchNamespaces {
 		r.record = newRecord(namespace, r.project.name)
+		// Get returns nil without an error if there is no record, and the search then moves on to the next namespace.
 		live, err := r.cluster.Get(ctx, r.record.object())
 		switch {
 		case live != nil:

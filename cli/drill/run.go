@@ -79,6 +79,7 @@ func Run(ctx context.Context, path string, ring encryption.Ring, servers int, pr
 	defer runtime.UnlockOSThread()
 	var stderr bytes.Buffer
 	child.Stderr = &stderr
+	// An ExitError means that the child ran and failed. Any other error is taken to mean that it could not start.
 	report, err := follow(child, progress)
 	_, started := errors.AsType[*exec.ExitError](err)
 	switch {
@@ -172,6 +173,7 @@ func Child(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 		total += o.Size
 	}
 	for i, o := range objects {
+		// A failure is added to report.Problems, and the other objects are still checked.
 		report.verify(ctx, clients[i%len(clients)], o)
 		done += o.Size
 		progress("reading back", done, total)

@@ -69,6 +69,7 @@ func startServer(ctx context.Context, c server.Config) (*client.Client, error) {
 			return nil, err
 		}
 	}
+	// Wait until the server is ready or has failed. Nobody reads an error after that, but requests to the server then fail.
 	started := make(chan error, 2)
 	c.Ready = func() { started <- nil }
 	go func() { started <- errors.Join(server.Run(ctx, c), ctx.Err()) }()

@@ -40,6 +40,7 @@ func (e Engine) Build(ctx context.Context, b Build, out io.Writer) error {
 	cmd.Stderr = cmd.Stdout
 	cmd.WaitDelay = cleanupTime
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	// ErrWaitDelay means that the build succeeded, but one of the engine's children kept the output open.
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return fmt.Errorf("%s build failed (%w)", e.Name, err)
 	}

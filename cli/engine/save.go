@@ -32,6 +32,7 @@ func (e Engine) Save(ctx context.Context, image, dir string) (string, error) {
 
 // saveByStdout also works with an engine that has its own temporary directory, such as Docker from a snap.
 func (e Engine) saveByStdout(ctx context.Context, image, path string) error {
+	// If the inspection fails, the name is used as given, and save reports any real problem.
 	if e.Name == "docker" && e.ask(ctx, "image", "inspect", "--", image+":latest") == nil {
 		image += ":latest" // without a tag Docker saves all tags
 	}

@@ -74,6 +74,7 @@ func (m *manifestSet) apply(ctx context.Context, api *client.Client, timeout tim
 				continue
 			}
 			err = fmt.Errorf("%s: %w", m.files[u], err)
+			// A rejection is final. The two kinds of temporary errors are retried in the next round.
 			if !needsOperator(err) && !unanswered(err) {
 				return err
 			}

@@ -71,6 +71,7 @@ func (i *Installer) configured(ctx context.Context) ([]Service, error) {
 		if !slices.ContainsFunc(all, Service.RunsPods) { // otherwise agent.yaml is the server's --agent-config
 			all = append(all, s)
 		}
+		// systemctl answers "no" by failing, so any error counts as no.
 		if i.systemctl(ctx, "is-enabled", s.unit()) == nil || i.systemctl(ctx, "is-active", s.unit()) == nil {
 			inUse = append(inUse, s)
 		}

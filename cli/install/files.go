@@ -28,6 +28,7 @@ func exists(path string) bool {
 }
 
 func openFiles(root string) (*files, error) {
+	// A first install has no record yet, and starts with an empty one.
 	content, err := os.ReadFile(root + Record)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -79,6 +80,7 @@ func (f *files) write(w file) error {
 	if err := f.record(w.path); err != nil {
 		return err
 	}
+	// A file that cannot be read is treated as missing, so it is replaced without a backup.
 	old, err := os.ReadFile(f.root + w.path)
 	if err == nil && bytes.Equal(old, w.content) {
 		return os.Chmod(f.root+w.path, w.mode)
@@ -99,6 +101,7 @@ func (f *files) link(target, path string) error {
 	if err := f.record(path); err != nil {
 		return err
 	}
+	// Keep a link that works. Otherwise replace it. If the old link cannot be removed, Symlink fails.
 	if _, err := os.Stat(f.root + path); err == nil {
 		return nil
 	}

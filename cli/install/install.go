@@ -85,6 +85,7 @@ func (i *Installer) Run(ctx context.Context) ([]Service, error) {
 		return nil, err
 	}
 	_ = i.systemctl(ctx, "kill", "--signal=HUP", "systemd-logind") // it may not run
+	// systemctl answers "no" by failing. These two queries only decide whether to print a hint.
 	first := i.systemctl(ctx, "is-enabled", services[0].unit()) != nil
 	if first && slices.ContainsFunc(services, Service.RunsPods) && i.systemctl(ctx, "is-active", "systemd-networkd") == nil {
 		// A restart could cut the connection over which this command runs.
@@ -110,6 +111,7 @@ func (i *Installer) programFiles() (string, []file, error) {
 		}
 		return packagedProgram, nil, nil
 	}
+	// If the program cannot be read, the caller gets the error and writes none of these files.
 	content, err := os.ReadFile(i.Program)
 	return localProgram, []file{
 		{path: localProgram, content: content, mode: 0o755},
@@ -132,6 +134,7 @@ func (i *Installer) write(program string, writes []file) (changed bool, err erro
 		}
 	}
 	changed = f.changed
+	// From here on, the first error skips the remaining writes and is returned.
 	commands := []string{"holt"}
 	if i.LinkKubectl {
 		commands = append(commands, "kubectl")

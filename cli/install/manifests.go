@@ -71,6 +71,7 @@ func readDocuments(paths []string) ([]manifests.Document, error) {
 }
 
 func decode(raw json.RawMessage) (*unstructured.Unstructured, error) {
+	// If the header does not parse, apply.Decode reports the error below.
 	var head metav1.TypeMeta
 	if json.Unmarshal(raw, &head) == nil && head.GroupVersionKind().Group == "kustomize.config.k8s.io" {
 		return nil, errors.New("this file is for kustomize: apply the output of kubectl kustomize instead")

@@ -20,6 +20,7 @@ func become(program string, args []string) error {
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
+	// If the child ran, its exit code is passed on. err matters only if it could not start.
 	err := cmd.Run()
 	if cmd.ProcessState != nil {
 		os.Exit(cmd.ProcessState.ExitCode())

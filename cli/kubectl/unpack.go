@@ -45,6 +45,7 @@ func unpack(files fs.FS, cache string) (string, error) {
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
 	}
+	// removeOthers ignores failures, which cost only disk space.
 	removeOthers(cache, filepath.Base(dir))
 	opts := datadir.Options{Mode: 0o700, Durability: datadir.SyncContent}
 	err = datadir.Write(program, opts, func(f *os.File) error { return decompress(files, name, f) })

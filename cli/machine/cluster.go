@@ -69,6 +69,7 @@ func (m Machine) Connect(ctx context.Context, file, contextName string) (c *clie
 	if err != nil {
 		return nil, false, err
 	}
+	// Malformed addresses are skipped. If no server is known at all, creating the client fails.
 	servers := m.Grant().Servers
 	for address := range strings.SplitSeq(m.Agent.Settings["join"], ",") {
 		if url, err := join.URL(address); err == nil && address != "" {

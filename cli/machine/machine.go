@@ -88,6 +88,7 @@ func (m Machine) find(parse Parser, name, config string) Role {
 // It records a contradiction in r.Err.
 func (r *Role) adopt(defaults bool, given map[string]string) {
 	for key, path := range given {
+		// If the working directory is unknown, the path is used as given.
 		if absolute, err := filepath.Abs(path); err == nil && path != "" {
 			path = absolute
 		}

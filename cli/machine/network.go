@@ -36,6 +36,7 @@ func ReadNetwork() (Network, error) {
 	err = errors.Join(linkErr, err)
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		rules, ruleErr := netdump.Rules(family)
+		// A family that the kernel does not support has nothing to read, which is not an error.
 		if errors.Is(ruleErr, unix.EAFNOSUPPORT) {
 			continue
 		}

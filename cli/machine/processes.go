@@ -33,6 +33,8 @@ func processes(role string) []process {
 			!sameFile(dir+"/ns/net", ownNetwork) || !sameFile(dir+"/root", "/") {
 			continue
 		}
+		// Entries of /proc that begin with a digit are PIDs. A process whose cwd cannot be read has usually exited, and is
+		// skipped.
 		pid, _ := strconv.Atoi(filepath.Base(dir))
 		if cwd, err := os.Readlink(dir + "/cwd"); err == nil {
 			found = append(found, process{pid, cwd, args[2:]})

@@ -80,9 +80,11 @@ func (r *reader) path(path string) error {
 		return err
 	}
 	defer f.Close()
+	// If Stat fails, treat the path as a file, and let the read report any problem.
 	if info, err := f.Stat(); err != nil || !info.IsDir() {
 		return r.file(path, f)
 	}
+	// The first error, from ReadDir or from an entry, skips the remaining entries and is returned.
 	entries, err := os.ReadDir(path)
 	for _, e := range entries {
 		if r.noHidden && strings.HasPrefix(e.Name(), ".") {

@@ -35,6 +35,7 @@ func Open(ctx context.Context, source Source) (*Image, error) {
 	}
 	img := &Image{tmp: tmp, layers: map[digest.Digest]*layer{}}
 	if err := img.load(ctx, source); err != nil {
+		// Remove the temporary files. The load error is the one to report.
 		img.Close()
 		return nil, fmt.Errorf("read %q: %w", source.Name, err)
 	}

@@ -84,6 +84,7 @@ func (l *layer) compress(ctx context.Context, plain io.Reader, tmp string) (err 
 	if closeErr != nil {
 		return closeErr
 	}
+	// If Seek fails, l.blob is meaningless, and the error fails the whole image.
 	size, err := l.packed.Seek(0, io.SeekCurrent)
 	l.blob = blob{ociv1.MediaTypeImageLayerZstd, sum.Digest(), io.NewSectionReader(l.packed, 0, size)}
 	return err
@@ -97,6 +98,7 @@ func (l *layer) hash(ctx context.Context, compressed io.Reader) error {
 		return err
 	}
 	defer plain.Close()
+	// If the copy fails, l.digest is meaningless, and the error fails the whole image.
 	err = l.copyVerified(ctx, io.Discard, plain)
 	l.digest = sum.Digest()
 	return err

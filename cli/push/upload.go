@@ -68,6 +68,7 @@ func (u *upload) missing(ctx context.Context, s server) (missing []blob, err err
 	var mu sync.Mutex
 	err = inParallel(ctx, u.image.blobs(), func(ctx context.Context, b blob) error {
 		_, err := s.ask(ctx, http.MethodHead, images.Path+u.to.Repository()+"/blobs/"+b.digest.String())
+		// nil means that the server has the blob. Any error other than ErrNotFound fails this attempt.
 		if !errors.Is(err, ErrNotFound) {
 			return err
 		}

@@ -73,6 +73,7 @@ func (img *Image) readLayout(entries []ociv1.Descriptor) error {
 		return img.readPlatforms(entries)
 	}
 	err = img.readPlatforms(img.withoutAttestations(m.Manifests))
+	// Keep the index only if no platform was left out. After an error, the caller discards the image anyway.
 	if len(img.variants) == len(m.Manifests) {
 		img.index = &doc
 	}

@@ -40,6 +40,7 @@ const (
 
 // checkDataDir fails if the directory belongs to the other role, or to a process that the reset would not stop.
 func checkDataDir(r machine.Role) error {
+	// Without a readable certificate the role cannot be checked. That must not block the reset of a damaged directory.
 	if _, cert, err := r.Identity(); err == nil {
 		isServerCert := slices.Contains(cert.Subject.Organization, pki.ServersGroup)
 		if isServerCert != (r.Name == machine.Server) {
@@ -100,6 +101,7 @@ func planDirectory(p *plan, title string, f directory, notes map[string]string) 
 	if f.dir == "" {
 		return nil
 	}
+	// Readlink serves only as a test for a symlink, so any error means that the directory is not one.
 	_, readlinkErr := os.Readlink(filepath.Clean(f.dir))
 	dir, err := filepath.EvalSymlinks(f.dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -47,6 +47,7 @@ func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*c
 	defer cancel()
 	c := &cluster{notes: map[string]string{}}
 	hasState := machine.Exists(m.Server.Path("raft"))
+	// Only errOtherCluster is fatal. Any other error becomes an objection, which --force can override.
 	err := c.plan(ctx, p, m, o, hasState)
 	switch {
 	case errors.Is(err, errOtherCluster):
@@ -63,6 +64,7 @@ func planLeaving(ctx context.Context, p *plan, m machine.Machine, o Options) (*c
 }
 
 func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Options, hasState bool) (err error) {
+	// An identity that exists but cannot be read counts as a node. c.certificate reports that error below.
 	_, _, err = m.Agent.Identity()
 	hasNode := !errors.Is(err, fs.ErrNotExist)
 	if !hasState && !hasNode {
@@ -84,6 +86,7 @@ func (c *cluster) plan(ctx context.Context, p *plan, m machine.Machine, o Option
 	if err != nil {
 		return err
 	}
+	// readVolumes ignores errors, because it only adds descriptions to the plan.
 	c.readVolumes(ctx, machine.NameIn(cert))
 	if last { // the cluster goes away with its last server, so a drain is pointless
 		return nil

@@ -36,6 +36,8 @@ func planNetwork(p *plan, m machine.Machine) error {
 		items = append(items, part.name)
 	}
 	p.add("Remove from the network", slices.Compact(items), func(context.Context) error {
+		// After a read error, n holds whatever could be read. Remove that much, and return the error along with those of the
+		// removals.
 		n, failures := machine.ReadNetwork() // read it again, because the drain has changed it
 		for _, part := range networkParts(n, m) {
 			err := part.remove()
@@ -63,6 +65,7 @@ func planNetwork(p *plan, m machine.Machine) error {
 func networkParts(n machine.Network, m machine.Machine) []networkPart {
 	var parts []networkPart
 	add := func(name string, remove func() error) { parts = append(parts, networkPart{name, remove}) }
+	// Any error here is taken to mean that there are no firewall rules or tables to remove.
 	tables, err := new(nftables.Conn).ListTables() // fails on a kernel without nftables
 	if err == nil && m.Agent.Present {
 		add(`rules with the comment "holt pods" in other firewalls`, func() error { return errors.Join(firewall.Remove("pods"), firewall.Remove("pods6")) })

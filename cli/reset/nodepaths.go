@@ -64,6 +64,7 @@ func planKubelet(p *plan, paths nodepaths.Paths, dataDir string) error {
 }
 
 func removeLogs(ctx context.Context, paths nodepaths.Paths, dataDir string) error {
+	// Remove as many logs as possible, even if the list is incomplete. Release the directories only if nothing failed.
 	own, err := paths.OwnLogs()
 	for _, logs := range own {
 		err = errors.Join(err, logs.Remove())

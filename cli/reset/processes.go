@@ -77,6 +77,7 @@ func stop(ctx context.Context, r machine.Role) error {
 		for _, pid := range machine.PIDs(r.Name) {
 			_ = unix.Kill(pid, signal) // it may have exited already
 		}
+		// If SIGTERM times out, the next round sends SIGKILL. Only the last round's error is returned.
 		err = retry(ctx, stopTimeout, ended)
 		if err == nil || ctx.Err() != nil {
 			break

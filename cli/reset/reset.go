@@ -115,6 +115,7 @@ func (p *plan) execute(ctx context.Context, o Options, repeat string) error {
 	fmt.Fprintf(o.Out, "\nAfter an interruption, run: %s\n", repeat)
 	for _, s := range p.steps {
 		fmt.Fprintln(o.Out, s.title, "...")
+		// A failed step stops the reset, unless the step is forcible and --force is set.
 		err := s.run(ctx)
 		switch {
 		case ctx.Err() != nil:

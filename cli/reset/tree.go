@@ -87,6 +87,7 @@ func (f directory) survey() (survey, error) {
 		}
 		return nil
 	})
+	// If the walk failed, the survey is incomplete, and callers use only the error.
 	slices.SortStableFunc(s.own, func(a, b string) int { return f.rank(a) - f.rank(b) })
 	return s, err
 }
@@ -94,6 +95,7 @@ func (f directory) survey() (survey, error) {
 // remove unmounts the pods' volumes and deletes Holt's content. All pods must have stopped first, or one could add a mount
 // or a symlink after the survey, and the deletion would reach data that is not Holt's.
 func (f directory) remove(ctx context.Context) error {
+	// A missing directory needs no work. Any other problem with it shows up in the steps below.
 	if _, err := os.Lstat(f.dir); os.IsNotExist(err) {
 		return nil
 	}
@@ -168,6 +170,7 @@ func removeAround(path string, mounts []string) error {
 	if !slices.ContainsFunc(mounts, func(mount string) bool { return within(path, mount) }) {
 		return os.RemoveAll(path)
 	}
+	// If ReadDir fails partway, remove the entries that it did return, and then report its error.
 	entries, err := os.ReadDir(path)
 	for _, e := range entries {
 		if err := removeAround(filepath.Join(path, e.Name()), mounts); err != nil {

@@ -45,6 +45,7 @@ func planUninstall(p *plan) error {
 		temporary = append(temporary, staged...)
 	}
 	for _, dir := range temporary {
+		// A path that is missing or cannot be examined is skipped.
 		if info, err := os.Lstat(dir); err == nil && info.IsDir() {
 			if err := planDirectory(p, "Delete temporary files", directory{dir: dir, content: []string{"*"}}, nil); err != nil {
 				return err
@@ -92,6 +93,7 @@ func readRecord(file string) ([]string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
+	// Any other read error is returned at the end, and the caller then discards the paths.
 	self, _ := os.Executable() // only for the order
 	var files, last, dirs []string
 	for _, path := range slices.Backward(strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == '\r' })) {

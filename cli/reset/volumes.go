@@ -54,6 +54,7 @@ func planThaw(p *plan, r machine.Role) {
 	if r.Settings["run-dir"] == "" {
 		return
 	}
+	// The directory is missing if no disk image was ever mounted. Any other error also skips the step.
 	if dir, err := filepath.EvalSymlinks(filepath.Join(r.Settings["run-dir"], diskImages)); err == nil {
 		p.add("Thaw frozen volumes", []string{dir}, func(context.Context) error { return mounts.ThawBelow(dir) })
 	}

@@ -73,6 +73,7 @@ func readBinary(path string) (Binary, error) {
 			return Binary{}, fmt.Errorf("it is the client for %s: pass the holt file from the Linux archive", s.Value)
 		}
 	}
+	// A missing signature is allowed here. checkSignatures decides later whether one is required.
 	b.Signature, err = upgrade.ReadSignature(path + upgrade.SignatureSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Binary{}, err

@@ -88,6 +88,7 @@ func (r *rollout) plan(ctx context.Context) (pending []*member, err error) {
 	var servers, nodes []*member
 	if err := r.retry(ctx, max(retryTimeout, r.Timeout), func() error {
 		var serversErr, nodesErr error
+		// An unhealthy server comes with both a list and an error. Check the nodes too, to report all problems at once.
 		servers, serversErr = r.servers(ctx)
 		if servers != nil {
 			nodes, nodesErr = r.nodes(ctx)

@@ -76,6 +76,7 @@ func (r *rollout) servers(ctx context.Context) (servers []*member, err error) {
 	if err := r.get(ctx, join.PathMembers, &list); err != nil {
 		return nil, err
 	}
+	// From here on, problems are collected in err and returned together with the full list.
 	if list.Leader == "" {
 		err = errors.New("the cluster has no leader: see holt status")
 	}
@@ -106,6 +107,7 @@ func (r *rollout) nodes(ctx context.Context) (nodes []*member, err error) {
 			return nil, permanent{fmt.Errorf("--skip-node: there is no node %s: see kubectl get nodes", name)}
 		}
 	}
+	// Problems are collected in err, so that one error lists all unhealthy nodes.
 	for _, n := range list.Items {
 		switch {
 		case n.Annotations[fence.Annotation] == "", slices.Contains(r.SkipNodes, n.Name): // a virtual node lacks the annotation

@@ -62,6 +62,7 @@ func hasAuthority(paths, contextName string, authority []byte) bool {
 }
 
 func (r *run) writeKubeconfig(ctx context.Context, authority []byte) error {
+	// An error normally means that the path is free. If the path is unusable, the write at the end fails.
 	if _, err := os.Lstat(r.NewKubeconfig); err == nil {
 		return fmt.Errorf("%s exists: move it aside, or choose another file with --new-kubeconfig", r.NewKubeconfig)
 	}

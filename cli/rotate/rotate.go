@@ -135,6 +135,7 @@ func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
 	}
 	if left := r.TokenGrace - time.Since(renewed); s.Has(rotateapi.Token) && left > 0 {
 		fmt.Fprintf(r.Out, "Programs in pods get %s to read their new tokens.\n", left.Round(time.Second))
+		// An interruption cuts the wait short, and is returned below.
 		sleep.For(ctx, left)
 	}
 	return ctx.Err()

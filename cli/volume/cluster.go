@@ -256,6 +256,7 @@ func await(ctx context.Context, limit time.Duration, try func(context.Context) e
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
+		// A finalError, Forbidden, Invalid and NotFound are permanent. Every other error is retried.
 		err := try(ctx)
 		if final, ok := errors.AsType[finalError](err); ok {
 			return final.error

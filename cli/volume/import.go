@@ -95,6 +95,7 @@ func (c Cluster) fill(ctx context.Context, o Import, marked *bool) error {
 	err = c.upload(ctx, node, v.request(http.MethodPut, node, "import", query), c.measure(o.Archive, "importing", o.Bytes))
 	if apierrors.IsConflict(err) && *marked && !wasMarked {
 		// The agent has written nothing, so the old data is intact and the mark can be removed again.
+		// If that fails, *marked stays true, and Import tells the user how to remove the mark.
 		unmarkErr := c.annotate(ctx, claim, map[string]any{transfer.IncompleteAnnotation: nil})
 		*marked = unmarkErr != nil
 	}

@@ -79,6 +79,7 @@ func (c Cluster) List(ctx context.Context, node string) ([]Row, error) {
 		}
 		rows = append(rows, row)
 	}
+	// If a node does not answer, usage prints a note, and UsedBytes stays nil for its volumes.
 	used := c.usage(ctx, slices.Collect(maps.Keys(nodesToAsk)))
 	for i, row := range rows {
 		rows[i].UsedBytes = used[row.key()]

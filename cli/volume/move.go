@@ -77,6 +77,7 @@ func (c Cluster) move(ctx context.Context, v stored, from, to string) error {
 	if v.record == nil {
 		// Let the nodes of the previous move clean up first, because this move replaces the annotation that lists them.
 		last := localvolume.MoveOf(v.pv)
+		// settle ignores failures, because the agents also clean up by themselves.
 		c.settle(ctx, v, time.Second, last.From, last.To)
 	}
 	switch {
@@ -134,6 +135,7 @@ func (c Cluster) moveDirectory(ctx context.Context, v stored, target *corev1.Nod
 	}
 	// Clean up on both nodes whether or not the move succeeded, and only then return its error.
 	closeStream()
+	// A failed cleanup only prints a note, because the agents also clean up by themselves.
 	c.settle(context.WithoutCancel(ctx), v, settleTimeout, source, target.Name)
 	return err
 }

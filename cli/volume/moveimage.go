@@ -29,6 +29,7 @@ func checkRoom(record *copies.VolumeCopies, node *corev1.Node, all []copies.Volu
 // moveImage moves a volume that has one copy.
 func (c Cluster) moveImage(ctx context.Context, v stored, target *corev1.Node) error {
 	source := v.node()
+	// Ask the source to clean up after an earlier move. settle ignores failures, but awaitOneCopy checks the result.
 	c.settle(ctx, v, time.Second, source)
 	if err := c.awaitOneCopy(ctx, v.name); err != nil {
 		return err
@@ -60,6 +61,7 @@ func (c Cluster) moveImage(ctx context.Context, v stored, target *corev1.Node) e
 		return c.upload(streamCtx, target.Name, request, c.measure(in, "moving", in.Info.Bytes))
 	})
 	closeStream()
+	// Clean up whether or not the move succeeded. A failure only prints a note, because the agent also cleans up by itself.
 	c.settle(context.WithoutCancel(ctx), v, settleTimeout, source)
 	return err
 }
@@ -150,6 +152,7 @@ func (c Cluster) moveReplica(ctx context.Context, v stored, from string, target 
 		c.notef("The leader is moving a copy of the %s to node %s. The move continues even if you stop this command.", v, to)
 	}
 	shown := ""
+	// await polls again after an ordinary error, including the one that says that the move continues. A finalError stops it.
 	err := await(ctx, math.MaxInt64, func(ctx context.Context) error {
 		record, err := c.record(ctx, v.name)
 		if err != nil {

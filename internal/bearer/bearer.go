@@ -35,6 +35,7 @@ func takeWebSocketToken(h http.Header) (token string) {
 			others = append(others, text)
 			continue
 		}
+		// A token that cannot be decoded is removed too, and counts as no token.
 		if decoded, err := base64.RawURLEncoding.DecodeString(text); err == nil {
 			token = string(decoded)
 		}

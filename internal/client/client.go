@@ -134,6 +134,7 @@ func (c *Client) Return(ctx context.Context) {
 	}
 	noBody, _ := encode(nil) // cannot fail
 	resp, _, err := c.sendTo(ctx, first, call{Request: Request{Method: http.MethodGet, Path: "/readyz"}, openBody: noBody})
+	// If the first server is unreachable or not ready, stay with the current one.
 	if err != nil {
 		return
 	}

@@ -100,6 +100,7 @@ func (p *peer) handshake(ctx context.Context, conn *tls.Conn) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	// If another handshake timed out while this one waited, fail with that error instead of trying.
 	if last := p.lastTimeout.Load(); last != before {
 		return *last
 	}
@@ -152,6 +153,7 @@ func (d *dialer) connectInAttempts(ctx context.Context, network, address string)
 		attempt, cancel := context.WithTimeout(ctx, maxConnect)
 		conn, err := d.connect(attempt, network, address)
 		cancel()
+		// Only a timeout is retried. A success or any other error is final.
 		if !isTimeout(err) || ctx.Err() != nil {
 			return conn, err
 		}

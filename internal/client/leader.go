@@ -31,6 +31,8 @@ func (c *Client) RequireLeader(ctx context.Context) error {
 		if !apierrors.IsServiceUnavailable(err) {
 			return nil
 		}
+		// A 503 with a suggested delay comes from a server that is starting, and is retried. If that lasts beyond
+		// startupTimeout, the result is nil, unless ctx is done. Any other 503 is final.
 		if _, starting := apierrors.SuggestsClientDelay(err); !starting {
 			return err
 		}

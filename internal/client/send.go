@@ -110,6 +110,8 @@ func (c *Client) sendToEach(ctx context.Context, call call) (*http.Response, pro
 		if loginErr := c.explainLoginFailure(err); loginErr != nil {
 			return nil, hopeless, loginErr
 		}
+		// An error response is final, unless it says that the server is unavailable. Other failures are collected, and the
+		// next server is tried if the request is safe to send again.
 		var status apierrors.APIStatus
 		answered := errors.As(err, &status)
 		if answered && !unavailable(status) {

@@ -31,6 +31,7 @@ func (c *watchedConn) Read(p []byte) (int, error) {
 		if err := c.SetReadDeadline(began.Add(wait)); err != nil {
 			return 0, err
 		}
+		// A timeout only starts the next step, until the steps and any hold have run out. All other results go to the caller.
 		n, err := c.Conn.Read(p)
 		switch {
 		case isTimeout(err) && (step < replySteps || c.heldBeyond(time.Duration(step)*wait)):

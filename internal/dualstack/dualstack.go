@@ -119,6 +119,7 @@ func NodeAddrs(n *corev1.Node) Addrs {
 		if entry.Type != corev1.NodeInternalIP {
 			continue
 		}
+		// A malformed address is skipped.
 		if a, err := netip.ParseAddr(entry.Address); err == nil && !addrs.For(a).IsValid() {
 			addrs = append(addrs, a)
 		}

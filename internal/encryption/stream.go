@@ -85,6 +85,7 @@ func (r Ring) NewWriter(w io.Writer, context []byte) (io.WriteCloser, error) {
 func (w *writer) Write(p []byte) (n int, err error) {
 	for len(p) > 0 && w.err == nil {
 		if len(w.buf) == chunkSize { // more data follows, so this chunk is not the last
+			// A failure is kept in w.err, which stops this loop and fails all later calls.
 			w.flush(false)
 			continue
 		}
@@ -101,6 +102,7 @@ func (w *writer) Close() error {
 	if w.err != nil {
 		return w.err
 	}
+	// flush leaves its error in w.err. Return that, and make all later calls fail.
 	w.flush(true)
 	err := w.err
 	w.err = errors.Join(err, errClosed)
@@ -153,6 +155,7 @@ func isEnd(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.
 
 // Read implements io.Reader.
 func (r *reader) Read(p []byte) (int, error) {
+	// fill leaves a failure or io.EOF in r.err, which is returned once the decrypted data is used up.
 	for len(r.rest) == 0 && r.err == nil {
 		r.fill()
 	}

@@ -78,6 +78,7 @@ func (m *datagrams) NotifyMsg(data []byte) {
 			close(yes.(chan struct{}))
 		}
 	case d.To == p.name && p.holds(d.Claim):
+		// send ignores errors, because the other member repeats its question.
 		p.send(d.From, datagram{ID: d.ID})
 	}
 }

@@ -12,6 +12,7 @@ func (p *Pool) Hosts(role string) []string {
 	defer p.mu.Unlock()
 	var hosts []string
 	for member, address := range p.alive {
+		// A malformed address is skipped.
 		if host, _, err := net.SplitHostPort(address); err == nil && strings.HasPrefix(member, MemberName(role, "")) {
 			hosts = append(hosts, host)
 		}

@@ -32,6 +32,7 @@ func (p *Pool) SetKeys(keys [][]byte) error {
 			return err
 		}
 	}
+	// Remove the old keys even if UseKey or another removal fails, and return all errors together.
 	err := p.keys.UseKey(keys[0])
 	for _, have := range slices.Clone(p.keys.GetKeys()) {
 		if !slices.ContainsFunc(keys, func(key []byte) bool { return bytes.Equal(key, have) }) {

@@ -152,6 +152,7 @@ func (p *Pool) join(ctx context.Context, addresses []string) {
 			if p.hasMemberAt(address) {
 				return
 			}
+			// A failure is only logged, because Run tries the missing addresses again after rejoinInterval.
 			if _, err := p.list.Join([]string{address}); err != nil {
 				p.log.Debug("gossip: cannot join a member", "address", address, "error", err)
 			}
@@ -214,6 +215,7 @@ func (p *Pool) Answers(ctx context.Context, name string) bool {
 	if err == nil {
 		_ = conn.Close() // only the connect matters
 	}
+	// Only a refused connection proves that the process is gone. After a timeout or another error, the pool's view stands.
 	return !errors.Is(err, syscall.ECONNREFUSED)
 }
 

@@ -32,6 +32,7 @@ func appendField(out []byte, number protowire.Number, v reflect.Value) (_ []byte
 	varint := func(n uint64) ([]byte, error) {
 		return protowire.AppendVarint(protowire.AppendTag(out, number, protowire.VarintType), n), nil
 	}
+	// bytes passes err through, so it can wrap a call directly. The output is meaningless after an error.
 	bytes := func(b []byte, err error) ([]byte, error) {
 		return protowire.AppendBytes(protowire.AppendTag(out, number, protowire.BytesType), b), err
 	}
@@ -102,6 +103,7 @@ func eachField(data []byte, visit func(protowire.Number, protowire.Type, []byte)
 		if size < 0 {
 			return protowire.ParseError(size)
 		}
+		// ConsumeTag and ConsumeBytes cannot fail, because ConsumeField has validated the whole field.
 		_, _, tag := protowire.ConsumeTag(data)
 		value := data[tag:size]
 		if wire == protowire.BytesType {

@@ -45,6 +45,7 @@ func Serve(ctx context.Context, listener net.Listener, methods Methods) error {
 	defer server.Close()
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
+	// Serve always returns an error, which is a failure only if ctx did not cause it. Errors from Close leave nothing to do.
 	err := server.Serve(listener)
 	if ctx.Err() == nil {
 		return err
@@ -71,6 +72,7 @@ func (m Methods) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return flush()
 	}
+	// The handler's error, or OK for nil, goes to the client as the call's status.
 	err := handle(r.Context(), r.Body, send)
 	writeStatus(w, err)
 }

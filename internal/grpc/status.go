@@ -93,6 +93,7 @@ func readStatus(response *http.Response) error {
 		return nil
 	}
 	message := from.Get("Grpc-Message")
+	// A message with invalid escapes is used as it is.
 	if decoded, err := url.PathUnescape(message); err == nil {
 		message = decoded
 	}

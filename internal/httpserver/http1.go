@@ -101,6 +101,7 @@ func serveHTTP1(s *Server, conn net.Conn, mayBeHTTP2 bool, handler Handler) {
 // awaitRequest waits for the first byte of the next request, and reports whether it arrived.
 func (c *http1Conn) awaitRequest(timeout time.Duration) bool {
 	now := time.Now()
+	// Setting a deadline fails only on a closed connection, and then Peek fails too. Any read error counts as no request.
 	c.conn.SetReadDeadline(now.Add(timeout))
 	c.setIdle(now)
 	defer c.setIdle(time.Time{})
@@ -144,6 +145,7 @@ func (c *http1Conn) Read(p []byte) (n int, err error) {
 	}
 	if c.headDeadline.IsZero() {
 		c.headDeadline = time.Now().Add(HeaderTimeout)
+		// This fails only on a closed connection, and then the read fails too.
 		c.conn.SetReadDeadline(c.headDeadline)
 	}
 	err = errHeadTooLarge
@@ -151,6 +153,7 @@ func (c *http1Conn) Read(p []byte) (n int, err error) {
 		n, err = c.conn.Read(p)
 	}
 	c.head = append(c.head, p[:n]...)
+	// readRequest chooses the status from headErr, because the parser may replace the error with its own.
 	c.headErr = err
 	return n, err
 }
@@ -162,6 +165,7 @@ func (c *http1Conn) readRequest() (*http.Request, int) {
 	c.inHead = true
 	c.head = append(c.head[:0], buffered...)
 	c.headDeadline = time.Time{}
+	// ReadRequest reads through c.Read, which leaves its error in c.headErr. The switch below checks both errors.
 	r, err := http.ReadRequest(c.reader)
 	head := c.head[:len(c.head)-c.reader.Buffered()]
 	c.inHead = false
@@ -247,9 +251,11 @@ func (c *http1Conn) watch() {
 	defer c.watcher.Done()
 	c.mu.Lock()
 	wanted := c.mayWatch
+	// This fails only on a closed connection, and then Peek fails too.
 	c.conn.SetReadDeadline(time.Time{})
 	c.mu.Unlock()
 	if wanted {
+		// A deadline error is the interruption from stopWatching. Any other error means that the client is gone.
 		if _, err := c.reader.Peek(1); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			c.cancel()
 		}
@@ -297,8 +303,10 @@ type http1Body struct {
 	err  error // sticky, because net/http would report a clean EOF after a broken body
 }
 
+// Read keeps the first error, including io.EOF, in b.err, and returns it from every later call.
 func (b *http1Body) Read(p []byte) (n int, err error) {
 	if b.err == nil {
+		// If "100 Continue" cannot be sent, settleContinue closes the connection, and the read fails.
 		b.conn.settleContinue(true)
 		n, b.err = b.body.Read(p)
 		if b.err == io.EOF {

@@ -38,6 +38,7 @@ func (w *http1Writer) field(name, value string) {
 	}
 }
 
+// WriteHead only buffers the head, so a broken connection shows up when the buffer is flushed.
 func (w *http1Writer) WriteHead(status int, header http.Header) {
 	w.conn.settleContinue(false)
 	w.line("HTTP/1.1 ", strconv.Itoa(status), " ", http.StatusText(status))
@@ -48,6 +49,7 @@ func (w *http1Writer) WriteHead(status int, header http.Header) {
 	w.hasBody = HasBody(w.method, status)
 	w.remaining = -1
 	if values := header["Content-Length"]; len(values) == 1 && status != http.StatusNoContent {
+		// A malformed Content-Length is dropped, and the length counts as unknown.
 		if length, err := strconv.ParseUint(values[0], 10, 63); err == nil {
 			w.line("Content-Length: ", values[0])
 			w.remaining = int64(length)
@@ -72,6 +74,7 @@ func (w *http1Writer) WriteHead(status int, header http.Header) {
 	w.line()
 }
 
+// Write buffers p, and only the flush of a full buffer touches the network. Once w.err is set, every call returns it.
 func (w *http1Writer) Write(p []byte) (int, error) {
 	switch {
 	case w.err != nil || len(p) == 0 || !w.hasBody:

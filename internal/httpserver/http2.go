@@ -78,6 +78,8 @@ func serveHTTP2(ctx context.Context, s *Server, conn net.Conn, reader *bufio.Rea
 		idleSince: time.Now(), finalID: maxStreamID, sendWindow: initialWindow, initialSendWindow: initialWindow,
 	}
 	c.room.L = &c.mu
+	// The framer writes to a buffer, so its errors are not checked. writeLoop sends the buffer, and closes the connection if
+	// that fails.
 	c.framer = http2.NewFramer(&c.out, nil)
 	c.encoder = hpack.NewEncoder(&c.block)
 	c.locked(func() {
@@ -99,6 +101,7 @@ func serveHTTP2(ctx context.Context, s *Server, conn net.Conn, reader *bufio.Rea
 	defer c.locked(c.close)
 	go c.writeLoop(done)
 
+	// A protocol error is reported to the client with GOAWAY. After any other error the connection is simply closed.
 	err := c.readLoop(reader)
 	if errors.Is(err, http2.ErrFrameTooLarge) {
 		err = http2.ConnectionError(http2.ErrCodeFrameSize)
@@ -108,6 +111,7 @@ func serveHTTP2(ctx context.Context, s *Server, conn net.Conn, reader *bufio.Rea
 			c.sendGoAway(c.lastID, http2.ErrCode(code))
 			c.close()
 		})
+		// Discard further input, because closing with unread data could reset the connection. An error just stops that early.
 		io.CopyN(io.Discard, reader, 2<<20) // until the client or writeLoop closes
 	}
 }
@@ -165,6 +169,7 @@ func (c *http2Conn) writeLoop(readerDone <-chan struct{}) {
 }
 
 func (c *http2Conn) readLoop(reader *bufio.Reader) error {
+	// Setting a deadline, here and below, fails only on a closed connection, and then the next read fails too.
 	c.conn.SetReadDeadline(time.Now().Add(HeaderTimeout))
 	preface, err := reader.Peek(len(http2.ClientPreface))
 	if err != nil {

@@ -30,6 +30,7 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 	if c.closed {
 		return http2.ConnectionError(http2.ErrCodeNo)
 	}
+	// A StreamError normally resets only its stream, once the stream ID has been checked below. Any other error is fatal.
 	malformed, onlyStream := errors.AsType[http2.StreamError](err)
 	if err != nil && !onlyStream {
 		return err
@@ -58,6 +59,7 @@ func (c *http2Conn) receive(head http2.FrameHeader, frame http2.Frame, size int,
 		}
 		return c.refuse(id, malformed.Code)
 	}
+	// The replies below only go into a buffer, so their errors are not checked. writeLoop handles a broken connection.
 	s := c.streams[id]
 	switch f := frame.(type) {
 	case *http2.MetaHeadersFrame:

@@ -189,6 +189,7 @@ func (s *stream) sendHead(last bool) error {
 	}
 	if !s.headSent {
 		s.headSent = true
+		// This only fills a buffer. If sending it fails, writeLoop closes the connection.
 		s.writeFields(s.status, s.header, last)
 		if asksToClose(s.header) {
 			s.conn.goAway()
@@ -219,6 +220,8 @@ func (s *stream) Write(p []byte) (written int, err error) {
 				c.pause(c.credit.tinyFrameDelay())
 				continue
 			}
+			// This only fills a buffer. If sending it fails, the stream is closed, and the next call of sendHead reports
+			// that.
 			c.framer.WriteData(s.id, false, p[written:][:n])
 			s.sendWindow -= n
 			c.sendWindow -= n

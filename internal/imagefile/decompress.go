@@ -18,6 +18,7 @@ const maxZstdWindow = 128 << 20
 // reader must be closed; that does not close r.
 func Decompress(r io.Reader) (plain io.ReadCloser, compressed bool, err error) {
 	buffered := bufio.NewReaderSize(r, 64<<10)
+	// io.EOF only means that the input is shorter than four bytes. Whatever was read is still examined.
 	head, err := buffered.Peek(4)
 	if err != nil && err != io.EOF {
 		return nil, false, err

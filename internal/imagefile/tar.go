@@ -72,6 +72,7 @@ func (t *tarFile) inflate(ctx context.Context, tmp string, limit int64) error {
 	if err != nil {
 		return err
 	}
+	// Switch files before copying, so that the caller's t.close cleans up the temporary file if the copy fails.
 	compressed := t.file
 	t.file = out
 	t.temp = true

@@ -30,6 +30,7 @@ func Address(id pki.Identity) netip.Addr {
 	if at >= len(cert.IPAddresses) {
 		return netip.Addr{}
 	}
+	// This cannot fail, because the addresses in a parsed certificate have 4 or 16 bytes.
 	address, _ := netip.AddrFromSlice(cert.IPAddresses[at])
 	return address.Unmap()
 }

@@ -102,6 +102,7 @@ type Refusal struct {
 
 // URL completes a server's address, with or without scheme and port.
 func URL(address string) (string, error) {
+	// Here and below, ParseAddr only tests for an IP address. An error is normal for a hostname.
 	if a, err := netip.ParseAddr(address); err == nil && a.Is6() {
 		address = "[" + address + "]"
 	}

@@ -84,6 +84,7 @@ func tlsConfig(c v1.Cluster) (*tls.Config, error) {
 // IsOf reports whether the context belongs to the cluster with this CA, which means that it trusts the CA and has a client
 // certificate signed by it.
 func (c *Context) IsOf(authorityPEM []byte) bool {
+	// Anything that cannot be read or parsed proves nothing, so the answer is false.
 	trustedPEM, err := inlineOrFile(c.cluster.CertificateAuthorityData, c.cluster.CertificateAuthority)
 	if err != nil {
 		return false

@@ -57,6 +57,7 @@ func (g Grant) Bind(ctx context.Context, c *client.Client, user string) (string,
 	case apierrors.IsNotFound(err):
 		err = fmt.Errorf("%w; run kubectl create namespace %s", err, g.Namespace)
 	case apierrors.IsAlreadyExists(err):
+		// An existing binding counts as success if it gives this role to this user.
 		var existing rbacv1.RoleBinding
 		err = c.Get(ctx, bindings, g.Namespace, name, &existing)
 		if err == nil && (existing.RoleRef != role || !slices.Contains(existing.Subjects, subject)) {

@@ -44,6 +44,7 @@ func runPlugin(ctx context.Context, p *v1.ExecConfig, cluster v1.Cluster, unatte
 	if err := cmd.Start(); err != nil {
 		return credential{}, fmt.Errorf("cannot start the credential plugin (%w): %s", err, cmp.Or(p.InstallHint, "install it"))
 	}
+	// ErrWaitDelay means that the plugin succeeded, but one of its children kept the output open.
 	if err := cmd.Wait(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return credential{}, fmt.Errorf("the credential plugin %s failed: %w", p.Command, err)
 	}

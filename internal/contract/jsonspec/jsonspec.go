@@ -51,6 +51,7 @@ func readFields(data []byte, readMetadata, readSpec func([]byte) error) (err err
 			return protowire.ParseError(n)
 		}
 		if kind == protowire.BytesType {
+			// These cannot fail, because ConsumeField has validated the whole field.
 			_, _, tag := protowire.ConsumeTag(data)
 			value, _ := protowire.ConsumeBytes(data[tag:])
 			switch number {

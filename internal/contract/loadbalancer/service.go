@@ -103,6 +103,7 @@ func Announced(svc *corev1.Service) []netip.Addr {
 	}
 	var addresses []netip.Addr
 	for _, in := range svc.Status.LoadBalancer.Ingress {
+		// An entry without a valid IP, such as one with only a hostname, is skipped.
 		if a, err := netip.ParseAddr(in.IP); err == nil && len(in.Ports) == 0 {
 			addresses = append(addresses, a)
 		}

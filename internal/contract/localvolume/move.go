@@ -25,6 +25,7 @@ func MoveOf(v *corev1.PersistentVolume) (m Move) {
 	if text == "" || NodeOf(v) == "" {
 		return Move{}
 	}
+	// A malformed annotation counts as no move.
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
 		return Move{}
 	}

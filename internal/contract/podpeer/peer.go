@@ -44,6 +44,7 @@ func Of(pod *corev1.Pod) *Peer {
 		return p
 	}
 	for _, ip := range append([]corev1.PodIP{{IP: pod.Status.PodIP}}, pod.Status.PodIPs...) {
+		// An address that does not parse is skipped. PodIP is empty until the pod has one.
 		if addr, err := netip.ParseAddr(ip.IP); err == nil && !slices.Contains(p.Addrs, addr) {
 			p.Addrs = append(p.Addrs, addr)
 		}

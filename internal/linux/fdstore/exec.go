@@ -64,6 +64,7 @@ func passedByExec() map[string]int {
 	fds := map[string]int{}
 	for entry := range strings.SplitSeq(os.Getenv(execVariable), ":") {
 		number, name, _ := strings.Cut(entry, "=")
+		// A malformed entry is skipped, including the empty one that an unset variable yields.
 		if fd, err := strconv.Atoi(number); err == nil {
 			fds[name] = fd
 		}

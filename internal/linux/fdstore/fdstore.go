@@ -49,6 +49,7 @@ func Put(name string, socket syscall.Conn) error {
 	if err != nil {
 		return err
 	}
+	// keep serves Exec and notify serves the supervisor. Both are tried, so after an error one of them may hold the socket.
 	var sendErr error
 	err = raw.Control(func(fd uintptr) {
 		sendErr = errors.Join(keep(name, int(fd)), notify(putPrefix+name, unix.UnixRights(int(fd))))
@@ -73,6 +74,7 @@ func notify(message string, rights []byte) error {
 		return err
 	}
 	for {
+		// Retry only if a signal interrupted the call.
 		if err := unix.Sendmsg(fd, []byte(message), rights, &unix.SockaddrUnix{Name: address}, 0); !errors.Is(err, unix.EINTR) {
 			return err
 		}

@@ -58,6 +58,7 @@ func (r *Relay) Run(ready func()) {
 	control := make([]byte, unix.CmsgSpace(unix.SizeofUcred)+unix.CmsgSpace(4))
 	for {
 		n, controlLen, _, _, err := r.conn.ReadMsgUnix(text, control)
+		// Close causes this error. Any other read error also stops the relay, and is not reported.
 		if err != nil {
 			return
 		}

@@ -92,6 +92,8 @@ func allowIn(c baseChain, t Traffic, report *Report) (err error) {
 func Remove(name string) error {
 	var errs []error
 	for _, family := range []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6} {
+		// After an error, chains holds those that could be read. Clean up as many as possible, and return all errors
+		// together.
 		chains, err := nftChains(family)
 		errs = append(errs, err)
 		for _, c := range chains {

@@ -15,6 +15,7 @@ type Inspection struct {
 
 // Inspect reads the chains and changes nothing. The result is valid even if there is an error.
 func Inspect(t Traffic) (Inspection, error) {
+	// Inspect the chains that could be read, and return both read errors at the end.
 	chains, err := nftChains(Family(t.Sources.Addr()))
 	legacy, legacyErr := legacyChains(Family(t.Sources.Addr()))
 	anybody := Traffic{Name: t.Name, Sources: netip.PrefixFrom(t.Sources.Addr(), 0)}

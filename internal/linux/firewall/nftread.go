@@ -71,6 +71,7 @@ func readTable(t *nftables.Table, family nftables.TableFamily) (map[string][]rul
 	for _, m := range messages {
 		a := attributesOf(m.Data[min(len(header), len(m.Data)):])
 		p := ruleParser{family: family, rule: rule{handle: a.number(unix.NFTA_RULE_HANDLE)}}
+		// A rule without a comment gets the empty string.
 		p.rule.comment, _ = userdata.GetString(a.bytes(unix.NFTA_RULE_USERDATA), userdata.TypeComment)
 		for _, element := range a.nested(unix.NFTA_RULE_EXPRESSIONS) {
 			e := attributesOf(element.Data)

@@ -92,6 +92,7 @@ func setRules(c baseChain, name string, desired []acceptRule) (changed bool, err
 	if sameRules && !shadows {
 		return false, nil
 	}
+	// The changes are only queued. Flush applies them in one transaction, so a rejected change leaves the chain as it was.
 	conn := new(nftables.Conn)
 	for _, r := range existing {
 		if err := conn.DelRule(&nftables.Rule{Table: c.nft.Table, Chain: c.nft, Handle: r.handle}); err != nil {

@@ -31,6 +31,7 @@ func SaveForwarding(runDir string) error {
 	}
 	values := map[string]string{}
 	for _, file := range forwardingSysctls() {
+		// A setting that cannot be read, as on a kernel without IPv6, is not recorded and so is never restored.
 		if value, err := os.ReadFile(file); err == nil {
 			values[file] = string(value)
 		}
@@ -45,6 +46,7 @@ func SaveForwarding(runDir string) error {
 // RestoreForwarding restores the settings that SaveForwarding recorded. It does nothing if the record is missing or
 // incomplete.
 func RestoreForwarding(runDir string) error {
+	// A record that cannot be read counts as missing.
 	data, err := os.ReadFile(filepath.Join(runDir, ForwardingFile))
 	if err != nil {
 		return nil
@@ -54,6 +56,7 @@ func RestoreForwarding(runDir string) error {
 		return nil
 	}
 	for _, file := range forwardingSysctls() {
+		// Skip a setting that cannot be read or that disappears, which happens when its interface is removed.
 		current, err := os.ReadFile(file)
 		if err != nil || values[file] == "" || values[file] == string(current) {
 			continue

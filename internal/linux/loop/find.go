@@ -49,6 +49,7 @@ func search(file *os.File) (string, error) {
 			info, err = unix.IoctlLoopGetStatus64(fd)
 			return err
 		}
+		// Skip a device that cannot be queried, because it may have been detached since it was listed.
 		if err := withDevice(device, 0, status); err != nil {
 			continue
 		}

@@ -45,6 +45,7 @@ func Attach(path string) (device string, err error) {
 	}
 	defer file.Close()
 	err = unix.FcntlFlock(file.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
+	// EAGAIN means that the file is already locked, normally by its device, so reuse that. Any other error is returned below.
 	switch err {
 	case nil:
 		device, err = configure(file)
@@ -116,6 +117,7 @@ func Detach(path string) error {
 
 // DetachBelow removes the devices of all files below a directory, including deleted files.
 func DetachBelow(dir string) error {
+	// If the path cannot be resolved, use it as given. The directory may be deleted while its files still have devices.
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = real
 	}
@@ -188,6 +190,7 @@ func withDevice(device string, flags int, f func(fd int) error) error {
 		if _, err := fmt.Sscanf(attribute(device, "dev"), "%d:%d", &major, &minor); err != nil {
 			return fmt.Errorf("%s is not in %s", device, sysBlock)
 		}
+		// EEXIST means that someone else has just created the file, which is fine.
 		if err := unix.Mknod(device, unix.S_IFBLK|0o600, int(unix.Mkdev(major, minor))); err != nil && err != unix.EEXIST {
 			return fmt.Errorf("mknod %s: %w", device, err)
 		}

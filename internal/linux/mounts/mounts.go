@@ -12,6 +12,7 @@ import (
 
 // At reports whether something is mounted at path. It does not follow a link there.
 func At(path string) bool {
+	// Only EXDEV from Openat2 proves a mount. Any other error, here or below, makes the answer false.
 	parent, err := unix.Open(filepath.Dir(path), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false

@@ -29,6 +29,7 @@ func ThawBelow(dir string) error {
 			return err
 		}
 		err = unix.IoctlSetInt(int(f.Fd()), fiThaw, 0)
+		// Nothing was written through f, so its Close cannot lose data.
 		_ = f.Close()
 		notFrozen := errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP)
 		if err != nil && !notFrozen {

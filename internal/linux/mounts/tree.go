@@ -36,6 +36,8 @@ func detachEntry(ctx context.Context, parent int, path string) error {
 	how := unix.OpenHow{Flags: unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV}
 	for range maxStacked {
 		fd, err := unix.Openat2(parent, filepath.Base(path), &how)
+		// EXDEV means that something is mounted here, so detach it and look again for a mount underneath. A file, a link or a
+		// missing entry has nothing below it.
 		switch err {
 		case nil:
 			return detachEntries(ctx, fd, path)
