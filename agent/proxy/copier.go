@@ -83,6 +83,7 @@ func (c *copier) copy(from, to *socket, count *atomic.Uint64) (more bool) {
 			count.Add(uint64(n))
 			from.bulk = n == bufferSize
 			from.readable = from.bulk || from.readAll
+			// wrote records a failed send in the socket's state. Whatever was not sent stays pending.
 			written := to.wrote(send(to.fd, c.buffer[:n]))
 			if written < n {
 				from.pending = slices.Clone(c.buffer[written:n])

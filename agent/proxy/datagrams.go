@@ -103,7 +103,7 @@ func newDatagramSocket(cfg *Config, listener int, addr netip.AddrPort) (*datagra
 	}
 	// A blocking descriptor stays out of Go's poller, which would otherwise wake up for every sent packet. Sends still
 	// never block, because they use MSG_DONTWAIT.
-	_ = unix.SetNonblock(replies, false)
+	_ = unix.SetNonblock(replies, false) // a failure only costs those wakeups
 	s := &datagramSocket{addr: addr, listener: newPollable(listener), replies: newPollable(replies)}
 	if s.buffers, err = unix.Mmap(-1, 0, batchSize*maxDatagram, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON); err != nil {
 		s.close()
@@ -144,6 +144,7 @@ func (s *datagramSocket) receive(handle func(sessionKey, []byte), flush func()) 
 		flush()
 		return n == batchSize || (err != nil && err != unix.EAGAIN)
 	}
+	// Read fails only when the deadline has passed or the listener is closed.
 	for s.listener.raw.Read(batch) == nil {
 	}
 }

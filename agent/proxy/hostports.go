@@ -82,6 +82,7 @@ func (c *Config) hostPorts(pod *corev1.Pod) []hostPort {
 			continue
 		}
 		for _, nodeIP := range c.NodeIPs {
+			// A port with a malformed hostIP is left out.
 			ip, err := netip.ParseAddr(cmp.Or(port.HostIP, dualstack.Unspecified(nodeIP).String()))
 			// The service range is local to the node too, and no pod may take the traffic of a Service or of DNS.
 			ip = ip.Unmap().WithZone("")

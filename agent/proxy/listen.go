@@ -13,7 +13,8 @@ import (
 	"github.com/holt-project/holt/internal/linux/rawip"
 )
 
-// listen starts the TCP loops and the UDP relays. It removes the sockets that it uses from h.
+// listen starts the TCP loops and the UDP relays. It removes the sockets that it uses from h. If it fails, the caller must
+// close p to release what was already opened.
 func listen(ctx context.Context, p *Proxy, h *Handover) error {
 	for range p.cfg.Loops {
 		l, err := newLoop(&p.dataPath)

@@ -61,7 +61,8 @@ func (h *handlers) of(handle func(context.Context, net.Conn)) func(net.Conn) {
 	}
 }
 
-// healthCheck answers one request to a Service's healthCheckNodePort, in kube-proxy's format.
+// healthCheck answers one request to a Service's healthCheckNodePort, in kube-proxy's format. After any I/O error it just
+// closes the connection, which the client counts as a failed check.
 func healthCheck(service types.NamespacedName, localEndpoints int) func(context.Context, net.Conn) {
 	const (
 		timeout    = 10 * time.Second

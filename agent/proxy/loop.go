@@ -72,6 +72,7 @@ func (l *loop) run(ctx context.Context) {
 	var waker sync.WaitGroup
 	defer waker.Wait()
 	waker.Go(func() {
+		// The write cannot fail, because the eventfd stays open until run returns and its counter is far from full.
 		wake := func() { _, _ = unix.Write(l.wakeup, []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
 		if client.AwaitAll(ctx, l.resumed) {
 			wake()
@@ -152,6 +153,7 @@ func (l *loop) handle(e unix.EpollEvent, batch int) {
 	}
 }
 
+// accept admits up to limit waiting clients. If descriptors or memory run out, it pauses accepting until the next tick.
 func (l *loop) accept(listener, limit int) {
 	for range limit {
 		fd, from, err := accept(listener)
@@ -162,7 +164,7 @@ func (l *loop) accept(listener, limit int) {
 			l.warnings.warn("cannot accept Service connections because the agent is out of file descriptors or memory", "error", err)
 			l.pause(true)
 			return
-		default:
+		default: // EAGAIN, or an error of a single client; epoll reports the listener again if more are waiting
 			return
 		}
 	}

@@ -186,6 +186,7 @@ func Start(cfg Config, log *slog.Logger) (*Proxy, error) {
 		p.Close()
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
+	// A failure to apply the routes is only logged, because the Interceptor completes the change later.
 	p.report(p.table.replace(nil, p.fixedRoutes(ctx)))
 	if cfg.Inherited == nil {
 		p.Resume()

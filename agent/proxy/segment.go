@@ -93,6 +93,7 @@ func (s segment) packet() []byte {
 // segmentSockets has a raw socket for each address family. The sockets are not transparent, so their packets are not held.
 type segmentSockets map[int]int
 
+// open creates a raw socket for each address family. If it fails, the caller must close those that are already open.
 func (all segmentSockets) open(cfg *Config) error {
 	for _, ip := range cfg.NodeIPs {
 		anySource := rawip.Option{Level: unix.SOL_IP, Name: unix.IP_FREEBIND, Value: 1}

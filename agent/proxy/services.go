@@ -50,6 +50,7 @@ func (p *Proxy) Update(changed []servicefeed.Entry) {
 	p.rebuild(changed)
 }
 
+// endpointAddrs returns the IP addresses of a Service's endpoints. It skips addresses that cannot be parsed.
 func endpointAddrs(e servicefeed.Entry) map[netip.Addr]bool {
 	addrs := map[netip.Addr]bool{}
 	for _, slice := range e.Slices {

@@ -91,6 +91,7 @@ func (l *loop) admit(fd int, from netip.AddrPort) {
 	if r.serve != nil {
 		file := os.NewFile(uintptr(fd), "client")
 		defer file.Close()
+		// FileConn duplicates the descriptor. If that fails, the deferred Close disconnects the client.
 		if c, err := net.FileConn(file); err == nil {
 			r.serve(c)
 		}
@@ -226,7 +227,7 @@ func (l *loop) continueDial(c *conn) {
 		n, err := recv(s.fd, answer[:])
 		switch {
 		case err == unix.EAGAIN:
-		case n == 0:
+		case n == 0: // EOF or any other error, so the tunnel has failed
 			l.redial(c)
 		case answer[0] == backendAccepted:
 			l.establish(c)
@@ -241,6 +242,7 @@ func (l *loop) continueDial(c *conn) {
 	default:
 		c.state = awaitingExit
 		c.deadline = l.now + tunnelTimeout
+		// A failed send shows as a short count, and is treated as a failed tunnel.
 		if n, _ := send(s.fd, a.header); n < headerSize {
 			l.redial(c)
 		}

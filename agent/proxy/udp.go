@@ -204,6 +204,7 @@ func (u *udpRelay) dial(s *session, r *route) bool {
 			return false
 		}
 		s.backend = destination{udp, addr}
+		// If the tunnel cannot be dialed, dial the backend directly. If that fails too, go on to the next backend.
 		if e := u.tunnels.exitFor(s.client, s.backend); e != nil {
 			if fd, header, err := u.tunnels.dial(e, s.client, addr); err == nil {
 				s.conn = newPollable(fd)

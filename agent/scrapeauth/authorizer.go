@@ -94,6 +94,7 @@ func (a *Authorizer) decide(ctx context.Context, key, token, subresource string)
 	return denial
 }
 
+// review asks the servers about a token. denial is their rejection of it, while err means that they gave no verdict.
 func (a *Authorizer) review(ctx context.Context, token, subresource string) (denial, err error) {
 	identity := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token}}
 	if err := a.api.Create(ctx, authenticationv1.SchemeGroupVersion.WithResource("tokenreviews"), identity); err != nil {

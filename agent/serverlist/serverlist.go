@@ -118,7 +118,8 @@ func serverURLs(endpoints []*discoveryv1.EndpointSlice) []string {
 	return urls
 }
 
-// serversAt returns the URLs of servers at the hosts, with the port of the first known server.
+// serversAt returns the URLs of servers at the hosts, with the port of the first known server. It returns nil if no server
+// is known, or if that server's URL is invalid.
 func serversAt(hosts, known []string) []string {
 	if len(known) == 0 {
 		return nil

@@ -50,7 +50,7 @@ func (m *Manager) Serve(ctx context.Context, runDir string) error {
 			defer conn.Close()
 			select {
 			case <-m.Begin():
-				_, _ = io.WriteString(conn, doneReply)
+				_, _ = io.WriteString(conn, doneReply) // fails only if the client has stopped waiting
 			case <-ctx.Done():
 			}
 		})

@@ -38,6 +38,7 @@ func (m *Manager) Follow(ctx context.Context) {
 			m.log.Info("cannot get shutdown notifications from logind; run holt agent shutdown before you shut down the machine", "error", err)
 		}
 		logged = true
+		// A missing bus socket is final if logind was never reached. Every other error is retried.
 		if !reached && errors.Is(err, fs.ErrNotExist) {
 			return
 		}

@@ -95,6 +95,7 @@ func (g *externalGuard) updateServices(entries []servicefeed.Entry) (changed boo
 				texts = append(texts, in.IP)
 			}
 			for _, text := range texts {
+				// Skip what is not an IP address, such as the empty IP of a load balancer that has only a host name.
 				if addr, err := netip.ParseAddr(text); err == nil {
 					addrs = append(addrs, addr.Unmap())
 					g.exposed[addr.Unmap()]++

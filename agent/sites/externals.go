@@ -67,6 +67,7 @@ func signal(c chan<- struct{}) {
 
 // configure takes the feed's settings and record, and a new table.
 func (x *externals) configure(in *input, t *routing.Table) {
+	// Even with an error, the record holds the valid entries, so go on with those.
 	record, err := external.ParseRecord(feed.Get[corev1.ConfigMap](in.objects, "configmaps", external.RecordNamespace, external.RecordName))
 	if err != nil {
 		x.cfg.Log.Warn("ignoring invalid entries in the ConfigMap of external hosts", "error", err)

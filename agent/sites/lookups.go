@@ -108,6 +108,8 @@ func (ls *lookups) keepResolving(ctx context.Context, host string, l *lookup, sh
 		} else if failures == 1 {
 			ls.log.Warn("cannot resolve the external host of a site", "name", host, "error", err)
 		}
+		// Every error is retried after the interval. Any error but a failed name server stores an empty list. So do
+		// maxFailures errors in a row for a host that has never had an answer.
 		dnsErr, ok := errors.AsType[*net.DNSError](err)
 		nameServerFailed := ok && !dnsErr.IsNotFound
 		giveUp := failures >= maxFailures && l.addrs.Load() == nil

@@ -38,6 +38,7 @@ func (m *nodeAddrSet) contains(addr netip.Addr) bool {
 	}
 	m.addrs = map[netip.Addr]bool{}
 	m.listed = time.Now()
+	// Both loops skip entries that are not IP addresses, such as a Node's host name.
 	for _, a := range own {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
 			m.addrs[p.Addr()] = true

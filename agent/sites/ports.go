@@ -74,7 +74,8 @@ func (p *portSockets) updateServices(entries []servicefeed.Entry) (changed bool)
 	return changed
 }
 
-// sync opens and closes sockets. Connections outlive their socket.
+// sync opens and closes sockets. Connections outlive their socket. A port that cannot be opened is reported as blocked, and
+// the next call tries it again. A failure to release a stored socket is only logged.
 func (p *portSockets) sync() feed.Report {
 	blocked := map[uint16]string{}
 	for port := range p.desired {
@@ -137,6 +138,8 @@ func (p *portSockets) ensure(port uint16) error {
 	return nil
 }
 
+// listen returns the socket that the previous agent left for a port, or else opens a new one. A failure to store the new
+// socket for the next agent is only logged, because the socket still works.
 func (p *portSockets) listen(port uint16) (net.Listener, error) {
 	name := storedName(port)
 	if file := p.cfg.Inherited[name]; file != nil {
@@ -155,6 +158,7 @@ func (p *portSockets) listen(port uint16) (net.Listener, error) {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("another program listens on the port; find it with `ss -ltnp sport = %d` and stop it", port)
 	}
+	// After any other error l is nil, so nothing is stored and the error is returned.
 	if socket, ok := l.(syscall.Conn); ok {
 		p.logError(fdstore.Put(name, socket))
 	}

@@ -108,6 +108,8 @@ func (r *reporter) leave() {
 	}
 }
 
+// write sets the Node's report annotation, or removes it if text is empty. A failure is only logged, because run writes
+// again for as long as the annotation differs.
 func (r *reporter) write(ctx context.Context, text string, timeout time.Duration) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -177,6 +177,7 @@ func (s *Sites) applyBatch(b feed.Batch) (changed bool) {
 // update translates the objects and applies the new table. It returns false if ctx is done before the first table can be
 // applied.
 func (s *Sites) update(ctx context.Context) bool {
+	// Even with an error, settings holds the valid values, so go on with those.
 	settings, err := feed.ParseSettings(feed.Get[corev1.ConfigMap](&s.objects, "configmaps", feed.SettingsNamespace, feed.SettingsName))
 	if err != nil {
 		s.cfg.Log.Warn("ignoring invalid settings in the holt-sites ConfigMap", "error", err)

@@ -41,6 +41,7 @@ func Read(dir, node string) ([]*corev1.Pod, error) {
 	var errs error
 	for _, e := range entries {
 		path := filepath.Join(dir, e.Name())
+		// An entry that cannot be examined, such as a dangling link, is skipped without an error.
 		if info, err := os.Stat(path); strings.HasPrefix(e.Name(), ".") || err != nil || !info.Mode().IsRegular() {
 			continue
 		}

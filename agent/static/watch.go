@@ -38,7 +38,8 @@ func (p *Pods) Run(ctx context.Context, changes <-chan struct{}, owner func() ty
 	return nil
 }
 
-// followDir loads the directory once its files have settled.
+// followDir loads the directory once its files have settled. A failed load is repeated at the next change or resync, and
+// its error is logged only if it differs from the last one.
 func (p *Pods) followDir(ctx context.Context, files <-chan struct{}) {
 	lastReported := ""
 	wait := settleDelay // the first pass finds files that were written before the watch began

@@ -153,6 +153,7 @@ func (c *claims) inspect(ctx context.Context, claim Claim) mounted {
 		var st unix.Statx_t
 		err := unix.Statx(unix.AT_FDCWD, claim.Dir, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_INO|unix.STATX_MNT_ID|unix.STATX_TYPE, &st)
 		isMountedDir := err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 && st.Mode&unix.S_IFMT == unix.S_IFDIR
+		// A failed statx counts as not mounted, which is not worth a warning.
 		if !isMountedDir {
 			return mounted{}, nil
 		}

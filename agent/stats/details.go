@@ -39,6 +39,8 @@ func (m *Meter) latestDetails() *details {
 	return m.details
 }
 
+// measureDetails reads the link and cgroup counters. Whatever cannot be read is left out, with a warning unless the pod or
+// container has just gone away.
 func (m *Meter) measureDetails(base *measurement) *details {
 	d := &details{
 		measurement: base,

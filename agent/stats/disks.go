@@ -41,7 +41,8 @@ type disks struct {
 	last atomic.Pointer[map[types.UID]*diskUsage] // nil before the first time
 }
 
-// run measures until ctx is canceled.
+// run measures until ctx is canceled. If a pod cannot be measured, the error is dropped and the pod keeps its previous
+// usage until the next round.
 func (d *disks) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		start := time.Now()
@@ -65,6 +66,7 @@ func (d *disks) run(ctx context.Context) {
 	}
 }
 
+// measure adds up a pod's disk usage. It stops at the first error, and the usage must then not be used.
 func (d *disks) measure(ctx context.Context, pod *corev1.Pod) (*diskUsage, error) {
 	places := d.cfg.Places(pod)
 	var sum size

@@ -172,6 +172,8 @@ func (m *Meter) newRound(before map[string]reading) *round {
 	return &round{cfg: &m.cfg, log: m.log, disks: &m.disks, before: before, sums: map[string]reading{}}
 }
 
+// measure measures the node and its pods. A pod that cannot be measured is left out, with a warning unless it has no
+// cgroup.
 func (r *round) measure(node nodestats.Node) *measurement {
 	s := &measurement{Summary: &nodestats.Summary{Node: r.node(node), Pods: []nodestats.Pod{}}}
 	for _, pod := range r.cfg.Pods() {
@@ -214,6 +216,7 @@ func (r *round) pod(pod *corev1.Pod) (nodestats.Pod, error) {
 	if out.CPU, out.Memory, err = r.group(group, out.StartTime.Time); err != nil {
 		return out, err
 	}
+	// The process count is optional, so it is left out if it cannot be read.
 	if count, err := group.Tasks(); err == nil {
 		out.Processes = &nodestats.Processes{Count: &count}
 	}
@@ -240,6 +243,7 @@ func (r *round) pod(pod *corev1.Pod) (nodestats.Pod, error) {
 			c.Rootfs = disk.written[name]
 			c.Logs = disk.logs[name]
 		}
+		// A container that cannot be measured has usually just exited, and is left out.
 		c.CPU, c.Memory, err = r.group(group.Child(child), started.Time)
 		if err == nil {
 			out.Containers = append(out.Containers, c)

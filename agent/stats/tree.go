@@ -45,6 +45,7 @@ type tree struct {
 }
 
 // measureTree returns the disk usage of dir, or zero if it does not exist. It may miss files that move during the walk.
+// After an error, the size covers only what was counted so far.
 func measureTree(ctx context.Context, dir string) (size, error) {
 	top, err := openDir(unix.AT_FDCWD, dir)
 	if errors.Is(err, unix.ENOENT) {
@@ -120,7 +121,8 @@ func (t *tree) enter(dir int, inode uint64) error {
 	return errors.Join(err, t.move(dir))
 }
 
-// countEntries counts the entries of a directory, and returns the names of those that are directories.
+// countEntries counts the entries of a directory, and returns the names of those that are directories. It skips entries
+// that cannot be examined, and treats a directory that was just removed as finished.
 func (t *tree) countEntries(dir int) (subdirs []string, err error) {
 	var entries [8 << 10]byte
 	for {

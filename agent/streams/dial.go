@@ -50,6 +50,7 @@ func (h *dialHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer server.Close()
+	// If this write fails, the server has gone and there is nobody to tell.
 	if _, err := fmt.Fprintf(server, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n", DialProtocol); err != nil {
 		return
 	}
@@ -71,6 +72,7 @@ func splice(ctx context.Context, pod *net.TCPConn, server net.Conn, in io.Reader
 		if _, err := io.Copy(onlyWriter{pod}, in); err != nil {
 			cancel() // closes both connections, which also ends the other direction
 		}
+		// The half-closes and the deadline fail only on a connection that is already closed or broken.
 		_ = pod.CloseWrite()
 		_ = pod.SetReadDeadline(time.Now().Add(closeTimeout))
 	})

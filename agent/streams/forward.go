@@ -47,7 +47,7 @@ func (h *forwardHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	if tunneled {
 		w, r = tunnel(w, r)
-		if w == nil {
+		if w == nil { // the upgrade failed, and the client has already received the error
 			return
 		}
 	}

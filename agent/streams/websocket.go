@@ -164,7 +164,8 @@ func (c *channels) reject(err error) {
 	_ = c.conn.WriteControl(websocket.CloseMessage, text[:min(len(text), 125)], time.Now().Add(closeTimeout))
 }
 
-// finish sends the final status and a close message. Nothing is written afterwards.
+// finish sends the final status and a close message. Nothing is written afterwards. It gives up silently at the first
+// error, because the caller closes the connection either way.
 func (c *channels) finish(status metav1.Status) {
 	close(c.done)
 	_ = c.conn.SetWriteDeadline(time.Now().Add(closeTimeout))

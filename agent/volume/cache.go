@@ -43,6 +43,7 @@ func readObject[T any](ctx context.Context, b *bundle, resource, name string, ge
 	}
 	began := time.Now()
 	object, err := get(ctx, b.pod.Namespace, name)
+	// NotFound is cached like an object. Other errors are not, so the next read tries again.
 	if err == nil || apierrors.IsNotFound(err) {
 		r := &cachedRead{began, object, err}
 		cache.reads.Store(key, r)

@@ -112,6 +112,8 @@ func (c copier) imageID(id uint32) int {
 
 // copyXattrs leaves out SELinux labels. With shifted owners it also leaves out ACLs and capabilities, which hold user IDs.
 func (c copier) copyXattrs(from, to string) error {
+	// ENOTSUP means that a file system has no such attributes, and is ignored here and below. After any other error size is
+	// -1, and the second call reports the failure.
 	size, err := unix.Llistxattr(from, nil)
 	if size == 0 || errors.Is(err, unix.ENOTSUP) {
 		return nil

@@ -54,7 +54,8 @@ func csiVolume(r request, pv *corev1.PersistentVolume) *csi.Volume {
 // csiRefresh is the minimum interval between two checks of a published volume's claim and driver.
 const csiRefresh = 20 * time.Second
 
-// refreshCSI republishes and expands a mounted CSI volume until ctx is canceled.
+// refreshCSI republishes and expands a mounted CSI volume until ctx is canceled. A failure is retried in the next round,
+// and is logged only if it differs from the last one.
 func refreshCSI(ctx context.Context, r request) {
 	var v *csi.Volume
 	if r.volume.CSI != nil {

@@ -64,6 +64,7 @@ func inJob(mount mountFunc) setUpFunc {
 			r.set.jobs[key] = j
 			go j.run(ctx, r, mount)
 		}
+		// The error is errPending until the first attempt has finished, and after that the error of the latest attempt.
 		result := j.result.Load()
 		return result.place, time.Time{}, result.err
 	}

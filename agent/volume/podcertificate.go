@@ -43,6 +43,7 @@ func (b *bundle) podCertificate(ctx context.Context, source int, want *corev1.Po
 		b.set.credentials[id] = c
 	}
 	if !now.Before(c.renew) {
+		// While the old certificate is valid, an error is dropped, and the renewal is retried after certificateRetryDelay.
 		if err := c.advance(ctx, b.set.node.Certificates, b.pod, want); err != nil && !now.Before(c.expires) {
 			return err
 		}

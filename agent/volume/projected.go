@@ -21,6 +21,8 @@ var projectedType = volumeType{
 	readOnly: always,
 }
 
+// projected adds the files of every source. It goes on after a source fails and returns all errors together, except that
+// errTooLarge stops it at once.
 func (b *bundle) projected(ctx context.Context, v *corev1.ProjectedVolumeSource, fields Fields) error {
 	var errs []error
 	for i := range v.Sources {

@@ -59,6 +59,7 @@ func (s *Set) removePlaces() error {
 				remove = os.RemoveAll
 			}
 			for _, place := range children(plugin) {
+				// A directory that is not empty stays, and Unpublish warns about it.
 				if err := remove(place); err != nil && !errors.Is(err, unix.ENOTEMPTY) {
 					return err
 				}

@@ -141,7 +141,7 @@ func (s *Set) update(ctx context.Context, r request) (Made, error) {
 		r.kind = t
 		r.entry = filepath.Join(s.dir, v.Name)
 		place, next, err := t.setUp(ctx, r)
-		made.Places[v.Name] = place
+		made.Places[v.Name] = place // even after an error, because the volume may still hold usable files
 		if !t.external {
 			s.node.Observe(t.pluginAt(place), began, err)
 		}

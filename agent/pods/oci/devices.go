@@ -44,6 +44,7 @@ func AddDevice(spec *specs.Spec, hostPath, path, permissions string) error {
 	}
 	found := false
 	err = filepath.WalkDir(root, func(file string, _ fs.DirEntry, err error) error {
+		// err is set if the walk cannot read a directory, and that stops it. Other files that are not devices are skipped.
 		d, ok := deviceAt(file)
 		if !ok {
 			return err

@@ -82,6 +82,8 @@ func hostDevices() []specs.LinuxDevice {
 	return out
 }
 
+// deviceAt describes the device at path. It returns false if path cannot be examined, is not a device, or is /dev/console
+// or /dev/ptmx.
 func deviceAt(path string) (specs.LinuxDevice, bool) {
 	if path == "/dev/console" || path == "/dev/ptmx" {
 		return specs.LinuxDevice{}, false

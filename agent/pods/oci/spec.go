@@ -93,6 +93,7 @@ func Spec(c Container) (*specs.Spec, error) {
 		out.Linux.MaskedPaths = nil
 		out.Linux.ReadonlyPaths = nil
 	}
+	// If addTo fails, the spec is incomplete and must not be used.
 	return out, c.Devices.addTo(out)
 }
 

@@ -114,6 +114,7 @@ func staticEnv(c *corev1.Container) func(string) (string, bool) {
 	}
 }
 
+// checkTCP reports a failed connection as a Failure. An error means that the probe could not be run at all.
 func checkTCP(ctx context.Context, spec *corev1.TCPSocketAction, at Target) (Outcome, error) {
 	port, err := resolvePort(spec.Port, at.Container)
 	if err != nil {
@@ -123,7 +124,7 @@ func checkTCP(ctx context.Context, spec *corev1.TCPSocketAction, at Target) (Out
 	if err != nil {
 		return Outcome{Failure, err.Error()}, nil
 	}
-	_ = conn.Close()
+	_ = conn.Close() // the probe has already succeeded by connecting
 	return Outcome{}, nil
 }
 

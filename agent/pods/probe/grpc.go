@@ -31,6 +31,7 @@ func (s servingStatus) String() string {
 	return strconv.Itoa(int(s))
 }
 
+// checkGRPC calls the gRPC health service. Every failed call is reported as a Failure, so the error is always nil.
 func checkGRPC(ctx context.Context, spec *corev1.Probe, at Target) (Outcome, error) {
 	address := net.JoinHostPort(at.PodIP, strconv.Itoa(int(spec.GRPC.Port)))
 	client := healthClient(address, spec.GRPC.Mode != nil && *spec.GRPC.Mode == corev1.GRPCProbeModeTLS)

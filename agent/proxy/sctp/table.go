@@ -60,6 +60,7 @@ func (t *Table) Set(routes []Route) error {
 func (t *Table) Ensure(read *nftables.Conn) (restored bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// A chain that cannot be read may have been deleted, so it counts as changed.
 	differs := func(c *chain) bool {
 		rules, err := read.GetRules(table, c.header)
 		return err != nil || len(rules) != len(c.rules)

@@ -45,6 +45,7 @@ func (g *Group) SendKill() error {
 	for {
 		pids, err := g.Processes()
 		pids = slices.DeleteFunc(pids, func(pid int) bool { return sent[pid] })
+		// Thaw even if the listing failed, so that the signals that were already sent take effect.
 		if err != nil || len(pids) == 0 {
 			return errors.Join(err, g.thaw())
 		}

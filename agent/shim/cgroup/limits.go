@@ -119,7 +119,7 @@ func writeControl(path, value string) error {
 }
 
 // Limits reports whether the controller can limit containers. If memory is mounted on v1, containers use only v1, so the
-// controllers of v2 do not count.
+// controllers of v2 do not count. It returns false if the mounts or the controllers cannot be read.
 func Limits(controller string) bool {
 	mounts, err := mounted()
 	if err != nil {

@@ -75,6 +75,7 @@ func watchEvents(path, key string) (*OOMWatch, error) {
 		if err != nil {
 			return false, err
 		}
+		// After a parse error, count is 0 and grown is false. The error makes Wait return false.
 		count, err := counter(buf[:n], key)
 		grown := count > last
 		last = count
@@ -111,6 +112,7 @@ func watchControl(dir string) (*OOMWatch, error) {
 }
 
 // Wait blocks until the kernel kills for lack of memory. It returns false once the watch is closed or the group is gone.
+// Any other failure to read the events also returns false.
 func (w *OOMWatch) Wait() bool {
 	raw, err := w.file.SyscallConn()
 	if err != nil {

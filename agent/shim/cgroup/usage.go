@@ -52,6 +52,7 @@ func (g *Group) Usage() (Usage, error) {
 	return u, nil
 }
 
+// cpu returns the CPU time that the group has used. The time is meaningless if there is an error.
 func (g *Group) cpu() (time.Duration, error) {
 	dir, v2, ok := g.dirOf("cpuacct")
 	if !ok {

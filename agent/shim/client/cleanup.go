@@ -77,7 +77,7 @@ func killShim(ctx context.Context, dir string) error {
 	// Open the pidfd before testing the lock. If the lock is still held afterwards, the PID cannot have been reused.
 	process, err := unix.PidfdOpen(shimPID(dir), 0)
 	if err != nil {
-		return nil
+		return nil // usually the shim has exited or has not written its PID; the caller still kills its cgroup
 	}
 	defer unix.Close(process)
 	shimHoldsLock := unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == unix.EWOULDBLOCK

@@ -140,6 +140,7 @@ func (s *Shim) Watch(ctx context.Context) (<-chan protocol.State, error) {
 		in := protocol.NewReader(conn)
 		for {
 			var state protocol.State
+			// Any read error ends the watch. The receiver sees only that the channel is closed.
 			if in.Read(&state) != nil {
 				return
 			}

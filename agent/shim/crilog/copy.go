@@ -41,7 +41,7 @@ func (l *Log) Copy(from io.Reader, stream Stream) {
 		ended := err != nil && !errors.Is(err, bufio.ErrBufferFull)
 		if ended || len(out) >= batchSize || !hasBufferedLine(in) {
 			if len(out) > 0 {
-				l.write(out)
+				l.write(out) // a failed write loses these lines but does not stop the copy; Close reports it
 				l.pace.Load().wait(len(out))
 			}
 			out = out[:0]

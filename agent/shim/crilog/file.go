@@ -100,7 +100,8 @@ func (l *Log) write(lines []byte) {
 	}
 }
 
-// rotate moves the full files aside. If that fails, the current one keeps growing.
+// rotate moves the full files aside. If that fails, the current one keeps growing. If only the new file cannot be opened,
+// the next write tries again. Close reports the first error.
 func (l *Log) rotate() {
 	dir := int(l.dir.Fd())
 	for n := Kept - 1; n > 0; n-- {

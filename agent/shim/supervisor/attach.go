@@ -23,7 +23,8 @@ const attachWriteTimeout = 10 * time.Second
 // detachDelay is how long a peer keeps receiving output after it closes its input, if the container's input stays open.
 const detachDelay = time.Second
 
-// attach connects the peer of conn to a container's first process, until the process exits or the peer disconnects.
+// attach connects the peer of conn to a container's first process, until the process exits or the peer disconnects. Failed
+// writes to conn are not reported, because they mean that the peer is gone or has stopped reading.
 func (srv *server) attach(conn *net.UnixConn, in *protocol.Reader, request protocol.Request) {
 	c, err := srv.s.attachable(request.ID)
 	if err != nil {
@@ -188,6 +189,7 @@ func (s *streams) feed(in *protocol.Reader, hungUp func() bool) (detach bool) {
 		switch kind {
 		case protocol.FrameStdin:
 			sentInput = true
+			// Input that cannot be written is dropped, and the peer stays attached for the output.
 			if gone, _ := writeInput(s.stdin, content, hungUp); gone {
 				return false
 			}
@@ -222,6 +224,7 @@ func (s *streams) closeStdin() error {
 // and returns gone if so. It returns an error if the pipe has no reader.
 func writeInput(stdin *os.File, content []byte, hungUp func() bool) (gone bool, err error) {
 	for stdin != nil && len(content) > 0 {
+		// If stdin is closed, setting the deadline fails, and so does the write.
 		_ = stdin.SetWriteDeadline(time.Now().Add(inputPollInterval))
 		n, err := stdin.Write(content)
 		content = content[n:]

@@ -37,8 +37,8 @@ func newDeadline(until time.Duration) (*deadline, error) {
 	if d.killTimer, err = newKillTimer(); err != nil {
 		return nil, errors.Join(fmt.Errorf("create the kill timer for the pod's deadline: %w", err), d.alarm.Close())
 	}
-	go d.wait() // runs until the process exits
-	return d, d.set(until)
+	go d.wait()            // runs until the process exits
+	return d, d.set(until) // if set fails, the shim exits, which releases both timers
 }
 
 // sigevent is the kernel's struct sigevent (timer_create(2)).

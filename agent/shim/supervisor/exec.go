@@ -26,7 +26,8 @@ type execution struct {
 	pipes   *pipes
 }
 
-// exec runs a process in a container for the peer of conn, until the process exits or the peer disconnects.
+// exec runs a process in a container for the peer of conn, until the process exits or the peer disconnects. Failed writes
+// to conn are not reported, because they mean that the peer is gone or has stopped reading.
 func (srv *server) exec(conn *net.UnixConn, in *protocol.Reader, request protocol.Request) {
 	e, err := startExec(srv.s, request)
 	if err != nil {
@@ -55,7 +56,8 @@ func (srv *server) exec(conn *net.UnixConn, in *protocol.Reader, request protoco
 	srv.s.idleTimer.reset()
 }
 
-// hungUp reports whether the peer has closed the connection, even if there is still unread data.
+// hungUp reports whether the peer has closed the connection, even if there is still unread data. A connection that is
+// closed on this side counts as hung up. A failed poll does not, and the caller asks again later.
 func hungUp(conn *net.UnixConn) bool {
 	raw, err := conn.SyscallConn()
 	if err != nil {
@@ -93,6 +95,7 @@ func startExec(s *Supervisor, request protocol.Request) (_ *execution, err error
 	return e, nil
 }
 
+// fork starts the process. If it fails, the caller must call abandon to release the pipes and kill the process.
 func (e *execution) fork(request *protocol.Exec) error {
 	spec := *e.c.spec
 	spec.Args = request.Args

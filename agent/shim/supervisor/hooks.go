@@ -70,6 +70,7 @@ func withCreationTimeout(c *container, hooks *specs.Hooks, create func() error) 
 		_ = c.group.Kill(ctx) // discard repeats it, and reports the error
 	})
 	err := create()
+	// Once the timer has fired, the container is being killed, so the timeout replaces whatever create returned.
 	if !timer.Stop() {
 		return fmt.Errorf("its hooks did not finish within %s", limit)
 	}

@@ -65,11 +65,12 @@ func startSecluded(fork *thread, cmd *exec.Cmd) error {
 	if err != nil {
 		return err
 	}
+	// The child closes the pipe without writing if it succeeds, and writes its error otherwise.
 	failure, err := io.ReadAll(r)
 	if err == nil && len(failure) == 0 {
 		return nil
 	}
-	_ = cmd.Process.Kill()
+	_ = cmd.Process.Kill() // fails only if it has already exited
 	return errors.Join(err, errors.New(string(failure)), cmd.Wait())
 }
 
@@ -102,6 +103,8 @@ func Pause() {
 	signal.Notify(signals, unix.SIGCHLD)
 	for {
 		for {
+			// An interrupted wait is repeated. Any other error means that there are no children, so wait for the next
+			// signal.
 			pid, err := unix.Wait4(-1, nil, unix.WNOHANG, nil)
 			if pid <= 0 && !errors.Is(err, unix.EINTR) {
 				break

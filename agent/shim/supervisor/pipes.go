@@ -95,7 +95,7 @@ func (p *pipes) copyTo(out *frameWriter) {
 			buffer := make([]byte, protocol.MaxFrame/2)
 			for {
 				if p.exited.Load() {
-					_ = file.SetReadDeadline(time.Now().Add(execDrainTimeout))
+					_ = file.SetReadDeadline(time.Now().Add(execDrainTimeout)) // if the file is closed, the read fails too
 				}
 				n, err := file.Read(buffer)
 				if n > 0 {

@@ -52,7 +52,8 @@ func (r *reaper) run() {
 	}
 }
 
-// reap collects the orphans that have exited. It peeks first (WNOWAIT), and stops at an excluded process.
+// reap collects the orphans that have exited. It peeks first (WNOWAIT), and stops at an excluded process. It also stops at
+// any error, which usually means that no child is left. The next call collects whatever remains.
 func (r *reaper) reap() {
 	r.forking.Lock()
 	defer r.forking.Unlock()

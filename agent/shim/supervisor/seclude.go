@@ -29,7 +29,8 @@ const SecludeCommand = "seclude"
 func Seclude(dir string) error {
 	runtime.LockOSThread() // the following settings are per thread, so the same thread must call exec
 	unix.CloseOnExec(protocol.ReadyFD)
-	err := seclude(dir)
+	err := seclude(dir) // returns only on failure, so err is never nil
+	// If the write fails, the shim has gone and there is nobody to tell.
 	_, _ = io.WriteString(os.NewFile(protocol.ReadyFD, "ready"), err.Error())
 	return err
 }

@@ -53,6 +53,7 @@ func Serve(dir string, ahead *Ahead, log *slog.Logger, ready func() error) error
 	}
 	s := newSupervisor(dir, pod, group, log)
 	s.filtered = ahead.filtered
+	// The move runs in the background. If it fails, creating a container repeats it and reports the error.
 	s.startJoin(own) // after limitPod, because no cgroup can be created during the move
 	if err := becomeParent(log); err != nil {
 		return err

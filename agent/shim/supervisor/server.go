@@ -87,7 +87,8 @@ func (srv *server) close() {
 	srv.serving.Wait()
 }
 
-// serve answers one connection.
+// serve answers one connection. It ignores errors from writing a response or setting a deadline, because the connection is
+// then unusable and the client's own read fails.
 func (srv *server) serve(conn *net.UnixConn) {
 	if !sameUser(conn) {
 		return
@@ -158,7 +159,7 @@ func responseFor(err error) protocol.Response {
 func (srv *server) shutdown(conn *net.UnixConn) {
 	err := srv.s.shutdown(context.Background())
 	if err == nil {
-		_ = os.Remove(srv.path)
+		_ = os.Remove(srv.path) // the agent's Cleanup removes the socket if this fails
 	}
 	// If the shutdown failed, the client gets the error and the shim keeps running.
 	_ = protocol.Write(conn, responseFor(err))
@@ -177,6 +178,7 @@ func (srv *server) watch(conn *net.UnixConn) {
 	}()
 	for {
 		state, changed := srv.s.state()
+		// A failed write means that the client has gone, which is how a watch normally ends.
 		if err := protocol.Write(conn, state); err != nil {
 			return
 		}
@@ -191,7 +193,7 @@ func (srv *server) watch(conn *net.UnixConn) {
 }
 
 // sameUser reports whether the peer has the shim's UID. The socket's mode already enforces that, but this check still holds
-// if the mode is lost.
+// if the mode is lost. If the peer's credentials cannot be read, it returns false.
 func sameUser(conn *net.UnixConn) bool {
 	raw, err := conn.SyscallConn()
 	if err != nil {

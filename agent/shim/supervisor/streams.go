@@ -118,6 +118,7 @@ func (s *streams) attach(p *libcontainer.Process) {
 		return
 	}
 	// Open a separate, blocking descriptor, so that the container cannot change the flags of the shim's.
+	// If that fails, the error is dropped and the container starts without input.
 	if in, err := os.OpenFile(s.stdin.Name(), os.O_RDONLY, 0); err == nil {
 		p.Stdin = in
 		s.child = append(s.child, in)
@@ -172,7 +173,8 @@ func receiveFile(socket *os.File) (*os.File, error) {
 	return os.NewFile(uintptr(fds[0]), "terminal"), nil
 }
 
-// drain waits until all output is in the log, and closes everything.
+// drain waits until all output is in the log, and closes everything. It runs every step even if an earlier one fails, and
+// returns all errors together.
 func (s *streams) drain() error {
 	var err error
 	if s.stdin != nil {

@@ -23,7 +23,8 @@ const acmeProtocol = "acme-tls/1"
 // acceptRetryDelay is the delay after repeated accept failures, such as when no file descriptor is left.
 const acceptRetryDelay = 50 * time.Millisecond
 
-// Accept passes the connections of l to serve, which must return at once. It returns when l is closed.
+// Accept passes the connections of l to serve, which must return at once. It returns when l is closed. Any other error is
+// retried, and only the first of a series is logged.
 func Accept(l net.Listener, serve func(net.Conn), log *slog.Logger) {
 	failing := false
 	for {
@@ -78,7 +79,7 @@ var errNoListener = errors.New("no listener serves this port and name")
 
 // dispatch reads the PROXY header and the TLS handshake, and passes the connection to the code for its protocol.
 func (p *Proxy) dispatch(c *clientConn) (err error) {
-	c.SetDeadline(time.Now().Add(httpserver.HeaderTimeout))
+	c.SetDeadline(time.Now().Add(httpserver.HeaderTimeout)) // fails only on a closed connection, whose reads fail too
 	settings := p.settings.Load()
 	if inRanges(settings.ProxyProtocolFrom, c.peer) {
 		if c.peer, c.unread, err = readProxyHeader(c.Conn, c.peer); err != nil {
@@ -114,6 +115,7 @@ func (p *Proxy) dispatch(c *clientConn) (err error) {
 	secure := tls.Server(c, p.tlsConfig)
 	if err := secure.Handshake(); err != nil {
 		if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
+			// The client did not speak TLS. This hint is best effort, because the connection is closed either way.
 			io.WriteString(c, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain\r\n\r\nThis port speaks TLS. Use https://.\n")
 		}
 		return err

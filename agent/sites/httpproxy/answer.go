@@ -217,6 +217,7 @@ func (r *request) switchProtocols(answer *http.Response) {
 	if backend.unwatch != nil {
 		backend.unwatch() // the request's timeout does not apply to the tunnel
 	}
+	// If Upgrade fails, the client has gone and there is nobody to tell. The caller closes the backend's connection.
 	client, fromClient, err := r.w.(httpserver.Upgrader).Upgrade(protocol, r.responseHeadersFor(answer))
 	if err == nil {
 		fromBackend := io.MultiReader(io.LimitReader(backend.reader, int64(backend.reader.Buffered())), backend.conn)

@@ -130,7 +130,7 @@ func (c *backendConn) roundTrip(ctx context.Context, o *outbound) (answer *http.
 	}
 	if streamed {
 		c.uploadEnd.Store(nil)
-		go c.upload(o.body, sendTimeout)
+		go c.upload(o.body, sendTimeout) // stores its error in c.uploadEnd
 	}
 	if answer, err = c.readHead(o); err != nil {
 		if end := c.uploadEnd.Load(); end != nil && end.err != nil {
@@ -180,7 +180,8 @@ func (c *backendConn) write(p []byte, timeout time.Duration) (int, error) {
 	return c.conn.Write(p)
 }
 
-// upload streams a body while the request's goroutine waits for the response, which may come early.
+// upload streams a body while the request's goroutine waits for the response, which may come early. It stops at the first
+// error and stores it in c.uploadEnd, where roundTrip and release find it.
 func (c *backendConn) upload(body *requestBody, timeout time.Duration) {
 	const margin = 8 // for a chunk's size before the data, and for the last chunk after it
 	buffer := buffers.Get().(*[bufferSize]byte)
@@ -234,12 +235,14 @@ func (c *backendConn) Read(p []byte) (int, error) {
 		} else if c.readTimeout > 0 {
 			deadline = since.Add(c.readTimeout)
 		}
-		c.conn.SetReadDeadline(deadline)
+		c.conn.SetReadDeadline(deadline) // fails only on a closed connection, whose read fails too
 		n, err := c.conn.Read(p)
 		c.received += int64(n)
 		if n > 0 {
-			return n, nil
+			return n, nil // if the connection has also failed, the next Read reports that
 		}
+		// Any error but a timeout is final. After a timeout, read again if the deadline was only the cue to start watching
+		// the context, or if the upload has used up part of the time.
 		switch end := c.uploadEnd.Load(); {
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			c.readErr = err
@@ -268,7 +271,8 @@ func (c *backendConn) quiet() bool {
 }
 
 // undelivered reports whether the backend closed the connection before the request arrived: its FIN acknowledged no
-// byte of the request. A reset proves nothing, because the kernel ignores a reset's acknowledgement.
+// byte of the request. A reset proves nothing, because the kernel ignores a reset's acknowledgement. If the socket cannot
+// be queried, a request that was at least partly written counts as delivered.
 func (c *backendConn) undelivered() bool {
 	undelivered := c.written == 0
 	if c.readErr == io.EOF && c.uploadEnd.Load() == &noUpload {

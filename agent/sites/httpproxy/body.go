@@ -146,6 +146,8 @@ func (b *requestBody) readAt(p []byte, offset int64) (int, error) {
 	return n, err
 }
 
+// receive reads from the client, and times out if the client sends too slowly. It returns errBodyGone if the request has
+// finished.
 func (b *requestBody) receive(p []byte) (int, error) {
 	start := time.Now()
 	if !b.setDeadline(start.Add(b.readCredit)) {

@@ -74,6 +74,7 @@ func (c *certificates) certifies(keys []string, name string) bool {
 	})
 }
 
+// selfSigned creates the fallback certificate. The result must not be used if there is an error.
 func selfSigned() (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -284,7 +284,7 @@ func (e *endpoint) connect(parent context.Context, timeout time.Duration, config
 	config = config.Clone()
 	config.NextProtos = protocols
 	if config.ServerName == "" {
-		config.ServerName, _, _ = net.SplitHostPort(e.address)
+		config.ServerName, _, _ = net.SplitHostPort(e.address) // the address has just been dialed, so it is valid
 	}
 	secure := tls.Client(conn, config)
 	if err := secure.HandshakeContext(ctx); err != nil {

@@ -104,7 +104,7 @@ func askAuthServer(ctx context.Context, r *request, spec *routing.ExternalAuth, 
 		return nil, errors.New("the headers for the authentication server are not valid")
 	}
 	if body := r.out.body; body != nil && spec.MaxBodyBytes > 0 {
-		body.preload()
+		body.preload() // stores a read error in the body, which is checked next
 		if body.broken() {
 			return nil, body.err()
 		}

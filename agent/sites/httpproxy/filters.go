@@ -98,7 +98,8 @@ func redirect(r *request, spec *routing.Redirect) {
 	r.writeText(cmp.Or(spec.Status, http.StatusFound), "")
 }
 
-// mirror sends copies of the request in the background.
+// mirror sends copies of the request in the background. A copy that fails is dropped silently, because a mirror must not
+// affect the real request.
 func mirror(r *request) {
 	p := r.proxy
 	share := r.route.rule.share

@@ -20,6 +20,8 @@ type origin struct {
 	port         uint16
 }
 
+// originOf returns where a request came from. It uses the X-Forwarded headers only from a trusted proxy, and ignores
+// malformed values.
 func originOf(in *http.Request, c *clientConn, trusted []netip.Prefix) origin {
 	o := origin{trusted: inRanges(trusted, c.peer), addr: c.peer, text: c.peerText, scheme: c.scheme(), host: in.Host, port: c.local.Port()}
 	if !o.trusted {

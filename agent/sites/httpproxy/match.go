@@ -59,6 +59,7 @@ func compileMatch(spec *routing.Match) matcher {
 	for i := range m.headers {
 		m.headers[i].name = http.CanonicalHeaderKey(m.headers[i].name)
 	}
+	// A path with an invalid escape is compared as it was written.
 	if decoded, err := url.PathUnescape(m.path); err == nil {
 		m.path = decoded
 	}

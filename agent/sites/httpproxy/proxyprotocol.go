@@ -37,6 +37,7 @@ func readProxyHeader(conn io.Reader, peer netip.Addr) (client netip.Addr, rest [
 	return plainAddr(client), rest, err
 }
 
+// readProxyLine reads a header of version 1. It returns false if the read fails or the header is malformed.
 func readProxyLine(r *bufio.Reader, peer netip.Addr) (netip.Addr, bool) {
 	raw, err := r.ReadSlice('\n')
 	line, ended := strings.CutSuffix(string(raw), "\r\n")
@@ -54,6 +55,7 @@ func readProxyLine(r *bufio.Reader, peer netip.Addr) (netip.Addr, bool) {
 	return source, errors.Join(sourceErr, targetErr, sourcePortErr, targetPortErr) == nil && source.Is4() == (words[1] == "TCP4")
 }
 
+// readProxyBlock reads a header of version 2. It returns false if a read fails or the header is malformed.
 func readProxyBlock(r *bufio.Reader, peer netip.Addr) (netip.Addr, bool) {
 	const (
 		commandLocal = 0x20

@@ -315,6 +315,7 @@ func (r *request) forward(ctx context.Context, rule *rule) {
 		return
 	}
 	if body := r.out.body; body != nil && !body.complete() {
+		// preload and bufferBody store a read error in the body, and broken reports it below.
 		body.mayPause = b.spec.HTTP2 && r.isGRPC()
 		if body.length >= 0 && body.length <= maxReplay {
 			body.preload()

@@ -20,7 +20,8 @@ func isTimeout(err error) bool {
 	return ok && netErr.Timeout()
 }
 
-// send returns a backend's response and the endpoint that was tried last. It begins with e, if that is set.
+// send returns a backend's response and the endpoint that was tried last. It begins with e, if that is set. After a failed
+// attempt, retryState decides whether to try again. Only the last attempt's response or error is returned.
 func (s *endpoints) send(ctx context.Context, b *backend, o *outbound, e *endpoint) (*http.Response, *endpoint, error) {
 	if b.spec.Invalid {
 		return nil, nil, errInvalidBackend

@@ -110,7 +110,8 @@ func (s *snippet) run(r *request) (answered bool) {
 	return false
 }
 
-// holds evaluates the step's condition. It returns an error if an expensive match could not get the namespace's turn.
+// holds evaluates the step's condition. It returns an error if an expensive match could not get the namespace's turn. The
+// condition's value is then meaningless.
 func (s *step) holds(r *request) (holds bool, err error) {
 	if s.If == nil {
 		return true, nil

@@ -50,6 +50,7 @@ func parsePath(escaped string) (requestPath, bool) {
 	if !strings.HasPrefix(escaped, "/") || strings.Contains(escaped, "?") || !validTarget(escaped) {
 		return requestPath{}, false
 	}
+	// An invalid escape leaves decoded empty, and the final return rejects the path.
 	decoded, err := url.PathUnescape(escaped)
 	if err == nil && hasDotSegment(decoded) {
 		escaped = resolveDots(escaped)

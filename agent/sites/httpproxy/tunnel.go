@@ -29,6 +29,7 @@ func (p *Proxy) serveStream(c *clientConn, stream net.Conn) error {
 	if b == nil || b.spec.Invalid || spec.Status != 0 {
 		return errInvalidBackend
 	}
+	// After a failed connection, try another endpoint. If none works, the last error is logged and returned.
 	var tried []*endpoint
 	err := errNoEndpoints
 	for len(tried) < maxTries {
@@ -69,6 +70,7 @@ func tunnel(ctx context.Context, client, backend tunnelEnd, idle time.Duration) 
 	defer context.AfterFunc(ctx, closeBoth)()
 	timer := time.AfterFunc(idle, closeBoth)
 	defer timer.Stop()
+	// Clearing a deadline fails only on a closed connection, which relay notices at its first read.
 	client.conn.SetDeadline(time.Time{})
 	backend.conn.SetDeadline(time.Time{})
 	relay := func(to, from tunnelEnd) (total int64) {

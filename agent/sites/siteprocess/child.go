@@ -61,6 +61,7 @@ func Serve(ctx context.Context, files Files, o Options) error {
 	}
 	ctx, drain := context.WithCancel(ctx)
 	connected, disconnect := context.WithCancelCause(context.Background())
+	// handleOrders returns only with an error. That error cuts the drain short, and Serve returns it.
 	go func() {
 		defer drain()
 		disconnect(c.handleOrders(drain))
@@ -132,7 +133,8 @@ func (c *child) apply(u *update) {
 	c.load(u, false)
 }
 
-// load sets either the entries that have data, or those that remove their key.
+// load sets either the entries that have data, or those that remove their key. An invalid Secret is logged, and does not
+// stop the other entries.
 func (c *child) load(u *update, withData bool) {
 	check := func(key string, err error) {
 		if err != nil {

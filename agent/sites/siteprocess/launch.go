@@ -79,8 +79,9 @@ func (l *Launcher) Launch(files Files) (Child, error) {
 	if err := <-started; err != nil {
 		return Child{}, err
 	}
-	l.join(group, cmd.Process.Pid) // the child has no table and no listener yet
-	killsBefore, _ := group.OOMKills()
+	// join only logs its failures, so the child may run without some of its limits.
+	l.join(group, cmd.Process.Pid)     // the child has no table and no listener yet
+	killsBefore, _ := group.OOMKills() // 0 if unreadable; the count only affects the wording of the error below
 	wait := func() error {
 		defer l.leave(group)
 		err := <-exited
@@ -90,7 +91,7 @@ func (l *Launcher) Launch(files Files) (Child, error) {
 		}
 		return err
 	}
-	kill := func() { _ = cmd.Process.Kill() }
+	kill := func() { _ = cmd.Process.Kill() } // fails only if the child has already exited
 	return Child{PID: cmd.Process.Pid, Kill: kill, Wait: wait}, nil
 }
 
@@ -134,6 +135,8 @@ func (l *Launcher) join(group *cgroup.Group, pid int) {
 	}
 }
 
+// leave removes the cgroup once its last child has exited. A failure is only logged, because the next child reuses the
+// cgroup.
 func (l *Launcher) leave(group *cgroup.Group) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

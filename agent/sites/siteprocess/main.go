@@ -32,6 +32,7 @@ func Main(ctx context.Context, args []string) error {
 		slog.Warn("cannot read the machine's root certificates, so publicly signed certificates will not be trusted", "error", err)
 	}
 	_ = time.Local.String()
+	// The name is cosmetic, so a failure to set it is ignored.
 	_ = os.WriteFile("/proc/self/comm", []byte("holt-sites"), 0) // ps would show "exe"
 	if err := closeInherited(); err != nil {
 		return err
@@ -45,6 +46,8 @@ func Main(ctx context.Context, args []string) error {
 
 // closeInherited closes the descriptors that the agent's own parent has left open. Go opens all others with CLOEXEC.
 func closeInherited() error {
+	// If the listing fails halfway, close what it found and then return the error. Fcntl fails for a descriptor that is
+	// already closed, such as the listing's own.
 	entries, err := os.ReadDir("/proc/self/fd")
 	for _, e := range entries {
 		fd, _ := strconv.Atoi(e.Name()) // the kernel wrote it

@@ -54,7 +54,7 @@ func (c *child) answer(socket *os.File, write func(*cbor.Encoder)) {
 	}
 	defer conn.Close()
 	out := bufio.NewWriter(conn)
-	defer out.Flush()
+	defer out.Flush() // fails only if the agent has given up, and the agent logs why
 	write(cbor.NewEncoder(out))
 }
 

@@ -62,7 +62,8 @@ func (o *output) open() (files Files, wait func(), err error) {
 	}, nil
 }
 
-// copyAccessLog writes whole lines, because the agent's log may go to the same file.
+// copyAccessLog writes whole lines, because the agent's log may go to the same file. Lines that cannot be written are
+// counted and dropped. It returns at EOF or any other read error.
 func (o *output) copyAccessLog(from io.Reader) {
 	chunks := bufio.NewScanner(from)
 	chunks.Buffer(nil, maxAccessLine)
@@ -83,6 +84,8 @@ func (o *output) copyAccessLog(from io.Reader) {
 	}
 }
 
+// copyLog passes the child's log lines to the agent's log. It returns at the first read error, which is normally the EOF
+// after the child has exited.
 func (o *output) copyLog(from io.Reader) {
 	lines := bufio.NewReaderSize(from, maxLogLine)
 	log := o.log.With("process", "sites")

@@ -75,6 +75,8 @@ func runSession(ctx context.Context, s *Supervisor) error {
 	if err == nil { // the child has closed its socket, so give it time to exit by itself
 		defer time.AfterFunc(exitTimeout, child.Kill).Stop()
 	}
+	// An invalid message from the child takes precedence over a write error. Either one kills the child, and is returned
+	// instead of the exit status that the kill causes.
 	if cause := context.Cause(gone); errors.Is(cause, errBadReport) {
 		err = cause
 	}
@@ -90,7 +92,8 @@ func runSession(ctx context.Context, s *Supervisor) error {
 	return exit
 }
 
-// read handles the child's messages until the socket closes or a message is invalid.
+// read handles the child's messages until the socket closes or a message is invalid. It passes the reason to markGone,
+// where runSession finds it.
 func (ss *session) read(markGone context.CancelCauseFunc) {
 	dials := dialer{dial: ss.cfg.DialExternal, results: ss.dialed}
 	defer dials.running.Wait()
@@ -136,6 +139,7 @@ func (ss *session) write(ctx context.Context) error {
 			return nil
 		}
 	}
+	// A closed socket means that the child is exiting, and its exit status tells why.
 	if errors.Is(err, errClosed) {
 		return nil
 	}

@@ -47,6 +47,7 @@ type tableEncoder struct {
 	err            error
 }
 
+// encode serializes a table. If the table holds an unsupported type, value sets e.err, and the output must not be used.
 func (e *tableEncoder) encode(t *routing.Table) ([]byte, error) {
 	if e.parts == nil {
 		e.parts = map[partKey]*part{}
