@@ -75,6 +75,6 @@ func describe(r external.Refusal) string {
 		return fmt.Sprintf("%s, because %s is a private address: an administrator can list it under %s in the ConfigMap %s/%s",
 			subject, r.Address, feed.PrivateBackendsKey, feed.SettingsNamespace, feed.SettingsName)
 	}
-	return fmt.Sprintf("%s, because %s is a cluster or link-local address, and %s cannot allow those; "+
-		"use a Service in this namespace instead", subject, r.Address, feed.PrivateBackendsKey)
+	return fmt.Sprintf("%s, because %s belongs to the cluster or is a loopback, link-local or metadata address; "+
+		"%s cannot allow those, so use a Service in this namespace instead", subject, r.Address, feed.PrivateBackendsKey)
 }
