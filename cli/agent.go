@@ -74,8 +74,8 @@ exits or is killed, its pods keep running, and it picks them up again when it re
 	durationFlag(f, &c.ImageMinAge, "minimum-image-ttl-duration", agent.DefaultImageMinAge,
 		"minimum time to keep an unused image")
 	f.StringVar((*string)(&c.Overlay), "overlay", string(network.OverlayAuto),
-		"when to use VXLAN to reach pods on other nodes: auto (across routers, and where the network drops pod "+
-			"addresses), always or never")
+		"when to use VXLAN to reach pods on other nodes: always, never or auto; auto uses it if the other node is "+
+			"behind a router, or if the network drops packets with pod addresses")
 	f.StringSliceVar(&c.AllowedExternalIPs, "allowed-external-ips", nil,
 		"address ranges in which this node serves the externalIPs of Services")
 	f.BoolVar(&c.WireGuard, "wireguard", false, "encrypt pod traffic to other nodes that also have this flag")
@@ -142,7 +142,7 @@ func addNodeHealthFlags(cmd *cobra.Command, c *agent.Config) {
 	durationFlag(f, &c.Shutdown.All, "shutdown-grace-period", 30*time.Second,
 		"total time that pods get to stop when the machine shuts down; 0 turns graceful shutdown off")
 	durationFlag(f, &c.Shutdown.Critical, "shutdown-grace-period-critical-pods", 10*time.Second,
-		"how much of the end of the shutdown grace period is reserved for critical pods")
+		"part of the shutdown grace period that is reserved for critical pods, which stop last")
 	durationFlag(f, &e.MaxPodGrace, "eviction-max-pod-grace-period", 0,
 		"maximum time that a pod gets to stop when it is evicted for a soft threshold")
 }

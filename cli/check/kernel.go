@@ -95,7 +95,7 @@ func swap(c *checker) {
 func limits(c *checker) {
 	var kib int
 	if _, err := fmt.Sscanf(c.read("/proc/meminfo"), "MemTotal: %d", &kib); err == nil && c.server && kib < 900<<10 {
-		c.add(Warning, fmt.Sprintf("%d MiB of memory leave little for pods beside a server", kib>>10), "add memory, or lower the agent's system-reserved")
+		c.add(Warning, fmt.Sprintf("the machine has only %d MiB of memory, so a server leaves little for pods", kib>>10), "add memory, or lower the agent's system-reserved")
 	}
 	if n, err := strconv.Atoi(c.read("/proc/sys/fs/inotify/max_user_instances")); err == nil && n < 128 {
 		c.add(Warning, fmt.Sprintf("all pods of one user share %d inotify instances", n), "sysctl fs.inotify.max_user_instances=1024")

@@ -53,7 +53,7 @@ func routes(c *checker) {
 		case to.Bits() <= 1: // VPNs split the default route in halves
 			hasDefault = true
 		case slices.ContainsFunc(slices.Concat(pods, services), to.Overlaps):
-			c.add(Warning, fmt.Sprintf("the route to %s overlaps the ranges of pods %v or Services %v", to, pods, services),
+			c.add(Warning, fmt.Sprintf("the route to %s overlaps the pod ranges %v or the Service ranges %v", to, pods, services),
 				"remove the route, or create the cluster with a different --cluster-cidr and --service-cidr")
 		}
 	}

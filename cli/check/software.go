@@ -67,7 +67,7 @@ func processes(c *checker) {
 		case errors.Is(err, fs.ErrNotExist): // not a problem, because a node has no certificate until it has joined
 		case err != nil:
 			c.add(Failure, "the certificate in "+r.Path("tls")+" cannot be read",
-				"restore that directory from a copy; or move only it aside and start with --join and a new token, which keeps all data")
+				"restore that directory from a copy; or move just that directory aside and start with --join and a new token; the node keeps all its data")
 		case time.Now().Before(cert.NotBefore) || time.Now().After(cert.NotAfter):
 			// An install with a new token fixes this, so it must not stop the install.
 			c.add(Warning, fmt.Sprintf("the %s's certificate is valid only from %s to %s", r.Name, cert.NotBefore, cert.NotAfter),
@@ -137,10 +137,10 @@ func cloud(c *checker) {
 		}
 		c.add(Warning, known.name+" may filter traffic outside this machine", "allow "+portList(c)+" between the machines; see docs/operate/ports.md")
 		if c.machine.Agent.Settings["overlay"] == "never" {
-			c.add(Warning, known.name+" may drop packets with pod addresses", "set overlay: auto, or turn off the cloud's check of source addresses")
+			c.add(Warning, known.name+" may drop packets with pod addresses", "set overlay: auto, or turn off the cloud's source address check")
 		}
 		if s := c.machine.Server.Settings; s["virtual-ip"] != "" || s["load-balancer-range"] != "" {
-			c.add(Warning, known.name+" may not move a virtual IP or a load balancer's address by ARP", "use the cloud's load balancer, and --tls-san")
+			c.add(Warning, known.name+" may ignore the ARP announcements that move a virtual IP or a load balancer's address", "use the cloud's load balancer, and --tls-san")
 		}
 		return
 	}

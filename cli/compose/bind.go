@@ -83,7 +83,7 @@ func (s *service) bindClaim(at key, v types.ServiceVolumeConfig, relative string
 	for _, other := range s.t.services {
 		for _, outer := range other.Volumes {
 			if outer.Type == types.VolumeTypeBind && isBelow(filepath.ToSlash(v.Source), filepath.ToSlash(outer.Source)) {
-				at.note("%s does not see these files below %s: share a named volume with subpath if it must", other.Name, outer.Target)
+				at.note("%s does not see these files below %s: if it needs them, share a named volume with subpath", other.Name, outer.Target)
 			}
 		}
 	}

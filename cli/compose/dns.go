@@ -47,7 +47,7 @@ func (s *service) ownName() {
 	at := s.at("deploy", "endpoint_mode")
 	switch {
 	case s.hasFixedAddress() && len(s.listens) == 0:
-		at.reject("a fixed address serves only known ports: list them under expose")
+		at.reject("a service with a fixed address must declare its ports: list them under expose")
 	case s.hasFixedAddress():
 		s.addService(at, "vip", corev1.ServiceSpec{Ports: s.listens})
 	case s.Deploy.EndpointMode != "" && s.Deploy.EndpointMode != "dnsrr":

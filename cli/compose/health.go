@@ -89,7 +89,7 @@ func (s *service) lifecycle() {
 		l.PreStop = pause(drainSeconds)
 		grace += drainSeconds
 	} else if rolls {
-		s.at("pre_stop").note("the hook replaces the pause in which clients leave an old pod: let it wait %d s first", drainSeconds)
+		s.at("pre_stop").note("the hook replaces the pause that lets clients move off an old pod: start the hook with a %d s sleep", drainSeconds)
 	}
 	if s.container.ReadinessProbe == nil && s.container.StartupProbe == nil && s.w.kind != job {
 		s.w.minReady = max(s.w.minReady, startSeconds)

@@ -121,7 +121,7 @@ func (s *service) publish(at key, p types.ServicePortConfig, port corev1.Service
 	case web && len(s.t.hosts) > 0:
 		at.reject("the site of %s needs the port %d: remove the port, or bind it to 127.0.0.1", extension, n)
 	case web:
-		at.note("the nodes give the port %d either to one service or to all sites: use %s to share it, with HTTPS", n, extension)
+		at.note("the port %d on the nodes can serve either this service or all sites (Ingresses and Gateways): use %s to share the port and get HTTPS", n, extension)
 	case slices.Contains([]int32{ports.API, ports.Console, ports.Gossip, ports.Gossip + 1, ports.Kubelet, ports.VXLAN, ports.WireGuard}, n):
 		at.note("Holt uses the port %d itself, so the service may not get it: publish another port", n)
 	}

@@ -100,8 +100,8 @@ func (i *Installer) plan(ctx context.Context) (services []Service, writes []file
 	if len(services) == 0 {
 		for _, role := range []string{pki.RoleServer, pki.RoleAgent} {
 			if (Service{Role: role}).trust(i.Root).ClusterID() != "" {
-				return nil, nil, fmt.Errorf("holt %s has run here without a unit; stop it and write its flags into %s, "+
-					"which keeps its data; %s", role, configFile(role), resetAdvice)
+				return nil, nil, fmt.Errorf("holt %s has run here without a unit; to keep its data, stop it "+
+					"and write its flags into %s; %s", role, configFile(role), resetAdvice)
 			}
 		}
 		services = []Service{{Role: token.Role}}
@@ -158,7 +158,7 @@ func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token)
 		return errors.New("a token needs --join https://HOST:6443")
 	}
 	if own := s.trust(i.Root); own.ClusterID() != "" && own.Find(token.Fingerprint) == nil {
-		return errors.New("this machine belongs to another cluster than the token; use a token of its own cluster; " + resetAdvice)
+		return errors.New("this machine belongs to another cluster than the token; use a token from this machine's cluster; " + resetAdvice)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func planKeys(p *plan, server machine.Role) error {
 	if !machine.Exists(kept) { // otherwise the directory's survey lists it
 		p.keep("%s: %s", kept, keptKeysReason)
 	}
-	p.add("Copy the keys, which no other server is sure to have", []string{kept}, func(context.Context) error {
+	p.add("Copy the keys, because this server may be the only one that has them", []string{kept}, func(context.Context) error {
 		// Prefer a hard link. It works on a full disk, and includes any keys that were rotated in since the plan was made.
 		// If linking fails, write a copy instead. An existing file is from an earlier run, and counts as success.
 		if err := os.Link(server.Path(keyringFile), kept); err != nil && !errors.Is(err, fs.ErrExist) {

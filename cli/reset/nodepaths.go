@@ -44,7 +44,7 @@ func planNodePaths(p *plan, agent machine.Role) (taken []string, err error) {
 }
 
 func planKubelet(p *plan, paths nodepaths.Paths, dataDir string) error {
-	const title = "Unmount and delete the pods' volumes, without the data on disks and servers"
+	const title = "Unmount and delete the pods' volumes, but keep the data on external disks and storage servers"
 	f := directory{dir: paths.Kubelet}
 	if paths.HasOwnKubelet(dataDir) {
 		f.content = []string{"pods", stagedVolumes, "plugins_registry", "device-plugins", "pod-resources", "cdi", nodepaths.Mark}

@@ -60,7 +60,7 @@ func Run(ctx context.Context, m machine.Machine, o Options) error {
 		return fmt.Errorf("nothing was removed, because Holt's directories could not be determined: %w", err)
 	}
 	if m.Agent.Present && (m.Agent.Settings["run-dir"] == "" || m.Agent.Settings["cgroup-root"] == "") {
-		return errors.New("the defaults belong to another network namespace: pass --run-dir and --cgroup-root too")
+		return errors.New("the default paths belong to another network namespace: pass --run-dir and --cgroup-root too")
 	}
 	var p plan
 	c, err := planLeaving(ctx, &p, m, o)

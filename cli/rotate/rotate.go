@@ -124,8 +124,8 @@ func (r *run) prepareDrop(ctx context.Context, s rotateapi.State) error {
 		if err := r.switchKubeconfig(ctx); err != nil {
 			return fmt.Errorf("the old CA stays, because you have no new kubeconfig: %w", err)
 		}
-		fmt.Fprintln(r.Out, "Dropping the old CA invalidates all join tokens, the exec sessions and kubeconfigs from before phase 2, "+
-			"and copies of admin.kubeconfig.")
+		fmt.Fprintln(r.Out, "Dropping the old CA invalidates all join tokens and copies of admin.kubeconfig, "+
+			"as well as any exec sessions and kubeconfigs from before phase 2.")
 	}
 	if s.Has(rotateapi.Token) {
 		fmt.Fprintln(r.Out, "Dropping the old token key invalidates the service account tokens that were copied out of the cluster or into variables.")

@@ -55,7 +55,7 @@ func (Copy) SwaggerDoc() map[string]string {
 		"id":      "A number that is higher than that of every earlier copy of the volume.",
 		"state":   "Current has every acknowledged write, Stale may lack writes, Joining is being filled, and Retired was replaced.",
 		"size":    "The reserved bytes. It is zero until the disk image is created.",
-		"problem": "Why the node cannot do its part, and the next step.",
+		"problem": "The problem that the node has with this copy, and how to fix it.",
 		"failed":  "Whether the disk image is missing, or its disk has failed.",
 		"address": "The IP address at which a replicated volume's copy listens.",
 		"moveTo":  "The node that this copy of a replicated volume should move to.",

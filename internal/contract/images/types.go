@@ -92,7 +92,7 @@ func (ManifestSpec) SwaggerDoc() map[string]string {
 		"blobs":       "The manifest itself, and then its layers and its configuration.",
 		"manifests":   "The digests of the manifests that an index names.",
 		"subject":     "The digest of the manifest that a signature or an attestation is about.",
-		"unusedSince": "The time since which no tag, pod or template has referred to the image. It is deleted an hour later.",
+		"unusedSince": "When the last tag, pod or template stopped referring to the image. The image is deleted an hour later.",
 	}
 }
 

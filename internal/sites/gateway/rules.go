@@ -133,7 +133,7 @@ func (b *ruleBuilder) backend(ref v1.BackendObjectReference) routing.Backend {
 		return p.Port == number && cmp.Or(p.Protocol, corev1.ProtocolTCP) == corev1.ProtocolTCP
 	})
 	if i < 0 {
-		return invalid(problemf(v1.RouteReasonBackendNotFound, "The Service %s has no TCP port %d: name its port, not its targetPort.", name, number))
+		return invalid(problemf(v1.RouteReasonBackendNotFound, "The Service %s has no TCP port %d: use the Service's port, not its targetPort.", name, number))
 	}
 	port := service.Spec.Ports[i]
 	out := routing.Backend{

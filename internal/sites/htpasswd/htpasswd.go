@@ -30,7 +30,7 @@ func Parse(file []byte) (entries []Entry, err error) {
 		if usableBcrypt || strings.HasPrefix(hash, "$apr1$") || strings.HasPrefix(hash, "{SHA}") {
 			entries = append(entries, Entry{name, hash})
 		} else if err == nil {
-			err = problem.WithNextStep(fmt.Errorf("line %d has no hash of bcrypt up to cost %d, apr1 or SHA", i+1, maxBcryptCost),
+			err = problem.WithNextStep(fmt.Errorf("line %d has no hash in a supported format (bcrypt with a cost of at most %d, apr1 or SHA)", i+1, maxBcryptCost),
 				"write it with htpasswd -B")
 		}
 	}
