@@ -36,10 +36,10 @@ func TestRefusalsAreFinal(t *testing.T) {
 	denied := refuse(403, "DENIED", "ann may not push")
 	for want, first := range map[string]fake{
 		`which no node can run: build it with --platform "linux/arm64"`: newRegistry("linux/arm64"),
-		"shop:1: ann may not push":                             newRegistry().on("HEAD", refuse(403, "", "")).on("POST", denied),
-		"no namespace":                                         newRegistry().on("POST", refuse(404, "NAME_UNKNOWN", "no namespace")),
-		"full\ufffd[2J":                                        newRegistry().on("PATCH", refuse(507, "DENIED", "full\x1b[2J")),
-		"server-3 is old":                                      newRegistry().on("PUT", refuse(409, "DENIED", "server-3 is old")),
+		"shop:1: ann may not push":                                      newRegistry().on("HEAD", refuse(403, "", "")).on("POST", denied),
+		"no namespace":                                                  newRegistry().on("POST", refuse(404, "NAME_UNKNOWN", "no namespace")),
+		"full\ufffd[2J":                                                 newRegistry().on("PATCH", refuse(507, "DENIED", "full\x1b[2J")),
+		"server-3 is old":                                               newRegistry().on("PUT", refuse(409, "DENIED", "server-3 is old")),
 		"run holt upgrade": func(w http.ResponseWriter, r *http.Request) {
 			clear(w.Header())
 			denied(w, r)
