@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holt-project/holt/cli/display"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/ingress"
 )
@@ -25,14 +25,6 @@ const (
 	// maxAddresses limits the addresses that are printed for one port, because every node may serve it.
 	maxAddresses = 3
 )
-
-// These phrases are matched against the servers' diagnoses, which have no code for these cases. A diagnosis may come from
-// an older server, so keep each phrase even if the current servers word it differently.
-var pendingCertificatePhrases = []string{"ACME has not issued", "another issuer", "InvalidCertificateRef"}
-
-// acmeOffPhrase is part of the next step for a site that has no certificate because ACME is off. It may also come from an
-// older server, so it must stay as it is.
-const acmeOffPhrase = "turn ACME on"
 
 // isPublic reports whether an object exposes a host or a port outside the cluster.
 func isPublic(u object) bool {
@@ -97,10 +89,8 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 	} else {
 		o.ready = diagnosed && !o.faulty && (hasAddress || !is(live, ingressKind))
 	}
-	for _, phrase := range pendingCertificatePhrases {
-		if o.faulty && strings.Contains(o.why.Findings[0].Cause, phrase) {
-			o.grace = certificateGrace
-		}
+	if o.faulty && awaitsCertificate(o.why.Findings[0]) {
+		o.grace = certificateGrace
 	}
 	o.faulty = !o.ready
 	return o, nil
@@ -109,7 +99,13 @@ func (r *run) observeAddress(ctx context.Context, u object) (observation, error)
 // stopsSite reports whether a finding keeps a site from being served. A warning does not, and neither does a missing
 // certificate while ACME is off, because the site then gets a self-signed one.
 func stopsSite(f whyapi.Finding) bool {
-	return f.Severity == whyapi.Error && !strings.Contains(f.Next, acmeOffPhrase)
+	acmeMayBeOff := f.Problem == problem.ACMEOff || f.Problem == problem.ListenerCertificateMissing
+	return f.Severity == whyapi.Error && !acmeMayBeOff
+}
+
+// awaitsCertificate reports whether a finding is about a certificate that a CA may still issue.
+func awaitsCertificate(f whyapi.Finding) bool {
+	return f.Problem == problem.CertificatePending || f.Problem == problem.ListenerCertificateMissing
 }
 
 func loadBalancerAddresses(live object) (all []string) {

@@ -151,6 +151,9 @@ func (r *run) diagnose(ctx context.Context, u object) (o observation, ok bool) {
 	if err != nil {
 		d = whyapi.Diagnosis{Object: apply.Name(u), State: "has no diagnosis: " + plaintext.ShortLine(err.Error(), whyapi.MaxText)}
 	}
+	for i := range d.Findings {
+		classifyLegacyFinding(&d.Findings[i])
+	}
 	return observation{why: d, faulty: hasError(d)}, err == nil
 }
 

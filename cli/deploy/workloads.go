@@ -24,10 +24,6 @@ const steady = 2 * time.Second
 // defaultProgressDeadline is the default of progressDeadlineSeconds.
 const defaultProgressDeadline = 10 * time.Minute
 
-// waitPhrase starts the next step of a finding that resolves by itself. It is matched against the servers' diagnoses, which
-// may come from an older server, so keep it even if the current servers word it differently.
-const waitPhrase = "wait"
-
 var errDeleted = errors.New("it was deleted during the deploy; a Job needs a ttlSecondsAfterFinished of at least 10, so that its result can be read")
 
 // workload is a live workload with its revisions and pods.
@@ -124,7 +120,7 @@ func (r *run) examine(ctx context.Context, w workload) (o observation) {
 	default:
 		o, _ = r.diagnose(ctx, w.live)
 	}
-	resolvesItself := o.faulty && strings.HasPrefix(o.why.Findings[0].Next, waitPhrase)
+	resolvesItself := o.faulty && o.why.Findings[0].ResolvesItself
 	inTransition := w.terminating || !observed(w.live) || resolvesItself
 	if len(unready) == 0 && inTransition {
 		o.faulty = false

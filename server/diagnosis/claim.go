@@ -67,7 +67,8 @@ func (v visit) provisioning(c *corev1.PersistentVolumeClaim, waiting string) {
 	case failed != nil && failed.Source.Component != persistentvolume.New().Name:
 		v.fail(failed.Message, readLog, v.kubectl("describe"))
 	case began != nil:
-		v.add(slow, began.Message, "wait, or "+readLog, v.kubectl("describe"))
+		v.addFinding(whyapi.Finding{Severity: slow, Cause: began.Message, Next: "wait, or " + readLog,
+			Command: v.kubectl("describe"), ResolvesItself: true})
 	default:
 		v.add(slow, whyapi.Joined("no provisioner has responded", waiting),
 			"start that provisioner, or recreate the PVC with the StorageClass local", v.kubectl("describe"))

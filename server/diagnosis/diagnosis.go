@@ -15,7 +15,8 @@ func addOnce(list *[]string, text string) {
 	}
 }
 
-// advice is the next step for the messages that contain a phrase.
+// advice is the next step for the messages that contain a phrase. It never begins with "wait", because the findings
+// that take their next step from a table do not set ResolvesItself.
 type advice struct{ phrase, next string }
 
 // adviceFor returns the next step of the first entry that matches the message. The table must end with an empty phrase,

@@ -30,14 +30,18 @@ func (v visit) persistentVolume(pv *corev1.PersistentVolume) {
 
 // copying explains a claim whose disk image is being filled from a data source.
 func (v visit) copying(c *corev1.PersistentVolumeClaim, message string) {
-	next := "wait"
 	if record := volumeutil.Record(v.View, volumeutil.VolumeName(c)); record != nil {
 		if verdict := record.Spec.Health(volumeutil.NodesReady(v.View)); verdict.Health == copies.Unavailable {
-			message = whyapi.Joined(message, verdict.Reason)
-			next = verdict.Next
+			v.addVerdict(whyapi.Warning, whyapi.Joined(message, verdict.Reason), verdict, v.kubectl("describe"))
+			return
 		}
 	}
-	v.warn(message, next, v.kubectl("describe"))
+	v.wait(message, "wait", v.kubectl("describe"))
+}
+
+// addVerdict adds a finding with the next step of a volume's verdict.
+func (v visit) addVerdict(s whyapi.Severity, cause string, verdict copies.Verdict, command string) {
+	v.addFinding(whyapi.Finding{Severity: s, Cause: cause, Next: verdict.Next, Command: command, ResolvesItself: verdict.ResolvesItself})
 }
 
 // diskImagesOf examines the sized and replicated volumes of a pod that has a node. A survey examines the claims separately,
@@ -80,10 +84,10 @@ func (v visit) diskImage(pv *corev1.PersistentVolume) *copies.VolumeCopies {
 	cause := whyapi.Joined("the volume is "+string(verdict.Health), verdict.Reason)
 	switch {
 	case verdict.Health == copies.Unavailable:
-		v.fail(cause, verdict.Next, promote(pv, verdict.Promote))
+		v.addVerdict(whyapi.Error, cause, verdict, promote(pv, verdict.Promote))
 	case verdict.Reason == "":
 	case len(v.chain) == 0:
-		v.warn(cause, verdict.Next, "")
+		v.addVerdict(whyapi.Warning, cause, verdict, "")
 		v.blockedRepair(pv)
 	default:
 		v.note("%s. Next: %s", cause, verdict.Next)

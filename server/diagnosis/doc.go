@@ -20,7 +20,7 @@
 // The code that finds a problem attaches a problem.Reason to its error, so its message can be reworded freely. The reason
 // arrives in an Event's annotation, in a tag at the end of a container's waiting message, or directly from a controller's
 // plan. reasonAdvice maps it to the next step. To cover a new problem, add a reason to internal/contract/problem and an entry
-// to that map.
+// to that map, and run make console, because the console's types list the reasons.
 //
 // Without a known reason, the message is matched against phrases. The tables in legacy.go cover agents and leaders of v0.3.0
 // and older. All other tables match only text that Holt does not choose: Kubernetes' reasons and messages, and errors from
@@ -33,8 +33,8 @@
 //     its claim.
 //   - When an object loses a conflict to one in another namespace, the winner is shown only if Examiner.May allows it.
 //   - Every Finding has a next step. Its texts are single lines of printable characters.
-//   - holt deploy matches on some texts, and so do its released versions. A next step begins with "wait" only if the problem
-//     is likely to pass by itself, and the phrases in cli/deploy/addresses.go must not change.
+//   - Code reads a Finding's Problem and ResolvesItself, but holt deploy of v0.3.0 matches on its texts. So a next step begins
+//     with "wait" exactly when ResolvesItself is set, and the phrases in cli/deploy/legacy.go must not change.
 //   - A command contains only names that the API has validated.
 //
 // An Examiner is not safe for concurrent use.

@@ -78,6 +78,12 @@ func wantFinding(t *testing.T, may func(string, fsm.Key) bool, all objects, patt
 	if len(d.Findings) == 0 {
 		t.Fatalf("no finding:\n%s", display.Diagnosis(&d))
 	}
+	// holt deploy of v0.3.0 reads the text instead of the flag, so the two must agree.
+	for _, f := range d.Findings {
+		if f.ResolvesItself != strings.HasPrefix(f.Next, "wait") {
+			t.Errorf("ResolvesItself is %t for the next step %q", f.ResolvesItself, f.Next)
+		}
+	}
 	if f := d.Findings[0]; !regexp.MustCompile(pattern).MatchString(f.Reason() + " => " + f.Next + " $ " + f.Command) {
 		t.Errorf("want %s:\n%s", pattern, display.Diagnosis(&d))
 	}

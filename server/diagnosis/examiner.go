@@ -139,7 +139,7 @@ func (v visit) deletion(obj fsm.Value) {
 		v.warn("deletion is blocked by the finalizers "+strings.Join(finalizers, ", "),
 			"start the controller that removes them; remove them yourself only if that controller is gone", v.kubectl("edit"))
 	default:
-		v.warn("is being deleted", "wait for its grace period to end", v.kubectl("describe"))
+		v.wait("is being deleted", "wait for its grace period to end", v.kubectl("describe"))
 	}
 }
 
@@ -250,11 +250,22 @@ func newer(a, b *corev1.Event) bool {
 }
 
 func (v visit) add(s whyapi.Severity, cause, next, command string) {
-	v.d.Add(whyapi.Finding{Severity: s, Chain: v.chain, Cause: cause, Next: next, Command: command})
+	v.addFinding(whyapi.Finding{Severity: s, Cause: cause, Next: next, Command: command})
 }
 
 func (v visit) fail(cause, next, command string) { v.add(whyapi.Error, cause, next, command) }
 func (v visit) warn(cause, next, command string) { v.add(whyapi.Warning, cause, next, command) }
+
+// wait adds a warning that resolves by itself. Its next step must begin with "wait".
+func (v visit) wait(cause, next, command string) {
+	v.addFinding(whyapi.Finding{Severity: whyapi.Warning, Cause: cause, Next: next, Command: command, ResolvesItself: true})
+}
+
+// addFinding adds a finding about the visit's object.
+func (v visit) addFinding(f whyapi.Finding) {
+	f.Chain = v.chain
+	v.d.Add(f)
+}
 
 func errorIf(stuck bool) whyapi.Severity {
 	if stuck {

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -10,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/gateway"
 	"github.com/holt-project/holt/internal/sites/routing"
@@ -73,17 +75,25 @@ func (v visit) conditions(o *kinds.CustomObject, part string, all []metav1.Condi
 		switch c := meta.FindStatusCondition(all, kind); {
 		case c == nil:
 		case c.Status != metav1.ConditionTrue:
-			v.fail(whyapi.Joined(part, c.Reason, c.Message), adviceFor(conditionAdvice, c.Reason), "")
+			v.failedCondition(part, c)
 			return true
 		case c.ObservedGeneration != 0 && c.ObservedGeneration < o.GetGeneration():
-			v.warn("its controller has not processed the latest change yet",
+			v.wait("its controller has not processed the latest change yet",
 				"wait; if this persists, check that the controller for its class is running", "")
 		}
 	}
 	if c := meta.FindStatusCondition(all, "PartiallyInvalid"); c != nil && c.Status == metav1.ConditionTrue {
-		v.fail(whyapi.Joined(part, c.Reason, c.Message), adviceFor(conditionAdvice, c.Reason), "")
+		v.failedCondition(part, c)
 	}
 	return false
+}
+
+func (v visit) failedCondition(part string, c *metav1.Condition) {
+	f := whyapi.Finding{Severity: whyapi.Error, Cause: whyapi.Joined(part, c.Reason, c.Message), Next: adviceFor(conditionAdvice, c.Reason)}
+	if strings.Contains(c.Reason, string(v1.ListenerReasonInvalidCertificateRef)) { // the same match as in conditionAdvice
+		f.Problem = problem.ListenerCertificateMissing
+	}
+	v.addFinding(f)
 }
 
 func (v visit) gateway(o *kinds.CustomObject, f gatewayFields) {

@@ -48,7 +48,8 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 		reportedElsewhere := v.Survey && (f.Partial || f.OfSecret)
 		if !reportedElsewhere {
 			cause, next := f.Split()
-			v.d.Add(whyapi.Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: cause, Next: next})
+			v.d.Add(whyapi.Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: cause, Next: next,
+				Problem: f.Problem, ResolvesItself: f.ResolvesItself})
 		}
 	}
 	if v.sites.Serves(in) {

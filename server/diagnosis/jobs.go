@@ -73,7 +73,7 @@ func (v visit) cronJob(c *batchv1.CronJob) {
 		switch e := change.Event; {
 		case change.Verb != controllers.Record:
 		case e.Reason == "JobAlreadyActive":
-			v.warn(e.Message, "wait for the running Job, delete it, or change concurrencyPolicy", "")
+			v.wait(e.Message, "wait for the running Job, delete it, or change concurrencyPolicy", "")
 		case e.Type == corev1.EventTypeWarning:
 			v.warn(e.Message, "check the schedule and startingDeadlineSeconds", v.kubectl("describe"))
 		}

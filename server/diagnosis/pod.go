@@ -114,7 +114,7 @@ func (v visit) unscheduled(pod *corev1.Pod) {
 	switch {
 	case len(v.d.Findings) > before: // a claim is the cause, so the choice of node does not matter
 	case v.Live && v.Survey && condition.Reason == "" && v.Now.Sub(pod.CreationTimestamp.Time) < slowStart:
-		v.warn("not scheduled yet", "wait for the scheduler", "")
+		v.wait("not scheduled yet", "wait for the scheduler", "")
 	case v.Survey: // the condition has the scheduler's last verdict
 		if v.Live {
 			condition.Message, _, _ = strings.Cut(condition.Message, " preemption:")
@@ -137,7 +137,7 @@ func (v visit) placement(pod *corev1.Pod, e whyapi.Explanation) {
 		next := strings.Join(slices.Compact(slices.Clone(e.Help)), " ")
 		v.add(errorIf(pod.Status.NominatedNodeName == ""), cause, next, "")
 	case len(e.Nodes) > 0:
-		v.warn(e.Status, "wait; if the pod stays unscheduled, look for a pending PVC or a webhook that rejects its binding", "holt status")
+		v.wait(e.Status, "wait; if the pod stays unscheduled, look for a pending PVC or a webhook that rejects its binding", "holt status")
 	case slices.ContainsFunc(scheduler.Profiles(), func(p scheduler.Profile) bool { return p.Name == pod.Spec.SchedulerName }):
 		v.fail(e.Status, "add a node", "holt agent --help")
 	default:
@@ -237,7 +237,7 @@ func (v visit) unready(pod *corev1.Pod, ready corev1.PodCondition) {
 	case pod.Status.Phase == corev1.PodPending && slices.ContainsFunc(pod.Status.InitContainerStatuses, runsUnready):
 		v.warn(whyapi.Joined(cause, "an init container is still running"), "check its logs to see what it is waiting for", logsOfAll(pod))
 	default:
-		v.warn(whyapi.Joined(cause, cmp.Or(last.Message, ready.Message)), "wait for the pod to start", describe)
+		v.wait(whyapi.Joined(cause, cmp.Or(last.Message, ready.Message)), "wait for the pod to start", describe)
 	}
 }
 

@@ -193,11 +193,12 @@ func (v visit) withoutEndpoints(s *corev1.Service, port *corev1.ServicePort) {
 			"set targetPort to the name or the number of a container's port", "")
 	case slices.ContainsFunc(selected, podutil.Ready):
 		if !v.refusal(v.lastEvent(s, failedCreate, "FailedToUpdateEndpointSlices")) {
-			v.lacksPods(noEndpoint+", although a pod is ready",
-				"wait; if this persists, check that the cluster has a leader and that no webhook is failing", "holt status")
+			v.lacksPods(whyapi.Finding{Cause: noEndpoint + ", although a pod is ready",
+				Next:    "wait; if this persists, check that the cluster has a leader and that no webhook is failing",
+				Command: "holt status", ResolvesItself: true})
 		}
 	default:
-		v.lacksPods(noEndpoint, "get at least one of its pods ready", "")
+		v.lacksPods(whyapi.Finding{Cause: noEndpoint, Next: "get at least one of its pods ready"})
 		if !v.Survey {
 			v.pods(selected, anyFinding)
 		}
@@ -210,8 +211,10 @@ func anyHasNamedPort(all []*corev1.Pod, name string, protocol corev1.Protocol) b
 }
 
 // lacksPods adds an error for a Service that is configured correctly, but has no ready endpoint.
-func (v visit) lacksPods(cause, next, command string) {
-	v.d.Add(whyapi.Finding{Severity: whyapi.Error, Chain: v.chain, Cause: cause, Next: next, Command: command, OfPods: true})
+func (v visit) lacksPods(f whyapi.Finding) {
+	f.Severity = whyapi.Error
+	f.OfPods = true
+	v.addFinding(f)
 }
 
 // withoutPods explains a Service that selects no pods. It examines the workloads whose templates match the selector. If there
@@ -231,7 +234,7 @@ func (v visit) withoutPods(s *corev1.Service, others []*corev1.Pod) {
 			at.fail("is scaled to 0 replicas, so the Service "+noEndpoint, "scale it up", at.change("scale --replicas=1"))
 			return
 		}
-		v.lacksPods(cause, "find out why "+label(resource, obj.GetName())+" is not starting its pods", "")
+		v.lacksPods(whyapi.Finding{Cause: cause, Next: "find out why " + label(resource, obj.GetName()) + " is not starting its pods"})
 		if !v.Survey && at.first() {
 			at.examine(obj)
 		}

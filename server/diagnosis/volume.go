@@ -126,12 +126,12 @@ func (v visit) attachedElsewhere(a *storagev1.VolumeAttachment) {
 	switch n, allowed := read[*corev1.Node](next); {
 	case !allowed || n != nil && podrules.NodeReady(n):
 		if a.Annotations[attachment.DetachingAnnotation] != "" {
-			v.warn(cause+", which has not unmounted it yet", "wait, or check the logs of the CSI driver's pod on that node", podsOn(a.Spec.NodeName))
+			v.wait(cause+", which has not unmounted it yet", "wait, or check the logs of the CSI driver's pod on that node", podsOn(a.Spec.NodeName))
 			return
 		}
 		v.warn(cause, nextOneNode, podsOn(a.Spec.NodeName))
 	case n == nil:
-		v.warn(cause+", which does not exist", "wait: the volume is detached 6 minutes after its last pod there is gone", "")
+		v.wait(cause+", which does not exist", "wait: the volume is detached 6 minutes after its last pod there is gone", "")
 	default:
 		command := next.change("taint")
 		if command != "" {
@@ -173,7 +173,7 @@ func (v visit) resize(c *corev1.PersistentVolumeClaim) {
 			"start a pod that uses the PVC; if the driver can only resize offline, restart the pod",
 			v.kubectl("describe"))
 	case condition(corev1.PersistentVolumeClaimResizing) != nil:
-		v.warn(cause+" is in progress", "wait, or "+readLog, v.kubectl("describe"))
+		v.wait(cause+" is in progress", "wait, or "+readLog, v.kubectl("describe"))
 	default:
 		v.warn(cause+" is waiting for a resizer",
 			"start the CSI driver's resizer; only CSI volumes and those of the StorageClass local can be expanded", v.kubectl("describe"))

@@ -48,10 +48,10 @@ func (v visit) workload(obj metav1.Object, r replicas, all []*corev1.Pod, causes
 	switch {
 	case len(v.d.Findings) > before:
 	case r.observed < obj.GetGeneration():
-		v.warn("its controller has not processed the latest change yet",
+		v.wait("its controller has not processed the latest change yet",
 			"wait; if this persists, check that the cluster has a leader and that no webhook is failing", "holt status")
 	case !r.complete():
-		v.warn("some of its pods are not ready or not up to date", "wait; if this persists, check its Events", v.kubectl("describe"))
+		v.wait("some of its pods are not ready or not up to date", "wait; if this persists, check its Events", v.kubectl("describe"))
 	}
 	if !v.Live && r.ready == 0 && r.desired > 0 && len(v.d.Findings) > 0 {
 		v.d.Findings[0].Severity = whyapi.Error

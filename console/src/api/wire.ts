@@ -104,6 +104,8 @@ export interface Finding {
   cause: string;
   next: string;
   command?: string;
+  problem?: "ImageNotImported" | "ImageInOtherNamespace" | "ImageNotPushed" | "RegistryUnsupported" | "RegistryDeniedNode" | "RegistryUnavailable" | "EnvKeyMissing" | "VolumeKeyMissing" | "CSIDriverNotRegistered" | "NFSClientMissing" | "NFSAccessDenied" | "NFSMountFailed" | "VolumeAttachedElsewhere" | "AttacherTimedOut" | "AccessModeUnsupported" | "NoNodeForVolume" | "NotEnoughDevices" | "ResourceClaimNotReserved" | "CertificatePending" | "ACMEOff" | "ListenerCertificateMissing";
+  resolvesItself?: boolean;
 }
 
 /** diff.Field */

@@ -28,6 +28,8 @@ type Verdict struct {
 	Reason string
 	// Next is the next step. It is empty only if Reason is empty.
 	Next string
+	// ResolvesItself is set if the next step is to wait.
+	ResolvesItself bool
 	// Promote is the node to pass to holt volume promote. It is set if the volume may need an administrator's decision.
 	Promote string
 }
@@ -139,24 +141,25 @@ func (s *Spec) judgeMirror(ready func(string) bool) Verdict {
 	case s.Capacity == 0 && best.Problem != "":
 		return Verdict{Health: Unavailable}
 	case usable(other) && (best.MoveTo != "" || other.MoveTo != ""):
-		return Verdict{Health: Healthy, Next: "wait; if the move does not start, check the claim's Events"}
+		return Verdict{Health: Healthy, Next: "wait; if the move does not start, check the claim's Events", ResolvesItself: true}
 	case usable(other):
 		return Verdict{Health: Healthy}
 	}
-	return Verdict{Health: Degraded, Next: other.repair(ready(other.Node))}
+	next, resolvesItself := other.repair(ready(other.Node))
+	return Verdict{Health: Degraded, Next: next, ResolvesItself: resolvesItself}
 }
 
 // repair is the next step for the unusable copy of a Degraded volume.
-func (c Copy) repair(ready bool) string {
+func (c Copy) repair(ready bool) (next string, resolvesItself bool) {
 	switch {
 	case !ready:
-		return "start node " + c.Node + "; after 10 minutes the copy is replaced, if a third node has room"
+		return "start node " + c.Node + "; after 10 minutes the copy is replaced, if a third node has room", false
 	case c.Failed:
-		return "check the disk of node " + c.Node + "; the copy is replaced on a third node, or else recreated on the same node"
+		return "check the disk of node " + c.Node + "; the copy is replaced on a third node, or else recreated on the same node", false
 	case c.Problem != "":
-		return followProblem
+		return followProblem, false
 	}
-	return "wait for the resync; if it does not start, " + checkPorts
+	return "wait for the resync; if it does not start, " + checkPorts, true
 }
 
 // awaiting judges a replicated volume whose best copy cannot be used without the other copy.
@@ -171,10 +174,11 @@ func (s *Spec) awaiting(best, other Copy, ready func(string) bool) Verdict {
 			steps = append(steps, "bring the disk image back on node "+c.Node)
 		}
 	}
-	if steps == nil {
+	resolvesItself := steps == nil
+	if resolvesItself {
 		steps = []string{"wait until the copies have reconnected, and " + checkPorts}
 	}
-	v := Verdict{Health: Unavailable, Next: strings.Join(steps, ", and ") + "; if that is impossible, "}
+	v := Verdict{Health: Unavailable, Next: strings.Join(steps, ", and ") + "; if that is impossible, ", ResolvesItself: resolvesItself}
 	if !ready(best.Node) || best.Failed || best.Size == 0 {
 		v.Next += restoreBackup
 		return v

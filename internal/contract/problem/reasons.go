@@ -58,3 +58,14 @@ const (
 	// ResourceClaimNotReserved means that the scheduler has not reserved the ResourceClaim for the pod.
 	ResourceClaimNotReserved Reason = "ResourceClaimNotReserved"
 )
+
+// Certificates of Ingresses and Gateways.
+const (
+	// CertificatePending means that ACME or another issuer has not issued the certificate yet.
+	CertificatePending Reason = "CertificatePending"
+	// ACMEOff means that the TLS Secret does not exist, and that ACME has not ordered a certificate for it.
+	ACMEOff Reason = "ACMEOff"
+	// ListenerCertificateMissing means that a Gateway's listener has no usable certificate. The listener's condition does not
+	// show whether the certificate is pending or ACME is off.
+	ListenerCertificateMissing Reason = "ListenerCertificateMissing"
+)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/plaintext"
 )
 
@@ -58,14 +59,18 @@ type Finding struct {
 	Next  string   `json:"next"`
 	// Command, unless empty, helps with the next step.
 	Command string `json:"command,omitempty"`
+	// Problem is set for the findings about certificates that holt deploy treats specially. Servers of v0.3.0 do not send it.
+	Problem problem.Reason `json:"problem,omitempty"`
+	// ResolvesItself is set if the problem is likely to pass, so the next step is to wait. Servers of v0.3.0 do not send it.
+	ResolvesItself bool `json:"resolvesItself,omitempty"`
 	// Topic is set for the findings of a site itself.
 	Topic string `json:"-"`
 	// OfPods is set if a Service is correct, and only lacks ready pods.
 	OfPods bool `json:"-"`
 }
 
-// Transient reports whether the finding is a warning whose next step is to wait.
-func (f Finding) Transient() bool { return f.Severity == Warning && strings.HasPrefix(f.Next, "wait") }
+// Transient reports whether the finding is a warning that resolves by itself.
+func (f Finding) Transient() bool { return f.Severity == Warning && f.ResolvesItself }
 
 // Reason returns the chain and the cause as one line.
 func (f Finding) Reason() string { return Joined(append(slices.Clone(f.Chain), f.Cause)...) }

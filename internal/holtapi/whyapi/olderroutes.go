@@ -1,6 +1,10 @@
 package whyapi
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/holt-project/holt/internal/contract/problem"
+)
 
 // PathWhy, followed by a pod's namespace and name, explains why the pod is not scheduled. It needs the right to get the pod.
 const PathWhy = "/holt/v1/why/"
@@ -27,6 +31,9 @@ type IngressFinding struct {
 	// Partial is set if the site answers all the same. OfSecret is set if the cause is a missing or unusable certificate.
 	Partial  bool `json:"-"`
 	OfSecret bool `json:"-"`
+	// Problem and ResolvesItself are copied to the Finding.
+	Problem        problem.Reason `json:"-"`
+	ResolvesItself bool           `json:"-"`
 }
 
 // Split splits the message at a colon into the cause and the next step. For TopicRoutes it uses the first colon, because the

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/objects/acmestate"
@@ -20,6 +21,8 @@ import (
 func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, now time.Time) {
 	ofSite := whyapi.IngressFinding{Topic: "certificate"}
 	ofSecret := whyapi.IngressFinding{Topic: "certificate", OfSecret: true}
+	notIssued := whyapi.IngressFinding{Topic: "certificate", OfSecret: true, Problem: problem.CertificatePending}
+	acmeOff := whyapi.IngressFinding{Topic: "certificate", OfSecret: true, Problem: problem.ACMEOff}
 	conditions := acmestate.IngressConditions(in)
 	optOut := acmestate.OptOut(in.Annotations)
 	for _, entry := range in.Spec.TLS {
@@ -31,31 +34,31 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 		condition, ordered := conditions[entry.SecretName]
 		pending := ordered && condition.Status != metav1.ConditionTrue
 		if pending {
-			e.add(ofSecret, "ACME has not issued the Secret %s: %s: remove that obstacle, or wait; Holt tries again by itself", entry.SecretName, condition.Message)
+			e.add(notIssued, "ACME has not issued the Secret %s: %s: remove that obstacle, or wait; Holt tries again by itself", entry.SecretName, condition.Message)
 		}
 		switch {
 		case secret != nil:
 			const format = "the certificate in the Secret %s %s: replace it"
-			problem, usable := certificateProblem(secret, entry.Hosts, now)
+			defect, usable := certificateProblem(secret, entry.Hosts, now)
 			if !usable {
-				e.add(ofSecret, format, secret.Name, problem)
-			} else if problem != "" {
-				e.add(ofSite, format, secret.Name, problem)
+				e.add(ofSecret, format, secret.Name, defect)
+			} else if defect != "" {
+				e.add(ofSite, format, secret.Name, defect)
 			}
 		case entry.SecretName == "":
 			e.add(whyapi.IngressFinding{Topic: ofSite.Topic, Partial: true}, "an entry of spec.tls gets a self-signed certificate: give it a secretName")
 		case optOut != "":
-			e.add(ofSecret, "the Secret %s does not exist, and the annotation %s leaves it to another issuer: "+
+			e.add(notIssued, "the Secret %s does not exist, and the annotation %s leaves it to another issuer: "+
 				"check that issuer, or remove the annotation to use Holt's ACME", entry.SecretName, optOut)
 		case !pending:
-			e.add(ofSecret, "the Secret %s does not exist: create it with kubectl create secret tls, or turn ACME on (docs/network/certificates.md)", entry.SecretName)
+			e.add(acmeOff, "the Secret %s does not exist: create it with kubectl create secret tls, or turn ACME on (docs/network/certificates.md)", entry.SecretName)
 		}
 	}
 }
 
 // certificateProblem describes what is wrong with the certificate, or returns "". A certificate that only lacks some
 // of the hosts is still usable.
-func certificateProblem(secret *corev1.Secret, hosts []string, now time.Time) (problem string, usable bool) {
+func certificateProblem(secret *corev1.Secret, hosts []string, now time.Time) (defect string, usable bool) {
 	pair, err := routing.KeyPair(secret.Data[corev1.TLSCertKey], secret.Data[corev1.TLSPrivateKeyKey])
 	switch {
 	case err != nil:

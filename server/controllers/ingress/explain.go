@@ -172,7 +172,7 @@ func explainNodes(v fsm.View, sitePort uint16) *Explanation {
 		if slices.Contains(report.Ports, sitePort) {
 			e.Addresses = append(e.Addresses, sitefeed.NodeAddresses(n)...)
 		} else if report.Blocked[sitePort] == "" && len(e.Findings) < maxNodeFindings {
-			e.add(whyapi.IngressFinding{Topic: "nodes"},
+			e.add(whyapi.IngressFinding{Topic: "nodes", ResolvesItself: true},
 				"the node %s does not report port %d: wait a moment, read its agent's log, or upgrade its agent", n.Name, sitePort)
 		}
 		for _, port := range slices.Sorted(maps.Keys(report.Blocked)) {

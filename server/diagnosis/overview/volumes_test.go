@@ -87,6 +87,11 @@ func TestWhyExplainsVolumes(t *testing.T) {
 		}
 		o, _ := in.View.Get(key)
 		d := (&diagnosis.Examiner{Config: in.Diagnoses, View: in.View, Now: now}).Examine(t.Context(), o)
+		for _, f := range d.Findings {
+			if f.ResolvesItself != strings.HasPrefix(f.Next, "wait") {
+				t.Errorf("ResolvesItself is %t for the next step %q", f.ResolvesItself, f.Next)
+			}
+		}
 		if !strings.Contains(display.Diagnosis(&d), c.want) {
 			t.Errorf("want %q:\n%s", c.want, display.Diagnosis(&d))
 		}
