@@ -106,7 +106,7 @@ type syncMetrics struct{ prometheus.Histogram }
 
 func newSyncMetrics() syncMetrics {
 	return syncMetrics{prometheus.NewHistogram(prometheus.HistogramOpts{Name: "kubeproxy_sync_proxy_rules_duration_seconds",
-		Help: "Time to put changed Services and endpoints in force.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 15)})}
+		Help: "Time taken to apply changes to Services and endpoints.", Buckets: prometheus.ExponentialBuckets(0.001, 2, 15)})}
 }
 
 func (m syncMetrics) observe(began time.Time) { m.Observe(time.Since(began).Seconds()) }

@@ -204,7 +204,7 @@ func (r *restore) checkGone(ctx context.Context, addresses []string) error {
 		if conn, err := dialer.DialContext(ctx, "tcp", address); err == nil {
 			_ = conn.Close() // nothing was sent
 			return fmt.Errorf("a server of this cluster is still running at %s and may have newer state: use holt snapshot restore, "+
-				"use holt server recover if it has lost its majority, or stop it", address)
+				"use holt server recover if the cluster has lost its majority, or stop that server", address)
 		}
 	}
 	// If ctx was canceled, the failed connections prove nothing.

@@ -81,7 +81,7 @@ func (p *permit) askServers(ctx context.Context, maxAge time.Duration) (time.Dur
 		err = errLost
 	}
 	if err != nil && !p.failureLogged {
-		p.log.Warn("pods that must not run twice will be killed soon, unless a server or the node's witnesses confirm this node", "error", err)
+		p.log.Warn("pods that must not run twice will be killed soon, unless a server or the node's witnesses confirm that they may keep running", "error", err)
 	}
 	p.failureLogged = err != nil
 	if err != nil {

@@ -43,7 +43,7 @@ func newMetrics() *metrics {
 		}),
 		steps:   histogram("kubelet_pod_worker_duration_seconds", "Time of one step of a pod's worker.", prometheus.DefBuckets, operation),
 		cgroups: histogram("kubelet_cgroup_manager_duration_seconds", "Time to change a cgroup above the pods.", prometheus.DefBuckets, operation),
-		runtimeTimes: histogram("kubelet_runtime_operations_duration_seconds", "Time of calls to shims and of image pulls.",
+		runtimeTimes: histogram("kubelet_runtime_operations_duration_seconds", "Duration of shim calls and image pulls.",
 			prometheus.ExponentialBuckets(.005, 2.5, 14), operation),
 		storage: histogram("storage_operation_duration_seconds", "Time to set up a volume, or to update its files.",
 			[]float64{.1, .25, .5, 1, 2.5, 5, 10, 15, 25, 50, 120, 300, 600}, "volume_plugin", "operation_name", "status", "migrated"),
@@ -200,7 +200,7 @@ func containerType(pod *corev1.Pod, name string) string {
 var (
 	runningPods       = prometheus.NewDesc("kubelet_running_pods", "Pods that have a sandbox.", nil, nil)
 	runningContainers = prometheus.NewDesc("kubelet_running_containers", "Containers of the node's pods.", []string{"container_state"}, nil)
-	totalVolumes      = prometheus.NewDesc("volume_manager_total_volumes", "Volumes that the pods want, and volumes that are set up.",
+	totalVolumes      = prometheus.NewDesc("volume_manager_total_volumes", "Number of volumes that pods need or that are set up, by state.",
 		[]string{"plugin_name", "state"}, nil)
 )
 

@@ -120,7 +120,7 @@ func (p *Proxy) Collect(out chan<- prometheus.Metric) {
 		bytes    = desc("bytes_total", "Relayed payload.", "direction")
 		failed   = desc("failures_total", "Failed dials of backends, and refused clients.", "reason")
 		connects = desc("connect_duration_seconds", "Time from accepting a TCP client until a backend has accepted.")
-		limit    = prometheus.NewDesc("holt_proxy_connection_limit", "The most connections and sessions that the node relays.", nil, nil)
+		limit    = prometheus.NewDesc("holt_proxy_connection_limit", "Maximum number of connections and sessions that the node relays at once.", nil, nil)
 	)
 	out <- prometheus.MustNewConstMetric(limit, prometheus.GaugeValue, float64(p.cfg.MaxConns))
 	for _, s := range p.usedStats() {

@@ -87,7 +87,7 @@ func (m *machine) StoreConfiguration(uint64, raft.Configuration) {}
 // Snapshot implements raft.FSM.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.failed {
-		return nil, errors.New("the state lacks an entry that could not be applied")
+		return nil, errors.New("the state is incomplete, because a log entry could not be applied")
 	}
 	return snapshot{m.store.View(), cmp.Or(m.closing, context.Background())}, nil
 }

@@ -26,7 +26,7 @@ func Open(path string, value any) (*File, error) {
 		err = json.Unmarshal(data, value)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s: %w; delete this node's pods that use devices, and then remove that one file", path, err)
+		return nil, fmt.Errorf("%s: %w; delete this node's pods that use devices, and then remove only this file", path, err)
 	}
 	saved, err := json.Marshal(value)
 	return &File{path, value, saved}, err

@@ -53,7 +53,7 @@ func checkPassword(ctx context.Context, r *request, spec *routing.BasicAuth) boo
 		known := file.byName[name]
 		correct, err := cmp.Or(known, file.decoy).verify(ctx, password, r.route.rule.share.hashing, r.proxy.hashing)
 		if err != nil {
-			r.reject(http.StatusServiceUnavailable, "Too many passwords wait to be checked. Try again.")
+			r.reject(http.StatusServiceUnavailable, "Too many passwords are waiting to be checked. Try again.")
 			return false
 		}
 		if correct && known != nil {

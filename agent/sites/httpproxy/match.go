@@ -14,7 +14,7 @@ import (
 // Work is measured as the size of each expression times the length of its input.
 const maxUnqueuedMatching = 1 << 20
 
-const tooManyMatches = "Too many requests wait for the site's regular expressions. Try again."
+const tooManyMatches = "Too many requests are waiting to be matched against the site's regular expressions. Try again."
 
 type matcher struct {
 	never                   bool // a regular expression is invalid

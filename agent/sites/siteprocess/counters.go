@@ -47,7 +47,7 @@ func (s *Supervisor) Counters() ([]nodestats.Counter, error) {
 		case c == nil:
 			return all, nil
 		case c.Kind == nodestats.KindService:
-			return nil, errors.New("the site process sent the counter of a Service")
+			return nil, errors.New("the site process sent a Service's traffic counter, which only the agent may report")
 		}
 		all = append(all, *c)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrAborted is returned for a volume from the time of Abort until the volume has been closed.
-var ErrAborted = errors.New("this node has lost the volume to its other copy, and must unmount it first")
+var ErrAborted = errors.New("the volume has failed over to its other copy, so this node must unmount the volume before using it again")
 
 // Abort kills the pods that use a volume. It returns once the signals are sent, without waiting for a frozen device. The
 // pods fail, even if the agent restarts in between, and the volume is closed when they have exited.
@@ -36,7 +36,7 @@ func (m *Manager) Abort(name string) error {
 	}
 	// A failed rename is only logged. The disk may be broken, and the caller must still be able to free the device.
 	if err := errors.Join(renameErrs...); err != nil {
-		m.cfg.Log.Warn("cannot save that a volume was aborted; the agent will not know it after a restart", "volume", name, "error", err)
+		m.cfg.Log.Warn("cannot record on disk that a volume was aborted, so the agent will forget the abort if it restarts", "volume", name, "error", err)
 	}
 	v.wake.raise()
 	return killErr

@@ -206,7 +206,7 @@ func (v *volume) grow(ctx context.Context, record *copies.VolumeCopies, size int
 	case spec.Mirror != nil && (filled == 0 || pods == 0 || !spec.Leads(v.m.cfg.Node) || awaitsMount):
 		return size, nil // a replicated volume grows only while a pod uses it on the primary
 	case mounted && !diskimage.GrowsMounted(spec.FSType):
-		return size, errors.New("the file system grows at its next mount, because the agent lacks CAP_SYS_RESOURCE; delete the pods that use it")
+		return size, errors.New("the file system grows at its next mount, because the agent lacks CAP_SYS_RESOURCE; delete the pods that use the volume so that it is mounted again")
 	}
 	device, err := v.open(ctx, record)
 	if err != nil {

@@ -174,7 +174,7 @@ func (c *call) failure(ctx context.Context, t *attempt, err error) error {
 	name := c.hook.spec.Name
 	switch {
 	case errors.Is(err, fairness.ErrBusy):
-		return apierrors.NewTooManyRequests(fmt.Sprintf("too many requests wait for admission webhook %q: try again later", name), 1)
+		return apierrors.NewTooManyRequests(fmt.Sprintf("too many requests are waiting for admission webhook %q: try again later", name), 1)
 	case !c.hook.failsOpen() || ctx.Err() != nil:
 		return apierrors.NewInternalError(fmt.Errorf("%s %q: %w", problem.TextWebhookFailed, name, err))
 	}

@@ -17,7 +17,7 @@ import (
 // maxWaiting bounds the requests that wait for one issuer.
 const maxWaiting = 64
 
-var errSignature = errors.New("no key of the issuer verifies the token's signature")
+var errSignature = errors.New("the token's signature does not match any of the issuer's keys")
 
 // keySet holds the keys of one issuer.
 type keySet struct {

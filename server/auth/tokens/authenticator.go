@@ -19,7 +19,7 @@ const maxToken = 16 << 10
 // Errors for invalid tokens. The errors for tokens with a valid signature, further below, use Kubernetes' wording.
 var (
 	errMalformed = errors.New("invalid bearer token")
-	errSignature = errors.New("invalid bearer token: it has no valid signature of this cluster")
+	errSignature = errors.New("invalid bearer token: it has no valid signature from this cluster")
 )
 
 // State is what tokens are checked against.

@@ -55,7 +55,7 @@ func (c Config) Open(address string) (b *Bucket, key string, err error) {
 	}
 	root := strings.TrimSuffix(path.Clean("/"+base.Path), "/") + "/"
 	if root == "/"+name+"/" { // some consoles show this URL, with which the bucket's name would become a directory
-		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must not end with the bucket's name: remove it there")
+		return nil, "", errors.New("--s3-endpoint or AWS_ENDPOINT_URL must not end with the bucket's name: remove the name from the URL")
 	}
 	// A proxy may drop the default port from the host, which is signed.
 	defaultPorts := map[string]string{"http": ":80", "https": ":443"}

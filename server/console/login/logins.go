@@ -38,7 +38,7 @@ type Logins struct {
 // CatchUp waits until this server has every committed write. Its error is for a user who wants to log in.
 func (l *Logins) CatchUp(ctx context.Context) error {
 	if err := l.Linearize(ctx); err != nil {
-		return fmt.Errorf("a new login needs a leader, but holt console without --link does not: %w", err)
+		return fmt.Errorf("a new login needs a leader (holt console without --link works even when there is no leader): %w", err)
 	}
 	return nil
 }

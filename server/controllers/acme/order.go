@@ -48,7 +48,7 @@ func (a *attempt) obtain(ctx context.Context) (err error) {
 			finalized = true
 		case slices.Contains([]string{acmez.StatusPending, acmez.StatusReady, acmez.StatusProcessing}, order.Status):
 			if !sleep.For(ctx, max(delay, time.Until(a.reply.retryAfter))) {
-				return errors.Join(ctx.Err(), obstacle{"CASlow", fmt.Sprintf("The CA answers, but has left the order %s for %s.", order.Status, attemptTimeout)})
+				return errors.Join(ctx.Err(), obstacle{"CASlow", fmt.Sprintf("The CA is responding, but the order is still %s after %s.", order.Status, attemptTimeout)})
 			}
 			order, err = a.getOrder(ctx)
 			if err == nil && order.Status == acmez.StatusPending && delay > pollBackoff.First {

@@ -141,8 +141,8 @@ func (l *lifecycle) replace(v fsm.View, p *controllers.Plan, pod *corev1.Pod, no
 			p.At(at)
 		} else if !loss.reported {
 			loss.reported = true
-			p.Record("nodes", node, corev1.EventTypeWarning, "LossNotConfirmed", "The node's pods of StatefulSets may still run and are not "+
-				"replaced, because too few other nodes answer. If the machine is off, taint it with "+corev1.TaintNodeOutOfService+":NoExecute")
+			p.Record("nodes", node, corev1.EventTypeWarning, "LossNotConfirmed", "StatefulSet pods on this node may still be running and are not "+
+				"replaced, because too few other nodes answer. If the machine is off, taint the node with "+corev1.TaintNodeOutOfService+":NoExecute")
 		}
 		l.evict(v, p, pod, node, loss.noticed.Add(fence.Term(pod)), now)
 		return

@@ -18,7 +18,7 @@ const (
 	name       = "kube-root-ca.crt"
 
 	annotation  = "kubernetes.io/description"
-	description = "The certificate of the CA by which pods verify the API under its names and addresses inside the cluster. " +
+	description = "The CA certificate that pods use to verify the API server when they connect to an in-cluster name or address. " +
 		"It is not meant for anything else."
 )
 

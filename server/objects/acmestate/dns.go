@@ -115,7 +115,7 @@ func (d *DNS) complete() (err error) {
 		return errors.New("zones must list a DNS zone in which Holt may write records")
 	}
 	if len(d.Domains) == 0 {
-		return errors.New("domains must list a domain and the namespaces that get its certificates")
+		return errors.New("domains must list a domain and the namespaces that may get certificates for it")
 	}
 	if d.Zones, err = byName(d.Zones, Zone.complete); err != nil {
 		return fmt.Errorf("zones: %w", err)

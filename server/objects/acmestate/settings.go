@@ -82,7 +82,7 @@ func (s Settings) validate() error {
 		return errors.New("email must be one address, such as ops@example.com")
 	}
 	if u, err := url.Parse(s.Directory); err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil {
-		return errors.New("directory must be an https URL without a user; leave the key out for Let's Encrypt")
+		return errors.New("directory must be an https URL without a user name; leave the key out to use Let's Encrypt")
 	}
 	if s.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA)) {
 		return errors.New("ca.crt must contain a PEM certificate")
