@@ -52,7 +52,7 @@ func cpu(c *checker) {
 	}
 	for _, r := range c.roles() {
 		if p := throttled(c, r.PID); p >= throttledPercent {
-			slow("the CPU limit of its cgroup has throttled the %s in %.0f%% of the periods", r.Name, p)
+			slow("the %s has hit its cgroup's CPU limit in %.0f%% of the scheduling periods", r.Name, p)
 		}
 	}
 }

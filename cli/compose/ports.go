@@ -119,7 +119,8 @@ func (s *service) publish(at key, p types.ServicePortConfig, port corev1.Service
 	case s.t.published[id] != target:
 		at.reject("the port %s already leads to %s: publish another port", id, s.t.published[id])
 	case web && len(s.t.hosts) > 0:
-		at.reject("the site of %s needs the port %d: remove the port, or bind it to 127.0.0.1", extension, n)
+		at.reject("the Ingress for %s needs the port %d, so a service cannot publish it too: "+
+			"remove it from ports, or bind it to 127.0.0.1", extension, n)
 	case web:
 		at.note("the port %d on the nodes can serve either this service or all sites (Ingresses and Gateways): use %s to share the port and get HTTPS", n, extension)
 	case slices.Contains([]int32{ports.API, ports.Console, ports.Gossip, ports.Gossip + 1, ports.Kubelet, ports.VXLAN, ports.WireGuard}, n):

@@ -59,7 +59,7 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 // admit calls serve, or answers with an error.
 func (h *History) admit(w http.ResponseWriter, r *http.Request, user auth.User, serve func()) {
 	if h.cfg.Off {
-		admin.WriteStatus(w, http.StatusNotFound, "this server keeps no history of metrics; start it without --history=false")
+		admin.WriteStatus(w, http.StatusNotFound, "this server keeps no history of metrics; to turn it on, remove --history=false and restart the server")
 		return
 	}
 	leave, ok := admin.SeatOfGet(w, r, h.gate, user.Name, "too many metrics queries are in progress: try again in a moment")
