@@ -34,7 +34,7 @@ func (p *logPrinter) copy(body io.Reader) error {
 		for _, line := range batch.Lines {
 			if !p.asJSON {
 				p.print(line, batch.Several)
-			} else if err := json.NewEncoder(p.out).Encode(line); err != nil {
+			} else if err := terminal.WriteJSON(p.out, line, ""); err != nil {
 				return err
 			}
 		}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 
@@ -28,17 +27,15 @@ func (o *outputFlag) add(cmd *cobra.Command) {
 func (o *outputFlag) isJSON() bool { return o.format == "json" }
 
 // rawOutput returns the standard output without the filter that execute installs. It is for data that another program
-// will read, such as JSON, an archive or a kubeconfig.
+// will read, such as an archive or a kubeconfig.
 func rawOutput(cmd *cobra.Command) io.Writer { return terminal.Unfiltered(cmd.OutOrStdout()) }
 
 // printJSON prints the value as indented JSON.
 func printJSON(cmd *cobra.Command, value any) error {
-	encoder := json.NewEncoder(rawOutput(cmd))
-	encoder.SetIndent("", "  ")
-	return encoder.Encode(value)
+	return terminal.WriteJSON(cmd.OutOrStdout(), value, "  ")
 }
 
 // printJSONLine prints the value as JSON on a single line.
 func printJSONLine(cmd *cobra.Command, value any) error {
-	return json.NewEncoder(rawOutput(cmd)).Encode(value)
+	return terminal.WriteJSON(cmd.OutOrStdout(), value, "")
 }

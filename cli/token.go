@@ -123,7 +123,7 @@ func newTokenList() *cobra.Command {
 				return err
 			}
 			if output.isJSON() {
-				return printJSONLine(cmd, tokens)
+				return printJSON(cmd, tokens)
 			}
 			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 3, ' ', 0)
 			fmt.Fprintln(w, "ID\tROLE\tCREATED\tEXPIRES")

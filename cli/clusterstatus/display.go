@@ -2,7 +2,6 @@ package clusterstatus
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -77,11 +76,11 @@ func (d Display) Run(ctx context.Context, fetch func(context.Context) (*statusap
 
 func (d Display) print(r *statusapi.Report) error {
 	if d.JSON {
-		enc := json.NewEncoder(terminal.Unfiltered(d.Out))
-		if !d.Watch {
-			enc.SetIndent("", "  ")
+		indent := "  "
+		if d.Watch {
+			indent = ""
 		}
-		return enc.Encode(r)
+		return terminal.WriteJSON(d.Out, r, indent)
 	}
 	text := Text(r, d.All)
 	if d.Watch && !d.Terminal {
