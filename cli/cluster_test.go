@@ -51,12 +51,17 @@ func startFakeServer(t *testing.T, name string) (url, caFile string) {
 	mux.HandleFunc("/api/v1/{resource}", list)
 	mux.HandleFunc("/api/v1/namespaces/{namespace}/{resource}", list)
 	mux.HandleFunc("/apis/apps/v1/namespaces/{namespace}/{resource}", list)
+	return startServer(t, name, mux)
+}
 
+// startServer serves the handler with the certificate of a Holt server, and returns its URL and the file of its CA.
+func startServer(t *testing.T, name string, handler http.Handler) (url, caFile string) {
+	t.Helper()
 	authority, err := pki.NewAuthority(time.Now())
 	testkit.Must(t, err)
 	pair, err := authority.Issue(pki.Subject{User: name, Groups: []string{pki.ServersGroup}, IPs: []net.IP{{127, 0, 0, 1}}}, time.Now())
 	testkit.Must(t, err)
-	server := httptest.NewUnstartedServer(mux)
+	server := httptest.NewUnstartedServer(handler)
 	server.TLS, err = pki.Identity{Pair: pair, AuthorityPEM: authority.CertPEM}.ServerTLS()
 	testkit.Must(t, err)
 	server.StartTLS()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -128,11 +129,25 @@ func fromCluster(list func(ctx context.Context, c *client.Client, namespace stri
 }
 
 var (
-	namespaceNames = objectNames(corev1.SchemeGroupVersion.WithResource("namespaces"), false)
-	nodeNames      = objectNames(corev1.SchemeGroupVersion.WithResource("nodes"), false)
-	podNames       = objectNames(corev1.SchemeGroupVersion.WithResource("pods"), true)
-	claimNames     = objectNames(corev1.SchemeGroupVersion.WithResource("persistentvolumeclaims"), true)
+	allNamespaces = objectNames(corev1.SchemeGroupVersion.WithResource("namespaces"), false)
+	nodeNames     = objectNames(corev1.SchemeGroupVersion.WithResource("nodes"), false)
+	podNames      = objectNames(corev1.SchemeGroupVersion.WithResource("pods"), true)
+	claimNames    = objectNames(corev1.SchemeGroupVersion.WithResource("persistentvolumeclaims"), true)
 )
+
+// namespaceNames falls back on the context's namespace for a user who may not list namespaces.
+func namespaceNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
+	names, err := allNamespaces(ctx, cmd)
+	if !apierrors.IsForbidden(err) {
+		return names, err
+	}
+	cluster := clusterOf(cmd)
+	selected, err := cluster.load()
+	if err != nil {
+		return nil, err
+	}
+	return []string{selected.Namespace}, nil
+}
 
 // acceptMetadata asks for a list without the objects' content.
 const acceptMetadata = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"

@@ -137,8 +137,12 @@ func newKeysRotate() *cobra.Command {
 
 func newKeysDrop() *cobra.Command {
 	return keysCommand(&cobra.Command{
-		Use:               "drop ID",
-		Short:             "Remove an old key from the key ring once no server needs it",
+		Use:   "drop ID",
+		Short: "Remove an old key from the key ring once no server needs it",
+		Long: `Remove an old key from the key ring once no server needs it.
+
+A backup that was encrypted with the key can then be restored only with an older export of the key ring. If
+you keep such backups, run holt keys export before you drop the key.`,
 		Example:           "  # Use an ID that holt keys list shows.\n  holt keys drop 3f9a1c2e5b7d8064",
 		Args:              arguments("ID"),
 		ValidArgsFunction: completeArgument(fromCluster(keyIDs)),
@@ -168,6 +172,8 @@ func dropKey(cmd *cobra.Command, c *client.Client, args []string) error {
 		return err
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "key %s is dropped\n", args[0])
+	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: a backup that was encrypted with key %s can be restored only with an older export "+
+		"of the key ring. Keep that export for as long as you keep such backups.\n", args[0])
 	return err
 }
 

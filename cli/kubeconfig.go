@@ -73,6 +73,9 @@ The new kubeconfig points to the same servers as yours, unless you pass --addres
 }
 
 func (o *kubeconfigOptions) validate(cmd *cobra.Command) error {
+	if o.user.Name == "" {
+		return usageError(cmd, "missing flag --user NAME")
+	}
 	if err := o.user.Validate(); err != nil {
 		return err
 	}

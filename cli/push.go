@@ -87,7 +87,7 @@ func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 		return err
 	}
 	defer c.Close()
-	if err := c.RequireLeader(ctx); err != nil {
+	if err := requireCluster(ctx, c); err != nil {
 		return err
 	}
 	pusher := push.New(c, stderr)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -103,6 +104,10 @@ The list covers all namespaces unless you pass -n.`,
 	completeFlag(cmd, "node", nodeNames)
 	return volumeCommand(cmd, func(ctx context.Context, c volumeCall, _ []string) error {
 		rows, err := c.List(ctx, node)
+		if apierrors.IsForbidden(err) {
+			return fmt.Errorf("%w\nThis command reads the volumes, nodes and pods of the whole cluster, even with -n. "+
+				"To list the PersistentVolumeClaims of one namespace, run: holt get pvc -n %s", err, cmp.Or(namespace, c.namespace))
+		}
 		if err != nil {
 			return err
 		}

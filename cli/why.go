@@ -50,9 +50,10 @@ You need permission to get the object, and you only see related objects that you
 				return err
 			}
 			defer c.Close()
-			d, err := fetchDiagnosis(cmd.Context(), c, kind, cmp.Or(namespace, contextNamespace), name)
+			namespace := cmp.Or(namespace, contextNamespace)
+			d, err := fetchDiagnosis(cmd.Context(), c, kind, namespace, name)
 			if err != nil {
-				return err
+				return explainNotFound(err, kind, namespace)
 			}
 			if probe {
 				prober := siteProber{lookup: net.DefaultResolver.LookupHost, dial: new(net.Dialer).DialContext}
@@ -85,6 +86,15 @@ func parseWhyObject(args []string) (kind, name string, err error) {
 	}
 	return "", "", fmt.Errorf("%q is not KIND/NAME with a supported kind (%s); for other objects, run holt status or kubectl describe",
 		strings.Join(args, " "), strings.Join(names, ", "))
+}
+
+// explainNotFound adds the namespace to the error about a missing object. It returns other errors unchanged.
+func explainNotFound(err error, kind, namespace string) error {
+	k, _ := whyapi.KindNamed(kind)
+	if !apierrors.IsNotFound(err) || !k.Namespaced() {
+		return err
+	}
+	return fmt.Errorf("%w in the namespace %q; to select another namespace, use -n", err, namespace)
 }
 
 func fetchDiagnosis(ctx context.Context, c *client.Client, kind, namespace, name string) (d whyapi.Diagnosis, err error) {
