@@ -203,7 +203,7 @@ func TestImagesNeedAMajority(t *testing.T) {
 	full.ImageReserve = 1 << 60
 	run(t, full)
 	eventually(t, func() bool { return members(t, api(t, first))["s2"].Role == "voter" })
-	admin.await(t, statusPath, "lacks 1 of the pushed images, such as holt.local/default/web:1: no room for images: the disk is too full")
+	admin.await(t, statusPath, "is missing 1 of the pushed images, such as holt.local/default/web:1: no room for images: the disk is too full")
 	admin.getsStatus(t, 507, "2 of the 2 servers must store an image; server s2: no room", "POST", uploadPath(webImage, "new"), "new")
 	admin.getsStatus(t, 507, "--image-reserve", "PUT", webImage+"manifests/2", manifestOf("new"))
 	admin.getsStatus(t, 404, "", "GET", webImage+"manifests/2", "")
