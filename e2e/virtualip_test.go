@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net/http"
 	"os/exec"
@@ -11,7 +12,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/kubernetes"
+	typedcorev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
@@ -21,7 +22,8 @@ import (
 
 // TestTheVirtualIPMovesWithoutAFailedRequest stops the holder of the address, as an upgrade does, and then cuts the power of another.
 func TestTheVirtualIPMovesWithoutAFailedRequest(t *testing.T) {
-	sideBySide(t, short)
+	// 200 TLS handshakes a second take most of two cores. Beside another cluster, the writes would queue up without limit.
+	alone(t)
 	c := ownCluster(t, harness.Size{Servers: 3, Combined: true})
 	awaitHolder(t, c, "")
 	stopWriting := startWritingLikeKubectl(t, c, "default", 5*time.Millisecond)
@@ -59,6 +61,8 @@ func virtualIPConfig(t *testing.T, c *harness.Cluster) *rest.Config {
 // write has its own connection and is not repeated. A failed write fails the test.
 func startWritingLikeKubectl(t *testing.T, c *harness.Cluster, namespace string, interval time.Duration) (stop func() (acked []string)) {
 	config := virtualIPConfig(t, c)
+	tlsConfig, err := rest.TLSConfigFor(config)
+	testkit.Must(t, err)
 	writing, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
@@ -68,7 +72,7 @@ func startWritingLikeKubectl(t *testing.T, c *harness.Cluster, namespace string,
 		for i := 0; harness.Sleep(writing, interval); i++ {
 			wg.Go(func() {
 				name := fmt.Sprint("at-virtual-ip-", i)
-				if err := createOverNewConnection(config, namespace, name); err != nil {
+				if err := createOverNewConnection(config, tlsConfig, namespace, name); err != nil {
 					t.Errorf("%s: a write at the virtual IP failed: %v", time.Now().Format(time.StampMilli), err)
 					return
 				}
@@ -85,18 +89,14 @@ func startWritingLikeKubectl(t *testing.T, c *harness.Cluster, namespace string,
 	}
 }
 
-func createOverNewConnection(config *rest.Config, namespace, name string) error {
-	tls, err := rest.TLSConfigFor(config)
-	if err != nil {
-		return err
-	}
-	transport := &http.Transport{TLSClientConfig: tls, ForceAttemptHTTP2: true}
+func createOverNewConnection(config *rest.Config, tlsConfig *tls.Config, namespace, name string) error {
+	transport := &http.Transport{TLSClientConfig: tlsConfig.Clone(), ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
-	api, err := kubernetes.NewForConfigAndClient(config, &http.Client{Transport: transport, Timeout: bound})
+	api, err := typedcorev1.NewForConfigAndClient(config, &http.Client{Transport: transport, Timeout: bound})
 	if err != nil {
 		return err
 	}
 	note := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: map[string]string{"written": name}}
-	_, err = api.CoreV1().ConfigMaps(namespace).Create(context.Background(), note, metav1.CreateOptions{})
+	_, err = api.ConfigMaps(namespace).Create(context.Background(), note, metav1.CreateOptions{})
 	return err
 }
