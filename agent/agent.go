@@ -24,7 +24,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	defer unlock()
 	if err := kernel.SaveForwarding(cfg.RunDir); err != nil {
-		cfg.Log.Warn("holt reset will leave IP forwarding on", "error", err)
+		cfg.Log.Warn("cannot record the original IP forwarding settings, so holt reset will leave IP forwarding on", "error", err)
 	}
 	inherited := fdstore.Take()
 	self, err := joinCluster(ctx, &cfg)

@@ -40,7 +40,7 @@ func prepareRestart(ctx context.Context, cfg *Config, proxy *proxy.Proxy, fence 
 	proxy.HoldLocal() // the sites stop before the proxy
 	if downtime := cfg.upgradeDowntime(); downtime > 0 {
 		if err := fence.AnnounceRestart(ctx, downtime); err != nil {
-			cfg.Log.Warn("failed to announce the restart, so pods may be replaced", "error", err)
+			cfg.Log.Warn("failed to tell the servers that the agent is restarting, so this node's pods may be replaced", "error", err)
 		}
 	}
 }

@@ -125,7 +125,7 @@ func (c *Config) loadOrJoin(ctx context.Context) (pki.Identity, join.Grant, erro
 	case expired && c.Token != "":
 		return c.joinCluster(ctx, &id)
 	case expired:
-		return id, g, errors.New("the node's certificate expired while the agent was not running: start it once with a new token " +
+		return id, g, errors.New("the node's certificate expired while the agent was not running: start the agent once with a new token " +
 			"from: holt token create --role agent")
 	}
 	data, err := os.ReadFile(c.data(grantFile))

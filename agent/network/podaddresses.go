@@ -94,7 +94,7 @@ func (l *links) restore(rs routes, families []*leases) (changed bool, err error)
 			}
 			changed = changed || linkErr == nil
 			if ignore(linkErr, unix.ENODEV) != nil { // a link disappears with its pod's namespace
-				err = errors.Join(err, fmt.Errorf("restore the link of pod %s: %w", uid, linkErr))
+				err = errors.Join(err, fmt.Errorf("restore the network interface of pod %s: %w", uid, linkErr))
 			}
 		}
 	}

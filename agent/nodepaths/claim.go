@@ -45,9 +45,9 @@ func (f Directory) Taken(dir, dataDir string) error {
 	pods, _ := os.ReadDir(filepath.Join(dir, "pods")) // claim reports a directory that cannot be used
 	switch {
 	case len(pods) > 0:
-		return fmt.Errorf("%s has the pods of another Kubernetes", filepath.Join(dir, "pods"))
+		return fmt.Errorf("%s contains pods from another Kubernetes installation", filepath.Join(dir, "pods"))
 	case f.mark == Mark && hasKubelet(dir):
-		return fmt.Errorf("%s has the files of a kubelet", dir)
+		return fmt.Errorf("%s contains a kubelet's files", dir)
 	case dir == DefaultLogs && hasKubelet(DefaultKubelet):
 		return fmt.Errorf("the kubelet of %s writes its logs to %s", DefaultKubelet, dir)
 	}

@@ -87,7 +87,7 @@ func (f Directory) choose(wanted, last, dataDir string, podsRun bool, log *slog.
 	}
 	if err != nil {
 		dir = cmp.Or(last, own)
-		log.Warn(f.Users+" will not find this node's files at the usual path; free that path and reboot, or configure them with the directory that the agent is using",
+		log.Warn(f.Users+" will not find this node's files at the usual path; free that path and reboot, or point these programs to the directory that the agent is using",
 			"using", dir, "error", err)
 		return dir, f.claim(dir, dataDir)
 	}

@@ -38,11 +38,11 @@ func newMetrics() *metrics {
 	}
 	return &metrics{
 		podStarts: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "kubelet_pod_start_duration_seconds", Help: "Time from the agent's first sight of a pod until all its containers have started.",
+			Name: "kubelet_pod_start_duration_seconds", Help: "Time from when the agent first sees a pod until all its containers have started.",
 			Buckets: []float64{0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600, 900, 1200, 1800, 2700, 3600},
 		}),
-		steps:   histogram("kubelet_pod_worker_duration_seconds", "Time of one step of a pod's worker.", prometheus.DefBuckets, operation),
-		cgroups: histogram("kubelet_cgroup_manager_duration_seconds", "Time to change a cgroup above the pods.", prometheus.DefBuckets, operation),
+		steps:   histogram("kubelet_pod_worker_duration_seconds", "Time taken to sync a pod once.", prometheus.DefBuckets, operation),
+		cgroups: histogram("kubelet_cgroup_manager_duration_seconds", "Time taken to update a parent cgroup of the pods.", prometheus.DefBuckets, operation),
 		runtimeTimes: histogram("kubelet_runtime_operations_duration_seconds", "Duration of shim calls and image pulls.",
 			prometheus.ExponentialBuckets(.005, 2.5, 14), operation),
 		storage: histogram("storage_operation_duration_seconds", "Time to set up a volume, or to update its files.",

@@ -37,7 +37,7 @@ func (s sweeper) sweep(ctx context.Context, running []types.UID) {
 	groupsErr := s.sweepGroups(bounded, known)
 	linksErr := s.links.Sweep(keep)
 	if err := errors.Join(logsErr, groupsErr, linksErr); err != nil && ctx.Err() == nil {
-		s.log.Warn("failed to remove some leftovers of lost pods", "error", err)
+		s.log.Warn("failed to remove some leftovers of orphaned pods", "error", err)
 	}
 }
 
@@ -46,7 +46,7 @@ func (s sweeper) sweepLogs(known map[types.UID]bool) error {
 	own, err := s.cfg.Paths.OwnLogs()
 	for _, logs := range own {
 		if !known[types.UID(logs.UID)] {
-			s.log.Info("removing the logs of a lost pod", "dir", logs.Dir(""))
+			s.log.Info("removing the logs of an orphaned pod", "dir", logs.Dir(""))
 			err = errors.Join(err, logs.Remove())
 		}
 	}
@@ -69,7 +69,7 @@ func (s sweeper) sweepGroups(ctx context.Context, known map[types.UID]bool) erro
 			if !ok || known[types.UID(uid)] {
 				continue
 			}
-			s.log.Warn("killing the processes of a lost pod", "uid", uid)
+			s.log.Warn("killing the processes of an orphaned pod", "uid", uid)
 			lost := group.Child(name)
 			errs = errors.Join(errs, lost.Kill(ctx), lost.Remove(ctx))
 		}

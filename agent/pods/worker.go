@@ -247,7 +247,7 @@ func (w *worker) recover(ctx context.Context, pod *corev1.Pod, gone bool) error 
 	// not even a part of the grace period.
 	w.box.shim = client.Open(w.state.runDir, w.state.log)
 	if err := w.box.shim.MoveOut(oci.ShimGroup(w.m.cfg.CgroupRoot, w.state.uid)); err != nil {
-		w.state.log.Warn("failed to move the shim to its own cgroup; it counts against the pod's limits until the pod is replaced", "error", err)
+		w.state.log.Warn("failed to move the shim to its own cgroup; the shim counts against the pod's limits until the pod is replaced", "error", err)
 	}
 	w.box.prepared = rec.Facts.SandboxReady // do not write the files again, because containers may have changed them
 	w.state.log.Info("recovered the pod after an agent restart")

@@ -118,7 +118,7 @@ func (p *Proxy) Collect(out chan<- prometheus.Metric) {
 		total    = desc("connections_total", "TCP connections and UDP sessions that clients have begun.")
 		active   = desc("active_connections", "Open TCP connections and UDP sessions.")
 		bytes    = desc("bytes_total", "Relayed payload.", "direction")
-		failed   = desc("failures_total", "Failed dials of backends, and refused clients.", "reason")
+		failed   = desc("failures_total", "Failed connections to backends, and rejected client connections.", "reason")
 		connects = desc("connect_duration_seconds", "Time from accepting a TCP client until a backend has accepted.")
 		limit    = prometheus.NewDesc("holt_proxy_connection_limit", "Maximum number of connections and sessions that the node relays at once.", nil, nil)
 	)

@@ -173,8 +173,8 @@ func (t *tunnels) setUp(e *exit, up bool) {
 	case up && wasDown:
 		t.log.Info("another node's proxy is responding again", "address", e.to.addr, "protocol", e.to.protocol)
 	case !up && !wasDown:
-		t.log.Warn("another node's proxy is not responding, so the pods on that node see this node's address instead of the client's; "+
-			"check its agent and firewall",
+		t.log.Warn("another node's proxy is not responding, so its pods see this node's address instead of the client's; "+
+			"check the agent and the firewall on the other node",
 			"address", e.to.addr, "protocol", e.to.protocol)
 	}
 }

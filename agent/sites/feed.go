@@ -39,7 +39,7 @@ func follow(ctx context.Context, api API, batches chan<- feed.Batch, log *slog.L
 		if err == nil || apierrors.IsForbidden(err) || apierrors.IsNotFound(err) { // an old stream, or an old server
 			level = slog.LevelDebug
 		}
-		log.Log(ctx, level, "the feed of sites was interrupted; will reconnect", "error", err)
+		log.Log(ctx, level, "the stream of Ingress and Gateway updates was interrupted; will reconnect", "error", err)
 		sleep.For(ctx, backoff.Jitter(delay))
 	}
 }

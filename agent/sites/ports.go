@@ -121,7 +121,7 @@ func (p *portSockets) report() feed.Report {
 func (p *portSockets) ensure(port uint16) error {
 	for service, held := range p.held {
 		if slices.Contains(held, loadbalancer.Port{Protocol: corev1.ProtocolTCP, Number: int32(port)}) {
-			return fmt.Errorf("the Service %s has the port; delete it, or give it an address of its own", service)
+			return fmt.Errorf("the Service %s has the port; delete the Service, or give it an address of its own", service)
 		}
 	}
 	if p.open[port] {
@@ -152,7 +152,7 @@ func (p *portSockets) listen(port uint16) (net.Listener, error) {
 	}
 	// A pod's hostPort has no socket, so binding the port would succeed and steal the pod's traffic.
 	if pod := podWithHostPort(p.cfg.Pods(), port); pod != "" {
-		return nil, fmt.Errorf("the pod %s uses the port as a hostPort; remove it, or exclude this node with node-selector", pod)
+		return nil, fmt.Errorf("the pod %s uses the port as a hostPort; remove the hostPort, or exclude this node with node-selector in the holt-sites ConfigMap", pod)
 	}
 	l, err := p.cfg.Listen(port)
 	if errors.Is(err, syscall.EADDRINUSE) {

@@ -60,7 +60,7 @@ func (h *logHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		// that.
 		h.log.Warn("aborting a log response", "log", path, "error", err)
 		if err := http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)); err != nil {
-			h.log.Debug("cannot abort the response, so it will look complete", "error", err)
+			h.log.Debug("cannot abort the response, so the client will not notice that the log is incomplete", "error", err)
 		}
 	}
 }

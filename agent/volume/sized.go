@@ -24,7 +24,7 @@ func mountSized(ctx context.Context, r request, pv *corev1.PersistentVolume) (st
 		return "", errors.New("this node does not support disk images")
 	}
 	if pv.Spec.CSI.VolumeHandle != pv.Name {
-		return "", fmt.Errorf("its volumeHandle must be its name, because its driver is %s", copies.Driver)
+		return "", fmt.Errorf("the volumeHandle must match the PersistentVolume's name when the driver is %s", copies.Driver)
 	}
 	path, err := r.set.node.Sized.Use(ctx, sized.Use{Pod: r.pod.UID, Name: pv.Name, Options: pv.Spec.MountOptions, Block: isBlock(pv),
 		Alone: slices.Contains(pv.Spec.AccessModes, corev1.ReadWriteOncePod)})

@@ -22,7 +22,7 @@ var (
 	// ErrUnknownKey means that the data was sealed with a key that is not in the ring. The error includes the key's ID.
 	ErrUnknownKey = errors.New("the key ring does not contain the key")
 	// ErrTampered means that the data was changed after it was sealed, or was sealed for another context.
-	ErrTampered = errors.New("the encrypted data is damaged or belongs elsewhere")
+	ErrTampered = errors.New("the encrypted data is damaged or was encrypted for a different purpose")
 	// ErrInvalid means that a ring cannot be parsed, or that a change would make it invalid.
 	ErrInvalid = errors.New("the key ring is not valid")
 )

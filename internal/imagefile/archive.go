@@ -108,7 +108,7 @@ func (a *Archive) List() (entries []ociv1.Descriptor, docker []DockerImage, err 
 		err = fmt.Errorf("%w: neither an OCI layout (oci-layout, index.json) nor a docker-save archive (%s)", ErrCorrupt, dockerManifestFile)
 	}
 	if err == nil && len(docker) == 0 {
-		err = fmt.Errorf("%w: the archive names no image", ErrCorrupt)
+		err = fmt.Errorf("%w: the archive does not list any images", ErrCorrupt)
 	}
 	return nil, docker, err
 }

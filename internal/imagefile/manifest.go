@@ -46,7 +46,7 @@ func ParseManifest(data []byte, mediaType string) (m Manifest, isIndex bool, err
 	hasImageFields := len(m.Layers) > 0 || m.Config.Digest != ""
 	hasIndexFields := len(m.Manifests) > 0
 	if (isIndex && hasImageFields) || (!isIndex && hasIndexFields) {
-		return m, false, fmt.Errorf("%w: manifest and index in one document", ErrCorrupt)
+		return m, false, fmt.Errorf("%w: the document mixes the fields of a manifest and an index", ErrCorrupt)
 	}
 	if !isIndex {
 		err = checkManifest(m)

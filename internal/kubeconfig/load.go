@@ -59,7 +59,7 @@ func LoadContext(paths, name string) (*Context, error) {
 	cluster := indexOfCluster(all, current.Cluster)
 	user := slices.IndexFunc(all.AuthInfos, func(n v1.NamedAuthInfo) bool { return n.Name == current.AuthInfo })
 	if cluster < 0 || user < 0 {
-		return nil, fmt.Errorf("kubeconfig %s must define the cluster %q and the user %q, which the context %q refers to",
+		return nil, fmt.Errorf("kubeconfig %s must define the cluster %q and the user %q, because the context %q refers to them",
 			paths, current.Cluster, current.AuthInfo, selected)
 	}
 	c := &Context{

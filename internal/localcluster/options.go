@@ -90,7 +90,7 @@ func (o Options) complete() (Options, error) {
 		return o, err
 	}
 	if o.Name == "pods" { // holt down would kill the pods of an agent on this machine
-		return o, errors.New("the name pods is reserved for the cgroup of this machine's own pods; choose another name")
+		return o, errors.New("the name pods is reserved, because this machine's own pods use a cgroup with that name; choose another name")
 	}
 	if o.Servers < 1 || o.Servers > maxServers {
 		return o, fmt.Errorf("a local cluster can have from 1 to %d servers, not %d", maxServers, o.Servers)

@@ -70,8 +70,8 @@ func reserve(ctx context.Context, dir string) (unlock func(), err error) {
 	}
 	name := filepath.Base(dir)
 	if errors.Is(err, os.ErrExist) {
-		return nil, fmt.Errorf("%w: %s, in %s; remove it with: holt down --name %s, or see holt hosts --name %s "+
-			"and start its hosts with: holt host start HOST --name %s", ErrExists, name, dir, name, name, name)
+		return nil, fmt.Errorf("%w: %s, in %s; remove it with: holt down --name %s, or list its hosts with holt hosts --name %s "+
+			"and start each one with: holt host start HOST --name %s", ErrExists, name, dir, name, name, name)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("creating the local cluster's directory: %w", err)

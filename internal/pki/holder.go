@@ -90,7 +90,7 @@ func (h *Holder) ServerTLS(protocols ...string) *tls.Config {
 			}
 			h.clients.add(hello.Conn, s.PeerCertificates[0])
 			if now := h.current.Load(); now != began && !now.Trust().Trusts(s.PeerCertificates[0]) {
-				return errors.New("the client's CA was dropped during the handshake")
+				return errors.New("the cluster stopped trusting the client's CA during the handshake")
 			}
 			return nil
 		}

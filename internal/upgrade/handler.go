@@ -35,7 +35,7 @@ func (p *Process) Handler(accept func(Description) error) http.Handler {
 		case p.cfg.OptOut:
 			err = errors.New("the machine has --remote-upgrade=false; run install.sh on it instead")
 		case p.child:
-			err = errors.New("the agent is upgraded with its server")
+			err = errors.New("this agent is part of a server, so upgrade the server instead")
 		case os.Getpid() == 1: // if PID 1 exits, the watchdog is killed too
 			err = errors.New("holt is running as PID 1 of a container; replace the image instead, and set --remote-upgrade=false")
 		case !p.changing.TryLock():

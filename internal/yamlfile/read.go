@@ -86,7 +86,7 @@ var advice = []struct{ phrase, text string }{
 	{"expected key", "check the indentation and the quotes, from this line on"},
 	{"expected '-' indicator", "check the indentation of the list, from this line on"},
 	{"expected ':'", "a key is missing its colon, or the space after the colon"},
-	{"unknown escape", `a backslash between double quotes begins an escape: use single quotes`},
+	{"unknown escape", `a backslash between double quotes begins an escape sequence: use single quotes`},
 	{"unexpected end of stream", "a quote is not closed"},
 	{"UTF-8", "the file is not in UTF-8: save it as UTF-8"},
 	{"control characters", "the file has control characters: save it as plain text in UTF-8"},

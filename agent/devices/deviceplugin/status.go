@@ -43,7 +43,7 @@ func (m *Manager) Advertise(status *corev1.NodeStatus) {
 			delete(m.state.Resources, name)
 			// Forget the resource even if this fails. A stale entry only makes the next agent wait for the plugin.
 			if err := m.file.Save(); err != nil {
-				m.cfg.Log.Warn("cannot save that a device plugin is gone, so the agent will wait for the plugin after a restart", "resource", name, "error", err)
+				m.cfg.Log.Warn("cannot record that a device plugin is gone, so the agent will wait for the plugin after a restart", "resource", name, "error", err)
 			}
 			continue
 		}

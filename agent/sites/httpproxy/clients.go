@@ -148,7 +148,7 @@ func (c *clients) beginRequest(conn *clientConn) (status int, reason string) {
 	case free < 0:
 		return http.StatusServiceUnavailable, "The node has too many requests. Try again."
 	case exceedsShare(held, free):
-		return http.StatusTooManyRequests, "This address has too many open requests. Try again."
+		return http.StatusTooManyRequests, "Your IP address has too many open requests. Try again."
 	}
 	return 0, ""
 }

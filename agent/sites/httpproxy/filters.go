@@ -52,7 +52,7 @@ func rewritePath(r *request, spec *routing.PathRewrite) (ok bool) {
 	}
 	r.out.target, ok = r.path.rewrite(spec, &r.route.rule.matcher, r.query, r.urlVariable)
 	if !ok {
-		r.reject(http.StatusBadRequest, "The path is not valid after the route's rewrite.")
+		r.reject(http.StatusBadRequest, "The route rewrote the path to one that is not valid.")
 	}
 	return ok
 }

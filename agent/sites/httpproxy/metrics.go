@@ -130,7 +130,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	s.counter(total, handled, "handled")
 	s.counter(s.desc("success", "Routing tables that have been applied."), uint64(t.version))
 	s.gauge(s.desc("config_hash", "A number that changes whenever the routing table does. Dashboards use this metric to list the nodes."), float64(t.version))
-	s.gauge(s.desc("config_last_reload_successful", "Always 1, because an invalid route fails alone."), 1)
+	s.gauge(s.desc("config_last_reload_successful", "Always 1, because an invalid route does not keep the other routes from loading."), 1)
 	s.gauge(s.desc("config_last_reload_successful_timestamp_seconds", "When the routing table changed."), float64(max(t.loaded.Unix(), 0)))
 	s.counter(prometheus.NewDesc("holt_access_log_dropped_lines_total", "Access log lines that could not be written.", nil, nil), p.accessLog.dropped.Load())
 	s.counter(prometheus.NewDesc("holt_sites_client_connections_refused_total", "Connections rejected because one client exceeded its share.", nil, nil), p.clients.overShare.Load())

@@ -171,7 +171,7 @@ func (r *request) findRoute(t *table) bool {
 			if outdated {
 				r.ownHeader().Set("Connection", "close")
 			}
-			r.reject(http.StatusMisdirectedRequest, "This host needs a connection of its own.")
+			r.reject(http.StatusMisdirectedRequest, "This connection cannot be reused for this host. Open a new connection.")
 			return false
 		}
 		var err error
@@ -239,7 +239,7 @@ func (r *request) serveRule(rule *rule) {
 		return
 	}
 	if !spec.SatisfyAny && !admits(spec, r.origin.addr) {
-		r.reject(http.StatusForbidden, "This address may not use the site.")
+		r.reject(http.StatusForbidden, "Your IP address is not allowed to access this site.")
 		return
 	}
 	if r.origin.scheme != "https" && r.needsHTTPS(spec) {
@@ -253,7 +253,7 @@ func (r *request) serveRule(rule *rule) {
 		done := rule.share.limiter.admit(spec.Limits, spec.Source.Name, r.origin.addr)
 		if done == nil {
 			r.ownHeader().Set("Retry-After", "1")
-			r.reject(http.StatusServiceUnavailable, "This address exceeds the site's limit of requests. Try again.")
+			r.reject(http.StatusServiceUnavailable, "Your IP address has exceeded the site's request limit. Try again.")
 			return
 		}
 		defer done()

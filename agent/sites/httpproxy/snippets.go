@@ -177,7 +177,7 @@ func afterAuth(s *routing.Snippet) []routing.HeaderEdit  { return s.RequestHeade
 func editRequest(r *request, edits func(*routing.Snippet) []routing.HeaderEdit) bool {
 	for _, s := range r.snippets.entered {
 		if !r.out.edit(r, edits(s)) {
-			r.reject(http.StatusBadRequest, "The headers are not valid after the route's changes.")
+			r.reject(http.StatusBadRequest, "The route's header changes produced an invalid header.")
 			return false
 		}
 	}

@@ -50,7 +50,7 @@ func (n *Node) awaitAttachment(ctx context.Context, p *publication) (map[string]
 		case a.Status.AttachError != nil:
 			return nil, n.attachError(ctx, p, a.Status.AttachError)
 		case waited > attachTimeout && err != nil:
-			return nil, errors.New("it is not attached to this node yet; another node may still have it")
+			return nil, errors.New("it is not attached to this node yet; it may still be attached to another node")
 		case waited > attachTimeout:
 			return nil, fmt.Errorf("the VolumeAttachment %s is not ready yet; check that the attacher of the CSI driver %s is running", a.Name, p.driver.name)
 		}

@@ -72,7 +72,7 @@ func (n *Node) announce(ctx context.Context, d *driver) error {
 	node, err := n.changeNode(ctx, "", func(node *corev1.Node) error {
 		for key, value := range topology {
 			if old, ok := node.Labels[key]; ok && old != value {
-				return fmt.Errorf("%w: the CSI driver %s reports %s=%s, and the node has the value %q; correct the node's label",
+				return fmt.Errorf("%w: the CSI driver %s reports %s=%s, but that label is %q on the node; correct the node's label",
 					errTopology, d.name, key, value, old)
 			}
 			metav1.SetMetaDataLabel(&node.ObjectMeta, key, value)

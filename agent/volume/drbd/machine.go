@@ -26,7 +26,7 @@ const (
 // Check returns an error that includes the next step if this machine cannot run DRBD for Holt. It changes nothing.
 func Check() error {
 	if _, err := os.Stat(firstNamespaceOnly); err != nil {
-		return problem.WithNextStep(errors.New("DRBD works only in a machine's first network namespace, not in a container or with holt up"),
+		return problem.WithNextStep(errors.New("DRBD works only in a machine's root network namespace, not in a container or with holt up"),
 			"use real or virtual machines")
 	}
 	if _, err := exec.LookPath("drbdsetup"); err != nil {

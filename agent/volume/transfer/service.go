@@ -62,7 +62,7 @@ func conflictf(format string, args ...any) error {
 
 func (s *Service) hold(name, purpose string) (release func(), err error) {
 	if other, busy := s.held.LoadOrStore(name, purpose); busy {
-		return nil, conflictf("volume %s is held for %s on node %s; try again when that has finished, or about a minute after it was interrupted", name, other, s.Node)
+		return nil, conflictf("volume %s is held for %s on node %s; try again when that operation has finished (if it was interrupted, wait about a minute)", name, other, s.Node)
 	}
 	return func() { s.held.Delete(name) }, nil
 }
@@ -76,7 +76,7 @@ func (s *Service) Holds(pv *corev1.PersistentVolume) bool {
 // Admit returns an error unless a pod may mount the volume now. The caller has just read both objects from the API.
 func (s *Service) Admit(ctx context.Context, claim *corev1.PersistentVolumeClaim, pv *corev1.PersistentVolume) error {
 	if purpose, held := s.held.Load(pv.Name); held {
-		return fmt.Errorf("holt volume holds claim %s for %s; the pod starts when that has finished", claim.Name, purpose)
+		return fmt.Errorf("a holt volume command holds claim %s for %s; the pod starts when that command has finished", claim.Name, purpose)
 	}
 	if claim.Annotations[transfer.IncompleteAnnotation] != "" {
 		return fmt.Errorf("an import into claim %s has not finished; run holt volume import again", claim.Name)

@@ -87,7 +87,7 @@ func (s *Service) settleDir(ctx context.Context, v subject) (done bool, err erro
 	case localvolume.NodeOf(pv) == s.Node, !exists(s.workDir(v)), !exists(dir):
 		return true, nil
 	case apierrors.IsNotFound(err), err == nil && m.From != s.Node && m.To != s.Node:
-		s.Log.Warn("a move has left a directory whose volume is unknown; remove it if you do not need it", "dir", dir)
+		s.Log.Warn("a volume move has left a directory that belongs to no known volume; remove the directory if you do not need it", "dir", dir)
 		return true, nil
 	case err != nil:
 		return false, fmt.Errorf("the directory %s was kept; remove it if holt volume list shows the volume on another node: %w", dir, err)

@@ -61,7 +61,7 @@ func newListener(g *gateway, spec v1.Listener, refs *references) *listener {
 	}
 	wrongProtocolForPort := (spec.Port == ports.HTTP && !l.plain()) || (spec.Port == ports.HTTPS && l.plain())
 	if g.placement.Shared && l.rejected == nil && wrongProtocolForPort {
-		l.conflict = problemf(v1.ListenerReasonProtocolConflict, "On the nodes' addresses, port 80 is for HTTP and port 443 for TLS: use another port.")
+		l.conflict = problemf(v1.ListenerReasonProtocolConflict, "The Gateway shares the nodes' addresses, where port 80 is reserved for HTTP and port 443 for TLS: use another port.")
 	}
 	return l
 }
@@ -176,7 +176,7 @@ func (l *listener) overlap() *problem {
 		sharesTLSPort := other != l && other.Port == l.Port && l.terminates() && other.terminates()
 		if sharesTLSPort && (covers(a, b) || covers(b, a)) {
 			return problemf(v1.ListenerReasonOverlappingHostnames,
-				"The hostname overlaps with the listener %s. A client that uses one connection for both gets 421.", other.Name)
+				"The hostname overlaps with the listener %s. A client that uses one connection for both listeners gets HTTP 421 (Misdirected Request).", other.Name)
 		}
 	}
 	return nil

@@ -103,12 +103,12 @@ func (p *parent) bind(g *gateway, lookup Lookup) *problem {
 	}
 	switch {
 	case !selected:
-		return problemf(v1.RouteReasonNoMatchingParent, "No listener has this sectionName and port: compare them with the Gateway.")
+		return problemf(v1.RouteReasonNoMatchingParent, "No listener has this sectionName and port: compare the route's parentRefs with the Gateway's listeners.")
 	case !allowed:
 		return problemf(v1.RouteReasonNotAllowedByListeners, "No listener accepts the kind %s from the namespace %s: check the listener's protocol and allowedRoutes.",
 			p.route.kind, p.route.Namespace)
 	case len(p.bindings) == 0:
-		return problemf(v1.RouteReasonNoMatchingListenerHostname, "No hostname of the route matches a listener: compare them with the Gateway.")
+		return problemf(v1.RouteReasonNoMatchingListenerHostname, "No hostname of the route matches a listener: compare the route's hostnames with those of the Gateway's listeners.")
 	}
 	return nil
 }

@@ -45,10 +45,10 @@ func (s *site) readAccess(lookup Lookup) {
 	if s.passthrough {
 		s.requireExactHosts("ssl-passthrough")
 		if rule.Limits != nil {
-			a.ignore("limit-rps", "Holt cannot count the requests of ssl-passthrough, so limit them in the backend")
+			a.ignore("limit-rps", "Holt cannot count requests when ssl-passthrough is on, so limit them in the backend")
 		}
 		if restricts(rule) || s.clientAuth != nil {
-			a.closeRoutes("ssl-passthrough", "it would bypass the other checks, so move those into the backend")
+			a.closeRoutes("ssl-passthrough", "it would bypass the Ingress's other access checks, so move those checks into the backend")
 		}
 	}
 }

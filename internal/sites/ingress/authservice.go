@@ -41,7 +41,7 @@ func authServiceProblem(in *networkingv1.Ingress, lookup Lookup) string {
 	case !listsNamespace(service.Annotations[AllowAuthAnnotation], in.Namespace):
 		return fmt.Sprintf("the Service %s is in another namespace, so it must allow requests from this one: add %s to its annotation %s", name, in.Namespace, AllowAuthAnnotation)
 	case service.Spec.Type == corev1.ServiceTypeExternalName:
-		return fmt.Sprintf("the Service %s is an ExternalName, so write the URL of its host", name)
+		return fmt.Sprintf("the Service %s is an ExternalName, so put its external host name in the URL instead", name)
 	}
 	return ""
 }
@@ -52,7 +52,7 @@ func (s *site) checkShortName(target string, lookup Lookup) {
 	u, _ := url.Parse(target) // backendOf has parsed it
 	if name, namespace, _ := strings.Cut(u.Hostname(), "."); lookup.Service(namespace, name) != nil {
 		s.notes.problems = append(s.notes.problems, Problem{AddressRefused,
-			fmt.Sprintf("the auth-url's host %s is looked up outside the cluster: for the Service, write %[1]s.svc", u.Hostname())})
+			fmt.Sprintf("the auth-url's host %s is looked up outside the cluster: to reach the Service of that name instead, write %[1]s.svc", u.Hostname())})
 	}
 }
 

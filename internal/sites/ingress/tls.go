@@ -60,7 +60,7 @@ func (m *mergedHost) certificates(host string) []string {
 				continue
 			}
 			if len(keys) == maxCertificates {
-				m.problem(s, SecretIgnored, "the host %q has more than %d Secrets, so it does not use %s and later ones: "+
+				m.problem(s, SecretIgnored, "the host %q has more than %d Secrets, so %s and the Secrets after it are not used: "+
 					"give each entry of spec.tls its own hosts", host, maxCertificates, name)
 				break
 			}
