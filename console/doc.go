@@ -1,3 +1,3 @@
-// Package console serves the console's page: the files that make console builds from src into dist.
-// dist is committed, so that go install needs no Node.js.
+// Package console serves the web console's static files, which "make console" builds from src into dist.
+// The dist directory is committed so that "go install" works without Node.js.
 package console

@@ -45,7 +45,7 @@ func TestEveryViewGetsThePage(t *testing.T) {
 	}
 }
 
-// The test in the browser shows that the first load leaves these two bundles out.
+// xterm.js and codemirror.js do not count toward the initial load. The browser test checks that they are loaded on demand.
 func TestThePageIsLight(t *testing.T) {
 	files, err := filepath.Glob("dist/*.*")
 	first := 0
@@ -57,9 +57,9 @@ func TestThePageIsLight(t *testing.T) {
 			first += size
 		}
 	}
-	t.Logf("compressed: %d bytes at first, %d in all", first, all)
+	t.Logf("compressed: %d bytes for the initial load, %d in total", first, all)
 	if err != nil || first < 50_000 || first >= 160_000 || all >= 400_000 {
-		t.Errorf("the limits are 160,000 and 400,000 bytes; %v", err)
+		t.Errorf("want an initial load of 50,000 to 160,000 bytes and a total below 400,000 bytes; error: %v", err)
 	}
 }
 

@@ -26,24 +26,24 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write src/api/wire.ts")
 
-// messages are what the page sends and reads, besides Kubernetes' own API.
+// messages lists the types that the console sends and receives, apart from those of the Kubernetes API.
 var messages = []any{gate.Options{}, gate.Grant{}, summary.Update{}, detail.Detail{}, historyapi.Page{}, series.Charts{}, logsapi.Batch{},
 	planapi.Request{}, planapi.Report{}}
 
-// renamed has the types whose name needs its package.
+// renamed gives TypeScript names to the types whose Go names would be ambiguous without their package.
 var renamed = map[string]string{"gate.Options": "LoginOptions", "historyapi.Page": "Changes", "statusapi.Problem": "ReportedProblem",
 	"planapi.Request": "PlanRequest", "planapi.Report": "Plan", "planapi.Object": "PlannedObject", "planapi.Pod": "PlannedPod"}
 
-// filledBy has the server package that fills in a type of internal/holtapi, by that type or by its package. The comment
-// of an interface shows this package, and the interfaces are sorted by their comments.
+// filledBy maps a type or package in internal/holtapi to the server package that populates it. That package appears in the
+// comment on each generated interface, and the interfaces are sorted by these comments.
 var filledBy = map[string]string{"fielddiff": "diff", "historyapi": "changes", "logsapi": "logs", "planapi": "plan",
 	"statusapi": "overview", "whyapi": "diagnosis",
 	"whyapi.Explanation": "scheduler", "whyapi.Verdict": "scheduler", "whyapi.Refusal": "scheduler"}
 
-// marshaled has the types that encode themselves.
+// marshaled gives the TypeScript type for each Go type that has its own JSON encoding.
 var marshaled = map[string]string{"time.Time": "string", "json.RawMessage": "unknown", "table.Value": "number | null"}
 
-// The page's types come from the servers' types, so the type check finds a key that only one side has changed.
+// The console's TypeScript types are generated from the Go types, so type checking catches a key that changed on one side only.
 func TestWireTypes(t *testing.T) {
 	g := generator{t, map[string]string{}}
 	for _, message := range messages {
@@ -117,7 +117,7 @@ func (g generator) declare(t reflect.Type) string {
 	return name
 }
 
-// constants returns the union of the constants of one of Holt's string types.
+// constants returns a TypeScript union of the constants declared for t, or "" if t is not one of Holt's own types.
 func (g generator) constants(t reflect.Type) string {
 	dir, own := strings.CutPrefix(t.PkgPath(), "github.com/holt-project/holt")
 	if !own {

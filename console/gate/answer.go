@@ -13,13 +13,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Errorf returns an error that Fail answers with the code.
+// Errorf returns an error that Fail reports with the given HTTP status code.
 func Errorf(code int, format string, args ...any) error {
 	return &apierrors.StatusError{ErrStatus: metav1.Status{Code: int32(code), Message: fmt.Sprintf(format, args...),
 		Reason: metav1.StatusReason(strings.ReplaceAll(http.StatusText(code), " ", ""))}}
 }
 
-// Fail answers with a Kubernetes Status. An error that wraps no Status gets 503.
+// Fail writes err as a Kubernetes Status. The status code is 503 unless err wraps a StatusError.
 func Fail(w http.ResponseWriter, err error) {
 	status := apierrors.NewServiceUnavailable("").Status()
 	if known, ok := errors.AsType[*apierrors.StatusError](err); ok {
@@ -32,14 +32,15 @@ func Fail(w http.ResponseWriter, err error) {
 	Answer(w, int(status.Code), status)
 }
 
-// Answer sends JSON.
+// Answer writes body as a JSON response with the given status code.
 func Answer(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(body) // fails only if the client has left
+	_ = json.NewEncoder(w).Encode(body) // fails only if the client has disconnected
 }
 
-// sandbox sets its headers last, because an extension API server chooses the headers of its own answers.
+// sandbox is a ResponseWriter that enforces the security headers. It sets them just before the response is sent, because an
+// extension API server controls its own response headers and could otherwise override them.
 type sandbox struct {
 	http.ResponseWriter
 	sent bool

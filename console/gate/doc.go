@@ -1,11 +1,13 @@
-// Package gate is the front that browsers reach, both on the relay of holt console and on the servers' port.
+// Package gate is the HTTP handler that browsers talk to, both in the local relay that "holt console" runs and on the
+// servers' console port.
 //
-// The page keeps its token in the storage of its origin, so no foreign content may run in that origin:
+// The console keeps its token in browser storage, where any script from the same origin could read it. The gate therefore
+// ensures that no untrusted content runs in that origin:
 //
-//   - A page of another origin gets nothing. It can only send a whole tab to the console.
-//   - No proxy subresource passes, and of Holt's own paths only those that the page uses.
-//   - Whatever the API answers is sandboxed and not cached, and has no cookie and no header of CORS.
-//   - The API gets only a fixed list of the browser's headers. So a browser cannot impersonate.
+//   - Cross-origin requests are rejected, unless they navigate a whole tab to the console or to its OIDC callback.
+//   - Proxy subresources are blocked, and so are all of Holt's own API paths that the console does not use.
+//   - API responses are sandboxed and never cached, and their cookies and CORS headers are removed.
+//   - Only a fixed list of request headers is forwarded to the API, so a browser cannot impersonate another user.
 //
-// A Gate has no state, and any goroutine may use it.
+// A Gate is stateless and safe for concurrent use.
 package gate

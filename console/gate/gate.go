@@ -9,15 +9,15 @@ import (
 	"github.com/holt-project/holt/internal/bearer"
 )
 
-// Gate routes the requests of browsers.
+// Gate routes browser requests to the console's static files, the login endpoints or the API.
 type Gate struct {
 	Options func() Options
-	// Redeem exchanges a one-time code for a token. Logout ends a token. Their errors go through Fail.
+	// Redeem exchanges a one-time code for a token. Logout revokes a token. Errors from both are reported with Fail.
 	Redeem func(context.Context, Redemption) (Grant, error)
 	Logout func(ctx context.Context, token string) error
 	// OIDC serves PathOIDC and PathCallback. It may be nil.
 	OIDC http.Handler
-	// API must check the token, which is no longer in the request.
+	// API serves API requests and must verify token, which the gate has removed from the request's headers.
 	API  func(w http.ResponseWriter, r *http.Request, token string)
 	Page http.Handler
 }
@@ -30,7 +30,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	sandboxed := &sandbox{ResponseWriter: w}
 	switch {
 	case isForeign(r) && !(opensTab(r) && (isPage || r.URL.Path == PathCallback)):
-		Fail(sandboxed, Errorf(http.StatusForbidden, "the console answers only its own page; a proxy in front must keep the header Host"))
+		Fail(sandboxed, Errorf(http.StatusForbidden, "the console does not accept cross-origin requests; if it is behind a proxy, the proxy must preserve the Host header"))
 	case isPage:
 		g.Page.ServeHTTP(w, r)
 	case isAPI:
@@ -40,7 +40,7 @@ func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Origin is the origin at which the browser has reached the console.
+// Origin returns the origin that the browser used to reach the console.
 func Origin(r *http.Request) string {
 	if r.TLS == nil {
 		return "http://" + r.Host
@@ -48,7 +48,7 @@ func Origin(r *http.Request) string {
 	return "https://" + r.Host
 }
 
-// isForeign reports whether a page of another origin has caused the request. Another port is another origin.
+// isForeign reports whether the request is cross-origin. A different port counts as a different origin.
 func isForeign(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
 	site := r.Header.Get("Sec-Fetch-Site")
@@ -72,7 +72,7 @@ func (g *Gate) serveAPI(w http.ResponseWriter, r *http.Request) {
 	token := bearer.Token(r.Header)
 	for name, values := range r.Header {
 		if strings.HasPrefix(name, "Impersonate-") {
-			Fail(w, Errorf(http.StatusForbidden, "the console does not impersonate: run holt console with a kubeconfig of that user"))
+			Fail(w, Errorf(http.StatusForbidden, "the console does not support impersonation: to act as another user, run holt console with that user's kubeconfig"))
 			return
 		}
 		if slices.Contains(passedHeaders, name) {

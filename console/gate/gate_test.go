@@ -12,7 +12,8 @@ import (
 	"github.com/holt-project/holt/server/api"
 )
 
-// serve answers with 202 for the page and for OIDC. Its API sets unsafe headers, and shows what it has received.
+// serve sends r through a Gate whose page and OIDC handlers return 202. The fake API sets unsafe response headers, and echoes
+// the token and headers that it received.
 func serve(r *http.Request) *httptest.ResponseRecorder {
 	accept := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) })
 	g := gate.Gate{Page: accept, OIDC: accept, API: func(w http.ResponseWriter, r *http.Request, token string) {
@@ -26,7 +27,7 @@ func serve(r *http.Request) *httptest.ResponseRecorder {
 	return w
 }
 
-// ask takes a method, a path and headers, as in "GET / Name=value".
+// ask sends the request that line describes: a method, a path and optional headers, as in "GET / Name=value".
 func ask(line string) *httptest.ResponseRecorder {
 	words := strings.Fields(line)
 	r := httptest.NewRequest(words[0], "https://holt.test:6444"+words[1], nil)
@@ -86,7 +87,7 @@ func FuzzNoProxyReachesTheAPI(f *testing.F) {
 	f.Fuzz(func(t *testing.T, path string) {
 		r := &http.Request{Method: http.MethodGet, URL: &url.URL{Path: path}}
 		if info := api.ParseRequest(r.Method, r.URL); serve(r).Code == http.StatusOK && (info.Subresource == "proxy" || info.Verb == "proxy") {
-			t.Errorf("%q passes", path)
+			t.Errorf("the proxy path %q reached the API", path)
 		}
 	})
 }

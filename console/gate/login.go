@@ -8,7 +8,7 @@ import (
 	"github.com/holt-project/holt/internal/bearer"
 )
 
-// The paths of a login.
+// Paths of the login endpoints.
 const (
 	PathOptions  = "/login/options"
 	PathRedeem   = "/login/redeem"
@@ -17,13 +17,13 @@ const (
 	PathCallback = "/login/callback"
 )
 
-// PathLink is the path of the API at which holt console --link gets an Invitation. No browser reaches it.
+// PathLink is the API path that "holt console --link" calls to get an Invitation. The gate blocks it for browsers.
 const PathLink = "/holt/v1/console/link"
 
-// CodeLifetime is how long a link works.
+// CodeLifetime is how long a one-time login link stays valid.
 const CodeLifetime = 2 * time.Minute
 
-// The bounds of a Redemption's body.
+// Size and time limits for reading a Redemption from a request body.
 const (
 	maxRedemption     = 16 << 10
 	redemptionTimeout = 10 * time.Second
@@ -35,27 +35,29 @@ type Options struct {
 	OIDC  bool `json:"oidc"`
 }
 
-// Redemption asks for the token of a one-time code. A code from OIDC needs the verifier of the tab that began the login.
+// Redemption is a request to exchange a one-time code for a token. For an OIDC login, it must also include the verifier
+// from the browser tab that started the login.
 type Redemption struct {
 	Code     string `json:"code"`
 	Verifier string `json:"verifier,omitempty"`
 }
 
-// Grant is a login. Without Expires it lasts as long as the relay runs.
+// Grant is the result of a successful login. If Expires is zero, the token is valid for as long as the relay runs.
 type Grant struct {
 	Token   string    `json:"token"`
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// Invitation is a one-time link to the servers' port.
+// Invitation is a one-time login link to the servers' console port.
 type Invitation struct {
 	URL string `json:"url"`
-	// Fingerprint is the SHA-256 of the port's certificate. Warning, unless empty, says why browsers do not trust it.
+	// Fingerprint is the SHA-256 hash of the port's certificate. Warning, if set, explains why browsers will not trust
+	// that certificate.
 	Fingerprint string `json:"fingerprint"`
 	Warning     string `json:"warning,omitempty"`
 }
 
-// Link returns the link with a code. Browsers send a fragment to no server.
+// Link returns the login link for a one-time code. The code goes in the URL fragment, which browsers never send to a server.
 func Link(origin, code string) string { return origin + "/#code=" + code }
 
 func (g *Gate) serveLogin(w http.ResponseWriter, r *http.Request) {
@@ -72,12 +74,12 @@ func (g *Gate) serveLogin(w http.ResponseWriter, r *http.Request) {
 		}
 	case "GET " + PathOIDC, "GET " + PathCallback:
 		if g.OIDC == nil {
-			err = Errorf(http.StatusNotFound, "this console has no login by OIDC: use a link of holt console")
+			err = Errorf(http.StatusNotFound, "OIDC login is not enabled for this console: run holt console to get a login link")
 		} else {
 			g.OIDC.ServeHTTP(w, r)
 		}
 	default:
-		err = Errorf(http.StatusNotFound, "the login has no such method or path")
+		err = Errorf(http.StatusNotFound, "no login endpoint matches this method and path")
 	}
 	if err != nil {
 		Fail(w, err)
@@ -89,7 +91,7 @@ func (g *Gate) redeem(w http.ResponseWriter, r *http.Request) error {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(redemptionTimeout)) // fails only on a closed connection
 	if json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRedemption)).Decode(&asked) != nil || asked.Code == "" {
-		return Errorf(http.StatusBadRequest, "the body must be a JSON object with the link's code")
+		return Errorf(http.StatusBadRequest, "the request body must be a JSON object that contains the code from the login link")
 	}
 	_ = control.SetReadDeadline(time.Time{})
 	grant, err := g.Redeem(r.Context(), asked)
