@@ -89,7 +89,7 @@ func openMember(cfg *Config, creds credentials, issuers *oidc.Authenticator, met
 	pool, err := gossip.Start(gossip.Config{Name: gossip.MemberName(pki.RoleServer, cfg.Name), Address: cfg.Bind.String(),
 		Port: int(cfg.GossipPort), Keys: creds.gossipKeys}, cfg.Log)
 	if err != nil {
-		err = fmt.Errorf("%w; if an agent on this machine is using the port, add %s to its --join and restart it", err, cfg.url())
+		err = fmt.Errorf("%w; if an agent on this machine is using the port, add %s to the agent's --join and restart the agent", err, cfg.url())
 		return nil, errors.Join(err, raft.Close(context.Background()), port.Close())
 	}
 	backups, err := newBackups(cfg, cluster, store, raft, keys, newForwarder(raft, identity), meters)

@@ -128,7 +128,7 @@ func validateRangeFlag(flag string, ranges dualstack.Prefixes, bitsIPv6 int, bin
 func (c *Config) validateClientAddresses() error {
 	var errs error
 	if ip := c.VirtualIP; ip.IsValid() && (!dualstack.IsHost(ip) || ip.Is4() != c.Bind.Is4() || ip == c.Bind) {
-		errs = fmt.Errorf("--virtual-ip %s: must be an unused address in the network of --bind", ip)
+		errs = fmt.Errorf("--virtual-ip %s: must be an unused address in the same network as the --bind address", ip)
 	}
 	for _, name := range c.TLSSANs {
 		if _, err := netip.ParseAddr(name); err != nil && len(validation.IsDNS1123Subdomain(name)) > 0 {

@@ -47,7 +47,7 @@ func restrictedOwner(node string, a *Attributes, pod *corev1.Pod) string {
 	}
 	o, ok := a.View.Get(fsm.Key{Resource: "nodes", Name: node})
 	if !ok || o.Value.GetUID() != owner.UID {
-		return "can only create pods that are owned by its current Node, but the owner reference has a different UID"
+		return "can only create pods that are owned by its current Node object; this pod's owner reference has a different UID"
 	}
 	return ""
 }

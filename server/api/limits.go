@@ -210,7 +210,7 @@ func (q *quota) readBody(r *http.Request, user string) (body []byte, release fun
 	for {
 		if !q.take(user, bodyStep) {
 			release()
-			return nil, nil, errBusy("request bodies are using too much memory for this user or on this server; try again later")
+			return nil, nil, errBusy("this user or this server has reached the memory limit for request bodies; try again later")
 		}
 		if counted == 0 {
 			buf.Grow(int(min(max(r.ContentLength, 0), bodyStep)) + bytes.MinRead)

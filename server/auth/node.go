@@ -42,7 +42,7 @@ func (z *Authorizer) node(node string, a Attributes) (allowed bool, reason strin
 		return z.ownVolume(node, a)
 	case copies.Resource.Group + "/" + copies.Resource.Resource:
 		return z.ownRecord(node, a),
-			"a node may only read and update the VolumeCopies that have a copy on it, and must select them by " + copies.NodeField + "=" + node
+			"a node may only read and update the VolumeCopies that have a copy on that node, and must select them by " + copies.NodeField + "=" + node
 	case "storage.k8s.io/volumeattachments":
 		return z.ownAttachment(node, a), "a node may only read its own attachments, by name"
 	case "storage.k8s.io/csinodes":

@@ -26,7 +26,7 @@ const (
 // Errors from a restore. Compare them with errors.Is.
 var (
 	// ErrBusy means that another restore is under way.
-	ErrBusy = errors.New("the leader is still busy with an earlier restore; if that one has lost its connection, it is dropped after about a minute")
+	ErrBusy = errors.New("the leader is still busy with an earlier restore; a restore whose client has disconnected is canceled after about a minute")
 	// ErrOtherRanges means that the snapshot's pod or Service addresses come from different ranges than this cluster's.
 	ErrOtherRanges = errors.New("the snapshot is from a cluster with different address ranges")
 	// ErrNewer means that the snapshot may contain data that this version would drop.

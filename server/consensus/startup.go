@@ -52,7 +52,7 @@ func (s *startup) activity(r *reads) string {
 	if name, _, _ := r.leadership.leader(); name != "" {
 		return fmt.Sprintf("is waiting for entries from the leader %s, and has %d so far", name, r.raft.LastIndex())
 	}
-	return "is waiting for a leader, which needs a majority of the servers; run holt member list to see them"
+	return "is waiting for a leader, which needs a majority of the servers; run holt member list to see the servers"
 }
 
 // startup tracks the long steps in which a server reads its state: the log's file, the entries, and a snapshot.

@@ -31,7 +31,7 @@ func asOCIError(err error) *ociError {
 	switch {
 	case errors.Is(err, blobs.ErrNoRoom):
 		return newError(http.StatusInsufficientStorage, "DENIED",
-			"%v. Free up disk space, change that flag, or delete images (kubectl get imagetags,imagemanifests -A); even a deleted image's files are kept for %.0f minutes after a push",
+			"%v. Free up disk space, change that flag, or delete images (kubectl get imagetags,imagemanifests -A). An image's files are kept for %.0f minutes after a push, even if the image is deleted",
 			err, blobs.Lease.Minutes())
 	case errors.Is(err, blobs.ErrDigest):
 		return newError(http.StatusBadRequest, "DIGEST_INVALID", "%v: export the image again", err)

@@ -18,7 +18,7 @@ import (
 const (
 	reasonNoCopy    = "node(s) had no Current copy of the volume"
 	reasonMoving    = "node(s) had a copy of the volume that is being moved"
-	reasonRestored  = "node(s) had a copy of the volume that has not met its peer since the restore"
+	reasonRestored  = "node(s) had a copy of the volume that has not connected to its peer since the restore"
 	reasonOtherNode = "node(s) didn't match the node of the volume's other pods"
 )
 
@@ -34,7 +34,7 @@ func (s *volumes) addRecord(c *corev1.PersistentVolumeClaim, pv *corev1.Persiste
 	if record := volumeutil.RecordOf(s.view, pv); record != nil && record.DeletionTimestamp == nil {
 		s.records[claimKey{Namespace: c.Namespace, Name: c.Name}] = &record.Spec
 	} else {
-		s.stop = fmt.Sprintf("persistentvolume %q has no VolumeCopies of its name", pv.Name)
+		s.stop = fmt.Sprintf("persistentvolume %q has no VolumeCopies object with the same name", pv.Name)
 	}
 }
 

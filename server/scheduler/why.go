@@ -143,7 +143,7 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 		return []string{"Another pod uses the ReadWriteOncePod PVC: delete that pod, or give this pod its own PVC."}
 	case "NodeVolumeLimits":
 		if c.why(slot)[0] == reasonVolumeCount {
-			return []string{"The node has reached its CSI driver's limit on attached volumes: move a pod that uses them to another node, or add a node."}
+			return []string{"The node has reached its CSI driver's limit on attached volumes: move a pod that uses such a volume to another node, or add a node."}
 		}
 		return []string{"Run the driver's DaemonSet on the node (" + c.why(slot)[0] + "); kubectl describe csinode " + n.obj.Name + " lists its drivers."}
 	case "VolumeBinding":
@@ -171,14 +171,15 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 	return []string{strings.Join(c.why(slot), ", ")}
 }
 
-const takenHelp = "Other claims are using the node's devices: delete a pod that holds some, or add devices. " +
+const takenHelp = "Other claims are using the node's devices: delete a pod that holds such a device, or add devices. " +
 	"kubectl get resourceclaims -A lists the claims."
 
 // deviceHelp returns advice for a reason of the filter DynamicResources.
 func deviceHelp(reason string) string {
 	switch {
 	case reason == dra.NoDevices:
-		return "The node does not have the devices that the pod's claims select and tolerate: start their DRA driver there, or fix the claims. " +
+		return "The node does not have the devices that the pod's claims ask for, or the claims do not tolerate their taints: " +
+			"start the devices' DRA driver on the node, or fix the claims. " +
 			"kubectl get resourceslices,devicetaintrules -o yaml shows the devices and their taints."
 	case reason == dra.Unavailable:
 		return "A ResourceClaim of the pod is allocated on another node: make room there, or give the pod its own claim."

@@ -147,7 +147,7 @@ func prepare(ctx context.Context, a *admission.Attributes, body runtime.Object) 
 	}
 	renamed := a.Old != nil && m.GetName() != a.Name
 	if m.GetNamespace() != a.Namespace || renamed {
-		return nil, errors.New("a mutation may not change the namespace, or the name of a stored object")
+		return nil, errors.New("a mutation may not change the namespace, or rename an existing object")
 	}
 	if protected.Locked(a.Kind.Key(a.Namespace, m.GetName())) {
 		return nil, fmt.Errorf("a mutation may not choose the name %q, which is reserved for the cluster's own objects", m.GetName())

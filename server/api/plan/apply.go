@@ -82,7 +82,7 @@ func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planap
 	o := planapi.Object{Kind: u.GetKind(), Name: u.GetName(), Action: planapi.Refused}
 	k := a.kinds.ByKind(u.GroupVersionKind())
 	if k == nil {
-		o.Reason = fmt.Sprintf("the cluster does not store this kind in %s; put its CustomResourceDefinition first", u.GetAPIVersion())
+		o.Reason = fmt.Sprintf("the cluster does not store this kind in %s; put its CustomResourceDefinition earlier in the manifests", u.GetAPIVersion())
 		return o
 	}
 	if k.Namespaced {
@@ -94,7 +94,7 @@ func (a *applier) apply(ctx context.Context, raw []byte, write writeFunc) planap
 	}
 	u.SetNamespace(o.Namespace)
 	if o.Name == "" || strings.ContainsAny(o.Namespace+o.Name, "/%") {
-		o.Reason = "apply needs metadata.name, and neither a name nor a namespace may contain / or %"
+		o.Reason = "apply needs metadata.name, and the name and namespace must not contain '/' or '%'"
 		return o
 	}
 	secret := k.StoredAs() == "secrets"

@@ -38,7 +38,7 @@ func (e effects) addTo(ctx context.Context, r *planapi.Report, rejections map[fs
 	}
 	// The note depends only on permissions, so it does not reveal whether anything is left out.
 	if !e.mayList(ctx, "pods", "") || !e.mayList(ctx, "events", "") {
-		r.Notes = append(r.Notes, "pods are shown only where you may list pods, and blocked workloads only where you may list events")
+		r.Notes = append(r.Notes, "pods are shown only in namespaces where you may list pods; blocked workloads are shown only where you may list events")
 	}
 }
 

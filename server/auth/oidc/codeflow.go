@@ -93,7 +93,7 @@ func (f *CodeFlow) config(ctx context.Context, a Attempt) (*oauth2.Config, keySo
 	}
 	d := latest.discovery
 	if !strings.HasPrefix(d.Authorization, "https://") || !strings.HasPrefix(d.Token, "https://") {
-		return nil, keySource{}, errors.New("the issuer must publish an authorization_endpoint and a token_endpoint with https")
+		return nil, keySource{}, errors.New("the issuer must publish https URLs for its authorization_endpoint and token_endpoint")
 	}
 	scopes := f.client.Scopes
 	// A malformed list counts as empty, so no optional scopes are requested by default.

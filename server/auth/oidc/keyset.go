@@ -62,7 +62,7 @@ func (k *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) error
 			return errSignature
 		}
 		if err := k.refetch(ctx, latest); err != nil {
-			return fmt.Errorf("%w, and its keys cannot be fetched: %w", errSignature, err)
+			return fmt.Errorf("%w, and the issuer's current keys cannot be fetched: %w", errSignature, err)
 		}
 	}
 }

@@ -86,7 +86,7 @@ func (b *Bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 		}
 		query.Set("continuation-token", p.NextContinuationToken)
 	}
-	return nil, fmt.Errorf("the listing of %s is too long or does not advance: use a directory with fewer objects", b.Address(prefix))
+	return nil, fmt.Errorf("the listing of %s is too long, or does not advance from one page to the next: use a directory with fewer objects", b.Address(prefix))
 }
 
 // page is an answer of ListObjectsV2.

@@ -136,7 +136,7 @@ func readText(path string) ([]byte, error) {
 // credentials reads the environment, or else a file of NAME=VALUE lines. If the file has profiles, it uses [default].
 func credentials(path string) (id, secret, token string, err error) {
 	lookUp := os.Getenv
-	source := "the environment, or in the file of --s3-credentials-file"
+	source := "the environment, or in a file passed with --s3-credentials-file"
 	if path != "" {
 		text, err := readText(path)
 		if err != nil {

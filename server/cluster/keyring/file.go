@@ -36,7 +36,7 @@ func Load(path string) (encryption.Ring, error) {
 
 // Advice tells the user how to recover from a missing key.
 func Advice(path string) string {
-	return "Restore " + path + " from a copy that has the key, or from what `holt keys export` printed while the key was in use. " +
+	return "Restore " + path + " from a copy that has the key, or from the output of `holt keys export`, if you saved it while the key was in use. " +
 		"Alternatively, but only if other servers have the cluster's state, move the data directory aside and start with --join and a token"
 }
 

@@ -27,7 +27,7 @@ func (h *Handler) claim(v fsm.View, trust pki.Trust, req join.Request, from neti
 	for _, server := range h.servers() {
 		if server.Name == req.Name && peers.Host(server.Address) != address.String() && !proven {
 			return "", rejection{http.StatusConflict, fmt.Sprintf("%s is the name of the server at %s, and only an agent at that "+
-				"address can use it: choose another with --name", req.Name, peers.Host(server.Address))}
+				"address can use that name: choose another with --name", req.Name, peers.Host(server.Address))}
 		}
 	}
 	if h.local { // all requests come from 127.0.0.1
@@ -39,7 +39,7 @@ func (h *Handler) claim(v fsm.View, trust pki.Trust, req join.Request, from neti
 	other := nodesAt(v, address, req.Name)
 	if len(other) > 0 && from != address {
 		return "", rejection{http.StatusConflict, fmt.Sprintf("%s is the address of the node %s, and the request came from %s: "+
-			"if that machine is gone for good, run: kubectl delete node %[2]s", address, other[0], from)}
+			"if that node's machine is gone for good, run: kubectl delete node %[2]s", address, other[0], from)}
 	}
 	if machine == "" {
 		machine = pki.NewMachineID(trust.ClusterID())

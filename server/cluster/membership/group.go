@@ -212,9 +212,9 @@ var groupErrors = admin.Errors{
 	{Err: consensus.ErrNotMember, Code: http.StatusNotFound, Advice: "see holt member list"},
 	{Err: consensus.ErrLastVoter, Code: http.StatusConflict, Advice: "let another server join first"},
 	{Err: consensus.ErrQuorumAtRisk, Code: http.StatusConflict,
-		Advice: "start the servers that do not answer, or remove those first; --force removes it anyway"},
+		Advice: "start the servers that do not answer, or remove those first; to remove this server anyway, use --force"},
 	{Err: errNeeded, Code: http.StatusConflict,
-		Advice: "wait until holt status shows that no server is missing images; --force removes it anyway"},
+		Advice: "wait until holt status shows that no server is missing images; to remove this server anyway, use --force"},
 	{Err: consensus.ErrNoTransferTarget, Code: http.StatusConflict, Advice: "holt member list shows which servers are voters and alive"},
 	{Err: consensus.ErrUnknownOutcome, Code: http.StatusGatewayTimeout, Advice: "check holt member list before you try again"},
 }

@@ -87,7 +87,7 @@ func Members(m Membership, removed func(ctx context.Context, id string) (reason 
 				"server's data predates the recovery: move its data directory aside, and start it with --join and a token; keep the " +
 				"old directory, because it may contain writes that the cluster lacks"})
 		case errors.Is(err, consensus.ErrNameTaken):
-			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": stop one of the two permanently"})
+			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": stop one of the two servers permanently"})
 		case errors.Is(err, consensus.ErrIncompatible):
 			admin.WriteJSON(w, http.StatusForbidden, join.Refusal{Error: err.Error() + ": install the version that the other servers run"})
 		default:

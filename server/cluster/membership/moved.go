@@ -52,10 +52,10 @@ func (h *Handler) checkAPIAddress(address, from netip.Addr) error {
 	})
 	switch {
 	case isServerAddress && from != address:
-		return fmt.Errorf("%s is a server's address, and the request came from %s: only an agent on that server's machine can use it, "+
-			"and the agent must list that address first in --join", address, from)
+		return fmt.Errorf("%s is a server's address, and the request came from %s: only an agent on that server's machine can use the address, "+
+			"and the agent must list it first in --join", address, from)
 	case isTLSSAN && !isServerAddress:
-		return rejection{http.StatusBadRequest, fmt.Sprintf("%s is an address of the API in --tls-san: give the machine a different address", address)}
+		return rejection{http.StatusBadRequest, fmt.Sprintf("%s is listed in --tls-san as an API address: give the machine a different address", address)}
 	}
 	return nil
 }

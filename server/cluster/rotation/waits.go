@@ -121,7 +121,7 @@ func (h *Handler) askNodes(ctx context.Context, v fsm.View, req join.ProgressReq
 	_ = asks.Wait() // no function fails
 	for _, o := range nodes {
 		if a := last(o); a.asked.IsZero() {
-			all = append(all, rotateapi.Wait{For: "node/" + o.Name, Why: "it will be asked in the next round"})
+			all = append(all, rotateapi.Wait{For: "node/" + o.Name, Why: "its progress has not been checked yet"})
 		} else {
 			all = append(all, a.waits...)
 		}

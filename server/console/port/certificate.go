@@ -40,7 +40,7 @@ func (c certificate) warning(host string) string {
 	case c.whySelfSigned != "":
 		return c.whySelfSigned
 	case time.Now().After(c.Leaf.NotAfter):
-		return "the certificate of --console-tls-secret has expired"
+		return "the certificate in --console-tls-secret has expired"
 	case c.Leaf.VerifyHostname(host) != nil:
 		return fmt.Sprintf("the certificate is not for %s; set --console-host on the servers to the certificate's name", host)
 	}

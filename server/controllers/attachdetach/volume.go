@@ -129,7 +129,7 @@ func (p *volumePlan) release(a *storagev1.VolumeAttachment, leaving bool) {
 	case node != nil && podrules.NodeReady(node):
 		// Wait for the agent to report the unmount.
 	case reason == attachment.Fenced && !leaving && (node == nil || fence.Lost(node)):
-		p.force(a, "the node is lost and has stopped the volume's pod on its own")
+		p.force(a, "the node is unreachable and has already stopped the pod that used the volume")
 	case p.now.Before(deadline):
 		p.At(deadline)
 	default:

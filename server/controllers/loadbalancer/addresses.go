@@ -107,7 +107,7 @@ func (p *addressPool) assign(svc *corev1.Service) decision {
 		d.ingress = ingressOf(have, nil)
 		return d
 	}
-	d := decision{status: metav1.ConditionTrue, reason: "AddressAssigned", text: "The Service has addresses of its own."}
+	d := decision{status: metav1.ConditionTrue, reason: "AddressAssigned", text: "The Service has been assigned addresses from a load balancer range."}
 	var addresses []netip.Addr
 	for i, family := range svc.Spec.IPFamilies {
 		old := ofFamily(have, family)

@@ -34,7 +34,7 @@ type portPool struct {
 // ports has a conflict.
 func (p portPool) assign(svc *corev1.Service, since time.Time) decision {
 	self := portclaim.Claim{Kind: "Service", Namespace: svc.Namespace, Name: svc.Name, Since: since}
-	d := decision{status: metav1.ConditionTrue, reason: "NodeAddresses", text: "The Service has its ports on the nodes."}
+	d := decision{status: metav1.ConditionTrue, reason: "NodeAddresses", text: "The Service's ports are served on the nodes' own addresses."}
 	held := lb.HeldPorts(svc)
 	var statuses []corev1.PortStatus
 	var free []lb.Port
@@ -54,7 +54,7 @@ func (p portPool) assign(svc *corev1.Service, since time.Time) decision {
 	}
 	addresses := p.addresses(svc, len(held) > 0)
 	if len(addresses) == 0 {
-		return rejection("NoNodes", "No ready node without the label %s has an address in the IP families %v.",
+		return rejection("NoNodes", "No node can serve this Service. A node must be ready, not have the label %s, and have an address in the IP families %v.",
 			corev1.LabelNodeExcludeBalancers, svc.Spec.IPFamilies)
 	}
 	for _, port := range free {

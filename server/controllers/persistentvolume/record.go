@@ -82,7 +82,7 @@ func (b *binder) removeImage(pv *corev1.PersistentVolume) {
 		for _, c := range record.Spec.Copies {
 			if node := volumeutil.Node(b.view, c.Node); node != nil && !podrules.NodeReady(node) {
 				b.events.record(volumeutil.Volumes, pv, corev1.EventTypeWarning, "VolumeDelete",
-					"waiting for node "+c.Node+" to remove its disk image; start the node, or delete it if it is gone")
+					"waiting for node "+c.Node+" to remove the volume's disk image; start the node, or delete the node if its machine is gone")
 			}
 		}
 	}

@@ -92,7 +92,7 @@ func problemOf(record *copies.VolumeCopies) error {
 // createRecord asks the agent of the volume's node for a copy.
 func (p *planner) createRecord(c *content, name string) error {
 	if c.Spec.VolumeSnapshotRef.UID == "" {
-		return errors.New("spec.source.volumeHandle needs spec.volumeSnapshotRef.uid; use spec.source.snapshotHandle, or create only a VolumeSnapshot")
+		return errors.New("spec.source.volumeHandle needs spec.volumeSnapshotRef.uid; use spec.source.snapshotHandle, or create a VolumeSnapshot and let Holt create its VolumeSnapshotContent")
 	}
 	class, err := p.class(c.Spec.VolumeSnapshotClassName)
 	if err != nil {

@@ -17,7 +17,7 @@ func newClientCertificates() prometheus.Histogram {
 		day  = 24 * 3600
 	)
 	return prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "apiserver_client_certificate_expiration_seconds", Help: "Remaining lifetime of the client's certificate, for each request with one.",
+		Name: "apiserver_client_certificate_expiration_seconds", Help: "Remaining lifetime of the client certificates that requests present, in seconds.",
 		Buckets: []float64{0, hour / 2, hour, 2 * hour, 6 * hour, 12 * hour, day, 2 * day, 4 * day, 7 * day, 30 * day, 90 * day, 180 * day, 360 * day},
 	})
 }

@@ -177,7 +177,7 @@ func (z Zone) complete() error {
 		token := &z.Cloudflare.Token
 		*token = strings.TrimSpace(*token)
 		if *token == "" || strings.ContainsFunc(*token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-			return errors.New("cloudflare: api-token must be the token alone, as Cloudflare shows it")
+			return errors.New("cloudflare: api-token must contain only the token, exactly as Cloudflare shows it")
 		}
 	}
 	return completeServers("nameservers", z.Nameservers)

@@ -44,7 +44,7 @@ func OrderOf(v fsm.View, c *corev1.PersistentVolumeClaim, class *storagev1.Stora
 	case c.Spec.Selector != nil:
 		return nil, errors.New("claim Selector is not supported")
 	case ptr.Deref(c.Spec.VolumeAttributesClassName, "") != "":
-		return nil, errors.New("a disk image has no attributes: create the claim without volumeAttributesClassName")
+		return nil, errors.New("a disk image does not support volume attributes: create the claim without volumeAttributesClassName")
 	}
 	o = &Order{Claim: c, Class: class, spec: copies.Spec{FSType: "ext4"}}
 	for _, key := range slices.Sorted(maps.Keys(class.Parameters)) {

@@ -119,7 +119,7 @@ func (u *Uploader) readList(ctx context.Context, name string, into sets.Set[stri
 	// After a read error, into gets a partial list, and the error that is returned at the end stops the round.
 	text, err := io.ReadAll(io.LimitReader(content, maxList))
 	if len(text) == maxList {
-		return fmt.Errorf("%s is too large for a list of blobs: delete it", u.bucket.Address(u.bucket.prefix+name))
+		return fmt.Errorf("%s is too large to be a list of blobs: delete that file", u.bucket.Address(u.bucket.prefix+name))
 	}
 	into.Insert(strings.Fields(string(text))...)
 	return err

@@ -23,7 +23,7 @@ const (
 )
 
 // ErrUnknown means that a blob was not found.
-var ErrUnknown = errors.New("no server that answers has the blob")
+var ErrUnknown = errors.New("no reachable server has the blob")
 
 var errNoAnswer = errors.New("does not answer")
 

@@ -53,7 +53,7 @@ func (s *objectSet) next(v fsm.View, keys selection, changed func(resource strin
 			}
 			var err error
 			if e, err = entryOf(o, use, e); err != nil {
-				log.Error("an object of a site could not be encoded", "key", k.String(), "error", err)
+				log.Error("cannot encode an object that an Ingress or Gateway needs", "key", k.String(), "error", err)
 				continue
 			}
 		}

@@ -31,7 +31,7 @@ func (c *Client) update(ctx context.Context, s *acmestate.RFC2136, r Record, add
 		return err
 	}
 	code := reply.Rcode
-	advice := "check that it is the zone's primary server, and that it allows the key to update this TXT record"
+	advice := "check that this name server is the zone's primary server, and that it allows the key to update this TXT record"
 	switch signature := reply.IsTsig(); {
 	case signature == nil || signature.Error == dns.RcodeSuccess:
 	case signature.Error == dns.RcodeBadTime:

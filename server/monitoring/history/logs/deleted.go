@@ -53,7 +53,7 @@ func (s *stream) nodesToAsk(v fsm.View) []string {
 	names := sets.KeySet(s.due())
 	for o := range v.List("nodes", "") {
 		if len(names) >= maxNodes && !names.Has(o.Name) {
-			s.out.note("only %d nodes were asked for deleted pods: specify a node to search another one", maxNodes)
+			s.out.note("only %d nodes were searched for deleted pods: to search a different node, specify its name", maxNodes)
 			break
 		}
 		names.Insert(o.Name)

@@ -118,7 +118,7 @@ func (h *History) charts(over table.Range, names []string, may rights.May) Chart
 func notes(last *outcome, full, traffic bool) (all []string) {
 	if full {
 		all = append(all, fmt.Sprintf("The history of metrics has reached its limit of %d MiB, so some charts are missing. "+
-			"Pods and deleted objects lose their charts first, then the largest namespace.", table.MaxBytes>>20))
+			"Charts of pods and deleted objects are dropped first, followed by those in the largest namespace.", table.MaxBytes>>20))
 	}
 	if period := restingPeriod(last.nodes); period > time.Minute {
 		all = append(all, fmt.Sprintf("A cluster of this size is measured every %d minutes.", period/time.Minute))

@@ -17,7 +17,7 @@ const fileContext = "holt history metrics"
 // works without the older metrics.
 func (h *History) load() {
 	if err := h.readFile(); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		h.cfg.Log.Warn("the history of metrics cannot be read; charts have a gap unless another server fills it", "file", h.cfg.File, "error", err)
+		h.cfg.Log.Warn("the history of metrics cannot be read; charts will have a gap unless another server has the missing data", "file", h.cfg.File, "error", err)
 	}
 	h.removeFile()
 }
