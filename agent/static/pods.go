@@ -29,6 +29,7 @@ type API interface {
 // Pods are the static pods of a node.
 type Pods struct {
 	dir, node string
+	reader    *Reader
 	api       API
 	changed   func()
 	log       *slog.Logger
@@ -45,14 +46,14 @@ type Pods struct {
 // New creates the set of pods in dir, which is empty until Load. changed is called when the set changes; it must
 // not block.
 func New(dir, node string, api API, changed func(), log *slog.Logger) *Pods {
-	return &Pods{dir: dir, node: node, api: api, changed: changed, log: log,
+	return &Pods{dir: dir, node: node, reader: NewReader(dir, node), api: api, changed: changed, log: log,
 		wanted: map[types.UID]*corev1.Pod{}, ending: map[types.UID]*corev1.Pod{}}
 }
 
-// Load reads the directory. A directory that cannot be read changes nothing; files without a valid pod are ignored.
+// Load reads the directory. A directory or file that cannot be read changes nothing; files without a valid pod are ignored.
 func (p *Pods) Load() error {
 	// With a list, err only describes the invalid files. Apply the valid pods, and return it at the end.
-	list, err := Read(p.dir, p.node)
+	list, err := p.reader.Read()
 	if list == nil {
 		return err
 	}

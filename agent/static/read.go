@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,23 +31,42 @@ const (
 	sourceKey = "kubernetes.io/config.source"
 )
 
-// Read reads the pods in a directory, in the order of their file names. It skips hidden files and subdirectories. The error
-// lists the invalid files, and the valid pods are returned along with it. The list is nil only if the directory cannot be
-// read.
-func Read(dir, node string) ([]*corev1.Pod, error) {
-	entries, err := os.ReadDir(dir)
+// Reader reads the manifests in a directory.
+type Reader struct {
+	dir, node string
+
+	mu   sync.Mutex
+	last map[string]*corev1.Pod // the result of the previous Read, by path; guarded by mu
+}
+
+// NewReader returns a Reader for the static pods of a node.
+func NewReader(dir, node string) *Reader { return &Reader{dir: dir, node: node} }
+
+// Read returns the pods in the order of their file names. It skips hidden files and subdirectories. A file that exists but
+// cannot be read keeps the pod that it had before. The error lists the invalid and unreadable files, and the pods are
+// returned along with it. The list is nil only if the directory cannot be read.
+func (r *Reader) Read() ([]*corev1.Pod, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	entries, err := os.ReadDir(r.dir)
 	if err != nil {
 		return nil, fmt.Errorf("static pods: %w", err)
 	}
 	all := []*corev1.Pod{}
+	byPath := map[string]*corev1.Pod{}
 	var errs error
 	for _, e := range entries {
-		path := filepath.Join(dir, e.Name())
-		// An entry that cannot be examined, such as a dangling link, is skipped without an error.
-		if info, err := os.Stat(path); strings.HasPrefix(e.Name(), ".") || err != nil || !info.Mode().IsRegular() {
+		if strings.HasPrefix(e.Name(), ".") {
 			continue
 		}
-		pod, err := readFile(path, node)
+		path := filepath.Join(r.dir, e.Name())
+		pod, err := readFile(path, r.node)
+		if errors.Is(err, fs.ErrNotExist) { // a dangling link, or a file that was just removed
+			continue
+		}
+		if _, unreadable := errors.AsType[*fs.PathError](err); unreadable {
+			pod = r.last[path]
+		}
 		if pod != nil && slices.ContainsFunc(all, func(p *corev1.Pod) bool { return fullName(p) == fullName(pod) || p.UID == pod.UID }) {
 			pod = nil
 			err = errors.New("another file defines a pod with the same name or UID")
@@ -55,8 +76,10 @@ func Read(dir, node string) ([]*corev1.Pod, error) {
 		}
 		if pod != nil {
 			all = append(all, pod)
+			byPath[path] = pod
 		}
 	}
+	r.last = byPath
 	return all, errs
 }
 
@@ -65,8 +88,15 @@ func fullName(p *corev1.Pod) types.NamespacedName {
 }
 
 // readFile reads one manifest. If the file has several documents, it returns both the first pod and an error, because the
-// kubelet runs that pod too.
+// kubelet runs that pod too. It returns neither for anything but a regular file.
 func readFile(path, node string) (*corev1.Pod, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, nil
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -230,6 +230,39 @@ func TestAFolderThatCannotBeReadEndsNoPod(t *testing.T) {
 	}
 }
 
+func TestAFileThatCannotBeReadKeepsItsPod(t *testing.T) {
+	f := newFolder(t)
+	target := filepath.Join(t.TempDir(), "web.yaml")
+	testkit.Must(t, os.WriteFile(target, []byte(web), 0o600))
+	testkit.Must(t, os.Symlink(target, filepath.Join(f.dir, "web.yaml")))
+	f.have("db.yaml", strings.Replace(web, "web", "db", 1))
+	stopping := func() map[string]bool {
+		byName := map[string]bool{}
+		for _, pod := range f.List() {
+			byName[pod.Name] = pod.DeletionTimestamp != nil
+		}
+		return byName
+	}
+
+	testkit.Must(t, os.Remove(target))
+	testkit.Must(t, os.Symlink(target, target)) // a loop makes stat fail, even for root
+	testkit.Must(t, os.Remove(filepath.Join(f.dir, "db.yaml")))
+	for range 2 {
+		if err := f.Load(); err == nil || !strings.Contains(err.Error(), "web.yaml") {
+			t.Errorf("the unreadable file is not reported: %v", err)
+		}
+		if got := stopping(); len(got) != 2 || got["web-node-1"] || !got["db-node-1"] {
+			t.Fatalf("only the pod of the removed file should stop: %v", got)
+		}
+	}
+
+	testkit.Must(t, os.Remove(target))
+	testkit.Must(t, f.Load())
+	if !stopping()["web-node-1"] {
+		t.Error("the pod of a dangling link keeps running")
+	}
+}
+
 // silentAPI is a server that takes requests and never answers.
 type silentAPI struct {
 	api
@@ -294,7 +327,7 @@ func TestWhatIsNoStaticPod(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	pods, err := static.Read(dir, "n")
+	pods, err := static.NewReader(dir, "n").Read()
 	if len(pods) != 1 || pods[0].Name != "web-n" {
 		t.Errorf("pods %v", pods)
 	}
@@ -307,7 +340,7 @@ func TestValuesStayAsTypedAndASecondDocumentIsReported(t *testing.T) {
 	dir := t.TempDir()
 	text := strings.Replace(web, "image: i:1", "image: i:1, args: [0123456, no, 1.10]", 1) + "\n---\n" + web
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "a"), []byte(text), 0o600))
-	pods, err := static.Read(dir, "n")
+	pods, err := static.NewReader(dir, "n").Read()
 	if len(pods) != 1 || strings.Join(pods[0].Spec.Containers[0].Args, " ") != "0123456 no 1.10" || err == nil || !strings.Contains(err.Error(), "second document") {
 		t.Errorf("pods %v, %v", pods, err)
 	}
@@ -322,7 +355,7 @@ func TestOfTwoPodsWithOneUIDTheSecondIsTold(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	pods, err := static.Read(dir, "n")
+	pods, err := static.NewReader(dir, "n").Read()
 	if len(pods) != 1 || pods[0].Name != "a-n" || err == nil || !strings.Contains(err.Error(), "/b: another file defines a pod with the same name or UID") {
 		t.Errorf("pods %v, %v", pods, err)
 	}
@@ -334,7 +367,7 @@ func TestUIDDependsOnFileNodeAndPathOnly(t *testing.T) {
 	if err := os.WriteFile("web.yaml", []byte(web), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	pods, err := static.Read(".", "Node-1")
+	pods, err := static.NewReader(".", "Node-1").Read()
 	if err != nil || pods[0].UID != "c32203f36a3e79992814d429f12f3b3a" {
 		t.Errorf("%v, %v", pods, err)
 	}
