@@ -3,6 +3,7 @@ package install
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -77,11 +78,14 @@ type file struct {
 }
 
 func (f *files) write(w file) error {
+	// A file that needs no backup is replaced even if it cannot be read.
+	old, err := os.ReadFile(f.root + w.path)
+	if w.keepOld && err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("cannot back up %s before replacing it: %w", w.path, err)
+	}
 	if err := f.record(w.path); err != nil {
 		return err
 	}
-	// A file that cannot be read is treated as missing, so it is replaced without a backup.
-	old, err := os.ReadFile(f.root + w.path)
 	if err == nil && bytes.Equal(old, w.content) {
 		return os.Chmod(f.root+w.path, w.mode)
 	}

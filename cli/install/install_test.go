@@ -160,6 +160,24 @@ func TestOnlyRootReadsTheToken(t *testing.T) {
 	}
 }
 
+func TestAFileThatCannotBeBackedUpIsNotReplaced(t *testing.T) {
+	m := newMachine(t)
+	unit := m.Root + localUnit
+	m.must(os.MkdirAll(filepath.Dir(unit), 0o755))
+	m.must(os.Symlink(unit, unit)) // not even root can read a loop
+	if _, err := m.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot back up "+localUnit) {
+		t.Errorf("the error is %v", err)
+	}
+	if _, err := os.Readlink(unit); err != nil {
+		t.Errorf("the file was replaced: %v", err)
+	}
+	if slices.Contains(strings.Fields(m.files()[Record]), localUnit) {
+		t.Error("the file is recorded as installed, so a reset would remove it")
+	}
+	m.must(os.Remove(unit))
+	m.install("holt@server")
+}
+
 func TestUpgradeKeepsTheAdministratorsFiles(t *testing.T) {
 	const config = "# mine\r\nname: a\r\n"
 	for _, units := range [][]string{{"holt@server", "holt@agent"}, {"holt@agent"}} {
