@@ -31,15 +31,21 @@ func planNetwork(p *plan, m machine.Machine) error {
 	if err != nil {
 		return err
 	}
+	parts, err := networkParts(n, m)
+	if err != nil {
+		return err
+	}
 	var items []string
-	for _, part := range networkParts(n, m) {
+	for _, part := range parts {
 		items = append(items, part.name)
 	}
 	p.add("Remove from the network", slices.Compact(items), func(context.Context) error {
 		// After a read error, n holds whatever could be read. Remove that much, and return the error along with those of the
 		// removals.
 		n, failures := machine.ReadNetwork() // read it again, because the drain has changed it
-		for _, part := range networkParts(n, m) {
+		parts, err := networkParts(n, m)
+		failures = errors.Join(failures, err)
+		for _, part := range parts {
 			err := part.remove()
 			gone := slices.ContainsFunc([]error{unix.ENOENT, unix.ESRCH, unix.ENODEV, unix.EADDRNOTAVAIL}, func(e error) bool { return errors.Is(err, e) })
 			if err != nil && !gone {
@@ -62,11 +68,19 @@ func planNetwork(p *plan, m machine.Machine) error {
 	return nil
 }
 
-func networkParts(n machine.Network, m machine.Machine) []networkPart {
+// lacksNftables reports whether an error from listing tables means that the kernel has no nftables. Without nfnetlink, the
+// socket cannot be opened. With nfnetlink but without nf_tables, the kernel rejects the request as invalid.
+func lacksNftables(err error) bool {
+	causes := []error{unix.EPROTONOSUPPORT, unix.EAFNOSUPPORT, unix.EOPNOTSUPP, unix.EINVAL}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
+
+// networkParts returns what Holt has added to the network. If nftables cannot be read, it returns the other parts along
+// with the error.
+func networkParts(n machine.Network, m machine.Machine) ([]networkPart, error) {
 	var parts []networkPart
 	add := func(name string, remove func() error) { parts = append(parts, networkPart{name, remove}) }
-	// Any error here is taken to mean that there are no firewall rules or tables to remove.
-	tables, err := new(nftables.Conn).ListTables() // fails on a kernel without nftables
+	tables, err := new(nftables.Conn).ListTables()
 	if err == nil && m.Agent.Present {
 		add(`rules with the comment "holt pods" in other firewalls`, func() error { return errors.Join(firewall.Remove("pods"), firewall.Remove("pods6")) })
 	}
@@ -100,5 +114,8 @@ func networkParts(n machine.Network, m machine.Machine) []networkPart {
 			add("virtual IP "+a.IP.String(), func() error { return netlink.AddrDel(nil, &netlink.Addr{IPNet: a.IPNet, LinkIndex: a.LinkIndex}) })
 		}
 	}
-	return parts
+	if err != nil && !lacksNftables(err) {
+		return parts, fmt.Errorf("list nftables tables: %w", err)
+	}
+	return parts, nil
 }
