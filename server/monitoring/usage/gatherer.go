@@ -100,7 +100,7 @@ func (g *Gatherer) isFresh(node *corev1.Node) bool {
 }
 
 // ask fetches and caches a node's usage. A failure is cached too, so that each request does not wait for the same node
-// again. The summary is then nil, or incomplete if the answer could not be decoded.
+// again. The summary is then nil.
 func (g *Gatherer) ask(ctx context.Context, node *corev1.Node) {
 	a := g.entry(node.Name)
 	a.asking <- struct{}{}
@@ -146,8 +146,10 @@ func get[T any](ctx context.Context, agents Agents, node *corev1.Node, target st
 		return nil, fmt.Errorf("the agent responded with %s", res.Status)
 	}
 	body := new(T)
-	// If decoding fails, body is returned with the error, empty or partly filled.
-	return body, json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(body)
+	if err := json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(body); err != nil {
+		return nil, err
+	}
+	return body, nil
 }
 
 // lastSummary returns a node's cached summary, or nil.

@@ -29,6 +29,8 @@ import (
 type world struct {
 	*ct.Cluster
 	g *usage.Gatherer
+	// damage, if set, changes the answer of n1.
+	damage func([]byte) []byte
 
 	mu    sync.Mutex
 	asked map[string]int // guarded by mu
@@ -70,6 +72,9 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	body, err := json.Marshal(nodestats.Summary{Node: nodestats.Node{CPU: cpu, Memory: memory}, Pods: []nodestats.Pod{{
 		PodRef:     nodestats.PodRef{UID: ct.Get[*corev1.Pod](w.Cluster, "p1").UID},
 		Containers: []nodestats.Container{{Name: "c", CPU: cpu, Memory: memory}}}}})
+	if w.damage != nil {
+		body = w.damage(body)
+	}
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(body))}, err
 }
 
@@ -98,6 +103,20 @@ func TestShowsWhatAnswers(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestADamagedAnswerIsLeftOut(t *testing.T) {
+	for name, damage := range map[string]func([]byte) []byte{
+		"truncated":  func(body []byte) []byte { return body[:len(body)-1] },
+		"wrong type": func(body []byte) []byte { return bytes.ReplaceAll(body, []byte("250000000"), []byte("-1")) },
+	} {
+		inWorld(t, func(w *world) {
+			w.damage = damage
+			if nodes := w.g.Nodes(context.Background(), w.Store.View(), "", "n1"); len(nodes) > 0 {
+				t.Errorf("%s: %v", name, nodes)
+			}
+		})
+	}
 }
 
 // However many ask at once, and however often, each node is asked once in a while.
