@@ -2,6 +2,9 @@ package login
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -57,8 +60,12 @@ func (c Credential) user(ctx context.Context, tokens auth.Tokens) (auth.User, er
 	if c.IDToken == "" {
 		return auth.User{Name: c.Name, Groups: c.Groups}, nil
 	}
-	// Any failure to verify the ID token counts as being logged out, whatever its cause.
 	user, err := tokens.User(ctx, c.IDToken)
+	// A network error or a timeout while fetching the issuer's keys says nothing about the token. The request fails, but
+	// not with 401, which would make the browser discard its login.
+	if _, unreachable := errors.AsType[net.Error](err); unreachable {
+		return auth.User{}, fmt.Errorf("this server cannot check the login now: %w", err)
+	}
 	if err != nil || user.Name != c.Name {
 		return auth.User{}, errLoggedOut
 	}

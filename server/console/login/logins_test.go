@@ -2,10 +2,13 @@ package login_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -143,6 +146,32 @@ func TestWritingSecretsForgesNoLogin(t *testing.T) {
 	c.expect("before a rotation", token, true)
 	testkit.Must(t, c.apply(fsm.Update, keys("next")))
 	c.expect("after a rotation", token, false)
+}
+
+// issuer takes every token for Ann's, unless err is set.
+type issuer struct{ err error }
+
+func (i issuer) User(context.Context, string) (auth.User, error) {
+	return auth.User{Name: "ann"}, i.err
+}
+
+func TestAnUnreachableIssuerLogsNobodyOut(t *testing.T) {
+	c := newCluster(t, "a")
+	code, err := c.NewCode(t.Context(), login.Credential{Name: "ann", IDToken: "id", Expires: time.Now().Add(time.Hour)}, "")
+	testkit.Must(t, err)
+	token := c.redeem(code)
+	for cause, wantLogout := range map[error]bool{
+		&url.Error{Op: "Get", Err: syscall.ECONNREFUSED}: false,
+		context.DeadlineExceeded:                         false,
+		errors.New("the signature does not match"):       true,
+	} {
+		c.Tokens = issuer{fmt.Errorf("oidc: %w", cause)}
+		if _, err := c.User(t.Context(), token); err == nil || apierrors.IsUnauthorized(err) != wantLogout {
+			t.Errorf("after %q the error is %v, want a logout: %t", cause, err, wantLogout)
+		}
+	}
+	c.Tokens = issuer{}
+	c.expect("once the issuer is back", token, true)
 }
 
 func TestLoginsAreBounded(t *testing.T) {
