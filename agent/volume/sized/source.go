@@ -131,21 +131,13 @@ func (c *copier) whileQuiescent(ctx context.Context, read func(path string) erro
 		return s.checkAborted()
 	}
 
-	if err := os.WriteFile(s.file(frozenFile), nil, 0o600); err != nil {
-		return err
-	}
-	err = diskimage.WhileFrozen(s.mountDir, func() error { return read(path) })
+	err = s.whileFrozen(func() error { return read(path) })
 	if err == diskimage.ErrFrozen && c.scratch != "" {
 		// Another program, such as a backup tool's hook, has frozen it. A reflink is atomic even if that program thaws it now.
 		err = read(path)
 	}
-	// Remove the marker after a failure too, or the worker would thaw a file system that another program has frozen.
-	removeErr := removeFile(s.file(frozenFile))
 	if err != nil {
 		return err
-	}
-	if removeErr != nil {
-		return removeErr
 	}
 	return s.checkAborted()
 }

@@ -10,10 +10,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holt-project/holt/agent/volume/diskimage"
 	"github.com/holt-project/holt/internal/backoff"
 	"github.com/holt-project/holt/internal/contract/copies"
-	"github.com/holt-project/holt/internal/linux/mounts"
 	"github.com/holt-project/holt/internal/sleep"
 )
 
@@ -110,8 +108,8 @@ func (v *volume) dropIfLost(ctx context.Context, record *copies.VolumeCopies, sy
 // step brings the copy in line with its record. synced is true if all records have arrived, so a missing record does not
 // exist.
 func (v *volume) step(ctx context.Context, record *copies.VolumeCopies, synced bool) error {
-	// Thawing is best effort and reports no error, so the step continues either way.
-	v.thawIfLeftFrozen()
+	// Continue after a failed thaw, so that the volume can still be closed or removed. The error makes the worker retry.
+	thawErr := v.thawIfLeftFrozen()
 	var err error
 	switch own := v.m.own(record); {
 	case own == nil && synced:
@@ -131,7 +129,10 @@ func (v *volume) step(ctx context.Context, record *copies.VolumeCopies, synced b
 	if err != nil {
 		return err
 	}
-	return closeErr
+	if closeErr != nil {
+		return closeErr
+	}
+	return thawErr
 }
 
 // retire takes a Retired copy out of service, but keeps its files.
@@ -143,18 +144,6 @@ func (v *volume) retire(ctx context.Context) error {
 		return closeErr
 	}
 	return dropErr
-}
-
-// thawIfLeftFrozen thaws a file system that stayed frozen because both the agent and its guard process were killed. See
-// diskimage.WhileFrozen. If the marker cannot be checked, the next step tries again. Thaw ignores errors, because the file
-// system may not be frozen after all, so a failed thaw is not retried.
-func (v *volume) thawIfLeftFrozen() {
-	if _, err := os.Stat(v.file(frozenFile)); err == nil {
-		if mounts.At(v.mountDir) {
-			diskimage.Thaw(v.mountDir)
-		}
-		_ = os.Remove(v.file(frozenFile)) // the next step tries again
-	}
 }
 
 // withoutRecord handles a volume that has no record. It keeps the files and warns about them. If there are no files either,
