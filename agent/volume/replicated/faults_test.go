@@ -105,6 +105,25 @@ func TestTheFirstCloseDemotes(t *testing.T) {
 	})
 }
 
+// unreadableEngine cannot report the status of its devices.
+type unreadableEngine struct{ Engine }
+
+func (unreadableEngine) Status() (map[int]drbd.Status, error) { return nil, os.ErrPermission }
+
+func TestCloseFailsWhileTheStatusIsUnreadable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0)
+		dir := t.TempDir()
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, "volume"), []byte(`{"minor": 17000}`), 0o600))
+		manager, err := Open(Config{Node: nodes[a], Dir: dir, Engine: unreadableEngine{}, Log: slog.New(slog.DiscardHandler)})
+		testkit.Must(t, err)
+		manager.Images = &process{machine: c.machines[a], side: &side{standIn: c.standIn, ctx: t.Context()}}
+		if err := manager.Close(t.Context(), "volume"); !errors.Is(err, os.ErrPermission) {
+			t.Errorf("Close returned %v, although the device may still be a primary", err)
+		}
+	})
+}
+
 // cluster is two machines, and servers with one record. Its lock is the stand-in's.
 type cluster struct {
 	*standIn

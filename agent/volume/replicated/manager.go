@@ -144,8 +144,11 @@ func (m *Manager) Close(ctx context.Context, name string) (err error) {
 	for range 2 { // the second step sees the result of the first
 		var s situation
 		s, err = v.step(ctx)
-		// s is empty if the step failed before it acted. Its error is then dropped, and the worker, which is woken on
-		// return, tries again.
+		if errors.Is(err, errNoStatus) {
+			return err
+		}
+		// s is empty if the step failed in another way before it acted. That error is dropped, and the worker, which is
+		// woken on return, tries again.
 		if !s.kernel.Primary || s.usedHere {
 			return ctx.Err()
 		}

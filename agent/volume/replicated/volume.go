@@ -103,6 +103,9 @@ func (v *volume) inTurn(ctx context.Context, f func() error) error {
 // errPending means that the step should be repeated soon, and that there is nothing to log.
 var errPending = errors.New("this node's copy is still being set up")
 
+// errNoStatus means that a step could not find out whether the device is a primary.
+var errNoStatus = errors.New("cannot read the state of DRBD")
+
 // run is the volume's worker. It returns when ctx is canceled or the volume is dropped. It retries every failed step, and
 // logs the error unless it is errPending or a repetition.
 func (v *volume) run(ctx context.Context) {
@@ -133,7 +136,7 @@ func (v *volume) step(ctx context.Context) (situation, error) {
 		v.locked(func() { record = v.record })
 		s, err := v.look(record)
 		if err != nil {
-			return err
+			return fmt.Errorf("%w: %w", errNoStatus, err)
 		}
 		if s.resource.Minor == 0 {
 			return nil // neither a record nor a note says which device this is
