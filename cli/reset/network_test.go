@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/mdlayher/netlink"
-	"github.com/mdlayher/netlink/nltest"
 	"golang.org/x/sys/unix"
 
 	"github.com/holt-project/holt/cli/machine"
@@ -34,8 +33,8 @@ func TestUnreadableNftablesIsAnError(t *testing.T) {
 
 func TestAKernelWithoutNftablesIsRecognized(t *testing.T) {
 	for errno, want := range map[unix.Errno]bool{unix.EINVAL: true, unix.EPROTONOSUPPORT: true, unix.ENOBUFS: false} {
-		conn := nftables.Conn{TestDial: func(request []netlink.Message) ([]netlink.Message, error) {
-			return nltest.Error(int(errno), request)
+		conn := nftables.Conn{TestDial: func([]netlink.Message) ([]netlink.Message, error) {
+			return nil, errno
 		}}
 		if _, err := conn.ListTables(); lacksNftables(err) != want {
 			t.Errorf("lacksNftables(%v) should be %t", err, want)
