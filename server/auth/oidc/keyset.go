@@ -19,6 +19,9 @@ const maxWaiting = 64
 
 var errSignature = errors.New("the token's signature does not match any of the issuer's keys")
 
+// ErrKeysUnavailable means that a token could not be checked. The token may still be valid.
+var ErrKeysUnavailable = errors.New("the issuer's current keys cannot be fetched")
+
 // keySet holds the keys of one issuer.
 type keySet struct {
 	source         keySource
@@ -62,7 +65,7 @@ func (k *keySet) verify(ctx context.Context, token *jose.JSONWebSignature) error
 			return errSignature
 		}
 		if err := k.refetch(ctx, latest); err != nil {
-			return fmt.Errorf("%w, and the issuer's current keys cannot be fetched: %w", errSignature, err)
+			return fmt.Errorf("%w, and %w: %w", errSignature, ErrKeysUnavailable, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package oidc
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -62,6 +63,9 @@ func TestBrokenIssuerKeepsItsKeys(t *testing.T) {
 	} {
 		i.Fault.Store(new(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) })))
 		await(t, a, unknown, want)
+		if _, _, err := a.User(t.Context(), unknown); !errors.Is(err, ErrKeysUnavailable) {
+			t.Errorf("got %v, want ErrKeysUnavailable", err)
+		}
 		expect(t, a, old, "{ann ")
 	}
 	i.Rotate(t)

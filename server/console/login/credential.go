@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -61,9 +60,8 @@ func (c Credential) user(ctx context.Context, tokens auth.Tokens) (auth.User, er
 		return auth.User{Name: c.Name, Groups: c.Groups}, nil
 	}
 	user, err := tokens.User(ctx, c.IDToken)
-	// A network error or a timeout while fetching the issuer's keys says nothing about the token. The request fails, but
-	// not with 401, which would make the browser discard its login.
-	if _, unreachable := errors.AsType[net.Error](err); unreachable {
+	// The token may be valid. The request fails, but not with 401, which would make the browser discard its login.
+	if errors.Is(err, oidc.ErrKeysUnavailable) {
 		return auth.User{}, fmt.Errorf("this server cannot check the login now: %w", err)
 	}
 	if err != nil || user.Name != c.Name {

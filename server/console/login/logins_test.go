@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +22,7 @@ import (
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/testkit"
 	"github.com/holt-project/holt/server/auth"
+	"github.com/holt-project/holt/server/auth/oidc"
 	"github.com/holt-project/holt/server/console/login"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/clusterkeys"
@@ -161,9 +160,8 @@ func TestAnUnreachableIssuerLogsNobodyOut(t *testing.T) {
 	testkit.Must(t, err)
 	token := c.redeem(code)
 	for cause, wantLogout := range map[error]bool{
-		&url.Error{Op: "Get", Err: syscall.ECONNREFUSED}: false,
-		context.DeadlineExceeded:                         false,
-		errors.New("the signature does not match"):       true,
+		oidc.ErrKeysUnavailable:                    false,
+		errors.New("the signature does not match"): true,
 	} {
 		c.Tokens = issuer{fmt.Errorf("oidc: %w", cause)}
 		if _, err := c.User(t.Context(), token); err == nil || apierrors.IsUnauthorized(err) != wantLogout {
