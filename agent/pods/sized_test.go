@@ -145,7 +145,7 @@ func TestAFrozenDeviceHoldsOnlyItsPods(t *testing.T) {
 	}
 	mirror := newFreezingMirror(t)
 	n, images := newSizedNode(t, copies.Spec{FSType: "ext4", Mirror: &copies.Mirror{Primary: sizedtest.Name}}, mirror)
-	t.Cleanup(func() { diskimage.Thaw(mirror.dir) })
+	t.Cleanup(func() { _ = diskimage.Thaw(mirror.dir) })
 	freeze := func() { testkit.Must(t, exec.Command("fsfreeze", "--freeze", mirror.dir).Run()) }
 	start := func(name string) {
 		pod := withFolder(newPod(name, container("main", "stubborn")))
@@ -164,6 +164,6 @@ func TestAFrozenDeviceHoldsOnlyItsPods(t *testing.T) {
 	if !images.Used("data") {
 		t.Fatal("the volume was unmounted, so its device is not frozen")
 	}
-	diskimage.Thaw(mirror.dir)
+	testkit.Must(t, diskimage.Thaw(mirror.dir))
 	start("new")
 }

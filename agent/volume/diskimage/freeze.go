@@ -25,6 +25,9 @@ const guardScript = `trap '' HUP INT TERM; read -r line || exec fsfreeze --unfre
 // ErrFrozen means that another program has frozen the file system.
 var ErrFrozen = errors.New("another program has frozen the file system")
 
+// ErrStillFrozen means that WhileFrozen could not thaw the file system again. Writers stay blocked until Thaw succeeds.
+var ErrStillFrozen = errors.New("the file system is still frozen")
+
 // WhileFrozen freezes the file system at dir, so that it is consistent on its device, and calls f. Writers block until f
 // returns. A guard process thaws the file system if the agent dies in the meantime.
 func WhileFrozen(dir string, f func() error) error {
@@ -51,15 +54,25 @@ func WhileFrozen(dir string, f func() error) error {
 		return fmt.Errorf("freeze %s: %w", dir, err)
 	}
 	failpoint.Here(failpoint.DiskImageFrozen)
-	err = f()                                               // thaw even if f fails
-	if thawErr := ioctl(dir, thawRequest); thawErr != nil { // EINVAL means that another program thawed it while f was running
+	err = f() // thaw even if f fails
+	thawErr := ioctl(dir, thawRequest)
+	switch {
+	case thawErr == nil:
+		return err
+	case errors.Is(thawErr, unix.EINVAL): // another program thawed it while f was running
 		return errors.Join(err, fmt.Errorf("thaw %s: %w", dir, thawErr))
 	}
-	return err
+	return errors.Join(err, fmt.Errorf("thaw %s: %w; %w", dir, thawErr, ErrStillFrozen))
 }
 
 // Thaw unfreezes the file system that is mounted at dir. It does nothing if the file system is not frozen.
-func Thaw(dir string) { _ = ioctl(dir, thawRequest) }
+func Thaw(dir string) error {
+	err := ioctl(dir, thawRequest)
+	if err != nil && !errors.Is(err, unix.EINVAL) {
+		return fmt.Errorf("thaw %s: %w", dir, err)
+	}
+	return nil
+}
 
 func ioctl(dir string, request uint) error {
 	f, err := os.Open(dir)

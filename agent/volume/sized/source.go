@@ -132,7 +132,7 @@ func (c *copier) whileQuiescent(ctx context.Context, read func(path string) erro
 	}
 
 	err = s.whileFrozen(func() error { return read(path) })
-	if err == diskimage.ErrFrozen && c.scratch != "" {
+	if errors.Is(err, diskimage.ErrFrozen) && c.scratch != "" {
 		// Another program, such as a backup tool's hook, has frozen it. A reflink is atomic even if that program thaws it now.
 		err = read(path)
 	}
