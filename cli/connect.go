@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -105,19 +104,6 @@ func (f *clusterFlags) withClient(ctx context.Context, do func(context.Context, 
 		return singleServerError{err}
 	}
 	return err
-}
-
-// requireCluster fails if the cluster has no leader or cannot be reached. It is for commands that push images, because a
-// push would keep retrying a server that rejects connections, and RequireLeader ignores that error.
-func requireCluster(ctx context.Context, c *client.Client) error {
-	if err := c.RequireLeader(ctx); err != nil {
-		return err
-	}
-	err := c.Do(ctx, client.Request{Method: http.MethodGet, Path: client.PathLeader}, nil)
-	if errors.Is(err, client.ErrNoAnswer) {
-		return err
-	}
-	return nil // any answer will do, including the error of an older server that lacks the route
 }
 
 // singleServerError marks the error of a command that has not tried the kubeconfig's other addresses.

@@ -103,7 +103,7 @@ func (o deployOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer o.API.Close()
-	if err := requireCluster(cmd.Context(), o.API); err != nil {
+	if err := o.API.RequireLeader(cmd.Context()); err != nil {
 		return err
 	}
 

@@ -87,7 +87,7 @@ func (o pushOptions) run(cmd *cobra.Command, from, name string) error {
 		return err
 	}
 	defer c.Close()
-	if err := requireCluster(ctx, c); err != nil {
+	if err := c.RequireLeader(ctx); err != nil {
 		return err
 	}
 	pusher := push.New(c, stderr)

@@ -18,14 +18,14 @@ const PathLeader = "/holt/v1/leader"
 // startupTimeout is long enough for a server that has just started to either find a leader or report an outage.
 const startupTimeout = 12 * time.Second
 
-// RequireLeader fails if the servers have no leader or do not respond. A command calls it first if it would otherwise keep
-// retrying through an outage. All other errors are ignored and left for the command to find, including the error from an
-// older server that lacks the route.
+// RequireLeader fails if the servers have no leader, or with ErrNoAnswer if they are all unreachable or silent. A command
+// calls it first if it would otherwise keep retrying through an outage. All other errors are ignored and left for the command
+// to find, including the error from an older server that lacks the route.
 func (c *Client) RequireLeader(ctx context.Context) error {
 	began := time.Now()
 	for {
 		err := c.Do(ctx, Request{Method: http.MethodGet, Path: PathLeader}, nil)
-		if errors.Is(err, ErrNoAnswer) && errors.Is(err, context.DeadlineExceeded) {
+		if errors.Is(err, ErrNoAnswer) {
 			return err
 		}
 		if !apierrors.IsServiceUnavailable(err) {

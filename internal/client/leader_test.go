@@ -57,6 +57,18 @@ func TestRequireLeader(t *testing.T) {
 	}
 }
 
+func TestRequireLeaderFailsOnlyIfNoServerCanBeReached(t *testing.T) {
+	cluster := newCluster(t)
+	err := cluster.patientClient(t, time.Minute, dead(t), dead(t)).RequireLeader(t.Context())
+	if !errors.Is(err, client.ErrNoAnswer) {
+		t.Errorf("with all servers stopped: got %v, want ErrNoAnswer", err)
+	}
+	survivor := cluster.serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
+	if err := cluster.patientClient(t, time.Minute, dead(t), survivor.URL).RequireLeader(t.Context()); err != nil {
+		t.Errorf("with one server stopped: %v", err)
+	}
+}
+
 func TestAnErrorBeginsWithWhatAServerHasSaid(t *testing.T) {
 	cluster := newCluster(t)
 	survivor := cluster.serve(t, answering(http.StatusServiceUnavailable, `"message": "no leader"`))
