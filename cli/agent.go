@@ -133,7 +133,7 @@ func addNodeHealthFlags(cmd *cobra.Command, c *agent.Config) {
 		"thresholds of free resources below which pods are evicted immediately")
 	f.StringSliceVar(&e.Soft, "eviction-soft", nil,
 		"thresholds of free resources below which pods are evicted after a grace period")
-	f.StringSliceVar(&e.SoftGrace, "eviction-soft-grace-period", nil,
+	durationPairsFlag(f, &e.SoftGrace, "eviction-soft-grace-period",
 		"grace period for each soft threshold, such as memory.available=1m30s")
 	f.StringSliceVar(&e.MinimumReclaim, "eviction-minimum-reclaim", nil,
 		"how much an eviction frees beyond its threshold, such as nodefs.available=1Gi")

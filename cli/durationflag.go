@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -32,6 +33,34 @@ func (d *durationValue) Set(text string) error {
 	}
 	*d = durationValue(parsed)
 	return nil
+}
+
+// durationPairs is the value of a flag with a list of KEY=DURATION. It converts days to hours, because the code that reads
+// the list only knows Go's units.
+type durationPairs struct{ pflag.Value }
+
+// durationPairsFlag is like pflag's StringSliceVar, for durationPairs.
+func durationPairsFlag(flags *pflag.FlagSet, target *[]string, name, usage string) {
+	flags.StringSliceVar(target, name, nil, usage)
+	flag := flags.Lookup(name)
+	flag.Value = durationPairs{flag.Value}
+	flag.DefValue = "" // the help omits this default, but would print "[]"
+}
+
+func (p durationPairs) Set(list string) error { return p.Value.Set(daysToHours(list)) }
+
+// daysToHours rewrites the durations with days in a comma-separated list of KEY=DURATION. It leaves invalid entries
+// unchanged, so that the code that reads the list reports them.
+func daysToHours(list string) string {
+	pairs := strings.Split(list, ",")
+	for i, pair := range pairs {
+		key, text, _ := strings.Cut(pair, "=")
+		parsed, err := parseDuration(strings.TrimSpace(text))
+		if err == nil && strings.Contains(text, "d") {
+			pairs[i] = key + "=" + parsed.String()
+		}
+	}
+	return strings.Join(pairs, ",")
 }
 
 var (

@@ -125,6 +125,31 @@ func TestEveryListHasBothNamesAndJSON(t *testing.T) {
 	}
 }
 
+// withoutJSON lists the commands that have no report to print, and therefore no -o.
+var withoutJSON = []string{
+	// These keep running.
+	"server", "agent", "console",
+	// The output of these is a file or a script.
+	"debug", "kubeconfig", "keys export", "volume export", "help",
+	"completion bash", "completion zsh", "completion fish", "completion powershell",
+	// These print their progress or instructions, and the exit code is the result.
+	"install", "reset", "upgrade", "rotate", "deploy", "up", "down", "agent shutdown", "server recover", "server restore",
+	"gateway install", "image pull", "image import", "image rm",
+	"volume install-snapshots", "volume move", "volume import", "volume promote",
+	"host kill", "host stop", "host start", "host pause", "host resume", "host cut", "host heal",
+}
+
+func TestEveryCommandThatReportsHasJSON(t *testing.T) {
+	for _, cmd := range allCommands() {
+		name := strings.Join(wordsOf(cmd), " ")
+		isExempt := cmd.DisableFlagParsing || cmd.HasAvailableSubCommands() || slices.Contains(withoutJSON, name)
+		hasJSON := cmd.Flag("output") != nil
+		if hasJSON == isExempt {
+			t.Errorf("%s must either use outputFlag or be listed in withoutJSON", cmd.CommandPath())
+		}
+	}
+}
+
 func TestEveryOutputFlagRejectsOtherFormats(t *testing.T) {
 	for _, cmd := range allCommands() {
 		if cmd.Flag("output") == nil {
@@ -216,5 +241,29 @@ func TestConfigurationAcceptsDays(t *testing.T) {
 	testkit.Must(t, flags.Set("snapshot-interval", "2d"))
 	if got := settings["snapshot-interval"]; got != "48h0m0s" {
 		t.Errorf("holt install saves %v, which an older release cannot read", got)
+	}
+}
+
+func TestSoftGracePeriodsAcceptDays(t *testing.T) {
+	const name = "eviction-soft-grace-period"
+	const want = "memory.available=90s,nodefs.available=36h0m0s,pid.available=bad"
+	file := filepath.Join(t.TempDir(), "agent.yaml")
+	testkit.Must(t, os.WriteFile(file, []byte(name+": [memory.available=90s, nodefs.available=1d12h, pid.available=bad]"), 0o600))
+	agent := newAgent()
+	testkit.Must(t, fromFile(agent, file))
+	if got := flagValue(agent, name); got != "["+want+"]" {
+		t.Errorf("%s is %s", name, got)
+	}
+
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	settings := map[string]any{}
+	addSettings(flags, settings)
+	testkit.Must(t, flags.Set(name, "memory.available=90s,nodefs.available=1d12h"))
+	testkit.Must(t, flags.Set(name, "pid.available=bad"))
+	if got := settings[name]; got != want {
+		t.Errorf("holt install saves %v, which an older release cannot read", got)
+	}
+	if help := agent.Flags().FlagUsages(); strings.Contains(help, agent.Flag(name).Usage+" (default") {
+		t.Errorf("the help shows a default for --%s", name)
 	}
 }

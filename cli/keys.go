@@ -82,7 +82,7 @@ func fetchKeys(ctx context.Context, c *client.Client) (keysapi.Report, error) {
 
 func printKeys(out io.Writer, r keysapi.Report, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(w, "KEY\tAGE\tSEALS\tNEEDED BY")
+	fmt.Fprintln(w, "KEY\tAGE\tPRIMARY ON\tNEEDED BY")
 	for i, key := range r.Keys {
 		var primaryOn, neededBy []string
 		for _, s := range r.Servers {
@@ -135,8 +135,14 @@ func newKeysRotate() *cobra.Command {
 	})
 }
 
+// droppedKey is the JSON of holt keys drop.
+type droppedKey struct {
+	ID string `json:"id"`
+}
+
 func newKeysDrop() *cobra.Command {
-	return keysCommand(&cobra.Command{
+	var output outputFlag
+	cmd := &cobra.Command{
 		Use:   "drop ID",
 		Short: "Remove an old key from the key ring once no server needs it",
 		Long: `Remove an old key from the key ring once no server needs it.
@@ -146,7 +152,11 @@ you keep such backups, run holt keys export before you drop the key.`,
 		Example:           "  # Use an ID that holt keys list shows.\n  holt keys drop 3f9a1c2e5b7d8064",
 		Args:              arguments("ID"),
 		ValidArgsFunction: completeArgument(fromCluster(keyIDs)),
-	}, dropKey)
+	}
+	output.add(cmd)
+	return keysCommand(cmd, func(cmd *cobra.Command, c *client.Client, args []string) error {
+		return dropKey(cmd, c, args[0], output)
+	})
 }
 
 func keyIDs(ctx context.Context, c *client.Client, _ string) ([]string, error) {
@@ -163,17 +173,21 @@ func newKeysExport() *cobra.Command {
 	}, exportKeys)
 }
 
-func dropKey(cmd *cobra.Command, c *client.Client, args []string) error {
-	if args[0] == "" || strings.ContainsAny(args[0], "/?#%") {
-		return fmt.Errorf("%q is not a valid key ID; see holt keys list", args[0])
+func dropKey(cmd *cobra.Command, c *client.Client, id string, output outputFlag) error {
+	if id == "" || strings.ContainsAny(id, "/?#%") {
+		return fmt.Errorf("%q is not a valid key ID; see holt keys list", id)
 	}
-	err := c.Do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: keysapi.PathKeys + "/" + args[0]}, nil)
+	err := c.Do(cmd.Context(), client.Request{Method: http.MethodDelete, Path: keysapi.PathKeys + "/" + id}, nil)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "key %s is dropped\n", args[0])
+	if output.isJSON() {
+		err = printJSON(cmd, droppedKey{ID: id})
+	} else {
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "key %s is dropped\n", id)
+	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: a backup that was encrypted with key %s can be restored only with an older export "+
-		"of the key ring. Keep that export for as long as you keep such backups.\n", args[0])
+		"of the key ring. Keep that export for as long as you keep such backups.\n", id)
 	return err
 }
 

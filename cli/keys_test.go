@@ -23,9 +23,9 @@ func TestPrintKeys(t *testing.T) {
 	if err := printKeys(&out, r, now); err != nil {
 		t.Fatal(err)
 	}
-	want := `KEY   AGE             SEALS    NEEDED BY
-new   60s (primary)   s1,s2    s1,s2
-old   40d             <none>   s2
+	want := `KEY   AGE             PRIMARY ON   NEEDED BY
+new   60s (primary)   s1,s2        s1,s2
+old   40d             <none>       s2
 server s3 did not respond: connection refused
 `
 	if out.String() != want {

@@ -86,7 +86,13 @@ func printMembers(out io.Writer, list memberapi.MemberList) error {
 	return w.Flush() // returns the first error of any write
 }
 
+// removedMember is the JSON of holt member remove.
+type removedMember struct {
+	Name string `json:"name"`
+}
+
 func newMemberRemove(cluster *clusterFlags) *cobra.Command {
+	var output outputFlag
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
@@ -114,11 +120,15 @@ The command removes nothing if the servers that still respond would not form a m
 			if err != nil {
 				return err
 			}
+			if output.isJSON() {
+				return printJSON(cmd, removedMember{Name: args[0]})
+			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is removed\n", args[0])
 			return err
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "remove the server even if the cluster loses its majority")
+	output.add(cmd)
 	return cmd
 }
 

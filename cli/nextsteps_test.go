@@ -16,6 +16,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/holt-project/holt/internal/contract/jointoken"
+	"github.com/holt-project/holt/internal/contract/usernames"
 	"github.com/holt-project/holt/internal/holtapi/logsapi"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/testkit"
@@ -51,6 +53,7 @@ func TestLongCommandsExplainAnUnreachableCluster(t *testing.T) {
 	testkit.Must(t, os.WriteFile("compose.yaml", []byte("name: shop\nservices: {web: {image: nginx}}"), 0o600))
 	for _, line := range []string{
 		"push image.tar", "deploy --yes", "snapshot save backup", "kubeconfig --user ann", "revoke user/ann", "history",
+		"rotate all", "snapshot restore backup --yes",
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		var out strings.Builder
@@ -61,7 +64,7 @@ func TestLongCommandsExplainAnUnreachableCluster(t *testing.T) {
 				t.Errorf("holt %s: %q is missing from: %v", line, want, err)
 			}
 		}
-		if strings.Contains(out.String(), "trying") {
+		if strings.Contains(out.String(), "trying") || strings.Contains(out.String(), "waiting") {
 			t.Errorf("holt %s retries:\n%s", line, &out)
 		}
 	}
@@ -77,6 +80,34 @@ func TestKeysDropWarnsAboutBackups(t *testing.T) {
 	}
 	if help, err := holt("keys", "drop", "--help"); err != nil || !strings.Contains(help, want) {
 		t.Errorf("%v\n%s", err, help)
+	}
+}
+
+func TestChangesAreReportedAsJSON(t *testing.T) {
+	useHandler(t, func(w http.ResponseWriter, r *http.Request) {
+		switch path.Base(r.URL.Path) {
+		case "secrets":
+			fmt.Fprint(w, `{"items":[{"metadata":{"name":"`+jointoken.NamePrefix+`a1b2c3d4"}}]}`)
+		case jointoken.NamePrefix + "a1b2c3d4":
+			answerError(w, apierrors.NewNotFound(secrets.GroupResource(), path.Base(r.URL.Path)))
+		default:
+			fmt.Fprint(w, "{}")
+		}
+	})
+	t.Chdir(t.TempDir())
+	for line, want := range map[string]string{
+		"revoke user/ann":           `{"kind":"user","name":"ann","secret":"` + usernames.RevocationSecret("ann").Name + `"}`,
+		"token revoke a1b2c3d4":     `{"id":"a1b2c3d4"}`,
+		"keys drop abc":             `{"id":"abc"}`,
+		"member remove server-3":    `{"name":"server-3"}`,
+		"snapshot restore-images .": `{"images":0,"copiedFiles":0,"copiedBytes":0}`,
+	} {
+		var stdout, stderr strings.Builder
+		err := execute(t.Context(), strings.Fields(line+" -o json"), &stdout, &stderr)
+		got := strings.Join(strings.Fields(stdout.String()), "")
+		if err != nil || got != want {
+			t.Errorf("holt %s -o json: got %s, %v; want %s", line, got, err, want)
+		}
 	}
 }
 

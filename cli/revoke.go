@@ -14,7 +14,16 @@ import (
 	"github.com/holt-project/holt/internal/contract/usernames"
 )
 
+// revocation is the JSON of holt revoke.
+type revocation struct {
+	Kind string `json:"kind"` // node or user
+	Name string `json:"name"`
+	// Secret is the name of the Secret in kube-system that records the revocation.
+	Secret string `json:"secret"`
+}
+
 func newRevoke() *cobra.Command {
+	var output outputFlag
 	var cluster clusterFlags
 	cmd := &cobra.Command{
 		Use:   "revoke node/NAME | user/NAME",
@@ -40,6 +49,11 @@ To revoke a join token, use holt token revoke.`,
 					return err
 				}
 				key := usernames.RevocationSecret(user)
+				if output.isJSON() {
+					fmt.Fprint(cmd.ErrOrStderr(), note)
+					kind, name, _ := strings.Cut(args[0], "/")
+					return printJSON(cmd, revocation{Kind: kind, Name: name, Secret: key.Name})
+				}
 				_, err := fmt.Fprintf(cmd.OutOrStdout(),
 					"The certificates of %s are revoked.\n%sTo undo this, run: kubectl delete secret -n %s %s\n",
 					args[0], note, key.Namespace, key.Name)
@@ -48,6 +62,7 @@ To revoke a join token, use holt token revoke.`,
 		},
 	}
 	cluster.add(cmd)
+	output.add(cmd)
 	return cmd
 }
 

@@ -13,7 +13,15 @@ import (
 	"github.com/holt-project/holt/server/registry/imagebackup"
 )
 
+// restoredImages is the JSON of holt snapshot restore-images.
+type restoredImages struct {
+	Images      int   `json:"images"`
+	CopiedFiles int   `json:"copiedFiles"`
+	CopiedBytes int64 `json:"copiedBytes"`
+}
+
 func newSnapshotRestoreImages() *cobra.Command {
+	var output outputFlag
 	var store s3.Config
 	var cluster clusterFlags
 	cmd := &cobra.Command{
@@ -27,12 +35,20 @@ changes no objects, so it is safe to run again.`,
 		Args:    arguments("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return cluster.withClient(cmd.Context(), func(_ context.Context, c *client.Client) error {
-				return copyImages(cmd, cmd.OutOrStdout(), c, store, args[0], (*imagebackup.Client).Restore, "the cluster")
+				result, err := copyImages(cmd, c, store, args[0], (*imagebackup.Client).Restore)
+				if err != nil {
+					return err
+				}
+				if output.isJSON() {
+					return printJSON(cmd, restoredImages{Images: result.Manifests, CopiedFiles: result.Blobs, CopiedBytes: result.Bytes})
+				}
+				return printCopiedImages(cmd.OutOrStdout(), "the cluster", result)
 			})
 		},
 	}
 	cluster.add(cmd)
 	s3Flags(cmd, &store)
+	output.add(cmd)
 	return cmd
 }
 
@@ -45,29 +61,29 @@ func saveImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Co
 		}
 		return nil
 	}
-	if err := copyImages(cmd, out, c, store, dir, (*imagebackup.Client).Save, dir); err != nil {
+	result, err := copyImages(cmd, c, store, dir, (*imagebackup.Client).Save)
+	if err != nil {
 		return fmt.Errorf("%w\nThe backup was saved, but some of its images were not. "+
 			"Run the command again with --force, which copies only the missing files", err)
 	}
-	return nil
+	return printCopiedImages(out, dir, result)
 }
 
-// copyImages runs transfer between the cluster and dir, in either direction. target is the destination, as the summary
-// shows it.
-func copyImages(cmd *cobra.Command, out io.Writer, c *client.Client, store s3.Config, dir string,
-	transfer func(*imagebackup.Client, context.Context) (imagebackup.Result, error), target string) error {
+// copyImages runs transfer between the cluster and dir, in either direction.
+func copyImages(cmd *cobra.Command, c *client.Client, store s3.Config, dir string,
+	transfer func(*imagebackup.Client, context.Context) (imagebackup.Result, error)) (imagebackup.Result, error) {
 	bar := progress.New(cmd.ErrOrStderr())
 	copier, err := imagebackup.NewClient(cmd.Context(), c, store, dir, bar.Show)
 	if err != nil {
-		return err
+		return imagebackup.Result{}, err
 	}
-	result, err := transfer(copier, cmd.Context())
-	bar.End()
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(out, "%s holds all %d pushed images; copied %d files (%s)\n",
-		target, result.Manifests, result.Blobs, megabytes(result.Bytes))
+	defer bar.End()
+	return transfer(copier, cmd.Context())
+}
+
+func printCopiedImages(out io.Writer, destination string, result imagebackup.Result) error {
+	_, err := fmt.Fprintf(out, "%s holds all %d pushed images; copied %d files (%s)\n",
+		destination, result.Manifests, result.Blobs, megabytes(result.Bytes))
 	return err
 }
 

@@ -141,7 +141,13 @@ func newTokenList() *cobra.Command {
 	return cmd
 }
 
+// revokedToken is the JSON of holt token revoke.
+type revokedToken struct {
+	ID string `json:"id"`
+}
+
 func newTokenRevoke() *cobra.Command {
+	var output outputFlag
 	var cluster clusterFlags
 	cmd := &cobra.Command{
 		Use:   "revoke ID|TOKEN",
@@ -161,11 +167,15 @@ func newTokenRevoke() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if output.isJSON() {
+					return printJSON(cmd, revokedToken{ID: id})
+				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "token %s is revoked\n", id)
 				return err
 			})
 		},
 	}
+	output.add(cmd)
 	cluster.addForAdmin(cmd)
 	return cmd
 }
