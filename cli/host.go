@@ -61,7 +61,7 @@ func newHostVerb(verb, outcome, short string, do func(*localcluster.Cluster, con
 		},
 		ValidArgsFunction: completeArgument(hostNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cluster, err := localcluster.Load(name)
+			cluster, err := loadLocalCluster(name)
 			if err != nil {
 				return err
 			}

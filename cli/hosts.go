@@ -3,8 +3,10 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -24,7 +26,7 @@ func newHostList(use, commandPath string) *cobra.Command {
 		Example: "  " + commandPath + "\n  " + commandPath + " --name test -o json",
 		Args:    arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cluster, err := localcluster.Load(name)
+			cluster, err := loadLocalCluster(name)
 			if err != nil {
 				return err
 			}
@@ -41,6 +43,19 @@ func newHostList(use, commandPath string) *cobra.Command {
 	nameFlag(cmd, &name)
 	output.add(cmd)
 	return cmd
+}
+
+// loadLocalCluster loads the cluster that --name selects. If it does not exist, the error lists the clusters that do.
+func loadLocalCluster(name string) (*localcluster.Cluster, error) {
+	cluster, err := localcluster.Load(name)
+	if !errors.Is(err, localcluster.ErrNotFound) {
+		return cluster, err
+	}
+	others, _ := localcluster.List() // without the list, the error only lacks a hint
+	if len(others) == 0 {
+		return nil, err
+	}
+	return nil, fmt.Errorf("%w\nThis machine has other local clusters: %s; select one with --name", err, strings.Join(others, ", "))
 }
 
 func printHosts(out io.Writer, hosts []localcluster.Host) error {

@@ -76,9 +76,15 @@ You need permission to get the object, and you only see related objects that you
 // parseWhyObject returns the singular name of the kind, and the name of the object. It accepts the same spellings as
 // kubectl.
 func parseWhyObject(args []string) (kind, name string, err error) {
-	word, name, _ := strings.Cut(strings.Join(args, "/"), "/")
-	if k, ok := whyapi.KindNamed(word); ok && name != "" && !strings.Contains(name, "/") {
+	word, name, hasBoth := strings.Cut(strings.Join(args, "/"), "/")
+	k, isKind := whyapi.KindNamed(word)
+	switch {
+	case isKind && name == "":
+		return "", "", fmt.Errorf("missing the name of the %s; run: holt why %[1]s NAME", k.Name)
+	case isKind && !strings.Contains(name, "/"):
 		return k.Name, name, nil
+	case !hasBoth && word != "":
+		return "", "", fmt.Errorf("missing the kind of %q; for example, run holt why pod %[1]s or holt why deployment %[1]s", word)
 	}
 	var names []string
 	for _, k := range whyapi.Kinds {

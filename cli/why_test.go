@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -16,6 +17,18 @@ func TestWhyTakesTheSpellingsOfKubectl(t *testing.T) {
 		kind, name, err := parseWhyObject(strings.Fields(line))
 		if kind != want || (err == nil) != (want != "") || err == nil && name != "web" {
 			t.Errorf("%s: kind %q, name %q, %v; want the kind %q", line, kind, name, err, want)
+		}
+	}
+}
+
+func TestWhySuggestsWhatIsMissing(t *testing.T) {
+	for arg, want := range map[string]string{
+		"web":        "holt why pod web",
+		"deploy":     "holt why deployment NAME",
+		"secret/web": "with a supported kind",
+	} {
+		if _, err := holt("why", arg); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("holt why %s: got %v, want %q", arg, err, want)
 		}
 	}
 }
