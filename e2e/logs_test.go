@@ -17,7 +17,7 @@ func TestLogsPage(t *testing.T) {
 	history.typeSection("Changes and Events", "deployment/whoami  created with image whoami:1", "logs/service/whoami", `"type": "event"`)
 	for _, check := range []string{
 		`kubectl logs $pod 2>&1 | grep NotFound`,
-		`holt tail never 2>&1 | grep 'no log of a deleted pod'`,
+		`holt tail never 2>&1 | grep 'found no logs for'`,
 		`holt logs -l app=whoami --prefix | grep '^\[pod/whoami-'`, // it stays kubectl logs
 		`kubectl rollout status deployment/whoami`,
 		`kubectl delete deployment/whoami --cascade=foreground`,

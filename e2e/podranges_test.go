@@ -36,7 +36,7 @@ func TestAddedPodRanges(t *testing.T) {
 	n.apply(t, "{apiVersion: v1, kind: Node, metadata: {name: filler}}")
 	n.awaitOutput(t, "10.42.", "get", "node", "filler", "-o", "jsonpath={.spec.podCIDR}")
 	testkit.Must(t, c.Local.Start(within(t, bound), late.Name))
-	awaitLog(t, c, late.Name, "the node waits for a pod subnet")
+	awaitLog(t, c, late.Name, "the node is waiting to be assigned a pod subnet")
 	wantStatus("node/" + late.Name + ": has no pod subnet")
 
 	add := []string{"create", "configmap", "-n", "kube-system", "holt-pod-ranges", "--from-literal"}

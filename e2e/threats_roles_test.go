@@ -42,7 +42,7 @@ func (c *threatCluster) anyRole(t *testing.T) {
 		"containers: [{name: c, image: 'holt.local/whoami:1'}], volumes: [{name: key, secret: {secretName: holt-cluster}}]}}")
 	testkit.Must(t, harness.Await(within(t, bound), "the node is refused the volume", func(ctx context.Context) error {
 		_, events, err := admin.try(ctx, "GET "+c.api+"/api/v1/namespaces/kube-system/events?fieldSelector=involvedObject.name=mounter")
-		if err == nil && !strings.Contains(events, "no role reaches the cluster's own keys") {
+		if err == nil && !strings.Contains(events, "no role grants access to the cluster's own keys") {
 			err = errors.New(events)
 		}
 		return err

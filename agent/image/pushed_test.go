@@ -147,7 +147,7 @@ func TestAFailedPullOfAPushedImageNamesTheNextStep(t *testing.T) {
 		{shopApp, shop, oldServer, image.ErrNoServer, "upgrade every server", problem.RegistryUnsupported},
 		{shopApp, podOf("shop", ""), unasked, image.ErrNoServer, "holt status", problem.RegistryUnavailable},
 		{shopApp, blog, unasked, image.ErrUnauthorized, "holt push -n blog", problem.ImageInOtherNamespace},
-		{shopApp, image.Auth{}, unasked, image.ErrUnauthorized, "start a pod with it in the namespace shop", ""},
+		{shopApp, image.Auth{}, unasked, image.ErrUnauthorized, "start a pod that uses the image in the namespace shop", ""},
 		{"holt.local/app:1", shop, unasked, image.ErrNotFound, "holt image import", problem.ImageNotImported},
 	} {
 		s := openStore(t, t.TempDir(), withServers(t, answering(http.StatusServiceUnavailable), c.server))

@@ -105,7 +105,7 @@ func (r *Registrar) Register(ctx context.Context) (*corev1.Node, error) {
 			return nil, fmt.Errorf("the node cannot be registered: %w", err)
 		}
 		if err == nil && time.Now().After(warnAt) {
-			r.log.Warn("the node waits for a pod subnet; if all subnets are in use, "+podranges.Advice, "details", "kubectl describe node "+r.cfg.Name)
+			r.log.Warn("the node is waiting to be assigned a pod subnet; if all subnets are in use, "+podranges.Advice, "details", "kubectl describe node "+r.cfg.Name)
 			warnAt = time.Now().Add(subnetReminder)
 		}
 		// Any other error is retried, and is logged only on the first attempt.

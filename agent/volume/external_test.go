@@ -88,7 +88,7 @@ func TestALocalDeviceIsFormattedOnce(t *testing.T) {
 	f := newFixture(t, claimSource("c"))
 	f.volumes = map[string]*corev1.PersistentVolume{"c": localAt(device)}
 	f.pod.Spec.Volumes[0].PersistentVolumeClaim.ReadOnly = true
-	f.fails("a read-only claim does not format it")
+	f.fails("cannot be formatted because the claim is mounted read-only")
 	f.pod.Spec.Volumes[0].PersistentVolumeClaim.ReadOnly = false
 	testkit.Must(t, os.WriteFile(f.make().Places["v0"]+"/kept", []byte("x"), 0o600))
 	f.remove()

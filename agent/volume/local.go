@@ -70,7 +70,7 @@ func mountDevice(device, at string, pv *corev1.PersistentVolume, readOnly bool) 
 		return fmt.Errorf("blkid %s: %w; the node needs the package util-linux", device, err)
 	}
 	if format == "" && readOnly {
-		return errors.New("the device has no file system, and a read-only claim does not format it")
+		return errors.New("the device has no file system, and cannot be formatted because the claim is mounted read-only")
 	}
 	return mounter.FormatAndMount(device, at, ptr.Deref(pv.Spec.Local.FSType, ""), slices.Clone(pv.Spec.MountOptions))
 }

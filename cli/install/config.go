@@ -158,7 +158,7 @@ func (i *Installer) checkJoin(s Service, config map[string]any, token pki.Token)
 		return errors.New("a token needs --join https://HOST:6443")
 	}
 	if own := s.trust(i.Root); own.ClusterID() != "" && own.Find(token.Fingerprint) == nil {
-		return errors.New("this machine belongs to another cluster than the token; use a token from this machine's cluster; " + resetAdvice)
+		return errors.New("this machine belongs to another cluster, not the one that issued the token; use a token from this machine's cluster; " + resetAdvice)
 	}
 	return nil
 }

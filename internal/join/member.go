@@ -32,7 +32,7 @@ func (m Member) Owns(id pki.Identity, dataDir, token string) error {
 }
 
 // ErrOtherCluster says that a token names a CA that the node has never known.
-var ErrOtherCluster = errors.New("belongs to another cluster than the token")
+var ErrOtherCluster = errors.New("belongs to another cluster, not the one that issued the token")
 
 // sameCluster accepts a token of a replaced CA, because configuration files keep their token.
 func sameCluster(id pki.Identity, dataDir, token string) error {

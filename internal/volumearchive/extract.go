@@ -65,7 +65,7 @@ type extractor struct {
 func split(path string) (dirs []string, name string, err error) {
 	parts := slices.DeleteFunc(strings.Split(path, "/"), func(part string) bool { return part == "" || part == "." })
 	if slices.Contains(parts, "..") {
-		return nil, "", errors.New("a name with .. could lead out of the volume")
+		return nil, "", errors.New("a path that contains \"..\" could point outside the volume")
 	}
 	if len(parts) == 0 {
 		return nil, ".", nil

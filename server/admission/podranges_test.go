@@ -61,6 +61,6 @@ func TestPodRanges(t *testing.T) {
 		want(problem, admission.Update, ranges(podranges.ConfigMap, text), stored)
 	}
 	want("node a has the subnet", admission.Delete, nil, stored)
-	want("without addresses of pods", admission.Create, serviceCIDR("a", "10.50.1.0/24"), nil)
+	want("does not contain the addresses of pods", admission.Create, serviceCIDR("a", "10.50.1.0/24"), nil)
 	want("overlaps the cluster's range 10.50.0.0/16", admission.Create, ranges(loadbalancer.RangesConfigMap, "10.50.0.9"), nil)
 }

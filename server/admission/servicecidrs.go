@@ -35,7 +35,7 @@ func ServiceCIDRs(pods []netip.Prefix, balancers func(fsm.View) []loadbalancer.R
 			if overlapsPods || containsMachine || overlapsBalancers || !p.Addr().IsGlobalUnicast() {
 				return apierrors.NewInvalid(a.Kind.GVK.GroupKind(), cidr.Name, field.ErrorList{field.Invalid(
 					field.NewPath("spec", "cidrs").Index(i), p.String(),
-					"must be a unicast range without addresses of pods, nodes, servers or load balancers")})
+					"must be a unicast range that does not contain the addresses of pods, nodes, servers or load balancers")})
 			}
 		}
 		return nil

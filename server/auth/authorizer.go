@@ -52,7 +52,7 @@ func (z *Authorizer) Authorize(ctx context.Context, a Attributes) (allowed bool,
 		}
 		return allowed, reason
 	case !a.ResourceRequest && strings.HasPrefix(a.Path, holtPathPrefix):
-		return false, "only administrators and servers have access; use a server's admin.kubeconfig, without --as"
+		return false, "only administrators and servers have access; use a server's admin.kubeconfig (impersonating an administrator is not enough)"
 	case a.User.Privileged():
 		return true, ""
 	case a.User.Name == Anonymous, a.User.In(UnauthenticatedGroup): // rules never apply to unauthenticated users

@@ -13,7 +13,7 @@ import (
 const (
 	reasonNoVictims = "No preemption victims found for incoming pod"
 	reasonNoHelp    = "Preemption is not helpful for scheduling"
-	reasonProtected = "Pods that would have to go are protected by a PodDisruptionBudget"
+	reasonProtected = "Pods that would have to be evicted are protected by a PodDisruptionBudget"
 )
 
 // The search stops when a tenth of the nodes, and at least minCandidates, are candidates, as in Kubernetes.

@@ -157,7 +157,7 @@ func TestPreemptionKeepsBudgets(t *testing.T) {
 	w.settle()
 	w.budget("db", 0)
 	w.pod("high", asks("2"), important(10))
-	w.says("high", "0/1 nodes are available: 1 Insufficient cpu. preemption: 0/1 nodes are available: 1 Pods that would have to go are protected by a PodDisruptionBudget.")
+	w.says("high", "0/1 nodes are available: 1 Insufficient cpu. preemption: 0/1 nodes are available: 1 Pods that would have to be evicted are protected by a PodDisruptionBudget.")
 	ct.EditStatus(w.Cluster, "db", func(b *policyv1.PodDisruptionBudget) { b.Status.DisruptionsAllowed = 1 })
 	w.settle()
 	if got := w.leaving(); got != "two" {

@@ -207,7 +207,7 @@ func (p *plugin) allocate(ctx context.Context, ids []string) (edits, error) {
 		return edits{}, err
 	}
 	if len(answer.Containers) == 0 {
-		return edits{}, fmt.Errorf("the device plugin for %s answered Allocate without a container", p.resource)
+		return edits{}, fmt.Errorf("the device plugin for %s returned no container response from Allocate", p.resource)
 	}
 	return answer.Containers[0], nil
 }

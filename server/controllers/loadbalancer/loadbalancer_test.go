@@ -141,7 +141,7 @@ func TestSharedAddress(t *testing.T) {
 	for _, name := range []string{"tcp", "udp", "web"} {
 		w.expect(name, "AddressAssigned 192.0.2.15", "")
 	}
-	w.expect("same-port", "AddressInUse", "Service default/tcp, which has the port 53/TCP")
+	w.expect("same-port", "AddressInUse", "Service default/tcp, which already uses the port 53/TCP")
 	w.expect("other-key", "AddressInUse", "allow-shared-ip")
 	w.expect("no-key", "AddressInUse", "allow-shared-ip")
 

@@ -35,7 +35,7 @@ func (h *holders) obstacle(svc *corev1.Service) string {
 	}
 	for _, p := range svc.Spec.Ports {
 		if other := h.ports[portOf(p)]; other != nil {
-			return fmt.Sprintf("is shared with Service %s/%s, which has the port %s. Ask for another address or port.", other.Namespace, other.Name, portOf(p))
+			return fmt.Sprintf("is shared with Service %s/%s, which already uses the port %s. Ask for another address or port.", other.Namespace, other.Name, portOf(p))
 		}
 	}
 	return ""

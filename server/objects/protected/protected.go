@@ -13,7 +13,7 @@ import (
 const Namespace = metav1.NamespaceSystem
 
 // Refusal is the reason that other callers get.
-const Refusal = "no role reaches the cluster's own keys and revocations: use a server's admin.kubeconfig, without --as"
+const Refusal = "no role grants access to the cluster's own keys and revocations: use a server's admin.kubeconfig (impersonating an administrator is not enough)"
 
 // LoginPrefix begins the names of the Secrets of the console's logins.
 const LoginPrefix = "holt-login-"

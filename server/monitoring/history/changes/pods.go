@@ -116,5 +116,5 @@ func endSummary(end *corev1.ContainerStateTerminated) string {
 	case "", "Error", "Completed":
 		return fmt.Sprintf("exited with code %d", end.ExitCode)
 	}
-	return fmt.Sprintf("ended with code %d: %s", end.ExitCode, end.Reason)
+	return fmt.Sprintf("exited with code %d: %s", end.ExitCode, end.Reason)
 }

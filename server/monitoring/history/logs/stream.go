@@ -146,9 +146,11 @@ func (s *stream) refresh(ctx context.Context) error {
 func (s *stream) nothingFound() error {
 	switch id := apps.ID(s.app); {
 	case !s.hasPods && s.NoHistory:
-		return fmt.Errorf("%s has no scheduled pod, and logs of deleted pods are not kept with --history=false", id)
+		return fmt.Errorf("found no logs for %s; check the name and the namespace. A pod has no logs until it is scheduled, "+
+			"and the logs of deleted pods are not kept with --history=false", id)
 	case !s.hasPods:
-		return fmt.Errorf("%s has no scheduled pod, and no log of a deleted pod was found; such logs are kept for at most 24 hours", id)
+		return fmt.Errorf("found no logs for %s; check the name and the namespace. A pod has no logs until it is scheduled, "+
+			"and the logs of deleted pods are kept for at most 24 hours", id)
 	case !s.hasLogs && s.container != "":
 		return fmt.Errorf("found no output from a container named %q in %s", s.container, id)
 	}
