@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/agent/servicefeed"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/linux/fdstore"
 	"github.com/holt-project/holt/internal/podrules"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -121,7 +122,8 @@ func (p *portSockets) report() feed.Report {
 func (p *portSockets) ensure(port uint16) error {
 	for service, held := range p.held {
 		if slices.Contains(held, loadbalancer.Port{Protocol: corev1.ProtocolTCP, Number: int32(port)}) {
-			return fmt.Errorf("the Service %s has the port; delete the Service, or give it an address of its own", service)
+			rival := problem.Rival{Kind: "Service", Namespace: service.Namespace, Name: service.Name}
+			return fmt.Errorf("the %s has the port; delete the Service, or give it an address of its own", rival)
 		}
 	}
 	if p.open[port] {

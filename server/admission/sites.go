@@ -56,7 +56,7 @@ func checkIngress(a *Attributes, in *networkingv1.Ingress) error {
 	}
 	if a.Subresource == "" {
 		for _, p := range ingress.Check(in, sitefeed.Lookup(a.View)) {
-			a.Warn(p.Message)
+			a.Warn(p.Message())
 		}
 	}
 	old, isUpdate := a.Old.(*networkingv1.Ingress)

@@ -31,7 +31,8 @@
 //   - A Diagnosis quotes an object only if Examiner.May allows it, and lists what it has left out. The scheduler's verdicts
 //     belong to a pod. The ports and certificates of a site belong to its Ingress. The health and usage of a volume belong to
 //     its claim.
-//   - When an object loses a conflict to one in another namespace, the winner is shown only if Examiner.May allows it.
+//   - When an object loses a conflict to one in another namespace, the winner is shown only if Examiner.May allows it. So a
+//     cause that may mention a problem.Rival must pass through hideRival or conditionMessage.
 //   - Every Finding has a next step. Its texts are single lines of printable characters.
 //   - Code reads a Finding's Problem and ResolvesItself, but holt deploy of v0.3.0 matches on its texts. So a next step begins
 //     with "wait" exactly when ResolvesItself is set, and the phrases in cli/deploy/legacy.go must not change.

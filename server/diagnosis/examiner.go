@@ -80,7 +80,6 @@ func (x *Examiner) Examine(ctx context.Context, o *fsm.Object) whyapi.Diagnosis 
 	d := whyapi.Diagnosis{Object: label(o.Resource, o.Name), Namespace: o.Namespace}
 	root := visit{Examiner: x, ctx: ctx, d: &d, key: o.Key, seen: map[fsm.Key]bool{}}
 	root.examine(o.Value)
-	x.hideRivals(&d)
 	return d
 }
 

@@ -89,7 +89,8 @@ func (v visit) conditions(o *kinds.CustomObject, part string, all []metav1.Condi
 }
 
 func (v visit) failedCondition(part string, c *metav1.Condition) {
-	f := whyapi.Finding{Severity: whyapi.Error, Cause: whyapi.Joined(part, c.Reason, c.Message), Next: adviceFor(conditionAdvice, c.Reason)}
+	cause := whyapi.Joined(part, c.Reason, v.conditionMessage(c))
+	f := whyapi.Finding{Severity: whyapi.Error, Cause: cause, Next: adviceFor(conditionAdvice, c.Reason)}
 	if strings.Contains(c.Reason, string(v1.ListenerReasonInvalidCertificateRef)) { // the same match as in conditionAdvice
 		f.Problem = problem.ListenerCertificateMissing
 	}

@@ -47,8 +47,8 @@ func (v visit) ingress(in *networkingv1.Ingress) {
 		// A survey examines nodes and certificates separately.
 		reportedElsewhere := v.Survey && (f.Partial || f.OfSecret)
 		if !reportedElsewhere {
-			cause, next := f.Split()
-			v.d.Add(whyapi.Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: cause, Next: next,
+			cause := v.hideRival(f.Cause, f.Rival)
+			v.d.Add(whyapi.Finding{Severity: errorIf(!f.Partial), Topic: f.Topic, Cause: cause, Next: f.Next,
 				Problem: f.Problem, ResolvesItself: f.ResolvesItself})
 		}
 	}

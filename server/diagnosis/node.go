@@ -11,6 +11,7 @@ import (
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/noderules"
 	"github.com/holt-project/holt/internal/contract/podranges"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/linux/slowness"
 	"github.com/holt-project/holt/internal/podrules"
@@ -101,7 +102,8 @@ func (v visit) node(n *corev1.Node) {
 	}
 	blocked := feed.ReportOf(n).Blocked
 	for _, port := range slices.Sorted(maps.Keys(blocked)) {
-		v.warn(fmt.Sprintf("Ingresses and Gateways cannot use port %d: %s", port, blocked[port]),
+		reason := v.hideRival(blocked[port], problem.RivalIn(blocked[port]))
+		v.warn(fmt.Sprintf("Ingresses and Gateways cannot use port %d: %s", port, reason),
 			"free the port, or stop serving them from this node", "ss -ltnp   # on "+n.Name)
 	}
 	for _, taint := range n.Spec.Taints {

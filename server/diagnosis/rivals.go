@@ -1,31 +1,36 @@
 package diagnosis
 
 import (
-	"regexp"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 )
 
-// rivalName matches the object that has won a host, a path, a port or an address. Controllers name it in their messages.
-var rivalName = regexp.MustCompile(`\b(Ingress|Gateway|Service|(?:HTTP|GRPC|TLS)Route) ([a-z0-9-]+)/([a-z0-9.-]*[a-z0-9])`)
+// describeRival returns the rival's kind and name. It leaves out the name if the rival is in another namespace, and the
+// caller may not get it.
+func (v visit) describeRival(r problem.Rival) string {
+	kind, _ := whyapi.KindNamed(r.Kind)
+	key := fsm.Key{Resource: kind.Resource, Namespace: r.Namespace, Name: r.Name}
+	if v.May == nil || r.Namespace == v.d.Namespace || v.May("get", key) {
+		return r.String()
+	}
+	return r.Kind + " of another namespace"
+}
 
-// hideRivals removes the names of objects in other namespaces that the caller may not get.
-func (x *Examiner) hideRivals(d *whyapi.Diagnosis) {
-	if x.May == nil {
-		return
+// hideRival removes the rival's name from a cause, unless the caller may see it.
+func (v visit) hideRival(cause string, r problem.Rival) string {
+	if r == (problem.Rival{}) {
+		return cause
 	}
-	hide := func(text string) string {
-		parts := rivalName.FindStringSubmatch(text)
-		kind, _ := whyapi.KindNamed(parts[1])
-		if parts[2] == d.Namespace || x.May("get", fsm.Key{Resource: kind.Resource, Namespace: parts[2], Name: parts[3]}) {
-			return text
-		}
-		return parts[1] + " of another namespace"
-	}
-	for i := range d.Findings {
-		f := &d.Findings[i]
-		f.Cause = rivalName.ReplaceAllStringFunc(f.Cause, hide)
-		f.Next = rivalName.ReplaceAllStringFunc(f.Next, hide)
-	}
+	return strings.ReplaceAll(cause, r.String(), v.describeRival(r))
+}
+
+// conditionMessage returns the message of a Service's, a Gateway's or a route's condition, without the names of the rivals
+// that the caller may not see.
+func (v visit) conditionMessage(c *metav1.Condition) string {
+	return problem.ReplaceRivals(c.Message, v.describeRival)
 }

@@ -91,7 +91,7 @@ func (v visit) loadBalancer(s *corev1.Service) {
 		next = "choose another port or address, free the one that is taken, or add an address range (docs/network/load-balancers.md)"
 	}
 	if c := meta.FindStatusCondition(s.Status.Conditions, loadbalancer.Condition); c != nil && c.Status == metav1.ConditionFalse {
-		cause = whyapi.Joined(cause, c.Message)
+		cause = whyapi.Joined(cause, v.conditionMessage(c))
 	}
 	if cause != "" {
 		v.fail(cause, next, v.kubectl("describe"))

@@ -11,5 +11,8 @@
 // Messages that Kubernetes defines must stay word for word, so they need no Reason. Where a server produces such a message,
 // it shares a constant in this package with holt why.
 //
+// A Rival is the object that has won a conflict. Within a process it travels in a field. In a condition or a node's report
+// it is part of the message, in a fixed form that this package writes and reads.
+//
 // The values of Reason are on the wire, so they never change. Readers ignore values that they do not know.
 package problem

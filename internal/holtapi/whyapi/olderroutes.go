@@ -1,11 +1,5 @@
 package whyapi
 
-import (
-	"strings"
-
-	"github.com/holt-project/holt/internal/contract/problem"
-)
-
 // PathWhy, followed by a pod's namespace and name, explains why the pod is not scheduled. It needs the right to get the pod.
 const PathWhy = "/holt/v1/why/"
 
@@ -28,23 +22,4 @@ const TopicRoutes = "routes"
 type IngressFinding struct {
 	Topic   string `json:"topic"`
 	Message string `json:"message"`
-	// Partial is set if the site answers all the same. OfSecret is set if the cause is a missing or unusable certificate.
-	Partial  bool `json:"-"`
-	OfSecret bool `json:"-"`
-	// Problem and ResolvesItself are copied to the Finding.
-	Problem        problem.Reason `json:"-"`
-	ResolvesItself bool           `json:"-"`
-}
-
-// Split splits the message at a colon into the cause and the next step. For TopicRoutes it uses the first colon, because the
-// advice may quote text with colons. For other topics it uses the last, because there the cause may.
-func (f IngressFinding) Split() (cause, next string) {
-	at := strings.LastIndex(f.Message, ": ")
-	if f.Topic == TopicRoutes {
-		at = strings.Index(f.Message, ": ")
-	}
-	if at < 0 {
-		return f.Message, "correct the Ingress"
-	}
-	return f.Message[:at], f.Message[at+2:]
 }

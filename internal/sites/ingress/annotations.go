@@ -11,6 +11,7 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -27,7 +28,22 @@ const (
 )
 
 // Problem is a part of an Ingress that is not served as it is written.
-type Problem struct{ Reason, Message string }
+type Problem struct {
+	Reason string
+	Cause  string
+	// Next is the next step. It is empty if the cause already says what to do.
+	Next string
+	// Rival is set if the cause mentions the object that has won a host or a path.
+	Rival problem.Rival
+}
+
+// Message returns the message of the problem's Event.
+func (p Problem) Message() string {
+	if p.Next == "" {
+		return p.Cause
+	}
+	return p.Cause + ": " + p.Next
+}
 
 var (
 	// controllerDomains are the domains of annotations that are meant for an ingress controller. They match as suffixes.
@@ -87,8 +103,11 @@ func (a *annotations) text(name string) string {
 func (a *annotations) template(name string) routing.Template {
 	t := routing.Template(a.text(name))
 	if unknown := t.Unknown(a.groups); unknown != "" {
-		a.problems = append(a.problems, Problem{AnnotationIgnored,
-			fmt.Sprintf("the variable %.80s in the annotation %s is not expanded: Holt does not support it, so use another variable", unknown, fullName(name))})
+		a.problems = append(a.problems, Problem{
+			Reason: AnnotationIgnored,
+			Cause:  fmt.Sprintf("the variable %.80s in the annotation %s is not expanded", unknown, fullName(name)),
+			Next:   "Holt does not support it, so use another variable",
+		})
 	}
 	return t
 }
@@ -139,14 +158,17 @@ func (a *annotations) size(name string) int64 {
 
 // ignore reports that an annotation has no effect.
 func (a *annotations) ignore(name, advice string) {
-	a.problems = append(a.problems, Problem{AnnotationIgnored, fmt.Sprintf("the annotation %s is ignored: %s", fullName(name), advice)})
+	a.problems = append(a.problems, Problem{Reason: AnnotationIgnored, Cause: "the annotation " + fullName(name) + " is ignored", Next: advice})
 }
 
 // closeRoutes makes all of the Ingress's routes return 503, and reports the annotation that caused it.
 func (a *annotations) closeRoutes(name, advice string) {
 	a.closed = true
-	a.problems = append(a.problems, Problem{RoutesClosed,
-		fmt.Sprintf("all paths return 503, because the annotation %s may restrict access: %s", fullName(name), advice)})
+	a.problems = append(a.problems, Problem{
+		Reason: RoutesClosed,
+		Cause:  fmt.Sprintf("all paths return 503, because the annotation %s may restrict access", fullName(name)),
+		Next:   advice,
+	})
 }
 
 // reportUnread reports the annotations that are meant for an ingress controller but that nothing has read. If such an

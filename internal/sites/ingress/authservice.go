@@ -51,8 +51,11 @@ func authServiceProblem(in *networkingv1.Ingress, lookup Lookup) string {
 func (s *site) checkShortName(target string, lookup Lookup) {
 	u, _ := url.Parse(target) // backendOf has parsed it
 	if name, namespace, _ := strings.Cut(u.Hostname(), "."); lookup.Service(namespace, name) != nil {
-		s.notes.problems = append(s.notes.problems, Problem{AddressRefused,
-			fmt.Sprintf("the auth-url's host %s is looked up outside the cluster: to reach the Service of that name instead, write %[1]s.svc", u.Hostname())})
+		s.notes.problems = append(s.notes.problems, Problem{
+			Reason: AddressRefused,
+			Cause:  fmt.Sprintf("the auth-url's host %s is looked up outside the cluster", u.Hostname()),
+			Next:   fmt.Sprintf("to reach the Service of that name instead, write %s.svc", u.Hostname()),
+		})
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // ShareAnnotation lists the other namespaces that may use an Ingress's hosts, or is "*" for all.
@@ -23,7 +25,11 @@ type Claim struct {
 	AnyDepth bool
 }
 
-func (c *Claim) String() string { return c.Kind + " " + c.Namespace + "/" + c.Name }
+func (c *Claim) String() string { return c.rival().String() }
+
+func (c *Claim) rival() problem.Rival {
+	return problem.Rival{Kind: c.Kind, Namespace: c.Namespace, Name: c.Name}
+}
 
 // Claims maps each host to its oldest valid claim. A wildcard also claims the hosts that it covers.
 type Claims map[string]*Claim

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/sites/routing"
 )
 
@@ -23,8 +24,15 @@ type siteProblem struct {
 	problem Problem
 }
 
-func (m *mergedHost) problem(s *site, reason, format string, args ...any) {
-	m.problems = append(m.problems, siteProblem{s, Problem{reason, fmt.Sprintf(format, args...)}})
+func (m *mergedHost) problem(s *site, p Problem) {
+	m.problems = append(m.problems, siteProblem{s, p})
+}
+
+// pathTaken returns the problem of a host and path that an older Ingress serves.
+func pathTaken(hostAndPath string, older *site, next string) Problem {
+	rival := problem.Rival{Kind: "Ingress", Namespace: older.ingress.Namespace, Name: older.ingress.Name}
+	cause := fmt.Sprintf("%s is served by the older %s", hostAndPath, rival)
+	return Problem{Reason: PathNotServed, Cause: cause, Next: next, Rival: rival}
 }
 
 // mergeHost combines the paths of all sites that use a host into its HTTP and HTTPS entries of the routing table.
@@ -50,8 +58,11 @@ func mergeHost(name string, sites []*site) *mergedHost {
 		switch {
 		case p.location:
 		case clientAuthSite != nil && p.site.conflictsWithClientAuth(clientAuthSite.clientAuth):
-			m.problem(p.site, RoutesClosed, "%s%s returns 503: use the same auth-tls-secret as the Ingress %s, which has the same host",
-				name, p.text, clientAuthSite.ingress.Name)
+			m.problem(p.site, Problem{
+				Reason: RoutesClosed,
+				Cause:  name + p.text + " returns 503",
+				Next:   fmt.Sprintf("use the same auth-tls-secret as the Ingress %s, which has the same host", clientAuthSite.ingress.Name),
+			})
 			rule = p.site.closed(rule.Match)
 		case p.site.passthrough && len(rule.Backends) > 0 && (passthrough == nil || p.text == "/"):
 			passthrough = rule
@@ -137,8 +148,7 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 				taken[p.key()] = s
 				paths = append(paths, p)
 			case first != s:
-				m.problem(s, PathNotServed, "%s%s is served by the older Ingress %s/%s: remove the path from one of the two",
-					host, p.text, first.ingress.Namespace, first.ingress.Name)
+				m.problem(s, pathTaken(host+p.text, first, "remove the path from one of the two"))
 			}
 		}
 	}
@@ -146,8 +156,7 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 		other := taken[p.key()]
 		lost := other != nil && other.ingress.Namespace != p.site.ingress.Namespace && compareAge(other.ingress, p.site.ingress) < 0
 		if lost {
-			m.problem(p.site, PathNotServed, "%s%s is served by the older Ingress %s/%s: remove the location from the server-snippet",
-				host, p.text, other.ingress.Namespace, other.ingress.Name)
+			m.problem(p.site, pathTaken(host+p.text, other, "remove the location from the server-snippet"))
 		}
 		return lost
 	})
@@ -156,8 +165,9 @@ func (m *mergedHost) mergePaths(host string, locations []path) (paths []path, ca
 		main := taken[p.key()]
 		hasMain := main != nil && main.ingress.Namespace == p.site.ingress.Namespace
 		if !hasMain || canaries[p.key()].site != nil {
-			m.problem(p.site, PathNotServed, "the canary of %s%s needs a main Ingress with the same path in this namespace, "+
+			cause := fmt.Sprintf("the canary of %s%s needs a main Ingress with the same path in this namespace, "+
 				"and that path can have only one canary", host, p.text)
+			m.problem(p.site, Problem{Reason: PathNotServed, Cause: cause})
 			continue
 		}
 		if canaries == nil {

@@ -127,7 +127,8 @@ func (s *site) path(p networkingv1.HTTPIngressPath) path {
 			// Return 503 instead of dropping the rule. Otherwise the requests would reach a shorter path that may be
 			// less protected.
 			literal := literalPrefix(text)
-			s.problem("the paths below %s return 503: rewrite %q as a valid RE2 regular expression (%v)", literal, text, err)
+			next := fmt.Sprintf("rewrite %q as a valid RE2 regular expression (%v)", text, err)
+			s.problem("the paths below "+literal+" return 503", next)
 			return path{text: text, rule: s.closed(routing.Match{PathType: routing.PathRegex, Path: "(?i)^" + literal}), site: s}
 		}
 	case kind == networkingv1.PathTypePrefix:
@@ -165,7 +166,7 @@ func literalPrefix(pattern string) string {
 
 func (s *site) rule(m routing.Match, to networkingv1.IngressBackend) *routing.Rule {
 	if to.Service == nil {
-		s.problem("resource backends are not supported and return 503: use a Service")
+		s.problem("resource backends are not supported and return 503", "use a Service")
 	}
 	if to.Service == nil || s.notes.closed {
 		return s.closed(m)
@@ -187,8 +188,8 @@ func (s *site) closed(m routing.Match) *routing.Rule {
 	return &routing.Rule{Source: s.template.Source, Match: m, Status: http.StatusServiceUnavailable}
 }
 
-func (s *site) problem(format string, args ...any) {
-	s.notes.problems = append(s.notes.problems, Problem{PathNotServed, fmt.Sprintf(format, args...)})
+func (s *site) problem(cause, next string) {
+	s.notes.problems = append(s.notes.problems, Problem{Reason: PathNotServed, Cause: cause, Next: next})
 }
 
 // redirected returns the rule with a redirect to HTTPS. The challenges of cert-manager stay on HTTP.

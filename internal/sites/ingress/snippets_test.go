@@ -55,7 +55,7 @@ func TestOtherSnippetsCloseTheRoutes(t *testing.T) {
 			problems := Check(in, noObjects)
 			rules := Rules(in, noObjects)
 			if len(problems) != 1 || problems[0].Reason != RoutesClosed || rules[0].Backends != nil ||
-				annotation != "auth-snippet" && !strings.Contains(problems[0].Message, want) {
+				annotation != "auth-snippet" && !strings.Contains(problems[0].Message(), want) {
 				t.Errorf("%s: %.80s: %v, want %s", annotation, snippet, problems, want)
 			}
 		}
@@ -85,7 +85,7 @@ func TestTheRefusalOfAnAuthServiceNamesItsAnnotation(t *testing.T) {
 	} {
 		in := ingresstest.New("i", "Prefix h/ a", "auth-url: "+c.url)
 		lookup := Lookup{Service: func(_, _ string) *corev1.Service { return c.service }}
-		if got := Check(in, lookup); len(got) != 1 || !strings.Contains(got[0].Message, c.want) {
+		if got := Check(in, lookup); len(got) != 1 || !strings.Contains(got[0].Message(), c.want) {
 			t.Errorf("%s: %v, want %s", c.url, got, c.want)
 		}
 		if auth := Rules(in, lookup)[0].ExternalAuth; auth != nil && auth.Backend != nil {

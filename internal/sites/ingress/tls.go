@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"fmt"
 	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -60,8 +61,11 @@ func (m *mergedHost) certificates(host string) []string {
 				continue
 			}
 			if len(keys) == maxCertificates {
-				m.problem(s, SecretIgnored, "the host %q has more than %d Secrets, so %s and the Secrets after it are not used: "+
-					"give each entry of spec.tls its own hosts", host, maxCertificates, name)
+				m.problem(s, Problem{
+					Reason: SecretIgnored,
+					Cause:  fmt.Sprintf("the host %q has more than %d Secrets, so %s and the Secrets after it are not used", host, maxCertificates, name),
+					Next:   "give each entry of spec.tls its own hosts",
+				})
 				break
 			}
 			keys = append(keys, key)

@@ -227,8 +227,12 @@ func (t *Translator) assignHosts(r *Result, others []Claim) []*hostState {
 		}
 		for _, c := range s.claims {
 			if first := claims.Conflict(c.Namespace, c.Host); first != nil {
-				r.report(s, Problem{HostTaken, fmt.Sprintf("the host %s is not served, because it belongs to the older %s: "+
-					"choose another host, or give that object the annotation %s=%s", c.Host, first, ShareAnnotation, c.Namespace)})
+				r.report(s, Problem{
+					Reason: HostTaken,
+					Cause:  fmt.Sprintf("the host %s is not served, because it belongs to the older %s", c.Host, first),
+					Next:   fmt.Sprintf("choose another host, or give that object the annotation %s=%s", ShareAnnotation, c.Namespace),
+					Rival:  first.rival(),
+				})
 			} else {
 				assign(c.Host, s)
 			}

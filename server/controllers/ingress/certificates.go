@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +12,6 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/problem"
-	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/routing"
 	"github.com/holt-project/holt/server/objects/acmestate"
 	"github.com/holt-project/holt/server/transport/sitefeed"
@@ -19,10 +19,10 @@ import (
 
 // checkCertificates adds a finding for each certificate that has not been issued, or that a client would reject.
 func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, now time.Time) {
-	ofSite := whyapi.IngressFinding{Topic: "certificate"}
-	ofSecret := whyapi.IngressFinding{Topic: "certificate", OfSecret: true}
-	notIssued := whyapi.IngressFinding{Topic: "certificate", OfSecret: true, Problem: problem.CertificatePending}
-	acmeOff := whyapi.IngressFinding{Topic: "certificate", OfSecret: true, Problem: problem.ACMEOff}
+	ofSite := Finding{Topic: "certificate"}
+	ofSecret := Finding{Topic: "certificate", OfSecret: true}
+	notIssued := Finding{Topic: "certificate", OfSecret: true, Problem: problem.CertificatePending}
+	acmeOff := Finding{Topic: "certificate", OfSecret: true, Problem: problem.ACMEOff}
 	conditions := acmestate.IngressConditions(in)
 	optOut := acmestate.OptOut(in.Annotations)
 	for _, entry := range in.Spec.TLS {
@@ -34,24 +34,26 @@ func (e *Explanation) checkCertificates(v fsm.View, in *networkingv1.Ingress, no
 		condition, ordered := conditions[entry.SecretName]
 		pending := ordered && condition.Status != metav1.ConditionTrue
 		if pending {
-			e.add(notIssued, "ACME has not issued the Secret %s: %s: remove that obstacle, or wait; Holt tries again by itself", entry.SecretName, condition.Message)
+			cause := fmt.Sprintf("ACME has not issued the Secret %s: %s", entry.SecretName, condition.Message)
+			e.add(notIssued, cause, "remove that obstacle, or wait; Holt tries again by itself")
 		}
 		switch {
 		case secret != nil:
-			const format = "the certificate in the Secret %s %s: replace it"
 			defect, usable := certificateProblem(secret, entry.Hosts, now)
+			cause := fmt.Sprintf("the certificate in the Secret %s %s", secret.Name, defect)
 			if !usable {
-				e.add(ofSecret, format, secret.Name, defect)
+				e.add(ofSecret, cause, "replace it")
 			} else if defect != "" {
-				e.add(ofSite, format, secret.Name, defect)
+				e.add(ofSite, cause, "replace it")
 			}
 		case entry.SecretName == "":
-			e.add(whyapi.IngressFinding{Topic: ofSite.Topic, Partial: true}, "an entry of spec.tls gets a self-signed certificate: give it a secretName")
+			e.add(Finding{Topic: ofSite.Topic, Partial: true}, "an entry of spec.tls gets a self-signed certificate", "give it a secretName")
 		case optOut != "":
-			e.add(notIssued, "the Secret %s does not exist, and the annotation %s leaves it to another issuer: "+
-				"check that issuer, or remove the annotation to use Holt's ACME", entry.SecretName, optOut)
+			cause := fmt.Sprintf("the Secret %s does not exist, and the annotation %s leaves it to another issuer", entry.SecretName, optOut)
+			e.add(notIssued, cause, "check that issuer, or remove the annotation to use Holt's ACME")
 		case !pending:
-			e.add(acmeOff, "the Secret %s does not exist: create it with kubectl create secret tls, or turn ACME on (docs/network/certificates.md)", entry.SecretName)
+			e.add(acmeOff, "the Secret "+entry.SecretName+" does not exist",
+				"create it with kubectl create secret tls, or turn ACME on (docs/network/certificates.md)")
 		}
 	}
 }

@@ -215,7 +215,7 @@ func (m *memory) planProblems(v fsm.View, others []HostClaims) (p controllers.Pl
 		for _, problem := range problems[in][:min(len(problems[in]), maxEvents)] {
 			m.reported[in.UID] = append(m.reported[in.UID], problem)
 			if !slices.Contains(before[in.UID], problem) {
-				p.Record(ingress.Resource, in, corev1.EventTypeWarning, problem.Reason, problem.Message)
+				p.Record(ingress.Resource, in, corev1.EventTypeWarning, problem.Reason, problem.Message())
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/ports"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/holtapi/whyapi"
 	"github.com/holt-project/holt/internal/sites/external"
 	"github.com/holt-project/holt/internal/sites/feed"
@@ -24,17 +26,37 @@ const (
 	maxNodeFindings = 6
 )
 
+// Finding is one cause, with its next step.
+type Finding struct {
+	Topic string
+	Cause string
+	Next  string
+	// Rival is set if the cause mentions the object that has won a host, a path or a port.
+	Rival problem.Rival
+	// Partial is set if the site still answers. OfSecret is set if the cause is a missing or unusable certificate.
+	Partial  bool
+	OfSecret bool
+	// Problem and ResolvesItself have the same meaning as in whyapi.Finding.
+	Problem        problem.Reason
+	ResolvesItself bool
+}
+
 // Explanation describes why a site does not answer, as far as the translation and the nodes' reports show it.
 type Explanation struct {
-	whyapi.IngressExplanation
+	Findings []Finding
+	// A client can check the rest from outside. Addresses has those of all serving nodes.
+	Hosts     []string
+	Addresses []string
+	Port      uint16
 	// Backends and UserFiles are left for the caller to examine. UserFiles has the htpasswd files by Secret name.
 	Backends  []routing.EndpointsKey
 	UserFiles map[string][]byte
 }
 
-// add adds a finding once. kind has all fields but the message.
-func (e *Explanation) add(kind whyapi.IngressFinding, format string, args ...any) {
-	kind.Message = fmt.Sprintf(format, args...)
+// add adds a finding once. kind has all fields but the cause and the next step.
+func (e *Explanation) add(kind Finding, cause, next string) {
+	kind.Cause = cause
+	kind.Next = next
 	if !slices.Contains(e.Findings, kind) {
 		e.Findings = append(e.Findings, kind)
 	}
@@ -89,7 +111,7 @@ func (x *Examiner) Serves(in *networkingv1.Ingress) bool { return x.classes.Serv
 func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation {
 	e := Explanation{UserFiles: map[string][]byte{}}
 	if !x.Serves(in) {
-		e.add(whyapi.IngressFinding{Topic: "class"}, "%s: set spec.ingressClassName to %s", classProblem(x.classes, ingress.ClassOf(in)), ingress.Class)
+		e.add(Finding{Topic: "class"}, classProblem(x.classes, ingress.ClassOf(in)), "set spec.ingressClassName to "+ingress.Class)
 		return e
 	}
 
@@ -97,14 +119,14 @@ func (x *Examiner) Explain(in *networkingv1.Ingress, now time.Time) Explanation 
 	e.Port = portOf(in)
 	for _, p := range x.problems[in] {
 		stillServed := p.Reason == ingress.AnnotationIgnored || p.Reason == ingress.SecretIgnored
-		e.add(whyapi.IngressFinding{Topic: whyapi.TopicRoutes, Partial: stillServed}, "%s", p.Message)
+		e.add(Finding{Topic: whyapi.TopicRoutes, Rival: p.Rival, Partial: stillServed}, p.Cause, cmp.Or(p.Next, "correct the Ingress"))
 	}
 	for _, t := range x.unresolved[fsm.Key{Namespace: in.Namespace, Name: in.Name}] {
 		next := "correct the name, or add it to the DNS that the nodes use"
 		if t.Kind == external.AuthURL {
 			next += "; for a Service, write NAME.NAMESPACE.svc.cluster.local"
 		}
-		e.add(whyapi.IngressFinding{Topic: "endpoints"}, "the %s %s does not resolve on the nodes: %s", t.Kind, t.Host, next)
+		e.add(Finding{Topic: "endpoints"}, fmt.Sprintf("the %s %s does not resolve on the nodes", t.Kind, t.Host), next)
 	}
 	for _, rule := range ingress.Rules(in, sitefeed.Lookup(x.view)) {
 		e.checkRule(x.view, rule)
@@ -151,8 +173,8 @@ func (e *Explanation) checkRule(v fsm.View, rule *routing.Rule) {
 	if a := rule.BasicAuth; a != nil {
 		name, file := ingress.Users(a.Users, func(namespace, name string) *corev1.Secret { return sitefeed.Secret(v, namespace, name) })
 		if len(file) == 0 {
-			e.add(whyapi.IngressFinding{Topic: whyapi.TopicRoutes},
-				"the Secret %s has no users: create it with an htpasswd file under the key %s", name, ingress.UsersKey)
+			e.add(Finding{Topic: whyapi.TopicRoutes},
+				"the Secret "+name+" has no users", "create it with an htpasswd file under the key "+ingress.UsersKey)
 		} else {
 			e.UserFiles[name] = file
 		}
@@ -164,21 +186,22 @@ func explainNodes(v fsm.View, sitePort uint16) *Explanation {
 	e := &Explanation{}
 	nodes := sitefeed.Selected(v)
 	if len(nodes) == 0 {
-		e.add(whyapi.IngressFinding{Topic: "nodes"}, "no ready node serves sites: see kubectl get nodes, and node-selector in the ConfigMap %s/%s",
-			feed.SettingsNamespace, feed.SettingsName)
+		e.add(Finding{Topic: "nodes"}, "no ready node serves sites",
+			"see kubectl get nodes, and node-selector in the ConfigMap "+feed.SettingsNamespace+"/"+feed.SettingsName)
 	}
 	for _, n := range nodes {
 		report := feed.ReportOf(n)
 		if slices.Contains(report.Ports, sitePort) {
 			e.Addresses = append(e.Addresses, sitefeed.NodeAddresses(n)...)
 		} else if report.Blocked[sitePort] == "" && len(e.Findings) < maxNodeFindings {
-			e.add(whyapi.IngressFinding{Topic: "nodes", ResolvesItself: true},
-				"the node %s does not report port %d: wait a moment, read its agent's log, or upgrade its agent", n.Name, sitePort)
+			cause := fmt.Sprintf("the node %s does not report port %d", n.Name, sitePort)
+			e.add(Finding{Topic: "nodes", ResolvesItself: true}, cause, "wait a moment, read its agent's log, or upgrade its agent")
 		}
 		for _, port := range slices.Sorted(maps.Keys(report.Blocked)) {
 			if (port == ports.HTTP || port == sitePort) && len(e.Findings) < maxNodeFindings {
-				e.add(whyapi.IngressFinding{Topic: "port"},
-					"port %d is blocked on the node %s: %s: free the port, or keep sites off that node", port, n.Name, report.Blocked[port])
+				cause := fmt.Sprintf("port %d is blocked on the node %s: %s", port, n.Name, report.Blocked[port])
+				rival := problem.RivalIn(report.Blocked[port])
+				e.add(Finding{Topic: "port", Rival: rival}, cause, "free the port, or keep sites off that node")
 			}
 		}
 	}

@@ -102,7 +102,7 @@ func TestExplain(t *testing.T) {
 			t.Fatalf("%v, want %q", got, wants)
 		}
 		for i, want := range wants {
-			if !strings.Contains(got[i].Message, want) {
+			if !strings.Contains(got[i].Cause+": "+got[i].Next, want) {
 				t.Errorf("%v, want %q", got[i], want)
 			}
 		}
@@ -176,7 +176,7 @@ func TestARefusedHostGetsAnEventAndAnExplanation(t *testing.T) {
 	}
 	v := c.Store.View()
 	o, _ := v.Get(fsm.Key{Resource: ingress.Resource, Namespace: "default", Name: "i"})
-	if got := NewExaminer(v).Explain(o.Value.(*networkingv1.Ingress), time.Now()).Findings; len(got) != 1 || got[0].Message != want {
+	if got := NewExaminer(v).Explain(o.Value.(*networkingv1.Ingress), time.Now()).Findings; len(got) != 1 || got[0].Cause+": "+got[0].Next != want {
 		t.Error(got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	lb "github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/problem"
 )
 
 // holders are the Services that use one address. Services can share an address only if they have the same sharing key and
@@ -30,15 +31,19 @@ func (h *holders) obstacle(svc *corev1.Service) string {
 	case h == nil || h.services[svc]:
 		return ""
 	case h.key == "" || h.key != lb.SharingKey(svc):
-		return fmt.Sprintf("belongs to Service %s/%s. Ask for another address, or give both Services the same metallb.io/allow-shared-ip.",
-			h.first.Namespace, h.first.Name)
+		return fmt.Sprintf("belongs to %s. Ask for another address, or give both Services the same metallb.io/allow-shared-ip.",
+			asRival(h.first))
 	}
 	for _, p := range svc.Spec.Ports {
 		if other := h.ports[portOf(p)]; other != nil {
-			return fmt.Sprintf("is shared with Service %s/%s, which already uses the port %s. Ask for another address or port.", other.Namespace, other.Name, portOf(p))
+			return fmt.Sprintf("is shared with %s, which already uses the port %s. Ask for another address or port.", asRival(other), portOf(p))
 		}
 	}
 	return ""
+}
+
+func asRival(svc *corev1.Service) problem.Rival {
+	return problem.Rival{Kind: "Service", Namespace: svc.Namespace, Name: svc.Name}
 }
 
 // hold gives the address to the Service, unless there is an obstacle.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holt-project/holt/fsm"
 	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/server/admission"
 	"github.com/holt-project/holt/server/kinds"
 	"github.com/holt-project/holt/server/objects/protected"
@@ -20,7 +21,9 @@ type Claim struct {
 	Since                 time.Time
 }
 
-func (c Claim) String() string { return c.Kind + " " + c.Namespace + "/" + c.Name }
+func (c Claim) String() string {
+	return problem.Rival{Kind: c.Kind, Namespace: c.Namespace, Name: c.Name}.String()
+}
 
 // Holder returns the Service that holds the port.
 func Holder(v fsm.View, p loadbalancer.Port) (Claim, bool) {

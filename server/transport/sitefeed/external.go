@@ -63,18 +63,22 @@ func Refusals(v fsm.View, translate func() *ingress.Result) map[fsm.Key][]ingres
 	for _, t := range slices.SortedFunc(maps.Keys(refused), external.Target.Compare) {
 		for name := range targets[t] {
 			key := fsm.Key{Resource: ingress.Resource, Namespace: t.Namespace, Name: name}
-			problems[key] = append(problems[key], ingress.Problem{Reason: ingress.AddressRefused, Message: describe(refused[t])})
+			problems[key] = append(problems[key], refusalProblem(refused[t]))
 		}
 	}
 	return problems
 }
 
-func describe(r external.Refusal) string {
+func refusalProblem(r external.Refusal) ingress.Problem {
+	p := ingress.Problem{Reason: ingress.AddressRefused}
 	subject := fmt.Sprintf("the %s %s is refused", r.Kind, r.Target.Address())
 	if r.Private {
-		return fmt.Sprintf("%s, because %s is a private address: an administrator can list it under %s in the ConfigMap %s/%s",
-			subject, r.Address, feed.PrivateBackendsKey, feed.SettingsNamespace, feed.SettingsName)
+		p.Cause = fmt.Sprintf("%s, because %s is a private address", subject, r.Address)
+		p.Next = fmt.Sprintf("an administrator can list it under %s in the ConfigMap %s/%s",
+			feed.PrivateBackendsKey, feed.SettingsNamespace, feed.SettingsName)
+		return p
 	}
-	return fmt.Sprintf("%s, because %s belongs to the cluster or is a loopback, link-local or metadata address; "+
+	p.Cause = fmt.Sprintf("%s, because %s belongs to the cluster or is a loopback, link-local or metadata address; "+
 		"%s cannot allow those, so use a Service in this namespace instead", subject, r.Address, feed.PrivateBackendsKey)
+	return p
 }

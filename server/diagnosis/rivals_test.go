@@ -1,0 +1,99 @@
+package diagnosis_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/contract/loadbalancer"
+	"github.com/holt-project/holt/internal/holtapi/whyapi"
+	"github.com/holt-project/holt/internal/sites/feed"
+	siteingress "github.com/holt-project/holt/internal/sites/ingress"
+	"github.com/holt-project/holt/internal/sites/ingress/ingresstest"
+	ct "github.com/holt-project/holt/server/controllers/controllertest"
+	"github.com/holt-project/holt/server/controllers/ingress"
+	"github.com/holt-project/holt/server/diagnosis"
+)
+
+func onlyDefaultNamespace(_ string, key fsm.Key) bool { return key.Namespace == "default" }
+
+// findingWith examines the object "mine", and returns the finding whose cause or next step contains the text.
+func findingWith(t *testing.T, c *ct.Cluster, may func(string, fsm.Key) bool, resource, text string) whyapi.Finding {
+	t.Helper()
+	x := diagnosis.Examiner{View: c.Store.View(), Now: time.Now(), May: may}
+	key := fsm.Key{Resource: resource, Namespace: "default", Name: "mine"}
+	if resource == "nodes" {
+		key.Namespace = ""
+	}
+	o, _ := x.View.Get(key)
+	d := x.Examine(t.Context(), o)
+	for _, f := range d.Findings {
+		if strings.Contains(f.Cause, text) || strings.Contains(f.Next, text) {
+			return f
+		}
+	}
+	t.Fatalf("no finding contains %q: %+v", text, d.Findings)
+	return whyapi.Finding{}
+}
+
+func TestAnIngressShowsItsRivalOnlyToCallersWhoMayGetIt(t *testing.T) {
+	for rule, cause := range map[string]string{
+		"Prefix h.example/ a": "belongs to the older ",
+		"Prefix /shop a":      "is served by the older ",
+	} {
+		c := ct.New(t)
+		c.Create(ingress.NewClass(true))
+		older := ingresstest.New("rival", rule)
+		older.Namespace = "other"
+		older.CreationTimestamp = metav1.Unix(1, 0)
+		mine := ingresstest.New("mine", rule)
+		mine.CreationTimestamp = metav1.Unix(2, 0)
+		c.Put(older)
+		c.Put(mine)
+		findingWith(t, c, nil, siteingress.Resource, cause+"Ingress other/rival")
+		findingWith(t, c, onlyDefaultNamespace, siteingress.Resource, cause+"Ingress of another namespace")
+	}
+}
+
+func TestAStoredConditionShowsItsRivalOnlyToCallersWhoMayGetIt(t *testing.T) {
+	c := ct.New(t)
+	svc := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "mine"}}
+	svc.Spec.Type = corev1.ServiceTypeLoadBalancer
+	svc.Status.Conditions = []metav1.Condition{{Type: loadbalancer.Condition, Status: metav1.ConditionFalse, Reason: "PortInUse",
+		Message: "Port 80/TCP on the nodes belongs to Service other/rival. Choose another port."}}
+	c.Put(svc)
+	findingWith(t, c, nil, "services", "belongs to Service other/rival.")
+	findingWith(t, c, onlyDefaultNamespace, "services", "belongs to Service of another namespace.")
+}
+
+func TestANodesReportShowsItsRivalOnlyToCallersWhoMayGetIt(t *testing.T) {
+	c := ct.New(t)
+	c.Create(ingress.NewClass(true), ingresstest.New("mine", "Prefix h.example/ a"))
+	n := ct.Node("mine", 10, time.Now())
+	n.Annotations = map[string]string{feed.ReportAnnotation: `{"blocked":{"80":"the Service other/rival has the port"}}`}
+	c.Put(n)
+	findingWith(t, c, nil, siteingress.Resource, "the Service other/rival has the port")
+	findingWith(t, c, onlyDefaultNamespace, siteingress.Resource, "the Service of another namespace has the port")
+	findingWith(t, c, onlyDefaultNamespace, "nodes", "the Service of another namespace has the port")
+}
+
+func TestAServiceThatTheIngressItselfRefersToIsNotHidden(t *testing.T) {
+	c := ct.New(t)
+	c.Create(ingress.NewClass(true), ingresstest.New("mine", "Prefix h.example/ a", "auth-url: http://login.other.svc/check"))
+	findingWith(t, c, onlyDefaultNamespace, siteingress.Resource, "Service other/login")
+}
+
+func TestAColonInAPathStaysInTheCause(t *testing.T) {
+	c := ct.New(t)
+	in := ingresstest.New("mine", "ImplementationSpecific h.example/a a", "use-regex: true")
+	in.Spec.Rules[0].HTTP.Paths[0].Path = "/a: b/("
+	c.Create(ingress.NewClass(true), in)
+	f := findingWith(t, c, nil, siteingress.Resource, "valid RE2")
+	if !strings.HasSuffix(f.Cause, "return 503") || !strings.HasPrefix(f.Next, "rewrite") {
+		t.Errorf("cause %q, next step %q", f.Cause, f.Next)
+	}
+}
