@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -50,6 +51,7 @@ func fillVerdicts(e *whyapi.Explanation, cache *clusterCache, pod *corev1.Pod) {
 		taken = devices.Taken(cache.deviceNodes(pod))
 	}
 	checks := cache.checks(pod, anyFilter)
+	need := requests(pod)
 	misses := map[string][]miss{} // by node
 	for _, slot := range cache.order {
 		verdict := whyapi.Verdict{Node: cache.slots[slot].obj.Name}
@@ -64,6 +66,8 @@ func fillVerdicts(e *whyapi.Explanation, cache *clusterCache, pod *corev1.Pod) {
 			case c.why(slot)[0] == dra.Unsearched && len(verdict.Refusals) > 0: // another filter has ruled the node out
 			case c.why(slot)[0] == dra.NoDevices && taken.Has(verdict.Node):
 				refuse(c, []string{dra.NoDevices + ": the devices are taken"}, false, []string{takenHelp})
+			case c.name == "NodeResourcesFit" && tooSmall(cache.slots[slot].obj, need): // preemption cannot make enough room
+				refuse(c, c.why(slot), true, help(cache, c, slot, pod))
 			default:
 				refuse(c, c.why(slot), c.unresolvable, help(cache, c, slot, pod))
 			}
@@ -198,12 +202,12 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 	n := cache.slots[slot]
 	var help []string
 	lack := func(name corev1.ResourceName, want, free int64) {
-		if want > 0 && want > free {
-			if name == corev1.ResourceMemory {
-				free &^= 1<<20 - 1 // round down to Mi, because nodes report Ki, which is hard to read
-			}
-			help = append(help, fmt.Sprintf("The pod requests %s of %s, but the node has %s free: request less, or free up %s.",
-				quantity(name, want), name, quantity(name, max(0, free)), quantity(name, want-free)))
+		switch {
+		case want <= max(0, free):
+		case want > allocatableOn(n.obj, name):
+			help = append(help, tooLargeHelp(cache, n.obj, name, want))
+		default:
+			help = append(help, freeUpHelp(name, want, free))
 		}
 	}
 	if r.pods <= 0 {
@@ -226,7 +230,7 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 		case capacity.Cmp(allocatable) > 0:
 			help = append(help, fmt.Sprintf("Only %s of the node's %s %s devices are healthy: check the logs of their device plugin, or start it.",
 				&allocatable, &capacity, name))
-			fallthrough
+			help = append(help, freeUpHelp(name, want, n.more[name]))
 		default:
 			lack(name, want, n.more[name])
 		}
@@ -235,12 +239,74 @@ func lacks(cache *clusterCache, slot int, pod *corev1.Pod) []string {
 	return help
 }
 
-func quantity(name corev1.ResourceName, n int64) string {
-	switch name {
-	case corev1.ResourceCPU:
-		return resource.NewMilliQuantity(n, resource.DecimalSI).String()
-	case corev1.ResourceMemory, corev1.ResourceEphemeralStorage:
-		return resource.NewQuantity(n, resource.BinarySI).String()
+func allocatableOn(node *corev1.Node, name corev1.ResourceName) int64 {
+	return amount(name, node.Status.Allocatable[name])
+}
+
+// tooSmall reports whether the node would lack CPU, memory or ephemeral storage even if it had no other pods.
+func tooSmall(node *corev1.Node, need amounts) bool {
+	for i, name := range basicNames {
+		if need.basic[i] > allocatableOn(node, name) {
+			return true
+		}
 	}
-	return resource.NewQuantity(n, resource.DecimalSI).String()
+	return false
+}
+
+// tooLargeHelp is the advice for a request that exceeds the node's allocatable amount, where freeing resources cannot help.
+func tooLargeHelp(cache *clusterCache, node *corev1.Node, name corev1.ResourceName, want int64) string {
+	var largest int64
+	for _, slot := range cache.order {
+		other := cache.slots[slot].obj
+		if allocatableOn(other, name) >= want || cache.devices.Provides(name, other) {
+			return fmt.Sprintf("The pod requests %s, but the node has only %s allocatable: request less, or run the pod on a larger node.",
+				describeRequest(name, want), quantity(name, roundDown(name, allocatableOn(node, name))))
+		}
+		largest = max(largest, allocatableOn(other, name))
+	}
+	return fmt.Sprintf("The pod requests %s, but no node has more than %s allocatable: request less, or add a larger node.",
+		describeRequest(name, want), quantity(name, roundDown(name, largest)))
+}
+
+// freeUpHelp is the advice for a request that exceeds what other pods have left free.
+func freeUpHelp(name corev1.ResourceName, want, free int64) string {
+	free = roundDown(name, free)
+	return fmt.Sprintf("The pod requests %s, but the node has %s free: request less, or free up %s.",
+		describeRequest(name, want), quantity(name, max(0, free)), quantity(name, want-free))
+}
+
+// roundDown rounds a node's memory or storage down to Mi, because nodes report Ki or bytes, which are hard to read.
+func roundDown(name corev1.ResourceName, n int64) int64 {
+	if name == corev1.ResourceMemory || name == corev1.ResourceEphemeralStorage {
+		return n &^ (1<<20 - 1)
+	}
+	return n
+}
+
+// describeRequest returns a text such as "64 CPUs" or "8Gi of memory".
+func describeRequest(name corev1.ResourceName, n int64) string {
+	switch {
+	case name == corev1.ResourceCPU:
+		return quantity(name, n)
+	case name == corev1.ResourceEphemeralStorage:
+		return quantity(name, n) + " of ephemeral storage"
+	case !podrules.IsExtendedResource(name):
+		return quantity(name, n) + " of " + string(name)
+	case n == 1:
+		return "1 unit of " + string(name)
+	}
+	return quantity(name, n) + " units of " + string(name)
+}
+
+// quantity returns a text such as "1.5 CPUs", "8Gi" or "2".
+func quantity(name corev1.ResourceName, n int64) string {
+	switch {
+	case name == corev1.ResourceCPU && n == 1000:
+		return "1 CPU"
+	case name == corev1.ResourceCPU:
+		return strconv.FormatFloat(float64(n)/1000, 'f', -1, 64) + " CPUs"
+	case podrules.IsExtendedResource(name):
+		return strconv.FormatInt(n, 10)
+	}
+	return resource.NewQuantity(n, resource.BinarySI).String()
 }
