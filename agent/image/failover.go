@@ -66,7 +66,18 @@ func (f *failover) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	sameCause := func(a, b error) bool { return errors.Unwrap(a).Error() == errors.Unwrap(b).Error() }
 	failures = slices.CompactFunc(failures, sameCause)
-	return nil, allServersError{fmt.Errorf("%w (%v)", summarizeFailures(failures), errors.Join(failures...))}
+	summary := summarizeFailures(failures)
+	details := slices.DeleteFunc(failures, isUnknownManifest) // such a response only repeats the summary
+	if len(details) == 0 {
+		return nil, allServersError{summary}
+	}
+	return nil, allServersError{fmt.Errorf("%w (%v)", summary, errors.Join(details...))}
+}
+
+func isUnknownManifest(err error) bool {
+	response, ok := errors.AsType[*transport.Error](err)
+	return ok && response.StatusCode == http.StatusNotFound &&
+		slices.ContainsFunc(response.Errors, func(d transport.Diagnostic) bool { return d.Code == transport.ManifestUnknownErrorCode })
 }
 
 // order returns the servers to ask. A pull requests a path again only after a broken, stalled or corrupt response, so the

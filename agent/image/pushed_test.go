@@ -161,6 +161,18 @@ func TestAFailedPullOfAPushedImageNamesTheNextStep(t *testing.T) {
 	}
 }
 
+func TestAMissingImageMentionsHoltPushOnce(t *testing.T) {
+	unknown := func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Docker-Distribution-Api-Version", "registry/2.0")
+		http.Error(w, `{"errors": [{"code": "MANIFEST_UNKNOWN", "message": "send it with holt push"}]}`, http.StatusNotFound)
+	}
+	s := openStore(t, t.TempDir(), withServers(t, unknown, unknown))
+	_, err := s.Pull(t.Context(), shopApp, shop)
+	if problem.Of(err) != problem.ImageNotPushed || strings.Count(err.Error(), "holt push") != 1 {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestACachedImageIsOnlyForItsNamespace(t *testing.T) {
 	r := startRegistry(t)
 	dir := t.TempDir()

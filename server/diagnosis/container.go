@@ -62,6 +62,9 @@ func (v visit) container(pod *corev1.Pod, c *corev1.Container, s *corev1.Contain
 		v.fail(describeExit(c, loopVerb(last), last), exitAdvice(c, last), logs(pod, c, last, " --previous"))
 	case apps.CannotStart(s):
 		message, reason := problem.CutTag(waiting.Message)
+		if reason == problem.ImageNotPushed { // the agent's message would repeat the next step
+			message = "image " + c.Image + " not found in the cluster's registry"
+		}
 		cause := whyapi.Joined(waiting.Reason, message)
 		next := adviceForProblem(reason, cause, legacyWaitingAdvice, waitingAdvice)
 		v.fail(whyapi.Joined("container "+c.Name, cause), next, v.kubectl("describe"))

@@ -37,7 +37,7 @@ func TestAnEventsReasonGivesTheSameAdviceAsTheOldText(t *testing.T) {
 }
 
 func waitingPod(state, message string) objects {
-	return objects{namespaced("v1", "Pod", "p", "spec: {nodeName: a, containers: [{name: main}]}, status: "+
+	return objects{namespaced("v1", "Pod", "p", "spec: {nodeName: a, containers: [{name: main, image: holt.local/default/app}]}, status: "+
 		"{containerStatuses: [{name: main, state: {waiting: {reason: "+state+", message: '"+message+"'}}}]}")}
 }
 
@@ -58,7 +58,11 @@ func TestAWaitingContainersReasonGivesTheSameAdviceAsTheOldText(t *testing.T) {
 		t.Run(string(c.reason), func(t *testing.T) {
 			pattern := " => " + regexp.QuoteMeta(c.next)
 			tagged := problem.Tag(problem.Errorf(c.reason, misleading))
-			wantFinding(t, noEvents, waitingPod("Failing", tagged), misleading+pattern)
+			cause := misleading
+			if c.reason == problem.ImageNotPushed { // the agent's message is left out, because it repeats the next step
+				cause = "^container main: Failing: image holt.local/default/app not found in the cluster's registry"
+			}
+			wantFinding(t, noEvents, waitingPod("Failing", tagged), cause+pattern)
 			wantFinding(t, noEvents, waitingPod("Failing", c.oldText), pattern)
 		})
 	}
