@@ -135,10 +135,8 @@ func (h historyFlags) fetch(ctx context.Context, query url.Values) (page history
 		query.Set("namespace", cmp.Or(h.namespace, contextNamespace, "default"))
 	}
 	err = c.Do(ctx, client.Request{Method: http.MethodGet, Path: historyapi.Path, Query: query.Encode()}, &page)
-	// A server that knows the path says "the history" in each of its 403 and 404 answers. An older server rejects the path
-	// itself, with the same status codes, so only the text tells them apart.
 	rejected := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
-	if rejected && !strings.Contains(err.Error(), "the history") {
+	if rejected && !strings.Contains(err.Error(), historyapi.TextHistory) {
 		err = errors.New("the server is too old to keep a history; upgrade it, or use kubectl events and kubectl rollout history")
 	}
 	return page, err

@@ -153,7 +153,7 @@ func parseApp(arg string) (appid.ID, bool) {
 func lacksLogsPath(err error) bool {
 	switch {
 	case apierrors.IsNotFound(err):
-		return !strings.Contains(err.Error(), "namespace") // a server that knows the path mentions the namespace
+		return !strings.Contains(err.Error(), logsapi.TextNamespace)
 	case apierrors.IsForbidden(err):
 		return strings.Contains(err.Error(), logsapi.Path)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holt-project/holt/cli/apply"
 	"github.com/holt-project/holt/internal/client"
+	"github.com/holt-project/holt/internal/contract/problem"
 	"github.com/holt-project/holt/internal/kubeconfig"
 	"github.com/holt-project/holt/internal/pki"
 	"github.com/holt-project/holt/internal/sleep"
@@ -111,6 +112,6 @@ func unanswered(err error) bool {
 // recognized only by its text.
 func needsOperator(err error) bool {
 	status, ok := errors.AsType[*apierrors.StatusError](err)
-	webhookFailed := ok && apierrors.IsInternalError(status) && strings.Contains(status.Error(), "webhook")
+	webhookFailed := ok && apierrors.IsInternalError(status) && strings.Contains(status.Error(), problem.TextWebhookFailed)
 	return webhookFailed || errors.Is(err, apply.ErrUnknownKind)
 }

@@ -20,6 +20,10 @@ const (
 	reasonMoving    = "node(s) had a copy of the volume that is being moved"
 	reasonRestored  = "node(s) had a copy of the volume that has not connected to its peer since the restore"
 	reasonOtherNode = "node(s) didn't match the node of the volume's other pods"
+
+	// cannotPrefix begins each reason why a node cannot create a disk image. The advice of holt why quotes the rest.
+	// The results of Order.Refusal begin with "cannot" for this purpose.
+	cannotPrefix = "node(s) cannot "
 )
 
 // addRecord notes the record of a bound claim, if its volume is a disk image.
@@ -145,7 +149,7 @@ func (s *volumes) refuseOrders(node *corev1.Node, found []*corev1.PersistentVolu
 		}
 		asked += order.Request()
 		if asked > s.room().Free(node.Name) {
-			return "node(s) cannot reserve the pod's volumes together"
+			return cannotPrefix + "reserve the pod's volumes together"
 		}
 	}
 	return ""

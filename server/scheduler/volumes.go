@@ -138,7 +138,7 @@ func (s *volumes) findFree() {
 		order, err := orderOf(s.view, c)
 		// The error becomes the reason why no node can provision this claim. The other claims are still examined.
 		if err != nil {
-			supply.impossible = fmt.Sprintf("node(s) cannot provision persistentvolumeclaim %q: %v", c.Name, err)
+			supply.impossible = cannotPrefix + fmt.Sprintf("provision persistentvolumeclaim %q: %v", c.Name, err)
 		}
 		if err != nil || supply.selected != "" { // imageRoom counts a claim with a selected node
 			order = nil

@@ -151,7 +151,7 @@ func help(cache *clusterCache, c *check, slot int, pod *corev1.Pod) []string {
 		}
 		return []string{"Run the driver's DaemonSet on the node (" + c.why(slot)[0] + "); kubectl describe csinode " + n.obj.Name + " lists its drivers."}
 	case "VolumeBinding":
-		if why, image := strings.CutPrefix(c.why(slot)[0], "node(s) cannot "); image {
+		if why, image := strings.CutPrefix(c.why(slot)[0], cannotPrefix); image {
 			return []string{"The node cannot " + why + ". Run holt volume list to see what is using its space, " +
 				"and holt check on the machine to see what is missing."}
 		}

@@ -9,6 +9,10 @@ import (
 // Path answers a GET with a Page. docs/operate/history.md lists the parameters.
 const Path = "/holt/v1/history/changes"
 
+// TextHistory is part of every 403 and 404 response from Path. An older server rejects the path itself with the same status
+// codes, so clients tell the two apart by this phrase. Released clients rely on it too.
+const TextHistory = "the history"
+
 // MaxLimit is the largest number of changes in a Page.
 const MaxLimit = 2000
 

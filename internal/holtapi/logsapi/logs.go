@@ -5,6 +5,10 @@ import "time"
 // Path answers a GET with a stream of Batches. Its parameters are app, container, node, since, until, tail and follow.
 const Path = "/holt/v1/history/logs"
 
+// TextNamespace is part of every 404 response from Path. An older server returns 404 for the path itself, so clients tell
+// the two apart by this word. Released clients rely on it too.
+const TextNamespace = "namespace"
+
 // DefaultTail is the length of the backlog without the parameter tail.
 const DefaultTail = 1000
 

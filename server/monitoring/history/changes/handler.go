@@ -27,11 +27,12 @@ func (h *History) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	s := &search{query: q, may: rights.Of(r.Context(), h.cfg.Authz, user), named: q.object()}
 	switch {
 	case h.cfg.Off:
-		admin.WriteStatus(w, http.StatusNotFound, "the history is off on this server; to turn it on, remove --history=false and restart the server")
+		admin.WriteStatus(w, http.StatusNotFound, historyapi.TextHistory+" is off on this server; to turn it on, remove --history=false and restart the server")
 	case err != nil:
 		admin.WriteStatus(w, http.StatusBadRequest, err.Error())
 	case s.named.Name != "" && !s.may("get", s.named) && !s.mayList(s.named.Resource, stream{Namespace: s.named.Namespace}):
-		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("user %q cannot read the history of %s without permission to get that object", user.Name, s.named))
+		admin.WriteStatus(w, http.StatusForbidden, fmt.Sprintf("user %q cannot read %s of %s without permission to get that object",
+			user.Name, historyapi.TextHistory, s.named))
 	default:
 		h.answer(w, r, user, s)
 	}

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holt-project/holt/fsm"
+	"github.com/holt-project/holt/internal/holtapi/logsapi"
 	"github.com/holt-project/holt/server/auth"
 	"github.com/holt-project/holt/server/transport/admin"
 	"github.com/holt-project/holt/server/transport/fairness"
@@ -67,7 +68,8 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, user auth.User) 
 	case !s.permitted():
 		admin.WriteStatus(w, http.StatusForbidden, s.forbidden().Error())
 	case s.namespace == nil:
-		admin.WriteStatus(w, http.StatusNotFound, fmt.Sprintf("namespace %q does not exist: check the name; the logs of a deleted namespace are not kept", q.app.Namespace))
+		admin.WriteStatus(w, http.StatusNotFound, fmt.Sprintf("%s %q does not exist: check the name; the logs of a deleted namespace are not kept",
+			logsapi.TextNamespace, q.app.Namespace))
 	default:
 		jsonstream.Serve(w, r, func(ctx context.Context, send jsonstream.Send) { s.run(ctx, send, backlogSent) })
 	}
