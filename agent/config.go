@@ -125,7 +125,7 @@ func (c *Config) validate() error {
 		errs = errors.Join(errs, fmt.Errorf("--node-ip %s,%s: a pair must have one IPv4 and one IPv6 address that other nodes can reach", c.NodeIP, ip))
 	}
 	if c.ImageGCLow < 1 || c.ImageGCLow >= c.ImageGCHigh || c.ImageGCHigh > 100 {
-		errs = errors.Join(errs, fmt.Errorf("--image-gc-low-threshold %d must be below --image-gc-high-threshold %d, both from 1 to 100",
+		errs = errors.Join(errs, fmt.Errorf("--image-gc-low-threshold %d must be below --image-gc-high-threshold %d, and both must be between 1 and 100",
 			c.ImageGCLow, c.ImageGCHigh))
 	}
 	if _, err := image.CheckRegistries(c.Registries); err != nil {

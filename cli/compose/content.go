@@ -47,7 +47,7 @@ func (s *service) mountFile(use fileUse) {
 		at.reject("%s is not defined: add it to the top-level %s", use.Source, use.section)
 	case bool(use.definition.External):
 		kind := map[string]string{"secrets": "Secret", "configs": "ConfigMap"}[use.section]
-		top.note("the namespace must have the %s %s with the key %s, and changing it does not restart any pod", kind, name, item.Key)
+		top.note("the namespace must already have the %s %s with the key %s; pods do not restart when that key's value changes", kind, name, item.Key)
 	default:
 		f := s.t.content(top, use.definition)
 		s.remember(at, string(f.data))

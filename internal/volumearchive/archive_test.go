@@ -199,7 +199,7 @@ func TestRefusalsNameTheCauseAndTouchNothingOutside(t *testing.T) {
 		want    string
 		archive []byte
 	}{
-		{"could lead out", plainTar(t, tar.Header{Name: "../" + filepath.Base(outside) + "/file", Size: 1})},
+		{"could point outside", plainTar(t, tar.Header{Name: "../" + filepath.Base(outside) + "/file", Size: 1})},
 		{"through a link", plainTar(t, out, tar.Header{Name: "out/file", Size: 1})},
 		{"through a link", plainTar(t, out, tar.Header{Name: "hard", Typeflag: tar.TypeLink, Linkname: "out/file"})},
 		{"no such file", plainTar(t, tar.Header{Name: "hard", Typeflag: tar.TypeLink, Linkname: outside + "/file"})},

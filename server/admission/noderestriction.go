@@ -112,7 +112,7 @@ func restrictedNode(node string, a *Attributes) string {
 		old = &corev1.Node{}
 	}
 	if !equality.Semantic.DeepEqual(next.Spec, old.Spec) {
-		return "may not set taints, scheduling or any other field in its spec"
+		return "may not set any field in its spec, including taints and unschedulable"
 	}
 	for _, key := range changedLabels(old.Labels, next.Labels) {
 		if !nodeMayLabel(key) {

@@ -33,7 +33,7 @@ const (
 var Sites = []*Limit{
 	{Name: "site-routes", Default: 20_000, Resources: []string{ingresses, httpRoutes, grpcRoutes, tlsRoutes, grants},
 		Count:  either(ingressRoutes, gatewayRoutes),
-		Advice: "use fewer hosts, aliases, paths and parents, give parents a sectionName, or shorten the annotations"},
+		Advice: "reduce the number of hosts, aliases, paths or parentRefs; set sectionName on each parentRef; or shorten the annotations"},
 	{Name: "site-patterns", Default: 200_000, Resources: []string{ingresses, httpRoutes, grpcRoutes},
 		Count:  either(ingressPatterns, gatewayPatterns),
 		Advice: "replace regular expressions by prefixes, and counted repetitions such as {1,255} by +"},
