@@ -29,8 +29,11 @@ func (a Requests) Authenticate(r *http.Request) (User, error) {
 	if checked, ok := r.Context().Value(consoleKey{}).(consoleResult); ok {
 		return checked.user, checked.err
 	}
-	// This call never fails. A request without a verified certificate yields the anonymous user.
+	// A request without a verified certificate yields the anonymous user, not an error.
 	user, err := a.Certificates.Authenticate(r)
+	if err != nil {
+		return User{}, err
+	}
 	user.Trusted = user.Privileged()
 	if a.View != nil && user.Name != Anonymous {
 		if err := Refusal(a.View(), a.ClusterID, r.TLS.VerifiedChains[0][0]); err != nil {
@@ -38,8 +41,8 @@ func (a Requests) Authenticate(r *http.Request) (User, error) {
 		}
 	}
 	token := bearer.Token(r.Header)
-	if err != nil || user.Name != Anonymous || token == "" {
-		return user, err
+	if user.Name != Anonymous || token == "" {
+		return user, nil
 	}
 	return a.Tokens.User(r.Context(), token)
 }

@@ -126,8 +126,10 @@ func (u *Uploader) sync(ctx context.Context, s *Schedule) error {
 
 // names returns the scheduled files in the directory, the oldest first.
 func (u *Uploader) names(ctx context.Context) (names []string, err error) {
-	// If List fails, it returns no objects, and its error is returned at the end.
 	objects, err := u.bucket.List(ctx, u.dir)
+	if err != nil {
+		return nil, err
+	}
 	for _, o := range objects {
 		name, inside := strings.CutPrefix(o.Key, u.dir)
 		if _, scheduled := timeOf(name); inside && scheduled {
@@ -135,7 +137,7 @@ func (u *Uploader) names(ctx context.Context) (names []string, err error) {
 		}
 	}
 	sortByAge(names)
-	return slices.Compact(names), err
+	return slices.Compact(names), nil
 }
 
 func (u *Uploader) noteNewest(name string) {

@@ -49,7 +49,10 @@ func (g *Group) CheckReplacement(c *Capabilities) error {
 	members := g.Observe(g.members.life.ctx)
 	unlock := g.members.changing.lock()
 	defer unlock()
-	return errors.Join(g.gate.admit(c), c.readBy(members))
+	// Neither check changes anything, so both run, and the error lists every obstacle.
+	admitErr := g.gate.admit(c)
+	readErr := c.readBy(members)
+	return errors.Join(admitErr, readErr)
 }
 
 // Remove removes the server from the cluster, even if the cluster then loses its quorum; call Removable first to check. It

@@ -42,7 +42,10 @@ func (in *incoming) logMatchesSnapshot(req *raft.InstallSnapshotRequest) (bool, 
 	if errors.Is(err, raft.ErrLogNotFound) {
 		return false, nil
 	}
-	return err == nil && entry.Term == req.LastLogTerm, err
+	if err != nil {
+		return false, err
+	}
+	return entry.Term == req.LastLogTerm, nil
 }
 
 // deleteUpTo removes the log's entries up to and including the index upTo.

@@ -166,7 +166,7 @@ func (m *mux) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn,
 	return &sendingConn{Conn: conn}, nil
 }
 
-// dial opens a connection and writes first to it.
+// dial opens a connection and writes first to it. If it fails, it leaves no connection open.
 func (m *mux) dial(address string, first []byte, timeout time.Duration) (net.Conn, error) {
 	conn, err := m.inner.Dial(address, timeout)
 	if err != nil {
@@ -182,8 +182,10 @@ func (m *mux) dial(address string, first []byte, timeout time.Duration) (net.Con
 	if _, err := tracked.Write(first); err != nil {
 		return nil, errors.Join(err, tracked.Close())
 	}
-	// If this fails, callers drop the connection. It is still tracked, so Close closes it.
-	return tracked, tracked.SetWriteDeadline(time.Time{})
+	if err := tracked.SetWriteDeadline(time.Time{}); err != nil {
+		return nil, errors.Join(err, tracked.Close())
+	}
+	return tracked, nil
 }
 
 // Addr implements raft.StreamLayer. It returns the address at which the other servers reach this one.

@@ -54,12 +54,14 @@ func (s *Survivor) replay(store *fsm.Store, enough func(fsm.View) bool) (failed 
 // restoreSnapshot restores the newest snapshot that can be read, as Open does, and returns its index. It returns the
 // collected errors only if no snapshot could be restored.
 func (s *Survivor) restoreSnapshot(m *machine) (index uint64, errs error) {
-	// If List fails, there are no snapshots to try, and its error is returned at the end.
-	snapshots, errs := s.storage.Snapshots.List()
+	snapshots, err := s.storage.Snapshots.List()
+	if err != nil {
+		return 0, err
+	}
 	for _, meta := range snapshots {
 		_, content, err := s.storage.Snapshots.Open(meta.ID)
 		if err == nil {
-			err = m.Restore(content)
+			err = m.Restore(content) // closes content
 		}
 		if err == nil {
 			return meta.Index, nil

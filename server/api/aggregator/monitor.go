@@ -123,11 +123,11 @@ func (m *monitor) fetchResources(ctx context.Context) error {
 // or invalid, it returns last.
 func (m *monitor) fetchOpenAPI(ctx context.Context, path string, last *document.Document, extract func([]byte) ([]byte, error)) *document.Document {
 	body, etag, err := m.client.do(ctx, http.MethodGet, m.service, url.URL{Path: path}, m.etags[path])
-	// After an error body is nil, so the last document is returned below.
 	if err != nil {
 		m.log.Debug("an API server has no OpenAPI document", "apiservice", m.service.Name, "error", err)
+		return last
 	}
-	if body == nil {
+	if body == nil { // unchanged
 		return last
 	}
 	m.etags[path] = etag

@@ -23,10 +23,12 @@ func (r *resource) props(index int) (*crdspec.Props, error) {
 	if s == nil || s.OpenAPIV3Schema == nil {
 		return nil, fmt.Errorf("version %s of %s has no schema", d.Spec.Versions[index].Name, d.Name)
 	}
-	// Convert returns non-nil props even with an error, so the error can wait until the return.
 	props, err := crdspec.Convert(s.OpenAPIV3Schema)
+	if err != nil {
+		return nil, err
+	}
 	dropDescriptions(props)
-	return props, err
+	return props, nil
 }
 
 func dropDescriptions(s *crdspec.Props) {

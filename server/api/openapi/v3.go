@@ -65,9 +65,11 @@ func (d *Docs) customV3(api *catalog.API) published {
 	return published{
 		build: func() (*document.Document, error) { return d.cache.Get(pathOf(g.gv), api.Hash(), build) },
 		hash: func() (string, error) {
-			// After an error the combined hash is meaningless, and callers ignore it.
 			hash, err := byContent(d.v3[pathOf(builtin.gv)]).hash()
-			return hash + api.Hash(), err
+			if err != nil {
+				return "", err
+			}
+			return hash + api.Hash(), nil
 		},
 	}
 }

@@ -236,7 +236,7 @@ func (a *applier) send(ctx context.Context, method string, location url.URL, con
 	}
 	failure := &apierrors.StatusError{}
 	if err := json.Unmarshal(w.body, &failure.ErrStatus); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("decode the response with status %d: %w", w.code, err)
 	}
 	return nil, failure
 }

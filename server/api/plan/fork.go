@@ -37,7 +37,7 @@ type Log struct {
 	writes int // guarded by mu
 }
 
-// Propose applies the ops at once.
+// Propose applies the ops at once. The error of a single op is in its result.
 func (l *Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,8 +53,10 @@ func (l *Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	// If Apply fails, there are no results to inspect. The error of a single op reaches the caller in its result.
 	results, err := l.store.Apply(l.store.View().Index()+1, data)
+	if err != nil {
+		return nil, err
+	}
 	for i, r := range results {
 		if errors.Is(r.Err, fsm.ErrFull) {
 			l.stop(errTooLarge)
@@ -62,7 +64,7 @@ func (l *Log) Propose(ctx context.Context, ops []fsm.Op) ([]fsm.Result, error) {
 			l.progress.Add(1)
 		}
 	}
-	return results, err
+	return results, nil
 }
 
 // Linearize returns at once, because a fork never lags.

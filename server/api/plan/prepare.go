@@ -31,9 +31,11 @@ func (a *applier) prepare(ctx context.Context, location url.URL, options url.Val
 		return nil, err
 	}
 	patch, err := csaupgrade.UpgradeManagedFieldsPatch(&head, sets.New(a.request.Adopt...), manager)
-	// There is no patch if nothing needs to be adopted, or after an error.
-	if patch == nil {
-		return stored, err
+	if err != nil {
+		return nil, err
+	}
+	if patch == nil { // nothing needs to be adopted
+		return stored, nil
 	}
 	return a.send(ctx, http.MethodPatch, location, string(types.JSONPatchType), patch, &planapi.Object{})
 }

@@ -43,8 +43,10 @@ func (s *Store) List(ctx context.Context, scope Scope, o ListOptions) (Page, err
 		return Page{}, err
 	}
 	page := sel.page(ctx, at, from, int(max(o.Limit, 0)))
-	// Matching a field selector may convert objects. If that failed, sel.err has the error and the page is incomplete.
-	return page, sel.err
+	if sel.err != nil { // page could not convert an object to match a field selector
+		return Page{}, sel.err
+	}
+	return page, nil
 }
 
 // listSnapshot returns the state that a list shows, and the lowest key that can be on the page.

@@ -78,15 +78,18 @@ func (s *Store) Get(ctx context.Context, key fsm.Key, resourceVersion string) (*
 // this server's state, and for N a state that is not older than N.
 func (s *Store) currentView(ctx context.Context, resourceVersion string) (fsm.View, error) {
 	revision, err := parseRevision(resourceVersion)
-	switch {
-	case err != nil:
-	case resourceVersion == "":
+	if err != nil {
+		return fsm.View{}, err
+	}
+	if resourceVersion == "" {
 		err = s.log.Linearize(ctx)
-	default:
+	} else {
 		err = s.waitForRevision(ctx, revision)
 	}
-	// After an error the view may be too old, and callers must not use it.
-	return s.state.View(), err
+	if err != nil {
+		return fsm.View{}, err
+	}
+	return s.state.View(), nil
 }
 
 // waitForRevision waits until this server has reached revision.

@@ -51,7 +51,9 @@ func (lazyCompiler) CompileUserExpression(e authenticationcel.ExpressionAccessor
 
 // allTrue returns err, or an error for the first rule that does not hold.
 func allTrue(results []authenticationcel.EvaluationResult, err error) error {
-	// A failed evaluation has no results, so its error is returned at the end.
+	if err != nil {
+		return err
+	}
 	for _, result := range results {
 		if result.EvalResult == types.True {
 			continue
@@ -65,7 +67,7 @@ func allTrue(results []authenticationcel.EvaluationResult, err error) error {
 		}
 		return fmt.Errorf("validation expression '%s' failed: %s", result.ExpressionAccessor.GetExpression(), message)
 	}
-	return err
+	return nil
 }
 
 // native returns null, a string or a list of strings as encoding/json would. Other values are returned unchanged.

@@ -122,8 +122,10 @@ func (m *mapping) extra(ctx context.Context, c claims) (map[string][]string, err
 	if m.expressions.Extra == nil {
 		return extra, nil
 	}
-	// A failed evaluation has no results, so its error is returned at the end.
 	results, err := m.expressions.Extra.EvalClaimMappings(ctx, object(c))
+	if err != nil {
+		return nil, err
+	}
 	for i, result := range results {
 		values, ok := stringList(native(result.EvalResult))
 		if !ok {
@@ -133,7 +135,7 @@ func (m *mapping) extra(ctx context.Context, c claims) (map[string][]string, err
 			extra[m.claims.Extra[i].Key] = values
 		}
 	}
-	return extra, err
+	return extra, nil
 }
 
 // mapped returns the value of the claim or of the expression. Without either it returns the empty string.

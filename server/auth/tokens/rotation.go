@@ -19,8 +19,11 @@ func AddKey(data map[string][]byte) error {
 	if err != nil {
 		return err
 	}
+	if err := changeRing(data, func(r Ring) Ring { return append(r, key) }); err != nil {
+		return err
+	}
 	data[dataNext] = []byte(key.ID)
-	return changeRing(data, func(r Ring) Ring { return append(r, key) })
+	return nil
 }
 
 // UseNewKey makes the key from AddKey the signing key.

@@ -42,11 +42,13 @@ func (b *Bucket) Put(ctx context.Context, key string, content io.ReaderAt) error
 		return err
 	}
 	return b.do(ctx, request{method: http.MethodPut, key: key, body: body}, func(resp *http.Response) error {
-		_, err := readDocument(resp)
-		if err == nil && resp.Header.Get("ETag") == "" { // a web server may answer everything with 200
+		if _, err := readDocument(resp); err != nil {
+			return err
+		}
+		if resp.Header.Get("ETag") == "" { // a web server may answer everything with 200
 			return errors.New("the response has no ETag, so the object may not have been stored: check --s3-endpoint")
 		}
-		return err
+		return nil
 	})
 }
 

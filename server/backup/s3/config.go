@@ -72,7 +72,10 @@ func (c Config) Open(address string) (b *Bucket, key string, err error) {
 		b.base.Path = root
 	}
 	b.client, err = newClient(cmp.Or(c.CAFile, os.Getenv("AWS_CA_BUNDLE")))
-	return b, key, err
+	if err != nil {
+		return nil, "", err
+	}
+	return b, key, nil
 }
 
 func isEndpoint(u *url.URL) bool {

@@ -26,9 +26,11 @@ func (m *Manager) Handler() http.Handler {
 		admin.WriteJSON(w, http.StatusOK, m.Keys.Ring())
 	})
 	mux.HandleFunc("POST "+keysapi.PathKeys, m.onLeader(func(ctx context.Context, _ *http.Request) (any, error) {
-		// If there is an error, onLeader responds with it and ignores the value.
 		id, err := m.Rotate(ctx, time.Now())
-		return keysapi.Rotation{Primary: id}, err
+		if err != nil {
+			return nil, err
+		}
+		return keysapi.Rotation{Primary: id}, nil
 	}))
 	mux.HandleFunc("POST "+keysapi.PathMarks, m.onLeader(func(ctx context.Context, r *http.Request) (any, error) {
 		return m.Mark(ctx, keysapi.Marks{Saved: r.URL.Query()["saved"], Exported: r.URL.Query()["exported"]})

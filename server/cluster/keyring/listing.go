@@ -79,8 +79,10 @@ func (l listed) op(next keysapi.Listing, encode func(fsm.Value) ([]byte, error))
 	}
 	secret := l.secret.DeepCopy()
 	secret.Data = fresh.Data
-	// If encoding fails, the op has no content, and the caller must discard it.
 	raw, err := encode(secret)
+	if err != nil {
+		return fsm.Op{}, err
+	}
 	return fsm.Op{Verb: fsm.Update, Resource: secretKey.Resource, Namespace: namespace, Name: name,
-		IfRevision: l.revision, Raw: raw}, err
+		IfRevision: l.revision, Raw: raw}, nil
 }

@@ -157,9 +157,11 @@ func (m *Manager) adopt(ctx context.Context, l listed) (allAnswered bool, err er
 	missing := slices.DeleteFunc(l.IDs(), m.Keys.Ring().Has)
 	fetched, allAnswered := m.peers.rings(ctx, m.others(), missing)
 	return allAnswered, m.change(func(ring encryption.Ring) (encryption.Ring, error) {
-		// If With fails, change discards the returned ring and passes the error on.
 		ring, err := ring.With(fetched)
-		return ring.First(l.IDs()...), err
+		if err != nil {
+			return encryption.Ring{}, err
+		}
+		return ring.First(l.IDs()...), nil
 	})
 }
 

@@ -24,10 +24,12 @@ func (m *Manager) Rotate(ctx context.Context, now time.Time) (string, error) {
 	defer m.changes.Unlock()
 	var id string
 	err := m.changeLocked(func(ring encryption.Ring) (encryption.Ring, error) {
-		// If Add fails, changeLocked discards the returned ring and passes the error on.
 		next, err := ring.Add(now)
+		if err != nil {
+			return encryption.Ring{}, err
+		}
 		id = next.Primary()
-		return next.First(ring.IDs()...), err // the new key goes last: peers can fetch it, but it encrypts nothing yet
+		return next.First(ring.IDs()...), nil // the new key goes last: peers can fetch it, but it encrypts nothing yet
 	})
 	if err != nil {
 		return "", err

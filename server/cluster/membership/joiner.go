@@ -245,7 +245,7 @@ func (j *Joiner) ask(ctx context.Context, httpClient *http.Client, server string
 		join.Refusal
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&answer); err != nil {
-		return "", fmt.Errorf("%s: %s", server, resp.Status)
+		return "", fmt.Errorf("%s: %s: decode the response: %w", server, resp.Status, err)
 	}
 	switch resp.StatusCode {
 	case http.StatusOK:

@@ -118,8 +118,10 @@ func crossSign(data map[string][]byte) error {
 	if err != nil {
 		return err
 	}
-	// If signing fails, the caller discards data, so it does not matter what was appended.
 	link, err := current.CrossSign(next)
+	if err != nil {
+		return err
+	}
 	data[clusterkeys.Lineage] = slices.Concat(data[clusterkeys.Lineage], link)
-	return err
+	return nil
 }

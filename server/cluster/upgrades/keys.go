@@ -85,11 +85,14 @@ func keysOf(ctx context.Context, transport http.RoundTripper, address string) (u
 		upgrade.Status
 		Message string `json:"message"`
 	}
-	// The body is decoded first, because an error response has its message there. The status then replaces a decoding
-	// error.
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&answer)
+	// The body is decoded first, because an error response has its message there.
+	decodeErr := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(&answer)
 	if resp.StatusCode != http.StatusOK {
-		err = errors.New(cmp.Or(answer.Message, resp.Status))
+		// An error response need not be JSON. Without a message, its status says more than decodeErr.
+		return nil, errors.New(cmp.Or(answer.Message, resp.Status))
 	}
-	return answer.Keys, err
+	if decodeErr != nil {
+		return nil, fmt.Errorf("decode the response: %w", decodeErr)
+	}
+	return answer.Keys, nil
 }

@@ -27,7 +27,7 @@ type link struct {
 func openLink(ip, own netip.Addr) (*link, error) {
 	addresses, err := netdump.Addresses(netlink.FAMILY_ALL)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("list this machine's addresses: %w", err)
 	}
 	var home *netlink.Addr
 	for _, a := range addresses {
@@ -48,7 +48,7 @@ func openLink(ip, own netip.Addr) (*link, error) {
 	}
 	device, err := netlink.LinkByIndex(home.LinkIndex)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("look up the interface of %s: %w", own, err)
 	}
 	ethernet, err := neighbor.LinkOf(device, ip)
 	if err != nil {

@@ -255,12 +255,14 @@ func isNew(dir, path string) (bool, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
-	// If ReadDir fails, the entries that it did read are still checked. Otherwise its error is returned at the end.
 	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return false, err
+	}
 	for _, e := range entries {
 		if e.Name() != filepath.Base(path) {
 			return false, fmt.Errorf("%w: %s is missing or empty, although %s exists", ErrDamaged, path, e.Name())
 		}
 	}
-	return true, err
+	return true, nil
 }

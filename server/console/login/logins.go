@@ -93,11 +93,13 @@ func (l *Logins) Redeem(ctx context.Context, asked gate.Redemption) (gate.Grant,
 	}
 	r.Expires = r.Credential.expiry(lifetime)
 	token, err := l.write(ctx, key, asToken, t, r)
-	// A lost race means that another call has redeemed the code first. After any error, the grant has no valid token.
-	if lostRace(err) {
-		err = errUsed
+	if lostRace(err) { // another call has redeemed the code first
+		return gate.Grant{}, errUsed
 	}
-	return gate.Grant{Token: tokenPrefix + token, Expires: r.Expires}, err
+	if err != nil {
+		return gate.Grant{}, err
+	}
+	return gate.Grant{Token: tokenPrefix + token, Expires: r.Expires}, nil
 }
 
 // User returns the user of a login's token, or of a pasted token. Only an error with the status 401 says that the token is bad.

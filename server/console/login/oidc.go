@@ -75,7 +75,9 @@ func (l *Logins) finish(r *http.Request, flow *oidc.CodeFlow, key Key) (string, 
 	if err != nil {
 		return "", err
 	}
-	// If NewCode fails, the caller ignores the link and redirects to the error instead.
 	code, err := l.NewCode(r.Context(), credential, s.Challenge)
-	return gate.Link("", code), err
+	if err != nil {
+		return "", err
+	}
+	return gate.Link("", code), nil
 }

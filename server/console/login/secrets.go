@@ -121,9 +121,11 @@ func (l *Logins) write(ctx context.Context, key Key, kind string, t ticket, r re
 	if err != nil {
 		return "", err
 	}
-	// The writer has set the new resource version, which is always a number, so parsing is not expected to fail.
 	t.Revision, err = strconv.ParseUint(s.ResourceVersion, 10, 64)
-	return key.For(kind).seal(t), err
+	if err != nil {
+		return "", fmt.Errorf("parse the resource version of the stored login: %w", err)
+	}
+	return key.For(kind).seal(t), nil
 }
 
 // remove deletes a Secret, unless it has changed.

@@ -43,15 +43,17 @@ func (p *Port) newLink(r *http.Request, user auth.User) (link gate.Invitation, e
 		return link, err
 	}
 	host := cmp.Or(p.cfg.Host, (&url.URL{Host: r.Host}).Hostname())
-	// An error is returned at the end, with an invitation that has no code and must be ignored.
 	code, err := p.cfg.Logins.NewCode(r.Context(), credential, "")
+	if err != nil {
+		return link, err
+	}
 	origin := "https://" + net.JoinHostPort(host, strconv.Itoa(int(p.cfg.Port)))
 	fingerprint := fmt.Sprintf("% X", sha256.Sum256(certificate.Leaf.Raw))
 	return gate.Invitation{
 		URL:         gate.Link(origin, code),
 		Fingerprint: strings.ReplaceAll(fingerprint, " ", ":"),
 		Warning:     certificate.warning(host),
-	}, err
+	}, nil
 }
 
 // checkOpen fails unless the port is open. It catches up first, so that it sees a ConfigMap that was just created. An error

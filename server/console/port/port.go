@@ -120,8 +120,10 @@ func (p *Port) listen() (stop func(), err error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", "http/1.1"},
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			c, err := p.certificates.current(p.cfg.Store.View())
-			// After an error, crypto/tls ignores the empty certificate and fails the handshake.
-			return &c.Certificate, err
+			if err != nil {
+				return nil, err // fails the handshake
+			}
+			return &c.Certificate, nil
 		}}
 	address := netip.AddrPortFrom(p.cfg.Bind, p.cfg.Port).String()
 	l, err := listener.Open(address, config, nil, func(tls.ConnectionState) bool { return false }, p.cfg.Log)

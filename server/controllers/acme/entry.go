@@ -24,7 +24,7 @@ type entry struct {
 }
 
 // decide brings the decision up to date. If the stored record must change first, it leaves the decision nil and
-// returns the changes.
+// returns the changes. After an error the decision is nil too, and there are no changes.
 func (e *entry) decide(v fsm.View, key fsm.Key, s acmestate.Settings, now time.Time) (p controllers.Plan, err error) {
 	record, _ := v.Get(key)
 	var secret *fsm.Object
@@ -41,10 +41,11 @@ func (e *entry) decide(v fsm.View, key fsm.Key, s acmestate.Settings, now time.T
 	e.record = record
 	e.secret = secret
 	e.decision = nil
-	// If the record cannot be encoded, the error is returned with a nil decision and no changes.
 	next, err := recordSecret(d.record, record)
+	if err != nil {
+		return p, err
+	}
 	switch {
-	case err != nil:
 	case record == nil && d.record.Secret == "":
 		e.decision = &d
 	case d.record.Secret == "" && next.DeletionTimestamp != nil: // a finalizer holds the record
@@ -57,7 +58,7 @@ func (e *entry) decide(v fsm.View, key fsm.Key, s acmestate.Settings, now time.T
 		p.Changes = append(p.Changes, upsert(next))
 		reportCondition(&p, v, old, d.record)
 	}
-	return p, err
+	return p, nil
 }
 
 // hasData reports whether the Secret contains data. It ignores extra keys, which a webhook may add on every write.

@@ -119,7 +119,10 @@ func (i *issuer) accountData(ctx context.Context) (map[string][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return map[string][]byte{"key": []byte(key)}, i.storeAccount(ctx, map[string]string{"key": key})
+	if err := i.storeAccount(ctx, map[string]string{"key": key}); err != nil {
+		return nil, err
+	}
+	return map[string][]byte{"key": []byte(key)}, nil
 }
 
 func (i *issuer) newAccount(ctx context.Context, account acmez.Account) (acmez.Account, error) {

@@ -4,7 +4,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"html"
 	"io"
@@ -36,9 +35,12 @@ func New(t testing.TB) *Store {
 	web := httptest.NewTLSServer(http.HandlerFunc(s.serve))
 	t.Cleanup(web.Close)
 	s.Config = s3.Config{Endpoint: web.URL, Region: "here", CAFile: filepath.Join(dir, "ca.pem"), CredentialsFile: filepath.Join(dir, "credentials")}
-	if err := errors.Join(
-		os.WriteFile(s.Config.CAFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}), 0o600),
-		os.WriteFile(s.Config.CredentialsFile, []byte("AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n"), 0o600)); err != nil {
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})
+	if err := os.WriteFile(s.Config.CAFile, ca, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	credentials := []byte("AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n")
+	if err := os.WriteFile(s.Config.CredentialsFile, credentials, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return s
