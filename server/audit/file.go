@@ -75,7 +75,8 @@ func (f *file) reopen() error {
 	return nil
 }
 
-// write appends a line, to a new file if this one is full.
+// write appends a line, to a new file if this one is full. If the rotation fails, even just in removing old files, the line
+// is not written.
 func (f *file) write(line []byte) error {
 	if f.Path != "-" {
 		if f.out != nil && f.size > 0 && f.size+int64(len(line)) > f.limit {
@@ -111,7 +112,8 @@ func (f *file) resetOnError(err error) error {
 
 func (f *file) flush() error { return f.resetOnError(f.buf.Flush()) }
 
-// rotate renames the file with a timestamp, and removes the rotated files that exceed MaxBackup or MaxAge.
+// rotate renames the file with a timestamp, and removes the rotated files that exceed MaxBackup or MaxAge. The file is
+// closed even if rotate fails, and the next write reopens it.
 func (f *file) rotate() error {
 	err := f.close()
 	f.out = nil

@@ -74,7 +74,7 @@ func Load(path string) (*Policy, error) {
 	return p, nil
 }
 
-// Parse reads and checks a policy.
+// Parse reads and checks a policy. After an error, the returned policy must be ignored.
 func Parse(data []byte) (*Policy, error) {
 	var p Policy
 	if err := yamlfile.Unmarshal(data, &p); err != nil {

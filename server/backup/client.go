@@ -51,7 +51,8 @@ func (c *Client) Save(ctx context.Context, path string, plain, force bool) (Head
 	return header, err
 }
 
-// receive writes a backup to path, but only if it arrives complete and intact.
+// receive writes a backup to path, but only if it arrives complete and intact. After an error, path is not left
+// half-written, and the header must be ignored.
 func receive(body io.Reader, path string) (header Header, err error) {
 	err = datadir.Replace(path, func(w io.Writer) error {
 		f, err := Open(io.TeeReader(body, w))
@@ -120,7 +121,8 @@ func check(path string, ring encryption.Ring, progress Progress) error {
 	return nil
 }
 
-// openForUpload opens a backup for sending. If the ring has keys, the reader yields a decrypted copy.
+// openForUpload opens a backup for sending. If the ring has keys, the reader yields a decrypted copy. The caller must close
+// the reader, which also closes the file.
 func openForUpload(path string, ring encryption.Ring, progress Progress) (io.ReadCloser, error) {
 	f, err := os.Open(path)
 	if err != nil {

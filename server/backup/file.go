@@ -78,7 +78,7 @@ func (h Header) encode() ([]byte, error) {
 }
 
 // Write writes a backup file with the given header and body. It encrypts the body with the ring's primary key, unless the
-// ring is empty.
+// ring is empty. After an error, w may have a partial file, which readers reject.
 func Write(w io.Writer, h Header, ring encryption.Ring, body io.WriterTo) error {
 	h.Key = ring.Primary()
 	head, err := h.encode()
@@ -151,7 +151,7 @@ func Open(from io.Reader) (*File, error) {
 	if err := json.Unmarshal(data, &f.Header); err != nil {
 		return nil, fmt.Errorf("%w: its header: %v", ErrDamaged, err)
 	}
-	f.sum.Write(f.head)
+	f.sum.Write(f.head) // writing to a hash never fails
 	f.body = &frameReader{r: io.TeeReader(r, f.sum), done: f.checksum}
 	return f, nil
 }

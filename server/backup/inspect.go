@@ -19,7 +19,8 @@ type Report struct {
 }
 
 // Inspect reads a whole file and verifies its checksum. If the body is unencrypted or the ring can decrypt it, Inspect also
-// checks the objects in it. It holds only one object in memory at a time.
+// checks the objects in it. It holds only one object in memory at a time. If it fails after reading the header, the report
+// still has that header, unverified.
 func Inspect(r io.Reader, ring encryption.Ring) (Report, error) {
 	f, err := Open(r)
 	if err != nil {

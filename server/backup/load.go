@@ -8,7 +8,8 @@ import (
 )
 
 // Load fills an empty store with the file's objects, except those that leaveOut selects. kubernetes is the version of the
-// API that this build serves. The objects get revisions above floor, and above the file's.
+// API that this build serves. The objects get revisions above floor, and above the file's. After an error the store may
+// hold staged pieces, so the caller must discard it.
 func (f *File) Load(ctx context.Context, store *fsm.Store, ring encryption.Ring, kubernetes string, leaveOut []fsm.Selection, floor uint64) error {
 	if err := f.checkVersion(kubernetes); err != nil {
 		return err

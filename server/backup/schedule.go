@@ -117,7 +117,8 @@ func (s *Schedule) removePartialFiles() error {
 	return err
 }
 
-// backUp writes a backup, and then removes the surplus old ones. It removes none if the write failed.
+// backUp writes a backup, and then removes the surplus old ones. It removes none if the write failed. If only a removal
+// fails, the new backup stays, and the error is returned.
 func (s *Schedule) backUp(ctx context.Context) error {
 	saved, err := s.Saver.Begin(ctx, false)
 	if err != nil {
@@ -137,6 +138,8 @@ func (s *Schedule) backUp(ctx context.Context) error {
 	return s.prune()
 }
 
+// prune removes all but the newest Keep files. It continues past any failure, and returns all errors together. An
+// incomplete listing is safe, because it can only lead to fewer removals.
 func (s *Schedule) prune() error {
 	names, err := s.names()
 	for _, name := range names[:max(0, len(names)-s.Keep)] {
@@ -162,7 +165,8 @@ func (s *Schedule) names() ([]string, error) {
 	return names, err
 }
 
-// newest returns when the newest file was made. Files that are dated in the future do not count.
+// newest returns when the newest file was made. Files that are dated in the future do not count. It returns the zero time
+// if the directory cannot be read, so that a snapshot is due at once.
 func (s *Schedule) newest() time.Time {
 	names, err := s.names()
 	if err != nil || len(names) == 0 || names[len(names)-1] >= firstFutureName() {
@@ -254,7 +258,7 @@ func (s *Schedule) entry(name string) Entry {
 		return e
 	}
 	defer f.Close()
-	e.Bytes = sizeOf(f)
+	e.Bytes = sizeOf(f) // zero if Stat fails
 	file, err := Open(f)
 	if err != nil {
 		e.Error = err.Error()

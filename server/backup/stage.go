@@ -81,7 +81,8 @@ func isSmall(head []byte) bool {
 	return size < smallState
 }
 
-// stageBytes stages the body as it is. Every server holds all of it, and decodes it in one step.
+// stageBytes stages the body as it is. Every server holds all of it, and decodes it in one step. After an error, the pieces
+// that were staged stay until the caller drops them.
 func stageBytes(ctx context.Context, log Log, id string, body io.Reader) (uint64, error) {
 	piece := make([]byte, pieceSize)
 	var size uint64
@@ -102,7 +103,8 @@ func stageBytes(ctx context.Context, log Log, id string, body io.Reader) (uint64
 	}
 }
 
-// stageObjects stages the objects of the body. Every server decodes each piece as it arrives.
+// stageObjects stages the objects of the body. Every server decodes each piece as it arrives. After an error, the pieces
+// that were staged stay until the caller drops them.
 func stageObjects(ctx context.Context, log Log, id string, body io.Reader) (uint64, error) {
 	count, err := fsm.SplitSnapshot(body, id, pieceSize, func(piece fsm.Stage, resources []string) error {
 		for _, resource := range resources {

@@ -161,6 +161,6 @@ func upload(ctx context.Context, bucket *s3.Bucket, key, file string, progress P
 	if progress == nil {
 		return bucket.Put(ctx, key, f)
 	}
-	size := sizeOf(f)
+	size := sizeOf(f) // zero if Stat fails, which only affects the progress display
 	return bucket.Put(ctx, key, progressReaderAt{f, func(done int64) { progress("uploading", done, size) }})
 }

@@ -113,7 +113,7 @@ func (m *membership) answers(ctx context.Context, s raft.Server) bool {
 
 // setAddress sets the address of the server with this ID in the Raft configuration. A new server is added as a non-voter,
 // and existing members keep their right to vote. If another member has the address, that member gets a vacated address
-// first. The caller holds m.changing.
+// first. The caller holds m.changing. If the second change fails, the other member keeps its vacated address.
 func (m *membership) setAddress(ctx context.Context, id raft.ServerID, address string) error {
 	set := func(id raft.ServerID, to raft.ServerAddress) error {
 		lock := &m.trans.follower(id).address

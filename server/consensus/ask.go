@@ -128,7 +128,8 @@ type questionConn struct {
 	dec   *json.Decoder
 }
 
-// ask asks the question. If a reused connection turns out to be dead, it tries once more on a new one.
+// ask asks the question. If a reused connection turns out to be dead, it tries once more on a new one. If the other
+// server reports an error, ask returns it along with the answer.
 func (q *questionConn) ask() (answer, error) {
 	reused := q.conn != nil
 	a, err := q.roundTrip()
@@ -167,7 +168,8 @@ func (q *questionConn) roundTrip() (answer, error) {
 		q.dec = json.NewDecoder(conn)
 	}
 
-	// Interrupt the exchange if this server closes, because Close waits for this goroutine.
+	// Interrupt the exchange if this server closes, because Close waits for this goroutine. Closing only fails if the
+	// connection is closed already.
 	conn := q.conn
 	stop := context.AfterFunc(q.peers.life.ctx, func() { _ = conn.Close() })
 	defer stop()

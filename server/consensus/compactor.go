@@ -175,7 +175,7 @@ func (c *compactor) oldestKept() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	stateSize, _ := c.store.View().EncodedBytes()
+	stateSize, _ := c.store.View().EncodedBytes() // an incomplete size only lowers the limit
 	maxBacklog := 4*c.cfg.Bytes.Trailing + 2*max(stateSize, snapshotSize)
 	for _, index := range needed {
 		if c.log.bytes(index, snapshot) <= maxBacklog {

@@ -63,7 +63,7 @@ func (e *engine) compact(ctx context.Context, m *machine, logs *sizedLog) {
 }
 
 // start starts the library. If the storage is empty and Config.Bootstrap is set, it first creates a cluster of this server
-// alone.
+// alone. If it fails, raft may be running, so the caller must still call e.close.
 func (e *engine) start(self *serverID, conf *raft.Config, machine raft.FSM, logs raft.LogStore, existing bool) (err error) {
 	stable := e.storage.Stable
 	snapshots := e.storage.Snapshots

@@ -108,7 +108,8 @@ func (m *membership) find(name string) (raft.Server, error) {
 	return raft.Server{}, fmt.Errorf("%w: %s", ErrNotMember, name)
 }
 
-// join implements Server.Join. It calls admit with m.changing held, before it changes anything.
+// join implements Server.Join. It calls admit with m.changing held, before it changes anything. After an error, any old
+// members that it has already removed stay removed.
 func (m *membership) join(ctx context.Context, name, address string, admit func(*Capabilities) error) error {
 	if !m.leadership.leads() {
 		return m.leadership.notLeader()
@@ -184,7 +185,7 @@ func (m *membership) remove(ctx context.Context, name string) error {
 	defer unlock()
 	s, err := m.find(name)
 	if err != nil {
-		return nil // it has been removed already
+		return nil // find only fails with ErrNotMember, so the server has been removed already
 	}
 	return m.removeServer(ctx, s.ID)
 }
@@ -194,6 +195,8 @@ func (m *membership) removeServer(ctx context.Context, id raft.ServerID) error {
 	return m.change(ctx, func() raft.Future { return m.raft.RemoveServer(id, 0, m.life.request) })
 }
 
+// removable returns nil if the cluster keeps its quorum without the named server. A voter that does not answer counts as
+// down.
 func (m *membership) removable(ctx context.Context, name string) error {
 	if !m.leadership.leads() {
 		return m.leadership.notLeader()

@@ -18,8 +18,8 @@ import (
 // messageTimeout bounds one small message to another server and its answer. sendingConn gives a large message more time.
 const messageTimeout = 5 * time.Second
 
-// Open starts the server in cfg.DataDir on store, which must be empty. It fails with ErrInUse, ErrForeign,
-// ErrDamaged or ErrMissingKey.
+// Open starts the server in cfg.DataDir on store, which must be empty. It fails with ErrInUse, ErrForeign, ErrDamaged or
+// ErrMissingKey. If it fails, it closes cfg.Transport and everything that it has opened.
 func Open(cfg Config, store *fsm.Store) (*Server, error) {
 	cfg = cfg.withDefaults()
 	s := &Server{cfg: cfg, store: store, engine: engine{cfg: cfg}, life: newLifetime(cfg.Timing.Request)}
@@ -68,6 +68,8 @@ func (s *Server) open() error {
 	return s.openRaft(logs, log)
 }
 
+// openRaft starts the transport, raft and the parts that depend on them. If it fails, the caller must call s.stop, which
+// closes whatever was started.
 func (s *Server) openRaft(logs *sizedLog, log hclog.Logger) error {
 	existing, err := hasState(s.engine.storage)
 	if err != nil {
@@ -110,7 +112,7 @@ func (s *Server) openRaft(logs *sizedLog, log hclog.Logger) error {
 		return err
 	}
 	machine.running.Store(true)
-	s.engine.compact(s.life.ctx, machine, logs)
+	s.engine.compact(s.life.ctx, machine, logs) // runs in the background, and logs its failures
 	questions = s.assemble(logs)
 	if err := adaptTimers(s, questions); err != nil {
 		return err

@@ -46,7 +46,7 @@ func OpenSurvivor(cfg Config) (*Survivor, error) {
 	return s, nil
 }
 
-// openStopped opens and checks the storage.
+// openStopped opens and checks the storage. If a check fails, it closes the storage again.
 func openStopped(cfg Config) (_ *Survivor, err error) {
 	cfg = cfg.withDefaults()
 	// Any other error from Stat is left to the steps below, which open the same directory and file.
@@ -67,6 +67,7 @@ func openStopped(cfg Config) (_ *Survivor, err error) {
 // Close releases the data directory.
 func (s *Survivor) Close() error { return s.storage.Close() }
 
+// open checks the storage, repairs the log and loads the server ID. If it fails, the caller must call s.Close.
 func (s *Survivor) open() error {
 	if err := claimDataDir(s.cfg.DataDir, identity{Cluster: s.cfg.Cluster, Server: s.cfg.Name}); err != nil {
 		return err

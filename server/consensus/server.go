@@ -105,7 +105,7 @@ func (s *Server) Leader() (name, address string, self bool) { return s.leadershi
 // Leader, or a change between the two calls would be missed.
 func (s *Server) LeaderChanged() <-chan struct{} { return s.leadership.changed.wait() }
 
-// Snapshot writes the current state to disk and compacts the log.
+// Snapshot writes the current state to disk and compacts the log. If only the compaction fails, the snapshot stays.
 func (s *Server) Snapshot(ctx context.Context) error {
 	ctx, cancel := s.life.bounded(ctx)
 	defer cancel()

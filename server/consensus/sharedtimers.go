@@ -28,7 +28,8 @@ type timersExchange struct {
 	started time.Time
 }
 
-// adaptTimers creates and starts the parts that adapt the timeouts. It is called before the first question is answered.
+// adaptTimers creates and starts the parts that adapt the timeouts. It is called before the first question is answered. If
+// it fails, it has started nothing.
 func adaptTimers(s *Server, questions *answerer) error {
 	if err := s.cfg.timers.attach(s.engine.raft); err != nil {
 		return err
@@ -74,7 +75,8 @@ func (e *timersExchange) learn(servers []raft.Server) {
 	}
 }
 
-// majorityReports reports whether this server and the voters whose reports match are a majority of the voters.
+// majorityReports reports whether this server and the voters whose reports match are a majority of the voters. A voter that
+// does not answer counts as not matching.
 func (p *peers) majorityReports(ctx context.Context, voters []raft.Server, matches func(timersReport) bool) bool {
 	count := 1
 	for r := range p.askAll(ctx, voters, askTimers) {

@@ -70,11 +70,12 @@ func (in *incoming) isUnknownCandidate(id []byte) bool {
 	return len(servers) > 0
 }
 
-// candidateIsBehind reports whether the candidate's log is less up to date than this server's.
+// candidateIsBehind reports whether the candidate's log is less up to date than this server's. If the last entry cannot be
+// read for any reason, it compares only the indexes.
 func (in *incoming) candidateIsBehind(r *raft.Raft, m *raft.RequestPreVoteRequest) bool {
 	var last raft.Log
 	if err := in.logs.GetLog(r.LastIndex(), &last); err != nil {
-		return m.LastLogIndex < r.LastIndex() // the last entry is in a snapshot
+		return m.LastLogIndex < r.LastIndex() // usually, the last entry is in a snapshot
 	}
 	if m.LastLogTerm != last.Term {
 		return m.LastLogTerm < last.Term

@@ -109,6 +109,8 @@ func (p *Purger) terminating(namespace string) bool {
 	return ok && o.Value.GetDeletionTimestamp() != nil
 }
 
+// emptyNamespace deletes a page of each resource, and returns nil if nothing was left. A resource that fails does not hold
+// up the others, and all errors are returned together.
 func (p *Purger) emptyNamespace(ctx context.Context, namespace string) error {
 	var errs []error
 	for _, s := range p.servers.remotes(p.servers.store.View()) {

@@ -14,8 +14,9 @@ import (
 // reviewBatch bounds the objects of one ConversionReview, and so the decoded objects that a list holds at once.
 const reviewBatch = 200
 
-// convert implements kinds.Custom.Convert. As in Kubernetes, a stored object gets the defaults of the version that it
-// is stored in, is converted, and is pruned by the target's schema.
+// convert implements kinds.Custom.Convert. As in Kubernetes, a stored object gets the defaults of the version that it is
+// stored in, is converted, and is pruned by the target's schema. After an error, some elements of objects may already have
+// been replaced by their conversions.
 func (v *version) convert(ctx context.Context, objects []*kinds.CustomObject) error {
 	var pending []int
 	for i, o := range objects {
@@ -80,6 +81,8 @@ func (v *version) remember(original, result *kinds.CustomObject) (*kinds.CustomO
 	return result, nil
 }
 
+// convertInPlace converts the objects to this version. After an error they may be partly converted, so the caller must
+// discard them.
 func (v *version) convertInPlace(ctx context.Context, objects []*kinds.CustomObject) error {
 	var inOtherVersion []*kinds.CustomObject
 	for _, o := range objects {

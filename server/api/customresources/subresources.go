@@ -54,7 +54,7 @@ func (v *version) scaleSubresource() kinds.Subresource {
 			if err := unstructured.SetNestedField(o.Edit(), replicas, cmp.Or(v.of(o).scale, v.scale).spec...); err != nil {
 				return field.ErrorList{field.Invalid(field.NewPath("spec", "replicas"), replicas, err.Error())}
 			}
-			v.setDefaults(o)
+			v.setDefaults(o) // if the schema cannot be loaded, validate reports that below
 			v.prepare(o, old)
 			return v.validate(o, old, false)
 		},

@@ -56,7 +56,8 @@ func table(columns []apiextensionsv1.CustomResourceColumnDefinition) ([]metav1.T
 	}
 }
 
-// cell returns the first value at a column's path, or nil if there is no value of the column's type.
+// cell returns the first value at a column's path, or nil if there is no value of the column's type. A path that cannot be
+// parsed or evaluated also yields nil, so the cell stays empty.
 func cell(c apiextensionsv1.CustomResourceColumnDefinition, object map[string]any, now time.Time) any {
 	path := jsonpath.New(c.Name).AllowMissingKeys(true) // it keeps state, so requests cannot share it
 	if path.Parse("{"+c.JSONPath+"}") != nil {

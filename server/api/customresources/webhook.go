@@ -56,7 +56,7 @@ func newWebhook(c *apiextensionsv1.CustomResourceConversion, clients Clients) *w
 	return w
 }
 
-// convert changes the objects to another version.
+// convert changes the objects to another version. After an error, some of them may already have been changed.
 func (w *webhook) convert(ctx context.Context, objects []*kinds.CustomObject, apiVersion string) error {
 	request := &apiextensionsv1.ConversionRequest{UID: types.UID(uuid.NewString()), DesiredAPIVersion: apiVersion}
 	for _, o := range objects {

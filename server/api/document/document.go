@@ -105,13 +105,13 @@ func WriteError(w http.ResponseWriter, err *apierrors.StatusError) {
 	status := err.Status()
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
 	body, encodeErr := json.Marshal(status)
-	if encodeErr != nil {
+	if encodeErr != nil { // fall back to plain text, because err matters more to the client than encodeErr
 		http.Error(w, err.Error(), int(status.Code))
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(int(status.Code))
-	_, _ = w.Write(body)
+	_, _ = w.Write(body) // fails only if the client has disconnected
 }
 
 // NotFound responds with 404.
@@ -131,7 +131,8 @@ type MediaType struct {
 
 // Accepted lists the media types of the Accept header in order, leaving out those with q=0. Other weights are ignored,
 // because Kubernetes' clients list their preferred type first. A request without the header accepts everything. Names are
-// not validated, because the name of OpenAPI's protobuf type has a character that media types must not contain.
+// not validated, because the name of OpenAPI's protobuf type has a character that media types must not contain. A malformed
+// weight counts as no weight.
 func Accepted(r *http.Request) []MediaType {
 	header := strings.Join(r.Header.Values("Accept"), ",")
 	if strings.TrimSpace(header) == "" {

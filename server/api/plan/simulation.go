@@ -34,6 +34,8 @@ type loop struct {
 	rejected   map[fsm.Key]error
 }
 
+// newSimulation sets up a loop for each controller on the forked store. It starts no goroutines, and the watches are
+// dropped with the fork, so there is nothing to close after an error.
 func newSimulation(p Parts, log *Log) (*simulation, error) {
 	v := log.store.View()
 	s := &simulation{log: log, now: time.Now(), agents: newAgents(v)}

@@ -39,7 +39,8 @@ func (s keySource) transport(timeout time.Duration) *http.Transport {
 	return transport
 }
 
-// fetch reads the discovery document into discovery, and follows it to the public signing keys.
+// fetch reads the discovery document into discovery, and follows it to the public signing keys. After an error, discovery
+// may be partly filled and must not be used.
 func (s keySource) fetch(ctx context.Context, timeout time.Duration, discovery *discovery) ([]jose.JSONWebKey, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -63,7 +64,7 @@ func (s keySource) fetch(ctx context.Context, timeout time.Duration, discovery *
 		return nil, fmt.Errorf("%s is not a set of at most %d keys", discovery.Keys, maxKeys)
 	}
 	var keys []jose.JSONWebKey
-	for _, raw := range set.Keys { // RFC 7517 says to ignore keys of unknown types
+	for _, raw := range set.Keys { // RFC 7517 says to ignore keys of unknown types, and malformed ones
 		var key jose.JSONWebKey
 		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
 			keys = append(keys, key)

@@ -30,6 +30,7 @@ type mapping struct {
 	expressions authenticationcel.CELMapper
 }
 
+// user maps the claims to a user. After an error, the user is incomplete and must be ignored.
 func (m *mapping) user(c claims) (auth.User, error) {
 	ctx, end := celguard.WithCPULimit(context.Background(), expressionTime, nil)
 	defer end()
@@ -53,6 +54,7 @@ func forbiddenName(name string) bool {
 	return strings.HasPrefix(name, "system:") || name != strings.TrimSpace(name) || strings.ContainsFunc(name, unicode.IsControl)
 }
 
+// evaluate applies the rules and mappings, and stops at the first error. The user is then incomplete and must be ignored.
 func (m *mapping) evaluate(ctx context.Context, c claims) (user auth.User, err error) {
 	if err := m.checkClaims(ctx, c); err != nil {
 		return user, err

@@ -51,7 +51,8 @@ func bind(v fsm.View, sa *corev1.ServiceAccount, to *authenticationv1.BoundObjec
 	return s, nil
 }
 
-// bindPod binds the token to a pod of the account, and notes the pod's node for the token's verifiers.
+// bindPod binds the token to a pod of the account, and notes the pod's node for the token's verifiers. A missing Node,
+// which is the only error of lookUp, is not a failure.
 func (s *scope) bindPod(v fsm.View, sa *corev1.ServiceAccount, name string) error {
 	o, ok := v.Get(fsm.Key{Resource: "pods", Namespace: sa.Namespace, Name: name})
 	if !ok {

@@ -79,6 +79,8 @@ func (b *Bucket) do(ctx context.Context, r request, read func(*http.Response) er
 	}
 }
 
+// send makes one attempt. The caller must close the body of a successful response. For any other status, readError closes
+// the body and returns the error.
 func (b *Bucket) send(ctx context.Context, r request) (*http.Response, error) {
 	req, err := b.sign(ctx, r)
 	if err != nil {

@@ -123,7 +123,9 @@ func (b *Bootstrapper) ensure(ctx context.Context) error {
 		ops = append(ops, crdOps...)
 	}
 	if len(ops) > 0 {
-		_, err = b.objects.propose(ctx, ops) // an object that exists by now fails only its own op
+		// The results of single ops are ignored. An op fails if its object exists by now, and an object that is still
+		// missing is proposed again when KeepEndpoints next calls ensure.
+		_, err = b.objects.propose(ctx, ops)
 	}
 	return err
 }

@@ -49,7 +49,7 @@ func (o systemObjects) putOp(old *fsm.Object, obj fsm.Value) (fsm.Op, error) {
 	return writepath.UpdateOp(k, old, obj)
 }
 
-// write proposes the ops and returns the first failure.
+// write proposes the ops and returns the first failure. A failed op does not undo the others.
 func (o systemObjects) write(ctx context.Context, ops ...fsm.Op) error {
 	if len(ops) == 0 {
 		return nil

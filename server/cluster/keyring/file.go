@@ -42,7 +42,7 @@ func Advice(path string) string {
 
 // Found returns the ring for a server that creates or joins a cluster, and saves it. The ring has the keys of granted
 // first, followed by any keys that are already in the file, so users can supply their own ring. If there are no keys at
-// all, Found creates one.
+// all, Found creates one. If the ring cannot be saved, the caller must not use it.
 func Found(path string, granted encryption.Ring, now time.Time) (encryption.Ring, error) {
 	own, err := Load(path)
 	if err != nil && !errors.Is(err, ErrNoFile) {

@@ -213,6 +213,8 @@ func (m *Manager) change(next func(encryption.Ring) (encryption.Ring, error)) er
 	return m.changeLocked(next)
 }
 
+// changeLocked saves the ring that next returns, and then starts using it. After an error, the server keeps using its
+// current ring.
 func (m *Manager) changeLocked(next func(encryption.Ring) (encryption.Ring, error)) error {
 	current := m.Keys.Ring()
 	ring, err := next(current)

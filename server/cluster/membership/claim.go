@@ -47,7 +47,8 @@ func (h *Handler) claim(v fsm.View, trust pki.Trust, req join.Request, from neti
 	return machine, nil
 }
 
-// earlierMachine reports whether the request proves that its sender holds the name, and returns the sender's machine ID.
+// earlierMachine reports whether the request proves that its sender holds the name, and returns the sender's machine ID. A
+// proof that fails verification, or whose certificate is revoked, counts as no proof.
 func earlierMachine(v fsm.View, trust pki.Trust, req join.Request) (machine string, proven bool) {
 	if req.Proof == nil {
 		return "", false

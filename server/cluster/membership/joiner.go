@@ -70,7 +70,8 @@ func (j *Joiner) Run(ctx context.Context, services ...func(context.Context)) err
 	return j.stayMember(ctx)
 }
 
-// becomeReady joins the group, catches up, writes the administrator's files and reports ready.
+// becomeReady joins the group, catches up, writes the administrator's files and reports ready. It returns nil without
+// reporting ready if ctx is canceled first.
 func (j *Joiner) becomeReady(ctx context.Context) error {
 	var voteDeadline time.Time
 	steps := []struct {
@@ -223,7 +224,8 @@ func (j *Joiner) askInTurn(ctx context.Context, httpClient *http.Client, targets
 	return fmt.Errorf("%w; if the other servers have new addresses, pass one of them with --join", errs)
 }
 
-// ask sends the request to one server. A server that does not lead returns the address of the leader.
+// ask sends the request to one server. A server that does not lead returns the address of the leader. That address comes
+// along with a non-nil error.
 func (j *Joiner) ask(ctx context.Context, httpClient *http.Client, server string) (leader string, err error) {
 	body, err := json.Marshal(Member{Name: j.Name, ID: j.Raft.Status().ID, Address: j.Address})
 	if err != nil {

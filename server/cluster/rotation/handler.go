@@ -152,7 +152,8 @@ func blocks(waits []rotateapi.Wait, force bool) bool {
 
 var errChanged = errors.New("the keys have changed in the meantime: run holt rotate again")
 
-// begin writes the phase, if the keys are still those of the view that was checked.
+// begin writes the phase, if the keys are still those of the view that was checked. It writes one Secret at a time, so
+// after an error the earlier ones stay changed.
 func (h *Handler) begin(ctx context.Context, checked fsm.View, next rotateapi.State) error {
 	h.writing.Lock()
 	defer h.writing.Unlock()

@@ -55,6 +55,8 @@ func edits(s rotateapi.State) (all []edit) {
 	return append(all, edit{clusterkeys.Key, func(data map[string][]byte) error { return changeCluster(s, data) }})
 }
 
+// changeCluster applies the phase to the data of the cluster's Secret. After an error, data may be partly changed, and the
+// caller must discard it.
 func changeCluster(s rotateapi.State, data map[string][]byte) error {
 	if s.Phase == rotateapi.None {
 		delete(data, clusterkeys.Rotation)

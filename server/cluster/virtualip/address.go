@@ -131,5 +131,6 @@ func (a *Address) follow(c *contender, wasHolder bool) error {
 // Rival returns the MAC of a machine that keeps answering for the address while this server holds it, or nil.
 func (a *Address) Rival() *neighbor.MAC { return a.rival.Load() }
 
-// Close removes the address from this machine. Run must have returned.
+// Close removes the address from this machine. Run must have returned. The socket is closed even if the address cannot be
+// removed.
 func (a *Address) Close() error { return errors.Join(a.link.release(), a.link.conn.Close()) }

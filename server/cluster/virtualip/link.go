@@ -24,6 +24,8 @@ type link struct {
 	conn     *neighbor.Conn
 }
 
+// openLink checks that ip can be used on the interface that has the address own, and opens a socket there. The socket is
+// opened last, so there is nothing to close after an error.
 func openLink(ip, own netip.Addr) (*link, error) {
 	addresses, err := netdump.Addresses(netlink.FAMILY_ALL)
 	if err != nil {

@@ -39,7 +39,7 @@ const (
 //
 // checkPages also adds the keys of the stable store to stableKeys.
 func checkPages(path string, stableKeys map[string]bool) error {
-	// bbolt has no distinct error for a file that is too short.
+	// bbolt has no distinct error for a file that is too short. If Stat fails, bbolt.Open reports the problem.
 	if info, err := os.Stat(path); err == nil && info.Size() < int64(2*os.Getpagesize()) {
 		return fmt.Errorf("%w: %s ends before its second page", ErrDamaged, path)
 	}
@@ -89,7 +89,7 @@ func (p *pages) check() error {
 		}
 		meta := page[headerSize:]
 		sum := fnv.New64a()
-		_, _ = sum.Write(meta[:metaSum])
+		_, _ = sum.Write(meta[:metaSum]) // writing to a hash never fails
 		if sum.Sum64() != readUint64(meta[metaSum:]) {
 			return fmt.Errorf("meta page %d does not match its checksum", id)
 		}

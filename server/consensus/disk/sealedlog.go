@@ -71,7 +71,8 @@ func (s *sealedLog) store(ring encryption.Ring, logs []*raft.Log) error {
 	return s.LogStore.StoreLogs(sealed)
 }
 
-// DeleteRange implements raft.LogStore.
+// DeleteRange implements raft.LogStore. If it cannot read the new bounds, the entries are deleted anyway, and their keys
+// still count as used.
 func (s *sealedLog) DeleteRange(from, to uint64) error {
 	s.writes.Lock()
 	defer s.writes.Unlock()

@@ -170,6 +170,8 @@ func (s *sealedSnapshots) usesOldKey(metas []*raft.SnapshotMeta) (bool, error) {
 	return false, nil
 }
 
+// copy writes a snapshot again under the primary key. If the copy is interrupted, it is discarded. The original is only
+// read, so an error from closing it is ignored.
 func (s *sealedSnapshots) copy(ctx context.Context, id string, trans raft.Transport) error {
 	meta, from, err := s.Open(id)
 	if err != nil {

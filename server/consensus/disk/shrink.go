@@ -54,7 +54,8 @@ func (f *logFile) shrink(ctx context.Context) error {
 }
 
 // replace copies the file and switches to the copy. It returns the store that the caller must close: the old store if the
-// switch happened, the copy if it did not, or nil if the copy could not be created.
+// switch happened, the copy if it did not, or nil if the copy could not be created. That also applies if it returns an
+// error.
 func (f *logFile) replace(ctx context.Context) (unused *raftboltdb.BoltStore, err error) {
 	// A copy left over from an earlier attempt would be mistaken for the beginning of this one.
 	if err := os.RemoveAll(f.path + copySuffix); err != nil {
@@ -128,7 +129,8 @@ func (f *logFile) finish(ctx context.Context, to *raftboltdb.BoltStore) error {
 	return os.Rename(f.path+copySuffix, f.path)
 }
 
-// copyEntries copies the entries that the copy lacks, and returns their size.
+// copyEntries copies the entries that the copy lacks, and returns their size. After an error the copy may have some of
+// them, and the size is meaningless.
 func (f *logFile) copyEntries(ctx context.Context, to *raftboltdb.BoltStore) (copied int, err error) {
 	first, err := f.FirstIndex()
 	if err != nil {

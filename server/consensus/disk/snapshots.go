@@ -64,7 +64,8 @@ type summedSink struct {
 	store *snapshots
 }
 
-// Close implements io.Closer.
+// Close finishes the snapshot, and then writes the checksum of its metadata. If only the second step fails, the snapshot
+// stays and is usable without a checksum.
 func (s *summedSink) Close() error {
 	s.store.reaping.Lock()
 	defer s.store.reaping.Unlock()

@@ -65,6 +65,8 @@ func newBolt(path string) (*raftboltdb.BoltStore, error) {
 	}})
 }
 
+// openLogFile opens the log at path, and cleans up after an interrupted shrink. If the cleanup fails, it closes the log
+// again.
 func openLogFile(dir, path string) (*logFile, error) {
 	file := &logFile{path: path, keys: map[string]bool{}}
 	err := file.checkAndOpen(dir)
@@ -79,6 +81,7 @@ func openLogFile(dir, path string) (*logFile, error) {
 	}
 
 	// An earlier process may have exited during a shrink, either before the rename or before the rename was synced.
+	// The two repairs are independent, so both run even if one fails.
 	removeErr := os.RemoveAll(path + copySuffix)
 	syncErr := datadir.Sync(dir)
 	if err := errors.Join(removeErr, syncErr); err != nil {

@@ -70,7 +70,8 @@ type record struct {
 
 var errInvalidTicket = errors.New("the ticket is not valid")
 
-// read returns a valid ticket's record, or errInvalidTicket. Another error means that this server cannot tell now.
+// read returns a valid ticket's record, or errInvalidTicket. Another error means that this server cannot tell now. A ticket
+// or record that cannot be decrypted counts as invalid.
 func (l *Logins) read(ctx context.Context, kind, text string) (t ticket, r record, err error) {
 	key, err := KeyOf(l.Store.View())
 	if err != nil {

@@ -22,8 +22,8 @@ type openChallenges struct {
 	types map[string]string // by the URL of the authorization
 }
 
-// answerChallenges publishes the order's challenges in DNS and on all serving nodes, and then asks the CA to validate
-// them.
+// answerChallenges publishes the order's challenges in DNS and on all serving nodes, and then asks the CA to validate them.
+// After an error, whatever it has published stays until publisher.prune and txtRecords.clean remove it.
 func (a *attempt) answerChallenges(ctx context.Context, order acmez.Order) (open openChallenges, err error) {
 	open.types = map[string]string{}
 	var answers []acmechallenge.Challenge

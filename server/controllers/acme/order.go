@@ -62,7 +62,8 @@ func (a *attempt) obtain(ctx context.Context) (err error) {
 	return err
 }
 
-// openOrder resumes the stored order if it is still usable, and creates an order otherwise.
+// openOrder resumes the stored order if it is still usable, and creates an order otherwise. If the new order's URL cannot
+// be stored, it returns that error, and the URL stays in a.record for run to store.
 func (a *attempt) openOrder(ctx context.Context) (order acmez.Order, err error) {
 	stored := &a.record.Order
 	matches := stored.URL != "" && stored.Account == a.account.Location && slices.Equal(stored.Hosts, a.hosts)

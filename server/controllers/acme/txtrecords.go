@@ -58,7 +58,8 @@ type hostError struct {
 
 func (e hostError) Unwrap() error { return e.obstacle }
 
-// publish writes the TXT records, and waits until the authoritative servers have them.
+// publish writes the TXT records, and waits until the authoritative servers have them. After an error, the records that it
+// has added stay in the list, so that clean can remove them.
 func (t *txtRecords) publish(ctx context.Context, owner acmestate.Record, proofs []txtProof) (err error) {
 	settings, _ := acmestate.LoadDNS(t.secrets.view()) // invalid settings have no zone, so the attempt fails
 	client := dns01.New(settings)
@@ -149,6 +150,8 @@ func (t *txtRecords) clean(ctx context.Context, log *slog.Logger) bool {
 	return len(failed) == 0
 }
 
+// remove deletes a TXT record at the provider, and then its entry in the list. If the provider fails, the entry stays for
+// another try, unless it is older than abandonAfter.
 func (t *txtRecords) remove(ctx context.Context, key string, data []byte, e txtEntry, log *slog.Logger) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
